@@ -22,7 +22,8 @@ type Security struct {
 	WritableCgroups bool
 }
 
-// NewSecurity parses the options, with docker's error texts. It ignores SELinux labels.
+// NewSecurity parses the options, with docker's error texts, which include the numbers 1 and 2. It ignores SELinux
+// labels.
 func NewSecurity(opts []string) (Security, error) {
 	var s Security
 	for _, o := range opts {

@@ -19,10 +19,11 @@ func Unsupported(c *container.Config, h *container.HostConfig) []string {
 	out.add(h.UsernsMode != "" && !h.UsernsMode.IsHost(), "--userns "+string(h.UsernsMode))
 	out.add(c.ArgsEscaped, "ArgsEscaped, which is for Windows")
 	out.resources(&h.Resources)
-	out.log(&h.LogConfig)
+	out.log(&h.LogConfig) // adds an unknown log driver
 
 	for _, o := range h.SecurityOpt {
 		kind, value, _ := cutSecurityOpt(o)
+		// SELinux labels are never applied, so only the request to disable them can be met.
 		out.add(kind == "label" && value != "disable", "--security-opt "+o)
 	}
 
@@ -46,6 +47,7 @@ func (n *names) add(cond bool, name string) {
 	}
 }
 
+// resources adds the resource limits that minictl does not implement.
 func (n *names) resources(r *container.Resources) {
 	n.add(r.CPURealtimePeriod != 0, "--cpu-rt-period")
 	n.add(r.CPURealtimeRuntime != 0, "--cpu-rt-runtime")
@@ -66,12 +68,13 @@ func FixedResources(r *container.Resources) []string {
 	out.add(len(r.Devices) > 0, "--device")
 	out.add(len(r.DeviceRequests) > 0, "--gpus and CDI devices")
 	out.add(len(r.DeviceCgroupRules) > 0, "--device-cgroup-rule")
-	out.add(r.MemorySwappiness != nil && *r.MemorySwappiness >= 0, "--memory-swappiness")
+	out.add(r.MemorySwappiness != nil && *r.MemorySwappiness >= 0, "--memory-swappiness") // -1 means unset
 	out.add(r.OomKillDisable != nil && *r.OomKillDisable, "--oom-kill-disable")
 	out.add(len(r.Ulimits) > 0, "--ulimit")
 	return out
 }
 
+// mount adds a mount's type and volume driver if minictl does not implement them.
 func (n *names) mount(m *mount.Mount) {
 	n.add(m.Type != mount.TypeBind && m.Type != mount.TypeTmpfs && m.Type != mount.TypeVolume, "--mount type="+string(m.Type))
 	if o := m.VolumeOptions; o != nil {

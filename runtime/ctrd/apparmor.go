@@ -24,7 +24,8 @@ func LoadAppArmor(name string) (string, error) {
 	return name, nil
 }
 
-// replaceAppArmorProfile loads the profile over that of an earlier release. Running containers get the new rules at once.
+// replaceAppArmorProfile loads the profile in place of any that an earlier version of minictl has loaded. Running
+// containers get the new rules at once.
 func replaceAppArmorProfile(name string) error {
 	profile, err := appArmorProfile(name)
 	if err != nil {
@@ -54,8 +55,9 @@ func appArmorProfile(name string) (string, error) {
 	// address family in the socketcall(2) of a 32-bit program.
 	rules := []string{"deny network alg", "deny network vsock"}
 
-	// With no-new-privileges, and for an exec on newer kernels, the profile is stacked on the runtime's own. Such a process
-	// could not even signal its children. The kernel sorts the names in a stack, so either may come first.
+	// With no-new-privileges, and for an exec on newer kernels, the profile is stacked on the OCI runtime's own
+	// profile, which gives the process a label of the form "A//&B". Without rules for that label, such a process could
+	// not even signal its children. The kernel sorts the names in a stack, so either may come first.
 	for _, runtime := range []string{"unconfined", runc, crun} {
 		for _, stack := range []string{name + "//&" + runtime, runtime + "//&" + name} {
 			rules = append(rules,

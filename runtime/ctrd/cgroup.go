@@ -43,8 +43,9 @@ func (c *cgroups) holdParents(path string) (done func()) {
 	return flockRoot(syscall.LOCK_SH)
 }
 
-// prune removes the empty parents of path that are at or below own, or that were created for one of our containers.
-// Parents created by the user stay. It returns false if it could not try because a container is starting.
+// prune removes the empty parents of path that are at or below own, the daemon's configured parent cgroup, or that were
+// created for one of our containers. Parents created by the user stay. It returns false if it could not try because a
+// container is starting.
 func (c *cgroups) prune(path, own string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -71,7 +72,8 @@ func (c *cgroups) prune(path, own string) bool {
 	return true
 }
 
-// pruneCgroups prunes the parents of path, retrying in the background while they are held.
+// pruneCgroups prunes the parents of path, retrying in the background for up to ten seconds while a starting container
+// holds the lock of holdParents.
 func (r *Runtime) pruneCgroups(path string) {
 	if r.cgroups.prune(path, r.cfg.CgroupParent) {
 		return
@@ -150,7 +152,7 @@ func (t *Task) OOMKills() int {
 	for _, file := range []string{
 		filepath.Join(cgroupRoot, "memory", path, "memory.oom_control"), // v1, since Linux 4.13
 		filepath.Join(cgroupRoot, path, "memory.events"),                // v2
-		filepath.Join(cgroupRoot, "unified", path, "memory.events"),
+		filepath.Join(cgroupRoot, "unified", path, "memory.events"),     // v2 mounted beside v1
 	} {
 		if b, err := os.ReadFile(file); err == nil {
 			return parseOOMKills(b)

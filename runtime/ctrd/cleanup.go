@@ -28,7 +28,7 @@ func CleanUp(ctx context.Context, cfg Config) error {
 	r := offline(cfg)
 	var errs []error
 	for _, id := range r.leftovers() {
-		errs = append(errs, r.purge(ctx, id))
+		errs = append(errs, r.purge(ctx, id)) // kills the shim and the container's processes
 	}
 	for _, d := range cgroupDirs(filepath.Join("/", r.cfg.CgroupParent)) {
 		_ = os.Remove(d) // another daemon's containers may be in it
@@ -46,7 +46,7 @@ func offline(cfg Config) *Runtime {
 
 func (r *Runtime) cgroupOf(id string) string { return filepath.Join("/", r.cfg.CgroupParent, id) }
 
-// leftovers returns the containers that have a bundle or a shim.
+// leftovers returns the containers that have a bundle (containerd's directory for a task) or a running shim.
 func (r *Runtime) leftovers() []string {
 	bundles, _ := filepath.Glob(r.bundle("*")) // the pattern is well formed
 	var ids []string

@@ -13,7 +13,8 @@ import (
 // containerd's garbage collector deletes a layer's files shortly after the layer's record or lease is removed. It
 // misses the removal if containerd exits in between. An external containerd also misses a removal during a running
 // collection. The files then stay until the next metadata change, which on a quiet host can take days. collect covers
-// the first case, nudge the second.
+// the first case, at start-up. The second is covered by a nudge: an extra collection that the daemon requests shortly
+// after a removal.
 
 // nudgeAfter is the time within which containerd collects a removal that it has noticed.
 const nudgeAfter = 3 * time.Second
@@ -21,6 +22,7 @@ const nudgeAfter = 3 * time.Second
 // collect makes containerd delete the files of all removed layers, by creating and removing an empty layer.
 func collect(ctx context.Context, sn snapshots.Snapshotter) error {
 	const name = "minictl/collect"
+	// The layer exists already if an earlier call was interrupted before it could remove the layer.
 	if _, err := sn.Prepare(ctx, name, ""); err != nil && !errdefs.IsAlreadyExists(err) {
 		return fmt.Errorf("collect removed layers: %w", err)
 	}
@@ -35,9 +37,10 @@ func (r *Runtime) scheduleNudge() {
 	r.removed.Send()
 }
 
-// nudge has an external containerd collect some time after the last removal, in case it missed one.
+// nudge is a loop that runs until Close. It has an external containerd collect garbage nudgeAfter after the last
+// removal, in case containerd missed one.
 func (r *Runtime) nudge() {
-	later := time.NewTimer(0)
+	later := time.NewTimer(0) // drained at once, so that it fires only after a Reset
 	<-later.C
 	defer later.Stop()
 
@@ -66,7 +69,8 @@ func (r *Runtime) nudge() {
 	}
 }
 
-// collectNow waits for a collection that begins after the call. containerd cannot miss that request.
+// collectNow waits for a collection that begins after the call. It requests one by deleting an empty lease
+// synchronously, which containerd cannot miss. The lease's expiration matters only if that deletion fails.
 func collectNow(ctx context.Context, ls leases.Manager) error {
 	l, err := ls.Create(ctx, leases.WithRandomID(), leases.WithExpiration(time.Hour))
 	if err != nil {

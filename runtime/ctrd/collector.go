@@ -27,7 +27,7 @@ const (
 // and can tell when no collection runs.
 type collector struct {
 	db      *metadata.DB
-	due     wait.Wakeup
+	due     wait.Wakeup // holds at most one pending request for a collection
 	changes atomic.Int64
 	running sync.RWMutex // write-locked during a collection, read-locked by tryInTransaction
 }
@@ -42,7 +42,8 @@ func newCollector(db *metadata.DB) *collector {
 	return c
 }
 
-// run collects once, and then whenever a collection is due, until ctx ends.
+// run collects once, and then whenever a collection is due, until ctx ends. It pauses before each collection, and
+// retries a failed one after a longer pause.
 func (c *collector) run(ctx context.Context) {
 	for pause := (wait.Backoff{Min: collectAfter, Max: 5 * collectAfter}); pause.Sleep(ctx); {
 		if _, err := c.ScheduleAndWait(ctx); err != nil {

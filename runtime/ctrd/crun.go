@@ -15,8 +15,9 @@ import (
 // runsOnCrun reports whether crun has a record of the task.
 func (t *Task) runsOnCrun() bool { return exists(filepath.Join(t.rt.cfg.State, crun, Namespace, t.id)) }
 
-// emptyStdinForCrun returns the stdin of a process that would get the host's /dev/null. crun before 1.24 makes the process's user the
-// owner of that file. Given a path, the shim copies from it into a pipe instead.
+// emptyStdinForCrun returns the stdin path for a process without input. With no path, the process gets the host's
+// /dev/null itself, and crun before 1.24 makes the process's user the owner of that file. That is harmless only for
+// root. For other users the path is given explicitly, which makes the shim copy from it into a pipe instead.
 func emptyStdinForCrun(user specs.User) string {
 	if user.UID == 0 && user.GID == 0 {
 		return ""
@@ -56,7 +57,7 @@ func asRuncError(err error) error {
 	text = regexp.MustCompile("(OCI runtime exec failed: )(exec failed: )?").ReplaceAllString(text, "${1}exec failed: ")
 	text = regexp.MustCompile(notExecutable).ReplaceAllString(text, "$1: Permission denied")
 	for _, e := range []syscall.Errno{syscall.ENOENT, syscall.EACCES, syscall.ENOTDIR, syscall.EISDIR, syscall.EINVAL} {
-		inC := strings.ToUpper(e.Error()[:1]) + e.Error()[1:]
+		inC := strings.ToUpper(e.Error()[:1]) + e.Error()[1:] // C's strerror capitalizes the text, and Go does not
 		text = strings.ReplaceAll(text, ": "+inC, ": "+e.Error())
 	}
 	if strings.Contains(text, "open mount target") && strings.Contains(text, syscall.ENOTDIR.Error()) {

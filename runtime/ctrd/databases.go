@@ -51,6 +51,7 @@ func checkDatabases(root string, check func(path string) error) error {
 			what = errors.New("it is empty")
 		}
 
+		// A missing or empty database is normal on a new host. It counts as lost only if its directories hold data.
 		for _, dir := range i.of {
 			if kept, _ := os.ReadDir(filepath.Join(root, dir)); len(kept) > 0 {
 				return damaged(root, file, fmt.Errorf("%w, and there is something in %s", what, filepath.Join(root, dir)))

@@ -29,6 +29,8 @@ func (t *Task) Delete(ctx context.Context) (ExitStatus, error) {
 	resp, err := t.rt.client.TaskService().Delete(ctx, req)
 	err = errgrpc.ToNative(err)
 	if err != nil && !errdefs.IsNotFound(err) {
+		// A task that was created but never started still has a waiting process. Only for such a task is a failed
+		// deletion tried again, after killing the process.
 		status, serr := t.Status(ctx)
 		if serr != nil || status != "created" {
 			return ExitStatus{}, fmt.Errorf("delete task: %w", err)
@@ -57,7 +59,7 @@ func (t *Task) Delete(ctx context.Context) (ExitStatus, error) {
 	}
 }
 
-// forget drops the task from the table and removes its sockets and empty parent cgroups.
+// forget drops the task from Runtime.tasks and removes its sockets and empty parent cgroups.
 func (t *Task) forget() {
 	t.rt.mu.Lock()
 	if t.rt.tasks[t.id] == t {
@@ -120,7 +122,7 @@ func (r *Runtime) clearLastRun(ctx context.Context, id string) error {
 	r.mu.Unlock()
 
 	if last == nil {
-		return r.purgeInherited(ctx, id)
+		return r.purgeInherited(ctx, id) // kills what an earlier daemon left if it died while creating a task
 	}
 	return last.Destroy(ctx)
 }

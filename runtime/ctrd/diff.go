@@ -38,11 +38,12 @@ type Change struct {
 // Changes lists the files that differ from the container's image, and their parent directories, sorted by path. Added
 // paths for which hide returns true are omitted.
 func (r *Runtime) Changes(ctx context.Context, id string, hide func(path string) bool) ([]Change, error) {
+	// The lease keeps containerd's garbage collector from the temporary view of the image that compare creates.
 	ctx, done, err := r.client.WithLease(r.ctx(ctx))
 	if err != nil {
 		return nil, fmt.Errorf("compare with the image: %w", err)
 	}
-	defer r.scheduleNudge()
+	defer r.scheduleNudge() // makes sure that the view is garbage-collected afterwards
 	defer done(context.WithoutCancel(ctx))
 
 	found := map[string]ChangeKind{}
@@ -115,6 +116,7 @@ func (r *Runtime) compare(ctx context.Context, id string, report func(string, Ch
 	})
 }
 
+// upperDir returns the writable directory of an overlay mount, or "" if there is none.
 func upperDir(mounts []mount.Mount) string {
 	for _, m := range mounts {
 		for _, o := range m.Options {
@@ -143,7 +145,7 @@ func upperChanges(ctx context.Context, lower, upper string, report func(string, 
 
 	return fs.WalkDir(up.FS(), ".", func(p string, _ fs.DirEntry, err error) error {
 		if errors.Is(err, fs.ErrNotExist) || p == "." && err == nil {
-			return ctx.Err() // gone meanwhile
+			return ctx.Err() // skip the root itself, and entries that were deleted during the walk
 		}
 		if err != nil {
 			return err
@@ -154,7 +156,7 @@ func upperChanges(ctx context.Context, lower, upper string, report func(string, 
 			return nil
 		}
 
-		before, missing := low.Lstat(p)
+		before, missing := low.Lstat(p) // missing is nil if the image has the path
 		switch {
 		case whiteout(now):
 			if missing == nil {

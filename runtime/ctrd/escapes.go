@@ -15,10 +15,10 @@ import (
 	"strings"
 )
 
-// safeRunc lists the first runc releases that fix every vulnerability that escapes checks.
+// safeRunc lists the first runc releases that fix every vulnerability known to the function escapes.
 const safeRunc = "1.3.6, 1.4.3"
 
-// limitedEscape gives an image only limited write access to the host. runc rates it low.
+// limitedEscape is a flaw in runc that gives an image only limited write access to the host. runc rates it low.
 const limitedEscape = "CVE-2026-41579"
 
 // crunEscape is the same flaw in crun, which follows an image's symlink at /dev. safeCrun is the first release without it.
@@ -87,7 +87,7 @@ func escapes(version string, changelog func() string) []string {
 //
 // Flaws in features that minictl never uses are left out: CVE-2025-24965 in krun, and CVE-2026-30892 in the flag --user.
 func crunEscapes(version string, changelog func() string) []string {
-	is, ok := parseRelease(version + ".0")
+	is, ok := parseRelease(version + ".0") // a fourth number is ignored
 	safe, _ := parseRelease(safeCrun + ".0")
 	if !ok || is.has([]release{safe}) || strings.Contains(changelog(), crunEscape) {
 		return nil

@@ -34,6 +34,7 @@ func (t *Task) Exec(ctx context.Context, execID string, p *specs.Process, o Exec
 	}
 
 	streams := stdio.config()
+	// Without this, an older crun would make the process's user the owner of the host's /dev/null.
 	if !o.Stdin && !o.TTY && t.runsOnCrun() {
 		streams.Stdin = emptyStdinForCrun(p.User)
 	}
@@ -53,11 +54,11 @@ func (t *Task) Exec(ctx context.Context, execID string, p *specs.Process, o Exec
 // Start runs the process. Errors use runc's text, also under crun.
 func (e *Exec) Start(ctx context.Context) error {
 	r := e.task.rt
-	e.stdio.start()
+	e.stdio.start() // starts copying the output
 	err := asRuncError(e.process.Start(r.ctx(ctx)))
-	e.stdio.opened()
+	e.stdio.opened() // closes our write ends of the output FIFOs, so that the readers can see EOF
 	if err != nil {
-		close(e.stdio.ready)
+		close(e.stdio.ready) // unblocks those who wait to write to stdin
 		e.exit.set(ExitStatus{Code: containerd.UnknownExitStatus, At: time.Now(), Err: err})
 		e.stdio.close()
 		return err
@@ -71,6 +72,7 @@ func (e *Exec) Start(ctx context.Context) error {
 	return nil
 }
 
+// await waits for the process to exit, publishes the exit status, and then waits for the end of the output.
 func (e *Exec) await(ctx context.Context) {
 	ch, err := e.process.Wait(ctx)
 	if err != nil {
@@ -85,6 +87,8 @@ func (e *Exec) await(ctx context.Context) {
 	}
 
 	e.exit.set(ExitStatus{Code: code, At: at, Err: err})
+	// drain closes output that has gone idle. It first calls this function to check that the shim responds, and so has
+	// had the chance to flush. The status itself is not needed.
 	e.stdio.drain(func() error {
 		ctx, cancel := context.WithTimeout(ctx, stdinTimeout)
 		defer cancel()
@@ -99,7 +103,7 @@ func (e *Exec) Wait() <-chan ExitStatus { return e.exit.wait() }
 // Stream returns the process's stdio. Call it only once.
 func (e *Exec) Stream() Stream { return &execStream{e.stdio, e.closeStdin} }
 
-// closeStdin ends the input. The shim holds a write end of its own.
+// closeStdin makes the shim close its own write end of the stdin FIFO. Until then the process sees no EOF.
 func (e *Exec) closeStdin() error {
 	r := e.task.rt
 	return e.process.CloseIO(r.ctx(r.life), containerd.WithStdinCloser)
@@ -150,6 +154,8 @@ func execStdioDir(parent string) (string, error) {
 	return os.MkdirTemp(parent, "")
 }
 
+// makeFIFO creates a FIFO and opens both ends. The read end comes first, because a non-blocking open for writing fails
+// without a reader. The write end keeps the reader from seeing EOF before the shim has opened the FIFO.
 func makeFIFO(dir, name string) (path string, rd, wr *os.File, err error) {
 	path = filepath.Join(dir, name)
 	if err := syscall.Mkfifo(path, 0o600); err != nil {

@@ -30,13 +30,13 @@ type execStdio struct {
 	stdin   *os.File      // nil: none, or before ready
 	ready   chan struct{} // closed when stdin can be written, or never will be
 	out     []execOutput
-	keep    []*os.File // hold the FIFOs open until the shim has its own ends
-	pumps   sync.WaitGroup
-	r       *io.PipeReader
+	keep    []*os.File     // hold the FIFOs open until the shim has its own ends
+	pumps   sync.WaitGroup // the goroutines that copy each output FIFO to w
+	r       *io.PipeReader // the merged output, which the Stream reads
 	w       *io.PipeWriter
-	reads   atomic.Int64 // number of FIFO reads that returned data
-	writing atomic.Int32 // number of pumps that wait for the stream's reader
-	ended   chan struct{}
+	reads   atomic.Int64  // number of FIFO reads that returned data
+	writing atomic.Int32  // number of pumps that wait for the stream's reader
+	ended   chan struct{} // closed when all pumps have returned
 	once    sync.Once
 }
 
@@ -102,6 +102,7 @@ func newExecStdio(parent string, o ExecOptions) (_ *execStdio, err error) {
 	return s, nil
 }
 
+// output creates the FIFO of one output stream, and returns its path.
 func (s *execStdio) output(name string, number byte, wanted bool) (string, error) {
 	path, rd, wr, err := makeFIFO(s.dir, name)
 	if err != nil {
@@ -114,6 +115,7 @@ func (s *execStdio) output(name string, number byte, wanted bool) (string, error
 
 func (s *execStdio) config() cio.Config { return s.cfg }
 
+// start runs a pump for each output, and ends the merged output after the last pump has returned.
 func (s *execStdio) start() {
 	for _, o := range s.out {
 		s.pumps.Go(func() { s.pump(o) })
@@ -157,7 +159,8 @@ func (s *execStdio) pump(o execOutput) {
 	}
 }
 
-// opened is called when the shim has opened its ends of the output.
+// opened is called when the shim has opened its ends of the output. It closes our write ends, so that the pumps see EOF
+// when the shim closes its own.
 func (s *execStdio) opened() {
 	for _, f := range s.keep {
 		f.Close()
@@ -271,7 +274,7 @@ func (s *execStdio) removeFIFOs() {
 // execStream is the Stream of an exec.
 type execStream struct {
 	s          *execStdio
-	closeStdin func() error
+	closeStdin func() error // makes the shim close its own write end of stdin
 }
 
 // Read implements io.Reader.

@@ -86,6 +86,8 @@ func onDisposableThread(fn func() error, done chan<- error) {
 	done <- err
 }
 
+// withBinds moves this thread into a new mount namespace, mounts binds below dir, and calls fn. The thread must not be
+// reused afterwards.
 func withBinds(dir string, binds []specs.Mount, readOnly bool, fn func(*archive.Root) error) error {
 	if err := errors.Join(unix.Unshare(unix.CLONE_FS|unix.CLONE_NEWNS), unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, "")); err != nil {
 		return fmt.Errorf("make a mount namespace: %w", err)
@@ -127,6 +129,7 @@ func bind(root *archive.Root, b specs.Mount) error {
 	}
 	defer target.Close()
 
+	// Mounting through the descriptor keeps a symlink in the container from redirecting the mount to a host's path.
 	path := "/proc/self/fd/" + strconv.Itoa(int(target.Fd()))
 	if err := unix.Mount(b.Source, path, "", unix.MS_BIND|unix.MS_REC, ""); err != nil {
 		return err

@@ -15,7 +15,10 @@ import (
 // it again as the server, and once more with "delete" when the server has exited. A shell loads in a fraction of the shim's time, so
 // with this script the shim is loaded only as the server, and to clean up after a server that was killed.
 //
-// The action "serve" and the file deleted.json are described in package shim.
+// The empty for loop leaves the last argument in $action. For "start", the added argument "serve" makes the shim print
+// its address, detach from its output, and stay on as the server. Stdin is passed through descriptor 3, because a shell
+// gives a background command /dev/null; this also reserves that number for the shim's socket. For "delete", the file
+// deleted.json in the task's directory shows that the shim has deleted the task cleanly, so nothing is left to do.
 const launcherScript = `#!/bin/sh
 shim='%s'
 for action; do :; done

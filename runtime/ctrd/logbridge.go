@@ -48,8 +48,8 @@ func (h *slogHook) Fire(e *logrus.Entry) error {
 
 	level := slog.LevelDebug
 	switch {
-	case harmless(e.Message):
-	case e.Level <= logrus.ErrorLevel:
+	case harmless(e.Message): // stays at debug
+	case e.Level <= logrus.ErrorLevel: // in logrus, a lower level is more severe
 		level = slog.LevelError
 	case e.Level == logrus.WarnLevel:
 		level = slog.LevelWarn

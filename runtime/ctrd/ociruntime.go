@@ -30,6 +30,7 @@ type OCIRuntime struct {
 }
 
 // AllowsBreakout reports whether one of the runtime's flaws gives more than limited write access to the host.
+// limitedEscape (runc) and crunEscape are the two CVEs that give no more than that.
 func (o OCIRuntime) AllowsBreakout() bool {
 	return slices.ContainsFunc(o.Escapes, func(cve string) bool { return cve != limitedEscape && cve != crunEscape })
 }
@@ -80,6 +81,7 @@ type knownOCI struct {
 	info OCIRuntime
 }
 
+// inspect returns the version and the known escapes of the runtime at path. Name and Path are set even on error.
 func (k *ociRuntimes) inspect(ctx context.Context, name, path string) (OCIRuntime, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -100,6 +102,7 @@ func (k *ociRuntimes) inspect(ctx context.Context, name, path string) (OCIRuntim
 	if name == crun {
 		findEscapes = crunEscapes
 	}
+	// Distributions backport fixes without changing the version, so a CVE in the package's changelog counts as fixed.
 	info.Escapes = findEscapes(info.Version, func() string { return changelog(ctx, name, path, string(text)) })
 
 	if ctx.Err() != nil { // do not cache a timeout: the host may only be busy

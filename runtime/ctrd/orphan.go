@@ -56,7 +56,8 @@ func (r *Runtime) inherit(ctx context.Context) error {
 	return nil
 }
 
-// purgeInherited cleans up after an interrupted NewTask. The container must have no task.
+// purgeInherited cleans up after an interrupted NewTask. The container must have no task. It does nothing unless the
+// container is in the inherited set.
 func (r *Runtime) purgeInherited(ctx context.Context, id string) error {
 	if !r.inherited.take(id) {
 		return nil
@@ -100,6 +101,7 @@ func (r *Runtime) removeSockets(ctx context.Context, id string) error {
 	if r.cfg.External != "" {
 		return err
 	}
+	// This creates nothing. It computes the path that containerd has given the socket.
 	address, aerr := shim.CreateSocketAddress(r.ctx(ctx), filepath.Clean(r.cfg.SocketDir), apiSocket(r.cfg), id, false)
 	if aerr != nil {
 		return errors.Join(err, aerr)

@@ -21,6 +21,7 @@ func (r *Runtime) RebindSocket(id string, pid int, source, target string, readOn
 	return nil
 }
 
+// rebindSocket moves its thread into the container's mount namespace, so the thread must not be reused afterwards.
 func rebindSocket(id string, pid int, source, target string, readOnly bool) error {
 	current, err := os.Stat(source)
 	if err != nil {
@@ -44,7 +45,7 @@ func rebindSocket(id string, pid int, source, target string, readOnly bool) erro
 
 	mounted, err := os.Lstat(name)
 	switch {
-	case err != nil || os.SameFile(mounted, current):
+	case err != nil || os.SameFile(mounted, current): // if it is the same file, the new socket is mounted already
 		return err
 	case mounted.Mode().Type() != fs.ModeSocket:
 		return errors.New("the container has something other than a socket there")
@@ -73,6 +74,7 @@ func enterMounts(id string, pid int) error {
 	}
 	defer ns.Close()
 
+	// setns refuses a thread that shares its root and working directory with other threads, as Go's threads do.
 	if err := unix.Unshare(unix.CLONE_FS); err != nil {
 		return os.NewSyscallError("unshare", err)
 	}

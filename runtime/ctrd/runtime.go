@@ -62,18 +62,18 @@ type Runtime struct {
 	cfg         Config
 	log         *slog.Logger
 	client      *containerd.Client
-	records     containers.Store // can take part in a transaction of batchWrites
+	records     containers.Store // containerd's container records; usable in a transaction of batchWrites
 	snapshotter string
-	shim        string // absolute path of the unpacked shim
-	launcher    string // the program that the embedded containerd runs to start a shim; see launcherScript
-	server      *embedded
+	shim        string    // absolute path of the unpacked shim
+	launcher    string    // the program that the embedded containerd runs to start a shim; see launcherScript
+	server      *embedded // nil with an external containerd
 	images      *imagestore.Store
 	version     string
 
-	cgroups   cgroups
-	inherited inherited
-	serial    serials
-	oci       ociRuntimes
+	cgroups   cgroups     // removes empty parent cgroups
+	inherited inherited   // containers from before this start, for which a killed daemon may have left processes
+	serial    serials     // generates names for temporary snapshots
+	oci       ociRuntimes // caches the versions of runc and crun
 	mu        sync.Mutex
 	tasks     map[string]*Task // one live value per container, so that waits are shared
 
@@ -81,7 +81,8 @@ type Runtime struct {
 	life   context.Context
 	cancel context.CancelFunc
 	waits  sync.WaitGroup
-	// removed tells nudge that a layer or a lease has been removed.
+	// removed signals that a layer or a containerd lease has been removed. An external containerd can miss that, so the
+	// goroutine nudge then asks it for another garbage collection.
 	removed wait.Wakeup
 }
 
@@ -118,6 +119,7 @@ func Start(ctx context.Context, cfg Config) (*Runtime, error) {
 	return r, nil
 }
 
+// open starts or connects to containerd, installs the shim, and cleans up after the previous daemon.
 func (r *Runtime) open(ctx context.Context) (err error) {
 	if err := os.MkdirAll(r.cfg.SocketDir, 0o700); err != nil {
 		return fmt.Errorf("start containerd: %w", err)
@@ -188,7 +190,7 @@ func (r *Runtime) ready(ctx context.Context) error {
 	}
 
 	err := r.client.NamespaceService().Create(r.ctx(ctx), Namespace, nil)
-	if err != nil && !errdefs.IsAlreadyExists(err) {
+	if err != nil && !errdefs.IsAlreadyExists(err) { // it exists on every start but the first
 		return fmt.Errorf("create namespace: %w", err)
 	}
 	return nil
@@ -205,6 +207,7 @@ func (r *Runtime) pickSnapshotter(ctx context.Context) string {
 		// containerd does not check this, and every container would fail to mount.
 		err = overlayutils.Supported(filepath.Join(r.cfg.Root, layersOverlay))
 	} else {
+		// Any call shows whether the external containerd has this snapshotter. errStop ends the walk at once.
 		err = r.client.SnapshotService(overlay).Walk(r.ctx(ctx), func(context.Context, snapshots.Info) error { return errStop })
 	}
 	if err == nil || errors.Is(err, errStop) {

@@ -31,8 +31,8 @@ type embedded struct {
 	srv    *server.Server
 	client *containerd.Client
 	tasks  *runtimev2.TaskManager
-	gc     *collector
-	lock   *os.File
+	gc     *collector // schedules containerd's garbage collections
+	lock   *os.File   // keeps other daemons out of Config.Root
 	logs   *slogHook
 	cancel context.CancelFunc // ends the server's own loops
 }
@@ -63,6 +63,7 @@ func startEmbedded(ctx context.Context, cfg Config) (*embedded, error) {
 	return e, nil
 }
 
+// takeLock locks the file at path until it is closed, and writes this process's ID into it. It does not wait.
 func takeLock(path string) (*os.File, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return nil, fmt.Errorf("lock %s: %w", path, err)
@@ -121,7 +122,7 @@ func (e *embedded) start(ctx context.Context, cfg Config) error {
 	if err := srv.Start(ctx); err != nil {
 		return err
 	}
-	srv.Wait()
+	srv.Wait() // until the plugins are ready, not until the server ends
 	if e.client == nil {
 		return errors.New("no in-memory client was made")
 	}
@@ -132,6 +133,7 @@ func (e *embedded) start(ctx context.Context, cfg Config) error {
 // they are registered once per process, and the second finds its server in the context.
 func registerPlugins() {
 	const id = "minictl"
+	// The filter selects plugins to leave out, so this lists all of them.
 	for _, p := range registry.Graph(func(*plugin.Registration) bool { return false }) {
 		if p.ID == id {
 			return
@@ -177,7 +179,7 @@ func registerPlugins() {
 	})
 }
 
-// apiSocket is where the embedded server would serve its API; shims' sockets are named after it.
+// apiSocket is where the embedded server serves its API; shims' sockets are named after it.
 func apiSocket(cfg Config) string { return filepath.Join(cfg.State, "containerd.sock") }
 
 // serverConfig names every path explicitly: each default is one that a system's

@@ -20,7 +20,7 @@ import (
 	"github.com/minictl/minictl/runtime/archive"
 )
 
-// labelContainer marks a snapshot with the container it belongs to.
+// labelContainer marks a snapshot, containerd's word for a layer on disk, with the container it belongs to.
 const labelContainer = "minictl/container"
 
 // Create makes a container's record and its writable layer on top of the image's.
@@ -64,6 +64,8 @@ func (r *Runtime) CreateEmpty(ctx context.Context, id string) error {
 	return r.batchWrites(r.ctx(ctx), func(ctx context.Context) error { return r.create(ctx, rec, "") })
 }
 
+// newRecord returns containerd's record for a new container. containerd requires a spec, so the record has an empty
+// one. The real spec is given with each task.
 func (r *Runtime) newRecord(id, image string, labels map[string]string) (containers.Container, error) {
 	spec, err := typeurl.MarshalAny(&specs.Spec{})
 	if err != nil {
@@ -101,6 +103,8 @@ func (r *Runtime) create(ctx context.Context, rec containers.Container, parent s
 		return fmt.Errorf("prepare layer: %w", err)
 	}
 
+	// Undo the layer if the record cannot be stored. A record that exists already refers to the layer by the same ID,
+	// so the layer stays in that case.
 	if _, err = r.records.Create(ctx, rec); err != nil && !errdefs.IsAlreadyExists(err) {
 		_ = sn.Remove(context.WithoutCancel(ctx), rec.ID)
 	}
@@ -154,12 +158,15 @@ func (r *Runtime) Remove(ctx context.Context, id string) error {
 	case !errdefs.IsNotFound(err):
 		return fmt.Errorf("remove container: %w", err)
 	default:
+		// There is no task, but a daemon that was killed while it created one may have left processes.
 		if err := r.purgeInherited(ctx, id); err != nil {
 			return fmt.Errorf("remove container: %w", err)
 		}
 	}
 
 	ctx = r.ctx(ctx)
+	// The record names the snapshotter, so it is looked up before the record is deleted. scheduleNudge requests a later
+	// garbage collection, in case an external containerd misses the removal.
 	layers := r.snapshotterOf(ctx, id)
 	defer r.scheduleNudge()
 	return r.batchWrites(ctx, func(ctx context.Context) error {
@@ -256,7 +263,7 @@ func (r *Runtime) sweep(ctx context.Context) error {
 	}
 
 	defer r.scheduleNudge()
-	return errors.Join(err, collect(ctx, sn))
+	return errors.Join(err, collect(ctx, sn)) // deletes the files of layers that were removed before the crash
 }
 
 func (r *Runtime) execDir() string { return filepath.Join(r.cfg.State, "exec") }

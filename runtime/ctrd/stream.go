@@ -45,8 +45,8 @@ func (a attached) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// StoreFDs stores files in the container's shim, where they outlive the daemon. An empty list deletes the entry. The
-// caller's files stay open.
+// StoreFDs stores open files, such as the container's DNS sockets, under name in the container's shim, where they
+// outlive the daemon. An empty list deletes the entry. The caller's files stay open.
 func (t *Task) StoreFDs(ctx context.Context, name string, files []*os.File) error {
 	return wire.Put(ctx, t.socket, name, files)
 }

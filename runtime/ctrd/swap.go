@@ -49,6 +49,7 @@ func (r *Runtime) layerDir(ctx context.Context, id string) (dir, mountType strin
 	if err != nil {
 		return "", "", fmt.Errorf("find the layer of container %.12s: %w", id, err)
 	}
+	// With overlayfs the layer is the upper directory. Otherwise it is the source of a bind mount.
 	return cmp.Or(upperDir(mounts), mounts[0].Source), mounts[0].Type, nil
 }
 

@@ -58,9 +58,9 @@ type Task struct {
 	id     string
 	rt     *Runtime
 	task   containerd.Task
-	socket string
+	socket string // where the shim serves the container's stdio
 	tty    bool
-	cgroup string
+	cgroup string // the cgroup's path, as in the spec
 	exit   exit
 }
 
@@ -89,7 +89,9 @@ func (r *Runtime) NewTask(ctx context.Context, id string, o TaskOptions) (*Task,
 	t := r.newTask(id, spec)
 	stdio := wire.Stdio{Socket: t.socket, Log: o.Log, TTY: o.TTY, Stdin: o.OpenStdin, StdinOnce: o.StdinOnce}
 	t.tty = o.TTY
+	// minictl's shim handles stdio and logs itself. Its settings travel as a URI in place of the stdout path.
 	streams := cio.Config{Terminal: o.TTY, Stdout: stdio.URI()}
+	// Without this, an older crun would make the container's user the owner of the host's /dev/null.
 	if !o.OpenStdin && !o.TTY && program == crun && mountsHostNull(spec) {
 		streams.Stdin = emptyStdinForCrun(spec.Process.User)
 	}
@@ -107,7 +109,7 @@ func (r *Runtime) NewTask(ctx context.Context, id string, o TaskOptions) (*Task,
 	if r.server != nil {
 		create = r.createEmbedded
 	}
-	done := r.cgroups.holdParents(t.cgroup)
+	done := r.cgroups.holdParents(t.cgroup) // keeps the empty parent cgroups from being removed meanwhile
 	t.task, err = create(ctx, c, encoded, streams, &options.Options{Root: filepath.Join(r.cfg.State, program), BinaryName: program})
 	done()
 	if err != nil {
@@ -371,7 +373,7 @@ func (f fixedIO) Cancel()            {}
 func (f fixedIO) Wait()              {}
 func (f fixedIO) Close() error       { return nil }
 
-// withNetns returns a copy of the spec with the network namespace path set.
+// withNetns returns a copy of the spec with the network namespace path set. It also fills in a missing root path.
 func withNetns(s *specs.Spec, path string) *specs.Spec {
 	out := *s
 	if out.Root == nil {

@@ -17,11 +17,12 @@ import (
 const (
 	ballastFiles         = 256
 	ballastBytes         = 64 << 20
-	ballastBytesInMemory = 4 << 20
+	ballastBytesInMemory = 4 << 20 // the limit on a tmpfs
 )
 
-// Ballast is a directory of files that only take up space, so that a program can free some to start on a full disk. The reserve of
-// Keep does not do for that, because containers write past it.
+// Ballast is a directory of files that only take up space, so that a program can free some to start on a full disk. The
+// free space that the function Keep reserves is not enough for that: Keep limits only minictl's own writes, and
+// containers can still fill the disk.
 type Ballast string
 
 // Fill creates the files that are missing. They have blocks but no length, so a backup of the directory copies nothing.

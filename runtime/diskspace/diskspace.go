@@ -121,6 +121,7 @@ func watch(fs FileSystem, full context.CancelCauseFunc, ended <-chan struct{}) {
 		wait := maxInterval
 		if st, err := fs(); err == nil {
 			free, keep := space(st)
+			// The second argument is the space used since the previous poll, or 0 if space was freed.
 			if err := check(st, max(before, free)-free); err != nil {
 				full(err)
 				return

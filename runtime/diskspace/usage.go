@@ -36,7 +36,8 @@ func (fs FileSystem) Usage() Usage {
 	}
 }
 
-// WantedBytes returns how many bytes are free when the use is at a threshold, in percent.
+// WantedBytes returns how many bytes are free when the use is at a threshold, in percent. The result is at most
+// ampleBytes.
 func (u Usage) WantedBytes(threshold int) uint64 {
 	return min(remainder(u.UsedBytes+u.FreeBytes, threshold), ampleBytes)
 }
@@ -62,4 +63,5 @@ func (u Usage) IsFull() bool {
 // IsOutOfBytes reports whether the file system is full for lack of bytes.
 func (u Usage) IsOutOfBytes() bool { return u.UsedBytes > 0 && u.FreeBytes < fullBytes }
 
+// remainder returns what is left of total when percent of it is used.
 func remainder(total uint64, percent int) uint64 { return total / 100 * uint64(max(100-percent, 0)) }

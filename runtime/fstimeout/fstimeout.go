@@ -3,8 +3,9 @@
 // A system call on such a file system cannot be cancelled. So it runs in a goroutine of its own, which the caller stops waiting for.
 // Until it has returned, further calls on that path fail at once, or their threads would pile up.
 //
-// A thread that waits for a FUSE server cannot even be killed, and keeps its process from ending. So a file system that has a
-// server is first asked by a child process; see probe.go.
+// A thread that waits for a FUSE server cannot even be killed, and keeps its process from ending. So a file system that
+// has a server (NFS, FUSE and the like) is first probed: a child process calls stat and statfs on the path; see
+// probe.go.
 package fstimeout
 
 import (
@@ -43,7 +44,7 @@ type Guard struct {
 	probes singleflight.Group // by device
 
 	mu      sync.Mutex
-	overdue map[*call]bool
+	overdue map[*call]bool // calls that have passed their time limit and are still blocked
 }
 
 // call is one call on a path. device is set for a probe of a server; if a probe hangs, the whole device counts as hung.
@@ -63,6 +64,7 @@ func (g *Guard) Check(path string) error {
 		return err
 	}
 
+	// Concurrent checks of a device share one probe. Its error may name another caller's path, so it is replaced.
 	_, err, _ = g.probes.Do(device, func() (any, error) {
 		return nil, g.run(&call{path, device}, Limit, func(func()) error { probe(path); return nil })
 	})
@@ -94,7 +96,7 @@ func (g *Guard) run(c *call, limit time.Duration, fn func(alive func()) error) e
 		timer.Reset(limit)
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		delete(g.overdue, c) // the rest of the work may take hours
+		delete(g.overdue, c) // fn is making progress again, and must not count as hung for what may be hours
 	}
 	go func() {
 		err := fn(alive)

@@ -24,7 +24,7 @@ func hasServer(kind string) bool {
 type mountTable struct {
 	mu      sync.Mutex
 	file    *os.File
-	devices map[string]string
+	devices map[string]string // "major:minor" by mount point
 }
 
 // served maps the mount points that have a server to their devices. The map must not be modified. It is empty if /proc
@@ -50,6 +50,7 @@ func (t *mountTable) served() map[string]string {
 	return t.devices
 }
 
+// readServed parses a mountinfo file into the map that served returns. It returns nil on error.
 func readServed(f io.ReadSeeker) map[string]string {
 	if _, err := f.Seek(0, io.SeekStart); err != nil {
 		return nil
@@ -79,6 +80,7 @@ const maxLinks = 40
 // deviceOf returns the device of the innermost mount in served that a path leads through, or "". It stops following
 // symlinks at the first such mount, so that no server is contacted.
 func deviceOf(served map[string]string, path string) (device string) {
+	// at is the part of the path that is resolved so far. A symlink's target is put in front of the remaining names.
 	at, rest := "/", strings.Split(path, "/")
 	for links := 0; len(rest) > 0; {
 		next := filepath.Join(at, rest[0])

@@ -53,6 +53,8 @@ const (
 
 var errMalformed = errors.New("malformed fanotify event")
 
+// addEvents adds the events of one read from fanotify. Each event is a header that begins with the event's total
+// length, followed by at least one record.
 func (c Changes) addEvents(events []byte) error {
 	for len(events) > 0 {
 		if len(events) < unix.FAN_EVENT_METADATA_LEN || events[eventVersionAt] != unix.FANOTIFY_METADATA_VERSION {
@@ -75,9 +77,11 @@ func (c Changes) addEvents(events []byte) error {
 	return nil
 }
 
+// addRecords adds the records of one event, whose kinds of change are in mask. A record is a fixed header, a file
+// handle and, for some types, a name.
 func (c Changes) addRecords(mask uint64, records []byte) error {
 	for len(records) > 0 {
-		if len(records) < recordHandleAt {
+		if len(records) < recordHandleAt { // the handle follows the header, so its offset is the header's length
 			return errMalformed
 		}
 		size := int(binary.NativeEndian.Uint16(records[recordSizeAt:]))
@@ -88,10 +92,12 @@ func (c Changes) addRecords(mask uint64, records []byte) error {
 
 		id := idOf(records[recordHandleAt:handleEnd])
 		name := unix.ByteSliceToString(records[handleEnd:size])
+		// The first byte is the record's type. A DFID_NAME record has a directory's handle and a name in that
+		// directory, where "." is the directory itself. Any other record has the handle of the changed file.
 		isOwnHandle := records[0] != unix.FAN_EVENT_INFO_TYPE_DFID_NAME || name == "."
 		if isOwnHandle {
 			c.Files[id] = true
-		} else if mask&entryEvents != 0 {
+		} else if mask&entryEvents != 0 { // the name was created, deleted or renamed
 			c.Entries[Entry{Dir: id, Name: name}] = true
 		}
 		records = records[size:]

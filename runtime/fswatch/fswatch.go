@@ -112,6 +112,8 @@ func (w *Watcher) readQueue(buf []byte) error {
 		if len(w.changes.Files)+len(w.changes.Entries) > maxChanges {
 			return ErrOverflow
 		}
+		// The kernel returns only whole events, so even a long queue may not fill buf exactly. An event is far smaller
+		// than half of buf.
 		if n < len(buf)/2 {
 			return nil
 		}

@@ -43,7 +43,7 @@ type Build struct {
 	Session string
 	// ContextInSession says that the builder reads the context and the Dockerfile through Session.
 	ContextInSession bool
-	// Trace, if set, gets the progress in place of text: each call a StatusResponse of BuildKit's, as protobuf.
+	// Trace, if set, gets the progress in place of text. Each call passes one BuildKit StatusResponse, as protobuf.
 	Trace func(status []byte)
 }
 
@@ -61,7 +61,8 @@ type CachePrune struct {
 	All     bool          // also BuildKit's internal records
 	Filters []string      // in containerd's syntax; a record must match all
 	Unused  time.Duration // spares what was used more recently
-	// Deleting stops at Reserved, or once the cache is within MaxUsed and the disk has MinFree.
+	// Deleting stops when the cache has shrunk to Reserved, or once the cache is within MaxUsed and the disk has
+	// MinFree bytes free.
 	Reserved, MaxUsed, MinFree int64
 }
 

@@ -67,7 +67,7 @@ func solve(ctx context.Context, c *client.Client, opt client.SolveOpt, own gatew
 	} else {
 		res, err = c.Solve(ctx, nil, opt, steps)
 	}
-	_ = g.Wait()
+	_ = g.Wait() // a failure to display the progress does not fail the build
 	if err != nil {
 		return "", err
 	}
@@ -114,6 +114,7 @@ func solveInSession(ctx context.Context, c *client.Client, opt client.SolveOpt, 
 // build has only one session, so an outer build reads the upload and stays open during the real build. This works
 // because concurrent builds share their steps.
 func solveUploadInSession(ctx context.Context, c *client.Client, opt client.SolveOpt, o image.Build) (id string, err error) {
+	// Prepare makes BuildKit read and unpack the upload before this function is called.
 	hold := contexts.Prepare(func(ctx context.Context, _ gateway.Client) (_ *gateway.Result, err error) {
 		id, err = solveInSession(ctx, c, opt, o)
 		return gateway.NewResult(), err
@@ -123,6 +124,7 @@ func solveUploadInSession(ctx context.Context, c *client.Client, opt client.Solv
 	return id, err
 }
 
+// trace sends progress messages to the client as protobuf. o.Trace must be set.
 func trace(o image.Build, steps ...*controlapi.StatusResponse) {
 	for _, s := range steps {
 		if message, err := s.MarshalVT(); err == nil {

@@ -32,12 +32,13 @@ const idleTime = 5 * time.Minute
 type Config struct {
 	Log    *slog.Logger
 	Worker worker.Config
-	Host   worker.Host
+	Host   worker.Host // serves the worker's calls back into the daemon, such as image pulls
 	// Runtime returns the OCI runtime for Worker. It may be installed while the daemon runs.
 	Runtime func() (string, error)
 }
 
-// Builtin is the BuildKit that is linked into the daemon. It costs nothing until it is used.
+// Builtin is the BuildKit that is linked into the daemon. It runs in a child process, the worker, which is started on
+// first use and stopped when it is idle.
 type Builtin struct {
 	cfg     Config
 	worker  *onDemand
@@ -103,8 +104,11 @@ func (b *Builtin) Build(ctx context.Context, o image.Build, tar io.Reader, p ima
 	opt.Exports = []client.ExportEntry{{Type: frontend.Exporter, Attrs: map[string]string{"name": strings.Join(o.Tags, ",")}}}
 
 	switch {
+	// A build has only one session, and an uploaded context needs a session that the daemon opens. Without an upload,
+	// the build can use the client's session.
 	case o.ContextInSession, o.Session != "" && o.Remote != "":
 		id, err = solveInSession(ctx, c, opt, o)
+	// The context is uploaded, but registry credentials can come only from the client's session.
 	case o.Session != "" && len(o.Auth) == 0:
 		id, err = solveUploadInSession(ctx, c, opt, o)
 	default:
@@ -157,6 +161,7 @@ func (b *Builtin) Prune(ctx context.Context, o image.CachePrune) (report build.C
 	}
 
 	c, err := b.client(ctx)
+	// errBroken means that the worker exited during its start. Without its databases it starts with an empty cache.
 	if errors.Is(err, errBroken) && !o.Spares() {
 		if err = b.worker.unlessRunning(func() error { return os.RemoveAll(b.cfg.Worker.Databases()) }); err == nil {
 			c, err = b.client(ctx)
@@ -208,6 +213,7 @@ func (b *Builtin) Shrink(ctx context.Context, freeBytes uint64) (deleted bool, e
 	}
 
 	left, err := b.Cache(ctx)
+	// An open connection may belong to a build that is about to add to the cache.
 	b.isEmpty.Store(err == nil && len(left) == 0 && !b.worker.isInUse())
 	return len(report.CachesDeleted) > 0, err
 }

@@ -25,7 +25,7 @@ import (
 // errBroken marks a worker that ended before it served.
 var errBroken = errdefs.ErrUnavailable.WithMessage("if the build cache is damaged, `minictl builder prune` discards it")
 
-// child is the worker's process.
+// child is the process of the worker, which is this program executed again to serve BuildKit's API.
 type child struct {
 	socket string
 	kill   context.CancelFunc
@@ -74,7 +74,7 @@ func (c *child) stop() {
 func runChild(ctx context.Context, cfg Config, ready chan<- struct{}) error {
 	defer CleanUp()
 
-	_ = os.Remove(cfg.Worker.HostSocket()) // a killed daemon's
+	_ = os.Remove(cfg.Worker.HostSocket()) // a killed daemon may have left the socket
 	if err := os.MkdirAll(cfg.Worker.State, 0o700); err != nil {
 		return err
 	}
@@ -94,6 +94,7 @@ func runChild(ctx context.Context, cfg Config, ready chan<- struct{}) error {
 		return err
 	}
 
+	// The worker prints one line: worker.Ready, or the reason why it cannot start.
 	line, _ := bufio.NewReader(out).ReadString('\n') // empty if it has crashed
 	if line = strings.TrimSpace(line); line != worker.Ready {
 		exit := cmd.Wait()
@@ -109,7 +110,9 @@ func runChild(ctx context.Context, cfg Config, ready chan<- struct{}) error {
 	return nil
 }
 
-// execWorker starts the process as package worker describes it, and returns its standard output.
+// execWorker starts the worker in new PID and mount namespaces, and returns its standard output. The worker inherits
+// the daemon's root directory, through which it sees the daemon's later mounts. It reads cfg from its standard input
+// and exits when that pipe closes, so the pipe is left open.
 func execWorker(ctx context.Context, cfg worker.Config, log io.Writer) (*exec.Cmd, io.Reader, error) {
 	root, err := os.Open("/")
 	if err != nil {
@@ -159,7 +162,7 @@ func (l *childLog) Write(b []byte) (int, error) {
 // CleanUp removes the cgroups of RUN steps, the only resources that outlast a worker. The cgroups of another daemon's
 // running steps stay, because rmdir fails on a cgroup with processes.
 func CleanUp() {
-	for _, below := range []string{"/*/*", "/*", ""} {
+	for _, below := range []string{"/*/*", "/*", ""} { // children before their parents
 		for _, hierarchy := range []string{"/sys/fs/cgroup", "/sys/fs/cgroup/*"} { // v2, v1
 			dirs, _ := filepath.Glob(hierarchy + worker.CgroupParent + below) // the pattern is well formed
 			for _, dir := range dirs {

@@ -78,6 +78,7 @@ func (b *External) Build(ctx context.Context, o image.Build, tar io.Reader, p im
 		loaded <- err
 	}()
 
+	// Prepare unpacks the build context. withImages then runs the Dockerfile with the local images available to FROM.
 	id, err = solve(ctx, c, opt, contexts.Prepare(withImages(here)), o, p)
 	pw.CloseWithError(err)
 
@@ -94,6 +95,7 @@ func (b *External) Build(ctx context.Context, o image.Build, tar io.Reader, p im
 }
 
 // offered returns the local images that a build may use as base images. If two have the same name, the later wins.
+// o.Bases pins tags to particular local images, which are offered even with --pull.
 func (b *External) offered(ctx context.Context, o image.Build) ([]image.Image, error) {
 	if o.Pull && len(o.Bases) == 0 {
 		return nil, nil

@@ -18,7 +18,7 @@ type process interface {
 
 // onDemand runs one process while there are connections to it, and for a while after.
 type onDemand struct {
-	idle  time.Duration
+	idle  time.Duration // how long the process keeps running without a connection
 	start func(context.Context) (process, error)
 
 	// sem is the lock for the fields below. It is a channel, so that a client can stop waiting during a slow start.
@@ -141,6 +141,7 @@ func (d *onDemand) close() {
 	d.stop()
 }
 
+// countedConn is a connection that counts in onDemand.open until it is closed.
 type countedConn struct {
 	net.Conn
 	release func()

@@ -20,7 +20,8 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// withImages calls an external BuildKit's frontend, and offers it the local images.
+// withImages calls an external BuildKit's frontend, and offers it the local images as named contexts, the mechanism
+// behind docker build --build-context.
 func withImages(here []image.Image) gateway.BuildFunc {
 	return func(ctx context.Context, c gateway.Client) (*gateway.Result, error) {
 		ui, err := dockerui.NewClient(c)

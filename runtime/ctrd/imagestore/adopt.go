@@ -14,7 +14,7 @@ import (
 // Adopt makes an image of a manifest that the builder has written into another containerd namespace, and returns its ID.
 // The names are normalized; without any the image is dangling.
 func (s *Store) Adopt(ctx context.Context, namespace string, target ocispec.Descriptor, names []string) (id string, err error) {
-	ctx, release, err := s.lease(ctx)
+	ctx, release, err := s.lease(ctx) // keeps the blobs from garbage collection until the image has a name
 	if err != nil {
 		return "", fmt.Errorf("store image: %w", err)
 	}
@@ -25,7 +25,7 @@ func (s *Store) Adopt(ctx context.Context, namespace string, target ocispec.Desc
 		if err := s.shareImage(ctx, elsewhere{s.client.ContentStore(), namespace}, target); err != nil {
 			return err
 		}
-		id, err = s.assemble(ctx, target, layerHooks{})
+		id, err = s.assemble(ctx, target, layerHooks{}) // unpacks the layers
 		return err
 	})
 	if err != nil {
@@ -43,6 +43,7 @@ func (s *Store) Adopt(ctx context.Context, namespace string, target ocispec.Desc
 	return id, nil
 }
 
+// shareImage makes an image's layers, configuration and manifest available in the store's namespace.
 func (s *Store) shareImage(ctx context.Context, from content.Provider, target ocispec.Descriptor) error {
 	var m ocispec.Manifest
 	if err := readJSON(ctx, from, target, &m); err != nil {

@@ -23,8 +23,8 @@ import (
 )
 
 // These labels are set on a layer's snapshot once its files are complete and synced. They hold the layer's directory,
-// and the result of tally at that time. A layer without the labels was unpacked by a version that did not sync, and a
-// power cut may have emptied its files.
+// and the result of tally at that time. A layer without the labels was unpacked by a version of minictl that did not
+// sync, and a power cut may have emptied its files.
 const (
 	labelDir   = "minictl/dir"
 	labelTally = "minictl/tally"
@@ -35,7 +35,8 @@ func (s *Store) apply(ctx context.Context, blob ocispec.Descriptor, diffs []dige
 	sn := s.client.SnapshotService(s.snapshotter)
 	name, top := chainID(diffs), len(diffs)-1
 
-	// An existing layer may belong only to an image that is being removed, so the layer is leased before it is checked.
+	// An existing layer may belong only to an image that is being removed, so a containerd lease protects the layer
+	// from garbage collection before it is checked.
 	if err := s.leaseLayer(ctx, name); err != nil {
 		return false, err
 	}
@@ -58,7 +59,7 @@ func (s *Store) apply(ctx context.Context, blob ocispec.Descriptor, diffs []dige
 		return false, fmt.Errorf("its contents have the digest %s, and the image's configuration says %s", got.Digest, diffs[top])
 	}
 
-	fresh := topDir(mounts)
+	fresh := topDir(mounts) // the directory with the files that were just unpacked
 	if err := sn.Commit(ctx, name, key, snapshots.WithLabels(integrityLabels(fresh))); !errdefs.IsAlreadyExists(err) {
 		return false, err
 	}

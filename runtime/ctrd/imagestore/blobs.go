@@ -17,7 +17,7 @@ import (
 // Blobs returns the content store for readers that do not set a containerd namespace.
 func (s *Store) Blobs() content.Store { return blobStore{s.client.ContentStore(), s} }
 
-// blobStore overrides the namespace of every read: the caller's own belongs to another store.
+// blobStore reads in the containerd namespace of owner, whichever namespace the caller's context names.
 type blobStore struct {
 	content.Store
 	owner *Store
@@ -50,6 +50,7 @@ func (s *Store) writeStream(ctx context.Context, mediaType string, in io.Reader)
 	}
 
 	d := ocispec.Descriptor{MediaType: mediaType, Digest: w.Digest(), Size: n}
+	// Blobs are stored by digest, so one that exists already has the same bytes.
 	if err := w.Commit(ctx, n, d.Digest); err != nil && !errdefs.IsAlreadyExists(err) {
 		return d, fmt.Errorf("store layer: %w", err)
 	}

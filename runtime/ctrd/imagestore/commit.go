@@ -26,7 +26,8 @@ type CommitOptions struct {
 	Config dockerspec.DockerOCIImageConfig
 }
 
-// LayerWriter stores a layer's blob under the lease in ctx. It returns the blob and the digest of its plain contents.
+// LayerWriter stores a layer's blob under the containerd lease in ctx, which keeps the blob from garbage collection
+// until the image has a name. It returns the blob and the digest of its plain contents.
 type LayerWriter func(ctx context.Context) (layer ocispec.Descriptor, diffID digest.Digest, err error)
 
 // CommitLayer creates an image from imageID plus the layer that write stores, and returns the new ID.
@@ -83,7 +84,8 @@ func (s *Store) parent(ctx context.Context, target ocispec.Descriptor) (m ocispe
 	return m, c, nil
 }
 
-// createImage writes the configuration and manifest, unpacks the new layers and names the image.
+// createImage writes the configuration and manifest, unpacks the new layers and names the image. base is the digest of
+// the parent image's manifest.
 func (s *Store) createImage(
 	ctx context.Context, name string, base digest.Digest, layers []ocispec.Descriptor, c dockerspec.DockerOCIImage,
 ) (string, error) {

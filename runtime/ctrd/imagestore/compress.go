@@ -22,6 +22,7 @@ func decompress(ctx context.Context, in io.Reader) (io.ReadCloser, error) {
 		return nil, fmt.Errorf("the archive is empty: %w: %w", err, errdefs.ErrInvalidArgument)
 	}
 	out, err := compression.Open(ctx, b)
+	// NotImplemented means that this host cannot decompress the format, which is not the archive's fault.
 	if err != nil && !errdefs.IsNotImplemented(err) {
 		err = fmt.Errorf("%w: %w", err, errdefs.ErrInvalidArgument)
 	}
@@ -61,7 +62,7 @@ func unsupportedCompression(ctx context.Context, cs content.Provider, l ocispec.
 		return ""
 	}
 	defer ra.Close()
-	head := make([]byte, 8)
+	head := make([]byte, 8) // enough for the formats' magic numbers
 	n, _ := ra.ReadAt(head, 0)
 	if f := compression.Format(head[:n]); f == "xz" || f == "bzip2" {
 		return f

@@ -12,21 +12,23 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// Dates order the images of a tag across hosts. They form a Lamport clock that follows the wall clock where possible:
-// setting a tag gives it a date after all dates known for that tag. Dates never move back, so a wrong clock cannot
+// Hosts may have different images under one tag. A tag's date, the time at which it was set, decides which image is the
+// newest. The dates form a Lamport clock that follows the wall clock where possible: setting a tag gives it a date
+// after all dates known for that tag, even if that lies in the future. Dates never move back, so a wrong clock cannot
 // spoil a correct date.
 
 // labelStored on a manifest holds a date of the image that was ahead of this host's clock; see keepDate.
 const labelStored = "minictl/stored"
 
-// Elsewhere returns the latest date that others know for a tag, or zero. made is set unless the image comes from a registry.
+// Elsewhere returns the latest date that the rest of the cluster knows for a tag, or zero. made is true if the tag's
+// new image was built, loaded or tagged in the cluster, and false if it comes from a registry.
 type Elsewhere func(ctx context.Context, tag string, made bool) time.Time
 
 // DateAfter makes each new tag's date later than the date that known returns. Call it before the store is used.
 func (s *Store) DateAfter(known Elsewhere) { s.elsewhere = known }
 
 // knownElsewhere returns the latest date that other hosts know for a tag. It returns zero for a name that is not a tag
-// or is pending, and if labels already hold a date.
+// or is the temporary tag of a running deploy, and if labels already hold a date.
 func (s *Store) knownElsewhere(ctx context.Context, name string, labels map[string]string) time.Time {
 	if s.elsewhere == nil || labels[labelTagged] != "" || strings.Contains(name, "@") || image.IsPending(name) {
 		return time.Time{}
@@ -34,8 +36,9 @@ func (s *Store) knownElsewhere(ctx context.Context, name string, labels map[stri
 	return s.elsewhere(ctx, image.Familiar(name), labels[labelRepoDigest] == "")
 }
 
-// keepDate copies a record's date to its manifest if the date is ahead of the clock, so that the date outlives the
-// name. Otherwise an earlier tag would appear newer than the image.
+// keepDate copies the date of an image name (rec) to the image's manifest if the date is ahead of the clock, so that
+// the date outlives the name. Otherwise the image would be dated by when this host stored it, and a tag that was set
+// earlier, but also dated in the future, would appear newer than the image.
 func (s *Store) keepDate(ctx context.Context, rec record) error {
 	at, d := rec.tagged(), rec.Target.Digest
 	if !at.After(time.Now()) || !at.After(s.keptDate(ctx, d)) {

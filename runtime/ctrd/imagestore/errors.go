@@ -104,6 +104,7 @@ func pullError(name reference.Named, err error) error {
 		return fmt.Errorf("pull %s: no basic auth credentials", familiar)
 	case isAuthError(err):
 		return denied("pull", name, err, errdefs.ErrNotFound)
+	// The image exists, but not for the wanted platform. These errors have docker's text already.
 	case errdefs.IsNotFound(err) && strings.Contains(err.Error(), "matching manifest"),
 		errdefs.IsNotFound(err) && strings.Contains(err.Error(), "does not match the specified platform"):
 		return err
@@ -127,6 +128,7 @@ func withAdvice(host string, err error) error {
 	return err
 }
 
+// manifestUnknown returns docker's error for a missing tag or digest. The repetition is part of docker's text.
 func manifestUnknown(familiar string) error {
 	return fmt.Errorf("manifest for %s not found: manifest unknown: manifest unknown: %w", familiar, errdefs.ErrNotFound)
 }

@@ -19,7 +19,8 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// Import makes an image of one layer from a root file system's tar, plain or compressed. ref may be empty.
+// Import makes an image of one layer from a root file system's tar, plain or compressed. ref may be empty. changes are
+// the Dockerfile instructions of --change. Import returns the image's ID.
 func (s *Store) Import(
 	ctx context.Context, in io.Reader, ref string, changes []string, message, platform string, p image.Progress,
 ) (string, error) {
@@ -46,7 +47,7 @@ func (s *Store) Import(
 		return "", fmt.Errorf("import image: %w", err)
 	}
 
-	ctx, release, err := s.lease(ctx)
+	ctx, release, err := s.lease(ctx) // keeps the blobs from garbage collection until the image has a name
 	if err != nil {
 		return "", fmt.Errorf("import image: %w", err)
 	}

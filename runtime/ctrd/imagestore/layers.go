@@ -21,7 +21,7 @@ func (s *Store) Layers(ctx context.Context, img image.Image) ([]image.Layer, err
 	for i := range out {
 		out[i].Chain = chainID(img.Config.RootFS.DiffIDs[:i+1])
 		u, err := sn.Usage(s.ctx(ctx), out[i].Chain)
-		if err != nil && !errdefs.IsNotFound(err) {
+		if err != nil && !errdefs.IsNotFound(err) { // a layer that is not unpacked has size 0
 			return nil, fmt.Errorf("size of layer %s: %w", out[i].Chain, err)
 		}
 		out[i].Size = u.Size
@@ -126,6 +126,7 @@ func (s *Store) unpack(ctx context.Context, m ocispec.Manifest, diffs []digest.D
 		}
 	}
 
+	// This label makes containerd keep the unpacked layers for as long as the image's configuration exists.
 	key := "containerd.io/gc.ref.snapshot." + s.snapshotter
 	info := content.Info{Digest: m.Config.Digest, Labels: map[string]string{key: chainID(diffs)}}
 	if _, err := s.client.ContentStore().Update(ctx, info, "labels."+key); err != nil {

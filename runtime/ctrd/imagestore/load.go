@@ -19,7 +19,7 @@ import (
 // Load loads the images of a docker save or OCI layout archive, which may be compressed. An empty platform selects the
 // best match for this host. It returns the names of the loaded images, or the IDs of unnamed ones, even on error.
 func (s *Store) Load(ctx context.Context, in io.Reader, platform string, p image.Progress) (loaded []string, err error) {
-	match := anyOf()
+	match := anyOf() // accepts every platform, and prefers this host's
 	if platform != "" {
 		want, err := platforms.Parse(platform)
 		if err != nil {
@@ -28,7 +28,7 @@ func (s *Store) Load(ctx context.Context, in io.Reader, platform string, p image
 		match = platforms.Only(want)
 	}
 
-	ctx, release, err := s.lease(ctx)
+	ctx, release, err := s.lease(ctx) // keeps the blobs from garbage collection until the images have names
 	if err != nil {
 		return nil, fmt.Errorf("load images: %w", err)
 	}
@@ -55,7 +55,7 @@ func (s *Store) load(ctx context.Context, in io.Reader, match platforms.MatchCom
 		return nil, fmt.Errorf("read index: %w: %w", err, errdefs.ErrInvalidArgument)
 	}
 
-	for _, entries := range byName(idx.Manifests) {
+	for _, entries := range byName(idx.Manifests) { // each group is one image, with an entry for each platform
 		ref, err := s.loadOne(ctx, entries, match, p)
 		if err != nil {
 			return loaded, err
@@ -86,6 +86,7 @@ func (s *Store) ingestArchive(ctx context.Context, in io.Reader) (ocispec.Descri
 	}()
 
 	index, err := archive.ImportIndex(ctx, s.client.ContentStore(), pr)
+	// Unblock the goroutine if the import has stopped reading. Its error counts only if it has rejected the archive.
 	pr.CloseWithError(errors.New("the archive was read only in part"))
 	if refused := <-checked; refused != nil && errdefs.IsInvalidArgument(refused) {
 		return index, refused

@@ -13,16 +13,17 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// A managed record is an image name that the host creates and removes for services, without a user's command. A user's
-// image therefore never depends on a managed record.
+// A record is containerd's entry for one name of an image. A managed record is a name that the host creates and removes
+// for services, without a user's command. A user's image therefore never depends on a managed record.
 const (
-	labelManaged  = "minictl/managed"  // see image.Name
-	labelStack    = "minictl/stack"    // likewise
-	labelPrepared = "minictl/prepared" // likewise
+	labelManaged  = "minictl/managed"  // set on every managed record
+	labelStack    = "minictl/stack"    // the stack whose currently deployed version uses this tag
+	labelPrepared = "minictl/prepared" // made ahead of its service, as by compose build; kept until it is needed
 )
 
 func (r record) managed() bool { return r.Labels[labelManaged] != "" }
 
+// name converts the record. Digests holds the manifest's digest, followed by the registry's if that differs.
 func (r record) name() image.Name {
 	n := image.Name{
 		Ref: image.Familiar(r.Name), ID: r.id, Digests: []digest.Digest{r.Target.Digest}, Tagged: r.tagged(),
@@ -34,7 +35,8 @@ func (r record) name() image.Name {
 	return n
 }
 
-// Names returns the names of all images, or none if no name is managed. That is quick to find out.
+// Names returns the names of all images, for the cleanup of managed names. If no name is managed, it returns none, and
+// saves reading every image.
 func (s *Store) Names(ctx context.Context) (names []image.Name, _ error) {
 	ctx = s.ctx(ctx)
 	if managed, err := s.client.ImageService().List(ctx, fmt.Sprintf("labels.%q", labelManaged)); err != nil || len(managed) == 0 {
@@ -48,7 +50,8 @@ func (s *Store) Names(ctx context.Context) (names []image.Name, _ error) {
 	return names, err
 }
 
-// SetReleaseTag gives a release's image its tag, as a managed name.
+// SetReleaseTag points a tag at the image that a stack's current release (its deployed version) uses. t.Ref has the
+// form NAME:TAG@DIGEST. The tag is set as a managed name, and the image also gets a managed name by digest.
 func (s *Store) SetReleaseTag(ctx context.Context, t image.ReleaseTag) error {
 	ctx = image.Manage(s.ctx(ctx))
 	name, err := image.ParseName(image.TagOf(t.Ref))
@@ -74,16 +77,17 @@ func (s *Store) SetReleaseTag(ctx context.Context, t image.ReleaseTag) error {
 
 	// All hosts give the tag the same date, so that no host appears to have a newer image.
 	labels := map[string]string{labelStack: t.Stack, labelTagged: t.Since.Format(time.RFC3339Nano)}
-	if !t.Built {
+	if !t.Built { // only a pulled image has a registry digest
 		labels[labelRepoDigest] = pinned
 	}
 	_, err = s.setName(ctx, name.String(), recs[i].Target, labels)
 	return err
 }
 
-// SetStack sets the Stack of a managed name, which then is no longer Prepared.
+// SetStack records which stack uses a managed name, and removes labelPrepared.
 func (s *Store) SetStack(ctx context.Context, n image.Name, stack string) error {
 	return s.ifManaged(ctx, n, func(ctx context.Context, rec record) error {
+		// Without labelTagged, the time of this update would count as the time at which the tag was set.
 		rec.Labels[labelStack], rec.Labels[labelTagged] = stack, rec.tagged().Format(time.RFC3339Nano)
 		delete(rec.Labels, labelPrepared)
 		_, err := s.client.ImageService().Update(ctx, rec.Image, "labels")
@@ -109,8 +113,9 @@ type pendingDrop struct {
 
 // Drop drops a managed name, and with an image's last name the image, provided that isUnused returns true.
 //
-// From the call of isUnused until the name is gone, Image waits before it returns that image. So a deploy that reserves an image
-// and then finds it can rely on the image: either isUnused sees the reservation, or Image sees the removal.
+// From the call of isUnused until the name is gone, Image waits before it returns that image. So a deploy that reserves
+// an image (records in the cluster that it needs the image) and then finds it can rely on the image: either isUnused
+// sees the reservation, or Image sees the removal.
 func (s *Store) Drop(ctx context.Context, n image.Name, isUnused func() (bool, error)) (dropped bool, err error) {
 	s.dropping.Lock()
 	defer s.dropping.Unlock()
@@ -153,7 +158,8 @@ func (s *Store) ifManaged(ctx context.Context, n image.Name, do func(context.Con
 	return nil
 }
 
-// byDigest returns the normalized name by which a service would be pinned to the record's image.
+// byDigest returns the normalized repository@digest by which a service would refer to the record's image. It prefers
+// the registry's digest to the manifest's.
 func (r record) byDigest() string {
 	d := r.name().Digests
 	name, _ := image.Normalize(image.Repository(r.Name) + "@" + d[len(d)-1].String()) // made of a record's own name

@@ -20,11 +20,13 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// labelIndex on a manifest, followed by a digest, protects an index that it was pulled through. A host that requests the image by
-// the index's digest needs the index to verify the manifest. There are several if only another platform's part has changed.
+// labelIndex, followed by an index's digest, is a label on a manifest. It keeps the multi-platform index that the
+// manifest was pulled through from garbage collection. A host that requests the image by the index's digest needs the
+// index to verify the manifest. A manifest has several such labels if the index has changed only for another platform.
 const labelIndex = "containerd.io/gc.ref.content.index."
 
-// Offer resolves a name or digest for another host. For a missing image it returns docker's error.
+// Offer describes the local image with a name or digest to another host, which may then download it. For a missing
+// image it returns docker's error.
 func (s *Store) Offer(ctx context.Context, ref string) (image.Offer, error) {
 	ctx = s.ctx(ctx)
 	name, err := image.ParseName(ref)
@@ -50,10 +52,13 @@ func (s *Store) Offer(ctx context.Context, ref string) (image.Offer, error) {
 		}
 
 		o, err := s.offerOf(ctx, root)
+		// An image that was tagged with a date ahead of this host's clock reports that later date, so that hosts agree
+		// on which image is newer.
 		if kept := s.keptDate(ctx, rec.Target.Digest); kept.After(o.Stored) {
 			o.Stored = kept
 		}
 		if !byDigest {
+			// A tag without a registry digest was built, loaded or set in the cluster.
 			o.Tagged, o.Local = rec.tagged(), rec.Labels[labelRepoDigest] == ""
 		}
 		return o, err
@@ -152,6 +157,7 @@ func (s *Store) PullFrom(ctx context.Context, ref string, from image.Source, p i
 		if d, ok := pl.name.(reference.Digested); ok && d.Digest() != from.Root.Digest {
 			return fmt.Errorf("%s offers %s: %w", from.Name, from.Root.Digest, errdefs.ErrFailedPrecondition)
 		}
+		// The copy keeps the source's date, or else an old image would appear to be the cluster's newest.
 		pl.local, pl.tagged = from.Local, cmp.Or(from.Tagged, from.Stored)
 		pl.fetcher = remotes.FetcherFunc(func(ctx context.Context, d ocispec.Descriptor) (io.ReadCloser, error) {
 			return &remoteBlob{open: func(offset int64) (io.ReadCloser, error) {

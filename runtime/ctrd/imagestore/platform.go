@@ -15,7 +15,7 @@ import (
 
 // byName groups the entries of an archive's index into images. Entries with one name and a platform each are one image.
 func byName(entries []ocispec.Descriptor) (groups [][]ocispec.Descriptor) {
-	place := map[string]int{}
+	place := map[string]int{} // index in groups, by image name
 	for _, d := range slices.DeleteFunc(entries, isAttestation) {
 		if name := archiveName(d.Annotations); name != "" && d.Platform != nil {
 			if i, ok := place[name]; ok {

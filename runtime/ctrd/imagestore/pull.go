@@ -37,7 +37,8 @@ func (s *Store) Pull(ctx context.Context, ref, platform string, auth *image.Auth
 	return err
 }
 
-// pull is pullOnce, with a second attempt for a service's image that did not fit on the disk.
+// pull is pullOnce, with a second attempt for a service's image that did not fit on the disk. IsManaged tells that the
+// pull is for a service, and reclaim reports whether it has freed disk space.
 func (s *Store) pull(ctx context.Context, ref, platform string, p image.Progress, fetchImage func(context.Context, *pull) error) error {
 	err := s.pullOnce(ctx, ref, platform, p, fetchImage)
 	if image.IsNoSpace(err) && image.IsManaged(ctx) && s.reclaim != nil && s.reclaim(ctx) {
@@ -46,7 +47,8 @@ func (s *Store) pull(ctx context.Context, ref, platform string, p image.Progress
 	return err
 }
 
-// pullOnce sets up a lease and the disk space guard, then calls fetchImage.
+// pullOnce calls fetchImage, and cancels it before the disk is full. A containerd lease protects the downloads from
+// garbage collection. After a failure, the lease keeps any fetched layers for the next attempt.
 func (s *Store) pullOnce(ctx context.Context, ref, platform string, p image.Progress, fetchImage func(context.Context, *pull) error) error {
 	name, err := image.ParseName(ref)
 	if err != nil {
@@ -85,11 +87,12 @@ type pull struct {
 	match   platforms.MatchComparer
 	want    ocispec.Platform
 	fetcher remotes.Fetcher
-	local   bool      // the tag is a member's own, which no registry knows
-	tagged  time.Time // when a member set the tag
+	local   bool      // the tag comes from another host of the cluster, and no registry knows it
+	tagged  time.Time // when that host set the tag; zero in a pull from a registry
 	fetched bool      // whether there may be layers worth keeping
 }
 
+// run resolves the name at its registry, and fetches the image from there.
 func (p *pull) run(ctx context.Context, auth *image.Auth) error {
 	resolver := p.store.resolver(p.name, auth)
 	resolved, root, err := resolver.Resolve(ctx, p.name.String())
@@ -110,12 +113,13 @@ func (p *pull) fetchImage(ctx context.Context, root ocispec.Descriptor) error {
 		return err
 	}
 
-	before, _ := p.store.Image(ctx, p.name.String())
+	before, _ := p.store.Image(ctx, p.name.String()) // zero if the image is new; only selects the last status line
 	id, err := p.layers(ctx, target)
 	if err != nil {
 		return err
 	}
 
+	// Another host that asks for the image by the index's digest needs the index too.
 	if err := p.store.keepIndex(ctx, root, target); err != nil {
 		return err
 	}
@@ -264,7 +268,7 @@ func (p *pull) layers(ctx context.Context, target ocispec.Descriptor) (string, e
 // layer downloads a layer, or adds a stored one to the pull's lease. It reports whether the layer was stored already.
 func (p *pull) layer(ctx context.Context, l ocispec.Descriptor) (had bool, err error) {
 	short := image.ShortID(l.Digest.String())
-	asked := false
+	asked := false // FetchHandler calls the fetcher only for a blob that is not stored
 	counted := remotes.FetcherFunc(func(ctx context.Context, d ocispec.Descriptor) (io.ReadCloser, error) {
 		asked = true
 		rc, err := p.fetcher.Fetch(ctx, d)

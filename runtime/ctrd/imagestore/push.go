@@ -79,6 +79,7 @@ func (s *Store) pushOne(ctx context.Context, rec record, auth *image.Auth, out i
 		return err
 	}
 
+	// Keep the blobs from garbage collection, in case the image is removed during the push.
 	if err := s.leaseImage(ctx, rec.Target); err != nil {
 		return fmt.Errorf("push %s: %w", image.Familiar(rec.Name), err)
 	}
@@ -95,6 +96,7 @@ func (s *Store) pushOne(ctx context.Context, rec record, auth *image.Auth, out i
 	}
 
 	out.Status(fmt.Sprintf("%s: digest: %s size: %d", tagOf(name), target.Digest, target.Size), "", 0, 0)
+	// Record the digest by which the registry now knows the image. It is shown in RepoDigests.
 	known := reference.TrimNamed(name).String() + "@" + target.Digest.String()
 	_, err = s.client.ImageService().Update(ctx,
 		images.Image{Name: rec.Name, Target: rec.Target, Labels: map[string]string{labelRepoDigest: known}}, "labels."+labelRepoDigest)

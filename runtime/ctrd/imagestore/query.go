@@ -20,15 +20,15 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// Login checks credentials against a registry. It returns errdefs.ErrUnauthenticated if they are rejected. A non-empty
-// token replaces the password in later requests.
+// Login checks credentials against a registry. It returns errdefs.ErrUnauthenticated if they are rejected. The returned
+// token is always empty at present. A non-empty token would replace the password in later requests.
 func (s *Store) Login(ctx context.Context, auth image.Auth) (token string, err error) {
 	host := image.RegistryHost(auth.ServerAddress)
 	h, err := s.registryHost(host, &auth)
 	if err != nil {
 		return "", err
 	}
-	if h.Authorizer == nil {
+	if h.Authorizer == nil { // auth holds a ready-made bearer token
 		return "", errdefs.ErrInvalidArgument.WithMessage("a registry token is not a login: give a user name and a password")
 	}
 
@@ -104,7 +104,8 @@ func getBuffered(ctx context.Context, h docker.RegistryHost, url string) (*http.
 	return resp, err
 }
 
-// Distribution resolves ref at its registry without storing anything.
+// Distribution resolves ref at its registry without storing anything. It returns the manifest or index, and its
+// platforms.
 func (s *Store) Distribution(ctx context.Context, ref string, auth *image.Auth) (ocispec.Descriptor, []ocispec.Platform, error) {
 	name, err := image.ParseName(ref)
 	if err != nil {
@@ -144,6 +145,7 @@ func (s *Store) fetchStored(ctx context.Context, d ocispec.Descriptor) (io.ReadC
 	return s.Blob(ctx, d.Digest, 0)
 }
 
+// distributionError is pullError, except that refused access is reported as unauthenticated instead of not found.
 func distributionError(name reference.Named, err error) error {
 	if isAuthError(err) {
 		text, custom := registryMessage(err)

@@ -41,7 +41,8 @@ func (anyPlatform) Match(ocispec.Platform) bool { return true }
 
 func anyOf() platforms.MatchComparer { return anyPlatform{platforms.Default()} }
 
-// record is one name together with the image it names.
+// record is one name together with the image it names. A record is managed if the host has created it for a service,
+// and will remove it when nothing needs it. All other records are a user's.
 type record struct {
 	images.Image
 	id string // digest of the image's configuration
@@ -84,6 +85,7 @@ func (s *Store) records(ctx context.Context) ([]record, map[string]image.Image, 
 		byID[img.ID] = named(img, rec)
 	}
 
+	// An image's parent is the local image whose manifest it names as its base.
 	for id, img := range byID {
 		if base := byTarget[img.Base]; base.ID != id {
 			img.Parent = base.ID
@@ -93,8 +95,8 @@ func (s *Store) records(ctx context.Context) ([]record, map[string]image.Image, 
 	return out, byID, nil
 }
 
-// foreignDigest reports whether a record's registry digest is known to be another image's. Earlier releases kept it when
-// a tag moved.
+// foreignDigest reports whether a record's registry digest is known to be another image's. Earlier versions of minictl
+// kept the digest when a tag moved.
 func (s *Store) foreignDigest(ctx context.Context, rec images.Image) bool {
 	_, d, _ := strings.Cut(rec.Labels[labelRepoDigest], "@")
 	if d == "" || d == rec.Target.Digest.String() {
@@ -105,6 +107,7 @@ func (s *Store) foreignDigest(ctx context.Context, rec images.Image) bool {
 	if err := readJSON(ctx, s.client.ContentStore(), ocispec.Descriptor{Digest: digest.Digest(d)}, &index); err != nil {
 		return false
 	}
+	// A nested index is not searched, and is assumed to contain the manifest.
 	return !slices.ContainsFunc(index.Manifests, func(m ocispec.Descriptor) bool {
 		return m.Digest == rec.Target.Digest || images.IsIndexType(m.MediaType)
 	})
@@ -215,7 +218,8 @@ func newestFirst(byID map[string]image.Image) []image.Image {
 // Image finds an image by name, name:tag, name@digest, ID or ID prefix. For a missing image it returns
 // errdefs.ErrNotFound with docker's text.
 func (s *Store) Image(ctx context.Context, ref string) (image.Image, error) {
-	// This is read first, because a Drop that ends during the search may remove what the search has found.
+	// Drop removes an unused managed name, and perhaps its image. The running Drop is read first, because one that ends
+	// during the search may remove what the search has found.
 	drop := s.pendingDrop.Load()
 
 	img, err := s.findImage(ctx, ref)
@@ -223,7 +227,8 @@ func (s *Store) Image(ctx context.Context, ref string) (image.Image, error) {
 		return img, err
 	}
 
-	// The Drop may have found the image unused before the caller reserved it.
+	// The Drop may have found the image unused before the caller, a deploy, recorded that it needs the image. Wait to
+	// see whether the image survives.
 	select {
 	case <-drop.done:
 		return s.findImage(ctx, ref)
@@ -277,10 +282,11 @@ func (s *Store) Tag(ctx context.Context, ref, target string) error {
 }
 
 // setName points name at target and returns the ID of the image that had the name before, if any. An image that loses
-// its last name is kept as dangling. Without labels, a name that has this target already keeps its own.
+// its last name is kept as dangling. If labels is nil, a name that has this target already keeps its registry digest.
 func (s *Store) setName(
 	ctx context.Context, name string, target ocispec.Descriptor, labels map[string]string,
 ) (displaced string, err error) {
+	// This is the latest date at which the tag was set in the rest of the cluster. Finding it may ask other hosts.
 	elsewhere := s.knownElsewhere(ctx, name, labels)
 
 	s.naming.Lock()
@@ -307,7 +313,8 @@ func (s *Store) setName(
 	}
 
 	// A pull for a service does not turn a user's name into a managed name. compose build does so on purpose, by
-	// tagging the image again, because a builder cannot mark a name as managed.
+	// tagging the image again, because a builder cannot mark a name as managed. That case is recognized by nil labels,
+	// which Tag passes, and by IsPrepared: the name is made ahead of the service that will use it.
 	isHandedOver := labels == nil && image.IsPrepared(ctx)
 	staysUsers := same && !old.managed() && !isHandedOver
 
@@ -315,6 +322,7 @@ func (s *Store) setName(
 	if labels == nil && same {
 		labels = map[string]string{labelRepoDigest: old.Labels[labelRepoDigest]}
 	}
+	// The name must be dated after all its earlier dates. That takes a label only if one of them is ahead of the clock.
 	now := time.Now()
 	if at := image.After(now, old.tagged(), elsewhere); at.After(now) {
 		rec.Labels[labelTagged] = at.Format(time.RFC3339Nano)
@@ -323,6 +331,7 @@ func (s *Store) setName(
 	if err := s.keepDate(ctx, rec); err != nil {
 		return "", err
 	}
+	// A pending name is the temporary tag of a running deploy. IsManaged means that the request is made for a service.
 	if image.IsPending(name) || image.IsManaged(ctx) && !staysUsers {
 		rec.Labels[labelManaged] = "true"
 		if image.IsPrepared(ctx) {
@@ -337,6 +346,7 @@ func (s *Store) setName(
 	if err != nil {
 		return "", fmt.Errorf("name image %s: %w", name, err)
 	}
+	// The host may remove a managed name at any time, so a user's dangling record has to stay.
 	if rec.managed() {
 		return displaced, nil
 	}
@@ -400,6 +410,8 @@ func (s *Store) RemoveImage(ctx context.Context, ref string, force bool, inUse f
 		}
 	}
 
+	// An image that loses all its names but is not to be deleted needs a dangling record, or containerd would collect
+	// it. keepDangling is shown only one record, so that it does not count the other names that are about to go.
 	stays := func(rec record) bool { return !slices.Contains(plan.Untag, image.Familiar(rec.Name)) }
 	if !plan.Delete && !slices.ContainsFunc(mine, stays) {
 		if err := s.keepDangling(ctx, mine[:1], mine[0], nil); err != nil {

@@ -20,7 +20,8 @@ import (
 )
 
 const (
-	// labelPull on a lease names the image whose pull it protects.
+	// labelPull on a containerd lease names the image that is being pulled. The lease keeps the pull's downloads from
+	// garbage collection.
 	labelPull = "minictl/pull"
 	// pullRetention is how long the layers of a failed pull are kept for the next attempt.
 	pullRetention = 24 * time.Hour
@@ -74,7 +75,7 @@ func (s *Store) leasePull(ctx context.Context, name string) (context.Context, fu
 	return leases.WithLease(ctx, l.ID), func(succeeded, fetched bool) {
 		ctx := context.WithoutCancel(ctx)
 		s.pulls.end(id)
-		defer s.released()
+		defer s.released() // reports that there may be garbage to collect
 
 		var err error
 		switch {

@@ -34,6 +34,7 @@ func (s *Store) Save(ctx context.Context, refs []string, w io.Writer) error {
 			return err
 		}
 		for _, e := range exports {
+			// Keep the blobs from garbage collection, in case the image is removed during the export.
 			if err := s.leaseImage(ctx, e.manifest); err != nil {
 				return fmt.Errorf("save %s: %w", ref, err)
 			}
@@ -55,7 +56,7 @@ type export struct {
 
 // exportsOf returns the manifests and names to export for one reference.
 func exportsOf(recs []record, all []image.Image, ref string) ([]export, error) {
-	if names := image.Tags(all, ref); len(names) > 0 {
+	if names := image.Tags(all, ref); len(names) > 0 { // ref is a repository without a tag
 		var out []export
 		for _, rec := range recs {
 			if _, ok := names[image.Familiar(rec.Name)]; ok {
@@ -73,8 +74,8 @@ func exportsOf(recs []record, all []image.Image, ref string) ([]export, error) {
 	for _, rec := range recs {
 		named, err := image.ParseName(ref)
 		switch {
-		case rec.id != img.ID:
-		case byID || err != nil || strings.Contains(ref, "@"):
+		case rec.id != img.ID: // a name of another image
+		case byID || err != nil || strings.Contains(ref, "@"): // an ID or a digest gives no tag to save
 			return []export{{manifest: bare(rec.Target)}}, nil
 		case rec.Name == reference.TagNameOnly(named).String():
 			return []export{{manifest: bare(rec.Target), names: []string{rec.Name}}}, nil

@@ -26,6 +26,7 @@ func (t stallTimeoutTransport) RoundTrip(r *http.Request) (*http.Response, error
 	if r.Body != nil && r.Body != http.NoBody {
 		timer := time.AfterFunc(stallTimeout, func() { cancel(errUploadStalled) })
 		timer.Stop()
+		// The timer stays stopped until the body is first read, so the time to connect does not count.
 		upload := &stallTimeoutUpload{ReadCloser: r.Body, timer: timer}
 		defer upload.answered()
 		r.Body = upload
@@ -61,11 +62,13 @@ func (u *stallTimeoutUpload) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// answered stops the timer for good when RoundTrip returns. The transport may still read the body afterwards.
 func (u *stallTimeoutUpload) answered() {
 	u.over.Store(true)
 	u.timer.Stop()
 }
 
+// stallTimeoutBody is a response body that cancels its request if one read takes longer than stallTimeout.
 type stallTimeoutBody struct {
 	io.ReadCloser
 	host   string

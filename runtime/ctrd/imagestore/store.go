@@ -23,7 +23,8 @@ type Config struct {
 	Dir         string             // on the file system whose free space limits pulls, loads and imports
 	// Registries returns the current registry settings. It may be nil.
 	Registries func() image.Registries
-	// Released is called when the end of a lease may have left garbage.
+	// Released is called after a containerd lease has ended. The blobs and layers that the lease protected may then
+	// need a garbage collection.
 	Released func()
 	Log      *slog.Logger
 }
@@ -37,12 +38,13 @@ type Store struct {
 	registries  func() image.Registries
 	released    func()
 	log         *slog.Logger
-	elsewhere   Elsewhere                  // may be nil
-	reclaim     func(context.Context) bool // may be nil
+	elsewhere   Elsewhere                  // tells when a tag was last set in the rest of the cluster; may be nil
+	reclaim     func(context.Context) bool // see ReclaimWith; may be nil
 
 	pulls     activePulls
-	repairing sync.Mutex
-	naming    sync.Mutex // held from checking whether a name is managed until changing the name
+	repairing sync.Mutex // lets one repair of a damaged layer run at a time
+	// A managed name is an image name that the host creates for a service, and removes with Drop once it is unused.
+	naming sync.Mutex // held from checking whether a name is managed until changing the name
 
 	dropping    sync.Mutex                  // lets one Drop run at a time
 	pendingDrop atomic.Pointer[pendingDrop] // nil unless a Drop runs

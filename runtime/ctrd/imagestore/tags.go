@@ -60,7 +60,7 @@ func (s *Store) tags(ctx context.Context, name reference.Named, auth *image.Auth
 	return tags, err
 }
 
-// tagsAt follows pagination.
+// tagsAt lists a repository's tags at one registry or mirror, page by page.
 func tagsAt(ctx context.Context, h docker.RegistryHost, name reference.Named) ([]string, error) {
 	ctx = docker.ContextWithAppendPullRepositoryScope(ctx, reference.Path(name))
 	at := &url.URL{Scheme: h.Scheme, Host: h.Host, Path: h.Path + "/" + reference.Path(name) + "/tags/list"}

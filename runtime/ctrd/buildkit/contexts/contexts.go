@@ -1,7 +1,8 @@
 // Package contexts makes a build from an archive or a Git repository behave like a build from a folder.
 //
-// BuildKit's frontend takes some tar dialects for a Dockerfile, keeps an archive's owners, and applies .dockerignore only to
-// folders. So it is handed the finished files instead. The work is done by BuildKit, which may be on another machine.
+// BuildKit's frontend mistakes archives in some tar formats for a Dockerfile, keeps an archive's owners, and applies
+// .dockerignore only to folders. So it is handed the finished files instead. The work is done by BuildKit, which may be
+// on another machine.
 package contexts
 
 import (
@@ -73,6 +74,7 @@ func (p *prepared) dockerfile() string {
 	return cmp.Or(p.opts[keyDockerfile], dockerui.DefaultDockerfileName)
 }
 
+// fromGit checks out the repository, and makes the checkout the build context.
 func (p *prepared) fromGit(ctx context.Context) error {
 	ui, err := dockerui.NewClient(p)
 	if err != nil {
@@ -90,7 +92,8 @@ func (p *prepared) fromGit(ctx context.Context) error {
 	return p.use(ctx, all, "!.git") // .git is only checked out on request, so never ignore it
 }
 
-// fromURL reads a download, or an upload, which has a URL in the session. A Dockerfile alone is left to the frontend.
+// fromURL makes the archive at the context's URL the build context. An archive that the client uploads has a URL too.
+// If the URL yields a plain Dockerfile, fromURL changes nothing, because the frontend handles that case.
 func (p *prepared) fromURL(ctx context.Context) error {
 	source, name, ok := dockerui.DetectHTTPContext(p.opts[keyContext])
 	if !ok {
@@ -127,7 +130,7 @@ func (p *prepared) buildFolder(ctx context.Context, build gateway.BuildFunc) (*g
 		return nil, failure
 	}
 
-	delete(p.opts, keyDockerfileDir)
+	delete(p.opts, keyDockerfileDir) // the real Dockerfile is inside the archive
 	all, err := p.unpack(ctx, sent, p.dockerfile())
 	if err == nil {
 		err = p.use(ctx, all)
@@ -145,7 +148,8 @@ func (p *prepared) besideDockerfile(ctx context.Context, name string) (files, er
 		llb.FollowPaths([]string{name}), llb.Differ(llb.DiffNone, false), dockerui.WithInternalName("load "+name)))
 }
 
-// use sets the build context to all, minus the ignored files. The Dockerfile is found even if it is ignored.
+// use sets the build context to all, minus the ignored files. The Dockerfile is found even if it is ignored. exceptions
+// are "!" patterns that are appended to those of the ignore file.
 func (p *prepared) use(ctx context.Context, all files, exceptions ...string) error {
 	patterns, err := p.ignored(ctx, all)
 	if err != nil {
@@ -161,12 +165,13 @@ func (p *prepared) use(ctx context.Context, all files, exceptions ...string) err
 	return nil
 }
 
-// files is a tree in the builder.
+// files is a directory tree inside BuildKit. state describes it to later build steps, and ref reads its files.
 type files struct {
 	state llb.State
 	ref   gateway.Reference
 }
 
+// load has BuildKit produce the files of state now, so that they can be read.
 func (p *prepared) load(ctx context.Context, state llb.State) (files, error) {
 	def, err := state.Marshal(ctx, llb.WithCaps(p.BuildOpts().Caps)) // as the frontend does: an upload can be read only once
 	if err != nil {

@@ -124,7 +124,7 @@ func Error(err error) error {
 		return errdefs.ErrUnavailable.WithMessage("build: BuildKit went away (" + Reason(err) + "): build again; finished steps are cached")
 	}
 	if exit, ok := errors.AsType[*gateway.ExitError](err); ok {
-		const killed = 137
+		const killed = 137 // 128 + SIGKILL
 		message := Reason(err)
 		if exit.ExitCode == killed {
 			message += ": the step was killed, most likely because the host has run out of memory: add memory or swap, or build elsewhere"

@@ -21,9 +21,9 @@ import (
 	"github.com/minictl/minictl/runtime/diskspace"
 )
 
-// openCache returns the ID of the cache. That has two halves: databases in root, and layers that leases hold in containerd.
-// If either was lost, the other is deleted too, because BuildKit would fail every build that it takes for cached. A
-// damaged cache is deleted whole.
+// openCache returns the ID of the cache. The cache has two halves: databases in root, and layers in containerd, which
+// leases protect from garbage collection. If either was lost, the other is deleted too, because BuildKit would fail
+// every build that it takes for cached. A damaged cache is deleted whole.
 func openCache(ctx context.Context, root string, ls leases.Manager, damaged bool) (id string, err error) {
 	held, err := ls.List(ctx)
 	if err != nil {
@@ -31,6 +31,7 @@ func openCache(ctx context.Context, root string, ls leases.Manager, damaged bool
 	}
 
 	id, err = base.ID(root)
+	// base.ID makes up a new ID if root has none. So the marker is found only if both halves have survived.
 	if err == nil && !damaged && slices.ContainsFunc(held, func(l leases.Lease) bool { return l.ID == marker(id) }) {
 		return id, nil
 	}
@@ -89,8 +90,8 @@ func cachePolicy(root string) ([]client.PruneInfo, error) {
 	return out, nil
 }
 
-// guardDiskSpace is a gRPC interceptor that cancels a build when only the disk's reserve is left. It then empties the
-// cache, which holds the files that the build has written.
+// guardDiskSpace is a gRPC interceptor that cancels a build when the disk is almost full. It then empties the cache,
+// which holds the files that the build has written.
 func (w *hostWorker) guardDiskSpace(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (res any, err error) {
 	if info.FullMethod != controlapi.Control_Solve_FullMethodName {
 		return next(ctx, req)

@@ -17,10 +17,12 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// buildsCached is how many of a deployed image's builds keep their cache. It equals the number of releases that a stack keeps.
+// buildsCached is how many of a deployed image's builds keep their cache. It equals the number of releases (deployed
+// versions) that a stack keeps.
 const buildsCached = 10
 
-// deploys keeps the cache from growing with each deploy, which BuildKit's own limits would allow up to 100 GB.
+// deploys keeps the cache from growing with each deploy of a stack, which BuildKit's own limits would allow up to 100
+// GB.
 type deploys struct {
 	w  *hostWorker
 	mu sync.Mutex // guards deploys.json
@@ -32,6 +34,7 @@ type deployed struct {
 	From, To   time.Time
 }
 
+// made reports whether the cache record was created while the build ran.
 func (b deployed) made(r *client.UsageInfo) bool {
 	return !r.CreatedAt.Before(b.From) && !r.CreatedAt.After(b.To)
 }
@@ -39,6 +42,7 @@ func (b deployed) made(r *client.UsageInfo) bool {
 // intercept tidies the cache after each build of a deploy, also after one that has failed.
 func (d *deploys) intercept(ctx context.Context, req any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 	solve, _ := req.(*controlapi.SolveRequest)
+	// A deploy's build is recognized by the temporary tag, ":minictl-pending-...", that it gives its image.
 	if len(solve.GetExporters()) != 1 || !image.IsPending(solve.Exporters[0].Attrs["name"]) {
 		return next(ctx, req)
 	}
@@ -105,6 +109,7 @@ func outdated(builds []deployed, records []*client.UsageInfo) (left []deployed, 
 			continue
 		}
 
+		// An old build stays in the list while it has cache records, so that a later call can still prune them.
 		if slices.ContainsFunc(records, b.made) {
 			left = append(left, b)
 		}

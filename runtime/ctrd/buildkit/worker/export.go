@@ -21,7 +21,8 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// Exporter implements worker.Worker.
+// Exporter implements worker.Worker. It adds dockerd's exporter "moby", which stores the result as one of the host's
+// images.
 func (w *hostWorker) Exporter(name string, sm *session.Manager) (exporter.Exporter, error) {
 	if name != frontend.Exporter {
 		return w.Worker.Exporter(name, sm)
@@ -30,8 +31,8 @@ func (w *hostWorker) Exporter(name string, sm *session.Manager) (exporter.Export
 	return hostExporter{writer, w.daemon}, err
 }
 
-// hostExporter lets BuildKit write an image's blobs, and the daemon name it. So a displaced image becomes dangling, and
-// events are sent.
+// hostExporter lets BuildKit write an image's blobs, and the daemon name it. That way an image that loses its tag to
+// the new one becomes dangling, and events are sent.
 type hostExporter struct {
 	writer exporter.Exporter
 	daemon daemon

@@ -28,9 +28,9 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// FROM uses the host's images, and the daemon pulls missing ones. So a base image comes from wherever a
-// container's would, other members included, and the next build needs no registry. Only for another platform does BuildKit
-// pull by itself, into its cache: the daemon would move the tag to an image that cannot run here.
+// FROM uses the host's images, and the daemon pulls missing ones. So a base image comes from wherever a container's
+// would, other hosts of the cluster included, and the next build needs no registry. Only for another platform does
+// BuildKit pull by itself, into its cache: the daemon would move the tag to an image that cannot run here.
 
 // pulls lets the stages that need one image share its pull.
 type pulls = flightcontrol.Group[struct{}]
@@ -82,6 +82,7 @@ func (w *hostWorker) findBase(
 		want = *id.Platform
 	}
 	native := platforms.OnlyStrict(platforms.DefaultSpec()).Match(want)
+	// With --pull a tag is pulled again. An image that is named by digest cannot have changed.
 	renew := id.ResolveMode == resolver.ResolveModeForcePull && id.Reference.Digest() == ""
 	find := request{Method: callImage, Ref: id.Reference.String()}
 
@@ -90,7 +91,7 @@ func (w *hostWorker) findBase(
 		return nil, err
 	}
 
-	if renew || found.Manifest.Digest == "" {
+	if renew || found.Manifest.Digest == "" { // an empty digest means that the host lacks the image
 		if !native {
 			return nil, nil
 		}
@@ -104,7 +105,8 @@ func (w *hostWorker) findBase(
 	return w.readBase(ctx, found.Manifest, want)
 }
 
-// readBase returns nil for an image of another platform.
+// readBase reads the manifest and configuration of one of the host's images. It returns nil for an image of another
+// platform.
 func (w *hostWorker) readBase(ctx context.Context, target ocispec.Descriptor, want ocispec.Platform) (*baseImage, error) {
 	var m ocispec.Manifest
 	if _, err := readJSON(ctx, w.images, target, &m); err != nil {
@@ -149,6 +151,7 @@ func (w *hostWorker) pull(ctx context.Context, id *containerimage.ImageIdentifie
 		out, _, ctx := progress.NewFromContext(ctx)
 		defer out.Close()
 
+		// The daemon sends docker's status lines. A layer starts with its first line that has a size.
 		layers := map[string]progress.Status{}
 		_, err := w.daemon.call(ctx, req, func(l layerStatus) {
 			now := time.Now()
@@ -178,7 +181,8 @@ func credentials(ctx context.Context, sm *session.Manager, g session.Group, regi
 		registry = "registry-1.docker.io" // the name that clients know
 	}
 
-	// BuildKit ends a session that answers no health checks, such as dockerode's. A public image needs none.
+	// Check that the client still has a session: BuildKit ends one that answers no health checks, such as dockerode's.
+	// Without a session, go on without credentials, since a public image needs none.
 	if sm.Any(ctx, g, func(context.Context, string, session.Caller) error { return nil }) != nil {
 		return nil, ctx.Err()
 	}
@@ -208,7 +212,7 @@ func (s imageSource) Resolve(ctx context.Context, id source.Identifier, sm *sess
 		return nil, err
 	}
 
-	named := id.(*containerimage.ImageIdentifier) // or the above had failed
+	named := id.(*containerimage.ImageIdentifier) // Resolve has rejected any other type
 	if named.LayerLimit != nil || named.Checksum != "" {
 		return remote, nil // no Dockerfile asks for these
 	}
@@ -238,7 +242,8 @@ func (f *from) CacheKey(ctx context.Context, job solver.JobContext, index int) (
 	return digest.FromBytes(f.local.config).String(), f.local.digest.String(), nil, true, nil
 }
 
-// Snapshot implements source.SourceInstance.
+// Snapshot implements source.SourceInstance. It makes each layer's blob visible in the build cache's containerd
+// namespace, stacks the layers as cache records, and returns the top one.
 func (f *from) Snapshot(ctx context.Context, job solver.JobContext) (top cache.ImmutableRef, err error) {
 	if f.local == nil {
 		return f.remote.Snapshot(ctx, job)

@@ -15,7 +15,7 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// Host is the set of operations that the daemon performs for the worker.
+// Host is the set of operations that the daemon performs for the worker, its child process that runs BuildKit.
 type Host interface {
 	// BaseImage returns the manifest of one of the host's images. Its digest is empty if there is no such image.
 	BaseImage(ctx context.Context, ref string) (ocispec.Descriptor, error)
@@ -98,6 +98,7 @@ func answer(ctx context.Context, conn net.Conn, h Host) {
 		return
 	}
 
+	// The worker sends nothing after the request, so the read below ends when the worker closes its side.
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
@@ -178,7 +179,7 @@ func (d daemon) hold(ctx context.Context, req request, progress func(layerStatus
 
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	res, err := exchange(conn, req, progress)
-	if !stop() {
+	if !stop() { // ctx has ended, which closes the connection
 		err = context.Cause(ctx)
 	}
 	if err != nil {
@@ -193,6 +194,7 @@ func (d daemon) hold(ctx context.Context, req request, progress func(layerStatus
 	}, nil
 }
 
+// exchange sends req, passes progress replies to progress, and returns the final reply.
 func exchange(conn net.Conn, req request, progress func(layerStatus)) (reply, error) {
 	if err := json.NewEncoder(conn).Encode(req); err != nil {
 		return reply{}, fmt.Errorf("ask the daemon: %w", err)

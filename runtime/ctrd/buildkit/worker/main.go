@@ -34,9 +34,9 @@ const CgroupParent = "/minictl-build"
 
 // Config is sent as JSON on the worker's standard input. The worker ends when that is closed, as when the daemon is killed.
 type Config struct {
-	Root        string // exists once there is a cache
+	Root        string // the build cache's directory; exists once there is a cache
 	State       string // holds the sockets
-	Containerd  string // its socket
+	Containerd  string // containerd's socket
 	Images      string // containerd namespace of the host's images
 	Snapshotter string
 	Runtime     string // runc or crun
@@ -49,7 +49,8 @@ func (c Config) Socket() string { return filepath.Join(c.State, "buildkit.sock")
 // HostSocket returns the path at which the worker expects ServeHost.
 func (c Config) HostSocket() string { return filepath.Join(c.State, "host.sock") }
 
-// Databases returns the directory with the worker's half of the cache. A worker that finds it gone deletes containerd's half.
+// Databases returns the directory of BuildKit's databases, which describe the cached layers in containerd. A worker
+// that finds the directory gone deletes those layers too.
 func (c Config) Databases() string { return filepath.Join(c.Root, c.Snapshotter) }
 
 // scratch returns a path in a tmpfs that only the worker sees, and that disappears when the worker exits.
@@ -67,7 +68,7 @@ const (
 	workerOOMScore = "500"
 )
 
-// Main is the process. A program whose os.Args[0] is Program must call it and exit with its result.
+// Main is the worker's entry point. A program whose os.Args[0] is Program must call it and exit with its result.
 func Main() int {
 	fmt.Fprintln(os.Stdout, strings.ReplaceAll(run(context.Background()).Error(), "\n", "; "))
 	return 1
@@ -98,7 +99,7 @@ func run(ctx context.Context) error {
 		return err
 	}
 
-	_ = os.Remove(cfg.Socket()) // an earlier worker's
+	_ = os.Remove(cfg.Socket()) // an earlier worker may have left the socket
 	l, err := net.Listen("unix", cfg.Socket())
 	if err != nil {
 		return err

@@ -63,8 +63,9 @@ func newExecutor(cfg Config, d daemon) (executor.Executor, error) {
 	})
 }
 
-// specEditor gives steps the version of the OCI specification and the seccomp errors that containers have. The network's hook is the
-// only one that BuildKit has for that.
+// specEditor edits the OCI spec of each RUN step to match that of containers: it states a version that older runtimes
+// accept, and makes unknown system calls fail with ENOSYS. It wraps a network provider, because that is BuildKit's only
+// hook for editing the spec.
 type specEditor struct {
 	network.Provider
 	runtime string
@@ -96,11 +97,13 @@ type bridge struct {
 
 // New implements network.Provider.
 func (b bridge) New(ctx context.Context, _ string, _ network.NamespaceOptions) (network.Namespace, error) {
+	// The daemon creates a network namespace, and keeps it until end is called.
 	res, end, err := b.daemon.hold(ctx, request{Method: callSandbox}, nil)
 	if err != nil {
 		return nil, fmt.Errorf("put the step on the default bridge: %w", err)
 	}
 
+	// This process has its own mount namespace, and sees the daemon's new mounts only below hostRoot.
 	ns := &namespace{path: hostRoot + res.Sandbox.Path, resolvConf: b.cfg.scratch("resolv-" + identity.NewID()), end: end}
 	if err := os.WriteFile(ns.resolvConf, res.Sandbox.ResolvConf, 0o644); err != nil {
 		return nil, errors.Join(err, ns.Close())
@@ -111,7 +114,7 @@ func (b bridge) New(ctx context.Context, _ string, _ network.NamespaceOptions) (
 // Close implements network.Provider.
 func (bridge) Close() error { return nil }
 
-// namespace is a Sandbox that the daemon keeps until Close.
+// namespace is a step's network namespace, which the daemon keeps until Close.
 type namespace struct {
 	path, resolvConf string
 	end              func()

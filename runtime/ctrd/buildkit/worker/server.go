@@ -44,6 +44,9 @@ func newServer(ctx context.Context, cfg Config) (*grpc.Server, error) {
 		return nil, err
 	}
 
+	// Three interceptors of ours wrap each build. The one of newUnsynced records that the cache has unsynced writes, so
+	// that the cache is discarded after a power cut. guardDiskSpace cancels the build before the disk is full. The one
+	// of deploys prunes the cache that old deploys of the same image have left.
 	server := grpc.NewServer(
 		grpc.ChainUnaryInterceptor(grpcerrors.UnaryServerInterceptor, newUnsynced(cfg).intercept, w.guardDiskSpace, (&deploys{w: w}).intercept),
 		grpc.StreamInterceptor(grpcerrors.StreamServerInterceptor),
@@ -67,6 +70,7 @@ func setVersion() {
 	}
 }
 
+// newController returns BuildKit's control service, with w as its only worker.
 func newController(ctx context.Context, w *hostWorker) (*control.Controller, error) {
 	workers := &worker.Controller{}
 	if err := workers.Add(w); err != nil {
@@ -78,6 +82,7 @@ func newController(ctx context.Context, w *hostWorker) (*control.Controller, err
 		return nil, err
 	}
 
+	// This frontend runs the image that a Dockerfile's "# syntax=" line names.
 	external, err := gateway.NewGatewayFrontend(workers.Infos(), nil)
 	if err != nil {
 		return nil, err
@@ -88,7 +93,8 @@ func newController(ctx context.Context, w *hostWorker) (*control.Controller, err
 		return nil, err
 	}
 
-	// No history is recorded: it costs every build several writes to disk, and holds blobs that no prune frees.
+	// No history is recorded: it costs every build several writes to disk, and holds blobs that no prune frees. The
+	// controller still needs a database, so it gets one in a tmpfs.
 	history, err := boltutil.Open(w.cfg.scratch("history.db"), 0o600, &bbolt.Options{})
 	if err != nil {
 		return nil, err
@@ -98,6 +104,7 @@ func newController(ctx context.Context, w *hostWorker) (*control.Controller, err
 		SessionManager:   sessions,
 		WorkerController: workers,
 		Frontends: map[string]frontend.Frontend{
+			// Prepare makes a context from an archive or a Git repository behave like a folder.
 			"dockerfile.v0": forwarder.NewGatewayForwarder(workers.Infos(), contexts.Prepare(dockerfile.Build)),
 			"gateway.v0":    external,
 		},

@@ -16,12 +16,14 @@ import (
 // unsynced tells whether the cache may have lost writes. BuildKit syncs its records but not the files that they describe, and
 // would build images from the empty files that a power cut leaves.
 //
-// From the start of a build until its writes are on disk there are two marks: one on that disk, and one that a reboot removes.
+// Each build therefore creates two empty marker files. onDisk is on the cache's disk, and is removed once the writes
+// are synced. inMemory is in a directory that a reboot empties. If both exist, the host has stayed up, and the kernel
+// still has the writes. If only onDisk exists, they may be lost.
 type unsynced struct {
 	onDisk, inMemory string
 
 	mu     sync.Mutex
-	builds int
+	builds int // number of running builds
 }
 
 func newUnsynced(cfg Config) *unsynced {
@@ -35,19 +37,20 @@ func (u *unsynced) lost() bool {
 	return onDisk == nil && inMemory != nil
 }
 
-// intercept keeps the marks around each build.
+// intercept is a gRPC interceptor that calls begin before each build, and end after it.
 func (u *unsynced) intercept(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 	if info.FullMethod != controlapi.Control_Solve_FullMethodName {
 		return next(ctx, req)
 	}
 
-	defer u.end()
+	defer u.end() // begin counts the build even if it fails
 	if err := u.begin(); err != nil {
 		return nil, fmt.Errorf("write to the build cache: %w", err)
 	}
 	return next(ctx, req)
 }
 
+// begin counts a build and creates both marker files. It syncs onDisk before the build can write anything.
 func (u *unsynced) begin() error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -56,7 +59,7 @@ func (u *unsynced) begin() error {
 	return errors.Join(os.WriteFile(u.inMemory, nil, 0o600), os.WriteFile(u.onDisk, nil, 0o600), u.flush(unix.Fsync))
 }
 
-// end syncs the cache and removes the mark on disk after the last running build. If that fails, the mark stays, and at
+// end syncs the cache and removes the file onDisk after the last running build. If that fails, the file stays, and at
 // worst the cache is discarded after a reboot.
 func (u *unsynced) end() {
 	u.mu.Lock()

@@ -32,9 +32,9 @@ import (
 type hostWorker struct {
 	*base.Worker
 	cfg    Config
-	daemon daemon
+	daemon daemon           // calls back into the minictl daemon, the parent of this process
 	images content.Provider // the blobs of the host's images
-	pulls  pulls
+	pulls  pulls            // lets build stages that need the same image share one pull
 }
 
 func newWorker(ctx context.Context, cfg Config) (*hostWorker, error) {
@@ -52,6 +52,7 @@ func newWorker(ctx context.Context, cfg Config) (*hostWorker, error) {
 		return nil, err
 	}
 
+	// imageSource makes FROM prefer the host's images to a registry.
 	w.SourceManager.Register(imageSource{w.ImageSource, w})
 	if w.GitSource == nil {
 		w.SourceManager.Register(noGit{})
@@ -59,6 +60,7 @@ func newWorker(ctx context.Context, cfg Config) (*hostWorker, error) {
 	return w, nil
 }
 
+// options opens the build cache, and returns the configuration of BuildKit's base worker.
 func (w *hostWorker) options(ctx context.Context, c *containerd.Client) (opt base.WorkerOpt, err error) {
 	cfg := w.cfg
 	hostname, _ := os.Hostname() // only shown
@@ -80,6 +82,7 @@ func (w *hostWorker) options(ctx context.Context, c *containerd.Client) (opt bas
 		MountPoolRoot:   cfg.scratch("cachemounts"),
 	}
 
+	// lost reports that the host went down before a build's files were synced. openCache then discards the cache.
 	if opt.ID, err = openCache(ctx, opt.Root, leases, newUnsynced(cfg).lost()); err != nil {
 		return opt, fmt.Errorf("open the build cache: %w", err)
 	}
@@ -94,7 +97,7 @@ func (w *hostWorker) options(ctx context.Context, c *containerd.Client) (opt bas
 	return opt, err
 }
 
-// Labels adds the meaning of host-gateway, which clients look up here.
+// Labels adds the address that host-gateway stands for in --add-host, which clients look up here.
 func (w *hostWorker) Labels() map[string]string {
 	labels := maps.Clone(w.Worker.Labels())
 	if res, err := w.daemon.call(context.Background(), request{Method: callSettings}, nil); err == nil && res.Settings.HostGateway.IsValid() {
