@@ -7,7 +7,7 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// environment holds the NAME=VALUE pairs that earlier instructions set, for variable expansion.
+// environment holds the NAME=VALUE pairs that earlier Dockerfile instructions set, for variable expansion.
 type environment []string
 
 func (env environment) value(name string) (string, bool) {
@@ -156,7 +156,8 @@ func (l *lexer) double() (string, error) {
 	return "", errQuote
 }
 
-// variable reads $NAME, ${NAME} and ${NAME:-word} with the modifiers -, + and ?.
+// variable reads $NAME, ${NAME} and ${NAME:-word} with the modifiers -, + and ?. As in the shell, - gives word if the
+// variable is unset, + gives word if it is set, and ? fails with word as the message if it is unset.
 func (l *lexer) variable() (string, error) {
 	l.rest = l.rest[1:]
 	braces := strings.HasPrefix(l.rest, "{")

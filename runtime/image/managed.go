@@ -9,6 +9,9 @@ import (
 	"github.com/opencontainers/go-digest"
 )
 
+// A stack is an application of several services, and each deploy makes a new version of it, which is called a release.
+// A reference is pinned if it includes a digest, as in NAME:TAG@DIGEST.
+
 // Name is one name of an image: a tag, a digest, or the ID of a dangling image.
 type Name struct {
 	Ref string `json:"ref"` // in docker's short form
@@ -19,7 +22,8 @@ type Name struct {
 
 	// Managed is set if the name was made for a service, and not for a user's own use. The host drops it when nothing needs it.
 	Managed bool `json:"-"`
-	// Prepared is set for a managed name that was made ahead of its service, as by compose build. It stays until it has been needed.
+	// Prepared is set for a managed name that was made before its service exists, as by compose build. The host does
+	// not drop such a name before it has been needed once.
 	Prepared bool `json:"-"`
 	// Stack names the stack that uses this managed tag in its current release.
 	Stack string `json:"stack,omitempty"`
@@ -41,9 +45,11 @@ func Meant(names []Name, ref string) (meant []Name) {
 
 // ReleaseTag is the image that a tag points to in a stack's current release.
 type ReleaseTag struct {
-	Ref   string    `json:"ref"` // NAME:TAG@DIGEST
-	Stack string    `json:"stack"`
-	Since time.Time `json:"since,omitzero"` // zero if no deploy has built or pulled the tag, which then is not the stack's to move
+	Ref   string `json:"ref"` // NAME:TAG@DIGEST
+	Stack string `json:"stack"`
+	// Since is when the tag was moved to this image. It is zero if no deploy has built or pulled the tag, and the stack
+	// then has no right to move the tag.
+	Since time.Time `json:"since,omitzero"`
 	Built bool      `json:"built,omitempty"`
 }
 
@@ -68,8 +74,9 @@ func IsPrepared(ctx context.Context) bool { return ctx.Value(preparedKey{}) != n
 
 const pendingTag = ":minictl-pending-"
 
-// Pending returns the name under which one deploy keeps the new image of a tag until its release has it. Nothing follows such a name,
-// and it is always managed, whichever builder sets it.
+// Pending returns the temporary name under which a deploy builds the new image for tag. The tag itself moves only when
+// the release has succeeded. The argument deploy is a token that identifies the deploy. No service takes its image from
+// such a name, and the name is always managed, whichever builder sets it.
 func Pending(tag, deploy string) string {
 	return Repository(tag) + pendingTag + ShortID(digest.FromString(deploy+TagOf(tag)).String())
 }
@@ -80,5 +87,5 @@ func IsPending(name string) bool { return strings.Contains(name, pendingTag) }
 // Origin says how a pinned image has come into the cluster.
 type Origin struct {
 	Released bool `json:"released,omitempty"` // a stack's release has it
-	Built    bool `json:"built,omitempty"`    // by a deploy
+	Built    bool `json:"built,omitempty"`    // a deploy has built the image
 }

@@ -15,7 +15,8 @@ type Offer struct {
 	Root ocispec.Descriptor `json:"root"`
 	// Tagged is when the image got the tag, on that host or the one it was copied from; zero if it was requested by digest.
 	Tagged time.Time `json:"tagged,omitzero"`
-	// Stored is when that host first got the image, under any name, or a later date that it came with or was tagged with.
+	// Stored is when the offering host first got the image, under any name. If the image arrived or was tagged with a
+	// date ahead of that host's clock, Stored is that later date, so that hosts agree on which image is newer.
 	Stored time.Time `json:"stored,omitzero"`
 	// Local means that the tag was built, loaded or set in the cluster, and neither pulled from a registry nor pushed.
 	Local bool `json:"local,omitempty"`
@@ -32,7 +33,7 @@ type Source struct {
 	Local  bool      // as in Offer
 	Tagged time.Time // as in Offer
 	Stored time.Time // likewise
-	// Platform is the one to take. Empty means this host's.
+	// Platform selects the image to fetch if Root has several. Empty means this host's platform.
 	Platform string
 	Open     func(ctx context.Context, blob digest.Digest, offset int64) (io.ReadCloser, error)
 }
@@ -43,7 +44,9 @@ type Resolution struct {
 	Platforms []ocispec.Platform // empty if unknown
 	Local     bool               // as in Offer
 	Warning   string             // why this may not be the image that the user meant
-	Parts     string             // whose images the processors get, if Ref joins several
+	// Parts is set if Ref is an index that combines several hosts' images for different CPU architectures. It is a
+	// message that tells the user which host's image each architecture gets.
+	Parts string
 	// Shadows is set if the reason for Warning is that a host has built or loaded another image under the same tag.
 	Shadows bool
 }
@@ -53,7 +56,7 @@ type Resolution struct {
 func After(now time.Time, earlier ...time.Time) time.Time {
 	for _, t := range earlier {
 		if !now.After(t) {
-			now = t.Add(1)
+			now = t.Add(1) // one nanosecond is enough to sort after t
 		}
 	}
 	return now

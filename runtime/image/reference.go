@@ -167,6 +167,7 @@ func Find(all []Image, ref string) (img Image, byID bool, err error) {
 // Is reports whether ref means the image.
 func (img Image) Is(ref string) bool {
 	_, _, err := Find([]Image{img}, ref)
+	// Find knows only the digests that a registry has given, so compare the digest of the manifest too.
 	return err == nil || DigestOf(ref) != "" && DigestOf(ref) == img.Target.Digest
 }
 

@@ -121,7 +121,8 @@ func oneReference(img Image) bool {
 	return len(repos) <= 1
 }
 
-// SpareTags returns the image's tags that no container refers to. If no tag is in use, the last tag is left out.
+// SpareTags returns the tags that a prune may remove from an image that containers use: those that no container refers
+// to. If no tag is in use, the last tag is left out, so that the image keeps a name.
 func SpareTags(img Image, users []User) []string {
 	spare := slices.DeleteFunc(slices.Sorted(slices.Values(img.RepoTags)), func(tag string) bool {
 		return slices.ContainsFunc(users, func(u User) bool { return u.needs(tag) })

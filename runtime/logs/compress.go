@@ -62,7 +62,7 @@ func compress(path string) (err error) {
 	}()
 
 	zip := gzip.NewWriter(out)
-	zip.Comment = id.String()
+	zip.Comment = id.String() // lets a reader recognize the file that it has read before the compression
 	_, err = io.Copy(zip, in)
 	if err := errors.Join(err, zip.Close(), out.Sync(), out.Close()); err != nil {
 		return err
@@ -89,7 +89,7 @@ func removeLeftovers(dir string) error {
 		case !strings.HasPrefix(name, fileName+"."):
 			continue
 		case strings.HasSuffix(name, gzSuffix+".tmp"):
-			plain = name
+			plain = name // in this case, the partial file itself is removed
 		case !isGz:
 			continue
 		}
@@ -124,6 +124,7 @@ func openLog(path string) (*cursor, error) {
 	return c, nil
 }
 
+// identify returns the ID of the cursor's file. A compressed file has the ID of its original.
 func (c *cursor) identify() (id fileID, err error) {
 	if !c.compressed {
 		return identify(c.f)

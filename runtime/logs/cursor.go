@@ -59,7 +59,7 @@ func (c *cursor) next() ([]byte, error) {
 	}
 
 	c.checkEnd()
-	seen := 0
+	seen := 0 // this many bytes at the start of buf are known to have no newline
 	for {
 		if i := bytes.IndexByte(c.buf[seen:], '\n'); i >= 0 {
 			line := c.buf[:seen+i]
@@ -100,8 +100,8 @@ func (c *cursor) next() ([]byte, error) {
 
 // tail finds where the last lines begin, from the newest file backwards.
 type tail struct {
-	want    int
-	count   int
+	want    int             // the number of lines that --tail asks for
+	count   int             // the number of lines found so far
 	started map[string]bool // streams whose newer entries were seen
 }
 
@@ -143,8 +143,9 @@ func (t *tail) scan(c *cursor) (done bool, err error) {
 	return false, nil
 }
 
-// begins reports whether an entry, read backwards, counts as another line. A partial entry belongs to the following
-// one, unless it is the last of its stream.
+// begins reports whether a JSON entry, read backwards, counts as another line of output. One line of output may be
+// split into several entries. A partial entry, whose text has no final newline, belongs to the following one, unless it
+// is the last of its stream. An entry that cannot be decoded does not count.
 func (t *tail) begins(line []byte) bool {
 	e, err := decode(line)
 	if err != nil {

@@ -20,7 +20,7 @@ type Queue struct {
 	mu      sync.Mutex
 	chunks  []chunk
 	size    int // of the chunks, in bytes
-	lost    int // lines
+	lost    int // the number of dropped lines that w has not been told of
 	streams map[string]*lineState
 	closed  bool
 	wake    wait.Wakeup
@@ -63,6 +63,7 @@ func (q *Queue) Write(name string, p []byte, now time.Time) {
 		return
 	}
 
+	// An empty queue accepts any write. Otherwise a write of more than max bytes could never be logged.
 	if q.size > 0 && q.size+len(p) > q.max {
 		if l.open { // terminate the queued line, whose rest is lost
 			q.push(chunk{name, []byte{'\n'}, now})

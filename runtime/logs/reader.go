@@ -45,9 +45,10 @@ func Read(ctx context.Context, dir string, o Options) iter.Seq2[Entry, error] {
 type reader struct {
 	dir   string
 	opts  Options
-	files []*cursor // the current one first, newer ones behind it
+	files []*cursor // the file that is being read, followed by the newer ones
 }
 
+// errStop ends the reading without an error: Until is reached, ctx is done, or the caller has left its loop.
 var errStop = errors.New("reader stopped")
 
 func (r *reader) run(ctx context.Context, yield func(Entry, error) bool) error {
@@ -232,7 +233,8 @@ func openOnce(dir string, cur *cursor) (found []*cursor, settled bool, err error
 		settled = settled && err == nil && os.SameFile(now, c.info)
 	}
 
-	// A rotation between the listing and the first open has moved the oldest file to a number that was not listed.
+	// List the files again if all were opened. A rotation between the listing and the first open would have moved the
+	// oldest file to a number that was not listed.
 	if settled && len(found) == len(numbers) {
 		now, err := rotated(dir)
 		settled = err == nil && slices.Equal(now, numbers)

@@ -13,11 +13,11 @@ import (
 // yet, or the user's inotify instances (128 by default) are used up.
 const pollInterval = 100 * time.Millisecond
 
-// waker wakes a follower when the log may have grown.
+// waker wakes a follower, which is a reader for logs --follow, when the log may have grown.
 type waker struct {
 	watch *fsnotify.Watcher
 	poll  *time.Ticker
-	end   *time.Timer // Until has passed
+	end   *time.Timer // fires at the time of --until; nil if there is none
 	ended bool
 }
 
@@ -40,7 +40,7 @@ func newWaker(dir string, until time.Time) *waker {
 	return w
 }
 
-// over reports whether the follower must stop after the next read.
+// over reports whether the follower must stop after the next read. done is closed when the log's writer has finished.
 func (w *waker) over(done <-chan struct{}) bool {
 	select {
 	case <-done:

@@ -45,11 +45,11 @@ type Writer struct {
 	file      *os.File
 	size      int64 // up to the end of the last whole entry
 	disk      diskspace.FileSystem
-	nextCheck int64 // the size at which to check the free space again
-	dropped   int
-	noted     bool // buf starts with a notice about dropped entries
-	cause     error
-	buf       []byte
+	nextCheck int64  // the size at which to check the free space again
+	dropped   int    // the number of lost entries that the log does not report yet
+	noted     bool   // buf starts with a notice about dropped entries
+	cause     error  // why the last entry was dropped
+	buf       []byte // encoded entries that commit has yet to write
 	streams   map[string]*stream
 	closed    bool
 
@@ -81,8 +81,8 @@ func NewForwarder(dir string, l Limits, attrs map[string]string, to Sink) (w *Wr
 // stream assembles one stream's lines.
 type stream struct {
 	name  string
-	held  []byte // start of a line
-	since time.Time
+	held  []byte      // start of a line
+	since time.Time   // when the line's first byte arrived
 	timer *time.Timer // flushes held if the line is not completed
 }
 
@@ -171,6 +171,7 @@ func (w *Writer) stream(name string) *stream {
 	s := w.streams[name]
 	if s == nil {
 		s = &stream{name: name}
+		// The duration does not matter: the timer stays stopped until Write resets it.
 		s.timer = time.AfterFunc(time.Hour, func() { w.flushHeld(s) })
 		s.timer.Stop()
 		w.streams[name] = s
@@ -238,6 +239,7 @@ func (w *Writer) append(e Entry) {
 
 	start := len(w.buf)
 	w.buf = appendEntry(w.buf, e)
+	// If this entry exceeds the file's limit, write the earlier entries now, so that the rotation comes after them.
 	if limit := w.limits.MaxSize; limit > 0 && start > 0 && w.size+int64(len(w.buf)) > limit {
 		last := slices.Clone(w.buf[start:]) // it is the first in the next file
 		w.buf = w.buf[:start]
@@ -246,7 +248,7 @@ func (w *Writer) append(e Entry) {
 		w.buf = append(w.buf, last...)
 	}
 
-	if len(w.buf) >= 4*MaxLine {
+	if len(w.buf) >= 4*MaxLine { // bounds the buffer's memory during a burst
 		w.commit()
 	}
 }
@@ -291,6 +293,7 @@ func (w *Writer) commit() {
 			return
 		}
 	}
+	// A large log without rotation must not fill the disk. stop drops the entries, and says so once in the log.
 	if err := w.mayGrow(); err != nil {
 		w.stop(err)
 		return

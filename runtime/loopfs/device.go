@@ -84,6 +84,7 @@ func attachNew(file *os.File) (*os.File, error) {
 
 		_ = device.Close()                                     // nothing was written
 		isBeingAdded := existed && errors.Is(err, unix.ENOENT) // by another process
+		// EBUSY means that the device has a file already, and ENXIO that it is being detached or removed.
 		isTaken := isBeingAdded || errors.Is(err, unix.EBUSY) || errors.Is(err, unix.ENXIO)
 		if !isTaken {
 			return nil, err

@@ -1,4 +1,5 @@
-// Package loopfs keeps an XFS with reflinks in a file, and mounts it through a loop device.
+// Package loopfs keeps an XFS with reflinks (copy-on-write clones of files) in a file, and mounts it through a loop
+// device.
 //
 // All of the file's blocks are allocated in advance. Otherwise a full disk would fail writes that XFS has already accepted.
 package loopfs
@@ -59,6 +60,7 @@ func (fs FileSystem) Create(size int64) error {
 		return err
 	}
 
+	// -K skips the discarding of blocks. maxpct=100 lets inodes take any share of the space.
 	out, err := exec.Command(mkfs, "-q", "-K", "-m", "reflink=1", "-i", "maxpct=100", fs.File).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("mkfs.xfs: %w: %s", err, bytes.TrimSpace(out))
@@ -101,7 +103,7 @@ func (fs FileSystem) IsMounted() bool {
 	return err == nil
 }
 
-// Mount is idempotent.
+// Mount mounts File on Dir, unless it is mounted there already.
 func (fs FileSystem) Mount() error {
 	m, err := fs.openMounted()
 	if err == nil {
@@ -142,7 +144,7 @@ func (fs FileSystem) Unmount() error {
 		return nil
 	}
 	err := unix.Unmount(fs.Dir, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW)
-	if err != nil && !errors.Is(err, unix.EINVAL) {
+	if err != nil && !errors.Is(err, unix.EINVAL) { // EINVAL means that nothing is mounted there
 		return &os.PathError{Op: "unmount", Path: fs.Dir, Err: err}
 	}
 	return nil
@@ -186,6 +188,7 @@ const (
 	xfsGrowData    = 0x4010586e // XFS_IOC_FSGROWFSDATA
 )
 
+// xfsGeometry has the layout of the kernel's struct xfs_fsop_geom_v1. The fields that grow does not need are blank.
 type xfsGeometry struct {
 	blockSize    uint32
 	_            [6]uint32
@@ -194,6 +197,7 @@ type xfsGeometry struct {
 	_            [72]byte
 }
 
+// xfsGrowth is the kernel's struct xfs_growfs_data. blocks is the new total.
 type xfsGrowth struct {
 	blocks       uint64
 	inodePercent uint32

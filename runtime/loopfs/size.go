@@ -13,7 +13,8 @@ const (
 	sizeStep = 64 << 20
 )
 
-// headroom is the free space for new data, and for the blocks that are overwritten while they have a clone.
+// headroom returns how much free space a file system should have. New data needs that space, and so does overwriting a
+// file that shares its blocks with a copy-on-write clone.
 func headroom(used int64) int64 { return max(minHeadroom, used/2) }
 
 // SizeFor returns the size of a new file system for some bytes of data.
@@ -25,6 +26,8 @@ func growthFor(used, free, freeOnDisk int64) int64 {
 	if free >= headroom(used)/2 {
 		return 0
 	}
+	// Each added byte is taken from the disk that holds the file, so half of the difference makes the free spaces
+	// equal.
 	return max(0, min(headroom(used)-free, (freeOnDisk-free)/2)) / sizeStep * sizeStep
 }
 
@@ -36,7 +39,8 @@ func (fs FileSystem) GrowIfNeeded() (free int64, err error) {
 	}
 	defer m.close()
 
-	// On some kernels before 5.19, fstrim(8) may make holes in spite of disableDiscard.
+	// On some kernels before 5.19, fstrim(8) may make holes in the file, although discards are disabled on its loop
+	// device. With a size of 0, allocate only fills such holes.
 	if err := allocate(m.file, 0); err != nil {
 		return 0, err
 	}

@@ -16,6 +16,10 @@ import (
 	"github.com/minio/highwayhash"
 )
 
+// A pass is the stream that a Sender writes: an entry for each file of a directory, and the data of the blocks that
+// have changed. A Repository stores each pass as a numbered version, in two files. The tree file has a row for each
+// file and each block. The pack file has the data of the blocks that are new in this version.
+
 // Add stores a pass that is relative to version base, and returns the new version's number. On success the version is
 // verified and synced to disk. Sweep removes the files that a failed Add leaves behind.
 func (r Repository) Add(from io.Reader, base int) (n int, err error) {
@@ -32,6 +36,7 @@ func (r Repository) Add(from io.Reader, base int) (n int, err error) {
 	}
 
 	in := bufio.NewReader(from) // small, so that most data bypasses it
+	// The new number is above that of every existing file, including the leftovers of a failed Add.
 	a := adder{Repository: r, n: slices.Max(slices.Concat(packs, trees, []int{0})) + 1, in: in, walk: walk{dec: gob.NewDecoder(in)}}
 	if a.last, err = r.open(base); err != nil {
 		return 0, err
@@ -68,15 +73,15 @@ type adder struct {
 	Repository
 	walk
 	in   io.Reader
-	last *version
+	last *version // the rows of the base version
 
-	n     int // number of the new version
-	enc   *gob.Encoder
+	n     int          // number of the new version
+	enc   *gob.Encoder // writes the rows of the new tree file
 	pack  *os.File
 	size  int64 // of pack
-	dirty dirty
+	dirty dirty // starts the writeback of pack early
 
-	buf, kept [blockSize]byte
+	buf, kept [blockSize]byte // a block as it was received, and as the base version has it
 }
 
 func (a *adder) run(list io.Writer) error {
@@ -100,6 +105,8 @@ func (a *adder) run(list io.Writer) error {
 	return cmp.Or(z.Close(), out.Flush())
 }
 
+// entry writes the rows for one entry of the pass and for its blocks. An entry without a name ends a directory, and an
+// empty block ends a file.
 func (a *adder) entry(e *entry, path string) error {
 	if e.Name == "" || e.Action == link {
 		return a.enc.Encode(row{Path: path, Entry: e})
@@ -110,7 +117,7 @@ func (a *adder) entry(e *entry, path string) error {
 		return a.keep(e, was)
 	}
 
-	e.Action = create
+	e.Action = create // a version lists all blocks, so it is restored without an earlier file to patch
 	if err := a.enc.Encode(row{Path: path, Entry: e}); err != nil || !e.hasBlocks() {
 		return err
 	}

@@ -12,7 +12,9 @@ import (
 
 // Archive writes version n as a tar archive, like an archive of the original directory. It omits the paths in skip.
 func (r Repository) Archive(ctx context.Context, w io.Writer, n int, skip map[string]bool) (err error) {
-	// A file's header needs all its extents, so one reader is a file ahead of the other.
+	// A version is a list of rows: one for each file, followed by one for each of its blocks. A file's tar header needs
+	// all the ranges that hold data, so the list is read twice: ahead collects the ranges, and behind supplies the
+	// data.
 	ahead, err := r.open(n)
 	if err != nil {
 		return err
@@ -28,7 +30,7 @@ func (r Repository) Archive(ctx context.Context, w io.Writer, n int, skip map[st
 	out, body := archive.NewWriter(ctx, w), &contents{Repository: r, rows: &behind.rows}
 	for ahead.head != nil {
 		is := ahead.pop()
-		if is.Path == "" {
+		if is.Path == "" { // the end of a directory, or a block of a skipped file
 			continue
 		}
 
@@ -45,7 +47,7 @@ func (r Repository) Archive(ctx context.Context, w io.Writer, n int, skip map[st
 			f.Data = extend(f.Data, archive.Extent{Start: b.Offset, End: b.Offset + int64(b.Len)})
 		}
 
-		behind.find(is.Path)
+		behind.find(is.Path) // positions body at this file's blocks
 		if err := out.Add(f); err != nil {
 			return err
 		}
@@ -68,7 +70,7 @@ type contents struct {
 
 // ReadAt implements io.ReaderAt.
 func (c *contents) ReadAt(p []byte, offset int64) (int, error) {
-	clear(p)
+	clear(p) // a range without a block is a hole
 	for end := offset + int64(len(p)); c.atBlock() && c.head.Offset < end; c.pop() {
 		b := c.head
 		if b != c.loaded {
@@ -82,7 +84,7 @@ func (c *contents) ReadAt(p []byte, offset int64) (int, error) {
 			copy(p[b.Offset+skip-offset:], c.buf[skip:b.Len])
 		}
 		if b.Offset+int64(b.Len) > end {
-			break
+			break // the next read needs the rest of this block
 		}
 	}
 	return len(p), nil

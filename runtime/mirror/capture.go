@@ -13,6 +13,10 @@ import (
 	"github.com/minictl/minictl/runtime/diskspace"
 )
 
+// A pass is one walk of a directory, which sends what has changed since the walk before. On a file system with
+// reflinks, a file can be cloned: the clone shares the file's disk blocks until either is written, so no data is
+// copied.
+
 const (
 	// minClone is the size from which cloning a file is faster than copying it.
 	minClone = 1 << 20
@@ -31,7 +35,7 @@ type Capture struct {
 	// ReadTime is how long Take has read files that it would have cloned with reflinks.
 	ReadTime time.Duration
 
-	visited *selection
+	visited *selection // the paths that Take has looked at; nil means all
 	s       *Sender
 	spool   *os.File // the pass; with clones, it has the position of each changed file instead of its blocks
 
@@ -55,6 +59,7 @@ func (s *Sender) NewCapture(ctx context.Context) (c *Capture, err error) {
 		return c, nil
 	}
 
+	// The second flush writes back what was written during draft, so that Take does not have to wait for it.
 	if err := errors.Join(c.flush(), c.keepReserve(ctx, c.draft), c.flush()); err != nil {
 		c.Close()
 		return nil, err
@@ -171,6 +176,8 @@ func (c *Capture) Take(ctx context.Context, openFiles OpenFiles) error {
 	return c.keepReserve(ctx, func(ctx context.Context) error { return p.run(ctx, c.visited) })
 }
 
+// takeFile saves a changed file. Without reflinks, its changed blocks go to the spool. With reflinks, the whole file
+// goes to c.clones, and the spool gets its offset there.
 func (c *Capture) takeFile(ctx context.Context, p *pass, f *os.File, e *entry) error {
 	if c.clones == nil {
 		start := time.Now()
@@ -182,7 +189,7 @@ func (c *Capture) takeFile(ctx context.Context, p *pass, f *os.File, e *entry) e
 	}
 
 	room := c.drafts[e.inode]
-	if room.Len() < e.Size {
+	if room.Len() < e.Size { // the file was not cloned in advance, or has outgrown its range
 		room = c.reserve(e.Size)
 	}
 	return errors.Join(c.put(f, room.Start, e.Size), p.enc.Encode(room.Start))
@@ -202,6 +209,7 @@ func (c *Capture) put(f *os.File, start, size int64) error {
 	if size >= minClone && c.clone(f, start, archive.Extent{End: wholeBlocks(size)}) {
 		rest.Start = wholeBlocks(size)
 	}
+	// Make the rest a hole first. The loop skips the holes of f, where the data of a draft would otherwise remain.
 	if err := punch(c.clones, start+rest.Start, start+size); err != nil {
 		return err
 	}
@@ -232,6 +240,7 @@ func (c *Capture) Send(ctx context.Context, w io.Writer) error {
 		// Free the space even if the receiver has stopped reading.
 		stop := context.AfterFunc(ctx, c.Close)
 		defer stop()
+		// The merger sends the spool, and adds entries for the unchanged files that Take has skipped.
 		return newMerger(c, w).run(ctx)
 	})
 }

@@ -14,10 +14,10 @@ const (
 	writeBehind = 8 << 20
 )
 
-// dirty tracks the files that a pass has changed and must sync to disk.
+// dirty tracks the files that the receiver of a directory has changed and must sync to disk.
 type dirty struct {
-	fds   []int
-	bytes int
+	fds   []int // duplicated descriptors, so that callers can close their files before sync
+	bytes int   // written since writeback was last started
 }
 
 func (d *dirty) wrote(f *os.File, bytes int) {

@@ -14,6 +14,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// A pass is one walk of a directory, which sends what has changed since the walk before. A Repository is a receiver
+// that keeps each pass as a version: a tree file lists the files and blocks, and pack files hold the blocks' data.
+
 // stamp is the metadata that shows whether a file has changed since the last pass. The zero stamp matches no file, and
 // is recorded for a file that could change without getting new timestamps.
 type stamp struct {
@@ -33,12 +36,12 @@ type inode struct{ Dev, Ino uint64 }
 // preceding file.
 type row struct {
 	Path  string
-	Kind  uint32
+	Kind  uint32 // the file type bits of st_mode
 	Stamp stamp
 	Mode  uint32 // only in the index of a pass
 
-	Offset int64
-	Hash   uint64
+	Offset int64  // of a block in its file
+	Hash   uint64 // of a block's data
 
 	// Only a Repository sets these fields.
 	Entry *entry // of a file; without a name, the row ends a directory
@@ -120,6 +123,8 @@ func (x *index) rewind() error {
 
 // seek makes the row that begins at a position the next one. The index must have been rewound.
 func (x *index) seek(position int64) (err error) {
+	// The stream begins with gob's type definitions, which a decoder accepts only once. So position 0 needs a new
+	// decoder.
 	if position == 0 {
 		err = x.rewind()
 	} else {
@@ -171,7 +176,8 @@ func (x *rows) find(path string) *row {
 	return x.pop()
 }
 
-// walkOrder returns a key by which a/b sorts before a.b.
+// walkOrder returns a key that sorts paths as a depth-first walk visits them: a/b comes before a.b. The empty path of a
+// block's row sorts first, so find skips such rows.
 func walkOrder(path string) string { return strings.ReplaceAll(path, "/", "\x00") }
 
 func (x *rows) atBlock() bool { return x.head != nil && x.head.isBlock() }

@@ -12,11 +12,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// A pass is a stream with an entry for every file of a directory, depth first. An entry without a name ends a
+// directory. The entry of a changed file is followed by its blocks, and then by an empty block. A Capture has saved
+// such a stream in a local file, the spool, but may have left out the files that are known to be unchanged.
+
 // merger turns a Capture into a complete pass. It interleaves the captured entries with the unchanged files that
 // Capture.Take skipped, which it reads from the index of the last pass.
 type merger struct {
 	capture *Capture
-	pass    *pass
+	pass    *pass // writes the output; pass.last is the index of the last pass
 	spool   *bufio.Reader
 	entries walk // reads spool
 	depth   int  // the number of directories that have not been ended
@@ -59,16 +63,18 @@ func (m *merger) writeCaptured(ctx context.Context, e *entry, name string) error
 		return m.copyBlocks()
 	}
 
-	// With reflinks, the spool holds only the file's offset in the clones file. Find the changed blocks now.
+	// With reflinks, the Capture has cloned the changed files into one file, clones, and the spool holds only this
+	// file's offset in there. Find the changed blocks now.
 	var start int64
 	if err := m.entries.decode(&start); err != nil {
 		return err
 	}
-	m.pass.last.find(name)
+	m.pass.last.find(name) // moves the index to this file's old block hashes, for the comparison
 	return m.pass.blocks(ctx, m.capture.clones, start, e.Size)
 }
 
-// writeSkippedBefore writes a keep entry for each file of the last pass that sorts before name and that Take skipped.
+// writeSkippedBefore writes an entry that says "unchanged" for each file of the last pass that sorts before name and
+// that Take skipped.
 func (m *merger) writeSkippedBefore(name string) error {
 	last := m.pass.last
 	key := walkOrder(name)
@@ -85,6 +91,8 @@ func (m *merger) writeSkippedBefore(name string) error {
 	return last.failed // the rows that cannot be read would look like removed files
 }
 
+// writeEntry writes e, after it has ended the directories that e is not in. name is a path such as "./a/b", so the
+// number of its slashes is its depth.
 func (m *merger) writeEntry(e *entry, name string) error {
 	if err := m.endDirectories(strings.Count(name, "/")); err != nil {
 		return err

@@ -50,7 +50,7 @@ type entry struct {
 	Device   uint64
 	Target   string // of a symlink or hard link
 	Xattrs   map[string]string
-	Stamp    stamp // for a Repository's index
+	Stamp    stamp // inode, size and times; a Repository keeps them for a later Sender to compare
 
 	// These are not sent.
 	inode        inode
@@ -73,8 +73,8 @@ func (e *entry) hasValidName() bool {
 type block struct {
 	Offset int64
 	Len    int
-	CRC    uint32
-	Hash   uint64 // for a Repository's index
+	CRC    uint32 // lets the receiver verify its copy
+	Hash   uint64 // a Repository keeps it, so that a later Sender can tell whether the block has changed
 	Sent   bool   // the data follows
 }
 

@@ -20,7 +20,9 @@ var (
 	errDiffers   = errdefs.ErrDataLoss.WithMessage("verification failed: the copy differs from the original")
 )
 
-// Receive applies one pass to dir, which nothing else may write to. Whatever the stream says, it touches nothing outside.
+// Receive applies one pass to dir, which nothing else may write to. Whatever the stream says, it touches nothing
+// outside. A pass is the stream that a Sender writes: an entry for each file, depth first and sorted by name. The entry
+// says whether to create the file, to make it a hard link, or to keep or patch the file from the pass before.
 func Receive(from io.Reader, dir string) error {
 	root, err := os.Open(dir)
 	if err != nil {
@@ -53,7 +55,7 @@ type receiver struct {
 	root  *os.File
 	in    *bufio.Reader
 	dec   *gob.Decoder
-	dirty dirty
+	dirty dirty // the changed files, which are synced at the end
 	buf   [blockSize]byte
 }
 
@@ -132,6 +134,7 @@ func (r *receiver) entry(dir *os.File, e *entry, path string) error {
 		return r.file(dir, e)
 	}
 
+	// A symlink, device, FIFO or socket has no contents, and needs only its attributes.
 	f, err := openAt(dir, e.Name, unix.O_PATH)
 	if err != nil {
 		return err
@@ -175,6 +178,8 @@ func (r *receiver) link(dir *os.File, e *entry) error {
 	return unix.Linkat(from, path.Base(e.Target), fd(dir), e.Name, 0)
 }
 
+// file receives the blocks of a regular file, up to the empty block that ends them. Ranges without a block become
+// holes.
 func (r *receiver) file(dir *os.File, e *entry) error {
 	f, err := openAt(dir, e.Name, unix.O_RDWR)
 	if err != nil {
@@ -238,6 +243,7 @@ func punch(f *os.File, start, end int64) error {
 
 // setAttributes sets the owner first, because that clears set-user-ID bits and capabilities.
 func setAttributes(f *os.File, e *entry) error {
+	// A kept directory needs only its time back, which has changed because entries were created or removed in it.
 	if e.Action != keep {
 		err := errors.Join(unix.Fchownat(fd(f), "", int(e.UID), int(e.GID), unix.AT_EMPTY_PATH), archive.SetXattrs(fd(f), e.Xattrs))
 		if err == nil && e.kind() != unix.S_IFLNK {

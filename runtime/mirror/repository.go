@@ -19,14 +19,16 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// Repository is the path of a directory that keeps versions of one tree. Versions count from 1; 0 stands for none.
+// Repository is the path of a directory that keeps versions of one tree. Each version comes from a pass, which is the
+// stream in which a Sender lists the tree's files, depth first, with their changed blocks. Versions count from 1; 0
+// stands for none.
 //
 //	key      the key of the block hashes
 //	N.tree   version N: a row for each file and each of its blocks, in the order of a pass; gob, gzipped
 //	N.pack   the blocks that version N added, concatenated
 //
-// A block that is unchanged stays where it is, so versions share it on any file system. Nothing in a repository can be run or
-// opened as a device, whatever the tree has.
+// A block that is unchanged stays where it is, so versions share it on any file system. The tree's files are stored
+// only as rows and blocks, so nothing in a repository can be run or opened as a device, whatever the tree has.
 //
 // Add and Sweep must not run concurrently. A version can be read at any time, as long as Sweep keeps it.
 type Repository string
@@ -120,7 +122,7 @@ func (r Repository) read(b *row, buf *[blockSize]byte) ([]byte, error) {
 	return data, nil
 }
 
-// Size returns the bytes in a version's files, and how many of them came after another version.
+// Size returns the bytes in the files of version n, and how many of them were added by versions later than after.
 func (r Repository) Size(ctx context.Context, n, after int) (size, added int64, err error) {
 	err = r.each(ctx, n, func(b *row) error {
 		size += int64(b.Len)
@@ -163,7 +165,8 @@ func (r Repository) Index(ctx context.Context, w io.Writer, n int, damaged map[s
 	err = r.each(ctx, n, func(is *row) error {
 		short := row{Offset: is.Offset, Hash: is.Hash}
 		if e := is.Entry; e != nil {
-			// listed also applies to the block rows that follow this file.
+			// listed also applies to the block rows that follow this file. A Sender's index has no rows for the ends of
+			// directories, which have no name, or for further hard links.
 			listed = e.Name != "" && e.Action != link && !damaged[is.Path]
 			short = row{Path: is.Path, Kind: e.kind(), Stamp: e.Stamp}
 		}
@@ -190,7 +193,7 @@ func (r Repository) key() (hashKey, error) {
 	return key, err
 }
 
-// Send writes a version as a first pass, for Receive.
+// Send writes a version as a pass that has the data of all blocks, from which Receive restores the tree.
 func (r Repository) Send(ctx context.Context, w io.Writer, n int) error {
 	out := bufio.NewWriterSize(w, bufferSize)
 	enc, inFile := gob.NewEncoder(out), false
@@ -199,7 +202,7 @@ func (r Repository) Send(ctx context.Context, w io.Writer, n int) error {
 	err := r.each(ctx, n, func(is *row) error {
 		if !is.isBlock() {
 			if inFile {
-				_ = enc.Encode(block{}) // the next call fails too
+				_ = enc.Encode(block{}) // ends the previous file; after an error, the next Encode fails too
 			}
 			inFile = is.Entry.hasBlocks()
 			return enc.Encode(is.Entry)

@@ -2,7 +2,8 @@ package mirror
 
 import "strings"
 
-// selection is the tree of the paths that a pass visits. The nil selection has all paths.
+// selection is the tree of the paths that a Sender visits when it looks for changes in a directory. The nil selection
+// has all paths.
 type selection struct {
 	children map[string]*selection
 	whole    bool // all paths below this one are selected

@@ -34,13 +34,14 @@ func newHashKey() (k hashKey) {
 	return k
 }
 
-// Sender sends the passes of one directory to one receiver. If a pass fails on either side, start over with a new Sender.
+// Sender copies one directory to one receiver, in passes. A pass lists all files, but has the data of only those blocks
+// that have changed since the pass before. If a pass fails on either side, start over with a new Sender.
 type Sender struct {
 	dir, scratch string
 	key          hashKey
-	last         *index
+	last         *index // the files and block hashes of the last pass, in a temporary file
 	now          func() time.Time
-	tracks       bool // see TrackChanges
+	tracks       bool // passes also watch the directory for changes; see TrackChanges
 }
 
 // NewSender returns a Sender for dir, which keeps its index in the directory scratch.
@@ -48,7 +49,8 @@ func NewSender(dir, scratch string) *Sender {
 	return &Sender{dir: dir, scratch: scratch, key: newHashKey(), last: &index{}, now: time.Now}
 }
 
-// Resume makes the next pass follow the version that Repository.Index has described.
+// Resume reads the hash key and the index that Repository.Index has written for a stored version of the directory. The
+// next pass then sends only the changes since that version.
 func (s *Sender) Resume(from io.Reader) error {
 	x, err := newIndex(s.scratch)
 	if err != nil {
@@ -82,6 +84,7 @@ func (s *Sender) newPass(w io.Writer, sent func(int)) *pass {
 	return p
 }
 
+// run sends the selected paths, or all paths if selected is nil. Unless the pass is final, its index replaces the last.
 func (p *pass) run(ctx context.Context, selected *selection) error {
 	root, err := os.Open(p.dir)
 	if err != nil {
@@ -114,18 +117,22 @@ type pass struct {
 	*Sender
 	out   *bufio.Writer
 	enc   *gob.Encoder
-	next  *index
+	next  *index // the index that this pass writes
 	sent  func(int)
 	links map[inode]string // first path of each hard-linked file
 	buf   [blockSize]byte
 
 	contents func(context.Context, *os.File, *entry) error // handles a changed file's data
-	final    bool                                          // for a Capture: no writeback and no new index
+	// final is set for a Capture, which no pass follows. So it needs no new index, and no writeback by
+	// trapMappedWrites.
+	final bool
 }
 
 // entry sends a file's entry, followed by the file's blocks or the directory's selected children.
 func (p *pass) entry(ctx context.Context, dir *os.File, name, path string, selected *selection) error {
 	f, err := openAt(dir, name, unix.O_PATH)
+	// A Capture takes the paths that are not selected for unchanged, so everything below a removed path must be
+	// selected.
 	if errors.Is(err, fs.ErrNotExist) {
 		selected.selectWhole()
 		return nil // removed meanwhile
@@ -135,12 +142,12 @@ func (p *pass) entry(ctx context.Context, dir *os.File, name, path string, selec
 	}
 	defer f.Close()
 
-	if selected != nil {
+	if selected != nil { // jump over the index's rows for the paths that are not selected
 		if err := p.last.tracker.skipTo(p.last, path); err != nil {
 			return err
 		}
 	}
-	position := p.next.size
+	position := p.next.size // the offset at which describe will append this file's row
 	e, err := p.describe(f, name, path)
 	if err := errors.Join(err, ctx.Err()); err != nil {
 		return err
@@ -170,7 +177,8 @@ func (p *pass) entry(ctx context.Context, dir *os.File, name, path string, selec
 	return nil
 }
 
-// describe compares a file with the last pass, and records it for the next.
+// describe compares a file with the last pass, and records it for the next. A file counts as unchanged if it has the
+// same stamp: its inode, size and times, and a random ID of this process.
 func (p *pass) describe(f *os.File, name, path string) (e *entry, err error) {
 	settled := p.now().Add(-settleTime)
 	var st unix.Stat_t
@@ -257,7 +265,7 @@ func (p *pass) directory(ctx context.Context, f *os.File, path string, selected 
 	} else {
 		names = slices.Sorted(maps.Keys(selected.children))
 	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // a directory that was removed meanwhile is sent as empty
 		return err
 	}
 

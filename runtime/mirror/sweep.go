@@ -13,6 +13,9 @@ import (
 	"github.com/minictl/minictl/runtime/archive"
 )
 
+// Each version in a Repository has a tree file, which lists its files and says where their blocks are. The blocks' data
+// is in pack files, which versions share. So a pack file can outlive the version that has written it.
+
 const pageSize = 4096
 
 // Sweep removes the versions that are not in keep, and frees the blocks that no kept version uses. It is safe to
@@ -63,6 +66,7 @@ func (r Repository) used(ctx context.Context, versions []int) (map[int][]archive
 			return nil, cmp.Or(ctx.Err(), err)
 		}
 
+		// Merge the ranges after each version, so that those which versions share do not pile up in memory.
 		for pack, parts := range used {
 			slices.SortFunc(parts, func(a, b archive.Extent) int { return cmp.Compare(a.Start, b.Start) })
 			used[pack] = nil
@@ -97,7 +101,8 @@ func (r Repository) trim(pack int, used []archive.Extent) error {
 
 	var end int64
 	for _, e := range used {
-		// Only the whole pages between two used ranges can be freed.
+		// Only the whole pages between two used ranges can be freed. On a file system without holes (EOPNOTSUPP), they
+		// stay allocated.
 		holeStart := (end + pageSize - 1) / pageSize * pageSize
 		holeEnd := e.Start / pageSize * pageSize
 		if err := punch(f, holeStart, holeEnd); err != nil && !errors.Is(err, unix.EOPNOTSUPP) {

@@ -16,6 +16,10 @@ import (
 	"github.com/minictl/minictl/runtime/fswatch"
 )
 
+// A pass is one walk of a directory that sends its changes. The index of a pass is a temporary file with a row for each
+// file and block, in the order of the walk. A Capture is the last pass, during which the directory's writers are
+// paused.
+
 const (
 	// minTracked is the number of files from which tracking their changes is faster than visiting them all.
 	minTracked = 2000
@@ -37,14 +41,14 @@ var errInnerMount = errors.New("it contains a mount or a subvolume")
 type tracker struct {
 	watcher *fswatch.Watcher
 	root    inode
-	mount   int
+	mount   int   // the ID of the root's mount
 	err     error // why the changes are unknown
 
 	table *os.File // a tableRow for each file of the index, in the same order
 	out   *bufio.Writer
 	rows  int
 
-	selected    selection
+	selected    selection // the paths that the Capture has to visit
 	numSelected int
 }
 
@@ -120,6 +124,7 @@ func (t *tracker) add(f *os.File, e *entry, path string, position int64) {
 		return
 	}
 
+	// A stamp is a file's inode, size and times. The pass leaves it empty if the file could change and keep its times.
 	lacksStamp := e.Action != keep && e.Stamp == stamp{}
 	if lacksStamp || e.isHardLinked || e.kind() == unix.S_IFIFO { // a write to a FIFO changes its time, without an event
 		t.selected.add(path)
@@ -174,6 +179,7 @@ func (t *tracker) changedPaths(dir string, x *index, openFiles OpenFiles) (*sele
 		}
 		t.selected.add(x.head.Path)
 		for _, name := range names {
+			// The name may now stand for another directory, so everything below it has to be visited.
 			t.selected.add(x.head.Path + "/" + name).selectWhole()
 		}
 	}

@@ -8,8 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// walk decodes and validates the entries of a pass, and keeps track of their paths. The caller must read the blocks
-// that follow a file's entry before it calls next again.
+// walk decodes and validates the entries of a pass, and keeps track of their paths. A pass is the stream that a Sender
+// writes, with an entry for each file of a directory, depth first. The caller must read the blocks that follow a file's
+// entry before it calls next again.
 type walk struct {
 	dec  *gob.Decoder
 	dir  string // path of the current directory; empty before the first entry and after the last
@@ -29,7 +30,7 @@ func (w *walk) next() (e *entry, path string, err error) {
 	}
 
 	isFirst := w.dir == ""
-	isValid := e.hasValidName() && e.Action >= create && e.Action <= link && e.Size >= 0
+	isValid := e.hasValidName() && e.Action >= create && e.Action <= link && e.Size >= 0 // the first and last action
 	switch {
 	case isFirst && e.Name == "." && e.kind() == unix.S_IFDIR:
 		path = "."

@@ -12,9 +12,9 @@ const (
 	enosys uint = 38
 )
 
-// FailUnknownCallsWithENOSYS makes the default profile answer a system call that is newer than the profile with ENOSYS instead of
-// EPERM. Only on ENOSYS does a C library fall back to the older call, so future images depend on it. runc does this by itself, and
-// crun does not. The profile allows exactly the same calls as before.
+// FailUnknownCallsWithENOSYS makes docker's default seccomp profile answer a system call that is newer than the profile
+// with ENOSYS instead of EPERM. Only on ENOSYS does a C library fall back to the older call, so future images depend on
+// it. runc does this by itself, and crun does not. The profile allows exactly the same calls as before.
 //
 // A refused address family of socket(2), or a refused personality(2), also gets ENOSYS: rules cannot express "all other values".
 func FailUnknownCallsWithENOSYS(p *specs.LinuxSeccomp, runtime string) {
@@ -22,10 +22,12 @@ func FailUnknownCallsWithENOSYS(p *specs.LinuxSeccomp, runtime string) {
 		return
 	}
 
+	// ENOSYS becomes the default, so the calls that are refused on purpose need rules of their own to keep EPERM.
 	refused := restrictedCalls()
 	var refusedClones []specs.LinuxSyscall
 	for _, rule := range p.Syscalls {
 		refused = slices.DeleteFunc(refused, func(name string) bool { return slices.Contains(rule.Names, name) })
+		// Without CAP_SYS_ADMIN, the profile allows clone only if it has none of the flags that create namespaces.
 		if slices.Contains(rule.Names, "clone") && len(rule.Args) == 1 {
 			refusedClones = refuseEachFlag("clone", rule.Args[0])
 		}

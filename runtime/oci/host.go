@@ -54,6 +54,7 @@ func Fill(h *mobycontainer.HostConfig, host Host) {
 		}
 	}
 
+	// Clients send -1 for the default swappiness, and 0 or -1 for no limit on processes.
 	if s := h.MemorySwappiness; s != nil && *s < 0 {
 		h.MemorySwappiness = nil
 	}
@@ -128,7 +129,8 @@ func throttles(r *mobycontainer.Resources) [4][]*blkiodev.ThrottleDevice {
 	return [4][]*blkiodev.ThrottleDevice{r.BlkioDeviceReadBps, r.BlkioDeviceWriteBps, r.BlkioDeviceReadIOps, r.BlkioDeviceWriteIOps}
 }
 
-// blockIO returns the block I/O limits, or nil if there are none.
+// blockIO returns the block I/O limits, or nil if there are none. numbers has the devices' major and minor numbers, by
+// path.
 func blockIO(h *mobycontainer.HostConfig, numbers map[string]specs.LinuxBlockIODevice) *specs.LinuxBlockIO {
 	b := &specs.LinuxBlockIO{}
 	given := h.BlkioWeight > 0 || len(h.BlkioWeightDevice) > 0

@@ -66,6 +66,7 @@ func DropMissing(r *mobycontainer.Resources, host Host) []string {
 	drop(FlagMemory, r.Memory > 0 || r.MemorySwap > 0,
 		"memory limit capabilities or the cgroup is not mounted. Limitation discarded. "+enableMemory,
 		func() { r.Memory, r.MemorySwap = 0, 0 })
+	// A MemorySwap of -1 means unlimited swap. 0 asks for a limit too: docker's default of as much swap as memory.
 	drop(FlagMemorySwap, r.Memory > 0 && r.MemorySwap != -1,
 		"swap limit capabilities or the cgroup is not mounted. Memory limited without swap.",
 		func() { r.MemorySwap = -1 })

@@ -39,7 +39,7 @@ func Bind(m container.Mount, source string, host Host) (specs.Mount, error) {
 	}
 
 	if host.RecursiveReadOnly {
-		out.Options = append(o, "rro")
+		out.Options = append(o, "rro") // recursively read-only
 	} else if m.ReadOnlyBelow == container.ReadOnlyForced {
 		return out, fmt.Errorf("mount %s: this kernel cannot make a mount recursively read-only: leave out bind-recursive=readonly: %w",
 			m.Target, errdefs.ErrNotImplemented)

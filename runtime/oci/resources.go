@@ -21,7 +21,7 @@ func resources(h *mobycontainer.HostConfig, host Host) *specs.LinuxResources {
 			m.Limit = &h.Memory
 			swap := h.MemorySwap
 			if swap == 0 { // docker's default: as much swap as memory
-				swap = 2 * h.Memory
+				swap = 2 * h.Memory // the value limits memory and swap together
 			}
 			if host.Supports(FlagMemorySwap) { // runc would fail on the missing control file
 				m.Swap = &swap
@@ -53,6 +53,7 @@ func UpdatedResources(h *mobycontainer.HostConfig, host Host) *specs.LinuxResour
 
 	r := resources(h, host)
 	r.Devices = nil
+	// Of the block I/O limits, an update changes only the weight.
 	r.BlockIO = blockIO(&mobycontainer.HostConfig{Resources: mobycontainer.Resources{BlkioWeight: h.BlkioWeight}}, nil)
 	liftsPidsLimit := h.PidsLimit != nil && *h.PidsLimit <= 0
 	if liftsPidsLimit && host.Supports(FlagPidsLimit) { // an absent limit would leave the old one in force
@@ -107,6 +108,7 @@ func devices(h *mobycontainer.HostConfig) []specs.LinuxDeviceCgroup {
 		}
 		d = append(d, dc)
 	}
+	// Any character or block device may be created with mknod ("m"), which gives no access to it. -1 means any number.
 	allow("c", -1, -1, "m")
 	allow("b", -1, -1, "m")
 
@@ -136,7 +138,7 @@ func rlimits(h *mobycontainer.HostConfig, own map[string]specs.POSIXRlimit) (out
 }
 
 // bound drops the capabilities that the host lacks. It warns about each, unless the container is privileged and so did
-// not name them.
+// not name them. have is the daemon's bounding set. If it is nil, nothing is dropped.
 func bound(caps, have []string, privileged bool) (out, warnings []string) {
 	if have == nil {
 		return caps, nil

@@ -86,8 +86,8 @@ func capabilityNames(names []string) ([]string, error) {
 	return out, nil
 }
 
-// security sets docker's masked paths, read-only paths and seccomp profile. A privileged container gets only an
-// explicit profile.
+// security sets docker's masked paths, read-only paths and seccomp profile. A privileged container gets none of them,
+// except a seccomp profile that the user has given.
 func security(s *specs.Spec, h *mobycontainer.HostConfig, sec container.Security, host Host, runtime string) error {
 	var err error
 	if h.Privileged {

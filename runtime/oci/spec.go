@@ -46,7 +46,7 @@ type Input struct {
 	Devices []Device
 	// BlockDevices maps the paths of devices with I/O limits to their numbers.
 	BlockDevices map[string]specs.LinuxBlockIODevice
-	PIDNS        string // another container's pid namespace file; empty: follow the mode
+	PIDNS        string // another container's pid namespace file; empty: a new one, or the host's with --pid=host
 	IPCNS        string // likewise
 	ShmDir       string // host directory to mount at /dev/shm; empty: a private tmpfs
 	Init         string // host path of the init that runs the command; empty: the command is pid 1 itself
@@ -59,7 +59,7 @@ func Build(in Input) (s *specs.Spec, warnings []string, err error) {
 	c := in.Spec.Config
 	clone := *in.Spec.HostConfig
 	h := &clone
-	dropped := DropMissing(&h.Resources, in.Host)
+	dropped := DropMissing(&h.Resources, in.Host) // clears the limits that the kernel lacks, in the clone
 
 	args := in.Spec.Args()
 	if len(args) == 0 {
@@ -71,6 +71,7 @@ func Build(in Input) (s *specs.Spec, warnings []string, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
+	// A container can have neither a capability nor a hard limit beyond the daemon's own.
 	caps, unavailable := bound(caps, in.Host.Capabilities, h.Privileged)
 	rlimits, clamped := rlimits(h, in.Host.Rlimits)
 	warnings = slices.Concat(dropped, unavailable, clamped)
@@ -254,7 +255,7 @@ type ExecInput struct {
 	User      specs.User
 	Home      string
 	Host      Host
-	Devices   container.DeviceAccess
+	Devices   container.DeviceAccess // the variables and groups that devices such as GPUs gave the main process
 	// Privileged gives the process all capabilities, whatever its container has.
 	Privileged bool
 }
@@ -270,6 +271,7 @@ func Exec(s *container.Spec, in ExecInput) (*specs.Process, error) {
 		caps = allCapabilities()
 	}
 
+	// The warnings of bound and rlimits are dropped. Build has returned those about the container's settings.
 	caps, _ = bound(caps, in.Host.Capabilities, s.HostConfig.Privileged)
 	sec, err := container.NewSecurity(s.HostConfig.SecurityOpt)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 )
 
 // User resolves -u against the container's passwd and group files, and also returns the home directory. The files may
-// be nil for numeric IDs and for the empty user, which is root.
+// be nil for numeric IDs and for the empty user, which is root. extra has the groups of --group-add.
 func User(requested string, passwd, group []byte, extra []string) (specs.User, string, error) {
 	defaults := &user.ExecUser{Home: "/"}
 	u, err := user.GetExecUser(requested, defaults, bytes.NewReader(passwd), bytes.NewReader(group))
@@ -20,7 +20,9 @@ func User(requested string, passwd, group []byte, extra []string) (specs.User, s
 	}
 
 	out := specs.User{UID: uint32(u.Uid), GID: uint32(u.Gid)}
-	groups := append([]int{u.Gid}, u.Sgids...) // without its own group a process could drop it (CVE-2022-36109)
+	// The primary group is also a supplementary one. Otherwise a process could shed it by running a set-group-ID
+	// program, and reach files that are denied to that group (CVE-2022-36109).
+	groups := append([]int{u.Gid}, u.Sgids...)
 	if len(extra) > 0 {
 		gids, err := user.GetAdditionalGroups(extra, bytes.NewReader(group))
 		if err != nil {

@@ -77,7 +77,8 @@ func isOpenForWriting(link string) bool {
 	return err == nil && info.Mode().Perm()&unix.S_IWUSR != 0
 }
 
-// isNamedRegularFile uses cached attributes only, because the file's server may not answer.
+// isNamedRegularFile reports whether a descriptor's link leads to a regular file that has not been deleted. It uses
+// cached attributes only, because the server of a network file system may not answer.
 func isNamedRegularFile(link string) bool {
 	var st unix.Statx_t
 	err := unix.Statx(unix.AT_FDCWD, link, unix.AT_STATX_DONT_SYNC, unix.STATX_TYPE|unix.STATX_NLINK, &st)

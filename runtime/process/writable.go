@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// WritableInodes returns the inode numbers, on any file system, of the files that frozen containers have open for writing or mapped.
-// It fails if a container may also hold files that /proc does not show.
+// WritableInodes returns the inode numbers, on any file system, of the files that paused containers have open for
+// writing or mapped. It fails if a container may also hold files that /proc does not show.
 func WritableInodes(containerIDs []string) (map[uint64]bool, error) {
 	dirs, err := filepath.Glob("/proc/[0-9]*")
 	if err != nil {
@@ -50,11 +50,14 @@ const ioURing = "anon_inode:[io_uring]"
 
 var errIOURing = errors.New("it uses io_uring")
 
+// addWritable adds the files of the process whose directory in /proc is dir.
 func addWritable(inodes map[uint64]bool, dir string) error {
 	status, err := os.ReadFile(dir + "/status")
 	if err != nil {
 		return err
 	}
+	// A zombie has no files. But if only the main thread has exited, the other threads have files that dir does not
+	// show.
 	if statusField(status, "State") == "Z (zombie)" {
 		if statusField(status, "Threads") != "1" {
 			return errors.New("a process has outlived its main thread")
@@ -62,7 +65,8 @@ func addWritable(inodes map[uint64]bool, dir string) error {
 		return nil
 	}
 
-	// Overlays and loop devices write through files that the kernel holds.
+	// With CAP_SYS_ADMIN, a process can set up overlays and loop devices. Those write through files that the kernel
+	// holds, which /proc does not show.
 	capabilities, err := strconv.ParseUint(statusField(status, "CapPrm"), 16, 64)
 	if err != nil || capabilities&(1<<unix.CAP_SYS_ADMIN) != 0 {
 		return errors.New("it has CAP_SYS_ADMIN")

@@ -35,6 +35,7 @@ func Main(args []string) int {
 	}
 
 	path, err := exec.LookPath(args[0])
+	// ErrDot means that PATH has led to the working directory. Go objects to that, but a shell would run the program.
 	if err != nil && !errors.Is(err, exec.ErrDot) {
 		if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
 			return fail(err, notFound)
@@ -85,7 +86,7 @@ func skipPIDs() {
 // start gives the program a process group of its own, so that what a terminal sends to the foreground group reaches it
 // once, and not a second time through us.
 func start(path string, args []string) (int, error) {
-	_, err := unix.IoctlGetTermios(0, unix.TCGETS)
+	_, err := unix.IoctlGetTermios(0, unix.TCGETS) // succeeds only if stdin is a terminal
 	return syscall.ForkExec(path, args, &syscall.ProcAttr{
 		Env: os.Environ(), Files: []uintptr{0, 1, 2},
 		Sys: &syscall.SysProcAttr{Setpgid: true, Foreground: err == nil, Ctty: 0},

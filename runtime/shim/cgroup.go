@@ -32,7 +32,8 @@ func expectMove(ctx context.Context) {
 	}
 }
 
-// stay moves this process into its current cgroup. The second write is free, and extends the effect.
+// stay moves this process into the cgroup that it is in already. Only the first write waits. The second one extends the
+// time during which other migrations need not wait.
 func stay(procs string) error {
 	for range 2 {
 		if err := os.WriteFile(procs, []byte("0"), 0); err != nil { // 0 is the writer itself
@@ -87,7 +88,7 @@ func procsFiles(lines string) []string {
 			continue // of another cgroup namespace
 		}
 		mounts := []string{strings.TrimPrefix(f[1], "name=")}
-		if f[1] == "" {
+		if f[1] == "" { // v2 is mounted at the root, or at "unified" on a host that also has v1
 			mounts = []string{"", "unified"}
 		}
 		for _, m := range mounts {

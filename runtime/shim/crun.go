@@ -24,8 +24,9 @@ type execOOMScore struct {
 	starting int // execs
 }
 
-// applyOOMScore gives a container that has just been created the OOM score in its specification, since crun before 1.9 takes a score
-// of 0 for none. It returns the scores for the container's execs, or nil for runc, which sets all scores itself.
+// applyOOMScore gives a container that has just been created the OOM score in its specification, since crun before 1.9
+// takes a score of 0 to mean that no score is set. It returns the scores for the container's execs, or nil for runc,
+// which sets all scores itself.
 func applyOOMScore(bundle string, pid int) (*execOOMScore, error) {
 	runtime, err := runc.ReadRuntime(bundle)
 	if err != nil || runtime != "crun" {
@@ -88,6 +89,7 @@ func (s *service) deleteTask(ctx context.Context, r *taskapi.DeleteRequest) (*ta
 
 // Shutdown ends the shim once its container is deleted.
 func (s *service) Shutdown(ctx context.Context, r *taskapi.ShutdownRequest) (*emptypb.Empty, error) {
+	// The task service does not shut down while it lists a container; see deleteTask.
 	if s.deletedButListed.Load() {
 		s.shutdown.Shutdown()
 	}

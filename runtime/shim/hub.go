@@ -41,8 +41,8 @@ type client struct {
 	conn           *net.UnixConn
 	stdout, stderr bool
 
-	mu   sync.Mutex // one frame at a time
-	gone chan struct{}
+	mu   sync.Mutex    // one frame at a time
+	gone chan struct{} // closed by finish, when the client gets no more output
 	once sync.Once
 }
 
@@ -130,7 +130,8 @@ func (h *hub) setSendBuffers(size int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for c := range h.clients {
-		if raw, err := c.conn.SyscallConn(); err == nil { // on failure, drain drops a client that stalls
+		// Errors are ignored. With a small buffer a client may stall the last output, and stdio.drain then drops it.
+		if raw, err := c.conn.SyscallConn(); err == nil {
 			_ = raw.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, size) })
 		}
 	}

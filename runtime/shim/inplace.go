@@ -18,6 +18,10 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
+// containerd runs a shim with the action "start", and expects it to start a second process as the server. To load the
+// program only once, the daemon has containerd run a shell script, the launcher. It runs the shim in the background and
+// passes the shim's answer on, so that the first process can stay as the server.
+
 // listenerFD is where containerd's server expects its socket. The launcher keeps the number free for it, by passing another file there.
 const listenerFD = 3
 
@@ -60,7 +64,7 @@ func startInPlace() error {
 		return fmt.Errorf("set the OOM score: %w", err)
 	}
 
-	// JSON, because the answer passes through a shell's variable.
+	// JSON, because the answer passes through a shell's variable. The version is that of containerd's task API.
 	if err := json.NewEncoder(os.Stdout).Encode(map[string]any{"version": 3, "protocol": "ttrpc", "address": address}); err != nil {
 		return err
 	}

@@ -14,8 +14,8 @@ const openTimeout = 5 * time.Second
 
 // input is the container's stdin, shared by its clients.
 type input struct {
-	path string
-	end  func()
+	path string // of the FIFO
+	end  func() // closes the runc task service's own write end, without which the container would see no EOF
 
 	mu   sync.Mutex
 	file *os.File

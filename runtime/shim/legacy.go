@@ -34,6 +34,7 @@ func parseCall(args []string) (c call, ok bool) {
 	fs.StringVar(&c.namespace, "namespace", "", "")
 	fs.StringVar(&c.address, "address", "", "")
 	fs.BoolVar(&c.debug, "debug", false, "")
+	// containerd may pass these flags too. They are declared only so that Parse accepts them.
 	for _, name := range []string{"publish-binary", "socket", "bundle"} {
 		fs.String(name, "", "")
 	}

@@ -20,8 +20,9 @@ import (
 	"github.com/containerd/plugin/registry"
 )
 
-// There is one mostly idle shim per container, so after settleTime it trades CPU for memory with gcPercent. Its
-// start-up garbage is collected only then, so that short-lived containers never wait for a collection.
+// There is one mostly idle shim per container, so memory matters more than CPU time. A shim starts with GOGC at
+// startPercent, and lowers it to gcPercent after settleTime. Its start-up garbage is collected only then, so that
+// short-lived containers never wait for a collection.
 const (
 	startPercent = 100 // Go's default: no collection below a 4 MB heap
 	gcPercent    = 20
@@ -30,6 +31,8 @@ const (
 
 // Main runs the shim by containerd's command line (start, delete, or the server).
 func Main() {
+	// If the arguments end in "start serve", this process answers containerd's "start" and then becomes the server
+	// itself, instead of starting a second process.
 	args, inPlace := cutServe(os.Args)
 	if inPlace {
 		os.Args = args
@@ -49,6 +52,7 @@ func Main() {
 		InitFn:   newTaskService,
 	})
 
+	// fastManager skips needless calls of runc. startLegacy answers the "start" of a containerd before 2.3.
 	m := fastManager{manager.NewShimManager("io.containerd.runc.v2")}
 	if done, err := startLegacy(m, os.Args[1:]); err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -60,7 +64,7 @@ func Main() {
 }
 
 func newTaskService(ic *plugin.InitContext) (any, error) {
-	debug.SetGCPercent(startPercent) // containerd's 40 has been set already
+	debug.SetGCPercent(startPercent) // overrides the 40 that containerd's shim package has set
 
 	// A shim and runc, which inherits the variable, do one thing at a time. More threads would only spin and share out the
 	// collection of a tiny heap, which containerd forces twice a minute in every shim.

@@ -22,7 +22,8 @@ func (s *stdio) accept() {
 	}
 }
 
-// serve answers one connection.
+// serve answers one connection from the daemon, which attaches to the container's stdio, or stores or fetches file
+// descriptors. Errors in sending a reply are ignored, because the connection is closed next anyway.
 func (s *stdio) serve(c *net.UnixConn) {
 	defer c.Close()
 	_ = c.SetDeadline(time.Now().Add(requestTimeout))
@@ -46,6 +47,7 @@ func (s *stdio) serve(c *net.UnixConn) {
 // attach serves the container's stdio to one client until the output ends or the client is gone.
 func (s *stdio) attach(c *net.UnixConn, r wire.Request) {
 	cl := &client{conn: c, stdout: r.Stdout, stderr: r.Stderr, gone: make(chan struct{})}
+	// The hub broadcasts the output to the attached clients. sweep removes those that have disconnected.
 	s.hub.sweep()
 	if err := s.hub.admit(cl, func() error { return wire.Send(c, wire.Reply{}, nil) }); err != nil {
 		return
@@ -92,7 +94,8 @@ func discard(c *net.UnixConn) (n int64, err error) {
 	return n, err
 }
 
-// fdStore keeps descriptors by name.
+// fdStore keeps descriptors by name, such as the container's DNS sockets, so that they stay open while the daemon
+// restarts.
 type fdStore struct {
 	mu   sync.Mutex
 	kept map[string]wire.FDs

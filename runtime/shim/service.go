@@ -29,25 +29,27 @@ type service struct {
 	taskapi.TTRPCTaskService
 	shutdown shutdown.Service
 
-	deletedButListed atomic.Bool                  // see deleteTask
-	execOOMScore     atomic.Pointer[execOOMScore] // nil under runc
+	deletedButListed atomic.Bool                  // the container is deleted, but the task service still lists it
+	execOOMScore     atomic.Pointer[execOOMScore] // gives execs the container's OOM score under crun; nil under runc
 
 	mu     sync.Mutex
-	stdio  *stdio // nil unless stdout is a wire URI
+	stdio  *stdio // nil unless Create has taken over the stdio
 	bundle string // the container's bundle directory
 
-	cgroups []string    // the container's directories; see cgroupsOf
+	cgroups []string    // the paths that the container's cgroup may have, in all hierarchies
 	main    *os.Process // holds a pidfd, so that it never stands for a later process with the same pid
 }
 
 // RegisterTTRPC implements containerd's shim.TTRPCService.
 func (s *service) RegisterTTRPC(srv *ttrpc.Server) error {
 	taskapi.RegisterTTRPCTaskService(srv, s)
-	registerV2(srv, s)
+	registerV2(srv, s) // for containerd 1.x
 	return nil
 }
 
-// Create replaces the wire URI with FIFOs in the bundle.
+// Create creates the container. In place of a path for stdout, the daemon passes a URI that describes the container's
+// stdio and log; see package wire. Create replaces that URI with FIFOs in the bundle, which the shim serves itself.
+// Meanwhile expectMove makes the kernel ready for runc's move of the process into its cgroup, which only saves time.
 func (s *service) Create(ctx context.Context, r *taskapi.CreateTaskRequest) (*taskapi.CreateTaskResponse, error) {
 	go expectMove(ctx)
 	opts, ours, err := wire.ParseURI(r.Stdout)
@@ -73,7 +75,7 @@ func (s *service) Create(ctx context.Context, r *taskapi.CreateTaskRequest) (*ta
 	r.Terminal = opts.TTY
 	io.start()
 	resp, err := s.TTRPCTaskService.Create(ctx, r)
-	io.opened()
+	io.opened() // closes the write ends that have kept the output FIFOs open until now
 	if err != nil {
 		io.close()
 		return nil, err
@@ -152,7 +154,7 @@ func (s *service) Delete(ctx context.Context, r *taskapi.DeleteRequest) (*taskap
 	resp, err := s.deleteTask(ctx, r)
 	if err == nil {
 		io.close()
-		// Without the file, containerd's clean-up is only slower.
+		// noteDeleted writes a file that lets containerd's clean-up skip runc. Without the file, it is only slower.
 		if err := noteDeleted(bundle, resp); err != nil {
 			log.G(ctx).WithError(err).Warn("note deletion")
 		}

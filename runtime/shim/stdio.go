@@ -26,14 +26,14 @@ type stdio struct {
 	bundle   string
 	listener *net.UnixListener
 	log      logWriter // nil: none
-	hub      *hub
-	fds      *fdStore
-	input    *input // nil: no stdin
+	hub      *hub      // broadcasts the output to the attached clients
+	fds      *fdStore  // descriptors that the daemon has stored here, to outlive its restart
+	input    *input    // nil: no stdin
 
 	out  []output
 	keep []*os.File // hold the FIFOs open until the task service has opened them
 
-	output    sync.WaitGroup // the pumps
+	output    sync.WaitGroup // the goroutines that run pump
 	accepting sync.WaitGroup
 	moved     atomic.Int64 // number of chunks copied, by which drain detects progress
 }
@@ -121,7 +121,7 @@ func openStdio(bundle string, o wire.Stdio, closeStdin func()) (_ *stdio, err er
 
 	names := []string{logs.Stdout, logs.Stderr}
 	if o.TTY {
-		names = names[:1]
+		names = names[:1] // a terminal has only one output stream
 	}
 
 	for _, name := range names {
@@ -213,7 +213,7 @@ func (s *stdio) opened() {
 // that stalls holds the container up, as docker's does, but loses no log line.
 func (s *stdio) pump(o output) {
 	defer o.file.Close()
-	buf := make([]byte, frameHeader+16<<10)
+	buf := make([]byte, frameHeader+16<<10) // hub.send writes docker's stream header into the first bytes
 	for {
 		n, err := o.file.Read(buf[frameHeader:])
 		if n > 0 {

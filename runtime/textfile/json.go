@@ -12,7 +12,7 @@ import (
 	"unicode/utf8"
 )
 
-// JSON unmarshals a single value from decoded text. Errors name the line and the likely cause.
+// JSON unmarshals a single value from text that Read or Decode has returned. Errors name the line and the likely cause.
 func JSON(text []byte, into any) error {
 	dec := json.NewDecoder(bytes.NewReader(text))
 	err := dec.Decode(into)
@@ -65,10 +65,10 @@ func typeMismatch(kind *json.UnmarshalTypeError) string {
 // DuplicateKeys returns a warning for each duplicate key in an object. As in encoding/json, the last value wins.
 func DuplicateKeys(text []byte) (out []string) {
 	type object struct {
-		lines map[string]int // nil for a list
+		lines map[string]int // the line of each key seen so far; nil for a list
 		value bool           // what comes next is a key's value
 	}
-	var open []object
+	var open []object // the objects and lists around the current token, innermost last
 	dec := json.NewDecoder(bytes.NewReader(text))
 
 	for {
@@ -130,6 +130,7 @@ func explainSyntax(text []byte, at int, err error) error {
 	// A string directly follows the end of a value. "e" and "l" are the last letters of true, false and null.
 	case r == '"' && slices.Contains([]byte(`"}]el0123456789`), last):
 		line, hint = lineAt(text, len(before)), "a comma is missing at the end of the line"
+	// The line ends after an odd number of quotation marks, and so inside a string.
 	case r == '\n' && bytes.Count(text[bytes.LastIndexByte(text[:at], '\n')+1:at], []byte{'"'})%2 == 1:
 		hint = "a quotation mark is missing"
 	default:

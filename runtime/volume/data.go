@@ -15,7 +15,7 @@ import (
 // summary. If a power cut loses the link, the files count as user data.
 const filledLink = "_filled"
 
-// Exists reports whether anything is in the volume's place.
+// Exists reports whether the directory of all volumes has an entry of that name.
 func (l *Local) Exists(name string) bool {
 	_, err := os.Lstat(filepath.Join(l.dir, name))
 	return err == nil
@@ -24,6 +24,7 @@ func (l *Local) Exists(name string) bool {
 // HoldsData reports whether the volume has files that do not come from an image. It returns true if in doubt.
 func (l *Local) HoldsData(name string) bool {
 	entries, err := os.ReadDir(filepath.Join(l.dir, name))
+	// minictl itself creates only these four entries. Somebody else has put any other there, so it counts as data.
 	foreign := func(e fs.DirEntry) bool {
 		return !slices.Contains([]string{dataDir, fillDir, filledLink, substituteLink}, e.Name())
 	}
@@ -36,7 +37,7 @@ func (l *Local) HoldsData(name string) bool {
 	return err != nil || now != "" && now != filled
 }
 
-// noteFilled remembers that the files in stage come from an image.
+// noteFilled writes filledLink for stage, the directory into which Fill has copied an image's files.
 func (l *Local) noteFilled(name, stage string) error {
 	sum, err := summary(stage)
 	if err != nil || sum == "" {

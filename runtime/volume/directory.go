@@ -16,10 +16,11 @@ import (
 	"github.com/minictl/minictl/runtime/container"
 )
 
-// A volume's options can bind a directory of the host. A transfer assembles the new contents of such a volume in a
-// staging directory beside the host directory, so that a rename installs them. A symlink in the transfer's own
-// directory points to the staging directory. A mount point cannot be renamed, so an empty mount point gets the staging
-// directory inside.
+// A volume's options can bind a directory of the host. A transfer is an operation that brings a volume's data to this
+// host, such as a move or a restore, and the arguments named transfer are its ID. It assembles the new contents of such
+// a volume in a staging directory beside the host directory, so that a rename installs them. A symlink in the
+// transfer's own directory points to the staging directory. A mount point cannot be renamed, so an empty mount point
+// gets the staging directory inside.
 
 // stagePrefix begins the name of the directory in which a transfer assembles the contents.
 const stagePrefix = ".minictl-"
@@ -32,7 +33,8 @@ func (v *Volume) Directory() string {
 	return ""
 }
 
-// ReplacesBind reports whether the volume has container.BindLabel.
+// ReplacesBind reports whether a deploy has put the volume in place of a bind mount, so that the directory can be
+// copied.
 func (v *Volume) ReplacesBind() bool { return v.Labels[container.BindLabel] != "" }
 
 // Replaceable reports whether a rename can replace a directory: it is missing, or is no symlink and involves no mount.
@@ -76,6 +78,7 @@ func (l *Local) AssembleBeside(transfer, name, dir string) error {
 	if !Replaceable(dir) && !HasFiles(dir) {
 		parent = dir
 	}
+	// The ID and the name are cut, so that the result fits into the 255 bytes of a file name.
 	stage := filepath.Join(parent, fmt.Sprintf("%s%.12s-%.200s", stagePrefix, transfer, name))
 	if err := errors.Join(os.MkdirAll(incoming, 0o701), os.MkdirAll(parent, 0o755)); err != nil {
 		return err
@@ -109,9 +112,11 @@ func (l *Local) removeAssembledBeside(transfer string) error {
 	return err
 }
 
-// InstallDirectory is Install for a volume that is the directory dir.
+// InstallDirectory durably gives dir, the host directory that a volume binds, the contents that a transfer has
+// assembled. It can be repeated after a crash.
 func (l *Local) InstallDirectory(transfer, name, dir string) error {
 	from := l.Incoming(transfer)
+	// Stat follows the symlink to the staging directory, which is on the disk of dir.
 	if _, err := os.Stat(filepath.Join(from.dir, name)); err != nil {
 		return fmt.Errorf("the disk of %s may not be mounted: %w", dir, err)
 	}
@@ -119,7 +124,7 @@ func (l *Local) InstallDirectory(transfer, name, dir string) error {
 		if err := moveEntries(from.Path(name), dir); err != nil {
 			return err
 		}
-	} else if !from.Missing(name) {
+	} else if !from.Missing(name) { // if the contents are missing, an earlier call has renamed them already
 		if err := replace(dir, from.Path(name)); err != nil {
 			return err
 		}
@@ -128,7 +133,7 @@ func (l *Local) InstallDirectory(transfer, name, dir string) error {
 		}
 	}
 
-	if _, err := l.Ensure(name); err != nil {
+	if _, err := l.Ensure(name); err != nil { // creates the mount point that dir is bound to
 		return err
 	}
 	return l.Sync(name)

@@ -38,7 +38,9 @@ func (l *Local) Fill(ctx context.Context, v *Volume, root, target string) error 
 	}
 	defer dst.Close()
 
-	if m, _ := parse(v.Options); m != nil { // rename cannot cross file systems
+	// A volume with options is a mount, which a rename cannot cross, so it is filled directly. The options are valid,
+	// since the volume is mounted.
+	if m, _ := parse(v.Options); m != nil {
 		err = copyTree(ctx, src, dst, m.remote())
 	} else {
 		err = l.fillPlain(ctx, v, src, dst)
@@ -67,7 +69,9 @@ func (l *Local) fillPlain(ctx context.Context, v *Volume, src, dst *os.File) (er
 		return err
 	}
 
-	if v.For != "" { // the volume may be removed together with its container
+	// A volume that was created for a container may be removed together with it, but only if it holds no user data. So
+	// note that these files come from the image.
+	if v.For != "" {
 		_ = l.noteFilled(v.Name, stage) // without the note, the files count as data
 	}
 
@@ -76,7 +80,9 @@ func (l *Local) fillPlain(ctx context.Context, v *Volume, src, dst *os.File) (er
 		return err
 	}
 
-	if len(names) > 0 { // or a power cut would leave the volume with empty files for good
+	// Sync before the renames. Otherwise a power cut could leave empty files, and the volume would never be filled
+	// again.
+	if len(names) > 0 {
 		if err := unix.Syncfs(fd(from)); err != nil {
 			return os.NewSyscallError("syncfs", err)
 		}

@@ -18,22 +18,28 @@ type Instance struct {
 	HasDevice bool `json:"hasDevice,omitempty"`
 	// Importing is set while an archive fills the volume. A new volume has no ID until then.
 	Importing bool `json:"importing,omitempty"`
-	// Restoring is set while a copy is about to replace the volume. Replicas must stop using the volume.
+	// Restoring is set while a snapshot is about to replace the volume's data. Replicas must stop using the volume.
 	Restoring bool `json:"restoring,omitempty"`
-	// Converting is set as well if the copy is of the present data, on another file system.
+	// Converting is set together with Restoring if the data stays the same, and only moves to another file system.
 	Converting bool `json:"converting,omitempty"`
 	// Unmounted is set while the disk with the data is missing.
 	Unmounted bool `json:"unmounted,omitempty"`
 	// MovedTo names the host that took the volume over. The data on this host is out of date.
-	MovedTo    string `json:"movedTo,omitempty"`
-	Superseded bool   `json:"superseded,omitempty"` // see Volume
+	MovedTo string `json:"movedTo,omitempty"`
+	// Superseded is set with MovedTo if the takeover was not a move. This host may have data that the other lacks.
+	Superseded bool `json:"superseded,omitempty"`
 
-	Serial       int    `json:"serial,omitempty"`       // see History
-	RevertedFrom string `json:"revertedFrom,omitempty"` // see Volume
+	// Serial is the number of the data's last snapshot, counted from 1. It is 0 if unknown.
+	Serial int `json:"serial,omitempty"`
+	// RevertedFrom is set if the data has gone back in time without a restore, as when the host's disk was rolled back.
+	// It is the ID of the last snapshot before that.
+	RevertedFrom string `json:"revertedFrom,omitempty"`
 }
 
 // Identity tells this volume's data from other data of the same name. It stays the same when the volume moves.
 func (v *Volume) Identity() string {
+	// Substitute identifies a directory that has replaced the volume's original one. Disowned is a random prefix that
+	// is set on a clone of a host, so that the two hosts share no identity.
 	if v.Substitute != "" {
 		return v.Disowned + v.Substitute
 	}
@@ -49,7 +55,8 @@ func (v *Volume) Instance() Instance {
 	}
 }
 
-// Check returns an error unless a replica that is bound to an identity can run on this copy.
+// Check returns an error unless a service's replica can run on this instance. id is the identity of the data that the
+// cluster has recorded as the replica's.
 func (c Instance) Check(id string) error {
 	switch {
 	case c.Superseded:
@@ -73,6 +80,7 @@ func Portable(options map[string]string) bool {
 // Shared reports whether a volume with these options is on a server, where several hosts can write to it at once.
 func Shared(options map[string]string) bool {
 	device := options["device"]
+	// A server shows in the type, in a mount option addr= or ip=, or in a device of the form HOST:PATH.
 	return slices.Contains([]string{"nfs", "nfs4", "cifs", "smb3", "ceph"}, options["type"]) ||
 		slices.ContainsFunc(strings.Split(options["o"], ","), isServer) ||
 		!strings.HasPrefix(device, "/") && strings.Contains(device, ":") // a disk's path may have colons too

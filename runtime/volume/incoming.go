@@ -10,6 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// A transfer is an operation that brings volumes' data to this host, such as a move or a restore. The arguments named
+// transfer are its ID. It assembles the data in a directory of its own, and then installs it with a rename.
+
 // incomingDir holds contents that are not yet a volume's, at <transfer>/<name>/_data. No volume can have its name.
 const incomingDir = ".incoming"
 
@@ -20,6 +23,8 @@ func (l *Local) Incoming(transfer string) *Local {
 
 // RemoveIncoming removes what is left of a transfer, or of all transfers if the argument is empty.
 func (l *Local) RemoveIncoming(transfer string) error {
+	// A volume that binds a host directory is assembled near that directory. Only a symlink in the transfer's directory
+	// leads there, so this comes first.
 	if err := l.removeAssembledBeside(transfer); err != nil {
 		return err
 	}
@@ -40,10 +45,12 @@ func (l *Local) Installable(name string) bool {
 	}
 
 	dir := filepath.Join(parent, name)
+	// A volume may have a file system of its own, in a file. That mount is no obstacle, because Install removes it.
 	if l.FileSystem(name).IsMounted() {
 		inside, err := mountinfo.GetMounts(mountinfo.PrefixFilter(filepath.Join(dir, dataDir)))
 		return err == nil && len(inside) == 0
 	}
+	// Such a file system belongs here, but is not mounted. The volume can be replaced only if the file is gone.
 	if l.isBareMountPoint(name) {
 		return !l.FileSystem(name).Exists()
 	}
@@ -60,6 +67,7 @@ func (l *Local) Installable(name string) bool {
 // Install durably replaces a volume's contents with the directory that a transfer has assembled. RemoveIncoming removes
 // the former contents. Install can be repeated after a crash.
 func (l *Local) Install(transfer, name string) error {
+	// If the assembled directory is missing, an earlier call has renamed it already.
 	if from := l.Incoming(transfer); !from.Missing(name) {
 		if err := l.removeFileSystem(name); err != nil {
 			return err
@@ -72,6 +80,7 @@ func (l *Local) Install(transfer, name string) error {
 		}
 	}
 
+	// This link says that the directory only stands in for a lost one, which is no longer true.
 	if err := ignoreGone(os.Remove(l.substitutePath(name))); err != nil {
 		return err
 	}

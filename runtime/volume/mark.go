@@ -15,8 +15,9 @@ import (
 	"github.com/minictl/minictl/runtime/archive"
 )
 
-// Data outside the data root can be missing or replaced while the volume's record stays, as when a disk is not mounted.
-// To detect that, the directory gets a mark: a random ID in an extended attribute, which the record also stores.
+// Data outside the daemon's data root can be missing or replaced while the volume's record stays, as when a disk is not
+// mounted. To detect that, the directory gets a mark: a random ID in an extended attribute, which the record also
+// stores.
 
 // Device returns the directory or the disk that holds the volume's data, or "" if its options name none on this host.
 func (v *Volume) Device() string {
@@ -49,6 +50,7 @@ func Mark(name string) (mark, system string, err error) {
 	}
 	defer dir.Close()
 
+	// This fails if the directory has a mark already, or cannot store one. The last line covers both cases.
 	if unix.Fsetxattr(fd(dir), archive.VolumeMark, []byte(rand.Text()), unix.XATTR_CREATE) == nil {
 		if err := dir.Sync(); err != nil {
 			return "", "", fmt.Errorf("mark %s: %w", name, err)
@@ -57,15 +59,18 @@ func Mark(name string) (mark, system string, err error) {
 	return cmp.Or(markOf(name), fingerprint(name)), systemOf(name), nil
 }
 
-// Renew marks a device that has been removed and made again on its file system, so that it counts as other data and not as a
-// missing disk. If that fails, the mount is refused.
+// Renew gives a new mark to a volume's device directory that has been removed and created again. Such an empty
+// directory looks like the mount point of a missing disk, but is still on the file system that was marked, v.System.
+// With the new mark it counts as other data. If marking fails, the disk still counts as missing, and the mount is
+// refused.
 func (l *Local) Renew(v *Volume) {
 	if dir := v.Device(); dir != "" && v.System != "" && l.Look(*v, false).Unmounted && systemOf(dir) == v.System {
 		_, _, _ = Mark(dir)
 	}
 }
 
-// Inherited reports whether a volume's device may hold data that an earlier release has left without a mark.
+// Inherited reports whether a volume's device may hold data that an earlier version of minictl has left without a mark.
+// This version sets Unused on a new volume until it is marked.
 func (v *Volume) Inherited() bool { return v.Device() != "" && v.Mark == "" && !v.Unused }
 
 // vacant reports whether a directory without a mark may be the mount point of a disk that is not mounted.
@@ -117,7 +122,8 @@ func fingerprint(dir string) string {
 }
 
 // Look returns the volume's record, with Substitute set if other data has replaced the marked data, or Unmounted set if
-// the data is missing. For a block device that is not mounted, Look only checks that the device exists.
+// the data is missing. For a block device that is not mounted, Look only checks that the device exists. The argument
+// mounted says whether the daemon has mounted the volume.
 func (l *Local) Look(v Volume, mounted bool) Volume {
 	if v.Mark == "" {
 		v.Unmounted = v.Inherited() && vacant(v.Device())
@@ -137,9 +143,9 @@ func (l *Local) Look(v Volume, mounted bool) Volume {
 
 	switch mark, fallback := markOf(dir), fingerprint(dir); {
 	case mark == v.Mark || fallback == v.Mark: // the expected data
-	case mark != "":
+	case mark != "": // other data, which its own mark identifies
 		v.Substitute = mark
-	default:
+	default: // without a mark, an empty directory means a missing disk, and any file means other data
 		if v.Unmounted, _ = empty(dir); !v.Unmounted {
 			v.Substitute = fallback
 		}

@@ -122,7 +122,8 @@ func (v *Volume) Fillable() bool {
 	return err == nil && (m == nil || m.kind != "tmpfs" && m.flags&unix.MS_RDONLY == 0)
 }
 
-// Mount mounts the file system that the volume's options describe, or its own, if any. It is idempotent.
+// Mount mounts the file system that the volume's options describe, if any. A volume with Reflinks has a file system of
+// its own instead, an XFS in a file, and Mount mounts that. It is idempotent.
 func (l *Local) Mount(v *Volume) error {
 	if v.Reflinks {
 		return l.mountFileSystem(v.Name)
@@ -142,7 +143,7 @@ func (l *Local) Mount(v *Volume) error {
 	}
 
 	if m.remote() {
-		resolved, err := m.resolve()
+		resolved, err := m.resolve() // the kernel needs the server's IP address, not its name
 		if err != nil {
 			return fmt.Errorf("error while mounting volume '%s': %w", at, err)
 		}
@@ -151,7 +152,7 @@ func (l *Local) Mount(v *Volume) error {
 
 	err = unix.Mount(m.source, at, m.kind, m.flags, m.data)
 	if err != nil && m.remote() {
-		err = m.explain(err)
+		err = m.explain(err) // adds the file system's own message
 	}
 	if err == nil && m.flags&unix.MS_REC != 0 {
 		// Otherwise Unmount would propagate to the mounts inside the source, and unmount them on the host too.
@@ -184,7 +185,7 @@ func isMountPoint(dir string) (bool, error) {
 		Flags: unix.O_PATH | unix.O_NOFOLLOW | unix.O_CLOEXEC, Resolve: unix.RESOLVE_NO_XDEV,
 	})
 	switch {
-	case errors.Is(err, unix.EXDEV):
+	case errors.Is(err, unix.EXDEV): // RESOLVE_NO_XDEV has refused to cross into a mount
 		return true, nil
 	case err != nil:
 		return false, &os.PathError{Op: "open", Path: dir, Err: err}

@@ -51,7 +51,7 @@ func (p Place) PathTo(inner Place) (relative string, found bool) {
 }
 
 // PlaceOf returns the place of a path on the host, which need not exist yet. On a file system that does not respond,
-// locations have a path but no inode.
+// locations have a path but no inode. g puts a time limit on the calls that may hang there.
 func PlaceOf(g *fstimeout.Guard, name string) Place {
 	var found Place
 	switch err := g.Do(name, func() error { found = placeOf(name); return nil }); {
@@ -63,8 +63,8 @@ func PlaceOf(g *fstimeout.Guard, name string) Place {
 	return append(Place{{path: name}}, PlaceOf(g, filepath.Dir(name))...)
 }
 
-// PlaceOfBind is PlaceOf for a source that is mounted at target, in the container with that root. The source may have been renamed
-// or replaced since.
+// PlaceOfBind is PlaceOf for a source that is mounted at target, in the container with that root. The source may have
+// been renamed or replaced since it was mounted, so the inode is taken from the container's side.
 func PlaceOfBind(g *fstimeout.Guard, source, root, target string) Place {
 	place := PlaceOf(g, source)
 
@@ -113,9 +113,10 @@ func inodeOf(name string) string {
 	return fmt.Sprint(st.Dev, ":", st.Ino)
 }
 
-// Place returns the place of a path in a volume, which need not be mounted. It asks no server.
+// Place returns the place of a path in a volume, which need not be mounted. For a network file system it does not
+// contact the server, and the locations have only a path of the form SERVER:/DIR.
 func (l *Local) Place(g *fstimeout.Guard, v *Volume, subpath string) (p Place) {
-	m, _ := parse(v.Options)
+	m, _ := parse(v.Options) // nil for a volume that is a plain directory
 	switch {
 	case m == nil || m.kind == "tmpfs":
 		return PlaceOf(g, filepath.Join(l.Path(v.Name), subpath))

@@ -9,8 +9,9 @@ import (
 	"github.com/minictl/minictl/runtime/loopfs"
 )
 
-// A volume with Reflinks has a file system of its own, which is mounted on <dir>/<name> for as long as the volume exists. Beneath that
-// mount, _data is a symlink that leads nowhere. So nothing can take an unmounted volume for an empty one, or create its directory.
+// Reflinks are copy-on-write clones of files. A volume with Reflinks has a file system of its own, an XFS in a file,
+// which is mounted on <dir>/<name> for as long as the volume exists. Beneath that mount, _data is a symlink that leads
+// nowhere. So nothing can take an unmounted volume for an empty one, or create its directory.
 const (
 	fileSystemsDir  = ".xfs" // has a file for each such volume. No volume can have this name
 	unmountedTarget = "file-system/is/not/mounted"
@@ -21,7 +22,8 @@ func (l *Local) FileSystem(name string) loopfs.FileSystem {
 	return loopfs.FileSystem{File: filepath.Join(l.dir, fileSystemsDir, name), Dir: filepath.Join(l.dir, name)}
 }
 
-// FileSystems returns the file systems of all volumes, including those in transfers.
+// FileSystems returns the file systems of all volumes, including those in transfers. A transfer is an operation, such
+// as a move or a restore, that assembles a volume's new contents in a separate directory.
 func (l *Local) FileSystems() (all []loopfs.FileSystem) {
 	files, _ := os.ReadDir(filepath.Join(l.dir, fileSystemsDir)) // most hosts have none
 	for _, file := range files {
@@ -108,7 +110,8 @@ func (l *Local) removeFileSystem(name string) error {
 	return syncDirs(filepath.Dir(own.File))
 }
 
-// InstallFileSystem is Install for a volume that was assembled after CreateFileSystem. It leaves the volume unmounted.
+// InstallFileSystem durably replaces a volume's contents with the file system that a transfer has made with
+// CreateFileSystem and filled. It can be repeated after a crash, and leaves the volume unmounted.
 func (l *Local) InstallFileSystem(transfer, name string) error {
 	from := l.Incoming(transfer)
 	assembled, own := from.FileSystem(name), l.FileSystem(name)
@@ -119,6 +122,7 @@ func (l *Local) InstallFileSystem(transfer, name string) error {
 		return err
 	}
 
+	// If the volume was a plain directory, its old contents go to the transfer's directory, and are removed with that.
 	if !l.isBareMountPoint(name) {
 		if err := ignoreGone(os.Rename(l.Path(name), from.Path(name)+".old")); err != nil {
 			return err
@@ -127,6 +131,7 @@ func (l *Local) InstallFileSystem(transfer, name string) error {
 			return err
 		}
 	}
+	// The link at substitutePath says that the directory only stands in for a lost one, which is no longer true.
 	if err := errors.Join(ignoreGone(os.Remove(l.substitutePath(name))), syncDirs(own.Dir, l.dir)); err != nil {
 		return err
 	}

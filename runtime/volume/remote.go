@@ -23,7 +23,7 @@ func isServer(word string) bool {
 	return strings.HasPrefix(word, "addr=") || strings.HasPrefix(word, "ip=")
 }
 
-// server returns the server's name or address, from addr in o or else from the device.
+// server returns the server's name or address, from the mount option addr= or ip=, or else from the mount's source.
 func (m *mountSpec) server() string {
 	words := strings.Split(m.data, ",")
 	if i := slices.IndexFunc(words, isServer); i >= 0 {
@@ -106,7 +106,7 @@ func (m *mountSpec) explain(mountErr error) error {
 		}
 	}
 	if err == nil {
-		_ = unix.FsconfigCreate(fs)
+		_ = unix.FsconfigCreate(fs) // it is expected to fail, and to leave its message to be read from fs
 	}
 
 	const severityPrefixLen = len("e ")

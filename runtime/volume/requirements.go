@@ -7,9 +7,11 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// MountRequirements are the conditions on a replica's storage at its start. Other containers have the zero value.
+// MountRequirements are the conditions that the storage of a service's replica must meet before its container starts.
+// Other containers have the zero value.
 type MountRequirements struct {
-	// Identities holds, by name, the identities of the volumes that the replica is bound to.
+	// Identities maps a volume's name to the ID of the data that the cluster has recorded as the replica's. Several
+	// hosts can have unrelated volumes of one name, and the replica must not start on another one.
 	Identities map[string]string
 	// Overlaps is set if the container may run beside an earlier container of the same replica.
 	Overlaps bool
@@ -32,7 +34,7 @@ type BusyKind int
 // The kinds of BusyError.
 const (
 	Predecessor  BusyKind = iota // the container takes the writer's place
-	SecondServer                 // the container would run the writer's server on the same files
+	SecondServer                 // both would run the same server, such as PostgreSQL, on the same files
 	Undecided                    // the writer has only just started, and will soon show which files it uses
 	Database                     // the writer is the predecessor, and seems to run a database
 )
@@ -41,7 +43,7 @@ const (
 type BusyError struct {
 	Writer
 	Kind BusyKind
-	Why  string // completes "and …"
+	Why  string // the last clause of the message; see Error
 }
 
 func (e *BusyError) Error() string {

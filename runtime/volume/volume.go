@@ -33,38 +33,47 @@ const (
 	fillDir = "_fill"
 )
 
-// Volume is one volume's record.
+// Volume is the record that a host stores about one of its volumes. Several hosts can have unrelated volumes of one
+// name, so a volume's data has an identity: a string that stays the same when the volume moves to another host.
 type Volume struct {
 	Name    string            `json:"name"`
 	Created time.Time         `json:"created"`
 	Labels  map[string]string `json:"labels,omitempty"`
 	Options map[string]string `json:"options,omitempty"` // docker's type, device and o; none: a plain directory
-	// ID is set if Created does not identify the data; see Identity.
+	// ID is the data's identity. If it is empty, the identity is derived from Created.
 	ID string `json:"id,omitempty"`
-	// Reflinks is set if the volume has a file system of its own; see Local.FileSystem.
+	// Reflinks is set if the volume has a file system of its own: an XFS in a file, on which files can be cloned
+	// without copying their data. See Local.FileSystem.
 	Reflinks bool `json:"reflinks,omitempty"`
-	// History says which snapshots the data descends from.
+	// History says which snapshots the data descends from. A snapshot is the volume's data saved at one instant, which
+	// commands call a copy.
 	History History `json:"history,omitzero"`
-	// RevertedFrom is the ID of the last snapshot before the data went back in time without a restore, until a user accepts that.
+	// RevertedFrom is set if the data has gone back in time without a restore, as when the host's disk was rolled back.
+	// It is the ID of the last snapshot before that, and is cleared when a user accepts the older data.
 	RevertedFrom string `json:"revertedFrom,omitempty"`
 	// Arrived is when a move or a restore brought the volume to this host, if that is known.
 	Arrived time.Time `json:"arrived,omitzero"`
-	// Substitute overrides the identity while the directory is not the original one; see Local.Substitute.
+	// Substitute overrides the identity while another directory stands in for the original one, for example because
+	// that was lost. So the new contents are not taken for the old data. See Local.Substitute.
 	Substitute string `json:"-"`
-	// Disowned is a random prefix for Substitute, so that a cloned disk does not share identities with its original.
+	// Disowned is a random string that is set on a clone of a host. It is put before Substitute, so that the clone does
+	// not share identities with the original host.
 	Disowned string `json:"disowned,omitempty"`
-	// Mark recognises data outside the data root, and Unmounted is set while an empty directory or nothing is in its place;
-	// see Local.Look.
-	Mark      string `json:"mark,omitempty"`
-	Unmounted bool   `json:"-"`
-	// System identifies the file system that the mark was made on.
+	// Mark is an ID that is also stored in an extended attribute of the data's directory, if that is outside the
+	// daemon's data root. Local.Look compares the two, to notice data that is missing or replaced.
+	Mark string `json:"mark,omitempty"`
+	// Unmounted is set while that directory is missing or an empty one is in its place, as when its disk is not
+	// mounted.
+	Unmounted bool `json:"-"`
+	// System identifies the file system that the directory was on when it got its Mark.
 	System string `json:"system,omitempty"`
-	// Unused is set on a volume with a device until the volume gets its Mark. If such a volume has neither, an earlier
-	// version wrote the record.
+	// Unused is set on a volume with the option device until the volume gets its Mark. If such a volume has neither, an
+	// earlier version of minictl wrote the record.
 	Unused bool `json:"unused,omitempty"`
 	// MovedTo names the host that took the volume over.
 	MovedTo string `json:"movedTo,omitempty"`
-	// Superseded is set with MovedTo if the takeover was not a move. This host may have data that the other lacks.
+	// Superseded is set with MovedTo if the other host did not get the data by a move, but for example from a snapshot.
+	// This host may have data that the other lacks.
 	Superseded bool `json:"superseded,omitempty"`
 	// Handover is set until the host in MovedTo has confirmed the move.
 	Handover Handover `json:"handover,omitzero"`
@@ -75,7 +84,7 @@ type Volume struct {
 	Removing bool `json:"removing,omitempty"`
 }
 
-// Handover identifies a move, and the node that knows whether it took place.
+// Handover holds the IDs of a move and of its target node, which knows whether the move took place.
 type Handover struct {
 	Move string `json:"move"`
 	Node string `json:"node"`
@@ -100,6 +109,7 @@ func CheckName(name string) error {
 	}
 
 	if !ok || name == "" {
+		// Shorten a long name for the message, which has it twice.
 		if len(name) > 128 {
 			name = strings.ToValidUTF8(name[:128], "") + "…"
 		}
@@ -148,6 +158,7 @@ func (l *Local) Remove(v *Volume) error {
 		return fmt.Errorf("remove %s: %w", v.Name, err)
 	}
 	if v.Reflinks {
+		// The mount at dir is the volume's own file system, which is removed below.
 		inside = slices.DeleteFunc(inside, func(m *mountinfo.Info) bool { return m.Mountpoint == dir })
 	}
 	if len(inside) > 0 {
@@ -189,7 +200,7 @@ func empty(dir string) (bool, error) {
 	}
 	defer f.Close()
 
-	switch entries, err := f.ReadDir(2); {
+	switch entries, err := f.ReadDir(2); { // two entries are enough to tell whether lost+found is the only one
 	case errors.Is(err, io.EOF):
 		return true, nil
 	case len(entries) == 1 && entries[0].Name() == "lost+found" && entries[0].IsDir():
@@ -200,8 +211,8 @@ func empty(dir string) (bool, error) {
 }
 
 // Usage returns the total size of the volume's files in bytes, counting hard links once, as docker does. It returns -1
-// (unknown) for a network file system, and the size of its own file system for a volume with Reflinks.
-// It calls each for every file and directory.
+// (unknown) for a network file system, and the size of its own file system for a volume with Reflinks. It calls each
+// for every file and directory, so that the caller can tell a slow walk from one that hangs.
 func (l *Local) Usage(v *Volume, each func()) (size int64, err error) {
 	if m, err := parse(v.Options); err == nil && m != nil && m.remote() {
 		return -1, nil
@@ -218,6 +229,7 @@ func (l *Local) Usage(v *Volume, each func()) (size int64, err error) {
 
 // Allocated returns the disk space of the volume's files in bytes. Holes take none. each is as for Usage.
 func (l *Local) Allocated(name string, each func()) (int64, error) {
+	// stat(2) counts blocks of 512 bytes on every file system.
 	return l.sum(name, each, func(st *syscall.Stat_t) int64 { return st.Blocks * 512 })
 }
 

@@ -55,7 +55,8 @@ func (b *Backoff) Sleep(ctx context.Context) bool { return Sleep(ctx, b.Next()) 
 // Reset makes Min the next pause.
 func (b *Backoff) Reset() { b.last = 0 }
 
-// Period is a stretch of time that no step of the wall clock lengthens. The zero value is over. It is safe for concurrent use.
+// Period is a stretch of time that is measured on the monotonic clock, so setting the system's time does not lengthen
+// it. The zero value is a period that has ended. It is safe for concurrent use.
 type Period struct{ end atomic.Pointer[time.Time] }
 
 // Begin makes the period last for d from now.

@@ -32,6 +32,7 @@ func Open(fields map[string]string) (*Writer, error) {
 
 // Send sends one line, or a piece of one. After a timeout it fails at once, until the journal has taken that line.
 func (w *Writer) Send(at time.Time, fromStderr, partial bool, line []byte) error {
+	// The channel has a buffer, and stays empty for as long as the send that timed out is still blocked.
 	if w.late != nil && len(w.late) == 0 {
 		return errStalled
 	}

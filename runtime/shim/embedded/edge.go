@@ -16,7 +16,8 @@ import (
 	"strings"
 )
 
-// EdgeProgram is the name of the proxy, at the root of its image.
+// EdgeProgram is the file name of the edge proxy, at the root of its image. That is the reverse proxy which passes
+// requests from outside to services. make embeds it in the daemon as edge.gz.
 const EdgeProgram = "minictl-edge"
 
 // EdgeVersion returns a hash that differs between two builds of the proxy.
@@ -89,6 +90,8 @@ func ownFiles() (map[string][]byte, error) {
 		return root, nil
 	}
 
+	// The section holds the loader's absolute path, which ends in a zero byte. Names in the archive have no leading
+	// slash.
 	loader, err := interp.Data()
 	if err != nil {
 		return nil, err
@@ -97,6 +100,7 @@ func ownFiles() (map[string][]byte, error) {
 		return nil, err
 	}
 
+	// A line has addresses, permissions, offset, device, inode and path. Libraries are among the executable mappings.
 	mapped, err := os.ReadFile("/proc/self/maps")
 	for line := range strings.Lines(string(mapped)) {
 		if f := strings.Fields(line); len(f) > 5 && strings.Contains(f[1], "x") {

@@ -1,4 +1,5 @@
-// Package embedded carries the compressed shim, the init of --init and the proxy of routes inside the daemon's binary.
+// Package embedded carries three compressed programs inside the daemon's binary: the containerd shim, the init of
+// --init, and the reverse proxy ("edge") that passes requests from outside to services.
 package embedded
 
 import (
@@ -31,7 +32,7 @@ var files embed.FS
 func Unpack(dir string) (string, error) { return unpackFile("shim", dir, 0o700) }
 
 // UnpackInit writes the init below dir and returns its path. It is world-executable, because containers run it as any
-// user. The inits of other releases are removed; a running container keeps its own through its mount.
+// user. The inits of other versions of minictl are removed; a running container keeps its own through its mount.
 func UnpackInit(dir string) (string, error) {
 	path, err := unpackFile("init", dir, 0o755)
 	if err != nil {
@@ -105,7 +106,8 @@ func unpack(gz []byte, dir, name string, mode os.FileMode) (string, error) {
 	return path, place(path, z, checksum, mode)
 }
 
-// pathOf names a program by the hash of identity.
+// pathOf returns a program's path in dir. It includes a hash of identity, which is the program's plain or gzipped
+// bytes.
 func pathOf(dir, name string, identity []byte) string {
 	return filepath.Join(dir, fmt.Sprintf("minictl-%s-%.16x", name, sha256.Sum256(identity)))
 }

@@ -62,8 +62,8 @@ func parseRequest(line []byte) (Request, error) {
 	return r, nil
 }
 
-// FDs are descriptors that are only kept and passed on. As files, Go's poller would watch them, and every query to a container's
-// resolver would wake its shim.
+// FDs are descriptors that are only kept and passed on, such as the sockets of a container's DNS resolver. They are not
+// os.Files, because Go's poller would watch those, and every DNS query would wake the container's shim.
 type FDs []int
 
 // Close closes all of them.
@@ -129,7 +129,7 @@ func readLine(c *net.UnixConn) ([]byte, FDs, error) {
 		line []byte
 		fds  FDs
 		buf  = make([]byte, maxLine)
-		oob  = make([]byte, syscall.CmsgSpace(4*maxFDs))
+		oob  = make([]byte, syscall.CmsgSpace(4*maxFDs)) // a descriptor takes four bytes
 	)
 
 	for !bytes.HasSuffix(line, []byte{'\n'}) {

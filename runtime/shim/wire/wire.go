@@ -15,7 +15,7 @@ import (
 	"github.com/minictl/minictl/runtime/logs"
 )
 
-// Scheme is the URI scheme of the stdout that makes the shim own the stdio.
+// Scheme is the scheme of Stdio.URI. If a task's stdout is such a URI, the shim handles the task's stdio itself.
 const Scheme = "minictl"
 
 // maxSocket is the longest socket path we use; the kernel's limit is 107.
@@ -27,7 +27,7 @@ type Stdio struct {
 	Socket string
 	// Log describes where the output is stored and forwarded.
 	Log logs.Config
-	// TTY selects one raw output stream instead of frames.
+	// TTY selects one raw output stream instead of docker's multiplexed stdout and stderr.
 	TTY bool
 	// Stdin opens the container's input. StdinOnce closes it when the first client's input ends.
 	Stdin, StdinOnce bool
