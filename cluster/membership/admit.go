@@ -95,6 +95,7 @@ func (a *Admitter) serveAdmit(ctx context.Context, request admitRequest) (AdmitR
 		return AdmitReply{}, err
 	}
 
+	// In an encrypted cluster the host's first record must say so, or the host would send containers' traffic in clear.
 	record.Tunnel, err = encryption.Admit(ctx, a.env.Store, a.env.Local.Known())
 	if err != nil {
 		return AdmitReply{}, err
@@ -126,9 +127,11 @@ func (a *Admitter) checkAdmissible(ctx context.Context, record node.Node, rejoin
 			return err
 		}
 	}
+	// The host's minictl must be new enough for every kind of object in the store.
 	if err := a.env.Config.Kinds.Admit(ctx, a.env.Store, record); err != nil {
 		return err
 	}
+	// The members must be able to exchange packets with the host's addresses.
 	if err := reach.Admissible(record, a.env.Local.Self(), a.env.Local.Known()); err != nil {
 		return err
 	}
@@ -178,7 +181,7 @@ func (a *Admitter) isKeyInUse(ctx context.Context, record node.Node) bool {
 		encryption.NumberTaken(record.ID, a.env.Local.Known()) // another ID has the same number in the WireGuard tunnel
 }
 
-// commitAdmission writes the admission to the store.
+// commitAdmission writes the admission to the store. The calls of Config.Step let tests inject failures.
 func (a *Admitter) commitAdmission(ctx context.Context, record node.Node, request admitRequest) error {
 	if err := a.env.Config.Step("admit"); err != nil {
 		return err

@@ -27,6 +27,7 @@ func (m *Membership) Advertise(_ context.Context, opts core.InitOptions) error {
 	opts.DataPathPort = oldRecord.DataPathPort
 	newRecord := opts.ApplyTo(oldRecord)
 
+	// A machine that may have been started from a copy of a member's disk must not move that member.
 	if err := m.env.RequireNotClone(); err != nil {
 		return err
 	}
@@ -39,7 +40,7 @@ func (m *Membership) Advertise(_ context.Context, opts core.InitOptions) error {
 
 	m.moveTo(newRecord)
 	if m.env.Peers.Listening() {
-		m.cfg.Addresses.RecordInterfaces()
+		m.cfg.Addresses.RecordInterfaces() // saves which interfaces have the new addresses
 		return nil
 	}
 
@@ -49,7 +50,8 @@ func (m *Membership) Advertise(_ context.Context, opts core.InitOptions) error {
 	return errors.Join(fmt.Errorf("this host stays at %s: %w", oldRecord.Addr, errdefs.ErrFailedPrecondition), listenErr)
 }
 
-// moveTo reopens the control port with the addresses and the MTU of record.
+// moveTo reopens the control port with the addresses and the MTU of record. Addr is advertised for control traffic, and
+// DataPath for containers' VXLAN packets. The two Bind fields are the local addresses if NAT translates them.
 func (m *Membership) moveTo(record node.Node) {
 	m.cfg.Addresses.Move(func(state *statedir.State) {
 		state.Self.Addr = record.Addr

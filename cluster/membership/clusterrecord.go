@@ -19,8 +19,9 @@ type clusterRecord struct {
 	Epoch   string `json:"epoch"` // the generation of the store
 }
 
-// nestedRecord is the stored form of a clusterRecord. The nesting keeps out releases before node.OldestProtocol. No member
-// can refuse a host that joins through the store, but such a release expects the fields at the top level, and stops.
+// nestedRecord is the stored form of a clusterRecord. The nesting keeps out versions of minictl that are older than
+// node.OldestProtocol. A host joins by writing to the external store itself, so no member can refuse it. But those
+// versions expect the fields at the top level, and stop when they do not find them.
 type nestedRecord struct {
 	Options   clusterRecord `json:"options"`
 	Encrypted clusterRecord `json:"encrypted,omitzero"` // an earlier form, which is read but never written

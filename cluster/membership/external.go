@@ -163,6 +163,7 @@ func (j *ExternalJoiner) join(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	// In an encrypted cluster this host's first record must say so, or it would send containers' traffic in clear.
 	self.Tunnel, err = encryption.Admit(ctx, j.env.Store, nil)
 	if err != nil {
 		return err

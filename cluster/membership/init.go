@@ -41,7 +41,7 @@ func (m *Membership) Init(ctx context.Context, opts core.InitOptions) error {
 		return fmt.Errorf("init cluster: %w", err)
 	}
 
-	m.cfg.Addresses.RecordInterfaces()
+	m.cfg.Addresses.RecordInterfaces() // saves which interfaces have this host's addresses
 	return nil
 }
 
@@ -68,7 +68,7 @@ func (m *Membership) bootstrap(ctx context.Context, self node.Node, opts core.In
 	state := m.env.Local.State()
 	state.Self = self
 	if opts.Encrypt {
-		encryption.FromStart(&state)
+		encryption.FromStart(&state) // creates this host's WireGuard key, and marks state.Self as encrypted
 		self = state.Self
 	}
 	state.Nodes = []node.Node{self}

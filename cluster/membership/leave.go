@@ -40,7 +40,7 @@ func (m *Membership) Leave(ctx context.Context, force bool) error {
 			return fmt.Errorf("leave cluster: %w; to leave anyway, use --force", err)
 		}
 	}
-	if err := m.env.Config.Step("leave-cluster"); err != nil {
+	if err := m.env.Config.Step("leave-cluster"); err != nil { // tests inject a failure here
 		return fmt.Errorf("leave cluster: %w", err)
 	}
 
@@ -51,6 +51,7 @@ func (m *Membership) Leave(ctx context.Context, force bool) error {
 		m.env.Log.Warn("leaving with unmerged objects from an abandoned partition", "err", err)
 	}
 
+	// The background loop that chooses raft's voters would undo this host's departure from raft.
 	resumeVoters := m.env.LocalStore.PauseVoters()
 	defer resumeVoters()
 
@@ -71,8 +72,9 @@ func (m *Membership) Leave(ctx context.Context, force bool) error {
 	return m.cfg.Lifecycle.LeaveLocally()
 }
 
-// flushPartitions records the nodes and epochs that only this host may know from a time when the cluster was split. It fails
-// while networks from that time are unmerged.
+// flushPartitions writes to the store what only this host may know from a time when the cluster was split: the nodes
+// that joined its part, and the last revision of that part's store. It fails while networks that were created in that
+// part have yet to be merged into the cluster's store.
 func (m *Membership) flushPartitions(ctx context.Context) error {
 	ctx, cancel := m.env.Ops.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
@@ -92,7 +94,7 @@ func (m *Membership) deregister(ctx context.Context) error {
 
 	session := m.env.Peers.Session()
 	if session == nil || len(m.env.Peers.LiveManagers()) == 0 {
-		return m.cfg.Roster.RequireOnlyMember()
+		return m.cfg.Roster.RequireOnlyMember() // no manager can be told, which is an error unless this host is alone
 	}
 
 	// Hand leadership over first: if that fails, nothing has changed.

@@ -19,7 +19,8 @@ import (
 
 // Backup returns the content of the cluster's store, with this host's identity and the keys for secrets. It needs a leader.
 func (r *Recovery) Backup(ctx context.Context) (backup.Backup, error) {
-	// Test the store and not the role: a host that is being promoted still has a worker's store.
+	// A feed is a worker's filtered part of the store. Test for that and not for the role, because a host that is being
+	// promoted still has a feed.
 	if r.env.UsesFeed() {
 		return backup.Backup{}, fmt.Errorf("back up cluster: this host has only a worker's share of the state: run this on a manager: %w",
 			errdefs.ErrFailedPrecondition)
@@ -107,7 +108,8 @@ func (r *Recovery) installBackup(ctx context.Context, saved backup.Backup, self 
 		Keys:        [][]byte{trust.NewGossipKey()}, // hosts that were removed since the backup know the old key
 	}
 
-	// The mark stays until Save below, so a crash leaves a standalone host that can be restored again.
+	// MarkReset makes the next start wipe the state directory, unless Save below is reached. So a crash leaves a
+	// standalone host that can be restored again.
 	dir := r.env.Local.Dir()
 	if err := dir.MarkReset(); err != nil {
 		return err
@@ -130,9 +132,11 @@ func (r *Recovery) installBackup(ctx context.Context, saved backup.Backup, self 
 		return err
 	}
 	r.env.Local.SetIdentity(key, state)
+	// Endpoints holds containers' names and addresses. The incarnation versions this host's entries. It comes from the
+	// clock, so that they supersede those of the lost machine.
 	r.env.Endpoints.Reset(state.Incarnation)
 
-	const bootstrap = true
+	const bootstrap = true // start a new raft cluster, with this host as its only voter
 	if err := r.env.LocalStore.Reopen(ctx, bootstrap); err != nil {
 		return err
 	}

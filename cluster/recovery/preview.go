@@ -53,6 +53,7 @@ func (r *Recovery) previewWithToken(ctx context.Context, token, addr string, que
 	if err := r.env.RequireRaft("rejoin"); err != nil {
 		return readmit.Preview{}, err
 	}
+	// A machine that may have been started from a copy of a member's disk must not act as that member.
 	if err := r.env.RequireNotClone(); err != nil {
 		return readmit.Preview{}, err
 	}

@@ -23,6 +23,7 @@ import (
 func (r *Recovery) prepareSwitch(ctx context.Context, reply membership.AdmitReply) error {
 	state := r.env.Local.State()
 	newRecord, _ := reply.Node(state.Self.ID)
+	// A worker merges nothing into the new store, so BeforeRejoin lets the daemon read the old store one last time.
 	isOrBecomesWorker := state.Feed || newRecord.IsWorker()
 	if isOrBecomesWorker && r.env.Config.BeforeRejoin != nil {
 		if err := r.env.Config.BeforeRejoin(ctx, r.env.Store, state.Self.ID, state.Epoch); err != nil {
@@ -51,7 +52,7 @@ func (r *Recovery) switchPartition(
 }
 
 // replaceStore replaces the local store with an empty one in the new epoch. After an error the store is closed, and
-// cluster.json names the epoch that this host is in.
+// cluster.json names the epoch that this host is in. RunStep names each step, so that tests can inject a failure there.
 func (r *Recovery) replaceStore(ctx context.Context, reply membership.AdmitReply, liveMembers []node.Node) error {
 	r.cfg.Lifecycle.CloseStore()
 
@@ -68,7 +69,7 @@ func (r *Recovery) replaceStore(ctx context.Context, reply membership.AdmitReply
 		return errors.Join(err, unstashErr)
 	}
 
-	r.env.LocalStore.ExpectRefill(reply.NodesRev)
+	r.env.LocalStore.ExpectRefill(reply.NodesRev) // the new store is incomplete until it has this revision
 	return r.env.Config.RunStep("rejoin-replica", r.cfg.Lifecycle.OpenStore)
 }
 
@@ -119,6 +120,8 @@ func (r *Recovery) saveNewEpoch(reply membership.AdmitReply) error {
 // applyReply changes this host's state to that of a member of the reply's partition. state.Feed is set on a worker.
 func applyReply(state *statedir.State, reply membership.AdmitReply, lastShared store.Revision) {
 	if !state.Feed && state.Epoch != reply.Epoch {
+		// Remember how far the old store had got. Once its objects are merged, the cluster records that revision, so
+		// that no host that rejoins later brings them back.
 		state.Abandoned = append(slices.Clone(state.Abandoned), statedir.PastEpoch{Epoch: state.Epoch, Decided: lastShared})
 	}
 	if newRecord, ok := reply.Node(state.Self.ID); ok {
@@ -138,10 +141,10 @@ func applyReply(state *statedir.State, reply membership.AdmitReply, lastShared s
 	state.Unrecorded = false
 	state.TakenOver = nil
 
-	state.Authority = reply.Roots.Generation
+	state.Authority = reply.Roots.Generation // the version number of the list of trusted CAs
 	if state.Feed && reply.Certificate == nil && state.Authority > 0 {
-		// The worker has yet to ask for this generation of the CA, and the number of its old generation means nothing in the
-		// new epoch. Record it as one generation behind.
+		// The worker got no certificate, and the number of its old one means nothing in the new epoch. Recording it as
+		// one version behind makes the worker ask for a new certificate.
 		state.Authority--
 	}
 }

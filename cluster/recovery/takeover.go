@@ -79,12 +79,12 @@ func (r *Recovery) Recoverable(ctx context.Context) (Plan, error) {
 // hasManagerStore reports whether this host is a manager, and has finished its promotion.
 func (r *Recovery) hasManagerStore() bool {
 	state := r.env.Local.State()
-	return !state.Self.IsWorker() && !state.Feed
+	return !state.Self.IsWorker() && !state.Feed // Feed: it still has only a worker's filtered part of the store
 }
 
 // planTakeover checks that this host can take the cluster over, and that the quorum is really lost.
 func (r *Recovery) planTakeover(ctx context.Context, now time.Time) (Plan, error) {
-	if err := r.env.RequireNotClone(); err != nil {
+	if err := r.env.RequireNotClone(); err != nil { // this machine may run on a copy of a member's disk
 		return Plan{}, refuseTakeover("%v", err)
 	}
 	if !r.hasManagerStore() {

@@ -23,7 +23,7 @@ func (rep *LocalStore) Lags(ctx context.Context) map[node.ID]uint64 {
 	have := map[node.ID]uint64{rep.local.Self().ID: most}
 	for id, r := range rep.askLive(ctx, rep.ScaleTimeout(lagWait)) {
 		have[id] = r.Index
-		if rep.local.IsManager(id) {
+		if rep.local.IsManager(id) { // a worker is not trusted to say how far the store has got
 			most = max(most, r.Index)
 		}
 	}
@@ -43,11 +43,13 @@ func (rep *LocalStore) askLive(ctx context.Context, wait time.Duration) map[node
 	return answers
 }
 
-// serveApplied waits for the requested index, and returns this host's position and leader.
+// serveApplied waits for the requested index, and returns this host's position and leader. The position identifies the
+// last applied transaction. The leader also uses this call to detect and announce a fork: members have applied
+// transactions that the leader lacks, because its state was rolled back.
 func (rep *LocalStore) serveApplied(ctx context.Context, r appliedBody) (appliedBody, error) {
 	c := rep.comparison()
 	if r.Fork != nil && rep.local.IsManager(rpc.Peer(ctx)) {
-		c.hear(r.Fork)
+		c.hear(r.Fork) // remembers the announced fork
 	}
 
 	b := c.backend
@@ -58,6 +60,7 @@ func (rep *LocalStore) serveApplied(ctx context.Context, r appliedBody) (applied
 	}
 
 	reply := report(b)
+	// Apart tells the caller that this host has applied other transactions than those that led to its position r.At.
 	reply.Apart = reply.Index > 0 && historyOf(b).Contradicts(r.At)
 	if leader, led := leaderOf(b); led && leaderState(b) == raft.LeaderReachable {
 		reply.Leader = leader

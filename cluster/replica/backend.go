@@ -26,7 +26,7 @@ type Backend interface {
 	store.Store
 	AppliedIndex() uint64
 	WaitApplied(ctx context.Context, index uint64) error
-	Usable() error
+	Usable() error // returns why the backend cannot be used, or nil
 	Close() error
 }
 
@@ -39,7 +39,7 @@ type Quorum interface {
 	Term() uint64
 	LeaderState() raft.LeaderState
 	Configuration() []raft.Peer
-	Unapplied() uint64
+	Unapplied() uint64 // how many log entries were received but not applied
 	Err() error
 }
 
@@ -99,7 +99,7 @@ func peersOf(b Backend) []raft.Peer {
 type streams struct {
 	local    *local.Host
 	peers    *peers.Peers
-	redial   func(node.ID)
+	redial   func(node.ID) // has a member's transactions compared anew, since it may have restarted from another disk
 	incoming *connqueue.Listener
 }
 

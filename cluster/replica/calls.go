@@ -13,6 +13,9 @@ import (
 )
 
 var (
+	// callTxn and callRange write and read through the leader. callYield asks a host to commit a transaction that takes
+	// over IP addresses which that host has reserved. callForget is open to non-members, because a host that it has
+	// removed asks again if the answer was lost.
 	callTxn     = rpc.Call[store.Txn, txnReply]{Name: "txn", Callers: rpc.Members}
 	callYield   = rpc.Call[store.Txn, txnReply]{Name: "yield", Callers: rpc.Members}
 	callRange   = rpc.Call[rangeRequest, rangeReply]{Name: "range", Callers: rpc.Managers, Idempotent: true}
@@ -20,21 +23,24 @@ var (
 	callMembers = rpc.Call[nodesRequest, Nodes]{Name: "members", Callers: rpc.Members, Idempotent: true}
 	callLearner = rpc.Call[memberRequest, appliedBody]{Name: "learner", Callers: rpc.Managers, Idempotent: true}
 	callRemove  = rpc.Call[memberRequest, appliedBody]{Name: "remove", Callers: rpc.Managers, Idempotent: true}
-	callForget  = rpc.Call[memberRequest, appliedBody]{Name: "forget", Callers: rpc.Anyone, Idempotent: true} // it asks again if the answer is lost
+	callForget  = rpc.Call[memberRequest, appliedBody]{Name: "forget", Callers: rpc.Anyone, Idempotent: true}
 )
 
 // callTimeout bounds a background call to a member.
 const callTimeout = 2 * time.Second
 
+// appliedBody says how far a host has applied the store's log. It is the request and the reply of callApplied, and the
+// reply of the calls that change raft's members.
 type appliedBody struct {
 	Index  uint64 `json:"index,omitempty"`  // in a request, the index to wait for; 0: do not wait
 	Leader string `json:"leader,omitempty"` // in a reply, the leader if the responder heard from it recently
 
-	// Earlier releases send none of these.
-	At        history.Position `json:"at,omitzero"`        // the sender's
+	// The remaining fields detect a fork: members have applied transactions that the leader lacks, because its state
+	// was rolled back. An older minictl sends none of them.
+	At        history.Position `json:"at,omitzero"`        // identifies the sender's last applied transaction
 	Term      uint64           `json:"term,omitempty"`     // in a reply, raft's
-	Committed raft.Mark        `json:"committed,omitzero"` // in a reply
-	Apart     bool             `json:"apart,omitempty"`    // in a reply: the responder's history contradicts the caller's position
+	Committed raft.Mark        `json:"committed,omitzero"` // in a reply, the index and term of the last committed entry
+	Apart     bool             `json:"apart,omitempty"`    // in a reply: the responder's transactions contradict At
 	Fork      *Fork            `json:"fork,omitempty"`     // in a request, what the leader has found
 }
 
@@ -87,8 +93,8 @@ type nodesRequest struct {
 	Have store.Revision `json:"have,omitempty"`
 }
 
-// AskNodes returns the node records in a member's local store. They may be left out unless their revision is above have: without a
-// leader, all hosts keep asking.
+// AskNodes returns the node records in a member's local store. The member may leave them out unless their revision is
+// above have. That keeps the replies small, because all hosts keep asking while there is no leader.
 func AskNodes(ctx context.Context, client rpc.Sender, member node.ID, have store.Revision) (Nodes, error) {
 	return callMembers.Do(ctx, client, member, nodesRequest{have})
 }

@@ -20,6 +20,9 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
+// A history is the sequence of transactions that a copy of the store has applied, and a position identifies the last of
+// them. A member whose history has diverged from the leader's is "apart", and the cluster then has a fork.
+
 // A leader has every transaction that any member has applied, unless the leader's state was rolled back. So the leader
 // compares histories with a member before sending it any state, and regularly after that. A member that was rolled back
 // is merely behind, and catches up.
@@ -61,7 +64,10 @@ func report(b Backend) (r appliedBody) {
 	return r
 }
 
-// prepare is a history.PrepareFunc: the last step before this host writes to the log or the journal.
+// prepare is a history.PrepareFunc: the last step before this host writes to raft's log or an external store. It waits
+// for the first comparison with the members, and fails while a fork halts the cluster. tenure names this host's current
+// period as a writer. h.Begin adds that name to the period's first transaction, so that histories can be told apart
+// even if a rollback has reused their revision numbers.
 func (rep *LocalStore) prepare(ctx context.Context, t store.Txn, h history.History, tenure string) (store.Txn, error) {
 	select {
 	case <-rep.contacted:
@@ -69,7 +75,7 @@ func (rep *LocalStore) prepare(ctx context.Context, t store.Txn, h history.Histo
 		return t, fmt.Errorf("the members have not been heard yet: %w (%w)", errdefs.ErrUnavailable, context.Cause(ctx))
 	}
 
-	epoch := rep.local.State().Epoch
+	epoch := rep.local.State().Epoch // the generation of the store, which each `cluster recover` starts anew
 	if rep.IsExternal() {
 		epoch = "" // a host writes there before it knows the cluster's epoch
 	}
@@ -126,7 +132,7 @@ func (rep *LocalStore) contactMembers(ctx context.Context) {
 	var wg sync.WaitGroup
 	for id, n := range rep.local.Known() {
 		wg.Go(func() {
-			for id != self {
+			for id != self { // skips this host, and otherwise loops until a return
 				if leads(c.backend) && rep.peers.Listening() {
 					err := rep.compare(ctx, c, id)
 					// Retry only a dial-out member, which may not have connected to this host yet.
@@ -163,6 +169,7 @@ func (rep *LocalStore) compareDue(ctx context.Context) {
 
 // vet returns nil if a member is known to be on this host's history, and compares if need be.
 func (rep *LocalStore) vet(ctx context.Context, id string) error {
+	// MaxInt64 accepts a match of any age, as long as it is from the current raft term.
 	if c := rep.comparison(); c == nil || !c.agrees(node.ID(id), math.MaxInt64) {
 		return rep.Agrees(ctx, node.ID(id))
 	}
@@ -207,6 +214,8 @@ func (rep *LocalStore) AdmitWorker(ctx context.Context, index uint64, at history
 // judge compares the position that a member reported during term with this host's history, and returns an apartError if
 // they have diverged. Only a leader records the result.
 func (rep *LocalStore) judge(ctx context.Context, c *comparison, id node.ID, term uint64, theirs appliedBody) error {
+	// ahead means that the member has an entry which this leader lacks. For a manager, raft's log shows that. For other
+	// members, this host first applies all that is committed, and then compares the indexes.
 	b, manager, ahead := c.backend, rep.local.IsManager(id), false
 	leading := leads(b)
 
@@ -232,7 +241,8 @@ func (rep *LocalStore) judge(ctx context.Context, c *comparison, id node.ID, ter
 		return nil
 	}
 
-	// A proven fork halts the cluster. So a worker's position counts as proof only if a manager has sealed it.
+	// A proven fork halts the cluster, and a worker could lie. So a worker's position counts as proof only if a manager
+	// has signed (sealed) it, and the position itself, not just the unsigned index, shows the fork.
 	proven := manager || h.Sealed(theirs.At) && (differs || theirs.At.Rev > h.Rev)
 	if leading && c.noteApart(id, parting{proven, h.Rev}) {
 		rep.log.Error("the cluster's state has gone back in time: a member has applied changes that it lacks; see `minictl cluster status`",

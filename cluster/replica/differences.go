@@ -19,13 +19,16 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
+// If the members' copies of the store have diverged, `cluster recover` makes this host's copy the valid one. This file
+// lists beforehand what that would change for the others.
+
 var callObjects = rpc.Call[struct{}, map[string]object]{Name: "objects", Callers: rpc.Managers, Idempotent: true}
 
 // object summarizes one stored object that is visible to users, such as a service or a node.
 type object struct {
 	Name string         `json:"name"`
 	Rev  store.Revision `json:"rev"`
-	Sum  string         `json:"sum,omitempty"` // of the value; a worker has its own form of that, and sends none
+	Sum  string         `json:"sum,omitempty"` // hash of the value; none from a worker, whose values are filtered
 }
 
 // Change is how another member's local store differs from this host's in one object.
@@ -112,7 +115,7 @@ func (rep *LocalStore) nounOf(key string) string {
 	if strings.HasPrefix(key, keyspace.NodePrefix) {
 		return "node"
 	}
-	if k := rep.cfg.Kinds.Of(key); k.Leave == kinds.Kept {
+	if k := rep.cfg.Kinds.Of(key); k.Leave == kinds.Kept { // users' objects, which a host may not silently discard
 		return k.Noun
 	}
 	return ""
@@ -127,11 +130,13 @@ func (rep *LocalStore) serveObjects(ctx context.Context, _ struct{}) (map[string
 		}
 
 		o := object{Name: rep.cfg.Kinds.Of(p.Key).Object(p).Name, Rev: p.Rev}
-		if strings.HasPrefix(p.Key, keyspace.NodePrefix) { // a host writes its record anew, all but its role
+		// Compare only the role of a node. Each host rewrites the rest of its record itself, so nothing of that is
+		// lost.
+		if strings.HasPrefix(p.Key, keyspace.NodePrefix) {
 			n, _ := node.Decode(p.Value)
 			o.Rev, p.Value = 0, []byte(n.Role)
 		}
-		if !rep.local.State().Feed {
+		if !rep.local.State().Feed { // Feed is set if this host has a worker's filtered store
 			o.Sum = fmt.Sprintf("%x", sha256.Sum256(p.Value))
 		}
 		out[p.Key] = o
@@ -151,6 +156,6 @@ func (rep *LocalStore) ReplaceStore(ctx context.Context) error {
 
 	rep.mu.Lock()
 	defer rep.mu.Unlock()
-	rep.compared = newComparison(e)
+	rep.compared = newComparison(e) // forgets which members had diverged from the old content
 	return nil
 }

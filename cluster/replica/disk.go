@@ -8,7 +8,8 @@ import (
 	"github.com/minictl/minictl/cluster/store/raft"
 )
 
-// logReserve holds some thousand entries of raft's log.
+// logReserve is how many bytes raft's log keeps allocated ahead, so that this host can store some thousand more entries
+// after its disk has filled up.
 const logReserve = 8 << 20
 
 // IsFull reports whether this host's copy of the store has stopped following, because its disk has no room for raft's log.
@@ -47,7 +48,8 @@ func (c *commitTimes) observe(took time.Duration) {
 	c.last = time.Now()
 }
 
-// typical returns the median.
+// typical returns the median, or 0 if the last commit is older than commitMemory. Unused slots count as 0, so the
+// result is also 0 until most slots are filled.
 func (c *commitTimes) typical(now time.Time) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()

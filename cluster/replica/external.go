@@ -16,7 +16,8 @@ import (
 	"github.com/minictl/minictl/cluster/store/raft"
 )
 
-// External is an external store that replaces raft.
+// External is an external store (etcd, Consul or ZooKeeper) that replaces raft. It holds a journal of the cluster's
+// transactions, which each manager applies to a local copy.
 type External struct {
 	Name string // its address, safe to display
 	Dial func() (external.Remote, error)
@@ -53,7 +54,7 @@ func (o *externalBackend) Close() error { return errors.Join(o.Store.Close(), o.
 // chooseStore reconciles the configured store with the one used so far. State never moves between stores, because the
 // new store has not committed it.
 func (rep *LocalStore) chooseStore(ctx context.Context) error {
-	x, was := rep.cfg.External, rep.local.State().Store
+	x, was := rep.cfg.External, rep.local.State().Store // nil and "" stand for raft
 	switch {
 	case x == nil && was == "", x != nil && was == x.Name:
 		return nil
@@ -62,7 +63,7 @@ func (rep *LocalStore) chooseStore(ctx context.Context) error {
 			"start the daemon with --cluster-store and that address; to take this host out of the cluster, "+
 			"run `minictl cluster leave` then: %w",
 			was, errdefs.ErrFailedPrecondition)
-	case was != "" && rep.local.Clustered():
+	case was != "" && rep.local.Clustered(): // the address has changed, but may lead to the same store
 		if err := rep.sameJournal(ctx); err != nil {
 			return err
 		}
@@ -70,7 +71,7 @@ func (rep *LocalStore) chooseStore(ctx context.Context) error {
 		return errOtherStore("this host is a worker, which does not use "+x.Name+" itself", "without --cluster-store")
 	case rep.local.Clustered():
 		return errOtherStore("the state of this host's cluster is kept by its own hosts, not by "+x.Name, "without --cluster-store")
-	case was == "":
+	case was == "": // a standalone host changes from raft to an external store
 		if err := rep.dropClusterOfOne(ctx); err != nil {
 			return err
 		}
@@ -94,6 +95,7 @@ func (rep *LocalStore) sameJournal(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	// Sync fails unless the journal at that address continues this host's local copy.
 	err = errors.Join(b.(*externalBackend).Sync(ctx), b.Close())
 	if err == nil {
 		return nil

@@ -45,7 +45,7 @@ type Sealer struct {
 	store   store.Store
 	members Members
 	log     *slog.Logger
-	missed  wait.Wakeup
+	missed  wait.Wakeup // signaled when re-encrypting a secret for a worker fails for lack of its key
 }
 
 // New returns a Sealer that keeps its keys in ring.
@@ -109,6 +109,7 @@ func (s *Sealer) KeyMissing(ctx context.Context) bool {
 // currentKey returns the key in use, creating one if there is none or no live member has it. A new key is distributed
 // before the store names it, so that no secret depends on this host alone.
 func (s *Sealer) currentKey(ctx context.Context, fresh bool) (keyring.Key, error) {
+	// The local replica may be behind, so every round after the first reads from the leader (fresh).
 	for ; ; fresh = true {
 		cond, id, err := s.currentID(ctx, fresh)
 		if err != nil {
@@ -139,13 +140,14 @@ func (s *Sealer) currentKey(ctx context.Context, fresh bool) (keyring.Key, error
 			s.log.Info("secrets are sealed with a new key", "key", key.ID(), "before", id)
 			return key, nil
 		}
-		if !errdefs.IsConflict(err) {
+		if !errdefs.IsConflict(err) { // after a conflict, the next round reads what another manager has written
 			return nil, fmt.Errorf("agree on a key for secrets: %w", err)
 		}
 	}
 }
 
-// currentID returns the ID of the key in use, or "" if there is none.
+// currentID returns the ID of the key in use, or "" if there is none. It reads from the leader if fresh is set, and
+// otherwise from the local replica. A transaction with cond fails if the ID has changed since.
 func (s *Sealer) currentID(ctx context.Context, fresh bool) (cond store.Cond, id string, err error) {
 	p, ok, err := store.Get(ctx, s.store, keyspace.SealingKey, fresh)
 	if err == nil && ok {

@@ -7,6 +7,8 @@ import (
 	"github.com/minictl/minictl/cluster/data/node"
 )
 
+// In a takeover (`cluster recover`), an operator makes this host raft's only voter after the quorum is lost.
+
 // minLeaderSilence is how long the leader must have been silent before a takeover. A restart or a brief outage must not
 // split the cluster.
 const minLeaderSilence = 5 * time.Second
@@ -17,7 +19,7 @@ const longestElection = time.Minute
 // Recovery describes the consequences of a takeover by this host.
 type Recovery struct {
 	Missing []node.Member // voters that are down
-	Others  []node.Member // learners that are down; they keep their addresses
+	Others  []node.Member // members without a vote that are down; they keep their containers' addresses
 	Lag     uint64        // entries received but not applied, which may have been committed
 }
 
@@ -54,6 +56,7 @@ func Assess(o Observed, now time.Time) (Recovery, error) {
 		heard = fmt.Sprintf("this host has listened for %s only", silent.Round(time.Second))
 	}
 
+	// Adding a second before truncating rounds the remaining wait up.
 	again := fmt.Sprintf("try again in %s", (minLeaderSilence - silent + time.Second).Truncate(time.Second))
 	switch {
 	case voters == 1 && up == 1 && !o.Voter && silent < minLeaderSilence:

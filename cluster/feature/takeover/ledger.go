@@ -17,6 +17,10 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
+// The takeover record tracks hosts in three lists. Missing hosts have not rejoined. Settling hosts have rejoined, but
+// have yet to claim all their containers' IP addresses in the store. Unaccepted hosts are members of a restored backup
+// that wait for an operator's permission to rejoin.
+
 // Host is the local member.
 type Host interface {
 	// State returns the current content of cluster.json.
@@ -37,7 +41,7 @@ type Backend interface {
 // generation of the store, which the other hosts must rejoin. A Ledger is safe for concurrent use.
 type Ledger struct {
 	store store.Store
-	stash *Stash
+	stash *Stash // a file with the objects of the stores that this host gave up when it rejoined
 	host  Host
 	log   *slog.Logger
 }
@@ -65,7 +69,8 @@ func (l *Ledger) Commit(ctx context.Context) error {
 		return err
 	}
 	st := l.host.State()
-	if is.Epoch != st.Epoch { // otherwise only cluster.json is behind
+	// If the epochs are equal, an earlier Commit has written the record, and only cluster.json is left to update.
+	if is.Epoch != st.Epoch {
 		if err := l.write(ctx, st, last); err != nil {
 			return err
 		}
@@ -73,6 +78,9 @@ func (l *Ledger) Commit(ctx context.Context) error {
 	return l.host.ChangeState(func(st *statedir.State) { st.Unrecorded, st.TakenOver = false, nil })
 }
 
+// write stores the record of this host's takeover, on the condition last that the previous record is unchanged. All
+// other nodes start as missing. The present nodes and networks are marked as seen, so that a rejoining host cannot
+// bring back one that is deleted later.
 func (l *Ledger) write(ctx context.Context, st statedir.State, last store.Cond) error {
 	t := Record{Epoch: st.Epoch, Node: st.Self.ID, At: time.Now().UTC().Truncate(time.Second)}
 	t.Settling = []node.ID{t.Node} // it may hold addresses that never reached its replica
@@ -102,7 +110,7 @@ func (l *Ledger) write(ctx context.Context, st statedir.State, last store.Cond) 
 		t.MarkSeen(p.Key)
 	}
 
-	t.advance(st.TakenOver)
+	t.advance(st.TakenOver) // notes the last revision that this host had of each epoch that it has ended
 	return store.PutJSON(ctx, l.store, []store.Cond{last}, map[string]any{keyspace.Takeover: t, keyspace.Epochs: st.Past})
 }
 

@@ -16,6 +16,11 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
+// After a takeover (`cluster recover`), a cluster may be split into partitions, each with its own generation of the
+// store, called an epoch. A host that rejoins another partition abandons its store, and keeps the objects in a file,
+// the stash. Objects that the new partition has never seen are merged into its store. Those that it has seen are either
+// still there or were deleted on purpose.
+
 // StashEpoch saves the keys that must survive when this host abandons its store for that of another partition. The
 // saved keys are called leftovers. shared is the last revision that means the same in both partitions.
 func (l *Ledger) StashEpoch(ctx context.Context, table kinds.Table, shared store.Revision) error {
@@ -26,6 +31,7 @@ func (l *Ledger) StashEpoch(ctx context.Context, table kinds.Table, shared store
 
 	return l.stash.Replace(l.host.State().Epoch, slices.DeleteFunc(slices.Clone(all), func(p store.Pair) bool {
 		how := table.Of(p.Key).Takeover
+		// Keep the kinds that the common code merges (Merged), and those with merge code of their own (Stashed).
 		return how != kinds.Merged && how != kinds.Stashed
 	}), shared)
 }
@@ -102,10 +108,12 @@ func (l *Ledger) Settled(ctx context.Context, epoch string) error {
 		return err
 	}
 
+	// Record.advance marks an epoch's objects as seen, so leave out the epochs that still have leftovers to merge.
 	abandoned := slices.DeleteFunc(slices.Clone(l.host.State().Abandoned), func(e statedir.PastEpoch) bool {
 		return slices.ContainsFunc(pending, func(p Leftover) bool { return p.Epoch == e.Epoch })
 	})
 	err = l.update(ctx, epoch, func(t *Record, _ *store.Txn) (bool, error) {
+		// Settling lists the rejoined hosts that have yet to claim all their containers' addresses.
 		i := slices.Index(t.Settling, l.host.State().Self.ID)
 		if i >= 0 {
 			t.Settling = slices.Delete(t.Settling, i, i+1)
@@ -171,7 +179,7 @@ func (l *Ledger) Introduce(ctx context.Context) error {
 		for _, p := range list {
 			n, err := node.Decode(p.Value)
 			if err != nil || p.Key != node.Key(n.ID) || t.hasSeen(p) {
-				continue // a name or a spec
+				continue // a node's name or spec, which addNode handles, or a node that was seen before
 			}
 
 			changed = true
@@ -207,6 +215,7 @@ func addNode(txn *store.Txn, n node.Node, list []Leftover) error {
 	if err != nil {
 		return fmt.Errorf("encode node: %w", err)
 	}
+	// A condition without a revision requires that the key does not exist.
 	txn.If = append(txn.If, store.Cond{Key: node.Key(n.ID)}, store.Cond{Key: node.NameKey(n.Name)})
 	txn.Then = append(txn.Then, store.Op{Key: node.NameKey(n.Name), Value: id})
 	for _, p := range list {

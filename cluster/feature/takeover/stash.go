@@ -15,12 +15,15 @@ import (
 	"github.com/minictl/minictl/cluster/store/atomicfile"
 )
 
+// A host that rejoins after a `cluster recover` abandons the store of its part of the split cluster (its partition). It
+// keeps that store's objects in a file until they are merged into the new store. An epoch names one such store.
+
 // Leftover is a stored object from a partition that this host has abandoned.
 type Leftover struct {
 	store.Pair
 
 	Epoch    string `json:"epoch,omitempty"`  // the abandoned epoch
-	Forked   bool   `json:"forked,omitempty"` // written after a fork, so its revision says nothing to the other side
+	Forked   bool   `json:"forked,omitempty"` // written after the two stores diverged, so Rev cannot be compared
 	listedIn string // the epoch in which Unmerged returned it
 }
 
@@ -78,7 +81,7 @@ func (s *Stash) Update(change func([]Leftover) []Leftover) error {
 }
 
 // Replace replaces the leftovers of epoch with pairs. Leftovers of other epochs stay, unless pairs has the same key.
-// Pairs with a revision above shared are marked Forked.
+// shared is the last revision that the old and the new store have in common; later pairs are marked Forked.
 func (s *Stash) Replace(epoch string, pairs []store.Pair, shared store.Revision) error {
 	return s.Update(func(old []Leftover) []Leftover {
 		old = slices.DeleteFunc(old, func(o Leftover) bool {

@@ -9,6 +9,10 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
+// The gossip key and the CA are each replaced in three steps, so that traffic is never interrupted: all members accept
+// the new one, then all use it, and then the old one is dropped. Starting a rotation takes the first step, and this
+// file plans the other two. The type secrets holds the keys and CAs as read from the store.
+
 // status holds digests of the keys and certificates that a member uses.
 type status struct {
 	Keys   []string `json:"keys"`   // gossip keys, primary first
@@ -29,13 +33,14 @@ func digests(bs [][]byte) []string {
 	return out
 }
 
-// rotating reports whether a rotation is in progress.
+// rotating reports whether a rotation is in progress. s.fresh is the digest of a new gossip key, and s.next is a new CA
+// that does not sign yet. A second trusted root remains until the old CA is dropped.
 func (s secrets) rotating() bool { return s.fresh != "" || s.next != nil || len(s.roots.Roots) > 1 }
 
 // step is one step of a rotation: what to write, and the test that every live member must pass first.
 type step struct {
 	what  string
-	cond  []store.Cond
+	cond  []store.Cond // fails the write if the keys or CAs have changed since they were read
 	put   map[string]any
 	del   []store.Op
 	ready func(status) bool
@@ -48,8 +53,8 @@ func (s secrets) plan() []step {
 	haveKeys := func(t status) bool { return slices.Equal(t.Keys, all) }
 	i := slices.Index(all, s.fresh)
 	switch {
-	case s.fresh == "" || i < 0:
-	case i > 0:
+	case s.fresh == "" || i < 0: // no gossip key is being introduced
+	case i > 0: // only the first key encrypts, so move the new key to the front
 		rest := slices.Delete(slices.Clone(s.keys), i, i+1)
 		out = append(out, step{
 			what:  "encrypt with the new gossip key",
@@ -88,4 +93,5 @@ func (s secrets) plan() []step {
 	return out
 }
 
+// after returns the next version of the list of trusted CAs, with the certificates in next.
 func (r Roots) after(next [][]byte) Roots { return Roots{Generation: r.Generation + 1, Roots: next} }

@@ -14,6 +14,9 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
+// A generation is the version number of the cluster's list of trusted CAs. It grows with each step of a CA rotation,
+// and when the CA's certificate is extended. State().Authority is the generation of this host's saved credentials.
+
 // CallRenew is the call that ServeRenew handles. It belongs on transport.Renew, which needs no valid certificate.
 var CallRenew = rpc.Call[RenewRequest, RenewReply]{Name: "renew", Callers: rpc.Members, Idempotent: true}
 
@@ -40,7 +43,7 @@ func (m *Manager) Refresh(
 		}
 	}
 
-	if next, err = next.Accepting(s.roots.Roots); err != nil {
+	if next, err = next.Accepting(s.roots.Roots); err != nil { // trust all CAs that the cluster trusts
 		return nil, 0, err
 	}
 	if next.Same(cred) {
@@ -135,7 +138,7 @@ func (m *Manager) ServeRenew(ctx context.Context, r RenewRequest) (RenewReply, e
 	}
 
 	sign := s.ca.Sign
-	if n.ID == "" || n.IsWorker() {
+	if n.ID == "" || n.IsWorker() { // a caller without a node record gets the lesser rights too
 		sign = s.ca.SignWorker
 	}
 

@@ -10,8 +10,9 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
-// RevokeTokens returns the operations that revoke the join tokens that a node of that role has known. Workers' tokens go key by
-// key, because a leader of an earlier release deletes no prefix but the managers'.
+// RevokeTokens returns the operations that revoke the join tokens that a node of that role has known: all tokens for a
+// manager, and the workers' tokens for a worker. The workers' tokens are deleted one by one, because a leader with an
+// older minictl allows deletion by prefix only for the managers' tokens.
 func RevokeTokens(ctx context.Context, s store.Store, role node.Role) (ops []store.Op, err error) {
 	if role != node.Worker {
 		ops = append(ops, store.Op{Key: keyspace.TokenPrefix, Prefix: true})
@@ -24,8 +25,9 @@ func RevokeTokens(ctx context.Context, s store.Store, role node.Role) (ops []sto
 	return ops, err
 }
 
-// Revoke extends t, which demotes the named host, to revoke the join tokens and retire the sealing key. It notes that the
-// host has had the CA's key. Replacing that is left to the operator, because it changes every join token once more.
+// Revoke extends t, which demotes the named host, to revoke the join tokens and retire the sealing key, which encrypts
+// secrets. It adds the host to keyspace.Exposed, the list of former managers that have had the CA's key. Replacing the
+// CA is left to the operator, because that changes every join token once more.
 func Revoke(ctx context.Context, s store.Store, name string, t *store.Txn) error {
 	var exposed []string
 	unchanged, err := store.GetJSON(ctx, s, keyspace.Exposed, true, &exposed)

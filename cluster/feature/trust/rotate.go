@@ -14,6 +14,9 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
+// A rotation replaces the CA or the gossip key in three steps: all members accept the new one, then all use it, and
+// then the old one is dropped. The Rotate methods commit the first step, and Advance commits the others.
+
 // RotateAuthority starts replacing the cluster's CA and gossip key, and revokes all join tokens. Once the rotation is done, the old
 // key, which a removed host may have, is worthless.
 func (m *Manager) RotateAuthority(ctx context.Context) error {
@@ -29,7 +32,8 @@ func (m *Manager) RotateAuthority(ctx context.Context) error {
 		}
 
 		accepted := s.roots.Roots
-		if s.next != nil { // it never signed anything
+		// An unfinished rotation has introduced the CA s.next. It has never signed anything, so stop trusting it.
+		if s.next != nil {
 			accepted = slices.DeleteFunc(slices.Clone(accepted), func(der []byte) bool { return bytes.Equal(der, s.next.Cert.Raw) })
 		}
 
@@ -39,10 +43,12 @@ func (m *Manager) RotateAuthority(ctx context.Context) error {
 			return store.Txn{}, fmt.Errorf("rotate authority: %w", err)
 		}
 
+		// Exposed lists the demoted managers that have had the old CA's key. They do not know the new one.
 		del = append(del, store.Op{Key: keyspace.Exposed, Delete: true})
 		put := s.withGossipKey(NewGossipKey())
 		put[keyspace.NextCA], put[keyspace.Roots] = next, s.roots.after(append(slices.Clone(accepted), next.Cert.Raw))
 
+		// s.authority and s.gossip are the conditions that the CAs and the gossip keys are unchanged.
 		return store.JSONTxn(slices.Concat(s.authority, s.gossip), put, del...)
 	})
 	if err == nil {

@@ -14,7 +14,8 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
-// StoredToken is a join token as the store holds it.
+// StoredToken is a join token as the store holds it. The token that users see also has the digest of the CA's
+// certificate, by which a joining host authenticates the cluster.
 type StoredToken struct {
 	Secret  string    `json:"secret"`
 	Expires time.Time `json:"expires"`
@@ -43,7 +44,8 @@ func (m *Manager) Token(ctx context.Context, role node.Role, rotate bool) (strin
 	}
 
 	var best identity.Token
-	var revoke []store.Op // key by key, to spare a token that another manager is handing out just now
+	// Delete the tokens one by one. Deleting the prefix would also revoke one that another manager has just created.
+	var revoke []store.Op
 	for _, t := range tokens {
 		revoke = append(revoke, store.Op{Key: tokenPrefix(role) + t.ID(), Delete: true})
 		if t.CheckExpiry(m.now()) == nil && t.Expires.After(best.Expires) {

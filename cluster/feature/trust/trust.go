@@ -81,14 +81,15 @@ type Roots struct {
 
 // secrets holds the store's gossip keys and CAs, with conditions that they are unchanged.
 type secrets struct {
-	keys              [][]byte
-	fresh             string // digest of the key that is being introduced; empty: none is
-	ca                *identity.Authority
-	next              *identity.Authority // nil: none is being introduced
+	keys              [][]byte            // the gossip keys; the first one encrypts
+	fresh             string              // digest of the key that is being introduced; empty: none is
+	ca                *identity.Authority // the CA that signs certificates
+	next              *identity.Authority // the CA that a rotation is introducing, or nil
 	roots             Roots
-	gossip, authority []store.Cond
+	gossip, authority []store.Cond // the conditions for keys and fresh, and for ca, next and roots
 }
 
+// readSecrets reads the gossip keys and CAs: from the leader if fresh is set, and otherwise from the local replica.
 func (m *Manager) readSecrets(ctx context.Context, fresh bool) (secrets, error) {
 	var s secrets
 	var next *identity.Authority

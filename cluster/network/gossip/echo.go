@@ -65,6 +65,7 @@ func (e *echoes) NotifyPingComplete(n *memberlist.Node, rtt time.Duration, _ []b
 func (e *echoes) missed(id string) (disable bool) {
 	e.mu.Lock()
 	all := e.probes[id]
+	// memberlist starts the TCP ping after probeTimeout, and ends the probe after probeInterval.
 	tooDistant := tcpPingRoundTrips*summarize(all).RoundTrip > probeInterval-probeTimeout // false if all is empty
 	disable = tooDistant && all[len(all)-1] != lost
 	e.mu.Unlock()

@@ -45,8 +45,8 @@ type Layer interface {
 type Config struct {
 	ID      string
 	Addr    netip.AddrPort // to advertise
-	Meta    Meta
-	Keys    [][]byte // AES keys; the first one encrypts, all decrypt
+	Meta    Meta           // the cluster and epoch (generation of its store), which all members must share
+	Keys    [][]byte       // AES keys; the first one encrypts, all decrypt
 	Network Network
 	Layer   Layer
 	Log     *slog.Logger
@@ -81,7 +81,7 @@ type Gossip struct {
 	cancel  context.CancelFunc
 	wg      sync.WaitGroup
 	meta    []byte
-	echoes  echoes
+	echoes  echoes // the round trips of recent probes, by member
 
 	exchanges singleflight.Group // by peer and address
 
@@ -126,6 +126,8 @@ func (g *Gossip) listConfig() *memberlist.Config {
 
 	// The label is authenticated in every packet and stream, so those from another epoch are dropped unread.
 	c.Label = g.cfg.Meta.Cluster + "/" + g.cfg.Meta.Epoch
+	// newFabric adapts the Network to memberlist. g.grace returns the extra time that a busy member gets to answer,
+	// which is zero for up to ten members.
 	c.Transport = newFabric(g.life, g.cfg.Network, g.cfg.Addr, c.Label, g.grace)
 	c.Logger = newLogger(g.cfg.Log)
 	c.ProbeInterval, c.ProbeTimeout = probeInterval, probeTimeout
@@ -138,7 +140,9 @@ func (g *Gossip) listConfig() *memberlist.Config {
 	c.RequireNodeNames = true
 	c.EnableCompression = false // setting up the compressor costs more than all other work on a packet
 	c.Ping = &g.echoes
-	// A large cluster never skips the TCP ping, because a busy member's round trips look like a distant member's.
+	// echoes.missed records the lost UDP probe, and reports whether the member is too far away for a TCP ping to finish
+	// in time. A large cluster never skips the TCP ping, because a busy member's round trips look like a distant
+	// member's.
 	c.DisableTcpPingsForNode = func(id string) bool { return g.echoes.missed(id) && g.grace() == 0 }
 	d := delegate{g}
 	c.Delegate, c.Events, c.Alive, c.Conflict = d, d, d, d
@@ -286,8 +290,9 @@ func (d delegate) GetBroadcasts(overhead, limit int) [][]byte { return nil }
 func (d delegate) LocalState(bool) []byte                     { return d.g.cfg.Layer.State() }
 func (d delegate) MergeRemoteState(b []byte, _ bool)          { d.g.cfg.Layer.StateFrom(b) }
 
-// NotifyAlive rejects names that are no members, and members of other clusters and epochs, even if a valid member relays
-// them. A joining host loses nothing: it calls each member itself, and the transport waits for it to become known.
+// NotifyAlive rejects names that are no members, and members of other clusters and epochs, even if a valid member
+// relays them. It may reject a joining host whose node record has not arrived yet. That does no harm: the host also
+// calls each member itself, and the transport holds that call until the record is there.
 func (d delegate) NotifyAlive(n *memberlist.Node) error {
 	m, err := decodeMeta(n.Meta)
 	if err != nil {
@@ -314,7 +319,7 @@ func (d delegate) NotifyAlive(n *memberlist.Node) error {
 
 func (d delegate) NotifyJoin(n *memberlist.Node) {
 	if !d.g.cfg.Layer.Alive(n.Name) {
-		d.g.echoes.forget(n.Name)
+		d.g.echoes.forget(n.Name) // the probes that it missed while it was down must not count as packet loss
 	}
 
 	ip, _ := netip.AddrFromSlice(n.Addr)

@@ -20,7 +20,7 @@ type Network interface {
 	Streams() net.Listener
 	// Packets is the socket for packets. Gossip closes it when it stops.
 	Packets() net.PacketConn
-	// DetouredPackets delivers the packets that do not arrive on that socket.
+	// DetouredPackets delivers the packets that arrive over TCP instead, because one of the two hosts is behind NAT.
 	DetouredPackets() <-chan []byte
 	// SendPacket sends a packet to the node id, expected at addr. Private addresses are not unique.
 	SendPacket(id string, addr netip.AddrPort, packet []byte) error
@@ -39,7 +39,7 @@ type fabric struct {
 	net     Network
 	addr    netip.AddrPort // to advertise
 	label   string
-	grace   func() time.Duration
+	grace   func() time.Duration // the extra time that a busy member gets to answer; zero in a small cluster
 	packets chan *memberlist.Packet
 	streams chan net.Conn
 	done    chan struct{}
@@ -161,6 +161,7 @@ func (f *fabric) DialAddressTimeout(a memberlist.Address, timeout time.Duration)
 	if err != nil || grace == 0 {
 		return conn, err
 	}
+	// graceConn extends a read deadline once by grace, if the member's kernel still acknowledges data.
 	return &graceConn{conn, grace, func() bool { return f.net.Acknowledges(a.Name) }}, nil
 }
 

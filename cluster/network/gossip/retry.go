@@ -23,7 +23,7 @@ const retryPerMember = 100 * time.Millisecond
 // retry keeps contacting absent peers, with backoff.
 func (g *Gossip) retry(ctx context.Context) {
 	backoff := wait.Backoff{Min: retryMin, Max: retryMax}
-	backoff.Next() // the first round is at once
+	backoff.Next() // skips the shortest pause, since the first round starts without one
 
 	for {
 		peers := g.cfg.Layer.Peers()

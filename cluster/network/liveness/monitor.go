@@ -25,15 +25,15 @@ type Network interface {
 	Others() (map[node.ID]node.Node, <-chan struct{})
 	// Listed returns where gossip lists members as alive, or nil while this host's port is closed.
 	Listed() map[string]netip.AddrPort
-	// Ping asks a daemon on the kept connection, and fails at once if there is none.
+	// Ping asks a member's daemon on the connection that the two hosts keep open, and fails at once if there is none.
 	Ping(ctx context.Context, id node.ID) error
 	// Heard returns when bytes last arrived on that connection.
 	Heard(id node.ID) time.Time
-	// Probe tries a member's port or link, with the results of transport.Probe.
+	// Probe checks whether a daemon answers at a member's address, with the results of transport.Probe.
 	Probe(ctx context.Context, id node.ID, toConnect, toAnswer time.Duration) error
 	// Exchange has gossip exchange its state with a member.
 	Exchange(ctx context.Context, id node.ID) error
-	// Detour returns the state of a dial-out member's link and tunnel.
+	// Detour returns the signs of life of a member that accepts no connections, and only dials out.
 	Detour(id node.ID) Detour
 	// ScaleTimeoutFor lengthens a timeout by the distance to a member.
 	ScaleTimeoutFor(id node.ID, onLAN time.Duration) time.Duration
@@ -57,12 +57,12 @@ type Monitor struct {
 	life context.Context // ends with Run
 	end  context.CancelFunc
 	wg   sync.WaitGroup
-	slow wait.Period // see firstPingSlow
+	slow wait.Period // runs after any member has answered a ping late; first pings get more time meanwhile
 
 	refreshing    sync.Mutex // held from asking the Network to using its answer
 	mu            sync.Mutex // never held while calling the Network
 	members       map[node.ID]*entry
-	offline       bool
+	offline       bool // this host's own port is closed
 	failoverDelay time.Duration
 	notify        func(Change)
 	changed       chan struct{} // closed at the next Change
@@ -70,11 +70,11 @@ type Monitor struct {
 
 // entry is the Monitor's state for one member.
 type entry struct {
-	verdict
-	node   node.Node
-	listed bool
-	addr   netip.AddrPort     // where gossip last listed it
-	stop   context.CancelFunc // ends its probes
+	verdict // the member's state, and what the next decision needs to know of its past
+	node    node.Node
+	listed  bool
+	addr    netip.AddrPort     // where gossip last listed it
+	stop    context.CancelFunc // ends its probes
 }
 
 // New returns a Monitor, which must be Run.
@@ -120,7 +120,8 @@ func (m *Monitor) State(id node.ID) node.State {
 	return node.DaemonDown // it is new, and about to be probed
 }
 
-// SetFailoverDelay sets how long a member that has fallen silent is awaited.
+// SetFailoverDelay sets how long a silent member is awaited: it counts as down, but its containers are not replaced
+// yet.
 func (m *Monitor) SetFailoverDelay(delay time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -196,6 +197,7 @@ func (m *Monitor) Refresh() {
 // follow records a member's gossip address. If the address has changed while connections may still be open, follow
 // probes the member, and closes the connections if there is no answer. The caller holds m.mu.
 func (m *Monitor) follow(en *entry, addr netip.AddrPort) {
+	// en.lost is set from when the member stops being alive until its connections are closed.
 	moved := addr != en.addr && en.addr.IsValid() && (en.state.Alive() || !en.lost.IsZero())
 	en.addr = addr
 	if !moved || m.life.Err() != nil {
@@ -256,7 +258,8 @@ func (m *Monitor) startProbes(en *entry, after time.Duration) {
 	})
 }
 
-// probe judges a member by one probe, and returns the pause before the next.
+// probe judges a member by one probe, and returns the pause before the next. first marks the probe right after gossip
+// has stopped listing the member. The rounds end once the member is finally down and its failover delay is over.
 func (m *Monitor) probe(ctx context.Context, en *entry, first bool) (next time.Duration, again bool) {
 	m.mu.Lock()
 	n, was := en.node, en.verdict

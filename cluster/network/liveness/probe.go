@@ -11,6 +11,10 @@ import (
 	"github.com/minictl/minictl/cluster/network/transport"
 )
 
+// A ping goes over the kept connection, which two members hold open between them, and so proves who answers. A probe
+// opens a new connection to the member's port, and authenticates nobody. The answers, from weakest to strongest, are:
+// silence, kernel (only the host's kernel), stranger (another daemon), daemon (an unidentified one), and member.
+
 // How long a ping on the kept connection may take before the port is probed, which costs a connection.
 const (
 	firstPing     = 50 * time.Millisecond   // adds to each failover
@@ -35,9 +39,9 @@ func pause(was, v verdict) time.Duration {
 		return 2 * time.Second
 	case v.state == node.Busy:
 		return time.Second
-	case v.awaited:
+	case v.awaited: // the member is down, and only the end of its failover delay is being checked
 		return probeTimeout
-	case was.state.Alive() || v.misses == 1:
+	case was.state.Alive() || v.misses == 1: // confirm a new failure, or a first unanswered probe, at once
 		return 0
 	}
 	return probeTimeout
@@ -52,7 +56,7 @@ func (m *Monitor) gather(ctx context.Context, n node.Node, alive, first bool) ev
 		e.answer = answerOf(m.net.Probe(ctx, n.ID, probeTimeout, probeTimeout))
 	}
 
-	if n.DialOut {
+	if n.DialOut { // the member accepts no connections, so other signs must show whether its host is up
 		e.Detour = m.net.Detour(n.ID)
 	}
 	return e
@@ -72,7 +76,7 @@ func (m *Monitor) askDaemon(ctx context.Context, id node.ID, first bool) answer 
 	switch err := m.net.Exchange(ctx, id); {
 	case err == nil:
 		return member
-	case a != member && time.Since(began) < gossip.StreamTimeout:
+	case a != member && time.Since(began) < gossip.StreamTimeout: // the exchange failed before its timeout: a refusal
 		return stranger
 	}
 	return a
@@ -94,6 +98,8 @@ func (m *Monitor) reach(ctx context.Context, id node.ID, first bool) answer {
 		return member
 	}
 
+	// The answer to a ping may be queued behind other data. If the ping has timed out, any bytes that have arrived
+	// since, before or during the probe, show that the daemon runs.
 	a, late := silence, ping.Err() != nil
 	if !late || !m.net.Heard(id).After(began) {
 		a = answerOf(m.net.Probe(ctx, id, m.net.ScaleTimeoutFor(id, kernelPatience), daemonPatience))

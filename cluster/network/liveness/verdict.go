@@ -29,7 +29,7 @@ const (
 	notAsked answer = iota
 	silence
 	kernel   // the host refuses the connection, or accepts it for a daemon that hangs
-	stranger // a responsive daemon that is not this member in this epoch
+	stranger // a responsive daemon that is not this member, or that a `cluster recover` has split off
 	daemon   // an unidentified daemon, which may be slow
 	member   // this member's daemon, authenticated
 )
@@ -42,14 +42,14 @@ type evidence struct {
 	dialOut bool
 	Detour  // if dialOut
 
-	failoverDelay time.Duration
+	failoverDelay time.Duration // how long to wait for a silent member before its containers are replaced
 }
 
 // Detour holds the observations of a dial-out member. Such a host accepts no connections, so a probe of its port cannot
 // tell a stopped daemon from a dead host.
 type Detour struct {
 	TooEarly bool // the member has not had time to connect to this host
-	HungUp   bool // the member has just closed its link, as it does when only its daemon stops
+	HungUp   bool // the member has just closed its connection to this host, as it does when only its daemon stops
 	Tunnel   bool // this host pings the member through a tunnel
 	Pong     bool // the member answers these pings
 }
@@ -59,7 +59,7 @@ func (e evidence) onlyHost() bool {
 	switch {
 	case e.answer != silence || !e.dialOut:
 		return e.answer == kernel
-	case e.TooEarly:
+	case e.TooEarly: // silence proves nothing yet, so assume that the host is up
 		return true
 	case e.Tunnel:
 		return e.Pong
@@ -94,6 +94,7 @@ func (v verdict) next(e evidence, now time.Time) verdict {
 
 	v = v.probed(e, now)
 	if v.final {
+		// The failover delay is only for a member that goes down now, and by silence: its host may merely have stalled.
 		v.awaited = v.state != node.Down && e.answer == silence && now.Sub(v.since) < e.failoverDelay
 		v.state = node.Down
 	}
@@ -133,7 +134,7 @@ func (v verdict) probed(e evidence, now time.Time) verdict {
 	switch {
 	case e.onlyHost():
 		v.since, v.restarted, v.misses = now, true, 0
-		v.final = v.state == node.Down
+		v.final = v.state == node.Down // a host that was down may have rebooted, so it stays down
 	case e.answer == silence:
 		v.misses++ // a busy host may answer late once
 		v.final = v.misses > 1 && (!v.restarted || waited >= SilenceGrace)

@@ -12,8 +12,8 @@ const (
 // stream's whole window, so that on a slow uplink heartbeats would wait for seconds behind an image.
 type backlog struct {
 	mu           sync.Mutex
-	moved        sync.Cond
-	queued, sent int64
+	moved        sync.Cond // wakes the writers that wait in add
+	queued, sent int64     // running totals of the bytes given to yamux, and of those written to the connection
 	closed       bool
 }
 
@@ -24,8 +24,8 @@ func newBacklog() *backlog {
 	return b
 }
 
-// add counts a write that yamux has taken. If it is part of a transfer, add returns only once it has been sent, or
-// giveUp says so after a call of wake.
+// add counts a write of n bytes that yamux has queued. If the write is part of a transfer, add blocks until it has been
+// sent, the backlog is closed, or giveUp returns true. Call wake to have giveUp checked again.
 func (b *backlog) add(n int, giveUp func() bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

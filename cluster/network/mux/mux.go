@@ -56,7 +56,7 @@ func New(conn Conn, cfg Config) (*Session, error) {
 		start = yamux.Client
 	}
 
-	limitUnsent(conn.NetConn())
+	limitUnsent(conn.NetConn()) // keeps transfers from piling up in the socket's buffer, ahead of short messages
 	w := &watched{Conn: conn, deadAfter: cfg.DeadAfter, backlog: newBacklog()}
 	w.heard.Store(new(time.Now()))
 
@@ -114,7 +114,7 @@ func (s *Session) Close() error { return s.conn.Close() }
 type watched struct {
 	Conn
 	deadAfter time.Duration
-	backlog   *backlog
+	backlog   *backlog // counts the bytes queued in yamux; large writes wait until theirs are sent
 
 	heard          atomic.Pointer[time.Time]
 	hungUp, closed atomic.Bool
@@ -131,14 +131,14 @@ func (w *watched) Read(b []byte) (int, error) {
 	case err == nil:
 		w.heard.Store(new(time.Now()))
 	case !errors.Is(err, os.ErrDeadlineExceeded) && !errors.Is(err, net.ErrClosed) && !errors.Is(err, syscall.ETIMEDOUT):
-		w.hungUp.Store(true)
+		w.hungUp.Store(true) // neither a timeout nor a local Close, so the other end has closed or reset the connection
 	}
 	return n, err
 }
 
 // Write implements net.Conn.
 func (w *watched) Write(b []byte) (int, error) {
-	defer w.backlog.remove(len(b) - header)
+	defer w.backlog.remove(len(b) - header) // b is one yamux frame, and the backlog counts only its payload
 
 	return w.Conn.Write(b)
 }

@@ -13,12 +13,14 @@ import (
 // Stream stands in for a TCP connection.
 type Stream struct {
 	*yamux.Stream
-	backlog  *backlog
+	backlog  *backlog // counts the unsent bytes of all streams on the connection
 	closed   atomic.Bool
 	deadline atomic.Pointer[time.Time] // of writes
 }
 
-// Write implements net.Conn.
+// Write implements net.Conn. It splits b into pieces of turn bytes. After a piece of at least bulk bytes, backlog.add
+// blocks until the piece is sent, so that a large transfer cannot queue up ahead of other streams' short messages. The
+// deadline and Close end that wait: backlog.wake makes add check giveUp again.
 func (s *Stream) Write(b []byte) (written int, err error) {
 	deadline := *cmp.Or(s.deadline.Load(), new(time.Time))
 	if !deadline.IsZero() && len(b) >= bulk {

@@ -10,6 +10,9 @@ import (
 	"github.com/minictl/minictl/cluster/network/transport"
 )
 
+// A Session is the open control port. It has the handlers of the cluster's own calls from the start. The rest of the
+// daemon starts later, and adds its handlers with Serve.
+
 // Serve adds the daemon's handlers to the session's own. Until then, calls to the daemon get rpc.ErrStarting.
 func (ps *Peers) Serve(handlers rpc.Handlers) { ps.handlers.Store(&handlers) }
 
@@ -28,7 +31,8 @@ func (ps *Peers) Send(ctx context.Context, to node.ID, r rpc.Request) (io.ReadCl
 	return nil, errNotListening("ask", to)
 }
 
-// Send implements rpc.Sender for the other members, in this session's epoch.
+// Send implements rpc.Sender for the other members. It reaches only those in this session's epoch, the generation of
+// the store that each `cluster recover` starts anew.
 func (s *Session) Send(ctx context.Context, to node.ID, r rpc.Request) (io.ReadCloser, error) {
 	return s.client.Send(ctx, to, r)
 }
@@ -41,7 +45,9 @@ func (s *Session) find(name string) (rpc.Handler, error) {
 
 	if daemon := s.peers.handlers.Load(); daemon != nil {
 		h, err := daemon.Find(name)
-		h.Revocable = true // the session's calls are not, since they carry the change of rights itself
+		// The daemon's calls are canceled when their caller is demoted or removed. The session's calls are not, because
+		// they carry out the demotion or removal itself.
+		h.Revocable = true
 		return h, err
 	}
 	return rpc.Handler{}, rpc.ErrStarting

@@ -13,6 +13,9 @@ import (
 	"github.com/minictl/minictl/cluster/network/reverse"
 )
 
+// A dial-out host accepts no connections, usually because it is behind NAT. It keeps a connection, called a link, open
+// to each member, and is reached through that. Two dial-out hosts on different LANs need a manager as their relay.
+
 // HostAnswers reports whether a member's kernel answers by some way that needs no daemon there. known is false if this host has
 // no such way. It must not block.
 type HostAnswers func(id node.ID) (answers, known bool)
@@ -43,7 +46,7 @@ func (ps *Peers) CheckNotNeededAsRelay(id node.ID) error {
 	}
 
 	what, who := "manager that is up and can be dialled", strings.Join(cut.Hosts, ", ")
-	if !cut.Control {
+	if !cut.Control { // the daemons would still have a relay, and only containers would lose theirs
 		what, who = what+" (a witness relays no containers' packets, and of the others only the three oldest do)", "the containers on "+who
 	}
 	return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("%s is the last %s: without it, %s, which only dial out, "+
@@ -60,6 +63,7 @@ func (ps *Peers) VotersMeetWithout(id node.ID, members []node.Member) bool {
 	}
 
 	return s != nil && !slices.ContainsFunc(members, func(m node.Member) bool {
+		// Via returns the next hop, which is the member itself only on a direct link.
 		return m.Voter && m.Alive() && m.ID != id && m.ID != self && s.Links.Via(m.ID) != m.ID
 	})
 }
@@ -68,10 +72,11 @@ func (ps *Peers) VotersMeetWithout(id node.ID, members []node.Member) bool {
 func (ps *Peers) IsLinked(ctx context.Context, id node.ID) bool {
 	s := ps.Session()
 
+	// A run is the random ID that a daemon picks when it opens its port. Every run differs from "".
 	return s != nil && s.Links.HasOtherRun(ctx, id, "")
 }
 
-// detour implements transport.Detour.
+// detour implements transport.Detour: it carries connections and packets for dial-out hosts over their links.
 type detour struct {
 	peers *Peers
 	links *reverse.Links
@@ -85,6 +90,7 @@ func (d detour) Dial(ctx context.Context, id string) (net.Conn, error) {
 
 func (d detour) Send(id string, packet []byte) bool { return d.links.Send(node.ID(id), packet) }
 
+// CheckRun refuses the caller as a clone if another daemon with the same node ID still answers on its link.
 func (d detour) CheckRun(ctx context.Context, id, run string) error {
 	if d.links.HasOtherRun(ctx, node.ID(id), run) {
 		return d.peers.errCopy(node.ID(id))

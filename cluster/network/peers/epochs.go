@@ -21,7 +21,7 @@ const sightingTTL = 15 * time.Second
 
 // sighting is a contact with a member in another epoch: another generation of the store, after a `cluster recover`.
 type sighting struct {
-	fence fence.Fence
+	fence fence.Fence    // its cluster ID, with its current and past epochs
 	addr  netip.AddrPort // its advertised address; invalid if it sent none
 	at    time.Time
 }
@@ -30,7 +30,7 @@ type sighting struct {
 type OtherEpoch struct {
 	ID    node.ID
 	Epoch string
-	How   fence.Relation // Behind, Ahead or Split
+	How   fence.Relation // its epoch precedes this host's (Behind), succeeds it (Ahead), or neither (Split)
 }
 
 // OtherEpochs returns the members recently seen in another epoch, sorted by ID.
@@ -56,7 +56,8 @@ func (ps *Peers) OtherEpochs() []OtherEpoch {
 // departure bounds how long a member that has just left this host's epoch goes on counting as alive.
 const departure = 10 * time.Second
 
-// AwaitSightings returns once OtherEpochs lists the members that were met in another epoch at or after t, or they stay alive.
+// AwaitSightings waits until OtherEpochs lists the members that were met in another epoch at or after t. OtherEpochs
+// leaves them out while they still count as alive. The wait ends after the timeout departure at the latest.
 func (ps *Peers) AwaitSightings(ctx context.Context, t time.Time) {
 	ctx, cancel := context.WithTimeout(ctx, departure)
 	defer cancel()
@@ -139,7 +140,7 @@ func (ps *Peers) Revisit(ctx context.Context) {
 	for id, addr := range at {
 		wg.Go(func() {
 			if conn, err := s.Transport.DialAddr(ctx, string(id), addr.String(), transport.RPC); err == nil {
-				conn.Close() // a refusal is what counts as a sighting
+				conn.Close() // the member is in this epoch; had it refused, the transport would have called sighted
 			}
 		})
 	}

@@ -12,7 +12,8 @@ import (
 	"github.com/minictl/minictl/cluster/network/transport"
 )
 
-// evidence implements liveness.Network with the current session.
+// evidence implements liveness.Network with the current session. The session is the open control port, and is nil while
+// the port is closed.
 type evidence struct{ *Peers }
 
 func (e evidence) Others() (map[node.ID]node.Node, <-chan struct{}) {
@@ -42,6 +43,8 @@ func (e evidence) Heard(id node.ID) time.Time {
 	return time.Time{}
 }
 
+// Probe checks whether a member's daemon answers. A dial-out member accepts no connections, so it is probed over its
+// link, the connection that it keeps open to this host or to a relay.
 func (e evidence) Probe(ctx context.Context, id node.ID, toConnect, toAnswer time.Duration) error {
 	n, _ := e.local.Node(id)
 	switch s := e.Session(); {
@@ -66,17 +69,18 @@ func (e evidence) Exchange(ctx context.Context, id node.ID) error {
 	return err
 }
 
+// Detour collects the signs that tell a dial-out member's stopped daemon from a dead host.
 func (e evidence) Detour(id node.ID) (d liveness.Detour) {
 	e.mu.Lock()
 	s, ask := e.sess, e.hostAnswers
 	e.mu.Unlock()
 
-	d.TooEarly = s == nil || s.Links.Starting()
+	d.TooEarly = s == nil || s.Links.Starting() // the member has had no time to connect to this host
 	if s != nil {
 		d.HungUp = s.Links.HungUp(id)
 	}
 	if ask != nil {
-		d.Pong, d.Tunnel = ask(id)
+		d.Pong, d.Tunnel = ask(id) // whether its kernel answers pings in the tunnel, and whether it is pinged at all
 	}
 	return d
 }
@@ -87,7 +91,8 @@ func (e evidence) Drop(id node.ID) {
 	}
 }
 
-// Digests is the small state that members exchange by gossip; see gossip.Layer.
+// Digests supplies and receives the hashes by which gossip compares the members' lists of container names and
+// addresses; see gossip.Layer.
 type Digests interface {
 	State() []byte
 	StateFrom([]byte)

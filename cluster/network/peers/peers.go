@@ -1,5 +1,6 @@
 // Package peers connects a host to the other members. It owns the control port, and knows who is alive, who is in
-// another epoch and who refuses this host.
+// another epoch and who refuses this host. An epoch is a generation of the cluster's store; `cluster recover` starts a
+// new one.
 package peers
 
 import (
@@ -25,23 +26,24 @@ type Config struct {
 	Log     *slog.Logger
 }
 
-// Peers is this host's link to the other members. It outlives its sessions, and is safe for concurrent use.
+// Peers connects this host to the other members. It outlives its sessions, each of which is one opening of the control
+// port. It is safe for concurrent use.
 type Peers struct {
 	Liveness *liveness.Monitor
 
 	cfg        Config
 	log        *slog.Logger
 	local      *local.Host
-	superseded chan node.ID
-	doubted    chan node.ID
+	superseded chan node.ID                 // members that were met in a later epoch, which this host must rejoin
+	doubted    chan node.ID                 // members that have refused this host as a clone of another machine
 	handlers   atomic.Pointer[rpc.Handlers] // nil until Serve
 
-	mu          sync.Mutex // never held while calling local
-	sess        *Session   // nil while nothing listens
-	sightings   map[node.ID]sighting
-	lastRefusal refusal
-	leftOut     leftOut
-	hostAnswers HostAnswers
+	mu          sync.Mutex           // never held while calling local
+	sess        *Session             // nil while nothing listens
+	sightings   map[node.ID]sighting // the last contact with each member in another epoch
+	lastRefusal refusal              // why a manager last rejected this host
+	leftOut     leftOut              // when managers of a later epoch rejected this host as no member
+	hostAnswers HostAnswers          // tells whether a member's kernel answers; may be nil
 }
 
 // New returns Peers without a session.
@@ -84,7 +86,7 @@ func (ps *Peers) StateOf(id node.ID) node.State {
 	return ps.Liveness.State(id)
 }
 
-// IsAwaited calls liveness.Monitor.IsAwaited.
+// IsAwaited reports whether a member is down, but not yet for long enough that its containers should be replaced.
 func (ps *Peers) IsAwaited(id node.ID) bool { return ps.Liveness.IsAwaited(id) }
 
 // Alive reports whether a member's daemon runs. It is always false while this host is not listening.
@@ -111,8 +113,9 @@ func (ps *Peers) Live() []node.Node {
 // LiveManagers returns the other managers that are alive.
 func (ps *Peers) LiveManagers() []node.Node { return slices.DeleteFunc(ps.Live(), node.Node.IsWorker) }
 
-// address prefers gossip's address: a member that has moved cannot update its node record until the leader reaches it.
-// That does not hold for one that dials out; see gossipAddr.
+// address returns where to dial a member. It prefers gossip's address: a member that has moved cannot update its node
+// record until the leader reaches it. A member that only dials out gossips a placeholder, so its record is used; see
+// gossipAddr.
 func (ps *Peers) address(id node.ID) (netip.AddrPort, bool) {
 	if s := ps.Session(); s != nil && !ps.dialsOut(id) {
 		if addr, ok := s.Gossip.Address(string(id)); ok {

@@ -15,6 +15,9 @@ import (
 	"github.com/minictl/minictl/cluster/network/transport"
 )
 
+// A copy, or clone, is a machine that was started from a copy of a member's disk, and so has that member's key and ID.
+// An epoch is a generation of the cluster's store; `cluster recover` starts a new one.
+
 // refusal is the reason another member gave for rejecting this host.
 type refusal struct {
 	reason  string
@@ -34,7 +37,7 @@ func (ps *Peers) refused(by string, why transport.Refusal) {
 		return
 	}
 
-	if why.LeftOut {
+	if why.LeftOut { // the manager is in a later epoch, in which this host is no member
 		ps.noteLeftOut()
 	}
 
@@ -53,7 +56,7 @@ func (ps *Peers) Doubted() <-chan node.ID { return ps.doubted }
 // Refused returns the reason why the managers reject this host, or "" if they do not. It can lag by the few
 // seconds between connection attempts.
 func (ps *Peers) Refused() string {
-	if st := ps.local.State(); st.Standing != machine.Host {
+	if st := ps.local.State(); st.Standing != machine.Host { // this machine may be a clone
 		return st.Standing.Explain(st.Self.Name)
 	}
 	if len(ps.LiveManagers()) > 0 {
@@ -63,7 +66,7 @@ func (ps *Peers) Refused() string {
 	self := ps.local.Self().ID
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	if time.Since(ps.lastRefusal.at) > sightingTTL {
+	if time.Since(ps.lastRefusal.at) > sightingTTL { // a refusal that still holds is repeated every few seconds
 		return ""
 	}
 	// The sender speaks of this host in the third person.
@@ -98,6 +101,7 @@ func (ps *Peers) Answers(ctx context.Context, id node.ID) bool {
 		return s != nil
 	}
 
+	// Renew authenticates by the nodes' keys, so it needs no common CA. Even a refusal proves that the daemon runs.
 	conn, err := s.Transport.Dial(ctx, string(id), transport.Renew)
 	if err == nil {
 		conn.Close()
@@ -106,7 +110,8 @@ func (ps *Peers) Answers(ctx context.Context, id node.ID) bool {
 	return err == nil || refuses
 }
 
-// checkMoves implements transport.Config.Replaced.
+// checkMoves implements transport.Config.Replaced. Moves counts how often another machine has replaced a member's host,
+// so a machine that reports a lower count than the node record has been replaced.
 func (ps *Peers) checkMoves(id string, moves int) error {
 	if n, _ := ps.local.Node(node.ID(id)); moves < n.Moves {
 		return ps.errCopy(n.ID)

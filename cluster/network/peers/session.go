@@ -16,10 +16,11 @@ import (
 	"github.com/minictl/minictl/cluster/network/transport"
 )
 
-// Session is the open control port and everything served on it. It has one identity, address and epoch.
+// Session is the open control port and everything served on it. It has one identity, address and epoch. An epoch is a
+// generation of the cluster's store; `cluster recover` starts a new one.
 type Session struct {
 	Transport *transport.Transport
-	Links     *reverse.Links
+	Links     *reverse.Links // the connections kept open by dial-out hosts, which accept none themselves
 	Gossip    *gossip.Gossip
 	Calls     map[transport.Protocol]rpc.Handlers
 
@@ -27,7 +28,7 @@ type Session struct {
 	peers   *Peers
 	client  *rpc.Client
 	servers []*rpc.Server
-	unlink  context.CancelFunc
+	unlink  context.CancelFunc // stops Links
 	wg      sync.WaitGroup
 }
 
@@ -38,21 +39,22 @@ func (s *Session) Alive(id string) bool {
 
 // Services are what a session serves.
 type Services struct {
-	Calls   map[transport.Protocol]rpc.Handlers // those that need no daemon
-	Raft    func(net.Listener)                  // serves until the listener is closed
+	Calls map[transport.Protocol]rpc.Handlers // those that need no daemon
+	Raft  func(net.Listener)                  // serves until the listener is closed
+	// Digests gives gossip the hashes of the members' lists of container names and addresses.
 	Digests Digests
 	// Authorize returns an error unless a node is a member.
 	Authorize func(context.Context, node.ID) error
 	// Untrusted is called after a handshake has failed for lack of trust. It must not block.
 	Untrusted func(id string)
-	// Inquired answers a machine that is not sure of being the member whose key it has.
+	// Inquired answers a machine that asks whether it is the member id, or a clone started from a copy of its disk.
 	Inquired func(ctx context.Context, id node.ID, from netip.Addr, q machine.Inquiry) machine.Reply
 }
 
 // Listen opens the port and starts gossip. The session takes effect with SetSession.
 func (ps *Peers) Listen(ctx context.Context, cred *identity.Credentials, services Services) (*Session, error) {
 	st := ps.local.State()
-	if st.Standing != machine.Host {
+	if st.Standing != machine.Host { // a possible clone keeps its port closed
 		return nil, errors.New(st.Standing.Explain(st.Self.Name))
 	}
 
@@ -177,7 +179,7 @@ func (d directory) Authorize(ctx context.Context, id string, addr netip.AddrPort
 		return err
 	}
 	if d.peers.dialsOut(node.ID(id)) && node.ID(id) != d.peers.local.Self().ID {
-		return nil // its address proves nothing; see detour.CheckRun
+		return nil // an address behind NAT cannot reveal a clone; detour.CheckRun detects those
 	}
 	if addr.IsValid() && d.peers.IsClone(node.ID(id), addr) {
 		return d.peers.errCopy(node.ID(id))
@@ -188,8 +190,9 @@ func (d directory) Authorize(ctx context.Context, id string, addr netip.AddrPort
 // network implements gossip.Network with the transport.
 type network struct{ *transport.Transport }
 
-// TakesBare checks for a shared connection, because only releases that accept bare packets open one. The node's record
-// would be wrong for a while after a downgrade, and reading it may wait for the disk.
+// TakesBare reports whether a node accepts gossip packets without memberlist's label header. It checks for a shared
+// (multiplexed) connection, because only versions of minictl that accept such packets open one. The node's record would
+// be wrong for a while after a downgrade, and reading it may wait for the disk.
 func (n network) TakesBare(id string) bool { return n.Connected(id) }
 
 func (n network) Dial(ctx context.Context, id, addr string) (net.Conn, error) {

@@ -11,11 +11,13 @@ import (
 	"github.com/minictl/minictl/cluster/data/node"
 )
 
+// A link is a multiplexed connection that a host behind NAT keeps open to a member, so that it can be reached.
+
 // frame is a message on a link. Its encoding is: kind (1 byte), len(to) (1 byte), len(body) (2 bytes, network order),
 // to, body.
 type frame struct {
-	kind byte // an unknown one is ignored
-	to   node.ID
+	kind byte    // an unknown one is ignored
+	to   node.ID // the destination; a receiver with another ID relays the frame
 	body []byte
 }
 

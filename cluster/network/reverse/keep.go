@@ -12,6 +12,8 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
+// This file runs on a dial-out host: one that accepts no connections from outside its LAN, usually because of NAT.
+
 // The pause between dials doubles from redialMin up to one of the others.
 const (
 	redialMin     = 100 * time.Millisecond
@@ -27,7 +29,7 @@ func (ls *Links) keep(ctx context.Context, gone <-chan struct{}, port Port, id n
 	for {
 		lasted, err := ls.link(ctx, port, id)
 		switch {
-		case lasted > redialMax:
+		case lasted > redialMax: // the link has worked for a while, so redial quickly
 			backoff.Max = redialMin
 		case ls.member(id).DialOut:
 			backoff.Max = redialLAN
@@ -46,11 +48,12 @@ func (ls *Links) keep(ctx context.Context, gone <-chan struct{}, port Port, id n
 	}
 }
 
-// link dials a member and serves the link until it ends. The handshake tells a member from a stranger with its private address.
+// link dials a member and serves the link until it ends. A member's private address may belong to an unrelated machine
+// on this LAN, in which case the handshake fails.
 func (ls *Links) link(ctx context.Context, port Port, id node.ID) (lasted time.Duration, err error) {
 	peer := ls.member(id)
 	if peer.DialOut && peer.Addr == ls.self.Addr {
-		return 0, nil
+		return 0, nil // the member has the same private address on another LAN; this host would dial itself
 	}
 
 	conn, err := port.Dial(ctx, string(id), transport.Link)

@@ -20,27 +20,29 @@ const (
 
 // See mux.Config.
 const (
-	window         = 256 << 10
-	workerStreams  = 512
-	managerStreams = 4096 // including those that it relays
+	window         = 256 << 10 // the bytes that one stream may buffer
+	workerStreams  = 512       // the streams that a worker may have open on a link
+	managerStreams = 4096      // the same for a manager, including the streams that it relays
 )
 
 // queuedFrames is how many packets may wait for a congested link.
 const queuedFrames = 128
 
-// link is one multiplexed connection. Its first stream carries frames.
+// link is a multiplexed connection that a host behind NAT keeps open to a member, so that it can be reached. Its first
+// stream carries frames: packets that replace UDP, and lists of the hosts that the sender can relay to. Each further
+// stream replaces a TCP connection.
 type link struct {
 	peer    node.ID
-	run     string // see transport.Conn
+	run     string // the random ID that the peer picked when it opened its port; tells a host from its clone
 	dialled bool   // by this host
 	mux     *mux.Session
 
 	frames   chan frame
-	announce wait.Wakeup // the peer has yet to hear whom this host reaches
+	announce wait.Wakeup // signaled to send the peer the list of hosts that have links to this host
 
 	// Under the lock of Links:
 	reaches []node.ID       // whom the peer says it has links from
-	splices map[node.ID]int // the peer's relayed streams, by destination
+	splices map[node.ID]int // how many of the peer's streams this host is relaying, by destination
 }
 
 // serve uses conn as a link until it breaks or ctx ends.

@@ -28,7 +28,8 @@ type Port interface {
 }
 
 // Links holds the multiplexed connections that dial-out hosts open so that members can reach them. It lives as long as
-// the control port is open, and is safe for concurrent use.
+// the control port is open, and is safe for concurrent use. A dial-out host is one that cannot be dialled from outside
+// its LAN, usually because of NAT.
 type Links struct {
 	self    node.Node
 	table   Members
@@ -37,10 +38,10 @@ type Links struct {
 
 	mu       sync.Mutex
 	members  map[node.ID]node.Node // a copy, so that no packet waits while the table is being saved
-	accepted map[node.ID]*link
-	dialled  map[node.ID]*link
+	accepted map[node.ID]*link     // the links that other hosts have opened to this one
+	dialled  map[node.ID]*link     // the links that this host has opened
 	hungUp   map[node.ID]time.Time // when the other end closed the last link
-	sought   map[node.ID]time.Time // when a member was first dialled; see awaitLAN
+	sought   map[node.ID]time.Time // when a member was first dialled, which starts a short wait for a direct link
 	changed  chan struct{}         // closed when a route may have changed
 }
 
@@ -118,7 +119,8 @@ func (ls *Links) member(id node.ID) node.Node {
 	return ls.members[id]
 }
 
-// add registers l, and closes any earlier link with the same peer and direction.
+// add registers l, and closes any earlier link with the same peer and direction. Like remove, it then announces to the
+// linked hosts which hosts this one can now relay to.
 func (ls *Links) add(l *link) {
 	ls.change(func() {
 		links := ls.side(l)

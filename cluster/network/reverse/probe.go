@@ -7,6 +7,9 @@ import (
 	"github.com/minictl/minictl/cluster/data/node"
 )
 
+// A dial-out member accepts no connections, usually because it is behind NAT. It is reached over a link, a connection
+// that it opens itself and keeps open.
+
 const (
 	callGrace    = 5 * time.Second // for the members to notice that this host listens again
 	restartGrace = time.Minute     // for a daemon that has hung up to come back
@@ -37,8 +40,9 @@ func (ls *Links) HungUp(id node.ID) bool {
 	return ok && time.Since(at) < restartGrace
 }
 
-// HasOtherRun reports whether a daemon other than the given run (see transport.Conn) answers on a member's link. Addresses cannot
-// tell a dial-out host from its clone.
+// HasOtherRun reports whether a daemon other than the given run answers on a member's link. A run is the random ID that
+// a daemon picks when it opens its port. Two live runs of one member mean that its disk was cloned, which addresses
+// behind NAT cannot show.
 func (ls *Links) HasOtherRun(ctx context.Context, id node.ID, run string) bool {
 	ls.mu.Lock()
 	l := ls.accepted[id]

@@ -12,12 +12,17 @@ import (
 	"github.com/minictl/minictl/cluster/network/rpc"
 )
 
-// splicesPerPair keeps one host from using up the streams that a relay can open to another. It leaves room for calls, raft
-// and gossip beside all of rpc's streams, so that a user meets rpc's limit, which explains itself.
+// Dial-out hosts accept no connections, so two of them on different LANs cannot reach each other. Each keeps a
+// multiplexed connection, a link, open to the managers, which relay packets and streams from one link to the other. A
+// splice is one relayed stream.
+
+// splicesPerPair keeps one host from using up the streams that a relay can open to another. The 32 leave room for
+// calls, raft and gossip beside all of rpc's streams, so that a user hits rpc's limit first, which has a clear error
+// message.
 const splicesPerPair = rpc.MaxStreams + 32
 
-// announce has every link tell its peer whom this host reaches. A worker does so too, since it may be promoted. The caller holds
-// ls.mu.
+// announce has every accepted link send its peer the list of hosts that have links to this host. A worker does not
+// relay, but announces too, since it may be promoted. The caller holds ls.mu.
 func (ls *Links) announce() {
 	if ls.self.DialOut {
 		return
@@ -80,7 +85,8 @@ func copyAndClose(to, from net.Conn) {
 	to.Close()
 }
 
-// reserveSplice returns the onward link, or nil if there is none or the sender has had its share.
+// reserveSplice counts one more relayed stream until release is called, and returns the onward link. It returns nil if
+// there is no such link, or if the sender has splicesPerPair streams to that destination or workerStreams in all.
 func (ls *Links) reserveSplice(from *link, to node.ID) (l *link, release func()) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()

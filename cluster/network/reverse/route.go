@@ -13,8 +13,11 @@ import (
 	"github.com/minictl/minictl/cluster/data/node"
 )
 
+// A dial-out member accepts no connections from outside its LAN. It is reached over a link, a multiplexed connection
+// that it keeps open: either to this host, or to a manager that relays.
+
 const (
-	linkWait = redialMax * 3 / 2      // how long a dial waits for the member to call
+	linkWait = redialMax * 3 / 2      // how long a dial waits for a link; longer than the member's pause between dials
 	lanWait  = 250 * time.Millisecond // see awaitLAN
 	overdue  = heartbeat * 3 / 2      // the silence after which another link is preferred
 )
@@ -52,6 +55,7 @@ func (ls *Links) awaitLAN(ctx context.Context, id node.ID) {
 	}
 }
 
+// open opens a stream on the best link. If that fails, it tries again whenever the links change, for up to linkWait.
 func (ls *Links) open(ctx context.Context, id node.ID) (net.Conn, error) {
 	patience := time.After(linkWait)
 	for ctx.Err() == nil {
@@ -105,7 +109,8 @@ func (ls *Links) watchRoute(id node.ID) (l *link, changed <-chan struct{}) {
 	return ls.route(id), ls.changed
 }
 
-// route returns the best link toward a member, or nil. The caller holds ls.mu.
+// route returns the best link toward a member, or nil. It prefers a direct link, and then the relay with the lowest ID
+// among those that report a link from the member. The caller holds ls.mu.
 func (ls *Links) route(id node.ID) *link {
 	var relayed []*link
 	for _, l := range ls.dialled {
@@ -115,7 +120,7 @@ func (ls *Links) route(id node.ID) *link {
 	}
 	slices.SortFunc(relayed, func(a, b *link) int { return cmp.Compare(a.peer, b.peer) })
 
-	var last *link // heard from, if all are overdue
+	var last *link // the link that was heard from most recently, in case all are overdue
 	for _, l := range append([]*link{ls.accepted[id], ls.dialled[id]}, relayed...) {
 		switch {
 		case l == nil:

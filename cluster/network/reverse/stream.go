@@ -11,6 +11,10 @@ import (
 	"github.com/minictl/minictl/cluster/data/node"
 )
 
+// A link is a multiplexed connection that a host behind NAT keeps open to a member. A stream on it starts with a
+// kindOpen frame that names the destination, which is the link's peer or a host that the peer relays to. The
+// destination confirms with one byte, and then treats the stream like a new TCP connection to its control port.
+
 // openTimeout bounds the opening of a stream on one link.
 const openTimeout = 2 * time.Second
 

@@ -22,7 +22,8 @@ type Dialer func(ctx context.Context, id node.ID) (net.Conn, error)
 // Client sends requests to other nodes.
 type Client struct{ usual, bulk *http.Transport }
 
-// NewClient returns a Client. bulk opens the connections for Stream.Bulk, and may be nil if none is opened.
+// NewClient returns a Client. bulk opens separate connections for large transfers (Stream.Bulk), and may be nil if
+// there are none. usual serves all other requests.
 func NewClient(usual, bulk Dialer) *Client { return &Client{newTransport(usual), newTransport(bulk)} }
 
 // newTransport keeps a few idle streams, because opening and closing one takes more packets than a call does.
@@ -43,7 +44,8 @@ func (c *Client) Close() {
 	c.bulk.CloseIdleConnections()
 }
 
-// Send implements Sender.
+// Send implements Sender. It posts the request over HTTP, with the node's ID as the host name. For a duplex request it
+// upgrades the connection, so that the result can be written to as well.
 func (c *Client) Send(ctx context.Context, to node.ID, r Request) (io.ReadCloser, error) {
 	out := &response{ctx: ctx, what: "call " + r.Name + " on node " + string(to)}
 	hr, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+string(to)+pathPrefix+r.Name, bytes.NewReader(r.Body))
@@ -75,6 +77,7 @@ func (c *Client) Send(ctx context.Context, to node.ID, r Request) (io.ReadCloser
 	}
 	defer out.Body.Close()
 
+	// The body is an encoded error. The small size limit for unauthenticated requests is enough for that too.
 	b, err := io.ReadAll(io.LimitReader(out, strangersBody))
 	return nil, cmp.Or(err, decodeError(b, out.StatusCode))
 }
@@ -96,6 +99,7 @@ func (r *response) Read(b []byte) (int, error) {
 		return n, r.broken(err)
 	}
 
+	// A handler that fails after status 200 has been sent reports its error in an HTTP trailer.
 	if failed := r.Trailer.Get(trailerError); failed != "" {
 		return n, decodeError([]byte(failed), r.StatusCode)
 	}
@@ -110,7 +114,7 @@ func (r *response) broken(err error) error {
 	if r.ctx.Err() != nil {
 		return fmt.Errorf("%s: %w", r.what, r.ctx.Err())
 	}
-	if errors.Is(err, io.EOF) { // no reader may take it for the end
+	if errors.Is(err, io.EOF) { // callers must not mistake a broken connection for the end of the answer
 		err = io.ErrUnexpectedEOF
 	}
 	return fmt.Errorf("%s: %w: %w", r.what, err, errdefs.ErrUnavailable)

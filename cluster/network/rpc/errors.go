@@ -24,7 +24,8 @@ var errUnknown = fmt.Errorf("that host does not know the call: upgrade its minic
 type Error struct {
 	Class   string `json:"class"`
 	Message string `json:"message"`
-	// Starting marks ErrStarting. It is not a class, since earlier releases would not know that it is "unavailable".
+	// Starting marks ErrStarting. It has no class of its own, because an older minictl would treat that class as
+	// unknown instead of "unavailable".
 	Starting bool `json:"starting,omitempty"`
 }
 
@@ -75,7 +76,7 @@ func encodeError(err error, limit int) []byte {
 		}
 	}
 
-	b, _ := json.Marshal(e) // plain fields
+	b, _ := json.Marshal(e) // strings and a bool cannot fail to encode
 	return b
 }
 
@@ -83,7 +84,7 @@ func encodeError(err error, limit int) []byte {
 func decodeError(b []byte, status int) error {
 	var e Error
 	if err := json.Unmarshal(b, &e); err != nil || e.Message == "" {
-		if status == http.StatusNotFound { // an earlier release's reply
+		if status == http.StatusNotFound { // how an older minictl answers a call that it does not know
 			return errUnknown
 		}
 		return fmt.Errorf("status %d and no readable error: %w", status, errdefs.ErrUnknown)

@@ -28,7 +28,7 @@ const (
 // caller is another host that is being served.
 type caller struct {
 	id     node.ID    // empty for a joining host
-	member *node.Node // as of this request; nil if it is none
+	member *node.Node // its node record at the time of this request; nil if it is no member
 	source netip.Addr
 }
 
@@ -74,7 +74,7 @@ type Handler struct {
 	// revocable.
 	Revocable bool
 
-	streams bool
+	streams bool // the answer is a Stream's, which is sent as it is read
 	serve   func(ctx context.Context, body []byte) (io.ReadCloser, error)
 }
 
@@ -142,6 +142,7 @@ func (hs Handlers) Send(ctx context.Context, _ node.ID, r Request) (io.ReadClose
 	}
 
 	ctx = context.WithValue(ctx, callerKey{}, (*caller)(nil)) // ctx may come from another host's call
+	// A two-way stream outlives ctx, which bounds only its opening.
 	if r.duplex {
 		return h.Serve(ctx, r.Body)
 	}

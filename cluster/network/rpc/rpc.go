@@ -14,7 +14,8 @@ import (
 	"github.com/minictl/minictl/cluster/data/node"
 )
 
-// maxBody bounds a request or response: the record snapshots of a full cluster are some megabytes.
+// maxBody bounds a request or response: the lists of all containers' names and addresses in a full cluster are some
+// megabytes.
 const maxBody = 64 << 20
 
 // Call declares a request that has one response.
@@ -42,7 +43,7 @@ type Request struct {
 	Name string
 	Body []byte
 
-	idempotent, bulk, duplex bool
+	idempotent, bulk, duplex bool // see Call.Idempotent, Stream.Bulk and Stream.Dial
 }
 
 // Sender has a node answer a request. An error that the node answered is an *Error; one without an answer is

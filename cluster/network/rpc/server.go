@@ -124,7 +124,9 @@ func (s *Server) answer(w http.ResponseWriter, r *http.Request) error {
 	ctx, cancel := context.WithCancelCause(r.Context())
 	defer cancel(nil)
 
-	if h.Revocable { // before it is authorized, so that Revoke cannot miss it
+	// A revocable request is canceled when its caller is demoted or removed. Register it before h.Serve checks the
+	// caller's rights, so that a Revoke in between cannot miss it.
+	if h.Revocable {
 		if !s.enter(id, &cancel) {
 			return fmt.Errorf("%s: %d streams are open to that host already: %w", h.Name, MaxStreams, errdefs.ErrResourceExhausted)
 		}
@@ -135,7 +137,7 @@ func (s *Server) answer(w http.ResponseWriter, r *http.Request) error {
 	if n, ok := s.cfg.Member(id); ok {
 		member = &n
 	}
-	source, _ := conn.RemoteAddr().(*net.TCPAddr)
+	source, _ := conn.RemoteAddr().(*net.TCPAddr) // nil unless it is TCP, which gives the zero address
 
 	out, err := h.Serve(From(ctx, id, member, source.AddrPort().Addr()), body)
 	if err != nil {
@@ -169,7 +171,7 @@ func copyFlush(ctx context.Context, w http.ResponseWriter, from io.Reader) error
 	out, b := http.NewResponseController(w), make([]byte, streamBuffer)
 	w.Header().Set("Content-Type", "application/octet-stream")
 
-	for out.Flush() == nil { // the first lets Open return
+	for out.Flush() == nil { // the first flush sends the headers, for which the caller's Stream.Open waits
 		n, err := from.Read(b)
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
@@ -213,6 +215,7 @@ func splice(w http.ResponseWriter, s io.Reader, end func()) error {
 	return nil
 }
 
+// enter registers a request's cancel function for Revoke. It returns false if the node has MaxStreams open already.
 func (s *Server) enter(id node.ID, stream *context.CancelCauseFunc) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

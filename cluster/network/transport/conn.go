@@ -13,9 +13,9 @@ type Conn struct {
 	Peer string
 	Run  string // of an incoming connection: random, and new each time the peer opens its port
 
-	below    net.Conn
-	listens  string // the peer's address
-	hello    *hello // of an incoming connection
+	below    net.Conn // the TCP connection or multiplexed stream, without TLS
+	listens  string   // the address at which the peer listens
+	hello    *hello   // the peer's first message; nil unless the connection is incoming
 	protocol Protocol
 	owner    *Transport
 }
@@ -28,7 +28,7 @@ func (c *Conn) Close() error {
 	c.owner.mu.Lock()
 	delete(c.owner.conns, c)
 	c.owner.mu.Unlock()
-	c.owner.gate.leave(c.below)
+	c.owner.gate.leave(c.below) // it no longer counts towards the limit on unauthenticated connections
 
 	return c.Conn.Close()
 }
@@ -47,7 +47,8 @@ const (
 	deadAfter  = probeAfter + probes*probeEvery
 )
 
-// raftProbeAfter replaces probeAfter. Raft has timeouts of its own, so its idle connections need only be remembered by firewalls.
+// raftProbeAfter replaces probeAfter on raft's connections. Raft detects dead hosts itself, so TCP's keep-alive probes
+// only have to keep firewalls from forgetting an idle connection.
 const raftProbeAfter = 30 * time.Second
 
 func setKeepAlive(conn net.Conn, p Protocol) {
@@ -61,8 +62,9 @@ func setKeepAlive(conn net.Conn, p Protocol) {
 	}
 }
 
-// limitUnacknowledged makes deadAfter hold for a connection in use, too. TCP would retransmit for a quarter of an hour, and no
-// caller gives up a shared connection.
+// limitUnacknowledged makes a connection with unacknowledged data fail after deadAfter, like an idle one. TCP would
+// retransmit for a quarter of an hour, and a caller that times out closes only its stream, not the connection that all
+// calls to the member share.
 func limitUnacknowledged(conn net.Conn) {
 	control(conn, func(fd int) {
 		unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(deadAfter.Milliseconds()))

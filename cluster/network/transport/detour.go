@@ -6,7 +6,8 @@ import (
 	"net/netip"
 )
 
-// Detour reaches the members that cannot be dialled, by their IDs; see package reverse.
+// Detour reaches the members that cannot be dialled, such as those behind NAT, by their IDs. It uses links: connections
+// that those members open themselves and keep open. See package reverse.
 type Detour interface {
 	// Needed reports whether a member cannot be dialled.
 	Needed(id string) bool
@@ -14,11 +15,12 @@ type Detour interface {
 	Dial(ctx context.Context, id string) (net.Conn, error)
 	// Send takes a packet that cannot travel as UDP, and returns false for the others. It does not block.
 	Send(id string, packet []byte) bool
-	// CheckRun returns ErrCopy if another run of a member's daemon is connected; see Conn.
+	// CheckRun returns ErrCopy, which marks a cloned machine, if the member is already connected with another run. A
+	// run is the random ID that a daemon picks when it opens its port.
 	CheckRun(ctx context.Context, id, run string) error
 }
 
-// detours reports whether a connection takes the Detour, which is itself made of links.
+// detours reports whether a connection takes the Detour. A link never does, because the Detour runs over links.
 func (t *Transport) detours(id string, p Protocol) bool {
 	return p != Link && t.cfg.Detour != nil && t.cfg.Detour.Needed(id)
 }
@@ -48,7 +50,7 @@ func (t *Transport) ServeStream(conn net.Conn) { t.serve(conn) }
 
 // ReceivePacket treats a packet from the Detour as one to the port. It does not block.
 func (t *Transport) ReceivePacket(packet []byte) {
-	if t.udp.takes(packet) {
+	if t.udp.takes(packet) { // it was a test of reachability, and is not for gossip
 		return
 	}
 	select {

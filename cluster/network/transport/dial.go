@@ -42,6 +42,7 @@ func (t *Transport) Dial(ctx context.Context, id string, p Protocol) (*Conn, err
 
 // dial races the route's two addresses. It dials the second after headStart, or as soon as the first has failed.
 func (t *Transport) dial(ctx context.Context, to route, p Protocol) (*Conn, error) {
+	// A member behind NAT is reached over a connection that it has opened (a detour), so its addresses do not matter.
 	if to.first == to.second || t.detours(to.id, p) {
 		return t.DialAddr(ctx, to.id, to.second, p)
 	}
@@ -81,6 +82,6 @@ func (t *Transport) dial(ctx context.Context, to route, p Protocol) (*Conn, erro
 	case c == nil:
 		return fallback, nil
 	}
-	fallback.abort()
+	fallback.abort() // both dials have succeeded; keep the one to the recorded address
 	return c, nil
 }

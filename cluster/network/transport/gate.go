@@ -64,6 +64,6 @@ func origin(a net.Addr) netip.Prefix {
 	if addr.Is6() {
 		bits = 64
 	}
-	p, _ := addr.Prefix(bits) // both fit
+	p, _ := addr.Prefix(bits) // cannot fail, since bits suits the address family
 	return p
 }

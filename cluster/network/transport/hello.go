@@ -16,17 +16,18 @@ import (
 	"github.com/minictl/minictl/cluster/data/sanitize"
 )
 
-// hello is the client's first frame.
+// hello is the client's first frame after the TLS handshake. Its Fence holds the client's cluster ID, and its current
+// and past epochs. An epoch is a generation of the cluster's store, and each takeover (`cluster recover`) starts one.
 type hello struct {
 	fence.Fence
 	Addr netip.AddrPort `json:"addr,omitzero"` // the client's listening address, which may have changed
 
-	Release int    `json:"protocol,omitempty"` // see Config
-	Run     string `json:"run,omitempty"`      // see Conn
-	Moves   int    `json:"moves,omitempty"`    // see Config
-	Terse   bool   `json:"terse,omitempty"`    // it offers to go on as a terse connection
+	Release int    `json:"protocol,omitempty"` // the protocol number of its version of minictl
+	Run     string `json:"run,omitempty"`      // random, and new each time the client opens its port
+	Moves   int    `json:"moves,omitempty"`    // how often another machine has replaced this member
+	Terse   bool   `json:"terse,omitempty"`    // the client offers to compress repeated writes
 
-	Inquiry *machine.Inquiry `json:"inquiry,omitempty"` // see Inquire
+	Inquiry *machine.Inquiry `json:"inquiry,omitempty"` // set if the client only asks whether it is a clone
 }
 
 // answer is the server's reply to hello.
@@ -37,16 +38,16 @@ type answer struct {
 	LeftOut bool           `json:"leftOut,omitempty"`  // see Refusal
 	Fence   *fence.Fence   `json:"fence,omitempty"`    // the server's, if it refuses a member
 	Addr    netip.AddrPort `json:"addr,omitzero"`      // the server's, sent with Fence
-	Release int            `json:"protocol,omitempty"` // see Config
-	Moves   int            `json:"moves,omitempty"`    // see Config
-	Terse   bool           `json:"terse,omitempty"`    // it takes the offer, which earlier releases do not
+	Release int            `json:"protocol,omitempty"` // as in hello, for the server
+	Moves   int            `json:"moves,omitempty"`    // as in hello, for the server
+	Terse   bool           `json:"terse,omitempty"`    // the server agrees to compress; an older minictl does not
 	Reply   machine.Reply  `json:"reply,omitzero"`     // to an inquiry
 }
 
 // Refusal is a node's answer that it rejects this one.
 type Refusal struct {
 	Reason  string // for an operator
-	Copy    bool   // see ErrCopy
+	Copy    bool   // this host seems to be a clone: it has the key of a node that is up elsewhere
 	Removed bool   // the node does not have this one among its members
 	LeftOut bool   // the same, and a takeover has superseded this node's epoch
 }

@@ -9,6 +9,9 @@ import (
 	"github.com/containerd/errdefs"
 )
 
+// A probe is a UDP packet with a token that the receiver expects. A join and `minictl doctor` use probes to test
+// whether UDP gets through to a host's control port. Probes share the socket with gossip, which must not see them.
+
 // ProbeToken distinguishes the probes of different members.
 type ProbeToken [16]byte
 
@@ -44,6 +47,7 @@ func (p *probed) ReadFrom(b []byte) (int, net.Addr, error) {
 	}
 }
 
+// takes reports whether packet is a probe, and if so calls the function that HearProbes has registered for its token.
 func (p *probed) takes(packet []byte) bool {
 	token, is := ParseProbe(packet)
 	if !is {

@@ -20,8 +20,8 @@ import (
 // their handshakes would keep it busy for good. So two members keep one connection, whichever of them has dialled it, and a
 // caller that gives up ends only its stream.
 
-// streamed are the protocols of a shared connection's streams. A stream's first byte is an index into them.
-// Raft is among them for hosts of 0.2.0, which repeat late heartbeats there.
+// streamed are the protocols of a shared connection's streams. A stream's first byte is an index into them. Raft has
+// its own connections, and is listed only because minictl 0.2.0 resends late heartbeats on the shared one.
 var streamed = []Protocol{RPC, Gossip, Raft}
 
 const (
@@ -55,11 +55,13 @@ func (t *Transport) Open(ctx context.Context, id string, p Protocol) (*Conn, err
 	return t.open(ctx, to, p)
 }
 
-// OpenAddr is Open for a node that is expected at addr, unless it takes the Detour.
+// OpenAddr is Open for a node that is expected at addr. The address is ignored for a node that takes the Detour: one
+// that cannot be dialled, and is reached over a connection that it has opened itself.
 func (t *Transport) OpenAddr(ctx context.Context, id, addr string, p Protocol) (*Conn, error) {
 	return t.open(ctx, route{id, addr, addr}, p)
 }
 
+// open opens a stream along a route, which is a node's ID with the one or two addresses at which it is expected.
 func (t *Transport) open(ctx context.Context, to route, p Protocol) (*Conn, error) {
 	s := t.sharedOn(to)
 	if s == nil && !t.cfg.Peers.Shares(to.id) {
@@ -154,7 +156,9 @@ func (t *Transport) crossed(c *Conn) bool {
 	t.mu.Lock()
 	var own *sharedDial
 	for r, d := range t.dials {
-		if r.id == c.Peer && slices.Contains(slices.Collect(maps.Values(t.raw)), c.Peer) { // else the member has seen nothing of it
+		// t.raw holds the connections that are in their handshake. A dial counts only once it has got that far, because
+		// the member has seen nothing of it before.
+		if r.id == c.Peer && slices.Contains(slices.Collect(maps.Values(t.raw)), c.Peer) {
 			own = d
 		}
 	}
@@ -168,7 +172,8 @@ func (t *Transport) crossed(c *Conn) bool {
 	return own.err == nil && t.sharedOn(to) != nil
 }
 
-// share puts a connection into use. If it fails, the caller closes that.
+// share starts multiplexing on c, and cancels the dials that c makes needless. c.hello is nil if this host has dialled.
+// If share fails, the caller closes c.
 func (t *Transport) share(c *Conn) error {
 	limitUnacknowledged(c.below)
 	session, err := mux.New(c, mux.Config{Dialled: c.hello == nil, MaxStreams: maxStreams, Window: maxWindow})
@@ -191,7 +196,8 @@ func (t *Transport) share(c *Conn) error {
 		}
 	}
 
-	// A router that has got a new address has forgotten its connections, and this end would take long to notice.
+	// If the member now calls from another source address, its NAT router has got a new one and has forgotten the old
+	// connections. Close them, because this end would take long to notice.
 	for _, old := range t.shared[c.Peer] {
 		moved := origin(old.conn.RemoteAddr()) != origin(c.RemoteAddr())
 		bothIncoming := c.hello != nil && old.conn.hello != nil
@@ -232,6 +238,7 @@ func (t *Transport) serveStream(on *shared, stream net.Conn) {
 
 	c := &Conn{Conn: stream, Peer: on.conn.Peer, below: stream, protocol: streamed[first[0]], owner: t}
 
+	// RPC and raft check the caller's rights themselves. For gossip, the check is made here.
 	if c.protocol == Gossip && errdefs.IsPermissionDenied(t.reauthorize(ctx, on.conn)) {
 		on.Close()
 		return
@@ -242,8 +249,9 @@ func (t *Transport) serveStream(on *shared, stream net.Conn) {
 	}
 }
 
-// reauthorize repeats a handshake's check. The peer may have been removed during it, or be a clone that got in while it was not
-// known where the original is up. It learns why it is cut off when it dials again.
+// reauthorize checks again that the peer is a member. The peer may have been removed during the handshake. Or it may be
+// a clone, a machine with a copy of a member's disk, that was admitted before this host knew where the original is up.
+// The peer learns why it is cut off when it dials again.
 func (t *Transport) reauthorize(ctx context.Context, c *Conn) error {
 	if c.hello == nil {
 		return t.cfg.Peers.Authorize(ctx, c.Peer, netip.AddrPort{})

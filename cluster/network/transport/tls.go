@@ -46,8 +46,8 @@ func (t *Transport) serverConfig() *tls.Config {
 			c.GetConfigForClient = nil
 			c.NextProtos = []string{name}
 			switch p {
-			case Join:
-			case Rejoin, Renew, Link:
+			case Join: // a joining host has no certificate yet; its token authenticates it later
+			case Rejoin, Renew, Link: // these must work for a member whose certificate is from another CA
 				c.ClientAuth = tls.RequireAnyClientCert // authenticated by its key alone
 			default:
 				c.ClientAuth = tls.RequireAnyClientCert
@@ -77,7 +77,8 @@ func (t *Transport) clientConfig(id string, p Protocol) *tls.Config {
 		Certificates: []tls.Certificate{cred.Cert},
 		ServerName:   id,
 		NextProtos:   []string{string(p)},
-		// The usual verification goes by the clock: VerifyConnection takes its place.
+		// The usual verification checks dates, and would lock out a host with a wrong clock. VerifyConnection takes
+		// its place.
 		InsecureSkipVerify: true,
 		VerifyConnection: func(s tls.ConnectionState) error {
 			if p.byKey() { // the ID is a hash of the key, so that authenticates the server without a common CA

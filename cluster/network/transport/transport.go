@@ -25,6 +25,11 @@ import (
 	"github.com/minictl/minictl/cluster/network/connqueue"
 )
 
+// An epoch is a generation of the cluster's store; each takeover (`cluster recover`) starts a new one. A fence is a
+// host's cluster ID with its current and past epochs. After TLS, the client sends its fence in a hello message. The
+// server compares: the client may be of another cluster (Foreign), in an earlier epoch (Behind), in a later one, or in
+// one that was recovered separately (Split).
+
 // Protocol is the ALPN name of what a connection carries.
 type Protocol string
 
@@ -76,9 +81,9 @@ type Config struct {
 	Peers       Peers
 	Log         *slog.Logger
 	Network     Network // nil: Kernel
-	Detour      Detour  // nil: all members can be dialled
-	Release     int     // this release's node.Node.Protocol
-	Moves       int     // this host's node.Node.Moves
+	Detour      Detour  // reaches members behind NAT; nil: all members can be dialled
+	Release     int     // the protocol number of this version of minictl; see node.Node.Protocol
+	Moves       int     // how often another machine has replaced this member's host; see node.Node.Moves
 	// Encrypted reports whether this host encrypts containers' traffic. Peers that send no Release cannot encrypt.
 	Encrypted func() bool
 	// Met is called for a member in another epoch, with its listening address.
@@ -89,7 +94,7 @@ type Config struct {
 	Refused func(node string, why Refusal)
 	// Replaced returns ErrCopy if a member's record shows more moves than a machine with its key knows of.
 	Replaced func(node string, moves int) error
-	// Inquired answers Inquire. It alone may block.
+	// Inquired answers a machine that asks whether it is a clone of a member; see Inquire. It alone may block.
 	Inquired func(ctx context.Context, node string, from netip.Addr, q machine.Inquiry) machine.Reply
 }
 
@@ -97,11 +102,11 @@ type Config struct {
 type Transport struct {
 	cfg       Config
 	tcp       net.Listener
-	udp       *probed
+	udp       *probed // the UDP socket, which filters out the packets that test reachability
 	listeners map[Protocol]*connqueue.Listener
-	gate      gate
-	detoured  chan []byte
-	run       string // see Conn
+	gate      gate        // limits the number of unauthenticated connections
+	detoured  chan []byte // packets that have arrived through the Detour
+	run       string      // random for each Listen, so that peers can tell this host from a clone
 	done      chan struct{}
 	wg        sync.WaitGroup
 
@@ -218,7 +223,8 @@ func (t *Transport) serve(conn net.Conn) {
 		// Anybody can open a connection; that is nothing an operator acts upon.
 		t.cfg.Log.Debug("refused cluster connection", "remote", conn.RemoteAddr().String(), "err", err)
 		conn.Close()
-		if Protocol(tc.ConnectionState().NegotiatedProtocol) != Link { // its caller expected another host at this address
+		// A failed Link says nothing about certificates: its caller expected another host at this private address.
+		if Protocol(tc.ConnectionState().NegotiatedProtocol) != Link {
 			t.untrusted("", "", err)
 		}
 		return
@@ -279,6 +285,7 @@ func (t *Transport) admit(ctx context.Context, c *Conn, p Protocol) error {
 		unknown := t.authorize(ctx, c.Peer, theirs)
 		member = unknown == nil
 		isLeftOut = relation == fence.Behind && errors.Is(unknown, node.ErrNotMember)
+		// Being no member outranks a wrong epoch. For a member, this clears the error if p is allowed between epochs.
 		if !member || p.crossesEpochs(theirs.Release) {
 			err = unknown
 		}
@@ -290,18 +297,20 @@ func (t *Transport) admit(ctx context.Context, c *Conn, p Protocol) error {
 		}
 	}
 
+	// If both hosts have dialled each other at once, only one of the two connections is kept.
 	if err == nil && p == Shared && t.crossed(c) {
 		_, _ = io.Copy(io.Discard, c) // the member hangs up once it has taken the other into use
 		return fmt.Errorf("both hosts have dialled: %w", errdefs.ErrUnavailable)
 	}
 
+	// Terse agrees to compress repeated writes, such as raft's heartbeats.
 	a := answer{Release: t.cfg.Release, Moves: t.cfg.Moves, Terse: theirs.Terse && p == Raft}
 	if err != nil {
 		a.Refused, a.Copy = err.Error(), errors.Is(err, ErrCopy)
 		a.Removed = errors.Is(err, node.ErrNotMember)
 		a.LeftOut = isLeftOut
 	}
-	if member && err != nil {
+	if member && err != nil { // only the epoch is wrong; both ends must learn that, so that one can rejoin
 		a.Fence, a.Addr = &own, t.Addr()
 		t.met(c.Peer, theirs)
 	}
@@ -318,7 +327,8 @@ func (t *Transport) authorize(ctx context.Context, id string, theirs hello) erro
 	if err := t.cfg.Peers.Authorize(ctx, id, theirs.Addr); err != nil {
 		return err
 	}
-	if err := t.checkMoves(id, theirs.Moves); err != nil && theirs.Epoch == t.fence.Load().Epoch { // a restored backup counts anew
+	// Counts of moves are comparable only within one epoch, because restoring a backup sets them back.
+	if err := t.checkMoves(id, theirs.Moves); err != nil && theirs.Epoch == t.fence.Load().Epoch {
 		return err
 	}
 	if err := t.checkRelease(id, theirs.Release); err != nil || t.cfg.Detour == nil {
@@ -343,20 +353,21 @@ func (t *Transport) met(node string, theirs hello) {
 	}
 }
 
-// DialAddr opens a connection to the node id, which is expected at addr unless it takes the Detour.
+// DialAddr opens a connection to the node id, which is expected at addr unless it takes the Detour. If a certificate is
+// rejected, greet dials again without the CA, so that both hosts learn whether their epochs differ.
 func (t *Transport) DialAddr(ctx context.Context, id, addr string, p Protocol) (_ *Conn, err error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 
 	dial, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	if p != RPC && p != Shared {
+	if p != RPC && p != Shared { // only these two get the longer handshakeTimeout
 		ctx = dial
 	}
 
 	defer func() {
 		if err != nil {
-			err = quoting{err}
+			err = quoting{err} // strips control characters, since the text may come from the other host
 		}
 	}()
 
@@ -446,12 +457,15 @@ func (t *Transport) introduce(c *Conn) error {
 	if own.Terse && a.Terse {
 		c.Conn = &terse{Conn: c.Conn}
 	}
-	if c.protocol == Shared { // else a replaced machine would never dial, and so never be told
+	// Share no connection with a machine that another has replaced. It would never need to dial this host, and so would
+	// never get the refusal that tells it of its replacement.
+	if c.protocol == Shared {
 		return t.checkMoves(c.Peer, a.Moves)
 	}
 	return nil
 }
 
+// track registers a connection in its handshake, so that Close and Drop can end it. It returns false after Close.
 func (t *Transport) track(conn net.Conn, id string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

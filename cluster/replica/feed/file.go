@@ -17,9 +17,12 @@ import (
 	"github.com/minictl/minictl/cluster/store/raft"
 )
 
+// A worker keeps its filtered copy of the cluster's store in a file, so that it can start its tasks after a reboot even
+// if no manager answers.
+
 const fileVersion = 1
 
-// saveEvery is the least time between two writes of the file. Raft's applied index lags by as much.
+// saveEvery is the least time between two writes of the file. The applied index that a manager saves lags by as much.
 const saveEvery = time.Second
 
 // file is the format of Config.File.
@@ -29,7 +32,7 @@ type file struct {
 	Peers   []raft.Peer    `json:"peers,omitempty"`
 	Pairs   []store.Pair   `json:"pairs"`
 
-	At history.Position `json:"at,omitzero"`
+	At history.Position `json:"at,omitzero"` // identifies the last transaction, for comparison with a manager's
 }
 
 func (f *Follower) load() error {
@@ -54,7 +57,7 @@ func (f *Follower) load() error {
 
 	f.applied.Advance(uint64(saved.Rev))
 	f.at.Store(&saved.At)
-	f.leader.hear("", Status{Peers: saved.Peers})
+	f.leader.hear("", Status{Peers: saved.Peers}) // restores the list of raft's members, without naming a leader
 	return nil
 }
 

@@ -19,6 +19,9 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
+// A worker takes no part in raft. Its Follower fills a local copy of the store from a feed: a manager's stream of
+// changes to the keys that the worker may see. A quiet stream carries heartbeats.
+
 // deadAfter is how long a stream may deliver no byte before its leader counts as lost. Raft's followers take as long.
 const deadAfter = raft.HeartbeatTimeout
 
@@ -102,6 +105,8 @@ func (f *Follower) read(source node.ID) error {
 		return errNotListening
 	}
 
+	// The manager encrypts this worker's secrets with Key, and checks by Index and At that the worker's copy has not
+	// diverged from its store. Slow asks for fewer heartbeats, which keeps a large cluster's idle traffic down.
 	r := request{Key: f.cfg.Key, Index: f.AppliedIndex(), At: f.Position(), Slow: f.cfg.Members() > raft.MaxVoters}
 	f.asked.Store(&r)
 
@@ -139,7 +144,7 @@ func (f *Follower) read(source node.ID) error {
 			return errors.New("the node is no manager any more")
 		}
 
-		if u.Peers != nil {
+		if u.Peers != nil { // an update leaves out raft's members if they are unchanged
 			peers = u.Peers
 		}
 		u.Peers, pairs = peers, u.apply(pairs)
@@ -171,7 +176,7 @@ func (f *Follower) adopt(u update, pairs []store.Pair, first bool) error {
 	f.at.Store(&u.At)
 
 	if changed {
-		f.unsaved.Send()
+		f.unsaved.Send() // has the copy written to disk in the background
 	}
 	return nil
 }
