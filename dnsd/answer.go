@@ -116,6 +116,8 @@ func (e entry) records(q dns.Question) []dns.RR {
 	return rrs
 }
 
+// rotated returns addrs starting at a random one, unless the entry's order is fixed. That spreads the clients that use
+// only the first address.
 func (e entry) rotated(addrs []netip.Addr) []netip.Addr {
 	if len(addrs) < 2 {
 		return addrs

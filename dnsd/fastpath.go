@@ -18,8 +18,8 @@ type fastConn struct {
 	log      *slog.Logger
 	view     func() View
 	queries  *atomic.Uint64
-	throttle *throttle
-	out      []byte
+	throttle *throttle // delays reading while the container sends too many queries for upstream servers
+	out      []byte    // the buffer for responses, which is reused
 }
 
 // withFastPath wraps a socket in a fastConn. A wildcard socket is left to the library, which sends each response from
@@ -154,7 +154,7 @@ func (v View) fastAnswer(out, query []byte, q simpleQuery) (answer []byte, ok bo
 	if q.qtype == dns.TypeAAAA {
 		addrs = e.v6
 	}
-	if !known || len(addrs) > 0xffff {
+	if !known || len(addrs) > 0xffff { // the header's count of answers has 16 bits
 		return out, false
 	}
 
@@ -186,6 +186,7 @@ func (v View) fastAnswer(out, query []byte, q simpleQuery) (answer []byte, ok bo
 // appendAddress appends a record whose name is a compression pointer to the question (RFC 1035 section 4.1.4).
 func appendAddress(out []byte, rrtype uint16, a netip.Addr) []byte {
 	const pointer = 0xc0 // the next byte is the offset of the name
+	// The name, the type and the class take two bytes each, and the TTL four. The address follows with its length.
 	out = append(out, pointer, headerLen, 0, byte(rrtype), 0, dns.ClassINET, 0, 0, 0, ttl)
 	if rrtype == dns.TypeA {
 		b := a.As4()

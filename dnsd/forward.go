@@ -27,15 +27,15 @@ const (
 	maxUpstreams = 3
 )
 
-// forwarder sends queries to upstream servers. Each exchange has its own socket and a deadline, and the budget limits
-// their number.
+// forwarder sends queries to upstream servers. Each exchange has its own socket and a deadline. The Server limits how
+// many run at once.
 type forwarder struct {
 	log     *slog.Logger
 	timeout time.Duration
 	hedge   time.Duration
 
 	mu     sync.Mutex
-	silent map[netip.AddrPort]time.Time
+	silent map[netip.AddrPort]time.Time // when each demoted upstream last failed to answer within hedgeDelay
 }
 
 func newForwarder(log *slog.Logger) *forwarder {

@@ -34,7 +34,7 @@ type Server struct {
 
 	queries, failures atomic.Uint64
 	outcomes          [outcomes]atomic.Uint64
-	budget            budget
+	budget            budget // limits the forwarded queries in flight, and shares that limit among containers
 
 	mu      sync.Mutex
 	clients map[string]*client
@@ -91,7 +91,7 @@ type client struct {
 
 	forwarded int // queries in flight, guarded by the budget's mutex
 	refused   refusalLog
-	throttle  throttle
+	throttle  throttle // slows the reading of queries while the container exceeds its budget
 }
 
 // refusalLog warns, at most once a minute, that a container exceeds its budget.
@@ -308,14 +308,17 @@ func (s *Server) resolve(ctx context.Context, c *client, req *dns.Msg, v View, o
 	if v.LoadUpstreams != nil {
 		v.Upstreams, v.Ndots = v.LoadUpstreams()
 	}
+	// An empty answer for a single-label name makes the client go on with its search list.
 	if v.needsSearchList(q) {
 		s.count(Missing)
 		return pack(reply(req, dns.RcodeSuccess, nil), req, overTCP)
 	}
+	// A view with a suffix is for a client that has other resolvers, so nothing is forwarded.
 	if v.Suffix != "" {
 		s.count(Missing)
 		return pack(reply(req, v.rcodeForUnknown(q.Name), nil), req, overTCP)
 	}
+	// A container that is only on internal networks may ask only servers that are dialled from inside the container.
 	mayForward := !v.Internal || v.Dial != nil
 	if !mayForward || len(v.Upstreams) == 0 {
 		s.count(NoUpstream)

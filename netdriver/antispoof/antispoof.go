@@ -30,8 +30,8 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// Option is the network option that enables the guard; the default is true. Turning it off lets a container act as a
-// router or hold a floating address.
+// Option is the network option that enables the guard, which is this package's BPF program; the default is true.
+// Turning it off lets a container act as a router or hold a floating address.
 const Option = "io.minictl.port_security"
 
 // Off reports whether options disable the guard. It returns ErrInvalidArgument for a malformed value.
@@ -133,7 +133,7 @@ func program(s Spec) asm.Instructions {
 	for _, a := range s.Addresses {
 		if a = a.Unmap().WithZone(""); a.Is4() {
 			v4 = append(v4, a)
-		} else if len(s.Answers) == 0 {
+		} else if len(s.Answers) == 0 { // a passive endpoint may not use IPv6
 			v6 = append(v6, a)
 		}
 	}
@@ -172,11 +172,11 @@ func program(s Spec) asm.Instructions {
 
 // arp checks the sender's hardware and protocol addresses (RFC 826). It allows 0.0.0.0 for address probes (RFC 5227).
 func (p *writer) arp(mac net.HardwareAddr, own []netip.Addr) {
-	const length, sha, spa = 28, 8, 14
+	const length, sha, spa = 28, 8, 14 // the packet's size, and the offsets of the sender's MAC and IP address
 	p.label("arp")
 	p.read(frameLen, packet, length)
 	p.differs(packet, []byte{0, 1, 0x08, 0x00}, "shot") // Ethernet, IPv4
-	p.differs(packet+4, []byte{macLen, 4}, "shot")
+	p.differs(packet+4, []byte{macLen, 4}, "shot")      // the lengths of the two kinds of address
 	p.differs(packet+sha, mac, "shot")
 	p.oneOf(packet+spa, append(own, netip.IPv4Unspecified()))
 }
@@ -197,9 +197,9 @@ func (p *writer) ipv4(own []netip.Addr, answers []uint16) {
 // connections therefore survive a change of ports. IP options and fragments are dropped: they could hide the TCP flags.
 func (p *writer) passive(ports []uint16) {
 	const (
-		ipLen, fragment, protocol, tcp = 20, 6, 9, 6
-		flags, syn, ack                = ipLen + 13, 0x02, 0x10
-		ipv4NoOptions                  = 0x45 // version 4, and a header of 5 words
+		ipLen, fragment, protocol, tcp = 20, 6, 9, 6            // the IP header's size, two offsets, and TCP's number
+		flags, syn, ack                = ipLen + 13, 0x02, 0x10 // the offset of the TCP flags, and two of their bits
+		ipv4NoOptions                  = 0x45                   // version 4, and a header of 5 words
 	)
 	fragmentMask := int32(binary.NativeEndian.Uint16([]byte{0x3f, 0xff})) // "more fragments" and the fragment offset
 
@@ -223,9 +223,9 @@ func (p *writer) passive(ports []uint16) {
 // message, so they are dropped at its hop limit of 255.
 func (p *writer) ipv6(own []netip.Addr) {
 	const (
-		length, next, hops, src = 40, 6, 7, 8
-		hopByHop, icmp          = 0, 58
-		target, withTarget      = 8, 24
+		length, next, hops, src = 40, 6, 7, 8 // the header's size; the offsets of next header, hop limit and source
+		hopByHop, icmp          = 0, 58       // values of next header
+		target, withTarget      = 8, 24       // where the target address begins and ends in a neighbour advertisement
 	)
 
 	p.label("ipv6")
@@ -249,6 +249,7 @@ func (p *writer) ipv6(own []netip.Addr) {
 	}
 	p.add(asm.Ja.Label("pass"))
 
+	// These are the ICMPv6 types of a router advertisement, a neighbour advertisement and a redirect.
 	const advertisement, neighbour, redirect = 134, 136, 137
 	p.label("icmp6")
 	p.read(frameLen+length, packet, 1)
@@ -266,8 +267,8 @@ func linkLocal(mac net.HardwareAddr) netip.Addr {
 // writer assembles a program. A label applies to the next instruction added.
 type writer struct {
 	out  asm.Instructions
-	next string
-	n    int
+	next string // the label for the next instruction
+	n    int    // numbers the generated labels
 }
 
 func (p *writer) add(list ...asm.Instruction) {

@@ -11,7 +11,7 @@ import (
 // removed ports.
 type Drops struct {
 	mu    sync.Mutex
-	ports map[port]uint64
+	ports map[port]uint64 // the kernel's counters at the previous Count
 	total uint64
 }
 

@@ -33,7 +33,7 @@ type Services map[netip.Addr][]netip.Addr
 // Spec is the desired content of one sandbox's table.
 type Spec struct {
 	Services Services
-	Sources  Sources
+	Sources  Sources // rewrites the source addresses of incoming connections
 }
 
 func (w Spec) equal(o Spec) bool {
@@ -64,8 +64,8 @@ type sandbox struct {
 	kernel *kernel    // nil before the first use and after a failure
 	flows  *os.File   // the namespace's nf_conntrack_count
 	known  bool       // have matches the kernel's table
-	have   Spec
-	gone   bool
+	have   Spec       // the spec last written; its Services are nil until then
+	gone   bool       // Forget was called
 
 	// datagrams is set once conntrack has listed a connectionless flow to a service. The table's notTCP counter misses
 	// such a flow if the flow began before the table counted it.
@@ -158,7 +158,7 @@ func (s *sandbox) commit(w Spec) error {
 
 // write updates the table to w and deletes connectionless flows that it no longer allows.
 func (s *sandbox) write(w Spec) (err error) {
-	fresh := s.known && s.have.Services == nil
+	fresh := s.known && s.have.Services == nil // the sandbox is known to have no table
 	if s.kernel == nil {
 		if s.kernel, err = dial(s.path); err != nil {
 			return err
@@ -246,10 +246,12 @@ func (s *sandbox) deleteStale(w Services, former Sources) error {
 			case f.Proto == unix.IPPROTO_TCP || f.Proto == unix.IPPROTO_SCTP:
 				return false
 			case !ours:
+				// After SNAT, a flow's replies are addressed to the translated source.
 				return former[f.Orig.Src.Addr()] == f.Reply.Dst.Addr()
 			}
 
 			s.datagrams = true
+			// After DNAT, a flow's replies come from its backend.
 			return !slices.Contains(backends, f.Reply.Src.Addr())
 		})
 		return err
@@ -323,7 +325,8 @@ func (s *sandbox) repair() (changed bool, err error) {
 	return true, s.deleteStale(s.have.Services, nil)
 }
 
-// retire removes the table once the sandbox has no connections, since the kernel would stop translating them.
+// retire removes a table without services, but only once the sandbox has no connections. Without the table, the kernel
+// would stop translating the open ones.
 func (s *sandbox) retire() error {
 	if none, err := s.idle(); err != nil || !none {
 		return err

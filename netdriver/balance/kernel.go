@@ -20,7 +20,8 @@ import (
 // tableName is the name of the table in each sandbox.
 const tableName = "minictl_services"
 
-// notTCP is the name of the table's counter of new flows other than TCP's.
+// notTCP is the name of the table's counter of new flows other than TCP's. While it is zero, the removal of a backend
+// needs no search of conntrack for stale UDP flows.
 const notTCP = "not_tcp"
 
 const reg1 = nft.Reg1
@@ -28,7 +29,7 @@ const reg1 = nft.Reg1
 // kernel is a connection to nftables in one sandbox. It stays open, because closing is slow.
 type kernel struct {
 	conn *nft.Conn
-	gen  uint32 // the ruleset generation after our last transaction
+	gen  uint32 // the generation (the kernel's count of the namespace's transactions) after our last transaction
 	sets uint32 // the last set ID used
 }
 
@@ -55,7 +56,8 @@ func (k *kernel) present() (bool, error) {
 	return err == nil, nil
 }
 
-// stampChain is the chain that no packet enters. The comment of its one rule is the stamp of the last transaction.
+// stampChain returns a chain that no packet enters. The comment of its one rule is the stamp: a hash of the spec last
+// written, with the generation of that transaction. It tells a restarted daemon whether the table is still right.
 func stampChain() *nftables.Chain { return &nftables.Chain{Name: "stamp", Table: table()} }
 
 func stampComment(w Spec, gen uint32) []byte {
@@ -267,6 +269,7 @@ func (k *kernel) rule(t *nftables.Table, f nft.Family, backends []netip.Addr, sa
 		return append(matchTCP(expr.CmpOpEq), &expr.Reject{Type: unix.NFT_REJECT_TCP_RST}), nil
 	}
 
+	// Each sandbox starts at its own backend, or the first would serve all clients that connect only once.
 	choose, err := k.choose(t, f, rotated(backends, filepath.Base(sandbox)))
 	return append(choose, &expr.NAT{Type: expr.NATTypeDestNAT, Family: uint32(f.NFProto), RegAddrMin: reg1}), err
 }
@@ -349,7 +352,7 @@ func (k *kernel) differs(w Spec) (bool, error) {
 		want := 2 // a service's chain has the notTCP counter, and the DNAT or reject rule
 		switch {
 		case c.Name == sourceChain().Name:
-			want = 1 + len(families)
+			want = 1 + len(families) // the notTCP counter, and an SNAT rule for each family
 		case c.Hooknum != nil:
 			want = len(families)
 		case c.Name == stampChain().Name:

@@ -63,7 +63,8 @@ func addsAddress(have, want Services) bool {
 	return false
 }
 
-// addsOnlyRefusals reports whether want is have, plus addresses without backends.
+// addsOnlyRefusals reports whether want is have, plus addresses without backends. Such an address only refuses
+// connections.
 func addsOnlyRefusals(have, want Spec) bool {
 	isOther := func(c change) bool { return !c.fresh || len(c.backends) > 0 }
 	return maps.Equal(have.Sources, want.Sources) && !slices.ContainsFunc(plan(have.Services, want.Services), isOther)
@@ -79,11 +80,13 @@ func rotated(backends []netip.Addr, sandbox string) []netip.Addr {
 	return out[:min(len(out), maxBackends)]
 }
 
-// layout is the version of the table's format. A release that writes different rules for the same spec must raise it.
+// layout is the version of the nftables table's format. A version of minictl that writes different rules for the same
+// spec must raise it.
 const layout = 2
 
-// stamp identifies a table's content, and the generation of the ruleset that has it. With it the next daemon need neither list
-// nor rewrite the table.
+// stamp returns a text that identifies a table's content and gen, the kernel's count of nftables transactions when the
+// table was written. The text is stored in the table. If it still matches, the next daemon need neither list nor
+// rewrite the table.
 func stamp(w Spec, gen uint32) string {
 	var text []byte
 	for _, a := range slices.SortedFunc(maps.Keys(w.Services), netip.Addr.Compare) {

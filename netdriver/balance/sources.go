@@ -37,6 +37,7 @@ func sourceChain() *nftables.Chain {
 // addSourceChain queues the empty maps, and the rules that apply them.
 func (k *kernel) addSourceChain() error {
 	chain := k.conn.AddChain(sourceChain())
+	// Count the flows other than TCP. While there are none, a change needs no search of conntrack for stale flows.
 	k.conn.AddRule(&nftables.Rule{Table: chain.Table, Chain: chain, Exprs: append(matchTCP(expr.CmpOpNeq), nft.Count(notTCP))})
 	for _, f := range families {
 		sources := k.sourceMap(f)

@@ -93,7 +93,8 @@ func (d *Driver) Ensure(ctx context.Context, n netdriver.Network) error {
 	})
 }
 
-// Remove removes the network's rules, and the bridge if this driver created it.
+// Remove removes the network's rules, and the bridge if this driver created it. Such a bridge has the network's ID in
+// its link alias.
 func (d *Driver) Remove(ctx context.Context, n netdriver.Network) error {
 	return d.withNetwork(n, "remove", func(c *nl.Conn, o options) error {
 		d.bridge(o.name).ensured = ""
@@ -139,14 +140,15 @@ func (d *Driver) join(ctx context.Context, c *nl.Conn, n netdriver.Network, o op
 		Sandbox:  s,
 		Bridge:   br.Index,
 		MTU:      o.mtu,
-		Isolated: !o.icc,
-		Open:     o.open,
-		Host:     true,
+		Isolated: !o.icc, // icc is docker's option for inter-container communication
+		Open:     o.open, // no anti-spoofing filter
+		Host:     true,   // the host has an address on the bridge
 	})
 	if err != nil {
 		return errors.Join(err, d.setPorts(undo, string(e.ID), nil, nil))
 	}
 
+	// With OutboundIPv6, the IPv6 address is only for outgoing traffic, and published ports lead to the IPv4 address.
 	inbound := e
 	if e.OutboundIPv6 {
 		inbound.Address6 = netip.Prefix{}
@@ -218,6 +220,7 @@ func (d *Driver) ensure(ctx context.Context, c *nl.Conn, n netdriver.Network, o 
 	}
 
 	for _, g := range gateways(n, o) {
+		// Wait until an IPv6 gateway answers neighbour solicitations. A missed one is repeated only after a second.
 		if err := nl.AwaitSolicited(ctx, o.name, g.Addr()); err != nil {
 			return nl.Link{}, err
 		}
@@ -351,6 +354,8 @@ func relayed(o options, e netdriver.Endpoint) []portmap.Target {
 		to = e.Address.Addr()
 	}
 
+	// Has(true) asks whether IPv6 clients reach the ports through this endpoint. In routed mode, clients connect to the
+	// container's own address.
 	if !e.PortFamily.Has(true) || o.mode(to) == firewall.Routed {
 		return nil
 	}

@@ -36,7 +36,7 @@ type Config struct {
 	Log      *slog.Logger
 	Dir      string        // for endpoint records and libcni's cache
 	AddLimit time.Duration // time limit for ADD across a network's plugins; default 30 s
-	// Step, if set, is called at each failpoint. An error fails that step.
+	// Step, if set, is called at the named points at which tests inject failures. An error fails that step.
 	Step func(name string) error
 	// Barred, if set, is called before each plugin runs. An error prevents the run and gives the reason.
 	Barred func() error
@@ -49,7 +49,7 @@ type Driver struct {
 	addLimit time.Duration
 	step     func(name string) error
 	exec     *runner
-	busy     sync.Map // see lock
+	busy     sync.Map // the containers whose lock is held, so that plugins run for each one at a time; see lock
 
 	mu    sync.Mutex
 	names map[string]*sync.RWMutex // by configuration name; GC takes the lock exclusively
@@ -178,6 +178,7 @@ func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 	}
 
 	if r != nil {
+		// add raises the metrics of the sandbox's default routes while ADD runs. PromoteDefaults restores them.
 		promote := func() error { return nl.With((*nl.Conn).PromoteDefaults) } // a daemon may have died during ADD
 		if err := errors.Join(sandbox.Do(s.Path, promote), d.delete(ctx, r)); err != nil {
 			return none, err
@@ -190,6 +191,8 @@ func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 	if err := d.exec.barred(); err != nil { // check before saving a record, which only a DEL removes
 		return none, err
 	}
+	// Some plugins confuse the endpoints of one container. makeRoom refuses such a conflict with a working endpoint,
+	// and deletes a conflicting endpoint that a failed DEL has left.
 	if err := d.makeRoom(ctx, c, fresh); err != nil {
 		return none, err
 	}
@@ -358,7 +361,7 @@ func (d *Driver) Verify(ctx context.Context, _ netdriver.Network, id netdriver.E
 }
 
 func (d *Driver) verify(ctx context.Context, r *record) error {
-	if len(r.Result) == 0 || r.Sandbox == "" {
+	if len(r.Result) == 0 || r.Sandbox == "" { // ADD did not complete, or a DEL has failed
 		return nil
 	}
 
@@ -449,8 +452,8 @@ func (r *record) checkHonoured(f status) error {
 
 // status is an endpoint's observed state, from the plugins' result and the kernel.
 type status struct {
-	netdriver.Decided
-	mtu int
+	netdriver.Decided // the addresses, gateways and other settings that the plugins chose
+	mtu               int
 }
 
 // attachment converts the status to Join's result.

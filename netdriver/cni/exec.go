@@ -39,7 +39,7 @@ const defaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bi
 type runner struct {
 	version.PluginDecoder
 	log    *slog.Logger
-	barred func() error // see Config
+	barred func() error // returns an error while no plugin may run; see Config.Barred
 }
 
 var _ invoke.Exec = (*runner)(nil)

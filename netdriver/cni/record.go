@@ -122,5 +122,5 @@ func (d *Driver) records(matches func(*record) bool) ([]*record, error) {
 }
 
 // Disown deletes all records without running DEL. It also deletes libcni's cache, because GC would run DEL for the
-// cached endpoints.
+// cached endpoints. It is for a cloned host, whose recorded endpoints belong to the original host.
 func (d *Driver) Disown() error { return os.RemoveAll(d.dir) }

@@ -69,7 +69,7 @@ func (d *Driver) makeRoom(ctx context.Context, c conf, fresh *record) error {
 	return nil
 }
 
-// short truncates a container ID to 12 digits. The records of some releases hold no more than that.
+// short truncates a container ID to 12 digits. The records written by some versions of minictl hold no more than that.
 func short(container string) string { return container[:min(12, len(container))] }
 
 // lock waits until no plugin runs for a container. The specification forbids parallel calls, even for different endpoints.

@@ -10,11 +10,14 @@ import (
 	"github.com/minictl/minictl/netdriver/bpf"
 )
 
+// This file has the building blocks of the BPF programs that add and strip VXLAN headers. A position is a byte offset
+// in a VXLAN packet, and also names the place of that byte in the copy on the program's stack.
+
 // The registers that keep their values across calls.
 const (
 	regPacket = asm.R6 // struct __sk_buff
-	regEntry  = asm.R7 // the value found in the map remote, local or leases
-	regRoute  = asm.R8
+	regEntry  = asm.R7 // points to the result of a lookup in a BPF map
+	regRoute  = asm.R8 // points to the map entry that says how to reach the other host
 	regLength = asm.R9
 )
 
@@ -43,13 +46,13 @@ const (
 	udpPort          = 36
 	udpLength        = 38
 	vxlanFlags       = 42
-	vxlanVNI         = 46 // an endpointKey begins here
+	vxlanVNI         = 46 // the VNI and the inner destination MAC after it form an endpointKey, the key of two maps
 	innerEthernet    = 50
 	innerSource      = 56
 	innerType        = 62
 	innerIP          = 64
 	innerProtocol    = 73
-	innerTCPOffset   = 96
+	innerTCPOffset   = 96 // TCP's data offset, which is the length of its header
 
 	// scratch is the position of temporary data. It is 8-byte aligned on the stack.
 	scratch = 102
@@ -60,7 +63,7 @@ const (
 const (
 	ethernetSize = outerIP - outerEthernet
 	ipSize       = udpSourcePort - outerIP
-	overhead     = innerEthernet
+	overhead     = innerEthernet // the size of all outer headers
 )
 
 // miss is the label of the exit for packets that a program leaves unchanged.
@@ -102,6 +105,7 @@ func (a *assembler) requireBytes(start, end int16) {
 func (a *assembler) writeBytes(start, end int16) {
 	a.transfer(asm.FnSkbStoreBytes, start, end)
 	a.add(asm.JEq.Imm(asm.R0, 0, "written"), asm.Mov.Imm(asm.R0, bpf.Discard), asm.Return())
+	// This instruction only carries the label.
 	a.add(asm.Mov.Imm(asm.R0, 0).WithSymbol("written"))
 }
 

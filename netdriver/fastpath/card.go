@@ -16,10 +16,11 @@ import (
 // the failure shows only at run time.
 const OldestLinux = 5<<16 | 13<<8
 
-// findCard returns the host interface that has the data path's address. An error says why the fast path cannot be used.
+// findCard returns the network card: the host interface with the address of the data path, which is this host's end of
+// the VXLAN tunnels. An error says why the fast path, which forwards the tunnels' packets with BPF, cannot be used.
 func findCard(c *nl.Conn, path netdriver.DataPath) (nl.Link, error) {
 	switch {
-	case path.Namespace != "":
+	case path.Namespace != "": // only encrypted tunnels start in a namespace of their own
 		return nl.Link{}, errors.New("the cluster is encrypted")
 	case !path.Addr.Unmap().Is4():
 		return nl.Link{}, errors.New("its data path has no IPv4 address")

@@ -1,6 +1,12 @@
 // Package fastpath forwards overlay packets between containers and the host's interface with BPF, bypassing the bridge,
 // the VXLAN device and the host's IP stack. Packets that the programs do not recognize take the usual path, which stays
 // fully configured. DESIGN.md has the reasons.
+//
+// The fast path also bypasses the firewall. So each host regularly sends the other hosts, its peers, a probe: a small
+// packet that takes the usual path. A probe that passes the firewall gives its sender a lease, the permission to use
+// the fast path for a short time.
+//
+// Each network has its own namespace. A veth pair, the network's uplink, carries packets between it and the host's.
 package fastpath
 
 import (
@@ -25,18 +31,19 @@ type State struct {
 	Active   int    `json:"active,omitempty"`   // the number of peers reached by the fast path
 }
 
-// Host is the fast path of one data path. Its methods must be called from the host's network namespace.
+// Host is the fast path of one data path, which is this host's end of the VXLAN tunnels. Its methods must be called
+// from the host's network namespace.
 type Host struct {
 	programs
 	conn   *nl.Conn
-	card   nl.Link
+	card   nl.Link // the host interface that the tunnels use
 	prober *prober
 
 	mu          sync.Mutex
 	networks    map[string]*network // by the path of the namespace; nil after Close
 	peers       map[peer]bool
 	failure     error  // an error of Set, for Probe to report
-	lastRenewal uint64 // see monotonicNow
+	lastRenewal uint64 // when the leases were last renewed, in nanoseconds of CLOCK_MONOTONIC
 }
 
 // Open attaches the programs to a data path's interface.
@@ -60,9 +67,11 @@ func (h *Host) open(path netdriver.DataPath) (err error) {
 	if h.tables, err = newTables(); err != nil {
 		return err
 	}
+	// A probe's payload is only a VXLAN header.
 	if h.prober, err = newProber(h.self, h.headers(probeVNI)[vxlanFlags:]); err != nil {
 		return err
 	}
+	// decapsulate unwraps incoming packets. learn reads the next hop's MAC address from outgoing probes.
 	return cmp.Or(attach(h.conn, nl.TunnelInFilter, h.decapsulate(), h.card.Index), attach(h.conn, nl.TunnelOutFilter, h.learn(), h.card.Index))
 }
 
@@ -78,6 +87,7 @@ func (h *Host) Close() (err error) {
 		err = errors.Join(err, h.remove(namespace))
 	}
 	h.networks = nil
+	// Without a prober, open has failed before it attached any filter.
 	if h.prober != nil {
 		h.prober.close()
 		err = errors.Join(err, detachCard(h.conn, h.card.Index))
@@ -86,7 +96,8 @@ func (h *Host) Close() (err error) {
 	return errors.Join(err, h.tables.close())
 }
 
-// Probe keeps the fast path open for the peers that the firewall allows. After an error, the Host must be closed.
+// Probe checks that the filters and uplinks are intact, renews the leases of the peers whose probes have arrived, and
+// sends new probes. It must be called every ProbeInterval. After an error, the Host must be closed.
 func (h *Host) Probe() (State, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -104,6 +115,7 @@ func (h *Host) Probe() (State, error) {
 		if uplink, _ := h.conn.LinkAt(nw.hostUplink); !uplink.Up {
 			return State{}, fmt.Errorf("the link %s is down", nw.uplinkName())
 		}
+		// Containers that have begun to forward packets, such as a VPN, must receive by the usual path.
 		if err := h.excludeRouters(nw); err != nil {
 			return State{}, err
 		}
@@ -120,7 +132,7 @@ func Prune(ctx context.Context) error {
 			return err
 		}
 		for _, link := range links {
-			if link.Master == 0 { // a bridge's port has no address
+			if link.Master == 0 { // a bridge's port has no address, so it cannot be the tunnels' interface
 				_ = detachCard(c, link.Index) // the link may just have gone
 			}
 		}

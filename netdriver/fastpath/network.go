@@ -19,7 +19,8 @@ const (
 	innerUplink  = "fast0"
 )
 
-// Network describes an overlay network to the fast path.
+// Network describes an overlay network to the fast path, the BPF programs that forward its packets. The usual path,
+// through the kernel's bridge and VXLAN device, remains as the fallback.
 type Network struct {
 	Namespace string // the path of the network's namespace
 	VNI       uint32
@@ -37,8 +38,8 @@ type Port struct {
 // network is a Network together with its links and BPF map entries.
 type network struct {
 	Network
-	uplink, hostUplink int // the uplink's indexes in the network's and the host's namespace
-	remote             map[endpointKey]peer
+	uplink, hostUplink int                  // the uplink's indexes in the network's and the host's namespace
+	remote             map[endpointKey]peer // the other hosts' endpoints, each with its host's address
 	local              map[endpointKey]localEntry
 	peers              map[peer]bool
 
@@ -69,6 +70,8 @@ func (h *Host) Set(c *nl.Conn, n Network) error {
 	return nil
 }
 
+// set recreates the network's uplink unless it is intact, updates the BPF maps, and attaches the program that adds the
+// VXLAN headers to each new port.
 func (h *Host) set(c *nl.Conn, n Network) error {
 	if nw := h.networks[n.Namespace]; nw == nil || !isUplinkIntact(c, innerUplink) || !isUplinkIntact(h.conn, nw.uplinkName()) {
 		if err := h.remove(n.Namespace); err != nil {
@@ -128,13 +131,16 @@ func setUpUplink(c *nl.Conn, name string, program asm.Instructions) (index int, 
 
 	// With IPv6, the link would send packets of its own.
 	err = c.Do(func() error { return nl.SetSysctl("net/ipv6/conf/"+name+"/disable_ipv6", "1") })
+	// A kernel without IPv6 lacks the setting.
 	if err != nil && !errdefs.IsNotFound(err) {
 		return 0, err
 	}
 	return link.Index, cmp.Or(attach(c, nl.FastPathFilter, program, link.Index), c.SetUp(link.Index))
 }
 
-// writeEntries updates the network's endpoints in the BPF maps. Containers that forward packets get no entry.
+// writeEntries updates the network's endpoints in the BPF maps. Containers that forward packets get no entry, and so
+// receive by the usual path. BPF cannot clear the kernel's tunnel flags on a decapsulated packet, and the flags would
+// mislead a network card that segments the forwarded packet.
 func (h *Host) writeEntries(nw *network) error {
 	remote, local := map[endpointKey]peer{}, map[endpointKey]localEntry{}
 	nw.peers = map[peer]bool{}

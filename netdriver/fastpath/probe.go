@@ -11,6 +11,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// The fast path forwards VXLAN packets with BPF, and so bypasses the firewall. To obey the firewall anyway, the hosts
+// send each other probes: empty VXLAN packets that pass through the kernel as usual. A probe that arrives gives its
+// sender a lease, an entry in a BPF map with an expiry time. When this host's next probe to that peer leaves the
+// interface, a BPF program copies the lease and the probe's MAC addresses into the peer's route, an entry in a second
+// map. Packets take the fast path only while the route has not expired, so probes must get through in both directions.
+
 const (
 	// ProbeInterval is how often Host.Probe must be called.
 	ProbeInterval = 400 * time.Millisecond
@@ -54,6 +60,7 @@ func newProber(self netip.AddrPort, payload []byte) (*prober, error) {
 // passOnlyProbes attaches a socket filter to the receiver that checks the IP header, the UDP port and the VNI.
 func (p *prober) passOnlyProbes() error {
 	word := wireVNI(probeVNI)
+	// The offsets count from the Ethernet header, but a raw socket's packets begin at the IP header, outerIP.
 	filter := []unix.SockFilter{
 		{Code: unix.BPF_LD | unix.BPF_B | unix.BPF_ABS, K: 0},
 		{Code: unix.BPF_JMP | unix.BPF_JEQ, K: plainIPv4, Jf: 5},
@@ -61,8 +68,8 @@ func (p *prober) passOnlyProbes() error {
 		{Code: unix.BPF_JMP | unix.BPF_JEQ, K: uint32(p.port), Jf: 3},
 		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, K: vxlanVNI - outerIP},
 		{Code: unix.BPF_JMP | unix.BPF_JEQ, K: binary.BigEndian.Uint32(word[:]), Jf: 1},
-		{Code: unix.BPF_RET, K: overhead},
-		{Code: unix.BPF_RET, K: 0}, // each failed test jumps here
+		{Code: unix.BPF_RET, K: overhead}, // accept this many bytes, which cover a whole probe
+		{Code: unix.BPF_RET, K: 0},        // each failed test jumps here
 	}
 	return unix.SetsockoptSockFprog(p.receiver, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]})
 }

@@ -13,6 +13,18 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
+// This file assembles the BPF programs that carry overlay packets. A packet passes encapsulate and transmit on the
+// sending host, and decapsulate and deliver on the receiving host. Between each pair it crosses an uplink, the veth
+// pair between its network's namespace and the host's.
+//
+// The programs bypass the firewall, so the hosts (peers) test it with probes, which are empty VXLAN packets sent
+// through the kernel. A peer whose probe arrives gets a lease: an expiry time and the path's MTU. A route is a lease
+// together with the MAC addresses for reaching the peer. Both are entries of BPF maps.
+//
+// The programs work on a copy of the headers on their stack. Constants such as outerIP and innerType are positions,
+// byte offsets in a VXLAN packet. If the condition of a require method fails, the program jumps to the label miss, and
+// returns the verdict given to finish. The verdict bpf.Continue leaves the packet to the kernel.
+
 // Flags of bpf_skb_adjust_room (linux/bpf.h).
 const (
 	keepSegmentSize = 1 << 0
@@ -43,11 +55,13 @@ func (p programs) encapsulate(vni uint32, uplink int) asm.Instructions {
 	a.requireBytes(innerEthernet, innerIP)
 	a.requireEqual(innerType, typeIPv4()...)
 	a.set(outerType, p.headers(vni)[outerType:])
+	// Find the destination's host. The key is the VNI together with the inner destination MAC, which follows it.
 	a.requireEntry(regEntry, p.remote, vxlanVNI)
 	a.copyFrom(outerDestination, regEntry, 0, net.IPv4len)
 	p.requireRoute(a, outerDestination)
 	a.requireFit()
 
+	// The offset outerType serves as a length: that of the two MAC addresses before it.
 	a.copyFrom(outerEthernet, regRoute, routeMACs, outerType)
 	a.setLength(outerLength, overhead-outerIP)
 	a.setLength(udpLength, overhead-udpSourcePort)
@@ -182,6 +196,7 @@ func (p programs) decapsulate() asm.Instructions {
 	a.requireEntry(regEntry, p.local, vxlanVNI)
 
 	a.requireResize(-overhead, keepSegmentSize|keepChecksum)
+	// The outer UDP header is gone, so the kernel must count one checksum less as verified.
 	a.add(asm.Mov.Reg(asm.R1, regPacket), asm.Mov.Imm(asm.R2, oneChecksumLess), asm.FnCsumLevel.Call())
 	a.writeBytes(innerEthernet, innerIP)
 	a.add(asm.LoadMem(asm.R1, regEntry, localUplink, asm.Word))
@@ -204,11 +219,14 @@ func (p programs) deliver(vni uint32) asm.Instructions {
 // IPsec. The program then stores the peer's lease and the probe's MAC addresses as the peer's route.
 func (p programs) learn() asm.Instructions {
 	a := newAssembler()
+	// A probe consists of only the outer headers, whose size is overhead.
 	a.add(asm.LoadMem(asm.R0, regPacket, skbLength, asm.Word), asm.JNE.Imm(asm.R0, overhead, miss))
 	p.requireTunnelPacket(a, outerSource, overhead)
 	a.requireEqual(vxlanVNI, p.headers(probeVNI)[vxlanVNI:]...)
 	a.requireEntry(regEntry, p.leases, outerDestination)
 
+	// Build the route in the stack's scratch space. Two offsets serve as lengths: routeMACs is the size of a lease, and
+	// outerType is the size of the two MAC addresses.
 	a.copyFrom(scratch, regEntry, leaseUntil, routeMACs)
 	a.copyFrom(scratch+routeMACs, asm.RFP, stackBase+outerEthernet, outerType)
 	a.pointTo(asm.R2, outerDestination)

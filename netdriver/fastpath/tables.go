@@ -37,17 +37,20 @@ func wireVNI(vni uint32) [4]byte { return [4]byte(binary.BigEndian.AppendUint32(
 
 // localEntry has the indexes of the links that lead to a container.
 type localEntry struct {
-	Uplink uint32 // in the host's namespace
-	Port   uint32 // in the network's namespace
+	Uplink uint32 // the host's end of the veth pair that leads to the network's namespace
+	Port   uint32 // the container's bridge port, in the network's namespace
 }
 
-// lease says until when the firewall is taken to accept a peer's packets.
+// lease says until when the firewall is assumed to accept the packets of a peer, which is another host. The BPF
+// programs bypass the firewall, so the hosts send each other test packets (probes) through it. Each probe that arrives
+// renews its sender's lease.
 type lease struct {
 	Until uint64 // CLOCK_MONOTONIC, in nanoseconds
 	MTU   uint32 // of the path to the peer
 }
 
-// route is a lease together with the Ethernet addresses that the kernel used for a probe to the peer.
+// route is a lease together with the Ethernet addresses that the kernel used for a probe to the peer. The programs
+// handle a peer's packets only while its route has not expired.
 type route struct {
 	Lease lease
 	MACs  [2]nl.HardwareAddr // of the next hop, and of this host

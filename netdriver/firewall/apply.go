@@ -21,7 +21,8 @@ type kernel struct {
 	log  *slog.Logger
 	conn *nft.Conn
 
-	// The kernel's table is known to have matched layout in the ruleset generation verifiedGen.
+	// A layout is the complete content of our table: its sets, chains and rules. The kernel's table is known to have
+	// matched layout in the generation verifiedGen. The generation is the kernel's count of nftables transactions.
 	verifiedGen uint32 // 0: never
 	layout      *layout
 }
@@ -95,7 +96,8 @@ func (k *kernel) apply(l *layout) error {
 // untouched reports whether the table is known to equal k.layout.
 func (k *kernel) untouched() bool { return k.verifiedGen != 0 && k.generation() == k.verifiedGen }
 
-// sameRules reports whether two layouts differ in nothing but their sets' elements. Ports and members are only elements.
+// sameRules reports whether two layouts differ in nothing but their sets' elements. That is the case when only
+// published ports or the addresses of the cluster's hosts have changed.
 func (l *layout) sameRules(o *layout) bool {
 	return l != nil && o != nil && reflect.DeepEqual(l.chains, o.chains) &&
 		slices.EqualFunc(l.sets, o.sets, func(a, b filledSet) bool { return reflect.DeepEqual(a.set, b.set) })
@@ -125,6 +127,8 @@ func (k *kernel) refill(sets []filledSet) (err error) {
 	return k.flush(err)
 }
 
+// commit writes the whole layout in one transaction, or deletes the table if l is nil. With recreate, it deletes the
+// table first, rather than emptying it.
 func (k *kernel) commit(l *layout, recreate bool) error {
 	c, err := k.dial()
 	if err != nil {
@@ -189,7 +193,7 @@ func (l *layout) clear(c *nftables.Conn, t *nftables.Table, recreate bool) (elem
 			c.DelSet(s)
 		case !sameSet(l.sets[i].set, s):
 			return nil, fmt.Errorf("set %s is of another kind", s.Name) // old kernels would silently keep it
-		case l.sets[i].mustNotBeFlushed():
+		case l.sets[i].mustNotBeFlushed(): // some kernels do not refill this kind of set atomically
 			if present[s.Name], err = c.GetSetElements(s); err != nil {
 				return nil, fmt.Errorf("list set %s: %w", s.Name, err)
 			}

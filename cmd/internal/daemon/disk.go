@@ -32,6 +32,7 @@ func (d *daemon) newImageGC(local *imagestore.Store) *imagegc.Collector {
 		Log: d.log.With("component", "images"), Store: d.cluster.LocalStore.Store(), Cluster: d.cluster.View, Peers: d.cluster.Peers,
 		Images: local, Events: d.host.Events, Evaluate: d.inUse.Evaluate, Users: d.host.Containers.ImageUsers, Disk: disk,
 	})
+	// The image store calls this function when the pull of a service's image runs out of disk space.
 	local.ReclaimWith(func(ctx context.Context) bool { return collector.ReclaimSpace(ctx).Deleted != "" })
 	return collector
 }

@@ -19,10 +19,14 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
+// A replica that uses a local volume is bound to it: the replica runs only on the host that has the volume. If that
+// host is up, an evacuation moves the volume. If the host is down, the evacuation restores a copy, which is an earlier
+// snapshot of the volume that is stored elsewhere.
+
 // group is a set of volumes that must stay on one host, with the plan for getting them to their new host.
 type group struct {
 	api.BoundVolumes
-	to       string
+	to       string // the name of the new host
 	restores []restore
 	empty    []string // the volumes without a copy
 }
@@ -60,6 +64,8 @@ func (e *evacuation) plan(ctx context.Context) error {
 	if err := e.findHosts(ctx); err != nil {
 		return err
 	}
+	// Without a destination, this request changes nothing. It lists the services that a placement constraint ties to
+	// the host: Following has those whose constraint can be changed to another host, and Staying the others.
 	e.relocation, err = e.cluster.StackRelocate(ctx, api.RelocationRequest{From: e.host})
 	if errdefs.IsNotFound(err) {
 		return errors.New("the cluster is too old for this command: use minictl volume restore or move, or first run minictl cluster upgrade")
@@ -71,6 +77,8 @@ func (e *evacuation) plan(ctx context.Context) error {
 	// The services that a deploy has kept on one host may reach each other through it, so they stay together.
 	var commonHost string
 	for _, volumes := range bound {
+		// OtherHost already has other volumes of these replicas, as after an interrupted evacuation, so it overrides
+		// --to.
 		g := group{BoundVolumes: volumes, to: cmp.Or(volumes.OtherHost, e.to)}
 		isPinned := slices.ContainsFunc(g.services(), func(name string) bool { return slices.Contains(e.relocation.Following, name) })
 		if isPinned {
@@ -97,9 +105,11 @@ func (e *evacuation) addObstacle(subject string, err error) {
 	e.obstacles = append(e.obstacles, subject+": "+apierror.Sentence(err))
 }
 
-// findHosts looks up the host to evacuate, and chooses its successor: the host from --to, or an available manager.
+// findHosts looks up the host to evacuate, and chooses its successor: the host from --to, or an available manager. The
+// successor gets the services that have no volumes.
 func (e *evacuation) findHosts(ctx context.Context) error {
 	found, err := e.docker.NodeInspect(ctx, e.host, client.NodeInspectOptions{})
+	// A host that was removed from the cluster can still be evacuated. It counts as down.
 	if err != nil && !errdefs.IsNotFound(err) {
 		return err
 	}
@@ -127,6 +137,7 @@ func (e *evacuation) findHosts(ctx context.Context) error {
 
 // planGroup chooses a group's new host and, if the old host is down, the copies to restore.
 func (e *evacuation) planGroup(ctx context.Context, g *group) error {
+	// Device is set if one of the volumes is a directory or a disk of the host, which a move does not take along.
 	if e.isUp && g.Device != "" {
 		return fmt.Errorf("%s cannot be moved while in use. Stop its services, and run minictl volume copy %s and minictl volume restore %[2]s --to HOST",
 			g.Device, g.Volumes[0])

@@ -13,6 +13,9 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 )
 
+// This file restores the volumes of a host that is down. The data comes from a copy, which is a snapshot stored on
+// another host of the cluster, or from an off-site backup in a repository outside the cluster.
+
 // backupTimeout keeps a repository that does not answer from holding up the restore of copies.
 const backupTimeout = 30 * time.Second
 
@@ -43,9 +46,12 @@ func (e *evacuation) planRestores(ctx context.Context, g *group) error {
 			g.empty = append(g.empty, name)
 			continue
 		}
+		// The group's remaining volumes must be restored on the same host.
 		g.to = newest.To
 		all = append(all, *newest)
 	}
+	// Normally the user accepts the loss of these volumes at the confirmation prompt. --force skips the prompt, so the
+	// loss must then be accepted with --empty.
 	if len(g.empty) > 0 && e.force && !e.empty {
 		return fmt.Errorf("no other host has a copy of %s: add --empty to start without that data", strings.Join(g.empty, ", "))
 	}
@@ -80,6 +86,7 @@ func (e *evacuation) findNewest(ctx context.Context, g *group, name string) (*re
 	if g.IDs[name] == "" {
 		return nil, nil // it was never created
 	}
+	// LostID selects the copies of this very volume, and not those of another volume with the same name.
 	onHost, err := e.cluster.VolumeRestorePlan(ctx, api.VolumeRestoreRequest{CopyRef: api.CopyRef{Volume: name}, To: g.to, LostID: g.IDs[name]})
 	offSite, backupErr := e.findBackup(ctx, name, g.to, onHost.Copy.Time)
 
@@ -102,6 +109,8 @@ func (e *evacuation) findBackup(ctx context.Context, name, to string, copied tim
 	ctx, cancel := context.WithTimeout(ctx, backupTimeout)
 	defer cancel()
 	backups, err := e.listBackups()
+	// A backup is dated after the copies that it was made from. So a backup within a minute of the copy is taken to
+	// hold the same data. A backup by another cluster (not Own) is only mentioned, and only if there is no copy.
 	mayBeNewer := func(b api.Backup) bool {
 		return slices.Contains(b.Volumes, name) && (b.Own || copied.IsZero()) && b.Time.After(copied.Add(time.Minute))
 	}
@@ -114,6 +123,7 @@ func (e *evacuation) findBackup(ctx context.Context, name, to string, copied tim
 	}
 
 	plan, err := e.cluster.BackupRestorePlan(ctx, api.BackupRestoreRequest{CopyRef: api.CopyRef{Volume: name, ID: backups[i].ID}, To: to})
+	// Home is the host whose data the restore would replace. Copy.Time is the exact time of the data in the backup.
 	if err != nil || plan.Volume.Home != e.host || !plan.Volume.Copy.Time.After(copied) {
 		return nil, err
 	}
@@ -129,6 +139,7 @@ func (e *evacuation) loadBackups(ctx context.Context) ([]api.Backup, error) {
 	return e.cluster.BackupList(ctx)
 }
 
+// applyRestore restores exactly the copy that the plan has named, and waits for the result.
 func (e *evacuation) applyRestore(ctx context.Context, r restore) error {
 	confirmed := api.CopyRef{Volume: r.Copy.Volume, ID: r.Copy.ID, Only: len(r.Copy.With) == 0}
 	if r.isOffSite {

@@ -36,8 +36,8 @@ type checkState struct {
 
 	running sync.Mutex // held by checkUntilHealthy, which alone uses the fields below
 	turn    int        // chooses the upstream
-	best    api.Grade
-	path    string // the route's Check option at the time that best was reached
+	best    api.Grade  // the best-ranked answer that the check has had
+	path    string     // the route's Check option at the time that best was reached
 }
 
 // checkRoutes checks the routes at intervals, while the routing table assigns the regular checks to this proxy.
@@ -81,6 +81,7 @@ func (p *Proxy) checkUntilHealthy(key string, counts *counts) {
 	var failingSince time.Time
 	for wait.Sleep(p.done, recheckInterval) {
 		r := p.table.Load().routes[key]
+		// A route keeps its counts across updates of the table. Different counts mean that the route was added anew.
 		if r == nil || r.counts != counts || !r.isChecked() {
 			return
 		}
@@ -97,7 +98,7 @@ func (p *Proxy) checkUntilHealthy(key string, counts *counts) {
 	}
 }
 
-// check probes one of the route's upstreams, a healthy one if possible.
+// check probes one of the route's upstreams (the replicas that it forwards to), a healthy one if possible.
 func (r *route) check() (result api.ProbeResult, fails bool) {
 	state := &r.counts.check
 	candidates := slices.DeleteFunc(slices.Clone(r.upstreams), func(u *upstream) bool { return !u.isSound() })
@@ -106,6 +107,7 @@ func (r *route) check() (result api.ProbeResult, fails bool) {
 	}
 	u := candidates[state.turn%len(candidates)]
 
+	// The context u.inTable ends when the upstream is removed from the routing table.
 	ctx, cancel := context.WithTimeout(u.inTable, checkTimeout) // an open connection would delay the replica's stop
 	defer cancel()
 	dial := func(ctx context.Context, _ string) (net.Conn, error) { return u.dial(ctx, checkTimeout) }
@@ -119,6 +121,7 @@ func (r *route) check() (result api.ProbeResult, fails bool) {
 		state.best = grade
 	}
 	if grade == api.GradeGood {
+		// Visitors' failed requests count as signs of an outage if their path is known to have worked.
 		r.counts.paths.Worked(http.MethodGet, cmp.Or(r.Check, r.Path, "/"))
 	}
 	return result, grade.FailsAfter(state.best) && !u.isRemoved()

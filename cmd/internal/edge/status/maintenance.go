@@ -13,8 +13,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// RouteMaintenance turns maintenance mode on or off for the routes at and below a name. The mode is stored in the edge
-// settings rather than in the services, so that it survives a deploy.
+// RouteMaintenance turns maintenance mode on or off for the routes at and below a name. The mode is stored in the
+// settings of the edge (the cluster's HTTP proxies) rather than in the services, so that it survives a deploy.
 func (b *Backend) RouteMaintenance(ctx context.Context, request api.RouteMaintenance) error {
 	name, err := api.ParseRouteName(request.Name)
 	if err != nil {
@@ -43,12 +43,14 @@ func (b *Backend) RouteMaintenance(ctx context.Context, request api.RouteMainten
 		op, err := object.Put(object.KeyEdge, &settings)
 		return store.Txn{If: []store.Cond{{Key: object.KeyEdge, Rev: settings.Rev}}, Then: []store.Op{op}}, err
 	})
+	// NotFound is planMaintenance's error for an unknown route, and not a failure of the store.
 	if errdefs.IsNotFound(err) {
 		return err
 	}
 	if err != nil {
 		return b.Quorum.Explain("change the maintenance of "+name, err)
 	}
+	// Wait briefly until the other hosts have the change.
 	return b.Quorum.Synced(ctx)
 }
 
@@ -57,6 +59,7 @@ func planMaintenance(before []string, routes []api.RouteStatus, name string, on 
 	after := slices.DeleteFunc(slices.Clone(before), func(route string) bool { return api.IsRouteWithin(route, name) })
 	isKnown := !on && len(after) < len(before) // its route may have been removed since
 	for _, route := range routes {
+		// Redirects lead to no service. Nor does a shadowed route, whose requests go to another service's equal route.
 		if route.Redirect != "" || route.Shadowed != "" || !api.IsRouteWithin(route.Name(), name) {
 			continue
 		}

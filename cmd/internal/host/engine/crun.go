@@ -18,8 +18,9 @@ import (
 	"github.com/minictl/minictl/runtime/container"
 )
 
-// adaptToImageForCrun handles two things in an image on which crun fails with a message that misleads. Reading the image costs a
-// mount, which a container is spared that has no mounts of its own and runs a program from the PATH.
+// adaptToImageForCrun handles two things in an image on which crun fails with a misleading message: a mount target that
+// is a dangling symlink, and a script with Windows line ends. Looking for them requires mounting the image, so it is
+// skipped for a container that has no mounts of its own and runs a program from the PATH.
 func (b *taskBuilder) adaptToImageForCrun(ctx context.Context, s *container.Spec, spec *specs.Spec) error {
 	var program string
 	if command := slices.Concat(s.Config.Entrypoint, s.Config.Cmd); len(command) > 0 {

@@ -23,7 +23,7 @@ type Lifecycle struct {
 	state      *state.DB
 	containers *inventory.Inventory
 	volumes    *volumes.Volumes
-	leases     *leases.Leases
+	leases     *leases.Leases // allocates the containers' IP addresses
 	names      *discovery.Names
 	endpoints  *endpoints.Endpoints
 	runtime    Runtime
@@ -36,8 +36,8 @@ type Lifecycle struct {
 	tasks   *taskBuilder
 
 	restored chan struct{}     // closed by StartAtBoot: nothing restarts automatically before
-	booting  []<-chan struct{} // the starts of StartAtBoot, which alone writes it
-	halting  atomic.Bool       // see Halt
+	booting  []<-chan struct{} // each is closed when a start at boot has been tried; only StartAtBoot writes it
+	halting  atomic.Bool       // the host is shutting down; see Halt
 }
 
 func newLifecycle(

@@ -11,7 +11,8 @@ import (
 	"github.com/minictl/minictl/netdriver/fastpath"
 )
 
-// describeFastPath adds a note that says where the fast path is active, if any host has it on.
+// describeFastPath adds a note that says where the fast path is active, if any host has it on. The fast path is an
+// optional way to forward overlay packets with BPF, which bypasses the kernel's bridge and VXLAN device.
 func describeFastPath(hosts []Host, add func(api.Finding)) {
 	var active []string
 	lacking := map[string][]string{} // hosts, by the reason
@@ -51,6 +52,7 @@ func whyNoFastPath(state *fastpath.State) string {
 	switch {
 	case state == nil:
 		return "the setting has not arrived, or minictl is too old"
+	// Nothing keeps the fast path off on this host, but it reaches only some of the hosts that share a network with it.
 	case state.Obstacle == "" && state.Active < state.Peers:
 		return fmt.Sprintf("those for %d of %d hosts, which lack the fast path or are behind a firewall, IPsec or another interface",
 			state.Peers-state.Active, state.Peers)

@@ -30,7 +30,7 @@ type Archive struct {
 // NewArchive returns the archive in a directory, which is created when it is first used.
 func NewArchive(dir string) *Archive { return &Archive{dir: dir} }
 
-// rings are an Archive's open files.
+// rings are an Archive's open files. Each is a ring buffer with one fixed-size slot per period.
 type rings struct{ minutes, halfHours ring }
 
 // use locks the archive, opens its files, and calls work with them.
@@ -70,6 +70,7 @@ func (a *Archive) erase() error {
 func (a *Archive) add(at minute, byHost map[string][]byte) error {
 	return a.use(func(r rings) error {
 		sum := frame{}
+		// recorded counts the slot's minutes in which an HTTP proxy has reported. The routes' means are divided by it.
 		var recorded uint64
 		addHost := func(s *sample) {
 			sum.of(s.subject).addHost(s)
@@ -102,6 +103,8 @@ func (a *Archive) add(at minute, byHost map[string][]byte) error {
 
 // forgetFuture empties the next minutes, which have samples if the clock was set back.
 func (a *Archive) forgetFuture(now minute) error {
+	// forgetFuture runs after each collection, so it must cover the minutes until the next. That interval grows with
+	// the cluster, from one minute for ten hosts to ten minutes for a hundred.
 	const longestInterval = 10
 	return a.use(func(r rings) (err error) {
 		for at := now + 1; at <= now+longestInterval; at++ {
@@ -128,7 +131,8 @@ func (r rings) thin(start minute) error {
 	return r.halfHours.write(start, recorded, sum)
 }
 
-// scan visits the slots that begin in a period, the oldest first.
+// scan visits the slots that begin in a period, the oldest first. Where a half-hour slot exists, it is visited in place
+// of its minutes.
 func (r rings) scan(from, to minute, visit func(slot)) {
 	for at := from; at < to; at++ {
 		if at%halfHour == 0 {

@@ -41,10 +41,12 @@ func (c *Collector) ClusterStats(ctx context.Context, req api.StatsRequest) (api
 	if err != nil {
 		return api.Stats{}, fmt.Errorf("read the stats: %w", err)
 	}
+	// A service that has been removed can still be queried while the archive has its samples.
 	if req.Service != "" && i < 0 && len(result.Subjects) == 0 {
 		return api.Stats{}, apierror.NotFound("no such service: %.80q; see minictl service ls", req.Service)
 	}
 
+	// A service's charts show the events of its own stack, and the events that belong to no stack.
 	for _, event := range c.events(ctx, func(name string) bool { return req.Service == "" || name == "" || name == stack }) {
 		startsBeforeEnd := event.Time.Before(cmp.Or(req.Until, time.Now()))
 		endsBeforeStart := cmp.Or(event.End, event.Time).Before(result.Since)
@@ -55,6 +57,7 @@ func (c *Collector) ClusterStats(ctx context.Context, req api.StatsRequest) (api
 	slices.SortStableFunc(result.Events, func(a, b api.StatsEvent) int { return a.Time.Compare(b.Time) })
 
 	for _, member := range c.Cluster.Members() {
+		// A witness is a manager that runs no containers, and is never asked for stats.
 		if !member.Witness && !member.Supports(node.FeatureStats) {
 			result.Warning = member.Name + " has an older minictl, and is missing from all sums: run minictl cluster upgrade."
 		}
@@ -62,8 +65,8 @@ func (c *Collector) ClusterStats(ctx context.Context, req api.StatsRequest) (api
 	return result, nil
 }
 
-// events returns the releases and problems of the wanted stacks. The web page shows events without a login, so their
-// texts must not include a container's output.
+// events returns the releases (deployed versions) and problems of the wanted stacks. The web page shows events without
+// a login, so their texts must not include a container's output.
 func (c *Collector) events(ctx context.Context, isWanted func(stack string) bool) (events []api.StatsEvent) {
 	stacks, _ := object.Stacks(ctx, c.Store, store.ReadLocal) // on error, the charts only lack the releases
 	for _, stack := range stacks {

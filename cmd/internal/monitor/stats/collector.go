@@ -44,6 +44,7 @@ type Collector struct {
 // Run collects until ctx ends.
 func (c *Collector) Run(ctx context.Context) {
 	for {
+		// Stretch lengthens the interval in a cluster of more than ten hosts, to limit the calls that each host gets.
 		interval := wait.Stretch(time.Minute, len(c.Cluster.Members())).Round(time.Minute)
 		if !wait.Sleep(ctx, time.Until(time.Now().Truncate(time.Minute).Add(interval+collectDelay))) {
 			return
@@ -57,6 +58,7 @@ func (c *Collector) Run(ctx context.Context) {
 // collect fetches the hosts' new frames, each with one minute's samples, and adds them to the archive.
 func (c *Collector) collect(ctx context.Context) error {
 	if c.Cluster.Self().IsWorker() {
+		// Only managers keep an archive, and this host may have been one.
 		return c.Archive.erase()
 	}
 
@@ -77,6 +79,7 @@ func (c *Collector) collect(ctx context.Context) error {
 		clockOffset := minute(time.Since(responses[i].Now).Round(time.Minute) / time.Minute)
 		for at, encoded := range responses[i].Frames {
 			at += clockOffset
+			// A host holds only its last minutesHeld minutes, so no other time is plausible.
 			if at > now || at < now-minutesHeld {
 				continue
 			}
@@ -93,6 +96,7 @@ func (c *Collector) collect(ctx context.Context) error {
 		}
 	}
 	c.next = next
+	// If this host's clock was set back, the coming minutes already have samples, which would block the new ones.
 	return c.Archive.forgetFuture(now)
 }
 
@@ -105,7 +109,7 @@ func (c *Collector) fetch(ctx context.Context, members []node.Member) []minutesR
 	responses := make([]minutesResponse, len(members))
 	var calls sync.WaitGroup
 	for i, member := range members {
-		if member.Alive() && !member.Witness {
+		if member.Alive() && !member.Witness { // a witness only votes, and runs no containers
 			calls.Go(func() { responses[i], _ = callMinutes.Do(ctx, c.Peers, member.ID, c.next[member.ID]) })
 		}
 	}
@@ -135,6 +139,7 @@ type workerClaims struct {
 
 func (w workerClaims) allow(worker node.ID, s subject) bool {
 	if s.kind == api.StatsRoute {
+		// anyRoute is an empty sample that only shows that the host's HTTP proxy has reported.
 		return s == anyRoute || w.routes[s.name]
 	}
 	return slices.Contains(w.services[worker], s.name)

@@ -10,6 +10,10 @@ import (
 	"github.com/minictl/minictl/cmd/internal/edge/traffic"
 )
 
+// A frame holds the measurements of one period, as one sample for each host, service and HTTP route. A sample has the
+// number of minutes that it covers, and a gauge for each metric. A route's sample also has a histogram of its response
+// times, which is made of buckets.
+
 // An encoded frame is its samples, one after the other. A sample consists of:
 //
 //	its kind, as an index of kinds; the length of its name; the name
@@ -51,6 +55,7 @@ func (f frame) encode(limit int) (encoded []byte) {
 	return encoded
 }
 
+// largestFirst sorts samples in place, by the peak of the gauge with the index position.
 func largestFirst(samples []*sample, position int) []*sample {
 	slices.SortFunc(samples, func(a, b *sample) int {
 		return cmp.Or(cmp.Compare(b.gauges[position].peak, a.gauges[position].peak), cmp.Compare(a.name, b.name))

@@ -9,6 +9,10 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 )
 
+// A subject is a host, a service or an HTTP route. The archive's files (rings) have a slot for each minute or half
+// hour. A slot holds a frame, which has one sample for each subject. The variables named recorded count the minutes in
+// which an HTTP proxy has reported. A route's means are taken over these minutes.
+
 const (
 	// maxSteps is about as many values as a chart has room for.
 	maxSteps = 360
@@ -61,6 +65,7 @@ func (r rings) summarize(p period, isWanted func(subject) bool) api.Stats {
 	r.scan(p.from, p.to, func(stored slot) {
 		recorded += stored.recorded
 		decode(stored.frame, func(s *sample) {
+			// anyRoute is no real route. Its empty sample only shows that a proxy has reported.
 			if s.subject == anyRoute || !isWanted(s.subject) {
 				return
 			}

@@ -38,9 +38,9 @@ type Reading struct {
 type Recorder struct {
 	mu       sync.Mutex
 	current  minute
-	readings int // in the current minute
-	sums     frame
-	finished map[minute][]byte
+	readings int               // in the current minute
+	sums     frame             // the current minute's samples: one for the host, each service and each route
+	finished map[minute][]byte // the encoded samples of past minutes
 
 	// The counters of the previous reading, or nil. The first reading only sets them, because proxies and containers
 	// outlive the daemon, so their counters need not start at zero.
@@ -177,6 +177,7 @@ func (r *Recorder) advance(now time.Time) {
 	r.current = minuteOf(now)
 	r.readings = 0
 	r.sums = frame{}
+	// Drop the minutes that are too old, and those that lie in the future because the clock was set back.
 	maps.DeleteFunc(r.finished, func(at minute, _ []byte) bool { return at < r.current-minutesHeld || at >= r.current })
 }
 

@@ -19,8 +19,8 @@ type ring struct {
 // slot is one period's encoded samples, as read from a ring.
 type slot struct {
 	start, end minute
-	recorded   uint64 // in how many of its minutes a proxy has answered
-	frame      []byte
+	recorded   uint64 // the number of its minutes in which an HTTP proxy has reported its request counters
+	frame      []byte // the encoded samples
 }
 
 // slotHeader precedes the frame, in little-endian order.

@@ -34,7 +34,8 @@ type subject struct {
 	name string
 }
 
-// anyRoute has an empty sample in each minute in which a proxy has answered. It tells routes without requests from a gap.
+// anyRoute is a placeholder that has an empty sample in each minute in which an HTTP proxy has reported its counters.
+// It distinguishes a minute without requests from a minute without measurements.
 var anyRoute = subject{kind: api.StatsRoute}
 
 // gauge is one metric over some minutes.
@@ -49,7 +50,7 @@ type sample struct {
 	minutes  uint64 // in which it was measured
 	gauges   [maxGauges]gauge
 	oomKills uint64
-	times    *traffic.Histogram // only for a route
+	times    *traffic.Histogram // the response times; only for a route
 	end      minute             // of the last of its minutes; only a query sets it
 }
 
@@ -71,6 +72,7 @@ func (s *sample) addHost(other *sample) {
 	s.addCounts(other)
 
 	if s.kind == api.StatsRoute {
+		// Percentiles cannot be added up, so they are computed again from the merged histogram.
 		s.gauges[median] = gauge{peak: s.percentile(median)}
 		s.gauges[p95] = gauge{peak: s.percentile(p95)}
 	}

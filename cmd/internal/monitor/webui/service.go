@@ -14,7 +14,7 @@ type servicePage struct {
 	Service  *service // nil if the cluster has none of that name
 	Findings []finding
 	Routes   []route
-	Releases []release // of its stack
+	Releases []release // the deployed versions of its stack, the newest first
 }
 
 // showService extracts one service's page from the content of the cluster's page. It returns nil for an empty name.
@@ -30,6 +30,7 @@ func showService(c content, name string) *servicePage {
 			page.Releases = st.History
 		}
 	}
+	// The cluster's page folds some routes and findings away, in the lists named Further. This page searches them too.
 	page.Routes = slices.DeleteFunc(slices.Concat(c.Routes.Listed, c.Routes.Further), func(r route) bool { return r.Service != name })
 
 	concerns := func(f api.Finding) bool { return f.Service == name }

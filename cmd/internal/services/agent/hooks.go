@@ -17,7 +17,9 @@ import (
 func (r *runner) runPostStart(ctx context.Context, t *object.Task, o observed) (hasRun bool) {
 	// An adopted container was already reported as running by an earlier daemon, so its hooks have finished.
 	isAdopted := r.startedAt.IsZero() && r.reported.State == swarm.TaskStateRunning
+	// r.why is the runner's reason for stopping the container, and empty while it has none.
 	keepsRunning := o.alive() && t.Wanted() && !t.Ended() && r.why == ""
+	// r.hookedStart is the container's start time for which the hooks have last run.
 	isDue := keepsRunning && !isAdopted && !o.started.Equal(r.hookedStart)
 	if !isDue || t.Options.Run == nil || len(t.Options.Run.PostStart) == 0 {
 		return false

@@ -12,7 +12,8 @@ import (
 // preparedGrace is how long an image from compose build or pull is kept for its deploy, even if disk space is short.
 const preparedGrace = time.Hour
 
-// expendable is an image that may be deleted for lack of space.
+// expendable is an image that may be deleted for lack of space. A release is a deployed version of a stack. It counts
+// as old if it is older than the stack's previous release.
 type expendable struct {
 	id         string
 	names      []image.Name
@@ -29,6 +30,7 @@ func findExpendable(names []image.Name, usage inuse.Usage, users func(imageID st
 		namesOf[name.ID] = append(namesOf[name.ID], name)
 	}
 
+	// A name is Managed if minictl made it for a service. Any other name is a user's own, and protects the image.
 	keepsImage := func(name image.Name) bool {
 		return !name.Managed || name.Prepared && now.Sub(name.Tagged) < preparedGrace
 	}

@@ -45,7 +45,7 @@ type reclaimed struct {
 	at         time.Time
 	buildCache bool
 	unused     int            // images
-	releases   map[string]int // by stack, the newest release that has lost an image
+	releases   map[string]int // by stack, the number of the newest release (deployed version) that has lost an image
 }
 
 // String lists what was deleted, in words.
@@ -73,6 +73,7 @@ func (c *Collector) RunReclaimer(ctx context.Context) {
 			last = time.Time{}
 			continue
 		}
+		// mayReclaim is set when an image may have become deletable since the last attempt.
 		if c.mayReclaim.Swap(false) || time.Since(last) > reclaimAgain {
 			c.reclaim(ctx, c.cfg.Disk.Threshold-margin)
 			last = time.Now()
@@ -127,7 +128,8 @@ func (c *Collector) reclaimBuildCache(ctx context.Context, goal int, done *recla
 		return nil
 	}
 
-	// BuildKit only estimates the freed space, and ignores inodes. If the first pass is not enough, delete all cache.
+	// BuildKit only estimates the freed space, and ignores inodes. The first pass aims one percent beyond the goal. If
+	// that is not enough, the second pass deletes all cache.
 	for _, freeBytes := range []uint64{disk.Usage().WantedBytes(goal - 1), 0} {
 		if !disk.Usage().IsShort(goal) {
 			return nil
@@ -165,6 +167,8 @@ func (c *Collector) reclaimImages(ctx context.Context, goal int, done *reclaimed
 	return errors.Join(errs...)
 }
 
+// loadExpendable returns the images that may be deleted, in the order of deletion. It returns none outside a cluster: a
+// host that has left its cluster may be about to restore a backup, which needs the images.
 func (c *Collector) loadExpendable(ctx context.Context) ([]expendable, error) {
 	names, err := c.cfg.Images.Names(ctx)
 	if err != nil || len(names) == 0 || !c.cfg.Cluster.Clustered() { // see updateTags

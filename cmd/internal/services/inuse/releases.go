@@ -7,8 +7,8 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// OldRelease names a release that is older than its stack's previous release. A host that is short of disk space may
-// delete the release's images.
+// OldRelease names a release (a deployed version of a stack) that is older than the stack's previous release. A host
+// that is short of disk space may delete the release's images.
 type OldRelease struct {
 	Stack  string `json:"stack"`
 	Number int    `json:"number"`
@@ -41,6 +41,7 @@ func (s *state) onlyOfOldReleases(names []image.Name) map[string]OldRelease {
 		return nil
 	}
 
+	// Work out which images would be needed if the old releases did not exist.
 	recent := *s
 	recent.releases = slices.DeleteFunc(slices.Clone(s.releases), func(r *object.Release) bool { return slices.Contains(s.oldReleases, r) })
 	stillNeeded := recent.needsByImageID(names)

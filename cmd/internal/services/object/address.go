@@ -35,7 +35,8 @@ func (k *KeptAddress) Key() string { return KeptAddressesOn(k.Network) + k.Addre
 func KeptAddressesOn(network string) string { return KeyKeptAddress + url.PathEscape(network) + "/" }
 
 // KeptAddresses returns the addresses below a key prefix. A damaged record is returned without an owner, with the
-// network and the address from its key.
+// network and the address from its key. If fresh is set, it reads from the leader rather than from this host's copy of
+// the store.
 func KeptAddresses(ctx context.Context, s store.Store, prefix string, fresh bool) ([]KeptAddress, error) {
 	pairs, _, err := s.Range(ctx, prefix, fresh)
 
@@ -52,5 +53,6 @@ func KeptAddresses(ctx context.Context, s store.Store, prefix string, fresh bool
 	return all, err
 }
 
-// HasOwnAddresses reports whether the task has fixed or kept addresses, which its predecessor may still hold.
+// HasOwnAddresses reports whether the task has addresses that the user has fixed, or kept addresses. The task that it
+// replaces may still hold them.
 func (t *Task) HasOwnAddresses() bool { return len(t.Options.Addresses)+len(t.Addresses) > 0 }

@@ -23,6 +23,7 @@ func (p *plan) findAwaited(tasks []*object.Task) {
 	}
 	for _, s := range p.services {
 		siblings := tasksOf[s.ID]
+		// Do not wait if the service is reached from outside, and has no serving replica left.
 		if p.hasVisitors(s) && !slices.ContainsFunc(siblings, p.serves) {
 			continue // an outage costs more than a needless replica
 		}
@@ -45,7 +46,8 @@ func (p *plan) serves(t *object.Task) bool {
 	return t.Serves() && p.nodes[t.Node].Status.State != swarm.NodeStateDown
 }
 
-// isReplaced reports whether a later task has taken t's place without waiting for t to end.
+// isReplaced reports whether a later task has taken t's slot without waiting for t to end. A task that names t in
+// Replaces does not count: it is part of an orderly handover from t, as in an update.
 func isReplaced(s *object.Service, t *object.Task, siblings []*object.Task) bool {
 	return slices.ContainsFunc(siblings, func(o *object.Task) bool {
 		return o.Wanted() && sameSlot(s, t, o) && object.Older(t, o) < 0 && o.Replaces != t.ID

@@ -12,6 +12,9 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
 
+// A plan has one step for each service of a stack, and a rollout carries the plan out. The rollout is responsible for
+// the services that it changes: if one of them fails, the rollout fails.
+
 // Several services may be the members of one replicated database; see volumebinding.OtherMembers. Such a database
 // tolerates the loss of one member. So a rollout stops one member at a time, and does not require an unchanged member
 // to become ready if it was down before.
@@ -43,6 +46,8 @@ func serviceWith(spec swarm.ServiceSpec) *object.Service {
 	return service
 }
 
+// planMember records how a step must take the other members of its database into account, and adds the explanation that
+// the user sees. IsMissingMember is set if the database is serving without the step's service.
 func (st *step) planMember(state *clusterState, others []string) {
 	if len(others) == 0 {
 		return
@@ -88,8 +93,9 @@ func (s *clusterState) isServing(name string) bool {
 	return service != nil && s.replicaCounts[service.ID].Running > 0
 }
 
-// awaitedMember returns the member that must be ready before a step may stop its own, or nil. beginning are the steps that are about to
-// begin. An unchanged member is waited for too, as it may be restarting, but only until it has failed.
+// awaitedMember returns the member that must be ready before the step p may stop its own service, or nil. The argument
+// beginning lists the steps that are about to begin. An unchanged member is waited for too, as it may be restarting,
+// but only until it has failed.
 func (r *rollout) awaitedMember(p *stepProgress, beginning []*stepProgress) *stepProgress {
 	for _, name := range p.TakesTurnsWith {
 		other := r.progressOf(name)

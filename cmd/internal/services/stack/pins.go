@@ -18,7 +18,8 @@ import (
 )
 
 // This file changes pins. A pin is the constraint that a deploy adds to keep a service on one host; see
-// volumebinding/pin.go. A stack's home is the host that has its devices, absolute paths and ports on one address.
+// volumebinding/pin.go. A stack's home is the host that stands in for compose's single machine. It runs the services
+// that need a device, a bind mount of an absolute path, or a port on a particular host address.
 
 // FollowData pins services to the hosts that their volumes were moved or restored to. It is the Run function of a leadership.Loop.
 func (s *Stacks) FollowData(ctx context.Context) error {
@@ -27,6 +28,7 @@ func (s *Stacks) FollowData(ctx context.Context) error {
 	defer watchers.Wait()
 	defer cancel()
 
+	// A binding is the store's record of which host has a replica's volume. A move or a restore changes it.
 	changed, err := s.watchPrefixes(ctx, &watchers, object.KeyBinding)
 	if err != nil {
 		return err
@@ -69,6 +71,7 @@ func (s *Stacks) pinToData(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
+// whyPinStays returns why a service cannot leave its host, or "" if its pin may be changed.
 func (s *Stacks) whyPinStays(ctx context.Context, service *object.Service) string {
 	return volumebinding.WhyPinStays(service, object.LocalRelease(ctx, s.store(), service.Spec.Labels[api.LabelStack]))
 }
@@ -83,7 +86,8 @@ func (s *Stacks) changePin(ctx context.Context, service *object.Service, to stri
 	return s.Services.ChangePin(ctx, service.ID, from, to)
 }
 
-// relocateHistory changes a service's pin in the kept releases, to which a rollback may return.
+// relocateHistory changes a service's pin in the stack's stored releases, which are the deployed versions that a
+// rollback may return to.
 func (s *Stacks) relocateHistory(ctx context.Context, stack, service string, move api.RelocationRequest) error {
 	for _, release := range object.LocalStack(ctx, s.store(), stack).Releases {
 		// Together, the releases might not fit into a transaction.
@@ -169,6 +173,7 @@ func (s *Stacks) StackRelocate(ctx context.Context, req api.RelocationRequest) (
 	return result, s.relocateHomes(ctx, req)
 }
 
+// relocateHomes moves the home of each stack from req.From to req.To, unless a service is still pinned to it.
 func (s *Stacks) relocateHomes(ctx context.Context, req api.RelocationRequest) error {
 	stacks, err := object.Stacks(ctx, s.store(), store.ReadLocal)
 	for _, stack := range stacks {

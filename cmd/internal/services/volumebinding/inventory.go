@@ -16,10 +16,10 @@ import (
 // StorageKind says where a mount's files are, which decides how they can be recovered after the loss of a host.
 type StorageKind int
 
-// The kinds of storage. The first four are volumes, which can have copies.
+// The kinds of storage. The first four are volumes, of which the cluster can take snapshots.
 const (
 	PlainVolume  StorageKind = iota
-	ProjectFiles             // a volume that stands for a relative mount
+	ProjectFiles             // a volume that replaces a compose file's relative bind mount, such as ./conf
 	Directory                // a volume that is a directory of its host
 	Disk                     // a volume that is a block device
 	FileServer               // a volume on NFS or the like, which outlasts the host
@@ -53,7 +53,7 @@ func (s Storage) AsOn(nodes []object.Node) Storage {
 	for _, n := range nodes {
 		switch instance, _ := n.Volume(s.Source); {
 		case s.Kind != PlainVolume:
-		case instance.Portable:
+		case instance.Portable: // the volume's data is not tied to that host
 			s.Kind = FileServer
 		case instance.HasDevice:
 			s.Kind = Disk
@@ -81,6 +81,7 @@ func storageOf(s *object.Service, m mount.Mount) (storage Storage, isLasting boo
 	switch {
 	case m.Type == mount.TypeBind:
 		storage.Kind = HostPath
+		// System paths that hold no data, or that mean the same on every host, need no preserving.
 		return storage, !container.Plumbing(m.Source) && !container.IsSameOnAllHosts(m.Source)
 	case m.Type != mount.TypeVolume || m.Source == "":
 		return storage, false

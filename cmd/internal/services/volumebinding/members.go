@@ -63,6 +63,7 @@ func groupOf(s *object.Service, all []*object.Service) string {
 
 // volumeNames returns the named volumes that a service writes to.
 func volumeNames(s *object.Service) (names []string) {
+	// Example builds the task that the service would have in slot 1.
 	for _, m := range Writable(Example(s, 1)) {
 		if m.Type == mount.TypeVolume {
 			names = append(names, m.Source)

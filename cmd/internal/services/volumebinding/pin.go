@@ -30,10 +30,11 @@ func PinnedHost(spec swarm.ServiceSpec) string {
 	return strings.TrimPrefix(placement.Constraints[0], pinPrefix)
 }
 
-// WhyPinStays returns why a service that is tied to one host cannot move, or "" if it can. release is the current
-// release of the service's stack.
+// WhyPinStays returns why a service that is tied to one host cannot move, or "" if it can. release is the currently
+// deployed version of the service's stack.
 func WhyPinStays(s *object.Service, release *object.Release) string {
 	recorded := release.Service(s.Spec.Name)
+	// Only a constraint that a deploy has added may change. HasGivenConstraints means that the user wrote it.
 	if recorded == nil || recorded.HasGivenConstraints || PinnedHost(recorded.Spec) == "" || PinnedHost(s.Spec) == "" {
 		return "its own constraints or its image suit no other host: change that"
 	}
@@ -63,6 +64,7 @@ func WithoutPin(ctx context.Context, st store.Store, s *object.Service) *object.
 
 // DataHosts returns the names of the hosts with the volumes that a service mounts.
 func (tb *Table) DataHosts(service string) (hosts []string) {
+	// Each b is a binding: the record of which host has one volume of a replica.
 	for _, b := range tb.All() {
 		host := cmp.Or(tb.members[b.Node].Name(), b.Host)
 		if b.Service == service && tb.mounted(b) && !slices.Contains(hosts, host) {

@@ -14,6 +14,10 @@ import (
 )
 
 // This file takes the snapshots for an off-site backup, so that the backup is as recent as its date says.
+//
+// Users know a snapshot as a copy. Its backup host is the host of the cluster that stores it. An instance is a volume
+// on one particular host, and a lineage identifies a volume through all its moves and restores. A snapshot is trusted
+// if the host that reports it can be believed, since a worker may lie.
 
 // maxProjectFilesSize limits the project files (relative mounts) that a backup copies for a replica by default, when
 // the user has not asked for copies.
@@ -66,11 +70,13 @@ func (c *Coordinator) refreshSnapshots(ctx context.Context) (map[lineage]refresh
 // isBackedUpUnscheduled reports whether a volume belongs in backups even without a schedule: it has a copy, or a project's files.
 func (v *view) isBackedUpUnscheduled(inst instance) bool {
 	copies := v.trustedSnapshotsOf(inst.lineage())
-	if v.isBound(inst) {
+	if v.isBound(inst) { // the instance holds the data of a replica of an existing service
 		return len(copies) > 0 || v.StorageOf(inst.Name).Kind == volumebinding.ProjectFiles
 	}
 
-	// Exclude an outdated generation of the volume, and a volume that a worker has falsely reported.
+	// No replica uses the volume, so its snapshots must show that this host has the current data. That excludes an
+	// outdated instance, and a volume that a worker has falsely reported. Only snapshots that such a worker cannot have
+	// tampered with count.
 	copies = xslices.Filter(copies, v.isOnChosenHost)
 	return len(copies) > 0 && v.findCurrentHost(copies[0]).ID == inst.node.ID
 }
@@ -83,8 +89,8 @@ func (v *view) planRefresh(inst instance) snapshotJob {
 	}
 
 	job, _ := v.planSnapshot(inst, &object.Schedule{})
-	job.keep = keepAll // the user's own copies stay
-	job.onlyNamed = true
+	job.keep = keepAll   // the user's own copies stay
+	job.onlyNamed = true // leave out the other volumes that the same containers write to
 	wanted := v.wantedSnapshotsOf(inst)
 	// Do not mix volumes that the user wants copied with mere project files, which have a size limit.
 	job.names = xslices.Filter(job.names, func(name string) bool {
@@ -101,13 +107,14 @@ func (v *view) planRefresh(inst instance) snapshotJob {
 	return job
 }
 
-// wantedSnapshotsOf returns the snapshots which show that a user wants a volume copied.
+// wantedSnapshotsOf returns the snapshots which show that a user wants a volume copied. These are all except the
+// snapshots of project files that a backup has taken unasked.
 func (v *view) wantedSnapshotsOf(inst instance) []object.Snapshot {
 	return xslices.Filter(v.trustedSnapshotsOf(inst.lineage()), func(snap object.Snapshot) bool { return snap.Reason != api.CopyProject })
 }
 
 // runWithFallback runs a snapshot job, and stores the snapshot on the volume's own host if the backup host is down or
-// fails. A local snapshot is good enough for a release or an off-site backup.
+// fails. A local snapshot is good enough for a deploy or an off-site backup.
 func (c *Coordinator) runWithFallback(ctx context.Context, v *view, job snapshotJob) (result snapshotResult, hostname string, err error) {
 	if !transfer.IsUp(job.backupHost) {
 		job.backupHost = job.source

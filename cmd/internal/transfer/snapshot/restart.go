@@ -12,6 +12,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/transfer"
 )
 
+// verdictTimeout bounds the wait for restarted services to become ready or to fail.
 const verdictTimeout = time.Minute
 
 // restart is the outcome of restarting a replica after its volumes changed. It runs if waiting and failure are empty.
@@ -49,6 +50,8 @@ func (s *session) judgeRestarts(ctx context.Context, v *view, replicas []object.
 
 	ctx, cancel := context.WithTimeout(ctx, verdictTimeout)
 	defer cancel()
+	// Await ignores the failures of earlierTasks. longestMonitor is how long the replicas must keep running to count as
+	// ready.
 	unready := s.cfg.Verdicts.Await(ctx, services, earlierTasks, v.longestMonitor(replicas))
 	for i := range all {
 		// Without a failed task, the service only lacks other replicas.

@@ -19,6 +19,10 @@ import (
 	"github.com/minictl/minictl/netdriver/ipam"
 )
 
+// Each host publishes a record for each of its containers' endpoints, with the addresses, names and ports. A worker
+// could lie in its records to attract other containers' traffic. So this file checks the records against the cluster's
+// store, which has the tasks and the leases. A lease says which host an IP address is allocated to.
+
 const noSuchTask = "it runs no such task of the service that it announces"
 
 const (
@@ -42,7 +46,7 @@ type verdict struct {
 
 // validation is one pass over a network's records. Managers and this host are trusted; other workers are not.
 type validation struct {
-	*facts
+	*facts                   // the networks, services, tasks and leases from the store
 	key     string           // of the network in the records
 	network *catalog.Network // nil: the store has none of that key
 
@@ -62,6 +66,7 @@ func (f *facts) validate(key string, self cluster.NodeID, all []cluster.Owned) (
 	isUntrusted := func(r cluster.Owned) bool { return r.Worker && r.Owner != self }
 
 	for _, r := range all {
+		// Awaited means that the record's host is down, but may only have stalled. Alive is still true then.
 		if !isUntrusted(r) && r.Alive && !r.Awaited {
 			v.trusted[r.ID], v.trusted[r.Container], v.shown[r.Address], v.shown[r.Address6] = true, true, true, true
 		}
@@ -111,6 +116,7 @@ func (v *validation) refuse(r cluster.Owned) (why string) {
 		return "the cluster has no such network"
 	case v.network.ClosedToWorkers() && attachment(v.taskOf(r), v.key) == nil:
 		return "the network is closed to workers' own containers"
+	// The edge network is only for the HTTP proxies, and the tasks that they route requests to.
 	case v.network.Edge && !routed(v.taskOf(r), v.key) && !v.hasProxy(r.Owner):
 		return "it has no proxy, and runs no such task with a route"
 	case r.Address.Is6() || r.Address6.Is4() || r.Address6.Is4In6() || r.Address6.Zone() != "":
@@ -128,7 +134,8 @@ func (v *validation) refuseAddress(r cluster.Owned, a netip.Addr) (why string) {
 		return fmt.Sprintf("%s is not an address for the network's containers", a)
 	}
 
-	// A service's names resolve to the address that it keeps, even while its replica is down and any host can lease it.
+	// keeper returns the service for whose replica the address is reserved. The service's names resolve to that address
+	// even while the replica is down and any host can lease it.
 	s, t := v.keeper(v.network, a), v.taskOf(r)
 	isEntitled := s == nil || t != nil && (t.Name == s.Spec.Name || slices.Contains(t.Options.Addresses[v.network.Name], a))
 	if !isEntitled {
@@ -137,7 +144,8 @@ func (v *validation) refuseAddress(r cluster.Owned, a netip.Addr) (why string) {
 
 	l := v.holder(v.key, a)
 	isLeasedToOwner := l != nil && l.Node == r.Owner
-	// After a takeover, a worker may have leases that the store has lost. It reclaims them when it is back.
+	// After minictl cluster recover, a worker may have leases that the store has lost. It reclaims them when it is
+	// back.
 	leaseMayBeLost := l == nil && v.recovering && !v.shown[a]
 	if isLeasedToOwner || leaseMayBeLost {
 		return ""
@@ -171,6 +179,7 @@ func (v *validation) refuseMAC(r cluster.Owned) (why string) {
 	// automatically.
 	derived := func(o *cluster.Owned) bool { return bytes.Equal(mac, ipam.MAC(cmp.Or(o.Address, o.Address6))) }
 	for _, o := range v.macs[string(mac)] {
+		// r wins only against another worker, and only if r's MAC is derived from r's address.
 		prevails := o.Worker && derived(&r) && (!derived(o) || r.Address6.Less(o.Address6))
 		if o.Owner != r.Owner && !prevails {
 			return fmt.Sprintf("an endpoint of another host has its MAC, %s", mac)

@@ -38,6 +38,7 @@ func planRules(services []directory.Service, endpoints []cluster.Record) *networ
 		}
 	}
 	for _, r := range endpoints {
+		// A replica's record has a Service only while the replica should get the service's connections.
 		if r.Service != nil {
 			rules.addBackend(r.Service.VIP, r)
 			rules.addBackend(r.Service.VIP6, r)
@@ -56,7 +57,8 @@ func (rules *networkRules) addBackend(address netip.Addr, r cluster.Record) {
 	}
 }
 
-// addVacantAddresses treats a replica's fixed or kept address as a virtual IP while no container has the address.
+// addVacantAddresses handles the addresses that are reserved for a replica across its containers. s.Own lists them by
+// place, which is the replica's slot number. While no container has such an address, it is treated as a virtual IP.
 // Connections are then refused, or go to a replacement that has lost its volume and therefore the address.
 func (rules *networkRules) addVacantAddresses(s directory.Service, replicas []cluster.Record, inUse map[netip.Addr]bool) {
 	for place, addresses := range s.Own {

@@ -1,6 +1,7 @@
-// Package departures tells this host's containers that a peer is gone, by aborting their TCP connections with it. A peer is gone once
-// it has ended or been replaced, or its host has been silent for the failover delay. The package goes by the endpoint records alone, so
-// it needs no leader. peers.go has the rules.
+// Package departures tells this host's containers that a peer, another container on one of their networks, is gone. It
+// does so by aborting their TCP connections with the peer. A peer is gone once it has ended or been replaced, or its
+// host has been silent for the cluster's failover delay. The package uses only the endpoint records, which each host
+// publishes about its own containers, so it needs no leader. peers.go has the rules.
 package departures
 
 import (
@@ -37,7 +38,7 @@ type Records interface {
 	CaughtUp(ctx context.Context) error
 }
 
-// Sockets is tcpabort.Kernel.
+// Sockets aborts TCP connections in a sandbox, a container's network namespace. tcpabort.Kernel implements it.
 type Sockets interface {
 	Abort(sandbox string, peers []tcpabort.Peer) ([]tcpabort.Connection, error)
 	Notify(sandbox string, aborted []tcpabort.Connection) error
@@ -121,7 +122,8 @@ func (w *Watcher) Run(ctx context.Context) {
 	}
 }
 
-// sandboxes returns the paths of the local sandboxes on each of the cluster's networks. The proxy sees to its own connections.
+// sandboxes returns the paths of the local sandboxes on each of the cluster's networks. It leaves out the edge network,
+// which connects the HTTP proxy to the replicas, because the proxy handles its own connections.
 func (w *Watcher) sandboxes() map[string][]string {
 	paths := map[string][]string{}
 	for _, c := range w.cfg.Containers.All() {
@@ -172,7 +174,7 @@ func (w *Watcher) observe(ctx context.Context) {
 	}
 }
 
-// act does what is due, and returns when more will be, or the zero time.
+// act performs the aborts and notifications that are due. It returns when the next is due, or the zero time.
 func (w *Watcher) act() (next time.Time) {
 	now := time.Now()
 	sandboxes := w.sandboxes()
@@ -181,6 +183,7 @@ func (w *Watcher) act() (next time.Time) {
 		if len(due) > 0 {
 			w.abort(sandboxes[networkID], due, now)
 		}
+		// Forget a peer once its connections are aborted (Gone) and it has no record any more (Deleted).
 		maps.DeleteFunc(all, func(_ string, p *peer) bool { return p.Gone && p.Deleted })
 
 		for _, p := range all {
@@ -197,10 +200,12 @@ func (w *Watcher) act() (next time.Time) {
 	return next
 }
 
+// abort aborts the connections of the sandboxes with the peers in due, and records the outcome in each peer.
 func (w *Watcher) abort(sandboxes []string, due []*peer, now time.Time) {
 	var gone []tcpabort.Peer
 	for _, p := range due {
 		if p.Deleted {
+			// A new container may get the address during the search. This time lets Abort spare its connections.
 			p.Vacant = now
 		}
 		gone = append(gone, p.Peer)
@@ -234,7 +239,7 @@ func (w *Watcher) notify(p *peer) {
 	p.noteNotified(time.Now())
 }
 
-// load reads the file of the last daemon, if there is a sound one.
+// load reads the file of the previous daemon. A missing or damaged file is ignored.
 func (w *Watcher) load() {
 	var networks map[string]peers
 	if text, err := os.ReadFile(w.cfg.File); err == nil && json.Unmarshal(text, &networks) == nil {
@@ -242,7 +247,7 @@ func (w *Watcher) load() {
 	}
 	for _, all := range w.networks {
 		for _, p := range all {
-			p.Awaited = false // the failure detector has started over
+			p.Awaited = false // forget that its host was seen down: the failure detector has started over
 		}
 	}
 }

@@ -49,11 +49,12 @@ type observation struct {
 	changed       time.Time // containers that are new in records started no earlier than this
 	failoverDelay time.Duration
 	isUp          map[cluster.NodeID]bool // the hosts whose daemons answer, and whose records are thus complete
-	virtual       func(cluster.Record) []netip.Addr
+	// virtual returns the service addresses that load balancing may translate to an endpoint's address.
+	virtual func(cluster.Record) []netip.Addr
 }
 
-// replicaOf returns "SERVICE_ID.PLACE" for a replica's endpoint, and otherwise "". A task and its replacement have the
-// same value.
+// replicaOf returns "SERVICE_ID.PLACE" for a replica's endpoint, and otherwise "". PLACE is the slot number, or the
+// node ID in a global service. A task and its replacement have the same value.
 func replicaOf(r cluster.Record) string {
 	if r.ServiceID() == "" {
 		return ""
@@ -61,11 +62,12 @@ func replicaOf(r cluster.Record) string {
 	return r.ServiceID() + "." + object.PlaceOf(r.Name)
 }
 
-// observe decides when each peer's connections are aborted.
+// observe decides when each peer's connections are aborted. A record is Awaited while its host is down and the failover
+// delay, the time that a stalled host gets to come back, has not passed. After that it is no longer Alive.
 func (ps peers) observe(o observation) {
 	records := map[string]cluster.Owned{}
 	holders := map[netip.Addr]cluster.Owned{}
-	isServed := map[string]bool{}
+	isServed := map[string]bool{} // by replicaOf: an endpoint on a live host takes the replica's connections
 	for _, r := range o.records {
 		records[r.ID] = r
 		if r.Alive && !r.Awaited {
@@ -107,6 +109,7 @@ func (ps peers) observe(o observation) {
 func (ps peers) add(r cluster.Owned, o observation) {
 	p := cmp.Or(ps[r.ID], &peer{})
 	ps[r.ID] = p
+	// The peer has returned after some of its connections were aborted here, and must be told about them.
 	if (p.Gone || p.Retries > 0) && len(p.Aborted) > 0 {
 		p.Notices = 0
 		p.NotifyAt = o.changed.Add(notifyPauses[0])

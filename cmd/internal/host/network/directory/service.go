@@ -17,6 +17,10 @@ import (
 	"github.com/minictl/minictl/dnsd"
 )
 
+// A replica can have addresses that outlast its containers. A fixed address is one that the user has chosen. A kept
+// address is one that the cluster has chosen, and reserves for the replica. dnsrr is Swarm's endpoint mode without a
+// virtual IP, in which a service's name resolves to its replicas.
+
 // Service is a service as it appears on one network.
 type Service struct {
 	ID    string
@@ -54,6 +58,7 @@ func newService(s *object.Service, attachment swarm.NetworkAttachmentConfig, n n
 	return out
 }
 
+// addOwnAddresses fills in Own and, for a Single service, Addrs. The fixed addresses belong to slot 1.
 func (s *Service) addOwnAddresses(kept []object.KeptAddress, fixed []netip.Addr) {
 	const first = "1"
 	s.Own = map[string][]netip.Addr{first: slices.Clone(fixed)}
@@ -89,7 +94,7 @@ func (s *Service) addComposeNames(service *object.Service) {
 	s.reverseName = s.Names[0]
 	first := slices.IndexFunc(s.Names, func(name string) bool { return hyphens.Replace(name) == hyphens.Replace(s.Names[0])+"-1" })
 	switch {
-	case service.Options.Name != "":
+	case service.Options.Name != "": // the service has chosen its container's name
 		s.reverseName = service.Options.Name
 	case first < 0:
 	case s.Single:
@@ -154,13 +159,14 @@ func (s Service) HostsOf(r cluster.Record) []dnsd.Host {
 		return hosts
 	}
 
-	// The record has the aliases of the replica's own release. If its host is down, aliases that other endpoints have
-	// taken over are missing.
+	// The record has the aliases that the replica was deployed with, which may differ from s.Names. If its host is
+	// down, aliases that other endpoints have taken over are missing.
 	names = slices.DeleteFunc(slices.Clone(r.Service.Names), isFirstReplicaName)
 	addrs := s.Addrs
 	if len(addrs) == 0 {
 		addrs = own
 	}
+	// OneWay entries get no PTR records.
 	return append(hosts,
 		dnsd.Host{Names: names, Addrs: addrs, OneWay: true},
 		dnsd.Host{Names: TaskNames(r.Service.Names), Addrs: own, OneWay: true})

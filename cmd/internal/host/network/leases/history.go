@@ -16,6 +16,11 @@ import (
 	"github.com/minictl/minictl/netdriver/ipam"
 )
 
+// A lease is the store's record of who has an IP address now. When a replica's lease ends, the address is recorded as
+// freed. A kept address is reserved for one replica across its containers, or is the virtual IP of a removed service.
+// The reservation is binding, which means that no other service may have the address, while the replica's service
+// exists. Otherwise it is only a preference.
+
 // Clients cache addresses: nginx until it is reloaded, and a Redis Cluster forever. So the store records former
 // holders. An address that a replica has freed is not reused soon. An address that is kept for a service or a replica
 // is reused only if no other is left.
@@ -31,7 +36,7 @@ const (
 
 // history holds the freed and the kept addresses of one network.
 type history struct {
-	freed   map[netip.Addr]store.Revision
+	freed   map[netip.Addr]store.Revision // the store's revision when the address was freed, which gives its age
 	kept    map[netip.Addr]object.KeptAddress
 	binding map[netip.Addr]bool // the kept addresses of replicas whose service exists
 }
@@ -51,6 +56,8 @@ func (l *Leases) readHistory(ctx context.Context, n *catalog.Network) history {
 	all, _ := object.KeptAddresses(ctx, st, object.KeptAddressesOn(n.Name), store.ReadLocal)
 	for _, kept := range all {
 		h.kept[kept.Address] = kept
+		// The reservation is not binding for a virtual IP, for an earlier network of the same name, or for a global
+		// service's replica whose host (kept.Global) has left the cluster.
 		if kept.ServiceID == "" || kept.NetworkID != n.ID || kept.Global != "" && !l.isMember(kept.Global) {
 			continue
 		}
@@ -83,6 +90,8 @@ func (h history) choose(pool ipam.Pool, used func(netip.Addr) bool) (netip.Addr,
 	}
 
 	unknown, err := pool.Lowest(func(a netip.Addr) bool { return used(a) || h.freed[a] != 0 || h.kept[a].Rev != 0 })
+	// Take an address without a history, unless there is none or maxFreed addresses are held back already. If there is
+	// no address to reuse either, err says that the pool is exhausted.
 	if err == nil && len(freed) < maxFreed || len(freed)+len(kept) == 0 {
 		return unknown, err
 	}
@@ -119,6 +128,7 @@ func (h history) keep(kept object.KeptAddress) []store.Op {
 // remember returns the writes that add an ended lease to the history. A replica's address is recorded as freed, and a
 // service's virtual IP as kept. Other containers' addresses are not recorded.
 func (l *Leases) remember(ctx context.Context, networkID string, a netip.Addr, ended lease) []store.Op {
+	// The field Service is set for a replica's lease. The method service reports the lease of a virtual IP.
 	if ended.Service == "" && !ended.service() || l.requireHistory() != nil {
 		return nil
 	}
@@ -126,7 +136,7 @@ func (l *Leases) remember(ctx context.Context, networkID string, a netip.Addr, e
 	all, _, _ := l.cfg.Networks.Global(ctx, store.ReadLocal)
 	n, err := catalog.Pick(all, networkID)
 	switch {
-	case err != nil || n.IPAM != "":
+	case err != nil || n.IPAM != "": // the network is gone, or a plugin assigns its addresses
 		return nil
 	case !ended.service():
 		return []store.Op{{Key: keyFreed + n.ID + "/" + a.String(), Value: []byte(ended.Service)}}
@@ -161,7 +171,7 @@ func (l *Leases) forgetNetwork(ctx context.Context, n *catalog.Network) ([]store
 	return ops, nil
 }
 
-// requireHistory fails while some host's release does not know the history's keys.
+// requireHistory fails while some host runs a version of minictl that does not know the history's keys.
 func (l *Leases) requireHistory() error {
 	return l.cfg.Cluster.Require(node.FeatureKeptAddresses, "keeping addresses")
 }

@@ -14,6 +14,10 @@ import (
 	"github.com/minictl/minictl/netdriver/ipam"
 )
 
+// A kept address is an IP address that the store reserves for one replica, so that each new container of the replica
+// gets the same address. While the service exists, the reservation is binding: no other service may have the address. A
+// fixed address is one that the user has chosen. A lease records who has an address at the moment.
+
 // Keep returns the addresses that a replica keeps on its task's overlays, by network ID. The first call chooses the
 // addresses, and prefers the task's current ones. The replica's containers then request them like fixed addresses.
 func (l *Leases) Keep(ctx context.Context, replica object.Replica, t *object.Task) (map[string][]netip.Addr, error) {
@@ -30,6 +34,7 @@ func (l *Leases) Keep(ctx context.Context, replica object.Replica, t *object.Tas
 		}
 
 		for _, pool := range ipam.Pools(n.Subnets) {
+			// A replica with a fixed address in this IP family needs no kept one.
 			if slices.ContainsFunc(t.Options.Addresses[n.Name], func(fixed netip.Addr) bool { return fixed.Is6() == pool.Is6() }) {
 				continue
 			}
@@ -47,12 +52,13 @@ func (l *Leases) Keep(ctx context.Context, replica object.Replica, t *object.Tas
 
 // planKeep fills in kept.Address, and returns the transaction that makes it binding, unless it is so already.
 func (l *Leases) planKeep(ctx context.Context, n *catalog.Network, pool ipam.Pool, t *object.Task, kept *object.KeptAddress) (store.Txn, error) {
-	// A host may be downgraded to a release without address history. Addresses that are already kept stay kept.
+	// New reservations need every host's minictl to support them. But a host may be downgraded later, and a network
+	// that already has binding reservations goes on using them.
 	if err := l.requireHistory(); err != nil && len(l.readHistory(ctx, n).binding) == 0 {
 		return store.Txn{}, err
 	}
 
-	held, err := l.committed(ctx, n.ID)
+	held, err := l.committed(ctx, n.ID) // the network's leases, read from the leader
 	if err != nil {
 		return store.Txn{}, err
 	}
@@ -60,6 +66,8 @@ func (l *Leases) planKeep(ctx context.Context, n *catalog.Network, pool ipam.Poo
 	fixed := l.fixed(ctx, n)
 
 	former, _ := past.addressOf(kept.Replica, pool)
+	// The address must be leased to a container of this service, or be unused: h.reserved is true without a lease, and
+	// for a host's spare addresses. It must not be fixed, or kept for another replica.
 	isAvailable := func(a netip.Addr) bool {
 		h := held[a]
 		isNamedAfter := strings.HasPrefix(h.Name, t.Name+".") || t.Called(h.Name) // a lease from before protocol 6 names no service
@@ -67,6 +75,7 @@ func (l *Leases) planKeep(ctx context.Context, n *catalog.Network, pool ipam.Poo
 		return pool.Assigns(a) && !fixed[a] && (isOwn || h.reserved()) && (a == former || !past.binding[a])
 	}
 
+	// Prefer the address that was kept before, then the task's current one, and only then choose a free one.
 	candidates := append([]netip.Addr{former}, reportedAddresses(t, n.ID)...)
 	if i := slices.IndexFunc(candidates, isAvailable); i >= 0 {
 		kept.Address = candidates[i]

@@ -49,7 +49,8 @@ type besideChecker interface {
 	CheckBeside(n netdriver.Network, others []netdriver.Network) error
 }
 
-// networksOf returns the networks of one driver, in the driver's form.
+// networksOf returns the networks of one driver, in the driver's form. It leaves out templates, which are records that
+// only describe the networks to be made from them, and have nothing in the kernel.
 func networksOf(all []*catalog.Network, driver string) []netdriver.Network {
 	var out []netdriver.Network
 	for _, n := range all {
@@ -96,6 +97,7 @@ func (l *Local) create(ctx context.Context, n *catalog.Network) error {
 			return err
 		}
 	}
+	// failpoint.Step returns nil unless a test injects a failure by that name.
 	if err := errors.Join(failpoint.Step("network-ensure"), d.Ensure(ctx, n.ForDriver())); err != nil {
 		removeErr := d.Remove(context.WithoutCancel(ctx), n.ForDriver())
 		return errors.Join(fmt.Errorf("create network %s: %w", n.Name, err), removeErr)
@@ -113,7 +115,7 @@ func gatewayless(n *catalog.Network) (v4, v6 bool) {
 	if !n.Internal {
 		return false, false
 	}
-	if n.OnWire() {
+	if n.OnWire() { // the containers are attached directly to the LAN of a host interface
 		return true, true
 	}
 

@@ -42,6 +42,8 @@ func (l *Lifecycle) obtain(want volume.Volume, user string) (e *entry, made bool
 		gone := e.gone
 		e.op.Unlock()
 		if !gone {
+			// For is the container that the volume was created for. If that container's creation fails, the volume is
+			// removed with it, unless For has been cleared.
 			if creator := e.record().For; creator != user {
 				l.clearCreator(e, creator) // somebody else wants it too
 			}
@@ -54,6 +56,7 @@ func (l *Lifecycle) obtain(want volume.Volume, user string) (e *entry, made bool
 // held.
 func (l *Lifecycle) make(e *entry) error {
 	e.found = l.local.Exists(e.Name)
+	// A volume can have a file system of its own. Reuse one of this name that has lost its record.
 	if err := l.fileSystems.adoptFileSystem(e); err != nil {
 		l.table.forget(e)
 		return err
@@ -94,7 +97,8 @@ func (l *Lifecycle) remove(e *entry) error {
 	})
 }
 
-// tidy removes a volume on the daemon's own accord, and so only if that loses nothing. e.op must be held.
+// tidy removes a volume without a user having asked for it. So it refuses a volume that is in use or holds data. e.op
+// must be held.
 func (l *Lifecycle) tidy(e *entry) error {
 	if len(l.table.usersOf(e)) > 0 || l.storage.holdsData(e.Name) {
 		return apierror.Conflict("volume %s is in use, or holds data", e.Name)
@@ -102,7 +106,7 @@ func (l *Lifecycle) tidy(e *entry) error {
 	return l.remove(e)
 }
 
-// unmake takes back what make did: of a directory that was there before, only the record. e.op must be held.
+// unmake undoes make. If the directory existed before make, only the record is deleted. e.op must be held.
 func (l *Lifecycle) unmake(e *entry) error {
 	if e.found {
 		return l.unrecord(e, func() error { return nil })
@@ -110,7 +114,8 @@ func (l *Lifecycle) unmake(e *entry) error {
 	return l.tidy(e)
 }
 
-// unrecord deletes the record of a volume that nothing uses, once first has succeeded. e.op must be held.
+// unrecord checks that nothing uses a volume, calls first, and deletes the volume's record if first succeeds. e.op must
+// be held.
 func (l *Lifecycle) unrecord(e *entry, first func() error) error {
 	if err := l.table.condemn(e); err != nil {
 		return err

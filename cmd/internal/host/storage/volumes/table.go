@@ -16,6 +16,10 @@ import (
 	"github.com/minictl/minictl/runtime/volume"
 )
 
+// A volume's users are the containers that refer to it. A borrower is an operation of the daemon itself, such as an
+// export, that has the volume mounted. A claim reserves a volume's name during a move between hosts or an import, so
+// that nothing else creates or removes a volume of that name.
+
 // table holds the volumes' records, users, mounts and claims. It stores the records, and publishes the events.
 type table struct {
 	events *eventlog.Feed
@@ -30,7 +34,7 @@ type table struct {
 type entry struct {
 	Name    string
 	stored  atomic.Pointer[volume.Volume] // see record and update
-	lookout lookout
+	lookout lookout                       // inspects the volume's disk, which may hang, and caches the result
 
 	op      sync.Mutex      // serializes create, fill, mount, unmount and remove
 	users   map[string]bool // containers that reference it
@@ -49,7 +53,7 @@ func newEntry(v volume.Volume) *entry {
 // record returns the volume's record, which must not be modified.
 func (e *entry) record() *volume.Volume { return e.stored.Load() }
 
-// essence returns the part of the record that goes with the data.
+// essence returns the fields of the record that accompany the data when the volume is moved or exported.
 func (e *entry) essence() volume.Volume {
 	r := e.record()
 	return volume.Volume{
@@ -158,6 +162,7 @@ func (t *table) findOrAdd(want volume.Volume, user string) (e *entry, added bool
 		return nil, false, c.refuse(want.Name)
 	}
 	if added = e == nil; added {
+		// Unused says that the daemon has not yet noted how to recognise the data on the volume's device.
 		want.Unused = want.Device() != ""
 		e = newEntry(want)
 		e.op.Lock() // cannot block: e is not shared yet
@@ -169,7 +174,8 @@ func (t *table) findOrAdd(want volume.Volume, user string) (e *entry, added bool
 	return e, added, nil
 }
 
-// putArrived adds or replaces the record of an installed volume, and ends its claim in the same step.
+// putArrived adds or replaces the record of a volume whose data has been received and put in place. It ends the claim
+// on the name in the same step.
 func (t *table) putArrived(r volume.Volume) (isNew bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -177,7 +183,7 @@ func (t *table) putArrived(r volume.Volume) (isNew bool) {
 	e := t.byName[r.Name]
 	if e != nil {
 		e.stored.Store(&r)
-		e.lookout.last.Store(nil) // the last look was at the replaced data
+		e.lookout.last.Store(nil) // the cached result describes the replaced data
 	} else {
 		t.byName[r.Name] = newEntry(r)
 	}
@@ -218,7 +224,7 @@ func (t *table) countExport(e *entry, n int) {
 	e.exports += n
 }
 
-// hasWritingBorrower reports whether the daemon itself has a volume mounted, other than for an export or a Reading.
+// hasWritingBorrower reports whether the daemon itself has a volume mounted, other than to export or copy it.
 func (t *table) hasWritingBorrower(e *entry) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -244,7 +250,7 @@ func (t *table) condemn(e *entry) error {
 		return inUse(e.Name, slices.Sorted(maps.Keys(e.users)))
 	case c != nil:
 		return c.refuse(e.Name)
-	case e.record().Handover.Move != "":
+	case e.record().Handover.Move != "": // the volume was moved, and its new host has not confirmed the move
 		return unresolved(e.record())
 	case len(e.mounted) > 0:
 		return apierror.Conflict("remove %s: volume is being exported or copied", e.Name)

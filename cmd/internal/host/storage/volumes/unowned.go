@@ -11,7 +11,9 @@ import (
 	"github.com/minictl/minictl/runtime/container"
 )
 
-// GiveUnowned gives a container's volumes with api.LabelUnowned to its user, unless they have got an owner before.
+// GiveUnowned makes a container's user the owner of the writable volumes that have api.LabelUnowned. Such a volume was
+// filled from a Mac or Windows, whose file owners mean nothing to a container. Its files belong to root until the first
+// container of another user mounts it.
 func (mt *Mounter) GiveUnowned(s *container.Spec, uid, gid int) error {
 	for _, m := range mountsOf(s) {
 		e := mt.table.find(m.Name)
@@ -25,7 +27,8 @@ func (mt *Mounter) GiveUnowned(s *container.Spec, uid, gid int) error {
 	return nil
 }
 
-// chownFromRoot gives away root's files in dir. dir itself comes last, so that an interrupted run is repeated, and a whole one is not.
+// chownFromRoot changes the owner of root's files in dir. It does nothing unless dir itself belongs to root. dir is
+// changed last, so that an interrupted run is repeated, and a completed run is not.
 func chownFromRoot(dir string, uid, gid int) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {

@@ -9,10 +9,11 @@ import (
 	"github.com/minictl/minictl/cmd/internal/transfer"
 )
 
-// CheckHosts asks the target hosts about the directories and addresses that a plan needs, and updates the plan. It
-// fails if a volume cannot be restored to its destination.
+// CheckHosts asks the target hosts about the directories and addresses that the plan for restoring a backup needs, and
+// updates the plan. It fails if a volume cannot be restored to its destination.
 func (s *Site) CheckHosts(ctx context.Context, p *Plan) error {
 	for _, saved := range p.copies {
+		// The successor is the host of this cluster that takes the role of a host in the backup.
 		target := p.hosts.successorOf(saved.Host)
 		for _, vol := range saved.Volumes {
 			if existing, _ := target.Volume(vol.Name); existing.ID == vol.ID || p.hasBegunServices {
@@ -39,12 +40,14 @@ func (s *Site) CheckHosts(ctx context.Context, p *Plan) error {
 // checkRequirements keeps a service stopped if no host has the files that it reads, or the address of its port.
 func (s *Site) checkRequirements(ctx context.Context, p *Plan, service *object.Service) error {
 	var required transfer.Requirements
+	// These are the sources of the read-only bind mounts that no restored volume provides.
 	_, required.BindSources = p.lostPaths(service)
 	for _, port := range service.Options.Ports {
 		if port.HasOwnAddress() {
 			required.Ports = append(required.Ports, port)
 		}
 	}
+	// p.present has the services that exist in the cluster already.
 	if service.Stopped() || p.present.Services[service.Spec.Name] != nil || len(required.BindSources)+len(required.Ports) == 0 {
 		return nil
 	}
