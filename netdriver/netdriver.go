@@ -97,15 +97,16 @@ type Endpoint struct {
 	Gateway    netip.Addr        // next hop of the IPv4 default route; invalid for none
 	Gateway6   netip.Addr        // the same for IPv6
 	Ports      []PortMapping     // honoured by drivers that publish ports
-	PortFamily Family            // the clients that reach Ports through this endpoint
+	PortFamily Family            // the IP family of the clients that reach Ports through this endpoint
 	Aliases    []string          // its names on the network, for drivers that pass them on
 	DNS        DNS               // the container's resolver settings, for the same drivers
 	Routes     []Route           // additional routes through the interface
 	Options    map[string]string // the user's driver options
 	Answers    []uint16          // if set, only inbound TCP connections to these ports work; honoured by overlays
-	Quiet      bool              // the caller advertises its addresses, so the driver must not
+	Quiet      bool              // the caller announces the addresses (gratuitous ARP), so the driver must not
 
-	// OutboundIPv6 says that Ports lead to Address, as if the endpoint had no Address6.
+	// OutboundIPv6 means that Address6 serves only outbound connections, as for an IPv4 network on an IPv6-only host.
+	// Ports then lead to Address, as if the endpoint had no Address6.
 	OutboundIPv6 bool
 
 	// Unchanged means that the endpoint was joined with the same settings before, perhaps by an earlier daemon. If its
@@ -172,7 +173,7 @@ type Decided struct {
 	Gateway, Gateway6 netip.Addr // invalid if the network offers no default route
 	DNS               DNS        // servers that know the network's names
 	Routes            []Route
-	NoGateway         bool // do not add a gateway endpoint to the sandbox
+	NoGateway         bool // do not also connect the sandbox to the bridge that supplies a default route
 }
 
 // Driver creates networks and endpoints of one type. Every call carries the whole desired state and is idempotent.
@@ -197,9 +198,9 @@ type Driver interface {
 type Peer struct {
 	Address netip.Addr
 	MAC     net.HardwareAddr
-	VTEP    netip.Addr // the other host's data-path address
+	VTEP    netip.Addr // the other host's VXLAN tunnel endpoint: its DataPath.Addr
 
-	EncryptedVTEP netip.Addr // replaces VTEP in a DataPath's Namespace
+	EncryptedVTEP netip.Addr // that host's address inside WireGuard; replaces VTEP if DataPath.Namespace is set
 }
 
 // PeerSetter is implemented by drivers whose networks span hosts.
@@ -230,7 +231,7 @@ type DataPath struct {
 	Port uint16 // UDP
 	MTU  int    // bytes, of the interface that holds Addr
 
-	// Namespace, if set, is the path of the network namespace that the packets leave from, in place of the host's. It has no
-	// way out but an encrypted one. Addr is unspecified then, because its routes choose the source.
+	// Namespace, if set, is the path of the network namespace that the packets leave from, in place of the host's. Its
+	// only link to other hosts is a WireGuard device. Addr is unspecified then, because its routes choose the source.
 	Namespace string
 }

@@ -21,7 +21,8 @@ type Tunnel struct {
 	VNI  uint32
 }
 
-// SetBarred drops the packets of some tunnels, although they come from members. It has an effect only together with SetMembers.
+// SetBarred drops the packets of some tunnels, although they come from hosts of the cluster. That keeps a worker out of
+// a network that it may not use. It has an effect only together with SetMembers.
 func (f *Firewall) SetBarred(ctx context.Context, tunnels []Tunnel) error {
 	err := f.change(ctx, "bar tunnels", func(sp *spec) error {
 		sp.barred = slices.Clone(tunnels)
@@ -44,6 +45,7 @@ func (f *Firewall) GuardTunnel(_ context.Context, namespace string, udpPort uint
 	defer f.mu.Unlock()
 
 	f.inside = inside{namespace: namespace, port: udpPort}
+	// Between Hold and Sync a restarted daemon is still rebuilding the spec, so an empty list may be incomplete.
 	if f.held && len(f.spec.barred) == 0 {
 		return nil // an earlier daemon's rules stay until Sync
 	}
@@ -56,13 +58,13 @@ type inside struct {
 	namespace string
 	port      uint16
 	written   []Tunnel // the tunnels that the table drops
-	ignored   string   // see Firewall.ignored
+	ignored   string   // a difference that remained after a rewrite, and so causes no further rewrite
 }
 
 // plan returns the table that bars tunnels in the namespace, or nil if there is to be none.
 func (in inside) plan(t *nftables.Table, tunnels []Tunnel) *layout {
 	var l layout
-	rules := l.barredRules(t, families[0], in.port, tunnels)
+	rules := l.barredRules(t, families[0], in.port, tunnels) // addresses inside WireGuard are always IPv4
 	if len(rules) == 0 {
 		return nil
 	}
@@ -87,7 +89,8 @@ func (in inside) differs() (string, error) {
 	return l.differs(c.Conn)
 }
 
-// RepairTunnel is Repair for the namespace that GuardTunnel has named.
+// RepairTunnel rewrites the table in GuardTunnel's namespace if another program has changed it. It returns a
+// description of the difference, or "".
 func (f *Firewall) RepairTunnel(context.Context) (diff string, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -120,7 +123,7 @@ func (f *Firewall) barInside() error {
 
 	t := &nftables.Table{Name: tableName, Family: nftables.TableFamilyINet}
 	c.AddTable(t)
-	c.DelTable(t)
+	c.DelTable(t) // added first, because deleting a missing table would fail the transaction
 
 	if l := f.inside.plan(t, f.spec.barred); l != nil {
 		c.AddTable(t)

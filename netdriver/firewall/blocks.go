@@ -22,7 +22,7 @@ type Block struct {
 	Owner  string // the program that manages the chain: firewalld, ufw, docker, iptables or nft
 
 	WireGuard bool // Port is WireGuard's
-	Web       bool // Port is a TCP port of the proxy for routes instead
+	Web       bool // Port is instead a TCP port of the reverse proxy that serves the cluster's HTTP routes
 }
 
 // String describes the problem and its fix.
@@ -71,7 +71,8 @@ func (b Block) Help() string {
 	return fmt.Sprintf("%[1]s -I %[3]s -i %[2]s -j ACCEPT && %[1]s -I %[3]s -o %[2]s -j ACCEPT", tables, b.Bridge, chain)
 }
 
-// helpPort returns a command that opens the port to all sources. Our own rules restrict that of tunnels to members.
+// helpPort returns a command that opens the port to all sources. Our own rules restrict the VXLAN port to the cluster's
+// hosts.
 func (b Block) helpPort(tables string) string {
 	proto := "udp"
 	if b.Web {
@@ -103,7 +104,8 @@ var tableFamilies = []tableFamily{
 	{"inet", nftables.TableFamilyINet, true, true},
 }
 
-// eachForeignTable calls fn for every table of another program that filters IP packets.
+// eachForeignTable calls fn for every table of another program that filters IP packets. ev simulates packets against
+// that table, and uplinkNames is the result of uplinks.
 func (f *Firewall) eachForeignTable(fn func(ev *evaluator, fam tableFamily, uplinkNames [2]string) error) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -132,7 +134,7 @@ func (f *Firewall) eachForeignTable(fn func(ev *evaluator, fam tableFamily, upli
 }
 
 // Blocks returns the foreign chains that drop outbound container traffic, traffic to published ports or tunnel traffic
-// from members. Rules of iptables-legacy are not visible to it.
+// from members, that is, from the cluster's hosts. Rules of iptables-legacy are not visible to it.
 func (f *Firewall) Blocks(context.Context) ([]Block, error) {
 	var out []Block
 	err := f.eachForeignTable(func(ev *evaluator, fam tableFamily, uplinkNames [2]string) error {
@@ -184,6 +186,7 @@ type passCheck struct {
 	block   Block
 }
 
+// passChecks returns a check for each bridge, for each port of ExpectWeb, and for the tunnel port. Callers hold mu.
 func (f *Firewall) passChecks(uplinkNames [2]string) []passCheck {
 	var out []passCheck
 	for _, b := range f.spec.sortedBridges() {
@@ -199,11 +202,11 @@ func (f *Firewall) passChecks(uplinkNames [2]string) []passCheck {
 		}
 	}
 
-	g, encrypted := f.spec.guard, f.wireGuard.port != 0
+	g, encrypted := f.spec.guard, f.wireGuard.port != 0 // g is the tunnel port and the hosts that send to it
 	if encrypted {
 		g = f.wireGuard
 	}
-	if len(g.members) < 2 {
+	if len(g.members) < 2 { // the list includes this host, so there is no other host
 		return out
 	}
 
@@ -252,7 +255,8 @@ func packetsOf(b Bridge, uplinkNames [2]string) []packet {
 }
 
 // blocks returns the first chain at the check's hook that drops its packets, or "". For a bridge one dropped packet is
-// enough. For tunnels all must be dropped, because the members include this host itself.
+// enough. For tunnels all must be dropped, because the members include this host itself, whose address the rules need
+// not allow.
 func (ev *evaluator) blocks(q passCheck) (string, error) {
 	for _, name := range slices.Sorted(maps.Keys(ev.chains)) {
 		ch := ev.chains[name]

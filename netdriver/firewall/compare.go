@@ -82,7 +82,9 @@ func normal(e expr.Any) expr.Any {
 	return e
 }
 
-// register returns the canonical number of an aliased register (nf_tables.h: NFT_REG_1 is NFT_REG32_00).
+// register returns the canonical number of an aliased register (nf_tables.h: NFT_REG_1 is NFT_REG32_00). The 4-byte
+// registers, numbered from word0, share their memory with the 16-byte registers, numbered from reg1. So every fourth
+// 4-byte register begins a 16-byte register.
 func register(r uint32) uint32 {
 	if r >= word0 && (r-word0)%4 == 0 {
 		return reg1 + (r-word0)/4

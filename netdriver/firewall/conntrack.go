@@ -29,11 +29,13 @@ func (f *Firewall) restore(ctx context.Context) error {
 // translation of its first packet. TCP entries stay, since those connections end on their own.
 func flushUntranslated(ctx context.Context, sp spec) error {
 	ports := slices.DeleteFunc(sp.activePorts(), func(p Port) bool { return p.Proto != "udp" })
-	var inside []netip.Prefix
+	var inside []netip.Prefix // the container subnets whose outbound packets are masqueraded
 	for _, f := range families {
 		inside = append(inside, masqueraded(f, sp.sortedBridges())...)
 	}
 
+	// With nil as the previous ports, all UDP ports of the routing mesh count as changed. The filter is nil if there
+	// are none.
 	staleMesh := staleMeshFlows(nil, sp.mesh.Ports, sp.mesh.Transit)
 
 	_, err := nl.DeleteFlows(ctx, func(f nl.Flow) bool {
@@ -57,6 +59,7 @@ func staleUDP(f nl.Flow, changed []Port) bool {
 		if err != nil || f.Orig.Dst.Port() != k.port || f.Orig.Dst.Addr().Is4() != k.is4 {
 			continue
 		}
+		// An invalid k.ip means that the port is published on all addresses of the host.
 		if (!k.ip.IsValid() || k.ip == f.Orig.Dst.Addr()) && !inTransit {
 			return true
 		}

@@ -61,7 +61,8 @@ func (k *kernel) passDocker(bridges []string) error {
 	return nil
 }
 
-// passChain creates or corrects our chain in docker's table. Without bridges it removes the chain.
+// passChain creates or corrects our chain in docker's table. Without bridges it removes the chain. user is DOCKER-USER,
+// and ours is nil if our chain does not exist yet.
 func passChain(c *nftables.Conn, user, ours *nftables.Chain, bridges []string) error {
 	others, err := foreignBridges(bridges)
 	if err != nil {
@@ -105,7 +106,8 @@ func passChain(c *nftables.Conn, user, ours *nftables.Chain, bridges []string) e
 }
 
 // passRules returns our chain's rules. They use only expressions that iptables can parse, because docker manages the
-// table with iptables.
+// table with iptables. The order matters: a packet from our bridges to one of the other bridges must return to docker's
+// rules before the last rules can accept it.
 func passRules(bridges, others []string) [][]expr.Any {
 	var out [][]expr.Any
 	for _, name := range bridges {
@@ -127,7 +129,8 @@ func jumpsTo(r *nftables.Rule, chain string) bool {
 	})
 }
 
-// foreignBridges returns the host's bridges that are neither ours nor an uplink. This finds docker's under any name.
+// foreignBridges returns the host's bridges that are neither ours nor the interface of a default route. This finds
+// docker's bridges under any name.
 func foreignBridges(ours []string) ([]string, error) {
 	uplinkNames, err := uplinks()
 	if err != nil {

@@ -14,7 +14,7 @@ const (
 	dropNonMember       dropReason = "non_member"       // to the VXLAN port from outside the cluster
 	dropContainerTunnel dropReason = "container_tunnel" // to the VXLAN port from a container
 	dropLoopback        dropReason = "loopback"         // from or to 127.0.0.0/8 on another interface
-	dropIsolation       dropReason = "isolation"        // across the edge of an internal or closed network, or to another's gateway
+	dropIsolation       dropReason = "isolation"        // into or out of a restricted network, or to another's gateway
 	dropUnpublished     dropReason = "unpublished"      // to a container port that is not published
 	dropInvalid         dropReason = "invalid_state"    // rejected by connection tracking
 )

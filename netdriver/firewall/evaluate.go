@@ -19,7 +19,7 @@ import (
 // packet models the first packet of a connection. Of a forwarded packet only the interfaces, family and conntrack state
 // are known. A packet to or from the host itself also has a port and a peer.
 type packet struct {
-	in, out string
+	in, out string // the names of the input and output interfaces
 	six     bool
 	dnat    bool // addressed to a published port
 
@@ -28,7 +28,8 @@ type packet struct {
 	tracked  bool       // seen by conntrack; our rules exempt tunnels
 	from, to netip.Addr // the peer, if port is set
 
-	// arbitrary means that no rule names the peer or the port, and that the packet stays within rate limits.
+	// arbitrary means that the packet stands for any client and any port, and serves to find the rule that denies by
+	// default. It is assumed that no rule names its peer or port, and that it stays within rate limits.
 	arbitrary bool
 }
 
@@ -44,9 +45,9 @@ const (
 	drops
 )
 
-// evaluator simulates packets against one foreign table. A rule that tests an unknown property of the packet is assumed
-// not to match. The exception is an accept rule for the host's own traffic, which is assumed to match to avoid false
-// alarms.
+// evaluator simulates packets against one table of another program, such as ufw. A rule that tests an unknown property
+// of the packet is assumed not to match. The exception is an accept rule for the host's own traffic, which is assumed
+// to match to avoid false alarms.
 type evaluator struct {
 	conn   *nftables.Conn
 	table  *nftables.Table
@@ -175,7 +176,8 @@ func (ev *evaluator) apply(r *nftables.Rule, p packet) (*expr.Verdict, error) {
 			if err != nil || v != nil {
 				return v, err
 			}
-			known := regs[e.SourceRegister] != nil && (found || p.port == 0 || !ranges) // a range may contain the key
+			// lookup finds only exact keys, so a port that it misses may still lie within one of the set's ranges.
+			known := regs[e.SourceRegister] != nil && (found || p.port == 0 || !ranges)
 			unsure = unsure || !known
 			fits = !known || found != e.Invert
 		case *expr.Match:
@@ -183,9 +185,12 @@ func (ev *evaluator) apply(r *nftables.Rule, p packet) (*expr.Verdict, error) {
 			unsure = unsure || !known
 			fits = !known || same
 		case *expr.Verdict:
+			// assumed says whether the rule counts as matching although it tests an unknown property.
 			assumed := p.port != 0 && e.Kind == expr.VerdictAccept
 			if p.arbitrary {
-				assumed = e.Kind == expr.VerdictReturn // a flood limiter returns all but the excess packets
+				// A rate-limiting chain has a return rule for packets within the limit, and drops the rest. Assume that
+				// the packet returns, so that this drop is not taken for the default denial.
+				assumed = e.Kind == expr.VerdictReturn
 			}
 			if unsure && !assumed {
 				return next, nil
@@ -198,7 +203,7 @@ func (ev *evaluator) apply(r *nftables.Rule, p packet) (*expr.Verdict, error) {
 				return rejectVerdict(unsure), nil
 			}
 		case *expr.Limit:
-			unsure = unsure || !p.arbitrary || e.Over
+			unsure = unsure || !p.arbitrary || e.Over // only an arbitrary packet is known to be within the limit
 		case *expr.Counter, *expr.Log:
 		default:
 			unsure = true
@@ -336,7 +341,7 @@ func (p packet) payload(e *expr.Payload) []byte {
 	var known []byte
 	switch {
 	case p.port == 0:
-	case e.Base == expr.PayloadBaseTransportHeader && e.Offset < 4:
+	case e.Base == expr.PayloadBaseTransportHeader && e.Offset < 4: // the header begins with the two ports
 		known = binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(nil, somePort), p.port)[e.Offset:]
 	case e.Base == expr.PayloadBaseNetworkHeader && e.Offset == protocol:
 		known = []byte{p.protocol()}

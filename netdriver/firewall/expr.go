@@ -113,9 +113,11 @@ func loadPort(reg uint32) expr.Any {
 	return &expr.Payload{DestRegister: reg, Base: expr.PayloadBaseTransportHeader, Offset: 2, Len: 2}
 }
 
-// keyAny loads protocol . destination port; keyAddr has the destination address between them.
+// keyAny loads the lookup key of a port that is published on all host addresses: the protocol and the destination port.
 func keyAny() []expr.Any { return []expr.Any{meta(expr.MetaKeyL4PROTO, reg1), loadPort(word0 + 1)} }
 
+// keyAddr loads the lookup key of a port on one address: the protocol, the destination address and the destination
+// port.
 func (f fam) keyAddr() []expr.Any {
 	return []expr.Any{meta(expr.MetaKeyL4PROTO, reg1), f.Load(f.Dst, word0+1), loadPort(word0 + 1 + f.AddrLen/4)}
 }
@@ -178,7 +180,7 @@ func noDNAT() []expr.Any { return noneOf(ctDNAT()) }
 // unconfirmed matches the first packet of a connection.
 func unconfirmed() []expr.Any { return noneOf(nft.CtBits(expr.CtKeySTATUS, ipsConfirmed)) }
 
-// noneOf negates a match built by nft.CtBits.
+// noneOf negates a match built by nft.CtBits, by replacing its final "is not 0" comparison with "is 0".
 func noneOf(bits []expr.Any) []expr.Any {
 	return append(bits[:len(bits)-1], equals(nft.Native(0)...))
 }

@@ -27,16 +27,16 @@ type Firewall struct {
 	log *slog.Logger
 
 	mu      sync.Mutex
-	kernel  kernel
-	spec    spec
-	inside  inside
+	kernel  kernel // the connection to nftables
+	spec    spec   // the desired state of the table
+	inside  inside // a second table, in the WireGuard device's network namespace; see GuardTunnel
 	held    bool   // between Hold and Sync
 	written bool   // this process has written or adopted the table
 	ignored string // a difference that remains after rewriting; see Repair
 
-	wireGuard guard      // the port that other programs' rules must let in instead of the guarded one; see Blocks
-	web       []uint16   // see ExpectWeb
-	openPorts []HostPort // see OpenHostFirewall
+	wireGuard guard      // WireGuard's port and peers, which Blocks checks instead of VXLAN's if the port is set
+	web       []uint16   // the reverse proxy's TCP ports, which Blocks checks too
+	openPorts []HostPort // the ports to open in the host's own firewall; see OpenHostFirewall
 }
 
 // New returns a Firewall with an empty spec. It binds to the network namespace in which it is first used. Rules left by
@@ -66,7 +66,7 @@ func (f *Firewall) Sync(ctx context.Context) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
-	if err := f.barInside(); err != nil {
+	if err := f.barInside(); err != nil { // writes the table in WireGuard's namespace
 		f.log.WarnContext(ctx, "the rules inside the tunnel stay as they were", "err", err)
 	}
 
@@ -83,9 +83,9 @@ func (f *Firewall) Sync(ctx context.Context) error {
 	return nil
 }
 
-// adopt reports whether the kernel's table already matches the spec. The quota rules enter the spec only with the first
-// conntrack sample, so those of an earlier daemon are accepted and added to the spec. A read error counts as a
-// mismatch: the write that follows reports it.
+// adopt reports whether the kernel's table already matches the spec. The quota rules, which limit each source's share
+// of the conntrack table, enter the spec only when EnforceQuotas first samples that table. So an earlier daemon's quota
+// rules are accepted and added to the spec. A read error counts as a mismatch: the write that follows reports it.
 func (f *Firewall) adopt() bool {
 	withQuota := f.spec.clone()
 	if _, capacity, err := conntrackUsage(); err == nil {
@@ -122,8 +122,9 @@ func (f *Firewall) RemoveBridge(ctx context.Context, iface string) error {
 	})
 }
 
-// SetPorts replaces all published ports of an owner. It returns errdefs.ErrAlreadyExists if another owner holds one of
-// them. It deletes the conntrack entries of changed UDP ports, so that a continuous flow moves to the new target.
+// SetPorts replaces all published ports of an owner, which is an endpoint's ID. It returns errdefs.ErrAlreadyExists if
+// another owner holds one of them. It deletes the conntrack entries of changed UDP ports, so that a continuous flow
+// moves to the new target.
 func (f *Firewall) SetPorts(ctx context.Context, owner string, ports []Port) error {
 	ports = slices.Clone(ports)
 	var before []Port
@@ -149,8 +150,9 @@ func (f *Firewall) SetPorts(ctx context.Context, owner string, ports []Port) err
 	return nil
 }
 
-// SetMembers restricts a UDP port to packets from members. VXLAN does not check the outer source address (RFC 7348
-// section 7), so otherwise any machine on the underlay could inject frames. A udpPort of 0 lifts the restriction.
+// SetMembers restricts a UDP port to packets from members, the addresses of the cluster's hosts. VXLAN does not check
+// the outer source address (RFC 7348 section 7), so otherwise any machine on the underlay could inject frames. A
+// udpPort of 0 lifts the restriction.
 func (f *Firewall) SetMembers(ctx context.Context, udpPort uint16, members []netip.Addr) error {
 	return f.change(ctx, fmt.Sprintf("guard UDP port %d", udpPort), func(sp *spec) error {
 		sp.guard = guard{}
@@ -182,6 +184,8 @@ func (f *Firewall) change(ctx context.Context, what string, edit func(*spec) err
 	return nil
 }
 
+// write writes the table for sp. The first time, and whenever a bridge is added or removed, it also updates our rules
+// in other programs' tables, which name the bridges. Callers hold mu.
 func (f *Firewall) write(ctx context.Context, sp spec) error {
 	if err := ctx.Err(); err != nil {
 		return err

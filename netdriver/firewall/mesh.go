@@ -18,11 +18,16 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// Marks route replies back to the neighbour that forwarded the connection. The bits of MeshMask say that a mark is ours, and
-// the others identify the neighbour.
+// This file holds the packet rules of the routing mesh, which makes a published port answer on every host. A host
+// without a container for the port forwards the connection to another host, a neighbour. It does so by DNAT to a
+// transit address, which no interface holds and which a route leads to that neighbour.
+
+// Netfilter marks (fwmark) route replies back to the neighbour that forwarded the connection. The bits of MeshMask say
+// that a mark is ours, and the others identify the neighbour.
 //
-// Other programs act on single bits of a packet's mark, so it avoids theirs: 0xffff0000 (Calico), 0xff0000 (Tailscale),
-// 0xc000 (Kubernetes) and 0x2000 (CNI's portmap). A connection's mark outlives the daemon, and must stay the same in all releases.
+// Other programs act on single bits of a packet's mark, so our packet marks avoid their bits: 0xffff0000 (Calico),
+// 0xff0000 (Tailscale), 0xc000 (Kubernetes) and 0x2000 (CNI's portmap). A connection's mark outlives the daemon, and
+// must stay the same in all versions of minictl.
 const (
 	MeshMarks       = 0x6d690000 // of connections
 	MeshPacketMarks = 0x00001000
@@ -38,7 +43,7 @@ type Mesh struct {
 	Interface  string // empty if there is no mesh
 	MTU        int    // bytes
 	Subnets    []netip.Prefix
-	Transit    []netip.Prefix // in whole bytes: the destinations that connections get on their way to a neighbour
+	Transit    []netip.Prefix // the ranges of the transit addresses; prefix lengths are multiples of 8
 	Neighbours []Neighbour
 	Ports      []MeshPort
 }
@@ -47,8 +52,9 @@ type Mesh struct {
 type Neighbour struct {
 	MAC  net.HardwareAddr
 	Mark uint32 // marks the connections that it forwards here; see MeshMarks
-	// Via lists the neighbour's addresses on the mesh, and Own its other addresses. It would drop a packet from one of
-	// its own addresses as spoofed, so its own connections are masqueraded when they are forwarded back to it.
+	// Via lists the neighbour's transit addresses, and Own the addresses that its own connections come from. It would
+	// drop a packet from one of its own addresses as spoofed, so its own connections are masqueraded when they are
+	// forwarded back to it.
 	Via, Own []netip.Addr
 }
 
@@ -161,12 +167,16 @@ func (s MeshPort) equal(o MeshPort) bool {
 
 // meshRules are the rules that the mesh adds to the chains shared by all bridges.
 type meshRules struct {
-	arriving, published    [][]expr.Any // before and after the host's other ports
-	forward, toHost, leave [][]expr.Any // at the start of their chains
+	// arriving translates connections from neighbours, before the host's other published ports are looked up. published
+	// translates connections from clients, after that lookup.
+	arriving, published [][]expr.Any
+	// These go at the start of the chains for forwarded packets, for packets to the host, and for source NAT.
+	forward, toHost, leave [][]expr.Any
 }
 
 // planMesh adds the mesh's own chains. The source MAC of a connection's first packet identifies the neighbour that
 // forwarded it. The neighbour's mark is saved on the connection and restored on its packets before they are routed.
+// nats holds the sets of IPv4 at index 0, and of IPv6 at index 1.
 //
 // Incoming packets are marked as early as possible, so that they pass other programs' reverse path filters (firewalld's
 // IPv6_rpfilter). VPNs overwrite marks at priority mangle, so the one that counts for routing is set after that.
@@ -186,6 +196,8 @@ func (l *layout) planMesh(t *nftables.Table, m Mesh, ifs interfaces, nats []nat)
 	l.prerouting(t,
 		rule(from, senderMark(hosts), []expr.Any{setMark(), meta(expr.MetaKeyMARK, reg1)}, setPacketMark())) // in two steps, for nft to list it
 
+	// This chain clears the early packet mark and saves the sender's mark on a new connection. It drops a new
+	// connection whose sender is not a known neighbour.
 	l.regular(t, "mesh_remember",
 		rule([]expr.Any{&expr.Immediate{Register: reg1, Data: nft.Native(0)}, setMark()}),
 		rule(ctState(expr.CtStateBitNEW), senderMark(hosts), []expr.Any{setConnectionMark()}, verdict(expr.VerdictReturn)),
@@ -210,12 +222,13 @@ func (l *layout) planMesh(t *nftables.Table, m Mesh, ifs interfaces, nats []nat)
 		rule(from, noDNAT(), drop()),
 		rule(from, to, drop()), // the neighbour does not know yet that the last local target is gone
 	)
+	// Only IPv6 neighbour discovery, which conntrack leaves untracked, may reach the host itself.
 	r.toHost = [][]expr.Any{rule(from, nats[1].icmp(), ctState(expr.CtStateBitUNTRACKED), accept()), rule(from, drop())}
 	r.leave = [][]expr.Any{rule(to, sourceIsLocal(), masquerade())}
 
 	taken := l.set(&nftables.Set{Table: t, Name: "mesh_taken", Concatenation: true,
 		KeyType: nftables.MustConcatSetType(nftables.TypeInetProto, nftables.TypeInetService)}, takenElements(m.Ports))
-	singles, ranges := meshSpans(m.Ports)
+	singles, ranges := meshSpans(m.Ports) // consecutive ports with the same targets form a range
 	fallbackPorts := outsideLongRanges(m.Ports, ranges)
 	slot := nftables.MustConcatSetType(nftables.TypeInetProto, nftables.TypeInetService, nftables.TypeMark)
 
@@ -233,11 +246,15 @@ func (l *layout) planMesh(t *nftables.Table, m Mesh, ifs interfaces, nats []nat)
 				KeyType: slot, DataType: n.AddrType}, slotElements(n.fam, ranges))))
 		}
 
-		// While a port's slots are reassigned, a packet can miss them all: see mustNotBeFlushed. A map without ranges has no such gap.
+		// The maps above choose a target by a random number, the slot. Some kernels do not update maps with ranges
+		// atomically, so a packet can miss all slots during a change: see mustNotBeFlushed. The fallback map has no
+		// ranges, and so no such gap.
 		fallbacks := l.set(&nftables.Set{Table: t, Name: "mesh_fallback" + n.Suffix, IsMap: true, Concatenation: true,
 			KeyType: taken.KeyType, DataType: targets.DataType}, fallbackElements(n.fam, fallbackPorts))
 		translate(keyAny(), n.dnat(fallbacks))
 
+		// Masquerade the sources that the neighbour could not reply to: its own addresses, and the private subnets of
+		// this host's containers.
 		own := l.set(&nftables.Set{Table: t, Name: "mesh_own" + n.Suffix, Concatenation: true,
 			KeyType: nftables.MustConcatSetType(n.AddrType, n.AddrType)}, ownElements(n.fam, m.Neighbours))
 		r.leave = append(r.leave,
@@ -368,7 +385,8 @@ func setConnectionMark() expr.Any {
 	return &expr.Ct{Key: expr.CtKeyMARK, SourceRegister: true, Register: reg1}
 }
 
-// setPacketMark marks the packet with the PacketMark of the value that was loaded.
+// setPacketMark marks the packet with the PacketMark of the value that was loaded. The XOR replaces the bits of
+// MeshMarks by the bits of MeshPacketMarks.
 func setPacketMark() []expr.Any {
 	all, flip := nft.Native(^uint32(0)), nft.Native(MeshMarks^MeshPacketMarks)
 	return []expr.Any{&expr.Bitwise{SourceRegister: reg1, DestRegister: reg1, Len: 4, Mask: all, Xor: flip}, setMark()}

@@ -6,8 +6,8 @@ import (
 )
 
 // meshSpan is one port of the routing mesh, or the range from Port to last. All ports of a range have the same target
-// addresses and keep their numbers. The kernel fills an interval map in quadratic time, so a range must not take an
-// element for each port.
+// addresses and are forwarded to the same port number at the target. The kernel fills an interval map in quadratic
+// time, so a range must not take an element for each port.
 type meshSpan struct {
 	MeshPort
 	last uint16
@@ -50,8 +50,9 @@ func (s meshSpan) value(t Target) []byte {
 	return slices.Concat(t.To.Addr().AsSlice(), padded(bePort(t.To.Port())))
 }
 
-// longRange is the size of the smallest range that gets no fallback. A fallback takes an element for each port. Shorter
-// ranges get one, because they may be the adjacent ports of several services.
+// longRange is the size of the smallest range that is left out of the fallback map, which gives a port a target while
+// the kernel updates the interval maps. The fallback map takes an element for each port. Shorter ranges are included,
+// because they may be the adjacent ports of several services.
 const longRange = 100
 
 // outsideLongRanges returns each port that is in no long range, as a span of its own.

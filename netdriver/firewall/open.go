@@ -34,7 +34,7 @@ type opening struct {
 	ports          []HostPort
 	bridges        []string
 	foreignBridges []string  // left to the host's firewall, as its policy may protect Docker's containers
-	uplinks        [2]string // the host's uplink interfaces for IPv4 and IPv6
+	uplinks        [2]string // the interfaces of the IPv4 and IPv6 default routes
 }
 
 func (o opening) wanted() bool { return len(o.ports) > 0 }
@@ -43,6 +43,7 @@ func (o opening) wanted() bool { return len(o.ports) > 0 }
 func (f *Firewall) syncForeignChains(bridges map[string]Bridge) {
 	f.syncDockerChain(bridges)
 
+	// Before this process's first write, an earlier daemon's rules may exist and have to be removed.
 	mayHaveLeftovers := !f.written
 	if len(f.openPorts) == 0 && !mayHaveLeftovers {
 		return

@@ -62,7 +62,8 @@ func legacyPrograms() (programs []string) {
 	return programs
 }
 
-// openLegacy applies an opening to the filter tables of iptables-legacy, each in one transaction.
+// openLegacy makes the filter tables of iptables-legacy accept the ports and bridges in o, with one transaction for
+// each table. An empty o removes our rules.
 func openLegacy(o opening) error {
 	var errs []error
 	for _, program := range legacyPrograms() {
@@ -94,6 +95,7 @@ func planLegacy(listing string, o opening) []string {
 	for _, name := range o.bridges {
 		forward = append(forward, "-o "+name+" -j ACCEPT")
 	}
+	// Packets to other programs' bridges return to the host's rules, before the last rules can accept them.
 	for _, name := range o.foreignBridges {
 		forward = append(forward, "-o "+name+" -j RETURN")
 	}
@@ -130,7 +132,8 @@ func parseLegacy(listing string) legacyTable {
 	return t
 }
 
-// plan returns the commands for one of our chains, and for the jump to it.
+// plan returns the commands for one of our chains, and for the jump to it. base is the built-in chain, ours is our
+// chain's name, and want is its rules. planJumps puts the jump just before the rules that deny by default.
 func (t legacyTable) plan(base, ours string, want []string, o opening) (commands []string) {
 	chains := map[string]foreignChain{}
 	for name, rules := range t.rules {
@@ -161,7 +164,7 @@ func (t legacyTable) plan(base, ours string, want []string, o opening) (commands
 // legacyJump returns the commands for a jumpPlan. Jumps are deleted by their text, since rule numbers may have changed.
 // If that deletes the wrong one of two identical jumps, the next check moves the remaining jump.
 func legacyJump(chain, ours string, p jumpPlan) (commands []string) {
-	number := p.before + 1
+	number := p.before + 1 // iptables numbers rules from 1
 	for _, i := range p.remove {
 		commands = append(commands, "-D "+chain+" -j "+ours)
 		if i < p.before {
@@ -204,7 +207,9 @@ func (t legacyTable) denies(target string, uplinkNames [2]string, visited map[st
 
 	for _, rule := range t.rules[target] {
 		next := generalTarget(rule, uplinkNames)
-		if next == "ACCEPT" || strings.HasSuffix(rule, "-j RETURN") { // a flood limiter returns all but the excess
+		// Any RETURN rule counts as matching, whatever its conditions. A rate-limiting chain returns the packets within
+		// the limit and drops only the rest, which is not a default denial.
+		if next == "ACCEPT" || strings.HasSuffix(rule, "-j RETURN") {
 			return false
 		}
 		if t.denies(next, uplinkNames, visited) {
@@ -220,7 +225,8 @@ const generalRule = `^(?:-i (\S+) |! -i lo )?(?:-p (?:tcp|udp) |-m \w+ |--(?:ct)
 
 var generalRulePattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(generalRule) })
 
-// generalTarget returns the target of a rule that applies to new connections from any client to any port, and otherwise "".
+// generalTarget returns the target of a rule that applies to new connections from any client to any port, and otherwise
+// "". The rule may name an input interface only if that is one of uplinkNames, the interfaces of the default routes.
 func generalTarget(rule string, uplinkNames [2]string) string {
 	groups := generalRulePattern().FindStringSubmatch(rule)
 	if groups == nil {

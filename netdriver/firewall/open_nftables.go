@@ -11,6 +11,10 @@ import (
 	"github.com/google/nftables/xt"
 )
 
+// This file opens the host's own firewall. It adds our chains of accept rules to that firewall's tables, and jumps to
+// them just before the default denial: the rule or policy that drops whatever no earlier rule has accepted. An
+// evaluator, which simulates packets against one table, finds that denial, and planJumps chooses the positions.
+
 // openNftables makes other programs' nftables tables, including the tables of iptables-nft, accept the traffic in o.
 func (k *kernel) openNftables(o opening) error {
 	var errs []error
@@ -87,10 +91,11 @@ func openTable(ev *evaluator, family tableFamily, o opening) error {
 	return nil
 }
 
-// arbitraryPackets returns packets that only a default denial drops, since no rule names their client, port or bridge. The packets
-// of a group differ only in their protocol.
+// arbitraryPackets returns packets that only a default denial drops, since no rule names their client, port or bridge.
+// The packets of a group differ only in their protocol. uplinkNames are the interfaces of the IPv4 and IPv6 default
+// routes.
 func arbitraryPackets(family tableFamily, uplinkNames [2]string) (toHost, forwarded [][]packet) {
-	const port, bridge = 48999, "minictl-any"
+	const port, bridge = 48999, "minictl-any" // any values that no rule is likely to name
 	for i, uplink := range uplinkNames {
 		six := i == 1
 		tableLacksFamily := (six && !family.six) || (!six && !family.four)

@@ -2,6 +2,9 @@ package firewall
 
 import "slices"
 
+// This file decides where the chains of the host's own firewall, called foreign here, jump to our chain of accept
+// rules. The jump belongs just before the default denial: the rules or the policy that drop all remaining packets.
+
 // ruleKind is what a foreign rule means for the position of our jump.
 type ruleKind int
 
@@ -32,7 +35,8 @@ type jumpPlan struct {
 	before int // the index to insert at; len(rules) appends
 }
 
-// planJumps plans the jumps to one of our chains, for all chains of a table. needed is false if no jump remains.
+// planJumps plans the jumps to one of our chains, for all chains of a table. If wanted is false, all our jumps are
+// removed. needed is false if no jump remains.
 //
 // If the default denial is in a subchain, the jump goes there, after that chain's specific rules. A subchain with
 // several callers gets no jump: rules that ban specific clients may lead there too.
@@ -47,10 +51,10 @@ func planJumps(chains map[string]foreignChain, wanted bool) (plans map[string]ju
 		if wanted && chain.hooked {
 			toOpen = append(toOpen, name)
 		}
-		plans[name] = moveJump(chain.rules, nowhere)
+		plans[name] = moveJump(chain.rules, nowhere) // remove our jumps, unless the next loop plans otherwise
 	}
 
-	for i := 0; i < len(toOpen); i++ {
+	for i := 0; i < len(toOpen); i++ { // toOpen grows as subchains are found
 		name := toOpen[i]
 		rules := slices.Clone(chains[name].rules)
 		for j, r := range rules {
@@ -58,7 +62,7 @@ func planJumps(chains map[string]foreignChain, wanted bool) (plans map[string]ju
 			_, isChain := chains[r.target]
 			if denies && isChain && callers[r.target] == 1 && !slices.Contains(toOpen, r.target) {
 				toOpen = append(toOpen, r.target)
-				rules[j].kind = specificRule
+				rules[j].kind = specificRule // the subchain gets the jump, so this rule needs none before it
 			}
 		}
 		plans[name] = moveJump(rules, defaultDenial(rules, chains[name].policyDrops))

@@ -46,7 +46,8 @@ func plan(sp spec) *layout {
 		ifs = l.interfaceSets(table, sp.sortedBridges())
 	}
 
-	// The guard's rules come first in the chains that both use, because the bridges' rules accept.
+	// The guard restricts the VXLAN port to the cluster's hosts. Its rules come first in the chains that it shares with
+	// the bridges' rules, which could otherwise accept a packet before the guard sees it.
 	if sp.guard.port != 0 {
 		l.planGuard(table, sp.guard, sp.barred, ifs.bridges)
 	}
@@ -72,6 +73,9 @@ func (l *layout) forward(t *nftables.Table, rules ...[]expr.Any) {
 
 // interfaces holds the sets of interface names that the rules look up.
 type interfaces struct {
+	// bridges holds all our bridges, and internal the bridges of internal networks. icc pairs a bridge with itself if
+	// its containers may reach each other. trusted pairs a host interface with a bridge whose published ports it may
+	// reach at the containers' own addresses.
 	bridges, internal, icc, trusted *nftables.Set
 
 	anyInternal bool // if false, forwarding skips the set internal: even an empty set costs a lookup
@@ -99,6 +103,8 @@ func (l *layout) planBridges(t *nftables.Table, sp spec, ifs interfaces) {
 		nats = append(nats, l.natSets(t, f, sp))
 	}
 
+	// The routing mesh and the per-source limits on conntrack entries add their own chains, and return the rules that
+	// belong in the chains below.
 	mesh := l.planMesh(t, sp.mesh, ifs, nats)
 	quotaFromBridge, quotaToBridge := l.planQuota(t, sp.quota, ifs.bridges)
 	l.prerouting(t, loopbackRules(ifs, nats[0])...)
@@ -106,7 +112,8 @@ func (l *layout) planBridges(t *nftables.Table, sp spec, ifs interfaces) {
 	l.regular(t, "to_ports", append(portRules(nats), mesh.published...)...)
 	toPorts := rule(local(), jump("to_ports"))
 
-	// A link-local client cannot be routed to a bridge. Its packets go to the socket that reserves the port.
+	// A link-local client cannot be routed to a bridge. Its packets go to the socket that the daemon holds to reserve
+	// the port.
 	linkLocal := rule(nats[1].onLinkOnly(), []expr.Any{meta(expr.MetaKeyIIFNAME, reg1), notIn(ifs.bridges)}, accept())
 	l.base(t, "publish", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, *nftables.ChainPriorityNATDest,
 		slices.Concat(quotaFromBridge, mesh.arriving, [][]expr.Any{linkLocal, toPorts})...)
@@ -253,8 +260,9 @@ func leaveRules(ifs interfaces, nats []nat) [][]expr.Any {
 	return rules
 }
 
-// planGuard restricts the tunnel port to members. Containers' packets to that port are dropped both at input and when
-// forwarded to a member, since masquerading would give them a member's address.
+// planGuard restricts the VXLAN port to members, the cluster's hosts, and drops the packets that barred lists by sender
+// and network. Containers' packets to that port are dropped both at input and when forwarded to a member, since
+// masquerading would give them a member's address.
 //
 // Tunnel traffic between members is untracked. Replies never use the reversed port pair, so tracking would add a
 // useless entry per inner connection and a lookup per packet.
@@ -454,7 +462,8 @@ func addressElements(f fam, addrs []netip.Addr) []nftables.SetElement {
 	return els
 }
 
-// reachElements pairs each bridge with the gateways that its containers may reach: its own and the shared ones.
+// reachElements pairs each bridge with the gateways that its containers may reach: its own and, unless it is internal,
+// the gateways of a Shared bridge (the default bridge).
 func reachElements(f fam, bridges []Bridge) []nftables.SetElement {
 	var els []nftables.SetElement
 	for _, from := range bridges {

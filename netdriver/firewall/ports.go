@@ -11,11 +11,12 @@ import (
 // portSets holds the elements of the four DNAT maps: single ports and ranges, on one host address or on all.
 type portSets struct{ byAddr, rangesByAddr, byPort, rangesByPort []nftables.SetElement }
 
-// portElements distributes ports over the maps. A run of any length takes one element.
+// portElements distributes ports over the maps. A range of consecutive ports (see run) takes only one element.
 func portElements(ports []Port) portSets {
 	var s portSets
 	for _, r := range runs(ports) {
 		k, err := r.Port.key()
+		// SetPorts has already rejected malformed ports.
 		if err != nil {
 			continue
 		}
@@ -84,6 +85,7 @@ func loopbackElements(ports []Port) []nftables.SetElement {
 	var private []Port
 	for _, p := range ports {
 		if p.HostIP.IsLoopback() {
+			// targetElements encodes Target, but this set needs the host's address and port.
 			p.Target = netip.AddrPortFrom(p.HostIP.Unmap(), p.HostPort)
 			private = append(private, p)
 		}

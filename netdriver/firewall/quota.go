@@ -127,10 +127,10 @@ func (f *Firewall) updateQuota(ctx context.Context, used, capacity int) (changed
 
 // census counts sampled connections by source.
 type census struct {
-	containers []netip.Prefix
-	gateways   []netip.Addr
-	seen       int
-	begun      map[netip.Addr]int
+	containers []netip.Prefix     // the bridges' subnets
+	gateways   []netip.Addr       // the host's addresses on the bridges
+	seen       int                // the size of the sample so far
+	begun      map[netip.Addr]int // the sampled connections that each source has opened
 }
 
 func newCensus(bridges []Bridge) *census {
@@ -149,7 +149,7 @@ func (c *census) count(b nl.Connection) (more bool) {
 		return slices.ContainsFunc(c.containers, func(p netip.Prefix) bool { return p.Contains(a) })
 	}
 	establishedTCP := b.Proto == unix.IPPROTO_TCP && b.Assured
-	charged := inside(b.From) || establishedTCP && inside(b.By)
+	charged := inside(b.From) || establishedTCP && inside(b.By) // From opened the connection, and By answers it
 	if charged && !slices.Contains(c.gateways, b.From) {
 		c.begun[b.From]++
 	}
@@ -161,7 +161,7 @@ func (c *census) count(b nl.Connection) (more bool) {
 func (c *census) over(used, free int) ([]netip.Addr, error) {
 	var out []netip.Addr
 	for a, n := range c.begun {
-		if n*used/c.seen > free {
+		if n*used/c.seen > free { // scales the count from the sample to the whole table
 			out = append(out, a)
 		}
 	}
@@ -192,6 +192,8 @@ func (l *layout) planQuota(t *nftables.Table, s quota, bridges *nftables.Set) (f
 	var rules [][]expr.Any
 	for _, f := range families {
 		spent := l.set(&nftables.Set{Table: t, Name: "spent" + f.Suffix, KeyType: f.AddrType}, addressElements(f, s.spent))
+		// pace holds a rate limiter for each source. A sixteenth of the table per second adds up to a little more than
+		// half the table in ten seconds, the shortest life of an entry.
 		pace := l.set(&nftables.Set{
 			Table:      t,
 			Name:       "pace" + f.Suffix,

@@ -19,10 +19,10 @@ type Wanted struct {
 
 // Refusal is another program's chain that drops cluster traffic to or from this host.
 type Refusal struct {
-	Owner                string // see Block.Owner
+	Owner                string // the program that manages the chain, such as ufw
 	Family, Table, Chain string
 	Wanted               Wanted
-	Out                  bool
+	Out                  bool         // the chain drops outgoing packets rather than incoming ones
 	Hosts                []netip.Addr // the affected peers
 }
 
@@ -51,7 +51,8 @@ func (f *Firewall) Refusals(_ context.Context, others []netip.Addr, wanted []Wan
 	return out, nil
 }
 
-// refuses returns the first chain that drops one port's packets, with the affected peers.
+// refuses returns the first chain that drops one port's packets, with the affected peers. uplinkNames are the
+// interfaces of the IPv4 and IPv6 default routes. four and six say which IP versions the evaluator's table sees.
 func (ev *evaluator) refuses(w Wanted, out bool, others []netip.Addr, uplinkNames [2]string, four, six bool) (Refusal, error) {
 	r := Refusal{Wanted: w, Out: out}
 	hook := *nftables.ChainHookInput

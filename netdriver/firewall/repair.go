@@ -22,17 +22,19 @@ func (f *Firewall) Repair(ctx context.Context) (diff string, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
-	if f.held || !f.written {
+	if f.held || !f.written { // the daemon is starting, and the spec may be incomplete
 		return "", nil
 	}
 
-	f.syncForeignChains(f.spec.bridges)
+	f.syncForeignChains(f.spec.bridges) // our rules in docker's tables and in the host's own firewall
 
 	// Our own writes also trigger Repair. Avoid listing the table then, which takes longer than writing it.
 	if f.kernel.untouched() {
 		return "", nil
 	}
 
+	// The generation is the kernel's count of nftables transactions. It is read before the comparison, so that a change
+	// during the comparison makes the next Repair compare again.
 	gen, l := f.kernel.generation(), plan(f.spec)
 	if diff, err = f.kernel.differs(l); err != nil {
 		return "", err
@@ -40,7 +42,7 @@ func (f *Firewall) Repair(ctx context.Context) (diff string, err error) {
 	if diff == "" {
 		f.ignored, f.kernel.verifiedGen, f.kernel.layout = "", gen, l
 	}
-	if diff == f.ignored {
+	if diff == f.ignored { // no difference, or one that rewriting did not remove
 		return "", nil
 	}
 
@@ -213,6 +215,7 @@ func Watch(ctx context.Context, changed func()) error {
 		return fmt.Errorf("watch nftables: %w", err)
 	}
 
+	// A deadline in the past interrupts a blocked Receive.
 	stop := context.AfterFunc(ctx, func() { _ = c.SetReadDeadline(time.Unix(1, 0)) })
 	defer stop()
 

@@ -62,14 +62,14 @@ type Port struct {
 // spec is the desired state of the table. It is immutable once written: the setters edit a clone.
 type spec struct {
 	bridges map[string]Bridge
-	ports   map[string][]Port // by owner
+	ports   map[string][]Port // by owner, which is an endpoint's ID
 	guard   guard
-	barred  []Tunnel
-	mesh    Mesh
-	quota   quota
+	barred  []Tunnel // VXLAN traffic that is dropped although a host of the cluster sends it
+	mesh    Mesh     // the ports that are published on every host
+	quota   quota    // the limit on each source's share of the conntrack table
 }
 
-// guard restricts the tunnel port to members. Port 0 disables it.
+// guard restricts the VXLAN port to members, the addresses of the cluster's hosts. Port 0 disables it.
 type guard struct {
 	port    uint16
 	members []netip.Addr

@@ -8,8 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// matches evaluates the xtables matches that ufw and docker use. same reports whether the packet matches, and is
-// meaningful only if known is true. The bits come from xt_conntrack.h.
+// matches evaluates the xtables matches (iptables -m) that ufw and docker use, for a simulated first packet of a
+// connection. A p.port of 0 means that the packet's protocol and ports are unknown. same reports whether the packet
+// matches, and is meaningful only if known is true. The bits come from xt_conntrack.h.
 func (p packet) matches(e *expr.Match) (same, known bool) {
 	switch m := e.Info.(type) {
 	case *xt.Comment:
@@ -38,12 +39,13 @@ func (p packet) matches(e *expr.Match) (same, known bool) {
 		return same, p.port != 0 && (!same || testsOnlyPorts)
 	case *xt.Unknown:
 		if e.Name == "limit" {
-			return true, p.arbitrary
+			return true, p.arbitrary // only a packet that stands for any client is assumed to be within the limit
 		}
 		if e.Name == "multiport" && e.Rev == 1 && p.port != 0 {
 			return amongPorts(p.port, *m)
 		}
 	case *xt.AddrTypeV1:
+		// A packet with a port counts as addressed to the host. Only a plain --dst-type is evaluated.
 		return m.Dest&(1<<unix.RTN_LOCAL) != 0, p.port != 0 && m.Source == 0 && m.Flags == 0
 	}
 	return false, false

@@ -9,7 +9,7 @@ import (
 
 // The partitions of a split cluster see the same addresses as free. Lowest allocates from the bottom of a subnet and
 // Highest from the top. The functions in this file start in between, at a position hashed from a seed, so that they are
-// unlikely to conflict with either or with another partition.
+// unlikely to conflict with either or with another partition. Each partition passes its own name as the seed.
 
 // Apart returns a free address from the last subnet that has one, preferring its middle half. It searches upward from
 // the seed's position, then downward. It returns errdefs.ErrResourceExhausted if no address is free.
@@ -30,14 +30,14 @@ func (p Pool) Apart(seed string, used func(netip.Addr) bool) (netip.Addr, error)
 }
 
 // BlocksApart prepends to blocks the range that normal allocation reaches last: the upper half of the last block,
-// starting at the seed's position.
+// starting at the seed's position. A Block is a range, Base, that is divided into subnets with the prefix length Size.
 func BlocksApart(blocks []Block, seed string) []Block {
 	if len(blocks) == 0 {
 		return blocks
 	}
 
 	last := blocks[len(blocks)-1]
-	if last.Base.Bits() >= last.Size {
+	if last.Base.Bits() >= last.Size { // the block is a single subnet, and cannot be halved
 		return append([]Block{last}, blocks...)
 	}
 
@@ -75,7 +75,7 @@ func within(p netip.Prefix, seed string) netip.Addr {
 	sum := sha256.Sum256([]byte("minictl apart " + seed))
 	a, last := p.Masked().Addr().AsSlice(), lastOf(p).AsSlice()
 	for i := range a {
-		a[i] |= sum[i] & (a[i] ^ last[i])
+		a[i] |= sum[i] & (a[i] ^ last[i]) // the first and the last address differ in exactly the host bits
 	}
 	return addrOf(a)
 }

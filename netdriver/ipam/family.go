@@ -88,7 +88,7 @@ func (p Pool) Holding(a netip.Addr) (netdriver.Subnet, bool) {
 
 // Check returns an error if a is outside the pool or reserved. See the function Check.
 func (p Pool) Check(a netip.Addr) error {
-	s, _ := p.Holding(a)
+	s, _ := p.Holding(a) // Check rejects every address for the zero Subnet
 	return Check(s, a)
 }
 
@@ -104,8 +104,8 @@ func (p Pool) Total() (total int) {
 	return total
 }
 
-// ReserveSize returns how many addresses to preallocate for each host. All reserves together take at most a quarter of
-// the pool. A single host needs none.
+// ReserveSize returns how many addresses to preallocate for each host's future containers. The preallocated addresses
+// of all hosts together take at most a quarter of the pool. A single host needs none.
 func (p Pool) ReserveSize(hosts int) int {
 	if hosts < 2 {
 		return 0

@@ -69,7 +69,7 @@ func Usage(s netdriver.Subnet, used int) (total, free int) {
 	if !pool.IsValid() || host < 0 {
 		return 0, 0
 	}
-	if host >= 62 {
+	if host >= 62 { // with this many host bits, the count nears or exceeds the range of an int
 		return math.MaxInt, math.MaxInt
 	}
 

@@ -103,6 +103,7 @@ func NextPool(blocks []Block, taken, routes []netip.Prefix) (netip.Prefix, error
 		for _, b := range blocks {
 			obstacles := slices.Clone(taken)
 			for _, r := range routes {
+				// This round ignores routes with a prefix length of up to wide, if they are wider than a subnet.
 				if r.Bits() > min(wide, b.Size-1) {
 					obstacles = append(obstacles, r)
 				}
@@ -117,8 +118,8 @@ func NextPool(blocks []Block, taken, routes []netip.Prefix) (netip.Prefix, error
 		"all predefined address pools have been fully subnetted: give the network a range of its own with --subnet")
 }
 
-// NextPoolAvoiding is like NextPool, but also tries to avoid the ranges that are only presumed to be in use. Avoiding
-// the routes takes precedence over avoiding the presumed ranges.
+// NextPoolAvoiding is like NextPool, but also tries to avoid the ranges that are only presumed to be in use, such as a
+// cloud provider's private network. Avoiding the routes takes precedence over avoiding the presumed ranges.
 func NextPoolAvoiding(blocks []Block, taken, routes, presumed []netip.Prefix) (netip.Prefix, error) {
 	first, err := NextPool(blocks, taken, routes)
 	if err != nil {

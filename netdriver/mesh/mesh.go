@@ -1,15 +1,16 @@
 // Package mesh implements the routing mesh: a published port answers on every host, wherever its containers run, and
 // the containers see the client's address.
 //
-// The hosts are endpoints of the ingress network. A host without a container for a port forwards the connection over
-// that network to a host that has one, keeping the source address. That host translates it to a container and marks the
-// connection with its sender. Policy routing on the mark returns the replies to the first host, which undoes its own
-// translation.
+// The hosts are endpoints of the ingress network, an overlay network for this purpose. A host without a container for a
+// port forwards the connection over that network to a host that has one, keeping the source address. That host
+// translates it to a container and marks the connection with its sender. Policy routing on the mark returns the replies
+// to the first host, which undoes its own translation.
 //
 //	client ─▶ host A ─ DNAT to B's transit address ─▶ ingress ─▶ host B ─ DNAT ─▶ container
 //	client ◀─ host A ◀─ ingress ◀─ routing table of A's mark ◀── host B ◀────────────┘
 //
-// This package plans the mesh and writes its routes. The packet rules are in netdriver/firewall/mesh.go.
+// A transit address is held by no interface: a route leads it to the receiving host. This package plans the mesh and
+// writes its routes. The packet rules are in netdriver/firewall/mesh.go.
 package mesh
 
 import (
@@ -40,13 +41,13 @@ type Mesh struct {
 	mu      sync.Mutex
 	spec    *Spec    // nil before Set and after Clear
 	written *routing // the routing written for spec; nil if it must be read from the kernel
-	home    *os.File
+	home    *os.File // the host's network namespace, kept open for the path that Sandbox returns
 }
 
 // routing is the mesh's part of the kernel's routes and routing rules.
 type routing struct {
 	link     int // the interface's index
-	priority int // see priorityAmong
+	priority int // of our routing rules, chosen to precede other programs' rules
 	routes   []nl.GatewayRoute
 	rules    []nl.Rule
 }
@@ -153,7 +154,7 @@ func (m *Mesh) apply(ctx context.Context, spec Spec, have *routing) (changed int
 		}
 	}
 
-	p := derive(spec)
+	p := derive(spec) // the desired routes and packet rules
 	want := &routing{link: have.link, priority: have.priority, routes: p.routes, rules: p.rules(have.priority)}
 
 	newRoutes, oldRoutes := diff(want.routes, have.routes)
@@ -175,12 +176,15 @@ func (m *Mesh) apply(ctx context.Context, spec Spec, have *routing) (changed int
 	}
 
 	var errs []error
-	slices.Reverse(oldRules) // the neighbours' rules go before the exceptions to them
+	// Delete in reverse, so that a rule that routes by a host's mark never exists without the earlier rules that exempt
+	// packets from it.
+	slices.Reverse(oldRules)
 	for _, r := range oldRules {
 		errs = append(errs, c.DeleteRule(r))
 	}
 
 	for _, route := range oldRoutes {
+		// SetGatewayRoute has already overwritten an old route with the same destination and table as a new one.
 		replaces := func(n nl.GatewayRoute) bool { return n.To == route.To && n.Table == route.Table }
 		if !slices.ContainsFunc(p.routes, replaces) {
 			errs = append(errs, c.DeleteGatewayRoute(have.link, route))
@@ -190,6 +194,7 @@ func (m *Mesh) apply(ctx context.Context, spec Spec, have *routing) (changed int
 	if err = errors.Join(errs...); err == nil {
 		m.written = want
 	}
+	// damage counts the missing and extra rules, but not the rules whose priority alone has changed.
 	return len(newRoutes) + len(oldRoutes) + damage(want.rules, have.rules), err
 }
 
@@ -201,7 +206,7 @@ func prepare(c *nl.Conn, spec Spec) (*routing, error) {
 	}
 
 	have := &routing{priority: priorityAmong(rules)}
-	have.rules = slices.DeleteFunc(rules, foreign)
+	have.rules = slices.DeleteFunc(rules, foreign) // leaves out other programs' rules
 	if len(spec.Self.Addresses) == 0 {
 		return have, nil
 	}

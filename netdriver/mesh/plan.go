@@ -48,7 +48,9 @@ type plan struct {
 	mesh   firewall.Mesh
 }
 
-// derive computes the plan. It skips a host whose number collides with an earlier one's.
+// derive computes the plan. Each other host gets two routes per family. One leads its transit address (see transitAddr)
+// to it. The other is a default route for replies, in a table whose ID is the netfilter mark of the connections that
+// the host forwards here. derive skips a host whose number (see Spec.number) collides with an earlier host's.
 func derive(spec Spec) plan {
 	p := plan{mesh: firewall.Mesh{Interface: spec.Interface, MTU: spec.MTU, Subnets: spec.Subnets, Transit: spec.transit()}}
 	self, seen := spec.number(spec.Self), map[uint16]bool{}
@@ -116,7 +118,7 @@ func targets(p Port, transit map[netip.Addr][]netip.Addr) []firewall.Target {
 	return out
 }
 
-// maxHosts is the number of distinct host numbers.
+// maxHosts is the number of distinct host numbers. A mark and an IPv4 transit address have 12 bits for a host's number.
 const maxHosts = 1 << 12
 
 // number returns the offset of the host's address in the first subnet that contains one. It depends only on the
@@ -126,7 +128,7 @@ func (spec Spec) number(h Host) uint16 {
 		for _, a := range h.Addresses {
 			if s.Contains(a) {
 				last, first := a.AsSlice(), s.Masked().Addr().AsSlice()
-				n := len(last) - 2
+				n := len(last) - 2 // the last two bytes suffice for a 12-bit result
 				return (binary.BigEndian.Uint16(last[n:]) - binary.BigEndian.Uint16(first[n:])) % maxHosts
 			}
 		}
@@ -158,6 +160,7 @@ func transitAddr(to netip.Addr, from, host uint16) netip.Addr {
 	if to.Is4() {
 		return netip.AddrFrom4([4]byte{TransitRange.Addr().As4()[0], byte(from >> 4), byte(from<<4) | byte(host>>8), byte(host)})
 	}
+	// An IPv6 transit address is the receiver's /64, a fixed tag ("mi" in ASCII, and two zeros) and the two numbers.
 	b := to.As16()
 	copy(b[8:], []byte{0x6d, 0x69, 0, 0, byte(from >> 8), byte(from), byte(host >> 8), byte(host)})
 	return netip.AddrFrom16(b)

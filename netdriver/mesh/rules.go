@@ -7,6 +7,10 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
+// A neighbour is another host of the routing mesh. The firewall marks the packets of the connections that a neighbour
+// forwards here. The policy routing rules (ip-rule(8)) in this file select that neighbour's routing table by the mark,
+// so that replies return through the neighbour. The table's ID equals the connection's mark.
+
 const (
 	// usualPriority is the priority of the neighbours' routing rules, unless another program's rules come earlier.
 	usualPriority = 4789
@@ -31,7 +35,7 @@ func priorityAmong(rules []nl.Rule) int {
 func (p plan) rules(priority int) []nl.Rule {
 	var first, neighbours []nl.Rule
 	for _, route := range p.routes {
-		if route.Table == 0 {
+		if route.Table == 0 { // the main table
 			continue
 		}
 
@@ -46,12 +50,14 @@ func (p plan) rules(priority int) []nl.Rule {
 		}
 	}
 
-	// Tailscale's exit node takes everything but the subnets of the host's interfaces.
+	// Connections that this host forwards have destinations in TransitRange, and must use the main table. With an exit
+	// node, Tailscale's rules would capture them, like everything outside the subnets of the host's interfaces.
 	first = append(first, nl.Rule{Priority: priority - 1, To: TransitRange})
 	return append(first, neighbours...)
 }
 
-// foreign reports whether a rule is another program's. Earlier releases used other packet marks, but the same tables.
+// foreign reports whether a rule is another program's. A neighbour's rule is recognized by its table, because earlier
+// versions of minictl used other packet marks, but the same tables.
 func foreign(r nl.Rule) bool {
 	if r.Table != 0 {
 		return r.Table&firewall.MeshMask != firewall.MeshMarks
@@ -59,7 +65,7 @@ func foreign(r nl.Rule) bool {
 	return r.To != TransitRange && (r.Mark != firewall.MeshPacketMarks || r.Mask != firewall.MeshMask)
 }
 
-// damage returns how many rules are missing or superfluous. A rule that only has to move is neither.
+// damage returns how many rules are missing or superfluous. A rule that differs only in its priority is neither.
 func damage(want, have []nl.Rule) int {
 	anywhere := func(rules []nl.Rule) (out []nl.Rule) {
 		for _, r := range rules {

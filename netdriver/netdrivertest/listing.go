@@ -135,7 +135,7 @@ func (l linkJSON) text() string {
 	return b.String()
 }
 
-// guardText formats a bridge port's guard.
+// guardText formats the name of a bridge port's anti-spoofing BPF filter, if the port has one.
 func guardText(t testing.TB, path, port string) string {
 	t.Helper()
 	var filters []struct {
@@ -196,8 +196,9 @@ func runJSON(t testing.TB, path string, to any, command ...string) {
 // isLinkLocal reports whether an address is IPv6 link-local. The kernel adds those asynchronously.
 func isLinkLocal(text string) bool { return strings.HasPrefix(text, "fe80:") }
 
-// ours reports whether a MAC was derived from an address in 10.0/12, 172.16/12, 192.0/16 or 192.168/16, where the tests have theirs.
-// The first two bytes alone would not do: one in 16,384 of the kernel's random MACs has them.
+// ours reports whether a MAC was derived from an address in 10.0/12, 172.16/12, 192.0/16 or 192.168/16, which the tests
+// use. Such a MAC is 02:42 followed by the four bytes of the address. The first two bytes alone would not do: one in
+// 16,384 of the kernel's random MACs has them.
 var ours = regexp.MustCompile(`^02:42:(0a:0|ac:1|c0:00|c0:a8)`).MatchString
 
 // word returns prefix + text, or "" if text is empty.

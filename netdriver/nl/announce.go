@@ -45,7 +45,7 @@ func advertisement(addr netip.Addr, mac HardwareAddr) []byte {
 	const typeAdvertisement, checksumAt, ipVersion6 = 136, 2, 0x60
 	ip, all := addr.As16(), netip.IPv6LinkLocalAllNodes().As16()
 	icmp := append([]byte{typeAdvertisement, 0, 0, 0, override, 0, 0, 0}, ip[:]...)
-	icmp = append(append(icmp, targetLink, 1), mac[:]...)
+	icmp = append(append(icmp, targetLink, 1), mac[:]...) // the option with the MAC; its length is in 8-byte units
 	binary.BigEndian.PutUint16(icmp[checksumAt:], checksum(ip, all, icmp))
 
 	f := append([]byte{0x33, 0x33}, all[12:]...) // the group's multicast MAC (RFC 2464 section 7)

@@ -24,7 +24,8 @@ func (c *Conn) WithDefaultsDemoted(fn func() error) error {
 // PromoteDefaults gives demoted default routes their metrics back, whichever process has demoted them.
 func (c *Conn) PromoteDefaults() error { return c.shiftDefaults(demoted, 0) }
 
-// shiftDefaults moves the default routes from the band of metrics that begins at from to the one that begins at to.
+// shiftDefaults moves the default routes with a metric in [from, from+demoted) to the same position in [to,
+// to+demoted).
 func (c *Conn) shiftDefaults(from, to int) error {
 	routes, err := dump(func() ([]netlink.Route, error) { return c.h.RouteList(nil, netlink.FAMILY_ALL) })
 	if err != nil {
@@ -33,7 +34,9 @@ func (c *Conn) shiftDefaults(from, to int) error {
 
 	for _, r := range routes {
 		metric := r.Priority - from
-		if fromIPNet(r.Dst).Bits() != 0 || metric < 0 || metric >= demoted { // only routes of other families than IP lack Dst
+		// The library gives an IP default route a /0 as its Dst. Only routes of other families lack Dst, and they are
+		// skipped too, because Bits is then -1.
+		if fromIPNet(r.Dst).Bits() != 0 || metric < 0 || metric >= demoted {
 			continue
 		}
 		r.Flags &= unix.RTNH_F_ONLINK // the kernel rejects status flags, such as RTNH_F_LINKDOWN
@@ -50,7 +53,7 @@ func (c *Conn) swapRoute(from, to netlink.Route) error {
 	if err == nil {
 		err = c.h.RouteDel(&from)
 	}
-	if errors.Is(err, unix.ESRCH) {
+	if errors.Is(err, unix.ESRCH) { // the old route is already gone
 		return nil
 	}
 	return wrap(err, "change the metric of the default route of link", from.LinkIndex)

@@ -10,13 +10,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Filter is one of our BPF classifiers, by default on a device's ingress. Its value is its priority.
+// Filter is one of our BPF classifiers, by default on a device's ingress. Its value is its tc priority. Classifiers
+// attach to the clsact qdisc, which has an ingress and an egress hook.
 type Filter uint16
 
-// The filters, in the order in which they run.
+// The filters on a network's own devices, such as a container's bridge port, in the order in which they run.
 const (
-	GuardFilter Filter = iota + 1
-	FastPathFilter
+	GuardFilter    Filter = iota + 1 // drops packets with a spoofed source
+	FastPathFilter                   // the fast path: forwards overlay packets past the bridge and the VXLAN device
 )
 
 // The fast path's filters on the host's own interface. They run after the administrator's filters.

@@ -217,7 +217,7 @@ func (c *Conn) AddDummy(name string) error {
 }
 
 // OwnGroup is the link group that marks devices as ours when their names do not. It is set at creation, in time for the
-// udev rules in cmd/packaging.
+// udev rules in cmd/packaging, which match this number and tell network managers to leave the device alone.
 const OwnGroup = 7946
 
 // AddVLAN creates an IEEE 802.1Q VLAN device.
@@ -262,6 +262,7 @@ func (c *Conn) addIn(ns string, l netlink.Link) error {
 	}
 	defer in.Close()
 
+	// 48 random bits make 12 hex digits, so the name has the 15 bytes that the kernel allows.
 	attrs.Name, attrs.Namespace = fmt.Sprintf("new%012x", rand.Uint64()>>16), netlink.NsFd(target.Fd())
 	if err := c.addAs(l, name); err != nil {
 		return err
@@ -314,7 +315,7 @@ func (c *Conn) Delete(index int) error {
 	return wrap(err, "delete link", index)
 }
 
-// deleteGroup is a link group used only to mark devices for DeleteMatching.
+// deleteGroup is a link group used only to mark devices for DeleteMatching. The number is "mini" in ASCII.
 const deleteGroup = 0x6d696e69
 
 // DeleteMatching removes all devices for which match returns true, in one request. That is many times faster than
@@ -350,7 +351,7 @@ func (c *Conn) DeleteMatching(match func(Link) bool) error {
 		_, err := req.Execute(unix.NETLINK_ROUTE, 0)
 		return err
 	})
-	if err != nil && !errors.Is(err, unix.ENODEV) {
+	if err != nil && !errors.Is(err, unix.ENODEV) { // ENODEV: all marked devices have vanished meanwhile
 		return fmt.Errorf("delete %d links: %w", marked, err)
 	}
 	return nil

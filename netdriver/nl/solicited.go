@@ -26,6 +26,7 @@ func AwaitSolicited(ctx context.Context, device string, addrs ...netip.Addr) err
 
 	for _, a := range addrs {
 		backoff := wait.Backoff{Min: 200 * time.Microsecond, Max: 20 * time.Millisecond} // a late work queue means a busy host
+		// Poll until the group is joined. The file is missing on a kernel without IPv6.
 		for a.Is6() {
 			b, err := os.ReadFile("/proc/thread-self/net/igmp6")
 			if errors.Is(err, os.ErrNotExist) || (err == nil && joined(string(b), device, a)) {

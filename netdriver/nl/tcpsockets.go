@@ -26,7 +26,8 @@ const (
 	listening TCPState = unix.BPF_TCP_LISTEN
 )
 
-// TCPSocket is one end of a TCP connection. Its times are in ticks of up to 10 ms.
+// TCPSocket is one end of a TCP connection. Its durations are only as precise as the kernel's clock tick, which is up
+// to 10 ms.
 type TCPSocket struct {
 	State         TCPState
 	Local, Remote netip.AddrPort
@@ -84,7 +85,7 @@ func (r diagRequest) execute(command, flags int) ([][]byte, error) {
 
 // TCPSockets returns the sockets of the calling thread's network namespace that are in one of the states. It needs the module tcp_diag.
 func TCPSockets(states ...TCPState) ([]TCPSocket, error) {
-	request := diagRequest{Extensions: 1 << (netlink.INET_DIAG_INFO - 1)}
+	request := diagRequest{Extensions: 1 << (netlink.INET_DIAG_INFO - 1)} // asks for each socket's tcp_info
 	for _, state := range states {
 		request.States |= 1 << state
 	}

@@ -25,6 +25,7 @@ const OptionVNI = "com.docker.network.driver.overlay.vxlanid_list"
 const optionEncrypted = "encrypted"
 
 // Encrypted reports whether a network's packets must never travel in clear. As in docker, the option needs no value.
+// Any value that does not parse as false, including the empty one, turns it on.
 func Encrypted(options map[string]string) bool {
 	text, ok := options[optionEncrypted]
 	on, err := strconv.ParseBool(text)
@@ -36,7 +37,7 @@ func Encrypted(options map[string]string) bool {
 const (
 	overheadIPv4 = 50 // bytes
 	overheadIPv6 = 70
-	defaultMTU   = 1500 // assumed until there is a data path
+	defaultMTU   = 1500 // assumed until the interface that carries the tunnels is known
 	minMTU       = 68   // RFC 791
 	maxMTU       = 65535
 	maxVNI       = 1<<24 - 1
@@ -96,7 +97,8 @@ func askedVNI(n netdriver.Network) (uint32, error) {
 	return uint32(vni), nil
 }
 
-// deviceSpec is the desired state of a network's devices.
+// deviceSpec is the desired state of a network's devices: the bridge br0 and the VXLAN tunnel. The tunnel depends on
+// the data path, which is this host's address, port and MTU for traffic to other hosts.
 type deviceSpec struct {
 	file     string // the path of the network's namespace
 	id       netdriver.NetworkID
@@ -136,7 +138,7 @@ func (d *Driver) deviceSpec(nw *network) (deviceSpec, error) {
 	want.mac = ipam.MAC(first)
 
 	// A network that requires encryption gets no tunnel on an unencrypted data path.
-	pathIsEncrypted := path.Namespace != ""
+	pathIsEncrypted := path.Namespace != "" // the namespace is the WireGuard device's
 	if path.Addr.IsValid() && (pathIsEncrypted || !Encrypted(n.Options)) {
 		want.home = path.Namespace
 		want.tunnel = nl.VXLAN{VNI: n.VNI, Port: path.Port, Local: path.Addr.Unmap(), Static: true}

@@ -14,7 +14,11 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
-// fastPathRetry is the pause after the fast path has failed to start, or was damaged.
+// The fast path is a set of BPF programs that carry overlay packets directly between containers and the host's
+// interface. It bypasses the firewall too. So the hosts regularly send each other probe packets through the kernel's
+// usual path, and use the fast path only for peers whose probes the firewall lets in.
+
+// fastPathRetry is the pause after the fast path has failed to start, or a round of probes has returned an error.
 const fastPathRetry = 10 * time.Second
 
 // RunFastPath makes overlay packets bypass the host's IP stack until ctx ends; see package fastpath. It calls report
@@ -28,7 +32,8 @@ func (d *Driver) RunFastPath(ctx context.Context, report func(fastpath.State)) {
 	}
 }
 
-// serveFastPath opens the fast path and probes it periodically. It returns nil when ctx ends or the data path changes.
+// serveFastPath opens the fast path and probes it periodically. It returns nil when ctx ends or SetDataPath closes the
+// fast path because this host's end of the tunnels has changed.
 func (d *Driver) serveFastPath(ctx context.Context, report func(fastpath.State)) error {
 	d.mu.Lock()
 	host, err := fastpath.Open(d.path)
@@ -41,7 +46,8 @@ func (d *Driver) serveFastPath(ctx context.Context, report func(fastpath.State))
 	defer d.closeFastPath()
 
 	for _, id := range ids {
-		nw := d.acquire(id)
+		nw := d.acquire(id) // locks nw.mu
+		// A network whose namespace cannot be opened, as when it is absent from this host, is left out.
 		if c, err := nl.At(d.file(id)); err == nil {
 			d.syncFastPath(c, nw)
 			c.Close()
@@ -92,6 +98,7 @@ func (d *Driver) syncFastPath(c *nl.Conn, nw *network) {
 // describeForFastPath returns a network's ports and FDB. The result has no ports if the network must not use the fast
 // path.
 func (d *Driver) describeForFastPath(c *nl.Conn, nw *network) (described fastpath.Network) {
+	// seen caches the VXLAN device's index and FDB. The index is 0 if there is no device, or if the cache has expired.
 	if nw.spec == nil || nw.seen.tunnel == 0 || Encrypted(nw.spec.Options) {
 		return described
 	}
@@ -104,7 +111,7 @@ func (d *Driver) describeForFastPath(c *nl.Conn, nw *network) (described fastpat
 	}
 
 	described = fastpath.Network{Namespace: d.file(nw.id), VNI: nw.spec.VNI, Remote: nw.seen.fdb}
-	attached, _ := sandbox.Attached(c, tunnel.Master)
+	attached, _ := sandbox.Attached(c, tunnel.Master) // after an error there are no ports, and so no fast path
 	for _, a := range attached {
 		local := nw.endpoints[a.ID]
 		if mac, isKnown := nl.MAC(local.endpoint.MAC); isKnown {
@@ -123,7 +130,9 @@ func (nw *network) clearFastPath(c *nl.Conn) error {
 
 	err := c.EachLink(func(l nl.Link) error {
 		if l.Master == 0 {
-			return nil // an uplink still delivers packets, until fastpath.Prune
+			// Not a bridge port. The fast path's veth to the host keeps its classifier, and goes on delivering incoming
+			// packets until fastpath.Prune removes it.
+			return nil
 		}
 		if err := c.RemoveFilter(l.Index, nl.FastPathFilter); !errdefs.IsNotFound(err) {
 			return err

@@ -37,11 +37,11 @@ type Config struct {
 type Driver struct {
 	log  *slog.Logger
 	dir  string
-	fast atomic.Pointer[fastpath.Host] // nil unless RunFastPath has opened it
+	fast atomic.Pointer[fastpath.Host] // the BPF bypass of bridge and tunnel; nil unless RunFastPath has opened it
 
 	mu       sync.Mutex
-	path     netdriver.DataPath
-	pathSet  bool // until SetDataPath is called, an earlier daemon's tunnels are kept
+	path     netdriver.DataPath // the data path: this host's end of the tunnels
+	pathSet  bool               // until SetDataPath is called, an earlier daemon's tunnels are kept
 	networks map[netdriver.NetworkID]*network
 	tuned    bool // the neighbour tables' limits have been raised
 }
@@ -51,16 +51,16 @@ type network struct {
 	id netdriver.NetworkID
 
 	mu        sync.Mutex
-	gone      bool // removed; a caller that waited for mu must look it up again
-	spec      *netdriver.Network
+	gone      bool               // removed; a caller that waited for mu must look it up again
+	spec      *netdriver.Network // nil until Ensure or Join
 	endpoints map[netdriver.EndpointID]localEndpoint
 	peers     []netdriver.Peer
 	lastMAC   map[netip.Addr]nl.HardwareAddr // MACs that containers may have cached, unless derived from IPv4
 	peersSet  bool                           // until SetPeers is called, an earlier daemon's entries are kept
 
-	seen    observed
-	opened  bool // the last attempt to set up its devices for the data path has succeeded
-	cleared bool // an earlier daemon's fast path is gone; see clearFastPath
+	seen    observed // a cache of the tunnel's entries, and of the endpoints that an earlier daemon attached
+	opened  bool     // the last attempt to set up its devices for the data path has succeeded
+	cleared bool     // an earlier daemon's BPF bypass has been detached from the ports; see clearFastPath
 }
 
 // localEndpoint is an endpoint on this host.
@@ -158,7 +158,7 @@ func (d *Driver) Join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 		return netdriver.Attachment{}, err
 	}
 
-	e.Unchanged = true // for repairs
+	e.Unchanged = true // a later repair need not configure the sandbox again while the port exists
 	nw.endpoints[e.ID] = localEndpoint{endpoint: e, sandbox: s}
 	return netdriver.Attachment{Interface: e.Interface, MTU: mtu}, nil
 }
@@ -180,7 +180,7 @@ func (d *Driver) join(ctx context.Context, nw *network, id netdriver.EndpointID)
 	if ready {
 		c, err = nl.At(want.file)
 	} else {
-		c, err = d.open(ctx, nw, &want)
+		c, err = d.open(ctx, nw, &want) // creates or repairs the namespace, the bridge and the tunnel
 	}
 	if err != nil {
 		return 0, err
@@ -291,8 +291,8 @@ func (d *Driver) SetDataPath(ctx context.Context, p netdriver.DataPath) error {
 }
 
 // MTU returns the configured MTU, capped at the size that the tunnels carry unfragmented. The links of an IPv6 network
-// may have a larger MTU, but forwarded clients' segments must fit this one: the clients forbid fragmentation, and often
-// do not receive the ICMP error.
+// may have a larger MTU, since IPv6 needs 1280 bytes. But the TCP segments that the routing mesh forwards for outside
+// clients must fit the returned MTU: the clients forbid fragmentation, and often do not receive the ICMP error.
 func (d *Driver) MTU(n netdriver.Network) (int, error) {
 	o, err := parse(n)
 	path, _ := d.dataPath()

@@ -36,7 +36,7 @@ func (d *Driver) repair(ctx context.Context, id netdriver.NetworkID, drift map[s
 		return nil // removed meanwhile
 	}
 
-	nw := d.acquire(id)
+	nw := d.acquire(id) // locks nw.mu
 	defer nw.mu.Unlock()
 	if nw.spec == nil || len(nw.endpoints) == 0 {
 		return nil
@@ -48,7 +48,7 @@ func (d *Driver) repair(ctx context.Context, id netdriver.NetworkID, drift map[s
 	}
 	if missing > 0 {
 		drift["link"] += missing
-		return d.ensure(ctx, nw) // also rewrites the entries
+		return d.ensure(ctx, nw) // also rewrites the tunnel's FDB and neighbour entries
 	}
 
 	c, err := nl.At(d.file(id))
@@ -57,14 +57,15 @@ func (d *Driver) repair(ctx context.Context, id netdriver.NetworkID, drift map[s
 	}
 	defer c.Close()
 
-	nw.seen.expire()
+	nw.seen.expire() // makes syncTables compare with the kernel's entries instead of the cached ones
 	todo, err := d.syncTables(ctx, c, nw)
 	drift["fdb"] += len(todo.setFDB) + len(todo.deleteFDB)
 	drift["neighbour"] += len(todo.setNeighbours) + len(todo.deleteNeighbours)
 	return err
 }
 
-// missing counts a network's links that are absent or down.
+// missing counts a network's links that are absent or down. If the namespace or the bridge is affected, it returns 1
+// without looking further.
 func (d *Driver) missing(nw *network) (n int, err error) {
 	if !sandbox.Exists(d.file(nw.spec.ID)) {
 		return 1, nil
@@ -93,6 +94,8 @@ func (d *Driver) missing(nw *network) (n int, err error) {
 	if err != nil && !errdefs.IsNotFound(err) {
 		return 0, err
 	}
+	// A tunnel is expected only if it has a local address. keep means that the daemon does not know that address yet,
+	// and leaves an earlier daemon's tunnel alone.
 	if !tunnel.Up && want.tunnel.Local.IsValid() && !want.keep {
 		n++
 	}
@@ -107,7 +110,7 @@ func (d *Driver) missing(nw *network) (n int, err error) {
 		delete(absent, a.ID)
 	}
 	for _, p := range absent {
-		if sandbox.Exists(p.sandbox.Path) {
+		if sandbox.Exists(p.sandbox.Path) { // otherwise the container is gone, and needs no link
 			n++
 		}
 	}

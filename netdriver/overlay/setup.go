@@ -37,6 +37,8 @@ func (d *Driver) ensure(ctx context.Context, nw *network) error {
 	defer c.Close()
 
 	nw.seen.expire()
+	// With the cache expired, syncTables reads the tunnel's FDB and neighbour entries from the kernel and corrects
+	// them.
 	_, err = d.syncTables(ctx, c, nw)
 
 	errs := []error{err}
@@ -60,7 +62,9 @@ func (d *Driver) open(ctx context.Context, nw *network, want *deviceSpec) (*nl.C
 		if _, err := sandbox.Create(ctx, want.file); err != nil {
 			return nil, err
 		}
-		nw.seen, nw.cleared = observed{}, true // a new namespace reuses the indexes of links
+		// Forget the cached entries, because a new namespace reuses the indexes of links. cleared records that it has
+		// no BPF filters of an earlier daemon to remove.
+		nw.seen, nw.cleared = observed{}, true
 	}
 
 	c, err := nl.At(want.file)
@@ -86,11 +90,12 @@ func (d *Driver) open(ctx context.Context, nw *network, want *deviceSpec) (*nl.C
 		return nil, err
 	}
 
-	nw.opened = !want.keep
+	nw.opened = !want.keep // a kept tunnel has not been checked against the desired one
 	return c, nil
 }
 
-// adopt copies the MTU of a tunnel that is kept because the data path is not known yet.
+// adopt copies the MTU of an earlier daemon's tunnel into want, if want.keep is set. A restarted daemon keeps that
+// tunnel until it knows the data path: this host's address, port and MTU for traffic to other hosts.
 func adopt(c *nl.Conn, want *deviceSpec) error {
 	if !want.keep {
 		return nil
@@ -205,8 +210,8 @@ func dropWrongTunnel(c *nl.Conn, want deviceSpec) error {
 	return c.Delete(have.Index)
 }
 
-// tunnelMatches reports whether have is the desired tunnel. A plain tunnel whose socket is in another namespace is an error:
-// it belongs to a second daemon that shares the directory, whose containers would be cut off.
+// tunnelMatches reports whether have is the desired tunnel. An unencrypted tunnel whose socket is in another namespace
+// is an error: it belongs to a second daemon that shares the directory, whose containers would be cut off.
 func tunnelMatches(c *nl.Conn, have nl.Link, want deviceSpec) (bool, error) {
 	if have.Kind != "vxlan" {
 		return false, nil
@@ -228,6 +233,7 @@ func tunnelMatches(c *nl.Conn, have nl.Link, want deviceSpec) (bool, error) {
 		return false, nil
 	}
 
+	// An encrypted tunnel must have its UDP socket in want.home, the WireGuard device's namespace.
 	home, err := c.NSID(want.home)
 
 	return err == nil && have.PeerNS == home, err
@@ -322,7 +328,7 @@ func (nw *network) attach(ctx context.Context, c *nl.Conn, want deviceSpec, id n
 	}
 
 	p := nw.endpoints[id]
-	var onLink []netip.Prefix
+	var onLink []netip.Prefix // the network's other subnets, which share the bridge and so need no gateway
 	for _, addr := range p.endpoint.Addresses() {
 		for _, s := range want.subnets {
 			if s != addr.Masked() && s.Addr().Is4() == addr.Addr().Is4() {
@@ -339,7 +345,9 @@ func (nw *network) attach(ctx context.Context, c *nl.Conn, want deviceSpec, id n
 // removeNamespace removes a network's namespace and its devices, if it exists.
 func (d *Driver) removeNamespace(file string) error {
 	if host := d.fast.Load(); host != nil {
-		_ = host.Remove(file) // its link goes with the namespace anyway
+		// Take the network off the BPF fast path. An error is harmless, since the fast path's veth is deleted with the
+		// namespace anyway.
+		_ = host.Remove(file)
 	}
 
 	c, err := nl.At(file)

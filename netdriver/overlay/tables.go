@@ -20,7 +20,7 @@ import (
 type topology struct {
 	peers []netdriver.Peer
 	local []netip.Addr // addresses of endpoints on this host
-	self  netip.Addr   // this host's data-path address; unspecified if that is encrypted
+	self  netip.Addr   // the tunnel's local address; 0.0.0.0 if the tunnel runs inside WireGuard
 }
 
 // tables holds a tunnel device's FDB (MAC → host) and neighbour table (address → MAC).
@@ -76,7 +76,8 @@ func derive(topo topology) tables {
 	return r
 }
 
-// without returns have minus the neighbour entries for local addresses. It is the desired state until SetPeers.
+// without returns have minus the neighbour entries for local addresses. It is the desired state until the first
+// SetPeers, so that an earlier daemon's entries keep working.
 func without(have tables, local []netip.Addr) tables {
 	r := tables{fdb: have.fdb}
 	for _, n := range have.neighbours {
@@ -135,7 +136,8 @@ type observed struct {
 // expire makes the next syncTables read the kernel's state again.
 func (o *observed) expire() { o.tunnel = 0 }
 
-// observe reads a namespace.
+// observe reads the tunnel's entries and the bridge's endpoints from the kernel. Endpoints that are not in known count
+// as inherited.
 func observe(c *nl.Conn, tunnel nl.Link, known map[netdriver.EndpointID]localEndpoint) (o observed, err error) {
 	attached, err := sandbox.Attached(c, tunnel.Master)
 	if err != nil {
@@ -160,6 +162,8 @@ func observe(c *nl.Conn, tunnel nl.Link, known map[netdriver.EndpointID]localEnd
 
 // syncTables updates the entries of the tunnel device, if there is one. It continues after errors, and returns the changes.
 func (d *Driver) syncTables(ctx context.Context, c *nl.Conn, nw *network) (todo plan, err error) {
+	// The fast path, a BPF bypass of the tunnel device, has its own copy of the FDB. An earlier daemon's fast path must
+	// be detached before the entries change, and ours must be updated afterwards.
 	if err := nw.clearFastPath(c); err != nil {
 		return plan{}, err
 	}
@@ -223,9 +227,10 @@ func apply(ctx context.Context, c *nl.Conn, tunnel nl.Link, p plan) error {
 	return errors.Join(append(errs, ctx.Err())...)
 }
 
-// changedMACs records the entries' MACs and returns those that need announcing, because local containers may have
-// cached another MAC. An unrecorded IPv4 address is assumed cached with its derived MAC. An unrecorded IPv6 address
-// cannot be cached.
+// changedMACs records the entries' MACs and returns those that need announcing (by gratuitous ARP or its IPv6
+// counterpart), because local containers may have cached another MAC. An unrecorded IPv4 address is assumed cached with
+// the MAC that ipam.MAC derives from it. IPv6 addresses are always recorded, so an unrecorded one is new and cannot be
+// cached.
 func (nw *network) changedMACs(set []nl.Entry) []nl.Entry {
 	var list []nl.Entry
 	for _, r := range set {
@@ -241,7 +246,8 @@ func (nw *network) changedMACs(set []nl.Entry) []nl.Entry {
 	return list
 }
 
-// recordMAC records the MAC last seen for an address.
+// recordMAC records the MAC last seen for an address. An IPv4 address with its derived MAC needs no record, because
+// changedMACs assumes that MAC.
 func (nw *network) recordMAC(addr netip.Addr, mac nl.HardwareAddr) {
 	if addr.Is4() && bytes.Equal(ipam.MAC(addr), mac[:]) {
 		delete(nw.lastMAC, addr)

@@ -14,6 +14,9 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
+// A parent is the host interface that carries a macvlan or ipvlan network. It is "ours" if minictl created it, as a
+// VLAN or a dummy device. The link alias of such a parent lists its users: the short IDs of the networks on it.
+
 // ensure returns the network's parent, creating it if necessary. If the parent is ours, ensure adds the network to its
 // alias and brings it up.
 func (d *Driver) ensure(c *nl.Conn, n netdriver.Network) (nl.Link, error) {

@@ -166,6 +166,7 @@ func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 	if size == 0 || size > parent.MTU {
 		size = parent.MTU
 	}
+	// After a container's restart, the endpoint's device may still be in the previous sandbox.
 	if err := d.leaveElsewhere(e, s.Path); err != nil {
 		return 0, err
 	}
@@ -248,6 +249,7 @@ func (d *Driver) leaveElsewhere(e netdriver.Endpoint, keepPath string) error {
 // remove deletes an endpoint's device from a sandbox, if both exist.
 func (d *Driver) remove(path string, id netdriver.EndpointID) error {
 	c, err := nl.At(path)
+	// A leftover file with no namespace mounted on it makes nl.At fail with another error than ErrNotFound.
 	if errdefs.IsNotFound(err) || !sandbox.Exists(path) {
 		return nil
 	}

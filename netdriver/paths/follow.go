@@ -10,7 +10,11 @@ import (
 	"time"
 )
 
-// Run pings the peers until ctx ends. It calls changed after an Address has changed.
+// A lane is one way to a peer through WireGuard: direct, or through another host that acts as a relay. A peer has one
+// address in each lane, derived from its Number. An endpoint is a UDP address at which WireGuard tries to reach a peer.
+
+// Run pings the peers until ctx ends. It calls changed after it has chosen another lane for a peer, which changes the
+// result of Address.
 func (p *Paths) Run(ctx context.Context, changed func()) {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
@@ -31,6 +35,7 @@ func (p *Paths) Run(ctx context.Context, changed func()) {
 	}
 }
 
+// round moves silent peers on to their next endpoint, and pings all peers. It does nothing while there is no tunnel.
 func (p *Paths) round(ctx context.Context) {
 	p.op.Lock()
 	defer p.op.Unlock()
@@ -65,7 +70,7 @@ func (p *Paths) ping() {
 			}
 		}
 	}
-	p.histories = pinged
+	p.histories = pinged // forgets the lanes that are no longer pinged
 	p.mu.Unlock()
 
 	for a := range pinged {
@@ -139,7 +144,8 @@ func (p *Paths) chooseLanes() (lanes map[string]lane, changed bool) {
 	return lanes, changed
 }
 
-// save only logs a failure: the next daemon then sends directly until its first pings are answered.
+// save writes the chosen lanes to a file, for the next daemon. It only logs a failure: the next daemon then sends
+// directly until its first pings are answered.
 func (p *Paths) save(lanes map[string]lane) {
 	b, _ := json.Marshal(lanes)
 

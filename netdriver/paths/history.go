@@ -12,7 +12,8 @@ const (
 	streak   = 3               // pings in a row that change the verdict on a lane
 )
 
-// history is the recent pings of one peer in one lane, oldest first.
+// history is the recent pings of one peer in one lane, oldest first. A lane is one way to the peer: direct, or through
+// a particular relay host.
 type history struct{ pings []ping }
 
 type ping struct {
@@ -28,12 +29,13 @@ func (h *history) send(seq uint16, now time.Time) {
 func (h *history) answer(seq uint16, now time.Time) {
 	for i, p := range slices.Backward(h.pings) {
 		if took := now.Sub(p.sent); p.seq == seq && p.took == 0 && took < overdue {
-			h.pings[i].took = max(took, 1)
+			h.pings[i].took = max(took, 1) // at least 1 ns, because 0 means no answer
 		}
 	}
 }
 
-// settled returns the pings without those at the end that may still be under way.
+// settled returns the pings without the latest unanswered ones that are younger than half an interval, whose answers
+// may still be under way.
 func (h *history) settled(now time.Time) []ping {
 	n := len(h.pings)
 	for n > 0 && h.pings[n-1].took == 0 && now.Sub(h.pings[n-1].sent) < interval/2 {
@@ -68,7 +70,7 @@ func (h *history) works(now time.Time) bool {
 func (h *history) figures(now time.Time) (roundTrip time.Duration, loss float64) {
 	var (
 		times      []time.Duration
-		count, run int
+		count, run int // the pings since the last outage, and the current number of losses in a row
 	)
 
 	for _, p := range h.settled(now) {
@@ -77,7 +79,7 @@ func (h *history) figures(now time.Time) (roundTrip time.Duration, loss float64)
 			continue
 		}
 
-		if run >= streak || len(times) == 0 {
+		if run >= streak || len(times) == 0 { // losses before the very first answer do not count either
 			times, count = nil, 0
 		}
 		times, count, run = append(times, p.took), count+1, 0

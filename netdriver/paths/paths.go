@@ -1,14 +1,17 @@
 // Package paths connects hosts through WireGuard, directly where that works and otherwise through a relay.
 //
 // WireGuard takes a source address from one peer only, so two hosts would have to agree on their path, and lose packets
-// whenever they did not. Instead each host has one address for each lane: the direct one, and one for each relay. All lanes
-// are open all the time. A sender picks one by the address that it sends to, and needs nobody's consent.
+// whenever they did not. Instead each host has one address for each lane, that is, each way to reach it: directly, or
+// through one of the hosts that act as relays. All lanes are open all the time. A sender picks one by the address that
+// it sends to, without coordinating with the receiver. The first byte of an address names the lane, and the other three
+// are the host's number (A and B below).
 //
 //	248.A ─────────────────────▶ 248.B
 //	249.A ──▶ first relay ─────▶ 249.B
 //	250.A ──▶ second relay ────▶ 250.B
 //
-// Every peer is pinged once a second. That finds the lanes that work, measures them, and keeps routers' mappings open.
+// Every peer is pinged once a second. That finds the lanes that work, measures them, and keeps routers' NAT mappings
+// open.
 package paths
 
 import (
@@ -52,10 +55,10 @@ type Paths struct {
 
 	mu        sync.Mutex
 	spec      Spec
-	seq       uint16
-	histories map[netip.Addr]*history
-	lanes     map[string]lane // by ID; direct if missing
-	silent    map[string]int  // rounds since a peer's last direct answer
+	seq       uint16                  // the sequence number of the latest round of pings
+	histories map[netip.Addr]*history // the recent pings, by a peer's address in a lane
+	lanes     map[string]lane         // the lane in use, by peer ID; direct if missing
+	silent    map[string]int          // rounds since a peer's last direct answer
 }
 
 // New returns Paths with the lanes that an earlier daemon chose. It does not touch the kernel.
@@ -78,7 +81,7 @@ func (p *Paths) Set(ctx context.Context, s Spec) (wireguard.Changes, error) {
 	p.op.Lock()
 	defer p.op.Unlock()
 
-	s = s.distinct()
+	s = s.distinct() // drops peers with a duplicate key or number
 
 	p.mu.Lock()
 	pingNow := !reflect.DeepEqual(p.spec, s)
@@ -86,7 +89,7 @@ func (p *Paths) Set(ctx context.Context, s Spec) (wireguard.Changes, error) {
 	p.mu.Unlock()
 
 	changes, err := p.cfg.Device.Set(ctx, s.device())
-	if changes.Namespace {
+	if changes.Namespace { // the device's namespace is new, so the pinger's socket no longer works
 		p.stopPinger()
 
 		// Without a pinger no losses are recorded, so the old replies would keep the lanes marked as working.
