@@ -39,7 +39,8 @@ type (
 	// Owned is a Record with the host that owns it, and that host's VXLAN address.
 	Owned = endpointsync.Owned
 
-	// RecoveryPlan describes the consequences of a recovery from a lost quorum. Each recovery starts a new epoch.
+	// RecoveryPlan describes the consequences of a recovery from a lost quorum. Each recovery starts a new epoch, a
+	// generation of the cluster's store. Hosts in different epochs do not work together.
 	RecoveryPlan = recovery.Plan
 	// OtherEpoch is a member that is reachable but in another epoch.
 	OtherEpoch = peers.OtherEpoch

@@ -73,6 +73,7 @@ func (c *Cluster) buildFeatures(cfg *Config, log *slog.Logger) {
 	clusterStore := c.LocalStore.Store()
 	host := hostWithPeers{c.local, c.Peers}
 
+	// The keyring holds the keys that encrypt ("seal") secrets. After an error, the ring is empty but usable.
 	ring, err := keyring.Load(dir.Keyring())
 	if err != nil {
 		log.Error("cannot read the sealing keys; will fetch them from other members", "err", err)
@@ -80,6 +81,8 @@ func (c *Cluster) buildFeatures(cfg *Config, log *slog.Logger) {
 	c.keyring = ring
 	c.sealer = sealing.New(ring, clusterStore, host, log)
 	c.authority = trust.New(clusterStore, host, cfg.Now, log)
+	// A takeover (`cluster recover`) can split the cluster. The stash is a file with the objects of a part that this
+	// host has given up, and the ledger is the store's record of takeovers.
 	c.stash = takeover.NewStash(dir.Stash())
 	c.ledger = takeover.NewLedger(clusterStore, c.stash, hostWithStore{c.local, c.LocalStore}, log)
 

@@ -51,17 +51,17 @@ type Cluster struct {
 	Membership *membership.Membership   // init, join, leave and remove
 	Recovery   *recovery.Recovery       // recover, rejoin, backup and restore
 
-	local *local.Host
-	ops   *core.Operations
+	local *local.Host      // this host's key, its saved state and its table of nodes
+	ops   *core.Operations // the lock for joins, leaves and the like, and the background goroutines
 
 	// Set by buildFeatures.
-	keyring   *keyring.Ring
-	sealer    *sealing.Sealer
-	authority *trust.Manager
-	stash     *takeover.Stash
-	ledger    *takeover.Ledger
-	clocks    *clocks.Watch
-	reach     *reach.Checker
+	keyring   *keyring.Ring    // the keys that encrypt secrets
+	sealer    *sealing.Sealer  // encrypts with those keys, and fetches missing ones
+	authority *trust.Manager   // the CA, the join tokens and the gossip keys
+	stash     *takeover.Stash  // the objects from a part of a split cluster that this host has given up
+	ledger    *takeover.Ledger // the store's record of recoveries from a lost quorum
+	clocks    *clocks.Watch    // compares the members' clocks
+	reach     *reach.Checker   // finds the address at which other members can reach a host
 
 	// Set by buildComponents.
 	roster         *roster.Roster
@@ -102,7 +102,8 @@ type Handlers struct {
 	OnRecords func(ctx context.Context, networks []string) error
 	// OnMembers is called by Start, and then after a member joined, left, failed or changed. Calls do not overlap.
 	OnMembers func()
-	// Yield commits or refuses another member's transaction that takes addresses from this host.
+	// Yield commits or refuses another member's transaction that takes container IP addresses which this host has
+	// reserved.
 	Yield replica.YieldFunc
 	// Tunnel applies the cluster's encryption to this host's network.
 	Tunnel encryption.Tunnel
@@ -129,6 +130,7 @@ func (c *Cluster) startComponents() error {
 	c.Peers.Liveness.MarkAbsentDown(expectedMembers...)
 	c.ops.Go(c.Peers.Liveness.Run)
 
+	// A machine that starts at a new address may be a clone, so the clone guard must know before the port opens.
 	changedAddresses := c.addresses.ScanInterfaces()
 	if err := c.Clones.Start(c.ops.Context(), len(changedAddresses) > 0); err != nil {
 		return err

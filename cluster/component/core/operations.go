@@ -61,7 +61,7 @@ func (ops *Operations) Begin(verb string) error {
 	return nil
 }
 
-// EverySecondLocked is like EverySecond, but calls try with the operation lock held.
+// EverySecondLocked calls try once a second with the operation lock held, until try reports done or ctx ends.
 func (ops *Operations) EverySecondLocked(ctx context.Context, try func() (done bool)) {
 	EverySecond(ctx, func() (done bool) {
 		// Skip this round rather than block: a shutdown waits for this goroutine.

@@ -69,6 +69,7 @@ func (t *Trust) signIfOutdated(current *identity.Credentials, now time.Time) (*i
 	return renewed, t.saveCredentials(renewed, caGeneration)
 }
 
+// saveCredentials writes creds to disk with caGeneration, a counter that grows with each change of the trusted CAs.
 func (t *Trust) saveCredentials(creds *identity.Credentials, caGeneration uint64) error {
 	if err := creds.Save(t.env.Local.Dir().Identity()); err != nil {
 		return err
@@ -117,8 +118,8 @@ func (t *Trust) renewForRole(ctx context.Context) {
 		if creds == nil {
 			continue
 		}
-		// If the certificate is due, ask even a manager that seems down: a manager of protocol 3 does not look alive once
-		// the certificate has expired.
+		// If the certificate is due, ask even a manager that seems down: a manager with an older minictl (protocol 3)
+		// does not look alive once the certificate has expired.
 		if t.isDueByClockOf(manager, creds) || (t.env.Peers.Alive(manager) && t.authority.Outdated(ctx, creds)) {
 			t.Renew(ctx, manager)
 		}
@@ -235,6 +236,7 @@ func (t *Trust) WatchAuthority(batches <-chan []store.Event) {
 
 // ServeRenew answers another member's request for a new certificate.
 func (t *Trust) ServeRenew(ctx context.Context, request trust.RenewRequest) (trust.RenewReply, error) {
+	// After a restore from a backup, a member gets no certificate until an operator has accepted that member.
 	if err := t.partitions.CheckAccepted(rpc.Peer(ctx)); err != nil {
 		return trust.RenewReply{}, err
 	}

@@ -147,6 +147,8 @@ func (l *Lifecycle) eraseAndOpen() error {
 	}
 
 	_ = l.env.Config.Step("leave-afresh") // a hook for tests
+	// Endpoint records are the containers' names and addresses, which hosts share. The incarnation is the part of their
+	// version that grows with each start of the daemon.
 	affectedNetworks := l.env.Endpoints.Reset(l.env.Local.State().Incarnation)
 	if err := l.OpenStore(); err != nil {
 		return err

@@ -135,6 +135,8 @@ func (r *Reconciler) becomeWorker(ctx context.Context) error {
 	}
 
 	const toFeed = true
+	// The feed must catch up with everything that this host has seen, in raft or in the node table, before it replaces
+	// raft. Otherwise reads would go back in time.
 	seenIndex := max(r.env.LocalStore.Backend().AppliedIndex(), uint64(r.env.Local.State().NodesRev))
 	err := r.env.LocalStore.Switch(ctx, toFeed, func(backend replica.Backend) error {
 		return backend.WaitApplied(ctx, seenIndex)
@@ -157,6 +159,7 @@ func (r *Reconciler) becomeManager(ctx context.Context) error {
 
 	const toFeed = false
 	err := r.env.LocalStore.Switch(ctx, toFeed, func(backend replica.Backend) error {
+		// Join raft as a non-voter. The new store is up to date once it has applied index.
 		index, err := replica.AskLearner(ctx, session, leader, r.env.Local.Self().ID)
 		if err != nil {
 			return err

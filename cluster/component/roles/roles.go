@@ -168,6 +168,7 @@ func (c *Changer) commit(ctx context.Context, target node.Node, role node.Role) 
 	}
 
 	if role == node.Worker {
+		// Keep the periodic choice of raft's voters from undoing the steps below.
 		resumeVoters := c.env.LocalStore.PauseVoters()
 		defer resumeVoters()
 

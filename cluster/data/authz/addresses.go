@@ -15,6 +15,10 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
+// This file holds the rules for writes to the keys of containers' IP addresses. Each rule returns why one operation of
+// a member's transaction is forbidden, or nil. A node is protected if it is a live raft peer other than the caller, and
+// Request.last holds the transaction's final operation on each key.
+
 // lease is the stored record of who holds an IP address. Heir is the next in line for the address. Unused fields are
 // declared too, so that decoding catches a field of the wrong type, which would make the record unreadable.
 type lease struct {
@@ -28,14 +32,15 @@ type lease struct {
 	}
 }
 
-// maxLease limits the size in bytes of a lease, or of a mark of use, that a worker writes.
+// maxLease limits the size in bytes of any value that a worker writes under these rules.
 const maxLease = 4096
 
 var errNotTaker = errors.New("whoever wants a free address takes it by itself")
 
-// ManagerAddress lets a manager claim a free address for itself and do anything with its own addresses. It may touch those
-// of other nodes in three cases: creating a network reserves addresses for all hosts, removing a network frees those
-// without an endpoint, and removing a node frees that node's.
+// ManagerAddress lets a manager claim a free address for itself and do anything with its own addresses. It may touch
+// those of other nodes in three cases: creating a network reserves addresses for all hosts, removing a network frees
+// those without an endpoint, and removing a node frees that node's. The addresses of a node that is not protected are
+// open to any change.
 func ManagerAddress(r *Request, op store.Op) error {
 	old, exists := r.Get(op.Key)
 
@@ -112,7 +117,8 @@ func workerLease(op store.Op) (l lease, err error) {
 	return l, nil
 }
 
-// WorkerUse lets a worker mark a network as used, which it does with every claim.
+// WorkerUse lets a worker write the key use/NETWORK. A host rewrites that key whenever it claims an address, so that
+// another transaction can require that no address was claimed meanwhile.
 func WorkerUse(r *Request, op store.Op) error {
 	_, known := r.Get(keyspace.NetworkPrefix + strings.TrimPrefix(op.Key, keyspace.UsePrefix))
 	if !known || op.Delete || len(op.Value) > maxLease {
@@ -121,7 +127,8 @@ func WorkerUse(r *Request, op store.Op) error {
 	return nil
 }
 
-// WorkerFreed lets a worker mark an address of its own as lately used.
+// WorkerFreed lets a worker record that a replica has recently used one of the worker's own addresses. Such addresses
+// are allocated last, because clients may remember them.
 func WorkerFreed(r *Request, op store.Op) error {
 	value, _ := r.Get(keyspace.AddressPrefix + strings.TrimPrefix(op.Key, keyspace.FreedPrefix))
 
@@ -151,9 +158,10 @@ func onlyHeirChanges(caller node.ID, old []byte, op store.Op) error {
 	return fmt.Errorf("the address is node %s's", was.Node)
 }
 
-// CheckYield checks a transaction that asker wants the owner of some addresses to commit for it. It may only claim
-// addresses that its conditions name: the owner inspects just those, and would commit anything else with its own
-// rights. Only a manager claims them for a service, which has no node.
+// CheckYield checks a transaction by which asker takes addresses that another host has reserved. That host, the owner,
+// commits the transaction for asker. The transaction may only claim addresses that its conditions name: the owner
+// inspects just those, and would commit anything else with its own rights. Only a manager claims addresses for a
+// service, which has no node.
 func CheckYield(asker node.Node, t store.Txn) error {
 	named := func(key string) bool {
 		return slices.ContainsFunc(t.If, func(c store.Cond) bool { return c.Key == key })

@@ -20,13 +20,13 @@ type Leader interface {
 	LocalRange(ctx context.Context, prefix string) ([]store.Pair, store.Revision, error)
 }
 
-// Guard checks and commits forwarded transactions.
+// Guard runs on the leader. It checks and commits the transactions that other members forward to the leader.
 type Guard struct {
 	Policy Policy
 	Store  Leader
-	From   netip.Addr // see Request
-	Nodes  map[node.ID]node.Node
-	Active map[node.ID]bool
+	From   netip.Addr            // the source address of the caller's connection
+	Nodes  map[node.ID]node.Node // all members
+	Active map[node.ID]bool      // the members that are up and are raft peers
 	// Refused is called for each transaction that the rules forbid.
 	Refused func(caller node.ID, err error)
 }
@@ -34,6 +34,8 @@ type Guard struct {
 // Txn commits t if caller is a member and may make the change. Both must still hold at the commit, so a node that was
 // just removed or demoted cannot make one last write.
 func (g Guard) Txn(ctx context.Context, caller node.ID, t store.Txn) (store.Revision, error) {
+	// The first attempt reads the local store as it is. Later attempts are fresh: they first wait until the store is up
+	// to date. Only a fresh attempt's refusal is final.
 	for fresh := false; ; fresh = true {
 		record, member, err := g.member(ctx, caller, fresh)
 		if err != nil {
@@ -47,8 +49,9 @@ func (g Guard) Txn(ctx context.Context, caller node.ID, t store.Txn) (store.Revi
 			return p.Value, exists
 		}}, t)
 
-		// A refused transaction goes to the store without its changes, and with conditions that contradict each other. The
-		// store then still reports a duplicate, or the caller's own conflict.
+		// A refused transaction goes to the store without its changes, and with conditions that contradict each other:
+		// the caller's record must both be absent and be unchanged. It cannot commit, but the store still recognizes
+		// the retry of a committed transaction by its ID, and still reports a failed condition of the caller's own.
 		requested, changes := t.If, t.Then
 		if refusal != nil {
 			requested, changes, seen = g.visible(record, t.If), nil, []store.Cond{{Key: member.Key}, member}
@@ -56,6 +59,7 @@ func (g Guard) Txn(ctx context.Context, caller node.ID, t store.Txn) (store.Revi
 
 		rev, err := g.Store.LocalTxn(ctx, store.Txn{If: slices.Concat(requested, seen), Then: changes, ID: t.ID})
 
+		// Return every result except a conflict on one of the conditions that were added here.
 		var conflict *store.ConflictError
 		if !errors.As(err, &conflict) || slices.Contains(requested, store.Cond{Key: conflict.Key, Rev: conflict.Want}) {
 			return rev, err
@@ -72,6 +76,7 @@ func (g Guard) visible(caller node.Node, all []store.Cond) []store.Cond {
 	return slices.DeleteFunc(slices.Clone(all), func(c store.Cond) bool { return g.Policy.hides(caller, c.Key) })
 }
 
+// member is like Membership, but waits until the store is up to date if fresh is set or the first read fails.
 func (g Guard) member(ctx context.Context, id node.ID, fresh bool) (node.Node, store.Cond, error) {
 	n, unchanged, err := Membership(ctx, g.Store, id)
 	if !fresh && err == nil {

@@ -11,10 +11,16 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
+// This file holds the rules for writes to the nodes' records, and to the keys that keep their names unique. Each rule
+// returns why one operation of a member's transaction is forbidden, or nil. A node is active if it is up and is a raft
+// peer, and protected if it is active and is not the caller. A dial-out host is behind a router, and accepts no
+// connections.
+
 var errNoRecord = errors.New("that is no record of this node")
 
-// ManagerNode lets a manager register any host. That includes a host retrying a failed join, which may still look active.
-// Its record is compared byte by byte, which also protects the fields of newer releases.
+// ManagerNode lets a manager register or delete any host, but not alter the record of a protected node. It may write
+// that record again unchanged, because a host that retries a failed join may still look active. The records are
+// compared byte by byte, which also protects the fields that only newer versions of minictl know.
 func ManagerNode(r *Request, op store.Op) error {
 	if op.Delete {
 		return nil
@@ -46,7 +52,7 @@ func ManagerName(r *Request, op store.Op) error {
 	}
 
 	if op.Delete {
-		if r.last[node.Key(was)].Delete {
+		if r.last[node.Key(was)].Delete { // the same transaction deletes the node's record
 			return nil
 		}
 	} else if json.Unmarshal(op.Value, &now) == nil && now == was {

@@ -18,10 +18,11 @@ type Policy map[string]Rule
 
 // Rule says who may do what with a key. The leader's own writes are not checked.
 type Rule struct {
+	// Manager and Worker check a write by a member with that role.
 	Manager, Worker WriteFunc
 	Read            Visibility
-	// Filter returns what a worker gets of Filtered keys, this rule's or others', in any order. It must be safe for concurrent
-	// use. Optional.
+	// Filter returns the pairs that one worker may see among the keys whose visibility is Filtered, in any order. These
+	// may include keys of other rules. Filter must be safe for concurrent use. Optional.
 	Filter func(*View) []store.Pair
 	// Reads lists the keys and prefixes that Filter depends on, if those are not all the Filtered ones. Optional.
 	Reads []string
@@ -99,6 +100,8 @@ func (p Policy) Check(r *Request, t store.Txn) error {
 
 var errWorker = errors.New("it is a worker")
 
+// allow checks one operation against its key's rule. The only deletion of a whole prefix that it permits is the one by
+// which a manager revokes the managers' join tokens.
 func (p Policy) allow(r *Request, op store.Op) error {
 	rule, known := p[keyspace.Kind(op.Key)]
 	switch worker := r.Caller.IsWorker(); {

@@ -29,8 +29,8 @@ type View struct {
 	sealer Sealer
 	state  []store.Pair
 
-	shares  []*share
-	current *share // the one that is being made
+	shares  []*share // one for each rule that has a Filter
+	current *share   // the share whose Filter is running; Seal and Reseal cache their results in it
 }
 
 // share caches the last result of one Rule.Filter.
@@ -38,8 +38,10 @@ type share struct {
 	Rule
 	pairs []store.Pair
 
-	sealed, sealedBefore map[string][]byte // by input, so that a secret does not look changed in every state
-	incomplete           bool
+	// sealed and sealedBefore map each input to its ciphertext, for this run of the filter and the previous one.
+	// Encryption is randomized, so without this cache a secret would look changed in every state.
+	sealed, sealedBefore map[string][]byte
+	incomplete           bool // a secret could not be encrypted, and is missing from pairs
 }
 
 // NewView returns the view of a worker.
@@ -59,7 +61,7 @@ func (p Policy) NewView(worker node.ID, sealer Sealer) *View {
 	return v
 }
 
-// Of returns the worker's share of state, which is a whole store. Both are sorted by key.
+// Of returns the pairs that the worker may read of state, which is a whole store. Both are sorted by key.
 func (v *View) Of(state []store.Pair) []store.Pair {
 	v.state = state
 
@@ -126,7 +128,7 @@ func (v *View) Range(key string) []store.Pair {
 // Seal encrypts plain for the worker. If that fails, the caller leaves it out.
 func (v *View) Seal(plain []byte) (sealed []byte, ok bool) { return v.seal(plain, v.sealer.Seal) }
 
-// Reseal is Seal for what the cluster's key has sealed.
+// Reseal is like Seal, for a secret that is already encrypted with the cluster's key.
 func (v *View) Reseal(sealed []byte) (resealed []byte, ok bool) {
 	return v.seal(sealed, v.sealer.Reseal)
 }

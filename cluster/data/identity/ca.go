@@ -43,6 +43,8 @@ func (a *Authority) Renewed(now time.Time) (*Authority, error) {
 	return selfSigned(a.key, a.Cert.Subject, now)
 }
 
+// selfSigned returns an authority with a new certificate for key. Like the nodes' certificates, it is valid from 1970
+// (see beginning), so that it works at once even if this host's clock is ahead.
 func selfSigned(key *ecdsa.PrivateKey, name pkix.Name, now time.Time) (*Authority, error) {
 	serial, err := serial()
 	if err != nil {
@@ -177,6 +179,7 @@ func (a *Authority) sign(request []byte, now time.Time, units []string) (cert []
 	return cert, id, nil
 }
 
+// serial returns a random serial number for a certificate. 127 bits fit into 16 bytes as a positive DER integer.
 func serial() (*big.Int, error) {
 	n, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 127))
 	if err != nil {
@@ -268,7 +271,7 @@ func (c *Credentials) Save(dir string) error {
 
 // LoadCredentials reads what Save wrote.
 func (n *Node) LoadCredentials(dir string) (*Credentials, error) {
-	var der [2][][]byte
+	var der [2][][]byte // the PEM blocks of each file: der[0] has the node's certificate, and der[1] the CAs
 	for i, name := range []string{certFile, caFile} {
 		b, err := os.ReadFile(filepath.Join(dir, name))
 		if err != nil {

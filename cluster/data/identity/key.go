@@ -60,7 +60,7 @@ func IDOf(pub any) (string, error) {
 	}
 	sum := sha256.Sum256(der)
 	text := new(big.Int).SetBytes(sum[:]).Text(36)
-	for len(text) < idLength { // only a hash below 36^-25 of its range gets here
+	for len(text) < idLength { // practically never: a SHA-256 has about 50 digits in base 36
 		text = "0" + text
 	}
 	return text[:idLength], nil

@@ -89,6 +89,7 @@ func ParseToken(text string) (Token, error) {
 		return bad(fmt.Sprintf("%d parts instead of 4", len(parts)))
 	}
 
+	// Each part must encode back to the same text, because the decoders accept several spellings of one value.
 	var t Token
 	digest, err := encoding().DecodeString(parts[1])
 	if err != nil || len(digest) != len(t.Digest) || encoding().EncodeToString(digest) != parts[1] {

@@ -11,6 +11,8 @@ const (
 	SpecPrefix      = "node-spec/" // + ID: a node.Spec
 	AllNodePrefixes = "node"       // matches the three above
 
+	// In a takeover (`cluster recover`), one host continues a cluster that has lost its quorum. Each takeover starts a
+	// new epoch, a generation of the store.
 	Cluster  = "cluster"  // UUID and epoch; only in an external store
 	Takeover = "takeover" // a takeover.Record, if there ever was a takeover
 	Epochs   = "epochs"   // the past epochs
@@ -18,7 +20,8 @@ const (
 	Encryption = "encryption" // an encryption.Settings
 
 	TokenPrefix = "token/" // + ID: a manager's join token
-	// WorkerTokenPrefix is apart from TokenPrefix, because earlier releases give every right to a token there.
+	// WorkerTokenPrefix holds the workers' join tokens. It is separate because older versions of minictl give a
+	// manager's rights to every token under TokenPrefix.
 	WorkerTokenPrefix = "worker-token/"
 
 	CA            = "ca"           // the signing CA with its private key, so that any manager can admit a host
@@ -35,7 +38,7 @@ const (
 	NetworkPrefix = "network/"      // + ID
 	Networks      = "networks"      // changes whenever a network is created or removed
 	UsePrefix     = "use/"          // + network ID: changes whenever an address of that network is claimed
-	Pools         = "address-pools" // fixed by the first host
+	Pools         = "address-pools" // the ranges that subnets come from; fixed by the first host
 
 	PerHostNetworkPrefix = "per-host-network/" // + ID: a network of which each host makes its own instance
 
@@ -50,21 +53,21 @@ const (
 // Keys of services and of what they need. The daemon defines their values.
 const (
 	ServicePrefix    = "service/"
-	ServiceNames     = "service-names"
-	ServiceLeader    = "service-leader"
+	ServiceNames     = "service-names"    // changes with any name or published port, to keep them unique
+	ServiceLeader    = "service-leader"   // which manager schedules services
 	ServiceElection  = "service-election" // only in an external store
 	SecretPrefix     = "secret/"
 	ConfigPrefix     = "config/"
 	ConfigDataPrefix = "config-data/"
 
-	TaskPrefix    = "task/"
+	TaskPrefix    = "task/" // a task, which is one replica of a service
 	StatusPrefix  = "task-status/"
-	Settings      = "task-settings"
-	BindingPrefix = "task-binding/"
-	HoldPrefix    = "task-hold/"
-	StoragePrefix = "task-storage/"
-	VolumesPrefix = "task-volumes/"
-	PortsPrefix   = "task-ports/"
+	Settings      = "task-settings" // the options of `docker swarm init` and `update`
+	BindingPrefix = "task-binding/" // which host's instance of a volume a replica runs on
+	HoldPrefix    = "task-hold/"    // an order to keep replicas off one instance of a volume
+	StoragePrefix = "task-storage/" // + node ID: the host's volumes and their snapshots
+	VolumesPrefix = "task-volumes/" // + node ID: only the names of the host's volumes
+	PortsPrefix   = "task-ports/"   // + node ID: the services' ports that the host could not open
 )
 
 // Kind returns the key up to and including its first slash, or the whole key if it has no slash.

@@ -7,13 +7,19 @@ import (
 	"github.com/minictl/minictl/cluster/store/history"
 )
 
-// Base returns the cluster's own kinds, and those of networks.
+// Base declares the store's keys for the cluster itself and for networks. Each row gives a key or prefix, its access
+// rule, whether backups hold it (Saved or Omitted), and its fate after a takeover (`cluster recover`) has split the
+// cluster. The keys written in the part that is given up are lost (Dropped), copied into the surviving store (Merged),
+// or set aside for special code to merge (Stashed).
 func Base() Table {
+	// A rule says what managers may write, what workers may write, and what workers may read.
 	rule := func(manager, worker authz.WriteFunc, read authz.Visibility) authz.Rule {
 		return authz.Rule{Manager: manager, Worker: worker, Read: read}
 	}
 	hidden, public := rule(authz.Always, authz.Never, authz.Hidden), rule(authz.Always, authz.Never, authz.Public)
 
+	// An internal key causes no events, and may be discarded with the store. A network shows in `minictl events`, and
+	// blocks the commands that would discard the store.
 	internal := func(key string, access authz.Rule, b Backup, t Takeover) Kind {
 		return Kind{Key: key, Access: access, Backup: b, Takeover: t, Leave: Discarded, Events: Silent, Since: AnyRelease}
 	}
@@ -21,6 +27,7 @@ func Base() Table {
 		return Kind{Key: key, Noun: "network", Access: access, Backup: Saved, Takeover: t, Leave: Kept, Events: Published, Since: AnyRelease}
 	}
 
+	// These keys record the IP addresses that replicas have used recently, which are allocated last.
 	freed := internal(keyspace.FreedPrefix, rule(authz.Always, authz.WorkerFreed, authz.Public), Omitted, Dropped)
 	freed.Noun = "kept IP"
 	freed.Since = node.FeatureKeptAddresses

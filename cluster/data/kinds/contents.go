@@ -16,9 +16,9 @@ import (
 // Object is something that a user has put into the store, such as a service or a global network.
 type Object struct {
 	Noun, ID, Name string
-	Ingress        bool   // the network that is created on demand
-	Edge           bool   // the network that comes and goes with routes
-	Removal        string // see Kind
+	Ingress        bool   // it is the network for published ports, which is created on demand
+	Edge           bool   // it is the HTTP proxies' network, which exists only while services have routes
+	Removal        string // the command that removes the object %s; empty: `minictl NOUN rm`
 }
 
 // Object describes one of the kind's pairs. Its name is the JSON field "name" or "spec.name", or else its ID.
@@ -35,7 +35,8 @@ func (k Kind) Object(p store.Pair) Object {
 	return Object{Noun: k.Noun, ID: id, Name: cmp.Or(v.Name, v.Spec.Name, id), Ingress: v.Ingress, Edge: v.Edge, Removal: k.Removal}
 }
 
-// Contents returns the objects of the Kept kinds in the local store, in an order in which they can be removed.
+// Contents returns the objects in the local store that must not be discarded with it (Leave is Kept). They come in an
+// order in which they can be removed: the reverse of the table, in which a kind follows those that it refers to.
 func (t Table) Contents(ctx context.Context, s store.Store) (out []Object, err error) {
 	for _, k := range slices.Backward(t) {
 		if k.Leave != Kept {
@@ -71,6 +72,7 @@ func Describe(objects []Object) (what, commands string) {
 			delete(names, o.Noun)
 		}
 	}
+	// Turn every "and" but the last into a comma.
 	return strings.Replace(strings.Join(nouns, " and "), " and ", ", ", len(nouns)-2), strings.Join(lines, "; ")
 }
 

@@ -30,20 +30,20 @@ type Kind struct {
 	Takeover Takeover
 	Leave    Leave
 	Events   Events
-	// Since is the feature that introduces the kind. The kind cannot be written while a member is older, and
-	// while it has keys, an older host cannot join.
+	// Since is the feature of minictl that introduces the kind. The kind cannot be written while a member's version
+	// lacks that feature, and while the kind has keys, a host with such a version cannot join.
 	Since node.Feature
 
 	// Removal is the command that removes the object %s, if that is not `minictl NOUN rm`. Optional.
 	Removal string
-	// Merge replaces the default way to carry a Merged key over. Optional.
+	// Merge replaces the default way to copy a Merged key into the surviving store; see Takeover. Optional.
 	Merge MergeFunc
 	// Changes returns more attributes for an update's event. Optional.
 	Changes func(old, now []byte) map[string]string
 }
 
-// Backup is what backups do with a kind. `cluster backup` revives this very cluster, whereas an off-site backup takes the daemon's
-// kinds to another one.
+// Backup says which backups hold a kind. `cluster backup` is for restoring this same cluster. An off-site backup holds
+// the kinds that the daemon adds, such as services, and is restored into another cluster.
 type Backup int
 
 // The values of Backup.
@@ -60,8 +60,8 @@ type Takeover int
 // The values of Takeover.
 const (
 	Dropped Takeover = iota + 1
-	Merged           // carried over in the table's order, or reported as lost
-	Stashed          // set aside for code of its own, as nodes and networks have
+	Merged           // copied into the surviving store in the table's order, or reported as lost
+	Stashed          // set aside, and merged by code specific to the kind, as for nodes and networks
 )
 
 // Leave says whether a kind's keys block the commands that discard a store: join, restore, and leave on the last host.
@@ -82,7 +82,8 @@ const (
 	Published
 )
 
-// AnyRelease is the Since of a kind that the last release knows, and that does no harm beside earlier ones.
+// AnyRelease is the Since of a kind that needs no version check: the last released minictl knows the kind, and the kind
+// does no harm to earlier versions.
 const AnyRelease node.Feature = -1
 
 // Table lists kinds in dependency order: a kind follows the kinds that it refers to.
@@ -92,6 +93,7 @@ type Table []Kind
 func (t Table) Check() error {
 	for i, k := range t {
 		_, rest, prefix := strings.Cut(k.Key, "/")
+		// Such a kind holds objects that are shown to users, so it needs a noun, and a prefix for their IDs.
 		ofUsers := k.Takeover == Merged || k.Leave == Kept || k.Events == Published
 
 		for field, valid := range map[string]bool{
@@ -153,7 +155,7 @@ func (t Table) CheckWrite(txn store.Txn, require func(feature node.Feature, subj
 	return nil
 }
 
-// Admit refuses a joining host whose release is too old for this one, or for a kind that is in use.
+// Admit refuses a joining host whose minictl is too old to work with this host's, or to know a kind that is in use.
 func (t Table) Admit(ctx context.Context, s store.Store, n node.Node) error {
 	tooOld := func(what string) error {
 		return fmt.Errorf("the minictl on %s is too old for %s: upgrade this host, and join again: %w",
@@ -172,6 +174,7 @@ func (t Table) Admit(ctx context.Context, s store.Store, n node.Node) error {
 		if err != nil {
 			return err
 		}
+		// Range matches by prefix, so for a single key such as "ca" it also finds other kinds, such as "ca-next".
 		if len(pairs) > 0 && keyspace.Kind(pairs[0].Key) == k.Key {
 			return tooOld("this cluster's " + k.plural())
 		}

@@ -26,8 +26,8 @@ type Host struct {
 	mu           sync.Mutex
 	st           statedir.State
 	key          *identity.Node
-	nodes        map[node.ID]node.Node
-	nodesChanged chan struct{} // closed at the next change of nodes
+	nodes        map[node.ID]node.Node // the node table: this host's copy of all members' records
+	nodesChanged chan struct{}         // closed at the next change of nodes
 }
 
 // Load reads the state in dir and raises the incarnation, a number that grows with each start. template is this host's
@@ -54,6 +54,7 @@ func (h *Host) Reset() error {
 	return h.incarnate(st)
 }
 
+// incarnate loads or creates this host's key, raises the incarnation in st, and makes both current in memory.
 func (h *Host) incarnate(st statedir.State) error {
 	key, err := identity.Load(h.dir.Identity())
 	if err != nil {
@@ -177,7 +178,8 @@ func (h *Host) ChangeState(change func(st *statedir.State)) error {
 	return nil
 }
 
-// Adopt is ChangeState for entering another cluster or epoch: the state's Nodes also replace the node table.
+// Adopt is like ChangeState, but the state's Nodes also replace the node table. It is for entering another cluster, or
+// another epoch: the new generation of the store after a recovery from a lost quorum.
 func (h *Host) Adopt(change func(*statedir.State)) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -17,7 +17,7 @@ import (
 // admissionWait is how long an unknown node has to appear in the node table. Another member may have just admitted it.
 const admissionWait = time.Second
 
-// Known returns a copy of the node table.
+// Known returns a copy of the node table, which holds the records of all members as this host knows them.
 func (h *Host) Known() map[node.ID]node.Node {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -39,7 +39,8 @@ func (h *Host) Node(id node.ID) (node.Node, bool) {
 	return n, ok
 }
 
-// Require is node.Require for the current members. This host's stored record lags for a moment after its upgrade.
+// Require returns an error unless the minictl on every other member supports the feature. It skips this host, whose
+// stored record still shows the old version for a moment after an upgrade.
 func (h *Host) Require(feature node.Feature, subject string) error {
 	nodes := h.Known()
 	delete(nodes, h.Self().ID)
@@ -104,6 +105,8 @@ func (h *Host) SetNodes(table map[node.ID]node.Node, epoch string, rev store.Rev
 	h.mu.Lock()
 	defer h.mu.Unlock()
 
+	// Ignore a stale table, which could give a demoted node its rights back. An epoch is a generation of the store,
+	// started by a recovery from a lost quorum, and revisions of different epochs are not comparable.
 	if epoch != h.st.Epoch || rev < h.st.NodesRev {
 		return nil, nil, false
 	}

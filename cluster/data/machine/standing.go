@@ -41,10 +41,10 @@ const (
 // Inquiry is the message that a possible clone sends to the members instead of connecting as a member.
 type Inquiry struct {
 	Purpose Purpose `json:"purpose"`
-	Marks   Marks   `json:"marks"`
+	Marks   Marks   `json:"marks"`             // the sender's hardware identifiers
 	Foreign bool    `json:"foreign,omitempty"` // its disk was written on another machine
-	Epoch   string  `json:"epoch"`
-	Moves   int     `json:"moves,omitempty"` // see node.Node
+	Epoch   string  `json:"epoch"`             // the generation of the cluster's store that the sender is in
+	Moves   int     `json:"moves,omitempty"`   // how often the member's machine was replaced, by the sender's disk
 }
 
 // Ruling is a member's opinion on whether the inquiring machine is a clone. Among several, the greatest value wins.
@@ -53,7 +53,7 @@ type Ruling int
 // The rulings.
 const (
 	Vacant   Ruling = iota // there is no sign of another machine with this key
-	Unsure                 // the host answers, although its daemon does not
+	Unsure                 // the member's machine seems to be up, although its daemon does not answer
 	Excluded               // it was found to be a copy before, or another machine has taken its place
 	Taken                  // another daemon with its key answers
 )
@@ -62,7 +62,7 @@ const (
 type Reply struct {
 	Ruling Ruling `json:"ruling,omitempty"`
 
-	// Addr and Moves are from the host's record.
+	// Addr and Moves are from the responder's record of the member whose key the sender has.
 	Addr  netip.AddrPort `json:"addr,omitzero"`
 	Moves int            `json:"moves,omitempty"`
 }

@@ -29,7 +29,7 @@ type Node struct {
 	DataPathPort uint16         `json:"dataPathPort,omitzero"` // UDP
 	MTU          int            `json:"mtu,omitempty"`         // of the data path, bytes
 	Role         Role           `json:"role,omitempty"`
-	Protocol     int            `json:"protocol,omitempty"` // grows with each release that others must wait for; see Require
+	Protocol     int            `json:"protocol,omitempty"` // its minictl's feature level; see Require
 	Version      string         `json:"version,omitempty"`
 	Witness      bool           `json:"witness,omitempty"` // it votes, and runs no containers
 	Joined       time.Time      `json:"joined,omitzero"`
@@ -51,13 +51,13 @@ type Node struct {
 	// Leaving is set while the host stops its containers in order to leave. It gets no new ones meanwhile.
 	Leaving bool `json:"leaving,omitempty"`
 
-	Tunnel Tunnel `json:"tunnel,omitzero"`
+	Tunnel Tunnel `json:"tunnel,omitzero"` // its WireGuard key and state
 
 	// Labels are the daemon's own, from its configuration.
 	Labels map[string]string `json:"labels,omitempty"`
 	// Devices are the CDI names of the host's GPUs and other devices.
 	Devices []string `json:"devices,omitempty"`
-	// Routes are the prefixes that the host routes elsewhere, as MergeRoutes leaves them. No network may use them.
+	// Routes are the prefixes that the host routes elsewhere, condensed by MergeRoutes. No network may use them.
 	Routes []netip.Prefix `json:"routes,omitempty"`
 }
 
@@ -65,14 +65,15 @@ type Node struct {
 type Member struct {
 	Node
 	State
-	Awaited   bool // it is Down, but not yet for the cluster's failover delay
-	Voter     bool // false for a learner
+	Awaited   bool // it is down, but the failover delay, after which its replicas are replaced, has not passed
+	Voter     bool // it votes in raft
 	Leader    bool
-	Endpoints int // on global networks
+	Endpoints int // the number of its endpoints on networks that span hosts
 }
 
 // Equal reports whether two records are the same.
 func (n Node) Equal(o Node) bool {
+	// Routes are compared separately, because DeepEqual tells an empty slice from a nil one.
 	routes := slices.Equal(n.Routes, o.Routes)
 	n.Routes, o.Routes = nil, nil
 	return routes && reflect.DeepEqual(n, o)

@@ -7,6 +7,9 @@ import (
 	"github.com/containerd/errdefs"
 )
 
+// Hosts are upgraded one at a time, so a cluster may run several releases of minictl. Each host's record has the
+// protocol number of its release, from which the other hosts know which features it supports.
+
 // The values of Node.Protocol that move from release to release. They are typed so that neither can be used as a Feature: raising
 // it would then switch a released feature off during an upgrade.
 const (
@@ -32,27 +35,27 @@ const (
 const (
 	FeatureStacks           Feature = 4
 	FeatureScheduledJobs    Feature = 4
-	FeatureRoutes           Feature = 4 // with their certificates and the edge network
+	FeatureRoutes           Feature = 4 // HTTP routes to services, their certificates and the proxies' network
 	FeatureVolumeSnapshots  Feature = 4 // volume copy and volume restore
 	FeatureSecretUpdate     Feature = 4 // secret update and config update
 	FeatureStoppedServices  Feature = 4
 	FeaturePluginNetworks   Feature = 4 // services on a plugin's network
 	FeatureClockCheck       Feature = 4 // the call that reads a host's clock
-	FeatureSharedConnection Feature = 4 // see transport.Shared
-	FeatureRaftWaits        Feature = 4 // see raft.Config.Waits
+	FeatureSharedConnection Feature = 4 // streams to a member share one connection; see transport.Shared
+	FeatureRaftWaits        Feature = 4 // raft's non-voters tolerate rare heartbeats; see raft.Config.Waits
 )
 
 // The features of protocol 5.
 const (
-	FeatureBackups       Feature = 5 // off site
-	FeatureEvacuation    Feature = 5 // see api.Evacuation
+	FeatureBackups       Feature = 5 // off-site backups
+	FeatureEvacuation    Feature = 5 // replicas move off a host before its reboot; see api.Evacuation
 	FeatureNATMTU        Feature = 5 // no jumbo frames through NAT
 	FeatureReflinks      Feature = 5 // a volume can have a file system of its own
 	FeatureDevices       Feature = 5 // services with GPUs or other CDI devices
 	FeatureBindCopies    Feature = 5 // a restore creates the directory of a bind mount
 	FeatureJobTimeouts   Feature = 5
 	FeatureWideCronSteps Feature = 5 // such as */60
-	FeatureReleaseCopies Feature = 5 // the leader sets a release's schedules of copies, and takes copies before a rollout
+	FeatureReleaseCopies Feature = 5 // on a deploy, the leader sets volumes' snapshot schedules, and snapshots first
 	FeatureRouteOptions  Feature = 5 // see api.RouteOptions
 	FeatureACMEOptions   Feature = 5 // DNS challenges, external account bindings and profiles
 	FeatureSecretNames   Feature = 5 // the secrets of a deploy get random names
@@ -61,12 +64,12 @@ const (
 
 // The features of protocol 6.
 const (
-	FeatureKeptAddresses Feature = 6 // the store remembers whose an address was
+	FeatureKeptAddresses Feature = 6 // the store records which service or replica last had an IP address
 	FeatureStartFirst    Feature = 6 // a replica with a volume may start beside its predecessor
 	FeatureHooks         Feature = 6 // compose's post_start and pre_stop
-	FeatureRouteChecks   Feature = 6 // the routes' options check and forwarded, and their maintenance
-	FeatureFollowData    Feature = 6 // the leader moves a deploy's own constraints after the data
-	FeatureRehearsal     Feature = 6 // a restored cluster that leaves the outside alone
+	FeatureRouteChecks   Feature = 6 // the HTTP route options "check" and "forwarded", and maintenance mode
+	FeatureFollowData    Feature = 6 // a service that a deploy has pinned to a host is repinned when its volumes move
+	FeatureRehearsal     Feature = 6 // a trial restore, without backups, scheduled jobs, alerts or certificate orders
 	FeatureStats         Feature = 6 // hosts record their load
 	FeatureFastPath      Feature = 6 // overlay packets may skip the hosts' IP stacks
 	FeatureStackAlerts   Feature = 6 // alerts and silences for one stack

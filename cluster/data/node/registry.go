@@ -91,6 +91,7 @@ func formerName(ctx context.Context, s store.Store, n Node) []store.Op {
 func Update(ctx context.Context, s store.Store, current func() Node) error {
 	p, ok, err := store.Get(ctx, s, Key(current().ID), true)
 	n := current()
+	// The keys differ if this host has taken a new ID during the read, as it does when it leaves.
 	if err != nil || !ok || p.Key != Key(n.ID) {
 		return err
 	}

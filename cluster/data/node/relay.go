@@ -9,11 +9,11 @@ import (
 // never relay, because they are not trusted to deliver the traffic.
 func (n Node) Relays() bool { return n.ID != "" && !n.IsWorker() && !n.DialOut }
 
-// MaxPacketRelays is how many relays the tunnel has addresses for.
+// MaxPacketRelays is how many relays the WireGuard tunnel between the hosts has addresses for.
 const MaxPacketRelays = 3
 
-// PacketRelays returns the relays that carry containers' packets too, the oldest first. One that is down keeps its place, because
-// all hosts must agree on the list.
+// PacketRelays returns the relays that also forward containers' packets, the oldest first. That excludes witnesses,
+// which only vote and have no tunnel. A relay that is down stays in the list, because all hosts must agree on the list.
 func PacketRelays(members []Member) []Member {
 	relays := slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return !m.Relays() || m.Witness })
 	slices.SortFunc(relays, func(a, b Member) int { return cmp.Or(a.Joined.Compare(b.Joined), cmp.Compare(a.ID, b.ID)) })
@@ -38,12 +38,14 @@ func CutIfDead(members []Member, id ID) Cut { return cut(members, id, PacketRela
 
 // cut returns the Cut for the loss of the member id. after is the list of PacketRelays after the loss.
 func cut(members []Member, id ID, after []Member) Cut {
+	// carried says that the lost member has relayed containers' packets, and packets that a live relay for them
+	// remains.
 	carried := slices.ContainsFunc(PacketRelays(members), func(m Member) bool { return m.ID == id })
 	packets := slices.ContainsFunc(after, func(m Member) bool { return m.ID != id && m.Alive() })
 
 	var gone Node
-	var all, hosts []string
-	control := false
+	var all, hosts []string // all dial-out members, and those of them that run containers
+	control := false        // a live relay for control traffic remains
 	for _, m := range members {
 		switch {
 		case m.ID == id:

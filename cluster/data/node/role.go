@@ -18,8 +18,8 @@ const (
 	Manager Role = "manager" // has the whole store and all keys, and may vote
 	Worker  Role = "worker"  // has only what its own tasks need
 
-	// TrustedWorker is a learner from before there were roles. Docker's API called it a worker and constraints may rely on
-	// that, so it keeps the name. It has every right of a manager.
+	// TrustedWorker is a non-voting raft member that joined before minictl had roles. Docker's API called it a worker
+	// and placement constraints may rely on that, so it keeps the name. It has every right of a manager.
 	TrustedWorker Role = "trusted-worker"
 )
 
@@ -37,8 +37,9 @@ func (m Member) Inherited() Role {
 	return TrustedWorker
 }
 
-// ChangeRole returns the transaction that gives a node a role. It rewrites the spec too, whose revision is the version that
-// clients hold: an update that is based on the old role must fail.
+// ChangeRole returns the transaction that gives a node a role. It also rewrites the node's Spec (its labels and
+// availability) unchanged. API clients use the Spec's revision as the node's version, and an update that is based on
+// the old role must fail.
 func ChangeRole(ctx context.Context, s store.Store, id ID, role Role) (store.Txn, error) {
 	record, here, err := store.Get(ctx, s, Key(id), true)
 	if err != nil {
@@ -54,7 +55,7 @@ func ChangeRole(ctx context.Context, s store.Store, id ID, role Role) (store.Txn
 	}
 
 	n.Role = role
-	value, err := store.Carry(record.Value, n)
+	value, err := store.Carry(record.Value, n) // encodes n, and keeps the fields that only a newer minictl knows
 	if err != nil {
 		return store.Txn{}, err
 	}

@@ -22,11 +22,11 @@ const SwitchUnderWay = "the switch to encryption is under way, and `minictl clus
 // TunnelKey is the public half of a host's key; see package encryption.
 type TunnelKey struct {
 	Key        []byte `json:"key,omitempty"`
-	Proof      []byte `json:"proof,omitempty"` // that the host holds the private half
-	Generation uint64 `json:"generation,omitempty"`
+	Proof      []byte `json:"proof,omitempty"`      // a signature of the host's ID, made with the private half
+	Generation uint64 `json:"generation,omitempty"` // the number of the key rotation that the key was made for
 }
 
-// TunnelAddr returns where other hosts send WireGuard's packets. The port follows the control port.
+// TunnelAddr returns where other hosts send WireGuard's packets. The port is the control port plus one.
 func (n Node) TunnelAddr() netip.AddrPort { return netip.AddrPortFrom(n.DataPath, n.Addr.Port()+1) }
 
 // LocalTunnelAddr is TunnelAddr on the host's own LAN.

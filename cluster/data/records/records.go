@@ -10,7 +10,8 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// Record is one endpoint on a global network.
+// Record describes one endpoint, a container's attachment to a network that spans hosts. The host that runs the
+// container is the record's owner, and sends the record to all other hosts.
 type Record struct {
 	ID        string     `json:"id"`        // endpoint ID, unique in the cluster
 	Network   string     `json:"network"`   // network ID
@@ -23,7 +24,7 @@ type Record struct {
 	// Address6 is the IPv6 address; invalid on a network without it.
 	Address6   netip.Addr `json:"address6,omitzero"`
 	PrefixLen6 int        `json:"prefixLen6,omitempty"`
-	// Created is in Unix milliseconds by the owner's clock. It is 0 before protocol 6.
+	// Created is in Unix milliseconds by the owner's clock. It is 0 if the owner's minictl is older than protocol 6.
 	Created int64 `json:"created,omitempty"`
 	// ReplicaOf is the ID of the service whose task the container is, ready or not. Hosts before protocol 6 leave it out; see ServiceID.
 	ReplicaOf string `json:"replicaOf,omitempty"`
@@ -64,10 +65,11 @@ type Owned struct {
 	Owner string
 }
 
-// Version orders the states of one owner's snapshot. The zero Version is older than every snapshot.
+// Version orders the states of one owner's snapshot, the set of all its records. The zero Version is older than every
+// snapshot.
 type Version struct {
-	Incarnation uint64 `json:"i"`
-	Counter     uint64 `json:"c"`
+	Incarnation uint64 `json:"i"` // grows with each start of the owner's daemon
+	Counter     uint64 `json:"c"` // counts the changes within one incarnation
 }
 
 // Compare orders versions as cmp.Compare does.
@@ -99,7 +101,7 @@ func (r Record) size() int {
 	return len(b)
 }
 
-// maxIncarnation bounds accepted incarnations, so that Supersede cannot overflow.
+// maxIncarnation bounds accepted incarnations, so that Table.Supersede, which adds one, cannot overflow.
 const maxIncarnation = 1 << 62
 
 // check validates an update from another host.

@@ -32,7 +32,8 @@ func (s *snapshot) remove(id string) {
 }
 
 // New makes the table of host self, whose daemon starts with the given incarnation and the records it had when it
-// stopped.
+// stopped. The incarnation is the major part of a Version, and grows with each start. It is at least 1, because the
+// zero Version stands for no snapshot.
 func New(self string, incarnation uint64, own []Record) *Table {
 	s := &snapshot{version: Version{Incarnation: max(incarnation, 1)}, records: make(map[string]Record, len(own))}
 	for _, r := range own {
@@ -80,7 +81,7 @@ func (t *Table) Change(put []Record, del []string) (u Update, changed bool) {
 // Outcome of a Merge.
 type Outcome struct {
 	Networks []string // whose records changed, sorted
-	NeedFull bool     // the difference does not fit; ask its owner for the whole snapshot
+	NeedFull bool     // the update builds on a version that the table lacks; ask for the whole snapshot
 	Have     Version  // what the table holds of the owner now
 }
 
@@ -191,7 +192,8 @@ func (t *Table) Missing(digest map[string]Version) []string {
 }
 
 // Supersede raises this host's version above seen, the version that another member holds, if that is ahead. It reports
-// whether it did, in which case all members need the full snapshot.
+// whether it did, in which case all members need the full snapshot. A member can be ahead if this host has lost its
+// saved incarnation, and would then ignore this host's updates.
 func (t *Table) Supersede(seen Version) bool {
 	own := t.owners[t.self]
 	if seen.Compare(own.version) <= 0 || seen.Incarnation >= maxIncarnation { // a higher incarnation would be rejected

@@ -41,16 +41,19 @@ func (d Dir) Feed() string { return d.join("feed.json") }
 // Keyring returns the path of the keys that seal secrets; see package keyring.
 func (d Dir) Keyring() string { return d.join("sealing.json") }
 
-// Stash returns the path of the objects kept from abandoned partitions; see package takeover.
+// Stash returns the path of the objects saved from a part of a split cluster that this host has given up; see package
+// takeover.
 func (d Dir) Stash() string { return d.join("before.json") }
 
-// Clock returns the path of the last time that this host believed; see package clocks.
+// Clock returns the path of the last wall clock time that this host took to be right; see package clocks.
 func (d Dir) Clock() string { return d.join("clock") }
 
-// Machine returns the path of the marks of machines; see package clones. They outlast a Reset.
+// Machine returns the path of the hardware identifiers of this machine and of known clones of members; see package
+// clones. Reset keeps this file.
 func (d Dir) Machine() string { return d.join("machine.json") }
 
-// Dropped returns the path of the services that a worker has lost by rejoining. The daemon writes it.
+// Dropped returns the path of the services that a worker has lost by rejoining a recovered cluster which does not know
+// them. The daemon writes the file.
 func (d Dir) Dropped() string { return d.join("dropped.json") }
 
 func (d Dir) join(name string) string { return filepath.Join(string(d), name) }
@@ -77,6 +80,8 @@ func (d Dir) Load() (State, error) {
 
 // Save replaces cluster.json atomically and durably.
 func (d Dir) Save(st State) error {
+	// A host that encrypts or is behind NAT writes a higher format version, so that an older minictl refuses to start.
+	// That minictl would send in clear, or forget where to listen.
 	if n := st.Self; n.Tunnel.Encrypted || n.Bind.IsValid() || n.DataPathBind.IsValid() || n.DialOut {
 		st.Version = versionEncrypted
 	}

@@ -10,6 +10,10 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
+// An epoch is a generation of the cluster's store, named "<counter>.<random>". A new one starts with each takeover
+// (`cluster recover`), in which one host continues a cluster that has lost its quorum. Hosts remember the past epochs,
+// to recognize a member that is still in one and let it rejoin.
+
 // MaxPast bounds the number of past epochs. A host that missed more must join as a new node.
 const MaxPast = 64
 
@@ -24,7 +28,8 @@ func (st State) Fence() fence.Fence {
 	return fence.Fence{Cluster: st.Cluster, Epoch: st.Epoch, Past: st.Past}
 }
 
-// NextEpoch returns the state after a takeover.
+// NextEpoch returns the state after a takeover. It resets the revision of the saved node table, because revisions of
+// different epochs are not comparable.
 func (st State) NextEpoch() State {
 	st.Past = AddEpochs(st.Past, st.Epoch)
 	st.Epoch, st.NodesRev = EpochAfter(st.Epoch), 0

@@ -24,13 +24,15 @@ const (
 )
 
 // State is the content of cluster.json: the data that a host needs before it can contact other members. An epoch is a
-// generation of the store; each takeover (`cluster recover`) starts a new one.
+// generation of the store; each takeover (`cluster recover`) starts a new one. The other hosts then rejoin: they drop
+// their replica, the local copy of the store, for that of the new epoch. A worker's copy is a feed, the filtered part
+// of the store that managers stream to it.
 type State struct {
 	Version     int         `json:"version"`
 	Cluster     string      `json:"cluster"` // UUID
 	Epoch       string      `json:"epoch"`
-	Past        []string    `json:"past,omitempty"` // epochs before this one, see fence.Fence
-	Clustered   bool        `json:"clustered"`
+	Past        []string    `json:"past,omitempty"`       // epochs before this one, see fence.Fence
+	Clustered   bool        `json:"clustered"`            // false until the host creates or joins a cluster
 	Store       string      `json:"store,omitempty"`      // address of the external store; empty: raft
 	Feed        bool        `json:"feed,omitempty"`       // the store is a worker's feed; follows Self.Role
 	Reset       bool        `json:"reset,omitempty"`      // a reset is in progress; Load completes it
@@ -41,7 +43,7 @@ type State struct {
 	TakenOver   []PastEpoch `json:"taken,omitempty"`      // epochs ended by this host's takeovers, until recorded
 	Abandoned   []PastEpoch `json:"given,omitempty"`      // epochs left by rejoining, until recorded
 	Authority   uint64      `json:"authority,omitempty"`  // CA generation of the saved credentials; see trust.Roots
-	Incarnation uint64      `json:"incarnation"`          // of this host's records; grows with every start
+	Incarnation uint64      `json:"incarnation"`          // versions this host's endpoint records; grows each start
 	Self        node.Node   `json:"self,omitzero"`
 	// Interfaces maps Self's addresses to the interfaces that last had them.
 	Interfaces map[netip.Addr]string `json:"interfaces,omitempty"`
@@ -52,9 +54,10 @@ type State struct {
 	// node its rights back for a moment.
 	NodesRev store.Revision `json:"nodesRev,omitempty"`
 
-	Standing machine.Standing `json:"standing,omitempty"` // whether this machine is the member Self
+	// Standing says whether this machine is the member Self, or may be a clone started from a copy of its disk.
+	Standing machine.Standing `json:"standing,omitempty"`
 
-	TunnelKey []byte `json:"tunnelKey,omitempty"` // the private half of Self.Tunnel's
+	TunnelKey []byte `json:"tunnelKey,omitempty"` // the private half of the WireGuard key in Self.Tunnel
 	PathMTU   int    `json:"pathMTU,omitempty"`   // a copy of encryption.Settings.MTU
 }
 
@@ -68,7 +71,7 @@ func decodeState(b []byte) (State, error) {
 		return State{}, fmt.Errorf("decode cluster state: %w: %w", err, errdefs.ErrDataLoss)
 	}
 	if st.Version == versionEncrypted {
-		st.Version = Version // Save goes by the content
+		st.Version = Version // Dir.Save raises the version again if the state still calls for that
 	}
 	if st.Version != Version {
 		return State{}, fmt.Errorf("decode cluster state: version %d, this minictl knows up to %d: %w",

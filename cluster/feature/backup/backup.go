@@ -36,11 +36,11 @@ type Backup struct {
 	Made    time.Time `json:"made"`
 	By      string    `json:"by"` // version of the daemon
 	Cluster string    `json:"cluster"`
-	Epoch   string    `json:"epoch"`
-	Past    []string  `json:"past,omitempty"`
-	Self    node.Node `json:"self"` // the host that made it; a restored host takes this identity
-	Key     []byte    `json:"key"`  // of Self, PKCS #8 DER
-	Pairs   []pair    `json:"pairs"`
+	Epoch   string    `json:"epoch"`          // the store's generation; each recovery or restore starts one
+	Past    []string  `json:"past,omitempty"` // the earlier epochs
+	Self    node.Node `json:"self"`           // the host that made it; a restored host takes this identity
+	Key     []byte    `json:"key"`            // of Self, PKCS #8 DER
+	Pairs   []pair    `json:"pairs"`          // the store's keys and values
 	// Sealing holds the keys for the secrets in Pairs.
 	Sealing []keyring.Key `json:"sealing,omitempty"`
 }

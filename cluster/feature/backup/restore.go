@@ -44,8 +44,9 @@ func (b Backup) SaveIdentity(dir string, now time.Time) (*identity.Node, *identi
 	return key, cred, errors.Join(key.Save(dir), cred.Save(dir))
 }
 
-// Fill copies b into the empty store s of a host with state st. The takeover record is written last, so the
-// nodes it lists as missing already exist.
+// Fill copies b into the empty store s of a host with state st. A restore counts as a takeover, in which one host
+// continues the cluster alone in a new epoch (generation of the store). The record of that takeover is written last, so
+// the nodes it lists as missing already exist.
 func (b Backup) Fill(ctx context.Context, s store.Store, st statedir.State, now time.Time) error {
 	var t takeover.Record
 	if v := b.value(keyspace.Takeover); v != nil {
@@ -66,9 +67,11 @@ func (b Backup) Fill(ctx context.Context, s store.Store, st statedir.State, now 
 	}
 
 	for _, p := range b.Pairs {
+		// st has a new gossip key, because hosts that were removed since the backup know the old keys.
 		if p.Key == keyspace.GossipKeys || p.Key == keyspace.NextGossipKey {
 			continue
 		}
+		// Keep each batch well below the store's limit on the bytes of a transaction.
 		if n := len(p.Key) + len(p.Value); len(ops) == store.BatchOps || size+n > store.MaxTxn/2 {
 			if err := flush(); err != nil {
 				return err
@@ -76,7 +79,7 @@ func (b Backup) Fill(ctx context.Context, s store.Store, st statedir.State, now 
 		}
 		ops, size = append(ops, store.Op{Key: p.Key, Value: p.Value}), size+len(p.Key)+len(p.Value)
 		if strings.HasPrefix(p.Key, keyspace.NetworkPrefix) {
-			t.MarkSeen(p.Key)
+			t.MarkSeen(p.Key) // so that a returning host's copy of the network is not merged in as new
 		}
 	}
 
@@ -84,6 +87,8 @@ func (b Backup) Fill(ctx context.Context, s store.Store, st statedir.State, now 
 		return err
 	}
 
+	// Every other member is missing until it rejoins. An operator must accept it first, because it may have been
+	// removed from the cluster after the backup was made.
 	t.Epoch, t.Node, t.At, t.Missing, t.Unaccepted = st.Epoch, st.Self.ID, now.UTC().Truncate(time.Second), nil, nil
 	for _, n := range st.Nodes {
 		t.MarkSeen(node.Key(n.ID))

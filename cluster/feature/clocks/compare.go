@@ -15,7 +15,7 @@ type Kind string
 // The kinds, the surest first.
 const (
 	Unset    Kind = "unset"    // it shows a time that has long passed
-	Apart    Kind = "apart"    // it differs from the clocks that have more in their favour
+	Apart    Kind = "apart"    // it differs from a group of clocks that ranks higher; see group.compare
 	Disputed Kind = "disputed" // it differs from others, which may as well be the wrong ones
 	Stepped  Kind = "stepped"  // it has jumped, and nothing says whether to the right time or away from it
 )
@@ -29,6 +29,7 @@ type Fault struct {
 	Ahead  time.Duration // of Others, or of the time before the step; negative: behind
 }
 
+// host is a host's name with the reading of its clock. A reading is Doubtful if the clock was never set, or has jumped.
 type host struct {
 	name string
 	reading
@@ -36,7 +37,8 @@ type host struct {
 
 func agree(a, b time.Time) bool { return a.Sub(b).Abs() <= Tolerance }
 
-// compare returns the faults that hosts' clocks show at one moment.
+// compare returns the faults that hosts' clocks show at one moment. A clock before earliest was never set. The others
+// are grouped by the time they show, and the group that ranks highest is taken to be right.
 func compare(hosts []host, earliest time.Time) (faults []Fault) {
 	slices.SortFunc(hosts, func(a, b host) int { return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.name, b.name)) })
 

@@ -15,7 +15,9 @@ const (
 	saveEvery    = time.Hour
 )
 
-// memory tracks the believed time: this host's wall clock, without any steps (jumps) that are still unconfirmed.
+// memory tracks the believed time: this host's wall clock, without any steps (jumps) that are still unconfirmed. A
+// value of type running is a time that advances with the monotonic clock from the moment in its field at, so no step
+// moves it.
 type memory struct {
 	believed running
 	rest     time.Duration // how far believed may lag because the daemon was off
@@ -45,7 +47,8 @@ func (m *memory) step(now time.Time) time.Duration {
 }
 
 // observe adopts now as the believed time, unless the clock has made a recent, unconfirmed step. It reports whether the
-// caller should save now to the file.
+// caller should save now to the file. confirmed means that the caller has evidence for now, such as a time service or
+// another host's clock.
 func (m *memory) observe(now time.Time, confirmed bool) (save bool) {
 	if m.step(now) != 0 && !confirmed && time.Since(m.believed.at) < longestDoubt {
 		return false

@@ -1,8 +1,9 @@
 // Package clocks tells which hosts' wall clocks are wrong. The cluster works with any clock, but dates, schedules and users'
 // programs do not.
 //
-// Hosts compare their clocks, which finds those that differ from the rest. To notice that all are wrong alike, each host also
-// compares its clock with the time that it last believed.
+// Hosts compare their clocks, which finds those that differ from the rest. To notice that all are wrong alike, each
+// host also looks for steps (jumps) of its own clock. It compares the clock with the believed time: the last reading
+// that it took to be right, plus the time that has elapsed since.
 package clocks
 
 import (
@@ -54,7 +55,7 @@ type Watch struct {
 	cfg Config
 
 	mu     sync.Mutex
-	memory memory
+	memory memory // tracks the believed time
 	others map[node.ID]sample
 }
 
@@ -131,6 +132,7 @@ func (w *Watch) due() (ids []node.ID) {
 
 		s := w.others[n.ID]
 		s.name = n.Name
+		// Stretch lengthens the interval in a cluster of more than ten members.
 		if time.Since(s.asked) >= wait.Stretch(askEvery, len(live)) {
 			s.asked, ids = time.Now(), append(ids, n.ID)
 		}
@@ -151,6 +153,7 @@ func (w *Watch) ask(ctx context.Context, id node.ID) {
 	defer w.mu.Unlock()
 
 	if s, live := w.others[id]; live {
+		// The member read its clock about half a round trip ago.
 		s.clock, s.doubtful = runFrom(r.Time.Add(time.Since(began)/2)), r.Doubtful
 		if err != nil {
 			s.clock = running{} // its clock may have been set since the last answer
@@ -170,6 +173,8 @@ func (w *Watch) reconsider() (believed time.Time, save bool) {
 		return time.Time{}, false
 	}
 
+	// A step is accepted if the clock was unset before it, if a time service keeps the clock, or if a member with a
+	// sound clock agrees.
 	confirms := func(h host) bool { return !h.Doubtful && agree(h.Time, now) }
 	confirmed := w.memory.believed.now().Before(w.cfg.Earliest) || w.cfg.Synced() || slices.ContainsFunc(w.answers(), confirms)
 	return now, w.memory.observe(now, confirmed)

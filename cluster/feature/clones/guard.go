@@ -19,6 +19,10 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
+// A machine's standing is Host if it is the real member, Copy if it is a clone, and Waiting while it finds out. Only a
+// Host takes part in the cluster. The others send the members inquiries: a Waiting machine asks whether the original
+// still runs, and a Copy keeps reporting itself ("confesses"), so that operators see it in the cluster's status.
+
 const (
 	// Grace is how long a new machine waits for the old one, which is often booted at the same time as its clone.
 	Grace = time.Minute
@@ -38,7 +42,7 @@ type Config struct {
 	Network transport.Network
 	Log     *slog.Logger
 
-	Marks func() machine.Marks
+	Marks func() machine.Marks  // reads this machine's hardware identifiers
 	Has   func(netip.Addr) bool // whether an interface has that address
 	// Become changes the state, and opens or closes the port and the store to fit its Standing. It does nothing if this host is no
 	// longer that node.
@@ -49,13 +53,13 @@ type Config struct {
 // disk. It also answers other machines' inquiries. It is safe for concurrent use.
 type Guard struct {
 	cfg    Config
-	memory *memory
-	wake   wait.Wakeup
+	memory *memory     // the saved hardware identifiers; its method settle saves this machine's
+	wake   wait.Wakeup // makes Run check again
 
 	// turn is held from an inquiry to its effect. It is a channel because testing/synctest does not advance time while a goroutine
 	// waits for a mutex.
 	turn   chan struct{}
-	vacant time.Time // since when nothing has spoken against this machine; guarded by turn
+	vacant time.Time // since when the inquiries have found no sign of the original; guarded by turn
 
 	mu      sync.Mutex
 	changed time.Time // see refusalGrace
@@ -76,7 +80,7 @@ func (g *Guard) Start(ctx context.Context, newAddress bool) error {
 
 	switch {
 	case st.Standing != machine.Host:
-		return g.become(ctx, st, st.Standing)
+		return g.become(ctx, st, st.Standing) // the standing stays, but the store must be closed to match
 	case foreign || newAddress:
 		return g.become(ctx, st, machine.Waiting)
 	}
@@ -115,7 +119,7 @@ func (g *Guard) justChanged() bool {
 
 // Run rechecks this machine's standing whenever there is a sign that it is a clone, until ctx ends.
 func (g *Guard) Run(ctx context.Context) {
-	var doubter node.ID
+	var doubter node.ID // the member that has just refused this machine as a clone, if any
 	for {
 		var again <-chan time.Time
 		err := g.inTurn(ctx, func(st statedir.State) error {
@@ -181,11 +185,11 @@ func (g *Guard) ask(ctx context.Context, st statedir.State) error {
 	switch found := g.inquire(ctx, st, machine.Ask); {
 	case ctx.Err() != nil:
 		return nil
-	case found.ruling >= machine.Excluded:
+	case found.ruling >= machine.Excluded: // the original answers, or this machine is a known clone or was replaced
 		return g.become(ctx, st, machine.Copy)
-	case !found.foreign:
+	case !found.foreign: // the hardware is the same, so at most the address has changed
 		return g.become(ctx, st, machine.Host)
-	case found.ruling == machine.Unsure || found.isolated:
+	case found.ruling == machine.Unsure || found.isolated: // the original may be up, or no member is reachable
 		g.vacant = time.Time{}
 	case g.vacant.IsZero():
 		g.vacant = time.Now()
@@ -224,7 +228,9 @@ func (g *Guard) Withdraw(ctx context.Context, leave func() error) error {
 	return err
 }
 
-// succeed makes this machine the member, replacing the old machine. moves is the highest known node.Node.Moves.
+// succeed makes this machine the member, replacing the old machine. moves is the highest known count of such
+// replacements. succeed raises the count and drops the WireGuard key, so that the old machine is the clone if it
+// returns.
 func (g *Guard) succeed(ctx context.Context, was statedir.State, moves int) error {
 	g.noteChange()
 	g.cfg.Log.Warn("this machine takes the place of the one whose disk it has", "name", was.Self.Name)
@@ -233,7 +239,9 @@ func (g *Guard) succeed(ctx context.Context, was statedir.State, moves int) erro
 		st.Standing, st.Self.Moves, st.TunnelKey = machine.Host, moves+1, nil
 	})
 	if g.cfg.Local.State().Standing == machine.Host {
-		g.memory.settle(g.cfg.Marks()) // only now: with its own marks, a machine would not wait after a crash
+		// Save the identifiers last. Otherwise, after a crash, this machine would pass for the original without
+		// waiting.
+		g.memory.settle(g.cfg.Marks())
 	}
 	return err
 }

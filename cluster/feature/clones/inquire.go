@@ -14,6 +14,12 @@ import (
 	"github.com/minictl/minictl/cluster/network/transport"
 )
 
+// A clone is a machine that was started from a copy of a member's disk, and so has the member's key. A machine that may
+// be one sends an inquiry to the members, and each replies with a ruling. In rising order of weight, these are Vacant
+// (no sign of the original), Unsure (the original's machine seems up, but its daemon is silent), Excluded (the sender
+// is a known clone, or was replaced) and Taken (the original answers). Marks are hardware identifiers, and Moves counts
+// how often a new machine has replaced the member's.
+
 const (
 	// searchTimeout is how long a member looks for the host, and inquiryTimeout how long its reply may take.
 	searchTimeout  = 2 * time.Second
@@ -25,7 +31,7 @@ const (
 
 // findings are the replies to one inquiry, taken together.
 type findings struct {
-	foreign  bool // see machine.Inquiry
+	foreign  bool // this machine's disk was written on other hardware
 	ruling   machine.Ruling
 	moves    int
 	isolated bool // there are members to ask, and none is within reach
@@ -45,6 +51,7 @@ func (g *Guard) inquire(ctx context.Context, st statedir.State, why machine.Purp
 	note := func(r machine.Reply) {
 		found.ruling, found.moves = max(found.ruling, r.Ruling), max(found.moves, min(r.Moves, st.Self.Moves+maxMoves))
 	}
+	// seek looks for a daemon with this machine's own key at an address. Callers of seek and note hold mu.
 	seek := func(at netip.AddrPort) {
 		if !at.IsValid() || sought[at] {
 			return
@@ -144,11 +151,11 @@ func (g *Guard) Reply(ctx context.Context, id node.ID, from netip.Addr, q machin
 		if r.Ruling = g.rule(ctx, n, from, q); r.Ruling == machine.Vacant && q.Purpose == machine.Claim {
 			g.memory.forget(id, from, q.Marks)
 		}
-	case machine.Confess:
+	case machine.Confess: // the sender reports that it is a clone
 		if g.memory.hear(id, from, q, g.cfg.Local.Known()) {
 			g.cfg.Log.Warn("a copy of a member is running: see `minictl cluster status`", "node", id, "name", n.Name, "addr", from.String())
 		}
-	case machine.Withdraw:
+	case machine.Withdraw: // the sender gives up the member's key
 		g.memory.forget(id, from, q.Marks)
 	}
 	return r
@@ -165,11 +172,13 @@ func (g *Guard) rule(ctx context.Context, n node.Node, from netip.Addr, q machin
 	switch {
 	case g.cfg.Peers.Answers(ctx, n.ID):
 		return machine.Taken
-	case q.Purpose == machine.Claim:
+	case q.Purpose == machine.Claim: // an operator's `cluster claim` overrides the weaker evidence below
 		return machine.Vacant
 	case q.Foreign && g.memory.knows(n.ID, q.Marks):
 		return machine.Excluded
-	case !q.Foreign && q.Moves < n.Moves && q.Epoch == g.cfg.Local.State().Epoch: // a restored backup counts anew
+	// The sender is an old machine that was replaced. Moves are comparable only within one epoch (generation of the
+	// store), because a restored backup sets the count back.
+	case !q.Foreign && q.Moves < n.Moves && q.Epoch == g.cfg.Local.State().Epoch:
 		return machine.Excluded
 	case !hasSameAddress && g.cfg.Peers.StateOf(n.ID).HostUp():
 		return machine.Unsure

@@ -22,11 +22,12 @@ import (
 const (
 	// maxCopies limits the clones of one member that are saved, and that Copies lists.
 	maxCopies = 16
-	// namedFor is how long Copies lists a clone after its last message, so a deleted clone disappears by itself.
+	// namedFor is how long Copies lists a clone after its last message, so a deleted clone disappears by itself. A
+	// running clone reports itself once every confessEvery.
 	namedFor = 3 * confessEvery
 )
 
-// Clone is a running copy of a member.
+// Clone is a running machine that was started from a copy of a member's disk.
 type Clone struct {
 	Of   node.ID
 	Addr netip.Addr // that it calls from
@@ -56,7 +57,7 @@ type memory struct {
 
 	mu    sync.Mutex
 	file  file
-	heard map[Clone]time.Time
+	heard map[Clone]time.Time // when each clone last reported itself
 }
 
 func load(path string, log *slog.Logger) *memory {
@@ -98,7 +99,7 @@ func (m *memory) settle(now machine.Marks) {
 	defer m.mu.Unlock()
 
 	if len(now.Cards) == 0 && !now.Differ(m.file.Own) {
-		now.Cards = m.file.Own.Cards // their drivers may be late
+		now.Cards = m.file.Own.Cards // keep the saved MAC addresses: the network drivers may not be loaded yet
 	}
 	if !reflect.DeepEqual(now, m.file.Own) {
 		m.file.Own = now
@@ -135,6 +136,7 @@ func (m *memory) hear(of node.ID, from netip.Addr, q machine.Inquiry, members ma
 	_, known := m.heard[Clone{of, from}]
 	m.heard[Clone{of, from}] = time.Now()
 
+	// Foreign means that the clone's hardware differs from the original's. Only the newest maxCopies entries are kept.
 	if list := m.file.Copies[of]; q.Foreign && !slices.ContainsFunc(list, sameAs(q.Marks)) {
 		m.file.Copies[of] = append(list[max(len(list)+1-maxCopies, 0):], q.Marks)
 		m.save()

@@ -22,11 +22,11 @@ var (
 // callTimeout bounds a call to a member.
 const callTimeout = 2 * time.Second
 
-// Report is the state of one host's tunnel.
+// Report is the state of one host's WireGuard tunnel, which encrypts containers' traffic to the other hosts.
 type Report struct {
-	Userspace bool      `json:"userspace,omitempty"`
-	Fault     string    `json:"fault,omitempty"`   // why it is not up
-	Reached   []node.ID `json:"reached,omitempty"` // the members that answer through it
+	Userspace bool      `json:"userspace,omitempty"` // its kernel lacks WireGuard
+	Fault     string    `json:"fault,omitempty"`     // why it is not up
+	Reached   []node.ID `json:"reached,omitempty"`   // the members that answer through it
 }
 
 // Handlers returns the calls that this package serves.
@@ -67,6 +67,7 @@ func (k *Reconciler) hear(id node.ID, key node.TunnelKey) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 
+	// k.rested holds the time at which each member has its full burst again. Each key postpones that by keyInterval.
 	now := time.Now()
 	maps.DeleteFunc(k.rested, func(_ node.ID, at time.Time) bool { return !at.After(now) })
 
@@ -100,7 +101,8 @@ func (k *Reconciler) report(t Tunnel) Report {
 	return r
 }
 
-// tell gives this host's key to all hosts, since gossip may not have found them yet. One that misses it finds it in the record.
+// tell sends this host's public key to all hosts, even those that seem down, since gossip may not have found them yet.
+// A host that misses the call finds the key in this host's node record.
 func (k *Reconciler) tell(ctx context.Context, key node.TunnelKey) {
 	callAll(ctx, k, func(node.ID) bool { return true }, callKey, key)
 }

@@ -15,6 +15,10 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
+// Containers' traffic between hosts is encrypted by a WireGuard tunnel. The cluster's settings have a phase: Off,
+// Preparing (hosts bring their tunnels up, but still send in clear) or On. They also have a generation, which each key
+// rotation raises. A host whose key is of a lower generation replaces the key.
+
 // Follow applies the cluster's encryption settings to this host's key and tunnel, and then updates its node record.
 func (k *Reconciler) Follow(ctx context.Context) error {
 	select {
@@ -25,12 +29,14 @@ func (k *Reconciler) Follow(ctx context.Context) error {
 	}
 
 	st, tunnel := k.cfg.Host.State(), k.device()
+	// Do nothing on a machine that may be a clone of the member, or before the daemon has supplied its tunnel. A
+	// witness runs no containers, and never has a tunnel.
 	if !st.Clustered || st.Leaving || st.Standing != machine.Host || tunnel == nil && !st.Self.Witness {
 		return nil
 	}
 
 	recorded, err := k.recorded(ctx)
-	if err != nil || !recorded && st.Self.Tunnel.Encrypted { // it is safe as it is
+	if err != nil || !recorded && st.Self.Tunnel.Encrypted { // a host that already encrypts can wait for its record
 		return err
 	}
 
@@ -39,6 +45,7 @@ func (k *Reconciler) Follow(ctx context.Context) error {
 		return err
 	}
 
+	// Encryption is never switched off. If a manager or this host encrypts, the phase is On whatever the store says.
 	set = set.given(k.nodes())
 	if st.Self.Tunnel.Encrypted {
 		set.Phase = On
@@ -48,7 +55,7 @@ func (k *Reconciler) Follow(ctx context.Context) error {
 		if set.Phase == Off {
 			return nil
 		}
-		set.MTU = st.PathMTU
+		set.MTU = st.PathMTU // keep the saved MTU: the local store may only be refilling
 	}
 
 	if tunnel != nil && recorded && k.cfg.Host.Listening() { // a new key must be announced
@@ -79,8 +86,9 @@ func (k *Reconciler) followKey(ctx context.Context, tunnel Tunnel, set Settings)
 		return nil
 	}
 
-	// WireGuard repeats a handshake only after five seconds, and two that cross both fail. So the side that learns last must be
-	// the one to begin: this host with its first key, and the others with a later one.
+	// WireGuard repeats a handshake only after five seconds, and two that cross both fail. So the side that installs
+	// the key last must begin the handshake. A first key is sent to the others before it is applied here, and this host
+	// begins. A later key is applied here first, and the others begin.
 	seed, public := newKey(st.Self.ID, set.Generation)
 	if first {
 		k.tell(ctx, public)
@@ -119,7 +127,7 @@ func (k *Reconciler) followPhase(ctx context.Context, tunnel Tunnel, set Setting
 	// Users rely on the Encrypted flag, so move the traffic into the tunnel before saving the flag.
 	if tunnel != nil && now.Self.Tunnel.Encrypted && !was.Self.Tunnel.Encrypted {
 		k.mu.Lock()
-		k.switched = was.Self.ID
+		k.switched = was.Self.ID // makes Keys report encryption to tunnel.Apply
 		k.mu.Unlock()
 
 		// Ignore the error: a network that fails has lost its unencrypted path anyway, and the flag must be saved so
@@ -149,7 +157,8 @@ func (k *Reconciler) change(self node.ID, change func(*statedir.State)) error {
 	return nil
 }
 
-// publish corrects this host's record if that shows another tunnel, as it may also after a takeover or a restore.
+// publish updates this host's node record in the store if its Tunnel differs from the local one. That can also happen
+// when `cluster recover` or a restore has brought back an older record.
 func (k *Reconciler) publish(ctx context.Context) error {
 	self := k.cfg.Host.State().Self
 
@@ -171,7 +180,7 @@ func (k *Reconciler) publish(ctx context.Context) error {
 // hasTurn reports whether this host may replace its key now. Its calls also open the connections to the other hosts in
 // advance, because traffic stalls from the change of key until those hosts are told.
 func (k *Reconciler) hasTurn(ctx context.Context, generation uint64) bool {
-	away := k.away(ctx)
+	away := k.away(ctx) // the hosts that are up, but whose daemons would miss the new key
 
 	return k.queue.due(k.ahead(generation), len(away) > 0)
 }
@@ -206,11 +215,14 @@ const maxTurnWait = time.Minute
 
 // queue tracks this host's position in a key rotation, in which the hosts replace their keys one at a time.
 type queue struct {
-	ahead        int
+	ahead int
+	// began is when this host started to wait, and moved when the queue last advanced or was held for a daemon.
 	began, moved time.Time
 }
 
-// due reports whether it is this host's turn. All hosts wait for a daemon during the same minute, and keep their order after it.
+// due reports whether it is this host's turn. ahead is the number of hosts that go first, and away means that some
+// host's daemon does not answer. All hosts wait for that daemon during the same maxTurnWait. That time does not count
+// as a stalled queue, so the hosts keep their order afterwards.
 func (q *queue) due(ahead int, away bool) bool {
 	now := time.Now()
 	if q.began.IsZero() {

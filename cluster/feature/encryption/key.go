@@ -17,7 +17,8 @@ type Key = [32]byte
 // A host's key is an Ed25519 key, converted as libsodium and age do it. It can then sign its owner's ID, which X25519 cannot.
 // WireGuard knows a peer only by its key, so a worker that published another host's would cut that host off.
 
-// newKey returns a private key, and the public part for its owner's record.
+// newKey returns a private key, and the public part for its owner's record. generation is the number of the key
+// rotation that the key is made for.
 func newKey(owner node.ID, generation uint64) (seed []byte, public node.TunnelKey) {
 	seed = make([]byte, ed25519.SeedSize)
 	rand.Read(seed)
@@ -27,6 +28,7 @@ func newKey(owner node.ID, generation uint64) (seed []byte, public node.TunnelKe
 	return seed, node.TunnelKey{Key: key[ed25519.SeedSize:], Proof: ed25519.Sign(key, claim(owner)), Generation: generation}
 }
 
+// claim returns the message that a host signs to prove that a key is its own.
 func claim(owner node.ID) []byte { return []byte("minictl tunnel key of " + owner) }
 
 // privateKey derives the X25519 private key from a seed, by hashing and clamping it (RFC 8032 section 5.1.5).
@@ -55,7 +57,7 @@ func publicKey(owner node.ID, k node.TunnelKey) (key Key, ok bool) {
 // hasKey reports whether st holds a private key. A backup has only the public half.
 func hasKey(st statedir.State) bool { return len(st.TunnelKey) == ed25519.SeedSize }
 
-// FromStart makes st, the state of a cluster's first host, that of an encrypted cluster.
+// FromStart makes a new cluster encrypt from the beginning. It puts a key into st, the state of the first host.
 func FromStart(st *statedir.State) {
 	st.TunnelKey, st.Self.Tunnel.TunnelKey = newKey(st.Self.ID, 0)
 	st.Self.Tunnel.Encrypted = true

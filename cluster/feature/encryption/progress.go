@@ -14,6 +14,10 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
+// The switch to encryption has two phases. In Preparing, the hosts bring their WireGuard tunnels up, but still send
+// containers' packets in clear. In On, they use only the tunnels. Settings.given treats the phase as On if any manager
+// already encrypts. Each key rotation raises the settings' Generation, and hosts then replace their older keys.
+
 // Progress returns one sentence for each reason why the last Update is incomplete. It fails if encryption is off, as it
 // is after a canceled switch.
 func (k *Reconciler) Progress(ctx context.Context) ([]string, error) {
@@ -50,11 +54,14 @@ func (k *Reconciler) advance(ctx context.Context) error {
 		return err
 	}
 
+	// Until the store has this host's record, its init or join may still be undone.
 	if recorded, err := k.recorded(ctx); !recorded {
 		return err
 	}
 
-	// A host that joins during the questions must be asked too, so the members are read again after them.
+	// If a manager already encrypts, only the store is behind, and nothing needs checking. Otherwise ask the hosts for
+	// reports on their tunnels. The members are read again afterwards, so that a host that has joined meanwhile counts
+	// too.
 	if set.given(k.nodes()).Phase != On {
 		if set.Phase == Off {
 			return nil
@@ -130,7 +137,7 @@ func (k *Reconciler) lagging(ctx context.Context, nodes map[node.ID]node.Node, g
 		return append(out, old...)
 	}
 
-	// The count shows that the hosts move on after the minute.
+	// The hosts wait for a stopped daemon for maxTurnWait. After that, the falling count of keys shows their progress.
 	return append(out, fmt.Sprintf("the daemon on %s does not answer: start it, for after a minute the other hosts replace their keys, "+
 		"which cuts its containers off until it is back (keys left: %d)", strings.Join(away, ", "), len(old)))
 }

@@ -26,11 +26,11 @@ type Host interface {
 	rpc.Sender
 }
 
-// Tunnel is the daemon's WireGuard device. A witness has none.
+// Tunnel is the daemon's WireGuard device. A witness, which only votes and runs no containers, has none.
 type Tunnel interface {
 	// ApplyKeys puts Reconciler.Keys into effect at once.
 	ApplyKeys(ctx context.Context)
-	// Apply also moves the containers' packets to where Reconciler.Keys says.
+	// Apply is like ApplyKeys, and also routes the containers' packets through the tunnel if Keys.Encrypted is set.
 	Apply(ctx context.Context) error
 	Report() Report
 }
@@ -41,24 +41,25 @@ type Config struct {
 	Store store.Store
 	Log   *slog.Logger
 
-	Leads func() bool
+	Leads func() bool // reports whether this host is the cluster's leader
 }
 
-// Reconciler makes this host follow the Settings, and advances them while it leads. It is safe for concurrent use.
+// Reconciler applies the cluster's encryption Settings to this host. On the leader it also advances their phase from
+// Preparing to On, once all hosts reach each other through the tunnel. It is safe for concurrent use.
 type Reconciler struct {
 	cfg Config
 
 	// turn is held for one round of following. It is a channel because testing/synctest does not advance time while a
 	// goroutine waits for a mutex.
 	turn  chan struct{}
-	queue queue // guarded by turn
+	queue queue // this host's position in a key rotation; guarded by turn
 
 	mu       sync.Mutex
 	tunnel   Tunnel                     // nil until Start
 	told     map[node.ID]node.TunnelKey // announced keys that are not in the node records yet
 	heard    time.Time                  // when a member last announced a key
 	rested   map[node.ID]time.Time      // when each member may announce keyBurst keys again
-	switched node.ID                    // this host, from when it begins to move its packets
+	switched node.ID                    // this host's ID once it encrypts, even before that is saved
 	fault    string                     // why Follow fails
 }
 
@@ -86,7 +87,7 @@ func (k *Reconciler) device() Tunnel {
 type Keys struct {
 	Encrypted bool // no packet may take the plain path, even while there is no tunnel
 	Ready     bool // this host has a key, so the tunnel must be up
-	Withheld  bool // this machine may be a copy of the host, so no packet may take any path
+	Withheld  bool // this machine may be a clone of the member's disk, so no packet may take any path
 	Private   Key
 	Public    map[node.ID]Key // of the other members that have one
 	MTU       int             // see Settings
@@ -128,6 +129,7 @@ func (k *Reconciler) nodes() map[node.ID]node.Node {
 
 	for id, told := range k.told {
 		n, member := nodes[id]
+		// Forget an announced key once the node's record has a key from the same rotation (Generation) or a later one.
 		if !member || n.Tunnel.Key != nil && n.Tunnel.Generation >= told.Generation {
 			delete(k.told, id)
 			continue
@@ -157,7 +159,7 @@ func (k *Reconciler) Update(ctx context.Context, c Change) error {
 
 // Phase returns the cluster's phase by this host's knowledge. It is On only when every host has confirmed it.
 func (k *Reconciler) Phase(ctx context.Context) Phase {
-	set, _, _, _ := read(ctx, k.cfg.Store, false) // without the store, the records tell
+	set, _, _, _ := read(ctx, k.cfg.Store, false) // after an error, the nodes' records alone decide
 	nodes := k.nodes()
 
 	encrypted := 0

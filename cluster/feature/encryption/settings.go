@@ -18,14 +18,14 @@ type Phase string
 // The phases.
 const (
 	Off       Phase = ""
-	Preparing Phase = "preparing"
-	On        Phase = "on"
+	Preparing Phase = "preparing" // hosts bring their WireGuard tunnels up, but still send in clear
+	On        Phase = "on"        // containers' packets go only through the tunnels
 )
 
 // Settings is the value of keyspace.Encryption.
 type Settings struct {
 	Phase      Phase  `json:"phase,omitempty"`
-	Generation uint64 `json:"generation,omitempty"` // hosts with an older key replace it
+	Generation uint64 `json:"generation,omitempty"` // raised by each key rotation; hosts replace older keys
 	MTU        int    `json:"mtu,omitempty"`        // of the paths between hosts, in bytes; 0: that of their interfaces
 }
 
@@ -36,7 +36,8 @@ type Change struct {
 	MTU        *int
 }
 
-// The range of Settings.MTU: from what every IPv4 host must take (RFC 791) and our headers, to jumbo frames.
+// The range of Settings.MTU. The minimum is the 576 bytes that every IPv4 host must accept (RFC 791), plus 130 bytes
+// for the headers of VXLAN and WireGuard. The maximum is a jumbo frame.
 const minMTU, maxMTU = 576 + 130, 9216
 
 // read returns the settings. found is false if the store has none, as also while a replica is being refilled.
@@ -88,7 +89,8 @@ func (set Settings) with(c Change, nodes map[node.ID]node.Node) (Settings, error
 		set.MTU = *c.MTU
 	}
 
-	// Once the cluster encrypts, a member that claims an old release must not keep it from replacing its keys.
+	// Check the members only if the change asks something new of them. Skip the check once the cluster encrypts: a
+	// member that claims to run an old minictl must not be able to block a key rotation.
 	if set == was || set.Phase == On || set.Phase == Off && set.MTU == 0 {
 		return set, nil
 	}

@@ -12,6 +12,9 @@ import (
 	"github.com/minictl/minictl/cluster/network/rpc"
 )
 
+// A record holds a container's names and addresses on one network. Its owner is the host that runs the container, and a
+// snapshot is all of one owner's records. callRecords pushes the caller's changes, and callSnapshots fetches snapshots.
+
 var (
 	callRecords   = rpc.Call[records.Update, recordsReply]{Name: "records", Callers: rpc.Members, Idempotent: true}
 	callSnapshots = rpc.Call[snapshotsRequest, snapshotsReply]{Name: "snapshots", Callers: rpc.Members, Idempotent: true}
@@ -25,8 +28,8 @@ const callTimeout = 2 * time.Second
 const applyTimeout = 10 * time.Second
 
 type recordsReply struct {
-	NeedFull bool            `json:"needFull,omitempty"`
-	Have     records.Version `json:"have"`
+	NeedFull bool            `json:"needFull,omitempty"` // the update builds on a version that the receiver lacks
+	Have     records.Version `json:"have"`               // the receiver's version of the sender's records
 }
 
 type snapshotsRequest struct {
@@ -51,6 +54,7 @@ func (r *Replicator) serveRecords(ctx context.Context, u records.Update) (record
 		return recordsReply{}, fmt.Errorf("node %s may not change the records of %s: %w", peer, u.Owner, errdefs.ErrPermissionDenied)
 	}
 	out, err := r.apply(ctx, u)
+	// Success tells the sender that the records are in effect. A daemon that is still starting has only stored them.
 	if err == nil && !out.NeedFull && !r.ready.Load() {
 		err = rpc.ErrStarting
 	}

@@ -32,14 +32,15 @@ type Host interface {
 	IsManager(node.ID) bool
 	// StateOf returns a member's state.
 	StateOf(node.ID) node.State
-	// IsAwaited reports whether a member is down, but not yet for the failover delay.
+	// IsAwaited reports whether a member is down, but the failover delay, for which its records stay in effect, has not
+	// passed yet.
 	IsAwaited(node.ID) bool
 }
 
 // Config configures a Replicator.
 type Config struct {
 	Dir         statedir.Dir
-	Incarnation uint64 // of this host's records; see records.Version
+	Incarnation uint64 // the major part of the version of this host's records; grows with each start
 	Log         *slog.Logger
 }
 
@@ -51,15 +52,16 @@ type Handlers struct {
 	OnMembers func()
 }
 
-// Replicator holds the endpoint records of all hosts. It is safe for concurrent use.
+// Replicator holds the endpoint records of all hosts. A record has a container's names and addresses on one network.
+// Its owner, the host that runs the container, sends it to all other members. A Replicator is safe for concurrent use.
 type Replicator struct {
 	cfg    Config
 	host   Host
 	log    *slog.Logger
 	table  *table
-	events *queue
-	lags   lags
-	probes probes
+	events *queue             // the work for Run
+	lags   lags               // the members that have missed a change of this host's records
+	probes probes             // the pending calls that test whether members respond
 	asking singleflight.Group // deduplicates askOwner calls by owner and version
 
 	handlers  atomic.Pointer[Handlers] // nil until Start
@@ -95,7 +97,7 @@ func (r *Replicator) Start(h Handlers) {
 type Owned struct {
 	records.Record
 	Owner node.ID
-	VTEP  netip.Addr // the owner's DataPath; invalid in a cluster of one
+	VTEP  netip.Addr // the owner's address for VXLAN packets; invalid in a cluster of one
 	Alive bool       // false once the owner is node.Down and no longer awaited
 
 	// Awaited is set if the owner is down, but may only have stalled. The endpoint is then a last resort.

@@ -9,6 +9,10 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
+// Each host owns the records of its containers' names and addresses, and sends them to the other members. A digest
+// lists the version that a member holds of each host's records. A catch-up exchanges all own records with one member. A
+// member is Alive while its daemon runs (the states Up and Busy), and HostUp while its containers are taken to run.
+
 // event is one piece of work for Run. Exactly one field is set.
 type event struct {
 	change   *liveness.Change // a member's state has changed
@@ -70,14 +74,15 @@ func (r *Replicator) handle(ctx context.Context, wg *sync.WaitGroup, ev event) {
 // handleStateChange suspends or restores a member's records, and exchanges records with a member that has come up.
 func (r *Replicator) handleStateChange(ctx context.Context, wg *sync.WaitGroup, c liveness.Change) {
 	// The records are unchanged, but Owned.Alive, Owned.Awaited and the set of saved records depend on the owner's
-	// state.
+	// state. GivenUp means that the owner has now been down for the whole failover delay.
 	if c.Was.HostUp() != c.Now.HostUp() || c.GivenUp {
 		r.table.changed.Send()
 		r.NotifyChanged(ctx, r.table.networks(c.ID))
 	}
 
 	switch {
-	case c.Final && !r.host.StateOf(c.ID).Alive(): // check again: the member may have come back since the event
+	// Final means that the member is down and no longer probed. Check again, since it may have come back meanwhile.
+	case c.Final && !r.host.StateOf(c.ID).Alive():
 		r.table.markSynced(c.ID) // CaughtUp must not wait for a member that is gone
 	case c.Now.Alive() && !c.Was.Alive():
 		r.events.coalesce(wg, c.ID, func(more <-chan struct{}) { r.catchUp(ctx, c.ID, more) })

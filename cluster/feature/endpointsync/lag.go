@@ -8,6 +8,10 @@ import (
 	"github.com/minictl/minictl/cluster/data/records"
 )
 
+// Publish pushes each change of this host's endpoint records (its containers' names and addresses) to all live members,
+// and waits for their acknowledgements. A member that misses a change is late: it gets no more pushes until a catch-up
+// in the background has sent it a snapshot, the full set of the records.
+
 // lags says which members lack a change that Publish has stopped waiting for. The zero value is ready for use.
 type lags struct {
 	mu     sync.Mutex
@@ -64,6 +68,7 @@ func (ls *lags) overdue(id node.ID, v records.Version) {
 	ls.add(id, v)
 }
 
+// add records that a member has missed version v, and makes the member late. The caller holds ls.mu.
 func (ls *lags) add(id node.ID, v records.Version) {
 	l, known := ls.behind[id]
 	if !known {

@@ -15,6 +15,9 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
+// Remote records are the names and addresses of other hosts' containers. They are saved so that a restarted daemon
+// keeps resolving and forwarding to those containers before it has heard from their hosts.
+
 // savePause is the pause after saving remote records, as a multiple of the time the save took. Small tables are saved
 // promptly, and large ones do not keep a CPU busy.
 const savePause = 20
@@ -53,6 +56,7 @@ func (r *Replicator) saveLoop(ctx context.Context) {
 	}
 }
 
+// saveRemote saves the records of the other hosts that are up. The next daemon takes every saved host to be up.
 func (r *Replicator) saveRemote() {
 	if !r.host.Clustered() {
 		return

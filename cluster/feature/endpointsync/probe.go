@@ -28,7 +28,8 @@ func (r *Replicator) probe(ctx context.Context, id node.ID, timeout time.Duratio
 	ctx, cancel := context.WithTimeout(ctx, timeout+callTimeout)
 	defer cancel()
 
-	// No owner has the empty ID, so every version of minictl sends an empty reply. Only the call's duration matters.
+	// The call asks for the endpoint records of the host with the empty ID. There is no such host, so every version of
+	// minictl sends an empty reply. Only the call's duration matters.
 	_, _ = callSnapshots.Do(ctx, r.host, id, snapshotsRequest{Owners: []string{""}})
 }
 

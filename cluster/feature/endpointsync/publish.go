@@ -11,6 +11,10 @@ import (
 	"github.com/minictl/minictl/cluster/data/records"
 )
 
+// A record holds a container's names and addresses on one network. An update is either a delta from a base version, or
+// a snapshot of all of this host's records. A catch-up sends a snapshot in the background to a member that missed an
+// update. A probe is an empty call by which ProbeMembers finds unresponsive members in advance.
+
 // pushPerMember scales a push's timeout with the cluster's size. The receiver may have a push from every host to apply.
 const pushPerMember = 200 * time.Millisecond
 
@@ -19,6 +23,7 @@ const pushPerMember = 200 * time.Millisecond
 // missing names the members that have not acknowledged it. They are updated in the background, and later calls do not
 // wait for them until they have caught up. A call that changes nothing sends nothing, but still reports those members.
 func (r *Replicator) Publish(ctx context.Context, put []records.Record, del []string) (missing []string, err error) {
+	// An error only means that the change was not saved to disk. The change is still sent, and the error returned last.
 	u, changed, err := r.table.change(put, del, r.cfg.Dir.OwnRecords())
 	if !changed {
 		return r.behind(), nil
@@ -117,6 +122,8 @@ func (r *Replicator) push(ctx context.Context, id node.ID, u records.Update) err
 		}
 
 		switch {
+		// The member holds a higher version of this host's records, from an earlier run of the daemon, and has ignored
+		// the update. supersede has now raised the incarnation, the major part of this host's version, above that.
 		case r.table.supersede(reply.Have):
 			for _, n := range r.host.Live() { // the other members hold that stale version too
 				if n.ID != id {

@@ -16,7 +16,8 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
-// versions is the digest of record snapshots that members exchange by gossip.
+// versions is the digest that members exchange by gossip: the version of each snapshot that the sender holds, by owner.
+// A snapshot is all the endpoint records (containers' names and addresses) of one host, their owner.
 type versions struct {
 	From     node.ID                    `json:"from"`
 	Versions map[string]records.Version `json:"versions"`
@@ -52,8 +53,9 @@ func (r *Replicator) StateFrom(b []byte) {
 	r.events.add(event{versions: &v})
 }
 
-// compare handles another member's digest. It fetches newer snapshots, and supersedes any version of this host's
-// records that is ahead of the real one.
+// compare handles another member's digest, and fetches the snapshots that are newer there. If the member holds a higher
+// version of this host's own records, from an earlier run, compare raises this host's version above it and has the
+// records sent to all members again.
 func (r *Replicator) compare(ctx context.Context, v versions) {
 	if r.table.supersede(v.Versions[string(r.host.Self().ID)]) {
 		for _, n := range r.host.Live() {
@@ -97,8 +99,9 @@ func (r *Replicator) askOwner(ctx context.Context, owner string, want records.Ve
 	return err
 }
 
-// catchUp exchanges snapshots with a member, retrying with backoff while it is alive. A signal on more cuts the backoff
-// short. An attempt that has run out of time doubles the time of the next, since the member may be busy with it.
+// catchUp exchanges snapshots with a member. It retries while the member is alive, and gives up when the backoff
+// reaches its maximum. A signal on more cuts a pause short. After an attempt has timed out, the next gets twice the
+// time, since the member may still be busy with the first.
 func (r *Replicator) catchUp(ctx context.Context, id node.ID, more <-chan struct{}) {
 	backoff := wait.Backoff{Min: 100 * time.Millisecond, Max: 10 * time.Second}
 	timeouts := wait.Backoff{Min: callTimeout, Max: applyTimeout}

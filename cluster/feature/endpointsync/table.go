@@ -12,7 +12,8 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
-// table is a records.Table that is safe for concurrent use. It also tracks each member's sync status.
+// table is a records.Table that is safe for concurrent use. It also tracks each member's sync status. A record holds a
+// container's names and addresses on one network, and its owner is the host that runs the container.
 type table struct {
 	mu      sync.Mutex
 	records *records.Table
@@ -111,8 +112,10 @@ func (t *table) dropRemote() {
 // maxClockError bounds how far ahead of the clock a version of this host's records can be by accident.
 const maxClockError = 200 * 365 * 24 * time.Hour
 
-// supersede is records.Table.Supersede. It ignores a version that only a hostile member would claim, to push this host to the
-// highest incarnation, above which its records could never change again.
+// supersede raises the version of this host's records above v, which another member holds, if v is ahead. It reports
+// whether it did. A version's incarnation is normally the daemon's start time in Unix milliseconds. supersede ignores
+// an incarnation that no wrong clock explains: a hostile member could use it to push this host to the highest
+// incarnation, after which its records could never change again.
 func (t *table) supersede(v records.Version) bool {
 	if v.Incarnation > uint64(time.Now().Add(maxClockError).UnixMilli()) {
 		return false

@@ -9,6 +9,10 @@ import (
 	"github.com/minictl/minictl/cluster/data/node"
 )
 
+// A host's data path is its address for containers' packets. DataPathBind is set if NAT translates that address. A host
+// that only dials out accepts no connections. Such a host, and hosts that share a public address, can get containers'
+// packets only through the WireGuard tunnels of an encrypted cluster. A witness runs no containers, and so is exempt.
+
 // Admissible returns an error unless the members can exchange packets with a host that has n's addresses. self is one of them.
 func Admissible(n, self node.Node, nodes map[node.ID]node.Node) error {
 	if n.DataPath.Is4() != self.DataPath.Is4() {

@@ -17,21 +17,23 @@ import (
 
 // request asks a manager to connect back to a joining host, to find an address at which the host is reachable.
 type request struct {
-	Token   string     `json:"token"` // the join token's secret
-	Secret  secret     `json:"secret"`
+	Token   string     `json:"token"`  // the join token's secret
+	Secret  secret     `json:"secret"` // signs the probes, by which managers recognize the host
 	Node    node.Node  `json:"node"`
-	From    netip.Addr `json:"from"` // the source of this connection, before any NAT
-	Guessed bool       `json:"guessed,omitempty"`
+	From    netip.Addr `json:"from"`              // the source of this connection, before any NAT
+	Guessed bool       `json:"guessed,omitempty"` // no operator has chosen Node.Addr, so it may be replaced
 }
 
 // verdict is the answer to a request.
 type verdict struct {
-	Public   netip.Addr  `json:"public,omitzero"` // to advertise in place of the host's own address
-	DialOut  bool        `json:"dialOut,omitempty"`
-	Managers []node.Node `json:"managers"` // which the host must reach
+	Public   netip.Addr  `json:"public,omitzero"`   // to advertise in place of the host's own address
+	DialOut  bool        `json:"dialOut,omitempty"` // the host is unreachable, and must open all connections itself
+	Managers []node.Node `json:"managers"`          // which the host must reach
 }
 
-// apply returns n with the addresses that the manager has found.
+// apply returns n with the addresses that the manager has found. A public address becomes the advertised one, and the
+// host's own becomes the one to listen on (Bind). The address for containers' packets (DataPath) follows, unless it is
+// a separate one.
 func (v verdict) apply(n node.Node) node.Node {
 	n.DialOut = n.DialOut || v.DialOut
 	if !v.Public.IsValid() {
@@ -48,9 +50,10 @@ func (v verdict) apply(n node.Node) node.Node {
 // joiner is a request, and where it came from.
 type joiner struct {
 	request
-	seen netip.Addr
+	seen netip.Addr // the connection's source as this manager sees it
 }
 
+// translated reports whether NAT has changed the source address of the host's connection.
 func (j joiner) translated() bool { return j.From.IsValid() && j.From != j.seen }
 
 func (j joiner) at(addr netip.AddrPort) target { return target{addr, j.seen, j.Secret} }
@@ -84,7 +87,7 @@ func (c *Checker) serveDialBack(ctx context.Context, r request) (verdict, error)
 
 		failure, err := callDialJoiner.Do(ctx, s, m.ID, j.at(j.Node.Addr))
 		switch {
-		case errdefs.IsNotImplemented(err): // an older release
+		case errdefs.IsNotImplemented(err): // that manager's minictl is too old to probe, so go on without its check
 		case err != nil:
 			return verdict{}, fmt.Errorf("ask %s to dial %s: %s: %w", m.Name, j.Node.Name, err.Error(), errdefs.ErrUnavailable)
 		case failure != "":
@@ -94,7 +97,7 @@ func (c *Checker) serveDialBack(ctx context.Context, r request) (verdict, error)
 	return v, nil
 }
 
-// source returns the caller's address as a record would have it.
+// source returns the caller's address in the form that node records use: not IPv4-mapped, and without a zone.
 func source(ctx context.Context) netip.Addr { return rpc.Source(ctx).Unmap().WithZone("") }
 
 // needed returns the managers that must be able to connect with a joining host: this one and the leader. If both only

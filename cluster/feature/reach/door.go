@@ -31,14 +31,15 @@ func (s secret) challenge() (question, answer transport.ProbeToken) {
 // answer returns the reply to a packet, if the packet is a challenge signed with the secret.
 func (s secret) answer(packet []byte) (reply []byte, ok bool) {
 	question, ok := transport.ParseProbe(packet)
-	n := nonce(question[:])
+	n := nonce(question[:]) // the conversion takes the first 8 bytes
 	if want := s.sign("question", n); !ok || !hmac.Equal(question[:], want[:]) {
 		return nil, false
 	}
 	return s.sign("answer", n).Packet(), true
 }
 
-// sign returns the nonce, followed by its signature.
+// sign returns the nonce, followed by the first 8 bytes of its signature. what is signed too, so that a server that
+// echoes a question does not produce the answer.
 func (s secret) sign(what string, n nonce) transport.ProbeToken {
 	mac := hmac.New(sha256.New, s[:])
 	mac.Write(append([]byte(what), n[:]...))
@@ -78,7 +79,7 @@ func serveChallenges(ctx context.Context, w transport.Network, addr netip.AddrPo
 }
 
 func (s secret) answerPackets(packets net.PacketConn) {
-	b := make([]byte, probeSize()+1)
+	b := make([]byte, probeSize()+1) // the extra byte keeps a longer packet from being cut to a valid length
 	for {
 		n, from, err := packets.ReadFrom(b)
 		if err != nil {

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	askEvery    = 2 * time.Second // a host behind 1:1 NAT asks one manager
+	askEvery    = 2 * time.Second // how often a host behind 1:1 NAT asks a manager for its public address
 	dialTimeout = 2 * time.Second // for each of the two addresses that the manager tries
 	askTimeout  = 2 * dialTimeout
 )
@@ -29,7 +29,7 @@ type sighting struct {
 // Follow calls move whenever this host's public address has changed, until ctx ends. A manager must say so twice in a row,
 // because the old address may only have been lost for a moment.
 func (c *Checker) Follow(ctx context.Context, move func(was, now netip.Addr)) {
-	var said netip.Addr
+	var said netip.Addr // the new address in the previous answer, which the same manager must repeat
 	turn := 0
 	for range wait.Every(ctx, askEvery) {
 		self := c.cfg.Local.Self()
@@ -57,7 +57,7 @@ func replaces(a netip.Addr, self node.Node) bool {
 // ask asks one manager, chosen by turn, for this host's new address. The result is invalid if there is none.
 func (c *Checker) ask(ctx context.Context, self node.Node, turn int) netip.Addr {
 	s := c.cfg.Peers.Session()
-	if s == nil || self.Addr.Addr() == self.LocalAddr().Addr() {
+	if s == nil || self.Addr.Addr() == self.LocalAddr().Addr() { // the control port is closed, or there is no NAT
 		return netip.Addr{}
 	}
 
@@ -77,7 +77,8 @@ func (c *Checker) ask(ctx context.Context, self node.Node, turn int) netip.Addr 
 	return seen.Moved
 }
 
-// askable returns the other managers that can be dialled: the live ones or, since a host that has moved may hear nobody, all.
+// askable returns the other managers that can be dialled, and whose minictl knows the call. It returns only the live
+// ones if there are any. To a host whose address has changed, all managers may seem down.
 func (c *Checker) askable() []node.ID {
 	all := slices.DeleteFunc(c.cfg.Local.Managers(), func(id node.ID) bool {
 		n, _ := c.cfg.Local.Node(id)
@@ -90,7 +91,8 @@ func (c *Checker) askable() []node.ID {
 	return all
 }
 
-// serveSeen tells a member whether it has moved. It dials only the member's record and the source of its call.
+// serveSeen tells a member whether its public address has changed. It dials only the address in the member's record and
+// the source address of the call, never an address that the caller names.
 func (c *Checker) serveSeen(ctx context.Context, advertised netip.AddrPort) (sighting, error) {
 	s, err := c.session()
 	if err != nil {

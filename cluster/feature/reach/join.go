@@ -34,12 +34,15 @@ func (j Join) Try(ctx context.Context) (node.Node, error) {
 	r := request{Token: j.Token.Secret, Node: j.Self, From: addrOf(j.Conn.LocalAddr()).Addr(), Guessed: j.Guessed}
 	rand.Read(r.Secret[:])
 
+	// The managers connect back to this host's control port, and recognize the host by its answers, signed with
+	// r.Secret.
 	shut, err := serveChallenges(ctx, j.Network, j.Self.LocalAddr(), r.Secret)
 	if err != nil {
 		return j.Self, err
 	}
 	defer shut()
 
+	// The manager's ID is not known yet. "member" is a placeholder, since Client always uses Conn.
 	v, err := callDialBack.Do(ctx, j.Client, "member", r)
 	switch {
 	case errdefs.IsNotImplemented(err):
@@ -59,7 +62,7 @@ func (j Join) dialManagers(ctx context.Context, managers []node.Node) error {
 
 	var wg sync.WaitGroup
 	for i, m := range managers {
-		if m.DialOut || m.Addr == remote {
+		if m.DialOut || m.Addr == remote { // it accepts no connections, or Conn already proves its address
 			continue
 		}
 

@@ -20,7 +20,8 @@ const (
 	// probeTimeout bounds a probe. It outlasts two lost SYNs, and lets a join fail within five seconds.
 	probeTimeout = 3500 * time.Millisecond
 	// natSilenceLimit ends an unanswered probe early for a host behind NAT, since most routers silently drop packets to
-	// unforwarded ports. It counts the pauses between packets, not wall time, so a manager's stall does not count.
+	// unforwarded ports. It counts the pauses between packets, not wall time, so a manager's stall does not count. The
+	// value is the sum of the first three pauses.
 	natSilenceLimit = (1 + 2 + 4) * firstResend
 	// firstResend is the pause after the first packet. It doubles, so that a probe has six packets at most.
 	firstResend = 100 * time.Millisecond
@@ -48,8 +49,8 @@ func (t target) dialable() bool {
 	return a.IsGlobalUnicast() || a.IsLoopback() && t.Seen.IsLoopback() || a.IsLinkLocalUnicast() && t.Seen.IsLinkLocalUnicast()
 }
 
-// probe checks that the joining host answers at t by TCP and by UDP. It gives up after silence without any sign of life. The
-// error completes "cannot reach HOST at".
+// probe checks that the joining host answers a signed challenge at t, by TCP and by UDP. It gives up early if, after
+// the duration silence, it has neither a TCP connection nor a UDP answer. The error completes "cannot reach HOST at".
 func (c *Checker) probe(ctx context.Context, tr *transport.Transport, t target, silence time.Duration) (err error) {
 	fail := func(protocol, why string) error {
 		return fmt.Errorf("%s on %s port %d (%s)", t.Addr.Addr(), protocol, t.Addr.Port(), why)
@@ -90,7 +91,7 @@ func (c *Checker) probe(ctx context.Context, tr *transport.Transport, t target, 
 	return nil
 }
 
-// takeSlot waits until a stray may be sent.
+// takeSlot waits for one of the maxStrays slots, which limit the probes of addresses other than the caller's own.
 func (c *Checker) takeSlot(ctx context.Context) (release func(failed bool), ok bool) {
 	select {
 	case c.slots <- struct{}{}:
@@ -149,7 +150,7 @@ func askByUDP(ctx context.Context, tr *transport.Transport, t target, unanswered
 		case <-ctx.Done():
 			return false
 		case <-time.After(pause):
-			unanswered(2*pause - firstResend)
+			unanswered(2*pause - firstResend) // the sum of the doubling pauses so far
 		}
 	}
 }

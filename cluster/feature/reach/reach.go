@@ -18,9 +18,12 @@ import (
 )
 
 var (
-	callDialBack   = rpc.Call[request, verdict]{Name: "dial-back", Callers: rpc.Anyone} // with a join token
+	// callDialBack asks a manager to connect back to the caller, a joining host that shows a join token.
+	callDialBack = rpc.Call[request, verdict]{Name: "dial-back", Callers: rpc.Anyone}
+	// callDialJoiner asks another manager to connect to that host too. The reply says why that failed, or is empty.
 	callDialJoiner = rpc.Call[target, string]{Name: "dial-joiner", Callers: rpc.Managers, Idempotent: true}
-	callSeen       = rpc.Call[netip.AddrPort, sighting]{Name: "seen", Callers: rpc.Members, Idempotent: true}
+	// callSeen asks a manager whether the public address of the caller, a member behind NAT, has changed.
+	callSeen = rpc.Call[netip.AddrPort, sighting]{Name: "seen", Callers: rpc.Members, Idempotent: true}
 )
 
 // Config is what a Checker is built from.
@@ -34,13 +37,14 @@ type Config struct {
 	CheckToken func(ctx context.Context, secret string) (node.Role, error)
 }
 
-// Checker dials other hosts for them, and has this one dialled.
+// Checker finds the addresses at which hosts can be reached. On a manager it connects back to the hosts that ask for
+// that. On a host behind NAT it asks the managers whether the host's public address has changed.
 type Checker struct {
 	cfg   Config
-	slots chan struct{} // see takeSlot
+	slots chan struct{} // a semaphore for dials to addresses other than the caller's own; see takeSlot
 
 	mu     sync.Mutex
-	looked map[node.ID]time.Time // see mayLook
+	looked map[node.ID]time.Time // when each member's callSeen last caused a dial, for the rate limit in mayLook
 }
 
 // New returns the Checker of a host.
@@ -61,7 +65,7 @@ func (c *Checker) Handlers() rpc.Handlers {
 	}
 }
 
-// session returns the session of a manager. A worker dials nobody for others.
+// session returns this host's open control port. It fails on a worker, because only managers dial on request.
 func (c *Checker) session() (*peers.Session, error) {
 	s, self := c.cfg.Peers.Session(), c.cfg.Local.Self()
 

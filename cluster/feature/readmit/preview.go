@@ -7,6 +7,10 @@ import (
 	"github.com/minictl/minictl/cluster/network/rpc"
 )
 
+// A recovery from a lost quorum starts a new epoch, a generation of the cluster's store, and so can split the cluster
+// into partitions with different epochs. In a rejoin, a host gives up its own store for that of the manager that it
+// calls.
+
 // These calls are the dry run of a rejoin. They change nothing, and are refused if the rejoin would be.
 var (
 	CallPreview        = rpc.Call[Question, Preview]{Name: "rejoin-preview", Callers: rpc.Members, Idempotent: true}
@@ -35,7 +39,7 @@ type Preview struct {
 	Manager string `json:"manager"`          // the name of the responder
 	Worker  bool   `json:"worker,omitempty"` // the role that the host would have
 	Merges  bool   `json:"merges,omitempty"` // what was created in its partition would be carried over
-	Lacking Work   `json:"lacking"`
+	Lacking Work   `json:"lacking"`          // the part of the caller's Work that the responder's store lacks
 }
 
 // ServePreview handles CallPreview.
@@ -60,6 +64,8 @@ func (srv *Server) ServePreviewByToken(ctx context.Context, q Question) (Preview
 }
 
 func (srv *Server) preview(ctx context.Context, worker bool, q Question) (p Preview, err error) {
+	// Only a manager brings objects along, since a worker is not trusted and has just a part of the store. A caller in
+	// this host's own epoch has no separate partition to merge.
 	p = Preview{Manager: srv.cfg.Local.Self().Name, Worker: worker, Merges: !worker && q.Fence.Epoch != srv.cfg.Local.State().Epoch}
 	if srv.cfg.Lacking != nil {
 		p.Lacking, err = srv.cfg.Lacking(ctx, srv.cfg.Store, q.Work)

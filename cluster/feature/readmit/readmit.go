@@ -1,7 +1,8 @@
 // Package readmit decides whether a host may come back into its cluster as the node that it is, with its containers.
 //
-// A member from another epoch proves itself by its key, so whatever was rotated in either partition does not matter. A host that
-// the cluster does not list, or that knows none of its managers, needs a join token, and passes the checks of a new host as well.
+// A member from another part of a split cluster proves itself by its key, so it does not matter if either part has
+// rotated its CA. A host that the cluster does not list, or that knows none of its managers, needs a join token, and
+// passes the checks of a new host as well.
 package readmit
 
 import (
@@ -20,6 +21,11 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
+// An epoch is a generation of the cluster's store. Each takeover (`cluster recover`) starts a new one, and hosts in
+// different epochs form separate partitions. A fence names a host's cluster, its epoch and the past epochs that this
+// one has replaced. By its fence, a caller is Behind this host, Ahead of it, or Split from it if neither epoch has
+// replaced the other.
+
 // Request describes a host that asks to rejoin.
 type Request struct {
 	Fence     fence.Fence `json:"fence"`
@@ -33,7 +39,7 @@ type Config struct {
 	Log       *slog.Logger
 	Local     *local.Host
 	Store     store.Store
-	Ledger    *takeover.Ledger
+	Ledger    *takeover.Ledger // the store's record of takeovers, and of the hosts yet to rejoin
 	Authority *trust.Manager
 
 	// Accepted returns an error for a member that has not been accepted since the cluster was restored.
@@ -56,7 +62,9 @@ func (srv *Server) Member(ctx context.Context, id node.ID, r Request) (cred trus
 		return cred, err
 	}
 
-	if r.Signing != nil { // of any generation: those of two epochs cannot be compared
+	// Due makes the authority sign even if its CA is no newer than the caller's. The counters of CA changes in two
+	// epochs cannot be compared.
+	if r.Signing != nil {
 		if cred, err = srv.cfg.Authority.ServeRenew(ctx, trust.RenewRequest{Request: r.Signing, Due: true}); err != nil {
 			return cred, err
 		}
@@ -68,6 +76,8 @@ func (srv *Server) Member(ctx context.Context, id node.ID, r Request) (cred trus
 	return cred, srv.supersede(ctx, id, append(r.Fence.Past, r.Fence.Epoch))
 }
 
+// checkMember returns an error unless the member may rejoin. One that is Behind needs no consent. One that is Split, or
+// a worker that is Ahead, gives up an epoch that is still valid, so an operator must have chosen that (Discard).
 func (srv *Server) checkMember(ctx context.Context, id node.ID, r Request) error {
 	if err := srv.checkSelf(); err != nil {
 		return err
@@ -143,7 +153,8 @@ func (srv *Server) checkSelf() error {
 	return nil
 }
 
-// checkEncryption keeps out a worker whose containers would reach nobody. A manager that encrypts switches the cluster instead.
+// checkEncryption keeps a worker that encrypts out of a cluster that does not, where its containers would reach nobody.
+// A manager needs no such check, because its return switches the whole cluster to encryption.
 func (srv *Server) checkEncryption(ctx context.Context, r Request) error {
 	if !r.Encrypted {
 		return nil
@@ -165,6 +176,7 @@ func (srv *Server) supersede(ctx context.Context, id node.ID, left []string) err
 	return srv.recorded(id, err)
 }
 
+// recorded takes the result of writing a rejoin to the ledger. It wraps an error, and logs a success.
 func (srv *Server) recorded(id node.ID, err error) error {
 	if err != nil {
 		return fmt.Errorf("let node %s join again: %w", srv.cfg.Local.NameOf(id), err)
