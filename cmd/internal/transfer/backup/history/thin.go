@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/transfer/backup/restic"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
+	"github.com/minictl/minictl/cmd/internal/transfer/backup/restic"
 )
 
 // abandonedAfter is how much older than the newest backup an unfinished backup's snapshots must be to expire. Until
