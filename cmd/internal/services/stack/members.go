@@ -81,7 +81,9 @@ func (st *step) planMember(state *clusterState, others []string) {
 // have its earlier spec again and be restarting. Until it is ready, the database cannot afford to lose another.
 func (p plan) requireMembersStoppedBy(failed *rollout) {
 	for i := range p {
-		if before := failed.progressOf(p[i].Spec.Name); before != nil && !before.IsMissingMember {
+		before := failed.progressOf(p[i].Spec.Name)
+		wasServing := before != nil && len(before.TakesTurnsWith) > 0 // only a serving member waits for its turn
+		if wasServing {
 			p[i].IsMissingMember = false
 		}
 	}
