@@ -4,6 +4,8 @@ import (
 	"crypto/rand"
 	"errors"
 
+	"github.com/containerd/errdefs"
+
 	"github.com/minictl/minictl/runtime/volume"
 )
 
@@ -11,7 +13,10 @@ import (
 func (v *Volumes) Disown() error {
 	var errs []error
 	for _, e := range v.table.all() {
-		errs = append(errs, v.table.amend(e, func(r *volume.Volume) { r.ID, r.Disowned = rand.Text(), rand.Text() }))
+		err := v.table.amend(e, func(r *volume.Volume) { r.ID, r.Disowned = rand.Text(), rand.Text() })
+		if !errdefs.IsNotFound(err) {
+			errs = append(errs, err)
+		}
 	}
 	return errors.Join(errs...)
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/events"
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -94,5 +95,8 @@ func (ds *Departures) Supersede(name, id, host string) (done bool, err error) {
 			r.MovedTo, r.Superseded, r.For = host, true, ""
 		}
 	})
+	if errdefs.IsNotFound(err) {
+		return false, nil
+	}
 	return done, err
 }

@@ -98,7 +98,7 @@ func (t *table) amend(e *entry, change func(*volume.Volume)) error {
 	defer e.op.Unlock()
 
 	if e.gone { // storing the record would bring the volume back at the next start
-		return apierror.Conflict("volume %s has been removed meanwhile", e.Name)
+		return apierror.NotFound("volume %s has been removed meanwhile", e.Name)
 	}
 	if err := t.update(e, change); err != nil {
 		return err

@@ -275,7 +275,7 @@ func TestAmendDoesNotReviveARemovedVolume(t *testing.T) {
 	creation.Run(t.Context())
 	must(t, v.Commands.VolumeRemove(t.Context(), "data", true))
 
-	if err := v.table.amend(e, func(r *volume.Volume) { r.MovedTo = "b" }); !errdefs.IsConflict(err) {
-		t.Errorf("amend gives %v, want a conflict", err)
+	if err := v.table.amend(e, func(r *volume.Volume) { r.MovedTo = "b" }); !errdefs.IsNotFound(err) {
+		t.Errorf("amend gives %v, want not found", err)
 	}
 }
