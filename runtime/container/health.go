@@ -31,7 +31,7 @@ type Check struct {
 // NewCheck returns a container's health check, or nil if it has none or disables its image's.
 func NewCheck(c *container.Config) *Check {
 	h := c.Healthcheck
-	if h == nil || len(h.Test) < 2 { // Test is ["NONE"], or CMD or CMD-SHELL followed by the command
+	if h == nil || len(h.Test) < 2 || h.Test[0] == "NONE" { // Test is ["NONE"], or CMD or CMD-SHELL followed by the command
 		return nil
 	}
 

@@ -19,6 +19,7 @@ func TestNewCheck(t *testing.T) {
 	}{
 		{nil, nil, nil},
 		{[]string{"NONE"}, nil, nil},
+		{[]string{"NONE", "true"}, nil, nil},
 		{[]string{"CMD", "a", "b"}, nil, []string{"a", "b"}},
 		{[]string{"CMD-SHELL", "a b"}, nil, []string{"/bin/sh", "-c", "a b"}},
 		{[]string{"CMD-SHELL", "a b"}, []string{"/bin/bash", "-ec"}, []string{"/bin/bash", "-ec", "a b"}},
