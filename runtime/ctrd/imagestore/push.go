@@ -47,27 +47,27 @@ func (s *Store) Push(ctx context.Context, ref string, all bool, auth *image.Auth
 		tags = slices.Sorted(maps.Keys(image.Tags(newestFirst(byID), reference.TrimNamed(name).String())))
 	}
 
-	out := &lockedProgress{p: p}
-	pushed := false
-	for _, rec := range recs {
-		if !slices.Contains(tags, image.Familiar(rec.Name)) {
-			continue
-		}
-		if !pushed {
-			out.Status("The push refers to repository ["+reference.TrimNamed(name).String()+"]", "", 0, 0)
-		}
-		pushed = true
-		if err := s.pushOne(ctx, rec, auth, out); err != nil {
-			return err
-		}
-	}
-
-	if !pushed {
+	recs = slices.DeleteFunc(recs, func(rec record) bool { return !slices.Contains(tags, image.Familiar(rec.Name)) })
+	if len(recs) == 0 {
 		what := "tag: " + reference.FamiliarString(reference.TagNameOnly(name))
 		if all {
 			what = "repository: " + reference.FamiliarName(name)
 		}
 		return errdefs.ErrNotFound.WithMessage("An image does not exist locally with the " + what)
+	}
+
+	for _, rec := range recs {
+		if err := s.leaseImage(ctx, rec.Target); err != nil {
+			return fmt.Errorf("push %s: %w", image.Familiar(rec.Name), err)
+		}
+	}
+
+	out := &lockedProgress{p: p}
+	out.Status("The push refers to repository ["+reference.TrimNamed(name).String()+"]", "", 0, 0)
+	for _, rec := range recs {
+		if err := s.pushOne(ctx, rec, auth, out); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -77,11 +77,6 @@ func (s *Store) pushOne(ctx context.Context, rec record, auth *image.Auth, out i
 	name, err := image.ParseName(rec.Name)
 	if err != nil {
 		return err
-	}
-
-	// Keep the blobs from garbage collection, in case the image is removed during the push.
-	if err := s.leaseImage(ctx, rec.Target); err != nil {
-		return fmt.Errorf("push %s: %w", image.Familiar(rec.Name), err)
 	}
 
 	pusher, err := s.resolver(name, auth).Pusher(ctx, rec.Name)
