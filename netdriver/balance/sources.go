@@ -23,6 +23,7 @@ func (s Sources) without(other Sources) Sources {
 }
 
 // sourceMap returns the map that holds a family's Sources.
+// It only builds a description: each call takes a new set ID from k.sets, but names the same map in the kernel.
 func (k *kernel) sourceMap(f nft.Family) *nftables.Set {
 	k.sets++
 	return &nftables.Set{Table: table(), ID: k.sets, Name: "sources" + f.Suffix, IsMap: true, KeyType: f.AddrType, DataType: f.AddrType}

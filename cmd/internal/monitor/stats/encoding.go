@@ -64,6 +64,7 @@ func largestFirst(samples []*sample, position int) []*sample {
 }
 
 func (s *sample) appendTo(b []byte) []byte {
+	// The indexes of kinds and buckets are below 128, so a plain byte is their varint.
 	b = append(b, byte(slices.Index(kinds, s.kind)))
 	b = binary.AppendUvarint(b, uint64(len(s.name)))
 	b = append(b, s.name...)

@@ -74,6 +74,7 @@ func (ps peers) observe(o observation) {
 			ps.add(r, o)
 			holders[r.Address] = r
 			holders[r.Address6] = r
+			// Service is set only while a replica is ready. Other containers never have it, so isServed[""] is false.
 			isServed[replicaOf(r.Record)] = isServed[replicaOf(r.Record)] || r.Service != nil
 		}
 	}
@@ -130,6 +131,8 @@ func (ps peers) add(r cluster.Owned, o observation) {
 // noteSuccessor records the earliest time at which another container may have had connections at the peer's address. A
 // successor on another host is unreachable until this daemon learns of it. A successor on the peer's host is reachable
 // from its creation, even while this daemon is down.
+//
+// The time is kept in p.Reused. Later connections belong to the successor, and are not aborted.
 func (p *peer) noteSuccessor(successor cluster.Owned, learned time.Time) {
 	p.Reused = earliest(p.Reused, learned)
 	if successor.Owner == p.Owner && successor.Created != 0 {
