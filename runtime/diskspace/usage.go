@@ -42,7 +42,7 @@ func (u Usage) WantedBytes(threshold int) uint64 {
 	return min(remainder(u.UsedBytes+u.FreeBytes, threshold), ampleBytes)
 }
 
-// LacksBytes reports whether more than threshold percent of the bytes are used.
+// LacksBytes reports whether more than threshold percent of the bytes are used, and less than ampleBytes are free.
 func (u Usage) LacksBytes(threshold int) bool { return u.FreeBytes < u.WantedBytes(threshold) }
 
 // LacksInodes reports whether more than threshold percent of the inodes are used.

@@ -8,7 +8,8 @@ import (
 )
 
 // ring is a ring buffer in a file, with one fixed-size slot per period. A new period overwrites the oldest. The file is
-// never synced: after a power cut, a slot with a wrong checksum is a gap in the charts.
+// never synced: after a power cut, a slot with a wrong checksum is a gap in the charts. The type minute serves both for
+// a start, counted from the Unix epoch, and for the length of a period.
 type ring struct {
 	file     *os.File
 	period   minute

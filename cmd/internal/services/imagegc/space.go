@@ -182,7 +182,8 @@ func (c *Collector) loadExpendable(ctx context.Context) ([]expendable, error) {
 	return findExpendable(names, usage, c.cfg.Users, time.Now()), nil
 }
 
-// deleteImage deletes an image and the containers of its ended replicas, unless it has ceased to be expendable.
+// deleteImage removes the containers of an image's ended replicas. It then deletes the image by dropping its names,
+// unless the image has ceased to be expendable in the meantime.
 func (c *Collector) deleteImage(ctx context.Context, img expendable) (deleted bool, err error) {
 	for _, container := range img.containers {
 		if err := c.cfg.Disk.RemoveContainer(ctx, container.ID); err != nil && !errdefs.IsNotFound(err) {

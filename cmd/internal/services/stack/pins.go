@@ -71,7 +71,8 @@ func (s *Stacks) pinToData(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// whyPinStays returns why a service cannot leave its host, or "" if its pin may be changed.
+// whyPinStays returns why a service cannot leave its host, or "" if its pin may be changed. A service without a pin,
+// which only the user's own constraints or its image tie to a host, always stays.
 func (s *Stacks) whyPinStays(ctx context.Context, service *object.Service) string {
 	return volumebinding.WhyPinStays(service, object.LocalRelease(ctx, s.store(), service.Spec.Labels[api.LabelStack]))
 }

@@ -74,14 +74,16 @@ func (v *view) isBackedUpUnscheduled(inst instance) bool {
 		return len(copies) > 0 || v.StorageOf(inst.Name).Kind == volumebinding.ProjectFiles
 	}
 
-	// No replica uses the volume, so its snapshots must show that this host has the current data. That excludes an
-	// outdated instance, and a volume that a worker has falsely reported. Only snapshots that such a worker cannot have
-	// tampered with count.
+	// No replica uses the volume, so its newest snapshot must show that this host has the current data. That excludes
+	// an outdated instance, and a volume that a worker has falsely reported. Only snapshots on a chosen host count,
+	// which such a worker cannot have tampered with: on a manager, or on the worker that the volume's schedule names.
 	copies = xslices.Filter(copies, v.isOnChosenHost)
 	return len(copies) > 0 && v.findCurrentHost(copies[0]).ID == inst.node.ID
 }
 
-// planRefresh returns the job that snapshots a volume for a backup. The job has no backup host if none is available.
+// planRefresh returns the job that snapshots a volume for a backup. job.names starts with that volume, and may go on
+// with others that its replicas write to. planSnapshot's error is ignored: it only means that the job has no backup
+// host, which runWithFallback handles.
 func (v *view) planRefresh(inst instance) snapshotJob {
 	if sched := v.scheduleOf(inst); sched != nil {
 		job, _ := v.planSnapshot(inst, sched)
@@ -90,7 +92,7 @@ func (v *view) planRefresh(inst instance) snapshotJob {
 
 	job, _ := v.planSnapshot(inst, &object.Schedule{})
 	job.keep = keepAll   // the user's own copies stay
-	job.onlyNamed = true // leave out the other volumes that the same containers write to
+	job.onlyNamed = true // add no volumes beyond job.names, even if the same containers write to them
 	wanted := v.wantedSnapshotsOf(inst)
 	// Do not mix volumes that the user wants copied with mere project files, which have a size limit.
 	job.names = xslices.Filter(job.names, func(name string) bool {

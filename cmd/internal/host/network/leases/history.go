@@ -22,8 +22,8 @@ import (
 // exists. Otherwise it is only a preference.
 
 // Clients cache addresses: nginx until it is reloaded, and a Redis Cluster forever. So the store records former
-// holders. An address that a replica has freed is not reused soon. An address that is kept for a service or a replica
-// is reused only if no other is left.
+// holders. An address that a replica has freed is not reused soon. A kept address goes to somebody else only if its
+// reservation is not binding and no other address is left.
 
 const (
 	keyFreed = keyspace.FreedPrefix // <network>/<ip>
@@ -68,8 +68,9 @@ func (l *Leases) readHistory(ctx context.Context, n *catalog.Network) history {
 	return h
 }
 
-// choose returns the free address that a client is least likely to remember: the lowest that no service has had, or else the one that
-// was freed longest ago.
+// choose returns the free address that a client is least likely to remember: the lowest without a history, or else the
+// one freed longest ago, or as a last resort the one kept longest ago. It does not check h.binding: used must be true
+// for those addresses, so that they are never given away. Callers get them from Leases.spared.
 func (h history) choose(pool ipam.Pool, used func(netip.Addr) bool) (netip.Addr, error) {
 	isFree := func(a netip.Addr) bool { return !used(a) && pool.Assigns(a) }
 
