@@ -43,7 +43,7 @@ type network struct {
 	local              map[endpointKey]localEntry
 	peers              map[peer]bool
 
-	isRouter       map[Port]bool // by port with a filter: whether the container has forwarded packets
+	isRouter       map[Port]bool // for each port with the BPF program: whether its container has forwarded packets
 	routersChecked time.Time
 }
 
@@ -54,11 +54,11 @@ func (n Network) key(mac nl.HardwareAddr) endpointKey {
 }
 
 // Set adds or updates a network. c is connected to its namespace. After an error, the network takes the usual path,
-// and Probe reports the error.
+// and Probe reports the error too, unless it is a not-found error.
 func (h *Host) Set(c *nl.Conn, n Network) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.networks == nil {
+	if h.networks == nil { // h is closed
 		return nil
 	}
 	if err := h.set(c, n); err != nil {

@@ -52,7 +52,7 @@ func Inventory(services ...*object.Service) (all []Storage) {
 func (s Storage) AsOn(nodes []object.Node) Storage {
 	for _, n := range nodes {
 		switch instance, _ := n.Volume(s.Source); {
-		case s.Kind != PlainVolume:
+		case s.Kind != PlainVolume: // the kind is already known
 		case instance.Portable: // the volume's data is not tied to that host
 			s.Kind = FileServer
 		case instance.HasDevice:
@@ -87,7 +87,7 @@ func storageOf(s *object.Service, m mount.Mount) (storage Storage, isLasting boo
 		return storage, false
 	case volume.Shared(record.Options):
 		storage.Kind = FileServer
-	case portable(m): // in memory
+	case portable(m): // not tied to a host, yet not on a file server: a volume in memory (tmpfs)
 		return storage, false
 	case record.Directory() != "":
 		storage.Kind = Directory

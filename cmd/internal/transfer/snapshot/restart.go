@@ -15,7 +15,8 @@ import (
 // verdictTimeout bounds the wait for restarted services to become ready or to fail.
 const verdictTimeout = time.Minute
 
-// restart is the outcome of restarting a replica after its volumes changed. It runs if waiting and failure are empty.
+// restart is the outcome of restarting a replica after its volumes changed. The replica counts as running if waiting
+// and failure are both empty.
 type restart struct {
 	object.Replica
 	waiting string // why it has not started
@@ -35,7 +36,7 @@ func (s *session) judgeRestarts(ctx context.Context, v *view, replicas []object.
 		SkipStopped:    true,
 		UsesNewVolumes: isNew,
 		OnStarted:      noteStart,
-		OnFailed:       noteStart,
+		OnFailed:       noteStart, // Await, below, supplies the failure
 		OnTimeout: func(replica object.Replica, status string) {
 			all = append(all, restart{Replica: replica, waiting: cmp.Or(status, "no task")})
 		},
@@ -56,7 +57,7 @@ func (s *session) judgeRestarts(ctx context.Context, v *view, replicas []object.
 	for i := range all {
 		// Without a failed task, the service only lacks other replicas.
 		if failed := unready[all[i].Service].FailedTask; failed != nil {
-			all[i].failure = api.TaskFailure(*failed, false)
+			all[i].failure = api.TaskFailure(*failed, false) // false: a long-running task must not exit, even with 0
 		}
 	}
 	return all

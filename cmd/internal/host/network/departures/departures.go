@@ -91,7 +91,7 @@ func (w *Watcher) Changed(networks []string) {
 	w.wake.Send()
 }
 
-// Run aborts connections until ctx ends. It does nothing while no record changes.
+// Run aborts connections until ctx ends. It sleeps until a record changes, or an abort or notification is due.
 func (w *Watcher) Run(ctx context.Context) {
 	w.load()
 	defer w.save()
@@ -167,6 +167,7 @@ func (w *Watcher) observe(ctx context.Context) {
 			changed:       at,
 			failoverDelay: settings.FailoverDelay(),
 			isUp:          isUp,
+			// The service addresses that load balancing may translate to the peer's own address.
 			virtual: func(r cluster.Record) []netip.Addr {
 				return w.cfg.Directory.Find(id, r.ServiceID()).LastingAddresses(r.Name)
 			},
@@ -229,7 +230,8 @@ func (w *Watcher) abort(sandboxes []string, due []*peer, now time.Time) {
 	}
 }
 
-// notify tells a peer that has returned which of its connections have been aborted here.
+// notify tells a peer which of its connections have been aborted here. It is for a peer that was taken to be gone, but
+// whose host has come back with the container still running.
 func (w *Watcher) notify(p *peer) {
 	for sandbox, aborted := range p.Aborted {
 		if err := w.cfg.Sockets.Notify(sandbox, aborted); err != nil {

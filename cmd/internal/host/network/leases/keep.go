@@ -66,16 +66,21 @@ func (l *Leases) planKeep(ctx context.Context, n *catalog.Network, pool ipam.Poo
 	fixed := l.fixed(ctx, n)
 
 	former, _ := past.addressOf(kept.Replica, pool)
-	// The address must be leased to a container of this service, or be unused: h.reserved is true without a lease, and
-	// for a host's spare addresses. It must not be fixed, or kept for another replica.
+	// The address must be leased to a container of this service, or be unused. It must not be fixed, or have a binding
+	// reservation for another replica. h.reserved is unrelated to kept addresses, and here means unused: there is no
+	// lease, or a host has leased the address in advance and has not given it to a container.
 	isAvailable := func(a netip.Addr) bool {
 		h := held[a]
-		isNamedAfter := strings.HasPrefix(h.Name, t.Name+".") || t.Called(h.Name) // a lease from before protocol 6 names no service
-		isOwn := !h.service() && (h.Service == t.Name || isNamedAfter)
+		// t.Name is the service's name. A lease written before cluster protocol 6 has no h.Service, so the container's
+		// name decides: it starts with the service's name, or is a name of this task's container (t.Called).
+		isNamedAfter := strings.HasPrefix(h.Name, t.Name+".") || t.Called(h.Name)
+		isOwn := !h.service() && (h.Service == t.Name || isNamedAfter) // h.service(): the lease is for a virtual IP
 		return pool.Assigns(a) && !fixed[a] && (isOwn || h.reserved()) && (a == former || !past.binding[a])
 	}
 
 	// Prefer the address that was kept before, then the task's current one, and only then choose a free one.
+	// l.spared lists what l.next must not choose, including all fixed addresses and binding reservations. If nothing is
+	// left, l.shares says how many addresses each host holds, for the error message.
 	candidates := append([]netip.Addr{former}, reportedAddresses(t, n.ID)...)
 	if i := slices.IndexFunc(candidates, isAvailable); i >= 0 {
 		kept.Address = candidates[i]
@@ -88,7 +93,8 @@ func (l *Leases) planKeep(ctx context.Context, n *catalog.Network, pool ipam.Poo
 	if *kept == past.kept[a] {
 		return store.Txn{}, nil
 	}
-	// A concurrent claim of a free address is conditional on the address's history, so only one transaction commits.
+	// Store the reservation only if the address's lease is unchanged. A concurrent attempt to lease the free address
+	// requires in turn that its reservation is unchanged, so only one of the two commits.
 	return store.Txn{If: []store.Cond{{Key: addressKey(n.ID, a), Rev: held[a].rev}}, Then: past.keep(*kept)}, nil
 }
 
