@@ -25,12 +25,13 @@ const (
 // containers can still fill the disk.
 type Ballast string
 
-// Fill creates the files that are missing. They have blocks but no length, so a backup of the directory copies nothing.
+// Fill creates the files that are missing. Where the file system supports fallocate, they have blocks but no length, so
+// a backup of the directory copies nothing.
 func (b Ballast) Fill() error {
 	if err := os.MkdirAll(string(b), 0o700); err != nil {
 		return err
 	}
-	st, err := At(string(b))()
+	st, err := At(string(b))() // statfs
 	if err != nil {
 		return err
 	}

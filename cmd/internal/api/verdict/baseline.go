@@ -18,7 +18,7 @@ import (
 type Baseline []string
 
 // gradePrefixes mark the grades that a route has reached. Hosts with an older minictl, before version 6 of the
-// cluster's protocol, know only the first two.
+// cluster's protocol, know only the first two: "busy " and the empty prefix.
 var gradePrefixes = map[api.Grade]string{api.GradeSlow: "busy ", api.GradeRejected: "", api.GradeAnswered: "answered ", api.GradeGood: "good "}
 
 // servedPrefix marks a route that answered its probe, and for which the proxies did not see many real requests fail.
@@ -57,7 +57,7 @@ func (b Baseline) grade(route api.Route) (best api.Grade) {
 	return best
 }
 
-// isWorse reports whether a route fails its check now, and did better in b.
+// isWorse reports whether a route fails its check now, and did better in b. Only broken, slow and rejected can fail.
 func (b Baseline) isWorse(now Baseline, route api.Route) bool {
 	return now.grade(route) < b.grade(route) && now.grade(route).FailsAfter(b.grade(route))
 }

@@ -18,6 +18,12 @@ import (
 // This file has the active health checks. A quiet site has too few requests to show that it is broken or has recovered.
 // So one of the cluster's proxies checks the routes every minute, and any proxy checks a route after a visitor's
 // request has failed. A check sends the same probe as a deploy, and never replays a visitor's request.
+//
+// A route's Check option is the path to request: empty for the route's own path, or api.CheckOff for no checks. Each
+// answer gets an api.Grade. From worst to best:
+//   - broken (5xx, endless redirects, no HTTP, or any 4xx for a path that Check names) and slow (timed out) fail.
+//   - rejected (400) fails only if the path has done better before, because some healthy servers always answer so.
+//   - answered (another 4xx) and good pass.
 
 const (
 	checkInterval = time.Minute
@@ -26,7 +32,8 @@ const (
 	recheckInterval = 3 * time.Second
 	// checkGrace is how long a check must keep failing to be reported.
 	checkGrace = 3 * recheckInterval
-	// maxCheckedRoutes limits the regular checks of a service, which may have thousands of routes.
+	// maxCheckedRoutes limits the regular checks of a service, which may have thousands of routes. Routes whose
+	// Check option names a path are checked even beyond the limit.
 	maxCheckedRoutes = 8
 )
 
@@ -76,7 +83,7 @@ func (p *Proxy) checkUntilHealthy(key string, counts *counts) {
 	state := &counts.check
 	defer state.running.Unlock()
 	defer state.failure.Store(nil)
-	state.turn++
+	state.turn++ // each call moves on to the next upstream; the retries below do not
 
 	var failingSince time.Time
 	for wait.Sleep(p.done, recheckInterval) {
@@ -115,7 +122,7 @@ func (r *route) check() (result api.ProbeResult, fails bool) {
 	result = httpprobe.Replica(ctx, dial, checked)
 
 	grade := result.Grade(checked)
-	// A 400 is a failure only if the same path has done better before, so remember the best grade.
+	// FailsAfter needs the path's best grade to judge a 400. Start afresh if the Check option has changed.
 	if state.path != r.Check || grade > state.best {
 		state.path = r.Check
 		state.best = grade

@@ -110,7 +110,8 @@ func (v *validation) refuse(r cluster.Owned) (why string) {
 	switch {
 	case v.trusted[r.ID] || v.trusted[r.Container]:
 		return "its endpoint or container is another host's"
-	case strings.Contains(v.key, "/"): // each host has its own instance of the network, and there are no leases
+	// A key with slashes is not a network ID: each host has its own instance of the network, and there are no leases.
+	case strings.Contains(v.key, "/"):
 		return ""
 	case v.network == nil:
 		return "the cluster has no such network"
@@ -134,8 +135,9 @@ func (v *validation) refuseAddress(r cluster.Owned, a netip.Addr) (why string) {
 		return fmt.Sprintf("%s is not an address for the network's containers", a)
 	}
 
-	// keeper returns the service for whose replica the address is reserved. The service's names resolve to that address
-	// even while the replica is down and any host can lease it.
+	// An address may be reserved for a replica of a service, s. While the replica is down, any host can lease the
+	// address, yet the names of s still resolve to it. So a lease is not enough: the record's task must belong to s
+	// (t.Name is its service's name), or have the address among its own fixed addresses.
 	s, t := v.keeper(v.network, a), v.taskOf(r)
 	isEntitled := s == nil || t != nil && (t.Name == s.Spec.Name || slices.Contains(t.Options.Addresses[v.network.Name], a))
 	if !isEntitled {
@@ -198,7 +200,7 @@ func (v *validation) trim(r cluster.Owned) (kept *cluster.Record, why string) {
 		v.taken[t] = true
 	}
 
-	var service, names, ports string
+	var service, names, ports string // the reason for each kind of removal
 	r.Service, service = v.service(r.Service, t)
 	if r.ReplicaOf != "" && (t == nil || t.Service != r.ReplicaOf) { // its connections would seem to come from that service
 		r.ReplicaOf = ""
@@ -214,10 +216,10 @@ func (v *validation) trim(r cluster.Owned) (kept *cluster.Record, why string) {
 
 // service returns the service that an endpoint announces if it matches the endpoint's task t, and otherwise nil.
 //
-// A task leaves its service as soon as it is told to stop, without waiting for its host. That is just before an honest
-// host withdraws the task, and after a start-first successor has been confirmed.
+// A task leaves its service as soon as it is told to stop, without waiting for its host. That is no violation, so why
+// is empty. In a start-first update, the task's replacement has been confirmed by then.
 func (v *validation) service(published *cluster.Service, t *object.Task) (_ *cluster.Service, why string) {
-	names := attachment(t, v.key)
+	names := attachment(t, v.key) // the service's name and aliases; nil unless t's spec lists this network
 	switch {
 	case published == nil:
 		return nil, ""

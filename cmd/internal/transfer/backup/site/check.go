@@ -57,6 +57,7 @@ func (s *Site) checkRequirements(ctx context.Context, p *Plan, service *object.S
 		if !schedule.Available(host) || !schedule.Meets(constraintsOf(&service.Spec), host) {
 			continue
 		}
+		// required names no image to pull, so CallPrepare only checks.
 		result, err := transfer.Call(ctx, s.Peers, transfer.CallPrepare, host.ID, required)
 		// One suitable host is enough.
 		if err != nil || result.Refusal == "" {
