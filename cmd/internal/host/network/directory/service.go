@@ -34,7 +34,7 @@ type Service struct {
 	// Deployed marks a service of minictl deploy, which follows compose's naming rather than Swarm's. The fields below
 	// are set only for such a service.
 	Deployed bool
-	// Single is set if the service has one replica. Its connections seem to come from Addrs.
+	// Single is set if the service has at most one replica. Its outgoing connections seem to come from Addrs.
 	Single bool
 	// Own holds the fixed and kept addresses of the replicas, by place: the slot number, such as "1".
 	Own map[string][]netip.Addr
@@ -96,10 +96,11 @@ func (s *Service) addComposeNames(service *object.Service) {
 	switch {
 	case service.Options.Name != "": // the service has chosen its container's name
 		s.reverseName = service.Options.Name
-	case first < 0:
+	case first < 0: // no alias is a container name of compose
 	case s.Single:
 		s.reverseName = s.Names[first]
 	case service.Spec.Mode.Replicated != nil:
+		// With several replicas, shop-web-1 names only the first, and not the whole service.
 		s.prefix = strings.TrimSuffix(s.Names[first], "1")
 		s.Names = slices.Delete(s.Names, first, first+1)
 	}
@@ -121,7 +122,8 @@ func (s Service) ReplicaName(place string) string {
 	return s.prefix + place
 }
 
-// LastingAddresses returns all addresses that may be translated to the replica with that container name.
+// LastingAddresses returns all addresses that may be translated to the replica with that container name: the
+// virtual IPs, and its slot's fixed and kept addresses. A Single service's replica stands in for all slots.
 func (s Service) LastingAddresses(container string) []netip.Addr {
 	if !s.Single {
 		return slices.Concat(s.VIPs, s.Own[object.PlaceOf(container)])
@@ -134,6 +136,7 @@ func (s Service) hosts() (hosts []dnsd.Host) {
 	if len(s.Addrs) > 0 {
 		hosts = append(hosts, dnsd.Host{Names: append([]string{s.reverseName}, s.Names...), Addrs: s.Addrs})
 	}
+	// ReplicaName may be empty. dnsd ignores such an entry.
 	for place, addrs := range s.Own {
 		if len(addrs) > 0 {
 			hosts = append(hosts, dnsd.Host{Names: []string{s.ReplicaName(place)}, Addrs: addrs})
@@ -146,6 +149,7 @@ func (s Service) hosts() (hosts []dnsd.Host) {
 // there are none (dnsrr), to the replica's addresses.
 func (s Service) HostsOf(r cluster.Record) []dnsd.Host {
 	own := state.Addrs(r.Addresses())
+	// All replicas have the alias shop-web-1, so it is left out here. The caller adds each one's ReplicaName.
 	isFirstReplicaName := func(name string) bool { return strings.EqualFold(name, s.ReplicaName("1")) }
 	isServiceName := func(name string) bool { return len(s.Addrs) > 0 && s.HasName(name) }
 
@@ -155,7 +159,7 @@ func (s Service) HostsOf(r cluster.Record) []dnsd.Host {
 	}
 	names := slices.DeleteFunc(slices.Clone(r.Names), func(name string) bool { return isServiceName(name) || isFirstReplicaName(name) })
 	hosts = append(hosts, dnsd.Host{Names: names, Addrs: own})
-	if r.Service == nil {
+	if r.Service == nil { // the replica is not ready
 		return hosts
 	}
 
@@ -166,7 +170,7 @@ func (s Service) HostsOf(r cluster.Record) []dnsd.Host {
 	if len(addrs) == 0 {
 		addrs = own
 	}
-	// OneWay entries get no PTR records.
+	// OneWay entries get no PTR records. TaskNames returns tasks.NAME, which lists a service's replicas.
 	return append(hosts,
 		dnsd.Host{Names: names, Addrs: addrs, OneWay: true},
 		dnsd.Host{Names: TaskNames(r.Service.Names), Addrs: own, OneWay: true})
