@@ -32,14 +32,14 @@ func (l *Lifecycle) obtain(want volume.Volume, user string) (e *entry, made bool
 			return nil, false, err
 		}
 
-		if made {
+		if made { // findOrAdd has locked e.op, which serializes the operations on a volume
 			err := l.make(e)
 			e.op.Unlock()
 			return e, true, err
 		}
 
-		e.op.Lock() // wait for a concurrent create or remove
-		gone := e.gone
+		e.op.Lock()    // wait for a concurrent create or remove
+		gone := e.gone // it was removed, or its creation failed: try again
 		e.op.Unlock()
 		if !gone {
 			// For is the container that the volume was created for. If that container's creation fails, the volume is
@@ -77,8 +77,8 @@ func (l *Lifecycle) make(e *entry) error {
 	return fmt.Errorf("create %s: %w", e.Name, err)
 }
 
-// remove deletes a volume with its contents, which only a user can ask for; see tidy. It marks the record first,
-// so that the next daemon finishes a removal that this one could not. e.op must be held.
+// remove deletes a volume with its contents. Automatic cleanup must go through tidy, which spares data. remove marks
+// the record first, so that the next daemon finishes a removal that this one could not. e.op must be held.
 func (l *Lifecycle) remove(e *entry) error {
 	return l.unrecord(e, func() error {
 		record := *e.record()
@@ -97,7 +97,7 @@ func (l *Lifecycle) remove(e *entry) error {
 	})
 }
 
-// tidy removes a volume without a user having asked for it. So it refuses a volume that is in use or holds data. e.op
+// tidy removes a volume that no person has asked to remove. So it refuses a volume that is in use or holds data. e.op
 // must be held.
 func (l *Lifecycle) tidy(e *entry) error {
 	if len(l.table.usersOf(e)) > 0 || l.storage.holdsData(e.Name) {
@@ -117,6 +117,7 @@ func (l *Lifecycle) unmake(e *entry) error {
 // unrecord checks that nothing uses a volume, calls first, and deletes the volume's record if first succeeds. e.op must
 // be held.
 func (l *Lifecycle) unrecord(e *entry, first func() error) error {
+	// condemn fails if the volume is in use or being moved. Otherwise it sets e.gone, until cancelRemoval.
 	if err := l.table.condemn(e); err != nil {
 		return err
 	}
