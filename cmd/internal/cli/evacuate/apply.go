@@ -150,7 +150,8 @@ func (e *evacuation) report(ctx context.Context, moved []string) error {
 	return nil
 }
 
-// servicesToAwait returns the services whose data has moved, and if nothing stays behind, all others that had replicas on the host.
+// servicesToAwait returns the services whose data has moved, and if nothing stays behind, all others that had
+// replicas on the host. It returns only replicated services, and none that cannot leave the host (Staying).
 func (e *evacuation) servicesToAwait(services []swarm.Service, tasks []swarm.Task, moved []string) (names []string) {
 	for _, service := range services {
 		name := service.Spec.Name
