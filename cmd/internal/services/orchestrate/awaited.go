@@ -10,7 +10,8 @@ import (
 
 // findAwaited sets p.awaited to the tasks that are not replaced yet, because their host may only have stalled. A
 // replacement would run beside the original, which harms an application such as a job scheduler, and the replacement's
-// host may lack the resources.
+// host may lack the resources. object.IsAwaited holds for such a host: it is down, but not yet for as long as the
+// cluster's failover delay.
 func (p *plan) findAwaited(tasks []*object.Task) {
 	p.awaited = map[string]bool{}
 	if !slices.ContainsFunc(p.Nodes, func(n object.Node) bool { return object.IsAwaited(n.Node) }) {
