@@ -24,7 +24,7 @@ type Peer struct {
 	// Reused is when another container got the peer's address, or zero. Later connections belong to that container.
 	Reused time.Time
 	// Vacant is when the peer's address was last known to be free, or zero. A container may get the address while Abort
-	// runs.
+	// runs, so connections that were acknowledged after this time are spared.
 	Vacant time.Time
 }
 
@@ -114,6 +114,7 @@ func findStale(peers []Peer) (map[nl.TCPSocket]Connection, error) {
 		isPeers := func(p Peer) bool { return p.mayOwn(s, listed) && slices.Contains(p.Addresses, actual.Remote.Addr()) }
 
 		// Conntrack forgets a connection after five idle days. A connection to a virtual address is then broken.
+		// An untracked socket that does not use one has passed mayOwn above, so it leads directly to a peer.
 		isForgotten := !isTracked && s.State != nl.SynSent
 		if isForgotten || slices.ContainsFunc(peers, isPeers) {
 			stale[s] = cmp.Or(actual, shown)
