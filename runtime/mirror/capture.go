@@ -28,7 +28,8 @@ const (
 // on the local disk, and Send sends them.
 //
 // Take has to read each file that has changed. With reflinks it clones them instead, and Send finds their changed blocks.
-// After Sender.TrackChanges it skips the other files. Only a Repository can receive such a pass.
+// After Sender.TrackChanges, Take does not even visit the unchanged files. Only a Repository, which stores versions of a
+// directory, can receive a pass that was tracked in this way.
 type Capture struct {
 	// Untracked is the reason why change tracking failed, so that Take had to visit every file.
 	Untracked error
@@ -51,7 +52,7 @@ func (s *Sender) NewCapture(ctx context.Context) (c *Capture, err error) {
 		return nil, err
 	}
 
-	// Clones need space on the directory's disk. If that disk is full, Take reads the files instead.
+	// Clones need space on the directory's disk. If Grow finds that disk full, Take reads the files instead.
 	if diskspace.Grow(diskspace.At(s.dir)) == nil {
 		c.clones = cloneTarget(s.dir)
 	}
@@ -105,8 +106,9 @@ func (c *Capture) keepReserve(ctx context.Context, fn func(context.Context) erro
 func (c *Capture) flush() error { return os.NewSyscallError("syncfs", unix.Syncfs(fd(c.clones))) }
 
 // draft clones the large changed files in advance, so that Take is faster when it clones them again. Cloning time grows
-// with the number of extents, and each copy fragments a database's files further. XFS skips extents that are already
-// shared, which is twenty times as fast. On other file systems draft does nothing.
+// with the number of extents, and a file that is overwritten in place, such as a database's, gains extents with each
+// Capture. But XFS skips extents that are already shared, which makes the second clone twenty times as fast.
+// On other file systems draft does nothing.
 func (c *Capture) draft(ctx context.Context) error {
 	var fs unix.Statfs_t
 	if err := unix.Fstatfs(fd(c.clones), &fs); err != nil || fs.Type != unix.XFS_SUPER_MAGIC {
@@ -114,8 +116,10 @@ func (c *Capture) draft(ctx context.Context) error {
 	}
 
 	p := c.s.newPass(io.Discard, func(int) {})
-	p.final = true
+	p.final = true // writes no new index, so that Take still compares with the previous pass
 	p.contents = c.draftFile
+
+	// c.s.last is the previous pass's index. This pass reads it to its end, and Take has to read it again.
 	return errors.Join(p.run(ctx, nil), c.s.last.rewind())
 }
 
