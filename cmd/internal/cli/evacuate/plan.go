@@ -74,7 +74,8 @@ func (e *evacuation) plan(ctx context.Context) error {
 		return err
 	}
 
-	// The services that a deploy has kept on one host may reach each other through it, so they stay together.
+	// The services in Following are pinned to one host, and may rely on sharing its ports or files. So they all get the
+	// same new host.
 	var commonHost string
 	for _, volumes := range bound {
 		// OtherHost already has other volumes of these replicas, as after an interrupted evacuation, so it overrides
@@ -175,6 +176,8 @@ func (e *evacuation) describe() string {
 			for _, note := range restore.Notes {
 				add("", "%s", note)
 			}
+			// If the volume once lost its data, Alternative is the last copy before that. LastBefore is a verb phrase
+			// that says how the data was lost.
 			if other := restore.Alternative; other != nil {
 				add("", "The volume %s after an earlier copy, which this restores instead: %s", other.LastBefore, other.RestoreCommand())
 			}

@@ -74,9 +74,9 @@ func (v *view) isBackedUpUnscheduled(inst instance) bool {
 		return len(copies) > 0 || v.StorageOf(inst.Name).Kind == volumebinding.ProjectFiles
 	}
 
-	// No replica uses the volume, so its newest snapshot must show that this host has the current data. That excludes
-	// an outdated instance, and a volume that a worker has falsely reported. Only snapshots on a chosen host count,
-	// which such a worker cannot have tampered with: on a manager, or on the worker that the volume's schedule names.
+	// No replica uses the volume, so the cluster has no record of which host has its current data. This instance may be
+	// outdated, or invented by a worker. The newest snapshot decides. A snapshot that the same worker stores would prove
+	// nothing, so only those on a manager or on a backup host that the user has chosen count.
 	copies = xslices.Filter(copies, v.isOnChosenHost)
 	return len(copies) > 0 && v.findCurrentHost(copies[0]).ID == inst.node.ID
 }

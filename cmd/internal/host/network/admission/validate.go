@@ -66,7 +66,8 @@ func (f *facts) validate(key string, self cluster.NodeID, all []cluster.Owned) (
 	isUntrusted := func(r cluster.Owned) bool { return r.Worker && r.Owner != self }
 
 	for _, r := range all {
-		// Awaited means that the record's host is down, but may only have stalled. Alive is still true then.
+		// Alive && !Awaited means that the record's host answers. A silent host's records block nothing, because its
+		// containers may already have been replaced on a worker.
 		if !isUntrusted(r) && r.Alive && !r.Awaited {
 			v.trusted[r.ID], v.trusted[r.Container], v.shown[r.Address], v.shown[r.Address6] = true, true, true, true
 		}
@@ -217,7 +218,7 @@ func (v *validation) trim(r cluster.Owned) (kept *cluster.Record, why string) {
 // service returns the service that an endpoint announces if it matches the endpoint's task t, and otherwise nil.
 //
 // A task leaves its service as soon as it is told to stop, without waiting for its host. That is no violation, so why
-// is empty. In a start-first update, the task's replacement has been confirmed by then.
+// is empty. A start-first update loses no connections by this, since it stops a task only once the next one serves.
 func (v *validation) service(published *cluster.Service, t *object.Task) (_ *cluster.Service, why string) {
 	names := attachment(t, v.key) // the service's name and aliases; nil unless t's spec lists this network
 	switch {
