@@ -38,7 +38,8 @@ func sourceChain() *nftables.Chain {
 // addSourceChain queues the empty maps, and the rules that apply them.
 func (k *kernel) addSourceChain() error {
 	chain := k.conn.AddChain(sourceChain())
-	// Count the flows other than TCP. While there are none, a change needs no search of conntrack for stale flows.
+	// Conntrack keeps a flow's translation after the map has changed. A TCP client reconnects, but a UDP flow may never
+	// end, so the Balancer deletes such entries after a change. It skips that slow search while this counter is zero.
 	k.conn.AddRule(&nftables.Rule{Table: chain.Table, Chain: chain, Exprs: append(matchTCP(expr.CmpOpNeq), nft.Count(notTCP))})
 	for _, f := range families {
 		sources := k.sourceMap(f)

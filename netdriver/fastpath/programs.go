@@ -24,6 +24,9 @@ import (
 // The programs work on a copy of the headers on their stack. Constants such as outerIP and innerType are positions,
 // byte offsets in a VXLAN packet. If the condition of a require method fails, the program jumps to the label miss, and
 // returns the verdict given to finish. The verdict bpf.Continue leaves the packet to the kernel.
+//
+// requireBytes and writeBytes copy between the packet's first bytes and a range of positions on the stack. So a frame
+// without outer headers is copied to innerEthernet, where it would be in a VXLAN packet.
 
 // Flags of bpf_skb_adjust_room (linux/bpf.h).
 const (
@@ -167,7 +170,7 @@ func (p programs) requireTunnelPacket(a *assembler, self, end int16) {
 }
 
 // requireKnownSender requires that the inner source MAC is an endpoint of the sending host on this network. A lease
-// covers all networks, but the firewall must still drop a worker's packets for a network that the worker may not use.
+// covers all networks, but the firewall must still drop a host's packets for a network that is closed to that host.
 func (p programs) requireKnownSender(a *assembler) {
 	const vniSize, macSize = innerEthernet - vxlanVNI, innerType - innerSource
 	a.copyFrom(scratch, asm.RFP, stackBase+vxlanVNI, vniSize)

@@ -113,8 +113,9 @@ func findStale(peers []Peer) (map[nl.TCPSocket]Connection, error) {
 		actual, isTracked := onWire[shown]
 		isPeers := func(p Peer) bool { return p.mayOwn(s, listed) && slices.Contains(p.Addresses, actual.Remote.Addr()) }
 
-		// Conntrack forgets a connection after five idle days. A connection to a virtual address is then broken.
-		// An untracked socket that does not use one has passed mayOwn above, so it leads directly to a peer.
+		// Conntrack forgets a connection after five idle days. Such a socket is stale in either case: it leads directly
+		// to a gone peer, or to a virtual address whose translation is lost. A socket that is still connecting is spared,
+		// because its next SYN is translated anew.
 		isForgotten := !isTracked && s.State != nl.SynSent
 		if isForgotten || slices.ContainsFunc(peers, isPeers) {
 			stale[s] = cmp.Or(actual, shown)
@@ -133,7 +134,9 @@ func (p Peer) mayOwn(s nl.TCPSocket, now time.Time) bool {
 	case s.State == nl.CloseWait && s.Unread > 1: // the peer's FIN counts as one unread byte
 		return false // the program has yet to read the peer's last data, and then gets EOF
 	case s.State == nl.SynSent:
-		return !isDirect && p.Reused.IsZero() // otherwise a retransmitted SYN may reach the peer's replacement
+		// Spare an attempt that can still succeed, because a replacement may answer at the peer's address. Abort one
+		// that load balancing has sent to the vacant address, so that the client's next attempt gets another backend.
+		return !isDirect && p.Reused.IsZero()
 	}
 	// A connection that was acknowledged after this time may belong to the address's new owner.
 	until := cmp.Or(p.Reused, p.Vacant)

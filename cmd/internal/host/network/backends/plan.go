@@ -59,7 +59,8 @@ func (rules *networkRules) addBackend(address netip.Addr, r cluster.Record) {
 
 // addVacantAddresses handles the addresses that are reserved for a replica across its containers. s.Own lists them by
 // place, which is the replica's slot number. While no container has such an address, it is treated as a virtual IP.
-// Connections are then refused, or go to a replacement that has lost its volume and therefore the address.
+// Connections are then refused, unless the slot has a replica at another address. That happens when an update takes the
+// service's volume away, since only replicas with a volume keep their address. Clients may still remember the old one.
 func (rules *networkRules) addVacantAddresses(s directory.Service, replicas []cluster.Record, inUse map[netip.Addr]bool) {
 	for place, addresses := range s.Own {
 		for _, address := range addresses {

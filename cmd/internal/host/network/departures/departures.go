@@ -79,8 +79,10 @@ func New(cfg Config) *Watcher {
 	return &Watcher{cfg: cfg, wake: wait.NewWakeup(), networks: map[string]peers{}, changed: map[string]time.Time{}}
 }
 
-// Changed reports that the records of some networks have changed. For a new record, it must be called before the container starts.
-// It does not block.
+// Changed reports that the records of some networks have changed. It does not block.
+//
+// The time of the call separates the connections to an address's former owner from those to its new owner. So call it
+// before a new record takes effect on this host, or connections to the new container may be aborted.
 func (w *Watcher) Changed(networks []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -206,7 +208,8 @@ func (w *Watcher) abort(sandboxes []string, due []*peer, now time.Time) {
 	var gone []tcpabort.Peer
 	for _, p := range due {
 		if p.Deleted {
-			// A new container may get the address during the search. This time lets Abort spare its connections.
+			// The peer's address is free, and a new container may get it while Abort searches. Abort spares connections
+			// that were active after Vacant. For a peer that still has its address, Vacant stays zero.
 			p.Vacant = now
 		}
 		gone = append(gone, p.Peer)

@@ -155,7 +155,9 @@ func (s Service) HostsOf(r cluster.Record) []dnsd.Host {
 
 	var hosts []dnsd.Host
 	if s.Single && slices.Equal(own, s.Addrs) {
-		hosts = append(hosts, dnsd.Host{Names: []string{s.reverseName}, Addrs: own}) // the first host of an address has its reverse name
+		// The service's names resolve to this replica's fixed or kept addresses. An address's first entry answers PTR
+		// queries, so reverseName must precede the container's names.
+		hosts = append(hosts, dnsd.Host{Names: []string{s.reverseName}, Addrs: own})
 	}
 	names := slices.DeleteFunc(slices.Clone(r.Names), func(name string) bool { return isServiceName(name) || isFirstReplicaName(name) })
 	hosts = append(hosts, dnsd.Host{Names: names, Addrs: own})
@@ -163,8 +165,7 @@ func (s Service) HostsOf(r cluster.Record) []dnsd.Host {
 		return hosts
 	}
 
-	// The record has the aliases that the replica was deployed with, which may differ from s.Names. If its host is
-	// down, aliases that other endpoints have taken over are missing.
+	// The record has the aliases that the replica was deployed with, which may differ from s.Names.
 	names = slices.DeleteFunc(slices.Clone(r.Service.Names), isFirstReplicaName)
 	addrs := s.Addrs
 	if len(addrs) == 0 {

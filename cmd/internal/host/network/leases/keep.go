@@ -52,8 +52,8 @@ func (l *Leases) Keep(ctx context.Context, replica object.Replica, t *object.Tas
 
 // planKeep fills in kept.Address, and returns the transaction that makes it binding, unless it is so already.
 func (l *Leases) planKeep(ctx context.Context, n *catalog.Network, pool ipam.Pool, t *object.Task, kept *object.KeptAddress) (store.Txn, error) {
-	// New reservations need every host's minictl to support them. But a host may be downgraded later, and a network
-	// that already has binding reservations goes on using them.
+	// A network's history holds its kept and its recently freed addresses. requireHistory fails if some host's minictl
+	// is too old for those records. A network that already has binding reservations goes on using them even then.
 	if err := l.requireHistory(); err != nil && len(l.readHistory(ctx, n).binding) == 0 {
 		return store.Txn{}, err
 	}
@@ -66,16 +66,10 @@ func (l *Leases) planKeep(ctx context.Context, n *catalog.Network, pool ipam.Poo
 	fixed := l.fixed(ctx, n)
 
 	former, _ := past.addressOf(kept.Replica, pool)
-	// The address must be leased to a container of this service, or be unused. It must not be fixed, or have a binding
-	// reservation for another replica. h.reserved is unrelated to kept addresses, and here means unused: there is no
-	// lease, or a host has leased the address in advance and has not given it to a container.
 	isAvailable := func(a netip.Addr) bool {
-		h := held[a]
-		// t.Name is the service's name. A lease written before cluster protocol 6 has no h.Service, so the container's
-		// name decides: it starts with the service's name, or is a name of this task's container (t.Called).
-		isNamedAfter := strings.HasPrefix(h.Name, t.Name+".") || t.Called(h.Name)
-		isOwn := !h.service() && (h.Service == t.Name || isNamedAfter) // h.service(): the lease is for a virtual IP
-		return pool.Assigns(a) && !fixed[a] && (isOwn || h.reserved()) && (a == former || !past.binding[a])
+		isUnused := held[a].reserved() // it has no lease, or a host has leased it in advance for no container yet
+		isKeptForAnother := past.binding[a] && a != former
+		return pool.Assigns(a) && !fixed[a] && !isKeptForAnother && (isUnused || isOfSameService(held[a], t))
 	}
 
 	// Prefer the address that was kept before, then the task's current one, and only then choose a free one.
@@ -120,4 +114,12 @@ func (h history) checkNotKept(n *catalog.Network, a netip.Addr, service string) 
 		return keptError{apierror.Forbidden("Address already in use: %s on network %s is kept for the replica %s; choose another", a, n.Name, kept.Replica)}
 	}
 	return nil
+}
+
+// isOfSameService reports whether a lease belongs to a container of t's service, whose name is t.Name. The container's
+// name counts as proof too, because the leases of minictl 0.2.0 name no service.
+func isOfSameService(held lease, t *object.Task) bool {
+	isVirtualIP := held.service()
+	hasReplicaName := strings.HasPrefix(held.Name, t.Name+".") || t.Called(held.Name)
+	return !isVirtualIP && (held.Service == t.Name || hasReplicaName)
 }

@@ -162,7 +162,8 @@ func (t *table) findOrAdd(want volume.Volume, user string) (e *entry, added bool
 		return nil, false, c.refuse(want.Name)
 	}
 	if added = e == nil; added {
-		// Unused says that the daemon has not yet noted how to recognise the data on the volume's device.
+		// At its first use, a device gets an ID by which the daemon later notices a missing or replaced disk. Unused is
+		// set until then.
 		want.Unused = want.Device() != ""
 		e = newEntry(want)
 		e.op.Lock() // cannot block: e is not shared yet
@@ -238,7 +239,8 @@ func (t *table) hasWritingBorrower(e *entry) bool {
 	return borrowers > e.exports
 }
 
-// condemn marks a volume as gone if it may be removed. From then on obtain waits for the outcome. e.op must be held.
+// condemn marks a volume as gone if it may be removed. e.op must be held, so a request to create or use the volume
+// waits until the removal has ended.
 func (t *table) condemn(e *entry) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()

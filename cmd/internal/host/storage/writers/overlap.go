@@ -31,7 +31,8 @@ func CheckOverlap(successor, predecessor *Container) error {
 		}
 	}
 
-	// No shared file is open for writing. That proves nothing during startup, or if no process is visible.
+	// No shared file is open for writing. During startup that may still change, so the caller asks again (Undecided).
+	// If no process is visible, waiting would reveal nothing, so assume the worst (Database).
 	switch {
 	case predecessor.Age < StartupTime:
 		return busy(volume.Undecided, predecessor, shared, "has only just started")
