@@ -43,6 +43,9 @@ var documented = map[string][]pattern{
 		where(`container\.HostConfig\.NetworkMode`, `default|.*-lan|.*-bridges`, `bridge|ID of .*`),
 		where(`container\.Config\.StopTimeout`, nothing, `\d+`),
 	},
+	"OOM scores": {
+		where(`container\.HostConfig\.OomScoreAdj`, nothing, `-?800`),
+	},
 	"Log drivers": {
 		where(`node\.Description\.Engine\.Plugins\.Name`, `awslogs|fluentd|gcplogs|gelf|logentries|splunk`, `none`),
 	},
