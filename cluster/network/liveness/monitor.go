@@ -70,11 +70,12 @@ type Monitor struct {
 
 // entry is the Monitor's state for one member.
 type entry struct {
-	verdict // the member's state, and what the next decision needs to know of its past
-	node    node.Node
-	listed  bool
-	addr    netip.AddrPort     // where gossip last listed it
-	stop    context.CancelFunc // ends its probes
+	verdict   // the member's state, and what the next decision needs to know of its past
+	node      node.Node
+	listed    bool
+	addr      netip.AddrPort     // where gossip last listed it
+	confirmed netip.AddrPort     // the last address on which gossip and its node record have agreed
+	stop      context.CancelFunc // ends its probes
 }
 
 // New returns a Monitor, which must be Run.
@@ -195,18 +196,28 @@ func (m *Monitor) Refresh() {
 }
 
 // follow records a member's gossip address. If the address has changed while connections may still be open, follow
-// probes the member, and closes the connections if there is no answer. The caller holds m.mu.
+// closes them, because they would only time out. Gossip can be forged, so that takes proof: the address in the member's
+// node record is silent, or has changed too. The caller holds m.mu.
 func (m *Monitor) follow(en *entry, addr netip.AddrPort) {
 	// en.lost is set from when the member stops being alive until its connections are closed.
 	moved := addr != en.addr && en.addr.IsValid() && (en.state.Alive() || !en.lost.IsZero())
+	former := en.confirmed
 	en.addr = addr
+	if addr == en.node.Addr {
+		en.confirmed = addr
+	}
 	if !moved || m.life.Err() != nil {
 		return
 	}
 
 	id := en.node.ID
 	m.wg.Go(func() {
-		if answerOf(m.net.Probe(m.life, id, probeTimeout, probeTimeout)) == silence { // gossip can be forged
+		isSilent := answerOf(m.net.Probe(m.life, id, probeTimeout, probeTimeout)) == silence
+
+		// Read the record after the probe, which may already have gone to the new address.
+		nodes, _ := m.net.Others()
+		recordHasChanged := former.IsValid() && nodes[id].Addr != former
+		if isSilent || recordHasChanged {
 			m.net.Drop(id)
 		}
 	})

@@ -17,10 +17,11 @@ import (
 
 // peer describes the only other member, b.
 type peer struct {
-	listed    string        // at this address
-	connected bool          // there is a kept connection
-	delay     time.Duration // of its daemon's answers
-	sends     bool          // bytes, all the time
+	listed    string         // at this address
+	recorded  netip.AddrPort // the address in its node record
+	connected bool           // there is a kept connection
+	delay     time.Duration  // of its daemon's answers
+	sends     bool           // bytes, all the time
 	dead      bool
 	stranger  bool // has its port
 }
@@ -80,7 +81,7 @@ func (p *pair) expect(t *testing.T, probes, drops int, states ...node.State) {
 }
 
 func (p *pair) Others() (map[node.ID]node.Node, <-chan struct{}) {
-	return map[node.ID]node.Node{"b": {ID: "b"}}, nil
+	return map[node.ID]node.Node{"b": {ID: "b", Addr: p.peer().recorded}}, nil
 }
 
 func (p *pair) Listed() map[string]netip.AddrPort {
@@ -216,5 +217,21 @@ func TestMove(t *testing.T) {
 
 		p.become(peer{listed: "10.0.0.4:7946", dead: true}, time.Second)
 		p.expect(t, 2, 1)
+	})
+}
+
+// A member's record may have the new address before gossip has, so that the probe is answered there.
+func TestMoveThatIsRecordedFirst(t *testing.T) {
+	watch(t, func(t *testing.T, p *pair) {
+		before, after := netip.MustParseAddrPort("10.0.0.2:7946"), netip.MustParseAddrPort("10.0.0.3:7946")
+		p.become(peer{listed: before.String(), recorded: before}, time.Second)
+		p.become(peer{listed: before.String(), recorded: after}, time.Second)
+		p.become(peer{listed: after.String(), recorded: after}, time.Second)
+		p.expect(t, 1, 1)
+
+		// Forged gossip and its refutation cost no connection.
+		p.become(peer{listed: "10.0.0.9:7946", recorded: after}, time.Second)
+		p.become(peer{listed: after.String(), recorded: after}, time.Second)
+		p.expect(t, 3, 1)
 	})
 }
