@@ -76,7 +76,11 @@ func TestKernelBudgets(t *testing.T) {
 
 		// A run also lists the addresses of its two bridges. That cannot be told from the daemon's watch on the host's own address.
 		budget(t, beside+"netlink dumps of a run, but for addresses", 4, func() int {
-			return len(slices.DeleteFunc(full.Syscalls(runOn(full)).Dumps, listsAddresses))
+			dumps := slices.DeleteFunc(full.Syscalls(runOn(full)).Dumps, listsAddresses)
+			others := len(slices.DeleteFunc(slices.Clone(dumps), listsSockets))
+
+			// The previous run's end makes the host look for connections to it: one dump for each container and IP family.
+			return others + max(len(dumps)-others-2*(size+1), 0)
 		})
 		budget(t, beside+"netlink bytes for a run on another host", 20_000, func() int { return full.Syscalls(runOn(other)).NetlinkBytes })
 
@@ -86,6 +90,10 @@ func TestKernelBudgets(t *testing.T) {
 
 func listsAddresses(request string) bool {
 	return request == "RTM_GETADDR" || strings.HasPrefix(request, "0x16 ")
+}
+
+func listsSockets(request string) bool {
+	return request == "SOCK_DIAG_BY_FAMILY" || strings.HasPrefix(request, "0x14 ")
 }
 
 // TestTrafficBudgets counts what a join and the first port cost the managers' links, among three and among six.
