@@ -177,7 +177,6 @@ func TestAddressChanges(t *testing.T) {
 
 	follows := func(h *lab.Host, addr string) {
 		t.Helper()
-		oneCluster(t, l, h1, h2)
 		for _, x := range []*lab.Host{h1, h2} {
 			l.Eventually(soon, func() error {
 				if out := x.MustMinictl("cluster", "status"); !strings.Contains(out, addr+":7946") {
@@ -186,6 +185,7 @@ func TestAddressChanges(t *testing.T) {
 				return nil
 			})
 		}
+		oneCluster(t, l, h1, h2) // any earlier, the hosts may not have noticed the change
 		reaches(t, l, h1, "bbox1", "bbox2")
 		reaches(t, l, h2, "bbox2", "bbox1")
 		h.MustMinictl("network", "create", "-d", "overlay", "n-"+addr)
