@@ -26,3 +26,7 @@ func (l *Local) SetBridge(req network.CreateRequest)     { l.bridgeRequest = req
 func (l *Local) UpdateBridge(ctx context.Context) error  { return l.updateBridge(ctx) }
 
 func (g *Global) Remove(ctx context.Context, n *catalog.Network) error { return g.remove(ctx, n) }
+
+func (l *Local) BeginRemoval(ctx context.Context, n *catalog.Network) error {
+	return l.beginRemoval(ctx, n)
+}

@@ -106,11 +106,12 @@ func routeReplies(ep *state.Endpoint, sb netdriver.Sandbox, changed bool) (err e
 	return err
 }
 
-// attach registers an endpoint. It fails if the network is being removed, or is a CNI network that no longer exists.
+// attach registers an endpoint. It fails if the network is being removed, or is a local network that no longer exists.
 func (as *Attachments) attach(n *catalog.Network, id string) error {
 	as.mu.Lock()
 	defer as.mu.Unlock()
-	if as.removing[n.ID] || n.CNI() && as.catalog.LocalByID(n.ID) == nil {
+	isRemoved := !n.Global() && as.catalog.LocalByID(n.ID) == nil
+	if isRemoved || as.isRemoving(n.ID) {
 		return apierror.NotFound("network %s not found", n.Name)
 	}
 	as.register(n.ID, id)
@@ -139,10 +140,11 @@ func (as *Attachments) detach(n *catalog.Network, id string) (last bool) {
 // hasEndpoints reports whether a network has registered endpoints. as.mu must be held.
 func (as *Attachments) hasEndpoints(networkID string) bool { return len(as.attached[networkID]) > 0 }
 
-// setRemoving records whether a network is being removed, in which case joins are refused. as.mu must be held.
-func (as *Attachments) setRemoving(networkID string, removing bool) {
-	as.removing[networkID] = removing
-}
+// setRemoving records that a network is being removed, so that joins are refused. as.mu must be held.
+func (as *Attachments) setRemoving(networkID string) { as.removing[networkID] = true }
+
+// isRemoving reports whether setRemoving is in effect. as.mu must be held.
+func (as *Attachments) isRemoving(networkID string) bool { return as.removing[networkID] }
 
 // clearRemoving undoes setRemoving. as.mu must be held.
 func (as *Attachments) clearRemoving(networkID string) { delete(as.removing, networkID) }

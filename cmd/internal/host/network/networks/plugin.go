@@ -124,35 +124,21 @@ var errStarting = errors.New("the daemon starts")
 
 // removeWithPlugins removes a local network that uses plugins. Plugins may hang, so it calls them without l.mu.
 func (l *Local) removeWithPlugins(ctx context.Context, n *catalog.Network) error {
-	pl := l.drivers.plugin(n)
-	l.mu.Lock()
-	err := l.checkUnused(n)
-	if err == nil && l.attachments.hasEndpoints(n.ID) {
-		err = activeEndpoints(n, []string{inTransition})
+	if err := l.beginRemoval(ctx, n); err != nil {
+		return err
 	}
-	if err == nil && pl == nil {
-		err = l.drivers.Driver(n).Remove(ctx, n.ForDriver())
-	}
+	defer l.endRemoval(n)
 
-	// Refuse new endpoints while the lock is released.
-	l.attachments.setRemoving(n.ID, err == nil)
-	l.mu.Unlock()
-	defer func() {
-		l.mu.Lock()
-		l.attachments.clearRemoving(n.ID)
-		l.mu.Unlock()
-	}()
-	if err == nil && pl != nil {
+	pl := l.drivers.plugin(n)
+	if pl != nil {
 		// The plugin must be running, and must first delete the endpoints that it missed.
-		if _, err = pl.Capabilities(ctx); err == nil {
+		_, err := pl.Capabilities(ctx)
+		if err == nil {
 			err = l.plugins.retryDeletes(ctx, func(d pendingDelete) bool { return d.Network == n.ID && d.Pool == "" })
 		}
-		if err = errors.Join(err, failpoint.Step("network-unmake")); err != nil {
-			err = fmt.Errorf("remove network %s: %w", n.Name, err)
+		if err := errors.Join(err, failpoint.Step("network-unmake")); err != nil {
+			return fmt.Errorf("remove network %s: %w", n.Name, err)
 		}
-	}
-	if err != nil {
-		return err
 	}
 
 	l.addresses.returnPools(ctx, n)
@@ -166,6 +152,30 @@ func (l *Local) removeWithPlugins(ctx context.Context, n *catalog.Network) error
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.forget(n)
+}
+
+// beginRemoval closes an unused network to new endpoints and to other removals, until endRemoval.
+func (l *Local) beginRemoval(ctx context.Context, n *catalog.Network) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if err := l.checkRemovable(n); err != nil {
+		return err
+	}
+
+	// If only IPAM is a plugin, the driver is built in and runs under the lock.
+	if l.drivers.plugin(n) == nil {
+		if err := l.drivers.Driver(n).Remove(ctx, n.ForDriver()); err != nil {
+			return fmt.Errorf("remove network %s: %w", n.Name, err)
+		}
+	}
+	l.attachments.setRemoving(n.ID)
+	return nil
+}
+
+func (l *Local) endRemoval(n *catalog.Network) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.attachments.clearRemoving(n.ID)
 }
 
 // allocateGlobal asks the driver plugin, if any, to allocate the cluster-wide resources of a new network, and adds

@@ -73,11 +73,8 @@ func activeEndpoints(n *catalog.Network, holders []string) error {
 func (l *Local) remove(ctx context.Context, n *catalog.Network) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err := l.checkUnused(n); err != nil {
+	if err := l.checkRemovable(n); err != nil {
 		return err
-	}
-	if n.CNI() && l.attachments.hasEndpoints(n.ID) {
-		return activeEndpoints(n, []string{inTransition})
 	}
 	err := errors.Join(failpoint.Step("network-unmake"), l.drivers.Driver(n).Remove(ctx, n.ForDriver()))
 	if err != nil {
@@ -87,14 +84,25 @@ func (l *Local) remove(ctx context.Context, n *catalog.Network) error {
 	return l.forget(n)
 }
 
-// checkUnused refuses a local network that has endpoints.
-func (l *Local) checkUnused(n *catalog.Network) error {
+// checkRemovable refuses a local network that has endpoints, or that another request has begun to remove since n was
+// looked up. l.mu must be held.
+func (l *Local) checkRemovable(n *catalog.Network) error {
+	if l.catalog.LocalByID(n.ID) == nil {
+		return apierror.NotFound("network %s not found", n.Name)
+	}
+	if l.attachments.isRemoving(n.ID) {
+		return apierror.Forbidden("removal of network %s is already in progress", n.Name)
+	}
+
 	var holders []string
 	for _, use := range l.containers.EndpointsOn(n.ID) {
 		holders = append(holders, fmt.Sprintf("name:%q id:%q", use.Name, state.ShortID(use.Endpoint.ID)))
 	}
 	if len(holders) > 0 {
 		return activeEndpoints(n, holders)
+	}
+	if l.attachments.hasEndpoints(n.ID) {
+		return activeEndpoints(n, []string{inTransition})
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/events"
 	"github.com/moby/moby/api/types/network"
 
@@ -132,6 +133,9 @@ func (ph *PerHost) remove(ctx context.Context, n *catalog.Network) error {
 		unused, err := ph.global.leftByServices(ctx, n)
 		if instance := ph.catalog.LocalByID(n.ID); err == nil && instance != nil {
 			err = ph.local.remove(ctx, instance)
+			if errdefs.IsNotFound(err) { // another request has removed the instance, but perhaps not the template
+				err = nil
+			}
 		}
 		return store.Txn{If: []store.Cond{unused}, Then: []store.Op{{Key: catalog.KeyPerHost + n.ID, Delete: true}}}, err
 	})
