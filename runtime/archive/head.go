@@ -1,11 +1,15 @@
 package archive
 
 import (
+	"errors"
 	"fmt"
 	"io"
 
 	"golang.org/x/sys/unix"
 )
+
+// ErrNotRegular is Head's error for a directory, a device or a pipe.
+var ErrNotRegular = errors.New("not a regular file")
 
 // Head returns up to limit bytes from the beginning of a regular file. It never opens a device or a pipe.
 func (r *Root) Head(p string, limit int64) ([]byte, error) {
@@ -20,7 +24,7 @@ func (r *Root) Head(p string, limit int64) ([]byte, error) {
 		return nil, withPath(p, err)
 	}
 	if st.Mode&unix.S_IFMT != unix.S_IFREG {
-		return nil, fmt.Errorf("%s is not a regular file", p)
+		return nil, fmt.Errorf("%s is %w", p, ErrNotRegular)
 	}
 
 	f, err := reopen(fd)

@@ -135,6 +135,7 @@ func (fsys *Filesystems) ContainerExtract(
 			}
 			return pathError(err, ref, path)
 		}
+		c.Pristine.Store(false)
 		return root.Unpack(ctx, r, archive.Clean(path), unpack)
 	})
 	if errors.Is(err, unix.EROFS) {
@@ -156,7 +157,7 @@ func (fsys *Filesystems) owner(ctx context.Context, c *inventory.Container) (*ar
 		c.Op.Lock() // its root is mounted for a moment, which a start must not do at the same time
 		defer c.Op.Unlock()
 	}
-	u, _, err := fsys.users.lookup(ctx, &spec)
+	u, _, err := fsys.users.lookup(ctx, &spec, c.Pristine.Load())
 	if err != nil {
 		return nil, err
 	}

@@ -97,6 +97,7 @@ func (cr *Creator) ContainerCreate(
 		return resp, err
 	}
 	defer c.Op.Unlock()
+	c.Pristine.Store(true)
 
 	if err := cr.create(ctx, c, spec); err != nil {
 		return resp, err

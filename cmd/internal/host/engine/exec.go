@@ -253,13 +253,13 @@ func execUser(c *inventory.Container, asked string) (_ specs.User, home string, 
 	spec, status := c.Spec(), c.Status()
 	asked = cmp.Or(asked, spec.Config.User)
 
-	var files userFiles
-	if oci.NeedsFiles(asked, spec.HostConfig.GroupAdd) || asked == "" {
-		if files, err = readUserFiles(filepath.Join("/proc", strconv.Itoa(status.Pid), "root")); errors.Is(err, fs.ErrNotExist) {
-			return specs.User{}, "", apierror.Conflict("container %s is not running", c.ID) // it has just exited
-		} else if err != nil {
-			return specs.User{}, "", fmt.Errorf("look up user: %w", err)
-		}
+	// A numeric user needs the files too, for its groups and its home.
+	files, err := readUserFiles(filepath.Join("/proc", strconv.Itoa(status.Pid), "root"))
+	if errors.Is(err, fs.ErrNotExist) {
+		return specs.User{}, "", apierror.Conflict("container %s is not running", c.ID) // it has just exited
+	}
+	if err != nil {
+		return specs.User{}, "", fmt.Errorf("look up user: %w", err)
 	}
 	return oci.User(asked, files.passwd, files.group, spec.HostConfig.GroupAdd)
 }

@@ -61,5 +61,6 @@ func (fsys *Filesystems) takeLayer(ctx context.Context, heir, predecessor *inven
 	if err := heir.Save(); err != nil {
 		return err
 	}
+	heir.Pristine.Store(false)
 	return fsys.files.SwapLayers(ctx, heir.ID, predecessor.ID)
 }

@@ -62,15 +62,16 @@ func newTaskBuilder(cfg Config, mounter *mounter, users *userCache, logs *Logs) 
 }
 
 // ociSpec builds the container's runtime specification.
-func (b *taskBuilder) ociSpec(
-	ctx context.Context, s *container.Spec, netns, runtime string,
-) (*specs.Spec, []string, error) {
+func (b *taskBuilder) ociSpec(ctx context.Context, r *run, netns, runtime string) (*specs.Spec, []string, error) {
+	s := &r.spec
 	mounts, err := b.mounter.userMounts(s)
 	if err != nil {
 		return nil, nil, err
 	}
 
-	user, home, err := b.users.lookup(ctx, s)
+	// The process that is about to start may change the files. The trial container is always new.
+	wasPristine := r.c == nil || r.c.Pristine.Swap(false)
+	user, home, err := b.users.lookup(ctx, s, wasPristine)
 	if err != nil {
 		return nil, nil, err
 	}

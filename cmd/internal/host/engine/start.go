@@ -164,7 +164,7 @@ func (b *taskBuilder) makeTask(ctx context.Context, r *run, netns string) error 
 	}
 
 	defer b.mounter.unpinSubpaths(r.spec.ID)
-	spec, warnings, err := b.ociSpec(ctx, &r.spec, netns, program)
+	spec, warnings, err := b.ociSpec(ctx, r, netns, program)
 	if err != nil {
 		return err
 	}

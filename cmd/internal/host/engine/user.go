@@ -4,15 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
-	"os"
 	"sync"
 
 	"github.com/opencontainers/runtime-spec/specs-go"
-	"golang.org/x/sys/unix"
 
-	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/runtime/archive"
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/oci"
 )
@@ -45,14 +42,15 @@ func (c *userCache) add(imageID string, files userFiles) {
 	c.files[imageID] = files
 }
 
-// lookup resolves the user of a container's process, and its home directory.
-func (c *userCache) lookup(ctx context.Context, s *container.Spec) (specs.User, string, error) {
+// lookup resolves the user of a container's process, and its home directory. Only a pristine container, whose files
+// are still its image's, uses and fills the cache.
+func (c *userCache) lookup(ctx context.Context, s *container.Spec, isPristine bool) (specs.User, string, error) {
 	asked, extra := s.Config.User, s.HostConfig.GroupAdd
 	c.mu.Lock()
-	files, ok := c.files[s.ImageID]
+	files, isCached := c.files[s.ImageID]
 	c.mu.Unlock()
 
-	if !ok || oci.NeedsFiles(asked, extra) {
+	if !isCached || !isPristine || oci.NeedsFiles(asked, extra) {
 		err := c.roots.RootFS(ctx, s.ID, func(root string) (err error) {
 			files, err = readUserFiles(root)
 			return err
@@ -60,35 +58,29 @@ func (c *userCache) lookup(ctx context.Context, s *container.Spec) (specs.User, 
 		if err != nil {
 			return specs.User{}, "", fmt.Errorf("look up user: %w", err)
 		}
-
-		if !ok {
-			c.add(s.ImageID, files)
-		}
+	}
+	if !isCached && isPristine {
+		c.add(s.ImageID, files)
 	}
 	return oci.User(asked, files.passwd, files.group, extra)
 }
 
-// readUserFiles reads both files below root. os.Root keeps a link in the container from leading outside.
+// readUserFiles reads both files below dir. Symlinks resolve as in the container: in images built with Nix, both
+// files are absolute links.
 func readUserFiles(dir string) (userFiles, error) {
-	root, err := os.OpenRoot(dir)
+	root, err := archive.Open(dir)
 	if err != nil {
 		return userFiles{}, err
 	}
 	defer root.Close()
 
 	read := func(name string) ([]byte, error) {
-		f, err := root.OpenFile(name, os.O_RDONLY|unix.O_NONBLOCK, 0) // opening a FIFO would block
-		if errors.Is(err, fs.ErrNotExist) {
+		content, err := root.Head(name, maxUserFile)
+		// Users hide a file by mounting /dev/null on it.
+		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, archive.ErrNotRegular) {
 			return nil, nil
 		}
-		if err != nil {
-			return nil, err
-		}
-		defer f.Close()
-		if fi, err := f.Stat(); err != nil || !fi.Mode().IsRegular() {
-			return nil, errors.Join(err, apierror.Invalid("the container's /%s is not a regular file", name))
-		}
-		return io.ReadAll(io.LimitReader(f, maxUserFile))
+		return content, err
 	}
 
 	var u userFiles

@@ -1,14 +1,17 @@
 package engine
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
 	"strconv"
 	"testing"
 
-	"github.com/containerd/errdefs"
+	mobycontainer "github.com/moby/moby/api/types/container"
 	"golang.org/x/sys/unix"
+
+	"github.com/minictl/minictl/runtime/container"
 )
 
 // A container controls its passwd. If that is a FIFO, reading it must not block the daemon (or this test).
@@ -21,8 +24,8 @@ func TestUserFilesThatAreNone(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if _, err := readUserFiles(dir); !errdefs.IsInvalidArgument(err) {
-		t.Errorf("err = %v", err)
+	if u, err := readUserFiles(dir); err != nil || len(u.passwd) > 0 {
+		t.Errorf("passwd %q, %v; want an empty one", u.passwd, err)
 	}
 }
 
@@ -38,6 +41,23 @@ func TestUserFilesStayInside(t *testing.T) {
 	}
 }
 
+func TestUserFilesFollowAbsoluteLinks(t *testing.T) {
+	const passwd = "app:x:1000:1000::/app:/bin/sh\n"
+	root := t.TempDir()
+	err := errors.Join(
+		os.WriteFile(filepath.Join(root, "stored-passwd"), []byte(passwd), 0o644),
+		os.Mkdir(filepath.Join(root, "etc"), 0o755),
+		os.Symlink("/stored-passwd", filepath.Join(root, "etc/passwd")),
+	)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	if u, err := readUserFiles(root); err != nil || string(u.passwd) != passwd {
+		t.Errorf("passwd %q, %v; want %q", u.passwd, err, passwd)
+	}
+}
+
 func TestUserCacheIsBounded(t *testing.T) {
 	var cache userCache
 	for i := range 3 * maxCachedUsers {
@@ -45,5 +65,41 @@ func TestUserCacheIsBounded(t *testing.T) {
 	}
 	if len(cache.files) > maxCachedUsers {
 		t.Errorf("it has %d images", len(cache.files))
+	}
+}
+
+// passwdRoots gives each container a root file system in which root's home is named after the container's ID.
+type passwdRoots struct {
+	Files
+	dir string
+}
+
+func (r passwdRoots) RootFS(_ context.Context, id string, fn func(root string) error) error {
+	if err := os.MkdirAll(filepath.Join(r.dir, "etc"), 0o755); err != nil {
+		return err
+	}
+	if err := os.WriteFile(filepath.Join(r.dir, "etc/passwd"), []byte("root:x:0:0::/"+id+":/bin/sh\n"), 0o644); err != nil {
+		return err
+	}
+	return fn(r.dir)
+}
+
+func TestChangedPasswdStaysInItsContainer(t *testing.T) {
+	cache := userCache{roots: passwdRoots{dir: t.TempDir()}}
+	for _, start := range []struct {
+		name       string
+		id         string
+		isPristine bool
+		home       string
+	}{
+		{"a restart is the daemon's first start", "changed", false, "/changed"},
+		{"a new container does not get the changed file", "new", true, "/new"},
+		{"another new container is not mounted", "other", true, "/new"},
+		{"a restart does not get the cached file", "changed", false, "/changed"},
+	} {
+		spec := &container.Spec{ID: start.id, ImageID: "image", Config: &mobycontainer.Config{}, HostConfig: &mobycontainer.HostConfig{}}
+		if _, home, err := cache.lookup(t.Context(), spec, start.isPristine); err != nil || home != start.home {
+			t.Errorf("%s: home %q, %v; want %q", start.name, home, err, start.home)
+		}
 	}
 }

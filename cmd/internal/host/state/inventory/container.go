@@ -18,6 +18,8 @@ type Container struct {
 	Op Lock
 	// Draining is the service that the container is being withdrawn from, or nil.
 	Draining atomic.Pointer[state.Service]
+	// Pristine says that the container's files are known to be its image's. It is set at the creation, and is not saved.
+	Pristine atomic.Bool
 	Backoff  Backoff
 	Monitor  Monitor
 	Freeze   Freeze
