@@ -54,18 +54,18 @@ func (l *Link) Environment() []string {
 		set("PORT", "%s", url(ports[0]))
 	}
 
-	// Each run of consecutive ports of one protocol gets variables for its start and end.
+	// Each run of consecutive ports of one protocol gets variables for its start and end, all named after its first port.
 	slices.SortStableFunc(ports, func(a, b network.Port) int { return cmp.Compare(a.Proto(), b.Proto()) })
 	for first := 0; first < len(ports); {
 		last := first
 		for last+1 < len(ports) && ports[last+1].Proto() == ports[first].Proto() && ports[last+1].Num() == ports[last].Num()+1 {
 			last++
 		}
-		if last > first+1 { // in docker a range has at least three ports
+		if last > first {
 			set(of(ports[first])+"_START", "%s", url(ports[first]))
 			set(of(ports[first])+"_PORT_START", "%d", ports[first].Num())
-			set(of(ports[last])+"_END", "%s", url(ports[last]))
-			set(of(ports[last])+"_PORT_END", "%d", ports[last].Num())
+			set(of(ports[first])+"_END", "%s", url(ports[last]))
+			set(of(ports[first])+"_PORT_END", "%d", ports[last].Num())
 		}
 		first = last + 1
 	}

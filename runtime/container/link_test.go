@@ -33,9 +33,10 @@ func TestLinkEnvironment(t *testing.T) {
 		}
 	}
 
-	l := Link{Name: "/web/db", Address: netip.MustParseAddr("172.17.0.2"), Ports: ports("8002/tcp", "8000/tcp", "8001/tcp", "9000/tcp")}
+	l := Link{Name: "/web/db", Address: netip.MustParseAddr("172.17.0.2"), Ports: ports("8002/tcp", "8000/tcp", "8001/tcp", "9000/tcp", "9001/tcp")}
 	got := strings.Join(l.Environment(), " ")
-	const want = "DB_PORT_8000_TCP_START=tcp://172.17.0.2:8000 DB_PORT_8000_TCP_PORT_START=8000 DB_PORT_8002_TCP_END=tcp://172.17.0.2:8002 DB_PORT_8002_TCP_PORT_END=8002"
+	const want = "DB_PORT_8000_TCP_START=tcp://172.17.0.2:8000 DB_PORT_8000_TCP_PORT_START=8000 DB_PORT_8000_TCP_END=tcp://172.17.0.2:8002 DB_PORT_8000_TCP_PORT_END=8002" +
+		" DB_PORT_9000_TCP_START="
 	if !strings.Contains(got, want) {
 		t.Errorf("no %s in %s", want, got)
 	}
