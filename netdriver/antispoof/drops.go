@@ -21,14 +21,16 @@ type port struct {
 	index     int
 }
 
-// Count reads the counters in the given namespaces and returns the running total. It skips missing namespaces.
+// Count reads the counters in the given namespaces and returns the running total. It skips those that it cannot read.
 func (d *Drops) Count(namespaces ...string) uint64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 
 	now := map[port]uint64{}
 	for _, ns := range namespaces {
-		_ = count(ns, now) // best effort: the next call tries again
+		if err := count(ns, now); err != nil {
+			d.keepPrevious(ns, now)
+		}
 	}
 
 	for p, n := range now {
@@ -39,6 +41,16 @@ func (d *Drops) Count(namespaces ...string) uint64 {
 	}
 	d.ports = now
 	return d.total
+}
+
+// keepPrevious copies the previous counters of a namespace that could not be read to now. Otherwise the next Count would
+// take its ports for new ones, and add their drops again.
+func (d *Drops) keepPrevious(ns string, now map[port]uint64) {
+	for p, n := range d.ports {
+		if p.namespace == ns {
+			now[p] = n
+		}
+	}
 }
 
 // count stores the drop counter of each filtered port of a namespace in now.

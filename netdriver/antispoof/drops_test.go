@@ -3,12 +3,15 @@ package antispoof_test
 import (
 	"net"
 	"net/netip"
+	"os"
+	"path/filepath"
 	"runtime"
 	"testing"
 	"time"
 
 	"github.com/minictl/minictl/netdriver/antispoof"
 	"github.com/minictl/minictl/netdriver/netdrivertest"
+	"github.com/minictl/minictl/netdriver/nl"
 )
 
 // TestDrops counts what a container sends by an address that is not its own, also after its port has gone.
@@ -50,8 +53,30 @@ func TestDrops(t *testing.T) {
 		t.Errorf("%d dropped, want 3", n)
 	}
 
+	checkFailedReadAddsNothing(t)
+
 	netdrivertest.MustRun(t, "", "ip link del port")
 	if n := d.Count("", "/nowhere") - before; n != 3 {
 		t.Errorf("%d dropped after the port has gone, want 3", n)
+	}
+}
+
+// checkFailedReadAddsNothing counts the drops of the caller's namespace through a path that is missing for one Count.
+func checkFailedReadAddsNothing(t *testing.T) {
+	t.Helper()
+	var d antispoof.Drops
+	path := filepath.Join(t.TempDir(), "netns")
+	countWithPath := func() uint64 {
+		if err := os.Symlink(nl.Self, path); err != nil {
+			t.Fatal(err)
+		}
+		defer os.Remove(path)
+		return d.Count(path)
+	}
+
+	before := countWithPath()
+	d.Count(path)
+	if after := countWithPath(); before == 0 || after != before {
+		t.Errorf("%d dropped before a failed read, and %d after it", before, after)
 	}
 }
