@@ -25,6 +25,10 @@ type Target struct {
 const (
 	dialTimeout = 10 * time.Second // for connecting to the container
 	backlog     = 128              // the listen backlog of each port
+
+	// acceptPause keeps the relay from spinning while the process has no free descriptor. The connection then stays in the
+	// backlog, so epoll reports it again at once.
+	acceptPause = 10 * time.Millisecond
 )
 
 // relay is the userland proxy. One goroutine polls all of its sockets.
@@ -176,13 +180,15 @@ func (r *relay) wait(poll *os.File) {
 			return n > 0
 		})
 		for _, e := range events[:max(n, 0)] {
-			r.accept(socket(e.Fd))
+			if err := r.accept(socket(e.Fd)); errors.Is(err, unix.EMFILE) || errors.Is(err, unix.ENFILE) {
+				time.Sleep(acceptPause) //nolint:forbidigo // no event says that a descriptor is free
+			}
 		}
 	}
 }
 
 // accept handles one connection or a batch of datagrams. Epoll is level-triggered and reports the rest again.
-func (r *relay) accept(s socket) {
+func (r *relay) accept(s socket) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
@@ -194,17 +200,17 @@ func (r *relay) accept(s socket) {
 	default:
 		fd, from, err := unix.Accept4(int(s), unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC)
 		if err != nil {
-			return
+			return err
 		}
 
 		c, err := fileConn(fd)
 		if err != nil {
-			return
+			return err
 		}
 
 		if a, ok := from.(*unix.SockaddrInet6); !ok || netip.AddrFrom16(a.Addr).Is4In6() {
 			reset(c) // IPv4 clients may reach the container only through the firewall's NAT rules
-			return
+			return nil
 		}
 		if t, ok := c.(*net.TCPConn); ok {
 			_ = t.SetKeepAlive(true) // detect vanished clients
@@ -213,6 +219,7 @@ func (r *relay) accept(s socket) {
 		l.open[c] = true
 		go r.proxy(l, c)
 	}
+	return nil
 }
 
 // fileConn converts fd to a connection and takes ownership of it.
