@@ -62,8 +62,11 @@ func (c *Conn) Generation() (uint32, error) {
 		Header: netlink.Header{Type: unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETGEN, Flags: netlink.Request},
 		Data:   make([]byte, headerLen),
 	})
-	if err != nil || len(got) != 1 || len(got[0].Data) < headerLen {
-		return 0, fmt.Errorf("ask for the rules' generation: %d answers: %w", len(got), err)
+	if err != nil {
+		return 0, fmt.Errorf("ask for the rules' generation: %w", err)
+	}
+	if len(got) != 1 || len(got[0].Data) < headerLen {
+		return 0, fmt.Errorf("read the rules' generation: malformed reply of %d messages", len(got))
 	}
 
 	d, err := netlink.NewAttributeDecoder(got[0].Data[headerLen:])
