@@ -1,0 +1,44 @@
+package verdict
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+)
+
+// await returns the verdicts of the poller's services that have not become ready within a minute.
+func (p *poller) await() map[string]api.Verdict {
+	ctx, cancel := context.WithTimeout(p.t.Context(), time.Minute)
+	defer cancel()
+
+	fetch := Source(func(_ context.Context, request api.VerdictRequest) (api.VerdictResponse, error) {
+		return Respond(request, p.cluster)
+	})
+	return fetch.Await(ctx, []string{"web", "db"}, nil, StablePeriod)
+}
+
+func TestAwaitJudgesReplicasAfterAnAbortedUpdate(t *testing.T) {
+	for _, state := range []swarm.UpdateState{swarm.UpdateStatePaused, swarm.UpdateStateRollbackCompleted} {
+		synctest.Test(t, func(t *testing.T) {
+			p := newPoller(t)
+			p.web.Service.UpdateStatus = &swarm.UpdateStatus{State: state}
+			p.db.Service.UpdateStatus = &swarm.UpdateStatus{State: state}
+			for range 3 {
+				p.addTask(1, swarm.TaskStateFailed)
+			}
+
+			unready := p.await()
+			if v, ok := unready["db"]; ok {
+				t.Errorf("%s: db runs, but its verdict is %+v", state, v)
+			}
+			if v := unready["web"]; v.FailedTask == nil {
+				t.Errorf("%s: web keeps failing, but its verdict is %+v", state, v)
+			}
+		})
+	}
+}
