@@ -54,7 +54,7 @@ at a host that does not return.`,
 	o.addConfirmFlags(cmd)
 	o.addFleetFlags(cmd, defaultRebootTimeout)
 	cmd.Flags().BoolVarP(&all, "all", "a", false, "Reboot every host")
-	cmd.Flags().BoolVarP(&force, "force", "f", false, "Interrupt deploys, jobs and backups, and continue if replicas fail to move")
+	cmd.Flags().BoolVarP(&force, "force", "f", false, "Do not wait for deploys, jobs, backups or a database's members, and continue if replicas fail to move")
 	return cmd
 }
 
