@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -174,6 +175,46 @@ func TestBuilderLife(t *testing.T) {
 	}
 	h.MustMinictl("system", "prune", "-f")
 	count(1)
+}
+
+// TestCacheMountWhileMeasured checks that a step gets its cache mount while BuildKit measures it, and so has locked it.
+func TestCacheMountWhileMeasured(t *testing.T) {
+	tier.Release(t)
+	t.Parallel()
+	l := lab.New(t)
+	h := l.Host("host1")
+	h.Daemon()
+	loadImages(t, h)
+	b := minictlBuilder(t, h)
+
+	// Many files make a measurement last until the next step begins.
+	const run = "RUN --mount=type=cache,target=/c "
+	b.must("FROM busybox\n"+run+"cd /c && seq 50000 | xargs touch\n", "-")
+
+	for name, command := range map[string][]string{
+		"df":    {"system", "df"},
+		"prune": {"builder", "prune", "-f", "--keep-storage", "10GB"},
+	} {
+		var built atomic.Bool
+		var measuring sync.WaitGroup
+		measuring.Go(func() {
+			for !built.Load() {
+				if _, message, code := h.Minictl(command...); code != 0 {
+					t.Errorf("%s: code %d: %s", name, code, message)
+					return
+				}
+			}
+		})
+
+		// A step without the mount releases it, so that it can be measured.
+		steps := strings.Repeat("RUN echo "+name+"\n"+run+"test -e /c/1\n", 4)
+		out, code := b.try("FROM busybox\n"+steps, "-")
+		built.Store(true)
+		measuring.Wait()
+		if code != 0 {
+			t.Fatalf("the build beside %s: code %d\n%s", name, code, out)
+		}
+	}
 }
 
 // TestBuildFillsDisk checks that a build ends at the disk's reserve, and gives the space back.

@@ -51,6 +51,7 @@ func newWorker(ctx context.Context, cfg Config) (*hostWorker, error) {
 	if w.Worker, err = base.NewWorker(ctx, opt); err != nil {
 		return nil, err
 	}
+	w.CacheMgr = &waitingCache{Manager: w.CacheMgr}
 
 	// imageSource makes FROM prefer the host's images to a registry.
 	w.SourceManager.Register(imageSource{w.ImageSource, w})

@@ -1,0 +1,45 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"github.com/moby/buildkit/cache"
+	"github.com/moby/buildkit/client"
+)
+
+// waitingCache makes a build step wait for a cache mount (RUN --mount=type=cache) whose size is being measured.
+//
+// BuildKit locks a cache mount to measure it, and gives a step that finds it locked a new, empty one. That would be
+// common here: BuildKit measures one second after it starts, and it is started for a build.
+type waitingCache struct {
+	cache.Manager
+	measuring sync.RWMutex // read-locked by each call that measures
+}
+
+// GetMutable implements cache.Manager. It returns cache.ErrLocked only for a record that a build holds.
+func (c *waitingCache) GetMutable(ctx context.Context, id string, opts ...cache.RefOption) (cache.MutableRef, error) {
+	ref, err := c.Manager.GetMutable(ctx, id, opts...)
+	if !errors.Is(err, cache.ErrLocked) {
+		return ref, err
+	}
+
+	c.measuring.Lock()
+	defer c.measuring.Unlock()
+	return c.Manager.GetMutable(ctx, id, opts...)
+}
+
+// DiskUsage implements cache.Manager.
+func (c *waitingCache) DiskUsage(ctx context.Context, info client.DiskUsageInfo) ([]*client.UsageInfo, error) {
+	c.measuring.RLock()
+	defer c.measuring.RUnlock()
+	return c.Manager.DiskUsage(ctx, info)
+}
+
+// Prune implements cache.Manager. It measures the cache to compare it with its limits.
+func (c *waitingCache) Prune(ctx context.Context, pruned chan client.UsageInfo, info ...client.PruneInfo) error {
+	c.measuring.RLock()
+	defer c.measuring.RUnlock()
+	return c.Manager.Prune(ctx, pruned, info...)
+}
