@@ -177,7 +177,7 @@ func TestBuilderLife(t *testing.T) {
 	count(1)
 }
 
-// TestCacheMountWhileMeasured checks that a step gets its cache mount while BuildKit measures it, and so has locked it.
+// TestCacheMountWhileMeasured checks that a step gets its cache mount, not an empty one, while BuildKit measures the cache.
 func TestCacheMountWhileMeasured(t *testing.T) {
 	tier.Release(t)
 	t.Parallel()
@@ -199,14 +199,14 @@ func TestCacheMountWhileMeasured(t *testing.T) {
 		var measuring sync.WaitGroup
 		measuring.Go(func() {
 			for !built.Load() {
-				if _, message, code := h.Minictl(command...); code != 0 {
+				if _, message, code := h.Minictl(command...); code != 0 || strings.Contains(message, "is not counted") {
 					t.Errorf("%s: code %d: %s", name, code, message)
 					return
 				}
 			}
 		})
 
-		// A step without the mount releases it, so that it can be measured.
+		// The echo steps leave the mount unused, so that a measurement can lock it. The name keeps the steps from being cached.
 		steps := strings.Repeat("RUN echo "+name+"\n"+run+"test -e /c/1\n", 4)
 		out, code := b.try("FROM busybox\n"+steps, "-")
 		built.Store(true)

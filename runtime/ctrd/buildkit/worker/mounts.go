@@ -11,8 +11,10 @@ import (
 
 // waitingCache makes a build step wait for a cache mount (RUN --mount=type=cache) whose size is being measured.
 //
-// BuildKit locks a cache mount to measure it, and gives a step that finds it locked a new, empty one. That would be
-// common here: BuildKit measures one second after it starts, and it is started for a build.
+// BuildKit locks a cache mount to measure it, and gives a step that finds it locked a new, empty one. Without the wait
+// this would be common: a build starts this worker, and BuildKit's first garbage collection follows a second later.
+//
+// Build contexts and Git clones do not pass through this type. If they are locked, BuildKit fetches them again.
 type waitingCache struct {
 	cache.Manager
 	measuring sync.RWMutex // read-locked by each call that measures
@@ -25,6 +27,7 @@ func (c *waitingCache) GetMutable(ctx context.Context, id string, opts ...cache.
 		return ref, err
 	}
 
+	// Wait until no DiskUsage or Prune is running, then try again.
 	c.measuring.Lock()
 	defer c.measuring.Unlock()
 	return c.Manager.GetMutable(ctx, id, opts...)
