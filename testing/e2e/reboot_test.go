@@ -262,3 +262,21 @@ func TestNodeRebootOfWitness(t *testing.T) {
 	boot()
 	r.wantEnd(p, 0, `witness is well`)
 }
+
+// TestNodeRebootBesideAStoppingMember starts a second run while the host of an interrupted run, a worker, still looks healthy.
+func TestNodeRebootBesideAStoppingMember(t *testing.T) {
+	tier.Release(t)
+	t.Parallel()
+	r := newRebootLab(t, 2)
+	manager, worker := r.hosts[0], r.hosts[1]
+	manager.MustMinictl("cluster", "init", "--advertise-addr", "eth0")
+	joinWorker(t, manager, worker)
+	r.create(manager, "db1", "--label io.minictl.group=db --constraint node.role==manager")
+	r.create(manager, "db2", "--label io.minictl.group=db --constraint node.role==worker")
+	r.want(t, 0, `dry run`, "node", "reboot", "--dry-run", "host1")
+
+	worker.MustRun("touch", rebootRequest)
+	r.want(t, 1, `the database host host2 is shutting down`, "node", "reboot", "--timeout", "10s", "host1")
+	r.awaitRequest(worker)
+	r.wantNoRequest()
+}

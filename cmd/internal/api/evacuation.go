@@ -9,6 +9,8 @@ type Evacuation struct {
 	Busy []string
 	// Moving names the services whose replicas are being evacuated or rebalanced.
 	Moving []string
+	// PeerNodes are the IDs of the other nodes that run a member of one of the host's replicated databases.
+	PeerNodes []string `json:",omitempty"`
 }
 
 // HostedService counts the running replicas of a service, as seen from one host.

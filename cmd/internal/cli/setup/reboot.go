@@ -84,10 +84,7 @@ func (r *reboot) makePlan(ctx context.Context, st api.ClusterStatus, names []str
 	}
 
 	plan.OrderReboots(r.remaining, st.Leader)
-	if i := slices.IndexFunc(members, func(m plan.Member) bool { return m.Node.Votes() }); i >= 0 {
-		return r.checkOtherVoters(ctx, st, members[i].Node)
-	}
-	return nil
+	return r.checkPeers(ctx, st, r.remaining...)
 }
 
 func (r *reboot) confirm(ctx context.Context, st api.ClusterStatus) (bool, error) {
@@ -195,7 +192,7 @@ func (r *reboot) prepare(ctx context.Context) (target plan.Reboot, before plan.H
 	if err := cmp.Or(plan.CheckManager(before.Seen), target.Check(before.Seen), r.holdClaim(ctx)); err != nil {
 		return target, before, err
 	}
-	return target, before, r.checkOtherVoters(ctx, before.Seen, target.Node)
+	return target, before, r.checkPeers(ctx, before.Seen, target)
 }
 
 // evacuate waits for the work under way, moves the replicas that can move, and returns what is left on the host.

@@ -65,21 +65,22 @@ func (r *reboot) inspect(ctx context.Context, member plan.Member) (target plan.R
 	return target, nil
 }
 
-// checkOtherVoters refuses to reboot a voter while another is shutting down, as after an interrupted run. The cluster goes on
-// hearing such a host for a while, so only the host itself can tell.
-func (r *reboot) checkOtherVoters(ctx context.Context, st api.ClusterStatus, target api.ClusterNodeStatus) error {
+// checkPeers refuses a reboot while another host of the same quorum, the cluster's or a database's, is shutting down, as after
+// an interrupted run. The cluster goes on hearing such a host for a while, so only the host itself can tell.
+func (r *reboot) checkPeers(ctx context.Context, st api.ClusterStatus, targets ...plan.Reboot) error {
 	for _, other := range st.Nodes {
-		if !target.Votes() || !other.Votes() || other.ID == target.ID {
+		role := plan.PeerRole(other, targets)
+		if role == "" {
 			continue
 		}
 
 		boot, err := r.bootOf(ctx, st, other)
 		if boot.Stopping {
-			return fmt.Errorf("the manager %s is shutting down, so rebooting another may cost the quorum: wait until it is back", other.Name)
+			return fmt.Errorf("the %s %s is shutting down, so rebooting another may cost the quorum: wait until it is back", role, other.Name)
 		}
 		if err != nil && !r.force {
-			return fmt.Errorf("cannot tell whether the manager %s is shutting down: %w\n"+
-				"    Name its login with --ssh %[1]s=ssh://USER@HOST, or add --force", other.Name, err)
+			return fmt.Errorf("cannot tell whether the %s %s is shutting down: %w\n"+
+				"    Name its login with --ssh %[2]s=ssh://USER@HOST, or add --force", role, other.Name, err)
 		}
 	}
 	return nil

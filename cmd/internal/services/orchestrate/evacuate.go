@@ -100,6 +100,7 @@ func PreviewEvacuation(state State, node string) api.Evacuation {
 			for _, member := range p.missingMembers(s, node) {
 				preview.Busy = append(preview.Busy, "the recovery of the database member "+member)
 			}
+			preview.PeerNodes = append(preview.PeerNodes, p.peerNodes(s, node)...)
 		}
 	}
 	for _, hold := range p.Holds {
@@ -108,6 +109,8 @@ func PreviewEvacuation(state State, node string) api.Evacuation {
 
 	slices.Sort(preview.Busy)
 	preview.Busy = slices.Compact(preview.Busy)
+	slices.Sort(preview.PeerNodes)
+	preview.PeerNodes = slices.Compact(preview.PeerNodes)
 	return preview
 }
 
@@ -121,6 +124,18 @@ func (p *plan) missingMembers(s *object.Service, node string) (names []string) {
 		}
 	}
 	return names
+}
+
+// peerNodes returns the other nodes on which members of a service's database serve.
+func (p *plan) peerNodes(s *object.Service, node string) (ids []string) {
+	for _, member := range volumebinding.OtherMembers(s, p.services) {
+		for _, t := range p.unended[member] {
+			if t.Node != node && p.serves(t) {
+				ids = append(ids, t.Node)
+			}
+		}
+	}
+	return ids
 }
 
 // countHosted counts a service's running replicas, as seen from the node in s.Evacuate. A paused replica counts only on that

@@ -128,10 +128,16 @@ func TestRebootWaitsForTheOtherMembers(t *testing.T) {
 	if busy := PreviewEvacuation(w.state(), "n1").Busy; busy != nil {
 		t.Errorf("with all members up: %q", busy)
 	}
+	if peers := PreviewEvacuation(w.state(), "n1").PeerNodes; !slices.Equal(peers, []string{"n2"}) {
+		t.Errorf("the peers with all members up: %q", peers)
+	}
 
 	w.down(2)
 	w.run(time.Minute)
 	if busy := PreviewEvacuation(w.state(), "n1").Busy; !slices.Equal(busy, []string{"the recovery of the database member db2"}) {
 		t.Errorf("with a member down: %q\n%s", busy, w)
+	}
+	if peers := PreviewEvacuation(w.state(), "n1").PeerNodes; peers != nil {
+		t.Errorf("the peers with a member down: %q", peers)
 	}
 }

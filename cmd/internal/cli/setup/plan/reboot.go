@@ -81,6 +81,20 @@ func (r Reboot) Check(st api.ClusterStatus) error {
 	return CheckTurn(st, Step{Member: r.Member})
 }
 
+// PeerRole says why a node must be up during the reboots: it is a "manager" or a "database host" that shares a quorum with one
+// of their hosts. It returns "" for any other node.
+func PeerRole(n api.ClusterNodeStatus, reboots []Reboot) string {
+	for _, r := range reboots {
+		if r.Node.ID != n.ID && r.Node.Votes() && n.Votes() {
+			return "manager"
+		}
+		if slices.Contains(r.PeerNodes, n.ID) {
+			return "database host"
+		}
+	}
+	return ""
+}
+
 // OrderReboots sorts the hosts as an upgrade does, but the host of the command itself comes last.
 func OrderReboots(reboots []Reboot, leader string) {
 	slices.SortFunc(reboots, func(a, b Reboot) int {
