@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/testing/lab"
+	"github.com/minictl/minictl/testing/tier"
 )
 
 // movers are two hosts between which the service db and its volumes data and wal go back and forth. A third watches.
@@ -174,4 +175,24 @@ func (m *movers) throughDeaths(t *testing.T) {
 		victim.RestartDaemon()
 		m.write(t, c.step)
 	}
+}
+
+// TestMoveOfARemovedVolume follows the error's advice to save the old copy, which is all that remains of the volume.
+func TestMoveOfARemovedVolume(t *testing.T) {
+	tier.Release(t)
+	t.Parallel()
+	l := lab.New(t)
+	source, target := l.Host("host1"), l.Host("host2")
+	source.Daemon()
+	target.Daemon()
+	loadImages(t, source)
+	join(t, source, target)
+	source.MustMinictl("run", "--rm", "-v", "data:/d", "busybox", "sh", "-c", "echo precious >/d/rows")
+	source.MustMinictl("volume", "move", "data", "host2")
+	target.MustMinictl("volume", "rm", "data")
+
+	const export = "--node host1 volume export --force data"
+	_, message, _ := source.Minictl("volume", "move", "data", "self")
+	wantMatch(t, "the refusal", message, export)
+	wantMatch(t, "the archive", target.MustMinictl(strings.Fields(export)...), "precious")
 }

@@ -3,7 +3,9 @@ package move
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -70,8 +72,7 @@ func (v *view) findSource(name string) (object.Node, error) {
 	}
 
 	if len(candidates) == 0 {
-		return object.Node{}, apierror.NotFound("no host reports a current copy of volume %s: "+
-			"check the name, and that its host is up and upgraded", name)
+		return object.Node{}, v.noSourceError(name)
 	}
 	if len(candidates) > 1 {
 		return object.Node{}, apierror.Conflict("%s each have a volume %s: choose one with --from HOST", commaList(hostnames), name)
@@ -196,4 +197,23 @@ func (v *view) possibleTargets(sourceID string, names []string) []string {
 		}
 	}
 	return append(managers, workers...)
+}
+
+// noSourceError says that no host has the volume, and names the old copies that earlier moves have left. They may be all that
+// remains of its data.
+func (v *view) noSourceError(name string) error {
+	var exports []string
+	for _, node := range v.Nodes {
+		for _, instance := range node.Volumes {
+			if instance.Name == name {
+				exports = append(exports, fmt.Sprintf("\n    minictl --node %s volume export --force %s >%[2]s-%[1]s.tar", node.Name(), name))
+			}
+		}
+	}
+
+	var advice string
+	if len(exports) > 0 {
+		advice = ". If the volume was removed, save the old copy that a move has left:" + strings.Join(exports, "")
+	}
+	return apierror.NotFound("no host reports a current copy of volume %s: check the name, and that its host is up and upgraded%s", name, advice)
 }
