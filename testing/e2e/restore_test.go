@@ -110,7 +110,8 @@ volumes: {data: {}}`)
 	p.run(manager, 0, "minictl deploy --home host2")
 
 	const read = "minictl service exec app_web.2 cat /app.conf /data/log"
-	wantMatch(t, "the plan", p.run(manager, 0, "minictl node evacuate --force host2"), `(?s)move +app_app.*to host1.*drain +host2`)
+	wantMatch(t, "the plan", p.run(manager, 0, "minictl node evacuate --force host2"),
+		`(?s)move +app_app.*to host1.*drain +host2.*were not moved.*minictl --node host2 volume ls`)
 	awaitPrinted(l, worker, "ps -q", `^$`)
 	wantMatch(t, "the next deploy", p.run(manager, 0, "minictl deploy"), `up to date`)
 	wantMatch(t, "the files", p.run(manager, 0, read), `^conf ran\n$`)

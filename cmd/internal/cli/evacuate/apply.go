@@ -135,6 +135,10 @@ func (e *evacuation) report(ctx context.Context, moved []string) error {
 	if len(e.obstacles) == 0 {
 		fmt.Fprintf(e.console.Out, "No service needs %s any more.\n", e.host)
 	}
+	if e.isUp {
+		fmt.Fprintf(e.console.Out, "Containers and volumes that belong to no service were not moved. Before you erase the host, look for them:\n"+
+			"    minictl --node %s ps -a\n    minictl --node %[1]s volume ls\n", e.host)
+	}
 	if len(e.obstacles) == 0 && e.nodeID != "" && !e.isUp { // nodeID is empty if the host has been removed already
 		fmt.Fprintf(e.console.Out, "Take its address out of your DNS records, and remove it:\n    minictl node rm %s\n", e.host)
 	}

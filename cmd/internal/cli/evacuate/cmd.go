@@ -34,8 +34,9 @@ func NewCommand(c *console.Console) *cobra.Command {
 		Short: "Move a host's volumes and services to other hosts",
 		Long: `Move a host's volumes and services to other hosts.
 
-If the host is up, its volumes are moved and the host is drained. Volumes that
-are directories or disks of the host are not moved.
+If the host is up, its services' volumes are moved and the host is drained.
+Volumes that are directories or disks of the host are not moved. Containers and
+volumes that belong to no service stay too.
 
 If the host is down, its volumes are restored from their newest copies or
 backups, and later writes are lost. Make sure that the host is switched off
