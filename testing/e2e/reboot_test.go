@@ -277,6 +277,7 @@ func TestNodeRebootBesideAStoppingMember(t *testing.T) {
 
 	worker.MustRun("touch", rebootRequest)
 	r.want(t, 1, `the database host host2 is shutting down`, "node", "reboot", "--timeout", "10s", "host1")
+	r.want(t, 0, `dry run`, "node", "reboot", "--dry-run", "--force", "host1")
 	r.awaitRequest(worker)
 	r.wantNoRequest()
 }

@@ -9,7 +9,7 @@ type Evacuation struct {
 	Busy []string
 	// Moving names the services whose replicas are being evacuated or rebalanced.
 	Moving []string
-	// PeerNodes are the IDs of the other nodes that run a member of one of the host's replicated databases.
+	// PeerNodes are the IDs of the other nodes on which a member of one of the host's replicated databases serves.
 	PeerNodes []string `json:",omitempty"`
 }
 

@@ -52,6 +52,9 @@ func (r *reboot) inspect(ctx context.Context, member plan.Member) (target plan.R
 			return target, err
 		}
 	}
+	if r.force {
+		target.PeerNodes = nil // --force does not wait for a database's members
+	}
 
 	if backups, err := r.cluster.BackupStatus(ctx); err == nil && backups.Running { // it fails unless backups are set up
 		target.Busy = append(target.Busy, "the off-site backup")
@@ -76,7 +79,7 @@ func (r *reboot) checkPeers(ctx context.Context, st api.ClusterStatus, targets .
 
 		boot, err := r.bootOf(ctx, st, other)
 		if boot.Stopping {
-			return fmt.Errorf("the %s %s is shutting down, so rebooting another may cost the quorum: wait until it is back", role, other.Name)
+			return fmt.Errorf("the %s %s is shutting down, so rebooting another may cost their quorum: wait until it is back", role, other.Name)
 		}
 		if err != nil && !r.force {
 			return fmt.Errorf("cannot tell whether the %s %s is shutting down: %w\n"+

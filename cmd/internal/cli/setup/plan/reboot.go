@@ -81,8 +81,8 @@ func (r Reboot) Check(st api.ClusterStatus) error {
 	return CheckTurn(st, Step{Member: r.Member})
 }
 
-// PeerRole says why a node must be up during the reboots: it is a "manager" or a "database host" that shares a quorum with one
-// of their hosts. It returns "" for any other node.
+// PeerRole returns "manager" or "database host" if n shares the cluster's or a database's quorum with another host that is to
+// reboot. Otherwise it returns "".
 func PeerRole(n api.ClusterNodeStatus, reboots []Reboot) string {
 	for _, r := range reboots {
 		if r.Node.ID != n.ID && r.Node.Votes() && n.Votes() {

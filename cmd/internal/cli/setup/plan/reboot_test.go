@@ -27,6 +27,18 @@ func TestRebootRefusals(t *testing.T) {
 	}
 }
 
+func TestPeerRole(t *testing.T) {
+	st := status("1.0.0", "a voter", "b voter", "c worker", "d worker")
+	target := Reboot{Member: Member{Node: st.Nodes[0]}}
+	target.PeerNodes = []string{"b", "c"}
+
+	for id, want := range map[string]string{"a": "", "b": "manager", "c": "database host", "d": ""} {
+		if got := PeerRole(Node(st, id), []Reboot{target}); got != want {
+			t.Errorf("%s: got %q, want %q", id, got, want)
+		}
+	}
+}
+
 func TestOrderReboots(t *testing.T) {
 	for own, want := range map[string]string{"": "wbca", "w": "bcaw"} {
 		var all []Reboot
