@@ -219,6 +219,6 @@ func TestHostOutOfMemory(t *testing.T) {
 	h.MustMinictl(append(create, "web", "busybox", "sh", "-c", "for i in 1 2 3; do dd if=/dev/zero bs=110M | sleep inf & done; wait")...)
 
 	awaitStatus(l, h, `host1 has run out of memory, and the kernel has killed a process of web\.`)
-	database := strings.TrimSpace(h.MustMinictl("ps", "-q", "--filter", "name=db."))
+	database := strings.TrimSpace(h.MustMinictl("ps", "-q", "--filter", "name=^db."))
 	h.MustMinictl("exec", database, "pidof", "dd")
 }

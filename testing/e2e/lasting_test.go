@@ -138,7 +138,7 @@ func TestKeptConnections(t *testing.T) {
 
 	restored := h1.MustMinictl("logs", "of-db")
 	l.Plug(h2)
-	awaitPrinted(l, h2, "ps -q -f name=db.1", "^$")
+	awaitPrinted(l, h2, "ps -q -f name=^db.1", "^$")
 	wantMatch(t, "after the host's return", h1.MustMinictl("logs", "of-db"), "^"+regexp.QuoteMeta(restored)+"$")
 
 	h3.MustMinictl("volume", "move", "data", "host1")

@@ -147,7 +147,7 @@ func (r *roleWalk) serves(hosts ...*lab.Host) {
 // replica identifies the run of the service's container on the worker.
 func (r *roleWalk) replica() string {
 	r.t.Helper()
-	id := strings.TrimSpace(r.worker.MustMinictl("ps", "-q", "--filter", "name=web."))
+	id := strings.TrimSpace(r.worker.MustMinictl("ps", "-q", "--filter", "name=^web."))
 	return r.worker.MustMinictl("inspect", "-f", "{{.Name}} {{.State.StartedAt}}", id)
 }
 

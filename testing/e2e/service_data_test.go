@@ -144,13 +144,13 @@ func TestReplicasAvoidBrokenHosts(t *testing.T) {
 	warning := createReplicas(t, h1, "--name files --replicas 2 --restart-delay 1s --mount type=bind,src=/run/only,dst=/d", fileServer)
 	wantMatch(t, "create", warning, "bind mount /run/only, and is free to move")
 	createReplicas(t, h1, "--name web --replicas 2 --update-parallelism 0", fileServer)
-	awaitPrinted(l, h1, "ps -q --filter name=files", `^\w+\n\w+\n$`)
-	awaitPrinted(l, h2, "ps -q --filter name=web", `^\w+\n$`)
+	awaitPrinted(l, h1, "ps -q --filter name=^files", `^\w+\n\w+\n$`)
+	awaitPrinted(l, h2, "ps -q --filter name=^web", `^\w+\n$`)
 
 	h2.MustRun("sh", "-c", "dd if=/dev/zero of=/var/lib/minictl/filler bs=4k 2>&1 | grep 'No space'")
 	createReplicas(t, h1, "--name late --replicas 2", fileServer)
 	h1.MustMinictl(strings.Fields("service update -d --container-label-add new web")...)
-	awaitPrinted(l, h1, "ps -q --filter name=late", `^\w+\n\w+\n$`)
+	awaitPrinted(l, h1, "ps -q --filter name=^late", `^\w+\n\w+\n$`)
 	awaitPrinted(l, h1, "ps -q --filter label=new", `^\w+\n\w+\n$`)
 
 	h2.MustRun("rm", "/var/lib/minictl/filler")

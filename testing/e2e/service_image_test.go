@@ -28,7 +28,7 @@ func TestServiceImage(t *testing.T) {
 	runs := func(h *lab.Host, service, want string) {
 		t.Helper()
 		l.Eventually(time.Minute, func() error {
-			id := strings.TrimSpace(h.MustMinictl("ps", "-q", "--filter", "name="+service))
+			id := strings.TrimSpace(h.MustMinictl("ps", "-q", "--filter", "name=^"+service))
 			if got, errs, _ := h.Minictl("exec", id, "cat", "/version"); got != want+"\n" {
 				return errf("%s on %s is %q, want %s: %s", service, h.Name(), got, want, errs)
 			}

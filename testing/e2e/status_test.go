@@ -47,7 +47,7 @@ func TestServiceStatus(t *testing.T) {
 	wantMatch(t, "with the host gone", h1.MustMinictl(strings.Fields(count)...), `db=0/1`)
 	wantMatch(t, "on the host itself", h2.MustMinictl(strings.Fields(count)...), `db=1/1`)
 
-	h2.MustMinictl("kill", lines(h2.MustMinictl("ps", "-q", "--filter", "name=db.1"))[0])
+	h2.MustMinictl("kill", lines(h2.MustMinictl("ps", "-q", "--filter", "name=^db.1"))[0])
 	awaitPrinted(l, h2, count, `db=0/1`) // although it can tell no leader
 }
 
@@ -69,7 +69,7 @@ func TestNothingLostUnasked(t *testing.T) {
 	h.MustMinictl("cluster", "init", "--data-path-port", "4790")
 	h.MustMinictl("service", "create", "-d", "--no-resolve-image", "--name", "web", "--network", "n", "busybox", "httpd", "-f")
 	awaitPrinted(l, h, "service ls", `1/1`)
-	replica := lines(h.MustMinictl("ps", "-q", "--filter", "name=web.1"))[0]
+	replica := lines(h.MustMinictl("ps", "-q", "--filter", "name=^web.1"))[0]
 
 	fails(t, h, 1, `minictl service rm web`, "cluster", "leave")
 	_, refusal, _ := h.Docker("swarm", "leave")

@@ -38,7 +38,7 @@ func (w *upgrade) startDatabase(t *testing.T) {
 
 	w.db = &database{}
 	for _, h := range w.hosts {
-		if id := strings.TrimSpace(h.MustMinictl("ps", "-q", "--filter", "name=db.1")); id != "" {
+		if id := strings.TrimSpace(h.MustMinictl("ps", "-q", "--filter", "name=^db.1")); id != "" {
 			w.db.host, w.db.container = h, id
 			w.containers[id], w.inspected[id] = h, h.MustMinictl("inspect", "-f", kept, id)
 		} else {

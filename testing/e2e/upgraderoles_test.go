@@ -80,7 +80,7 @@ func (w *upgrade) replicaOnWorker(t *testing.T, manager, worker *lab.Host) func(
 
 	createReplicas(t, manager, "--name edge --constraint node.role==worker", "httpd -f")
 	w.prints(manager, "1/1", "service", "ls", "--format", "{{.Replicas}}")
-	id := strings.TrimSpace(worker.MustMinictl("ps", "-q", "--filter", "name=edge.1"))
+	id := strings.TrimSpace(worker.MustMinictl("ps", "-q", "--filter", "name=^edge.1"))
 	before := worker.MustMinictl("inspect", "-f", kept, id)
 
 	return func(when string) {

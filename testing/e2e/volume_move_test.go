@@ -24,7 +24,7 @@ func (m *movers) write(t *testing.T, row string) {
 	m.l.Eventually(patient, func() error {
 		// The service stops for a hold, so this also shows that none is left.
 		task, _, _ := m.from.Minictl("service", "ps", "db", "-f", "desired-state=running", "--format", "{{.Node}} {{.CurrentState}}")
-		db = strings.TrimSpace(m.from.MustMinictl("ps", "-q", "-f", "name=db"))
+		db = strings.TrimSpace(m.from.MustMinictl("ps", "-q", "-f", "name=^db"))
 		if db == "" || !strings.HasPrefix(task, m.from.Name()+" Running") {
 			return errf("%s: db does not run on %s: %s", row, m.from.Name(), task)
 		}

@@ -55,7 +55,7 @@ func TestWorkerDisk(t *testing.T) {
 	}
 	private["the sealing key"] = inspect[struct{ Keys [][]byte }](t, "["+string(ring)+"]").Keys[0]
 
-	replica := strings.TrimSpace(w.MustMinictl("ps", "-q", "--filter", "name=web."))
+	replica := strings.TrimSpace(w.MustMinictl("ps", "-q", "--filter", "name=^web."))
 	wantMatch(t, "the worker's own secret", w.MustMinictl("exec", replica, "cat", "/run/secrets/web-secret"), `^the-secret-of-web-alone$`)
 	log := w.Running().Output()
 	w.StopDaemon() // which saves all
