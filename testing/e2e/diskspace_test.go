@@ -92,6 +92,27 @@ func TestDeploysOnASmallDisk(t *testing.T) {
 	}
 }
 
+// TestDfCountsSharedLayersOnce builds images whose compressed layers the build cache has too.
+func TestDfCountsSharedLayersOnce(t *testing.T) {
+	tier.Release(t)
+	t.Parallel()
+	l := lab.New(t)
+	h := startOnSmallDisk(t, l, "host1", "400M")
+	b := minictlBuilder(t, h)
+
+	b.must("FROM busybox\nRUN dd if=/dev/urandom of=/data bs=1M count=40\n", "-t", "base", "-")
+	wantDfAddsUp(l, h)
+
+	t.Log("the cache takes the layer from an image")
+	h.MustMinictl("builder", "prune", "-af")
+	b.must("FROM base\nRUN touch /more\n", "-t", "app", "-")
+	wantDfAddsUp(l, h)
+
+	t.Log("only the cache has the layer")
+	h.MustMinictl("rmi", "app", "base")
+	wantDfAddsUp(l, h)
+}
+
 // wantDfAddsUp compares the rows of system df with what the file system has in use.
 func wantDfAddsUp(l *lab.Lab, h *lab.Host) {
 	l.Eventually(soon, func() error {

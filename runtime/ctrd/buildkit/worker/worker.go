@@ -32,9 +32,9 @@ import (
 type hostWorker struct {
 	*base.Worker
 	cfg    Config
-	daemon daemon           // calls back into the minictl daemon, the parent of this process
-	images content.Provider // the blobs of the host's images
-	pulls  pulls            // lets build stages that need the same image share one pull
+	daemon daemon        // calls back into the minictl daemon, the parent of this process
+	images content.Store // the blobs of the host's images
+	pulls  pulls         // lets build stages that need the same image share one pull
 }
 
 func newWorker(ctx context.Context, cfg Config) (*hostWorker, error) {
