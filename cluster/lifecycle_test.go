@@ -244,6 +244,32 @@ func TestInitRefusesAnAddressThatIsNotHere(t *testing.T) {
 	})
 }
 
+// TestUnfinishedInitIsNotSaved reads what a crash would leave on disk, after the MTU was announced in the middle of Init.
+func TestUnfinishedInitIsNotSaved(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		a := newHost(t, "a")
+		wantSaved := func(when string, clustered bool, mtu int) {
+			t.Helper()
+			saved, err := a.local.Dir().Load()
+			must(t, err)
+			if saved.Clustered != clustered || saved.Self.MTU != mtu {
+				t.Errorf("%s: cluster.json has Clustered=%t and MTU %d, want %t and %d", when, saved.Clustered, saved.Self.MTU, clustered, mtu)
+			}
+		}
+
+		prepare := func(context.Context) error {
+			a.Announcer.SetMTU(1400)
+			wantSaved("before the CA is stored", false, 0)
+			return nil
+		}
+		must(t, a.Membership.Init(t.Context(), InitOptions{Advertise: a.addr, Prepare: prepare}))
+		wantSaved("after Init", true, 1400)
+
+		a.Announcer.SetMTU(1300)
+		wantSaved("after a later change", true, 1300)
+	})
+}
+
 func TestPublishNamesWhoIsMissing(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		gate := make(chan struct{})

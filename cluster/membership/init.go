@@ -74,7 +74,7 @@ func (m *Membership) bootstrap(ctx context.Context, self node.Node, opts core.In
 	state.Nodes = []node.Node{self}
 	state.Keys = [][]byte{gossipKey}
 	state.Clustered = true
-	m.env.Local.SetState(state)
+	m.env.Local.SetTentative(m.env.Local.Key(), state)
 
 	// Listen before writing to the store, because the address may be wrong.
 	if err := m.cfg.Port.ListenWith(creds); err != nil {

@@ -131,7 +131,7 @@ func (r *Recovery) installBackup(ctx context.Context, saved backup.Backup, self 
 	if err != nil {
 		return err
 	}
-	r.env.Local.SetIdentity(key, state)
+	r.env.Local.SetTentative(key, state)
 	// Endpoints holds containers' names and addresses. The incarnation versions this host's entries. It comes from the
 	// clock, so that they supersede those of the lost machine.
 	r.env.Endpoints.Reset(state.Incarnation)

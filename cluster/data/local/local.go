@@ -25,6 +25,7 @@ type Host struct {
 
 	mu           sync.Mutex
 	st           statedir.State
+	tentative    bool // st must not reach the disk before Save: see SetTentative
 	key          *identity.Node
 	nodes        map[node.ID]node.Node // the node table: this host's copy of all members' records
 	nodesChanged chan struct{}         // closed at the next change of nodes
@@ -98,6 +99,17 @@ func (h *Host) SetIdentity(key *identity.Node, st statedir.State) {
 	h.replace(st)
 }
 
+// SetTentative is like SetIdentity, for a cluster whose store is not written yet. Later changes stay in memory too, until
+// Save confirms the state, or SetState or Reset discards it. Otherwise a background change, such as a new MTU, would save
+// the state, and a crash would leave this host in a half-made cluster.
+func (h *Host) SetTentative(key *identity.Node, st statedir.State) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.key = key
+	h.replace(st)
+	h.tentative = true
+}
+
 // State returns a shallow copy of the state.
 func (h *Host) State() statedir.State {
 	h.mu.Lock()
@@ -119,6 +131,7 @@ func (h *Host) SetState(st statedir.State) {
 }
 
 func (h *Host) replace(st statedir.State) {
+	h.tentative = false
 	h.st, h.nodes = st, map[node.ID]node.Node{}
 	for _, n := range st.Nodes {
 		h.nodes[n.ID] = n
@@ -158,11 +171,24 @@ func (h *Host) SetDevices(names []string) (changed bool) {
 	})
 }
 
-// Save writes the state to cluster.json.
+// Save writes the state to cluster.json, and makes a tentative state final.
 func (h *Host) Save() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.dir.Save(h.st)
+
+	if err := h.dir.Save(h.st); err != nil {
+		return err
+	}
+	h.tentative = false
+	return nil
+}
+
+// write saves a changed state, unless the state is tentative. The caller holds h.mu.
+func (h *Host) write(st statedir.State) error {
+	if h.tentative {
+		return nil
+	}
+	return h.dir.Save(st)
 }
 
 // ChangeState applies change to cluster.json and, once that is on disk, to the state in memory.
@@ -171,7 +197,7 @@ func (h *Host) ChangeState(change func(st *statedir.State)) error {
 	defer h.mu.Unlock()
 	st := h.st
 	change(&st)
-	if err := h.dir.Save(st); err != nil {
+	if err := h.write(st); err != nil {
 		return err
 	}
 	h.st = st
@@ -186,7 +212,7 @@ func (h *Host) Adopt(change func(*statedir.State)) error {
 
 	st := h.st
 	change(&st)
-	if err := h.dir.Save(st); err != nil {
+	if err := h.write(st); err != nil {
 		return err
 	}
 	h.replace(st)
@@ -208,5 +234,5 @@ func (h *Host) Update(change func(*statedir.State)) error {
 	if self := h.st.Self; !self.Equal(was.Self) {
 		h.nodes[self.ID] = self
 	}
-	return h.dir.Save(h.st)
+	return h.write(h.st)
 }

@@ -127,7 +127,7 @@ func (h *Host) SetNodes(table map[node.ID]node.Node, epoch string, rev store.Rev
 	h.nodes = maps.Clone(next)
 	if h.st.Clustered {
 		h.st.Nodes = slices.SortedFunc(maps.Values(next), func(a, b node.Node) int { return cmp.Compare(a.ID, b.ID) })
-		if err := h.dir.Save(h.st); err != nil {
+		if err := h.write(h.st); err != nil {
 			h.log.Warn("cannot save the members", "err", err)
 		}
 	}
