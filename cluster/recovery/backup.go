@@ -109,7 +109,8 @@ func (r *Recovery) installBackup(ctx context.Context, saved backup.Backup, self 
 	}
 
 	// MarkReset makes the next start wipe the state directory, unless Save below is reached. So a crash leaves a
-	// standalone host that can be restored again.
+	// standalone host that can be restored again. SetTentative keeps background changes from overwriting the mark.
+	r.env.Local.SetTentative(r.env.Local.Key(), r.env.Local.State())
 	dir := r.env.Local.Dir()
 	if err := dir.MarkReset(); err != nil {
 		return err
