@@ -60,12 +60,15 @@ func (h *host) external(name string, r *journaltest.Remote) *External {
 	}
 }
 
+// externalPair returns two hosts of one external store, once they see each other. No member admits a host of such a
+// cluster, so the first may hear of the second only after the second has started.
 func externalPair(t *testing.T) (a, b *host, r *journaltest.Remote) {
 	t.Helper()
 	r = &journaltest.Remote{}
 	a, b = externalHost(t, "a", r), externalHost(t, "b", r)
 	a.open(t)
 	b.open(t)
+	eventually(t, "the hosts see each other", func() bool { return a.alive() == "a b" && b.alive() == "a b" })
 	return a, b, r
 }
 
@@ -133,7 +136,6 @@ func TestExternalFoundsOnce(t *testing.T) {
 func TestExternalAway(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a, b, r := externalPair(t)
-		eventually(t, "a sees b, and so will wait for it", func() bool { return a.alive() == "a b" })
 		put(t, a, "network/n1", "{}")
 		if err := a.LocalStore.Synced(t.Context()); err != nil {
 			t.Fatal(err)
