@@ -212,7 +212,7 @@ func (h *Host) Adopt(change func(*statedir.State)) error {
 
 	st := h.st
 	change(&st)
-	if err := h.write(st); err != nil {
+	if err := h.dir.Save(st); err != nil {
 		return err
 	}
 	h.replace(st)
