@@ -115,7 +115,7 @@ func (w *hostWorker) emptyCache(ctx context.Context) {
 
 	for tick := time.Tick(100 * time.Millisecond); ctx.Err() == nil; <-tick {
 		_ = w.Prune(ctx, nil, client.PruneInfo{All: true}) // on a full disk this may fail at first
-		if left, err := w.DiskUsage(ctx, client.DiskUsageInfo{}); err == nil && len(left) == 0 {
+		if left, err := w.Worker.DiskUsage(ctx, client.DiskUsageInfo{}); err == nil && len(left) == 0 {
 			return
 		}
 	}

@@ -70,7 +70,7 @@ func (d *deploys) tidy(ctx context.Context, latest deployed) error {
 		_ = json.Unmarshal(text, &builds) // if the file is damaged, BuildKit's own limits still apply
 	}
 
-	records, err := d.w.DiskUsage(ctx, client.DiskUsageInfo{})
+	records, err := d.w.Worker.DiskUsage(ctx, client.DiskUsageInfo{})
 	if err != nil {
 		return err
 	}
