@@ -181,10 +181,7 @@ func TestBuilderLife(t *testing.T) {
 func TestCacheMountWhileMeasured(t *testing.T) {
 	tier.Release(t)
 	t.Parallel()
-	l := lab.New(t)
-	h := l.Host("host1")
-	h.Daemon()
-	loadImages(t, h)
+	h := start(t, lab.New(t), "host1")
 	b := minictlBuilder(t, h)
 
 	// Many files make a measurement last until the next step begins.

@@ -181,12 +181,7 @@ func (m *movers) throughDeaths(t *testing.T) {
 func TestMoveOfARemovedVolume(t *testing.T) {
 	tier.Release(t)
 	t.Parallel()
-	l := lab.New(t)
-	source, target := l.Host("host1"), l.Host("host2")
-	source.Daemon()
-	target.Daemon()
-	loadImages(t, source)
-	join(t, source, target)
+	source, target := pair(t, lab.New(t))
 	source.MustMinictl("run", "--rm", "-v", "data:/d", "busybox", "sh", "-c", "echo precious >/d/rows")
 	source.MustMinictl("volume", "move", "data", "host2")
 	target.MustMinictl("volume", "rm", "data")
