@@ -79,7 +79,7 @@ func (s *Session) stream(y *yamux.Stream, err error) (*Stream, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Stream{Stream: y, backlog: s.conn.backlog}, nil
+	return newStream(y, s.conn.backlog), nil
 }
 
 // Ping returns nil once the peer's process has answered.
