@@ -30,16 +30,21 @@ type fastPair struct {
 	stopA    func()
 }
 
+// startFastPath returns once the programs are attached. A single ping sent earlier could be lost, because the kernel drops
+// an interface's outgoing packets while it adds the clsact qdisc.
 func (n *node) startFastPath(t *testing.T) (stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
+	reported := wait.NewWakeup()
 	var running sync.WaitGroup
 	running.Go(func() {
+		defer reported.Send() // in case the namespace cannot be entered
 		_ = nl.Enter(n.Path, func() error {
 			n.driver.RunFastPath(ctx, func(state fastpath.State) {
 				if state.Obstacle != "" {
 					t.Log(state.Obstacle)
 				}
+				reported.Send()
 			})
 			return nil
 		})
@@ -49,6 +54,8 @@ func (n *node) startFastPath(t *testing.T) (stop func()) {
 		running.Wait()
 	}
 	t.Cleanup(stop)
+
+	<-reported
 	return stop
 }
 
