@@ -56,11 +56,17 @@ func TestFastPath(t *testing.T) {
 		})
 	}
 
+	// The kernel drops outgoing packets while it adds or removes the clsact qdisc, so the pings wait for the end of each switch.
+	awaitFastPath := func() {
+		t.Helper()
+		awaitPrinted(l, manager, "cluster status", `fast path is active on host1 and host2`)
+		awaitPath(true)
+	}
+
 	awaitPath(false)
 	wantMatch(t, "turning it on", manager.MustMinictl("cluster", "update", "--fast-path"), `rules no longer see`)
-	awaitPath(true)
+	awaitFastPath()
 	wantMatch(t, "info", worker.MustMinictl("info"), `Overlay Fast Path: on`)
-	awaitPrinted(l, manager, "cluster status", `fast path is active on host1 and host2`)
 	awaitPrinted(l, manager, "doctor", `fast path is active`)
 
 	t.Log("a daemon is killed")
@@ -68,7 +74,7 @@ func TestFastPath(t *testing.T) {
 	manager.KillDaemon()
 	awaitPath(false)
 	manager.Daemon()
-	awaitPath(true)
+	awaitFastPath()
 
 	t.Log("a network is closed to the worker")
 	manager.MustMinictl("network", "update", "--workers=false", "back")
@@ -82,6 +88,14 @@ func TestFastPath(t *testing.T) {
 	})
 
 	wantMatch(t, "turning it off", manager.MustMinictl("cluster", "update", "--fast-path=false"), `is off`)
+	l.Eventually(soon, func() error {
+		for _, h := range []*lab.Host{manager, worker} {
+			if qdiscs := h.MustRun("tc", "qdisc", "show", "dev", "eth0"); strings.Contains(qdiscs, "clsact") {
+				return errf("a qdisc is left:\n%s", qdiscs)
+			}
+		}
+		return nil
+	})
 	awaitPath(false)
 	if links := manager.MustRun("ip", "link"); strings.Contains(links, "minifast") {
 		t.Errorf("links are left:\n%s", links)
@@ -89,7 +103,7 @@ func TestFastPath(t *testing.T) {
 
 	t.Log("encryption takes precedence")
 	manager.MustMinictl("cluster", "update", "--fast-path")
-	awaitPath(true)
+	awaitFastPath()
 	manager.MustMinictl("cluster", "update", "--encrypt")
 	awaitPrinted(l, manager, "cluster status", `host2 take the usual path: "the cluster is encrypted".*host1 take the usual path`)
 	awaitPrinted(l, worker, "exec front2 ping -c1 -W2 front1", `1 packets received`)
