@@ -80,11 +80,8 @@ func placed(dir string) bool {
 // clients and back ends need only the types in package api.
 const server = "cmd/internal/api/server"
 
-// The packages that all parts share: each of them reads some file that a user has saved, and has loops that wait.
-const (
-	textfile = "runtime/textfile"
-	wait     = "runtime/wait"
-)
+// sharedPackages may be imported by all parts, to read files that users have saved, to time loops and to run programs.
+var sharedPackages = []string{"runtime/textfile", "runtime/wait", "runtime/subprocess"}
 
 // maxMethods is how many methods an interface may declare. The back ends of the server's routers follow
 // docker's routes and are exempt.
@@ -195,7 +192,7 @@ func imports(file string, f *ast.File) []string {
 
 		for _, p := range parts {
 			others := slices.DeleteFunc(slices.Concat(parts, []string{"cmd"}), func(o string) bool { return o == p })
-			if under(dir, p) && under(ours, others...) && ours != textfile && ours != wait {
+			if under(dir, p) && under(ours, others...) && !slices.Contains(sharedPackages, ours) {
 				bad = append(bad, fmt.Sprintf("imports %s: %s knows nothing of its neighbours; declare an interface and let cmd/internal/daemon adapt", ours, p))
 			}
 		}

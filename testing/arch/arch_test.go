@@ -68,7 +68,7 @@ func TestRulesCanFail(t *testing.T) {
 		{"cluster/data/x/a.go", imp(Module + "/cluster/network/rpc"), "not a layer below"},
 		{"cluster/feature/x/a.go", imp(Module + "/cluster"), "not a layer below"},
 		{"x/a.go", doc, "none of the folders"},
-		{"cluster/data/x/a.go", imp(Module + "/" + textfile), ""},
+		{"cluster/data/x/a.go", imp(Module + "/runtime/textfile"), ""},
 		{"cmd/internal/api/a.go", imp(Module + "/cmd/internal/host/state"), "not a layer below"},
 		{"cmd/internal/host/network/endpoints/a.go", imp(Module + "/cmd/internal/host/network/networks"), ""},
 		{"cmd/x/a.go", imp("github.com/miekg/dns"), "which only dnsd, testing"},
