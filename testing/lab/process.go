@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/minictl/minictl/runtime/subprocess"
 )
 
 // runTime ends a command that hangs. On a busy machine, installing a package takes over a minute.
@@ -70,16 +72,17 @@ func (h *Host) Run(ctx context.Context, args ...string) (stdout, stderr string, 
 // RunInput is Run with text on the program's standard input.
 func (h *Host) RunInput(ctx context.Context, input string, args ...string) (stdout, stderr string, code int) {
 	var out, errs bytes.Buffer
+	var process *subprocess.Process
 	cmd, err := h.command(ctx, args)
 	if err == nil {
 		cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(input), &out, &errs
-		err = within(h.pid(), allOf, cmd.Start)
+		process, err = subprocess.Start(cmd, func() error { return within(h.pid(), allOf, cmd.Start) })
 	}
 	if err != nil {
 		return "", fmt.Sprintf("start %s: %v", strings.Join(args, " "), err), 127
 	}
 
-	if err := cmd.Wait(); err != nil && cmd.ProcessState == nil {
+	if err := process.Wait(); err != nil && cmd.ProcessState == nil {
 		return out.String(), errs.String() + err.Error(), 127
 	}
 	if ctx.Err() != nil {
@@ -95,7 +98,7 @@ func exitCode(s *os.ProcessState) int {
 	return s.ExitCode()
 }
 
-// MustRun is like Run with a timeout of one minute. It returns the standard output, and fails the test on a nonzero
+// MustRun is like Run with a timeout of runTime. It returns the standard output, and fails the test on a nonzero
 // exit code.
 func (h *Host) MustRun(args ...string) string {
 	h.lab.tb.Helper()
