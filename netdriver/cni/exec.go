@@ -20,6 +20,8 @@ import (
 	"github.com/containernetworking/cni/pkg/invoke"
 	"github.com/containernetworking/cni/pkg/types"
 	"github.com/containernetworking/cni/pkg/version"
+
+	"github.com/minictl/minictl/runtime/subprocess"
 )
 
 // Time limits for a whole plugin list. ADD may have to wait for a DHCP server.
@@ -75,7 +77,7 @@ func (r *runner) ExecPlugin(ctx context.Context, path string, stdin []byte, envi
 	cmd.WaitDelay = time.Second // a child may have left the group and still hold the pipes
 
 	began := time.Now()
-	err := cmd.Run()
+	err := subprocess.Run(cmd)
 	name, command := filepath.Base(path), commandOf(cmd.Env)
 	r.log.Debug("ran a CNI plugin", "plugin", name, "command", command, "took", time.Since(began), "stderr", stderr.buf.String(), "err", err)
 

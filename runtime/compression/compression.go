@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"io"
 	"os/exec"
-	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/klauspost/compress/gzip"
@@ -79,7 +78,6 @@ func openXz(ctx context.Context, in io.Reader) (io.ReadCloser, error) {
 	cmd.Stdin, cmd.Stderr = in, &stderr
 	out, to := io.Pipe()
 	cmd.Stdout = to
-	cmd.WaitDelay = time.Second // reading from in may block after xz has exited
 
 	if err := cmd.Start(); err != nil {
 		cancel()

@@ -16,6 +16,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/minictl/minictl/runtime/subprocess"
 )
 
 const (
@@ -63,7 +65,8 @@ func (c Client) run(ctx context.Context, cmd command) error {
 	// The kernel sends Pdeathsig when the thread that started the process exits, so keep that thread alive.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	if err := startAs(c.Hostname, process); err != nil {
+	running, err := subprocess.Start(process, func() error { return startAs(c.Hostname, process) })
+	if err != nil {
 		return fmt.Errorf("start restic: %w", err)
 	}
 	// Make the OOM killer choose restic rather than a database. restic would inherit the daemon's negative score.
@@ -75,7 +78,7 @@ func (c Client) run(ctx context.Context, cmd command) error {
 			cancel(err)
 		}
 	})
-	exitErr := process.Wait()
+	exitErr := running.Wait()
 	cause := context.Cause(ctx)
 	cancel(nil)
 	feeding.Wait()
