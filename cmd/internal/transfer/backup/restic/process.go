@@ -90,8 +90,10 @@ func (c Client) run(ctx context.Context, cmd command) error {
 		return c.explainRetry(string(stderr))
 	case cause != nil:
 		return cause
-	case exitErr != nil:
+	case errors.As(exitErr, new(*exec.ExitError)):
 		return c.explainExit(process.ProcessState, string(stderr))
+	case exitErr != nil:
+		return fmt.Errorf("copy restic's output: %w", exitErr)
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/minictl/minictl/testing/need"
@@ -128,4 +129,13 @@ func TestLostConnectionIsNoDamage(t *testing.T) {
 	if isDamage("pack 3f9c failed to download: dial tcp 192.0.2.1:443: connection refused"+verdict) || !isDamage("pack 3f9c: does not exist"+verdict) {
 		t.Error("want only the missing pack to count as damage")
 	}
+}
+
+// The version fits into the pipe, so restic succeeds although its output cannot be written.
+func TestFailedWriteOfTheLastOutputIsNamed(t *testing.T) {
+	r, w := io.Pipe()
+	r.CloseWithError(syscall.ENOSPC)
+
+	err := newClient(t).run(t.Context(), command{args: []string{"version"}, stdout: w, timeout: stallTimeout})
+	wantErr(t, err, syscall.ENOSPC)
 }
