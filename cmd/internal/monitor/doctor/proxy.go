@@ -51,6 +51,7 @@ func (p Proxy) Check() (out []api.Finding) {
 		f.Cause = p.Host + " does not answer on ports 80 and 443" + reasonOr(p.Error, "its proxy does not run")
 		if p.Starting {
 			f.Severity = api.SeverityWarning
+			f.Advice = "If that takes more than a few minutes, read `journalctl -u minictl` there."
 		}
 		out = append(out, f)
 	}
