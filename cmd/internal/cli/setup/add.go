@@ -20,7 +20,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/setup/source"
 )
 
-// startLimit is how long a daemon may take to answer, and to enter a cluster.
+// startLimit is how long a daemon may take to answer, to enter a cluster, and to start its proxy.
 const startLimit = 5 * time.Minute
 
 // addition is one run of node add.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -71,15 +72,27 @@ func (a *addition) examine(ctx context.Context) (st api.ClusterStatus, report ap
 	}
 
 	manager := clusterapi.New(a.manager)
-	_ = await(ctx, settleLimit, func() error { // what has not passed is in the report
+	sayWaiting := sync.OnceFunc(func() { say(a.c, "Waiting for the proxy on %s to start", a.plan.Name) })
+	settleBy := time.Now().Add(settleLimit)
+	_ = await(ctx, startLimit, func() error { // a problem that has not passed is in the report
+		isOverdue := time.Now().After(settleBy)
 		if report, err = manager.Doctor(ctx, api.DoctorRequest{}); err != nil {
 			return nil
 		}
-		if st, err = manager.Status(ctx); err != nil {
-			return err
-		}
+		st, err = manager.Status(ctx)
 
-		if !plan.Settled(st) || plan.Unheard(before, st) || plan.MayPass(before, report, a.plan.Name) {
+		switch {
+		case plan.ProxyIsStarting(report, a.plan.Name):
+			// A slow host that unpacks and starts its proxy is too busy for doctor's timeouts. Its time to settle
+			// begins afterwards.
+			sayWaiting()
+			settleBy = time.Now().Add(settleLimit)
+			return errors.New("the proxy is starting")
+		case isOverdue:
+			return nil
+		case err != nil:
+			return err
+		case !plan.Settled(st) || plan.Unheard(before, st) || plan.MayPass(before, report, a.plan.Name):
 			return errors.New("the cluster has not settled")
 		}
 		return nil

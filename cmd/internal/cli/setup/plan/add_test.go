@@ -264,8 +264,8 @@ func TestMayPass(t *testing.T) {
 		found api.Finding
 		want  bool
 	}{
-		{api.Finding{Kind: "proxy-down", Severity: api.SeverityWarning, Hosts: []string{"new"}}, true},
-		{api.Finding{Kind: "proxy-down", Severity: api.SeverityWarning, Hosts: []string{"old"}}, false},
+		{api.Finding{Kind: "proxy-down", Severity: api.SeverityError, Hosts: []string{"new"}}, true},
+		{api.Finding{Kind: "proxy-down", Severity: api.SeverityError, Hosts: []string{"old"}}, false},
 		{api.Finding{Kind: "gossip-port", Severity: api.SeverityError, On: "new"}, true},
 		{api.Finding{Kind: "firewall", Severity: api.SeverityError, On: "new", Undo: "ufw delete allow 7946/tcp"}, false},
 		{api.Finding{Kind: "firewall", Severity: api.SeverityError, On: "new", Cure: "minictl doctor"}, false},

@@ -70,21 +70,28 @@ func Unheard(before, st api.ClusterStatus) bool {
 	})
 }
 
-// MayPass reports whether doctor has found something that may end by itself: on a new host an error that no command cures, or a proxy
-// that is still starting; and on any host that was up before, a probe that is late or a tunnel that is not made yet.
+// ProxyIsStarting reports whether doctor has found a host's proxy still starting. That is a warning, whereas a proxy that
+// has failed is an error.
+func ProxyIsStarting(report api.DoctorReport, host string) bool {
+	return slices.ContainsFunc(report.Findings, func(f api.Finding) bool {
+		return f.Kind == "proxy-down" && f.Severity == api.SeverityWarning && slices.Contains(f.Hosts, host)
+	})
+}
+
+// MayPass reports whether doctor has found something that may end by itself: on a new host an error that no command cures;
+// and on any host that was up before, a probe that is late or a tunnel that is not made yet.
 func MayPass(before api.ClusterStatus, report api.DoctorReport, host string) bool {
 	wereUp := func(names []string) bool {
 		return !slices.ContainsFunc(before.Nodes, func(n api.ClusterNodeStatus) bool { return !Up(n) && slices.Contains(names, n.Name) })
 	}
 
 	uncured := func(f api.Finding) bool { return f.Undo == "" && f.Kind != "firewall" } // a worker has the cure for its own
-	starting := func(f api.Finding) bool { return f.Kind == "proxy-down" && slices.Contains(f.Hosts, host) }
 	late := func(f api.Finding) bool {
 		return slices.Contains([]string{"gossip-port", "tunnel-port", "tunnel-down", "unexplained"}, f.Kind) && uncured(f) && wereUp(f.Hosts)
 	}
 	skipped := func(s api.DoctorStep) bool { return s.Result == api.StepSkipped && wereUp(strings.Fields(s.What)) }
 
 	found := report.Findings
-	return slices.ContainsFunc(Errors(before, found, host), uncured) || slices.ContainsFunc(found, starting) ||
+	return slices.ContainsFunc(Errors(before, found, host), uncured) ||
 		slices.ContainsFunc(found, late) || slices.ContainsFunc(report.Steps, skipped)
 }
