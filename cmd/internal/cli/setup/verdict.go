@@ -58,7 +58,7 @@ func (a *addition) judge(ctx context.Context) error {
 	}
 	say(a.c, "\n%s", plan.Survives(st))
 
-	if len(plan.Errors(st, report.Findings, a.plan.Name)) > 0 {
+	if len(plan.Errors(st, report.Findings, a.plan.Name)) > 0 || plan.ProxyIsStarting(report, a.plan.Name) {
 		return fmt.Errorf("%s is a member, but does not work yet: do what doctor says above", a.plan.Name)
 	}
 	return nil

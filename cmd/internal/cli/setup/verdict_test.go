@@ -64,8 +64,8 @@ func TestVerdictOnASlowHost(t *testing.T) {
 			reports: [][]api.Finding{{starting}, {trialFailed}, nil},
 			works:   true,
 		},
-		"the wait for a proxy that never starts ends": {
-			reports: [][]api.Finding{{trialFailed, starting}},
+		"a proxy that never starts is a failure": {
+			reports: [][]api.Finding{{starting}},
 		},
 		"a proxy that has failed gets no more time": {
 			reports: [][]api.Finding{{portTaken}, {portTaken}, nil},
@@ -81,13 +81,12 @@ func TestVerdictOnASlowHost(t *testing.T) {
 					plan:    plan.Addition{Name: "new"},
 					manager: slowManager(t, c.reports),
 				}
-				st, report, err := a.examine(t.Context())
-				if err != nil {
+				err := a.judge(t.Context())
+				if err != nil && !strings.Contains(err.Error(), "does not work yet") {
 					t.Fatal(err)
 				}
-				found := plan.Errors(st, report.Findings, "new")
-				if works := len(found) == 0; works != c.works {
-					t.Errorf("the host works: %t, want %t; errors: %v", works, c.works, found)
+				if works := err == nil; works != c.works {
+					t.Errorf("the host works: %t, want %t", works, c.works)
 				}
 			})
 		})
