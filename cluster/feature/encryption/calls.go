@@ -64,6 +64,8 @@ const (
 
 // hear records a key that a member has announced, unless the member exceeds the rate limit.
 func (k *Reconciler) hear(id node.ID, key node.TunnelKey) error {
+	announced := announcedKey{TunnelKey: key, epoch: k.cfg.Host.State().Epoch}
+
 	k.mu.Lock()
 	defer k.mu.Unlock()
 
@@ -76,7 +78,7 @@ func (k *Reconciler) hear(id node.ID, key node.TunnelKey) error {
 		return fmt.Errorf("node %s changes its tunnel key too often: %w", id, errdefs.ErrResourceExhausted)
 	}
 
-	k.told[id], k.heard, k.rested[id] = key, now, rested
+	k.told[id], k.heard, k.rested[id] = announced, now, rested
 	return nil
 }
 

@@ -58,6 +58,12 @@ func (k *Reconciler) Follow(ctx context.Context) error {
 		set.MTU = st.PathMTU // keep the saved MTU: the local store may only be refilling
 	}
 
+	if tunnel != nil && found {
+		if dropped := k.dropUndoneKeys(st.Epoch, set.Generation); dropped {
+			tunnel.ApplyKeys(ctx)
+		}
+	}
+
 	if tunnel != nil && recorded && k.cfg.Host.Listening() { // a new key must be announced
 		if err := k.followKey(ctx, tunnel, set); err != nil {
 			return err
@@ -76,6 +82,25 @@ func (k *Reconciler) recorded(ctx context.Context) (bool, error) {
 	_, found, err := store.Get(ctx, k.cfg.Store, node.Key(k.cfg.Host.State().Self.ID), false)
 
 	return found, err
+}
+
+// dropUndoneKeys forgets the keys that were announced in an earlier epoch, for a rotation that the store no longer has.
+// A restored host makes its key for the backup's generation, so its record would never supersede the key that its lost
+// machine announced. A host that still uses such a key is unreachable until it rejoins and publishes the key.
+//
+// Keys that were announced in the current epoch stay, because the local store may only lag behind their rotation.
+func (k *Reconciler) dropUndoneKeys(epoch string, generation uint64) (dropped bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+
+	for id, key := range k.told {
+		if key.epoch != epoch && key.Generation > generation {
+			delete(k.told, id)
+			dropped = true
+		}
+	}
+
+	return dropped
 }
 
 // followKey makes this host's first key, or replaces an old one when it is this host's turn.

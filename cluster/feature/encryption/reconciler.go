@@ -55,17 +55,23 @@ type Reconciler struct {
 	queue queue // this host's position in a key rotation; guarded by turn
 
 	mu       sync.Mutex
-	tunnel   Tunnel                     // nil until Start
-	told     map[node.ID]node.TunnelKey // announced keys that are not in the node records yet
-	heard    time.Time                  // when a member last announced a key
-	rested   map[node.ID]time.Time      // when each member may announce keyBurst keys again
-	switched node.ID                    // this host's ID once it encrypts, even before that is saved
-	fault    string                     // why Follow fails
+	tunnel   Tunnel                   // nil until Start
+	told     map[node.ID]announcedKey // announced keys that are not in the node records yet
+	heard    time.Time                // when a member last announced a key
+	rested   map[node.ID]time.Time    // when each member may announce keyBurst keys again
+	switched node.ID                  // this host's ID once it encrypts, even before that is saved
+	fault    string                   // why Follow fails
+}
+
+// announcedKey is a key that its owner has sent to this host directly.
+type announcedKey struct {
+	node.TunnelKey
+	epoch string // this host's epoch at that time; each restore or takeover starts a new one
 }
 
 // New returns a Reconciler, which does nothing until Run.
 func New(cfg Config) *Reconciler {
-	return &Reconciler{cfg: cfg, turn: make(chan struct{}, 1), told: map[node.ID]node.TunnelKey{}, rested: map[node.ID]time.Time{}}
+	return &Reconciler{cfg: cfg, turn: make(chan struct{}, 1), told: map[node.ID]announcedKey{}, rested: map[node.ID]time.Time{}}
 }
 
 // Start connects the daemon's tunnel, which may be nil.
@@ -135,7 +141,7 @@ func (k *Reconciler) nodes() map[node.ID]node.Node {
 			continue
 		}
 
-		n.Tunnel.TunnelKey = told
+		n.Tunnel.TunnelKey = told.TunnelKey
 		nodes[id] = n
 	}
 
