@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -151,14 +152,16 @@ func checkWatchWhole(t *testing.T, h *hosts) {
 // must see every revision after its first batch.
 func checkWatchNoGap(t *testing.T, h *hosts) {
 	const writes = 200
-	go func() {
+	var writer sync.WaitGroup
+	defer writer.Wait() // the watchers may see the last write before Txn returns
+	writer.Go(func() {
 		for i := range writes {
 			if _, err := h.stores[0].Txn(h.ctx, store.Txn{Then: puts(fmt.Sprintf("k%03d=%d", i, i), "last="+fmt.Sprint(i))}); err != nil {
 				t.Errorf("write %d: %v", i, err)
 				return
 			}
 		}
-	}()
+	})
 
 	var views []*view
 	for i := range 20 {
