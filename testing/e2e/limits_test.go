@@ -39,7 +39,8 @@ func testLimits(t *testing.T, h *lab.Host) {
 		{"memory and swap", "-m 16m --memory-swap 16m",
 			catCgroup("memory/memory.limit_in_bytes memory/memory.memsw.limit_in_bytes", "memory.max memory.swap.max"),
 			byCgroup(`^16777216\n16777216$`, `^16777216\n0$`), 0},
-		{"pids", "--pids-limit 5", "for i in 1 2 3 4 5 6 7; do sleep 9 & done", `can't fork`, 2},
+		// Until runc executes the command, its own threads count towards the limit. It has five or more.
+		{"pids", "--pids-limit 20", "for i in $(seq 30); do sleep 600 & echo $i; done", `\n19\n.*can't fork`, 2},
 		{"cpus", "--cpus 0.25", printQuota, `^25000\s100000$`, 0},
 		{"cpu quota", "--cpu-quota 50000 --cpu-period 200000", printQuota, `^50000\s200000$`, 0},
 		// The runtime converts shares to a weight: older ones by a linear formula, newer ones by a quadratic one.
