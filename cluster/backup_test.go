@@ -2,6 +2,11 @@ package cluster
 
 import (
 	"bytes"
+	"context"
+	"encoding/json"
+	"net"
+	"net/netip"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -10,7 +15,9 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster/data/fence"
+	"github.com/minictl/minictl/cluster/data/statedir"
 	"github.com/minictl/minictl/cluster/feature/backup"
+	"github.com/minictl/minictl/cluster/network/transport"
 )
 
 // backedUp is what a host's cluster backup holds after it was written down and read.
@@ -166,5 +173,51 @@ func TestRestoreFails(t *testing.T) {
 			t.Fatal(err)
 		}
 		put(t, b, "x", "1")
+	})
+}
+
+// listenHook is a network that calls a function before it opens a port.
+type listenHook struct {
+	transport.Network
+	beforeListen func()
+}
+
+func (n listenHook) Listen(ctx context.Context, addr netip.AddrPort) (net.Listener, net.PacketConn, error) {
+	n.beforeListen()
+	return n.Network.Listen(ctx, addr)
+}
+
+// TestUnfinishedRestoreIsNotSaved reads what a crash would leave on disk, after the MTU was announced in the middle of Restore.
+func TestUnfinishedRestoreIsNotSaved(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		lost := newHost(t, "lost")
+		lost.init(t)
+		saved := backedUp(t, lost)
+		lost.close(t)
+
+		var restored *host
+		// Dir.Load would act on the reset mark, so the file is read directly.
+		readStateFile := func() (st statedir.State) {
+			content, err := os.ReadFile(restored.local.Dir().StateFile())
+			must(t, err)
+			must(t, json.Unmarshal(content, &st))
+			return st
+		}
+
+		// Restore opens the control port when it has the backup's identity, but an empty store.
+		var during statedir.State
+		announceMTU := func() {
+			restored.Announcer.SetMTU(1400)
+			during = readStateFile()
+		}
+		restored = newHost(t, "new", func(c *Config) { c.Network = listenHook{c.Network, announceMTU} })
+		must(t, restored.Recovery.Restore(t.Context(), saved, InitOptions{Advertise: restored.addr}))
+
+		if !during.Reset || during.Clustered {
+			t.Errorf("during the restore, cluster.json has Reset=%t and Clustered=%t", during.Reset, during.Clustered)
+		}
+		if after := readStateFile(); after.Reset || !after.Clustered || after.Self.MTU != 1400 {
+			t.Errorf("after the restore, cluster.json has Reset=%t, Clustered=%t and MTU %d", after.Reset, after.Clustered, after.Self.MTU)
+		}
 	})
 }
