@@ -2,6 +2,7 @@ package subprocess
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"io"
 	"os"
@@ -94,5 +95,28 @@ func TestFailedWriterStopsTheCommandAndIsReported(t *testing.T) {
 
 	if err := Run(cmd); !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("got %v, want the writer's error", err)
+	}
+}
+
+func TestCancelledCommandDoesNotWaitForItsDescendant(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	openUntilCleanup, _ := openPipe(t)
+	r, w := io.Pipe()
+
+	// Cancelling kills only the shell, so cat keeps stdout open.
+	cmd := exec.CommandContext(ctx, "sh", "-c", "cat <&3 & echo started; wait")
+	cmd.WaitDelay = time.Nanosecond
+	cmd.ExtraFiles = []*os.File{openUntilCleanup}
+	cmd.Stdout = w
+	go func() { w.CloseWithError(Run(cmd)) }()
+
+	if _, err := io.CopyN(io.Discard, r, 1); err != nil {
+		t.Fatal(err)
+	}
+	cancel()
+
+	if _, err := io.Copy(io.Discard, r); err == nil || err.Error() != "signal: killed" {
+		t.Errorf("got %v, want the signal", err)
 	}
 }
