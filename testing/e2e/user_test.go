@@ -30,3 +30,30 @@ func TestUserFromPasswd(t *testing.T) {
 	h.MustDocker("commit", "web", "linked")
 	wantMatch(t, "the committed image", h.MustDocker("run", "--rm", "linked", "sh", "-c", identity), added)
 }
+
+// A restarted replica is a new container with the files of the old one, so the image's cached passwd does not apply.
+func TestRestartedReplicaUsesItsOwnPasswd(t *testing.T) {
+	t.Parallel()
+	l := lab.New(t)
+	h := start(t, l, "host1")
+	h.MustMinictl("cluster", "init", "--advertise-addr", "eth0")
+
+	p := newAppFolder(t, "shop")
+	p.write("compose.yaml", `
+services:
+  web:
+    image: busybox
+    user: "1000"
+    command: sh -c 'echo group $$(id -g) home $$HOME; exec sleep 1d'
+    init: true
+    deploy: {restart_policy: {delay: 10ms}, update_config: {monitor: 100ms}}
+`)
+	const logs = "minictl compose logs --no-log-prefix"
+	p.run(h, 0, "minictl deploy")
+	p.awaitMatch(l, h, logs, "^group 0 home /\n$")
+
+	p.run(h, 0, "minictl exec -u 0 $(minictl compose ps -q) sh -c 'echo app:x:1000:2000::/app:/bin/sh >>/etc/passwd'")
+	p.run(h, 0, "minictl kill $(minictl compose ps -q)")
+	p.awaitMatch(l, h, logs, "\ngroup .*\n")
+	wantMatch(t, "the second start", p.run(h, 0, logs), "\ngroup 2000 home /app\n$")
+}
