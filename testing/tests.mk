@@ -95,7 +95,6 @@ end-to-end: bin/select #: test: real daemons in the lab
 
 test-ci: TIER := ci
 test-ci: e2e-programs bin/select #: ci: the tests that declare this tier
-	@testing/restic.sh
 	packages=$$(bin/select packages $(TIER)) && $(gotest) -p 1 $$packages
 
 # A name such as HEAD~1 means another commit tomorrow.
@@ -119,8 +118,7 @@ test-long: #: long-packages, long-end-to-end and race
 	$(MAKE) -j1 --keep-going long-packages long-end-to-end race
 
 long-packages long-end-to-end: TIER := release
-long-packages: e2e-programs bin/select #: release-check: the packages' tests that declare this tier
-	@testing/restic.sh
+long-packages: e2e-programs restic-versions bin/select #: release-check: the packages' tests that declare this tier
 	packages=$$(bin/select packages $(TIER) | grep -v /testing/e2e) && $(gotest) $$packages
 
 long-end-to-end: e2e-programs bin/minictl-race bin/select #: release-check: the end-to-end tests that declare this tier
@@ -158,11 +156,10 @@ test-guide: guide-programs #: release-check: docs/guide.md, typed as it is writt
 
 test-soak: TIER := soak
 test-soak: e2e-programs bin/select #: soak: the tests that declare this tier
-	@testing/restic.sh
 	packages=$$(bin/select packages $(TIER)) && $(gotest) -p 1 $$packages
 
 virtual-time: TIER := all
-virtual-time: test-deps #: soak: the simulations of the cluster and of services, and restic's long test, under the race detector
+virtual-time: test-deps restic-versions #: soak: the simulations of the cluster and of services, and restic's long test, under the race detector
 	$(racetest) ./cluster ./cmd/internal/services ./cmd/internal/transfer/backup/restic
 
 test-kernel: test-deps build images #: soak: the packages that use the kernel, on an emulated Linux 5.10
@@ -248,7 +245,7 @@ picture: apps-deps e2e-programs bin/images/web/wordpress.tar #: docs/page.png, t
 
 # Fixtures
 
-.PHONY: preflight test-preflight deps test-deps apps-deps emulator-deps bench-deps images server-images
+.PHONY: preflight test-preflight deps test-deps apps-deps emulator-deps bench-deps restic-versions images server-images
 .PHONY: e2e-programs e2e-fixtures e2e-binaries guide-programs arm64-programs
 
 preflight:
@@ -262,6 +259,9 @@ deps: #: install Debian's packages for the demo
 
 test-deps: #: install or unpack the clients and servers that the tests drive
 	@testing/deps.sh test
+
+restic-versions: test-deps
+	@testing/restic.sh
 
 apps-deps:
 	@testing/deps.sh apps
