@@ -18,6 +18,7 @@ import (
 	"github.com/minictl/minictl/cluster/feature/clocks"
 	"github.com/minictl/minictl/cluster/feature/clones"
 	"github.com/minictl/minictl/cluster/feature/encryption"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // wrongClock returns an offset from decades behind to after the end of the CA.
@@ -31,7 +32,7 @@ func wrongClock(rng *rand.Rand) time.Duration {
 func (s *simulation) disturb(ctx context.Context, rng *rand.Rand) {
 	for ctx.Err() == nil {
 		h := s.hosts[rng.IntN(len(s.hosts))]
-		wait := time.Duration(1+rng.IntN(20000)) * time.Millisecond
+		pause := time.Duration(1+rng.IntN(20000)) * time.Millisecond
 		switch n := rng.IntN(10); {
 		case n < 3:
 			s.count("clock steps")
@@ -42,7 +43,7 @@ func (s *simulation) disturb(ctx context.Context, rng *rand.Rand) {
 			s.count("hangs")
 			s.net.Hang(h.addr.Addr(), true)
 		}
-		sleep(ctx, wait)
+		sleep(ctx, pause)
 		s.net.Hang(h.addr.Addr(), false)
 	}
 
@@ -224,9 +225,13 @@ func (s *simulation) wrongClock(h *simHost, rng *rand.Rand) error {
 		must(s.t, h.boot())
 	}
 
+	// Beyond ten hosts, members read each other's clocks less often. The limit grows by as much as that period does.
+	const askEvery, workTime = 20 * time.Second, 10 * time.Second
+	limit := time.Minute + wait.Stretch(askEvery, len(s.hosts)-1) - askEvery
+
 	named := func(want bool) error {
-		s.work(10 * time.Second)
-		pass(50 * time.Second)
+		s.work(workTime)
+		pass(limit - workTime)
 
 		for _, m := range s.managers() {
 			faults := m.cluster.View.Status().Clocks
@@ -234,7 +239,7 @@ func (s *simulation) wrongClock(h *simHost, rng *rand.Rand) error {
 				return f.Kind != clocks.Stepped && (!want || slices.Contains(slices.Concat(f.Hosts, f.Others), h.cfg.Name))
 			}
 			if slices.ContainsFunc(faults, names) != want {
-				return fmt.Errorf("a minute after its clock was set to %v ahead, %s reports %+v", time.Duration(h.ahead.Load()), m.cfg.Name, faults)
+				return fmt.Errorf("%v after its clock was set to %v ahead, %s reports %+v", limit, time.Duration(h.ahead.Load()), m.cfg.Name, faults)
 			}
 		}
 		return s.whole()
