@@ -408,6 +408,24 @@ func TestRename(t *testing.T) {
 	}
 }
 
+// A file with a short ASCII name and a time in whole seconds, as most files of an image are, has a USTAR header.
+func TestRenameToANameThatUSTARCannotHold(t *testing.T) {
+	for name, to := range map[string]string{"not ASCII": "résumé", "over 100 bytes": strings.Repeat("a", 101)} {
+		t.Run(name, func(t *testing.T) {
+			r := Rename(archive(t, tar.Header{Name: "src", Typeflag: tar.TypeReg, Format: tar.FormatUSTAR}), "src", to)
+			defer r.Close()
+
+			h, err := tar.NewReader(r).Next()
+			if err != nil {
+				t.Fatal(err)
+			}
+			if h.Name != to {
+				t.Errorf("got %q, want %q", h.Name, to)
+			}
+		})
+	}
+}
+
 func TestMountpoint(t *testing.T) {
 	w := newWorld(t)
 	w.link("../../..", "up")

@@ -8,11 +8,11 @@ import (
 	"strings"
 )
 
-// Rename returns the archive with the path prefix from replaced by to, also in hard link targets. The caller must close
-// the reader.
-func Rename(in io.Reader, from, to string) io.ReadCloser {
+// Rename returns the archive with oldPrefix replaced by newPrefix in its paths and hard link targets, as cp needs for a
+// destination with another name. The caller must close the reader.
+func Rename(in io.Reader, oldPrefix, newPrefix string) io.ReadCloser {
 	r, w := io.Pipe()
-	go func() { _ = w.CloseWithError(rename(in, w, from, to)) }()
+	go func() { _ = w.CloseWithError(rename(in, w, oldPrefix, newPrefix)) }()
 	return r
 }
 
@@ -31,6 +31,8 @@ func rename(in io.Reader, out io.Writer, from, to string) error {
 		if h.Typeflag == tar.TypeLink {
 			h.Linkname = renamed(h.Linkname, from, to)
 		}
+		// The entry may have been read as USTAR, which holds only short ASCII names.
+		h.Format = tar.FormatPAX
 		if err := tw.WriteHeader(h); err != nil {
 			return err
 		}
