@@ -45,12 +45,14 @@ func Check(path string) error {
 	})
 }
 
-func check(path string, free bool, read func(*bolt.Tx) error) error {
+func check(path string, free bool, read func(*bolt.Tx) error) (err error) {
 	db, err := bolt.Open(path, 0, &bolt.Options{ReadOnly: true, PreLoadFreelist: free, Timeout: time.Second})
 	if err != nil {
 		return err
 	}
-	return errors.Join(db.View(read), db.Close())
+	// A damaged page makes read panic. The file must not stay locked then.
+	defer func() { err = errors.Join(err, db.Close()) }()
+	return db.View(read)
 }
 
 func walk(tx *bolt.Tx) error {

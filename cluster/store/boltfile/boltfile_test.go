@@ -11,6 +11,7 @@ import (
 
 	"github.com/containerd/errdefs"
 	bolt "go.etcd.io/bbolt"
+	"golang.org/x/sys/unix"
 
 	"github.com/minictl/minictl/testing/disk"
 )
@@ -284,4 +285,35 @@ func TestCheck(t *testing.T) {
 		t.Errorf("only %d were refused", refused)
 	}
 	t.Logf("%d refused", refused)
+}
+
+func TestCheckUnlocksAFileThatMadeBoltPanic(t *testing.T) {
+	d := open(t, t.TempDir())
+	path := d.Path()
+	pageSize := d.Info().PageSize
+	if err := d.Close(); err != nil {
+		t.Fatal(err)
+	}
+
+	// The file opens with its two meta pages. bbolt panics when it reads any other page.
+	content, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	clear(content[2*pageSize:])
+	if err := os.WriteFile(path, content, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if Check(path) == nil {
+		t.Fatal("the damage was not found")
+	}
+
+	file, err := os.Open(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	if err := unix.Flock(int(file.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
+		t.Errorf("lock the file after the check: %v", err)
+	}
 }
