@@ -226,11 +226,8 @@ func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 		return at, err
 	}
 
-	if err := chosen.parseJoin(answer); err != nil {
+	if err := chosen.parseJoin(answer, e.Address6.IsValid()); err != nil {
 		return at, invalidAnswer(d.plugin.name, networkDriver, "Join", err)
-	}
-	if !e.Address6.IsValid() {
-		chosen.dropIPv6()
 	}
 	// Turn the plugin's static default routes into gateways.
 	if !n.Internal { // an internal network's gateways are not used, so it keeps the routes
@@ -405,7 +402,7 @@ func (d *Driver) reconfigure(
 	if err != nil {
 		return at, err
 	}
-	if slices.ContainsFunc(e.Routes, func(r netdriver.Route) bool { return r.To.Bits() == 0 }) {
+	if slices.ContainsFunc(e.Routes, isDefaultRoute) {
 		wasDefault = false // the default route is the plugin's own static route
 	}
 

@@ -2,6 +2,7 @@ package remote
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -376,6 +377,40 @@ func TestNodes(t *testing.T) {
 }
 
 // FuzzAnswers reads answers of every kind, whatever they are, and never takes over what cannot be.
+func TestJoinDecidesWhetherTheGatewayBridgeIsNeeded(t *testing.T) {
+	const (
+		default4 = `{"Destination":"0.0.0.0/0","RouteType":1}`
+		default6 = `{"Destination":"::/0","RouteType":1}`
+	)
+	for name, c := range map[string]struct {
+		answer        string
+		hasIPv6       bool
+		wantNoGateway bool
+	}{
+		"no default route":                   {answer: `{}`},
+		"the plugin refuses the bridge":      {answer: `{"DisableGatewayService":true}`, wantNoGateway: true},
+		"a default route":                    {answer: `{"StaticRoutes":[` + default4 + `]}`, wantNoGateway: true},
+		"an IPv6 default route":              {answer: `{"StaticRoutes":[` + default6 + `]}`, hasIPv6: true, wantNoGateway: true},
+		"an IPv6 default route, but no IPv6": {answer: `{"StaticRoutes":[` + default6 + `]}`},
+		"both default routes, but no IPv6":   {answer: `{"StaticRoutes":[` + default4 + `,` + default6 + `]}`, wantNoGateway: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var answer joined
+			if err := json.Unmarshal([]byte(c.answer), &answer); err != nil {
+				t.Fatal(err)
+			}
+
+			var chosen choices
+			if err := chosen.parseJoin(answer, c.hasIPv6); err != nil {
+				t.Fatal(err)
+			}
+			if chosen.noGateway != c.wantNoGateway {
+				t.Errorf("noGateway is %t, want %t", chosen.noGateway, c.wantNoGateway)
+			}
+		})
+	}
+}
+
 func FuzzAnswers(f *testing.F) {
 	f.Add([]byte(`{"Interface":{"Address":"192.0.2.2/24","AddressIPv6":"fd00::2/64","MacAddress":"02:42:c0:00:02:02"}}`))
 	f.Add([]byte(`{"InterfaceName":{"SrcName":"veth0","DstPrefix":"eth"},"Gateway":"192.0.2.1","GatewayIPv6":"fd00::1","StaticRoutes":[{"Destination":"10.0.0.0/8","RouteType":0,"NextHop":"192.0.2.9"},{"Destination":"::/0","RouteType":1}]}`))
@@ -404,7 +439,7 @@ func FuzzAnswers(f *testing.F) {
 			}
 		}
 
-		if d.parseJoin(out.joined) == nil {
+		if d.parseJoin(out.joined, true) == nil {
 			for _, name := range []string{d.link, d.name, d.prefix} {
 				if len(name) > maxLink || strings.ContainsAny(name, "/ \n") {
 					t.Errorf("an interface is called %q", name)

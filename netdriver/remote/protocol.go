@@ -260,8 +260,8 @@ func (d *choices) parseInterface(given, answer endpointInterface) (err error) {
 // maxRoutes limits the static routes of one endpoint.
 const maxRoutes = 1024
 
-// parseJoin validates and stores the response to Join.
-func (d *choices) parseJoin(j joined) (err error) {
+// parseJoin validates and stores the response to Join. hasIPv6 says whether the endpoint has an IPv6 address.
+func (d *choices) parseJoin(j joined, hasIPv6 bool) (err error) {
 	d.link, d.name, d.prefix = j.InterfaceName.SrcName, j.InterfaceName.DstName, j.InterfaceName.DstPrefix
 	for _, name := range []string{d.link, d.name, d.prefix} {
 		if name != "" && !validLink(name) {
@@ -297,12 +297,16 @@ func (d *choices) parseJoin(j joined) (err error) {
 		}
 
 		d.routes = append(d.routes, out)
-		d.noGateway = d.noGateway || to.Bits() == 0 // the plugin supplies the default route
 	}
 
-	d.noGateway = d.noGateway || j.DisableGatewayService
+	if !hasIPv6 {
+		d.dropIPv6()
+	}
+	d.noGateway = j.DisableGatewayService || slices.ContainsFunc(d.routes, isDefaultRoute)
 	return nil
 }
+
+func isDefaultRoute(r netdriver.Route) bool { return r.To.Bits() == 0 }
 
 // dropIPv6 removes the IPv6 gateway and routes. Calico returns them even for IPv4-only endpoints.
 func (d *choices) dropIPv6() {
@@ -330,7 +334,7 @@ func (d *choices) routeSubnets(n netdriver.Network, e netdriver.Endpoint) {
 func (d *choices) promoteDefaults() {
 	d.routes = slices.DeleteFunc(d.routes, func(r netdriver.Route) bool {
 		switch {
-		case r.To.Bits() > 0 || !r.Via.IsValid():
+		case !isDefaultRoute(r) || !r.Via.IsValid(): // a route without a next hop has no gateway to offer
 			return false
 		case r.Via.Is6():
 			d.gateway6 = cmp.Or(d.gateway6, r.Via)
