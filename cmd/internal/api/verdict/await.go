@@ -19,9 +19,9 @@ const awaitInterval = 200 * time.Millisecond
 type Source func(context.Context, api.VerdictRequest) (api.VerdictResponse, error)
 
 // Await waits for services that start without a rolling update, as after a restore from a backup, so that no update
-// watches them for failures. It returns when no service has been converging for the duration monitor, or when ctx ends.
-// The result has the verdicts of the services that are not ready. earlierTasks holds the IDs of tasks that had failed
-// before, which are ignored.
+// watches them for failures. It returns once all services have stayed ready or failed for the duration monitor, or when
+// ctx ends. The result has the verdicts of the services that are not ready. earlierTasks holds the IDs of tasks that had
+// failed before, which are ignored.
 func (fetch Source) Await(ctx context.Context, services, earlierTasks []string, monitor time.Duration) map[string]api.Verdict {
 	request := api.VerdictRequest{EarlierTasks: earlierTasks}
 	unready := map[string]api.Verdict{}
@@ -55,6 +55,9 @@ func (fetch Source) Await(ctx context.Context, services, earlierTasks []string, 
 	}
 	return unready
 }
+
+// IsUnknown reports whether a result of Await only stands in for a verdict that could not be fetched.
+func IsUnknown(v api.Verdict) bool { return v.State == api.VerdictConverging && v.Code == "" }
 
 // excuseAbortedUpdates records paused and rolled back updates in EarlierUpdate, so that they do not count as failures,
 // and reports whether it has changed services. A service keeps such a status from a failed deploy, which is often the

@@ -8,6 +8,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/verdict"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer"
 )
@@ -55,9 +56,12 @@ func (s *session) judgeRestarts(ctx context.Context, v *view, replicas []object.
 	// ready.
 	unready := s.cfg.Verdicts.Await(ctx, services, earlierTasks, v.longestMonitor(replicas))
 	for i := range all {
-		// Without a failed task, the service only lacks other replicas.
-		if failed := unready[all[i].Service].FailedTask; failed != nil {
-			all[i].failure = api.TaskFailure(*failed, false) // false: a long-running task must not exit, even with 0
+		// A service can also be unready because of its other replicas, which says nothing about this one.
+		switch judged := unready[all[i].Service]; {
+		case judged.FailedTask != nil:
+			all[i].failure = api.TaskFailure(*judged.FailedTask, false) // false: a long-running task must not exit, even with 0
+		case verdict.IsUnknown(judged):
+			all[i].waiting = cmp.Or(all[i].waiting, "or the cluster could not confirm that it does")
 		}
 	}
 	return all

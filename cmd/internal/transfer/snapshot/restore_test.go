@@ -115,27 +115,57 @@ func TestDamagedBlock(t *testing.T) {
 	})
 }
 
+// setTask stores a task of db.1 on the volume that the host a has now.
+func (w *world) setTask(id string, state swarm.TaskState) {
+	data, _ := w.volumes("a").Inventory.Instance("data")
+	w.put(object.KeyTask+id, object.Task{
+		ID: id, Name: "db", Slot: 1, Node: "a", Desired: swarm.TaskStateRunning, Volumes: map[string]string{"data": data.ID},
+	})
+	w.put(object.KeyStatus+id, object.Status{Node: "a", State: state, Err: "exit 1"})
+}
+
 func TestReplicaCrashesOnTheRestoredData(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		must(t, w.copy(api.CopyOptions{}))
-		setTask := func(id string, state swarm.TaskState) {
-			data, _ := w.volumes("a").Inventory.Instance("data")
-			w.put(object.KeyTask+id, object.Task{
-				ID: id, Name: "db", Slot: 1, Node: "a", Desired: swarm.TaskStateRunning, Volumes: map[string]string{"data": data.ID},
-			})
-			w.put(object.KeyStatus+id, object.Status{Node: "a", State: state, Err: "exit 1"})
-		}
-		setTask("0", swarm.TaskStatePending)
+		w.setTask("0", swarm.TaskStatePending)
 
 		result := make(chan error)
 		go func() { result <- w.restore(api.CopyRef{}, "") }()
 		for _, id := range []string{"0", "1", "2"} {
 			w.pass(time.Second)
-			setTask(id, swarm.TaskStateRunning)
+			w.setTask(id, swarm.TaskStateRunning)
 			w.pass(time.Second)
-			setTask(id, swarm.TaskStateFailed)
+			w.setTask(id, swarm.TaskStateFailed)
 		}
 		wantError(t, <-result, "db.1 keeps failing on that data (exit 1)")
+	})
+}
+
+// printedProgress keeps the text that a command prints.
+type printedProgress struct {
+	discardProgress
+	strings.Builder
+}
+
+func (p *printedProgress) Stream(text string) { p.WriteString(text) }
+
+func TestReplicaWithoutAVerdictIsNotReportedAsRunning(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		must(t, w.copy(api.CopyOptions{}))
+		w.setTask("0", swarm.TaskStatePending)
+		w.verdictsFail.Store(true)
+
+		var printed printedProgress
+		result := make(chan error)
+		request := api.VolumeRestoreRequest{CopyRef: api.CopyRef{Volume: "data"}}
+		go func() { result <- w.VolumeRestore(t.Context(), request, &printed) }()
+		w.pass(time.Second)
+		w.setTask("0", swarm.TaskStateFailed)
+
+		must(t, <-result)
+		if text := printed.String(); strings.Contains(text, "db.1 runs") || !strings.Contains(text, "Warning: db.1") {
+			t.Errorf("the restore printed:\n%s", text)
+		}
 	})
 }
 
