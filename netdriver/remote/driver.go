@@ -143,8 +143,8 @@ func (d *Driver) ensure(ctx context.Context, n netdriver.Network) error {
 	return nil
 }
 
-// Remove deletes the network from the plugin. A refusal is only logged. Remove returns ErrUnavailable or ErrNotFound if
-// the plugin is unreachable, and ErrFailedPrecondition if endpoints remain to be deleted.
+// Remove deletes the network from the plugin. It returns ErrUnavailable or ErrNotFound if the plugin is unreachable, and
+// ErrFailedPrecondition if endpoints remain to be deleted.
 func (d *Driver) Remove(ctx context.Context, n netdriver.Network) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -161,12 +161,16 @@ func (d *Driver) Remove(ctx context.Context, n netdriver.Network) error {
 	return nil
 }
 
+// notify tells the plugin of a change. It fails only if the plugin is unreachable: a refusal is logged.
 func (d *Driver) notify(ctx context.Context, method string, in any) error {
 	return d.plugin.notify(ctx, networkDriver, method, in)
 }
 
 // Join has the plugin create the endpoint's interface and moves it into the sandbox. If the interface is already there,
 // Join reconfigures it.
+//
+// The first Join returns the plugin's choices, including its gateways, but does not use those gateways. The caller decides
+// which of the sandbox's endpoints gets the default route, and joins that one again with the gateways in e.
 func (d *Driver) Join(ctx context.Context, n netdriver.Network, e netdriver.Endpoint, s netdriver.Sandbox) (netdriver.Attachment, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -188,7 +192,9 @@ func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 		return at, err
 	}
 
-	if d.created[n.ID][e.ID] && e.Interface == "" { // already joined, and the plugin gave the endpoint no interface
+	// After a Join, the caller replaces its planned e.Interface with the real name, which is empty if the plugin made no
+	// interface. Such an endpoint has nothing to reconfigure.
+	if d.created[n.ID][e.ID] && e.Interface == "" {
 		return at, nil
 	}
 
@@ -236,7 +242,6 @@ func (d *Driver) join(ctx context.Context, n netdriver.Network, e netdriver.Endp
 	chosen.routeSubnets(n, e) // a /32 or /128 address needs explicit routes to the network's subnets
 
 	e.Routes = chosen.routes
-	// The caller stores the plugin's choices, and passes them back in e when it calls Join again.
 	at.Decided = &netdriver.Decided{
 		Address:   e.Address,
 		Address6:  e.Address6,
@@ -361,14 +366,13 @@ const optionIfname = "com.docker.network.endpoint.ifname"
 // nameIn chooses the interface's name in the sandbox. In order of preference: the user's name, the plugin's name, the
 // name that the daemon planned (e.Interface) if it has the plugin's prefix, and the lowest free name with that prefix.
 func nameIn(s netdriver.Sandbox, e netdriver.Endpoint, chosen choices) (string, error) {
-	digits := strings.TrimPrefix(e.Interface, chosen.prefix)
-	plannedHasPrefix := digits != e.Interface && digits != "" && strings.Trim(digits, "0123456789") == ""
-	pluginAcceptsPlanned := chosen.name == "" && (chosen.prefix == "" || plannedHasPrefix)
 	switch {
-	case e.Options[optionIfname] != "" || pluginAcceptsPlanned:
+	case e.Options[optionIfname] != "": // the daemon has planned the user's name
 		return e.Interface, nil
 	case chosen.name != "":
 		return chosen.name, nil
+	case chosen.prefix == "" || isNumbered(e.Interface, chosen.prefix):
+		return e.Interface, nil
 	}
 
 	in, err := nl.At(s.Path)
@@ -390,6 +394,12 @@ func nameIn(s netdriver.Sandbox, e netdriver.Endpoint, chosen choices) (string, 
 	}
 }
 
+// isNumbered reports whether name is prefix followed by a number, as eth0 is for eth.
+func isNumbered(name, prefix string) bool {
+	number, hasPrefix := strings.CutPrefix(name, prefix)
+	return hasPrefix && number != "" && strings.Trim(number, "0123456789") == ""
+}
+
 // reconfigure updates an interface that is already in the sandbox. e must include the plugin's earlier choices.
 func (d *Driver) reconfigure(
 	ctx context.Context, n netdriver.Network, e netdriver.Endpoint, s netdriver.Sandbox, have nl.Link,
@@ -402,8 +412,10 @@ func (d *Driver) reconfigure(
 	if err != nil {
 		return at, err
 	}
+	// A plugin's static default route stays static if it has no next hop, or if the network is internal. The plugin has
+	// not been told of that route by ProgramExternalConnectivity, so there is nothing to revoke.
 	if slices.ContainsFunc(e.Routes, isDefaultRoute) {
-		wasDefault = false // the default route is the plugin's own static route
+		wasDefault = false
 	}
 
 	if err := sandbox.Configure(ctx, sandbox.Interface{Endpoint: e, Sandbox: s, MTU: have.MTU}); err != nil {
