@@ -53,10 +53,11 @@ func (r *Recovery) Backup(ctx context.Context) (backup.Backup, error) {
 // Restore turns an empty standalone host into the manager that made the backup, at the addresses in opts. The host becomes
 // raft's only voter, with a new gossip key. The other members count as missing, and may rejoin after Accept.
 //
-// The restored cluster starts a new epoch (a generation of the store), which does not supersede the backup's epoch. Members
-// that carried on in the meantime therefore lose nothing, unless an operator calls Rejoin on them.
+// The restored cluster starts a new epoch, which is a generation of the store. A host gives up its store for another epoch
+// only if that lists the host's own as past, and the new epoch does not list the backup's. Members that carried on in the
+// meantime therefore lose nothing, unless an operator calls Rejoin on them.
 func (r *Recovery) Restore(ctx context.Context, saved backup.Backup, opts core.InitOptions) error {
-	if err := r.env.Ops.Begin("restore"); err != nil {
+	if err := r.env.Ops.Begin("restore"); err != nil { // takes the lock
 		return err
 	}
 	defer r.env.Ops.Unlock()
@@ -100,7 +101,7 @@ func (r *Recovery) installBackup(ctx context.Context, saved backup.Backup, self 
 		Version:     statedir.Version,
 		Cluster:     saved.Cluster,
 		Epoch:       statedir.EpochAfter(saved.Epoch),
-		Past:        saved.Past,
+		Past:        saved.Past, // without saved.Epoch; see Restore
 		Clustered:   true,
 		Incarnation: statedir.NextIncarnation(0, r.env.Config.Now()),
 		Self:        self,
@@ -108,8 +109,11 @@ func (r *Recovery) installBackup(ctx context.Context, saved backup.Backup, self 
 		Keys:        [][]byte{trust.NewGossipKey()}, // hosts that were removed since the backup know the old key
 	}
 
-	// MarkReset makes the next start wipe the state directory, unless Save below is reached. So a crash leaves a
-	// standalone host that can be restored again. SetTentative keeps background changes from overwriting the mark.
+	// MarkReset writes a mark into the state file, which makes the next start wipe the state directory. Only Save, below,
+	// replaces that file. So a crash leaves a standalone host that can be restored again.
+	//
+	// Changes to a tentative state stay in memory. The present state becomes tentative first, so that no background change
+	// overwrites the mark.
 	r.env.Local.SetTentative(r.env.Local.Key(), r.env.Local.State())
 	dir := r.env.Local.Dir()
 	if err := dir.MarkReset(); err != nil {
@@ -146,8 +150,8 @@ func (r *Recovery) installBackup(ctx context.Context, saved backup.Backup, self 
 		return err
 	}
 
-	// Write to the backend directly, which does not check keys against Config.Kinds. That also restores the keys of a newer
-	// release, and the keys for which a listed member is too old.
+	// The store refuses kinds of records that this release does not know, or that some member's release is too old for. A
+	// backup must come back whole, so it is written to the backend, which has no such check.
 	if err := saved.Fill(ctx, r.env.LocalStore.Backend(), state, r.env.Config.Now()); err != nil {
 		return err
 	}
