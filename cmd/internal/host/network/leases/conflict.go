@@ -84,7 +84,7 @@ func (l *Leases) Conflicts(ctx context.Context) []string {
 		case !still:
 		case c.network == "":
 			out = append(out, l.networkGone(ctx, c.mine.Name, ep))
-		case c.other.service():
+		case c.other.isVirtualIP():
 			out = append(out, fmt.Sprintf("%s has the address %s on %s, which belongs to service %s: minictl restart %s gives it another.",
 				c.mine.Name, c.addr, c.network, c.other.Name, c.mine.Name))
 		default:

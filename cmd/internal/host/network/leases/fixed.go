@@ -80,7 +80,7 @@ func (l *Leases) CheckFixed(ctx context.Context, service, network string, a neti
 	}
 	h := held[a]
 	isAutoAssigned := h.Endpoint != "" && !h.Static
-	if h.service() || h.damaged || isAutoAssigned && !own(h.Name) {
+	if h.isVirtualIP() || h.damaged || isAutoAssigned && !own(h.Name) {
 		return l.heldElsewhere(all[i], a, h)
 	}
 	return l.readHistory(ctx, all[i]).checkNotKept(all[i], a, service)
@@ -98,7 +98,7 @@ func (l *Leases) Reassign(ctx context.Context, t *object.Task, earlier func(cont
 	for _, n := range all {
 		for _, a := range slices.Concat(t.Options.Addresses[n.Name], t.Addresses[n.ID]) {
 			h, held := l.knownAt(ctx, n.ID, a)
-			if !held || h.service() || h.Node == t.Node || l.alive(h.Node) {
+			if !held || h.isVirtualIP() || h.Node == t.Node || l.alive(h.Node) {
 				continue
 			}
 			if !h.reserved() && !earlier(h.Container, h.Name) { // no host assigns such an address from its reserve

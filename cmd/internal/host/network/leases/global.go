@@ -320,7 +320,7 @@ func (l *Leases) Clear(ctx context.Context, n *catalog.Network) (txn store.Txn, 
 		if h.Endpoint != "" && n.Ingress { // a host's own, which it frees when it sees that the network is gone
 			continue
 		}
-		if h.service() { // it has left the network by now
+		if h.isVirtualIP() { // it has left the network by now
 			txn.Then = append(txn.Then, l.remember(ctx, n.ID, a, h)...)
 		} else if h.Endpoint != "" {
 			users = append(users, Holder{Name: l.holderName(n.ID, h), Endpoint: h.Endpoint, Node: h.Node})
@@ -357,7 +357,7 @@ func (l *Leases) heldElsewhere(n *catalog.Network, a netip.Addr, h lease) error 
 	if h.damaged {
 		return apierror.Forbidden("Address already in use: the record of who has %s on network %s is damaged; choose another", a, n.Name)
 	}
-	if h.service() {
+	if h.isVirtualIP() {
 		return apierror.Forbidden("Address already in use: %s on network %s is held by service %s", a, n.Name, h.Name)
 	}
 	if h.reserved() {
@@ -382,7 +382,7 @@ func (l *Leases) shares(pool ipam.Pool, held map[netip.Addr]lease) string {
 			continue
 		}
 		name := l.nodeName(h.Node)
-		if h.service() {
+		if h.isVirtualIP() {
 			name = "services"
 		} else if h.damaged {
 			name = "damaged records"

@@ -129,8 +129,8 @@ func (h history) keep(kept object.KeptAddress) []store.Op {
 // remember returns the writes that add an ended lease to the history. A replica's address is recorded as freed, and a
 // service's virtual IP as kept. Other containers' addresses are not recorded.
 func (l *Leases) remember(ctx context.Context, networkID string, a netip.Addr, ended lease) []store.Op {
-	// The field Service is set for a replica's lease. The method service reports the lease of a virtual IP.
-	if ended.Service == "" && !ended.service() || l.requireHistory() != nil {
+	isPlainContainer := ended.Service == "" && !ended.isVirtualIP()
+	if isPlainContainer || l.requireHistory() != nil {
 		return nil
 	}
 
@@ -139,7 +139,7 @@ func (l *Leases) remember(ctx context.Context, networkID string, a netip.Addr, e
 	switch {
 	case err != nil || n.IPAM != "": // the network is gone, or a plugin assigns its addresses
 		return nil
-	case !ended.service():
+	case !ended.isVirtualIP():
 		return []store.Op{{Key: keyFreed + n.ID + "/" + a.String(), Value: []byte(ended.Service)}}
 	}
 	return l.readHistory(ctx, n).keep(object.KeptAddress{Replica: object.Replica{Service: ended.Name}, Network: n.Name, NetworkID: n.ID, Address: a})

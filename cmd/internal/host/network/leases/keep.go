@@ -53,7 +53,8 @@ func (l *Leases) Keep(ctx context.Context, replica object.Replica, t *object.Tas
 // planKeep fills in kept.Address, and returns the transaction that makes it binding, unless it is so already.
 func (l *Leases) planKeep(ctx context.Context, n *catalog.Network, pool ipam.Pool, t *object.Task, kept *object.KeptAddress) (store.Txn, error) {
 	// A network's history holds its kept and its recently freed addresses. requireHistory fails if some host's minictl
-	// is too old for those records. A network that already has binding reservations goes on using them even then.
+	// is too old for those records. A network that already has binding reservations goes on using them even then, since
+	// its replicas would otherwise change their addresses.
 	if err := l.requireHistory(); err != nil && len(l.readHistory(ctx, n).binding) == 0 {
 		return store.Txn{}, err
 	}
@@ -66,8 +67,10 @@ func (l *Leases) planKeep(ctx context.Context, n *catalog.Network, pool ipam.Poo
 	fixed := l.fixed(ctx, n)
 
 	former, _ := past.addressOf(kept.Replica, pool)
+	// The candidates are the replica's own addresses, so a container of its service may well be using one: usually the
+	// replica's current or previous container.
 	isAvailable := func(a netip.Addr) bool {
-		isUnused := held[a].reserved() // it has no lease, or a host has leased it in advance for no container yet
+		isUnused := held[a].reserved() // no container has it, although a host may hold it in its reserve of spare addresses
 		isKeptForAnother := past.binding[a] && a != former
 		return pool.Assigns(a) && !fixed[a] && !isKeptForAnother && (isUnused || isOfSameService(held[a], t))
 	}
@@ -119,7 +122,6 @@ func (h history) checkNotKept(n *catalog.Network, a netip.Addr, service string) 
 // isOfSameService reports whether a lease belongs to a container of t's service, whose name is t.Name. The container's
 // name counts as proof too, because the leases of minictl 0.2.0 name no service.
 func isOfSameService(held lease, t *object.Task) bool {
-	isVirtualIP := held.service()
-	hasReplicaName := strings.HasPrefix(held.Name, t.Name+".") || t.Called(held.Name)
-	return !isVirtualIP && (held.Service == t.Name || hasReplicaName)
+	hasReplicaName := strings.HasPrefix(held.Name, t.Name+".") || t.Called(held.Name) // Called covers container_name
+	return !held.isVirtualIP() && (held.Service == t.Name || hasReplicaName)
 }

@@ -89,7 +89,7 @@ func (l *Leases) FreeGone(ctx context.Context, n *catalog.Network, ref string, m
 	}
 
 	for a, h := range held {
-		if h.service() || h.damaged || !matches(h.Container, h.Name) {
+		if h.isVirtualIP() || h.damaged || !matches(h.Container, h.Name) {
 			continue
 		}
 		if h.Node != l.self() && l.alive(h.Node) {

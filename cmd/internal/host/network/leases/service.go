@@ -21,8 +21,8 @@ func serviceLease(serviceID, name string) lease {
 	return lease{Endpoint: serviceID, Container: serviceID, Name: name}
 }
 
-// service reports whether a service has the address.
-func (l lease) service() bool { return l.Node == "" && l.Endpoint != "" }
+// isVirtualIP reports whether the address belongs to a service as a whole, and not to a container.
+func (l lease) isVirtualIP() bool { return l.Node == "" && l.Endpoint != "" }
 
 // ServiceAddresses returns a service's virtual IP for each IP family of a network, IPv4 first. It prefers the current
 // address, then the address of a removed service of the same name, then a free address.
@@ -130,7 +130,7 @@ func (l *Leases) fromReserves(
 // addressOf finds a service's address in a pool.
 func addressOf(held map[netip.Addr]lease, pool ipam.Pool, serviceID string) (netip.Addr, bool) {
 	for a, h := range held {
-		if _, in := pool.Holding(a); in && h.service() && h.Endpoint == serviceID {
+		if _, in := pool.Holding(a); in && h.isVirtualIP() && h.Endpoint == serviceID {
 			return a, true
 		}
 	}
@@ -140,7 +140,7 @@ func addressOf(held map[netip.Addr]lease, pool ipam.Pool, serviceID string) (net
 // formerAddress finds the address that a removed service of the same name has had in a pool, unless somebody else has it now.
 func (l *Leases) formerAddress(ctx context.Context, held map[netip.Addr]lease, past history, pool ipam.Pool, name string) (netip.Addr, bool) {
 	for a, h := range held {
-		if !h.service() || h.Name != name || !pool.Assigns(a) {
+		if !h.isVirtualIP() || h.Name != name || !pool.Assigns(a) {
 			continue
 		}
 		if _, exists, err := store.Get(ctx, l.cfg.LocalStore.Store(), object.KeyService+h.Endpoint, store.ReadFromLeader); err == nil && !exists {
@@ -167,7 +167,7 @@ func (l *Leases) FreeServiceAddresses(ctx context.Context, uses func(networkID, 
 	for _, p := range pairs {
 		h := readLease(p)
 		networkID, a, err := parseAddressKey(p.Key)
-		if err != nil || !h.service() || uses(networkID, h.Endpoint) {
+		if err != nil || !h.isVirtualIP() || uses(networkID, h.Endpoint) {
 			continue
 		}
 

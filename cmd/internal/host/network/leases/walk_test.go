@@ -194,7 +194,7 @@ func (w walk) check(t *testing.T) {
 		}
 
 		for id, a := range services {
-			if !held[a].service() || held[a].Endpoint != id {
+			if !held[a].isVirtualIP() || held[a].Endpoint != id {
 				rt.Errorf("%s is %s's, the cluster says %+v", a, id, held[a])
 			}
 		}
