@@ -53,7 +53,7 @@ func (c *Coordinator) refreshSnapshots(ctx context.Context) (map[lineage]refresh
 
 		switch {
 		case errors.Is(err, errTooLarge) && len(v.trustedSnapshotsOf(inst.lineage())) == 0:
-			// The volume has no earlier snapshot either, so leaving it out is not a failure.
+			// Nobody has asked for copies of this volume, and no backup has had it. So leaving it out is not a failure.
 		case err != nil:
 			for _, name := range job.names {
 				results[instanceOn(inst.node, name).lineage()] = refreshResult{failure: apierror.Sentence(err)}
@@ -74,11 +74,15 @@ func (v *view) isBackedUpUnscheduled(inst instance) bool {
 		return len(copies) > 0 || v.StorageOf(inst.Name).Kind == volumebinding.ProjectFiles
 	}
 
-	// No replica uses the volume, so the cluster has no record of which host has its current data. This instance may be
-	// outdated, or invented by a worker. The newest snapshot decides. A snapshot that the same worker stores would prove
-	// nothing, so only those on a manager or on a backup host that the user has chosen count.
+	// No replica uses this instance. It may be outdated, or a worker may have invented it, along with snapshots of it on
+	// that worker. So it needs a snapshot on a manager, or on a backup host that the user has chosen.
 	copies = xslices.Filter(copies, v.isOnChosenHost)
-	return len(copies) > 0 && v.findCurrentHost(copies[0]).ID == inst.node.ID
+	if len(copies) == 0 {
+		return false
+	}
+	// Several hosts may have an instance. The current one is the one that a restore of the newest snapshot would replace.
+	newest := copies[0]
+	return v.findCurrentHost(newest).ID == inst.node.ID
 }
 
 // planRefresh returns the job that snapshots a volume for a backup. job.names starts with that volume, and may go on
@@ -90,16 +94,20 @@ func (v *view) planRefresh(inst instance) snapshotJob {
 		return job
 	}
 
+	// An empty schedule gives the defaults: the longest pause, a backup host, and the volumes that belong together.
 	job, _ := v.planSnapshot(inst, &object.Schedule{})
 	job.keep = keepAll   // the user's own copies stay
 	job.onlyNamed = true // add no volumes beyond job.names, even if the same containers write to them
 	wanted := v.wantedSnapshotsOf(inst)
+	isWanted := len(wanted) > 0
+
 	// Do not mix volumes that the user wants copied with mere project files, which have a size limit.
 	job.names = xslices.Filter(job.names, func(name string) bool {
 		other := instanceOn(inst.node, name)
-		return v.isBackedUpUnscheduled(other) && (len(v.wantedSnapshotsOf(other)) > 0) == (len(wanted) > 0)
+		isOtherWanted := len(v.wantedSnapshotsOf(other)) > 0
+		return v.isBackedUpUnscheduled(other) && isOtherWanted == isWanted
 	})
-	if len(wanted) > 0 {
+	if isWanted {
 		job.reason = api.CopyBackup
 		job.backupHost = v.nodeByName(wanted[0].Host)
 	} else {
