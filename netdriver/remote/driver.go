@@ -161,7 +161,7 @@ func (d *Driver) Remove(ctx context.Context, n netdriver.Network) error {
 	return nil
 }
 
-// notify tells the plugin of a change. It fails only if the plugin is unreachable: a refusal is logged.
+// notify tells the plugin of a change. It fails only if the message was not delivered: a refusal is logged.
 func (d *Driver) notify(ctx context.Context, method string, in any) error {
 	return d.plugin.notify(ctx, networkDriver, method, in)
 }
@@ -412,8 +412,8 @@ func (d *Driver) reconfigure(
 	if err != nil {
 		return at, err
 	}
-	// A plugin's static default route stays static if it has no next hop, or if the network is internal. The plugin has
-	// not been told of that route by ProgramExternalConnectivity, so there is nothing to revoke.
+	// A plugin's static default route stays static if it has no next hop, or if the network is internal. That route is
+	// always there, so it does not show that the caller had made this endpoint the default.
 	if slices.ContainsFunc(e.Routes, isDefaultRoute) {
 		wasDefault = false
 	}

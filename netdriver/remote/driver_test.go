@@ -376,7 +376,6 @@ func TestNodes(t *testing.T) {
 	}
 }
 
-// FuzzAnswers reads answers of every kind, whatever they are, and never takes over what cannot be.
 func TestJoinDecidesWhetherTheGatewayBridgeIsNeeded(t *testing.T) {
 	const (
 		default4 = `{"Destination":"0.0.0.0/0","RouteType":1}`
@@ -411,6 +410,7 @@ func TestJoinDecidesWhetherTheGatewayBridgeIsNeeded(t *testing.T) {
 	}
 }
 
+// FuzzAnswers reads answers of every kind, whatever they are, and never takes over what cannot be.
 func FuzzAnswers(f *testing.F) {
 	f.Add([]byte(`{"Interface":{"Address":"192.0.2.2/24","AddressIPv6":"fd00::2/64","MacAddress":"02:42:c0:00:02:02"}}`))
 	f.Add([]byte(`{"InterfaceName":{"SrcName":"veth0","DstPrefix":"eth"},"Gateway":"192.0.2.1","GatewayIPv6":"fd00::1","StaticRoutes":[{"Destination":"10.0.0.0/8","RouteType":0,"NextHop":"192.0.2.9"},{"Destination":"::/0","RouteType":1}]}`))
