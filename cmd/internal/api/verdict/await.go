@@ -13,7 +13,11 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
-const awaitInterval = 200 * time.Millisecond
+const (
+	awaitInterval = 200 * time.Millisecond
+	// maxVerdictAge is how long Await believes a verdict without a failure, if it cannot fetch a newer one.
+	maxVerdictAge = 10 * time.Second
+)
 
 // Source fetches verdicts: a daemon's judgments of whether services are ready, still converging, or have failed.
 type Source func(context.Context, api.VerdictRequest) (api.VerdictResponse, error)
@@ -27,10 +31,11 @@ func (fetch Source) Await(ctx context.Context, services, earlierTasks []string, 
 	unready := map[string]api.Verdict{}
 	for _, name := range services {
 		request.Services = append(request.Services, api.WatchedService{Service: name})
-		unready[name] = api.Verdict{State: api.VerdictConverging}
+		unready[name] = unknown()
 	}
 
 	lastConverging := time.Now()
+	lastFetched := time.Now()
 	for len(services) > 0 {
 		response, err := fetch(ctx, request)
 		// If the request has changed, these verdicts are outdated. Ask again at once.
@@ -38,6 +43,7 @@ func (fetch Source) Await(ctx context.Context, services, earlierTasks []string, 
 			continue
 		}
 		if err == nil {
+			lastFetched = time.Now()
 			request.History = response.History // the daemon's observations so far, which each request hands back
 			unready = response.Verdicts
 			maps.DeleteFunc(unready, func(_ string, v api.Verdict) bool { return v.State == api.VerdictReady })
@@ -53,10 +59,21 @@ func (fetch Source) Await(ctx context.Context, services, earlierTasks []string, 
 			break
 		}
 	}
+
+	if time.Since(lastFetched) > maxVerdictAge {
+		for _, name := range services {
+			if v := unready[name]; v.State != api.VerdictFailed && v.FailedTask == nil {
+				unready[name] = unknown()
+			}
+		}
+	}
 	return unready
 }
 
-// IsUnknown reports whether a result of Await only stands in for a verdict that could not be fetched.
+// unknown stands in for a verdict that could not be fetched. A daemon's verdict on a converging service has a code.
+func unknown() api.Verdict { return api.Verdict{State: api.VerdictConverging} }
+
+// IsUnknown reports whether a result of Await says nothing, because no recent verdict could be fetched.
 func IsUnknown(v api.Verdict) bool { return v.State == api.VerdictConverging && v.Code == "" }
 
 // excuseAbortedUpdates records paused and rolled back updates in EarlierUpdate, so that they do not count as failures,

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -41,4 +42,31 @@ func TestAwaitJudgesReplicasAfterAnAbortedUpdate(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAwaitDoesNotTrustAVerdictThatItCouldNotRenew(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+
+		hasAnswered := false
+		answerOnce := Source(func(context.Context, api.VerdictRequest) (api.VerdictResponse, error) {
+			if hasAnswered {
+				return api.VerdictResponse{}, errdefs.ErrUnavailable
+			}
+			hasAnswered = true
+			return api.VerdictResponse{Verdicts: map[string]api.Verdict{
+				"web": {State: api.VerdictReady},
+				"db":  {State: api.VerdictFailed, Code: api.VerdictCrashLoop},
+			}}, nil
+		})
+
+		unready := answerOnce.Await(ctx, []string{"web", "db"}, nil, StablePeriod)
+		if v := unready["web"]; !IsUnknown(v) {
+			t.Errorf("web was seen only once, but its verdict is %+v", v)
+		}
+		if v := unready["db"]; v.Code != api.VerdictCrashLoop {
+			t.Errorf("db's failure is lost: %+v", v)
+		}
+	})
 }
