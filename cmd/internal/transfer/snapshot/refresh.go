@@ -53,7 +53,7 @@ func (c *Coordinator) refreshSnapshots(ctx context.Context) (map[lineage]refresh
 
 		switch {
 		case errors.Is(err, errTooLarge) && len(v.trustedSnapshotsOf(inst.lineage())) == 0:
-			// Nobody has asked for copies of this volume, and no backup has had it. So leaving it out is not a failure.
+			// The volume has neither a schedule nor a copy, so nobody expects it in the backup.
 		case err != nil:
 			for _, name := range job.names {
 				results[instanceOn(inst.node, name).lineage()] = refreshResult{failure: apierror.Sentence(err)}

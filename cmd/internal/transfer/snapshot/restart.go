@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/moby/moby/api/types/swarm"
+
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/verdict"
@@ -50,19 +52,29 @@ func (s *session) judgeRestarts(ctx context.Context, v *view, replicas []object.
 		earlierTasks = append(earlierTasks, task.ID)
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, verdictTimeout)
+	awaitCtx, cancel := context.WithTimeout(ctx, verdictTimeout)
 	defer cancel()
 	// Await ignores the failures of earlierTasks. longestMonitor is how long the replicas must keep running to count as
 	// ready.
-	unready := s.cfg.Verdicts.Await(ctx, services, earlierTasks, v.longestMonitor(replicas))
+	unready := s.cfg.Verdicts.Await(awaitCtx, services, earlierTasks, v.longestMonitor(replicas))
 	for i := range all {
-		// A service can also be unready because of its other replicas, which says nothing about this one.
-		switch judged := unready[all[i].Service]; {
+		judged, isUnready := unready[all[i].Service]
+		switch {
 		case judged.FailedTask != nil:
 			all[i].failure = api.TaskFailure(*judged.FailedTask, false) // false: a long-running task must not exit, even with 0
-		case verdict.IsUnknown(judged):
+		case verdict.IsUnknown(judged), isUnready && s.mayHaveFailed(ctx, all[i].Service, isNew):
 			all[i].waiting = cmp.Or(all[i].waiting, "or the cluster could not confirm that it does")
 		}
 	}
 	return all
+}
+
+// mayHaveFailed reports whether a new task of a service has failed, or the tasks cannot be read. A verdict need not show
+// that: it gives only one reason, which may be that another replica has no host.
+func (s *session) mayHaveFailed(ctx context.Context, service string, isNew func(*object.Task) bool) bool {
+	tasks, err := object.Tasks(ctx, s.cfg.Store, store.ReadLocal)
+	hasFailed := func(task *object.Task) bool {
+		return task.Name == service && task.State() == swarm.TaskStateFailed && isNew(task)
+	}
+	return err != nil || slices.ContainsFunc(tasks, hasFailed)
 }

@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"slices"
@@ -9,10 +10,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/verdict"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/volume"
@@ -149,24 +152,43 @@ type printedProgress struct {
 
 func (p *printedProgress) Stream(text string) { p.WriteString(text) }
 
-func TestReplicaWithoutAVerdictIsNotReportedAsRunning(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
-		must(t, w.copy(api.CopyOptions{}))
-		w.setTask("0", swarm.TaskStatePending)
-		w.verdictsFail.Store(true)
+func TestRestoreSaysThatAReplicaRunsOnlyIfThatIsKnown(t *testing.T) {
+	var unavailable verdict.Source = func(context.Context, api.VerdictRequest) (api.VerdictResponse, error) {
+		return api.VerdictResponse{}, errdefs.ErrUnavailable
+	}
+	var lacksAHost verdict.Source = func(context.Context, api.VerdictRequest) (api.VerdictResponse, error) {
+		return api.VerdictResponse{Verdicts: map[string]api.Verdict{"db": {State: api.VerdictFailed, Code: api.VerdictUnschedulable}}}, nil
+	}
 
-		var printed printedProgress
-		result := make(chan error)
-		request := api.VolumeRestoreRequest{CopyRef: api.CopyRef{Volume: "data"}}
-		go func() { result <- w.VolumeRestore(t.Context(), request, &printed) }()
-		w.pass(time.Second)
-		w.setTask("0", swarm.TaskStateFailed)
+	for name, c := range map[string]struct {
+		verdicts verdict.Source
+		task     swarm.TaskState
+		want     string
+	}{
+		"it starts, but there is no verdict":  {unavailable, swarm.TaskStateRunning, "Warning: db.1"},
+		"it fails, and another lacks a host":  {lacksAHost, swarm.TaskStateFailed, "Warning: db.1"},
+		"it starts, and another lacks a host": {lacksAHost, swarm.TaskStateRunning, "db.1 runs"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				must(t, w.copy(api.CopyOptions{}))
+				w.setTask("0", swarm.TaskStatePending)
+				w.otherVerdicts.Store(&c.verdicts)
 
-		must(t, <-result)
-		if text := printed.String(); strings.Contains(text, "db.1 runs") || !strings.Contains(text, "Warning: db.1") {
-			t.Errorf("the restore printed:\n%s", text)
-		}
-	})
+				var printed printedProgress
+				result := make(chan error)
+				request := api.VolumeRestoreRequest{CopyRef: api.CopyRef{Volume: "data"}}
+				go func() { result <- w.VolumeRestore(t.Context(), request, &printed) }()
+				w.pass(time.Second)
+				w.setTask("0", c.task)
+
+				must(t, <-result)
+				if !strings.Contains(printed.String(), c.want) {
+					t.Errorf("want %q in:\n%s", c.want, printed.String())
+				}
+			})
+		})
+	}
 }
 
 func TestNeitherCopyNorMoveChoosesADirectory(t *testing.T) {

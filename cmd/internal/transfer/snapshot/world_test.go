@@ -68,7 +68,7 @@ type world struct {
 	nodeEdits     sync.Map     // by host: a func(*swarm.Node) that changes its description
 	captureHangs  atomic.Bool  // the writers stay frozen until the snapshot is cancelled
 	frozen        atomic.Bool
-	verdictsFail  atomic.Bool
+	otherVerdicts atomic.Pointer[verdict.Source] // if set, answers in place of the stored tasks
 	endLeadership context.CancelFunc
 	// prepareOnA, if set, answers transfer.CallPrepare for the host a.
 	prepareOnA func(context.Context, transfer.Requirements) (transfer.PrepareResult, error)
@@ -482,8 +482,8 @@ func (h hangUp) Close() error {
 
 // verdicts judges db, which is the only service, by its stored tasks.
 func (w *world) verdicts(ctx context.Context, request api.VerdictRequest) (api.VerdictResponse, error) {
-	if w.verdictsFail.Load() {
-		return api.VerdictResponse{}, errdefs.ErrUnavailable
+	if other := w.otherVerdicts.Load(); other != nil {
+		return (*other)(ctx, request)
 	}
 
 	db := api.Rollout{Service: swarm.Service{ID: "db"}, ReplicaCount: api.ReplicaCount{Wanted: 1}}
