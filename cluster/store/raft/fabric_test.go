@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -80,8 +81,12 @@ func (f *fabric) grow(hosts, voters int) {
 		}
 	}
 
+	// A promotion is committed once a majority has it. A voter that still lacks it refuses the new voter's request for a
+	// vote, so the cluster does not survive the loss of its leader yet.
 	for _, id := range f.ids() {
-		waitLeader(t, f.host(id))
+		host := f.host(id)
+		waitLeader(t, host)
+		eventually(t, id+" knows all members", func() bool { return slices.Equal(host.Configuration(), leader.Configuration()) })
 	}
 }
 
