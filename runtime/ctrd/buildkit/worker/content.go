@@ -12,11 +12,12 @@ import (
 
 // leasingStore adds each committed blob to its writer's lease, which protects the blob from garbage collection.
 //
-// containerd's content service does that only for a new blob. For one that exists, it just answers "already exists". Many
-// builds write the same blob, such as an empty layer, and pruning the older build's cache would delete it under the newer.
+// containerd's content service omits that if a commit names the digest of a blob that exists: it just answers "already
+// exists". Many builds write the same blob, such as an empty layer, and pruning the older build's cache would delete it
+// under the newer.
 type leasingStore struct {
 	content.Store
-	leases leases.Manager
+	leases leases.Manager // must use the context's namespace, as Store does
 }
 
 // Writer implements content.Store.

@@ -74,7 +74,7 @@ func (w *hostWorker) options(ctx context.Context, c *containerd.Client) (opt bas
 		Platforms:       []ocispec.Platform{platforms.Normalize(platforms.DefaultSpec())},
 		BuildkitVersion: client.BuildkitVersion{Package: version.Package, Version: version.Version},
 		Snapshotter:     ctrdsnapshot.NewSnapshotter(cfg.Snapshotter, c.SnapshotService(cfg.Snapshotter), Namespace, nil),
-		ContentStore:    ctrdsnapshot.NewContentStore(leasingStore{Store: c.ContentStore(), leases: leases}, Namespace),
+		ContentStore:    ctrdsnapshot.NewContentStore(leasingStore{Store: c.ContentStore(), leases: c.LeasesService()}, Namespace),
 		Applier:         c.DiffService(),
 		Differ:          c.DiffService(),
 		RegistryHosts:   w.registryHosts,
