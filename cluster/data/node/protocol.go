@@ -13,7 +13,7 @@ import (
 // The values of Node.Protocol that move from release to release. They are typed so that neither can be used as a Feature: raising
 // it would then switch a released feature off during an upgrade.
 const (
-	Protocol       int = 6 // of this release
+	Protocol       int = 7 // of this release
 	OldestProtocol int = 3 // of the oldest release that works beside this one
 )
 
@@ -73,6 +73,11 @@ const (
 	FeatureStats         Feature = 6 // hosts record their load
 	FeatureFastPath      Feature = 6 // overlay packets may skip the hosts' IP stacks
 	FeatureStackAlerts   Feature = 6 // alerts and silences for one stack
+)
+
+// The features of protocol 7.
+const (
+	FeatureLastingContainers Feature = 7 // a compose replica keeps its container; see object.Task.Lasting
 )
 
 // Supports reports whether the node's release has a feature.

@@ -51,6 +51,13 @@ type ReplicaCount struct {
 	Refusal string `json:",omitempty"`
 	// StopsFirst says why a host has not obeyed the order start-first in the last update, as in "runs PostgreSQL".
 	StopsFirst string `json:",omitempty"`
+	// Unhealthy says why a replica that runs on fails its health check, or is "".
+	Unhealthy string `json:",omitempty"`
+	// StartingOnData is set while a replica with data is on its first start, has not been ready yet, and no predecessor serves in its
+	// place. It may be importing or migrating that data, so minictl must not stop it unless a user says so.
+	StartingOnData bool `json:",omitempty"`
+	// KeepsContainers is set if ServiceOptions.StartStopped starts the replicas that have ended in the containers that they have.
+	KeepsContainers bool `json:",omitempty"`
 	// UnpauseCommand is set if a replica is missing because a user has paused it.
 	UnpauseCommand string `json:",omitempty"`
 	// Restarts maps the ID of each task that replaces an exited task to the reason for the restart.
@@ -75,6 +82,8 @@ type ServiceOptions struct {
 	RegistryAuthFrom string // where an update without RegistryAuth takes it from: spec or previous-spec
 	Rollback         string // "previous" restores the spec from before the last update
 	Silence          []Code // the warnings to leave out
+	// StartStopped lets an update also start the replicas that have ended, whatever their restart policy.
+	StartStopped bool
 }
 
 // Docker's limits for services, secrets and configs.

@@ -89,6 +89,8 @@ const (
 	VerdictPaused          VerdictCode = "paused"           // its update is paused
 	VerdictStopped         VerdictCode = "stopped"          // a replica has ended, and its restart policy does not restart it
 	VerdictCrashLoop       VerdictCode = "crash-loop"       // one replica has failed too often
+	VerdictUnhealthy       VerdictCode = "unhealthy"        // a replica runs, but fails its health check
+	VerdictStillStarting   VerdictCode = "still-starting"   // a replica with data has long not become ready, and is left running
 	VerdictUnschedulable   VerdictCode = "unschedulable"    // a replica finds no host, or its predecessor's host is down
 	VerdictRouteBroken     VerdictCode = "route-broken"     // a route that answered before the change gives 5xx or nothing
 	VerdictMissingReplicas VerdictCode = "missing-replicas" // replicas are missing, and no task is under way for them

@@ -175,6 +175,13 @@ type Task struct {
 	// StableOn is the node on which this spec of a compose service's replica last had a run that was not short.
 	StableOn string `json:"stableOn,omitempty"`
 
+	// Lasting is set if the task keeps its container until an update or a move, as a compose service's replica does. Its host
+	// restarts the container after a crash, and the leader revives the task after any other end. The leader sets it once all
+	// managers and the task's host know of it.
+	Lasting bool `json:"lasting,omitempty"`
+	// Revivals counts how often the leader has let the task start again after it had ended.
+	Revivals int `json:"revivals,omitempty"`
+
 	// Iteration is the run of a job that it belongs to.
 	Iteration *swarm.Version `json:"iteration,omitempty"`
 
@@ -219,6 +226,24 @@ type Status struct {
 	Closed []uint16 `json:"closed,omitempty"`
 	// OOM tells of the container's processes that the kernel has killed for lack of memory.
 	OOM OOMKills `json:"oom,omitzero"`
+
+	// Only a Lasting task has the next fields.
+
+	// Revivals is the Task.Revivals that the status is about.
+	Revivals int `json:"revivals,omitempty"`
+	// Restarts counts how often the host has taken the task back to the state starting since its last revival.
+	Restarts int `json:"restarts,omitempty"`
+	// ExitCount counts the ends that nobody has asked for, in the task's whole life. Exits has the last few since its last
+	// revival, oldest first.
+	ExitCount int    `json:"exitCount,omitempty"`
+	Exits     []Exit `json:"exits,omitempty"`
+	// UnhealthySince is set while the container runs on although its health check fails. It is by the host's clock.
+	UnhealthySince time.Time `json:"unhealthySince,omitzero"`
+	// StoppedByUser is set if the task has ended because a user has stopped or killed its container. It gets no successor.
+	StoppedByUser bool `json:"stoppedByUser,omitempty"`
+	// StartRequested is set if a user wants to start the container of a task that has ended. It holds the Service.Version
+	// at that time.
+	StartRequested uint64 `json:"startRequested,omitempty"`
 
 	Ports    []swarm.PortConfig `json:"ports,omitempty"`    // of host mode
 	Networks []Attached         `json:"networks,omitempty"` // where the container is reached

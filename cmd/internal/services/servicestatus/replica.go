@@ -47,6 +47,10 @@ type Replica struct {
 	HostOutOfMemory string
 	// UnpauseCommand is set if the replica is missing because a user has paused it.
 	UnpauseCommand string
+	// StartCommand is set if the replica is missing because a user has stopped its container.
+	StartCommand string
+	// Unhealthy is set if the replica is missing because it fails its health check. Its container runs on.
+	Unhealthy bool
 
 	nodeID string         // only in a global service
 	tasks  []*object.Task // newest first
