@@ -41,10 +41,11 @@ func upgradeStack(t *testing.T) {
 		w.install(t, h, w.next, h1, h2)
 	}
 
+	const getsRules = `^Plan for \w+:\n(  keep .*\n|  update +service .*\n +gets the new rules, and keeps its containers\n)+(?s:.*)Note: two new rules`
 	storedAlready := hasStacks(h1)
 	upgrade(h1)
 	if storedAlready {
-		wantMatch(t, "beside an older host", p.run(h1, 0, "minictl deploy"), `no changes`)
+		wantMatch(t, "beside an older host", p.run(h1, 0, "minictl deploy --dry-run"), getsRules)
 	} else {
 		wantMatch(t, "beside an older host", p.run(h1, 1, "minictl deploy"), `upgrade.*host2|host2.*upgrade`)
 	}
@@ -53,12 +54,13 @@ func upgradeStack(t *testing.T) {
 
 	const history = "minictl stack history shop --format '{{.Release}} {{.State}}'"
 	wantMatch(t, "the history in configs", p.run(h2, 0, history), `^2 deployed\n1 deployed\n$`)
+	wantMatch(t, "the newer client's first deploy", p.run(h1, 0, "minictl deploy"), getsRules)
 	for _, h := range []*lab.Host{h1, h2} {
 		wantMatch(t, "the newer client", p.run(h, 0, "minictl deploy"), `no changes`)
 	}
 	wantMatch(t, "a build", p.run(h1, 0, "minictl deploy --build"), `no changes`)
 	wantMatch(t, "another checkout", p.run(h1, 0, "cp -r . ../ci && cd ../ci && chmod -R g-w . && chown -R 1001 . && minictl deploy -p shop"), `no changes`)
-	wantMatch(t, "a folder in a volume", remote.run(h1, 0, "minictl deploy"), `no changes`)
+	wantMatch(t, "a folder in a volume", remote.run(h1, 0, "minictl deploy"), getsRules)
 	wantMatch(t, "the stored history", p.run(h2, 0, history), `(?m)^2 deployed\n1 deployed\n\z`)
 	if now := tasks(); !slices.Equal(now, before) {
 		t.Errorf("the tasks were %v, and are %v", before, now)

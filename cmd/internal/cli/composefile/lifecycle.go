@@ -109,9 +109,12 @@ func (s *service) setUpdates() {
 			update.FailureAction = swarm.UpdateFailureActionContinue
 		}
 	}
-	if value(s.deploy().UpdateConfig).Order != "" {
+	isOrderGiven := value(s.deploy().UpdateConfig).Order != ""
+	if isOrderGiven {
 		s.t.app.OrderGiven = append(s.t.app.OrderGiven, s.spec.Name)
 	}
+	rollbacksMayOverlap := value(s.deploy().RollbackConfig).Order == string(swarm.UpdateOrderStartFirst)
+	s.spec.Labels[api.LabelDefaultOrder] = strconv.FormatBool(!isOrderGiven && !rollbacksMayOverlap)
 	s.spec.UpdateConfig = s.override("deploy.update_config", update, s.deploy().UpdateConfig)
 
 	// A rollback that pauses would leave the bad version running.

@@ -7,7 +7,6 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 )
 
@@ -49,23 +48,6 @@ func (a *Application) Note(service, text string) {
 	a.Notes, a.subjects[text] = appendNew(a.Notes, text), appendNew(a.subjects[text], service)
 }
 
-const stopsUnhealthy = "an unhealthy replica of %s is stopped, where compose leaves it running: a slow start needs a start_period"
-
-// NoteImageChecks says what a health check does here, of the services that have theirs from their image alone.
-func (a *Application) NoteImageChecks(checked []string) {
-	services := xslices.Filter(a.Services, func(s Service) bool {
-		return slices.Contains(checked, s.Spec.Name) && !api.IsJob(s.Spec) && s.Spec.TaskTemplate.ContainerSpec.Healthcheck == nil
-	})
-
-	var names []string
-	for _, s := range services {
-		names = append(names, s.Spec.TaskTemplate.ContainerSpec.Labels[api.LabelComposeService])
-	}
-	for _, s := range services {
-		a.Note(s.Spec.Name, "by its image's HEALTHCHECK, "+fmt.Sprintf(stopsUnhealthy, strings.Join(names, ", ")))
-	}
-}
-
 // noteTraps says where the files will not do what they do under compose on one machine, once for all services concerned.
 func (t *translation) noteTraps(all []*service) {
 	for _, trap := range []struct {
@@ -73,7 +55,6 @@ func (t *translation) noteTraps(all []*service) {
 		text string
 	}{
 		{(*service).staysDown, "%s will not come back after an exit, a reboot or the loss of a host: to keep a service running, set restart: unless-stopped"},
-		{(*service).lacksStartPeriod, stopsUnhealthy},
 		{(*service).splitsVolume, "the replicas of %s share a volume only within a host: each host has its own, with other data"},
 		{(*service).nameless, "the names of %s do not resolve on a macvlan or ipvlan network: use addresses, or add a network without a driver"},
 		{(*service).ownsSecretFile, "uid, gid and mode apply to the secrets and configs of %s, where compose ignores them for a file"},
@@ -111,8 +92,6 @@ func (s *service) checked() bool {
 	h := healthcheck(s.HealthCheck)
 	return h != nil && !slices.Equal(h.Test, []string{"NONE"})
 }
-
-func (s *service) lacksStartPeriod() bool { return s.checked() && s.HealthCheck.StartPeriod == nil }
 
 func (s *service) splitsVolume() bool {
 	return !s.t.hasOneHost() && s.placed() && (s.global() || s.GetScale() > 1) && slices.ContainsFunc(s.ties, func(t tie) bool { return t.kind == volume })

@@ -10,8 +10,6 @@ func TestTrapsAreSaidOnce(t *testing.T) {
 	const top = "\nvolumes: {db: {}}\nsecrets: {s: {file: compose.yaml}}\nnetworks: {lan: {driver: macvlan}}"
 	for keys, want := range map[string]string{
 		"restart: 'no'": "a, b will not come back",
-		"restart: always, healthcheck: {test: ok}":                        "an unhealthy replica of a, b is stopped",
-		"restart: always, healthcheck: {test: [NONE]}":                    "",
 		"restart: always, volumes: ['db:/v'], deploy: {mode: global}":     "the replicas of a, b share a volume only within a host",
 		"restart: always, networks: [lan]":                                "the names of a, b do not resolve",
 		"restart: always, secrets: [{source: s, uid: '7'}]":               "apply to the secrets and configs of a, b",
@@ -25,17 +23,6 @@ func TestTrapsAreSaidOnce(t *testing.T) {
 		if all := strings.Join(app.NotesOn([]string{"shop_c"}), "\n"); want != "" && strings.Contains(all, want) {
 			t.Errorf("%s: a change of another service says %q", keys, all)
 		}
-	}
-}
-
-func TestChecksOfImages(t *testing.T) {
-	f := files{"compose.yaml": "services: {a: {image: a}, b: {image: b}, c: {image: a, healthcheck: {disable: true}}, d: {image: a}}"}
-	app := mustTranslate(t, f.write(t), afar)
-	app.NoteImageChecks([]string{"shop_a", "shop_c", "shop_d"})
-
-	wantText(t, "notes", app.NotesOn([]string{"shop_d"}), "HEALTHCHECK, an unhealthy replica of a, d is stopped")
-	if notes := app.NotesOn(nil); len(notes) > 0 {
-		t.Errorf("without a change: %q", notes)
 	}
 }
 

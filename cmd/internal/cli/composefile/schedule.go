@@ -3,8 +3,6 @@ package composefile
 import (
 	"fmt"
 
-	"github.com/compose-spec/compose-go/v2/types"
-
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/pkg/cron"
 	"github.com/minictl/minictl/cmd/internal/pkg/typo"
@@ -60,16 +58,7 @@ func (s *service) setTimeout() {
 		}
 	case isSet:
 		s.note("%s of %s is ignored: only a job has a timeout", api.KeyTimeout, s.Name)
-	case s.job() && (hasKeyLikeTimeout(s.Extensions) || hasKeyLikeTimeout(s.deploy().Extensions)):
+	case s.job() && (hasKeyLike(s.Extensions, api.KeyTimeout) || hasKeyLike(s.deploy().Extensions, api.KeyTimeout)):
 		s.note("%s has no timeout: write %s directly below the service, beside its image", s.Name, api.KeyTimeout)
 	}
-}
-
-func hasKeyLikeTimeout(extensions types.Extensions) bool {
-	for key := range extensions {
-		if typo.Nearest(key, []string{api.KeyTimeout}) != "" {
-			return true
-		}
-	}
-	return false
 }

@@ -56,6 +56,7 @@ func (s *service) translate() {
 	s.setMode()
 	s.setTimeout()
 	s.setRestart()
+	s.setRestartUnhealthy()
 	s.setProcess()
 	s.setLimits()
 	s.setPrivileges()

@@ -117,7 +117,7 @@ func TestNotesAreShownOnce(t *testing.T) {
 		{"a", "image: one", "image: two", ""},
 		{"a", "A=1", "A=2", ""},
 		{"a", "expose: [80]", "ports: ['80']", ""},
-		{"a", "expose: [80]", "healthcheck: {test: ok}", "an unhealthy replica of a"},
+		{"a", "expose: [80]", "x-restart-unhealthy: 1m", "x-restart-unhealthy of a has no effect"},
 		{"b", "", "", "b is built without its cache"},
 	} {
 		d := cluster(t, map[string]string{"compose.yaml": strings.Replace(file, c.old, c.now, 1)},

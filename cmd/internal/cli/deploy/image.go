@@ -37,10 +37,9 @@ type imageResolver struct {
 	joinCache       map[joinKey]api.JoinedImage
 
 	// The results of pinAll.
-	skipped         []string                 // the work that a dry run has skipped, such as "pull nginx"
-	imageVolumes    map[string][]string      // the VOLUME paths of each service whose image is available
-	volumeNamer     *composefile.VolumeNamer // has assigned stable names to the anonymous volumes
-	withHealthcheck []string                 // the services whose image has a health check without a start period
+	skipped      []string                 // the work that a dry run has skipped, such as "pull nginx"
+	imageVolumes map[string][]string      // the VOLUME paths of each service whose image is available
+	volumeNamer  *composefile.VolumeNamer // has assigned stable names to the anonymous volumes
 }
 
 func newImageResolver(d *deployer, stack *stackState) *imageResolver {
@@ -167,27 +166,16 @@ func (r *imageResolver) tagTime(spec swarm.ServiceSpec, img *mobyimage.InspectRe
 	return img.Metadata.LastTagTime
 }
 
-// recordImageConfig records the VOLUME paths and the health check of a service's image.
+// recordImageConfig records the VOLUME paths of a service's image.
 func (r *imageResolver) recordImageConfig(spec swarm.ServiceSpec, img *mobyimage.InspectResponse) {
 	var paths []string
 	if img.Config != nil {
 		paths = slices.Sorted(maps.Keys(img.Config.Volumes))
 	}
 	r.imageVolumes[spec.Name] = paths
-
-	if hasHealthcheck(img) && img.Config.Healthcheck.StartPeriod == 0 {
-		r.withHealthcheck = append(r.withHealthcheck, spec.Name)
-	}
 }
 
-func hasHealthcheck(img *mobyimage.InspectResponse) bool {
-	if img == nil || img.Config == nil || img.Config.Healthcheck == nil {
-		return false
-	}
-	return len(img.Config.Healthcheck.Test) > 1 // a disabled check is the single word NONE
-}
-
-// addNotes adds notes for the user about the images' volumes, platforms and health checks. Call it after pinAll.
+// addNotes adds notes for the user about the images' volumes and platforms. Call it after pinAll.
 func (r *imageResolver) addNotes(app *composefile.Application) {
 	for _, service := range app.Services {
 		for _, note := range r.volumeNamer.Notes[service.Spec.Name] {
@@ -197,7 +185,6 @@ func (r *imageResolver) addNotes(app *composefile.Application) {
 			app.Notes = append(app.Notes, note)
 		}
 	}
-	app.NoteImageChecks(r.withHealthcheck)
 }
 
 // reserve protects an image from being pruned until the release refers to it.

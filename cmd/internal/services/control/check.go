@@ -45,6 +45,11 @@ func check(s *swarm.ServiceSpec) error {
 	if _, err := object.StopDelay(s.Labels); err != nil {
 		return rpcError(invalidArgument, "%v", err)
 	}
+	if text, isSet := s.Labels[api.LabelRestartUnhealthy]; isSet {
+		if _, _, err := api.ParseRestartUnhealthy(text); err != nil {
+			return rpcError(invalidArgument, "label %s: %v", api.LabelRestartUnhealthy, err)
+		}
+	}
 	return nil
 }
 

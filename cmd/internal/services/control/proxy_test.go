@@ -65,3 +65,13 @@ func TestInvalidStopDelay(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestInvalidRestartUnhealthy(t *testing.T) {
+	s := web()
+	s.Mode.Global = &swarm.GlobalService{}
+	s.Labels = map[string]string{api.LabelRestartUnhealthy: "30"}
+
+	if err := check(&s); err == nil || !strings.Contains(err.Error(), "such as 10m") {
+		t.Errorf("got %v", err)
+	}
+}

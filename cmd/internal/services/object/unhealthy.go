@@ -1,30 +1,19 @@
 package object
 
 import (
-	"fmt"
 	"time"
+
+	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// LabelRestartUnhealthy on a compose service says how long a replica that has been healthy may be unhealthy before it is
-// restarted: a duration, or RestartNever. It counts only with a restart policy of "any". Without the label, as after the deploy of
-// an earlier release, an unhealthy replica is stopped at once, as in Swarm.
-const LabelRestartUnhealthy = "io.minictl.restart-unhealthy"
-
+// These repeat package api's names.
 const (
-	// RestartNever is the value of LabelRestartUnhealthy that turns such restarts off.
-	RestartNever = "never"
-	// DefaultRestartUnhealthy is what a deploy sets unless the file says otherwise. It outlasts a database's restart or failover.
-	DefaultRestartUnhealthy = 5 * time.Minute
+	LabelRestartUnhealthy   = api.LabelRestartUnhealthy
+	RestartNever            = api.RestartNever
+	DefaultRestartUnhealthy = api.DefaultRestartUnhealthy
 )
 
 // ParseRestartUnhealthy reads a value of LabelRestartUnhealthy.
 func ParseRestartUnhealthy(text string) (after time.Duration, restarts bool, err error) {
-	if text == RestartNever {
-		return 0, false, nil
-	}
-	after, err = time.ParseDuration(text)
-	if err != nil || after < 0 {
-		return 0, false, fmt.Errorf("invalid time %q: use a duration such as 10m, 0 for at once, or %s", text, RestartNever)
-	}
-	return after, true, nil
+	return api.ParseRestartUnhealthy(text)
 }

@@ -116,7 +116,7 @@ func (st step) startsOtherProgram() bool {
 
 // isMeantToChangeData reports whether a step gives a volume another writer, or runs a migration.
 func (d *deployment) isMeantToChangeData(st step, volumeName string) bool {
-	if st.Action == keep || st.Action == remove || st.Spec.Labels[api.LabelStopped] != "" {
+	if st.isUnchanged() || st.Action == remove || st.Spec.Labels[api.LabelStopped] != "" {
 		return false
 	}
 

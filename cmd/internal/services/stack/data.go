@@ -61,7 +61,7 @@ func checkData(stackName string, inventory dataInventory, newSite api.StackSite,
 	newBindings := c.bindingTable(c.plannedServices)
 
 	for _, st := range p {
-		if st.Action == keep || st.Action == remove {
+		if st.isUnchanged() || st.Action == remove {
 			continue
 		}
 

@@ -256,7 +256,7 @@ func (s *Stacks) checkDeployment(ctx context.Context, d *deployment) (api.StackP
 		Empty:         data.emptyVolumes,
 		CopyFirst:     d.copyFirst.volumes(),
 		Schedules:     d.scheduleChanges,
-		Notes:         slices.Concat(d.target.notes, data.notes),
+		Notes:         slices.Concat(d.steps.notesOnRules(d.state), d.target.notes, data.notes),
 		Refusals:      append(sortedUnique(refusals), data.refusals...),
 	}, nil
 }

@@ -44,6 +44,12 @@ func diff(oldSpec, newSpec swarm.ServiceSpec) []string {
 			// A service from an earlier version gets this label with its next change. An update would run a job again.
 		case name == "service label "+api.LabelGivenAttributes:
 			lines = append(lines, "~ uid, gid or mode of secrets and configs")
+		case name == "service label "+api.LabelRestartUnhealthy:
+			lines = append(lines, diffRestartUnhealthy(oldValue, newValue)...)
+		case name == "service label "+api.LabelDefaultOrder && inOld != inNew:
+			// See plan_rules.go.
+		case name == "service label "+api.LabelDefaultOrder:
+			lines = append(lines, "~ order of updates")
 		case name == "service label "+api.LabelSchedule:
 			lines = append(lines, diffSchedule(oldSpec, newSpec)...)
 		case inOld != inNew && (strings.HasPrefix(name, filesInVolume) || strings.HasPrefix(name, ownerOrModeOf)):

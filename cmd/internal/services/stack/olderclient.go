@@ -12,9 +12,15 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// adaptOlderRequest keeps a client that knows neither random names of secrets nor edits of volumes from undoing them.
+// adaptOlderRequest keeps a client that does not know the rule labels, random names of secrets or edits of volumes from undoing them.
 func (s *Stacks) adaptOlderRequest(ctx context.Context, state *clusterState, req api.StackDeploy) error {
-	if req.SendsEdits || isRollbackRequest(req) {
+	if isRollbackRequest(req) {
+		return nil
+	}
+	for i, service := range req.Spec.Services {
+		req.Spec.Services[i].Spec = state.withPresentRules(service.Spec) // so that the same files make no new release
+	}
+	if req.SendsEdits {
 		return nil
 	}
 	keepProjectFiles(state, req.Spec)

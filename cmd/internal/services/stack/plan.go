@@ -50,11 +50,16 @@ type step struct {
 	TakesTurnsWith []string `json:",omitempty"`
 	// IsMissingMember is set if the service is a member of a database that was serving without it when the plan was made.
 	IsMissingMember bool `json:",omitempty"`
+	// OnlyAddsRules is set for an update that changes nothing but the labels of plan_rules.go.
+	OnlyAddsRules bool `json:",omitempty"`
 }
 
 // isResponsible reports whether the plan is responsible for the step's service. If so, a failure of the service is a
 // failure of the plan, and a rollback restores the service.
-func (st step) isResponsible() bool { return st.Action != keep || st.Inherited }
+func (st step) isResponsible() bool { return !st.isUnchanged() || st.Inherited }
+
+// isUnchanged reports whether the step leaves its service's replicas and settings as they are.
+func (st step) isUnchanged() bool { return st.Action == keep || st.OnlyAddsRules }
 
 // newPlan returns the steps from the stack's current services to a release. A service that is not in the release is
 // removed only if toRemove names it. The services in toRecreate get new replicas even if they are unchanged.
@@ -63,10 +68,12 @@ func newPlan(state *clusterState, release *api.ReleaseSpec, toRemove []string, t
 	var p plan
 	var acquiredByServices []exclusiveResource
 	for _, desired := range release.Services {
+		desired.Spec = state.withPresentRules(desired.Spec)
 		p = append(p, p.stepFor(state, desired, slices.Contains(toRecreate, desired.Spec.Name)))
 		acquiredByServices = append(acquiredByServices, state.acquiredResources(desired.Spec)...)
 	}
 	p.rerunOneShots(state)
+	p.addRules(state)
 
 	// Then plan the removals, and how the current services give up those resources and their routes.
 	for _, current := range state.ownServices() {
@@ -235,6 +242,7 @@ func (p plan) toAPI() []api.PlanStep {
 			Image:            st.Image(),
 			Why:              st.Reasons,
 			ReplacesReplicas: st.ReplacesContainers || st.Action == restart,
+			OnlyAddsRules:    st.OnlyAddsRules,
 		})
 	}
 	return steps

@@ -48,7 +48,7 @@ func (s *clusterState) portsAcquiredByProxy(release *api.ReleaseSpec, exceptServ
 // planRouteHandover marks the step's service as a donor if its current routes are in the way of another service of the
 // release. It also tells the user which routes move.
 func (st *step) planRouteHandover(current swarm.ServiceSpec, release *api.ReleaseSpec) {
-	if st.Action == keep || !hasRoutes(current) {
+	if st.isUnchanged() || !hasRoutes(current) {
 		return
 	}
 

@@ -210,6 +210,9 @@ func (r *rollout) readySteps() (ready []*stepProgress) {
 
 // blockingDependency returns an entry of depends_on that a step has to wait for, or nil.
 func (r *rollout) blockingDependency(p *stepProgress) *api.Dependency {
+	if p.OnlyAddsRules && !p.begun {
+		return nil // the step starts no replica
+	}
 	for _, dependency := range p.DependsOn {
 		other := r.progressOf(dependency.Service)
 		if other == nil || other.isExcused() || (other.failed != nil && !dependency.Required) {
@@ -218,7 +221,7 @@ func (r *rollout) blockingDependency(p *stepProgress) *api.Dependency {
 		if !other.begun || other.failed != nil || !verdict.MeetsCondition(other.verdict.Replicas, dependency.Condition) {
 			return &dependency
 		}
-		if other.Action == keep && other.blockedBy != nil {
+		if other.isUnchanged() && other.blockedBy != nil {
 			// As in compose, the order holds through an unchanged service: its dependents wait for its dependencies.
 			return other.blockedBy
 		}

@@ -74,7 +74,7 @@ func (r *rolloutRunner) updateProgress(ctx context.Context, state *clusterState,
 		if progress.isExcused() {
 			r.warnings = append(r.warnings, progress.Spec.Name+" was down before this deploy, and its database goes on without it: see minictl cluster status")
 		}
-		if why := progress.verdict.Replicas.StopsFirst; why != "" && progress.Action != keep {
+		if why := progress.verdict.Replicas.StopsFirst; why != "" && !progress.isUnchanged() {
 			r.warnings = append(r.warnings, fmt.Sprintf("%s stops first despite order: start-first, because it %s. "+
 				"Two databases on the same files would damage them", progress.Spec.Name, why))
 		}

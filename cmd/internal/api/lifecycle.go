@@ -1,0 +1,39 @@
+package api
+
+import (
+	"fmt"
+	"time"
+)
+
+// The labels in this file are a compose service's, not its containers', so that changing them replaces no replica.
+
+// LabelRestartUnhealthy on a compose service says how long a replica that has been healthy may be unhealthy before it is
+// restarted: a duration, or RestartNever. It counts only with a restart policy of "any". Without the label, as after the deploy of
+// an earlier release, an unhealthy replica is stopped at once, as in Swarm.
+const LabelRestartUnhealthy = "io.minictl.restart-unhealthy"
+
+// KeyRestartUnhealthy on a service in a compose file stands for LabelRestartUnhealthy.
+const KeyRestartUnhealthy = "x-restart-unhealthy"
+
+const (
+	// RestartNever is the value of LabelRestartUnhealthy that turns such restarts off.
+	RestartNever = "never"
+	// DefaultRestartUnhealthy is what a deploy sets unless the file says otherwise. It outlasts a database's restart or failover.
+	DefaultRestartUnhealthy = 5 * time.Minute
+)
+
+// ParseRestartUnhealthy reads a value of LabelRestartUnhealthy.
+func ParseRestartUnhealthy(text string) (after time.Duration, restarts bool, err error) {
+	if text == RestartNever {
+		return 0, false, nil
+	}
+	after, err = time.ParseDuration(text)
+	if err != nil || after < 0 {
+		return 0, false, fmt.Errorf("invalid time %q: use a duration such as 10m, 0 for at once, or %s", text, RestartNever)
+	}
+	return after, true, nil
+}
+
+// LabelDefaultOrder on a compose service is "true" if its file leaves the order of updates to minictl, and otherwise "false".
+// With "true", a single replica that listens on no port stops before its successor starts, although the spec says start-first.
+const LabelDefaultOrder = "io.minictl.default-order"

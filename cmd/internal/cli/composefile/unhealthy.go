@@ -1,0 +1,58 @@
+package composefile
+
+import (
+	"fmt"
+
+	"github.com/compose-spec/compose-go/v2/types"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/pkg/typo"
+)
+
+// setRestartUnhealthy translates x-restart-unhealthy. The restart policy must be set.
+func (s *service) setRestartUnhealthy() {
+	key := "deploy.labels"
+	text, isGiven := s.spec.Labels[api.LabelRestartUnhealthy]
+	if value, hasKey := s.Extensions[api.KeyRestartUnhealthy]; hasKey {
+		key = api.KeyRestartUnhealthy
+		text = fmt.Sprint(value)
+		isGiven = true
+	}
+	if !isGiven {
+		text = api.DefaultRestartUnhealthy.String()
+	}
+
+	after, restarts, err := api.ParseRestartUnhealthy(text)
+	if err != nil {
+		s.refuse(key, "%v", err)
+		return
+	}
+	if restarts {
+		text = after.String() // so that another spelling of the same time is no change
+	}
+	if !s.job() {
+		s.spec.Labels[api.LabelRestartUnhealthy] = text
+	}
+
+	alwaysRestarts := s.spec.TaskTemplate.RestartPolicy.Condition == swarm.RestartPolicyConditionAny
+	isMisplaced := hasKeyLike(s.Extensions, api.KeyRestartUnhealthy) || hasKeyLike(s.deploy().Extensions, api.KeyRestartUnhealthy)
+	switch {
+	case isGiven && s.job():
+		s.note("%s of %s is ignored, because that is a job", api.KeyRestartUnhealthy, s.Name)
+	case isGiven && restarts && !alwaysRestarts:
+		s.note("%s of %s has no effect without restart: always or unless-stopped", api.KeyRestartUnhealthy, s.Name)
+	case !isGiven && isMisplaced:
+		s.note("%s has no %s: write that key directly below the service, beside its image", s.Name, api.KeyRestartUnhealthy)
+	}
+}
+
+// hasKeyLike reports whether extensions has a key, perhaps misspelled.
+func hasKeyLike(extensions types.Extensions, wanted string) bool {
+	for key := range extensions {
+		if typo.Nearest(key, []string{wanted}) != "" {
+			return true
+		}
+	}
+	return false
+}
