@@ -45,7 +45,7 @@ func postgresFile(service, image string) string {
 func (p *postgresProject) insertRows(service string) {
 	p.t.Helper()
 	p.l.Eventually(patient, func() error {
-		if out, errOut, code := p.h.Minictl("service", "exec", service, "pg_isready"); code != 0 {
+		if out, errOut, code := p.h.Minictl("service", "exec", service, "pg_isready", "-h", "127.0.0.1"); code != 0 {
 			return errf("pg_isready: %s%s", out, errOut)
 		}
 		return nil

@@ -11,23 +11,38 @@ import (
 // These images declare the VOLUME, USER, STOPSIGNAL and HEALTHCHECK of the official ones, since minictl acts on all four. None
 // of the official ones has a USER or a HEALTHCHECK.
 
-// postgresScript makes a database if it finds none, as the official image does. So an empty volume goes unnoticed.
-// Like that image, it starts as root and changes to the user postgres.
+// postgresScript is as unforgiving as the official image's entry point. It makes a database if it finds none, so an empty volume goes
+// unnoticed. It does so in place, and a temporary server without a TCP port then runs the files in /docker-entrypoint-initdb.d. A start
+// that finds PG_VERSION skips all that, even if the first start was interrupted. It starts as root and changes to the user postgres.
 const postgresScript = `#!/bin/sh
 set -e
 bin=$(echo /usr/lib/postgresql/*/bin)
+options='-k /tmp -c shared_buffers=16MB -c jit=off'
 cd /var/lib/postgresql
 export POSTGRES_PASSWORD="${POSTGRES_PASSWORD:-$(cat "$POSTGRES_PASSWORD_FILE")}"
 [ -n "$POSTGRES_PASSWORD" ]
 [ "$(id -u)" != 0 ] || exec su -p -s /bin/sh postgres -- "$0" "$@"
-if [ ! -d data ]; then
-	rm -rf new
+if [ ! -s data/PG_VERSION ]; then
 	echo "$POSTGRES_PASSWORD" >/tmp/password
-	$bin/initdb -D new --pwfile /tmp/password --auth-local trust --auth-host md5 --no-locale --encoding UTF8 --wal-segsize 1 --no-sync
-	echo 'host all all all md5' >>new/pg_hba.conf
-	mv new data
+	$bin/initdb -D data --pwfile /tmp/password --auth-local trust --auth-host md5 --no-locale --encoding UTF8 --wal-segsize 1 --no-sync
+	echo 'host all all all md5' >>data/pg_hba.conf
+
+	$bin/postgres -D /var/lib/postgresql/data $options "$@" -h '' &
+	temporary=$!
+	until $bin/pg_isready -q -h /tmp; do
+		kill -0 $temporary
+		sleep 0.1
+	done
+	for file in /docker-entrypoint-initdb.d/*; do
+		case $file in
+		*.sh) . "$file" ;;
+		*.sql) $bin/psql -h /tmp -U postgres -v ON_ERROR_STOP=1 -f "$file" ;;
+		esac
+	done
+	kill -INT $temporary
+	wait $temporary
 fi
-exec $bin/postgres -D data -h '*' -k /tmp -c shared_buffers=16MB -c jit=off "$@"
+exec $bin/postgres -D data -h '*' $options "$@"
 `
 
 // Postgres builds postgres:latest from Debian's packages, on top of busybox. Its data is in /var/lib/postgresql, and

@@ -67,17 +67,35 @@ func WordPress(ctx context.Context, base Image) (Image, error) {
 	return img, nil
 }
 
+// mariaDBScript sets a database up only at its first start, like postgresScript. An interrupted first start is not repeated.
 const mariaDBScript = `#!/bin/sh
 set -e
 options='--no-defaults --user=mysql --datadir=/var/lib/mysql --skip-name-resolve --innodb-log-file-size=8M --innodb-buffer-pool-size=32M'
 mkdir -p /run/mysqld
 chown mysql /run/mysqld /var/lib/mysql
-[ -d /var/lib/mysql/mysql ] || mariadb-install-db $options --skip-test-db
-cat >/tmp/init.sql <<END
-CREATE DATABASE IF NOT EXISTS $MARIADB_DATABASE;
+if [ ! -d /var/lib/mysql/mysql ]; then
+	mariadb-install-db $options --skip-test-db
+
+	mariadbd $options --skip-networking &
+	temporary=$!
+	until mariadb --no-defaults -e 'SELECT 1' >/dev/null 2>&1; do
+		kill -0 $temporary
+		sleep 0.1
+	done
+	mariadb --no-defaults <<END
+CREATE DATABASE $MARIADB_DATABASE;
 GRANT ALL ON $MARIADB_DATABASE.* TO '$MARIADB_USER'@'%' IDENTIFIED BY '$MARIADB_PASSWORD';
 END
-exec mariadbd $options --init-file=/tmp/init.sql
+	for file in /docker-entrypoint-initdb.d/*; do
+		case $file in
+		*.sh) . "$file" ;;
+		*.sql) mariadb --no-defaults "$MARIADB_DATABASE" <"$file" ;;
+		esac
+	done
+	kill $temporary
+	wait $temporary
+fi
+exec mariadbd $options
 `
 
 // MariaDB builds mariadb:latest. It creates MARIADB_DATABASE for MARIADB_USER with MARIADB_PASSWORD.
@@ -92,6 +110,32 @@ func MariaDB(ctx context.Context, base Image) (Image, error) {
 	img := server(base, "mariadb", layer)
 	img.Config.Cmd = []string{"start-mariadb"}
 	img.Config.Volumes = map[string]struct{}{"/var/lib/mysql": {}}
+	return img, nil
+}
+
+// rabbitMQScript leaves the node's name at RabbitMQ's default, as the official image does. That is rabbit@ and the host name, and
+// names the node's directory in the volume. As in that image, the user guest may connect from anywhere.
+const rabbitMQScript = `#!/bin/sh
+set -e
+export HOME=/var/lib/rabbitmq RABBITMQ_LOGS=- RABBITMQ_CONFIG_FILE=/tmp/rabbitmq.conf LANG=C.UTF-8
+echo 'loopback_users.guest = false' >$RABBITMQ_CONFIG_FILE
+chown rabbitmq $HOME
+cd $HOME
+exec su -p -s /bin/sh rabbitmq -c 'exec /usr/lib/rabbitmq/bin/rabbitmq-server'
+`
+
+// RabbitMQ builds rabbitmq:latest, with its data in /var/lib/rabbitmq. It also has Python's client, pika.
+func RabbitMQ(ctx context.Context, base Image) (Image, error) {
+	layer, err := wholePackages(ctx, []string{"rabbitmq-server", "python3-pika"},
+		File{Path: "etc/passwd", Mode: 0o644, Body: []byte(passwd + "rabbitmq:x:999:999::/var/lib/rabbitmq:/bin/sh\n")},
+		File{Path: "usr/bin/start-rabbitmq", Mode: 0o755, Body: []byte(rabbitMQScript)})
+	if err != nil {
+		return Image{}, fmt.Errorf("bake rabbitmq: %w", err)
+	}
+
+	img := server(base, "rabbitmq", layer)
+	img.Config.Cmd = []string{"start-rabbitmq"}
+	img.Config.Volumes = map[string]struct{}{"/var/lib/rabbitmq": {}}
 	return img, nil
 }
 
