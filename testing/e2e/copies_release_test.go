@@ -32,7 +32,7 @@ func TestCopiesOfAFolder(t *testing.T) {
 		write(script, key)
 		return p.run(h2, code, "minictl deploy 2>&1")
 	}
-	const serve, daily = "test -e /data/rows || hostname >/data/rows; sleep 3600", ", x-copies: {every: 24h}"
+	const serve, daily = "test -e /data/rows || cat /proc/sys/kernel/random/uuid >/data/rows; sleep 3600", ", x-copies: {every: 24h}"
 
 	deploy(0, serve, "")
 	wantMatch(t, "status", h1.MustMinictl("cluster", "status"), `Bind mounts without copies:\s+\S+/shop/data`)

@@ -7,7 +7,7 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// upgradeCopies upgrades the host of a volume, and then the host that keeps its copies.
+// upgradeCopies upgrades the host of a volume, and then the host that keeps its copies. The volume's replica keeps its host name.
 func upgradeCopies(t *testing.T) {
 	t.Helper()
 	w := newReleases(t)
@@ -21,6 +21,7 @@ func upgradeCopies(t *testing.T) {
 	p.write("compose.yaml", copiedFile)
 	p.run(source, 0, w.old+" deploy")
 	replica := source.MustMinictl("ps", "-q")
+	hostname := "^" + source.MustMinictl("service", "exec", "shop_db", "hostname") + "$"
 
 	var ids []string
 	takeCopy := func() {
@@ -43,6 +44,39 @@ func upgradeCopies(t *testing.T) {
 		source.MustMinictl("volume", "restore", "-f", "shop_data", "--at", id)
 		wantMatch(t, "the row", source.MustMinictl("service", "exec", "shop_db", "cat", "/data/row"), "^"+itoa(i)+`\n$`)
 	}
+
+	const printHostname = "minictl compose exec -T db hostname"
+	wantMatch(t, "the host name after restores", p.run(source, 0, printHostname), hostname)
+	p.write("compose.yaml", strings.Replace(copiedFile, "sleep 3600", "sleep 3601", 1))
+	p.run(source, 0, "minictl deploy")
+	wantMatch(t, "the host name after an update", p.run(source, 0, printHostname), hostname)
+	p.run(source, 0, "minictl compose down && minictl deploy")
+	wantMatch(t, "the host name after down and up", p.run(source, 0, printHostname), hostname)
+}
+
+// upgradeHostname has this release back up a replica that the older one has started, and restore it on a new cluster.
+func upgradeHostname(t *testing.T) {
+	t.Helper()
+	w := newReleases(t)
+	o := newOffsite(t)
+	lost := o.newCluster(w.l, "host1")
+	if !hasStacks(lost) {
+		t.Log("the older release has no copies")
+		return
+	}
+
+	p := newAppFolder(t, "shop")
+	p.write("compose.yaml", copiedFile)
+	p.run(lost, 0, w.old+" deploy")
+	hostname := "^" + lost.MustMinictl("service", "exec", "shop_db", "hostname") + "$"
+	w.install(t, lost, w.next, lost)
+	o.run(lost, 0, w.next+" "+strings.Join(o.initArgs("--every 0"), " ")+" && "+w.next+" backup now")
+	lost.Halt()
+
+	fresh := o.newCluster(w.l, "fresh")
+	w.install(t, fresh, w.next, fresh)
+	o.run(fresh, 0, w.next+" "+strings.Join(o.initArgs(), " ")+" && "+w.next+" backup restore --force")
+	wantMatch(t, "the host name", fresh.MustMinictl("service", "exec", "shop_db", "hostname"), hostname)
 }
 
 // upgradeBackup restores the older release's backup on a new cluster of this one.

@@ -17,7 +17,8 @@ services:
       - sh
       - -c
       - |
-        env -i nc -ll -p 9 -e sh -c 'hostname; cat' &
+        id=$$(grep /etc/hostname /proc/self/mountinfo | grep -oE '[0-9a-f]{64}' | cut -c -12) # the host name outlasts the container
+        env -i nc -ll -p 9 -e sh -c "echo $$id; cat" &
         trap 'sleep 2; while kill -INT $$!; do sleep 0.2; done; exit 0' INT; postgres -c shop.version=$$VERSION & wait $$!
     environment: {PROOF_SERVICE: shop_db, POSTGRES_PASSWORD_FILE: /run/secrets/password}
     networks: {default: {aliases: [data]}}

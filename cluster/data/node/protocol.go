@@ -78,6 +78,7 @@ const (
 // The features of protocol 7.
 const (
 	FeatureLastingContainers Feature = 7 // a compose replica keeps its container; see object.Task.Lasting
+	FeatureKeptHostnames     Feature = 7 // a compose replica with data keeps its host name; see object.KeptHostname
 )
 
 // Supports reports whether the node's release has a feature.

@@ -25,7 +25,7 @@ func request(t *object.Task) container.CreateRequest {
 
 func config(t *object.Task, spec *swarm.ContainerSpec) *container.Config {
 	c := &container.Config{
-		Hostname: spec.Hostname, User: spec.User, Tty: spec.TTY, OpenStdin: spec.OpenStdin, Image: spec.Image,
+		Hostname: cmp.Or(spec.Hostname, t.Hostname), User: spec.User, Tty: spec.TTY, OpenStdin: spec.OpenStdin, Image: spec.Image,
 		WorkingDir: spec.Dir, StopSignal: spec.StopSignal, Healthcheck: healthCheckOf(t), Labels: maps.Clone(spec.Labels),
 	}
 

@@ -54,6 +54,10 @@ func Kinds(c *Control) kinds.Table {
 			Takeover: kinds.Dropped, Leave: kinds.Discarded, Events: kinds.Silent, Since: node.FeatureKeptAddresses,
 		},
 		{
+			Key: object.KeyKeptHostname, Noun: "kept host name", Access: hidden, Backup: kinds.Saved,
+			Takeover: kinds.Dropped, Leave: kinds.Discarded, Events: kinds.Silent, Since: node.FeatureKeptHostnames,
+		},
+		{
 			Key: object.KeyService, Noun: "service", Access: filtered, Backup: kinds.Saved,
 			Takeover: kinds.Merged, Merge: c.mergeService, Leave: kinds.Kept, Events: kinds.Published, Changes: serviceChanges,
 			Since: kinds.AnyRelease,

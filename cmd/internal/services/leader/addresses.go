@@ -29,9 +29,7 @@ type Addresses interface {
 // keepAddresses gives their replicas' kept addresses to the tasks that a plan assigns to hosts.
 func (o *orchestrator) keepAddresses(ctx context.Context, plannedTasks []*object.Task, nodes []object.Node) error {
 	for _, task := range plannedTasks {
-		stored := o.view.Tasks[task.ID]
-		isAssignedNow := task.Node != "" && (stored == nil || stored.Node == "")
-		if !isAssignedNow {
+		if !o.isAssignedNow(task) {
 			continue
 		}
 
@@ -46,6 +44,12 @@ func (o *orchestrator) keepAddresses(ctx context.Context, plannedTasks []*object
 		}
 	}
 	return nil
+}
+
+// isAssignedNow reports whether the plan has just chosen the host of one of its tasks.
+func (o *orchestrator) isAssignedNow(planned *object.Task) bool {
+	stored := o.view.Tasks[planned.ID]
+	return planned.Node != "" && (stored == nil || stored.Node == "")
 }
 
 // adoptAddresses lets the replicas that were started without kept addresses, as by an earlier release, keep those that they have.

@@ -241,6 +241,9 @@ func (o *orchestrator) planAndCommit(ctx context.Context) (time.Duration, error)
 		EdgeNetwork:   o.ensureEdgeNetwork(ctx),
 	})
 
+	if err := o.keepHostnames(ctx, changes.Tasks, nodes); err != nil {
+		return 0, err
+	}
 	o.adoptAddresses(ctx, nodes)
 	if err := o.keepAddresses(ctx, changes.Tasks, nodes); err != nil {
 		return 0, err

@@ -83,9 +83,25 @@ func PerSlot(t *object.Task) bool {
 // KeepsAddresses reports whether a task of s has data of its own on n, and never runs beside its predecessor. Such data often holds
 // the addresses of a cluster's members.
 func KeepsAddresses(s *object.Service, t *object.Task, n object.Node) bool {
-	if !t.SoleWriter || t.Iteration != nil || HasDisposableData(&s.Spec) || AsksStartFirst(s) || len(Writable(t)) == 0 {
+	return writesLastingData(s, t) && !AsksStartFirst(s) && hasDataToItself(s, t, n)
+}
+
+// KeepsHostname reports whether a task of s belongs to a compose replica with data of its own on n, and nothing else decides its host
+// name. Programs such as RabbitMQ find their data by that name. Replicas that share their data are left out, because the successor of
+// one whose host is cut off starts beside it.
+func KeepsHostname(s *object.Service, t *object.Task, n object.Node) bool {
+	if !t.FromCompose() || !writesLastingData(s, t) || t.IsHostnameGiven() {
 		return false
 	}
+	return s.Spec.Mode.Global != nil || hasDataToItself(s, t, n)
+}
+
+// writesLastingData reports whether a task is a sole writer of data that its successors need.
+func writesLastingData(s *object.Service, t *object.Task) bool {
+	return t.SoleWriter && t.Iteration == nil && !HasDisposableData(&s.Spec) && len(Writable(t)) > 0
+}
+
+func hasDataToItself(s *object.Service, t *object.Task, n object.Node) bool {
 	return Single(&s.Spec) || PerSlot(t) || len(Local(t, n)) > 0
 }
 

@@ -184,6 +184,23 @@ func TestRecordsThatBothClustersHave(t *testing.T) {
 	}
 }
 
+func TestHostnamesFollow(t *testing.T) {
+	m := lostSite()
+	m.Records = []Record{
+		{object.KeyKeptHostname + "db.1", []byte(`{"service":"db","slot":1,"hostname":"one"}`)},
+		{object.KeyKeptHostname + "logs.old-b", []byte(`{"service":"logs","global":"old-b","hostname":"two"}`)},
+	}
+
+	p := mustPlan(t, m, hostsNamed("a", "b", "w"), Choices{})
+	want := []store.Op{
+		{Key: object.KeyKeptHostname + "db.1", Value: m.Records[0].Value},
+		{Key: object.KeyKeptHostname + "logs.new-b", Value: []byte(`{"service":"logs","global":"new-b","hostname":"two"}`)},
+	}
+	if !reflect.DeepEqual(p.writes, want) {
+		t.Errorf("writes %v, want %v", p.writes, want)
+	}
+}
+
 func TestExternalShareDoesNotComeBackEmpty(t *testing.T) {
 	m := lostSite()
 	m.Copies, m.Bindings = nil, nil

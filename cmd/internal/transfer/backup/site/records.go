@@ -2,6 +2,7 @@ package site
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -68,6 +69,8 @@ func (h hostMap) rewrite(record Record) (store.Op, error) {
 		return rewriteJSON(record, h.rewriteStack)
 	case object.KeySchedule:
 		return rewriteJSON(record, h.rewriteSchedule)
+	case object.KeyKeptHostname:
+		return h.rewriteKeptHostname(record)
 	case object.KeyRelease:
 		release, err := object.Unpack[object.Release](record.Value)
 		if err != nil {
@@ -117,6 +120,18 @@ func (h hostMap) rewriteRelease(release *object.Release) {
 	for i, sched := range release.Schedules {
 		release.Schedules[i].To = h.soleSuccessorOf(sched.To).Name()
 	}
+}
+
+// rewriteKeptHostname passes the host name of a global service's replica on to the replica on its host's successor.
+func (h hostMap) rewriteKeptHostname(record Record) (store.Op, error) {
+	var kept object.KeptHostname
+	if err := json.Unmarshal(record.Value, &kept); err != nil {
+		return store.Op{}, fmt.Errorf("read %s: %w", record.Key, err)
+	}
+	if kept.Global != "" {
+		kept.Global = cmp.Or(h.soleSuccessorOf(kept.Global).ID, kept.Global)
+	}
+	return object.Put(kept.Key(), kept)
 }
 
 // rewriteSchedule maps a volume's copy schedule to the new hosts, and resets its status. If the destination host has no
