@@ -25,6 +25,7 @@ import (
 	"github.com/minictl/minictl/cluster/replica/voters"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/testing/memnet"
+	"github.com/minictl/minictl/testing/seeds"
 	"github.com/minictl/minictl/testing/tier"
 )
 
@@ -39,10 +40,7 @@ import (
 // for minutes.
 func TestSimulation(t *testing.T) {
 	tier.Release(t)
-	seed, err := strconv.ParseUint(os.Getenv("MINICTL_SIM_SEED"), 10, 64)
-	if err != nil {
-		seed = 1
-	}
+	seed := seeds.First(t)
 
 	sizes := []simSize{
 		{hosts: 2}, {hosts: 3}, {hosts: 4}, {hosts: 5}, {hosts: 7},

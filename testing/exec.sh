@@ -10,4 +10,4 @@ if [ "${TIER:-}" != all ]; then
 fi
 
 TIMEFORMAT="%U %S $PWD"
-{ time "${@:2}" "$selection" 2>&3 3>&-; } 3>&2 2>>"$1"
+{ time "$(dirname "$0")/pages.sh" "${@:2}" "$selection" 2>&3 3>&-; } 3>&2 2>>"$1"

@@ -7,14 +7,15 @@ LAST_RELEASE     := $(lastword $(RELEASES))
 EARLIER_RELEASES := $(filter-out $(LAST_RELEASE),$(RELEASES))
 
 # The stages of each tier. A test chooses its tier with the package testing/tier. Fuzzing is last, since a finding adds a source file.
-STAGES_ci      := vet check test clients test-ci test-upgrade test-stock-sample
+STAGES_ci      := vet check manual packages end-to-end clients race-sample test-ci test-upgrade test-stock-sample
 STAGES_release := long-packages long-end-to-end $(EARLIER_RELEASES:%=data-of-%) test-distance test-swarm test-apps test-guide
-STAGES_soak    := test-soak race virtual-time test-kernel test-crun test-fast-path test-rpm test-databases test-https $(EARLIER_RELEASES:%=upgrade-from-%)
-STAGES_soak    += long-distance chaos test-quiet test-systems test-stock-12 test-stock fuzz
+STAGES_soak    := test-soak walks swarm-walk race virtual-time test-kernel test-crun test-fast-path test-rpm test-databases test-https
+STAGES_soak    += $(EARLIER_RELEASES:%=upgrade-from-%) long-distance chaos test-quiet test-systems test-stock-12 test-stock fuzz
 
 # The targets' parameters. They count only on make's command line, because stages.sh records a stage as whole.
-$(foreach name,RUN FOR SEED STEPS WITH GUEST TIER,$(eval $(name) :=))
+$(foreach name,RUN FOR SEED STEPS WITH GUEST TIER ONLY,$(eval $(name) :=))
 SINCE   := HEAD
+ROUNDS  := 20
 FROM    := $(LAST_RELEASE)
 SUITE   := trixie
 SYSTEMS := bullseye bookworm trixie
@@ -25,6 +26,11 @@ PARALLEL := 6
 # Property tests repeat exactly. RAPID_SEED=0 draws new cases.
 export RAPID_SEED ?= 1
 
+# $(fresh_seed) draws a seed for the walks of the commands after it, unless SEED names one. A file that rapid wrote for a failure
+# would count as a change of the code.
+fresh_seed = seed=$(or $(SEED),$$(shuf -i 2-999999999 -n 1)) && echo "Seed $$seed. To repeat: make $@ SEED=$$seed" && \
+  export MINICTL_SIM_SEED=$$seed RAPID_SEED=$$seed RAPID_NOFAILFILE=true
+
 # $(gotest) runs each test of TIER once, and lists the durations in bin/test/TARGET.txt, longest first, also after a failure.
 # With CI set, a test that lacks root or a program fails. GOGC is for the linker alone, which it saves a fifth of its time.
 gotest = mkdir -p bin/test && : > bin/test/$@.cpu && time CI=true TIER=$(TIER) GOGC=400 $(GO) run gotest.tools/gotestsum@v1.13.0 \
@@ -33,7 +39,7 @@ gotest = mkdir -p bin/test && : > bin/test/$@.cpu && time CI=true TIER=$(TIER) G
 export TIMEFORMAT = make $@: %0R s; processor %0U s user, %0S s system
 
 # $(verbosetest) is for the tests that have a target of their own, and show their progress.
-verbosetest = CI=true $(GO) test -tags $(TAGS) -vet=off -count=1 -v
+verbosetest = CI=true $(GO) test -tags $(TAGS) -vet=off -count=1 -v -exec $(CURDIR)/testing/pages.sh
 
 # Arithmetic shares nothing, and the detector makes it many times slower.
 ARITHMETIC := golang.org/x/crypto/scrypt $(addprefix crypto/internal/fips140/,edwards25519/... nistec/... mlkem bigmod)
@@ -43,9 +49,11 @@ RACE       := -race $(patsubst %,-gcflags=%=-race=false,$(ARITHMETIC))
 # (go.dev/issue/76691). Hence -cpu 1; the detector goes by the ordering of accesses, not by their overlap.
 racetest = export CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 && $(gotest) $(RACE) -cpu 1
 
+stages = ONLY='$(ONLY)' testing/stages.sh
+
 # Entry points
 
-.PHONY: demo quick test ci release-check soak bench help-tests
+.PHONY: demo quick test ci release-check soak stages bench help-tests
 
 demo: preflight build images bin/demo ## two simulated hosts, one overlay network, and a ping by name; as root
 	bin/demo
@@ -54,18 +62,21 @@ quick: ## after an edit: compile all, and test the packages that have changed SI
 	$(GO) list -tags $(TAGS) -export ./... >/dev/null
 	packages=$$(testing/changed.sh $(SINCE)) && $(GO) test -tags $(TAGS) -vet=all -short ./testing/arch $$packages
 
-# The two parts take turns. Each host of a lab gets as much of the processors as all of go test, which would starve beside them.
-test: e2e-programs ## before a merge: the unit tests, and an end-to-end test of every feature; as root
-	$(MAKE) -j1 --keep-going packages end-to-end
+# The parts take turns. Each host of a lab gets as much of the processors as all of go test, which would starve beside them.
+test: ## before a merge: the unit tests, and an end-to-end test of every feature; as root
+	$(MAKE) -j1 --keep-going packages manual end-to-end
 
-ci: test-preflight #: what .ci/run runs: the linters, make test, the upgrade from the last release and a stock Debian
-	@testing/stages.sh $(STAGES_ci)
+ci: test-preflight #: what .ci/run runs: the linters, make test, the race detector, the upgrade from the last release and a stock Debian
+	@$(stages) $(STAGES_ci)
 
 release-check: test-preflight apps-deps ## before a release: all of CI, further faults, the guide, real applications, Swarm and old data; as root; resumes
-	@testing/stages.sh $(STAGES_ci) $(STAGES_release)
+	@$(stages) $(STAGES_ci) $(STAGES_release)
 
 soak: test-preflight ## overnight: all other tests, with whole systems, chaos and fuzzing; as root; resumes
-	@testing/stages.sh $(STAGES_soak)
+	@$(stages) $(STAGES_soak)
+
+stages: ## where each stage of release-check and soak last passed; both take ONLY='vet test-swarm'
+	@testing/stages.sh --table $(STAGES_ci) $(STAGES_release) $(STAGES_soak)
 
 bench: preflight bench-deps build images server-images bin/cli-plugins/docker-compose bin/bench ## the figures, beside Docker's; as root
 	bin/bench
@@ -77,7 +88,7 @@ help-tests: ## the parts of the commands above, which also run alone
 
 # Parts of test and ci
 
-.PHONY: unit packages end-to-end e2e test-ci test-upgrade test-stock-sample
+.PHONY: unit packages manual end-to-end e2e test-ci race-sample test-upgrade test-stock-sample
 
 unit: #: the tests that need no root
 	$(GO) vet -tags $(TAGS) ./...
@@ -87,15 +98,29 @@ e2e: e2e-programs #: build, and run some end-to-end tests: make e2e RUN=TestTuto
 	if [ -n '$(value RUN)' ] && grep -qE -- '$(value RUN)' <<<TestDataRaces; then $(MAKE) bin/minictl-race; fi
 	$(verbosetest) -timeout 45m -parallel $(PARALLEL) -run '$(value RUN)' ./testing/e2e
 
-packages: bin/select #: test: the packages' own tests
-	$(gotest) -p $$(($$(nproc) + 3)) $$($(GO) list -tags $(TAGS) ./... | grep -v /testing/e2e)
+packages: e2e-programs bin/select #: test: the packages' own tests
+	$(gotest) -p $$(($$(nproc) + 3)) $$($(GO) list -tags $(TAGS) ./... | grep -v -e /testing/e2e -e '/cmd/minictl-man$$')
 
-end-to-end: bin/select #: test: real daemons in the lab
+# These tests also notice a new page, so the stage depends on all pages together.
+manual: bin/select #: test: the links, commands and generated pages of the manual, and the changelog
+	@[ -z "$$PAGES_READ" ] || echo pages >>"$$PAGES_READ"
+	$(gotest) ./cmd/minictl-man
+
+end-to-end: e2e-programs bin/select #: test: real daemons in the lab
 	$(gotest) ./testing/e2e
 
 test-ci: TIER := ci
 test-ci: e2e-programs bin/select #: ci: the tests that declare this tier
 	packages=$$(bin/select packages $(TIER)) && $(gotest) -p 1 $$packages
+
+# These packages have the most goroutines and locks among those that import neither containerd, BuildKit nor the external stores.
+# Compiling those for the detector would take longer than all these tests.
+RACE_SAMPLE := ./cluster/network/... $(addprefix ./cluster/,store/raft store/journal store/stable replica/feed feature/endpointsync)
+RACE_SAMPLE += ./dnsd $(addprefix ./runtime/,logs subprocess wait)
+RACE_SAMPLE += $(addprefix ./cmd/internal/,api/forward cli/dial edge/proxy host/state/eventlog services/agent)
+
+race-sample: test-deps bin/select #: ci: raft, the channels between hosts, DNS, the proxy and the agent, under the race detector
+	$(racetest) $(RACE_SAMPLE)
 
 # A name such as HEAD~1 means another commit tomorrow.
 older = $(or $(filter $(FROM),$(RELEASES)),$(shell git rev-parse --quiet --verify '$(FROM)'),$(FROM))
@@ -128,7 +153,8 @@ long-end-to-end: e2e-programs bin/minictl-race bin/select #: release-check: the 
 NOT_IN_RACE := /(minictl/cluster|internal/services|testing/(e2e|chaos|proof|machine|apps|databases))$$
 
 race: e2e-programs bin/select #: soak: the packages with locks, under the race detector
-	packages=$$(GO=$(GO) testing/concurrent.sh -tags $(TAGS) | grep -Ev '$(NOT_IN_RACE)') && $(racetest) -p $$(($$(nproc) + 1)) $$packages
+	packages=$$(GO=$(GO) testing/concurrent.sh -tags $(TAGS) | grep -Ev '$(NOT_IN_RACE)') && \
+	  $(fresh_seed) && $(racetest) -p $$(($$(nproc) + 1)) $$packages
 
 data-of-%: #: release-check: what a release has stored opens whole after an upgrade
 	$(MAKE) test-upgrade FROM=$* WITH=-stored-data
@@ -152,15 +178,25 @@ test-guide: guide-programs #: release-check: docs/guide.md, typed as it is writt
 # Parts of soak
 
 .PHONY: test-soak virtual-time test-kernel test-crun test-fast-path test-rpm test-databases test-https long-distance fuzz proof chaos test-quiet
-.PHONY: test-systems test-guest test-arm64 test-stock test-stock-12
+.PHONY: walks swarm-walk test-systems test-guest test-arm64 test-stock test-stock-12
 
 test-soak: TIER := soak
 test-soak: e2e-programs bin/select #: soak: the tests that declare this tier
 	packages=$$(bin/select packages $(TIER)) && $(gotest) -p 1 $$packages
 
+walk_packages = $$(testing/walks.sh | cut -d ' ' -f 1 | uniq)
+walk_tests    = $$(testing/walks.sh | cut -d ' ' -f 2 | paste -sd '|')
+
+walks: test-deps #: soak: every random walk and simulation, in ROUNDS with a fresh seed each: ROUNDS=20, or SEED=7 RUN=TestWalk
+	@for round in $$(seq $(if $(SEED),1,$(ROUNDS))); do $(fresh_seed) && \
+	  CI=true $(GO) test -tags $(TAGS) -vet=off -count=1 -timeout 1h -run "^($(or $(RUN),$(walk_tests)))$$" $(walk_packages) || exit 1; done
+
+swarm-walk: #: soak: test-swarm with a fresh seed and 50 steps
+	$(fresh_seed) && $(MAKE) test-swarm SEED=$$seed STEPS=50
+
 virtual-time: TIER := all
 virtual-time: test-deps restic-versions #: soak: the simulations of the cluster and of services, and restic's long test, under the race detector
-	$(racetest) ./cluster ./cmd/internal/services ./cmd/internal/transfer/backup/restic
+	$(fresh_seed) && $(racetest) ./cluster ./cmd/internal/services ./cmd/internal/transfer/backup/restic
 
 test-kernel: test-deps build images #: soak: the packages that use the kernel, on an emulated Linux 5.10
 	@testing/deps.sh kernel
@@ -198,11 +234,11 @@ fuzz: #: soak: every fuzz target for ten seconds
 proof: test-deps build server-images bin/proof #: soak: a database under random operations and faults, FOR each seed: FOR=10m SEED=1,2,3
 	bin/proof $(if $(SEED),-seeds $(SEED)) $(if $(FOR),-for $(FOR)) $(if $(STEPS),-steps $(STEPS)) -keep bin/proof-logs
 
-simulation = GOGC=400 MINICTL_SIM_SEED=$(or $(SEED),$$RANDOM) MINICTL_SIM_HOSTS=50 $(verbosetest) -timeout 2h -run TestSimulation ./cluster
+simulation = GOGC=400 MINICTL_SIM_HOSTS=50 $(verbosetest) -timeout 2h -run TestSimulation ./cluster
 
 chaos: deps build images bin/minictl-failpoint bin/chaos proof #: soak: the proof, then random faults of networks and hosts: FOR=1h SEED=7 FAST_PATH=1
-	$(simulation)
-	MINICTL_SIM_WORKERS=47 $(simulation)
+	$(fresh_seed) && $(simulation)
+	$(fresh_seed) && MINICTL_SIM_WORKERS=47 $(simulation)
 	bin/chaos $(if $(SEED),-seed $(SEED)) $(if $(FOR),-for $(FOR)) $(if $(FAST_PATH),-fast-path) -keep bin/chaos-logs
 
 test-quiet: test-deps build server-images bin/proof #: soak: visitors and 20 good deploys, which must send no alert: FOR=1h
@@ -219,8 +255,10 @@ test-guest: guide-programs #: soak: a site and a reboot on one emulated server: 
 test-arm64: arm64-programs #: soak: an emulated arm64 Debian 13 in one encrypted cluster with an x86-64 host
 	$(systemstest) -run 'TestProcessors$$'
 
+# Its parts are recorded by the hash of the code, with which sources.sh begins. The same tests check the pages outside the guest.
 test-stock: e2e-programs bin/demo bin/stock bin/systems/$(SUITE)-stock #: soak: the demo and CI's tests that need root, on a stock Debian: SUITE=trixie RUN=TestX
-	sources=$$(testing/sources.sh) && bin/stock -system bin/systems/$(SUITE)-stock -run '$(RUN)' -results bin/passed/$$sources/$(SUITE)
+	sources=$$(testing/sources.sh) && \
+	  bin/stock -system bin/systems/$(SUITE)-stock -run '$(RUN)' -results bin/passed/$${sources:0:16}/$(SUITE)
 
 test-stock-12: #: soak: a sample of test-stock on Debian 12
 	$(MAKE) test-stock SUITE=bookworm RUN='$(STOCK_SAMPLE)|TestTutorial|TestEncryption|netdriver/firewall|testing/lab'

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/cmd/internal/pkg/version"
 )
 
 const repositoryRoot = "../.."
@@ -186,5 +187,12 @@ func TestMakeTargetsInTheManual(t *testing.T) {
 				t.Errorf("%s: the Makefile has no target %s", path, m[1])
 			}
 		}
+	}
+}
+
+func TestChangelogBeginsWithThisRelease(t *testing.T) {
+	got := regexp.MustCompile(`(?m)^## \d\S*`).FindString(read(t, "CHANGELOG.md"))
+	if got != "## "+version.Number {
+		t.Errorf("the first release in CHANGELOG.md is %q, want %s", got, version.Number)
 	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/minictl/minictl/netdriver/bpf"
 	"github.com/minictl/minictl/testing/need"
+	"github.com/minictl/minictl/testing/seeds"
 )
 
 var fullSpec = Spec{
@@ -170,9 +171,7 @@ func verdict(t *testing.T, prog *ebpf.Program, frame []byte) bool {
 // Frames of its own with a random byte changed anywhere pass only if the byte is none of the source's.
 func TestOneByteOff(t *testing.T) {
 	passes := run(t, fullSpec)
-	seed := rand.Uint64()
-	t.Log("seed", seed)
-	rnd := rand.New(rand.NewPCG(seed, 0))
+	rnd := rand.New(rand.NewPCG(seeds.First(t), 0))
 	for _, c := range []struct {
 		frame string
 		fixed [][2]int // the bytes that count: from, to

@@ -19,6 +19,7 @@ import (
 
 	"github.com/minictl/minictl/netdriver/netdrivertest"
 	"github.com/minictl/minictl/testing/need"
+	"github.com/minictl/minictl/testing/seeds"
 )
 
 var update = flag.Bool("update", false, "write the golden files anew")
@@ -186,9 +187,10 @@ func TestAnyStateFollowsAnyOther(t *testing.T) {
 		t.Fatal(err)
 	}
 
+	random := rand.New(rand.NewPCG(seeds.First(t), 0))
 	for range 40 {
-		i := rand.IntN(len(all))
-		switch rand.IntN(6) {
+		i := random.IntN(len(all))
+		switch random.IntN(6) {
 		case 0:
 			b.Forget(s.Path)
 			if err := b.Adopt(t.Context(), s.Path); err != nil {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/netdriver/wireguard"
+	"github.com/minictl/minictl/testing/seeds"
 )
 
 // played returns the history of pings a second apart: a digit is an answer after as many milliseconds, and a dot is none.
@@ -108,7 +109,7 @@ func carry(devices map[string]wireguard.Spec, at string, from, to netip.Addr) (w
 
 // In any cluster every lane leads to every host, and no host but a relay can send in another's name.
 func TestLanes(t *testing.T) {
-	random := rand.New(rand.NewPCG(1, 2))
+	random := rand.New(rand.NewPCG(seeds.First(t), 2))
 	for range 50 {
 		var (
 			hosts  []Host

@@ -16,6 +16,7 @@ import (
 
 	"github.com/minictl/minictl/runtime/archive"
 	"github.com/minictl/minictl/testing/disk"
+	"github.com/minictl/minictl/testing/seeds"
 )
 
 // history is a directory and the repository that its copies go to.
@@ -140,8 +141,8 @@ func TestVersionsKeepTheirInstant(t *testing.T) {
 			return true
 		})
 
-		for seed := range 25 {
-			walk.Example(seed)
+		for _, seed := range seeds.Range(t, 25) {
+			walk.Example(int(seed))
 		}
 	})
 }

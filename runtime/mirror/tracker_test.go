@@ -17,9 +17,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/minictl/minictl/testing/disk"
+	"github.com/minictl/minictl/testing/seeds"
 )
 
-var seeds = flag.Int("seeds", 25, "the number of random walks on each file system")
+var walkCount = flag.Int("seeds", 25, "the number of random walks on each file system")
 
 func noOpenFiles() (map[uint64]bool, error) { return nil, nil }
 
@@ -202,10 +203,11 @@ func TestTrackedCaptureIsExact(t *testing.T) {
 		t.Fatal(errno)
 	}
 
+	walkSeeds := seeds.Range(t, *walkCount)
 	for name, root := range map[string]string{"ext4": disk.Ext4(t, "1G"), "XFS": disk.WithReflinks(t)} {
-		for seed := range *seeds {
+		for _, seed := range walkSeeds {
 			t.Run(fmt.Sprint(name, "/", seed), func(t *testing.T) {
-				a := &application{Rand: rand.New(rand.NewPCG(uint64(seed), 0)), home: root + "/home", files: map[*os.File]uint64{}, aio: aio}
+				a := &application{Rand: rand.New(rand.NewPCG(seed, 0)), home: root + "/home", files: map[*os.File]uint64{}, aio: aio}
 				defer func() { must(t, a.release(), os.RemoveAll(a.home)) }()
 				a.populate(t)
 

@@ -139,7 +139,16 @@ type walk struct {
 func (w *walk) run(t *testing.T) {
 	w.t, w.shared, w.cable = t, t.TempDir(), [2]string{freeAddr(t), freeAddr(t)}
 
-	const populate = `cp walk/*.sh ../../README.md ../../bin/images/*.tar ../../bin/images/servers/postgres.tar "$0"
+	// The test reads the README itself, so that an edit of that page repeats this stage.
+	readme, err := os.ReadFile("../../README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(w.shared, "README.md"), readme, 0o644); err != nil {
+		t.Fatal(err)
+	}
+
+	const populate = `cp walk/*.sh ../../bin/images/*.tar ../../bin/images/servers/postgres.tar "$0"
 		cp ../../bin/minictl_*_amd64.deb "$0/minictl.deb"
 		for host in 1 2; do cp --sparse=always "../../bin/systems/$1/disk" "$0/disk$host"; done`
 	if out, err := exec.Command("sh", "-ec", populate, w.shared, w.system).CombinedOutput(); err != nil {

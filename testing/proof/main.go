@@ -108,6 +108,7 @@ func (o options) run(ctx context.Context, out io.Writer, seeds []string) (failed
 		})
 		if err != nil {
 			fmt.Fprintf(out, "seed %d FAILED: %v\n", seed, err)
+			fmt.Fprintf(out, "To repeat: make proof SEED=%d, or the same bin/proof with -seeds %d\n", seed, seed)
 			failed = errors.Join(failed, fmt.Errorf("seed %d failed", seed))
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"slices"
 	"testing"
+
+	"github.com/minictl/minictl/testing/seeds"
 )
 
 // A router's table fits into a record. Every route stays covered, and the few private ones stay exact.
@@ -12,7 +14,7 @@ func TestMergeRoutes(t *testing.T) {
 	private := []netip.Prefix{netip.MustParsePrefix("10.0.1.0/24"), netip.MustParsePrefix("10.0.1.1/32"), netip.MustParsePrefix("fd00:1::/64")}
 	routes := slices.Clone(private)
 
-	random := rand.New(rand.NewPCG(1, 2))
+	random := rand.New(rand.NewPCG(seeds.First(t), 2))
 	octet := func() byte { return byte(random.UintN(256)) }
 	for range 35_000 {
 		four, six := netip.AddrFrom4([4]byte{11 + octet()%150, octet(), octet()}), netip.AddrFrom16([16]byte{0x2a, octet(), octet(), octet()})

@@ -16,13 +16,14 @@ import (
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/testing/seeds"
 )
 
 // TestUpdatesAddUp sends random states one after another, as differences in JSON.
 func TestUpdatesAddUp(t *testing.T) {
 	t.Parallel()
 
-	rng := rand.New(rand.NewPCG(1, 1))
+	rng := rand.New(rand.NewPCG(seeds.First(t), 1))
 	var sent, have []store.Pair
 	for range 2000 {
 		var now []store.Pair

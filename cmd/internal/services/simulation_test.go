@@ -26,6 +26,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/testing/memnet"
+	"github.com/minictl/minictl/testing/seeds"
 	"github.com/minictl/minictl/testing/tier"
 )
 
@@ -47,15 +48,16 @@ const (
 func TestSimulation(t *testing.T) {
 	tier.Release(t)
 	t.Parallel()
-	seed, rounds := simNumber("MINICTL_SIM_SEED", 1), simNumber("MINICTL_SIM_ROUNDS", 4)
+	seed, rounds := seeds.First(t), simNumber("MINICTL_SIM_ROUNDS", 4)
 	for i, size := range []size{{2, 0}, {3, 0}, {4, 0}, {3, 2}, {5, 2}} {
-		t.Run(fmt.Sprintf("%d hosts, %d workers, seed %d", size.hosts, size.workers, seed+i), func(t *testing.T) {
+		seed := seed + uint64(i)
+		t.Run(fmt.Sprintf("%d hosts, %d workers, seed %d", size.hosts, size.workers, seed), func(t *testing.T) {
 			dir, err := os.MkdirTemp("/dev/shm", "minictl-sim") // where secrets lie in memory without a mount
 			if err != nil {
 				t.Fatal(err)
 			}
 			t.Cleanup(func() { os.RemoveAll(dir) })
-			synctest.Test(t, func(t *testing.T) { simulate(t, dir, uint64(seed+i), size, rounds) })
+			synctest.Test(t, func(t *testing.T) { simulate(t, dir, seed, size, rounds) })
 		})
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
 	"github.com/minictl/minictl/cmd/internal/services/stack"
 	"github.com/minictl/minictl/testing/memnet"
+	"github.com/minictl/minictl/testing/seeds"
 )
 
 // TestStackNeedsNoClient submits releases whose client is gone at once, and kills the leader at any moment of their rollouts. Some
@@ -371,9 +372,10 @@ type application struct {
 func simulateApplication(t *testing.T, test func(*testing.T, *application)) {
 	t.Helper()
 	dir := t.TempDir()
+	seed := seeds.First(t)
 	synctest.Test(t, func(t *testing.T) {
 		a := &application{}
-		a.s = &simulation{t: t, rng: rand.New(rand.NewPCG(uint64(simNumber("MINICTL_SIM_SEED", 1)), 0)), net: memnet.New(), did: map[string]int{}, over: map[string][]string{}}
+		a.s = &simulation{t: t, rng: rand.New(rand.NewPCG(seed, 0)), net: memnet.New(), did: map[string]int{}, over: map[string][]string{}}
 		a.started, a.migrations, a.migrated = map[string]time.Time{}, map[string][]string{}, map[string]bool{}
 		defer a.s.close()
 

@@ -24,6 +24,7 @@ import (
 	"github.com/minictl/minictl/cluster/store/memstore"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/testing/seeds"
 )
 
 var (
@@ -42,10 +43,10 @@ var serverPrograms = []string{"postgres", "ledgerd"}
 //  3. If copies were asked for, another host has a recent one. If that is impossible, the status says so.
 //
 // The walk judges by the rows that it reads from the volumes and the copies. A seed fixes the choices, but not how goroutines
-// interleave. To repeat seed 17: -seeds 17 -run RandomWalk/^17$ -count 20
+// interleave. To repeat seed 17, set MINICTL_SIM_SEED=17 and pass: -seeds 1 -run RandomWalk -count 20
 func TestRandomWalk(t *testing.T) {
-	for seed := 1; seed <= *walkSeeds; seed++ {
-		t.Run(strconv.Itoa(seed), func(t *testing.T) {
+	for _, seed := range seeds.Range(t, *walkSeeds) {
+		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			dir, err := os.MkdirTemp("/dev/shm", "minictl-walk") // on a disk, the syncs would take most of the time
 			if err != nil {
 				t.Fatal(err)
@@ -54,7 +55,7 @@ func TestRandomWalk(t *testing.T) {
 
 			synctest.Test(t, func(t *testing.T) {
 				w := &walk{
-					simCluster: &simCluster{t: t, dir: dir, store: memstore.New()}, random: rand.New(rand.NewPCG(uint64(seed), 0)),
+					simCluster: &simCluster{t: t, dir: dir, store: memstore.New()}, random: rand.New(rand.NewPCG(seed, 0)),
 					releases: map[string][]release{}, rowsByCopy: map[string]string{},
 					lastCurrent: map[string]time.Time{}, needed: map[keptRows]string{},
 				}

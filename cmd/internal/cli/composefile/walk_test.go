@@ -17,6 +17,8 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 	mobyvolume "github.com/moby/moby/api/types/volume"
+
+	"github.com/minictl/minictl/testing/seeds"
 )
 
 // walk is a project that is edited at random, and a cluster that does with it what a deploy from elsewhere does.
@@ -36,7 +38,7 @@ type walk struct {
 
 // TestUpToDateOverRandomEdits: a deploy names exactly what the service does not get as it is in the files, and a second one changes nothing.
 func TestUpToDateOverRandomEdits(t *testing.T) {
-	for seed := range uint64(8) {
+	for _, seed := range seeds.Range(t, 8) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		w := &walk{
 			t: t, mounts: map[string]string{}, content: files{"app.conf": "0", "site/index": "0", "data/db/row": "0"}, labels: map[string]int{},

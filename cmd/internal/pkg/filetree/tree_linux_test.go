@@ -10,6 +10,8 @@ import (
 	"path"
 	"path/filepath"
 	"testing"
+
+	"github.com/minictl/minictl/testing/seeds"
 )
 
 func file(text string) Entry { return Entry{Mode: 0o644, Data: []byte(text)} }
@@ -36,7 +38,7 @@ func TestAnyTreeCanFollowAnyOther(t *testing.T) {
 	}
 	defer root.Close()
 
-	r := rand.New(rand.NewPCG(1, 0))
+	r := rand.New(rand.NewPCG(seeds.First(t), 0))
 	current := Tree{}
 	for range 500 {
 		change := Change{From: current, To: randomTree(r)}

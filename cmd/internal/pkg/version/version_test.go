@@ -3,9 +3,7 @@ package version
 import (
 	"cmp"
 	"fmt"
-	"os"
 	"os/exec"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -79,16 +77,6 @@ func TestPackageManagersAgreeOnTheOrder(t *testing.T) {
 				}
 			}
 		})
-	}
-}
-
-func TestChangelogBeginsWithThisRelease(t *testing.T) {
-	text, err := os.ReadFile("../../../../CHANGELOG.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got := regexp.MustCompile(`(?m)^## \d\S*`).Find(text); string(got) != "## "+Number {
-		t.Errorf("the first release in CHANGELOG.md is %q, want %s", got, Number)
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 	"github.com/minictl/minictl/cmd/internal/pkg/sparse"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/testing/seeds"
 )
 
 // draft is a compose file: for each service, the text that it has for each choice.
@@ -140,7 +141,7 @@ func lost(before, after map[string][]seen, renewed bool) string {
 // TestWalk edits a compose file at random, deploys it from anywhere, and now and then rolls it back or removes it.
 func TestWalk(t *testing.T) {
 	var accepted, refused int
-	for seed := range uint64(20) {
+	for _, seed := range seeds.Range(t, 20) {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			k := &walk{world: newWorld(t), r: rand.New(rand.NewPCG(seed, 0)), file: draft{"db": {"image": "image: app", "/d": "data:/d"}}}
 			k.choose = k.r.IntN

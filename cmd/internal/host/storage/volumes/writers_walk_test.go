@@ -21,9 +21,10 @@ import (
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/process"
 	"github.com/minictl/minictl/runtime/volume"
+	"github.com/minictl/minictl/testing/seeds"
 )
 
-var walkSeeds = flag.Uint64("seeds", 150, "how many random walks to take")
+var walkSeeds = flag.Int("seeds", 150, "how many random walks to take")
 
 // product is a server as its image has it.
 type product struct {
@@ -92,7 +93,7 @@ func TestNoSecondServerInRandomWalk(t *testing.T) {
 		must(t, os.WriteFile(bin+"/start", []byte("#!/bin/sh\nexec gosu db "+p.program), 0o700))
 	}
 
-	for seed := range *walkSeeds {
+	for _, seed := range seeds.Range(t, *walkSeeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := &walk{t: t, rand: rand.New(rand.NewPCG(seed, 0)), dir: dir, v: v}
