@@ -119,7 +119,7 @@ const rabbitMQScript = `#!/bin/sh
 set -e
 export HOME=/var/lib/rabbitmq RABBITMQ_LOGS=- RABBITMQ_CONFIG_FILE=/tmp/rabbitmq.conf LANG=C.UTF-8
 echo 'loopback_users.guest = false' >$RABBITMQ_CONFIG_FILE
-chown rabbitmq $HOME
+chown -R rabbitmq $HOME /var/log/rabbitmq
 cd $HOME
 exec su -p -s /bin/sh rabbitmq -c 'exec /usr/lib/rabbitmq/bin/rabbitmq-server'
 `
