@@ -16,6 +16,8 @@ type Replacement struct {
 
 	Services []string `json:",omitempty"` // the names of the services that use the secret or config
 	Pending  []string `json:",omitempty"` // the services whose update has not ended
+	// Kept names the services that the rollback has left with the new content, because they were still starting on their data.
+	Kept []string `json:",omitempty"`
 
 	Error     string `json:",omitempty"`
 	UndoError string `json:",omitempty"`

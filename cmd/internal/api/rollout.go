@@ -148,6 +148,10 @@ type StackRollout struct {
 	UndoError string   `json:",omitempty"`
 	// DataWarnings are those of the Warnings that say what a rollback does not undo.
 	DataWarnings []string `json:",omitempty"`
+	// Upgraded names the services with data that get another pulled image, so that stack rollback would be a downgrade.
+	Upgraded []string `json:",omitempty"`
+	// Kept names the services that the rollback has left alone for the sake of their data. The DataWarnings say why.
+	Kept []string `json:",omitempty"`
 }
 
 // ServiceProgress is how far a rollout has come with one service.

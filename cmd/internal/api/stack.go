@@ -78,6 +78,8 @@ type Release struct {
 	Unverified []string `json:",omitempty"`
 	// Copies were taken before the release changed anything. Only ID, Volume, Time and Host are set.
 	Copies []VolumeCopy `json:",omitempty"`
+	// KeptVolumes are the volumes of the services that the release's rollback has kept.
+	KeptVolumes []string `json:",omitempty"`
 }
 
 // ID identifies a release. Its number alone does not, because a stack that is removed and deployed again starts over at 1.

@@ -33,7 +33,7 @@ func (d *deployer) watchRollout(ctx context.Context, stack *stackState, initial 
 		return rollout.State.Ended() || (rollout.Ready && d.returnWhenReady)
 	})
 	if ctx.Err() != nil {
-		fmt.Fprintln(d.console.Err, describeInterrupt(stack, initial.Release))
+		fmt.Fprintln(d.console.Err, describeInterrupt(stack, initial))
 	}
 	if err != nil {
 		return nil, err
@@ -46,10 +46,12 @@ func (d *deployer) watchRollout(ctx context.Context, stack *stackState, initial 
 }
 
 // describeInterrupt says what a user can do about a release's rollout. before is the stack from before the command.
-func describeInterrupt(before *stackState, release int) string {
+func describeInterrupt(before *stackState, rollout *api.StackRollout) string {
+	release := rollout.Release
+
 	// A deploy of unchanged files repeats the current release, so a rollback would undo an earlier deploy.
 	isRepeated := slices.ContainsFunc(before.Releases, func(r api.Release) bool { return r.Number == release })
-	if isFirst := release == 1; isFirst || isRepeated {
+	if isFirst := release == 1; isFirst || isRepeated || len(rollout.Upgraded) > 0 {
 		return "Interrupted. The cluster goes on with the deploy: repeat the command to watch it"
 	}
 	return fmt.Sprintf("Interrupted. The cluster goes on with release %d: repeat the command to watch it, or run minictl stack rollback %s",
@@ -99,8 +101,12 @@ func RolloutError(stackName string, r *api.StackRollout) error {
 	}
 
 	switch {
+	case r.State == api.ReleaseRolledBack && len(r.Kept) > 0:
+		return fmt.Errorf("%s\nThe stack was rolled back, except for %s%s", r.Error, strings.Join(r.Kept, ", "), &onData)
 	case r.State == api.ReleaseRolledBack:
 		return errors.New(r.Error + "\nThe stack was rolled back" + onData.String())
+	case r.UndoError != "" && len(r.Kept) > 0: // stack rollback would not keep those services
+		return fmt.Errorf("%s\nThe rollback has failed too: %s\nThe stack is partly updated: deploy again%s", r.Error, r.UndoError, &onData)
 	case r.UndoError != "":
 		return fmt.Errorf("%s\nThe rollback has failed too: %s\n"+
 			"The stack may be partly updated: deploy again, or run minictl stack rollback %s%s",

@@ -20,8 +20,20 @@ func TestInterruptOffersToRollBackOnlyItsOwnRelease(t *testing.T) {
 	} {
 		stack := stackOf()
 		stack.Releases = tt.before
-		if got := describeInterrupt(stack, tt.release); strings.Contains(got, "stack rollback shop") != tt.want {
+		if got := describeInterrupt(stack, &api.StackRollout{Release: tt.release}); strings.Contains(got, "stack rollback shop") != tt.want {
 			t.Errorf("%s: %s", name, got)
+		}
+	}
+}
+
+func TestNoAdviceToDowngrade(t *testing.T) {
+	kept := []string{"shop_db"}
+	for _, text := range []string{
+		describeInterrupt(&stackState{}, &api.StackRollout{Release: 2, Upgraded: kept}),
+		RolloutError("shop", &api.StackRollout{State: api.ReleaseFailed, UndoError: "web has failed", Kept: kept}).Error(),
+	} {
+		if strings.Contains(text, "stack rollback") {
+			t.Errorf("the advice is %q", text)
 		}
 	}
 }

@@ -177,8 +177,19 @@ func (r *replacer) reportResult(end api.Replacement) error {
 		fmt.Fprintf(r.c.Out, "%s is updated.\n", r.name)
 		return nil
 	case swarm.UpdateStateRollbackCompleted:
-		return errors.New(failed + "\nThe " + r.noun + " and its services have the old content again")
+		return errors.New(failed + "\nThe " + r.noun + " and its services have the old content again" + r.describeKept(end.Kept))
 	}
-	return fmt.Errorf("%s\nThe %s has its old content again, but going back has failed in %s\nSee `minictl service ps`",
-		failed, r.noun, end.UndoError)
+	return fmt.Errorf("%s\nThe %s has its old content again, but going back has failed in %s\nSee `minictl service ps`%s",
+		failed, r.noun, end.UndoError, r.describeKept(end.Kept))
+}
+
+// describeKept returns the last lines about the services that a rollback has left with the new content.
+func (r *replacer) describeKept(services []string) string {
+	var text strings.Builder
+	for _, name := range services {
+		fmt.Fprintf(&text, "\nWARNING: %s keeps the new content, because it is still starting, and may be importing or migrating its data.\n"+
+			"To follow it:\n  minictl service logs -f %[1]s\n"+
+			"To interrupt it, or once it is ready, give all services the same content:\n  minictl %s update %s FILE", name, r.noun, r.name)
+	}
+	return text.String()
 }

@@ -107,7 +107,7 @@ func (c *Control) nextStepTxn(
 	}
 	verdicts := tracker.evaluate(record, users, state)
 
-	next, updated := advanceReplacement(*record, users, verdicts, time.Now().UTC())
+	next, updated := advanceReplacement(*record, users, verdicts, state, time.Now().UTC())
 	if updated == nil && sameJSON(record, next) {
 		return store.Txn{}, nil
 	}

@@ -65,7 +65,7 @@ func (t *replacementTracker) evaluate(
 // A step updates only one service, to keep its transaction small. But the next step does not wait for that update: the services
 // update side by side, since a password may have to change at both ends.
 func advanceReplacement(
-	record object.Replacement, users []*object.Service, verdicts map[string]api.Verdict, now time.Time,
+	record object.Replacement, users []*object.Service, verdicts map[string]api.Verdict, state verdict.ClusterState, now time.Time,
 ) (next *object.Replacement, updated *object.Service) {
 	isRollback := record.State == swarm.UpdateStateRollbackStarted
 	record.Services = serviceNames(users)
@@ -92,6 +92,9 @@ func advanceReplacement(
 		case hasCurrentVersion(service, &record):
 			// The service got the version in another way, such as its own rollback. Its faults are not the replacement's.
 			isPending = verdict.IsUpdating(service.Update)
+		case slices.Contains(record.Kept, service.Spec.Name):
+		case isRollback && isStartingOnData(service, state):
+			record.Kept = append(slices.Clip(record.Kept), service.Spec.Name)
 		default:
 			isPending = true
 			// An update on top of an unrelated one would take away the spec that the service may have to roll back to.
@@ -118,11 +121,19 @@ func advanceReplacement(
 	return &record, updated
 }
 
+// isStartingOnData reports whether a service has a replica that a rollback must not interrupt. A paused update has had a crash,
+// which goes back.
+func isStartingOnData(service *object.Service, state verdict.ClusterState) bool {
+	return slices.ContainsFunc(state.Services, func(rollout api.Rollout) bool {
+		return rollout.Service.ID == service.ID && rollout.StartingOnData && !verdict.IsPaused(service.Update)
+	})
+}
+
 // mayBeCausedByContent reports whether a verdict shows a fault for which a secret's or config's content may be to blame: the
-// service's update was aborted, or a task has failed other than by exiting with 0.
+// service's update was aborted, a replica does not become healthy, or a task has failed other than by exiting with 0.
 func mayBeCausedByContent(v api.Verdict) bool {
 	switch v.Code {
-	case api.VerdictPaused, api.VerdictRolledBack, api.VerdictSuperseded:
+	case api.VerdictPaused, api.VerdictRolledBack, api.VerdictSuperseded, api.VerdictUnhealthy, api.VerdictStillStarting:
 		return true
 	}
 	return v.FailedTask != nil && v.FailedTask.Status.State != swarm.TaskStateComplete

@@ -10,6 +10,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/verdict"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -248,7 +249,7 @@ func TestReplaceIsNotRolledBackForUnrelatedFaults(t *testing.T) {
 			record.State = swarm.UpdateStateUpdating
 			users := []*object.Service{{ID: "web", Spec: web(), Update: &swarm.UpdateStatus{State: state}}}
 
-			next, _ := advanceReplacement(record, users, map[string]api.Verdict{"web": v}, time.Time{})
+			next, _ := advanceReplacement(record, users, map[string]api.Verdict{"web": v}, verdict.ClusterState{}, time.Time{})
 			if next.State != state {
 				t.Errorf("%s, and the service's update is %s: the replacement is %s", v.Code, state, next.State)
 			}
@@ -308,5 +309,22 @@ func TestReplaceRefuses(t *testing.T) {
 		refuses("no_such", "new", "not found")
 		refuses("key", "", "larger than 0")
 		refuses("key", strings.Repeat("x", api.MaxConfig), "less than")
+	})
+}
+
+func TestRollbackOfAReplaceLeavesAStartingReplica(t *testing.T) {
+	eachNoun(t, func(r rotation) {
+		r.replace("new")
+		r.expect("updating", "new: new new new | new old")
+		_, record, err := r.c.loadCurrentVersion(r.Context(), r.noun, "key", false)
+		r.must(err)
+		record.State, record.Begun = swarm.UpdateStateRollbackStarted, nil
+
+		db := r.service("api")
+		starting := api.Rollout{Service: swarm.Service{ID: db.ID}, ReplicaCount: api.ReplicaCount{StartingOnData: true}}
+		next, updated := advanceReplacement(*record, []*object.Service{db}, nil, verdict.ClusterState{Services: []api.Rollout{starting}}, time.Now())
+		if updated != nil || next.State != swarm.UpdateStateRollbackCompleted || !slices.Equal(next.Kept, []string{"api"}) {
+			r.Errorf("the record is %+v, and the service is updated: %t", next, updated != nil)
+		}
 	})
 }

@@ -176,11 +176,13 @@ func (r *rolloutRunner) takeCopies(ctx context.Context, state *clusterState) err
 // copiesSince returns the copies that show each volume as a release left it: the first that a later release has taken.
 func (h *history) copiesSince(number int) (copies []api.VolumeCopy) {
 	for _, release := range h.Releases {
-		// After a release that was rolled back, the earlier one went on writing.
-		if release.Number <= number || release.State == api.ReleaseRolledBack {
-			continue
+		for _, c := range release.Copies {
+			// After a release that was rolled back, the earlier one went on writing.
+			isOutdated := release.State == api.ReleaseRolledBack && !slices.Contains(release.KeptVolumes, c.Volume)
+			if release.Number > number && !isOutdated && !hasCopyOf(copies, c.Volume) {
+				copies = append(copies, c)
+			}
 		}
-		copies = append(copies, xslices.Filter(release.Copies, func(c api.VolumeCopy) bool { return !hasCopyOf(copies, c.Volume) })...)
 	}
 	return copies
 }
@@ -190,7 +192,7 @@ func hasCopyOf(copies []api.VolumeCopy, name string) bool {
 }
 
 // warnOfData adds the notes on data to a rollout that has failed, and that steps undo.
-func (r *rolloutRunner) warnOfData(state *clusterState, h *history, steps plan) {
+func (r *rolloutRunner) warnOfData(state *clusterState, h *history, steps plan, kept []keptService) {
 	hasChangedData := slices.ContainsFunc(r.rollout.services, func(progress *stepProgress) bool {
 		return progress.Inherited || (progress.begun && slices.Contains(r.plan.CopyFirst.Services, progress.Spec.Name))
 	})
@@ -199,7 +201,15 @@ func (r *rolloutRunner) warnOfData(state *clusterState, h *history, steps plan) 
 		copies = h.copiesSince(current.Number)
 	}
 
-	notes := append(notesOnData(state, steps, copies), h.notesOnFirstAttempt(copies)...)
+	// The earlier release does not get the data of a service that stays.
+	handedBack := slices.Clone(copies)
+	for _, service := range kept {
+		if current := state.service(service.Name); current != nil {
+			handedBack = slices.DeleteFunc(handedBack, func(c api.VolumeCopy) bool { return slices.Contains(writtenVolumes(current.Spec), c.Volume) })
+		}
+	}
+
+	notes := append(notesOnData(state, steps, handedBack), h.notesOnFirstAttempt(copies)...)
 	for _, progress := range r.rollout.services {
 		if progress.Action != keep && progress.verdict.Replicas.Completed > 0 && state.isOneShot(progress.ReleaseService) {
 			notes = append(notes, progress.Spec.Name+" has run, and what it did is not undone")

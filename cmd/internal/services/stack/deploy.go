@@ -135,6 +135,7 @@ func (s *Stacks) prepareDeploy(
 		baseline = nil
 	}
 	d.baseline = baseline
+	d.explainRisksToData()
 
 	response, err := s.checkDeployment(ctx, d)
 	if err != nil {

@@ -61,6 +61,7 @@ type taskStage struct {
 // serviceError says why a service has failed.
 type serviceError struct {
 	service string
+	code    api.VerdictCode
 	reason  string
 	task    *swarm.Task // the failed task, if any; its log may tell more
 }
@@ -146,7 +147,7 @@ func (p *stepProgress) recordVerdict(v api.Verdict) {
 	p.verdict = v
 	p.done = v.State == api.VerdictReady
 	if v.State == api.VerdictFailed && p.failed == nil {
-		p.failed = &serviceError{service: p.Spec.Name, reason: v.Reason, task: v.FailedTask}
+		p.failed = &serviceError{service: p.Spec.Name, code: v.Code, reason: v.Reason, task: v.FailedTask}
 	}
 }
 

@@ -118,6 +118,9 @@ func (r *rolloutRunner) reconcile(ctx context.Context) error {
 			progress.begun = recorded.Begun
 		}
 	}
+	if planChanged, err := r.keepMoreServices(ctx, state, h); planChanged {
+		return err
+	}
 	r.rollout.observe(state, time.Now())
 
 	failure := r.phaseFailure()
@@ -276,6 +279,15 @@ func (r *rolloutRunner) finishPhase(ctx context.Context, state *clusterState, h 
 		message = apierror.Sentence(err)
 	}
 
+	if message != "" && r.excusesFailure(state, failure) {
+		h.Rollout.DataWarnings = append(h.Rollout.DataWarnings, "after the rollback, "+message)
+		h.Rollout.Warnings = appendUnique(h.Rollout.Warnings, h.Rollout.DataWarnings)
+		message = ""
+	}
+	if r.phase == api.ReleaseRollingBack || (failure != nil && r.plan.Rollback == nil) {
+		r.reportKeptServices(state, h)
+	}
+
 	switch {
 	case r.phase == api.ReleaseRollingBack && message != "":
 		h.Rollout.UndoError = message
@@ -305,8 +317,10 @@ func (r *rolloutRunner) finishPhase(ctx context.Context, state *clusterState, h 
 
 // startRollback switches h to the phase of rolling back, and replaces the failed plan with the plan that undoes it.
 func (r *rolloutRunner) startRollback(state *clusterState, h *history) error {
-	steps := r.plan.Rollback.steps(state, r.rollout)
-	r.warnOfData(state, h, steps)
+	guard := newDataGuard(state, h, r.rollout)
+	noneHasBegun := func(string) bool { return false }
+	steps := guard.apply(state, r.plan.Rollback.steps(state, r.rollout), noneHasBegun)
+	r.warnOfData(state, h, steps, guard.Kept)
 
 	h.Rollout.Ready = false
 	h.Rollout.Undone = newRollout(steps, nil).toAPI(nil)
@@ -318,6 +332,7 @@ func (r *rolloutRunner) startRollback(state *clusterState, h *history) error {
 
 	return h.setRolloutPlan(&rolloutPlan{
 		Steps:      steps,
+		DataGuard:  guard,
 		EndedTasks: state.endedTasks(),
 		ClaimToken: r.plan.ClaimToken,
 		Auth:       r.plan.authForRollback(steps),

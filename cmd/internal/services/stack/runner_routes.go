@@ -110,7 +110,7 @@ func longestMonitor(specs []swarm.ServiceSpec) (longest time.Duration) {
 }
 
 // upgradesDatabase reports whether a plan gives a new image to a service that writes data, and that image is no routed service's.
-// A database may count as ready while it still converts its files, and a rollback would start the old version on them.
+// A database may count as ready while it still converts its files, and its clients give errors until then.
 func upgradesDatabase(state *clusterState, steps plan) bool {
 	routedImages := map[string]bool{}
 	for _, st := range steps {

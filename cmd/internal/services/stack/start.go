@@ -25,6 +25,8 @@ type rolloutPlan struct {
 	// Rollback says how to undo the steps if they fail. It is nil if the steps already undo a failed rollout. It is also
 	// nil in a stack's first deploy, where failed services stay so that the user can read their logs.
 	Rollback *rollbackPlan `json:"Back"`
+	// DataGuard is set if the steps undo a failed rollout.
+	DataGuard *dataGuard `json:",omitempty"`
 	// Baseline holds the routes that answered before the rollout, and must answer after it.
 	Baseline verdict.Baseline `json:",omitempty"`
 	// UpgradesDatabase gives those routes more time: see upgradesDatabase.
@@ -91,6 +93,7 @@ func (s *Stacks) startRollout(d *deployment) (needsRollout bool, err error) {
 	progress := newRollout(d.steps, storedPlan.EndedTasks)
 	progress.observe(d.state, now)
 	h.Rollout = &api.StackRollout{ID: object.NewID(), Release: number, State: api.ReleaseDeploying, Services: progress.toAPI(nil)}
+	h.Rollout.Upgraded = d.upgradedServices()
 	awaitCopies(h.Rollout, d.copyFirst.volumes())
 
 	isNewRecord := h.Rev == 0
@@ -114,6 +117,8 @@ func (d *deployment) planRollback() *rollbackPlan {
 	if d.history.isSettled() {
 		// No release is half applied. Return to the services as they are now, including changes that users have made.
 		baseline = d.state.runningRelease()
+	} else {
+		baseline = d.history.withUpgradedServices(d.state, *baseline)
 	}
 
 	rollback := newRollbackPlan(d.state, d.steps, d.history.withVerifiedServices(*baseline))
