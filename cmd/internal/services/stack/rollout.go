@@ -147,8 +147,20 @@ func (p *stepProgress) recordVerdict(v api.Verdict) {
 	p.verdict = v
 	p.done = v.State == api.VerdictReady
 	if v.State == api.VerdictFailed && p.failed == nil {
-		p.failed = &serviceError{service: p.Spec.Name, code: v.Code, reason: v.Reason, task: v.FailedTask}
+		p.failed = &serviceError{service: p.Spec.Name, code: v.Code, reason: v.Reason + adviseOnExit(p.Spec, v.FailedTask), task: v.FailedTask}
 	}
+}
+
+// adviseOnExit names the way out for a program that exits with 0 in order to be restarted. To a deploy, that looks like a server
+// which does not stay up. failed may be nil.
+func adviseOnExit(spec swarm.ServiceSpec, failed *swarm.Task) string {
+	policy := spec.TaskTemplate.RestartPolicy
+	alwaysRestarts := policy != nil && policy.Condition == swarm.RestartPolicyConditionAny
+	if failed == nil || failed.Status.State != swarm.TaskStateComplete || !alwaysRestarts {
+		return ""
+	}
+	return "; if it is meant to run again and again, set deploy: {restart_policy: {delay: 1m}}, " +
+		"or repeat it in its command: sh -c 'while COMMAND; do sleep 1; done'"
 }
 
 // updateStatusDetails refreshes the fields that only the status text needs.

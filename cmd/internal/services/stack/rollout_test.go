@@ -154,6 +154,25 @@ func TestServerThatExitsWithZeroHasFailed(t *testing.T) {
 	r.ends("web has failed: its program exited with code 0")
 }
 
+func TestLoopByRestartPolicyIsToldTheWayOut(t *testing.T) {
+	for delay, fails := range map[time.Duration]bool{time.Second: true, time.Minute: false} {
+		r := rehearse(t, stackOf(""), want("worker", func(s *api.ReleaseService) {
+			s.Spec.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionAny, Delay: &delay}
+		}))
+		r.begins("worker")
+		r.ends("")
+		for range verdict.MaxFailures {
+			r.s.addTask("worker", swarm.TaskStateComplete)
+			r.observe(r.s, r.now)
+		}
+
+		err := r.fatalError()
+		if (err != nil) != fails || fails && !strings.Contains(err.Error(), "code 0; if it is meant to run again and again, set deploy: {restart_policy") {
+			t.Errorf("with a delay of %s: %v", delay, err)
+		}
+	}
+}
+
 func TestEarlierRunOfASpecDoesNotCount(t *testing.T) {
 	s := stackOf(swarm.TaskStateRunning, want("web", noRestart))
 	s.store(want("web", noRestart, imageOf("app:2")))
