@@ -55,8 +55,10 @@ type Status struct {
 	Error      string                   `json:"error,omitempty"` // why the last start failed
 	StartedAt  time.Time                `json:"startedAt,omitzero"`
 	FinishedAt time.Time                `json:"finishedAt,omitzero"`
-	// ManuallyStopped is set if a user stopped or killed the container.
+	// ManuallyStopped is set if the container was stopped or killed, by a user or by a part of the daemon.
 	ManuallyStopped bool `json:"manuallyStopped,omitempty"`
+	// StoppedByUser is set if a user has done that to the container of a service's replica, which then stays stopped.
+	StoppedByUser bool `json:"stoppedByUser,omitempty"`
 	// Interrupted is set if the host was shut down or lost its power while the container ran.
 	Interrupted bool `json:"interrupted,omitempty"`
 	// RemoveVolumes is set if the removal in progress includes the anonymous volumes.
@@ -67,9 +69,6 @@ type Status struct {
 	Health *container.Health `json:"health,omitempty"`
 	// NeverHealthy is set from the first start of a container with a health check until that passes.
 	NeverHealthy bool `json:"neverHealthy,omitempty"`
-	// InheritedLayer is set if this container replaces an earlier container of the same service replica, and takes over
-	// that container's writable layer. It is the layer's inode number, which shows after a crash whether that was done.
-	InheritedLayer uint64 `json:"inheritedLayer,omitempty"`
 	// SandboxPath is the file of the container's own network namespace, while that exists.
 	SandboxPath string `json:"sandboxPath,omitempty"`
 }

@@ -24,6 +24,8 @@ const (
 	ElsewhereHeader = "Minictl-Elsewhere"
 	// SilenceHeader of a request lists the codes of the warnings that its client does not want, separated by spaces.
 	SilenceHeader = "Minictl-Silence"
+	// StartStoppedHeader of a service's update sets ServiceOptions.StartStopped, if it is "true".
+	StartStoppedHeader = "Minictl-Start-Stopped"
 	// ManagedHeader on a pull or a tag marks the request as a deploy's. The tag is removed once no release needs it.
 	ManagedHeader = "Minictl-Managed"
 	// PreparedHeader is like ManagedHeader, for an image that a later deploy is to use. The tag waits for that deploy.

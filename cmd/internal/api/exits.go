@@ -2,6 +2,7 @@ package api
 
 import (
 	"encoding/json"
+	"strings"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -14,7 +15,7 @@ const LabelExits = "io.minictl.exits"
 // TaskExits tells of the exits that nobody has asked for, if a task keeps its container through them, as a compose service's does.
 type TaskExits struct {
 	Count int
-	// The other fields describe the last exit. Time is zero if the container has since been started by a command or a reboot.
+	// The other fields describe the last exit.
 	Time time.Time `json:",omitzero"`
 	Code int       `json:",omitempty"`
 	Err  string    `json:",omitempty"` // as a task's Status.Err; empty if the program has completed
@@ -32,4 +33,12 @@ func ExitsOf(task swarm.Task) (exits TaskExits) {
 		return TaskExits{}
 	}
 	return exits
+}
+
+// TaskFailsHealthCheck begins the error of a task whose container runs on although it is unhealthy, or was so when it was stopped.
+const TaskFailsHealthCheck = "its health check fails"
+
+// FailsHealthCheck reports whether a task's error says that.
+func FailsHealthCheck(taskError string) bool {
+	return strings.HasPrefix(taskError, TaskFailsHealthCheck)
 }

@@ -125,7 +125,7 @@ const (
 	ActionKeep    Action = "keep"
 	ActionCreate  Action = "create"
 	ActionUpdate  Action = "update"
-	ActionRestart Action = "restart" // the same spec, with new replicas
+	ActionRestart Action = "restart" // the same spec, with new replicas, or with the stopped ones started
 	ActionReplace Action = "replace" // removed and created, because a service's mode cannot change
 	ActionRemove  Action = "remove"
 )

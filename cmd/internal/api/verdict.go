@@ -11,7 +11,8 @@ import (
 type VerdictRequest struct {
 	// Services are the services that the client has changed so far.
 	Services []WatchedService
-	// EarlierTasks holds the IDs of the tasks that had failed before the change. They are ignored.
+	// EarlierTasks holds the IDs of the tasks that had failed before the change. They are ignored. Of a task with TaskExits, it
+	// holds ID/COUNT, and only that many exits are ignored.
 	EarlierTasks []string `json:",omitempty"`
 	// History is copied from the previous response. The first request has none.
 	History json.RawMessage `json:",omitempty"`

@@ -39,7 +39,7 @@ type (
 
 	containerAPI struct {
 		*engine.Creator
-		*engine.Lifecycle
+		engine.Commands
 		*engine.Editor
 		*engine.Inspector
 		*engine.Attacher
@@ -47,7 +47,7 @@ type (
 	}
 
 	crashedContainers struct {
-		*engine.Filesystems
+		*engine.Lifecycle
 		*engine.Logs
 		*engine.Inspector
 	}
@@ -97,11 +97,12 @@ func containersOf(h *host.Host) containersWithEvents {
 }
 
 // apiOf returns the API's back ends that every host has, a witness too.
-func apiOf(h *host.Host, doctor *survey.Survey, proxy *remote.Proxy, log *slog.Logger) server.Config {
+func apiOf(h *host.Host, startReplica engine.StartReplica, doctor *survey.Survey, proxy *remote.Proxy, log *slog.Logger) server.Config {
 	e := h.Engine
+	commands := engine.Commands{Lifecycle: e.Lifecycle, StartReplica: startReplica}
 	return server.Config{
 		Log:       log.With("component", "api"),
-		Container: containerAPI{e.Creator, e.Lifecycle, e.Editor, e.Inspector, e.Attacher, e.Logs},
+		Container: containerAPI{e.Creator, commands, e.Editor, e.Inspector, e.Attacher, e.Logs},
 		Exec:      e.Execs,
 		Files:     e.Filesystems,
 		Network:   networkAPI{h.Networks, h.Networks.Reader, h.Endpoints},

@@ -146,7 +146,7 @@ func (d *daemon) serve(ctx context.Context) error {
 }
 
 func (d *daemon) newAPI(o *overview.Overview, webPage http.Handler, partitionMerger *control.PartitionMerger) http.Handler {
-	backends := apiOf(d.host, d.survey, d.proxy, d.log)
+	backends := apiOf(d.host, d.startReplica, d.survey, d.proxy, d.log)
 	backends.Page, backends.Overview, backends.Cluster = webPage, o, clusterAPI{d.host.Members, partitionMerger}
 	backends.Image, backends.Registry, backends.Build = d.images, d.images, d.images
 	backends.Volume = d.volumes.Commands

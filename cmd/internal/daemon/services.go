@@ -42,7 +42,7 @@ func (d *daemon) runTasks(ctx context.Context, g *errgroup.Group) {
 		Ports:      h.Ingress,
 		Probe:      d.hostProber().Probe,
 		RunHook:    h.Engine.Execs.RunHook,
-		Crashes:    crashedContainers{h.Engine.Filesystems, h.Engine.Logs, h.Engine.Inspector},
+		Crashes:    crashedContainers{h.Engine.Lifecycle, h.Engine.Logs, h.Engine.Inspector},
 		LogArchive: h.Engine.Logs,
 		Files:      taskFiles(cl, d.cfg.ExecRoot),
 		HasLeader:  func() bool { return cl.View.Status().HasLeader },
@@ -64,6 +64,14 @@ func (d *daemon) runTasks(ctx context.Context, g *errgroup.Group) {
 			return tasks.Run(ctx)
 		})
 	})
+}
+
+// startReplica implements engine.StartReplica.
+func (d *daemon) startReplica(ctx context.Context, containerID string) (isHandled bool, err error) {
+	if tasks := d.agent.Load(); tasks != nil {
+		return tasks.StartContainer(ctx, containerID)
+	}
+	return false, nil
 }
 
 func (d *daemon) networkName(ctx context.Context, id string) (string, error) {

@@ -155,7 +155,7 @@ func serveWitness(
 	ctx context.Context, cfg config.Config, cl *cluster.Cluster, h *host.Host, look *survey.Survey, proxy *remote.Proxy,
 	members wait.Wakeup, log *slog.Logger,
 ) error {
-	backends := apiOf(h, look, proxy, log)
+	backends := apiOf(h, nil, look, proxy, log)
 	backends.Witness = h.Members.WitnessNotice
 	handler := server.New(backends)
 

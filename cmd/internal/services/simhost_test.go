@@ -61,6 +61,9 @@ type host struct {
 	end     func()
 }
 
+// simPID is above the kernel's limit, so that /proc has no such process.
+const simPID = 1 << 23
+
 // box is a container, which has an address.
 type box struct {
 	container.InspectResponse
@@ -123,6 +126,7 @@ func (h *host) boot() {
 	runner := leadership.Runner{Log: h.cfg.Log, IsLeader: h.leads}
 	orchestrator := leader.Loop(leader.Config{
 		Log: h.cfg.Log, Store: c.LocalStore.Store(), Node: self, Nodes: h.nodes, NodesChanged: members, Addresses: h, Now: h.now,
+		CanKeepContainers: h.keepsContainers,
 	})
 	wg.Go(func() { runner.Run(ctx, orchestrator, leadership.Loop{Name: "rollouts", Run: h.stacks.Lead}) })
 
@@ -194,7 +198,7 @@ func (h *host) cutPower() {
 	h.off = true
 	for _, c := range h.containers {
 		if c.State.Status == container.StateRunning {
-			c.State.Status, c.State.ExitCode = container.StateExited, 137
+			c.State.Status, c.State.ExitCode, c.State.Pid = container.StateExited, 137, 0
 		}
 	}
 }
@@ -246,6 +250,10 @@ func (h *host) set(ref string, state container.ContainerState, code int) error {
 		return errdefs.ErrNotFound
 	}
 	c.State.Status, c.State.ExitCode = state, code
+	c.State.Pid = 0
+	if state == container.StateRunning {
+		c.State.Pid = simPID
+	}
 	for _, l := range h.listeners {
 		l <- events.Message{Type: events.ContainerEventType, Actor: events.Actor{ID: ref, Attributes: c.Config.Labels}}
 	}
@@ -294,6 +302,9 @@ func (h *host) ContainerStop(ctx context.Context, ref, _ string, _ *int) error {
 	h.mu.Unlock()
 	if c == nil {
 		return errdefs.ErrNotFound
+	}
+	if now, _ := h.ContainerInspect(ctx, ref, false); now.State != nil && now.State.Status == container.StateRestarting {
+		return h.set(ref, container.StateExited, now.State.ExitCode)
 	}
 	h.sim.stops(ref, slices.DeleteFunc(h.alive(), func(name string) bool { return slices.Contains(c.deaf, name) }))
 	sleep(ctx, time.Second)
@@ -561,7 +572,35 @@ func (h *host) List(string, *object.Task) {}
 func (h *host) SetEdge(context.Context, string, runtime.Edge) error { return nil }
 func (h *host) EdgeAddress(string) netip.Addr                       { return netip.Addr{} }
 
-func (h *host) InheritFiles(context.Context, string, []string) error { return nil }
+func (h *host) ContainerCommands(string) (stoppedByUser, inProgress bool) { return false, false }
+
+func (h *host) ContainerAwaitRestart(ref string, isAutomatic bool) error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	c := h.containers[ref]
+	if c == nil || c.State.Status != container.StateExited {
+		return errdefs.ErrConflict
+	}
+	c.State.Status = container.StateRestarting
+	c.RestartCount++
+	if !isAutomatic {
+		c.RestartCount = 0
+	}
+	return nil
+}
+
+func (h *host) ContainerRestartOn(ctx context.Context, ref string, terms volume.MountRequirements) error {
+	return h.ContainerStartOn(ctx, ref, terms)
+}
+
+// keepsContainers implements leader.Config.CanKeepContainers.
+func (h *host) keepsContainers() map[string]bool {
+	ids := map[string]bool{}
+	for _, m := range h.cluster.View.Members() {
+		ids[string(m.ID)] = true
+	}
+	return ids
+}
 
 func (h *host) AppendToLog(string, string) error { return nil }
 

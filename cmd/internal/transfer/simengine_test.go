@@ -147,6 +147,7 @@ func (d *daemon) ContainerStartOn(ctx context.Context, id string, terms volume.M
 		hadServer := d.host.hasServer()
 		c.State = container.StateRunning
 		c.StartedAt = time.Now()
+		c.wasStopped, c.wasInterrupted = false, false
 		if hadServer && c.serves() {
 			d.t.Errorf("%s is a second server on the volume of %s", id, d.host.name)
 		}
@@ -155,6 +156,17 @@ func (d *daemon) ContainerStartOn(ctx context.Context, id string, terms volume.M
 	d.crashIfBroken(c)
 	return err
 }
+
+func (d *daemon) ContainerRestartOn(ctx context.Context, id string, terms volume.MountRequirements) error {
+	return d.ContainerStartOn(ctx, id, terms)
+}
+
+func (d *daemon) ContainerAwaitRestart(id string, _ bool) error {
+	_, err := d.update(id, func(c *simContainer) { c.State = container.StateRestarting })
+	return err
+}
+
+func (*daemon) ContainerCommands(string) (stoppedByUser, inProgress bool) { return false, false }
 
 func (d *daemon) crashIfBroken(c simContainer) {
 	if c.isBroken() {
@@ -202,6 +214,9 @@ func (d *daemon) ContainerEnd(id string) (stopped, interrupted bool) {
 func (d *daemon) ContainerInspect(_ context.Context, id string, _ bool) (container.InspectResponse, error) {
 	c, err := d.find(id)
 	status := &container.State{Status: c.State, ExitCode: c.ExitCode, Health: &container.Health{Status: container.Healthy}}
+	if c.Running() {
+		status.Pid = c.Pid
+	}
 	if c.isBroken() {
 		status.Health.Status = container.Starting
 	}
@@ -257,7 +272,6 @@ func (irrelevant) Reassign(context.Context, *object.Task, func(string, string) b
 	return nil
 }
 func (irrelevant) ContainerRename(context.Context, string, string) error { return nil }
-func (irrelevant) InheritFiles(context.Context, string, []string) error  { return nil }
 func (irrelevant) AppendToLog(string, string) error                      { return nil }
 func (irrelevant) OOMKills(string) int                                   { return 0 }
 func (irrelevant) Status(string, string, int64, int64)                   {}

@@ -14,6 +14,8 @@ import (
 type history struct {
 	// RecordedTasks holds the IDs of the failed tasks that have been recorded, so that none counts twice.
 	RecordedTasks map[string]bool `json:",omitempty"`
+	// RecordedExits does the same for the tasks that keep their container: it holds their api.TaskExits.Count.
+	RecordedExits map[string]int `json:",omitempty"`
 	// FailureCounts counts the failures that were not excused, by replicaKey. Counting the stored tasks would not do, because
 	// the cluster keeps only a few for each replica.
 	FailureCounts map[string]int `json:",omitempty"`
@@ -28,6 +30,7 @@ type history struct {
 	StuckSince      time.Time `json:",omitzero"` // the service cannot get its missing replicas
 	WaitingSince    time.Time `json:",omitzero"` // a task cannot start, for whatever reason
 	RefusedSince    time.Time `json:",omitzero"` // a replica would be a second server
+	UnhealthySince  time.Time `json:",omitzero"` // a replica fails its health check, and no other service's start excuses that
 }
 
 // hasCrashLoop reports whether any one replica has failed MaxFailures times.
@@ -40,32 +43,73 @@ func (h *history) hasCrashLoop() bool {
 	return false
 }
 
-// recordFailures adds the tasks that have failed since the previous evaluation to the service's history.
-func (e *evaluation) recordFailures(earlierTasks map[string]bool) {
+// recordFailures adds the failures since the previous evaluation to the service's history.
+func (e *evaluation) recordFailures() {
 	h := e.history
 	if h.FailureCounts == nil {
 		h.FailureCounts = map[string]int{}
 	}
 
-	// The set is built anew, so that it does not grow for as long as a replica keeps crashing.
-	recorded := map[string]bool{}
+	// The records are built anew, so that they do not grow for as long as a replica keeps crashing.
+	recordedTasks := map[string]bool{}
+	recordedExits := map[string]int{}
 	for _, task := range e.tasks {
-		if earlierTasks[task.ID] || api.TaskFailure(task, MayComplete(e.service.Spec)) == "" {
-			continue
-		}
-		recorded[task.ID] = true
-		if h.RecordedTasks[task.ID] {
+		if exits := api.ExitsOf(task); exits.Count > 0 {
+			recordedExits[task.ID] = exits.Count
+			e.recordFailure(asFailed(task, exits), e.countNewExits(task.ID, exits.Count))
 			continue
 		}
 
-		e.newFailures = append(e.newFailures, task)
-		h.FailureCounts[replicaKey(e.service.Spec.Mode, task)]++
-		h.LastUnstable = e.cluster.Now
-		if h.LastFailure == nil || task.Status.Timestamp.After(h.LastFailure.Status.Timestamp) {
-			h.LastFailure = &task
+		if _, isEarlier := e.earlier[task.ID]; isEarlier || api.TaskFailure(task, MayComplete(e.service.Spec)) == "" {
+			continue
+		}
+		recordedTasks[task.ID] = true
+		if !h.RecordedTasks[task.ID] {
+			e.recordFailure(task, 1)
 		}
 	}
-	h.RecordedTasks = recorded
+	h.RecordedTasks = recordedTasks
+	h.RecordedExits = recordedExits
+}
+
+// countNewExits returns how many of a task's exits have happened since the previous evaluation, or else since the change.
+func (e *evaluation) countNewExits(taskID string, count int) int {
+	if recorded, isKnown := e.history.RecordedExits[taskID]; isKnown {
+		return count - recorded
+	}
+	if before, isEarlier := e.earlier[taskID]; isEarlier {
+		return count - before
+	}
+	return 1 // a client of an earlier release does not say which exits it had found
+}
+
+// recordFailure counts a number of failures of which task shows the last, unless its end is no failure.
+func (e *evaluation) recordFailure(task swarm.Task, count int) {
+	if count <= 0 || api.TaskFailure(task, MayComplete(e.service.Spec)) == "" {
+		return
+	}
+
+	h := e.history
+	e.newFailures = append(e.newFailures, task)
+	h.FailureCounts[replicaKey(e.service.Spec.Mode, task)] += count
+	h.LastUnstable = e.cluster.Now
+	if h.LastFailure == nil || task.Status.Timestamp.After(h.LastFailure.Status.Timestamp) {
+		h.LastFailure = &task
+	}
+}
+
+// asFailed returns a task that keeps its container as it would be if it had ended with its last exit.
+func asFailed(task swarm.Task, exits api.TaskExits) swarm.Task {
+	task.Status.State = swarm.TaskStateFailed
+	if exits.Err == "" {
+		task.Status.State = swarm.TaskStateComplete
+	}
+	task.Status.Err = exits.Err
+	task.Status.Timestamp = exits.Time
+	if container := task.Status.ContainerStatus; container != nil {
+		task.Status.ContainerStatus = &swarm.ContainerStatus{ContainerID: container.ContainerID, ExitCode: exits.Code}
+	}
+	return task
 }
 
 // replicaKey identifies the replica that a task belongs to: by its host in a global service, and otherwise by its slot.
@@ -82,6 +126,7 @@ func (e *evaluation) updateTimers() {
 	e.updateTimer(&h.StuckSince, e.isUnschedulable() || e.lacksTasks())
 	e.updateTimer(&h.WaitingSince, e.waitReason() != "")
 	e.updateTimer(&h.RefusedSince, e.replicas.Refusal != "")
+	e.updateTimer(&h.UnhealthySince, e.isUnhealthy())
 	e.updateTimer(&h.HostDownSince, e.replicas.StopUnconfirmed)
 
 	daemonDown := slices.ContainsFunc(e.tasks, func(task swarm.Task) bool {

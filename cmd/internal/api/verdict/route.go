@@ -101,3 +101,6 @@ func timeoutFor(result api.ProbeResult) time.Duration {
 	}
 	return AnswerTimeout
 }
+
+// MayBeStarting reports whether a failed probe is what an application gives until it has started, rather than an error of one that has.
+func MayBeStarting(result api.ProbeResult) bool { return timeoutFor(result) != ErrorTimeout }

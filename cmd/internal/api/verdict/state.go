@@ -2,6 +2,8 @@ package verdict
 
 import (
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -72,15 +74,36 @@ func isWaiting(task swarm.Task) bool {
 	return false
 }
 
-// EarlierTasks takes the tasks from before a change, and returns the IDs that belong in Change.EarlierTasks.
+// EarlierTasks takes the tasks from before a change, and returns the entries of Change.EarlierTasks.
 func EarlierTasks(tasks []swarm.Task) []string {
-	var ids []string
+	var entries []string
 	for _, task := range tasks {
-		if api.TaskFailure(task, false) != "" {
-			ids = append(ids, task.ID)
+		exits := api.ExitsOf(task).Count
+		wasUnhealthy := api.TaskEnded(task) && api.FailsHealthCheck(task.Status.Err)
+		if exits > 0 || wasUnhealthy || api.TaskFailure(task, false) != "" {
+			entries = append(entries, EarlierTask(task.ID, exits))
 		}
 	}
-	return ids
+	return entries
+}
+
+// EarlierTask returns the entry of Change.EarlierTasks for a task. exits is its api.TaskExits.Count before the change.
+func EarlierTask(id string, exits int) string {
+	if exits == 0 {
+		return id
+	}
+	return id + "/" + strconv.Itoa(exits)
+}
+
+// parseEarlierTasks returns the number of exits by task ID.
+func parseEarlierTasks(entries []string) map[string]int {
+	exits := map[string]int{}
+	for _, entry := range entries {
+		id, text, _ := strings.Cut(entry, "/")
+		count, _ := strconv.Atoi(text) // most entries have none
+		exits[id] = max(exits[id], count)
+	}
+	return exits
 }
 
 // MayComplete reports whether a replica that exits with 0 has done its work. Otherwise that exit is a failure.

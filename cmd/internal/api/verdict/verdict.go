@@ -25,13 +25,17 @@ const (
 	refusalTimeout = 5 * time.Second
 	// StablePeriod is how long after a replica's failure its service is not ready. In a crash loop, all replicas run now and then.
 	StablePeriod = 5 * time.Second
+	// DataStartTimeout is how long a replica that is starting on its data may fail its checks before the wait for it is given up.
+	DataStartTimeout = 10 * time.Minute
+	// defaultCheckInterval is docker's, for a health check whose interval the service's spec does not give.
+	defaultCheckInterval = 30 * time.Second
 )
 
 // Change describes the operation that is waited for.
 type Change struct {
 	// Targets are the services on which the operation has begun.
 	Targets []Target
-	// EarlierTasks holds the IDs of tasks that had ended before the operation. They are ignored.
+	// EarlierTasks names the failures from before the operation, which are ignored; see the function of that name.
 	EarlierTasks []string
 	// Resumed is set in the first evaluation of a leader that may have taken the operation over. That leader cannot tell
 	// which of the existing failures were excused, so it excuses them all.
@@ -54,10 +58,7 @@ type Tracker struct {
 // Evaluate records the cluster's present state, and returns the verdict on each target, by Target.Service. A failure is not
 // final: if a service recovers, a later verdict says so.
 func (t *Tracker) Evaluate(change Change, cluster ClusterState) map[string]api.Verdict {
-	earlierTasks := map[string]bool{}
-	for _, id := range change.EarlierTasks {
-		earlierTasks[id] = true
-	}
+	earlier := parseEarlierTasks(change.EarlierTasks)
 
 	verdicts := map[string]api.Verdict{}
 	var services []*evaluation
@@ -73,10 +74,11 @@ func (t *Tracker) Evaluate(change Change, cluster ClusterState) map[string]api.V
 			service:  &rollout.Service,
 			replicas: rollout.ReplicaCount,
 			tasks:    cluster.tasksOf(rollout.Service.ID),
+			earlier:  earlier,
 			cluster:  cluster,
 			history:  t.historyOf(target.Service),
 		}
-		e.recordFailures(earlierTasks)
+		e.recordFailures()
 		e.updateTimers()
 		services = append(services, e)
 	}
@@ -88,6 +90,7 @@ func (t *Tracker) Evaluate(change Change, cluster ClusterState) map[string]api.V
 	for _, e := range services {
 		if excuseFailures {
 			clear(e.history.FailureCounts)
+			e.history.UnhealthySince = time.Time{}
 		}
 		verdict := e.decide()
 		e.addDetails(&verdict)
@@ -111,8 +114,9 @@ type evaluation struct {
 	target      Target
 	service     *swarm.Service
 	replicas    api.ReplicaCount
-	tasks       []swarm.Task // of the service, newest first
-	newFailures []swarm.Task // the tasks that have failed since the previous evaluation
+	tasks       []swarm.Task   // of the service, newest first
+	newFailures []swarm.Task   // the tasks that have failed since the previous evaluation
+	earlier     map[string]int // see parseEarlierTasks
 	cluster     ClusterState
 	history     *history
 }
@@ -139,6 +143,12 @@ func (e *evaluation) decide() api.Verdict {
 		return failed(api.VerdictUnschedulable, e.replicas.Refusal)
 	case e.history.hasCrashLoop():
 		return e.failedWithLastTask(api.VerdictCrashLoop, "a replica keeps failing")
+	case e.hasStayedUnhealthy():
+		return e.failedWithUnhealthyTask(api.VerdictUnhealthy)
+	case e.isStillStarting():
+		verdict := failed(api.VerdictStillStarting, e.waitReason())
+		verdict.FailedTask = e.awaitedTask()
+		return verdict
 	case e.hasTimedOut(e.history.StuckSince) && e.isUnschedulable():
 		return failed(api.VerdictUnschedulable, e.waitReason())
 	case e.hasTimedOut(e.history.StuckSince):
@@ -151,7 +161,7 @@ func (e *evaluation) decide() api.Verdict {
 	case e.hasTimedOut(e.history.WaitingSince):
 		return e.converging(api.VerdictBlocked, e.waitReason())
 	}
-	return e.converging(api.VerdictStarting, e.pauseReason())
+	return e.converging(api.VerdictStarting, cmp.Or(e.pauseReason(), e.unhealthyReason()))
 }
 
 func failed(code api.VerdictCode, reason string) api.Verdict {
@@ -164,8 +174,55 @@ func (e *evaluation) failedWithLastTask(code api.VerdictCode, defaultReason stri
 	if task := e.history.LastFailure; task != nil {
 		verdict.FailedTask = task
 		verdict.Reason = api.TaskFailure(*task, false)
+	} else if e.unhealthyTask() != nil {
+		return e.failedWithUnhealthyTask(code)
 	}
 	return verdict
+}
+
+// failedWithUnhealthyTask returns a failure that a health check has caused.
+func (e *evaluation) failedWithUnhealthyTask(code api.VerdictCode) api.Verdict {
+	verdict := failed(code, api.TaskFailsHealthCheck)
+	verdict.FailedTask = e.unhealthyTask()
+	return verdict
+}
+
+// unhealthyTask returns the newest task that fails its health check, or did so until the change's rollback stopped it, or nil.
+// Like every FailedTask, it has the state failed.
+func (e *evaluation) unhealthyTask() *swarm.Task {
+	for _, task := range e.tasks {
+		_, isEarlier := e.earlier[task.ID]
+		if api.FailsHealthCheck(task.Status.Err) && !(isEarlier && api.TaskEnded(task)) {
+			task.Status.State = swarm.TaskStateFailed
+			return &task
+		}
+	}
+	return nil
+}
+
+// isUnhealthy reports whether a replica fails its health check, and no work on data may explain that.
+func (e *evaluation) isUnhealthy() bool {
+	return e.replicas.Unhealthy != "" && !e.replicas.StartingOnData
+}
+
+// hasStayedUnhealthy reports whether a replica has had time for another health check, and still fails.
+func (e *evaluation) hasStayedUnhealthy() bool {
+	interval := defaultCheckInterval
+	if container := e.service.Spec.TaskTemplate.ContainerSpec; container != nil && container.Healthcheck != nil {
+		interval = cmp.Or(container.Healthcheck.Interval, interval)
+	}
+	since := e.history.UnhealthySince
+	return !since.IsZero() && e.cluster.Now.Sub(since) >= interval+StablePeriod
+}
+
+// isStillStarting reports whether a replica that is starting on its data has been waited for long enough.
+func (e *evaluation) isStillStarting() bool {
+	timeout := DataStartTimeout
+	if update := e.service.Spec.UpdateConfig; update != nil {
+		timeout = max(timeout, update.Monitor)
+	}
+	since := e.history.WaitingSince
+	return e.replicas.StartingOnData && !since.IsZero() && e.cluster.Now.Sub(since) >= timeout
 }
 
 func (e *evaluation) converging(code api.VerdictCode, reason string) api.Verdict {
@@ -180,7 +237,8 @@ func (e *evaluation) awaitsSilentHost() bool {
 
 // isOnFirstStart reports whether the service still lacks replicas, and nothing has gone wrong with it so far.
 func (e *evaluation) isOnFirstStart() bool {
-	return !e.replicas.HasAllReplicas() && e.history.LastFailure == nil && e.decide().State != api.VerdictFailed
+	hasFailed := e.history.LastFailure != nil || e.isUnhealthy()
+	return !e.replicas.HasAllReplicas() && !hasFailed && e.decide().State != api.VerdictFailed
 }
 
 // isStable reports whether the running replicas can be trusted to keep running.
@@ -217,6 +275,14 @@ func (e *evaluation) pauseReason() string {
 	return "a replica is paused: run " + e.replicas.UnpauseCommand
 }
 
+// unhealthyReason explains the wait for a replica that has been ready. One that has not has a waitReason.
+func (e *evaluation) unhealthyReason() string {
+	if e.waitReason() != "" {
+		return ""
+	}
+	return e.replicas.Unhealthy
+}
+
 // isUnschedulable reports whether the awaited task cannot start on the hosts as they are.
 func (e *evaluation) isUnschedulable() bool {
 	task := e.awaitedTask()
@@ -230,9 +296,10 @@ func (e *evaluation) isUnschedulable() bool {
 	return task.DesiredState == swarm.TaskStateReady && e.cluster.hasUnreachableTask()
 }
 
-// lacksTasks reports whether replicas are missing although neither a task nor an update is under way.
+// lacksTasks reports whether replicas are missing although no task, update or health check may bring them.
 func (e *evaluation) lacksTasks() bool {
-	return !e.replicas.HasAllReplicas() && e.awaitedTask() == nil && !IsUpdating(e.service.UpdateStatus)
+	isUnderWay := e.awaitedTask() != nil || IsUpdating(e.service.UpdateStatus) || e.replicas.Unhealthy != ""
+	return !e.replicas.HasAllReplicas() && !isUnderWay
 }
 
 // addDetails fills in the fields that a verdict has whatever its state.

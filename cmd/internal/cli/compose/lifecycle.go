@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
 // changing makes cmd a verb that changes the services that it names, or all. These are as no deploy is changing them.
@@ -89,6 +90,10 @@ func (g *global) newStartCommand() *cobra.Command {
 		all := closure(chosen, p.services, func(in, other service) bool { return order.edge(in, other) != nil })
 		return p.applyChange(ctx, all, order, change{startStatus: "Starting", doneStatus: "Started", begin: func(ctx context.Context, s service) error {
 			again := s.Stopped || cmd.Flags().NArg() > 0 && s.among(chosen) && s.Completed > 0 && s.Running == 0
+			if again && s.KeepsContainers {
+				ctx = console.WithHeader(ctx, api.StartStoppedHeader, "true")
+				return p.update(ctx, s, func(spec *swarm.ServiceSpec) { delete(spec.Labels, api.LabelStopped) })
+			}
 			return p.start(ctx, s, again)
 		}})
 	})

@@ -134,7 +134,11 @@ type headersKey struct{}
 
 // WithHeader returns a context whose requests carry an extra header, for data that docker's API has no field for.
 func WithHeader(ctx context.Context, key, value string) context.Context {
-	return context.WithValue(ctx, headersKey{}, http.Header{key: {value}})
+	headers := http.Header{}
+	earlier, _ := ctx.Value(headersKey{}).(http.Header)
+	maps.Copy(headers, earlier)
+	headers[key] = []string{value}
+	return context.WithValue(ctx, headersKey{}, headers)
 }
 
 func addHeaders(r *http.Request) error {

@@ -138,6 +138,11 @@ func (index replicaIndex) mayServeSoon(task *object.Task) bool {
 		return false
 	}
 
+	if exit, hasExited := task.Status.ExitBeforeRun(); hasExited && task.Status.Run > task.Run {
+		// The task's host restarts the container.
+		return exit.Delay < longRestartDelay && task.Status.ShortRunsInARow() < crashLoopFailures
+	}
+
 	// The task has not started yet. WaitHold does not count as blocked: it ends with the move or restore of a volume.
 	isBlocked := task.WaitsFor != "" && task.WaitsFor != object.WaitHold
 	return !isBlocked && countFailures(task) < crashLoopFailures

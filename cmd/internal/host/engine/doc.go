@@ -12,6 +12,7 @@
 //   - [HealthChecker] runs health checks.
 //   - [Creator] creates containers.
 //   - [Lifecycle] starts, pauses, stops, restarts and removes containers.
+//   - [Commands] is the Lifecycle as users see it, who may also start and stop the containers of services' replicas.
 //   - [Restorer] takes over the containers of an earlier daemon.
 //   - [Editor] renames, updates and unlinks containers.
 //   - [Inspector] implements inspect, ps, top and stats.
@@ -21,8 +22,7 @@
 //   - [OCIRuntimes] reports which OCI runtimes are in use.
 //
 // The order of locks is a container's Op, then Execs.mu, then execution.mu. No lock is taken under userCache.mu or
-// TrialRunner.mu. Two methods hold the Op of several containers: [Lifecycle.Freeze] locks in the order of the IDs, and
-// [Filesystems.InheritFiles] locks the newer container first.
+// TrialRunner.mu. Only [Lifecycle.Freeze] holds the Op of several containers, and it locks in the order of the IDs.
 //
 // A step that fails reverts its changes with a context of its own, so a client that disconnects leaves nothing behind.
 package engine

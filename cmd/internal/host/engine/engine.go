@@ -47,8 +47,6 @@ type Files interface {
 	Changes(ctx context.Context, id string, hide func(path string) bool) ([]ctrd.Change, error)
 	Commit(ctx context.Context, id, imageID string, o imagestore.CommitOptions) (string, error)
 	Usage(ctx context.Context, id string) (int64, error)
-	LayerInode(ctx context.Context, id string) (uint64, error)
-	SwapLayers(ctx context.Context, a, b string) error
 }
 
 // Images finds this host's images.

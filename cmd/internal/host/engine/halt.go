@@ -66,8 +66,8 @@ func (lc *Lifecycle) HaltTime() (longest time.Duration) {
 	return longest
 }
 
-// stoppedByUser disables a container's restart policy, unless the host is shutting down.
-func (lc *Lifecycle) stoppedByUser(c *inventory.Container) {
+// disableRestart disables a container's restart policy, unless the host is shutting down.
+func (lc *Lifecycle) disableRestart(c *inventory.Container) {
 	if lc.halting.Load() {
 		c.Edit(func(s *state.Status) { s.Interrupted = true })
 		lc.background.Go(c.Checkpoint) // the signal must not wait for a data root that hangs

@@ -25,9 +25,6 @@ func (lc *Lifecycle) ContainersPrune(ctx context.Context, f api.Filters) (mobyco
 		if !prunable(st.State) || !p.Takes(spec.Config.Labels, spec.Created) {
 			continue
 		}
-		if st.State == mobycontainer.StateCreated && st.InheritedLayer != 0 {
-			continue // a replica between two runs, which docker would show as restarting
-		}
 		size, _ := lc.files.Usage(ctx, c.ID) // a half-removed container has no size
 		size = max(size, 0) + lc.logs.logSize(c.ID)
 		switch err := lc.ContainerRemove(ctx, c.ID, false, false); {

@@ -21,6 +21,7 @@ func (lc *Lifecycle) ContainerRemove(ctx context.Context, ref string, force, vol
 	if err != nil {
 		return err
 	}
+	defer c.BeginRemoval()()
 
 	if st := c.Status(); st.Active() {
 		if !force {

@@ -107,6 +107,9 @@ func (lc *Lifecycle) startAtBoot(c *inventory.Container) {
 	defer c.Op.Unlock()
 	st := c.Status()
 	waits := st.State == mobycontainer.StateRestarting
+	if waits && isReplica(c) {
+		return // only the agent knows whether the replica has been replaced meanwhile
+	}
 	if !waits && (st.State != mobycontainer.StateExited || !container.StartsAtBoot(c.Spec().HostConfig.RestartPolicy, &st.Status)) {
 		return
 	}

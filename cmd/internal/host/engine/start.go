@@ -251,6 +251,7 @@ func (lc *Lifecycle) started(
 	c.Update(func(s *state.Status) {
 		s.State, s.Pid, s.StartedAt, s.ManuallyStopped = mobycontainer.StateRunning, task.Pid(), time.Now().UTC(), false
 		s.Interrupted = false
+		s.StoppedByUser = false
 		s.Devices = devices
 		s.ExitCode, s.OOMKilled, s.FinishedAt = 0, false, time.Time{}
 	})

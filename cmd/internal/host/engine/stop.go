@@ -66,7 +66,7 @@ func (lc *Lifecycle) stop(ctx context.Context, c *inventory.Container, sig strin
 
 	c.MarkStopping()
 
-	lc.stoppedByUser(c)
+	lc.disableRestart(c)
 	if err := errors.Join(failpoint.Step("stop"), lc.signal(ctx, c, s)); err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func (lc *Lifecycle) stayDown(c *inventory.Container) {
 
 // kill ends the process and waits until that is cleaned up.
 func (lc *Lifecycle) kill(ctx context.Context, c *inventory.Container) error {
-	lc.stoppedByUser(c)
+	lc.disableRestart(c)
 	if err := errors.Join(failpoint.Step("kill"), lc.signal(ctx, c, syscall.SIGKILL)); err != nil {
 		return err
 	}
@@ -180,32 +180,7 @@ func (lc *Lifecycle) ContainerKill(ctx context.Context, ref, sig string) error {
 
 	// Docker treats every signal as a stop, so a reload by SIGHUP would switch the restart policy off.
 	if s == stopSignal(c.Spec().Config) {
-		lc.stoppedByUser(c)
+		lc.disableRestart(c)
 	}
 	return lc.signal(ctx, c, s)
-}
-
-// ContainerRestart stops a container if it runs, and starts it.
-func (lc *Lifecycle) ContainerRestart(ctx context.Context, ref, sig string, timeout *int) error {
-	c, err := lc.containers.Find(ref)
-	if err != nil {
-		return err
-	}
-	defer c.BeginRestart()()
-
-	if _, err := lc.cancelRestart(c); err != nil {
-		return err
-	}
-	if c.Status().Running() {
-		if err := lc.stop(ctx, c, sig, timeout); err != nil {
-			return err
-		}
-	}
-
-	if _, err := lc.ContainerStart(ctx, c.ID); err != nil {
-		return err
-	}
-
-	publishEvent(lc.events, c, events.ActionRestart)
-	return nil
 }

@@ -116,7 +116,7 @@ func (f *filter) showTasks(v *authz.View) (out []store.Pair, n needs) {
 	for _, t := range f.tasks.decode(v.Range(object.KeyTask)) {
 		now, st := *t.value, statuses[t.value.ID]
 		if st != nil && st.value.Node == now.Node {
-			now.Status = *st.value
+			now.SetStatus(*st.value)
 		} else {
 			st = nil
 		}
@@ -130,7 +130,7 @@ func (f *filter) showTasks(v *authz.View) (out []store.Pair, n needs) {
 			}
 		case !now.Ended(), now.Unreplaced() && now.Routed.Network != "": // requests wait for its successor
 			others = append(others, t)
-			if st != nil {
+			if st != nil && st.value.Run >= now.Run { // an earlier release would take a revived task for ended
 				out = append(out, st.outlined(false, statusOutline))
 			}
 		}

@@ -113,6 +113,11 @@ func statusOutline(st *object.Status, _ bool) object.Status {
 	if st.Down != "" {
 		out.Down = "it does not serve"
 	}
+
+	out.Run = st.Run
+	for _, exit := range st.Exits { // for the proxy's table
+		out.Exits = append(out.Exits, object.Exit{Run: exit.Run, Time: exit.Time, Ready: exit.Ready, Delay: exit.Delay})
+	}
 	return out
 }
 

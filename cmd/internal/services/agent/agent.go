@@ -2,6 +2,8 @@
 //
 // Each task has a runner: a goroutine that compares the desired state with the container, takes one action (see next),
 // and repeats when either changes. After a daemon restart, runners adopt the existing containers.
+//
+// A Swarm task ends with its container's first exit. A compose replica's task is Lasting: see lasting.go and unhealthy.go.
 package agent
 
 import (
@@ -49,10 +51,15 @@ type Containers interface {
 	Events(ctx context.Context, since, until string, f api.Filters) (<-chan events.Message, error)
 }
 
-// Crashes is the part of the engine that explains a container's failure, and keeps its files through it.
+// Crashes is the part of the engine that explains a container's end, and starts the container again.
 type Crashes interface {
-	// InheritFiles gives a new container the writable layer of one of its predecessors, which are ordered newest first.
-	InheritFiles(ctx context.Context, id string, predecessors []string) error
+	// ContainerCommands reports whether a user has stopped a container, and whether a restart or a removal is at work on it.
+	ContainerCommands(id string) (stoppedByUser, inProgress bool)
+	// ContainerAwaitRestart puts an exited container into the state restarting. An automatic restart counts in RestartCount, and
+	// is a conflict if a user has stopped the container.
+	ContainerAwaitRestart(id string, isAutomatic bool) error
+	// ContainerRestartOn is ContainerStartOn for a container in that state. It does nothing if a stop has ended the state.
+	ContainerRestartOn(ctx context.Context, id string, terms volume.MountRequirements) error
 	// AppendToLog adds a line to the log of a stopped container.
 	AppendToLog(id, line string) error
 	// OOMKills counts the processes of a running container that the kernel has killed for lack of memory.
@@ -102,7 +109,7 @@ type Config struct {
 	Files files.Tasks
 	// NetworkName returns the name of the network that a spec has by its ID.
 	NetworkName func(ctx context.Context, id string) (string, error)
-	// HasLeader reports whether the cluster has a leader. Without one, the agent restarts exited containers itself.
+	// HasLeader reports whether the cluster has a leader. Without one, the agent restarts all exited containers itself.
 	HasLeader func() bool
 	// IsElecting reports whether the cluster lacks a leader, but is likely to have one soon. Optional.
 	IsElecting func() bool

@@ -30,18 +30,21 @@ import (
 
 // host is an engine without a kernel. It notes what it is asked to do.
 type host struct {
-	mu         sync.Mutex
-	containers map[string]*container.InspectResponse
-	deeds      []string
-	listeners  []chan events.Message
-	broken     error  // of the next start
-	pid        int    // that it gets
-	stubborn   string // the container that does not stop
-	slowStart  bool   // a start lasts until it is cancelled
-	volumes    []volume.Instance
-	closed     []object.ClosedPort
-	oomKills   int
-	stopped    bool // what ContainerEnd says
+	mu          sync.Mutex
+	containers  map[string]*container.InspectResponse
+	deeds       []string
+	listeners   []chan events.Message
+	broken      error  // of the next start
+	pid         int    // that it gets
+	stubborn    string // the container that does not stop
+	slowStart   bool   // a start lasts until it is cancelled
+	volumes     []volume.Instance
+	closed      []object.ClosedPort
+	oomKills    int
+	stopped     bool // what ContainerEnd says
+	rebooted    bool // likewise
+	userStopped bool // what ContainerCommands says
+	inCommand   bool // likewise
 	edge
 }
 
@@ -160,6 +163,10 @@ func (h *host) ContainerStartOn(ctx context.Context, ref string, terms volume.Mo
 func (h *host) set(ref string, state container.ContainerState, code int) {
 	c := h.containers[ref]
 	c.State.Status, c.State.ExitCode = state, code
+	if state == container.StateExited {
+		c.State.Pid = 0
+		c.State.FinishedAt = time.Now().Format(time.RFC3339Nano)
+	}
 	h.report(c)
 }
 
@@ -213,7 +220,33 @@ func (h *host) ImagePull(context.Context, string, string, string, api.Progress) 
 func (h *host) ContainerEnd(string) (stopped, interrupted bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.stopped, false
+	return h.stopped, h.rebooted
+}
+
+func (h *host) ContainerCommands(string) (stoppedByUser, inProgress bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.userStopped, h.inCommand
+}
+
+func (h *host) ContainerAwaitRestart(id string, isAutomatic bool) error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	c := h.containers[id]
+	if c.State.Status != container.StateExited || isAutomatic && h.userStopped {
+		return errdefs.ErrConflict
+	}
+	c.State.Status = container.StateRestarting
+	c.RestartCount++
+	if !isAutomatic {
+		c.RestartCount = 0
+	}
+	h.stopped, h.rebooted, h.userStopped = false, false, false
+	return nil
+}
+
+func (h *host) ContainerRestartOn(ctx context.Context, id string, terms volume.MountRequirements) error {
+	return h.ContainerStartOn(ctx, id, terms)
 }
 
 func (h *host) Instance(name string) (volume.Instance, error) {
@@ -261,6 +294,7 @@ type rig struct {
 	refused atomic.Bool
 	removed atomic.Bool
 	leaving atomic.Bool
+	agent   *Agent
 	end     func()
 
 	idleClients, busyClients atomic.Int32
@@ -286,6 +320,7 @@ func (r *rig) begin() {
 		HasLeader: r.led.Load, Refused: r.refused.Load, Leaving: r.leaving.Load, Alive: func(string) bool { return true },
 	})
 	a.listeners, a.clients, a.requests = r.listening, r.countClients, r.inFlight
+	r.agent = a
 	done := make(chan struct{})
 	go func() {
 		defer close(done)

@@ -87,7 +87,10 @@ func (r *runner) probeRoutes(ctx context.Context, t *object.Task, o observed) ap
 	if len(baseline) > 0 && time.Since(r.routeWait.firstProbe) < slowStart && r.a.isBackendStarting(ctx, service) {
 		r.routeWait.tracker = verdict.RouteTracker{} // errors are to be expected until the database is up
 	}
-	v, _ := r.routeWait.tracker.Evaluate(baseline, probes, r.a.monitor(ctx, t.Service), time.Now())
+	v, cause := r.routeWait.tracker.Evaluate(baseline, probes, r.a.monitor(ctx, t.Service), time.Now())
+	if v.State == api.VerdictFailed && verdict.MayBeStarting(cause.Result) && r.isStartingOnData(t) {
+		return api.Verdict{State: api.VerdictConverging, Reason: verdict.DescribeProbe(cause)}
+	}
 	if v.State != api.VerdictReady || hasHealthCheck || !mayHoldBack {
 		return v
 	}

@@ -28,8 +28,7 @@ type Edge interface {
 const (
 	// quietStart is how long a routed port may stay closed before the task's status says so.
 	quietStart = 5 * time.Second
-	// slowStart is how long a container that listens on nothing may take to open a routed port. One that has opened others, or is
-	// healthy, probably has the wrong route, and gets firstPort.
+	// slowStart is how long a container may take to open a routed port. One that is healthy has finished its start, and gets firstPort.
 	slowStart = 5 * time.Minute
 	// misboundTimeout is how long a program that listens on single addresses may take to add the one that the proxies use.
 	misboundTimeout = 3 * time.Second
@@ -74,7 +73,8 @@ func (r *runner) awaitRouted(ctx context.Context, t *object.Task, o observed) (l
 
 		closed, why := closedPorts(ports, open, r.a.cfg.Edge.EdgeAddress(r.container))
 		limit := max(monitor, firstPort)
-		if len(open) == 0 && o.health != container.Healthy {
+		hasFinishedStart := o.health == container.Healthy || len(closed) < len(ports)
+		if !hasFinishedStart {
 			limit = max(monitor, slowStart)
 		}
 
@@ -90,7 +90,7 @@ func (r *runner) awaitRouted(ctx context.Context, t *object.Task, o observed) (l
 		switch waited := time.Since(r.awaited); {
 		case len(closed) == 0, waited >= limit && len(closed) < len(ports):
 			return true
-		case waited >= limit:
+		case waited >= limit && (hasFinishedStart || !r.isStartingOnData(t)):
 			r.why = why + "; update_config.monitor or --update-monitor gives a slow start more time"
 			return false
 		case waited >= quietStart:
@@ -121,7 +121,7 @@ func closedPorts(ports []uint16, open []netip.AddrPort, at netip.Addr) (closed [
 				why += "; if it listens on $HOSTNAME, set HOSTNAME=0.0.0.0"
 			}
 		} else if others := otherPorts(ports, open); others != "" {
-			why += ", but on " + others + ": correct the route's port"
+			why += ", but on " + others + ": is the route's port right?"
 		}
 	}
 	return closed, why

@@ -147,7 +147,9 @@ func TestRoutedPortNeverListens(t *testing.T) {
 			r.shows(swarm.TaskStateRunning, "", true)
 		}},
 		"it is not": {[]string{"0.0.0.0:80"}, []uint16{8000}, func(r *rig) {
-			r.pass(firstPort)
+			r.pass(firstPort) // the other port may be an sshd's, which starts beside the application
+			r.shows(swarm.TaskStateStarting, wrong, false)
+			r.pass(slowStart)
 			r.shows(swarm.TaskStateFailed, wrong, false)
 		}},
 		"another route is right": {[]string{"0.0.0.0:80"}, []uint16{80, 8000}, func(r *rig) {

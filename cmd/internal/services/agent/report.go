@@ -104,10 +104,11 @@ func (r *reporter) compare(known map[string]*object.Task) {
 }
 
 func behind(stored, reported object.Status) bool {
-	if stored.State == reported.State {
-		return stored.Down != reported.Down || stored.PID != reported.PID || (stored.Err == "") != (reported.Err == "")
+	if order := object.CompareProgress(stored, reported); order != 0 {
+		return order < 0
 	}
-	return object.Rank(stored.State) < object.Rank(reported.State)
+	return stored.Down != reported.Down || stored.PID != reported.PID || (stored.Err == "") != (reported.Err == "") ||
+		stored.StartRequested != reported.StartRequested
 }
 
 func (r *reporter) run(ctx context.Context) {

@@ -21,14 +21,15 @@ const (
 // restartLocally restarts a container that has ended as end says, while there is no leader to replace its task. It returns
 // true if the end must not be reported.
 func (r *runner) restartLocally(ctx context.Context, t *object.Task, o observed, end object.Status) bool {
-	if o.id == "" || !t.Wanted() || t.Iteration != nil || !restarts(t.Spec.RestartPolicy, end.State) || r.leaderResponds(ctx) {
+	staysDown := !restarts(t.Spec.RestartPolicy, end.State) || end.StoppedByUser || end.Exhausted
+	if o.id == "" || !t.Wanted() || t.Iteration != nil || staysDown || r.leaderResponds(ctx) {
 		return false
 	}
 	r.reportDown(t, o, cmp.Or(end.Err, "its container has exited"))
 
 	pause := delay(t.Spec.RestartPolicy)
 	if t.FromCompose() {
-		pause = max(pause, r.nextBackoff())
+		pause = max(pause, r.nextBackoff(o))
 	}
 	if o.interrupted { // not the program's doing; this is for finding a leader, which may have replaced the task
 		pause = object.DefaultDelay
@@ -45,25 +46,31 @@ func (r *runner) restartLocally(ctx context.Context, t *object.Task, o observed,
 		}
 	}
 
-	if t.SoleWriter && r.a.cfg.Refused != nil && r.a.cfg.Refused() {
-		return true // the removal of a host lets its replicas start elsewhere
-	}
-
-	if r.a.hostLeaves() || r.a.isBarredByRemoval(t) {
+	if !r.a.mayStartWithoutLeader(t) {
 		return true
 	}
 
 	r.a.log.Info("no leader: restarting a task's container locally", "task", r.id, "service", t.Name)
-	if err := r.start(ctx, t); err != nil && ctx.Err() == nil {
+	if t.Lasting {
+		r.restartInPlace(t, o, nil)
+		return true
+	}
+	if err := r.start(ctx, t, o); err != nil && ctx.Err() == nil {
 		r.a.log.Error("restart a task's container; will retry", "task", r.id, "service", t.Name, "err", err)
 		wait.Sleep(ctx, object.DefaultDelay)
 	}
 	return true
 }
 
+// mayStartWithoutLeader reports whether this host knows of nothing that would have let a task's replica start elsewhere.
+func (a *Agent) mayStartWithoutLeader(t *object.Task) bool {
+	mayBeRemoved := t.SoleWriter && a.cfg.Refused != nil && a.cfg.Refused()
+	return !mayBeRemoved && !a.hostLeaves() && !a.isBarredByRemoval(t)
+}
+
 // nextBackoff counts the run that has just ended, and returns the least delay before the next.
-func (r *runner) nextBackoff() time.Duration {
-	if time.Since(r.startedAt) < object.StableRun {
+func (r *runner) nextBackoff(o observed) time.Duration {
+	if time.Since(cmp.Or(r.startedAt, o.started)) < object.StableRun {
 		r.shortRuns++
 	} else {
 		r.shortRuns = 0

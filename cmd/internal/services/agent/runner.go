@@ -17,8 +17,10 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/exitcode"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
+	runtime "github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/wait"
 )
 
@@ -35,12 +37,16 @@ type runner struct {
 	mu     sync.Mutex
 	task   *object.Task // nil once deleted
 	cancel func()       // aborts the current step when the task is no longer wanted
+	// startRequested is set from a user's start of the container until the runner has acted on it.
+	startRequested bool
 
 	// Only run uses what follows.
 	startedAt time.Time // of the container, if this runner has started it
-	shortRuns int       // in a row, of restarts without a leader
+	shortRuns int       // in a row, of this runner's restarts
 	attempts  startAttempts
 	deadline  jobDeadline
+	pending   pendingRestart
+	unhealthy unhealthyState
 
 	hookedStart time.Time // the container's start for which post_start has run
 	epilogue    []string  // lines for the container's log, once it has stopped
@@ -118,27 +124,27 @@ func (r *runner) run(ctx context.Context) {
 // step takes one action. It reports whether to step again without waiting for a change.
 func (r *runner) step(ctx context.Context, t *object.Task) (again bool) {
 	r.disposable = hasDisposableVolumes(t)
+	r.adoptLaterRun(t)
 	now := *t
 	now.Status = r.reported
+	isStartRequested := r.takeStartRequest() // first, so that the container is not seen as it was before the request
 	o, err := r.observe(ctx)
 	if err != nil {
 		r.a.log.Error("inspect a task's container", "task", r.id, "container", r.container, "err", err)
 		return false
 	}
 
-	if o.alive() && r.a.isBarredByRemoval(t) {
-		r.why = "its host was removed from the cluster"
-	}
-	if o.alive() && r.why == "" {
-		r.why = r.checkTimeout(t, o)
-	}
-	o.why = r.why
+	o.startRequested = isStartRequested
+	o.why = r.stopReason(ctx, &now, o)
 	if r.runPostStart(ctx, &now, o) {
 		return true
 	}
 
 	action, st := next(&now, o)
 	st.Time = time.Now().UTC() // before any wait for a leader: an update goes by how soon its task has failed
+	if t.Lasting && r.keepContainer(ctx, &now, o, &st) {
+		return true
+	}
 	if api.IsFinalState(st.State) && r.restartLocally(ctx, &now, o, st) {
 		return true
 	}
@@ -157,28 +163,58 @@ func (r *runner) step(ctx context.Context, t *object.Task) (again bool) {
 
 	r.report(t, o, st)
 	r.reportOOMKills(o)
+	r.reportHealth(t, o)
 	r.reportDown(t, o, down(action, o, r.reported.Down))
 	now.Status = r.reported
 	if now.Ended() && !o.alive() {
 		r.a.removeFiles(r.id) // the exited container is kept, but no longer needs its secrets
+		r.filled = false
 	}
 
 	switch action {
 	case idle:
 		return serving(&now, o) && r.follow(ctx, t, o)
 	case prepare:
-		err = r.prepare(ctx, t)
+		err = r.prepare(ctx, t, o)
 	case start:
-		err = r.start(ctx, t)
+		if r.awaitRestartTime(ctx, &now, o) {
+			err = r.start(ctx, t, o)
+		}
 	case serve:
 		return r.serve(ctx, t, o)
+	case balanceUnhealthy:
+		r.balanceUnhealthy(ctx, t, o)
 	case stop:
 		err = r.stop(ctx, t, o)
+	case remove:
+		r.remove(ctx)
+		return false
 	}
 	if err != nil && ctx.Err() == nil {
 		r.fail(ctx, t, o, action, err)
 	}
 	return true
+}
+
+// stopReason returns why the runner stops the container, or has stopped it, although the task may be wanted. It is "" if there is none.
+func (r *runner) stopReason(ctx context.Context, t *object.Task, o observed) string {
+	if !o.alive() {
+		return r.why
+	}
+
+	isUnready := o.health == container.Starting || o.health == container.Unhealthy
+	switch {
+	case r.a.isBarredByRemoval(t):
+		r.why = "its host was removed from the cluster"
+	case r.why != "" && isUnready && r.isStartingOnData(t):
+		return "" // a hook has failed, and the stop waits until the work on the data is done
+	case r.why == "" && o.health == container.Unhealthy:
+		r.why = r.judgeUnhealthy(ctx, t, o)
+	}
+	if r.why == "" {
+		r.why = r.checkTimeout(t, o)
+	}
+	return r.why
 }
 
 // observe inspects the container.
@@ -187,6 +223,8 @@ func (r *runner) observe(ctx context.Context) (observed, error) {
 		return observed{}, nil
 	}
 
+	// A command may end between this look and the next, and the container then be as it was before the command.
+	_, wasInCommand := r.a.cfg.Crashes.ContainerCommands(r.container)
 	c, err := r.a.cfg.Containers.ContainerInspect(ctx, r.container, false)
 	if errdefs.IsNotFound(err) {
 		return observed{}, nil
@@ -202,20 +240,20 @@ func (r *runner) observe(ctx context.Context) (observed, error) {
 		// The engine records 128 for a start that was cancelled, as when the task is told to stop. No program has exited with it.
 		o.exit = 0
 	}
+	o.restartCount = c.RestartCount
 	o.started, _ = time.Parse(time.RFC3339Nano, c.State.StartedAt) // the engine writes no other format
+	o.finished, _ = time.Parse(time.RFC3339Nano, c.State.FinishedAt)
 	o.stopped, o.interrupted = r.a.cfg.Containers.ContainerEnd(c.ID)
 	o.hostLeaves = o.stopped && r.a.hostLeaves()
+	o.stoppedByUser, o.inCommand = r.a.cfg.Crashes.ContainerCommands(c.ID)
+	o.inCommand = o.inCommand || wasInCommand
 	if h := c.State.Health; h != nil {
 		o.health = h.Status
 	}
 	if o.alive() && o.health == container.Unhealthy {
 		o.healthOutput = lastOutput(c.State.Health)
-		r.why = r.judgeUnhealthy(c)
-		if r.why == "" {
-			o.health = container.Starting
-		}
+		o.check = runtime.NewCheck(c.Config)
 	}
-	o.why = r.why
 	return o, nil
 }
 
@@ -224,7 +262,8 @@ func (r *runner) observe(ctx context.Context) (observed, error) {
 // It first waits for the routes to answer. Without a health check, it then waits until the container listens, or has run long enough to
 // assume that it never will. If the container exits meanwhile, serve returns false and the runner waits for the exit event.
 func (r *runner) serve(ctx context.Context, t *object.Task, o observed) (again bool) {
-	adopted := r.reported.State == swarm.TaskStateRunning && r.reported.Down == ""
+	// A Lasting task is in the state running only if this very run of its container has been ready.
+	adopted := r.reported.State == swarm.TaskStateRunning && (r.reported.Down == "" || t.Lasting)
 	if !adopted && !(r.awaitRouted(ctx, t, o) && r.awaitAnswer(ctx, t, o)) {
 		return true
 	}
@@ -301,6 +340,10 @@ func (r *runner) fail(ctx context.Context, t *object.Task, o observed, during ac
 		wait.Sleep(ctx, stopRetry)
 		return
 	}
+	if t.Lasting && o.id != "" {
+		st.Time = time.Now().UTC()
+		r.recordExit(st, exitcode.Of(err), 0)
+	}
 	r.report(t, o, st)
 }
 
@@ -318,9 +361,13 @@ func (r *runner) report(t *object.Task, o observed, st object.Status) {
 	st.Started = r.reported.Started
 	st.StopsFirst = r.reported.StopsFirst
 	st.OOM = withFinalKill(r.reported.OOM, o)
+	st.Run, st.ExitCount, st.Exits = r.reported.Run, r.reported.ExitCount, r.reported.Exits
 	if st.State == swarm.TaskStateRunning {
 		st.Networks, st.Ports = r.a.endpoints(r.container, t)
-		st.Started = st.Time
+		st.Started = cmp.Or(st.Started, st.Time)
+	}
+	if st.State == swarm.TaskStateShutdown && !t.Displaced && api.FailsHealthCheck(r.reported.Err) {
+		st.Err = cmp.Or(st.Err, api.TaskFailsHealthCheck) // it explains a rollback
 	}
 	r.reported = st
 
@@ -346,7 +393,7 @@ func (r *runner) reportDown(t *object.Task, o observed, why string) {
 	r.a.reporter.put(t.ID, r.reported)
 }
 
-// remove removes the container of a deleted task. Unless it is disposable, the host keeps its anonymous volumes that hold data.
+// remove removes the container of a deleted or retired task. Unless it is disposable, the host keeps its anonymous volumes that hold data.
 func (r *runner) remove(ctx context.Context) {
 	if r.container != "" {
 		r.a.remove(ctx, r.id, r.container, r.disposable)

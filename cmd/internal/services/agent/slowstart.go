@@ -3,8 +3,6 @@ package agent
 import (
 	"time"
 
-	mobycontainer "github.com/moby/moby/api/types/container"
-
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
@@ -12,7 +10,7 @@ import (
 )
 
 // After a crash or a restore, a database replays its log before it passes a health check. If it is stopped meanwhile, it begins anew.
-// So a replica with data gets twice as long to become healthy at each attempt.
+// Swarm's rules demand that stop, so a Swarm service's replica with data gets twice as long to become healthy at each attempt.
 
 // maxExtraStartTime ends the doubling.
 const maxExtraStartTime = 6 * time.Hour
@@ -23,18 +21,10 @@ type startAttempts struct {
 	expired  int       // attempts of this task, which has several if there is no leader to replace it
 }
 
-// judgeUnhealthy returns why an unhealthy container has to stop, or "" while it may still be recovering its data.
-func (r *runner) judgeUnhealthy(c mobycontainer.InspectResponse) (why string) {
-	r.mu.Lock()
-	t := r.task
-	r.mu.Unlock()
-
-	check := container.NewCheck(c.Config)
+// judgeSlowStart returns why an unhealthy container has to stop, or "" while it may still be recovering its data.
+func (r *runner) judgeSlowStart(t *object.Task, check *container.Check) (why string) {
 	hasServed := r.served || (!r.reported.Started.IsZero() && r.startedAt.IsZero()) // perhaps under an earlier daemon
-	switch {
-	case r.why != "":
-		return r.why
-	case t == nil || check == nil || hasServed || len(volumebinding.Writable(t)) == 0:
+	if check == nil || hasServed || len(volumebinding.Writable(t)) == 0 {
 		return api.TaskUnhealthy
 	}
 

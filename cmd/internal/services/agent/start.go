@@ -12,10 +12,12 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// prepare pulls the image and creates the container.
-func (r *runner) prepare(ctx context.Context, t *object.Task) error {
-	if err := r.a.fetch(ctx, t); err != nil {
-		return err
+// prepare pulls the image and creates the container. A revived task has both already.
+func (r *runner) prepare(ctx context.Context, t *object.Task, o observed) error {
+	if o.id == "" {
+		if err := r.a.fetch(ctx, t); err != nil {
+			return err
+		}
 	}
 	if err := cmp.Or(r.awaitDisks(ctx, t), CheckVolumes(r.a.cfg.Volumes, t)); err != nil {
 		return err
@@ -23,6 +25,15 @@ func (r *runner) prepare(ctx context.Context, t *object.Task) error {
 	if _, err := r.a.nameHolder(ctx, t); err != nil { // before the predecessor is stopped
 		return err
 	}
+	if o.id != "" {
+		r.announceRestart(false)
+		return nil
+	}
+	return r.create(ctx, t)
+}
+
+// create writes the task's secrets and configs, and creates its container.
+func (r *runner) create(ctx context.Context, t *object.Task) error {
 	filled, err := r.a.cfg.Files.Fill(ctx, t)
 	if err != nil {
 		return err
@@ -41,7 +52,6 @@ func (r *runner) prepare(ctx context.Context, t *object.Task) error {
 		r.a.cfg.Log.Warn("created a replica with a warning", "task", t.ID, "service", t.Name, "warning", warning)
 	}
 	r.container, r.filled = c.ID, true
-	r.inheritFiles(ctx, t) // now, so that compose cp finds them during the restart delay
 	return nil
 }
 
@@ -56,9 +66,7 @@ func (a *Agent) withDefaults(t *object.Task) *object.Task {
 }
 
 // start starts the container, once it has its data to itself.
-func (r *runner) start(ctx context.Context, t *object.Task) error {
-	r.inheritFiles(ctx, t) // the predecessor may still have run when the container was created
-
+func (r *runner) start(ctx context.Context, t *object.Task, o observed) error {
 	if !r.filled { // secrets are in memory, and the container may be from before a reboot
 		if _, err := r.a.cfg.Files.Fill(ctx, t); err != nil {
 			return err
@@ -81,8 +89,9 @@ func (r *runner) start(ctx context.Context, t *object.Task) error {
 	r.served, r.why, r.awaited = false, "", time.Time{}
 	r.startedAt = time.Now()
 	r.attempts.deadline = time.Time{}
+	r.unhealthy = unhealthyState{}
 	r.a.cfg.Balancer.List(r.container, t)
-	if err := r.startOnStorage(ctx, t); err != nil {
+	if err := r.startOnStorage(ctx, t, o); err != nil {
 		return fmt.Errorf("starting container failed: %w", err)
 	}
 

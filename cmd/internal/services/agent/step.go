@@ -10,6 +10,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	runtime "github.com/minictl/minictl/runtime/container"
 )
 
 // action is a runner's next step.
@@ -19,8 +20,10 @@ const (
 	idle    action = iota // wait until the task or the container changes
 	prepare               // pull the image, create the container
 	start
-	serve // add it to load balancing
-	stop  // withdraw it from load balancing, drain it, stop it
+	serve            // add it to load balancing
+	balanceUnhealthy // withdraw it from load balancing, unless it is the last replica
+	stop             // withdraw it from load balancing, drain it, stop it
+	remove
 )
 
 // observed is the state of a task's container.
@@ -33,13 +36,21 @@ type observed struct {
 	why    string // why the runner stopped the container
 	served bool
 
-	started      time.Time
-	healthOutput string // of the check that has made the container unhealthy
+	started, finished time.Time
+	restartCount      int
+
+	// These are set while the container is unhealthy.
+	check        *runtime.Check
+	healthOutput string
 
 	oom         bool // the kernel killed a process for lack of memory
 	stopped     bool // it was told to stop
 	interrupted bool // its host went down under it
 	hostLeaves  bool // its host is leaving the cluster
+
+	stoppedByUser  bool
+	startRequested bool
+	inCommand      bool // a user's restart or removal is at work on it
 }
 
 // alive reports whether there is a process.
@@ -47,22 +58,27 @@ func (o observed) alive() bool {
 	return o.state == container.StateRunning || o.state == container.StatePaused
 }
 
+// active reports whether there is a process, or the runner has announced the next.
+func (o observed) active() bool { return o.alive() || o.state == container.StateRestarting }
+
 // next compares a task's desired state with its container. It returns the action to take, and the status to report
 // before taking it, if any.
 func next(t *object.Task, o observed) (action, object.Status) {
 	switch {
-	case t.Ended() && o.alive(): // given up while this host was away, or started by hand: it may have a successor
+	case t.Ended() && o.active(): // given up while this host was away, or started by hand: it may have a successor
 		return stop, object.Status{}
+	case t.Ended() && t.Retired && o.id != "":
+		return remove, object.Status{}
 	case t.Ended():
 		return idle, object.Status{}
 	case !t.Wanted():
 		return end(o)
 	case o.id == "" && object.Rank(t.Status.State) > object.Rank(swarm.TaskStateReady): // one that never ran is made again
 		return idle, failed("", "the container was removed")
-	case o.id == "":
+	case o.id == "", o.state == container.StateExited && isRevived(t):
 		return prepare, newStatus(swarm.TaskStatePreparing, "preparing")
 	case o.alive():
-		return keep(o)
+		return keep(o, t.Lasting)
 	case o.state == container.StateExited:
 		return idle, exited(o)
 	case t.Desired == swarm.TaskStateReady:
@@ -71,20 +87,27 @@ func next(t *object.Task, o observed) (action, object.Status) {
 	return start, newStatus(swarm.TaskStateStarting, "starting")
 }
 
+// isRevived reports whether the leader has revived a task, and its host has yet to prepare for that.
+func isRevived(t *object.Task) bool {
+	return t.Run > 0 && object.Rank(t.Status.State) < object.Rank(swarm.TaskStateReady)
+}
+
 // end handles a task that is no longer wanted.
 func end(o observed) (action, object.Status) {
-	if o.alive() {
+	if o.active() {
 		return stop, object.Status{}
 	}
 	return idle, newStatus(swarm.TaskStateShutdown, "shutdown")
 }
 
 // keep handles a live container. The task is running once the container is healthy and load-balanced.
-func keep(o observed) (action, object.Status) {
+func keep(o observed, isLasting bool) (action, object.Status) {
 	switch {
-	case o.health == container.Unhealthy, o.why != "":
+	case o.why != "":
 		return stop, object.Status{}
-	case o.health == container.Starting:
+	case o.health == container.Unhealthy && isLasting:
+		return balanceUnhealthy, newStatus(swarm.TaskStateStarting, "starting")
+	case o.health == container.Starting, o.health == container.Unhealthy:
 		return idle, newStatus(swarm.TaskStateStarting, "starting")
 	case !o.served:
 		return serve, newStatus(swarm.TaskStateStarting, "starting")
@@ -99,6 +122,8 @@ func down(next action, o observed, was string) string {
 		return cmp.Or(o.why, "it is being stopped")
 	case o.state == container.StatePaused:
 		return object.DownPaused
+	case next == balanceUnhealthy:
+		return api.TaskFailsHealthCheck
 	case o.alive() && o.served:
 		return ""
 	}

@@ -30,7 +30,7 @@ func TestNext(t *testing.T) {
 		"not healthy yet":           {task(run, swarm.TaskStateStarting, "c"), observed{id: "c", state: running, health: container.Starting}, idle, swarm.TaskStateStarting, ""},
 		"healthy":                   {task(run, swarm.TaskStateStarting, "c"), observed{id: "c", state: running, health: container.Healthy}, serve, swarm.TaskStateStarting, ""},
 		"served":                    {task(run, swarm.TaskStateStarting, "c"), observed{id: "c", state: running, served: true}, idle, run, ""},
-		"unhealthy":                 {task(run, run, "c"), observed{id: "c", state: running, served: true, health: container.Unhealthy}, stop, "", ""},
+		"unhealthy":                 {task(run, run, "c"), observed{id: "c", state: running, served: true, health: container.Unhealthy, why: "dockerexec: unhealthy container"}, stop, "", ""},
 		"ended well for its health": {task(run, run, "c"), observed{id: "c", state: exited, why: "dockerexec: unhealthy container"}, idle, swarm.TaskStateFailed, "dockerexec: unhealthy container"},
 		"ended for its health":      {task(run, run, "c"), observed{id: "c", state: exited, exit: 137, why: "dockerexec: unhealthy container"}, idle, swarm.TaskStateFailed, "task: non-zero exit (137): dockerexec: unhealthy container"},
 		"ended well":                {task(run, run, "c"), observed{id: "c", state: exited}, idle, swarm.TaskStateComplete, ""},

@@ -26,6 +26,10 @@ const lingerPause = 500 * time.Millisecond
 // stop withdraws the container from load balancing, drains its connections and stops it. It skips the drain if the
 // service was removed or the container is unhealthy. The proxies' requests are waited for in all but the latter case.
 func (r *runner) stop(ctx context.Context, t *object.Task, o observed) error {
+	if !o.alive() { // it only awaits its restart
+		return r.a.stopContainer(ctx, r.container)
+	}
+
 	patience, cancel := r.a.cancelWhen(ctx, lastCall, func() bool { return r.a.prolongsOutage(t) })
 	defer cancel()
 
@@ -37,7 +41,7 @@ func (r *runner) stop(ctx context.Context, t *object.Task, o observed) error {
 	}
 
 	began := time.Now()
-	if r.served && isolated(t) && r.a.serviceExists(ctx, t.Service) && r.why == "" {
+	if (r.served || r.unhealthy.isLastResort) && isolated(t) && r.a.serviceExists(ctx, t.Service) && r.why == "" {
 		r.drainClients(patience, t, o.pid)
 	}
 	if r.why == "" {
@@ -160,7 +164,7 @@ func (a *Agent) stopContainer(ctx context.Context, id string) error {
 // remove stops and removes the container of a deleted task. What a daemon's end interrupts, the next one's sweep does.
 func (a *Agent) remove(ctx context.Context, task, id string, anonymousVolumes bool) {
 	c, err := a.cfg.Containers.ContainerInspect(ctx, id, false)
-	if err == nil && (observed{state: c.State.Status}).alive() {
+	if err == nil && (observed{state: c.State.Status}).active() {
 		_, _ = a.cfg.Balancer.Withdraw(ctx, id) // best effort
 		err = a.stopContainer(ctx, id)
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
@@ -44,7 +45,12 @@ func (r *runner) storageTerms(ctx context.Context, t *object.Task) volume.MountR
 }
 
 // startOnStorage starts the container as soon as the host's storage admits it, and reports meanwhile what it waits for.
-func (r *runner) startOnStorage(ctx context.Context, t *object.Task) error {
+func (r *runner) startOnStorage(ctx context.Context, t *object.Task, o observed) error {
+	startOn := r.a.cfg.Containers.ContainerStartOn
+	if o.state == container.StateRestarting {
+		startOn = r.a.cfg.Crashes.ContainerRestartOn
+	}
+
 	databaseSightings := 0
 	defer func() {
 		r.reported.SecondServer = false
@@ -54,7 +60,7 @@ func (r *runner) startOnStorage(ctx context.Context, t *object.Task) error {
 		if err := r.awaitMembership(ctx, t); err != nil {
 			return err
 		}
-		err := r.a.cfg.Containers.ContainerStartOn(ctx, r.container, r.storageTerms(ctx, t))
+		err := startOn(ctx, r.container, r.storageTerms(ctx, t))
 		busy, waits := errors.AsType[*volume.BusyError](err)
 		if !waits {
 			return err

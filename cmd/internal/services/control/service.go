@@ -161,6 +161,7 @@ func (c *Control) ServiceUpdate(
 		others = slices.Delete(others, i, i+1)
 
 		requested := change{spec: spec, options: options, auth: auth, resolved: pinned.resolved, inferred: pinned.inferred, baseline: baseline}
+		requested.startsStopped = o.StartStopped
 		if o.Rollback == "previous" {
 			if was.Previous == nil {
 				return store.Txn{}, rpcError(failedPrecondition, "service %s does not have a previous spec", was.ID)
@@ -189,7 +190,11 @@ func (c *Control) ServiceUpdate(
 		if !was.SameSpecAt(store.Revision(version)) {
 			return store.Txn{}, outOfSequence()
 		}
-		return c.write(ctx, next, was, others, conds, fresh)
+		txn, err := c.write(ctx, next, was, others, conds, fresh)
+		if err == nil && o.StartStopped {
+			err = c.startStopped(ctx, &txn, next, fresh)
+		}
+		return txn, err
 	})
 	if err != nil {
 		return swarm.ServiceUpdateResponse{}, err
@@ -207,6 +212,8 @@ type change struct {
 	inferred []swarm.Platform
 	baseline verdict.Baseline
 	rollback bool // spec is the previous spec
+
+	startsStopped bool // see api.ServiceOptions.StartStopped
 }
 
 // apply returns the updated service, and whether its tasks must be replaced. It resets the update status in the same
@@ -215,7 +222,8 @@ func (c change) apply(was *object.Service, now time.Time) (next *object.Service,
 	s := *was
 	s.Spec, s.Options, s.Auth, s.Resolved, s.Inferred = c.spec, c.options, c.auth, c.resolved, c.inferred
 	s.Version, s.Updated = was.Version+1, now
-	if !c.rollback && stopsOrStarts(was.Spec, c.spec) { // that is nothing to roll back, and no reason to run a job again
+	onlyStopsOrStarts := stopsOrStarts(was.Spec, c.spec) || (c.startsStopped && was.Job == nil && sameJSON(was.Spec, c.spec))
+	if !c.rollback && onlyStopsOrStarts { // that is nothing to roll back, and no reason to run a job again
 		return &s, false
 	}
 

@@ -1,12 +1,15 @@
 package control
 
 import (
+	"context"
 	"fmt"
 	"maps"
+	"slices"
 
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster/data/node"
+	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
@@ -42,4 +45,34 @@ func stillStopped(was *swarm.ServiceSpec, now *object.Service) []string {
 		start = "compose -p " + stack + " start"
 	}
 	return []string{fmt.Sprintf("service %s is stopped, and stays so until: minictl %s %[1]s", now.Spec.Name, start)}
+}
+
+// startStopped adds to txn that the service's replicas which have ended run again. The leader sees to that, as after a move.
+func (c *Control) startStopped(ctx context.Context, txn *store.Txn, s *object.Service, fresh bool) error {
+	tasks, err := taskKind.all(ctx, c, fresh)
+	if err != nil {
+		return err
+	}
+
+	newest := map[string]*object.Task{} // by replica
+	for _, t := range slices.SortedFunc(slices.Values(tasks), object.Older) {
+		if t.Service == s.ID && t.Iteration == nil {
+			newest[t.Place()] = t
+		}
+	}
+
+	for _, t := range newest {
+		if !t.Ended() || t.Displaced || t.Desired == swarm.TaskStateRemove {
+			continue
+		}
+		marked := *t
+		marked.Displaced = true
+		op, err := object.Put(object.KeyTask+t.ID, marked)
+		if err != nil {
+			return err
+		}
+		txn.If = append(txn.If, store.Cond{Key: op.Key, Rev: t.Rev})
+		txn.Then = append(txn.Then, op)
+	}
+	return nil
 }

@@ -225,6 +225,9 @@ func (s taskDetails) view(t *object.Task) swarm.Task {
 			v.Status.Message = messagePending
 		}
 	}
+	if st.ExitCount > 0 {
+		v.Labels[api.LabelExits] = st.ExitsForAPI().Label()
+	}
 	if st.Container != "" {
 		v.Status.ContainerStatus = &swarm.ContainerStatus{ContainerID: st.Container, PID: st.PID, ExitCode: st.ExitCode}
 	}

@@ -58,6 +58,8 @@ type Config struct {
 	Now func() time.Time
 	// CanStartFirst gives orchestrate.State its field of that name. Optional.
 	CanStartFirst func() bool
+	// CanKeepContainers does likewise.
+	CanKeepContainers func() map[string]bool
 }
 
 // orchestrator is the state of one run of Loop.
@@ -87,6 +89,7 @@ type orchestrator struct {
 // since when the service has been due for rebalancing.
 type observation struct {
 	taskState swarm.TaskState
+	taskRun   int
 	hostReady bool
 	since     time.Time
 }
@@ -225,7 +228,7 @@ func (o *orchestrator) planAndCommit(ctx context.Context) (time.Duration, error)
 	now := time.Now()
 	o.updateObservations(nodes, now)
 
-	changes := orchestrate.Plan(orchestrate.State{
+	state := orchestrate.State{
 		Services:      slices.Collect(maps.Values(o.view.Services)),
 		Tasks:         slices.Collect(maps.Values(o.view.Tasks)),
 		Nodes:         nodes,
@@ -239,7 +242,11 @@ func (o *orchestrator) planAndCommit(ctx context.Context) (time.Duration, error)
 		Stack:         func(name string) api.Stack { return object.LocalStack(ctx, o.cfg.Store, name) },
 		DependsOn:     func(s *object.Service) []api.Dependency { return object.LocalDependencies(ctx, o.cfg.Store, s) },
 		EdgeNetwork:   o.ensureEdgeNetwork(ctx),
-	})
+	}
+	if o.cfg.CanKeepContainers != nil {
+		state.CanKeepContainers = o.cfg.CanKeepContainers()
+	}
+	changes := orchestrate.Plan(state)
 
 	if err := o.keepHostnames(ctx, changes.Tasks, nodes); err != nil {
 		return 0, err
@@ -310,14 +317,14 @@ func (o *orchestrator) updateObservations(nodes []object.Node, now time.Time) {
 	previous := o.observations
 	o.observations = make(map[string]observation, len(o.view.Tasks))
 	record := func(id string, current observation) {
-		if old, ok := previous[id]; ok && old.taskState == current.taskState && old.hostReady == current.hostReady {
+		if old, ok := previous[id]; ok && old.taskState == current.taskState && old.taskRun == current.taskRun && old.hostReady == current.hostReady {
 			current.since = old.since
 		}
 		o.observations[id] = current
 	}
 
 	for id, task := range o.view.Tasks {
-		record(id, observation{taskState: task.State(), hostReady: isReady[task.Node], since: now})
+		record(id, observation{taskState: task.State(), taskRun: task.Status.Run, hostReady: isReady[task.Node], since: now})
 	}
 	for id, service := range o.view.Services {
 		if service.Rebalance || service.Evacuate != "" {

@@ -116,17 +116,27 @@ type query struct {
 	missing []string  // why lines are missing
 }
 
-// begin requests the logs of the tasks that have a container, once each.
+// begin requests the logs of the tasks that have a container, once each. A follower requests a task's again after its revival.
 func (q *query) begin(ctx context.Context, tasks []*object.Task, tail string) {
 	for _, t := range tasks {
+		var before *object.Task
+		if known := q.begun[t.ID]; known != nil {
+			before = known.Load()
+		}
+		isRevived := before != nil && before.Ended() && t.Run > before.Run
+
 		switch {
-		case q.begun[t.ID] != nil:
+		case q.begun[t.ID] != nil && !isRevived:
 		case q.o.Follow && object.Rank(t.State()) < object.Rank(swarm.TaskStateStarting):
 		case t.Status.Container != "":
 			now := new(atomic.Pointer[object.Task])
 			now.Store(t)
 			q.begun[t.ID] = now
-			q.wg.Go(func() { q.fetch(ctx, t, tail, now) })
+			resume := q.resume[t.ID]
+			if isRevived {
+				resume = before.Status.Time.Format(time.RFC3339Nano)
+			}
+			q.wg.Go(func() { q.fetch(ctx, t, tail, resume, now) })
 		case !q.o.Follow && t.Node == "":
 			q.miss(fmt.Sprintf("task %s has not been scheduled", t.ID))
 		}
@@ -136,23 +146,34 @@ func (q *query) begin(ctx context.Context, tasks []*object.Task, tail string) {
 // see tells the followers how their tasks are.
 func (q *query) see(v *object.View) {
 	for id, now := range q.begun {
-		now.Store(v.Tasks[id])
+		if before := now.Load(); before == nil || !before.Ended() { // begin compares a revived task with its end
+			now.Store(v.Tasks[id])
+		}
 	}
 }
 
 // fetch reads a task's log. A follower reads until the task has ended: the log also stops while the container has yet to start,
-// or to be restarted by its host.
-func (q *query) fetch(ctx context.Context, t *object.Task, tail string, now *atomic.Pointer[object.Task]) {
+// or to be restarted by its host. resume is the time of the last line that the client has already, or "".
+func (q *query) fetch(ctx context.Context, t *object.Task, tail, resume string, now *atomic.Pointer[object.Task]) {
 	o := q.o
 	o.Tail = tail
 	o.Timestamps = true // needed for merging and for resuming
-	if last := q.resume[t.ID]; last != "" {
-		o.Since, o.Tail = after(last), "all"
+	if resume != "" {
+		o.Since, o.Tail = after(resume), "all"
 	}
 
-	for {
+	for exitsShown := t.Status.ExitCount; ; {
 		state := now.Load()
-		last := state == nil || state.Ended() || !o.Follow
+		last := state == nil || state.Ended() || !q.o.Follow
+		if state != nil && state.Ended() && state.Lasting {
+			o.Follow = false // the container may already run again, and another fetch reads that
+		}
+		if !last && state.Status.ExitCount > exitsShown {
+			exitsShown = state.Status.ExitCount
+			exit, _ := state.Status.LastExit()
+			q.showExit(state, exit.Code)
+		}
+
 		s, err := q.open(ctx, t, o)
 		if err == nil && !q.o.Follow {
 			q.mu.Lock()

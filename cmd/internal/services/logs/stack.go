@@ -111,6 +111,7 @@ func (q *query) writePast(ctx context.Context, tasks []*object.Task) {
 	for _, t := range tasks {
 		if t.Ended() {
 			q.begun[t.ID] = new(atomic.Pointer[object.Task])
+			q.begun[t.ID].Store(t)
 		}
 	}
 }
@@ -123,12 +124,19 @@ func (l *Logs) removed(ctx context.Context, stack string) bool {
 
 // exited tells the follower of a stack how a task has ended, if its host has said so.
 func (q *query) exited(t *object.Task) {
-	if q.out.labelled == nil || t == nil || !t.Ended() || t.Lost {
+	if t != nil && t.Ended() && !t.Lost {
+		q.showExit(t, t.Status.ExitCode)
+	}
+}
+
+// showExit tells the follower of a stack that a task's container has exited.
+func (q *query) showExit(t *object.Task, code int) {
+	if q.out.labelled == nil {
 		return
 	}
 
 	line := q.lineOf(t)
-	line.Exited = &t.Status.ExitCode
+	line.Exited = &code
 	_, _ = q.out.Write(encode(line)) // fails only if the client is gone
 }
 

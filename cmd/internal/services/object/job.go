@@ -47,6 +47,9 @@ func (t *Task) Scheduled() bool { return t.Iteration != nil && t.Labels[api.Labe
 
 // Rests reports whether the task has done its work until its restart delay is over; see api.Periodic.
 func (t *Task) Rests() bool {
+	if exit, hasExited := t.Status.ExitBeforeRun(); hasExited && t.AwaitsRestart() {
+		return exit.Err == "" && api.Periodic(t.Spec)
+	}
 	return t.State() == swarm.TaskStateComplete && !t.Displaced && api.Periodic(t.Spec)
 }
 

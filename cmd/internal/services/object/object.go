@@ -6,9 +6,9 @@
 //   - The API of any host writes a Service, Secret or Config, conditional on its revision. When it changes a spec, it
 //     resets Update and Job in the same write. From then on the leader writes those two, and Spec on a rollback.
 //   - Only the leader writes a Task. The exception is the removal of a service, which sets Desired to remove in the
-//     same write, because a client that removes a stack removes its networks next. A task that has ended is replaced,
-//     never restarted.
-//   - Only a task's host writes its Status. The State only advances; see Rank.
+//     same write, because a client that removes a stack removes its networks next. So is an update that starts stopped
+//     replicas, which sets Displaced. A task that has ended is replaced, unless it is Lasting.
+//   - Only a task's host writes its Status. Within one Run, the State only advances; see Rank.
 //   - Only a host writes its Storage. The leader writes a Binding, except when a user moves, chooses or removes a volume.
 //     Those writes are all conditional on its revision.
 //
@@ -174,15 +174,20 @@ type Task struct {
 	Failures map[string]int `json:"failures,omitempty"`
 	// ShortRuns counts the runs in a row before this task that ended within StableRun. Only a compose service's tasks have it.
 	ShortRuns int `json:"shortRuns,omitempty"`
-	// StableOn is the node on which this spec of a compose service's replica last had a run that was not short.
-	StableOn string `json:"stableOn,omitempty"`
 
 	// Lasting is set if the task keeps its container until an update or a move, as a compose service's replica does. Its host
 	// restarts the container after a crash, and the leader revives the task after any other end. The leader sets it once all
 	// managers and the task's host know of it.
 	Lasting bool `json:"lasting,omitempty"`
-	// Revivals counts how often the leader has let the task start again after it had ended.
-	Revivals int `json:"revivals,omitempty"`
+	// Run is the Status.Run with which the leader has last revived the task, or 0. FirstRun is the first with the present Version.
+	Run      int `json:"run,omitempty"`
+	FirstRun int `json:"firstRun,omitempty"`
+	// DeployRun is the latest Status.Run that has begun while the stack was being deployed. It does not wait for a back-off.
+	DeployRun int `json:"deployRun,omitempty"`
+	// RevivedAfter says why the task had ended before its last revival. It is empty if the task was stopped on purpose.
+	RevivedAfter string `json:"revivedAfter,omitempty"`
+	// Retired is set once a task that has ended will not be revived. Its host then removes the container.
+	Retired bool `json:"retired,omitempty"`
 
 	// Iteration is the run of a job that it belongs to.
 	Iteration *swarm.Version `json:"iteration,omitempty"`
@@ -211,7 +216,7 @@ type Status struct {
 	Message string          `json:"message,omitempty"`
 	Err     string          `json:"err,omitempty"`
 	Time    time.Time       `json:"time"` // by the host's clock
-	// Started is when the task reached the running state, by the host's clock; zero if it never did.
+	// Started is when the task first reached the running state since it was made or revived, by the host's clock; or zero.
 	Started time.Time `json:"started,omitzero"`
 
 	Container string `json:"container,omitempty"` // ID
@@ -221,8 +226,8 @@ type Status struct {
 	SecondServer bool `json:"secondServer,omitempty"`
 	// StopsFirst says why the host has refused Task.StartsFirst, as in "runs PostgreSQL". The predecessor must then stop.
 	StopsFirst string `json:"stopsFirst,omitempty"`
-	// Down is set while a task in the state running does not serve, and says why. It is being stopped or is paused, or its
-	// container has ended and there was no leader to tell.
+	// Down is set while a task in the state running does not serve, and says why. It is being stopped, is paused or
+	// unhealthy, or its container has ended and there was no leader to tell.
 	Down string `json:"down,omitempty"`
 	// Closed are the routed ports on which a task that serves does not listen.
 	Closed []uint16 `json:"closed,omitempty"`
@@ -231,14 +236,13 @@ type Status struct {
 
 	// Only a Lasting task has the next fields.
 
-	// Revivals is the Task.Revivals that the status is about.
-	Revivals int `json:"revivals,omitempty"`
-	// Restarts counts how often the host has taken the task back to the state starting since its last revival.
-	Restarts int `json:"restarts,omitempty"`
-	// ExitCount counts the ends that nobody has asked for, in the task's whole life. Exits has the last few since its last
-	// revival, oldest first.
+	// Run numbers the container's starts from 0. Each restart and each revival begins another, with an earlier State.
+	Run int `json:"run,omitempty"`
+	// ExitCount counts the ends that nobody has asked for. Exits has the last few, oldest first.
 	ExitCount int    `json:"exitCount,omitempty"`
 	Exits     []Exit `json:"exits,omitempty"`
+	// Exhausted is set if the task has ended because its restart policy allows no further attempt.
+	Exhausted bool `json:"exhausted,omitempty"`
 	// UnhealthySince is set while the container runs on although its health check fails. It is by the host's clock.
 	UnhealthySince time.Time `json:"unhealthySince,omitzero"`
 	// StoppedByUser is set if the task has ended because a user has stopped or killed its container. It gets no successor.

@@ -25,8 +25,8 @@ func Backoff(shortRuns int) time.Duration {
 	return min(minBackoff<<min(shortRuns-1, enoughDoublings), maxBackoff)
 }
 
-// FromCompose reports whether minictl deploy has made the task's service from a compose file. Such a replica restarts as
-// compose's containers do: on the same host, with its files and its log, and after a growing delay.
+// FromCompose reports whether minictl deploy has made the task's service from a compose file. Such a replica restarts after
+// a growing delay, and is Lasting unless it is a job's.
 func (t *Task) FromCompose() bool {
 	return t.Spec.ContainerSpec != nil && IsFromCompose(t.Spec.ContainerSpec.Labels)
 }

@@ -26,7 +26,7 @@ var states = []swarm.TaskState{
 	swarm.TaskStateFailed, swarm.TaskStateRejected, swarm.TaskStateRemove, swarm.TaskStateOrphaned,
 }
 
-// Rank returns a state's position in the life cycle, or -1 if it is unknown. A task's rank never decreases.
+// Rank returns a state's position in the life cycle, or -1 if it is unknown. Within a run, a task's rank never decreases.
 func Rank(s swarm.TaskState) int { return slices.Index(states, s) }
 
 // State returns the state that the task's host reported, or before that the state implied by its assignment.

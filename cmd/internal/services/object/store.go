@@ -83,9 +83,7 @@ func Tasks(ctx context.Context, s store.Store, fresh bool) ([]*Task, error) {
 		byID[st.id] = st.Status
 	}
 	for _, t := range tasks {
-		if st := byID[t.ID]; st.Node == t.Node { // only the assigned host's status counts
-			t.Status = st
-		}
+		t.SetStatus(byID[t.ID])
 	}
 	return tasks, nil
 }

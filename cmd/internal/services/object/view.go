@@ -166,18 +166,14 @@ func (v *View) applyVolumes(node string, ev store.Event) error {
 	return nil
 }
 
-// joinStatus attaches a task's status, if it comes from the assigned host.
+// joinStatus attaches a task's status.
 func (v *View) joinStatus(id string) {
 	t := v.Tasks[id]
 	if t == nil {
 		return
 	}
-	st := v.statuses[id]
-	if st.Node != t.Node {
-		st = Status{}
-	}
 	changed := *t
-	changed.Status = st
+	changed.SetStatus(v.statuses[id])
 	v.Tasks[id] = &changed
 }
 

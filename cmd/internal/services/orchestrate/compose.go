@@ -8,11 +8,10 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/cmd/internal/services/schedule"
 )
 
-// A replica of a compose service restarts as a new task, like any other, so all rules for data and failures apply. This file
-// has what differs: the delay grows, and the task stays on the host where the agent can hand it the replica's files.
+// A compose service's tasks know their stack's release. If they keep failing, as jobs and starts can, the delay between them grows.
+// lasting.go has the rules for the tasks that keep their container.
 
 // deployPoll is how often a task that backs off looks whether a deploy has begun.
 const deployPoll = 2 * time.Second
@@ -75,69 +74,4 @@ func (p *plan) startWait(s *object.Service, t *object.Task) time.Duration {
 		return 0
 	}
 	return min(t.Delay-p.age(t), deployPoll)
-}
-
-// filesHolder returns the task whose container has the files of a compose service's replica, or nil. tasks are the
-// replica's, oldest first.
-func (p *plan) filesHolder(s *object.Service, tasks []*object.Task) *object.Task {
-	for _, t := range slices.Backward(tasks) {
-		if t.FromCompose() && t.Status.Container != "" && !p.outdated(s, t) {
-			return t
-		}
-	}
-	return nil
-}
-
-// placeWithFiles places t on the host that has its replica's files, if the limits allow that. It returns that node, or "".
-func (p *plan) placeWithFiles(s *object.Service, t *object.Task, limits schedule.Limits) string {
-	host := p.restartHost(s, t)
-	if host == "" {
-		return ""
-	}
-	node, _ := p.hosts.Place(t, within(limits, []string{host}))
-	return node
-}
-
-// restartHost returns the node on which t would find its replica's files, or "" if t is free to go anywhere.
-func (p *plan) restartHost(s *object.Service, t *object.Task) string {
-	if !t.FromCompose() || s == p.rebalancing {
-		return ""
-	}
-
-	var earlier []*object.Task
-	for _, other := range p.tasks {
-		if other != t && other.SameReplica(t) && !p.outdated(s, other) {
-			earlier = append(earlier, other)
-		}
-	}
-	slices.SortFunc(earlier, object.Older)
-
-	holder := p.filesHolder(s, earlier)
-	if holder == nil || failedToStart(earlier[len(earlier)-1]) { // that may be the host's fault
-		return ""
-	}
-	if holder.Node != t.StableOn && schedule.HasFailedOften(t, holder.Node) {
-		return "" // the replica has never worked there, so another host is worth more than its files
-	}
-	return holder.Node
-}
-
-// stableHost returns the StableOn of a slot's next task.
-func (p *plan) stableHost(s *object.Service, sl *slot) string {
-	for _, t := range slices.Backward(sl.tasks) {
-		switch {
-		case p.outdated(s, t):
-		case !t.Status.Started.IsZero() && !t.RanShort():
-			return t.Node
-		default:
-			return t.StableOn
-		}
-	}
-	return ""
-}
-
-// failedToStart reports whether a task has failed without a sign that its program has run.
-func failedToStart(t *object.Task) bool {
-	hasRun := t.Status.ExitCode != 0 || !t.Status.Started.IsZero()
-	return t.State() == swarm.TaskStateRejected || t.State() == swarm.TaskStateFailed && !hasRun
 }

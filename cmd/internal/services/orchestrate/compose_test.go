@@ -46,25 +46,6 @@ func TestComposeReplicaBacksOff(t *testing.T) {
 	}
 }
 
-func TestComposeReplicaStaysWithItsFiles(t *testing.T) {
-	w := newSim(t, 3)
-	w.settings.Spec.Orchestration.TaskHistoryRetentionLimit = new(int64(1))
-	w.create("web", 1, fromCompose)
-	w.run(time.Minute)
-	w.breaks = running
-	for range 120 {
-		w.step()
-		if w.newest().Node != "n1" || w.sorted()[0].Status.Container == "" {
-			t.Fatalf("the replica has lost its files:\n%s", w)
-		}
-	}
-
-	// It does leave a host that cannot start it.
-	w.breaks = func(task *object.Task) bool { return task.Node == "n1" }
-	w.run(2 * time.Minute)
-	wantLive(t, w, "web", "1:n2:v1:running")
-}
-
 func TestComposeReplicaLeavesAHostWhereItNeverWorked(t *testing.T) {
 	w := newSim(t, 2)
 	w.create("web", 1, fromCompose)

@@ -14,8 +14,8 @@
 // replaced at once. If the host returns, a slot briefly has two heads, and the newer one is stopped.
 //
 // Replicas with data are the exception: package volumebinding says where they may run, and writer.go when. Tasks that share
-// another service's container follow it; see join.go. runs.go has the jobs with a schedule, and compose.go the
-// restarts of compose services.
+// another service's container follow it; see join.go. runs.go has the jobs with a schedule, and lasting.go the
+// replicas of compose services, which keep their task and container until an update or a move.
 //
 // # Why not swarmkit
 //

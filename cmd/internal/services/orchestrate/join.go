@@ -35,7 +35,8 @@ func (p *plan) surveyJoins(tasks []*object.Task) {
 // lends reports whether a task's container can be joined. It need not be ready: a VPN's published ports are its joiners'.
 func (p *plan) lends(t *object.Task, j object.Join) bool {
 	if live(t) {
-		return running(t) || t.State() == swarm.TaskStateStarting && t.Status.PID > 0
+		hasProcess := running(t) || t.State() == swarm.TaskStateStarting && t.Status.PID > 0
+		return hasProcess || !j.Namespace && t.AwaitsRestart()
 	}
 	if j.Namespace || t.State() != swarm.TaskStateComplete || t.Desired == swarm.TaskStateRemove {
 		return false

@@ -32,11 +32,12 @@ func (p *plan) place(s *object.Service, t, before *object.Task, startFirst bool)
 	}
 
 	p.wait(t, code, waiting)
-	if node == "" {
+	if node == "" || !startFirst && p.awaitsOwnContainer(s, t, node) {
 		return
 	}
 
 	t.Node, t.For = node, ""
+	t.Lasting = p.mayLast(t)
 	p.changed = true
 	p.hosts.Take(t)
 	p.data.Bind(s, t)
@@ -96,7 +97,7 @@ func (p *plan) pick(s *object.Service, t *object.Task) (node string, code object
 		v.Limits = excluding(v.Limits, s.Evacuate)
 	}
 	if v.Rank == nil {
-		if node = p.placeWithFiles(s, t, within(v.Limits, tied)); node != "" {
+		if node = p.placeWithContainer(s, t, within(v.Limits, tied)); node != "" {
 			return node, "", ""
 		}
 		v.Rank = p.stay(s, t)

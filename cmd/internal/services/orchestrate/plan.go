@@ -30,6 +30,8 @@ type State struct {
 	EdgeNetwork string
 	// CanStartFirst is set if all hosts know Task.StartsFirst.
 	CanStartFirst bool
+	// CanKeepContainers holds the IDs of the nodes whose tasks may be Lasting: they and all managers know of that.
+	CanKeepContainers map[string]bool
 	// Stack returns a stack's record, which is empty if there is none. It may be nil.
 	Stack func(name string) api.Stack
 	// DependsOn returns a service's depends_on. It may be nil.
@@ -145,6 +147,7 @@ func (p *plan) beginPass() []*object.Task {
 
 // pass reconciles every service once, and reports whether anything changed.
 func (p *plan) pass() bool {
+	p.reviveAssigned()
 	tasks := p.beginPass()
 
 	of := map[string][]*object.Task{}
@@ -208,7 +211,8 @@ func (p *plan) changes() Changes {
 func same(a, b *object.Task) bool {
 	return a.Node == b.Node && a.Waiting == b.Waiting && a.WaitsFor == b.WaitsFor && a.For == b.For && a.Desired == b.Desired &&
 		a.Why == b.Why && a.Lost == b.Lost && a.Displaced == b.Displaced && maps.Equal(a.Volumes, b.Volumes) && slices.Equal(a.Remote, b.Remote) &&
-		a.Routed.Equal(b.Routed)
+		a.Routed.Equal(b.Routed) && a.Replaces == b.Replaces && a.Lasting == b.Lasting && a.Run == b.Run && a.DeployRun == b.DeployRun &&
+		a.Retired == b.Retired
 }
 
 // The changes that a plan makes to tasks.
@@ -262,9 +266,9 @@ func (p *plan) replanAfter(d time.Duration) {
 	}
 }
 
-// since returns how long the task has been in its state; 0 if this plan created or assigned it.
+// since returns how long the task has been in its state; 0 if this plan created, assigned or revived it.
 func (p *plan) since(t *object.Task) time.Duration {
-	if given := p.given[t.ID]; given != nil && given.Node == t.Node {
+	if given := p.given[t.ID]; given != nil && given.Node == t.Node && given.Run == t.Run {
 		return p.Since(t.ID)
 	}
 	return 0

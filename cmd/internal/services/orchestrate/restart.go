@@ -37,11 +37,11 @@ func Finished(tasks []*object.Task) bool { return finished(&slot{tasks: tasks}) 
 // finished reports whether the restart policy gives the slot's last task no successor.
 func finished(sl *slot) bool {
 	last := sl.newest()
-	if last == nil || last.Displaced {
+	if last == nil || last.Displaced || isStartRequested(last) {
 		return false
 	}
 
-	if slices.ContainsFunc(sl.tasks, done) {
+	if slices.ContainsFunc(sl.tasks, done) || last.Status.StoppedByUser {
 		return true
 	}
 
@@ -75,6 +75,10 @@ func exhausted(sl *slot, last *object.Task) bool {
 	if limit == 0 {
 		return false
 	}
+	if last.Lasting { // its host counts the exits, and backOff the starts that have failed
+		return last.Status.Exhausted || last.ShortRuns >= limit
+	}
+
 	var window time.Duration
 	if w := last.Spec.RestartPolicy.Window; w != nil {
 		window = *w
@@ -106,9 +110,8 @@ func (p *plan) pruneHistory(s *object.Service, sl *slot) {
 		}
 	}
 
-	holder := p.filesHolder(s, sl.tasks)
 	for _, t := range sl.tasks {
-		isSurplus := left > limit && t != holder
+		isSurplus := left > limit
 		if p.tasks[t.ID] != nil && t.Ended() && t != sl.newest() && !done(t) && (isSurplus || p.data.LeftBehind(s, t)) {
 			p.forget(t)
 			left--

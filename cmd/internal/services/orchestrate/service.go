@@ -12,6 +12,10 @@ import (
 
 // service runs one reconciliation pass over a service.
 func (p *plan) service(s *object.Service, tasks []*object.Task) {
+	for _, t := range tasks {
+		p.updateLasting(s, t)
+	}
+	p.obeyStartRequest(s, tasks)
 	if s.Stopped() && !s.Scheduled() { // its schedule pauses instead
 		p.stop(s, tasks)
 		return
@@ -46,6 +50,7 @@ func (p *plan) service(s *object.Service, tasks []*object.Task) {
 		p.rebalance(s, slots)
 	}
 	for _, sl := range slots {
+		p.retire(s, sl)
 		p.pruneHistory(s, sl)
 	}
 	p.changed = p.changed || before
@@ -68,6 +73,7 @@ func (p *plan) reconcileSlot(s *object.Service, sl *slot) {
 		p.start(s, sl.head)
 		p.disown(sl)
 		p.evict(s, sl)
+		p.leaveFailingHost(s, sl)
 	}
 }
 

@@ -211,7 +211,7 @@ func (p *plan) fill(s *object.Service, sl *slot) {
 	}
 
 	t.Replaces = last.ID
-	if failed(last) {
+	if failed(last) && !isStartRequested(last) {
 		t.Delay = restartDelay(last.Spec)
 		p.backOff(s, t, last)
 	}
@@ -252,7 +252,6 @@ func (p *plan) create(s *object.Service, sl *slot) *object.Task {
 	if t.FromCompose() {
 		t.Release = p.releaseOf(s)
 		t.DuringDeploy = p.isDeploying(s)
-		t.StableOn = p.stableHost(s, sl)
 	}
 	if isJob(s) {
 		t.Iteration = &swarm.Version{Index: iteration(s)}
@@ -262,7 +261,8 @@ func (p *plan) create(s *object.Service, sl *slot) *object.Task {
 	}
 	if last := sl.newest(); last != nil {
 		t.Remote = last.Remote
-		if !p.outdated(s, last) {
+		isStartedByUser := last.Lasting && (last.Displaced || isStartRequested(last))
+		if !p.outdated(s, last) && !isStartedByUser {
 			t.Failures = schedule.FailuresAfter(last)
 		}
 	}

@@ -1,13 +1,18 @@
 package orchestrate
 
 import (
+	"maps"
+	"slices"
+
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
 
 // stop ends the tasks of a stopped service. They stay in their slots with their logs. Once the service is started, each that has
-// not done its work gets a successor, whatever its restart policy.
+// not done its work is revived or gets a successor, whatever its restart policy.
 func (p *plan) stop(s *object.Service, tasks []*object.Task) {
 	if s.Update != nil || s.Rebalance || s.Evacuate != "" { // there is nothing left to replace or to move
 		s.Update, s.Rebalance = nil, false
@@ -22,4 +27,18 @@ func (p *plan) stop(s *object.Service, tasks []*object.Task) {
 		t.Displaced = true
 		p.end(t, "")
 	}
+}
+
+// obeyStartRequest starts a stopped service whose only replica a user wants to start by its container.
+func (p *plan) obeyStartRequest(s *object.Service, tasks []*object.Task) {
+	isRequested := func(t *object.Task) bool { return t.Lasting && t.Ended() && t.Status.StartRequested == s.Version }
+	if !s.Stopped() || !volumebinding.Single(&s.Spec) || !slices.ContainsFunc(tasks, isRequested) {
+		return
+	}
+
+	s.Spec.Labels = maps.Clone(s.Spec.Labels)
+	delete(s.Spec.Labels, api.LabelStopped)
+	s.Version++
+	s.Updated = p.Now
+	p.changed = true
 }

@@ -8,10 +8,12 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/routing"
 	"github.com/minictl/minictl/cmd/internal/pkg/sparse"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
 
 // progress is the state of an update, derived from the slots' tasks.
@@ -30,7 +32,7 @@ func (p *plan) progress(s *object.Service, slots []*slot, monitor time.Duration)
 		if i >= 0 {
 			t := sl.tasks[i]
 			pr.tried = append(pr.tried, t)
-			if failed(t) && !t.Finished() && !t.Rests() && (t.Status.Started.IsZero() || t.Status.Time.Sub(t.Status.Started).Abs() <= monitor) {
+			if p.hasFailedEarly(t, monitor) {
 				pr.failed = append(pr.failed, t)
 			}
 		}
@@ -39,7 +41,7 @@ func (p *plan) progress(s *object.Service, slots []*slot, monitor time.Duration)
 		if last == nil {
 			last = sl.newest()
 		}
-		if i < 0 && sl.head != nil && (sl.successor != nil || last.Replaces != "" && last.Delay == 0 && !running(last) && !p.outdated(s, last)) {
+		if i < 0 && sl.head != nil && (sl.successor != nil || last.Replaces != "" && last.Delay == 0 && !p.outcomeKnown(last) && !p.outdated(s, last)) {
 			pr.inTransition++
 		}
 		if last == nil || last == sl.unreachable || sl.successor != nil || !p.outdated(s, last) {
@@ -64,8 +66,9 @@ func (p *plan) firstTry(s *object.Service, sl *slot) int {
 		}
 		begun = begun || t.Replaces != ""
 
-		stopped := !t.Wanted() && !failed(t) && t.Status.Started.IsZero() // shut down before its outcome was known
-		lost := !outcomeKnown(t) && p.unreachable(t)
+		_, hasExited := t.FirstExit()
+		stopped := !t.Wanted() && !failed(t) && !hasExited && t.Status.Started.IsZero() // shut down before its outcome was known
+		lost := !p.outcomeKnown(t) && p.unreachable(t)
 		return begun && !stopped && !lost && !p.secondChance(s, t)
 	})
 }
@@ -109,7 +112,8 @@ func (p *plan) update(s *object.Service, slots []*slot) {
 		free = len(pr.old)
 	}
 
-	slices.SortStableFunc(pr.old, func(a, b *slot) int { return first(!serves(a), !serves(b)) })
+	isOutOfService := func(sl *slot) bool { return !serves(sl) || sl.head.Unhealthy() }
+	slices.SortStableFunc(pr.old, func(a, b *slot) int { return first(isOutOfService(a), isOutOfService(b)) })
 	for _, sl := range pr.old {
 		if sl.head != nil && sl.head.Node == "" { // pending, so replacing it costs no capacity
 			p.replace(s, sl)
@@ -126,7 +130,7 @@ func serves(sl *slot) bool { return sl.head != nil && running(sl.head) }
 func (p *plan) busy(pr progress, delay time.Duration) int {
 	n := pr.inTransition
 	for _, t := range pr.tried {
-		if !outcomeKnown(t) {
+		if !p.outcomeKnown(t) {
 			n++
 		} else if wait := delay - p.since(t); wait > 0 {
 			n++
@@ -136,9 +140,33 @@ func (p *plan) busy(pr progress, delay time.Duration) int {
 	return n
 }
 
-// outcomeKnown reports whether the task has started running or has ended.
-func outcomeKnown(t *object.Task) bool {
-	return object.Rank(t.State()) >= object.Rank(swarm.TaskStateRunning)
+// outcomeKnown reports whether the task has been ready, has exited or has failed its health check.
+func (p *plan) outcomeKnown(t *object.Task) bool {
+	_, hasExited := t.FirstExit()
+	hasBeenReady := !t.Status.Started.IsZero()
+	return object.Rank(t.State()) >= object.Rank(swarm.TaskStateRunning) || hasBeenReady || hasExited || p.failsHealthCheck(t)
+}
+
+// failsHealthCheck reports whether a task is unhealthy, without the excuse of working on its data.
+func (p *plan) failsHealthCheck(t *object.Task) bool {
+	return t.Unhealthy() && !volumebinding.IsStartingOnData(t, p.unended[t.Name])
+}
+
+// hasFailedEarly reports whether a task has failed before it was ready, or within the monitor period after that.
+func (p *plan) hasFailedEarly(t *object.Task, monitor time.Duration) bool {
+	isEarly := func(ready, failure time.Time) bool { return ready.IsZero() || failure.Sub(ready).Abs() <= monitor }
+	if t.Finished() || t.Status.StoppedByUser {
+		return false
+	}
+	if p.failsHealthCheck(t) && isEarly(t.Status.Started, t.Status.UnhealthySince) {
+		return true
+	}
+
+	if exit, hasExited := t.FirstExit(); hasExited {
+		hasDoneItsWork := exit.Err == "" && api.Periodic(t.Spec)
+		return !hasDoneItsWork && isEarly(exit.Ready, exit.Time)
+	}
+	return failed(t) && !t.Rests() && isEarly(t.Status.Started, t.Status.Time)
 }
 
 // replace gives the slot a task of the present spec.
@@ -234,7 +262,7 @@ func (p *plan) complete(s *object.Service, pr progress, c swarm.UpdateConfig) {
 	}
 
 	for _, t := range pr.tried {
-		if !outcomeKnown(t) {
+		if !p.outcomeKnown(t) {
 			return
 		}
 		if wait := c.Monitor - p.since(t); wait > 0 && !t.Finished() {

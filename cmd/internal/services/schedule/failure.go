@@ -19,12 +19,20 @@ const (
 // HasFailedOften reports whether a task's predecessors have failed so often on a node that others should be tried.
 func HasFailedOften(t *object.Task, node string) bool { return t.Failures[node] >= manyFailures }
 
+// WhyNeverWorked is the Task.Why of a task that is stopped because of HasNeverWorked.
+const WhyNeverWorked = "it keeps failing on this host, so another is tried"
+
+// HasNeverWorked reports whether a task's container awaits its restart after many runs, each of which has ended soon.
+func HasNeverWorked(t *object.Task) bool {
+	return t.AwaitsRestart() && t.Status.Run >= manyFailures && t.Status.ShortRunsInARow() == t.Status.Run
+}
+
 // FailuresAfter returns the Failures of the task that follows last. They are handed on from task to task, because a slot's
 // history is too short to remember every host of a cluster.
 func FailuresAfter(last *object.Task) map[string]int {
 	weight := 1
 	switch st := last.Status; {
-	case st.State == swarm.TaskStateRejected:
+	case st.State == swarm.TaskStateRejected, last.Why == WhyNeverWorked:
 		weight = manyFailures
 	case st.State != swarm.TaskStateFailed, !st.Started.IsZero() && st.Time.Sub(st.Started) >= provenAfter:
 		return nil

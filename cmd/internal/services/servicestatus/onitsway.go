@@ -14,10 +14,10 @@ func (r Replica) OnItsWay() bool {
 	}
 
 	newest := r.tasks[0]
-	isRestart := len(r.tasks) > 1 && r.tasks[1].Version == newest.Version
+	isRestart := len(r.tasks) > 1 && r.tasks[1].Version == newest.Version || newest.Status.Run > newest.FirstRun
 	isHeldByHost := newest.State() == swarm.TaskStateStarting && !newest.Status.SecondServer
 	awaitsPredecessor := r.State == Waiting && (newest.WaitsFor == object.WaitPredecessor || isHeldByHost)
-	return !isRestart && (r.State == Starting || awaitsPredecessor)
+	return !isRestart && !r.Unhealthy && (r.State == Starting || awaitsPredecessor)
 }
 
 // IsResuming reports whether a replica is missing only because it was stopped on purpose, as for a move or a restore of its data.
@@ -26,5 +26,8 @@ func (r Replica) IsResuming() bool {
 		return false
 	}
 	wasDisplaced := len(r.tasks) > 1 && r.tasks[1].Displaced && !r.tasks[1].Status.Started.IsZero()
+	if newest := r.tasks[0]; newest.Status.Run > 0 {
+		wasDisplaced = newest.Status.Run == newest.Run && newest.RevivedAfter == ""
+	}
 	return r.tasks[0].WaitsFor == object.WaitHold || (wasDisplaced && r.State == Starting)
 }

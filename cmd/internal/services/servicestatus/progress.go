@@ -12,6 +12,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/orchestrate"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
 
 // Progress counts, for each service, the replicas that already have the service's present spec. Package verdict decides from
@@ -39,7 +40,11 @@ func (f Facts) Progress(services []*object.Service, tasks []*object.Task) []api.
 				upToDate = append(upToDate, task)
 			}
 		}
+		isStartingOnData := slices.ContainsFunc(upToDate, func(task *object.Task) bool {
+			return volumebinding.IsStartingOnData(task, tasksByService[service.ID]) && !followsExit(task) && !f.isHostDown(task)
+		})
 		counts[i] = f.serviceProgress(service, upToDate)
+		counts[i].StartingOnData = isStartingOnData
 	}
 	return counts
 }
@@ -64,6 +69,9 @@ func (f Facts) serviceProgress(service *object.Service, tasks []*object.Task) (p
 
 		progress.Wanted++
 		progress.UnpauseCommand = cmp.Or(progress.UnpauseCommand, r.UnpauseCommand)
+		if r.Unhealthy {
+			progress.Unhealthy = api.TaskFailsHealthCheck
+		}
 		if slices.ContainsFunc(r.tasks, f.hasStarted) {
 			progress.Started++
 		}
@@ -95,6 +103,7 @@ func (f Facts) serviceProgress(service *object.Service, tasks []*object.Task) (p
 	}
 
 	progress.StopUnconfirmed = progress.Stopped && !stopConfirmed
+	progress.KeepsContainers = keepsContainers(count.Replicas)
 
 	// So far, Wanted counts only the replicas that exist.
 	switch {
@@ -119,6 +128,22 @@ func (f Facts) serviceProgress(service *object.Service, tasks []*object.Task) (p
 	}
 	progress.Awaited = f.awaitedTaskID(unfinished)
 	return progress
+}
+
+// keepsContainers reports whether some replicas have ended, and the leader could revive each one's task. A replica whose host is
+// down needs an update instead.
+func keepsContainers(replicas []Replica) (hasEnded bool) {
+	for _, r := range replicas {
+		if len(r.tasks) == 0 {
+			continue
+		}
+		newest := r.tasks[0]
+		if r.State == Down && !r.Unhealthy && r.UnpauseCommand == "" || newest.Ended() && !newest.Lasting {
+			return false
+		}
+		hasEnded = hasEnded || newest.Ended()
+	}
+	return hasEnded
 }
 
 // awaitedTaskID picks the task that best explains a wait: a task that finds no host, or else the oldest task that is under way.
@@ -164,7 +189,7 @@ func (f Facts) hasStarted(task *object.Task) bool {
 		return task.Status.Container != ""
 	case swarm.TaskStateStarting:
 		// A task enters this state before its container has a process.
-		return f.isUnderWay(task) && task.Status.PID > 0
+		return f.isUnderWay(task) && (task.Status.PID > 0 || followsExit(task))
 	}
-	return f.Serves(task)
+	return f.Serves(task) || task.Unhealthy() && task.Wanted() && !f.isHostDown(task)
 }

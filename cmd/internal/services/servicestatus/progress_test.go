@@ -21,18 +21,18 @@ func TestProgress(t *testing.T) {
 		spec        swarm.ServiceSpec
 		tasks, want string // wanted, started, running, completed, stopped, unconfirmed, awaited, restarts
 	}{
-		{twoReplicas(), "1 up running running, 2 up running running", "{2 2 2 0 false false     map[] map[]}"},
-		{twoReplicas(), "1 up running running updated, 1 up ready ready, 2 up running running updated", "{2 0 0 0 false false 1    map[] map[]}"},
-		{twoReplicas(), "1 up running preparing, 2 - running pending full", "{2 0 0 0 false false 1    map[] map[]}"},
-		{twoReplicas(), "1 dead running running, 1 up running preparing", "{2 0 0 0 false false 1    map[] map[]}"},
-		{twoReplicas(), "1 up shutdown failed oom, 1 up ready ready", "{2 1 0 0 false false 1    map[1:oom] map[]}"},
-		{twoReplicas(), "1 up running failed", "{2 1 0 0 false false     map[] map[]}"},
-		{twoReplicas(), "1 up shutdown complete once, 2 up shutdown failed once", "{2 2 0 1 true false     map[] map[]}"},
-		{twoReplicas(), "1 dead running running once", "{2 0 0 0 true true     map[] map[]}"},
-		{twoReplicas(), "1 dead running running once, 2 up shutdown failed once", "{2 1 0 0 true false     map[] map[]}"},
-		{twoReplicas(), "1 up shutdown failed once, 1 up running running updated", "{2 0 0 0 false false     map[] map[]}"},
-		{global, "0 up running running, 0 dead running running, 0 paused shutdown failed once", "{2 1 1 0 false false     map[] map[]}"},
-		{job, "0 up complete complete job, 1 up complete running job", "{3 2 0 1 false false 1    map[] map[]}"},
+		{twoReplicas(), "1 up running running, 2 up running running", "2 2 2 0 false false [] map[]"},
+		{twoReplicas(), "1 up running running updated, 1 up ready ready, 2 up running running updated", "2 0 0 0 false false [1] map[]"},
+		{twoReplicas(), "1 up running preparing, 2 - running pending full", "2 0 0 0 false false [1] map[]"},
+		{twoReplicas(), "1 dead running running, 1 up running preparing", "2 0 0 0 false false [1] map[]"},
+		{twoReplicas(), "1 up shutdown failed oom, 1 up ready ready", "2 1 0 0 false false [1] map[1:oom]"},
+		{twoReplicas(), "1 up running failed", "2 1 0 0 false false [] map[]"},
+		{twoReplicas(), "1 up shutdown complete once, 2 up shutdown failed once", "2 2 0 1 true false [] map[]"},
+		{twoReplicas(), "1 dead running running once", "2 0 0 0 true true [] map[]"},
+		{twoReplicas(), "1 dead running running once, 2 up shutdown failed once", "2 1 0 0 true false [] map[]"},
+		{twoReplicas(), "1 up shutdown failed once, 1 up running running updated", "2 0 0 0 false false [] map[]"},
+		{global, "0 up running running, 0 dead running running, 0 paused shutdown failed once", "2 1 1 0 false false [] map[]"},
+		{job, "0 up complete complete job, 1 up complete running job", "3 2 0 1 false false [1] map[]"},
 	} {
 		f := facts()
 		tasks := parse(f, tt.tasks)
@@ -40,7 +40,9 @@ func TestProgress(t *testing.T) {
 			task.Spec.ForceUpdate = task.Version
 		}
 
-		if got := fmt.Sprint(f.Progress([]*object.Service{{Spec: tt.spec}}, tasks)[0]); got != tt.want {
+		c := f.Progress([]*object.Service{{Spec: tt.spec}}, tasks)[0]
+		got := fmt.Sprint(c.Wanted, c.Started, c.Running, c.Completed, c.Stopped, c.StopUnconfirmed, []string{c.Awaited}, c.Restarts)
+		if got != tt.want {
 			t.Errorf("%s\n got %s\nwant %s", tt.tasks, got, tt.want)
 		}
 	}

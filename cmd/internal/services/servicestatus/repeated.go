@@ -7,6 +7,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/orchestrate"
 )
@@ -69,31 +70,43 @@ func (f Facts) addRepeatedFailures(r *Replica, tasks []*object.Task) {
 		r.Reason = cmp.Or(r.Reason, "the kernel has killed some of its processes")
 	}
 
-	if r.State == Serving && current.DuringDeploy {
+	if r.State == Serving && current.StartedDuringDeploy() {
 		return // many programs exit until their database is up, and the deploy has judged those failures
 	}
-	if !current.Ended() {
-		tasks = tasks[1:]
-	}
-	if crashLoop.isOngoing(crashTimes(tasks), f.Now) {
-		last := f.describeExit(tasks[0], r.State)
+	if times, lastCrashed := crashes(tasks); crashLoop.isOngoing(times, f.Now) {
+		last := f.describeExit(lastCrashed, r.State)
 		r.CrashLooping = true
 		r.Reason = last.Reason
 		r.Task = last.Task
 	}
 }
 
-// crashTimes returns when the tasks have ended, up to the first that has not crashed. A program that exits with 0 right
-// after its start has crashed too, unless it is meant to run periodically.
-func crashTimes(tasks []*object.Task) (times []time.Time) {
-	for _, task := range tasks {
-		hasCrashed := task.State() == swarm.TaskStateFailed || task.RanShort() && !task.Rests()
-		if !hasCrashed {
-			break
-		}
-		times = append(times, task.Status.Time)
+// crashes returns when a replica's latest runs have ended, up to the first that has not crashed, and the task of the latest crash.
+// A program that exits with 0 right after its start has crashed too, unless it is meant to run periodically.
+func crashes(tasks []*object.Task) (times []time.Time, latest *object.Task) {
+	add := func(task *object.Task, at time.Time) {
+		times = append(times, at)
+		latest = cmp.Or(latest, task)
 	}
-	return times
+
+	for i, task := range tasks {
+		switch {
+		case task.Status.Run > 0 || task.Status.ExitCount > 0: // it has kept its container, and is the whole history
+			for _, exit := range task.Status.ExitsInARow() {
+				if exit.Err == "" && (!exit.WasShort() || api.Periodic(task.Spec)) {
+					break
+				}
+				add(task, exit.Time)
+			}
+			return times, latest
+		case i == 0 && !task.Ended():
+		case task.State() == swarm.TaskStateFailed || task.RanShort() && !task.Rests():
+			add(task, task.Status.Time)
+		default:
+			return times, latest
+		}
+	}
+	return times, latest
 }
 
 // hostOutOfMemory returns the name of the host whose own lack of memory has caused a recent kill, or "".

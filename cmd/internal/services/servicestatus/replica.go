@@ -28,7 +28,8 @@ const (
 	Down      State = "down"    // its host is gone, or could not report its end
 )
 
-// Replica is one slot of a service, or one host of a global service. Each restart or update gives it a new task.
+// Replica is one slot of a service, or one host of a global service. Each update gives it a new task, and so does each
+// restart unless its task is Lasting.
 type Replica struct {
 	Name, Host string
 	State      State
@@ -80,6 +81,7 @@ func (f Facts) describeReplica(name string, tasks []*object.Task) Replica {
 
 	f.addRepeatedFailures(&r, tasks)
 	r.Name = name
+	r.Unhealthy = r.Missing() && len(tasks) > 0 && tasks[0].Unhealthy() && tasks[0].Wanted() && !f.isHostDown(tasks[0])
 	r.Reason = api.PlainTaskError(r.Reason)
 	r.tasks = tasks
 	return r
@@ -90,7 +92,7 @@ func (f Facts) describeReplica(name string, tasks []*object.Task) Replica {
 func (f Facts) isBetweenRuns(tasks []*object.Task) bool {
 	newest := tasks[0]
 	if newest.Rests() {
-		return true // the leader has yet to create the next run's task
+		return true // the task awaits its restart, or the leader has yet to create the next run's task
 	}
 
 	followsCompletedRun := len(tasks) > 1 && tasks[1].Rests()
@@ -104,7 +106,8 @@ func (f Facts) describeServing(newer []*object.Task, serving *object.Task) Repli
 	r := f.newReplica(serving, Serving, "")
 	r.ClosedPorts = serving.Status.Closed
 
-	successorIsStuck := len(newer) > 0 && (newer[0].Node == "" || slices.ContainsFunc(newer, Exited))
+	hasFailed := func(t *object.Task) bool { return Exited(t) || followsExit(t) || t.Unhealthy() }
+	successorIsStuck := len(newer) > 0 && (newer[0].Node == "" || slices.ContainsFunc(newer, hasFailed))
 	switch {
 	case successorIsStuck:
 		successor := f.describeMissing(newer[0], newer[1:])
@@ -135,16 +138,21 @@ func (f Facts) describeMissing(newest *object.Task, older []*object.Task) Replic
 		return f.newReplica(newest, Waiting, "the daemon on "+f.hostName(newest.Node)+" is down")
 	case newest.Status.Err != "": // the host's storage does not admit the task yet
 		return f.newReplica(newest, Waiting, newest.Status.Err)
+	case followsExit(newest):
+		return f.describeExit(newest, Failing)
 	case len(older) > 0 && f.Outage(older[0]) != "":
 		return f.describeAfterOutage(newest, older[0])
-	case followsCrash && newest.Node != "":
+	case followsCrash && newest.Node != "" && newest.Status.Run == 0:
 		return f.describeExit(older[0], Failing)
 	case newest.Waiting != "":
 		return f.newReplica(newest, Waiting, newest.Waiting)
 	}
 
 	r := f.newReplica(newest, Starting, newest.Status.Down)
-	if len(older) > 0 { // a reboot may have ended the previous task
+	if newest.Status.Run == newest.Run {
+		r.Reason = cmp.Or(r.Reason, newest.RevivedAfter)
+	}
+	if len(older) > 0 && newest.Status.Run == 0 { // a reboot may have ended the previous task
 		r.Reason = cmp.Or(r.Reason, older[0].Status.Err)
 	}
 	if newest.State() == swarm.TaskStateStarting {
@@ -166,9 +174,21 @@ func (f Facts) describeAfterOutage(newest, lost *object.Task) Replica {
 	return f.newReplica(newest, Waiting, f.Outage(lost)+"; "+newest.Waiting)
 }
 
-// describeExit describes a replica by a task that has exited.
+// followsExit reports whether a Lasting task's present run is the restart after a crash.
+func followsExit(task *object.Task) bool {
+	exit, hasExited := task.Status.ExitBeforeRun()
+	hasDoneItsWork := exit.Err == "" && api.Periodic(task.Spec)
+	isOnPurpose := task.Status.Run == task.Run && task.RevivedAfter == ""
+	return hasExited && !hasDoneItsWork && !isOnPurpose
+}
+
+// describeExit describes a replica by a task that has exited, or by the last exit of a Lasting one.
 func (f Facts) describeExit(task *object.Task, state State) Replica {
-	r := f.newReplica(task, state, cmp.Or(task.Status.Err, "its program exited with code 0"))
+	why := task.Status.Err
+	if exit, exists := task.Status.LastExit(); exists && !Exited(task) {
+		why = exit.Err
+	}
+	r := f.newReplica(task, state, cmp.Or(why, "its program exited with code 0"))
 	r.Task = task.ID
 	return r
 }
@@ -188,6 +208,15 @@ func (f Facts) unpauseCommand(service *object.Service, r Replica) string {
 		return fmt.Sprintf("minictl compose -p %s unpause %s", untrusted.Word(stack), strings.TrimPrefix(service.Spec.Name, stack+"_"))
 	}
 	return fmt.Sprintf("minictl --node %s unpause %.12s", untrusted.Word(f.hostName(task.Node)), untrusted.Word(task.Status.Container))
+}
+
+// startCommand returns the command that starts a replica whose container a user has stopped, or "" for any other replica.
+func startCommand(service *object.Service, r Replica) string {
+	if r.State != Stopped || len(r.tasks) == 0 || !r.tasks[0].Status.StoppedByUser {
+		return ""
+	}
+	stack := service.Spec.Labels[api.LabelStack]
+	return fmt.Sprintf("minictl compose -p %s start %s", untrusted.Word(stack), strings.TrimPrefix(service.Spec.Name, stack+"_"))
 }
 
 // newReplica returns a replica on the task's host.

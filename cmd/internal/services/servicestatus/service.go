@@ -69,6 +69,7 @@ func (f Facts) count(service *object.Service, tasks []*object.Task) (count Count
 
 	for i, r := range count.Replicas {
 		count.Replicas[i].UnpauseCommand = f.unpauseCommand(service, r)
+		count.Replicas[i].StartCommand = startCommand(service, r)
 		switch r.State {
 		case Serving:
 			count.Serving++
@@ -144,7 +145,7 @@ func belongsOn(service *object.Service, node swarm.Node, tasks []*object.Task) b
 	case swarm.NodeAvailabilityDrain:
 		return false
 	case swarm.NodeAvailabilityPause: // the host keeps its replica, but gets no new one
-		return len(tasks) > 0 && (tasks[0].Wanted() || Exited(tasks[0]))
+		return len(tasks) > 0 && (tasks[0].Wanted() || Exited(tasks[0]) || tasks[0].Status.StoppedByUser)
 	}
 	return true
 }

@@ -66,7 +66,7 @@ func (st *step) planMember(state *clusterState, others []string) {
 		explain("prefers a host of its own")
 	case !state.isServing(st.Spec.Name):
 		st.IsMissingMember = slices.ContainsFunc(others, state.isServing)
-	case st.ReplacesContainers || st.Action == restart:
+	case st.replacesReplicas():
 		st.TakesTurnsWith = others
 		explain("updated one at a time")
 		for _, other := range others {

@@ -21,6 +21,8 @@ const (
 	remove  = api.ActionRemove  // remove the service
 )
 
+const reasonStopped = "it has failed or stopped"
+
 // plan lists the steps that take a stack from its current services to a release, which is the desired version of those
 // services. There is at most one step for each service.
 type plan []step
@@ -46,6 +48,8 @@ type step struct {
 	HandsOverRoutes bool `json:"Cedes,omitempty"`
 	// Inherited is set if the service has its current spec from a release that did not succeed.
 	Inherited bool `json:"Unproven,omitempty"`
+	// StartsStopped is set if the step starts the replicas that have ended, in the containers that they have.
+	StartsStopped bool `json:",omitempty"`
 	// TakesTurnsWith names the other members of the service's database, if the step stops a member that serves.
 	TakesTurnsWith []string `json:",omitempty"`
 	// IsMissingMember is set if the service is a member of a database that was serving without it when the plan was made.
@@ -60,6 +64,11 @@ func (st step) isResponsible() bool { return !st.isUnchanged() || st.Inherited }
 
 // isUnchanged reports whether the step leaves its service's replicas and settings as they are.
 func (st step) isUnchanged() bool { return st.Action == keep || st.OnlyAddsRules }
+
+// replacesReplicas reports whether the step gives its service new containers.
+func (st step) replacesReplicas() bool {
+	return st.ReplacesContainers || (st.Action == restart && !st.StartsStopped)
+}
 
 // newPlan returns the steps from the stack's current services to a release. A service that is not in the release is
 // removed only if toRemove names it. The services in toRecreate get new replicas even if they are unchanged.
@@ -117,15 +126,21 @@ func (p plan) stepFor(state *clusterState, desired api.ReleaseService, recreate 
 	desired.Spec = withRestartCounters(current.Spec, desired.Spec, restartReason != "")
 
 	changes := diff(state.withNetworkNames(current.Spec), desired.Spec)
+	count := state.replicaCounts[current.ID]
+	startsStopped := count.Stopped && count.KeepsContainers
 	switch {
 	case modeOf(current.Spec) != modeOf(desired.Spec):
 		// An update cannot change a service's mode.
 		return step{Action: replace, ReleaseService: desired, Reasons: changes, ReplacesContainers: true}
 	case len(changes) > 0:
 		containerChanges := diff(state.containerSettings(current.Spec), state.containerSettings(desired.Spec))
-		return step{Action: update, ReleaseService: desired, Reasons: changes, ReplacesContainers: len(containerChanges) > 0}
+		st := step{Action: update, ReleaseService: desired, Reasons: changes, ReplacesContainers: len(containerChanges) > 0}
+		st.StartsStopped = startsStopped && !st.ReplacesContainers
+		return st
 	case restartReason != "":
 		return step{Action: restart, ReleaseService: desired, Reasons: []string{restartReason}}
+	case startsStopped:
+		return step{Action: restart, ReleaseService: desired, Reasons: []string{reasonStopped}, StartsStopped: true}
 	}
 	return step{Action: keep, ReleaseService: desired}
 }
@@ -137,8 +152,9 @@ func (s *clusterState) containerSettings(spec swarm.ServiceSpec) swarm.ServiceSp
 
 // restartReason says why a service needs new replicas even if its spec stays the same. It returns "" if it needs none.
 func (p plan) restartReason(state *clusterState, current *swarm.Service, desired api.ReleaseService) string {
-	if state.replicaCounts[current.ID].Stopped || verdict.IsPaused(current.UpdateStatus) {
-		return "it has failed or stopped"
+	count := state.replicaCounts[current.ID]
+	if (count.Stopped && !count.KeepsContainers) || verdict.IsPaused(current.UpdateStatus) {
+		return reasonStopped
 	}
 
 	// diff compares secrets and configs by name, but `secret update` gives a name new content under a new ID.
@@ -241,7 +257,7 @@ func (p plan) toAPI() []api.PlanStep {
 			Action:           st.Action,
 			Image:            st.Image(),
 			Why:              st.Reasons,
-			ReplacesReplicas: st.ReplacesContainers || st.Action == restart,
+			ReplacesReplicas: st.replacesReplicas(),
 			OnlyAddsRules:    st.OnlyAddsRules,
 		})
 	}

@@ -11,7 +11,7 @@ import (
 
 // explainOrder says if a step leaves its service without a replica for a while, and what would change that.
 func (st *step) explainOrder(state *clusterState) {
-	replacesReplicas := (st.Action == update && st.ReplacesContainers) || st.Action == restart
+	replacesReplicas := st.Action != replace && st.replacesReplicas()
 	hasOneReplica := st.Spec.Mode.Replicated != nil && replicasOf(st.Spec) == 1
 	if !replacesReplicas || !hasOneReplica || st.Spec.UpdateConfig == nil || !state.isServing(st.Spec.Name) {
 		return

@@ -86,15 +86,8 @@ func newRollout(steps plan, earlierTasks []string) *rollout {
 	return r
 }
 
-// endedTasks returns the IDs of the stack's tasks that have ended.
-func (s *clusterState) endedTasks() (ids []string) {
-	for _, task := range s.tasks {
-		if api.TaskEnded(task) {
-			ids = append(ids, task.ID)
-		}
-	}
-	return ids
-}
+// endedTasks returns the stack's tasks that have ended, and the exits of the others, as verdict.Change.EarlierTasks.
+func (s *clusterState) endedTasks() []string { return verdict.EarlierTasks(s.tasks) }
 
 // observe updates the progress of all steps from the cluster's state.
 func (r *rollout) observe(state *clusterState, now time.Time) {

@@ -118,6 +118,7 @@ func (r *rolloutRunner) serviceOptions(st step, current *swarm.Service) (api.Ser
 	// These warnings are meant for an update of a single service. The deploy has chosen the update order, the image's
 	// digest and the routes with knowledge of the whole stack.
 	options := api.ServiceOptions{Silence: []api.Code{api.CodeDowntime, api.CodeLocalImage, api.CodeRoutesLost, api.CodeStopped}}
+	options.StartStopped = st.StartsStopped
 
 	if sealed := r.plan.Auth[st.Spec.Name]; sealed != nil {
 		plaintext, err := r.Services.Sealer.Open(sealed)

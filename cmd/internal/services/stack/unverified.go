@@ -67,11 +67,17 @@ func (s *clusterState) hasWorked(spec swarm.ServiceSpec, deployedAt time.Time) b
 	slices.SortFunc(tasks, func(a, b swarm.Task) int { return b.CreatedAt.Compare(a.CreatedAt) })
 	wasStopped := false
 	for _, task := range tasks {
+		if api.FailsHealthCheck(task.Status.Err) && !task.CreatedAt.Before(deployedAt) {
+			return false
+		}
 		if task.Status.State == swarm.TaskStateRunning && service.Spec.Labels[api.LabelStopped] == "" {
 			return true
 		}
 		if task.CreatedAt.Before(deployedAt) {
 			break
+		}
+		if exits := api.ExitsOf(task); exits.Err != "" && task.Status.State != swarm.TaskStateComplete {
+			return false
 		}
 
 		switch task.Status.State {

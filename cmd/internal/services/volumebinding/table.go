@@ -303,7 +303,7 @@ func (tb *Table) witnesses(tasks []*object.Task) []*object.Task {
 		switch {
 		case t.Wanted() && t.State() == swarm.TaskStateRunning:
 			run = append(run, t)
-		case !t.Status.Started.IsZero() || t.State() == swarm.TaskStateComplete:
+		case !t.Status.Started.IsZero() || t.State() == swarm.TaskStateComplete || t.Run > 0:
 			ran = append(ran, t)
 		case t.Wanted() && !t.Ended():
 			will = append(will, t)

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/moby/moby/api/types/swarm"
-
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/verdict"
@@ -48,8 +46,13 @@ func (s *session) judgeRestarts(ctx context.Context, v *view, replicas []object.
 
 	var earlierTasks []string
 	tasks, _ := object.Tasks(ctx, s.cfg.Store, store.ReadLocal) // without them, earlier failures count too
-	for _, task := range slices.DeleteFunc(tasks, isNew) {
-		earlierTasks = append(earlierTasks, task.ID)
+	for _, task := range tasks {
+		switch {
+		case !isNew(task):
+			earlierTasks = append(earlierTasks, verdict.EarlierTask(task.ID, task.Status.ExitCount))
+		case task.Status.ExitCount > 0: // it has been revived on the restored data
+			earlierTasks = append(earlierTasks, verdict.EarlierTask(task.ID, task.Status.ExitCount-task.ExitsSinceRevival()))
+		}
 	}
 
 	awaitCtx, cancel := context.WithTimeout(ctx, verdictTimeout)
@@ -74,7 +77,7 @@ func (s *session) judgeRestarts(ctx context.Context, v *view, replicas []object.
 func (s *session) mayHaveFailed(ctx context.Context, service string, isNew func(*object.Task) bool) bool {
 	tasks, err := object.Tasks(ctx, s.cfg.Store, store.ReadLocal)
 	hasFailed := func(task *object.Task) bool {
-		return task.Name == service && task.State() == swarm.TaskStateFailed && isNew(task)
+		return task.Name == service && task.HasCrashed() && isNew(task)
 	}
 	return err != nil || slices.ContainsFunc(tasks, hasFailed)
 }

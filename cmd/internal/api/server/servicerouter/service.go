@@ -121,6 +121,7 @@ func (rt *Router) serviceUpdate(w http.ResponseWriter, r *router.Request) error 
 		RegistryAuthFrom: r.Query.Get("registryAuthFrom"),
 		Rollback:         r.Query.Get("rollback"),
 		Silence:          silencedWarnings(r),
+		StartStopped:     r.Header.Get(api.StartStoppedHeader) == "true",
 	})
 	if err != nil {
 		return err

@@ -39,6 +39,7 @@ type Container struct {
 	began    time.Time      // just before the last run's first output; zero if an earlier daemon started it
 	stopping bool           // docker stop is ending this run
 	restarts int            // calls of docker restart in progress
+	removals atomic.Int32   // likewise of docker rm
 }
 
 // Spec returns a shallow copy of the spec. What it points to is replaced, never changed in place.

@@ -108,3 +108,12 @@ func (c *Container) Restarting() bool {
 	defer c.mu.Unlock()
 	return c.restarts > 0
 }
+
+// BeginRemoval notes that the container is being stopped in order to be removed, until the returned function is called.
+func (c *Container) BeginRemoval() (end func()) {
+	c.removals.Add(1)
+	return func() { c.removals.Add(-1) }
+}
+
+// Removing reports whether a docker rm is at work on the container.
+func (c *Container) Removing() bool { return c.removals.Load() > 0 }

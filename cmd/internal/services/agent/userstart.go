@@ -1,0 +1,130 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
+	"github.com/minictl/minictl/runtime/wait"
+)
+
+// userStartTimeout is how long a user's start waits for the container's process.
+const userStartTimeout = time.Minute
+
+// StartContainer starts the container of a Lasting task for a user, and returns once it has a process. The task's runner does the work,
+// so that the start is like any other: with the task's secrets, on its own volumes, and never beside a successor.
+func (a *Agent) StartContainer(ctx context.Context, containerID string) (isHandled bool, err error) {
+	before, err := a.cfg.Containers.ContainerInspect(ctx, containerID, false)
+	if err != nil {
+		return true, err
+	}
+	taskID := before.Config.Labels[object.LabelTaskID]
+	r, t := a.runnerOf(taskID)
+	if r == nil || t == nil || !t.Lasting {
+		return false, nil
+	}
+	if err := a.checkStart(ctx, r, t); err != nil {
+		return true, err
+	}
+
+	r.requestStart()
+	for deadline := time.Now().Add(userStartTimeout); wait.Sleep(ctx, commandPause); {
+		c, err := a.cfg.Containers.ContainerInspect(ctx, containerID, false)
+		if err != nil || c.State.StartedAt != before.State.StartedAt {
+			return true, err
+		}
+
+		_, now := a.runnerOf(taskID)
+		if now == nil {
+			return true, apierror.Conflict("cannot start the container: its replica of service %s has been removed", t.Name)
+		}
+		if exit, exists := now.Status.LastExit(); exists && exit.Run > t.Status.Run {
+			return true, apierror.Conflict("%s", cmp.Or(exit.Err, "the container has not started"))
+		}
+		if err := a.checkNotReplaced(now); err != nil {
+			return true, err
+		}
+		if time.Now().After(deadline) {
+			return true, fmt.Errorf("the container has not started within %s, and starts as soon as it can: see minictl service ps --no-trunc %s: %w",
+				userStartTimeout, t.Name, errdefs.ErrUnavailable)
+		}
+	}
+	return true, ctx.Err()
+}
+
+// runnerOf returns the runner and the stored record of a task. Either may be nil.
+func (a *Agent) runnerOf(taskID string) (*runner, *object.Task) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.runners[taskID], a.view.Tasks[taskID]
+}
+
+// checkStart says why a task's container cannot be started.
+func (a *Agent) checkStart(ctx context.Context, r *runner, t *object.Task) error {
+	if err := a.checkNotReplaced(t); err != nil {
+		return err
+	}
+	service, err := a.service(ctx, t.Service)
+	switch {
+	case err != nil:
+		return err
+	case service == nil:
+		return apierror.Conflict("cannot start the container: service %s has been removed", t.Name)
+	case service.Stopped() && !volumebinding.Single(&service.Spec):
+		stack := service.Spec.Labels[api.LabelStack]
+		return apierror.Conflict("cannot start one replica of the stopped service %s: start all with minictl compose -p %s start %s",
+			t.Name, stack, strings.TrimPrefix(t.Name, stack+"_"))
+	case a.isBarredByRemoval(t):
+		return apierror.Conflict("cannot start the container: this host was removed from the cluster; see minictl cluster status")
+	case t.Ended() && !r.leaderResponds(ctx):
+		return fmt.Errorf("cannot start the container without the cluster's leader, who may have replaced it: see minictl cluster status: %w",
+			errdefs.ErrUnavailable)
+	}
+	return nil
+}
+
+// checkNotReplaced returns an error if a task has ended, and a later task of its replica has been given a host.
+func (a *Agent) checkNotReplaced(t *object.Task) error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+
+	for _, other := range a.view.Tasks {
+		if !t.Wanted() && other.SameReplica(t) && other.Node != "" && object.Older(t, other) < 0 {
+			return apierror.Conflict("cannot start the container: a new one has taken its place in service %[1]s; see minictl service ps %[1]s", t.Name)
+		}
+	}
+	return nil
+}
+
+// requestStart asks the runner to start the container.
+func (r *runner) requestStart() {
+	r.mu.Lock()
+	r.startRequested = true
+	r.mu.Unlock()
+	r.wake()
+}
+
+// takeStartRequest reports whether there is such a request, and clears it.
+func (r *runner) takeStartRequest() (isRequested bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	isRequested, r.startRequested = r.startRequested, false
+	return isRequested
+}
+
+// requestRevival asks the leader to let a task that has ended run again. The status carries the request, because a worker may write
+// nothing else.
+func (r *runner) requestRevival(ctx context.Context, t *object.Task) {
+	if service, err := r.a.service(ctx, t.Service); err == nil && service != nil {
+		r.reported.StartRequested = service.Version
+		r.a.reporter.put(r.id, r.reported)
+	}
+}

@@ -1,0 +1,202 @@
+package orchestrate
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/schedule"
+)
+
+// A replica of a compose service is one task with one container, until an update or a move. Its host restarts the container after
+// a crash. After any other end, such as a reboot or a stop, the slot gets a new task like any other, so all rules for data and
+// placement apply. If that task is assigned to the host of an ended task with the same spec, it then takes that task's ID and
+// container. That is called a revival.
+
+// mayLast reports whether an assigned task keeps its container.
+func (p *plan) mayLast(t *object.Task) bool {
+	return t.FromCompose() && t.Iteration == nil && p.CanKeepContainers[t.Node]
+}
+
+// updateLasting brings up to date what a task's host needs to know to restart its container.
+func (p *plan) updateLasting(s *object.Service, t *object.Task) {
+	runsAgain := !t.Ended() || (t.Displaced && !t.Retired)
+	if runsAgain && t.Lasting != p.mayLast(t) { // a host has been upgraded
+		t.Lasting = !t.Lasting
+		p.changed = true
+	}
+	if !t.AwaitsRestart() || t.DeployRun == t.Status.Run {
+		return
+	}
+
+	if p.isDeploying(s) {
+		// The user may have cured the cause, as in another service, and waits for this replica's outcome.
+		t.DeployRun = t.Status.Run
+		p.changed = true
+	} else {
+		p.replanAfter(deployPoll)
+	}
+}
+
+func isStartRequested(t *object.Task) bool { return t.Lasting && t.Status.StartRequested != 0 }
+
+// revivable returns the latest task whose container t could take over once that task has ended, or nil.
+func (p *plan) revivable(s *object.Service, t *object.Task) (latest *object.Task) {
+	if !t.FromCompose() {
+		return nil
+	}
+	for _, other := range p.tasks {
+		hasContainer := other.Lasting && other.Status.Container != "" && !other.Retired && !other.Lost
+		isOver := other.Desired == swarm.TaskStateShutdown
+		if !hasContainer || !isOver || other == t || !other.SameReplica(t) || p.outdated(s, other) {
+			continue
+		}
+		if latest == nil || object.Older(latest, other) < 0 {
+			latest = other
+		}
+	}
+	return latest
+}
+
+// placeWithContainer places t on the host that has its replica's container, if the limits allow that. It returns that node, or "".
+func (p *plan) placeWithContainer(s *object.Service, t *object.Task, limits schedule.Limits) string {
+	earlier := p.revivable(s, t)
+	if earlier == nil || s == p.rebalancing || schedule.HasFailedOften(t, earlier.Node) {
+		return ""
+	}
+	node, _ := p.hosts.Place(t, within(limits, []string{earlier.Node}))
+	return node
+}
+
+// awaitsOwnContainer reports whether t stays unassigned for now, because the container that it would take over on a node is still
+// being stopped. It does not wait for a host that has not even acknowledged that order.
+func (p *plan) awaitsOwnContainer(s *object.Service, t *object.Task, node string) bool {
+	earlier := p.revivable(s, t)
+	if earlier == nil || earlier.Node != node || earlier.Ended() || p.unreachable(earlier) {
+		return false
+	}
+	if earlier.Status.Down != "" {
+		return true
+	}
+
+	wait := answerTimeout - p.since(t)
+	p.replanAfter(wait)
+	return wait > 0
+}
+
+// reviveAssigned revives tasks in place of the ones that the previous pass has assigned. Nobody has heard of those assignments yet.
+func (p *plan) reviveAssigned() {
+	for _, s := range p.services {
+		if !s.FromCompose() {
+			continue
+		}
+		for _, t := range slices.Collect(maps.Values(p.tasks)) {
+			given := p.given[t.ID]
+			isNewlyAssigned := t.Node != "" && (given == nil || given.Node == "")
+			if t.Service != s.ID || !isNewlyAssigned || !t.Lasting || !live(t) {
+				continue
+			}
+			if earlier := p.revivable(s, t); earlier != nil && canTakeOver(t, earlier) {
+				p.revive(earlier, t)
+			}
+		}
+	}
+}
+
+// canTakeOver reports whether an assigned task can run in the container of an earlier task of the same spec.
+func canTakeOver(t, earlier *object.Task) bool {
+	joinsTheSame := maps.EqualFunc(t.Joined, earlier.Joined, func(a, b object.Joined) bool { return a.Container == b.Container })
+	return earlier.Ended() && earlier.Node == t.Node && joinsTheSame
+}
+
+// revive gives the ID and the container of an ended task to t, which takes its place.
+func (p *plan) revive(ended, t *object.Task) {
+	for _, other := range p.tasks {
+		switch {
+		case other == t:
+		case other.Replaces == ended.ID: // it has already taken over from the earlier run
+			other.Replaces = ""
+		case other.Replaces == t.ID:
+			other.Replaces = ended.ID
+		}
+	}
+	delete(p.tasks, t.ID)
+	p.tasks[ended.ID] = t
+
+	t.ID = ended.ID
+	t.Rev = ended.Rev
+	t.Status = ended.Status.NextRun()
+	t.Run = t.Status.Run
+	if !ended.Displaced && !isStartRequested(ended) {
+		t.RevivedAfter = cmp.Or(ended.Status.Err, ended.Why)
+	}
+
+	// The container was created with these.
+	t.Release = ended.Release
+	t.Addresses = ended.Addresses
+
+	// An update goes on judging a task that it has created, by all of that task's runs.
+	t.FirstRun = t.Run
+	if t.Version == ended.Version {
+		t.FirstRun = ended.FirstRun
+	}
+	if t.Replaces == t.ID {
+		t.Replaces = ""
+		if t.Version == ended.Version {
+			t.Replaces = ended.Replaces
+		}
+	}
+}
+
+// leaveFailingHost stops a replica that has never worked on its host, if another host has yet to be tried.
+func (p *plan) leaveFailingHost(s *object.Service, sl *slot) {
+	head := sl.head
+	isSettled := sl.successor == nil && !sl.duplicates && !p.outdated(s, head)
+	mayMove := s.Spec.Mode.Global == nil && maxAttempts(head.Spec) == 0
+	if !isSettled || !mayMove || head.Rests() || !schedule.HasNeverWorked(head) {
+		return
+	}
+
+	trial := *head
+	trial.Replaces = head.ID
+	trial.Why = schedule.WhyNeverWorked
+	trial.Failures = schedule.FailuresAfter(&trial)
+	p.hosts.Release(head)
+	trial.Node, _, _ = p.pick(s, &trial)
+	p.hosts.Release(&trial)
+	p.hosts.Take(head)
+
+	if trial.Node != "" && !schedule.HasFailedOften(&trial, trial.Node) {
+		p.end(head, schedule.WhyNeverWorked)
+	}
+}
+
+// retire has the containers of a slot's earlier tasks removed, once no rollback can return to them. The container of a task that
+// has failed stays for its user to look into, until a later task has been replaced in its turn.
+func (p *plan) retire(s *object.Service, sl *slot) {
+	if sl.head == nil || !sl.head.Serves() || inTransition(sl) || unfinished(s) {
+		return
+	}
+
+	isSuperseded := false
+	for _, t := range slices.Backward(sl.tasks) {
+		if !t.Ended() || p.tasks[t.ID] == nil {
+			continue
+		}
+		hasFailed := p.hasFailedEarly(t, object.StableRun) || api.FailsHealthCheck(t.Status.Err)
+		isSuperseded = isSuperseded || (t.Lasting && !hasFailed)
+		if !isSuperseded || t.Retired || t.Status.Container == "" {
+			continue
+		}
+		if p.isDeploying(s) {
+			p.replanAfter(deployPoll)
+			return
+		}
+		t.Retired = true
+		p.changed = true
+	}
+}
