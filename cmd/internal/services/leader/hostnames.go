@@ -27,15 +27,16 @@ func (o *orchestrator) keepHostnames(ctx context.Context, plannedTasks []*object
 	if err != nil {
 		return err
 	}
-	lastTasks := o.lastTasks(nodes)
+	lastTasks := o.lastTasks(recorded, nodes)
 
 	for _, task := range plannedTasks {
-		if !o.isAssignedNow(task) {
-			continue
-		}
-
-		// A task that starts beside its predecessor needs another name. The replica then keeps that one.
-		if replica, keeps := o.replicaWithHostname(task, nodes); keeps && !task.StartsFirst {
+		// Only a Lasting task is sure to have a host that applies the name, and later leaders that do not drop it.
+		replica, keeps := o.replicaWithHostname(task, nodes)
+		switch {
+		case !keeps || !task.Lasting:
+		case !o.isAssignedNow(task):
+			task.Hostname = hostnameOf(task) // it may have to create its container again
+		case !task.StartsFirst: // a task that starts beside its predecessor needs another name, which the replica then keeps
 			task.Hostname = cmp.Or(hostnameOf(lastTasks[replica]), recorded[replica], defaultHostname(task, replica))
 		}
 	}
@@ -67,41 +68,45 @@ func findNode(nodes []object.Node, id string) (node object.Node, isMember bool) 
 	return nodes[i], true
 }
 
-// lastTasks returns, for each replica that keeps its host name, the task that has last worked on its data.
-func (o *orchestrator) lastTasks(nodes []object.Node) map[object.Replica]*object.Task {
+// lastTasks returns, for each replica that keeps its host name, the task that has last worked on its data. It leaves out a replica
+// whose record says more than its tasks.
+func (o *orchestrator) lastTasks(recorded map[object.Replica]string, nodes []object.Node) map[object.Replica]*object.Task {
 	last := map[object.Replica]*object.Task{}
 	for _, task := range o.view.Tasks {
 		replica, keeps := o.replicaWithHostname(task, nodes)
-		if !keeps || claimOnHostname(task) == noClaim {
+		claim := claimOf(task)
+		if !keeps || claim == noClaim || (claim != runsNow && recorded[replica] != "") {
 			continue
 		}
 
 		other := last[replica]
-		if other == nil || cmp.Or(cmp.Compare(claimOnHostname(task), claimOnHostname(other)), object.Older(task, other)) > 0 {
+		if other == nil || cmp.Or(cmp.Compare(claim, claimOf(other)), object.Older(task, other)) > 0 {
 			last[replica] = task
 		}
 	}
 	return last
 }
 
-// claim ranks a replica's tasks by how surely its data is filed under their host names.
-type claim int
+// hostnameClaim ranks a replica's tasks by how surely its data is filed under their host names.
+type hostnameClaim int
 
 const (
-	noClaim     claim = iota // the task has not started, or has ended before it was ready, as a failed update does
-	hasBeenUp                // the task has been ready
-	isUsingData              // the task runs, and is meant to
+	noClaim    hostnameClaim = iota // the task has not started, or has ended before it was ready, as a failed update does
+	isStarting                      // the task has yet to be ready
+	hasRun                          // the task has been ready
+	runsNow                         // the task is ready, and meant to go on
 )
 
-func claimOnHostname(task *object.Task) claim {
-	isAlive := task.State() == swarm.TaskStateStarting || task.State() == swarm.TaskStateRunning
+func claimOf(task *object.Task) hostnameClaim {
 	switch {
 	case hostnameOf(task) == "":
 		return noClaim
-	case isAlive && task.Wanted():
-		return isUsingData
+	case task.State() == swarm.TaskStateRunning && task.Wanted():
+		return runsNow
 	case !task.Status.Started.IsZero():
-		return hasBeenUp
+		return hasRun
+	case task.State() == swarm.TaskStateStarting && task.Wanted():
+		return isStarting
 	}
 	return noClaim
 }

@@ -122,7 +122,7 @@ func TestHostnameOfAnEarlierRelease(t *testing.T) {
 		putTask("2-running", swarm.TaskStateRunning, object.Status{State: swarm.TaskStateRunning, Container: container("b"), Started: time.Now()})
 		putTask("3-failed", swarm.TaskStateShutdown, object.Status{State: swarm.TaskStateFailed, Container: container("c")})
 		w.lead("a")
-		w.wantHostnames("")
+		w.wantHostnames("bbbbbbbbbbbb")
 		w.wantRecordedHostnames("bbbbbbbbbbbb")
 
 		service.Version, service.Spec.TaskTemplate.ContainerSpec.Image = 2, "mq:2"
@@ -137,6 +137,35 @@ func TestHostnameOfAnEarlierRelease(t *testing.T) {
 		service.ID = "again"
 		w.put(object.KeyService+service.ID, service)
 		w.wantHostnames("bbbbbbbbbbbb")
+	})
+}
+
+func TestOlderHostGetsNoHostname(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, "older")
+		w.put(object.KeyService+"s", queueService())
+		w.lead("older")
+		w.wantHostnames("")
+	})
+}
+
+// A revived task has its container again, whose ID is not its host name.
+func TestRevivedTaskKeepsItsHostname(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, "a")
+		service := queueService()
+		w.put(object.KeyService+service.ID, service)
+		w.put(object.KeyStatus+"t", object.Status{Node: "a", State: swarm.TaskStateShutdown, Container: strings.Repeat("a", 64)})
+		w.put(object.KeyTask+"t", object.Task{
+			ID: "t", Service: service.ID, Name: service.Spec.Name, Slot: 1, Node: "a", Spec: service.Spec.TaskTemplate, Version: 1,
+			Desired: swarm.TaskStateShutdown, Displaced: true, SoleWriter: true, Lasting: true, Hostname: "shop-mq-1",
+		})
+		w.lead("a")
+		w.wantHostnames("shop-mq-1")
+
+		if tasks, err := object.Tasks(t.Context(), w.store, store.ReadLocal); err != nil || len(tasks) != 1 {
+			t.Errorf("there are %d tasks, want the revived one: %v", len(tasks), err)
+		}
 	})
 }
 

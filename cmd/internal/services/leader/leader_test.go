@@ -58,7 +58,7 @@ func newWorldOn(t *testing.T, s closingStore, hosts ...string) *world {
 		}}
 		loop := Loop(Config{
 			Log: runner.Log, Store: s, Node: func() string { return h }, Nodes: w.nodes, NodesChanged: changed,
-			Addresses: w, Edge: w,
+			Addresses: w, Edge: w, CanKeepContainers: upgradedHosts,
 		})
 		wg.Go(func() { runner.Run(ctx, loop) })
 	}
@@ -66,6 +66,9 @@ func newWorldOn(t *testing.T, s closingStore, hosts ...string) *world {
 	wg.Go(func() { w.obey(ctx) })
 	return w
 }
+
+// upgradedHosts returns the hosts that have this release. Any other in a test has an older one.
+func upgradedHosts() map[string]bool { return map[string]bool{"a": true, "b": true, "c": true} }
 
 func (w *world) nodes(context.Context) ([]swarm.Node, error) {
 	w.mu.Lock()
@@ -127,7 +130,7 @@ func (w *world) obey(ctx context.Context) {
 		}
 
 		for _, t := range tasks {
-			st := object.Status{Node: t.Node, State: swarm.TaskStateRunning}
+			st := object.Status{Node: t.Node, State: swarm.TaskStateRunning, Run: t.Run}
 			if !t.Wanted() {
 				st.State = swarm.TaskStateShutdown
 			}

@@ -138,6 +138,7 @@ func (p *plan) revive(ended, t *object.Task) {
 	// The container was created with these.
 	t.Release = ended.Release
 	t.Addresses = ended.Addresses
+	t.Hostname = ended.Hostname
 
 	// An update goes on judging a task that it has created, by all of that task's runs.
 	t.FirstRun = t.Run
