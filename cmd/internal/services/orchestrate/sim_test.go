@@ -29,6 +29,8 @@ type sim struct {
 	stack     api.Stack
 	dependsOn []api.Dependency // of every service
 
+	keepsContainers bool // the hosts' release knows Task.Lasting
+
 	testingT
 	now      time.Time
 	services map[string]*object.Service
@@ -47,15 +49,17 @@ type sim struct {
 	data    map[string]string // the volume that each replica has run on
 	full    string            // a node that is up, but sees no change to the store
 
-	breaks func(*object.Task) bool // whether a task ends at this step instead of going on
-	exits  func(*object.Task) bool // whether a running one ends with exit code 0
-	lasts  func(*object.Task) bool // whether it goes on though it is told to stop
-	hangs  func(*object.Task) bool // whether a job's task has yet to complete
-	check  func()                  // after every step
+	breaks  func(*object.Task) bool // whether a task ends at this step instead of going on
+	exits   func(*object.Task) bool // whether a running one ends with exit code 0
+	lasts   func(*object.Task) bool // whether it goes on though it is told to stop
+	hangs   func(*object.Task) bool // whether a job's task has yet to complete
+	sickens func(*object.Task) bool // whether a Lasting task fails its health check
+	check   func()                  // after every step
 }
 
 type sight struct {
 	state swarm.TaskState
+	run   int
 	up    bool
 	since time.Time
 }
@@ -67,7 +71,7 @@ func newSim(t testingT, nodes int) *sim {
 		testingT: t, now: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC), services: map[string]*object.Service{},
 		tasks: map[string]*object.Task{}, seen: map[string]sight{}, hosts: map[string]status{},
 		bindings: map[string]*object.Binding{}, data: map[string]string{},
-		breaks: never, exits: never, lasts: never, hangs: never, check: func() {},
+		breaks: never, exits: never, lasts: never, hangs: never, sickens: never, check: func() {},
 	}
 	for i := range nodes {
 		n := object.Node{Identifies: true}
@@ -135,8 +139,8 @@ func (w *sim) up(node string) bool {
 
 func (w *sim) state() State {
 	for _, t := range w.tasks {
-		if s := w.seen[t.ID]; s.state != t.State() || s.up != w.up(t.Node) {
-			w.seen[t.ID] = sight{t.State(), w.up(t.Node), w.now}
+		if s := w.seen[t.ID]; s.state != t.State() || s.run != t.Status.Run || s.up != w.up(t.Node) {
+			w.seen[t.ID] = sight{t.State(), t.Status.Run, w.up(t.Node), w.now}
 		}
 	}
 	for _, s := range w.services {
@@ -146,7 +150,13 @@ func (w *sim) state() State {
 			w.seen[s.ID] = sight{since: w.now}
 		}
 	}
+	upgraded := map[string]bool{}
+	for _, n := range w.nodes {
+		upgraded[n.ID] = w.keepsContainers
+	}
 	return State{
+		CanKeepContainers: upgraded,
+
 		Services: slices.SortedFunc(maps.Values(w.services), func(a, b *object.Service) int { return cmp.Compare(a.ID, b.ID) }),
 		Tasks:    w.sorted(), Nodes: w.nodes, Now: w.now, Bindings: slices.Collect(maps.Values(w.bindings)), Holds: w.holds,
 		Settings: w.settings, EdgeNetwork: "edge", Stack: func(string) api.Stack { return w.stack },
@@ -188,7 +198,7 @@ func (w *sim) apply(c Changes) {
 			if b.Node != "" && b.Node != t.Node {
 				w.Errorf("task %s goes from node %s to %s", t.ID, b.Node, t.Node)
 			}
-			if b.Node != "" && object.Rank(t.Desired) < object.Rank(b.Desired) {
+			if b.Node != "" && b.Run == t.Run && object.Rank(t.Desired) < object.Rank(b.Desired) {
 				w.Errorf("task %s is desired %s after %s", t.ID, t.Desired, b.Desired)
 			}
 		}
@@ -226,7 +236,15 @@ func (w *sim) step() {
 			st = status{Node: t.Node, State: swarm.TaskStateAssigned}
 		}
 
+		if st.Run < t.Run {
+			st = st.NextRun()
+			st.State = swarm.TaskStateAssigned
+		}
+
 		next := w.next(t, st.State)
+		if t.Lasting {
+			st, next = w.keepContainer(t, st, next)
+		}
 		if next != st.State {
 			st.State, st.Time = next, w.now
 			switch next {
@@ -237,7 +255,7 @@ func (w *sim) step() {
 				st.PID = 100
 				w.starts(t)
 			case swarm.TaskStateRunning:
-				st.Started = w.now
+				st.Started = cmp.Or(st.Started, w.now)
 			}
 		}
 		if !t.Wanted() {
@@ -245,7 +263,7 @@ func (w *sim) step() {
 		}
 
 		w.hosts[t.ID] = st
-		if st.State != t.State() || st.Down != t.Status.Down {
+		if st.State != t.State() || st.Down != t.Status.Down || st.Run != t.Status.Run || st.PID != t.Status.PID {
 			c := *t
 			c.Status = st
 			w.tasks[t.ID] = &c
@@ -257,6 +275,43 @@ func (w *sim) step() {
 		w.plan()
 	}
 	w.check()
+}
+
+// keepContainer does for a Lasting task what its agent does about a crash and a failing health check. It returns the task's status,
+// and the state that follows it.
+func (w *sim) keepContainer(t *object.Task, st status, next swarm.TaskState) (status, swarm.TaskState) {
+	hasProcess := w.alive(t) && st.PID != 0
+	hasExited := next == swarm.TaskStateFailed || next == swarm.TaskStateComplete
+	switch {
+	case !w.alive(t) || !t.Wanted():
+	case !hasProcess: // it awaits its restart
+		w.hosts[t.ID] = status{} // it is no rival of its own
+		w.starts(t)
+		st.PID = 100 + st.Run
+		return st, st.State
+	case hasExited:
+		exit := object.Exit{Run: st.Run, Time: w.now}
+		if next == swarm.TaskStateFailed {
+			exit.Err = "task: non-zero exit (1)"
+		}
+		if st.State == swarm.TaskStateRunning {
+			exit.Ready = st.Time
+		}
+		st.ExitCount++
+		st.Exits = append(slices.Clone(st.Exits[max(0, len(st.Exits)+1-object.ExitsKept):]), exit)
+		if condition(t.Spec) != swarm.RestartPolicyConditionNone {
+			started := st.Started
+			st = st.NextRun()
+			st.State, st.Started, st.Time = swarm.TaskStateStarting, started, w.now
+			return st, st.State
+		}
+	case w.sickens(t):
+		st.UnhealthySince, st.Down = cmp.Or(st.UnhealthySince, w.now), api.TaskFailsHealthCheck
+		return st, st.State
+	default:
+		st.UnhealthySince, st.Down = time.Time{}, ""
+	}
+	return st, next
 }
 
 func (w *sim) next(t *object.Task, now swarm.TaskState) swarm.TaskState {
@@ -302,6 +357,9 @@ func (w *sim) back(i int, rebooted bool) {
 	for id, st := range w.hosts {
 		if rebooted && st.Node == w.node(i).ID && object.Rank(st.State) <= object.Rank(swarm.TaskStateRunning) {
 			st.State, st.Time = swarm.TaskStateFailed, w.now
+			if t := w.tasks[id]; t != nil && t.Lasting {
+				st.State, st.Err = swarm.TaskStateShutdown, "its host went down"
+			}
 			w.hosts[id] = st
 		}
 	}
@@ -349,8 +407,8 @@ func (w *sim) String() string {
 }
 
 func line(t *object.Task) string {
-	return fmt.Sprintf("%s %s.%d v%d on %q for %q: %s, desired %s, replaces %s %s%s", t.ID, t.Service, t.Slot, t.Version, t.Node, t.For,
-		t.State(), t.Desired, t.Replaces, t.Waiting, t.Why)
+	return fmt.Sprintf("%s %s.%d v%d on %q for %q: run %d %s, desired %s, replaces %s %s%s", t.ID, t.Service, t.Slot, t.Version, t.Node, t.For,
+		t.Status.Run, t.State(), t.Desired, t.Replaces, t.Waiting, t.Why)
 }
 
 func describe(c Changes) string {

@@ -20,6 +20,7 @@ import (
 func TestWalk(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newSim(t, rapid.IntRange(1, 5).Draw(t, "nodes"))
+		w.keepsContainers = true
 		walkServices(t, w)
 		broken := rapid.IntRange(0, 10).Draw(t, "broken") // of a hundred steps
 		w.breaks = func(*object.Task) bool { return rapid.IntRange(0, 99).Draw(t, "breaks") < broken }
@@ -77,6 +78,10 @@ func walkServices(t *rapid.T, w *sim) {
 		w.create(fmt.Sprint("s", i), uint64(rapid.IntRange(0, 6).Draw(t, "replicas")), func(s *swarm.ServiceSpec) {
 			if rapid.IntRange(0, 3).Draw(t, "global") == 0 {
 				s.Mode = swarm.ServiceMode{Global: &swarm.GlobalService{}}
+			}
+
+			if rapid.Bool().Draw(t, "compose") {
+				fromCompose(s)
 			}
 
 			config := func() *swarm.UpdateConfig {

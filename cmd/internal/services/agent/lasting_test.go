@@ -1,0 +1,271 @@
+package agent
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+)
+
+// lastingTask returns the task of a compose service with restart: always.
+func lastingTask() *object.Task {
+	t := &object.Task{ID: "t", Service: "s", Name: "web", Node: "host1", Slot: 1, Desired: swarm.TaskStateRunning, Lasting: true}
+	t.Spec.ContainerSpec = &swarm.ContainerSpec{Image: "web:1", Labels: map[string]string{api.LabelOwnNames: "true"}}
+	t.Spec.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionAny, Delay: new(time.Second)}
+	return t
+}
+
+func composeService(labels map[string]string) *object.Service {
+	s := &object.Service{ID: "s", Version: 1}
+	s.Spec.Labels = labels
+	s.Spec.Mode.Replicated = &swarm.ReplicatedService{}
+	return s
+}
+
+// startLasting returns a host on which a task has run for a minute.
+func startLasting(t *testing.T, task *object.Task, serviceLabels map[string]string) *rig {
+	t.Helper()
+	r := newRig(t)
+	r.pid = 1 << 23 // no such process
+	r.put(object.KeyService+"s", composeService(serviceLabels))
+	r.put(object.KeyTask+"t", task)
+	r.pass(time.Minute)
+	r.with(func() { r.deeds = nil })
+	return r
+}
+
+// hasRestarted checks that the container has been started once since the last check, and serves.
+func (r *rig) hasRestarted() object.Status {
+	r.t.Helper()
+	return r.is(swarm.TaskStateRunning, "start "+it, "serve "+it, "serve "+it)
+}
+
+func (r *rig) wantContainer(state container.ContainerState, restartCount int) {
+	r.t.Helper()
+	synctest.Wait()
+	c, err := r.ContainerInspect(context.Background(), it, false)
+	if err != nil || c.State.Status != state || c.RestartCount != restartCount {
+		r.t.Errorf("the container is %+v after %d restarts (%v); want %s after %d", c.State, c.RestartCount, err, state, restartCount)
+	}
+}
+
+func (r *rig) userStops() {
+	r.with(func() { r.stopped, r.userStopped = true, true })
+	r.exits(it, 143)
+}
+
+// userStarts returns the channel on which the result of a user's start arrives.
+func (r *rig) userStarts() <-chan error {
+	result := make(chan error, 1)
+	go func() {
+		_, err := r.agent.StartContainer(r.t.Context(), it)
+		result <- err
+	}()
+	r.pass(time.Second)
+	return result
+}
+
+func TestCrashRestartsTheSameContainer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := startLasting(t, lastingTask(), nil)
+		r.exits(it, 3)
+		st := r.is(swarm.TaskStateStarting)
+		r.wantContainer(container.StateRestarting, 1)
+		if exit, _ := st.ExitBeforeRun(); st.ExitCount != 1 || exit.Code != 3 || exit.WasShort() || st.PID != 0 {
+			t.Errorf("the status is %+v", st)
+		}
+
+		r.pass(time.Second)
+		r.hasRestarted()
+		r.wantContainer(container.StateRunning, 1)
+	})
+}
+
+// crashOften has the container crash until its restart is a minute away.
+func (r *rig) crashOften() {
+	for i := range 12 {
+		r.exits(it, 1)
+		if i < 11 {
+			r.pass(max(time.Second, object.Backoff(i)))
+		}
+	}
+	r.pass(10 * time.Second)
+	r.wantContainer(container.StateRestarting, 12)
+	r.with(func() { r.deeds = nil })
+}
+
+func TestBackoffEnds(t *testing.T) {
+	for name, happen := range map[string]func(*rig){
+		"after a minute": func(r *rig) { r.pass(50 * time.Second) },
+		"after a minute, also under a new daemon": func(r *rig) {
+			r.end()
+			r.begin()
+			r.pass(45 * time.Second)
+			r.is(swarm.TaskStateStarting)
+			r.pass(5 * time.Second)
+		},
+		"with an update": func(r *rig) {
+			service := composeService(nil)
+			service.Version++
+			r.put(object.KeyService+"s", service)
+			r.pass(backoffPause)
+		},
+		"with a deploy": func(r *rig) {
+			task := lastingTask()
+			task.DeployRun = 12
+			r.put(object.KeyTask+"t", task)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := startLasting(t, lastingTask(), nil)
+				r.crashOften()
+				happen(r)
+				if st := r.hasRestarted(); st.ExitCount != 12 || len(st.Exits) != object.ExitsKept {
+					t.Errorf("the status is %+v", st)
+				}
+			})
+		})
+	}
+}
+
+func TestShutdownCancelsARestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		task := lastingTask()
+		r := startLasting(t, task, nil)
+		r.exits(it, 1)
+		task.Desired = swarm.TaskStateShutdown
+		r.put(object.KeyTask+"t", task)
+		r.pass(time.Minute)
+		r.is(swarm.TaskStateShutdown, "stop "+it)
+
+		task.Retired = true
+		r.put(object.KeyTask+"t", task)
+		r.is(swarm.TaskStateShutdown, "remove "+it)
+	})
+}
+
+func TestAttemptsRunOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		task := lastingTask()
+		task.Spec.RestartPolicy.Condition = swarm.RestartPolicyConditionOnFailure
+		task.Spec.RestartPolicy.MaxAttempts = new(uint64(2))
+		r := startLasting(t, task, nil)
+		for range 2 {
+			r.exits(it, 1)
+			r.pass(time.Hour)
+			r.hasRestarted()
+		}
+
+		r.exits(it, 1)
+		r.pass(time.Hour)
+		if st := r.is(swarm.TaskStateFailed); !st.Exhausted || st.ExitCount != 3 {
+			t.Errorf("the status is %+v", st)
+		}
+	})
+}
+
+func TestRebootLeavesTheStartToTheLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		task := lastingTask()
+		r := startLasting(t, task, nil)
+		r.end()
+		r.with(func() { r.rebooted = true })
+		r.exits(it, 255)
+		r.begin()
+		r.pass(time.Hour)
+		if st := r.is(swarm.TaskStateShutdown); st.ExitCount != 0 {
+			t.Errorf("a reboot counts as a crash: %+v", st)
+		}
+
+		task.Run, task.Desired = 1, swarm.TaskStateReady
+		r.put(object.KeyTask+"t", task)
+		r.is(swarm.TaskStateReady)
+		task.Desired = swarm.TaskStateRunning
+		r.put(object.KeyTask+"t", task)
+		r.hasRestarted()
+		r.wantContainer(container.StateRunning, 0)
+	})
+}
+
+func TestUserStopLastsUntilTheLeaderRevivesTheTask(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		task := lastingTask()
+		r := startLasting(t, task, nil)
+		r.userStops()
+		r.pass(time.Hour)
+		if st := r.is(swarm.TaskStateShutdown); !st.StoppedByUser || st.ExitCount != 0 {
+			t.Errorf("the status is %+v", st)
+		}
+
+		result := r.userStarts()
+		if st := r.is(swarm.TaskStateShutdown); st.StartRequested != 1 || len(result) > 0 {
+			t.Errorf("the status is %+v", st)
+		}
+		task.Run = 1
+		r.put(object.KeyTask+"t", task)
+		if err := <-result; err != nil {
+			t.Error(err)
+		}
+		r.hasRestarted()
+	})
+}
+
+func TestUserStopsAndStartsWithoutALeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := startLasting(t, lastingTask(), nil)
+		r.led.Store(false)
+		r.userStops()
+		r.pass(time.Hour)
+		r.is(swarm.TaskStateRunning)
+		r.wantContainer(container.StateExited, 0)
+
+		if err := <-r.userStarts(); err != nil {
+			t.Error(err)
+		}
+		r.hasRestarted()
+	})
+}
+
+func TestUserRestartIsNoCrash(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		task := lastingTask()
+		task.Spec.RestartPolicy.Condition = swarm.RestartPolicyConditionNone
+		r := startLasting(t, task, nil)
+		r.with(func() { r.stopped, r.inCommand = true, true })
+		r.exits(it, 143)
+		r.pass(time.Second)
+		if err := <-r.userStarts(); err != nil {
+			t.Error(err)
+		}
+		if st := r.hasRestarted(); st.ExitCount != 0 {
+			t.Errorf("the status is %+v", st)
+		}
+	})
+}
+
+func TestReplacedContainerIsNotStarted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		task := lastingTask()
+		r := startLasting(t, task, nil)
+		task.Desired = swarm.TaskStateShutdown
+		r.put(object.KeyTask+"t", task)
+
+		successor := lastingTask()
+		successor.ID, successor.Node, successor.Created = "u", "host2", time.Now()
+		r.put(object.KeyTask+"u", successor)
+		r.pass(time.Minute)
+		if err := <-r.userStarts(); !errdefs.IsConflict(err) || !strings.Contains(err.Error(), "taken its place") {
+			t.Errorf("the start returns %v", err)
+		}
+		r.wantContainer(container.StateExited, 0)
+	})
+}
