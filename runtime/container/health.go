@@ -3,7 +3,9 @@ package container
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
+	"unicode"
 
 	"github.com/containerd/errdefs"
 	dockerspec "github.com/moby/docker-image-spec/specs-go/v1"
@@ -149,4 +151,23 @@ func validateHealth(h *container.HealthConfig) error {
 		return fmt.Errorf("missing command in Healthcheck: %s takes one: %w", h.Test[0], errdefs.ErrInvalidArgument)
 	}
 	return nil
+}
+
+// FailedCheckLine returns a line of plain text with the end of the last check's output, if the container is unhealthy and the check has
+// printed anything. Otherwise it returns "".
+func FailedCheckLine(h *container.Health) string {
+	if h == nil || h.Status != container.Unhealthy || len(h.Log) == 0 {
+		return ""
+	}
+
+	const maxOutput = 300 // characters; a report of the failure must have room for the program's own lines
+	words := strings.FieldsFunc(h.Log[len(h.Log)-1].Output, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) })
+	output := []rune(strings.Join(words, " "))
+	if len(output) == 0 {
+		return ""
+	}
+	if len(output) > maxOutput {
+		output = append([]rune("…"), output[len(output)-maxOutput:]...)
+	}
+	return "minictl: the health check failed: " + string(output)
 }

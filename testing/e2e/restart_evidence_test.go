@@ -45,7 +45,7 @@ func TestReplicaKeepsFilesAndLog(t *testing.T) {
 
 	t.Log("a crash loop")
 	p.awaitMatch(l, h, logs, "start 1")
-	p.run(h, 0, "minictl kill $(minictl compose ps -q)")
+	p.run(h, 0, "minictl compose exec -d web killall sleep")
 	p.awaitMatch(l, h, logs, `^start 1\n(start [2-6]\n){5}start 7\n$`)
 	p.run(h, 0, "minictl container prune -f")
 	wantMatch(t, "after a prune", p.run(h, 0, logs), `^start 1\n(start [2-6]\n){5}start 7\n$`)
@@ -100,7 +100,7 @@ secrets: {password: {file: password}}
 `)
 	const command = "minictl stack logs --release 2 shop"
 	wantMatch(t, "the deploy", p.run(h, 1, "minictl deploy"),
-		`(?s)on host2: its health check failed\n.*url tulip.*health check failed: tulip.*rolled back.*\n  `+command)
+		`(?s)on host2: its health check fails\n.*url tulip.*health check failed: tulip.*rolled back.*\n  `+command)
 
 	p.awaitMatch(l, worker, "minictl ps -aq", "^$")
 	wantMatch(t, "the failed release", p.run(h, 0, command), `^mailer-1 +\| the cause\n`)

@@ -75,7 +75,26 @@ func (lg *Logs) TaskLogs(ctx context.Context, id string, o api.LogsOptions, w io
 		}
 		f.task[l] = labels[l]
 	}
-	return lg.writeLogs(ctx, c, o, f, w)
+	if err := lg.writeLogs(ctx, c, o, f, w); err != nil {
+		return err
+	}
+	return writeFailedCheck(c.Status().Status, o, f, w)
+}
+
+// writeFailedCheck ends the log of a replica that runs on unhealthy with its check's output, which is the usual explanation. Only
+// the shim can write to the log of a running container.
+func writeFailedCheck(status container.Status, o api.LogsOptions, f framer, w io.Writer) error {
+	line := container.FailedCheckLine(status.Health)
+	isRequested := o.Stderr && !o.Follow && o.Tail != "0" && o.Until == ""
+	if line == "" || !status.Running() || !isRequested {
+		return nil
+	}
+
+	out := bufio.NewWriter(w)
+	if err := f.write(out, logs.Entry{Time: time.Now(), Stream: logs.Stderr, Line: []byte(line + "\n")}); err != nil {
+		return err
+	}
+	return out.Flush()
 }
 
 func (lg *Logs) writeLogs(ctx context.Context, c *inventory.Container, o api.LogsOptions, f framer, w io.Writer) error {

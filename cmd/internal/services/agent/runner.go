@@ -251,7 +251,7 @@ func (r *runner) observe(ctx context.Context) (observed, error) {
 		o.health = h.Status
 	}
 	if o.alive() && o.health == container.Unhealthy {
-		o.healthOutput = lastOutput(c.State.Health)
+		o.healthLine = runtime.FailedCheckLine(c.State.Health)
 		o.check = runtime.NewCheck(c.Config)
 	}
 	return o, nil

@@ -40,8 +40,8 @@ type observed struct {
 	restartCount      int
 
 	// These are set while the container is unhealthy.
-	check        *runtime.Check
-	healthOutput string
+	check      *runtime.Check
+	healthLine string // for its log
 
 	oom         bool // the kernel killed a process for lack of memory
 	stopped     bool // it was told to stop
