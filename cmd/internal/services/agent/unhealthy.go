@@ -40,12 +40,12 @@ func (r *runner) judgeUnhealthy(ctx context.Context, t *object.Task, o observed)
 	if err != nil || service == nil || r.isStartingOnData(t) {
 		return ""
 	}
-	setting, isSet := service.Spec.Labels[object.LabelRestartUnhealthy]
+	setting, isSet := service.Spec.Labels[api.LabelRestartUnhealthy]
 	if !isSet {
 		return api.TaskUnhealthy
 	}
 
-	after, isOn, _ := object.ParseRestartUnhealthy(setting) // the API refuses an invalid one
+	after, isOn, _ := api.ParseRestartUnhealthy(setting) // the API refuses an invalid one
 	hasBeenHealthy := r.reported.State == swarm.TaskStateRunning
 	restartsAlways := restarts(t.Spec.RestartPolicy, swarm.TaskStateComplete)
 	if isOn && hasBeenHealthy && restartsAlways && time.Since(r.unhealthy.since) >= after {

@@ -20,7 +20,7 @@ func checkedTask() *object.Task {
 }
 
 func restartUnhealthy(after string) map[string]string {
-	return map[string]string{object.LabelRestartUnhealthy: after}
+	return map[string]string{api.LabelRestartUnhealthy: after}
 }
 
 // sibling reports a second replica on another host, which serves unless it is down.
@@ -48,7 +48,7 @@ func TestWhenAnUnhealthyReplicaIsStopped(t *testing.T) {
 	}{
 		{"by default", restartUnhealthy("5m"), nil, true, 5 * time.Minute},
 		{"at once", restartUnhealthy("0"), nil, true, 0},
-		{"turned off", restartUnhealthy(object.RestartNever), nil, true, never},
+		{"turned off", restartUnhealthy(api.RestartNever), nil, true, never},
 		{"never healthy", restartUnhealthy("0"), nil, false, never},
 		{"on-failure", restartUnhealthy("0"), onFailure, true, never},
 		{"an earlier deploy", nil, nil, false, 0},
