@@ -51,6 +51,8 @@ type ReplicaCount struct {
 	Refusal string `json:",omitempty"`
 	// StopsFirst says why a host has not obeyed the order start-first in the last update, as in "runs PostgreSQL".
 	StopsFirst string `json:",omitempty"`
+	// Portless is set if a running replica listens on no port; see LabelDefaultOrder.
+	Portless bool `json:",omitempty"`
 	// Unhealthy says why a replica that runs on fails its health check, or is "".
 	Unhealthy string `json:",omitempty"`
 	// StartingOnData is set while a replica with data is on its first start, has not been ready yet, and no predecessor serves in its

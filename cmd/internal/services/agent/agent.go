@@ -138,6 +138,7 @@ type Agent struct {
 
 	// These read a process's sockets. Tests have no processes.
 	listeners func(pid int) ([]netip.AddrPort, error)
+	servers   func(pid int) (map[port]bool, error)
 	clients   func(pid int, skipIdle bool) (int, error)
 	requests  func(pid int, at netip.Addr) (int, error)
 
@@ -153,7 +154,7 @@ func New(cfg Config) *Agent {
 	return &Agent{
 		cfg: cfg, log: cfg.Log.With("component", "agent"), runners: map[string]*runner{}, reporter: newReporter(cfg.Store, cfg.Log),
 		logsChanged: wait.NewWakeup(),
-		view:        object.NewView(), listeners: listeners, clients: clients, requests: requests,
+		view:        object.NewView(), listeners: listeners, servers: servers, clients: clients, requests: requests,
 	}
 }
 

@@ -30,6 +30,9 @@ import (
 
 // host is an engine without a kernel. It notes what it is asked to do.
 type host struct {
+	ports     map[port]bool // of every container
+	portLooks int
+
 	mu          sync.Mutex
 	containers  map[string]*container.InspectResponse
 	deeds       []string
@@ -321,6 +324,7 @@ func (r *rig) begin() {
 	})
 	a.listeners, a.clients, a.requests = r.listening, r.countClients, r.inFlight
 	r.agent = a
+	a.servers = r.openPorts
 	done := make(chan struct{})
 	go func() {
 		defer close(done)

@@ -108,7 +108,7 @@ func behind(stored, reported object.Status) bool {
 		return order < 0
 	}
 	return stored.Down != reported.Down || stored.PID != reported.PID || (stored.Err == "") != (reported.Err == "") ||
-		stored.StartRequested != reported.StartRequested
+		stored.StartRequested != reported.StartRequested || stored.Portless != reported.Portless
 }
 
 func (r *reporter) run(ctx context.Context) {

@@ -47,6 +47,7 @@ type runner struct {
 	deadline  jobDeadline
 	pending   pendingRestart
 	unhealthy unhealthyState
+	ports     portWatch
 
 	hookedStart time.Time // the container's start for which post_start has run
 	epilogue    []string  // lines for the container's log, once it has stopped
@@ -161,6 +162,7 @@ func (r *runner) step(ctx context.Context, t *object.Task) (again bool) {
 		return true
 	}
 
+	r.updatePortless(t, o, st)
 	r.report(t, o, st)
 	r.reportOOMKills(o)
 	r.reportHealth(t, o)
@@ -365,6 +367,7 @@ func (r *runner) report(t *object.Task, o observed, st object.Status) {
 	if st.State == swarm.TaskStateRunning {
 		st.Networks, st.Ports = r.a.endpoints(r.container, t)
 		st.Started = cmp.Or(st.Started, st.Time)
+		st.Portless = r.reported.Portless
 	}
 	if st.State == swarm.TaskStateShutdown && !t.Displaced && api.FailsHealthCheck(r.reported.Err) {
 		st.Err = cmp.Or(st.Err, api.TaskFailsHealthCheck) // it explains a rollback

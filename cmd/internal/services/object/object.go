@@ -245,6 +245,8 @@ type Status struct {
 	Exhausted bool `json:"exhausted,omitempty"`
 	// UnhealthySince is set while the container runs on although its health check fails. It is by the host's clock.
 	UnhealthySince time.Time `json:"unhealthySince,omitzero"`
+	// Portless is set while the task runs, and its container listens on no port that another one could reach.
+	Portless bool `json:"portless,omitempty"`
 	// StoppedByUser is set if the task has ended because a user has stopped or killed its container. It gets no successor.
 	StoppedByUser bool `json:"stoppedByUser,omitempty"`
 	// StartRequested is set if a user wants to start the container of a task that has ended. It holds the Service.Version

@@ -137,7 +137,7 @@ func (p *plan) handOver(s *object.Service, sl *slot) {
 		p.end(successor, reason)
 		sl.successor = nil
 	case successor.Node == "":
-		p.place(s, successor, head, !stopFirst(s) || leaving)
+		p.place(s, successor, head, (!stopFirst(s) || leaving) && !p.mustStopFirst(s, head))
 		if successor.Node == "" && leaving { // the head must leave even without a replacement
 			p.end(head, why)
 		}
@@ -223,6 +223,7 @@ func (p *plan) fill(s *object.Service, sl *slot) {
 
 // addSuccessor creates a task to replace the slot's head.
 func (p *plan) addSuccessor(s *object.Service, sl *slot, startFirst bool) {
+	startFirst = startFirst && !p.mustStopFirst(s, sl.head)
 	sl.successor = p.create(s, sl)
 	sl.successor.Replaces = sl.head.ID
 	if !startFirst {

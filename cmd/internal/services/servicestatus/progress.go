@@ -122,6 +122,7 @@ func (f Facts) serviceProgress(service *object.Service, tasks []*object.Task) (p
 		}
 	}
 	for _, r := range count.Replicas {
+		progress.Portless = progress.Portless || (len(r.tasks) > 0 && r.tasks[0].Status.Portless)
 		if len(r.tasks) > 0 && r.tasks[0].Version == service.Version {
 			progress.StopsFirst = cmp.Or(progress.StopsFirst, untrusted.Line(r.tasks[0].Status.StopsFirst))
 		}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 )
 
@@ -21,12 +22,17 @@ func (st *step) explainOrder(state *clusterState) {
 		isIngressPort := r.usage == usagePublished && r.clusterWide
 		return !r.isData() && !isIngressPort
 	})
+	const override = "if two can run at once, set deploy: {update_config: {order: start-first}}"
+	startsFirst := st.Spec.UpdateConfig.Order == swarm.UpdateOrderStartFirst && !serviceWith(st.Spec).Options.Exclusive
+	isPortless := state.replicaCounts[state.service(st.Spec.Name).ID].Portless
 	switch {
-	case st.Spec.UpdateConfig.Order == swarm.UpdateOrderStartFirst && !serviceWith(st.Spec).Options.Exclusive:
+	case startsFirst && isPortless && st.Spec.Labels[api.LabelDefaultOrder] == "true":
+		st.Reasons = append(st.Reasons, "stops first, because it listens on no port; "+override)
+	case startsFirst:
 	case len(resources) > 0:
 		st.Reasons = append(st.Reasons, "stops first, because only one replica can have "+slices.MinFunc(resources, byName).name)
 	default:
-		st.Reasons = append(st.Reasons, "stops first; if two can run at once, set deploy: {update_config: {order: start-first}}")
+		st.Reasons = append(st.Reasons, "stops first; "+override)
 	}
 }
 

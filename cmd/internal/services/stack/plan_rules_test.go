@@ -70,3 +70,19 @@ func TestDiffNamesRestartUnhealthy(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestPlanSaysThatAPortlessReplicaStopsFirst(t *testing.T) {
+	for _, isPortless := range []bool{true, false} {
+		startsFirst := func(s *api.ReleaseService) {
+			s.Spec.UpdateConfig = &swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst}
+		}
+		state := stackOf(swarm.TaskStateRunning, want("beat", rules("5m0s"), scaled(1), startsFirst))
+		state.replicaCounts["beat"] = api.ReplicaCount{Wanted: 1, Running: 1, Portless: isPortless}
+
+		reasons := newPlan(state, releaseOf(want("beat", rules("5m0s"), scaled(1), startsFirst, imageOf("app:2"))), nil)[0].Reasons
+		const line = "stops first, because it listens on no port; if two can run at once, set deploy: {update_config: {order: start-first}}"
+		if slices.Contains(reasons, line) != isPortless {
+			t.Errorf("portless: %t, and the reasons are %q", isPortless, reasons)
+		}
+	}
+}
