@@ -48,7 +48,8 @@ func (r *Runtime) Changes(ctx context.Context, id string, hide func(path string)
 
 	found := map[string]ChangeKind{}
 	err = r.compare(ctx, id, func(p string, k ChangeKind) {
-		if k != Added || !hide(p) {
+		isHidden := p == dockerEnv || k == Added && hide(p)
+		if !isHidden {
 			found[p] = k
 		}
 	})
@@ -74,9 +75,9 @@ func withParents(found map[string]ChangeKind) []Change {
 	return out
 }
 
-// compare calls report for each change. With overlayfs it reads only the upper directory; otherwise it walks both
-// trees.
-func (r *Runtime) compare(ctx context.Context, id string, report func(string, ChangeKind)) error {
+// withImageRoot calls fn with the mounted root of a container's image, and with the mounts of the container's own root. ctx must
+// have a lease.
+func (r *Runtime) withImageRoot(ctx context.Context, id string, fn func(lower string, mounts []mount.Mount) error) error {
 	sn := r.snapshotterOf(ctx, id)
 	info, err := sn.Stat(ctx, id)
 	if err != nil {
@@ -95,7 +96,13 @@ func (r *Runtime) compare(ctx context.Context, id string, report func(string, Ch
 	}
 	defer func() { _ = sn.Remove(context.WithoutCancel(ctx), view) }()
 
-	return mount.WithReadonlyTempMount(ctx, below, func(lower string) error {
+	return mount.WithReadonlyTempMount(ctx, below, func(lower string) error { return fn(lower, mounts) })
+}
+
+// compare calls report for each change. With overlayfs it reads only the upper directory; otherwise it walks both
+// trees.
+func (r *Runtime) compare(ctx context.Context, id string, report func(string, ChangeKind)) error {
+	return r.withImageRoot(ctx, id, func(lower string, mounts []mount.Mount) error {
 		if upper := upperDir(mounts); upper != "" {
 			return upperChanges(ctx, lower, upper, report)
 		}

@@ -95,6 +95,9 @@ func (r *Runtime) create(ctx context.Context, rec containers.Container, parent s
 		"containerd.io/gc.root": time.Now().UTC().Format(time.RFC3339),
 		labelContainer:          rec.ID,
 	}))
+	if err == nil {
+		r.markAsContainer(rec.ID, mounts)
+	}
 	if err == nil && parent != "" && upperDir(mounts) == "" {
 		// Without overlayfs the layer is a copy of the image, which restoreLayerDirs cannot recreate after a power cut.
 		err = syncFS(mounts[0].Source)

@@ -17,6 +17,7 @@ import (
 	"github.com/containerd/containerd/api/types/runc/options"
 	containerd "github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/core/containers"
+	"github.com/containerd/containerd/v2/core/mount"
 	"github.com/containerd/containerd/v2/core/runtime"
 	"github.com/containerd/containerd/v2/pkg/cio"
 	"github.com/containerd/containerd/v2/pkg/oci"
@@ -86,6 +87,12 @@ func (r *Runtime) NewTask(ctx context.Context, id string, o TaskOptions) (*Task,
 		return nil, err
 	}
 
+	mounts, err := r.snapshotterOf(ctx, id).Mounts(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	r.markAsContainer(id, mounts) // an earlier release may have created the container, or a power cut may have lost the file
+
 	t := r.newTask(id, spec)
 	stdio := wire.Stdio{Socket: t.socket, Log: o.Log, TTY: o.TTY, Stdin: o.OpenStdin, StdinOnce: o.StdinOnce}
 	t.tty = o.TTY
@@ -105,12 +112,13 @@ func (r *Runtime) NewTask(ctx context.Context, id string, o TaskOptions) (*Task,
 		return nil, fmt.Errorf("encode spec: %w", err)
 	}
 
-	create := r.createExternal
-	if r.server != nil {
-		create = r.createEmbedded
-	}
+	runc := &options.Options{Root: filepath.Join(r.cfg.State, program), BinaryName: program}
 	done := r.cgroups.holdParents(t.cgroup) // keeps the empty parent cgroups from being removed meanwhile
-	t.task, err = create(ctx, c, encoded, streams, &options.Options{Root: filepath.Join(r.cfg.State, program), BinaryName: program})
+	if r.server != nil {
+		t.task, err = r.createEmbedded(ctx, c, encoded, mounts, streams, runc)
+	} else {
+		t.task, err = r.createExternal(ctx, c, encoded, streams, runc)
+	}
 	done()
 	if err != nil {
 		t.forget()
@@ -138,12 +146,8 @@ func (r *Runtime) createExternal(
 // createEmbedded passes the spec directly to containerd's task manager, which keeps it in the bundle. The spec is not
 // needed after a reboot, so this saves a synced write to the container's record.
 func (r *Runtime) createEmbedded(
-	ctx context.Context, c containerd.Container, spec typeurl.Any, io cio.Config, o *options.Options,
+	ctx context.Context, c containerd.Container, spec typeurl.Any, mounts []mount.Mount, io cio.Config, o *options.Options,
 ) (containerd.Task, error) {
-	mounts, err := r.snapshotterOf(ctx, c.ID()).Mounts(ctx, c.ID())
-	if err != nil {
-		return nil, err
-	}
 	encoded, err := typeurl.MarshalAny(o)
 	if err != nil {
 		return nil, err
