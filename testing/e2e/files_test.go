@@ -190,6 +190,7 @@ func TestDiffExportCommit(t *testing.T) {
 			list := sh(h, "tar -tf /run/"+ctr+".tar")
 			wantMatch(t, "export", list, `(?m)^srv/a/b$`)
 			wantMatch(t, "export", list, `(?m)^bin/busybox$`)
+			wantMatch(t, "export", list, `(?m)^\.dockerenv$`)
 			if strings.Contains(list, "\netc/group\n") || strings.Contains(list, "data/deep/minictl") {
 				t.Errorf("export holds what is deleted, or mounted:\n%s", list)
 			}

@@ -70,6 +70,7 @@ func TestComposeVerbs(t *testing.T) {
 	w.says(up, "shop runs on")
 
 	w.look()
+	w.useComposeNames()
 	logs := w.laptop.Start(w.shell("exec " + w.minictl + "compose logs -f --tail 0")...)
 	w.restart()
 	w.stopAndStart()
@@ -123,6 +124,20 @@ func (w *verbWalk) look() {
 	w.compose(0, "pause agent", `Paused`)
 	w.compose(0, "ps --status paused --services", `^agent\n$`)
 	w.compose(0, "unpause agent", `Unpaused`)
+}
+
+// useComposeNames does what cron jobs and tools on a host's socket do.
+func (w *verbWalk) useComposeNames() {
+	wantMatch(w.t, "docker exec", w.worker.MustDocker("exec", "shop-db-1", "cat", "/.dockerenv", "/data/log"), `^migrated\n$`)
+	wantMatch(w.t, "docker ps", w.worker.MustDocker("ps", "-f", "name=shop-db-1", "--format", "{{.Names}}"), `^shop_db\.1\.\w+\n$`)
+	wantMatch(w.t, "a global service", w.worker.MustDocker("inspect", "-f", "{{.Name}}", "shop-agent-2"), `^/shop_agent\.`)
+	if _, errs, _ := w.manager.Docker("logs", "shop-db-1"); !strings.Contains(errs, "No such container: shop-db-1 (it is on host2)") {
+		w.t.Errorf("a replica on another host: %s", errs)
+	}
+
+	wantMatch(w.t, "port", w.run(w.laptop, 0, w.minictl+"port shop-web-1"), `^80/tcp -> 0\.0\.0\.0:8080\n`)
+	w.compose(0, "ps --format '{{.Ports}}' web", `^(0\.0\.0\.0:8080->80/tcp\n){2}$`)
+	wantMatch(w.t, "the tasks' own ports", w.manager.MustMinictl("service", "ps", "--format", "{{.Ports}}", "shop_web"), `^\s*$`)
 }
 
 func (w *verbWalk) restart() {

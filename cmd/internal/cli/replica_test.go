@@ -43,8 +43,37 @@ func TestReplicasAreFoundOnTheirHosts(t *testing.T) {
 			t.Errorf("%s: %+v", ref, r)
 		}
 	}
-	if r := clitest.Run(t, d, "restart", "shop-db-1"); r.Code != 1 || !strings.Contains(r.Err, "compose -p shop restart db") {
-		t.Errorf("%+v", r)
+}
+
+func TestOnlyLastingReplicasAreStoppedOnTheirHosts(t *testing.T) {
+	const task = `"NodeID": "h2", "Spec": {"ContainerSpec": {"Labels": {
+		"com.docker.compose.project": "shop", "com.docker.compose.service": "db", "` + api.LabelOwnNames + `": "true"}}}`
+
+	for _, verb := range []string{"stop", "start", "restart", "kill", "pause", "unpause"} {
+		needsLasting := !strings.HasSuffix(verb, "pause")
+		far := clitest.Start(t)
+		far.Handle("POST /containers/{id}/"+verb, clitest.Empty(204))
+
+		d := manager(t, map[string]*clitest.Daemon{"h2": far})
+		d.Handle("POST /containers/{ref}/"+verb, func(w http.ResponseWriter, r *http.Request) {
+			clitest.Fail(404, "No such container: "+r.PathValue("ref"))(w, r)
+		})
+		d.Handle("GET /nodes", clitest.JSON(200, `[]`))
+		d.Handle("GET /tasks", clitest.JSON(200, `[
+			{`+task+`, "Slot": 1, "Labels": {"`+api.LabelLasting+`": "true"}, "Status": {"ContainerStatus": {"ContainerID": "lasting"}}},
+			{`+task+`, "Slot": 2, "Status": {"ContainerStatus": {"ContainerID": "replaced"}}}]`))
+
+		if r := clitest.Run(t, d, verb, "shop-db-1"); r.Code != 0 || r.Out != "shop-db-1\n" {
+			t.Errorf("%s: %+v", verb, r)
+		}
+		far.Find(t, "POST", "/containers/lasting/"+verb)
+
+		r := clitest.Run(t, d, verb, "shop-db-2")
+		isRefused := r.Code == 1 && strings.Contains(r.Err, "compose -p shop "+verb+" db")
+		isSent := strings.Contains(strings.Join(far.Requests(), " "), "/replaced/")
+		if isRefused != needsLasting || isSent == needsLasting {
+			t.Errorf("%s on an earlier release: %+v after %q", verb, r, far.Requests())
+		}
 	}
 }
 

@@ -102,7 +102,7 @@ func apiOf(h *host.Host, startReplica engine.StartReplica, doctor *survey.Survey
 	commands := engine.Commands{Lifecycle: e.Lifecycle, StartReplica: startReplica}
 	return server.Config{
 		Log:       log.With("component", "api"),
-		Container: containerAPI{e.Creator, commands, e.Editor, e.Inspector, e.Attacher, e.Logs},
+		Container: containerAPI{e.Creator, commands, e.Editor, e.Inspector.WithServicePorts(), e.Attacher, e.Logs},
 		Exec:      e.Execs,
 		Files:     e.Filesystems,
 		Network:   networkAPI{h.Networks, h.Networks.Reader, h.Endpoints},

@@ -33,10 +33,16 @@ import (
 // buildRecords builds what knows the containers, networks and addresses that exist.
 func (h *Host) buildRecords() (err error) {
 	cfg := &h.cfg
-	h.Containers = inventory.New(inventory.Config{Log: h.log("inventory"), State: cfg.State, Root: cfg.Root})
+	h.Directory = &directory.Directory{}
+	h.Containers = inventory.New(inventory.Config{
+		Log:      h.log("inventory"),
+		State:    cfg.State,
+		Root:     cfg.Root,
+		Replicas: directory.Replicas{Directory: h.Directory, Store: cfg.LocalStore.Steady(), Cluster: cfg.View},
+	})
+	cfg.Events.SetComposeNames(h.Containers.ComposeNames)
 	h.Quorum = quorum.New(h.log("quorum"), cfg.View, cfg.LocalStore)
 	h.Catalog = catalog.New(catalog.Config{State: cfg.State, LocalStore: cfg.LocalStore, Explain: h.Quorum.Explain})
-	h.Directory = &directory.Directory{}
 
 	h.Admission = admission.New(admission.Config{
 		Log:      h.log("vet"),
@@ -279,6 +285,7 @@ func (h *Host) buildCommands() {
 		Volumes:    cfg.Volumes,
 		Leases:     h.Leases,
 		Ports:      h.Ports,
+		Directory:  h.Directory,
 		Names:      h.Names,
 		Endpoints:  h.Endpoints,
 		Runtime:    cfg.Runtime,

@@ -139,9 +139,13 @@ func (r *psRow) ports() (all []container.PortSummary) {
 		}
 	}
 
+	// The container repeats its service's ports, unless its host runs an earlier release. They are then only exposed.
+	ofService := slices.Clone(all)
 	for _, p := range r.c.Ports {
-		same := func(o container.PortSummary) bool { return o.PrivatePort == p.PrivatePort && o.Type == p.Type }
-		if p.PublicPort != 0 || !slices.ContainsFunc(all, same) {
+		isListed := slices.ContainsFunc(ofService, func(o container.PortSummary) bool {
+			return o.PrivatePort == p.PrivatePort && o.Type == p.Type && (p.PublicPort == 0 || p.PublicPort == o.PublicPort)
+		})
+		if !isListed {
 			all = append(all, p)
 		}
 	}

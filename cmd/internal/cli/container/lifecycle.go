@@ -53,7 +53,7 @@ func newStopCommand(c *console.Console) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return withEach(cmd, c, refs, "stop containers", func(ctx context.Context, cl *client.Client, ref string) error {
+		return withEachLasting(cmd, c, refs, func(ctx context.Context, cl *client.Client, ref string) error {
 			_, err := cl.ContainerStop(ctx, ref, client.ContainerStopOptions{Signal: o.signal, Timeout: t})
 			return err
 		})
@@ -71,7 +71,7 @@ func newRestartCommand(c *console.Console) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return withEach(cmd, c, refs, "restart containers", func(ctx context.Context, cl *client.Client, ref string) error {
+		return withEachLasting(cmd, c, refs, func(ctx context.Context, cl *client.Client, ref string) error {
 			_, err := cl.ContainerRestart(ctx, ref, client.ContainerRestartOptions{Signal: o.signal, Timeout: t})
 			return err
 		})
@@ -85,7 +85,7 @@ func newKillCommand(c *console.Console) *cobra.Command {
 		"  minictl kill web1\n  minictl kill -s HUP web1", complete.Containers(c, false))
 	cmd.Flags().StringVarP(&signal, "signal", "s", "", "Signal to send to the container")
 	cmd.RunE = func(cmd *cobra.Command, refs []string) error {
-		return withEach(cmd, c, refs, "kill containers", func(ctx context.Context, cl *client.Client, ref string) error {
+		return withEachLasting(cmd, c, refs, func(ctx context.Context, cl *client.Client, ref string) error {
 			_, err := cl.ContainerKill(ctx, ref, client.ContainerKillOptions{Signal: signal})
 			return err
 		})
@@ -183,8 +183,7 @@ func each(use, short, example string, names complete.Func) *cobra.Command {
 	}
 }
 
-func withEach(cmd *cobra.Command, c *console.Console, refs []string, what string,
-	do func(ctx context.Context, cl *client.Client, ref string) error) error {
+func withEach(cmd *cobra.Command, c *console.Console, refs []string, what string, do containerFunc) error {
 	cl, err := c.Client()
 	if err != nil {
 		return err

@@ -22,7 +22,7 @@ func newPauseCommand(c *console.Console) *cobra.Command {
 	cmd := each("pause CONTAINER [CONTAINER...]", "Pause all processes within one or more containers",
 		"  minictl pause web1", complete.Containers(c, false))
 	cmd.RunE = func(cmd *cobra.Command, refs []string) error {
-		return withEach(cmd, c, refs, "pause containers", func(ctx context.Context, cl *client.Client, ref string) error {
+		return withEachLocated(cmd, c, refs, func(ctx context.Context, cl *client.Client, ref string) error {
 			_, err := cl.ContainerPause(ctx, ref, client.ContainerPauseOptions{})
 			return err
 		})
@@ -34,7 +34,7 @@ func newUnpauseCommand(c *console.Console) *cobra.Command {
 	cmd := each("unpause CONTAINER [CONTAINER...]", "Unpause all processes within one or more containers",
 		"  minictl unpause web1", complete.Containers(c, false))
 	cmd.RunE = func(cmd *cobra.Command, refs []string) error {
-		return withEach(cmd, c, refs, "unpause containers", func(ctx context.Context, cl *client.Client, ref string) error {
+		return withEachLocated(cmd, c, refs, func(ctx context.Context, cl *client.Client, ref string) error {
 			_, err := cl.ContainerUnpause(ctx, ref, client.ContainerUnpauseOptions{})
 			return err
 		})

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/containerd/errdefs"
@@ -15,12 +14,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
 // Scripts for docker compose pass a replica to the commands for containers: by the ID that compose ps -q prints, by a name such
-// as shop-db-1, or by its container_name. The commands that look into a container follow such a reference to its host. Those that
-// stop or remove one do not, because the cluster would replace it.
+// as shop-db-1, or by its container_name. The commands that look into a container, or stop or start it, follow such a reference to
+// its host. rm does not, because the cluster would replace the container.
 
 // idPrefix matches the references that are taken for IDs. A worker reports its own IDs, and must not pass one off as a name.
 var idPrefix = regexp.MustCompile(`^[0-9a-f]{12,64}$`)
@@ -28,6 +28,39 @@ var idPrefix = regexp.MustCompile(`^[0-9a-f]{12,64}$`)
 // onContainerHost calls do for a container of the daemon's own host. If there is no such container and ref stands for a replica,
 // it calls do again, with the client of the replica's host and the container's ID.
 func onContainerHost(ctx context.Context, c *console.Console, ref string, do func(cl *client.Client, ref string) error) error {
+	return onCheckedHost(ctx, c, ref, func(swarm.Task) error { return nil }, do)
+}
+
+// onLastingContainerHost is onContainerHost for the commands that stop or start a container. It refuses a replica for which the
+// cluster would undo that. verb is the command's name, which compose has too.
+func onLastingContainerHost(ctx context.Context, c *console.Console, verb, ref string, do func(cl *client.Client, ref string) error) error {
+	return onCheckedHost(ctx, c, ref, func(task swarm.Task) error { return requireLasting(task, verb, ref) }, do)
+}
+
+// requireLasting returns an error unless a user may stop and start the task's container.
+func requireLasting(task swarm.Task, verb, ref string) error {
+	labels := task.Spec.ContainerSpec.Labels
+	switch {
+	case task.Labels[api.LabelLasting] == "true":
+		return nil
+	case labels[api.LabelOwnNames] != "true":
+		id := untrusted.Word(task.Status.ContainerStatus.ContainerID) // a worker may have reported it
+		command := fmt.Sprintf("minictl --node %s %s %.12s", task.NodeID, verb, id)
+		return fmt.Errorf("%s is a replica of a Swarm service, which replaces a stopped container. To %s it anyway, run `%s`", ref, verb, command)
+	}
+
+	why := "its host or a manager runs an earlier release of minictl, which would replace it"
+	if task.JobIteration != nil {
+		why = "it is a run of a job"
+	}
+	return fmt.Errorf("cannot %s %s: %s: run `minictl compose -p %s %s %s`",
+		verb, ref, why, labels[api.LabelComposeProject], verb, labels[api.LabelComposeService])
+}
+
+// onCheckedHost is onContainerHost with a check of the replica's task before the second call.
+func onCheckedHost(
+	ctx context.Context, c *console.Console, ref string, check func(swarm.Task) error, do func(cl *client.Client, ref string) error,
+) error {
 	cl, err := c.Client()
 	if err != nil {
 		return err
@@ -46,6 +79,10 @@ func onContainerHost(ctx context.Context, c *console.Console, ref string, do fun
 	if slices.ContainsFunc(tasks, func(other swarm.Task) bool { return other.ServiceID != task.ServiceID || other.Slot != task.Slot }) {
 		return fmt.Errorf("%s stands for several replicas: use the ID that minictl compose ps -q shows", ref)
 	}
+	if err := check(task); err != nil {
+		return err
+	}
+
 	cl, err = c.ClientOn(task.NodeID)
 	if err != nil {
 		return err
@@ -75,47 +112,28 @@ func findTasks(ctx context.Context, cl *client.Client, ref string) (found []swar
 		switch {
 		case status == nil || status.ContainerID == "" || task.Spec.ContainerSpec == nil:
 		case idPrefix.MatchString(ref) && strings.HasPrefix(status.ContainerID, ref),
-			slices.Contains(replicaNames(task, replicaSuffixes(task, tasks.Items, hostnames)), ref):
+			slices.Contains(replicaNames(task, tasks.Items, hostnames), ref):
 			found = append(found, task)
 		}
 	}
 	return found
 }
 
-// replicaSuffixes returns what tells a replica from its service's others: the number that compose exec --index takes, and in a
-// global service also the host's name.
-func replicaSuffixes(task swarm.Task, all []swarm.Task, hostnames map[string]string) []string {
-	switch {
-	case task.JobIteration != nil:
-		return []string{strconv.Itoa(task.Slot + 1)} // a job's slots count from 0
-	case task.Slot != 0:
-		return []string{strconv.Itoa(task.Slot)}
-	}
-
-	hostname := hostnames[task.NodeID]
-	if hostname == "" {
-		return nil
-	}
-	earlierHosts := map[string]bool{}
-	for _, other := range all {
-		if other.ServiceID == task.ServiceID && cmp.Or(hostnames[other.NodeID], other.NodeID) < hostname {
-			earlierHosts[other.NodeID] = true
+// replicaNames returns a replica's container_name, and its names in compose.
+func replicaNames(task swarm.Task, all []swarm.Task, hostnames map[string]string) []string {
+	place := api.ReplicaPlace{Slot: task.Slot, IsJob: task.JobIteration != nil, Host: hostnames[task.NodeID]}
+	if place.IsGlobal() {
+		for _, other := range all {
+			if other.ServiceID == task.ServiceID {
+				place.ServiceHosts = append(place.ServiceHosts, cmp.Or(hostnames[other.NodeID], other.NodeID))
+			}
 		}
-	}
-	return []string{strconv.Itoa(len(earlierHosts) + 1), hostname}
-}
-
-// replicaNames returns a replica's container_name, and its names in compose ps, docker compose and docker-compose 1.
-func replicaNames(task swarm.Task, suffixes []string) (names []string) {
-	if options, err := api.RunOptionsOf(task.Spec); err == nil && options.Name != "" {
-		names = append(names, options.Name)
 	}
 
 	labels := task.Spec.ContainerSpec.Labels
-	for _, suffix := range suffixes {
-		for _, format := range []string{"%s_%s.%s", "%s-%s-%s", "%s_%s_%s"} {
-			names = append(names, fmt.Sprintf(format, labels[api.LabelComposeProject], labels[api.LabelComposeService], suffix))
-		}
+	names := place.Names(labels[api.LabelComposeProject], labels[api.LabelComposeService])
+	if options, err := api.RunOptionsOf(task.Spec); err == nil && options.Name != "" {
+		names = append(names, options.Name)
 	}
 	return names
 }
@@ -127,4 +145,21 @@ func withLocated(c *console.Console, do func(context.Context, *client.Client, []
 			return do(cmd.Context(), cl, append([]string{ref}, args[1:]...))
 		})
 	}
+}
+
+// containerFunc acts on one container.
+type containerFunc func(ctx context.Context, cl *client.Client, ref string) error
+
+// withEachLocated is withEach for containers and replicas.
+func withEachLocated(cmd *cobra.Command, c *console.Console, refs []string, do containerFunc) error {
+	return withEach(cmd, c, refs, cmd.Name()+" containers", func(ctx context.Context, _ *client.Client, ref string) error {
+		return onContainerHost(ctx, c, ref, func(cl *client.Client, ref string) error { return do(ctx, cl, ref) })
+	})
+}
+
+// withEachLasting is withEachLocated for the commands that stop or start a container.
+func withEachLasting(cmd *cobra.Command, c *console.Console, refs []string, do containerFunc) error {
+	return withEach(cmd, c, refs, cmd.Name()+" containers", func(ctx context.Context, _ *client.Client, ref string) error {
+		return onLastingContainerHost(ctx, c, cmd.Name(), ref, func(cl *client.Client, ref string) error { return do(ctx, cl, ref) })
+	})
 }

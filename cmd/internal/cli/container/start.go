@@ -29,9 +29,7 @@ func newStartCommand(c *console.Console) *cobra.Command {
 		Args:                  console.AtLeast(1),
 		ValidArgsFunction:     complete.Containers(c, true),
 		DisableFlagsInUseLine: true,
-		RunE: c.WithClient(func(ctx context.Context, cl *client.Client, args []string) error {
-			return runStart(ctx, cl, c, o, args)
-		}),
+		RunE:                  func(cmd *cobra.Command, refs []string) error { return runStart(cmd, c, o, refs) },
 	}
 
 	cmd.Flags().BoolVarP(&o.attach, "attach", "a", false, "Attach STDOUT/STDERR and forward signals")
@@ -56,9 +54,11 @@ func startDetached(ctx context.Context, cl followClient, c *console.Console, ref
 }
 
 // runStart starts containers without waiting. With -a or -i it follows a single container, as run does.
-func runStart(ctx context.Context, cl inspectFollowClient, c *console.Console, o startOptions, refs []string) error {
+func runStart(cmd *cobra.Command, c *console.Console, o startOptions, refs []string) error {
 	if !o.attach && !o.interactive {
-		return c.EachError(refs, "start containers", func(ref string) error { return startDetached(ctx, cl, c, ref) })
+		return withEachLasting(cmd, c, refs, func(ctx context.Context, cl *client.Client, ref string) error {
+			return startDetached(ctx, cl, c, ref)
+		})
 	}
 	if len(refs) > 1 {
 		return errors.New("you cannot start and attach multiple containers at once")
@@ -67,8 +67,13 @@ func runStart(ctx context.Context, cl inspectFollowClient, c *console.Console, o
 	if err := stream.CheckDetachKeys(o.detachKeys); err != nil {
 		return err
 	}
+	return onLastingContainerHost(cmd.Context(), c, cmd.Name(), refs[0], func(cl *client.Client, ref string) error {
+		return startAttached(cmd.Context(), cl, c, o, ref)
+	})
+}
 
-	res, err := cl.ContainerInspect(ctx, refs[0], client.ContainerInspectOptions{})
+func startAttached(ctx context.Context, cl inspectFollowClient, c *console.Console, o startOptions, ref string) error {
+	res, err := cl.ContainerInspect(ctx, ref, client.ContainerInspectOptions{})
 	if err != nil {
 		return console.Exit(exitDaemon, err)
 	}

@@ -8,6 +8,7 @@ import (
 	mobycontainer "github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 
+	"github.com/minictl/minictl/cmd/internal/host/network/directory"
 	"github.com/minictl/minictl/cmd/internal/host/network/discovery"
 	"github.com/minictl/minictl/cmd/internal/host/network/ports"
 	"github.com/minictl/minictl/cmd/internal/host/state"
@@ -27,12 +28,15 @@ type Inspector struct {
 	containers *inventory.Inventory
 	volumes    *volumes.Volumes
 	ports      *ports.Ports
+	directory  *directory.Directory
 	names      *discovery.Names
 	files      Files
 	images     Images
 
 	logs  *Logs
 	execs *Execs
+
+	showsServicePorts bool // see WithServicePorts
 }
 
 func newInspector(cfg Config, logs *Logs, execs *Execs) *Inspector {
@@ -43,6 +47,7 @@ func newInspector(cfg Config, logs *Logs, execs *Execs) *Inspector {
 		containers: cfg.Containers,
 		volumes:    cfg.Volumes,
 		ports:      cfg.Ports,
+		directory:  cfg.Directory,
 		names:      cfg.Names,
 		files:      cfg.Files,
 		images:     cfg.Images,
@@ -96,7 +101,7 @@ func (in *Inspector) ContainerInspect(
 			FinishedAt: stamp(st.FinishedAt),
 		},
 		NetworkSettings: &mobycontainer.NetworkSettings{
-			SandboxKey: st.SandboxPath, Ports: in.ports.Map(&s, &st), Networks: endpointSettings(&s, &st),
+			SandboxKey: st.SandboxPath, Ports: in.portMap(&s, &st), Networks: endpointSettings(&s, &st),
 		},
 	}
 
@@ -107,6 +112,7 @@ func (in *Inspector) ContainerInspect(
 		h := *s.HostConfig
 		h.Links, r.HostConfig = links, &h
 	}
+	requestServicePorts(&r, in.servicePorts(&s, &st))
 
 	if size {
 		own, whole := in.containerSizes(ctx, &s)

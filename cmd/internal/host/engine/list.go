@@ -105,7 +105,7 @@ func (in *Inspector) matches(f api.Filters, s *container.Spec, st *state.Status)
 		exposed[p] = true
 	}
 
-	for p, bindings := range in.ports.Map(s, st) {
+	for p, bindings := range in.portMap(s, st) {
 		if len(bindings) > 0 {
 			published[p], exposed[p] = true, true
 			for _, b := range bindings {
@@ -119,7 +119,7 @@ func (in *Inspector) matches(f api.Filters, s *container.Spec, st *state.Status)
 
 	return f.Labels("label", s.Config.Labels) &&
 		f.Named("id", s.ID) &&
-		f.Named("name", "/"+s.Name, s.Name) &&
+		(f.Named("name", "/"+s.Name, s.Name) || in.matchesComposeName(f, s)) &&
 		f.Is("status", string(st.State)) &&
 		f.Any("exited", func(v string) bool {
 			return st.State == mobycontainer.StateExited && strconv.Itoa(st.ExitCode) == v
@@ -141,6 +141,18 @@ func (in *Inspector) matches(f api.Filters, s *container.Spec, st *state.Status)
 		f.Any("is-task", func(v string) bool { return (v == "true" || v == "1") == (s.Config.Labels[labelTask] != "") })
 }
 
+// matchesComposeName reports whether the name filter matches a name of compose that resolves to the container. Such a name is
+// not listed in Names, where clients take further entries for links.
+func (in *Inspector) matchesComposeName(f api.Filters, s *container.Spec) bool {
+	return slices.ContainsFunc(in.containers.ComposeNames(s.Name, s.Config.Labels), func(name string) bool {
+		if !f.Named("name", "/"+name, name) {
+			return false
+		}
+		current, err := in.containers.Find(name)
+		return err == nil && current.ID == s.ID
+	})
+}
+
 func (in *Inspector) summary(s *container.Spec, st *state.Status) mobycontainer.Summary {
 	r := mobycontainer.Summary{
 		ID: s.ID, Names: []string{"/" + s.Name}, Image: s.Image, ImageID: s.ImageID, Command: commandLine(s.Args()),
@@ -154,7 +166,7 @@ func (in *Inspector) summary(s *container.Spec, st *state.Status) mobycontainer.
 		return r
 	}
 
-	for p, bindings := range in.ports.Map(s, st) {
+	for p, bindings := range in.portMap(s, st) {
 		bindings = slices.DeleteFunc(bindings, func(b network.PortBinding) bool { return b.HostPort == "" }) // routed
 		if len(bindings) == 0 {
 			r.Ports = append(r.Ports, mobycontainer.PortSummary{PrivatePort: p.Num(), Type: string(p.Proto())})

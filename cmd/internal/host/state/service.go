@@ -1,8 +1,13 @@
 package state
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster"
 )
@@ -41,6 +46,27 @@ type ServicePort struct {
 	Proto     string `json:"proto"` // tcp, udp or sctp
 	Published uint16 `json:"published"`
 	Target    uint16 `json:"target"` // the container's
+}
+
+// ServicePorts returns the ports of a service that every host has.
+func ServicePorts(endpoint swarm.Endpoint) []ServicePort {
+	var out []ServicePort
+	for _, p := range endpoint.Ports {
+		if p.PublishMode != swarm.PortConfigPublishModeHost && p.PublishedPort != 0 {
+			out = append(out, ServicePort{
+				Proto:     strings.ToLower(cmp.Or(string(p.Protocol), "tcp")),
+				Published: uint16(p.PublishedPort),
+				Target:    uint16(p.TargetPort),
+			})
+		}
+	}
+	return out
+}
+
+// TargetPort returns the container's port in docker's form.
+func (p ServicePort) TargetPort() network.Port {
+	port, _ := network.PortFrom(p.Target, network.IPProtocol(p.Proto)) // it fails only without a protocol
+	return port
 }
 
 // OpensPorts reports whether the container serves a port that every host has.

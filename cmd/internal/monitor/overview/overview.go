@@ -360,7 +360,9 @@ func (o *Overview) Elsewhere(ctx context.Context, ref string) []string {
 		if h.ID == v.Status.Self {
 			continue
 		}
-		if slices.ContainsFunc(h.Containers(), func(c Container) bool { return c.named(ref) }) {
+		hasContainer := slices.ContainsFunc(h.Containers(), func(c Container) bool { return c.named(ref) })
+		hasReplica := slices.ContainsFunc(v.Services, func(s Service) bool { return s.hasReplica(h.Name, ref) })
+		if hasContainer || hasReplica {
 			out = append(out, h.Name)
 		}
 	}

@@ -45,6 +45,8 @@ type Service struct {
 
 	Updated   time.Time     // when a user last changed it
 	StopGrace time.Duration // how long a replica may take to stop
+
+	isJob bool
 }
 
 // Done reports whether all replicas have done their work.
@@ -198,6 +200,7 @@ func readServices(ctx context.Context, b Services) ([]Service, error) {
 
 func describeService(s servicestatus.Service) Service {
 	row := Service{ID: s.ID, Name: s.Spec.Name, Stack: s.Spec.Labels[api.LabelStack], Global: s.Spec.Mode.Global != nil, Count: s.Count}
+	row.isJob = s.Spec.Mode.ReplicatedJob != nil || s.Spec.Mode.GlobalJob != nil
 	if c := s.Spec.TaskTemplate.ContainerSpec; c != nil {
 		row.Image = c.Image
 		row.StopGrace = (&object.Task{Spec: s.Spec.TaskTemplate}).Grace()

@@ -219,6 +219,9 @@ func (s taskDetails) view(t *object.Task) swarm.Task {
 		},
 	}
 
+	if t.Lasting {
+		v.Labels[api.LabelLasting] = "true"
+	}
 	if st.State == "" {
 		v.Status.Message = messageAssigned
 		if t.Node == "" {

@@ -29,6 +29,11 @@ func IsTaskContainer(name string, labels map[string]string) bool {
 	return strings.HasSuffix(labels[LabelTaskName], "."+labels[LabelTaskID]) && (name == labels[LabelTaskName] || name == labels[LabelName])
 }
 
+// IsComposeReplica is IsTaskContainer for the tasks of compose services alone.
+func IsComposeReplica(name string, labels map[string]string) bool {
+	return IsFromCompose(labels) && IsTaskContainer(name, labels)
+}
+
 // ServiceOf returns the service whose task a container is. Both results are empty for any other container.
 func ServiceOf(spec *container.Spec) (id, name string) {
 	if spec.Config == nil || !IsTaskContainer(spec.Name, spec.Config.Labels) {

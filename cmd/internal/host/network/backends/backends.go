@@ -5,13 +5,11 @@
 package backends
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"log/slog"
 	"net/netip"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -149,7 +147,7 @@ func (bs *Backends) Withdraw(ctx context.Context, containerID string) (missing [
 
 // served returns the service names, virtual IPs and ports that a task's container serves through its endpoints.
 func served(t *object.Task, endpoints []state.Endpoint) *state.Service {
-	s := &state.Service{ID: t.Service, Name: t.Name, Ports: portsOf(t)}
+	s := &state.Service{ID: t.Service, Name: t.Name, Ports: state.ServicePorts(t.Endpoint)}
 	for _, ep := range endpoints {
 		if ep.Routed() && ep.NetworkID == t.Routed.Network {
 			s.Networks = append(s.Networks, state.ServiceNetwork{ID: ep.NetworkID}) // without names
@@ -207,21 +205,6 @@ func (bs *Backends) announce(ctx context.Context, c *inventory.Container, networ
 			return slices.Compact(missing), err
 		}
 	}
-}
-
-// portsOf returns the ports that a task serves on all hosts.
-func portsOf(t *object.Task) []state.ServicePort {
-	var out []state.ServicePort
-	for _, p := range t.Endpoint.Ports {
-		if p.PublishMode != swarm.PortConfigPublishModeHost && p.PublishedPort != 0 {
-			out = append(out, state.ServicePort{
-				Proto:     strings.ToLower(cmp.Or(string(p.Protocol), "tcp")),
-				Published: uint16(p.PublishedPort),
-				Target:    uint16(p.TargetPort),
-			})
-		}
-	}
-	return out
 }
 
 // Exited stops all traffic to a container that has exited, and deletes its records. The caller saves the container.

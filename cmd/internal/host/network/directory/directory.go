@@ -22,8 +22,9 @@ import (
 // Directory is this host's index of the services. The zero Directory is empty.
 type Directory struct {
 	mu       sync.Mutex
-	services map[string][]Service  // by network ID
-	zones    map[string]*dnsd.Zone // by network ID; built on demand
+	records  map[string]*object.Service // by ID
+	services map[string][]Service       // by network ID
+	zones    map[string]*dnsd.Zone      // by network ID; built on demand
 }
 
 // Load reads the services once, and must precede the first use. Balancing rules written from an empty directory would
@@ -73,6 +74,7 @@ func (d *Directory) applyBatch(ctx context.Context, log *slog.Logger, st store.S
 			services[target] = append(services[target], newService(s, attachment, networks[target]))
 		}
 	}
+	d.setRecords(maps.Clone(view.Services))
 	return d.set(services)
 }
 
@@ -117,6 +119,19 @@ func (d *Directory) set(services map[string][]Service) (changed []string) {
 
 	d.services, d.zones = services, map[string]*dnsd.Zone{}
 	return changed
+}
+
+func (d *Directory) setRecords(records map[string]*object.Service) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.records = records
+}
+
+// Record returns the service with that ID, or nil. The caller must not change it.
+func (d *Directory) Record(serviceID string) *object.Service {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.records[serviceID]
 }
 
 // On returns the services on a network. The caller must not change them.

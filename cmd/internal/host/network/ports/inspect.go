@@ -37,6 +37,16 @@ func (ps *Ports) Map(s *container.Spec, st *state.Status) network.PortMap {
 	return out
 }
 
+// ServiceBindings returns a service's port as docker shows a container's port that is published on all addresses.
+func (ps *Ports) ServiceBindings(p state.ServicePort) []network.PortBinding {
+	hostPort := strconv.Itoa(int(p.Published))
+	out := []network.PortBinding{{HostIP: netip.IPv4Unspecified(), HostPort: hostPort}}
+	if ps.cfg.Relayed && p.Proto != "sctp" && hostHasIPv6() {
+		out = append(out, network.PortBinding{HostIP: netip.IPv6Unspecified(), HostPort: hostPort})
+	}
+	return out
+}
+
 // bindings returns a port mapping's bindings as docker shows them. A port that is reached directly at the container's
 // address, as in routed mode, has no host port.
 func (ps *Ports) bindings(ep *state.Endpoint, m netdriver.PortMapping) []network.PortBinding {

@@ -26,7 +26,15 @@ type Feed struct {
 	mu        sync.Mutex
 	past      []events.Message
 	listeners map[chan events.Message]struct{}
+
+	composeNames ComposeNames // may be nil
 }
+
+// ComposeNames returns the names in compose of the container with that name and those labels.
+type ComposeNames func(name string, labels map[string]string) []string
+
+// SetComposeNames makes the filter "container" match those names too. It must be called before any client listens.
+func (f *Feed) SetComposeNames(names ComposeNames) { f.composeNames = names }
 
 // New returns an empty feed.
 func New() *Feed { return &Feed{listeners: map[chan events.Message]struct{}{}} }
@@ -96,7 +104,7 @@ func (f *Feed) Listen(since, until string, want filters.Set) (send func(ctx cont
 	return func(ctx context.Context, out chan<- events.Message) {
 		defer f.unsubscribe(live)
 		for _, m := range past {
-			if !deliver(ctx, out, want, m) {
+			if !f.deliver(ctx, out, want, m) {
 				return
 			}
 		}
@@ -109,7 +117,7 @@ func (f *Feed) Listen(since, until string, want filters.Set) (send func(ctx cont
 		for {
 			select {
 			case m, ok := <-live:
-				if !ok || !deliver(ctx, out, want, m) {
+				if !ok || !f.deliver(ctx, out, want, m) {
 					return
 				}
 			case <-end:
@@ -122,8 +130,8 @@ func (f *Feed) Listen(since, until string, want filters.Set) (send func(ctx cont
 }
 
 // deliver sends m to out if it matches want. It returns false if ctx ends first.
-func deliver(ctx context.Context, out chan<- events.Message, want filters.Set, m events.Message) bool {
-	if !match(want, m) {
+func (f *Feed) deliver(ctx context.Context, out chan<- events.Message, want filters.Set, m events.Message) bool {
+	if !match(want, m, f.composeNames) {
 		return true
 	}
 	select {

@@ -62,7 +62,7 @@ func TestMatch(t *testing.T) {
 	}
 
 	for _, tt := range tests {
-		if got := match(tt.filters, tt.of); got != tt.want {
+		if got := match(tt.filters, tt.of, nil); got != tt.want {
 			t.Errorf("%v of %s %s: %v", tt.filters, tt.of.Type, tt.of.Action, got)
 		}
 	}

@@ -28,6 +28,8 @@ type Config struct {
 	Log   *slog.Logger
 	State *state.DB
 	Root  string // the daemon's data directory
+
+	Replicas Replicas // nil: compose's names do not resolve
 }
 
 // Inventory finds containers by ID and by name.
@@ -107,8 +109,18 @@ func (inv *Inventory) Remove(c *Container) {
 	delete(inv.byID, c.ID)
 }
 
-// Find resolves a reference to a container: its full ID, its name, a link's name, or a unique prefix of its ID.
+// Find resolves a reference to a container: its full ID, its name, a link's name, a unique prefix of its ID, or compose's name for
+// a replica.
 func (inv *Inventory) Find(ref string) (*Container, error) {
+	c, err := inv.findAsDocker(ref)
+	if c != nil || err != nil {
+		return c, err
+	}
+	return inv.findReplica(ref)
+}
+
+// findAsDocker is Find without compose's names. It returns nil and no error if no container matches.
+func (inv *Inventory) findAsDocker(ref string) (*Container, error) {
 	name := strings.TrimPrefix(ref, "/")
 	inv.mu.RLock()
 	defer inv.mu.RUnlock()
@@ -133,10 +145,6 @@ func (inv *Inventory) Find(ref string) (*Container, error) {
 				found = c
 			}
 		}
-	}
-
-	if found == nil {
-		return nil, apierror.NoSuchContainer(ref)
 	}
 	return found, nil
 }
