@@ -85,7 +85,7 @@ func TestGPUs(t *testing.T) {
 	worker.MustRun("rm", "/run/cdi/nvidia.yaml")
 	worker.RestartDaemon()
 	usesGPU(t, worker.MustMinictl, "exec -u nobody model")
-	worker.MustMinictl("kill", "model")
+	worker.MustMinictl("rm", "-f", "model")
 	await("service ps --no-trunc ai_model", "missing device on 2 nodes: it needs a GPU")
 
 	installGPU(worker)

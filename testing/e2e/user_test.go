@@ -31,7 +31,7 @@ func TestUserFromPasswd(t *testing.T) {
 	wantMatch(t, "the committed image", h.MustDocker("run", "--rm", "linked", "sh", "-c", identity), added)
 }
 
-// A restarted replica is a new container with the files of the old one, so the image's cached passwd does not apply.
+// A restarted replica has its own files, so the image's cached passwd does not apply.
 func TestRestartedReplicaUsesItsOwnPasswd(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
@@ -53,7 +53,7 @@ services:
 	p.awaitMatch(l, h, logs, "^group 0 home /\n$")
 
 	p.run(h, 0, "minictl exec -u 0 $(minictl compose ps -q) sh -c 'echo app:x:1000:2000::/app:/bin/sh >>/etc/passwd'")
-	p.run(h, 0, "minictl kill $(minictl compose ps -q)")
+	p.run(h, 0, "minictl restart $(minictl compose ps -q)")
 	p.awaitMatch(l, h, logs, "\ngroup .*\n")
 	wantMatch(t, "the second start", p.run(h, 0, logs), "\ngroup 2000 home /app\n$")
 }

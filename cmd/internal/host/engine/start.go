@@ -55,8 +55,8 @@ func (lc *Lifecycle) startOn(ctx context.Context, ref string, terms volume.Mount
 	}
 
 	c.Backoff.Reset()
-	if c.Status().RestartCount > 0 {
-		c.Update(func(s *state.Status) { s.RestartCount = 0 })
+	if st := c.Status(); st.RestartCount > 0 || st.StoppedByUser { // before the start, so that a stop during it lasts
+		c.Update(func(s *state.Status) { s.RestartCount, s.StoppedByUser = 0, false })
 	}
 
 	warnings, err := lc.start(ctx, c, terms)
@@ -251,7 +251,6 @@ func (lc *Lifecycle) started(
 	c.Update(func(s *state.Status) {
 		s.State, s.Pid, s.StartedAt, s.ManuallyStopped = mobycontainer.StateRunning, task.Pid(), time.Now().UTC(), false
 		s.Interrupted = false
-		s.StoppedByUser = false
 		s.Devices = devices
 		s.ExitCode, s.OOMKilled, s.FinishedAt = 0, false, time.Time{}
 	})

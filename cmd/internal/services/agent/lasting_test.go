@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -142,6 +143,7 @@ func TestShutdownCancelsARestart(t *testing.T) {
 		task := lastingTask()
 		r := startLasting(t, task, nil)
 		r.exits(it, 1)
+		r.wantContainer(container.StateRestarting, 1)
 		task.Desired = swarm.TaskStateShutdown
 		r.put(object.KeyTask+"t", task)
 		r.pass(time.Minute)
@@ -193,6 +195,20 @@ func TestRebootLeavesTheStartToTheLeader(t *testing.T) {
 		r.put(object.KeyTask+"t", task)
 		r.hasRestarted()
 		r.wantContainer(container.StateRunning, 0)
+	})
+}
+
+func TestFailedStartIsRepeatedWithoutALeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := startLasting(t, lastingTask(), nil)
+		r.led.Store(false)
+		r.with(func() { r.broken = errors.New("the file server does not answer") })
+		r.exits(it, 1)
+		r.pass(time.Minute)
+
+		r.with(func() { r.broken = nil })
+		r.pass(time.Minute)
+		r.wantContainer(container.StateRunning, 1)
 	})
 }
 

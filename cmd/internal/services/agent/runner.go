@@ -342,7 +342,12 @@ func (r *runner) fail(ctx context.Context, t *object.Task, o observed, during ac
 		wait.Sleep(ctx, stopRetry)
 		return
 	}
-	if t.Lasting && o.id != "" {
+	if t.Lasting && o.state == container.StateRestarting && !r.leaderResponds(ctx) { // only a leader could revive an ended task
+		r.a.log.Error("restart a task's container; will retry", "task", r.id, "service", t.Name, "err", err)
+		wait.Sleep(ctx, object.DefaultDelay)
+		return
+	}
+	if t.Lasting && r.container != "" {
 		st.Time = time.Now().UTC()
 		r.recordExit(st, exitcode.Of(err), 0)
 	}

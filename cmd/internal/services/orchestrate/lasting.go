@@ -10,6 +10,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
 
 // A replica of a compose service is one task with one container, until an update or a move. Its host restarts the container after
@@ -25,7 +26,7 @@ func (p *plan) mayLast(t *object.Task) bool {
 // updateLasting brings up to date what a task's host needs to know to restart its container.
 func (p *plan) updateLasting(s *object.Service, t *object.Task) {
 	runsAgain := !t.Ended() || (t.Displaced && !t.Retired)
-	if runsAgain && t.Lasting != p.mayLast(t) { // a host has been upgraded
+	if runsAgain && t.Lasting != p.mayLast(t) && !p.lacksKeptAddresses(s, t) { // a host has been upgraded
 		t.Lasting = !t.Lasting
 		p.changed = true
 	}
@@ -42,11 +43,28 @@ func (p *plan) updateLasting(s *object.Service, t *object.Task) {
 	}
 }
 
+// lacksKeptAddresses reports whether a task's container was created without the addresses that its replica keeps. Only a new
+// container would get them back after an exit.
+func (p *plan) lacksKeptAddresses(s *object.Service, t *object.Task) bool {
+	return !t.Lasting && len(t.Status.Networks) > 0 && len(t.Addresses) == 0 && volumebinding.KeepsAddresses(s, t, p.nodes[t.Node])
+}
+
 func isStartRequested(t *object.Task) bool { return t.Lasting && t.Status.StartRequested != 0 }
+
+// makeNewest sorts a Lasting task that is about to end behind the successors that have failed to replace it. The newest task says
+// what becomes of a replica, such as that it stays stopped, and only its container can be started.
+func makeNewest(t *object.Task, tasks []*object.Task) {
+	later := slices.DeleteFunc(slices.Clone(tasks), func(other *object.Task) bool {
+		return !other.SameReplica(t) || object.Older(t, other) >= 0
+	})
+	if t.Lasting && t.Wanted() && len(later) > 0 && !slices.ContainsFunc(later, (*object.Task).Wanted) {
+		t.Created = slices.MaxFunc(later, object.Older).Created.Add(1)
+	}
+}
 
 // revivable returns the latest task whose container t could take over once that task has ended, or nil.
 func (p *plan) revivable(s *object.Service, t *object.Task) (latest *object.Task) {
-	if !t.FromCompose() {
+	if !t.FromCompose() || p.outdated(s, t) {
 		return nil
 	}
 	for _, other := range p.tasks {
@@ -153,6 +171,14 @@ func (p *plan) revive(ended, t *object.Task) {
 	}
 }
 
+// cannotTakeOver reports whether a Lasting successor has failed before it was ready. Such a task does not end by itself. An update
+// that is under way judges it first.
+func (p *plan) cannotTakeOver(s *object.Service, successor *object.Task) bool {
+	exit, hasExited := successor.Status.LastExit()
+	hasFailed := (hasExited && exit.Run >= successor.Run) || p.failsHealthCheck(successor)
+	return successor.Lasting && hasFailed && !running(successor) && !underway(s)
+}
+
 // leaveFailingHost stops a replica that has never worked on its host, if another host has yet to be tried.
 func (p *plan) leaveFailingHost(s *object.Service, sl *slot) {
 	head := sl.head
@@ -188,8 +214,7 @@ func (p *plan) retire(s *object.Service, sl *slot) {
 		if !t.Ended() || p.tasks[t.ID] == nil {
 			continue
 		}
-		hasFailed := p.hasFailedEarly(t, object.StableRun) || api.FailsHealthCheck(t.Status.Err)
-		isSuperseded = isSuperseded || (t.Lasting && !hasFailed)
+		isSuperseded = isSuperseded || (t.Lasting && !p.hasEndedInFailure(t))
 		if !isSuperseded || t.Retired || t.Status.Container == "" {
 			continue
 		}
@@ -200,4 +225,11 @@ func (p *plan) retire(s *object.Service, sl *slot) {
 		t.Retired = true
 		p.changed = true
 	}
+}
+
+// hasEndedInFailure reports whether a task that has ended was unhealthy, or had failed early and never recovered.
+func (p *plan) hasEndedInFailure(t *object.Task) bool {
+	exit, hasExited := t.Status.LastExit()
+	hasRecovered := hasExited && t.Status.Time.Sub(exit.Time) > exit.Delay+object.StableRun && !t.Status.Started.IsZero()
+	return api.FailsHealthCheck(t.Status.Err) || (p.hasFailedEarly(t, object.StableRun) && !hasRecovered)
 }

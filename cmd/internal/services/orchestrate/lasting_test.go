@@ -236,3 +236,70 @@ func TestDeployEndsTheBackoffOfALastingReplica(t *testing.T) {
 		t.Errorf("the host is not told of the deploy: %+v", task)
 	}
 }
+
+var rolledBackStartFirst = updating(swarm.UpdateConfig{
+	Parallelism: 1, Order: swarm.UpdateOrderStartFirst, FailureAction: swarm.UpdateFailureActionRollback,
+})
+
+func TestStopLastsAfterAFailedUpdate(t *testing.T) {
+	w := deployed(t, rolledBackStartFirst)
+	w.breaks = isImage("v2")
+	w.update("web", image("v2"))
+	w.run(time.Minute)
+
+	w.report("t001", stoppedByUser)
+	w.run(time.Minute)
+	wantLive(t, w, "web", "")
+
+	w.report("t001", func(st *status) { st.StartRequested = w.services["web"].Version })
+	w.run(10 * time.Second)
+	wantFirstContainer(t, w)
+}
+
+func TestFullHistoryDoesNotCostTheContainer(t *testing.T) {
+	w := deployed(t, rolledBackStartFirst)
+	w.settings.Spec.Orchestration.TaskHistoryRetentionLimit = new(int64(1))
+	w.back(1, true)
+	w.run(time.Minute)
+	wantFirstContainer(t, w)
+}
+
+func TestMoveEndsIfALastingSuccessorFails(t *testing.T) {
+	isOnSecondHost := func(task *object.Task) bool { return task.Node == "n2" && task.State() == swarm.TaskStateStarting }
+	for name, spoil := range map[string]func(*sim){
+		"crashes":   func(w *sim) { w.breaks = isOnSecondHost },
+		"unhealthy": func(w *sim) { w.sickens = isOnSecondHost },
+	} {
+		t.Run("an evacuation gives up: "+name, func(t *testing.T) {
+			w := deployed(t, updating(swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst}))
+			spoil(w)
+			w.services["web"].Evacuate = "n1"
+			w.run(time.Minute)
+			wantFirstContainer(t, w)
+			if w.services["web"].Evacuate != "" {
+				t.Error("the request has not ended")
+			}
+		})
+		t.Run("a drain tries the next host: "+name, func(t *testing.T) {
+			w := deployed(t)
+			spoil(w)
+			w.node(1).Spec.Availability = swarm.NodeAvailabilityDrain
+			w.run(2 * time.Minute)
+			wantLive(t, w, "web", "1:n3:v1:running")
+		})
+	}
+}
+
+func TestContainerThatHasRecoveredIsNoEvidence(t *testing.T) {
+	w := deployed(t)
+	w.report("t001", func(st *status) {
+		st.Exits = []object.Exit{{Time: st.Time, Code: 1, Err: "task: non-zero exit (1)"}}
+		st.ExitCount = 1
+	})
+	w.run(time.Hour)
+	w.update("web", image("v2"))
+	w.run(time.Minute)
+	if !w.tasks["t001"].Retired {
+		t.Errorf("a rollback, however late, would return to the container:\n%s", w)
+	}
+}

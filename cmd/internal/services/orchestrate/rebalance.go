@@ -53,7 +53,7 @@ func away(n object.Node) bool { return n.Status.State != swarm.NodeStateReady }
 
 func failedMove(sl *slot) bool {
 	last := sl.newest()
-	return sl.head != nil && last.Replaces == sl.head.ID && failed(last)
+	return sl.head != nil && last.Replaces == sl.head.ID && failedToTakeOver(last)
 }
 
 // moveHelps reports whether moving the task would even out the task counts of its service, or else the totals. Each

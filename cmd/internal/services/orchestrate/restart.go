@@ -111,7 +111,7 @@ func (p *plan) pruneHistory(s *object.Service, sl *slot) {
 	}
 
 	for _, t := range sl.tasks {
-		isSurplus := left > limit
+		isSurplus := left > limit && t != p.revivable(s, sl.newest())
 		if p.tasks[t.ID] != nil && t.Ended() && t != sl.newest() && !done(t) && (isSurplus || p.data.LeftBehind(s, t)) {
 			p.forget(t)
 			left--

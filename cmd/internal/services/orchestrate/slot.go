@@ -42,6 +42,7 @@ func (p *plan) classify(s *object.Service, sl *slot) {
 		switch {
 		case !t.Wanted() || done(t) || p.tasks[t.ID] == nil:
 		case t.Ended():
+			makeNewest(t, sl.tasks)
 			p.desire(t, swarm.TaskStateShutdown)
 		case p.unreachable(t):
 			sl.unreachable = t
@@ -55,6 +56,7 @@ func (p *plan) classify(s *object.Service, sl *slot) {
 			present = append(present, t)
 		}
 	}
+	slices.SortFunc(sl.tasks, object.Older)
 
 	if slices.ContainsFunc(sl.tasks, done) { // the job is done; any other task is a duplicate
 		for _, t := range present {
@@ -135,6 +137,9 @@ func (p *plan) handOver(s *object.Service, sl *slot) {
 	switch {
 	case !running(successor) && (lost || p.outdated(s, successor)): // its host is unfit, or its spec outdated: start over
 		p.end(successor, reason)
+		sl.successor = nil
+	case p.cannotTakeOver(s, successor):
+		p.end(successor, schedule.WhyFailedToTakeOver)
 		sl.successor = nil
 	case successor.Node == "":
 		p.place(s, successor, head, (!stopFirst(s) || leaving) && !p.mustStopFirst(s, head))
@@ -232,10 +237,13 @@ func (p *plan) addSuccessor(s *object.Service, sl *slot, startFirst bool) {
 	p.place(s, sl.successor, sl.head, startFirst)
 }
 
+// failedToTakeOver reports whether a successor has failed, or has been stopped because it was failing.
+func failedToTakeOver(t *object.Task) bool { return failed(t) || t.Why == schedule.WhyFailedToTakeOver }
+
 // mayRetry reports whether the head may get a successor now. After a failed successor it waits for the restart delay.
 func (p *plan) mayRetry(s *object.Service, sl *slot) bool {
 	last := sl.newest()
-	if last.Replaces != sl.head.ID || !failed(last) || p.outdated(s, last) || p.secondChance(s, last) {
+	if last.Replaces != sl.head.ID || !failedToTakeOver(last) || p.outdated(s, last) || p.secondChance(s, last) {
 		return true
 	}
 	wait := restartDelay(last.Spec) - p.since(last)

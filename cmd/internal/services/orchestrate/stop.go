@@ -24,6 +24,7 @@ func (p *plan) stop(s *object.Service, tasks []*object.Task) {
 		if t.Desired == swarm.TaskStateRemove || done(t) || t.Finished() {
 			continue
 		}
+		makeNewest(t, tasks)
 		t.Displaced = true
 		p.end(t, "")
 	}

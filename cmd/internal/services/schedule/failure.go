@@ -19,8 +19,11 @@ const (
 // HasFailedOften reports whether a task's predecessors have failed so often on a node that others should be tried.
 func HasFailedOften(t *object.Task, node string) bool { return t.Failures[node] >= manyFailures }
 
-// WhyNeverWorked is the Task.Why of a task that is stopped because of HasNeverWorked.
-const WhyNeverWorked = "it keeps failing on this host, so another is tried"
+// The values of Task.Why for a failing task that does not end by itself, because its host restarts its container.
+const (
+	WhyNeverWorked      = "it keeps failing on this host, so another is tried" // see HasNeverWorked
+	WhyFailedToTakeOver = "it failed before it could take over"
+)
 
 // HasNeverWorked reports whether a task's container awaits its restart after many runs, each of which has ended soon.
 func HasNeverWorked(t *object.Task) bool {
@@ -34,6 +37,7 @@ func FailuresAfter(last *object.Task) map[string]int {
 	switch st := last.Status; {
 	case st.State == swarm.TaskStateRejected, last.Why == WhyNeverWorked:
 		weight = manyFailures
+	case last.Why == WhyFailedToTakeOver:
 	case st.State != swarm.TaskStateFailed, !st.Started.IsZero() && st.Time.Sub(st.Started) >= provenAfter:
 		return nil
 	}

@@ -87,10 +87,12 @@ func (c *Coordinator) convert(ctx context.Context, v *view, inst instance, enabl
 	return nil
 }
 
-// awaitRestart waits until the replicas run in other tasks than those of the view.
+// awaitRestart waits until the replicas have been started again since the view.
 func (s *session) awaitRestart(ctx context.Context, v *view, replicas []object.Replica) (err error) {
 	isNew := func(task *object.Task) bool {
-		return !slices.ContainsFunc(v.Tasks, func(old *object.Task) bool { return old.ID == task.ID && old.State() == task.State() })
+		return !slices.ContainsFunc(v.Tasks, func(old *object.Task) bool {
+			return old.ID == task.ID && old.Status.Run == task.Status.Run && old.State() == task.State()
+		})
 	}
 	for _, r := range s.judgeRestarts(ctx, v, replicas, isNew) {
 		if status := cmp.Or(r.failure, r.waiting); status != "" {

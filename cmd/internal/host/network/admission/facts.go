@@ -99,7 +99,7 @@ func (f *facts) indexTasks() {
 	for id, stored := range f.tasks.all {
 		t := *stored
 		if st := f.statuses.get(id); st != nil && st.Node == t.Node {
-			t.Status = *st
+			t.SetStatus(*st)
 		}
 
 		if host := cluster.NodeID(t.Node); host != "" && !t.Ended() {
