@@ -285,6 +285,7 @@ func (h *Host) buildCommands() {
 		Volumes:    cfg.Volumes,
 		Leases:     h.Leases,
 		Ports:      h.Ports,
+		Catalog:    h.Catalog,
 		Directory:  h.Directory,
 		Names:      h.Names,
 		Endpoints:  h.Endpoints,

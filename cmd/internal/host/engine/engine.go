@@ -8,6 +8,7 @@ import (
 	mobycontainer "github.com/moby/moby/api/types/container"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
+	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/host/network/directory"
 	"github.com/minictl/minictl/cmd/internal/host/network/discovery"
 	"github.com/minictl/minictl/cmd/internal/host/network/endpoints"
@@ -75,6 +76,7 @@ type Config struct {
 	Volumes    *volumes.Volumes
 	Leases     *leases.Leases
 	Ports      *ports.Ports
+	Catalog    *catalog.Catalog
 	Directory  *directory.Directory
 	Names      *discovery.Names
 	Endpoints  *endpoints.Endpoints

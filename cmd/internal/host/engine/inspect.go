@@ -1,13 +1,16 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"path/filepath"
+	"sync"
 	"time"
 
 	mobycontainer "github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 
+	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/host/network/directory"
 	"github.com/minictl/minictl/cmd/internal/host/network/discovery"
 	"github.com/minictl/minictl/cmd/internal/host/network/ports"
@@ -28,6 +31,7 @@ type Inspector struct {
 	containers *inventory.Inventory
 	volumes    *volumes.Volumes
 	ports      *ports.Ports
+	catalog    *catalog.Catalog
 	directory  *directory.Directory
 	names      *discovery.Names
 	files      Files
@@ -47,6 +51,7 @@ func newInspector(cfg Config, logs *Logs, execs *Execs) *Inspector {
 		containers: cfg.Containers,
 		volumes:    cfg.Volumes,
 		ports:      cfg.Ports,
+		catalog:    cfg.Catalog,
 		directory:  cfg.Directory,
 		names:      cfg.Names,
 		files:      cfg.Files,
@@ -101,7 +106,7 @@ func (in *Inspector) ContainerInspect(
 			FinishedAt: stamp(st.FinishedAt),
 		},
 		NetworkSettings: &mobycontainer.NetworkSettings{
-			SandboxKey: st.SandboxPath, Ports: in.portMap(&s, &st), Networks: endpointSettings(&s, &st),
+			SandboxKey: st.SandboxPath, Ports: in.portMap(&s, &st), Networks: endpointSettings(&s, &st, in.networkNames(ctx)),
 		},
 	}
 
@@ -147,13 +152,30 @@ func (in *Inspector) appArmor(s *container.Spec) string {
 // stamp formats a time as docker does, the zero time included.
 func stamp(t time.Time) string { return t.Format(time.RFC3339Nano) }
 
+// networkNames returns the networks' names by ID. It reads them at its first call, which only a stopped container causes.
+type networkNames func() map[string]string
+
+func (in *Inspector) networkNames(ctx context.Context) networkNames {
+	return sync.OnceValue(func() map[string]string {
+		networks, _ := in.catalog.All(ctx) // after an error, a network is shown as it was given
+		names := map[string]string{}
+		for _, n := range networks {
+			names[n.ID] = n.Name
+		}
+		return names
+	})
+}
+
 // endpointSettings returns the requested endpoints with their current status.
-func endpointSettings(s *container.Spec, st *state.Status) map[string]*network.EndpointSettings {
+func endpointSettings(s *container.Spec, st *state.Status, names networkNames) map[string]*network.EndpointSettings {
 	out := map[string]*network.EndpointSettings{}
 	for key, set := range s.Networks {
 		c := set.Copy()
 		if key != network.NetworkBridge { // the default bridge has no DNS names
 			c.DNSNames = discovery.Of(s, set)
+		}
+		if len(st.Endpoints) == 0 { // a network may have been given by its ID
+			key = cmp.Or(names()[key], key)
 		}
 		out[key] = c
 	}

@@ -50,6 +50,7 @@ func (in *Inspector) ContainerList(ctx context.Context, o api.ListOptions) ([]mo
 	}
 
 	links := in.containers.LinkNames()
+	networks := in.networkNames(ctx)
 	out := []mobycontainer.Summary{}
 	for _, c := range in.containers.All() {
 		s, st := c.Spec(), c.Status()
@@ -57,7 +58,7 @@ func (in *Inspector) ContainerList(ctx context.Context, o api.ListOptions) ([]mo
 		if !everything && !st.Active() || !bounds.Contains(s.Created) || !in.matches(f, &s, &st) {
 			continue
 		}
-		sum := in.summary(&s, &st)
+		sum := in.summary(&s, &st, networks)
 		sum.Names = append(sum.Names, links[s.ID]...)
 		if o.Size {
 			sum.SizeRw, sum.SizeRootFs = in.containerSizes(ctx, &s)
@@ -153,11 +154,11 @@ func (in *Inspector) matchesComposeName(f api.Filters, s *container.Spec) bool {
 	})
 }
 
-func (in *Inspector) summary(s *container.Spec, st *state.Status) mobycontainer.Summary {
+func (in *Inspector) summary(s *container.Spec, st *state.Status, networks networkNames) mobycontainer.Summary {
 	r := mobycontainer.Summary{
 		ID: s.ID, Names: []string{"/" + s.Name}, Image: s.Image, ImageID: s.ImageID, Command: commandLine(s.Args()),
 		Created: s.Created.Unix(), Labels: s.Config.Labels, State: st.State, Status: st.Text(time.Now()), Ports: []mobycontainer.PortSummary{},
-		NetworkSettings: &mobycontainer.NetworkSettingsSummary{Networks: endpointSettings(s, st)},
+		NetworkSettings: &mobycontainer.NetworkSettingsSummary{Networks: endpointSettings(s, st, networks)},
 		Mounts:          in.mountPoints(s),
 		Health:          healthSummary(st),
 	}

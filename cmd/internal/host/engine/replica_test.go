@@ -188,3 +188,18 @@ func TestComposeReplicaShowsPortsOfService(t *testing.T) {
 		t.Errorf("the daemon itself sees the service's ports: %+v, %v", c, err)
 	}
 }
+
+// The agent gives a replica its networks by ID.
+func TestStoppedContainerShowsItsNetworkByName(t *testing.T) {
+	hosts, overlay := hosttest.NewCluster(t, 1)
+	c := replicaHost{hosts[0], t}.addReplica("shop_db.1.a", mobycontainer.StateExited)
+	c.Spec().Networks = map[string]*network.EndpointSettings{overlay: {}}
+
+	list, err := hosts[0].Engine.Inspector.ContainerList(t.Context(), api.ListOptions{All: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if networks := list[0].NetworkSettings.Networks; len(networks) != 1 || networks["ov"] == nil {
+		t.Errorf("the networks are %v", networks)
+	}
+}
