@@ -19,6 +19,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/runtime/container"
 )
 
 // replicaHost is host2 of a cluster of two hosts.
@@ -193,7 +194,7 @@ func TestComposeReplicaShowsPortsOfService(t *testing.T) {
 func TestStoppedContainerShowsItsNetworkByName(t *testing.T) {
 	hosts, overlay := hosttest.NewCluster(t, 1)
 	c := replicaHost{hosts[0], t}.addReplica("shop_db.1.a", mobycontainer.StateExited)
-	c.Spec().Networks = map[string]*network.EndpointSettings{overlay: {}}
+	c.EditSpec(func(s *container.Spec) { s.Networks = map[string]*network.EndpointSettings{overlay: {}} })
 
 	list, err := hosts[0].Engine.Inspector.ContainerList(t.Context(), api.ListOptions{All: true})
 	if err != nil {
