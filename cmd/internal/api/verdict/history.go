@@ -56,7 +56,7 @@ func (e *evaluation) recordFailures() {
 	for _, task := range e.tasks {
 		if exits := api.ExitsOf(task); exits.Count > 0 {
 			recordedExits[task.ID] = exits.Count
-			e.recordFailure(asFailed(task, exits), e.countNewExits(task.ID, exits.Count))
+			e.recordFailure(AtLastExit(task), e.countNewExits(task.ID, exits.Count))
 			continue
 		}
 
@@ -98,8 +98,9 @@ func (e *evaluation) recordFailure(task swarm.Task, count int) {
 	}
 }
 
-// asFailed returns a task that keeps its container as it would be if it had ended with its last exit.
-func asFailed(task swarm.Task, exits api.TaskExits) swarm.Task {
+// AtLastExit returns a task that keeps its container as it would be if it had ended with its last exit.
+func AtLastExit(task swarm.Task) swarm.Task {
+	exits := api.ExitsOf(task)
 	task.Status.State = swarm.TaskStateFailed
 	if exits.Err == "" {
 		task.Status.State = swarm.TaskStateComplete

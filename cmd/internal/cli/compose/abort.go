@@ -12,6 +12,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/verdict"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/runtime/wait"
 )
@@ -45,12 +46,21 @@ func (r replica) resultCode() int {
 	return cmp.Or(r.exitCode(), 1)
 }
 
+// taskRun lasts until a task ends. A task that has ended may start again with its ID, and then has a new time of creation.
+type taskRun struct {
+	id      string
+	created int64
+}
+
+func runOf(task swarm.Task) taskRun { return taskRun{task.ID, task.CreatedAt.UnixNano()} }
+
 // exitTracker applies an abortRule to successive lists of a project's tasks.
 type exitTracker struct {
 	rule    abortRule
 	watched []service
-	seen    map[string]bool // the IDs of the tasks whose exits are recorded, or do not count
-	hasExit map[string]bool // by service name
+	seen    map[taskRun]bool // the runs whose ends are recorded, or do not count
+	counts  map[string]int   // by task ID: api.TaskExits.Count, when the task was last seen
+	hasExit map[string]bool  // by service name
 
 	trigger  *replica // the first exit that ends the command
 	selected *replica // the first exit in the service of --exit-code-from
@@ -58,10 +68,11 @@ type exitTracker struct {
 
 // newExitTracker returns a tracker that ignores the tasks of earlier runs.
 func newExitTracker(rule abortRule, watched []service, before []swarm.Task) *exitTracker {
-	t := &exitTracker{rule: rule, watched: watched, seen: map[string]bool{}, hasExit: map[string]bool{}}
+	t := &exitTracker{rule: rule, watched: watched, seen: map[taskRun]bool{}, counts: map[string]int{}, hasExit: map[string]bool{}}
 	for _, task := range before {
 		isOfStopped := slices.ContainsFunc(watched, func(s service) bool { return s.Service.ID == task.ServiceID && s.isStopped() })
-		t.seen[task.ID] = api.TaskEnded(task) || !api.TaskWanted(task) || isOfStopped
+		t.seen[runOf(task)] = api.TaskEnded(task) || !api.TaskWanted(task) || isOfStopped
+		t.counts[task.ID] = api.ExitsOf(task).Count
 	}
 	return t
 }
@@ -71,10 +82,12 @@ func (t *exitTracker) observe(tasks []swarm.Task) bool {
 	var exits []replica
 	for _, s := range t.watched {
 		for _, task := range tasks {
-			if task.ServiceID == s.Service.ID && api.TaskEnded(task) && !t.seen[task.ID] {
-				t.seen[task.ID] = true
+			if task.ServiceID != s.Service.ID {
+				continue
+			}
+			for _, ended := range t.newExits(task) {
 				t.hasExit[s.name] = true
-				exits = append(exits, replica{service: s, task: task})
+				exits = append(exits, replica{service: s, task: ended})
 			}
 		}
 	}
@@ -91,6 +104,19 @@ func (t *exitTracker) observe(tasks []swarm.Task) bool {
 		}
 	}
 	return t.trigger != nil
+}
+
+// newExits returns the task as it was at each exit since the last call. A crash that is followed by a restart does not end a task.
+func (t *exitTracker) newExits(task swarm.Task) (exits []swarm.Task) {
+	if count := api.ExitsOf(task).Count; count > t.counts[task.ID] {
+		t.counts[task.ID] = count
+		exits = append(exits, verdict.AtLastExit(task))
+	}
+	if api.TaskEnded(task) && !t.seen[runOf(task)] {
+		t.seen[runOf(task)] = true
+		exits = append(exits, task)
+	}
+	return exits
 }
 
 // lostService names a watched service that is gone, or that has lost a replica for good without an exit. Otherwise it returns "".

@@ -4,9 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
@@ -64,5 +66,37 @@ func TestLostServiceIsNoSuccess(t *testing.T) {
 	onDeadHost.Stopped = true
 	if tracker.lostService([]service{tests}) != "" || tracker.lostService(nil) != "tests" || tracker.lostService([]service{onDeadHost}) != "tests" {
 		t.Error("want only a removed service, and one that has stopped without an exit, to be lost")
+	}
+}
+
+func TestAbortFollowsATaskThatKeepsItsContainer(t *testing.T) {
+	const running, failed, shutdown = swarm.TaskStateRunning, swarm.TaskStateFailed, swarm.TaskStateShutdown
+	at := func(created int64, state swarm.TaskState, code, exits int) []swarm.Task {
+		web := task("t", 1, "up", state)
+		web.CreatedAt = time.Unix(created, 0)
+		web.Status.ContainerStatus.ExitCode = code
+		web.Labels = map[string]string{api.LabelExits: api.TaskExits{Count: exits, Code: 7, Err: "task: non-zero exit (7)"}.Label()}
+		return []swarm.Task{web}
+	}
+
+	for name, tt := range map[string]struct {
+		before, after []swarm.Task
+		code          int // 0 if nothing has exited
+	}{
+		"an earlier crash":       {at(1, running, 0, 1), at(1, running, 0, 1), 0},
+		"a crash and a restart":  {at(1, running, 0, 1), at(1, running, 0, 2), 7},
+		"a crash and a stop":     {nil, at(1, shutdown, 143, 1), 7},
+		"an earlier end":         {at(1, failed, 7, 1), at(1, failed, 7, 1), 0},
+		"a second start":         {at(1, failed, 7, 1), at(2, running, 0, 1), 0},
+		"a second start and end": {at(1, shutdown, 0, 0), at(2, shutdown, 143, 0), 143},
+	} {
+		tracker := newExitTracker(abortRule{codeFrom: "web"}, []service{named("web")}, tt.before)
+		code := 0
+		if tracker.observe(tt.after) {
+			code = tracker.selected.resultCode()
+		}
+		if code != tt.code {
+			t.Errorf("%s: got %d, want %d", name, code, tt.code)
+		}
 	}
 }

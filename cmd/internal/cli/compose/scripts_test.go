@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/minictl/minictl/cmd/internal/cli/clitest"
@@ -100,6 +101,21 @@ func TestRestartSaysThatItMakesNewContainers(t *testing.T) {
 
 	r := clitest.Run(t, d, "compose", "-p", "shop", "restart")
 	if strings.Count(r.Err, "files outside volumes are lost; `minictl restart shop-web-1` keeps them\n") != 1 {
+		t.Errorf("%+v", r)
+	}
+}
+
+func TestCrashOfAReplicaThatRunsAgain(t *testing.T) {
+	var exits atomic.Int32
+	d := clitest.Start(t)
+	d.Handle("GET /cluster/rollouts", clitest.JSON(200, `[{"Service": {"ID": "w", "Spec": {"Name": "shop_web"}}, "Wanted": 1, "Running": 1}]`))
+	d.Handle("GET /nodes", clitest.JSON(200, `[]`))
+	d.Handle("GET /tasks", func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprintf(w, `[{"ID": "t", "ServiceID": "w", "Slot": 1, "Status": {"State": "running", "ContainerStatus": {"ContainerID": "c"}},
+			"Labels": {"io.minictl.exits": "{\"Count\": %d, \"Code\": 3, \"Err\": \"failed\"}"}}]`, exits.Add(1))
+	})
+
+	if r := clitest.Run(t, d, "compose", "-p", "shop", "wait", "web"); r.Code != 3 || r.Out != "container \"c\" exited with status code 3\n" {
 		t.Errorf("%+v", r)
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/verdict"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/runtime/wait"
 )
@@ -149,6 +150,9 @@ func (p *project) wait(ctx context.Context, names []string) (code int, err error
 
 		left = slices.DeleteFunc(left, func(r replica) bool {
 			i := slices.IndexFunc(tasks, func(t swarm.Task) bool { return t.ID == r.task.ID })
+			if i >= 0 && api.ExitsOf(tasks[i]).Count > api.ExitsOf(r.task).Count { // as in compose, the restart does not matter
+				tasks[i] = verdict.AtLastExit(tasks[i])
+			}
 			switch {
 			case i < 0 || endedWithoutExitCode(tasks[i]):
 				p.c.Warn([]string{r.name() + " has ended without an exit code"})

@@ -107,13 +107,16 @@ func (c *Counts) count(ctx context.Context, from Source, m events.Message) {
 	}
 }
 
-// isRestart reports whether a restart policy has started a container. A service's policy creates a new container, unless
-// there is no leader.
+// isRestart reports whether a restart policy has started a container.
 func (c *Counts) isRestart(ctx context.Context, from Source, started events.Actor) bool {
-	if task := started.Attributes[object.LabelTaskID]; task != "" {
-		return c.exited[started.ID] || c.tasks.IsRestart(ctx, task)
+	if r, err := from.ContainerInspect(ctx, started.ID, false); err == nil && r.RestartCount > 0 { // a manual start resets the count
+		return true
 	}
 
-	r, err := from.ContainerInspect(ctx, started.ID, false)
-	return err == nil && r.RestartCount > 0 // a manual start resets the count
+	// A compose replica counts its restarts. The policy of Swarm's services creates a new container, unless there is no leader.
+	task := started.Attributes[object.LabelTaskID]
+	if c.exited[started.ID] {
+		return !object.IsFromCompose(started.Attributes)
+	}
+	return task != "" && c.tasks.IsRestart(ctx, task)
 }
