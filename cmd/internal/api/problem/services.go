@@ -40,6 +40,29 @@ var (
 		ExplainedBy: lostDependency,
 	})
 
+	ReplicaStopped = declare(Services, Problem{
+		Code:     "replica-stopped",
+		Kind:     "replica-missing",
+		Severity: api.SeverityError,
+		Headline: "Service {service} has a stopped replica",
+		Meaning:  "A user has stopped its container, so it stays stopped. The alert waits half an hour, as for a nightly backup.",
+		Remedy:   "Start the container, or the service with `minictl compose start`.",
+		One:      "1 service has a stopped replica",
+		Many:     "%d services have stopped replicas",
+	})
+
+	ReplicaUnhealthy = declare(Services, Problem{
+		Code:        "replica-unhealthy",
+		Kind:        "replica-missing",
+		Severity:    api.SeverityError,
+		Headline:    "Service {service} is unhealthy",
+		Meaning:     "A replica runs on, but fails its health check. It gets requests only if no other is healthy.",
+		Cure:        "minictl service logs --tail 50 {service}",
+		One:         "1 service is unhealthy",
+		Many:        "%d services are unhealthy",
+		ExplainedBy: absentDependency,
+	})
+
 	RouteUnanswered = declare(Services, Problem{
 		Code:        "route-unanswered",
 		Kind:        "replica-missing",
@@ -70,7 +93,15 @@ var (
 		Cure:        "minictl service ps --no-trunc {service}",
 		One:         "1 service keeps failing",
 		Many:        "%d services keep failing",
-		ExplainedBy: lostDependency,
+		ExplainedBy: absentDependency,
+	})
+
+	ReplicaExited = declare(Services, Problem{
+		Code:     "replica-exited",
+		Severity: api.SeverityNote,
+		Headline: "Replica {name} has exited",
+		Meaning:  "Nobody had asked for that. It is only in the history, and sends no alert.",
+		Remedy:   "Read its last lines in `minictl cluster status --history`.",
 	})
 
 	UpdateStalled = declare(Services, Problem{
@@ -119,12 +150,17 @@ var (
 // lostDependency explains a service that fails while another of its stack, such as its database, is down with a host.
 var lostDependency = []Cause{{ServiceLost, SameStack}}
 
+// absentDependency also covers the time for which a user has stopped the database.
+var absentDependency = []Cause{{ServiceLost, SameStack}, {ReplicaStopped, SameStack}}
+
 // ServiceFailures explains the errors that an application's visitors get.
 var ServiceFailures = []Cause{
 	{ServiceLost, SameStack},
 	{OutOfMemory, SameStack},
 	{CrashLoop, SameStack},
 	{ReplicaMissing, SameStack},
+	{ReplicaStopped, SameStack},
+	{ReplicaUnhealthy, SameStack},
 	{ReplicaLost, SameService},
 	{RouteUnanswered, SameService},
 }

@@ -12,12 +12,14 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
 )
 
-// Grace periods: how long a problem may last unreported, if a successful upgrade or deploy can also cause it.
+// Grace periods: how long a problem may last unreported, if a successful upgrade, deploy or backup can also cause it.
 const (
 	restartGrace = 40 * time.Second // a daemon restarts, or a replica does during a deploy
 	outageGrace  = time.Minute      // the proxies hold visitors' requests for so long
 	calmGrace    = 3 * time.Minute  // the status still counts the crashes of a replica that has come up
 	startGrace   = 10 * time.Minute // an image is pulled, a program starts, a first certificate is ordered
+	// stopGrace outlasts a nightly "stop, copy, start" of a database. Visitors' errors meanwhile are reported without it.
+	stopGrace = 30 * time.Minute
 )
 
 // Observe converts a view into the input of package plan. onlyProbed is the second result of overview.Follower.Look.
@@ -129,6 +131,8 @@ func grace(v overview.View, f api.Finding) time.Duration {
 	switch {
 	case problem.IsAny(f, problem.HostDown, problem.WitnessDown) && slices.ContainsFunc(v.Hosts, isDaemonOnly):
 		return restartGrace
+	case problem.ReplicaStopped.Is(f):
+		return stopGrace
 	case problem.NoCertificate.Is(f) && f.Severity == api.SeverityWarning: // the first order has not failed
 		return startGrace
 	case problem.VolumeUnprotected.Is(f) && len(f.DownHosts) == 0: // a copy is due after a restore, or for a new host

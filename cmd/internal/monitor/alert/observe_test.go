@@ -81,3 +81,16 @@ func TestWorkerMayFinishItsJob(t *testing.T) {
 		t.Errorf("the grace is %s", grace)
 	}
 }
+
+func TestStoppedReplicaIsToldLateButItsVisitorsErrorsAtOnce(t *testing.T) {
+	findings := []api.Finding{
+		problem.ReplicaStopped.New("db", api.Finding{Service: "db", Stack: "shop"}),
+		problem.ReplicaUnhealthy.New("web", api.Finding{Service: "web", Stack: "shop"}),
+		problem.RouteFailing.New("shop.test", api.Finding{Service: "web", Stack: "shop"}),
+	}
+	problem.Explain(findings)
+	got := Observe(overview.View{Findings: findings}, nil).Problems
+	if got[0].Grace != stopGrace || got[1].ExplainedBy != got[0].Identity || got[2].Grace != 0 || got[2].ExplainedBy != "" {
+		t.Errorf("%+v", got)
+	}
+}

@@ -171,7 +171,7 @@ func hostFaults(v View, h Host, add func(api.Finding)) {
 		if h.Worker {
 			name += " on the worker " + h.Name
 		}
-		if c.Health != "unhealthy" && !c.looping(v.At) {
+		if c.Health != "unhealthy" && !c.looping(v.At) || v.reportsAsUnhealthyReplica(c) {
 			continue
 		}
 		listed++
@@ -201,6 +201,12 @@ func hostFaults(v View, h Host, add func(api.Finding)) {
 			Cause: fmt.Sprintf("%s is low on memory: %s of %s are free.", h.Name, bytes(m.Free), bytes(m.Size)),
 		}))
 	}
+}
+
+// reportsAsUnhealthyReplica reports whether a container's bad health is already the finding of its service.
+func (v View) reportsAsUnhealthyReplica(c Container) bool {
+	service, _ := c.Replica()
+	return slices.ContainsFunc(v.Services, func(s Service) bool { return s.Name == service && problem.ReplicaUnhealthy.Is(s.fault()) })
 }
 
 // findWarnings adds the warnings from each host's info, and merges equal ones.
@@ -248,8 +254,12 @@ func (c Container) subject(h Host) string {
 // Running reports whether the container has a process.
 func (c Container) Running() bool { return c.State == "running" || c.State == "paused" }
 
-// looping reports whether the container is in a restart loop.
+// looping reports whether the container is in a restart loop. A replica's restarts may lie months apart, and its service knows their
+// times, so the service reports its loop.
 func (c Container) looping(now time.Time) bool {
+	if service, _ := c.Replica(); service != "" {
+		return false
+	}
 	return c.State == "restarting" || c.State == "running" && c.Restarts >= manyRestarts && now.Sub(c.Since).Abs() < shortRun
 }
 

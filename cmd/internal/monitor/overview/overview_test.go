@@ -245,7 +245,7 @@ func TestServices(t *testing.T) {
 		want   string
 	}{
 		{of(1, looping, starting, failing), "completed", "1 service keeps failing|Service web has 1 of 3 replicas: out of memory."},
-		{of(1, outdated, starting, failing), "completed", "1 service lacks replicas|Service web has 1 of 3 replicas: exit 3.|t1 says|[2J no"},
+		{of(1, outdated, starting, failing), "completed", "1 service lacks replicas|Service web has 1 of 3 replicas: exit 3.|t1 says|    no"},
 		{of(1, looping), "completed", "1 service keeps failing|Service web keeps failing on a: out of memory."},
 		{of(1, outdated), "paused", "1 update stalled|Service web has paused its update: no such image."},
 		{of(1, outdated), "updating", "1 update stalled|Service web cannot finish its update: no such image."},

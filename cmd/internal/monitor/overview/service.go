@@ -21,7 +21,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
 )
 
-// lastLines is how many lines of a replica's output a finding quotes.
+// lastLines is how many lines of a replica's output a finding quotes, not counting the indented ones.
 const lastLines = 5
 
 // maxWhy bounds the length of a replica's error in a finding.
@@ -98,6 +98,13 @@ func (s Service) fault() api.Finding {
 	wanted := plural.Count(int(s.Wanted), "replica") //nolint:gosec // a few thousand at most
 	lack := fmt.Sprintf("has %d of %s", s.Serving+s.Completed, wanted)
 
+	if r.StartCommand != "" {
+		return problem.ReplicaStopped.New(s.Name, api.Finding{
+			Cause:   "Service " + s.Name + " " + lack + ": a user has stopped " + r.Name + " on " + r.Host + ".",
+			Service: s.Name, Stack: s.Stack, Cure: r.StartCommand,
+		})
+	}
+
 	// Repeated failures come first, so that the problem stays the same while the replica comes and goes.
 	switch {
 	case r.OutOfMemory:
@@ -113,6 +120,8 @@ func (s Service) fault() api.Finding {
 			f.Cure = "minictl stack logs " + untrusted.Word(s.Stack) + " " + s.Name
 		}
 		return f
+	case r.Unhealthy:
+		return report(problem.ReplicaUnhealthy, "is unhealthy on "+r.Host)
 	case !s.HasAllReplicas():
 		f := report(problem.ReplicaMissing, lack)
 		f.Cure = cmp.Or(r.UnpauseCommand, f.Cure)
@@ -141,16 +150,18 @@ func (s Service) culprit() servicestatus.Replica {
 
 	weight := func(r servicestatus.Replica) int {
 		switch {
-		case r.OutOfMemory:
-			return 4
-		case r.CrashLooping:
-			return 3
-		case r.State == servicestatus.Failing:
-			return 2
-		case r.State == servicestatus.Starting:
+		case r.StartCommand != "": // a user's stop must not hide another replica's failure
 			return 1
-		case r.Missing(): // it is not even being tried
+		case r.OutOfMemory:
 			return 5
+		case r.CrashLooping:
+			return 4
+		case r.State == servicestatus.Failing, r.Unhealthy:
+			return 3
+		case r.State == servicestatus.Starting:
+			return 2
+		case r.Missing(): // it is not even being tried
+			return 6
 		}
 		return 0
 	}
@@ -170,17 +181,27 @@ func (o *Overview) withLogs(ctx context.Context, findings []api.Finding) []api.F
 			continue
 		}
 		wg.Go(func() {
-			for line := range strings.Lines(o.cfg.Tail(ctx, f.Task, lastLines)) {
-				if len(findings[i].Log) == lastLines { // the task's host may send more
-					break
-				}
-				findings[i].Log = append(findings[i].Log, untrusted.Line(line))
-			}
+			output := strings.Split(o.cfg.Tail(ctx, f.Task, untrusted.MaxLogLines), "\n")
+			findings[i].Log = lastMessages(untrusted.Log(output))
 		})
 	}
 
 	wg.Wait()
 	return findings
+}
+
+// lastMessages returns the end of a log. The frames of a stack trace are indented, and must not push out the error above them.
+func lastMessages(lines []string) []string {
+	messages := 0
+	for i, line := range slices.Backward(lines) {
+		if !strings.HasPrefix(line, " ") {
+			messages++
+		}
+		if messages == lastLines {
+			return lines[i:]
+		}
+	}
+	return lines
 }
 
 // readServices returns all services, sorted by name.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
 )
@@ -65,7 +66,7 @@ func TestWorkersReport(t *testing.T) {
 	}
 	for _, f := range found {
 		text := f.Cause + strings.Join(f.Log, "")
-		if !strings.Contains(f.Cause, "worker") || len(f.Cause) > 500 || len(f.Log) > lastLines || strings.ContainsAny(text, "\x1b\n") ||
+		if !strings.Contains(f.Cause, "worker") || len(f.Cause) > 500 || len(f.Log) > untrusted.MaxLogLines || strings.ContainsAny(text, "\x1b\n") ||
 			f.Cure != "" && (f.On != "b" || len(strings.Fields(f.Cure)) != 3 || strings.Contains(f.Cure, ";")) {
 			t.Errorf("%+v", f)
 		}

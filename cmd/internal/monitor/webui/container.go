@@ -71,7 +71,7 @@ func state(c overview.Container, v overview.View) label {
 	}
 
 	switch {
-	case c.Bad(v.At):
+	case c.Bad(v.At), c.State == "restarting":
 		l.Class = "error"
 	case c.Health == "starting":
 		l.Class = "busy"

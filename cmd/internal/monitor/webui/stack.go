@@ -209,7 +209,9 @@ type setback struct {
 func (s service) Setbacks() (out []setback) {
 	for _, r := range s.Troubled() {
 		t := setback{What: "not updated", Why: r.Reason}
-		if r.Missing() {
+		if r.Unhealthy {
+			t.What = "unhealthy"
+		} else if r.Missing() {
 			t.What = string(r.State)
 		} else if r.CrashLooping {
 			t.What = "failing again and again"

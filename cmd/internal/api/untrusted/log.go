@@ -1,0 +1,39 @@
+package untrusted
+
+import (
+	"regexp"
+	"slices"
+)
+
+const (
+	// MaxLogLines is how many of a program's last lines are quoted: enough for an error's message above its stack trace.
+	MaxLogLines = 40
+	// MaxLogBytes bounds those lines together.
+	MaxLogBytes = 4 << 10
+)
+
+// terminalCodes matches the escape sequences with which programs color their output.
+var terminalCodes = regexp.MustCompile(`\x1b\[[0-9;?]*[A-Za-z]`)
+
+// Log returns the last lines of a program's output that are not empty, each as a Line. An indented line stays indented.
+func Log(output []string) (lines []string) {
+	size := 0
+	for _, raw := range slices.Backward(output) {
+		raw = terminalCodes.ReplaceAllString(raw, "")
+		line := Line(raw)
+		if line == "" {
+			continue
+		}
+		if raw[0] == ' ' || raw[0] == '\t' {
+			line = "    " + line
+		}
+
+		size += len(line)
+		if size > MaxLogBytes || len(lines) == MaxLogLines {
+			break
+		}
+		lines = append(lines, line)
+	}
+	slices.Reverse(lines)
+	return lines
+}
