@@ -74,10 +74,15 @@ type StatsMetric struct {
 	Means, Peaks []*float32 `json:",omitempty"`
 }
 
+// EventExit is the StatsEvent.Kind of a ReplicaExit.
+const EventExit = "exit"
+
 // StatsEvent is something that may explain a change in the metrics.
 type StatsEvent struct {
-	Kind string // release (a stack was deployed), oom (out-of-memory kills) or problem
+	Kind string // release (a stack was deployed), oom (out-of-memory kills), exit (of a replica) or problem
 	Time time.Time
-	End  time.Time `json:",omitzero"` // of a problem, or of a period with kills
+	End  time.Time `json:",omitzero"` // of a problem, or of a period with kills or exits
 	Text string
+	// Replica is set for an exit, as in web.1.
+	Replica string `json:",omitempty"`
 }

@@ -97,6 +97,7 @@ func (d *daemon) build(ctx context.Context) error {
 
 	d.alerts = d.newAlerts()
 	d.stats = d.newStats()
+	d.exits = d.openExitLog()
 	d.backups = d.newBackups()
 	d.proxy = d.newProxy()
 	d.cluster.Start(d.handlers())

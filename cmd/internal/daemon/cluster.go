@@ -13,6 +13,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host"
 	"github.com/minictl/minictl/cmd/internal/host/remote"
 	"github.com/minictl/minictl/cmd/internal/monitor/overview"
+	"github.com/minictl/minictl/cmd/internal/monitor/stats"
 	"github.com/minictl/minictl/cmd/internal/services/logs"
 )
 
@@ -61,7 +62,7 @@ func (d *daemon) handlers() cluster.Handlers {
 		d.backups.Handlers(),
 		d.snapshotCoordinator.Handlers(),
 		d.probeHandlers(),
-		rpc.Handlers{certs.Handler(), d.recorder.Handler()},
+		rpc.Handlers{certs.Handler(), d.recorder.Handler(), stats.ServeExits(d.exits)},
 	)
 
 	return cluster.Handlers{

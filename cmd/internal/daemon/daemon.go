@@ -25,6 +25,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/monitor/stats"
 	"github.com/minictl/minictl/cmd/internal/services/agent"
 	"github.com/minictl/minictl/cmd/internal/services/control"
+	"github.com/minictl/minictl/cmd/internal/services/exitlog"
 	"github.com/minictl/minictl/cmd/internal/services/imagegc"
 	"github.com/minictl/minictl/cmd/internal/services/inuse"
 	"github.com/minictl/minictl/cmd/internal/services/rejoin"
@@ -144,6 +145,7 @@ type daemon struct {
 	fastPath atomic.Pointer[fastpath.State] // nil while it is off
 	recorder stats.Recorder
 	stats    *stats.Collector
+	exits    *exitlog.Log
 	services *control.Control
 	agent    atomic.Pointer[agent.Agent]
 	imageGC  *imagegc.Collector

@@ -44,6 +44,7 @@ func (d *daemon) runTasks(ctx context.Context, g *errgroup.Group) {
 		RunHook:    h.Engine.Execs.RunHook,
 		Crashes:    crashedContainers{h.Engine.Lifecycle, h.Engine.Logs, h.Engine.Inspector},
 		LogArchive: h.Engine.Logs,
+		ExitLog:    d.exits,
 		Files:      taskFiles(cl, d.cfg.ExecRoot),
 		HasLeader:  func() bool { return cl.View.Status().HasLeader },
 		Leaving:    func() bool { return cl.View.Self().Leaving },

@@ -7,6 +7,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/monitor/overview"
 	"github.com/minictl/minictl/cmd/internal/monitor/stats"
+	"github.com/minictl/minictl/cmd/internal/services/exitlog"
 )
 
 func (d *daemon) newStats() *stats.Collector {
@@ -18,6 +19,10 @@ func (d *daemon) newStats() *stats.Collector {
 		Store:    d.cluster.LocalStore.Store(),
 		Problems: d.alerts.ProblemHistory,
 	}
+}
+
+func (d *daemon) openExitLog() *exitlog.Log {
+	return exitlog.Open(filepath.Join(d.cfg.DataRoot, "exits"), d.host.Engine.Logs.LastLines)
 }
 
 // readOwnReport makes this host's regular report, which is also a reading for the stats.

@@ -22,6 +22,7 @@
 //	oneoff         creates containers like a service's replicas, for compose run
 //	logs           merges the logs of tasks from all hosts
 //	logarchive     keeps the logs of this host's replicas after their containers are removed
+//	exitlog        keeps the exits of this host's replicas that nobody has asked for, with their last lines
 //
 // On `service create`, control writes service/ID. The leader sees the key and calls orchestrate, which creates the
 // tasks and has schedule place them. One transaction commits them. Each agent creates the containers of its own tasks.

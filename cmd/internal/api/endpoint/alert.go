@@ -63,6 +63,14 @@ var (
 		Query:   statsQuery,
 	}
 
+	ClusterExits = api.Endpoint[api.ExitsRequest, api.ExitHistory]{
+		Method:  http.MethodGet,
+		Path:    "/cluster/exits",
+		Summary: "List the last week's exits of replicas that nobody has asked for, the oldest first.",
+		Access:  api.ManagersOnly,
+		Query:   exitsQuery,
+	}
+
 	ProblemHistory = api.Endpoint[api.None, []api.ProblemRecord]{
 		Method:  http.MethodGet,
 		Path:    "/cluster/history",
@@ -77,5 +85,14 @@ func statsQuery(req *api.StatsRequest) []api.Param {
 		optionalTimeParam("until", &req.Until),
 		optionalStringParam("service", &req.Service),
 		flagParam("series", &req.Series),
+	}
+}
+
+func exitsQuery(req *api.ExitsRequest) []api.Param {
+	return []api.Param{
+		optionalStringParam("stack", &req.Stack),
+		optionalStringParam("service", &req.Service),
+		optionalTimeParam("since", &req.Since),
+		flagParam("logs", &req.Logs),
 	}
 }

@@ -41,3 +41,8 @@ func (s *spyBackend) ClusterStats(ctx context.Context, req api.StatsRequest) (ap
 	s.record(ctx, "ClusterStats", req)
 	return api.Stats{}, nil
 }
+
+func (s *spyBackend) ClusterExits(ctx context.Context, req api.ExitsRequest) api.ExitHistory {
+	s.record(ctx, "ClusterExits", req)
+	return api.ExitHistory{}
+}

@@ -328,7 +328,7 @@ func newStatusCommand(c *console.Console) *cobra.Command {
 		}),
 	}
 	cmd.Flags().StringVarP(&o.Format, "format", "f", "", "Format output: 'json' or a Go template such as '{{.ClusterID}}'")
-	cmd.Flags().BoolVar(&history, "history", false, "List the last week's problems, with their start and end")
+	cmd.Flags().BoolVar(&history, "history", false, "List the last week's problems and crashes, with their times")
 	cmd.Flags().BoolVar(&check, "check", false, "Exit with status 1 if there is an error or a warning")
 	cmd.MarkFlagsMutuallyExclusive("check", "history")
 	o.AddNoTrunc(cmd.Flags())

@@ -4,21 +4,36 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/docker/cli/cli/command/formatter/tabwriter"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/cmd/internal/cli/failure"
 	"github.com/minictl/minictl/cmd/internal/cli/inspect"
 )
 
-// runHistory prints the last week's problems, for cluster status --history.
+// historyEntry is a problem, or a replica's exit.
+type historyEntry struct {
+	api.ProblemRecord
+	Exit *api.ReplicaExit `json:"exit,omitempty"`
+}
+
+// runHistory prints the last week's problems and exits, for cluster status --history.
 func runHistory(ctx context.Context, cl *clusterapi.Client, c *console.Console, o console.ListOptions) error {
-	records, err := cl.ProblemHistory(ctx)
+	problems, err := cl.ProblemHistory(ctx)
 	if err != nil {
 		return err
 	}
+	history, err := cl.Exits(ctx, api.ExitsRequest{Logs: true})
+	if err != nil {
+		return err
+	}
+	c.Warn([]string{history.Warning})
+	records := mergeHistory(problems, history.Exits)
 
 	if o.Format != "" {
 		for _, record := range records {
@@ -33,10 +48,34 @@ func runHistory(ctx context.Context, cl *clusterapi.Client, c *console.Console, 
 		c.Say("No problem was recorded in the last 7 days.")
 		return nil
 	}
-	return c.List(o, "", func(out io.Writer, _ string) error { return writeHistory(out, records) }, "SEVERITY")
+	if err := c.List(o, "", func(out io.Writer, _ string) error { return writeHistory(out, records) }, "SEVERITY"); err != nil {
+		return err
+	}
+	if o.NoTrunc {
+		failure.WriteLastLines(c.Out, history.Exits)
+	} else {
+		failure.WriteLatestLines(c.Out, history.Exits)
+	}
+	return nil
 }
 
-func writeHistory(out io.Writer, records []api.ProblemRecord) error {
+// mergeHistory returns the problems and the exits, the oldest first.
+func mergeHistory(problems []api.ProblemRecord, exits []api.ReplicaExit) (entries []historyEntry) {
+	for _, record := range problems {
+		entries = append(entries, historyEntry{ProblemRecord: record})
+	}
+	for _, exit := range exits {
+		record := api.ProblemRecord{
+			Code: problem.ReplicaExited.Code, Severity: problem.ReplicaExited.Severity, Subject: exit.Replica(), Stack: exit.Stack,
+			Headline: exit.Headline(), Cure: "minictl service logs " + exit.Service, Start: exit.First, End: exit.Time,
+		}
+		entries = append(entries, historyEntry{ProblemRecord: record, Exit: &exit})
+	}
+	slices.SortStableFunc(entries, func(a, b historyEntry) int { return a.Start.Compare(b.Start) })
+	return entries
+}
+
+func writeHistory(out io.Writer, records []historyEntry) error {
 	const layout = "Jan 02 15:04:05"
 
 	w := tabwriter.NewWriter(out, 10, 1, 3, ' ', 0)

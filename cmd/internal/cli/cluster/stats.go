@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"text/tabwriter"
@@ -20,6 +21,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/cmd/internal/cli/failure"
 )
 
 func newStatsCommand(c *console.Console) *cobra.Command {
@@ -28,8 +30,8 @@ func newStatsCommand(c *console.Console) *cobra.Command {
 		Use:   "stats [OPTIONS] [SERVICE]",
 		Short: "Show the past load of hosts, services and routes",
 		Long: `Show the average and peak load during a period in the last week, with that
-period's releases and problems. For a service, 100% CPU is one core. minictl
-dashboard shows the same data as charts.`,
+period's releases, problems and crashes. For a service, 100% CPU is one core.
+minictl dashboard shows the same data as charts.`,
 		Example:               "  minictl cluster stats --since 12h\n  minictl cluster stats --since 7d --format json shop_web",
 		Args:                  console.Between(0, 1),
 		ValidArgsFunction:     complete.Then(complete.Services(c), complete.None),
@@ -56,7 +58,10 @@ dashboard shows the same data as charts.`,
 			if format == "json" {
 				return json.NewEncoder(c.Out).Encode(stats)
 			}
-			return writeStats(c.Out, stats)
+			if err := writeStats(c.Out, stats); err != nil {
+				return err
+			}
+			return writeLinesOfExits(ctx, c.Out, clusterapi.New(cl), req, stats)
 		}),
 	}
 	cmd.Flags().StringVar(&since, "since", "", `Start of the period, such as "12h", "7d" or "2026-01-02T22:00" (default: an hour before its end)`)
@@ -125,6 +130,20 @@ func writeStats(out io.Writer, stats api.Stats) error {
 		fmt.Fprintf(w, "%s\t%s\n", when, console.Printable(event.Text))
 	}
 	return w.Flush()
+}
+
+// writeLinesOfExits prints the last lines of the exits among the events.
+func writeLinesOfExits(ctx context.Context, out io.Writer, cl *clusterapi.Client, req api.StatsRequest, stats api.Stats) error {
+	if !slices.ContainsFunc(stats.Events, func(event api.StatsEvent) bool { return event.Kind == api.EventExit }) {
+		return nil
+	}
+	history, err := cl.Exits(ctx, api.ExitsRequest{Service: req.Service, Since: stats.Since, Logs: true})
+	if err != nil {
+		return err
+	}
+	isLater := func(exit api.ReplicaExit) bool { return !req.Until.IsZero() && !exit.First.Before(req.Until) }
+	failure.WriteLatestLines(out, slices.DeleteFunc(history.Exits, isLater))
+	return nil
 }
 
 func formatMetric(kind api.StatsKind, name string, value float32) string {

@@ -24,5 +24,14 @@ func (c *Client) Stats(ctx context.Context, req api.StatsRequest) (api.Stats, er
 	return stats, err
 }
 
+// Exits lists the replicas' exits that nobody has asked for. A daemon that predates their recording has none.
+func (c *Client) Exits(ctx context.Context, req api.ExitsRequest) (api.ExitHistory, error) {
+	history, err := call(ctx, c, endpoint.ClusterExits, noName, req)
+	if errdefs.IsNotFound(err) {
+		return api.ExitHistory{}, nil
+	}
+	return history, err
+}
+
 // Transport returns the client's connection to the daemon, for requests that are no calls of the API.
 func Transport(c *Client) http.RoundTripper { return c.http.Transport }

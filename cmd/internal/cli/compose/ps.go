@@ -23,6 +23,7 @@ import (
 type psOptions struct {
 	console.ListOptions
 	all, orphans, services bool
+	exits                  bool
 	filter                 string
 	statuses               []string
 }
@@ -31,12 +32,13 @@ func (g *global) newPsCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "ps [OPTIONS] [SERVICE...]",
 		Short:   "List the replicas on all hosts",
-		Example: "  minictl compose ps\n  minictl compose ps -a --format json web",
+		Example: "  minictl compose ps\n  minictl compose ps -a --format json web\n  minictl compose ps --exits web",
 	}
 
 	var o psOptions
 	fs := cmd.Flags()
 	fs.BoolVarP(&o.all, "all", "a", false, "Also show stopped replicas and one-off containers")
+	fs.BoolVar(&o.exits, "exits", false, "List the last week's crashes instead, each with its last lines")
 	fs.StringVar(&o.filter, "filter", "", "Filter by a property: status=STATUS")
 	fs.StringVar(&o.Format, "format", "", console.FormatHelp)
 	fs.BoolVar(&o.NoTrunc, "no-trunc", false, "Don't truncate output")
@@ -44,6 +46,9 @@ func (g *global) newPsCommand() *cobra.Command {
 	fs.BoolVarP(&o.Quiet, "quiet", "q", false, "Only display the containers' IDs")
 	fs.BoolVar(&o.services, "services", false, "Only display the services' names")
 	fs.StringArrayVar(&o.statuses, "status", nil, "Filter by status: paused, restarting, removing, running, dead, created or exited")
+	for _, other := range []string{"filter", "quiet", "services", "status"} {
+		cmd.MarkFlagsMutuallyExclusive("exits", other)
+	}
 
 	return g.verb(cmd, func(ctx context.Context, p *project, names []string) error { return p.ps(ctx, names, o) })
 }
@@ -61,6 +66,9 @@ func (p *project) ps(ctx context.Context, names []string, o psOptions) error {
 	}
 	if err != nil {
 		return err
+	}
+	if o.exits {
+		return p.listExits(ctx, services, o.Format)
 	}
 	rows, err := p.rows(ctx, services, o)
 	if err != nil {
@@ -92,6 +100,8 @@ func (p *project) ps(ctx context.Context, names []string, o psOptions) error {
 		return err
 	}
 
+	p.pointToExits(rows)
+
 	var scheduled []string
 	var specs []swarm.ServiceSpec
 	for _, s := range services {
@@ -114,8 +124,9 @@ func (p *project) rows(ctx context.Context, services []service, o psOptions) ([]
 	}
 
 	var rows []*psRow
+	isForPeople := o.Format == "" || o.Format == formatter.TableFormatKey
 	for _, r := range replicas {
-		rows = append(rows, &psRow{project: p.name, r: r, trunc: !o.NoTrunc})
+		rows = append(rows, &psRow{project: p.name, r: r, trunc: !o.NoTrunc, isForPeople: isForPeople})
 	}
 
 	hosts := hostsOf(replicas)

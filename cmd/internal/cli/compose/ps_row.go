@@ -14,6 +14,10 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/cli/failure"
+	"github.com/minictl/minictl/cmd/internal/pkg/plural"
 )
 
 // psTable has docker compose's columns, and the host.
@@ -24,7 +28,7 @@ func psHeader() *psRow {
 		"ID": "CONTAINER ID", "Name": "NAME", "Names": "NAMES", "Project": "PROJECT", "Service": "SERVICE", "Image": "IMAGE",
 		"Command": "COMMAND", "CreatedAt": "CREATED AT", "RunningFor": "CREATED", "Ports": "PORTS", "State": "STATE", "Status": "STATUS",
 		"Health": "HEALTH", "ExitCode": "EXIT CODE", "Size": "SIZE", "Labels": "LABELS", "Mounts": "MOUNTS",
-		"LocalVolumes": "LOCAL VOLUMES", "Networks": "NETWORKS", "Host": "HOST",
+		"LocalVolumes": "LOCAL VOLUMES", "Networks": "NETWORKS", "Host": "HOST", "Exits": "EXITS", "LastExit": "LAST EXIT",
 	}}}
 }
 
@@ -35,6 +39,8 @@ type psRow struct {
 	r       replica
 	c       container.Summary // empty if there is none, or its host does not answer
 	trunc   bool
+
+	isForPeople bool // Status tells of the exits too
 }
 
 // publisher is one port of a replica.
@@ -89,11 +95,19 @@ func (r *psRow) Command() string {
 }
 
 // CreatedAt is in local time.
-func (r *psRow) CreatedAt() string { return r.r.task.CreatedAt.Truncate(time.Second).Local().String() }
+func (r *psRow) CreatedAt() string { return r.created().Truncate(time.Second).Local().String() }
+
+// created prefers the container's time, because a task's is renewed when the task starts again after a stop.
+func (r *psRow) created() time.Time {
+	if r.c.Created == 0 {
+		return r.r.task.CreatedAt
+	}
+	return time.Unix(r.c.Created, 0)
+}
 
 // RunningFor is the time since CreatedAt.
 func (r *psRow) RunningFor() string {
-	return units.HumanDuration(time.Since(r.r.task.CreatedAt)) + " ago"
+	return units.HumanDuration(time.Since(r.created())) + " ago"
 }
 
 // ExitCode is 0 until the replica has ended.
@@ -116,9 +130,39 @@ func (r *psRow) Status() string {
 		return r.r.status()
 	}
 	if killed, ok := r.r.service.OOMKills[r.r.task.ID]; ok {
-		return r.c.Status + ", out of memory " + strings.ToLower(units.HumanDuration(time.Since(killed))) + " ago"
+		return r.c.Status + ", out of memory " + strings.ToLower(units.HumanDuration(time.Since(killed))) + " ago" + r.exitsInStatus()
 	}
-	return r.c.Status
+	return r.c.Status + r.exitsInStatus()
+}
+
+// exits returns the exits that the container has run on after. The status of a replica that has ended tells of its end instead.
+func (r *psRow) exits() api.TaskExits {
+	if api.TaskEnded(r.r.task) {
+		return api.TaskExits{}
+	}
+	return failure.ExitsToShow(r.r.task)
+}
+
+// exitsInStatus returns what the default table adds to docker's status, which scripts get unchanged.
+func (r *psRow) exitsInStatus() string {
+	switch {
+	case !r.isForPeople || r.Exits() == 0:
+		return ""
+	case r.c.State == container.StateRestarting: // docker's text has the last code and its time
+		return ", " + plural.Count(r.Exits(), "exit")
+	}
+	return ", " + failure.Exits(r.exits())
+}
+
+// Exits counts the container's exits that nobody has asked for.
+func (r *psRow) Exits() int { return r.exits().Count }
+
+// LastExit has the code and the age of the last of them, or is empty.
+func (r *psRow) LastExit() string {
+	if r.Exits() == 0 {
+		return ""
+	}
+	return failure.LastExit(r.exits())
 }
 
 // Health is empty without a health check.

@@ -17,6 +17,7 @@ import (
 // daemon is the part of a daemon's API that the browser can reach.
 type daemon interface {
 	StackLogs(ctx context.Context, opts api.StackLogsOptions, handle func(api.LogLine) error) error
+	Exits(ctx context.Context, req api.ExitsRequest) (api.ExitHistory, error)
 }
 
 // server answers the browser.
@@ -70,6 +71,8 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		s.page.ServeHTTP(w, r)
 	case rest == "logs":
 		s.serveLogs(w, r)
+	case rest == "exits":
+		s.serveExits(w, r)
 	default:
 		http.NotFound(w, r)
 	}

@@ -25,12 +25,20 @@ func (echoDaemon) StackLogs(_ context.Context, _ api.StackLogsOptions, handle fu
 	return errors.Join(handle(api.LogLine{Text: []byte("fine\n")}), handle(api.LogLine{Host: "a", Slot: 2, Text: []byte("\x1b[31mERROR\r\n")}))
 }
 
+func (echoDaemon) Exits(_ context.Context, req api.ExitsRequest) (api.ExitHistory, error) {
+	exit, _ := req.Select(api.ReplicaExit{Service: req.Service, Slot: 2, First: req.Since, Log: []string{"Error: boom"}})
+	return api.ExitHistory{Exits: []api.ReplicaExit{exit}}, nil
+}
+
 func TestWhomTheDashboardAnswers(t *testing.T) {
 	s := newServer("127.0.0.1:4000", echoDaemon{}, echoDaemon{})
 	page := s.url(s.secret)
 	for _, c := range []struct{ name, method, url, header, want string }{
 		{"the page", "GET", page + "?service=web", "Cookie: a=b", "200 daemon got /?service=web."},
 		{"a search", "GET", page + "logs?search=error", "", `200 {"Replica":"2@a","Text":"ERROR"}`},
+		{"last lines", "GET", page + "exits?service=web&since=2026-01-02T03:04:05Z", "",
+			`200 [{"Time":"2026-01-02T03:04:05Z","Replica":"web.2","Log":["Error: boom"]}]`},
+		{"last lines without the secret", "GET", "http://127.0.0.1:4000/exits", "", "403"},
 		{"the ticket", "GET", s.url(s.ticket), "", "302"},
 		{"the ticket again", "GET", s.url(s.ticket), "", "403"},
 		{"no secret", "GET", "http://127.0.0.1:4000/logs", "", "403"},

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 
@@ -14,6 +15,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/cmd/internal/cli/failure"
 )
 
 // serviceClient makes up for what docker's commands leave out when they create and update services.
@@ -56,10 +58,25 @@ func (c serviceClient) TaskList(ctx context.Context, o client.TaskListOptions) (
 	r, err := c.APIClient.TaskList(ctx, o)
 	if c.cmd != nil && !c.cmd.Flags().Changed("format") {
 		for i, task := range r.Items {
+			if c.cmd.Name() == "ps" {
+				task.Status.Err = errorWithExits(task)
+			}
 			r.Items[i].Status.Err = api.PlainTaskError(task.Status.Err)
 		}
 	}
 	return r, err
+}
+
+// errorWithExits adds the exits that a task has run on after to its error. Under Swarm, each would have a row of its own.
+func errorWithExits(task swarm.Task) string {
+	exits := failure.ExitsToShow(task)
+	switch {
+	case exits.Count == 0, exits.Count == 1 && api.TaskEnded(task) && exits.Err == task.Status.Err:
+		return task.Status.Err
+	case task.Status.Err == "":
+		return failure.Exits(exits)
+	}
+	return task.Status.Err + "; " + failure.Exits(exits)
 }
 
 // NetworkRemove words its error as ours are, because stack rm prints that itself.

@@ -138,6 +138,22 @@ func writeLogDir(ctx context.Context, dir string, done <-chan struct{}, o api.Lo
 	return out.Flush()
 }
 
+// LastLines returns the last n lines of a container's output, without those before a time. Of a line that is stored in pieces, it
+// returns the first. A log that cannot be read has no lines.
+func (lg *Logs) LastLines(ctx context.Context, id string, since time.Time, n int) (lines []string) {
+	goesOn := map[string]bool{} // by stream
+	for entry, err := range logs.Read(ctx, lg.logDir(id), logs.Options{Since: since, Tail: n}) {
+		if err != nil {
+			break
+		}
+		if !goesOn[entry.Stream] {
+			lines = append(lines, string(entry.Line))
+		}
+		goesOn[entry.Stream] = entry.Partial()
+	}
+	return lines
+}
+
 // AppendToLog adds a line to the error output of a stopped container, if this host stores its log.
 func (lg *Logs) AppendToLog(id, line string) error {
 	c, err := lg.containers.Find(id)

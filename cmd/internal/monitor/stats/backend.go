@@ -47,7 +47,10 @@ func (c *Collector) ClusterStats(ctx context.Context, req api.StatsRequest) (api
 	}
 
 	// A service's charts show the events of its own stack, and the events that belong to no stack.
-	for _, event := range c.events(ctx, func(name string) bool { return req.Service == "" || name == "" || name == stack }) {
+	events := c.events(ctx, func(name string) bool { return req.Service == "" || name == "" || name == stack })
+	exits := c.ClusterExits(ctx, api.ExitsRequest{Service: req.Service, Since: result.Since})
+	result.Warning = exits.Warning
+	for _, event := range append(events, exitEvents(exits.Exits)...) {
 		startsBeforeEnd := event.Time.Before(cmp.Or(req.Until, time.Now()))
 		endsBeforeStart := cmp.Or(event.End, event.Time).Before(result.Since)
 		if startsBeforeEnd && !endsBeforeStart {

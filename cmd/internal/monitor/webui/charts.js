@@ -2,7 +2,7 @@
 // Draws api.Stats with uPlot. A line is a mean, and the band above it reaches to the peak.
 const chartHeight = 150;
 const lineColors = 8; // --n0 and so on, in page.css
-const eventColors = { release: "--busy", oom: "--bad", problem: "--amber" };
+const eventColors = { release: "--busy", oom: "--bad", exit: "--bad", problem: "--amber" };
 
 const round = (value) => +value.toPrecision(3);
 const percent = (value) => +value.toFixed(1) + " %";
@@ -38,9 +38,11 @@ async function loadCharts() {
     const answer = await fetch("?" + new URLSearchParams({ service, stats: hours + "h" }));
     if (!answer.ok) throw new Error(await answer.text());
     const stats = await answer.json();
+    const lastLines = await loadLastLines(stats);
     if (asked !== hours) return;
 
     drawCharts(stats);
+    listEvents(stats.Events ?? [], lastLines);
     note.textContent = plots.length
       ? "Lines are means, bands reach to the peaks, and the legends give both. Drag to zoom, and double-click to return."
       : "Nothing was recorded in this period. The first values take a minute or two.";
@@ -48,6 +50,28 @@ async function loadCharts() {
   } catch (error) {
     note.textContent = "The charts are not up to date: " + error.message;
   }
+}
+
+// Returns the exits' events with their last lines. Only minictl dashboard serves them, and the daemon answers 404.
+async function loadLastLines(stats) {
+  if (!stats.Events?.some((event) => event.Kind === "exit")) return [];
+  const answer = await fetch("exits?" + new URLSearchParams({ service, since: stats.Since }));
+  return answer.ok ? answer.json() : [];
+}
+
+function listEvents(events, lastLines) {
+  const when = (event) => formatTime(event.Time) + (unixTime(event.End) - unixTime(event.Time) > 60 ? " to " + formatTime(event.End) : "");
+  const describe = (event) => {
+    const words = [element("time", "dim", when(event)), " ", event.Text];
+    const lines = lastLines.find((exit) => exit.Time === event.Time && exit.Replica === event.Replica)?.Log;
+    if (!lines) return element("li", "event-" + event.Kind, ...words);
+
+    const fold = element("details", "", element("summary", "", ...words), element("pre", "card", lines.join("\n")));
+    fold.id = `exit-${event.Replica}-${event.Time}`;
+    fold.open = chosen.get(fold.id) ?? false;
+    return element("li", "event-exit", fold);
+  };
+  document.getElementById("events").replaceChildren(...events.map(describe).reverse());
 }
 
 function drawCharts(stats) {
@@ -62,10 +86,6 @@ function drawCharts(stats) {
     if (subjects.length > 0) plots.push(drawChart(container, chart, subjects, stats));
   }
   requestAnimationFrame(() => (container.style.minHeight = ""));
-
-  const when = (event) => formatTime(event.Time) + (unixTime(event.End) - unixTime(event.Time) > 60 ? " to " + formatTime(event.End) : "");
-  const describe = (event) => element("li", "event-" + event.Kind, element("time", "dim", when(event)), " ", event.Text);
-  document.getElementById("events").replaceChildren(...(stats.Events ?? []).map(describe).reverse());
 }
 
 // A subject has the same color in all charts, if there are enough colors.

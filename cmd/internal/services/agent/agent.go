@@ -104,6 +104,7 @@ type Config struct {
 	// Probe sends requests to a replica on this host. Optional.
 	Probe        func(context.Context, probe.Request) (probe.Response, error)
 	LogArchive   LogArchive   // optional
+	ExitLog      ExitLog      // optional
 	ProjectFiles ProjectFiles // optional
 	// Files expands tasks' templates and provides their secrets and configs.
 	Files files.Tasks

@@ -37,14 +37,18 @@ func (a *Agent) pruneLogs(ctx context.Context) {
 		for _, segment := range a.cfg.LogArchive.ArchivedLogs() {
 			stacks = append(stacks, segment.Stack)
 		}
-		// The local copy spares the leader a request a minute, but it starts empty after a rejoin.
-		removed := a.withoutServices(ctx, stacks, store.ReadLocal)
-		removed = a.withoutServices(ctx, removed, store.ReadFromLeader)
-
-		if err := a.cfg.LogArchive.PruneArchivedLogs(removed); err != nil {
+		if err := a.cfg.LogArchive.PruneArchivedLogs(a.removedStacks(ctx, stacks)); err != nil {
 			a.log.Error("remove archived logs", "err", err)
 		}
+		a.pruneExits(ctx)
 	}
+}
+
+// removedStacks returns those of some stacks that no longer exist.
+func (a *Agent) removedStacks(ctx context.Context, stacks []string) []string {
+	// The local copy spares the leader a request a minute, but it starts empty after a rejoin.
+	removed := a.withoutServices(ctx, stacks, store.ReadLocal)
+	return a.withoutServices(ctx, removed, store.ReadFromLeader)
 }
 
 // withoutServices returns those of some stacks that are known to have no service.

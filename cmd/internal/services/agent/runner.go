@@ -141,6 +141,7 @@ func (r *runner) step(ctx context.Context, t *object.Task) (again bool) {
 		return true
 	}
 
+	r.logExit(ctx, &now, o)
 	action, st := next(&now, o)
 	st.Time = time.Now().UTC() // before any wait for a leader: an update goes by how soon its task has failed
 	if t.Lasting && r.keepContainer(ctx, &now, o, &st) {

@@ -8,19 +8,20 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/server/router"
 )
 
-// StatsRouter serves the past use of resources.
+// StatsRouter serves the past use of resources, and the exits of replicas.
 type StatsRouter struct {
 	Backend StatsBackend // optional
 }
 
-// StatsBackend keeps the past use of resources.
+// StatsBackend keeps the past use of resources, and the exits of replicas.
 type StatsBackend interface {
 	ClusterStats(ctx context.Context, req api.StatsRequest) (api.Stats, error)
+	ClusterExits(ctx context.Context, req api.ExitsRequest) api.ExitHistory
 }
 
 // Routes returns the routes with their handlers.
 func (rt *StatsRouter) Routes() []router.Route {
-	routes := []router.Route{router.Handle(endpoint.ClusterStats, rt.stats)}
+	routes := []router.Route{router.Handle(endpoint.ClusterStats, rt.stats), router.Handle(endpoint.ClusterExits, rt.exits)}
 	if rt.Backend == nil {
 		router.Disable(routes, "this host keeps no stats: ask a manager")
 	}
@@ -32,4 +33,10 @@ func (rt *StatsRouter) stats(r *router.Request, req api.StatsRequest) (api.Stats
 	stats.Subjects = router.OrEmpty(stats.Subjects)
 	stats.Events = router.OrEmpty(stats.Events)
 	return stats, err
+}
+
+func (rt *StatsRouter) exits(r *router.Request, req api.ExitsRequest) (api.ExitHistory, error) {
+	history := rt.Backend.ClusterExits(r.Context(), req)
+	history.Exits = router.OrEmpty(history.Exits)
+	return history, nil
 }
