@@ -27,6 +27,9 @@ var documented = map[string][]pattern{
 	"The host name of a replica with data": {
 		always(`db-1 hostname`, `new`, `kept`),
 	},
+	"A start on data that outlasts its health checks": {
+		after(`slow-start db, then up`, `command exit code`, `1`, `0`),
+	},
 	"`compose restart`": {
 		after(composeRestart, `\S+ (ID|hostname|files|log)`, `kept`, `new`),
 	},
@@ -34,6 +37,9 @@ var documented = map[string][]pattern{
 		after(forcedRemoval, `\S+ (state|state in compose ps)`, `absent`, `running.*`),
 		after(forcedRemoval, `\S+ (starts|in ps|in ps -a)`, `[0-2]`, `[1-3]`),
 		after(forcedRemoval, `\S+ answers .*`, `false`, `true`),
+	},
+	"`rm` of a stopped replica": {
+		after(`docker rm (-f )?\S+`, `\S+ state in compose ps`, `absent`, `exited.*`),
 	},
 	"`up` after a program has exited with 0": {
 		after(`finish worker, then up`, `worker-1 (state|state in compose ps)`, `running`, `exited.*`),
