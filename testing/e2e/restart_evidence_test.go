@@ -150,3 +150,37 @@ services:
 	p.run(h, 0, "minictl compose down")
 	p.awaitMatch(l, h, "minictl ps -aq; ls /var/lib/minictl/log-archive", "^$")
 }
+
+// The replica runs on a worker, so that its record has to come from another host.
+func TestSingleCrashIsRecorded(t *testing.T) {
+	t.Parallel()
+	l := lab.New(t)
+	h, worker := start(t, l, "host1"), start(t, l, "host2")
+	h.MustMinictl("cluster", "init", "--advertise-addr", "eth0")
+	joinWorker(t, h, worker)
+	p := newAppFolder(t, "shop")
+	p.write("compose.yaml", `
+services:
+  web:
+    image: busybox
+    command: sh -c 'until rm /crash 2>/dev/null; do sleep 0.1; done; echo error-in-the-output | tr a-z A-Z; seq 20; exit 3'
+    init: true
+    restart: always
+    deploy: {placement: {constraints: [node.role==worker]}, update_config: {monitor: 100ms}}
+`)
+	p.run(h, 0, "minictl deploy && minictl compose exec -d web touch /crash")
+	p.awaitMatch(l, h, "minictl compose ps 2>&1", `(?s)Up .*, exited \(3\) .* ago.*compose.* ps --exits web\n`)
+	wantMatch(t, "service ps", p.run(h, 0, "minictl service ps --no-trunc shop_web"), `Running .*"exited \(3\) .* ago"`)
+
+	t.Log("a requested stop is no such exit, and the record outlasts the container")
+	p.run(worker, 0, "minictl stop $(minictl ps -q)")
+	p.awaitMatch(l, h, "minictl cluster status", `(?s)a user has stopped shop_web.1 on host2.*minictl .*start`)
+	p.run(h, 0, "minictl compose up -d --force-recreate")
+	const record = `shop_web.1 on host2 exited with code 3\n +\| ERROR-IN-THE-OUTPUT\n( +\| \d+\n){20}$`
+	for _, command := range []string{"compose ps --exits", "cluster status --history", "cluster stats shop_web"} {
+		wantMatch(t, command, p.run(h, 0, "minictl "+command), record)
+	}
+
+	wantMatch(t, "the charts' marks", p.run(h, 0, "minictl cluster stats --format json shop_web"), `"Kind":"exit"`)
+	p.run(h, 1, "grep -rl "+storedForms("ERROR-IN-THE-OUTPUT")+" /var/lib/minictl/cluster")
+}
