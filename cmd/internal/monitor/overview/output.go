@@ -4,13 +4,11 @@ import (
 	"slices"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/api/problem"
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
-	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
 // removeCheckOutput takes the output of health checks out of a view. It may hold secrets, and the page shows the view without a login.
-// The result has that output by the subject of an unhealthy container, and by the ID of its task.
+// The result has that output by the subject of an unhealthy container.
 func removeCheckOutput(v *View) map[string]string {
 	removed := map[string]string{}
 	for i, h := range v.Hosts {
@@ -23,9 +21,6 @@ func removeCheckOutput(v *View) map[string]string {
 		for j, c := range report.Containers {
 			if c.Health == "unhealthy" {
 				removed[c.subject(h)] = c.Why
-				if task := object.TaskOf(c.Task); task != "" {
-					removed[task] = c.Why
-				}
 				report.Containers[j].Why = ""
 			}
 		}
@@ -62,11 +57,7 @@ func removeCheckOutput(v *View) map[string]string {
 // addCheckOutput appends the output of a failed health check to each finding's Log, for a client of the API.
 func (v View) addCheckOutput(findings []api.Finding) {
 	for i, f := range findings {
-		key := f.Subject
-		if problem.ReplicaUnhealthy.Is(f) {
-			key = f.Task
-		}
-		if output := v.checkOutput[key]; output != "" {
+		if output := v.checkOutput[f.Subject]; output != "" {
 			findings[i].Log = append(slices.Clone(f.Log), "health check: "+untrusted.Clip(output, maxWhy))
 		}
 	}

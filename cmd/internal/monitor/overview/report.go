@@ -189,7 +189,8 @@ func describe(s container.Summary, c container.InspectResponse) Container {
 		if st.OOMKilled {
 			out.Why = WhyOutOfMemory
 		}
-		if h := st.Health; h != nil && h.Status != container.NoHealthcheck && st.Running {
+		hasProcess := st.Running && !st.Restarting // the engine calls every container unhealthy once it has exited
+		if h := st.Health; h != nil && h.Status != container.NoHealthcheck && hasProcess {
 			out.Health = string(h.Status)
 			if h.Status == container.Unhealthy {
 				out.Since, out.Why = failing(h)

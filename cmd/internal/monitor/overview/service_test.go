@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/moby/moby/api/types/container"
+
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
@@ -33,8 +35,8 @@ func TestFindingsOfAReplicaThatKeepsItsContainer(t *testing.T) {
 		{"one restart", nil, Container{State: "restarting"}, nil},
 		{"stopped", []servicestatus.Replica{stopped}, Container{State: "exited"},
 			[]string{"replica-stopped", "Service web has 0 of 1 replica: a user has stopped web.1 on a.", "minictl start c"}},
-		{"also unhealthy", []servicestatus.Replica{stopped, unhealthy}, Container{State: "running", Health: "unhealthy", Why: "refused"},
-			[]string{"replica-unhealthy", "Service web is unhealthy on a: it fails.", "minictl service logs --tail 50 web", "health check: refused"}},
+		{"also unhealthy", []servicestatus.Replica{stopped, unhealthy}, Container{State: "running", Health: "unhealthy"},
+			[]string{"replica-unhealthy", "Service web is unhealthy on a: it fails.", "minictl service logs --tail 50 web"}},
 	} {
 		tt.container.Task = "web.2." + task
 		v := View{
@@ -42,16 +44,21 @@ func TestFindingsOfAReplicaThatKeepsItsContainer(t *testing.T) {
 			Hosts:    []Host{{ClusterNodeStatus: hosts("a").Nodes[0], Report: &Report{Containers: []Container{tt.container}}}},
 			Services: []Service{{Name: "web", Count: servicestatus.Count{Wanted: uint64(len(tt.replicas)), Replicas: tt.replicas}}},
 		}
-		v.checkOutput = removeCheckOutput(&v)
 		findings := slices.DeleteFunc(findFaults(v), func(f api.Finding) bool { return !f.IsProblem() })
-		v.addCheckOutput(findings)
 
 		var got []string
 		for _, f := range findings {
-			got = slices.Concat(got, []string{f.Code, f.Cause, f.Cure}, f.Log)
+			got = append(got, f.Code, f.Cause, f.Cure)
 		}
 		if !slices.Equal(got, tt.want) {
 			t.Errorf("%s: got %q", tt.name, got)
 		}
+	}
+}
+
+func TestContainerThatAwaitsItsRestartIsNotUnhealthy(t *testing.T) {
+	state := &container.State{Running: true, Restarting: true, Health: &container.Health{Status: container.Unhealthy}}
+	if got := describe(container.Summary{State: container.StateRestarting}, container.InspectResponse{State: state}); got.Health != "" {
+		t.Errorf("got %+v", got)
 	}
 }
