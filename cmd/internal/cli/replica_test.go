@@ -77,6 +77,23 @@ func TestOnlyLastingReplicasAreStoppedOnTheirHosts(t *testing.T) {
 	}
 }
 
+// --force hides that this host has no such container.
+func TestForcedRemovalFollowsAReplica(t *testing.T) {
+	far := clitest.Start(t)
+	far.Handle("DELETE /containers/db1", clitest.Empty(204))
+
+	d := manager(t, map[string]*clitest.Daemon{"h2": far})
+	d.Handle("DELETE /containers/shop-db-1", clitest.Fail(404, "No such container: shop-db-1"))
+	d.Handle("GET /nodes", clitest.JSON(200, `[]`))
+	d.Handle("GET /tasks", clitest.JSON(200, `[{"NodeID": "h2", "Slot": 1, "Status": {"ContainerStatus": {"ContainerID": "db1"}},
+		"Spec": {"ContainerSpec": {"Labels": {"com.docker.compose.project": "shop", "com.docker.compose.service": "db"}}}}]`))
+
+	if r := clitest.Run(t, d, "rm", "-f", "shop-db-1"); r.Code != 0 || r.Out != "shop-db-1\n" {
+		t.Errorf("%+v", r)
+	}
+	far.Find(t, "DELETE", "/containers/db1")
+}
+
 func TestComposeKillIncludesOneOffs(t *testing.T) {
 	for line, want := range map[string]int{"kill": 1, "kill -s HUP": 1, "kill web": 1, "kill db": 0, "kill --dry-run": 0, "stop": 0} {
 		far := clitest.Start(t)

@@ -104,8 +104,11 @@ func newRemoveCommand(c *console.Console) *cobra.Command {
 	fs.BoolVarP(&o.RemoveLinks, "link", "l", false, "Remove the specified link")
 
 	cmd.RunE = func(cmd *cobra.Command, refs []string) error {
-		return withEach(cmd, c, refs, "remove containers", func(ctx context.Context, cl *client.Client, ref string) error {
-			_, err := cl.ContainerRemove(ctx, ref, o)
+		return withEach(cmd, c, refs, "remove containers", func(ctx context.Context, _ *client.Client, ref string) error {
+			err := onContainerHost(ctx, c, ref, func(cl *client.Client, ref string) error {
+				_, err := cl.ContainerRemove(ctx, ref, o)
+				return err
+			})
 			if o.Force && errdefs.IsNotFound(err) {
 				return console.Quiet(err)
 			}

@@ -19,8 +19,8 @@ import (
 )
 
 // Scripts for docker compose pass a replica to the commands for containers: by the ID that compose ps -q prints, by a name such
-// as shop-db-1, or by its container_name. The commands that look into a container, or stop or start it, follow such a reference to
-// its host. rm does not, because the cluster would replace the container.
+// as shop-db-1, or by its container_name. The commands that look into a container, or stop, start or remove it, follow such a
+// reference to its host.
 
 // idPrefix matches the references that are taken for IDs. A worker reports its own IDs, and must not pass one off as a name.
 var idPrefix = regexp.MustCompile(`^[0-9a-f]{12,64}$`)
