@@ -113,7 +113,7 @@ services:
   api:
     <<: *program
     environment: {VERSION: "${VERSION:-1}", LISTEN: httpd -p 80}
-    healthcheck: {test: "nc -z 127.0.0.1 80", interval: 100ms, start_period: 1m}
+    healthcheck: {test: "pidof httpd", interval: 100ms, start_period: 1m}
 `
 
 func TestSchedulerNeverRunsTwice(t *testing.T) {

@@ -1,6 +1,7 @@
 package stack
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -142,6 +143,25 @@ func TestReplicaStartsDuringTheRollback(t *testing.T) {
 	text := strings.Join(h.Rollout.DataWarnings, "\n")
 	if h.Rollout.State != api.ReleaseRolledBack || !strings.Contains(text, "it lacks its database") || !strings.Contains(text, "service rm db") {
 		t.Errorf("the rollout ends as %+v", h.Rollout)
+	}
+}
+
+func TestRollbackAwaitsAnOrdinaryStart(t *testing.T) {
+	r := rehearse(t, stackOf(swarm.TaskStateRunning, want("worker", withData)), want("worker", withData, imageOf("app:2")))
+	r.begins("worker")
+	r.s.markStarting("worker")
+	runner := &rolloutRunner{plan: &rolloutPlan{Rollback: &rollbackPlan{}}, rollout: r.rollout}
+
+	if runner.delaysRollback(r.s, errors.New("a timeout"), r.now) {
+		t.Error("it waits beyond the deploy's timeout")
+	}
+	failure := &serviceError{service: "web"}
+	if !runner.delaysRollback(r.s, failure, r.now) || runner.delaysRollback(r.s, failure, r.now.Add(ordinaryStart)) {
+		t.Error("it does not wait for just an ordinary start")
+	}
+	r.s.addTask("worker", swarm.TaskStateRunning)
+	if runner.delaysRollback(r.s, failure, r.now) {
+		t.Error("it waits for a replica that is ready")
 	}
 }
 

@@ -56,6 +56,9 @@ type rolloutRunner struct {
 	fatalErr     error     // the error of a step that will not be retried
 	warnings     []string  // for the client
 
+	delayedFailure error // see delaysRollback
+	delayedSince   time.Time
+
 	routeTracker verdict.RouteTracker
 }
 
@@ -123,7 +126,7 @@ func (r *rolloutRunner) reconcile(ctx context.Context) error {
 	}
 	r.rollout.observe(state, time.Now())
 
-	failure := r.phaseFailure()
+	failure := cmp.Or(r.delayedFailure, r.phaseFailure())
 	if failure == nil && len(h.Rollout.Copying) > 0 {
 		err := r.takeCopies(ctx, state)
 		r.recordStepError(err)
@@ -247,7 +250,8 @@ func (r *rolloutRunner) saveProgress(ctx context.Context, state *clusterState, h
 	stored := *h.Rollout
 	r.updateProgress(ctx, state, h.Rollout)
 
-	if failure != nil || len(r.rollout.pending()) == 0 {
+	hasEnded := failure != nil || len(r.rollout.pending()) == 0
+	if hasEnded && !r.delaysRollback(state, failure, time.Now()) {
 		if err := r.finishPhase(ctx, state, h, failure); err != nil {
 			return err
 		}

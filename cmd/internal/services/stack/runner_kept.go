@@ -15,6 +15,27 @@ import (
 
 // This file is the part of the rolloutRunner that applies a rollback's dataGuard, and tells the user what the rollback has kept.
 
+// ordinaryStart is how long a rollback waits for replicas that are starting on their data. Most of them import nothing and are
+// ready within seconds. They can then go back with their release, instead of staying by chance.
+const ordinaryStart = 15 * time.Second
+
+// delaysRollback reports whether a rollout that has failed must wait before its rollback begins. It begins no step meanwhile.
+func (r *rolloutRunner) delaysRollback(state *clusterState, failure error, now time.Time) bool {
+	cause, isOfService := errors.AsType[*serviceError](failure)
+	if r.plan.Rollback == nil || !isOfService || cause.code == api.VerdictStillStarting {
+		return false // after a timeout, the replicas have had their time
+	}
+	if r.delayedFailure == nil {
+		r.delayedFailure = failure
+		r.delayedSince = now
+	}
+
+	isStarting := func(p *stepProgress) bool {
+		return p.begun && p.isResponsible() && p.failed == nil && state.isStartingOnData(p.Spec.Name)
+	}
+	return now.Sub(r.delayedSince) < ordinaryStart && slices.ContainsFunc(r.rollout.services, isStarting)
+}
+
 // keepMoreServices stores a shorter plan for the rollback if a step that has yet to begin would now harm data.
 func (r *rolloutRunner) keepMoreServices(ctx context.Context, state *clusterState, h *history) (planChanged bool, err error) {
 	if r.plan.DataGuard == nil {
