@@ -83,11 +83,13 @@ func TestMigrationOutlastsItsDeploy(t *testing.T) {
 	h, p, finish := deployKeptFile(t)
 
 	// A service that fails once the migration is under way ends the deploy.
-	p.write("failing.yaml", "services: {check: {image: busybox, command: sh -c 'until grep -q 2 /data/format; do usleep 50000; done; exit 1', "+
+	p.write("failing.yaml", "services: {check: {image: busybox, "+
+		"command: sh -c 'until grep -q 2 /data/format; do usleep 50000; done; exit 1', "+
 		"volumes: ['data:/data:ro'], depends_on: [db], deploy: {mode: replicated-job, restart_policy: {condition: none}}}}")
 	const failingDeploy = "minictl deploy -f compose.yaml -f failing.yaml 2>&1"
 	out := p.run(h, 1, failingDeploy)
-	wantMatch(t, "the last lines", out, `(?s)except for shop_db\n.*shop_db is still starting.*  minictl service logs -f shop_db\n.*  minictl deploy\n`)
+	wantMatch(t, "the last lines", out,
+		`(?s)except for shop_db\n.*shop_db is still starting.*  minictl service logs -f shop_db\n.*  minictl deploy\n`)
 
 	// The way back works as it is printed.
 	_, wayBack, _ := strings.Cut(out, "To interrupt it and go back, with its data")

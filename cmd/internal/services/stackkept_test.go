@@ -50,7 +50,8 @@ func TestRollbackKeepsAnUpgradedDatabase(t *testing.T) {
 		leader.boot()
 		a.ends(number, api.ReleaseRolledBack, "1")
 		wantImage("new-db:1")
-		if r := a.stack().Rollout; !slices.Equal(r.Kept, []string{"app_db"}) || !strings.Contains(strings.Join(r.DataWarnings, " "), "keeps the image") {
+		r := a.stack().Rollout
+		if !slices.Equal(r.Kept, []string{"app_db"}) || !strings.Contains(strings.Join(r.DataWarnings, " "), "keeps the image") {
 			t.Errorf("the rollout ends as %+v", r)
 		}
 

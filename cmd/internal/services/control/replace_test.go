@@ -322,7 +322,8 @@ func TestRollbackOfAReplaceLeavesAStartingReplica(t *testing.T) {
 
 		db := r.service("api")
 		starting := api.Rollout{Service: swarm.Service{ID: db.ID}, ReplicaCount: api.ReplicaCount{StartingOnData: true}}
-		next, updated := advanceReplacement(*record, []*object.Service{db}, nil, verdict.ClusterState{Services: []api.Rollout{starting}}, time.Now())
+		state := verdict.ClusterState{Services: []api.Rollout{starting}}
+		next, updated := advanceReplacement(*record, []*object.Service{db}, nil, state, time.Now())
 		if updated != nil || next.State != swarm.UpdateStateRollbackCompleted || !slices.Equal(next.Kept, []string{"api"}) {
 			r.Errorf("the record is %+v, and the service is updated: %t", next, updated != nil)
 		}

@@ -205,7 +205,8 @@ func (r *rolloutRunner) warnOfData(state *clusterState, h *history, steps plan, 
 	handedBack := slices.Clone(copies)
 	for _, service := range kept {
 		if current := state.service(service.Name); current != nil {
-			handedBack = slices.DeleteFunc(handedBack, func(c api.VolumeCopy) bool { return slices.Contains(writtenVolumes(current.Spec), c.Volume) })
+			volumes := writtenVolumes(current.Spec)
+			handedBack = slices.DeleteFunc(handedBack, func(c api.VolumeCopy) bool { return slices.Contains(volumes, c.Volume) })
 		}
 	}
 

@@ -17,9 +17,9 @@ import (
 
 const (
 	reasonGetsRules = "gets the new rules, and keeps its containers"
-	noteOnRules     = "two new rules apply from this deploy on. A replica that fails its health check keeps running, and with restart: always " +
-		"or unless-stopped it is restarted after 5 minutes: " + api.KeyRestartUnhealthy + " sets that time. A single replica that listens " +
-		"on no port stops before its successor starts: deploy.update_config.order overrides that"
+	noteOnRules     = "two new rules apply from this deploy on. A replica that fails its health check keeps running, and with " +
+		"restart: always or unless-stopped it is restarted after 5 minutes: " + api.KeyRestartUnhealthy + " sets that time. " +
+		"A single replica that listens on no port stops before its successor starts: deploy.update_config.order overrides that"
 )
 
 func hasRules(spec swarm.ServiceSpec) bool { return spec.Labels[api.LabelRestartUnhealthy] != "" }

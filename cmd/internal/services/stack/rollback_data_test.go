@@ -27,6 +27,9 @@ func TestWhatARollbackKeeps(t *testing.T) {
 	configured := func(s *api.ReleaseService) { s.Spec.TaskTemplate.ContainerSpec.Env = []string{"A=1"} }
 	labelled := func(s *api.ReleaseService) { s.Spec.Labels["a"] = "b" }
 	disposable := func(s *api.ReleaseService) { s.Spec.Labels["io.minictl.volumes"] = "anywhere" }
+	configuredDB := want("db", withData, imageOf("db:1"), configured)
+	labelledDB := want("db", withData, imageOf("db:1"), labelled)
+	formerDB := want("pg", withData, imageOf("db:2"))
 
 	for name, c := range map[string]struct {
 		before []api.ReleaseService
@@ -40,15 +43,15 @@ func TestWhatARollbackKeeps(t *testing.T) {
 		"not started yet":          {services(oldDB), newDB, swarm.TaskStatePreparing, dataGuard{}, "update db, update web;"},
 		"no data":                  {services(want("db")), want("db", imageOf("db:2")), ready, dataGuard{}, "update db, update web;"},
 		"disposable data":          {services(oldDB), want("db", withData, disposable), ready, dataGuard{}, "update db, update web;"},
-		"ready on the same image":  {services(oldDB), want("db", withData, imageOf("db:1"), configured), ready, dataGuard{}, "update db, update web;"},
-		"starting, the same image": {services(oldDB), want("db", withData, imageOf("db:1"), configured), starting, dataGuard{}, "update web; db"},
+		"ready on the same image":  {services(oldDB), configuredDB, ready, dataGuard{}, "update db, update web;"},
+		"starting, the same image": {services(oldDB), configuredDB, starting, dataGuard{}, "update web; db"},
 		"starting, a built image":  {services(oldDB), newDB, starting, dataGuard{BuiltImages: []string{"db:2"}}, "update web; db"},
-		"starting, only a label":   {services(oldDB), want("db", withData, imageOf("db:1"), labelled), starting, dataGuard{}, "update db, update web;"},
+		"starting, only a label":   {services(oldDB), labelledDB, starting, dataGuard{}, "update db, update web;"},
 		"starting after a crash":   {services(oldDB), newDB, starting, dataGuard{Crashing: []string{"db"}}, "update db, update web;"},
 		"ready between crashes":    {services(oldDB), newDB, ready, dataGuard{Crashing: []string{"db"}}, "update db, update web;"},
 		"new and starting":         {nil, newDB, starting, dataGuard{}, "update web; db"},
 		"new and ready":            {nil, newDB, ready, dataGuard{}, "update web; db"},
-		"renamed":                  {services(want("pg", withData, imageOf("db:2"))), newDB, ready, dataGuard{}, "create pg, update web, remove db;"},
+		"renamed":                  {services(formerDB), newDB, ready, dataGuard{}, "create pg, update web, remove db;"},
 		"renamed and upgraded":     {services(want("pg", withData, imageOf("db:1"))), newDB, ready, dataGuard{}, "update web; db pg"},
 	} {
 		before := releaseOf(append(c.before, want("web"))...)
@@ -141,7 +144,8 @@ func TestReplicaStartsDuringTheRollback(t *testing.T) {
 		t.Fatal(err)
 	}
 	text := strings.Join(h.Rollout.DataWarnings, "\n")
-	if h.Rollout.State != api.ReleaseRolledBack || !strings.Contains(text, "it lacks its database") || !strings.Contains(text, "service rm db") {
+	if h.Rollout.State != api.ReleaseRolledBack || !strings.Contains(text, "it lacks its database") ||
+		!strings.Contains(text, "service rm db") {
 		t.Errorf("the rollout ends as %+v", h.Rollout)
 	}
 }

@@ -167,7 +167,8 @@ func TestLoopByRestartPolicyIsToldTheWayOut(t *testing.T) {
 		}
 
 		err := r.fatalError()
-		if (err != nil) != fails || fails && !strings.Contains(err.Error(), "code 0; if it is meant to run again and again, set deploy: {restart_policy") {
+		const advice = "code 0; if it is meant to run again and again, set deploy: {restart_policy"
+		if (err != nil) != fails || fails && !strings.Contains(err.Error(), advice) {
 			t.Errorf("with a delay of %s: %v", delay, err)
 		}
 	}
