@@ -47,7 +47,8 @@ func TestRabbitMQ(t *testing.T) {
 			t.Fatalf("after %s, the queue has %q", after, body)
 		}
 	}
-	client(`channel.queue_declare("orders", durable=True); channel.basic_publish("", "orders", "roses", pika.BasicProperties(delivery_mode=2))`)
+	client(`channel.queue_declare("orders", durable=True)`)
+	client(`channel.basic_publish("", "orders", "roses", pika.BasicProperties(delivery_mode=2))`)
 
 	h := p.hosts[0]
 	h.MustMinictl("daemon", "--halt")

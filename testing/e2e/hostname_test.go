@@ -18,7 +18,8 @@ const hostnamesFile = `x-server: &server
 services:
   mq: {<<: *server, volumes: [/data]}
   cluster: {<<: *server, volumes: [/data], scale: 2}
-  odd_name: {<<: *server, volumes: [/data], deploy: {mode: global, update_config: {monitor: 1ms}, placement: {constraints: [node.hostname==host2]}}}
+  odd_name: {<<: *server, volumes: [/data],
+    deploy: {mode: global, update_config: {monitor: 1ms}, placement: {constraints: [node.hostname==host2]}}}
   client: {<<: *server, environment: [], deploy: {update_config: {monitor: 1ms}, placement: {constraints: [node.hostname==host1]}}}
 `
 
@@ -36,6 +37,7 @@ func TestReplicaKeepsItsHostname(t *testing.T) {
 	wantMatch(t, "a replica without data", p.run(manager, 0, "minictl compose exec -T client hostname"), `^[0-9a-f]{12}\n$`)
 	global := strings.TrimSpace(p.run(manager, 0, "minictl compose exec -T odd_name hostname"))
 	wantMatch(t, "a global service's replica", global, `^shop-odd-name-[0-9a-f]{6}-\w{12}$`)
+	wantMatch(t, "its container", worker.MustMinictl("inspect", "-f", "{{.Name}}", global), `^/shop_odd_name\.`)
 
 	p.run(manager, 0, "VERSION=2 minictl deploy")
 	for _, name := range []string{"shop-mq-1", "shop-cluster-1", "shop-cluster-2", global} {

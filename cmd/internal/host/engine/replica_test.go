@@ -116,6 +116,15 @@ func TestComposeNamesOfJobsAndGlobalServices(t *testing.T) {
 	h.wantResolved("shop-agent-1", nil)
 }
 
+// Programs find their own container by their host name.
+func TestKeptHostnameLeadsToContainer(t *testing.T) {
+	h := newReplicaHost(t)
+	kept := h.addReplica("shop_mq.1.task", mobycontainer.StateRunning)
+	kept.Spec().Config.Labels[object.LabelHostname] = "0123456789ab"
+	h.wantResolved("0123456789ab", kept)
+	h.wantResolved("shop-mq-1", kept)
+}
+
 func TestComposeNamesThatDoNotResolve(t *testing.T) {
 	h := newReplicaHost(t)
 	ofSwarm := h.addReplica("shop_swarm.1.task", mobycontainer.StateRunning)

@@ -50,6 +50,9 @@ func config(t *object.Task, spec *swarm.ContainerSpec) *container.Config {
 	if t.Release != "" {
 		c.Labels[object.LabelRelease] = t.Release
 	}
+	if t.Hostname != "" {
+		c.Labels[object.LabelHostname] = t.Hostname
+	}
 	return c
 }
 

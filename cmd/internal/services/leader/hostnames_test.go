@@ -118,8 +118,9 @@ func TestHostnameOfAnEarlierRelease(t *testing.T) {
 		container := func(digit string) string { return strings.Repeat(digit, 64) }
 
 		w.put(object.KeyService+service.ID, service)
-		putTask("1-replaced", swarm.TaskStateShutdown, object.Status{State: swarm.TaskStateShutdown, Container: container("a"), Started: time.Now()})
-		putTask("2-running", swarm.TaskStateRunning, object.Status{State: swarm.TaskStateRunning, Container: container("b"), Started: time.Now()})
+		now := time.Now()
+		putTask("1-replaced", swarm.TaskStateShutdown, object.Status{State: swarm.TaskStateShutdown, Container: container("a"), Started: now})
+		putTask("2-running", swarm.TaskStateRunning, object.Status{State: swarm.TaskStateRunning, Container: container("b"), Started: now})
 		putTask("3-failed", swarm.TaskStateShutdown, object.Status{State: swarm.TaskStateFailed, Container: container("c")})
 		w.lead("a")
 		w.wantHostnames("bbbbbbbbbbbb")

@@ -19,6 +19,9 @@ const (
 // LabelName on a task's container is the name that it takes when it starts, if its service has chosen one.
 const LabelName = "io.minictl.container-name"
 
+// LabelHostname on a task's container holds Task.Hostname.
+const LabelHostname = "io.minictl.hostname"
+
 // LabelRelease on a task's container holds Task.Release.
 const LabelRelease = "io.minictl.release"
 

@@ -19,13 +19,19 @@ type Replicas interface {
 	HasMoved(labels map[string]string) bool
 }
 
-// ComposeNames returns compose's names for the container with that name and those labels. All containers of one replica have the
-// same, and a container of no compose service has none.
+// ComposeNames returns compose's names for the container with that name and those labels, and the host name that its replica keeps.
+// All containers of one replica have the same, and a container of no compose service has none.
 func (inv *Inventory) ComposeNames(name string, labels map[string]string) []string {
 	if inv.cfg.Replicas == nil || !object.IsComposeReplica(name, labels) {
 		return nil
 	}
-	return inv.cfg.Replicas.ComposeNames(labels)
+
+	// Programs look their own container up by their host name, which they take for its ID.
+	names := inv.cfg.Replicas.ComposeNames(labels)
+	if hostname := labels[object.LabelHostname]; hostname != "" {
+		names = append(names, hostname)
+	}
+	return names
 }
 
 // findReplica returns the current container of the replica that compose calls ref. inv.mu must not be held.
@@ -37,8 +43,8 @@ func (inv *Inventory) findReplica(ref string) (*Container, error) {
 	for _, c := range inv.All() {
 		other := c.Record()
 		labels := other.Spec.Config.Labels
-		isOfProject := strings.HasPrefix(name, labels[api.LabelComposeProject]) // spares most look-ups of names
-		if !isOfProject || !slices.Contains(inv.ComposeNames(other.Spec.Name, labels), name) {
+		mayMatch := strings.HasPrefix(name, labels[api.LabelComposeProject]) || name == labels[object.LabelHostname] // spares most look-ups
+		if !mayMatch || !slices.Contains(inv.ComposeNames(other.Spec.Name, labels), name) {
 			continue
 		}
 
