@@ -84,7 +84,8 @@ func TestComposeNameLeadsToCurrentContainer(t *testing.T) {
 	now := time.Now()
 	for i, task := range []string{"earlier", "later"} {
 		exited := h.addReplica("shop_db.1."+task, mobycontainer.StateExited)
-		exited.Edit(func(s *state.Status) { s.StartedAt = now.Add(time.Duration(i) * time.Hour) })
+		outlasts := time.Duration(i) * time.Hour // as a replica outlasts a successor that has failed
+		exited.Edit(func(s *state.Status) { s.StartedAt, s.FinishedAt = now.Add(-outlasts), now.Add(outlasts) })
 		h.wantResolved("shop-db-1", exited)
 	}
 

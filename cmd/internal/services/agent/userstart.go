@@ -43,14 +43,12 @@ func (a *Agent) StartContainer(ctx context.Context, containerID string) (isHandl
 		}
 
 		_, now := a.runnerOf(taskID)
-		if now == nil {
-			return true, apierror.Conflict("cannot start the container: its replica of service %s has been removed", t.Name)
+		if now == nil || a.checkNotReplaced(now) != nil { // as after a drain, or a move of its volume
+			return true, apierror.Conflict("the replica cannot run in this container any more, and the cluster starts a new one for it: "+
+				"see minictl service ps %s", t.Name)
 		}
 		if exit, exists := now.Status.LastExit(); exists && exit.Run > t.Status.Run {
 			return true, apierror.Conflict("%s", cmp.Or(exit.Err, "the container has not started"))
-		}
-		if err := a.checkNotReplaced(now); err != nil {
-			return true, err
 		}
 		if time.Now().After(deadline) {
 			return true, fmt.Errorf("the container has not started within %s, and starts as soon as it can: see minictl service ps --no-trunc %s: %w",

@@ -192,7 +192,7 @@ func (q *query) fetch(ctx context.Context, t *object.Task, tail, resume string, 
 		switch {
 		case errors.Is(err, io.EOF) && !last:
 		case errors.Is(err, io.EOF) || errdefs.IsNotFound(err) || ctx.Err() != nil: // complete, or the container was removed
-			if o.Follow {
+			if q.o.Follow {
 				q.exited(state)
 			}
 			return

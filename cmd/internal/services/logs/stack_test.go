@@ -73,6 +73,40 @@ func TestStackLogs(t *testing.T) {
 	}
 }
 
+func TestFollowAReplicaThroughAStop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := memstore.New()
+		defer s.Close()
+		task := object.Task{ID: "1", Name: "shop_db", Slot: 1, Node: "a", Lasting: true, Labels: map[string]string{api.LabelStack: "shop"}}
+		status := object.Status{Node: "a", State: swarm.TaskStateRunning, Container: "c1"}
+		put(t, s, object.KeyTask+"1", task)
+		put(t, s, object.KeyStatus+"1", status)
+		written := lines{"c1": {"1 first"}}
+		l := &Logs{Store: s, Name: strings.ToUpper, Members: hosts{"a": written}}
+
+		r, w := io.Pipe()
+		defer r.Close()
+		o := api.StackLogsOptions{Stack: "shop", LogsOptions: api.LogsOptions{Follow: true, Tail: "all"}}
+		go func() { w.CloseWithError(l.WriteStack(t.Context(), o, w)) }()
+		in := json.NewDecoder(r)
+		got := []string{readLines(in, 1)}
+
+		status.State, status.ExitCode, status.Time = swarm.TaskStateShutdown, 143, time.Unix(2, 0)
+		put(t, s, object.KeyStatus+"1", status)
+		got = append(got, readLines(in, 1))
+
+		written["c1"] = append(written["c1"], "3 second")
+		task.Run, status.Run, status.State = 1, 1, swarm.TaskStateRunning
+		put(t, s, object.KeyTask+"1", task)
+		put(t, s, object.KeyStatus+"1", status)
+		got = append(got, readLines(in, 1))
+
+		if all := strings.Join(got, ", "); all != "shop_db.1 first, shop_db.1 exit 143, shop_db.1 second" {
+			t.Error(all)
+		}
+	})
+}
+
 // A follower has each line once, sees the services that come later, and ends with the stack.
 func TestFollowAStack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

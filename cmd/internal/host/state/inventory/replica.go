@@ -77,5 +77,5 @@ func byRelevance(a, b state.Status) int {
 		}
 		return 0
 	}
-	return cmp.Or(cmp.Compare(rank(a), rank(b)), a.StartedAt.Compare(b.StartedAt))
+	return cmp.Or(cmp.Compare(rank(a), rank(b)), a.FinishedAt.Compare(b.FinishedAt), a.StartedAt.Compare(b.StartedAt))
 }
