@@ -73,6 +73,11 @@ func errorWithExits(task swarm.Task) string {
 	switch {
 	case exits.Count == 0, exits.Count == 1 && api.TaskEnded(task) && exits.Err == task.Status.Err:
 		return task.Status.Err
+	case task.Status.Err == "" && strings.HasSuffix(exits.Err, api.TaskOutOfMemory): // the column has room only for the reason
+		if exits.Count == 1 {
+			return exits.Err
+		}
+		return exits.Err + "; " + failure.Exits(exits)
 	case task.Status.Err == "":
 		return failure.Exits(exits)
 	}
