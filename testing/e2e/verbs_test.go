@@ -178,6 +178,7 @@ func (w *verbWalk) stopAndStart() {
 	w.compose(0, "exec db touch /data/broken", `^$`)
 	w.compose(1, "restart migrate", `(?s)no such table.*migrate has failed: task: non-zero exit \(3\)`)
 	w.compose(0, "kill agent", `shop_agent  Killed`)
+	w.compose(0, "ps -a --format '{{.ExitCode}}' agent", `^137\n137\n$`)
 }
 
 func (w *verbWalk) remove() {

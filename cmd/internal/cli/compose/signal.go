@@ -36,8 +36,9 @@ func (g *global) newKillCommand() *cobra.Command {
 			return err
 		}
 
-		if slices.Contains([]string{"KILL", "SIGKILL", "9"}, strings.ToUpper(*signal)) { // a killed replica would be replaced
-			c := p.stopping(new(0))
+		if slices.Contains([]string{"KILL", "SIGKILL", "9"}, strings.ToUpper(*signal)) {
+			p.killLasting(ctx, chosen, kill)
+			c := p.stopping(new(0)) // any other replica would be replaced if it were killed
 			c.startStatus, c.doneStatus = "Killing", "Killed"
 			return errors.Join(p.applyToContainers(oneOffs, "Killed", kill), p.applyChange(ctx, chosen, nil, c))
 		}
@@ -48,6 +49,19 @@ func (g *global) newKillCommand() *cobra.Command {
 		}
 		return p.applyToContainers(running, "Signalled", kill)
 	})
+}
+
+// killLasting kills the replicas that stay stopped afterwards, so that their programs get no stop signal first. It ignores errors,
+// because the stop of their services follows.
+func (p *project) killLasting(ctx context.Context, services []service, kill func(cl *client.Client, id string) error) {
+	replicas, err := p.replicas(ctx, services)
+	if err != nil || p.dryRun {
+		return
+	}
+	replicas = slices.DeleteFunc(replicas, func(r replica) bool {
+		return !r.host.up || !api.TaskHasProcess(r.task) || r.task.Labels[api.LabelLasting] != "true"
+	})
+	_ = p.onReplicas(replicas, func(i int, cl *client.Client) error { return kill(cl, replicas[i].id()) })
 }
 
 // oneOffsToKill returns the running containers of compose run. As in compose, kill includes them, while stop and pause do not.
