@@ -11,9 +11,11 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 	"github.com/minictl/minictl/cmd/internal/cli/xcopies"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/volume"
 	"github.com/minictl/minictl/runtime/wait"
 )
@@ -196,7 +198,25 @@ func (w *walk) failToUpgrade() {
 		w.t.Fatal("a release with a crashing service has succeeded")
 	}
 	w.wantReleaseCopy()
-	w.wantNoteOnData()
+
+	image := fmt.Sprint("db:", f.version)
+	if !w.hasStarted(image) {
+		w.wantNoteOnData()
+		return
+	}
+	hasImage := func(s swarm.Service) bool { return s.Spec.TaskTemplate.ContainerSpec.Image == image }
+	isKept := slices.ContainsFunc(w.servicesOf(f.project), hasImage)
+	if !isKept || !strings.Contains(w.notes, "keeps the image "+image) {
+		w.t.Fatalf("the database has run on %s, keeps it: %t, and the rollback says: %q", image, isKept, w.notes)
+	}
+	w.file.version = f.version
+}
+
+// hasStarted reports whether a task has become ready on an image.
+func (w *walk) hasStarted(image string) bool {
+	tasks, err := object.Tasks(w.t.Context(), w.store, store.ReadLocal)
+	w.must(err)
+	return slices.ContainsFunc(tasks, func(t *object.Task) bool { return t.Spec.ContainerSpec.Image == image && !t.Status.Started.IsZero() })
 }
 
 func (w *walk) renameService() {
