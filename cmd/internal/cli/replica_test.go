@@ -77,6 +77,24 @@ func TestOnlyLastingReplicasAreStoppedOnTheirHosts(t *testing.T) {
 	}
 }
 
+func TestStartOfAPrunedReplicaNamesTheWayOut(t *testing.T) {
+	far := clitest.Start(t)
+	far.Handle("POST /containers/db1/start", clitest.Fail(404, "No such container: db1"))
+
+	d := manager(t, map[string]*clitest.Daemon{"h2": far})
+	d.Handle("POST /containers/shop-db-1/start", clitest.Fail(404, "No such container: shop-db-1"))
+	d.Handle("GET /containers/shop-db-1/json", clitest.Fail(404, "No such container: shop-db-1"))
+	d.Handle("GET /services", clitest.JSON(200, `[]`))
+	d.Handle("GET /nodes", clitest.JSON(200, `[]`))
+	d.Handle("GET /tasks", clitest.JSON(200, `[{"NodeID": "h2", "Slot": 1, "Status": {"ContainerStatus": {"ContainerID": "db1"}},
+		"Labels": {"`+api.LabelLasting+`": "true"},
+		"Spec": {"ContainerSpec": {"Labels": {"com.docker.compose.project": "shop", "com.docker.compose.service": "db"}}}}]`))
+
+	if r := clitest.Run(t, d, "start", "shop-db-1"); r.Code != 1 || !strings.Contains(r.Err, "compose -p shop start db") {
+		t.Errorf("%+v", r)
+	}
+}
+
 // --force hides that this host has no such container.
 func TestForcedRemovalFollowsAReplica(t *testing.T) {
 	far := clitest.Start(t)

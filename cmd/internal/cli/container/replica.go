@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
@@ -87,7 +88,14 @@ func onCheckedHost(
 	if err != nil {
 		return err
 	}
-	return do(cl, task.Status.ContainerStatus.ContainerID)
+	id := task.Status.ContainerStatus.ContainerID
+	err = do(cl, id)
+	labels := task.Spec.ContainerSpec.Labels
+	if isMissingContainer(err, id) && task.Labels[api.LabelLasting] == "true" { // as after a prune
+		return apierror.New(errdefs.ErrNotFound, "the container of %s has been removed: for a new one, run `minictl compose -p %s start %s`",
+			ref, labels[api.LabelComposeProject], labels[api.LabelComposeService])
+	}
+	return err
 }
 
 // isMissingContainer reports whether a host has no container ref. If anything else is missing, an exec may have run already.
