@@ -22,5 +22,6 @@
 //	!      the command fails on Docker
 //	show   the command's standard output is compared too
 //
-// A power cut keeps the page cache here, since Docker would otherwise lose different files in each run.
+// A power cut keeps the page cache here, since Docker would otherwise lose different files in each run. No container may be paused
+// at a power cut, because with cgroup v1 the lab cannot kill a frozen process.
 package compose

@@ -35,7 +35,7 @@ var documented = map[string][]pattern{
 	},
 	"`rm -f` of a replica": {
 		after(forcedRemoval, `\S+ (state|state in compose ps)`, `absent`, `running.*`),
-		after(forcedRemoval, `\S+ (starts|in ps|in ps -a)`, `[0-2]`, `[1-3]`),
+		after(forcedRemoval, `\S+ (starts|in ps|in ps -a)`, `0`, `1`),
 		after(forcedRemoval, `\S+ answers .*`, `false`, `true`),
 	},
 	"`rm` of a stopped replica": {
@@ -55,12 +55,13 @@ var documented = map[string][]pattern{
 		after(daemonRestart, `\S+ (starts|stop signals)`, `[1-9]`, `0`),
 		after(daemonRestart, `\S+ RestartCount`, `0 .*`, `\d+ \(\+0\)`),
 		after(daemonRestart, `(api|worker)-\d (state|state in compose ps)`, `exited.*`, `running.*`),
-		after(daemonRestart, `(api|worker) in ps`, `0`, `[1-9]`),
+		after(daemonRestart, `(api|worker) in ps`, `0`, `1`),
 		after(daemonRestart, `(api|worker) answers .*`, `false`, `true`),
 	},
 	"`on-failure` after a reboot": {
-		after(`reboot`, `worker-\d (state|state in compose ps)`, `exited.*`, `running.*`),
-		after(`reboot`, `worker (starts|in ps)`, `0`, `[1-9]`),
-		after(`reboot`, `worker answers .*`, `false`, `true`),
+		after(`reboot|power-cut`, `worker-\d (state|state in compose ps)`, `exited.*`, `running.*`),
+		after(`reboot|power-cut`, `worker (starts|in ps)`, `0`, `[1-9]`),
+		after(`reboot|power-cut`, `worker answers .*`, `false`, `true`),
+		after(`reboot|power-cut`, `worker-\d RestartCount`, `\d \(\+0\)`, `0 .*`),
 	},
 }

@@ -30,7 +30,7 @@ var episodes = []string{
 	"compose stop SERVICE",
 	"compose start SERVICE",
 	"compose restart SERVICE",
-	"compose scale worker=2",
+	"compose scale worker=3\ncrash SERVICE\nup",
 	"compose down\nup",
 	"restart-daemon\nthen up",
 	"reboot\nthen up",
