@@ -32,9 +32,9 @@ var episodes = []string{
 	"compose restart SERVICE",
 	"compose scale worker=3\ncrash SERVICE\nup",
 	"compose down\nup",
-	"restart-daemon\nthen up",
-	"reboot\nthen up",
-	"power-cut\nthen up",
+	"up\nrestart-daemon\nthen up",
+	"up\nreboot\nthen up",
+	"up\npower-cut\nthen up",
 }
 
 // randomScenario returns the text of a scenario with that many episodes.
