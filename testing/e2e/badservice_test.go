@@ -94,6 +94,7 @@ func serviceRoutes() []apiRoute {
 		{"PUT", "/cluster/silence/ID", true, nil, ""},
 		{"PUT", "/cluster/silence", true, nil, ""},
 		{"GET", "/cluster/stats", false, []string{"since", "until"}, ""},
+		{"GET", "/cluster/exits", false, []string{"since"}, ""},
 		{"GET", "/cluster/history", false, nil, ""},
 	}
 }
