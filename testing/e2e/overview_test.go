@@ -52,9 +52,8 @@ func TestOverview(t *testing.T) {
 	app := newAppFolder(t, "blog")
 	app.write("compose.yaml", blog)
 	app.run(h2, 0, "minictl deploy")
-	h1.MustMinictl("service", "update", "-d", "--force", "blog_db")
 	pageSays(t, l, h1, `blog 2 services up .* db 1 of 1 [\d.]+ % [\d.]+ MiB host2 volume blog_data on host2 `+
-		`127\.0\.0\.1:5432→80 only where it runs .* postgres running .* 1 earlier replica .* migrate done .* `+
+		`127\.0\.0\.1:5432→80 only where it runs .* postgres running .* migrate done .* `+
 		`Other containers 3 .* blog_data in use host2 blog_db\.1 \(bound\)`)
 
 	fails(t, h1, 1, `No such container: store \(it is on host2\)`, "exec", "store", "true")
