@@ -36,6 +36,7 @@ type stdio struct {
 	output    sync.WaitGroup // the goroutines that run pump
 	accepting sync.WaitGroup
 	moved     atomic.Int64 // number of chunks copied, by which drain detects progress
+	logging   atomic.Int64 // number of writes to the log that are under way
 }
 
 // logWriter keeps output: a logs.Writer or a logs.Queue.
@@ -218,7 +219,9 @@ func (s *stdio) pump(o output) {
 		n, err := o.file.Read(buf[frameHeader:])
 		if n > 0 {
 			if s.log != nil {
+				s.logging.Add(1)
 				s.log.Write(o.name, buf[frameHeader:frameHeader+n], time.Now())
+				s.logging.Add(-1)
 			}
 			s.hub.send(o.name, buf[:frameHeader+n])
 			s.moved.Add(1)
@@ -247,7 +250,7 @@ func (s *stdio) drain(room int) {
 		case <-tick.C:
 		}
 		now := s.moved.Load()
-		if now != moved {
+		if now != moved || s.logging.Load() > 0 { // a slow disk does not mean that the output has ended
 			idle = 0
 		} else {
 			idle++

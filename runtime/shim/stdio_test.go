@@ -10,7 +10,9 @@ import (
 	"path/filepath"
 	"strings"
 	"syscall"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -230,6 +232,37 @@ func TestLateOutputReachesClients(t *testing.T) {
 	if got, err := io.ReadAll(c); err != nil || string(got) != "late" {
 		t.Errorf("%q, %v", got, err)
 	}
+}
+
+// slowLog is a log on a disk that stalls.
+type slowLog struct{ written atomic.Int64 }
+
+func (l *slowLog) Write(_ string, p []byte, _ time.Time) {
+	<-time.After(3 * drainIdle)
+	l.written.Add(int64(len(p)))
+}
+
+func (l *slowLog) Close() error { return nil }
+
+func TestDrainWaitsForASlowLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		rd, wr, err := os.Pipe()
+		if err != nil {
+			t.Fatal(err)
+		}
+		const last = "last line\n"
+		fmt.Fprint(wr, last)
+		wr.Close()
+
+		log := &slowLog{}
+		s := &stdio{hub: newHub(false), log: log}
+		s.output.Go(func() { s.pump(output{logs.Stdout, rd}) })
+		s.drain(lastOutput)
+		if written := log.written.Load(); written != int64(len(last)) {
+			t.Errorf("the drain has ended with %d bytes in the log", written)
+		}
+		s.output.Wait()
+	})
 }
 
 // TestDrainIsBounded: a process outside the container that keeps the pipe open
