@@ -154,9 +154,10 @@ func (p *player) crashLoop(ctx context.Context, service string) error {
 		return err
 	}
 
+	// On minictl a container is exited for a moment before it is restarting.
 	return await(ctx, func() bool {
 		now, err := p.inspect(ctx, r.ID)
-		if err != nil || now.State.Status == container.StateExited {
+		if err != nil || (mayStayDown(service) && now.State.Status == container.StateExited) {
 			return true
 		}
 		p.sawRestarting = p.sawRestarting || now.State.Status == container.StateRestarting
