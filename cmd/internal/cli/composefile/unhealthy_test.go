@@ -15,7 +15,7 @@ func TestRestartUnhealthy(t *testing.T) {
 		{"restart: on-failure, x-restart-unhealthy: never", "never", ""},
 		{"restart: on-failure, x-restart-unhealthy: 1m", "1m0s", "no effect without restart: always or unless-stopped"},
 		{"restart: always, deploy: {x-restart-unhealthy: 1m}", "5m0s", "directly below the service"},
-		{"restart: always, x-restart-unhealty: 1m", "5m0s", "directly below the service"},
+		{"restart: always, x-restart-unhalthy: 1m", "5m0s", "directly below the service"},
 		{"deploy: {mode: replicated-job}", "", ""},
 		{"deploy: {mode: replicated-job}, x-restart-unhealthy: 1m", "", "that is a job"},
 	} {

@@ -44,9 +44,9 @@ func TestCrashLoopKeepsItsFirstAndItsLastLines(t *testing.T) {
 		for range 90 {
 			crash(t, Open(dir, printsTime), "web")
 			crash(t, Open(dir, printsTime), "web") // a new daemon sees the same exit
-			time.Sleep(time.Minute)
+			<-time.After(time.Minute)
 		}
-		time.Sleep(30 * time.Minute)
+		<-time.After(30 * time.Minute)
 		crash(t, Open(dir, printsTime), "web")
 		wantRecords(t, dir, "web 1 since 00:00 [00:00]", "web 89 since 00:01 [01:29]", "web 1 since 02:00 [02:00]")
 	})
@@ -58,7 +58,7 @@ func TestRecordsAreBounded(t *testing.T) {
 		l := Open(dir, printsTime)
 		crash(t, l, "db")
 		for range 2 * maxPerService {
-			time.Sleep(loopGap + time.Minute)
+			<-time.After(loopGap + time.Minute)
 			crash(t, l, "web")
 		}
 		if got := Open(dir, nil).List(api.ExitsRequest{}); len(got) != maxPerService+1 || got[0].Service != "db" || got[0].Log != nil {
@@ -73,7 +73,7 @@ func TestRecordsAreBounded(t *testing.T) {
 		}
 		wantRecords(t, dir, "db 1 since 00:00 [00:00]")
 
-		time.Sleep(api.StatsKept)
+		<-time.After(api.StatsKept)
 		if err := l.Prune(nil); err != nil {
 			t.Fatal(err)
 		}
