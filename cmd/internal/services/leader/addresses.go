@@ -66,8 +66,8 @@ func (o *orchestrator) adoptAddresses(ctx context.Context, nodes []object.Node) 
 // keptAddresses returns nothing for a task that keeps no addresses.
 func (o *orchestrator) keptAddresses(ctx context.Context, task *object.Task, nodes []object.Node) (map[string][]netip.Addr, error) {
 	service := o.view.Services[task.Service]
-	i := slices.IndexFunc(nodes, func(node object.Node) bool { return node.ID == task.Node })
-	if service == nil || i < 0 || len(task.Spec.Networks) == 0 || !volumebinding.KeepsAddresses(service, task, nodes[i]) {
+	node, isMember := findNode(nodes, task.Node)
+	if service == nil || !isMember || len(task.Spec.Networks) == 0 || !volumebinding.KeepsAddresses(service, task, node) {
 		return nil, nil
 	}
 	return o.cfg.Addresses.Keep(ctx, volumebinding.ReplicaOf(service, task), task)

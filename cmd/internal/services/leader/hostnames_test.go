@@ -30,11 +30,6 @@ func queueService() *object.Service {
 	}}
 }
 
-func (w *world) settle() {
-	time.Sleep(time.Minute) //nolint:forbidigo // virtual time
-	synctest.Wait()
-}
-
 // wantHostnames checks the Hostname of the tasks that are meant to run.
 func (w *world) wantHostnames(want ...string) {
 	w.t.Helper()

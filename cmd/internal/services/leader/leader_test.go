@@ -161,11 +161,16 @@ func (w *world) service(replicas uint64) {
 	}})
 }
 
+// settle lets the leader's timers fire, and waits until it has nothing left to do.
+func (w *world) settle() {
+	time.Sleep(time.Minute) //nolint:forbidigo // virtual time
+	synctest.Wait()
+}
+
 // running wants just these slots to run, on live hosts.
 func (w *world) running(slots ...int) {
 	w.t.Helper()
-	time.Sleep(time.Minute) //nolint:forbidigo // virtual time
-	synctest.Wait()
+	w.settle()
 	tasks, err := object.Tasks(context.Background(), w.store, false)
 	if err != nil {
 		w.t.Fatal(err)
