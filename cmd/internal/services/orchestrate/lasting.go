@@ -174,8 +174,7 @@ func (p *plan) revive(ended, t *object.Task) {
 // cannotTakeOver reports whether a Lasting successor has failed before it was ready. Such a task does not end by itself. An update
 // that is under way judges it first.
 func (p *plan) cannotTakeOver(s *object.Service, successor *object.Task) bool {
-	exit, hasExited := successor.Status.LastExit()
-	hasFailed := (hasExited && exit.Run >= successor.Run) || p.failsHealthCheck(successor)
+	hasFailed := successor.ExitsSinceRevival() > 0 || p.failsHealthCheck(successor)
 	return successor.Lasting && hasFailed && !running(successor) && !underway(s)
 }
 
