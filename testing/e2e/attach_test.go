@@ -37,13 +37,9 @@ func TestAttach(t *testing.T) {
 
 		h.MustMinictl("run", "-dit", "--name", shell, "busybox", "sh")
 		tty := h.TTY(append(client, "attach", "--detach-keys", "ctrl-a,d", shell)...)
-		size := func(rows, cols string) { // the shell learns it a little later
-			tty.Type("until stty size | grep -q '" + rows + " " + cols + "'; do usleep 20000; done; echo is$((6*7))x" + rows + "\r")
-			tty.Expect("is42x"+rows, soon)
-		}
-		size("24", "80")
-		tty.Resize(40, 100)
-		size("40", "100")
+		tty.Type("until stty size | grep -q '24 80'; do usleep 20000; done; echo si''zed\r") // the shell learns it a little later
+		tty.Expect("sized", soon)
+		resize(tty, client[0], 40, 100)
 		tty.Type("\x01d")
 		if code, err := tty.Wait(soon); err != nil || code != 0 && code != 1 { // docker reports a detach as an error
 			t.Errorf("%v: detached with code %d, %v", client, code, err)

@@ -107,9 +107,7 @@ func (p *prompt) terminal() {
 	tty := p.manager.MinictlTTY(onHost2("exec", "-it", "box", "sh")...)
 	tty.Expect("# ", patient)
 
-	tty.Resize(30, 100)
-	tty.Type("until [ \"$(stty size)\" = '30 100' ]; do usleep 10000; done; echo re''sized\r")
-	tty.Expect("resized", patient)
+	resize(tty, "minictl", 30, 100)
 
 	tty.Type("exit 5\r")
 	ends(p.t, "exec -it", tty, 5)

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -39,6 +40,17 @@ func ends(t *testing.T, what string, tty *lab.TTY, code int) {
 	}
 }
 
+// resize changes the size of a client's terminal, and waits until the shell in the container has that size.
+func resize(tty *lab.TTY, client string, rows, cols uint16) {
+	tty.Type(fmt.Sprintf("until [ \"$(stty size)\" = '%d %d' ]; do usleep 10000; done; echo re''sized\r", rows, cols))
+	if client == "docker" {
+		tty.Drag(rows, cols, "resized", patient)
+	} else {
+		tty.Resize(rows, cols) // minictl must not miss even a single signal
+	}
+	tty.Expect("resized", patient)
+}
+
 // TestTerminals checks an interactive session: output, detaching, reattaching and the exit code.
 func TestTerminals(t *testing.T) {
 	t.Parallel()
@@ -65,9 +77,7 @@ func TestTerminals(t *testing.T) {
 			run.Expect("# ", patient)
 			run.Type("stty size\r")
 			run.Expect("24 80", patient)
-			run.Resize(30, 100)
-			run.Type("until [ \"$(stty size)\" = '30 100' ]; do usleep 10000; done; echo re''sized\r")
-			run.Expect("resized", patient)
+			resize(run, c.name, 30, 100)
 			run.Type("\x10\x11") // ctrl-p ctrl-q
 			ends(t, "run after the detach keys", run, 0)
 			running()

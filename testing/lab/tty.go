@@ -3,6 +3,7 @@ package lab
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -138,6 +139,19 @@ func (t *TTY) Resize(rows, cols uint16) {
 	if err := pty.Setsize(t.ptm, &pty.Winsize{Rows: rows, Cols: cols}); err != nil {
 		t.lab.tb.Fatalf("lab: resize: %v", err)
 	}
+}
+
+// Drag resizes the window, and repeats SIGWINCH until text appears, as dragging a window's corner does. Docker's CLI needs that:
+// it ignores the signal until the daemon has acknowledged the first size, which nothing on the terminal shows.
+func (t *TTY) Drag(rows, cols uint16, text string, d time.Duration) {
+	t.lab.tb.Helper()
+	t.Resize(rows, cols)
+	t.lab.Eventually(d, func() error {
+		if strings.Contains(t.Output(), text) {
+			return nil
+		}
+		return errors.Join(fmt.Errorf("terminal never showed %q; it showed:\n%s", text, t.Output()), t.proc.Signal(syscall.SIGWINCH))
+	})
 }
 
 // Wait waits up to d for the program to exit and returns its exit code.
