@@ -52,11 +52,12 @@ var (
 	})
 
 	ReplicaUnhealthy = declare(Services, Problem{
-		Code:        "replica-unhealthy",
-		Kind:        "replica-missing",
-		Severity:    api.SeverityError,
-		Headline:    "Service {service} is unhealthy",
-		Meaning:     "A replica runs on, but fails its health check. It gets requests only if no other is healthy.",
+		Code:     "replica-unhealthy",
+		Kind:     "replica-missing",
+		Severity: api.SeverityError,
+		Headline: "Service {service} is unhealthy",
+		Meaning: "A replica runs on, but fails its health check. It gets requests only if no other is healthy. " +
+			"Its restart policy and x-restart-unhealthy decide whether it is restarted.",
 		Cure:        "minictl service logs --tail 50 {service}",
 		One:         "1 service is unhealthy",
 		Many:        "%d services are unhealthy",
