@@ -111,3 +111,24 @@ func TestOwnRecordsOutliveTheDaemon(t *testing.T) {
 		}
 	})
 }
+
+// TestRebootedHostAnnouncesNoRecords: the other members fetch a host's records before its daemon has looked at its containers.
+func TestRebootedHostAnnouncesNoRecords(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newHost(t, "host")
+		if _, err := h.Endpoints.Publish(t.Context(), []Record{record("e1", "n1", 2)}, nil); err != nil {
+			t.Fatal(err)
+		}
+
+		for _, rebooted := range []bool{true, false} { // the first daemon after the reboot, and the next
+			if err := h.Close(); err != nil {
+				t.Fatal(err)
+			}
+			h.cfg.Rebooted = rebooted
+			h.open(t)
+			if got := h.Endpoints.Own(); len(got) != 0 {
+				t.Errorf("rebooted %t: %+v", rebooted, got)
+			}
+		}
+	})
+}

@@ -86,7 +86,9 @@ func (c *Cluster) buildFeatures(cfg *Config, log *slog.Logger) {
 	c.stash = takeover.NewStash(dir.Stash())
 	c.ledger = takeover.NewLedger(clusterStore, c.stash, hostWithStore{c.local, c.LocalStore}, log)
 
-	c.Endpoints = endpointsync.New(host, endpointsync.Config{Dir: dir, Incarnation: c.local.State().Incarnation, Log: log})
+	c.Endpoints = endpointsync.New(host, endpointsync.Config{
+		Dir: dir, Incarnation: c.local.State().Incarnation, Rebooted: cfg.Rebooted, Log: log,
+	})
 	c.Peers.Liveness.Notify(func(change liveness.Change) {
 		if change.Now.Alive() && !change.Was.Alive() {
 			c.Peers.ForgetSighting(change.ID) // the member is no longer in another part of a split cluster

@@ -34,6 +34,8 @@ type Config struct {
 	// Step lets tests inject failures. If set, it is called at each named step of an init, join, rejoin, leave or admission.
 	// An error fails the step, except in a leave that the other members already know of.
 	Step func(name string) error
+	// Rebooted says that the endpoints which an earlier daemon has published no longer exist.
+	Rebooted bool
 	// Witness makes this host vote but run no containers.
 	Witness bool
 	// External, if set, is an external store that replaces raft.

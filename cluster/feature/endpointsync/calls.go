@@ -8,6 +8,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/data/records"
 	"github.com/minictl/minictl/cluster/network/rpc"
 )
@@ -53,7 +54,7 @@ func (r *Replicator) serveRecords(ctx context.Context, u records.Update) (record
 	if peer := rpc.Peer(ctx); string(peer) != u.Owner {
 		return recordsReply{}, fmt.Errorf("node %s may not change the records of %s: %w", peer, u.Owner, errdefs.ErrPermissionDenied)
 	}
-	out, err := r.apply(ctx, u)
+	out, err := r.apply(ctx, rpc.Peer(ctx), u)
 	// Success tells the sender that the records are in effect. A daemon that is still starting has only stored them.
 	if err == nil && !out.NeedFull && !r.ready.Load() {
 		err = rpc.ErrStarting
@@ -77,19 +78,25 @@ func (r *Replicator) serveSnapshots(_ context.Context, req snapshotsRequest) (sn
 	return reply, nil
 }
 
-// apply merges another host's update and waits for the daemon to apply it.
-func (r *Replicator) apply(ctx context.Context, u records.Update) (records.Outcome, error) {
+// apply merges another host's update, which the member from has sent, and waits for the daemon to apply it.
+func (r *Replicator) apply(ctx context.Context, from node.ID, u records.Update) (records.Outcome, error) {
 	defer r.table.lockOwner(u.Owner)()
 	out, err := r.table.mergeUpdate(u)
 	if err != nil {
 		return out, err
 	}
+
+	changed := out.Networks
+	if string(from) == u.Owner && !out.NeedFull {
+		changed = slices.Concat(changed, r.table.confirm(from))
+	}
+
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), applyTimeout)
 	defer cancel()
 
 	// After a timeout the owner resends its records. The merge then finds no change, but the daemon must still apply
 	// the records, so the affected networks are remembered.
-	networks := r.table.takeUnapplied(u.Owner, out.Networks)
+	networks := r.table.takeUnapplied(u.Owner, changed)
 	if err = r.NotifyChanged(ctx, networks); err != nil && ctx.Err() != nil {
 		r.table.setUnapplied(u.Owner, networks)
 	}

@@ -11,4 +11,6 @@
 //
 // For the same reason a daemon starts with the remote records that it last saved. Otherwise it would remove their
 // forwarding entries and deny their names until it heard from the other members.
+//
+// A host that was down may have rebooted. So when it returns, its records stay a last resort until it has sent them again.
 package endpointsync

@@ -41,6 +41,7 @@ type Host interface {
 type Config struct {
 	Dir         statedir.Dir
 	Incarnation uint64 // the major part of the version of this host's records; grows with each start
+	Rebooted    bool   // the endpoints that an earlier daemon has published no longer exist
 	Log         *slog.Logger
 }
 
@@ -69,9 +70,9 @@ type Replicator struct {
 	reporting sync.Mutex               // held during OnMembers
 }
 
-// New returns a Replicator with the records that this host had published when it last ran.
+// New returns a Replicator with the records that this host has published since it booted.
 func New(host Host, cfg Config) *Replicator {
-	own, err := loadList[records.Record](cfg.Dir.OwnRecords())
+	own, err := loadOwn(cfg)
 	if err != nil {
 		cfg.Log.Warn("own endpoint records lost; they return as they are published", "err", err)
 	}
@@ -100,7 +101,8 @@ type Owned struct {
 	VTEP  netip.Addr // the owner's address for VXLAN packets; invalid in a cluster of one
 	Alive bool       // false once the owner is node.Down and no longer awaited
 
-	// Awaited is set if the owner is down, but may only have stalled. The endpoint is then a last resort.
+	// Awaited is set if the owner is down, but may only have stalled, and after its return until it has confirmed its
+	// records. The endpoint is then a last resort.
 	Awaited bool
 
 	// Worker is set if the owner is a worker. This package does not verify a worker's claims about its own endpoints.
@@ -110,7 +112,7 @@ type Owned struct {
 // Records returns a network's endpoints on all hosts, sorted by address. It omits records of non-members, which a
 // member may have relayed before it learned of the removal.
 func (r *Replicator) Records(network string) []Owned {
-	list := r.table.network(network)
+	list, unconfirmed := r.table.network(network)
 	nodes, self := r.host.Known(), r.host.Self()
 	nodes[self.ID] = self
 
@@ -121,6 +123,9 @@ func (r *Replicator) Records(network string) []Owned {
 		if !up[id] {
 			awaited[id] = r.host.IsAwaited(id)
 			up[id] = awaited[id] || r.host.StateOf(id).HostUp() // the host may have come back since the first check
+		}
+		if up[id] && unconfirmed[id] {
+			awaited[id] = true
 		}
 	}
 

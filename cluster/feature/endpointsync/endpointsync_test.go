@@ -17,6 +17,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/records"
 	"github.com/minictl/minictl/cluster/data/statedir"
 	"github.com/minictl/minictl/cluster/network/connqueue"
+	"github.com/minictl/minictl/cluster/network/liveness"
 	"github.com/minictl/minictl/cluster/network/rpc"
 )
 
@@ -88,7 +89,7 @@ func TestOwnerIsAsked(t *testing.T) {
 		if missing, err := m["a"].Publish(t.Context(), snapshot("a", 1, "10.0.0.3").Put, nil); err != nil || missing != nil {
 			t.Fatal(missing, err)
 		}
-		if _, err := m["b"].apply(t.Context(), snapshot("a", 1<<60, "10.0.0.66")); err != nil {
+		if _, err := m["b"].apply(t.Context(), "c", snapshot("a", 1<<60, "10.0.0.66")); err != nil {
 			t.Fatal(err)
 		}
 
@@ -99,11 +100,50 @@ func TestOwnerIsAsked(t *testing.T) {
 	})
 }
 
+// TestReturnedHostConfirmsItsRecords: a host that was down may have rebooted, so only its own word restores its records.
+func TestReturnedHostConfirmsItsRecords(t *testing.T) {
+	confirmations := map[string]func(m map[string]*Replicator, ctx context.Context) error{
+		"fetched": func(m map[string]*Replicator, ctx context.Context) error {
+			return m["b"].Fetch(ctx, m["b"].host, "a", []string{"a"})
+		},
+		"pushed": func(m map[string]*Replicator, ctx context.Context) error { return m["a"].pushFull(ctx, "b") },
+	}
+	for name, confirm := range confirmations {
+		synctest.Test(t, func(t *testing.T) {
+			m := newMembers(t, "a", "b", "c")
+			if missing, err := m["a"].Publish(t.Context(), snapshot("a", 1, "10.0.0.3").Put, nil); err != nil || missing != nil {
+				t.Fatal(missing, err)
+			}
+
+			m["b"].StateChanged(liveness.Change{ID: "a", Was: node.Up, Now: node.Down})
+			m["b"].StateChanged(liveness.Change{ID: "a", Was: node.Down, Now: node.Up})
+			if err := m["b"].Fetch(t.Context(), m["b"].host, "c", []string{"a"}); err != nil {
+				t.Fatal(err)
+			}
+			if got := m["b"].Records("n"); len(got) != 1 || !got[0].Alive || !got[0].Awaited {
+				t.Errorf("%s: before the owner has spoken: %+v", name, got)
+			}
+
+			var applied []Owned
+			m["b"].Start(Handlers{OnRecords: func(context.Context, []string) error {
+				applied = m["b"].Records("n")
+				return nil
+			}})
+			if err := confirm(m, t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			if len(applied) != 1 || !applied[0].Alive || applied[0].Awaited {
+				t.Errorf("%s: the daemon has applied %+v", name, applied)
+			}
+		})
+	}
+}
+
 // TestRecordsOfNoMemberAreHidden: relayed records of a removed host must not bring its names back.
 func TestRecordsOfNoMemberAreHidden(t *testing.T) {
 	t.Parallel()
 	r := newMembers(t, "a")["a"]
-	if _, err := r.apply(t.Context(), snapshot("gone", 1, "10.0.0.2")); err != nil {
+	if _, err := r.apply(t.Context(), "b", snapshot("gone", 1, "10.0.0.2")); err != nil {
 		t.Fatal(err)
 	}
 	if got := r.Records("n"); len(got) > 0 {
@@ -206,7 +246,7 @@ func TestTimeoutIsNoAcknowledgement(t *testing.T) {
 		}})
 
 		for i, fails := range []bool{true, false, false} {
-			if _, err := r.apply(t.Context(), snapshot("b", 1, "10.0.0.3")); (err != nil) != fails || calls != min(i+1, 2) {
+			if _, err := r.apply(t.Context(), "a", snapshot("b", 1, "10.0.0.3")); (err != nil) != fails || calls != min(i+1, 2) {
 				t.Errorf("update %d: %v, after %d calls", i, err, calls)
 			}
 		}

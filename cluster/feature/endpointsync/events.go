@@ -30,7 +30,12 @@ func (ev event) affectsMembers() bool {
 }
 
 // StateChanged reports a change of a member's state. It does not block.
-func (r *Replicator) StateChanged(c liveness.Change) { r.events.add(event{change: &c}) }
+func (r *Replicator) StateChanged(c liveness.Change) {
+	if !c.Now.HostUp() {
+		r.table.markUnconfirmed(c.ID)
+	}
+	r.events.add(event{change: &c})
+}
 
 // NotifyMembers schedules a call of OnMembers. It does not block.
 func (r *Replicator) NotifyMembers() { r.events.add(event{members: true}) }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/data/records"
+	"github.com/minictl/minictl/cluster/data/statedir"
 	"github.com/minictl/minictl/runtime/wait"
 )
 
@@ -38,6 +39,15 @@ func (r *Replicator) Resume() (owners []node.Node) {
 		}
 	}
 	return owners
+}
+
+// loadOwn returns the records that the previous daemon has published. After a reboot it deletes them instead: the other
+// members fetch them as soon as this host answers, and would send connections to containers that no longer run.
+func loadOwn(cfg Config) ([]records.Record, error) {
+	if cfg.Rebooted {
+		return nil, statedir.RemoveFile(cfg.Dir.OwnRecords())
+	}
+	return loadList[records.Record](cfg.Dir.OwnRecords())
 }
 
 // saveLoop saves the remote records after each change and once more when ctx ends.

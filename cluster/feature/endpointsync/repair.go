@@ -133,6 +133,9 @@ func (r *Replicator) catchUp(ctx context.Context, id node.ID, more <-chan struct
 			return
 		}
 	}
+
+	// The member is up but sends nothing. Its last known records are better than none.
+	r.NotifyChanged(ctx, r.table.confirm(id))
 }
 
 // Fetch downloads and merges the snapshots of the given owners, or of all owners if none is given. If from is a worker,
@@ -151,7 +154,7 @@ func (r *Replicator) Fetch(ctx context.Context, client rpc.Sender, from node.ID,
 		if u.Owner != string(from) && !r.host.IsManager(from) {
 			continue
 		}
-		if _, err := r.apply(ctx, u); err != nil {
+		if _, err := r.apply(ctx, from, u); err != nil {
 			r.log.Warn("ignored records", "node", from, "owner", u.Owner, "err", err)
 		}
 	}

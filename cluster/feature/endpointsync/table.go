@@ -20,6 +20,9 @@ type table struct {
 	owners  map[string]chan struct{} // one lock for each owner; see lockOwner
 	synced  map[node.ID]bool         // members that have sent their records since startup, or are gone
 
+	// unconfirmed holds the members that have not sent their records since they were down. They may have rebooted.
+	unconfirmed map[node.ID]bool
+
 	unapplied map[string][]string // by owner: the networks for which OnRecords timed out
 
 	news    chan struct{} // closed at the next change of synced or of remote records
@@ -28,12 +31,13 @@ type table struct {
 
 func newTable(rs *records.Table) *table {
 	return &table{
-		records:   rs,
-		owners:    map[string]chan struct{}{},
-		synced:    map[node.ID]bool{},
-		unapplied: map[string][]string{},
-		news:      make(chan struct{}),
-		changed:   wait.NewWakeup(),
+		records:     rs,
+		owners:      map[string]chan struct{}{},
+		synced:      map[node.ID]bool{},
+		unconfirmed: map[node.ID]bool{},
+		unapplied:   map[string][]string{},
+		news:        make(chan struct{}),
+		changed:     wait.NewWakeup(),
 	}
 }
 
@@ -70,6 +74,7 @@ func (t *table) nodesChanged(old, next map[node.ID]node.Node) []string {
 		var nets []string
 		if !here {
 			nets = t.records.Drop(string(id))
+			delete(t.unconfirmed, id)
 		} else if now.DataPath != was.DataPath || now.IsWorker() != was.IsWorker() {
 			nets = t.records.Networks(string(id)) // Owned.VTEP or Owned.Worker of these records has changed
 		}
@@ -158,10 +163,29 @@ func (t *table) setUnapplied(owner string, networks []string) {
 	t.unapplied[owner] = networks
 }
 
-func (t *table) network(id string) []records.Owned {
+// network returns a network's records, and the owners whose records are unconfirmed.
+func (t *table) network(id string) (list []records.Owned, unconfirmed map[node.ID]bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.records.Network(id)
+	return t.records.Network(id), maps.Clone(t.unconfirmed)
+}
+
+func (t *table) markUnconfirmed(id node.ID) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.unconfirmed[id] = true
+}
+
+// confirm notes that a member's records are current. If that is news, it returns the networks of those records.
+func (t *table) confirm(id node.ID) []string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+
+	if !t.unconfirmed[id] {
+		return nil
+	}
+	delete(t.unconfirmed, id)
+	return t.records.Networks(string(id))
 }
 
 func (t *table) networks(id node.ID) []string {

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"net"
+	"os"
 	"path/filepath"
 	"slices"
 
@@ -142,6 +144,7 @@ func (d *daemon) openCluster(ctx context.Context) (err error) {
 		External:  clusterStore(d.cfg),
 		Addresses: advertise.Host{},
 		Machine:   marks,
+		Rebooted:  lacksSandboxes(d.cfg),
 		Step:      failpoint.Hit,
 		Kinds:     storedKinds(nil, nil),
 
@@ -152,6 +155,15 @@ func (d *daemon) openCluster(ctx context.Context) (err error) {
 		applyFailoverDelay(ctx, d.cluster)
 	}
 	return err
+}
+
+// sandboxDir holds the containers' network namespaces.
+func sandboxDir(cfg config.Config) string { return filepath.Join(cfg.ExecRoot, "netns") }
+
+// lacksSandboxes reports whether no daemon has made a network namespace since the host booted.
+func lacksSandboxes(cfg config.Config) bool {
+	_, err := os.Stat(sandboxDir(cfg))
+	return errors.Is(err, fs.ErrNotExist)
 }
 
 func (d *daemon) buildHost(rt *ctrd.Runtime, fw *firewall.Firewall, ports *portmap.Allocator) (err error) {
@@ -228,7 +240,7 @@ func (d *daemon) addNetworking(cfg *host.Config, fw *firewall.Firewall) {
 	cfg.Firewall, cfg.Mesh = fw, mesh.New(fw)
 	cfg.Sandboxes, cfg.SetSysctl = sandboxes{}, sandboxes{}.SetSysctl
 
-	dir := filepath.Join(cfg.ExecRoot, "netns")
+	dir := sandboxDir(d.cfg)
 	wires := parentlink.Config{Log: d.log, Sandboxes: dir}
 	cfg.Drivers = []netdriver.Driver{
 		bridge.New(bridge.Config{Log: d.log, Firewall: fw, Relay: relay(d.cfg.Networks, cfg.Ports)}),

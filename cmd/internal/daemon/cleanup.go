@@ -137,7 +137,7 @@ func (c *cleaning) cleanKernel(ctx context.Context, cfg config.Config, log *slog
 // removeNetwork has each part of the network remove its own objects.
 func removeNetwork(ctx context.Context, cfg config.Config, log *slog.Logger) error {
 	var errs []error
-	dir := filepath.Join(cfg.ExecRoot, "netns")
+	dir := sandboxDir(cfg)
 	names, err := sandbox.List(dir)
 	errs = append(errs, err)
 	for _, n := range names {

@@ -20,7 +20,7 @@ func (bs *Backends) Routed(networks iter.Seq[string]) map[servicestatus.Containe
 
 	for id := range networks {
 		for _, r := range bs.cfg.Records.Records(id) {
-			if r.Service != nil && r.Alive && r.Owner != self {
+			if r.Service != nil && r.Alive && !r.Awaited && r.Owner != self {
 				routed[servicestatus.Container{Node: string(r.Owner), ID: r.Container}] = true
 			}
 		}

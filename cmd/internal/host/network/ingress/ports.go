@@ -61,6 +61,9 @@ func (in *Ingress) Run(ctx context.Context) {
 		return
 	}
 
+	// After a reboot the other hosts drop this endpoint's packets until they have its record again, and Sync may wait for a leader.
+	in.cfg.Announcer.Publish(ctx, in.Record(), nil)
+
 	for {
 		var again <-chan time.Time
 		switch err := in.Sync(ctx); {
@@ -72,9 +75,7 @@ func (in *Ingress) Run(ctx context.Context) {
 			again = time.After(portsRetryDelay)
 		}
 
-		if records := in.Record(); records != nil {
-			in.cfg.Announcer.Publish(ctx, records, nil)
-		}
+		in.cfg.Announcer.Publish(ctx, in.Record(), nil)
 
 		select {
 		case _, open := <-services:
