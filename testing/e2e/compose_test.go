@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/moby/moby/api/types/container"
-	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/testing/lab"
 	"github.com/minictl/minictl/testing/sshd"
@@ -204,13 +203,6 @@ func (c placed) settings(t *testing.T) map[string]string {
 				b.HostPort = b.HostIP.String() + ":" + b.HostPort
 			}
 			ports = append(ports, b.HostPort+":"+port.String())
-		}
-	}
-	if name := config.Labels["com.docker.swarm.service.name"]; name != "" {
-		for _, p := range inspect[swarm.Service](t, c.on.MustMinictl("service", "inspect", name)).Spec.EndpointSpec.Ports {
-			if p.PublishMode == swarm.PortConfigPublishModeIngress {
-				ports = append(ports, strings.TrimPrefix(fmt.Sprintf("%d:%d/%s", p.PublishedPort, p.TargetPort, p.Protocol), "0"))
-			}
 		}
 	}
 
