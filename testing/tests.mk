@@ -10,7 +10,7 @@ EARLIER_RELEASES := $(filter-out $(LAST_RELEASE),$(RELEASES))
 STAGES_ci      := vet check manual packages end-to-end clients race-sample test-ci test-upgrade test-stock-sample
 STAGES_release := long-packages long-end-to-end $(EARLIER_RELEASES:%=data-of-%) test-distance test-swarm test-compose test-apps test-guide
 STAGES_soak    := test-soak walks swarm-walk race virtual-time test-kernel test-crun test-fast-path test-rpm test-databases test-https
-STAGES_soak    += $(EARLIER_RELEASES:%=upgrade-from-%) long-distance chaos test-quiet test-systems test-stock-12 test-stock fuzz
+STAGES_soak    += $(EARLIER_RELEASES:%=upgrade-from-%) long-distance proof-daily chaos test-quiet test-systems test-stock-12 test-stock fuzz
 
 # The targets' parameters. They count only on make's command line, because stages.sh records a stage as whole.
 $(foreach name,RUN FOR SEED STEPS WITH GUEST TIER ONLY,$(eval $(name) :=))
@@ -182,7 +182,7 @@ test-guide: guide-programs #: release-check: docs/guide.md, typed as it is writt
 # Parts of soak
 
 .PHONY: test-soak virtual-time test-kernel test-crun test-fast-path test-rpm test-databases test-https long-distance fuzz proof chaos test-quiet
-.PHONY: walks swarm-walk test-systems test-guest test-arm64 test-stock test-stock-12
+.PHONY: proof-daily walks swarm-walk test-systems test-guest test-arm64 test-stock test-stock-12
 
 test-soak: TIER := soak
 test-soak: e2e-programs bin/select #: soak: the tests that declare this tier
@@ -235,8 +235,13 @@ fuzz: #: soak: every fuzz target for ten seconds
 	  for t in $$(sed -n 's/^func \(Fuzz[A-Za-z0-9_]*\).*/\1/p' $$f); do \
 	    echo "$$f $$t"; $(GO) test -tags $(TAGS) -run '^$$' -fuzz "^$$t$$" -fuzztime 10s ./$$(dirname $$f); done; done
 
+prove = bin/proof -keep bin/proof-logs $(if $(SEED),-seeds $(SEED)) $(if $(STEPS),-steps $(STEPS))
+
 proof: test-deps build server-images bin/proof #: soak: a database under random operations and faults, FOR each seed: FOR=10m SEED=1,2,3
-	bin/proof $(if $(SEED),-seeds $(SEED)) $(if $(FOR),-for $(FOR)) $(if $(STEPS),-steps $(STEPS)) -keep bin/proof-logs
+	$(prove) $(if $(FOR),-for $(FOR))
+
+proof-daily: test-deps build bin/proof bin/proof-app #: soak: the daily commands in any order, ten fresh seeds of 50 steps: SEED=1,2 STEPS=20 WITH=-v
+	$(prove) -daily -fresh 10 -parallel 3 $(if $(STEPS),,-steps 50) $(WITH)
 
 simulation = GOGC=400 MINICTL_SIM_HOSTS=50 $(verbosetest) -timeout 2h -run TestSimulation ./cluster
 
@@ -342,6 +347,9 @@ e2e-binaries:
 
 bin/demo bin/bench bin/proof bin/chaos bin/stock: FORCE
 	$(GO) build -tags $(TAGS) -o $@ ./testing/$(@F)
+
+bin/proof-app: FORCE
+	CGO_ENABLED=0 $(GO) build -ldflags '-s -w' -o $@ ./testing/proof/app
 
 bin/select: FORCE
 	@$(GO) build -o $@ ./testing/tier/select

@@ -105,6 +105,9 @@ func (w *world) powerOn(h *host) {
 	if !h.up() {
 		h.Boot()
 		h.unplugged.Store(false)
+		if h.onBoot != nil {
+			h.onBoot()
+		}
 	}
 	if h.Running() == nil {
 		h.RestartDaemon()

@@ -33,6 +33,7 @@ type host struct {
 	binary    string
 	worker    bool   // it takes no commands for the cluster, and reports nothing about services
 	image     string // of its template
+	onBoot    func() // starts its other programs, if it has any
 	unplugged atomic.Bool
 	givenUp   atomic.Bool // no fault ends its absence, and nobody uses it
 }

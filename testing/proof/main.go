@@ -5,7 +5,9 @@
 // the state that was asked for. Package history judges all that was observed, and package visitor whether each outage was
 // shown and announced. With -quiet there are no faults, and nothing may be announced.
 //
-// Each seed has a lab of its own, so several of these programs can run side by side.
+// With -daily, an operator on a laptop does the daily work on a compose project instead, with a few short accidents. See shop.go.
+//
+// Each seed has a lab of its own, so several can run side by side.
 package main
 
 import (
@@ -18,10 +20,13 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/minictl/minictl/testing/lab"
 	"github.com/minictl/minictl/testing/visitor/outage"
@@ -31,6 +36,8 @@ type options struct {
 	span, patience time.Duration
 	lag, backups   int
 	worker, quiet  bool
+	daily, verbose bool
+	parallel       int
 	noOutages      bool
 	deploys        int
 	stepCount      int
@@ -42,7 +49,11 @@ type options struct {
 func main() {
 	lab.Reexec()
 	o := options{limits: outage.Promised()}
-	seeds := flag.String("seeds", fmt.Sprint(rand.N(1_000_000)), "run these, separated by commas, one after another")
+	list := flag.String("seeds", "", "run these, separated by commas")
+	fresh := flag.Int("fresh", 1, "draw this many seeds, unless -seeds names some")
+	flag.IntVar(&o.parallel, "parallel", 1, "how many seeds run side by side")
+	flag.BoolVar(&o.daily, "daily", false, "walk through the daily commands, with these steps and accidents: "+strings.Join(dailyNames(), ","))
+	flag.BoolVar(&o.verbose, "v", false, "with -daily, also show the output of the commands that succeed")
 	flag.DurationVar(&o.span, "for", 10*time.Minute, "begin new steps of each seed for this long")
 	flag.IntVar(&o.stepCount, "steps", 0, "take this many steps of each seed, however long they take; overrides -for")
 	flag.DurationVar(&o.patience, "patience", 2*time.Minute, "what a healed cluster may take to reach its goals")
@@ -56,11 +67,11 @@ func main() {
 	flag.StringVar(&o.keep, "keep", "", "a directory for the history and the hosts' logs of seeds that fail")
 	flag.Func("only", "use only these operations, or faults, or both: "+strings.Join(allNames(), ","), func(s string) error {
 		o.only = strings.Split(s, ",")
-		return checkNames(o.only)
+		return nil
 	})
 	flag.Func("skip", "leave out these operations or faults", func(s string) error {
 		o.skip = strings.Split(s, ",")
-		return checkNames(o.skip)
+		return nil
 	})
 	flag.Parse()
 
@@ -72,53 +83,115 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 
-	if err := o.run(ctx, os.Stdout, strings.Split(*seeds, ",")); err != nil {
+	seeds, err := parseSeeds(*list, *fresh)
+	if err == nil {
+		err = o.run(ctx, os.Stdout, seeds)
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "proof:", err)
 		os.Exit(1)
 	}
 }
 
-func (o options) run(ctx context.Context, out io.Writer, seeds []string) (failed error) {
+func (o options) run(ctx context.Context, out io.Writer, seeds []uint64) error {
 	if o.quiet {
 		return o.runQuiet(ctx, out)
 	}
 
-	if newDeck(operations(), o.only, o.skip).isEmpty() {
+	known, deck := allNames(), newDeck(operations(), o.only, o.skip)
+	if o.daily {
+		known, deck = dailyNames(), newDeck(chores(), o.only, o.skip)
+	}
+	if err := checkNames(slices.Concat(o.only, o.skip), known); err != nil {
+		return err
+	}
+	if deck.isEmpty() {
 		return errors.New("-skip leaves no operation")
 	}
 
-	for _, text := range seeds {
-		seed, err := strconv.ParseUint(text, 10, 64)
-		if err != nil || ctx.Err() != nil {
-			return errors.Join(failed, err, ctx.Err())
-		}
-
-		fmt.Fprintf(out, "seed %d\n", seed)
-		p := lab.Program{Log: o.logTo(out)}
-		err = p.Run(func() error {
-			w := newWorld(ctx, &p, o, text)
-			for s := newSchedule(seed, o.only, o.skip); !w.isDone(); {
-				w.play(ctx, s.next())
-			}
-			if !o.noOutages {
-				w.must(w.seen.visitor.Finish(ctx))
-			}
-			fmt.Fprintf(out, "seed %d passed: %s\n", seed, w.summary())
+	var running errgroup.Group
+	running.SetLimit(max(o.parallel, 1))
+	steps, failures := make([]int, len(seeds)), make([]error, len(seeds))
+	for i, seed := range seeds {
+		running.Go(func() error {
+			steps[i], failures[i] = o.runSeed(ctx, out, seed)
 			return nil
 		})
-		if err != nil {
-			fmt.Fprintf(out, "seed %d FAILED: %v\n", seed, err)
-			fmt.Fprintf(out, "To repeat: make proof SEED=%d, or the same bin/proof with -seeds %d\n", seed, seed)
-			failed = errors.Join(failed, fmt.Errorf("seed %d failed", seed))
-		}
 	}
-	return failed
+	_ = running.Wait()
+
+	total := 0
+	for _, n := range steps {
+		total += n
+	}
+	fmt.Fprintf(out, "%d steps with the seeds %v\n", total, seeds)
+	return errors.Join(failures...)
 }
 
-func (o options) logTo(out io.Writer) func(string) {
+// runSeed takes one seed's steps in a lab of its own, and returns how many it has begun.
+func (o options) runSeed(ctx context.Context, out io.Writer, seed uint64) (steps int, err error) {
+	if ctx.Err() != nil {
+		return 0, ctx.Err()
+	}
+
+	name := fmt.Sprint(seed)
+	fmt.Fprintf(out, "seed %d\n", seed)
+	p := lab.Program{Log: o.logTo(out, name+" ")}
+	var summary string
+	err = p.Run(func() error {
+		if o.daily {
+			s, ctx := newShop(ctx, &p, o, name)
+			for schedule := newChoreSchedule(seed, o.only, o.skip); !s.isDone(); {
+				steps++
+				s.play(ctx, schedule.next())
+			}
+			summary = s.summary()
+			return nil
+		}
+
+		w := newWorld(ctx, &p, o, name)
+		for schedule := newSchedule(seed, o.only, o.skip); !w.isDone(); {
+			steps++
+			w.play(ctx, schedule.next())
+		}
+		if !o.noOutages {
+			w.must(w.seen.visitor.Finish(ctx))
+		}
+		summary = w.summary()
+		return nil
+	})
+	if err != nil {
+		fmt.Fprintf(out, "seed %d FAILED in step %d: %v\n", seed, steps, err)
+		fmt.Fprintf(out, "To repeat: bin/proof %s -seeds %d\n", strings.Join(os.Args[1:], " "), seed)
+		return steps, fmt.Errorf("seed %d failed", seed)
+	}
+	fmt.Fprintf(out, "seed %d passed: %s\n", seed, summary)
+	return steps, nil
+}
+
+// parseSeeds returns the seeds in a list, or draws some if the list is empty.
+func parseSeeds(list string, fresh int) (seeds []uint64, err error) {
+	if list == "" {
+		for range fresh {
+			seeds = append(seeds, rand.Uint64N(1_000_000))
+		}
+		return seeds, nil
+	}
+
+	for text := range strings.SplitSeq(list, ",") {
+		seed, err := strconv.ParseUint(text, 10, 64)
+		if err != nil {
+			return nil, err
+		}
+		seeds = append(seeds, seed)
+	}
+	return seeds, nil
+}
+
+func (o options) logTo(out io.Writer, prefix string) func(string) {
 	return func(s string) {
 		if o.keep == "" || !strings.Contains(s, "\n") { // dumps are omitted when the logs are kept
-			fmt.Fprintln(out, s)
+			fmt.Fprintln(out, prefix+s)
 		}
 	}
 }

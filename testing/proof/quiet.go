@@ -21,7 +21,7 @@ const dbEvery = 5
 
 // runQuiet checks that a cluster without faults sends no message, while good deploys are spread over the span.
 func (o options) runQuiet(ctx context.Context, out io.Writer) error {
-	p := lab.Program{Log: o.logTo(out)}
+	p := lab.Program{Log: o.logTo(out, "")}
 	return p.Run(func() error {
 		w := &world{options: o, tb: &p, lab: lab.New(&p)}
 		w.startHosts(ctx)

@@ -110,9 +110,13 @@ func allNames() []string {
 	return append(newDeck(operations(), nil, nil).all, newDeck(faultKinds(), nil, nil).all...)
 }
 
-func checkNames(names []string) error {
+func dailyNames() []string {
+	return append(newDeck(chores(), nil, nil).all, newDeck(accidents(), nil, nil).all...)
+}
+
+func checkNames(names, known []string) error {
 	for _, name := range names {
-		if !slices.Contains(allNames(), name) {
+		if !slices.Contains(known, name) {
 			return fmt.Errorf("no operation or fault is called %q", name)
 		}
 	}

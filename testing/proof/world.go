@@ -59,6 +59,8 @@ type world struct {
 	outside *host // runs the clients and the registry, and builds web's images
 	seen    *observer
 
+	retryInterval time.Duration // of await; the default is half a second
+
 	registry        *registry.Registry
 	registryProcess *lab.Process
 
@@ -189,9 +191,14 @@ func (w *world) startVisitor(ctx context.Context) {
 // observe runs the observer until the test ends.
 func (w *world) observe(ctx context.Context) {
 	w.seen.stopped.Store(true)
+	w.inBackground(ctx, w.seen.run)
+}
+
+// inBackground runs a function until the test ends.
+func (w *world) inBackground(ctx context.Context, run func(context.Context)) {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
-	running.Go(func() { w.seen.run(ctx) })
+	running.Go(func() { run(ctx) })
 	w.tb.Cleanup(func() { cancel(); running.Wait() })
 }
 
@@ -237,7 +244,7 @@ func (w *world) await(ctx context.Context, try func() error) error {
 	for {
 		waited := time.Since(began) // before the attempt, so that one follows a stall of the machine
 		err := try()
-		w.must(ctx.Err())
+		w.must(context.Cause(ctx))
 		if err == nil || waited > w.patience {
 			return err
 		}
@@ -247,7 +254,7 @@ func (w *world) await(ctx context.Context, try func() error) error {
 			w.judge()
 			quiet *= 2
 		}
-		pause(ctx, 500*time.Millisecond)
+		pause(ctx, cmp.Or(w.retryInterval, 500*time.Millisecond))
 	}
 }
 
@@ -281,7 +288,7 @@ func (w *world) explain(name string) {
 
 	if up := w.managersUp(); len(up) > 0 {
 		tasks, _, _ := up[0].Minictl("stack", "ps", "--no-trunc", "--format", taskFormat, cmp.Or(w.project, stack))
-		copies, _, _ := up[0].Minictl("volume", "copies", volume)
+		copies, _, _ := up[0].Minictl("volume", "copies")
 		status, _, _ := up[0].Minictl("cluster", "status")
 		for line := range strings.Lines(tasks + copies + status) {
 			w.logf("  %s", strings.TrimSpace(line))
@@ -300,8 +307,10 @@ func (w *world) explain(name string) {
 
 	seen, err := json.Marshal(w.seen.soFar())
 	keep("history.json", seen, err)
-	visits, err := json.Marshal(w.seen.visitor.History())
-	keep("visits.json", visits, err)
+	if w.seen.visitor != nil {
+		visits, err := json.Marshal(w.seen.visitor.History())
+		keep("visits.json", visits, err)
+	}
 	for _, h := range w.hosts {
 		log, err := os.ReadFile(filepath.Join(h.Dir(), "daemon.log"))
 		keep(h.Name()+".log", log, err)

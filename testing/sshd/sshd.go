@@ -2,6 +2,7 @@
 package sshd
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -32,18 +33,34 @@ func Start(t *testing.T, l *lab.Lab, h *lab.Host, port string) (bin string) {
 // StartAll is like Start for several hosts, whose sessions find only the programs on path.
 func StartAll(t *testing.T, l *lab.Lab, port, path string, hosts ...*lab.Host) (bin string) {
 	t.Helper()
-	h := hosts[0]
-	server := filepath.Dir(need.Program(t, "../../bin/sshd/sshd"))
+	bin = Prepare(t, hosts[0], Config{Program: need.Program(t, "../../bin/sshd/sshd"), Dir: t.TempDir(), Port: port, Path: path})
+	for _, h := range hosts {
+		Restart(t, l, bin, port, h)
+	}
+	return bin
+}
 
-	dir := t.TempDir()
+// Config describes a server and its client.
+type Config struct {
+	Program       string // the path of sshd
+	Dir           string // gets the keys, the configuration and the log
+	Port          string
+	Path          string // of the sessions
+	ClientOptions string // further lines of ssh_config
+}
+
+// Prepare is like StartAll, but starts no server, and also works outside a test. Restart starts the server on a host.
+func Prepare(t lab.TB, h *lab.Host, cfg Config) (bin string) {
+	t.Helper()
+	server, dir := filepath.Dir(cfg.Program), cfg.Dir
 	bin = filepath.Join(dir, "bin")
 	write := func(name, text string, mode os.FileMode) {
 		t.Helper()
 		if err := os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o755); err != nil {
-			t.Fatal(err)
+			t.Fatalf("sshd: %v", err)
 		}
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), mode); err != nil {
-			t.Fatal(err)
+			t.Fatalf("sshd: %v", err)
 		}
 	}
 
@@ -53,7 +70,7 @@ func StartAll(t *testing.T, l *lab.Lab, port, path string, hosts ...*lab.Host) (
 
 	config := fmt.Sprintf("Port %s\nListenAddress ::\nHostKey %s/host\nAuthorizedKeysFile %s/user.pub\n"+
 		"StrictModes no\nUsePAM no\nPidFile none\nPermitRootLogin prohibit-password\nPasswordAuthentication no\n"+
-		"Subsystem sftp internal-sftp\nSetEnv PATH=%s DOCKER_HOST=unix://%s\n", port, dir, dir, path, lab.Socket)
+		"Subsystem sftp internal-sftp\nSetEnv PATH=%s DOCKER_HOST=unix://%s\n", cfg.Port, dir, dir, cfg.Path, lab.Socket)
 	if session := filepath.Join(server, "sshd-session"); exists(session) { // since OpenSSH 9.8 it is of several programs
 		config += "SshdSessionPath " + session + "\n"
 	}
@@ -69,21 +86,17 @@ func StartAll(t *testing.T, l *lab.Lab, port, path string, hosts ...*lab.Host) (
 		"LD_LIBRARY_PATH=%s exec %s/sshd -D -E %s/log -f %s/sshd_config", dir, server, server, dir, dir)
 	write("start", script+` "$@"`, 0o600)
 	write("ssh_config", fmt.Sprintf("IdentityFile %s/user\nIdentitiesOnly yes\nUserKnownHostsFile %s/known\n"+
-		"GlobalKnownHostsFile none\nStrictHostKeyChecking accept-new\n", dir, dir), 0o600)
+		"GlobalKnownHostsFile none\nStrictHostKeyChecking accept-new\n", dir, dir)+cfg.ClientOptions, 0o600)
 	write("bin/ssh", "#!/bin/sh\nexec "+strings.TrimSpace(h.MustRun("sh", "-c", "command -v ssh"))+" -F "+dir+"/ssh_config \"$@\"\n", 0o755)
-
-	for _, h := range hosts {
-		Restart(t, l, bin, port, h)
-	}
 	return bin
 }
 
 // Restart starts the server for which Start returned bin on a host that has booted since.
-func Restart(t *testing.T, l *lab.Lab, bin, port string, h *lab.Host) {
+func Restart(t lab.TB, l *lab.Lab, bin, port string, h *lab.Host) {
 	t.Helper()
 	p := h.Start("unshare", "-m", "sh", "-e", filepath.Join(bin, "../start"), "-o", "ListenAddress="+h.Addr().String()+":"+port)
 	l.Eventually(time.Minute, func() error {
-		c, err := h.Dial(t.Context(), "tcp", h.Addr().String()+":"+port)
+		c, err := h.Dial(context.Background(), "tcp", h.Addr().String()+":"+port)
 		if err != nil {
 			return fmt.Errorf("sshd: %w: %s%s", err, p.Output(), log(bin))
 		}

@@ -49,12 +49,17 @@ func (h *History) oneDatabase() error {
 // rowsKept checks the rows of every read of the database, and of every exported copy.
 func (h *History) rowsKept() error {
 	for _, c := range h.Checkpoints {
-		if err := h.checkRows("the database", c.Rows, c.At, c.At); err != nil {
+		if err := h.checkRows("the database", "", c.Rows, c.At, c.At); err != nil {
 			return err
+		}
+		for volume, rows := range c.Volumes {
+			if err := h.checkRows("volume "+volume, volume, rows, c.At, c.At); err != nil {
+				return err
+			}
 		}
 	}
 	for _, e := range h.Exports {
-		if err := h.checkRows("an exported copy", e.Rows, e.Copied, e.At); err != nil {
+		if err := h.checkRows("an exported copy", e.Volume, e.Rows, e.Copied, e.At); err != nil {
 			return err
 		}
 	}
@@ -62,7 +67,7 @@ func (h *History) rowsKept() error {
 }
 
 // checkRows checks that a read has the rows that were acknowledged before asOf, but for those that a restore gave up.
-func (h *History) checkRows(source string, rows []int64, asOf, readAt time.Duration) error {
+func (h *History) checkRows(source, volume string, rows []int64, asOf, readAt time.Duration) error {
 	if rows == nil || readAt < h.Judged {
 		return nil
 	}
@@ -70,7 +75,7 @@ func (h *History) checkRows(source string, rows []int64, asOf, readAt time.Durat
 	var lost []Answer
 	for _, a := range h.Answers {
 		_, found := slices.BinarySearch(rows, a.Row)
-		if !found && a.Row != 0 && a.Ended < asOf && !h.givenUp(a, readAt) {
+		if !found && a.Row != 0 && a.Volume == volume && a.Ended < asOf && !h.givenUp(a, readAt) {
 			lost = append(lost, a)
 		}
 	}
@@ -79,7 +84,7 @@ func (h *History) checkRows(source string, rows []int64, asOf, readAt time.Durat
 	}
 
 	for _, r := range h.Restores {
-		if _, found := slices.BinarySearch(rows, r.Undone); found && r.Ended <= readAt {
+		if _, found := slices.BinarySearch(rows, r.Undone); found && r.Ended <= readAt && !h.takenBack(r, readAt) {
 			return violation(ErrData, readAt, "%s has row %d, despite the restore at %.1f s", source, r.Undone, r.Ended.Seconds())
 		}
 	}
@@ -88,12 +93,21 @@ func (h *History) checkRows(source string, rows []int64, asOf, readAt time.Durat
 
 // givenUp reports whether a restore before the given time may have undone an answer.
 func (h *History) givenUp(a Answer, by time.Duration) bool {
-	return slices.ContainsFunc(h.Restores, func(r Restore) bool { return r.Ended <= by && r.Copied <= a.Ended && a.Began <= r.Ended })
+	return slices.ContainsFunc(h.Restores, func(r Restore) bool {
+		return r.Volume == a.Volume && r.Ended <= by && r.Copied <= a.Ended && a.Began <= r.Ended
+	})
+}
+
+// takenBack reports whether a later restore, before the given time, has gone to a copy from before the end of a restore.
+func (h *History) takenBack(first Restore, by time.Duration) bool {
+	return slices.ContainsFunc(h.Restores, func(r Restore) bool {
+		return r.Volume == first.Volume && first.Ended < r.Ended && r.Ended <= by && r.Copied <= first.Ended
+	})
 }
 
 func (h *History) oneWriter() error {
 	for _, c := range h.Censuses {
-		if all := replicasOf(c.Replicas, h.Writer); len(all) > 1 {
+		if all := ReplicasOf(c.Replicas, h.Writer); len(all) > 1 {
 			return violation(ErrWriters, c.Ended, "%v", all)
 		}
 	}
@@ -172,7 +186,7 @@ func (h *History) statusTrue(lag int) error {
 // refute says why n replicas cannot have served at any time between since and the report. It returns "" if they can.
 func (h *History) refute(r Report, n int, since time.Duration) string {
 	censuses := between(h.Censuses, since, r.At, func(c Census) time.Duration { return c.Ended })
-	if len(censuses) > 0 && !slices.ContainsFunc(censuses, func(c Census) bool { return len(replicasOf(c.Replicas, r.Service)) >= n }) {
+	if len(censuses) > 0 && !slices.ContainsFunc(censuses, func(c Census) bool { return len(ReplicasOf(c.Replicas, r.Service)) >= n }) {
 		return "fewer ran"
 	}
 
@@ -192,7 +206,8 @@ func between[T any](list []T, from, to time.Duration, at func(T) time.Duration) 
 	return list[index(from):index(to+1)]
 }
 
-func replicasOf(all []Replica, service string) []Replica {
+// ReplicasOf returns the replicas of one service.
+func ReplicasOf(all []Replica, service string) []Replica {
 	return slices.DeleteFunc(slices.Clone(all), func(r Replica) bool { return r.Service != service })
 }
 

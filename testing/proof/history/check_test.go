@@ -41,6 +41,10 @@ func TestCheck(t *testing.T) {
 	restore := func(copied, ended time.Duration) { // rows 11 to 15, of the times 10 to 14, are gone
 		h.Restores, c.Rows = []Restore{{Copied: copied, Ended: ended, Undone: 12}}, slices.Delete(c.Rows, 10, 15)
 	}
+	upload := func(found ...int64) {
+		h.Answers[12].Row, h.Answers[12].Volume = 99, "uploads"
+		c.Volumes = map[string][]int64{"uploads": append([]int64{}, found...)}
+	}
 	claim := func(running, times int) {
 		for i := range times {
 			h.Reports[10+i].Running = running
@@ -64,6 +68,10 @@ func TestCheck(t *testing.T) {
 		{"a row is lost after a restore", ErrData, func() { restore(10, 13) }},
 		{"rows are lost before a restore", ErrData, func() { restore(10, 21) }},
 		{"a restore has no effect", ErrData, func() { h.Restores = []Restore{{Copied: 10, Ended: 14, Undone: 12}} }},
+		{"a restore is taken back", nil, func() { h.Restores = []Restore{{Copied: 10, Ended: 14, Undone: 12}, {Copied: 13, Ended: 16}} }},
+		{"a row is in its own volume", nil, func() { upload(99) }},
+		{"a volume lacks its row", ErrData, func() { upload() }},
+		{"another volume is restored", ErrData, func() { upload(); h.Restores = []Restore{{Copied: 10, Ended: 14}} }},
 		{"an export has the rows of its time", nil, func() { h.Exports = []Export{{At: 25, Copied: 10, Rows: c.Rows[:10]}} }},
 		{"an export is older than it says", ErrData, func() { h.Exports = []Export{{At: 25, Copied: 11, Rows: c.Rows[:10]}} }},
 		{"an export is empty", ErrData, func() { h.Exports = []Export{{At: 25, Copied: 10, Rows: []int64{}}} }},
@@ -82,6 +90,7 @@ func TestCheck(t *testing.T) {
 		{"it stays down", ErrDown, stop},
 		{"it runs elsewhere", ErrDown, func() { c.Replicas[0].Host = "b" }},
 		{"a port is closed", ErrDown, func() { c.Answers[0].Via = "b" }},
+		{"it has no port", nil, func() { c.Answers, c.Goals[0].Internal = nil, true }},
 		{"the update stalls", ErrDown, func() { c.Reports[0].Updating = true }},
 
 		{"a short outage is not reported", nil, func() { outage(lag) }},

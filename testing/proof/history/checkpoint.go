@@ -19,7 +19,7 @@ func (c *Checkpoint) Check() error {
 
 // runs checks that the right replicas run, and serve through every host.
 func (c *Checkpoint) runs(g Goal) error {
-	replicas := replicasOf(c.Replicas, g.Service)
+	replicas := ReplicasOf(c.Replicas, g.Service)
 	for _, r := range replicas {
 		if r.Version != g.Version {
 			return violation(ErrVersion, c.At, "%s runs on %s in version %d, want %d", g.Service, r.Host, r.Version, g.Version)
@@ -33,7 +33,7 @@ func (c *Checkpoint) runs(g Goal) error {
 	}
 
 	for _, host := range c.Hosts {
-		if g.Replicas > 0 && !answered(c.Answers, g.Service, host) {
+		if g.Replicas > 0 && !g.Internal && !answered(c.Answers, g.Service, host) {
 			return violation(ErrDown, c.At, "%s does not answer via %s", g.Service, host)
 		}
 	}
@@ -42,7 +42,7 @@ func (c *Checkpoint) runs(g Goal) error {
 
 // reported checks that every host tells the truth about a service.
 func (c *Checkpoint) reported(g Goal) error {
-	running := len(replicasOf(c.Replicas, g.Service))
+	running := len(ReplicasOf(c.Replicas, g.Service))
 	silent := slices.Clone(c.Hosts)
 	for _, r := range c.Reports {
 		switch {

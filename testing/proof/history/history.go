@@ -31,6 +31,7 @@ type Deploy struct {
 
 // Restore says that a user has gone back to a copy, and so has given up the rows since.
 type Restore struct {
+	Volume string        // as in Answer
 	Copied time.Duration // the time that minictl gives for the copy
 	Ended  time.Duration // the command
 	Undone int64         // a row that was inserted after the copy and before the command, or 0
@@ -38,6 +39,7 @@ type Restore struct {
 
 // Export is what a separate server has read from an exported copy.
 type Export struct {
+	Volume string // as in Answer
 	At     time.Duration
 	Copied time.Duration // the time that minictl gives for the copy
 	Rows   []int64       // sorted
@@ -49,8 +51,9 @@ type Answer struct {
 	Service      string
 	Via          string // the host whose port was asked
 	Version      int
-	Data         int64 // identifies the database on the replica's volume, if it has one
-	Row          int64 // was inserted, if not 0
+	Data         int64  // identifies the database on the replica's volume, if it has one
+	Row          int64  // was inserted, if not 0
+	Volume       string // has the row; empty for the database
 }
 
 // Replica is a container that has a live process.
@@ -84,6 +87,7 @@ type Goal struct {
 	Version  int
 	Hosts    []string // where replicas may run
 	Waits    bool     // it is wanted and cannot run
+	Internal bool     // no client reaches it
 }
 
 // Checkpoint is a look at a cluster that has reached its goals, or has had ample time to.
@@ -95,7 +99,8 @@ type Checkpoint struct {
 	Replicas []Replica
 	Answers  []Answer
 	Reports  []Report
-	Reasons  map[string]string // that minictl gives for waiting, by service
-	Rows     []int64           // sorted; nil if they could not be read
-	Gone     []string          // what users made, did not remove, and do not find
+	Reasons  map[string]string  // that minictl gives for waiting, by service
+	Rows     []int64            // sorted; nil if they could not be read
+	Volumes  map[string][]int64 // like Rows, for the volumes that answers name
+	Gone     []string           // what users made, did not remove, and do not find
 }
