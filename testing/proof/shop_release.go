@@ -90,18 +90,15 @@ func (s *shop) deployBroken(ctx context.Context) {
 
 // noteReleases notes the deployed files for each release that has succeeded since the last checkpoint.
 func (s *shop) noteReleases(ctx context.Context) {
-	var out string
-	s.insist(ctx, func() (err error) {
-		out, err = s.inUse()[0].output(ctx, "", "stack", "history", "--format", "{{.Release}} {{.State}}", stack)
-		return err
-	})
-
-	for line := range strings.Lines(out) {
-		var release int
-		var state string
-		_, _ = fmt.Sscan(line, &release, &state)
-		if _, isKnown := s.releases[release]; state == "deployed" && !isKnown {
-			s.releases[release] = s.deployed
+	type release struct {
+		Number int
+		State  string
+	}
+	for _, h := range s.inUse() {
+		for _, r := range ask[struct{ Releases []release }](ctx, h, "/cluster/stacks/"+stack).Releases {
+			if _, isKnown := s.releases[r.Number]; r.State == "deployed" && !isKnown {
+				s.releases[r.Number] = s.deployed
+			}
 		}
 	}
 }
