@@ -272,6 +272,10 @@ func TestBackupOfOneHost(t *testing.T) {
 
 	writeNotes(h, "second")
 	o.typeOn(h, 1, `restores notes_rows, notes_wal on host1.*nothing was changed`, "backup restore notes_rows")
+	o.typeOn(h, 0, `leaves out notes_wal.*new volume rescue on host1.*minictl --node host1 run`, "backup restore notes_rows --as rescue")
+	o.typeOn(h, 0, `first`, "run --rm -v rescue:/r busybox grep -r . /r")
+	o.typeOn(h, 1, `host1 has a volume rescue already`, "backup restore notes_rows --as rescue")
+	o.typeOn(h, 0, `rescue`, "volume rm rescue")
 	wantNotes(t, h, "second")
 	o.typeOn(h, 0, `replaces is kept.*Restored`, "backup restore notes_rows --force")
 	wantNotes(t, h, "first")

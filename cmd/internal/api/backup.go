@@ -88,6 +88,7 @@ type BackupRestoreRequest struct {
 	CopyRef
 	Cluster string `json:",omitempty"` // whose backup, if the repository has those of several clusters
 	To      string `json:",omitempty"` // the host for Volume
+	As      string `json:",omitempty"` // see VolumeRestoreRequest.As
 	// Skip has the volumes and services to leave out, or "images".
 	Skip []string `json:",omitempty"`
 	// Hosts says which host takes the place of each lost one, by name. minictl chooses for the others.

@@ -159,6 +159,8 @@ func (r CopyRef) NamesOne() bool { return r.ID != "" || !r.At.IsZero() }
 type VolumeRestoreRequest struct {
 	CopyRef
 	To string `json:",omitempty"` // by default the volume's host if that is up, or else the copy's
+	// As is the name of a new volume that gets the data of Volume alone. Volume and its replicas stay as they are.
+	As string `json:",omitempty"`
 	// With has the other volumes that the user has agreed to, if the copy is chosen by its ID.
 	With []string `json:",omitzero"`
 	// LostID is that of a volume on a lost host. It selects the newest whole copy of that very volume on a host that is up.
@@ -171,6 +173,7 @@ type VolumeRestoreRequest struct {
 type VolumeRestorePlan struct {
 	Copy     VolumeCopy
 	To       string
+	As       string        `json:",omitempty"` // as in the request. A daemon that leaves it out would replace the volume
 	Lost     time.Duration // the age of the copy
 	Replicas []string      `json:",omitempty"` // the replicas that will start on the restored data
 	// Home is the host with the present data, if any. If Home equals To, the present data is kept as a copy.

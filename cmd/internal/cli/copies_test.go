@@ -33,6 +33,21 @@ func daemonWithCopies(t *testing.T) *clitest.Daemon {
 	return d
 }
 
+// A restore under a new name loses nothing, so it asks no question.
+func TestRestoreAs(t *testing.T) {
+	d := clitest.Start(t)
+	d.Handle("POST /copies/restore/plan", clitest.JSON(200, `{"Copy":`+olderCopy+`,"To":"host3","As":"rescue"}`))
+	d.Handle("POST /copies/restore", clitest.JSON(200, `{"status":"Restored"}`))
+
+	r := clitest.Run(t, d, "volume", "restore", "pg", "--as", "rescue")
+	if r.Code != 0 || !strings.HasPrefix(r.Out, "This creates rescue on host3") || strings.Contains(r.Out, "lost") {
+		t.Fatalf("%+v", r)
+	}
+	if body := d.Find(t, "POST", "/copies/restore").Body; !strings.Contains(body, `"As":"rescue"`) {
+		t.Errorf("the request lacks the name: %s", body)
+	}
+}
+
 func TestCopyCommands(t *testing.T) {
 	for _, c := range []struct {
 		in, args string
@@ -62,6 +77,8 @@ func TestCopyCommands(t *testing.T) {
 		{"", "restore pg -f", 0, `(?s)is lost.*remove it\.\nRestored`, `POST /copies/restore {"Volume":"pg","From":"host3","ID":"bbbb22223333cccc","To":"host3","With":["wal"]}`},
 		{"", "restore pg -y", 0, "Restored\n$", `POST /copies/restore {"Volume":"pg","From":"host3","ID":"bbbb22223333cccc","To":"host3","With":["wal"]}`},
 		{"", "copies rm pg --yes --from host1", 0, "^Removed copy", "DELETE /copies from=host1&id=&volume=pg"},
+		{"", "restore pg --as rescue -f", 1, "knows no --as", ""},
+		{"", "restore pg --as= -f", 125, "the name is empty", ""},
 		{"", "restore pg --at 1d", 125, "such as 42m or 24h", ""},
 		{"", "export --at 1h pg", 1, "add --copy", ""},
 	} {

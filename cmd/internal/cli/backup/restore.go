@@ -37,7 +37,8 @@ can repeat it if it is interrupted.`,
 		Example: `  minictl backup restore
   minictl backup restore --rehearsal
   minictl backup restore --replace db1=host2
-  minictl backup restore shop_pgdata --at 48h`,
+  minictl backup restore shop_pgdata --at 48h
+  minictl backup restore shop_pgdata --at 48h --as rescue`,
 		Args:                  console.Between(0, 1),
 		ValidArgsFunction:     complete.Then(complete.ClusterVolumes(c), complete.None),
 		DisableFlagsInUseLine: true,
@@ -60,6 +61,7 @@ can repeat it if it is interrupted.`,
 	flags.StringVar(&req.From, "from", "", "Host that had the volume, if several had one of that name")
 	flags.BoolVar(&req.Only, "only", false, "Do not restore the other volumes that were copied together with this one")
 	flags.BoolVar(&req.Rehearsal, "rehearsal", false, "Restore on a spare server, without disturbing the real cluster")
+	volume.AddAsFlag(flags, &req.As)
 	console.AddForceFlag(flags, &force)
 	_ = cmd.RegisterFlagCompletionFunc("to", complete.NodeFlag(c))
 	return cmd
@@ -74,7 +76,10 @@ func runRestore(ctx context.Context, c *console.Console, cl *client.Client, req 
 	if req.Rehearsal && !plan.Rehearsal {
 		return errors.New("the daemon knows no --rehearsal. First run:\n    minictl cluster upgrade")
 	}
-	if force {
+	if req.As != "" && (plan.Volume == nil || plan.Volume.As != req.As) {
+		return volume.ErrAsUnknown
+	}
+	if force || req.As != "" {
 		fmt.Fprintln(c.Out, describePlan(plan))
 	} else if ok, err := c.Confirm(ctx, false, describePlan(plan)); !ok {
 		return cmp.Or(err, errDeclined)

@@ -28,9 +28,12 @@ func newRestoreCommand(c *console.Console) *cobra.Command {
 together are restored together.
 
 The command says how much time you will lose, and asks you to confirm. The
-current data is not deleted.`,
+current data is not deleted.
+
+With --as, the copy becomes a new volume, and services are not touched.`,
 		Example: `  minictl volume restore pgdata
   minictl volume restore pgdata --at 2h
+  minictl volume restore pgdata --at 2h --as rescue
   minictl volume restore pgdata --from host3 --to host2 --force`,
 		Args:                  console.Exactly(1),
 		ValidArgsFunction:     complete.Then(complete.ClusterVolumes(c), complete.None),
@@ -44,6 +47,7 @@ current data is not deleted.`,
 	addWhichFlags(c, cmd, &req.CopyRef)
 	cmd.Flags().StringVar(&req.To, "to", "", "Host to restore on (default: the volume's if that is up, or else the copy's)")
 	cmd.Flags().BoolVar(&req.Only, "only", false, "Do not restore the other volumes that were copied together with this one")
+	AddAsFlag(cmd.Flags(), &req.As)
 	console.AddForceFlag(cmd.Flags(), &force)
 	_ = cmd.RegisterFlagCompletionFunc("to", complete.NodeFlag(c))
 	return cmd
@@ -57,8 +61,11 @@ func runRestore(ctx context.Context, c *console.Console, cl *clusterapi.Client, 
 	if req.Only && len(plan.Copy.With) > 0 {
 		return errors.New("the daemon cannot restore one volume alone, as --only asks: upgrade minictl there")
 	}
+	if req.As != plan.As {
+		return ErrAsUnknown
+	}
 
-	if force {
+	if force || req.As != "" {
 		fmt.Fprintln(c.Out, describeRestore(plan))
 	} else if ok, err := c.Confirm(ctx, false, describeRestore(plan)); !ok {
 		return cmp.Or(err, errDeclined)
@@ -68,9 +75,13 @@ func runRestore(ctx context.Context, c *console.Console, cl *clusterapi.Client, 
 	confirmed := api.VolumeRestoreRequest{CopyRef: api.CopyRef{Volume: req.Volume, From: plan.Copy.Host, ID: plan.Copy.ID}, To: plan.To}
 	confirmed.With = append([]string{}, plan.Copy.With...)
 	confirmed.Only = req.Only
+	confirmed.As = req.As
 	progress, err := cl.VolumeRestore(ctx, confirmed)
 	if err != nil {
 		return err
+	}
+	if req.As != "" {
+		return Follow(c, progress, "repeat the command")
 	}
 
 	repeat := fmt.Sprintf("minictl volume restore %s --from %s --at %s --to %s", req.Volume, plan.Copy.Host, short(plan.Copy.ID), plan.To)
@@ -90,6 +101,11 @@ func describeRestore(p api.VolumeRestorePlan) string {
 
 // DescribeRestore returns the question before a restore. source says where the data comes from.
 func DescribeRestore(p api.VolumeRestorePlan, source string) string {
+	if p.As != "" {
+		line := fmt.Sprintf("This creates %s on %s, from %s: %s as of %s.", p.As, p.To, source, p.Copy.Volume, stamp(p.Copy.Time))
+		return strings.Join(append([]string{line}, p.Notes...), "\n")
+	}
+
 	volumes := strings.Join(append([]string{p.Copy.Volume}, p.Copy.With...), ", ")
 	lines := []string{
 		fmt.Sprintf("This restores %s on %s, from %s.", volumes, p.To, source),

@@ -168,14 +168,18 @@ func (b *Backups) BackupRestore(ctx context.Context, req api.BackupRestoreReques
 
 func (b *Backups) dispatchRestore(ctx context.Context, kind jobKind, req api.BackupRestoreRequest, progress api.Progress) (result, error) {
 	switch {
-	case req.Volume == "" && (req.To != "" || req.From != "" || req.Only):
-		return result{}, apierror.Invalid("--to, --from and --only need a volume; for a whole backup, choose hosts with --replace OLD=NEW")
+	case req.Volume == "" && (req.To != "" || req.From != "" || req.Only || req.As != ""):
+		return result{}, apierror.Invalid("--to, --from, --as and --only need a volume; for a whole backup, choose hosts with --replace OLD=NEW")
 	case req.Volume != "" && len(req.Hosts)+len(req.Skip) > 0:
 		return result{}, apierror.Invalid("--replace and --skip are for a whole backup; choose the host of one volume with --to")
 	case req.Volume != "" && req.Rehearsal:
 		return result{}, apierror.Invalid("--rehearsal restores a whole backup into a spare cluster: leave the volume out")
 	}
 	if err := b.cfg.Cluster.Require(node.FeatureRehearsal, "a rehearsal"); err != nil && req.Rehearsal {
+		return result{}, err
+	}
+	// An older manager that runs the job would ignore the new name, and replace the volume.
+	if err := b.cfg.Cluster.Require(node.FeatureRestoreAs, "a restore under a new name"); err != nil && req.As != "" {
 		return result{}, err
 	}
 	s, err := b.loadSetting(ctx, store.ReadFromLeader)

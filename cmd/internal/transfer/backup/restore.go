@@ -99,7 +99,7 @@ func (r *restorer) restoreVolume(ctx context.Context) error {
 
 	from := snapshot.Archives{Exported: matches[0], Write: r.dump}
 	from.ID = r.chosen.ID // messages quote this ID as the value for --at
-	req := api.VolumeRestoreRequest{CopyRef: api.CopyRef{Volume: name, Only: r.Restore.Only}, To: r.Restore.To}
+	req := api.VolumeRestoreRequest{CopyRef: api.CopyRef{Volume: name, Only: r.Restore.Only}, To: r.Restore.To, As: r.Restore.As}
 	if r.Kind == jobPlan {
 		plan, err := r.cfg.Copies.PlanImport(ctx, from, req)
 		r.result.Plan.Volume = &plan

@@ -140,6 +140,8 @@ type restoreOrder struct {
 	Directories map[string]string `json:"directories,omitempty"` // by volume name; see session.directoriesFor
 	// FromArchives is set if the peer serves streamFetchArchive instead of streamFetch. That needs node.FeatureBackups.
 	FromArchives bool `json:"fromArchives,omitempty"`
+	// OriginalName is set if Volumes has a single new volume, which gets the data of this one. That needs node.FeatureRestoreAs.
+	OriginalName string `json:"originalName,omitempty"`
 }
 
 type stepRequest struct {

@@ -100,9 +100,10 @@ func (c *Coordinator) planImport(ctx context.Context, from Archives, req api.Vol
 	}
 	for _, vol := range from.Volumes {
 		exists := slices.ContainsFunc(v.instances(), func(inst instance) bool { return inst.Name == vol.Name })
-		if vol.ReplacesBind() && !exists && v.directoryOf(vol.Name) == "" {
+		lacksDirectory := vol.ReplacesBind() && !exists && v.directoryOf(vol.Name) == ""
+		if lacksDirectory && req.As == "" {
 			return nil, restorePlan{}, apierror.Conflict("%s is the directory of a bind mount, and no service says where that is. "+
-				"Deploy its stack first, or get the files:\n    restic dump --tag backup=%s --path /%s latest /%[3]s", vol.Name, from.ID, vol.File)
+				"Deploy its stack first, or get the files in a new volume:\n    minictl backup restore %[1]s --at %s --as NAME", vol.Name, from.ID)
 		}
 	}
 	return c.completePlan(ctx, v, c.newImportPlan(v, from, req.Volume), req)

@@ -43,6 +43,9 @@ func (c *Coordinator) VolumeRestore(ctx context.Context, req api.VolumeRestoreRe
 }
 
 func (c *Coordinator) runRestore(ctx context.Context, v *view, plan restorePlan, req api.VolumeRestoreRequest, progress api.Progress) error {
+	if plan.newName != "" {
+		return c.runRestoreAs(ctx, v, plan, progress)
+	}
 	names := commaList(plan.names)
 	targetName := plan.target.Name()
 

@@ -34,6 +34,7 @@ type restorePlan struct {
 	currentHost object.Node
 	target      object.Node // gets the restored volumes
 	notes       []string    // see transfer.CheckDestination
+	newName     string      // if set, the one volume in names is restored beside the present data; see restoreas.go
 }
 
 func (p restorePlan) isInPlace() bool { return p.target.ID == p.currentHost.ID }
@@ -77,6 +78,7 @@ func (v *view) describePlan(plan restorePlan) api.VolumeRestorePlan {
 	return api.VolumeRestorePlan{
 		Copy:     plan.snapshot.VolumeCopy,
 		To:       plan.target.Name(),
+		As:       plan.newName,
 		Notes:    plan.notes,
 		Home:     plan.currentHost.Name(),
 		HomeDown: plan.currentHost.ID != "" && !transfer.IsUp(plan.currentHost),
@@ -120,6 +122,10 @@ func (c *Coordinator) planRestore(ctx context.Context, req api.VolumeRestoreRequ
 
 // completePlan chooses the target for a plan that has its snapshot.
 func (c *Coordinator) completePlan(ctx context.Context, v *view, plan restorePlan, req api.VolumeRestoreRequest) (*view, restorePlan, error) {
+	if req.As != "" {
+		plan, err := c.completePlanAs(ctx, v, plan, req)
+		return v, plan, err
+	}
 	if err := c.views.LoadTasks(ctx, &v.View); err != nil {
 		return nil, plan, c.cfg.Explain("find the replicas that use volumes", err)
 	}

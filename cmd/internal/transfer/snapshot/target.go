@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -26,7 +27,7 @@ import (
 // before that call, the staged data is discarded and the present volumes are used again.
 func (h *Host) serveRestore(ctx context.Context, req restoreOrder) (io.ReadCloser, error) {
 	names := volumeNames(req.Volumes)
-	arrival, err := h.cfg.Volumes.Arrivals.Revert(req.ID, req.Volumes, req.Size, req.Directories)
+	arrival, err := h.beginArrival(req)
 	if err != nil {
 		return nil, err
 	}
@@ -56,6 +57,16 @@ func (h *Host) serveRestore(ctx context.Context, req restoreOrder) (io.ReadClose
 	}), nil
 }
 
+func (h *Host) beginArrival(req restoreOrder) (*volumes.Arrival, error) {
+	if req.OriginalName == "" {
+		return h.cfg.Volumes.Arrivals.Revert(req.ID, req.Volumes, req.Size, req.Directories)
+	}
+	if len(req.Volumes) != 1 {
+		return nil, apierror.Invalid("a restore under a new name takes one volume, not %d", len(req.Volumes))
+	}
+	return h.cfg.Volumes.Arrivals.Create(req.ID, req.Volumes[0], req.Size)
+}
+
 // fetchSnapshot reads each volume from the host that stores the snapshot into the arrival's staging directory.
 func (h *Host) fetchSnapshot(ctx context.Context, req restoreOrder, arrival *volumes.Arrival, report progressFunc) error {
 	fetch, receive := streamFetch, arrival.Receive
@@ -64,7 +75,8 @@ func (h *Host) fetchSnapshot(ctx context.Context, req restoreOrder, arrival *vol
 	}
 	for _, name := range volumeNames(req.Volumes) {
 		err := receive(ctx, name, func(ctx context.Context) (io.ReadCloser, error) {
-			stream, err := fetch.Open(ctx, h.cfg.Peers, cluster.NodeID(req.PeerID), stepRequest{ID: req.ID, Volume: name})
+			step := stepRequest{ID: req.ID, Volume: cmp.Or(req.OriginalName, name)}
+			stream, err := fetch.Open(ctx, h.cfg.Peers, cluster.NodeID(req.PeerID), step)
 			if err != nil {
 				return nil, err
 			}

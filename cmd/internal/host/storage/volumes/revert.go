@@ -48,6 +48,17 @@ func (as *Arrivals) Revert(
 	})
 }
 
+// Create begins the arrival of a new, plain volume from a copy. It replaces nothing.
+func (as *Arrivals) Create(id string, record volume.Volume, size int64) (*Arrival, error) {
+	record.Options = nil
+	return as.expect(id, restoring, []volume.Volume{record}, size, func(r volume.Volume) error {
+		if as.table.find(r.Name) != nil {
+			return apierror.Conflict("it has a volume %s already: choose another name", r.Name)
+		}
+		return nil
+	})
+}
+
 // Vacate refuses all further mounts of the volumes to be replaced, which has the leader stop their replicas. It returns the name of
 // one that is still mounted, or "".
 func (a *Arrival) Vacate() (mounted string) {
