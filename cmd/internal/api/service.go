@@ -60,6 +60,10 @@ type ReplicaCount struct {
 	StartingOnData bool `json:",omitempty"`
 	// KeepsContainers is set if ServiceOptions.StartStopped starts the replicas that have ended in the containers that they have.
 	KeepsContainers bool `json:",omitempty"`
+	// StartDeferred is set while the service is stopped because of ServiceOptions.DefersStart.
+	StartDeferred bool `json:",omitempty"`
+	// HasFinished is set if the service is stopped, and had done its work before. It may have had another spec then, as before a rollback.
+	HasFinished bool `json:",omitempty"`
 	// UnpauseCommand is set if a replica is missing because a user has paused it.
 	UnpauseCommand string `json:",omitempty"`
 	// Restarts maps the ID of each task that replaces an exited task to the reason for the restart.
@@ -86,6 +90,8 @@ type ServiceOptions struct {
 	Silence          []Code // the warnings to leave out
 	// StartStopped lets an update also start the replicas that have ended, whatever their restart policy.
 	StartStopped bool
+	// DefersStart is set by a deploy that leaves the service stopped, as compose create does. No request can set it.
+	DefersStart bool `json:"-"`
 }
 
 // Docker's limits for services, secrets and configs.

@@ -180,6 +180,7 @@ func (r *upRun) runUntilAbort(ctx context.Context) error {
 func (r *upRun) startAndWatch(ctx context.Context, order graph, exits *exitTracker) error {
 	p := r.project
 	start := p.starting()
+	start.named = p.deployed(r.scope.started) // this start is part of the deploy
 	start.timeout = r.timeout
 	start.abortsOn = exits.observe
 
@@ -189,7 +190,7 @@ func (r *upRun) startAndWatch(ctx context.Context, order graph, exits *exitTrack
 		startCtx, cancel = context.WithTimeout(ctx, time.Duration(r.WaitSeconds)*time.Second)
 		defer cancel()
 	}
-	err := p.applyChange(startCtx, p.deployed(r.scope.started), order, start)
+	err := p.applyChange(startCtx, start.named, order, start)
 	if errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("the services have not started after %d seconds", r.WaitSeconds)
 	}

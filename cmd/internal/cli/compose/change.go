@@ -21,6 +21,8 @@ type change struct {
 	startStatus, doneStatus string // for the progress lines, such as "Starting" and "Started"
 	// stopsReplicas is set if the change leaves no replica running. Then dependents go before their dependencies.
 	stopsReplicas bool
+	// named are the services that the user has named. Of the one-shot services, only these run.
+	named []service
 	// begin asks the daemon to change one service.
 	begin func(context.Context, service) error
 	// timeout is --timeout: a shorter grace period for the replicas that stop, in seconds. It may be nil.
@@ -36,6 +38,7 @@ type step struct {
 	before      swarm.Service // as it was when the step began
 	verdict     api.Verdict   // the daemon's latest; zero in a dry run, and if the change stops the replicas
 	begun, done bool
+	isSkipped   bool // see change.skips
 }
 
 // changeRunner applies one change to several services.
@@ -56,7 +59,7 @@ type changeRunner struct {
 func (p *project) applyChange(ctx context.Context, services []service, order graph, c change) error {
 	r := &changeRunner{project: p, change: c, order: order, poller: servicewatch.NewPoller(p.cl, p.cluster)}
 	for _, s := range services {
-		r.steps = append(r.steps, &step{service: s})
+		r.steps = append(r.steps, &step{service: s, isSkipped: c.skips(s)})
 	}
 
 	stopper := newContainerStopper(p.c)
@@ -147,7 +150,7 @@ func (r *changeRunner) checkVerdicts(ctx context.Context) error {
 	var watched []api.WatchedService
 	for _, st := range r.steps {
 		// Finished steps stay in the list, because a dependent may be waiting for a running service to complete.
-		if st.begun {
+		if st.begun && !st.isSkipped {
 			watched = append(watched, api.WatchedService{
 				Service:       st.Service.ID,
 				EarlierUpdate: st.before.UpdateStatus,
@@ -264,7 +267,7 @@ func (r *changeRunner) mustWaitFor(st, other *step) bool {
 	if dependency == nil {
 		return false
 	}
-	if r.project.dryRun {
+	if r.project.dryRun || other.isSkipped {
 		return !other.done // nothing starts, so no condition would ever be met
 	}
 	if !dependency.Required && other.verdict.State == api.VerdictFailed {
@@ -278,6 +281,9 @@ func (r *changeRunner) mustWaitFor(st, other *step) bool {
 
 func (r *changeRunner) beginStep(ctx context.Context, st *step) error {
 	st.begun = true
+	if st.isSkipped {
+		return r.skipStep(ctx, st)
+	}
 	st.before = st.Service
 	r.poller.IgnoreFailures(r.tasksOf(st))
 
@@ -317,7 +323,7 @@ func (r *changeRunner) replicasThatStay(st *step) (replicas []replica) {
 func (r *changeRunner) replicasToldToStop() (replicas []replica) {
 	for _, st := range r.steps {
 		for _, stopping := range r.replicasYetToStop(st) {
-			if st.begun && isToldToStop(stopping.task) {
+			if st.begun && !st.isSkipped && isToldToStop(stopping.task) {
 				replicas = append(replicas, stopping)
 			}
 		}

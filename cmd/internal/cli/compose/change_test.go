@@ -298,3 +298,27 @@ volumes: {data: {}, unused: {}, tools: {}}`
 		}
 	}
 }
+
+func TestOrderHoldsThroughASkippedMigration(t *testing.T) {
+	db := &step{service: named("db"), begun: true}
+	migrate := &step{service: named("migrate"), isSkipped: true}
+	web := &step{service: named("web")}
+	runner := changeRunner{
+		project: &project{global: &global{progress: "quiet"}}, steps: []*step{db, migrate, web},
+		order: graph{
+			"shop_web":     {{Service: "shop_migrate", Condition: api.ConditionCompleted, Required: true}},
+			"shop_migrate": {{Service: "shop_db", Condition: api.ConditionHealthy, Required: true}},
+		},
+	}
+	if len(runner.dueSteps()) > 0 {
+		t.Error("a step begins before db is ready")
+	}
+
+	db.done = true
+	if err := runner.beginStep(t.Context(), runner.dueSteps()[0]); err != nil {
+		t.Fatal(err)
+	}
+	if due := runner.dueSteps(); len(due) != 1 || due[0] != web {
+		t.Errorf("%d steps are due after the migration's", len(due))
+	}
+}

@@ -71,8 +71,8 @@ func (g *global) newStartCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "start [OPTIONS] [SERVICE...]",
 		Short: "Start services that have stopped",
-		Long: "Start services that have stopped, and those that they depend on. A one-shot service that has completed runs again only\n" +
-			"if it is named.",
+		Long: `Start services that have stopped, and those that they depend on. A one-shot
+service, such as a migration, runs again only if you name it.`,
 		Example: "  minictl compose start worker",
 	}
 
@@ -88,14 +88,19 @@ func (g *global) newStartCommand() *cobra.Command {
 		}
 
 		all := closure(chosen, p.services, func(in, other service) bool { return order.edge(in, other) != nil })
-		return p.applyChange(ctx, all, order, change{startStatus: "Starting", doneStatus: "Started", begin: func(ctx context.Context, s service) error {
-			again := s.Stopped || cmd.Flags().NArg() > 0 && s.among(chosen) && s.Completed > 0 && s.Running == 0
+		start := p.starting()
+		if cmd.Flags().NArg() > 0 {
+			start.named = chosen
+		}
+		start.begin = func(ctx context.Context, s service) error {
+			again := s.Stopped || s.among(start.named) && s.Completed > 0 && s.Running == 0
 			if again && s.KeepsContainers {
 				ctx = console.WithHeader(ctx, api.StartStoppedHeader, "true")
 				return p.update(ctx, s, func(spec *swarm.ServiceSpec) { delete(spec.Labels, api.LabelStopped) })
 			}
 			return p.start(ctx, s, again)
-		}})
+		}
+		return p.applyChange(ctx, all, order, start)
 	})
 }
 
@@ -172,7 +177,7 @@ func (p *project) restart(ctx context.Context, all, named []service, order graph
 	}
 	p.noteNewContainers(all)
 	return p.applyChange(ctx, all, order, change{
-		startStatus: "Restarting", doneStatus: "Started", timeout: timeout,
+		startStatus: "Restarting", doneStatus: "Started", timeout: timeout, named: named,
 		begin: func(ctx context.Context, s service) error { return p.start(ctx, s, renews(s)) },
 	})
 }

@@ -168,6 +168,7 @@ func (p *project) startDependencies(ctx context.Context, name string) error {
 			return err
 		}
 	}
+	missing = slices.DeleteFunc(missing, p.isAwaitedByDeployed) // such a migration is the business of that service's deploys
 	if len(missing) == 0 {
 		return nil
 	}

@@ -55,14 +55,15 @@ func (g *global) newScaleCommand() *cobra.Command {
 		}
 
 		all := closure(chosen, p.services, func(in, other service) bool { return !*noDeps && other.isStopped() && order.edge(in, other) != nil })
-		return p.applyChange(ctx, all, order, change{startStatus: "Scaling", doneStatus: "Scaled", begin: func(ctx context.Context, s service) error {
+		scale := func(ctx context.Context, s service) error {
 			return p.update(ctx, s, func(spec *swarm.ServiceSpec) {
 				delete(spec.Labels, api.LabelStopped)
 				if n, given := counts[s.name]; given {
 					spec.Mode.Replicated.Replicas = &n
 				}
 			})
-		}})
+		}
+		return p.applyChange(ctx, all, order, change{startStatus: "Scaling", doneStatus: "Scaled", named: chosen, begin: scale})
 	})
 }
 

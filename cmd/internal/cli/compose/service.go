@@ -25,11 +25,6 @@ func (s service) hasEnded() bool {
 	return s.isStopped() || isFinished && !api.Scheduled(&s.Service.Spec) && !api.Periodic(s.Service.Spec.TaskTemplate)
 }
 
-// isOneShot reports whether the service is a job, or has done its work.
-func (s service) isOneShot() bool {
-	return api.IsJob(s.Service.Spec) || s.Completed > 0 && s.Running == 0
-}
-
 // index returns the number of a slot. Only a job's count from 0.
 func (s service) index(slot int) int {
 	if s.Service.Spec.Mode.ReplicatedJob != nil {

@@ -176,7 +176,7 @@ func updateToCurrentVersion(service *object.Service, record *object.Replacement,
 
 	isRollback := record.State == swarm.UpdateStateRollbackStarted
 	update := change{
-		spec: spec, rollback: isRollback, baseline: record.Baseline,
+		spec: spec, rollback: isRollback, baseline: record.Baseline, defersStart: service.StartDeferred,
 		options: service.Options, auth: service.Auth, resolved: service.Resolved, inferred: service.Inferred,
 	}
 	next, _ := update.apply(service, now)

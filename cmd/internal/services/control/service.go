@@ -44,7 +44,7 @@ func (c *Control) ServiceCreate(ctx context.Context, spec swarm.ServiceSpec, o a
 	now := time.Now().UTC()
 	s := &object.Service{
 		ID: object.NewID(), Created: now, Updated: now, Spec: spec, Options: options, Version: 1, Auth: o.RegistryAuth,
-		Resolved: pinned.resolved, Inferred: pinned.inferred,
+		Resolved: pinned.resolved, Inferred: pinned.inferred, StartDeferred: o.DefersStart,
 	}
 	if s.Scheduled() {
 		s.Job = &swarm.JobStatus{}
@@ -162,6 +162,7 @@ func (c *Control) ServiceUpdate(
 
 		requested := change{spec: spec, options: options, auth: auth, resolved: pinned.resolved, inferred: pinned.inferred, baseline: baseline}
 		requested.startsStopped = o.StartStopped
+		requested.defersStart = o.DefersStart
 		if o.Rollback == "previous" {
 			if was.Previous == nil {
 				return store.Txn{}, rpcError(failedPrecondition, "service %s does not have a previous spec", was.ID)
@@ -214,6 +215,7 @@ type change struct {
 	rollback bool // spec is the previous spec
 
 	startsStopped bool // see api.ServiceOptions.StartStopped
+	defersStart   bool // see api.ServiceOptions.DefersStart
 }
 
 // apply returns the updated service, and whether its tasks must be replaced. It resets the update status in the same
@@ -222,6 +224,7 @@ func (c change) apply(was *object.Service, now time.Time) (next *object.Service,
 	s := *was
 	s.Spec, s.Options, s.Auth, s.Resolved, s.Inferred = c.spec, c.options, c.auth, c.resolved, c.inferred
 	s.Version, s.Updated = was.Version+1, now
+	s.StartDeferred = c.defersStart
 	onlyStopsOrStarts := stopsOrStarts(was.Spec, c.spec) || (c.startsStopped && was.Job == nil && sameJSON(was.Spec, c.spec))
 	if !c.rollback && onlyStopsOrStarts { // that is nothing to roll back, and no reason to run a job again
 		return &s, false

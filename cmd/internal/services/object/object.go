@@ -48,6 +48,11 @@ type Service struct {
 	Job    *swarm.JobStatus    `json:"job,omitempty"`
 	Runs   Runs                `json:"runs,omitzero"` // of a scheduled job
 
+	// StartDeferred is set if the last update came with api.ServiceOptions.DefersStart.
+	StartDeferred bool `json:"startDeferred,omitempty"`
+	// RestoredAsFinished is set if the service comes from a backup, and had done its work. A backup has no tasks that would show that.
+	RestoredAsFinished bool `json:"restoredAsFinished,omitempty"`
+
 	// Baseline names the routes that answered before the last update. While that update lasts, new replicas must answer them.
 	Baseline []string `json:"baseline,omitempty"`
 

@@ -115,3 +115,39 @@ func TestUpdateReplacesAReplicaOnADeadHost(t *testing.T) {
 		t.Errorf("after its host has returned\n%s", w)
 	}
 }
+
+// withSecret gives a service a version of its secret, as `secret update` does.
+func withSecret(id string) func(*swarm.ServiceSpec) {
+	return func(s *swarm.ServiceSpec) {
+		*s = api.CloneSpec(*s)
+		s.TaskTemplate.ContainerSpec.Secrets = []*swarm.SecretReference{{SecretName: "key", SecretID: id}}
+	}
+}
+
+func TestNewSecretRunsNoOneShot(t *testing.T) {
+	w := newSim(t, 1)
+	w.exits = always
+	w.create("seed", 1, noRestart, mayComplete, withSecret("old"))
+	w.run(time.Minute)
+
+	w.update("seed", withSecret("new"))
+	if w.run(time.Minute); w.ids != 1 || underway(w.services["seed"]) {
+		t.Errorf("%d runs\n%s", w.ids, w)
+	}
+}
+
+func TestNewSecretStartsNoStoppedReplica(t *testing.T) {
+	w := deployed(t, withSecret("old"))
+	w.report("t001", stoppedByUser)
+	w.run(time.Minute)
+
+	w.update("web", withSecret("new"))
+	w.run(time.Minute)
+	wantLive(t, w, "web", "")
+
+	w.report("t001", func(st *status) { st.StartRequested = w.services["web"].Version })
+	w.run(time.Minute)
+	if started := head(w, "web"); started.ID == "t001" || started.Spec.ContainerSpec.Secrets[0].SecretID != "new" {
+		t.Errorf("the start keeps the old secret\n%s", w)
+	}
+}

@@ -7,13 +7,15 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/pkg/sparse"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
 // differences records how one version of a service differs from its current spec.
 type differences struct {
-	task      bool // in anything but placement
+	task      bool // in anything but content and placement
+	content   bool // of secrets and configs
 	placement bool
 	endpoint  bool
 }
@@ -31,7 +33,8 @@ func (p *plan) outdated(s *object.Service, t *object.Task) bool {
 }
 
 // Outdated reports whether an update must replace the task. Changes to service labels, replicas and update config do
-// not count, nor do constraints that the task's node meets.
+// not count, nor do constraints that the task's node meets. New content of a secret or config is no reason to run a replica that
+// has done its work, or that a user has stopped.
 func (c Comparisons) Outdated(s *object.Service, t *object.Task, nodes map[string]object.Node) bool {
 	if t.Version == s.Version {
 		return false
@@ -46,6 +49,12 @@ func (c Comparisons) Outdated(s *object.Service, t *object.Task, nodes map[strin
 	if d.task || d.endpoint {
 		return true
 	}
+	if d.content && t.Finished() {
+		return false // the placement may differ too, because `volume move` changes it without an update
+	}
+	if d.content && !staysStopped(t) {
+		return true
+	}
 
 	if !d.placement {
 		return false
@@ -55,13 +64,36 @@ func (c Comparisons) Outdated(s *object.Service, t *object.Task, nodes map[strin
 	return !member || !meets(s, n)
 }
 
+// staysStopped reports whether a user has stopped a task's container, and nobody has asked for its start since.
+func staysStopped(t *object.Task) bool {
+	return t.Status.StoppedByUser && !t.Displaced && !isStartRequested(t)
+}
+
 func compare(s *object.Service, t *object.Task) differences {
 	now, was := s.Spec.TaskTemplate, t.Spec
 	d := differences{placement: !sparse.Equal(now.Placement, was.Placement)}
 	now.Placement, was.Placement = nil, nil
-	d.task = !sparse.Equal(now, was)
+	if !sparse.Equal(now, was) {
+		d.content = sparse.Equal(withoutContentIDs(now), withoutContentIDs(was))
+		d.task = !d.content
+	}
 	d.endpoint = !sparse.Equal(endpointSpec(s.Endpoint), endpointSpec(t.Endpoint))
 	return d
+}
+
+// withoutContentIDs returns a copy of a spec that has its secrets and configs only by name. `secret update` gives a name another ID.
+func withoutContentIDs(spec swarm.TaskSpec) swarm.TaskSpec {
+	spec = api.CloneSpec(swarm.ServiceSpec{TaskTemplate: spec}).TaskTemplate
+	if spec.ContainerSpec == nil {
+		return spec
+	}
+	for _, ref := range spec.ContainerSpec.Secrets {
+		ref.SecretID = ""
+	}
+	for _, ref := range spec.ContainerSpec.Configs {
+		ref.ConfigID = ""
+	}
+	return spec
 }
 
 // endpointSpec returns an endpoint's spec with docker's defaults filled in.

@@ -2,6 +2,7 @@ package servicestatus
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -32,6 +33,9 @@ func (f Facts) Progress(services []*object.Service, tasks []*object.Task) []api.
 		hasNewerOutdatedTask := map[string]bool{}
 		for _, task := range tasksByService[service.ID] {
 			switch {
+			case service.Job != nil:
+				// A job's tasks go by their iteration alone. `secret update` and `volume move` change the spec without starting one.
+				upToDate = append(upToDate, task)
 			case comparisons.Outdated(service, task, nodes):
 				hasNewerOutdatedTask[task.Place()] = true
 			case hasNewerOutdatedTask[task.Place()] && task.Ended():
@@ -45,8 +49,27 @@ func (f Facts) Progress(services []*object.Service, tasks []*object.Task) []api.
 		})
 		counts[i] = f.serviceProgress(service, upToDate)
 		counts[i].StartingOnData = isStartingOnData
+		if service.Stopped() {
+			counts[i].StartDeferred = service.StartDeferred
+			counts[i].HasFinished = hasFinished(service, tasksByService[service.ID])
+		}
 	}
 	return counts
+}
+
+// hasFinished reports whether each replica of a stopped service has done its work, with any spec. A failure after that does not
+// count: it is what a failed deploy leaves of a migration. The tasks are ordered newest first.
+func hasFinished(service *object.Service, tasks []*object.Task) bool {
+	if len(tasks) == 0 {
+		return service.RestoredAsFinished
+	}
+
+	isFinished := map[string]bool{} // by replica
+	for _, task := range slices.Backward(tasks) {
+		hasFailed := task.State() == swarm.TaskStateFailed || task.State() == swarm.TaskStateRejected
+		isFinished[task.Place()] = task.Finished() || (hasFailed && isFinished[task.Place()])
+	}
+	return !slices.Contains(slices.Collect(maps.Values(isFinished)), false)
 }
 
 // serviceProgress counts one service's replicas, given the tasks of its present spec.

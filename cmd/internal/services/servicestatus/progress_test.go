@@ -71,3 +71,38 @@ func TestUnpauseCommand(t *testing.T) {
 		}
 	}
 }
+
+func TestJobStaysCompletedWithAnotherSpec(t *testing.T) {
+	job := &object.Service{Job: &swarm.JobStatus{}}
+	job.Spec.Mode.ReplicatedJob = &swarm.ReplicatedJob{MaxConcurrent: new(uint64(1))}
+	f := facts()
+	tasks := parse(f, "0 up complete complete job updated")
+	tasks[0].Spec.ContainerSpec = &swarm.ContainerSpec{Secrets: []*swarm.SecretReference{{SecretID: "old"}}}
+
+	if count := f.Progress([]*object.Service{job}, tasks)[0]; count.Completed != 1 {
+		t.Errorf("got %+v", count)
+	}
+}
+
+func TestStoppedServiceHasFinished(t *testing.T) {
+	for _, tt := range []struct {
+		tasks              string
+		isRestored, wanted bool
+	}{
+		{tasks: "1 up shutdown complete once updated", wanted: true},
+		{tasks: "1 up shutdown complete once, 1 up shutdown failed once updated", wanted: true},
+		{tasks: "1 up shutdown complete once, 1 up shutdown shutdown once"},
+		{tasks: "1 up shutdown complete once, 2 up shutdown shutdown once"},
+		{tasks: "1 up shutdown failed once"},
+		{tasks: "1 up shutdown shutdown once", isRestored: true},
+		{isRestored: true, wanted: true},
+		{},
+	} {
+		service := &object.Service{Spec: twoReplicas(), RestoredAsFinished: tt.isRestored}
+		service.Spec.Labels = map[string]string{api.LabelStopped: "true"}
+		f := facts()
+		if got := f.Progress([]*object.Service{service}, parse(f, tt.tasks))[0].HasFinished; got != tt.wanted {
+			t.Errorf("%+v: got %t", tt, got)
+		}
+	}
+}

@@ -50,6 +50,8 @@ type step struct {
 	Inherited bool `json:"Unproven,omitempty"`
 	// StartsStopped is set if the step starts the replicas that have ended, in the containers that they have.
 	StartsStopped bool `json:",omitempty"`
+	// DefersStart is set if the step leaves its service stopped, for compose start to complete the deploy.
+	DefersStart bool `json:",omitempty"`
 	// TakesTurnsWith names the other members of the service's database, if the step stops a member that serves.
 	TakesTurnsWith []string `json:",omitempty"`
 	// IsMissingMember is set if the service is a member of a database that was serving without it when the plan was made.

@@ -119,6 +119,7 @@ func (r *rolloutRunner) serviceOptions(st step, current *swarm.Service) (api.Ser
 	// digest and the routes with knowledge of the whole stack.
 	options := api.ServiceOptions{Silence: []api.Code{api.CodeDowntime, api.CodeLocalImage, api.CodeRoutesLost, api.CodeStopped}}
 	options.StartStopped = st.StartsStopped
+	options.DefersStart = st.DefersStart
 
 	if sealed := r.plan.Auth[st.Spec.Name]; sealed != nil {
 		plaintext, err := r.Services.Sealer.Open(sealed)

@@ -37,6 +37,7 @@ func (p plan) leaveStopped(state *clusterState) {
 		}
 
 		st.ReleaseService = asStopped(st.ReleaseService)
+		st.DefersStart = true
 		st.Reasons = slices.DeleteFunc(st.Reasons, func(reason string) bool { return reason == reasonStarts })
 		if st.Action == update && len(st.Reasons) == 0 && !state.forcesRestart(st) {
 			st.Action = keep

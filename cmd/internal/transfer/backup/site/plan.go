@@ -338,10 +338,11 @@ func (p *Plan) planService(saved *object.Service) {
 
 	constraints := constraintsOf(&service.Spec)
 	devices := object.ParseOptions(service.Spec.TaskTemplate).Devices
+	service.RestoredAsFinished = slices.Contains(p.manifest.Finished, name)
 	lostPaths, _ := p.lostPaths(&service)
 	switch {
 	case service.Stopped():
-	case slices.Contains(p.manifest.Finished, name):
+	case service.RestoredAsFinished:
 		markStopped(&service)
 		p.notef("%s runs only once, so it is restored as stopped.", name)
 	case len(lostPaths) > 0:

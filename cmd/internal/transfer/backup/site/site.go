@@ -167,6 +167,7 @@ func hasFinished(service *object.Service, tasks []*object.Task) bool {
 	}
 
 	hasCompleted := false
+	hasTasks := false
 	for _, task := range tasks {
 		if task.Service != service.ID {
 			continue
@@ -174,9 +175,10 @@ func hasFinished(service *object.Service, tasks []*object.Task) bool {
 		if !task.Ended() {
 			return false
 		}
-		hasCompleted = hasCompleted || task.State() == swarm.TaskStateComplete
+		hasTasks = true
+		hasCompleted = hasCompleted || (task.State() == swarm.TaskStateComplete && !task.Displaced)
 	}
-	return hasCompleted
+	return hasCompleted || (service.RestoredAsFinished && !hasTasks)
 }
 
 // Present is the current state of a cluster.
