@@ -156,6 +156,7 @@ func TestDatabaseMembers(t *testing.T) {
 x-member: &member
   <<: *server
   healthcheck: {test: "pidof httpd", interval: 1m, start_period: 1m, start_interval: 200ms}
+  deploy: {update_config: {monitor: 100ms}, labels: {io.minictl.group: "${DATABASE:-}"}}
 services:
   db1: {<<: *member, volumes: ["db1:/data"]}
   db2: {<<: *member, volumes: ["db2:/data"]}
@@ -172,7 +173,7 @@ volumes: {db1: {}, db2: {}}
 	second := h1.MustMinictl("service", "ps", "-q", "p_db2")
 	wantMatch(t, "a bad release", p.run(h1, 1, "V=bad minictl deploy"), `(?s)updated one at a time.*p_db1 has failed`)
 	wantMatch(t, "the second member's tasks", h1.MustMinictl("service", "ps", "-q", "p_db2"), "^"+second+"$")
-	p.run(h1, 0, "V=2 minictl deploy")
+	p.run(h1, 0, "V=2 DATABASE=db minictl deploy")
 	updateOf := func(name string) *swarm.UpdateStatus {
 		return inspect[swarm.Service](t, h1.MustMinictl("service", "inspect", name)).UpdateStatus
 	}
@@ -182,7 +183,7 @@ volumes: {db1: {}, db2: {}}
 
 	h2.Halt()
 	awaitPrinted(l, h1, "service ls -f name=p_db", "0/1")
-	wantMatch(t, "a deploy without a member", p.run(h1, 0, "V=2 W=2 minictl deploy"), `p_db\d was down before this deploy`)
+	wantMatch(t, "a deploy without a member", p.run(h1, 0, "V=2 W=2 DATABASE=db minictl deploy"), `p_db\d was down before this deploy`)
 }
 
 // TestNginxKeepsItsUpstreams deploys a project behind an nginx that looks its names up only once.

@@ -16,8 +16,8 @@ import (
 // the services that it changes: if one of them fails, the rollout fails.
 
 // Several services may be the members of one replicated database; see volumebinding.OtherMembers. Such a database
-// tolerates the loss of one member. So a rollout stops one member at a time, and does not require an unchanged member
-// to become ready if it was down before.
+// tolerates the loss of one member. So a rollout stops one member at a time. If a label names the members, the rollout
+// also does not require an unchanged member to become ready if it was down before.
 
 // planMembers marks the steps that concern database members. Membership may be a guess, so the plan mentions it.
 func (p plan) planMembers(state *clusterState) {
@@ -52,9 +52,10 @@ func (st *step) planMember(state *clusterState, others []string) {
 	if len(others) == 0 {
 		return
 	}
+	isGuess := st.Spec.Labels[volumebinding.LabelGroup] == ""
 	explain := func(effect string) {
 		reason := fmt.Sprintf("one database with %s: %s", strings.Join(others, ", "), effect)
-		if st.Spec.Labels[volumebinding.LabelGroup] == "" {
+		if isGuess {
 			reason += fmt.Sprintf(" (if not, put %s: %s in deploy.labels)", volumebinding.LabelGroup, volumebinding.NoGroup)
 		}
 		st.Reasons = append(st.Reasons, reason)
@@ -65,7 +66,8 @@ func (st *step) planMember(state *clusterState, others []string) {
 	case st.Action == create:
 		explain("prefers a host of its own")
 	case !state.isServing(st.Spec.Name):
-		st.IsMissingMember = slices.ContainsFunc(others, state.isServing)
+		// Two unrelated databases may have one image, and the dependents of each need that very database.
+		st.IsMissingMember = !isGuess && slices.ContainsFunc(others, state.isServing)
 	case st.replacesReplicas():
 		st.TakesTurnsWith = others
 		explain("updated one at a time")

@@ -3,6 +3,7 @@ package stack
 import (
 	"testing"
 
+	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -52,5 +53,20 @@ func TestRollbackWaitsForAMemberThatTheReleaseHasStopped(t *testing.T) {
 				t.Errorf("the rollback waits for %d services, want %d", got, test.wantPending)
 			}
 		})
+	}
+}
+
+func TestOnlyALabelExcusesAMemberThatIsDown(t *testing.T) {
+	for group, wantBegun := range map[string]string{"db": "web", "": ""} {
+		database := func(s *api.ReleaseService) {
+			scaled(1)(s)
+			s.Spec.Labels[volumebinding.LabelGroup] = group
+			s.Spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: s.Spec.Name, Target: "/data"}}
+		}
+		databases := []api.ReleaseService{want("db", database, imageOf("postgres")), want("analytics", database, imageOf("postgres"))}
+		state := stackOf(swarm.TaskStateRunning, databases...)
+		state.addTask("db", swarm.TaskStateStarting)
+
+		rehearse(t, state, append(databases, want("web", after("db", "service_healthy")))...).begins(wantBegun)
 	}
 }
