@@ -25,7 +25,7 @@ const writerPause = 100 * time.Millisecond
 // secondServerPause is longer, because that wait lasts until a user acts, and each look reads the open files of the other server.
 const secondServerPause = time.Second
 
-// sightingsOfDatabase is how often a predecessor must seem to be a database. An upload is an open file too, but only for a moment.
+// sightingsOfDatabase is how often a predecessor must seem to be a database. A request may lock a file too, but only for a moment.
 const sightingsOfDatabase = 20
 
 // storageTerms says beside which other writers a task may start.

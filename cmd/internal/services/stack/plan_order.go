@@ -7,6 +7,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/pkg/mounts"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 )
 
@@ -22,7 +23,8 @@ func (st *step) explainOrder(state *clusterState) {
 		isIngressPort := r.usage == usagePublished && r.clusterWide
 		return !r.isData() && !isIngressPort
 	})
-	const override = "if two can run at once, set deploy: {update_config: {order: start-first}}"
+	const setOrder = "set deploy: {update_config: {order: start-first}}"
+	const override = "if two can run at once, " + setOrder
 	startsFirst := st.Spec.UpdateConfig.Order == swarm.UpdateOrderStartFirst && !serviceWith(st.Spec).Options.Exclusive
 	isPortless := state.replicaCounts[state.service(st.Spec.Name).ID].Portless
 	switch {
@@ -31,9 +33,20 @@ func (st *step) explainOrder(state *clusterState) {
 	case startsFirst:
 	case len(resources) > 0:
 		st.Reasons = append(st.Reasons, "stops first, because only one replica can have "+slices.MinFunc(resources, byName).name)
+	case len(mounts.Written(st.Spec)) > 0:
+		// No host can see that a program loads a file at its start, and saves it at its end.
+		st.Reasons = append(st.Reasons, "stops first; if its mounts hold only files such as uploads, and none of a program's own state, "+setOrder)
 	default:
 		st.Reasons = append(st.Reasons, "stops first; "+override)
 	}
+}
+
+// adviseOnOverlap ends the warning that a host has overruled start-first for the reason why. No label allows two known servers.
+func adviseOnOverlap(why string) string {
+	if strings.HasPrefix(why, "runs ") {
+		return ""
+	}
+	return "; if two replicas can share them, set the container label " + api.LabelSharedData + "=true"
 }
 
 func byName(a, b exclusiveResource) int { return strings.Compare(a.name, b.name) }

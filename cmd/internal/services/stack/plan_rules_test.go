@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -85,4 +86,14 @@ func TestPlanSaysThatAPortlessReplicaStopsFirst(t *testing.T) {
 			t.Errorf("portless: %t, and the reasons are %q", isPortless, reasons)
 		}
 	}
+}
+
+func TestPlanSaysWhichDataTwoReplicasCanShare(t *testing.T) {
+	withData := func(s *api.ReleaseService) {
+		s.Spec.UpdateConfig = &swarm.UpdateConfig{Order: swarm.UpdateOrderStopFirst}
+		s.Spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: "data", Target: "/data"}}
+	}
+	state := stackOf(swarm.TaskStateRunning, want("web", scaled(1), withData))
+	reasons := newPlan(state, releaseOf(want("web", scaled(1), withData, imageOf("app:2"))), nil)[0].Reasons
+	wantParts(t, reasons[len(reasons)-1], "uploads, and none of a program's own state; order: start-first")
 }

@@ -76,7 +76,7 @@ func (r *rolloutRunner) updateProgress(ctx context.Context, state *clusterState,
 		}
 		if why := progress.verdict.Replicas.StopsFirst; why != "" && !progress.isUnchanged() {
 			r.warnings = append(r.warnings, fmt.Sprintf("%s stops first despite order: start-first, because it %s. "+
-				"Two databases on the same files would damage them", progress.Spec.Name, why))
+				"Two databases on the same files would damage them%s", progress.Spec.Name, why, adviseOnOverlap(why)))
 		}
 		if progress.failed == nil {
 			continue

@@ -9,7 +9,7 @@ import (
 )
 
 // CheckOverlap returns a *volume.BusyError unless a replica may start while its predecessor runs. Two web servers can share their
-// uploads, but two databases cannot share their files.
+// uploads, but two databases cannot share their files. Only a known server or a locked file shows a database.
 func CheckOverlap(successor, predecessor *Container) error {
 	shared, sharesData := predecessor.sharedMount(successor)
 	if !sharesData {
@@ -18,20 +18,21 @@ func CheckOverlap(successor, predecessor *Container) error {
 	if db := predecessor.knownDatabase(); db != nil {
 		return busy(volume.Database, predecessor, shared, "runs "+db.name)
 	}
-	// The label api.LabelSharedData overrides the guesses below, but not a known database.
+	// The label api.LabelSharedData overrides the checks below, but not a known database.
 	if successor.consents() {
 		return nil
 	}
 
 	for _, p := range predecessor.Processes() {
 		for _, file := range predecessor.dataFiles(p) {
-			if m := *predecessor.mountOf(file); successor.overlaps(m) {
-				return busy(volume.Database, predecessor, m, fmt.Sprintf("holds %.200q open for writing", file))
+			// A file that is merely open may be an upload or an export, which must not cost the site its only replica.
+			if m := *predecessor.mountOf(file); slices.Contains(p.Locked, file) && successor.overlaps(m) {
+				return busy(volume.Database, predecessor, m, fmt.Sprintf("holds a lock on %.200q", file))
 			}
 		}
 	}
 
-	// No shared file is open for writing. During startup that may still change, so the caller asks again (Undecided).
+	// No shared file is locked. During startup that may still change, so the caller asks again (Undecided).
 	// If no process is visible, waiting would reveal nothing, so assume the worst (Database).
 	switch {
 	case predecessor.Age < StartupTime:

@@ -14,12 +14,13 @@ func TestWhoMayRunBesideItsPredecessor(t *testing.T) {
 	}
 
 	for predecessor, want := range map[party]string{
-		{command: "gunicorn app"}:                                      "<nil>",
-		{command: "gunicorn app", open: "/data/access.log /tmp/cache"}: "<nil>",
-		{command: "gunicorn app", open: "/data/app.sqlite"}:            "open for writing",
-		{command: "gunicorn app", young: true}:                         "only just started",
-		{command: "redis-server"}:                                      "runs Redis",
-		{command: "supervisord", process: "postgres"}:                  "runs PostgreSQL",
+		{command: "gunicorn app"}:                                           "<nil>",
+		{command: "gunicorn app", open: "/data/access.log /tmp/cache"}:      "<nil>",
+		{command: "gunicorn app", open: "/data/export.zip"}:                 "<nil>",
+		{command: "gunicorn app", open: "/data/rows", locked: "/data/rows"}: "holds a lock",
+		{command: "gunicorn app", young: true}:                              "only just started",
+		{command: "redis-server"}:                                           "runs Redis",
+		{command: "supervisord", process: "postgres"}:                       "runs PostgreSQL",
 	} {
 		err := CheckOverlap(predecessor.container(root, "new"), predecessor.container(root, "old"))
 		if !strings.Contains(fmt.Sprint(err), want) {
