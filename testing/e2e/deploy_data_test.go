@@ -68,8 +68,9 @@ volumes: {data: {}, other: {}}
 
 	wantMatch(t, "consent", p.run(h1, 0, "minictl deploy -V --switch-storage"), `create +volume shop_other \(empty\)`)
 	has("/anonymous/row /d/row", "")
-	wantMatch(t, "the way back", p.run(h1, 1, "minictl stack rollback shop"), `--switch-storage`)
-	p.run(h1, 0, "minictl stack rollback --switch-storage shop")
+	const bothMounts = "--switch-storage=db:/anonymous --switch-storage=db:/d "
+	wantMatch(t, "the way back", p.run(h1, 1, "minictl stack rollback shop"), bothMounts)
+	p.run(h1, 0, "minictl stack rollback "+bothMounts+"shop")
 	has("/anonymous/row /d/row", "compose\ndocker\n")
 
 	namesake := newAppFolder(t, "shop")

@@ -155,10 +155,11 @@ func TestEditsFollowTheirVolume(t *testing.T) {
 	edit("a2")
 	p.minictl(0, "volume copy "+volume+" host1")
 	edit("a3")
-	wantMatch(t, "the restore", p.minictl(0, "volume restore --force "+volume), `minictl deploy --switch-storage`)
+	const replaceFiles = "deploy --switch-storage=web:/conf"
+	wantMatch(t, "the restore", p.minictl(0, "volume restore --force "+volume), "minictl "+replaceFiles)
 	wantMatch(t, "a deploy after it", p.minictl(0, "deploy"), `no changes(?s:.*)keeps its restored files`)
 	p.wantFiles("a2.")
-	p.minictl(0, "deploy --switch-storage")
+	p.minictl(0, replaceFiles)
 	p.wantFiles("a3.")
 	wantMatch(t, "the next deploy", p.minictl(0, "deploy"), `shop is up to date`)
 

@@ -10,8 +10,8 @@ import (
 
 // StackData is the part of a StackDeploy that concerns data: what the user consents to, and what only the client could find out.
 type StackData struct {
-	// SwitchStorage lets paths that have data get other storage, and RenewAnonymous another anonymous volume.
-	SwitchStorage  bool `json:",omitempty"`
+	StorageConsent
+	// RenewAnonymous lets paths that have data get another anonymous volume.
 	RenewAnonymous bool `json:",omitempty"`
 
 	// IsOtherProject is set if the stack's Source is another project, whose folder merely has the same name.

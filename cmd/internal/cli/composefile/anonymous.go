@@ -30,8 +30,7 @@ type VolumeNamer struct {
 	// NewGeneration, unless 0, requests new volumes with at least this generation. Callers pass the current time, so
 	// that a new name cannot match an old volume that the cluster has forgotten.
 	NewGeneration uint64
-	// SwitchStorage is set if the user allows a path that has data to get different storage.
-	SwitchStorage bool
+	Consent       api.StorageConsent
 
 	// The results of AssignNames.
 	UnknownImage []string            // the services whose image was not available, for api.StackData.Unsure
@@ -75,7 +74,6 @@ func (n *VolumeNamer) AssignNames(spec *swarm.ServiceSpec, imagePaths []string, 
 func (n *VolumeNamer) addImageVolumes(spec *swarm.ServiceSpec, imagePaths []string) {
 	running := n.Running[spec.Name]
 	wasTiedToHost := isTiedToHost(*spec)
-	mayChangeStorage := n.SwitchStorage || n.NewGeneration != 0
 
 	for _, target := range imagePaths {
 		target = path.Join("/", target)
@@ -83,10 +81,12 @@ func (n *VolumeNamer) addImageVolumes(spec *swarm.ServiceSpec, imagePaths []stri
 			continue
 		}
 
+		maySwitch := n.Consent.Allows(api.MountAt(*spec, target))
+
 		// A client of protocol 3 did not name the image volumes of a service with volumes_from. Adding a name now would
 		// replace the running replica, and the data in its unnamed volume would be lost.
 		runsWithUnnamedVolume := len(api.VolumesFromServices(running)) > 0 && !n.hasMountAt(running, target, nil)
-		if runsWithUnnamedVolume && !mayChangeStorage {
+		if runsWithUnnamedVolume && !maySwitch && n.NewGeneration == 0 {
 			if n.Unnamed == nil {
 				n.Unnamed = map[string][]string{}
 			}
@@ -97,12 +97,12 @@ func (n *VolumeNamer) addImageVolumes(spec *swarm.ServiceSpec, imagePaths []stri
 		// A job mostly borrows a server's image for its tools. A named volume would tie the job to one host.
 		if api.IsJob(*spec) && !slices.Contains(n.Lenders, spec.Name) {
 			// A volume that the service has already may hold data.
-			if !n.hasImageVolume(spec.Name, target) || n.SwitchStorage {
+			if !n.hasImageVolume(spec.Name, target) || maySwitch {
 				n.note(*spec, "does not keep %s, a VOLUME of its image, because it is a job: to keep files there, mount a named volume", target)
 				continue
 			}
 			n.note(*spec, "keeps %s, a VOLUME of its image, so it waits for its host if that fails: "+
-				"if nothing there must last, deploy once with --switch-storage", target)
+				"if nothing there must last, deploy once with %s", target, api.MountAt(*spec, target).Flag())
 		}
 
 		n.noteDrawbacks(*spec, target, wasTiedToHost) // reads the update order, which mountImageVolume changes

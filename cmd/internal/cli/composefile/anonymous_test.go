@@ -64,7 +64,7 @@ func TestImageVolumesBesideVolumesFrom(t *testing.T) {
 	if _, now := assignNames(t, namer, services, "/conf", "/d"); now != unnamed || fmt.Sprint(namer.Unnamed) != "map[shop_db:[/d]]" {
 		t.Errorf("a replica without the name gets %s, and lacks %v", now, namer.Unnamed)
 	}
-	if _, now := assignNames(t, &VolumeNamer{Running: before, SwitchStorage: true}, services, "/conf", "/d"); now != got {
+	if _, now := assignNames(t, &VolumeNamer{Running: before, Consent: api.StorageConsent{SwitchStorage: true}}, services, "/conf", "/d"); now != got {
 		t.Errorf("with consent it gets %s", now)
 	}
 }
@@ -106,7 +106,7 @@ func TestImageVolumesOfAJob(t *testing.T) {
 	}{
 		"a new job":              {VolumeNamer{}, "", "does not keep /var/lib/data"},
 		"it has the volume":      {VolumeNamer{Running: withVolume}, named, "--switch-storage"},
-		"it may lose the volume": {VolumeNamer{Running: withVolume, SwitchStorage: true}, "", "does not keep"},
+		"it may lose the volume": {VolumeNamer{Running: withVolume, Consent: api.StorageConsent{SwitchStorage: true}}, "", "does not keep"},
 		"it renews the volume":   {VolumeNamer{Running: withVolume, NewGeneration: 1}, named + ".1", ""},
 		"it had the volume":      {VolumeNamer{VolumeBindings: []VolumeBinding{{Volume: named + ".0"}}}, named, "--switch-storage"},
 		"it lends the volume":    {VolumeNamer{Lenders: []string{"shop_web"}}, named, ""},

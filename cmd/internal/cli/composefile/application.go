@@ -54,6 +54,14 @@ func (a *Application) SingleFileMounts() map[string][]string {
 	return out
 }
 
+// Specs returns the specs of the application's services.
+func (a *Application) Specs() (specs []swarm.ServiceSpec) {
+	for _, s := range a.Services {
+		specs = append(specs, s.Spec)
+	}
+	return specs
+}
+
 // Service is one service of the files. A one-shot service is a replicated job.
 type Service struct {
 	// Spec has the image as the files name it. Its references to secrets and configs lack their IDs.

@@ -151,8 +151,8 @@ func (a *Application) chooseFiles(ctx context.Context, v Volume, instances []Vol
 		case instance.Files == nil:
 			a.reportEdits(v, instance, instance.Host+" has an older minictl: upgrade it")
 		case state.RestoreID != "" && !hasFiles && !limits.MayRemove:
-			a.AddUnapplied("volume %s on %s keeps its restored files, which differ from %s. To replace them:\n  minictl deploy --switch-storage",
-				v.Name, instance.Host, v.Path)
+			a.AddUnapplied("volume %s on %s keeps its restored files, which differ from %s. To replace them:\n  minictl deploy %s",
+				v.Name, instance.Host, v.Path, api.FlagForVolume(a.Specs(), v.Name))
 		case state.RestoreID != "": // the user consents, or the restore has brought the same files
 			restoreIDs = append(restoreIDs, state.RestoreID)
 			needsConfig = true
@@ -199,8 +199,8 @@ func (a *Application) addEdits(ctx context.Context, v Volume, packed packedFiles
 	if len(removed) > 0 {
 		// A file that git ignores is missing from every other checkout, and the volume may have the only copy.
 		if !limits.MayRemove && !checkout.IgnoresNone(ctx, v.source.root, removed) {
-			a.AddUnapplied("the changes to %s do not arrive, because it lacks %q, which git may not have: --switch-storage removes that from %s",
-				v.Path, some(removed), v.Name)
+			a.AddUnapplied("the changes to %s do not arrive, because it lacks %q, which git may not have: %s removes that from %s",
+				v.Path, some(removed), api.FlagForVolume(a.Specs(), v.Name), v.Name)
 			return false
 		}
 		a.Notes = append(a.Notes, fmt.Sprintf("the edit of %s removes %q from its volume", v.Path, some(removed)))

@@ -120,7 +120,7 @@ func TestEditsReplaceRestoredFilesOnlyOnRequest(t *testing.T) {
 	}
 
 	app, config := plan("first", EditLimits{})
-	wantUnapplied(t, "without the flag", app, "minictl deploy --switch-storage")
+	wantUnapplied(t, "without the flag", app, "minictl deploy --switch-storage=web:/conf")
 	if config != app.Volumes[0].source.noFiles.Name {
 		t.Errorf("a new service asks for the files %q", config)
 	}

@@ -80,9 +80,10 @@ func addProjectFlags(fs *pflag.FlagSet, o *options) {
 func addSharedFlags(fs *pflag.FlagSet, o *options) {
 	fs.BoolVar(&o.dryRun, "dry-run", false, "Print the plan, and change nothing")
 	fs.BoolVar(&o.skipCopy, "skip-copy", false, "Skip the copy that is first taken of volumes with scheduled copies")
-	fs.BoolVar(&o.switchStorage, "switch-storage", false,
-		"Allow a mount that has data to switch to another volume or directory; the data is not moved. In a deploy, also "+
+	fs.Var(consentFlag{&o.consent}, "switch-storage",
+		"Allow the mount `SERVICE:PATH`, or all mounts, to leave its data for another volume or directory. In a deploy, also "+
 			"let the project's files replace restored files in a relative mount, and delete files that the project lacks")
+	fs.Lookup("switch-storage").NoOptDefVal = "true"
 	fs.BoolVar(&o.withAuth, "with-registry-auth", false, "Send registry credentials to the hosts")
 }
 

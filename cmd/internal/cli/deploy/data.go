@@ -26,7 +26,7 @@ import (
 // would separate a service from its data.
 func (a *deployAttempt) describeData(ctx context.Context) (api.StackData, error) {
 	data := api.StackData{
-		SwitchStorage:  a.switchStorage,
+		StorageConsent: a.consent,
 		RenewAnonymous: a.renewAnonymous,
 		// The stack may belong to a different project, whose folder merely has the same name.
 		IsOtherProject:   a.project.Namesake(a.stack.Source, a.request.Spec.Source),
@@ -119,7 +119,7 @@ func (d *deployer) nameAnonymousVolumes(
 		VolumeBindings: d.volumeBindings,
 		OrderGiven:     d.orderGiven,
 		HasOneHost:     len(stack.nodes) == 1,
-		SwitchStorage:  d.switchStorage,
+		Consent:        d.consent,
 	}
 	for _, service := range stack.ownServices() {
 		namer.Running[service.Spec.Name] = service.Spec

@@ -31,13 +31,13 @@ type options struct {
 	pull     string
 	home     string // --home: the host to use as the stack's home
 	timeout  time.Duration
+	consent  api.StorageConsent // --switch-storage
 
 	dryRun         bool
 	prune          bool
 	noBuild        bool
 	forceBuild     bool // --build
 	withAuth       bool // --with-registry-auth
-	switchStorage  bool // --switch-storage: a path that has data may get another volume or directory
 	skipCopy       bool
 	renewAnonymous bool // --renew-anon-volumes
 	noDeps         bool

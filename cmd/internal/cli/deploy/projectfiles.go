@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/moby/moby/api/types/swarm"
+
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
@@ -26,7 +28,8 @@ func (a *deployAttempt) addProjectFiles(ctx context.Context, inspections []*host
 
 		config := "" // a new volume is filled with the present files
 		if a.volumeExists[v.Name] {
-			limits := composefile.EditLimits{LeftOut: a.untouchedUsersOf(v.Name), MayRemove: a.switchStorage}
+			mayRemove := a.consent.SwitchStorage || slices.ContainsFunc(api.MountsOf(a.app.Specs(), v.Name), a.consent.Allows)
+			limits := composefile.EditLimits{LeftOut: a.untouchedUsersOf(v.Name), MayRemove: mayRemove}
 			config = a.app.PlanEdits(ctx, v, instancesOf(v.Name, inspections), limits)
 		}
 		for _, service := range a.request.Spec.Services {
@@ -92,7 +95,7 @@ func (d *deployer) whyNoHostUpdates(ctx context.Context, stack *stackState, volu
 		if err != nil || !state.Written {
 			return ""
 		}
-		reason = whyFilesStay(state)
+		reason = stack.whyFilesStay(binding.Volume, state)
 	}
 	return reason
 }
@@ -157,17 +160,21 @@ func (d *deployer) whyOtherFiles(ctx context.Context, stack *stackState, binding
 	case state.Current == wanted, state.Written && state.Deployed == wanted:
 		return "", nil
 	case state.Written:
-		return whyFilesStay(state), nil
+		return stack.whyFilesStay(binding.Volume, state), nil
 	case configName == "":
 		return "and has not got its first files back: check them out, and deploy", nil
 	}
 	return "until a replica that mounts it starts", nil
 }
 
-// whyFilesStay explains a state that is Written.
-func whyFilesStay(state api.ProjectFiles) string {
+// whyFilesStay explains a volume's state that is Written.
+func (s *stackState) whyFilesStay(volume string, state api.ProjectFiles) string {
 	if state.RestoreID != "" {
-		return "because it was restored. To replace them with the project's:\n  minictl deploy --switch-storage"
+		var specs []swarm.ServiceSpec
+		for _, service := range s.ownServices() {
+			specs = append(specs, service.Spec)
+		}
+		return "because it was restored. To replace them with the project's:\n  minictl deploy " + api.FlagForVolume(specs, volume)
 	}
 	return "because a container has written to it: copy the files with minictl compose cp"
 }

@@ -20,7 +20,7 @@ func (d *deployer) rollback(ctx context.Context, stack *stackState, number int) 
 		return err
 	}
 
-	req := api.StackDeploy{To: number, SkipCopy: d.skipCopy, StackData: api.StackData{SwitchStorage: d.switchStorage}}
+	req := api.StackDeploy{To: number, SkipCopy: d.skipCopy, StackData: api.StackData{StorageConsent: d.consent}}
 	plan, err := d.plan(ctx, stack.name, req)
 	if err != nil {
 		return err

@@ -145,7 +145,7 @@ func (a *deployAttempt) planDryRun(ctx context.Context, names []string) (api.Sta
 	dry.pull = ""
 	dry.forceBuild = false
 	dry.renewAnonymous = false
-	dry.switchStorage = false
+	dry.consent = api.StorageConsent{}
 
 	req := api.StackDeploy{Spec: &api.ReleaseSpec{}, DryRun: true}
 	images := newImageResolver(&dry, a.stack)

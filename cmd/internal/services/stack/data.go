@@ -3,6 +3,7 @@ package stack
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -30,10 +31,16 @@ type dataCheck struct {
 	plannedServices []*object.Service
 
 	// The findings so far.
-	switches     []string // messages about storage switches
+	switches     []storageSwitch
 	refusals     []string // messages about problems that no flag overrides
 	notes        []string // messages that only inform
 	emptyVolumes []string // names of the volumes that would start empty
+}
+
+// storageSwitch is a finding that refuses the plan unless the user allows it.
+type storageSwitch struct {
+	mount   api.ServiceMount // "" if the switch concerns the whole stack
+	message string
 }
 
 // dataCheckResult says how a plan affects data.
@@ -117,16 +124,22 @@ func (c *dataCheck) checkProjectSource(p plan) {
 	switch {
 	case c.request.IsOtherProject:
 		// The client has found that this is a different project, in a folder that merely has the same name.
-		c.addSwitch("%s is the project in %s, whose services and data this one would take over: "+
+		c.addSwitch("", "%s is the project in %s, whose services and data this one would take over: "+
 			"choose another name with -p, or add -p %[1]s if it is the same project", c.stackName, oldSource)
 	case oldSource != "" && oldSource != c.newSite.Source && p.hasChanges():
 		c.addNote("%s was last deployed from %s, and keeps that project's data", c.stackName, oldSource)
 	}
 }
 
-// addSwitch records a storage switch, which refuses the plan unless the user passes --switch-storage.
-func (c *dataCheck) addSwitch(format string, args ...any) {
-	c.switches = append(c.switches, fmt.Sprintf(format, args...))
+// addSwitch records a storage switch, which refuses the plan unless --switch-storage allows it for the mount m.
+func (c *dataCheck) addSwitch(m api.ServiceMount, format string, args ...any) {
+	c.switches = append(c.switches, storageSwitch{mount: m, message: fmt.Sprintf(format, args...)})
+}
+
+// mountOf returns the name by which --switch-storage knows a service's mount of a volume or a host's path.
+func mountOf(spec swarm.ServiceSpec, source string) api.ServiceMount {
+	m, _ := api.MountOf(spec, source)
+	return m
 }
 
 // addRefusal records a problem that refuses the plan whatever flags the user passes.
@@ -139,8 +152,6 @@ func (c *dataCheck) addNote(format string, args ...any) {
 	c.notes = append(c.notes, fmt.Sprintf(format, args...))
 }
 
-const switchStorageHint = "if that is what you want, add --switch-storage: it copies nothing, and removes no volume"
-
 // result returns the findings. Storage switches become notes if the user has allowed them, and refusals otherwise.
 func (c *dataCheck) result() dataCheckResult {
 	result := dataCheckResult{
@@ -149,11 +160,24 @@ func (c *dataCheck) result() dataCheckResult {
 		emptyVolumes: sortedUnique(c.emptyVolumes),
 	}
 
-	switches := sortedUnique(c.switches)
-	if c.request.SwitchStorage {
-		result.notes = append(result.notes, switches...)
-	} else if len(switches) > 0 {
-		result.refusals = slices.Concat(switches, []string{switchStorageHint}, result.refusals)
+	var allowed, refused, flags []string
+	for _, s := range c.switches {
+		if c.request.Allows(s.mount) {
+			allowed = append(allowed, s.message)
+			continue
+		}
+		refused = append(refused, s.message)
+		if s.mount != "" { // otherwise the message has its own advice
+			flags = append(flags, s.mount.Flag())
+		}
 	}
+
+	refused = sortedUnique(refused)
+	if len(flags) > 0 {
+		hint := "if that is what you want, add " + strings.Join(sortedUnique(flags), " ") + " (it copies nothing, and removes no volume)"
+		refused = append(refused, hint)
+	}
+	result.notes = append(result.notes, sortedUnique(allowed)...)
+	result.refusals = slices.Concat(refused, result.refusals)
 	return result
 }

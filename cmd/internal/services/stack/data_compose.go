@@ -24,7 +24,7 @@ func (c *dataCheck) checkComposeLeftovers(service *object.Service, newVolumes []
 		for _, name := range newVolumes {
 			if dockerDir := leftovers.Volumes[name]; dockerDir != "" {
 				command := api.ImportCommand(api.AnonymousVolume{Dir: dockerDir}, name)
-				c.addSwitch("volume %s would start empty, and Docker has one with data on %s. "+
+				c.addSwitch(mountOf(service.Spec, name), "volume %s would start empty, and Docker has one with data on %s. "+
 					"There, after docker compose stop:\n    %s", name, host, command)
 			}
 		}
@@ -54,7 +54,7 @@ func (c *dataCheck) checkComposeAnonymousVolumes(old api.ComposeContainer, host 
 		// Compose's container number N corresponds to the service's replica N.
 		newVolume := strings.Replace(newStorage.Source, api.AnonymousVolumeSuffix, "."+strconv.Itoa(old.Number), 1)
 		if hasSameTarget && slices.Contains(newVolumes, newVolume) {
-			c.addSwitch("%s would start empty at %s, where %s on %s has an anonymous volume. "+
+			c.addSwitch(api.MountAt(service.Spec, oldVolume.Target), "%s would start empty at %s, where %s on %s has an anonymous volume. "+
 				"There, after docker compose stop and BEFORE down:\n    %s",
 				service.Spec.Name, oldVolume.Target, old.Name, host, api.ImportCommand(oldVolume, newVolume))
 		}

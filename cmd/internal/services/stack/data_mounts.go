@@ -33,7 +33,7 @@ func (c *dataCheck) checkMountChanges(oldService, newService *object.Service) {
 			// The user has added :ro to the mount of one of the project's files, as the client advises. Do not refuse that.
 			c.addNote(message, name, target, oldStorage, newStorage)
 		} else {
-			c.addSwitch(message, name, target, oldStorage, newStorage)
+			c.addSwitch(api.MountAt(newService.Spec, target), message, name, target, oldStorage, newStorage)
 		}
 	}
 }
@@ -101,12 +101,13 @@ func (c *dataCheck) checkDataTiedToReplicas(st step) {
 	name := st.Spec.Name
 	// At these paths, a container has a volume that is removed together with the container.
 	for _, target := range c.request.EphemeralVolumePaths[name] {
-		c.addSwitch("%s has its data at %s in a volume that goes with its replica: "+
+		c.addSwitch(api.MountAt(st.Spec, target), "%s has its data at %s in a volume that goes with its replica: "+
 			"save it with minictl compose cp, and copy it back afterwards", name, target)
 	}
 	// These host directories were replaced after a container had mounted them. The container still sees the old ones.
 	for _, dir := range c.request.Replaced[name] {
-		c.addSwitch("%s has its data in the former %s, which was replaced since, and would get the present one", name, dir)
+		c.addSwitch(mountOf(st.Spec, dir), "%s has its data in the former %s, which was replaced since, and would get the present one",
+			name, dir)
 	}
 }
 
@@ -131,7 +132,7 @@ func (c *dataCheck) checkRenamedService(newService *object.Service, p plan) {
 
 			wroteData := !oldStorage.ReadOnly && c.hasData(removed, oldStorage)
 			if wroteData && newStorage.isPersistent() && !c.isMountedAfterPlan(oldStorage) {
-				c.addSwitch("%s has its data at %s in %s, and %s, which takes its place, would get %s there",
+				c.addSwitch(api.MountAt(newService.Spec, target), "%s has its data at %s in %s, and %s, which takes its place, would get %s there",
 					removed.Spec.Name, target, oldStorage, newService.Spec.Name, newStorage)
 			}
 		}

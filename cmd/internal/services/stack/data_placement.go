@@ -10,6 +10,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
@@ -70,7 +71,7 @@ func (c *dataCheck) reportUnreachableVolume(service *object.Service, eligible []
 	isDisposable := volumebinding.HasDisposableData(&service.Spec)
 	switch {
 	case len(boundHosts) > 0 && !isDisposable:
-		c.addSwitch("%s would get an empty volume %s on %s, and the data is on %s",
+		c.addSwitch(mountOf(service.Spec, name), "%s would get an empty volume %s on %s, and the data is on %s",
 			service.Spec.Name, name, hostNames(eligible), hostNames(boundHosts))
 	case len(reportingHosts) > 0:
 		// This is only a note, because a worker must not be able to stop a deploy by reporting a volume.
@@ -86,7 +87,7 @@ func (c *dataCheck) reportUnschedulable(service *object.Service, reason string) 
 	current := serviceNamed(c.services, service.Spec.Name)
 	if current == nil {
 		// Let the user override this: a new service may have to exist before it can be bound to a host.
-		c.addSwitch(message, service.Spec.Name, reason)
+		c.addSwitch(api.MountAt(service.Spec, ""), message, service.Spec.Name, reason)
 		return
 	}
 
@@ -140,12 +141,13 @@ func (c *dataCheck) checkHostChanges(oldService, newService *object.Service, old
 			leavesData = losesDataHost && isGlobal(oldService.Spec)
 		}
 
+		m := api.MountAt(newService.Spec, target)
 		subject := fmt.Sprintf("%s has its data at %s in %s on %s", newService.Spec.Name, target, oldStorage, hostNames(dataHosts))
 		switch {
 		case splitsData:
-			c.addSwitch("%s, and its replicas would each have their own, on %s", subject, hostNames(newHosts))
+			c.addSwitch(m, "%s, and its replicas would each have their own, on %s", subject, hostNames(newHosts))
 		case leavesData:
-			c.addSwitch("%s, and would run with the files of %s", subject, strings.ReplaceAll(hostNames(newHosts), ",", " or"))
+			c.addSwitch(m, "%s, and would run with the files of %s", subject, strings.ReplaceAll(hostNames(newHosts), ",", " or"))
 		}
 	}
 }

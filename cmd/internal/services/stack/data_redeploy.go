@@ -47,7 +47,8 @@ func (c *dataCheck) checkLeftoverVolumes(service *object.Service, newVolumes []s
 		return
 	}
 	for _, instance := range abandoned {
-		c.addSwitch("%s has left its data in volume %s on %s, and would start without it", name, instance.name, instance.node.Name())
+		c.addSwitch(mountOf(service.Spec, instance.name), "%s has left its data in volume %s on %s, and would start without it",
+			name, instance.name, instance.node.Name())
 	}
 }
 
@@ -83,7 +84,7 @@ func (c *dataCheck) checkLeftoverFiles(p plan) {
 			// A different folder matters only to mounts in or beside the project's folder, such as ./data or ../data.
 			_, isNearFolder := cutDir(storage{Mount: m}.location(), path.Dir(c.newSite.Folder))
 			if homeChanges || (folderChanges && isNearFolder) {
-				c.addSwitch("%s has left files %s, and would start with those %s",
+				c.addSwitch(api.MountAt(st.Spec, m.Target), "%s has left files %s, and would start with those %s",
 					c.stackName, describeSite(oldSite), describeSite(c.newSite))
 			}
 		}

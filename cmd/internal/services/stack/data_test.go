@@ -70,10 +70,36 @@ func TestDataIsKeptOrRefused(t *testing.T) {
 			got := w.deploy(c.then, command{})
 			wantParts(t, got.String(), c.want)
 			if strings.Contains(c.want, consents) {
-				w.mustDeploy(c.then, command{StackData: api.StackData{SwitchStorage: true}})
+				w.mustDeploy(c.then, got.following())
 			}
 		})
 	}
+}
+
+func forAll(consent bool) api.StorageConsent { return api.StorageConsent{SwitchStorage: consent} }
+
+// following returns the command with the flags that a refusal advises.
+func (a answer) following() (c command) {
+	for _, flag := range regexp.MustCompile(`--switch-storage=(\S+)`).FindAllStringSubmatch(a.String(), -1) {
+		c.SwitchMounts = append(c.SwitchMounts, api.ServiceMount(flag[1]))
+	}
+	return c
+}
+
+func TestConsentIsForOneMount(t *testing.T) {
+	w := newWorld(t)
+	w.mustDeploy("db: {image: app, volumes: [data:/d, /srv/a:/files]}", command{})
+
+	const changed = "db: {image: app, volumes: [other:/d, /srv/b:/files]}"
+	var c command
+	wantParts(t, w.deploy(changed, c).String(), "add --switch-storage=db:/d --switch-storage=db:/files ")
+
+	c.SwitchMounts = []api.ServiceMount{"db:/d", "web:/files"}
+	if got := w.deploy(changed, c); len(got.refusals) != 2 || !strings.Contains(got.refusals[1], "add --switch-storage=db:/files (") {
+		t.Errorf("with consent for one mount: %s", got)
+	}
+	c.SwitchMounts = []api.ServiceMount{"db"}
+	w.mustDeploy(changed, c)
 }
 
 func wantParts(t *testing.T, got, want string) {
@@ -129,7 +155,7 @@ func TestUnkeptVolume(t *testing.T) {
 func TestComposeLeftovers(t *testing.T) {
 	const db = "db: {image: postgres, volumes: [data:/named]}"
 	from := func(r api.Remains, consent bool) command {
-		return command{StackData: api.StackData{SwitchStorage: consent, Remains: map[string]api.Remains{"host1": r}}}
+		return command{StackData: api.StackData{StorageConsent: forAll(consent), Remains: map[string]api.Remains{"host1": r}}}
 	}
 	volumes := api.Remains{Volumes: map[string]string{"shop_data": "/docker/data", "blog_data": "/docker/blog"}}
 	containers := api.Remains{Containers: []api.ComposeContainer{

@@ -24,7 +24,7 @@ func TestRefusesAnImageThatCannotRunAtItsData(t *testing.T) {
 	spec.TaskTemplate.ContainerSpec.Image, spec.TaskTemplate.Placement.Platforms = "redis:arm", []swarm.Platform{{Architecture: "arm64"}}
 	next.Services = []api.ReleaseService{{Spec: spec}}
 
-	if a := w.release(&next, api.StackData{SwitchStorage: true}, nil); !strings.Contains(strings.Join(a.refusals, ""), "not for that host's architecture") {
+	if a := w.release(&next, api.StackData{StorageConsent: forAll(true)}, nil); !strings.Contains(strings.Join(a.refusals, ""), "not for that host's architecture") {
 		t.Error(a)
 	}
 }

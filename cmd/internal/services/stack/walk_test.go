@@ -197,7 +197,7 @@ func (k *walk) step() bool {
 			a := k.rollBack(c.SwitchStorage)
 			k.rolledBack = true
 			k.steps = append(k.steps, fmt.Sprintf("rollback, consent %t: %q", c.SwitchStorage, a.refusals))
-			return k.evaluate(a, command{StackData: api.StackData{SwitchStorage: c.SwitchStorage}}, before, waiting)
+			return k.evaluate(a, command{StackData: api.StackData{StorageConsent: c.StorageConsent}}, before, waiting)
 		}
 	}
 

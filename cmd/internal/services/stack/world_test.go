@@ -110,7 +110,7 @@ func (w *world) deployProject(p *composefile.Project, c command) answer {
 	app, err := p.Application(site)
 	w.must(err)
 
-	namer := composefile.VolumeNamer{Running: site.ExistingData.Running(), VolumeBindings: site.ExistingData.VolumeBindings, SwitchStorage: c.SwitchStorage}
+	namer := composefile.VolumeNamer{Running: site.ExistingData.Running(), VolumeBindings: site.ExistingData.VolumeBindings, Consent: c.StorageConsent}
 	if w.clock++; c.RenewAnonymous {
 		namer.NewGeneration = uint64(w.clock)
 	}
@@ -129,7 +129,7 @@ func (w *world) deployProject(p *composefile.Project, c command) answer {
 
 // rollBack is minictl stack rollback.
 func (w *world) rollBack(consent bool) answer {
-	return w.release(w.releases[max(0, len(w.releases)-2)], api.StackData{SwitchStorage: consent}, nil)
+	return w.release(w.releases[max(0, len(w.releases)-2)], api.StackData{StorageConsent: forAll(consent)}, nil)
 }
 
 // cluster returns what a client can read.

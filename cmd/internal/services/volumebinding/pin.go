@@ -39,7 +39,7 @@ func WhyPinStays(s *object.Service, release *object.Release) string {
 		return "its own constraints or its image suit no other host: change that"
 	}
 
-	const cure = ". Prepare another host, and run minictl deploy --home HOST --switch-storage"
+	const cure = ". Prepare another host, and run minictl deploy --home HOST"
 	if paths := StorageOfKind(HostPath, s); len(paths) > 0 {
 		return "it mounts " + paths[0].Source + ", which has no copies" + cure
 	}

@@ -86,7 +86,8 @@ func (c *Coordinator) runRestore(ctx context.Context, v *view, plan restorePlan,
 	for _, vol := range restored {
 		if vol.Labels[api.LabelDeployedFiles] != "" {
 			s.printf("Note: %s keeps the restored files, even if its project has others. "+
-				"To go back to the project's, unless a container has written to the volume:\n  minictl deploy --switch-storage", vol.Name)
+				"To go back to the project's, unless a container has written to the volume:\n  minictl deploy %s",
+				vol.Name, api.FlagForVolume(v.serviceSpecs(), vol.Name))
 		}
 	}
 	return nil

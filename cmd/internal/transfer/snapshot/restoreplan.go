@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/moby/moby/api/types/swarm"
+
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -53,6 +55,14 @@ func (v *view) affectedReplicas(plan restorePlan) []object.Replica {
 		}
 	}
 	return replicas
+}
+
+// serviceSpecs returns the specs of the cluster's services.
+func (v *view) serviceSpecs() (specs []swarm.ServiceSpec) {
+	for _, service := range v.Services {
+		specs = append(specs, service.Spec)
+	}
+	return specs
 }
 
 // VolumeRestorePlan says what a restore would do, so that the user can confirm it. It changes nothing.
