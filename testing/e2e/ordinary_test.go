@@ -59,9 +59,9 @@ func TestReleasesWithUploads(t *testing.T) {
 	inReplica(p, h, "web", "touch /up/done")
 	p.run(h, 0, "V=2 minictl deploy")
 
-	p.run(h, 0, "V=3 ORDER=start-first HOLD='exec 3>/up/app.db; flock 3' minictl deploy")
+	p.run(h, 0, "V=3 ORDER=start-first HOLD='printf postgres >/proc/self/comm' minictl deploy")
 	out := p.run(h, 0, "V=4 ORDER=start-first minictl deploy")
-	wantMatch(t, "a database", out, `p_web stops first despite order: start-first, because it holds a lock on "/up/app.db".*shared-data=true`)
+	wantMatch(t, "a database", out, `p_web stops first despite order: start-first, because it runs PostgreSQL`)
 	wantMatch(t, "the order", order(), `start 3 stop 2 stop 3 start 4 200$`)
 	wantMatch(t, "web's first address", inReplica(p, h, "client", "wget -qO- "+address+"/order"), `start 4$`)
 }
