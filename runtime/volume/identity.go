@@ -28,6 +28,8 @@ type Instance struct {
 	MovedTo string `json:"movedTo,omitempty"`
 	// Superseded is set with MovedTo if the takeover was not a move. This host may have data that the other lacks.
 	Superseded bool `json:"superseded,omitempty"`
+	// Leftover is as in Volume, but zero until the other host has confirmed the move. See IsCopy.
+	Leftover Leftover `json:"leftover,omitzero"`
 
 	// Serial is the number of the data's last snapshot, counted from 1. It is 0 if unknown.
 	Serial int `json:"serial,omitempty"`
@@ -48,11 +50,15 @@ func (v *Volume) Identity() string {
 
 // Instance returns the volume's description for other hosts.
 func (v *Volume) Instance() Instance {
-	return Instance{
+	c := Instance{
 		Name: v.Name, ID: v.Identity(), Portable: Portable(v.Options), Unmounted: v.Unmounted, MovedTo: v.MovedTo, Superseded: v.Superseded,
 		HasDevice: v.Device() != "",
 		Serial:    v.History.Serial, RevertedFrom: v.RevertedFrom,
 	}
+	if v.MovedTo != "" && v.Handover.Move == "" {
+		c.Leftover = v.Leftover
+	}
+	return c
 }
 
 // Check returns an error unless a service's replica can run on this instance. id is the identity of the data that the

@@ -75,6 +75,8 @@ type Volume struct {
 	// Superseded is set with MovedTo if the other host did not get the data by a move, but for example from a snapshot.
 	// This host may have data that the other lacks.
 	Superseded bool `json:"superseded,omitempty"`
+	// Leftover is set with MovedTo, as soon as the data has been measured.
+	Leftover Leftover `json:"leftover,omitzero"`
 	// Handover is set until the host in MovedTo has confirmed the move.
 	Handover Handover `json:"handover,omitzero"`
 	// For is the container that the volume was created for. If that container's creation is interrupted, the volume is

@@ -177,7 +177,7 @@ func (m *movers) throughDeaths(t *testing.T) {
 	}
 }
 
-// TestMoveOfARemovedVolume follows the error's advice to save the old copy, which is all that remains of the volume.
+// TestMoveOfARemovedVolume follows the error's advice to restore the old copy, which is all that remains of the volume.
 func TestMoveOfARemovedVolume(t *testing.T) {
 	tier.Release(t)
 	t.Parallel()
@@ -186,8 +186,9 @@ func TestMoveOfARemovedVolume(t *testing.T) {
 	source.MustMinictl("volume", "move", "data", "host2")
 	target.MustMinictl("volume", "rm", "data")
 
-	const export = "--node host1 volume export --force data"
 	_, message, _ := source.Minictl("volume", "move", "data", "self")
-	wantMatch(t, "the refusal", message, export)
-	wantMatch(t, "the archive", target.MustMinictl(strings.Fields(export)...), "precious")
+	wantMatch(t, "the refusal", message, "minictl volume restore data\n")
+	wantMatch(t, "the copies", target.MustMinictl("volume", "copies", "data"), "host1 .*left by a move")
+	target.MustMinictl("volume", "restore", "data", "--force")
+	wantMatch(t, "the rows", source.MustMinictl("run", "--rm", "-v", "data:/d", "busybox", "cat", "/d/rows"), "precious")
 }

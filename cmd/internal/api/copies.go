@@ -63,6 +63,8 @@ type VolumeCopy struct {
 
 	Reason CopyReason    `json:",omitempty"` // empty if an earlier release has taken or stored the copy
 	Pause  time.Duration `json:",omitempty"` // for how long the writers were paused
+	// Leftover is set if the copy is the volume that a move, or with Replaced a restore, has left on Host.
+	Leftover bool `json:",omitempty"`
 	// NeedsReflinks names the volume of this copy, if any, whose reflinks would have saved much of the pause.
 	NeedsReflinks string `json:",omitempty"`
 	// Damaged has the first few files that are known to be damaged in this volume's copy. It is "." if the list of files is.

@@ -72,7 +72,7 @@ func TestCopyCommands(t *testing.T) {
 		{"", "copies rm pg -f --at=", 125, "want a copy's ID", ""},
 		{"", "copies rm pg -f --from=", 1, "--from needs a host", ""},
 		{"", "restore pg", 1, `restores pg, wal on host3, from copy bbbb22223333 on host3.\n.* last 12m3s, since .*\n.*: db.1.\n` +
-			`.* stays on host1, superseded.*\n.*nothing was changed`, ""},
+			`.* stays on host1, as a copy.*\n.*nothing was changed`, ""},
 		{"y\n", "restore pg --at 2h", 0, "Restored\n$", `POST /copies/restore {"Volume":"pg","From":"host3","ID":"bbbb22223333cccc","To":"host3","With":["wal"]}`},
 		{"", "restore pg -f", 0, `(?s)is lost.*remove it\.\nRestored`, `POST /copies/restore {"Volume":"pg","From":"host3","ID":"bbbb22223333cccc","To":"host3","With":["wal"]}`},
 		{"", "restore pg -y", 0, "Restored\n$", `POST /copies/restore {"Volume":"pg","From":"host3","ID":"bbbb22223333cccc","To":"host3","With":["wal"]}`},

@@ -16,6 +16,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/files"
 	"github.com/minictl/minictl/cmd/internal/services/logs"
 	"github.com/minictl/minictl/cmd/internal/services/template"
+	"github.com/minictl/minictl/runtime/image"
 )
 
 // newServices returns the API's back end for services, secrets and configs.
@@ -40,6 +41,10 @@ func (d *daemon) newServices() *control.Control {
 		Certifies:     certs.Check,
 		TryACMESecret: func(ctx context.Context, name string, content []byte) error {
 			return d.edgeStatus().TryACMESecret(ctx, name, content)
+		},
+
+		ConvertLeftovers: func(ctx context.Context, nodeID string, names []string) error {
+			return d.convertLeftovers(ctx, nodeID, names, image.Quiet{})
 		},
 
 		DeclaredVolumes: d.images.DeclaredVolumes,

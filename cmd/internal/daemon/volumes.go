@@ -32,6 +32,7 @@ func (d *daemon) newMover() *move.Mover {
 			open := func() (string, error) { return object.OpenAuth(auth, d.cluster.Secrets.Open) }
 			return agent.Fetch(ctx, images.ForServices{Images: d.images}, ref, open)
 		},
+		ConvertLeftovers: d.convertLeftovers,
 	})
 }
 
@@ -59,6 +60,11 @@ func newSnapshotCoordinator(cl *cluster.Cluster, h *host.Host, log *slog.Logger,
 		Explain:  h.Quorum.Explain,
 		Verdicts: verdicts,
 	})
+}
+
+// convertLeftovers is for the parts that are built before the snapshots' coordinator.
+func (d *daemon) convertLeftovers(ctx context.Context, nodeID string, names []string, progress api.Progress) error {
+	return d.snapshotCoordinator.ConvertLeftovers(ctx, nodeID, names, progress)
 }
 
 // verdicts is a verdict.Source for the parts that are built before the services.

@@ -173,9 +173,14 @@ func (c *simCluster) boot(h *host) {
 	d.copies = snapshot.NewCoordinator(snapshot.Config{Log: log, Cluster: d, Store: st, Peers: d, Nodes: d, Explain: d.Explain, Verdicts: noFailures})
 	d.mover = move.New(move.Config{
 		Log: log, Cluster: d, Store: st, Peers: d, Nodes: d, Containers: d, Volumes: d.volumes, Images: d, Explain: d.Explain,
-		Fetch: func(context.Context, string, string) error { return nil },
+		Fetch: func(context.Context, string, string) error { return nil }, ConvertLeftovers: d.copies.ConvertLeftovers,
 	})
-	d.control = control.New(control.Config{Log: log, Store: st, Cluster: d, Images: d, Sealer: d, MaySeal: always, Workers: c.workers})
+	d.control = control.New(control.Config{
+		Log: log, Store: st, Cluster: d, Images: d, Sealer: d, MaySeal: always, Workers: c.workers,
+		ConvertLeftovers: func(ctx context.Context, nodeID string, names []string) error {
+			return d.copies.ConvertLeftovers(ctx, nodeID, names, d)
+		},
+	})
 	d.stacks = &stack.Stacks{Log: log, Services: control.Reporter{Control: d.control, Observe: c.observe}, Logs: d, Copier: d.copies}
 	d.handlers = slices.Concat(d.snapshots.Handlers(), d.mover.Handlers(), needs.Handlers())
 	c.change(func() {

@@ -8,5 +8,6 @@ var VolumeSuperseded = declare(Data, Problem{
 	Severity: api.SeverityNote,
 	Headline: "Volume {volume} has data from before a restore",
 	Meaning:  "Its former host keeps what was written after the restored copy was taken.",
-	Remedy:   "Save what you need with volume export --force on that host, and then remove the volume there.",
+	Remedy:   "That data is listed as a copy. Restore it with --as to save what you need, and then remove it.",
+	Cure:     "minictl volume copies {volume}",
 })

@@ -60,7 +60,7 @@ func newRemoveCommand(c *console.Console) *cobra.Command {
 		Use:                   "rm [OPTIONS] VOLUME [VOLUME...]",
 		Aliases:               []string{"remove"},
 		Short:                 "Remove one or more volumes",
-		Long:                  "Remove one or more volumes. You cannot remove a volume that is in use by a container.",
+		Long:                  "Remove one or more volumes. You cannot remove a volume that is in use by a\ncontainer, or that has the data of a service, even a stopped one.",
 		Example:               "  minictl volume rm data",
 		Args:                  console.AtLeast(1),
 		ValidArgsFunction:     complete.Volumes(c),

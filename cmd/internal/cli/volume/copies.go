@@ -157,6 +157,8 @@ func newCopyRow(c api.VolumeCopy) *copyRow {
 	switch {
 	case c.Replaced:
 		notes = append(notes, "replaced by a restore")
+	case c.Leftover:
+		notes = append(notes, "left by a move")
 	case c.Reason == api.CopyManual:
 		notes = append(notes, "taken by hand")
 	case c.Reason == api.CopyRelease:

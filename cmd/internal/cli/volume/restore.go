@@ -121,7 +121,7 @@ func DescribeRestore(p api.VolumeRestorePlan, source string) string {
 	case p.To:
 		lines = append(lines, "The present data, if there is any, is kept as a copy until you remove it.")
 	default:
-		lines = append(lines, "The present data stays on "+p.Home+", superseded and read-only, until you remove it.")
+		lines = append(lines, "The present data stays on "+p.Home+", as a copy, until you remove it.")
 	}
 	if other := p.Alternative; other != nil {
 		lines = append(lines, fmt.Sprintf("Note: the volume %s after its copy of %s (%s). To restore that one instead:\n  %s",

@@ -13,6 +13,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
+	"github.com/minictl/minictl/runtime/volume"
 )
 
 // BindState reads what placing replicas with volumes depends on.
@@ -64,27 +65,18 @@ func (c *Control) ServiceBind(ctx context.Context, ref string, req api.BindReque
 		return nil, err
 	}
 
+	if req.Empty && c.ConvertLeftovers != nil {
+		if err := c.clearLeftovers(ctx, ref, req, host.ID); err != nil {
+			return nil, err
+		}
+	}
+
 	_, err = c.commit(ctx, "bind service "+ref, func(ctx context.Context, _ bool) (store.Txn, error) {
 		state, err := c.BindState(ctx, true)
 		if err != nil {
 			return store.Txn{}, err
 		}
-		if c.Require(node.FeatureFollowData, "") == nil {
-			for i, s := range state.Services {
-				state.Services[i] = volumebinding.WithoutPin(ctx, c.Store, s)
-			}
-		}
-		s, err := serviceKind.among(state.Services, ref)
-		if err != nil {
-			return store.Txn{}, err
-		}
-		i := slices.IndexFunc(state.Nodes, func(n object.Node) bool { return n.ID == host.ID })
-		if i < 0 {
-			return store.Txn{}, notFound("node", req.Node)
-		}
-
-		table := volumebinding.New(state)
-		bindings, err := table.Rebind(s, req.Slot, state.Nodes[i], req.Empty)
+		table, bindings, err := c.planBind(ctx, state, ref, req, host.ID)
 		if err != nil {
 			return store.Txn{}, err
 		}
@@ -92,6 +84,50 @@ func (c *Control) ServiceBind(ctx context.Context, ref string, req api.BindReque
 		return writeBindings(table.Changes())
 	})
 	return made, err
+}
+
+// planBind returns the table after a bind, and the new bindings in it.
+func (c *Control) planBind(
+	ctx context.Context, state volumebinding.State, ref string, req api.BindRequest, nodeID string,
+) (*volumebinding.Table, []*object.Binding, error) {
+	if c.Require(node.FeatureFollowData, "") == nil {
+		for i, s := range state.Services {
+			state.Services[i] = volumebinding.WithoutPin(ctx, c.Store, s)
+		}
+	}
+	s, err := serviceKind.among(state.Services, ref)
+	if err != nil {
+		return nil, nil, err
+	}
+	i := slices.IndexFunc(state.Nodes, func(n object.Node) bool { return n.ID == nodeID })
+	if i < 0 {
+		return nil, nil, notFound("node", req.Node)
+	}
+
+	table := volumebinding.New(state)
+	bindings, err := table.Rebind(s, req.Slot, state.Nodes[i], req.Empty)
+	return table, bindings, err
+}
+
+// clearLeftovers makes room for a replica's empty volumes on a host, where a move or a restore may have left volumes of their names.
+// It does nothing if the bind would fail anyway, and leaves it to ServiceBind to say why.
+func (c *Control) clearLeftovers(ctx context.Context, ref string, req api.BindRequest, nodeID string) error {
+	state, err := c.BindState(ctx, false)
+	i := slices.IndexFunc(state.Nodes, func(n object.Node) bool { return n.ID == nodeID })
+	if i < 0 {
+		return err
+	}
+	before := state.Nodes[i]
+	state.Nodes[i].Volumes = slices.DeleteFunc(slices.Clone(before.Volumes), volume.Instance.IsRemovableCopy)
+	_, bindings, _ := c.planBind(ctx, state, ref, req, nodeID)
+
+	var names []string
+	for _, binding := range bindings {
+		if present, _ := before.Volume(binding.Volume); present.IsRemovableCopy() {
+			names = append(names, binding.Volume)
+		}
+	}
+	return c.ConvertLeftovers(ctx, nodeID, names)
 }
 
 // ChangePin keeps a service on another host; see volumebinding/pin.go. That is no update, which would run a migration again.

@@ -88,6 +88,8 @@ type Config struct {
 	Certifies func(name string, files ...[]byte) error
 	// TryACMESecret returns why DNS challenges fail with a secret's new content. Optional.
 	TryACMESecret func(ctx context.Context, name string, content []byte) error
+	// ConvertLeftovers frees volume names on a host, by storing the leftovers of moves and restores as snapshots. Optional.
+	ConvertLeftovers func(ctx context.Context, nodeID string, names []string) error
 	// ProbeReplicas is probe.Cluster.Probe. Optional.
 	ProbeReplicas func(ctx context.Context, routes map[string][]api.Route, timeout time.Duration) []api.ReplicaProbe
 }

@@ -195,6 +195,7 @@ func (c *Checker) Handlers() rpc.Handlers {
 	}
 	return rpc.Handlers{
 		managerHandler(c, callCheck, serveCheck),
+		managerHandler(c, callBound, c.serveBound),
 		managerHandler(c, callNames, c.evaluateLocally),
 		managerHandler(c, callOrigin, c.originLocally),
 	}

@@ -120,12 +120,9 @@ func (tb *Table) barred(t *object.Task, n object.Node) string {
 	for _, m := range named(t) {
 		name := expand(m, t, n)
 		switch c, exists := n.Volume(name); {
-		case c.Superseded:
-			return fmt.Sprintf("volume %s on %s is superseded by the one on %s; to go back to it, "+
-				"`minictl volume export --force` it, remove it and import it again", name, n.Name(), c.MovedTo)
 		case c.MovedTo != "":
-			return fmt.Sprintf("volume %s on %s is what a move to %s left behind; if the newer data is lost, "+
-				"`minictl volume export --force` this copy, remove it and import it again", name, n.Name(), c.MovedTo)
+			return fmt.Sprintf("volume %s on %s is an old copy of the one on %s; to go back to it, restore it from "+
+				"`minictl volume copies %[1]s`, or to start without it, use `minictl service bind --empty`", name, n.Name(), c.MovedTo)
 		case c.Unmounted:
 			return unmounted(name, n)
 		case c.Importing:

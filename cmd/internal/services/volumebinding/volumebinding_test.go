@@ -65,11 +65,11 @@ func TestAdvice(t *testing.T) {
 
 func TestRebindRefuses(t *testing.T) {
 	for want, s := range map[string]*object.Service{
-		"has no local volume":          service("s", 1, vol("nfs")),
-		"has several replicas":         service("s", 2, vol("twice")),
-		"exclude b":                    service("s", 1, vol("twice"), "node.id==a"),
-		"what a move to a left behind": service("s", 1, vol("moved")),
-		"b has no volume data":         service("s", 1, vol("data")),
+		"has no local volume":         service("s", 1, vol("nfs")),
+		"has several replicas":        service("s", 2, vol("twice")),
+		"exclude b":                   service("s", 1, vol("twice"), "node.id==a"),
+		"an old copy of the one on a": service("s", 1, vol("moved")),
+		"b has no volume data":        service("s", 1, vol("data")),
 	} {
 		table := beside(s)
 		if _, err := table.Rebind(s, 0, table.members["b"], false); err == nil || !strings.Contains(err.Error(), want) {

@@ -60,6 +60,8 @@ type Config struct {
 	Images     Images
 	// Fetch pulls an image as for a task, unless this host has it. auth is the service's registry credentials, as they are stored.
 	Fetch func(ctx context.Context, ref, auth string) error
+	// ConvertLeftovers frees volume names on a host, by storing the leftovers of earlier moves and restores as snapshots.
+	ConvertLeftovers func(ctx context.Context, nodeID string, names []string, progress api.Progress) error
 	// Explain turns an error of the store into an error for the user.
 	Explain func(action string, err error) error
 }
@@ -103,7 +105,13 @@ func (m *Mover) VolumeMove(ctx context.Context, req api.VolumeMoveRequest, progr
 		return apierror.Invalid("%s is a witness, which has no volumes", target.Name())
 	}
 
-	source, err := m.locateVolumes(ctx, names, req.From, target)
+	v, err := m.loadView(ctx, store.ReadFromLeader)
+	if err != nil {
+		return err
+	}
+	m.refreshInstances(ctx, v, names)
+
+	source, err := m.locateVolumes(ctx, v, names, req.From, target)
 	if err != nil {
 		return err
 	}
@@ -112,6 +120,11 @@ func (m *Mover) VolumeMove(ctx context.Context, req api.VolumeMoveRequest, progr
 		return nil
 	}
 
+	if leftovers, _ := namesInTheWay(v.Node(source.ID), v.Node(target.ID), names); len(leftovers) > 0 && transfer.IsUp(target) {
+		if err := m.cfg.ConvertLeftovers(ctx, target.ID, leftovers, progress); err != nil {
+			return fmt.Errorf("cannot move %s to %s: %w", commaList(names), target.Name(), err)
+		}
+	}
 	return m.coordinate(ctx, order{names: names, sourceID: source.ID, targetID: target.ID}, progress)
 }
 
@@ -157,13 +170,7 @@ func (m *Mover) coordinate(ctx context.Context, o order, progress api.Progress) 
 }
 
 // locateVolumes returns the one host that has all the named volumes. from is the user's --from, and may be empty.
-func (m *Mover) locateVolumes(ctx context.Context, names []string, from string, target object.Node) (object.Node, error) {
-	v, err := m.loadView(ctx, store.ReadFromLeader)
-	if err != nil {
-		return object.Node{}, err
-	}
-	m.refreshInstances(ctx, v, names)
-
+func (m *Mover) locateVolumes(ctx context.Context, v *view, names []string, from string, target object.Node) (object.Node, error) {
 	locate := v.findSource
 	if from != "" {
 		named, err := m.inspectNode(ctx, from)

@@ -101,7 +101,7 @@ func (o *outgoingMove) run(ctx context.Context) error {
 	o.cfg.Log.Info("moved volumes", "volume", commaList(o.names), "node", o.targetID)
 
 	o.awaitReplicas(ctx)
-	o.printf("Moved %s to %s. The old copy stays on %s until you run there: minictl volume rm %s",
+	o.printf("Moved %s to %s. The old copy stays on %s until you remove it:\n    minictl --node %[3]s volume rm %[4]s",
 		commaList(o.names), o.targetName, o.sourceName, strings.Join(o.names, " "))
 	return nil
 }

@@ -3,9 +3,7 @@ package move
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -183,8 +181,7 @@ func (v *view) addDetails(group *api.BoundVolumes, nodeID string) {
 func (v *view) possibleTargets(sourceID string, names []string) []string {
 	var managers, workers []string
 	for _, node := range v.Nodes {
-		hasNameConflict := slices.ContainsFunc(names, func(name string) bool { return transfer.HasLiveVolume(node, name) })
-		if node.ID == sourceID || hasNameConflict {
+		if _, conflicts := namesInTheWay(v.Node(sourceID), node, names); node.ID == sourceID || len(conflicts) > 0 {
 			continue
 		}
 		if v.CheckPlacement(transfer.Placement{Volumes: names, From: sourceID, Target: node}) != nil {
@@ -199,21 +196,29 @@ func (v *view) possibleTargets(sourceID string, names []string) []string {
 	return append(managers, workers...)
 }
 
-// noSourceError says that no host has the volume, and names the old copies that earlier moves have left. They may be all that
-// remains of its data.
-func (v *view) noSourceError(name string) error {
-	var exports []string
-	for _, node := range v.Nodes {
-		for _, instance := range node.Volumes {
-			if instance.Name == name {
-				exports = append(exports, fmt.Sprintf("\n    minictl --node %s volume export --force %s >%[2]s-%[1]s.tar", node.Name(), name))
-			}
+// namesInTheWay returns the target's volumes that keep the named ones from arriving: the leftovers that can become snapshots first,
+// and the others. A volume's own earlier state is in nobody's way, because the move replaces it.
+func namesInTheWay(source, target object.Node, names []string) (leftovers, conflicts []string) {
+	for _, name := range names {
+		arriving, _ := source.Volume(name)
+		switch present, exists := target.Volume(name); {
+		case !exists || present.IsEarlierStateOf(arriving.ID):
+		case present.IsRemovableCopy():
+			leftovers = append(leftovers, name)
+		default:
+			conflicts = append(conflicts, name)
 		}
 	}
+	return leftovers, conflicts
+}
 
+// noSourceError says that no host has the volume. What an earlier move has left may be all that remains of its data.
+func (v *view) noSourceError(name string) error {
 	var advice string
-	if len(exports) > 0 {
-		advice = ". If the volume was removed, save the old copy that a move has left:" + strings.Join(exports, "")
+	for _, node := range v.Nodes {
+		if _, hasLeftover := node.Volume(name); hasLeftover {
+			advice = ". If the volume was removed, restore the copy that a move has left:\n    minictl volume restore " + name
+		}
 	}
 	return apierror.NotFound("no host reports a current copy of volume %s: check the name, and that its host is up and upgraded%s", name, advice)
 }

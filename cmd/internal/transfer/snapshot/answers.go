@@ -37,6 +37,10 @@ func isPrintable(storage object.Storage) bool {
 		}
 	}
 
+	if slices.ContainsFunc(storage.Instances, func(inst volume.Instance) bool { return inst.MovedTo != "" && isInvalidName(inst.Name) }) {
+		return false
+	}
+
 	encoded, err := json.Marshal(storage)
 	return err == nil && authz.CheckText(encoded) == nil
 }

@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -249,7 +250,8 @@ func (h *Host) commitSnapshot(ctx context.Context, in *incomingSnapshot, capture
 	return h.snapshots.add(&record{
 		ID:       in.ID,
 		Number:   in.MinNumber,
-		Time:     captured.Time,
+		Time:     cmp.Or(in.leftoverTime, captured.Time),
+		Leftover: !in.leftoverTime.IsZero(),
 		Source:   in.SourceName,
 		Replaced: in.Replaced,
 		Volumes:  in.stored,

@@ -44,6 +44,8 @@ var (
 	streamStore   = rpc.Stream[storeOrder]{Name: callPrefix + "keep", Callers: rpc.Managers}
 	streamShare   = rpc.Stream[shareOrder]{Name: callPrefix + "lend", Callers: rpc.Managers}
 	streamRestore = rpc.Stream[restoreOrder]{Name: callPrefix + "restore", Callers: rpc.Managers}
+	// streamConvertLeftovers goes only to a host that has reported volume.Instance.Leftover.
+	streamConvertLeftovers = rpc.Stream[leftoverOrder]{Name: callPrefix + "leftovers", Callers: rpc.Managers}
 )
 
 // Calls between the two hosts that exchange data. Each is served only to the peer that an order names.
@@ -75,6 +77,7 @@ func (h *Host) Handlers() rpc.Handlers {
 		streamStore.Handle(h.serveStore),
 		streamShare.Handle(h.serveShare),
 		streamRestore.Handle(h.serveRestore),
+		streamConvertLeftovers.Handle(h.serveConvertLeftovers),
 		streamConvert.Handle(h.serveConvert),
 		streamIndex.Handle(h.serveIndex),
 		streamPass.Handle(h.servePass),
@@ -120,6 +123,15 @@ type storeOrder struct {
 	KeepDefault bool                `json:"keepDefault,omitempty"` // the user has not chosen Keep, so hourly and daily snapshots stay too
 	Latest      latestSnapshots     `json:"latest,omitempty"`      // on all hosts
 	Nested      map[string][]string `json:"nested,omitempty"`      // by volume name; see view.nestedVolumes
+
+	leftoverTime time.Time // set by a host that stores its own leftovers: the instant that they show
+}
+
+// leftoverOrder tells a host to turn leftovers into a snapshot.
+type leftoverOrder struct {
+	Leftovers  leftoverGroup `json:"leftovers"`
+	SourceName string        `json:"source"`               // the host's own name
+	MustRemove string        `json:"mustRemove,omitempty"` // the order fails if the leftover of this name has to stay
 }
 
 // latestSnapshots has the snapshot with the highest serial for each volume's name.
@@ -153,6 +165,8 @@ type stepRequest struct {
 
 type removeRequest struct {
 	SnapshotIDs []string `json:"copies"`
+	// Leftovers are the volumes of those snapshots that have not been converted.
+	Leftovers []volume.Instance `json:"leftovers,omitempty"`
 }
 
 type supersedeRequest struct {

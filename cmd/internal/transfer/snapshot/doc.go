@@ -22,4 +22,5 @@
 //
 // A volume's ID consists of a lineage, which stays the same through moves and restores, and a generation. A restore raises the
 // generation, so that no replica takes the old data for the restored data. The leader retires earlier generations wherever they turn up.
+// A retired volume counts as a snapshot; see leftover.go.
 package snapshot

@@ -50,7 +50,8 @@ type Host struct {
 	snapshots    *snapshotStore
 	volumeDisk   diskspace.FileSystem
 	reportedRoom atomic.Pointer[int64]
-	probeDisk    func() error // returns once the disk has accepted or refused a write
+	probeDisk    func() error  // returns once the disk has accepted or refused a write
+	converting   chan struct{} // full while leftovers are converted
 
 	// The orders in progress, by their IDs.
 	offers   transfer.Registry[offer]            // as the source
@@ -70,11 +71,13 @@ func NewHost(cfg HostConfig) (*Host, error) {
 		snapshots:  snapshots,
 		volumeDisk: cfg.Volumes.Storage.Disk(),
 		probeDisk:  cfg.Volumes.Storage.Probe,
+		converting: make(chan struct{}, 1),
 	}, nil
 }
 
-// CollectGarbage frees the space of the snapshots that an earlier run of the daemon did not finish.
+// CollectGarbage frees the space of the snapshots that an earlier run of the daemon did not finish, and measures its leftovers.
 func (h *Host) CollectGarbage(ctx context.Context) error {
+	h.measureLeftovers()
 	h.snapshots.sweepAll(ctx)
 	return nil
 }
@@ -137,6 +140,11 @@ func (h *Host) serveList(_ context.Context, name string) (object.Storage, error)
 }
 
 func (h *Host) serveRemove(ctx context.Context, req removeRequest) (struct{}, error) {
+	for _, leftover := range req.Leftovers {
+		if err := h.cfg.Volumes.Leftovers.Remove(leftover); err != nil {
+			return struct{}{}, err
+		}
+	}
 	return struct{}{}, h.snapshots.remove(ctx, req.SnapshotIDs)
 }
 
@@ -158,6 +166,7 @@ func (h *Host) serveSupersede(ctx context.Context, req supersedeRequest) (struct
 			err = errors.Join(err, stopErr)
 		}
 	}
+	h.measureLeftovers()
 	return struct{}{}, err
 }
 

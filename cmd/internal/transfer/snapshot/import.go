@@ -60,8 +60,11 @@ func (c *Coordinator) serveFetchArchive(ctx context.Context, req stepRequest) (i
 }
 
 // shareSnapshot lets the plan's target fetch the data until the session ends. The result describes the volumes.
-func (s *session) shareSnapshot(plan restorePlan, restoreID string) (message, error) {
+func (s *session) shareSnapshot(v *view, plan restorePlan, restoreID string) (message, error) {
 	if plan.archives == nil {
+		if err := s.ensureStored(v, plan.snapshot); err != nil {
+			return message{}, err
+		}
 		return sendOrder(s, streamShare, plan.backupHost, shareOrder{
 			order:      order{ID: restoreID, PeerID: plan.target.ID},
 			SnapshotID: plan.snapshot.ID,
@@ -146,7 +149,7 @@ func (c *Coordinator) Install(ctx context.Context, from Archives, nodeID string,
 	s := c.newSession(ctx, progress)
 	defer s.close()
 	restoreID := state.NewID()
-	shared, err := s.shareSnapshot(plan, restoreID)
+	shared, err := s.shareSnapshot(v, plan, restoreID)
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -23,7 +24,7 @@ import (
 
 // VolumeCopyList returns all snapshots of the volumes of one name, from all hosts.
 func (c *Coordinator) VolumeCopyList(ctx context.Context, name string) (api.VolumeCopyList, error) {
-	v, err := c.loadLiveView(ctx, name, store.ReadLocal)
+	v, err := c.loadCopiesView(ctx, name, store.ReadLocal)
 	if err != nil {
 		return api.VolumeCopyList{}, err
 	}
@@ -40,7 +41,7 @@ func toAPI(snapshots []object.Snapshot) []api.VolumeCopy {
 
 // loadViewForRef returns a view with all snapshots of ref.Volume and no others. It replaces a hostname in ref.From by the node's ID.
 func (c *Coordinator) loadViewForRef(ctx context.Context, ref *api.CopyRef, fresh bool) (*view, error) {
-	v, err := c.loadLiveView(ctx, ref.Volume, fresh)
+	v, err := c.loadCopiesView(ctx, ref.Volume, fresh)
 	if err != nil || ref.From == "" {
 		return v, err
 	}
@@ -83,8 +84,9 @@ func (v *view) chooseSnapshot(ref api.CopyRef) (object.Snapshot, error) {
 		return object.Snapshot{}, v.unreachableCopiesError(ref, candidates)
 	}
 	if len(candidates) == 0 {
-		return object.Snapshot{}, apierror.NotFound("there is no such copy of volume %s: minictl volume copies %[1]s lists them",
-			ref.Volume)
+		unlisted := v.unlistedLeftoverError(func(inst instance) bool { return inst.Name == ref.Volume && !hasID })
+		notFound := apierror.NotFound("there is no such copy of volume %s: minictl volume copies %[1]s lists them", ref.Volume)
+		return object.Snapshot{}, cmp.Or(unlisted, notFound)
 	}
 
 	newest := newestOf(candidates)
@@ -122,7 +124,8 @@ func (v *view) newestOfLost(l lineage) (object.Snapshot, error) {
 	if slices.ContainsFunc(v.allSnapshots(), func(snap object.Snapshot) bool { return lineageOf(snap) == l }) {
 		return object.Snapshot{}, apierror.Conflict("the copies of %s are damaged, or on a worker: choose from minictl volume copies %[1]s", l.name)
 	}
-	return object.Snapshot{}, apierror.NotFound("no other host has a copy of %s", l.name)
+	unlisted := v.unlistedLeftoverError(func(inst instance) bool { return inst.lineage() == l })
+	return object.Snapshot{}, cmp.Or(unlisted, apierror.NotFound("no other host has a copy of %s", l.name))
 }
 
 // unreachableSnapshotsOf returns what the hosts that do not answer have reported, but not the volume's own host.
@@ -206,16 +209,17 @@ func (c *Coordinator) VolumeCopyRemove(ctx context.Context, ref api.CopyRef) ([]
 	}
 
 	for _, backupHost := range v.Nodes {
-		var ids []string
+		var req removeRequest
 		for _, snap := range selected {
 			if snap.Host == backupHost.Name() {
-				ids = append(ids, snap.ID)
+				req.SnapshotIDs = append(req.SnapshotIDs, snap.ID)
+				req.Leftovers = append(req.Leftovers, v.unconverted[snap.ID]...)
 			}
 		}
-		if len(ids) == 0 {
+		if len(req.SnapshotIDs) == 0 {
 			continue
 		}
-		if err := c.removeSnapshots(ctx, backupHost, ref.Volume, ids); err != nil {
+		if err := c.removeSnapshots(ctx, backupHost, ref.Volume, req); err != nil {
 			return nil, err
 		}
 	}
@@ -223,15 +227,15 @@ func (c *Coordinator) VolumeCopyRemove(ctx context.Context, ref api.CopyRef) ([]
 }
 
 // removeSnapshots deletes snapshots of the named volume on one host, and waits until the host's report shows that.
-func (c *Coordinator) removeSnapshots(ctx context.Context, backupHost object.Node, name string, ids []string) error {
-	if _, err := callRemove.Do(ctx, c.cfg.Peers, cluster.NodeID(backupHost.ID), removeRequest{SnapshotIDs: ids}); err != nil {
+func (c *Coordinator) removeSnapshots(ctx context.Context, backupHost object.Node, name string, req removeRequest) error {
+	if _, err := callRemove.Do(ctx, c.cfg.Peers, cluster.NodeID(backupHost.ID), req); err != nil {
 		return fmt.Errorf("remove copies of %s on %s: %w", name, backupHost.Name(), explainCallError(backupHost, err))
 	}
 
 	// A report lists only a volume's newest snapshot. The removal of an older one shows in the count.
-	remaining := len(backupHost.Snapshots) - len(ids)
+	remaining := len(backupHost.Snapshots) - len(req.SnapshotIDs)
 	isOutdated := func(snap object.Snapshot) bool {
-		return slices.Contains(ids, snap.ID) || (snap.Volume == name && snap.Count > remaining)
+		return slices.Contains(req.SnapshotIDs, snap.ID) || (snap.Volume == name && snap.Count > remaining)
 	}
 	c.awaitReport(ctx, backupHost, func(report object.Storage) bool { return !slices.ContainsFunc(report.Snapshots, isOutdated) })
 	return nil
@@ -251,9 +255,12 @@ func (c *Coordinator) VolumeCopyExport(ctx context.Context, ref api.CopyRef, w i
 		return err
 	}
 
-	// The session only serves to cancel the stream if the host that stores the snapshot goes down.
+	// The session cancels the stream if the host that stores the snapshot goes down.
 	s := c.newSession(ctx, discardProgress{})
 	defer s.close()
+	if err := s.ensureStored(v, snap); err != nil {
+		return err
+	}
 	backupHost := v.nodeByName(snap.Host)
 	go s.watchHost(backupHost)
 

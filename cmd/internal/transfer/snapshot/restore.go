@@ -96,7 +96,7 @@ func (c *Coordinator) runRestore(ctx context.Context, v *view, plan restorePlan,
 // stageRestore does everything before the swap: the target fetches the snapshot, the replicas on its present volumes stop, and these
 // volumes are saved. It returns the records that the restored volumes will have.
 func (s *session) stageRestore(v *view, plan restorePlan, restoreID string) ([]volume.Volume, error) {
-	shared, err := s.shareSnapshot(plan, restoreID)
+	shared, err := s.shareSnapshot(v, plan, restoreID)
 	if err != nil {
 		return nil, err
 	}

@@ -105,7 +105,7 @@ func (c *Coordinator) runRestoreAs(ctx context.Context, v *view, plan restorePla
 	defer s.close()
 
 	restoreID := state.NewID()
-	_, err := s.shareSnapshot(plan, restoreID)
+	_, err := s.shareSnapshot(v, plan, restoreID)
 	if err == nil {
 		_, err = sendOrder(s, streamRestore, plan.target, restoreOrder{
 			order:        order{ID: restoreID, PeerID: plan.backupHost.ID},

@@ -123,7 +123,7 @@ func (c *Coordinator) planRestore(ctx context.Context, req api.VolumeRestoreRequ
 	plan.names = append([]string{plan.snapshot.Volume}, plan.snapshot.With...)
 	slices.Sort(plan.names)
 	plan.backupHost = v.nodeByName(plan.snapshot.Host)
-	plan.lineages, err = c.loadLineages(ctx, plan)
+	plan.lineages, err = c.loadLineages(ctx, v, plan)
 	if err != nil {
 		return nil, plan, err
 	}
@@ -173,8 +173,13 @@ func (c *Coordinator) completePlan(ctx context.Context, v *view, plan restorePla
 }
 
 // loadLineages asks the backup host which volumes were copied together with the requested one.
-func (c *Coordinator) loadLineages(ctx context.Context, plan restorePlan) (map[string]lineage, error) {
+func (c *Coordinator) loadLineages(ctx context.Context, v *view, plan restorePlan) (map[string]lineage, error) {
 	lineages := map[string]lineage{plan.snapshot.Volume: lineageOf(plan.snapshot)}
+	for _, leftover := range v.unconverted[plan.snapshot.ID] {
+		if slices.Contains(plan.names, leftover.Name) {
+			lineages[leftover.Name] = newLineage(leftover.Name, leftover.ID)
+		}
+	}
 	for _, name := range plan.snapshot.With {
 		storage, err := c.listStorage(ctx, plan.backupHost, name)
 		if err != nil {

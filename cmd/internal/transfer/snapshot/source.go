@@ -51,24 +51,34 @@ type offer struct {
 
 // serveOffer lets the backup host read volumes, until the coordinator closes the stream. The result describes the volumes.
 func (h *Host) serveOffer(ctx context.Context, req offerOrder) (io.ReadCloser, error) {
-	o := &offer{offerOrder: req, hasIndex: map[string]bool{}}
-	o.ctx, o.cancel = context.WithCancel(ctx)
-
+	o := newOffer(ctx, req)
 	return h.runOrder(o.ctx, orderSteps{
 		run:      func(ctx context.Context, _ progressFunc) (message, error) { return h.startOffer(ctx, o) },
 		keepOpen: true,
-		cleanup: func() {
-			h.offers.Delete(req.ID)
-			o.close()
-		},
+		cleanup:  func() { h.endOffer(o) },
 	}), nil
+}
+
+func newOffer(ctx context.Context, req offerOrder) *offer {
+	o := &offer{offerOrder: req, hasIndex: map[string]bool{}}
+	o.ctx, o.cancel = context.WithCancel(ctx)
+	return o
+}
+
+func (h *Host) endOffer(o *offer) {
+	h.offers.Delete(o.ID)
+	o.close()
 }
 
 func (h *Host) startOffer(ctx context.Context, o *offer) (message, error) {
 	if err := h.openVolumes(ctx, o); err != nil {
 		return message{}, err
 	}
+	return h.publishOffer(o)
+}
 
+// publishOffer lets the backup host read o.readers. The result describes the volumes.
+func (h *Host) publishOffer(o *offer) (message, error) {
 	var result message
 	for _, reader := range o.readers {
 		size, err := reader.Size()

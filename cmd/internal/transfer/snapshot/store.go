@@ -47,6 +47,8 @@ type record struct {
 	Reason api.CopyReason `json:"reason,omitempty"`
 	Digest string         `json:"digest,omitempty"` // of the contents of all volumes
 	Pause  time.Duration  `json:"pause,omitempty"`
+	// Leftover is set if the snapshot was a leftover. Its Number is 0; see view.numberOfLeftover.
+	Leftover bool `json:"leftover,omitempty"`
 	// Damaged has the first damaged files of each volume that has any. It is guarded by snapshotStore.mu.
 	Damaged map[string][]string `json:"damaged,omitempty"`
 }
@@ -258,14 +260,17 @@ func (s *snapshotStore) add(rec *record) error {
 	defer s.mu.Unlock()
 
 	rec.Format = recordFormat
-	if len(s.records) > 0 {
+	position := 0
+	if rec.Leftover {
+		position = len(s.records)
+	} else if len(s.records) > 0 {
 		// The new snapshot must sort as the newest on this host.
 		rec.Number = max(rec.Number, s.records[0].Number+1)
 	}
 	if err := s.writeRecord(rec); err != nil {
 		return err
 	}
-	s.records = slices.Insert(s.records, 0, rec)
+	s.records = slices.Insert(s.records, position, rec)
 	return nil
 }
 
@@ -381,6 +386,7 @@ func (r *record) describe(vol storedVolume) object.Snapshot {
 		Replaced: r.Replaced,
 		Reason:   r.Reason,
 		Pause:    r.Pause,
+		Leftover: r.Leftover,
 		Damaged:  r.Damaged[vol.Name],
 	}
 	snap := object.Snapshot{

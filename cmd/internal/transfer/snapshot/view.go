@@ -28,6 +28,9 @@ type view struct {
 	// Only loadLiveView sets these fields.
 	unreachableHosts  []string          // the names of the hosts that have reported snapshots of the volume, but did not answer
 	reportedSnapshots []object.Snapshot // the trusted snapshots in all hosts' reports, also of other volumes and on unreachable hosts
+
+	// unconverted has the snapshots that are still leftovers, by ID. Only loadCopiesView sets it.
+	unconverted map[string]leftoverGroup
 }
 
 // lineage identifies a volume through all its moves and restores. Unrelated volumes of the same name have different lineages.
@@ -125,7 +128,8 @@ func (v *view) missingVolumeError(name string) error {
 			return apierror.Invalid("volume %s is on a server or in memory: only what is on a host's disks can be copied", name)
 		}
 	}
-	if slices.ContainsFunc(v.allSnapshots(), func(snap object.Snapshot) bool { return snap.Volume == name }) {
+	hasLeftover := slices.ContainsFunc(v.Nodes, func(node object.Node) bool { return instanceOn(node, name).IsCopy() })
+	if hasLeftover || slices.ContainsFunc(v.allSnapshots(), func(snap object.Snapshot) bool { return snap.Volume == name }) {
 		return apierror.NotFound("only copies of volume %s are left: minictl volume restore %[1]s puts the newest into service", name)
 	}
 	return apierror.NotFound("no such volume: %s; minictl volume copies lists them", name)

@@ -123,7 +123,7 @@ func (w *world) boot(id, root string) {
 	must(w.t, err, os.MkdirAll(root+"/volumes", 0o700))
 	w.t.Cleanup(func() { _ = db.Close() })
 
-	vols := volumes.New(volumes.Config{Log: log, Events: eventlog.New(), State: db, Dir: root + "/volumes"})
+	vols := volumes.New(volumes.Config{Log: log, Events: eventlog.New(), State: db, Dir: root + "/volumes", Needs: unbound{}})
 	self := member{w, id}
 	host, err := NewHost(HostConfig{
 		Log: log, Node: func() string { return id }, Peers: self, Containers: w, Dir: root + "/copies", Volumes: vols,
@@ -138,8 +138,16 @@ func (w *world) boot(id, root string) {
 	w.movers[id] = move.New(move.Config{
 		Log: log, Cluster: self, Store: w.Store, Peers: self, Nodes: w, Containers: w, Volumes: vols,
 		Explain: func(_ string, err error) error { return err },
+		ConvertLeftovers: func(ctx context.Context, nodeID string, names []string, progress api.Progress) error {
+			return w.ConvertLeftovers(ctx, nodeID, names, progress)
+		},
 	})
 }
+
+// unbound lets a test remove a volume in service, as a host of an earlier release does.
+type unbound struct{ volumes.Needs }
+
+func (unbound) CheckUnbound(context.Context, volume.Instance) error { return nil }
 
 // diskOf keeps the machine's own free space out of the tests. The disk has no reserve.
 func (w *world) diskOf(id string) diskspace.FileSystem {

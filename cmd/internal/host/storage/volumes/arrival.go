@@ -105,7 +105,7 @@ func (as *Arrivals) replaceable(r volume.Volume) error {
 	}
 
 	switch old := e.record(); {
-	case old.MovedTo == "" || old.Superseded || volume.Lineage(old.Identity()) != volume.Lineage(r.Identity()):
+	case !old.Instance().IsEarlierStateOf(r.Identity()):
 		return apierror.Conflict("it has another volume named %s: if that is not needed, remove it there with minictl volume rm %[1]s", r.Name)
 	case old.Handover.Move != "":
 		return unresolved(old)

@@ -143,8 +143,8 @@ func (c *Commands) VolumeUsage(context.Context) ([]mobyvolume.Volume, error) {
 	return out, nil
 }
 
-// VolumeRemove deletes an unused volume and its contents. With force, a missing volume is not an error.
-func (c *Commands) VolumeRemove(_ context.Context, name string, force bool) error {
+// VolumeRemove deletes a volume and its contents, unless a container or a service uses it. With force, a missing volume is not an error.
+func (c *Commands) VolumeRemove(ctx context.Context, name string, force bool) error {
 	e := c.table.find(name)
 	if e == nil {
 		if force {
@@ -158,8 +158,19 @@ func (c *Commands) VolumeRemove(_ context.Context, name string, force bool) erro
 		return inUse(name, users)
 	}
 
+	// A stopped service or a job may have no container. The answer may take a while, so no lock is held.
+	checked := e.record()
+	if !checked.Anonymous() && checked.MovedTo == "" {
+		if err := c.needs.CheckUnbound(ctx, checked.Instance()); err != nil {
+			return err
+		}
+	}
+
 	e.op.Lock()
 	defer e.op.Unlock()
+	if now := e.record(); now.Identity() != checked.Identity() || now.MovedTo != checked.MovedTo {
+		return apierror.Conflict("remove %s: the volume was moved or restored meanwhile", name)
+	}
 	return c.lifecycle.remove(e)
 }
 

@@ -2,6 +2,7 @@ package volumes
 
 import (
 	"errors"
+	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/runtime/mirror"
@@ -21,6 +22,7 @@ type Departure struct {
 	table   *table
 	storage *Storage
 	e       *entry
+	size    int64 // the last result of Size
 }
 
 // Depart begins a volume's move to the named host.
@@ -79,7 +81,10 @@ func (d *Departure) Record() volume.Volume {
 }
 
 // Size returns the disk space that the volume takes, in bytes.
-func (d *Departure) Size() (int64, error) { return d.storage.allocated(d.e.Name) }
+func (d *Departure) Size() (_ int64, err error) {
+	d.size, err = d.storage.allocated(d.e.Name)
+	return d.size, err
+}
 
 // Freeze refuses all further mounts until Close, and reports whether the last one has ended. Exports may go on.
 func (d *Departure) Freeze() (idle bool) {
@@ -89,7 +94,10 @@ func (d *Departure) Freeze() (idle bool) {
 
 // Retire durably gives the volume up. It cannot be removed until Resolve tells whether the other host has taken it.
 func (d *Departure) Retire(host string, h volume.Handover) error {
-	return d.table.amend(d.e, func(r *volume.Volume) { r.MovedTo, r.Handover, r.For = host, h, "" })
+	return d.table.amend(d.e, func(r *volume.Volume) {
+		r.MovedTo, r.Handover, r.For = host, h, ""
+		r.Leftover = volume.Leftover{Time: time.Now().UTC(), Size: d.size}
+	})
 }
 
 // Close ends the departure. Unless the volume is retired, it can be used as before.
@@ -129,6 +137,7 @@ func (ds *Departures) Resolve(h volume.Handover, o Outcome) (err error) {
 			r.Handover = (volume.Handover{})
 			if o != Taken {
 				r.MovedTo = ""
+				r.Leftover = volume.Leftover{}
 			}
 			if o == Unknown {
 				r.ID = volume.NextGeneration(r.Identity())

@@ -14,6 +14,7 @@
 //   - [Mounter] mounts and fills volumes.
 //   - [Readings] opens a volume in service for a copy, as a [Reading].
 //   - [Departures] hands a volume to another host, as a [Departure].
+//   - [Leftovers] measures, reads and removes the volumes that moves and restores have retired.
 //   - [Arrivals] installs new contents, as an [Arrival] or a [Conversion].
 //   - [ProjectFiles] compares a volume with a project's files, and [FileUpdater] updates the volume.
 //   - [Commands] implements the API's volume commands.

@@ -20,6 +20,7 @@ type needs struct {
 	volumes   []string
 	successor string
 	err       error
+	onCheck   func() error // answers CheckUnbound
 }
 
 func (n *needs) Volume(_ context.Context, c volume.Instance) (bool, error) {
@@ -28,6 +29,38 @@ func (n *needs) Volume(_ context.Context, c volume.Instance) (bool, error) {
 
 func (n *needs) Successor(context.Context, volume.Instance) (string, error) {
 	return n.successor, n.err
+}
+
+func (n *needs) CheckUnbound(context.Context, volume.Instance) error {
+	if n.onCheck != nil {
+		return n.onCheck()
+	}
+	return nil
+}
+
+func TestRemoveRefusesABoundVolume(t *testing.T) {
+	v := open(t, t.TempDir())
+	_, err := v.Commands.VolumeCreate(t.Context(), mobyvolume.CreateRequest{Name: "data"})
+	must(t, err)
+	setMovedTo := func(host string) error {
+		return v.table.amend(v.table.find("data"), func(r *volume.Volume) { r.MovedTo = host })
+	}
+
+	v.Commands.needs = &needs{onCheck: func() error { return errdefs.ErrConflict }}
+	wantConflict(t, "rm", v.Commands.VolumeRemove(t.Context(), "data", false))
+	wantConflict(t, "rm -f", v.Commands.VolumeRemove(t.Context(), "data", true))
+	if _, err := v.Commands.VolumePrune(t.Context(), filters.Set{"all": {"true": true}}); err != nil || names(t, v, nil) != "data" {
+		t.Errorf("prune: %v, and %q are left", err, names(t, v, nil))
+	}
+
+	v.Commands.needs = &needs{onCheck: func() error {
+		return v.table.amend(v.table.find("data"), func(r *volume.Volume) { r.ID = volume.NextGeneration(r.Identity()) })
+	}}
+	wantConflict(t, "rm of a volume that is restored meanwhile", v.Commands.VolumeRemove(t.Context(), "data", true))
+
+	v.Commands.needs = &needs{onCheck: func() error { return errdefs.ErrConflict }}
+	must(t, setMovedTo("b"))
+	must(t, v.Commands.VolumeRemove(t.Context(), "data", false))
 }
 
 func TestPruneSparesWhatIsNeeded(t *testing.T) {

@@ -45,7 +45,10 @@ func (rs *Readings) Read(name string) (*Reading, error) {
 	case volume.Portable(e.record().Options):
 		return nil, apierror.Invalid("volume %s is of type %s, and keeps nothing on a host's disks", name, e.record().Options["type"])
 	}
+	return rs.open(name)
+}
 
+func (rs *Readings) open(name string) (*Reading, error) {
 	done, err := rs.mounter.borrow(name, true)
 	if err != nil {
 		return nil, err

@@ -18,6 +18,8 @@ type Needs interface {
 	Volume(ctx context.Context, c volume.Instance) (needed bool, err error)
 	// Successor returns the host of the volume that a user has chosen over this one, or "". It fails if that is unknown.
 	Successor(ctx context.Context, c volume.Instance) (host string, err error)
+	// CheckUnbound returns an error, which names the way out, if an existing service is bound to the volume.
+	CheckUnbound(ctx context.Context, c volume.Instance) error
 }
 
 // Config holds the dependencies of [Volumes].
@@ -43,6 +45,7 @@ type Volumes struct {
 	Mounter      *Mounter
 	Readings     *Readings
 	Departures   *Departures
+	Leftovers    *Leftovers
 	Arrivals     *Arrivals
 	ProjectFiles *ProjectFiles
 	Commands     *Commands
@@ -115,6 +118,14 @@ func New(cfg Config) *Volumes {
 		mounter: v.Mounter,
 	}
 	v.Departures = &Departures{dir: cfg.Dir, table: v.table, storage: v.Storage}
+	v.Leftovers = &Leftovers{
+		local:     local,
+		table:     v.table,
+		storage:   v.Storage,
+		lifecycle: v.Lifecycle,
+		mounter:   v.Mounter,
+		readings:  v.Readings,
+	}
 	v.Arrivals = &Arrivals{
 		log:         cfg.Log,
 		db:          cfg.State,

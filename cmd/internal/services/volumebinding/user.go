@@ -1,0 +1,36 @@
+package volumebinding
+
+import (
+	"slices"
+
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/runtime/volume"
+)
+
+// UsersOf returns the sorted names of the services that would lose their data if a volume were removed. They need not run.
+func (tb *Table) UsersOf(c volume.Instance) (services []string) {
+	if c.MovedTo != "" {
+		return nil
+	}
+	for _, b := range tb.All() {
+		// The identity decides, and not the host, because a binding follows a move or a restore a moment later.
+		isSameData := b.Volume == c.Name && b.ID != "" && (b.ID == c.ID || volume.Supersedes(c.ID, b.ID))
+		if isSameData && tb.mounted(b) && !tb.isSurplus(b) {
+			services = append(services, b.Service)
+		}
+	}
+	return slices.Compact(services)
+}
+
+// isSurplus reports whether a service goes on without a binding's replica. A service that is scaled to zero has only stopped.
+func (tb *Table) isSurplus(b *object.Binding) bool {
+	s := tb.services[b.Service]
+	if n, isKnown := tb.members[b.Node]; b.Global != "" && isKnown {
+		return !meets(s.Spec.TaskTemplate, n)
+	}
+	replicated := s.Spec.Mode.Replicated
+	if replicated == nil || replicated.Replicas == nil || *replicated.Replicas == 0 {
+		return false
+	}
+	return uint64(slices.Index(tb.Slots(s), b.Slot)) >= *replicated.Replicas
+}

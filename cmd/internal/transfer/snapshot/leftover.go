@@ -1,0 +1,213 @@
+package snapshot
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/transfer"
+	"github.com/minictl/minictl/runtime/volume"
+)
+
+// A leftover is the read-only volume that a move or a restore has left on a host. This file presents it as one of that host's
+// snapshots, so that whatever lists, chooses, restores or removes snapshots needs no rule of its own for it.
+//
+// The host converts a leftover into a stored snapshot, with the same ID, when the data is first read or the name is needed. Converting
+// at once would write all the data again after each move, on a disk that may be too full for that.
+
+// leftoverGroup has the leftovers on one host that show the same instant, sorted by name.
+type leftoverGroup []volume.Instance
+
+// id returns the ID of the group's snapshot.
+func (g leftoverGroup) id() string {
+	hash := sha256.New()
+	for _, leftover := range g {
+		fmt.Fprintln(hash, leftover.Name, leftover.ID, leftover.Leftover.Time.UnixNano())
+	}
+	return hex.EncodeToString(hash.Sum(nil))
+}
+
+func (g leftoverGroup) time() time.Time {
+	isEarlier := func(a, b volume.Instance) int { return a.Leftover.Time.Compare(b.Leftover.Time) }
+	return slices.MaxFunc(g, isEarlier).Leftover.Time
+}
+
+func (g leftoverGroup) names() (names []string) {
+	for _, leftover := range g {
+		names = append(names, leftover.Name)
+	}
+	return names
+}
+
+// leftoverGroupOf returns a leftover with the others that were retired with it, and that the same replicas write to.
+func (v *view) leftoverGroupOf(inst instance) leftoverGroup {
+	writers := xslices.Filter(v.bindingsOf(inst.lineage()), v.mayWrite)
+	hasSameWriter := func(binding *object.Binding) bool {
+		return v.mayWrite(binding) && slices.ContainsFunc(writers, func(own *object.Binding) bool { return own.Replica == binding.Replica })
+	}
+
+	return xslices.Filter(inst.node.Volumes, func(other volume.Instance) bool {
+		isRetiredAlike := other.IsCopy() && other.MovedTo == inst.MovedTo && other.Superseded == inst.Superseded
+		isRelated := other.Name == inst.Name || slices.ContainsFunc(v.bindingsOf(newLineage(other.Name, other.ID)), hasSameWriter)
+		return isRetiredAlike && isRelated
+	})
+}
+
+// describe returns one of the group's volumes as a snapshot.
+func (g leftoverGroup) describe(inst instance) object.Snapshot {
+	snap := object.Snapshot{InstanceID: inst.ID, Count: 1, History: volume.History{Serial: inst.Serial}}
+	snap.VolumeCopy = api.VolumeCopy{
+		ID:       g.id(),
+		Volume:   inst.Name,
+		Time:     g.time(),
+		Source:   inst.node.Name(),
+		Host:     inst.node.Name(),
+		Size:     inst.Leftover.Size,
+		Added:    inst.Leftover.Size,
+		Replaced: inst.Superseded,
+		Reason:   api.CopyManual,
+		Leftover: true,
+	}
+	for _, other := range g {
+		snap.TotalSize += other.Leftover.Size
+		snap.HasBind = snap.HasBind || other.HasDevice
+		if other.Name != inst.Name {
+			snap.With = append(snap.With, other.Name)
+		}
+	}
+	return snap
+}
+
+// loadCopiesView is loadLiveView with the leftovers among the snapshots. Schedules, the status and backups do without leftovers,
+// because old data that nobody has asked for must not make a volume look protected.
+func (c *Coordinator) loadCopiesView(ctx context.Context, name string, fresh bool) (*view, error) {
+	v, err := c.loadLiveView(ctx, name, fresh)
+	if err != nil {
+		return nil, err
+	}
+
+	v.unconverted = map[string]leftoverGroup{}
+	for i := range v.Nodes {
+		v.addLeftover(&v.Nodes[i], name)
+	}
+	for _, host := range v.Nodes {
+		for i, snap := range host.Snapshots {
+			if snap.Leftover {
+				host.Snapshots[i].Number = v.numberOfLeftover(snap)
+			}
+		}
+	}
+	return v, nil
+}
+
+// addLeftover adds a host's leftover of that name, if any, to its snapshots.
+func (v *view) addLeftover(host *object.Node, name string) {
+	inst := instanceOn(*host, name)
+	isConverted := slices.ContainsFunc(host.Snapshots, func(snap object.Snapshot) bool {
+		return snap.Leftover && snap.InstanceID == inst.ID && !snap.Time.Before(inst.Leftover.Time)
+	})
+	if !inst.IsCopy() || isConverted {
+		return
+	}
+
+	group := v.leftoverGroupOf(inst)
+	snap := group.describe(inst)
+	if transfer.IsUp(*host) {
+		host.Snapshots = append(host.Snapshots, snap)
+		v.unconverted[snap.ID] = group
+		return
+	}
+
+	// A host is often switched off after its volumes have moved. That holds up a restore only if the host has the newest data.
+	snap.Number = v.numberOfLeftover(snap)
+	isNewest := newestOf(append(v.trustedSnapshotsOf(inst.lineage()), snap)).ID == snap.ID
+	if isNewest && v.isTrustedSnapshot(*host, snap) {
+		v.reportedSnapshots = append(v.reportedSnapshots, snap)
+		if !slices.Contains(v.unreachableHosts, host.Name()) {
+			v.unreachableHosts = append(v.unreachableHosts, host.Name())
+		}
+	}
+}
+
+// numberOfLeftover sorts a leftover after the snapshots that were taken before the volume left, and before all others.
+func (v *view) numberOfLeftover(leftover object.Snapshot) (number int) {
+	for _, snap := range v.knownSnapshots() {
+		isEarlier := snap.Time.Before(leftover.Time)
+		if snap.History.Serial > 0 && leftover.History.Serial > 0 {
+			isEarlier = snap.History.Serial <= leftover.History.Serial
+		}
+		if isEarlier && !snap.Leftover && lineageOf(snap) == lineageOf(leftover) {
+			number = max(number, snap.Number)
+		}
+	}
+	return number
+}
+
+// unlistedLeftoverError returns an error if a host has a leftover that is not among the snapshots. Nobody must think that data lost.
+func (v *view) unlistedLeftoverError(matches func(instance) bool) error {
+	for _, host := range v.Nodes {
+		for _, reported := range host.Volumes {
+			if reported.MovedTo != "" && !reported.IsCopy() && matches(instance{node: host, Instance: reported}) {
+				return apierror.Conflict("%s has an old copy of %s, but cannot restore it yet. Upgrade that host, or save the data:\n"+
+					"    minictl --node %[1]s volume export --force -o %[2]s.tar %[2]s", host.Name(), reported.Name)
+			}
+		}
+	}
+	return nil
+}
+
+// ensureStored makes a snapshot of a copies view readable. It has nothing to do unless the snapshot is still a leftover.
+func (s *session) ensureStored(v *view, snap object.Snapshot) error {
+	group := v.unconverted[snap.ID]
+	if group == nil {
+		return nil
+	}
+	_, err := sendOrder(s, streamConvertLeftovers, v.nodeByName(snap.Host), leftoverOrder{Leftovers: group, SourceName: snap.Host})
+	if err != nil {
+		return fmt.Errorf("store the old data of %s on %s as a copy: %w", commaList(group.names()), snap.Host, err)
+	}
+	return nil
+}
+
+// ConvertLeftovers frees volume names on a host, by turning the leftovers that have these names into snapshots.
+func (c *Coordinator) ConvertLeftovers(ctx context.Context, nodeID string, names []string, progress api.Progress) error {
+	for _, name := range names {
+		v, err := c.loadLiveView(ctx, name, store.ReadLocal)
+		if err != nil {
+			return err
+		}
+		if inst := instanceOn(v.Node(nodeID), name); inst.IsRemovableCopy() {
+			if err := c.convertGroup(ctx, inst, v.leftoverGroupOf(inst), progress); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (c *Coordinator) convertGroup(ctx context.Context, inst instance, group leftoverGroup, progress api.Progress) error {
+	s := c.newSession(ctx, progress)
+	defer s.close()
+
+	host := inst.node
+	names := commaList(group.names())
+	_, err := sendOrder(s, streamConvertLeftovers, host, leftoverOrder{Leftovers: group, SourceName: host.Name(), MustRemove: inst.Name})
+	if err != nil {
+		return fmt.Errorf("%s has old data of %s, and cannot keep it as a copy: %w\nIf that data is not needed:\n"+
+			"    minictl --node %[1]s volume rm %[4]s", host.Name(), names, err, inst.Name)
+	}
+	s.printf("The old data of %s is kept on %s as the copy %.12s.", names, host.Name(), group.id())
+
+	c.awaitReport(ctx, host, func(report object.Storage) bool {
+		return !instanceOn(object.Node{Volumes: report.Instances}, inst.Name).IsCopy()
+	})
+	return nil
+}
