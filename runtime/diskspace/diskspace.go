@@ -34,7 +34,7 @@ var ErrFull = errors.New("no space left on device")
 
 // errFull returns ErrFull with the figures, and the command that helps on a line of its own.
 func errFull(format string, a ...any) error {
-	return fmt.Errorf("%w: %s. To remove unused data, on that host or with --node:\n    minictl system prune", ErrFull, fmt.Sprintf(format, a...))
+	return fmt.Errorf("%w: %s. To remove unused data on that host:\n    minictl system prune", ErrFull, fmt.Sprintf(format, a...))
 }
 
 // FileSystem returns the current usage of a file system.

@@ -22,6 +22,8 @@ var readsText = []string{
 
 	// Only the layout of a message depends on its text.
 	"cmd/internal/api/apierror/note.go",
+	// Only the wording of a message depends on its text.
+	"cmd/internal/api/advice/advice.go",
 
 	// Earlier releases.
 	"cmd/internal/services/object/upgrade.go", "cmd/internal/monitor/overview/report.go", "cluster/network/transport/hello.go",

@@ -251,7 +251,7 @@ func TestAlertsOfOneHost(t *testing.T) {
 	}
 	h.MustMinictl("alert", "add", "broken", "--no-test", "http://"+r.addr+"/gone/SECRET")
 	runSick(h, "sick")
-	r.expect(`(?s)^ERROR: Container sick .*\n    minictl logs sick\n`)
+	r.expect(`(?s)^ERROR: Container sick .*\n    minictl --node host1 logs sick\n`)
 	r.expect(`^WARNING: Alert broken cannot be delivered\n    minictl alert test broken\n`)
 	wantMatch(t, "the status", h.MustMinictl("cluster", "status"), `404 Not Found`)
 	h.MustMinictl("alert", "rm", "broken", "pulse")

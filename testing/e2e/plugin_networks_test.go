@@ -63,7 +63,7 @@ func TestDoctorCNI(t *testing.T) {
 		h.MustMinictl("network", "create", "-d", "cni", "-o", "conf="+conf, "own")
 		h.MustMinictl("run", "-d", "--name", "own"+itoa(1+i), "--network", "own", "busybox", "sleep", "600")
 	}
-	wantDiagnosis(t, h1, "own1 own2", 0, `skipped: only the worker host2 says .* minictl exec own1 ping 10\.245\.2\.2`)
+	wantDiagnosis(t, h1, "own1 own2", 0, `skipped: only the worker host2 says .* minictl --node host1 exec own1 ping 10\.245\.2\.2`)
 
 	h1.MustRun("ip", "route", "replace", "blackhole", "10.244.2.0/24")
 	wantDiagnosis(t, h1, "box1 box2", 2, `failed: plugin-path .* The plugin calico carries the packets .* ports of its own\.$`)

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/docker/go-units"
+
+	"github.com/minictl/minictl/cmd/internal/api/advice"
 )
 
 // NoCopy is shown in place of the newest copy, or dated snapshot, of a volume that has none.
@@ -99,7 +101,7 @@ func (s VolumeCopyStatus) ExplainRisk() (cause, cure string) {
 	case RiskNoRoom:
 		cause = fmt.Sprintf("There is no room to restore volume %s. That takes as much free space as the data has, "+
 			"both on %s and on a host that could replace it.", s.Volume, s.Host)
-		cure = "minictl system df"
+		cure = advice.OnHost(s.Host, "minictl system df")
 	default:
 		cause = fmt.Sprintf("Volume %s has no copy.", s.Volume)
 	}

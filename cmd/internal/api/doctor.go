@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/minictl/minictl/cmd/internal/api/advice"
 )
 
 // Severities of a Finding.
@@ -43,6 +45,26 @@ type Finding struct {
 	On     string `json:"On,omitempty"`     // the host to run Cure on; empty for any
 	Undo   string `json:"Undo,omitempty"`   // the command that reverts Cure
 	Advice string `json:"Advice,omitempty"` // what to do if no command helps
+}
+
+// SeenFrom returns the finding as it is printed: its commands name their host with --node, and On is only set if Cure cannot do
+// that. The commands for the host local, which may be empty, stay as they are.
+func (f Finding) SeenFrom(local string) Finding {
+	host := f.On
+	if host == "" && len(f.Hosts) == 1 {
+		host = f.Hosts[0]
+	}
+	if host == local {
+		return f
+	}
+
+	f.Cause = advice.OnHost(host, f.Cause)
+	f.Advice = advice.OnHost(host, f.Advice)
+	if cure := advice.OnHost(host, f.Cure); advice.IsPortable(cure) {
+		f.Cure = cure
+		f.On = ""
+	}
+	return f
 }
 
 // Key identifies the finding, as in "host-down/h3".

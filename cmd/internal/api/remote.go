@@ -7,4 +7,6 @@ const NodeHeader = "Minictl-Node"
 type Caller struct {
 	Node string // the relaying host's name, which the cluster's TLS vouches for
 	User string // the client, as the relaying host describes it
+	// Target is the name of the host that serves the requests.
+	Target string
 }

@@ -30,6 +30,26 @@ func TestStatusCheck(t *testing.T) {
 	}
 }
 
+func TestStatusPrintsCommandsThatWorkFromTheClient(t *testing.T) {
+	const findings = `"Findings":[{"Cause":"Full.","On":"h2","Cure":"minictl container prune"},
+		{"Cause":"Copy.","On":"h2","Cure":"minictl cluster leave"},
+		{"Cause":"Apart: minictl restart web takes it there.","Hosts":["h2"]}]`
+	for self, want := range map[string][]string{
+		"1": {"\n    minictl --node h2 container prune\n", "h2# minictl cluster leave\n", "minictl --node h2 restart web"},
+		"2": {"h2# minictl container prune\n", "minictl restart web"}, // a worker refuses --node
+	} {
+		d := clitest.Start(t)
+		d.Handle("GET /cluster/status", clitest.JSON(200, `{"Verdict":"v","Self":"`+self+`",`+findings+`,
+			"Nodes":[{"ID":"1","Name":"h1","NodeRole":"manager"},{"ID":"2","Name":"h2","NodeRole":"worker"}]}`))
+		got := clitest.Run(t, d, "cluster", "status").Out
+		for _, part := range want {
+			if !strings.Contains(got, part) {
+				t.Errorf("on node %s, %q is missing in\n%s", self, part, got)
+			}
+		}
+	}
+}
+
 func TestStatusListsEffectsUnderTheirCause(t *testing.T) {
 	long := strings.Repeat("long ", 25) + "cause."
 	d := clitest.Start(t)

@@ -13,16 +13,21 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
 	"github.com/minictl/minictl/cmd/internal/services/agent"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/cmd/internal/transfer/move"
 	"github.com/minictl/minictl/cmd/internal/transfer/snapshot"
 )
+
+func transferPeers(cl *cluster.Cluster) transfer.Peers {
+	return transfer.Peers{Sender: cl.Peers, Cluster: cl.View}
+}
 
 func (d *daemon) newMover() *move.Mover {
 	return move.New(move.Config{
 		Log:        d.log.With("component", "volumes"),
 		Cluster:    d.cluster.View,
 		Store:      d.cluster.LocalStore.Store(),
-		Peers:      d.cluster.Peers,
+		Peers:      transferPeers(d.cluster),
 		Nodes:      d.host.Members,
 		Containers: d.host.Engine.Inspector,
 		Volumes:    d.volumes,
@@ -42,7 +47,7 @@ func (d *daemon) buildSnapshots() (err error) {
 	d.snapshotHost, err = snapshot.NewHost(snapshot.HostConfig{
 		Log:        d.log.With("component", "copies"),
 		Node:       func() string { return string(d.cluster.View.Self().ID) },
-		Peers:      d.cluster.Peers,
+		Peers:      transferPeers(d.cluster),
 		Containers: snapshotContainers{d.host.Engine.Lifecycle, d.host.Engine.Inspector},
 		Volumes:    d.volumes,
 		Dir:        filepath.Join(d.cfg.DataRoot, "copies"),
@@ -55,7 +60,7 @@ func newSnapshotCoordinator(cl *cluster.Cluster, h *host.Host, log *slog.Logger,
 		Log:      log.With("component", "copies"),
 		Cluster:  cl.View,
 		Store:    cl.LocalStore.Store(),
-		Peers:    cl.Peers,
+		Peers:    transferPeers(cl),
 		Nodes:    h.Members,
 		Explain:  h.Quorum.Explain,
 		Verdicts: verdicts,

@@ -257,7 +257,9 @@ func (w *walk) export(c api.VolumeCopy) string {
 
 func (w *walk) copiedRows() (all []keptRows) {
 	for _, c := range w.listCopies() {
-		all = append(all, w.rowsIn(c))
+		if !c.Leftover { // reading would convert each at once, and no step would ever meet one
+			all = append(all, w.rowsIn(c))
+		}
 	}
 	return all
 }

@@ -126,7 +126,7 @@ func (w *walk) restoreSome() {
 	w.restore(oneOf(w, copies...))
 
 	for _, c := range w.listCopies() {
-		if c.Replaced && w.rowsIn(c).rows == replaced {
+		if c.Replaced && !c.Leftover && w.rowsIn(c).rows == replaced {
 			w.needed[w.rowsIn(c)] = "of the data that a restore has replaced"
 			return
 		}
@@ -162,7 +162,7 @@ func (w *walk) move() {
 	}
 
 	err := w.withCrash(move)
-	if err != nil && strings.Contains(err.Error(), "minictl volume rm") {
+	if err != nil && strings.Contains(err.Error(), "it has another volume named") {
 		w.removeLeftover(to)
 		err = move(w.manager())
 	}

@@ -124,7 +124,7 @@ var (
 		Severity: api.SeverityWarning,
 		Headline: "A host warns of something",
 		Meaning:  "Examples are a hung mount, and a port that is taken.",
-		Remedy:   "Run `minictl info` on that host.",
+		Remedy:   "Run `minictl --node HOST info`.",
 		Diagnoses: []*Problem{
 			Firewall, ForwardingOff, ControlPort, GossipPort, TunnelPort, TunnelDown, TunnelPortInUse, SubnetOverlap, PluginDown,
 		},

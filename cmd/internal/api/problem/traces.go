@@ -8,7 +8,7 @@ var (
 		Code:     "no-container",
 		Severity: api.SeverityError,
 		Headline: "No container is named {name}",
-		Cure:     "minictl ps -a",
+		Cure:     "minictl cluster ps -a",
 	})
 
 	NotRunning = declare(Traces, Problem{

@@ -9,6 +9,7 @@ import (
 	"github.com/moby/moby/api/types/common"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/advice"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/input"
 	"github.com/minictl/minictl/cmd/internal/api/server/router"
@@ -37,7 +38,7 @@ func (s *server) respondWithError(w *router.TrackingWriter, r *http.Request, err
 	if detail.Code != "" {
 		w.Header().Set(api.CodeHeader, string(detail.Code))
 	}
-	writeError(w, status, s.explainError(err))
+	writeError(w, status, s.explainError(r, err))
 }
 
 // locateMissingContainer adds to a "no such container" error the other hosts that have the container. Names resolve
@@ -53,15 +54,17 @@ func (s *server) locateMissingContainer(err error) error {
 	return router.WithOtherHosts(err, s.overview.Elsewhere(ctx, ref))
 }
 
-// explainError returns the text of err, followed by any advice from Config.Explain.
-func (s *server) explainError(err error) string {
+// explainError returns the text of err, followed by any advice from Config.Explain. If another host has relayed the
+// request, the commands in the text name this host.
+func (s *server) explainError(r *http.Request, err error) string {
 	text := router.ErrorText(err)
 	if s.explain != nil {
-		if advice := s.explain(err); advice != "" {
-			text += "; " + advice
+		if hint := s.explain(err); hint != "" {
+			text += "; " + hint
 		}
 	}
-	return text
+	caller, _ := router.RemoteCaller(r)
+	return advice.OnHost(caller.Target, text)
 }
 
 // recoverPanic logs a handler's panic and turns it into a 500.

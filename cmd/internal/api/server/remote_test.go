@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -69,7 +70,9 @@ func TestDialNeedsANodeAndAnUpgrade(t *testing.T) {
 
 type remoteConn struct{ net.Conn }
 
-func (remoteConn) Caller() api.Caller { return api.Caller{Node: "host1", User: "uid 7"} }
+func (remoteConn) Caller() api.Caller {
+	return api.Caller{Node: "host1", User: "uid 7", Target: "host2"}
+}
 
 // askFromHost1 serves a request that has come through the cluster's port.
 func askFromHost1(t *testing.T, f *fakes, method, target string) *httptest.ResponseRecorder {
@@ -92,6 +95,14 @@ func TestRemoteRequestsAreLoggedWithoutValues(t *testing.T) {
 	_, got, _ := strings.Cut(f.log.String(), " ") // after the time
 	if want := `level=INFO msg="remote request" node=host1 user="uid 7" method=POST path=/v1.41/containers/create` + "\n"; got != want {
 		t.Errorf("the log is\n%swant\n%s", got, want)
+	}
+}
+
+func TestAdviceForARemoteRequestNamesTheHost(t *testing.T) {
+	f := &fakes{}
+	f.v.remove = func(string, bool) error { return errors.New("first run minictl stop db") }
+	if w := askFromHost1(t, f, http.MethodDelete, "/volumes/data"); !strings.Contains(w.Body.String(), "minictl --node host2 stop db") {
+		t.Errorf("%d %s", w.Code, w.Body)
 	}
 }
 

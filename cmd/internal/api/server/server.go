@@ -69,7 +69,8 @@ func (s *server) dispatch(w http.ResponseWriter, r *http.Request) error {
 	if err := s.access.checkInCluster(r.Context(), route); err != nil {
 		return err
 	}
-	return route.Handler(w, &router.Request{Request: r, Name: name, Version: version, Query: query, ExplainError: s.explainError})
+	explain := func(err error) string { return s.explainError(r, err) }
+	return route.Handler(w, &router.Request{Request: r, Name: name, Version: version, Query: query, ExplainError: explain})
 }
 
 // parseQuery rejects a malformed query, whose bad parameters http.Request would silently drop, and NUL characters.

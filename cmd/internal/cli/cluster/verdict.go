@@ -21,16 +21,27 @@ func writeVerdict(c *console.Console, st api.ClusterStatus, now time.Time) {
 	}
 	fmt.Fprintf(c.Out, "%s\n\n", c.Paint(color, st.Verdict))
 
+	local := localHost(st)
 	for _, incident := range problem.Incidents(st.Findings) {
-		writeFinding(c, "", incident.Finding, now)
+		writeFinding(c, "", incident.SeenFrom(local), now)
 		for _, effect := range incident.Effects {
-			writeFinding(c, "  ", effect, now)
+			writeFinding(c, "  ", effect.SeenFrom(local), now)
 		}
 	}
 
 	if len(st.Findings) > 0 {
 		fmt.Fprintln(c.Out)
 	}
+}
+
+// localHost returns the name of the host that has answered, if --node is of no use there: it is alone, or a worker.
+func localHost(st api.ClusterStatus) string {
+	for _, node := range st.Nodes {
+		if node.ID == st.Self && (len(st.Nodes) == 1 || node.NodeRole == api.RoleWorker) {
+			return node.Name
+		}
+	}
+	return ""
 }
 
 // writeFinding prints a finding's words, and then its cure on a line that is never broken.

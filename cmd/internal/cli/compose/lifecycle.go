@@ -175,7 +175,7 @@ func (p *project) restart(ctx context.Context, all, named []service, order graph
 	if err := checkTimeout(all, timeout); err != nil {
 		return err
 	}
-	p.noteNewContainers(all)
+	p.noteNewContainers(ctx, all)
 	return p.applyChange(ctx, all, order, change{
 		startStatus: "Restarting", doneStatus: "Started", timeout: timeout, named: named,
 		begin: func(ctx context.Context, s service) error { return p.start(ctx, s, renews(s)) },

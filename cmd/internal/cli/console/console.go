@@ -22,6 +22,7 @@ import (
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 
+	"github.com/minictl/minictl/cmd/internal/api/advice"
 	"github.com/minictl/minictl/cmd/internal/cli/dial"
 )
 
@@ -151,7 +152,7 @@ func addHeaders(r *http.Request) error {
 func (c *Console) Warn(warnings []string) {
 	for _, w := range warnings {
 		if w != "" {
-			fmt.Fprintln(c.Err, "WARNING: "+Printable(w))
+			fmt.Fprintln(c.Err, "WARNING: "+Printable(advice.OnHost(c.Daemon.Node, w)))
 		}
 	}
 }
@@ -208,7 +209,7 @@ func (c *Console) explain(err error, others []string) string {
 
 	remoteText, remote := dial.RemoteError(err)
 	if !remote && !unreachable(err) {
-		return Printable(Plain(err.Error())) + c.elsewhere(err, others)
+		return Printable(advice.OnHost(c.Daemon.Node, Plain(err.Error()))) + c.elsewhere(err, others)
 	}
 
 	host := c.Host()

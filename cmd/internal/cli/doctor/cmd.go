@@ -85,7 +85,7 @@ Nothing is changed without --fix. The exit status is 0 if nothing is wrong,
 				return writeJSON(c.Out, report)
 			}
 
-			write(c.Out, c.Paint, report, req)
+			Write(c, report, req)
 			if fix {
 				return repair(ctx, c, report)
 			}

@@ -146,6 +146,7 @@ func advise(out io.Writer, all []api.RouteStatus, results map[string]*api.ProbeR
 			continue // one load balancer usually serves all routes
 		}
 		printed[f.Code] = true
+		f = f.SeenFrom("")
 		fmt.Fprintln(out, f.Cause, f.Advice)
 		if f.Cure != "" {
 			fmt.Fprintln(out, "    "+f.Cure)

@@ -97,7 +97,7 @@ func hungUp(t *testing.T, c conn, wait time.Duration) (gone bool) {
 func TestHalfCloseIsNoHangUp(t *testing.T) {
 	const user = "uid 7"
 	client, server := newHost().connect(t, user)
-	if got, want := server.Caller(), (api.Caller{Node: "host1", User: user}); got != want {
+	if got, want := server.Caller(), (api.Caller{Node: "host1", User: user, Target: "host1"}); got != want {
 		t.Errorf("the caller is %+v", got)
 	}
 

@@ -42,12 +42,18 @@ func (p *Proxy) connect(ctx context.Context, req request) (*net.UnixConn, error)
 		return nil, err
 	}
 
+	self, err := p.members.Member("self")
+	if err != nil {
+		return nil, err
+	}
+
 	ours, servers, err := socketPair()
 	if err != nil {
 		return nil, fmt.Errorf("connect to this host's API: %w", err)
 	}
 
-	if err := p.queue.Deliver(ctx, conn{servers, api.Caller{Node: from.Name, User: req.User}}); err != nil {
+	caller := api.Caller{Node: from.Name, User: req.User, Target: self.Name}
+	if err := p.queue.Deliver(ctx, conn{servers, caller}); err != nil {
 		ours.Close()
 		servers.Close()
 		return nil, apierror.Unavailable("its daemon is stopping")

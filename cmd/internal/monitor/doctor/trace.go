@@ -138,8 +138,8 @@ func (tr Trace) CheckSetup() []api.Finding {
 	}
 
 	f.Advice = fmt.Sprintf("Create one with `minictl network create -d overlay NETWORK` on a manager, then run "+
-		"`minictl network connect NETWORK %s` on %s and `minictl network connect NETWORK %s` on %s.",
-		tr.From.Name, tr.From.Host, tr.To.Name, tr.To.Host)
+		"`minictl --node %s network connect NETWORK %s` and `minictl --node %s network connect NETWORK %s`.",
+		tr.From.Host, tr.From.Name, tr.To.Host, tr.To.Name)
 	return []api.Finding{f}
 }
 
@@ -275,6 +275,6 @@ func (tr Trace) explainRefusal(hosts []string) api.Finding {
 	return problem.NoListener.New(tr.To.Name, api.Finding{
 		Hosts:  hosts,
 		Cause:  cause + ".",
-		Advice: fmt.Sprintf("Check `minictl logs %s` on %s.", tr.To.Name, tr.To.Host),
+		Advice: fmt.Sprintf("Check `minictl --node %s logs %s`.", tr.To.Host, tr.To.Name),
 	})
 }

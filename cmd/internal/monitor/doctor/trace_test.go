@@ -17,7 +17,7 @@ func TestTrace(t *testing.T) {
 		want   string // kind, host and cure; "" is nothing
 	}{
 		{"it arrives", func(*Trace) {}, ""},
-		{"no such container", func(tr *Trace) { tr.To = Container{Name: "bbox3"} }, "no-container : minictl ps -a"},
+		{"no such container", func(tr *Trace) { tr.To = Container{Name: "bbox3"} }, "no-container : minictl cluster ps -a"},
 		{"a host that is silent", func(tr *Trace) { tr.To, tr.Unanswered = Container{Name: "bbox3"}, []string{"host3"} }, "no-container : minictl doctor"},
 		{"stopped", func(tr *Trace) { tr.To.Running = false }, "not-running host1: minictl start bbox1"},
 		{"other networks", func(tr *Trace) { tr.From.Endpoints = []Endpoint{{Network: "bridge", ID: "b2", Unnamed: true}} }, "no-common-network host2: minictl network connect ov_net1 bbox2"},
@@ -34,7 +34,7 @@ func TestTrace(t *testing.T) {
 		}, "listens-on-loopback : Have it listen on 0.0.0.0:5432"},
 		{"on another port", func(tr *Trace) {
 			tr.Port, tr.Attempt.Contact, tr.To.Listens = 5432, Closed, []netip.AddrPort{netip.MustParseAddrPort("0.0.0.0:80")}
-		}, "no-listener : Check `minictl logs bbox1"},
+		}, "no-listener : Check `minictl --node host1 logs bbox1"},
 		{"rules inside", func(tr *Trace) { tr.Port, tr.Attempt.Contact = 80, Silent }, "firewall-inside host1: minictl logs bbox1"},
 		{"a row for the replies is missing", func(tr *Trace) { tr.Attempt.Pings, tr.ReturnRow = false, "gone" }, "rows : Another program"},
 		{"icc is off", func(tr *Trace) { tr.Attempt.Pings, tr.To.Endpoints[0].NoICC = false, true }, "icc-disabled : Connect both"},

@@ -44,7 +44,7 @@ func TestFindingsOfCopies(t *testing.T) {
 		"note volume-unprotected ":                                          {Risk: api.RiskNoCopy, RiskExpected: true},
 		"warning volume-unprotected minictl volume copy pg":                 {Risk: api.RiskNoCopy},
 		"warning volume-unprotected minictl volume copy pg HOST --every 1h": {Risk: api.RiskSameHost},
-		"warning no-room-to-restore minictl system df":                      {Risk: api.RiskNoRoom},
+		"warning no-room-to-restore minictl --node a system df":             {Risk: api.RiskNoRoom},
 		"warning volume-reverted minictl volume restore pg --at 1234":       {RevertedFrom: "1234"},
 		"warning copy-damaged minictl volume copies pg":                     {DamagedCount: 1},
 		"warning copy-exposed minictl volume copies rm pg --from b":         {ExposedOn: []string{"b"}},

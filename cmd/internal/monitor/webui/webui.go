@@ -169,6 +169,9 @@ func show(cfg Config, v overview.View) content {
 	}
 
 	for _, incident := range problem.Incidents(v.Findings) {
+		if !v.OnWorker() {
+			incident.Finding = incident.SeenFrom("")
+		}
 		shown := finding{incident, problem.Describe(incident.Finding), ago(v.At, incident.Since)}
 		if incident.IsProblem() {
 			c.First = append(c.First, shown)

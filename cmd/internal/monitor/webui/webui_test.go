@@ -77,7 +77,7 @@ func TestPage(t *testing.T) {
 		"drained": {later: drained, says: []string{"up drained manager", "db 0 of 1", "shop_pgdata host is drained host1 shop_db.1 (bound)"}},
 
 		"degraded": {later: degraded, says: []string{
-			"on host1: minictl logs proxy", "warning The update of service watch_grafana has stalled.",
+			"minictl --node host1 logs proxy", "warning The update of service watch_grafana has stalled.",
 			"Service watch_grafana has paused its update: No such image: grafana/grafana:13@4c0ffee5ba11.",
 			"web 1 of 3", "web.1 on host1, web.2 on host2 failing : task: non-zero exit (3)", "prometheus 1 of 1 rolled back",
 			"proxy running, unhealthy 12 min",

@@ -153,7 +153,8 @@ type Agent struct {
 // New returns an Agent. Call Run to start it.
 func New(cfg Config) *Agent {
 	return &Agent{
-		cfg: cfg, log: cfg.Log.With("component", "agent"), runners: map[string]*runner{}, reporter: newReporter(cfg.Store, cfg.Log),
+		cfg: cfg, log: cfg.Log.With("component", "agent"), runners: map[string]*runner{},
+		reporter:    newReporter(cfg.Store, cfg.Log, cfg.Files.Hostname),
 		logsChanged: wait.NewWakeup(),
 		view:        object.NewView(), listeners: listeners, servers: servers, clients: clients, requests: requests,
 	}

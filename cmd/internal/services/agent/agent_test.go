@@ -24,6 +24,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/memstore"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/files"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/volume"
 )
@@ -319,7 +320,7 @@ func (r *rig) begin() {
 	a := New(Config{
 		Log: slog.New(slog.DiscardHandler), Store: r.store, Node: func() string { return "host1" },
 		Containers: r.host, Crashes: r.host, Images: r.host, Volumes: r.host, Balancer: r.host, Edge: r.host, Ports: r.host, Probe: r.probe,
-		Removed:   r.removed.Load,
+		Removed: r.removed.Load, Files: files.Tasks{Hostname: "host1"},
 		HasLeader: r.led.Load, Refused: r.refused.Load, Leaving: r.leaving.Load, Alive: func(string) bool { return true },
 	})
 	a.listeners, a.clients, a.requests = r.listening, r.countClients, r.inFlight

@@ -29,7 +29,7 @@ func (a *Agent) nameHolder(ctx context.Context, t *object.Task) (*container.Insp
 		return nil, err
 	case !object.IsTaskContainer(name, c.Config.Labels):
 		return nil, fmt.Errorf("the container name %[1]s is in use on this host by container %.12[2]s, which belongs to no service: "+
-			"remove it there with `minictl rm -f %[1]s`, or rename it", name, c.ID)
+			"remove it with `minictl rm -f %[1]s`, or rename it", name, c.ID)
 	}
 	return &c, nil
 }

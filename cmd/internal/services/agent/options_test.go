@@ -170,7 +170,7 @@ func TestChosenName(t *testing.T) {
 		r.mu.Unlock()
 
 		r.put(object.KeyTask+"t", taskWith("t", named, swarm.TaskStateRunning))
-		if st := r.is(swarm.TaskStateRejected); !strings.Contains(st.Err, "minictl rm -f db") {
+		if st := r.is(swarm.TaskStateRejected); !strings.Contains(st.Err, "minictl --node host1 rm -f db") {
 			t.Errorf("because %q", st.Err)
 		}
 	})

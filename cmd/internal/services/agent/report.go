@@ -8,6 +8,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/data/sanitize"
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api/advice"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/wait"
 )
@@ -24,8 +25,9 @@ const (
 // reporter writes task statuses to the store. It batches the latest status of each task, and retries until the write
 // succeeds.
 type reporter struct {
-	store store.Store
-	log   *slog.Logger
+	hostname string
+	store    store.Store
+	log      *slog.Logger
 
 	wakeup   wait.Wakeup
 	mu       sync.Mutex
@@ -34,8 +36,9 @@ type reporter struct {
 	lost     map[string]bool          // tasks whose stored status lagged at the last comparison
 }
 
-func newReporter(s store.Store, log *slog.Logger) *reporter {
+func newReporter(s store.Store, log *slog.Logger, hostname string) *reporter {
 	return &reporter{
+		hostname: hostname,
 		store:    s,
 		log:      log,
 		wakeup:   wait.NewWakeup(),
@@ -56,6 +59,7 @@ func (r *reporter) putLater(task string, st object.Status) {
 }
 
 func (r *reporter) enqueue(task string, st object.Status) {
+	st.Err, st.Down = advice.OnHost(r.hostname, st.Err), advice.OnHost(r.hostname, st.Down)
 	st.Message, st.Err, st.Down = sanitize.Text(st.Message), sanitize.Text(st.Err), sanitize.Text(st.Down) // they quote the container
 
 	r.mu.Lock()

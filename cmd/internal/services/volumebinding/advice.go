@@ -116,7 +116,7 @@ func AnonymousAdvice(s *object.Service, declared []string) (out []string) {
 		if anonymous[target] {
 			out = append(out, fmt.Sprintf("service %s has an anonymous volume at %s, so each task starts without its predecessor's files there. "+
 				"For data, mount a volume at that very path: --mount src=NAME,dst=%[2]s. Unless the task keeps crashing, a volume "+
-				"that it wrote to stays on its host until minictl volume prune.", s.Spec.Name, target))
+				"that it wrote to stays on its host until minictl --node HOST volume prune.", s.Spec.Name, target))
 		}
 	}
 	return out

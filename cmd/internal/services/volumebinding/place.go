@@ -129,7 +129,7 @@ func (tb *Table) barred(t *object.Task, n object.Node) string {
 			return "volume " + name + " is being imported on " + n.Name()
 		case !local(m, t, n) || !tb.meantRemote(m, t, name, exists):
 		case !slices.ContainsFunc(tb.users[place{n.ID, name}], func(b *object.Binding) bool { return b.Service == t.Name }):
-			return fmt.Sprintf("volume %s is remote, but on %s it would be a local one; `minictl volume create` it there with its options",
+			return fmt.Sprintf("volume %s is remote, but on %s it would be a local one; `minictl --node %[2]s volume create` it with its options",
 				name, n.Name())
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/advice"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/cmd/internal/transfer/backup/restic"
@@ -150,6 +151,7 @@ func (b *Backups) runOn(ctx context.Context, runner node.Member, req request, pr
 		switch {
 		case e.Result != nil:
 			e.Result.runner = runner
+			e.Result.Failure = advice.OnHost(runner.Name, e.Result.Failure)
 			return *e.Result, nil
 		case e.Progress != nil:
 			e.Progress.Show(progress)

@@ -32,6 +32,7 @@ import (
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/advice"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
@@ -158,7 +159,7 @@ func (m *Mover) coordinate(ctx context.Context, o order, progress api.Progress) 
 
 		switch {
 		case msg.Done:
-			return msg.err()
+			return advice.ErrorOnHost(m.nodeName(ctx, o.sourceID), msg.err())
 		case msg.Volume != "":
 			msg.Show(progress)
 		default:

@@ -12,6 +12,7 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api/advice"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer"
@@ -75,7 +76,7 @@ func (v *view) planMove(names []string, sourceID, targetID string, users []volum
 		}
 	}
 	if len(mustStop) > 0 {
-		return p, apierror.Conflict("containers outside services cannot follow it; first run on %s: minictl stop %s",
+		return p, apierror.Conflict("containers outside services cannot follow it; first run: minictl --node %s stop %s",
 			sourceName, strings.Join(mustStop, " "))
 	}
 
@@ -135,7 +136,8 @@ func (m *Mover) prepareTarget(ctx context.Context, v *view, p *plan, target obje
 		// The source has not given the worker the image. But once the worker has the task, any host that has the image will.
 		canPullLater := isWorker && len(m.cfg.Images.Holders(ctx, required.Image)) > 0
 		if !canPullLater {
-			return apierror.Conflict("it cannot get the image of %s: %s; pull or load %s there", replica, result.PullError, required.Image)
+			return apierror.Conflict("it cannot get the image of %s: %s; pull or load it: minictl --node %s pull %s",
+				replica, advice.OnHost(target.Name(), result.PullError), target.Name(), required.Image)
 		}
 		p.warnf("%s gets the image of %s only once that has stopped", target.Name(), replica)
 	}

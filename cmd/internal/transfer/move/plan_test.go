@@ -99,7 +99,7 @@ func TestReplicaThatWasScaledAwayTakesNoPort(t *testing.T) {
 
 func TestOtherUsersAreNamed(t *testing.T) {
 	for want, u := range map[string]volumeUser{
-		"minictl stop psql":             {Name: "psql", Running: true},
+		"minictl --node a stop psql":    {Name: "psql", Running: true},
 		"container psql stays on a":     {Name: "psql"},
 		"minictl service scale cache=0": {Service: "cache", Running: true},
 	} {

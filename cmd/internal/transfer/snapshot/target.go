@@ -111,7 +111,7 @@ func (h *Host) checkNoStandaloneContainers(ctx context.Context, names []string) 
 		}
 	}
 	if len(mustStop) > 0 {
-		return apierror.Conflict("containers outside services use it; first run there: minictl stop %s", strings.Join(mustStop, " "))
+		return apierror.Conflict("containers outside services use it; first run: minictl stop %s", strings.Join(mustStop, " "))
 	}
 	return nil
 }
@@ -135,7 +135,7 @@ func (h *Host) stopReplicas(ctx context.Context, arrival *volumes.Arrival, timeo
 			}
 		}
 		if !wait.Sleep(ctx, transfer.DowntimePollInterval) {
-			return apierror.Conflict("volume %s is still in use after %s: see minictl ps --filter volume=%[1]s there",
+			return apierror.Conflict("volume %s is still in use after %s: see minictl ps --filter volume=%[1]s",
 				stillMounted, timeout)
 		}
 	}

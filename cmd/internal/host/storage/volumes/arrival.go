@@ -106,13 +106,13 @@ func (as *Arrivals) replaceable(r volume.Volume) error {
 
 	switch old := e.record(); {
 	case !old.Instance().IsEarlierStateOf(r.Identity()):
-		return apierror.Conflict("it has another volume named %s: if that is not needed, remove it there with minictl volume rm %[1]s", r.Name)
+		return apierror.Conflict("it has another volume named %s: if that is not needed, remove it with minictl volume rm %[1]s", r.Name)
 	case old.Handover.Move != "":
 		return unresolved(old)
 	}
 
 	if mounts, _ := as.table.freeze(e); mounts > 0 {
-		return apierror.Conflict("its old copy of %s is in use: stop what minictl ps --filter volume=%[1]s lists there", r.Name)
+		return apierror.Conflict("its old copy of %s is in use: stop what minictl ps --filter volume=%[1]s lists", r.Name)
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/advice"
 	"github.com/minictl/minictl/cmd/internal/api/problem"
 	"github.com/minictl/minictl/cmd/internal/monitor/alert/journal"
 )
@@ -121,6 +122,9 @@ func text(m api.AlertMessage) string {
 func cure(record api.ProblemRecord) (lines []string) {
 	if declared := problem.ByCode(record.Code); declared != nil && declared.Remedy != "" && record.Cure == "" {
 		lines = append(lines, "  "+declared.Remedy)
+	}
+	if portable := advice.OnHost(record.On, record.Cure); advice.IsPortable(portable) {
+		return append(lines, "    "+portable)
 	}
 	if record.Cure != "" && record.On != "" {
 		lines = append(lines, "  On "+record.On+":")

@@ -111,7 +111,7 @@ func (t *tracer) overPlugin(ctx context.Context, tr doctor.Trace, dst doctor.End
 	tr.Attempt, err = t.s.requestAttempt(ctx, tr)
 	if _, worker := t.s.worker(t.s.member(tr.To.Host).ID); worker && errdefs.IsPermissionDenied(err) { // see covers
 		t.skip("from "+t.req.From+" to "+name, fmt.Sprintf("only the worker %s says that the address is on this network; "+
-			"on %s, try: minictl exec %s ping %s", tr.To.Host, tr.From.Host, tr.From.Name, dst.Addr))
+			"try: minictl --node %s exec %s ping %s", tr.To.Host, tr.From.Host, tr.From.Name, dst.Addr))
 		return nil
 	}
 	if err != nil {

@@ -1,0 +1,47 @@
+package e2e
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/minictl/minictl/testing/lab"
+	"github.com/minictl/minictl/testing/tier"
+)
+
+// TestLeftoversOfMoves types all commands at host1, as a laptop's context does, while a volume without copies goes back and forth.
+func TestLeftoversOfMoves(t *testing.T) {
+	tier.Release(t)
+	t.Parallel()
+	l := lab.New(t)
+	h1, h2 := start(t, l, "host1"), start(t, l, "host2")
+	join(t, h1, h2)
+	h2.MustMinictl("run", "--rm", "-v", "data:/d", "busybox", "sh", "-c", "echo rows >/d/table")
+	awaitPrinted(l, h1, "volume copies", `data +host2`)
+	createReplicas(t, h1, "--name db --stop-grace-period 0s --update-monitor 100ms --mount src=data,dst=/d", "sleep 3600")
+	serviceSays(l, h1, "rows\n", "db", "cat /d/table")
+
+	t.Log("the last line of a move removes the old copy, and nothing removes the data of a stopped service")
+	h1.MustMinictl("service", "scale", "db=0")
+	_, advice, _ := strings.Cut(h1.MustMinictl("volume", "move", "data", "host1"), "\n    minictl ")
+	fails(t, h1, 1, `on host1 it has the current data of db.*\n    minictl service rm db\n`, "volume", "rm", "-f", "data")
+	wantMatch(t, "the advice of an error on host2", h1.MustRun("sh", "-c", `! "$0" --node host2 run --rm -v data:/d busybox true 2>&1`,
+		built(t, "minictl")), `minictl volume move data host2, .* minictl --node host2 volume rm data`)
+	awaitPrinted(l, h1, advice, `^data\n$`)
+	wantMatch(t, "the volumes of host2", h2.MustMinictl("volume", "ls", "-q"), `^$`)
+
+	t.Log("an evacuation restores what a move has left")
+	h1.MustMinictl("service", "scale", "-d", "db=1")
+	h1.MustMinictl("volume", "move", "data", "host2")
+	h2.Halt()
+	awaitPrinted(l, h1, "node ls", `host2 +Down`)
+	wantMatch(t, "the plan", h1.MustMinictl("node", "evacuate", "--force", "host2"), `restore +data on host1, from the copy`)
+	serviceSays(l, h1, "rows\n", "db", "cat /d/table")
+
+	t.Log("an empty start keeps the data of the host that has returned")
+	h2.Boot()
+	h2.Daemon()
+	awaitPrinted(l, h1, "cluster status", `superseded volume data on host2`)
+	awaitPrinted(l, h1, "service bind --empty db host2", "a new, empty volume")
+	serviceSays(l, h1, "empty\n", "db", "ls /d; echo empty")
+	wantMatch(t, "the copy", h1.MustMinictl("volume", "export", "--copy", "--from", "host2", "data"), "rows")
+}
