@@ -263,7 +263,7 @@ func TestAlertsOfOneHost(t *testing.T) {
 	h.MustMinictl("node", "demote", "host2")
 	h.MustMinictl("cluster", "ca", "rotate")
 	runSick(worker, "remote")
-	r.expect(`(?s)^ERROR: Container remote .*On host2:`)
+	r.expect(`(?s)^ERROR: Container remote .*minictl --node host2 logs remote`)
 	fails(t, worker, 1, `not a swarm manager`, "alert", "ls")
 	if files, _, _ := worker.Run(t.Context(), "grep", "-rl", "alert/ops", lab.DataRoot+"/cluster"); files != "" {
 		t.Errorf("the demoted host has an alert in %s", files)

@@ -160,6 +160,7 @@ func (w *world) locateServer() error {
 // removeCopies removes all copies. The schedule must then take one, without waiting for its interval.
 func (w *world) removeCopies(ctx context.Context, s step) {
 	clear(w.manualCopies)
+	maps.DeleteFunc(w.leftovers, func(_ *host, file string) bool { return file != decoyFile }) // they count as copies
 	w.must(w.command(ctx, s, "volume", "copies", "rm", "--force", volume)())
 	w.disturb(ctx, s, func() error { return nil })
 }

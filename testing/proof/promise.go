@@ -78,7 +78,7 @@ func (w *world) awaitPromise(ctx context.Context, s step) (promised volumeCopy) 
 		}
 
 		all := w.listCopies(ctx, s)
-		i := slices.IndexFunc(all, func(c volumeCopy) bool { return c.Host != w.data.Name() })
+		i := slices.IndexFunc(all, func(c volumeCopy) bool { return c.Host != w.data.Name() && c.Reason != "leftover" })
 		if i < 0 {
 			return brokenPromise(fmt.Errorf("its copies are %+v", all))
 		}

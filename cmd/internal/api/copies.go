@@ -63,8 +63,6 @@ type VolumeCopy struct {
 
 	Reason CopyReason    `json:",omitempty"` // empty if an earlier release has taken or stored the copy
 	Pause  time.Duration `json:",omitempty"` // for how long the writers were paused
-	// Leftover is set if the copy is the volume that a move, or with Replaced a restore, has left on Host.
-	Leftover bool `json:",omitempty"`
 	// NeedsReflinks names the volume of this copy, if any, whose reflinks would have saved much of the pause.
 	NeedsReflinks string `json:",omitempty"`
 	// Damaged has the first few files that are known to be damaged in this volume's copy. It is "." if the list of files is.
@@ -84,6 +82,8 @@ const (
 	CopyRestore CopyReason = "restore" // of the data that a restore replaces
 	CopyBackup  CopyReason = "backup"  // for an off-site backup, of a volume with copies but no schedule
 	CopyProject CopyReason = "project" // likewise, of a project's files, for which nobody has asked
+	// CopyLeftover is the volume that a move, or with Replaced a restore, has left on its former host.
+	CopyLeftover CopyReason = "leftover"
 )
 
 // DataLoss is an event after which a volume lacks what it had. It completes the words "the last copy before the volume".

@@ -257,7 +257,7 @@ func (w *walk) export(c api.VolumeCopy) string {
 
 func (w *walk) copiedRows() (all []keptRows) {
 	for _, c := range w.listCopies() {
-		if !c.Leftover { // reading would convert each at once, and no step would ever meet one
+		if c.Reason != api.CopyLeftover { // it promises no protection, and a move back replaces it
 			all = append(all, w.rowsIn(c))
 		}
 	}

@@ -126,7 +126,7 @@ func (w *walk) restoreSome() {
 	w.restore(oneOf(w, copies...))
 
 	for _, c := range w.listCopies() {
-		if c.Replaced && !c.Leftover && w.rowsIn(c).rows == replaced {
+		if c.Replaced && c.Reason != api.CopyLeftover && w.rowsIn(c).rows == replaced {
 			w.needed[w.rowsIn(c)] = "of the data that a restore has replaced"
 			return
 		}

@@ -157,7 +157,7 @@ func newCopyRow(c api.VolumeCopy) *copyRow {
 	switch {
 	case c.Replaced:
 		notes = append(notes, "replaced by a restore")
-	case c.Leftover:
+	case c.Reason == api.CopyLeftover:
 		notes = append(notes, "left by a move")
 	case c.Reason == api.CopyManual:
 		notes = append(notes, "taken by hand")

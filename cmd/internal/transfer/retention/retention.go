@@ -151,7 +151,7 @@ func (d Decision) keepByReason(snapshots []object.Snapshot) (routine []object.Sn
 	var releases []object.Snapshot
 	for _, snap := range snapshots {
 		switch {
-		case snap.Replaced || snap.Reason == api.CopyManual:
+		case snap.Replaced || snap.Reason == api.CopyManual || snap.Reason == api.CopyLeftover:
 			d.raise(snap, Needed)
 		case snap.Reason == api.CopyBackup || snap.Reason == api.CopyProject: // it stays while it is the newest
 		case snap.Reason == api.CopyRelease:

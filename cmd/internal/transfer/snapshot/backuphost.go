@@ -279,12 +279,16 @@ func (h *Host) serveIndex(ctx context.Context, req stepRequest) (io.ReadCloser, 
 
 // sharedSnapshot is a stored snapshot that the target of a restore may fetch.
 type sharedSnapshot struct {
-	record   *record
-	targetID string
+	record    *record
+	leftovers leftoverGroup // in place of record
+	targetID  string
 }
 
 // serveShare lets the target of a restore fetch a snapshot, until the coordinator closes the stream. The result describes the volumes.
 func (h *Host) serveShare(ctx context.Context, req shareOrder) (io.ReadCloser, error) {
+	if len(req.Leftovers) > 0 {
+		return h.shareLeftovers(ctx, req), nil
+	}
 	rec, unpin, err := h.snapshots.pin(ctx, req.SnapshotID)
 	if err != nil {
 		return nil, err
@@ -314,6 +318,9 @@ func (h *Host) serveFetch(ctx context.Context, req stepRequest) (io.ReadCloser, 
 	if shared == nil || shared.targetID != h.callerID(ctx) {
 		return nil, errUnknownOrder
 	}
+	if len(shared.leftovers) > 0 {
+		return h.fetchLeftover(ctx, shared.leftovers.find(req.Volume)), nil
+	}
 	vol := shared.record.findVolume(req.Volume)
 	if vol == nil {
 		return nil, errUnknownOrder
@@ -327,6 +334,9 @@ func (h *Host) serveFetch(ctx context.Context, req stepRequest) (io.ReadCloser, 
 
 // serveArchive streams one volume of a snapshot as a tar archive.
 func (h *Host) serveArchive(ctx context.Context, req stepRequest) (io.ReadCloser, error) {
+	if len(req.Leftovers) > 0 {
+		return h.archiveLeftover(ctx, req.Leftovers.find(req.Volume)), nil
+	}
 	rec, unpin, err := h.snapshots.pin(ctx, req.ID)
 	if err != nil {
 		return nil, err

@@ -141,6 +141,8 @@ type latestSnapshots map[string]volumes.LatestSnapshot
 type shareOrder struct {
 	order
 	SnapshotID string `json:"copy"`
+	// Leftovers is set if the snapshot has not been converted.
+	Leftovers leftoverGroup `json:"leftovers,omitempty"`
 }
 
 // restoreOrder tells the target to fetch a snapshot, and to get ready for callSwap.
@@ -159,8 +161,9 @@ type restoreOrder struct {
 type stepRequest struct {
 	ID     string `json:"id"` // of an order; for streamArchive, of a snapshot
 	Volume string `json:"volume,omitempty"`
-	// SkipDamaged is for streamArchive.
-	SkipDamaged bool `json:"skipDamaged,omitempty"`
+	// These fields are for streamArchive. Leftovers is as in shareOrder.
+	SkipDamaged bool          `json:"skipDamaged,omitempty"`
+	Leftovers   leftoverGroup `json:"leftovers,omitempty"`
 }
 
 type removeRequest struct {

@@ -190,7 +190,7 @@ func TestHistoryThatAnEarlierReleaseHasDropped(t *testing.T) {
 			}
 			w.schedule(time.Hour, api.CopyOptions{})
 
-			copies := w.copies()
+			copies := slices.DeleteFunc(w.copies(), func(c api.VolumeCopy) bool { return c.Reason == api.CopyLeftover })
 			isReported, isMarked := w.status().RevertedFrom != "", copies[len(copies)-1].LastBefore != ""
 			if len(copies) != 2 || isReported != c.isRevert || isMarked != c.isRevert {
 				t.Errorf("%s: the status is %+v, with the copies %+v", name, w.status(), copies)

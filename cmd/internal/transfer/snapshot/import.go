@@ -62,12 +62,14 @@ func (c *Coordinator) serveFetchArchive(ctx context.Context, req stepRequest) (i
 // shareSnapshot lets the plan's target fetch the data until the session ends. The result describes the volumes.
 func (s *session) shareSnapshot(v *view, plan restorePlan, restoreID string) (message, error) {
 	if plan.archives == nil {
-		if err := s.ensureStored(v, plan.snapshot); err != nil {
+		leftovers, err := s.convertIfReplaced(v, plan)
+		if err != nil {
 			return message{}, err
 		}
 		return sendOrder(s, streamShare, plan.backupHost, shareOrder{
 			order:      order{ID: restoreID, PeerID: plan.target.ID},
 			SnapshotID: plan.snapshot.ID,
+			Leftovers:  leftovers,
 		})
 	}
 	s.archives.Put(restoreID, &sharedArchives{Archives: plan.archives, session: s, targetID: plan.target.ID})

@@ -20,8 +20,10 @@ import (
 // A leftover is the read-only volume that a move or a restore has left on a host. This file presents it as one of that host's
 // snapshots, so that whatever lists, chooses, restores or removes snapshots needs no rule of its own for it.
 //
-// The host converts a leftover into a stored snapshot, with the same ID, when the data is first read or the name is needed. Converting
-// at once would write all the data again after each move, on a disk that may be too full for that.
+// The host reads a leftover where it is. It converts the leftover into a stored snapshot, with the same ID, only when the volume's name
+// is needed there. Converting at once would write all the data again after each move, often on a disk that is too full for that.
+
+func isLeftover(snap object.Snapshot) bool { return snap.Reason == api.CopyLeftover }
 
 // leftoverGroup has the leftovers on one host that show the same instant, sorted by name.
 type leftoverGroup []volume.Instance
@@ -38,6 +40,12 @@ func (g leftoverGroup) id() string {
 func (g leftoverGroup) time() time.Time {
 	isEarlier := func(a, b volume.Instance) int { return a.Leftover.Time.Compare(b.Leftover.Time) }
 	return slices.MaxFunc(g, isEarlier).Leftover.Time
+}
+
+// find returns the leftover of that name, or the zero Instance.
+func (g leftoverGroup) find(name string) volume.Instance {
+	found, _ := object.Node{Volumes: g}.Volume(name)
+	return found
 }
 
 func (g leftoverGroup) names() (names []string) {
@@ -73,8 +81,7 @@ func (g leftoverGroup) describe(inst instance) object.Snapshot {
 		Size:     inst.Leftover.Size,
 		Added:    inst.Leftover.Size,
 		Replaced: inst.Superseded,
-		Reason:   api.CopyManual,
-		Leftover: true,
+		Reason:   api.CopyLeftover,
 	}
 	for _, other := range g {
 		snap.TotalSize += other.Leftover.Size
@@ -100,7 +107,7 @@ func (c *Coordinator) loadCopiesView(ctx context.Context, name string, fresh boo
 	}
 	for _, host := range v.Nodes {
 		for i, snap := range host.Snapshots {
-			if snap.Leftover {
+			if isLeftover(snap) {
 				host.Snapshots[i].Number = v.numberOfLeftover(snap)
 			}
 		}
@@ -112,7 +119,7 @@ func (c *Coordinator) loadCopiesView(ctx context.Context, name string, fresh boo
 func (v *view) addLeftover(host *object.Node, name string) {
 	inst := instanceOn(*host, name)
 	isConverted := slices.ContainsFunc(host.Snapshots, func(snap object.Snapshot) bool {
-		return snap.Leftover && snap.InstanceID == inst.ID && !snap.Time.Before(inst.Leftover.Time)
+		return isLeftover(snap) && snap.InstanceID == inst.ID && !snap.Time.Before(inst.Leftover.Time)
 	})
 	if !inst.IsCopy() || isConverted {
 		return
@@ -144,7 +151,7 @@ func (v *view) numberOfLeftover(leftover object.Snapshot) (number int) {
 		if snap.History.Serial > 0 && leftover.History.Serial > 0 {
 			isEarlier = snap.History.Serial <= leftover.History.Serial
 		}
-		if isEarlier && !snap.Leftover && lineageOf(snap) == lineageOf(leftover) {
+		if isEarlier && !isLeftover(snap) && lineageOf(snap) == lineageOf(leftover) {
 			number = max(number, snap.Number)
 		}
 	}
@@ -164,17 +171,14 @@ func (v *view) unlistedLeftoverError(matches func(instance) bool) error {
 	return nil
 }
 
-// ensureStored makes a snapshot of a copies view readable. It has nothing to do unless the snapshot is still a leftover.
-func (s *session) ensureStored(v *view, snap object.Snapshot) error {
-	group := v.unconverted[snap.ID]
-	if group == nil {
-		return nil
+// convertIfReplaced converts the leftovers that a restore would both read and replace. It returns the leftovers that remain to be read.
+func (s *session) convertIfReplaced(v *view, plan restorePlan) (leftoverGroup, error) {
+	group := v.unconverted[plan.snapshot.ID]
+	if group == nil || plan.target.ID != plan.backupHost.ID || plan.newName != "" {
+		return group, nil
 	}
-	_, err := sendOrder(s, streamConvertLeftovers, v.nodeByName(snap.Host), leftoverOrder{Leftovers: group, SourceName: snap.Host})
-	if err != nil {
-		return fmt.Errorf("store the old data of %s on %s as a copy: %w", commaList(group.names()), snap.Host, err)
-	}
-	return nil
+	_, err := sendOrder(s, streamConvertLeftovers, plan.target, leftoverOrder{Leftovers: group, SourceName: plan.target.Name()})
+	return nil, err
 }
 
 // ConvertLeftovers frees volume names on a host, by turning the leftovers that have these names into snapshots.

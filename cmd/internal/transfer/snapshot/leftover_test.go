@@ -1,8 +1,6 @@
 package snapshot
 
 import (
-	"os"
-	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -10,7 +8,6 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/volume"
 )
@@ -34,7 +31,7 @@ func TestEvacuationRestoresWhatAMoveHasLeft(t *testing.T) {
 		must(t, w.move("b"))
 		w.write("b", "2")
 		listed := w.copies()
-		if len(listed) != 1 || !listed[0].Leftover || listed[0].Host != "a" || !slices.Equal(listed[0].With, []string{"wal"}) {
+		if len(listed) != 1 || listed[0].Reason != api.CopyLeftover || listed[0].Host != "a" || !slices.Equal(listed[0].With, []string{"wal"}) {
 			t.Fatalf("the copies after a move: %+v", listed)
 		}
 		if status := w.status(); status.Newest != nil {
@@ -46,6 +43,16 @@ func TestEvacuationRestoresWhatAMoveHasLeft(t *testing.T) {
 		if stored := w.copies(); len(stored) != 1 || stored[0].ID != listed[0].ID || !stored[0].Time.Equal(listed[0].Time) {
 			t.Errorf("the copy was %+v, and is now %+v", listed, stored)
 		}
+	})
+}
+
+func TestLeftoverOnAFullDiskIsRestoredElsewhere(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		must(t, w.move("b"))
+		w.freeBytes.Store("a", 0)
+		must(t, w.VolumeRestore(t.Context(), w.lose("b"), discardProgress{}))
+		w.wantRows("c 1 1")
+		w.wantFile("a", "data", "1")
 	})
 }
 
@@ -62,7 +69,8 @@ func TestLeftoverIsOrderedAmongTheCopies(t *testing.T) {
 			}
 		}
 		wantNewest("2")
-		wantNewest("2") // the first export has converted it
+		must(t, w.ConvertLeftovers(t.Context(), "a", []string{"data"}, discardProgress{}))
+		wantNewest("2")
 
 		w.write("b", "3")
 		must(t, w.copy(api.CopyOptions{To: "c"}))
@@ -103,7 +111,7 @@ func TestMoveToAHostThatReturnedAfterARestore(t *testing.T) {
 		w.down.Delete("a")
 		w.pass(2 * reconcileInterval)
 
-		if newest := w.restorePlan(api.CopyRef{}).Copy; newest.Leftover {
+		if newest := w.restorePlan(api.CopyRef{}).Copy; newest.Reason == api.CopyLeftover {
 			t.Errorf("a restore takes the data that was given up: %+v", newest)
 		}
 		must(t, w.move("a"))
@@ -151,25 +159,14 @@ func TestLeftoverStaysIfItCannotBeStored(t *testing.T) {
 func TestLeftoverOfAnEarlierRelease(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		must(t, w.move("b"))
-		root := w.copyDisk("a")
-		db, err := state.Open(filepath.Join(root, "state.db"))
-		must(t, err)
-		var records []volume.Volume
-		must(t, state.Each(db, state.Volumes, func(r volume.Volume) { records = append(records, r) }))
-		for _, r := range records {
-			r.Leftover = volume.Leftover{}
-			must(t, db.Put(state.Volumes, r.Name, r))
-			must(t, os.WriteFile(filepath.Join(root, "volumes", r.Name, "_data", "rows"), []byte("old"), 0o600))
-		}
-		must(t, db.Close())
-		w.boot("a", root)
+		w.editRecords("a", func(r *volume.Volume) { r.Leftover = volume.Leftover{} })
 
 		req := w.lose("b")
-		_, err = w.VolumeRestorePlan(t.Context(), req)
+		_, err := w.VolumeRestorePlan(t.Context(), req)
 		wantError(t, err, "minictl --node a volume export --force")
 
 		must(t, w.host("a").CollectGarbage(t.Context()), w.VolumeRestore(t.Context(), req, discardProgress{}))
-		w.wantRows("a old old")
+		w.wantRows("a 1 1")
 	})
 }
 

@@ -5,12 +5,51 @@ import (
 	"io"
 	"slices"
 
+	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/runtime/volume"
 )
 
 // This file is the host's side of leftover.go.
+
+// shareLeftovers is serveShare for a snapshot that has not been converted.
+func (h *Host) shareLeftovers(ctx context.Context, req shareOrder) io.ReadCloser {
+	h.shared.Put(req.ID, &sharedSnapshot{leftovers: req.Leftovers, targetID: req.PeerID})
+
+	return h.runOrder(ctx, orderSteps{
+		run: func(context.Context, progressFunc) (result message, _ error) {
+			for _, leftover := range req.Leftovers {
+				vol, err := h.cfg.Volumes.Leftovers.Record(leftover)
+				if err != nil {
+					return message{}, err
+				}
+				result.Volumes = append(result.Volumes, vol)
+				result.Size += leftover.Leftover.Size
+			}
+			return result, nil
+		},
+		keepOpen: true,
+		cleanup:  func() { h.shared.Delete(req.ID) },
+	})
+}
+
+// fetchLeftover streams a leftover as a single pass.
+func (h *Host) fetchLeftover(ctx context.Context, leftover volume.Instance) io.ReadCloser {
+	return rpc.Produce(ctx, func(ctx context.Context, w io.Writer) error {
+		reader, err := h.cfg.Volumes.Leftovers.Read(leftover)
+		if err != nil {
+			return err
+		}
+		defer reader.Close()
+		return reader.Send(ctx, w, func(int) {})
+	})
+}
+
+func (h *Host) archiveLeftover(ctx context.Context, leftover volume.Instance) io.ReadCloser {
+	return rpc.Produce(ctx, func(ctx context.Context, w io.Writer) error { return h.cfg.Volumes.Leftovers.Export(ctx, leftover, w) })
+}
 
 // serveConvertLeftovers stores leftovers as a snapshot on this host, and then removes them. It can be repeated.
 func (h *Host) serveConvertLeftovers(ctx context.Context, req leftoverOrder) (io.ReadCloser, error) {
@@ -77,7 +116,7 @@ func (h *Host) storeLeftovers(ctx context.Context, req leftoverOrder, report pro
 		SourceName: req.SourceName,
 		Volumes:    offered.Volumes,
 		Size:       offered.Size,
-		Reason:     api.CopyManual, // it stays until it is removed, also after a downgrade
+		Reason:     api.CopyManual,
 		Replaced:   req.Leftovers[0].Superseded,
 		Verify:     true, // the original is about to go, so the snapshot must share no damaged block
 

@@ -255,16 +255,13 @@ func (c *Coordinator) VolumeCopyExport(ctx context.Context, ref api.CopyRef, w i
 		return err
 	}
 
-	// The session cancels the stream if the host that stores the snapshot goes down.
+	// The session only serves to cancel the stream if the host that stores the snapshot goes down.
 	s := c.newSession(ctx, discardProgress{})
 	defer s.close()
-	if err := s.ensureStored(v, snap); err != nil {
-		return err
-	}
 	backupHost := v.nodeByName(snap.Host)
 	go s.watchHost(backupHost)
 
-	req := stepRequest{ID: snap.ID, Volume: snap.Volume, SkipDamaged: ref.SkipDamaged}
+	req := stepRequest{ID: snap.ID, Volume: snap.Volume, SkipDamaged: ref.SkipDamaged, Leftovers: v.unconverted[snap.ID]}
 	archive, err := streamArchive.Open(s.ctx, c.cfg.Peers, cluster.NodeID(backupHost.ID), req)
 	if err == nil {
 		defer archive.Close()

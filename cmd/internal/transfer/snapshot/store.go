@@ -47,7 +47,8 @@ type record struct {
 	Reason api.CopyReason `json:"reason,omitempty"`
 	Digest string         `json:"digest,omitempty"` // of the contents of all volumes
 	Pause  time.Duration  `json:"pause,omitempty"`
-	// Leftover is set if the snapshot was a leftover. Its Number is 0; see view.numberOfLeftover.
+	// Leftover is set if the snapshot was a leftover. Its Number is then 0; see view.numberOfLeftover. Its Reason is
+	// api.CopyManual, so that an earlier release keeps it too.
 	Leftover bool `json:"leftover,omitempty"`
 	// Damaged has the first damaged files of each volume that has any. It is guarded by snapshotStore.mu.
 	Damaged map[string][]string `json:"damaged,omitempty"`
@@ -386,8 +387,10 @@ func (r *record) describe(vol storedVolume) object.Snapshot {
 		Replaced: r.Replaced,
 		Reason:   r.Reason,
 		Pause:    r.Pause,
-		Leftover: r.Leftover,
 		Damaged:  r.Damaged[vol.Name],
+	}
+	if r.Leftover {
+		info.Reason = api.CopyLeftover
 	}
 	snap := object.Snapshot{
 		VolumeCopy:   info,

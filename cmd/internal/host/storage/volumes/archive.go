@@ -34,8 +34,12 @@ func (c *Commands) VolumeExport(ctx context.Context, name string, force bool, wa
 
 	c.table.countExport(e, 1)
 	defer c.table.countExport(e, -1)
+	return c.storage.pack(ctx, name, w)
+}
 
-	root, err := archive.Open(c.storage.Path(name))
+// pack writes a mounted volume as a tar archive.
+func (s *Storage) pack(ctx context.Context, name string, w io.Writer) error {
+	root, err := archive.Open(s.Path(name))
 	if err != nil {
 		return err
 	}

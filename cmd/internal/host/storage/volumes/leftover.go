@@ -2,8 +2,10 @@ package volumes
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
+	"io"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -74,6 +76,25 @@ func (ls *Leftovers) Read(leftover volume.Instance) (*Reading, error) {
 		return nil, err
 	}
 	return reading, nil
+}
+
+// Record returns the part of a leftover's record that goes with its data.
+func (ls *Leftovers) Record(leftover volume.Instance) (volume.Volume, error) {
+	e := ls.table.find(leftover.Name)
+	if e == nil {
+		return volume.Volume{}, notFound(leftover.Name)
+	}
+	return e.essence(), checkLeftover(e.record(), leftover)
+}
+
+// Export writes a leftover as a tar archive.
+func (ls *Leftovers) Export(ctx context.Context, leftover volume.Instance, w io.Writer) error {
+	reading, err := ls.Read(leftover)
+	if err != nil {
+		return err
+	}
+	defer reading.Close()
+	return ls.storage.pack(ctx, leftover.Name, w)
 }
 
 // Remove deletes a leftover. It never deletes another volume that has taken the name since.
