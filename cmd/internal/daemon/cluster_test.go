@@ -20,6 +20,7 @@ func TestWhatWorkersMayCall(t *testing.T) {
 		"volume-copy/capture", "volume-copy/fetch", "volume-copy/fetch-archive", "volume-copy/index", "volume-copy/pass",
 		"needs",                       // answers only about the one volume or image that the caller names
 		"needs/names", "needs/origin", // likewise, of images and tags
+		"needs/bound",     // names the services of the one volume whose identity the caller knows
 		"overview/notice", // only makes a manager ask sooner, at a pace that the manager sets
 	}
 

@@ -16,7 +16,7 @@ import (
 )
 
 // callBound asks a manager for the names of the services that are bound to a volume of the caller.
-var callBound = rpc.Call[volume.Instance, []string]{Name: "bound-services", Callers: rpc.Members, Idempotent: true, MaxResponse: 64 << 10}
+var callBound = rpc.Call[volume.Instance, []string]{Name: "needs/bound", Callers: rpc.Members, Idempotent: true, MaxResponse: 64 << 10}
 
 // CheckUnbound returns an error if an existing service is bound to a volume of this host.
 //
