@@ -132,7 +132,8 @@ func (c *dataCheck) checkRenamedService(newService *object.Service, p plan) {
 
 			wroteData := !oldStorage.ReadOnly && c.hasData(removed, oldStorage)
 			if wroteData && newStorage.isPersistent() && !c.isMountedAfterPlan(oldStorage) {
-				c.addSwitch(api.MountAt(newService.Spec, target), "%s has its data at %s in %s, and %s, which takes its place, would get %s there",
+				c.addSwitch(api.MountAt(newService.Spec, target),
+					"%s has its data at %s in %s, and %s, which takes its place, would get %s there",
 					removed.Spec.Name, target, oldStorage, newService.Spec.Name, newStorage)
 			}
 		}

@@ -35,7 +35,8 @@ func (st *step) explainOrder(state *clusterState) {
 		st.Reasons = append(st.Reasons, "stops first, because only one replica can have "+slices.MinFunc(resources, byName).name)
 	case len(mounts.Written(st.Spec)) > 0:
 		// No host can see that a program loads a file at its start, and saves it at its end.
-		st.Reasons = append(st.Reasons, "stops first; if its mounts hold only files such as uploads, and none of a program's own state, "+setOrder)
+		const condition = "if its mounts hold only files such as uploads, and none of a program's own state, "
+		st.Reasons = append(st.Reasons, "stops first; "+condition+setOrder)
 	default:
 		st.Reasons = append(st.Reasons, "stops first; "+override)
 	}
