@@ -51,6 +51,9 @@ func plan(sp spec) *layout {
 	if sp.guard.port != 0 {
 		l.planGuard(table, sp.guard, sp.barred, ifs.bridges)
 	}
+	if len(sp.bridges) > 0 && sp.outsideBlocked {
+		l.planOutsideBlock(table, ifs.bridges)
+	}
 	if len(sp.bridges) > 0 {
 		l.planBridges(table, sp, ifs)
 	}

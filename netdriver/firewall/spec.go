@@ -67,6 +67,8 @@ type spec struct {
 	barred  []Tunnel // VXLAN traffic that is dropped although a host of the cluster sends it
 	mesh    Mesh     // the ports that are published on every host
 	quota   quota    // the limit on each source's share of the conntrack table
+
+	outsideBlocked bool // see SetOutsideBlocked
 }
 
 // guard restricts the VXLAN port to members, the addresses of the cluster's hosts. Port 0 disables it.
@@ -76,7 +78,9 @@ type guard struct {
 }
 
 func (sp spec) clone() spec {
-	next := spec{bridges: maps.Clone(sp.bridges), ports: maps.Clone(sp.ports), guard: sp.guard, barred: sp.barred, mesh: sp.mesh, quota: sp.quota}
+	next := sp
+	next.bridges = maps.Clone(sp.bridges)
+	next.ports = maps.Clone(sp.ports)
 	if next.bridges == nil {
 		next.bridges = map[string]Bridge{}
 	}
@@ -91,7 +95,7 @@ func (sp spec) empty() bool { return len(sp.bridges) == 0 && sp.guard.port == 0 
 func (sp spec) equal(o spec) bool {
 	return maps.EqualFunc(sp.bridges, o.bridges, Bridge.equal) &&
 		maps.EqualFunc(sp.ports, o.ports, slices.Equal[[]Port]) &&
-		slices.Equal(sp.barred, o.barred) &&
+		slices.Equal(sp.barred, o.barred) && sp.outsideBlocked == o.outsideBlocked &&
 		sp.guard.port == o.guard.port && slices.Equal(sp.guard.members, o.guard.members) && sp.mesh.equal(o.mesh) && sp.quota.equal(o.quota)
 }
 

@@ -80,6 +80,7 @@ const (
 	FeatureLastingContainers Feature = 7 // a compose replica keeps its container; see object.Task.Lasting
 	FeatureKeptHostnames     Feature = 7 // a compose replica with data keeps its host name; see object.KeptHostname
 	FeatureRestoreAs         Feature = 7 // a copy or a backup of a volume is restored under a new name
+	FeatureOutsideBlock      Feature = 7 // a rehearsal's containers cannot connect to other machines
 )
 
 // Supports reports whether the node's release has a feature.

@@ -95,16 +95,27 @@ type BackupRestoreRequest struct {
 	Hosts map[string]string `json:",omitempty"`
 	// Rehearsal is for a trial while the real cluster runs on; see RehearsalLimits.
 	Rehearsal bool `json:",omitempty"`
+	// AllowOutside lets a rehearsal's containers connect to other machines.
+	AllowOutside bool `json:",omitempty"`
 }
 
 // RehearsalLimits says how a rehearsal differs from the real cluster.
 const RehearsalLimits = "It takes no backups, runs no scheduled jobs, sends no alerts, orders no certificates and mounts no file servers."
+
+// These sentences say what a rehearsal's containers can reach.
+const (
+	OutsideIsBlocked  = "The outside is blocked: its containers cannot connect to other machines, on the internet or on your own network."
+	OutsideIsAllowed  = "Its services run with the real secrets, and may send mail or reach other servers."
+	HowToAllowOutside = "To allow the outside, remove the services, and run `minictl backup restore --rehearsal --allow-outside`."
+)
 
 // BackupRestorePlan is what a restore from a backup would do.
 type BackupRestorePlan struct {
 	Backup    Backup
 	Notes     []string `json:",omitempty"`
 	Rehearsal bool     `json:",omitempty"`
+	// BlocksOutside is set for a rehearsal whose containers cannot connect to other machines.
+	BlocksOutside bool `json:",omitempty"`
 
 	// Volume is set for the restore of one volume, and the other fields for that of everything.
 	Volume   *VolumeRestorePlan `json:",omitempty"`

@@ -20,6 +20,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/network/ingress"
 	"github.com/minictl/minictl/cmd/internal/host/network/leases"
 	"github.com/minictl/minictl/cmd/internal/host/network/networks"
+	"github.com/minictl/minictl/cmd/internal/host/network/outside"
 	"github.com/minictl/minictl/cmd/internal/host/network/ports"
 	"github.com/minictl/minictl/cmd/internal/host/network/repair"
 	"github.com/minictl/minictl/cmd/internal/host/quorum"
@@ -54,6 +55,13 @@ func (h *Host) buildRecords() (err error) {
 		CatchUp:  h.Catalog.Refresh,
 	})
 	cfg.Records = admittedRecords{cfg.Records, h} // no other package sees a worker's unchecked word
+
+	h.Outside = outside.New(outside.Config{
+		Log:        h.log("outside"),
+		Store:      cfg.LocalStore.Steady(),
+		Firewall:   cfg.Firewall,
+		MarkerFile: filepath.Join(cfg.Root, "outside-blocked"),
+	})
 
 	h.Leases, err = leases.New(leases.Config{
 		Log:        h.log("leases"),
@@ -213,6 +221,7 @@ func (h *Host) buildEndpoints() {
 		Records:    cfg.Records,
 		Sandboxes:  cfg.Sandboxes,
 		Balancer:   cfg.Balancer,
+		Outside:    h.Outside,
 		Admit:      h.Admission.Admit,
 	})
 }

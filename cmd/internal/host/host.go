@@ -24,6 +24,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/network/ingress"
 	"github.com/minictl/minictl/cmd/internal/host/network/leases"
 	"github.com/minictl/minictl/cmd/internal/host/network/networks"
+	"github.com/minictl/minictl/cmd/internal/host/network/outside"
 	"github.com/minictl/minictl/cmd/internal/host/network/ports"
 	"github.com/minictl/minictl/cmd/internal/host/network/repair"
 	"github.com/minictl/minictl/cmd/internal/host/quorum"
@@ -42,6 +43,7 @@ type Host struct {
 	Catalog    *catalog.Catalog
 	Directory  *directory.Directory
 	Admission  *admission.Validator
+	Outside    *outside.Block
 	Leases     *leases.Leases
 	Tunnel     *datapath.Tunnel
 	Networks   *networks.Networks
@@ -111,6 +113,7 @@ func (h *Host) Restore(ctx context.Context) error {
 	h.background.Loop(h.DataPath.FollowTunnel)
 	h.background.Loop(h.Repairer.Run)
 	h.background.Loop(h.Repairer.ShareConnections)
+	h.background.Loop(h.Outside.Follow)
 	h.background.Loop(h.Names.Run)
 	h.background.Loop(h.Departures.Run)
 	h.background.Loop(h.cfg.Volumes.Runs.Watch)
@@ -138,6 +141,9 @@ func (h *Host) load(ctx context.Context) error {
 	h.Directory.Load(ctx, h.log("directory"), h.cfg.LocalStore.Steady())
 	h.cfg.Resolver.Hold()
 	h.cfg.Firewall.Hold() // the old rules keep serving until every port is restored
+	if _, err := h.Outside.Apply(ctx); err != nil {
+		return err
+	}
 
 	// Before the containers are known: their rules for services must not be rewritten before they are adopted.
 	if err := errors.Join(h.DataPath.Apply(ctx), h.Admission.Block(ctx)); err != nil {

@@ -42,7 +42,7 @@ var (
 		Code:     "rehearsal",
 		Severity: api.SeverityWarning,
 		Headline: "This cluster is a rehearsal of a restore",
-		Meaning:  api.RehearsalLimits,
+		Meaning:  api.RehearsalLimits + " Without `--allow-outside`, its containers cannot connect to other machines.",
 		Remedy:   "To make it the real one, remove its services, and run `minictl backup restore` without `--rehearsal`.",
 		One:      "only a rehearsal",
 	})

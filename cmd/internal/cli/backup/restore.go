@@ -62,6 +62,7 @@ can repeat it if it is interrupted.`,
 	flags.BoolVar(&req.Only, "only", false, "Do not restore the other volumes that were copied together with this one")
 	flags.BoolVar(&req.Rehearsal, "rehearsal", false, "Restore on a spare server, without disturbing the real cluster")
 	volume.AddAsFlag(flags, &req.As)
+	flags.BoolVar(&req.AllowOutside, "allow-outside", false, "Let a rehearsal's containers connect to other machines")
 	console.AddForceFlag(flags, &force)
 	_ = cmd.RegisterFlagCompletionFunc("to", complete.NodeFlag(c))
 	return cmd
@@ -75,6 +76,10 @@ func runRestore(ctx context.Context, c *console.Console, cl *client.Client, req 
 	}
 	if req.Rehearsal && !plan.Rehearsal {
 		return errors.New("the daemon knows no --rehearsal. First run:\n    minictl cluster upgrade")
+	}
+	if req.Rehearsal && !req.AllowOutside && !plan.BlocksOutside {
+		return errors.New("the daemon is too old to block the outside in a rehearsal. Add --allow-outside, or first run:\n" +
+			"    minictl cluster upgrade")
 	}
 	if req.As != "" && (plan.Volume == nil || plan.Volume.As != req.As) {
 		return volume.ErrAsUnknown
@@ -100,6 +105,9 @@ func runRestore(ctx context.Context, c *console.Console, cl *client.Client, req 
 	}
 	if len(plan.Services) > 0 {
 		awaitRoutes(ctx, c, cl)
+	}
+	if plan.BlocksOutside {
+		fmt.Fprintln(c.Out, "This cluster is a rehearsal. "+api.OutsideIsBlocked)
 	}
 	if plan.Objects["certificate"] > 0 && !plan.Rehearsal {
 		fmt.Fprintln(c.Out, "If the hosts have new addresses, change the DNS records of the names that this lists:\n    minictl route ls")

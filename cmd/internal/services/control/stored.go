@@ -58,6 +58,10 @@ func Kinds(c *Control) kinds.Table {
 			Takeover: kinds.Dropped, Leave: kinds.Discarded, Events: kinds.Silent, Since: node.FeatureKeptHostnames,
 		},
 		{
+			Key: object.KeyOutsideBlock, Noun: "rehearsal", Access: rule(authz.Never, authz.Public), Backup: kinds.SameCluster,
+			Takeover: kinds.Dropped, Leave: kinds.Discarded, Events: kinds.Silent, Since: node.FeatureOutsideBlock,
+		},
+		{
 			Key: object.KeyService, Noun: "service", Access: filtered, Backup: kinds.Saved,
 			Takeover: kinds.Merged, Merge: c.mergeService, Leave: kinds.Kept, Events: kinds.Published, Changes: serviceChanges,
 			Since: kinds.AnyRelease,

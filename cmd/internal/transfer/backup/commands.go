@@ -59,7 +59,12 @@ func (b *Backups) Findings(ctx context.Context) (all []api.Finding) {
 	}
 
 	all = slices.DeleteFunc(all, func(f api.Finding) bool { return !problem.RestoreUnfinished.Is(f) })
-	return append(all, problem.Rehearsal.New("", api.Finding{Cause: "This cluster is a rehearsal of a restore. " + api.RehearsalLimits}))
+	outside := api.OutsideIsAllowed
+	if blocked, _ := object.IsOutsideBlocked(ctx, b.cfg.Store); blocked { // IsRehearsal has just read the same store
+		outside = api.OutsideIsBlocked + " " + api.HowToAllowOutside
+	}
+	cause := "This cluster is a rehearsal of a restore. " + api.RehearsalLimits + " " + outside
+	return append(all, problem.Rehearsal.New("", api.Finding{Cause: cause}))
 }
 
 // BackupList returns the backups of all clusters in the repository.
@@ -174,6 +179,8 @@ func (b *Backups) dispatchRestore(ctx context.Context, kind jobKind, req api.Bac
 		return result{}, apierror.Invalid("--replace and --skip are for a whole backup; choose the host of one volume with --to")
 	case req.Volume != "" && req.Rehearsal:
 		return result{}, apierror.Invalid("--rehearsal restores a whole backup into a spare cluster: leave the volume out")
+	case req.AllowOutside && !req.Rehearsal:
+		return result{}, apierror.Invalid("--allow-outside needs --rehearsal: only a rehearsal blocks the outside")
 	}
 	if err := b.cfg.Cluster.Require(node.FeatureRehearsal, "a rehearsal"); err != nil && req.Rehearsal {
 		return result{}, err
@@ -181,6 +188,11 @@ func (b *Backups) dispatchRestore(ctx context.Context, kind jobKind, req api.Bac
 	// An older manager that runs the job would ignore the new name, and replace the volume.
 	if err := b.cfg.Cluster.Require(node.FeatureRestoreAs, "a restore under a new name"); err != nil && req.As != "" {
 		return result{}, err
+	}
+	if req.Rehearsal && !req.AllowOutside {
+		if err := b.cfg.Cluster.Require(node.FeatureOutsideBlock, "a rehearsal without --allow-outside"); err != nil {
+			return result{}, err
+		}
 	}
 	s, err := b.loadSetting(ctx, store.ReadFromLeader)
 	if err != nil {

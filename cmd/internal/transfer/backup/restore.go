@@ -165,10 +165,19 @@ func (r *restorer) restoreSite(ctx context.Context) error {
 
 	printf(r.progress, "Waiting for the services to run")
 	if err := r.cfg.Site.AwaitServices(ctx, plan); err != nil {
-		return err
+		return explainBlock(err, plan.Choices)
 	}
 	printf(r.progress, "Restored backup %s.", r.chosen.ID)
 	return nil
+}
+
+// explainBlock adds a rehearsal's block of the outside, as a possible cause, to the error of services that do not run.
+func explainBlock(err error, choices site.Choices) error {
+	if !choices.BlocksOutside {
+		return err
+	}
+	return fmt.Errorf("%w\nA service that needs another machine fails here, because this rehearsal blocks the outside.\n%s",
+		err, api.HowToAllowOutside)
 }
 
 // choosePolicy returns the backup schedule and retention to use after the restore. The policy in the backup applies,
@@ -190,12 +199,16 @@ func (r *restorer) choosePolicy() (policy api.BackupPolicy, note string) {
 // another backup or other hosts, or newly for a rehearsal, the restore starts over with the requested choices.
 func (r *restorer) choices() site.Choices {
 	requested := site.Choices{Backup: r.chosen.ID, Hosts: r.Restore.Hosts, Rehearsal: r.Restore.Rehearsal}
-	earlier := r.Setting.Restore
-	if earlier == nil {
+	requested.BlocksOutside = r.Restore.Rehearsal && !r.Restore.AllowOutside
+	if r.Setting.Restore == nil {
 		return requested
 	}
 
-	requested.Rehearsal = requested.Rehearsal || earlier.Rehearsal // a forgotten flag must not make a rehearsal real
+	earlier := *r.Setting.Restore
+	if earlier.Rehearsal && !requested.Rehearsal { // a forgotten flag must not make a rehearsal real
+		requested.Rehearsal = true
+		requested.BlocksOutside = earlier.BlocksOutside
+	}
 	if earlier.Backup != requested.Backup || earlier.Rehearsal != requested.Rehearsal {
 		return requested
 	}
@@ -204,7 +217,8 @@ func (r *restorer) choices() site.Choices {
 			return requested
 		}
 	}
-	return *earlier
+	earlier.BlocksOutside = requested.BlocksOutside
+	return earlier
 }
 
 // RestoreVolumes implements site.Data.

@@ -16,6 +16,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/network/discovery"
 	"github.com/minictl/minictl/cmd/internal/host/network/leases"
 	"github.com/minictl/minictl/cmd/internal/host/network/networks"
+	"github.com/minictl/minictl/cmd/internal/host/network/outside"
 	"github.com/minictl/minictl/cmd/internal/host/network/ports"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
 	"github.com/minictl/minictl/cmd/internal/pkg/background"
@@ -57,6 +58,7 @@ type Config struct {
 	Backends   *backends.Backends
 	Sandboxes  Sandboxes
 	Balancer   Balancer
+	Outside    *outside.Block
 
 	// Admit refuses a container, by its name, on a network that is closed to it.
 	Admit func(ctx context.Context, n *catalog.Network, container string) error

@@ -152,6 +152,9 @@ func (e *Endpoints) requested(
 			if err := e.cfg.Admit(ctx, n, spec.Name); err != nil {
 				return nil, err
 			}
+			if err := e.cfg.Outside.Admit(ctx, n.Name, n.Driver); err != nil {
+				return nil, err
+			}
 		}
 
 		p.noIPv6 = !p.byPlugin && !n.CNI() && disablesIPv6(spec, p.set)

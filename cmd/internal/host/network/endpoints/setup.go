@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/moby/moby/api/types/network"
+
 	"github.com/minictl/minictl/cmd/internal/host/network/announce"
 	"github.com/minictl/minictl/cmd/internal/host/network/discovery"
 	"github.com/minictl/minictl/cmd/internal/host/state"
@@ -36,6 +38,11 @@ func (e *Endpoints) Prepare(ctx context.Context, c *inventory.Container, u *undo
 	}
 	if s.sandbox, err = e.sandboxFor(ctx, &s.spec, u); err != nil {
 		return nil, err
+	}
+	if usesHostNetwork := s.sandbox.Path == ""; usesHostNetwork {
+		if err := e.cfg.Outside.Admit(ctx, network.NetworkHost, netdriver.TypeHost); err != nil {
+			return nil, err
+		}
 	}
 	return s, e.cfg.Names.WriteFiles(&s.spec, nil)
 }

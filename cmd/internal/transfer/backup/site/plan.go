@@ -32,6 +32,8 @@ type Choices struct {
 	Hosts     map[string]string `json:"hosts"`     // the successor of each lost host, by name
 	VolumeIDs map[string]string `json:"volumeIDs"` // of the restored volumes, by file
 	Rehearsal bool              `json:"rehearsal,omitempty"`
+	// BlocksOutside is set for a rehearsal whose containers must not connect to other machines.
+	BlocksOutside bool `json:"blocksOutside,omitempty"`
 }
 
 // Plan is a manifest, rewritten for the present hosts.
@@ -70,7 +72,9 @@ func NewPlan(m *Manifest, present Present, choices Choices) (*Plan, error) {
 	}
 
 	p := &Plan{manifest: m, present: present, hosts: hosts, hasBegunServices: hasBegunServices, blocked: map[string]bool{}}
-	p.Choices = Choices{Backup: choices.Backup, Hosts: map[string]string{}, VolumeIDs: map[string]string{}, Rehearsal: choices.Rehearsal}
+	p.Choices = choices
+	p.Choices.Hosts = map[string]string{}
+	p.Choices.VolumeIDs = map[string]string{}
 	for name, successor := range hosts.successors {
 		p.Choices.Hosts[name] = successor.Name()
 	}
@@ -99,12 +103,8 @@ func NewPlan(m *Manifest, present Present, choices Choices) (*Plan, error) {
 	if len(p.services) == 0 && len(p.copies) == 0 {
 		return nil, fmt.Errorf("this backup would restore no service and no volume: choose another with --at\n%s", strings.Join(p.Summary.Notes, "\n"))
 	}
-	if choices.Rehearsal {
-		p.notef("This cluster becomes a rehearsal. %s\nIts services do run with the real secrets, and may send mail or reach other servers.",
-			api.RehearsalLimits)
-	} else {
-		p.notef("If the old cluster still runs, add --rehearsal. Otherwise both will run the jobs, send the alerts and take backups.")
-	}
+	p.noteRehearsal()
+	p.Summary.BlocksOutside = choices.BlocksOutside
 	p.Summary.Rehearsal = choices.Rehearsal
 	p.Summary.Hosts = p.Choices.Hosts
 	p.Summary.Objects = map[string]int{
@@ -345,6 +345,10 @@ func (p *Plan) planService(saved *object.Service) {
 	case service.RestoredAsFinished:
 		markStopped(&service)
 		p.notef("%s runs only once, so it is restored as stopped.", name)
+	case p.Choices.BlocksOutside && p.manifest.unblockableNetwork(&service) != "":
+		markStopped(&service)
+		p.notef("%s is restored as stopped, because the outside cannot be blocked on its network %s. To run it, add --allow-outside.",
+			name, p.manifest.unblockableNetwork(&service))
 	case len(lostPaths) > 0:
 		p.keepStopped(&service, "the backup lacks "+strings.Join(lostPaths, ", ")+". Put the files there")
 	case p.missingShare(&service) != "":

@@ -12,8 +12,10 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cluster/data/keyspace"
 	"github.com/minictl/minictl/cluster/data/kinds"
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 	"github.com/minictl/minictl/cmd/internal/transfer/snapshot"
@@ -207,5 +209,44 @@ func TestExternalShareDoesNotComeBackEmpty(t *testing.T) {
 	m.Hosts[1].Volumes = []volume.Instance{{Name: "data", Portable: true}}
 	if p := mustPlan(t, m, hostsNamed("x"), Choices{}); !p.services[0].Stopped() {
 		t.Errorf("db would start on a new local volume, with the notes %q", p.Summary.Notes)
+	}
+}
+
+func TestRehearsalStopsServicesThatBypassTheFirewall(t *testing.T) {
+	for network, bypasses := range map[string]bool{"host": true, "lan": true, "app": false, "bridge": false} {
+		m := lostSite()
+		m.Services[0].Spec.TaskTemplate.Networks = []swarm.NetworkAttachmentConfig{{Target: network}}
+		m.Records = []Record{
+			{keyspace.PerHostNetworkPrefix + "1", []byte(`{"name":"lan","driver":"macvlan"}`)},
+			{keyspace.NetworkPrefix + "2", []byte(`{"name":"app","driver":"overlay"}`)},
+		}
+
+		p := mustPlan(t, m, hostsNamed("x"), Choices{Rehearsal: true, BlocksOutside: true})
+		if isNamed := strings.Contains(p.Summary.Notes[0], "network "+network); p.services[0].Stopped() != bypasses || isNamed != bypasses {
+			t.Errorf("on %s, stopped is %t, with the notes %q", network, p.services[0].Stopped(), p.Summary.Notes)
+		}
+		if mustPlan(t, m, hostsNamed("x"), Choices{Rehearsal: true}).services[0].Stopped() {
+			t.Errorf("on %s, db is stopped although the outside is allowed", network)
+		}
+	}
+}
+
+func TestSkippedServiceLeavesTheReleases(t *testing.T) {
+	m := lostSite()
+	release := object.Release{Stack: "app", Number: 1}
+	release.Services = []api.ReleaseService{{Spec: m.Services[0].Spec}, {Spec: api.CloneSpec(m.Services[0].Spec)}}
+	release.Services[1].Spec.Name = "web"
+	put, err := object.Pack(object.ReleaseKey("app", 1), &release)
+	if err != nil {
+		t.Fatal(err)
+	}
+	m.Records = []Record{{put.Key, put.Value}}
+	if err := m.Skip("db"); err != nil {
+		t.Fatal(err)
+	}
+
+	restored, err := object.Unpack[object.Release](mustPlan(t, m, hostsNamed("x"), Choices{}).writes[0].Value)
+	if err != nil || restored.Service("db") != nil || restored.Service("web") == nil {
+		t.Errorf("a rollback would run %+v: %v", restored, err)
 	}
 }

@@ -1,13 +1,11 @@
 package site
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"strings"
-	"time"
 
 	"github.com/minictl/minictl/cluster/data/keyspace"
 	"github.com/minictl/minictl/cluster/data/node"
@@ -28,7 +26,11 @@ type Data interface {
 // Restore carries a plan out, and can be repeated from any point. No service exists before all volumes and bindings do, so none can
 // start on an empty volume.
 func (s *Site) Restore(ctx context.Context, p *Plan, data Data, progress api.Progress) error {
-	if err := s.restoreSettings(ctx, p); err != nil {
+	if err := s.putRecords(ctx, p, func(kind string) bool { return kind == object.KeySettings }); err != nil {
+		return err
+	}
+	// A rehearsal's limits must be in place before any alert, job or container exists.
+	if err := s.addLimits(ctx, p); err != nil {
 		return err
 	}
 	if err := s.restoreObjects(ctx, p); err != nil {
@@ -42,6 +44,9 @@ func (s *Site) Restore(ctx context.Context, p *Plan, data Data, progress api.Pro
 		return err
 	}
 	failpoint.Reach("backup-volumes-restored")
+	if err := s.liftLimits(ctx, p); err != nil {
+		return err
+	}
 
 	// If one service is refused, the others need their schedules all the same.
 	servicesErr := s.restoreServices(ctx, p, progress)
@@ -52,26 +57,6 @@ func (s *Site) Restore(ctx context.Context, p *Plan, data Data, progress api.Pro
 // the history of a stack that has no services yet, and a copy schedule would be overdue before its volume exists.
 func followsServices(kind string) bool {
 	return kind == object.KeyStack || kind == object.KeySchedule || kind == object.KeyReplacement
-}
-
-// restoreSettings restores the cluster's settings, and sets the flag for a rehearsal (a trial restore). It must run
-// first, so that the flag is in place before any alert or job exists.
-func (s *Site) restoreSettings(ctx context.Context, p *Plan) error {
-	if err := s.putRecords(ctx, p, func(kind string) bool { return kind == object.KeySettings }); err != nil {
-		return err
-	}
-	_, err := store.Update(ctx, s.Store, func() (store.Txn, error) {
-		settings, err := object.ReadSettings(ctx, s.Store, store.ReadFromLeader)
-		if err != nil || settings.Rehearsal == p.Choices.Rehearsal {
-			return store.Txn{}, err
-		}
-		settings.Rehearsal = p.Choices.Rehearsal
-		settings.Updated = time.Now().UTC()
-		settings.Created = cmp.Or(settings.Created, settings.Updated)
-		put, err := object.Put(object.KeySettings, settings)
-		return store.Txn{If: []store.Cond{{Key: put.Key, Rev: settings.Rev}}, Then: []store.Op{put}}, err
-	})
-	return err
 }
 
 // restoreObjects restores the keys, networks, node labels and records that services refer to.

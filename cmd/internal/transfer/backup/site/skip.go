@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/minictl/minictl/cluster/data/keyspace"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer/snapshot"
 )
@@ -19,10 +21,32 @@ func (m *Manifest) Skip(name string) error {
 		m.Copies = slices.DeleteFunc(m.Copies, func(saved snapshot.Exported) bool { return len(saved.Volumes) == 0 })
 	case slices.ContainsFunc(m.Services, isService):
 		m.Services = slices.DeleteFunc(m.Services, isService)
+		return m.removeFromReleases(name)
 	case name == "images":
 		m.Images = nil
 	default:
 		return fmt.Errorf("cannot skip %.80q: the backup has no such volume or service", name)
+	}
+	return nil
+}
+
+// removeFromReleases removes a service from the stacks' histories. Otherwise a rollback would create the service.
+func (m *Manifest) removeFromReleases(name string) error {
+	for i, record := range m.Records {
+		if keyspace.Kind(record.Key) != object.KeyRelease {
+			continue
+		}
+		release, err := object.Unpack[object.Release](record.Value)
+		if err != nil {
+			return fmt.Errorf("read %s: %w", record.Key, err)
+		}
+
+		release.Services = slices.DeleteFunc(release.Services, func(service api.ReleaseService) bool { return service.Spec.Name == name })
+		put, err := object.Pack(record.Key, release)
+		if err != nil {
+			return err
+		}
+		m.Records[i].Value = put.Value
 	}
 	return nil
 }

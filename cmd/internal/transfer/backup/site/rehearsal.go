@@ -1,0 +1,93 @@
+package site
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"github.com/moby/moby/api/types/network"
+
+	"github.com/minictl/minictl/cluster/data/keyspace"
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+)
+
+// noteRehearsal says how the restored cluster will treat the cluster that was backed up, and the rest of the world.
+func (p *Plan) noteRehearsal() {
+	switch {
+	case p.Choices.BlocksOutside:
+		p.notef("This cluster becomes a rehearsal. %s\n%s To allow that, add --allow-outside.", api.RehearsalLimits, api.OutsideIsBlocked)
+	case p.Choices.Rehearsal:
+		p.notef("This cluster becomes a rehearsal. %s\n%s", api.RehearsalLimits, api.OutsideIsAllowed)
+	default:
+		p.notef("If the old cluster still runs, add --rehearsal. Otherwise both will run the jobs, send the alerts and take backups.")
+	}
+}
+
+// unblockableNetwork returns the name of a service's network on which hosts cannot block the outside, or "".
+func (m *Manifest) unblockableNetwork(service *object.Service) string {
+	drivers := map[string]string{network.NetworkHost: "host"}
+	for _, record := range slices.Concat(ofKind(m.Records, keyspace.NetworkPrefix), ofKind(m.Records, keyspace.PerHostNetworkPrefix)) {
+		var saved struct{ Name, Driver string }
+		if json.Unmarshal(record.Value, &saved) == nil {
+			drivers[saved.Name] = saved.Driver
+		}
+	}
+
+	for _, attachment := range service.Spec.TaskTemplate.Networks {
+		if driver, known := drivers[attachment.Target]; known && object.BypassesFirewall(driver) {
+			return attachment.Target
+		}
+	}
+	return ""
+}
+
+// addLimits puts the limits of a rehearsal in force, if the plan has any. It lifts none of an earlier rehearsal's limits, because
+// that rehearsal's containers may still be stopping.
+func (s *Site) addLimits(ctx context.Context, p *Plan) error {
+	if p.Choices.BlocksOutside {
+		if err := s.setOutsideBlocked(ctx, true); err != nil {
+			return err
+		}
+	}
+	if p.Choices.Rehearsal {
+		return s.setRehearsal(ctx, true)
+	}
+	return nil
+}
+
+// liftLimits ends the limits of an earlier rehearsal that the plan does not have.
+func (s *Site) liftLimits(ctx context.Context, p *Plan) error {
+	if !p.Choices.BlocksOutside {
+		if err := s.setOutsideBlocked(ctx, false); err != nil {
+			return err
+		}
+	}
+	if !p.Choices.Rehearsal {
+		return s.setRehearsal(ctx, false)
+	}
+	return nil
+}
+
+func (s *Site) setOutsideBlocked(ctx context.Context, blocked bool) error {
+	_, err := s.Store.Txn(ctx, store.Txn{Then: []store.Op{object.SetOutsideBlocked(blocked)}})
+	return err
+}
+
+func (s *Site) setRehearsal(ctx context.Context, isRehearsal bool) error {
+	_, err := store.Update(ctx, s.Store, func() (store.Txn, error) {
+		settings, err := object.ReadSettings(ctx, s.Store, store.ReadFromLeader)
+		if err != nil || settings.Rehearsal == isRehearsal {
+			return store.Txn{}, err
+		}
+		settings.Rehearsal = isRehearsal
+		settings.Updated = time.Now().UTC()
+		settings.Created = cmp.Or(settings.Created, settings.Updated)
+		put, err := object.Put(object.KeySettings, settings)
+		return store.Txn{If: []store.Cond{{Key: put.Key, Rev: settings.Rev}}, Then: []store.Op{put}}, err
+	})
+	return err
+}
