@@ -1,6 +1,7 @@
 package api
 
 import (
+	"io/fs"
 	"slices"
 	"strings"
 
@@ -28,6 +29,16 @@ const LabelRestore = "io.minictl.deploy.files.restore"
 // until a container of another user mounts it.
 const LabelUnowned = "io.minictl.deploy.files.unowned"
 
+// LabelFilledAccess has the FileAccess that each path with a writable mount had on the client that filled the volume. It is a JSON
+// object by the paths in the volume.
+const LabelFilledAccess = "io.minictl.deploy.files.access"
+
+// FileAccess is a file's owner and permissions.
+type FileAccess struct {
+	UID, GID int
+	Mode     fs.FileMode
+}
+
 // projectFilesDir, followed by a volume's name, is the target of the reference. No container gets a file there.
 const projectFilesDir = "/.minictl/volumes/"
 
@@ -41,6 +52,8 @@ type ProjectFiles struct {
 	Current, Deployed, Original digest.Digest `json:",omitempty"`
 	// Names lists the volume's files and links, and Executables some of them.
 	Names, Executables []string `json:",omitempty"`
+	// Access has the present owner and permissions of ".", and of the paths in LabelFilledAccess.
+	Access map[string]FileAccess `json:",omitempty"`
 }
 
 // ProjectFilesVolume returns the volume whose files a config holds, or "" if the reference is an ordinary one.

@@ -25,13 +25,16 @@ import (
 // origin is the path of this client that a volume stands for.
 type origin struct {
 	root      string
-	hasModes  bool
+	checkout  checkout.Checkout
 	isData    bool // its state is MountData
 	isUnowned bool // see api.LabelUnowned
 	toConfig  func(content) swarm.ConfigSpec
 	pack      func() (packedFiles, error) // its errors are those of readContent
 	deployed  swarm.ConfigSpec            // with the files that the running services ask for; zero for the original files
 	noFiles   swarm.ConfigSpec            // an empty archive; set only if no service mounts the volume yet
+
+	mounts          []writableMount
+	keepsAttributes bool // see ExistingData.KeepsAttributes
 }
 
 // packedFiles is the present content of an origin.
@@ -96,6 +99,9 @@ type EditLimits struct {
 // to the application, and the edits that cannot arrive to Unapplied.
 func (a *Application) PlanEdits(ctx context.Context, v Volume, instances []VolumeInstance, limits EditLimits) (config string) {
 	config = a.chooseFiles(ctx, v, instances, limits)
+	for _, instance := range instances {
+		a.reportAccessChanges(v, instance)
+	}
 
 	// After compose down, no config has the edits any more. The new services must not ask for the original files instead.
 	hasEdits := slices.ContainsFunc(instances, func(i VolumeInstance) bool {
@@ -217,7 +223,7 @@ func (a *Application) addEdits(ctx context.Context, v Volume, packed packedFiles
 
 // addsExecutables reports whether the user has made a file executable. The opposite is no edit, since Windows sends all files so.
 func (o origin) addsExecutables(tree filetree.Tree, before []string) bool {
-	return o.hasModes && slices.ContainsFunc(tree.Executables(), func(name string) bool { return !slices.Contains(before, name) })
+	return o.checkout.HasModes && slices.ContainsFunc(tree.Executables(), func(name string) bool { return !slices.Contains(before, name) })
 }
 
 // reportEdits adds the files that differ from those which deploys have put into a volume, if there are any.

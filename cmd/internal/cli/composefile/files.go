@@ -58,7 +58,7 @@ func (s *service) setFiles() {
 
 		name, c := r.declared.Name, textContent(nil)
 		if !r.declared.External {
-			c = s.t.read(r, s.adjustAttributes(r.Target, r.Mode))
+			c = s.t.read(r, s.adjustAttributes(r.Target, r.Mode, r.UID))
 		}
 		file := s.file(r, c)
 

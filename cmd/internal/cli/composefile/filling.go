@@ -39,7 +39,7 @@ func (v Volume) Labels() map[string]string {
 	for name, part := range partsOf(all, f.Depth) {
 		f.Parts[name] = filetree.Sums{Quick: sum(part, true), Full: sum(part, false)}
 	}
-	labels := map[string]string{api.LabelFilling: string(marshal(f))}
+	labels := map[string]string{api.LabelFilling: string(marshal(f)), api.LabelFilledAccess: v.source.accessLabel()}
 	if v.source.isUnowned {
 		labels[api.LabelUnowned] = "true"
 	}

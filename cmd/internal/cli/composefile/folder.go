@@ -32,6 +32,8 @@ type folder struct {
 	seeds map[string]*fileTree // by topmost path
 	hosts map[string]string    // where each is filled, by its volume's name
 
+	writable map[string][]writableMount // by topmost path
+
 	given          map[string]MountState // by topmost path
 	stored, states url.Values            // before and after this deploy; see api.StackSite.Mounts
 
@@ -43,6 +45,7 @@ type folder struct {
 
 func newFolder(t *translation) *folder {
 	f := &folder{t: t, seeds: map[string]*fileTree{}, hosts: map[string]string{}, stay: map[string]*use{}}
+	f.writable = map[string][]writableMount{}
 	var written, read []string
 	for _, s := range t.model.AllServices() {
 		for _, v := range s.Volumes {
@@ -228,7 +231,7 @@ func (s *service) mountPoints(dir string) map[string]bool {
 
 // travel mounts a file or a directory as a config. Its error says why it cannot.
 func (s *service) travel(source fileTree, v types.ServiceVolumeConfig) error {
-	source.adjust = s.adjustAttributes(v.Target, nil)
+	source.adjust = s.adjustAttributes(v.Target, nil, "")
 	c, err := readContent(source, api.MaxConfig)
 	if err != nil {
 		return err
@@ -321,6 +324,10 @@ func (s *service) mountFrom(top string, source fileTree, v types.ServiceVolumeCo
 			f.seeds[top].mountPoints[path.Join(subpath, point)] = isDir
 		}
 	}
+	if !v.ReadOnly {
+		_, group, _ := strings.Cut(s.User, ":")
+		f.addWritableMount(top, writableMount{service: s.Name, target: v.Target, group: group, local: source.root, subpath: subpath})
+	}
 	if subpath == "." {
 		subpath = ""
 	}
@@ -344,11 +351,13 @@ func (f *folder) volumes() (out []Volume) {
 			root:      top,
 			isData:    f.stateOf(top) == MountData,
 			isUnowned: f.t.checkout.IsDesktop,
-			hasModes:  f.t.checkout.HasModes,
+			checkout:  f.t.checkout,
+			mounts:    f.writable[top],
 			pack:      sync.OnceValues(func() (packedFiles, error) { return f.t.packEdits(*f.seeds[top]) }),
 			toConfig:  func(c content) swarm.ConfigSpec { return f.t.spec(name, c) },
 			deployed:  value(f.t.site.ExistingData).deployedFiles(name),
 		}
+		v.source.keepsAttributes = value(f.t.site.ExistingData).KeepsAttributes
 		if !slices.Contains(value(f.t.site.ExistingData).Mounted, name) {
 			v.source.noFiles = v.source.toConfig(emptyArchive())
 		}

@@ -34,27 +34,76 @@ func isConfiguration(name string) bool {
 }
 
 // adjustAttributes returns the function that sets each file's owner and mode in the archive of a secret, a config or a
-// read-only mount, or nil if nothing needs changing. givenMode is the mode from the compose file, if any.
-func (s *service) adjustAttributes(target string, givenMode *types.FileMode) func(string, *tar.Header) {
+// read-only mount, or nil if nothing needs changing. givenMode and givenUID are those from the compose file, if any.
+func (s *service) adjustAttributes(target string, givenMode *types.FileMode, givenUID string) func(string, *tar.Header) {
 	// keep, which may be nil, carries over owners and modes from the deployed files. A desktop is a Mac or Windows.
 	keep := s.keepAttributes(target, givenMode)
 	if !s.t.checkout.IsDesktop {
 		return keep
 	}
 
+	reader, isReaderKnown := s.readerOf(givenUID)
+	isNoted := false
 	return func(name string, h *tar.Header) {
-		// A desktop's user does not exist in the container, so give everyone the owner's read and execute permissions.
-		const ownerReads, ownerExecutes, allRead, allExecute = 0o400, 0o100, 0o444, 0o111
-		if h.Mode&ownerReads != 0 {
-			h.Mode |= allRead
+		hasGivenMode := givenMode != nil && name == "." && h.Typeflag == tar.TypeReg
+		if hasGivenMode {
+			h.Mode = int64(*givenMode)
 		}
-		if h.Mode&ownerExecutes != 0 {
-			h.Mode |= allExecute
+
+		// A desktop's user does not exist in the container. A private file must get another owner, or else become public.
+		localMode := h.Mode
+		if isPrivate(localMode) && isReaderKnown {
+			h.Uid = reader
+		} else {
+			h.Mode = openToAll(h.Mode)
 		}
 		if keep != nil {
 			keep(name, h)
 		}
+
+		isOpened := isPrivate(localMode) && !isPrivate(h.Mode) && h.Typeflag == tar.TypeReg && !hasGivenMode
+		if isOpened && !isNoted {
+			isNoted = true
+			s.noteOpened(path.Join(target, name), localMode, h.Mode, isReaderKnown)
+		}
 	}
+}
+
+// readerOf returns the user who reads a file in the container, if the compose file has that user's number. A service's root does
+// not count, because many images start as root and then switch to another user.
+func (s *service) readerOf(givenUID string) (uid int, isKnown bool) {
+	if uid, err := strconv.Atoi(givenUID); err == nil {
+		return uid, true
+	}
+	user, _, _ := strings.Cut(s.User, ":")
+	uid, err := strconv.Atoi(user)
+	return uid, err == nil && uid != 0
+}
+
+func isPrivate(mode int64) bool {
+	const othersRead = 0o004
+	return mode&othersRead == 0
+}
+
+// openToAll gives everyone the owner's read and execute permissions.
+func openToAll(mode int64) int64 {
+	const ownerReads, ownerExecutes, allRead, allExecute = 0o400, 0o100, 0o444, 0o111
+	if mode&ownerReads != 0 {
+		mode |= allRead
+	}
+	if mode&ownerExecutes != 0 {
+		mode |= allExecute
+	}
+	return mode
+}
+
+// noteOpened says that all users of a container can read a file that is private on this client. Some servers refuse such a key.
+func (s *service) noteOpened(file string, localMode, mode int64, isReaderKnown bool) {
+	reason := "the container's user is not known. To keep it private, set user to a number, or make it a secret with uid and mode"
+	if isReaderKnown {
+		reason = "an earlier deploy has given it that. To make it private, deploy with --force-recreate"
+	}
+	s.note("%s of %s has the mode %04o instead of %04o, because %s", file, s.Name, mode, localMode, reason)
 }
 
 // noteUnwritable says if the service's user cannot write to a directory that it mounts for writing. info is nil for a missing path.

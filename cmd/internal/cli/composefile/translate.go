@@ -26,8 +26,11 @@ type translation struct {
 
 // Application says what the project means on a site. Its error lists all that cannot be honoured.
 func (p *Project) Application(site Site) (*Application, error) {
-	t := &translation{Project: p, site: site, app: Application{Name: p.Name}, problems: slices.Clone(p.problems)}
-	t.checkout = checkout.Of(p.files[0].Filename)
+	return p.applicationFrom(checkout.Of(p.files[0].Filename), site)
+}
+
+func (p *Project) applicationFrom(from checkout.Checkout, site Site) (*Application, error) {
+	t := &translation{Project: p, site: site, checkout: from, app: Application{Name: p.Name}, problems: slices.Clone(p.problems)}
 	t.folder = newFolder(t)
 	t.readBindCopies()
 	t.services = map[string]*service{}

@@ -160,8 +160,8 @@ func (h *hostInspection) load(ctx context.Context, hostClient *client.Client, ap
 
 	h.projectFiles = map[string]*api.ProjectFiles{}
 	for _, v := range app.Volumes {
-		isHere := slices.ContainsFunc(h.volumes, func(here volume.Volume) bool { return here.Name == v.Name })
-		if !isHere || !v.CanSendEdits() {
+		i := slices.IndexFunc(h.volumes, func(here volume.Volume) bool { return here.Name == v.Name })
+		if i < 0 || (!v.CanSendEdits() && !v.HasAccessChanges(h.volumes[i])) {
 			continue
 		}
 		state, err := clusterapi.New(hostClient).VolumeProjectFiles(ctx, v.Name)

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/opencontainers/go-digest"
@@ -55,7 +56,30 @@ func (p *ProjectFiles) VolumeProjectFiles(_ context.Context, name string) (api.P
 		return api.ProjectFiles{}, err
 	}
 	state, _, err := p.readProjectFiles(e.record())
+	if err == nil && len(e.record().Options) == 0 {
+		state.Access, err = p.readAccess(e.record())
+	}
 	return state, err
+}
+
+// readAccess returns api.ProjectFiles.Access. It leaves out the paths that a container has removed.
+func (p *ProjectFiles) readAccess(r *volume.Volume) (map[string]api.FileAccess, error) {
+	root, err := os.OpenRoot(p.storage.Path(r.Name))
+	if err != nil {
+		return nil, err
+	}
+	defer root.Close()
+
+	var filled map[string]api.FileAccess
+	_ = json.Unmarshal([]byte(r.Labels[api.LabelFilledAccess]), &filled) // 0.3.0 has recorded nothing
+	access := map[string]api.FileAccess{}
+	for _, name := range append(slices.Collect(maps.Keys(filled)), ".") {
+		if info, err := root.Stat(name); err == nil {
+			stat := info.Sys().(*syscall.Stat_t)
+			access[name] = api.FileAccess{UID: int(stat.Uid), GID: int(stat.Gid), Mode: info.Mode().Perm()}
+		}
+	}
+	return access, nil
 }
 
 // readProjectFiles is the one place that decides whether a volume was written to.

@@ -189,3 +189,17 @@ func TestImportedFilesStay(t *testing.T) {
 	c.must(c.volumes.Commands.VolumeImport(t.Context(), "conf", nil, &exported))
 	c.update(c.archive("2"), "1")
 }
+
+func TestProjectFilesHaveThePresentAccess(t *testing.T) {
+	v := open(t, t.TempDir())
+	labels := map[string]string{api.LabelFilledAccess: `{"uploads":{"Mode":493},"gone":{},"..":{}}`}
+	_, err := v.Commands.VolumeCreate(t.Context(), mobyvolume.CreateRequest{Name: "site", Labels: labels})
+	uploads := filepath.Join(v.Storage.Path("site"), "uploads")
+	must(t, errors.Join(err, os.Mkdir(uploads, 0o700), os.Chmod(uploads, 0o777)))
+
+	state, err := v.ProjectFiles.VolumeProjectFiles(t.Context(), "site")
+	want := api.FileAccess{UID: os.Getuid(), GID: os.Getgid(), Mode: 0o777}
+	if err != nil || len(state.Access) != 2 || state.Access["uploads"] != want {
+		t.Errorf("got %v, want . and uploads as %v: %v", state.Access, want, err)
+	}
+}
