@@ -62,29 +62,11 @@ func (r *Recovery) Restore(ctx context.Context, saved backup.Backup, opts core.I
 	}
 	defer r.env.Ops.Unlock()
 
-	if err := r.env.RequireRaft("restore"); err != nil {
+	self, err := r.PlanRestore(ctx, saved, opts)
+	if err != nil {
 		return err
 	}
-	if err := r.env.RequireStandalone("restore"); err != nil {
-		return err
-	}
-	if err := r.env.Config.Kinds.CheckEmpty(ctx, r.env.Store); err != nil {
-		return fmt.Errorf("restore cluster: %w", err)
-	}
-	if err := saved.Check(); err != nil {
-		return fmt.Errorf("restore cluster: %w: %w", err, errdefs.ErrInvalidArgument)
-	}
-
-	opts.DataPathPort = saved.Self.DataPathPort // the other members still send to this port
-	self := opts.ApplyTo(saved.Self)
-	self.Joined = saved.Self.Joined
-	self.Version = r.env.Config.Version
-	if err := self.Check(); err != nil {
-		return fmt.Errorf("restore cluster: %w", err)
-	}
-
-	self.Devices = r.env.Local.Self().Devices // the backup has those of the lost machine
-	if err := r.installBackup(ctx, saved, node.Describe(self)); err != nil {
+	if err := r.installBackup(ctx, saved, self); err != nil {
 		r.env.Peers.StopSession()
 		closeErr := r.env.LocalStore.CloseBackend()
 		resetErr := r.cfg.Lifecycle.ResetToStandalone()
@@ -93,6 +75,33 @@ func (r *Recovery) Restore(ctx context.Context, saved backup.Backup, opts core.I
 
 	r.env.Log.Warn("restored the cluster from a backup", "made", saved.Made, "before", saved.Epoch, "epoch", r.env.Local.State().Epoch)
 	return nil
+}
+
+// PlanRestore returns the record that Restore would give this host, or the reason why Restore would refuse. It changes nothing.
+func (r *Recovery) PlanRestore(ctx context.Context, saved backup.Backup, opts core.InitOptions) (node.Node, error) {
+	if err := r.env.RequireRaft("restore"); err != nil {
+		return node.Node{}, err
+	}
+	if err := r.env.RequireStandalone("restore"); err != nil {
+		return node.Node{}, err
+	}
+	if err := r.env.Config.Kinds.CheckEmpty(ctx, r.env.Store); err != nil {
+		return node.Node{}, fmt.Errorf("restore cluster: %w", err)
+	}
+	if err := saved.Check(); err != nil {
+		return node.Node{}, fmt.Errorf("restore cluster: %w: %w", err, errdefs.ErrInvalidArgument)
+	}
+
+	opts.DataPathPort = saved.Self.DataPathPort // the other members still send to this port
+	self := opts.ApplyTo(saved.Self)
+	self.Joined = saved.Self.Joined
+	self.Version = r.env.Config.Version
+	if err := self.Check(); err != nil {
+		return node.Node{}, fmt.Errorf("restore cluster: %w", err)
+	}
+
+	self.Devices = r.env.Local.Self().Devices // the backup has those of the lost machine
+	return node.Describe(self), nil
 }
 
 // installBackup replaces this host's identity, state and local store with the backup's.

@@ -106,6 +106,7 @@ func apiRoutes() []apiRoute {
 		{"POST", "/cluster/rejoin/plan", true, nil, ""},
 		{"POST", "/cluster/advertise", true, nil, ""},
 		{"POST", "/cluster/accept", true, nil, ""},
+		{"POST", "/cluster/restore/plan", true, nil, ""},
 		{"POST", "/cluster/restore", true, nil, ""},
 	}
 }

@@ -59,6 +59,10 @@ func TestBackup(t *testing.T) {
 		t.Errorf("wrong passphrase: code %d, %s", code, errOut)
 	}
 
+	// The real restore would be refused if the dry run had made this host a member.
+	plan, _, _ := phrase(t, h1, "correct horse", "cluster", "restore", "--dry-run", file)
+	wantMatch(t, "the dry run", plan, `(?s)becomes node host1 .* ago.*rejoin: host2.*nothing was changed`)
+
 	out, errOut, code := phrase(t, h1, "correct horse", "cluster", "restore", file)
 	if code != 0 {
 		t.Fatalf("restore: %s", errOut)

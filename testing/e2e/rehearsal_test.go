@@ -35,8 +35,13 @@ func TestRehearsalBlocksTheOutside(t *testing.T) {
 	p.run(production, 0, "RELEASE=1 minictl deploy && RELEASE=2 minictl deploy")
 	o.typeOn(production, 0, `Saved`, o.initArgs("--every 0 && minictl backup now")...)
 
+	o.typeOn(spare, 0, `service +app_web.*outside is blocked.*nothing was changed`,
+		o.initArgs("&& minictl backup restore --rehearsal --dry-run --force")...)
+	o.typeOn(spare, 0, `^sent\n$`, "service ls -q && minictl run --rm busybox wget -qO- "+outside)
+	dryRunCalls := strings.Count(o.run(production, 0, "minictl logs receiver"), spare.Addr().String())
+
 	o.typeOn(spare, 0, `app_exporter is restored as stopped.*network host.*outside is blocked.*--allow-outside.*Restored backup`,
-		o.initArgs("&& minictl backup restore --rehearsal --skip app_skipped --force")...)
+		"backup restore --rehearsal --skip app_skipped --force")
 	o.typeOn(spare, 0, `outside\s+is\s+blocked.*--allow-outside`, "cluster status")
 	o.typeOn(spare, 0, `root`, "service exec app_agent wget -qO- http://web/passwd")
 	visit := "run --rm busybox wget -qO- --header 'Host: shop.test' http://" + spare.Addr().String()
@@ -73,7 +78,7 @@ func TestRehearsalBlocksTheOutside(t *testing.T) {
 		t.Errorf("the rollback has created the service that was skipped:\n%s", services)
 	}
 	log := o.run(production, 0, "minictl logs receiver")
-	if strings.Contains(log, spare.Addr().String()) || strings.Contains(log, worker.Addr().String()) {
+	if strings.Count(log, spare.Addr().String()) != dryRunCalls || strings.Contains(log, worker.Addr().String()) {
 		t.Errorf("the rehearsal has reached the outside:\n%s", log)
 	}
 

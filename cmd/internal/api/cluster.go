@@ -271,6 +271,15 @@ type ClusterRestoreResponse struct {
 	Notice    string    `json:"Notice,omitempty"` // a sentence about addresses behind NAT
 }
 
+// ClusterRestorePlan is the response of POST /cluster/restore/plan, which takes the same request as a restore and changes nothing.
+type ClusterRestorePlan struct {
+	NodeID   string    `json:"NodeID"`
+	NodeName string    `json:"NodeName"`
+	Addr     string    `json:"Addr"`    // that this host would advertise
+	Made     time.Time `json:"Made"`    // when the backup was taken
+	Missing  []string  `json:"Missing"` // names of the other nodes in the backup
+}
+
 // ClusterRotation is the body of GET /cluster/ca.
 type ClusterRotation struct {
 	UnderWay bool     `json:"UnderWay"` // the certificate authority or the gossip key is being replaced

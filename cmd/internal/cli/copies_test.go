@@ -75,6 +75,8 @@ func TestCopyCommands(t *testing.T) {
 			`.* stays on host1, as a copy.*\n.*nothing was changed`, ""},
 		{"y\n", "restore pg --at 2h", 0, "Restored\n$", `POST /copies/restore {"Volume":"pg","From":"host3","ID":"bbbb22223333cccc","To":"host3","With":["wal"]}`},
 		{"", "restore pg -f", 0, `(?s)is lost.*remove it\.\nRestored`, `POST /copies/restore {"Volume":"pg","From":"host3","ID":"bbbb22223333cccc","To":"host3","With":["wal"]}`},
+		{"y\n", "restore pg --dry-run", 0, `(?s)^This restores pg.*is lost.*remove it\.\nThis was a dry run: nothing was changed\.\n$`, ""},
+		{"", "restore pg --dry-run -f", 0, "nothing was changed", ""},
 		{"", "restore pg -y", 0, "Restored\n$", `POST /copies/restore {"Volume":"pg","From":"host3","ID":"bbbb22223333cccc","To":"host3","With":["wal"]}`},
 		{"", "copies rm pg --yes --from host1", 0, "^Removed copy", "DELETE /copies from=host1&id=&volume=pg"},
 		{"", "restore pg --as rescue -f", 1, "knows no --as", ""},

@@ -68,6 +68,16 @@ var (
 		Detached: true,
 	}
 
+	// ClusterRestorePlan has a path of its own for the same reason as ClusterRejoinPlan.
+	ClusterRestorePlan = api.Endpoint[api.ClusterRestoreRequest, api.ClusterRestorePlan]{
+		Method:  http.MethodPost,
+		Path:    "/cluster/restore/plan",
+		Summary: "Check a backup, and describe what its restore would do.",
+		Access:  api.AllowAnyRole,
+		Query:   restoreQuery,
+		Upload:  "a backup of the cluster",
+	}
+
 	ClusterAccept = api.Endpoint[api.ClusterAcceptRequest, api.None]{
 		Method:   http.MethodPost,
 		Path:     "/cluster/accept",

@@ -457,6 +457,11 @@ func (s *spyBackend) ClusterRestore(
 	return api.ClusterRestoreResponse{}, nil
 }
 
+func (s *spyBackend) ClusterRestorePlan(ctx context.Context, req api.ClusterRestoreRequest, _ io.Reader) (api.ClusterRestorePlan, error) {
+	s.record(ctx, "ClusterRestorePlan", req)
+	return api.ClusterRestorePlan{}, nil
+}
+
 func (s *spyBackend) ClusterRotateCA(ctx context.Context, finish bool) error {
 	s.record(ctx, "ClusterRotateCA", finish)
 	return nil

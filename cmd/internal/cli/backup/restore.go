@@ -24,7 +24,7 @@ import (
 
 func newRestoreCommand(c *console.Console) *cobra.Command {
 	var req api.BackupRestoreRequest
-	var force bool
+	var force, dryRun bool
 	cmd := &cobra.Command{
 		Use:   "restore [OPTIONS] [VOLUME]",
 		Short: "Restore one volume, or everything into a new cluster",
@@ -49,7 +49,7 @@ can repeat it if it is interrupted.`,
 			if len(args) > 0 {
 				req.Volume = args[0]
 			}
-			return runRestore(ctx, c, cl, req, force)
+			return runRestore(ctx, c, cl, req, force, dryRun)
 		}),
 	}
 	flags := cmd.Flags()
@@ -64,11 +64,12 @@ can repeat it if it is interrupted.`,
 	volume.AddAsFlag(flags, &req.As)
 	flags.BoolVar(&req.AllowOutside, "allow-outside", false, "Let a rehearsal's containers connect to other machines")
 	console.AddForceFlag(flags, &force)
+	console.AddDryRunFlag(flags, &dryRun)
 	_ = cmd.RegisterFlagCompletionFunc("to", complete.NodeFlag(c))
 	return cmd
 }
 
-func runRestore(ctx context.Context, c *console.Console, cl *client.Client, req api.BackupRestoreRequest, force bool) error {
+func runRestore(ctx context.Context, c *console.Console, cl *client.Client, req api.BackupRestoreRequest, force, dryRun bool) error {
 	daemon := clusterapi.New(cl)
 	plan, err := daemon.BackupRestorePlan(ctx, req)
 	if err != nil {
@@ -83,6 +84,10 @@ func runRestore(ctx context.Context, c *console.Console, cl *client.Client, req 
 	}
 	if req.As != "" && (plan.Volume == nil || plan.Volume.As != req.As) {
 		return volume.ErrAsUnknown
+	}
+	if dryRun {
+		c.PrintDryRun(describePlan(plan))
+		return nil
 	}
 	if force || req.As != "" {
 		fmt.Fprintln(c.Out, describePlan(plan))

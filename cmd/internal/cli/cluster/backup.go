@@ -3,11 +3,14 @@ package cluster
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
 	"strings"
+	"time"
 
+	"github.com/containerd/errdefs"
 	"github.com/docker/go-units"
 	"github.com/spf13/cobra"
 
@@ -86,11 +89,13 @@ func runBackup(ctx context.Context, cl backupClient, c *console.Console, file, f
 // restoreClient is what restore needs of the daemon.
 type restoreClient interface {
 	statusClient
+	RestorePlan(ctx context.Context, req api.ClusterRestoreRequest, backup io.Reader) (api.ClusterRestorePlan, error)
 	Restore(ctx context.Context, req api.ClusterRestoreRequest, backup io.Reader) (api.ClusterRestoreResponse, error)
 }
 
 func newRestoreCommand(c *console.Console) *cobra.Command {
 	var req api.ClusterRestoreRequest
+	var dryRun bool
 	var from string
 	cmd := &cobra.Command{
 		Use:   "restore [OPTIONS] FILE",
@@ -103,7 +108,14 @@ func newRestoreCommand(c *console.Console) *cobra.Command {
 		Args:                  console.Exactly(1),
 		DisableFlagsInUseLine: true,
 		RunE: withClient(c, func(ctx context.Context, cl *clusterapi.Client, args []string) error {
-			return runRestore(ctx, cl, c, args[0], from, req)
+			plain, err := readBackup(ctx, c, args[0], from)
+			if err != nil {
+				return err
+			}
+			if dryRun {
+				return printRestorePlan(ctx, cl, c, plain, req)
+			}
+			return runRestore(ctx, cl, c, plain, req)
 		}),
 	}
 
@@ -113,28 +125,52 @@ func newRestoreCommand(c *console.Console) *cobra.Command {
 	listenFlag(cmd, &req.ListenAddr)
 	fs.StringVar(&req.DataPathAddr, "data-path-addr", "",
 		"Address or interface for container traffic (default: --advertise-addr)")
+	console.AddDryRunFlag(fs, &dryRun)
 	passphraseFlag(cmd, &from)
 	return cmd
 }
 
-// runRestore restores the backup and explains how to bring the other hosts back.
-func runRestore(ctx context.Context, cl restoreClient, c *console.Console, file, from string, req api.ClusterRestoreRequest) error {
+// readBackup asks for the passphrase, unless from names a file that has it, and returns the decrypted backup.
+func readBackup(ctx context.Context, c *console.Console, file, from string) ([]byte, error) {
 	f, err := os.Open(file)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer f.Close()
 
 	phrase, err := passphrase(ctx, c, from, false)
 	if err != nil {
-		return err
+		return nil, err
 	}
 
 	plain, err := unseal(f, phrase)
 	if err != nil {
-		return fmt.Errorf("%s: %w", file, err)
+		return nil, fmt.Errorf("%s: %w", file, err)
+	}
+	return plain, nil
+}
+
+// printRestorePlan has the daemon check the backup, and says what a restore would do.
+func printRestorePlan(ctx context.Context, cl restoreClient, c *console.Console, plain []byte, req api.ClusterRestoreRequest) error {
+	plan, err := cl.RestorePlan(ctx, req, bytes.NewReader(plain))
+	if errdefs.IsNotFound(err) || errdefs.IsNotImplemented(err) {
+		return errors.New("the daemon knows no --dry-run for this command: upgrade minictl there")
+	}
+	if err != nil {
+		return err
 	}
 
+	text := fmt.Sprintf("This host becomes node %s (%s) at %s, of the cluster as it was %s (%s ago).", plan.NodeName, plan.NodeID, plan.Addr,
+		plan.Made.Local().Format(time.DateTime), strings.ToLower(units.HumanDuration(time.Since(plan.Made))))
+	if len(plan.Missing) > 0 {
+		text += "\nMissing until they are accepted and rejoin: " + strings.Join(plan.Missing, ", ") + "."
+	}
+	c.PrintDryRun(text)
+	return nil
+}
+
+// runRestore restores the backup and explains how to bring the other hosts back.
+func runRestore(ctx context.Context, cl restoreClient, c *console.Console, plain []byte, req api.ClusterRestoreRequest) error {
 	res, err := cl.Restore(ctx, req, bytes.NewReader(plain))
 	if err != nil {
 		return err

@@ -43,6 +43,11 @@ func (c *Client) Restore(ctx context.Context, req api.ClusterRestoreRequest, bac
 	return callWithUpload(ctx, c, endpoint.ClusterRestore, noName, req, backup)
 }
 
+// RestorePlan describes what Restore would do.
+func (c *Client) RestorePlan(ctx context.Context, req api.ClusterRestoreRequest, backup io.Reader) (api.ClusterRestorePlan, error) {
+	return callWithUpload(ctx, c, endpoint.ClusterRestorePlan, noName, req, backup)
+}
+
 // Accept lets a member of a restored backup come back.
 func (c *Client) Accept(ctx context.Context, req api.ClusterAcceptRequest) error {
 	return callNoResult(ctx, c, endpoint.ClusterAccept, noName, req)

@@ -20,6 +20,16 @@ func AddForceFlag(fs *pflag.FlagSet, force *bool) {
 	_ = fs.MarkHidden("yes")
 }
 
+// AddDryRunFlag adds --dry-run to a command that prints a plan before it acts.
+func AddDryRunFlag(fs *pflag.FlagSet, dryRun *bool) {
+	fs.BoolVar(dryRun, "dry-run", false, "Check and print the plan, and change nothing")
+}
+
+// PrintDryRun prints the plan of a command that has --dry-run.
+func (c *Console) PrintDryRun(plan string) {
+	fmt.Fprintln(c.Out, plan+"\nThis was a dry run: nothing was changed.")
+}
+
 // Confirm prompts the user unless force is set. Anything but y or yes, including EOF, means no.
 func (c *Console) Confirm(ctx context.Context, force bool, warning string) (bool, error) {
 	if force {

@@ -20,7 +20,7 @@ import (
 
 func newRestoreCommand(c *console.Console) *cobra.Command {
 	var req api.VolumeRestoreRequest
-	var force bool
+	var force, dryRun bool
 	cmd := &cobra.Command{
 		Use:   "restore [OPTIONS] VOLUME",
 		Short: "Restore a volume from a copy",
@@ -40,7 +40,7 @@ With --as, the copy becomes a new volume, and services are not touched.`,
 		DisableFlagsInUseLine: true,
 		RunE: c.WithClient(func(ctx context.Context, cl *client.Client, args []string) error {
 			req.Volume = args[0]
-			return runRestore(ctx, c, clusterapi.New(cl), req, force)
+			return runRestore(ctx, c, clusterapi.New(cl), req, force, dryRun)
 		}),
 	}
 
@@ -49,11 +49,12 @@ With --as, the copy becomes a new volume, and services are not touched.`,
 	cmd.Flags().BoolVar(&req.Only, "only", false, "Do not restore the other volumes that were copied together with this one")
 	AddAsFlag(cmd.Flags(), &req.As)
 	console.AddForceFlag(cmd.Flags(), &force)
+	console.AddDryRunFlag(cmd.Flags(), &dryRun)
 	_ = cmd.RegisterFlagCompletionFunc("to", complete.NodeFlag(c))
 	return cmd
 }
 
-func runRestore(ctx context.Context, c *console.Console, cl *clusterapi.Client, req api.VolumeRestoreRequest, force bool) error {
+func runRestore(ctx context.Context, c *console.Console, cl *clusterapi.Client, req api.VolumeRestoreRequest, force, dryRun bool) error {
 	plan, err := cl.VolumeRestorePlan(ctx, req)
 	if err != nil {
 		return err
@@ -65,6 +66,10 @@ func runRestore(ctx context.Context, c *console.Console, cl *clusterapi.Client, 
 		return ErrAsUnknown
 	}
 
+	if dryRun {
+		c.PrintDryRun(describeRestore(plan))
+		return nil
+	}
 	if force || req.As != "" {
 		fmt.Fprintln(c.Out, describeRestore(plan))
 	} else if ok, err := c.Confirm(ctx, false, describeRestore(plan)); !ok {

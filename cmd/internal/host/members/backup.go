@@ -59,6 +59,30 @@ func (ms *Members) ClusterRestore(ctx context.Context, req api.ClusterRestoreReq
 	return r, ms.cfg.DataPath.Apply(ctx)
 }
 
+// ClusterRestorePlan says what ClusterRestore would do, or why it would be refused.
+func (ms *Members) ClusterRestorePlan(ctx context.Context, req api.ClusterRestoreRequest, file io.Reader) (api.ClusterRestorePlan, error) {
+	saved, err := backup.Read(file)
+	if err != nil {
+		return api.ClusterRestorePlan{}, err
+	}
+	options, err := restoreOptions(req, saved.Self)
+	if err != nil {
+		return api.ClusterRestorePlan{}, err
+	}
+	self, err := ms.cfg.Recovery.PlanRestore(ctx, saved, options)
+	if err != nil {
+		return api.ClusterRestorePlan{}, err
+	}
+
+	plan := api.ClusterRestorePlan{NodeID: string(self.ID), NodeName: self.Name, Addr: self.Addr.String(), Made: saved.Made}
+	for _, member := range saved.Nodes(self) {
+		if member.ID != self.ID {
+			plan.Missing = append(plan.Missing, member.Name)
+		}
+	}
+	return plan, nil
+}
+
 // restoreOptions returns the addresses to advertise: by default those in the backup, if this host has the one it listened on.
 func restoreOptions(req api.ClusterRestoreRequest, was cluster.Node) (cluster.InitOptions, error) {
 	f := advertise.Flags{Advertise: req.AdvertiseAddr, Listen: req.ListenAddr, DataPath: req.DataPathAddr, DataPathPort: was.DataPathPort}

@@ -72,6 +72,7 @@ type Recovery interface {
 	Accept(ctx context.Context, node string) error
 	Find(ctx context.Context, node, addr string) error
 	Backup(ctx context.Context) (cluster.Backup, error)
+	PlanRestore(ctx context.Context, b cluster.Backup, o cluster.InitOptions) (cluster.Node, error)
 	Restore(ctx context.Context, b cluster.Backup, o cluster.InitOptions) error
 }
 

@@ -25,6 +25,8 @@ type RecoveryBackend interface {
 	ClusterBackup(ctx context.Context, w io.Writer) error
 	// ClusterRestore gives this host, which must be alone, the state and identity in the backup.
 	ClusterRestore(ctx context.Context, req api.ClusterRestoreRequest, backup io.Reader) (api.ClusterRestoreResponse, error)
+	// ClusterRestorePlan describes what ClusterRestore would do.
+	ClusterRestorePlan(ctx context.Context, req api.ClusterRestoreRequest, backup io.Reader) (api.ClusterRestorePlan, error)
 	// ClusterAccept lets a member of a restored backup, by name or ID, come back.
 	ClusterAccept(ctx context.Context, node string) error
 }
@@ -63,6 +65,15 @@ func (rt *Router) clusterRestore(r *router.Request, req api.ClusterRestoreReques
 	response, err := rt.Backend.ClusterRestore(r.Context(), req, r.Body)
 	response.Missing = router.OrEmpty(response.Missing)
 	return response, err
+}
+
+func (rt *Router) clusterRestorePlan(r *router.Request, req api.ClusterRestoreRequest) (api.ClusterRestorePlan, error) {
+	if err := r.RequireJSON(); err != nil {
+		return api.ClusterRestorePlan{}, err
+	}
+	plan, err := rt.Backend.ClusterRestorePlan(r.Context(), req, r.Body)
+	plan.Missing = router.OrEmpty(plan.Missing)
+	return plan, err
 }
 
 func (rt *Router) clusterAccept(r *router.Request, req api.ClusterAcceptRequest) error {

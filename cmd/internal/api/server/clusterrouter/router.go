@@ -37,6 +37,7 @@ func (rt *Router) Routes() []router.Route {
 		router.HandleNoResult(endpoint.ClusterClaim, rt.clusterClaim),
 		router.HandleStream(endpoint.ClusterBackup, rt.clusterBackup),
 		router.Handle(endpoint.ClusterRestore, rt.clusterRestore),
+		router.Handle(endpoint.ClusterRestorePlan, rt.clusterRestorePlan),
 		router.HandleNoResult(endpoint.ClusterAccept, rt.clusterAccept),
 	}
 }
