@@ -16,6 +16,7 @@ services:
   web: {<<: *caller, ports: ["8080:80"], x-routes: ["http://shop.test:80"]}
   agent: {<<: *caller, deploy: {mode: global, update_config: {monitor: 100ms}}, environment: [RELEASE]}
   exporter: {<<: *app, network_mode: host}
+  sidecar: {<<: *app, network_mode: "service:exporter"}
   skipped: {<<: *app}
 `
 
@@ -40,7 +41,7 @@ func TestRehearsalBlocksTheOutside(t *testing.T) {
 	o.typeOn(spare, 0, `^sent\n$`, "service ls -q && minictl run --rm busybox wget -qO- "+outside)
 	dryRunCalls := strings.Count(o.run(production, 0, "minictl logs receiver"), spare.Addr().String())
 
-	o.typeOn(spare, 0, `app_exporter is restored as stopped.*network host.*outside is blocked.*--allow-outside.*Restored backup`,
+	o.typeOn(spare, 0, `app_exporter is left out.*network host.*app_sidecar is left out.*outside is blocked.*--allow-outside.*Restored backup`,
 		"backup restore --rehearsal --skip app_skipped --force")
 	o.typeOn(spare, 0, `outside\s+is\s+blocked.*--allow-outside`, "cluster status")
 	o.typeOn(spare, 0, `root`, "service exec app_agent wget -qO- http://web/passwd")

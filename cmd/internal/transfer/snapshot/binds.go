@@ -3,6 +3,7 @@ package snapshot
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
@@ -44,11 +45,25 @@ func (s *session) directoriesFor(v *view, target object.Node, restored []volume.
 
 		directories[vol.Name] = v.directoryOf(vol.Name)
 		if directories[vol.Name] == "" {
-			return nil, apierror.Conflict("%s is the directory of a bind mount, and no service says where that is: "+
-				"deploy its stack first, or get the files with minictl volume export --copy %[1]s", vol.Name)
+			return nil, errUnknownDirectory(vol.Name)
 		}
 	}
 	return directories, nil
+}
+
+// checkBindHasDirectory foresees the refusal of directoriesFor, for a plan of which one volume is a bind mount's directory.
+func (v *view) checkBindHasDirectory(plan restorePlan) error {
+	for _, name := range plan.names {
+		if _, exists := plan.target.Volume(name); exists || v.directoryOf(name) != "" {
+			return nil
+		}
+	}
+	return errUnknownDirectory(strings.Join(plan.names, " or "))
+}
+
+func errUnknownDirectory(name string) error {
+	return apierror.Conflict("%s is the directory of a bind mount, and no service says where that is: "+
+		"deploy its stack first, or get the files in a new volume with --as NAME", name)
 }
 
 func (v *view) directoryOf(name string) string {

@@ -6,9 +6,11 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/runtime/container"
+	"github.com/minictl/minictl/runtime/volume"
 )
 
 func TestWorkerMayKeepCopiesOfABindMountAtHome(t *testing.T) {
@@ -39,4 +41,17 @@ func TestWorkerMayKeepCopiesOfABindMountAtHome(t *testing.T) {
 			t.Errorf("%+v: forbidden: %v", tt, got)
 		}
 	}
+}
+
+// A dry run must not pass where the restore is refused.
+func TestPlanRefusesABindMountWithoutItsDirectory(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.editRecords("a", func(vol *volume.Volume) { vol.Labels = map[string]string{container.BindLabel: container.BindCreate} })
+		w.pass(2 * reconcileInterval)
+		must(t, w.copy(api.CopyOptions{}))
+
+		_, err := w.planRestoreTo("b")
+		wantError(t, err, "no service says where")
+		wantError(t, w.restore(api.CopyRef{Volume: "data"}, "b"), "no service says where")
+	})
 }

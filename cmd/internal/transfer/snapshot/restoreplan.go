@@ -116,6 +116,8 @@ func (c *Coordinator) planRestore(ctx context.Context, req api.VolumeRestoreRequ
 	if err != nil {
 		return nil, plan, err
 	}
+	// HasBind does not say which volume of a snapshot is the directory.
+	restoresBind := plan.snapshot.HasBind && (!req.Only || len(plan.snapshot.With) == 0)
 	if req.Only {
 		plan.snapshot.With = nil
 		plan.snapshot.TotalSize = plan.snapshot.Size
@@ -127,7 +129,11 @@ func (c *Coordinator) planRestore(ctx context.Context, req api.VolumeRestoreRequ
 	if err != nil {
 		return nil, plan, err
 	}
-	return c.completePlan(ctx, v, plan, req)
+	v, plan, err = c.completePlan(ctx, v, plan, req)
+	if err == nil && restoresBind && req.As == "" {
+		err = v.checkBindHasDirectory(plan)
+	}
+	return v, plan, err
 }
 
 // completePlan chooses the target for a plan that has its snapshot.

@@ -89,6 +89,9 @@ func NewPlan(m *Manifest, present Present, choices Choices) (*Plan, error) {
 	if m.Encrypted && !present.Encrypted {
 		p.notef("The lost cluster was encrypted, and this one is not. To encrypt it:\n    minictl cluster update --encrypt")
 	}
+	if err := p.skipUnblockableServices(); err != nil {
+		return nil, err
+	}
 	if err := p.planVolumes(choices.VolumeIDs); err != nil {
 		return nil, err
 	}
@@ -345,10 +348,6 @@ func (p *Plan) planService(saved *object.Service) {
 	case service.RestoredAsFinished:
 		markStopped(&service)
 		p.notef("%s runs only once, so it is restored as stopped.", name)
-	case p.Choices.BlocksOutside && p.manifest.unblockableNetwork(&service) != "":
-		markStopped(&service)
-		p.notef("%s is restored as stopped, because the outside cannot be blocked on its network %s. To run it, add --allow-outside.",
-			name, p.manifest.unblockableNetwork(&service))
 	case len(lostPaths) > 0:
 		p.keepStopped(&service, "the backup lacks "+strings.Join(lostPaths, ", ")+". Put the files there")
 	case p.missingShare(&service) != "":

@@ -212,7 +212,7 @@ func TestExternalShareDoesNotComeBackEmpty(t *testing.T) {
 	}
 }
 
-func TestRehearsalStopsServicesThatBypassTheFirewall(t *testing.T) {
+func TestRehearsalSkipsServicesThatBypassTheFirewall(t *testing.T) {
 	for network, bypasses := range map[string]bool{"host": true, "lan": true, "app": false, "bridge": false} {
 		m := lostSite()
 		m.Services[0].Spec.TaskTemplate.Networks = []swarm.NetworkAttachmentConfig{{Target: network}}
@@ -221,12 +221,13 @@ func TestRehearsalStopsServicesThatBypassTheFirewall(t *testing.T) {
 			{keyspace.NetworkPrefix + "2", []byte(`{"name":"app","driver":"overlay"}`)},
 		}
 
-		p := mustPlan(t, m, hostsNamed("x"), Choices{Rehearsal: true, BlocksOutside: true})
-		if isNamed := strings.Contains(p.Summary.Notes[0], "network "+network); p.services[0].Stopped() != bypasses || isNamed != bypasses {
-			t.Errorf("on %s, stopped is %t, with the notes %q", network, p.services[0].Stopped(), p.Summary.Notes)
+		if p := mustPlan(t, m, hostsNamed("x"), Choices{Rehearsal: true}); len(p.services) != 1 {
+			t.Errorf("on %s, db is left out although the outside is allowed", network)
 		}
-		if mustPlan(t, m, hostsNamed("x"), Choices{Rehearsal: true}).services[0].Stopped() {
-			t.Errorf("on %s, db is stopped although the outside is allowed", network)
+		p := mustPlan(t, m, hostsNamed("x"), Choices{Rehearsal: true, BlocksOutside: true})
+		isLeftOut := len(p.services) == 0
+		if isNamed := strings.Contains(p.Summary.Notes[0], "network "+network); isLeftOut != bypasses || isNamed != bypasses {
+			t.Errorf("on %s, it restores %q, with the notes %q", network, p.Summary.Services, p.Summary.Notes)
 		}
 	}
 }

@@ -27,6 +27,43 @@ func (p *Plan) noteRehearsal() {
 	}
 }
 
+// skipUnblockableServices leaves out the services that hosts would refuse to start while they block the outside. A stopped service
+// would not do, because a rollback starts it, and would fail.
+func (p *Plan) skipUnblockableServices() error {
+	if !p.Choices.BlocksOutside {
+		return nil
+	}
+	for _, service := range slices.Clone(p.manifest.Services) {
+		if name := p.manifest.unblockableNetwork(service); name != "" {
+			if err := p.skipWithJoiners(service.Spec.Name, "the outside cannot be blocked on its network "+name); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// skipWithJoiners leaves out a service, and the services that would wait to join its container, as by network_mode.
+func (p *Plan) skipWithJoiners(name, reason string) error {
+	if !slices.ContainsFunc(p.manifest.Services, func(service *object.Service) bool { return service.Spec.Name == name }) {
+		return nil // it was left out for another reason
+	}
+	p.notef("%s is left out, because %s. To run it, add --allow-outside.", name, reason)
+	if err := p.manifest.skipService(name); err != nil {
+		return err
+	}
+
+	for _, other := range slices.Clone(p.manifest.Services) {
+		joins := object.ParseOptions(other.Spec.TaskTemplate).Joins
+		if slices.ContainsFunc(joins, func(join object.Join) bool { return join.Service == name }) {
+			if err := p.skipWithJoiners(other.Spec.Name, "it needs the container of "+name); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
 // unblockableNetwork returns the name of a service's network on which hosts cannot block the outside, or "".
 func (m *Manifest) unblockableNetwork(service *object.Service) string {
 	drivers := map[string]string{network.NetworkHost: "host"}

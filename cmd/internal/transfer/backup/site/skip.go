@@ -20,8 +20,7 @@ func (m *Manifest) Skip(name string) error {
 		}
 		m.Copies = slices.DeleteFunc(m.Copies, func(saved snapshot.Exported) bool { return len(saved.Volumes) == 0 })
 	case slices.ContainsFunc(m.Services, isService):
-		m.Services = slices.DeleteFunc(m.Services, isService)
-		return m.removeFromReleases(name)
+		return m.skipService(name)
 	case name == "images":
 		m.Images = nil
 	default:
@@ -30,8 +29,9 @@ func (m *Manifest) Skip(name string) error {
 	return nil
 }
 
-// removeFromReleases removes a service from the stacks' histories. Otherwise a rollback would create the service.
-func (m *Manifest) removeFromReleases(name string) error {
+// skipService removes a service, also from its stack's releases. Otherwise a rollback would create the service.
+func (m *Manifest) skipService(name string) error {
+	m.Services = slices.DeleteFunc(m.Services, func(service *object.Service) bool { return service.Spec.Name == name })
 	for i, record := range m.Records {
 		if keyspace.Kind(record.Key) != object.KeyRelease {
 			continue
