@@ -17,7 +17,8 @@ func TestChmodOfAMountedFolder(t *testing.T) {
 	h.MustMinictl("cluster", "init", "--advertise-addr", "eth0")
 	p := newAppFolder(t, "app")
 	p.write("uploads/.gitkeep", "")
-	p.write("compose.yaml", sleeper+`services: {web: {<<: *app, user: "1000", volumes: [{type: bind, source: ./uploads, target: /uploads, x-mount: data}]}}`)
+	p.write("compose.yaml", sleeper+`services:
+  web: {<<: *app, user: "1000", volumes: [{type: bind, source: ./uploads, target: /uploads, x-mount: data}]}`)
 	const upload = "minictl compose exec -T web touch /uploads/photo"
 	p.run(h, 0, "chmod 755 uploads && minictl deploy")
 	p.run(h, 1, upload)
