@@ -14,7 +14,7 @@ services:
     build: {context: ., target: base}
     command: [db]
     restart: always
-    environment: {PROOF_SERVICE: shop_db, VERSION: "${DB_VERSION}"}
+    environment: {PROOF_SERVICE: shop_db, VERSION: "${DB_VERSION}", WALK: "${WALK}"}
     volumes: ["orders:/data"]
     healthcheck: {test: [CMD, /app, ping], start_period: 5m, start_interval: 200ms}
     deploy:
@@ -34,7 +34,7 @@ services:
       args: {VERSION: "${VERSION}", BROKEN: "${BROKEN}"}
     command: [web]
     restart: always
-    environment: {PROOF_SERVICE: shop_web}
+    environment: {PROOF_SERVICE: shop_web, WALK: "${WALK}"}
     x-routes: ["http://shop.test:8000"]
     volumes: ["uploads:/data"]
     depends_on:
@@ -57,7 +57,7 @@ services:
   docs: # has no restart policy
     image: shop-base
     command: [docs]
-    environment: {PROOF_SERVICE: shop_docs, VERSION: "0"}
+    environment: {PROOF_SERVICE: shop_docs, VERSION: "0", WALK: "${WALK}"}
     x-routes: ["http://docs.test:8000"]
     deploy: {update_config: *update}
 

@@ -39,6 +39,8 @@ func chores() map[string]chore {
 		"move":           {do: (*shop).moveVolume, isPlanned: true},
 		"move-stopped":   {do: (*shop).moveStopped},
 		"restore":        {do: (*shop).restoreVolume, isPlanned: true},
+		"restore-as":     {do: (*shop).restoreBeside},
+		"dry-run":        {do: (*shop).dryRun},
 		"backup":         {do: (*shop).takeBackup},
 		"backup-restore": {do: (*shop).restoreBackup, isPlanned: true},
 		"prune":          {do: (*shop).pruneHosts},

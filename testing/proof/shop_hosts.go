@@ -80,7 +80,7 @@ func (s *shop) evacuateBusy(ctx context.Context) {
 // endJobLate lets the busy job end a while after its host is drained. An evacuation may also wait before it drains, so that is not
 // awaited for long.
 func (s *shop) endJobLate(ctx context.Context, h *host) {
-	const polls, pollsWhenDrained = 100, 15
+	const polls, pollsWhenDrained = 50, 15
 	for left := polls; left > 0 && ctx.Err() == nil; left-- {
 		if ask[swarm.Node](ctx, h, "/nodes/"+h.Name()).Spec.Availability == swarm.NodeAvailabilityDrain {
 			left = min(left, pollsWhenDrained)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/http"
 	"net/netip"
@@ -15,7 +16,7 @@ import (
 	"github.com/minictl/minictl/testing/proof/history"
 )
 
-// programs is what the shop's migration, worker and jobs report to the walk. No restore can undo that record.
+// programs is what the shop's programs report to the walk. No restore can undo that record.
 type programs struct {
 	addr         string
 	workerIsBusy atomic.Bool
@@ -25,8 +26,9 @@ type programs struct {
 	jobVersion   atomic.Int64 // of the last job that has begun
 
 	mu         sync.Mutex
-	allowed    int    // the version whose migration may run
-	migrations []bool // whether each run has succeeded, since it was allowed
+	starts     map[string]int // by service
+	allowed    int            // the version whose migration may run
+	migrations []bool         // whether each run has succeeded, since it was allowed
 }
 
 const noMigration = -1
@@ -54,15 +56,28 @@ func (p *programs) recordMigration(version int, ok bool) error {
 	return nil
 }
 
+func (p *programs) recordStart(_ http.ResponseWriter, r *http.Request) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.starts[r.FormValue("service")]++
+}
+
+func (p *programs) startCounts() map[string]int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return maps.Clone(p.starts)
+}
+
 func (s *shop) startPrograms(ctx context.Context) {
 	var listener net.Listener
 	s.must(s.outside.Do(func() (err error) {
 		listener, err = net.Listen("tcp", netip.AddrPortFrom(s.outside.Addr(), 0).String())
 		return err
 	}))
-	s.programs = &programs{addr: listener.Addr().String()}
+	s.programs = &programs{addr: listener.Addr().String(), starts: map[string]int{}}
 
 	mux := http.NewServeMux()
+	mux.HandleFunc("/starts", s.programs.recordStart)
 	mux.HandleFunc("/migrated", s.migrated)
 	mux.HandleFunc("/worker-stops", s.workerStops)
 	mux.HandleFunc("/job-begins", s.jobBegins)

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 )
@@ -71,7 +72,32 @@ func (s *shop) composeRestart(ctx context.Context) {
 		delete(s.stopped, service)
 	}
 
-	s.disturbed(ctx, "minictl compose restart %s", args)
+	s.restart(ctx, "minictl compose restart "+args, services...)
+}
+
+// restart types a command that must start the programs of some services anew. An accident may keep them from reporting that.
+func (s *shop) restart(ctx context.Context, command string, services ...string) {
+	before, hasAccident := s.programs.startCounts(), len(s.step.faults) > 0
+	s.disturbed(ctx, "%s", command)
+	s.insist(ctx, func() error {
+		for _, service := range services {
+			if !hasAccident && s.wanted(service) > 0 && s.programs.startCounts()[service] == before[service] {
+				return fmt.Errorf("%s has not restarted %s", command, service)
+			}
+		}
+		return nil
+	})
+}
+
+// harmless types a command that must restart nothing. The checkpoint shows whether it has changed anything else.
+func (s *shop) harmless(ctx context.Context, format string, a ...any) string {
+	before := s.programs.startCounts()
+	out := s.run(ctx, format, a...)
+	s.settle(ctx)
+	if after := s.programs.startCounts(); !maps.Equal(before, after) {
+		s.tb.Fatalf("the services had started %v times, and now %v", before, after)
+	}
+	return out
 }
 
 func (s *shop) composeScale(ctx context.Context) {
@@ -136,7 +162,8 @@ func (s *shop) awaitStartAdvice(ctx context.Context) (command string) {
 }
 
 func (s *shop) restartContainer(ctx context.Context) {
-	s.disturbed(ctx, "minictl restart shop-%s-1", s.shortName(pick(s.rng, shopServices()...)))
+	service := pick(s.rng, shopServices()...)
+	s.restart(ctx, "minictl restart shop-"+s.shortName(service)+"-1", service)
 }
 
 func (s *shop) runJob(ctx context.Context) { s.trigger(ctx, pick(s.rng, shopJobs()...)) }

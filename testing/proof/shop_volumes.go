@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -108,6 +109,38 @@ func (s *shop) restoreVolume(ctx context.Context) {
 	c.laterRow = s.laterRow(ctx, volume)
 	s.disturbed(ctx, "minictl volume restore %s --at %s <<<y", volume, c.ID)
 	s.noteRestore(volume, c)
+}
+
+// restoreBeside restores a copy as a new volume, and reads that. The volume in service must not notice.
+func (s *shop) restoreBeside(ctx context.Context) {
+	volume, name := s.someVolume(), fmt.Sprint("rescue", s.steps)
+	c := s.someCopyOf(ctx, volume)
+	s.harmless(ctx, "minictl volume restore %s --at %s --as %s", volume, c.ID, name)
+
+	i := slices.IndexFunc(s.hosts, func(h *host) bool {
+		_, err := os.Stat(h.volumeFile(name, ""))
+		return err == nil
+	})
+	if i < 0 {
+		s.tb.Fatalf("no host has the volume %s", name)
+	}
+	rows, err := readRowsFile(s.hosts[i].volumeFile(name, "rows"))
+	s.must(err)
+	s.seen.record(func(h *history.History, now time.Duration) {
+		h.Exports = append(h.Exports, history.Export{Volume: volume, At: now, Copied: c.Time.Sub(s.seen.began), Rows: rows})
+	})
+	s.run(ctx, "minictl --node %s volume rm %s", s.hosts[i].Name(), name)
+}
+
+// dryRun asks what a restore or an evacuation would do, and would agree if it were asked.
+func (s *shop) dryRun(ctx context.Context) {
+	volume := s.someVolume()
+	c := s.someCopyOf(ctx, volume)
+	s.harmless(ctx, "minictl volume restore --dry-run %s --at %s <<<y", volume, c.ID)
+	s.harmless(ctx, "minictl node evacuate --dry-run %s <<<y", s.homes[volume].Name())
+	if s.backupHost != nil {
+		s.harmless(ctx, "minictl backup restore --dry-run %s <<<y", volume)
+	}
 }
 
 func (s *shop) someCopyOf(ctx context.Context, volume string) volumeCopy {

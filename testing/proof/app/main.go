@@ -1,7 +1,7 @@
 // Command app is every program of the shop in the proof's daily walk. Its argument names the part that it plays. Each volume has one
 // file, with a number on each line.
 //
-// The parts that serve nobody report to the walk at $WALK, which may keep them waiting. That is how a job takes long without a clock.
+// The parts report to the walk at $WALK, which may keep them waiting. That is how a job takes long without a clock.
 package main
 
 import (
@@ -17,6 +17,7 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 )
 
 const (
@@ -82,6 +83,7 @@ func docs(ctx context.Context) error { return serve(ctx) }
 
 // worker is always busy. After its stop signal it finishes its job, which lasts until the walk answers.
 func worker(ctx context.Context) error {
+	reportStart(ctx)
 	<-ctx.Done()
 	_, err := report(context.WithoutCancel(ctx), "worker-stops", nil)
 	return err
@@ -137,6 +139,7 @@ func handle(path string, do func(*http.Request) error) {
 }
 
 func serve(ctx context.Context) error {
+	reportStart(ctx)
 	handle("/", func(*http.Request) error { return nil })
 	server := &http.Server{Addr: ":8000"}
 	failed := make(chan error, 1)
@@ -166,6 +169,13 @@ func appendRow(row string) error {
 		return err
 	}
 	return file.Sync()
+}
+
+// reportStart gives up soon, since the network may be down after an accident.
+func reportStart(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	_, _ = report(ctx, "starts", url.Values{"service": {os.Getenv("PROOF_SERVICE")}})
 }
 
 func report(ctx context.Context, event string, values url.Values) (string, error) {
