@@ -162,7 +162,7 @@ func (o options) runSeed(ctx context.Context, out io.Writer, seed uint64) (steps
 	})
 	if err != nil {
 		fmt.Fprintf(out, "seed %d FAILED in step %d: %v\n", seed, steps, err)
-		fmt.Fprintf(out, "To repeat: bin/proof %s -seeds %d\n", strings.Join(os.Args[1:], " "), seed)
+		fmt.Fprintf(out, "To repeat: the same make with SEED=%d, or the same bin/proof with -seeds %[1]d\n", seed)
 		return steps, fmt.Errorf("seed %d failed", seed)
 	}
 	fmt.Fprintf(out, "seed %d passed: %s\n", seed, summary)

@@ -14,6 +14,7 @@ type chore struct {
 
 	needsAll  bool // the operator first starts what is stopped
 	isPlanned bool // the worker is in a long job, for which visitors must not wait
+	isCalm    bool // has no accident, which would excuse what the step looks for
 }
 
 func chores() map[string]chore {
@@ -30,7 +31,7 @@ func chores() map[string]chore {
 		"compose-restart":   {do: (*shop).composeRestart, isPlanned: true},
 		"compose-scale":     {do: (*shop).composeScale, isPlanned: true},
 		"compose-run":       {do: (*shop).runOneOff},
-		"migrate":           {do: (*shop).nameMigration, needsAll: true},
+		"migrate":           {do: (*shop).nameMigration, needsAll: true, isCalm: true},
 		"container-stop":    {do: (*shop).stopContainer, needsAll: true},
 		"container-restart": {do: (*shop).restartContainer, needsAll: true},
 		"job":               {do: (*shop).runJob, needsAll: true},
@@ -39,19 +40,19 @@ func chores() map[string]chore {
 		"move":           {do: (*shop).moveVolume, isPlanned: true},
 		"move-stopped":   {do: (*shop).moveStopped},
 		"restore":        {do: (*shop).restoreVolume, isPlanned: true},
-		"restore-as":     {do: (*shop).restoreBeside},
-		"dry-run":        {do: (*shop).dryRun},
+		"restore-as":     {do: (*shop).restoreBeside, isCalm: true},
+		"dry-run":        {do: (*shop).dryRun, isCalm: true},
 		"backup":         {do: (*shop).takeBackup},
 		"backup-restore": {do: (*shop).restoreBackup, isPlanned: true},
 		"prune":          {do: (*shop).pruneHosts},
 
 		"evacuate":      {do: (*shop).evacuateLive, isPlanned: true},
-		"evacuate-busy": {do: (*shop).evacuateBusy, isPlanned: true, needsAll: true},
-		"evacuate-dead": {do: (*shop).evacuateDead},
+		"evacuate-busy": {do: (*shop).evacuateBusy, isPlanned: true, needsAll: true, isCalm: true},
+		"evacuate-dead": {do: (*shop).evacuateDead, isCalm: true},
 		"retire":        {do: (*shop).retireHost, isPlanned: true},
 
 		"status":     {do: (*shop).readStatus},
-		"old-advice": {do: (*shop).pasteOldAdvice},
+		"old-advice": {do: (*shop).pasteOldAdvice, isCalm: true},
 	}
 }
 
@@ -72,10 +73,10 @@ func newChoreSchedule(seed uint64, only, skip []string) *choreSchedule {
 	return &choreSchedule{rand.New(rand.NewPCG(seed, 0x73686f70)), newDeck(chores(), only, skip), newDeck(accidents(), only, skip)}
 }
 
-// next gives one step in four an accident. It is short, since the other walk covers long ones.
+// next gives about one step in five an accident. It is short, since the other walk covers long ones.
 func (c *choreSchedule) next() step {
 	out := step{operation: c.chores.draw(c.rng), choice: c.rng.IntN(1 << 30)}
-	if c.accidents.isEmpty() || c.rng.IntN(4) > 0 {
+	if c.accidents.isEmpty() || chores()[out.operation].isCalm || c.rng.IntN(4) > 0 {
 		return out
 	}
 

@@ -51,7 +51,6 @@ func (s *shop) evacuate(ctx context.Context, h *host) {
 // evacuateBusy evacuates a host on which a job runs. The job must come to its end.
 func (s *shop) evacuateBusy(ctx context.Context) {
 	s.activate(ctx)
-	s.step.faults = nil // they may end the job
 	job := pick(s.rng, shopJobs()...)
 	begun := s.programs.jobsBegun.Load()
 	s.programs.jobIsBusy.Store(true)
@@ -129,7 +128,6 @@ func (s *shop) replaceHost(ctx context.Context, h *host) {
 // evacuateDead loses a host with a volume. Then a new machine takes its place, or it returns after all.
 func (s *shop) evacuateDead(ctx context.Context) {
 	s.activate(ctx)
-	s.step.faults = nil // a second host would take the quorum along
 	lost := s.homes[s.someVolume()]
 	lost.givenUp.Store(true)
 	s.cutPower(lost)
