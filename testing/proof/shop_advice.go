@@ -44,6 +44,9 @@ func (s *shop) pasteAdvice(ctx context.Context) (changed bool) {
 		s.must(s.paste(ctx, command))
 		changed = changed || isTidying
 	}
+
+	s.oldAdvice = append(s.oldAdvice, s.advice...)
+	s.advice = nil
 	return changed
 }
 

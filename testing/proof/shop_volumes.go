@@ -93,6 +93,14 @@ func (s *shop) moveVolume(ctx context.Context) {
 	s.disturbed(ctx, "minictl volume move %s %s", volume, to.Name())
 	s.setHome(volume, to)
 	s.noteSpare(volume, from, began)
+
+	if s.rng.IntN(2) == 0 {
+		s.settle(ctx)
+		hasTidied := s.pasteAdvice(ctx)
+		if _, err := os.Stat(from.volumeFile(volume, "rows")); hasTidied && err == nil {
+			s.tb.Fatalf("the advice has left the old data of %s on %s", volume, from.Name())
+		}
+	}
 }
 
 // moveStopped moves a volume that no container holds, so that only minictl's own care protects it from the advice.
