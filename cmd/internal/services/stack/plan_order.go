@@ -42,12 +42,4 @@ func (st *step) explainOrder(state *clusterState) {
 	}
 }
 
-// adviseOnOverlap ends the warning that a host has overruled start-first for the reason why. No label allows two known servers.
-func adviseOnOverlap(why string) string {
-	if strings.HasPrefix(why, "runs ") {
-		return ""
-	}
-	return "; if two replicas can share them, set the container label " + api.LabelSharedData + "=true"
-}
-
 func byName(a, b exclusiveResource) int { return strings.Compare(a.name, b.name) }

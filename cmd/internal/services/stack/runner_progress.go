@@ -76,7 +76,8 @@ func (r *rolloutRunner) updateProgress(ctx context.Context, state *clusterState,
 		}
 		if why := progress.verdict.Replicas.StopsFirst; why != "" && !progress.isUnchanged() {
 			r.warnings = append(r.warnings, fmt.Sprintf("%s stops first despite order: start-first, because it %s. "+
-				"Two databases on the same files would damage them%s", progress.Spec.Name, why, adviseOnOverlap(why)))
+				"Two databases on the same files would damage them. If it is no database, set the container label %s=true",
+				progress.Spec.Name, why, api.LabelSharedData))
 		}
 		if progress.failed == nil {
 			continue
