@@ -27,7 +27,8 @@ func TestRehearsalBlocksTheOutside(t *testing.T) {
 	l := lab.New(t)
 	o := newOffsite(t)
 	production, spare, worker := o.newCluster(l, "host1"), o.newCluster(l, "spare"), start(t, l, "worker")
-	production.MustMinictl("run", "-d", "--name", "receiver", "--network", "host", "busybox", "sh", "-c", "echo sent >/mail; httpd -f -v -p 8000")
+	production.MustMinictl("run", "-d", "--name", "receiver", "--network", "host", "busybox",
+		"sh", "-c", "echo sent >/mail; httpd -f -v -p 8000")
 	outside := "http://" + production.Addr().String() + ":8000/mail"
 
 	p := newAppFolder(t, "app")
