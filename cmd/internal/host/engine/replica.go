@@ -17,6 +17,13 @@ import (
 // has neither its secrets nor its volumes' identities. The agent restarts it instead, with the methods in this file. To clients
 // that looks like a restart by a policy.
 
+// isReasonToWait reports whether the agent repeats a start that has returned err, so that the start does not count as failed.
+func isReasonToWait(err error) bool {
+	_, isBusy := errors.AsType[*volume.BusyError](err)
+	_, lacksAddress := errors.AsType[object.AddressPendingError](err)
+	return isBusy || lacksAddress
+}
+
 func isReplica(c *inventory.Container) bool {
 	spec := c.Spec()
 	service, _ := object.ServiceOf(&spec)
@@ -76,7 +83,7 @@ func (lc *Lifecycle) ContainerRestartOn(ctx context.Context, id string, terms vo
 		return nil
 	}
 	_, err = lc.start(ctx, c, terms)
-	if _, isBusy := errors.AsType[*volume.BusyError](err); err != nil && !isBusy && ctx.Err() == nil {
+	if err != nil && !isReasonToWait(err) && ctx.Err() == nil {
 		lc.startFailed(c, err)
 	}
 	return err

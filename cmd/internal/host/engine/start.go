@@ -30,7 +30,8 @@ func (lc *Lifecycle) ContainerStart(ctx context.Context, ref string) ([]string, 
 	return lc.startOn(ctx, ref, volume.MountRequirements{})
 }
 
-// ContainerStartOn starts a replica's container on its terms. After a *volume.BusyError nothing has changed.
+// ContainerStartOn starts a replica's container on its terms. After a *volume.BusyError or an object.AddressPendingError nothing
+// has changed.
 func (lc *Lifecycle) ContainerStartOn(ctx context.Context, ref string, terms volume.MountRequirements) error {
 	_, err := lc.startOn(ctx, ref, terms)
 	return err
@@ -60,7 +61,7 @@ func (lc *Lifecycle) startOn(ctx context.Context, ref string, terms volume.Mount
 	}
 
 	warnings, err := lc.start(ctx, c, terms)
-	if _, busy := errors.AsType[*volume.BusyError](err); busy && terms.Leaving != nil { // a replica tries again
+	if isReasonToWait(err) && terms.Leaving != nil { // a replica tries again
 		return nil, err
 	}
 	if err != nil {

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,6 +26,13 @@ const writerPause = 100 * time.Millisecond
 // secondServerPause is longer, because that wait lasts until a user acts, and each look reads the open files of the other server.
 const secondServerPause = time.Second
 
+// addressPause is the interval at which a start asks again for an address that another host has yet to give up. addressTimeout is
+// longer than the cluster needs to find that host dead.
+const (
+	addressPause   = 500 * time.Millisecond
+	addressTimeout = time.Minute
+)
+
 // sightingsOfDatabase is how often a predecessor must seem to be a database. A request may lock a file too, but only for a moment.
 const sightingsOfDatabase = 20
 
@@ -44,7 +52,8 @@ func (r *runner) storageTerms(ctx context.Context, t *object.Task) volume.MountR
 	return volume.MountRequirements{Identities: t.Volumes, Overlaps: overlaps, UnlessDatabase: t.StartsFirst, Leaving: isLeaving}
 }
 
-// startOnStorage starts the container as soon as the host's storage admits it, and reports meanwhile what it waits for.
+// startOnStorage starts the container as soon as the host's storage admits it and its addresses are free. Meanwhile it reports what
+// it waits for.
 func (r *runner) startOnStorage(ctx context.Context, t *object.Task, o observed) error {
 	startOn := r.a.cfg.Containers.ContainerStartOn
 	if o.state == container.StateRestarting {
@@ -52,6 +61,7 @@ func (r *runner) startOnStorage(ctx context.Context, t *object.Task, o observed)
 	}
 
 	databaseSightings := 0
+	var addressDeadline time.Time
 	defer func() {
 		r.reported.SecondServer = false
 		r.reportWait("")
@@ -61,6 +71,13 @@ func (r *runner) startOnStorage(ctx context.Context, t *object.Task, o observed)
 			return err
 		}
 		err := startOn(ctx, r.container, r.storageTerms(ctx, t))
+		if pending, isPending := errors.AsType[object.AddressPendingError](err); isPending {
+			addressDeadline = cmp.Or(addressDeadline, time.Now().Add(addressTimeout))
+			r.reportWait("waiting for its address: " + pending.Error())
+			if time.Now().Before(addressDeadline) && wait.Sleep(ctx, addressPause) {
+				continue
+			}
+		}
 		busy, waits := errors.AsType[*volume.BusyError](err)
 		if !waits {
 			return err

@@ -73,15 +73,26 @@ func (o *orchestrator) keptAddresses(ctx context.Context, task *object.Task, nod
 	return o.cfg.Addresses.Keep(ctx, volumebinding.ReplicaOf(service, task), task)
 }
 
-// reassignAddresses moves fixed and kept addresses to the tasks that a plan allows to start. The leader does this for the
-// tasks' hosts, because only a manager may take an address from another host.
+// reassignAddresses moves fixed and kept addresses to the tasks that a plan allows to start, and to those whose start waits: the host
+// that has the address may have been found dead since. The leader does this for the tasks' hosts, because only a manager may take an
+// address from another host.
 func (o *orchestrator) reassignAddresses(ctx context.Context, plannedTasks []*object.Task) error {
-	var errs []error
+	var starting []*object.Task
 	for _, task := range plannedTasks {
 		// A gated task waits for the leader's permission to start.
-		stored := o.view.Tasks[task.ID]
-		startsNow := stored != nil && stored.Gated && !task.Gated
-		if !startsNow || !task.HasOwnAddresses() {
+		if stored := o.view.Tasks[task.ID]; stored != nil && stored.Gated && !task.Gated {
+			starting = append(starting, task)
+		}
+	}
+	for _, task := range o.view.Tasks {
+		if task.Wanted() && task.State() == swarm.TaskStateStarting && task.Status.PID == 0 && task.Status.Err != "" {
+			starting = append(starting, task)
+		}
+	}
+
+	var errs []error
+	for _, task := range starting {
+		if !task.HasOwnAddresses() {
 			continue
 		}
 

@@ -1,7 +1,9 @@
 package leader
 
 import (
+	"context"
 	"maps"
+	"net/netip"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -70,4 +72,31 @@ func asked(attachments []attachment) map[attachment]bool {
 		out[p] = true
 	}
 	return out
+}
+
+// reassigning records the tasks that are offered their addresses.
+type reassigning struct {
+	Addresses
+	tasks []string
+}
+
+func (r *reassigning) Reassign(_ context.Context, task *object.Task, _ func(string, string) bool) error {
+	r.tasks = append(r.tasks, task.ID)
+	return nil
+}
+
+// The host that has a task's address may count as down only after the task was allowed to start.
+func TestAddressIsReassignedWhileItsTaskWaits(t *testing.T) {
+	newTask := func(id string, status object.Status) *object.Task {
+		kept := map[string][]netip.Addr{"ov": {netip.MustParseAddr("10.0.0.9")}}
+		return &object.Task{ID: id, Node: "b", Desired: swarm.TaskStateRunning, Addresses: kept, Status: status}
+	}
+	addresses := &reassigning{}
+	o := orchestrator{cfg: Config{Addresses: addresses}, view: object.NewView()}
+	o.view.Tasks["waits"] = newTask("waits", object.Status{State: swarm.TaskStateStarting, Err: "waiting for its address"})
+	o.view.Tasks["runs"] = newTask("runs", object.Status{State: swarm.TaskStateRunning, PID: 1})
+
+	if err := o.reassignAddresses(t.Context(), nil); err != nil || !slices.Equal(addresses.tasks, []string{"waits"}) {
+		t.Errorf("reassigned to %q, %v", addresses.tasks, err)
+	}
 }

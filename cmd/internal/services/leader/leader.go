@@ -256,7 +256,7 @@ func (o *orchestrator) planAndCommit(ctx context.Context) (time.Duration, error)
 		return 0, err
 	}
 	if err := o.reassignAddresses(ctx, changes.Tasks); err != nil {
-		// One service's address must not hold up the other services. The task fails to start, and its successor tries again.
+		// One service's address must not hold up the other services. The task waits, and a later plan tries again.
 		o.log.Warn("cannot give a replica its address", "err", err)
 	}
 

@@ -53,6 +53,14 @@ func KeptAddresses(ctx context.Context, s store.Store, prefix string, fresh bool
 	return all, err
 }
 
+// AddressPendingError says that a replica cannot start yet, because another host has yet to give up its address. If that host has
+// died, the leader takes the address away once it knows.
+type AddressPendingError struct{ Err error }
+
+func (e AddressPendingError) Error() string { return e.Err.Error() }
+
+func (e AddressPendingError) Unwrap() error { return e.Err }
+
 // HasOwnAddresses reports whether the task has addresses that the user has fixed, or kept addresses. The task that it
 // replaces may still hold them.
 func (t *Task) HasOwnAddresses() bool { return len(t.Options.Addresses)+len(t.Addresses) > 0 }

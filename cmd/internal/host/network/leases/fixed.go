@@ -86,6 +86,17 @@ func (l *Leases) CheckFixed(ctx context.Context, service, network string, a neti
 	return l.readHistory(ctx, all[i]).checkNotKept(all[i], a, service)
 }
 
+// refusal is heldElsewhere for a container that wants to start. If that is a replica, and Reassign would give it the address once the
+// other host counts as down, the error says that the address is pending.
+func (l *Leases) refusal(n *catalog.Network, a netip.Addr, held, want lease) error {
+	err := l.heldElsewhere(n, a, held)
+	isReplica := want.Service != "" && want.Endpoint != ""
+	if isReplica && !held.isVirtualIP() && (held.reserved() || held.Service == want.Service) {
+		return object.AddressPendingError{Err: err}
+	}
+	return err
+}
+
 // Reassign moves the leases of a starting task's fixed and kept addresses away from an earlier replica's host that is
 // down. A live host gives the addresses up itself. A host that was only partitioned detects the conflict on its return,
 // and hides its endpoint.

@@ -1,17 +1,20 @@
 package leases
 
 import (
+	"errors"
 	"net/netip"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/netdriver/ipam"
 )
 
 func fixedAt(address string) swarm.TaskSpec {
@@ -116,5 +119,31 @@ func TestOnlyTheHolderOfALeaseIsAlive(t *testing.T) {
 	hosts[1].Arbitrate(ov, records)
 	if records[0].Alive || !records[1].Alive {
 		t.Errorf("got %+v", records)
+	}
+}
+
+// A replica waits for the address that its own service has on a host that does not answer. Any other holder is an error.
+func TestAddressOfAPredecessorIsPending(t *testing.T) {
+	for holder, wantPending := range map[string]bool{"db": true, "other": false} {
+		for _, isInUse := range []bool{true, false} {
+			ctx, address := t.Context(), netip.MustParseAddr("10.0.0.9")
+			hosts, ov := newHosts(t, 2)
+			n, err := hosts[1].network(ctx, ov)
+			if err != nil {
+				t.Fatal(err)
+			}
+			held := lease{Node: "host1", Container: "c1", Name: holder + ".1", Service: holder, Static: true}
+			if isInUse {
+				held.Endpoint = "e1"
+			}
+			stores(t, hosts[0], addressKey(ov, address), held)
+			hosts[0].fake.cut = true
+
+			_, err = hosts[1].Take(ctx, n, ipam.Pools(n.Subnets)[0], address, User{Container: "c2", Service: "db", Endpoint: "e2", Static: true})
+			_, isPending := errors.AsType[object.AddressPendingError](err)
+			if !errdefs.IsPermissionDenied(err) || isPending != wantPending {
+				t.Errorf("held as %+v: %v, pending: %t", held, err, isPending)
+			}
+		}
 	}
 }

@@ -153,7 +153,7 @@ func (l *Leases) claim(ctx context.Context, n *catalog.Network, a netip.Addr, wa
 	}
 	if err != nil && !errdefs.IsConflict(err) {
 		l.cfg.Log.Info("another host refuses to yield an address", "network", n.Name, "address", a, "node", old.Node, "err", err)
-		return l.heldElsewhere(n, a, old)
+		return l.refusal(n, a, old, want)
 	}
 	return err
 }
@@ -172,7 +172,7 @@ func (l *Leases) stillThere(ctx context.Context, n *catalog.Network) (*catalog.N
 func (l *Leases) mayTake(ctx context.Context, n *catalog.Network, asked netip.Addr, held, want lease) error {
 	if held.Node != want.Node {
 		if held.Endpoint != "" || want.Endpoint == "" || !l.alive(held.Node) {
-			return l.heldElsewhere(n, asked, held)
+			return l.refusal(n, asked, held, want)
 		}
 		return nil
 	}
