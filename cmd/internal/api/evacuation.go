@@ -1,5 +1,9 @@
 package api
 
+// LabelEvacuated on a drained node says that `node evacuate` has drained it. Swarm's services then follow the rules that compose's
+// do in any drain: replicas move whatever their restart policy, and jobs finish. The label is dropped when the drain ends.
+const LabelEvacuated = "io.minictl.evacuated"
+
 // Evacuation says how far a host is from being ready for a reboot. An evacuation moves the replicas that can start on another host
 // before they stop. Unlike a drain, it leaves the others running, and ends by itself.
 type Evacuation struct {
@@ -11,6 +15,14 @@ type Evacuation struct {
 	Moving []string
 	// PeerNodes are the IDs of the other nodes on which a member of one of the host's replicated databases serves.
 	PeerNodes []string `json:",omitempty"`
+	// Runs are the host's tasks that end by themselves, and should not be interrupted.
+	Runs []HostedRun `json:",omitempty"`
+}
+
+// HostedRun is a task of a job, or of a service that another waits for to complete, such as a migration.
+type HostedRun struct {
+	Service string // name
+	Task    string // ID
 }
 
 // HostedService counts the running replicas of a service, as seen from one host.

@@ -27,8 +27,10 @@ const (
 
 // StopTimeout returns how long to wait for replicas to stop, given the longest of their stop grace periods.
 func StopTimeout(gracePeriod time.Duration) time.Duration {
-	// A task gets one period to drain its connections, and another for its process to exit.
-	return 2*gracePeriod + time.Minute
+	// A task gets one period to drain its connections, and another for its process to exit. The replicas that serve
+	// requests are stopped after the others.
+	const periodsPerTask, turns = 2, 2
+	return turns*periodsPerTask*gracePeriod + time.Minute
 }
 
 // Rebind adds to txn a write that points a replica's binding at the volume with instanceID on target. The scheduler then starts the

@@ -122,6 +122,11 @@ func (ms *Members) NodeUpdate(ctx context.Context, ref string, version uint64, s
 		return err
 	}
 
+	if spec.Availability != swarm.NodeAvailabilityDrain {
+		spec.Labels = maps.Clone(spec.Labels)
+		delete(spec.Labels, api.LabelEvacuated)
+	}
+
 	err = node.PutSpec(ctx, ms.cfg.LocalStore.Store(), id, cluster.NodeSpec{
 		Labels: spec.Labels, Availability: string(spec.Availability), Rev: store.Revision(max(version, 1) - 1),
 	})

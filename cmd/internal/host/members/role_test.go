@@ -143,3 +143,20 @@ func TestWorkerLeavesTheClustersNetworksAlone(t *testing.T) {
 		t.Errorf("prune: %v, %v", r, err)
 	}
 }
+
+func TestEvacuationEndsWithTheDrain(t *testing.T) {
+	h, _ := mixedCluster(t, "voter")
+	for _, availability := range []swarm.NodeAvailability{swarm.NodeAvailabilityDrain, swarm.NodeAvailabilityActive} {
+		n, _ := h.Members.NodeInspect(t.Context(), "worker")
+		n.Spec.Labels = map[string]string{api.LabelEvacuated: "true"}
+		n.Spec.Availability = availability
+		if err := h.Members.NodeUpdate(t.Context(), "worker", n.Version.Index, n.Spec); err != nil {
+			t.Fatal(err)
+		}
+
+		n, _ = h.Members.NodeInspect(t.Context(), "worker")
+		if _, isEvacuated := n.Spec.Labels[api.LabelEvacuated]; isEvacuated != (availability == swarm.NodeAvailabilityDrain) {
+			t.Errorf("with the availability %s it has the labels %v", availability, n.Spec.Labels)
+		}
+	}
+}

@@ -39,6 +39,8 @@ func (c *Control) NodeEvacuation(ctx context.Context, ref string) (api.Evacuatio
 		Nodes:    view.Nodes(hosts, c.Workers),
 		Now:      time.Now().UTC(),
 		Stack:    func(name string) api.Stack { return object.LocalStack(ctx, c.Store, name) },
+
+		DependsOn: func(s *object.Service) []api.Dependency { return object.LocalDependencies(ctx, c.Store, s) },
 	}, host.ID), nil
 }
 

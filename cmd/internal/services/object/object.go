@@ -155,8 +155,8 @@ type Task struct {
 	Why  string `json:"why,omitempty"`
 	Lost bool   `json:"lost,omitempty"`
 
-	// Displaced is set if the task was stopped with its service, to get it off a volume, or to keep it with a container that it
-	// shares. It is replaced whatever its restart policy says.
+	// Displaced is set if the task was stopped with its service, to get it off a volume or a host, or to keep it with a container
+	// that it shares. It is replaced whatever its restart policy says.
 	Displaced bool `json:"displaced,omitempty"`
 	// Joined holds the containers that its options name as service:NAME, by that name.
 	Joined map[string]Joined `json:"joined,omitempty"`

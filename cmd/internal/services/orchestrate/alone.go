@@ -17,8 +17,7 @@ func (p *plan) mustStopFirst(s *object.Service, head *object.Task) bool {
 
 	// A rollback may return to a spec from before the label.
 	leavesOrderOpen := cmp.Or(s.Spec.Labels[api.LabelDefaultOrder], head.Labels[api.LabelDefaultOrder]) == "true"
-	isDeclaredServer := len(head.Endpoint.Ports) > 0 || head.Routed.Network != ""
 	// A replica that is not ready has not shown whether it listens, and no request depends on it yet.
-	getsNoRequests := !isDeclaredServer && (head.Status.Portless || !running(head))
+	getsNoRequests := !isDeclaredServer(head) && (head.Status.Portless || !running(head))
 	return getsNoRequests && (leavesOrderOpen || stopFirst(s))
 }

@@ -44,11 +44,11 @@ func (p *plan) shouldEvacuate(s *object.Service, t *object.Task) bool {
 	}
 
 	needsHost := p.data.Bound(s, t) || volumebinding.MountsHostPath(t) || t.Options.OfHost || len(p.joiners[s.Spec.Name]) > 0
-	isServer := t.Routed.Network != "" || len(t.Endpoint.Ports) > 0
-	mayBeOneShot := condition(t.Spec) == swarm.RestartPolicyConditionNone && !isServer
+	// Swarm's services have no depends_on that would tell.
+	mayBeOneShot := !t.FromCompose() && condition(t.Spec) == swarm.RestartPolicyConditionNone && !isDeclaredServer(t)
 	// In a compose project stop-first is not the default, so it says that two must not run at once.
 	mustRunAlone := p.soleWriter(s, t) || t.FromCompose() && stopFirst(s) && volumebinding.Single(&s.Spec)
-	return !needsHost && !mayBeOneShot && !mustRunAlone && !p.outdated(s, t)
+	return !needsHost && !mayBeOneShot && !p.isRun(s, t) && !mustRunAlone && !p.outdated(s, t)
 }
 
 // reserveElsewhere places a copy of t as an evacuation would place its successor. It returns the copy, or nil if t stays.
@@ -89,6 +89,11 @@ func PreviewEvacuation(state State, node string) api.Evacuation {
 	for _, s := range p.services {
 		if work := p.workUnderWay(s, byService[s.ID], node); work != "" {
 			preview.Busy = append(preview.Busy, work)
+		}
+		for _, t := range byService[s.ID] {
+			if t.Node == node && p.isRun(s, t) {
+				preview.Runs = append(preview.Runs, api.HostedRun{Service: s.Spec.Name, Task: t.ID})
+			}
 		}
 		if s.Evacuate != "" || s.Rebalance || slices.ContainsFunc(byService[s.ID], isStopping) {
 			preview.Moving = append(preview.Moving, s.Spec.Name)
@@ -171,6 +176,8 @@ func (p *plan) workUnderWay(s *object.Service, tasks []*object.Task, node string
 		return "the deploy of " + s.Spec.Labels[api.LabelStack]
 	case isJob(s) && slices.ContainsFunc(tasks, isHere):
 		return "the run of job " + s.Spec.Name
+	case slices.ContainsFunc(tasks, func(t *object.Task) bool { return isHere(t) && p.isRun(s, t) }):
+		return "the run of " + s.Spec.Name
 	case underway(s):
 		return "the update of " + s.Spec.Name
 	}

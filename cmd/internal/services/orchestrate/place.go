@@ -145,7 +145,7 @@ func (p *plan) checkVolumes(s *object.Service, t *object.Task) {
 	if !live(t) || t.Node == "" {
 		return
 	}
-	if why := p.data.Displaced(s, t); why != "" {
+	if why := p.data.Displaced(s, t); why != "" && !p.stopsLater(s, t) {
 		t.Displaced = true
 		p.end(t, why)
 		return

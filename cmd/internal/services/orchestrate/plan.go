@@ -91,6 +91,7 @@ type plan struct {
 
 	compared    Comparisons
 	stacks      map[string]api.Stack         // the results of State.Stack
+	dependents  map[string][]api.Dependency  // the results of dependenciesOn, by service ID
 	ports       map[string]map[string]uint16 // those of routes, by the label's text
 	hosts       *schedule.Scheduler
 	data        *volumebinding.Table
@@ -108,6 +109,7 @@ func newPlan(s State) *plan {
 	p := &plan{
 		State: s, tasks: map[string]*object.Task{}, given: map[string]*object.Task{}, nodes: map[string]object.Node{},
 		compared: Comparisons{}, ports: map[string]map[string]uint16{}, stacks: map[string]api.Stack{},
+		dependents: map[string][]api.Dependency{},
 	}
 	for _, v := range s.Services {
 		c := *v
@@ -360,7 +362,7 @@ func (p *plan) abandoned(t *object.Task) bool {
 	return len(volumebinding.Writable(t)) == 0 || n.Status.State == swarm.NodeStateDown && len(volumebinding.Remote(t, n)) == 0
 }
 
-// findLeaving finds the tasks whose node is drained or no longer satisfies them.
+// findLeaving finds the tasks whose node is drained or no longer satisfies them, except those that may finish their run.
 func (p *plan) findLeaving(tasks []*object.Task) {
 	p.leaving = map[string]string{}
 	of := map[string]*object.Service{}
@@ -393,4 +395,9 @@ func (p *plan) findLeaving(tasks []*object.Task) {
 			p.leaving[t.ID] = "assigned node no longer meets constraints"
 		}
 	}
+
+	maps.DeleteFunc(p.leaving, func(id, _ string) bool {
+		t := p.tasks[id]
+		return of[t.Service] != nil && p.leavesGently(t) && p.isRun(of[t.Service], t)
+	})
 }

@@ -287,7 +287,10 @@ func (p *plan) evict(s *object.Service, sl *slot) {
 	why, leaving := p.leaving[sl.head.ID]
 	switch {
 	case !leaving || sl.successor != nil || sl.duplicates:
-	case condition(sl.head.Spec) == swarm.RestartPolicyConditionNone, !running(sl.head):
+	case !running(sl.head):
+		sl.head.Displaced = p.leavesGently(sl.head)
+		p.end(sl.head, why)
+	case condition(sl.head.Spec) == swarm.RestartPolicyConditionNone && !p.leavesGently(sl.head):
 		p.end(sl.head, why)
 	case p.mayRetry(s, sl):
 		p.addSuccessor(s, sl, true)

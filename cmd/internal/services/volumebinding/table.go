@@ -241,6 +241,9 @@ func (tb *Table) Displaced(s *object.Service, t *object.Task) string {
 	return ""
 }
 
+// Held reports whether a move or a restore wants an assigned task off its volumes.
+func (tb *Table) Held(t *object.Task) bool { return tb.held(t, tb.members[t.Node]) != "" }
+
 // held returns the reason of a hold on one of the task's volumes on n, or "". A restore is one too.
 func (tb *Table) held(t *object.Task, n object.Node) string {
 	for _, c := range n.Volumes {

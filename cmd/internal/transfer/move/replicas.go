@@ -5,14 +5,21 @@ import (
 	"slices"
 	"time"
 
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer"
 )
 
 // A move takes volumes from one host, the source, to another, the target. This file runs on the source. A hold is a record
 // in the store that keeps a volume's replicas stopped, and a departure is the source's handle on a volume that is moving.
+
+// jobPollInterval is how often a move looks whether a job has ended.
+const jobPollInterval = 200 * time.Millisecond
 
 // volumeUser is a container on the source that mounts one of the volumes to be moved.
 type volumeUser struct {
@@ -56,13 +63,55 @@ func (o *outgoingMove) warnOfAnonymousVolumes(ctx context.Context) error {
 	return nil
 }
 
+// letJobsFinish waits for the jobs that run on the volumes, and sends what has changed meanwhile while the other replicas still serve.
+func (o *outgoingMove) letJobsFinish(ctx context.Context) error {
+	hasWaited, err := o.awaitJobs(ctx)
+	if err != nil || !hasWaited {
+		return err
+	}
+	if err := o.sendLivePasses(ctx); err != nil {
+		return err
+	}
+	_, err = o.awaitJobs(ctx)
+	return err
+}
+
+// awaitJobs waits for the present runs of the jobs on the volumes. It does not wait for later ones, which may follow without a gap.
+func (o *outgoingMove) awaitJobs(ctx context.Context) (hasWaited bool, err error) {
+	runs, err := o.listRuns(ctx)
+	if err != nil {
+		return false, err
+	}
+
+	for _, run := range runs {
+		o.printf("Waiting for the run of %s. To interrupt it: minictl --node %s stop %s", run.Name, o.sourceName, run.ContainerName())
+		err := transfer.Poll(ctx, jobPollInterval, func() (bool, error) {
+			present, err := o.listRuns(ctx)
+			return !slices.ContainsFunc(present, func(task *object.Task) bool { return task.ID == run.ID }), err
+		})
+		if err != nil {
+			return false, err
+		}
+	}
+	return len(runs) > 0, nil
+}
+
+// listRuns returns the tasks of jobs that have been told to start on the volumes, and have not ended.
+func (o *outgoingMove) listRuns(ctx context.Context) ([]*object.Task, error) {
+	tasks, err := object.Tasks(ctx, o.cfg.Store, store.ReadLocal)
+	return xslices.Filter(tasks, func(task *object.Task) bool {
+		usesVolumes := slices.ContainsFunc(o.names, func(name string) bool { return task.Volumes[name] != "" })
+		return task.Node == o.selfID() && task.Desired == swarm.TaskStateComplete && !task.Ended() && usesVolumes
+	}), err
+}
+
 // stopReplicas returns when no container has the volumes mounted, or can mount them.
 func (o *outgoingMove) stopReplicas(ctx context.Context) error {
 	if len(o.plan.Replicas) > 0 {
 		o.printf("Stopping %s", commaList(transfer.ReplicaNames(o.plan.Replicas)))
 	}
 
-	// The leader stops the replicas when it sees the holds in the store.
+	// The leader stops the replicas when it sees the holds in the store: first those that serve no requests, and then the others.
 	o.downtimeStart = time.Now()
 	if err := o.writeHolds(ctx); err != nil {
 		return err

@@ -220,6 +220,9 @@ func (o *outgoingMove) copyAndCommit(ctx context.Context) error {
 	if err := o.sendLivePasses(ctx); err != nil {
 		return err
 	}
+	if err := o.letJobsFinish(ctx); err != nil {
+		return err
+	}
 
 	// Check again, because the copying may have taken hours.
 	if err := o.updatePlan(ctx); err != nil {
