@@ -23,6 +23,11 @@ import (
 // Add stores a pass that is relative to version base, and returns the new version's number. On success the version is
 // verified and synced to disk. Sweep removes the files that a failed Add leaves behind.
 func (r Repository) Add(from io.Reader, base int) (n int, err error) {
+	return r.add(from, base, nil)
+}
+
+// add computes the blocks' hashes itself if it is given a key.
+func (r Repository) add(from io.Reader, base int, key *hashKey) (n int, err error) {
 	if err := os.MkdirAll(string(r), 0o700); err != nil {
 		return 0, err
 	}
@@ -38,6 +43,7 @@ func (r Repository) Add(from io.Reader, base int) (n int, err error) {
 	in := bufio.NewReader(from) // small, so that most data bypasses it
 	// The new number is above that of every existing file, including the leftovers of a failed Add.
 	a := adder{Repository: r, n: slices.Max(slices.Concat(packs, trees, []int{0})) + 1, in: in, walk: walk{dec: gob.NewDecoder(in)}}
+	a.rehashKey = key
 	if a.last, err = r.open(base); err != nil {
 		return 0, err
 	}
@@ -74,6 +80,8 @@ type adder struct {
 	walk
 	in   io.Reader
 	last *version // the rows of the base version
+
+	rehashKey *hashKey // set if the pass has no hashes, because it comes from a repository with another key
 
 	n     int          // number of the new version
 	enc   *gob.Encoder // writes the rows of the new tree file
@@ -172,6 +180,12 @@ func (a *adder) block(b block) error {
 			}
 			same = bytes.Equal(kept, data)
 		}
+	}
+
+	if a.rehashKey != nil && b.Sent {
+		is.Hash = highwayhash.Sum64(data, a.rehashKey[:])
+	} else if a.rehashKey != nil && same {
+		is.Hash = was.Hash
 	}
 
 	switch {

@@ -195,11 +195,19 @@ func (r Repository) key() (hashKey, error) {
 
 // Send writes a version as a pass that has the data of all blocks, from which Receive restores the tree.
 func (r Repository) Send(ctx context.Context, w io.Writer, n int) error {
+	return r.SendChanges(ctx, w, n, 0)
+}
+
+// send writes a version as a pass. It calls isKnown with each row in turn, and leaves out the data of the blocks for which that is true.
+func (r Repository) send(ctx context.Context, w io.Writer, n int, isKnown func(*row) bool) error {
 	out := bufio.NewWriterSize(w, bufferSize)
 	enc, inFile := gob.NewEncoder(out), false
 	var buf [blockSize]byte
 
 	err := r.each(ctx, n, func(is *row) error {
+		if isKnown(is) {
+			return enc.Encode(block{Offset: is.Offset, Len: is.Len, CRC: is.CRC})
+		}
 		if !is.isBlock() {
 			if inFile {
 				_ = enc.Encode(block{}) // ends the previous file; after an error, the next Encode fails too

@@ -66,6 +66,8 @@ func serviceRoutes() []apiRoute {
 		{"POST", "/copies/schedule", true, nil, ""},
 		{"POST", "/copies/restore/plan", true, nil, ""},
 		{"POST", "/copies/reflinks", true, nil, ""},
+		{"POST", "/copies/handover/plan", true, nil, ""},
+		{"POST", "/copies/handover", true, nil, ""},
 		{"POST", "/copies/restore", true, nil, ""},
 		{"GET", "/nodes/ID/volumes", false, nil, "host1"},
 		{"GET", "/services/ID/logs?stdout=1", false, []string{"tail", "since"}, "web"},

@@ -81,6 +81,7 @@ const (
 	FeatureKeptHostnames     Feature = 7 // a compose replica with data keeps its host name; see object.KeptHostname
 	FeatureRestoreAs         Feature = 7 // a copy or a backup of a volume is restored under a new name
 	FeatureOutsideBlock      Feature = 7 // a rehearsal's containers cannot connect to other machines
+	FeatureCopyHandover      Feature = 7 // a host passes the snapshots that it stores on to another
 )
 
 // Supports reports whether the node's release has a feature.

@@ -68,6 +68,21 @@ var (
 		ContentType: "application/json",
 	}
 
+	CopyHandoverPlan = api.Endpoint[api.CopyHandoverRequest, []api.CopyHandover]{
+		Method:  http.MethodPost,
+		Path:    "/copies/handover/plan",
+		Summary: "Describe what a handover would do.",
+		Access:  api.ManagersOnly,
+	}
+
+	CopyHandover = api.StreamEndpoint[api.CopyHandoverRequest]{
+		Method:      http.MethodPost,
+		Path:        "/copies/handover",
+		Summary:     "Pass the copies that a host keeps on to other hosts, and stream the progress as a pull does.",
+		Access:      api.ManagersOnly,
+		ContentType: "application/json",
+	}
+
 	CopyRestorePlan = api.Endpoint[api.VolumeRestoreRequest, api.VolumeRestorePlan]{
 		Method:  http.MethodPost,
 		Path:    "/copies/restore/plan",

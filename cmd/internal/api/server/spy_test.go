@@ -607,6 +607,16 @@ func (s *spyBackend) VolumeRestorePlan(ctx context.Context, req api.VolumeRestor
 	return api.VolumeRestorePlan{}, nil
 }
 
+func (s *spyBackend) CopyHandoverPlan(ctx context.Context, req api.CopyHandoverRequest) ([]api.CopyHandover, error) {
+	s.record(ctx, "CopyHandoverPlan", req)
+	return nil, nil
+}
+
+func (s *spyBackend) CopyHandover(ctx context.Context, req api.CopyHandoverRequest, _ api.Progress) error {
+	s.record(ctx, "CopyHandover", req)
+	return nil
+}
+
 func (s *spyBackend) VolumeReflinks(ctx context.Context, req api.VolumeReflinksRequest, _ api.Progress) error {
 	s.record(ctx, "VolumeReflinks", req)
 	return nil

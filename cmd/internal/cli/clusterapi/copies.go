@@ -53,3 +53,13 @@ func (c *Client) VolumeRestore(ctx context.Context, req api.VolumeRestoreRequest
 func (c *Client) VolumeReflinks(ctx context.Context, req api.VolumeReflinksRequest) (io.ReadCloser, error) {
 	return openStream(ctx, c, endpoint.CopyReflinks, noName, req)
 }
+
+// CopyHandoverPlan says what CopyHandover would do.
+func (c *Client) CopyHandoverPlan(ctx context.Context, req api.CopyHandoverRequest) ([]api.CopyHandover, error) {
+	return call(ctx, c, endpoint.CopyHandoverPlan, noName, req)
+}
+
+// CopyHandover starts to pass the copies that a host keeps on to other hosts, and returns the progress messages.
+func (c *Client) CopyHandover(ctx context.Context, req api.CopyHandoverRequest) (io.ReadCloser, error) {
+	return openStream(ctx, c, endpoint.CopyHandover, noName, req)
+}

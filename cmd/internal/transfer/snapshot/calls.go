@@ -83,6 +83,10 @@ func (h *Host) Handlers() rpc.Handlers {
 		streamPass.Handle(h.servePass),
 		callCapture.Handle(h.serveCapture),
 		streamFetch.Handle(h.serveFetch),
+		streamRelease.Handle(h.serveRelease),
+		streamAdopt.Handle(h.serveAdopt),
+		callRecord.Handle(h.serveRecord),
+		streamChanges.Handle(h.serveChanges),
 	}
 }
 

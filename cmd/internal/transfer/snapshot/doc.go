@@ -20,6 +20,8 @@
 //  3. The target swaps the volumes.
 //  4. The coordinator binds the replicas to the restored volumes.
 //
+// Before a backup host is retired, a handover passes its snapshots on to other hosts; see handover.go.
+//
 // A volume's ID consists of a lineage, which stays the same through moves and restores, and a generation. A restore raises the
 // generation, so that no replica takes the old data for the restored data. The leader retires earlier generations wherever they turn up.
 // A retired volume counts as a snapshot; see leftover.go.

@@ -57,6 +57,7 @@ type Host struct {
 	offers   transfer.Registry[offer]            // as the source
 	incoming transfer.Registry[incomingSnapshot] // as the backup host
 	shared   transfer.Registry[sharedSnapshot]   // as the backup host, during a restore
+	releases transfer.Registry[release]          // as the backup host, during a handover
 	restores transfer.Registry[volumes.Arrival]  // as the target
 }
 

@@ -32,6 +32,8 @@ func (rt *Router) Routes() []router.Route {
 		router.Handle(endpoint.CopyRestorePlan, rt.copyRestorePlan),
 		router.HandleStream(endpoint.CopyRestore, rt.copyRestore),
 		router.HandleStream(endpoint.CopyReflinks, rt.copyReflinks),
+		router.Handle(endpoint.CopyHandoverPlan, rt.copyHandoverPlan),
+		router.HandleStream(endpoint.CopyHandover, rt.copyHandover),
 	}
 	if rt.Backend == nil {
 		router.Disable(routes, "this host keeps no copies of volumes")
@@ -49,6 +51,8 @@ type Backend interface {
 	VolumeCopyRemove(ctx context.Context, ref api.CopyRef) ([]api.VolumeCopy, error)
 	VolumeCopyExport(ctx context.Context, ref api.CopyRef, w io.Writer) error
 	VolumeReflinks(ctx context.Context, req api.VolumeReflinksRequest, p api.Progress) error
+	CopyHandoverPlan(ctx context.Context, req api.CopyHandoverRequest) ([]api.CopyHandover, error)
+	CopyHandover(ctx context.Context, req api.CopyHandoverRequest, p api.Progress) error
 	VolumeRestorePlan(ctx context.Context, req api.VolumeRestoreRequest) (api.VolumeRestorePlan, error)
 	VolumeRestore(ctx context.Context, req api.VolumeRestoreRequest, p api.Progress) error
 }
@@ -102,5 +106,16 @@ func (rt *Router) copyRestore(w http.ResponseWriter, r *router.Request, req api.
 func (rt *Router) copyReflinks(w http.ResponseWriter, r *router.Request, req api.VolumeReflinksRequest) error {
 	progress := streaming.NewProgress(w, r.ExplainError)
 	err := rt.Backend.VolumeReflinks(r.Context(), req, progress)
+	return progress.Finish(err)
+}
+
+func (rt *Router) copyHandoverPlan(r *router.Request, req api.CopyHandoverRequest) ([]api.CopyHandover, error) {
+	plans, err := rt.Backend.CopyHandoverPlan(r.Context(), req)
+	return router.OrEmpty(plans), err
+}
+
+func (rt *Router) copyHandover(w http.ResponseWriter, r *router.Request, req api.CopyHandoverRequest) error {
+	progress := streaming.NewProgress(w, r.ExplainError)
+	err := rt.Backend.CopyHandover(r.Context(), req, progress)
 	return progress.Finish(err)
 }

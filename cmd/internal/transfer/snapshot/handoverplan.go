@@ -1,0 +1,203 @@
+package snapshot
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/transfer"
+)
+
+// A handover passes the snapshots that one host stores on to other hosts, before that host is retired. This file decides where
+// they go. Its view must list all snapshots of all volumes.
+
+// handover is the plan for the snapshots of one volume, with the other volumes that are in them.
+type handover struct {
+	api.CopyHandover
+	lineage   lineage
+	target    object.Node
+	snapshots []object.Snapshot // the oldest first; one entry for each, of the volume with the lineage
+}
+
+// planHandovers returns a plan for each volume that has snapshots on a host, or whose next snapshots would go there.
+func (v *view) planHandovers(from object.Node, destinations map[string]string) []*handover {
+	var plans []*handover
+	planFor := func(l lineage, obstacle string) *handover {
+		i := slices.IndexFunc(plans, func(p *handover) bool { return p.lineage == l && (p.target.ID == "") == (obstacle != "") })
+		if i >= 0 {
+			return plans[i]
+		}
+		plan := &handover{CopyHandover: api.CopyHandover{Volumes: []string{l.name}, Obstacle: obstacle}, lineage: l}
+		plans = append(plans, plan)
+		return plan
+	}
+
+	for _, parts := range slices.Backward(v.wholeSnapshotsOn(from)) {
+		snap := v.leadingPart(parts)
+		isTrusted := v.mayLeave(from, parts)
+		if !isTrusted && snap.Source == from.Name() && snap.Reason != api.CopyManual {
+			// These are by-products of the worker's own volumes, which an evacuation moves.
+			continue
+		}
+
+		target, obstacle := v.handoverTarget(from, lineageOf(snap), destinations[snap.Volume], parts)
+		if !isTrusted {
+			obstacle = fmt.Sprintf("%s is a worker that no schedule names, so other hosts do not take its word for them", from.Name())
+		} else if snap.Incomplete && obstacle == "" {
+			obstacle = "they are damaged"
+		}
+		plan := planFor(lineageOf(snap), obstacle)
+		if obstacle == "" {
+			plan.target = target
+		}
+		plan.add(snap)
+	}
+
+	for _, name := range slices.Sorted(maps.Keys(v.schedules)) {
+		isPlanned := slices.ContainsFunc(plans, func(p *handover) bool { return p.lineage.name == name && p.target.ID != "" })
+		if isPlanned {
+			continue
+		}
+		inst, _ := v.findInstance(name, "") // the volume need not exist yet
+		l := newLineage(name, inst.ID)
+		target, obstacle := v.handoverTarget(from, l, destinations[name], nil)
+		hasNoOtherChoice := v.schedules[name].BackupHost == "" && !from.Worker && v.isOwnHostForLackOfAnother(l, destinations[name], target)
+		if v.schedules[name].BackupHost == from.ID || hasNoOtherChoice {
+			planFor(l, obstacle).target = target
+		}
+	}
+
+	for _, plan := range plans {
+		v.completeHandover(plan, from, destinations[plan.lineage.name])
+	}
+	return plans
+}
+
+// add makes a snapshot part of the plan. It does not count if the target has it already.
+func (p *handover) add(snap object.Snapshot) {
+	p.snapshots = append(p.snapshots, snap)
+	for _, name := range snap.With {
+		if !slices.Contains(p.Volumes, name) {
+			p.Volumes = append(p.Volumes, name)
+		}
+	}
+	if slices.ContainsFunc(p.target.Snapshots, func(stored object.Snapshot) bool { return stored.ID == snap.ID }) {
+		return
+	}
+	p.Count++
+	if snap.Reason == api.CopyManual {
+		p.Manual++
+	}
+}
+
+// completeHandover fills in what a plan says to the user.
+func (v *view) completeHandover(plan *handover, from object.Node, destination string) {
+	name := plan.lineage.name
+	if plan.Obstacle != "" {
+		if plan.Count > 0 {
+			plan.Obstacle += fmt.Sprintf(". Export what you need, and remove them: minictl volume copies rm %s --from %s", name, from.Name())
+		}
+		return
+	}
+
+	plan.To = plan.target.Name()
+	plan.IsOwnHost = v.isOwnHostForLackOfAnother(plan.lineage, destination, plan.target)
+	if sched := v.schedules[name]; sched != nil {
+		plan.Scheduled = true
+		plan.EndsNaming = sched.BackupHost == from.ID
+		plan.Stack = sched.Stack
+	}
+}
+
+// isOwnHostForLackOfAnother reports whether target is the volume's own host, although the user has not asked for local snapshots.
+func (v *view) isOwnHostForLackOfAnother(l lineage, destination string, target object.Node) bool {
+	sched := v.schedules[l.name]
+	isOnPurpose := sched != nil && sched.Local && sched.BackupHost == target.ID
+	return target.ID != "" && target.ID == v.futureInstance(l, destination).node.ID && !isOnPurpose
+}
+
+// wholeSnapshotsOn returns a host's snapshots, the newest first. Each has one part for each of its volumes.
+func (v *view) wholeSnapshotsOn(host object.Node) (all [][]object.Snapshot) {
+	indexOf := map[string]int{}
+	for _, part := range v.snapshotsWhere(func(n object.Node, _ object.Snapshot) bool { return n.ID == host.ID }) {
+		i, isListed := indexOf[part.ID]
+		if !isListed {
+			i = len(all)
+			indexOf[part.ID] = i
+			all = append(all, nil)
+		}
+		all[i] = append(all[i], part)
+	}
+	return all
+}
+
+// leadingPart returns the part of a snapshot whose volume decides where the snapshot goes: the first with a schedule, if any.
+func (v *view) leadingPart(parts []object.Snapshot) object.Snapshot {
+	i := slices.IndexFunc(parts, func(part object.Snapshot) bool { return v.schedules[part.Volume] != nil })
+	return parts[max(i, 0)]
+}
+
+// mayLeave reports whether to believe a host about a snapshot as far as a manager would be believed, once that stores it. A worker
+// must have been chosen for each volume in the snapshot, or for one that is copied together with it.
+func (v *view) mayLeave(from object.Node, parts []object.Snapshot) bool {
+	var chosen []string
+	for _, part := range parts {
+		if v.isChosenBackupHost(from, part.Volume) {
+			chosen = append(chosen, part.Volume)
+			chosen = append(chosen, v.volumeGroup(v.futureInstance(lineageOf(part), ""))...)
+		}
+	}
+	return !slices.ContainsFunc(parts, func(part object.Snapshot) bool { return !slices.Contains(chosen, part.Volume) })
+}
+
+// futureInstance returns the volume of a lineage, as it will be after its move to destination, if that is set. It has no node if only
+// snapshots are left of it.
+func (v *view) futureInstance(l lineage, destination string) instance {
+	var inst instance
+	inst.Name = l.name
+	inst.ID = l.id
+	for _, candidate := range v.instances() {
+		if candidate.lineage() == l && (inst.node.ID == "" || v.isBound(candidate)) {
+			inst = candidate
+		}
+	}
+	if destination != "" {
+		inst.node = v.nodeByName(destination)
+	}
+	return inst
+}
+
+// handoverTarget returns the host that would store a volume's next snapshot if from were gone, or else why there is none.
+func (v *view) handoverTarget(from object.Node, l lineage, destination string, parts []object.Snapshot) (_ object.Node, obstacle string) {
+	inst := v.futureInstance(l, destination)
+	remaining := *v
+	remaining.Nodes = xslices.Filter(v.Nodes, func(host object.Node) bool {
+		return host.ID != from.ID && host.Spec.Availability != swarm.NodeAvailabilityDrain
+	})
+
+	sched := cmp.Or(v.schedules[l.name], &object.Schedule{})
+	if !remaining.HasNode(sched.BackupHost) {
+		sched = &object.Schedule{}
+	}
+	target, err := remaining.backupHostFor(inst, sched)
+	for _, part := range parts {
+		err = cmp.Or(err, v.checkBackupHost(target, v.futureInstance(lineageOf(part), destination)))
+	}
+
+	switch {
+	case err != nil:
+		return object.Node{}, apierror.Sentence(err)
+	case !remaining.HasNode(target.ID):
+		return object.Node{}, "no other manager can keep them"
+	case !transfer.IsUp(target):
+		return object.Node{}, "they belong on " + target.Name() + ", which is down"
+	}
+	return target, ""
+}
