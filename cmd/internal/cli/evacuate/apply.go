@@ -26,6 +26,10 @@ const startTimeout = 3 * time.Minute
 // apply carries out the plan. It continues after a failure, so that one volume does not block the recovery of others.
 // Failures are collected in e.obstacles, the list of what stays behind.
 func (e *evacuation) apply(ctx context.Context) error {
+	if err := e.awaitRuns(ctx); err != nil {
+		return err
+	}
+
 	var moved []string
 	for _, g := range e.groups {
 		if err := e.applyGroup(ctx, g); err != nil {
@@ -52,6 +56,10 @@ func (e *evacuation) apply(ctx context.Context) error {
 		if err := e.drain(ctx); err != nil {
 			e.addObstacle("drain", err)
 		}
+	}
+	// Only a drained host gets no further copies.
+	if !e.isUp || len(e.obstacles) == 0 {
+		e.handOverCopies(ctx)
 	}
 	return e.report(ctx, moved)
 }
@@ -102,16 +110,6 @@ func (e *evacuation) follow(progress io.ReadCloser, err error) error {
 	return volume.Follow(e.console, progress, "repeat the command")
 }
 
-func (e *evacuation) drain(ctx context.Context) error {
-	found, err := e.docker.NodeInspect(ctx, e.host, client.NodeInspectOptions{})
-	if err != nil {
-		return err
-	}
-	found.Node.Spec.Availability = swarm.NodeAvailabilityDrain
-	_, err = e.docker.NodeUpdate(ctx, found.Node.ID, client.NodeUpdateOptions{Version: found.Node.Version, Spec: found.Node.Spec})
-	return err
-}
-
 // report waits for the services, and prints how their public URLs respond. It fails if the evacuation is incomplete.
 func (e *evacuation) report(ctx context.Context, moved []string) error {
 	services, err := e.docker.ServiceList(ctx, client.ServiceListOptions{})
@@ -133,7 +131,7 @@ func (e *evacuation) report(ctx context.Context, moved []string) error {
 	e.obstacles = append(e.obstacles, verdict.DescribeUnready(unready)...)
 
 	if len(e.obstacles) == 0 {
-		fmt.Fprintf(e.console.Out, "No service needs %s any more.\n", e.host)
+		e.checkResult(ctx)
 	}
 	if e.isUp {
 		fmt.Fprintf(e.console.Out, "Containers and volumes that belong to no service were not moved. Before you erase the host, look for them:\n"+
@@ -154,14 +152,39 @@ func (e *evacuation) report(ctx context.Context, moved []string) error {
 	return nil
 }
 
+// checkResult looks again at what the host has, and says that no service needs it if that is so.
+func (e *evacuation) checkResult(ctx context.Context) {
+	if e.isUp {
+		bound, err := e.cluster.NodeVolumes(ctx, e.host)
+		if err != nil {
+			e.addObstacle("its volumes", err)
+		}
+		for _, g := range bound {
+			e.obstacles = append(e.obstacles, strings.Join(g.Volumes, ", ")+": replicas are bound there: repeat the command")
+		}
+	}
+
+	stillCopied := e.checkCopies(ctx)
+	switch {
+	case len(e.obstacles) > 0:
+	case len(stillCopied) > 0:
+		fmt.Fprintf(e.console.Out, "No service runs on %s any more. It goes on getting the copies of %s, until you add another manager:\n"+
+			"    minictl node add ssh://USER@HOST\n", e.host, strings.Join(stillCopied, ", "))
+	default:
+		fmt.Fprintf(e.console.Out, "No service needs %s any more.\n", e.host)
+	}
+}
+
 // servicesToAwait returns the services whose data has moved, and if nothing stays behind, all others that had
-// replicas on the host. It returns only replicated services, and none that cannot leave the host (Staying).
+// replicas on the host. It returns only replicated services, and none that cannot leave the host (Staying) or
+// that had been stopped.
 func (e *evacuation) servicesToAwait(services []swarm.Service, tasks []swarm.Task, moved []string) (names []string) {
 	for _, service := range services {
 		name := service.Spec.Name
 		wasThere := slices.ContainsFunc(tasks, func(task swarm.Task) bool { return task.ServiceID == service.ID && task.NodeID == e.nodeID })
 		isAffected := slices.Contains(moved, name) || (wasThere && len(e.obstacles) == 0)
-		if isAffected && service.Spec.Mode.Replicated != nil && e.relocation.Staying[name] == "" {
+		wasStopped := e.isUp && !e.workload.isActive[service.ID]
+		if isAffected && !wasStopped && service.Spec.Mode.Replicated != nil && e.relocation.Staying[name] == "" {
 			names = append(names, name)
 		}
 	}

@@ -1,6 +1,6 @@
-// Package evacuate implements minictl node evacuate. It combines three operations of the daemon: moving volumes,
-// restoring them, and assigning a replica to another host. Each of these happens completely or not at all, so a
-// repeated command goes on with what is left.
+// Package evacuate implements minictl node evacuate. It combines operations of the daemon: moving volumes, restoring
+// them, assigning a replica to another host, draining a host, and handing on its copies. Each of these can be
+// interrupted, so a repeated command goes on with what is left.
 package evacuate
 
 import (
@@ -21,9 +21,10 @@ import (
 )
 
 type options struct {
-	to    string
-	force bool
-	empty bool
+	to     string
+	force  bool
+	empty  bool
+	dryRun bool
 }
 
 // NewCommand returns minictl node evacuate.
@@ -34,7 +35,9 @@ func NewCommand(c *console.Console) *cobra.Command {
 		Short: "Move a host's volumes and services to other hosts",
 		Long: `Move a host's volumes and services to other hosts.
 
-If the host is up, its services' volumes are moved and the host is drained.
+If the host is up, its running jobs finish first. Then its services' volumes
+are moved, its replicas start elsewhere whatever their restart policy, and the
+copies that it keeps go to other hosts. The host stays drained.
 Volumes that are directories or disks of the host are not moved. Containers and
 volumes that belong to no service stay too.
 
@@ -55,6 +58,7 @@ The command prints its plan and what would be lost, and asks you to confirm.`,
 	}
 	cmd.Flags().StringVar(&o.to, "to", "", "Host that gets the volumes (default: chosen automatically)")
 	cmd.Flags().BoolVar(&o.empty, "empty", false, "With --force, let volumes without a copy start empty")
+	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "Print the plan, and change nothing")
 	console.AddForceFlag(cmd.Flags(), &o.force)
 	_ = cmd.RegisterFlagCompletionFunc("to", complete.NodeFlag(c))
 	return cmd
@@ -68,19 +72,27 @@ type evacuation struct {
 	cluster     *clusterapi.Client
 	listBackups func() ([]api.Backup, error)
 
-	host   string
-	nodeID string // empty if the host was removed from the cluster
-	isUp   bool
+	host      string
+	nodeID    string // empty if the host was removed from the cluster
+	isUp      bool
+	isManager bool
 
 	groups     []group        // the sets of volumes that must stay together, each with its new host
 	relocation api.Relocation // the services constrained to the host: Following can move, Staying cannot
 	successor  string         // gets the services without volumes
 	obstacles  []string       // what stays behind, and why
+
+	workload  workload
+	handovers []api.CopyHandover // what becomes of the copies that the host keeps
 }
 
 func (e *evacuation) run(ctx context.Context) error {
 	if err := e.plan(ctx); err != nil {
 		return err
+	}
+	if e.dryRun {
+		fmt.Fprintln(e.console.Out, e.describe())
+		return nil
 	}
 	if len(e.groups)+len(e.relocation.Following) == 0 && len(e.obstacles) > 0 { // nothing can move
 		return e.unfinished()

@@ -99,7 +99,12 @@ func (e *evacuation) plan(ctx context.Context) error {
 	for _, service := range slices.Sorted(maps.Keys(e.relocation.Staying)) {
 		e.obstacles = append(e.obstacles, service+" stays, because "+e.relocation.Staying[service])
 	}
-	return nil
+
+	if e.handovers, err = e.planHandovers(ctx); err != nil {
+		return err
+	}
+	e.workload, err = e.loadWorkload(ctx)
+	return err
 }
 
 func (e *evacuation) addObstacle(subject string, err error) {
@@ -116,6 +121,7 @@ func (e *evacuation) findHosts(ctx context.Context) error {
 	}
 	e.nodeID = found.Node.ID
 	e.isUp = found.Node.Status.State == swarm.NodeStateReady
+	e.isManager = found.Node.Spec.Role == swarm.NodeRoleManager
 	e.host = cmp.Or(found.Node.Description.Hostname, e.host)
 
 	nodes, err := e.docker.NodeList(ctx, client.NodeListOptions{})
@@ -165,6 +171,9 @@ func (e *evacuation) describe() string {
 		lines = append(lines, fmt.Sprintf("  %-8s ", action)+fmt.Sprintf(format, args...))
 	}
 
+	for _, name := range e.workload.runningJobs() {
+		add("wait", "for the run of %s", name)
+	}
 	for _, g := range e.groups {
 		if e.isUp {
 			add("move", "%s to %s, which restarts %s", strings.Join(g.Volumes, ", "), g.to, strings.Join(g.Replicas, ", "))
@@ -193,9 +202,14 @@ func (e *evacuation) describe() string {
 		add("leave", "%s", obstacle)
 	}
 
+	if !e.isUp {
+		e.describeHandovers(add)
+	}
+
 	switch {
 	case e.isUp && len(e.obstacles) == 0:
-		add("drain", "%s", e.host)
+		add("drain", "%s%s", e.host, e.describeDrain())
+		e.describeHandovers(add)
 	case len(lines) == 1:
 		lines = append(lines, "  No service has data there.")
 	case !e.isUp:
