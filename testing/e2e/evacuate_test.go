@@ -48,10 +48,12 @@ func TestEvacuationOfABusyHost(t *testing.T) {
 		until test -z "$(minictl service ps -q --filter desired-state=running app_idle)"; do sleep 0.1; done
 		for host in host1 host3; do minictl node update --availability active $host; done`)
 
-	const state = "minictl node inspect -f '{{json .Spec}}' host2; minictl service volumes; minictl volume copies data --format '{{.ID}} {{.KeptOn}}'"
+	const state = "minictl node inspect -f '{{json .Spec}}' host2; minictl service volumes; " +
+		"minictl volume copies data --format '{{.ID}} {{.KeptOn}}'"
 	before := p.run(h1, 0, state)
 	wantMatch(t, "the plan", p.run(h1, 0, "minictl node evacuate --dry-run host2"),
-		`(?s)wait +for the run of dump\n +move +app_uploads.*drain +host2, which moves app_plain\n +hand on +2 copies \(1 taken by hand\) of data to host3`)
+		`(?s)wait +for the run of dump\n +move +app_uploads.*drain +host2, which moves app_plain\n`+
+			` +hand on +2 copies \(1 taken by hand\) of data to host3`)
 	if after := p.run(h1, 0, state); after != before {
 		t.Errorf("the dry run has changed\n%sto\n%s", before, after)
 	}
@@ -65,7 +67,8 @@ func TestEvacuationOfABusyHost(t *testing.T) {
 	wantMatch(t, "the result", out, `No service needs host2 any more`)
 	wantMatch(t, "the host's containers", p.run(h1, 0, "minictl --node host2 ps -q"), `^$`)
 	wantMatch(t, "the job", p.run(h1, 0, "minictl service ps --format '{{.CurrentState}}' dump"), `^Complete[^\n]*\n$`)
-	wantMatch(t, "the migrations", p.run(h1, 0, "minictl service exec app_plain true && minictl service exec app_web cat /uploads/migrations"), `^ran\n$`)
+	h1.MustMinictl("service", "exec", "app_plain", "true")
+	wantMatch(t, "the migrations", p.run(h1, 0, "minictl service exec app_web cat /uploads/migrations"), `^ran\n$`)
 	wantMatch(t, "the stopped replica", p.run(h1, 0, "minictl service ps -q --filter desired-state=running app_idle"), `^$`)
 
 	s.hosts[1].MustMinictl("cluster", "leave")

@@ -18,7 +18,8 @@ func TestMoveWaitsForAJobOnTheVolume(t *testing.T) {
 		w := newWorld(t, "", fault{})
 		w.healed.Store(true)
 		run := object.Task{
-			ID: "t", Name: "dump", Node: "a", Desired: swarm.TaskStateComplete, Iteration: &swarm.Version{}, Volumes: map[string]string{"data": "id"},
+			ID: "t", Name: "dump", Node: "a", Desired: swarm.TaskStateComplete, Iteration: &swarm.Version{},
+			Volumes: map[string]string{"data": "id"},
 		}
 		must(t, store.PutJSON(t.Context(), w.Store, nil, map[string]any{object.KeyTask + "t": run}))
 

@@ -144,7 +144,8 @@ func TestHandoverAvoidsTheVolumesNextHost(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.copyByHand("a", "1")
 		for destination, want := range map[string]string{"b": "c", "c": "b"} {
-			plans, err := w.CopyHandoverPlan(t.Context(), api.CopyHandoverRequest{From: "a", Destinations: map[string]string{"data": destination}})
+			req := api.CopyHandoverRequest{From: "a", Destinations: map[string]string{"data": destination}}
+			plans, err := w.CopyHandoverPlan(t.Context(), req)
 			if err != nil || len(plans) != 1 || plans[0].To != want {
 				t.Errorf("if the volume moves to %s: %+v, %v", destination, plans, err)
 			}

@@ -139,7 +139,8 @@ func TestAddressOfAPredecessorIsPending(t *testing.T) {
 			stores(t, hosts[0], addressKey(ov, address), held)
 			hosts[0].fake.cut = true
 
-			_, err = hosts[1].Take(ctx, n, ipam.Pools(n.Subnets)[0], address, User{Container: "c2", Service: "db", Endpoint: "e2", Static: true})
+			successor := User{Container: "c2", Service: "db", Endpoint: "e2", Static: true}
+			_, err = hosts[1].Take(ctx, n, ipam.Pools(n.Subnets)[0], address, successor)
 			_, isPending := errors.AsType[object.AddressPendingError](err)
 			if !errdefs.IsPermissionDenied(err) || isPending != wantPending {
 				t.Errorf("held as %+v: %v, pending: %t", held, err, isPending)
