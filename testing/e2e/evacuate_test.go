@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/minictl/minictl/testing/lab"
 	"github.com/minictl/minictl/testing/tier"
 )
 
@@ -31,8 +32,12 @@ volumes: {uploads: {}}
 func TestEvacuationOfABusyHost(t *testing.T) {
 	tier.Release(t)
 	t.Parallel()
-	s := threeManagers(t)
-	h1 := s.hosts[0]
+	l := lab.New(t)
+	h1, h2, h3 := start(t, l, "host1"), start(t, l, "host2"), start(t, l, "host3")
+	line := joinLine(t, h1.MustMinictl("cluster", "init", "--advertise-addr", "eth0"))
+	h2.MustMinictl(line...)
+	h3.MustMinictl(line...)
+	awaitAllVoting(t, l, h1)
 	p := newAppFolder(t, "app")
 	p.write("compose.yaml", busyShop)
 	p.run(h1, 0, `set -e
@@ -71,7 +76,7 @@ func TestEvacuationOfABusyHost(t *testing.T) {
 	wantMatch(t, "the migrations", p.run(h1, 0, "minictl service exec app_web cat /uploads/migrations"), `^ran\n$`)
 	wantMatch(t, "the stopped replica", p.run(h1, 0, "minictl service ps -q --filter desired-state=running app_idle"), `^$`)
 
-	s.hosts[1].MustMinictl("cluster", "leave")
+	h2.MustMinictl("cluster", "leave")
 	ids := strings.Fields(p.run(h1, 0, "minictl volume copies data --format '{{.ID}}'"))
 	restore := "minictl volume restore --force data --at " + ids[len(ids)-1] + " && minictl run --rm -v data:/data busybox cat /data/rows"
 	wantMatch(t, "the copy that was taken by hand", p.run(h1, 0, restore), `\nold\n$`)
