@@ -57,13 +57,14 @@ func TestEvacuationOfABusyHost(t *testing.T) {
 		"minictl volume copies data --format '{{.ID}} {{.KeptOn}}'"
 	before := p.run(h1, 0, state)
 	wantMatch(t, "the plan", p.run(h1, 0, "minictl node evacuate --dry-run host2"),
-		`(?s)wait +for the run of dump\n +move +app_uploads.*drain +host2, which moves app_plain\n`+
-			` +hand on +2 copies \(1 taken by hand\) of data to host3`)
+		`(?s)wait +for the run of dump\n +move +app_uploads to host\d, which restarts app_web.1, app_worker.1\n`+
+			` +drain +host2, which moves app_plain\n +hand on +2 copies \(1 taken by hand\) of data to host3`)
 	if after := p.run(h1, 0, state); after != before {
 		t.Errorf("the dry run has changed\n%sto\n%s", before, after)
 	}
 
-	out := p.run(h1, 0, `minictl node evacuate --force host2 >out 2>&1 &
+	out := p.run(h1, 0, `touch out
+		minictl node evacuate --force host2 >out 2>&1 &
 		until grep -q 'Waiting for the run of dump' out; do sleep 0.1; done
 		minictl service exec dump touch /done
 		until minictl service exec app_web test -e /uploads/stopping; do sleep 0.1; done

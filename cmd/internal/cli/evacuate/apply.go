@@ -183,7 +183,7 @@ func (e *evacuation) servicesToAwait(services []swarm.Service, tasks []swarm.Tas
 		name := service.Spec.Name
 		wasThere := slices.ContainsFunc(tasks, func(task swarm.Task) bool { return task.ServiceID == service.ID && task.NodeID == e.nodeID })
 		isAffected := slices.Contains(moved, name) || (wasThere && len(e.obstacles) == 0)
-		wasStopped := e.isUp && !e.workload.isActive[service.ID]
+		wasStopped := e.isUp && !e.workload.isActive[name]
 		if isAffected && !wasStopped && service.Spec.Mode.Replicated != nil && e.relocation.Staying[name] == "" {
 			names = append(names, name)
 		}

@@ -24,7 +24,7 @@ type workload struct {
 	runs       []api.HostedRun
 	replicated []string        // the services with other tasks there, by name
 	global     []string        // likewise, if they have one task on each host
-	isActive   map[string]bool // by service ID: it has a task that has not ended, on any host
+	isActive   map[string]bool // by service name: it has a task that has not ended, on any host
 	// longestGrace is the longest stop grace period that a task on the host has set.
 	longestGrace time.Duration
 }
@@ -52,7 +52,7 @@ func (e *evacuation) loadWorkload(ctx context.Context) (w workload, _ error) {
 			if task.ServiceID != service.ID || api.IsFinalState(task.Status.State) {
 				continue
 			}
-			w.isActive[service.ID] = w.isActive[service.ID] || api.TaskWanted(task)
+			w.isActive[service.Spec.Name] = w.isActive[service.Spec.Name] || api.TaskWanted(task)
 			if task.NodeID == e.nodeID {
 				w.addTask(service.Spec, task)
 			}
@@ -88,6 +88,18 @@ func (w *workload) runningJobs() (names []string) {
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
+}
+
+// describeRestarts continues the plan's line about a move. A stopped service, or a migration that has completed, does not start.
+func (e *evacuation) describeRestarts(g group) string {
+	restarted := slices.DeleteFunc(slices.Clone(g.Replicas), func(replica string) bool {
+		service, _ := splitReplica(replica)
+		return !e.workload.isActive[service] || slices.Contains(e.workload.runningJobs(), service)
+	})
+	if len(restarted) == 0 {
+		return ""
+	}
+	return ", which restarts " + strings.Join(restarted, ", ")
 }
 
 // describeDrain continues the plan's line about the drain with the services that no other line has named.

@@ -176,7 +176,7 @@ func (e *evacuation) describe() string {
 	}
 	for _, g := range e.groups {
 		if e.isUp {
-			add("move", "%s to %s, which restarts %s", strings.Join(g.Volumes, ", "), g.to, strings.Join(g.Replicas, ", "))
+			add("move", "%s to %s%s", strings.Join(g.Volumes, ", "), g.to, e.describeRestarts(g))
 		}
 		for _, restore := range g.restores {
 			add("restore", "%s on %s, from the %s of %s: the writes of the last %s are lost",
