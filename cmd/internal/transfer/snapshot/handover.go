@@ -122,7 +122,7 @@ func (c *Coordinator) handOver(ctx context.Context, from object.Node, plan *hand
 		for _, snap := range plan.snapshots {
 			ids = append(ids, snap.ID)
 		}
-		if err := c.removeSnapshots(ctx, from, plan.lineage.name, ids); err != nil {
+		if err := c.removeSnapshots(ctx, from, plan.lineage.name, removeRequest{SnapshotIDs: ids}); err != nil {
 			return err
 		}
 	}
@@ -158,7 +158,7 @@ func (c *Coordinator) checkHandedOver(ctx context.Context, plan *handover) error
 	}
 	for _, snap := range plan.snapshots {
 		// A new snapshot on the target may have let an old one expire already.
-		mayExpire := snap.Reason != api.CopyManual && !snap.Replaced
+		mayExpire := snap.Reason != api.CopyManual && !snap.Replaced && !isLeftover(snap)
 		isAccountedFor := slices.ContainsFunc(storage.Snapshots, func(stored object.Snapshot) bool {
 			isSuccessor := mayExpire && lineageOf(stored) == plan.lineage && stored.Number > snap.Number
 			return (stored.ID == snap.ID || isSuccessor) && !stored.Incomplete
