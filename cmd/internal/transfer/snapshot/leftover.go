@@ -151,6 +151,10 @@ func (v *view) numberOfLeftover(leftover object.Snapshot) (number int) {
 		if snap.History.Serial > 0 && leftover.History.Serial > 0 {
 			isEarlier = snap.History.Serial <= leftover.History.Serial
 		}
+		if order := volume.CompareGenerations(snap.InstanceID, leftover.InstanceID); order != 0 {
+			// A restore takes the volume back to an earlier serial.
+			isEarlier = order < 0
+		}
 		if isEarlier && !isLeftover(snap) && lineageOf(snap) == lineageOf(leftover) {
 			number = max(number, snap.Number)
 		}

@@ -187,3 +187,18 @@ func TestPossibleTargetsFollowTheTargetsRule(t *testing.T) {
 		}
 	})
 }
+
+func TestLeftoverIsNewerThanTheCopiesThatARestoreHasUndone(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		must(t, w.copy(api.CopyOptions{To: "c"}))
+		first := w.copies()[0]
+		w.write("a", "undone")
+		must(t, w.copy(api.CopyOptions{To: "c"}), w.restore(api.CopyRef{ID: first.ID}, ""))
+		w.write("a", "2")
+		w.pass(time.Second)
+		must(t, w.move("b"))
+
+		must(t, w.VolumeRestore(t.Context(), w.lose("b"), discardProgress{}))
+		w.wantRows("a 2 2")
+	})
+}
