@@ -32,6 +32,19 @@ func TestOnHost(t *testing.T) {
 	}
 }
 
+func TestCommandsForAnotherHostStay(t *testing.T) {
+	for _, message := range []string{
+		"it has another volume named data: if that is not needed, remove it there with minictl volume rm data",
+		"containers outside services use it; first run there: minictl stop db",
+		"containers outside services cannot follow it; first run on h3: minictl stop db",
+		"Docker has one with data on h3. There, after docker compose stop:\n    minictl volume export a | minictl volume import b",
+	} {
+		if got := OnHost("h2", message); got != message {
+			t.Errorf("%q became %q", message, got)
+		}
+	}
+}
+
 func TestErrorOnHost(t *testing.T) {
 	err := ErrorOnHost("h2", errors.Join(errdefs.ErrConflict.WithMessage("first run minictl stop db")))
 	if !errdefs.IsConflict(err) || apierror.Sentence(err) != "first run minictl --node h2 stop db" {
