@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"time"
 
 	"github.com/moby/moby/api/types/events"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
@@ -81,12 +82,42 @@ func (i *Images) BaseImage(ctx context.Context, ref string) (ocispec.Descriptor,
 	return ocispec.Descriptor{}, nil
 }
 
-// PullBase fetches a base image as run would: from its registry, or else from a member.
+// PullBase fetches a base image as run would: from its registry, or else from a member. Its last resort is a service's image.
 func (i *Images) PullBase(ctx context.Context, ref string, auth *image.Auth, p api.Progress) error {
 	ctx = image.Prepare(ctx) // it goes with the last release that was built on it
 	if err := i.cfg.Registries.Pull(ctx, ref, "", auth, p); err != nil {
-		return i.fallBackToMembers(ctx, ref, "", err, p)
+		if err := i.fallBackToMembers(ctx, ref, "", err, p); err != nil && !i.pullPinnedAsTag(ctx, ref, p) {
+			return err
+		}
+		return nil
 	}
 	i.publishPull(ctx, ref)
 	return nil
+}
+
+// pullPinnedAsTag gives a tag that no live host has to the newest image that a service runs under it, and reports whether it has.
+// Hosts keep a service's image only by its digest, so a tag that was set by hand is lost with its host, although the image is not.
+func (i *Images) pullPinnedAsTag(ctx context.Context, ref string, p api.Progress) bool {
+	if image.DigestOf(ref) != "" || len(i.offers(ctx, ref)) > 0 {
+		return false
+	}
+
+	var holders []offer
+	var newest time.Time
+	_, pinned := i.cfg.Needs.Tag(ctx, ref)
+	for _, candidate := range pinned {
+		all := i.offers(ctx, candidate)
+		if stored := firstStored(all); len(all) > 0 && !stored.Before(newest) {
+			holders = all
+			newest = stored
+		}
+	}
+
+	for _, holder := range holders {
+		if i.cfg.Exchange.PullFrom(ctx, ref, i.source(holder, ""), p) == nil {
+			i.publishPull(ctx, ref)
+			return true
+		}
+	}
+	return false
 }
