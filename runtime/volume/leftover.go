@@ -27,7 +27,7 @@ func (c Instance) IsEarlierStateOf(id string) bool {
 // Measure describes a volume that nothing writes to. The time is zero if the volume has no files. each is as for Usage.
 func (l *Local) Measure(name string, each func()) (Leftover, error) {
 	var lastChange time.Time
-	size, err := l.sum(name, each, func(st *syscall.Stat_t) int64 {
+	size, err := sum(l.Path(name), each, func(st *syscall.Stat_t) int64 {
 		// Unlike the modification time, no program can set this one.
 		if changed := time.Unix(st.Ctim.Unix()).UTC(); changed.After(lastChange) {
 			lastChange = changed

@@ -226,18 +226,23 @@ func (l *Local) Usage(v *Volume, each func()) (size int64, err error) {
 		}
 		return info.Size(), nil
 	}
-	return l.sum(v.Name, each, func(st *syscall.Stat_t) int64 { return st.Size })
+	return sum(l.Path(v.Name), each, func(st *syscall.Stat_t) int64 { return st.Size })
 }
 
 // Allocated returns the disk space of the volume's files in bytes. Holes take none. each is as for Usage.
 func (l *Local) Allocated(name string, each func()) (int64, error) {
-	// stat(2) counts blocks of 512 bytes on every file system.
-	return l.sum(name, each, func(st *syscall.Stat_t) int64 { return st.Blocks * 512 })
+	return AllocatedIn(l.Path(name), each)
 }
 
-func (l *Local) sum(name string, each func(), measure func(*syscall.Stat_t) int64) (size int64, err error) {
+// AllocatedIn is Local.Allocated for any directory.
+func AllocatedIn(dir string, each func()) (int64, error) {
+	// stat(2) counts blocks of 512 bytes on every file system.
+	return sum(dir, each, func(st *syscall.Stat_t) int64 { return st.Blocks * 512 })
+}
+
+func sum(dir string, each func(), measure func(*syscall.Stat_t) int64) (size int64, err error) {
 	seen := map[inode]bool{}
-	err = filepath.WalkDir(l.Path(name), func(_ string, d fs.DirEntry, err error) error {
+	err = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
 		each()
 		if err != nil || d.IsDir() {
 			return ignoreGone(err)

@@ -54,6 +54,7 @@ func serviceRoutes() []apiRoute {
 		{"GET", "/copies/status", false, nil, ""},
 		{"GET", "/copies/export?volume=nosuch", false, []string{"from", "at", "id"}, ""},
 		{"GET", "/backups", false, nil, ""},
+		{"GET", "/backups/contents", false, nil, ""},
 		{"GET", "/backups/setting", false, nil, ""},
 		{"POST", "/backups/setting", true, nil, ""},
 		{"DELETE", "/backups/setting", false, nil, ""},

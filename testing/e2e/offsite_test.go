@@ -227,11 +227,11 @@ services:
   store: {<<: *app, volumes: ["rows:/data", "wal:/wal", "/etc/localtime:/etc/localtime"]}
   migrate: {<<: *app, command: "true", restart: "no"}
   cache: {<<: *app, volumes: ["cached:/data"], depends_on: {migrate: {condition: service_completed_successfully}}}
-  files: {<<: *app, volumes: ["./files:/data"]}
+  files: {<<: *app, volumes: [{type: bind, source: ./files, target: /data, x-copies: false}]}
 volumes:
   rows: {x-copies: {every: 1h}}
   wal:
-  cached:
+  cached: {x-copies: false}
 `
 
 func deployNotes(t *testing.T, h *lab.Host) *appFolder {
@@ -372,7 +372,7 @@ func TestBackupInterrupted(t *testing.T) {
 	}
 
 	t.Log("the new cluster's backups succeed those of the lost one, and leave them alone")
-	o.typeOn(manager, 0, `Saved 1 that no registry has`, "backup now")
+	o.typeOn(manager, 0, `images: Saved 1`, "backup now")
 	ids := lines(o.typeOn(manager, 0, `^(\w{12}\n){2}$`, "backup ls -q"))
 	o.typeOn(manager, 1, "from backup "+ids[0], "backup restore notes_rows")
 	o.typeOn(manager, 1, `last backup`, "backup rm --force", ids[0])

@@ -41,7 +41,7 @@ const everyMount = sleeper + `services:
 volumes:
   named: {x-copies: {every: 1h}}
   device: {driver_opts: {type: none, o: bind, device: /run/disk1}, x-copies: {every: 1h}}
-  uncopied:
+  uncopied: {x-copies: false}
   nfs: {driver_opts: {type: nfs, o: addr=127.0.0.1, device: ":/export"}}
 `
 

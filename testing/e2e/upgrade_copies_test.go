@@ -103,3 +103,30 @@ func upgradeBackup(t *testing.T) {
 	o.run(fresh, 0, w.next+" "+strings.Join(o.initArgs(), " ")+" && "+w.next+" backup restore --force")
 	wantMatch(t, "the row", fresh.MustMinictl("service", "exec", "shop_db", "cat", "/data/row")+sh(fresh, "cat /run/disk/row"), `^roses\nroses`)
 }
+
+// upgradeBackupScope keeps the scope of the older release's backups, until the user widens it.
+func upgradeBackupScope(t *testing.T) {
+	t.Helper()
+	w := newReleases(t)
+	o := newOffsite(t)
+	h := o.newCluster(w.l, "host1")
+	if out, _, _ := h.Minictl("backup", "update", "--help"); !strings.Contains(out, "--keep-daily") || strings.Contains(out, "--everything") {
+		t.Log("the older release has no off-site backups, or they have everything")
+		return
+	}
+
+	p := newAppFolder(t, "shop")
+	p.write("compose.yaml", sleeper+`services:
+  db: {<<: *app, volumes: ["rows:/rows"]}
+  web: {<<: *app, volumes: ["uploads:/uploads"]}
+volumes: {rows: {x-copies: {every: 1h}}, uploads: {}}`)
+	p.run(h, 0, w.old+" deploy")
+	o.run(h, 0, w.old+" "+strings.Join(o.initArgs("--every 0"), " ")+" && "+w.old+" backup now")
+	w.install(t, h, w.next, h)
+
+	backUp := " && " + w.next + " backup now && " + w.next + " backup status"
+	wantMatch(t, "the old scope", o.run(h, 0, w.next+" "+strings.Join(o.initArgs(), " ")+backUp),
+		`(?s)Volumes: +shop_rows\n.*leave out shop_uploads.*minictl backup update --everything`)
+	wantMatch(t, "the new scope", o.run(h, 0, w.next+" backup update --everything"+backUp),
+		`(?s)shop_uploads +host1.*Volumes: +shop_rows, shop_uploads\n(\w[^\n]*\n)*$`)
+}

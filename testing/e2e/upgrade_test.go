@@ -32,6 +32,7 @@ func TestUpgrade(t *testing.T) {
 		{"roles", upgradeRoles, true},
 		{"copies", upgradeCopies, true},
 		{"off-site backup", upgradeBackup, true},
+		{"scope of backups", upgradeBackupScope, false},
 		{"host name", upgradeHostname, false},
 		{"stack", upgradeStack, true},
 		{"features beside an older leader", func(t *testing.T) { upgradeFeatures(t, false) }, true},

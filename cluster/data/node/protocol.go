@@ -82,6 +82,7 @@ const (
 	FeatureRestoreAs         Feature = 7 // a copy or a backup of a volume is restored under a new name
 	FeatureOutsideBlock      Feature = 7 // a rehearsal's containers cannot connect to other machines
 	FeatureCopyHandover      Feature = 7 // a host passes the snapshots that it stores on to another
+	FeatureFullBackups       Feature = 7 // an off-site backup has the services' data that has no copies
 )
 
 // Supports reports whether the node's release has a feature.

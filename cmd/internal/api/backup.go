@@ -1,7 +1,10 @@
 package api
 
 import (
+	"path"
 	"regexp"
+	"slices"
+	"strings"
 	"time"
 )
 
@@ -14,6 +17,17 @@ const (
 
 // MaxBackupCredentials bounds a repository's location, password, variables and options together, in bytes.
 const MaxBackupCredentials = 64 << 10
+
+// LabelBackupExclude on a service lists the targets of the mounts that backups leave out, with commas between them. A deploy sets it for
+// x-copies: false.
+const LabelBackupExclude = "io.minictl.backup.exclude"
+
+// IsExcludedFromBackups reports whether a service's labels exclude its mount at target.
+func IsExcludedFromBackups(labels map[string]string, target string) bool {
+	return slices.ContainsFunc(strings.Split(labels[LabelBackupExclude], ","), func(excluded string) bool {
+		return path.Clean(strings.TrimSpace(excluded)) == path.Clean(target)
+	})
+}
 
 // BackupPolicy says how often backups are taken, and which of them stay.
 type BackupPolicy struct {
@@ -41,6 +55,26 @@ type BackupSpec struct {
 	Policy     *BackupPolicy     `json:",omitempty"`
 	// URLPassword replaces the password in the present repository's URL.
 	URLPassword string `json:",omitempty"`
+	// Everything widens backups that an earlier release has set up; see BackupStatus.Everything. New backups need not ask for that.
+	Everything bool `json:",omitempty"`
+}
+
+// UnknownSize is the size of a volume that its host could not measure.
+const UnknownSize = -1
+
+// BackupContents is what a backup of everything would have now. Its sizes are in bytes, before deduplication and compression.
+type BackupContents struct {
+	Volumes    []BackupVolume
+	Images     int
+	ImagesSize int64
+	Problems   []Finding `json:",omitempty"` // the bind mounts that need the user's choice
+}
+
+// BackupVolume is a volume, or a project's directory.
+type BackupVolume struct {
+	Name string // a directory's is its path
+	Host string
+	Size int64 // or UnknownSize
 }
 
 // BackupStatus is the setting without its credentials, and how the backups have gone.
@@ -49,6 +83,8 @@ type BackupStatus struct {
 	Cluster    string // this cluster's name in the repository
 	Host       string // the manager that is asked first
 	BackupPolicy
+	// Everything is set if backups have all data and images of the services. Otherwise they have only the volumes with copies.
+	Everything bool `json:",omitempty"`
 
 	Last     *Backup   `json:",omitempty"` // the last one without a failure
 	LeftOut  []string  `json:",omitempty"` // the data that the last backup lacks, each with the reason

@@ -80,8 +80,8 @@ const (
 	CopyManual  CopyReason = "manual"  // by any other command
 	CopyRelease CopyReason = "release" // before a deploy that may change the data
 	CopyRestore CopyReason = "restore" // of the data that a restore replaces
-	CopyBackup  CopyReason = "backup"  // for an off-site backup, of a volume with copies but no schedule
-	CopyProject CopyReason = "project" // likewise, of a project's files, for which nobody has asked
+	CopyBackup  CopyReason = "backup"  // for an off-site backup, of a volume without a schedule
+	CopyProject CopyReason = "project" // likewise, of a project's directory that services mount by its path
 	// CopyLeftover is the volume that a move, or with Replaced a restore, has left on its former host.
 	CopyLeftover CopyReason = "leftover"
 )

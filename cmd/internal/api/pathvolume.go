@@ -1,6 +1,9 @@
 package api
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
+	"path"
 	"regexp"
 	"strings"
 )
@@ -17,4 +20,27 @@ var pathHash = regexp.MustCompile(`[_-][0-9a-f]{6}$`)
 // StandsForPath reports whether a volume has a name that a deploy gives to one for a path of the project's folder.
 func StandsForPath(project, volume string) bool {
 	return strings.HasPrefix(volume, project+"_") && pathHash.MatchString(volume)
+}
+
+// DirectoryVolumeName returns the name of the volume through which a host's directory is copied. The name depends on the whole path,
+// because a volume keeps the directory that it was created with.
+func DirectoryVolumeName(project, dir string) string {
+	return project + "_" + strings.TrimLeft(Slug(path.Base(dir), 40)+"-"+ShortHash(dir), "-")
+}
+
+// ShortHash returns six hexadecimal digits, which keep the names of different things apart.
+func ShortHash(text string) string {
+	sum := sha256.Sum256([]byte(text))
+	return hex.EncodeToString(sum[:3])
+}
+
+var notInNames = regexp.MustCompile(`[^a-zA-Z0-9_.-]+`)
+
+// ReplaceInvalidInName puts a hyphen in place of each run of characters that an object's name cannot have.
+func ReplaceInvalidInName(text string) string { return notInNames.ReplaceAllString(text, "-") }
+
+// Slug returns the end of a path in the characters of a name, n of them at most.
+func Slug(path string, n int) string {
+	name := strings.TrimRight(ReplaceInvalidInName(path), "_.-")
+	return strings.TrimLeft(name[max(0, len(name)-n):], "_.-")
 }

@@ -10,8 +10,8 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
-// ErrNowhere means that the cluster cannot get an image either, as for a misspelled name.
-var ErrNowhere = errors.New("neither a manager nor a registry has it")
+// ErrNowhere means that the cluster does not have an image, as for a service that has never run.
+var ErrNowhere = errors.New("no host has pulled it")
 
 // Image is an image in a backup. Its JSON form is stored there.
 type Image struct {
@@ -26,10 +26,12 @@ type Image struct {
 
 // Builder collects the images of an archive.
 type Builder interface {
-	// Add adds an image, unless a registry has it. It fails if an image that was made in the cluster is on no host that is up.
-	Add(ctx context.Context, ref, registryAuth string) error
+	// Add adds an image. It fails if that is on no host that is up.
+	Add(ctx context.Context, ref string) error
 	// Images returns what was added.
 	Images() []Image
+	// Size returns the bytes of the images, counting shared layers once.
+	Size() int64
 	// Write writes the archive, a tar of an OCI layout.
 	Write(ctx context.Context, w io.Writer) error
 }

@@ -28,6 +28,12 @@ var (
 		Access:  api.ManagersOnly,
 		Status:  http.StatusNoContent,
 	}
+	BackupContents = api.Endpoint[api.None, api.BackupContents]{
+		Method:  http.MethodGet,
+		Path:    "/backups/contents",
+		Summary: "Measure the volumes and images that a backup of everything would have.",
+		Access:  api.ManagersOnly,
+	}
 	BackupList = api.Endpoint[api.None, []api.Backup]{
 		Method:  http.MethodGet,
 		Path:    "/backups",

@@ -22,6 +22,34 @@ var (
 		Remedy:   "If backups take longer than their interval, raise it with `minictl backup update --every`.",
 		One:      "backup late",
 	})
+	BackupHostGone = declare(Data, Problem{
+		Code:     "backup-host-gone",
+		Severity: api.SeverityWarning,
+		Headline: "The host of the backups' directory is gone",
+		Meaning:  "The repository is a directory of a host that was removed, or is no longer a manager. No backup can be taken.",
+		Cure:     "minictl backup init REPOSITORY --password-file FILE",
+		Remedy:   "Name the same directory on a manager that has it, or choose a new repository.",
+		One:      "no backups",
+	})
+	BackupIncomplete = declare(Data, Problem{
+		Code:     "backup-incomplete",
+		Severity: api.SeverityWarning,
+		Headline: "The off-site backups leave out data and images",
+		Meaning:  "They were set up while a host ran 0.3.0 or earlier, and lack volumes without copies and images from registries.",
+		Cure:     "minictl backup update --everything",
+		Remedy:   "Upgrade all hosts first. The command shows the sizes. To leave a volume out, give it `x-copies: false`.",
+		One:      "backups incomplete",
+	})
+	BackupLacksPath = declare(Data, Problem{
+		Code:     "backup-lacks-path",
+		Severity: api.SeverityWarning,
+		Headline: "The off-site backups lack the bind mount {mount}",
+		Meaning:  "A service writes to a host's absolute path, or to a single file of its project.",
+		Remedy: "Give the mount `x-copies` with an interval to back the directory up, or `x-copies: false` to leave it out. " +
+			"Without `minictl deploy`, list the mount's target in the service's label `" + api.LabelBackupExclude + "`.",
+		One:  "1 mount not backed up",
+		Many: "%d mounts not backed up",
+	})
 	BackupDamaged = declare(Data, Problem{
 		Code:     "backup-damaged",
 		Severity: api.SeverityWarning,

@@ -31,6 +31,11 @@ func (s *spyBackend) BackupCreate(ctx context.Context, _ api.Progress) error {
 	return nil
 }
 
+func (s *spyBackend) BackupContents(ctx context.Context) (api.BackupContents, error) {
+	s.record(ctx, "BackupContents")
+	return api.BackupContents{}, nil
+}
+
 func (s *spyBackend) BackupCheck(ctx context.Context, req api.BackupCheckRequest, _ api.Progress) error {
 	s.record(ctx, "BackupCheck", req)
 	return nil

@@ -22,6 +22,7 @@ type settingOptions struct {
 	envFiles     []string
 	options      []string
 	policy       api.BackupPolicy
+	force        bool
 }
 
 func (o *settingOptions) addFlags(flags *pflag.FlagSet) {
@@ -35,6 +36,7 @@ func (o *settingOptions) addFlags(flags *pflag.FlagSet) {
 	flags.IntVar(&keep.Weekly, "keep-weekly", keep.Weekly, "Number of weekly backups to keep")
 	flags.IntVar(&keep.Monthly, "keep-monthly", keep.Monthly, "Number of monthly backups to keep")
 	flags.BoolVar(&keep.All, "keep-all", false, "Never remove a backup, as an append-only repository requires")
+	console.AddForceFlag(flags, &o.force)
 }
 
 // applyTo returns a policy with the changes that the user has typed.
@@ -64,7 +66,8 @@ func newInitCommand(c *console.Console) *cobra.Command {
 		Use:   "init [OPTIONS] [REPOSITORY]",
 		Short: "Choose the restic repository for regular backups",
 		Long: `Choose the restic repository for regular backups, and create it if it does not
-exist.
+exist. The command first shows the sizes of the volumes and images that backups
+will have. On a terminal, it then asks.
 
 The password file and the env files are read once, on this machine. The managers
 store their contents encrypted. An env file may also set RESTIC_REPOSITORY and
@@ -95,8 +98,18 @@ RESTIC_PASSWORD.`,
 		// A repeated init must not put the defaults in place of a longer retention.
 		daemon := clusterapi.New(cl)
 		spec.Policy = &o.policy
-		if present, err := daemon.BackupStatus(ctx); err == nil {
+		present, err := daemon.BackupStatus(ctx)
+		if err == nil {
 			spec.Policy = o.applyTo(present.BackupPolicy, cmd.Flags())
+		}
+
+		// Nor does it widen the backups in the present repository.
+		location, _ := api.RedactRepository(spec.Repository)
+		spec.Everything = location != present.Repository
+		if spec.Everything {
+			if err := confirmContents(ctx, c, daemon, o.force); err != nil {
+				return err
+			}
 		}
 		return configure(ctx, c, daemon, spec)
 	})
@@ -106,9 +119,10 @@ RESTIC_PASSWORD.`,
 
 func newUpdateCommand(c *console.Console) *cobra.Command {
 	var o settingOptions
+	var everything bool
 	cmd := &cobra.Command{
 		Use:                   "update [OPTIONS]",
-		Short:                 "Change the interval, the retention or the credentials",
+		Short:                 "Change the interval, the retention, the scope or the credentials",
 		Example:               "  minictl backup update --every 6h --keep-daily 30\n  minictl backup update --env-file new-keys",
 		Args:                  console.NoArgs,
 		ValidArgsFunction:     complete.None,
@@ -131,9 +145,16 @@ func newUpdateCommand(c *console.Console) *cobra.Command {
 		spec.Repository = ""
 		spec.URLPassword = urlPassword
 		spec.Policy = o.applyTo(present.BackupPolicy, cmd.Flags())
+		spec.Everything = everything
+		if everything {
+			if err := confirmContents(ctx, c, daemon, o.force); err != nil {
+				return err
+			}
+		}
 		return configure(ctx, c, daemon, spec)
 	})
 	o.addFlags(cmd.Flags())
+	cmd.Flags().BoolVar(&everything, "everything", false, "Add the volumes and images that backups of earlier releases leave out")
 	return cmd
 }
 
@@ -146,6 +167,23 @@ func configure(ctx context.Context, c *console.Console, daemon *clusterapi.Clien
 		return err
 	}
 	fmt.Fprintf(c.Out, "Backups are taken %s. Kept: %s.\n", describeInterval(spec.Policy.Every), describeKeep(spec.Policy.Keep))
+	if !spec.Everything {
+		return nil
+	}
+
+	// A host of an earlier release keeps the backups from having all that was shown.
+	status, err := daemon.BackupStatus(ctx)
+	switch {
+	case err != nil:
+		return err
+	case status.Everything && spec.Repository == "":
+		fmt.Fprintln(c.Out, "The next backup has all volumes and images. To take it at once:\n    minictl backup now")
+	case !status.Everything && spec.Repository == "":
+		return errors.New("the daemon is too old for --everything: upgrade minictl on all hosts")
+	case !status.Everything:
+		fmt.Fprintln(c.Err, "Warning: a host runs an earlier release, so backups have only the volumes with copies. After the upgrade:\n"+
+			"    minictl backup update --everything")
+	}
 	return nil
 }
 

@@ -72,8 +72,12 @@ func writeStatus(w io.Writer, s api.BackupStatus) {
 	if !s.Checked.IsZero() {
 		line("Last check", ago(s.Checked))
 	}
-	for _, finding := range s.Problems {
-		fmt.Fprintf(w, "\n%s\n    %s\n", finding.Cause, finding.Cure)
+	writeProblems(w, s.Problems)
+}
+
+func writeProblems(w io.Writer, problems []api.Finding) {
+	for _, finding := range problems {
+		fmt.Fprintf(w, "\n%s\n    %s\n", finding.Cause, cmp.Or(finding.Cure, finding.Advice))
 	}
 }
 

@@ -26,6 +26,11 @@ func (c *Client) BackupDisable(ctx context.Context) error {
 	return callNoResult(ctx, c, endpoint.BackupDisable, noName, api.None{})
 }
 
+// BackupContents measures what a backup of everything would have. A daemon of an earlier release answers "not found".
+func (c *Client) BackupContents(ctx context.Context) (api.BackupContents, error) {
+	return call(ctx, c, endpoint.BackupContents, noName, api.None{})
+}
+
 // BackupList lists the backups in the repository.
 func (c *Client) BackupList(ctx context.Context) ([]api.Backup, error) {
 	return explainNoBackups(call(ctx, c, endpoint.BackupList, noName, api.None{}))

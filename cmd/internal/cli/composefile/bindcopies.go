@@ -9,6 +9,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/moby/moby/api/types/mount"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/xcopies"
 	rules "github.com/minictl/minictl/runtime/container"
 )
@@ -21,7 +22,7 @@ func (t *translation) readBindCopies() {
 	t.app.Copies = slices.Clone(t.Copies)
 	for name, s := range sorted(t.model.AllServices()) {
 		for _, v := range s.Volumes {
-			if _, has := v.Extensions[xcopies.Key]; has && v.Type == types.VolumeTypeBind {
+			if value, has := v.Extensions[xcopies.Key]; has && v.Type == types.VolumeTypeBind && !xcopies.IsOff(value) {
 				t.readBindCopy(name, v)
 			}
 		}
@@ -76,12 +77,7 @@ func (t *translation) addCopiedDir(at []string, dir string) string {
 	}
 
 	t.copiedDirs = appendNew(t.copiedDirs, dir)
-	return t.copiedDirVolume(dir)
-}
-
-// copiedDirVolume depends on the whole path, because a volume keeps the directory that it was created with.
-func (t *translation) copiedDirVolume(dir string) string {
-	return t.Name + "_" + strings.TrimLeft(slug(path.Base(dir), 40)+"-"+shortHash(dir), "-")
+	return api.DirectoryVolumeName(t.Name, dir)
 }
 
 // mountCopiedDir mounts a path through the volume of the directory with x-copies that it is in, and reports whether there is one.
@@ -96,13 +92,13 @@ func (s *service) mountCopiedDir(v types.ServiceVolumeConfig, source string) boo
 	}
 
 	labels := map[string]string{rules.BindLabel: rules.BindCreate}
-	if slices.Contains(s.t.mustExist, s.t.copiedDirVolume(dir)) {
+	if slices.Contains(s.t.mustExist, api.DirectoryVolumeName(s.t.Name, dir)) {
 		labels[rules.BindLabel] = rules.BindExisting
 	}
 	if source != dir && creates(v) {
 		labels[rules.CreateSubpathLabel] = "true"
 	}
-	s.mount(v, mount.Mount{Type: mount.TypeVolume, Source: s.t.copiedDirVolume(dir), VolumeOptions: &mount.VolumeOptions{
+	s.mount(v, mount.Mount{Type: mount.TypeVolume, Source: api.DirectoryVolumeName(s.t.Name, dir), VolumeOptions: &mount.VolumeOptions{
 		NoCopy:       true,
 		Subpath:      strings.TrimPrefix(source[len(dir):], "/"),
 		Labels:       s.t.labels(labels),

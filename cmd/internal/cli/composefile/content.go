@@ -107,8 +107,8 @@ func (c content) target(name string) swarm.ConfigReferenceFileTarget {
 func (t *translation) spec(name string, c content) swarm.ConfigSpec {
 	sum := sha256.Sum256(marshal([]any{t.Name, name, c.sum, c.labels, c.template}))
 	suffix := fmt.Sprintf(".%x", sum[:4])
-	name = notInNames.ReplaceAllString(name, "-")
-	name = slug(name[:min(len(name), api.MaxObjectName-len(suffix))], api.MaxObjectName) + suffix
+	name = api.ReplaceInvalidInName(name)
+	name = api.Slug(name[:min(len(name), api.MaxObjectName-len(suffix))], api.MaxObjectName) + suffix
 
 	out := swarm.ConfigSpec{Annotations: swarm.Annotations{Name: name, Labels: t.labels(c.labels)}, Data: c.data}
 	if len(c.data) == 0 {

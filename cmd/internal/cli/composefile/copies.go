@@ -1,10 +1,13 @@
 package composefile
 
 import (
+	"path"
 	"slices"
+	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/xcopies"
 )
 
@@ -14,7 +17,9 @@ func (p *Project) readCopies() {
 	for name, s := range sorted(p.model.Services) {
 		p.warnOfCopies("services."+name, s.Extensions)
 		for _, v := range s.Volumes {
-			if _, has := v.Extensions[xcopies.Key]; !has || v.Type != types.VolumeTypeBind {
+			value, has := v.Extensions[xcopies.Key]
+			hasEffect := has && (v.Type == types.VolumeTypeBind || xcopies.IsOff(value))
+			if !hasEffect {
 				p.warnOfCopies("services."+name+".volumes", v.Extensions)
 			}
 			mounted[v.Source] = true
@@ -25,6 +30,9 @@ func (p *Project) readCopies() {
 		value, has := v.Extensions[xcopies.Key]
 		if !has {
 			p.warnOfCopies("volumes."+key, v.Extensions)
+			continue
+		}
+		if xcopies.IsOff(value) {
 			continue
 		}
 
@@ -42,5 +50,17 @@ func (p *Project) warnOfCopies(at string, keys types.Extensions) {
 		if xcopies.Resembles(key) {
 			p.Warnings = appendNew(p.Warnings, at+"."+key+": "+xcopies.Misplaced)
 		}
+	}
+}
+
+// excludeFromBackups lists the mounts with x-copies: false in a label of the service. A change of that label restarts no replica.
+func (s *service) excludeFromBackups() {
+	for _, v := range s.Volumes {
+		isVolumeOff := v.Type == types.VolumeTypeVolume && xcopies.IsOff(s.t.model.Volumes[v.Source].Extensions[xcopies.Key])
+		if !isVolumeOff && !xcopies.IsOff(v.Extensions[xcopies.Key]) {
+			continue
+		}
+		excluded := s.spec.Labels[api.LabelBackupExclude] + "," + path.Join("/", v.Target)
+		s.spec.Labels[api.LabelBackupExclude] = strings.TrimPrefix(excluded, ",")
 	}
 }

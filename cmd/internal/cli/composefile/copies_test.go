@@ -31,7 +31,7 @@ volumes:
 		got = append(got, fmt.Sprintf("%s %s %d %q %t", w.Volume, w.Interval(), w.Keep, w.To, w.Unused))
 	}
 	wantText(t, "the schedules", got, `[shop_pg 15m 3 "" false shared 15m 3 "host3" false other 1h 0 "" true]`)
-	wantText(t, "the warnings", p.Warnings, "services.db.x-copies: nothing is copied", "volumes.slip.x-copy: nothing is copied")
+	wantText(t, "the warnings", p.Warnings, "services.db.x-copies: it has no effect", "volumes.slip.x-copy: it has no effect")
 
 	_, err = translate(t, Options{Dir: files{"compose.yaml": strings.Replace(text, "keep", "kep", 1)}.write(t)}, afar)
 	wantText(t, "the refusal", err, "compose.yaml:3: volumes.pg.x-copies.kep: there is no such key")
@@ -64,5 +64,28 @@ func TestCopiesOfABindMount(t *testing.T) {
 	} {
 		_, err := translate(t, Options{Dir: files{"compose.yaml": strings.Replace(text, edit[0], edit[1], 1)}.write(t)}, onHome)
 		wantText(t, "the refusal", err, want)
+	}
+}
+
+func TestCopiesFalse(t *testing.T) {
+	dir := files{"compose.yaml": `services:
+  web:
+    image: nginx
+    volumes:
+      - cache:/cache/
+      - rows:/rows
+      - {type: bind, source: /srv/media, target: /media, x-copies: false}
+      - {type: volume, target: /anonymous, x-copies: "${COPIES:-false}"}
+volumes:
+  cache: {x-copies: false}
+  rows:
+`}.write(t)
+	app := mustTranslate(t, dir, onHome)
+	spec := serviceOf(t, app, "web").Spec
+	if got := spec.Labels["io.minictl.backup.exclude"]; got != "/cache,/media,/anonymous" || len(app.Copies) > 0 {
+		t.Errorf("excluded: %q; the schedules are %+v", got, app.Copies)
+	}
+	if p, err := Load(t.Context(), Options{Dir: dir}); err != nil || len(p.Warnings) > 0 {
+		t.Errorf("got %+v, %v", p, err)
 	}
 }

@@ -237,7 +237,7 @@ func (s *service) travel(source fileTree, v types.ServiceVolumeConfig) error {
 		return err
 	}
 
-	name := s.t.addConfig(s.t.Name+"_"+slug(v.Source, api.MaxObjectName), c)
+	name := s.t.addConfig(s.t.Name+"_"+api.Slug(v.Source, api.MaxObjectName), c)
 	s.addConfigReference(name, c.target(v.Target))
 	s.t.folder.travels(s, source.root)
 	return nil

@@ -1,9 +1,6 @@
 package composefile
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
-	"regexp"
 	"strings"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -16,24 +13,11 @@ func (t *translation) fullName(service string) string {
 		return name
 	}
 
-	suffix := "-" + shortHash(service)
+	suffix := "-" + api.ShortHash(service)
 	return name[:min(len(name), api.MaxServiceName-len(suffix))] + suffix
 }
 
 // nameAfter returns a volume's name that shows a path, and differs for different paths.
 func nameAfter(owner, path string) string {
-	return owner + "_" + strings.TrimLeft(slug(path, 40)+"-"+shortHash(path), "-")
-}
-
-func shortHash(text string) string {
-	sum := sha256.Sum256([]byte(text))
-	return hex.EncodeToString(sum[:3])
-}
-
-var notInNames = regexp.MustCompile(`[^a-zA-Z0-9_.-]+`)
-
-// slug returns the end of a path in the characters of a name, n of them at most.
-func slug(path string, n int) string {
-	name := strings.TrimRight(notInNames.ReplaceAllString(path, "-"), "_.-")
-	return strings.TrimLeft(name[max(0, len(name)-n):], "_.-")
+	return owner + "_" + strings.TrimLeft(api.Slug(path, 40)+"-"+api.ShortHash(path), "-")
 }

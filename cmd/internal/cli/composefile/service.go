@@ -61,6 +61,7 @@ func (s *service) translate() {
 	s.setLimits()
 	s.setPrivileges()
 	s.setMounts()
+	s.excludeFromBackups()
 	s.setDevices()
 	s.setFiles()
 	s.setNetworks()

@@ -10,9 +10,9 @@ func TestStrayKeys(t *testing.T) {
 	for text, want := range map[string]string{
 		`    x-cron: "@daily"`:              "services.web.x-cron: the service would run at once",
 		`    x-domains: [a.test]`:           "services.web.x-domains: routes are the key x-routes",
-		`    x-backup: true`:                "services.web.x-backup: nothing is copied",
-		`volumes: {pg: {x-backup: daily}}`:  "volumes.pg.x-backup: nothing is copied",
-		`x-copies: {every: 1d}`:             "x-copies: nothing is copied",
+		`    x-backup: true`:                "services.web.x-backup: it has no effect",
+		`volumes: {pg: {x-backup: daily}}`:  "volumes.pg.x-backup: it has no effect",
+		`x-copies: {every: 1d}`:             "x-copies: it has no effect",
 		`x-schedule: "@daily"`:              "x-schedule: the service would run at once",
 		`x-backup: &backup {image: restic}`: "",
 

@@ -10,8 +10,8 @@ func TestSlipsWithOwnKeys(t *testing.T) {
 	for text, want := range map[string]string{
 		`services: {web: {x-cron: "@daily"}}`:             "write x-schedule",
 		`services: {web: {x-domains: [a.test]}}`:          "the key x-routes",
-		`volumes: {pg: {x-backup: daily}}`:                "nothing is copied",
-		`x-copies: {every: 1d}`:                           "nothing is copied",
+		`volumes: {pg: {x-backup: daily}}`:                "it has no effect",
+		`x-copies: {every: 1d}`:                           "it has no effect",
 		`services: {web: {x-schedule: @daily, image: a}}`: `x-schedule: "@daily"`,
 	} {
 		var s Stack

@@ -20,12 +20,16 @@ import (
 const Key = "x-copies"
 
 // Misplaced is the advice for a key that Resembles Key, where it has no effect.
-const Misplaced = "nothing is copied: write " + Key + " on a volume of the file's own volumes section"
+const Misplaced = "it has no effect: write " + Key + " on a volume of the file's own volumes section"
 
 // Resembles reports whether a key is Key or a slip for it. Loaders take any key that begins with x-.
 func Resembles(key string) bool {
 	return key == "x-copy" || typo.Nearest(key, []string{Key}) != ""
 }
+
+// IsOff reports whether the key's value is false, which keeps a volume or a mount out of copies and backups. The value is a string if it
+// came from a variable.
+func IsOff(value any) bool { return value == false || value == "false" }
 
 // Volume is a declaration with the key.
 type Volume struct {
@@ -62,7 +66,9 @@ func Read(v Volume) (w Wish, problems []Problem) {
 	}
 
 	keys, _ := v.Value.(map[string]any)
-	if _, has := keys["every"]; !has {
+	if IsOff(v.Value) {
+		refuse("only minictl deploy takes false: list the mount's target in the service's label " + api.LabelBackupExclude)
+	} else if _, has := keys["every"]; !has {
 		refuse("it needs an interval: write {every: 15m}")
 	}
 

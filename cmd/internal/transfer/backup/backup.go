@@ -37,6 +37,7 @@ type Sealer interface {
 // Images are the cluster's images.
 type Images interface {
 	NewBundle() bundle.Builder
+	IsMadeInCluster(ctx context.Context, ref string) bool
 	RestoreBundle(ctx context.Context, all []bundle.Image, archive *io.SectionReader) error
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/problem"
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/transfer/snapshot"
 	"github.com/minictl/minictl/runtime/image"
 )
 
@@ -38,6 +39,7 @@ func (b *Backups) BackupStatus(ctx context.Context) (api.BackupStatus, error) {
 		Cluster:      b.clusterName(),
 		Host:         s.Host,
 		BackupPolicy: s.Policy,
+		Everything:   s.Scope == snapshot.ScopeEverything,
 		Last:         s.Last,
 		LeftOut:      s.LeftOut,
 		Next:         next,
@@ -52,7 +54,8 @@ func (b *Backups) Findings(ctx context.Context) (all []api.Finding) {
 	s, err := b.loadSetting(ctx, store.ReadLocal)
 	isRestoring := s.Restore != nil && b.isRunning(ctx, s)
 	if err == nil && !isRestoring {
-		all = s.findings(time.Now())
+		gaps, _ := b.cfg.Copies.BackupGaps(ctx, s.Scope) // the status reports a store that cannot be read
+		all = slices.Concat(s.findings(time.Now()), s.hostFindings(b.cfg.Cluster.Members()), s.scopeFindings(gaps))
 	}
 	if !object.IsRehearsal(ctx, b.cfg.Store) {
 		return all
@@ -101,6 +104,7 @@ func (b *Backups) BackupCreate(ctx context.Context, progress api.Progress) error
 		if len(saved.Backups) > 0 {
 			s.Last = &saved.Backups[0]
 			s.LeftOut = untrusted.First(saved.LeftOut, maxLeftOut)
+			s.Files = untrusted.First(saved.Files, maxLeftOut)
 		}
 	})
 	return cmp.Or(err, recordErr)

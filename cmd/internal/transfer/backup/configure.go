@@ -27,6 +27,14 @@ func (b *Backups) BackupConfigure(ctx context.Context, spec api.BackupSpec, prog
 		return err
 	}
 
+	present, err := b.loadSetting(ctx, store.ReadFromLeader)
+	if err != nil && !errors.Is(err, errNotSetUp) {
+		return err
+	}
+	if next.Scope, err = b.chooseScope(present, spec); err != nil {
+		return err
+	}
+
 	// The policy can be changed while the repository is out of reach.
 	changesAccess := spec.Repository != "" || spec.Password != "" || spec.URLPassword != "" || spec.Env != nil || spec.Options != nil
 	if changesAccess {
@@ -44,6 +52,7 @@ func (b *Backups) BackupConfigure(ctx context.Context, spec api.BackupSpec, prog
 		}
 		s.Sealed = next.Sealed
 		s.Policy = next.Policy
+		s.Scope = cmp.Or(next.Scope, s.Scope) // a concurrent command may have widened it
 		s.Node = next.Node
 		s.Host = next.Host
 		s.Backups.Failures = min(s.Backups.Failures, 1) // new credentials are tried soon

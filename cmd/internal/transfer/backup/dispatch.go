@@ -65,6 +65,7 @@ type result struct {
 
 	Backups []api.Backup          `json:"backups,omitempty"`
 	LeftOut []string              `json:"leftOut,omitempty"`
+	Files   []string              `json:"files,omitempty"` // see snapshot.Exports
 	Damage  string                `json:"damage,omitempty"`
 	Plan    api.BackupRestorePlan `json:"plan,omitzero"`
 

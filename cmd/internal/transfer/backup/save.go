@@ -18,14 +18,12 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
-	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/cmd/internal/transfer/backup/history"
 	"github.com/minictl/minictl/cmd/internal/transfer/backup/restic"
 	"github.com/minictl/minictl/cmd/internal/transfer/backup/site"
 	"github.com/minictl/minictl/cmd/internal/transfer/snapshot"
 	"github.com/minictl/minictl/runtime/diskspace"
-	"github.com/minictl/minictl/runtime/image/bundle"
 	"github.com/minictl/minictl/runtime/wait"
 )
 
@@ -52,7 +50,7 @@ func (j *job) save(ctx context.Context) error {
 	if j.Setting.Backups.Failures > 0 {
 		j.makeRoom(ctx)
 	}
-	exports, err := j.cfg.Copies.OpenNewest(ctx)
+	exports, err := j.cfg.Copies.OpenNewest(ctx, j.Setting.Scope)
 	if err != nil {
 		return err
 	}
@@ -96,6 +94,7 @@ func (j *job) save(ctx context.Context) error {
 	}
 	j.result.Backups = []api.Backup{s.summary}
 	j.result.LeftOut = s.manifest.LeftOut
+	j.result.Files = exports.Files
 	printf(j.progress, "Saved backup %s: %s, of which %s was new.",
 		s.summary.ID, units.HumanSize(float64(s.summary.Size)), units.HumanSize(float64(s.added)))
 
@@ -148,53 +147,6 @@ func (s *saver) saveVolumes(ctx context.Context, export snapshot.Export) error {
 	if len(saved.Volumes) > 0 {
 		s.manifest.Copies = append(s.manifest.Copies, saved)
 	}
-	return nil
-}
-
-// saveImages saves the services' images that no registry has, and the images that were built for the kept releases.
-func (s *saver) saveImages(ctx context.Context) error {
-	archive := s.cfg.Images.NewBundle()
-	seen := map[string]bool{}
-	add := func(ref, auth string, failures *[]string) {
-		if seen[ref] {
-			return
-		}
-		seen[ref] = true
-		err := archive.Add(ctx, ref, auth)
-		if errors.Is(err, bundle.ErrNowhere) {
-			failures = &s.manifest.LeftOut
-		}
-		if err != nil {
-			*failures = append(*failures, "image "+api.ShortImage(ref)+": "+untrusted.Line(err.Error()))
-		}
-	}
-	for _, service := range s.manifest.Services {
-		auth, _ := object.OpenAuth(service.Auth, s.cfg.Sealer.Open) // without it, the image counts as being in no registry
-		add(service.Spec.TaskTemplate.ContainerSpec.Image, auth, &s.missing)
-	}
-	for _, release := range s.manifest.Releases() {
-		for _, img := range release.Images {
-			if img.IsBuilt() {
-				add(img.Ref, "", &s.manifest.LeftOut) // only a rollback needs it
-			}
-		}
-	}
-	if len(archive.Images()) == 0 {
-		return nil
-	}
-
-	err := s.saveFile(ctx, history.ImagesFile, history.Tags(s.summary.ID), func(ctx context.Context, w io.Writer) error {
-		return archive.Write(ctx, s.showProgress(w, "images", 0))
-	})
-	if _, isSourceErr := errors.AsType[sourceError](err); isSourceErr {
-		s.missing = append(s.missing, "the images: "+untrusted.Line(err.Error()))
-		return nil
-	}
-	if err != nil {
-		return fmt.Errorf("back up the images: %w", err)
-	}
-	s.progress.Status(fmt.Sprintf("Saved %d that no registry has", len(archive.Images())), "images", 0, 0)
-	s.manifest.Images = archive.Images()
 	return nil
 }
 

@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -125,6 +127,18 @@ func (s setting) findings(now time.Time) (all []api.Finding) {
 		add(problem.BackupUnchecked, "The off-site backups cannot be read back: %s.", strings.TrimSuffix(s.Checks.Failure, "."))
 	}
 	return all
+}
+
+// hostFindings reports a repository whose only host can no longer take backups. A host that is merely down is a problem of its own.
+func (s setting) hostFindings(members []node.Member) []api.Finding {
+	isRunner := func(m node.Member) bool { return m.ID == s.Node && !m.IsWorker() && !m.Witness }
+	if !s.IsDirectory || slices.ContainsFunc(members, isRunner) {
+		return nil
+	}
+	return []api.Finding{problem.BackupHostGone.New("", api.Finding{
+		Cause: fmt.Sprintf("No backup can be taken: the repository %s is a directory of %s, which was removed or is no longer a manager.",
+			s.Location, s.Host),
+	})}
 }
 
 // Lead takes the backups and runs the checks that are due. It is a leadership.Loop.

@@ -16,6 +16,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/cmd/internal/transfer/backup/restic"
 	"github.com/minictl/minictl/cmd/internal/transfer/backup/site"
+	"github.com/minictl/minictl/cmd/internal/transfer/snapshot"
 )
 
 const (
@@ -43,6 +44,7 @@ type setting struct {
 	Location string           `json:"location"` // without a password; empty if there is no setting
 	Sealed   []byte           `json:"sealed"`   // a restic.Repository
 	Policy   api.BackupPolicy `json:"policy"`
+	Scope    snapshot.Scope   `json:"scope,omitempty"`
 	// Node is the manager that is asked first, and Host its name. If the repository is a directory, no other is asked.
 	Node        node.ID `json:"node"`
 	Host        string  `json:"host"`
@@ -53,6 +55,7 @@ type setting struct {
 	Backups attempts    `json:"backups,omitzero"`
 	Last    *api.Backup `json:"last,omitempty"`
 	LeftOut []string    `json:"leftOut,omitempty"`
+	Files   []string    `json:"files,omitempty"` // as the last backup has found them; see snapshot.Exports
 
 	Checks       attempts `json:"checks,omitzero"`
 	PartsChecked int      `json:"partsChecked,omitempty"`

@@ -15,16 +15,19 @@ import (
 
 // Only volumes are copied. For a bind mount with x-copies, a deploy mounts a volume that is the same directory; see container.BindLabel.
 
-// UncopiedPaths returns the sources of the bind mounts that services write to, sorted.
+// UncopiedPaths returns the sources of the bind mounts that services write to and that have no copies, sorted.
 func (c *Coordinator) UncopiedPaths(ctx context.Context) ([]string, error) {
-	v, err := c.loadView(ctx, store.ReadLocal)
+	v, err := c.loadViewWithStacks(ctx, store.ReadLocal)
 	if err != nil {
 		return nil, err
 	}
 
 	var paths []string
 	for _, storage := range v.Inventory() {
-		if storage.Kind == volumebinding.HostPath && !storage.ReadOnly {
+		isCopied := slices.ContainsFunc(v.projectDirectories, func(dir *projectDirectory) bool {
+			return isWithin(storage.Source, dir.path) && len(v.trustedSnapshotsOf(instanceOn(dir.home, dir.volume).lineage())) > 0
+		})
+		if storage.Kind == volumebinding.HostPath && !storage.ReadOnly && !isCopied {
 			paths = append(paths, storage.Source)
 		}
 	}
@@ -70,15 +73,23 @@ func (v *view) directoryOf(name string) string {
 	if storage := v.StorageOf(name); storage.Kind == volumebinding.Directory {
 		return storage.Device
 	}
+	for _, dir := range v.projectDirectories {
+		if dir.volume == name {
+			return dir.path
+		}
+	}
 	return ""
 }
 
-// outsideBackups names the storage that no backup brings back as it was, each with the reason.
-func (v *view) outsideBackups() (all []string) {
+// outsideBackups names the storage that no backup brings back as it was, each with the reason. saved are the backup's volumes.
+func (v *view) outsideBackups(saved []ExportedVolume) (all []string) {
 	for _, storage := range v.Inventory() {
 		switch storage.Kind {
 		case volumebinding.HostPath:
-			all = append(all, "bind mount "+storage.Source+": it has no copies")
+			covers := func(vol ExportedVolume) bool { return vol.BindSource != "" && isWithin(storage.Source, vol.BindSource) }
+			if !slices.ContainsFunc(saved, covers) {
+				all = append(all, "bind mount "+storage.Source+": it has no copies")
+			}
 		case volumebinding.FileServer:
 			all = append(all, describeVolume(storage.Source, "it is on a file server, which needs a backup of its own"))
 		case volumebinding.Disk:

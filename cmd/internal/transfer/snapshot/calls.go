@@ -32,6 +32,10 @@ var (
 	callSupersede = idempotentManagerCall[supersedeRequest, struct{}]("supersede")
 	// callCheckContainers fails if standalone containers run on the named volumes.
 	callCheckContainers = idempotentManagerCall[[]string, struct{}]("users")
+	// callAddDirectory tells a host to create the volume for a project's directory. It needs node.FeatureFullBackups.
+	callAddDirectory = idempotentManagerCall[addDirectoryRequest, addDirectoryResult]("add-directory")
+	// callMeasure asks a host for the size of a volume or a directory. Earlier releases do not know it.
+	callMeasure = idempotentManagerCall[measureRequest, measureResult]("measure")
 	// callSwap tells the target of a restore to put the fetched volumes into service.
 	callSwap = rpc.Call[stepRequest, struct{}]{Name: callPrefix + "swap", Callers: rpc.Managers, MaxResponse: maxResponse}
 	// streamArchive reads one volume of a snapshot as a tar archive.
@@ -71,6 +75,8 @@ func (h *Host) Handlers() rpc.Handlers {
 		callRemove.Handle(h.serveRemove),
 		callSupersede.Handle(h.serveSupersede),
 		callCheckContainers.Handle(h.serveCheckContainers),
+		callAddDirectory.Handle(h.serveAddDirectory),
+		callMeasure.Handle(h.serveMeasure),
 		callSwap.Handle(h.serveSwap),
 		streamArchive.Handle(h.serveArchive),
 		streamOffer.Handle(h.serveOffer),
@@ -107,6 +113,8 @@ type offerOrder struct {
 	MaxPause  time.Duration `json:"maxPause"`          // how long the containers may be frozen
 	// OnlyNamed leaves out the other volumes that the same containers write to.
 	OnlyNamed bool `json:"onlyNamed,omitempty"`
+	// Excluded are left out even without OnlyNamed, unless they are among Names. Earlier releases ignore them.
+	Excluded []string `json:"excluded,omitempty"`
 	// AcceptRevert is set if the user wants to go on with data that has gone back in time.
 	AcceptRevert bool `json:"acceptRevert,omitempty"`
 }
@@ -179,6 +187,29 @@ type removeRequest struct {
 type supersedeRequest struct {
 	Volume        volume.Instance `json:"volume"` // to be retired
 	SuccessorHost string          `json:"host"`   // the name of the host with the newer data
+}
+
+type addDirectoryRequest struct {
+	Volume string `json:"volume"`
+	Path   string `json:"path"`
+	Stack  string `json:"stack"`
+}
+
+type addDirectoryResult struct {
+	Instance volume.Instance `json:"instance,omitzero"` // zero if the path is no directory
+	IsFile   bool            `json:"isFile,omitempty"`  // the path is a regular file
+}
+
+// measureRequest has one of its fields set.
+type measureRequest struct {
+	Volume string `json:"volume,omitempty"`
+	Path   string `json:"path,omitempty"`
+}
+
+type measureResult struct {
+	Size      int64 `json:"size"`
+	IsMissing bool  `json:"isMissing,omitempty"` // there is no directory at the path
+	IsFile    bool  `json:"isFile,omitempty"`    // there is a regular file instead
 }
 
 type captureRequest struct {

@@ -89,10 +89,10 @@ func (c *Coordinator) loadView(ctx context.Context, fresh bool) (*view, error) {
 	return v, nil
 }
 
-// loadLiveView is like loadView, but asks each host for its present volumes and for all its snapshots of the named volume. The view's
-// nodes list no other volume's snapshots.
+// loadLiveView is like loadViewWithStacks, but asks each host for its present volumes and for all its snapshots of the named volume.
+// The view's nodes list no other volume's snapshots.
 func (c *Coordinator) loadLiveView(ctx context.Context, name string, fresh bool) (*view, error) {
-	v, err := c.loadView(ctx, fresh)
+	v, err := c.loadViewWithStacks(ctx, fresh)
 	if err != nil {
 		return nil, err
 	}

@@ -44,7 +44,6 @@ type snapshotJob struct {
 	maxPause   time.Duration // how long the volumes' containers may be frozen
 	verify     bool          // check the previous snapshot for damage, even if that was done recently
 	onlyNamed  bool          // see offerOrder
-	maxSize    int64         // in bytes; 0 is no limit
 }
 
 // snapshotResult describes a snapshot that was taken.
@@ -135,9 +134,12 @@ func (v *view) mergeSchedule(inst instance, requested api.CopySchedule, backupHo
 
 // planSnapshot returns the job for a volume's next snapshot, with the options of a schedule.
 func (v *view) planSnapshot(inst instance, sched *object.Schedule) (job snapshotJob, err error) {
+	isExcluded := func(name string) bool {
+		return name != inst.Name && v.isExcluded(instanceOn(inst.node, name).lineage())
+	}
 	job = snapshotJob{
 		source:   inst.node,
-		names:    v.volumeGroup(inst),
+		names:    slices.DeleteFunc(v.volumeGroup(inst), isExcluded),
 		keep:     sched.Keep,
 		reason:   api.CopyRoutine,
 		maxPause: cmp.Or(sched.MaxPause, api.DefaultMaxPause),
@@ -231,15 +233,13 @@ func (s *session) takeSnapshot(v *view, job snapshotJob) (_ snapshotResult, err 
 		order:        order{ID: id, PeerID: job.backupHost.ID},
 		Names:        job.names,
 		OnlyNamed:    job.onlyNamed,
+		Excluded:     v.excludedVolumesOn(job.source),
 		RestoreID:    job.restoreID,
 		MaxPause:     job.maxPause,
 		AcceptRevert: job.reason == api.CopyManual,
 	})
 	if err != nil || len(offered.Volumes) == 0 {
 		return snapshotResult{}, err
-	}
-	if job.maxSize > 0 && offered.Size > job.maxSize {
-		return snapshotResult{}, errTooLarge
 	}
 
 	// Check the offered volumes rather than job.names: the source adds the other volumes that the same containers write to.

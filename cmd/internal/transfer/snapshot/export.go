@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"io"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 	"github.com/minictl/minictl/cmd/internal/host/state"
@@ -66,27 +68,31 @@ type Export struct {
 // Exports is the result of OpenNewest. Each text names a volume or a path, and gives the reason.
 type Exports struct {
 	Open     []Export
-	LeftOut  []string // data for which nobody has asked for regular copies
+	LeftOut  []string // data outside the scope
 	Missing  []string // volumes that should be among Open
 	Outdated []string // volumes that have got no new snapshot
+	// Files has the bare paths of the projects' writable mounts that are single files, which cannot be copied.
+	Files []string
 }
 
 // OpenNewest takes a snapshot of each volume that belongs in a backup, and then opens the newest snapshot of every volume that has any.
-func (c *Coordinator) OpenNewest(ctx context.Context) (Exports, error) {
-	var exports Exports
-	refreshed, err := c.refreshSnapshots(ctx)
+func (c *Coordinator) OpenNewest(ctx context.Context, scope Scope) (Exports, error) {
+	refreshed, files, err := c.refreshSnapshots(ctx, scope)
+	exports := Exports{Files: files}
 	if err != nil {
 		return exports, err
 	}
-	v, err := c.loadView(ctx, store.ReadFromLeader)
+	v, err := c.loadViewWithStacks(ctx, store.ReadFromLeader)
 	if err != nil {
 		return exports, err
 	}
 
+	var saved []ExportedVolume
 	for _, group := range v.selectExports(&exports, refreshed, time.Now()) {
 		export, err := c.openExport(ctx, v, group)
 		if err == nil {
 			exports.Open = append(exports.Open, export)
+			saved = append(saved, export.Volumes...)
 			continue
 		}
 		for _, snap := range group {
@@ -94,13 +100,13 @@ func (c *Coordinator) OpenNewest(ctx context.Context) (Exports, error) {
 		}
 	}
 
-	exports.LeftOut = append(exports.LeftOut, v.outsideBackups()...)
+	exports.LeftOut = append(exports.LeftOut, v.outsideBackups(saved)...)
 	return exports, nil
 }
 
 // selectExports returns each volume's newest usable snapshot, grouped by ID. It notes in exports what that does not cover.
 func (v *view) selectExports(exports *Exports, refreshed map[lineage]refreshResult, now time.Time) (groups [][]object.Snapshot) {
-	for _, l := range v.currentLineages() {
+	for _, l := range v.currentLineages(slices.Collect(maps.Keys(refreshed))) {
 		sched := v.scheduleOfLineage(l)
 		all := v.trustedSnapshotsOf(l)
 		usable := xslices.Filter(all, func(snap object.Snapshot) bool { return transfer.IsUp(v.nodeByName(snap.Host)) && !snap.Incomplete })
@@ -111,14 +117,22 @@ func (v *view) selectExports(exports *Exports, refreshed map[lineage]refreshResu
 		}
 
 		snap := newestOf(usable)
+		_, isInScope := refreshed[l]
+		isInScope = isInScope || sched != nil
 		switch {
-		case len(all) == 0 && sched == nil && refreshed[l].failure == "":
+		case v.isExcluded(l):
+			exports.LeftOut = append(exports.LeftOut, describeVolume(l.name, "its services exclude it"))
+			continue
+		case !isInScope && len(all) == 0:
 			exports.LeftOut = append(exports.LeftOut, describeVolume(l.name, "it has no copies"))
+			continue
+		case !isInScope && isTakenForBackup(all[0]) && len(v.mountsOfLineage(l)) == 0:
+			// The volume has been removed or given up. The backup that took this copy has its last state.
 			continue
 		case len(usable) == 0:
 			exports.Missing = append(exports.Missing, describeVolume(l.name, cmp.Or(refreshed[l].failure, "no host that is up has a whole copy")))
 			continue
-		case sched == nil && !v.isOnChosenHost(snap) && len(v.bindingsOf(l)) == 0:
+		case !isInScope && !v.isOnChosenHost(snap) && len(v.bindingsOf(l)) == 0:
 			// The worker may have made both the volume and the snapshot up.
 			exports.LeftOut = append(exports.LeftOut, describeVolume(l.name, "only its own worker has a copy, and no schedule asks for one"))
 			continue
@@ -143,13 +157,18 @@ func (v *view) selectExports(exports *Exports, refreshed map[lineage]refreshResu
 	return groups
 }
 
+func isTakenForBackup(snap object.Snapshot) bool {
+	return snap.Reason == api.CopyBackup || snap.Reason == api.CopyProject
+}
+
 func describeVolume(name, reason string) string {
 	return "volume " + untrusted.Word(name) + ": " + untrusted.Line(reason)
 }
 
-// currentLineages returns the volumes that exist or that a replica waits for, sorted by name. It adds a volume of which only
-// snapshots are left, unless a later one of that name has snapshots too.
-func (v *view) currentLineages() (all []lineage) {
+// currentLineages returns the volumes that exist or that a replica waits for, with the given ones, sorted by name. It adds a volume of
+// which only snapshots are left, unless a later one of that name has snapshots too.
+func (v *view) currentLineages(given []lineage) []lineage {
+	all := slices.Clone(given)
 	for _, inst := range v.instances() {
 		all = append(all, inst.lineage())
 	}
@@ -197,7 +216,8 @@ func (c *Coordinator) openExport(ctx context.Context, v *view, group []object.Sn
 			return export, apierror.Conflict("the copy on %s has other volumes than it was said to", first.Host)
 		}
 		exported := ExportedVolume{Volume: shared.Volumes[i], Size: snap.Size}
-		if len(v.bindingsOf(lineageOf(snap))) > 0 { // a mere namesake has no claim to the directory
+		isNamesake := len(v.bindingsOf(lineageOf(snap))) == 0 && v.projectDirectoryOf(snap.Source, snap.Volume) == nil
+		if !isNamesake { // a mere namesake has no claim to the directory
 			exported.BindSource = v.directoryOf(snap.Volume)
 		}
 		export.Volumes = append(export.Volumes, exported)

@@ -12,11 +12,13 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// backUp returns the newest snapshot as an off-site backup would keep it.
-func (w *world) backUp() (Archives, Exports) {
+func (w *world) backUp() (Archives, Exports) { return w.backUpScope(ScopeCopied) }
+
+// backUpScope returns the newest snapshot as an off-site backup would keep it.
+func (w *world) backUpScope(scope Scope) (Archives, Exports) {
 	ctx, cancel := context.WithCancel(w.t.Context())
 	defer cancel()
-	exports, err := w.OpenNewest(ctx)
+	exports, err := w.OpenNewest(ctx, scope)
 	must(w.t, err)
 
 	files := map[string][]byte{}

@@ -110,9 +110,9 @@ func (h *Host) openVolumes(ctx context.Context, o *offer) error {
 	if err != nil {
 		return err
 	}
-	if o.OnlyNamed {
-		names = slices.Sorted(slices.Values(o.Names))
-	}
+	names = slices.DeleteFunc(names, func(name string) bool {
+		return !slices.Contains(o.Names, name) && (o.OnlyNamed || slices.Contains(o.Excluded, name))
+	})
 	for _, name := range names {
 		reader, err := h.cfg.Volumes.Readings.Read(name)
 		if err != nil {

@@ -25,6 +25,10 @@ type view struct {
 	transfer.View
 	schedules map[string]*object.Schedule // by volume name
 
+	// loadView leaves these fields empty, and loadViewWithStacks sets them.
+	stacks             []*object.Stack
+	projectDirectories []*projectDirectory
+
 	// Only loadLiveView sets these fields.
 	unreachableHosts  []string          // the names of the hosts that have reported snapshots of the volume, but did not answer
 	reportedSnapshots []object.Snapshot // the trusted snapshots in all hosts' reports, also of other volumes and on unreachable hosts

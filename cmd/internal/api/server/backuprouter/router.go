@@ -21,6 +21,7 @@ type Backend interface {
 	BackupStatus(ctx context.Context) (api.BackupStatus, error)
 	BackupConfigure(ctx context.Context, spec api.BackupSpec, p api.Progress) error
 	BackupDisable(ctx context.Context) error
+	BackupContents(ctx context.Context) (api.BackupContents, error)
 	BackupList(ctx context.Context) ([]api.Backup, error)
 	BackupCreate(ctx context.Context, p api.Progress) error
 	BackupRemove(ctx context.Context, req api.BackupRemoveRequest, p api.Progress) error
@@ -35,6 +36,7 @@ func (rt *Router) Routes() []router.Route {
 		router.Handle(endpoint.BackupStatus, rt.status),
 		router.HandleStream(endpoint.BackupConfigure, rt.configure),
 		router.HandleNoResult(endpoint.BackupDisable, rt.disable),
+		router.Handle(endpoint.BackupContents, rt.contents),
 		router.Handle(endpoint.BackupList, rt.list),
 		router.HandleStream(endpoint.BackupCreate, rt.create),
 		router.HandleStream(endpoint.BackupRemove, rt.remove),
@@ -59,6 +61,10 @@ func (rt *Router) configure(w http.ResponseWriter, r *router.Request, spec api.B
 
 func (rt *Router) disable(r *router.Request, _ api.None) error {
 	return rt.Backend.BackupDisable(r.Context())
+}
+
+func (rt *Router) contents(r *router.Request, _ api.None) (api.BackupContents, error) {
+	return rt.Backend.BackupContents(r.Context())
 }
 
 func (rt *Router) list(r *router.Request, _ api.None) ([]api.Backup, error) {

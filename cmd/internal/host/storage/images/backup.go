@@ -47,18 +47,27 @@ func (i *Images) NewBundle() bundle.Builder {
 // Images implements bundle.Builder.
 func (b *bundleBuilder) Images() []bundle.Image { return b.saved }
 
+// Size implements bundle.Builder.
+func (b *bundleBuilder) Size() (total int64) {
+	for _, blob := range b.blobs {
+		total += blob.size
+	}
+	return total
+}
+
+// IsMadeInCluster reports whether an image was built, loaded or tagged in the cluster, and not pulled from a registry.
+func (i *Images) IsMadeInCluster(ctx context.Context, ref string) bool {
+	tagged, _ := latest(i.offers(ctx, image.TagOf(ref)))
+	return tagged.Local || i.cfg.Needs.Origin(ctx, ref).Built
+}
+
 // Add implements bundle.Builder.
-func (b *bundleBuilder) Add(ctx context.Context, ref, registryAuth string) error {
+func (b *bundleBuilder) Add(ctx context.Context, ref string) error {
 	i := b.images
 	holders := i.offers(ctx, ref)
 	isBuilt := i.cfg.Needs.Origin(ctx, ref).Built
-	tagged, hasTag := latest(i.offers(ctx, image.TagOf(ref)))
-	isOwn := isBuilt || (hasTag && tagged.Local)
-	if !isOwn {
-		if _, err := i.askRegistry(ctx, ref, registryAuth); err == nil {
-			return nil
-		}
-	}
+	tagged, _ := latest(i.offers(ctx, image.TagOf(ref)))
+	isOwn := isBuilt || tagged.Local
 	newest, isHeld := latest(holders)
 	if down := i.down(); !isHeld && (isOwn || down != "") {
 		return fmt.Errorf("no host that is up has it%s", down)
@@ -192,11 +201,25 @@ func (i *Images) RestoreBundle(ctx context.Context, all []bundle.Image, archive 
 		return io.NopCloser(io.NewSectionReader(blob, offset, blob.Size()-offset)), nil
 	}
 	for _, saved := range all {
+		if i.needsOtherArchitecture(saved) {
+			continue
+		}
 		if err := i.restoreImage(ctx, saved, image.Source{Name: "the backup", Open: open}); err != nil {
 			return fmt.Errorf("image %s: %w", api.ShortImage(saved.Ref), err)
 		}
 	}
 	return nil
+}
+
+// needsOtherArchitecture reports whether the hosts must pull an image from its registry: the image exists for this host's architecture,
+// but the backup has it only for architectures that no member has.
+func (i *Images) needsOtherArchitecture(saved bundle.Image) bool {
+	isUsable := func(manifest ocispec.Descriptor) bool {
+		return manifest.Platform == nil || platforms.Default().Match(*manifest.Platform) ||
+			slices.ContainsFunc(i.cfg.Members.Members(), func(m cluster.Member) bool { return m.Arch == image.Processor(*manifest.Platform) })
+	}
+	existsForThisHost := slices.ContainsFunc(saved.Platforms, platforms.Default().Match)
+	return existsForThisHost && len(saved.Manifests) > 0 && !slices.ContainsFunc(saved.Manifests, isUsable)
 }
 
 func (i *Images) restoreImage(ctx context.Context, saved bundle.Image, from image.Source) error {

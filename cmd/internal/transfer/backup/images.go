@@ -1,0 +1,104 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/untrusted"
+	"github.com/minictl/minictl/cmd/internal/transfer/backup/history"
+	"github.com/minictl/minictl/cmd/internal/transfer/backup/site"
+	"github.com/minictl/minictl/cmd/internal/transfer/snapshot"
+	"github.com/minictl/minictl/runtime/image"
+	"github.com/minictl/minictl/runtime/image/bundle"
+)
+
+// collectedImages are the images for a backup. Each text names an image, and gives the reason.
+type collectedImages struct {
+	archive bundle.Builder
+	missing []string // the images that a service needs, and that could not be read
+	leftOut []string // the images that no host has, or that only a rollback needs
+}
+
+// collectImages finds the services' images for which isInScope is true, and the images that were built for the kept releases.
+// It asks no registry: one that gives an image today may refuse it on the day of a restore.
+func (b *Backups) collectImages(ctx context.Context, manifest *site.Manifest, isInScope func(ref string) bool) collectedImages {
+	images := collectedImages{archive: b.cfg.Images.NewBundle()}
+	seen := map[string]bool{}
+	add := func(ref string, failures *[]string) {
+		if seen[ref] {
+			return
+		}
+		seen[ref] = true
+		err := images.archive.Add(ctx, ref)
+		if errors.Is(err, bundle.ErrNowhere) {
+			failures = &images.leftOut
+		}
+		if err != nil {
+			*failures = append(*failures, "image "+api.ShortImage(ref)+": "+untrusted.Line(err.Error()))
+		}
+	}
+
+	for _, service := range manifest.Services {
+		if ref := service.Spec.TaskTemplate.ContainerSpec.Image; isInScope(ref) {
+			add(ref, &images.missing)
+		}
+	}
+	for _, release := range manifest.Releases() {
+		for _, img := range release.Images {
+			if img.IsBuilt() {
+				add(img.Ref, &images.leftOut)
+			}
+		}
+	}
+	return images
+}
+
+func (s *saver) saveImages(ctx context.Context) error {
+	images := s.collectImages(ctx, s.manifest, s.imageScope(ctx))
+	s.missing = append(s.missing, images.missing...)
+	s.manifest.LeftOut = append(s.manifest.LeftOut, images.leftOut...)
+	saved := images.archive.Images()
+	if len(saved) == 0 {
+		return nil
+	}
+
+	err := s.saveFile(ctx, history.ImagesFile, history.Tags(s.summary.ID), func(ctx context.Context, w io.Writer) error {
+		return images.archive.Write(ctx, s.showProgress(w, "images", images.archive.Size()))
+	})
+	if _, isSourceErr := errors.AsType[sourceError](err); isSourceErr {
+		s.missing = append(s.missing, "the images: "+untrusted.Line(err.Error()))
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("back up the images: %w", err)
+	}
+	s.progress.Status(fmt.Sprintf("Saved %d", len(saved)), "images", 0, 0)
+	s.manifest.Images = saved
+	return nil
+}
+
+// imageScope returns the test for whether a service's image belongs in the backup. With the scope of an earlier release, these are the
+// images that were made in the cluster, and any version of those in the last backup, such as a private one.
+func (s *saver) imageScope(ctx context.Context) func(ref string) bool {
+	all := func(string) bool { return true }
+	if s.Setting.Scope == snapshot.ScopeEverything || s.Setting.Last == nil {
+		return all
+	}
+	i := slices.IndexFunc(s.existing, func(b history.Backup) bool { return b.ID == s.Setting.Last.ID })
+	if i < 0 {
+		return all
+	}
+	last := &restorer{job: s.job, chosen: s.existing[i]}
+	if err := last.readManifest(ctx); err != nil {
+		return all
+	}
+
+	return func(ref string) bool {
+		isVersion := func(saved bundle.Image) bool { return image.Repository(saved.Ref) == image.Repository(ref) }
+		return slices.ContainsFunc(last.manifest.Images, isVersion) || s.cfg.Images.IsMadeInCluster(ctx, ref)
+	}
+}

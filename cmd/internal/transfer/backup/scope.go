@@ -1,0 +1,128 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/minictl/minictl/cluster/data/node"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
+	"github.com/minictl/minictl/cmd/internal/api/untrusted"
+	"github.com/minictl/minictl/cmd/internal/transfer/snapshot"
+)
+
+// This file tells the user what backups have, and warns of the data that they lack. Package snapshot has the rules.
+
+// maxNamedVolumes is how many volumes a finding names.
+const maxNamedVolumes = 10
+
+// BackupContents returns what a backup of everything would have now. It needs no repository, and changes nothing.
+func (b *Backups) BackupContents(ctx context.Context) (contents api.BackupContents, err error) {
+	sizes, err := b.cfg.Copies.BackupSizes(ctx)
+	if err != nil {
+		return contents, err
+	}
+	gaps, err := b.cfg.Copies.BackupGaps(ctx, snapshot.ScopeEverything)
+	if err != nil {
+		return contents, err
+	}
+	manifest, err := b.cfg.Site.Capture(ctx)
+	if err != nil {
+		return contents, b.cfg.Explain("read the cluster's state", err)
+	}
+
+	images := b.collectImages(ctx, manifest, func(string) bool { return true })
+	return api.BackupContents{
+		Volumes:    sizes.Volumes,
+		Images:     len(images.archive.Images()),
+		ImagesSize: images.archive.Size(),
+		Problems:   pathFindings(gaps, sizes.Files),
+	}, nil
+}
+
+// chooseScope returns the scope of the backups after a change of the setting. No change narrows the scope. present is zero if
+// backups are not set up.
+func (b *Backups) chooseScope(present setting, spec api.BackupSpec) (snapshot.Scope, error) {
+	isWidened := spec.Everything || present.Location == ""
+	if !isWidened || present.Scope == snapshot.ScopeEverything {
+		return present.Scope, nil
+	}
+
+	// A manager of an earlier release would ignore the scope when it takes a backup, and drop it when it records one.
+	err := b.cfg.Cluster.Require(node.FeatureFullBackups, "a backup of everything")
+	switch {
+	case err == nil:
+		return snapshot.ScopeEverything, nil
+	case spec.Repository != "":
+		// Some backup is better than none, and the status says what it lacks.
+		return snapshot.ScopeCopied, nil
+	}
+	return snapshot.ScopeCopied, err
+}
+
+// scopeFindings returns the warnings about data that backups lack.
+func (s setting) scopeFindings(gaps snapshot.Gaps) []api.Finding {
+	findings := pathFindings(gaps, s.Files)
+	if s.Scope == snapshot.ScopeEverything {
+		return findings
+	}
+
+	lacking := "images from registries, and any new volume without copies"
+	if names := gaps.OutOfScope; len(names) > 0 {
+		lacking = untrusted.Flat(strings.Join(untrusted.First(names, maxNamedVolumes), ", "))
+		if len(names) > maxNamedVolumes {
+			lacking += fmt.Sprintf(", %d more", len(names)-maxNamedVolumes)
+		}
+		lacking += ", and images from registries"
+	}
+	cause := "The off-site backups have the scope of an earlier release. They leave out " + lacking + "."
+	return append(findings, problem.BackupIncomplete.New("", api.Finding{Cause: cause}))
+}
+
+// pathFindings returns a warning for each bind mount that needs the user's choice. files are the paths of projects that have turned
+// out to be single files.
+func pathFindings(gaps snapshot.Gaps, files []string) (findings []api.Finding) {
+	add := func(m snapshot.ServiceMount, advice string) {
+		name := m.Service.Spec.Name
+		finding := problem.BackupLacksPath.New(name+":"+m.Target, api.Finding{
+			Headline: fmt.Sprintf("The off-site backups lack %s, which %s writes to", m.Source, name),
+			Advice:   advice,
+			Service:  name,
+			Stack:    m.Service.Spec.Labels[api.LabelStack],
+		})
+		if !slices.ContainsFunc(findings, func(other api.Finding) bool { return other.Key() == finding.Key() }) {
+			findings = append(findings, finding)
+		}
+	}
+
+	for _, m := range gaps.ProjectPaths {
+		if slices.Contains(files, m.Source) {
+			add(m, "Only directories are backed up. Add :ro if the service only reads this file, or mount its directory. "+
+				"To leave it out, write: "+longMount(m, "false"))
+		}
+	}
+	for _, m := range gaps.HostPaths {
+		add(m, adviceOnHostPath(m))
+	}
+	return findings
+}
+
+func adviceOnHostPath(m snapshot.ServiceMount) string {
+	if m.Service.FromCompose() {
+		return "To back the directory up, write in the compose file: " + longMount(m, "{every: 24h}") +
+			". To leave it out, write x-copies: false there instead."
+	}
+
+	// The label has one value for all of the service's mounts.
+	excluded := strings.TrimPrefix(m.Service.Spec.Labels[api.LabelBackupExclude]+","+m.Target, ",")
+	return fmt.Sprintf("To back the directory up, mount it as a volume with the options type=none, o=bind and device=%s. "+
+		"To leave it out, give the service the label %s=%s.", untrusted.Line(m.Source), api.LabelBackupExclude, untrusted.Line(excluded))
+}
+
+// longMount returns a bind mount with x-copies, as a line of a compose file.
+func longMount(m snapshot.ServiceMount, copies string) string {
+	return untrusted.Line(fmt.Sprintf("{type: bind, source: %s, target: %s, x-copies: %s}", cmp.Or(m.Relative, m.Source), m.Target, copies))
+}

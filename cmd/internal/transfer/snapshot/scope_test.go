@@ -1,0 +1,173 @@
+package snapshot
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/transfer"
+)
+
+func (w *world) wantSaved(scope Scope, want string) Exports {
+	w.t.Helper()
+	_, exports := w.backUpScope(scope)
+	var names []string
+	for _, export := range exports.Open {
+		names = append(names, strings.Join(export.Names(), "+"))
+	}
+	if got := strings.Join(names, " "); got != want {
+		w.t.Errorf("the backup has %q, want %q: %+v", got, want, exports)
+	}
+	return exports
+}
+
+func (w *world) excludeFromDB(targets string) {
+	db := newDB()
+	db.Spec.Labels = map[string]string{api.LabelBackupExclude: targets}
+	w.put(object.KeyService+"db", db)
+}
+
+func TestBackupHasVolumesWithoutCopies(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.create("a", "unused")
+		w.pass(time.Second)
+		gaps, err := w.BackupGaps(t.Context(), ScopeCopied)
+		if err != nil || !slices.Equal(gaps.OutOfScope, []string{"data", "wal"}) {
+			t.Errorf("the old scope lacks %v, %v", gaps.OutOfScope, err)
+		}
+		w.wantSaved(ScopeCopied, "")
+
+		sizes, err := w.BackupSizes(t.Context())
+		if err != nil || len(sizes.Volumes) != 2 || sizes.Volumes[0].Name != "data" || sizes.Volumes[0].Size <= 0 {
+			t.Errorf("the sizes are %+v, %v", sizes, err)
+		}
+
+		saved, exports := w.backUpScope(ScopeEverything)
+		if len(exports.Open) != 1 || !slices.Equal(exports.LeftOut, []string{"volume unused: it has no copies"}) {
+			t.Fatalf("got %+v", exports)
+		}
+		w.write("a", "2")
+		must(t, w.Import(t.Context(), saved, api.VolumeRestoreRequest{CopyRef: api.CopyRef{Volume: "data"}}, discardProgress{}))
+		w.wantRows("a 1 1")
+	})
+}
+
+func TestBackupFailsWithoutAVolumesHost(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.down.Store("a", true)
+		if exports := w.wantSaved(ScopeEverything, ""); len(exports.Missing) != 2 {
+			t.Errorf("got %+v", exports)
+		}
+	})
+}
+
+func TestExcludedVolume(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.excludeFromDB("/other, /wal/")
+		w.schedule(time.Hour, api.CopyOptions{})
+		if with := w.copies()[0].With; len(with) > 0 {
+			t.Errorf("the scheduled copy also has %v", with)
+		}
+		exports := w.wantSaved(ScopeEverything, "data")
+		if !slices.Equal(exports.LeftOut, []string{"volume wal: its services exclude it"}) {
+			t.Errorf("left out: %v", exports.LeftOut)
+		}
+
+		t.Log("one service cannot exclude what another writes")
+		other := newDB()
+		other.ID = "other"
+		other.Spec.Name = "other"
+		w.put(object.KeyService+"other", other)
+		wal, _ := w.volumes("a").Inventory.Instance("wal")
+		w.bind("other", "a", wal)
+		w.wantSaved(ScopeEverything, "data+wal")
+
+		t.Log("an exclusion ends the backups of a volume that has copies by now")
+		must(t, w.VolumeSchedule(t.Context(), api.CopySchedule{Volume: "data"}))
+		_, err := w.Txn(t.Context(), store.Txn{Then: []store.Op{{Key: object.KeyService + "other", Delete: true}}})
+		must(t, err)
+		w.wantSaved(ScopeEverything, "data")
+	})
+}
+
+func TestRemovedVolumeLeavesLaterBackups(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.wantSaved(ScopeEverything, "data+wal")
+		_, err := w.Txn(t.Context(), store.Txn{Then: []store.Op{{Key: object.KeyService + "db", Delete: true}}})
+		must(t, err)
+		w.wantSaved(ScopeEverything, "data+wal")
+
+		must(t, w.volumes("a").Commands.VolumeRemove(t.Context(), "wal", false))
+		w.pass(time.Second)
+		w.wantSaved(ScopeEverything, "data")
+	})
+}
+
+func TestBindMountsInBackups(t *testing.T) {
+	const atHome = "node.hostname==a"
+	bind := func(source string) mount.Mount {
+		return mount.Mount{Type: mount.TypeBind, Source: source, Target: "/m"}
+	}
+	directory := mount.Mount{Type: mount.TypeVolume, Source: "pg", VolumeOptions: &mount.VolumeOptions{
+		DriverConfig: &mount.Driver{Options: map[string]string{"type": "none", "o": "bind", "device": "/srv/shop/data/pg"}},
+	}}
+
+	for name, c := range map[string]struct {
+		mounts     []mount.Mount
+		labels     map[string]string
+		constraint string
+		want       string // the directories in backups, and the paths that need a choice
+	}{
+		"in the project":       {mounts: []mount.Mount{bind("/srv/shop/data")}, constraint: atHome, want: "[/srv/shop/data] []"},
+		"beside the project":   {mounts: []mount.Mount{bind("/srv/shared")}, constraint: atHome, want: "[/srv/shared] []"},
+		"nested":               {mounts: []mount.Mount{bind("/srv/shop/a/b"), bind("/srv/shop/a")}, constraint: atHome, want: "[/srv/shop/a] []"},
+		"absolute":             {mounts: []mount.Mount{bind("/srv/shopping")}, constraint: atHome, want: "[] [/srv/shopping]"},
+		"on other hosts too":   {mounts: []mount.Mount{bind("/srv/shop/data")}, want: "[/srv/shop/data] [/srv/shop/data]"},
+		"only on another host": {mounts: []mount.Mount{bind("/srv/shop/data")}, constraint: "node.hostname==b", want: "[] [/srv/shop/data]"},
+		"around a volume":      {mounts: []mount.Mount{bind("/srv/shop/data"), directory}, constraint: atHome, want: "[] [/srv/shop/data]"},
+		"read-only":            {mounts: []mount.Mount{{Type: mount.TypeBind, Source: "/srv/media", ReadOnly: true}}, want: "[] []"},
+		"of the system": {
+			mounts: []mount.Mount{bind("/var/run/docker.sock"), bind("/dev/dri"), bind("/run/dbus"), bind("/etc/localtime")}, want: "[] []",
+		},
+		"excluded": {
+			mounts: []mount.Mount{bind("/srv/media"), bind("/srv/shop/a")}, labels: map[string]string{api.LabelBackupExclude: "/m"}, want: "[] []",
+		},
+		"of a cache": {mounts: []mount.Mount{bind("/srv/media")}, labels: map[string]string{"io.minictl.volumes": "anywhere"}, want: "[] []"},
+	} {
+		web := newDB(strings.Fields(c.constraint)...)
+		web.Spec.Labels = map[string]string{api.LabelStack: "shop"}
+		for key, value := range c.labels {
+			web.Spec.Labels[key] = value
+		}
+		web.Spec.TaskTemplate.ContainerSpec.Mounts = c.mounts
+
+		site := api.StackSite{Home: "a", Folder: "/srv/shop", Mounts: "..%2Fshared=host"}
+		v := &view{
+			View:   transfer.View{Services: map[string]*object.Service{"db": &web}},
+			stacks: []*object.Stack{{Stack: api.Stack{Name: "shop", StackSite: site}}},
+		}
+		for _, host := range []string{"a", "b"} {
+			v.Nodes = append(v.Nodes, object.Node{Node: swarm.Node{ID: host, Description: swarm.NodeDescription{Hostname: host}}})
+		}
+		v.projectDirectories = v.findProjectDirectories()
+
+		var saved, undecided []string
+		for _, dir := range v.projectDirectories {
+			saved = append(saved, dir.path)
+		}
+		for _, m := range v.gaps(ScopeEverything).HostPaths {
+			undecided = append(undecided, m.Source)
+		}
+		if got := fmt.Sprint(saved, undecided); got != c.want {
+			t.Errorf("%s: got %s, want %s", name, got, c.want)
+		}
+	}
+}
