@@ -108,7 +108,7 @@ func (p *plan) globalJob(s *object.Service, tasks []*object.Task) []*slot {
 			slots = append(slots, &slot{node: n.ID, tasks: on[n.ID]})
 		case n.Spec.Availability == swarm.NodeAvailabilityDrain:
 			for _, t := range on[n.ID] {
-				if _, mustLeave := p.leaving[t.ID]; mustLeave && live(t) {
+				if live(t) && !p.mayFinish(s, t) {
 					p.end(t, "")
 				}
 			}

@@ -398,6 +398,6 @@ func (p *plan) findLeaving(tasks []*object.Task) {
 
 	maps.DeleteFunc(p.leaving, func(id, _ string) bool {
 		t := p.tasks[id]
-		return of[t.Service] != nil && p.leavesGently(t) && p.isRun(of[t.Service], t)
+		return of[t.Service] != nil && p.mayFinish(of[t.Service], t)
 	})
 }

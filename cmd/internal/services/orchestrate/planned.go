@@ -19,6 +19,11 @@ func (p *plan) leavesGently(t *object.Task) bool {
 	return t.FromCompose() || isEvacuated
 }
 
+// mayFinish reports whether a task stays on a node that it would have to leave, until its run has ended.
+func (p *plan) mayFinish(s *object.Service, t *object.Task) bool {
+	return p.leavesGently(t) && p.isRun(s, t)
+}
+
 // isRun reports whether a task has been started, and will end by itself: it belongs to a job, or to a service such as a migration.
 func (p *plan) isRun(s *object.Service, t *object.Task) bool {
 	if !live(t) || !released(t) {

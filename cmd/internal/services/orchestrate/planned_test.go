@@ -167,3 +167,18 @@ func TestDrainStopsTheJobsOfSwarm(t *testing.T) {
 	w.run(time.Minute)
 	wantLive(t, w, "task", "0:n2:v1:running")
 }
+
+// TestDrainDropsAGlobalJobThatWaitsForItsHost: the task would otherwise hold up the job and an evacuation for ever.
+func TestDrainDropsAGlobalJobThatWaitsForItsHost(t *testing.T) {
+	w := newSim(t, 1)
+	w.create("task", 1, func(s *swarm.ServiceSpec) {
+		s.Mode = swarm.ServiceMode{GlobalJob: &swarm.GlobalJob{}}
+		s.TaskTemplate.Resources = &swarm.ResourceRequirements{Reservations: &swarm.Resources{NanoCPUs: 1e9}}
+	})
+	w.run(time.Minute)
+	wantLive(t, w, "task", "0:?n1:v1:pending")
+
+	w.evacuateNode(1)
+	w.run(time.Minute)
+	wantLive(t, w, "task", "")
+}
