@@ -146,12 +146,17 @@ func (d Decision) keepLastBeforeEmpty(snapshots []object.Snapshot) {
 	}
 }
 
+// StaysUntilRemoved reports whether a snapshot never expires, whatever other snapshots there are.
+func StaysUntilRemoved(snap object.Snapshot) bool {
+	return snap.Replaced || snap.Reason == api.CopyManual || snap.Reason == api.CopyLeftover
+}
+
 // keepByReason judges the snapshots that were taken for a purpose, and returns the others.
 func (d Decision) keepByReason(snapshots []object.Snapshot) (routine []object.Snapshot) {
 	var releases []object.Snapshot
 	for _, snap := range snapshots {
 		switch {
-		case snap.Replaced || snap.Reason == api.CopyManual || snap.Reason == api.CopyLeftover:
+		case StaysUntilRemoved(snap):
 			d.raise(snap, Needed)
 		case snap.Reason == api.CopyBackup || snap.Reason == api.CopyProject: // it stays while it is the newest
 		case snap.Reason == api.CopyRelease:

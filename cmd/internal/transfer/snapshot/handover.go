@@ -13,6 +13,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer"
+	"github.com/minictl/minictl/cmd/internal/transfer/retention"
 )
 
 // A handover passes the snapshots that one host stores on to other hosts, before that host is retired. They keep their IDs, times and
@@ -158,7 +159,7 @@ func (c *Coordinator) checkHandedOver(ctx context.Context, plan *handover) error
 	}
 	for _, snap := range plan.snapshots {
 		// A new snapshot on the target may have let an old one expire already.
-		mayExpire := snap.Reason != api.CopyManual && !snap.Replaced && !isLeftover(snap)
+		mayExpire := !retention.StaysUntilRemoved(snap) && !isLeftover(snap)
 		isAccountedFor := slices.ContainsFunc(storage.Snapshots, func(stored object.Snapshot) bool {
 			isSuccessor := mayExpire && lineageOf(stored) == plan.lineage && stored.Number > snap.Number
 			return (stored.ID == snap.ID || isSuccessor) && !stored.Incomplete

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/transfer"
 )
 
 func (w *world) handOver(from string) error {
@@ -160,6 +161,87 @@ func TestCopiesOfAWorkerThatWasNotChosenStay(t *testing.T) {
 		plans, err := w.CopyHandoverPlan(t.Context(), api.CopyHandoverRequest{From: "w"})
 		if err != nil || len(plans) != 1 || !strings.Contains(plans[0].Obstacle, "w is a worker") || keptOn(w.copies()) != "w" {
 			t.Errorf("the plan is %+v, %v; the copies are %+v", plans, err, w.copies())
+		}
+	})
+}
+
+func TestHandoverBringsNoCopyToTheHostOfALocalSchedule(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.copyByHand("b", "1")
+		w.schedule(time.Hour, api.CopyOptions{To: "a"})
+		must(t, w.handOver("b"))
+		if hosts := keptOn(w.copies()); !strings.HasSuffix(hosts, "c") {
+			t.Errorf("the copies are on %s", hosts)
+		}
+	})
+}
+
+func TestHandoverGivesAWorkerNoCopyOfANamesake(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.create("c", "data")
+		w.pass(time.Second)
+		req := api.VolumeCopyRequest{Volume: "data", From: "c", CopyOptions: api.CopyOptions{To: "b"}}
+		must(t, w.VolumeCopy(t.Context(), req, discardProgress{}))
+		namesake := w.copies()[0]
+		w.schedule(time.Hour, api.CopyOptions{To: "w"})
+
+		must(t, w.handOver("b"))
+		isOnManager := func(c api.VolumeCopy) bool { return c.ID == namesake.ID && c.Host == "a" }
+		if !slices.ContainsFunc(w.copies(), isOnManager) {
+			t.Errorf("the copies are %+v", w.copies())
+		}
+	})
+}
+
+func TestCopiesOfAWorkerThatTheConstraintsExcludeStay(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.schedule(time.Hour, api.CopyOptions{To: "w"})
+		w.putService("node.hostname!=w")
+		must(t, w.handOver("w"))
+		wantError(t, w.restore(api.CopyRef{}, ""), "its files cannot be trusted")
+	})
+}
+
+func TestHandoverChecksAWorkersRecord(t *testing.T) {
+	expected := expectedSnapshot{ID: "id", Volumes: []string{"data"}}
+	for name, c := range map[string]struct {
+		change func(*record)
+		want   bool
+	}{
+		"unchanged":         {func(*record) {}, true},
+		"control character": {func(r *record) { r.Source = "a\x1b[2J" }, false},
+		"invalid name":      {func(r *record) { r.Volumes[0].Name = "../data" }, false},
+		"invalid history":   {func(r *record) { r.Volumes[0].History.Serial = -1 }, false},
+	} {
+		rec := &record{Format: recordFormat, ID: "id", Source: "a", Volumes: []storedVolume{{}}}
+		rec.Volumes[0].Name = "data"
+		c.change(rec)
+		if got := expected.matches(rec); got != c.want {
+			t.Errorf("%s: got %v", name, got)
+		}
+	}
+}
+
+func TestHandoverNamesTheOldDataThatAWorkerHasKept(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		must(t, w.move("w"), w.move("b"))
+		must(t, w.ConvertLeftovers(t.Context(), "w", []string{"data"}, discardProgress{}))
+		plans, err := w.CopyHandoverPlan(t.Context(), api.CopyHandoverRequest{From: "w"})
+		if err != nil || len(plans) != 1 || plans[0].Count != 1 || plans[0].Obstacle == "" {
+			t.Errorf("the plan is %+v, %v", plans, err)
+		}
+	})
+}
+
+func TestCopyOfALeftoverThatHasStayedIsHandedOn(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		must(t, w.move("b"))
+		group := leftoverGroup(w.volumes("a").Inventory.Instances())
+		must(t, w.host("a").storeLeftovers(t.Context(), leftoverOrder{Leftovers: group, SourceName: "a"}, func(transfer.Progress) {}))
+		must(t, w.handOver("a"))
+
+		if files, err := w.export(api.CopyRef{From: "c"}); files["rows"] != "1" {
+			t.Errorf("the copy on c has %v, %v", files, err)
 		}
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/runtime/diskspace"
 	"github.com/minictl/minictl/runtime/mirror"
@@ -195,12 +196,13 @@ func (a *adoption) fetchAndPin(ctx context.Context, expected expectedSnapshot) (
 }
 
 // matches also checks what a peer could do harm with: the ID and the volumes' names become file names, and repositories are locked
-// in the order of the names.
+// in the order of the names. And the coordinator would refuse this host's whole list for one snapshot that is not printable.
 func (e expectedSnapshot) matches(rec *record) bool {
 	var names []string
 	for _, vol := range rec.Volumes {
 		isInOrder := len(names) == 0 || names[len(names)-1] < vol.Name
-		if volume.CheckName(vol.Name) != nil || !isInOrder {
+		isValid := vol.History.Valid() && isPrintable(object.Storage{Snapshots: []object.Snapshot{rec.describe(vol)}})
+		if volume.CheckName(vol.Name) != nil || !isInOrder || !isValid {
 			return false
 		}
 		names = append(names, vol.Name)

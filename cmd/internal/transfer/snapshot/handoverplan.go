@@ -13,6 +13,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer"
+	"github.com/minictl/minictl/cmd/internal/transfer/retention"
 )
 
 // A handover passes the snapshots that one host stores on to other hosts, before that host is retired. This file decides where
@@ -42,14 +43,14 @@ func (v *view) planHandovers(from object.Node, destinations map[string]string) [
 	for _, parts := range slices.Backward(v.wholeSnapshotsOn(from)) {
 		snap := v.leadingPart(parts)
 		isTrusted := v.mayLeave(from, parts)
-		if !isTrusted && snap.Source == from.Name() && snap.Reason != api.CopyManual {
+		if !isTrusted && snap.Source == from.Name() && !retention.StaysUntilRemoved(snap) {
 			// These are by-products of the worker's own volumes, which an evacuation moves.
 			continue
 		}
 
 		target, obstacle := v.handoverTarget(from, lineageOf(snap), destinations[snap.Volume], parts)
 		if !isTrusted {
-			obstacle = fmt.Sprintf("%s is a worker that no schedule names, so other hosts do not take its word for them", from.Name())
+			obstacle = from.Name() + " is a worker that no schedule names or that constraints exclude, so other hosts do not take its word for them"
 		} else if snap.Incomplete && obstacle == "" {
 			obstacle = "they are damaged"
 		}
@@ -110,17 +111,15 @@ func (v *view) completeHandover(plan *handover, from object.Node, destination st
 	plan.To = plan.target.Name()
 	plan.IsOwnHost = v.isOwnHostForLackOfAnother(plan.lineage, destination, plan.target)
 	if sched := v.schedules[name]; sched != nil {
-		plan.Scheduled = true
 		plan.EndsNaming = sched.BackupHost == from.ID
+		plan.Scheduled = plan.EndsNaming || !sched.Local
 		plan.Stack = sched.Stack
 	}
 }
 
-// isOwnHostForLackOfAnother reports whether target is the volume's own host, although the user has not asked for local snapshots.
+// isOwnHostForLackOfAnother reports whether target is the volume's own host, which gets snapshots only if no other host can.
 func (v *view) isOwnHostForLackOfAnother(l lineage, destination string, target object.Node) bool {
-	sched := v.schedules[l.name]
-	isOnPurpose := sched != nil && sched.Local && sched.BackupHost == target.ID
-	return target.ID != "" && target.ID == v.futureInstance(l, destination).node.ID && !isOnPurpose
+	return target.ID != "" && target.ID == v.futureInstance(l, destination).node.ID
 }
 
 // wholeSnapshotsOn returns a host's snapshots, the newest first. Each has one part for each of its volumes.
@@ -145,10 +144,16 @@ func (v *view) leadingPart(parts []object.Snapshot) object.Snapshot {
 }
 
 // mayLeave reports whether to believe a host about a snapshot as far as a manager would be believed, once that stores it. A worker
-// must have been chosen for each volume in the snapshot, or for one that is copied together with it.
+// must have been chosen for each volume in the snapshot, or for one that is copied together with it. A restore would
+// refuse the snapshot of a worker that the services' constraints exclude, so that one stays too.
 func (v *view) mayLeave(from object.Node, parts []object.Snapshot) bool {
 	var chosen []string
 	for _, part := range parts {
+		sched := v.schedules[part.Volume]
+		hadTheVolume := sched != nil && sched.Local // its services may be pinned to their new host by now
+		if from.Worker && !hadTheVolume && v.serviceForbiddingCopies(from, v.bindingsOf(lineageOf(part))) != nil {
+			return false
+		}
 		if v.isChosenBackupHost(from, part.Volume) {
 			chosen = append(chosen, part.Volume)
 			chosen = append(chosen, v.volumeGroup(v.futureInstance(lineageOf(part), ""))...)
@@ -182,8 +187,9 @@ func (v *view) handoverTarget(from object.Node, l lineage, destination string, p
 		return host.ID != from.ID && host.Spec.Availability != swarm.NodeAvailabilityDrain
 	})
 
-	sched := cmp.Or(v.schedules[l.name], &object.Schedule{})
-	if !remaining.HasNode(sched.BackupHost) {
+	// A local schedule is no reason to bring the snapshots that another host has kept to the volume's own.
+	sched := v.scheduleOfLineage(l)
+	if sched == nil || sched.Local || !remaining.HasNode(sched.BackupHost) {
 		sched = &object.Schedule{}
 	}
 	target, err := remaining.backupHostFor(inst, sched)

@@ -101,7 +101,7 @@ func (c *Coordinator) loadCopiesView(ctx context.Context, name string, fresh boo
 		return nil, err
 	}
 
-	v.unconverted = map[string]leftoverGroup{}
+	v.unconverted = map[storedAt]leftoverGroup{}
 	for i := range v.Nodes {
 		v.addLeftover(&v.Nodes[i], name)
 	}
@@ -113,6 +113,14 @@ func (c *Coordinator) loadCopiesView(ctx context.Context, name string, fresh boo
 		}
 	}
 	return v, nil
+}
+
+// storedAt identifies a snapshot on one host. After a handover, another host may store the snapshot of a leftover that has stayed.
+type storedAt struct{ host, id string }
+
+// leftoversOf returns the leftovers that a snapshot stands for, or nil if its host has converted them or it never was any.
+func (v *view) leftoversOf(snap object.Snapshot) leftoverGroup {
+	return v.unconverted[storedAt{host: snap.Host, id: snap.ID}]
 }
 
 // addLeftover adds a host's leftover of that name, if any, to its snapshots.
@@ -129,7 +137,7 @@ func (v *view) addLeftover(host *object.Node, name string) {
 	snap := group.describe(inst)
 	if transfer.IsUp(*host) {
 		host.Snapshots = append(host.Snapshots, snap)
-		v.unconverted[snap.ID] = group
+		v.unconverted[storedAt{host: snap.Host, id: snap.ID}] = group
 		return
 	}
 
@@ -177,7 +185,7 @@ func (v *view) unlistedLeftoverError(matches func(instance) bool) error {
 
 // convertIfReplaced converts the leftovers that a restore would both read and replace. It returns the leftovers that remain to be read.
 func (s *session) convertIfReplaced(v *view, plan restorePlan) (leftoverGroup, error) {
-	group := v.unconverted[plan.snapshot.ID]
+	group := v.leftoversOf(plan.snapshot)
 	if group == nil || plan.target.ID != plan.backupHost.ID || plan.newName != "" {
 		return group, nil
 	}

@@ -213,7 +213,7 @@ func (c *Coordinator) VolumeCopyRemove(ctx context.Context, ref api.CopyRef) ([]
 		for _, snap := range selected {
 			if snap.Host == backupHost.Name() {
 				req.SnapshotIDs = append(req.SnapshotIDs, snap.ID)
-				req.Leftovers = append(req.Leftovers, v.unconverted[snap.ID]...)
+				req.Leftovers = append(req.Leftovers, v.leftoversOf(snap)...)
 			}
 		}
 		if len(req.SnapshotIDs) == 0 {
@@ -261,7 +261,7 @@ func (c *Coordinator) VolumeCopyExport(ctx context.Context, ref api.CopyRef, w i
 	backupHost := v.nodeByName(snap.Host)
 	go s.watchHost(backupHost)
 
-	req := stepRequest{ID: snap.ID, Volume: snap.Volume, SkipDamaged: ref.SkipDamaged, Leftovers: v.unconverted[snap.ID]}
+	req := stepRequest{ID: snap.ID, Volume: snap.Volume, SkipDamaged: ref.SkipDamaged, Leftovers: v.leftoversOf(snap)}
 	archive, err := streamArchive.Open(s.ctx, c.cfg.Peers, cluster.NodeID(backupHost.ID), req)
 	if err == nil {
 		defer archive.Close()

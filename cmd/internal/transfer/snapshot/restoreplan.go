@@ -181,7 +181,7 @@ func (c *Coordinator) completePlan(ctx context.Context, v *view, plan restorePla
 // loadLineages asks the backup host which volumes were copied together with the requested one.
 func (c *Coordinator) loadLineages(ctx context.Context, v *view, plan restorePlan) (map[string]lineage, error) {
 	lineages := map[string]lineage{plan.snapshot.Volume: lineageOf(plan.snapshot)}
-	for _, leftover := range v.unconverted[plan.snapshot.ID] {
+	for _, leftover := range v.leftoversOf(plan.snapshot) {
 		if slices.Contains(plan.names, leftover.Name) {
 			lineages[leftover.Name] = newLineage(leftover.Name, leftover.ID)
 		}

@@ -33,8 +33,8 @@ type view struct {
 	unreachableHosts  []string          // the names of the hosts that have reported snapshots of the volume, but did not answer
 	reportedSnapshots []object.Snapshot // the trusted snapshots in all hosts' reports, also of other volumes and on unreachable hosts
 
-	// unconverted has the snapshots that are still leftovers, by ID. Only loadCopiesView sets it.
-	unconverted map[string]leftoverGroup
+	// unconverted has the snapshots that are still leftovers; see leftoversOf. Only loadCopiesView sets it.
+	unconverted map[storedAt]leftoverGroup
 }
 
 // lineage identifies a volume through all its moves and restores. Unrelated volumes of the same name have different lineages.
