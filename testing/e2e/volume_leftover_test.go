@@ -29,6 +29,18 @@ func TestLeftoversOfMoves(t *testing.T) {
 	awaitPrinted(l, h1, advice, `^data\n$`)
 	wantMatch(t, "the volumes of host2", h2.MustMinictl("volume", "ls", "-q"), `^$`)
 
+	t.Log("the containers of a job's earlier runs do not keep the old copy")
+	h1.MustMinictl("service", "create", "--name", "report", "--mode", "replicated-job", "--mount", "src=reports,dst=/d", "busybox",
+		"sh", "-c", "echo sums >/d/report")
+	from, to := h1, h2
+	if strings.Contains(h2.MustMinictl("volume", "ls", "-q"), "reports") {
+		from, to = h2, h1
+	}
+	awaitPrinted(l, h1, "volume copies", `reports +`+from.Name())
+	_, advice, _ = strings.Cut(h1.MustMinictl("volume", "move", "reports", to.Name()), "\n    minictl ")
+	wantMatch(t, "the advice", h1.MustMinictl(strings.Fields(advice)...), `^reports\n$`)
+	h1.MustMinictl("service", "rm", "report")
+
 	t.Log("an evacuation restores what a move has left")
 	h1.MustMinictl("service", "scale", "-d", "db=1")
 	h1.MustMinictl("volume", "move", "data", "host2")

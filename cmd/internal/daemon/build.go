@@ -195,6 +195,9 @@ func (d *daemon) buildHost(rt *ctrd.Runtime, fw *firewall.Firewall, ports *portm
 		Dir:    filepath.Join(cfg.Root, "volumes"),
 		RootFS: rt.RootFS,
 		Needs:  d.inUse,
+		RemoveEndedReplicas: func(ctx context.Context, containers []string) error {
+			return d.host.Engine.Lifecycle.RemoveEndedReplicas(ctx, containers)
+		},
 	})
 	cfg.Volumes = d.volumes
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/containerd/errdefs"
 	mobycontainer "github.com/moby/moby/api/types/container"
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -87,4 +88,25 @@ func (lc *Lifecycle) ContainerRestartOn(ctx context.Context, id string, terms vo
 		lc.startFailed(c, err)
 	}
 	return err
+}
+
+// RemoveEndedReplicas removes containers if all of them are services' replicas that do not run. Otherwise it does nothing.
+func (lc *Lifecycle) RemoveEndedReplicas(ctx context.Context, ids []string) error {
+	for _, id := range ids {
+		c, err := lc.containers.Find(id)
+		if err != nil {
+			continue // it has been removed meanwhile
+		}
+		if status := c.Status(); !isReplica(c) || status.Active() {
+			return nil
+		}
+	}
+
+	const force, withVolumes = false, false
+	for _, id := range ids {
+		if err := lc.ContainerRemove(ctx, id, force, withVolumes); err != nil && !errdefs.IsNotFound(err) {
+			return err
+		}
+	}
+	return nil
 }

@@ -142,7 +142,7 @@ func (h *Host) serveList(_ context.Context, name string) (object.Storage, error)
 
 func (h *Host) serveRemove(ctx context.Context, req removeRequest) (struct{}, error) {
 	for _, leftover := range req.Leftovers {
-		if err := h.cfg.Volumes.Leftovers.Remove(leftover); err != nil {
+		if err := h.cfg.Volumes.Leftovers.Remove(ctx, leftover); err != nil {
 			return struct{}{}, err
 		}
 	}

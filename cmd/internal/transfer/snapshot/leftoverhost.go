@@ -85,7 +85,7 @@ func (h *Host) convertLeftovers(ctx context.Context, req leftoverOrder, report p
 			continue
 		}
 		// A leftover that a container refers to stays. Its snapshot is of use all the same.
-		if err := h.cfg.Volumes.Leftovers.Remove(leftover); err != nil && leftover.Name == req.MustRemove {
+		if err := h.cfg.Volumes.Leftovers.Remove(ctx, leftover); err != nil && leftover.Name == req.MustRemove {
 			return err
 		}
 	}

@@ -153,6 +153,10 @@ func (c *Commands) VolumeRemove(ctx context.Context, name string, force bool) er
 		return notFound(name)
 	}
 
+	if err := c.lifecycle.releaseLeftover(ctx, e); err != nil {
+		return err
+	}
+
 	// Check before locking, so that the error does not wait for a running copy.
 	if users := c.table.usersOf(e); len(users) > 0 {
 		return inUse(name, users)

@@ -98,10 +98,13 @@ func (ls *Leftovers) Export(ctx context.Context, leftover volume.Instance, w io.
 }
 
 // Remove deletes a leftover. It never deletes another volume that has taken the name since.
-func (ls *Leftovers) Remove(leftover volume.Instance) error {
+func (ls *Leftovers) Remove(ctx context.Context, leftover volume.Instance) error {
 	e := ls.table.find(leftover.Name)
 	if e == nil {
 		return nil
+	}
+	if err := ls.lifecycle.releaseLeftover(ctx, e); err != nil {
+		return err
 	}
 
 	e.op.Lock()

@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 
@@ -21,6 +22,18 @@ type Lifecycle struct {
 	table       *table
 	storage     *Storage
 	fileSystems *FileSystems
+
+	removeEndedReplicas func(ctx context.Context, containers []string) error // may be nil
+}
+
+// releaseLeftover removes the containers that a job or a stopped service has left on a volume that is now on another host. They
+// can never start again, and would only keep the user from removing the old data. e.op must not be held.
+func (l *Lifecycle) releaseLeftover(ctx context.Context, e *entry) error {
+	isLeftover := e.record().MovedTo != "" && e.record().Handover.Move == ""
+	if !isLeftover || l.removeEndedReplicas == nil {
+		return nil
+	}
+	return l.removeEndedReplicas(ctx, l.table.usersOf(e))
 }
 
 // obtain returns the named volume, creating it if necessary. It atomically adds user, unless empty, so that the volume

@@ -31,6 +31,8 @@ type Config struct {
 	// RootFS calls fn with the root of a container that does not run.
 	RootFS func(ctx context.Context, container string, fn func(root string) error) error
 	Needs  Needs
+	// RemoveEndedReplicas removes containers if all of them are services' replicas that do not run. Optional.
+	RemoveEndedReplicas func(ctx context.Context, containers []string) error
 	// Processes returns those of the container with a process ID. The default reads /proc.
 	Processes func(pid int) []process.Process
 }
@@ -98,6 +100,8 @@ func New(cfg Config) *Volumes {
 		table:       v.table,
 		storage:     v.Storage,
 		fileSystems: v.FileSystems,
+
+		removeEndedReplicas: cfg.RemoveEndedReplicas,
 	}
 	v.Mounter = &Mounter{
 		log:     cfg.Log,
