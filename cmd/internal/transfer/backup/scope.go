@@ -83,7 +83,7 @@ func (s setting) scopeFindings(gaps snapshot.Gaps) []api.Finding {
 }
 
 // pathFindings returns a warning for each bind mount that needs the user's choice. files are the paths of projects that have turned
-// out to be single files.
+// out to be single files or symbolic links; see snapshot.Exports.
 func pathFindings(gaps snapshot.Gaps, files []string) (findings []api.Finding) {
 	add := func(m snapshot.ServiceMount, advice string) {
 		name := m.Service.Spec.Name
@@ -100,7 +100,8 @@ func pathFindings(gaps snapshot.Gaps, files []string) (findings []api.Finding) {
 
 	for _, m := range gaps.ProjectPaths {
 		if slices.Contains(files, m.Source) {
-			add(m, "Only directories are backed up. Add :ro if the service only reads this file, or mount its directory. "+
+			add(m, "Only directories are backed up, and no symbolic link in them is followed. "+
+				"Add :ro if the service only reads this path, or mount the directory that has the data. "+
 				"To leave it out, write: "+longMount(m, "false"))
 		}
 	}

@@ -81,13 +81,14 @@ func (v *view) directoryOf(name string) string {
 	return ""
 }
 
-// outsideBackups names the storage that no backup brings back as it was, each with the reason. saved are the backup's volumes.
-func (v *view) outsideBackups(saved []ExportedVolume) (all []string) {
+// outsideBackups names the storage that no backup brings back as it was, each with the reason. saved are the backup's volumes, and files
+// are as in Exports.
+func (v *view) outsideBackups(saved []ExportedVolume, files []string) (all []string) {
 	for _, storage := range v.Inventory() {
 		switch storage.Kind {
 		case volumebinding.HostPath:
 			covers := func(vol ExportedVolume) bool { return vol.BindSource != "" && isWithin(storage.Source, vol.BindSource) }
-			if !slices.ContainsFunc(saved, covers) {
+			if !slices.ContainsFunc(saved, covers) || slices.Contains(files, storage.Source) {
 				all = append(all, "bind mount "+storage.Source+": it has no copies")
 			}
 		case volumebinding.FileServer:

@@ -190,26 +190,30 @@ type supersedeRequest struct {
 }
 
 type addDirectoryRequest struct {
-	Volume string `json:"volume"`
-	Path   string `json:"path"`
-	Stack  string `json:"stack"`
+	Volume  string   `json:"volume"`
+	Path    string   `json:"path"`
+	Stack   string   `json:"stack"`
+	Sources []string `json:"sources,omitempty"` // of the mounts of Path, and of paths in it
 }
 
 type addDirectoryResult struct {
 	Instance volume.Instance `json:"instance,omitzero"` // zero if the path is no directory
 	IsFile   bool            `json:"isFile,omitempty"`  // the path is a regular file
+	Outside  []string        `json:"outside,omitempty"` // the sources that a symbolic link leads out of the directory
 }
 
-// measureRequest has one of its fields set.
+// measureRequest has either Volume or Path set.
 type measureRequest struct {
-	Volume string `json:"volume,omitempty"`
-	Path   string `json:"path,omitempty"`
+	Volume  string   `json:"volume,omitempty"`
+	Path    string   `json:"path,omitempty"`
+	Sources []string `json:"sources,omitempty"` // as in addDirectoryRequest
 }
 
 type measureResult struct {
-	Size      int64 `json:"size"`
-	IsMissing bool  `json:"isMissing,omitempty"` // there is no directory at the path
-	IsFile    bool  `json:"isFile,omitempty"`    // there is a regular file instead
+	Size      int64    `json:"size"`
+	IsMissing bool     `json:"isMissing,omitempty"` // there is no directory at the path
+	IsFile    bool     `json:"isFile,omitempty"`    // there is a regular file instead
+	Outside   []string `json:"outside,omitempty"`   // as in addDirectoryResult
 }
 
 type captureRequest struct {

@@ -71,7 +71,8 @@ type Exports struct {
 	LeftOut  []string // data outside the scope
 	Missing  []string // volumes that should be among Open
 	Outdated []string // volumes that have got no new snapshot
-	// Files has the bare paths of the projects' writable mounts that are single files, which cannot be copied.
+	// Files has the bare paths of the projects' writable mounts that cannot be copied: single files, and the paths in a directory that a
+	// symbolic link leads out of it.
 	Files []string
 }
 
@@ -100,7 +101,7 @@ func (c *Coordinator) OpenNewest(ctx context.Context, scope Scope) (Exports, err
 		}
 	}
 
-	exports.LeftOut = append(exports.LeftOut, v.outsideBackups(saved)...)
+	exports.LeftOut = append(exports.LeftOut, v.outsideBackups(saved, files)...)
 	return exports, nil
 }
 

@@ -38,6 +38,13 @@ type projectDirectory struct {
 	mounts []ServiceMount // of the directory, or of paths in it
 }
 
+func (d *projectDirectory) sources() (sources []string) {
+	for _, m := range d.mounts {
+		sources = append(sources, m.Source)
+	}
+	return slices.Compact(sources)
+}
+
 // loadViewWithStacks is loadView, and also sets view.stacks and view.projectDirectories.
 func (c *Coordinator) loadViewWithStacks(ctx context.Context, fresh bool) (*view, error) {
 	v, err := c.loadView(ctx, fresh)
@@ -194,6 +201,7 @@ func (h *Host) serveAddDirectory(ctx context.Context, req addDirectoryRequest) (
 		return result, err
 	}
 
+	result.Outside = h.cfg.Volumes.Storage.PathsOutside(req.Path, req.Sources)
 	_, err = h.cfg.Volumes.Commands.VolumeCreate(ctx, mobyvolume.CreateRequest{
 		Name:       req.Volume,
 		Driver:     volume.Driver,

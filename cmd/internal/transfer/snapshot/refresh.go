@@ -57,10 +57,12 @@ func (c *Coordinator) refreshSnapshots(ctx context.Context, scope Scope) (result
 }
 
 // addDirectoryVolumes gives each project's directory a volume, and puts that into the view, because the host's report may lag.
-// It notes failures in results, and returns the paths that are single files.
+// It notes failures in results, and returns the paths for Exports.Files.
 func (c *Coordinator) addDirectoryVolumes(ctx context.Context, v *view, results map[lineage]refreshResult) (files []string) {
 	for _, dir := range v.projectDirectories {
-		added, err := callHost(ctx, c, callAddDirectory, dir.home, addDirectoryRequest{Volume: dir.volume, Path: dir.path, Stack: dir.stack})
+		req := addDirectoryRequest{Volume: dir.volume, Path: dir.path, Stack: dir.stack, Sources: dir.sources()}
+		added, err := callHost(ctx, c, callAddDirectory, dir.home, req)
+		files = append(files, xslices.Filter(req.Sources, func(source string) bool { return slices.Contains(added.Outside, source) })...)
 		switch {
 		case err != nil:
 			results[newLineage(dir.volume, instanceOn(dir.home, dir.volume).ID)] = refreshResult{failure: apierror.Sentence(err)}

@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -170,4 +171,32 @@ func TestBindMountsInBackups(t *testing.T) {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)
 		}
 	}
+}
+
+func TestMountThatLeadsOutOfADirectoryIsNotInBackups(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		folder := t.TempDir()
+		must(t, os.Mkdir(folder+"/uploads", 0o700), os.Symlink(t.TempDir(), folder+"/pg"))
+		web := newDB("node.hostname==a")
+		web.ID = "web"
+		web.Spec.Name = "web"
+		web.Spec.Labels = map[string]string{api.LabelStack: "shop"}
+		web.Spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{
+			{Type: mount.TypeBind, Source: folder, Target: "/app"},
+			{Type: mount.TypeBind, Source: folder + "/uploads", Target: "/uploads"},
+			{Type: mount.TypeBind, Source: folder + "/pg", Target: "/pg"},
+		}
+		w.put(object.KeyService+"web", web)
+		w.put(object.KeyStack+"shop", api.Stack{Name: "shop", StackSite: api.StackSite{Home: "a", Folder: folder}})
+
+		sizes, err := w.BackupSizes(t.Context())
+		if err != nil || !slices.Equal(sizes.Files, []string{folder + "/pg"}) {
+			t.Errorf("the sizes are %+v, %v", sizes, err)
+		}
+		_, exports := w.backUpScope(ScopeEverything)
+		isNamed := slices.Contains(exports.LeftOut, "bind mount "+folder+"/pg: it has no copies")
+		if !isNamed || !slices.Equal(exports.Files, []string{folder + "/pg"}) {
+			t.Errorf("the backup leaves out %v, and warns of %v", exports.LeftOut, exports.Files)
+		}
+	})
 }

@@ -40,6 +40,7 @@ func (c *Coordinator) BackupSizes(ctx context.Context) (sizes BackupSizes, err e
 		result := c.measure(ctx, host, req)
 		mu.Lock()
 		defer mu.Unlock()
+		sizes.Files = append(sizes.Files, result.Outside...)
 		if result.IsFile {
 			sizes.Files = append(sizes.Files, req.Path)
 		} else if !result.IsMissing {
@@ -52,7 +53,7 @@ func (c *Coordinator) BackupSizes(ctx context.Context) (sizes BackupSizes, err e
 		}
 	}
 	for _, dir := range v.projectDirectories {
-		wg.Go(func() { measure(dir.home, measureRequest{Path: dir.path}) })
+		wg.Go(func() { measure(dir.home, measureRequest{Path: dir.path, Sources: dir.sources()}) })
 	}
 	wg.Wait()
 
@@ -77,7 +78,7 @@ func (c *Coordinator) measure(ctx context.Context, host object.Node, req measure
 
 func (h *Host) serveMeasure(_ context.Context, req measureRequest) (result measureResult, err error) {
 	if req.Path != "" {
-		return h.measurePath(req.Path)
+		return h.measurePath(req.Path, req.Sources)
 	}
 
 	reader, err := h.cfg.Volumes.Readings.Read(req.Volume)
@@ -89,7 +90,7 @@ func (h *Host) serveMeasure(_ context.Context, req measureRequest) (result measu
 	return result, err
 }
 
-func (h *Host) measurePath(path string) (result measureResult, err error) {
+func (h *Host) measurePath(path string, sources []string) (result measureResult, err error) {
 	mode, err := h.cfg.Volumes.Storage.PathMode(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -99,6 +100,7 @@ func (h *Host) measurePath(path string) (result measureResult, err error) {
 	case !mode.IsDir():
 		return measureResult{IsFile: mode.IsRegular(), IsMissing: true}, nil
 	}
+	result.Outside = h.cfg.Volumes.Storage.PathsOutside(path, sources)
 	result.Size, err = h.cfg.Volumes.Storage.PathSize(path)
 	return result, err
 }

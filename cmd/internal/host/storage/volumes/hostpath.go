@@ -34,3 +34,14 @@ func (s *Storage) PathSize(dir string) (int64, error) {
 	}
 	return size, nil
 }
+
+// PathsOutside returns the paths that a symbolic link leads out of a directory of this host.
+func (s *Storage) PathsOutside(dir string, paths []string) (outside []string) {
+	place := volume.PlaceOf(s.guard, dir)
+	for _, path := range paths {
+		if _, isInside := place.PathTo(volume.PlaceOf(s.guard, path)); !isInside {
+			outside = append(outside, path)
+		}
+	}
+	return outside
+}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 	"github.com/minictl/minictl/cmd/internal/transfer"
 )
 
@@ -19,7 +20,12 @@ func (s *Site) CheckHosts(ctx context.Context, p *Plan) error {
 			if existing, _ := target.Volume(vol.Name); existing.ID == vol.ID || p.hasBegunServices {
 				continue // an earlier attempt has restored it
 			}
-			note, err := transfer.CheckDestination(ctx, s.Peers, target, p.manifest.storageOf(vol))
+			storage := p.manifest.storageOf(vol)
+			if vol.BindSource != "" {
+				// No service mounts the volume of a project's directory, so only the backup says where that is.
+				storage = volumebinding.Storage{Kind: volumebinding.Directory, Source: vol.Name, Device: vol.BindSource}
+			}
+			note, err := transfer.CheckDestination(ctx, s.Peers, target, storage)
 			if err != nil {
 				return fmt.Errorf("cannot restore %s to %s: %w", vol.Name, target.Name(), err)
 			}
