@@ -69,3 +69,20 @@ func (c *Control) NodeEvacuate(ctx context.Context, ref string) error {
 	}
 	return nil
 }
+
+// ReplaceStranded has the leader replace the replicas of a dead node, whatever their restart policy.
+func (c *Control) ReplaceStranded(ctx context.Context, nodeID string) error {
+	_, err := c.commit(ctx, "replace the replicas of a dead host", func(ctx context.Context, _ bool) (txn store.Txn, _ error) {
+		tasks, err := taskKind.all(ctx, c, store.ReadFromLeader)
+		if err != nil {
+			return txn, err
+		}
+		for _, t := range orchestrate.Stranded(tasks, nodeID) {
+			if err := markDisplaced(&txn, t); err != nil {
+				return txn, err
+			}
+		}
+		return txn, nil
+	})
+	return err
+}

@@ -65,14 +65,22 @@ func (c *Control) startStopped(ctx context.Context, txn *store.Txn, s *object.Se
 		if !t.Ended() || t.Displaced || t.Desired == swarm.TaskStateRemove {
 			continue
 		}
-		marked := *t
-		marked.Displaced = true
-		op, err := object.Put(object.KeyTask+t.ID, marked)
-		if err != nil {
+		if err := markDisplaced(txn, t); err != nil {
 			return err
 		}
-		txn.If = append(txn.If, store.Cond{Key: op.Key, Rev: t.Rev})
-		txn.Then = append(txn.Then, op)
 	}
+	return nil
+}
+
+// markDisplaced adds to txn that a task is replaced whatever its restart policy.
+func markDisplaced(txn *store.Txn, t *object.Task) error {
+	marked := *t
+	marked.Displaced = true
+	op, err := object.Put(object.KeyTask+t.ID, marked)
+	if err != nil {
+		return err
+	}
+	txn.If = append(txn.If, store.Cond{Key: op.Key, Rev: t.Rev})
+	txn.Then = append(txn.Then, op)
 	return nil
 }

@@ -91,3 +91,16 @@ func (p *plan) getsRequests(s *object.Service, t *object.Task) bool {
 func isDeclaredServer(t *object.Task) bool {
 	return len(t.Endpoint.Ports) > 0 || t.Routed.Network != ""
 }
+
+// Stranded returns the tasks that were running on a dead node, and that their restart policy would not replace. An evacuation marks
+// them as Displaced. A job is not among them, because its run may have had its effect.
+func Stranded(tasks []*object.Task, node string) (stranded []*object.Task) {
+	for _, t := range tasks {
+		wasRunning := t.Node == node && (t.Wanted() || t.Lost) && !api.IsFinalState(t.Status.State) && !t.Status.StoppedByUser
+		isReplicated := t.Iteration == nil && t.For == ""
+		if wasRunning && isReplicated && Finished([]*object.Task{t}) {
+			stranded = append(stranded, t)
+		}
+	}
+	return stranded
+}

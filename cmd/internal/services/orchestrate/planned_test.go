@@ -111,6 +111,36 @@ func TestEvacuationMovesAReplicaThatIsStarting(t *testing.T) {
 	wantLive(t, w, "app", "1:n2:v1:running")
 }
 
+func TestEvacuationOfADeadHostIgnoresTheRestartPolicy(t *testing.T) {
+	for _, rebooted := range []bool{false, true} {
+		w := newSim(t, 2)
+		w.keepsContainers = true
+		w.create("app", 1, fromCompose, neverRestarted)
+		w.run(time.Minute)
+		w.down(1)
+		w.run(time.Minute)
+		if w.running("app") != 0 {
+			t.Fatalf("it was replaced without an evacuation\n%s", w)
+		}
+
+		for _, task := range Stranded(w.sorted(), "n1") {
+			marked := *task
+			marked.Displaced = true
+			w.tasks[task.ID] = &marked
+		}
+		w.run(time.Minute)
+		if w.running("app") != 1 {
+			t.Fatalf("it was not replaced\n%s", w)
+		}
+
+		w.back(1, rebooted)
+		w.run(time.Minute)
+		if w.running("app") != 1 {
+			t.Errorf("after the host's return (rebooted: %t):\n%s", rebooted, w)
+		}
+	}
+}
+
 func TestEvacuationStartsNothingThatHasEnded(t *testing.T) {
 	for name, end := range map[string]func(*status){
 		"stopped by hand": stoppedByUser,
@@ -119,6 +149,9 @@ func TestEvacuationStartsNothingThatHasEnded(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := deployed(t, neverRestarted)
 			w.report("t001", end)
+			if stranded := Stranded(w.sorted(), "n1"); len(stranded) > 0 {
+				t.Errorf("it would start again if its host were dead:\n%s", w)
+			}
 			w.evacuateNode(1)
 			w.run(time.Minute)
 			if len(w.tasks) != 1 || w.live("web") != "" {

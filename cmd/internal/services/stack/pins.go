@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/moby/moby/api/types/swarm"
+
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -135,7 +137,8 @@ func (h *history) relocate(number int, service string, move api.RelocationReques
 }
 
 // StackRelocate moves stack homes, and the pins of services without volumes, from one host to another. FollowData moves
-// the other pins. If req.To is empty, StackRelocate only reports which services would move or stay.
+// the other pins. If the host is down, its replicas without a restart policy are replaced too.
+// If req.To is empty, StackRelocate only reports which services would move or stay.
 func (s *Stacks) StackRelocate(ctx context.Context, req api.RelocationRequest) (api.Relocation, error) {
 	result := api.Relocation{Staying: map[string]string{}}
 	if err := s.Services.Require(node.FeatureFollowData, "the evacuation of a host"); err != nil {
@@ -171,6 +174,14 @@ func (s *Stacks) StackRelocate(ctx context.Context, req api.RelocationRequest) (
 		}
 	}
 	slices.Sort(result.Following)
+
+	for _, n := range state.Nodes {
+		if req.To != "" && n.Name() == req.From && n.Status.State == swarm.NodeStateDown {
+			if err := s.Services.ReplaceStranded(ctx, n.ID); err != nil {
+				return result, err
+			}
+		}
+	}
 	return result, s.relocateHomes(ctx, req)
 }
 
