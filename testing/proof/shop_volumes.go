@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -31,7 +32,7 @@ func (s *shop) locateVolumes(ctx context.Context) {
 		for _, name := range shopVolumes() {
 			i := slices.IndexFunc(s.inUse(), func(h *host) bool { return strings.Contains(out, name+" "+h.Name()) && h != s.drained })
 			if i < 0 {
-				return fmt.Errorf("%s is on no host that is in use: %s%v", name, out, err)
+				return errors.Join(fmt.Errorf("%s is on no host that is in use: %s", name, out), err)
 			}
 			s.setHome(name, s.inUse()[i])
 		}

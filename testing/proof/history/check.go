@@ -84,7 +84,7 @@ func (h *History) checkRows(source, volume string, rows []int64, asOf, readAt ti
 	}
 
 	for _, r := range h.Restores {
-		if _, found := slices.BinarySearch(rows, r.Undone); found && r.Ended <= readAt && !h.takenBack(r, readAt) {
+		if _, found := slices.BinarySearch(rows, r.Undone); found && r.Ended <= asOf && !h.takenBack(r, readAt) {
 			return violation(ErrData, readAt, "%s has row %d, despite the restore at %.1f s", source, r.Undone, r.Ended.Seconds())
 		}
 	}

@@ -74,6 +74,10 @@ func TestCheck(t *testing.T) {
 		{"another volume is restored", ErrData, func() { upload(); h.Restores = []Restore{{Copied: 10, Ended: 14}} }},
 		{"an export has the rows of its time", nil, func() { h.Exports = []Export{{At: 25, Copied: 10, Rows: c.Rows[:10]}} }},
 		{"an export is older than it says", ErrData, func() { h.Exports = []Export{{At: 25, Copied: 11, Rows: c.Rows[:10]}} }},
+		{"an export of the data that a restore has replaced", nil, func() {
+			h.Restores, h.Checkpoints = []Restore{{Copied: 10, Ended: 14, Undone: 12}}, nil
+			h.Exports = []Export{{At: 25, Copied: 13, Rows: c.Rows[:13]}}
+		}},
 		{"an export is empty", ErrData, func() { h.Exports = []Export{{At: 25, Copied: 10, Rows: []int64{}}} }},
 		{"an old row is lost after a verdict", ErrData, func() { h.Judged, c.Rows = 15, c.Rows[1:] }},
 
