@@ -46,6 +46,7 @@ func (d *daemon) newServices() *control.Control {
 		ConvertLeftovers: func(ctx context.Context, nodeID string, names []string) error {
 			return d.convertLeftovers(ctx, nodeID, names, image.Quiet{})
 		},
+		PinToData: d.pinToData,
 
 		DeclaredVolumes: d.images.DeclaredVolumes,
 		ImagePlatforms:  d.images.Platforms,

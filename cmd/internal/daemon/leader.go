@@ -16,6 +16,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/control"
 	"github.com/minictl/minictl/cmd/internal/services/leader"
 	"github.com/minictl/minictl/cmd/internal/services/leadership"
+	"github.com/minictl/minictl/cmd/internal/transfer/snapshot"
 	"github.com/minictl/minictl/runtime/wait"
 )
 
@@ -55,7 +56,7 @@ func runLeaderLoops(
 		runner.Run(ctx,
 			leader.Loop(orchestrator),
 			leadership.Loop{Name: "secret updates", Run: services.RollReplacements},
-			leadership.Loop{Name: "scheduled copies", Run: newSnapshotCoordinator(cl, h, runner.Log, nil).Lead},
+			leadership.Loop{Name: "scheduled copies", Run: snapshot.NewCoordinator(snapshotConfig(cl, h, runner.Log)).Lead},
 		)
 		return nil
 	})

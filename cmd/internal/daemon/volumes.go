@@ -7,7 +7,6 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/api/verdict"
 	"github.com/minictl/minictl/cmd/internal/host"
 	"github.com/minictl/minictl/cmd/internal/host/storage/images"
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
@@ -38,12 +37,16 @@ func (d *daemon) newMover() *move.Mover {
 			return agent.Fetch(ctx, images.ForServices{Images: d.images}, ref, open)
 		},
 		ConvertLeftovers: d.convertLeftovers,
+		PinToData:        d.pinToData,
 	})
 }
 
 // buildSnapshots prepares this host to take, store and restore snapshots of volumes.
 func (d *daemon) buildSnapshots() (err error) {
-	d.snapshotCoordinator = newSnapshotCoordinator(d.cluster, d.host, d.log, d.verdicts)
+	cfg := snapshotConfig(d.cluster, d.host, d.log)
+	cfg.Verdicts = d.verdicts
+	cfg.PinToData = d.pinToData
+	d.snapshotCoordinator = snapshot.NewCoordinator(cfg)
 	d.snapshotHost, err = snapshot.NewHost(snapshot.HostConfig{
 		Log:        d.log.With("component", "copies"),
 		Node:       func() string { return string(d.cluster.View.Self().ID) },
@@ -55,17 +58,20 @@ func (d *daemon) buildSnapshots() (err error) {
 	return err
 }
 
-func newSnapshotCoordinator(cl *cluster.Cluster, h *host.Host, log *slog.Logger, verdicts verdict.Source) *snapshot.Coordinator {
-	return snapshot.NewCoordinator(snapshot.Config{
-		Log:      log.With("component", "copies"),
-		Cluster:  cl.View,
-		Store:    cl.LocalStore.Store(),
-		Peers:    transferPeers(cl),
-		Nodes:    h.Members,
-		Explain:  h.Quorum.Explain,
-		Verdicts: verdicts,
-	})
+// snapshotConfig returns what a coordinator needs to run schedules.
+func snapshotConfig(cl *cluster.Cluster, h *host.Host, log *slog.Logger) snapshot.Config {
+	return snapshot.Config{
+		Log:     log.With("component", "copies"),
+		Cluster: cl.View,
+		Store:   cl.LocalStore.Store(),
+		Peers:   transferPeers(cl),
+		Nodes:   h.Members,
+		Explain: h.Quorum.Explain,
+	}
 }
+
+// pinToData is for the parts that are built before the stacks.
+func (d *daemon) pinToData(ctx context.Context) error { return d.stacks.PinToData(ctx) }
 
 // convertLeftovers is for the parts that are built before the snapshots' coordinator.
 func (d *daemon) convertLeftovers(ctx context.Context, nodeID string, names []string, progress api.Progress) error {

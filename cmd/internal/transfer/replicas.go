@@ -9,6 +9,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -47,6 +49,17 @@ func Rebind(txn *store.Txn, binding object.Binding, target object.Node, instance
 	txn.If = append(txn.If, store.Cond{Key: binding.Key(), Rev: binding.Rev})
 	txn.Then = append(txn.Then, put)
 	return nil
+}
+
+// UpdatePins makes the constraints that deploys have added follow the replicas that were rebound. pinToData may be nil.
+// A failure is only a warning, because the leader keeps trying.
+func UpdatePins(ctx context.Context, pinToData func(context.Context) error, progress api.Progress) {
+	if pinToData == nil {
+		return
+	}
+	if err := pinToData(ctx); err != nil {
+		progress.Stream("Warning: a service's constraint does not follow its volumes yet: " + apierror.Sentence(err) + "\n")
+	}
 }
 
 // ReplicaWaiter waits for replicas to start after they were rebound. Whether they then work is for package verdict to say.

@@ -170,13 +170,16 @@ func (c *simCluster) boot(h *host) {
 	noFailures := func(context.Context, api.VerdictRequest) (api.VerdictResponse, error) {
 		return api.VerdictResponse{}, nil
 	}
-	d.copies = snapshot.NewCoordinator(snapshot.Config{Log: log, Cluster: d, Store: st, Peers: d, Nodes: d, Explain: d.Explain, Verdicts: noFailures})
+	pinToData := func(ctx context.Context) error { return d.stacks.PinToData(ctx) }
+	d.copies = snapshot.NewCoordinator(snapshot.Config{
+		Log: log, Cluster: d, Store: st, Peers: d, Nodes: d, Explain: d.Explain, Verdicts: noFailures, PinToData: pinToData,
+	})
 	d.mover = move.New(move.Config{
 		Log: log, Cluster: d, Store: st, Peers: d, Nodes: d, Containers: d, Volumes: d.volumes, Images: d, Explain: d.Explain,
-		Fetch: func(context.Context, string, string) error { return nil }, ConvertLeftovers: d.copies.ConvertLeftovers,
+		Fetch: func(context.Context, string, string) error { return nil }, ConvertLeftovers: d.copies.ConvertLeftovers, PinToData: pinToData,
 	})
 	d.control = control.New(control.Config{
-		Log: log, Store: st, Cluster: d, Images: d, Sealer: d, MaySeal: always, Workers: c.workers,
+		Log: log, Store: st, Cluster: d, Images: d, Sealer: d, MaySeal: always, Workers: c.workers, PinToData: pinToData,
 		ConvertLeftovers: func(ctx context.Context, nodeID string, names []string) error {
 			return d.copies.ConvertLeftovers(ctx, nodeID, names, d)
 		},

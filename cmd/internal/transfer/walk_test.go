@@ -47,23 +47,28 @@ var serverPrograms = []string{"postgres", "ledgerd"}
 func TestRandomWalk(t *testing.T) {
 	for _, seed := range seeds.Range(t, *walkSeeds) {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
-			dir, err := os.MkdirTemp("/dev/shm", "minictl-walk") // on a disk, the syncs would take most of the time
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer os.RemoveAll(dir)
-
-			synctest.Test(t, func(t *testing.T) {
-				w := &walk{
-					simCluster: &simCluster{t: t, dir: dir, store: memstore.New()}, random: rand.New(rand.NewPCG(seed, 0)),
-					releases: map[string][]release{}, rowsByCopy: map[string]string{},
-					lastCurrent: map[string]time.Time{}, needed: map[keptRows]string{},
-				}
-				defer w.end()
-				w.run()
-			})
+			inWalk(t, seed, (*walk).run)
 		})
 	}
+}
+
+// inWalk runs a test in virtual time, on a cluster that has no hosts yet.
+func inWalk(t *testing.T, seed uint64, test func(*walk)) {
+	dir, err := os.MkdirTemp("/dev/shm", "minictl-walk") // on a disk, the syncs would take most of the time
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
+
+	synctest.Test(t, func(t *testing.T) {
+		w := &walk{
+			simCluster: &simCluster{t: t, dir: dir, store: memstore.New()}, random: rand.New(rand.NewPCG(seed, 0)),
+			releases: map[string][]release{}, rowsByCopy: map[string]string{},
+			lastCurrent: map[string]time.Time{}, needed: map[keptRows]string{},
+		}
+		defer w.end()
+		test(w)
+	})
 }
 
 // walk holds what the user knows and expects.

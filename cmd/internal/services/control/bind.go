@@ -83,6 +83,9 @@ func (c *Control) ServiceBind(ctx context.Context, ref string, req api.BindReque
 		made = bindingViews(table, bindings)
 		return writeBindings(table.Changes())
 	})
+	if err == nil && c.PinToData != nil {
+		_ = c.PinToData(ctx) // the leader keeps trying
+	}
 	return made, err
 }
 

@@ -90,6 +90,8 @@ type Config struct {
 	TryACMESecret func(ctx context.Context, name string, content []byte) error
 	// ConvertLeftovers frees volume names on a host, by storing the leftovers of moves and restores as snapshots. Optional.
 	ConvertLeftovers func(ctx context.Context, nodeID string, names []string) error
+	// PinToData makes the constraints that deploys have added follow the services' volumes. Optional.
+	PinToData func(ctx context.Context) error
 	// ProbeReplicas is probe.Cluster.Probe. Optional.
 	ProbeReplicas func(ctx context.Context, routes map[string][]api.Route, timeout time.Duration) []api.ReplicaProbe
 }

@@ -23,7 +23,8 @@ import (
 // volumebinding/pin.go. A stack's home is the host that stands in for compose's single machine. It runs the services
 // that need a device, a bind mount of an absolute path, or a port on a particular host address.
 
-// FollowData pins services to the hosts that their volumes were moved or restored to. It is the Run function of a leadership.Loop.
+// FollowData calls PinToData after each change of a binding, since the command that has made the change may have been interrupted.
+// It is the Run function of a leadership.Loop.
 func (s *Stacks) FollowData(ctx context.Context) error {
 	var watchers sync.WaitGroup
 	ctx, cancel := context.WithCancel(ctx)
@@ -41,19 +42,22 @@ func (s *Stacks) FollowData(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
-		if err := s.pinToData(ctx); err != nil && wait.Sleep(ctx, pollInterval) {
+		if err := s.pinToData(ctx, store.ReadLocal); err != nil && wait.Sleep(ctx, pollInterval) {
 			s.Log.Debug("cannot make constraints follow the data; will retry", "err", err)
 			changed.Send()
 		}
 	}
 }
 
-// pinToData changes each movable pin to the host that has all of the service's volumes.
-func (s *Stacks) pinToData(ctx context.Context) error {
+// PinToData changes each movable pin to the host that has all of the service's volumes. A move, a restore or a bind calls it before
+// it returns, because a deploy or a rollback that finds the old pin is refused.
+func (s *Stacks) PinToData(ctx context.Context) error { return s.pinToData(ctx, store.ReadFromLeader) }
+
+func (s *Stacks) pinToData(ctx context.Context, fresh bool) error {
 	if hasOlderHost := s.Services.Require(node.FeatureFollowData, "") != nil; hasOlderHost {
 		return nil
 	}
-	state, err := s.Services.BindState(ctx, store.ReadLocal)
+	state, err := s.Services.BindState(ctx, fresh)
 	if err != nil {
 		return err
 	}
@@ -136,7 +140,7 @@ func (h *history) relocate(number int, service string, move api.RelocationReques
 	return hasChanged
 }
 
-// StackRelocate moves stack homes, and the pins of services without volumes, from one host to another. FollowData moves
+// StackRelocate moves stack homes, and the pins of services without volumes, from one host to another. PinToData moves
 // the other pins. If the host is down, its replicas without a restart policy are replaced too.
 // If req.To is empty, StackRelocate only reports which services would move or stay.
 func (s *Stacks) StackRelocate(ctx context.Context, req api.RelocationRequest) (api.Relocation, error) {

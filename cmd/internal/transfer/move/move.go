@@ -63,6 +63,8 @@ type Config struct {
 	Fetch func(ctx context.Context, ref, auth string) error
 	// ConvertLeftovers frees volume names on a host, by storing the leftovers of earlier moves and restores as snapshots.
 	ConvertLeftovers func(ctx context.Context, nodeID string, names []string, progress api.Progress) error
+	// PinToData makes the constraints that deploys have added follow the services' volumes. It may be nil.
+	PinToData func(ctx context.Context) error
 	// Explain turns an error of the store into an error for the user.
 	Explain func(action string, err error) error
 }
@@ -118,6 +120,7 @@ func (m *Mover) VolumeMove(ctx context.Context, req api.VolumeMoveRequest, progr
 	}
 	if source.ID == target.ID {
 		progress.Stream(fmt.Sprintf("%s already has %s.\n", target.Name(), commaList(names)))
+		transfer.UpdatePins(ctx, m.cfg.PinToData, progress) // an earlier move may have been interrupted
 		return nil
 	}
 
@@ -126,7 +129,11 @@ func (m *Mover) VolumeMove(ctx context.Context, req api.VolumeMoveRequest, progr
 			return fmt.Errorf("cannot move %s to %s: %w", commaList(names), target.Name(), err)
 		}
 	}
-	return m.coordinate(ctx, order{names: names, sourceID: source.ID, targetID: target.ID}, progress)
+	if err := m.coordinate(ctx, order{names: names, sourceID: source.ID, targetID: target.ID}, progress); err != nil {
+		return err
+	}
+	transfer.UpdatePins(ctx, m.cfg.PinToData, progress)
+	return nil
 }
 
 // coordinate tells the source to carry out a move, and relays the source's messages to the user.

@@ -44,6 +44,8 @@ type Config struct {
 	Nodes   transfer.Nodes
 	// Verdicts judges services after a restore. A coordinator that only runs schedules needs none.
 	Verdicts verdict.Source
+	// PinToData makes the constraints that deploys have added follow the services' volumes. It may be nil.
+	PinToData func(ctx context.Context) error
 	// Explain turns an error of the store into an error for the user.
 	Explain func(action string, err error) error
 }

@@ -66,6 +66,7 @@ func (c *Coordinator) runRestore(ctx context.Context, v *view, plan restorePlan,
 		return fmt.Errorf("the restore of %s to %s was interrupted at its end: %w; repeat it with %s", names, targetName, err, options)
 	}
 	s.close()
+	transfer.UpdatePins(ctx, c.cfg.PinToData, progress)
 
 	// A deploy that follows at once must not take the replaced volumes for the present ones.
 	c.awaitReport(ctx, plan.target, func(report object.Storage) bool {
