@@ -101,6 +101,7 @@ func (c *Coordinator) OpenNewest(ctx context.Context, scope Scope) (Exports, err
 		}
 	}
 
+	c.removeReplacedSnapshots(ctx, v, refreshed)
 	exports.LeftOut = append(exports.LeftOut, v.outsideBackups(saved, files)...)
 	return exports, nil
 }
@@ -126,6 +127,9 @@ func (v *view) selectExports(exports *Exports, refreshed map[lineage]refreshResu
 			continue
 		case !isInScope && len(all) == 0:
 			exports.LeftOut = append(exports.LeftOut, describeVolume(l.name, "it has no copies"))
+			continue
+		case !isInScope && all[0].Reason == api.CopyProject && v.isAbandonedDirectory(l):
+			exports.LeftOut = append(exports.LeftOut, describeVolume(l.name, "its directory is excluded, or no service writes to it any more"))
 			continue
 		case !isInScope && isTakenForBackup(all[0]) && len(v.mountsOfLineage(l)) == 0:
 			// The volume has been removed or given up. The backup that took this copy has its last state.
@@ -156,6 +160,12 @@ func (v *view) selectExports(exports *Exports, refreshed map[lineage]refreshResu
 	}
 	exports.LeftOut = slices.Compact(exports.LeftOut)
 	return groups
+}
+
+// isAbandonedDirectory reports whether the volume for a project's directory still exists, although no mount asks for it.
+func (v *view) isAbandonedDirectory(l lineage) bool {
+	exists := slices.ContainsFunc(v.instances(), func(inst instance) bool { return inst.lineage() == l })
+	return exists && v.directoryOf(l.name) == ""
 }
 
 func isTakenForBackup(snap object.Snapshot) bool {

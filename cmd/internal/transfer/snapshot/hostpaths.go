@@ -63,7 +63,7 @@ func (c *Coordinator) loadViewWithStacks(ctx context.Context, fresh bool) (*view
 }
 
 func (v *view) findProjectDirectories() (dirs []*projectDirectory) {
-	for _, m := range v.writtenHostPaths() {
+	for _, m := range v.writtenHostPaths(append(v.existingServices(), v.servicesOfRemovedStacks()...)) {
 		if m.Relative == "" || v.overlapsDirectoryVolume(m.Source) {
 			continue
 		}
@@ -85,10 +85,25 @@ func (v *view) findProjectDirectories() (dirs []*projectDirectory) {
 	return dirs
 }
 
-// writtenHostPaths returns the bind mounts with data that no service has excluded. They are sorted by source, so a directory comes
-// before the paths in it.
-func (v *view) writtenHostPaths() (all []ServiceMount) {
-	for _, service := range v.Services {
+func (v *view) existingServices() []*object.Service { return slices.Collect(maps.Values(v.Services)) }
+
+// servicesOfRemovedStacks returns what the stacks' records have kept of their services after compose down. The directories of these
+// services stay in backups, as their volumes do.
+func (v *view) servicesOfRemovedStacks() (services []*object.Service) {
+	for _, stack := range v.stacks {
+		for _, spec := range stack.Left {
+			if stack.Current() == nil && v.Services[spec.Name] == nil {
+				services = append(services, &object.Service{Spec: spec})
+			}
+		}
+	}
+	return services
+}
+
+// writtenHostPaths returns the services' bind mounts that have data, and are not excluded. They are sorted by source, so a directory
+// comes before the paths in it.
+func (v *view) writtenHostPaths(services []*object.Service) (all []ServiceMount) {
+	for _, service := range services {
 		for _, given := range service.Mounts() {
 			m := ServiceMount{Mount: given, Service: service}
 			m.Source = path.Clean(m.Source)
@@ -107,7 +122,7 @@ func (v *view) writtenHostPaths() (all []ServiceMount) {
 
 // undecidedHostPaths returns the bind mounts with data that backups lack, on at least one host.
 func (v *view) undecidedHostPaths() []ServiceMount {
-	return slices.DeleteFunc(v.writtenHostPaths(), func(m ServiceMount) bool {
+	return slices.DeleteFunc(v.writtenHostPaths(v.existingServices()), func(m ServiceMount) bool {
 		return slices.ContainsFunc(v.projectDirectories, func(dir *projectDirectory) bool {
 			isOtherHost := func(node object.Node) bool { return node.ID != dir.home.ID && mayRunOn(m.Service, node) }
 			return isWithin(m.Source, dir.path) && !slices.ContainsFunc(v.Nodes, isOtherHost)
@@ -214,10 +229,13 @@ func (h *Host) serveAddDirectory(ctx context.Context, req addDirectoryRequest) (
 
 	// A directory that was replaced gets its new identity when the volume is next opened.
 	reader, err := h.cfg.Volumes.Readings.Read(req.Volume)
-	if err != nil {
-		return result, err
+	if err == nil {
+		reader.Close()
 	}
-	defer reader.Close()
-	result.Instance, err = h.cfg.Volumes.Inventory.Instance(req.Volume)
-	return result, err
+	inst, inspectErr := h.cfg.Volumes.Inventory.Instance(req.Volume)
+	result.Instance = inst
+	if inst.Unmounted {
+		return result, nil // the coordinator explains that
+	}
+	return result, cmp.Or(err, inspectErr)
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/minictl/minictl/runtime/volume"
 )
 
-// This file deletes the snapshots that package retention lets go. Nothing else deletes a snapshot unasked.
+// This file deletes the snapshots that package retention lets go. Only removeReplacedSnapshots does that too, across hosts.
 
 // freeShare is the part of its disk that a host does not fill with spare snapshots.
 const freeShare = 0.15

@@ -10,6 +10,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer"
+	"github.com/minictl/minictl/cmd/internal/transfer/retention"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
@@ -57,21 +58,28 @@ func (c *Coordinator) refreshSnapshots(ctx context.Context, scope Scope) (result
 }
 
 // addDirectoryVolumes gives each project's directory a volume, and puts that into the view, because the host's report may lag.
-// It notes failures in results, and returns the paths for Exports.Files.
+// It takes the volume of a missing or unreadable directory out of the view, where it would fail the snapshot that it shares with
+// other directories. It notes failures in results, and returns the paths for Exports.Files.
 func (c *Coordinator) addDirectoryVolumes(ctx context.Context, v *view, results map[lineage]refreshResult) (files []string) {
 	for _, dir := range v.projectDirectories {
 		req := addDirectoryRequest{Volume: dir.volume, Path: dir.path, Stack: dir.stack, Sources: dir.sources()}
 		added, err := callHost(ctx, c, callAddDirectory, dir.home, req)
 		files = append(files, xslices.Filter(req.Sources, func(source string) bool { return slices.Contains(added.Outside, source) })...)
+
+		home := &v.Nodes[slices.IndexFunc(v.Nodes, func(node object.Node) bool { return node.ID == dir.home.ID })]
+		home.Volumes = xslices.Filter(home.Volumes, func(other volume.Instance) bool { return other.Name != dir.volume })
+		if err == nil && added.Instance.Unmounted {
+			// The directory may be a mount point whose disk is missing.
+			err = apierror.Conflict("its directory is new and empty. Mount its disk, or accept that with: minictl --node %s volume rm %s",
+				dir.home.Name(), dir.volume)
+		}
 		switch {
 		case err != nil:
 			results[newLineage(dir.volume, instanceOn(dir.home, dir.volume).ID)] = refreshResult{failure: apierror.Sentence(err)}
 		case added.IsFile:
 			files = append(files, dir.path)
 		case added.Instance.Name == dir.volume:
-			home := &v.Nodes[slices.IndexFunc(v.Nodes, func(node object.Node) bool { return node.ID == dir.home.ID })]
-			others := xslices.Filter(home.Volumes, func(other volume.Instance) bool { return other.Name != dir.volume })
-			home.Volumes = append(others, added.Instance)
+			home.Volumes = append(home.Volumes, added.Instance)
 		}
 	}
 	return files
@@ -107,6 +115,38 @@ func (v *view) planRefresh(inst instance, scope Scope) snapshotJob {
 		job.backupHost = v.nodeByName(copies[0].Host)
 	}
 	return job
+}
+
+// removeReplacedSnapshots deletes the snapshots that earlier backups have left on their volumes' own hosts, after a move or a fallback.
+// A host prunes only when it gets a new snapshot, and the new ones go elsewhere. After a failure, the next backup tries again.
+func (c *Coordinator) removeReplacedSnapshots(ctx context.Context, v *view, refreshed map[lineage]refreshResult) {
+	for _, host := range xslices.Filter(v.Nodes, transfer.IsUp) {
+		for _, parts := range v.wholeSnapshotsOn(host) {
+			// A host reports only the newest snapshot of each volume, so the view may lack some parts.
+			hasAllParts := len(parts) == 1+len(parts[0].With)
+			isNeeded := func(part object.Snapshot) bool { return !v.isReplacedElsewhere(part, refreshed[lineageOf(part)].id) }
+			if !hasAllParts || slices.ContainsFunc(parts, isNeeded) {
+				continue
+			}
+			if err := c.removeSnapshots(ctx, host, parts[0].Volume, removeRequest{SnapshotIDs: []string{parts[0].ID}}); err != nil {
+				c.cfg.Log.Warn("the copy of an earlier backup stays", "volume", parts[0].Volume, "node", host.ID, "err", err)
+			}
+		}
+	}
+}
+
+// isReplacedElsewhere reports whether a snapshot was taken for a backup, is on its volume's own host, and would expire if the
+// snapshot with newID were there too.
+func (v *view) isReplacedElsewhere(old object.Snapshot, newID string) bool {
+	l := lineageOf(old)
+	own := instanceOn(v.nodeByName(old.Host), old.Volume)
+	if !isTakenForBackup(old) || !own.isInService() || own.lineage() != l {
+		return false
+	}
+	return slices.ContainsFunc(v.trustedSnapshotsOf(l), func(snap object.Snapshot) bool {
+		isSuccessor := snap.ID == newID && snap.Host != old.Host && !snap.Incomplete && v.isOnChosenHost(snap)
+		return isSuccessor && retention.Decide([]object.Snapshot{snap, old}, retention.PolicyFor(keepAll)).Need[old.ID] == retention.Expired
+	})
 }
 
 // runWithFallback runs a snapshot job, and stores the snapshot on the volume's own host if the backup host is down or

@@ -65,8 +65,9 @@ func (v *view) gaps(scope Scope) Gaps {
 			gaps.OutOfScope = append(gaps.OutOfScope, inst.Name)
 		}
 	}
+	isOfExistingService := func(m ServiceMount) bool { return v.Services[m.Service.Spec.Name] != nil }
 	for _, dir := range v.projectDirectories {
-		gaps.ProjectPaths = append(gaps.ProjectPaths, dir.mounts...)
+		gaps.ProjectPaths = append(gaps.ProjectPaths, xslices.Filter(dir.mounts, isOfExistingService)...)
 		if scope != ScopeEverything && !v.isInBackups(instanceOn(dir.home, dir.volume), scope) {
 			gaps.OutOfScope = append(gaps.OutOfScope, dir.path)
 		}

@@ -200,3 +200,34 @@ func TestMountThatLeadsOutOfADirectoryIsNotInBackups(t *testing.T) {
 		}
 	})
 }
+
+func TestBackupReplacesItsCopyOnTheVolumesNewHost(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		backupCopies := func() []api.VolumeCopy {
+			return slices.DeleteFunc(w.copies(), func(c api.VolumeCopy) bool { return c.Reason != api.CopyBackup })
+		}
+		w.wantSaved(ScopeEverything, "data+wal")
+		home := backupCopies()[0].Host
+		must(t, w.move(home))
+		w.pass(time.Second)
+
+		w.wantSaved(ScopeEverything, "data+wal")
+		if hosts := keptOn(backupCopies()); len(hosts) != 1 || hosts == home {
+			t.Errorf("the volume is on %s, and the copies for backups are on %s", home, hosts)
+		}
+	})
+}
+
+func TestBackupKeepsItsLastCopyBeforeALoss(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.wantSaved(ScopeEverything, "data+wal")
+		first := w.copies()[0]
+		must(t, w.move(first.Host), os.Remove(w.volumes(first.Host).Storage.Path("wal")+"/rows"))
+		w.pass(time.Second)
+
+		w.wantSaved(ScopeEverything, "data+wal")
+		if !slices.ContainsFunc(w.copies(), func(c api.VolumeCopy) bool { return c.ID == first.ID }) {
+			t.Error("the last copy with the data of wal is gone")
+		}
+	})
+}
