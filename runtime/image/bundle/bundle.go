@@ -28,10 +28,12 @@ type Image struct {
 type Builder interface {
 	// Add adds an image. It fails if that is on no host that is up.
 	Add(ctx context.Context, ref string) error
-	// Images returns what was added.
+	// Images returns what was added, except for the images in Unreadable.
 	Images() []Image
 	// Size returns the bytes of the images, counting shared layers once.
 	Size() int64
-	// Write writes the archive, a tar of an OCI layout.
+	// Write writes the archive, a tar of an OCI layout. It leaves out an image with a blob that no host can give.
 	Write(ctx context.Context, w io.Writer) error
+	// Unreadable returns the images that the last Write has left out, by reference, each with the cause.
+	Unreadable() map[string]error
 }

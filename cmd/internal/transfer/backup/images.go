@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer/backup/history"
 	"github.com/minictl/minictl/cmd/internal/transfer/backup/site"
 	"github.com/minictl/minictl/cmd/internal/transfer/snapshot"
@@ -38,7 +40,7 @@ func (b *Backups) collectImages(ctx context.Context, manifest *site.Manifest, is
 			failures = &images.leftOut
 		}
 		if err != nil {
-			*failures = append(*failures, "image "+api.ShortImage(ref)+": "+untrusted.Line(err.Error()))
+			*failures = append(*failures, describeImage(ref, err))
 		}
 	}
 
@@ -57,12 +59,15 @@ func (b *Backups) collectImages(ctx context.Context, manifest *site.Manifest, is
 	return images
 }
 
+func describeImage(ref string, err error) string {
+	return "image " + api.ShortImage(ref) + ": " + untrusted.Line(err.Error())
+}
+
 func (s *saver) saveImages(ctx context.Context) error {
 	images := s.collectImages(ctx, s.manifest, s.imageScope(ctx))
 	s.missing = append(s.missing, images.missing...)
 	s.manifest.LeftOut = append(s.manifest.LeftOut, images.leftOut...)
-	saved := images.archive.Images()
-	if len(saved) == 0 {
+	if len(images.archive.Images()) == 0 {
 		return nil
 	}
 
@@ -76,9 +81,22 @@ func (s *saver) saveImages(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("back up the images: %w", err)
 	}
-	s.progress.Status(fmt.Sprintf("Saved %d", len(saved)), "images", 0, 0)
-	s.manifest.Images = saved
+	s.noteUnreadable(images.archive.Unreadable())
+	s.manifest.Images = images.archive.Images()
+	s.progress.Status(fmt.Sprintf("Saved %d", len(s.manifest.Images)), "images", 0, 0)
 	return nil
+}
+
+// noteUnreadable records the images that the archive lacks. As in collectImages, only a service's image makes the backup partial.
+func (s *saver) noteUnreadable(causes map[string]error) {
+	for _, ref := range slices.Sorted(maps.Keys(causes)) {
+		runsImage := func(service *object.Service) bool { return service.Spec.TaskTemplate.ContainerSpec.Image == ref }
+		if slices.ContainsFunc(s.manifest.Services, runsImage) {
+			s.missing = append(s.missing, describeImage(ref, causes[ref]))
+		} else {
+			s.manifest.LeftOut = append(s.manifest.LeftOut, describeImage(ref, causes[ref]))
+		}
+	}
 }
 
 // imageScope returns the test for whether a service's image belongs in the backup. With the scope of an earlier release, these are the

@@ -3,6 +3,7 @@ package images
 import (
 	"archive/tar"
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -20,6 +21,7 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/runtime/image"
 	"github.com/minictl/minictl/runtime/image/bundle"
 )
@@ -29,14 +31,16 @@ import (
 
 // bundleBuilder collects the images of a backup.
 type bundleBuilder struct {
-	saved  []bundle.Image
-	images *Images
-	blobs  map[digest.Digest]heldBlob
+	added      []bundle.Image
+	images     *Images
+	blobs      map[digest.Digest]heldBlob
+	unreadable map[string]error // by reference
 }
 
 type heldBlob struct {
-	size   int64
-	holder cluster.NodeID
+	size    int64
+	holders []cluster.Node // the hosts to try, in that order
+	refs    []string       // the images that need the blob
 }
 
 // NewBundle returns an empty bundle.
@@ -45,7 +49,12 @@ func (i *Images) NewBundle() bundle.Builder {
 }
 
 // Images implements bundle.Builder.
-func (b *bundleBuilder) Images() []bundle.Image { return b.saved }
+func (b *bundleBuilder) Images() []bundle.Image {
+	return xslices.Filter(b.added, func(added bundle.Image) bool { return b.unreadable[added.Ref] == nil })
+}
+
+// Unreadable implements bundle.Builder.
+func (b *bundleBuilder) Unreadable() map[string]error { return b.unreadable }
 
 // Size implements bundle.Builder.
 func (b *bundleBuilder) Size() (total int64) {
@@ -80,42 +89,44 @@ func (b *bundleBuilder) Add(ctx context.Context, ref string) error {
 	if isOwn && !isBuilt && tagged.Root.Digest == saved.Root.Digest {
 		saved.Tagged = tagged.Tagged
 	}
-	children, err := b.addManifest(ctx, saved.Root, holders)
+	children, err := b.addManifest(ctx, ref, saved.Root, holders)
 	if err != nil {
 		return err
 	}
 	for _, child := range children {
 		// The hosts have only the platforms that they run.
-		if _, err := b.addManifest(ctx, child, holders); err == nil {
+		if _, err := b.addManifest(ctx, ref, child, holders); err == nil {
 			saved.Manifests = append(saved.Manifests, child)
 		} else if !errdefs.IsNotFound(err) {
 			return err
 		}
 	}
-	b.saved = append(b.saved, saved)
+	b.added = append(b.added, saved)
 	return nil
 }
 
 // addManifest adds a manifest with its layers, or an index, from the first host that has it. It returns the entries of an index.
-func (b *bundleBuilder) addManifest(ctx context.Context, desc ocispec.Descriptor, holders []offer) (_ []ocispec.Descriptor, err error) {
+func (b *bundleBuilder) addManifest(
+	ctx context.Context, ref string, desc ocispec.Descriptor, holders []offer,
+) (_ []ocispec.Descriptor, err error) {
 	if desc.Size > maxRoot {
 		return nil, fmt.Errorf("manifest %s is too large", desc.Digest)
 	}
-	for _, holder := range holders {
-		var encoded bytes.Buffer
-		if err = b.copyBlob(ctx, &encoded, desc.Digest, heldBlob{desc.Size, holder.node.ID}); err != nil {
+	for i, holder := range holders {
+		var encoded []byte
+		if encoded, err = b.readBlob(ctx, desc, holder.node); err != nil {
 			continue
 		}
 		var manifest struct {
 			Config            ocispec.Descriptor
 			Layers, Manifests []ocispec.Descriptor
 		}
-		if err := json.Unmarshal(encoded.Bytes(), &manifest); err != nil {
+		if err := json.Unmarshal(encoded, &manifest); err != nil {
 			return nil, fmt.Errorf("read manifest %s: %w", desc.Digest, err)
 		}
 		for _, part := range append(manifest.Layers, manifest.Config, desc) {
 			if part.Digest.Validate() == nil { // an index has no config
-				b.blobs[part.Digest] = heldBlob{part.Size, holder.node.ID}
+				b.addBlob(ref, part, holders[i:])
 			}
 		}
 		return manifest.Manifests, nil
@@ -123,23 +134,108 @@ func (b *bundleBuilder) addManifest(ctx context.Context, desc ocispec.Descriptor
 	return nil, err
 }
 
-// copyBlob verifies what it copies, because the holder may be a worker or have a bad disk.
-func (b *bundleBuilder) copyBlob(ctx context.Context, w io.Writer, id digest.Digest, blob heldBlob) error {
-	if err := id.Validate(); err != nil {
-		return err
+// addBlob records that an image needs a blob, and which hosts may have it.
+func (b *bundleBuilder) addBlob(ref string, desc ocispec.Descriptor, holders []offer) {
+	blob := b.blobs[desc.Digest]
+	blob.size = desc.Size
+	blob.refs = append(blob.refs, ref)
+	for _, holder := range holders {
+		if !slices.ContainsFunc(blob.holders, func(listed cluster.Node) bool { return listed.ID == holder.node.ID }) {
+			blob.holders = append(blob.holders, holder.node)
+		}
 	}
-	content, err := streamBlob.Open(ctx, b.images.cfg.Peers, blob.holder, blobRequest{Digest: id})
+	b.blobs[desc.Digest] = blob
+}
+
+func (b *bundleBuilder) openBlob(ctx context.Context, id digest.Digest, holder cluster.Node) (io.ReadCloser, error) {
+	if err := id.Validate(); err != nil {
+		return nil, err
+	}
+	content, err := streamBlob.Open(ctx, b.images.cfg.Peers, holder.ID, blobRequest{Digest: id})
 	if err != nil {
-		return err
+		return nil, fmt.Errorf("read blob %s on %s: %w", id, holder.Name, err)
+	}
+	return content, nil
+}
+
+// copyVerified verifies what it copies, because the holder may be a worker or have a bad disk. It returns how much it has written.
+func copyVerified(w io.Writer, content io.Reader, id digest.Digest, size int64, holder cluster.Node) (int64, error) {
+	verifier := id.Verifier()
+	written, err := io.CopyN(io.MultiWriter(w, verifier), content, size)
+	if err != nil {
+		return written, fmt.Errorf("read blob %s on %s: %w", id, holder.Name, err)
+	}
+	if !verifier.Verified() {
+		return written, fmt.Errorf("blob %s is damaged on %s", id, holder.Name)
+	}
+	return written, nil
+}
+
+func (b *bundleBuilder) readBlob(ctx context.Context, desc ocispec.Descriptor, holder cluster.Node) ([]byte, error) {
+	content, err := b.openBlob(ctx, desc.Digest, holder)
+	if err != nil {
+		return nil, err
 	}
 	defer content.Close()
 
-	verifier := id.Verifier()
-	if _, err := io.CopyN(io.MultiWriter(w, verifier), content, blob.size); err != nil {
-		return fmt.Errorf("read blob %s: %w", id, err)
+	var blob bytes.Buffer
+	_, err = copyVerified(&blob, content, desc.Digest, desc.Size, holder)
+	return blob.Bytes(), err
+}
+
+// zeros is an endless stream of zero bytes.
+type zeros struct{}
+
+func (zeros) Read(p []byte) (int, error) {
+	clear(p)
+	return len(p), nil
+}
+
+// writeBlob adds one host's blob to the archive. readErr says why the host could not give it, and err why the archive cannot go on.
+// What was written cannot be taken back, so a bad blob keeps its entry. A later entry of that name replaces it, as in any tar archive.
+func (b *bundleBuilder) writeBlob(ctx context.Context, out *tar.Writer, id digest.Digest, holder cluster.Node) (readErr, err error) {
+	content, readErr := b.openBlob(ctx, id, holder)
+	if readErr != nil {
+		return readErr, ctx.Err()
 	}
-	if !verifier.Verified() {
-		return fmt.Errorf("blob %s is damaged on node %s", id, blob.holder)
+	defer content.Close()
+
+	size := b.blobs[id].size
+	name := path.Join(ocispec.ImageBlobsDir, id.Algorithm().String(), id.Encoded())
+	if err := out.WriteHeader(&tar.Header{Name: name, Mode: 0o644, Size: size}); err != nil {
+		return nil, err
+	}
+	written, readErr := copyVerified(out, content, id, size, holder)
+	if ctx.Err() != nil {
+		return readErr, ctx.Err()
+	}
+	// If it was the write that has failed, out returns that error again.
+	if _, err := io.CopyN(out, zeros{}, size-written); err != nil {
+		return readErr, err
+	}
+	return readErr, out.Flush()
+}
+
+// writeBlobs writes each blob from the first host that can give it, and records the images that lack one.
+func (b *bundleBuilder) writeBlobs(ctx context.Context, out *tar.Writer) (err error) {
+	b.unreadable = map[string]error{}
+	for _, id := range slices.Sorted(maps.Keys(b.blobs)) {
+		var firstErr, readErr error
+		for _, holder := range b.blobs[id].holders {
+			if readErr, err = b.writeBlob(ctx, out, id, holder); err != nil {
+				return err
+			}
+			if readErr == nil {
+				break
+			}
+			firstErr = cmp.Or(firstErr, readErr)
+		}
+
+		if readErr != nil {
+			for _, ref := range b.blobs[id].refs {
+				b.unreadable[ref] = firstErr
+			}
+		}
 	}
 	return nil
 }
@@ -147,19 +243,13 @@ func (b *bundleBuilder) copyBlob(ctx context.Context, w io.Writer, id digest.Dig
 // Write writes the archive. The same images give the same bytes, which a backup need not send again.
 func (b *bundleBuilder) Write(ctx context.Context, w io.Writer) error {
 	out := tar.NewWriter(w)
-	for _, id := range slices.Sorted(maps.Keys(b.blobs)) {
-		name := path.Join(ocispec.ImageBlobsDir, id.Algorithm().String(), id.Encoded())
-		if err := out.WriteHeader(&tar.Header{Name: name, Mode: 0o644, Size: b.blobs[id].size}); err != nil {
-			return err
-		}
-		if err := b.copyBlob(ctx, out, id, b.blobs[id]); err != nil {
-			return err
-		}
+	if err := b.writeBlobs(ctx, out); err != nil {
+		return err
 	}
 
 	index := ocispec.Index{Versioned: specs.Versioned{SchemaVersion: 2}, MediaType: ocispec.MediaTypeImageIndex}
 	named := map[string]bool{}
-	for _, saved := range b.saved {
+	for _, saved := range b.Images() {
 		if tag := image.TagOf(saved.Ref); !named[tag] {
 			named[tag] = true
 			saved.Root.Annotations = map[string]string{ocispec.AnnotationRefName: tag}
