@@ -90,8 +90,18 @@ func (tb *Table) ScalingAdvice(s *object.Service) []string {
 	return nil
 }
 
-// AnonymousAdvice warns of the paths at which each task of a service gets a new volume. declared are its image's.
+// AnonymousAdvice warns of each of a service's AnonymousTargets.
 func AnonymousAdvice(s *object.Service, declared []string) (out []string) {
+	for _, target := range AnonymousTargets(s, declared) {
+		out = append(out, fmt.Sprintf("service %s has an anonymous volume at %s, so each task starts without its predecessor's files there. "+
+			"For data, mount a volume at that very path: --mount src=NAME,dst=%[2]s. Unless the task keeps crashing, a volume "+
+			"that it wrote to stays on its host until minictl --node HOST volume prune. No backup has it.", s.Spec.Name, target))
+	}
+	return out
+}
+
+// AnonymousTargets returns the paths at which each task of a service gets a new volume, sorted. declared are its image's.
+func AnonymousTargets(s *object.Service, declared []string) []string {
 	if HasDisposableData(&s.Spec) || s.HasTemporaryVolumes() {
 		return nil
 	}
@@ -112,12 +122,5 @@ func AnonymousAdvice(s *object.Service, declared []string) (out []string) {
 		anonymous[path.Clean(m.Target)] = m.Type == mount.TypeVolume && m.Source == "" && !m.ReadOnly && len(options(m)) == 0
 	}
 
-	for _, target := range slices.Sorted(maps.Keys(anonymous)) {
-		if anonymous[target] {
-			out = append(out, fmt.Sprintf("service %s has an anonymous volume at %s, so each task starts without its predecessor's files there. "+
-				"For data, mount a volume at that very path: --mount src=NAME,dst=%[2]s. Unless the task keeps crashing, a volume "+
-				"that it wrote to stays on its host until minictl --node HOST volume prune.", s.Spec.Name, target))
-		}
-	}
-	return out
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(anonymous)), func(target string) bool { return !anonymous[target] })
 }

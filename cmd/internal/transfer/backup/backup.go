@@ -38,6 +38,7 @@ type Sealer interface {
 type Images interface {
 	NewBundle() bundle.Builder
 	IsMadeInCluster(ctx context.Context, ref string) bool
+	DeclaredVolumesOfHeld(ctx context.Context, ref string) (paths []string, isHeld bool)
 	RestoreBundle(ctx context.Context, all []bundle.Image, archive *io.SectionReader) error
 }
 

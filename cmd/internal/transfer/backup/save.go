@@ -65,7 +65,7 @@ func (j *job) save(ctx context.Context) error {
 		Services: len(s.manifest.Services),
 		Own:      true,
 	}
-	s.manifest.LeftOut = exports.LeftOut
+	s.manifest.LeftOut = append(exports.LeftOut, j.anonymousVolumes(ctx, s.manifest.Services)...)
 	s.manifest.Policy = &j.Setting.Policy
 
 	// The images come first, because nothing keeps a deploy from removing them.

@@ -11,6 +11,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/problem"
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 	"github.com/minictl/minictl/cmd/internal/transfer/snapshot"
 )
 
@@ -41,6 +43,21 @@ func (b *Backups) BackupContents(ctx context.Context) (contents api.BackupConten
 		ImagesSize: images.archive.Size(),
 		Problems:   pathFindings(gaps, sizes.Files),
 	}, nil
+}
+
+// anonymousVolumes names the volumes that last only as long as one task, which no restore could give to another. A deploy's services
+// have none, because the deploy gives such volumes names.
+func (b *Backups) anonymousVolumes(ctx context.Context, services []*object.Service) (leftOut []string) {
+	for _, service := range services {
+		declared, _ := b.cfg.Images.DeclaredVolumesOfHeld(ctx, service.Spec.TaskTemplate.ContainerSpec.Image)
+		for _, target := range volumebinding.AnonymousTargets(service, declared) {
+			if !api.IsExcludedFromBackups(service.Spec.Labels, target) {
+				leftOut = append(leftOut, fmt.Sprintf("the anonymous volume of %s at %s: mount a named volume there to back it up",
+					service.Spec.Name, untrusted.Line(target)))
+			}
+		}
+	}
+	return leftOut
 }
 
 // chooseScope returns the scope of the backups after a change of the setting. No change narrows the scope. present is zero if

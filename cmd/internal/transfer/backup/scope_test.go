@@ -1,11 +1,13 @@
 package backup
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"testing"
 
 	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -96,6 +98,35 @@ func TestHostOfDirectoryIsGone(t *testing.T) {
 		s := setting{Node: "a", Host: "host1", IsDirectory: c.isDirectory}
 		if got := s.hostFindings([]node.Member{{Node: c.member}}); len(got) != c.want {
 			t.Errorf("%s: got %+v", name, got)
+		}
+	}
+}
+
+// declaringImages all have the VOLUME /data.
+type declaringImages struct{ Images }
+
+func (declaringImages) DeclaredVolumesOfHeld(context.Context, string) ([]string, bool) {
+	return []string{"/data"}, true
+}
+
+func TestAnonymousVolumesAreNamed(t *testing.T) {
+	for name, c := range map[string]struct {
+		mount    mount.Mount
+		excluded string
+		want     string
+	}{
+		"of the image": {mount: mount.Mount{Type: mount.TypeTmpfs, Target: "/tmp"}, want: "the anonymous volume of db at /data"},
+		"of a mount":   {mount: mount.Mount{Type: mount.TypeVolume, Target: "/wal"}, excluded: "/data", want: "the anonymous volume of db at /wal"},
+		"named":        {mount: mount.Mount{Type: mount.TypeVolume, Source: "data", Target: "/data"}},
+	} {
+		db := &object.Service{}
+		db.Spec.Name = "db"
+		db.Spec.Labels = map[string]string{api.LabelBackupExclude: c.excluded}
+		db.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Mounts: []mount.Mount{c.mount}}
+
+		leftOut := New(Config{Images: declaringImages{}}).anonymousVolumes(t.Context(), []*object.Service{db})
+		if got, _, _ := strings.Cut(strings.Join(leftOut, "\n"), ":"); got != c.want || len(leftOut) > 1 {
+			t.Errorf("%s: got %q", name, leftOut)
 		}
 	}
 }

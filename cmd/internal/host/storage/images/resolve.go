@@ -77,13 +77,21 @@ func (i *Images) choose(ctx context.Context, ref, current, registryAuth string, 
 	return r
 }
 
-// DeclaredVolumes returns the paths that a service's image declares with VOLUME, as far as a host or its registry tells in time.
-func (i *Images) DeclaredVolumes(ctx context.Context, ref, registryAuth string) []string {
+// DeclaredVolumesOfHeld is DeclaredVolumes for an image that a host has. It asks no registry.
+func (i *Images) DeclaredVolumesOfHeld(ctx context.Context, ref string) (paths []string, isHeld bool) {
 	if o, err := i.cfg.Exchange.Offer(ctx, ref); err == nil {
-		return o.Volumes
+		return o.Volumes, true
 	}
 	if all := i.offers(ctx, ref); len(all) > 0 {
-		return all[0].Volumes
+		return all[0].Volumes, true
+	}
+	return nil, false
+}
+
+// DeclaredVolumes returns the paths that a service's image declares with VOLUME, as far as a host or its registry tells in time.
+func (i *Images) DeclaredVolumes(ctx context.Context, ref, registryAuth string) []string {
+	if paths, isHeld := i.DeclaredVolumesOfHeld(ctx, ref); isHeld {
+		return paths
 	}
 
 	auth, err := image.ParseAuth(registryAuth)
