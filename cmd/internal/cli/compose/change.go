@@ -57,6 +57,9 @@ type changeRunner struct {
 
 // applyChange changes the services in the order of depends_on, and waits until the change has had its effect.
 func (p *project) applyChange(ctx context.Context, services []service, order graph, c change) error {
+	if err := p.checkDeferredStart(services, order, c); err != nil {
+		return err
+	}
 	r := &changeRunner{project: p, change: c, order: order, poller: servicewatch.NewPoller(p.cl, p.cluster)}
 	for _, s := range services {
 		r.steps = append(r.steps, &step{service: s, isSkipped: c.skips(s)})

@@ -341,3 +341,30 @@ func TestStartCompletesACreateOfAnEarlierRelease(t *testing.T) {
 		}
 	}
 }
+
+func TestStartAfterCreateDoesNotPassOverAFailedMigration(t *testing.T) {
+	migrate, web := named("migrate"), named("web")
+	migrate.Service.Spec.Mode.ReplicatedJob = &swarm.ReplicatedJob{}
+	web.StartDeferred = true
+	order := graph{"shop_web": {{Service: "shop_migrate", Condition: api.ConditionCompleted, Required: true}}}
+	p := &project{global: &global{}, name: "shop"}
+
+	err := p.checkDeferredStart([]service{migrate, web}, order, change{})
+	if err == nil || !strings.HasSuffix(err.Error(), "minictl compose -p shop start migrate") {
+		t.Errorf("got %v", err)
+	}
+
+	completed, deployed := migrate, web
+	completed.Completed = 1
+	deployed.StartDeferred = false
+	for name, err := range map[string]error{
+		"the migration is named":      p.checkDeferredStart([]service{migrate, web}, order, change{named: []service{migrate}}),
+		"the migration has completed": p.checkDeferredStart([]service{completed, web}, order, change{}),
+		"web has run before":          p.checkDeferredStart([]service{migrate, deployed}, order, change{}),
+		"the services are stopped":    p.checkDeferredStart([]service{migrate, web}, order, change{stopsReplicas: true}),
+	} {
+		if err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}

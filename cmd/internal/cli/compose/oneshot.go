@@ -2,6 +2,7 @@ package compose
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/compose-spec/compose-go/v2/types"
@@ -45,6 +46,25 @@ func (c change) skips(s service) bool {
 		return false
 	}
 	return s.isOneShot() && !api.Scheduled(&s.Service.Spec)
+}
+
+// checkDeferredStart refuses to finish a compose create without a one-shot service that an earlier start has begun, and that has not
+// completed. Skipping it would start its dependents on data that is not migrated.
+func (p *project) checkDeferredStart(services []service, order graph, c change) error {
+	for _, oneShot := range services {
+		if !c.skips(oneShot) || oneShot.hasCompleted() {
+			continue
+		}
+		for _, dependent := range services {
+			dependency := order.edge(dependent, oneShot)
+			awaitsCompletion := dependency != nil && dependency.Required && dependency.Condition == api.ConditionCompleted
+			if dependent.StartDeferred && awaitsCompletion {
+				return fmt.Errorf("%s waits for %s, which has not completed since compose create, and runs again only if you name it. "+
+					"Run it, and repeat the command:\n  %s start %[2]s", dependent.name, oneShot.name, p.command())
+			}
+		}
+	}
+	return nil
 }
 
 // skipStep finishes the step of a one-shot service without a run.
