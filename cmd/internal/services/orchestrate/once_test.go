@@ -1,6 +1,7 @@
 package orchestrate
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -149,5 +150,36 @@ func TestNewSecretStartsNoStoppedReplica(t *testing.T) {
 	w.run(time.Minute)
 	if started := head(w, "web"); started.ID == "t001" || started.Spec.ContainerSpec.Secrets[0].SecretID != "new" {
 		t.Errorf("the start keeps the old secret\n%s", w)
+	}
+}
+
+// Only its completed task shows that a service without dependents is a one-shot, which compose start must not run.
+func TestFailedDeploysDoNotEraseThatAOneShotHasFinished(t *testing.T) {
+	w := newSim(t, 2)
+	w.create("seed", 1, noRestart, mayComplete)
+	w.exits = always
+	w.run(10 * time.Second)
+	countFinished := func() (count int) {
+		for _, task := range w.tasks {
+			if task.Finished() {
+				count++
+			}
+		}
+		return count
+	}
+
+	w.node(1).Spec.Availability = swarm.NodeAvailabilityDrain
+	w.run(time.Minute)
+	if len(w.tasks) != 1 || countFinished() != 1 {
+		t.Fatalf("a drain has run the service again: it has %d tasks", len(w.tasks))
+	}
+
+	w.breaks = running
+	for version := range 2 * object.DefaultHistory {
+		w.update("seed", image(fmt.Sprint("broken", version)))
+		w.run(time.Minute)
+	}
+	if countFinished() != 1 || len(w.tasks) != object.DefaultHistory+1 {
+		t.Errorf("%d of the %d tasks have finished", countFinished(), len(w.tasks))
 	}
 }

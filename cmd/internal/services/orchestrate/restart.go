@@ -93,6 +93,23 @@ func exhausted(sl *slot, last *object.Task) bool {
 	return starts >= limit
 }
 
+// finishedBeforeFailures returns the task that has done its work before the slot's later tasks failed, or nil. Only that task shows
+// that a service without dependents is a one-shot, which must not run after a rollback. So it stays beyond the history's limit.
+func finishedBeforeFailures(sl *slot) *object.Task {
+	hasFailure := false
+	for _, t := range slices.Backward(sl.tasks) {
+		switch {
+		case t.State() == swarm.TaskStateFailed || t.State() == swarm.TaskStateRejected:
+			hasFailure = true
+		case t.Finished() && hasFailure:
+			return t
+		case t.Ended():
+			return nil
+		}
+	}
+	return nil
+}
+
 // pruneHistory deletes the slot's oldest ended tasks beyond the limit.
 func (p *plan) pruneHistory(s *object.Service, sl *slot) {
 	limit := p.Settings.History()
@@ -103,14 +120,18 @@ func (p *plan) pruneHistory(s *object.Service, sl *slot) {
 		limit = n + 1 // exhausted counts attempts from the history
 	}
 
+	lastSuccess := finishedBeforeFailures(sl)
 	left := 0
 	for _, t := range sl.tasks {
-		if p.tasks[t.ID] != nil {
+		if p.tasks[t.ID] != nil && t != lastSuccess {
 			left++
 		}
 	}
 
 	for _, t := range sl.tasks {
+		if t == lastSuccess {
+			continue
+		}
 		isSurplus := left > limit && t != p.revivable(s, sl.newest())
 		if p.tasks[t.ID] != nil && t.Ended() && t != sl.newest() && !done(t) && (isSurplus || p.data.LeftBehind(s, t)) {
 			p.forget(t)
