@@ -20,6 +20,8 @@ type BoundVolumes struct {
 	Replicas []string
 	Targets  []string          // hosts that could take them, the managers first
 	IDs      map[string]string `json:",omitempty"` // of the volumes, by name
+	// Replaces has, by target, the volumes whose leftovers of an earlier move a move there would overwrite.
+	Replaces map[string][]string `json:",omitempty"`
 	// OtherHost has further volumes of the replicas, as after an interrupted evacuation.
 	OtherHost string `json:",omitempty"`
 	// OnlyDaemonDown is set if the replicas are taken to run on, although nobody can stop them.

@@ -177,6 +177,9 @@ func (e *evacuation) describe() string {
 	for _, g := range e.groups {
 		if e.isUp {
 			add("move", "%s to %s%s", strings.Join(g.Volumes, ", "), g.to, e.describeRestarts(g))
+			if replaced := g.Replaces[g.to]; len(replaced) > 0 {
+				add("", "That replaces the old copy of %s that an earlier move has left there.", strings.Join(replaced, ", "))
+			}
 		}
 		for _, restore := range g.restores {
 			add("restore", "%s on %s, from the %s of %s: the writes of the last %s are lost",

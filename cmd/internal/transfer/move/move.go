@@ -129,6 +129,10 @@ func (m *Mover) VolumeMove(ctx context.Context, req api.VolumeMoveRequest, progr
 			return fmt.Errorf("cannot move %s to %s: %w", commaList(names), target.Name(), err)
 		}
 	}
+	if replaced := replacedLeftovers(v.Node(source.ID), v.Node(target.ID), names); len(replaced) > 0 {
+		progress.Stream(fmt.Sprintf("The move replaces the old copy of %s that an earlier move has left on %s.\n",
+			commaList(replaced), target.Name()))
+	}
 	if err := m.coordinate(ctx, order{names: names, sourceID: source.ID, targetID: target.ID}, progress); err != nil {
 		return err
 	}

@@ -167,6 +167,13 @@ func (v *view) addDetails(group *api.BoundVolumes, nodeID string) {
 		group.HasProjectFiles = group.HasProjectFiles || storage.Kind == volumebinding.ProjectFiles
 	}
 
+	group.Replaces = map[string][]string{}
+	for _, target := range v.Nodes {
+		if replaced := replacedLeftovers(v.Node(nodeID), target, group.Volumes); len(replaced) > 0 {
+			group.Replaces[target.Name()] = replaced
+		}
+	}
+
 	group.IDs = map[string]string{}
 	for _, binding := range v.Bindings {
 		if binding.Node == nodeID && slices.Contains(group.Volumes, binding.Volume) {
@@ -210,6 +217,17 @@ func namesInTheWay(source, target object.Node, names []string) (leftovers, confl
 		}
 	}
 	return leftovers, conflicts
+}
+
+// replacedLeftovers returns those of the named volumes whose earlier states on the target a move would overwrite.
+func replacedLeftovers(source, target object.Node, names []string) (replaced []string) {
+	for _, name := range names {
+		arriving, _ := source.Volume(name)
+		if present, _ := target.Volume(name); present.IsCopy() && present.IsEarlierStateOf(arriving.ID) {
+			replaced = append(replaced, name)
+		}
+	}
+	return replaced
 }
 
 // noSourceError says that no host has the volume. What an earlier move has left may be all that remains of its data.

@@ -54,7 +54,8 @@ func (c *Coordinator) CopyHandover(ctx context.Context, req api.CopyHandoverRequ
 	return c.handOverAll(ctx, second, from, req.Destinations, progress)
 }
 
-// loadHandoverView returns a view in which the hosts that are up list all their snapshots, and the others none.
+// loadHandoverView returns a view in which the hosts that are up list all their snapshots, and the others none. The old host's
+// snapshots include the leftovers of restores.
 func (c *Coordinator) loadHandoverView(ctx context.Context, ref string) (_ *view, from object.Node, err error) {
 	if ref == "" {
 		return nil, from, apierror.Invalid("the name of a host is needed")
@@ -85,6 +86,7 @@ func (c *Coordinator) loadHandoverView(ctx context.Context, ref string) (_ *view
 			v.Nodes[i].Snapshots = storage.Snapshots
 		}
 	}
+	v.addSupersededLeftovers(from.ID)
 	return v, v.Node(from.ID), nil
 }
 
@@ -96,14 +98,23 @@ func (c *Coordinator) handOverAll(
 		if plan.Obstacle != "" {
 			continue
 		}
-		if err := c.handOver(ctx, from, plan, progress); err != nil {
+		if err := c.handOver(ctx, v, from, plan, progress); err != nil {
 			errs = append(errs, fmt.Errorf("cannot hand the copies of %s on to %s: %w", commaList(plan.Volumes), plan.To, err))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-func (c *Coordinator) handOver(ctx context.Context, from object.Node, plan *handover, progress api.Progress) error {
+func (c *Coordinator) handOver(ctx context.Context, v *view, from object.Node, plan *handover, progress api.Progress) error {
+	// A host releases only the snapshots that it has stored.
+	for _, snap := range plan.snapshots {
+		if group := v.leftoversOf(snap); group != nil {
+			if err := c.convertGroup(ctx, instanceOn(from, snap.Volume), group, progress); err != nil {
+				return err
+			}
+		}
+	}
+
 	if plan.Count > 0 {
 		s := c.newSession(ctx, progress)
 		s.printf("Handing the copies of %s on from %s to %s", commaList(plan.Volumes), from.Name(), plan.To)

@@ -245,3 +245,28 @@ func TestCopyOfALeftoverThatHasStayedIsHandedOn(t *testing.T) {
 		}
 	})
 }
+
+func TestHandoverTakesTheDataThatARestoreHasGivenUp(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		must(t, w.copy(api.CopyOptions{To: "b"}))
+		w.write("a", "only on a")
+		must(t, w.VolumeRestore(t.Context(), w.lose("a"), discardProgress{}))
+		w.down.Delete("a")
+		w.pass(2 * reconcileInterval)
+
+		w.wantHandovers("a", api.CopyHandover{Volumes: []string{"data", "wal"}, To: "c", Count: 1})
+		must(t, w.handOver("a"))
+		w.wantHandovers("a")
+		w.left.Store("a", true)
+		if files, err := w.export(api.CopyRef{From: "c"}); files["rows"] != "only on a" {
+			t.Errorf("the superseded data: %v, %v", files, err)
+		}
+	})
+}
+
+func TestHandoverLeavesWhatAMoveHasLeft(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		must(t, w.move("b"))
+		w.wantHandovers("a")
+	})
+}

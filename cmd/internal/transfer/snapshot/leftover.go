@@ -115,6 +115,22 @@ func (c *Coordinator) loadCopiesView(ctx context.Context, name string, fresh boo
 	return v, nil
 }
 
+// addSupersededLeftovers adds the leftovers of restores to the snapshots of a host that is up. They have data that no other host has,
+// whereas a move's leftover is only an earlier state of a volume that is in service. A directory or a disk of the host stays there.
+func (v *view) addSupersededLeftovers(nodeID string) {
+	v.unconverted = map[storedAt]leftoverGroup{}
+	for i, host := range v.Nodes {
+		if host.ID != nodeID || !transfer.IsUp(host) {
+			continue
+		}
+		for _, inst := range host.Volumes {
+			if inst.Superseded && inst.IsRemovableCopy() {
+				v.addLeftover(&v.Nodes[i], inst.Name)
+			}
+		}
+	}
+}
+
 // storedAt identifies a snapshot on one host. After a handover, another host may store the snapshot of a leftover that has stayed.
 type storedAt struct{ host, id string }
 
@@ -191,6 +207,25 @@ func (s *session) convertIfReplaced(v *view, plan restorePlan) (leftoverGroup, e
 	}
 	_, err := sendOrder(s, streamConvertLeftovers, plan.target, leftoverOrder{Leftovers: group, SourceName: plan.target.Name()})
 	return nil, err
+}
+
+// convertIfSplit converts the leftovers on a restore's target, if the restore would replace only some of a group. The others would
+// then form a snapshot with another ID than the one that a plan has named.
+func (s *session) convertIfSplit(v *view, plan restorePlan) {
+	isRead := v.leftoversOf(plan.snapshot) != nil && plan.target.ID == plan.backupHost.ID
+	for _, name := range plan.names {
+		inst := instanceOn(plan.target, name)
+		if isRead || !inst.IsRemovableCopy() {
+			continue
+		}
+		group := v.leftoverGroupOf(inst)
+		if slices.ContainsFunc(group.names(), func(other string) bool { return !slices.Contains(plan.names, other) }) {
+			// A full disk must not prevent the restore, which can save the data that it replaces on another host.
+			if err := s.ConvertLeftovers(s.ctx, plan.target.ID, []string{name}, s.progress); err != nil {
+				s.cfg.Log.Warn("cannot keep an old volume as a copy", "volume", name, "node", plan.target.ID, "err", err)
+			}
+		}
+	}
 }
 
 // ConvertLeftovers frees volume names on a host, by turning the leftovers that have these names into snapshots.

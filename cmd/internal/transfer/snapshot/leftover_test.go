@@ -1,7 +1,9 @@
 package snapshot
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -200,5 +202,48 @@ func TestLeftoverIsNewerThanTheCopiesThatARestoreHasUndone(t *testing.T) {
 
 		must(t, w.VolumeRestore(t.Context(), w.lose("b"), discardProgress{}))
 		w.wantRows("a 2 2")
+	})
+}
+
+// recordedProgress collects a command's text.
+type recordedProgress struct {
+	discardProgress
+	text string
+}
+
+func (p *recordedProgress) Stream(text string) { p.text += text }
+
+func TestMoveBackSaysThatItReplacesTheLeftover(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		must(t, w.move("b"))
+		w.pass(time.Second)
+		groups, err := w.mover("c").NodeVolumes(t.Context(), "b")
+		must(t, err)
+		if got := fmt.Sprint(groups[0].Replaces); got != "map[a:[data wal]]" {
+			t.Errorf("an evacuation would replace %s", got)
+		}
+
+		var progress recordedProgress
+		must(t, w.mover("c").VolumeMove(t.Context(), api.VolumeMoveRequest{Volumes: []string{"data", "wal"}, To: "a"}, &progress))
+		if !strings.Contains(progress.text, "replaces the old copy of data, wal") {
+			t.Errorf("the move says: %s", progress.text)
+		}
+	})
+}
+
+// An evacuation plans all restores first, and names each copy by its ID.
+func TestLeftoverKeepsItsIDWhenAnotherOfItsVolumesIsRestored(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		must(t, w.copy(api.CopyOptions{To: "c"}), w.move("b"))
+		w.lose("b")
+		leftover := w.copies()[0]
+		if leftover.Reason != api.CopyLeftover {
+			t.Fatalf("the newest copy is %+v", leftover)
+		}
+
+		must(t, w.restore(api.CopyRef{From: "c", Only: true}, "a"))
+		wal := api.CopyRef{Volume: "wal", From: "a", ID: leftover.ID, Only: true}
+		must(t, w.VolumeRestore(t.Context(), api.VolumeRestoreRequest{CopyRef: wal, To: "a"}, discardProgress{}))
+		w.wantRows("a 1 1")
 	})
 }

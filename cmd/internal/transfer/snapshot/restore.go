@@ -52,6 +52,7 @@ func (c *Coordinator) runRestore(ctx context.Context, v *view, plan restorePlan,
 	s := c.newSession(ctx, progress)
 	defer s.close()
 
+	s.convertIfSplit(v, plan)
 	restoreID := state.NewID()
 	restored, err := s.stageRestore(v, plan, restoreID)
 	if err != nil {

@@ -33,7 +33,7 @@ type view struct {
 	unreachableHosts  []string          // the names of the hosts that have reported snapshots of the volume, but did not answer
 	reportedSnapshots []object.Snapshot // the trusted snapshots in all hosts' reports, also of other volumes and on unreachable hosts
 
-	// unconverted has the snapshots that are still leftovers; see leftoversOf. Only loadCopiesView sets it.
+	// unconverted has the snapshots that are still leftovers; see leftoversOf. Only loadCopiesView and loadHandoverView set it.
 	unconverted map[storedAt]leftoverGroup
 }
 
