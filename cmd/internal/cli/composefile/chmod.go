@@ -57,6 +57,7 @@ type accessChange struct {
 	writableMount
 	local            api.FileAccess
 	isChmod, isChown bool
+	isRecorded       bool // the volume has a record of how the path was when it was filled
 }
 
 // accessChanges returns the changes since a volume was filled. It leaves out the differences that another checkout has by accident.
@@ -79,7 +80,7 @@ func (o origin) accessChanges(there mobyvolume.Volume) (changes []accessChange) 
 		hasChosenMode := !o.checkout.IsDefault(local.Mode) && !isAccident
 		hasChosenUser := !o.checkout.Owns(local.UID) && local.UID != before.UID
 		hasChosenGroup := hasChosenMode && local.UID == before.UID && local.GID != before.GID
-		change := accessChange{writableMount: m, local: local}
+		change := accessChange{writableMount: m, local: local, isRecorded: isRecorded}
 		change.isChmod = hasChosenMode && local.Mode != before.Mode
 		change.isChown = !o.checkout.IsDesktop && (hasChosenUser || hasChosenGroup)
 		if change.isChmod || change.isChown {
@@ -105,6 +106,9 @@ func (a *Application) reportAccessChanges(v Volume, instance VolumeInstance) {
 
 		local := change.local
 		current, isKnown := value(instance.Files).Access[change.subpath] // an older host does not say
+		if !isKnown && !change.isRecorded {
+			continue // nothing shows that the path differs from the volume, or ever has
+		}
 		if change.isChmod && (!isKnown || current.Mode != local.Mode) {
 			report("chmod", fmt.Sprintf("%o", local.Mode))
 		}

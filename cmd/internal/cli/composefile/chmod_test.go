@@ -17,7 +17,7 @@ func TestChmodOfAWritableMountIsNamed(t *testing.T) {
 	const command = "minictl compose run --rm --no-deps -u 0 --entrypoint chmod web 777 /srv/uploads"
 
 	for name, c := range map[string]struct {
-		filled, local, inVolume fs.FileMode // filled is 0 for a volume without the label
+		filled, local, inVolume fs.FileMode // filled is 0 for a volume without the label, and inVolume if the host does not say
 		recreates               bool
 		warning                 string
 	}{
@@ -27,6 +27,7 @@ func TestChmodOfAWritableMountIsNamed(t *testing.T) {
 		"the service has set its own":   {0o777, 0o777, 0o700, true, ""},
 		"no record":                     {0, 0o777, 0o755, false, ""},
 		"no record, and force-recreate": {0, 0o777, 0o755, true, command},
+		"no record, and no answer":      {0, 0o777, 0, true, ""},
 	} {
 		dir := f.write(t)
 		var there mobyvolume.Volume
@@ -42,6 +43,9 @@ func TestChmodOfAWritableMountIsNamed(t *testing.T) {
 		site.ExistingData.KeepsAttributes = !c.recreates
 		app := mustTranslate(t, dir, site)
 		instance := VolumeInstance{Volume: there, Files: &api.ProjectFiles{Access: map[string]api.FileAccess{".": current}}}
+		if c.inVolume == 0 {
+			clear(instance.Files.Access)
+		}
 		app.PlanEdits(t.Context(), app.Volumes[0], []VolumeInstance{instance}, EditLimits{})
 		wantUnapplied(t, name, app, c.warning)
 	}
