@@ -8,9 +8,12 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/transfer/retention"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
@@ -35,7 +38,7 @@ func (v *view) reliance(inst instance, sched *object.Schedule, now time.Time) (r
 	return reliesOn, next.Name()
 }
 
-// CheckLeave returns an error if a volume relies on the snapshots that this host stores.
+// CheckLeave returns an error if a volume relies on the snapshots that this host stores, or if one of them was to stay until removed.
 func (c *Coordinator) CheckLeave(ctx context.Context, local *Host) error {
 	self := c.cfg.Cluster.Self()
 	if self.IsWorker() {
@@ -54,11 +57,41 @@ func (c *Coordinator) CheckLeave(ctx context.Context, local *Host) error {
 		}
 	}
 	if len(names) == 0 {
-		return nil
+		return c.checkLastingSnapshots(ctx, self)
 	}
 	return apierror.New(errdefs.ErrFailedPrecondition, "%s keeps the only recent copy of %s.\n"+
 		"Add --force to go without, or first bring the data to another host:\n    %s",
 		self.Name, commaList(names), strings.Join(commands, "\n    "))
+}
+
+// checkLastingSnapshots returns an error if only this host has a snapshot that never expires. A snapshot of one of the host's own
+// volumes does not count, since the volume leaves too.
+func (c *Coordinator) checkLastingSnapshots(ctx context.Context, self cluster.Node) error {
+	if cannotHandOver := c.cfg.Cluster.Require(node.FeatureCopyHandover, "") != nil; cannotHandOver {
+		return nil
+	}
+	v, host, err := c.loadHandoverView(ctx, string(self.ID))
+	if err != nil || len(v.Nodes) == 1 {
+		return err
+	}
+
+	var names []string
+	for _, snap := range host.Snapshots {
+		own := instanceOn(host, snap.Volume)
+		isOfOwnVolume := own.isInService() && own.lineage() == lineageOf(snap)
+		isElsewhere := slices.ContainsFunc(v.allSnapshots(), func(other object.Snapshot) bool {
+			return other.ID == snap.ID && other.Host != host.Name()
+		})
+		if retention.StaysUntilRemoved(snap) && !isOfOwnVolume && !isElsewhere && !slices.Contains(names, snap.Volume) {
+			names = append(names, snap.Volume)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	slices.Sort(names)
+	return apierror.New(errdefs.ErrFailedPrecondition, "%s keeps copies of %s that were to stay until you remove them.\n"+
+		"Add --force to go without, or first hand them on:\n    minictl node evacuate %[1]s", self.Name, commaList(names))
 }
 
 // checkWorkerLeave counts the snapshots of all other hosts' volumes, because a worker does not know what the rest of the cluster stores.
