@@ -69,4 +69,8 @@ func TestOnlyADeployRunsAMigration(t *testing.T) {
 	wantMatch(t, "a replica that was stopped by hand", p.run(h, 0, "minictl compose ps -q web"), `^$`)
 	wantRuns("", startAll)
 	wantMatch(t, "its secret", p.run(h, 0, "minictl compose exec -T web cat /run/secrets/key"), `^three\n$`)
+
+	p.run(h, 0, "minictl compose down -t 0 && V=bad minictl compose create")
+	p.run(h, 1, startAll)
+	wantMatch(t, "a second start", p.run(h, 1, startAll+" 2>&1"), `web waits for migrate, .*\n +minictl compose start migrate`)
 }
