@@ -139,24 +139,24 @@ func program(s Spec) asm.Instructions {
 	}
 
 	p := &writer{}
-	p.add(asm.Mov.Reg(asm.R6, asm.R1),
+	p.Add(asm.Mov.Reg(asm.R6, asm.R1),
 		asm.LoadMem(asm.R0, asm.R6, vlanAt, asm.Word), asm.JNE.Imm(asm.R0, 0, "shot"))
 	p.read(0, frame, frameLen)
-	p.differs(frameSrc, s.MAC, "shot")
+	p.JumpUnlessEqual(frameSrc, s.MAC, "shot")
 
 	if len(s.Addresses) == 0 {
 		p.end(s.Host)
-		return p.out
+		return p.Instructions
 	}
 
 	if len(v4) > 0 {
-		p.equals(frameType, []byte{0x08, 0x06}, "arp")
-		p.equals(frameType, []byte{0x08, 0x00}, "ipv4")
+		p.JumpIfEqual(frameType, []byte{0x08, 0x06}, "arp")
+		p.JumpIfEqual(frameType, []byte{0x08, 0x00}, "ipv4")
 	}
 	if len(v6) > 0 {
-		p.equals(frameType, []byte{0x86, 0xdd}, "ipv6")
+		p.JumpIfEqual(frameType, []byte{0x86, 0xdd}, "ipv6")
 	}
-	p.add(asm.Ja.Label("shot"))
+	p.Add(asm.Ja.Label("shot"))
 
 	if len(v4) > 0 {
 		p.arp(s.MAC, v4)
@@ -167,24 +167,24 @@ func program(s Spec) asm.Instructions {
 	}
 
 	p.end(s.Host)
-	return p.out
+	return p.Instructions
 }
 
 // arp checks the sender's hardware and protocol addresses (RFC 826). It allows 0.0.0.0 for address probes (RFC 5227).
 func (p *writer) arp(mac net.HardwareAddr, own []netip.Addr) {
 	const length, sha, spa = 28, 8, 14 // the packet's size, and the offsets of the sender's MAC and IP address
-	p.label("arp")
+	p.Label("arp")
 	p.read(frameLen, packet, length)
-	p.differs(packet, []byte{0, 1, 0x08, 0x00}, "shot") // Ethernet, IPv4
-	p.differs(packet+4, []byte{macLen, 4}, "shot")      // the lengths of the two kinds of address
-	p.differs(packet+sha, mac, "shot")
+	p.JumpUnlessEqual(packet, []byte{0, 1, 0x08, 0x00}, "shot") // Ethernet, IPv4
+	p.JumpUnlessEqual(packet+4, []byte{macLen, 4}, "shot")      // the lengths of the two kinds of address
+	p.JumpUnlessEqual(packet+sha, mac, "shot")
 	p.oneOf(packet+spa, append(own, netip.IPv4Unspecified()))
 }
 
 // ipv4 checks the source address (RFC 791).
 func (p *writer) ipv4(own []netip.Addr, answers []uint16) {
 	const length, src = 20, 12
-	p.label("ipv4")
+	p.Label("ipv4")
 	if len(answers) > 0 {
 		p.passive(answers)
 	}
@@ -204,7 +204,7 @@ func (p *writer) passive(ports []uint16) {
 	fragmentMask := int32(binary.NativeEndian.Uint16([]byte{0x3f, 0xff})) // "more fragments" and the fragment offset
 
 	p.read(frameLen, packet, flags+1)
-	p.add(asm.LoadMem(asm.R0, asm.RFP, packet, asm.Byte), asm.JNE.Imm(asm.R0, ipv4NoOptions, "shot"),
+	p.Add(asm.LoadMem(asm.R0, asm.RFP, packet, asm.Byte), asm.JNE.Imm(asm.R0, ipv4NoOptions, "shot"),
 		asm.LoadMem(asm.R0, asm.RFP, packet+protocol, asm.Byte), asm.JNE.Imm(asm.R0, tcp, "shot"),
 		asm.LoadMem(asm.R0, asm.RFP, packet+fragment, asm.Half),
 		asm.JSet.Imm(asm.R0, fragmentMask, "shot"),
@@ -212,10 +212,10 @@ func (p *writer) passive(ports []uint16) {
 		asm.JEq.Imm(asm.R0, syn, "shot"), asm.JNE.Imm(asm.R0, syn|ack, "answer"))
 
 	for _, port := range ports {
-		p.equals(packet+ipLen, binary.BigEndian.AppendUint16(nil, port), "answer")
+		p.JumpIfEqual(packet+ipLen, binary.BigEndian.AppendUint16(nil, port), "answer")
 	}
-	p.add(asm.Ja.Label("shot"))
-	p.label("answer")
+	p.Add(asm.Ja.Label("shot"))
+	p.Label("answer")
 }
 
 // ipv6 checks the source address (RFC 8200) and the target of neighbour advertisements (RFC 4861). The unspecified
@@ -228,32 +228,32 @@ func (p *writer) ipv6(own []netip.Addr) {
 		target, withTarget      = 8, 24       // where the target address begins and ends in a neighbour advertisement
 	)
 
-	p.label("ipv6")
+	p.Label("ipv6")
 	p.read(frameLen, packet, length)
-	p.add(asm.LoadMem(asm.R7, asm.RFP, packet+next, asm.Byte))
+	p.Add(asm.LoadMem(asm.R7, asm.RFP, packet+next, asm.Byte))
 	for i, a := range own {
 		miss := fmt.Sprintf("not6 %d", i)
-		p.differs(packet+src, a.AsSlice(), miss)
-		p.add(asm.Ja.Label("own6"))
-		p.label(miss)
+		p.JumpUnlessEqual(packet+src, a.AsSlice(), miss)
+		p.Add(asm.Ja.Label("own6"))
+		p.Label(miss)
 	}
 
-	p.differs(packet+src, make([]byte, 16), "shot")
-	p.add(asm.JEq.Imm(asm.R7, hopByHop, "own6"), asm.JNE.Imm(asm.R7, icmp, "shot"))
+	p.JumpUnlessEqual(packet+src, make([]byte, 16), "shot")
+	p.Add(asm.JEq.Imm(asm.R7, hopByHop, "own6"), asm.JNE.Imm(asm.R7, icmp, "shot"))
 
-	p.label("own6")
-	p.add(asm.JEq.Imm(asm.R7, icmp, "icmp6"),
+	p.Label("own6")
+	p.Add(asm.JEq.Imm(asm.R7, icmp, "icmp6"),
 		asm.LoadMem(asm.R0, asm.RFP, packet+hops, asm.Byte), asm.JNE.Imm(asm.R0, 255, "pass"))
 	for _, extension := range []int32{hopByHop, 43, 44, 60} { // routing, fragment, destination options
-		p.add(asm.JEq.Imm(asm.R7, extension, "shot"))
+		p.Add(asm.JEq.Imm(asm.R7, extension, "shot"))
 	}
-	p.add(asm.Ja.Label("pass"))
+	p.Add(asm.Ja.Label("pass"))
 
 	// These are the ICMPv6 types of a router advertisement, a neighbour advertisement and a redirect.
 	const advertisement, neighbour, redirect = 134, 136, 137
-	p.label("icmp6")
+	p.Label("icmp6")
 	p.read(frameLen+length, packet, 1)
-	p.add(asm.LoadMem(asm.R0, asm.RFP, packet, asm.Byte),
+	p.Add(asm.LoadMem(asm.R0, asm.RFP, packet, asm.Byte),
 		asm.JEq.Imm(asm.R0, advertisement, "shot"), asm.JEq.Imm(asm.R0, redirect, "shot"), asm.JNE.Imm(asm.R0, neighbour, "pass"))
 	p.read(frameLen+length, packet, withTarget)
 	p.oneOf(packet+target, own)
@@ -264,76 +264,33 @@ func linkLocal(mac net.HardwareAddr) netip.Addr {
 	return netip.AddrFrom16([16]byte{0xfe, 0x80, 8: mac[0] ^ 2, mac[1], mac[2], 0xff, 0xfe, mac[3], mac[4], mac[5]})
 }
 
-// writer assembles a program. A label applies to the next instruction added.
-type writer struct {
-	out  asm.Instructions
-	next string // the label for the next instruction
-	n    int    // numbers the generated labels
-}
-
-func (p *writer) add(list ...asm.Instruction) {
-	if p.next != "" {
-		list[0] = list[0].WithSymbol(p.next)
-		p.next = ""
-	}
-	p.out = append(p.out, list...)
-}
-
-func (p *writer) label(name string) {
-	if p.next != "" { // an instruction can have only one label
-		p.add(asm.Ja.Label(name))
-	}
-	p.next = name
-}
+// writer assembles the guard.
+type writer struct{ bpf.Writer }
 
 // read copies bytes of the frame to the stack, and drops a frame that is too short.
 func (p *writer) read(from int32, to int32, length int32) {
-	p.add(asm.Mov.Reg(asm.R1, asm.R6), asm.Mov.Imm(asm.R2, from),
+	p.Add(asm.Mov.Reg(asm.R1, asm.R6), asm.Mov.Imm(asm.R2, from),
 		asm.Mov.Reg(asm.R3, asm.RFP), asm.Add.Imm(asm.R3, to), asm.Mov.Imm(asm.R4, length),
 		asm.FnSkbLoadBytes.Call(), asm.JNE.Imm(asm.R0, 0, "shot"))
-}
-
-// differs jumps to a label if the bytes at a stack offset differ from want.
-func (p *writer) differs(at int16, want []byte, to string) {
-	for len(want) > 0 {
-		size, v := asm.Half, int32(0)
-		if len(want) >= 4 && at%4 == 0 {
-			size, v = asm.Word, int32(binary.NativeEndian.Uint32(want))
-		} else {
-			v = int32(binary.NativeEndian.Uint16(want))
-		}
-		p.add(asm.LoadMem(asm.R0, asm.RFP, at, size), asm.JNE.Imm32(asm.R0, v, to))
-		at += int16(size.Sizeof())
-		want = want[size.Sizeof():]
-	}
-}
-
-// equals jumps to a label if the bytes at a stack offset equal want.
-func (p *writer) equals(at int16, want []byte, to string) {
-	p.n++
-	miss := fmt.Sprintf("miss %d", p.n)
-	p.differs(at, want, miss)
-	p.add(asm.Ja.Label(to))
-	p.label(miss)
 }
 
 // oneOf passes the frame if the address at a stack offset is one of own, and drops it otherwise.
 func (p *writer) oneOf(at int16, own []netip.Addr) {
 	for _, a := range own {
-		p.equals(at, a.AsSlice(), "pass")
+		p.JumpIfEqual(at, a.AsSlice(), "pass")
 	}
-	p.add(asm.Ja.Label("shot"))
+	p.Add(asm.Ja.Label("shot"))
 }
 
 // end adds the labels "pass" and "shot". An accepted frame for the host's MAC bypasses the bridge.
 func (p *writer) end(host Host) {
-	p.label("pass")
+	p.Label("pass")
 	if host.Index != 0 {
-		p.differs(frame, host.MAC, "bridge")
-		p.add(asm.Mov.Imm(asm.R1, int32(host.Index)), asm.Mov.Imm(asm.R2, ingress), asm.FnRedirect.Call(), asm.Return())
-		p.label("bridge")
+		p.JumpUnlessEqual(frame, host.MAC, "bridge")
+		p.Add(asm.Mov.Imm(asm.R1, int32(host.Index)), asm.Mov.Imm(asm.R2, ingress), asm.FnRedirect.Call(), asm.Return())
+		p.Label("bridge")
 	}
-	p.add(asm.Mov.Imm(asm.R0, bpf.Continue), asm.Return())
-	p.label("shot")
-	p.add(asm.Mov.Imm(asm.R0, bpf.Drop), asm.Return())
+	p.Add(asm.Mov.Imm(asm.R0, bpf.Continue), asm.Return())
+	p.Label("shot")
+	p.Add(asm.Mov.Imm(asm.R0, bpf.Drop), asm.Return())
 }

@@ -6,8 +6,11 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/containerd/errdefs"
+
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/nl"
+	"github.com/minictl/minictl/netdriver/sandbox"
 )
 
 // Present returns the networks for which this driver has created a bridge on this host.
@@ -23,6 +26,27 @@ func (d *Driver) Present() ([]netdriver.NetworkID, error) {
 		}
 	}
 	return ids, nil
+}
+
+// PruneEndpoints removes a network's veth pairs whose endpoints are not in keep.
+func (d *Driver) PruneEndpoints(n netdriver.Network, keep []netdriver.EndpointID) error {
+	return d.withNetwork(n, "prune", func(c *nl.Conn, o options) error {
+		br, err := c.Link(o.name)
+		if errdefs.IsNotFound(err) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+
+		attached, err := sandbox.Attached(c, br.Index)
+		for _, a := range attached {
+			if !slices.Contains(keep, a.ID) {
+				err = errors.Join(err, c.Delete(a.Port.Index))
+			}
+		}
+		return err
+	})
 }
 
 // Prune removes every bridge this driver made for a network that is not in keep, with its rules.

@@ -531,7 +531,7 @@ func (r *record) setDefaultRoutes(made status, e netdriver.Endpoint) error {
 		switch {
 		case f.asked.IsValid() && dev == l.Index && via == f.asked: // the route is already correct
 		case f.asked.IsValid():
-			err = in.SetRoute(l.Index, f.all, f.asked)
+			err = in.SetRoute(nl.Route{Index: l.Index, To: f.all, Via: f.asked})
 		case f.own.IsValid() && dev == l.Index:
 			err = in.DeleteRoute(l.Index, f.all)
 		}

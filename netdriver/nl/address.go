@@ -123,16 +123,18 @@ func diff(want, have []netip.Prefix) (missing, extra []netip.Prefix) {
 	return missing, extra
 }
 
-// SetRoute adds or replaces a route in the main table. An invalid via makes an on-link route.
-func (c *Conn) SetRoute(index int, to netip.Prefix, via netip.Addr) error {
-	r := &netlink.Route{LinkIndex: index, Dst: toIPNet(to.Masked())}
-	if via.IsValid() {
-		r.Gw = via.AsSlice()
+// SetRoute adds or replaces a route in the main table.
+func (c *Conn) SetRoute(route Route) error {
+	r := &netlink.Route{LinkIndex: route.Index, Dst: toIPNet(route.To.Masked()), MTU: route.MTU}
+	// Some kernels forward IPv6 packets without regard to an MTU that is not locked.
+	r.MTULock = route.MTU > 0 && route.To.Addr().Is6() && !route.Via.IsValid()
+	if route.Via.IsValid() {
+		r.Gw = route.Via.AsSlice()
 	} else {
 		r.Scope = netlink.SCOPE_LINK
 	}
 	if err := c.h.RouteReplace(r); err != nil {
-		return wrap(err, "set route "+to.String()+" of link", index)
+		return wrap(err, "set route "+route.To.String()+" of link", route.Index)
 	}
 	return nil
 }
@@ -142,6 +144,7 @@ type Route struct {
 	Index int // of its device
 	To    netip.Prefix
 	Via   netip.Addr // invalid if it is on-link
+	MTU   int        // bytes; 0: the device's
 }
 
 // MainRoutes lists the main table's routes of both families. For each destination, the preferred route comes first.
@@ -154,7 +157,7 @@ func (c *Conn) MainRoutes() ([]Route, error) {
 	list := make([]Route, len(routes))
 	for i, r := range routes {
 		via, _ := netip.AddrFromSlice(r.Gw)
-		list[i] = Route{Index: r.LinkIndex, To: fromIPNet(r.Dst), Via: via.Unmap()}
+		list[i] = Route{Index: r.LinkIndex, To: fromIPNet(r.Dst), Via: via.Unmap(), MTU: r.MTU}
 	}
 	return list, nil
 }

@@ -29,7 +29,12 @@ type Link struct {
 	Peer   int  // index of a veth's other end, in the namespace PeerNS
 	PeerNS int  // see Conn.NSID; for a vxlan device the namespace of its outer socket; -1: the same namespace
 	VXLAN  VXLAN
+
+	Received, Sent Traffic
 }
+
+// Traffic counts the frames that a device has carried in one direction.
+type Traffic struct{ Bytes, Packets uint64 }
 
 // VXLAN describes a tunnel device (RFC 7348). AddVXLAN also sets proxy, l2miss, l3miss, nolearning and outer UDP
 // checksums.
@@ -114,6 +119,10 @@ func read(l netlink.Link) Link {
 		Index: a.Index, Name: a.Name, Kind: l.Type(), Alias: a.Alias, MTU: a.MTU, MAC: a.HardwareAddr,
 		Up: a.RawFlags&unix.IFF_UP != 0, Oper: a.OperState == netlink.OperUp,
 		Master: a.MasterIndex, Peer: a.ParentIndex, PeerNS: a.NetNsID,
+	}
+	if s := a.Statistics; s != nil {
+		r.Received = Traffic{Bytes: s.RxBytes, Packets: s.RxPackets}
+		r.Sent = Traffic{Bytes: s.TxBytes, Packets: s.TxPackets}
 	}
 	if v, ok := l.(*netlink.Vxlan); ok {
 		local, _ := netip.AddrFromSlice(v.SrcAddr)

@@ -54,6 +54,7 @@ type network struct {
 	gone      bool               // removed; a caller that waited for mu must look it up again
 	spec      *netdriver.Network // nil until Ensure or Join
 	endpoints map[netdriver.EndpointID]localEndpoint
+	gateways  map[netdriver.EndpointID]netdriver.Endpoint // the hidden gateway endpoints, by the container's endpoint here
 	peers     []netdriver.Peer
 	lastMAC   map[netip.Addr]nl.HardwareAddr // MACs that containers may have cached, unless derived from IPv4
 	peersSet  bool                           // until SetPeers is called, an earlier daemon's entries are kept
@@ -213,7 +214,7 @@ func (d *Driver) join(ctx context.Context, nw *network, id netdriver.EndpointID)
 // detach removes the port of an endpoint that nw no longer has.
 func (d *Driver) detach(ctx context.Context, c *nl.Conn, nw *network, id netdriver.EndpointID) error {
 	delete(nw.seen.inherited, id)
-	detached := sandbox.Detach(c, id)
+	detached := errors.Join(nw.disconnectGateway(c, id), sandbox.Detach(c, id))
 	if detached != nil {
 		nw.seen.expire()
 	}
@@ -318,7 +319,12 @@ func (d *Driver) acquire(id netdriver.NetworkID) *network {
 		d.mu.Lock()
 		nw := d.networks[id]
 		if nw == nil {
-			nw = &network{id: id, endpoints: make(map[netdriver.EndpointID]localEndpoint), lastMAC: make(map[netip.Addr]nl.HardwareAddr)}
+			nw = &network{
+				id:        id,
+				endpoints: make(map[netdriver.EndpointID]localEndpoint),
+				gateways:  make(map[netdriver.EndpointID]netdriver.Endpoint),
+				lastMAC:   make(map[netip.Addr]nl.HardwareAddr),
+			}
 			d.networks[id] = nw
 		}
 		d.mu.Unlock()

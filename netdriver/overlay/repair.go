@@ -61,6 +61,14 @@ func (d *Driver) repair(ctx context.Context, id netdriver.NetworkID, drift map[s
 	todo, err := d.syncTables(ctx, c, nw)
 	drift["fdb"] += len(todo.setFDB) + len(todo.deleteFDB)
 	drift["neighbour"] += len(todo.setNeighbours) + len(todo.deleteNeighbours)
+
+	for endpoint := range nw.gateways {
+		wasWrong, gatewayErr := nw.connectGateway(c, endpoint)
+		if wasWrong {
+			drift["link"]++
+		}
+		err = errors.Join(err, gatewayErr)
+	}
 	return err
 }
 

@@ -337,9 +337,16 @@ func (nw *network) attach(ctx context.Context, c *nl.Conn, want deviceSpec, id n
 		}
 	}
 
-	return sandbox.Attach(ctx, c, sandbox.Interface{
+	err = sandbox.Attach(ctx, c, sandbox.Interface{
 		Endpoint: p.endpoint, Sandbox: p.sandbox, Bridge: br.Index, MTU: want.mtu, Open: want.open, OnLink: onLink,
+		GatewayMTU: gatewayMTU,
 	})
+	if err != nil {
+		return err
+	}
+
+	_, err = nw.connectGateway(c, id)
+	return err
 }
 
 // removeNamespace removes a network's namespace and its devices, if it exists.

@@ -29,6 +29,8 @@ type Interface struct {
 	Open     bool           // the port accepts any source address; see setGuard
 	OnLink   []netip.Prefix // additional destinations reachable without a gateway
 	Host     bool           // the host has an address on the bridge; see antispoof.Host
+
+	GatewayMTU int // bytes; if set, the most that the path through the gateway carries
 }
 
 // Attach connects a sandbox to a bridge in c's namespace with a veth pair, or repairs the existing pair. It returns
@@ -82,6 +84,14 @@ func resize(c *nl.Conn, port nl.Link, p Interface) error {
 	}
 	if err := in.SetMTU(l.Index, p.MTU); err != nil {
 		return err
+	}
+
+	before := p
+	before.MTU = port.MTU
+	if before.defaultRouteMTU() != p.defaultRouteMTU() && len(p.Endpoint.Gateways()) > 0 && l.Up {
+		if err := setRoutes(in, l.Index, false, p); err != nil {
+			return err
+		}
 	}
 	return c.SetMTU(port.Index, p.MTU)
 }
@@ -145,6 +155,12 @@ func Detach(c *nl.Conn, id netdriver.EndpointID) error {
 		return err
 	}
 	return c.Delete(port.Index)
+}
+
+// Port returns an endpoint's bridge port. Its index is 0 if there is none.
+func Port(c *nl.Conn, id netdriver.EndpointID) (nl.Link, error) {
+	port, _, err := findPort(c, id)
+	return port, err
 }
 
 // Attachment is an endpoint found on a bridge.

@@ -148,14 +148,14 @@ func setRoutes(c *nl.Conn, index int, fresh bool, p Interface) (err error) {
 		want = append(want, nl.Route{Index: index, To: r.To.Masked(), Via: r.Via})
 	}
 	for _, gw := range p.Endpoint.Gateways() {
-		want = append(want, nl.Route{Index: index, To: nl.DefaultPrefix(gw), Via: gw})
+		want = append(want, nl.Route{Index: index, To: nl.DefaultPrefix(gw), Via: gw, MTU: p.defaultRouteMTU()})
 	}
 
 	// If any route differs, set all of them in order. Gateways come last, because they may need one of the other
 	// routes.
 	if slices.ContainsFunc(want, func(r nl.Route) bool { return routeTo(have, r.To) != r }) {
 		for _, r := range want {
-			if err := c.SetRoute(index, r.To, r.Via); err != nil {
+			if err := c.SetRoute(r); err != nil {
 				return err
 			}
 		}
@@ -167,6 +167,14 @@ func setRoutes(c *nl.Conn, index int, fresh bool, p Interface) (err error) {
 		}
 	}
 	return err
+}
+
+// defaultRouteMTU returns the MTU of the default routes, or 0 if the interface's own is small enough.
+func (p Interface) defaultRouteMTU() int {
+	if p.MTU > p.GatewayMTU {
+		return p.GatewayMTU
+	}
+	return 0
 }
 
 // routeTo returns the first route with a destination, or the zero Route.

@@ -82,6 +82,7 @@ const (
 	FeatureRestoreAs         Feature = 7 // a copy or a backup of a volume is restored under a new name
 	FeatureOutsideBlock      Feature = 7 // a rehearsal's containers cannot connect to other machines
 	FeatureCopyHandover      Feature = 7 // a host passes the snapshots that it stores on to another
+	FeatureOneInterface      Feature = 7 // containers on an overlay may have no interface on the gateway bridge
 	FeatureFullBackups       Feature = 7 // an off-site backup has the services' data that has no copies
 )
 

@@ -22,6 +22,8 @@ type NetworkInspect struct {
 type NetworkUpdateRequest struct {
 	// Workers says whether workers may attach containers other than tasks.
 	Workers *bool `json:"Workers,omitempty"`
+	// OneInterface sets LabelOneInterface, which applies to a container from its next start.
+	OneInterface *bool `json:"OneInterface,omitempty"`
 }
 
 // NetworkUpdateResponse is the answer to a NetworkUpdateRequest.
@@ -38,6 +40,16 @@ const LabelWorkers = "io.minictl.workers"
 func ClosedToWorkers(driver string, labels map[string]string) bool {
 	open, err := strconv.ParseBool(labels[LabelWorkers])
 	return err == nil && !open && driver == "overlay"
+}
+
+// LabelOneInterface, if true, gives the containers on an overlay no second interface for the outside. Their default route and
+// their published ports are then on an overlay's interface, as they are on a bridge's.
+const LabelOneInterface = "io.minictl.one-interface"
+
+// HasOneInterface reports whether a network with this driver and these labels has LabelOneInterface in effect.
+func HasOneInterface(driver string, labels map[string]string) bool {
+	on, _ := strconv.ParseBool(labels[LabelOneInterface]) // an invalid value is refused when the network is created
+	return on && driver == "overlay"
 }
 
 // The interfaces to and from which a host forwards packets, by their default names. Another firewall must let those pass.

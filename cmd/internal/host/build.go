@@ -302,6 +302,7 @@ func (h *Host) buildCommands() {
 		Files:      cfg.Files,
 		Images:     cfg.Images,
 		Init:       cfg.Init,
+		Received:   h.Networks.Attachments.Received,
 	})
 
 	h.Members = members.New(members.Config{

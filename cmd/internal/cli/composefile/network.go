@@ -13,6 +13,8 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
+
+	"github.com/minictl/minictl/cmd/internal/api"
 )
 
 const (
@@ -199,6 +201,10 @@ func (t *translation) networkOptions(key string, n types.NetworkConfig, fixed []
 	}
 	if o.Driver == network.NetworkHost || o.Driver == "null" || o.Driver == network.NetworkNone {
 		t.refuse([]string{"networks", key, "driver"}, "no network of this kind can be created: give the services network_mode: host or none")
+	}
+
+	if _, given := o.Labels[api.LabelOneInterface]; o.Driver == overlay && !given {
+		o.Labels[api.LabelOneInterface] = "true"
 	}
 
 	var dropped []string

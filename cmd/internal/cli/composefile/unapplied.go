@@ -12,6 +12,8 @@ import (
 	"github.com/moby/moby/api/types/network"
 	mobyvolume "github.com/moby/moby/api/types/volume"
 
+	"github.com/minictl/minictl/cmd/internal/api"
+
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	rules "github.com/minictl/minictl/runtime/container"
 )
@@ -76,6 +78,12 @@ func (a *Application) CompareNetwork(there network.Network) {
 		if differs {
 			keys = append(keys, key)
 		}
+	}
+
+	// The opposite case needs no word: a network of an earlier release keeps its layout until the user updates it.
+	if api.HasOneInterface(there.Driver, there.Labels) && !api.HasOneInterface(o.Driver, o.Labels) {
+		a.AddUnapplied("network %s has %s, which the files switch off: minictl network update --one-interface=false %[1]s",
+			n.Name, api.LabelOneInterface)
 	}
 
 	if len(keys) > 0 {

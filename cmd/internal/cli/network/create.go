@@ -10,14 +10,17 @@ import (
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
+const oneInterfaceUsage = "Put containers' default route and published ports on their overlay interface, and give them no second one"
+
 type createOptions struct {
 	driver, scope, configFrom                 string
 	internal, attachable, ingress, configOnly bool
-	ipv4, ipv6                                bool
+	ipv4, ipv6, oneInterface                  bool
 	driverOpts                                *opts.MapOpts
 	labels                                    opts.ListOpts
 	ipam                                      ipamOptions
@@ -64,6 +67,7 @@ func (o *createOptions) add(cmd *cobra.Command) {
 	fs.StringVar(&o.scope, "scope", "", "Control the network's scope")
 	fs.BoolVar(&o.configOnly, "config-only", false, "Create a configuration only network")
 	fs.StringVar(&o.configFrom, "config-from", "", "The network from which to copy the configuration")
+	fs.BoolVar(&o.oneInterface, "one-interface", false, oneInterfaceUsage)
 	o.ipam.add(fs)
 	_ = cmd.RegisterFlagCompletionFunc("driver", cobra.FixedCompletions(
 		[]string{"bridge", "overlay", "macvlan", "ipvlan", "cni"}, cobra.ShellCompDirectiveNoFileComp))
@@ -79,6 +83,10 @@ func (o *createOptions) request(cmd *cobra.Command) (client.NetworkCreateOptions
 		Driver: o.driver, Scope: o.scope, IPAM: ipam, Internal: o.internal, Attachable: o.attachable,
 		Ingress: o.ingress, ConfigOnly: o.configOnly, ConfigFrom: o.configFrom,
 		Options: o.driverOpts.GetAll(), Labels: opts.ConvertKVStringsToMap(o.labels.GetSlice()),
+	}
+
+	if o.oneInterface {
+		r.Labels[api.LabelOneInterface] = "true"
 	}
 
 	// Send these only if given, because the daemon's defaults may differ from the flags'.

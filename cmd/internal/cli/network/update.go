@@ -14,11 +14,11 @@ import (
 )
 
 func newUpdateCommand(c *console.Console) *cobra.Command {
-	var workers bool
+	var workers, oneInterface bool
 	cmd := &cobra.Command{
 		Use:                   "update [OPTIONS] NETWORK",
-		Short:                 "Allow or forbid workers' standalone containers on an overlay network",
-		Example:               "  minictl network update --workers=false ov_net1",
+		Short:                 "Change the settings of an overlay network",
+		Example:               "  minictl network update --workers=false ov_net1\n  minictl network update --one-interface shop_default",
 		Args:                  console.Exactly(1),
 		ValidArgsFunction:     complete.Networks(c),
 		DisableFlagsInUseLine: true,
@@ -28,6 +28,9 @@ func newUpdateCommand(c *console.Console) *cobra.Command {
 		var req api.NetworkUpdateRequest
 		if cmd.Flags().Changed("workers") {
 			req.Workers = &workers
+		}
+		if cmd.Flags().Changed("one-interface") {
+			req.OneInterface = &oneInterface
 		}
 
 		res, err := clusterapi.New(cl).UpdateNetwork(ctx, args[0], req)
@@ -39,10 +42,14 @@ func newUpdateCommand(c *console.Console) *cobra.Command {
 			fmt.Fprintf(c.Err, "WARNING: %s keeps running, but is cut off from the other hosts on this network\n", container)
 		}
 		fmt.Fprintln(c.Out, args[0])
+		if req.OneInterface != nil {
+			fmt.Fprintln(c.Err, "Running containers keep their interfaces until they start again. For a deployed project: minictl compose restart")
+		}
 		return nil
 	})
 
 	cmd.Flags().BoolVar(&workers, "workers", false,
 		"Allow workers to attach standalone containers; replicas of services can always attach")
+	cmd.Flags().BoolVar(&oneInterface, "one-interface", false, oneInterfaceUsage)
 	return cmd
 }

@@ -33,7 +33,9 @@ func dialInside(ctx context.Context, name string, status state.Status, port uint
 
 	addrs := []netip.Addr{netip.AddrFrom4([4]byte{127, 0, 0, 1}), netip.IPv6Loopback()}
 	for _, ep := range status.Endpoints {
-		addrs = append(addrs, ep.Address.Addr(), ep.Address6.Addr())
+		if !ep.Hidden() {
+			addrs = append(addrs, ep.Address.Addr(), ep.Address6.Addr())
+		}
 	}
 
 	err = nl.Enter(fmt.Sprintf("/proc/%d/ns/net", status.Pid), func() (err error) {

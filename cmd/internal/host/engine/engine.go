@@ -19,6 +19,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
 	"github.com/minictl/minictl/cmd/internal/pkg/background"
+	"github.com/minictl/minictl/netdriver/nl"
 	"github.com/minictl/minictl/runtime/archive"
 	"github.com/minictl/minictl/runtime/cdi"
 	"github.com/minictl/minictl/runtime/container"
@@ -84,6 +85,9 @@ type Config struct {
 	Runtime Runtime
 	Files   Files
 	Images  Images
+
+	// Received counts what has arrived at the interface that carries a container's hidden gateway endpoint, if it has one.
+	Received func(state.Status) (iface string, received nl.Traffic)
 
 	// Init unpacks the program of --init below a directory, and returns its path.
 	Init func(dir string) (string, error)

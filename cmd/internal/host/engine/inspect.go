@@ -19,6 +19,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
 	"github.com/minictl/minictl/cmd/internal/pkg/background"
+	"github.com/minictl/minictl/netdriver/nl"
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/oci"
 )
@@ -36,6 +37,7 @@ type Inspector struct {
 	names      *discovery.Names
 	files      Files
 	images     Images
+	received   func(state.Status) (iface string, received nl.Traffic)
 
 	logs  *Logs
 	execs *Execs
@@ -56,6 +58,7 @@ func newInspector(cfg Config, logs *Logs, execs *Execs) *Inspector {
 		names:      cfg.Names,
 		files:      cfg.Files,
 		images:     cfg.Images,
+		received:   cfg.Received,
 		logs:       logs,
 		execs:      execs,
 	}

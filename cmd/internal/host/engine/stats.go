@@ -85,8 +85,20 @@ func (in *Inspector) sample(c *inventory.Container) (mobycontainer.StatsResponse
 	s.CPUStats.SystemUsage, s.CPUStats.OnlineCPUs = systemCPU()
 	if !spec.HostConfig.NetworkMode.IsHost() {
 		s.Networks = interfaces(pid)
+		in.countTranslated(s.Networks, c)
 	}
 	return s, true
+}
+
+// countTranslated adds the packets from a hidden gateway endpoint to the interface that has received them. Before Linux 6.7,
+// the interface does not count them itself.
+func (in *Inspector) countTranslated(counters map[string]mobycontainer.NetworkStats, c *inventory.Container) {
+	name, received := in.received(c.Status())
+	if stats, exists := counters[name]; exists {
+		stats.RxBytes = max(stats.RxBytes, received.Bytes)
+		stats.RxPackets = max(stats.RxPackets, received.Packets)
+		counters[name] = stats
+	}
 }
 
 // fillStats converts a cgroup's counters to docker's form. memory is the machine's, which is shown if there is no limit.

@@ -11,6 +11,7 @@ import (
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/balance"
 	"github.com/minictl/minictl/netdriver/mesh"
+	"github.com/minictl/minictl/netdriver/nl"
 	"github.com/minictl/minictl/netdriver/overlay"
 )
 
@@ -30,6 +31,20 @@ func (Overlay) Join(context.Context, netdriver.Network, netdriver.Endpoint, netd
 func (Overlay) Leave(context.Context, netdriver.Network, netdriver.Endpoint) error { return nil }
 
 func (Overlay) SetPeers(context.Context, netdriver.NetworkID, []netdriver.Peer) error { return nil }
+
+func (Overlay) GatewaySandbox(netdriver.NetworkID) (netdriver.Sandbox, error) {
+	return netdriver.Sandbox{}, nil
+}
+
+func (Overlay) SetGateway(netdriver.NetworkID, netdriver.Sandbox, netdriver.Endpoint) error {
+	return nil
+}
+
+func (Overlay) RemoveGateway(netdriver.NetworkID, netdriver.EndpointID) error { return nil }
+
+func (Overlay) Received(netdriver.NetworkID, netdriver.Sandbox) (nl.Traffic, error) {
+	return nl.Traffic{}, nil
+}
 
 func (Overlay) AskedVNI(n netdriver.Network) (uint32, error) { return new(overlay.Driver).AskedVNI(n) }
 

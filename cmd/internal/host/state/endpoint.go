@@ -44,6 +44,9 @@ type Endpoint struct {
 	OutboundIPv6 bool `json:"outboundIPv6,omitempty"`
 	// Created is in Unix milliseconds. It is 0 on a local network, and before protocol 6.
 	Created int64 `json:"created,omitempty"`
+	// Carrier is set on a gateway endpoint that the container does not see. It is the ID of the overlay network whose interface
+	// carries the endpoint's packets. Interface is then in that network's namespace.
+	Carrier string `json:"carrier,omitempty"`
 	// Connecting is set until the change that adds it to a running container is finished.
 	Connecting bool `json:"connecting,omitempty"`
 }
@@ -57,6 +60,9 @@ func (e *Endpoint) Routed() bool { return e.Edge && e.Key == "" }
 
 // OnGateway reports whether the endpoint is on the gateway bridge.
 func (e *Endpoint) OnGateway() bool { return e.Key == "" && !e.Edge }
+
+// Hidden reports whether the endpoint has no interface in the container; see Carrier.
+func (e *Endpoint) Hidden() bool { return e.Carrier != "" }
 
 // Addresses returns the endpoint's addresses on its network, IPv4 first.
 func (e *Endpoint) Addresses() []netip.Prefix {
@@ -108,6 +114,9 @@ func (e *Endpoint) ForDriver() netdriver.Endpoint {
 		ID: netdriver.EndpointID(e.ID), Interface: e.Interface, Address: e.Address, Address6: e.Address6, LinkLocal: e.LinkLocal,
 		MAC: e.HardwareAddr(), Options: e.Options, Aliases: e.Names, DNS: e.DNS, Routes: slices.Clone(e.Routes), Ports: slices.Clone(e.Ports),
 		PortFamily: e.PortFamily, Answers: e.Answers, OutboundIPv6: e.OutboundIPv6,
+	}
+	if e.Hidden() { // the default routes are on its carrier's interface
+		return d
 	}
 	if e.Default {
 		d.Gateway = e.Gateway

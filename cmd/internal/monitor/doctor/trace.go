@@ -31,12 +31,19 @@ func (c Container) Named(ref string) bool {
 	return c.Host != "" && c.Name == strings.TrimPrefix(ref, "/")
 }
 
-// Accepts reports whether the container listens on a port for connections from a proxy or a published port. Those do not arrive
-// at its addresses on the service's networks, to which its host name resolves.
+// Accepts reports whether the container listens on a port for connections from a proxy. Those do not arrive at its addresses on
+// the service's networks, to which its host name resolves.
 func (c Container) Accepts(port uint16) bool {
 	return slices.ContainsFunc(c.Listens, func(l netip.AddrPort) bool {
 		onOwnNetwork := slices.ContainsFunc(c.Endpoints, func(e Endpoint) bool { return e.Addr == l.Addr() })
 		return l.Port() == port && !l.Addr().IsLoopback() && !onOwnNetwork
+	})
+}
+
+// AcceptsPublished is Accepts for connections to a published port. Those also arrive on a network that has a gateway.
+func (c Container) AcceptsPublished(port uint16) bool {
+	return c.Accepts(port) || slices.ContainsFunc(c.Endpoints, func(e Endpoint) bool {
+		return e.HasGateway && slices.Contains(c.Listens, netip.AddrPortFrom(e.Addr, port))
 	})
 }
 
@@ -49,6 +56,8 @@ type Endpoint struct {
 	Addr    netip.Addr   `json:"addr"`
 	NoICC   bool         `json:"noICC,omitempty"` // the network forbids traffic between its containers
 	LAN     netip.Prefix `json:"lan,omitzero"`    // the subnet, on a macvlan network
+
+	HasGateway bool `json:"hasGateway,omitempty"`
 
 	Plugin string `json:"plugin,omitempty"` // the CNI or Docker plugin that carries the network's packets
 	Key    string `json:"key,omitempty"`    // networks with the same one share their containers' names; never shown

@@ -96,11 +96,11 @@ func hostsLines(spec *container.Spec, ep state.Endpoint) string {
 }
 
 // hostGateways returns the addresses that host-gateway resolves to in a container, IPv4 first: the gateways of the
-// bridges that provide its default routes, or else the default bridge's gateway.
+// bridges and overlays that provide its default routes, or else the default bridge's gateway.
 func (nm *Names) hostGateways(endpoints []state.Endpoint) ([]netip.Addr, error) {
 	var out []netip.Addr
 	for _, ep := range endpoints {
-		if ep.Driver == netdriver.TypeBridge {
+		if ep.Driver == netdriver.TypeBridge || ep.Driver == netdriver.TypeOverlay {
 			out = append(out, ep.ForDriver().Gateways()...)
 		}
 	}

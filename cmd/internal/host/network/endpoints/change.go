@@ -97,9 +97,7 @@ func (r *change) save() {
 }
 
 func (r *change) index(p *endpointPlan) int {
-	return slices.IndexFunc(r.now, func(ep state.Endpoint) bool {
-		return ep.NetworkID == p.network.ID && (ep.Key == "") == (p.key == "")
-	})
+	return slices.IndexFunc(r.now, p.isFulfilledBy)
 }
 
 // createMissing creates the endpoints that are missing, without default routes.
@@ -153,6 +151,9 @@ func (r *change) moveGateway(ctx context.Context, plans []endpointPlan) error {
 		p := &plans[i]
 		ep := &r.now[r.index(p)]
 		ep.Default, ep.Default6, ep.PortFamily = p.gateway, p.gateway6, p.portFamily
+		if p.isCarrier {
+			setGateways(ep, p.network)
+		}
 		if !p.publishes {
 			continue
 		}

@@ -48,7 +48,10 @@ func (e *Endpoints) allocate(ctx context.Context, spec *container.Spec, p endpoi
 	ep := state.Endpoint{
 		ID: state.NewID(), NetworkID: n.ID, NetworkName: n.Name, Driver: n.Driver, Key: p.key, Interface: p.iface,
 		Default: p.gateway, Default6: p.gateway6, PortFamily: p.portFamily, Global: n.Global(), Edge: n.Edge,
-		OutboundIPv6: p.outbound6,
+		OutboundIPv6: p.outbound6, Carrier: p.carrier,
+	}
+	if ep.Hidden() {
+		ep.Interface = hiddenInterface(ep.ID)
 	}
 	if ep.Routed() {
 		ep.Answers = spec.Edge.Ports
@@ -97,6 +100,11 @@ func (e *Endpoints) allocate(ctx context.Context, spec *container.Spec, p endpoi
 		}
 	}
 
+	// As under compose, inspect shows the gateway of each network that could have the default route.
+	if p.hasGateway() || p.isCarrier || n.HasOneInterface() && p.canCarry() {
+		setGateways(&ep, n)
+	}
+
 	failpoint.Reach("address-taken")
 	chosen := ep.MAC
 	// Some drivers give all endpoints the same MAC, which must not be claimed as unique.
@@ -127,17 +135,24 @@ func (e *Endpoints) allocateAddress(
 	id := ep.ID
 	u.Add(func(ctx context.Context) { e.cfg.Networks.Addresses.Release(ctx, n, addr.Addr(), id) })
 
-	var gateway netip.Addr
-	if s, ok := pool.Holding(addr.Addr()); ok && p.hasGateway() {
-		gateway = s.Gateway
-	}
-
 	if pool.Is6() {
-		ep.Address6, ep.Gateway6 = addr, gateway
+		ep.Address6 = addr
 	} else {
-		ep.Address, ep.Gateway = addr, gateway
+		ep.Address = addr
 	}
 	return nil
+}
+
+// setGateways gives an endpoint the gateways of the subnets that its addresses are in.
+func setGateways(ep *state.Endpoint, n *catalog.Network) {
+	for _, pool := range ipam.Pools(n.Subnets) {
+		if s, ok := pool.Holding(ep.Address.Addr()); ok {
+			ep.Gateway = s.Gateway
+		}
+		if s, ok := pool.Holding(ep.Address6.Addr()); ok {
+			ep.Gateway6 = s.Gateway
+		}
+	}
 }
 
 // join creates an endpoint in the kernel.

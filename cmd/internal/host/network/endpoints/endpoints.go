@@ -1,8 +1,9 @@
 // Package endpoints puts containers on their networks and takes them off again.
 //
-// plan.go computes which endpoints a container should have, and which of them gets the default route and the ports. The
-// other files apply that: setup.go at a start, change.go at connect and disconnect, teardown.go at an exit, and restore.go
-// after a restart of the daemon. Each runs with the container's Op lock held, or before the API is served.
+// plan.go computes which endpoints a container should have, and which of them gets the default route and the ports;
+// carrier.go has its part for containers with one interface. The other files apply that: setup.go at a start, change.go at
+// connect and disconnect, teardown.go at an exit, and restore.go after a restart of the daemon. Each runs with the
+// container's Op lock held, or before the API is served.
 package endpoints
 
 import (

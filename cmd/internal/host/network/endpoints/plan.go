@@ -35,6 +35,13 @@ type endpointPlan struct {
 	outbound6  bool             // see state.Endpoint.OutboundIPv6
 	byPlugin   bool             // a libnetwork plugin chooses its gateway
 	have       *state.Endpoint  // the existing endpoint, or nil
+	carrier    string           // see state.Endpoint.Carrier
+	isCarrier  bool             // its interface carries the packets of the hidden gateway endpoint
+}
+
+// isFulfilledBy reports whether an existing endpoint is the planned one.
+func (p *endpointPlan) isFulfilledBy(ep state.Endpoint) bool {
+	return ep.NetworkID == p.network.ID && (ep.Key == "") == (p.key == "") && ep.Carrier == p.carrier
 }
 
 // gatewayUnknown reports whether the driver must create the endpoint before its gateway is known.
@@ -66,19 +73,24 @@ func (e *Endpoints) plan(ctx context.Context, spec *container.Spec, have []state
 		return nil, err
 	}
 
-	wantsIPv6 := slices.ContainsFunc(out, func(p endpointPlan) bool {
-		return !p.network.Internal && p.network.Has(true) && !p.network.OutboundIPv6
-	})
-	if needsGatewayBridge(out) {
+	wantsIPv6 := slices.ContainsFunc(out, func(p endpointPlan) bool { return p.hasOutsideIPv6() })
+	needsOutboundIPv6 := !wantsIPv6 && e.cfg.Networks.Routes.IPv6Only()
+
+	if carrier := chooseCarrier(out, have, needsOutboundIPv6); carrier >= 0 || needsGatewayBridge(out) {
 		gw, err := e.cfg.Networks.Local.GatewayBridge(ctx, all, wantsIPv6)
 		if err != nil {
 			return nil, err
 		}
-		out = append(out, endpointPlan{network: gw, noIPv6: disablesIPv6(spec, nil)})
+
+		gateway := endpointPlan{network: gw, noIPv6: disablesIPv6(spec, nil)}
+		if carrier >= 0 {
+			gateway = planHidden(gw, &out[carrier])
+		}
+		out = append(out, gateway)
 	}
 
 	if !wantsIPv6 {
-		if err := e.addOutboundIPv6(out, all); err != nil {
+		if err := e.addOutboundIPv6(out, all, needsOutboundIPv6); err != nil {
 			return nil, err
 		}
 	}
@@ -91,12 +103,17 @@ func (e *Endpoints) plan(ctx context.Context, spec *container.Spec, have []state
 	}
 
 	assignGateways(out, published)
+	routeThroughCarrier(out)
 	return out, nameInterfaces(out, have)
 }
 
-// addOutboundIPv6 gives a container on IPv4 networks outbound IPv6 if the host has only IPv6.
-func (e *Endpoints) addOutboundIPv6(plans []endpointPlan, all []*catalog.Network) error {
-	needed := e.cfg.Networks.Routes.IPv6Only()
+// hasOutsideIPv6 reports whether the user has given the endpoint's network IPv6, and access to the outside.
+func (p *endpointPlan) hasOutsideIPv6() bool {
+	return !p.network.Internal && p.network.Has(true) && !p.network.OutboundIPv6
+}
+
+// addOutboundIPv6 gives a container on IPv4 networks outbound IPv6 if that is needed, because the host has only IPv6.
+func (e *Endpoints) addOutboundIPv6(plans []endpointPlan, all []*catalog.Network, needed bool) error {
 	for i := range plans {
 		p := &plans[i]
 		if !needed { // the host may have lacked IPv4 only for a while
@@ -301,6 +318,8 @@ func bestGateway(plans []endpointPlan, fits func(*endpointPlan) bool) int {
 
 func isBetterGateway(a, b *endpointPlan) bool {
 	switch {
+	case a.isHidden() != b.isHidden(): // a hidden endpoint is planned only if its carrier is the best gateway
+		return a.isHidden()
 	case a.hasCNIPorts() != b.hasCNIPorts():
 		return a.hasCNIPorts()
 	case priority(a) != priority(b):
@@ -347,7 +366,7 @@ func nameInterfaces(plans []endpointPlan, have []state.Endpoint) error {
 	for i := range plans {
 		p := &plans[i]
 		for _, ep := range have {
-			if ep.NetworkID == p.network.ID && (ep.Key == "") == (p.key == "") {
+			if p.isFulfilledBy(ep) {
 				p.iface = ep.Interface
 			}
 		}
@@ -365,7 +384,7 @@ func nameInterfaces(plans []endpointPlan, have []state.Endpoint) error {
 	for i := range plans {
 		p := &plans[i]
 		prefix := cmp.Or(p.network.Options[bridge.OptionPrefix], "eth")
-		for next := 0; p.iface == ""; next++ {
+		for next := 0; p.iface == "" && !p.isHidden(); next++ {
 			if name := fmt.Sprintf("%s%d", prefix, next); used[name] == "" {
 				p.iface = name
 				used[name] = p.network.Name

@@ -1,6 +1,7 @@
 package networks
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -127,7 +128,7 @@ func (rp *requestParser) newNetwork(ctx context.Context, req network.CreateReque
 		return n, n.SetIPAM(req)
 	}
 
-	if err := n.CheckWorkers(); err != nil {
+	if err := cmp.Or(n.CheckWorkers(), n.CheckOneInterface()); err != nil {
 		return nil, err
 	}
 	if n.Scope, err = rp.drivers.findDriver(ctx, n); err != nil {

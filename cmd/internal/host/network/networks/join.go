@@ -68,6 +68,10 @@ func (as *Attachments) join(
 		u.Add(func(ctx context.Context) { as.Leave(ctx, n, *ep) })
 	}
 
+	if ep.Hidden() {
+		return as.joinHidden(ctx, n, ep, sb, unchanged)
+	}
+
 	var err error
 	switch d := as.drivers.plugin(n); {
 	case d != nil:
@@ -228,6 +232,10 @@ func (as *Attachments) Leave(ctx context.Context, n *catalog.Network, ep state.E
 	if n.CNI() || as.drivers.plugin(n) != nil {
 		as.pluginLeave(ctx, d, n, ep)
 		return
+	}
+
+	if ep.Hidden() {
+		as.leaveHidden(ep)
 	}
 
 	as.mu.Lock()

@@ -51,6 +51,7 @@ type Overlay interface {
 	netdriver.PeerSetter
 	// AskedVNI returns the VXLAN identifier that the user chose for a network, or 0.
 	AskedVNI(netdriver.Network) (uint32, error)
+	HiddenGateways
 }
 
 // Defaults are the daemon's settings for networks, as dockerd has them.

@@ -108,6 +108,8 @@ func (as *Attachments) Sweep(ctx context.Context) {
 	as.mu.Lock()
 	defer as.mu.Unlock()
 
+	as.sweepHidden(all)
+
 	var keep []netdriver.NetworkID
 	for id := range as.attached {
 		keep = append(keep, netdriver.NetworkID(id))

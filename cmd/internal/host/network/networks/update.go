@@ -15,8 +15,8 @@ import (
 	"github.com/minictl/minictl/netdriver"
 )
 
-// NetworkUpdate sets whether containers that workers start themselves may join an overlay. It then waits briefly for
-// the live hosts to apply the change.
+// NetworkUpdate changes the settings that an overlay keeps in its labels. It then waits briefly for the live hosts to
+// apply the change.
 func (ns *Networks) NetworkUpdate(ctx context.Context, ref string, req api.NetworkUpdateRequest) (res api.NetworkUpdateResponse, err error) {
 	n, err := ns.catalog.Find(ctx, ref)
 	if err != nil {
@@ -26,36 +26,51 @@ func (ns *Networks) NetworkUpdate(ctx context.Context, ref string, req api.Netwo
 		return res, err
 	}
 
+	labels := map[string]string{}
+	for label, value := range map[string]*bool{api.LabelWorkers: req.Workers, api.LabelOneInterface: req.OneInterface} {
+		if value != nil {
+			labels[label] = strconv.FormatBool(*value)
+		}
+	}
+
+	isOverlay := n.Driver == netdriver.TypeOverlay && n.Global()
 	switch {
-	case req.Workers == nil:
-		return res, apierror.Invalid("update network %s: nothing to change: give --workers=true or --workers=false", n.Name)
-	case n.Driver != netdriver.TypeOverlay || !n.Global():
+	case len(labels) == 0:
+		return res, apierror.Invalid("update network %s: nothing to change: give --workers or --one-interface, with =true or =false", n.Name)
+	case !isOverlay && req.Workers != nil:
 		return res, apierror.Invalid("only overlay networks can be closed to workers, and %s has the driver %s", n.Name, n.Driver)
+	case !isOverlay:
+		return res, apierror.Invalid("only overlay networks have the setting one-interface, and %s has the driver %s", n.Name, n.Driver)
 	case n.Ingress:
 		return res, apierror.Invalid("network %s takes no containers, and every host needs it for services' ports", n.Name)
 	case n.Edge:
 		return res, apierror.Invalid("network %s takes no containers: to keep proxies off workers, run minictl cluster update --edge-hosts managers",
 			n.Name)
 	}
-	if err := ns.cluster.Require(node.FeatureNetworkUpdate, "updating network "+n.Name); err != nil {
+
+	feature := node.FeatureNetworkUpdate
+	if req.OneInterface != nil {
+		feature = node.FeatureOneInterface
+	}
+	if err := ns.cluster.Require(feature, "updating network "+n.Name); err != nil {
 		return res, apierror.Conflict("%v", err)
 	}
 
 	ctx, cancel := ns.quorum.WithLeader(ctx)
 	defer cancel()
 
-	if err := ns.Global.setLabel(ctx, n, catalog.LabelWorkers, strconv.FormatBool(*req.Workers)); err != nil {
+	if err := ns.Global.setLabels(ctx, n, labels); err != nil {
 		return res, err
 	}
 
-	if !*req.Workers {
+	if req.Workers != nil && !*req.Workers {
 		res.CutOff = ns.cutOff(n.ID)
 	}
 	return res, ns.quorum.Synced(ctx)
 }
 
-// setLabel changes one label of a global network.
-func (g *Global) setLabel(ctx context.Context, n *catalog.Network, label, value string) error {
+// setLabels changes some labels of a global network.
+func (g *Global) setLabels(ctx context.Context, n *catalog.Network, changes map[string]string) error {
 	return g.commit(ctx, "update network "+n.Name, func() (store.Txn, error) {
 		record, there, err := store.Get(ctx, g.store, catalog.KeyNetwork+n.ID, true)
 		if err != nil {
@@ -72,13 +87,14 @@ func (g *Global) setLabel(ctx context.Context, n *catalog.Network, label, value 
 		if err := json.Unmarshal(record.Value, &labelled); err != nil {
 			return store.Txn{}, fmt.Errorf("read %s: %w", record.Key, err)
 		}
-		if labelled.Labels[label] == value {
-			return store.Txn{}, nil
-		}
 
 		labels := map[string]string{}
 		maps.Copy(labels, labelled.Labels)
-		labels[label], labelled.Labels = value, labels
+		maps.Copy(labels, changes)
+		if maps.Equal(labels, labelled.Labels) {
+			return store.Txn{}, nil
+		}
+		labelled.Labels = labels
 
 		changed, err := store.Carry(record.Value, labelled)
 		return store.Txn{If: []store.Cond{{Key: record.Key, Rev: record.Rev}}, Then: []store.Op{{Key: record.Key, Value: changed}}}, err

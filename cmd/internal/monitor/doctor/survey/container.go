@@ -59,7 +59,7 @@ func (s *Survey) inspect(ctx context.Context, name string) (doctor.Container, st
 	b.Task = c.Config != nil && c.Config.Labels[object.LabelTaskID] != ""
 
 	for key, ep := range c.NetworkSettings.Networks {
-		p := doctor.Endpoint{Network: key, ID: ep.NetworkID, Unnamed: len(ep.DNSNames) == 0, Addr: ep.IPAddress}
+		p := doctor.Endpoint{Network: key, ID: ep.NetworkID, Unnamed: len(ep.DNSNames) == 0, Addr: ep.IPAddress, HasGateway: ep.Gateway.IsValid()}
 		if !p.Addr.IsValid() {
 			p.Addr = ep.GlobalIPv6Address
 		}

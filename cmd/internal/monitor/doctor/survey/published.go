@@ -184,7 +184,7 @@ func (s *Survey) tracePort(ctx context.Context, tr *doctor.PortTrace) error {
 		}
 
 		c, err := s.inspectReplica(ctx, r)
-		if err != nil || !refused || !c.Accepts(tr.Port.Target) {
+		if err != nil || !refused || !c.AcceptsPublished(tr.Port.Target) {
 			tr.Replica = c
 			return err
 		}
