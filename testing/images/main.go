@@ -1,7 +1,7 @@
 // Command images writes busybox.tar and httpd.tar, the images of the tests and the tutorial, made from Debian's static
 // busybox. "docker load" and "minictl load" take them. With -servers it writes images of PostgreSQL, Redis, SQLite and
-// nginx instead, for which it downloads Debian's packages. With -web those are WordPress, MariaDB, RabbitMQ, Patroni, Django, Python and
-// HAProxy. With -program it writes an image of that program.
+// nginx instead, for which it downloads Debian's packages. With -web those are WordPress, MariaDB and the other programs of
+// testing/apps. With -program it writes an image of that program.
 package main
 
 import (
@@ -20,7 +20,7 @@ import (
 func main() {
 	dir := flag.String("o", "bin/images", "directory to write the images to")
 	servers := flag.Bool("servers", false, "write the images of PostgreSQL, Redis, SQLite and nginx")
-	web := flag.Bool("web", false, "write the images of WordPress, MariaDB, RabbitMQ, Patroni, Django, Python and HAProxy")
+	web := flag.Bool("web", false, "write the images of WordPress, MariaDB and the other programs of testing/apps")
 	program := flag.String("program", "", "write an image of this `file`")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
@@ -52,7 +52,8 @@ func run(ctx context.Context, dir, program string, servers, web bool) error {
 		return saveServers(ctx, dir, busybox, bake.Nginx, bake.Redis, bake.SQLite, bake.Postgres)
 	}
 	if web {
-		return saveServers(ctx, dir, busybox, bake.HAProxy, bake.Python, bake.MariaDB, bake.RabbitMQ, bake.Patroni, bake.Django, bake.WordPress)
+		return saveServers(ctx, dir, busybox, bake.Dnsmasq, bake.WireGuard,
+			bake.HAProxy, bake.Python, bake.MariaDB, bake.RabbitMQ, bake.Patroni, bake.Django, bake.WordPress)
 	}
 
 	httpd, err := bake.HTTPD(busybox)
