@@ -88,6 +88,23 @@ func (b *bench) publishedPort() error {
 	})
 }
 
+// portOnOneInterface measures the port of a container that has one interface. Other engines take the label for a plain one.
+func (b *bench) portOnOneInterface() error {
+	visitor, err := b.clientOn(b.ground().Client("to-one-interface"))
+	if err != nil {
+		return err
+	}
+	if err := b.everywhere("network", "create", "-d", "overlay", "--attachable", "--label", "io.minictl.one-interface=true", "one"); err != nil {
+		return err
+	}
+
+	return b.compareEngines("published port on one interface", append(usualKinds(), "tcp1back"), func(e *engine) (*path, error) {
+		_, err := b.inContainer(e, "server", append(probe.Published(), "--network", "one"), "serve")
+		targets := map[string]float64{"tcp1": 0.9, "tcp1back": 0.9, "udp": 0.85}
+		return &path{from: visitor, to: probe.PublishedOn(e.host.Addr().String()), targets: targets}, err
+	})
+}
+
 // servicePort measures a service's port on a host that has to forward, against the same port on the replica's host.
 func (b *bench) servicePort() error {
 	all, err := b.engines()
