@@ -20,10 +20,6 @@ var documented = map[string][]pattern{
 	"The restart policy in `inspect`": {
 		always(`\S+ RestartPolicy`, `always|unless-stopped|on-failure`, `no`),
 	},
-	"Network interfaces": {
-		always(`\S+ interfaces`, `eth0`, `eth0,eth1`),
-		always(`\S+ interfaces`, `eth0,eth1`, `eth0,eth1,eth2`),
-	},
 	"The host name of a replica with data": {
 		always(`db-1 hostname`, `new`, `kept`),
 	},

@@ -140,7 +140,7 @@ func (p *player) observeReplica(ctx context.Context, f facts, s service, name st
 	named, err := p.inspect(ctx, s.composeName(name))
 	f.set(name, "found by compose's name", err == nil && named.ID == r.ID)
 
-	for _, key := range []string{"version", "dockerenv", "interfaces"} {
+	for _, key := range []string{"version", "dockerenv", "interfaces", "routes", "source"} {
 		f.set(name, key, r.inside[key])
 	}
 	if before, known := p.before[name]; known {

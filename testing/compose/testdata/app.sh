@@ -25,8 +25,11 @@ start() {
 
 	dockerenv=$([ -e /.dockerenv ] && echo true || echo false)
 	interfaces=$(cd /sys/class/net && echo eth* | tr ' ' ,)
+	# The engines choose different subnets, so only the kind of each route counts.
+	routes=$(ip route | awk '{ print ($1 == "default" ? "default:" $5 : "subnet:" $3) }' | sort | xargs | tr ' ' ,)
+	own=$(ip route get 192.168.66.201 | grep -qw "src $(hostname -i)" && echo hostname || echo other)
 	echo "run=$run version=$VERSION hostname=$(hostname) files=$(first_run /www) data=$(first_run /data)" \
-		"dockerenv=$dockerenv interfaces=$interfaces"
+		"dockerenv=$dockerenv interfaces=$interfaces routes=$routes source=$own"
 
 	# A shell runs its traps only between commands and in wait.
 	call start &

@@ -13,7 +13,6 @@ import (
 	mobyvolume "github.com/moby/moby/api/types/volume"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	rules "github.com/minictl/minictl/runtime/container"
 )
