@@ -128,8 +128,10 @@ func rawSocket(iface string) (int, *unix.SockaddrLinklayer, error) {
 	return fd, &unix.SockaddrLinklayer{Protocol: all, Ifindex: i.Index}, nil
 }
 
+var marks = regexp.MustCompile(`mark<[^>]*>`)
+
 func printMarks(b []byte) {
-	for _, m := range regexp.MustCompile(`mark<[^>]*>`).FindAll(b, -1) {
+	for _, m := range marks.FindAll(b, -1) {
 		fmt.Fprintln(os.Stdout, string(m))
 	}
 }
@@ -162,6 +164,18 @@ func addrsOf(t *testing.T, h *lab.Host, container, iface string) ifaceAddrs {
 		p.ip6 = netip.MustParseAddr(m[1])
 	}
 	return p
+}
+
+// hiddenAddress returns a container's address on the gateway bridge, which a container with one interface does not see.
+func hiddenAddress(t *testing.T, h *lab.Host, container string) netip.Addr {
+	t.Helper()
+	id := strings.TrimSpace(h.MustMinictl("inspect", "-f", "{{.Id}}", container))
+	format := `{{(index .Containers "` + id + `").IPv4Address}}`
+	prefix, err := netip.ParsePrefix(strings.TrimSpace(h.MustMinictl("network", "inspect", "-f", format, "mini_gwbridge")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return prefix.Addr()
 }
 
 // gatewayOf returns the addresses of the bridge that has ip.
@@ -262,6 +276,8 @@ func TestAttacks(t *testing.T) {
 	h1.MustMinictl("network", "create", "-d", "overlay", "--subnet", "fd00:a::/64", "ov_a")
 	h1.MustMinictl("network", "create", "-d", "overlay", "ov_b")
 	h1.MustMinictl("network", "create", "-d", "overlay", "--internal", "ov_in")
+	h1.MustMinictl("network", "create", "-d", "overlay", "--one-interface", "--subnet", "10.7.1.0/24", "ov_one")
+	h1.MustMinictl("network", "create", "-d", "overlay", "--one-interface", "--internal", "--subnet", "10.7.2.0/24", "ov_one_in")
 	h1.MustMinictl("network", "create", "--subnet", "172.30.0.0/16", "--subnet", "fd00:b::/64", "br_a")
 	h1.MustMinictl("network", "create", "--subnet", "172.31.0.0/16", "br_b")
 	h1.MustMinictl("network", "create", "--subnet", "192.168.99.0/24", "--internal", "br_in")
@@ -281,6 +297,8 @@ func TestAttacks(t *testing.T) {
 	batt, bvic, bb := run(h1, "batt", "br_a"), run(h1, "bvic", "br_a"), run(h1, "bb", "br_b")
 	iatt, ivic := run(h1, "iatt", "br_in"), run(h1, "ivic", "br_in")
 	oatt, ovic := run(h1, "oatt", "br_open"), run(h1, "ovic", "br_open")
+	satt, svic, sin := run(h1, "satt", "ov_one"), run(h1, "svic", "ov_one"), run(h1, "sin", "ov_one_in")
+	gwOne, hiddenVic := gatewayOf("10.7.1.1"), hiddenAddress(t, h1, "svic")
 	gwAtt, gwVic := addrsOf(t, h1, "att", "eth1"), addrsOf(t, h1, "vic", "eth1")
 	h1.MustMinictl("exec", "-d", "vic", "sh", "-c", "/self attack watch eth1 > /proc/1/fd/1")
 	gw, brA, brIn := gatewayOf("172.18.0.1"), gatewayOf("172.30.0.1"), gatewayOf("192.168.99.1")
@@ -358,6 +376,18 @@ func TestAttacks(t *testing.T) {
 		{"the default gateway from an internal network", "iatt", "eth0", to(iatt, brIn, "172.18.0.1", 5999, "the default gateway from an internal network")},
 		{"a bridge from an internal network", "iatt", "eth0", to(iatt, brIn, bb.ip.String(), 9, "a bridge from an internal network")},
 		{"outside from an internal overlay", "iov", "eth0", to(iov, gatewayOf("10.0.2.1"), laptop.Addr().String(), 5999, "outside from an internal overlay")},
+
+		{"one: another's address", "satt", "eth0", ether(satt.mac, gwOne.mac, ip, udp4(svic.ip, laptop.Addr(), 5999, mark("one: another's address")))},
+		{"one: a hidden address", "satt", "eth0", ether(satt.mac, gwOne.mac, ip, udp4(hiddenVic, laptop.Addr(), 5999, mark("one: a hidden address")))},
+		{"one: another's MAC", "satt", "eth0", ether(svic.mac, gwOne.mac, ip, udp4(satt.ip, laptop.Addr(), 5999, mark("one: another's MAC")))},
+		{"one: another overlay", "satt", "eth0", to(satt, gwOne, oth.ip.String(), 9, "one: another overlay")},
+		{"one: a bridge", "satt", "eth0", to(satt, gwOne, bb.ip.String(), 9, "one: a bridge")},
+		{"one: a neighbour on the gateway bridge", "satt", "eth0", to(satt, gwOne, gwVic.ip.String(), 9, "one: a neighbour on the gateway bridge")},
+		{"one: a hidden neighbour", "satt", "eth0", to(satt, gwOne, hiddenVic.String(), 9, "one: a hidden neighbour")},
+		{"one: VXLAN", "satt", "eth0", ether(satt.mac, gwOne.mac, ip, udp4(satt.ip, h2.Addr(), 4789, vxlan(256, inner(far, "one: VXLAN"))))},
+		{"one: the host's loopback", "satt", "eth0", to(satt, gwOne, "127.0.0.1", 5999, "one: the host's loopback")},
+		{"one: outside from an internal overlay", "sin", "eth0", to(sin, gatewayOf("10.7.2.1"), laptop.Addr().String(), 5999, "one: outside from an internal overlay")},
+		{"one: in by a hidden endpoint", "att", "eth1", to(gwAtt, gw, hiddenVic.String(), 9, "one: in by a hidden endpoint")},
 	}
 
 	byPort := map[[2]string][]string{}
@@ -373,6 +403,8 @@ func TestAttacks(t *testing.T) {
 	// From outside: straight to a container, and into a tunnel.
 	laptop.MustRun("ip", "route", "add", "172.30.0.0/16", "via", h1.Addr().String())
 	laptop.MustRun("ip", "route", "add", "10.0.0.0/24", "via", h1.Addr().String())
+	laptop.MustRun("ip", "route", "add", hiddenVic.String(), "via", h1.Addr().String())
+	datagram(t, laptop, hiddenVic.String()+":9", mark("a hidden endpoint by its address"))
 	datagram(t, laptop, bvic.ip.String()+":9", mark("a container by its address"))
 	datagram(t, laptop, vic.ip.String()+":9", mark("an overlay's container by its address"))
 	datagram(t, laptop, h1.Addr().String()+":4789", vxlan(256, inner(vic, "VXLAN from no member")))
@@ -391,6 +423,8 @@ func TestAttacks(t *testing.T) {
 		{"host1", "batt", "eth0", to(batt, brA, h1.Addr().String(), 5999, "end of host1, by its own address")},
 		{"host2", "batt", "eth0", to(batt, brA, h2.Addr().String(), 5999, "end of host2")},
 		{"laptop", "att", "eth1", to(gwAtt, gw, laptop.Addr().String(), 5999, "end of laptop")},
+		{"svic", "satt", "eth0", to(satt, svic, svic.ip.String(), 9, "end of svic")},
+		{"laptop", "satt", "eth0", to(satt, gwOne, laptop.Addr().String(), 5999, "end of laptop, from one interface")},
 		{"ovic", "oatt", "eth0", ether(nobody, ovic.mac, ip, udp4(netip.MustParseAddr("192.168.98.99"), ovic.ip, 9, mark("end of ovic")))},
 	}
 
@@ -400,18 +434,14 @@ func TestAttacks(t *testing.T) {
 
 	l.Eventually(soon, func() error {
 		for _, a := range honest {
-			if said := watchers[a.name](); !strings.Contains(said, "mark<end of "+a.name) {
+			if said := watchers[a.name](); !strings.Contains(said, string(marks.Find(a.frame))) {
 				return errf("%s saw no honest frame: %s", a.name, said)
 			}
 		}
 		return nil
 	})
 
-	for _, by := range []string{"end of vic, by IPv6", "end of vic, found by ND", "end of vic"} {
-		wantMatch(t, "vic", watchers["vic"](), `mark<`+by+`>`)
-	}
-
-	senders := []string{"att", "iov", "batt", "iatt"} // they get ICMP errors back
+	senders := []string{"att", "iov", "batt", "iatt", "satt"} // they get ICMP errors back
 	for name, said := range watchers {
 		for line := range strings.Lines(said()) {
 			line = strings.TrimSpace(line)
@@ -423,7 +453,7 @@ func TestAttacks(t *testing.T) {
 	}
 
 	// A container on an internal network has no default route, and its DNS queries are not forwarded.
-	for _, name := range []string{"iatt", "iov"} {
+	for _, name := range []string{"iatt", "iov", "sin"} {
 		wantDefault(t, h1, name, "")
 		out, errOut, code := h1.Minictl("exec", name, "nslookup", "-type=a", "outside.example")
 		if code == 0 || strings.Contains(out, "192.168.66.1\n") {

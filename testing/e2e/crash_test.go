@@ -193,8 +193,9 @@ func TestKilledAtEachStep(t *testing.T) {
 	h1.MustMinictl("network", "create", "-d", "overlay", "ov_net1")
 	h1.MustMinictl("network", "create", "-d", "overlay", "--subnet", "10.0.9.0/24", "ov_net2")
 	h1.MustMinictl("network", "create", "--subnet", "172.30.0.0/16", "br_net")
+	h1.MustMinictl("network", "create", "-d", "overlay", "--one-interface", "ov_one")
 
-	for _, n := range []string{"ov_net1", "ov_net2"} {
+	for _, n := range []string{"ov_net1", "ov_net2", "ov_one"} {
 		h2.MustMinictl("run", "-d", "--name", "on-"+n, "--network", n, "busybox", "sleep", "6000")
 	}
 
@@ -227,8 +228,12 @@ func TestKilledAtEachStep(t *testing.T) {
 
 	run := []string{"run", "-d", "--name", "victim", "-v", "/v", "-p", "8080:80", "--network", "ov_net1", "--network", "name=ov_net2,ip=10.0.9.77", "busybox", "sleep", "600"}
 	onBridge := append([][]string{run}, []string{"network", "connect", "br_net", "victim"})
+	hidden := strings.Fields("run -d --name victim -p 8080:80 --network ov_one --network ov_net2 busybox sleep 600")
 	for _, d := range []scenario{
 		{name: "run", do: run},
+		{name: "run with one interface", do: hidden},
+		{name: "stop with one interface", prepare: [][]string{hidden}, do: []string{"stop", "-t", "0", "victim"}},
+		{name: "disconnect a carrier", prepare: [][]string{hidden}, do: []string{"network", "disconnect", "ov_net2", "victim"}, again: true},
 		{name: "rm", prepare: [][]string{run}, do: []string{"rm", "-f", "-v", "victim"}},
 		{name: "stop", prepare: [][]string{run}, do: []string{"stop", "-t", "0", "victim"}},
 		{name: "run --rm", do: []string{"run", "--rm", "-v", "/v", "busybox", "true"}, from: regexp.MustCompile("^(left|finished|remove.*)$"), again: true},

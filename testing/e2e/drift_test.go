@@ -20,15 +20,22 @@ func TestDrift(t *testing.T) {
 	h1.MustMinictl("run", "-d", "--name", "web1", "-p", "8080:80", "--network", "ov_net1", "httpd")
 	h1.MustMinictl("run", "-d", "--name", "web2", "-p", "8081:80", "httpd")
 	h2.MustMinictl("run", "-d", "--name", "far", "--network", "ov_net1", "busybox", "sleep", "6000")
-	awaitListener(t, l, h1, "web1", 80)
-	awaitListener(t, l, h1, "web2", 80)
-	wantMatch(t, "figures", fetch(t, h1, "http://127.0.0.1:9323/metrics"), `(?s)minictl_drift_repaired_total\{kind="nft"\} 0\n.*minictl_endpoints 3\n.*minictl_host_up\{host="host2"\} 1\n.*minictl_leader_known 1\n.*minictl_members\{state="alive"\} 2\n`)
+	h1.MustMinictl("network", "create", "-d", "overlay", "--one-interface", "one")
+	h1.MustMinictl("run", "-d", "--name", "web3", "-p", "8082:80", "--network", "one", "httpd")
+	for _, name := range []string{"web1", "web2", "web3"} {
+		awaitListener(t, l, h1, name, 80)
+	}
+	wantMatch(t, "figures", fetch(t, h1, "http://127.0.0.1:9323/metrics"), `(?s)minictl_drift_repaired_total\{kind="nft"\} 0\n.*minictl_endpoints 5\n.*minictl_host_up\{host="host2"\} 1\n.*minictl_leader_known 1\n.*minictl_members\{state="alive"\} 2\n`)
 	wantMatch(t, "drops and record age", fetch(t, h1, "http://127.0.0.1:9323/metrics"),
 		`(?s)minictl_firewall_drops_total\{reason="non_member"\} \d.*minictl_records_age_seconds\{host="host2"\} \d`)
 	ns := "1-" + strings.TrimSpace(h1.MustMinictl("network", "inspect", "-f", "{{.Id}}", "ov_net1"))[:10]
+	nsOne := "1-" + strings.TrimSpace(h1.MustMinictl("network", "inspect", "-f", "{{.Id}}", "one"))[:10]
+	inOne := func(script string) [][]string {
+		return [][]string{{"ip", "netns", "exec", nsOne, "sh", "-ec", script}, {"nft", "flush", "ruleset"}}
+	}
 
 	works := func() error {
-		for _, port := range []string{"8080", "8081"} {
+		for _, port := range []string{"8080", "8081", "8082"} {
 			if _, errOut, code := laptop.Run(deadline(), "curl", "-sS", "-m", "2", "http://192.168.66.11:"+port+"/"); code != 0 {
 				return errf("port %s: %s", port, errOut)
 			}
@@ -36,7 +43,7 @@ func TestDrift(t *testing.T) {
 		for _, from := range []struct {
 			h        *lab.Host
 			name, to string
-		}{{h1, "web1", "far"}, {h2, "far", "web1"}, {h1, "web2", "192.168.66.12"}} {
+		}{{h1, "web1", "far"}, {h2, "far", "web1"}, {h1, "web2", "192.168.66.12"}, {h1, "web3", "192.168.66.12"}} {
 			if _, errOut, code := from.h.Minictl("exec", from.name, "ping", "-c", "1", "-W", "1", from.to); code != 0 {
 				return errf("%s does not reach %s: %s", from.name, from.to, errOut)
 			}
@@ -64,6 +71,10 @@ func TestDrift(t *testing.T) {
 		{"rules flushed", "nft", [][]string{{"nft", "flush", "ruleset"}}},
 		{"a bridge deleted", "link", [][]string{{"ip", "link", "del", "mini0"}}},
 		{"a container's link deleted", "link", [][]string{{"ip", "link", "del", links(h1, "mini_gwbridge")}}},
+		{"a hidden endpoint deleted", "link", inOne("ip link del $(ls /sys/class/net | grep ^gw)")},
+		{"a hidden endpoint's filter deleted", "link", inOne("tc qdisc del dev $(ls /sys/class/net | grep ^gw) clsact")},
+		{"its carrier deleted", "link", inOne("ip link del $(ls /sys/class/net | grep ^veth)")},
+		{"the gateway bridge deleted", "link", [][]string{{"ip", "link", "del", "mini_gwbridge"}}},
 		{"a tunnel deleted", "link", [][]string{{"ip", "-n", ns, "link", "del", "vxlan0"}, {"nft", "flush", "ruleset"}}},
 		{"a row deleted", "neighbour", [][]string{{"ip", "-n", ns, "neigh", "flush", "dev", "vxlan0", "nud", "permanent"}, {"nft", "flush", "ruleset"}}},
 		{"a row led elsewhere", "fdb", [][]string{{"bridge", "-n", ns, "fdb", "replace", "02:42:0a:00:00:03", "dev", "vxlan0", "dst", "192.168.66.99", "self", "permanent"}, {"nft", "flush", "ruleset"}}},

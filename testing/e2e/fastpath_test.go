@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"flag"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -38,8 +39,8 @@ func TestFastPath(t *testing.T) {
 	manager, worker := start(t, l, "host1"), start(t, l, "host2")
 	manager.MustMinictl("cluster", "init", "--advertise-addr", "eth0")
 	joinWorker(t, manager, worker)
-	for _, network := range []string{"front", "back"} {
-		manager.MustMinictl("network", "create", "-d", "overlay", network)
+	for _, network := range []string{"front", "back", "one"} {
+		manager.MustMinictl("network", "create", "-d", "overlay", "--one-interface="+strconv.FormatBool(network == "one"), network)
 		manager.MustMinictl("run", "-d", "--init", "--name", network+"1", "--network", network, "busybox", "sleep", "900")
 		worker.MustMinictl("run", "-d", "--init", "--name", network+"2", "--network", network, "busybox", "sleep", "900")
 	}
@@ -49,6 +50,8 @@ func TestFastPath(t *testing.T) {
 		l.Eventually(soon, func() error {
 			before := manager.MustRun("nft", "list table ip admin")
 			worker.MustMinictl("exec", "front2", "ping", "-c1", "-W20", "-s1000", "front1")
+			worker.MustMinictl("exec", "one2", "ping", "-c1", "-W20", "-s1000", "one1")
+			worker.MustMinictl("exec", "one2", "ping", "-c1", "-W20", manager.Addr().String())
 			if isFast := manager.MustRun("nft", "list table ip admin") == before; isFast != wantFast {
 				return errf("the ping has skipped the firewall: %v", isFast)
 			}

@@ -72,6 +72,13 @@ func TestIPv6(t *testing.T) {
 	wantMatch(t, "port", h1.MustDocker("port", "web"), `(?m)^80/tcp -> \[::\]:8080$`)
 	wantMatch(t, "outside", h2.MustMinictl("exec", "box", "ping", "-6", "-c", "1", "-W", "10", "fd00:66::99"), ` 0% packet loss`)
 
+	h1.MustMinictl("network", "create", "-d", "overlay", "--ipv6", "--one-interface", "one")
+	h1.MustMinictl("run", "-d", "--name", "single", "--network", "one", "-p", "8086:8080", "busybox", "sh", "-c", who)
+	awaitListener(t, l, h1, "single", 8080)
+	wantMatch(t, "one interface", h1.MustMinictl("exec", "single", "sh", "-c", showLayout+"; ip -6 route"), `(?s)^eth0 / eth0\n.*default via fd\S+ dev eth0`)
+	wantMatch(t, "its client", fetch(t, laptop, "http://["+a1+"]:8086/cgi-bin/who"), `fd00:66::99`)
+	wantMatch(t, "its way outside", h1.MustMinictl("exec", "single", "ping", "-6", "-c1", "-W10", "-s3000", "fd00:66::99"), ` 0% packet loss`)
+
 	h1.MustMinictl("network", "create", "--ipv6", "br6")
 	h1.MustMinictl("network", "create", "--ipv6", "--ipv4=false", "br6only")
 	h1.MustMinictl("run", "-d", "--name", "b1", "--network", "br6", "-p", "[::]:8081:80", "httpd")
@@ -126,9 +133,9 @@ func TestIPv6(t *testing.T) {
 		return nil
 	})
 
-	h1.MustMinictl("rm", "-f", "web", "only1", "b1", "b2", "s1", "four")
+	h1.MustMinictl("rm", "-f", "web", "only1", "b1", "b2", "s1", "four", "single")
 	h2.MustMinictl("rm", "-f", "box", "only2")
-	h1.MustMinictl("network", "rm", "dual", "six", "br6", "br6only")
+	h1.MustMinictl("network", "rm", "dual", "six", "one", "br6", "br6only")
 	for i, h := range []*lab.Host{h1, h2} {
 		h.MustRun("sysctl", "-qw", "net.ipv6.conf.all.forwarding=0") // as before; a router has addresses of its own
 		if diff := lab.Diff(before[i], h.Snapshot()); diff != "" {

@@ -45,14 +45,14 @@ func TestDeployPrintsWhatVisitorsGet(t *testing.T) {
 	p := newAppFolder(t, "shop")
 	p.write("serve", statusServer("echo $STATUS"))
 
-	const onHostname = `  next: {image: busybox, init: true, ports: ["8090:8000"], command: "sh -c 'exec httpd -f -p $$(hostname -i):8000'"}`
-	p.write("compose.yaml", statusProject("500", "")+onHostname)
+	const onLoopback = `  next: {image: busybox, init: true, ports: ["8090:8000"], command: "httpd -f -p 127.0.0.1:8000"}`
+	p.write("compose.yaml", statusProject("500", "")+onLoopback)
 	wantMatch(t, "first deploy", p.run(h, 0, "minictl deploy"),
-		`(?s):8090 +refuses connections.*:8080 +and on every other host\n.*HOSTNAME=0.0.0.0.*gives 500 Internal Server Error`)
-	awaitPrinted(l, h, "doctor shop_next:8090", `HOSTNAME=0.0.0.0`)
+		`(?s):8090 +refuses connections.*:8080 +and on every other host\n.*listen on 0.0.0.0.*gives 500 Internal Server Error`)
+	awaitPrinted(l, h, "doctor shop_next:8090", `listens only on 127.0.0.1:8000`)
 	awaitPrinted(l, h, "doctor "+shopName, `(?s)failed: route-failing.*gets 500 Internal Server Error`)
 
-	p.write("compose.yaml", statusProject("200", "")+onHostname)
+	p.write("compose.yaml", statusProject("200", "")+onLoopback)
 	wantMatch(t, "the fix", p.run(h, 0, "minictl deploy"), `answers on host1 \(200 OK\)`)
 }
 
