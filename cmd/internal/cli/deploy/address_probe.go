@@ -49,6 +49,5 @@ func describeAddress(service string, a address, result *api.ProbeFailure) (text,
 	if *result != api.ProbeRefused {
 		return "does not answer on " + a.hostname, fmt.Sprintf("To find out why %s does not answer:\n    %s\n", service, command)
 	}
-	return "refuses connections on " + a.hostname,
-		fmt.Sprintf("%s must run and listen on 0.0.0.0. If it listens on $HOSTNAME, set HOSTNAME=0.0.0.0.\n    %s\n", service, command)
+	return "refuses connections on " + a.hostname, fmt.Sprintf("%s must run and listen on 0.0.0.0:\n    %s\n", service, command)
 }
