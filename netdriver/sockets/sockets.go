@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"io"
+	"maps"
 	"net/netip"
 	"os"
 	"strconv"
@@ -23,6 +24,9 @@ const (
 	Flushing    State = 4 // FIN_WAIT1: closed here, and the peer may lack data
 	Bound       State = 7 // of UDP, without a peer
 	Listening   State = 10
+
+	lastAck State = 9
+	closing State = 11
 )
 
 // Socket is one socket. Its IPv4 addresses are never mapped to IPv6.
@@ -30,6 +34,15 @@ type Socket struct {
 	Local, Remote netip.AddrPort
 	State         State
 	Inode         string
+	Queued        uint64 // the bytes that the peer has not acknowledged; a FIN counts as one
+}
+
+// IsSending reports whether a TCP socket has data that its peer has not acknowledged.
+func (s Socket) IsSending() bool {
+	if s.State == Flushing || s.State == lastAck || s.State == closing {
+		return s.Queued > 1
+	}
+	return s.State != Listening && s.Queued > 0
 }
 
 // Here is the pid that stands for the calling thread.
@@ -38,13 +51,8 @@ const Here = -1
 // Each calls visit for each socket of proto, "tcp" or "udp", in a process's network namespace. If there is no such process, the
 // error is os.ErrNotExist.
 func Each(pid int, proto string, visit func(Socket)) error {
-	dir := fmt.Sprintf("/proc/%d/net/", pid)
-	if pid == Here {
-		dir = "/proc/thread-self/net/"
-	}
-
 	for _, file := range []string{proto, proto + "6"} {
-		f, err := os.Open(dir + file)
+		f, err := os.Open(netDir(pid) + file)
 		if os.IsNotExist(err) && file != proto {
 			continue // a kernel without IPv6
 		}
@@ -61,6 +69,35 @@ func Each(pid int, proto string, visit func(Socket)) error {
 	return nil
 }
 
+// Counts returns the numbers of sockets in a process's network namespace, by protocols such as "TCP" and "TCP6". Those in
+// TIME_WAIT do not count. Unlike Each, it does not search the sockets of the whole host. The result is empty if it cannot tell.
+func Counts(pid int) map[string]int {
+	counts := map[string]int{}
+	for _, file := range []string{"sockstat", "sockstat6"} {
+		text, _ := os.ReadFile(netDir(pid) + file) // a kernel without IPv6 lacks the second
+		maps.Copy(counts, parseCounts(string(text)))
+	}
+	return counts
+}
+
+// parseCounts returns the part of a sockstat file that is about one namespace. The other fields count the whole host.
+func parseCounts(sockstat string) map[string]int {
+	counts := map[string]int{}
+	for line := range strings.Lines(sockstat) {
+		if f := strings.Fields(line); len(f) > 2 && f[1] == "inuse" {
+			counts[strings.TrimSuffix(f[0], ":")], _ = strconv.Atoi(f[2]) // the kernel prints a number
+		}
+	}
+	return counts
+}
+
+func netDir(pid int) string {
+	if pid == Here {
+		return "/proc/thread-self/net/"
+	}
+	return fmt.Sprintf("/proc/%d/net/", pid)
+}
+
 func read(r io.Reader, visit func(Socket)) error {
 	lines := bufio.NewScanner(r)
 	for lines.Scan() {
@@ -71,10 +108,10 @@ func read(r io.Reader, visit func(Socket)) error {
 	return lines.Err()
 }
 
-// parse parses "sl local_address rem_address st … uid timeout inode".
+// parse parses "sl local_address rem_address st tx_queue:rx_queue … uid timeout inode".
 func parse(line string) (_ Socket, ok bool) {
 	f := strings.Fields(line)
-	const localAt, remoteAt, stateAt, inodeAt = 1, 2, 3, 9
+	const localAt, remoteAt, stateAt, queuesAt, inodeAt = 1, 2, 3, 4, 9
 	if len(f) <= inodeAt {
 		return Socket{}, false
 	}
@@ -82,6 +119,8 @@ func parse(line string) (_ Socket, ok bool) {
 	s := Socket{Local: parseAddr(f[localAt]), Remote: parseAddr(f[remoteAt]), Inode: f[inodeAt]}
 	state, err := strconv.ParseUint(f[stateAt], 16, 8)
 	s.State = State(state)
+	queued, _, _ := strings.Cut(f[queuesAt], ":")
+	s.Queued, _ = strconv.ParseUint(queued, 16, 32) // 0 if it is no number
 
 	return s, err == nil && s.Local.IsValid() && s.Remote.IsValid()
 }

@@ -57,8 +57,8 @@ func TestRead(t *testing.T) {
 
 	at := netip.MustParseAddrPort
 	want := []Socket{
-		{at("127.0.0.1:8080"), at("0.0.0.0:0"), Listening, "12345"},
-		{at("10.0.0.3:80"), at("[fe80::fe00:6]:50003"), Established, "99"},
+		{at("127.0.0.1:8080"), at("0.0.0.0:0"), Listening, "12345", 0},
+		{at("10.0.0.3:80"), at("[fe80::fe00:6]:50003"), Established, "99", 0},
 	}
 	if err != nil || !slices.Equal(got, want) {
 		t.Errorf("%v, %v", got, err)
@@ -75,4 +75,27 @@ func FuzzParse(f *testing.F) {
 			t.Errorf("%q gives %+v", line, s)
 		}
 	})
+}
+
+func TestParseCounts(t *testing.T) {
+	const sockstat = "sockets: used 13\nTCP: inuse 1 orphan 4 tw 0 alloc 70 mem 0\nUDP: inuse 2 mem 250\n"
+	if got := parseCounts(sockstat); len(got) != 2 || got["TCP"] != 1 || got["UDP"] != 2 {
+		t.Errorf("got %v", got)
+	}
+}
+
+func TestIsSending(t *testing.T) {
+	for stateAndQueues, want := range map[string]bool{
+		"01 00000000:00000200": false,
+		"08 00000001:00000000": true,
+		"04 00000001:00000000": false,
+		"04 000A0000:00000000": true,
+		"09 00000001:00000000": false,
+		"09 00000002:00000000": true,
+	} {
+		s, ok := parse("0: 0300000A:0050 0400000A:C350 " + stateAndQueues + " 00:00000000 00000000 0 0 0")
+		if !ok || s.IsSending() != want {
+			t.Errorf("%s: %+v", stateAndQueues, s)
+		}
+	}
 }
