@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"net/netip"
 	"os"
-	"strings"
 	"time"
 
 	"github.com/minictl/minictl/runtime/wait"
@@ -77,35 +77,16 @@ const relistAfter = 500 * time.Millisecond
 type listing struct {
 	pid    int
 	open   map[port]bool
-	counts string
+	counts map[string]int
 	at     time.Time
 }
 
 func (l *listing) servers() (_ map[port]bool, err error) {
-	if counts := socketCounts(l.pid); counts == "" || counts != l.counts || time.Since(l.at) > relistAfter {
+	if counts := sockets.Counts(l.pid); len(counts) == 0 || !maps.Equal(counts, l.counts) || time.Since(l.at) > relistAfter {
 		l.counts, l.at = counts, time.Now()
 		l.open, err = servers(l.pid)
 	}
 	return l.open, err
-}
-
-// socketCounts returns the numbers of sockets in a process's network namespace by protocol, or "" if it cannot.
-func socketCounts(pid int) (counts string) {
-	for _, file := range []string{"sockstat", "sockstat6"} {
-		text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/net/%s", pid, file))
-		counts += inUse(string(text))
-	}
-	return counts
-}
-
-// inUse returns the part of a sockstat file that is about one namespace. The other fields count the whole host.
-func inUse(sockstat string) (counts string) {
-	for line := range strings.Lines(sockstat) {
-		if f := strings.Fields(line); len(f) > 2 && f[1] == "inuse" {
-			counts += f[0] + f[2]
-		}
-	}
-	return counts
 }
 
 // servers returns the non-loopback listening ports in a process's network namespace.
@@ -181,7 +162,8 @@ func clients(pid int, skipIdle bool) (int, error) {
 // requests counts the connections to one address of a process's network namespace that may still carry a request or its answer.
 func requests(pid int, at netip.Addr) (n int, err error) {
 	err = sockets.Each(pid, "tcp", func(s sockets.Socket) {
-		if s.Local.Addr() == at && (s.State == sockets.Accepting || s.State == sockets.Established || s.State == sockets.Flushing) {
+		isOpen := s.State == sockets.Accepting || s.State == sockets.Established || s.State == sockets.Flushing
+		if s.Local.Addr() == at && (isOpen || s.IsSending()) {
 			n++
 		}
 	})
@@ -203,7 +185,8 @@ func (c *count) add(s sockets.Socket) {
 	case c.skip[connectionID{s.Local, s.Remote}]:
 	case s.State == sockets.Listening:
 		c.servers[s.Local.Port()] = true
-	case s.State == sockets.Established && !s.Remote.Addr().IsLoopback():
+	case s.Remote.Addr().IsLoopback():
+	case s.State == sockets.Established, s.IsSending(): // a server may close long before its client has the answer
 		c.peers[s.Local.Port()]++
 	}
 }

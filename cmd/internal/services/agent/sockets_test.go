@@ -38,12 +38,13 @@ func TestClients(t *testing.T) {
 	if n := c.clients(); n != 2 {
 		t.Errorf("%d clients, want 2", n)
 	}
-}
 
-func TestInUse(t *testing.T) {
-	const sockstat = "sockets: used 13\nTCP: inuse 1 orphan 4 tw 0 alloc 70 mem 0\nUDP: inuse 2 mem 250\n"
-	if got := inUse(sockstat); got != "TCP:1UDP:2" {
-		t.Errorf("got %q", got)
+	// The server has closed two connections. One client lacks only the FIN, and the other a part of its answer.
+	for _, queued := range []uint64{1, 5000} {
+		c.add(sockets.Socket{Local: pooled.local, Remote: netip.MustParseAddrPort("192.168.1.102:50005"), State: sockets.Flushing, Queued: queued})
+	}
+	if n := c.clients(); n != 3 {
+		t.Errorf("%d clients with a download, want 3", n)
 	}
 }
 
