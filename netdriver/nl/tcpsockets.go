@@ -15,13 +15,15 @@ import (
 // TCPState is the state of a TCP socket.
 type TCPState uint8
 
-// The states in which a program may wait for its peer.
+// The states in which a socket may wait for its peer.
 const (
 	Established TCPState = unix.BPF_TCP_ESTABLISHED
 	SynSent     TCPState = unix.BPF_TCP_SYN_SENT
 	FinWait1    TCPState = unix.BPF_TCP_FIN_WAIT1
 	FinWait2    TCPState = unix.BPF_TCP_FIN_WAIT2
 	CloseWait   TCPState = unix.BPF_TCP_CLOSE_WAIT
+	Closing     TCPState = unix.BPF_TCP_CLOSING
+	LastAck     TCPState = unix.BPF_TCP_LAST_ACK
 
 	listening TCPState = unix.BPF_TCP_LISTEN
 )
@@ -36,6 +38,7 @@ type TCPSocket struct {
 	SinceAcked    time.Duration // since the peer's last ACK, which may be from the handshake
 	Unread        uint32        // bytes; the peer's FIN counts as one
 	Queued        uint32        // the bytes that the program has not read, or the peer has not acknowledged
+	Retries       uint8         // consecutive retransmissions or probes without an answer
 	Inode         uint32        // 0 unless a program has the socket open
 
 	family uint8
@@ -59,7 +62,7 @@ type diagRequest struct {
 
 // diagMessage is struct inet_diag_msg.
 type diagMessage struct {
-	Family, State, _, _                 uint8
+	Family, State, _, Retries           uint8
 	ID                                  diagID
 	_, Unread, Unacknowledged, _, Inode uint32
 }
@@ -132,6 +135,7 @@ func parseSocket(b []byte) (TCPSocket, error) {
 		SinceAcked:    time.Duration(times.AckReceived) * time.Millisecond,
 		Unread:        m.Unread,
 		Queued:        m.Unread + m.Unacknowledged,
+		Retries:       m.Retries,
 		Inode:         m.Inode,
 		family:        m.Family,
 		id:            m.ID,

@@ -1,5 +1,6 @@
 // Package tcpabort ends the TCP connections of a sandbox, a container's network namespace, to peers that are gone. Left
-// alone, the kernel retransmits for a quarter of an hour, and never notices on a connection that only receives.
+// alone, the kernel retransmits for a quarter of an hour, and never notices on a connection that only receives. The package
+// also finds and ends the connections on which a container that has exited is still sending.
 package tcpabort
 
 import (
