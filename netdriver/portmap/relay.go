@@ -46,6 +46,8 @@ type listener struct {
 	to    netip.AddrPort
 	open  map[net.Conn]bool // the active connections
 	udp   map[udpClient]*udpFlow
+
+	clientOf map[net.Conn]net.Conn // by TCP connection to the container
 }
 
 // Relay replaces the proxy targets of the ports that were reserved under the name owner, and resets the connections of
@@ -98,7 +100,7 @@ func (r *relay) listen(s socket, owner string, t Target) error {
 	if err := activate(s, t.Proto); err != nil {
 		return err
 	}
-	l := &listener{sock: s, proto: t.Proto, owner: owner, to: t.To, open: map[net.Conn]bool{}}
+	l := &listener{sock: s, proto: t.Proto, owner: owner, to: t.To, open: map[net.Conn]bool{}, clientOf: map[net.Conn]net.Conn{}}
 	if err := r.control(unix.EPOLL_CTL_ADD, s); err != nil {
 		return err
 	}
@@ -232,7 +234,7 @@ func fileConn(fd int) (net.Conn, error) {
 // proxy copies between a client and the container until both are done or the listener closes.
 func (r *relay) proxy(l *listener, client net.Conn) {
 	backend, err := net.DialTimeout("tcp", l.to.String(), dialTimeout)
-	if err != nil || !r.track(l, backend) {
+	if err != nil || !r.track(l, client, backend) {
 		reset(client)
 		r.forget(l, client, backend)
 		return
@@ -267,13 +269,14 @@ func reset(c net.Conn) {
 }
 
 // track registers a connection to be closed with its listener. It returns false if the listener is already closed.
-func (r *relay) track(l *listener, c net.Conn) bool {
+func (r *relay) track(l *listener, client, backend net.Conn) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.listeners[l.sock] != l {
 		return false
 	}
-	l.open[c] = true
+	l.open[backend] = true
+	l.clientOf[backend] = client
 	return true
 }
 
@@ -285,13 +288,37 @@ func (r *relay) forget(l *listener, conns ...net.Conn) {
 		if c != nil {
 			_ = c.Close()
 			delete(l.open, c)
+			delete(l.clientOf, c)
 		}
 	}
 }
 
-// close removes a listener and resets its connections. r.mu must be held.
+// hasSentAll reports whether the peer of a TCP connection has closed its side.
+func hasSentAll(c net.Conn) (closed bool) {
+	t, ok := c.(*net.TCPConn)
+	if !ok {
+		return false
+	}
+	if raw, err := t.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { // fails if the connection is closed already
+			events := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}
+			n, err := unix.Poll(events, 0)
+			closed = err == nil && n > 0
+		})
+	}
+	return closed
+}
+
+// close removes a listener and resets its connections. A connection that the container has closed is left to finish, because the
+// container's last data may still be in the relay. r.mu must be held.
 func (r *relay) close(l *listener) error {
 	delete(r.listeners, l.sock)
+	for backend, client := range l.clientOf {
+		if hasSentAll(backend) {
+			delete(l.open, backend)
+			delete(l.open, client)
+		}
+	}
 	for c := range l.open {
 		reset(c)
 	}
