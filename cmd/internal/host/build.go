@@ -220,6 +220,7 @@ func (h *Host) buildEndpoints() {
 		Cluster:    cfg.View,
 		Records:    cfg.Records,
 		Sandboxes:  cfg.Sandboxes,
+		Sockets:    cfg.TCP,
 		Balancer:   cfg.Balancer,
 		Outside:    h.Outside,
 		Admit:      h.Admission.Admit,

@@ -91,7 +91,7 @@ type Config struct {
 	Firewall  *firewall.Firewall
 	Mesh      ingress.Mesh
 	Balancer  Balancer
-	TCP       departures.Sockets
+	TCP       Sockets
 	Ports     *portmap.Allocator
 	Resolver  *dnsd.Server
 	Sandboxes Sandboxes
@@ -169,6 +169,12 @@ type (
 		discovery.Balancer
 		endpoints.Balancer
 		repair.Part
+	}
+
+	// Sockets is netdriver/tcpabort.
+	Sockets interface {
+		departures.Sockets
+		endpoints.Sockets
 	}
 
 	// Sandboxes is netdriver/sandbox.

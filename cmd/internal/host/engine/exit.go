@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -8,6 +9,7 @@ import (
 	mobycontainer "github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/events"
 
+	"github.com/minictl/minictl/cmd/internal/host/network/endpoints"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
 	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
@@ -22,6 +24,12 @@ func (lc *Lifecycle) watch(c *inventory.Container, task *ctrd.Task, exit <-chan 
 	select {
 	case st = <-exit:
 	case <-lc.background.Context().Done():
+		return // the next daemon resumes the watch
+	}
+
+	// The container counts as running meanwhile, and its task stays. So a stop or a kill can end the wait, and the next
+	// daemon finds the exit code.
+	if err := lc.endpoints.Flush(lc.background.Context(), c, lc.flushLimits(c, st)); err != nil {
 		return // the next daemon resumes the watch
 	}
 
@@ -55,6 +63,21 @@ func (lc *Lifecycle) watch(c *inventory.Container, task *ctrd.Task, exit <-chan 
 		if err := lc.remove(context.WithoutCancel(ctx), c); err != nil {
 			lc.log.Error("remove container after its exit", "container", c.ID, "err", err)
 		}
+	}
+}
+
+// flushLimits returns how long a container that has exited may go on sending: for its stop timeout, which counts from the stop
+// signal if there was one.
+func (lc *Lifecycle) flushLimits(c *inventory.Container, st ctrd.ExitStatus) endpoints.FlushLimits {
+	end := c.Status()
+	end.ExitCode = int(st.Code)
+	isRestarted := c.Restarting() || container.ShouldRestart(c.Spec().HostConfig.RestartPolicy, &end.Status)
+	mayHaveSuccessor := isReplica(c) && (end.ExitCode != 0 || end.ManuallyStopped)
+
+	ownDeadline := time.Now().Add(haltWait(c))
+	return endpoints.FlushLimits{
+		Deadline:    func() time.Time { return cmp.Or(c.Deadline(), ownDeadline) },
+		SkipStalled: isRestarted || mayHaveSuccessor,
 	}
 }
 

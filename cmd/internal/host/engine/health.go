@@ -81,6 +81,10 @@ func (hc *HealthChecker) monitorHealth(c *inventory.Container, task *ctrd.Task, 
 			for {
 				began := time.Now()
 				r := hc.probe(ctx, c, task, check)
+				if task.Exited() { // a container that only sends its last data has not failed its check
+					<-ctx.Done()
+					return r
+				}
 				if r.ExitCode == 0 || !c.Freeze.Since(began) { // a probe that failed during a freeze is repeated
 					return r
 				}

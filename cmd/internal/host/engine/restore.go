@@ -141,6 +141,10 @@ func (rs *Restorer) restoreRunning(ctx context.Context, c *inventory.Container) 
 
 	exit := task.Wait()
 	if st, err := task.Status(ctx); err == nil && st == "stopped" {
+		if rs.endpoints.IsSending(c) { // its peers must not delay the daemon's start
+			rs.background.Go(func() { rs.lifecycle.watch(c, task, exit, gone) })
+			return nil
+		}
 		rs.lifecycle.watch(c, task, exit, gone) // it exited while no daemon ran: record that before the API is served
 		return nil
 	}

@@ -65,6 +65,10 @@ func (lc *Lifecycle) stop(ctx context.Context, c *inventory.Container, sig strin
 	}
 
 	c.MarkStopping()
+	if wait >= 0 {
+		clearDeadline := c.EndBy(time.Now().Add(wait))
+		defer clearDeadline()
+	}
 
 	lc.disableRestart(c)
 	if err := errors.Join(failpoint.Step("stop"), lc.signal(ctx, c, s)); err != nil {
@@ -104,6 +108,9 @@ func (lc *Lifecycle) stayDown(c *inventory.Container) {
 
 // kill ends the process and waits until that is cleaned up.
 func (lc *Lifecycle) kill(ctx context.Context, c *inventory.Container) error {
+	clearDeadline := c.EndBy(time.Now())
+	defer clearDeadline()
+
 	lc.disableRestart(c)
 	if err := errors.Join(failpoint.Step("kill"), lc.signal(ctx, c, syscall.SIGKILL)); err != nil {
 		return err

@@ -58,6 +58,7 @@ type Config struct {
 	Records    Records
 	Backends   *backends.Backends
 	Sandboxes  Sandboxes
+	Sockets    Sockets
 	Balancer   Balancer
 	Outside    *outside.Block
 

@@ -12,7 +12,7 @@ import (
 	"github.com/minictl/minictl/netdriver"
 )
 
-// Teardown takes a stopped container off its networks.
+// Teardown takes a stopped container off its networks. Data that it has yet to send is lost, unless Flush has come first.
 //
 // The order ensures that no host sends to a reused address: other hosts drop the container's records, then its
 // interfaces are deleted, then its addresses are freed. Addresses leased from the cluster are not freed yet: the caller

@@ -37,6 +37,7 @@ type Container struct {
 	early    []*earlyStream // clients that attached before the start
 	starting *ctrd.Task     // about to run: clients attach to it directly
 	began    time.Time      // just before the last run's first output; zero if an earlier daemon started it
+	endBy    []time.Time    // the deadlines of the stops and kills in progress
 	stopping bool           // docker stop is ending this run
 	restarts int            // calls of docker restart in progress
 	removals atomic.Int32   // likewise of docker rm

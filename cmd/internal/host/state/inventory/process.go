@@ -1,6 +1,9 @@
 package inventory
 
 import (
+	"slices"
+	"time"
+
 	mobycontainer "github.com/moby/moby/api/types/container"
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -76,6 +79,31 @@ func (c *Container) TakeStopping() (stopped bool) {
 
 	stopped, c.stopping = c.stopping, false
 	return stopped
+}
+
+// EndBy notes that a stop or a kill wants the current run to be over by a deadline, until the returned function is called.
+func (c *Container) EndBy(deadline time.Time) (cancel func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	c.endBy = append(c.endBy, deadline)
+	return func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		i := slices.Index(c.endBy, deadline)
+		c.endBy = slices.Delete(c.endBy, i, i+1)
+	}
+}
+
+// Deadline returns the earliest time from EndBy, or the zero time.
+func (c *Container) Deadline() time.Time {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	if len(c.endBy) == 0 {
+		return time.Time{}
+	}
+	return slices.MinFunc(c.endBy, time.Time.Compare)
 }
 
 // LiveTask returns the task of a running container, or docker's error for one that is not running.
