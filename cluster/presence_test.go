@@ -15,7 +15,7 @@ import (
 )
 
 // TestDaemonAway: a host's records stay while only its daemon is down, even if the observer restarts. A silent host's
-// records go after about five seconds at most, and return only with its daemon.
+// records go after about five seconds and the failover delay, and return with its kernel if its daemon was away before.
 func TestDaemonAway(t *testing.T) {
 	dir := memDir(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -92,18 +92,30 @@ func TestDaemonAway(t *testing.T) {
 			t.Fatal(err)
 		}
 
+		const failoverDelay = 15 * time.Second
+		a.up().Peers.Liveness.SetFailoverDelay(failoverDelay)
 		s.cutOff(b, true)
-		pass(liveness.SilenceGrace / 2)
+		pass(5 * time.Second)
 		s.cutOff(b, false)
-		pass(10 * time.Second)
-		shows("it was silent for a moment", true)
+		pass(2 * failoverDelay)
+		shows("it was silent for less than the failover delay", true)
+		if got := a.up().Endpoints.Records("n"); len(got) != 1 || !got[0].Awaited || !got[0].Unattended {
+			t.Errorf("it may have rebooted, but its records are no last resort: %+v", got)
+		}
+
+		s.cutOff(b, true)
+		pass(2 * failoverDelay)
+		shows("it was silent for longer", false)
+		s.cutOff(b, false)
+		pass(5 * time.Second)
+		shows("its kernel answers again", true)
+
+		a.up().Peers.Liveness.SetFailoverDelay(0)
 		s.cutOff(b, true)
 		pass(5 * time.Second)
 		shows("it went down", false)
-		s.cutOff(b, false)
-		pass(10 * time.Second)
-		shows("it has booted, without its daemon", false)
 		restart(a)
+		s.cutOff(b, false)
 		pass(10 * time.Second)
 		shows("a restart does not bring it back", false)
 		if err := b.boot(); err != nil {

@@ -13,4 +13,5 @@
 // forwarding entries and deny their names until it heard from the other members.
 //
 // A host that was down may have rebooted. So when it returns, its records stay a last resort until it has sent them again.
+// That takes its daemon, whereas the host may be back as soon as its kernel answers.
 package endpointsync

@@ -104,6 +104,8 @@ type Owned struct {
 	// Awaited is set if the owner is down, but may only have stalled, and after its return until it has confirmed its
 	// records. The endpoint is then a last resort.
 	Awaited bool
+	// Unattended is set if the owner's host answers without its daemon, which therefore cannot confirm the record.
+	Unattended bool
 
 	// Worker is set if the owner is a worker. This package does not verify a worker's claims about its own endpoints.
 	Worker bool
@@ -118,8 +120,11 @@ func (r *Replicator) Records(network string) []Owned {
 
 	up := make(map[node.ID]bool, len(nodes))
 	awaited := map[node.ID]bool{}
+	unattended := map[node.ID]bool{}
 	for id := range nodes {
-		up[id] = r.host.StateOf(id).HostUp()
+		state := r.host.StateOf(id)
+		up[id] = state.HostUp()
+		unattended[id] = state == node.DaemonDown
 		if !up[id] {
 			awaited[id] = r.host.IsAwaited(id)
 			up[id] = awaited[id] || r.host.StateOf(id).HostUp() // the host may have come back since the first check
@@ -132,7 +137,10 @@ func (r *Replicator) Records(network string) []Owned {
 	out := make([]Owned, 0, len(list))
 	for _, rec := range list {
 		if n, ok := nodes[node.ID(rec.Owner)]; ok {
-			out = append(out, Owned{Record: rec.Record, Owner: n.ID, VTEP: n.DataPath, Alive: up[n.ID], Awaited: awaited[n.ID], Worker: n.IsWorker()})
+			out = append(out, Owned{
+				Record: rec.Record, Owner: n.ID, VTEP: n.DataPath, Worker: n.IsWorker(),
+				Alive: up[n.ID], Awaited: awaited[n.ID], Unattended: unattended[n.ID],
+			})
 		}
 	}
 	return out

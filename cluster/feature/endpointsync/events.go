@@ -86,7 +86,7 @@ func (r *Replicator) handleStateChange(ctx context.Context, wg *sync.WaitGroup, 
 	}
 
 	switch {
-	// Final means that the member is down and no longer probed. Check again, since it may have come back meanwhile.
+	// Final means that the member has been probed and found down. Check again, since it may have come back meanwhile.
 	case c.Final && !r.host.StateOf(c.ID).Alive():
 		r.table.markSynced(c.ID) // CaughtUp must not wait for a member that is gone
 	case c.Now.Alive() && !c.Was.Alive():

@@ -1,7 +1,9 @@
 // Package liveness decides whether each other member is up, busy, without its daemon or down (node.State). Nothing else
 // combines the evidence for that.
 //
-// A member that gossip lists is up, and costs nothing here. Any other is probed until gossip lists it again or it is down.
+// A member that gossip lists is up, and costs nothing here. Any other is probed until gossip lists it again, or it is
+// down and only its daemon can bring it back.
+//
 // verdict.go holds the rules, as a pure function; probe.go gathers their evidence; the Monitor keeps the result.
 package liveness
 
@@ -41,12 +43,12 @@ type Network interface {
 	Drop(id node.ID)
 }
 
-// Change reports a member's new state. Was equals Now if the member was already down, and its probes or its failover
-// delay have ended.
+// Change reports a member's new state. Was equals Now if the member was already down, and probes have confirmed that or
+// its failover delay has ended.
 type Change struct {
 	ID       node.ID
 	Was, Now node.State
-	Final    bool // the member is down, and no longer probed
+	Final    bool // the member has been probed and found down
 	GivenUp  bool // the member is down, and its failover delay has just ended
 }
 
@@ -270,16 +272,13 @@ func (m *Monitor) startProbes(en *entry, after time.Duration) {
 }
 
 // probe judges a member by one probe, and returns the pause before the next. first marks the probe right after gossip
-// has stopped listing the member. The rounds end once the member is finally down and its failover delay is over.
+// has stopped listing the member. The rounds end once only the member's daemon can bring it back.
 func (m *Monitor) probe(ctx context.Context, en *entry, first bool) (next time.Duration, again bool) {
 	m.mu.Lock()
 	n, was := en.node, en.verdict
 	m.mu.Unlock()
 
-	var e evidence
-	if !was.awaited { // for an awaited member, only the time that has passed counts
-		e = m.gather(ctx, n, was.state.Alive(), first)
-	}
+	e := m.gather(ctx, n, was.state.Alive(), first)
 
 	m.mu.Lock()
 	if ctx.Err() != nil { // newer evidence has overtaken the probe
@@ -290,10 +289,10 @@ func (m *Monitor) probe(ctx context.Context, en *entry, first bool) (next time.D
 	v := en.verdict
 	m.mu.Unlock()
 
-	if v.drop && !was.awaited {
+	if v.drop && !was.final {
 		m.net.Drop(n.ID)
 	}
-	return pause(was, v), !v.final || v.awaited
+	return pause(was, v), !v.final || v.mayReturnWithoutDaemon()
 }
 
 // judge applies evidence together with what gossip says. The caller holds m.mu.

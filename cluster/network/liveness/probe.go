@@ -39,8 +39,10 @@ func pause(was, v verdict) time.Duration {
 		return 2 * time.Second
 	case v.state == node.Busy:
 		return time.Second
-	case v.awaited: // the member is down, and only the end of its failover delay is being checked
+	case v.awaited: // the member is down, so there is no failure left to confirm
 		return probeTimeout
+	case v.final: // the member may be gone for good
+		return 2 * time.Second
 	case was.state.Alive() || v.misses == 1: // confirm a new failure, or a first unanswered probe, at once
 		return 0
 	}

@@ -12,8 +12,6 @@ const (
 	// GossipGrace is how long gossip has to list a daemon that answers at a member's port. After that, the daemon is
 	// assumed to belong to another cluster.
 	GossipGrace = 5 * time.Second
-	// SilenceGrace is how long a host without a daemon may be silent. It tolerates packet loss but is shorter than a reboot.
-	SilenceGrace = 3 * time.Second
 
 	// startGrace replaces GossipGrace for a daemon that was away. Its start may be slow.
 	startGrace = time.Minute
@@ -70,15 +68,21 @@ func (e evidence) onlyHost() bool {
 // verdict is a member's state, and as much of its past as the next verdict depends on.
 type verdict struct {
 	state   node.State
-	final   bool // the member is down, and only its daemon can change that: the host may have rebooted
+	final   bool // the member is down
 	awaited bool // the member is down, but not yet for the failover delay
 	drop    bool // its connections are to be closed now
+	// unattended is set if the member is down, and its daemon was away before its host fell silent.
+	unattended bool
 
 	since     time.Time // when the member entered this state, or its host last answered without a daemon
 	lost      time.Time // when the member stopped being alive; zero once its connections are closed
 	restarted bool      // its host has answered without a daemon
 	misses    int       // consecutive unanswered probes
 }
+
+// mayReturnWithoutDaemon reports whether a member that is down is back once its kernel answers. A host that had a daemon, and
+// answers without one after the failover delay, has rebooted or been reinstalled, or another machine has its address.
+func (v verdict) mayReturnWithoutDaemon() bool { return v.awaited || v.unattended }
 
 // next returns the verdict after new evidence. It is the only place that decides a member's state.
 func (v verdict) next(e evidence, now time.Time) verdict {
@@ -87,15 +91,18 @@ func (v verdict) next(e evidence, now time.Time) verdict {
 		return verdict{state: node.Up, since: now}
 	case v.state.Alive():
 		return v.unlisted(e, now)
+	case v.mayReturnWithoutDaemon():
+		return v.afterSilence(e, now)
 	case v.final || e.answer == notAsked:
-		v.awaited = v.awaited && now.Sub(v.since) < e.failoverDelay
 		return v
 	}
 
 	v = v.probed(e, now)
 	if v.final {
 		// The failover delay is only for a member that goes down now, and by silence: its host may merely have stalled.
-		v.awaited = v.state != node.Down && e.answer == silence && now.Sub(v.since) < e.failoverDelay
+		hasFallenSilent := v.state != node.Down && e.answer == silence
+		v.awaited = hasFallenSilent && now.Sub(v.since) < e.failoverDelay
+		v.unattended = hasFallenSilent && v.restarted
 		v.state = node.Down
 	}
 
@@ -125,6 +132,21 @@ func (v verdict) unlisted(e evidence, now time.Time) verdict {
 	return verdict{state: node.DaemonDown, since: now, lost: now}
 }
 
+// afterSilence returns the verdict for a member that may return without its daemon. Its host may have rebooted, so package
+// endpointsync keeps its records a last resort until the daemon confirms them.
+func (v verdict) afterSilence(e evidence, now time.Time) verdict {
+	if e.onlyHost() && !e.TooEarly {
+		return verdict{state: node.DaemonDown, since: now, restarted: true}
+	}
+
+	delay := e.failoverDelay
+	if e.answer >= stranger { // a daemon answers, and gossip needs time to find out whether it is this member's
+		delay += GossipGrace
+	}
+	v.awaited = v.awaited && now.Sub(v.since) < delay
+	return v
+}
+
 // probed judges the host of a member that is not alive.
 //
 // A daemon that answers always gets a grace period: gossip's verdict takes seconds, and may concern the daemon's
@@ -137,7 +159,7 @@ func (v verdict) probed(e evidence, now time.Time) verdict {
 		v.final = v.state == node.Down // a host that was down may have rebooted, so it stays down
 	case e.answer == silence:
 		v.misses++ // a busy host may answer late once
-		v.final = v.misses > 1 && (!v.restarted || waited >= SilenceGrace)
+		v.final = v.misses > 1
 	default:
 		v.misses = 0
 		v.final = waited >= startGrace || !v.restarted && waited >= GossipGrace

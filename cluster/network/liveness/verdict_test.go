@@ -47,7 +47,10 @@ func TestVerdicts(t *testing.T) {
 		},
 		"its daemon starts slowly": {noDaemon, []step{{0, refuses, noDaemon, keep}, {59, answers, noDaemon, keep}, {60, answers, down, keep}}, true},
 		"a host without a daemon dies": {
-			noDaemon, []step{{9, refuses, noDaemon, keep}, {10, silent, noDaemon, keep}, {11, silent, noDaemon, keep}, {12, silent, down, keep}}, true,
+			noDaemon, []step{{9, refuses, noDaemon, keep}, {10, silent, noDaemon, keep}, {11, silent, down, keep}}, true,
+		},
+		"a host without a daemon returns late": {
+			noDaemon, []step{{0, refuses, noDaemon, keep}, {1, silent, noDaemon, keep}, {2, silent, down, keep}, {9 * minute, refuses, noDaemon, keep}}, false,
 		},
 		"misses count in a row":      {noDaemon, []step{{0, silent, noDaemon, keep}, {1, answers, noDaemon, keep}, {2, silent, noDaemon, keep}}, false},
 		"never down without a probe": {noDaemon, []step{{9 * minute, unlisted, noDaemon, keep}}, false},
@@ -91,5 +94,28 @@ func TestSilentMemberIsAwaitedForTheFailoverDelay(t *testing.T) {
 	}
 	if back := v.next(evidence{listed: true, failoverDelay: delay}, start); back.awaited {
 		t.Error("a member that has returned is awaited")
+	}
+}
+
+func TestAnswerDuringTheFailoverDelay(t *testing.T) {
+	const delay = 15 * time.Second
+	noLink := func(d Detour) evidence { return evidence{answer: silence, dialOut: true, Detour: d} }
+	for name, c := range map[string]struct {
+		after time.Duration
+		evidence
+		state   node.State
+		awaited bool
+	}{
+		"its kernel":                    {delay - 1, evidence{answer: kernel}, node.DaemonDown, false},
+		"its tunnel":                    {delay - 1, noLink(Detour{Tunnel: true, Pong: true}), node.DaemonDown, false},
+		"no proof of either":            {delay - 1, noLink(Detour{TooEarly: true}), node.Down, true},
+		"a daemon, before gossip":       {delay, evidence{answer: daemon}, node.Down, true},
+		"a daemon that is not a member": {delay + GossipGrace, evidence{answer: daemon}, node.Down, false},
+	} {
+		v := verdict{state: node.Down, final: true, awaited: true, since: time.Now()}
+		c.failoverDelay = delay
+		if got := v.next(c.evidence, v.since.Add(c.after)); got.state != c.state || got.awaited != c.awaited {
+			t.Errorf("%s: %+v", name, got)
+		}
 	}
 }

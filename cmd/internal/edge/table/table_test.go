@@ -162,3 +162,14 @@ func TestReplacedTaskServesOnlyWhileNoOtherDoes(t *testing.T) {
 		}
 	}
 }
+
+func TestLastResortServesOnlyIfItsHostAnswers(t *testing.T) {
+	for unattended, want := range map[bool]int{false: 0, true: 1} {
+		r := record("web", "host2", "10.0.0.5")
+		r.Awaited = true
+		r.Unattended = unattended
+		if got := newReplicaIndex(nil, []cluster.Owned{r}).upstreams(service("web", 1, ""), nil); len(got) != want {
+			t.Errorf("unattended is %t: %v", unattended, got)
+		}
+	}
+}

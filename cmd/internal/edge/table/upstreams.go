@@ -42,7 +42,7 @@ func newReplicaIndex(tasks []*object.Task, endpoints []cluster.Owned) replicaInd
 		switch {
 		case !endpoint.Alive:
 			index.downNodes[string(endpoint.Owner)] = true
-		case endpoint.Awaited: // requests wait in the proxy, for the replica's return or for its replacement
+		case endpoint.Awaited && !endpoint.Unattended: // requests wait in the proxy, for the replica's return or for its replacement
 		case endpoint.Service != nil && endpoint.Address.IsValid():
 			serviceID := endpoint.Service.ID
 			index.readyEndpoints[serviceID] = append(index.readyEndpoints[serviceID], endpoint)
