@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -143,6 +144,100 @@ func TestKeptConnections(t *testing.T) {
 
 	h3.MustMinictl("volume", "move", "data", "host1")
 	awaitPrinted(l, h1, "logs of-db", "^"+regexp.QuoteMeta(restored)+"(ended\n)+"+greeting)
+}
+
+// TestCutOffDatabase cuts the host of a database that nothing can replace for longer than the failover delay, first with its daemon
+// and then without. The client's connection lasts until that host reboots.
+func TestCutOffDatabase(t *testing.T) {
+	tier.CI(t)
+	t.Parallel()
+	l := lab.New(t)
+	h1, h2 := pair(t, l)
+	h1.MustMinictl("cluster", "update", "--failover-delay", "2s")
+	h1.MustMinictl("network", "create", "-d", "overlay", "--attachable", "shop")
+
+	p := newAppFolder(t, "p")
+	p.write("compose.yaml", `
+services:
+  db:
+    image: busybox
+    init: true
+    restart: always
+    command: nc -ll -p 80 -e sh -c "echo hello; cat"
+    volumes: ["data:/data"]
+    deploy: {update_config: {monitor: 100ms}, placement: {constraints: [node.hostname==host2]}}
+volumes: {data: {}}
+networks: {default: {name: shop, external: true}}
+`)
+	p.run(h1, 0, "minictl deploy")
+
+	run := func(h *lab.Host, name, script string) {
+		h.MustMinictl("run", "-d", "--init", "--name", name, "--network", "shop", "busybox", "sh", "-c", script)
+	}
+	run(h1, "client", "mkfifo /in; while :; do nc db 80 <>/in 2>/dev/null; echo ended; sleep 1; done")
+	awaitPrinted(l, h1, "logs client", "^hello\n$")
+	say := func(word string) { h1.MustMinictl("exec", "client", "sh", "-c", "echo "+word+" >/in") }
+
+	// The ends of a connection between plain containers show when each host has given the other up.
+	run(h2, "far", "nc -l -p 80 -e sh -c 'echo hello; cat'; echo ended; sleep inf")
+	awaitListener(t, l, h2, "far", 80)
+	run(h1, "near", "mkfifo /idle; nc far 80 <>/idle; echo ended; sleep inf")
+	awaitPrinted(l, h1, "logs near", "hello")
+
+	l.Unplug(h2)
+	awaitPrinted(l, h1, "logs near", "ended")
+	awaitPrinted(l, h2, "logs far", "ended")
+	say("commit")
+	l.Plug(h2)
+	awaitPrinted(l, h1, "logs client", "commit|ended")
+	wantMatch(t, "after a long cut", h1.MustMinictl("logs", "client"), "^hello\ncommit\n$")
+
+	l.Eventually(patient, func() error { return nodeIs(h1, h2, "Ready") })
+	h2.StopDaemon()
+	awaitPrinted(l, h1, "cluster status", "names stay while the host answers")
+	l.Unplug(h2)
+	awaitPrinted(l, h1, "cluster status", "names are hidden until it returns")
+	l.Plug(h2)
+	l.Eventually(soon, func() error {
+		if out, errOut, _ := h1.Minictl("exec", "client", "sh", "-c", "nc -w 1 db 80 </dev/null"); out != "hello\n" {
+			return errf("a new connection gets %q: %s", out, errOut)
+		}
+		return nil
+	})
+	say("again")
+	awaitPrinted(l, h1, "logs client", "again|ended")
+	wantMatch(t, "after a cut without the daemon", h1.MustMinictl("logs", "client"), "^hello\ncommit\nagain\n$")
+
+	h2.Halt()
+	h2.Boot()
+	h2.RestartDaemon()
+	awaitPrinted(l, h1, "logs client", "again\n(ended\n)+hello\n$")
+}
+
+// TestSuccessorOnAHostWithAWrongClock restarts a server at its address during a partition. The server's FIN is lost, so only the
+// subscriber's host can end the connection. That host must not take the connection for one to the new server.
+func TestSuccessorOnAHostWithAWrongClock(t *testing.T) {
+	tier.Release(t)
+	t.Parallel()
+	l := breakable(t)
+	h1, h2 := start(t, l, "host1"), start(t, l, "host2")
+	h1.MustMinictl("cluster", "init", "--advertise-addr", "eth0")
+	joinWorker(t, h1, h2)
+	h1.MustMinictl("cluster", "update", "--failover-delay", "1h")
+	h1.MustMinictl("network", "create", "-d", "overlay", "--attachable", "--subnet", "10.77.0.0/24", "shop")
+
+	h1.MustMinictl("run", "-d", "--name", "server", "--network", "shop", "--ip", "10.77.0.100", "busybox",
+		"nc", "-ll", "-p", "80", "-e", "sh", "-c", "echo hello; cat")
+	awaitListener(t, l, h1, "server", 80)
+	h2.MustMinictl("run", "-d", "--init", "--name", "subscriber", "--network", "shop", "busybox", "sh", "-c",
+		"mkfifo /idle; while :; do nc server 80 <>/idle 2>/dev/null; sleep 1; done")
+	awaitPrinted(l, h2, "logs subscriber", "^hello\n$")
+
+	h1.SetClock(-time.Hour)
+	l.Partition(h1, h2)
+	h1.MustMinictl("restart", "-t", "0", "server")
+	l.HealAll()
+	awaitPrinted(l, h2, "logs subscriber", "^hello\nhello\n$")
 }
 
 func TestDatabaseMembers(t *testing.T) {

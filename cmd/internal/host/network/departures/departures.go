@@ -1,7 +1,8 @@
 // Package departures tells this host's containers that a peer, another container on one of their networks, is gone. It
 // does so by aborting their TCP connections with the peer. A peer is gone once it has ended or been replaced, or its
-// host has been silent for the cluster's failover delay. The package uses only the endpoint records, which each host
-// publishes about its own containers, so it needs no leader. peers.go has the rules.
+// host has been silent for the cluster's failover delay. Silence is not enough for a replica that nothing can replace. The
+// package goes by the endpoint records, which each host publishes about its own containers, so it needs no leader.
+// peers.go has the rules.
 package departures
 
 import (
@@ -62,6 +63,9 @@ const (
 	batchInterval = 500 * time.Millisecond
 	// catchUpTimeout bounds a new daemon's wait for the other hosts' records.
 	catchUpTimeout = 3 * time.Second
+	// holdInterval is how often a network is observed while connections are held. A hold depends on the members' states, which
+	// may change without any record.
+	holdInterval = 2 * time.Second
 )
 
 // Watcher follows the peers of this host's containers.
@@ -84,13 +88,27 @@ func New(cfg Config) *Watcher {
 // The time of the call separates the connections to an address's former owner from those to its new owner. So call it
 // before a new record takes effect on this host, or connections to the new container may be aborted.
 func (w *Watcher) Changed(networks []string) {
+	w.markChanged(networks)
+	w.wake.Send()
+}
+
+func (w *Watcher) markChanged(networks []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
 	for _, id := range networks {
 		w.changed[id] = earliest(w.changed[id], time.Now())
 	}
-	w.wake.Send()
+}
+
+// holding returns the networks on which the connections with some peer are held.
+func (w *Watcher) holding() (networks []string) {
+	for id, all := range w.networks {
+		if slices.ContainsFunc(slices.Collect(maps.Values(all)), func(p *peer) bool { return p.Hold != holdNone }) {
+			networks = append(networks, id)
+		}
+	}
+	return networks
 }
 
 // Run aborts connections until ctx ends. It sleeps until a record changes, or an abort or notification is due.
@@ -112,6 +130,7 @@ func (w *Watcher) Run(ctx context.Context) {
 			w.observe(ctx)
 			next = earliest(next, time.Now().Add(batchInterval))
 		case <-timer.C:
+			w.markChanged(w.holding())
 			w.observe(ctx)
 			next = w.act()
 			w.save()
@@ -124,19 +143,26 @@ func (w *Watcher) Run(ctx context.Context) {
 	}
 }
 
-// sandboxes returns the paths of the local sandboxes on each of the cluster's networks. It leaves out the edge network,
+// sandbox is the network namespace of a local container.
+type sandbox struct {
+	path      string
+	serviceID string // empty unless the container is a replica
+}
+
+// sandboxes returns the local sandboxes on each of the cluster's networks. It leaves out the edge network,
 // which connects the HTTP proxy to the replicas, because the proxy handles its own connections.
-func (w *Watcher) sandboxes() map[string][]string {
-	paths := map[string][]string{}
+func (w *Watcher) sandboxes() map[string][]sandbox {
+	found := map[string][]sandbox{}
 	for _, c := range w.cfg.Containers.All() {
-		status := c.Status()
+		spec, status := c.Spec(), c.Status()
+		serviceID, _ := object.ServiceOf(&spec)
 		for _, ep := range status.Endpoints {
 			if ep.OnCluster() && !ep.Edge {
-				paths[ep.NetworkID] = append(paths[ep.NetworkID], status.SandboxPath)
+				found[ep.NetworkID] = append(found[ep.NetworkID], sandbox{status.SandboxPath, serviceID})
 			}
 		}
 	}
-	return paths
+	return found
 }
 
 // observe reads the records of the networks that have changed.
@@ -155,20 +181,30 @@ func (w *Watcher) observe(ctx context.Context) {
 
 	settings, _ := object.ReadSettings(ctx, w.cfg.Store, store.ReadLocal) // unreadable settings count as the defaults
 	isUp := map[cluster.NodeID]bool{}
+	self := w.cfg.Cluster.Self().ID
+	hostsDown := 0
 	for _, m := range w.cfg.Cluster.Members() {
 		isUp[m.ID] = m.Alive()
+		if m.ID != self && !m.State.HostUp() {
+			hostsDown++
+		}
 	}
-	isUp[w.cfg.Cluster.Self().ID] = true
+	isUp[self] = true
+	hearsMajority := 2*hostsDown < len(isUp)
 
 	for id, at := range changed {
 		if w.networks[id] == nil {
 			w.networks[id] = peers{}
 		}
+		isIrreplaceable := w.irreplaceableOn(id)
 		w.networks[id].observe(observation{
 			records:       w.cfg.Records.Records(id),
 			changed:       at,
 			failoverDelay: settings.FailoverDelay(),
 			isUp:          isUp,
+			mayBeCutOff:   !hearsMajority && slices.ContainsFunc(sandboxes[id], func(sb sandbox) bool { return isIrreplaceable(sb.serviceID) }),
+
+			isIrreplaceable: isIrreplaceable,
 			// The service addresses that load balancing may translate to the peer's own address.
 			virtual: func(r cluster.Record) []netip.Addr {
 				return w.cfg.Directory.Find(id, r.ServiceID()).LastingAddresses(r.Name)
@@ -184,10 +220,10 @@ func (w *Watcher) act() (next time.Time) {
 	for networkID, all := range w.networks {
 		due := slices.DeleteFunc(slices.Collect(maps.Values(all)), func(p *peer) bool { return !isDue(p.AbortAt, now) })
 		if len(due) > 0 {
-			w.abort(sandboxes[networkID], due, now)
+			w.abort(sandboxes[networkID], due, w.irreplaceableOn(networkID), now)
 		}
-		// Forget a peer once its connections are aborted (Gone) and it has no record any more (Deleted).
-		maps.DeleteFunc(all, func(_ string, p *peer) bool { return p.Gone && p.Deleted })
+		// Forget a peer once its connections are aborted and it has no record any more.
+		maps.DeleteFunc(all, func(_ string, p *peer) bool { return p.isFinished() && p.Deleted })
 
 		for _, p := range all {
 			if isDue(p.NotifyAt, now) {
@@ -197,6 +233,9 @@ func (w *Watcher) act() (next time.Time) {
 		}
 	}
 
+	if len(w.holding()) > 0 {
+		next = earliest(next, now.Add(holdInterval))
+	}
 	if soonest := time.Now().Add(batchInterval); isDue(next, soonest) {
 		return soonest
 	}
@@ -204,28 +243,36 @@ func (w *Watcher) act() (next time.Time) {
 }
 
 // abort aborts the connections of the sandboxes with the peers in due, and records the outcome in each peer.
-func (w *Watcher) abort(sandboxes []string, due []*peer, now time.Time) {
-	var gone []tcpabort.Peer
+func (w *Watcher) abort(sandboxes []sandbox, due []*peer, isIrreplaceable func(serviceID string) bool, now time.Time) {
+	var all, unheld []tcpabort.Peer
 	for _, p := range due {
 		if p.Deleted {
 			// The peer's address is free, and a new container may get it while Abort searches. Abort spares connections
 			// that were active after Vacant. For a peer that still has its address, Vacant stays zero.
 			p.Vacant = now
 		}
-		gone = append(gone, p.Peer)
+		all = append(all, p.Peer)
+		if p.Hold == holdNone {
+			unheld = append(unheld, p.Peer)
+		}
 	}
 
 	isComplete := true
-	for _, sandbox := range sandboxes {
-		aborted, err := w.cfg.Sockets.Abort(sandbox, gone)
+	for _, sb := range sandboxes {
+		gone := all
+		if len(unheld) < len(all) && isIrreplaceable(sb.serviceID) {
+			gone = unheld
+		}
+
+		aborted, err := w.cfg.Sockets.Abort(sb.path, gone)
 		if err != nil && !errdefs.IsNotFound(err) { // the container may have just ended
 			isComplete = false
-			w.cfg.Log.Warn("cannot end connections to containers that are gone", "sandbox", sandbox, "err", err)
+			w.cfg.Log.Warn("cannot end connections to containers that are gone", "sandbox", sb.path, "err", err)
 		} else if len(aborted) > 0 {
-			w.cfg.Log.Info("ended connections to containers that are gone", "sandbox", sandbox, "count", len(aborted))
+			w.cfg.Log.Info("ended connections to containers that are gone", "sandbox", sb.path, "count", len(aborted))
 		}
 		for _, p := range due {
-			p.noteAborted(sandbox, aborted)
+			p.noteAborted(sb.path, aborted)
 		}
 	}
 	for _, p := range due {

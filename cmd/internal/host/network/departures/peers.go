@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/minictl/minictl/cluster"
@@ -23,17 +24,29 @@ var retryPauses = []time.Duration{time.Second, 10 * time.Second, time.Minute}
 // several times, because its host may not forward packets yet.
 var notifyPauses = []time.Duration{time.Second, 3 * time.Second, 10 * time.Second, 30 * time.Second}
 
+// hold says which connections with a peer are kept although its host has been silent for the failover delay.
+type hold int
+
+const (
+	holdNone          hold = iota
+	holdIrreplaceable      // those of this host's irreplaceable replicas
+	holdAll                // the peer is irreplaceable
+)
+
 // peer is an endpoint that local containers may have connections with.
 type peer struct {
 	tcpabort.Peer
 	Owner   cluster.NodeID
 	Replica string `json:",omitempty"` // see replicaOf
+	// Since is when this host learned of the peer, or last saw its host fall silent. A successor is younger than that.
+	Since time.Time `json:",omitzero"`
 
 	Awaited bool      `json:",omitempty"` // its host was seen down, within the failover delay
 	Deleted bool      `json:",omitempty"` // it has no record any more
 	AbortAt time.Time `json:",omitzero"`  // zero unless it seems to be gone
 	Retries int       `json:",omitempty"` // of the search for its connections
-	Gone    bool      `json:",omitempty"` // its connections have been aborted
+	Gone    bool      `json:",omitempty"` // its connections have been aborted, except as Hold says
+	Hold    hold      `json:",omitempty"`
 
 	Aborted  map[string][]tcpabort.Connection `json:",omitempty"` // by sandbox; the peer may not know yet
 	NotifyAt time.Time                        `json:",omitzero"`
@@ -48,7 +61,11 @@ type observation struct {
 	records       []cluster.Owned
 	changed       time.Time // containers that are new in records started no earlier than this
 	failoverDelay time.Duration
-	isUp          map[cluster.NodeID]bool // the hosts whose daemons answer, and whose records are thus complete
+	isUp          map[cluster.NodeID]bool // by member: its daemon answers, and its records are thus complete
+	// mayBeCutOff is set if this host runs an irreplaceable replica, and at least half of the hosts seem to be down.
+	mayBeCutOff bool
+	// isIrreplaceable reports whether a service's replica waits for its host, and has no fellows that clients could turn to.
+	isIrreplaceable func(serviceID string) bool
 	// virtual returns the service addresses that load balancing may translate to an endpoint's address.
 	virtual func(cluster.Record) []netip.Addr
 }
@@ -62,8 +79,15 @@ func replicaOf(r cluster.Record) string {
 	return r.ServiceID() + "." + object.PlaceOf(r.Name)
 }
 
+// serviceID returns the ID of the service whose replica the peer is, or "".
+func (p *peer) serviceID() string {
+	id, _, _ := strings.Cut(p.Replica, ".")
+	return id
+}
+
 // observe decides when each peer's connections are aborted. A record is Awaited while its host is down and the failover
-// delay, the time that a stalled host gets to come back, has not passed. After that it is no longer Alive.
+// delay, the time that a stalled host gets to come back, has not passed. After that it is no longer Alive. It is also
+// Awaited from its host's return until the host's daemon has confirmed it.
 func (ps peers) observe(o observation) {
 	records := map[string]cluster.Owned{}
 	holders := map[netip.Addr]cluster.Owned{}
@@ -79,10 +103,17 @@ func (ps peers) observe(o observation) {
 		}
 	}
 
+	// An awaited endpoint is a last resort, and so may get connections even if it is new here, or was taken to be gone.
+	for _, r := range o.records {
+		if r.Alive && r.Awaited && (ps[r.ID] == nil || !isServed[ps[r.ID].Replica]) {
+			ps.add(r, o)
+		}
+	}
+
 	for id, p := range ps {
 		r, exists := records[id]
 		p.Deleted = !exists
-		if r.Alive && !r.Awaited || p.Gone {
+		if r.Alive && !r.Awaited || p.isFinished() {
 			continue
 		}
 
@@ -91,29 +122,59 @@ func (ps peers) observe(o observation) {
 				p.noteSuccessor(successor, o.changed)
 			}
 		}
+		isUp, isMember := o.isUp[p.Owner]
 		switch {
-		case p.Deleted && o.isUp[p.Owner]: // its host has removed the endpoint
-			p.abortBy(o.changed.Add(closeGrace))
+		case p.Deleted && isUp: // its host has removed the endpoint, or has rebooted
+			p.abortAllBy(o.changed.Add(closeGrace))
 		case !p.Reused.IsZero(), isServed[p.Replica]: // it has been replaced
-			p.abortBy(o.changed)
-		case r.Awaited: // its host is down, but may only have stalled
-			p.Awaited = true
-		case p.Awaited: // the failover delay is over
-			p.abortBy(o.changed)
-		default: // this daemon has not seen its host fall silent
-			p.abortBy(o.changed.Add(o.failoverDelay))
+			p.abortAllBy(o.changed)
+		case r.Awaited: // its host may only have stalled
+		default:
+			p.judgeSilence(o, isMember)
 		}
 	}
 }
 
-// add records an endpoint of a live host, and cancels any pending abort of its connections.
+// judgeSilence decides on a peer that has not been replaced, and whose host is silent and no longer awaited. A connection
+// with an irreplaceable replica is kept at both ends, because its client has nobody else to connect to.
+func (p *peer) judgeSilence(o observation, isMember bool) {
+	if isMember && o.isIrreplaceable(p.serviceID()) {
+		p.Hold = holdAll
+		p.AbortAt = time.Time{}
+		return
+	}
+
+	// A host that hears most others knows that the fault is the peer's. It then frees the locks that the peer holds in a
+	// local database. The hosts return one by one after a cut, so the delay starts over.
+	mayBeCutOff := isMember && o.mayBeCutOff
+	if p.Hold == holdIrreplaceable && !mayBeCutOff {
+		p.Awaited = false
+	}
+
+	deadline := o.changed
+	if !p.Awaited { // this daemon has not seen its host fall silent
+		deadline = deadline.Add(o.failoverDelay)
+	}
+	switch {
+	case !mayBeCutOff:
+		p.abortAllBy(deadline)
+	case !p.Gone:
+		p.Hold = holdIrreplaceable
+		p.abortBy(deadline)
+	}
+}
+
+// add records an endpoint that is in effect, and cancels any pending abort of its connections.
 func (ps peers) add(r cluster.Owned, o observation) {
-	p := cmp.Or(ps[r.ID], &peer{})
+	p := cmp.Or(ps[r.ID], &peer{Since: o.changed})
 	ps[r.ID] = p
 	// The peer has returned after some of its connections were aborted here, and must be told about them.
-	if (p.Gone || p.Retries > 0) && len(p.Aborted) > 0 {
+	if (p.Gone || p.Retries > 0 || p.NotifyAt.IsZero()) && len(p.Aborted) > 0 {
 		p.Notices = 0
 		p.NotifyAt = o.changed.Add(notifyPauses[0])
+	}
+	if r.Awaited && !p.Awaited {
+		p.Since = o.changed
 	}
 
 	// The service may be removed before its replica, so virtual IPs are never dropped from the list.
@@ -122,7 +183,8 @@ func (ps peers) add(r cluster.Owned, o observation) {
 	p.Peer = tcpabort.Peer{Addresses: state.Addrs(r.Addresses()), Virtual: slices.Compact(virtual)}
 	p.Owner = r.Owner
 	p.Replica = cmp.Or(replicaOf(r.Record), p.Replica)
-	p.Awaited = false
+	p.Awaited = r.Awaited
+	p.Hold = holdNone
 	p.Gone = false
 	p.Retries = 0
 	p.AbortAt = time.Time{}
@@ -135,12 +197,32 @@ func (ps peers) add(r cluster.Owned, o observation) {
 // The time is kept in p.Reused. Later connections belong to the successor, and are not aborted.
 func (p *peer) noteSuccessor(successor cluster.Owned, learned time.Time) {
 	p.Reused = earliest(p.Reused, learned)
-	if successor.Owner == p.Owner && successor.Created != 0 {
-		p.Reused = earliest(p.Reused, time.UnixMilli(successor.Created))
+	if successor.Owner != p.Owner || successor.Created == 0 {
+		return
+	}
+
+	// Created is by the other host's clock. If that is behind, the peer's connections would pass for the successor's.
+	age := learned.Sub(time.UnixMilli(successor.Created))
+	created := learned.Add(-age) // on the monotonic clock, like the other times
+	if created.After(p.Since) {
+		p.Reused = earliest(p.Reused, created)
 	}
 }
 
 func (p *peer) abortBy(deadline time.Time) { p.AbortAt = earliest(p.AbortAt, deadline) }
+
+// abortAllBy is abortBy, including the connections that have been kept so far.
+func (p *peer) abortAllBy(deadline time.Time) {
+	if p.Hold != holdNone {
+		p.Hold = holdNone
+		p.Gone = false
+		p.Retries = 0
+	}
+	p.abortBy(deadline)
+}
+
+// isFinished reports whether all connections with the peer have been aborted.
+func (p *peer) isFinished() bool { return p.Gone && p.Hold == holdNone }
 
 // noteAborted records which of a sandbox's aborted connections went to the peer.
 func (p *peer) noteAborted(sandbox string, aborted []tcpabort.Connection) {

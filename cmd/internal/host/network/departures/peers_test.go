@@ -3,6 +3,7 @@ package departures
 import (
 	"log/slog"
 	"net/netip"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
@@ -43,11 +44,13 @@ func TestWhenConnectionsAreAborted(t *testing.T) {
 		"its host is given up":        {steps{{silent}, {down}}, false, 0},
 		"its host is not heard yet":   {steps{{down}}, false, delay},
 		"its host's records are lost": {steps{{}}, false, delay},
+		"its kernel answers again":    {steps{{down}, {silent}}, false, never},
 	} {
 		all := peers{}
 		o := observation{
 			changed: time.Now(), failoverDelay: delay, isUp: map[cluster.NodeID]bool{up.Owner: c.hostUp},
-			virtual: func(cluster.Record) []netip.Addr { return nil },
+			virtual:         func(cluster.Record) []netip.Addr { return nil },
+			isIrreplaceable: func(string) bool { return false },
 		}
 		for _, o.records = range append(steps{{up}}, c.steps...) {
 			all.observe(o)
@@ -74,6 +77,129 @@ func TestSuccessorThatStartedWhileTheDaemonWasDown(t *testing.T) {
 	}
 }
 
+func TestSuccessorOnAHostWhoseClockIsBehind(t *testing.T) {
+	learned := time.Now()
+	p := &peer{Owner: "same", Since: learned.Add(-time.Minute)}
+	p.noteSuccessor(cluster.Owned{Record: cluster.Record{Created: learned.Add(-time.Hour).UnixMilli()}, Owner: "same"}, learned)
+	if !p.Reused.Equal(learned) {
+		t.Errorf("connections are spared since %v, when the peer was still there", p.Reused)
+	}
+}
+
+// observer plays the observations of one peer, the replica of the service db.
+type observer struct {
+	observation
+	peers                peers
+	up, awaited, givenUp cluster.Owned
+}
+
+func newObserver() *observer {
+	r := cluster.Record{ID: "old", Name: "db.1." + object.NewID(), Address: netip.MustParseAddr("10.0.0.2"), PrefixLen: 24, ReplicaOf: "db"}
+	return &observer{
+		observation: observation{
+			changed: time.Now(), failoverDelay: time.Minute, isUp: map[cluster.NodeID]bool{"far": false},
+			virtual:         func(cluster.Record) []netip.Addr { return nil },
+			isIrreplaceable: func(string) bool { return false },
+		},
+		peers:   peers{},
+		up:      cluster.Owned{Record: r, Owner: "far", Alive: true},
+		awaited: cluster.Owned{Record: r, Owner: "far", Alive: true, Awaited: true},
+		givenUp: cluster.Owned{Record: r, Owner: "far"},
+	}
+}
+
+// see observes some records, and returns the peer.
+func (o *observer) see(records ...cluster.Owned) *peer {
+	o.records = records
+	o.peers.observe(o.observation)
+	return o.peers[o.up.ID]
+}
+
+// silence lets the peer's host be silent for the failover delay.
+func (o *observer) silence() *peer {
+	o.see(o.up)
+	o.see(o.awaited)
+	return o.see(o.givenUp)
+}
+
+func TestLastResortThatEnds(t *testing.T) {
+	for name, before := range map[string]func(*observer){
+		"it is new here":          func(*observer) {},
+		"it was taken to be gone": func(o *observer) { o.silence().noteSearched(true, o.changed) },
+	} {
+		o := newObserver()
+		before(o)
+		o.see(o.awaited)
+		o.isUp["far"] = true
+		if p := o.see(); p == nil || p.AbortAt.IsZero() {
+			t.Errorf("%s: its connections are left: %+v", name, p)
+		}
+	}
+}
+
+func TestIrreplaceablePeer(t *testing.T) {
+	for name, c := range map[string]struct {
+		then      func(*observer)
+		isAborted bool
+	}{
+		"its host stays silent":   {func(o *observer) { o.see(o.givenUp) }, false},
+		"this daemon restarts":    {func(o *observer) { o.see() }, false},
+		"its host returns":        {func(o *observer) { o.see(o.up) }, false},
+		"its host has rebooted":   {func(o *observer) { o.isUp["far"] = true; o.see() }, true},
+		"its host is removed":     {func(o *observer) { delete(o.isUp, "far"); o.see() }, true},
+		"its service is removed":  {func(o *observer) { o.isIrreplaceable = func(string) bool { return false }; o.see(o.givenUp) }, true},
+		"its address is restored": {func(o *observer) { successor := o.up; successor.ID = "new"; o.see(o.givenUp, successor) }, true},
+	} {
+		o := newObserver()
+		o.isIrreplaceable = func(id string) bool { return id == "db" }
+		p := o.silence()
+		if c.then(o); p.AbortAt.IsZero() == c.isAborted || c.isAborted && p.Hold != holdNone {
+			t.Errorf("%s: %+v", name, p)
+		}
+	}
+}
+
+// searchedSockets notes in which sandboxes a peer was searched for.
+type searchedSockets struct {
+	Sockets
+	paths []string
+}
+
+func (s *searchedSockets) Abort(path string, peers []tcpabort.Peer) ([]tcpabort.Connection, error) {
+	if len(peers) > 0 {
+		s.paths = append(s.paths, path)
+	}
+	return nil, nil
+}
+
+func TestClientOfALocalIrreplaceableReplica(t *testing.T) {
+	o := newObserver()
+	wantSearched := func(when string, p *peer, after time.Duration, want ...string) {
+		t.Helper()
+		sockets := &searchedSockets{}
+		if p.AbortAt.Equal(o.changed.Add(after)) {
+			w := New(Config{Log: slog.New(slog.DiscardHandler), Sockets: sockets})
+			w.abort([]sandbox{{"web", "web"}, {"pg", "pg"}}, []*peer{p}, func(id string) bool { return id == "pg" }, p.AbortAt)
+		}
+		if !slices.Equal(sockets.paths, want) {
+			t.Errorf("%s: aborted in %v, want %v; the peer is %+v", when, sockets.paths, want, p)
+		}
+	}
+
+	wantSearched("only the client's host is silent", o.silence(), 0, "web", "pg")
+	o.mayBeCutOff = true
+	wantSearched("all hosts are silent", o.silence(), 0, "web")
+	wantSearched("they stay so", o.see(o.givenUp), 0)
+	o.mayBeCutOff = false
+	o.see(o.givenUp)
+	wantSearched("the others are back", o.see(o.givenUp), o.failoverDelay, "web", "pg")
+
+	o.mayBeCutOff = true
+	wantSearched("all hosts are silent again", o.silence(), 0, "web")
+	o.isUp["far"] = true
+	wantSearched("the client has ended meanwhile", o.see(), closeGrace, "web", "pg")
+}
+
 // failingSockets fails so many searches.
 type failingSockets struct {
 	Sockets
@@ -94,7 +220,7 @@ func TestFailedSearchIsRepeated(t *testing.T) {
 		w := New(Config{Log: slog.New(slog.DiscardHandler), Sockets: sockets})
 		p := &peer{Deleted: true, AbortAt: time.Now()}
 		for !p.AbortAt.IsZero() {
-			w.abort([]string{"sandbox"}, []*peer{p}, p.AbortAt)
+			w.abort([]sandbox{{path: "sandbox"}}, []*peer{p}, nil, p.AbortAt)
 		}
 		if sockets.searches != want || !p.Gone || !p.Reused.IsZero() {
 			t.Errorf("with %d failures: %d searches, want %d; the peer is %+v", failures, sockets.searches, want, p)
