@@ -1,6 +1,7 @@
 package firewall
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,98 +12,183 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// Docker drops forwarded packets that it does not know, and provides the chain DOCKER-USER for exceptions. We add a
-// jump from there to a chain of ours. That chain accepts our bridges' packets, which
-// our table filters, and leaves packets for docker's containers to docker.
+// Docker drops forwarded packets that it does not know, so its table gets a chain of ours. That chain accepts our bridges'
+// packets, which our table filters, and leaves packets for docker's containers to docker.
+//
+// Administrators restrict published ports in the chain DOCKER-USER. The jump to our chain therefore follows FORWARD's jump to
+// DOCKER-USER. Docker moves its own jump to the top at each start, so that order outlasts a restart.
 const (
-	dockerTable = "filter"
-	dockerUser  = "DOCKER-USER"
-	dockerOurs  = "MINICTL"
+	dockerTable   = "filter"
+	dockerForward = "FORWARD"
+	dockerUser    = "DOCKER-USER"
+	dockerOurs    = "MINICTL"
 )
 
+// DockerUserMode says whether the rules in DOCKER-USER apply to our bridges' packets.
+type DockerUserMode int
+
+// The modes. Earlier releases bypassed the rules: with iptables-nft, they jumped to our chain from the top of DOCKER-USER. They
+// did not change Docker's rules in iptables-legacy.
+const (
+	ApplyDockerUser  DockerUserMode = iota
+	BypassDockerUser                // as earlier releases did
+	ReportDockerUser                // bypass the rules, and have BypassesDockerUser say so
+)
+
+// SetDockerUserMode replaces the default, which is ApplyDockerUser. Call it before Sync.
+func (f *Firewall) SetDockerUserMode(mode DockerUserMode) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+
+	f.dockerUser = mode
+}
+
+// BypassesDockerUser reports whether the mode is ReportDockerUser, and DOCKER-USER has rules that may deny packets.
+func (f *Firewall) BypassesDockerUser() (bypasses bool, err error) {
+	err = f.eachForeignTable(func(ev *evaluator, fam tableFamily, _ [2]string) error {
+		if f.dockerUser != ReportDockerUser || !isDockersTable(ev, fam) {
+			return nil
+		}
+		rules, err := ev.rulesOf(dockerUser)
+		bypasses = bypasses || slices.ContainsFunc(rules, mayDeny)
+		return err
+	})
+	return bypasses, err
+}
+
+func isDockersTable(ev *evaluator, fam tableFamily) bool {
+	return fam.family != nftables.TableFamilyINet && ev.table.Name == dockerTable && ev.chains[dockerUser] != nil
+}
+
+// mayDeny reports whether a rule drops or rejects packets, or passes them to another program's chain.
+func mayDeny(r *nftables.Rule) bool {
+	return slices.ContainsFunc(r.Exprs, func(e expr.Any) bool {
+		switch e := e.(type) {
+		case *expr.Verdict:
+			return e.Kind == expr.VerdictDrop || (e.Chain != "" && e.Chain != dockerOurs)
+		case *expr.Target:
+			return e.Name == "REJECT"
+		case *expr.Reject:
+			return true
+		}
+		return false
+	})
+}
+
 // syncDockerChain makes docker's chains, if present, accept these bridges' packets. A failure is only logged, because
-// Blocks reports whatever still drops them.
+// Blocks reports whatever still drops them. Callers hold mu.
 func (f *Firewall) syncDockerChain(bridges map[string]Bridge) {
-	if err := f.kernel.passDocker(slices.Sorted(maps.Keys(bridges))); err != nil {
+	names := slices.Sorted(maps.Keys(bridges))
+	if err := errors.Join(f.kernel.passDocker(names, f.dockerUser), passLegacyDocker(names, f.dockerUser)); err != nil {
 		f.log.Warn("docker's rules may drop the packets of containers", "err", err)
 	}
 }
 
-// passDocker updates our chain in each IP family that has a DOCKER-USER chain.
-func (k *kernel) passDocker(bridges []string) error {
+// passDocker updates our chain in each IP family of iptables-nft that has a DOCKER-USER chain.
+func (k *kernel) passDocker(bridges []string, mode DockerUserMode) error {
 	c, err := k.dial()
 	if err != nil {
 		return err
 	}
 
-	for _, family := range []nftables.TableFamily{nftables.TableFamilyIPv4, nftables.TableFamilyIPv6} {
-		all, err := c.ListChainsOfTableFamily(family)
+	for _, fam := range tableFamilies {
+		tables, err := evaluators(c, fam.family)
 		if err != nil {
-			return fmt.Errorf("list chains: %w", closeAfter(err, k))
+			return closeAfter(err, k)
 		}
 
-		find := func(name string) *nftables.Chain {
-			i := slices.IndexFunc(all, func(ch *nftables.Chain) bool { return ch.Table.Name == dockerTable && ch.Name == name })
-			if i < 0 {
-				return nil
+		for _, ev := range tables {
+			nothingToDo := ev.chains[dockerOurs] == nil && len(bridges) == 0
+			if !isDockersTable(ev, fam) || nothingToDo {
+				continue
 			}
-			return all[i]
-		}
-		user, ours := find(dockerUser), find(dockerOurs)
-		nothingToDo := ours == nil && len(bridges) == 0
-		if user == nil || nothingToDo {
-			continue
-		}
-
-		if err := passChain(c, user, ours, bridges); err != nil {
-			return fmt.Errorf("let containers' packets pass by %s: %w", dockerUser, closeAfter(err, k))
+			if err := passTable(ev, bridges, mode); err != nil {
+				return fmt.Errorf("let containers' packets pass docker's table %s %s: %w", fam.name, dockerTable, closeAfter(err, k))
+			}
 		}
 	}
 	return nil
 }
 
-// passChain creates or corrects our chain in docker's table. Without bridges it removes the chain. user is DOCKER-USER,
-// and ours is nil if our chain does not exist yet.
-func passChain(c *nftables.Conn, user, ours *nftables.Chain, bridges []string) error {
+// passTable creates or corrects our chain in docker's table, and the jump to it, in one transaction. Without bridges it removes both.
+func passTable(ev *evaluator, bridges []string, mode DockerUserMode) error {
 	others, err := foreignBridges(bridges)
 	if err != nil {
 		return err
 	}
 
-	want := passRules(bridges, others)
-	rules, err := c.GetRules(user.Table, user)
-	if err != nil {
-		return err
-	}
-
-	rules = slices.DeleteFunc(rules, func(r *nftables.Rule) bool { return !jumpsTo(r, dockerOurs) })
-	if ours != nil && len(bridges) > 0 {
-		have, err := c.GetRules(ours.Table, ours)
-		if err != nil || (len(rules) == 1 && sameRules(want, have)) { // the jump and the chain are already correct
-			return err
+	chains := map[string][]foreignRule{}
+	for _, name := range []string{dockerForward, dockerUser, dockerOurs} {
+		rules, err := ev.rulesOf(name)
+		if err != nil {
+			return fmt.Errorf("chain %s: %w", name, err)
+		}
+		for _, r := range rules {
+			var classified foreignRule
+			switch {
+			case jumpsTo(r, dockerOurs):
+				classified.kind = ourJump
+			case jumpsTo(r, dockerUser):
+				classified.target = dockerUser
+			}
+			chains[name] = append(chains[name], classified)
 		}
 	}
 
-	for _, r := range rules {
-		if err := c.DelRule(r); err != nil {
-			return err
+	needed := len(bridges) > 0
+	return writeOpening(ev, dockerOurs, passRules(bridges, others), planDockerJumps(chains, mode, needed), needed)
+}
+
+// planDockerJumps plans the jumps to our chain from FORWARD and DOCKER-USER. If needed is false, it removes them.
+func planDockerJumps(chains map[string][]foreignRule, mode DockerUserMode, needed bool) map[string]jumpPlan {
+	forward, user := chains[dockerForward], chains[dockerUser]
+	isOurJump := func(r foreignRule) bool { return r.kind == ourJump }
+	dockersJump := nowhere
+	for i, r := range forward {
+		if r.target == dockerUser {
+			dockersJump = i
 		}
 	}
 
-	chain := c.AddChain(&nftables.Chain{Name: dockerOurs, Table: user.Table})
-	c.FlushChain(chain)
-	if len(bridges) == 0 {
-		c.DelChain(chain)
-		return c.Flush()
+	inForward, inUser := nowhere, nowhere
+	switch {
+	case !needed:
+	case mode != ApplyDockerUser:
+		// Rules that were inserted above our jump stay there.
+		inUser = max(slices.IndexFunc(user, isOurJump), 0)
+	case dockersJump != nowhere:
+		inForward = dockersJump + 1
+	default:
+		// Docker may be about to insert its jump again. Removing ours meanwhile would interrupt the containers' traffic.
+		inForward = slices.IndexFunc(forward, isOurJump)
+	}
+	return map[string]jumpPlan{dockerForward: moveJump(forward, inForward), dockerUser: moveJump(user, inUser)}
+}
+
+// passLegacyDocker is passDocker for iptables-legacy.
+func passLegacyDocker(bridges []string, mode DockerUserMode) error {
+	if mode != ApplyDockerUser {
+		bridges = nil
 	}
 
-	for _, exprs := range want {
-		c.AddRule(&nftables.Rule{Table: user.Table, Chain: chain, Exprs: exprs})
-	}
+	return changeLegacy(func(listing string) ([]string, error) {
+		t := parseLegacy(listing)
+		if _, hasDocker := t.rules[dockerUser]; !hasDocker {
+			return nil, nil
+		}
+		others, err := foreignBridges(bridges)
+		if err != nil {
+			return nil, err
+		}
 
-	// Insert rather than append: DOCKER-USER may end in a return.
-	c.InsertRule(&nftables.Rule{Table: user.Table, Chain: user, Exprs: jump(dockerOurs)})
-	return c.Flush()
+		chains := map[string][]foreignRule{}
+		for _, rule := range t.rules[dockerForward] {
+			chains[dockerForward] = append(chains[dockerForward], t.classify(rule, dockerOurs, [2]string{}))
+		}
+		needed := len(bridges) > 0
+		jumps := planDockerJumps(chains, ApplyDockerUser, needed)
+		return t.commands(dockerOurs, legacyPassRules(bridges, others), jumps, needed), nil
+	})
 }
 
 // passRules returns our chain's rules. They use only expressions that iptables can parse, because docker manages the

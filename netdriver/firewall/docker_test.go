@@ -39,7 +39,7 @@ func TestBesideDocker(t *testing.T) {
 	if blocks, err := l.fw.Blocks(t.Context()); len(blocks) != 0 || err != nil {
 		t.Errorf("%v, %v", blocks, err)
 	}
-	if rules := l.run("iptables -S DOCKER-USER"); !strings.Contains(rules, "-A DOCKER-USER -j MINICTL") {
+	if rules := l.run("iptables -S FORWARD"); !strings.Contains(rules, "-j DOCKER-USER\n-A FORWARD -j MINICTL\n") {
 		t.Errorf("iptables, which docker uses, reads\n%s", rules)
 	}
 	l.run("iptables -C MINICTL -i br-a -j ACCEPT")
@@ -57,4 +57,96 @@ func TestBesideDocker(t *testing.T) {
 	if left := l.run("nft -s list table ip filter"); left != docker {
 		t.Errorf("docker's table is\n%s, was\n%s", left, docker)
 	}
+}
+
+// restrictedDocker is Docker's table on a host whose administrator has closed the published port 8080 to the outside.
+const restrictedDocker = `*filter
+:FORWARD DROP [0:0]
+:DOCKER-USER - [0:0]
+-A FORWARD -j DOCKER-USER
+-A FORWARD -i docker0 -j ACCEPT
+-A DOCKER-USER -i pclient -p tcp -m conntrack --ctorigdstport 8080 -j DROP
+-A DOCKER-USER -j RETURN
+COMMIT
+`
+
+// newPublishingLab has a container with the published ports 8080 and 8081, and returns a function that checks the client's answer.
+func newPublishingLab(t *testing.T) (l *lab, expect func(port, want string)) {
+	l = newLab(t)
+	l.run("ip route add default via 192.0.2.9")
+	l.serve("c1", "tcp", ":80")
+	l.ok(l.fw.SetPorts(t.Context(), "c1", []Port{port("tcp", "", 8080, "172.18.0.2:80", "br-a"), port("tcp", "", 8081, "172.18.0.2:80", "br-a")}))
+	return l, func(port, want string) {
+		t.Helper()
+		l.expect(t, want, func() string { return l.ask("client", "tcp", "192.0.2.1:"+port) })
+	}
+}
+
+func TestDockerUserRulesApply(t *testing.T) {
+	const open, closed = "c1 saw 192.0.2.9", "timeout"
+	for _, iptables := range []string{"iptables-nft", "iptables-legacy"} {
+		t.Run(iptables, func(t *testing.T) {
+			t.Parallel()
+			l, expect := newPublishingLab(t)
+			l.load(iptables+"-restore -w", restrictedDocker)
+			original := l.run(iptables + " -w -S")
+			l.repair()
+			expect("8081", open)
+			expect("8080", closed)
+
+			// Docker restarts: it deletes its jump, and inserts it at the top.
+			l.run(iptables + " -w -D FORWARD -j DOCKER-USER")
+			l.repair()
+			expect("8081", open)
+			l.run(iptables + " -w -I FORWARD -j DOCKER-USER")
+			expect("8080", closed)
+
+			// A script leaves the jumps in the wrong order.
+			l.run(iptables + " -w -D FORWARD -j DOCKER-USER")
+			l.run(iptables + " -w -I FORWARD 2 -j DOCKER-USER")
+			l.repair()
+			expect("8081", open)
+			expect("8080", closed)
+
+			// A general denial is no fault to report, and open-firewall leaves it in force.
+			l.run(iptables + " -w -I DOCKER-USER -i pclient -j DROP")
+			if blocks, err := l.fw.Blocks(t.Context()); len(blocks) != 0 || err != nil {
+				t.Errorf("%v, %v", blocks, err)
+			}
+			l.fw.OpenHostFirewall(testPorts)
+			l.repair()
+			expect("8081", closed)
+			l.run(iptables + " -w -D DOCKER-USER 1")
+
+			l.ok(newFirewall(t).Sync(t.Context())) // as daemon --cleanup does
+			if got := l.run(iptables + " -w -S"); got != original {
+				t.Errorf("after the removal:\n%s\nwant:\n%s", got, original)
+			}
+		})
+	}
+}
+
+func TestOlderHostBypassesDockerUser(t *testing.T) {
+	const open, closed = "c1 saw 192.0.2.9", "timeout"
+	l, expect := newPublishingLab(t)
+	setMode := func(mode DockerUserMode, wantReport bool) {
+		t.Helper()
+		l.fw.SetDockerUserMode(mode)
+		l.repair()
+		if isReported, err := l.fw.BypassesDockerUser(); isReported != wantReport || err != nil {
+			t.Errorf("mode %d is reported: %t, %v", mode, isReported, err)
+		}
+	}
+
+	l.load("iptables-nft-restore", restrictedDocker)
+	setMode(ReportDockerUser, true)
+	expect("8080", open)
+	setMode(ApplyDockerUser, false)
+	expect("8081", open)
+	expect("8080", closed)
+	setMode(BypassDockerUser, false)
+	expect("8080", open)
+
+	l.run("iptables-nft -D DOCKER-USER -i pclient -p tcp -m conntrack --ctorigdstport 8080 -j DROP")
+	setMode(ReportDockerUser, false)
 }

@@ -136,6 +136,9 @@ func (ev *evaluator) followRules(rules []*nftables.Rule, p packet) (ruling, erro
 			return none, nil
 		case expr.VerdictJump, expr.VerdictGoto:
 			to, err := ev.follow(v.Chain, p)
+			if to == drops && v.Chain == dockerUser && p.dnat {
+				to = none // closing published ports is that chain's purpose, and no fault
+			}
 			if err != nil || to != none || v.Kind == expr.VerdictGoto {
 				return to, err
 			}

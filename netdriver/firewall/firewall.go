@@ -6,7 +6,7 @@
 // rewriting repairs any outside change (repair.go).
 //
 // Other programs' tables are only read, to report rules that drop our traffic (blocks.go, refusals.go). The
-// exceptions are the chain that docker provides for third parties (docker.go), and a firewall that the user has asked to open (open.go).
+// exceptions are docker's table (docker.go), and a firewall that the user has asked to open (open.go).
 package firewall
 
 import (
@@ -37,6 +37,8 @@ type Firewall struct {
 	wireGuard guard      // WireGuard's port and peers, which Blocks checks instead of VXLAN's if the port is set
 	web       []uint16   // the reverse proxy's TCP ports, which Blocks checks too
 	openPorts []HostPort // the ports to open in the host's own firewall; see OpenHostFirewall
+
+	dockerUser DockerUserMode
 }
 
 // New returns a Firewall with an empty spec. It binds to the network namespace in which it is first used. Rules left by

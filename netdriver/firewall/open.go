@@ -35,6 +35,8 @@ type opening struct {
 	bridges        []string
 	foreignBridges []string  // left to the host's firewall, as its policy may protect Docker's containers
 	uplinks        [2]string // the interfaces of the IPv4 and IPv6 default routes
+
+	appliesDockerUser bool // see ApplyDockerUser
 }
 
 func (o opening) wanted() bool { return len(o.ports) > 0 }
@@ -63,7 +65,7 @@ func (f *Firewall) opening(bridges map[string]Bridge) (o opening, err error) {
 		return o, nil
 	}
 
-	o = opening{ports: f.openPorts, bridges: slices.Sorted(maps.Keys(bridges))}
+	o = opening{ports: f.openPorts, bridges: slices.Sorted(maps.Keys(bridges)), appliesDockerUser: f.dockerUser == ApplyDockerUser}
 	if o.uplinks, err = uplinks(); err != nil {
 		return o, err
 	}

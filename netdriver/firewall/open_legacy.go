@@ -23,10 +23,10 @@ const (
 	legacyLockWait = "--wait=2"
 )
 
-// KeepLegacyOpen restores the rules of OpenHostFirewall after a reload of iptables-legacy, until ctx ends.
+// KeepLegacyOpen restores our rules in iptables-legacy after a reload, or a start of Docker, until ctx ends.
 func (f *Firewall) KeepLegacyOpen(ctx context.Context) {
 	f.mu.Lock()
-	wanted := len(f.openPorts) > 0
+	wanted := len(f.openPorts) > 0 || f.dockerUser == ApplyDockerUser
 	f.mu.Unlock()
 
 	for wanted && wait.Sleep(ctx, legacyInterval) {
@@ -40,11 +40,16 @@ func (f *Firewall) reopenLegacy() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
-	o, err := f.opening(f.spec.bridges)
-	if err != nil {
-		return err
+	if f.held { // the daemon is starting, and the spec may be incomplete
+		return nil
 	}
-	return openLegacy(o)
+	dockerErr := passLegacyDocker(slices.Sorted(maps.Keys(f.spec.bridges)), f.dockerUser)
+
+	o, err := f.opening(f.spec.bridges)
+	if err == nil && o.wanted() {
+		err = openLegacy(o)
+	}
+	return errors.Join(dockerErr, err)
 }
 
 // legacyPrograms returns the paths of iptables-legacy and ip6tables-legacy, each only if it is installed and its filter
@@ -65,10 +70,19 @@ func legacyPrograms() (programs []string) {
 // openLegacy makes the filter tables of iptables-legacy accept the ports and bridges in o, with one transaction for
 // each table. An empty o removes our rules.
 func openLegacy(o opening) error {
+	return changeLegacy(func(listing string) ([]string, error) { return planLegacy(listing, o), nil })
+}
+
+// changeLegacy passes the listing of each filter table to plan, and runs the resulting commands in one transaction.
+func changeLegacy(plan func(listing string) (commands []string, err error)) error {
 	var errs []error
 	for _, program := range legacyPrograms() {
+		var commands []string
 		listing, err := runIptables(program, "", "--list-rules")
-		if commands := planLegacy(listing, o); err == nil && len(commands) > 0 {
+		if err == nil {
+			commands, err = plan(listing)
+		}
+		if err == nil && len(commands) > 0 {
 			_, err = runIptables(program+"-restore", "*filter\n"+strings.Join(commands, "\n")+"\nCOMMIT\n", "--noflush")
 		}
 		errs = append(errs, err)
@@ -88,23 +102,28 @@ func runIptables(program, input, option string) (string, error) {
 
 // planLegacy returns the commands for iptables-restore that apply an opening to the output of iptables --list-rules.
 func planLegacy(listing string, o opening) []string {
-	var input, forward []string
+	var input []string
 	for _, p := range o.ports {
 		input = append(input, fmt.Sprintf("-p %[1]s -m %[1]s --dport %d -j ACCEPT", p.Proto, p.Number))
 	}
-	for _, name := range o.bridges {
-		forward = append(forward, "-o "+name+" -j ACCEPT")
-	}
-	// Packets to other programs' bridges return to the host's rules, before the last rules can accept them.
-	for _, name := range o.foreignBridges {
-		forward = append(forward, "-o "+name+" -j RETURN")
-	}
-	for _, name := range o.bridges {
-		forward = append(forward, "-i "+name+" -j ACCEPT")
-	}
+	forward := legacyPassRules(o.bridges, o.foreignBridges)
 
 	t := parseLegacy(listing)
 	return slices.Concat(t.plan("INPUT", openInputChain, input, o), t.plan("FORWARD", openForwardChain, forward, o))
+}
+
+// legacyPassRules is passRules for iptables-legacy.
+func legacyPassRules(bridges, others []string) (rules []string) {
+	for _, name := range bridges {
+		rules = append(rules, "-o "+name+" -j ACCEPT")
+	}
+	for _, name := range others {
+		rules = append(rules, "-o "+name+" -j RETURN")
+	}
+	for _, name := range bridges {
+		rules = append(rules, "-i "+name+" -j ACCEPT")
+	}
+	return rules
 }
 
 // legacyTable is a filter table, by chain.
@@ -134,7 +153,7 @@ func parseLegacy(listing string) legacyTable {
 
 // plan returns the commands for one of our chains, and for the jump to it. base is the built-in chain, ours is our
 // chain's name, and want is its rules. planJumps puts the jump just before the rules that deny by default.
-func (t legacyTable) plan(base, ours string, want []string, o opening) (commands []string) {
+func (t legacyTable) plan(base, ours string, want []string, o opening) []string {
 	chains := map[string]foreignChain{}
 	for name, rules := range t.rules {
 		chain := foreignChain{hooked: name == base, policyDrops: t.policies[name] == "DROP"}
@@ -143,8 +162,12 @@ func (t legacyTable) plan(base, ours string, want []string, o opening) (commands
 		}
 		chains[name] = chain
 	}
-	jumps, needed := planJumps(chains, o.wanted())
+	jumps, needed := planJumps(chains, o)
+	return t.commands(ours, want, jumps, needed)
+}
 
+// commands returns the changes of one of our chains, and of the jumps to it. The chain is removed unless it is needed.
+func (t legacyTable) commands(ours string, want []string, jumps map[string]jumpPlan, needed bool) (commands []string) {
 	have, exists := t.rules[ours]
 	if needed && (!exists || !slices.Equal(want, have)) {
 		commands = append(commands, ":"+ours+" - [0:0]") // creates or flushes it

@@ -83,7 +83,7 @@ func openTable(ev *evaluator, family tableFamily, o opening) error {
 		if err != nil {
 			return err
 		}
-		jumps, needed := planJumps(chains, o.wanted())
+		jumps, needed := planJumps(chains, o)
 		if err := writeOpening(ev, h.ours, h.rules, jumps, needed); err != nil {
 			return err
 		}

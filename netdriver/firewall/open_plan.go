@@ -35,12 +35,12 @@ type jumpPlan struct {
 	before int // the index to insert at; len(rules) appends
 }
 
-// planJumps plans the jumps to one of our chains, for all chains of a table. If wanted is false, all our jumps are
+// planJumps plans the jumps to one of our chains, for all chains of a table. If o is not wanted, all our jumps are
 // removed. needed is false if no jump remains.
 //
 // If the default denial is in a subchain, the jump goes there, after that chain's specific rules. A subchain with
 // several callers gets no jump: rules that ban specific clients may lead there too.
-func planJumps(chains map[string]foreignChain, wanted bool) (plans map[string]jumpPlan, needed bool) {
+func planJumps(chains map[string]foreignChain, o opening) (plans map[string]jumpPlan, needed bool) {
 	callers := map[string]int{}
 	var toOpen []string
 	plans = map[string]jumpPlan{}
@@ -48,7 +48,7 @@ func planJumps(chains map[string]foreignChain, wanted bool) (plans map[string]ju
 		for _, r := range chain.rules {
 			callers[r.target]++
 		}
-		if wanted && chain.hooked {
+		if o.wanted() && chain.hooked {
 			toOpen = append(toOpen, name)
 		}
 		plans[name] = moveJump(chain.rules, nowhere) // remove our jumps, unless the next loop plans otherwise
@@ -58,6 +58,11 @@ func planJumps(chains map[string]foreignChain, wanted bool) (plans map[string]ju
 		name := toOpen[i]
 		rules := slices.Clone(chains[name].rules)
 		for j, r := range rules {
+			if r.target == dockerUser && o.appliesDockerUser {
+				rules[j].kind = specificRule // even a general denial there is meant for published ports
+				continue
+			}
+
 			denies := r.kind == denyAllRule || r.kind == denyProtocolRule
 			_, isChain := chains[r.target]
 			if denies && isChain && callers[r.target] == 1 && !slices.Contains(toOpen, r.target) {
