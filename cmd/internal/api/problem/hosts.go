@@ -89,6 +89,14 @@ var (
 		Remedy:   "Accept the bridge's packets.",
 	})
 
+	DockerUserBypassed = declare(Hosts, Problem{
+		Code:     "docker-user-bypassed",
+		Severity: api.SeverityWarning,
+		Headline: "Published ports on {host} bypass the rules in DOCKER-USER",
+		Meaning:  "The host has run minictl 0.3.0 or earlier, and an upgrade closes no port.",
+		Remedy:   "Set `docker-user-rules` in daemon.json.",
+	})
+
 	TunnelPortInUse = declare(Hosts, Problem{
 		Code:     "tunnel-port-in-use",
 		Severity: api.SeverityError,

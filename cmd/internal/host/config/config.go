@@ -140,6 +140,7 @@ func (c *Config) Load(f *pflag.FlagSet) error {
 		return err
 	}
 	c.TLS.recordSet(f)
+	c.Networks.recordSet(f)
 	return c.complete()
 }
 

@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+
+	"github.com/minictl/minictl/netdriver/firewall"
 )
 
 // The file and the flags yield the same default bridge.
@@ -85,6 +87,22 @@ func TestInvalidFirewallPort(t *testing.T) {
 	for _, port := range []string{"80", "0/tcp", "65536/udp", "80/sctp", "80-90/tcp"} {
 		if _, err := load(t, `{"open-firewall": ["`+port+`"]}`); err == nil || !strings.Contains(err.Error(), "such as 443/tcp") {
 			t.Errorf("%s: %v", port, err)
+		}
+	}
+}
+
+func TestDockerUserMode(t *testing.T) {
+	for file, want := range map[string]struct{ newHost, olderHost firewall.DockerUserMode }{
+		`{}`:                           {firewall.ApplyDockerUser, firewall.ReportDockerUser},
+		`{"docker-user-rules": true}`:  {firewall.ApplyDockerUser, firewall.ApplyDockerUser},
+		`{"docker-user-rules": false}`: {firewall.BypassDockerUser, firewall.BypassDockerUser},
+	} {
+		c, err := load(t, file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if newHost, olderHost := c.Networks.DockerUserMode(false), c.Networks.DockerUserMode(true); newHost != want.newHost || olderHost != want.olderHost {
+			t.Errorf("%s: got the modes %d and %d, want %v", file, newHost, olderHost, want)
 		}
 	}
 }

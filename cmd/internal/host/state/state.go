@@ -29,7 +29,8 @@ import (
 //
 //	meta
 //	├── version     "6"
-//	└── identity    this engine's ID, 64 hexadecimal digits
+//	├── identity    this engine's ID, 64 hexadecimal digits
+//	└── docker-user "true", unless 0.3.0 or an earlier release has created the file
 //	containers
 //	└── <id>        JSON Container
 //	networks
@@ -137,6 +138,9 @@ func prepare(db *bolt.DB) error {
 			if err := about.Put([]byte("identity"), []byte(NewID())); err != nil {
 				return err
 			}
+			if err := about.Put([]byte("docker-user"), []byte("true")); err != nil {
+				return err
+			}
 			return about.Put([]byte("version"), []byte(version))
 		case version:
 			return nil
@@ -197,6 +201,15 @@ func (s *DB) Identity() (id string, err error) {
 		return nil
 	})
 	return id, err
+}
+
+// PredatesDockerUser reports whether the file was created by a release whose ports bypassed Docker's chain DOCKER-USER.
+func (s *DB) PredatesDockerUser() (predates bool, err error) {
+	err = s.View(func(tx *bolt.Tx) error {
+		predates = tx.Bucket([]byte(meta)).Get([]byte("docker-user")) == nil
+		return nil
+	})
+	return predates, err
 }
 
 // errUnchanged ends a transaction that has nothing to write, which saves its two syncs.

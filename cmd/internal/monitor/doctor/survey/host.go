@@ -66,6 +66,10 @@ func (s *Survey) hostAmong(ctx context.Context, self cluster.Node, others []neti
 			h.Obstacles = append(h.Obstacles, doctor.Obstacle{Cause: b.Cause(), Cure: b.Help()})
 		}
 	}
+
+	if h.BypassesDockerUser, err = s.rules.BypassesDockerUser(); err != nil {
+		s.log.Debug("read the packet rules", "err", err)
+	}
 	return h
 }
 
