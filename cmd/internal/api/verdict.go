@@ -79,7 +79,7 @@ const (
 	VerdictStarting   VerdictCode = "starting"   // some replicas are not ready yet
 	VerdictBlocked    VerdictCode = "blocked"    // a replica has a host, but has long been waiting there, as for its storage
 	VerdictUnstable   VerdictCode = "unstable"   // all replicas are ready, but one has just failed, or its daemon is down
-	VerdictMonitoring VerdictCode = "monitoring" // all replicas are ready, and the update is in its monitor period
+	VerdictMonitoring VerdictCode = "monitoring" // all replicas are ready, and the update is in its monitor period or a new port in doubt
 )
 
 // The codes of a service that has failed.
@@ -94,5 +94,6 @@ const (
 	VerdictStillStarting   VerdictCode = "still-starting"   // a replica with data has long not become ready, and is left running
 	VerdictUnschedulable   VerdictCode = "unschedulable"    // a replica finds no host, or its predecessor's host is down
 	VerdictRouteBroken     VerdictCode = "route-broken"     // a route that answered before the change gives 5xx or nothing
+	VerdictPortClosed      VerdictCode = "port-closed"      // a new published port is open on no host
 	VerdictMissingReplicas VerdictCode = "missing-replicas" // replicas are missing, and no task is under way for them
 )

@@ -31,6 +31,7 @@ type history struct {
 	WaitingSince    time.Time `json:",omitzero"` // a task cannot start, for whatever reason
 	RefusedSince    time.Time `json:",omitzero"` // a replica would be a second server
 	UnhealthySince  time.Time `json:",omitzero"` // a replica fails its health check, and no other service's start excuses that
+	PortClosedSince time.Time `json:",omitzero"` // some host cannot open a new port
 }
 
 // hasCrashLoop reports whether any one replica has failed MaxFailures times.
@@ -129,6 +130,7 @@ func (e *evaluation) updateTimers() {
 	e.updateTimer(&h.RefusedSince, e.replicas.Refusal != "")
 	e.updateTimer(&h.UnhealthySince, e.isUnhealthy())
 	e.updateTimer(&h.HostDownSince, e.replicas.StopUnconfirmed)
+	e.updateTimer(&h.PortClosedSince, len(e.closedNewPorts()) > 0)
 
 	daemonDown := slices.ContainsFunc(e.tasks, func(task swarm.Task) bool {
 		return !api.TaskEnded(task) && e.cluster.nodeState(task.NodeID) == swarm.NodeStateUnknown

@@ -19,6 +19,8 @@ type ClusterState struct {
 	// Tasks are the tasks of the services that the change concerns. Read them after Services, so that they include the task
 	// that has caused a service's update to be paused or rolled back.
 	Tasks []swarm.Task
+	// ClosedPorts matter only for Target.NewPorts. Read them after Services: a host reports its ports before its replica is ready.
+	ClosedPorts []ClosedPort
 }
 
 // findService returns the service with the given ID or name, or nil.

@@ -47,6 +47,8 @@ type Target struct {
 	api.WatchedService
 	// SpecLost is set if the service no longer has the spec that the change gave it.
 	SpecLost bool
+	// NewPorts are the ingress ports that the change opens, as in 80/tcp. The service fails if one is open on no host.
+	NewPorts []string
 }
 
 // Tracker follows one change. It remembers what a single ClusterState cannot show: how often replicas have failed, and how
@@ -135,8 +137,10 @@ func (e *evaluation) decide() api.Verdict {
 		return e.failedWithLastTask(api.VerdictPaused, update.Message)
 	case e.replicas.Stopped && !e.awaitsSilentHost():
 		return e.failedWithLastTask(api.VerdictStopped, "it has stopped")
+	case e.portFailure() != "":
+		return failed(api.VerdictPortClosed, e.portFailure())
 
-	case allReady && e.isStable() && !IsUpdating(update):
+	case allReady && e.isStable() && !IsUpdating(update) && !e.awaitsPortReports():
 		return api.Verdict{State: api.VerdictReady}
 
 	case e.replicas.Refusal != "" && e.cluster.Now.Sub(e.history.RefusedSince) >= refusalTimeout:

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
@@ -43,11 +44,12 @@ func (a address) String() string {
 func (s *stackState) addressesOf(service *swarm.Service) []address {
 	var all []address
 
-	// An ingress port is open on every host. Show the host that the client talks to as the example.
-	localIP := s.node(s.localNodeID).Status.Addr
 	for _, port := range service.Endpoint.Ports {
-		if port.PublishMode != swarm.PortConfigPublishModeHost {
-			all = append(all, newAddress(s.localHostname(), localIP, port.PublishedPort, port.Protocol, "and on every other host"))
+		if port.PublishMode == swarm.PortConfigPublishModeHost {
+			continue
+		}
+		if a, isOpen := s.ingressAddress(service, port); isOpen {
+			all = append(all, a)
 		}
 	}
 
@@ -67,6 +69,30 @@ func (s *stackState) addressesOf(service *swarm.Service) []address {
 		all = append(all, singleAddressPorts(task, hostname)...)
 	}
 	return mergePortRanges(all)
+}
+
+// ingressAddress returns one host's address for a port that all hosts open, unless something else holds it there. It prefers the
+// host that the client talks to.
+func (s *stackState) ingressAddress(service *swarm.Service, port swarm.PortConfig) (_ address, isOpen bool) {
+	tasks := s.tasksOf(service)
+	var closedOn []string
+	var example swarm.Node
+	for _, node := range s.nodes {
+		hostname := node.Description.Hostname
+		switch {
+		case slices.ContainsFunc(tasks, func(task swarm.Task) bool { return api.ReportsClosedPort(task, port, hostname) }):
+			closedOn = append(closedOn, hostname)
+		case node.ID == s.localNodeID, example.ID == "" && node.Status.State == swarm.NodeStateReady:
+			example = node
+		}
+	}
+
+	hosts := "and on every other host"
+	if len(closedOn) > 0 {
+		slices.Sort(closedOn)
+		hosts += " but " + strings.Join(closedOn, ", ")
+	}
+	return newAddress(example.Description.Hostname, example.Status.Addr, port.PublishedPort, port.Protocol, hosts), example.ID != ""
 }
 
 // isOpenOnAllAddresses reports whether a task's port comes from the service's endpoint spec, which cannot name an IP address.

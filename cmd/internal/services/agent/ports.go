@@ -24,6 +24,18 @@ func (a *Agent) followPorts(ctx context.Context) {
 	}
 }
 
+// reportPortsOf reports the closed ports before a task that publishes any counts as ready. Otherwise a deploy could succeed before
+// the next periodic report.
+func (a *Agent) reportPortsOf(ctx context.Context, t *object.Task) {
+	if len(ingress(t.Endpoint.Ports)) == 0 {
+		return
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, compareEvery)
+	defer cancel()
+	_ = a.reportPorts(ctx) // followPorts tries again
+}
+
 func (a *Agent) reportPorts(ctx context.Context) error {
 	op := store.Op{Key: object.KeyPorts + a.cfg.Node(), Delete: true}
 	known, _, err := store.Get(ctx, a.cfg.Store, op.Key, false)

@@ -288,6 +288,7 @@ func (r *runner) serve(ctx context.Context, t *object.Task, o observed) (again b
 	if err != nil || len(missing) > 0 {
 		r.a.log.Warn("some hosts do not route to a task yet", "task", r.id, "service", t.Name, "nodes", missing, "err", err)
 	}
+	r.a.reportPortsOf(ctx, t)
 	r.served = ctx.Err() == nil
 	r.reportWait("")
 	return true

@@ -42,6 +42,27 @@ func (p plan) openPorts(state *clusterState, local func() []netip.Addr) (open []
 	return open
 }
 
+// newPorts returns the ports that a step publishes, and the last successful release did not. An earlier port that another program has
+// taken meanwhile must not undo an unrelated update.
+func (r *rollout) newPorts(st step, service *swarm.Service) (ports []string) {
+	if r.isUndo || !st.isResponsible() {
+		return nil
+	}
+
+	wasPublished := map[string]bool{}
+	for _, earlier := range r.earlierSpecs {
+		for _, port := range portsOf(earlier.Spec) {
+			wasPublished[api.PortName(port)] = true
+		}
+	}
+	for _, port := range service.Endpoint.Ports {
+		if name := api.PortName(port); !wasPublished[name] {
+			ports = append(ports, name)
+		}
+	}
+	return ports
+}
+
 func publishedPorts(spec swarm.ServiceSpec) []object.HostPort {
 	ports := object.ParseOptions(spec.TaskTemplate).Ports
 	for _, port := range portsOf(spec) {

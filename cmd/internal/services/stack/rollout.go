@@ -26,6 +26,9 @@ type rollout struct {
 	tracker      verdict.Tracker
 	earlierTasks []string // IDs of the tasks that had ended when the plan was made
 	hasObserved  bool     // observe has run on this leader
+	// earlierSpecs are the services of the last successful release that the rollout changes. isUndo is set if it returns to them.
+	earlierSpecs []api.ReleaseService
+	isUndo       bool
 
 	// mustStopFirst holds the names, by ID, of the removed services whose replicas must have ended before any step begins. A
 	// host makes a new replica wait for their data, but not for an address or a port on the host's own network. A host of
@@ -116,7 +119,7 @@ func (r *rollout) observe(state *clusterState, now time.Time) {
 func (r *rollout) evaluate(state *clusterState, now time.Time) map[string]api.Verdict {
 	change := verdict.Change{EarlierTasks: r.earlierTasks, Resumed: !r.hasObserved}
 	r.hasObserved = true
-	cluster := verdict.ClusterState{Now: now, Nodes: state.nodes, Tasks: state.tasks}
+	cluster := verdict.ClusterState{Now: now, Nodes: state.nodes, Tasks: state.tasks, ClosedPorts: state.closedPorts}
 
 	for _, p := range r.services {
 		service := state.service(p.Spec.Name)
@@ -129,6 +132,7 @@ func (r *rollout) evaluate(state *clusterState, now time.Time) map[string]api.Ve
 		target := verdict.Target{WatchedService: api.WatchedService{Service: p.Spec.Name, Unchanged: !p.isResponsible()}}
 		if service != nil {
 			target.SpecLost = !state.hasApplied(p.step)
+			target.NewPorts = r.newPorts(p.step, service)
 			cluster.Services = append(cluster.Services, api.Rollout{Service: *service, ReplicaCount: state.replicaCounts[service.ID]})
 		}
 		change.Targets = append(change.Targets, target)

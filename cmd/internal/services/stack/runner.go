@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"sync"
 	"time"
 
@@ -182,6 +183,10 @@ func (r *rolloutRunner) loadPhase(ctx context.Context, h *history) error {
 		plan:      storedPlan,
 		rollout:   newRollout(storedPlan.Steps, storedPlan.EndedTasks),
 		startedAt: time.Now(),
+	}
+	r.rollout.isUndo = r.phase == api.ReleaseRollingBack
+	if rollback := storedPlan.Rollback; rollback != nil {
+		r.rollout.earlierSpecs = slices.Concat(rollback.Restore, rollback.OneShots)
 	}
 	return nil
 }

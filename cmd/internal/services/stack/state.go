@@ -7,6 +7,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 	"github.com/minictl/minictl/cmd/internal/api/verdict"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -24,6 +25,7 @@ type clusterState struct {
 	tasks         []swarm.Task                // only this stack's tasks
 	nodes         []swarm.Node
 	networks      []object.Network
+	closedPorts   []verdict.ClosedPort
 
 	// secrets and configs are empty until loadSecretsAndConfigs is called.
 	secrets, configs []secretOrConfig
@@ -57,6 +59,11 @@ func (s *Stacks) loadState(ctx context.Context, name string) (*clusterState, err
 	state.tasks, err = s.Services.TaskList(ctx, api.Filters{"label": {api.LabelStack + "=" + name: true}})
 	if err != nil {
 		return nil, err
+	}
+
+	closedPorts, _ := object.ClosedPorts(ctx, s.store()) // one host's damaged report must not hold up all deploys
+	for _, p := range closedPorts {
+		state.closedPorts = append(state.closedPorts, verdict.ClosedPort{Service: p.Service, Port: p.Port, NodeID: p.Node, Why: untrusted.Line(p.Why)})
 	}
 
 	err = s.Services.Cluster.ServiceNetworks(ctx, func(networks []object.Network) error {
