@@ -1,0 +1,145 @@
+package e2e
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	bolt "go.etcd.io/bbolt"
+
+	"github.com/minictl/minictl/testing/lab"
+	"github.com/minictl/minictl/testing/tier"
+)
+
+// webOnPorts is a compose file with a web server on host1 that answers with its version.
+func webOnPorts(version, ports string) string {
+	return `
+services:
+  web:
+    image: busybox
+    init: true
+    command: [sh, -c, 'echo ` + version + ` > /index.html; exec httpd -f -h /']
+    ports: [` + ports + `]
+    deploy: {placement: {constraints: [node.hostname==host1]}, update_config: {monitor: 1s}}
+`
+}
+
+// TestDockerUserRules has Docker's chains on two hosts. One of them has run an earlier release.
+func TestDockerUserRules(t *testing.T) {
+	tier.Release(t)
+	t.Parallel()
+	l := lab.New(t)
+	h1, h2 := pair(t, l)
+	visitor := l.Host("visitor")
+
+	h1.MustMinictl("network", "create", "-d", "overlay", "--attachable", "ov")
+	h2.MustMinictl("run", "-d", "--init", "--name", "plain", "--network", "ov", "-p", "8081:80", "busybox", "sh", "-c", "echo v1 > /index.html; exec httpd -f -h /")
+	p := newAppFolder(t, "shop")
+	p.write("compose.yaml", webOnPorts("v1", "8080:80"))
+	p.run(h1, 0, "minictl deploy")
+
+	for _, h := range []*lab.Host{h1, h2} {
+		for _, iptables := range []string{"iptables-nft", "ip6tables-nft"} {
+			h.MustRun("sh", "-ec", "$0 -N DOCKER-USER; $0 -A DOCKER-USER -j RETURN; $0 -I FORWARD -j DOCKER-USER; $0 -P FORWARD DROP", iptables)
+		}
+	}
+	wantPort := func(h *lab.Host, port uint16, isOpen bool) {
+		t.Helper()
+		url := "http://" + netip.AddrPortFrom(h.Addr(), port).String()
+		l.Eventually(soon, func() error {
+			if out, errOut, _ := visitor.Run(t.Context(), "curl", "-sS", "-m", "2", url); (out == "v1\n") != isOpen {
+				return errf("%s answers %q %s", url, out, errOut)
+			}
+			return nil
+		})
+	}
+	wantPort(h2, 8080, true)
+	wantPort(h2, 8081, true)
+
+	// The rule goes below whatever minictl has put into the chain, as after a boot.
+	h2.MustRun("sh", "-ec", "iptables-nft -D DOCKER-USER -j RETURN; iptables-nft -A DOCKER-USER -i eth0 -j DROP")
+	wantPort(h2, 8080, false)
+	wantPort(h2, 8081, false)
+	wantPort(h1, 8080, true)
+	wantMatch(t, "the overlay", h1.MustMinictl("run", "--rm", "--network", "ov", "busybox", "wget", "-qO-", "http://plain"), `v1`)
+
+	wantWarning := func(want bool) {
+		t.Helper()
+		out, errOut, _ := h1.Minictl("doctor")
+		if strings.Contains(out, "docker-user-rules") != want || strings.Contains(out, "iptables -I") {
+			t.Errorf("doctor says:\n%s%s", out, errOut)
+		}
+	}
+	wantWarning(false)
+
+	h2.StopDaemon()
+	makeOlderHost(t, h2)
+	h2.Daemon()
+	wantPort(h2, 8080, true)
+	wantPort(h2, 8081, true)
+	wantWarning(true)
+
+	h2.StopDaemon()
+	h2.Daemon("--docker-user-rules")
+	wantPort(h2, 8081, false)
+	wantWarning(false)
+}
+
+// makeOlderHost leaves a stopped daemon's database as minictl 0.3.0 has created it.
+func makeOlderHost(t *testing.T, h *lab.Host) {
+	t.Helper()
+	db, err := bolt.Open(h.Path("/var/lib/minictl/state.db"), 0o600, &bolt.Options{Timeout: time.Second})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+
+	if err := db.Update(func(tx *bolt.Tx) error { return tx.Bucket([]byte("meta")).Delete([]byte("docker-user")) }); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestDeployOfAHeldPort publishes a port that something else holds, on the only host and then on one of two.
+func TestDeployOfAHeldPort(t *testing.T) {
+	tier.Release(t)
+	t.Parallel()
+	l := lab.New(t)
+	h1 := start(t, l, "host1")
+	initCluster(h1)
+	hold := func(name, port string) {
+		h1.MustMinictl("run", "-d", "--init", "--name", name, "--network", "host", "busybox", "httpd", "-f", "-p", port)
+		l.Eventually(soon, func() error {
+			if h1.MustRun("ss", "-Hltn", "sport = :"+port) == "" {
+				return errf("nothing listens on %s", port)
+			}
+			return nil
+		})
+	}
+	p := newAppFolder(t, "shop")
+	wantFailure := func(port string) {
+		t.Helper()
+		out := p.run(h1, 1, "minictl deploy")
+		t.Log(out)
+		wantMatch(t, "the deploy", out, `port `+port+`/tcp is open on no host \(host1: .*httpd \(pid \d+\) holds it.*free the port`)
+		if strings.Contains(out, h1.Addr().String()+":"+port) {
+			t.Error("the deploy has printed the address")
+		}
+	}
+
+	hold("first", "8080")
+	p.write("compose.yaml", webOnPorts("v1", "8080:80"))
+	wantFailure("8080")
+	wantFailure("8080")
+	h1.MustMinictl("rm", "-f", "first")
+	wantMatch(t, "the deploy", p.run(h1, 0, "minictl deploy"), `:8080 `)
+
+	hold("second", "8081")
+	p.write("compose.yaml", webOnPorts("v2", "8081:80"))
+	wantFailure("8081")
+	wantMatch(t, "after the rollback", fetch(t, h1, "http://"+h1.Addr().String()+":8080"), `v1`)
+
+	h2 := start(t, l, "host2")
+	h2.MustMinictl(joinLine(t, h1.MustMinictl("cluster", "token", "--role", "manager"))...)
+	wantMatch(t, "the deploy", p.run(h1, 0, "minictl deploy"), h2.Addr().String()+`:8081 +and on every other host but host1`)
+}
