@@ -81,6 +81,9 @@ func (bs *Backends) Update(ctx context.Context, containers ...*inventory.Contain
 				on[ep.NetworkID] = planRules(bs.cfg.Directory.On(ep.NetworkID), bs.endpointsOn(ep.NetworkID))
 			}
 			on[ep.NetworkID].addTo(desired, ownService)
+			for _, own := range ep.Addresses() {
+				delete(desired.Services, own.Addr()) // a replica that is being replaced still reaches itself
+			}
 		}
 
 		g.Go(func() error {

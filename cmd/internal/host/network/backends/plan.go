@@ -7,6 +7,7 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/host/network/directory"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/netdriver/balance"
 )
@@ -32,7 +33,7 @@ func planRules(services []directory.Service, endpoints []cluster.Record) *networ
 		for _, vip := range s.VIPs {
 			rules.services[vip] = nil // a virtual IP without backends refuses connections
 		}
-		rules.addVacantAddresses(s, replicas[s.ID], inUse)
+		rules.addOwnAddresses(s, replicas[s.ID], inUse)
 		if s.Single {
 			rules.sources[s.ID] = sourcesOf(s, replicas[s.ID])
 		}
@@ -57,22 +58,29 @@ func (rules *networkRules) addBackend(address netip.Addr, r cluster.Record) {
 	}
 }
 
-// addVacantAddresses handles the addresses that are reserved for a replica across its containers. s.Own lists them by
+// addOwnAddresses handles the addresses that are reserved for a replica across its containers. s.Own lists them by
 // place, which is the replica's slot number. While no container has such an address, it is treated as a virtual IP.
-// Connections are then refused, unless the slot has a replica at another address. That happens when an update takes the
-// service's volume away, since only replicas with a volume keep their address. Clients may still remember the old one.
-func (rules *networkRules) addVacantAddresses(s directory.Service, replicas []cluster.Record, inUse map[netip.Addr]bool) {
+// Connections are then refused, unless the slot has a replica at another address. That happens when a replica has
+// started beside its predecessor, or has lost its volume. Clients may still remember the old address.
+//
+// The address is also a virtual IP from when such a replica is ready, so that the predecessor can be drained.
+func (rules *networkRules) addOwnAddresses(s directory.Service, replicas []cluster.Record, inUse map[netip.Addr]bool) {
 	for place, addresses := range s.Own {
 		for _, address := range addresses {
-			if inUse[address] {
+			isVacant := !inUse[address]
+			ready := xslices.Filter(replicas, func(r cluster.Record) bool {
+				return r.Service != nil && (object.PlaceOf(r.Name) == place || (s.Single && isVacant))
+			})
+			hasAddress := func(r cluster.Record) bool { return inFamilyOf(address, r) == address }
+			isElsewhere := func(r cluster.Record) bool { return !hasAddress(r) }
+			isBeingReplaced := slices.ContainsFunc(replicas, hasAddress) && slices.ContainsFunc(ready, isElsewhere)
+			if !isVacant && !isBeingReplaced {
 				continue
 			}
 
 			rules.services[address] = nil
-			for _, r := range replicas {
-				if r.Service != nil && (s.Single || object.PlaceOf(r.Name) == place) {
-					rules.addBackend(address, r)
-				}
+			for _, r := range ready {
+				rules.addBackend(address, r)
 			}
 		}
 	}
