@@ -530,7 +530,7 @@ func (h *host) ServiceAddresses(ctx context.Context, _ string, s *object.Service
 	return []netip.Prefix{netip.PrefixFrom(a, 24)}, take, nil
 }
 
-func (h *host) CheckFixed(context.Context, string, string, netip.Addr, func(string) bool) error {
+func (h *host) CheckFixed(context.Context, *object.Service, string, netip.Addr, func(string) bool) error {
 	return nil
 }
 func (h *host) Reassign(context.Context, *object.Task, func(string, string) bool) error { return nil }

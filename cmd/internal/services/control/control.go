@@ -48,7 +48,7 @@ type Addresses interface {
 	ServiceAddresses(ctx context.Context, networkID string, s *object.Service) (addrs []netip.Prefix, take store.Txn, err error)
 	// CheckFixed refuses an address that a replica could not take on the network of that name. own tells the names of the
 	// containers that it may take it from.
-	CheckFixed(ctx context.Context, service, network string, a netip.Addr, own func(name string) bool) error
+	CheckFixed(ctx context.Context, s *object.Service, network string, a netip.Addr, own func(name string) bool) error
 }
 
 // Sealer encrypts secrets for the store.

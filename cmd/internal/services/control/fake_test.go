@@ -64,7 +64,7 @@ func (a addresses) ServiceAddresses(ctx context.Context, networkID string, s *ob
 }
 
 // CheckFixed refuses what is not of the networks' one subnet.
-func (addresses) CheckFixed(_ context.Context, _, _ string, a netip.Addr, _ func(string) bool) error {
+func (addresses) CheckFixed(_ context.Context, _ *object.Service, _ string, a netip.Addr, _ func(string) bool) error {
 	if !netip.MustParsePrefix("10.0.0.0/24").Contains(a) {
 		return invalid("no subnet contains %s", a)
 	}

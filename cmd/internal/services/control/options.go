@@ -185,7 +185,7 @@ func (c *Control) checkClaims(ctx context.Context, s, was *object.Service, other
 			if slices.Contains(before.Addresses[name], a) {
 				continue
 			}
-			if err := c.Addresses.CheckFixed(ctx, s.Spec.Name, name, a, isOwn); err != nil {
+			if err := c.Addresses.CheckFixed(ctx, s, name, a, isOwn); err != nil {
 				return fmt.Errorf("service %s: %w", s.Spec.Name, err)
 			}
 		}

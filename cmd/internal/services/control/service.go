@@ -550,8 +550,28 @@ func (c *Control) write(
 		}
 	}
 	s.Endpoint = e
+	s.PreviousEndpoint = withReplacedVIPs(s.PreviousEndpoint, e)
 
 	op, err := object.Put(object.KeyService+s.ID, s)
 	txn.If, txn.Then = append(txn.If, store.Cond{Key: op.Key, Rev: s.Rev}), append(txn.Then, op)
 	return txn, err
+}
+
+// withReplacedVIPs returns previous, with the virtual IPs that current has on the same networks. The two differ if a virtual IP has
+// become the replica's fixed address, and a rollback must not return to that. previous may be nil.
+func withReplacedVIPs(previous *swarm.Endpoint, current swarm.Endpoint) *swarm.Endpoint {
+	if previous == nil {
+		return nil
+	}
+
+	updated := *previous
+	updated.VirtualIPs = slices.Clone(previous.VirtualIPs)
+	for i, old := range updated.VirtualIPs {
+		for _, vip := range current.VirtualIPs {
+			if vip.NetworkID == old.NetworkID && vip.Addr.Addr().Is4() == old.Addr.Addr().Is4() {
+				updated.VirtualIPs[i] = vip
+			}
+		}
+	}
+	return &updated
 }

@@ -57,7 +57,7 @@ func (l *Leases) spared(ctx context.Context, n *catalog.Network, past history) m
 // CheckFixed refuses a fixed address that a service's replica could not take on a network. own reports whether a
 // container name belongs to the service. Another container's static address is accepted, since that container may be
 // the replica of a service that was just removed.
-func (l *Leases) CheckFixed(ctx context.Context, service, network string, a netip.Addr, own func(name string) bool) error {
+func (l *Leases) CheckFixed(ctx context.Context, s *object.Service, network string, a netip.Addr, own func(name string) bool) error {
 	ctx, cancel := l.cfg.LocalStore.WithLeader(ctx, cluster.LongLeaderWait)
 	defer cancel()
 
@@ -79,11 +79,14 @@ func (l *Leases) CheckFixed(ctx context.Context, service, network string, a neti
 		return l.cfg.Explain("look up the address "+a.String(), err)
 	}
 	h := held[a]
+	if h.mayPassToReplicaOf(s) {
+		return nil
+	}
 	isAutoAssigned := h.Endpoint != "" && !h.Static
 	if h.isVirtualIP() || h.damaged || isAutoAssigned && !own(h.Name) {
 		return l.heldElsewhere(all[i], a, h)
 	}
-	return l.readHistory(ctx, all[i]).checkNotKept(all[i], a, service)
+	return l.readHistory(ctx, all[i]).checkNotKept(all[i], a, s.Spec.Name)
 }
 
 // refusal is heldElsewhere for a container that wants to start. If that is a replica, and Reassign would give it the address once the

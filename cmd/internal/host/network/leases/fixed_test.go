@@ -55,7 +55,7 @@ func TestFixedAddressesAreSpared(t *testing.T) {
 	}
 
 	for a, want := range map[string]string{"10.0.0.2": "", "10.0.0.3": "service dns", "10.0.0.4": "container box", "10.9.0.1": "10.9.0.1"} {
-		err := h.CheckFixed(ctx, "db", "ov", netip.MustParseAddr(a), func(string) bool { return false })
+		err := h.CheckFixed(ctx, &object.Service{Spec: swarm.ServiceSpec{Annotations: swarm.Annotations{Name: "db"}}}, "ov", netip.MustParseAddr(a), func(string) bool { return false })
 		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", a, err, want)
 		}

@@ -67,13 +67,19 @@ func (l *Leases) ServiceAddresses(ctx context.Context, networkID string, s *obje
 
 	past := l.readHistory(ctx, n)
 	spared := l.spared(ctx, n, past)
-	for _, a := range s.Options.Addresses[n.Name] { // the store does not have this spec yet
-		spared[a] = true
+	take.If = []store.Cond{n.Unchanged()}
+	fixed := s.Options.Addresses[n.Name]
+	for _, a := range fixed {
+		spared[a] = true // the store does not have this spec yet
+		if held[a].mayPassToReplicaOf(s) {
+			take.If = append(take.If, store.Cond{Key: addressKey(n.ID, a), Rev: held[a].rev})
+			take.Then = append(take.Then, l.passToReplica(n, a, s, past)...)
+		}
 	}
 
-	take.If = []store.Cond{n.Unchanged()}
 	for _, pool := range ipam.Pools(n.Subnets) {
 		a, has := addressOf(held, pool, serviceID)
+		has = has && !slices.Contains(fixed, a)
 		if !has {
 			a, has = l.formerAddress(ctx, held, past, pool, name)
 			has = has && !spared[a]
@@ -97,6 +103,22 @@ func (l *Leases) ServiceAddresses(ctx context.Context, networkID string, s *obje
 		out = append(out, netip.PrefixFrom(a, subnet.Prefix.Bits()))
 	}
 	return out, take, nil
+}
+
+// mayPassToReplicaOf reports whether the address is the virtual IP of a compose service with the name of s. That name resolves to the
+// replica's fixed address, so a user can fix the address that the name has. The service then gets another virtual IP.
+func (l lease) mayPassToReplicaOf(s *object.Service) bool {
+	return l.isVirtualIP() && l.Name == s.Spec.Name && s.FromCompose()
+}
+
+// passToReplica returns the writes that free a virtual IP. The replica keeps the address, so that the name has it after a rollback too.
+func (l *Leases) passToReplica(n *catalog.Network, a netip.Addr, s *object.Service, past history) []store.Op {
+	ops := []store.Op{{Key: addressKey(n.ID, a), Delete: true}}
+	if l.requireHistory() != nil {
+		return ops
+	}
+	replica := object.Replica{Service: s.Spec.Name, Slot: 1}
+	return append(ops, past.keep(object.KeptAddress{Replica: replica, Network: n.Name, NetworkID: n.ID, ServiceID: s.ID, Address: a})...)
 }
 
 // fromReserves takes an address for a service from a live host's reserve, largest reserve first, and updates held. Only
