@@ -73,7 +73,7 @@ func (r *runner) startOnStorage(ctx context.Context, t *object.Task, o observed)
 		err := startOn(ctx, r.container, r.storageTerms(ctx, t))
 		if pending, isPending := errors.AsType[object.AddressPendingError](err); isPending {
 			addressDeadline = cmp.Or(addressDeadline, time.Now().Add(addressTimeout))
-			r.reportWait("waiting for its address: " + pending.Error())
+			r.reportWait(object.ErrPrefixAddressPending + pending.Error())
 			if time.Now().Before(addressDeadline) && wait.Sleep(ctx, addressPause) {
 				continue
 			}

@@ -67,10 +67,34 @@ func (o *orchestrator) adoptAddresses(ctx context.Context, nodes []object.Node) 
 func (o *orchestrator) keptAddresses(ctx context.Context, task *object.Task, nodes []object.Node) (map[string][]netip.Addr, error) {
 	service := o.view.Services[task.Service]
 	node, isMember := findNode(nodes, task.Node)
-	if service == nil || !isMember || len(task.Spec.Networks) == 0 || !volumebinding.KeepsAddresses(service, task, node) {
+	if service == nil || !isMember || len(task.Spec.Networks) == 0 {
 		return nil, nil
 	}
-	return o.cfg.Addresses.Keep(ctx, volumebinding.ReplicaOf(service, task), task)
+
+	switch {
+	case task.TakesNamesAddress:
+		// A replica that has kept no addresses so far gets its last ones, which it may have announced to its peers.
+		withLastAddresses := *task
+		withLastAddresses.Status.Networks = o.lastAttachments(task)
+		return o.cfg.Addresses.Keep(ctx, volumebinding.ReplicaOf(service, task), &withLastAddresses)
+	case volumebinding.KeepsAddresses(service, task, node):
+		return o.cfg.Addresses.Keep(ctx, volumebinding.ReplicaOf(service, task), task)
+	}
+	return nil, nil
+}
+
+// lastAttachments returns the addresses of the newest task of the same replica that has reported any.
+func (o *orchestrator) lastAttachments(task *object.Task) []object.Attached {
+	var last *object.Task
+	for _, other := range o.view.Tasks {
+		if other.SameReplica(task) && len(other.Status.Networks) > 0 && (last == nil || object.Older(last, other) < 0) {
+			last = other
+		}
+	}
+	if last == nil {
+		return nil
+	}
+	return last.Status.Networks
 }
 
 // reassignAddresses moves fixed and kept addresses to the tasks that a plan allows to start, and to those whose start waits: the host

@@ -165,6 +165,8 @@ type Task struct {
 	Volumes map[string]string `json:"volumes,omitempty"`
 	// Addresses holds the addresses that the replica keeps from task to task, by network ID; see KeptAddress.
 	Addresses map[string][]netip.Addr `json:"addresses,omitempty"`
+	// TakesNamesAddress is how the planner asks the leader to fill in Addresses for a replica without data, when it assigns the task.
+	TakesNamesAddress bool `json:"-"`
 	// Hostname is the host name that the replica keeps from task to task; see KeptHostname. Without it, the spec or the engine decides.
 	Hostname string `json:"hostname,omitempty"`
 	// Remote names the volumes that the slot's tasks have had on a server. A host that lacks one would make a local one.

@@ -118,7 +118,7 @@ func (p *plan) reviveAssigned() {
 			if t.Service != s.ID || !isNewlyAssigned || !t.Lasting || !live(t) {
 				continue
 			}
-			if earlier := p.revivable(s, t); earlier != nil && canTakeOver(t, earlier) {
+			if earlier := p.revivable(s, t); earlier != nil && p.canTakeOver(s, t, earlier) {
 				p.revive(earlier, t)
 			}
 		}
@@ -126,7 +126,12 @@ func (p *plan) reviveAssigned() {
 }
 
 // canTakeOver reports whether an assigned task can run in the container of an earlier task of the same spec.
-func canTakeOver(t, earlier *object.Task) bool {
+func (p *plan) canTakeOver(s *object.Service, t, earlier *object.Task) bool {
+	// The container asks for the addresses with which it was created.
+	if len(earlier.Addresses) > 0 && !volumebinding.KeepsAddresses(s, t, p.nodes[t.Node]) && p.isAddressHeld(s, t) {
+		return false
+	}
+
 	joinsTheSame := maps.EqualFunc(t.Joined, earlier.Joined, func(a, b object.Joined) bool { return a.Container == b.Container })
 	return earlier.Ended() && earlier.Node == t.Node && joinsTheSame
 }

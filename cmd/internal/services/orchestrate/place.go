@@ -51,7 +51,8 @@ func (p *plan) place(s *object.Service, t, before *object.Task, startFirst bool)
 	if before != nil && before.Node != node && p.needsHostToJudgeOverlap(s, t) {
 		t.SoleWriter = true
 	}
-	if t.Gated = t.SoleWriter; t.Gated || !beside {
+	t.TakesNamesAddress = p.wantsNamesAddress(s, t) && !p.isAddressHeld(s, t)
+	if t.Gated = t.SoleWriter || t.TakesNamesAddress; t.Gated || !beside {
 		p.desire(t, swarm.TaskStateReady)
 	}
 }

@@ -72,6 +72,7 @@ func (p *plan) reconcileSlot(s *object.Service, sl *slot) {
 	if live(sl.head) {
 		p.start(s, sl.head)
 		p.disown(sl)
+		p.giveUpAddresses(s, sl.head)
 		p.evict(s, sl)
 		p.leaveFailingHost(s, sl)
 	}

@@ -187,7 +187,8 @@ func (p *plan) start(s *object.Service, head *object.Task) {
 func (p *plan) clear(s *object.Service, t *object.Task) bool {
 	before := p.predecessor(s, t)
 	if !p.soleWriter(s, t) {
-		return before == nil
+		// The leader can pass an address only to a container that exists.
+		return before == nil && (!t.Gated || prepared(t))
 	}
 	if before != nil {
 		p.wait(t, object.WaitPredecessor, p.explainWait(t, before))

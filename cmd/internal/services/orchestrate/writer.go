@@ -128,7 +128,8 @@ func (p *plan) writesBeside(s *object.Service, t, o *object.Task) bool {
 // stopsBefore reports whether t, which has no data, waits for o to stop. It does not wait for a host that has not even
 // acknowledged the order.
 func (p *plan) stopsBefore(s *object.Service, t, o *object.Task) bool {
-	if o.Service != t.Service || !sameSlot(s, t, o) || o.Wanted() || p.unreachable(o) {
+	isOfSameService := o.Service == t.Service || len(t.Addresses) > 0 // a service that is created again gets its addresses back
+	if !isOfSameService || !sameSlot(s, t, o) || o.Wanted() || p.unreachable(o) {
 		return false
 	}
 	if o.Status.Down != "" || !p.nodes[o.Node].Identifies || !prepared(t) { // older releases do not acknowledge
