@@ -67,6 +67,8 @@ func (in *Ingress) Run(ctx context.Context) {
 	for {
 		var again <-chan time.Time
 		switch err := in.Sync(ctx); {
+		case err == nil && len(in.ClosedPorts()) > 0: // nothing announces that another program has released a port
+			again = time.After(portsRetryDelay)
 		case err == nil || ctx.Err() != nil:
 		case errors.Is(err, errNoNetwork): // Sync has waited, and goes on waiting; the managers report why they cannot create it
 			in.wake.Send()
