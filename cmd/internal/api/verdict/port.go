@@ -46,7 +46,7 @@ func (e *evaluation) portFailure() string {
 
 	hostnames := map[string]string{}
 	for _, node := range e.cluster.Nodes {
-		if node.Status.State == swarm.NodeStateReady {
+		if node.Status.State == swarm.NodeStateReady && !slices.Contains(e.cluster.Witnesses, node.ID) {
 			hostnames[node.ID] = node.Description.Hostname
 		}
 	}

@@ -26,6 +26,8 @@ func TestNewPortThatOpensNowhere(t *testing.T) {
 		for id, state := range map[string]swarm.NodeState{"a": swarm.NodeStateReady, "b": swarm.NodeStateReady, "dead": swarm.NodeStateDown} {
 			cluster.Nodes = append(cluster.Nodes, swarm.Node{ID: id, Status: swarm.NodeStatus{State: state}})
 		}
+		cluster.Nodes = append(cluster.Nodes, swarm.Node{ID: "witness", Status: swarm.NodeStatus{State: swarm.NodeStateReady}})
+		cluster.Witnesses = []string{"witness"}
 		for _, id := range c.closedOn {
 			cluster.ClosedPorts = append(cluster.ClosedPorts, ClosedPort{Service: "web", Port: c.port, NodeID: id, Why: "docker-proxy (pid 7) holds it"})
 		}

@@ -21,6 +21,8 @@ type ClusterState struct {
 	Tasks []swarm.Task
 	// ClosedPorts matter only for Target.NewPorts. Read them after Services: a host reports its ports before its replica is ready.
 	ClosedPorts []ClosedPort
+	// Witnesses are the IDs of the Nodes that only vote, and so open no ports.
+	Witnesses []string
 }
 
 // findService returns the service with the given ID or name, or nil.

@@ -79,10 +79,11 @@ func (s *stackState) ingressAddress(service *swarm.Service, port swarm.PortConfi
 	var example swarm.Node
 	for _, node := range s.nodes {
 		hostname := node.Description.Hostname
+		mayBeWitness := node.Spec.Availability == swarm.NodeAvailabilityDrain
 		switch {
 		case slices.ContainsFunc(tasks, func(task swarm.Task) bool { return api.ReportsClosedPort(task, port, hostname) }):
 			closedOn = append(closedOn, hostname)
-		case node.ID == s.localNodeID, example.ID == "" && node.Status.State == swarm.NodeStateReady:
+		case node.ID == s.localNodeID, example.ID == "" && node.Status.State == swarm.NodeStateReady && !mayBeWitness:
 			example = node
 		}
 	}

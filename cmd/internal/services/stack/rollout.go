@@ -119,7 +119,7 @@ func (r *rollout) observe(state *clusterState, now time.Time) {
 func (r *rollout) evaluate(state *clusterState, now time.Time) map[string]api.Verdict {
 	change := verdict.Change{EarlierTasks: r.earlierTasks, Resumed: !r.hasObserved}
 	r.hasObserved = true
-	cluster := verdict.ClusterState{Now: now, Nodes: state.nodes, Tasks: state.tasks, ClosedPorts: state.closedPorts}
+	cluster := verdict.ClusterState{Now: now, Nodes: state.nodes, Tasks: state.tasks, ClosedPorts: state.closedPorts, Witnesses: state.witnesses}
 
 	for _, p := range r.services {
 		service := state.service(p.Spec.Name)

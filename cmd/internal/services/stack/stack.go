@@ -55,6 +55,8 @@ type Stacks struct {
 	LatestTagTime func(ctx context.Context, tag string, built bool) time.Time
 	// IsImageLost reports whether an image that a deploy has built cannot be had any more. It may be nil.
 	IsImageLost func(ctx context.Context, ref string) bool
+	// Witnesses returns the IDs of the nodes that only vote. It may be nil.
+	Witnesses func() []string
 }
 
 // Kinds declares the kinds of records that this package keeps in the cluster's store. s may be nil; see control.Kinds.

@@ -26,6 +26,7 @@ type clusterState struct {
 	nodes         []swarm.Node
 	networks      []object.Network
 	closedPorts   []verdict.ClosedPort
+	witnesses     []string // node IDs
 
 	// secrets and configs are empty until loadSecretsAndConfigs is called.
 	secrets, configs []secretOrConfig
@@ -64,6 +65,9 @@ func (s *Stacks) loadState(ctx context.Context, name string) (*clusterState, err
 	closedPorts, _ := object.ClosedPorts(ctx, s.store()) // one host's damaged report must not hold up all deploys
 	for _, p := range closedPorts {
 		state.closedPorts = append(state.closedPorts, verdict.ClosedPort{Service: p.Service, Port: p.Port, NodeID: p.Node, Why: untrusted.Line(p.Why)})
+	}
+	if s.Witnesses != nil {
+		state.witnesses = s.Witnesses()
 	}
 
 	err = s.Services.Cluster.ServiceNetworks(ctx, func(networks []object.Network) error {
