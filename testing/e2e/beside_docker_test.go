@@ -46,13 +46,7 @@ func TestDockerUserRules(t *testing.T) {
 	}
 	wantPort := func(h *lab.Host, port uint16, isOpen bool) {
 		t.Helper()
-		url := "http://" + netip.AddrPortFrom(h.Addr(), port).String()
-		l.Eventually(soon, func() error {
-			if out, errOut, _ := visitor.Run(t.Context(), "curl", "-sS", "-m", "2", url); (out == "v1\n") != isOpen {
-				return errf("%s answers %q %s", url, out, errOut)
-			}
-			return nil
-		})
+		awaitPort(t, l, visitor, h, port, isOpen)
 	}
 	wantPort(h2, 8080, true)
 	wantPort(h2, 8081, true)
@@ -86,6 +80,42 @@ func TestDockerUserRules(t *testing.T) {
 	wantWarning(false)
 }
 
+// upgradeDockerUser has a rule in DOCKER-USER that the older release bypasses. The port closes only with the setting.
+func upgradeDockerUser(t *testing.T) {
+	t.Helper()
+	w := newReleases(t)
+	h, visitor := start(t, w.l, "host1"), w.l.Host("visitor")
+	if strings.Contains(h.MustMinictl("daemon", "--help"), "docker-user-rules") {
+		t.Log("the older release applies the rules")
+		return
+	}
+	initCluster(h)
+	h.MustRun("sh", "-ec", "$0 -N DOCKER-USER; $0 -A DOCKER-USER -i eth0 -j DROP; $0 -I FORWARD -j DOCKER-USER; $0 -P FORWARD DROP", "iptables-nft")
+	h.MustMinictl("run", "-d", "--init", "-p", "8080:80", "busybox", "sh", "-c", "echo v1 > /index.html; exec httpd -f -h /")
+	awaitPort(t, w.l, visitor, h, 8080, true)
+
+	w.install(t, h, w.next, h)
+	out, _, _ := h.Minictl("doctor")
+	wantMatch(t, "doctor", out, `"docker-user-rules": true`)
+	awaitPort(t, w.l, visitor, h, 8080, true)
+
+	h.StopDaemon()
+	h.Daemon("--docker-user-rules")
+	awaitPort(t, w.l, visitor, h, 8080, false)
+}
+
+// awaitPort waits until a visitor gets the answer v1 at a port of h, or until it no longer does.
+func awaitPort(t *testing.T, l *lab.Lab, visitor, h *lab.Host, port uint16, isOpen bool) {
+	t.Helper()
+	url := "http://" + netip.AddrPortFrom(h.Addr(), port).String()
+	l.Eventually(soon, func() error {
+		if out, errOut, _ := visitor.Run(t.Context(), "curl", "-sS", "-m", "2", url); (out == "v1\n") != isOpen {
+			return errf("%s answers %q %s", url, out, errOut)
+		}
+		return nil
+	})
+}
+
 // makeOlderHost leaves a stopped daemon's database as minictl 0.3.0 has created it.
 func makeOlderHost(t *testing.T, h *lab.Host) {
 	t.Helper()
@@ -100,7 +130,7 @@ func makeOlderHost(t *testing.T, h *lab.Host) {
 	}
 }
 
-// TestDeployOfAHeldPort publishes a port that something else holds, on the only host and then on one of two.
+// TestDeployOfAHeldPort publishes a port that something else holds, on the only host that runs containers and then on one of two.
 func TestDeployOfAHeldPort(t *testing.T) {
 	tier.Release(t)
 	t.Parallel()
@@ -120,7 +150,6 @@ func TestDeployOfAHeldPort(t *testing.T) {
 	wantFailure := func(port string) {
 		t.Helper()
 		out := p.run(h1, 1, "minictl deploy")
-		t.Log(out)
 		wantMatch(t, "the deploy", out, `port `+port+`/tcp is open on no host \(host1: .*httpd \(pid \d+\) holds it.*free the port`)
 		if strings.Contains(out, h1.Addr().String()+":"+port) {
 			t.Error("the deploy has printed the address")
@@ -134,6 +163,13 @@ func TestDeployOfAHeldPort(t *testing.T) {
 	h1.MustMinictl("rm", "-f", "first")
 	wantMatch(t, "the deploy", p.run(h1, 0, "minictl deploy"), `:8080 `)
 
+	l.Host("third").Witness("--join", h1.Addr().String(), "--token", strings.TrimSpace(h1.MustMinictl("cluster", "token", "-q")))
+	l.Eventually(soon, func() error {
+		if nodes := h1.MustMinictl("node", "ls", "--format", "{{.Hostname}} {{.Status}}"); !strings.Contains(nodes, "third Ready") {
+			return errf("the witness is not among %s", nodes)
+		}
+		return nil
+	})
 	hold("second", "8081")
 	p.write("compose.yaml", webOnPorts("v2", "8081:80"))
 	wantFailure("8081")

@@ -117,6 +117,46 @@ func TestFixingTheNamesAddress(t *testing.T) {
 	}
 }
 
+// upgradeOwnAddress deploys beside an older leader and an older worker. The replica gets its name's address once the leader is upgraded.
+func upgradeOwnAddress(t *testing.T) {
+	t.Helper()
+	w := newReleases(t)
+	h1, h2 := start(t, w.l, "host1"), start(t, w.l, "host2")
+	if !strings.Contains(h1.MustMinictl("cluster", "update", "--help"), "fast-path") { // both came with 0.3.0
+		t.Log("the older release keeps no addresses")
+		return
+	}
+	initCluster(h1)
+	joinWorker(t, h1, h2)
+	p := newAppFolder(t, "shop")
+	p.write("compose.yaml", fmt.Sprintf(ownAddressStack, "v1", "stop-first", ""))
+	p.run(h1, 0, w.old+" deploy")
+	client := newWebClient(h1)
+	ask := func() string {
+		return client.resolve() + " " + h1.MustMinictl("exec", "client", "wget", "-qO-", "http://web")
+	}
+	before := ask()
+	ownAddress := strings.Fields(before)[1]
+
+	w.install(t, h1, w.next, h1)
+	p.run(h1, 0, "minictl deploy")
+	if after := ask(); after != before {
+		t.Errorf("the upgrade has changed the name's address and the answer from %q to %q", before, after)
+	}
+
+	deploy := func(version string) {
+		t.Helper()
+		p.write("compose.yaml", fmt.Sprintf(ownAddressStack, version, "stop-first", ""))
+		p.run(h1, 0, "minictl deploy")
+		if err := client.wantAnswer(ownAddress, version); err != nil {
+			t.Fatal(err)
+		}
+	}
+	deploy("v2")
+	w.install(t, h2, w.next, h1)
+	deploy("v3")
+}
+
 // sentinelStack has three sentinels without volumes. The verbs are their version and their order.
 const sentinelStack = `
 x-redis: &redis {image: redis-server, init: true, restart: always, tmpfs: [/data]}

@@ -35,6 +35,8 @@ func TestUpgrade(t *testing.T) {
 		{"scope of backups", upgradeBackupScope, false},
 		{"host name", upgradeHostname, false},
 		{"stack", upgradeStack, true},
+		{"own address", upgradeOwnAddress, false},
+		{"DOCKER-USER", upgradeDockerUser, false},
 		{"features beside an older leader", func(t *testing.T) { upgradeFeatures(t, false) }, true},
 		{"features beside an older follower", func(t *testing.T) { upgradeFeatures(t, true) }, false},
 		{"restricted routes", upgradeRestrictedRoutes, false},
