@@ -94,6 +94,53 @@ func TestReplicaHasItsNamesAddress(t *testing.T) {
 	l.Eventually(patient, func() error { return client.wantAnswer(address, "v3") })
 }
 
+// TestNamesAddressMoves drains the replica's host, cuts the next one off until it is replaced, and then updates it without its daemon.
+func TestNamesAddressMoves(t *testing.T) {
+	tier.Release(t)
+	t.Parallel()
+	l := lab.New(t)
+	h1, h2, h3 := start(t, l, "host1"), start(t, l, "host2"), start(t, l, "host3")
+	initCluster(h1)
+	joinWorker(t, h1, h2)
+	p := newAppFolder(t, "shop")
+	p.write("compose.yaml", fmt.Sprintf(ownAddressStack, "v1", "stop-first", ""))
+	p.run(h1, 0, "minictl deploy")
+	client := newWebClient(h1)
+	address := client.resolve()
+	joinWorker(t, h1, h3)
+	awaitOnlyOn := func(h, other *lab.Host) {
+		t.Helper()
+		l.Eventually(patient, func() error {
+			if h.MustMinictl("ps", "-q") == "" || other.MustMinictl("ps", "-q") != "" {
+				return errf("the replica does not run only on %s", h.Name())
+			}
+			return client.wantAnswer(address, "v1")
+		})
+	}
+
+	h1.MustMinictl("node", "update", "--availability", "drain", "host2")
+	awaitOnlyOn(h3, h2)
+	h1.MustMinictl("node", "update", "--availability", "active", "host2")
+
+	l.Isolate(h3)
+	l.Eventually(patient, func() error { return client.wantAnswer(address, "v1") })
+	l.HealAll()
+	awaitOnlyOn(h2, h3)
+
+	// The old container runs on with the address, so its successor needs another.
+	h2.KillDaemon()
+	p.write("compose.yaml", fmt.Sprintf(ownAddressStack, "v2", "stop-first", ""))
+	p.run(h1, 0, "minictl deploy")
+	h2.RestartDaemon()
+	l.Eventually(patient, func() error {
+		if h2.MustMinictl("ps", "-q") != "" {
+			return errf("the old container still runs")
+		}
+		return nil
+	})
+	wantMatch(t, "the successor", client.resolve()+" "+h1.MustMinictl("exec", "client", "wget", "-qO-", "http://web"), "^"+address+" .* v2")
+}
+
 // TestFixingTheNamesAddress sets ipv4_address to the virtual IP that a service's name has, first in a release that fails.
 func TestFixingTheNamesAddress(t *testing.T) {
 	tier.Release(t)
@@ -138,7 +185,13 @@ func upgradeOwnAddress(t *testing.T) {
 	before := ask()
 	ownAddress := strings.Fields(before)[1]
 
-	w.install(t, h1, w.next, h1)
+	upgrade := func(h *lab.Host) {
+		h.StopDaemon()
+		h.Use(w.next)
+		h.RestartDaemon()
+		w.l.Eventually(patient, func() error { return nodeIs(h1, h2, "Ready") })
+	}
+	upgrade(h1)
 	p.run(h1, 0, "minictl deploy")
 	if after := ask(); after != before {
 		t.Errorf("the upgrade has changed the name's address and the answer from %q to %q", before, after)
@@ -153,7 +206,7 @@ func upgradeOwnAddress(t *testing.T) {
 		}
 	}
 	deploy("v2")
-	w.install(t, h2, w.next, h1)
+	upgrade(h2)
 	deploy("v3")
 }
 
