@@ -194,7 +194,7 @@ func TestAddressesAndRoutes(t *testing.T) {
 
 	all, gw := netip.MustParsePrefix("0.0.0.0/0"), netip.MustParseAddr("10.0.0.254")
 	for range 2 {
-		if err := errors.Join(c.SetRoute(Route{Index: l.Index, To: all, Via: gw}), c.SetRoute(Route{Index: l.Index, To: p("10.7.0.0/16")[0]})); err != nil {
+		if err := errors.Join(c.SetRoute(nl.Route{Index: l.Index, To: all, Via: gw}), c.SetRoute(nl.Route{Index: l.Index, To: p("10.7.0.0/16")[0]})); err != nil {
 			t.Fatal(err)
 		}
 	}
