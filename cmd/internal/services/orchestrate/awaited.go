@@ -54,3 +54,9 @@ func isReplaced(s *object.Service, t *object.Task, siblings []*object.Task) bool
 		return o.Wanted() && sameSlot(s, t, o) && object.Older(t, o) < 0 && o.Replaces != t.ID
 	})
 }
+
+// hasReplacement applies isReplaced to the tasks that have a host.
+func (p *plan) hasReplacement(t *object.Task) bool {
+	i := slices.IndexFunc(p.services, func(s *object.Service) bool { return s.ID == t.Service })
+	return i >= 0 && isReplaced(p.services[i], t, p.unended[t.Name])
+}

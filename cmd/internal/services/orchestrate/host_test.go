@@ -76,6 +76,23 @@ func TestHostRebooted(t *testing.T) {
 	wantLive(t, w, "web", "1:n1:v1:running 2:n1:v1:running")
 }
 
+// A rebooted host's kernel answers before its daemon has reported that the tasks are gone.
+func TestHostAnswersBeforeItsDaemon(t *testing.T) {
+	w := newSim(t, 2)
+	w.create("web", 2)
+	w.run(10 * time.Second)
+	w.down(2)
+	w.run(10 * time.Second)
+
+	w.node(2).Status.State = swarm.NodeStateUnknown
+	w.run(20 * time.Second)
+	wantLive(t, w, "web", "1:n1:v1:running 2:n1:v1:running 2:n2:v1:running")
+
+	w.back(2, true)
+	w.run(20 * time.Second)
+	wantLive(t, w, "web", "1:n1:v1:running 2:n1:v1:running")
+}
+
 func TestHostRemoved(t *testing.T) {
 	w := newSim(t, 2)
 	w.create("web", 2)

@@ -290,6 +290,10 @@ func (p *plan) unreachable(t *object.Task) bool {
 	case swarm.NodeStateDown:
 		return !p.awaited[t.ID]
 	case swarm.NodeStateUnknown:
+		// A host that was down answers again before its daemon does. It may have rebooted, so a replacement stays in charge.
+		if p.hasReplacement(t) {
+			return true
+		}
 		wait := max(daemonGrace, p.Settings.FailoverDelay()) - p.since(t)
 		p.replanAfter(wait)
 		return wait <= 0
