@@ -51,8 +51,8 @@ func (r *rollout) newPorts(st step, service *swarm.Service) (ports []string) {
 
 	wasPublished := map[string]bool{}
 	for _, earlier := range r.earlierSpecs {
-		for _, port := range portsOf(earlier.Spec) {
-			wasPublished[api.PortName(port)] = true
+		for _, port := range publishedPorts(earlier.Spec) {
+			wasPublished[api.PortName(port.PortConfig)] = true
 		}
 	}
 	for _, port := range service.Endpoint.Ports {
