@@ -29,7 +29,7 @@ func (lc *Lifecycle) watch(c *inventory.Container, task *ctrd.Task, exit <-chan 
 
 	// The container counts as running meanwhile, and its task stays. So a stop or a kill can end the wait, and the next
 	// daemon finds the exit code.
-	if err := lc.endpoints.Flush(lc.background.Context(), c, lc.flushLimits(c, st)); err != nil {
+	if err := lc.endpoints.Flush(lc.background.Context(), c, flushLimits(c, st)); err != nil {
 		return // the next daemon resumes the watch
 	}
 
@@ -67,17 +67,20 @@ func (lc *Lifecycle) watch(c *inventory.Container, task *ctrd.Task, exit <-chan 
 }
 
 // flushLimits returns how long a container that has exited may go on sending: for its stop timeout, which counts from the stop
-// signal if there was one.
-func (lc *Lifecycle) flushLimits(c *inventory.Container, st ctrd.ExitStatus) endpoints.FlushLimits {
-	end := c.Status()
-	end.ExitCode = int(st.Code)
-	isRestarted := c.Restarting() || container.ShouldRestart(c.Spec().HostConfig.RestartPolicy, &end.Status)
-	mayHaveSuccessor := isReplica(c) && (end.ExitCode != 0 || end.ManuallyStopped)
+// signal if there was one. A later stop can only shorten that.
+func flushLimits(c *inventory.Container, st ctrd.ExitStatus) func() endpoints.FlushLimits {
+	deadline := cmp.Or(c.Deadline(), time.Now().Add(haltWait(c)))
 
-	ownDeadline := time.Now().Add(haltWait(c))
-	return endpoints.FlushLimits{
-		Deadline:    func() time.Time { return cmp.Or(c.Deadline(), ownDeadline) },
-		SkipStalled: isRestarted || mayHaveSuccessor,
+	return func() endpoints.FlushLimits {
+		if requested := c.Deadline(); !requested.IsZero() && requested.Before(deadline) {
+			deadline = requested
+		}
+
+		end := c.Status()
+		end.ExitCode = int(st.Code)
+		isRestarted := c.Restarting() || container.ShouldRestart(c.Spec().HostConfig.RestartPolicy, &end.Status)
+		mayHaveSuccessor := isReplica(c) && (end.ExitCode != 0 || end.ManuallyStopped)
+		return endpoints.FlushLimits{Deadline: deadline, SkipStalled: isRestarted || mayHaveSuccessor}
 	}
 }
 

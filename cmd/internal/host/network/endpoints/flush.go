@@ -29,8 +29,7 @@ const (
 
 // FlushLimits says how long Flush waits.
 type FlushLimits struct {
-	// Deadline is asked repeatedly, because a stop or a kill changes it.
-	Deadline func() time.Time
+	Deadline time.Time
 	// SkipStalled is set if the wait delays a start. A peer that takes no data is then not waited for.
 	SkipStalled bool
 }
@@ -41,12 +40,15 @@ func (e *Endpoints) IsSending(c *inventory.Container) bool { return len(e.unsent
 // Flush waits until the peers of a container that has exited have acknowledged its last data. It must precede Teardown, because
 // the data needs the container's interfaces, its ports' NAT, and its records on other hosts. At the limits, Flush resets the
 // remaining connections. If ctx ends first, it leaves them as they are and returns ctx's error. c.Op must not be held.
-func (e *Endpoints) Flush(ctx context.Context, c *inventory.Container, limits FlushLimits) error {
-	isAwaited := func(s nl.TCPSocket) bool { return !isHopeless(s, limits.SkipStalled) }
+//
+// Flush calls currentLimits repeatedly, because a stop, a kill or a restart changes them.
+func (e *Endpoints) Flush(ctx context.Context, c *inventory.Container, currentLimits func() FlushLimits) error {
 	pauses := wait.Backoff{Min: minFlushPause, Max: maxFlushPause}
 
 	for unsent := e.unsent(c); len(unsent) > 0; unsent = e.unsent(c) {
-		if !slices.ContainsFunc(unsent, isAwaited) || !time.Now().Before(limits.Deadline()) {
+		limits := currentLimits()
+		isAwaited := func(s nl.TCPSocket) bool { return !isHopeless(s, limits.SkipStalled) }
+		if !slices.ContainsFunc(unsent, isAwaited) || !time.Now().Before(limits.Deadline) {
 			e.resetUnsent(c, len(unsent))
 			return nil
 		}
