@@ -27,6 +27,8 @@ type Peer struct {
 	// Vacant is when the peer's address was last known to be free, or zero. A container may get the address while Abort
 	// runs, so connections that were acknowledged after this time are spared.
 	Vacant time.Time
+	// OnlyIncoming spares the connections that the sandbox has opened to the peer.
+	OnlyIncoming bool `json:"-"`
 }
 
 // Connection is a connection as it is on the wire, whatever addresses its socket shows.
@@ -66,6 +68,10 @@ func (k Kernel) destroy(sockets []nl.TCPSocket) error {
 		return errors.ErrUnsupported
 	}
 	for _, socket := range sockets {
+		isClosed := socket.Inode == 0 && slices.Contains(unsentStates, socket.State)
+		if isClosed && !CanResetUnsent() {
+			continue
+		}
 		if err := socket.Destroy(); err != nil {
 			return err
 		}
@@ -108,17 +114,26 @@ func findStale(peers []Peer) (map[nl.TCPSocket]Connection, error) {
 	}
 	onWire := translations(flows)
 
+	listeners, err := nl.Listeners()
+	if err != nil {
+		return nil, err
+	}
+
 	stale := map[nl.TCPSocket]Connection{}
 	for _, s := range sockets {
 		shown := Connection{s.Local, s.Remote}
 		actual, isTracked := onWire[shown]
-		isPeers := func(p Peer) bool { return p.mayOwn(s, listed) && slices.Contains(p.Addresses, actual.Remote.Addr()) }
+		isIncoming := slices.ContainsFunc(listeners, func(l netip.AddrPort) bool { return l.Port() == s.Local.Port() })
 
 		// Conntrack forgets a connection after five idle days. Such a socket is stale in either case: it leads directly
 		// to a gone peer, or to a virtual address whose translation is lost. A socket that is still connecting is spared,
 		// because its next SYN is translated anew.
 		isForgotten := !isTracked && s.State != nl.SynSent
-		if isForgotten || slices.ContainsFunc(peers, isPeers) {
+		isStale := func(p Peer) bool {
+			isPeers := p.mayOwn(s, listed) && (isForgotten || slices.Contains(p.Addresses, actual.Remote.Addr()))
+			return isPeers && (isIncoming || !p.OnlyIncoming)
+		}
+		if slices.ContainsFunc(peers, isStale) {
 			stale[s] = cmp.Or(actual, shown)
 		}
 	}

@@ -103,6 +103,15 @@ func TestAbortEndsOnlyThePeersConnections(t *testing.T) {
 	}
 }
 
+func TestAbortOnlyIncoming(t *testing.T) {
+	p := newPair(t)
+	_, server := p.connect(serverVIP)
+
+	p.abort(Kernel{}, p.client, Peer{Addresses: []netip.Addr{p.server.Addr}, Virtual: []netip.Addr{serverVIP}, OnlyIncoming: true}, 0)
+	p.abort(Kernel{}, p.server, Peer{Addresses: []netip.Addr{p.client.Addr}, Virtual: []netip.Addr{clientVIP}, OnlyIncoming: true}, 1)
+	p.wantEnded(server)
+}
+
 func TestAbortWithoutDestroy(t *testing.T) {
 	p := newPair(t)
 	client, _ := p.connect(serverVIP)

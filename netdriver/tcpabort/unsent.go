@@ -11,6 +11,9 @@ import (
 	"github.com/minictl/minictl/netdriver/sockets"
 )
 
+// unsentStates are the states of a closed socket whose FIN has not been acknowledged.
+var unsentStates = []nl.TCPState{nl.FinWait1, nl.Closing, nl.LastAck}
+
 // Unsent returns the closed sockets of the sandbox at path whose data the peer has not acknowledged. The kernel goes on sending
 // such data after the program has exited.
 func (Kernel) Unsent(path string) (unsent []nl.TCPSocket, err error) {
@@ -24,10 +27,6 @@ func (Kernel) Unsent(path string) (unsent []nl.TCPSocket, err error) {
 // ResetUnsent resets the connections that Unsent returns, so that their peers do not wait for the rest. It does nothing on a
 // kernel that cannot destroy closed sockets.
 func (k Kernel) ResetUnsent(path string) error {
-	if !CanResetUnsent() {
-		return nil
-	}
-
 	return nl.Enter(path, func() error {
 		unsent, err := findUnsent()
 		if err != nil {
@@ -60,7 +59,7 @@ func findUnsent() ([]nl.TCPSocket, error) {
 		return nil, nil
 	}
 
-	closed, err := nl.TCPSockets(nl.FinWait1, nl.Closing, nl.LastAck)
+	closed, err := nl.TCPSockets(unsentStates...)
 	return slices.DeleteFunc(closed, func(s nl.TCPSocket) bool {
 		const fin = 1 // counts as a byte, but is no data
 		return s.Queued-s.Unread <= fin || s.Remote.Addr().IsLoopback()

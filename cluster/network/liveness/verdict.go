@@ -68,11 +68,11 @@ func (e evidence) onlyHost() bool {
 // verdict is a member's state, and as much of its past as the next verdict depends on.
 type verdict struct {
 	state   node.State
-	final   bool // the member is down
+	final   bool // probes have confirmed that the member is down
 	awaited bool // the member is down, but not yet for the failover delay
 	drop    bool // its connections are to be closed now
-	// unattended is set if the member is down, and its daemon was away before its host fell silent.
-	unattended bool
+	// daemonWasDown is set if the member is down, and its daemon was away before its host fell silent.
+	daemonWasDown bool
 
 	since     time.Time // when the member entered this state, or its host last answered without a daemon
 	lost      time.Time // when the member stopped being alive; zero once its connections are closed
@@ -82,7 +82,7 @@ type verdict struct {
 
 // mayReturnWithoutDaemon reports whether a member that is down is back once its kernel answers. A host that had a daemon, and
 // answers without one after the failover delay, has rebooted or been reinstalled, or another machine has its address.
-func (v verdict) mayReturnWithoutDaemon() bool { return v.awaited || v.unattended }
+func (v verdict) mayReturnWithoutDaemon() bool { return v.awaited || v.daemonWasDown }
 
 // next returns the verdict after new evidence. It is the only place that decides a member's state.
 func (v verdict) next(e evidence, now time.Time) verdict {
@@ -102,7 +102,7 @@ func (v verdict) next(e evidence, now time.Time) verdict {
 		// The failover delay is only for a member that goes down now, and by silence: its host may merely have stalled.
 		hasFallenSilent := v.state != node.Down && e.answer == silence
 		v.awaited = hasFallenSilent && now.Sub(v.since) < e.failoverDelay
-		v.unattended = hasFallenSilent && v.restarted
+		v.daemonWasDown = hasFallenSilent && v.restarted
 		v.state = node.Down
 	}
 

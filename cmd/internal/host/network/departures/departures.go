@@ -104,7 +104,7 @@ func (w *Watcher) markChanged(networks []string) {
 // holding returns the networks on which the connections with some peer are held.
 func (w *Watcher) holding() (networks []string) {
 	for id, all := range w.networks {
-		if slices.ContainsFunc(slices.Collect(maps.Values(all)), func(p *peer) bool { return p.Hold != holdNone }) {
+		if slices.ContainsFunc(slices.Collect(maps.Values(all)), func(p *peer) bool { return p.Hold.keepsAny() }) {
 			networks = append(networks, id)
 		}
 	}
@@ -197,12 +197,13 @@ func (w *Watcher) observe(ctx context.Context) {
 			w.networks[id] = peers{}
 		}
 		isIrreplaceable := w.irreplaceableOn(id)
+		runsIrreplaceable := slices.ContainsFunc(sandboxes[id], func(sb sandbox) bool { return isIrreplaceable(sb.serviceID) })
 		w.networks[id].observe(observation{
 			records:       w.cfg.Records.Records(id),
 			changed:       at,
 			failoverDelay: settings.FailoverDelay(),
 			isUp:          isUp,
-			mayBeCutOff:   !hearsMajority && slices.ContainsFunc(sandboxes[id], func(sb sandbox) bool { return isIrreplaceable(sb.serviceID) }),
+			mayBeCutOff:   runsIrreplaceable && !hearsMajority,
 
 			isIrreplaceable: isIrreplaceable,
 			// The service addresses that load balancing may translate to the peer's own address.
@@ -251,9 +252,11 @@ func (w *Watcher) abort(sandboxes []sandbox, due []*peer, isIrreplaceable func(s
 			// that were active after Vacant. For a peer that still has its address, Vacant stays zero.
 			p.Vacant = now
 		}
-		all = append(all, p.Peer)
-		if p.Hold == holdNone {
-			unheld = append(unheld, p.Peer)
+		gone := p.Peer
+		gone.OnlyIncoming = p.Hold.Outgoing
+		all = append(all, gone)
+		if !p.Hold.LocalIrreplaceable {
+			unheld = append(unheld, gone)
 		}
 	}
 

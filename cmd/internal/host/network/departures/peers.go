@@ -25,13 +25,12 @@ var retryPauses = []time.Duration{time.Second, 10 * time.Second, time.Minute}
 var notifyPauses = []time.Duration{time.Second, 3 * time.Second, 10 * time.Second, 30 * time.Second}
 
 // hold says which connections with a peer are kept although its host has been silent for the failover delay.
-type hold int
+type hold struct {
+	Outgoing           bool `json:",omitempty"` // those to the peer, which is irreplaceable
+	LocalIrreplaceable bool `json:",omitempty"` // those of this host's irreplaceable replicas
+}
 
-const (
-	holdNone          hold = iota
-	holdIrreplaceable      // those of this host's irreplaceable replicas
-	holdAll                // the peer is irreplaceable
-)
+func (h hold) keepsAny() bool { return h != hold{} }
 
 // peer is an endpoint that local containers may have connections with.
 type peer struct {
@@ -46,7 +45,7 @@ type peer struct {
 	AbortAt time.Time `json:",omitzero"`  // zero unless it seems to be gone
 	Retries int       `json:",omitempty"` // of the search for its connections
 	Gone    bool      `json:",omitempty"` // its connections have been aborted, except as Hold says
-	Hold    hold      `json:",omitempty"`
+	Hold    hold      `json:",omitzero"`
 
 	Aborted  map[string][]tcpabort.Connection `json:",omitempty"` // by sandbox; the peer may not know yet
 	NotifyAt time.Time                        `json:",omitzero"`
@@ -125,9 +124,9 @@ func (ps peers) observe(o observation) {
 		isUp, isMember := o.isUp[p.Owner]
 		switch {
 		case p.Deleted && isUp: // its host has removed the endpoint, or has rebooted
-			p.abortAllBy(o.changed.Add(closeGrace))
+			p.abortBy(o.changed.Add(closeGrace), hold{})
 		case !p.Reused.IsZero(), isServed[p.Replica]: // it has been replaced
-			p.abortAllBy(o.changed)
+			p.abortBy(o.changed, hold{})
 		case r.Awaited: // its host may only have stalled
 		default:
 			p.judgeSilence(o, isMember)
@@ -135,33 +134,24 @@ func (ps peers) observe(o observation) {
 	}
 }
 
-// judgeSilence decides on a peer that has not been replaced, and whose host is silent and no longer awaited. A connection
-// with an irreplaceable replica is kept at both ends, because its client has nobody else to connect to.
+// judgeSilence decides on a peer that has not been replaced, and whose host is silent and no longer awaited.
+//
+// A connection to an irreplaceable replica is kept, because its client has nobody else to connect to. The replica's host
+// keeps it only while the fault may be its own. Once it hears most others, it frees the locks that the silent client holds.
 func (p *peer) judgeSilence(o observation, isMember bool) {
-	if isMember && o.isIrreplaceable(p.serviceID()) {
-		p.Hold = holdAll
-		p.AbortAt = time.Time{}
-		return
+	kept := hold{
+		Outgoing:           isMember && o.isIrreplaceable(p.serviceID()),
+		LocalIrreplaceable: isMember && o.mayBeCutOff,
 	}
-
-	// A host that hears most others knows that the fault is the peer's. It then frees the locks that the peer holds in a
-	// local database. The hosts return one by one after a cut, so the delay starts over.
-	mayBeCutOff := isMember && o.mayBeCutOff
-	if p.Hold == holdIrreplaceable && !mayBeCutOff {
-		p.Awaited = false
+	if p.Hold.LocalIrreplaceable && !kept.LocalIrreplaceable {
+		p.Awaited = false // the hosts return one by one after a cut, so the delay starts over
 	}
 
 	deadline := o.changed
 	if !p.Awaited { // this daemon has not seen its host fall silent
 		deadline = deadline.Add(o.failoverDelay)
 	}
-	switch {
-	case !mayBeCutOff:
-		p.abortAllBy(deadline)
-	case !p.Gone:
-		p.Hold = holdIrreplaceable
-		p.abortBy(deadline)
-	}
+	p.abortBy(deadline, kept)
 }
 
 // add records an endpoint that is in effect, and cancels any pending abort of its connections.
@@ -184,7 +174,7 @@ func (ps peers) add(r cluster.Owned, o observation) {
 	p.Owner = r.Owner
 	p.Replica = cmp.Or(replicaOf(r.Record), p.Replica)
 	p.Awaited = r.Awaited
-	p.Hold = holdNone
+	p.Hold = hold{}
 	p.Gone = false
 	p.Retries = 0
 	p.AbortAt = time.Time{}
@@ -209,20 +199,21 @@ func (p *peer) noteSuccessor(successor cluster.Owned, learned time.Time) {
 	}
 }
 
-func (p *peer) abortBy(deadline time.Time) { p.AbortAt = earliest(p.AbortAt, deadline) }
-
-// abortAllBy is abortBy, including the connections that have been kept so far.
-func (p *peer) abortAllBy(deadline time.Time) {
-	if p.Hold != holdNone {
-		p.Hold = holdNone
+// abortBy schedules the abort of the peer's connections other than the kept ones, unless that has been done.
+func (p *peer) abortBy(deadline time.Time, kept hold) {
+	releasesSome := (p.Hold.Outgoing && !kept.Outgoing) || (p.Hold.LocalIrreplaceable && !kept.LocalIrreplaceable)
+	if releasesSome {
 		p.Gone = false
 		p.Retries = 0
 	}
-	p.abortBy(deadline)
+	if !p.Gone {
+		p.Hold = kept
+		p.AbortAt = earliest(p.AbortAt, deadline)
+	}
 }
 
 // isFinished reports whether all connections with the peer have been aborted.
-func (p *peer) isFinished() bool { return p.Gone && p.Hold == holdNone }
+func (p *peer) isFinished() bool { return p.Gone && !p.Hold.keepsAny() }
 
 // noteAborted records which of a sandbox's aborted connections went to the peer.
 func (p *peer) noteAborted(sandbox string, aborted []tcpabort.Connection) {

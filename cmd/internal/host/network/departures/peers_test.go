@@ -153,7 +153,12 @@ func TestIrreplaceablePeer(t *testing.T) {
 		o := newObserver()
 		o.isIrreplaceable = func(id string) bool { return id == "db" }
 		p := o.silence()
-		if c.then(o); p.AbortAt.IsZero() == c.isAborted || c.isAborted && p.Hold != holdNone {
+		if !p.Hold.Outgoing || !p.AbortAt.Equal(o.changed) {
+			t.Errorf("%s: the peer's own connections must end, and no others: %+v", name, p)
+		}
+		New(Config{Sockets: &searchedSockets{}}).abort(nil, []*peer{p}, nil, p.AbortAt)
+
+		if c.then(o); p.AbortAt.IsZero() == c.isAborted || c.isAborted && p.Hold.keepsAny() {
 			t.Errorf("%s: %+v", name, p)
 		}
 	}

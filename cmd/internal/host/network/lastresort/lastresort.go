@@ -1,5 +1,5 @@
-// Package lastresort trims the endpoint records of an awaited host: a host that is down but may only have stalled, and
-// for which the cluster's failover delay has not passed yet.
+// Package lastresort trims the endpoint records of an awaited host. That is a host that is down but may only have stalled,
+// until the cluster's failover delay has passed, or one that has returned, until its daemon has confirmed the records.
 //
 // Names, ports and services that a healthy host also offers are withdrawn at once. The rest stays, so that a connection
 // to a service's last replica waits for a stalled host instead of being refused.
