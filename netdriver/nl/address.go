@@ -186,7 +186,8 @@ func (c *Conn) DefaultRoute(v6 bool) (index int, via netip.Addr, err error) {
 
 // DeleteRoute removes a device's route, if it exists.
 func (c *Conn) DeleteRoute(index int, to netip.Prefix) error {
-	err := c.h.RouteDel(&netlink.Route{LinkIndex: index, Dst: toIPNet(to.Masked())})
+	const anyScope = netlink.SCOPE_NOWHERE // the default would match no IPv4 route without a gateway
+	err := c.h.RouteDel(&netlink.Route{LinkIndex: index, Dst: toIPNet(to.Masked()), Scope: anyScope})
 	if errors.Is(err, unix.ESRCH) {
 		return nil
 	}

@@ -88,7 +88,7 @@ func resize(c *nl.Conn, port nl.Link, p Interface) error {
 
 	before := p
 	before.MTU = port.MTU
-	if before.defaultRouteMTU() != p.defaultRouteMTU() && len(p.Endpoint.Gateways()) > 0 && l.Up {
+	if before.gatewayRouteMTU() != p.gatewayRouteMTU() && len(p.Endpoint.Gateways()) > 0 && l.Up {
 		if err := setRoutes(in, l.Index, false, p); err != nil {
 			return err
 		}

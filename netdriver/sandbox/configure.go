@@ -148,7 +148,10 @@ func setRoutes(c *nl.Conn, index int, fresh bool, p Interface) (err error) {
 		want = append(want, nl.Route{Index: index, To: r.To.Masked(), Via: r.Via})
 	}
 	for _, gw := range p.Endpoint.Gateways() {
-		want = append(want, nl.Route{Index: index, To: nl.DefaultPrefix(gw), Via: gw, MTU: p.defaultRouteMTU()})
+		if p.gatewayRouteMTU() != 0 {
+			want = append(want, nl.Route{Index: index, To: netip.PrefixFrom(gw, gw.BitLen()), MTU: p.gatewayRouteMTU()})
+		}
+		want = append(want, nl.Route{Index: index, To: nl.DefaultPrefix(gw), Via: gw, MTU: p.gatewayRouteMTU()})
 	}
 
 	// If any route differs, set all of them in order. Gateways come last, because they may need one of the other
@@ -161,17 +164,19 @@ func setRoutes(c *nl.Conn, index int, fresh bool, p Interface) (err error) {
 		}
 	}
 
-	for _, family := range []netip.Addr{netip.IPv4Unspecified(), netip.IPv6Unspecified()} {
-		if all := nl.DefaultPrefix(family); routeTo(have, all).Index == index && routeTo(want, all).Index == 0 {
-			err = errors.Join(err, c.DeleteRoute(index, all))
+	for _, r := range have {
+		isDefault := r.To.Bits() == 0 && routeTo(have, r.To) == r // the container may have added others
+		isToGateway := p.GatewayMTU != 0 && r.To.IsSingleIP() && !r.Via.IsValid() && r.MTU == p.GatewayMTU
+		if r.Index == index && (isDefault || isToGateway) && routeTo(want, r.To).Index == 0 {
+			err = errors.Join(err, c.DeleteRoute(index, r.To))
 		}
 	}
 	return err
 }
 
-// defaultRouteMTU returns the MTU of the default routes, or 0 if the interface's own is small enough.
-func (p Interface) defaultRouteMTU() int {
-	if p.MTU > p.GatewayMTU {
+// gatewayRouteMTU returns the MTU of the routes to and through the gateways, or 0 if the interface's own is small enough.
+func (p Interface) gatewayRouteMTU() int {
+	if p.GatewayMTU != 0 && p.MTU > p.GatewayMTU {
 		return p.GatewayMTU
 	}
 	return 0
