@@ -41,6 +41,8 @@ func setGatewaySysctls() error {
 	return errors.Join(err, nl.SetSysctl(nl.Forwarding, "0"),
 		// All hidden endpoints are in one subnet. Each interface must answer ARP for its own address, and for no other.
 		nl.SetSysctl("net/ipv4/conf/all/arp_ignore", "1"),
+		nl.SetSysctl("net/ipv4/conf/all/arp_filter", "0"),
+		nl.SetSysctl("net/ipv4/conf/default/arp_filter", "0"),
 		nl.SetSysctl("net/ipv4/conf/all/rp_filter", "0"),
 		nl.SetSysctl("net/ipv4/conf/default/rp_filter", "0"))
 }
@@ -97,6 +99,9 @@ func (d *Driver) RemoveGateway(id netdriver.NetworkID, gateway netdriver.Endpoin
 
 // Received returns what a container with a hidden gateway endpoint has received on the network and from the gateway.
 func (d *Driver) Received(id netdriver.NetworkID, container netdriver.Sandbox) (nl.Traffic, error) {
+	if !d.known(id) {
+		return nl.Traffic{}, fmt.Errorf("network %s: %w", id.Short(), errdefs.ErrNotFound)
+	}
 	nw := d.acquire(id)
 	own, _ := nw.endpointIn(container)
 	gateway := nw.gateways[own]

@@ -86,6 +86,8 @@ func (l *gatewayLab) join(t *testing.T, c hiddenContainer) {
 		if _, err := l.host.driver.Join(t.Context(), l.overlay, c.own, c.Sandbox); err != nil {
 			return err
 		}
+		// A new namespace inherits such settings from the machine's first one.
+		netdrivertest.MustRun(t, l.host.driver.file(l.overlay.ID), "sysctl -w net.ipv4.conf.all.arp_filter=1 net.ipv4.conf.all.rp_filter=1")
 		sandbox, err := l.host.driver.GatewaySandbox(l.overlay.ID)
 		if err != nil {
 			return err
@@ -349,7 +351,7 @@ func TestHiddenGatewayIsRepairedAndRemoved(t *testing.T) {
 	}
 }
 
-func TestDefaultRouteFitsTheGatewayBridge(t *testing.T) {
+func TestRoutesFitTheGatewayBridge(t *testing.T) {
 	t.Parallel()
 	l := newGatewayLab(t)
 	c := l.add(t, 2)
@@ -360,10 +362,10 @@ func TestDefaultRouteFitsTheGatewayBridge(t *testing.T) {
 	}{{9000, true}, {1500, false}} {
 		netdrivertest.MustRun(t, l.host.Path, fmt.Sprint("ip link set eth0 mtu ", step.pathMTU))
 		l.host.setDataPath(t, 4789, step.pathMTU)
-		for _, family := range []string{"-4", "-6"} {
-			route := netdrivertest.MustRun(t, c.Path, "ip "+family+" route show default")
-			if !strings.Contains(route, "default via") || strings.Contains(route, "mtu 1500") != step.limited {
-				t.Errorf("with an MTU of %d between the hosts, the default route is %q", step.pathMTU, route)
+		for _, to := range append(c.own.Gateways(), l.outside.Addr, l.outside.Addr6) {
+			route := netdrivertest.MustRun(t, c.Path, "ip route get "+to.String())
+			if strings.Contains(strings.Replace(route, "lock ", "", 1), "mtu 1500") != step.limited {
+				t.Errorf("with an MTU of %d between the hosts, the route is %q", step.pathMTU, route)
 			}
 		}
 	}
