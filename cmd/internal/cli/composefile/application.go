@@ -89,7 +89,8 @@ type Network struct {
 	External bool
 	Options  client.NetworkCreateOptions
 
-	ranged bool // the files give its ip_range
+	ranged      bool // the files give its ip_range
+	givesLayout bool // the files give api.LabelOneInterface
 }
 
 // Volume is a volume that needs something done before a service mounts it. Hosts create all others on demand.

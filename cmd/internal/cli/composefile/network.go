@@ -161,7 +161,8 @@ func (t *translation) addNetworks() {
 			t.addNetwork(Network{Name: n.Name, External: true})
 		default:
 			ranged := slices.ContainsFunc(n.Ipam.Config, func(pool *types.IPAMPool) bool { return pool.IPRange != "" })
-			t.addNetwork(Network{Name: n.Name, Options: t.networkOptions(key, n, fixed), ranged: ranged})
+			_, givesLayout := n.Labels[api.LabelOneInterface]
+			t.addNetwork(Network{Name: n.Name, Options: t.networkOptions(key, n, fixed), ranged: ranged, givesLayout: givesLayout})
 		}
 	}
 }

@@ -79,10 +79,11 @@ func (a *Application) CompareNetwork(there network.Network) {
 		}
 	}
 
-	// The opposite case needs no word: a network of an earlier release keeps its layout until the user updates it.
-	if api.HasOneInterface(there.Driver, there.Labels) && !api.HasOneInterface(o.Driver, o.Labels) {
-		a.AddUnapplied("network %s has %s, which the files switch off: minictl network update --one-interface=false %[1]s",
-			n.Name, api.LabelOneInterface)
+	// Without the label in the files, a network keeps its layout until the user updates it.
+	wantsOneInterface := api.HasOneInterface(o.Driver, o.Labels)
+	if n.givesLayout && wantsOneInterface != api.HasOneInterface(there.Driver, there.Labels) {
+		a.AddUnapplied("network %s differs from the files in %s: minictl network update --one-interface=%t %[1]s",
+			n.Name, api.LabelOneInterface, wantsOneInterface)
 	}
 
 	if len(keys) > 0 {

@@ -142,6 +142,8 @@ func TestNetworksKeepTheirSettings(t *testing.T) {
 		same + ", ipam: {config: [{subnet: 10.1.0.0/24, ip_range: 10.1.0.0/25}]}": "in ipam.config, and",
 		"labels: {a: c}":                     "in driver_opts.mtu, labels.a, and",
 		"external: true, name: shop_default": "",
+
+		"labels: {a: b, io.minictl.one-interface: 'true'}, driver_opts: {mtu: 1400}": "network update --one-interface=true shop_default",
 	} {
 		f := web("")
 		f["compose.yaml"] += "networks: {default: {" + keys + "}}"
