@@ -427,3 +427,14 @@ func TestPausedReplicaIsNamed(t *testing.T) {
 		t.Errorf("got %v and the fatal error %v; want the pause named, and no rollback", err, r.fatalError())
 	}
 }
+
+func TestPortOfOneAddressIsNotNew(t *testing.T) {
+	earlier := want("web", runOptions(`{"HostConfig":{"PortBindings":{"80/tcp":[{"HostIp":"127.0.0.1","HostPort":"8080"}]}}}`))
+	r := rehearse(t, stackOf(swarm.TaskStateRunning, earlier), want("web", publishes(8080)))
+	r.earlierSpecs = []api.ReleaseService{earlier}
+
+	service := &swarm.Service{Endpoint: swarm.Endpoint{Ports: []swarm.PortConfig{{PublishedPort: 8080}, {PublishedPort: 8081}}}}
+	if got := strings.Join(r.newPorts(r.services[0].step, service), " "); got != "8081/tcp" {
+		t.Errorf("the new ports are %q", got)
+	}
+}
