@@ -79,6 +79,8 @@ networks:
 		}
 		return nil
 	})
+	bridge := h1.MustMinictl("network", "inspect", "-f", "{{(index .IPAM.Config 0).Gateway}}", "mini_gwbridge")
+	wantMatch(t, "the bridge's address", in("web", "timeout 60 wget -qO - http://"+strings.TrimSpace(bridge)+":8080/cgi-bin/who"), `^[\d.]+$`)
 	wantMatch(t, "outside", in("both", "ping -c1 -W20 -s3000 "+laptop.Addr().String()), ` 0% packet loss`)
 
 	web := strings.TrimSpace(h1.MustMinictl("ps", "-q", "-f", "name=web"))

@@ -64,6 +64,16 @@ func (e *Endpoint) OnGateway() bool { return e.Key == "" && !e.Edge }
 // Hidden reports whether the endpoint has no interface in the container; see Carrier.
 func (e *Endpoint) Hidden() bool { return e.Carrier != "" }
 
+// HiddenEndpoint returns a container's hidden endpoint, and the endpoint that carries it.
+func HiddenEndpoint(all []Endpoint) (hidden, carrier Endpoint, exists bool) {
+	for _, hidden := range slices.Backward(all) { // during a change, the last one is the new one
+		if i := slices.IndexFunc(all, func(e Endpoint) bool { return e.NetworkID == hidden.Carrier }); hidden.Hidden() && i >= 0 {
+			return hidden, all[i], true
+		}
+	}
+	return Endpoint{}, Endpoint{}, false
+}
+
 // Addresses returns the endpoint's addresses on its network, IPv4 first.
 func (e *Endpoint) Addresses() []netip.Prefix {
 	var out []netip.Prefix

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"net/netip"
 	"slices"
 
 	"golang.org/x/sync/errgroup"
@@ -86,6 +87,8 @@ func (bs *Backends) Update(ctx context.Context, containers ...*inventory.Contain
 			}
 		}
 
+		addGatewayBridge(desired.Services, st.Endpoints)
+
 		g.Go(func() error {
 			if err := bs.cfg.Balancer.Set(ctx, st.SandboxPath, desired); !isSandboxGone(st.SandboxPath, err) {
 				errs[i] = err
@@ -96,6 +99,18 @@ func (bs *Backends) Update(ctx context.Context, containers ...*inventory.Contain
 
 	_ = g.Wait() // errs has every error, not just the first
 	return errors.Join(errs...)
+}
+
+// addGatewayBridge leads a container's connections to the gateway bridge's address to its own gateway, if its endpoint on that bridge
+// is hidden. The host's answers always seem to come from that gateway.
+func addGatewayBridge(services balance.Services, endpoints []state.Endpoint) {
+	hidden, carrier, _ := state.HiddenEndpoint(endpoints)
+	if hidden.Gateway.IsValid() && carrier.Gateway.IsValid() {
+		services[hidden.Gateway] = []netip.Addr{carrier.Gateway}
+	}
+	if hidden.Gateway6.IsValid() && carrier.Gateway6.IsValid() {
+		services[hidden.Gateway6] = []netip.Addr{carrier.Gateway6}
+	}
 }
 
 // isSandboxGone reports whether err means that a sandbox no longer exists, as after a reboot, and so needs no rules.

@@ -29,10 +29,14 @@ func chooseCarrier(plans []endpointPlan, have []state.Endpoint, needsOutboundIPv
 	// Another network has a gateway of its own. A plugin's always wins, because its endpoint may depend on the default route.
 	hasPlugin := slices.ContainsFunc(plans, func(p endpointPlan) bool { return p.byPlugin || p.network.CNI() })
 	rival := gatewayOf(plans, false)
-	if hasPlugin || rival < 0 || !isBetterGateway(&plans[carrier], &plans[rival]) {
+	if hasPlugin || rival < 0 {
 		return -1
 	}
-	return carrier
+	onlyCarrierHasIPv6 := plans[carrier].carriesIPv6() && !plans[rival].routes(true)
+	if onlyCarrierHasIPv6 || isBetterGateway(&plans[carrier], &plans[rival]) {
+		return carrier
+	}
+	return -1
 }
 
 // wantsHiddenGateway reports whether one of the container's networks asks for one interface. A running container keeps its

@@ -66,6 +66,7 @@ func TestCarrierChoice(t *testing.T) {
 		{networks: "a one, b one ipv6"},
 		{networks: "a one, b bridge", want: "a"},
 		{networks: "b one, a bridge"},
+		{networks: "b one dual, a bridge", want: "b"},
 		{networks: "a one, b bridge high"},
 		{networks: "a one high, b bridge plugin"},
 		{networks: "a one", isIPv6OnlyHost: true},

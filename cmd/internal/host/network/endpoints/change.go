@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"github.com/moby/moby/api/types/events"
@@ -153,6 +154,8 @@ func (r *change) moveGateway(ctx context.Context, plans []endpointPlan) error {
 		ep.Default, ep.Default6, ep.PortFamily = p.gateway, p.gateway6, p.portFamily
 		if p.isCarrier {
 			setGateways(ep, p.network)
+		} else if p.network.Driver == netdriver.TypeOverlay { // only a carrier's gateways lead anywhere
+			ep.Gateway, ep.Gateway6 = netip.Addr{}, netip.Addr{}
 		}
 		if !p.publishes {
 			continue

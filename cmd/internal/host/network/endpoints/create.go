@@ -100,8 +100,7 @@ func (e *Endpoints) allocate(ctx context.Context, spec *container.Spec, p endpoi
 		}
 	}
 
-	// As under compose, inspect shows the gateway of each network that could have the default route.
-	if p.hasGateway() || p.isCarrier || n.HasOneInterface() && p.canCarry() {
+	if p.hasGateway() || p.isCarrier {
 		setGateways(&ep, n)
 	}
 

@@ -50,18 +50,16 @@ func (as *Attachments) leaveHidden(ep state.Endpoint) {
 // Received returns what a container has received on the interface that carries its hidden endpoint, and that interface's
 // name. The name is empty if there is no such interface.
 func (as *Attachments) Received(status state.Status) (iface string, received nl.Traffic) {
-	for _, hidden := range status.Endpoints {
-		for _, carrier := range status.Endpoints {
-			if hidden.Carrier != carrier.NetworkID {
-				continue
-			}
-			received, err := as.overlay.Received(netdriver.NetworkID(carrier.NetworkID), netdriver.Sandbox{Path: status.SandboxPath})
-			if err == nil { // else the container has just ended
-				return carrier.Interface, received
-			}
-		}
+	_, carrier, exists := state.HiddenEndpoint(status.Endpoints)
+	if !exists {
+		return "", nl.Traffic{}
 	}
-	return "", nl.Traffic{}
+
+	received, err := as.overlay.Received(netdriver.NetworkID(carrier.NetworkID), netdriver.Sandbox{Path: status.SandboxPath})
+	if err != nil { // the container has just ended
+		return "", nl.Traffic{}
+	}
+	return carrier.Interface, received
 }
 
 // endpointPruner is a driver that can remove all endpoints of a network except the ones in keep.
