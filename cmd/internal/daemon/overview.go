@@ -11,6 +11,7 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/data/node"
+	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/monitor/overview"
 	"github.com/minictl/minictl/cmd/internal/monitor/webui"
@@ -26,6 +27,10 @@ func (d *daemon) newOverview() *overview.Overview {
 		Cluster: viewOf(d.host), Services: d.reporter(), Tail: taskLogs(d.cluster).Tail, Found: d.survey.Findings, Changed: d.seen,
 		ScaleTimeout: d.cluster.View.ScaleTimeout, Copies: d.snapshotCoordinator.VolumeCopyStatus, Routes: d.edgeStatus().Routes,
 		Stacks: func(ctx context.Context) ([]*object.Stack, error) { return object.Stacks(ctx, d.services.Store, false) },
+		Revision: func(ctx context.Context) store.Revision {
+			_, revision, _ := d.services.Store.Range(ctx, object.KeyPorts, store.ReadLocal) // any prefix will do; this one is small
+			return revision
+		},
 		Workers: func() (ids []string) {
 			for _, m := range d.cluster.View.Members() {
 				if m.IsWorker() {

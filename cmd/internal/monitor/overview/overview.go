@@ -20,6 +20,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/network"
 
+	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/problem"
@@ -236,6 +237,8 @@ type Config struct {
 	Backups func(ctx context.Context) []api.Finding
 	// Starts returns when the problems in the managers' shared history began, by api.Finding.Key. It may be nil.
 	Starts func() map[string]time.Time
+	// Revision returns the revision of this host's copy of the cluster's state. It may be nil.
+	Revision func(ctx context.Context) store.Revision
 	// Found returns findings from other sources. It may be nil.
 	Found func(ctx context.Context) []api.Finding
 }
@@ -252,8 +255,11 @@ const (
 type Overview struct {
 	cfg Config
 
-	mu    sync.Mutex // held during a refresh, so concurrent callers share its result
-	last  View
+	mu   sync.Mutex // held during a refresh, so concurrent callers share its result
+	last View
+	// lastRevision is the revision that last is known to include.
+	lastRevision store.Revision
+
 	hosts map[string]Host      // by node ID
 	since map[string]time.Time // when each fault was first seen; zero if it predates the first View
 }
@@ -315,8 +321,8 @@ func (o *Overview) poll(ctx context.Context, due func(was Host) bool) int {
 	return len(v.Hosts)
 }
 
-// Look returns a view that is at most maxAge old. It ignores the cancellation of ctx, because other callers may be
-// waiting for the same refresh.
+// Look returns a view that is at most maxAge old, and includes every change of the cluster's state, so a user sees the
+// effect of the command before. It ignores the cancellation of ctx, because other callers may be waiting for the same refresh.
 func (o *Overview) Look(ctx context.Context) View {
 	return o.look(context.WithoutCancel(ctx), Request{})
 }
@@ -370,14 +376,25 @@ func (o *Overview) Elsewhere(ctx context.Context, ref string) []string {
 }
 
 func (o *Overview) look(ctx context.Context, r Request) View {
+	needed := o.revision(ctx) // changes during the wait for the lock need not be included
+
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if !o.last.At.IsZero() && time.Since(o.last.At) < maxAge && (o.last.measured || !r.Usage) {
+	isCurrent := !o.last.At.IsZero() && time.Since(o.last.At) < maxAge && o.lastRevision >= needed
+	if isCurrent && (o.last.measured || !r.Usage) {
 		return o.last
 	}
 
+	o.lastRevision = o.revision(ctx)
 	o.last = o.judge(ctx, r, o.cfg.Found)
 	return o.last
+}
+
+func (o *Overview) revision(ctx context.Context) store.Revision {
+	if o.cfg.Revision == nil {
+		return 0
+	}
+	return o.cfg.Revision(ctx)
 }
 
 // judge makes a new view. found may be nil. o.mu must be held.

@@ -15,6 +15,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
@@ -190,6 +191,26 @@ func TestSince(t *testing.T) {
 }
 
 // A change of the members makes each manager ask one host, not all.
+func TestChangeOfTheStateEndsTheCache(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := (&cluster{status: hosts("a")}).overview()
+		var revision store.Revision
+		views := 0
+		o.cfg.Revision = func(context.Context) store.Revision { return revision }
+		o.cfg.Found = func(context.Context) []api.Finding {
+			views++
+			return nil
+		}
+
+		for _, revision = range []store.Revision{1, 1, 2, 2} {
+			o.Look(t.Context())
+		}
+		if views != 2 {
+			t.Errorf("%d views were made of two revisions", views)
+		}
+	})
+}
+
 func TestPollsOnlyNewcomers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &cluster{status: hosts("a", "b", "c")}
