@@ -12,3 +12,12 @@ func WithNote(err error, note string) error {
 	}
 	return fmt.Errorf("%w; %s", err, note)
 }
+
+// WithoutAdvice returns an error as one line. It drops the sentence that introduces a command, and all that follows.
+func WithoutAdvice(err error) string {
+	line, _, hasMoreLines := strings.Cut(Sentence(err), "\n")
+	if end := strings.LastIndex(line, ". "); hasMoreLines && end >= 0 && strings.HasSuffix(line, ":") {
+		line = line[:end]
+	}
+	return strings.TrimRight(line, ".:")
+}

@@ -13,3 +13,15 @@ func TestWithNote(t *testing.T) {
 		}
 	}
 }
+
+func TestWithoutAdvice(t *testing.T) {
+	for message, want := range map[string]string{
+		"h1 is down. If another manager has it too, run there:\n    minictl backup init /nas": "h1 is down",
+		"restic has failed. It says: wrong password.\nFatal":                                  "restic has failed. It says: wrong password",
+		"lost contact with h1": "lost contact with h1",
+	} {
+		if got := WithoutAdvice(errors.New(message)); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

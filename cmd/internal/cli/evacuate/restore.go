@@ -94,23 +94,14 @@ func (e *evacuation) findNewest(ctx context.Context, g *group, name string) (*re
 	case offSite != nil:
 		return offSite, nil
 	case err == nil && backupErr != nil:
-		onHost.Notes = append(onHost.Notes, "An off-site backup may be newer: "+withoutAdvice(backupErr)+".")
+		onHost.Notes = append(onHost.Notes, "An off-site backup may be newer: "+apierror.WithoutAdvice(backupErr)+".")
 	case errdefs.IsNotFound(err) && backupErr != nil && !e.empty:
 		return nil, fmt.Errorf("no host has a copy of %s, but a backup may: %s. Try minictl backup restore %[1]s, or add --empty",
-			name, withoutAdvice(backupErr))
+			name, apierror.WithoutAdvice(backupErr))
 	case errdefs.IsNotFound(err):
 		return nil, nil
 	}
 	return &restore{VolumeRestorePlan: onHost}, err
-}
-
-// withoutAdvice returns an error as one line for the plan. It drops the sentence that introduces a command, and all that follows.
-func withoutAdvice(err error) string {
-	line, _, hasMoreLines := strings.Cut(apierror.Sentence(err), "\n")
-	if end := strings.LastIndex(line, ". "); hasMoreLines && end >= 0 && strings.HasSuffix(line, ":") {
-		line = line[:end]
-	}
-	return strings.TrimRight(line, ".:")
 }
 
 // findBackup plans a restore from an off-site backup, if that has data from after copied, or returns nil. A backup can

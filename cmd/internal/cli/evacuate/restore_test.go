@@ -1,7 +1,6 @@
 package evacuate
 
 import (
-	"errors"
 	"fmt"
 	"testing"
 
@@ -18,17 +17,5 @@ func TestOlderCopyBringsNoNewerVolumeAlong(t *testing.T) {
 	}
 	if want := "old[assets]new[data queue]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
-	}
-}
-
-func TestErrorOfTheRepositoryTakesOneLineOfThePlan(t *testing.T) {
-	for message, want := range map[string]string{
-		"h1 is down. If another manager has it too, run there:\n    minictl backup init /nas": "h1 is down",
-		"restic has failed. It says: wrong password.\nFatal":                                  "restic has failed. It says: wrong password",
-		"lost contact with h1": "lost contact with h1",
-	} {
-		if got := withoutAdvice(errors.New(message)); got != want {
-			t.Errorf("got %q, want %q", got, want)
-		}
 	}
 }
