@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -82,7 +83,7 @@ func TestDoctor(t *testing.T) {
 			}
 
 			for _, cure := range cures {
-				runCure(t, hosts[cure[1]], cure[2])
+				runCure(t, cmp.Or(hosts[cure[1]], h2), cure[2])
 			}
 
 			if c.pings != "" && !pings(c.pings) {
@@ -167,8 +168,8 @@ func TestDoctor(t *testing.T) {
 	})
 }
 
-// printedCure matches the host and the command of a cure in doctor's output.
-var printedCure = regexp.MustCompile(`Type (?:here, )?on (\w+):\n\n    (.*)\n`)
+// printedCure matches the host and the command of a cure in doctor's output. Without a host, it is typed where doctor was.
+var printedCure = regexp.MustCompile(`Type(?: (?:here, )?on (\w+))?:\n\n    (.*)\n`)
 
 // runCure runs a printed cure in a shell, as a user would.
 func runCure(t *testing.T, h *lab.Host, cure string) {

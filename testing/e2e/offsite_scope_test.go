@@ -83,7 +83,7 @@ func TestBackupHasEverything(t *testing.T) {
 	wantMatch(t, "the data", o.run(fresh, 0, `minictl service exec shop_db cat /origin /rows/f /anonymous/f /uploads/f &&
 		minictl service exec shop_agent cat /state/f && minictl run --rm -v shop_drafts:/a -v shop_log:/b busybox cat /a/f /b/f`), `^12344567$`)
 
-	o.run(fresh, 0, "minictl compose -p shop down -t 0")
+	o.run(fresh, 0, "minictl backup now && minictl compose -p shop down -t 0")
 	o.typeOn(fresh, 0, `shop_uploads-\w+: Saved.*Saved backup`, "backup now")
 }
 
