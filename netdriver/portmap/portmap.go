@@ -12,6 +12,7 @@ import (
 	"math"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 
@@ -196,8 +197,12 @@ func (a *Allocator) take(owner string, r Request, port uint16) error {
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
 		who := cmp.Or(holder(r.Proto, r.HostIP, port), "a process of this host")
+		command := fmt.Sprintf("ss -anp 'sport = :%d'", port)
+		if strings.HasPrefix(who, "docker") { // docker-proxy, or dockerd without it
+			command = fmt.Sprintf("docker ps --filter publish=%d/%s", port, r.Proto)
+		}
 		return errdefs.ErrAlreadyExists.WithMessage(fmt.Sprintf("Bind for %s failed: port is already allocated: "+
-			"%s holds it, see ss -anp 'sport = :%d'", show(r.HostIP, port), who, port))
+			"%s holds it, see %s", show(r.HostIP, port), who, command))
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
 		return errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf(
 			"Bind for %s failed: this host does not have that address", show(r.HostIP, port)))

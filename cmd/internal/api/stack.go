@@ -35,6 +35,8 @@ type Stack struct {
 	ShownNotes []uint32 `json:",omitempty"`
 	// Left has the mounts and the placement of the services that wrote to hosts' paths when the stack was last removed.
 	Left []swarm.ServiceSpec `json:",omitempty"`
+	// ClosedPorts are those of all services. They are not part of the stored record.
+	ClosedPorts []ClosedPort `json:",omitempty"`
 }
 
 // Current returns the last release that succeeded, or nil.

@@ -3,26 +3,19 @@ package verdict
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/api"
 )
 
 // ClosedPortTimeout is how long a verdict waits once a host has reported a new port as closed. By then the other hosts have reported
 // too, and a host whose report was from an earlier attempt has tried again.
 const ClosedPortTimeout = 10 * time.Second
 
-// ClosedPort is a host's report that something else holds one of a service's ingress ports.
-type ClosedPort struct {
-	Service string // name
-	Port    string // as in 80/tcp
-	NodeID  string
-	Why     string // names the holder
-}
-
 // closedNewPorts returns the live hosts' reports about the target's new ports.
-func (e *evaluation) closedNewPorts() (reports []ClosedPort) {
+func (e *evaluation) closedNewPorts() (reports []api.ClosedPort) {
 	for _, report := range e.cluster.ClosedPorts {
 		isNew := report.Service == e.service.Spec.Name && slices.Contains(e.target.NewPorts, report.Port)
 		if isNew && e.cluster.nodeState(report.NodeID) == swarm.NodeStateReady {
@@ -58,16 +51,9 @@ func (e *evaluation) portFailure() string {
 		}
 		closedOn[report.Port][report.NodeID] = true
 		if len(closedOn[report.Port]) == len(hostnames) {
-			return fmt.Sprintf("port %s is open on no host (%s: %s); %s, or publish another port, and deploy again",
-				report.Port, hostnames[report.NodeID], report.Why, adviseOnHolder(report))
+			return fmt.Sprintf("port %s is open on no host (%s: %s); free the port, or publish another port, and deploy again",
+				report.Port, hostnames[report.NodeID], report.Why)
 		}
 	}
 	return ""
-}
-
-func adviseOnHolder(report ClosedPort) string {
-	if strings.Contains(report.Why, "docker-proxy") || strings.Contains(report.Why, "dockerd") {
-		return fmt.Sprintf("stop the container that `docker ps --filter publish=%s` shows", report.Port)
-	}
-	return "free the port"
 }

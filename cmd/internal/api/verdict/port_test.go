@@ -29,7 +29,7 @@ func TestNewPortThatOpensNowhere(t *testing.T) {
 		cluster.Nodes = append(cluster.Nodes, swarm.Node{ID: "witness", Status: swarm.NodeStatus{State: swarm.NodeStateReady}})
 		cluster.Witnesses = []string{"witness"}
 		for _, id := range c.closedOn {
-			cluster.ClosedPorts = append(cluster.ClosedPorts, ClosedPort{Service: "web", Port: c.port, NodeID: id, Why: "docker-proxy (pid 7) holds it"})
+			cluster.ClosedPorts = append(cluster.ClosedPorts, api.ClosedPort{Service: "web", Port: c.port, NodeID: id, Why: "docker-proxy (pid 7) holds it"})
 		}
 
 		var tracker Tracker
@@ -40,7 +40,7 @@ func TestNewPortThatOpensNowhere(t *testing.T) {
 		if first.State != c.first || end.State != c.end {
 			t.Errorf("%s: %s and then %s, want %s and %s", name, first.State, end.State, c.first, c.end)
 		}
-		if end.State == api.VerdictFailed && !strings.Contains(end.Reason, "(pid 7) holds it); stop the container that `docker ps --filter publish=80/tcp`") {
+		if end.State == api.VerdictFailed && !strings.Contains(end.Reason, "(pid 7) holds it); free the port") {
 			t.Errorf("%s: the reason is %q", name, end.Reason)
 		}
 	}

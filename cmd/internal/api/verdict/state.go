@@ -20,7 +20,7 @@ type ClusterState struct {
 	// that has caused a service's update to be paused or rolled back.
 	Tasks []swarm.Task
 	// ClosedPorts matter only for Target.NewPorts. Read them after Services: a host reports its ports before its replica is ready.
-	ClosedPorts []ClosedPort
+	ClosedPorts []api.ClosedPort
 	// Witnesses are the IDs of the Nodes that only vote, and so open no ports.
 	Witnesses []string
 }

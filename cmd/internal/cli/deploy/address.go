@@ -74,14 +74,16 @@ func (s *stackState) addressesOf(service *swarm.Service) []address {
 // ingressAddress returns one host's address for a port that all hosts open, unless something else holds it there. It prefers the
 // host that the client talks to.
 func (s *stackState) ingressAddress(service *swarm.Service, port swarm.PortConfig) (_ address, isOpen bool) {
-	tasks := s.tasksOf(service)
 	var closedOn []string
 	var example swarm.Node
 	for _, node := range s.nodes {
 		hostname := node.Description.Hostname
 		mayBeWitness := node.Spec.Availability == swarm.NodeAvailabilityDrain
+		isClosed := slices.ContainsFunc(s.ClosedPorts, func(p api.ClosedPort) bool {
+			return p.NodeID == node.ID && p.Service == service.Spec.Name && p.Port == api.PortName(port)
+		})
 		switch {
-		case slices.ContainsFunc(tasks, func(task swarm.Task) bool { return api.ReportsClosedPort(task, port, hostname) }):
+		case isClosed:
 			closedOn = append(closedOn, hostname)
 		case node.ID == s.localNodeID, example.ID == "" && node.Status.State == swarm.NodeStateReady && !mayBeWitness:
 			example = node

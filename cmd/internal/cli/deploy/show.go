@@ -9,6 +9,7 @@ import (
 	"text/tabwriter"
 
 	"github.com/moby/moby/api/types/swarm"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/route"
@@ -103,7 +104,14 @@ func (d *deployer) showResult(ctx context.Context, stack *stackState, rollout *a
 		return // no port or route would answer
 	}
 	if changed {
-		if err := d.refresh(ctx, stack); err != nil {
+		var g errgroup.Group
+		g.Go(func() error { return d.refresh(ctx, stack) })
+		g.Go(func() error {
+			record, err := d.cluster.Stack(ctx, stack.name)
+			stack.ClosedPorts = record.ClosedPorts
+			return err
+		})
+		if g.Wait() != nil {
 			return // the deploy has succeeded all the same
 		}
 	}

@@ -64,6 +64,7 @@ func (r *runner) startOnStorage(ctx context.Context, t *object.Task, o observed)
 	var addressDeadline time.Time
 	defer func() {
 		r.reported.SecondServer = false
+		r.reported.AwaitsAddress = false
 		r.reportWait("")
 	}()
 	for {
@@ -71,9 +72,11 @@ func (r *runner) startOnStorage(ctx context.Context, t *object.Task, o observed)
 			return err
 		}
 		err := startOn(ctx, r.container, r.storageTerms(ctx, t))
-		if pending, isPending := errors.AsType[object.AddressPendingError](err); isPending {
+		pending, isPending := errors.AsType[object.AddressPendingError](err)
+		r.reported.AwaitsAddress = isPending
+		if isPending {
 			addressDeadline = cmp.Or(addressDeadline, time.Now().Add(addressTimeout))
-			r.reportWait(object.ErrPrefixAddressPending + pending.Error())
+			r.reportWait("waiting for its address: " + pending.Error())
 			if time.Now().Before(addressDeadline) && wait.Sleep(ctx, addressPause) {
 				continue
 			}

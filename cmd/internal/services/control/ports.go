@@ -2,12 +2,12 @@ package control
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -121,7 +121,7 @@ func (c *Control) closedPorts(ctx context.Context, tasks []*object.Task) (map[st
 		if n, err := c.Cluster.NodeInspect(ctx, p.Node); err == nil {
 			host = n.Description.Hostname
 		}
-		messages[by.ID] = append(messages[by.ID], api.ClosedPortMessage(p.Port, host, p.Why))
+		messages[by.ID] = append(messages[by.ID], fmt.Sprintf("port %s is not open on %s: %s", p.Port, host, p.Why))
 	}
 
 	out := map[string]string{}

@@ -64,9 +64,3 @@ func (e AddressPendingError) Unwrap() error { return e.Err }
 // HasOwnAddresses reports whether the task has addresses that the user has fixed, or kept addresses. The task that it
 // replaces may still hold them.
 func (t *Task) HasOwnAddresses() bool { return len(t.Options.Addresses)+len(t.Addresses) > 0 }
-
-// ErrPrefixAddressPending begins the Status.Err of a task whose start has met an AddressPendingError.
-const ErrPrefixAddressPending = "waiting for its address: "
-
-// AwaitsAddress reports whether the task's host has tried to start it, and another host has yet to give up its address.
-func (t *Task) AwaitsAddress() bool { return strings.HasPrefix(t.Status.Err, ErrPrefixAddressPending) }

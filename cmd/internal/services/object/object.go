@@ -231,6 +231,8 @@ type Status struct {
 	ExitCode  int    `json:"exitCode,omitempty"`
 	// SecondServer is set while the task cannot start, because another container runs the same server on its files.
 	SecondServer bool `json:"secondServer,omitempty"`
+	// AwaitsAddress is set while the task cannot start, because another host has yet to give up its address.
+	AwaitsAddress bool `json:"awaitsAddress,omitempty"`
 	// StopsFirst says why the host has refused Task.StartsFirst, as in "runs PostgreSQL". The predecessor must then stop.
 	StopsFirst string `json:"stopsFirst,omitempty"`
 	// Down is set while a task in the state running does not serve, and says why. It is being stopped, is paused or

@@ -56,7 +56,7 @@ func (p *plan) isAddressHeld(s *object.Service, t *object.Task) bool {
 // giveUpAddresses stops a head that has waited long enough for its name's address. Its successor starts at another address.
 func (p *plan) giveUpAddresses(s *object.Service, head *object.Task) {
 	canDoWithout := head.FromCompose() && !volumebinding.KeepsAddresses(s, head, p.nodes[head.Node])
-	if len(head.Addresses) == 0 || !head.AwaitsAddress() || !canDoWithout {
+	if len(head.Addresses) == 0 || !head.Status.AwaitsAddress || !canDoWithout {
 		return
 	}
 	if wait := addressPatience - p.since(head); wait > 0 {

@@ -135,7 +135,7 @@ func TestNamesAddressPassesToTheSuccessor(t *testing.T) {
 func TestReplicaWithoutDataGivesUpItsAddress(t *testing.T) {
 	w := newAddressSim(t, image("v1"))
 	waiting := w.newest()
-	waiting.Status = object.Status{Node: "n1", State: swarm.TaskStateStarting, Container: waiting.ID, Err: object.ErrPrefixAddressPending + "it is held"}
+	waiting.Status = object.Status{Node: "n1", State: swarm.TaskStateStarting, Container: waiting.ID, AwaitsAddress: true}
 	w.hosts[waiting.ID] = waiting.Status
 	w.full = "n1" // the task stays as it is
 	w.run(addressPatience + time.Second)

@@ -1,6 +1,7 @@
 package stack
 
 import (
+	"context"
 	"net"
 	"net/netip"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
@@ -61,6 +63,15 @@ func (r *rollout) newPorts(st step, service *swarm.Service) (ports []string) {
 		}
 	}
 	return ports
+}
+
+// closedPorts returns the ingress ports that hosts could not open.
+func (s *Stacks) closedPorts(ctx context.Context) (closed []api.ClosedPort) {
+	reports, _ := object.ClosedPorts(ctx, s.store()) // one host's damaged report must not hold up all deploys
+	for _, p := range reports {
+		closed = append(closed, api.ClosedPort{Service: p.Service, Port: p.Port, NodeID: p.Node, Why: untrusted.Line(p.Why)})
+	}
+	return closed
 }
 
 func publishedPorts(spec swarm.ServiceSpec) []object.HostPort {

@@ -140,7 +140,10 @@ func (s *Stacks) StackInspect(ctx context.Context, name string) (api.Stack, erro
 		// A client that sees a release succeed may go on to run one of the release's images by its tag.
 		s.WaitForTags(ctx, h.Rev)
 	}
-	return s.forClient(h.Stack.Stack), nil
+
+	stack := s.forClient(h.Stack.Stack)
+	stack.ClosedPorts = s.closedPorts(ctx)
+	return stack, nil
 }
 
 // StackDependencies returns each service's depends_on, by service name. It reads the release that is being rolled out,

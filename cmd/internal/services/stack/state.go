@@ -7,7 +7,6 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 	"github.com/minictl/minictl/cmd/internal/api/verdict"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -25,7 +24,7 @@ type clusterState struct {
 	tasks         []swarm.Task                // only this stack's tasks
 	nodes         []swarm.Node
 	networks      []object.Network
-	closedPorts   []verdict.ClosedPort
+	closedPorts   []api.ClosedPort
 	witnesses     []string // node IDs
 
 	// secrets and configs are empty until loadSecretsAndConfigs is called.
@@ -62,10 +61,7 @@ func (s *Stacks) loadState(ctx context.Context, name string) (*clusterState, err
 		return nil, err
 	}
 
-	closedPorts, _ := object.ClosedPorts(ctx, s.store()) // one host's damaged report must not hold up all deploys
-	for _, p := range closedPorts {
-		state.closedPorts = append(state.closedPorts, verdict.ClosedPort{Service: p.Service, Port: p.Port, NodeID: p.Node, Why: untrusted.Line(p.Why)})
-	}
+	state.closedPorts = s.closedPorts(ctx)
 	if s.Witnesses != nil {
 		state.witnesses = s.Witnesses()
 	}
