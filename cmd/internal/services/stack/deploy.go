@@ -202,6 +202,11 @@ func (s *Stacks) planDeployment(ctx context.Context, name string, req api.StackD
 	if err := s.adaptOlderRequest(ctx, state, req); err != nil {
 		return nil, err
 	}
+	if isRollbackRequest(req) {
+		if state.bindState, err = s.Services.BindState(ctx, store.ReadLocal); err != nil {
+			return nil, err
+		}
+	}
 	target, err := resolveTarget(state, h, req)
 	if err != nil {
 		return nil, err

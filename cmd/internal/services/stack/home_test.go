@@ -7,6 +7,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
 
@@ -34,6 +35,32 @@ func TestRollbackAfterTheHomeHasMoved(t *testing.T) {
 		earlier := &api.ReleaseSpec{StackSite: api.StackSite{Home: "old"}, Services: []api.ReleaseService{{Spec: specOn("old")}}}
 
 		if got := atPresentHome(state, earlier, "new").Services[0].Spec; !isKeptOn(got, tt.want) {
+			t.Errorf("%s: the constraints are %v", name, got.TaskTemplate.Placement.Constraints)
+		}
+		if !isKeptOn(earlier.Services[0].Spec, "old") {
+			t.Errorf("%s: the stored release was changed", name)
+		}
+	}
+}
+
+func TestRollbackFollowsAVolumeThatMovedWithoutAPin(t *testing.T) {
+	for name, tt := range map[string]struct {
+		movedVolume string
+		isUsersOwn  bool
+		want        string
+	}{
+		"its volume has moved":         {movedVolume: "data", want: "new"},
+		"a later release's volume has": {movedVolume: "other", want: "old"},
+		"the constraint is the user's": {movedVolume: "data", isUsersOwn: true, want: "old"},
+	} {
+		web := want("web", mounting(mount.Mount{Type: mount.TypeVolume, Source: "data", Target: "/d"}))
+		web.Spec.TaskTemplate.Placement = &swarm.Placement{Constraints: volumebinding.PinTo("old")}
+		web.HasGivenConstraints = tt.isUsersOwn
+		earlier := releaseOf(web)
+		binding := &object.Binding{Replica: object.Replica{Service: "web", Slot: 1}, Volume: tt.movedVolume, Node: "n2", Host: "new", ID: "1"}
+
+		got := pinnedToData(earlier, volumebinding.State{Bindings: []*object.Binding{binding}}).Services[0].Spec
+		if !isKeptOn(got, tt.want) {
 			t.Errorf("%s: the constraints are %v", name, got.TaskTemplate.Placement.Constraints)
 		}
 		if !isKeptOn(earlier.Services[0].Spec, "old") {

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/moby/moby/api/types/swarm"
-
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
@@ -23,10 +21,10 @@ import (
 func (p plan) planMembers(state *clusterState) {
 	services := map[string]*object.Service{}
 	for _, current := range state.ownServices() {
-		services[current.Spec.Name] = serviceWith(current.Spec)
+		services[current.Spec.Name] = serviceFromSpec(current.Spec)
 	}
 	for _, st := range p {
-		services[st.Spec.Name] = serviceWith(st.Spec)
+		services[st.Spec.Name] = serviceFromSpec(st.Spec)
 		if st.Action == remove {
 			delete(services, st.Spec.Name)
 		}
@@ -38,12 +36,6 @@ func (p plan) planMembers(state *clusterState) {
 			p[i].planMember(state, volumebinding.OtherMembers(service, all))
 		}
 	}
-}
-
-func serviceWith(spec swarm.ServiceSpec) *object.Service {
-	service := &object.Service{}
-	service.SetSpec(spec)
-	return service
 }
 
 // planMember records how a step must take the other members of its database into account, and adds the explanation that

@@ -77,6 +77,27 @@ func (s *Stacks) pinToData(ctx context.Context, fresh bool) error {
 	return errors.Join(errs...)
 }
 
+// pinnedToData returns an earlier release with each movable pin on the host that now has the service's volumes. PinToData cannot
+// keep such a pin current while the running release has none, as when it has fewer replicas.
+func pinnedToData(earlier *api.ReleaseSpec, now volumebinding.State) *api.ReleaseSpec {
+	now.Services = nil
+	for _, recorded := range earlier.Services {
+		now.Services = append(now.Services, serviceFromSpec(recorded.Spec))
+	}
+	bindings := volumebinding.New(now)
+
+	moved := *earlier
+	moved.Services = slices.Clone(earlier.Services)
+	for i, service := range now.Services {
+		hosts := bindings.DataHosts(service.Spec.Name)
+		if len(hosts) == 1 && volumebinding.WhyPinStays(service, &object.Release{ReleaseSpec: *earlier}) == "" {
+			moved.Services[i].Spec = api.CloneSpec(service.Spec)
+			moved.Services[i].Spec.TaskTemplate.Placement.Constraints = volumebinding.PinTo(hosts[0])
+		}
+	}
+	return &moved
+}
+
 // whyPinStays returns why a service cannot leave its host, or "" if its pin may be changed. A service without a pin,
 // which only the user's own constraints or its image tie to a host, always stays.
 func (s *Stacks) whyPinStays(ctx context.Context, service *object.Service) string {

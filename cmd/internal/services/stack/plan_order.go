@@ -25,7 +25,7 @@ func (st *step) explainOrder(state *clusterState) {
 	})
 	const setOrder = "set deploy: {update_config: {order: start-first}}"
 	const override = "if two can run at once, " + setOrder
-	startsFirst := st.Spec.UpdateConfig.Order == swarm.UpdateOrderStartFirst && !serviceWith(st.Spec).Options.Exclusive
+	startsFirst := st.Spec.UpdateConfig.Order == swarm.UpdateOrderStartFirst && !serviceFromSpec(st.Spec).Options.Exclusive
 	isPortless := state.replicaCounts[state.service(st.Spec.Name).ID].Portless
 	switch {
 	case startsFirst && isPortless && st.Spec.Labels[api.LabelDefaultOrder] == "true":

@@ -186,7 +186,7 @@ func sharesData(a, b swarm.ServiceSpec) bool {
 
 // hasData reports whether a service's replicas write to storage that outlasts them. A job has rules of its own: see oneshot.go.
 func hasData(spec swarm.ServiceSpec) bool {
-	service := serviceWith(spec)
+	service := serviceFromSpec(spec)
 	writes := len(volumebinding.Writable(volumebinding.Example(service, 1))) > 0 || service.Options.SharesData
 	return writes && !api.IsJob(spec) && !volumebinding.HasDisposableData(&spec)
 }

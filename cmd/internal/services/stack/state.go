@@ -10,6 +10,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/verdict"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
 
 // A release is one numbered version of a stack's services, and a rollout is the work of the cluster's leader to apply a
@@ -26,6 +27,9 @@ type clusterState struct {
 	networks      []object.Network
 	closedPorts   []api.ClosedPort
 	witnesses     []string // node IDs
+
+	// bindState is loaded only for a request to roll back.
+	bindState volumebinding.State
 
 	// secrets and configs are empty until loadSecretsAndConfigs is called.
 	secrets, configs []secretOrConfig

@@ -46,6 +46,7 @@ func resolveRollbackTarget(state *clusterState, h *history, req api.StackDeploy)
 		return deployTarget{}, err
 	}
 	release := atPresentHome(state, h.specs[earlier.Number], h.Home)
+	release = pinnedToData(release, state.bindState)
 	release = withPresentFiles(state, *release, req.KeepFiles)
 
 	// The rollback removes the services that were added since the earlier release.
