@@ -70,7 +70,7 @@ func (s *Stacks) pinToData(ctx context.Context, fresh bool) error {
 			continue
 		}
 		hosts := bindings.DataHosts(service.Spec.Name)
-		if len(hosts) == 1 && hosts[0] != pinned && s.whyPinStays(ctx, service) == "" {
+		if len(hosts) == 1 && hosts[0] != pinned && s.whyPinStays(ctx, service, state.Nodes) == "" {
 			errs = append(errs, s.changePin(ctx, service, hosts[0]))
 		}
 	}
@@ -90,7 +90,7 @@ func pinnedToData(earlier *api.ReleaseSpec, now volumebinding.State) *api.Releas
 	moved.Services = slices.Clone(earlier.Services)
 	for i, service := range now.Services {
 		hosts := bindings.DataHosts(service.Spec.Name)
-		if len(hosts) == 1 && volumebinding.WhyPinStays(service, &object.Release{ReleaseSpec: *earlier}) == "" {
+		if len(hosts) == 1 && volumebinding.WhyPinStays(service, &object.Release{ReleaseSpec: *earlier}, now.Nodes) == "" {
 			moved.Services[i].Spec = api.CloneSpec(service.Spec)
 			moved.Services[i].Spec.TaskTemplate.Placement.Constraints = volumebinding.PinTo(hosts[0])
 		}
@@ -100,8 +100,8 @@ func pinnedToData(earlier *api.ReleaseSpec, now volumebinding.State) *api.Releas
 
 // whyPinStays returns why a service cannot leave its host, or "" if its pin may be changed. A service without a pin,
 // which only the user's own constraints or its image tie to a host, always stays.
-func (s *Stacks) whyPinStays(ctx context.Context, service *object.Service) string {
-	return volumebinding.WhyPinStays(service, object.LocalRelease(ctx, s.store(), service.Spec.Labels[api.LabelStack]))
+func (s *Stacks) whyPinStays(ctx context.Context, service *object.Service, nodes []object.Node) string {
+	return volumebinding.WhyPinStays(service, object.LocalRelease(ctx, s.store(), service.Spec.Labels[api.LabelStack]), nodes)
 }
 
 // changePin pins a service to another host. It updates the stack's releases first and the service last, so that an
@@ -186,7 +186,7 @@ func (s *Stacks) StackRelocate(ctx context.Context, req api.RelocationRequest) (
 		}
 
 		name := service.Spec.Name
-		if reason := s.whyPinStays(ctx, service); reason != "" {
+		if reason := s.whyPinStays(ctx, service, state.Nodes); reason != "" {
 			result.Staying[name] = reason
 			continue
 		}

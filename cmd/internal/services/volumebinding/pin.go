@@ -3,6 +3,8 @@ package volumebinding
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -31,8 +33,8 @@ func PinnedHost(spec swarm.ServiceSpec) string {
 }
 
 // WhyPinStays returns why a service that is tied to one host cannot move, or "" if it can. release is the currently
-// deployed version of the service's stack.
-func WhyPinStays(s *object.Service, release *object.Release) string {
+// deployed version of the service's stack. nodes only affect the advice.
+func WhyPinStays(s *object.Service, release *object.Release, nodes []object.Node) string {
 	recorded := release.Service(s.Spec.Name)
 	// Only a constraint that a deploy has added may change. HasGivenConstraints means that the user wrote it.
 	if recorded == nil || recorded.HasGivenConstraints || PinnedHost(recorded.Spec) == "" || PinnedHost(s.Spec) == "" {
@@ -41,7 +43,7 @@ func WhyPinStays(s *object.Service, release *object.Release) string {
 
 	const cure = ". Prepare another host, and run minictl deploy --home HOST"
 	if paths := StorageOfKind(HostPath, s); len(paths) > 0 {
-		return "it mounts " + paths[0].Source + ", which has no copies" + cure
+		return describeHostPaths(s, paths, nodes) + cure
 	}
 	hasAddress := slices.ContainsFunc(s.Options.Ports, object.HostPort.HasOwnAddress)
 	if hasAddress || (s.Options.Run != nil && len(s.Options.Run.HostConfig.Devices) > 0) {
@@ -50,10 +52,49 @@ func WhyPinStays(s *object.Service, release *object.Release) string {
 	return ""
 }
 
+// describeHostPaths says which of a service's bind mounts have copies, and how to bring those to another host. Without that step, the
+// service would start there with an empty directory.
+func describeHostPaths(s *object.Service, paths []Storage, nodes []object.Node) string {
+	var sentences, described []string
+	isHostUp := slices.ContainsFunc(nodes, func(n object.Node) bool {
+		return n.Name() == PinnedHost(s.Spec) && n.Status.State == swarm.NodeStateReady
+	})
+	for _, mounted := range paths {
+		name := copiedDirectoryVolume(s.Spec.Labels[api.LabelStack], mounted.Source, nodes)
+		if name == "" || slices.Contains(described, name) {
+			continue
+		}
+		described = append(described, name)
+		restore := "run minictl volume restore " + name + " --to HOST"
+		if isHostUp {
+			restore = "stop the service, run minictl volume copy " + name + ", and " + restore
+		}
+		sentences = append(sentences, fmt.Sprintf(". For the files of %s, %s", mounted.Source, restore))
+	}
+
+	if len(sentences) == 0 {
+		return "it mounts " + paths[0].Source + ", which has no copies"
+	}
+	return "it mounts " + paths[0].Source + strings.Join(sentences, "")
+}
+
+// copiedDirectoryVolume returns the volume through which backups have copied a path or a directory around it, or "".
+func copiedDirectoryVolume(stack, source string, nodes []object.Node) string {
+	for dir := path.Clean(source); dir != path.Dir(dir); dir = path.Dir(dir) {
+		name := api.DirectoryVolumeName(stack, dir)
+		for _, n := range nodes {
+			if slices.ContainsFunc(n.Snapshots, func(snap object.Snapshot) bool { return snap.Volume == name }) {
+				return name
+			}
+		}
+	}
+	return ""
+}
+
 // WithoutPin returns a copy of s without its pin, for checking whether another host suits the service. It returns s
 // itself if there is no pin, or the pin must stay.
 func WithoutPin(ctx context.Context, st store.Store, s *object.Service) *object.Service {
-	if PinnedHost(s.Spec) == "" || WhyPinStays(s, object.LocalRelease(ctx, st, s.Spec.Labels[api.LabelStack])) != "" {
+	if PinnedHost(s.Spec) == "" || WhyPinStays(s, object.LocalRelease(ctx, st, s.Spec.Labels[api.LabelStack]), nil) != "" {
 		return s
 	}
 	unpinned := *s
