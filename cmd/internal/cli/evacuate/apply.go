@@ -136,6 +136,10 @@ func (e *evacuation) report(ctx context.Context, moved []string) error {
 	if e.isUp {
 		fmt.Fprintf(e.console.Out, "Containers and volumes that belong to no service were not moved. Before you erase the host, look for them:\n"+
 			"    minictl --node %s ps -a\n    minictl --node %[1]s volume ls\n", e.host)
+		// The status is an error if backups are not set up.
+		if backups, err := e.cluster.BackupStatus(ctx); err == nil {
+			fmt.Fprint(e.console.Out, describeRepositoryOn(e.host, backups))
+		}
 	}
 	if len(e.obstacles) == 0 && e.nodeID != "" && !e.isUp { // nodeID is empty if the host has been removed already
 		fmt.Fprintf(e.console.Out, "Take its address out of your DNS records, and remove it:\n    minictl node rm %s\n", e.host)
@@ -150,6 +154,15 @@ func (e *evacuation) report(ctx context.Context, moved []string) error {
 		return e.unfinished()
 	}
 	return nil
+}
+
+// describeRepositoryOn returns a warning if the backups' repository is a directory of a host, and otherwise "".
+func describeRepositoryOn(host string, backups api.BackupStatus) string {
+	if backups.Host != host || !path.IsAbs(strings.TrimPrefix(backups.Repository, "local:")) {
+		return ""
+	}
+	return fmt.Sprintf("The backups stay in %s on %s, and end when that host leaves. Once another manager has the directory, run there:\n"+
+		"    minictl backup init %[1]s --password-file FILE\n", backups.Repository, host)
 }
 
 // checkResult looks again at what the host has, and says that no service needs it if that is so.
