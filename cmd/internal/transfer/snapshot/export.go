@@ -6,6 +6,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/minictl/minictl/cluster"
@@ -126,7 +127,7 @@ func (v *view) selectExports(exports *Exports, refreshed map[lineage]refreshResu
 			exports.LeftOut = append(exports.LeftOut, describeVolume(l.name, "its services exclude it"))
 			continue
 		case !isInScope && len(all) == 0:
-			exports.LeftOut = append(exports.LeftOut, describeVolume(l.name, "it has no copies"))
+			exports.LeftOut = append(exports.LeftOut, describeVolume(l.name, v.describeNoCopies(l)))
 			continue
 		case !isInScope && all[0].Reason == api.CopyProject && v.isAbandonedDirectory(l):
 			exports.LeftOut = append(exports.LeftOut, describeVolume(l.name, "its directory is excluded, or no service writes to it any more"))
@@ -160,6 +161,23 @@ func (v *view) selectExports(exports *Exports, refreshed map[lineage]refreshResu
 	}
 	exports.LeftOut = slices.Compact(exports.LeftOut)
 	return groups
+}
+
+// describeNoCopies says that a volume has no copies. It names the host if another has a volume of that name, which may be in the backup.
+func (v *view) describeNoCopies(l lineage) string {
+	var hosts []string
+	hasNamesake := false
+	for _, inst := range v.instances() {
+		if inst.lineage() == l {
+			hosts = append(hosts, inst.node.Name())
+		} else if inst.Name == l.name {
+			hasNamesake = true
+		}
+	}
+	if !hasNamesake || len(hosts) == 0 {
+		return "it has no copies"
+	}
+	return "the one on " + strings.Join(hosts, ", ") + " has no copies"
 }
 
 // isAbandonedDirectory reports whether the volume for a project's directory still exists, although no mount asks for it.

@@ -61,6 +61,17 @@ func TestBackupHasVolumesWithoutCopies(t *testing.T) {
 	})
 }
 
+func TestNamesakeIsLeftOutWithItsHost(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.create("b", "data")
+		w.pass(time.Second)
+		exports := w.wantSaved(ScopeEverything, "data+wal")
+		if !slices.Equal(exports.LeftOut, []string{"volume data: the one on b has no copies"}) {
+			t.Errorf("the backup leaves out %q", exports.LeftOut)
+		}
+	})
+}
+
 func TestBackupFailsWithoutAVolumesHost(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.down.Store("a", true)
