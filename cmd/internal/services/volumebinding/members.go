@@ -61,7 +61,7 @@ func groupOf(s *object.Service, all []*object.Service) string {
 	return "image " + imageName(s)
 }
 
-// volumeNames returns the named volumes that a service writes to.
+// volumeNames returns the volumes that a service writes to, including those that a deploy has named for it.
 func volumeNames(s *object.Service) (names []string) {
 	// Example builds the task that the service would have in slot 1.
 	for _, m := range Writable(Example(s, 1)) {
