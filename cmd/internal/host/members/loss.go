@@ -6,11 +6,13 @@ import (
 	"strings"
 
 	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/data/kinds"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
 
 // checkLastHost refuses to let the last host leave with objects that users have created. An external store keeps them.
@@ -55,7 +57,27 @@ func (ms *Members) checkNoData(ctx context.Context, n cluster.Node) error {
 	if self := ms.cfg.Cluster.Self(); n.ID == self.ID {
 		return errLeavingWithData(self, bindings)
 	}
+	if !isAnyMounted(n, bindings, services) {
+		return errDownWithFormerData(n, bindings)
+	}
 	return errDownWithData(n, bindings)
+}
+
+// isAnyMounted reports whether a service still mounts the volume of one of a host's bindings. An evacuation restores only those.
+func isAnyMounted(n cluster.Node, bindings []*object.Binding, services []*object.Service) bool {
+	host := object.Node{Node: swarm.Node{ID: string(n.ID), Description: swarm.NodeDescription{Hostname: n.Name}}}
+	return slices.ContainsFunc(bindings, func(b *object.Binding) bool {
+		return slices.ContainsFunc(services, func(s *object.Service) bool {
+			return s.Spec.Name == b.Service && volumebinding.Names(s, host, b.Volume)
+		})
+	})
+}
+
+func errDownWithFormerData(n cluster.Node, bindings []*object.Binding) error {
+	replicas, volumes := boundNames(bindings)
+	return apierror.New(errdefs.ErrFailedPrecondition, "%s is down, and has the former data of %s, in %s.\n"+
+		"Only a rollback would mount that again. If you do not need it, run:\n    minictl node rm --force %[1]s",
+		n.Name, strings.Join(replicas, ", "), strings.Join(volumes, ", "))
 }
 
 // errLeavingWithData advises one command that moves all volumes, since a replica's must move together.

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster"
@@ -59,8 +60,22 @@ func TestLastHostKeepsServices(t *testing.T) {
 		ms.ClusterLeave)
 }
 
+func dbMounting(volume string) object.Service {
+	db := object.Service{Spec: swarm.ServiceSpec{Annotations: swarm.Annotations{Name: "db"}}}
+	db.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: volume}}}
+	return db
+}
+
+// An evacuation does nothing about a volume that its service no longer mounts, so the refusal must not advise one.
+func TestDownHostWithFormerData(t *testing.T) {
+	b := object.Binding{Replica: object.Replica{Service: "db", Slot: 1}, Volume: "old", Node: "b", ID: "1"}
+	ms := holding(t, map[string]any{object.KeyService + "1": dbMounting("new"), b.Key(): b}, cluster.Member{Node: cluster.Node{ID: "b"}})
+
+	needsForce(t, "the former data of db.1, in old.\n", func(ctx context.Context, force bool) error { return ms.NodeRemove(ctx, "b", force) })
+}
+
 func TestHostWithDataStays(t *testing.T) {
-	objects := map[string]any{object.KeyService + "1": object.Service{Spec: swarm.ServiceSpec{Annotations: swarm.Annotations{Name: "db"}}}}
+	objects := map[string]any{object.KeyService + "1": dbMounting("pg")}
 	for node, r := range map[string]object.Replica{"a": {Service: "db", Slot: 1}, "b": {Service: "db", Slot: 2}, "c": {Service: "removed"}} {
 		for _, volume := range []string{"pg", "wal"} {
 			b := object.Binding{Replica: r, Volume: volume, Node: node, ID: "1"}
