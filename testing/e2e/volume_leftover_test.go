@@ -57,3 +57,28 @@ func TestLeftoversOfMoves(t *testing.T) {
 	serviceSays(l, h1, "empty\n", "db", "ls /d; echo empty")
 	wantMatch(t, "the copy", h1.MustMinictl("volume", "export", "--copy", "--from", "host2", "data"), "rows")
 }
+
+// TestLeftoverDoesNotStandForProjectFiles removes a relative mount's volume after a move. No deploy may start an empty one.
+func TestLeftoverDoesNotStandForProjectFiles(t *testing.T) {
+	tier.Release(t)
+	t.Parallel()
+	h1, _ := pair(t, lab.New(t))
+	p := newAppFolder(t, "shop")
+	p.write("site/page", "seed")
+	p.write("compose.yaml", `
+services:
+  web:
+    image: busybox
+    command: sleep 3600
+    stop_signal: SIGKILL
+    volumes: [{type: bind, source: ./site, target: /site, x-mount: data}]
+`)
+	p.run(h1, 0, "minictl deploy")
+	name := strings.TrimSpace(h1.MustMinictl("volume", "ls", "-q"))
+	p.run(h1, 0, "minictl volume move "+name+" host2 && minictl compose rm -sf web && minictl --node host2 volume rm "+name)
+
+	remove := "minictl volume rm " + name
+	wantMatch(t, "the deploy beside the old copy", p.run(h1, 1, "minictl deploy"), remove)
+	p.run(h1, 0, remove+" && minictl deploy")
+	wantMatch(t, "the files", p.run(h1, 0, "minictl compose exec -T web cat /site/page"), `^seed$`)
+}

@@ -10,6 +10,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/api/types/volume"
 	"github.com/moby/moby/client"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -33,15 +34,20 @@ func (d *deployer) existingVolumes(ctx context.Context, stack *stackState, volum
 	if err != nil {
 		return nil, err
 	}
+	hasMovedAway := map[string]bool{}
 	for _, v := range local.Items {
-		exists[v.Name] = true
+		if isLeftover(v) {
+			hasMovedAway[v.Name] = true
+		} else {
+			exists[v.Name] = true
+		}
 	}
 
 	for _, v := range volumes {
 		if exists[v.Name] {
 			continue
 		}
-		exists[v.Name], err = d.existsOnOtherHost(ctx, stack, v)
+		exists[v.Name], err = d.existsOnOtherHost(ctx, stack, v, v.External || hasMovedAway[v.Name])
 		if err != nil {
 			return nil, err
 		}
@@ -49,26 +55,29 @@ func (d *deployer) existingVolumes(ctx context.Context, stack *stackState, volum
 	return exists, nil
 }
 
+// isLeftover reports whether a move or a restore has left a volume behind. No replica starts on it.
+func isLeftover(v volume.Volume) bool { return v.Status[api.VolumeMovedTo] != nil }
+
 // existsOnOtherHost looks for a volume on the hosts that the client is not connected to.
-func (d *deployer) existsOnOtherHost(ctx context.Context, stack *stackState, v composefile.Volume) (bool, error) {
+func (d *deployer) existsOnOtherHost(ctx context.Context, stack *stackState, v composefile.Volume, mayBeAnywhere bool) (bool, error) {
 	for _, node := range stack.nodes {
 		host := node.Description.Hostname
 		// An interrupted deploy may have seeded the volume (filled it with the project's files) on v.Host.
-		// An external volume may be on any host.
 		isSeedHost := v.Host == host
-		mayHaveVolume := isSeedHost || (v.External && node.Status.State == swarm.NodeStateReady)
+		mayHaveVolume := isSeedHost || (mayBeAnywhere && node.Status.State == swarm.NodeStateReady)
 		if node.ID == stack.localNodeID || !mayHaveVolume {
 			continue
 		}
 
+		var found client.VolumeInspectResult
 		hostClient, err := d.clientOn(stack, host)
 		if err == nil {
-			_, err = hostClient.VolumeInspect(ctx, v.Name, client.VolumeInspectOptions{})
+			found, err = hostClient.VolumeInspect(ctx, v.Name, client.VolumeInspectOptions{})
 		}
-		if err == nil {
+		if err == nil && !isLeftover(found.Volume) {
 			return true, nil
 		}
-		if isSeedHost && !errdefs.IsNotFound(err) {
+		if err != nil && isSeedHost && !errdefs.IsNotFound(err) {
 			return false, fmt.Errorf("look for volume %s on %s: %w", v.Name, host, err)
 		}
 	}
