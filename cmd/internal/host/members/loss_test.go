@@ -71,7 +71,8 @@ func TestDownHostWithFormerData(t *testing.T) {
 	b := object.Binding{Replica: object.Replica{Service: "db", Slot: 1}, Volume: "old", Node: "b", ID: "1"}
 	ms := holding(t, map[string]any{object.KeyService + "1": dbMounting("new"), b.Key(): b}, cluster.Member{Node: cluster.Node{ID: "b"}})
 
-	needsForce(t, "the former data of db.1, in old.\n", func(ctx context.Context, force bool) error { return ms.NodeRemove(ctx, "b", force) })
+	remove := func(ctx context.Context, force bool) error { return ms.NodeRemove(ctx, "b", force) }
+	needsForce(t, "the former data of db.1, in old.\n", remove)
 }
 
 func TestHostWithDataStays(t *testing.T) {
