@@ -117,6 +117,10 @@ func TestFindSource(t *testing.T) {
 		"on a, which is down": func(v *view) { v.Nodes[0].Status.State = swarm.NodeStateDown },
 		"no host":             func(v *view) { v.Nodes[0].Volumes, v.Nodes[2].Volumes = nil, nil },
 		"is bound to":         func(v *view) { v.Nodes, v.Bindings[0].ID = v.Nodes[1:], "lost" },
+		"does not exist until": func(v *view) {
+			v.Nodes[2].Volumes[0].ID = "other"
+			v.Nodes, v.Bindings[0].ID = v.Nodes[1:], ""
+		},
 	} {
 		v := three()
 		v.Nodes[2].Volumes = []volume.Instance{{Name: "data"}}

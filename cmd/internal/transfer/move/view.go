@@ -87,10 +87,15 @@ func (v *view) findSource(name string) (object.Node, error) {
 	// An unrelated volume of the same name must not be taken for it.
 	instance, _ := source.Volume(name)
 	for _, binding := range v.Bindings {
-		if binding.Volume == name && v.Services[binding.Service] != nil && binding.ID != instance.ID {
-			return object.Node{}, apierror.Conflict("the volume %s that %s is bound to is not available: see minictl service volumes, "+
-				"or move the other one of that name with --from %s", name, binding.Replica, source.Name())
+		if binding.Volume != name || v.Services[binding.Service] == nil || binding.ID == instance.ID {
+			continue
 		}
+		state := "is not available"
+		if binding.ID == "" {
+			state = "does not exist until that replica runs"
+		}
+		return object.Node{}, apierror.Conflict("the volume %s that %s is bound to %s: see minictl service volumes, "+
+			"or move the other one of that name with --from %s", name, binding.Replica, state, source.Name())
 	}
 	return source, nil
 }
