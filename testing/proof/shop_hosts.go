@@ -6,6 +6,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -143,6 +144,10 @@ func (s *shop) evacuateDead(ctx context.Context) {
 	maps.DeleteFunc(s.manual, func(_ copyName, keeper *host) bool { return keeper == lost })
 	s.locateVolumes(ctx)
 	s.settle(ctx)
+	if strings.Contains(plan, "EMPTY") { // an empty volume exists only once its service has run
+		s.startAll(ctx)
+		s.trigger(ctx, reportJob)
+	}
 
 	if s.rng.IntN(2) == 0 {
 		s.run(ctx, "minictl node rm %s", lost.Name())
