@@ -124,6 +124,21 @@ func (s *shop) replaceHost(ctx context.Context, h *host) {
 	s.powerOn(h)
 	s.join(ctx, h, s.others(h)[0])
 	h.givenUp.Store(false)
+	s.awaitVoters(ctx)
+}
+
+// awaitVoters waits until all hosts vote. Two managers have one voter, so until then the next step's accident could end the quorum.
+func (s *shop) awaitVoters(ctx context.Context) {
+	type member struct{ Name, Role string }
+	s.insist(ctx, func() error {
+		for _, h := range s.hosts {
+			members := ask[struct{ Nodes []member }](ctx, h, "/cluster/status").Nodes
+			if len(members) == 0 || slices.ContainsFunc(members, func(m member) bool { return m.Role != "voter" }) {
+				return fmt.Errorf("not all hosts vote, as %s sees it: %v", h.Name(), members)
+			}
+		}
+		return nil
+	})
 }
 
 // evacuateDead loses a host with a volume. Then a new machine takes its place, or it returns after all.
