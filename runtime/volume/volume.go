@@ -175,6 +175,11 @@ func (l *Local) Remove(v *Volume) error {
 	if err := os.RemoveAll(dir); err != nil {
 		return fmt.Errorf("remove %s: %w", v.Name, err)
 	}
+
+	// Otherwise a power cut could bring the files back without their record, and the next volume of that name would have them.
+	if err := ignoreGone(syncDirs(l.dir)); err != nil {
+		return fmt.Errorf("remove %s: %w", v.Name, err)
+	}
 	return nil
 }
 

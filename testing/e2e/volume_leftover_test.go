@@ -82,3 +82,24 @@ services:
 	p.run(h1, 0, remove+" && minictl deploy")
 	wantMatch(t, "the files", p.run(h1, 0, "minictl compose exec -T web cat /site/page"), `^seed$`)
 }
+
+// TestRemovedVolumeStaysRemoved cuts the power right after a removal. The next volume of that name must not have the old files.
+func TestRemovedVolumeStaysRemoved(t *testing.T) {
+	tier.CI(t)
+	t.Parallel()
+	l := lab.New(t)
+	l.UseDisks()
+	h := start(t, l, "host1")
+	h.MustMinictl("run", "--rm", "-v", "data:/d", "busybox", "sh", "-c", "echo old >/d/row")
+	for range 10 { // while the daemon's files grow, their syncs commit the journal for all others
+		h.MustMinictl("volume", "create", "other")
+		h.MustMinictl("volume", "rm", "other")
+	}
+	h.MustRun("sync", "-f", lab.DataRoot)
+	h.MustMinictl("volume", "rm", "data")
+
+	h.Halt()
+	h.Boot()
+	h.RestartDaemon()
+	wantMatch(t, "the new volume", h.MustMinictl("run", "--rm", "-v", "data:/d", "busybox", "ls", "/d"), `^$`)
+}
