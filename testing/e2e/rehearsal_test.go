@@ -64,6 +64,7 @@ func TestRehearsalBlocksTheOutside(t *testing.T) {
 
 	// A worker that reboots without a manager starts its replicas by itself.
 	spare.Halt()
+	worker.StopDaemon() // which saves its copy of the cluster's state; otherwise that lags by a second and a sync
 	worker.Halt()
 	for _, h := range []*lab.Host{worker, spare} {
 		h.Boot()
