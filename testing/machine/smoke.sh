@@ -9,7 +9,7 @@ until grep -qs msg=ready /run/daemon.log; do kill -0 $daemon; sleep 1; done
 minictl load -qi bin/images/busybox.tar
 minictl load -qi bin/images/httpd.tar
 
-for driver in bridge overlay; do
+for driver in bridge overlay "overlay --one-interface"; do
   minictl network create -d $driver net1
   minictl run -d --name web1 -p 8080:80 --network net1 httpd
   until busybox wget -qO- http://127.0.0.1:8080/ 2>/dev/null; do sleep 1; done
