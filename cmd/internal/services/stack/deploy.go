@@ -111,6 +111,8 @@ type deployment struct {
 	state   *clusterState
 	target  deployTarget
 	steps   plan // from state to target
+	// superseded is how the active rollout would be undone, or nil.
+	superseded *rollbackPlan
 	// tagTime is the time from which image tags point to the release's new images. It is zero in a dry run.
 	tagTime time.Time
 	// baseline holds the routes that answer before the deployment.
@@ -231,6 +233,7 @@ func (s *Stacks) planDeployment(ctx context.Context, name string, req api.StackD
 	if !h.isSettled() {
 		// An earlier release was applied in part. This rollout has to verify or undo those changes too.
 		d.steps = d.steps.withInheritedServices(state, h.lastDeployedSpec())
+		d.superseded = s.loadRollbackPlan(ctx, name)
 	}
 	return d, s.planCopies(ctx, d)
 }

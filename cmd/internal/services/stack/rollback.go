@@ -107,3 +107,19 @@ func shouldRestore(state *clusterState, failed *rollout, name string) bool {
 		return progress.begun || progress.FreedPorts != nil || progress.HandsOverRoutes || progress.Inherited
 	}
 }
+
+// appliedTo returns a release with the specs that p would restore. They include what users had changed since that release, such as
+// the number of replicas. p may be nil.
+func (p *rollbackPlan) appliedTo(release api.ReleaseSpec) api.ReleaseSpec {
+	if p == nil {
+		return release
+	}
+
+	release.Services = slices.Clone(release.Services)
+	for _, earlier := range p.Restore {
+		if service := release.Service(earlier.Spec.Name); service != nil {
+			service.Spec = earlier.Spec
+		}
+	}
+	return release
+}

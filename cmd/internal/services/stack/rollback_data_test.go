@@ -195,3 +195,17 @@ func TestPlanSaysWhatItRisks(t *testing.T) {
 		t.Errorf("the reasons are %s", got)
 	}
 }
+
+func TestSecondRolloutReturnsToTheScaleBeforeTheFirst(t *testing.T) {
+	state := stackOf(swarm.TaskStateRunning, want("web", imageOf("app:2"), scaled(1)))
+	d := &deployment{
+		history:    deployedHistory(releaseOf(want("web", scaled(1))), api.ReleaseDeploying),
+		state:      state,
+		steps:      newPlan(state, releaseOf(want("web", imageOf("app:3"), scaled(1))), nil),
+		superseded: &rollbackPlan{Restore: services(want("web", scaled(5)))},
+	}
+
+	if restored := d.planRollback().Restore; len(restored) != 1 || replicasOf(restored[0].Spec) != 5 {
+		t.Errorf("the rollback restores %+v", restored)
+	}
+}

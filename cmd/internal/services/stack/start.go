@@ -118,7 +118,7 @@ func (d *deployment) planRollback() *rollbackPlan {
 		// No release is half applied. Return to the services as they are now, including changes that users have made.
 		baseline = d.state.runningRelease()
 	} else {
-		baseline = d.history.withUpgradedServices(d.state, *baseline)
+		baseline = d.history.withUpgradedServices(d.state, d.superseded.appliedTo(*baseline))
 	}
 
 	rollback := newRollbackPlan(d.state, d.steps, d.history.withVerifiedServices(*baseline))

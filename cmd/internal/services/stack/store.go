@@ -148,3 +148,16 @@ func (h *history) removalTxn(forgetSite bool) (store.Txn, error) {
 	}
 	return store.Txn{If: []store.Cond{h.ifUnchanged()}, Then: ops}, nil
 }
+
+// loadRollbackPlan returns how a stack's active rollout would be undone. It returns nil if there is none, or its plan is damaged.
+func (s *Stacks) loadRollbackPlan(ctx context.Context, name string) *rollbackPlan {
+	pair, exists, err := store.Get(ctx, s.store(), keyRolloutPlan+name, store.ReadLocal)
+	if err != nil || !exists {
+		return nil
+	}
+	stored, err := object.Unpack[rolloutPlan](pair.Value)
+	if err != nil {
+		return nil
+	}
+	return stored.Rollback
+}
