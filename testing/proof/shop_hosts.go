@@ -171,6 +171,13 @@ func (s *shop) evacuateDead(ctx context.Context) {
 		return
 	}
 	s.bringBack(ctx, lost)
+
+	// No copy connects such data with the new volume. It stays until the operator decides, and would be in the way of a move.
+	for _, name := range shopVolumes() {
+		if regexp.MustCompile(`EMPTY +` + name).MatchString(plan) {
+			s.insist(ctx, func() error { return lost.minictl(ctx, "volume", "rm", "--force", name) })
+		}
+	}
 }
 
 // awaitDown waits until the other hosts have a leader, and show a host as down.
