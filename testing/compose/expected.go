@@ -26,6 +26,10 @@ var documented = map[string][]pattern{
 	"A start on data that outlasts its health checks": {
 		after(`slow-start db, then up`, `command exit code`, `1`, `0`),
 	},
+	"A network from `network connect`": {
+		always(`web-1 routes`, `default:eth0,subnet:eth0,subnet:eth1`, `default:eth1,subnet:eth0,subnet:eth1`),
+		always(`web-1 source`, `hostname`, `other`),
+	},
 	"`compose restart`": {
 		after(composeRestart, `\S+ (ID|hostname|files|log)`, `kept`, `new`),
 	},
