@@ -77,3 +77,13 @@ func TestRollbackLeavesAMigrationOnASilentHost(t *testing.T) {
 		t.Errorf("the migration would be stopped halfway, by %+v", earlier.Services)
 	}
 }
+
+func TestRollbackStartsAStoppedServiceWithARoute(t *testing.T) {
+	docs := want("docs", noRestart)
+	docs.Spec.Labels[api.LabelRoutes] = "http://docs.test:80"
+	state := stackOf(swarm.TaskStateShutdown, asStopped(docs))
+
+	if toApply, _ := withOneShotsStopped(state, releaseOf(docs)); len(toApply.Services) != 1 || toApply.Services[0].Spec.Labels[api.LabelStopped] != "" {
+		t.Errorf("the rollback applies %+v", toApply.Services)
+	}
+}

@@ -25,7 +25,8 @@ func (s *clusterState) isOneShot(service api.ReleaseService) bool {
 
 	// The spec of any other service does not say so. Infer it from a completed task, or from the stopped label.
 	current := s.service(service.Spec.Name)
-	if current == nil || api.Periodic(service.Spec.TaskTemplate) {
+	isServer := service.Spec.Labels[api.LabelRoutes] != ""
+	if current == nil || isServer || api.Periodic(service.Spec.TaskTemplate) {
 		return false
 	}
 	hasCompleted := s.replicaCounts[current.ID].Completed > 0
