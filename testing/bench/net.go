@@ -90,7 +90,7 @@ func (b *bench) publishedPort() error {
 
 // portOnOneInterface measures the port of a container that has one interface. Other engines take the label for a plain one.
 func (b *bench) portOnOneInterface() error {
-	visitor, err := b.clientOn(b.ground().Client("to-one-interface"))
+	visitor, err := b.clientOn(b.ground().Client("to-one"))
 	if err != nil {
 		return err
 	}
