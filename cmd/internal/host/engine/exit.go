@@ -80,7 +80,8 @@ func flushLimits(c *inventory.Container, st ctrd.ExitStatus) func() endpoints.Fl
 		end.ExitCode = int(st.Code)
 		isRestarted := c.Restarting() || container.ShouldRestart(c.Spec().HostConfig.RestartPolicy, &end.Status)
 		mayHaveSuccessor := isReplica(c) && (end.ExitCode != 0 || end.ManuallyStopped)
-		return endpoints.FlushLimits{Deadline: deadline, SkipStalled: isRestarted || mayHaveSuccessor}
+		delaysShutdown := end.Interrupted // the peers' hosts may have shut down already
+		return endpoints.FlushLimits{Deadline: deadline, SkipStalled: isRestarted || mayHaveSuccessor || delaysShutdown}
 	}
 }
 

@@ -30,7 +30,7 @@ const (
 // FlushLimits says how long Flush waits.
 type FlushLimits struct {
 	Deadline time.Time
-	// SkipStalled is set if the wait delays a start. A peer that takes no data is then not waited for.
+	// SkipStalled is set if the wait delays a start, or the host's shutdown. A peer that takes no data is then not waited for.
 	SkipStalled bool
 }
 
