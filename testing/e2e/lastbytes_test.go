@@ -142,6 +142,11 @@ func TestPeerThatNeverReads(t *testing.T) {
 			t.Errorf("%s: after %d bytes, the peer gets %v", c.name, n, err)
 		}
 	}
+
+	// A shutdown that waited for the stop timeout would outlast the lab's limit for a command.
+	h.MustMinictl("rm", "-f", "restarted") // it ignores SIGTERM
+	runSender(t, l, h, "halted", "-p 8001:80 --stop-timeout 600").dial(visitor, portOn(h, 8001))
+	h.MustMinictl("daemon", "--halt")
 }
 
 // TestDownloadOutlastsAnUpdate reads slowly from a server that has closed the connection long before.
