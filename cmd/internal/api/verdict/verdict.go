@@ -128,6 +128,7 @@ func (e *evaluation) decide() api.Verdict {
 	update := e.service.UpdateStatus
 	allReady := e.replicas.HasAllReplicas()
 
+	portFailure := e.portFailure()
 	switch {
 	case e.target.SpecLost && IsRolledBack(update):
 		return e.failedWithLastTask(api.VerdictRolledBack, "it was changed meanwhile")
@@ -137,8 +138,8 @@ func (e *evaluation) decide() api.Verdict {
 		return e.failedWithLastTask(api.VerdictPaused, update.Message)
 	case e.replicas.Stopped && !e.awaitsSilentHost():
 		return e.failedWithLastTask(api.VerdictStopped, "it has stopped")
-	case e.portFailure() != "":
-		return failed(api.VerdictPortClosed, e.portFailure())
+	case portFailure != "":
+		return failed(api.VerdictPortClosed, portFailure)
 
 	case allReady && e.isStable() && !IsUpdating(update) && !e.awaitsPortReports():
 		return api.Verdict{State: api.VerdictReady}

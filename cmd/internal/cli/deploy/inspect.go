@@ -155,7 +155,7 @@ func (h *hostInspection) load(ctx context.Context, hostClient *client.Client, ap
 			return err
 		}
 		// Leave out the outdated volumes that stay behind when a volume moves to another host.
-		h.volumes = slices.DeleteFunc(list.Items, func(v volume.Volume) bool { return v.Status[api.VolumeMovedTo] != nil })
+		h.volumes = slices.DeleteFunc(list.Items, isLeftover)
 	}
 
 	h.projectFiles = map[string]*api.ProjectFiles{}
