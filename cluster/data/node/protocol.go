@@ -84,6 +84,7 @@ const (
 	FeatureCopyHandover      Feature = 7 // a host passes the snapshots that it stores on to another
 	FeatureOneInterface      Feature = 7 // containers on an overlay may have no interface on the gateway bridge
 	FeatureFullBackups       Feature = 7 // an off-site backup has the services' data that has no copies
+	FeatureTeams             Feature = 7 // a stack's stored variables, protection, expiry and journal of changes
 )
 
 // Supports reports whether the node's release has a feature.

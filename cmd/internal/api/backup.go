@@ -24,7 +24,7 @@ const LabelBackupExclude = "io.minictl.backup.exclude"
 
 // IsExcludedFromBackups reports whether a service's labels exclude its mount at target.
 func IsExcludedFromBackups(labels map[string]string, target string) bool {
-	return slices.ContainsFunc(strings.Split(labels[LabelBackupExclude], ","), func(excluded string) bool {
+	return IsTemporary(labels) || slices.ContainsFunc(strings.Split(labels[LabelBackupExclude], ","), func(excluded string) bool {
 		return path.Clean(strings.TrimSpace(excluded)) == path.Clean(target)
 	})
 }

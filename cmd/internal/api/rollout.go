@@ -46,7 +46,16 @@ type StackDeploy struct {
 	StackData
 
 	Author string `json:",omitempty"`
-	Commit string `json:",omitempty"`
+	Revision
+
+	// Expires makes a new stack a preview, or changes a preview's StackPolicy.Lifetime.
+	Expires time.Duration `json:",omitempty"`
+	// VariablesVersion is that of the StackVariables from which Spec was made. Earlier clients, which know none, leave it out.
+	VariablesVersion *uint64 `json:",omitempty"`
+	// LocalVariables has the names of the variables that an env_file of the client has supplied, by service.
+	LocalVariables map[string][]string `json:",omitempty"`
+	// Hazards are those that only the client can see. They count like the StackPlan's.
+	Hazards []string `json:",omitempty"`
 
 	ShownNotes []uint32 `json:",omitempty"` // replaces those of the Stack, unless it is empty
 
@@ -74,6 +83,14 @@ type StackPlan struct {
 	Schedules []ScheduleChange `json:",omitzero"`
 	// Refusals are the reasons why the release cannot be deployed. Without DryRun they are an error.
 	Refusals []string `json:",omitempty"`
+	// Hazards say what the release would undo or endanger. They do not repeat those of the request.
+	Hazards []string `json:",omitempty"`
+	// Unconfirmed names the protected stacks that the hazards concern, and the ConfirmHeader lacks. Without DryRun they are an error.
+	Unconfirmed []string `json:",omitempty"`
+	// Lifetime is set if the stack is a preview.
+	Lifetime time.Duration `json:",omitempty"`
+	// RollbackTo is the number of the release that a rollback repeats.
+	RollbackTo int `json:",omitempty"`
 	// Behind is an earlier rollout that only has to be verified. This deploy would supersede it, so a client lets it end first.
 	Behind *StackRollout `json:",omitempty"`
 	// Rollout deploys the release. After a dry run it is set only if the rollout is already under way, or if there is

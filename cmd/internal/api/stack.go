@@ -37,6 +37,16 @@ type Stack struct {
 	Left []swarm.ServiceSpec `json:",omitempty"`
 	// ClosedPorts are those of all services. They are not part of the stored record.
 	ClosedPorts []ClosedPort `json:",omitempty"`
+	// Policy is not part of the stored record either.
+	Policy StackPolicy `json:",omitzero"`
+}
+
+// Running returns the release that runs or is on its way, or nil.
+func (s Stack) Running() *Release {
+	if n := len(s.Releases); n > 0 && s.Releases[n-1].State == ReleaseDeploying {
+		return &s.Releases[n-1]
+	}
+	return s.Current()
 }
 
 // Current returns the last release that succeeded, or nil.
@@ -60,7 +70,7 @@ type StackSite struct {
 	WritesHostPaths bool `json:"WritesHome,omitempty"`
 	// Source is the project's folder on the machine that deployed it, as MACHINE:PATH.
 	Source string `json:",omitempty"`
-	// EnvFiles has the base names of the files that --env-file has named, with commas between them.
+	// EnvFiles has the base names of the files that --env-file has named, with commas between them. Only clients of protocol 6 use it.
 	EnvFiles string `json:",omitempty"`
 	// Mounts has the state of each relative mount, as a URL query by path. Only clients read it.
 	Mounts string `json:",omitempty"`
@@ -72,7 +82,7 @@ type Release struct {
 	State  ReleaseState
 	Time   time.Time
 	Author string `json:",omitempty"`
-	Commit string `json:",omitempty"` // of git, with "-dirty" if files differed from it
+	Revision
 	From   int    `json:",omitempty"` // the release that a rollback has repeated
 	Routes string `json:",omitempty"` // the routes that the release adds (+), changes (~) and removes (-), in a few words
 	Error  string `json:",omitempty"`
@@ -83,6 +93,16 @@ type Release struct {
 	// KeptVolumes are the volumes of the services that the release's rollback has kept.
 	KeptVolumes []string `json:",omitempty"`
 }
+
+// Revision says which state of a git repository is deployed.
+type Revision struct {
+	Commit  string `json:",omitempty"` // with DirtySuffix if files differed from it
+	Branch  string `json:",omitempty"`
+	Subject string `json:",omitempty"` // the first line of the commit's message
+}
+
+// DirtySuffix follows the ID of a commit from which the deployed files differ.
+const DirtySuffix = "-dirty"
 
 // ID identifies a release. Its number alone does not, because a stack that is removed and deployed again starts over at 1.
 func (r Release) ID() string { return fmt.Sprintf("%d-%x", r.Number, r.Time.UnixNano()) }

@@ -14,7 +14,7 @@ import (
 // clusterCommands, with their subcommands, do the same on every manager. A command that is not listed counts as being about the host
 // that it is sent to, so a context never sends it to another.
 var clusterCommands = []string{
-	"alert", "backup", "compose", "config", "dashboard", "deploy", "doctor", "node", "route", "secret", "service", "stack",
+	"alert", "backup", "compose", "config", "dashboard", "deploy", "doctor", "env", "node", "route", "secret", "service", "stack",
 	"cluster accept", "cluster backup", "cluster ca", "cluster ps", "cluster stats", "cluster status", "cluster token",
 	"cluster update", "cluster upgrade",
 	"volume copies", "volume copy", "volume move", "volume reflinks", "volume restore",

@@ -15,6 +15,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/monitor/overview"
 	"github.com/minictl/minictl/cmd/internal/monitor/stats"
 	"github.com/minictl/minictl/cmd/internal/services/logs"
+	"github.com/minictl/minictl/cmd/internal/services/stack"
 )
 
 // withCluster adds the cluster's objects to cfg.
@@ -58,6 +59,7 @@ func (d *daemon) handlers() cluster.Handlers {
 		},
 		rpc.Handlers{d.edge.Handler(), d.edge.TrafficHandler()},
 		d.oneOffs.host.Handlers(),
+		rpc.Handlers{stack.ServePreviewRemoval(d.volumes.Commands, containersOf(d.host))},
 		d.alertHandlers(),
 		d.backups.Handlers(),
 		d.snapshotCoordinator.Handlers(),

@@ -79,6 +79,7 @@ func (d *daemon) runApplicationLoops(ctx context.Context, isLeader func() bool) 
 	runner.Run(ctx,
 		leadership.Loop{Name: "rollouts", Run: d.stacks.Lead},
 		leadership.Loop{Name: "constraints", Run: d.stacks.FollowData},
+		leadership.Loop{Name: "previews", Run: d.stacks.ExpirePreviews},
 		leadership.Loop{Name: "backups", Run: d.backups.Lead},
 		leadership.Loop{Name: "certificates", Run: issuer.Run},
 	)

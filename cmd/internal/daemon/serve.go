@@ -155,8 +155,9 @@ func (d *daemon) newAPI(o *overview.Overview, webPage http.Handler, partitionMer
 	}
 	backends.Transfer = transferAPI{d.volumes.Commands, d.volumes.ProjectFiles, d.mover}
 	backends.Copies, backends.Stacks, backends.Joins = d.snapshotCoordinator, d.stacks, d.images
-	backends.Service, backends.Secret, backends.Configs, backends.Logs = d.reporter(), d.services, d.services, taskLogs(d.cluster)
-	backends.Contents, backends.OneOff, backends.Edge = d.services, d.oneOffs.manager, d.edgeStatus()
+	services := d.stacks.Direct()
+	backends.Service, backends.Secret, backends.Configs, backends.Logs = services, services, services, taskLogs(d.cluster)
+	backends.Contents, backends.OneOff, backends.Edge = services, d.oneOffs.manager, d.edgeStatus()
 	backends.Alerts = d.alerts
 	backends.Backups = d.backups
 	backends.Stats = d.stats

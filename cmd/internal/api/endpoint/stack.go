@@ -86,6 +86,38 @@ var (
 		Detached: true,
 	}
 
+	StackVariables = api.Endpoint[bool, api.StackVariables]{
+		Method:  http.MethodGet,
+		Path:    "/cluster/stacks/{id}/variables",
+		Summary: "List a stack's stored variables. With values, also decrypt them.",
+		Access:  api.ManagersOnly,
+		Query:   func(withValues *bool) []api.Param { return []api.Param{flagParam("values", withValues)} },
+	}
+
+	StackVariablesUpdate = api.Endpoint[api.VariablesUpdate, api.VariablesResult]{
+		Method:   http.MethodPost,
+		Path:     StackVariables.Path,
+		Summary:  "Set and remove a stack's stored variables. No service changes before the next deploy.",
+		Access:   api.RequireCluster,
+		Detached: true,
+	}
+
+	StackProtect = api.Endpoint[api.StackProtection, api.None]{
+		Method:   http.MethodPut,
+		Path:     "/cluster/stacks/{id}/protection",
+		Summary:  "Make a stack's removal, and deploys that undo something, need the header Minictl-Confirm, or end that.",
+		Access:   api.RequireCluster,
+		Status:   http.StatusNoContent,
+		Detached: true,
+	}
+
+	StackChanges = api.Endpoint[api.None, []api.StackChange]{
+		Method:  http.MethodGet,
+		Path:    "/cluster/stacks/{id}/changes",
+		Summary: "Return a stack's journal of changes, oldest first.",
+		Access:  api.RequireCluster,
+	}
+
 	ImageJoin = api.Endpoint[ImageJoinRequest, api.JoinedImage]{
 		Method:  http.MethodPost,
 		Path:    "/cluster/images/join",

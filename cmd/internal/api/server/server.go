@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/compat"
 	"github.com/minictl/minictl/cmd/internal/api/input"
@@ -38,6 +39,9 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	header.Set("Ostype", "linux")
 	header.Set("Docker-Experimental", "false")
 
+	if r.Method != http.MethodGet && r.Method != http.MethodHead {
+		r = r.WithContext(api.WithRequester(r.Context(), router.Requester(r)))
+	}
 	s.logRemote(r)
 	if err := s.dispatch(tracked, r); err != nil {
 		s.respondWithError(tracked, r, err)
@@ -94,6 +98,10 @@ func (s *server) logRemote(r *http.Request) {
 		return
 	}
 	// Query, headers and body stay out of the log, because they may hold secrets.
-	s.log.Info("remote request",
+	log := s.log
+	if r.Header.Get(api.AuthorHeader) != "" {
+		log = log.With("author", api.RequesterOf(r.Context()).Author)
+	}
+	log.Info("remote request",
 		"node", caller.Node, "user", input.Clip(caller.User), "method", input.Clip(r.Method), "path", input.Clip(r.URL.Path))
 }

@@ -1,11 +1,14 @@
 package build
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
+	"io/fs"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -122,6 +125,21 @@ func (j *Job) Inputs(ctx context.Context) Inputs {
 		}
 	}
 	return in
+}
+
+// Files returns the paths on this machine that a job reads, as far as they are known.
+func (j *Job) Files(ctx context.Context) []string {
+	if !isFolder(j.where) {
+		return nil
+	}
+	s, _ := j.o.sources(ctx, j.where, j.inline) // the builder says what is wrong
+	paths := []string{cmp.Or(j.o.file, filepath.Join(j.where, "Dockerfile"))}
+	for _, file := range s.files {
+		if !fs.FileMode(file.stat.Mode).IsDir() {
+			paths = append(paths, file.path)
+		}
+	}
+	return paths
 }
 
 func (j *Job) digest(platform string, files digest.Digest) digest.Digest {

@@ -13,6 +13,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/cli/requester"
 )
 
 // noName is the name argument for an endpoint whose path has no wildcard.
@@ -117,6 +118,7 @@ func newRequest[Req any](
 
 // send makes one request, and turns a status of 400 or above into an error.
 func (c *Client) send(request *http.Request) (*http.Response, error) {
+	requester.AddHeaders(request)
 	response, err := c.http.Do(request)
 	if err != nil {
 		return nil, unwrapURL(err)

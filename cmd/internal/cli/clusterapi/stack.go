@@ -2,6 +2,7 @@ package clusterapi
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/containerd/errdefs"
 
@@ -68,4 +69,41 @@ func (c *Client) StackSecretNames(ctx context.Context, name string, req api.Stac
 // StackRelocate gives another host to the services and stacks for which deploys have chosen one.
 func (c *Client) StackRelocate(ctx context.Context, req api.RelocationRequest) (api.Relocation, error) {
 	return call(ctx, c, endpoint.StackRelocate, noName, req)
+}
+
+// StackVariables returns a stack's stored variables. A daemon that is too old for them has none.
+func (c *Client) StackVariables(ctx context.Context, name string, withValues bool) (api.StackVariables, error) {
+	variables, err := call(ctx, c, endpoint.StackVariables, name, withValues)
+	if errdefs.IsNotFound(err) {
+		return api.StackVariables{}, nil
+	}
+	return variables, err
+}
+
+// StackVariablesUpdate sets and removes stored variables.
+func (c *Client) StackVariablesUpdate(ctx context.Context, name string, update api.VariablesUpdate) (api.VariablesResult, error) {
+	result, err := call(ctx, c, endpoint.StackVariablesUpdate, name, update)
+	return result, explainTooOld(err, "store variables")
+}
+
+// StackProtect turns a stack's protection on or off.
+func (c *Client) StackProtect(ctx context.Context, name string, protected bool) error {
+	return explainTooOld(callNoResult(ctx, c, endpoint.StackProtect, name, api.StackProtection{Protected: protected}), "protect stacks")
+}
+
+// StackChanges returns a stack's journal, oldest first. A daemon that is too old for that has none.
+func (c *Client) StackChanges(ctx context.Context, name string) ([]api.StackChange, error) {
+	changes, err := call(ctx, c, endpoint.StackChanges, name, api.None{})
+	if errdefs.IsNotFound(err) {
+		return nil, nil
+	}
+	return changes, err
+}
+
+// explainTooOld is for an endpoint that answers "not found" only if the daemon lacks it.
+func explainTooOld(err error, task string) error {
+	if errdefs.IsNotFound(err) {
+		return fmt.Errorf("the daemon is too old to %s. To upgrade it:\n    minictl cluster upgrade", task)
+	}
+	return err
 }

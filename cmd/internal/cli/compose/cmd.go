@@ -24,6 +24,7 @@ type global struct {
 	noANSI         bool
 	allResources   bool
 	dryRun         bool
+	early          earlyAnswers
 }
 
 // NewCommand returns minictl compose.
@@ -98,6 +99,7 @@ func (g *global) addDryRun(verb *cobra.Command) {
 // check refuses the global flags that the verb cannot honour. A verb that can do a dry run has that flag itself.
 func (g *global) check(verb *cobra.Command) error {
 	g.files.Stdin, g.files.Proxy = g.c.In, g.c.Config().ParseProxyConfig(g.c.Host(), nil)
+	g.files.Stored = g.storedVariables(verb.Context())
 
 	if g.noANSI {
 		g.ansi = "never"

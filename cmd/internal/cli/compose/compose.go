@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/consts"
+	"github.com/containerd/errdefs"
 	"github.com/moby/moby/client"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -51,6 +52,22 @@ func (g *global) identify(ctx context.Context) (name string, files *composefile.
 		return name, nil, nil
 	}
 	return "", nil, fmt.Errorf("%w\nA project that is deployed needs no files: minictl compose -p NAME ... (see minictl compose ls)", err)
+}
+
+// storedVariables returns composefile.Options.Stored for the verbs that deploy nothing. They go on without the variables if they must.
+func (g *global) storedVariables(ctx context.Context) func(string) (api.StackVariables, error) {
+	return func(name string) (api.StackVariables, error) {
+		cl, err := g.c.Client()
+		if err != nil {
+			return api.StackVariables{}, err
+		}
+		stored, err := clusterapi.New(cl).StackVariables(ctx, name, true)
+		// A verb that needs a manager reports by itself that there is none.
+		if clusterapi.Answered(err) && !errdefs.IsUnavailable(err) {
+			g.c.Warn([]string{"the stored variables are left out: " + err.Error()})
+		}
+		return stored, nil
+	}
 }
 
 // open finds the project and its services. There may be none.
@@ -120,7 +137,7 @@ func (p *project) command() string {
 
 // refresh reads the services again.
 func (p *project) refresh(ctx context.Context) error {
-	rollouts, err := p.cluster.Rollouts(ctx, p.filter())
+	rollouts, err := p.early.rollouts.or(func() ([]api.Rollout, error) { return p.cluster.Rollouts(ctx, p.filter()) })
 	if err != nil {
 		return err
 	}

@@ -14,13 +14,15 @@ import (
 	"github.com/spf13/cobra"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
 type configOptions struct {
 	format, output                                             string
-	quiet, noInterpolate, variables                            bool
+	quiet, noInterpolate, variables, stored                    bool
 	services, volumes, networks, profiles, images, environment bool
 }
 
@@ -55,6 +57,7 @@ no daemon. To see what a deploy would change, run minictl deploy --dry-run.`,
 	fs.BoolVar(&o.noInterpolate, "no-interpolate", false, "Leave the variables as they are written")
 	fs.BoolVar(&o.variables, "variables", false, "List the files' variables and their defaults")
 	fs.BoolVar(&o.environment, "environment", false, "Print the environment used to fill in variables")
+	fs.BoolVar(&o.stored, "stored", false, "Also fill in the variables that the cluster stores, which needs a daemon")
 	fs.BoolVar(&o.services, "services", false, "List the services' names")
 	fs.BoolVar(&o.volumes, "volumes", false, "List the volumes' names")
 	fs.BoolVar(&o.networks, "networks", false, "List the networks' names")
@@ -99,6 +102,16 @@ func (g *global) config(ctx context.Context, names []string, o configOptions) ([
 	}
 
 	files.AsWritten = true
+	files.Stored = nil
+	if o.stored {
+		cl, err := g.c.Client()
+		if err != nil {
+			return nil, err
+		}
+		files.Stored = func(name string) (api.StackVariables, error) {
+			return clusterapi.New(cl).StackVariables(ctx, name, true)
+		}
+	}
 	loaded, err := composefile.Load(ctx, files)
 	if err != nil {
 		return nil, err

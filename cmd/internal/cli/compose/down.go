@@ -12,7 +12,9 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
+	"github.com/minictl/minictl/cmd/internal/cli/requester"
 	"github.com/minictl/minictl/cmd/internal/cli/xcopies"
 	"github.com/minictl/minictl/runtime/wait"
 )
@@ -25,8 +27,15 @@ const labelServiceID = "com.docker.swarm.service.id"
 
 type downOptions struct {
 	volumes, orphans bool
+	yes, skipCopy    bool
 	images           string
 	timeout          *int
+}
+
+// addDataFlags adds the flags that go with -v.
+func (o *downOptions) addDataFlags(fs *pflag.FlagSet) {
+	fs.BoolVarP(&o.yes, "yes", "y", false, "With -v, do not ask before deleting volumes")
+	fs.BoolVar(&o.skipCopy, "skip-copy", false, "With -v, take no last copy of the volumes that have copies")
 }
 
 func (g *global) newDownCommand() *cobra.Command {
@@ -35,7 +44,10 @@ func (g *global) newDownCommand() *cobra.Command {
 		Short: "Remove the services and networks, on all hosts",
 		Long: `Remove the services, dependents first, and then the networks, secrets, configs
 and release history. Volumes are kept unless you add -v. If you name services,
-only they and their dependents are removed.`,
+only they and their dependents are removed.
+
+At a terminal, -v asks first. Volumes that have copies get a last one, which
+stays. So do the stored variables, unless the stack is a preview.`,
 		Example: "  minictl compose down\n  minictl compose -p shop down -v --rmi local",
 	}
 
@@ -47,6 +59,8 @@ only they and their dependents are removed.`,
 	_ = fs.MarkHidden("volume")
 	fs.BoolVar(&o.orphans, "remove-orphans", false, "Also remove one-off containers, and services not in the compose files")
 	fs.StringVar(&o.images, "rmi", "", `Remove the services' images on all hosts: "all", or "local" for those without a name in the files`)
+	o.addDataFlags(fs)
+	requester.AddConfirmFlag(cmd)
 
 	return g.verb(cmd, func(ctx context.Context, p *project, names []string) error {
 		if !slices.Contains([]string{"", "local", "all"}, o.images) {
@@ -88,13 +102,20 @@ func (p *project) down(ctx context.Context, names []string, o downOptions) error
 			"minictl compose -p %s down", strings.Join(namesOf(staying), " and "), p.name)})
 	}
 
-	if err := p.removeServices(ctx, going, len(staying) == 0, order, o.timeout); err != nil {
+	r := removal{downOptions: o, services: going, all: len(staying) == 0}
+	if ctx, err = p.approve(ctx, r); err != nil {
 		return err
 	}
-	if len(staying) == 0 {
+	if err := p.removeServices(ctx, going, r.all, order, o.timeout); err != nil {
+		return err
+	}
+	if err := p.takeLastCopies(ctx, r); err != nil {
+		return err
+	}
+	if r.all {
 		err = errors.Join(p.removeOneOffs(ctx, o.orphans), p.removeShared(ctx))
 	}
-	return errors.Join(err, p.removeImages(ctx, going, staying, o.images), p.removeData(ctx, going, len(staying) == 0, o.volumes))
+	return errors.Join(err, p.removeImages(ctx, going, staying, o.images), p.removeData(ctx, r))
 }
 
 // removeServices returns once their containers are gone. If they are all, a deploy that is under way ends first.
@@ -126,23 +147,27 @@ func (p *project) removeServices(ctx context.Context, services []service, all bo
 	return p.onHosts(hosts, func(_ host, cl *client.Client) error { return p.awaitContainers(ctx, cl) })
 }
 
-// removeData removes the volumes of some services if that is asked for. With all of them, the cluster forgets where the project was.
-func (p *project) removeData(ctx context.Context, of []service, all, asked bool) (err error) {
-	if !asked {
+// removeData removes the volumes if that is asked for. With all of them, the cluster forgets where the project was.
+func (p *project) removeData(ctx context.Context, r removal) error {
+	if !r.volumes {
 		return nil
 	}
-
-	c := p.claimOf(of, all)
-	if p.model != nil {
-		if c.only, err = p.inFiles(ctx, of); err != nil {
-			return err
-		}
+	c, err := p.claimToRemove(ctx, r)
+	if err != nil {
+		return err
 	}
-
-	if err := p.removeVolumes(ctx, c); err != nil || !all {
+	if err := p.removeVolumes(ctx, c); err != nil || !r.all {
 		return err
 	}
 	return p.forget(ctx, true)
+}
+
+func (p *project) claimToRemove(ctx context.Context, r removal) (c claim, err error) {
+	c = p.claimOf(r.services, r.all)
+	if p.model != nil {
+		c.only, err = p.inFiles(ctx, r.services)
+	}
+	return c, err
 }
 
 // orphans returns the services that the files no longer have.
@@ -244,6 +269,7 @@ func (g *global) newRemoveCommand() *cobra.Command {
 	volumes := fs.BoolP("volumes", "v", false, "Remove their anonymous volumes")
 	fs.BoolP("all", "a", false, "") // docker compose ignores it too
 	_ = fs.MarkHidden("all")
+	requester.AddConfirmFlag(cmd)
 
 	return g.changing(cmd, func(ctx context.Context, p *project, chosen []service, order graph) error {
 		chosen = slices.DeleteFunc(chosen, func(s service) bool { return !*stop && !s.isIdle() })

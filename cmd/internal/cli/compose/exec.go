@@ -93,7 +93,7 @@ func (g *global) newExecCommand() *cobra.Command {
 	interactive, tty := fs.BoolP("interactive", "i", true, ""), fs.BoolP("tty", "t", true, "")
 	_, _ = fs.MarkHidden("interactive"), fs.MarkHidden("tty")
 
-	return g.verb(cmd, func(ctx context.Context, p *project, args []string) error {
+	return g.quickVerb(cmd, func(ctx context.Context, p *project, args []string) error {
 		r, err := p.execTarget(ctx, args[0], *index)
 		if err != nil {
 			return err

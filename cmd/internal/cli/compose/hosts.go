@@ -20,23 +20,32 @@ type host struct {
 	up       bool // its daemon answers
 }
 
+func (p *project) nodes(ctx context.Context) ([]swarm.Node, error) {
+	return p.early.nodes.or(func() ([]swarm.Node, error) {
+		list, err := p.cl.NodeList(ctx, client.NodeListOptions{})
+		return list.Items, err
+	})
+}
+
 // hosts returns the cluster's that run containers, by name.
-func (p *project) hosts(ctx context.Context) (out []host, err error) {
-	nodes, err := p.cl.NodeList(ctx, client.NodeListOptions{})
+func (p *project) hosts(ctx context.Context) ([]host, error) {
+	nodes, err := p.nodes(ctx)
 
 	var status api.ClusterStatus // to docker's API a witness is a drained node
-	if slices.ContainsFunc(nodes.Items, func(n swarm.Node) bool { return n.Spec.Availability == swarm.NodeAvailabilityDrain }) {
+	if slices.ContainsFunc(nodes, func(n swarm.Node) bool { return n.Spec.Availability == swarm.NodeAvailabilityDrain }) {
 		status, err = p.cluster.Status(ctx)
 	}
+	return slices.DeleteFunc(asHosts(nodes), func(h host) bool {
+		return slices.ContainsFunc(status.Nodes, func(m api.ClusterNodeStatus) bool { return m.ID == h.id && m.Witness })
+	}), err
+}
 
-	for _, n := range nodes.Items {
-		if !slices.ContainsFunc(status.Nodes, func(m api.ClusterNodeStatus) bool { return m.ID == n.ID && m.Witness }) {
-			out = append(out, host{n.ID, n.Description.Hostname, n.Status.State == swarm.NodeStateReady})
-		}
+func asHosts(nodes []swarm.Node) (hosts []host) {
+	for _, n := range nodes {
+		hosts = append(hosts, host{n.ID, n.Description.Hostname, n.Status.State == swarm.NodeStateReady})
 	}
-
-	slices.SortFunc(out, func(a, b host) int { return cmp.Compare(a.name, b.name) })
-	return out, err
+	slices.SortFunc(hosts, func(a, b host) int { return cmp.Compare(a.name, b.name) })
+	return hosts
 }
 
 // hostOf returns a task's host. Of one that has left the cluster only the ID is known.

@@ -50,7 +50,7 @@ func (g *global) newPsCommand() *cobra.Command {
 		cmd.MarkFlagsMutuallyExclusive("exits", other)
 	}
 
-	return g.verb(cmd, func(ctx context.Context, p *project, names []string) error { return p.ps(ctx, names, o) })
+	return g.quickVerb(cmd, func(ctx context.Context, p *project, names []string) error { return p.ps(ctx, names, o) })
 }
 
 func (p *project) ps(ctx context.Context, names []string, o psOptions) error {
@@ -70,6 +70,7 @@ func (p *project) ps(ctx context.Context, names []string, o psOptions) error {
 	if o.exits {
 		return p.listExits(ctx, services, o.Format)
 	}
+	scheduled := ask(func() ([]api.ScheduledJob, error) { return p.scheduledJobs(ctx, services, o) })
 	rows, err := p.rows(ctx, services, o)
 	if err != nil {
 		return err
@@ -102,15 +103,27 @@ func (p *project) ps(ctx context.Context, names []string, o psOptions) error {
 
 	p.pointToExits(rows)
 
-	var scheduled []string
 	var specs []swarm.ServiceSpec
 	for _, s := range services {
 		specs = append(specs, s.Service.Spec)
-		if api.Scheduled(&s.Service.Spec) {
-			scheduled = append(scheduled, s.Service.Spec.Name)
-		}
 	}
-	return errors.Join(jobs.Show(ctx, p.c, p.cl, scheduled), route.Show(ctx, p.c, p.cl, specs))
+	listed, err := scheduled()
+	return errors.Join(err, jobs.Write(p.c, listed), route.Show(ctx, p.c, p.cl, specs))
+}
+
+// scheduledJobs returns the jobs among some services, if they are to be shown below the table.
+func (p *project) scheduledJobs(ctx context.Context, services []service, o psOptions) ([]api.ScheduledJob, error) {
+	isTable := o.Format == "" && !o.Quiet && !o.services
+	if !isTable || !slices.ContainsFunc(services, func(s service) bool { return api.Scheduled(&s.Service.Spec) }) {
+		return nil, nil
+	}
+	all, err := p.cluster.Jobs(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("list the scheduled jobs: %w", err)
+	}
+	return slices.DeleteFunc(all, func(job api.ScheduledJob) bool {
+		return !slices.ContainsFunc(services, func(s service) bool { return s.Service.Spec.Name == job.Service })
+	}), nil
 }
 
 // rows returns the replicas that the options ask for, each with what its host knows of its container.

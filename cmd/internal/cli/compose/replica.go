@@ -29,19 +29,21 @@ type replica struct {
 
 // tasks returns the project's tasks, also those of services that have been removed.
 func (p *project) tasks(ctx context.Context) ([]swarm.Task, error) {
-	list, err := p.cl.TaskList(ctx, client.TaskListOptions{Filters: p.filter()})
-	return list.Items, err
+	return p.early.tasks.or(func() ([]swarm.Task, error) {
+		list, err := p.cl.TaskList(ctx, client.TaskListOptions{Filters: p.filter()})
+		return list.Items, err
+	})
 }
 
 // replicas returns those of some services, in order.
 func (p *project) replicas(ctx context.Context, services []service) ([]replica, error) {
-	hosts, err := p.hosts(ctx)
+	nodes, err := p.nodes(ctx)
 	if err != nil {
 		return nil, err
 	}
 
 	tasks, err := p.tasks(ctx)
-	return replicasOf(services, tasks, hosts), err
+	return replicasOf(services, tasks, asHosts(nodes)), err
 }
 
 // replicasOf returns each slot's tasks that run, of which an update makes two, or else its latest.

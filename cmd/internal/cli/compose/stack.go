@@ -42,20 +42,28 @@ func NewStackLogsCommand(c *console.Console) *cobra.Command {
 	return cmd
 }
 
-// AddVolumesFlag gives stack rm the flag -v, with which it is compose down -v.
-func AddVolumesFlag(c *console.Console, rm *cobra.Command) {
-	volumes := rm.Flags().BoolP("volumes", "v", false, "Wait until the stack is removed, then remove its volumes on all hosts")
+// ExtendStackRemove gives stack rm the flag -v, with which it is compose down -v. It also checks all stacks' protection before docker's
+// command begins, which would go on after a refusal.
+func ExtendStackRemove(c *console.Console, rm *cobra.Command) {
+	var o downOptions
+	rm.Flags().BoolVarP(&o.volumes, "volumes", "v", false, "Wait until the stack is removed, then remove its volumes on all hosts")
+	o.addDataFlags(rm.Flags())
 	plain := rm.RunE
 
 	rm.RunE = func(cmd *cobra.Command, names []string) error {
-		if !*volumes {
+		if !o.volumes {
+			ctx, err := confirmStackRemoval(cmd.Context(), c, names)
+			if err != nil {
+				return err
+			}
+			cmd.SetContext(ctx)
 			return plain(cmd, names)
 		}
 
 		for _, name := range names {
 			p, err := (&global{c: c}).openNamed(cmd.Context(), name, nil)
 			if err == nil {
-				err = p.down(cmd.Context(), nil, downOptions{volumes: true})
+				err = p.down(cmd.Context(), nil, o)
 			}
 			if err != nil {
 				return err
@@ -63,6 +71,21 @@ func AddVolumesFlag(c *console.Console, rm *cobra.Command) {
 		}
 		return nil
 	}
+}
+
+func confirmStackRemoval(ctx context.Context, c *console.Console, names []string) (context.Context, error) {
+	cl, err := c.Client()
+	if err != nil {
+		return ctx, err
+	}
+	var protected []string
+	for _, name := range names {
+		// After an error, docker's command says what is wrong, and the daemon still refuses each service.
+		if stack, _ := clusterapi.New(cl).Stack(ctx, name); stack.Policy.Protected {
+			protected = append(protected, name)
+		}
+	}
+	return c.ConfirmProtected(ctx, protected, []string{"the stack would be removed"})
 }
 
 // NewServiceRestartCommand returns minictl service restart.

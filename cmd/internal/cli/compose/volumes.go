@@ -160,7 +160,7 @@ func (p *project) removeVolumes(ctx context.Context, c claim) error {
 		switch {
 		case users[v.Name] != "":
 			p.c.Warn([]string{fmt.Sprintf("volume %s stays on %s, because service %s mounts it", v.Name, v.host.name, users[v.Name])})
-		case api.StandsForPath(p.name, v.Name) && !p.declaresVolume(v.Name):
+		case p.standsForFolder(v):
 			p.leave(v, "it stands for a path of the project's folder")
 		case c.spares(v.Volume):
 			p.leave(v, "no active service of the files has it")
@@ -175,6 +175,10 @@ func (p *project) removeVolumes(ctx context.Context, c claim) error {
 		}
 	}
 	return errors.Join(err, p.checkUnreached(ctx, hosts, c))
+}
+
+func (p *project) standsForFolder(v located) bool {
+	return api.StandsForPath(p.name, v.Name) && !p.declaresVolume(v.Name)
 }
 
 func (p *project) leave(v located, why string) {

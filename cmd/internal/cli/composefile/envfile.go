@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"os"
+	"regexp"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/cli"
@@ -43,7 +45,7 @@ func (p *Project) readEnvFiles(s *types.ServiceConfig) {
 
 	for _, f := range s.EnvFiles {
 		key := []string{"services", s.Name, "env_file"}
-		switch err := readVariables(f, vars, lookup); {
+		switch err := p.readEnvFile(s.Name, f, vars, lookup); {
 		case errors.Is(err, fs.ErrNotExist) && bool(f.Required) && p.isSelected(s.Name):
 			p.problems = append(p.problems, problem{key, p.shown(f.Path) + " does not exist: create it, or add required: false"})
 		case err != nil && !errors.Is(err, fs.ErrNotExist):
@@ -72,6 +74,29 @@ func readVariables(f types.EnvFile, vars types.Mapping, lookup dotenv.LookupFn) 
 	if err != nil {
 		return err
 	}
+	return parseVariables(f, text, vars, lookup)
+}
+
+// ParseDotEnv returns the variables in the content of a .env, and the warnings of its parser.
+func ParseDotEnv(name string, content []byte) (vars map[string]string, warnings []string, err error) {
+	text, err := textfile.Decode(content)
+	if err != nil {
+		return nil, nil, fmt.Errorf("%s: %w", name, err)
+	}
+	vars = map[string]string{}
+	warnings = warningsOf(func() { err = parseVariables(types.EnvFile{Path: name}, text, vars, os.LookupEnv) })
+	return vars, warnings, err
+}
+
+// DotEnvLine returns the line of a .env that gives a variable its value.
+func DotEnvLine(name, value string) string {
+	if regexp.MustCompile(`^[\w@%+=:,./-]*$`).MatchString(value) {
+		return name + "=" + value
+	}
+	return name + `="` + strings.NewReplacer(`\`, `\\`, `"`, `\"`, "$", `\$`, "\n", `\n`, "\r", `\r`).Replace(value) + `"`
+}
+
+func parseVariables(f types.EnvFile, text []byte, vars types.Mapping, lookup dotenv.LookupFn) error {
 	if !bytes.Contains(text, []byte("\n")) { // lines that end in CR alone would all be one value
 		text = bytes.ReplaceAll(text, []byte("\r"), []byte("\n"))
 	}

@@ -17,8 +17,11 @@ import (
 	"github.com/compose-spec/compose-go/v2/cli"
 	"github.com/compose-spec/compose-go/v2/consts"
 	"github.com/compose-spec/compose-go/v2/loader"
+	"github.com/compose-spec/compose-go/v2/template"
 	"github.com/compose-spec/compose-go/v2/types"
+	"go.yaml.in/yaml/v3"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/xcopies"
 	"github.com/minictl/minictl/cmd/internal/cli/xkeys"
 	"github.com/minictl/minictl/runtime/textfile"
@@ -39,8 +42,10 @@ type Options struct {
 	Proxy map[string]*string
 	// AsWritten leaves jobs and pre_start hooks as they are, instead of making services of them. The project is then only for printing.
 	AsWritten bool
-	// Likely is told what the project's name seems to be, before the slow part of loading. Optional.
-	Likely func(name string)
+	// Stored returns the variables that the cluster keeps for a stack. It is called before the slow part of loading. Optional.
+	Stored func(stack string) (api.StackVariables, error)
+	// HasEmptyName is set if -p was given without a name.
+	HasEmptyName bool
 }
 
 // Project is a set of compose files, merged and with their variables filled in.
@@ -52,12 +57,13 @@ type Project struct {
 	// What COMPOSE_REMOVE_ORPHANS and COMPOSE_IGNORE_ORPHANS ask for.
 	RemoveOrphans, IgnoreOrphans bool
 
-	options  Options
-	model    *types.Project // a mount's source is relative if it was written so; all other paths are absolute
-	jobs     types.Jobs     // as written; model has them as services
-	files    []types.ConfigFile
-	named    bool      // by a flag or a variable
-	problems []problem // found while loading, and reported with those of the translation
+	options   Options
+	model     *types.Project // a mount's source is relative if it was written so; all other paths are absolute
+	jobs      types.Jobs     // as written; model has them as services
+	files     []types.ConfigFile
+	named     bool // by a flag or a variable
+	variables variableSources
+	problems  []problem // found while loading, and reported with those of the translation
 }
 
 // Load reads a project as docker compose does, which includes the process's environment and working directory.
@@ -92,7 +98,7 @@ func (p *Project) With(ctx context.Context, services []string) (*Project, error)
 // Options returns those that read the project once more, also if it has come from standard input.
 func (p *Project) Options() Options {
 	o := p.options
-	o.Likely = nil
+	o.Stored = func(string) (api.StackVariables, error) { return p.variables.stored, nil }
 	if i := slices.IndexFunc(p.files, func(f types.ConfigFile) bool { return f.Filename == "-" }); i >= 0 {
 		o.Stdin = bytes.NewReader(p.files[i].Content)
 	}
@@ -100,32 +106,22 @@ func (p *Project) Options() Options {
 }
 
 func (p *Project) load(ctx context.Context, o Options) error {
-	found, err := find(o)
+	env, err := p.read(o)
 	if err != nil {
 		return err
 	}
-	if p.Dir, err = found.GetWorkingDir(); err != nil {
-		return err
-	}
-	if p.files, err = readFiles(found.ConfigPaths, o.Stdin); err != nil {
-		return err
-	}
-	if err := p.checkNesting(); err != nil {
+	if err := p.addStored(env); err != nil {
 		return err
 	}
 
-	env := found.Environment
 	profiles := o.Profiles
 	if len(profiles) == 0 {
 		profiles = list(env[consts.ComposeProfiles])
 	}
-	name, folder := cmp.Or(o.Name, env[consts.ComposeProjectName]), loader.NormalizeProjectName(filepath.Base(p.Dir))
-	if o.Likely != nil {
-		o.Likely(cmp.Or(name, writtenName(p.files), folder))
-	}
-
-	model, err := parse(ctx, types.ConfigDetails{WorkingDir: p.Dir, ConfigFiles: p.files, Environment: env}, func(o *loader.Options) {
-		o.SetProjectName(cmp.Or(name, folder), name != "")
+	origin := &origins{dir: p.Dir, pwd: env["PWD"], onLookup: p.variables.noteUse}
+	model, err := parse(ctx, types.ConfigDetails{WorkingDir: p.Dir, ConfigFiles: p.files, Environment: env}, origin, func(o *loader.Options) {
+		// A stored variable must not rename the stack that it belongs to.
+		o.SetProjectName(p.Name, p.named || p.variables.hasStored())
 		o.Profiles = profiles
 	})
 	if err != nil {
@@ -140,7 +136,8 @@ func (p *Project) load(ctx context.Context, o Options) error {
 		return err
 	}
 
-	p.Name, p.model, p.named = model.Name, model, name != ""
+	p.Name = model.Name
+	p.model = model
 	p.RemoveOrphans, _ = strconv.ParseBool(env["COMPOSE_REMOVE_ORPHANS"]) // as in compose, anything else is false
 	p.IgnoreOrphans, _ = strconv.ParseBool(env["COMPOSE_IGNORE_ORPHANS"])
 
@@ -158,16 +155,60 @@ func (p *Project) load(ctx context.Context, o Options) error {
 	return nil
 }
 
-// writtenName returns the name that some files give their project, if they do so in the usual way.
-func writtenName(files []types.ConfigFile) (name string) {
+// read finds and reads the files, and names the project. It returns this machine's variables.
+func (p *Project) read(o Options) (types.Mapping, error) {
+	found, err := find(o)
+	if err != nil {
+		return nil, err
+	}
+	if p.Dir, err = found.GetWorkingDir(); err != nil {
+		return nil, err
+	}
+	if p.files, err = readFiles(found.ConfigPaths, o.Stdin); err != nil {
+		return nil, err
+	}
+	if err := p.checkNesting(); err != nil {
+		return nil, err
+	}
+
+	env := found.Environment
+	given := cmp.Or(o.Name, env[consts.ComposeProjectName])
+	p.named = given != ""
+	p.Name = cmp.Or(given, writtenName(p.files, env), loader.NormalizeProjectName(filepath.Base(p.Dir)))
+	p.variables = variableSources{files: found.EnvFiles, local: env.Clone()}
+	return env, nil
+}
+
+// StackName returns a project's name. Unlike Load, it needs none of the stored variables.
+func StackName(o Options) (string, error) {
+	p := &Project{}
+	_, err := p.read(o)
+	return p.Name, err
+}
+
+// EmptyName returns the flag or variable that names the project but is empty, as after a script's mistake, or "".
+func (o Options) EmptyName() string {
+	value, isSet := os.LookupEnv(consts.ComposeProjectName)
+	switch {
+	case o.HasEmptyName:
+		return "-p"
+	case o.Name == "" && isSet && value == "":
+		return consts.ComposeProjectName
+	}
+	return ""
+}
+
+// writtenName returns the name that some files give their project, or "". Their errors are left for the loader to report.
+func writtenName(files []types.ConfigFile, env types.Mapping) string {
+	var name string
 	for _, f := range files {
-		for line := range strings.Lines(string(f.Content)) {
-			if value, found := strings.CutPrefix(line, "name:"); found {
-				name = loader.NormalizeProjectName(value)
-			}
+		var top struct{ Name string }
+		for documents := yaml.NewDecoder(bytes.NewReader(f.Content)); documents.Decode(&top) == nil; {
+			name = cmp.Or(top.Name, name)
 		}
 	}
-	return name
+	name, _ = template.SubstituteWithOptions(name, env.Resolve, template.WithoutLogging)
+	return loader.NormalizeProjectName(name)
 }
 
 // find chooses the files and reads the variables, in docker compose's order.
@@ -235,7 +276,7 @@ func readFile(path string, stdin io.Reader) (f types.ConfigFile, err error) {
 }
 
 // parse merges the files into a project. It leaves env_file and label_file unread.
-func parse(ctx context.Context, details types.ConfigDetails, choose func(*loader.Options)) (_ *types.Project, err error) {
+func parse(ctx context.Context, details types.ConfigDetails, origin *origins, choose func(*loader.Options)) (_ *types.Project, err error) {
 	defer func() {
 		if r := recover(); r != nil { // the loader merges and includes before it checks types
 			err = fmt.Errorf("%s: a key has the wrong kind of value: %v", details.ConfigFiles[0].Filename, r)
@@ -243,7 +284,6 @@ func parse(ctx context.Context, details types.ConfigDetails, choose func(*loader
 	}()
 
 	var options *loader.Options
-	origin := &origins{dir: details.WorkingDir, pwd: details.Environment["PWD"]}
 	tree, err := loader.LoadModelWithContext(ctx, details, choose, func(o *loader.Options) {
 		o.ResolvePaths, o.SkipResolveEnvironment, o.SkipResolveLabels = false, true, true
 		o.Interpolate.Substitute = origin.substitute

@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/compose-spec/compose-go/v2/consts"
 	"github.com/compose-spec/compose-go/v2/loader"
 	"github.com/compose-spec/compose-go/v2/types"
 )
@@ -43,33 +42,25 @@ func (p *Project) Canonical(services []string) (*types.Project, error) {
 }
 
 // Written returns the files merged, but with their variables as they are written.
-func Written(ctx context.Context, o Options) (tree map[string]any, err error) {
-	found, err := find(o)
+func Written(ctx context.Context, o Options) (map[string]any, error) {
+	p := &Project{}
+	env, err := p.read(o)
 	if err != nil {
 		return nil, err
 	}
+	return p.written(ctx, env)
+}
 
-	p := &Project{}
-	if p.Dir, err = found.GetWorkingDir(); err != nil {
-		return nil, err
-	}
-	if p.files, err = readFiles(found.ConfigPaths, o.Stdin); err != nil {
-		return nil, err
-	}
-	if err := p.checkNesting(); err != nil {
-		return nil, err
-	}
-
+func (p *Project) written(ctx context.Context, env types.Mapping) (tree map[string]any, err error) {
 	defer func() {
 		if r := recover(); r != nil { // see parse
 			err = fmt.Errorf("%s: a key has the wrong kind of value: %v", p.files[0].Filename, r)
 		}
 	}()
 
-	name := cmp.Or(o.Name, found.Environment[consts.ComposeProjectName])
-	details := types.ConfigDetails{WorkingDir: p.Dir, ConfigFiles: p.files, Environment: found.Environment}
+	details := types.ConfigDetails{WorkingDir: p.Dir, ConfigFiles: p.files, Environment: env}
 	return loader.LoadModelWithContext(ctx, details, func(o *loader.Options) {
-		o.SetProjectName(cmp.Or(name, loader.NormalizeProjectName(filepath.Base(p.Dir))), name != "")
+		o.SetProjectName(p.Name, p.named)
 		o.SkipInterpolation, o.SkipValidation, o.ResourceLoaders = true, true, []loader.ResourceLoader{remote{}}
 	})
 }
@@ -87,4 +78,22 @@ func (p *Project) Builds(services []types.ServiceConfig) ([]Build, error) {
 		return nil, p.refusal(t.problems)
 	}
 	return t.app.Builds, nil
+}
+
+// ShippedPaths returns the files and folders that go into an application, other than by a build. Secrets and data do not count.
+func (p *Project) ShippedPaths(app *Application) (paths []string) {
+	for _, f := range p.files {
+		paths = append(paths, f.Filename)
+	}
+	for _, config := range p.model.Configs {
+		if config.File != "" {
+			paths = append(paths, config.File)
+		}
+	}
+	for _, m := range app.Mounts {
+		if m.State == MountCopy || m.State == MountSync {
+			paths = append(paths, filepath.Join(p.Dir, m.Path))
+		}
+	}
+	return paths
 }

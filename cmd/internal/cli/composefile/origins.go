@@ -15,6 +15,7 @@ import (
 type origins struct {
 	dir, pwd string
 	fromPWD  []string // the values that have ${PWD} in them: ${PWD}/data is a long way to write ./data
+	onLookup func(name string)
 }
 
 // substitute fills in variables as the loader does.
@@ -22,6 +23,7 @@ func (o *origins) substitute(text string, lookup template.Mapping) (string, erro
 	var used bool
 	out, err := template.Substitute(text, func(name string) (string, bool) {
 		used = used || name == "PWD"
+		o.onLookup(name)
 		return lookup(name)
 	})
 

@@ -3,7 +3,6 @@ package composefile
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"io/fs"
 	"maps"
 	"os"
@@ -15,7 +14,6 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/api/routing"
 )
 
 // Cluster is what a cluster has of a stack.
@@ -171,43 +169,4 @@ func (p *Project) Namesake(source, here string) bool {
 	theirs, err := os.Stat(dir)
 	ours, _ := os.Stat(p.Dir)
 	return err == nil && !os.SameFile(theirs, ours)
-}
-
-// EnvFiles returns api.StackSite.EnvFiles.
-func (p *Project) EnvFiles() string {
-	var names []string
-	for _, file := range p.options.EnvFiles {
-		names = append(names, filepath.Base(file))
-	}
-	return strings.Join(names, ",")
-}
-
-// CheckEnvironment refuses what looks like another environment of the project whose name was forgotten: other env files, and none of
-// the site's names.
-func (p *Project) CheckEnvironment(app *Application, stack api.Stack, running []Deployed) error {
-	if p.named || p.EnvFiles() == stack.EnvFiles {
-		return nil
-	}
-
-	isWanted := map[string]bool{}
-	for _, s := range app.Services {
-		for _, route := range routing.Of(s.Spec) {
-			isWanted[route.Host] = true
-		}
-	}
-	var lost []string
-	for _, s := range running {
-		for _, route := range routing.Of(s.Spec) {
-			if isWanted[route.Host] {
-				return nil
-			}
-			lost = appendNew(lost, route.Host)
-		}
-	}
-
-	if len(lost) == 0 {
-		return nil
-	}
-	return fmt.Errorf("with %s, %s would no longer answer for %s. For a second environment, choose another name with -p, "+
-		"or with COMPOSE_PROJECT_NAME in that file. To change this one, add -p %[2]s", cmp.Or(p.EnvFiles(), ".env"), p.Name, some(lost))
 }

@@ -2,14 +2,19 @@ package console
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/moby/term"
 	"github.com/spf13/pflag"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/cli/requester"
 )
 
 // AddForceFlag adds docker's flag for skipping a Confirm. The --yes of node add and node reboot works too.
@@ -41,6 +46,26 @@ func (c *Console) Confirm(ctx context.Context, force bool, warning string) (bool
 	}
 	answer := strings.ToLower(strings.TrimSpace(line))
 	return answer == "y" || answer == "yes", nil
+}
+
+// CanAsk reports whether a person sees questions and can answer them.
+func (c *Console) CanAsk() bool { return c.In.IsTerminal() && c.Err.IsTerminal() }
+
+// ConfirmProtected has the user type the names of protected stacks, unless --confirm has given them. It returns the context for the
+// confirmed requests. reasons say what those would do.
+func (c *Console) ConfirmProtected(ctx context.Context, stacks, reasons []string) (context.Context, error) {
+	stacks = slices.DeleteFunc(slices.Clone(stacks), api.RequesterOf(ctx).HasConfirmed)
+	for _, stack := range stacks {
+		var answer string
+		if c.CanAsk() {
+			question := fmt.Sprintf("%s is protected:\n  %s\nTo go on, type its name: ", stack, strings.Join(reasons, "\n  "))
+			answer, _ = c.Ask(ctx, c.Err, Printable(question)) // no answer is a refusal
+		}
+		if strings.TrimSpace(answer) != stack {
+			return ctx, cmp.Or(ctx.Err(), errors.New(api.Unconfirmed(stacks, reasons)))
+		}
+	}
+	return requester.Confirming(ctx, stacks...), nil
 }
 
 // Ask writes a question to out and returns one line of input, without its line ending. It returns early if ctx ends.

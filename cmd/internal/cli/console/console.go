@@ -24,6 +24,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api/advice"
 	"github.com/minictl/minictl/cmd/internal/cli/dial"
+	"github.com/minictl/minictl/cmd/internal/cli/requester"
 )
 
 // Console is the environment of one invocation. Its methods are not safe for concurrent use.
@@ -39,6 +40,8 @@ type Console struct {
 	Version string
 	// Args is the command line without the program's name, for advice that repeats it.
 	Args []string
+	// APIVersion, if set, spares each new client the request for the daemon's version.
+	APIVersion string
 
 	target        *dial.Target              // of the daemon, once it has a client
 	clients       map[string]*client.Client // by node
@@ -72,6 +75,17 @@ func (c *Console) Host() string {
 	return t.Host()
 }
 
+// Cluster names the cluster that commands go to, for people.
+func (c *Console) Cluster() string {
+	switch name := c.Daemon.ContextName(c.Config()); {
+	case name != dial.DefaultContext:
+		return name + " (" + c.Host() + ")"
+	case c.Host() == dial.DefaultHost:
+		return "this host's cluster"
+	}
+	return c.Host()
+}
+
 // Local reports whether commands go to this very machine's daemon, so that a path means the same file to both.
 func (c *Console) Local() bool { return c.Daemon.Node == "" && strings.HasPrefix(c.Host(), "unix://") }
 
@@ -98,7 +112,7 @@ func (c *Console) ClientOn(node string) (*client.Client, error) {
 		t.Opts = dial.Through(daemon, node)
 	}
 
-	o := append(t.Opts, client.WithUserAgent("minictl/"+c.Version), client.WithHTTPRequestHook(addHeaders),
+	o := append(t.Opts, client.WithUserAgent("minictl/"+c.Version), client.WithAPIVersion(c.APIVersion), client.WithHTTPRequestHook(addHeaders),
 		client.WithHTTPResponseHook(keepHeaders), client.WithHTTPResponseHook(c.noteElsewhere))
 	if c.Debug {
 		o = append(o, client.WithHTTPRequestHook(func(r *http.Request) error {
@@ -145,6 +159,7 @@ func WithHeader(ctx context.Context, key, value string) context.Context {
 func addHeaders(r *http.Request) error {
 	h, _ := r.Context().Value(headersKey{}).(http.Header)
 	maps.Copy(r.Header, h)
+	requester.AddHeaders(r)
 	return nil
 }
 

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/minictl/minictl/cmd/internal/pkg/duration"
 )
 
 // timeLayouts are those of docker's --since. Without a zone, a time is local.
@@ -17,7 +19,7 @@ func ParseTime(flag, text string, now time.Time) (time.Time, error) {
 	if text == "" || text == "0" {
 		return time.Time{}, nil
 	}
-	if ago, err := time.ParseDuration(text); err == nil {
+	if ago, err := duration.Parse(text); err == nil {
 		return now.Add(-ago), nil
 	}
 	if sinceEpoch, err := time.ParseDuration(text + "s"); err == nil && strings.Trim(text, "0123456789.") == "" {

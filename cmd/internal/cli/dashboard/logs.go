@@ -1,12 +1,15 @@
 package dashboard
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
 	"regexp"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -21,6 +24,7 @@ type logEntry struct {
 	Time    string `json:",omitempty"`
 	Replica string `json:",omitempty"` // empty for a message of minictl
 	Text    string
+	Found   bool `json:",omitempty"` // the line whose surroundings were asked for
 }
 
 // terminalCodes matches the escape sequences with which programs color their logs.
@@ -46,6 +50,11 @@ func (s *server) serveLogs(w http.ResponseWriter, r *http.Request) {
 	_ = response.Flush() // send the headers now, because the first line may be long in coming
 	send := func(entry logEntry) error { return errors.Join(json.NewEncoder(w).Encode(entry), response.Flush()) }
 
+	if around, err := time.Parse(time.RFC3339Nano, query.Get("around")); err == nil {
+		s.sendSurroundings(r.Context(), opts, query.Get("replica"), around, send)
+		return
+	}
+
 	err := s.daemon.StackLogs(r.Context(), opts, func(line api.LogLine) error {
 		entry := entryOf(line)
 		// Missing is a notice that some logs cannot be read. It is shown whatever the search text.
@@ -56,6 +65,46 @@ func (s *server) serveLogs(w http.ResponseWriter, r *http.Request) {
 	})
 	if err != nil {
 		_ = send(logEntry{Text: apierror.Sentence(err)}) // the browser may have gone
+	}
+}
+
+// The surroundings of a line. More of them follow it, as a stack trace does.
+const (
+	linesBefore  = 20
+	linesAfter   = 40
+	surroundTime = 5 * time.Minute
+)
+
+var errEnoughLines = errors.New("enough lines")
+
+// sendSurroundings sends the line that a replica has written at some time, and its lines before and after that.
+func (s *server) sendSurroundings(ctx context.Context, opts api.StackLogsOptions, replica string, at time.Time, send func(logEntry) error) {
+	opts.Follow = false
+	opts.Tail = "all"
+	opts.Since = strconv.FormatInt(at.Add(-surroundTime).Unix(), 10)
+	opts.Until = strconv.FormatInt(at.Add(surroundTime).Unix(), 10)
+
+	var before, after []logEntry
+	err := s.daemon.StackLogs(ctx, opts, func(line api.LogLine) error {
+		entry := entryOf(line)
+		written, err := time.Parse(time.RFC3339Nano, entry.Time)
+		switch {
+		case err != nil || entry.Replica != replica:
+		case written.Before(at):
+			before = append(before[max(0, len(before)-linesBefore+1):], entry)
+		case len(after) > linesAfter:
+			return errEnoughLines
+		default:
+			entry.Found = written.Equal(at)
+			after = append(after, entry)
+		}
+		return nil
+	})
+	if err != nil && !errors.Is(err, errEnoughLines) {
+		after = append(after, logEntry{Text: apierror.Sentence(err)})
+	}
+	for _, entry := range append(before, after...) {
+		_ = send(entry) // the browser may have gone
 	}
 }
 

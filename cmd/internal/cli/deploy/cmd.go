@@ -14,6 +14,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
 	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/cmd/internal/cli/requester"
+	"github.com/minictl/minictl/cmd/internal/pkg/duration"
 )
 
 // NewCommand returns minictl deploy.
@@ -31,6 +33,7 @@ The command waits until the services are ready. If one fails, the cluster rolls
 back to the previous release, if there is one.`,
 		Example: `  minictl deploy
   minictl deploy -f compose.yaml -f production.yaml -p shop --dry-run
+  minictl deploy -p pr-12 --expires 3d
   minictl -H ssh://root@host1 deploy`,
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, services []string) error {
@@ -51,6 +54,7 @@ back to the previous release, if there is one.`,
 	// Accept the flags that users of docker compose up type out of habit. --detach and --wait have no effect.
 	fs.BoolVar(&opts.prune, "remove-orphans", false, "")
 	addHiddenFlags(fs, "remove-orphans", "detach", "wait")
+	requester.AddConfirmFlag(cmd)
 	completeProject(c, cmd, &files)
 	return cmd
 }
@@ -58,10 +62,33 @@ back to the previous release, if there is one.`,
 // AddFileFlags adds docker compose's flags that choose a project.
 func AddFileFlags(fs *pflag.FlagSet, files *composefile.Options) {
 	fs.StringArrayVarP(&files.Files, "file", "f", nil, "Compose configuration files")
-	fs.StringVarP(&files.Name, "project-name", "p", "", "Project name, which is also the stack's name")
+	fs.VarP(nameFlag{files}, "project-name", "p", "Project name, which is also the stack's name")
 	fs.StringVar(&files.Dir, "project-directory", "", "Specify an alternate working directory (default: that of the first file)")
 	fs.StringArrayVar(&files.Profiles, "profile", nil, "Specify a profile to enable")
 	fs.StringArrayVar(&files.EnvFiles, "env-file", nil, "Specify an alternate environment file")
+}
+
+// nameFlag is -p. It remembers an empty value, which a script's unset variable yields.
+type nameFlag struct{ files *composefile.Options }
+
+func (f nameFlag) String() string { return f.files.Name }
+func (nameFlag) Type() string     { return "string" }
+
+func (f nameFlag) Set(name string) error {
+	f.files.Name = name
+	f.files.HasEmptyName = name == ""
+	return nil
+}
+
+// expiresFlag is --expires. It refuses zero, which would make a lasting stack.
+type expiresFlag struct{ *duration.Flag }
+
+func (f expiresFlag) Set(text string) error {
+	err := f.Flag.Set(text)
+	if err == nil && *f.Flag <= 0 {
+		return errors.New("use a duration above zero, such as 12h or 3d")
+	}
+	return err
 }
 
 // addProjectFlags adds the flags of deploy and compose up.
@@ -74,6 +101,7 @@ func addProjectFlags(fs *pflag.FlagSet, o *options) {
 	fs.BoolVar(&o.recreate, "force-recreate", false, "Replace the replicas even if nothing has changed")
 	fs.BoolVar(&o.recreateDeps, "always-recreate-deps", false, "Replace the replicas of the named services' dependencies")
 	fs.BoolVarP(&o.renewAnonymous, "renew-anon-volumes", "V", false, "Give the services new, empty anonymous volumes")
+	fs.Var(expiresFlag{&o.expires}, "expires", "Make a new stack a preview, which is removed with its data this long after its last deploy, such as 3d")
 }
 
 // addSharedFlags adds the flags of deploy, compose up and stack rollback.
@@ -115,6 +143,10 @@ func runDeploy(ctx context.Context, c *console.Console, files composefile.Option
 		return errors.New("--build and --no-build are incompatible")
 	}
 
+	if what := files.EmptyName(); what != "" && opts.expires > 0 {
+		return fmt.Errorf("%s is empty, so nothing was deployed: a preview needs a name of its own", what)
+	}
+
 	files.Services = opts.services
 	if files.Scale, err = parseScale(opts.scale); err != nil {
 		return err
@@ -127,10 +159,9 @@ func runDeploy(ctx context.Context, c *console.Console, files composefile.Option
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	// Start loading the stack as soon as the loader can guess its name. Skip that for a remote daemon: the login may ask
-	// for a password, which is wasted if the files turn out to be invalid.
-	if c.Local() {
-		files.Likely = func(name string) { d.prefetchStack(ctx, name) }
+	files.Stored = func(name string) (api.StackVariables, error) {
+		d.prefetchStack(ctx, name)
+		return d.cluster.StackVariables(ctx, name, true)
 	}
 
 	project, err := composefile.Load(ctx, files)
@@ -173,7 +204,7 @@ rollback.`,
 		ValidArgsFunction:     complete.Each(complete.Stacks(c)),
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			name, err := stackNamedBy(cmd.Context(), args)
+			name, err := stackNamedBy(args)
 			if err != nil {
 				return err
 			}
@@ -195,17 +226,18 @@ rollback.`,
 	_ = cmd.RegisterFlagCompletionFunc("to", complete.Releases(c))
 	addSharedFlags(cmd.Flags(), &opts)
 	addTimeoutFlag(cmd.Flags(), &opts)
+	requester.AddConfirmFlag(cmd)
 	return cmd
 }
 
 // stackNamedBy returns the argument, or else the name of the project in the working directory.
-func stackNamedBy(ctx context.Context, args []string) (string, error) {
+func stackNamedBy(args []string) (string, error) {
 	if len(args) > 0 {
 		return args[0], nil
 	}
-	project, err := composefile.Load(ctx, composefile.Options{})
+	name, err := composefile.StackName(composefile.Options{})
 	if err != nil {
 		return "", errors.New("name the stack, because there is no readable compose file here: minictl stack ls lists the stacks")
 	}
-	return project.Name, nil
+	return name, nil
 }

@@ -47,6 +47,9 @@ func (d *deployer) checkDraft(ctx context.Context, stackName string, draft api.S
 	if all := slices.Concat(conflicts, plan.Refusals); len(all) > 0 {
 		return errors.New(api.Refused(stackName, all))
 	}
+	if len(plan.Unconfirmed) > 0 && !d.dryRun && !d.console.CanAsk() { // a person is asked later, below the plan
+		return errors.New(api.Unconfirmed(plan.Unconfirmed, slices.Concat(draft.Hazards, plan.Hazards)))
+	}
 	return nil
 }
 

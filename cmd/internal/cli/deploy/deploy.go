@@ -14,7 +14,9 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/cmd/internal/cli/requester"
 	"github.com/minictl/minictl/cmd/internal/cli/xcopies"
+	"github.com/minictl/minictl/cmd/internal/pkg/duration"
 )
 
 // This file has the main steps of a deploy. The client translates the compose files into a release, asks the daemon for a
@@ -32,6 +34,7 @@ type options struct {
 	home     string // --home: the host to use as the stack's home
 	timeout  time.Duration
 	consent  api.StorageConsent // --switch-storage
+	expires  duration.Flag
 
 	dryRun         bool
 	prune          bool
@@ -68,6 +71,10 @@ type deployer struct {
 	orderGiven      []string                               // see composefile.Application
 	scheduleChanges []xcopies.Change                       // to the volumes' snapshot schedules (x-copies)
 
+	target      Target
+	shownTarget string
+	doubt       string // a warning that the checkout may be older than the running release
+
 	unappliedCount int                 // the number of warnings about parts of the compose files that are not applied
 	deployed       []swarm.ServiceSpec // the stack's services, once the deploy has succeeded
 }
@@ -100,7 +107,7 @@ type deployAttempt struct {
 // deploy makes a stack match a compose project.
 func (d *deployer) deploy(ctx context.Context, project *composefile.Project, stack *stackState) error {
 	a := &deployAttempt{deployer: d, project: project, stack: stack}
-	if err := a.translateProject(); err != nil {
+	if err := a.translateProject(ctx); err != nil {
 		return err
 	}
 	if err := d.nameSecrets(ctx, a.app); err != nil {
@@ -143,7 +150,7 @@ func (d *deployer) deploy(ctx context.Context, project *composefile.Project, sta
 }
 
 // translateProject sets a.site and a.app, limited to the services that the command selects.
-func (a *deployAttempt) translateProject() (err error) {
+func (a *deployAttempt) translateProject(ctx context.Context) (err error) {
 	a.site, err = a.resolveSite(a.project, a.stack)
 	if err != nil {
 		return err
@@ -152,11 +159,14 @@ func (a *deployAttempt) translateProject() (err error) {
 	if err != nil {
 		return err
 	}
-	if err := a.project.CheckEnvironment(a.app, a.stack.Stack, a.site.ExistingData.Services); err != nil {
-		return err
-	}
 	if len(a.services) > 0 {
 		a.app = a.project.Select(a.app, a.services, a.noDeps)
+	}
+	if err := a.project.CheckUnset(ctx, a.app, a.site.ExistingData.Running()); err != nil {
+		return err
+	}
+	if a.expires > 0 || a.stack.Policy.IsPreview() {
+		a.app.Copies = nil
 	}
 
 	// A new stack's home is normally the host that the client talks to. Tell the user if it is another.
@@ -176,14 +186,14 @@ func (a *deployAttempt) draftRequest(ctx context.Context) (err error) {
 		Home:            a.site.Home,
 		Folder:          a.site.Folder,
 		WritesHostPaths: a.app.WritesHostPaths,
-		Source:          clientHostname() + ":" + a.project.Dir,
-		EnvFiles:        a.project.EnvFiles(),
+		Source:          requester.Machine() + ":" + a.project.Dir,
 		Mounts:          a.app.MountStates,
 	}
 	a.request = api.StackDeploy{Spec: release, Recreate: a.servicesToRecreate(a.project, a.app), PruneNetworks: a.prune}
 	a.request.SkipCopy = a.skipCopy
 	a.request.Limits = a.limits
 	a.request.Recreate = append(a.request.Recreate, a.servicesToRerun()...)
+	a.describeSource(ctx)
 
 	for _, orphan := range orphanedServices(a.stack, a.app) {
 		isHook := a.stack.service(orphan).Spec.Labels[api.LabelPreStartOf] != ""
@@ -224,6 +234,7 @@ func (a *deployAttempt) pinImages(ctx context.Context) (*imageResolver, error) {
 		if err := a.holdClaim(); err != nil {
 			return err
 		}
+		a.showTarget()
 		// A build can take minutes, so first find out whether the daemon would refuse the release anyway.
 		return a.checkDraft(ctx, a.stack.name, draft, nil)
 	})
@@ -251,6 +262,7 @@ func (a *deployAttempt) execute(ctx context.Context, plan api.StackPlan, images 
 	// The daemon returns a rollout that has ended if it has nothing to do.
 	servicesUpToDate := plan.Rollout != nil && plan.Rollout.State.Ended()
 	nothingToDo := servicesUpToDate && len(resources) == 0 && len(a.scheduleChanges) == 0
+	nothingToDo = nothingToDo && plan.Lifetime == 0 // every deploy renews a preview
 	if !nothingToDo {
 		if err := a.holdClaim(); err != nil {
 			return err
@@ -261,12 +273,13 @@ func (a *deployAttempt) execute(ctx context.Context, plan api.StackPlan, images 
 		a.console.Warn(renameConflicts(a.stack, a.app, a.orphans))
 	}
 	a.mounts = slices.DeleteFunc(a.app.Mounts, func(m composefile.Mount) bool { return !m.IsNew && !a.dryRun })
-	plan.Notes = append(plan.Notes, xcopies.NotesOnEmpty(a.stack.copies.all, plan.Empty, time.Now())...)
+	plan.Notes = slices.Concat(plan.Notes, xcopies.NotesOnEmpty(a.stack.copies.all, plan.Empty, time.Now()), a.project.VariableNotes())
 	a.showPlan(a.stack.name, plan, images.skipped, resources, a.selectNotes(plan))
 	a.console.Warn(a.app.Unapplied)
 	a.unappliedCount = len(a.app.Unapplied)
-	if a.dryRun {
-		return nil
+	ctx, err := a.confirmHazards(ctx, a.request, plan)
+	if err != nil || a.dryRun {
+		return err
 	}
 	if nothingToDo {
 		const changed = false
@@ -283,8 +296,6 @@ func (a *deployAttempt) execute(ctx context.Context, plan api.StackPlan, images 
 			return err
 		}
 	}
-
-	a.request.Commit = gitCommit(ctx, a.project.Dir)
 	return a.submitRelease(ctx, a.stack, a.request, plan)
 }
 

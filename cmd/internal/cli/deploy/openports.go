@@ -10,12 +10,12 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// databaseOn names the database or broker that usually listens on a container's port, or returns "".
+// databaseOn names the database, broker or debugger that usually listens on a container's port, or returns "".
 func databaseOn(port swarm.PortConfig) string {
 	return map[uint32]string{
 		1433: "SQL Server", 1521: "Oracle", 2379: "etcd", 3306: "MySQL", 5432: "PostgreSQL", 5672: "RabbitMQ", 5984: "CouchDB",
 		6333: "Qdrant", 6379: "Redis", 6432: "PgBouncer", 7687: "Neo4j", 8086: "InfluxDB", 9042: "Cassandra", 9092: "Kafka",
-		9200: "Elasticsearch", 11211: "Memcached", 26257: "CockroachDB", 27017: "MongoDB",
+		9200: "Elasticsearch", 9229: "Node's debugger", 11211: "Memcached", 26257: "CockroachDB", 27017: "MongoDB",
 	}[port.TargetPort]
 }
 

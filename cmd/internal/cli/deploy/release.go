@@ -9,6 +9,7 @@ import (
 	"github.com/docker/cli/cli/command"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/cli/requester"
 )
 
 // A release is one numbered version of a stack's services, and a rollout is the work of the cluster's leader to apply a
@@ -35,11 +36,13 @@ func (d *deployer) rollback(ctx context.Context, stack *stackState, number int) 
 	}
 
 	d.adoptScheduleChanges(plan)
+	d.target = rollbackTarget(stack, plan.RollbackTo)
 	d.showPlan(stack.name, plan, nil, nil, nil)
 	d.console.Warn(warnings)
 	d.unappliedCount += len(warnings)
-	if d.dryRun {
-		return nil
+	ctx, err = d.confirmHazards(ctx, req, plan)
+	if err != nil || d.dryRun {
+		return err
 	}
 	return d.submitRelease(ctx, stack, req, plan)
 }
@@ -56,6 +59,8 @@ func (d *deployer) plan(ctx context.Context, stackName string, req api.StackDepl
 		case plan.Limits != req.Limits:
 			return plan, errors.New("the daemon is too old for create, --no-start, --no-recreate, --exit-code-from and " +
 				"--abort-on-container-*. To upgrade it:\n  minictl cluster upgrade")
+		case req.Expires > 0 && plan.Lifetime == 0:
+			return plan, errors.New("the daemon is too old for --expires. To upgrade it:\n  minictl cluster upgrade")
 		case len(plan.Refusals) > 0:
 			return plan, errors.New(api.Refused(stackName, plan.Refusals))
 		case plan.Behind == nil || d.dryRun:
@@ -80,7 +85,7 @@ func (d *deployer) submitRelease(ctx context.Context, stack *stackState, req api
 	}
 	req.Auth = auth
 	req.Token = d.claim.request.Token
-	req.Author = currentAuthor()
+	req.Author = requester.Author()
 	req.Timeout = d.timeout
 
 	plan, err := d.cluster.StackDeploy(ctx, stack.name, req)

@@ -20,6 +20,7 @@ import (
 
 // showPlan prints the changes that a deploy will make. skipped lists the builds and pulls that a dry run has skipped.
 func (d *deployer) showPlan(stackName string, plan api.StackPlan, skipped []string, resources []resource, notes []string) {
+	d.showTarget()
 	out := d.console.Out
 	if !hasChanges(plan) && len(skipped) == 0 && len(d.scheduleChanges) == 0 {
 		fmt.Fprintf(out, "Plan for %s: no changes\n", stackName)

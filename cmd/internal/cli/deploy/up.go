@@ -16,6 +16,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
 	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/cmd/internal/cli/requester"
 )
 
 // Up is the deploy with which compose up and compose create begin.
@@ -47,6 +48,7 @@ func (u *Up) AddFlags(c *console.Console, cmd *cobra.Command) {
 	fs.BoolVar(&u.flags.limits.NoRecreate, "no-recreate", false, "Only start and scale the services that exist, even if the files have changed")
 	addProjectFlags(fs, &u.flags)
 	addSharedFlags(fs, &u.flags)
+	requester.AddConfirmFlag(cmd)
 	addHiddenFlags(fs, "quiet-pull", "quiet-build", "yes") // accepted and ignored
 	_ = cmd.RegisterFlagCompletionFunc("home", complete.Hosts(c))
 }

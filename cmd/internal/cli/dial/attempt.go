@@ -26,7 +26,7 @@ func (a *attempt) fetchView(ctx context.Context) (err error) {
 
 	ctx, cancel := context.WithTimeout(ctx, viewTimeout)
 	defer cancel()
-	a.view, err = fetchView(ctx, a.dialer.connect)
+	a.view, err = fetchView(WithoutHandshakes(ctx), a.dialer.connect)
 	return err
 }
 

@@ -197,6 +197,9 @@ func (d *failoverDialer) chooseOwn(own candidate, others []candidate) (*attempt,
 	}
 
 	a.close()
+	if isDenied(a.err) {
+		return nil, deniedError(a)
+	}
 	return nil, &ContextError{fmt.Sprintf("cannot reach the minictl daemon at %s: %s\n"+
 		"This command is about that one host, so it was sent to no other. To work on %s instead:\n\n    %s",
 		withoutSocket(own.address), reason(a.err), next.name, switchCommand(d.name, d.record, next))}
@@ -210,9 +213,13 @@ func (d *failoverDialer) chooseManager(own candidate, others []candidate) (*atte
 	}
 
 	// If the own host has left, the user may mean either that host or the cluster. A guess could remove the wrong stack.
-	decides := func(a *attempt) bool { return a.err == nil || a.isOwn && errors.Is(a.err, errOtherCluster) }
+	// A key that the usual host refuses was probably revoked, and must not go on working through a host where that was forgotten.
+	decides := func(a *attempt) bool {
+		isUsual := a.isOwn || a.id == d.record.Fallback
+		return a.err == nil || a.isOwn && errors.Is(a.err, errOtherCluster) || isUsual && isDenied(a.err)
+	}
 	a, failed := d.race(slices.Insert(slices.Clone(others), ownPlace, own), d.checkManager, decides)
-	ownWasRemoved := a != nil && !a.isOwn && !a.view.isMember(own.id)
+	ownWasRemoved := a != nil && a.err == nil && !a.isOwn && !a.view.isMember(own.id)
 	if ownWasRemoved && ownPlace > 0 { // only that host can tell whether it is in another cluster by now
 		a.close()
 		a, failed = d.race(slices.Insert(slices.Clone(others), 0, own), d.checkManager, decides)
@@ -221,6 +228,14 @@ func (d *failoverDialer) chooseManager(own candidate, others []candidate) (*atte
 	switch {
 	case a == nil:
 		return nil, d.noManagerError(failed)
+	case isDenied(a.err):
+		a.close()
+		if !a.isOwn { // the next command asks the own host, which may be back
+			record := d.record
+			record.Fallback = ""
+			d.save(record)
+		}
+		return nil, deniedError(a)
 	case a.err != nil:
 		a.close()
 		return nil, &ContextError{fmt.Sprintf("%s is no longer in the cluster of context %q. To go on with the cluster:\n\n    %s\n\n"+
@@ -267,6 +282,11 @@ func ownState(own candidate, view clusterView, failed []*attempt) string {
 		return "is down"
 	}
 	return "did not answer"
+}
+
+func deniedError(a *attempt) error {
+	return &ContextError{fmt.Sprintf("%s refuses your login at %s: %s\nThat is no outage, so no other manager is used. "+
+		"Check your key with ssh, or ask for access.", a.name, withoutSocket(a.address), reason(a.err))}
 }
 
 func (d *failoverDialer) noManagerError(failed []*attempt) error {

@@ -78,6 +78,10 @@ func (d *nodeDialer) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 		return nil, err
 	}
 
+	if isEager(ctx) {
+		return d.upgradeEagerly(conn)
+	}
+
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	upgraded, err := d.upgrade(conn)
 	if !stop() {
@@ -91,28 +95,51 @@ func (d *nodeDialer) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 }
 
 func (d *nodeDialer) upgrade(conn net.Conn) (net.Conn, error) {
+	if err := d.requestUpgrade(conn); err != nil {
+		return nil, err
+	}
+	in := bufio.NewReader(conn)
+	name, err := d.awaitUpgrade(in)
+	return nodeConn{chunked.New(conn, in), name}, err
+}
+
+// upgradeEagerly does not wait for the daemon's consent. A daemon that refuses takes the chunks for a malformed request, and hangs up.
+func (d *nodeDialer) upgradeEagerly(conn net.Conn) (net.Conn, error) {
+	if err := d.requestUpgrade(conn); err != nil {
+		conn.Close()
+		return nil, err
+	}
+	in := bufio.NewReader(conn)
+	upgraded := nodeConn{chunked.New(conn, in), d.node}
+	return newEagerConn(upgraded, func() error {
+		_, err := d.awaitUpgrade(in)
+		return err
+	}), nil
+}
+
+func (d *nodeDialer) requestUpgrade(conn net.Conn) error {
 	query := api.EncodeQuery(endpoint.ClusterDial.Query(&d.node))
 	req := &http.Request{
 		Method: endpoint.ClusterDial.Method,
 		URL:    &url.URL{Host: client.DummyHost, Path: endpoint.ClusterDial.Path, RawQuery: query.Encode()},
 		Header: http.Header{"Connection": {"Upgrade"}, "Upgrade": {"tcp"}},
 	}
-	if err := req.Write(conn); err != nil {
-		return nil, err
-	}
+	return req.Write(conn)
+}
 
-	in := bufio.NewReader(conn)
-	res, err := http.ReadResponse(in, req)
+// awaitUpgrade reads the daemon's answer, and returns the node's name.
+func (d *nodeDialer) awaitUpgrade(in *bufio.Reader) (string, error) {
+	res, err := http.ReadResponse(in, nil)
 	if err != nil {
-		return nil, err
+		return "", err
 	}
 	defer res.Body.Close()
 
 	name := res.Header.Get(api.NodeHeader)
 	if res.StatusCode != http.StatusSwitchingProtocols || name == "" {
-		return nil, d.refuse(res)
+		return "", d.refuse(res)
 	}
-	return nodeConn{chunked.New(conn, in), name}, nil
+	return name, nil
 }
 
 // refuse returns the error in the daemon's answer, and remembers it.

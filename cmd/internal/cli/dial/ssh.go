@@ -47,6 +47,8 @@ func newSSHDialer(address string, batch bool, flags ...string) (*sshDialer, erro
 		remote = []string{"minictl", "--host=unix://" + spec.Path, "system", "dial-stdio"}
 	}
 
+	// Keep-alives hold a quiet login open through routers, and end one whose network has gone after a minute.
+	flags = append(flags, "-o", "ServerAliveInterval=15", "-o", "ServerAliveCountMax=4")
 	args, err := spec.Command(append(flags, "-o", "ConnectTimeout=30", "-o", "RemoteCommand=none", "-T"), remote...)
 	if err != nil {
 		return nil, err
@@ -224,6 +226,9 @@ func (l *login) open(ctx context.Context) (net.Conn, error) {
 	s, err := l.session.Open(ctx)
 	if err == nil {
 		conn := &stream{Stream: s}
+		if isEager(ctx) {
+			return newEagerConn(conn, func() error { return brokenIfEnded(conn.awaitDaemon()) }), nil
+		}
 		stop := context.AfterFunc(ctx, func() { conn.Close() })
 		if err = conn.awaitDaemon(); stop() && err == nil {
 			return conn, nil
@@ -279,6 +284,23 @@ func (e *sshError) Error() string { return e.text }
 func broken(err error) error {
 	text, _ := RemoteError(err)
 	return &sshError{cmp.Or(text, "lost the connection")}
+}
+
+func brokenIfEnded(err error) error {
+	if errors.Is(err, io.EOF) {
+		return broken(err)
+	}
+	return err
+}
+
+// isDenied reports whether a host has answered, and does not let this user in. Only ssh's words tell that from an outage.
+func isDenied(err error) bool {
+	if err == nil {
+		return false
+	}
+	said, _ := RemoteError(err)
+	denials := []string{"Permission denied (", "Too many authentication failures", "permission denied: use sudo"}
+	return slices.ContainsFunc(denials, func(denial string) bool { return strings.Contains(said, denial) })
 }
 
 // Lost reports whether err means that the way to a daemon, through ssh or another host, has failed.

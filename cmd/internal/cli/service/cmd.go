@@ -25,9 +25,11 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/compose"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/cmd/internal/cli/deploy"
+	"github.com/minictl/minictl/cmd/internal/cli/env"
+	"github.com/minictl/minictl/cmd/internal/cli/requester"
 )
 
-// Commands returns deploy, compose, service, stack, secret and config, and a node command with the subcommands that package node lacks.
+// Commands returns deploy, compose, env, service, stack, secret and config, and a node command with the subcommands that package node lacks.
 // The commands of package build follow, since they too are linked into the daemon binary alone.
 func Commands(c *console.Console) []*cobra.Command {
 	docker, s := &cobra.Command{}, &dockerCLI{c: c}
@@ -55,15 +57,18 @@ func Commands(c *console.Console) []*cobra.Command {
 		s.adapt(cmd, cmd.Name())
 		if cmd.Name() == "stack" {
 			cmd.AddCommand(deploy.NewRollbackCommand(c), deploy.NewHistoryCommand(c), compose.NewStackLogsCommand(c))
+			cmd.AddCommand(deploy.NewProtectCommands(c)...)
 			rm, _, _ := cmd.Find([]string{"rm"})
-			compose.AddVolumesFlag(c, rm)
+			compose.ExtendStackRemove(c, rm)
+			ls, _, _ := cmd.Find([]string{"ls"})
+			ls.RunE = func(ls *cobra.Command, _ []string) error { return listStacks(ls, c) }
 		}
 		if cmd.Name() == "service" {
 			cmd.AddCommand(compose.NewServiceRestartCommand(c))
 		}
 		taken = append(taken, cmd)
 	}
-	return append(append(taken, deploy.NewCommand(c), compose.NewCommand(c)), build.Commands(c)...)
+	return append(append(taken, deploy.NewCommand(c), compose.NewCommand(c), env.NewCommand(c)), build.Commands(c)...)
 }
 
 // keep removes all subcommands of cmd except those named.
@@ -75,6 +80,9 @@ func keep(cmd *cobra.Command, names ...string) {
 	}
 }
 
+// guarded are docker's commands that the daemon may refuse for a protected stack.
+var guarded = []string{"stack rm", "stack deploy", "service rm", "service update", "service rollback", "secret rm", "config rm"}
+
 // adapt adds examples and minictl's error handling to cmd and its subcommands.
 func (s *dockerCLI) adapt(cmd *cobra.Command, path string) {
 	for _, sub := range cmd.Commands() {
@@ -83,6 +91,9 @@ func (s *dockerCLI) adapt(cmd *cobra.Command, path string) {
 	cmd.Example = examples[path]
 	addScheduleFlag(cmd, path)
 	s.addRouteFlags(cmd, path)
+	if slices.Contains(guarded, path) {
+		requester.AddConfirmFlag(cmd)
+	}
 
 	if check := cmd.Args; check != nil {
 		cmd.Args = func(cmd *cobra.Command, args []string) error { return plain(check(cmd, args)) }

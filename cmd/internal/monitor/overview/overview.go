@@ -423,7 +423,7 @@ func (o *Overview) conclude(v View, problems []api.Finding) View {
 
 	faults := findFaults(v)
 	o.date(faults, v.At)
-	v.Findings = combine(faults, problems)
+	v.Findings = combine(v.withPreviewsAsNotes(faults), v.withPreviewsAsNotes(problems))
 	v.Verdict = verdict(v)
 
 	v.At = time.Now()

@@ -31,6 +31,7 @@ const maxWhy = 1000
 type Service struct {
 	ID, Name, Image string
 	Stack           string   // empty if it is in none
+	Temporary       bool     // its stack is a preview
 	Ports           []string // open on every host
 	HostPorts       []string // open only where a replica runs
 	Global          bool
@@ -221,6 +222,7 @@ func readServices(ctx context.Context, b Services) ([]Service, error) {
 
 func describeService(s servicestatus.Service) Service {
 	row := Service{ID: s.ID, Name: s.Spec.Name, Stack: s.Spec.Labels[api.LabelStack], Global: s.Spec.Mode.Global != nil, Count: s.Count}
+	row.Temporary = row.Stack != "" && api.IsTemporary(s.Spec.Labels)
 	row.isJob = s.Spec.Mode.ReplicatedJob != nil || s.Spec.Mode.GlobalJob != nil
 	if c := s.Spec.TaskTemplate.ContainerSpec; c != nil {
 		row.Image = c.Image

@@ -42,12 +42,36 @@ async function readLogs(reader) {
   }
 }
 
+function logLine(tag, entry) {
+  const prefix = entry.Time ? `${formatTime(entry.Time, { second: "2-digit" })} ${entry.Replica} ` : "";
+  const kind = entry.Found ? "found" : entry.Time ? "" : "warning";
+  return element(tag, kind, element("span", "dim", prefix), entry.Text);
+}
+
+// A line that a search has found opens to show its replica's lines around it.
+function foundLine(entry) {
+  const around = element("div", "around");
+  const line = element("details", "", logLine("summary", entry), around);
+  line.addEventListener("toggle", async () => {
+    if (!line.open) return;
+    const stack = document.getElementById("logs").dataset.stack;
+    const query = new URLSearchParams({ service, stack, around: entry.Time, replica: entry.Replica });
+    try {
+      const text = await (await fetch("logs?" + query)).text();
+      around.replaceChildren(...text.split("\n").filter(Boolean).map((json) => logLine("div", JSON.parse(json))));
+    } catch {
+      around.replaceChildren(element("div", "warning", "The lines around it cannot be read."));
+    }
+  });
+  return line;
+}
+
 function addLogLines(entries) {
   const view = document.getElementById("lines");
+  const isSearch = document.getElementById("search").value !== "";
   const wasAtEnd = view.scrollHeight - view.scrollTop - view.clientHeight < 8;
   for (const entry of entries) {
-    const prefix = entry.Time ? `${formatTime(entry.Time, { second: "2-digit" })} ${entry.Replica} ` : "";
-    const line = element("div", entry.Time ? "" : "warning", element("span", "dim", prefix), entry.Text);
+    const line = isSearch && entry.Time ? foundLine(entry) : logLine("div", entry);
     line.time = entry.Time ? Date.parse(entry.Time) : (view.lastChild?.time ?? 0);
 
     // Each replica's lines are in order, but the replicas do not arrive in step.

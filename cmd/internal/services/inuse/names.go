@@ -7,6 +7,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/image"
 )
@@ -37,7 +38,8 @@ type Usage struct {
 	Claimed []string `json:"claimed,omitempty"`
 	// Tags lists the tags of the stacks' current releases, if the host has either the tag or the image.
 	Tags []image.ReleaseTag `json:"tags,omitempty"`
-	// Deployed lists the stacks that own one of the host's names and have a current release.
+	// Deployed lists the stacks that own one of the host's names, and have a current release or are previews. Only the other
+	// stacks' tags stay when no release needs them.
 	Deployed []string `json:"deployed,omitempty"`
 }
 
@@ -64,6 +66,12 @@ func (s *state) evaluate(names []image.Name) Usage {
 			if image.IsPending(ref) && hostHas(ref) {
 				usage.Claimed = append(usage.Claimed, ref)
 			}
+		}
+	}
+
+	for _, name := range names {
+		if strings.HasPrefix(name.Stack, previewPrefix) {
+			usage.Deployed = append(usage.Deployed, name.Stack)
 		}
 	}
 
@@ -104,11 +112,23 @@ func (s *state) needsByImageID(names []image.Name) map[string]Need {
 	return needs
 }
 
+// previewPrefix has a colon, which no stack's name has.
+const previewPrefix = "preview:"
+
+// ownerOf returns the image.Name.Stack of a release's tags. Those of a preview say so themselves, because a host may hear of the
+// preview's end only when the cluster has no record of it any more.
+func ownerOf(release *object.Release) string {
+	if slices.ContainsFunc(release.Services, func(s api.ReleaseService) bool { return api.IsTemporary(s.Spec.Labels) }) {
+		return previewPrefix + release.Stack
+	}
+	return release.Stack
+}
+
 // releaseTags returns the tags that a release uses, each with the digest that the release has pinned it to.
 func releaseTags(release *object.Release) []image.ReleaseTag {
 	var tags []image.ReleaseTag
 	for _, img := range release.Images {
-		tags = append(tags, image.ReleaseTag{Ref: img.Ref, Stack: release.Stack, Since: img.Since, Built: img.IsBuilt()})
+		tags = append(tags, image.ReleaseTag{Ref: img.Ref, Stack: ownerOf(release), Since: img.Since, Built: img.IsBuilt()})
 	}
 
 	// release.Images has only the images that a deploy has built or pulled. The services' other tags get no date.
@@ -116,7 +136,7 @@ func releaseTags(release *object.Release) []image.ReleaseTag {
 		ref := service.Image()
 		isPinnedTag := image.TagOf(ref) != "" && image.DigestOf(ref) != ""
 		if isPinnedTag && release.Image(ref) == nil {
-			tags = append(tags, image.ReleaseTag{Ref: ref, Stack: release.Stack})
+			tags = append(tags, image.ReleaseTag{Ref: ref, Stack: ownerOf(release)})
 		}
 	}
 	return tags

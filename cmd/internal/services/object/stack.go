@@ -25,6 +25,12 @@ const (
 	KeyClaim = "stack-claim/"
 	// KeyRelease holds a compressed Release. The key ends with the release's number; see ReleaseKey.
 	KeyRelease = "stack-release/"
+	// KeyVariables holds the stack's .env, with the values sealed.
+	KeyVariables = "stack-env/"
+	// KeyPolicy holds the stack's protection or expiry.
+	KeyPolicy = "stack-policy/"
+	// KeyChange holds an api.StackChange. The key ends with a slash and the time of the change.
+	KeyChange = "stack-change/"
 )
 
 // Stack is the stored record of an application: the list of its releases, and the progress of its latest rollout. The

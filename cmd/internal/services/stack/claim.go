@@ -44,7 +44,7 @@ func (s *Stacks) StackClaim(ctx context.Context, name string, req api.StackClaim
 		if current.Token != req.Token {
 			if req.Renew {
 				// Even if the stack is free now, another deploy may have run since this client's claim ended.
-				return store.Txn{}, errClaimLost
+				return store.Txn{}, refusal{errClaimLost}
 			}
 			if current.Holder != "" {
 				response.Holder = current.Holder

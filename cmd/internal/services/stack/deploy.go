@@ -36,7 +36,6 @@ func (s *Stacks) StackDeploy(ctx context.Context, name string, req api.StackDepl
 	baseline := s.takeBaseline(ctx, name, req)
 
 	var response api.StackPlan
-	var requestErr error // bypasses updateStore, which would treat it as an error of the store
 	err := s.updateStore(ctx, "deploy "+name, func(ctx context.Context) (store.Txn, error) {
 		// The client must hold the stack's claim, the lease that keeps other deploys out, until the transaction commits.
 		claim, claimUnchanged, err := s.loadClaim(ctx, name)
@@ -44,24 +43,38 @@ func (s *Stacks) StackDeploy(ctx context.Context, name string, req api.StackDepl
 			return store.Txn{}, err
 		}
 		if req.Token == "" || claim.Token != req.Token {
-			requestErr = errClaimLost
-			return store.Txn{}, nil
+			return store.Txn{}, refusal{errClaimLost}
 		}
 
 		var toSave *history
-		response, toSave, requestErr = s.prepareDeploy(ctx, name, req, baseline)
-		if toSave == nil {
-			return store.Txn{}, nil
+		response, toSave, err = s.prepareDeploy(ctx, name, req, baseline)
+		if err != nil {
+			return store.Txn{}, refusal{err}
 		}
 
-		txn, err := toSave.saveTxn()
-		txn.If = append(txn.If, claimUnchanged)
+		txn, err := s.releaseTxn(ctx, toSave)
+		if err == nil {
+			txn, err = s.withRenewal(ctx, txn, name, response.Lifetime, req.Spec)
+		}
+		if len(txn.Then) > 0 {
+			txn.If = append(txn.If, claimUnchanged)
+		}
 		return txn, err
 	})
-	if requestErr != nil {
-		return response, requestErr
-	}
 	return response, err
+}
+
+// releaseTxn returns the transaction that stores a history with a new rollout. It is empty if h is nil.
+func (s *Stacks) releaseTxn(ctx context.Context, h *history) (store.Txn, error) {
+	if h == nil {
+		return store.Txn{}, nil
+	}
+	txn, err := h.saveTxn()
+	if err != nil {
+		return txn, err
+	}
+	// The journal gets the earlier releases now, long before the history drops them.
+	return s.withJournal(ctx, txn, h.Name, h.endedReleases()...)
 }
 
 var validStackName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]*$`)
@@ -120,6 +133,7 @@ type deployment struct {
 
 	scheduleChanges []api.ScheduleChange
 	copyFirst       copyPlan
+	lifetime        time.Duration // of a preview
 }
 
 // prepareDeploy computes the response to a request, and writes nothing. toSave is the stack's history with the new
@@ -145,6 +159,9 @@ func (s *Stacks) prepareDeploy(
 	}
 	if len(response.Refusals) > 0 && !req.DryRun {
 		return response, nil, apierror.Conflict("%s", api.Refused(name, response.Refusals))
+	}
+	if err := s.checkHazards(ctx, d, &response); err != nil {
+		return response, nil, err
 	}
 
 	h := d.history
@@ -217,6 +234,9 @@ func (s *Stacks) planDeployment(ctx context.Context, name string, req api.StackD
 		return nil, err
 	}
 	d := &deployment{req: req, history: h, state: state, target: target}
+	if err := s.planPreview(ctx, d); err != nil {
+		return nil, err
+	}
 
 	if !req.DryRun {
 		d.tagTime = s.chooseTagTime(ctx, target.release, h.lastDeployedSpec())
@@ -240,7 +260,11 @@ func (s *Stacks) planDeployment(ctx context.Context, name string, req api.StackD
 
 // checkDeployment returns the plan as the client shows it, with notes and with all reasons to refuse the plan.
 func (s *Stacks) checkDeployment(ctx context.Context, d *deployment) (api.StackPlan, error) {
-	refusals := conflicts(d.state, d.target.toApply, d.target.toRemove)
+	refusals, err := s.variablesRefusals(ctx, d.state.name, d.req)
+	if err != nil {
+		return api.StackPlan{}, err
+	}
+	refusals = append(refusals, conflicts(d.state, d.target.toApply, d.target.toRemove)...)
 	for _, service := range d.target.toApply.Services {
 		if err := s.Services.CheckRouteOptions(ctx, service.Spec); err != nil {
 			refusals = append(refusals, err.Error())
@@ -259,6 +283,8 @@ func (s *Stacks) checkDeployment(ctx context.Context, d *deployment) (api.StackP
 	}
 	return api.StackPlan{
 		Limits:        d.req.Limits,
+		Lifetime:      d.lifetime,
+		RollbackTo:    d.target.rollbackTo,
 		Steps:         d.steps.toAPI(),
 		Ports:         d.steps.openPorts(d.state, sync.OnceValue(interfaceAddresses)),
 		EditedVolumes: d.steps.editedVolumes(d.state),

@@ -33,6 +33,12 @@
 //     and whether the rollout has failed. rollback.go decides which services to restore after a failure.
 //  6. The leader removes the secrets, configs and networks that no kept release needs (gc.go).
 //
+// # What a team shares
+//
+// Apart from its releases, a stack has stored variables (variables.go), a journal of all changes (changes.go), and a policy. The policy
+// either protects the stack (policy.go) from its removal and from hazards (hazards*.go), or makes it a preview that expires (preview.go,
+// expire*.go). Changes that bypass a release pass through direct.go.
+//
 // # Changes of leader
 //
 // A service is written in the same transaction that marks its step as begun, and only while the stack's record still

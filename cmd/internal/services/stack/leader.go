@@ -168,6 +168,9 @@ func (l *leader) deleteHistory(ctx context.Context, h *history) error {
 	_ = l.loadSpecs(ctx, h) // A damaged release must not prevent the deletion.
 	const forgetSite = false
 	txn, err := h.removalTxn(forgetSite)
+	if err == nil {
+		txn, err = l.withJournal(ctx, txn, h.Name, h.endedReleases()...)
+	}
 	if err != nil {
 		return err
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/authz"
 	"github.com/minictl/minictl/cluster/data/kinds"
 	"github.com/minictl/minictl/cluster/data/node"
+	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/control"
@@ -48,6 +49,7 @@ type Stacks struct {
 	Logs     Logs
 	Networks Networks
 	Copier   Copier
+	Peers    rpc.Sender
 	// WaitForTags blocks until this host's image tags reflect the given revision of the store. It may be nil.
 	WaitForTags func(ctx context.Context, rev store.Revision)
 	// LatestTagTime returns the latest time that the cluster has recorded for an image tag. built says whether the image
@@ -78,7 +80,27 @@ func Kinds(s *Stacks) kinds.Table {
 	records.Takeover = kinds.Merged
 	records.Merge = s.mergeRecord
 
+	storedVariables := newKind(object.KeyVariables, kinds.Saved)
+	storedVariables.Noun = "stored variable"
+	storedVariables.Since = node.FeatureTeams
+	storedVariables.Takeover = kinds.Merged
+	storedVariables.Merge = s.mergeVariables
+	storedVariables.Leave = kinds.Kept
+	storedVariables.Removal = "minictl env rm --all -p %s"
+
+	policies := newKind(object.KeyPolicy, kinds.Saved)
+	policies.Noun = "stack setting"
+	policies.Since = node.FeatureTeams
+	policies.Takeover = kinds.Merged
+
+	changes := newKind(object.KeyChange, kinds.Saved)
+	changes.Noun = "stack journal"
+	changes.Since = node.FeatureTeams
+
 	return kinds.Table{
+		storedVariables,
+		policies,
+		changes,
 		records,
 		newKind(object.KeyRelease, kinds.Saved),
 		newKind(keyRolloutPlan, kinds.SameCluster),
@@ -120,7 +142,10 @@ func (s *Stacks) StackList(ctx context.Context) ([]api.Stack, error) {
 
 	stacks := []api.Stack{}
 	for _, name := range slices.Sorted(maps.Keys(histories)) {
-		stacks = append(stacks, s.forClient(histories[name].Stack.Stack))
+		stack := s.forClient(histories[name].Stack.Stack)
+		p, _, _ := s.loadPolicy(ctx, name, store.ReadLocal) // one damaged policy must not hide all stacks
+		stack.Policy = p.StackPolicy
+		stacks = append(stacks, stack)
 	}
 	return stacks, err
 }
@@ -143,7 +168,9 @@ func (s *Stacks) StackInspect(ctx context.Context, name string) (api.Stack, erro
 
 	stack := s.forClient(h.Stack.Stack)
 	stack.ClosedPorts = s.closedPorts(ctx)
-	return stack, nil
+	p, _, err := s.loadPolicy(ctx, name, store.ReadLocal)
+	stack.Policy = p.StackPolicy
+	return stack, err
 }
 
 // StackDependencies returns each service's depends_on, by service name. It reads the release that is being rolled out,
@@ -165,11 +192,15 @@ func (s *Stacks) StackDependencies(ctx context.Context, name string) (map[string
 }
 
 // StackRemove ends a stack's rollout and deletes its releases. The caller removes the services. Unless forgetSite is set,
-// the cluster remembers where the stack wrote to host directories, so that a later deploy finds that data.
+// the cluster remembers where the stack wrote to host directories, so that a later deploy finds that data. With forgetSite,
+// a preview also loses its variables, and its name is free for any stack.
 func (s *Stacks) StackRemove(ctx context.Context, name string, forgetSite bool) error {
 	return s.updateStore(ctx, "remove stack "+name, func(ctx context.Context) (store.Txn, error) {
 		h, err := s.loadRecord(ctx, name, store.ReadFromLeader)
 		if err != nil {
+			return store.Txn{}, err
+		}
+		if err := s.requireConfirmation(ctx, name, "the stack would be removed"); err != nil {
 			return store.Txn{}, err
 		}
 		_ = s.loadSpecs(ctx, h) // A damaged release must not prevent the stack's removal.
@@ -180,16 +211,21 @@ func (s *Stacks) StackRemove(ctx context.Context, name string, forgetSite bool) 
 		}
 		txn.Then = append(txn.Then, store.Op{Key: object.KeyClaim + name, Delete: true})
 
-		if forgetSite {
-			// An old client has recorded the location of the data in a config.
-			configs, err := s.loadLegacyConfigs(ctx, name, roleHome)
-			if err != nil {
-				return store.Txn{}, err
-			}
-			for _, config := range configs {
-				txn.Then = append(txn.Then, deleteConfigOps(config)...)
-			}
+		if !forgetSite {
+			return s.withJournal(ctx, txn, name, append(h.endedReleases(), newChange(ctx, "remove the stack"))...)
 		}
-		return txn, nil
+
+		// An old client has recorded the location of the data in a config.
+		configs, err := s.loadLegacyConfigs(ctx, name, roleHome)
+		if err != nil {
+			return store.Txn{}, err
+		}
+		for _, config := range configs {
+			txn.Then = append(txn.Then, deleteConfigOps(config)...)
+		}
+		if txn, err = s.withoutPreview(ctx, txn, name); err != nil {
+			return store.Txn{}, err
+		}
+		return s.withJournal(ctx, txn, name, append(h.endedReleases(), newChange(ctx, "remove the volumes"))...)
 	})
 }

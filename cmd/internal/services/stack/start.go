@@ -154,18 +154,18 @@ func (d *deployment) recordRelease(now time.Time) (number int, changed bool) {
 	}
 
 	release := api.Release{
-		State:  api.ReleaseDeploying,
-		Time:   now,
-		Author: d.req.Author,
-		Commit: d.req.Commit,
-		From:   d.target.rollbackTo,
-		Routes: summarizeRouteChanges(previous, spec),
+		State:    api.ReleaseDeploying,
+		Time:     now,
+		Author:   d.req.Author,
+		Revision: api.Revision{Commit: d.req.Commit, Branch: untrusted.Line(d.req.Branch), Subject: untrusted.Line(d.req.Subject)},
+		From:     d.target.rollbackTo,
+		Routes:   summarizeRouteChanges(previous, spec),
 
 		Unverified: d.unverifiedServices(),
 	}
 	if d.target.rollbackTo != 0 {
 		// A rollback runs the code of the earlier release, so it shows that release's git commit.
-		release.Commit = h.release(d.target.rollbackTo).Commit
+		release.Revision = h.release(d.target.rollbackTo).Revision
 	}
 	return h.addRelease(release, spec), true
 }

@@ -19,6 +19,11 @@ import (
 
 func (s *Stacks) store() store.Store { return s.Services.Store }
 
+// refusal marks an error of updateStore's buildTxn that is the answer to the user's request, and no error of the store.
+type refusal struct{ error }
+
+func (r refusal) Unwrap() error { return r.error }
+
 // updateStore commits the transaction that buildTxn returns, and waits until the other managers show the change. After
 // a conflict, buildTxn is called again. operation names the user's request in error messages.
 func (s *Stacks) updateStore(ctx context.Context, operation string, buildTxn func(context.Context) (store.Txn, error)) error {
@@ -31,9 +36,10 @@ func (s *Stacks) updateStore(ctx context.Context, operation string, buildTxn fun
 	defer cancel()
 
 	rev, err := store.Update(ctx, s.store(), func() (store.Txn, error) { return buildTxn(ctx) })
+	refused, isRefused := errors.AsType[refusal](err)
 	switch {
-	case errors.Is(err, errClaimLost):
-		return err
+	case isRefused:
+		return refused.error
 	case err != nil:
 		// Tell the user what to do about an error of the store.
 		return cluster.Explain(operation, err)

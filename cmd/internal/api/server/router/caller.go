@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/url"
 	"syscall"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 )
 
 // connKey is the context key of a request's net.Conn.
@@ -44,6 +46,19 @@ func DescribeUser(r *http.Request) string {
 		}
 	}
 	return r.RemoteAddr
+}
+
+// maxAuthor bounds the name that a client gives itself, in bytes.
+const maxAuthor = 100
+
+// Requester returns the user behind a request. A client that names no author, such as docker's, is described as by DescribeUser.
+func Requester(r *http.Request) api.Requester {
+	author, _ := url.PathUnescape(r.Header.Get(api.AuthorHeader)) // a malformed name is left out
+	author = untrusted.Clip(untrusted.Flat(author), maxAuthor)
+	if author == "" {
+		author = DescribeUser(r)
+	}
+	return api.Requester{Author: author, Confirmed: r.Header.Values(api.ConfirmHeader)}
 }
 
 // peerCredentials returns the credentials of the process that has connected, or nil.

@@ -29,6 +29,10 @@ func (rt *Router) Routes() []router.Route {
 		router.Handle(endpoint.StackClaim, rt.stackClaim),
 		router.HandleNoResult(endpoint.StackUnclaim, rt.stackUnclaim),
 		router.Handle(endpoint.StackDeploy, rt.stackDeploy),
+		router.Handle(endpoint.StackVariables, rt.stackVariables),
+		router.Handle(endpoint.StackVariablesUpdate, rt.stackVariablesUpdate),
+		router.HandleNoResult(endpoint.StackProtect, rt.stackProtect),
+		router.Handle(endpoint.StackChanges, rt.stackChanges),
 		router.Handle(endpoint.ImageJoin, rt.imageJoin),
 	}
 	if rt.Backend == nil {
@@ -49,6 +53,10 @@ type Backend interface {
 	StackClaim(ctx context.Context, name string, c api.StackClaim) (api.StackClaimResponse, error)
 	StackUnclaim(ctx context.Context, name, token string) error
 	StackDeploy(ctx context.Context, name string, req api.StackDeploy) (api.StackPlan, error)
+	StackVariables(ctx context.Context, name string, withValues bool) (api.StackVariables, error)
+	StackVariablesUpdate(ctx context.Context, name string, update api.VariablesUpdate) (api.VariablesResult, error)
+	StackProtect(ctx context.Context, name string, protected bool) error
+	StackChanges(ctx context.Context, name string) ([]api.StackChange, error)
 }
 
 // JoinBackend joins the images that hosts of several architectures have made under one tag.
@@ -91,6 +99,23 @@ func (rt *Router) stackUnclaim(r *router.Request, token string) error {
 
 func (rt *Router) stackDeploy(r *router.Request, req api.StackDeploy) (api.StackPlan, error) {
 	return rt.Backend.StackDeploy(r.Context(), r.Name, req)
+}
+
+func (rt *Router) stackVariables(r *router.Request, withValues bool) (api.StackVariables, error) {
+	return rt.Backend.StackVariables(r.Context(), r.Name, withValues)
+}
+
+func (rt *Router) stackVariablesUpdate(r *router.Request, update api.VariablesUpdate) (api.VariablesResult, error) {
+	return rt.Backend.StackVariablesUpdate(r.Context(), r.Name, update)
+}
+
+func (rt *Router) stackProtect(r *router.Request, req api.StackProtection) error {
+	return rt.Backend.StackProtect(r.Context(), r.Name, req.Protected)
+}
+
+func (rt *Router) stackChanges(r *router.Request, _ api.None) ([]api.StackChange, error) {
+	changes, err := rt.Backend.StackChanges(r.Context(), r.Name)
+	return router.OrEmpty(changes), err
 }
 
 func (rt *Router) imageJoin(r *router.Request, req endpoint.ImageJoinRequest) (api.JoinedImage, error) {

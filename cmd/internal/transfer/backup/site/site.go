@@ -129,6 +129,7 @@ func (s *Site) Capture(ctx context.Context) (*Manifest, error) {
 	slices.SortFunc(m.Services, func(a, b *object.Service) int {
 		return cmp.Or(cmp.Compare(a.Serial, b.Serial), a.Created.Compare(b.Created))
 	})
+	m.dropPreviews()
 
 	tasks, err := object.Tasks(ctx, s.Store, store.ReadFromLeader)
 	if err != nil {

@@ -1,0 +1,142 @@
+package deploy
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/docker/go-units"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/cli/build"
+	"github.com/minictl/minictl/cmd/internal/cli/console"
+)
+
+// Target is what a command is about to change. It is printed first, because much of it is implied by the directory and the context.
+type Target struct {
+	Name     string
+	Stack    api.Stack
+	Sources  []string      // the files
+	Next     *api.Revision // nil if nothing is deployed
+	Lifetime time.Duration // if the command gives the stack one
+}
+
+// Describe returns the target's lines.
+func (t Target) Describe(cluster string) string {
+	text := "Target: " + t.Name + " on " + cluster
+	if t.Stack.Policy.Protected {
+		text += ", protected"
+	}
+	if lifetime := cmp.Or(t.Lifetime, t.Stack.Policy.Lifetime); lifetime > 0 {
+		text += ", a preview that expires " + strings.ToLower(units.HumanDuration(lifetime)) + " after its last deploy"
+	}
+	if len(t.Sources) > 0 {
+		text += "\n  files    " + strings.Join(t.Sources, ", ")
+	}
+	if commits := t.describeCommits(); commits != "" {
+		text += "\n  commit   " + commits
+	}
+	return console.Printable(text)
+}
+
+func (t Target) describeCommits() string {
+	var running api.Revision
+	if release := t.Stack.Running(); release != nil {
+		running = release.Revision
+	}
+	switch {
+	case t.Next == nil:
+		return describeRevision(running)
+	case running.Commit == "" && t.Next.Commit == "":
+		return ""
+	case running.Commit == t.Next.Commit:
+		return describeRevision(*t.Next) + ", which runs already"
+	}
+	return cmp.Or(running.Commit, "none") + " → " + cmp.Or(describeRevision(*t.Next), "none")
+}
+
+func describeRevision(r api.Revision) string {
+	if topic := topicOf(r); topic != "" {
+		return r.Commit + " (" + topic + ")"
+	}
+	return r.Commit
+}
+
+// topicOf returns "BRANCH: SUBJECT", as far as they are known.
+func topicOf(r api.Revision) string {
+	if r.Branch == "" || r.Subject == "" {
+		return r.Branch + r.Subject
+	}
+	return r.Branch + ": " + r.Subject
+}
+
+// showTarget prints d.target, unless it is still the one that was printed last.
+func (d *deployer) showTarget() {
+	if text := d.target.Describe(d.console.Cluster()); text != d.shownTarget {
+		d.shownTarget = text
+		fmt.Fprintln(d.console.Out, text)
+	}
+}
+
+// describeSource adds to the request what it is made from, and the hazards that follow from that. It also sets the target.
+func (a *deployAttempt) describeSource(ctx context.Context) {
+	repo := repository(a.project.Dir)
+	a.request.Revision = repo.revision(ctx, func() []string { return a.shippedPaths(ctx) })
+	a.request.VariablesVersion = a.project.VariablesVersion()
+	a.request.LocalVariables = a.project.LocalVariables()
+	a.request.Expires = time.Duration(a.expires)
+
+	var hazard string
+	hazard, a.doubt = repo.compareHistory(ctx, a.stack.Running(), a.request.Revision)
+	if hazard != "" {
+		a.request.Hazards = append(a.request.Hazards, hazard)
+	}
+	if what := a.project.Options().EmptyName(); what != "" && a.stack.Running() != nil {
+		a.request.Hazards = append(a.request.Hazards, what+" is empty, so this deploy goes to "+a.stack.name)
+	}
+
+	a.target = Target{
+		Name: a.stack.name, Stack: a.stack.Stack, Sources: a.project.Sources(), Next: &a.request.Revision, Lifetime: a.request.Expires,
+	}
+}
+
+// shippedPaths returns the files and folders of this machine that go into the release.
+func (a *deployAttempt) shippedPaths(ctx context.Context) []string {
+	paths := a.project.ShippedPaths(a.app)
+	for _, b := range a.app.Builds {
+		if job, err := build.NewJob(b.Args, b.Dockerfile); err == nil && !a.noBuild { // buildAll reports the error
+			paths = append(paths, job.Files(ctx)...)
+		}
+	}
+	return paths
+}
+
+// rollbackTarget returns the target of a rollback to a release.
+func rollbackTarget(stack *stackState, number int) Target {
+	target := Target{Name: stack.name, Stack: stack.Stack}
+	if release := find(stack.Releases, func(r *api.Release) bool { return r.Number == number }); release != nil {
+		target.Next = &release.Revision
+	}
+	return target
+}
+
+// confirmHazards warns of what a plan would undo. For a protected stack it asks the user, and returns the context that carries the answer.
+func (d *deployer) confirmHazards(ctx context.Context, req api.StackDeploy, plan api.StackPlan) (context.Context, error) {
+	if !hasChanges(plan) && !d.dryRun { // a dry run has skipped the builds
+		return ctx, nil
+	}
+
+	hazards := slices.Concat(req.Hazards, plan.Hazards)
+	d.console.Warn([]string{d.doubt})
+	if len(plan.Unconfirmed) > 0 && !d.dryRun {
+		return d.console.ConfirmProtected(ctx, plan.Unconfirmed, hazards)
+	}
+	d.console.Warn(hazards)
+	if len(plan.Unconfirmed) > 0 {
+		fmt.Fprintln(d.console.Out, "Note: because of these warnings, a real run needs --confirm "+strings.Join(plan.Unconfirmed, ","))
+	}
+	return ctx, nil
+}

@@ -1,0 +1,86 @@
+package service
+
+import (
+	"io"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/docker/cli/cli/command/formatter"
+	"github.com/docker/go-units"
+	"github.com/fvbommel/sortorder"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+	"github.com/spf13/cobra"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
+	"github.com/minictl/minictl/cmd/internal/cli/console"
+)
+
+// stackRow is a row of stack ls. Name and Services are docker's. Users' --format templates depend on the names of the fields.
+type stackRow struct {
+	formatter.HeaderContext `json:"-"`
+
+	Name, Services, Created, Updated, Note string
+}
+
+// listStacks is docker's stack ls, with the stacks' ages and policies.
+func listStacks(cmd *cobra.Command, c *console.Console) error {
+	cl, err := c.Client()
+	if err != nil {
+		return err
+	}
+	services, err := cl.ServiceList(cmd.Context(), client.ServiceListOptions{Filters: client.Filters{}.Add("label", api.LabelStack)})
+	if err != nil {
+		return err
+	}
+	records, err := clusterapi.New(cl).Stacks(cmd.Context())
+	if err != nil && !errdefs.IsNotFound(err) { // an older daemon keeps none
+		return err
+	}
+
+	byStack := map[string][]swarm.Service{}
+	for _, service := range services.Items {
+		name := service.Spec.Labels[api.LabelStack]
+		byStack[name] = append(byStack[name], service)
+	}
+	policies := map[string]api.StackPolicy{}
+	for _, record := range records {
+		policies[record.Name] = record.Policy
+	}
+
+	header := &stackRow{}
+	header.Header = formatter.SubHeaderContext{"Name": "NAME", "Services": "SERVICES", "Created": "CREATED", "Updated": "UPDATED", "Note": "NOTE"}
+	names := slices.SortedFunc(maps.Keys(byStack), sortorder.NaturalCompare)
+	toRow := func(name string) *stackRow { return newStackRow(name, byStack[name], policies[name], time.Now()) }
+	return c.List(console.ListOptions{Format: cmd.Flag("format").Value.String()}, "", func(out io.Writer, format string) error {
+		if format == formatter.TableFormatKey {
+			format = "table {{.Name}}\t{{.Services}}\t{{.Created}}\t{{.Updated}}\t{{.Note}}"
+		}
+		return console.WriteRows(formatter.Context{Output: out, Format: formatter.Format(format)}, header, names, toRow)
+	}, "CREATED")
+}
+
+func newStackRow(name string, services []swarm.Service, policy api.StackPolicy, now time.Time) *stackRow {
+	oldest := slices.MinFunc(services, func(a, b swarm.Service) int { return a.CreatedAt.Compare(b.CreatedAt) })
+	latest := slices.MaxFunc(services, func(a, b swarm.Service) int { return a.UpdatedAt.Compare(b.UpdatedAt) })
+	row := &stackRow{
+		Name:     name,
+		Services: strconv.Itoa(len(services)),
+		Created:  units.HumanDuration(now.Sub(oldest.CreatedAt)) + " ago",
+		Updated:  units.HumanDuration(now.Sub(latest.UpdatedAt)) + " ago",
+	}
+	switch {
+	case policy.Protected:
+		row.Note = "protected"
+	case policy.IsPreview() && policy.Expires.After(now):
+		row.Note = "expires in " + strings.ToLower(units.HumanDuration(policy.Expires.Sub(now)))
+	case policy.IsPreview():
+		row.Note = "expired"
+	}
+	return row
+}

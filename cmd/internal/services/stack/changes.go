@@ -1,0 +1,88 @@
+package stack
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/minictl/minictl/cluster/data/node"
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/stack/journal"
+)
+
+// A stack's journal lists who has changed what. It lasts for as long as the cluster has releases, variables or a policy of the stack. So
+// that of a protected stack also says who has removed the stack.
+
+// StackChanges returns a stack's journal, oldest first. The stack's latest release is not in it yet.
+func (s *Stacks) StackChanges(ctx context.Context, name string) ([]api.StackChange, error) {
+	j, err := journal.Load(ctx, s.store(), name)
+	return j.Changes(), err
+}
+
+// newChange returns the entry for what the user of ctx does now.
+func newChange(ctx context.Context, summary string) api.StackChange {
+	return api.StackChange{Time: time.Now().UTC(), Author: api.RequesterOf(ctx).Author, Summary: summary}
+}
+
+// endedReleases returns the entries for the releases whose state is final.
+func (h *history) endedReleases() (changes []api.StackChange) {
+	for _, release := range h.Releases {
+		if release.State.Ended() {
+			changes = append(changes, api.StackChange{Time: release.Time, Author: release.Author, Release: &release})
+		}
+	}
+	return changes
+}
+
+// withJournal adds entries for a stack's journal to a transaction. If the transaction leaves nothing else of the stack, it deletes the
+// journal instead.
+func (s *Stacks) withJournal(ctx context.Context, txn store.Txn, name string, changes ...api.StackChange) (store.Txn, error) {
+	j, err := journal.Load(ctx, s.store(), name)
+	if err != nil {
+		return txn, err
+	}
+	isKnown, err := s.isKnownAfter(ctx, txn, name)
+	if err != nil {
+		return txn, err
+	}
+
+	if !isKnown {
+		txn.Then = append(txn.Then, j.Clear()...)
+		return txn, nil
+	}
+	if s.Services.Require(node.FeatureTeams, "") != nil {
+		return txn, nil // during an upgrade, changes go unrecorded rather than refused
+	}
+	ops, err := j.Add(changes...)
+	txn.Then = append(txn.Then, ops...)
+	return txn, err
+}
+
+// isKnownAfter reports whether the cluster has a record, variables or a policy of a stack once a transaction has committed.
+func (s *Stacks) isKnownAfter(ctx context.Context, txn store.Txn, name string) (bool, error) {
+	for _, kind := range []string{object.KeyStack, object.KeyVariables, object.KeyPolicy} {
+		_, exists, err := store.Get(ctx, s.store(), kind+name, store.ReadLocal)
+		if i := slices.IndexFunc(txn.Then, func(op store.Op) bool { return op.Key == kind+name }); i >= 0 {
+			exists = !txn.Then[i].Delete
+		}
+		if err != nil || exists {
+			return exists, err
+		}
+	}
+	return false, nil
+}
+
+// recordChange notes a change that has been made already, so a failure is only logged.
+func (s *Stacks) recordChange(ctx context.Context, name, summary string) {
+	change := newChange(ctx, summary)
+	s.Log.Info("a stack was changed", "stack", name, "author", change.Author, "change", summary)
+
+	ctx, cancel := s.Services.Cluster.WithLeader(ctx)
+	defer cancel()
+	_, err := store.Update(ctx, s.store(), func() (store.Txn, error) { return s.withJournal(ctx, store.Txn{}, name, change) })
+	if err != nil {
+		s.Log.Warn("a change is missing from its stack's history", "stack", name, "err", err)
+	}
+}

@@ -1,0 +1,183 @@
+package stack
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/routing"
+)
+
+// hazard is something that a change would undo or endanger. It is a warning, unless one of its stacks is protected.
+type hazard struct {
+	text   string // it holds no value of a variable
+	stacks []string
+}
+
+func hazardsTo(stack string, texts []string) (hazards []hazard) {
+	for _, text := range texts {
+		hazards = append(hazards, hazard{text: text, stacks: []string{stack}})
+	}
+	return hazards
+}
+
+// findHazards compares a deployment's release with what runs, with the earlier releases, and with other stacks.
+func findHazards(d *deployment) []hazard {
+	texts := lostRoutes(specsOf(d.state.runningRelease()), specsOf(d.target.release))
+	var shared []hazard
+	for _, service := range d.target.toApply.Services {
+		if running := d.state.service(service.Spec.Name); running != nil {
+			texts = append(texts, revivedSecrets(d.history, running.Spec, service.Spec)...)
+			texts = append(texts, changedDatabasePasswords(running.Spec, service.Spec)...)
+		}
+		shared = append(shared, sharedData(d.state, service.Spec)...)
+		shared = append(shared, sharedValues(d.state, service.Spec, d.req.LocalVariables[service.Spec.Name])...)
+	}
+	return append(hazardsTo(d.state.name, texts), shared...)
+}
+
+func specsOf(release *api.ReleaseSpec) (specs []swarm.ServiceSpec) {
+	for _, service := range release.Services {
+		specs = append(specs, service.Spec)
+	}
+	return specs
+}
+
+// lostRoutes describes the routes that some services lose, and those that lose their password or their list of addresses. A route
+// that passes to another of the services is not lost.
+func lostRoutes(before, after []swarm.ServiceSpec) (texts []string) {
+	remaining := routesByName(after)
+	old := routesByName(before)
+	for _, name := range slices.Sorted(maps.Keys(old)) {
+		was := old[name]
+		route, remains := remaining[name]
+		reachesReplicas := route.Port != 0
+		if !remains {
+			texts = append(texts, "the route "+was.URL()+" is dropped")
+		}
+		if reachesReplicas && was.Auth != "" && route.Auth == "" {
+			texts = append(texts, "the route "+was.URL()+" loses its password")
+		}
+		if reachesReplicas && was.Allow != "" && route.Allow == "" {
+			texts = append(texts, "the route "+was.URL()+" opens to all addresses")
+		}
+	}
+	return texts
+}
+
+func routesByName(specs []swarm.ServiceSpec) map[string]api.Route {
+	routes := map[string]api.Route{}
+	for _, spec := range specs {
+		for _, route := range routing.Of(spec) {
+			routes[route.Name()] = route
+		}
+	}
+	return routes
+}
+
+// environmentOf returns a service's variables by name.
+func environmentOf(spec swarm.ServiceSpec) map[string]string {
+	values := map[string]string{}
+	for _, variable := range spec.TaskTemplate.ContainerSpec.Env {
+		name, value, _ := strings.Cut(variable, "=")
+		values[name] = value
+	}
+	return values
+}
+
+// credentialsOf returns a service's secrets, and the variables that look like secrets, by the names that a plan gives them. A secret's
+// value is its name in the cluster, which a deploy changes together with its content.
+func credentialsOf(spec swarm.ServiceSpec) map[string]string {
+	credentials := map[string]string{}
+	for name, value := range environmentOf(spec) {
+		if value != "" && api.LooksSecret(name, value) {
+			credentials[name] = value
+		}
+	}
+	for _, ref := range spec.TaskTemplate.ContainerSpec.Secrets {
+		if ref.File != nil {
+			credentials["secret "+ref.File.Name] = ref.SecretName
+		}
+	}
+	for _, route := range routing.Of(spec) {
+		if route.Auth != "" {
+			credentials["password of "+route.URL()] = route.Auth
+		}
+	}
+	return credentials
+}
+
+// revivedSecrets describes the credentials of a service that return to a value which a newer one has replaced.
+func revivedSecrets(h *history, running, wanted swarm.ServiceSpec) (texts []string) {
+	present, next := credentialsOf(running), credentialsOf(wanted)
+	for _, name := range slices.Sorted(maps.Keys(next)) {
+		if present[name] == "" || present[name] == next[name] {
+			continue
+		}
+
+		// Only the order of their first releases tells which value is the old one. A rollback may have made that the present one.
+		nextSince := h.firstReleaseWith(wanted.Name, name, next[name])
+		presentSince := h.firstReleaseWith(wanted.Name, name, present[name])
+		if nextSince != 0 && (presentSince == 0 || nextSince < presentSince) {
+			texts = append(texts, fmt.Sprintf("%s gets back the %s of release %d, which was replaced since", wanted.Name, name, nextSince))
+		}
+	}
+	return texts
+}
+
+// firstReleaseWith returns the number of the oldest kept release in which a service's credential had a value, or 0.
+func (h *history) firstReleaseWith(service, credential, value string) int {
+	for _, release := range h.Releases {
+		recorded := h.specs[release.Number].Service(service)
+		if recorded != nil && credentialsOf(recorded.Spec)[credential] == value {
+			return release.Number
+		}
+	}
+	return 0
+}
+
+// initialPasswords has the variables that the usual images read only while they create their database, each with the data's path.
+var initialPasswords = map[string]string{
+	"POSTGRES_PASSWORD":          "/var/lib/postgresql/data",
+	"MYSQL_ROOT_PASSWORD":        "/var/lib/mysql",
+	"MYSQL_PASSWORD":             "/var/lib/mysql",
+	"MARIADB_ROOT_PASSWORD":      "/var/lib/mysql",
+	"MARIADB_PASSWORD":           "/var/lib/mysql",
+	"MONGO_INITDB_ROOT_PASSWORD": "/data/db",
+	"MSSQL_SA_PASSWORD":          "/var/opt/mssql/data",
+	"RABBITMQ_DEFAULT_PASS":      "/var/lib/rabbitmq",
+}
+
+// changedDatabasePasswords describes the initialPasswords that change although the database keeps its data.
+func changedDatabasePasswords(running, wanted swarm.ServiceSpec) (texts []string) {
+	for _, name := range slices.Sorted(maps.Keys(initialPasswords)) {
+		dataPath := initialPasswords[name]
+		if custom := environmentOf(wanted)["PGDATA"]; custom != "" && name == "POSTGRES_PASSWORD" {
+			dataPath = custom
+		}
+		before := mountTable(running.TaskTemplate.ContainerSpec.Mounts).storageAt(dataPath)
+		after := mountTable(wanted.TaskTemplate.ContainerSpec.Mounts).storageAt(dataPath)
+		keepsData := after.isPersistent() && after.hasSameFiles(before)
+
+		// A password that moves between a variable and a secret cannot be compared.
+		oldValue, oldSecret := passwordOf(running, name)
+		newValue, newSecret := passwordOf(wanted, name)
+		valueChanges := oldValue != "" && newValue != oldValue && newSecret == ""
+		secretChanges := oldSecret != "" && newSecret != "" && newSecret != oldSecret
+		if keepsData && (valueChanges || secretChanges) {
+			texts = append(texts, fmt.Sprintf("%s of %s changes, but the database in %s keeps its password until you change it there too",
+				name, wanted.Name, after))
+		}
+	}
+	return texts
+}
+
+// passwordOf returns a variable's value, and the name of the secret that its variant with _FILE points to.
+func passwordOf(spec swarm.ServiceSpec, name string) (value, secret string) {
+	environment := environmentOf(spec)
+	return environment[name], credentialsOf(spec)["secret "+environment[name+"_FILE"]]
+}

@@ -1,0 +1,103 @@
+package stack
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
+)
+
+// This file finds what a second environment of a project would have in common with the first. Such a hazard concerns both stacks, and
+// only the deploy that begins to share.
+
+// servicesOfOtherStacks returns the specs of the services that are in a stack, but not in this one.
+func (s *clusterState) servicesOfOtherStacks() (specs []swarm.ServiceSpec) {
+	for _, service := range s.services {
+		if service.Spec.Labels[api.LabelStack] != "" && !s.owns(service.Spec.Labels) {
+			specs = append(specs, service.Spec)
+		}
+	}
+	return specs
+}
+
+// sharedData describes the volumes and paths to which both a service and another stack would write.
+func sharedData(state *clusterState, wanted swarm.ServiceSpec) (hazards []hazard) {
+	for _, m := range wanted.TaskTemplate.ContainerSpec.Mounts {
+		data := storage{Mount: m}
+		writesAlready := slices.ContainsFunc(state.ownServices(), func(own swarm.Service) bool { return writesToStorage(own.Spec, data) })
+		if m.ReadOnly || !data.isPersistent() || writesAlready {
+			continue
+		}
+
+		var stacks []string
+		for _, other := range state.servicesOfOtherStacks() {
+			if writesToStorage(other, data) && !(data.isHostLocal() && areOnDifferentHosts(wanted, other)) {
+				stacks = append(stacks, other.Labels[api.LabelStack])
+			}
+		}
+		if stacks = sortedUnique(stacks); len(stacks) > 0 {
+			text := fmt.Sprintf("%s would write to %s, as stack %s does: for separate data, take its name or path from a variable",
+				wanted.Name, data, strings.Join(stacks, " and "))
+			hazards = append(hazards, hazard{text: text, stacks: append(stacks, state.name)})
+		}
+	}
+	return hazards
+}
+
+func writesToStorage(spec swarm.ServiceSpec, data storage) bool {
+	return slices.ContainsFunc(spec.TaskTemplate.ContainerSpec.Mounts, func(m mount.Mount) bool {
+		return !m.ReadOnly && m.Source != "" && data.location() == storage{Mount: m}.location()
+	})
+}
+
+func areOnDifferentHosts(a, b swarm.ServiceSpec) bool {
+	first, second := volumebinding.PinnedHost(a), volumebinding.PinnedHost(b)
+	return first != "" && second != "" && first != second
+}
+
+// namesBackend matches the variables that say where an application keeps its data.
+var namesBackend = regexp.MustCompile(`(?i)BUCKET|(DATABASE|DB|REDIS|MONGO|MONGODB|AMQP|BROKER|POSTGRES|MYSQL)_(URL|URI|HOST)$`)
+
+// sharedValues describes the credentials and back ends that a service takes from a local env_file, and that its namesake in another
+// stack has too. That happens with env_file: .env, which --env-file does not replace.
+func sharedValues(state *clusterState, wanted swarm.ServiceSpec, localNames []string) (hazards []hazard) {
+	values := environmentOf(wanted)
+	var present map[string]string
+	if running := state.service(wanted.Name); running != nil {
+		present = environmentOf(running.Spec)
+	}
+
+	for _, other := range state.servicesOfOtherStacks() {
+		if composeNameOf(other) != composeNameOf(wanted) || api.IsTemporary(other.Labels) {
+			continue
+		}
+
+		theirs := environmentOf(other)
+		var shared []string
+		for _, name := range localNames {
+			value := values[name]
+			isForeign := api.LooksSecret(name, value) || (namesBackend.MatchString(name) && strings.Contains(value, "."))
+			if isForeign && value != "" && value == theirs[name] && value != present[name] {
+				shared = append(shared, name)
+			}
+		}
+		if len(shared) > 0 {
+			stack := other.Labels[api.LabelStack]
+			text := fmt.Sprintf("%s gets the same %s as stack %s, from an env_file on this machine: store its own with minictl env set -p %s",
+				wanted.Name, strings.Join(shared, ", "), stack, state.name)
+			hazards = append(hazards, hazard{text: text, stacks: []string{stack, state.name}})
+		}
+	}
+	return hazards
+}
+
+// composeNameOf returns a service's name without its stack's.
+func composeNameOf(spec swarm.ServiceSpec) string {
+	return strings.TrimPrefix(spec.Name, spec.Labels[api.LabelStack]+"_")
+}

@@ -1,0 +1,115 @@
+package stack
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/minictl/minictl/cluster/data/node"
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+)
+
+// A preview is a stack that expires. Its policy has the time, and its services have api.LabelTemporary, by which backups, alerts and
+// the collector of images know them. This file makes and renews previews, and expire.go removes them.
+
+// planPreview sets the lifetime of a deployment whose stack is a preview, or is to become one, and marks the release.
+func (s *Stacks) planPreview(ctx context.Context, d *deployment) error {
+	present, _, err := s.loadPolicy(ctx, d.state.name, store.ReadLocal)
+	if err != nil {
+		return err
+	}
+	d.lifetime = present.Lifetime
+	if isRollbackRequest(d.req) {
+		return nil
+	}
+
+	if d.req.Expires > 0 {
+		d.lifetime = d.req.Expires
+		if err := s.checkMayExpire(ctx, d, present); err != nil {
+			return err
+		}
+	}
+	if d.lifetime == 0 {
+		return nil
+	}
+
+	d.target.release.Schedules = []api.CopySchedule{}
+	for _, service := range d.target.toApply.Services { // which share their labels with the release
+		service.Spec.Labels[api.LabelTemporary] = "true"
+	}
+	return nil
+}
+
+// checkMayExpire refuses to make a preview of a lasting stack, or of the data that one has left.
+func (s *Stacks) checkMayExpire(ctx context.Context, d *deployment, present policy) error {
+	if present.IsPreview() {
+		return nil
+	}
+	if err := s.Services.Require(node.FeatureTeams, "--expires"); err != nil {
+		return err
+	}
+	bindState, err := s.Services.BindState(ctx, store.ReadLocal)
+	if err != nil {
+		return err
+	}
+
+	name := d.state.name
+	refuse := func(reason string) error {
+		return apierror.Conflict("%s", api.Refused(name, []string{reason + ", and --expires would delete that: give the preview a name of its own with -p"}))
+	}
+	if present.Protected || d.history.Rev != 0 || len(d.state.ownServices()) > 0 {
+		return refuse("it is a lasting stack")
+	}
+	own := ownVolumes(d.target.release, name)
+	for _, binding := range bindState.Bindings {
+		isOwn := slices.Contains(own, binding.Volume) || api.IsAnonymousVolumeOf(binding.Service, binding.Volume)
+		exists := slices.ContainsFunc(bindState.Nodes, func(host object.Node) bool {
+			_, hasVolume := host.Volume(binding.Volume)
+			return host.ID == binding.Node && hasVolume
+		})
+		if d.target.release.Service(binding.Service) != nil && isOwn && exists {
+			return refuse(fmt.Sprintf("a lasting stack of this name has left volume %s on %s", binding.Volume, binding.Host))
+		}
+	}
+	return nil
+}
+
+// ownVolumes returns the volumes that a release mounts under its stack's name. External ones, and those with a name of their own, may
+// be older than the stack.
+func ownVolumes(release *api.ReleaseSpec, stack string) (names []string) {
+	for _, service := range release.Services {
+		for _, m := range service.Spec.TaskTemplate.ContainerSpec.Mounts {
+			isDeclared := m.VolumeOptions != nil && m.VolumeOptions.Labels[api.LabelStack] == stack
+			if isVolumeMount(m) && isDeclared && strings.HasPrefix(m.Source, stack+"_") {
+				names = append(names, m.Source)
+			}
+		}
+	}
+	return sortedUnique(names)
+}
+
+// withRenewal adds the write to a deploy's transaction that gives a preview its lifetime from now on. release is nil in a rollback.
+func (s *Stacks) withRenewal(ctx context.Context, txn store.Txn, name string, lifetime time.Duration, release *api.ReleaseSpec) (store.Txn, error) {
+	if lifetime == 0 {
+		return txn, nil
+	}
+	renewed, unchanged, err := s.loadPolicy(ctx, name, store.ReadLocal)
+	if err != nil {
+		return txn, err
+	}
+
+	renewed.Lifetime = lifetime
+	renewed.Expires = time.Now().UTC().Add(lifetime)
+	if release != nil {
+		renewed.Volumes = sortedUnique(append(renewed.Volumes, ownVolumes(release, name)...))
+	}
+	put, err := object.Put(unchanged.Key, renewed)
+	txn.If = append(txn.If, unchanged)
+	txn.Then = append(txn.Then, put)
+	return txn, err
+}
