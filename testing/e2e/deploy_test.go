@@ -212,7 +212,7 @@ secrets:
 		return slices.Sorted(slices.Values(lines(h1.MustMinictl("service", "ps", "-q", service))))
 	}
 	store, web := tasks("blog_store"), tasks("blog_web")
-	wantMatch(t, "no change", p.run(laptop, 0, remote+"deploy"), `^Plan for blog: no changes\n`) // and no pull
+	wantMatch(t, "no change", p.run(laptop, 0, remote+"deploy"), `^Target: .*\n(  .*\n)*Plan for blog: no changes\n`) // and no pull
 	wantMatch(t, "no change, on another host", p.run(h2, 0, "minictl deploy"), `no changes\n(?s:.*)blog is up to date`)
 	if now := tasks("blog_web"); !slices.Equal(now, web) {
 		t.Errorf("a deploy without changes has replaced the tasks %v by %v", web, now)

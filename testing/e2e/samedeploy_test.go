@@ -48,7 +48,7 @@ secrets: {key: {file: key}}
 
 	p.run(h, 0, "cp -r . ../ci && chown -R 1001:121 ../ci && chmod -R go= ../ci")
 	inCI := func(line string) string { return p.run(h, 0, "cd ../ci && umask 077 && "+line) }
-	wantMatch(t, "from CI", inCI("minictl deploy"), `^Plan for shop: no changes`)
+	wantMatch(t, "from CI", inCI("minictl deploy"), `^Target: .*\n(  .*\n)*Plan for shop: no changes`)
 	wantMatch(t, "a build in CI", inCI("minictl deploy --build"), `Plan for shop: no changes`)
 
 	inCI("printf 'new ' > conf/b && printf 'rose ' > key")
@@ -117,7 +117,7 @@ func TestEditsArriveUntilAContainerWrites(t *testing.T) {
 	p.write("one", "!")
 	wantMatch(t, "an edit", p.minictl(0, "deploy"), `~ files in volume shop_conf-(?s:.*)shop is deployed\.\n`)
 	p.wantFiles("a2b2!")
-	wantMatch(t, "no edit", p.minictl(0, "deploy"), `^Plan for shop: no changes\nshop is up to date`)
+	wantMatch(t, "no edit", p.minictl(0, "deploy"), `^Target: .*\n(  .*\n)*Plan for shop: no changes\nshop is up to date`)
 	p.minictl(0, "stack rollback shop")
 	p.wantFiles("a1.")
 

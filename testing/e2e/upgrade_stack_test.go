@@ -41,7 +41,7 @@ func upgradeStack(t *testing.T) {
 		w.install(t, h, w.next, h1, h2)
 	}
 
-	const getsRules = `^Plan for \w+:\n(  keep .*\n|  update +service .*\n +gets the new rules, and keeps its containers\n)+` +
+	const getsRules = `^Target: .*\n(  .*\n)*Plan for \w+:\n(  keep .*\n|  update +service .*\n +gets the new rules, and keeps its containers\n)+` +
 		`(?s:.*)Note: two new rules`
 	storedAlready := hasStacks(h1)
 	upgrade(h1)

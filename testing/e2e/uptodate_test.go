@@ -18,7 +18,7 @@ func TestUpToDateIsTrue(t *testing.T) {
 	const sleeper = "image: busybox, command: sleep 1d, init: true, restart: always, deploy: {update_config: {monitor: 1ms}}"
 	quiet := func(what, out string) {
 		t.Helper()
-		wantMatch(t, what, out, `^Plan for \w+: no changes\n(  mount .*\n)*\w+ is up to date\.\n$`)
+		wantMatch(t, what, out, `^Target: .*\n(  .*\n)*Plan for \w+: no changes\n(  mount .*\n)*\w+ is up to date\.\n$`)
 	}
 	warns := func(what, out string, patterns ...string) {
 		t.Helper()

@@ -23,6 +23,7 @@ func chores() map[string]chore {
 		"deploy-unchanged": {do: (*shop).deployUnchanged, isPlanned: true},
 		"deploy-broken":    {do: (*shop).deployBroken, isPlanned: true, needsAll: true},
 		"stack-rollback":   {do: (*shop).rollBack, isPlanned: true},
+		"env-set":          {do: (*shop).setVariable, isPlanned: true},
 		"secret-update":    {do: (*shop).updateSecret, isPlanned: true},
 
 		"compose-stop":      {do: (*shop).composeStop},

@@ -63,6 +63,12 @@ func (s *shop) deployUnchanged(ctx context.Context) {
 	s.deployFiles(ctx)
 }
 
+// setVariable stores a variable, which every later deploy then reads, and deploys.
+func (s *shop) setVariable(ctx context.Context) {
+	s.run(ctx, "minictl env set NOTE=%d", s.rng.IntN(1000))
+	s.deployUnchanged(ctx)
+}
+
 func (s *shop) deployFiles(ctx context.Context) {
 	s.wantRelease(s.files)
 	s.programs.allowMigration(s.files.version)

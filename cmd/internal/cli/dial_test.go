@@ -221,12 +221,12 @@ func TestSSH(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 
-	calledWith("-l me -p 2222 -o ConnectTimeout=30 -o RemoteCommand=none -T -- host1 minictl system dial-stdio")
+	calledWith("-l me -p 2222 -o ServerAliveInterval=15 -o ServerAliveCountMax=4 -o ConnectTimeout=30 -o RemoteCommand=none -T -- host1 minictl system dial-stdio")
 	if r := plain(t, t.TempDir(), "-H", "ssh://host1"+strings.TrimPrefix(d.Host, "unix://"), "ps", "-q"); r.Out != id[:12]+"\n" {
 		t.Errorf("%+v", r)
 	}
 
-	calledWith("-o ConnectTimeout=30 -o RemoteCommand=none -T -- host1 minictl '--host=" + d.Host + "' system dial-stdio")
+	calledWith("-o ServerAliveInterval=15 -o ServerAliveCountMax=4 -o ConnectTimeout=30 -o RemoteCommand=none -T -- host1 minictl '--host=" + d.Host + "' system dial-stdio")
 	// A hijacked stream: both directions, and the end of the input.
 	config.SetDir(t.TempDir())
 	var out, errs bytes.Buffer

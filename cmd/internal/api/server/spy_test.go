@@ -930,3 +930,23 @@ func (s *spyBackend) StackRelocate(ctx context.Context, req api.RelocationReques
 	s.record(ctx, "StackRelocate", req)
 	return api.Relocation{}, nil
 }
+
+func (s *spyBackend) StackVariables(ctx context.Context, name string, withValues bool) (api.StackVariables, error) {
+	s.record(ctx, "StackVariables", name, withValues)
+	return api.StackVariables{}, nil
+}
+
+func (s *spyBackend) StackVariablesUpdate(ctx context.Context, name string, update api.VariablesUpdate) (api.VariablesResult, error) {
+	s.record(ctx, "StackVariablesUpdate", name, update)
+	return api.VariablesResult{}, nil
+}
+
+func (s *spyBackend) StackProtect(ctx context.Context, name string, protected bool) error {
+	s.record(ctx, "StackProtect", name, protected)
+	return nil
+}
+
+func (s *spyBackend) StackChanges(ctx context.Context, name string) ([]api.StackChange, error) {
+	s.record(ctx, "StackChanges", name)
+	return nil, nil
+}

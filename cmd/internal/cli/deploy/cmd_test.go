@@ -57,12 +57,12 @@ func TestUnchangedDeployAsksOnceAndSideBySide(t *testing.T) {
 	if r := clitest.Run(t, d, "deploy"); r.Code != 0 || !strings.Contains(r.Out, "shop is up to date") {
 		t.Fatalf("%+v", r)
 	}
-	if got := slices.Sorted(slices.Values(d.Requests())); len(got) != len(lists)+5 { // info, the stack, two images and the plan
+	if got := slices.Sorted(slices.Values(d.Requests())); len(got) != len(lists)+6 { // info, the stack, its variables, two images and the plan
 		t.Errorf("the requests are %q", got)
 	}
 }
 
-func TestPrefetchOfAnotherStackIsIgnored(t *testing.T) {
+func TestNameFromAVariable(t *testing.T) {
 	d := cluster(t, map[string]string{"compose.yaml": "name: ${NO_SUCH_VARIABLE:-shop}\nservices: {a: {image: one}}"}, "", func() {})
 	if r := clitest.Run(t, d, "deploy"); !strings.Contains(r.Out, "shop is up to date") || !slices.Contains(d.Requests(), "GET /cluster/stacks/shop") {
 		t.Errorf("%+v after %q", r, d.Requests())

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -35,6 +36,7 @@ const (
 	foreign                // in another cluster
 	demoted                // a worker
 	witness                // takes no commands
+	denying                // refuses the key
 	diesOnChange           // after it has received the change
 )
 
@@ -187,7 +189,12 @@ func (c *fakeCluster) command(anyManager bool) (Target, func() error) {
 
 	target.failover.newDialer = func(address string, _ bool) (*sshDialer, error) {
 		host := strings.TrimPrefix(withoutSocket(address), "ssh://")
-		return &sshDialer{ssh: func() (halfCloser, error) { return c.logIn(host), nil }}, nil
+		return &sshDialer{ssh: func() (halfCloser, error) {
+			if c.state(host) == denying {
+				return nil, errors.New("exit status 255: stderr=root@" + host + ": Permission denied (publickey).")
+			}
+			return c.logIn(host), nil
+		}}, nil
 	}
 	client := &http.Client{Transport: &http.Transport{DialContext: target.failover.dial}}
 
@@ -247,6 +254,8 @@ func TestContextChoosesAManager(t *testing.T) {
 		"password":           {h1: prompting, host: "h1", limit: 10 * time.Second},
 		"next is foreign":    {h1: dead, h2: foreign, host: "h3", limit: promised},
 		"others are foreign": {h1: dead, h2: foreign, h3: foreign, refusal: "h3 at ssh://h3: it is no longer in", limit: 30 * time.Second},
+		"key refused":        {h1: denying, refusal: "h1 refuses your login"},
+		"no key for next":    {h1: dead, h2: denying, host: "h3", limit: promised},
 		"own is foreign":     {h1: foreign, refusal: "h1 is no longer in the cluster"},
 		"one host, dead":     {h1: dead, aboutHost: true, refusal: "context update shop --docker host=ssh://h2", limit: 30 * time.Second},
 		"one host, cut off":  {h1: cutOff, aboutHost: true, host: "h1", limit: 10 * time.Second},

@@ -31,6 +31,7 @@ stored value wins over a local one. The next deploy applies a change.
 The commands act on the project in the current directory, or on the stack given
 with -p. A stack has at most %d variables of %s each, and %s in all.`,
 			api.MaxVariables, units.BytesSize(api.MaxVariableValue), units.BytesSize(api.MaxVariablesSize)),
+		Example: "  minictl env import .env\n  minictl env set -p staging LOG_LEVEL=debug",
 	}
 
 	e := &editor{console: c}

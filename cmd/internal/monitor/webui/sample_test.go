@@ -282,7 +282,7 @@ func shop(now time.Time) *cluster {
 	c.use("shop_search", 0.052, 820)
 	c.use("watch_grafana", 0.004, 96)
 	c.use("watch_prometheus", 0.03, 410)
-	c.release("shop", api.Release{Number: 12, State: api.ReleaseDeployed, Time: hours, Author: "ana@laptop", Commit: "5e1f0c2a9b7d4e33"})
+	c.release("shop", api.Release{Number: 12, State: api.ReleaseDeployed, Time: hours, Author: "ana@laptop", Revision: api.Revision{Commit: "5e1f0c2a9b7d4e33"}})
 	c.release("watch", api.Release{Number: 3, State: api.ReleaseDeployed, Time: day, Author: "root@host1"})
 
 	proxy := running("proxy", "traefik:3.5", day, at("shop_front", "10.0.1.2"))
@@ -331,7 +331,7 @@ func degraded(c *cluster) {
 	c.services[5].Update = &swarm.UpdateStatus{State: swarm.UpdateStateRollbackCompleted}
 
 	c.release("watch", api.Release{
-		Number: 4, State: api.ReleaseRolledBack, Time: time.Now(), Author: "bo@desk", Commit: "0badc0de0123-dirty",
+		Number: 4, State: api.ReleaseRolledBack, Time: time.Now(), Author: "bo@desk", Revision: api.Revision{Commit: "0badc0de0123-dirty"},
 		Error: "watch_prometheus is not ready: see `minictl service ps watch_prometheus`",
 	})
 
@@ -412,7 +412,7 @@ func nasty(now time.Time) *cluster {
 		`"80/tcp": [{"HostIp": "fd00:1111:2222:3333:4444:5555:6666:7777", "HostPort": "<img>"}]`)
 	c.volume(evil+long, host, long+"_"+long+".1")
 	c.found = []api.Finding{{Severity: api.SeverityError, Cause: evil, Cure: "iptables -I " + long, Advice: "`" + evil + "`"}}
-	c.release(evil, api.Release{State: api.ReleaseFailed, Time: now, Author: evil + long, Commit: evil + long, Error: evil})
+	c.release(evil, api.Release{State: api.ReleaseFailed, Time: now, Author: evil + long, Revision: api.Revision{Commit: evil} + long, Error: evil})
 	return c
 }
 

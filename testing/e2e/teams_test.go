@@ -1,0 +1,184 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/minictl/minictl/testing/lab"
+	"github.com/minictl/minictl/testing/page"
+	"github.com/minictl/minictl/testing/sshd"
+	"github.com/minictl/minictl/testing/tier"
+)
+
+const teamFile = `
+name: shop
+services:
+  web:
+    image: busybox
+    command: sleep 1d
+    environment: {SESSION_SECRET: "${SESSION_SECRET}"}
+    volumes: ["data:/data"]
+    stop_signal: SIGKILL
+    restart: always
+    deploy: {update_config: {monitor: 1ms}}
+volumes: {data: {%s}}
+`
+
+func TestSharedStack(t *testing.T) {
+	t.Parallel()
+	l := lab.New(t)
+	h := start(t, l, "host1")
+	h.MustMinictl("cluster", "init")
+	p := newAppFolder(t, "shop")
+	p.write("compose.yaml", fmt.Sprintf(teamFile, ""))
+
+	p.run(h, 0, "SESSION_SECRET=tulip minictl deploy")
+	wantMatch(t, "a clone", p.run(h, 1, "minictl deploy"), `SESSION_SECRET is not set here, and shop_web would lose its value`)
+	wantMatch(t, "with stored variables", p.run(h, 0, "echo tulip | MINICTL_AUTHOR=ana minictl env set SESSION_SECRET && minictl deploy"), `no changes`)
+	wantMatch(t, "a lasting stack", p.run(h, 1, "minictl deploy --expires 1s"), `it is a lasting stack`)
+
+	p.run(h, 0, "minictl stack protect && GITHUB_ACTOR=ben minictl service scale -d shop_web=0")
+	for _, removal := range []string{"compose down -v --yes", "service rm shop_web", "stack rm shop"} {
+		wantMatch(t, removal, p.run(h, 1, "minictl "+removal), `(?s)shop is protected.*--confirm shop`)
+	}
+	wantMatch(t, "the history", p.run(h, 0, "minictl stack history"),
+		`ben \(CI\) +update shop_web: .*replicas.*\n.* protect\n.* ana +variables \+SESSION_SECRET\n1 .*current`)
+
+	p.run(h, 0, "minictl env set -p pr-1 SESSION_SECRET=rose && minictl deploy -p pr-1 --expires 1s")
+	wantPreviewGone(l, h, p)
+	wantMatch(t, "the other stack", p.run(h, 0, "minictl volume ls -q && minictl stack ls"), `(?s)shop_data.*shop +1 .* ago +protected`)
+}
+
+func wantPreviewGone(l *lab.Lab, h *lab.Host, p *appFolder) {
+	p.t.Helper()
+	l.Eventually(time.Minute, func() error {
+		left := p.run(h, 0, "minictl service ls; minictl network ls; minictl volume ls; minictl env ls -q -p pr-1")
+		if strings.Contains(left, "pr-1") || strings.Contains(left, "SESSION_SECRET") {
+			return fmt.Errorf("the preview has left\n%s", left)
+		}
+		return nil
+	})
+}
+
+// TestTeamKeepsItsData makes a team's mistakes on two hosts, from the one that does not lead.
+func TestTeamKeepsItsData(t *testing.T) {
+	tier.CI(t)
+	t.Parallel()
+	l := lab.New(t)
+	h1, h2 := pair(t, l)
+	p := newAppFolder(t, "shop")
+	p.write("compose.yaml", fmt.Sprintf(teamFile, "x-copies: {every: 1h}"))
+
+	p.run(h2, 0, "minictl env set SESSION_SECRET=tulip && minictl deploy && minictl env set SESSION_SECRET=rose && minictl deploy")
+	p.run(h2, 0, "minictl stack protect && minictl env set SESSION_SECRET=tulip")
+	const revives = `shop_web gets back the SESSION_SECRET of release 1`
+	wantMatch(t, "a dry run", p.run(h2, 0, "minictl deploy --dry-run"), `WARNING: `+revives+`.*\nNote: .*--confirm shop`)
+	wantMatch(t, "a revoked key", p.run(h2, 1, "minictl compose up -d --yes --confirm other"), revives)
+	wantMatch(t, "a rollback", p.run(h2, 1, "minictl stack rollback"), revives)
+	wantMatch(t, "at a terminal", p.run(h2, 0, "echo shop | script -qec 'minictl deploy' /dev/null"), `type its name`)
+
+	p.run(h2, 0, "minictl env set -p pr-1 SESSION_SECRET=lily && minictl deploy -p pr-1 --expires 1d")
+	wantMatch(t, "the preview", p.run(h2, 0, "minictl stack ls"), `pr-1 .* expires in 2\d hours`)
+	p.run(h2, 1, "minictl volume copies | grep pr-1")
+	wantMatch(t, "a shorter life", p.run(h2, 0, "minictl deploy -p pr-1 --expires 1s"), `Plan for pr-1: no changes`)
+	wantPreviewGone(l, h1, p)
+	wantPreviewGone(l, h2, p)
+
+	p.run(h2, 0, "minictl stack unprotect && minictl compose exec -T web sh -c 'echo last-order > /data/row'")
+	wantMatch(t, "an empty name", p.run(h2, 1, `minictl compose -p "$PREVIEW" down -v`), `-p is empty, so nothing was removed`)
+	wantMatch(t, "a no", p.run(h2, 1, "echo n | script -qec 'minictl compose down -v' /dev/null"), `volume shop_data on host. would be deleted`)
+	wantMatch(t, "down -v", p.run(h2, 0, "minictl compose down -v"), `(?s)^Target: shop on .*shop_data on host.  Copied.*shop_data on host.  Removed`)
+	wantMatch(t, "the last copy", p.run(h2, 0, "minictl volume export --copy shop_data | tar -xO"), `last-order`)
+}
+
+// team is the three checkouts of docs/teams.md. Each has its own home, key and shell.
+type team struct {
+	*appFolder
+	laptop *lab.Host
+	keys   string // the server's authorized_keys
+}
+
+// as returns the script that types a line in somebody's checkout. The shell's variables last.
+func (w team) as(who, line string) string {
+	return fmt.Sprintf(`export HOME="$PWD/%[1]s" USER=%[1]s && export PATH="$HOME/bin:$PATH" DOCKER_CONFIG="$HOME/.docker" && `+
+		`. ~/variables && cd ~/checkout && { %[2]s; } && export -p > ~/variables`, who, line)
+}
+
+func newTeam(t *testing.T, compose string) team {
+	t.Helper()
+	l := lab.New(t)
+	h := start(t, l, "host1")
+	h.MustMinictl("cluster", "init")
+	server := filepath.Dir(sshd.Start(t, l, h, "2222"))
+	w := team{newAppFolder(t, "team"), l.Client("laptop"), filepath.Join(server, "user.pub")}
+
+	for _, who := range []string{"ana", "ben", "ci"} {
+		w.write(who+"/variables", "")
+		w.write(who+"/.gitconfig", "[user]\nname = "+who+"\nemail = "+who+"@example.com\n[init]\ndefaultBranch = main\n")
+		w.write(who+"/bin/ssh", fmt.Sprintf("#!/bin/sh\nPATH=${PATH#*:} exec ssh -F none -o HostName=%s -p 2222 -o HostKeyAlias=host1 "+
+			"-o UserKnownHostsFile=$HOME/.ssh/known_hosts -o IdentitiesOnly=yes -i $HOME/.ssh/id_ed25519 \"$@\"\n", h.Addr()))
+	}
+	w.write("ana/variables", "export MINICTL_HOST=ssh://root@host1")
+	w.write("ci/variables", fmt.Sprintf(`export GITHUB_ACTOR=ana DEPLOY_KEY="$(cat %s/user)" KNOWN_HOSTS="host1 $(cat %[1]s/host.pub)"`, server))
+	for name, text := range map[string]string{
+		"compose.yaml": compose, "index.html": "1", ".gitignore": ".env\n*.pub\n", ".env": "DOMAIN=shop.internal\r\nSESSION_SECRET=tulip\r\n",
+		"Dockerfile": "FROM busybox\nCOPY index.html /www/\nSTOPSIGNAL SIGKILL\nCMD httpd -f -p 8000 -h /www\n",
+	} {
+		w.write("ana/checkout/"+name, text)
+	}
+
+	w.run(w.laptop, 0, fmt.Sprintf(`chmod +x */bin/ssh && mkdir ana/.ssh ben/.ssh && cp %s/user ana/.ssh/id_ed25519 &&
+		echo "host1 $(cat %[1]s/host.pub)" | tee ana/.ssh/known_hosts > ben/.ssh/known_hosts &&
+		ssh-keygen -q -t ed25519 -N '' -C ben@laptop -f ben/.ssh/id_ed25519 && cp ben/.ssh/id_ed25519.pub ana/checkout/ben.pub`, server))
+	w.run(w.laptop, 0, w.as("ana", `git init -q && git add . && git commit -qm Begin && git clone -q --bare . ../../origin &&
+		git remote add origin ../../origin && git push -qu origin main && git clone -q ../../origin ../../ben/checkout &&
+		git clone -q ../../origin ../../ci/checkout`))
+	return w
+}
+
+// TestTeamsManual types docs/teams.md from two checkouts and a job.
+func TestTeamsManual(t *testing.T) {
+	tier.CI(t)
+	t.Parallel()
+	text, err := os.ReadFile("../../docs/teams.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	script := page.Parse(regexp.MustCompile(`(?m)^(ana|ben|ci)\$ `).ReplaceAllString(string(text), "> $1 "), "> ")
+	w := newTeam(t, script.Files["compose.yaml"])
+
+	// What happens between the page's lines, before the first that begins so, and what the page does not show.
+	before := map[string]string{
+		"git commit": w.as("ana", "echo 2 > index.html"),
+		"mkdir":      w.as("ci", "git pull -q && echo 3 > index.html && git commit -qam 'Add a coupon' && git push -q"),
+	}
+	unshown := map[string]string{
+		"minictl stack ls":           `pr-12 +1 .* expires in [23] days`,
+		"minictl stack history shop": `(?s)variables ~SESSION_SECRET.*ana \(CI\) +\w{12} +main: Add a coupon.*main: Fix the cart`,
+	}
+	inLab := strings.NewReplacer(".example.com", ".internal", ".ssh/authorized_keys", w.keys)
+	for _, step := range script.Steps {
+		who, line, _ := strings.Cut(step.Line, " ")
+		for start, event := range before {
+			if strings.HasPrefix(line, start) {
+				w.run(w.laptop, 0, event)
+			}
+		}
+
+		code := 0
+		if strings.Contains(strings.Join(step.Shown, " "), "is protected,") || step.Section == "When somebody leaves" && who == "ben" {
+			code = 1
+		}
+		out := w.run(w.laptop, code, w.as(who, inLab.Replace(line)))
+		t.Logf("%s$ %s\n%s", who, line, out)
+		if err := step.Check(out); err != nil || strings.Contains(out, "tulip") {
+			t.Errorf("%s shows the secret, or: %v", line, err)
+		}
+		wantMatch(t, line, out, unshown[line])
+	}
+}
