@@ -172,7 +172,10 @@ func TestBackupAfterLossOfAllServers(t *testing.T) {
 	shop.write("uploads/photo", "sunset")
 	shop.write("web/index.html", "built here")
 	shop.write("web/Dockerfile", "FROM busybox\nCOPY index.html /www/\n")
-	shop.run(manager, 0, "minictl deploy && minictl volume create scratch")
+	shop.run(manager, 0, "minictl env set TOKEN=orchid && minictl deploy && minictl volume create scratch && minictl stack protect")
+	wantMatch(t, "a worker", shop.run(worker, 1, "minictl env get TOKEN"), `manager`)
+	shop.run(worker, 1, "grep -rl stack-env /var/lib/minictl/cluster")
+	shop.run(manager, 1, "grep -rl orchid /var/lib/minictl/cluster")
 	sql(manager, "create table orders as select generate_series(1, 1000) n")
 	root := manager.MustMinictl("route", "ca")
 	_, certificate := visitShop(l, laptop, manager, root)
@@ -208,6 +211,8 @@ func TestBackupAfterLossOfAllServers(t *testing.T) {
 	}
 	wantMatch(t, "the CA", fresh.MustMinictl("route", "ca"), regexp.QuoteMeta(root))
 	s.want(t, 0, `1 .*deployed`, "stack", "history", "shop")
+	s.want(t, 0, `orchid`, "env", "get", "-p", "shop", "TOKEN")
+	s.want(t, 0, `shop .* protected`, "stack", "ls")
 	awaitPrinted(l, fresh, "volume copies", `shop_pgdata +fresh .* ago .*every 1h`)
 
 	manual, err := os.ReadFile("../../docs/backup.md")

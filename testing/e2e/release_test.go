@@ -99,7 +99,7 @@ func TestReleasesOutliveTheirClient(t *testing.T) {
 	p.write("gate/3", "4")
 	endsAs("3 rolled back", "2 plain")
 	wantMatch(t, "the history", h1.MustMinictl("stack", "history", "shop", "--no-trunc"),
-		`\n3 .* rolled back +root@\S+ +`+commit+` +shop_migrate has failed: task: non-zero exit \(4\)\n2 .* deployed .* current\n1 .* deployed `)
+		`\n3 .* rolled back +root@\S+ +`+commit+` +shop_migrate has failed: task: non-zero exit \(4\), \w+: first\n2 .* deployed .* current, \w+: first\n1 .* deployed `)
 
 	fails(t, h2, 1, `release 3 of shop has not succeeded`, "stack", "rollback", "--to", "3", "shop")
 	fails(t, h2, 1, `stack shop has no release 9`, "stack", "rollback", "--to", "9", "shop")
@@ -152,8 +152,7 @@ func TestStackOutlivesItsCluster(t *testing.T) {
 	p := newAppFolder(t, "shop")
 	p.write("compose.yaml", restoredFile)
 	p.write("key.txt", "sesame")
-	p.write(".env", "VERSION=2\n")
-	p.run(h, 0, "VERSION=1 minictl deploy && minictl deploy && minictl compose exec db sh -c 'echo row >/data/rows'")
+	p.run(h, 0, "VERSION=1 minictl deploy && minictl env set VERSION=2 && minictl deploy && minictl compose exec db sh -c 'echo row >/data/rows'")
 	wantMatch(t, "a file of an ended task", p.run(h, 0, "minictl compose cp report:/tmp/seen . && cat seen"), `sesame$`)
 
 	backup := filepath.Join(p.dir, "cluster.age")

@@ -75,7 +75,7 @@ func TestServiceCommands(t *testing.T) {
 		{`(?m)^shop +1`, []string{"stack", "ls"}},
 		{`(?m) shop_web +replicated +\d/2 `, []string{"stack", "services", "shop"}},
 		{`(?s)Removing service shop_web.*Removing secret shop_password.*Removing config shop_page.*Removing network shop_front`, []string{"stack", "rm", "shop"}},
-		{`^NAME +SERVICES .*\n$`, []string{"stack", "ls"}},
+		{`^NAME +SERVICES\n$`, []string{"stack", "ls"}},
 	} {
 		out, errOut, code := h.Docker(c.args...)
 		if code != 0 {

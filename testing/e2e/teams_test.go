@@ -84,7 +84,16 @@ func TestTeamKeepsItsData(t *testing.T) {
 
 	p.run(h2, 0, "minictl env set -p pr-1 SESSION_SECRET=lily && minictl deploy -p pr-1 --expires 1d")
 	wantMatch(t, "the preview", p.run(h2, 0, "minictl stack ls"), `pr-1 .* expires in 2\d hours`)
-	p.run(h2, 1, "minictl volume copies | grep pr-1")
+	wantMatch(t, "its copies", p.run(h2, 0, "minictl volume copies"), `pr-1_data +host. +none +0 *\n`)
+	p.write("broken.yaml", "services: {web: {command: 'false'}}")
+	p.run(h2, 1, "SESSION_SECRET=iris minictl deploy -f compose.yaml -f broken.yaml -p pr-2 --expires 1d")
+	l.Eventually(time.Minute, func() error {
+		if status, _, _ := h1.Minictl("cluster", "status"); !regexp.MustCompile(`(?s)All is well.*pr-2_web`).MatchString(status) {
+			return fmt.Errorf("with a broken preview, the status is\n%s", status)
+		}
+		return nil
+	})
+	p.run(h2, 0, "minictl compose -p pr-2 down -v")
 	wantMatch(t, "a shorter life", p.run(h2, 0, "minictl deploy -p pr-1 --expires 1s"), `Plan for pr-1: no changes`)
 	wantPreviewGone(l, h1, p)
 	wantPreviewGone(l, h2, p)
@@ -175,9 +184,11 @@ func TestTeamsManual(t *testing.T) {
 			code = 1
 		}
 		out := w.run(w.laptop, code, w.as(who, inLab.Replace(line)))
-		t.Logf("%s$ %s\n%s", who, line, out)
-		if err := step.Check(out); err != nil || strings.Contains(out, "tulip") {
-			t.Errorf("%s shows the secret, or: %v", line, err)
+		if err := step.Check(out); err != nil {
+			t.Error(err)
+		}
+		if strings.Contains(out, "tulip") {
+			t.Errorf("%s shows the secret:\n%s", line, out)
 		}
 		wantMatch(t, line, out, unshown[line])
 	}

@@ -50,6 +50,9 @@ func upgradeStack(t *testing.T) {
 	} else {
 		wantMatch(t, "beside an older host", p.run(h1, 1, "minictl deploy"), `upgrade.*host2|host2.*upgrade`)
 	}
+	if _, _, code := h2.Run(t.Context(), w.old, "env", "ls", "--help"); code != 0 {
+		wantMatch(t, "variables beside an older host", p.run(h1, 1, "minictl env set A=1"), `upgrade.*host2|host2.*upgrade`)
+	}
 	upgrade(h2)
 	wantMatch(t, "the older client", p.run(h1, 0, w.old+" deploy"), `no changes`)
 

@@ -27,7 +27,7 @@ func (busyDaemon) StackLogs(_ context.Context, _ api.StackLogsOptions, handle fu
 func TestLinesAroundAFoundOne(t *testing.T) {
 	w := httptest.NewRecorder()
 	r := httptest.NewRequestWithContext(t.Context(), "GET", "/logs?replica=2@a&around=1970-01-01T00:01:40Z", nil)
-	newServer("127.0.0.1:4000", echoDaemon{}, busyDaemon{}).serveLogs(w, r)
+	newServer("127.0.0.1:4000", busyDaemon{}, echoDaemon{}).serveLogs(w, r)
 
 	lines := strings.Fields(w.Body.String())
 	if len(lines) != linesBefore+1+linesAfter || !strings.HasSuffix(lines[linesBefore], `"2@a","Text":"100","Found":true}`) {

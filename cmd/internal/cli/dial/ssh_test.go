@@ -187,3 +187,21 @@ func FuzzTakeOffer(f *testing.F) {
 		}
 	})
 }
+
+func TestEagerConnectionSaysWhyItWasRefused(t *testing.T) {
+	d := &sshDialer{ssh: func() (halfCloser, error) {
+		near, far := net.Pipe()
+		t.Cleanup(func() { near.Close() })
+		noDaemon := func(context.Context) (net.Conn, error) { return nil, errors.New("is it running?") }
+		go Serve(t.Context(), far, far, noDaemon, error.Error)
+		return &pipeEnd{Conn: near}, nil
+	}}
+
+	for range 200 { // the refusal races with the request
+		var info struct{}
+		err := getJSON(WithoutHandshakes(t.Context()), d.connect, "/info", &info)
+		if said, _ := RemoteError(err); said != "is it running?" {
+			t.Fatal(err)
+		}
+	}
+}

@@ -412,7 +412,7 @@ func nasty(now time.Time) *cluster {
 		`"80/tcp": [{"HostIp": "fd00:1111:2222:3333:4444:5555:6666:7777", "HostPort": "<img>"}]`)
 	c.volume(evil+long, host, long+"_"+long+".1")
 	c.found = []api.Finding{{Severity: api.SeverityError, Cause: evil, Cure: "iptables -I " + long, Advice: "`" + evil + "`"}}
-	c.release(evil, api.Release{State: api.ReleaseFailed, Time: now, Author: evil + long, Revision: api.Revision{Commit: evil} + long, Error: evil})
+	c.release(evil, api.Release{State: api.ReleaseFailed, Time: now, Author: evil + long, Revision: api.Revision{Commit: evil + long}, Error: evil})
 	return c
 }
 

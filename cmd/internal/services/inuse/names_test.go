@@ -38,3 +38,13 @@ func TestEvaluate(t *testing.T) {
 		t.Errorf("the answer is not about the caller's names alone: %+v", v)
 	}
 }
+
+func TestImagesOfARemovedPreviewMayGo(t *testing.T) {
+	preview := &object.Release{Stack: "pr-1", ReleaseSpec: api.ReleaseSpec{Services: []api.ReleaseService{{Spec: spec("web", "web")}}}}
+	preview.Services[0].Spec.Labels = map[string]string{api.LabelTemporary: "true"}
+
+	names := []image.Name{{Ref: "pr-1-web", ID: "a", Stack: ownerOf(preview)}, {Ref: "shop-web", ID: "b", Stack: "shop"}}
+	if v := (&state{}).evaluate(names); len(v.Images) > 0 || len(v.Deployed) != 1 || v.Deployed[0] != names[0].Stack {
+		t.Errorf("with both stacks removed, the answer is %+v", v)
+	}
+}
