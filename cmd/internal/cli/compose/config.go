@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -113,6 +114,9 @@ func (g *global) config(ctx context.Context, names []string, o configOptions) ([
 		}
 	}
 	loaded, err := composefile.Load(ctx, files)
+	if _, isUnset := errors.AsType[*template.MissingRequiredError](err); isUnset && !o.stored {
+		return nil, fmt.Errorf("%w\nFor the variables of minictl env, add --stored", err)
+	}
 	if err != nil {
 		return nil, err
 	}

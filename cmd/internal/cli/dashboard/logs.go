@@ -51,7 +51,7 @@ func (s *server) serveLogs(w http.ResponseWriter, r *http.Request) {
 	send := func(entry logEntry) error { return errors.Join(json.NewEncoder(w).Encode(entry), response.Flush()) }
 
 	if around, err := time.Parse(time.RFC3339Nano, query.Get("around")); err == nil {
-		s.sendSurroundings(r.Context(), opts, query.Get("replica"), around, send)
+		s.sendSurroundings(r.Context(), opts, foundLine{query.Get("replica"), around, query.Get("text")}, send)
 		return
 	}
 
@@ -77,25 +77,32 @@ const (
 
 var errEnoughLines = errors.New("enough lines")
 
-// sendSurroundings sends the line that a replica has written at some time, and its lines before and after that.
-func (s *server) sendSurroundings(ctx context.Context, opts api.StackLogsOptions, replica string, at time.Time, send func(logEntry) error) {
+// foundLine identifies a line. Its time alone does not, because the lines of one write share that.
+type foundLine struct {
+	replica string
+	time    time.Time
+	start   string // of its text
+}
+
+// sendSurroundings sends a line, and its replica's lines before and after it.
+func (s *server) sendSurroundings(ctx context.Context, opts api.StackLogsOptions, found foundLine, send func(logEntry) error) {
 	opts.Follow = false
 	opts.Tail = "all"
-	opts.Since = strconv.FormatInt(at.Add(-surroundTime).Unix(), 10)
-	opts.Until = strconv.FormatInt(at.Add(surroundTime).Unix(), 10)
+	opts.Since = strconv.FormatInt(found.time.Add(-surroundTime).Unix(), 10)
+	opts.Until = strconv.FormatInt(found.time.Add(surroundTime).Unix(), 10)
 
 	var before, after []logEntry
 	err := s.daemon.StackLogs(ctx, opts, func(line api.LogLine) error {
 		entry := entryOf(line)
 		written, err := time.Parse(time.RFC3339Nano, entry.Time)
+		entry.Found = len(after) == 0 && written.Equal(found.time) && strings.HasPrefix(entry.Text, found.start)
 		switch {
-		case err != nil || entry.Replica != replica:
-		case written.Before(at):
+		case err != nil || entry.Replica != found.replica:
+		case len(after) == 0 && !entry.Found && !written.After(found.time):
 			before = append(before[max(0, len(before)-linesBefore+1):], entry)
 		case len(after) > linesAfter:
 			return errEnoughLines
 		default:
-			entry.Found = written.Equal(at)
 			after = append(after, entry)
 		}
 		return nil

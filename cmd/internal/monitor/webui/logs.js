@@ -55,7 +55,8 @@ function foundLine(entry) {
   line.addEventListener("toggle", async () => {
     if (!line.open) return;
     const stack = document.getElementById("logs").dataset.stack;
-    const query = new URLSearchParams({ service, stack, around: entry.Time, replica: entry.Replica });
+    const start = [...entry.Text].slice(0, 200).join("");
+    const query = new URLSearchParams({ service, stack, around: entry.Time, replica: entry.Replica, text: start });
     try {
       const text = await (await fetch("logs?" + query)).text();
       around.replaceChildren(...text.split("\n").filter(Boolean).map((json) => logLine("div", JSON.parse(json))));
