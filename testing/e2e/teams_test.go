@@ -82,11 +82,23 @@ func TestTeamKeepsItsData(t *testing.T) {
 	wantMatch(t, "a rollback", p.run(h2, 1, "minictl stack rollback"), revives)
 	wantMatch(t, "at a terminal", p.run(h2, 0, "echo shop | script -qec 'minictl deploy' /dev/null"), `type its name`)
 
+	p.write("broken.yaml", "services: {web: {command: 'false'}}")
+	const broken = "minictl deploy -f compose.yaml -f broken.yaml"
+	wantMatch(t, "an automatic rollback", p.run(h2, 1, "minictl env set SESSION_SECRET=aster && "+broken), `rolled back`)
+	wantMatch(t, "an empty name", p.run(h2, 1, "minictl deploy -p ''"), `-p is empty, so this deploy goes to shop`)
+
+	p.write("local.yaml", "services: {web: {env_file: local.env}}")
+	p.write("local.env", "SESSION_SECRET=tulip")
+	wantMatch(t, "staging", p.run(h2, 1, "minictl deploy -f compose.yaml -f local.yaml --env-file local.env -p staging"),
+		`shop is protected.*\n +staging_web gets the same SESSION_SECRET as stack shop`)
+
+	p.run(h2, 0, "echo 1 | minictl secret create key - && minictl service update --secret-add key shop_web && echo 2 | minictl secret update key -")
+	wantMatch(t, "the history", p.run(h2, 0, "minictl stack history"), `update secret key\n.*update shop_web: .*secret`)
+
 	p.run(h2, 0, "minictl env set -p pr-1 SESSION_SECRET=lily && minictl deploy -p pr-1 --expires 1d")
 	wantMatch(t, "the preview", p.run(h2, 0, "minictl stack ls"), `pr-1 .* expires in 2\d hours`)
 	wantMatch(t, "its copies", p.run(h2, 0, "minictl volume copies"), `pr-1_data +host. +none +0 *\n`)
-	p.write("broken.yaml", "services: {web: {command: 'false'}}")
-	p.run(h2, 1, "SESSION_SECRET=iris minictl deploy -f compose.yaml -f broken.yaml -p pr-2 --expires 1d")
+	p.run(h2, 1, "SESSION_SECRET=iris "+broken+" -p pr-2 --expires 1d")
 	l.Eventually(time.Minute, func() error {
 		if status, _, _ := h1.Minictl("cluster", "status"); !regexp.MustCompile(`(?s)All is well.*pr-2_web`).MatchString(status) {
 			return fmt.Errorf("with a broken preview, the status is\n%s", status)
