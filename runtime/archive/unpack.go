@@ -7,8 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/containerd/errdefs"
@@ -31,6 +33,8 @@ type Owner struct{ UID, GID int }
 type UnpackOptions struct {
 	// KeepKind forbids replacing a directory with a file, or a file with a directory.
 	KeepKind bool
+	// KeepExisting only adds files. Whatever exists stays as it is, and so does a file in the place of one of the archive's directories.
+	KeepExisting bool
 	// Owner overrides the owners in the archive.
 	Owner *Owner
 	// NoChown leaves all files owned by the current user.
@@ -146,6 +150,8 @@ type unpacker struct {
 	top  string // the destination directory, within root
 	o    UnpackOptions
 	dirs []*tar.Header // their times are set last, because adding entries changes them
+	// keptFiles are the names of the archive's directories in whose place KeepExisting has found another kind of file.
+	keptFiles []string
 }
 
 // inside cleans an entry's or a hard link's name; it fails for one that leads out of the archive.
@@ -183,6 +189,10 @@ func (u *unpacker) entry(h *tar.Header, body io.Reader) error {
 		return nil // GNU tar was given the file twice
 	}
 
+	if u.o.KeepExisting && u.keepsExisting(name, h) {
+		return nil
+	}
+
 	dir, err := u.root.directory(u.top, path.Dir(name))
 	if err != nil {
 		return err
@@ -205,6 +215,22 @@ func (u *unpacker) entry(h *tar.Header, body io.Reader) error {
 		u.dirs = append(u.dirs, h)
 	}
 	return nil
+}
+
+// keepsExisting reports whether KeepExisting skips an entry.
+func (u *unpacker) keepsExisting(name string, h *tar.Header) bool {
+	if slices.ContainsFunc(u.keptFiles, func(kept string) bool { return strings.HasPrefix(name, kept+"/") }) {
+		return true
+	}
+
+	existing, err := u.root.Stat(path.Join("/", u.top, name))
+	if errors.Is(err, fs.ErrNotExist) {
+		return false
+	}
+	if h.Typeflag == tar.TypeDir && !existing.Mode.IsDir() {
+		u.keptFiles = append(u.keptFiles, name)
+	}
+	return true
 }
 
 // found is the result of clear.

@@ -84,6 +84,8 @@ const (
 	FeatureCopyHandover      Feature = 7 // a host passes the snapshots that it stores on to another
 	FeatureOneInterface      Feature = 7 // containers on an overlay may have no interface on the gateway bridge
 	FeatureFullBackups       Feature = 7 // an off-site backup has the services' data that has no copies
+	FeatureRouteSwitch       Feature = 7 // a route's requests go to the replicas of one release; see object.Task.StandbySince
+	FeatureDNSRecords        Feature = 7 // the leader keeps the routes' A and AAAA records
 )
 
 // Supports reports whether the node's release has a feature.

@@ -25,7 +25,7 @@ type ACMEOptions struct {
 }
 
 // DNSDomain says how to change the DNS records of a domain and of all names below it. Its text is
-// DOMAIN,provider=NAME,secret=SECRET[,server=HOST][,resolver=HOST][,wait=DURATION].
+// DOMAIN,provider=NAME,secret=SECRET[,server=HOST][,resolver=HOST][,wait=DURATION][,ttl=DURATION].
 type DNSDomain struct {
 	Name     string // lower case, in punycode
 	Provider DNSProvider
@@ -34,6 +34,7 @@ type DNSDomain struct {
 	Server   string        `json:",omitempty"` // HOST:PORT that takes the updates of DNSProviderRFC2136
 	Resolver string        `json:",omitempty"` // HOST:PORT that sees the DNS as the CA does; empty means the host's resolver
 	Wait     time.Duration `json:",omitempty"` // the longest wait for the name servers to have a record; 0 means the default
+	TTL      time.Duration `json:",omitempty"` // of the A and AAAA records; see RecordTTL
 }
 
 // DNSProvider is a company or a protocol through which DNS records are changed.
@@ -101,8 +102,14 @@ func ParseDNSDomain(text string) (DNSDomain, error) {
 				return DNSDomain{}, errors.New("wait= takes a duration such as 5m")
 			}
 			domain.Wait = wait
+		case "ttl":
+			ttl, err := time.ParseDuration(value)
+			if err != nil || ttl == 0 {
+				return DNSDomain{}, errors.New("ttl= takes a duration such as 60s")
+			}
+			domain.TTL = ttl
 		default:
-			return DNSDomain{}, fmt.Errorf("option %d is unknown: the options are provider=, secret=, server=, resolver= and wait=", i+1)
+			return DNSDomain{}, fmt.Errorf("option %d is unknown: the options are provider=, secret=, server=, resolver=, wait= and ttl=", i+1)
 		}
 	}
 	return domain.Normalize()
@@ -144,7 +151,7 @@ func (d DNSDomain) Normalize() (DNSDomain, error) {
 	case d.Wait < 0 || d.Wait > maxDNSWait:
 		return DNSDomain{}, fmt.Errorf("wait= must be positive and at most %.0fm", maxDNSWait.Minutes())
 	}
-	return d, nil
+	return d, d.checkTTL()
 }
 
 // normalizeNameServer converts HOST[:PORT] to HOST:PORT. An empty text is valid.

@@ -130,6 +130,8 @@ type ClusterStatus struct {
 	// Routes lists the names that the HTTPS proxies serve, and Edge has the proxies' settings. Both are empty on a worker.
 	Routes []string     `json:"Routes,omitempty"`
 	Edge   EdgeSettings `json:"Edge,omitzero"`
+	// DNS has the domains in which the cluster keeps the routes' records.
+	DNS []DNSDomainStatus `json:"DNS,omitempty"`
 }
 
 // ClusterFork says that members have applied changes which the leader, or the external store, lacks.

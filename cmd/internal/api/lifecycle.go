@@ -37,3 +37,8 @@ func ParseRestartUnhealthy(text string) (after time.Duration, restarts bool, err
 // LabelDefaultOrder on a compose service is "true" if its file leaves the order of updates to minictl, and otherwise "false".
 // With "true", a single replica that listens on no port stops before its successor starts, although the spec says start-first.
 const LabelDefaultOrder = "io.minictl.default-order"
+
+// LabelSwitchRoutes on a service is "true" if an update switches its routes to the new replicas at once, and "false" if visitors
+// reach old and new replicas side by side. A deploy sets it unless update_config has parallelism or delay. Without the label,
+// only a service that has no update settings at all switches at once.
+const LabelSwitchRoutes = "io.minictl.switch-routes"

@@ -113,7 +113,7 @@ type PlanStep struct {
 	Image            string
 	Why              []string `json:",omitempty"`
 	ReplacesReplicas bool     `json:"Renews,omitempty"` // the replicas are replaced, and not only more or fewer
-	// OnlyAddsRules is set for an update that only gives a service from an earlier client LabelRestartUnhealthy and LabelDefaultOrder.
+	// OnlyAddsRules is set for an update that only gives a service from an earlier client the labels of lifecycle.go.
 	OnlyAddsRules bool `json:",omitempty"`
 }
 

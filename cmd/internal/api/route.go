@@ -79,12 +79,14 @@ type RouteStatus struct {
 	// why each other host that should serve the route does not.
 	Answering []string
 	Silent    map[string]string `json:",omitempty"`
-	// Pending is set while a host, the certificate or the first replica is on its way, as opposed to waiting for the operator.
+	// Pending is set while a host, the certificate, a DNS record or the first replica is on its way, as opposed to waiting for the operator.
 	Pending bool `json:",omitempty"`
 	// Shadowed names the service that has the same route, and gets its requests.
 	Shadowed string `json:",omitempty"`
 	// Maintenance is set while the route's visitors get its 503 page.
 	Maintenance bool `json:",omitempty"`
+	// DNSTrouble is DNSDomainStatus.Trouble, if the cluster keeps the records of the route's domain.
+	DNSTrouble string `json:",omitempty"`
 }
 
 // RouteMaintenance is the body of PUT /cluster/routes/maintenance.

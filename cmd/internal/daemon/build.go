@@ -76,6 +76,7 @@ func (d *daemon) build(ctx context.Context) error {
 	d.edge = d.startEdgeSupervisor(ports)
 	if !d.halting {
 		d.host.Edge = d.edge
+		d.host.WithdrawFromDNS = d.dnsRecords().WithdrawSelf
 	}
 
 	if err := d.host.Restore(ctx); err != nil {

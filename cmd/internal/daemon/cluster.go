@@ -57,6 +57,7 @@ func (d *daemon) handlers() cluster.Handlers {
 			logs.ServeArchive(d.host.Engine.Logs.ArchivedLogs),
 		},
 		rpc.Handlers{d.edge.Handler(), d.edge.TrafficHandler()},
+		d.dnsRecordHandlers(),
 		d.oneOffs.host.Handlers(),
 		d.alertHandlers(),
 		d.backups.Handlers(),

@@ -5,6 +5,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/data/kinds"
 	"github.com/minictl/minictl/cmd/internal/edge/certs"
+	"github.com/minictl/minictl/cmd/internal/edge/records"
 	"github.com/minictl/minictl/cmd/internal/monitor/alert"
 	"github.com/minictl/minictl/cmd/internal/services/control"
 	"github.com/minictl/minictl/cmd/internal/services/stack"
@@ -19,6 +20,7 @@ func storedKinds(services *control.Control, stacks *stack.Stacks) kinds.Table {
 		snapshot.Kinds(),
 		stack.Kinds(stacks),
 		certs.Kinds(),
+		records.Kinds(),
 		alert.Kinds(),
 		backup.Kinds(),
 	)

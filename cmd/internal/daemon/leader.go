@@ -12,6 +12,7 @@ import (
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cmd/internal/edge/certs"
+	"github.com/minictl/minictl/cmd/internal/edge/records"
 	"github.com/minictl/minictl/cmd/internal/host"
 	"github.com/minictl/minictl/cmd/internal/services/control"
 	"github.com/minictl/minictl/cmd/internal/services/leader"
@@ -48,6 +49,7 @@ func runLeaderLoops(
 		Addresses:     h.Leases,
 		Edge:          h.Networks.Global,
 
+		CanSwitchRoutes:   func() bool { return cl.View.Require(node.FeatureRouteSwitch, "") == nil },
 		CanKeepContainers: func() map[string]bool { return hostsThatKeepContainers(cl.View.Members()) },
 	}
 	services := control.New(control.Config{Log: runner.Log, Store: cl.LocalStore.Store(), Cluster: viewOf(h)})
@@ -74,6 +76,10 @@ func (d *daemon) runApplicationLoops(ctx context.Context, isLeader func() bool) 
 		Cluster:   d.cluster.View,
 		Peers:     d.cluster.Peers,
 		Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, IdleConnTimeout: 30 * time.Second},
+
+		AwaitsRecords: func(ctx context.Context, name string) bool {
+			return records.IsPending(ctx, d.cluster.LocalStore.Store(), name)
+		},
 	}
 
 	runner.Run(ctx,
@@ -81,6 +87,7 @@ func (d *daemon) runApplicationLoops(ctx context.Context, isLeader func() bool) 
 		leadership.Loop{Name: "constraints", Run: d.stacks.FollowData},
 		leadership.Loop{Name: "backups", Run: d.backups.Lead},
 		leadership.Loop{Name: "certificates", Run: issuer.Run},
+		leadership.Loop{Name: "DNS records", Run: d.dnsRecordKeeper().Run},
 	)
 }
 

@@ -46,6 +46,7 @@ func (d *daemon) newOverview() *overview.Overview {
 			return ids
 		},
 		DaemonDown: daemonDown(d.cluster),
+		DNS:        d.dnsRecords().DNSStatus,
 		Alerts:     d.alerts.Findings,
 		Backups:    d.backups.Findings,
 		Starts:     d.alerts.Starts,

@@ -157,6 +157,7 @@ func (d *daemon) newAPI(o *overview.Overview, webPage http.Handler, partitionMer
 	backends.Copies, backends.Stacks, backends.Joins = d.snapshotCoordinator, d.stacks, d.images
 	backends.Service, backends.Secret, backends.Configs, backends.Logs = d.reporter(), d.services, d.services, taskLogs(d.cluster)
 	backends.Contents, backends.OneOff, backends.Edge = d.services, d.oneOffs.manager, d.edgeStatus()
+	backends.DNS = d.dnsRecords()
 	backends.Alerts = d.alerts
 	backends.Backups = d.backups
 	backends.Stats = d.stats

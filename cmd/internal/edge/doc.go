@@ -10,7 +10,8 @@
 //	supervisor  runs this host's proxy, holds its ports and keeps its routing table current
 //	certs       obtains and renews the TLS certificates, on the cluster's leader
 //	frontcheck  finds a misconfigured CDN or load balancer, for deploy and doctor
-//	dns01       publishes the records of DNS challenges at DNS providers
+//	records     keeps the routes' A and AAAA records in step with the hosts, on the cluster's leader
+//	dnsprovider reads and changes records at DNS providers
 //	status      the API's back end for the status of routes, the settings and the access logs
 //
 // A route maps a domain name and path to a port of a service, and is declared in a label of that service. The

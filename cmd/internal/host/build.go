@@ -334,6 +334,12 @@ func (h *Host) buildCommands() {
 		Disown:     func() error { return errors.Join(cfg.Volumes.Disown(), h.Networks.Plugins.Disown()) },
 		SetLeaving: func(ctx context.Context, on bool) { cfg.Announcer.SetLeaving(ctx, on) },
 		EndProxy:   func(ctx context.Context) (func(), error) { return h.Edge.Suspend(ctx) },
+		WithdrawFromDNS: func(ctx context.Context) error {
+			if h.WithdrawFromDNS == nil {
+				return nil
+			}
+			return h.WithdrawFromDNS(ctx)
+		},
 	})
 
 	h.System = sysinfo.New(sysinfo.Config{

@@ -63,6 +63,8 @@ type Host struct {
 
 	// Edge is built from the above, and so may be set between New and Restore.
 	Edge Edge
+	// WithdrawFromDNS is members.Config.WithdrawFromDNS. It may be set likewise.
+	WithdrawFromDNS func(ctx context.Context) error
 
 	cfg        Config
 	id         string

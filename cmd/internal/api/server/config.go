@@ -12,6 +12,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/server/clusterrouter"
 	"github.com/minictl/minictl/cmd/internal/api/server/containerrouter"
 	"github.com/minictl/minictl/cmd/internal/api/server/copyrouter"
+	"github.com/minictl/minictl/cmd/internal/api/server/dnsrouter"
 	"github.com/minictl/minictl/cmd/internal/api/server/edgerouter"
 	"github.com/minictl/minictl/cmd/internal/api/server/imagerouter"
 	"github.com/minictl/minictl/cmd/internal/api/server/networkrouter"
@@ -54,6 +55,8 @@ type Config struct {
 	Joins stackrouter.JoinBackend
 	// Edge reports on the HTTPS proxies, and keeps their settings. Optional.
 	Edge edgerouter.Backend
+	// DNS reports on the routes' DNS records, and keeps their settings. Optional.
+	DNS dnsrouter.Backend
 	// Alerts keeps the alerts and the history of problems. Optional.
 	Alerts alertrouter.Backend
 	// Disk measures and frees the daemon's directory. A witness has none.
@@ -108,13 +111,14 @@ func (cfg Config) routes(membership router.Membership) []router.Route {
 		&clusterrouter.Router{Backend: cfg.Cluster, Remote: cfg.Remote},
 		&clusterrouter.StatusRouter{
 			Backend: cfg.Cluster, Membership: membership,
-			Doctor: cfg.Doctor, Overview: cfg.Overview, Copies: cfg.Copies, Jobs: cfg.Service, Edge: cfg.Edge,
+			Doctor: cfg.Doctor, Overview: cfg.Overview, Copies: cfg.Copies, Jobs: cfg.Service, Edge: cfg.Edge, DNS: cfg.DNS,
 		},
 		&swarmrouter.Router{Backend: cfg.Cluster, System: cfg.System, Membership: membership, Log: cfg.Log},
 		&servicerouter.Router{Backend: cfg.Service, TaskLogs: cfg.Logs, OneOff: cfg.OneOff, Log: cfg.Log},
 		&secretrouter.Router{Secrets: cfg.Secret, Configs: cfg.Configs, Contents: cfg.Contents},
 		&stackrouter.Router{Backend: cfg.Stacks, Images: cfg.Joins},
 		&edgerouter.Router{Backend: cfg.Edge},
+		&dnsrouter.Router{Backend: cfg.DNS},
 		&alertrouter.Router{Backend: cfg.Alerts},
 		&clusterrouter.StatsRouter{Backend: cfg.Stats},
 		&backuprouter.Router{Backend: cfg.Backups},

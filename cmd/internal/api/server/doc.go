@@ -17,6 +17,7 @@
 //	secretrouter     secrets and configs
 //	stackrouter      applications and their releases
 //	edgerouter       the HTTPS proxies' routes and settings
+//	dnsrouter        the DNS records that follow the hosts
 //	backuprouter     off-site backups
 //	alertrouter      alerts and the history of problems
 //

@@ -18,6 +18,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/cmd/internal/cli/dnsrecords"
 	"github.com/minictl/minictl/cmd/internal/cli/route"
 	"github.com/minictl/minictl/cmd/internal/cli/volume"
 )
@@ -113,6 +114,12 @@ func runRestore(ctx context.Context, c *console.Console, cl *client.Client, req 
 	}
 	if plan.BlocksOutside {
 		fmt.Fprintln(c.Out, "This cluster is a rehearsal. "+api.OutsideIsBlocked)
+	}
+	if plan.Volume != nil {
+		return nil
+	}
+	if hasRecords, err := dnsrecords.OfferTakeOver(ctx, daemon, c); hasRecords {
+		return err
 	}
 	if plan.Objects["certificate"] > 0 && !plan.Rehearsal {
 		fmt.Fprintln(c.Out, "If the hosts have new addresses, change the DNS records of the names that this lists:\n    minictl route ls")

@@ -17,6 +17,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/cmd/internal/cli/dnsrecords"
 )
 
 const notInBackup = "The backup does not include containers, local networks, volumes or images."
@@ -115,7 +116,11 @@ func newRestoreCommand(c *console.Console) *cobra.Command {
 			if dryRun {
 				return printRestorePlan(ctx, cl, c, plain, req)
 			}
-			return runRestore(ctx, cl, c, plain, req)
+			if err := runRestore(ctx, cl, c, plain, req); err != nil {
+				return err
+			}
+			_, err = dnsrecords.OfferTakeOver(ctx, cl, c)
+			return err
 		}),
 	}
 

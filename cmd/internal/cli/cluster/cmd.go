@@ -236,11 +236,19 @@ type leaveClient interface {
 	Leave(ctx context.Context, force bool) error
 }
 
+// slowLeave is how long cluster leave says nothing.
+const slowLeave = 15 * time.Second
+
 // runLeave leaves the cluster. It warns that --cluster-store rejoins at the next start, or that the other hosts may not
 // have been notified.
 func runLeave(ctx context.Context, cl leaveClient, c *console.Console, force bool) error {
 	before, _ := cl.Status(ctx) // only for the hints below
-	if err := cl.Leave(ctx, force); err != nil {
+	isSlow := time.AfterFunc(slowLeave, func() {
+		fmt.Fprintln(c.Err, "Still leaving. If DNS records or a load balancer lead here, this waits for the visitors to move, which takes minutes.")
+	})
+	err := cl.Leave(ctx, force)
+	isSlow.Stop()
+	if err != nil {
 		return err
 	}
 

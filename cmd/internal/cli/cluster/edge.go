@@ -19,6 +19,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/cmd/internal/cli/dnsrecords"
 	"github.com/minictl/minictl/cmd/internal/cli/route"
 	"github.com/minictl/minictl/runtime/textfile"
 )
@@ -238,6 +239,8 @@ func writeEdge(c *console.Console, st api.ClusterStatus) {
 	if len(st.Routes) > 0 {
 		lines = append(lines, "Routes: "+route.Some(st.Routes)+". See minictl route ls.")
 	}
+
+	lines = append(lines, dnsrecords.Summarize(st.DNS)...)
 
 	s := st.Edge
 	for _, setting := range []struct {

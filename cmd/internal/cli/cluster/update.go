@@ -17,6 +17,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/cmd/internal/cli/dnsrecords"
 )
 
 const (
@@ -40,15 +41,18 @@ func newUpdateCommand(c *console.Console) *cobra.Command {
 
 	cmd := &cobra.Command{
 		Use:   "update [OPTIONS]",
-		Short: "Set up HTTPS, encrypt the cluster, replace its keys, or set its MTU or failover delay",
-		Long: "Set up HTTPS for routes, encrypt the cluster, replace its keys, or set its MTU or failover delay.\n\n" +
+		Short: "Set up HTTPS and DNS, encrypt the cluster, replace its keys, or set its MTU or failover delay",
+		Long: "Set up HTTPS and DNS for routes, encrypt the cluster, replace its keys, or set its MTU or failover delay.\n\n" +
 			"No CA is contacted before --acme-email or --acme-directory is set. An empty value takes either back.\n" +
 			"Wildcards, and hosts that the CA cannot reach, need --acme-dns-add. Its providers are cloudflare, duckdns, gandi,\n" +
 			"and rfc2136 with server=HOST.\n\n" +
+			"With --dns-add, which has the same providers, the cluster keeps the A and AAAA records of a domain's routes.\n" +
+			"A host leaves them when it dies, and before a planned reboot or removal.\n\n" +
 			"With --encrypt the hosts first set up their tunnels, on UDP port 7947. They switch once each reaches all others.\n" +
 			"Until then --encrypt=false calls it off; afterwards it is for good.",
 		Example: "  minictl cluster update --acme-email me@example.com\n" +
 			"  minictl cluster update --acme-dns-add example.com,provider=cloudflare,secret=dns-token\n" +
+			"  minictl cluster update --dns-add example.com,provider=cloudflare,secret=dns-token\n" +
 			"  minictl cluster update --encrypt\n  minictl cluster update --rotate-keys\n  minictl cluster update --data-path-mtu 1400\n" +
 			"  minictl cluster update --failover-delay 1m",
 		Args:                  console.NoArgs,
@@ -66,6 +70,7 @@ func newUpdateCommand(c *console.Console) *cobra.Command {
 	cmd.MarkFlagsMutuallyExclusive("failover-delay", "dispatcher-heartbeat")
 	fs.BoolVarP(&detach, "detach", "d", false, "Do not wait for the hosts")
 	edge := addEdgeFlags(cmd)
+	dns := addDNSFlags(cmd)
 
 	cmd.RunE = withClient(c, func(ctx context.Context, cl *clusterapi.Client, _ []string) error {
 		if fs.Changed("encrypt") {
@@ -84,10 +89,16 @@ func newUpdateCommand(c *console.Console) *cobra.Command {
 			req.FailoverDelay = new(api.MissedHeartbeats * heartbeat)
 		}
 
-		if edge.given() {
-			if err := edge.run(ctx, cl, c); err != nil || req == (api.ClusterUpdateRequest{}) {
-				return err
-			}
+		dnsUpdate, err := dns.parse()
+		if err == nil && edge.given() {
+			err = edge.run(ctx, cl, c)
+		}
+		if err == nil && dns.given() {
+			err = dnsrecords.Update(ctx, cl, c, dnsUpdate)
+		}
+		isDone := (edge.given() || dns.given()) && req == (api.ClusterUpdateRequest{})
+		if err != nil || isDone {
+			return err
 		}
 		if err := runUpdate(ctx, cl, c, req, detach); err != nil || req.FastPath == nil {
 			return err

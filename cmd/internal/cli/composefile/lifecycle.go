@@ -115,6 +115,9 @@ func (s *service) setUpdates() {
 	}
 	rollbacksMayOverlap := value(s.deploy().RollbackConfig).Order == string(swarm.UpdateOrderStartFirst)
 	s.spec.Labels[api.LabelDefaultOrder] = strconv.FormatBool(!isOrderGiven && !rollbacksMayOverlap)
+	given := value(s.deploy().UpdateConfig)
+	isPaceGiven := given.Parallelism != nil || given.Delay != 0
+	s.spec.Labels[api.LabelSwitchRoutes] = cmp.Or(s.spec.Labels[api.LabelSwitchRoutes], strconv.FormatBool(!isPaceGiven))
 	s.spec.UpdateConfig = s.override("deploy.update_config", update, s.deploy().UpdateConfig)
 
 	// A rollback that pauses would leave the bad version running.

@@ -62,6 +62,7 @@ func (s *service) translate() {
 	s.setPrivileges()
 	s.setMounts()
 	s.excludeFromBackups()
+	s.setAssets()
 	s.setDevices()
 	s.setFiles()
 	s.setNetworks()

@@ -16,6 +16,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/verdict"
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
+	"github.com/minictl/minictl/cmd/internal/cli/dnsrecords"
 	"github.com/minictl/minictl/cmd/internal/cli/route"
 	"github.com/minictl/minictl/cmd/internal/cli/volume"
 )
@@ -60,6 +61,12 @@ func (e *evacuation) apply(ctx context.Context) error {
 	// Only a drained host gets no further copies.
 	if !e.isUp || len(e.obstacles) == 0 {
 		e.handOverCopies(ctx)
+	}
+	// The drain has taken the host out of DNS, but it must not be switched off while visitors still have its address.
+	if e.isUp && len(e.obstacles) == 0 {
+		if err := e.leaveDNS(ctx); err != nil {
+			e.addObstacle("DNS", err)
+		}
 	}
 	return e.report(ctx, moved)
 }
@@ -202,4 +209,12 @@ func (e *evacuation) servicesToAwait(services []swarm.Service, tasks []swarm.Tas
 		}
 	}
 	return names
+}
+
+func (e *evacuation) leaveDNS(ctx context.Context) error {
+	hasRecords, err := dnsrecords.Withdraw(ctx, e.cluster, e.console, e.nodeID, e.host)
+	if hasRecords {
+		_ = e.cluster.DNSEndWithdrawal(ctx, e.nodeID) // it would end by itself; the host stays out for as long as it is evacuated
+	}
+	return err
 }

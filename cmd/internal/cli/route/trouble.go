@@ -49,6 +49,9 @@ func troubles(all []api.RouteStatus, now time.Time) (out []string) {
 		if r.Maintenance {
 			s.add("In maintenance: ", r.Name(), ". `minictl route maintenance "+problem.Argument(api.Route{Host: r.Host}.Name())+" off` ends that")
 		}
+		if r.DNSTrouble != "" {
+			s.add("DNS of ", r.Host, ": "+r.DNSTrouble)
+		}
 		s.addCertificate(r, now)
 		if r.Deaf > 0 {
 			s.add(fmt.Sprintf("Service %s does not listen on port %d, the target of ", r.Service, r.Port), r.Name(),

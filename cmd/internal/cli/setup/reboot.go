@@ -23,6 +23,8 @@ type reboot struct {
 	clustered bool
 	claim     api.StackClaim
 	silence   silence
+	dns       api.DNSStatus // as it was when the plan was made
+	withdrawn string        // the ID of the host that this run has taken out of DNS, if any
 	remaining []plan.Reboot // the hosts that have not been told to reboot
 	moved     []string      // the services whose replicas have moved
 }
@@ -36,6 +38,11 @@ func (r *reboot) run(ctx context.Context, names []string) error {
 
 	if err := r.makePlan(ctx, st, names); err != nil {
 		return fmt.Errorf("cannot reboot: %w", err)
+	}
+	if r.clustered {
+		if r.dns, err = r.cluster.DNSStatus(ctx); err != nil {
+			return fmt.Errorf("cannot reboot: %w", err)
+		}
 	}
 	r.silence = newSilence(ctx, r.cluster)
 	if yes, err := r.confirm(ctx, st); !yes {
@@ -102,6 +109,9 @@ func (r *reboot) confirm(ctx context.Context, st api.ClusterStatus) (bool, error
 			effects = append(effects, "is waited for: "+busy)
 		}
 
+		dnsEffects, dnsWarnings := r.describeDNS(planned.Node)
+		effects = append(effects, dnsEffects...)
+		warnings = append(warnings, dnsWarnings...)
 		fmt.Fprintf(r.c.Out, "  - %s\n", console.Printable(title))
 		for _, effect := range effects {
 			fmt.Fprintf(r.c.Out, "      %s\n", console.Printable(effect))
@@ -112,7 +122,7 @@ func (r *reboot) confirm(ctx context.Context, st api.ClusterStatus) (bool, error
 	if st.Store != "" {
 		warnings = append(warnings, "the external store's own members are not checked: if they run on these hosts, reboot one host for each command")
 	}
-	if len(st.Routes) > 0 {
+	if len(st.Routes) > 0 && len(r.dns.Addresses) < 2 {
 		warnings = append(warnings, "a host answers no visitors while it is down: a site stays up only if DNS or a load balancer also leads to another")
 	}
 	return r.o.askToGoOn(ctx, r.c, warnings)
@@ -157,7 +167,11 @@ func (r *reboot) rebootNext(ctx context.Context) (plan.Reboot, error) {
 		kernel = target.Boot.Kernel + " → " + boot.Kernel
 	}
 	say(r.c, "%s is back after %s: Linux %s", name, time.Since(began).Round(time.Second), kernel)
-	return target, r.awaitRecovery(ctx, target, before)
+	if err := r.awaitRecovery(ctx, target, before); err != nil {
+		return target, err
+	}
+	r.returnToDNS(ctx)
+	return target, nil
 }
 
 // prepare puts the next host first in r.remaining, and moves its replicas. It returns the state just before the reboot.
@@ -173,12 +187,20 @@ func (r *reboot) prepare(ctx context.Context) (target plan.Reboot, before plan.H
 	}
 
 	planned := r.remaining[0]
+	if err := r.leaveDNS(ctx, planned.Node); err != nil {
+		return target, before, err
+	}
 	if target, err = r.evacuate(ctx, planned); err != nil {
 		return target, before, err
 	}
 	if down := target.UnplannedOutages(planned); len(down) > 0 && !r.force {
 		return target, before, fmt.Errorf("no other host runs %s, and the plan has announced no such pause. Add --force, or see why:\n"+
 			"    minictl service ps --no-trunc %s", strings.Join(down, ", "), strings.Join(down, " "))
+	}
+
+	// The wait for a job or a move may have outlasted the withdrawal.
+	if err := r.renewWithdrawal(ctx); err != nil {
+		return target, before, err
 	}
 
 	r.silence.client = r.managerBesides(st, target.Node.ID)
@@ -297,6 +319,10 @@ func (r *reboot) rebalanceAdvice() string {
 
 // stop ends the run early, and says how to go on.
 func (r *reboot) stop(ctx context.Context, cause error) error {
+	if len(r.remaining) > 0 && r.remaining[0].Node.ID == r.withdrawn { // it has not been told to reboot
+		r.returnToDNS(ctx)
+	}
+
 	var resume string
 	if len(r.remaining) > 0 {
 		resume = "\nTo go on, once all hosts are up:" + r.resumeCommand(r.remaining)

@@ -39,6 +39,7 @@ var drops = []drop{
 	{"networks.*.ipam.config.*.subnet", notSubnet, "write a subnet such as 10.1.0.0/24"},
 	{"networks|secrets|configs.*.*", besideExternal, "what is external stays as it was created"},
 	{"secrets.*.driver_opts", without("driver"), "the secret has no driver"},
+	{"services.*." + api.KeyAssets, always, "put the directory into deploy.labels, as " + api.LabelAssets},
 	{"volumes.*.x-cluster-spec", always, "there are no cluster volumes"},
 	{"volumes.*.*", misspeltCopies, xcopies.Misplaced},
 	{"services.*.*", likeCopies, xcopies.Misplaced},

@@ -8,7 +8,7 @@ import (
 
 	"github.com/mholt/acmez/v3/acme"
 
-	"github.com/minictl/minictl/cmd/internal/edge/dns01"
+	"github.com/minictl/minictl/cmd/internal/edge/dnsprovider"
 )
 
 // maxCleanupFailures is how often the removal of a TXT record is tried. With failureBackoff, that takes about a day.
@@ -17,7 +17,7 @@ const maxCleanupFailures = 30
 // publishedTXT is a TXT record that may exist at a DNS provider. It is stored in the domain name's record before it is
 // added, and stays there until it has been removed, so that any leader can clean up after any other.
 type publishedTXT struct {
-	dns01.Record
+	dnsprovider.Record
 	OrderURL        string // the order that needs the TXT record
 	CleanupFailures int    `json:",omitempty"`
 }
@@ -26,7 +26,7 @@ type publishedTXT struct {
 type dnsChallenger struct {
 	reconciler *reconciler
 	rec        *record
-	txt        dns01.Record
+	txt        dnsprovider.Record
 	secret     []byte
 
 	propagationErr error // why the leader has not seen the TXT record on all name servers
@@ -133,7 +133,7 @@ func (r *reconciler) runCleanupJob(ctx context.Context, j job, rec *record) (del
 	return delay
 }
 
-func (r *reconciler) removeTXT(ctx context.Context, j job, txt dns01.Record) error {
+func (r *reconciler) removeTXT(ctx context.Context, j job, txt dnsprovider.Record) error {
 	// The domain may have another secret or server by now.
 	if current, _ := j.options.DNSDomainOf(txt.Domain.Name); current.Provider == txt.Domain.Provider && current.Name == txt.Domain.Name {
 		txt.Domain = current

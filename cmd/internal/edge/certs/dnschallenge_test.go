@@ -8,16 +8,16 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/edge/dns01/dns01test"
+	"github.com/minictl/minictl/cmd/internal/edge/dnsprovider/dnstest"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
 // newDNSWorld returns a world in which the names of a.test get DNS challenges, and have no address.
 func newDNSWorld(t *testing.T) (*world, *pebble) {
 	w := newWorld(t)
-	w.zone = dns01test.Start(t, "a.test")
+	w.zone = dnstest.Start(t, "a.test")
 	w.dns = w.zone.Addr
-	w.secret("tsig", dns01test.Key)
+	w.secret("tsig", dnstest.Key)
 	w.useDNS(w.zone.Domain("a.test"))
 	return w, w.newPebble()
 }
@@ -92,21 +92,21 @@ func TestCleanupOutlastsTheRouteAndTheProvider(t *testing.T) {
 
 	w.route()
 	w.useDNS()
-	w.secret("tsig", dns01test.WrongKey)
+	w.secret("tsig", dnstest.WrongKey)
 	w.lead()
 	w.await("a.test", "a failed removal", func(r record) bool { return len(r.TXT) == 1 && r.TXT[0].CleanupFailures > 0 })
-	w.secret("tsig", dns01test.Key)
+	w.secret("tsig", dnstest.Key)
 	w.cleanedUp("a.test")
 }
 
 func TestWrongKeyCostsNoValidation(t *testing.T) {
 	w, ca := newDNSWorld(t)
-	w.secret("tsig", dns01test.WrongKey)
+	w.secret("tsig", dnstest.WrongKey)
 	w.route("a.test:80")
 	w.lead()
 	w.fails("a.test", "check that secret tsig holds")
 
-	w.secret("tsig", dns01test.Key)
+	w.secret("tsig", dnstest.Key)
 	w.certified("a.test", record{})
 	w.cleanedUp("a.test")
 	ca.ordered(1)
@@ -123,7 +123,7 @@ func TestNameServerThatTheLeaderCannotSee(t *testing.T) {
 	w.certified("a.test", record{})
 
 	// Now the CA does not find the record either.
-	w.dns = dns01test.Start(t, "a.test").Addr
+	w.dns = dnstest.Start(t, "a.test").Addr
 	ca.reset()
 	w.route("www.a.test:80")
 	w.fails("www.a.test", "was added, but the name server ns2.test does not answer")

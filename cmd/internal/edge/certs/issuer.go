@@ -9,7 +9,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/store"
-	"github.com/minictl/minictl/cmd/internal/edge/dns01"
+	"github.com/minictl/minictl/cmd/internal/edge/dnsprovider"
 )
 
 // Members lists the hosts of the cluster.
@@ -31,7 +31,9 @@ type Issuer struct {
 	// Prober checks that a name leads to this cluster, before and between orders.
 	Prober Prober
 	// DNS publishes the records of DNS challenges.
-	DNS dns01.Solver
+	DNS dnsprovider.Client
+	// AwaitsRecords reports whether the cluster is about to create a name's A and AAAA records. Optional.
+	AwaitsRecords func(ctx context.Context, name string) bool
 	// ProxyTimeout is how long a name's first order waits until the proxies of all hosts can answer its challenge.
 	// Zero means defaultProxyTimeout.
 	ProxyTimeout time.Duration

@@ -175,6 +175,10 @@ func (r *reconciler) runACMEJob(ctx context.Context, j job, rec *record) (delay 
 			return 0, err
 		}
 
+	case j.kind == orderJob && next.isDue(now) && r.AwaitsRecords != nil && r.AwaitsRecords(ctx, j.name):
+		// The order would fail, and the CA's resolver would remember that the name does not exist.
+		return dispatchInterval, nil
+
 	case j.kind == orderJob && next.isDue(now):
 		// To answer the CA's challenge, the proxies need both the name's route and the account key's thumbprint.
 		if err := publishThumbprint(ctx, r.Store, sess.thumbprint); err != nil {

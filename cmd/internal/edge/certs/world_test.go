@@ -36,7 +36,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/memstore"
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/edge/dns01/dns01test"
+	"github.com/minictl/minictl/cmd/internal/edge/dnsprovider/dnstest"
 	"github.com/minictl/minictl/cmd/internal/edge/supervisor"
 	"github.com/minictl/minictl/cmd/internal/edge/wire"
 	"github.com/minictl/minictl/cmd/internal/services/leadership"
@@ -68,7 +68,7 @@ type world struct {
 	lookups     atomic.Int32
 
 	// These are set before a CA or a leader starts.
-	zone            *dns01test.Server // takes the records of DNS challenges
+	zone            *dnstest.Server   // takes the records of DNS challenges
 	bindings        map[string]string // the HMAC keys by ID, if the CA requires an external account binding
 	hasShortProfile bool
 }

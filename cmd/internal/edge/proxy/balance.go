@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"slices"
 	"time"
 )
 
@@ -42,7 +41,7 @@ func (x *exchange) balance(out *http.Request) (*http.Response, error) {
 			}
 		}
 
-		u, hasFallback := route.selectUpstream(x.preferred, failed)
+		u, hasFallback := route.selectUpstream(x.preference(), failed)
 		if u == nil {
 			// Waiting is worthwhile only if the daemon expects a replica to become ready.
 			if !table.Services[route.Service].UpstreamPending {
@@ -97,8 +96,8 @@ func (x *exchange) hasClientFailed() bool {
 func (x *exchange) tryUpstream(u *upstream, req *http.Request, hasFallback bool) (resp *http.Response, err error) {
 	x.upstream = u
 	x.responsesBefore = u.responses.Load()
-	u.pending.Add(1)
-	defer u.pending.Add(-1)
+	began := u.pending.begin()
+	defer u.pending.end(began)
 
 	timeout := lastDialTimeout
 	if hasFallback {
@@ -135,44 +134,6 @@ func (x *exchange) recordAttemptError(u *upstream, err error) {
 			x.proxy.upstreamLog.Printf("%s: replica %s of %s: %v", x.route.key, u.addr, x.route.service.name, err)
 		}
 	}
-}
-
-// selectUpstream returns the upstream with the lowest cost, or nil if all upstreams are excluded. Ties are broken
-// round-robin. preferred may be nil. hasFallback reports whether there was more than one candidate.
-func (r *route) selectUpstream(preferred *upstream, excluded []*upstream) (best *upstream, hasFallback bool) {
-	var lowestCost int64
-	start := int(r.roundRobin.Add(1) % (1 << 30))
-	for i := range r.upstreams {
-		u := r.upstreams[(start+i)%len(r.upstreams)]
-		if slices.Contains(excluded, u) {
-			continue
-		}
-
-		hasFallback = best != nil
-		cost := u.cost(u == preferred)
-		if best == nil || cost < lowestCost {
-			best = u
-			lowestCost = cost
-		}
-	}
-	return best, hasFallback
-}
-
-// cost ranks an upstream for a new request. Among sound upstreams it is the number of pending requests.
-func (u *upstream) cost(isPreferred bool) int64 {
-	const penalty = 1 << 32 // exceeds any number of pending requests
-
-	pending := int64(u.pending.Load())
-	failure := u.recentFailure()
-	switch {
-	case u.hang.isHung():
-		return pending + 2*penalty
-	case isPreferred && (failure == nil || !failure.unreachable):
-		return -1 // one visitor's failed request must not move the sessions of all others
-	case failure != nil:
-		return pending + penalty
-	}
-	return pending
 }
 
 // waitForUpstream blocks until the table t is replaced, the deadline passes or ctx ends. With redial it waits at most

@@ -5,7 +5,6 @@ import (
 	"context"
 	"net"
 	"net/http"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -105,14 +104,24 @@ func (p *Proxy) checkUntilHealthy(key string, counts *counts) {
 	}
 }
 
-// check probes one of the route's upstreams (the replicas that it forwards to), a healthy one if possible.
-func (r *route) check() (result api.ProbeResult, fails bool) {
-	state := &r.counts.check
-	candidates := slices.DeleteFunc(slices.Clone(r.upstreams), func(u *upstream) bool { return !u.isSound() })
+// upstreamToCheck takes the route's upstreams in turn, on whichever host they are. If possible, it takes one that gets visitors.
+func (r *route) upstreamToCheck(turn int) *upstream {
+	var candidates []*upstream
+	for i, u := range r.upstreams {
+		if u.isSound() && !r.replicas[i].Standby {
+			candidates = append(candidates, u)
+		}
+	}
 	if len(candidates) == 0 {
 		candidates = r.upstreams
 	}
-	u := candidates[state.turn%len(candidates)]
+	return candidates[turn%len(candidates)]
+}
+
+// check probes one of the route's upstreams, which are the replicas that it forwards to.
+func (r *route) check() (result api.ProbeResult, fails bool) {
+	state := &r.counts.check
+	u := r.upstreamToCheck(state.turn)
 
 	// The context u.inTable ends when the upstream is removed from the routing table.
 	ctx, cancel := context.WithTimeout(u.inTable, checkTimeout) // an open connection would delay the replica's stop

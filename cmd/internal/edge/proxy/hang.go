@@ -75,8 +75,8 @@ func (p *Proxy) checkHang(u *upstream, r *route, host string) {
 
 // probeSuspect sends one probe. That stays open after hangTimeout, so that the upstream is back in use as soon as it wakes up.
 func (p *Proxy) probeSuspect(u *upstream, r *route, host string) {
-	u.pending.Add(1) // steers requests away even before the verdict
-	defer u.pending.Add(-1)
+	began := u.pending.begin() // steers requests away even before the verdict
+	defer u.pending.end(began)
 
 	judged := make(chan struct{})
 	timer := time.AfterFunc(hangTimeout, func() {

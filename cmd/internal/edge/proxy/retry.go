@@ -56,7 +56,7 @@ func (x *exchange) repeatCautiously(r *route, out *http.Request, err error) (*ht
 
 	excluded := slices.DeleteFunc(slices.Clone(r.upstreams), func(u *upstream) bool { return u != first && u.isSound() })
 	for out.Context().Err() == nil {
-		u, hasFallback := r.selectUpstream(nil, excluded)
+		u, hasFallback := r.selectUpstream(preference{}, excluded)
 		if !hasFallback {
 			break
 		}

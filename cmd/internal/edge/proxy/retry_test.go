@@ -115,7 +115,7 @@ func TestPreferredUpstreamIsLeftOnlyWhenItIsOut(t *testing.T) {
 		harm   func(*upstream)
 		isKept bool
 	}{
-		"busy":              {func(u *upstream) { u.pending.Add(100) }, true},
+		"busy":              {func(u *upstream) { u.pending.count.Add(100) }, true},
 		"a dropped request": {func(u *upstream) { u.markFailed(net.ErrClosed) }, true},
 		"unreachable":       {func(u *upstream) { u.markFailed(errNoAck) }, false},
 		"hung":              {func(u *upstream) { u.hang.hungSince.Store(new(time.Now())) }, false},
@@ -125,7 +125,7 @@ func TestPreferredUpstreamIsLeftOnlyWhenItIsOut(t *testing.T) {
 			r := s.table.Load().routes[site]
 			preferred := r.upstreams[0]
 			c.harm(preferred)
-			if got, _ := r.selectUpstream(preferred, nil); (got == preferred) != c.isKept {
+			if got, _ := r.selectUpstream(preference{session: preferred}, nil); (got == preferred) != c.isKept {
 				t.Errorf("%s: got %s", name, got.addr)
 			}
 		})

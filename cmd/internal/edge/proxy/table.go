@@ -33,6 +33,7 @@ type route struct {
 	segments   []string // the decoded segments of Path
 	service    *service
 	upstreams  []*upstream
+	replicas   []wire.Upstream // what the daemon says of each of upstreams, in the same order
 	counts     *counts
 	roundRobin *atomic.Uint32 // breaks ties between equally loaded upstreams
 
@@ -125,6 +126,7 @@ func (t *table) addRoute(config wire.Route, old *table, dial dialFunc) {
 	if r.Redirect != "" {
 		return
 	}
+	r.replicas = serviceConfig.Upstreams
 	for _, upstreamConfig := range serviceConfig.Upstreams {
 		port := cmp.Or(upstreamConfig.Ports[r.key], r.Port)
 		key := upstreamKey{service: r.Service, addr: netip.AddrPortFrom(upstreamConfig.Addr, port)}

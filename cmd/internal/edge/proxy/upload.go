@@ -93,7 +93,7 @@ func (x *exchange) hasConcurrentUpstream() bool {
 	keepsAlive := func(u *upstream) bool { return u.keepsAlive.Load() }
 	if !slices.ContainsFunc(r.upstreams, keepsAlive) {
 		// The replicas may be new, or may have had a reason to close each connection so far.
-		u, _ := r.selectUpstream(nil, nil)
+		u, _ := r.selectUpstream(preference{}, nil)
 		u.keepAliveProbe.Do(func() {
 			request := r.rootRequest(x.req.Host)
 			request.Close = false

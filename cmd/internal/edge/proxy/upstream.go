@@ -21,7 +21,7 @@ type upstream struct {
 	inTable     context.Context // canceled, under mu, when the upstream is removed from the routing table
 	markRemoved context.CancelFunc
 
-	pending   atomic.Int32                    // the number of requests that wait for a response header
+	pending   pendingRequests
 	responses atomic.Uint64                   // the number of responses to clients' requests so far
 	failure   atomic.Pointer[upstreamFailure] // the last one; nil if the upstream has responded since
 	hang      hangState
@@ -76,7 +76,7 @@ func (u *upstream) markFailed(err error) (isNewFailure bool) {
 func (u *upstream) recentFailure() *upstreamFailure {
 	failure := u.failure.Load()
 	// After unhealthyDuration, one request at a time may probe whether the upstream has recovered.
-	if failure != nil && time.Since(failure.at) >= unhealthyDuration && u.pending.Load() == 0 {
+	if failure != nil && time.Since(failure.at) >= unhealthyDuration && u.pending.count.Load() == 0 {
 		return nil
 	}
 	return failure

@@ -39,6 +39,9 @@ func normalizeACME(in api.ACMEOptions) (api.ACMEOptions, error) {
 		if err != nil {
 			return out, fmt.Errorf("invalid --acme-dns-add: %w", err)
 		}
+		if domain.TTL != 0 {
+			return out, errors.New("invalid --acme-dns-add: ttl= is only for --dns-add")
+		}
 		if listed, _ := out.DNSDomainOf(domain.Name); listed.Name == domain.Name {
 			return out, fmt.Errorf("invalid --acme-dns-add: %s is listed twice", domain.Name)
 		}

@@ -8,14 +8,14 @@ import (
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/edge/dns01/dns01test"
+	"github.com/minictl/minictl/cmd/internal/edge/dnsprovider/dnstest"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
 func TestACMEOptions(t *testing.T) {
 	f := newFixture(t, "*.a.test:80")
 	ctx := t.Context()
-	zone := dns01test.Start(t, "a.test")
+	zone := dnstest.Start(t, "a.test")
 	f.DNS.Dial = zone.Dial
 
 	update := func(options *api.ACMEOptions) error {
@@ -47,18 +47,18 @@ func TestACMEOptions(t *testing.T) {
 
 	options := api.ACMEOptions{DNS: []api.DNSDomain{zone.Domain("a.test")}}
 	refused(options, "minictl secret create")
-	setKey(dns01test.WrongKey)
+	setKey(dnstest.WrongKey)
 	refused(options, "check that secret tsig holds")
 	refused(api.ACMEOptions{DNS: []api.DNSDomain{zone.Domain("a.test"), zone.Domain("*.A.test")}}, "listed twice")
 	refused(api.ACMEOptions{EABKeyID: "kid"}, "KEYID,secret=SECRET")
 	refused(api.ACMEOptions{EABKeyID: "kid", EABSecret: "tsig"}, "only the HMAC key")
 	refused(api.ACMEOptions{Profile: "a\nb"}, "--acme-profile")
 
-	setKey(dns01test.Key)
+	setKey(dnstest.Key)
 	f.must(update(&options))
-	f.must(f.TryACMESecret(ctx, "tsig", []byte(dns01test.Key)))
-	f.must(f.TryACMESecret(ctx, "other", []byte(dns01test.WrongKey)))
-	if f.TryACMESecret(ctx, "tsig", []byte(dns01test.WrongKey)) == nil {
+	f.must(f.TryACMESecret(ctx, "tsig", []byte(dnstest.Key)))
+	f.must(f.TryACMESecret(ctx, "other", []byte(dnstest.WrongKey)))
+	if f.TryACMESecret(ctx, "tsig", []byte(dnstest.WrongKey)) == nil {
 		t.Error("a wrong key passes as the secret's new content")
 	}
 	if left := zone.TXT(); len(left) > 0 {
@@ -66,7 +66,7 @@ func TestACMEOptions(t *testing.T) {
 	}
 
 	// A provider that fails does not block other settings, and a client that knows no options leaves them alone.
-	setKey(dns01test.WrongKey)
+	setKey(dnstest.WrongKey)
 	f.must(update(&options))
 	f.must(update(nil))
 	if r := f.route(); !r.Pending || r.Certificate.DNSProvider != api.DNSProviderRFC2136 {

@@ -20,13 +20,14 @@ type evaluator struct {
 	now           time.Time
 	settings      object.Edge
 	acmeOptions   api.ACMEOptions
+	dnsDomains    []api.DNSDomainStatus
 	replicaCounts map[string]servicestatus.Count // by service ID
 	certificates  map[string]*object.Certificate // by domain name
 	hosts         []hostState                    // the hosts that should run a proxy
 }
 
 // evaluate returns the status of one route. The route is pending if it lacks something that should arrive without the
-// operator's help: its certificate, its first ready replica, or a host's proxy.
+// operator's help: its certificate, its DNS records, its first ready replica, or a host's proxy.
 func (e evaluator) evaluate(route table.Route) api.RouteStatus {
 	count := e.replicaCounts[route.Service.ID]
 	status := api.RouteStatus{
@@ -64,6 +65,10 @@ func (e evaluator) evaluate(route table.Route) api.RouteStatus {
 	certFailed := usesTLS && status.Certificate.Serial == "" && !certPending
 	replicaPending := route.Port != 0 && status.Ready == 0 && status.Wanted > status.Deaf
 	status.Pending = certPending || (replicaPending && !certFailed)
+	if domain, isKept := api.DNSDomainFor(e.dnsDomains, route.Host); isKept {
+		status.DNSTrouble = domain.Trouble(route.Host)
+		status.Pending = status.Pending || domain.IsPending(route.Host)
+	}
 
 	for _, host := range e.hosts {
 		problem, isTransient := e.evaluateHost(host, route, status.Certificate)

@@ -15,7 +15,8 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/edge/certs"
-	"github.com/minictl/minictl/cmd/internal/edge/dns01"
+	"github.com/minictl/minictl/cmd/internal/edge/dnsprovider"
+	"github.com/minictl/minictl/cmd/internal/edge/records"
 	"github.com/minictl/minictl/cmd/internal/edge/supervisor"
 	"github.com/minictl/minictl/cmd/internal/edge/table"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -38,7 +39,7 @@ type Backend struct {
 	Sealer certs.Sealer
 	Quorum Quorum
 	Peers  rpc.Sender
-	DNS    dns01.Solver
+	DNS    dnsprovider.Client
 
 	// Require returns an error unless all hosts have a feature.
 	Require func(feature node.Feature, subject string) error
@@ -130,6 +131,10 @@ func (b *Backend) loadStored(ctx context.Context, eval *evaluator) error {
 		return err
 	}
 	if eval.acmeOptions, _, err = object.ReadACME(ctx, b.Store, false); err != nil {
+		return err
+	}
+
+	if eval.dnsDomains, err = records.Domains(ctx, b.Store); err != nil {
 		return err
 	}
 

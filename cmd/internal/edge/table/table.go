@@ -73,7 +73,7 @@ func Build(in Input) wire.Table {
 		}
 	}
 
-	replicas := newReplicaIndex(in.Tasks, in.Records)
+	replicas := newReplicaIndex(in.Self, in.Tasks, in.Records)
 	for service, ports := range portsByService {
 		table.Services[service.ID] = wire.Service{
 			Name:            service.Spec.Name,

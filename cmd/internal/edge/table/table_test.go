@@ -168,7 +168,7 @@ func TestLastResortServesOnlyIfItsHostAnswers(t *testing.T) {
 		r := record("web", "host2", "10.0.0.5")
 		r.Awaited = true
 		r.Unattended = unattended
-		if got := newReplicaIndex(nil, []cluster.Owned{r}).upstreams(service("web", 1, ""), nil); len(got) != want {
+		if got := newReplicaIndex("", nil, []cluster.Owned{r}).upstreams(service("web", 1, ""), nil); len(got) != want {
 			t.Errorf("unattended is %t: %v", unattended, got)
 		}
 	}

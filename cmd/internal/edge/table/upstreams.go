@@ -23,13 +23,15 @@ const (
 // It knows a replica from two sources, either of which may be ahead. The task comes from the cluster's store. The
 // endpoint record comes directly from the replica's host, and names the service while the replica is ready.
 type replicaIndex struct {
+	self           cluster.NodeID
 	tasks          map[string][]*object.Task  // by service ID
 	readyEndpoints map[string][]cluster.Owned // by service ID
 	downNodes      map[string]bool            // by node ID
 }
 
-func newReplicaIndex(tasks []*object.Task, endpoints []cluster.Owned) replicaIndex {
+func newReplicaIndex(self cluster.NodeID, tasks []*object.Task, endpoints []cluster.Owned) replicaIndex {
 	index := replicaIndex{
+		self:           self,
 		tasks:          map[string][]*object.Task{},
 		readyEndpoints: map[string][]cluster.Owned{},
 		downNodes:      map[string]bool{},
@@ -56,10 +58,11 @@ func newReplicaIndex(tasks []*object.Task, endpoints []cluster.Owned) replicaInd
 func (index replicaIndex) upstreams(service *object.Service, ports routePorts) []wire.Upstream {
 	var upstreams, replaced []wire.Upstream
 	for _, endpoint := range index.readyEndpoints[service.ID] {
-		upstream := wire.Upstream{Addr: endpoint.Address}
+		upstream := wire.Upstream{Addr: endpoint.Address, Local: endpoint.Owner == index.self}
 		task := index.findTask(endpoint)
 		if task != nil {
 			upstream.Ports = portOverrides(task, ports)
+			upstream.Standby = task.OnStandby()
 		}
 
 		if task != nil && !task.Wanted() {

@@ -115,7 +115,7 @@ func (s Service) equal(other Service) bool {
 }
 
 func (u Upstream) equal(other Upstream) bool {
-	return u.Addr == other.Addr && maps.Equal(u.Ports, other.Ports)
+	return u.Addr == other.Addr && u.Local == other.Local && u.Standby == other.Standby && maps.Equal(u.Ports, other.Ports)
 }
 
 func (s Service) clone() Service {

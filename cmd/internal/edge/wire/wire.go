@@ -80,6 +80,11 @@ type Upstream struct {
 	// Ports overrides Route.Port, keyed by the route's Host+Path. During an update that changes a route's port, the old
 	// replicas still listen on the old port.
 	Ports map[string]uint16 `json:",omitempty"`
+	// Local is set for a replica on the proxy's own host.
+	Local bool `json:",omitempty"`
+	// Standby is set while another release serves the routes. The replica then gets only the requests of its sticky sessions, and
+	// those that no other replica takes.
+	Standby bool `json:",omitempty"`
 }
 
 // Certificate is a certificate chain and its private key, both in PEM.

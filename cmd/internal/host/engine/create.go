@@ -44,6 +44,7 @@ type Creator struct {
 	leases     *leases.Leases
 	names      *discovery.Names
 	runtime    Runtime
+	files      Files
 	images     Images
 
 	mounter *mounter
@@ -62,6 +63,7 @@ func newCreator(cfg Config, mounter *mounter) *Creator {
 		leases:     cfg.Leases,
 		names:      cfg.Names,
 		runtime:    cfg.Runtime,
+		files:      cfg.Files,
 		images:     cfg.Images,
 		mounter:    mounter,
 	}
@@ -101,6 +103,11 @@ func (cr *Creator) ContainerCreate(
 
 	if err := cr.create(ctx, c, spec); err != nil {
 		return resp, err
+	}
+
+	if o.Assets.Image != "" {
+		c.Pristine.Store(false)
+		warnings = append(warnings, cr.addAssets(ctx, spec, o.Assets)...)
 	}
 
 	publishEvent(cr.events, c, events.ActionCreate)

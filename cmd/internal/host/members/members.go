@@ -126,6 +126,8 @@ type Config struct {
 	SetLeaving func(ctx context.Context, on bool)
 	// EndProxy ends the proxy for routes until resume is called, which must be also after an error.
 	EndProxy func(ctx context.Context) (resume func(), err error)
+	// WithdrawFromDNS returns once the DNS records that the cluster keeps lead no visitor to this host.
+	WithdrawFromDNS func(ctx context.Context) error
 }
 
 // Members is the API's back end for the cluster.

@@ -195,6 +195,12 @@ func (ms *Members) ClusterLeave(ctx context.Context, force bool) error {
 			"remove them, or leave with --force, which stops them", strings.Join(names, ", "))
 	}
 
+	if !force {
+		if err := ms.leaveDNS(ctx); err != nil {
+			return err
+		}
+	}
+
 	ms.cfg.SetLeaving(ctx, true)
 	defer ms.cfg.SetLeaving(ctx, false)
 
@@ -220,6 +226,14 @@ func (ms *Members) ClusterLeave(ctx context.Context, force bool) error {
 		return err
 	}
 	return ms.cfg.DataPath.Apply(ctx)
+}
+
+// leaveDNS waits until visitors have moved to other hosts.
+func (ms *Members) leaveDNS(ctx context.Context) error {
+	if err := ms.cfg.WithdrawFromDNS(ctx); err != nil {
+		return fmt.Errorf("%w. To leave nevertheless, add --force", err)
+	}
+	return ms.checkLeave(ctx) // again, because minutes may have passed
 }
 
 func (ms *Members) onOverlays() []*inventory.Container {

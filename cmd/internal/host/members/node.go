@@ -184,6 +184,12 @@ func (ms *Members) checkNodeSpec(now swarm.Node, spec swarm.NodeSpec) error {
 			api.LabelEdge, v, name)
 	}
 
+	if v, has := spec.Labels[api.LabelPublicAddress]; has {
+		if _, err := api.ParsePublicAddresses(v); err != nil {
+			return apierror.Invalid("invalid node label %s=%.100s: %v", api.LabelPublicAddress, v, err)
+		}
+	}
+
 	if m, err := ms.Member(now.ID); err == nil && m.Witness && spec.Availability != now.Spec.Availability {
 		return apierror.Unsupported("node %s is a witness, which runs no containers: its availability is %s", name, now.Spec.Availability)
 	}

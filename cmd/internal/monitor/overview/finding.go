@@ -73,7 +73,7 @@ func findFaults(v View) []api.Finding {
 		default:
 			add(problem.HostDown.New(h.Name, api.Finding{
 				Hosts: []string{h.Name},
-				Cause: fmt.Sprintf("Host %s is down%s.", h.Name, ran(h)),
+				Cause: fmt.Sprintf("Host %s is down%s.", h.Name, ran(h)) + v.adviseOnRecords(h),
 				Cure:  v.cureOfLostHost(h),
 			}))
 		}
@@ -98,6 +98,7 @@ func findFaults(v View) []api.Finding {
 	findClockFaults(v, add)
 	findReleaseFaults(v, add)
 	findRouteFaults(v, add)
+	findDNSFaults(v, add)
 	findCopyFaults(v, add)
 	findPathFaults(v, add)
 	findSuperseded(v, add)

@@ -162,6 +162,7 @@ type View struct {
 	Hosts    []Host
 	Services []Service
 	Routes   []api.RouteStatus // without the hosts that answer
+	DNS      api.DNSStatus
 	Volumes  []Volume
 	Copies   []api.VolumeCopyStatus
 	Releases map[string]api.Release // the last of each stack
@@ -215,6 +216,8 @@ type Config struct {
 	Copies func(ctx context.Context) ([]api.VolumeCopyStatus, error)
 	// Routes returns the routes as they are stored, and contacts nobody. It may be nil.
 	Routes func(ctx context.Context) ([]api.RouteStatus, error)
+	// DNS describes the routes' DNS records, and contacts nobody. It may be nil.
+	DNS func(ctx context.Context) (api.DNSStatus, error)
 	// Stacks returns the stacks with their releases. It may be nil.
 	Stacks func(ctx context.Context) ([]*object.Stack, error)
 	// Workers returns the IDs of the members that are workers. It may be nil.
@@ -446,6 +449,8 @@ func (o *Overview) gather(ctx context.Context, status api.ClusterStatus, r Reque
 		v.Copies, err = o.readCopies(ctx)
 		problems = append(problems, failure(err)...)
 		v.Routes, err = o.readRoutes(ctx, status)
+		problems = append(problems, failure(err)...)
+		v.DNS, err = o.readDNS(ctx, status)
 		problems = append(problems, failure(err)...)
 		v.Releases, err = o.readReleases(ctx)
 		problems = append(problems, failure(err)...)

@@ -54,7 +54,7 @@ func taskOutline(t *object.Task, withImage bool) object.Task {
 	return object.Task{
 		ID: t.ID, Service: t.Service, Name: t.Name, Created: t.Created, Slot: t.Slot, Node: t.Node, For: t.For,
 		Spec: specOutline(t.Spec, t.Options, withImage), Version: t.Version, Endpoint: t.Endpoint, Desired: t.Desired,
-		Routed: t.Routed, WaitsFor: t.WaitsFor, Delay: t.Delay, Failures: t.Failures, // for the proxy's table
+		Routed: t.Routed, WaitsFor: t.WaitsFor, Delay: t.Delay, Failures: t.Failures, StandbySince: t.StandbySince, // for the proxy's table
 	}
 }
 

@@ -7,9 +7,9 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// checkNotUsedByACME refuses the removal of a secret that is needed to order certificates. Otherwise it returns a
-// condition that holds while the secret stays unneeded.
-func (c *Control) checkNotUsedByACME(ctx context.Context, secret string, fresh bool) (store.Cond, error) {
+// checkNotUsedByEdge refuses the removal of a secret that is needed to order certificates, or to keep DNS records. Otherwise it
+// returns a condition that holds while no certificate needs the secret.
+func (c *Control) checkNotUsedByEdge(ctx context.Context, secret string, fresh bool) (store.Cond, error) {
 	options, unchanged, err := object.ReadACME(ctx, c.Store, fresh)
 	if err != nil {
 		return store.Cond{}, c.Cluster.Explain("remove secret "+secret, err)
@@ -25,6 +25,16 @@ func (c *Control) checkNotUsedByACME(ctx context.Context, secret string, fresh b
 	for _, domain := range options.DNS {
 		if domain.Secret == secret {
 			return store.Cond{}, inUseFor("the DNS challenges of "+domain.Name, "--acme-dns-rm "+domain.Name)
+		}
+	}
+
+	domains, err := object.DNSDomains(ctx, c.Store, fresh)
+	if err != nil {
+		return store.Cond{}, c.Cluster.Explain("remove secret "+secret, err)
+	}
+	for _, domain := range domains {
+		if domain.Secret == secret {
+			return store.Cond{}, inUseFor("the DNS records of "+domain.Name, "--dns-rm "+domain.Name)
 		}
 	}
 	return unchanged, nil

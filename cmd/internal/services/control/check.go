@@ -50,6 +50,14 @@ func check(s *swarm.ServiceSpec) error {
 			return rpcError(invalidArgument, "label %s: %v", api.LabelRestartUnhealthy, err)
 		}
 	}
+	if text, isSet := s.Labels[api.LabelAssets]; isSet {
+		if _, err := api.ParseAssets(text); err != nil {
+			return rpcError(invalidArgument, "label %s: %v", api.LabelAssets, err)
+		}
+	}
+	if text, isSet := s.Labels[api.LabelSwitchRoutes]; isSet && text != "true" && text != "false" {
+		return rpcError(invalidArgument, "label %s: invalid value %q: use true or false", api.LabelSwitchRoutes, text)
+	}
 	return nil
 }
 

@@ -159,7 +159,7 @@ func (c *Control) removeUnused(ctx context.Context, noun, name string) error {
 
 		var txn store.Txn
 		if noun == nounSecret {
-			stillUnused, err := c.checkNotUsedByACME(ctx, name, fresh)
+			stillUnused, err := c.checkNotUsedByEdge(ctx, name, fresh)
 			if err != nil {
 				return store.Txn{}, err
 			}

@@ -58,7 +58,8 @@ type Config struct {
 	Now func() time.Time
 	// CanStartFirst gives orchestrate.State its field of that name. Optional.
 	CanStartFirst func() bool
-	// CanKeepContainers does likewise.
+	// CanSwitchRoutes and CanKeepContainers do likewise.
+	CanSwitchRoutes   func() bool
 	CanKeepContainers func() map[string]bool
 }
 
@@ -242,6 +243,9 @@ func (o *orchestrator) planAndCommit(ctx context.Context) (time.Duration, error)
 		Stack:         func(name string) api.Stack { return object.LocalStack(ctx, o.cfg.Store, name) },
 		DependsOn:     func(s *object.Service) []api.Dependency { return object.LocalDependencies(ctx, o.cfg.Store, s) },
 		EdgeNetwork:   o.ensureEdgeNetwork(ctx),
+	}
+	if o.cfg.CanSwitchRoutes != nil {
+		state.CanSwitchRoutes = o.cfg.CanSwitchRoutes()
 	}
 	if o.cfg.CanKeepContainers != nil {
 		state.CanKeepContainers = o.cfg.CanKeepContainers()

@@ -143,6 +143,10 @@ type Task struct {
 	// Endpoint is a copy of the service's.
 	Endpoint swarm.Endpoint `json:"endpoint"`
 	Routed   Routed         `json:"routed,omitzero"`
+	// StandbySince is set while another release serves the routes. It is by the leader's clock.
+	StandbySince time.Time `json:"standbySince,omitzero"`
+	// PreviousImage is the last other image that has served before this task's. Only a service with api.LabelAssets has it.
+	PreviousImage string `json:"previousImage,omitempty"`
 
 	// Desired is ready (created but not started), running, complete (for jobs), shutdown or remove.
 	Desired swarm.TaskState `json:"desired"`

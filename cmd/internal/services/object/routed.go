@@ -41,3 +41,6 @@ func ForeignNetwork(spec swarm.TaskSpec, o Options) mobycontainer.NetworkMode {
 	}
 	return ""
 }
+
+// OnStandby reports whether the proxies send the task only the requests of its sticky sessions, and those that no other replica takes.
+func (t *Task) OnStandby() bool { return !t.StandbySince.IsZero() }

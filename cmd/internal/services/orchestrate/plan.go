@@ -30,6 +30,8 @@ type State struct {
 	EdgeNetwork string
 	// CanStartFirst is set if all hosts know Task.StartsFirst.
 	CanStartFirst bool
+	// CanSwitchRoutes is set if all hosts know Task.StandbySince.
+	CanSwitchRoutes bool
 	// CanKeepContainers holds the IDs of the nodes whose tasks may be Lasting: they and all managers know of that.
 	CanKeepContainers map[string]bool
 	// Stack returns a stack's record, which is empty if there is none. It may be nil.
@@ -214,7 +216,7 @@ func same(a, b *object.Task) bool {
 	return a.Node == b.Node && a.Waiting == b.Waiting && a.WaitsFor == b.WaitsFor && a.For == b.For && a.Desired == b.Desired &&
 		a.Why == b.Why && a.Lost == b.Lost && a.Displaced == b.Displaced && maps.Equal(a.Volumes, b.Volumes) && slices.Equal(a.Remote, b.Remote) &&
 		a.Routed.Equal(b.Routed) && a.Replaces == b.Replaces && a.Lasting == b.Lasting && a.Run == b.Run && a.DeployRun == b.DeployRun &&
-		a.Retired == b.Retired
+		a.Retired == b.Retired && a.StandbySince.Equal(b.StandbySince)
 }
 
 // The changes that a plan makes to tasks.

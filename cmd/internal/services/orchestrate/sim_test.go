@@ -30,6 +30,7 @@ type sim struct {
 	dependsOn []api.Dependency // of every service
 
 	keepsContainers bool // the hosts' release knows Task.Lasting
+	hasOldHost      bool // some host's release does not know Task.StandbySince
 
 	testingT
 	now      time.Time
@@ -156,6 +157,7 @@ func (w *sim) state() State {
 	}
 	return State{
 		CanKeepContainers: upgraded,
+		CanSwitchRoutes:   !w.hasOldHost,
 
 		Services: slices.SortedFunc(maps.Values(w.services), func(a, b *object.Service) int { return cmp.Compare(a.ID, b.ID) }),
 		Tasks:    w.sorted(), Nodes: w.nodes, Now: w.now, Bindings: slices.Collect(maps.Values(w.bindings)), Holds: w.holds,

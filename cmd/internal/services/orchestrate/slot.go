@@ -138,6 +138,9 @@ func (p *plan) handOver(s *object.Service, sl *slot) {
 	case !running(successor) && (lost || p.outdated(s, successor)): // its host is unfit, or its spec outdated: start over
 		p.end(successor, reason)
 		sl.successor = nil
+	case successor.OnStandby() && p.serves(head) && (p.outdated(s, successor) || (paused(s) && running(successor) && !leaving)):
+		p.end(successor, "") // no switch to its release is coming
+		sl.successor = nil
 	case p.cannotTakeOver(s, successor):
 		p.end(successor, schedule.WhyFailedToTakeOver)
 		sl.successor = nil
@@ -146,6 +149,7 @@ func (p *plan) handOver(s *object.Service, sl *slot) {
 		if successor.Node == "" && leaving { // the head must leave even without a replacement
 			p.end(head, why)
 		}
+	case running(successor) && p.isStillNeeded(s, sl):
 	case running(successor), successor.StartsFirst && successor.Status.StopsFirst != "":
 		p.end(head, why)
 	case successor.StartsFirst && running(head):
@@ -259,6 +263,7 @@ func (p *plan) create(s *object.Service, sl *slot) *object.Task {
 		Spec: s.Spec.TaskTemplate, Options: s.Options, Version: s.Version, Labels: s.Spec.Labels, Endpoint: s.Endpoint, Desired: targetState(s),
 	}
 
+	t.PreviousImage = p.previousImage(s)
 	if t.FromCompose() {
 		t.Release = p.releaseOf(s)
 		t.DuringDeploy = p.isDeploying(s)

@@ -36,16 +36,7 @@ func (p *plan) outdated(s *object.Service, t *object.Task) bool {
 // not count, nor do constraints that the task's node meets. New content of a secret or config is no reason to run a replica that
 // has done its work, or that a user has stopped.
 func (c Comparisons) Outdated(s *object.Service, t *object.Task, nodes map[string]object.Node) bool {
-	if t.Version == s.Version {
-		return false
-	}
-
-	key := versions{s.ID, t.Version, s.Version}
-	d, known := c[key]
-	if !known {
-		d = compare(s, t)
-		c[key] = d
-	}
+	d := c.differences(s, t)
 	if d.task || d.endpoint {
 		return true
 	}
@@ -62,6 +53,20 @@ func (c Comparisons) Outdated(s *object.Service, t *object.Task, nodes map[strin
 
 	n, member := nodes[t.Node]
 	return !member || !meets(s, n)
+}
+
+func (c Comparisons) differences(s *object.Service, t *object.Task) differences {
+	if t.Version == s.Version {
+		return differences{}
+	}
+
+	key := versions{s.ID, t.Version, s.Version}
+	d, known := c[key]
+	if !known {
+		d = compare(s, t)
+		c[key] = d
+	}
+	return d
 }
 
 // staysStopped reports whether a user has stopped a task's container, and nobody has asked for its start since.

@@ -22,7 +22,7 @@ type progress struct {
 	retried      []*slot        // outdated, with a failed successor
 	tried        []*object.Task // each slot's first replacement of the current version
 	failed       []*object.Task // those in tried that failed before or during the monitor period
-	inTransition int            // slots still in transition from an earlier update or move
+	inTransition []*object.Task // the tasks with which slots are still in transition from an earlier update or move
 }
 
 func (p *plan) progress(s *object.Service, slots []*slot, monitor time.Duration) progress {
@@ -41,8 +41,8 @@ func (p *plan) progress(s *object.Service, slots []*slot, monitor time.Duration)
 		if last == nil {
 			last = sl.newest()
 		}
-		if i < 0 && sl.head != nil && (sl.successor != nil || last.Replaces != "" && last.Delay == 0 && !p.outcomeKnown(last) && !p.outdated(s, last)) {
-			pr.inTransition++
+		if t := p.starting(s, sl); i < 0 && t != nil {
+			pr.inTransition = append(pr.inTransition, t)
 		}
 		if last == nil || last == sl.unreachable || sl.successor != nil || !p.outdated(s, last) {
 			continue
@@ -55,6 +55,22 @@ func (p *plan) progress(s *object.Service, slots []*slot, monitor time.Duration)
 		}
 	}
 	return pr
+}
+
+// starting returns the task that is on its way to replace another in the slot, or nil.
+func (p *plan) starting(s *object.Service, sl *slot) *object.Task {
+	head := sl.head
+	switch {
+	case head == nil:
+		return nil
+	case hasReadySuccessor(sl): // it only waits for the switch of the routes
+		return nil
+	case sl.successor != nil:
+		return sl.successor
+	case head.Replaces != "" && head.Delay == 0 && !p.outcomeKnown(head) && !p.outdated(s, head):
+		return head
+	}
+	return nil
 }
 
 // firstTry returns the index of the task by which an update judges the slot, or -1.
@@ -85,14 +101,18 @@ func (p *plan) update(s *object.Service, slots []*slot) {
 	c := updateConfig(s)
 	pr := p.progress(s, slots, c.Monitor)
 
-	if underway(s) {
-		if t := tooManyFailures(pr, c); t != nil {
-			p.abortUpdate(s, c.FailureAction, t)
-			return
-		}
-		if len(pr.old) == 0 {
-			p.complete(s, pr, c)
-		}
+	if t := tooManyFailures(pr, c); t != nil && underway(s) {
+		p.abortUpdate(s, c.FailureAction, t)
+		return
+	}
+
+	isStarting := func(t *object.Task) bool { return !p.outcomeKnown(t) }
+	isSettled := !paused(s) && len(pr.old)+len(pr.inTransition) == 0 && !slices.ContainsFunc(pr.tried, isStarting)
+	p.assignStandby(s, slots, isSettled)
+
+	keepsOldTasks := p.switchesRoutes(s) && slices.ContainsFunc(slots, hasReadySuccessor)
+	if underway(s) && len(pr.old) == 0 && !keepsOldTasks {
+		p.complete(s, pr, c)
 	}
 
 	if paused(s) || len(pr.old)+len(pr.retried) == 0 {
@@ -107,7 +127,8 @@ func (p *plan) update(s *object.Service, slots []*slot) {
 		p.replace(s, sl)
 	}
 
-	free := int(c.Parallelism) - p.busy(pr, c.Delay)
+	allAtOnce := p.startsAllAtOnce(s, slots)
+	free := int(c.Parallelism) - p.busy(pr, c.Delay, allAtOnce)
 	if c.Parallelism == 0 {
 		free = len(pr.old)
 	}
@@ -119,25 +140,33 @@ func (p *plan) update(s *object.Service, slots []*slot) {
 			p.replace(s, sl)
 		} else if free > 0 {
 			p.replace(s, sl)
-			free--
+			if !allAtOnce || !p.startsBeside(sl.successor) {
+				free--
+			}
 		}
 	}
 }
 
 func serves(sl *slot) bool { return sl.head != nil && running(sl.head) }
 
-// busy counts the slots whose successor is still starting, or started less than delay ago.
-func (p *plan) busy(pr progress, delay time.Duration) int {
-	n := pr.inTransition
+func hasReadySuccessor(sl *slot) bool { return sl.successor != nil && running(sl.successor) }
+
+// busy counts the slots whose successor is still starting, or started less than delay ago. With allAtOnce, a successor that starts
+// beside its predecessor does not count.
+func (p *plan) busy(pr progress, delay time.Duration, allAtOnce bool) (n int) {
+	starting := slices.Clone(pr.inTransition)
 	for _, t := range pr.tried {
 		if !p.outcomeKnown(t) {
-			n++
+			starting = append(starting, t)
 		} else if wait := delay - p.since(t); wait > 0 {
 			n++
 			p.replanAfter(wait)
 		}
 	}
-	return n
+	if allAtOnce {
+		starting = slices.DeleteFunc(starting, p.startsBeside)
+	}
+	return n + len(starting)
 }
 
 // outcomeKnown reports whether the task has been ready, has exited or has failed its health check.

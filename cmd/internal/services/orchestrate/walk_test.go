@@ -10,6 +10,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"pgregory.net/rapid"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
@@ -95,6 +96,10 @@ func walkServices(t *rapid.T, w *sim) {
 			}
 			if rapid.Bool().Draw(t, "configured") {
 				s.UpdateConfig, s.RollbackConfig = config(), config()
+			}
+
+			if route := rapid.SampledFrom([]string{"", "", "a.internal:80", "a.internal:80,sticky"}).Draw(t, "route"); route != "" {
+				s.Labels = map[string]string{api.LabelRoutes: route, api.LabelSwitchRoutes: "true"}
 			}
 
 			rapid.SampledFrom([]func(*swarm.ServiceSpec){

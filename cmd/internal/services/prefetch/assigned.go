@@ -15,8 +15,10 @@ import (
 func Assigned(ctx context.Context, st store.Store, node string, fresh bool) (refs []string, err error) {
 	tasks, err := unended(ctx, st, fresh)
 	for _, t := range tasks {
-		if ref := imageOf(t.Spec); t.Node == node && ref != "" && !slices.Contains(refs, ref) {
-			refs = append(refs, ref)
+		for _, ref := range []string{imageOf(t.Spec), t.PreviousImage} {
+			if t.Node == node && ref != "" && !slices.Contains(refs, ref) {
+				refs = append(refs, ref)
+			}
 		}
 	}
 	return refs, err

@@ -50,6 +50,12 @@ func diff(oldSpec, newSpec swarm.ServiceSpec) []string {
 			// See plan_rules.go.
 		case name == "service label "+api.LabelDefaultOrder:
 			lines = append(lines, "~ order of updates")
+		case name == "service label "+api.LabelSwitchRoutes && inOld != inNew:
+			// Likewise.
+		case name == "service label "+api.LabelSwitchRoutes:
+			lines = append(lines, "~ pace of updates")
+		case name == "service label "+api.LabelAssets:
+			lines = append(lines, "~ "+api.KeyAssets+": "+cmp.Or(newValue, "none"))
 		case name == "service label "+api.LabelSchedule:
 			lines = append(lines, diffSchedule(oldSpec, newSpec)...)
 		case inOld != inNew && (strings.HasPrefix(name, filesInVolume) || strings.HasPrefix(name, ownerOrModeOf)):

@@ -11,15 +11,17 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// Two labels of a compose service switch on the rules for unhealthy replicas and for replicas that listen on no port. Clients
-// before protocol 7 do not set these rule labels, so their services and releases lack them. A stack gets them with its next deploy,
-// and never loses them again. They replace no container, and diff does not report that they come or go.
+// Three labels of a compose service switch on the rules for unhealthy replicas, for replicas that listen on no port, and for updates
+// behind routes. Clients before protocol 7 do not set these rule labels, so their services and releases lack them. A stack gets them
+// with its next deploy, and never loses them again. They replace no container, and diff does not report that they come or go.
 
 const (
 	reasonGetsRules = "gets the new rules, and keeps its containers"
-	noteOnRules     = "two new rules apply from this deploy on. A replica that fails its health check keeps running, and with " +
+	noteOnRules     = "three new rules apply from this deploy on. A replica that fails its health check keeps running, and with " +
 		"restart: always or unless-stopped it is restarted after 5 minutes: " + api.KeyRestartUnhealthy + " sets that time. " +
-		"A single replica that listens on no port stops before its successor starts: deploy.update_config.order overrides that"
+		"A single replica that listens on no port stops before its successor starts: deploy.update_config.order overrides that. " +
+		"A service with routes runs all its new replicas beside the old ones, until the routes switch: deploy.update_config.parallelism " +
+		"overrides that"
 )
 
 func hasRules(spec swarm.ServiceSpec) bool { return spec.Labels[api.LabelRestartUnhealthy] != "" }
@@ -31,7 +33,7 @@ func (s *clusterState) hasRules() bool { return slices.ContainsFunc(s.ownSpecs()
 func withRulesOf(source, spec swarm.ServiceSpec) swarm.ServiceSpec {
 	labels := map[string]string{}
 	maps.Copy(labels, spec.Labels)
-	for _, key := range []string{api.LabelRestartUnhealthy, api.LabelDefaultOrder} {
+	for _, key := range []string{api.LabelRestartUnhealthy, api.LabelDefaultOrder, api.LabelSwitchRoutes} {
 		if value, isSet := source.Labels[key]; isSet {
 			labels[key] = value
 		}

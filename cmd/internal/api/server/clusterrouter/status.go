@@ -18,6 +18,7 @@ type StatusRouter struct {
 	Copies     CopyReporter    // optional
 	Jobs       JobReporter     // required if Copies is set
 	Edge       EdgeReporter    // optional
+	DNS        DNSReporter     // optional
 }
 
 // StatusBackend reports on the cluster's members and quorum.
@@ -60,6 +61,11 @@ type EdgeReporter interface {
 	// RouteNames lists the names that the proxies serve, without asking other hosts.
 	RouteNames(ctx context.Context) ([]string, error)
 	EdgeSettings(ctx context.Context) (api.EdgeSettings, error)
+}
+
+// DNSReporter describes the routes' DNS records.
+type DNSReporter interface {
+	DNSStatus(ctx context.Context) (api.DNSStatus, error)
 }
 
 // Routes returns the routes with their handlers.
@@ -105,6 +111,10 @@ func (rt *StatusRouter) clusterStatus(r *router.Request, _ api.None) (api.Cluste
 	if isManager && rt.Edge != nil {
 		status.Routes, _ = rt.Edge.RouteNames(ctx)
 		status.Edge, _ = rt.Edge.EdgeSettings(ctx)
+	}
+	if isManager && rt.DNS != nil {
+		dns, _ := rt.DNS.DNSStatus(ctx) // the findings have the error
+		status.DNS = dns.Domains
 	}
 	return status, nil
 }

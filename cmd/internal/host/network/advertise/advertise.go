@@ -147,6 +147,16 @@ func IPv6Only() bool {
 	return !addressTo(outside4).IsGlobalUnicast() && addressTo(outside6).IsGlobalUnicast()
 }
 
+// Outbound returns the source addresses of this host's default routes, for IPv4 and IPv6.
+func Outbound() (addrs []netip.Addr) {
+	for _, outside := range []string{outside4, outside6} {
+		if addr := addressTo(outside); addr.IsValid() {
+			addrs = append(addrs, addr)
+		}
+	}
+	return addrs
+}
+
 // defaultAddress returns the source address of the route to the host towards, else of the default route, else this
 // host's only IPv4 address. If public is valid, it prefers an address that NAT can translate public to.
 func defaultAddress(towards string, public netip.Addr, flag string) (netip.Addr, error) {

@@ -1,4 +1,4 @@
-package dns01
+package dnsprovider
 
 import (
 	"context"
@@ -18,17 +18,17 @@ const queryTimeout = 3 * time.Second
 
 // resolver looks names up through recursive name servers.
 type resolver struct {
-	solver  *Solver
+	client  *Client
 	servers []string // HOST:PORT
 }
 
 // resolverFor returns the domain's own resolver, or else this host's.
-func (s *Solver) resolverFor(domain api.DNSDomain) resolver {
+func (c *Client) resolverFor(domain api.DNSDomain) resolver {
 	if domain.Resolver != "" {
-		return resolver{solver: s, servers: []string{domain.Resolver}}
+		return resolver{client: c, servers: []string{domain.Resolver}}
 	}
 
-	r := resolver{solver: s}
+	r := resolver{client: c}
 	if config, err := dns.ClientConfigFromFile("/etc/resolv.conf"); err == nil {
 		for _, server := range config.Servers {
 			r.servers = append(r.servers, net.JoinHostPort(server, config.Port))
@@ -41,7 +41,7 @@ func (s *Solver) resolverFor(domain api.DNSDomain) resolver {
 func (r resolver) lookup(ctx context.Context, name string, recordType uint16) ([]dns.RR, error) {
 	cause := "/etc/resolv.conf names no server"
 	for _, server := range r.servers {
-		response, err := r.solver.query(ctx, new(dns.Msg).SetQuestion(dns.Fqdn(name), recordType), server)
+		response, err := r.client.query(ctx, new(dns.Msg).SetQuestion(dns.Fqdn(name), recordType), server)
 		if err != nil {
 			cause = server + ": " + describe(err)
 			continue
@@ -59,10 +59,10 @@ func (r resolver) lookup(ctx context.Context, name string, recordType uint16) ([
 }
 
 // query asks one server over UDP and, if that fails, over TCP. NXDOMAIN is no error.
-func (s *Solver) query(ctx context.Context, question *dns.Msg, server string) (*dns.Msg, error) {
-	response, err := s.exchange(ctx, &dns.Client{Net: "udp", Timeout: queryTimeout}, question, server)
+func (c *Client) query(ctx context.Context, question *dns.Msg, server string) (*dns.Msg, error) {
+	response, err := c.exchange(ctx, &dns.Client{Net: "udp", Timeout: queryTimeout}, question, server)
 	if err != nil || response.Truncated {
-		response, err = s.exchange(ctx, &dns.Client{Net: "tcp", Timeout: queryTimeout}, question, server)
+		response, err = c.exchange(ctx, &dns.Client{Net: "tcp", Timeout: queryTimeout}, question, server)
 	}
 	if err != nil {
 		return nil, err
@@ -74,8 +74,8 @@ func (s *Solver) query(ctx context.Context, question *dns.Msg, server string) (*
 }
 
 // exchange sends one message on a new connection. It may return both a response and an error.
-func (s *Solver) exchange(ctx context.Context, client *dns.Client, message *dns.Msg, server string) (*dns.Msg, error) {
-	dial := s.Dial
+func (c *Client) exchange(ctx context.Context, client *dns.Client, message *dns.Msg, server string) (*dns.Msg, error) {
+	dial := c.Dial
 	if dial == nil {
 		dial = (&net.Dialer{Timeout: client.Timeout}).DialContext
 	}

@@ -1,4 +1,4 @@
-package dns01
+package dnsprovider
 
 import (
 	"encoding/json"
@@ -161,12 +161,12 @@ func TestProvidersChangeOnlyTheirOwnValue(t *testing.T) {
 			mock := newMockAPI(t)
 			mock.values = slices.Clone(others)
 
-			_, err := solverOn(nil).Add(t.Context(), recordAt(provider), savedOnWindows)
+			_, err := clientOn(nil).Add(t.Context(), recordAt(provider), savedOnWindows)
 			if err != nil || !slices.Equal(mock.values, append(others, "ours")) {
 				t.Errorf("%s has %q after the addition: %v", provider, mock.values, err)
 			}
 			for range 2 {
-				err := solverOn(nil).Remove(t.Context(), recordAt(provider), savedOnWindows)
+				err := clientOn(nil).Remove(t.Context(), recordAt(provider), savedOnWindows)
 				if err != nil || !slices.Equal(mock.values, others) {
 					t.Errorf("%s has %q after the removal: %v", provider, mock.values, err)
 				}
@@ -179,14 +179,14 @@ func TestFailedSearchIsNoRemoval(t *testing.T) {
 	mock := newMockAPI(t)
 	mock.values = []string{"ours"}
 	mock.isSearchBroken = true
-	wantError(t, solverOn(nil).Remove(t.Context(), recordAt(api.DNSProviderCloudflare), []byte(goodToken)), "cannot remove")
+	wantError(t, clientOn(nil).Remove(t.Context(), recordAt(api.DNSProviderCloudflare), []byte(goodToken)), "cannot remove")
 }
 
 func TestErrorsNameTheSecretButNotItsContent(t *testing.T) {
 	check := func(secret, want string) {
 		t.Helper()
 		for _, provider := range httpProviders {
-			err := solverOn(nil).Check(t.Context(), recordAt(provider), []byte(secret))
+			err := clientOn(nil).Check(t.Context(), recordAt(provider), []byte(secret))
 			wantError(t, err, want)
 			if strings.Contains(err.Error(), "0000wrong") {
 				t.Errorf("%s shows the token: %v", provider, err)

@@ -1,4 +1,4 @@
-package dns01
+package dnsprovider
 
 import (
 	"context"
@@ -15,12 +15,15 @@ import (
 // maxAliases limits a chain of CNAME records.
 const maxAliases = 8
 
+// unusedLabel begins a name for which only a wildcard answers.
+const unusedLabel = "_minictl-unused"
+
 // targetPattern matches the CNAME targets that are followed. Providers put the name into URLs without escaping it.
 var targetPattern = regexp.MustCompile(`^[a-z0-9_-]+(\.[a-z0-9_-]+)+$`)
 
 // Locate returns the record, without its value, that a CA looks for to validate a name or a wildcard. One of the options'
 // domains must cover the name. If a CNAME record leads into another of the domains, the record gets that domain's provider.
-func (s *Solver) Locate(ctx context.Context, name string, options api.ACMEOptions) (Record, error) {
+func (c *Client) Locate(ctx context.Context, name string, options api.ACMEOptions) (Record, error) {
 	domain, _ := options.DNSDomainOf(name)
 	record := Record{Name: "_acme-challenge." + strings.TrimPrefix(name, "*."), Domain: domain}
 
@@ -30,7 +33,7 @@ func (s *Solver) Locate(ctx context.Context, name string, options api.ACMEOption
 			return record, nil
 		}
 
-		resolver := s.resolverFor(record.Domain)
+		resolver := c.resolverFor(record.Domain)
 		target, err := resolver.delegation(ctx, record.Name)
 		if err == nil && target == "" {
 			record.Zones, err = resolver.candidateZones(ctx, record)
@@ -59,7 +62,7 @@ func (r resolver) delegation(ctx context.Context, name string) (string, error) {
 
 	// A wildcard's CNAME record also answers for the name, but only until the name gets a record of its own.
 	_, parent, _ := strings.Cut(name, ".")
-	wildcardTarget, err := r.alias(ctx, "_minictl-unused."+parent)
+	wildcardTarget, err := r.alias(ctx, unusedLabel+"."+parent)
 	if err != nil || wildcardTarget == target {
 		return "", err
 	}

@@ -1,4 +1,4 @@
-package dns01
+package dnsprovider
 
 import (
 	"context"
@@ -14,12 +14,12 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/edge/dns01/dns01test"
+	"github.com/minictl/minictl/cmd/internal/edge/dnsprovider/dnstest"
 )
 
-// solverOn returns a solver that reaches only the servers, by address.
-func solverOn(servers map[string]*dns01test.Server) *Solver {
-	return &Solver{Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
+// clientOn returns a client that reaches only the servers, by address.
+func clientOn(servers map[string]*dnstest.Server) *Client {
+	return &Client{Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
 		if server := servers[address]; server != nil {
 			return server.Dial(ctx, network, address)
 		}
@@ -42,7 +42,7 @@ func wantNoError(t *testing.T, err error) {
 }
 
 func TestLocate(t *testing.T) {
-	server := dns01test.Start(t, "a.test", "sub.a.test", "b.test", "c.test")
+	server := dnstest.Start(t, "a.test", "sub.a.test", "b.test", "c.test")
 	server.Add(
 		"_acme-challenge.one.a.test CNAME hop.a.test", "hop.a.test CNAME One.B.test",
 		"_acme-challenge.two.a.test CNAME two.c.test",
@@ -68,56 +68,56 @@ func TestLocate(t *testing.T) {
 		"odd.a.test":    "invalid name",
 		"lost.a.test":   "x.nowhere.test is in no DNS zone",
 	} {
-		record, err := (&Solver{Dial: server.Dial}).Locate(t.Context(), name, options)
+		record, err := (&Client{Dial: server.Dial}).Locate(t.Context(), name, options)
 		if got := fmt.Sprintln(record.Name, record.Zones, "by", record.Domain.Name, err); !strings.Contains(got, want) {
 			t.Errorf("%s: got %q, want %q", name, got, want)
 		}
 	}
 
-	_, err := solverOn(nil).Locate(t.Context(), "a.test", options)
+	_, err := clientOn(nil).Locate(t.Context(), "a.test", options)
 	wantError(t, err, "resolver=ADDRESS")
 }
 
 func TestInternalZoneThatTheProviderLacks(t *testing.T) {
-	public := dns01test.Start(t, "a.test")
-	internal := dns01test.Start(t, "a.test", "home.a.test")
-	solver := solverOn(map[string]*dns01test.Server{public.Addr: public, internal.Addr: internal, "192.0.2.1:53": public})
+	public := dnstest.Start(t, "a.test")
+	internal := dnstest.Start(t, "a.test", "home.a.test")
+	client := clientOn(map[string]*dnstest.Server{public.Addr: public, internal.Addr: internal, "192.0.2.1:53": public})
 	domain := public.Domain("a.test")
 	domain.Resolver = internal.Addr
 
-	record, err := solver.Locate(t.Context(), "nas.home.a.test", api.ACMEOptions{DNS: []api.DNSDomain{domain}})
+	record, err := client.Locate(t.Context(), "nas.home.a.test", api.ACMEOptions{DNS: []api.DNSDomain{domain}})
 	wantNoError(t, err)
 	record.Value = "proof"
-	zone, err := solver.Add(t.Context(), record, []byte(dns01test.Key))
+	zone, err := client.Add(t.Context(), record, []byte(dnstest.Key))
 	wantNoError(t, err)
-	wantNoError(t, solver.Await(t.Context(), record, zone))
-	wantNoError(t, solver.Remove(t.Context(), record, []byte(dns01test.Key)))
+	wantNoError(t, client.Await(t.Context(), record, zone))
+	wantNoError(t, client.Remove(t.Context(), record, []byte(dnstest.Key)))
 	if left := public.TXT(); len(left) > 0 {
 		t.Errorf("%q is left", left)
 	}
 }
 
 func TestAwaitAsksEveryNameServer(t *testing.T) {
-	primary := dns01test.Start(t, "a.test")
+	primary := dnstest.Start(t, "a.test")
 	primary.Add("a.test NS ns2.test", "ns2.test A 192.0.2.2", "ns2.test AAAA 2001:db8::2", "x.a.test TXT new")
-	servers := map[string]*dns01test.Server{primary.Addr: primary, "192.0.2.1:53": primary}
-	solver := solverOn(servers)
+	servers := map[string]*dnstest.Server{primary.Addr: primary, "192.0.2.1:53": primary}
+	client := clientOn(servers)
 
 	record := Record{Name: "x.a.test", Value: "new", Domain: primary.Domain("a.test")}
 	record.Domain.Wait = time.Nanosecond
-	wantError(t, solver.Await(t.Context(), record, "a.test"), "ns2.test does not answer")
+	wantError(t, client.Await(t.Context(), record, "a.test"), "ns2.test does not answer")
 
-	secondary := dns01test.Start(t, "a.test")
+	secondary := dnstest.Start(t, "a.test")
 	secondary.Add("x.a.test TXT old")
 	servers["192.0.2.2:53"] = secondary
-	wantError(t, solver.Await(t.Context(), record, "a.test"), "ns2.test (192.0.2.2) does not have the record")
+	wantError(t, client.Await(t.Context(), record, "a.test"), "ns2.test (192.0.2.2) does not have the record")
 
 	var queries atomic.Int32
-	catchingUp := &Solver{Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
+	catchingUp := &Client{Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
 		if address == "192.0.2.2:53" && queries.Add(1) == 2 {
 			secondary.Add("x.a.test TXT new")
 		}
-		return solver.Dial(ctx, network, address)
+		return client.Dial(ctx, network, address)
 	}}
 	record.Domain.Wait = 0
 	wantNoError(t, catchingUp.Await(t.Context(), record, "a.test"))
@@ -125,15 +125,15 @@ func TestAwaitAsksEveryNameServer(t *testing.T) {
 
 func TestChallengesTakeTurnsWhereANameHasOneValue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var solver Solver
+		var client Client
 		for provider, mustWait := range map[api.DNSProvider]bool{api.DNSProviderDuckDNS: true, api.DNSProviderCloudflare: false} {
 			record := Record{Domain: api.DNSDomain{Provider: provider}}
-			release, err := solver.Reserve(t.Context(), record)
+			release, err := client.Reserve(t.Context(), record)
 			wantNoError(t, err)
 
 			second := make(chan error, 1)
 			go func() {
-				_, err := solver.Reserve(t.Context(), record)
+				_, err := client.Reserve(t.Context(), record)
 				second <- err
 			}()
 			synctest.Wait()

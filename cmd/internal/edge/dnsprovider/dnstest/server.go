@@ -1,5 +1,5 @@
-// Package dns01test provides a name server on loopback for the tests of DNS challenges.
-package dns01test
+// Package dnstest provides a name server on loopback for the tests of the packages that change DNS records.
+package dnstest
 
 import (
 	"context"
@@ -99,7 +99,8 @@ func (s *Server) ServeDNS(w dns.ResponseWriter, request *dns.Msg) {
 	response := new(dns.Msg).SetReply(request)
 	found := s.find(request.Question[0])
 	switch {
-	case request.Opcode == dns.OpcodeQuery:
+	case request.Opcode == dns.OpcodeQuery && (request.IsTsig() == nil || w.TsigStatus() == nil):
+		response.Authoritative = true
 		response.Answer = found
 	case request.IsTsig() == nil || w.TsigStatus() != nil:
 		response.Rcode = dns.RcodeRefused
@@ -119,7 +120,8 @@ func (s *Server) find(question dns.Question) (found []dns.RR) {
 		owner = "*." + parent
 	}
 	for _, record := range s.records {
-		if record.Header().Name == owner && record.Header().Rrtype == question.Qtype {
+		isOfType := record.Header().Rrtype == question.Qtype || record.Header().Rrtype == dns.TypeCNAME
+		if record.Header().Name == owner && isOfType {
 			record = dns.Copy(record)
 			record.Header().Name = question.Name
 			found = append(found, record)

@@ -1,0 +1,167 @@
+package dnsprovider
+
+import (
+	"cmp"
+	"context"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/miekg/dns"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+)
+
+// addressProvider reads and writes A and AAAA records. Names and zones have no final dot.
+type addressProvider interface {
+	readAddresses(ctx context.Context, zone string, names []string) (map[string]Addresses, error)
+	writeAddresses(ctx context.Context, zone string, change Change) error
+}
+
+// Addresses is what a zone answers for one name.
+type Addresses struct {
+	Addrs []netip.Addr  // sorted
+	TTL   time.Duration // the longest; 0 if resolvers do not get these addresses, as for Cloudflare's proxied records
+	// Alias is the target of the name's CNAME record, or describes the name server to which the name is delegated.
+	Alias string
+	// Inherited is set if the answer may be a wildcard's.
+	Inherited bool
+
+	records     []listedRecord // those of Addrs, if the provider has listed them
+	recordsPath string         // in Cloudflare's API
+}
+
+// Change gives a name the wanted addresses.
+type Change struct {
+	Name   string
+	Found  Addresses // from Zone.Read
+	Wanted []netip.Addr
+	TTL    time.Duration
+}
+
+func (c Change) added() []netip.Addr {
+	if c.Found.Inherited {
+		return c.Wanted
+	}
+	return slices.DeleteFunc(slices.Clone(c.Wanted), func(a netip.Addr) bool { return slices.Contains(c.Found.Addrs, a) })
+}
+
+func (c Change) removed() []netip.Addr {
+	if c.Found.Inherited {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(c.Found.Addrs), func(a netip.Addr) bool { return slices.Contains(c.Wanted, a) })
+}
+
+// AddressLimits are the ways in which a provider's addresses differ from those of a plain name server.
+type AddressLimits struct {
+	// HoldsOneHost is set if a name can have only one A and one AAAA record.
+	HoldsOneHost bool
+	// ReadsLate is set if Zone.Read may miss a change for as long as the TTL.
+	ReadsLate bool
+}
+
+// AddressLimitsOf returns a provider's limits.
+func AddressLimitsOf(name api.DNSProvider) AddressLimits {
+	isDuckDNS := name == api.DNSProviderDuckDNS
+	return AddressLimits{HoldsOneHost: isDuckDNS, ReadsLate: isDuckDNS}
+}
+
+// RecordName returns the name whose records answer for a route's name. At Duck DNS, a registered name answers for all below it.
+func RecordName(provider api.DNSProvider, name string) string {
+	zone := traitsOf(provider).onlyZone
+	below, isInZone := strings.CutSuffix(name, "."+zone)
+	if zone == "" || !isInZone {
+		return name
+	}
+	return below[strings.LastIndex(below, ".")+1:] + "." + zone
+}
+
+// Zone reads and writes the addresses in one zone.
+type Zone interface {
+	// Read returns the addresses of each of the names.
+	Read(ctx context.Context, names []string) (map[string]Addresses, error)
+	// Write makes a change. After an error, a part of it may have been made.
+	Write(ctx context.Context, change Change) error
+}
+
+// providerZone gives a provider its time limits, and words its errors.
+type providerZone struct {
+	name       string
+	domain     api.DNSDomain
+	provider   addressProvider
+	credential string
+}
+
+// OpenZone returns a zone at the domain's provider, without contacting that. secret is the content of the domain's secret.
+func (c *Client) OpenZone(domain api.DNSDomain, zone string, secret []byte) (Zone, error) {
+	p, credential, err := c.newProvider(domain, secret)
+	if err != nil {
+		return nil, explainSecret(domain, err)
+	}
+	return &providerZone{name: zone, domain: domain, provider: p, credential: credential}, nil
+}
+
+// FindZone returns the zone that has the domain at its provider. It changes nothing, so it cannot tell whether the secret may write.
+func (c *Client) FindZone(ctx context.Context, domain api.DNSDomain, secret []byte) (string, error) {
+	candidates := []string{traitsOf(domain.Provider).onlyZone}
+	if candidates[0] == "" {
+		var err error
+		if candidates, err = c.resolverFor(domain).candidateZones(ctx, Record{Name: domain.Name, Domain: domain}); err != nil {
+			candidates = []string{domain.Name} // the provider will tell
+		}
+	}
+
+	var firstErr error
+	for _, name := range candidates {
+		zone, err := c.OpenZone(domain, name, secret)
+		if err != nil {
+			return "", err
+		}
+		if _, err = zone.Read(ctx, []string{domain.Name}); err == nil {
+			return name, nil
+		}
+		firstErr = cmp.Or(firstErr, err)
+	}
+	return "", firstErr
+}
+
+// Read implements Zone.
+func (z *providerZone) Read(ctx context.Context, names []string) (found map[string]Addresses, err error) {
+	err = callProvider(ctx, func(ctx context.Context) (err error) {
+		found, err = z.provider.readAddresses(ctx, z.name, names)
+		return err
+	})
+	if err != nil {
+		return nil, explain("read the records of "+z.domain.Name, z.domain, z.credential, err)
+	}
+	return found, nil
+}
+
+// Write implements Zone.
+func (z *providerZone) Write(ctx context.Context, change Change) error {
+	err := callProvider(ctx, func(ctx context.Context) error { return z.provider.writeAddresses(ctx, z.name, change) })
+	if err != nil {
+		return explain("change the addresses of "+change.Name, z.domain, z.credential, err)
+	}
+	return nil
+}
+
+// addrsOf returns the addresses in the A and AAAA records among records, sorted.
+func addrsOf(records []dns.RR) (addrs []netip.Addr) {
+	for _, record := range records {
+		var addr netip.Addr
+		switch record := record.(type) {
+		case *dns.A:
+			addr, _ = netip.AddrFromSlice(record.A.To4())
+		case *dns.AAAA:
+			addr, _ = netip.AddrFromSlice(record.AAAA)
+		}
+		if addr.IsValid() {
+			addrs = append(addrs, addr)
+		}
+	}
+	slices.SortFunc(addrs, netip.Addr.Compare)
+	return addrs
+}

@@ -1,0 +1,132 @@
+package orchestrate
+
+import (
+	"slices"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+)
+
+// A page of one release cannot load its scripts from another, so one release at a time serves a service's routes. The tasks of any
+// other release are on standby.
+//
+// An update starts its new tasks on standby, and the old tasks keep running. Once enough new tasks are ready, one plan takes them off
+// standby and puts the old tasks on it. The proxies see that change together.
+
+// switchesRoutes reports whether the service's update switches its routes at once.
+func (p *plan) switchesRoutes(s *object.Service) bool {
+	if !p.CanSwitchRoutes || isJob(s) || len(p.routedPorts(s)) == 0 {
+		return false
+	}
+	label, hasLabel := s.Spec.Labels[api.LabelSwitchRoutes]
+	isWanted := label == "true" || (!hasLabel && s.Spec.UpdateConfig == nil)
+
+	// `service update` and rollback_config can set a pace without changing the label.
+	config := updateConfig(s)
+	return isWanted && config.Parallelism == 1 && config.Delay == 0
+}
+
+// isOfOtherRelease reports whether a task differs from the service's spec in more than its placement.
+func (p *plan) isOfOtherRelease(s *object.Service, t *object.Task) bool {
+	d := p.compared.differences(s, t)
+	return d.task || d.content || d.endpoint
+}
+
+// assignStandby decides which of the service's tasks are on standby. isSettled is set once the update has tried every slot, and
+// knows the outcomes.
+func (p *plan) assignStandby(s *object.Service, slots []*slot, isSettled bool) {
+	var current, old []*object.Task
+	for _, sl := range slots {
+		for _, t := range sl.tasks {
+			switch {
+			case !live(t) || p.tasks[t.ID] == nil:
+			case !p.isOfOtherRelease(s, t):
+				current = append(current, t)
+			case !t.OnStandby():
+				old = append(old, t)
+			}
+		}
+	}
+
+	if !p.switchesRoutes(s) {
+		p.setStandby(current, false)
+		return
+	}
+
+	// The switch costs no capacity, unless the update tolerates failures and no further task is on its way.
+	ready := p.countServing(current)
+	isEnough := ready > 0 && (ready >= p.countServing(old) || isSettled)
+	isSwitched := isEnough || len(old) == 0
+	p.setStandby(current, !isSwitched)
+	p.setStandby(old, isSwitched)
+}
+
+func (p *plan) countServing(tasks []*object.Task) (n int) {
+	for _, t := range tasks {
+		if p.serves(t) {
+			n++
+		}
+	}
+	return n
+}
+
+func (p *plan) setStandby(tasks []*object.Task, on bool) {
+	for _, t := range tasks {
+		if t.OnStandby() == on {
+			continue
+		}
+		t.StandbySince = time.Time{}
+		if on {
+			t.StandbySince = p.Now
+		}
+		p.changed = true
+	}
+}
+
+// isStillNeeded reports whether a slot's head keeps running, although its successor is ready.
+func (p *plan) isStillNeeded(s *object.Service, sl *slot) bool {
+	if _, isLeaving := p.leaving[sl.head.ID]; isLeaving || !p.serves(sl.head) {
+		return false
+	}
+	if !sl.head.OnStandby() {
+		return sl.successor.OnStandby()
+	}
+	if !hasStickyRoute(s) {
+		return false
+	}
+
+	// Sticky sessions get the same time to end as open requests. Another leader's clock may have been ahead.
+	left := sl.head.Grace() - p.Now.Sub(sl.head.StandbySince).Abs()
+	p.replanAfter(left)
+	return left > 0
+}
+
+func hasStickyRoute(s *object.Service) bool {
+	routes, _ := api.Routes(s.Spec.Labels) // the API refuses bad ones
+	return slices.ContainsFunc(routes, func(r api.Route) bool { return r.Sticky })
+}
+
+// startsAllAtOnce reports whether an update may start all successors that can run beside their predecessors. The first task of a
+// release starts alone, because many programs migrate their database when they start. A rollback's release has done that before.
+func (p *plan) startsAllAtOnce(s *object.Service, slots []*slot) bool {
+	if !p.switchesRoutes(s) {
+		return false
+	}
+	if s.Update != nil && s.Update.State == swarm.UpdateStateRollbackStarted {
+		return true
+	}
+	isReady := func(t *object.Task) bool { return p.serves(t) && !p.isOfOtherRelease(s, t) }
+	return slices.ContainsFunc(slots, func(sl *slot) bool { return slices.ContainsFunc(sl.tasks, isReady) })
+}
+
+// startsBeside reports whether a successor, which may be nil, is certain to start without stopping its predecessor.
+func (p *plan) startsBeside(t *object.Task) bool {
+	if t == nil || t.Node == "" || t.Desired != swarm.TaskStateRunning || t.StartsFirst {
+		return false
+	}
+	predecessor := p.tasks[t.Replaces]
+	return predecessor != nil && live(predecessor)
+}
