@@ -78,7 +78,7 @@ soak: test-preflight ## overnight: all other tests, with whole systems, chaos an
 stages: ## where each stage of release-check and soak last passed; both take ONLY='vet test-swarm'
 	@testing/stages.sh --table $(STAGES_ci) $(STAGES_release) $(STAGES_soak)
 
-bench: preflight bench-deps build images server-images bin/cli-plugins/docker-compose bin/bench ## the figures, beside Docker's; as root
+bench: preflight bench-deps build images server-images bin/images/shop.tar bin/cli-plugins/docker-compose bin/bench ## the figures, beside Docker's; as root
 	bin/bench
 	@$(MAKE) --no-print-directory -j1 bench-edge test-starved
 
