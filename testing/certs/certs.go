@@ -20,8 +20,8 @@ import (
 // server at any of addrs.
 func Write(dir string, addrs ...net.IP) error { return issue(dir, nil, addrs) }
 
-// WriteNamed is like Write for a server with a DNS name.
-func WriteNamed(dir, name string) error { return issue(dir, []string{name}, nil) }
+// WriteNamed is like Write for a server with DNS names.
+func WriteNamed(dir string, names ...string) error { return issue(dir, names, nil) }
 
 func issue(dir string, names []string, addrs []net.IP) error {
 	caKey, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"context"
-	"flag"
 	"net"
 	"net/http"
 	"net/netip"
@@ -22,8 +21,6 @@ import (
 	"github.com/minictl/minictl/testing/pebble"
 	"github.com/minictl/minictl/testing/tier"
 )
-
-var dnsStalls = flag.Int("stalls", 3, "how often TestRecordsFollowPowerCuts stalls a host")
 
 // zone is example.com at a BIND, whose records a site's cluster keeps.
 type zone struct {
@@ -110,7 +107,7 @@ func TestRecordsFollowPowerCuts(t *testing.T) {
 	z.awaitHosts(s.hosts...)
 
 	serial := z.Serial("example.com")
-	for i := range *dnsStalls {
+	for i := range *stalls {
 		h := s.hosts[i%len(s.hosts)]
 		h.Stall(func() { <-time.After(10 * time.Second) })
 		for _, witness := range s.hosts {
@@ -118,7 +115,7 @@ func TestRecordsFollowPowerCuts(t *testing.T) {
 		}
 	}
 	if changes := z.Serial("example.com") - serial; changes != 0 {
-		t.Errorf("%d stalls have changed the zone %d times", *dnsStalls, changes)
+		t.Errorf("%d stalls have changed the zone %d times", *stalls, changes)
 	}
 
 	for _, isLeader := range []bool{false, true} {

@@ -13,7 +13,7 @@ import (
 	"github.com/minictl/minictl/testing/tier"
 )
 
-var stalls = flag.Int("stalls", 20, "how often TestManyStalls stalls a host")
+var stalls = flag.Int("stalls", 20, "how often TestManyStalls and TestRecordsFollowPowerCuts stall a host")
 
 // stallSite is three managers. The second runs a database and a worker, and the third a client that connects anew five times a second.
 type stallSite struct {

@@ -53,7 +53,7 @@ func (g *guide) deployAlone(s server) {
 	g.t.Log(g.run(fmt.Sprintf("minictl node add --yes ssh://admin@%s", s.addr)))
 
 	g.run("minictl cluster update " + strings.Join(g.ca.Flags(), " "))
-	g.pointName()
+	g.ca.Point(site, g.addresses()...)
 	writeFiles(g.t, g.laptop.Path(folder), map[string]string{"compose.yaml": guestProject})
 	g.t.Log(g.run("minictl deploy"))
 }

@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/minictl/minictl/testing/cloudflare"
 	"github.com/minictl/minictl/testing/images/bake"
 	"github.com/minictl/minictl/testing/lab"
 	"github.com/minictl/minictl/testing/page"
@@ -58,12 +59,16 @@ func (g *guide) makeCluster() {
 
 func (g *guide) deploy() {
 	g.run("minictl cluster update " + strings.Join(g.ca.Flags(), " "))
-	g.pointName()
+	writeFiles(g.t, g.laptop.Path(folder), map[string]string{"token.txt": g.dns.Token + "\n"})
+
+	// The lab's resolver knows no name servers, for which the cluster would wait two minutes if it had to create the name.
+	g.dns.Add(cloudflare.Record{Name: site, Type: "A", Content: g.servers[0].addr.String(), TTL: 60})
 
 	// The page has the database on host2. A replica goes to its volume, where the scheduler might choose any host.
 	g.run("minictl --node host2 volume create shop_data")
 
 	g.section("Deploy the application")
+	g.awaitRecords()
 	g.wantSite()
 	g.section("See it work")
 }
@@ -119,7 +124,7 @@ func (g *guide) loseHost() {
 	g.servers = slices.Delete(g.servers, 1, 2)
 	g.await(`minictl cluster status | grep 'on host2, which is down'`)
 	g.lab.Eventually(patience, func() error { return g.webhook.checkOpen(alertProblem{Code: "host-down", Subject: lost.name}) })
-	g.pointName()
+	g.awaitRecords()
 
 	g.section("Lose a host")
 	g.wantSite()
@@ -129,6 +134,7 @@ func (g *guide) replaceHost() {
 	g.awaitBare(g.rent("host4", "203.0.113.10", debian12))
 	g.section("Replace the host")
 	g.await(`minictl route ls | grep ' 3/3 *$'`)
+	g.awaitRecords()
 	g.wantSite()
 }
 
@@ -141,6 +147,7 @@ type guide struct {
 	provider *provider
 	webhook  *webhook
 	bucket   *bucket
+	dns      *cloudflare.API
 	servers  []server
 	untyped  []page.Step
 }
@@ -171,7 +178,9 @@ func newGuide(t *testing.T) *guide {
 	g.provider = newProvider(t, l, key, guideImages(t))
 	g.webhook = &webhook{}
 	g.bucket = newBucket(t, "shop", "your-key-id")
-	g.provider.serveHTTPS(l, map[string]http.Handler{"hooks.example.com": g.webhook, "s3.example.com": g.bucket})
+	g.dns = &cloudflare.API{Zone: "example.com", Token: "your-api-token"}
+	g.dns.Changed = func(name string) { g.ca.Point(name, g.dns.Addresses(name)...) }
+	g.provider.serveHTTPS(l, map[string]http.Handler{"hooks.example.com": g.webhook, "s3.example.com": g.bucket, cloudflare.Host: g.dns})
 	return g
 }
 
@@ -264,13 +273,21 @@ func (g *guide) awaitBare(servers ...server) {
 	}
 }
 
-// pointName gives the site's name the addresses of the servers.
-func (g *guide) pointName() {
-	var addrs []netip.Addr
+func (g *guide) addresses() (addrs []netip.Addr) {
 	for _, s := range g.servers {
 		addrs = append(addrs, s.addr)
 	}
-	g.ca.Point(site, addrs...)
+	return addrs
+}
+
+// awaitRecords waits until the cluster has given the site's name the addresses of the servers that are up.
+func (g *guide) awaitRecords() {
+	g.lab.Eventually(patience, func() error {
+		if got := g.dns.Addresses(site); !slices.Equal(got, g.addresses()) {
+			return fmt.Errorf("%s has the addresses %v, want %v", site, got, g.addresses())
+		}
+		return nil
+	})
 }
 
 func (g *guide) hasDatabase(s server) bool {

@@ -3,11 +3,13 @@ package machine
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net"
 	"net/http"
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -72,7 +74,7 @@ func (p *provider) listen(addr string) (ln net.Listener) {
 // serveHTTPS serves sites below example.com on the rack. Servers that are rented afterwards trust their certificate.
 func (p *provider) serveHTTPS(l *lab.Lab, sites map[string]http.Handler) {
 	dir := p.t.TempDir()
-	must(p.t, certs.WriteNamed(dir, "*.example.com"))
+	must(p.t, certs.WriteNamed(dir, slices.Collect(maps.Keys(sites))...))
 	root, err := os.ReadFile(filepath.Join(dir, "ca.pem"))
 	must(p.t, err)
 	p.rootCA = string(root)

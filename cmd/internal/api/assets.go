@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// LabelAssets on a service lists directories of its image, separated by commas. A new container also gets the files that the
+// LabelAssets on a service lists directories of its image, separated by commas. A new replica also gets the files that the
 // service's previous image had there, so that a page which is open in a browser can still load its scripts.
 const LabelAssets = "io.minictl.assets"
 

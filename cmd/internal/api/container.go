@@ -63,14 +63,6 @@ type CreateOptions struct {
 	NetworkOrder []string
 	// RotateLog limits the size of the log, unless the request or the daemon's configuration sets max-size.
 	RotateLog bool
-	// Assets names files of another image that the container gets too.
-	Assets Assets
-}
-
-// Assets are the directories of an image whose files are added to a new container. The container's own files stay as they are.
-type Assets struct {
-	Image string
-	Dirs  []string
 }
 
 // NetworkOrderHeader lists a new container's networks in the order of its interfaces, query-escaped and separated by

@@ -42,6 +42,7 @@ func (d *daemon) runTasks(ctx context.Context, g *errgroup.Group) {
 		Ports:      h.Ingress,
 		Probe:      d.hostProber().Probe,
 		RunHook:    h.Engine.Execs.RunHook,
+		AddAssets:  h.Engine.Creator.AddAssets,
 		Crashes:    crashedContainers{h.Engine.Lifecycle, h.Engine.Logs, h.Engine.Inspector},
 		LogArchive: h.Engine.Logs,
 		ExitLog:    d.exits,

@@ -14,7 +14,7 @@ import (
 const (
 	// remoteWeight is how many times busier than a remote upstream a local one may be, and still get a request.
 	remoteWeight = 8
-	// slowResponse is a mean wait at which crossing hosts costs less than queueing. A local upstream then only wins ties.
+	// slowResponse is a wait at which crossing hosts costs less than queueing. A local upstream then only wins ties.
 	slowResponse = 50 * time.Millisecond
 )
 
@@ -80,6 +80,7 @@ type pendingRequests struct {
 	mu     sync.Mutex
 	since  time.Time     // when count was last 0
 	starts time.Duration // the sum of the requests' start times, each counted from since
+	last   time.Duration // how long the last request that has ended had to wait
 }
 
 // begin adds a request, and returns the argument for end.
@@ -102,18 +103,20 @@ func (p *pendingRequests) end(start time.Duration) {
 
 	p.count.Add(-1)
 	p.starts -= start
+	p.last = time.Since(p.since) - start
 }
 
-// meanWait returns how long the requests have waited so far, on average.
-func (p *pendingRequests) meanWait() time.Duration {
+// isSlow reports whether the last response has taken long, or the pending requests have so far, on average.
+func (p *pendingRequests) isSlow() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
 	count := time.Duration(p.count.Load())
 	if count == 0 {
-		return 0
+		return false
 	}
-	return (count*time.Since(p.since) - p.starts) / count // the difference is right even if both terms have overflowed
+	waited := count*time.Since(p.since) - p.starts // the difference is right even if both terms have overflowed
+	return p.last >= slowResponse || waited/count >= slowResponse
 }
 
 // load weighs the requests, including the one that is about to be sent.
@@ -122,7 +125,7 @@ func (p *pendingRequests) load(isLocal bool) int64 {
 	switch {
 	case !isLocal:
 		return count * remoteWeight
-	case p.meanWait() >= slowResponse:
+	case p.isSlow():
 		return count*remoteWeight - 1
 	}
 	return count

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
 )
 
 // routeWith returns a route with a replica for each of kinds, which are "local", "remote" or "standby".
@@ -61,7 +60,7 @@ func TestSlowLocalReplicaOnlyWinsTies(t *testing.T) {
 		wantSpread(t, "while one waits on each", spread(r, local, 3, false), 0, 3, 0)
 
 		r.upstreams[1].pending.end(began)
-		wantSpread(t, "after its response", spread(r, local, remoteWeight, true), 0, remoteWeight, 0)
+		wantSpread(t, "after its slow response", spread(r, local, 4, true), 1, 2, 1)
 	})
 }
 

@@ -8,30 +8,39 @@ import (
 	"io/fs"
 	"strings"
 
-	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/pkg/undo"
 	"github.com/minictl/minictl/runtime/archive"
 	"github.com/minictl/minictl/runtime/container"
 )
 
-// addAssets copies the files of another image into a new container's writable layer. It returns a warning for each directory that
-// it could not copy.
-func (cr *Creator) addAssets(ctx context.Context, spec *container.Spec, assets api.Assets) (warnings []string) {
-	err := cr.withImageRoot(ctx, assets.Image, func(source *archive.Root) error {
+// AddAssets copies some directories of an image into the writable layer of a stopped container, even if that is read-only to its
+// processes. The container's own files stay as they are.
+func (cr *Creator) AddAssets(ctx context.Context, id, image string, dirs []string) error {
+	c, err := cr.containers.Find(id)
+	if err != nil {
+		return err
+	}
+	c.Op.Lock()
+	defer c.Op.Unlock()
+	if c.Removed() || c.Status().Running() {
+		return apierror.Conflict("container %.12s has been changed meanwhile", id)
+	}
+
+	c.Pristine.Store(false)
+	spec := c.Spec()
+	return cr.withImageRoot(ctx, image, func(source *archive.Root) error {
 		return cr.withLayerRoot(ctx, spec.ID, func(target *archive.Root) error {
-			for _, dir := range assets.Dirs {
-				if err := copyAssets(ctx, spec, source, target, dir); err != nil {
-					warnings = append(warnings, fmt.Sprintf("cannot add the previous image's assets in %s: %v", dir, err))
+			var errs []error
+			for _, dir := range dirs {
+				if err := copyAssets(ctx, &spec, source, target, dir); err != nil {
+					errs = append(errs, fmt.Errorf("%s: %w", dir, err))
 				}
 			}
-			return nil
+			return errors.Join(errs...)
 		})
 	})
-	if err != nil {
-		warnings = append(warnings, fmt.Sprintf("cannot add the previous image's assets: %v", err))
-	}
-	return warnings
 }
 
 func copyAssets(ctx context.Context, spec *container.Spec, source, target *archive.Root, dir string) error {
@@ -81,7 +90,7 @@ func (cr *Creator) withImageRoot(ctx context.Context, ref string, fn func(*archi
 	return cr.withLayerRoot(ctx, id, fn)
 }
 
-// withLayerRoot calls fn with the files of a container that has never run, without its mounts.
+// withLayerRoot calls fn with the files of a stopped container, without its mounts.
 func (cr *Creator) withLayerRoot(ctx context.Context, id string, fn func(*archive.Root) error) error {
 	return cr.files.RootFS(ctx, id, func(dir string) error {
 		root, err := archive.Open(dir)

@@ -105,11 +105,6 @@ func (cr *Creator) ContainerCreate(
 		return resp, err
 	}
 
-	if o.Assets.Image != "" {
-		c.Pristine.Store(false)
-		warnings = append(warnings, cr.addAssets(ctx, spec, o.Assets)...)
-	}
-
 	publishEvent(cr.events, c, events.ActionCreate)
 	warnings = append(warnings, oci.Warnings(spec.HostConfig)...)
 	if odd := image.ForeignPlatform(img); odd != "" && o.Platform == "" {

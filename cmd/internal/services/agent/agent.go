@@ -101,6 +101,8 @@ type Config struct {
 	Ports      Ports
 	// RunHook runs a command in a container, and returns its exit code and output.
 	RunHook func(ctx context.Context, containerID string, hook api.Hook) (int, string, error)
+	// AddAssets copies some directories of an image into a stopped container, whose own files stay as they are.
+	AddAssets func(ctx context.Context, containerID, image string, dirs []string) error
 	// Probe sends requests to a replica on this host. Optional.
 	Probe        func(context.Context, probe.Request) (probe.Response, error)
 	LogArchive   LogArchive   // optional

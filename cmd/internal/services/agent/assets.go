@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -13,21 +12,25 @@ import (
 // assetsTimeout limits the fetch of the previous image, most of whose layers the host has just got with the task's own.
 const assetsTimeout = time.Minute
 
-// fetchAssets gets the image whose assets the task's container inherits. Without that image, it returns no assets and a warning: open
-// browser tabs are no reason to keep a replica from starting.
-func (a *Agent) fetchAssets(ctx context.Context, t *object.Task) (assets api.Assets, warnings []string) {
+// addAssets gives the task's container the assets of the previous image. A failure only goes to the logs, because open browser tabs
+// are no reason to keep a replica from starting.
+func (r *runner) addAssets(ctx context.Context, t *object.Task) {
 	dirs, err := api.ParseAssets(t.Labels[api.LabelAssets])
-	if err != nil || t.PreviousImage == "" {
-		return api.Assets{}, nil
+	if err != nil || t.PreviousImage == "" || t.HasAssets {
+		return
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, assetsTimeout)
+	fetchCtx, cancel := context.WithTimeout(ctx, assetsTimeout)
 	defer cancel()
 
 	// The service's credentials may be for another registry than that image's, and the cluster keeps the images of its releases.
 	noCredentials := func() (string, error) { return "", nil }
-	if err := Fetch(ctx, a.cfg.Images, t.PreviousImage, noCredentials); err != nil {
-		return api.Assets{}, []string{fmt.Sprintf("cannot get the assets of the previous image: %s", apierror.Sentence(err))}
+	if err = Fetch(fetchCtx, r.a.cfg.Images, t.PreviousImage, noCredentials); err == nil {
+		err = r.a.cfg.AddAssets(ctx, r.container, t.PreviousImage, dirs)
 	}
-	return api.Assets{Image: t.PreviousImage, Dirs: dirs}, nil
+	if err != nil && ctx.Err() == nil {
+		r.a.log.Warn("add the previous image's assets to a replica", "task", t.ID, "service", t.Name, "err", err)
+		line := "minictl: cannot add the previous image's assets: " + apierror.Sentence(err)
+		_ = r.a.cfg.Crashes.AppendToLog(r.container, line) // the daemon's log has it too
+	}
 }

@@ -26,15 +26,20 @@ func (r *runner) prepare(ctx context.Context, t *object.Task, o observed) error 
 		return err
 	}
 	if o.id != "" {
+		r.addAssets(ctx, t)
 		r.announceRestart(false)
 		return nil
 	}
-	return r.create(ctx, t)
+
+	if err := r.create(ctx, t); err != nil {
+		return err
+	}
+	r.addAssets(ctx, t)
+	return nil
 }
 
 // create writes the task's secrets and configs, and creates its container.
 func (r *runner) create(ctx context.Context, t *object.Task) error {
-	assets, warnings := r.a.fetchAssets(ctx, t)
 	filled, err := r.a.cfg.Files.Fill(ctx, t)
 	if err != nil {
 		return err
@@ -43,17 +48,14 @@ func (r *runner) create(ctx context.Context, t *object.Task) error {
 	var c container.CreateResponse
 	req, err := r.a.request(ctx, filled)
 	if err == nil {
-		c, err = r.a.cfg.Containers.ContainerCreate(ctx, t.ContainerName(), api.CreateOptions{RotateLog: t.FromCompose(), Assets: assets}, req)
+		c, err = r.a.cfg.Containers.ContainerCreate(ctx, t.ContainerName(), api.CreateOptions{RotateLog: t.FromCompose()}, req)
 	}
 	if err != nil {
 		r.a.removeFiles(t.ID)
 		return err
 	}
-	for _, warning := range append(warnings, c.Warnings...) {
+	for _, warning := range c.Warnings {
 		r.a.cfg.Log.Warn("created a replica with a warning", "task", t.ID, "service", t.Name, "warning", warning)
-		if t.PreviousImage != "" {
-			_ = r.a.cfg.Crashes.AppendToLog(c.ID, "minictl: "+warning) // the daemon's log has the warning too
-		}
 	}
 	r.container, r.filled = c.ID, true
 	return nil

@@ -147,6 +147,8 @@ type Task struct {
 	StandbySince time.Time `json:"standbySince,omitzero"`
 	// PreviousImage is the last other image that has served before this task's. Only a service with api.LabelAssets has it.
 	PreviousImage string `json:"previousImage,omitempty"`
+	// HasAssets is set if the task is revived in a container that has got that image's assets before.
+	HasAssets bool `json:"hasAssets,omitempty"`
 
 	// Desired is ready (created but not started), running, complete (for jobs), shutdown or remove.
 	Desired swarm.TaskState `json:"desired"`

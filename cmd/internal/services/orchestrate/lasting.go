@@ -162,7 +162,7 @@ func (p *plan) revive(ended, t *object.Task) {
 	t.Release = ended.Release
 	t.Addresses = ended.Addresses
 	t.Hostname = ended.Hostname
-	t.PreviousImage = ended.PreviousImage
+	t.HasAssets = t.PreviousImage != "" && t.PreviousImage == ended.PreviousImage
 
 	// An update goes on judging a task that it has created, by all of that task's runs.
 	t.FirstRun = t.Run
