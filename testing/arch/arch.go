@@ -34,7 +34,7 @@ var only = map[string][]string{
 	"github.com/libp2p/go-yamux/v5":              {"cluster/network/mux", "cmd/internal/api/forward"},
 	"github.com/miekg/dns":                       {"dnsd", "testing", "cmd/internal/edge/dnsprovider"},
 	"github.com/libdns":                          {"cmd/internal/edge/dnsprovider"},
-	Module + "/cmd/internal/edge/dnsprovider":    {"cmd/internal/edge"},
+	Module + "/cmd/internal/edge/dnsprovider":    {"cmd/internal/edge", "cmd/internal/daemon"},
 	"github.com/containernetworking/cni":         {"netdriver/cni"},
 	Module + "/cmd/internal/host/storage/images": {"cmd/internal/daemon"},
 	"go.etcd.io/etcd":                            {"cluster/store/etcd"},

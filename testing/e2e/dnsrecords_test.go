@@ -74,7 +74,7 @@ func TestDNSRecords(t *testing.T) {
 	joinWorker(t, manager, worker)
 
 	const elsewhere = "198.51.100.9"
-	z := s.startZone("old A " + elsewhere + "\nmail A " + worker.Addr().String())
+	z := s.startZone("old A " + elsewhere + "\nmail A " + worker.Addr().String() + "\n*.apps A " + manager.Addr().String())
 	s.ca = pebble.StartWithResolver(t, l, ninetyDays, netip.AddrPortFrom(z.Secondary.Addr(), 53))
 	s.roots = s.ca.Roots()
 	s.useCA(manager)
@@ -84,9 +84,12 @@ func TestDNSRecords(t *testing.T) {
 	wantMatch(t, "--dns-add", z.add(manager, ",ttl=1s"), `(?s)TTL of 1s.*host1 +`+manager.Addr().String()+` +detected\n +host2 +`+worker.Addr().String())
 	fails(t, manager, 1, `.*in use for the DNS records of example.com`, "secret", "rm", "dns-key")
 
-	out := s.create(manager, "web", "--route "+shopName+":8000 --route http://old.example.com:8000 --constraint node.role==manager")
+	out := s.create(manager, "web", "--route "+shopName+":8000 --route http://old.example.com:8000 --route http://a.apps.example.com:8000 "+
+		"--constraint node.role==manager")
 	wantMatch(t, "service create", out, `(?s)shop.example.com +answers on 2 hosts.*DNS of old.example.com: it points to `+elsewhere)
 	z.awaitHosts(manager, worker)
+	l.Eventually(patient, func() error { return z.has("a.apps.example.com", addrsOfHosts(manager, worker)) })
+	s.must(z.has("b.apps.example.com", addrsOfHosts(manager)))
 	s.wantOrders("for a new name", 1)
 	awaitPrinted(l, manager, "cluster status", `(?s)old.example.com.*points.*follow the hosts.*host2 \(`)
 

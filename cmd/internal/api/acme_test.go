@@ -7,8 +7,8 @@ import (
 )
 
 var dnsDomainTexts = map[string]string{
-	"*.Bücher.example., provider=Cloudflare, secret=s":                     "{xn--bcher-kva.example cloudflare s   0s}",
-	"a.test,provider=rfc2136,secret=s,server=NS.test,resolver=::1,wait=5m": "{a.test rfc2136 s ns.test:53 [::1]:53 5m0s}",
+	"*.Bücher.example., provider=Cloudflare, secret=s":                     "{xn--bcher-kva.example cloudflare s   0s 0s}",
+	"a.test,provider=rfc2136,secret=s,server=NS.test,resolver=::1,wait=5m": "{a.test rfc2136 s ns.test:53 [::1]:53 5m0s 0s}",
 	"a.test,provider=rfc2136,secret=s,server=[::1]:5353":                   "[::1]:5353",
 
 	"cloudflare":                                       "needs provider=",

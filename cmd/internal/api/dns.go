@@ -218,7 +218,14 @@ func (s DNSStatus) RecordAdvice(nodeID string, hasLeader bool) string {
 	for _, addr := range addrs {
 		records = append(records, RecordType(addr)+" "+addr.String())
 	}
-	return "if the DNS records of " + where + " lead to it, remove " + strings.Join(records, " and ")
+	advice := "if the DNS records of " + where + " lead to it, remove " + strings.Join(records, " and ")
+	switch {
+	case slices.ContainsFunc(addrs, netip.Addr.IsPrivate):
+		return advice + " or its public addresses"
+	case !slices.ContainsFunc(addrs, netip.Addr.Is6):
+		return advice + " and any AAAA record of it"
+	}
+	return advice
 }
 
 // RecordType returns A or AAAA.

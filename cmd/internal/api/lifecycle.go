@@ -39,6 +39,6 @@ func ParseRestartUnhealthy(text string) (after time.Duration, restarts bool, err
 const LabelDefaultOrder = "io.minictl.default-order"
 
 // LabelSwitchRoutes on a service is "true" if an update switches its routes to the new replicas at once, and "false" if visitors
-// reach old and new replicas side by side. A deploy sets it unless update_config has parallelism or delay. Without the label,
+// reach old and new replicas side by side. minictl's commands set it unless the user gives a parallelism or a delay. Without the label,
 // only a service that has no update settings at all switches at once.
 const LabelSwitchRoutes = "io.minictl.switch-routes"

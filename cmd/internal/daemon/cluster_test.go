@@ -21,8 +21,9 @@ func TestWhatWorkersMayCall(t *testing.T) {
 		"volume-copy/changes", "volume-copy/record",
 		"needs",                       // answers only about the one volume or image that the caller names
 		"needs/names", "needs/origin", // likewise, of images and tags
-		"needs/bound",     // names the services of the one volume whose identity the caller knows
-		"overview/notice", // only makes a manager ask sooner, at a pace that the manager sets
+		"needs/bound",         // names the services of the one volume whose identity the caller knows
+		"overview/notice",     // only makes a manager ask sooner, at a pace that the manager sets
+		"stream/dns-withdraw", // takes only the caller out of DNS
 	}
 
 	emptyHost := &host.Host{Engine: &engine.Engine{}}

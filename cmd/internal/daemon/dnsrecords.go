@@ -44,5 +44,5 @@ func (d *daemon) dnsRecordHandlers() rpc.Handlers {
 		Outbound:     advertise.Outbound,
 		Dial:         new(net.Dialer).DialContext,
 	}
-	return append(responder.Handlers(), d.dnsRecords().Handler())
+	return append(responder.Handlers(), records.WithdrawHandler(d.dnsRecords))
 }

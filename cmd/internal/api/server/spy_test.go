@@ -46,7 +46,7 @@ func (s *spyBackend) config() Config {
 		Log:       slog.New(slog.DiscardHandler),
 		Container: s, Exec: s, Network: s, Volume: s, Transfer: s, Image: s, Files: s, Registry: s, Build: s, System: s,
 		Cluster: s, Remote: s, Service: s, Secret: s, Configs: s, Contents: s, Logs: s, Copies: s, Stacks: s, Joins: s,
-		Edge: s, OneOff: s, Doctor: s, Overview: s, Alerts: s, Backups: s, Stats: s, Disk: s,
+		Edge: s, DNS: s, OneOff: s, Doctor: s, Overview: s, Alerts: s, Backups: s, Stats: s, Disk: s,
 	}
 }
 
@@ -670,6 +670,26 @@ func (s *spyBackend) RouteMaintenance(ctx context.Context, request api.RouteMain
 func (s *spyBackend) Probe(ctx context.Context, request api.ProbeRequest) (api.ProbeResponse, error) {
 	s.record(ctx, "Probe", request)
 	return api.ProbeResponse{}, nil
+}
+
+func (s *spyBackend) DNSStatus(ctx context.Context) (api.DNSStatus, error) {
+	s.record(ctx, "DNSStatus")
+	return api.DNSStatus{}, nil
+}
+
+func (s *spyBackend) DNSUpdate(ctx context.Context, update api.DNSUpdate) error {
+	s.record(ctx, "DNSUpdate", update)
+	return nil
+}
+
+func (s *spyBackend) DNSWithdraw(ctx context.Context, node string) (api.DNSWithdrawal, error) {
+	s.record(ctx, "DNSWithdraw", node)
+	return api.DNSWithdrawal{}, nil
+}
+
+func (s *spyBackend) DNSEndWithdrawal(ctx context.Context, node string) error {
+	s.record(ctx, "DNSEndWithdrawal", node)
+	return nil
 }
 
 func (s *spyBackend) EdgeRoot(ctx context.Context) ([]byte, error) {

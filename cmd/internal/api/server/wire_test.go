@@ -69,6 +69,7 @@ func (s situation) serve(r *http.Request) (*httptest.ResponseRecorder, string) {
 	}
 	if s.noOptionalBackends {
 		cfg.Copies, cfg.Stacks, cfg.Joins, cfg.Edge, cfg.OneOff, cfg.Doctor, cfg.Overview = nil, nil, nil, nil, nil, nil, nil
+		cfg.DNS = nil
 	}
 
 	ctx, cancel := context.WithCancel(r.Context())

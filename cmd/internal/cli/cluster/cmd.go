@@ -244,7 +244,8 @@ const slowLeave = 15 * time.Second
 func runLeave(ctx context.Context, cl leaveClient, c *console.Console, force bool) error {
 	before, _ := cl.Status(ctx) // only for the hints below
 	isSlow := time.AfterFunc(slowLeave, func() {
-		fmt.Fprintln(c.Err, "Still leaving. If DNS records or a load balancer lead here, this waits for the visitors to move, which takes minutes.")
+		fmt.Fprintln(c.Err, "Still leaving, even if you interrupt this command. "+
+			"If DNS records or a load balancer lead here, that waits some minutes for the visitors to move.")
 	})
 	err := cl.Leave(ctx, force)
 	isSlow.Stop()

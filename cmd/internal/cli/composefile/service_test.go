@@ -18,7 +18,7 @@ func TestKeys(t *testing.T) {
 		"": {
 			"Run": "null", "T.Placement.Constraints": "null", "Spec.Mode": `{"Replicated":{"Replicas":1}}`,
 			"Spec.Labels": `{"com.docker.stack.image":"nginx","com.docker.stack.namespace":"shop",` +
-				`"io.minictl.default-order":"true","io.minictl.restart-unhealthy":"5m0s"}`,
+				`"io.minictl.default-order":"true","io.minictl.restart-unhealthy":"5m0s","io.minictl.switch-routes":"true"}`,
 			"C.Labels":        `{"com.docker.compose.project":"shop","com.docker.compose.service":"web","com.docker.stack.namespace":"shop","io.minictl.may-complete":"true","io.minictl.own-names":"true"}`,
 			"T.Networks":      `[{"Target":"shop_default","Aliases":["web","shop-web-1"]}]`,
 			"T.RestartPolicy": `{"Condition":"none","Delay":1000000000}`, "Spec.UpdateConfig.FailureAction": `"continue"`,

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -24,10 +25,11 @@ import (
 
 // routed is what a command knows of routes.
 type routed struct {
-	ofFiles map[string][]api.Route // of a stack, by service
-	movers  []string               // the services of its files, if routes pass between them
-	written []swarm.ServiceSpec    // the services with routes that it has created or updated
-	shown   []swarm.ServiceSpec    // the services that it has printed for people
+	ofFiles  map[string][]api.Route    // of a stack, by service
+	setsPace func(service string) bool // likewise; see stackfile.Stack.SetsPace
+	movers   []string                  // the services of its files, if routes pass between them
+	written  []swarm.ServiceSpec       // the services with routes that it has created or updated
+	shown    []swarm.ServiceSpec       // the services that it has printed for people
 }
 
 // listValue is that of a flag which may be repeated.
@@ -114,11 +116,29 @@ func (c routeClient) route(ctx context.Context, spec *swarm.ServiceSpec) (err er
 	if spec.Labels[api.LabelRoutes] == "" {
 		return nil
 	}
+	c.labelPace(spec)
 	if known.written == nil { // an earlier release would store the label, and do nothing
 		_, err = clusterapi.New(c).EdgeSettings(ctx)
 	}
 	known.written = append(known.written, *spec)
 	return err
+}
+
+// labelPace tells the daemon whether the user has chosen the pace of updates. Docker's client sends a parallelism either way.
+func (c routeClient) labelPace(spec *swarm.ServiceSpec) {
+	flags := c.s.cmd.Flags()
+	_, hasLabel := spec.Labels[api.LabelSwitchRoutes]
+	setsPace := c.s.routes.setsPace
+
+	switch {
+	case flags.Changed("update-parallelism") || flags.Changed("update-delay"):
+		spec.Labels[api.LabelSwitchRoutes] = "false"
+	case hasLabel:
+	case setsPace != nil:
+		spec.Labels[api.LabelSwitchRoutes] = strconv.FormatBool(!setsPace(spec.Name))
+	case c.s.cmd.Name() == "create":
+		spec.Labels[api.LabelSwitchRoutes] = "true"
+	}
 }
 
 // edited returns a service's routes without those of some names, and with others. A new one replaces its namesake.

@@ -25,6 +25,8 @@ func (s *dockerCLI) planRoutes(cmd *cobra.Command, stack string, files *stackfil
 		return err
 	}
 
+	s.routes.setsPace = func(service string) bool { return files.SetsPace(stack, service) }
+
 	wanted := files.Edges(stack)
 	for name, spec := range wanted {
 		wanted[name] = routing.With(spec, s.routes.ofFiles[name])

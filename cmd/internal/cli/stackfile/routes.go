@@ -116,3 +116,10 @@ func misspeltRoutes(n node) bool { return likeRoutes(n) && len(n.parent.find(rou
 
 // routesOfNobody passes over a key at the top that only holds an anchor for services.
 func (s *Stack) routesOfNobody(n node) bool { return likeRoutes(n) && !s.UsesRoutesKey() }
+
+// SetsPace reports whether the files give a service, by its name in a stack, a parallelism or a delay for its updates.
+func (s *Stack) SetsPace(stack, service string) bool {
+	return slices.ContainsFunc(s.find("services.*.deploy.update_config.parallelism|delay"), func(n node) bool {
+		return stack+"_"+n.parent.parent.parent.key == service
+	})
+}

@@ -105,9 +105,7 @@ func (p cloudflareProvider) readAddresses(ctx context.Context, zone string, name
 
 func (r cloudflareRecord) listed() listedRecord {
 	listed := listedRecord{id: r.ID, kind: r.Type, value: r.Content, isProxied: r.Proxied, ttl: time.Duration(r.TTL) * time.Second}
-	if r.Proxied {
-		listed.ttl = 0 // resolvers get Cloudflare's addresses, not the record's
-	} else if r.TTL == cloudflareAutoTTL {
+	if r.TTL == cloudflareAutoTTL {
 		listed.ttl = cloudflareAutoTime
 	}
 	return listed
@@ -120,7 +118,7 @@ func (p cloudflareProvider) writeAddresses(ctx context.Context, _ string, change
 		_, err := callCloudflare[cloudflareRecord](ctx, p, method, found.recordsPath+path, body)
 		return err
 	}
-	isProxied := slices.ContainsFunc(found.records, func(r listedRecord) bool { return r.isProxied })
+	isProxied := found.Proxied || change.Proxied
 	recordOf := func(addr netip.Addr) *cloudflareRecord {
 		record := &cloudflareRecord{Name: change.Name, Type: api.RecordType(addr), Content: addr.String(), TTL: int(change.TTL.Seconds())}
 		if isProxied {

@@ -50,6 +50,12 @@ func (l listing) lookUp(zone string, names []string) map[string]Addresses {
 		}
 		slices.SortFunc(addresses.Addrs, netip.Addr.Compare)
 		addresses.Inherited = owner != name
+
+		// Cloudflare proxies all of a name's records if it proxies one. Resolvers then get Cloudflare's addresses.
+		addresses.Proxied = slices.ContainsFunc(addresses.records, func(r listedRecord) bool { return r.isProxied })
+		if addresses.Proxied {
+			addresses.TTL = 0
+		}
 		found[name] = addresses
 	}
 	return found

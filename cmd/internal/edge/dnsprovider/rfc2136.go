@@ -62,7 +62,7 @@ func (p rfc2136) readAddresses(ctx context.Context, zone string, names []string)
 			return nil, err
 		}
 
-		// An answer does not say whether it is a wildcard's, but the wildcard gives an unused name the same.
+		// An answer can be a wildcard's only if an unused name gets the same.
 		_, parent, _ := strings.Cut(name, ".")
 		if len(addresses.Addrs) > 0 && name != zone && !strings.HasPrefix(name, "*.") {
 			if _, isKnown := wildcards[parent]; !isKnown {
@@ -70,11 +70,24 @@ func (p rfc2136) readAddresses(ctx context.Context, zone string, names []string)
 					return nil, err
 				}
 			}
-			addresses.Inherited = slices.Equal(addresses.Addrs, wildcards[parent].Addrs)
+		}
+		if len(addresses.Addrs) > 0 && slices.Equal(addresses.Addrs, wildcards[parent].Addrs) && !strings.HasPrefix(name, "*.") {
+			if addresses.Inherited, err = p.isUnused(ctx, zone, name); err != nil {
+				return nil, err
+			}
 		}
 		found[name] = addresses
 	}
 	return found, nil
+}
+
+// isUnused reports whether a name has no records of its own. It sends an update that has only a prerequisite, for which wildcards
+// do not count.
+func (p rfc2136) isUnused(ctx context.Context, zone, name string) (bool, error) {
+	check := new(dns.Msg).SetUpdate(dns.Fqdn(zone))
+	check.NameUsed([]dns.RR{&dns.ANY{Hdr: dns.RR_Header{Name: dns.Fqdn(name)}}})
+	response, err := p.send(ctx, zone, check)
+	return err == nil && response.Rcode == dns.RcodeNameError, err
 }
 
 func (p rfc2136) queryAddresses(ctx context.Context, zone, name string) (addresses Addresses, err error) {
@@ -122,8 +135,6 @@ func (p rfc2136) writeAddresses(ctx context.Context, zone string, change Change)
 		return records
 	}
 
-	// Records that seem inherited may be the name's own, and removing a record that does not exist is no error.
-	change.Found.Inherited = false
 	update := new(dns.Msg).SetUpdate(dns.Fqdn(zone))
 	update.Insert(toRecords(change.Wanted))
 	update.Remove(toRecords(change.removed()))

@@ -25,8 +25,10 @@ type Addresses struct {
 	TTL   time.Duration // the longest; 0 if resolvers do not get these addresses, as for Cloudflare's proxied records
 	// Alias is the target of the name's CNAME record, or describes the name server to which the name is delegated.
 	Alias string
-	// Inherited is set if the answer may be a wildcard's.
+	// Inherited is set if the addresses are a wildcard's.
 	Inherited bool
+	// Proxied is set if visitors reach them through Cloudflare.
+	Proxied bool
 
 	records     []listedRecord // those of Addrs, if the provider has listed them
 	recordsPath string         // in Cloudflare's API
@@ -38,6 +40,8 @@ type Change struct {
 	Found  Addresses // from Zone.Read
 	Wanted []netip.Addr
 	TTL    time.Duration
+	// Proxied asks for that in a new name. A name that is proxied stays so.
+	Proxied bool
 }
 
 func (c Change) added() []netip.Addr {
@@ -141,11 +145,19 @@ func (z *providerZone) Read(ctx context.Context, names []string) (found map[stri
 
 // Write implements Zone.
 func (z *providerZone) Write(ctx context.Context, change Change) error {
-	err := callProvider(ctx, func(ctx context.Context) error { return z.provider.writeAddresses(ctx, z.name, change) })
-	if err != nil {
-		return explain("change the addresses of "+change.Name, z.domain, z.credential, err)
+	write := func(ctx context.Context) error { return z.provider.writeAddresses(ctx, z.name, change) }
+	err := callProvider(ctx, write)
+	if err == nil {
+		return nil
 	}
-	return nil
+
+	// A zone that has reached its quota takes no record, but a dead host must still leave it.
+	added := change.added()
+	change.Wanted = slices.DeleteFunc(slices.Clone(change.Wanted), func(addr netip.Addr) bool { return slices.Contains(added, addr) })
+	if len(added) > 0 && len(change.Wanted) > 0 && len(change.removed()) > 0 {
+		_ = callProvider(ctx, write) // the first error says more
+	}
+	return explain("change the addresses of "+change.Name, z.domain, z.credential, err)
 }
 
 // addrsOf returns the addresses in the A and AAAA records among records, sorted.

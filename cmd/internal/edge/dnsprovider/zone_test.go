@@ -25,6 +25,7 @@ type mockZone struct {
 	ids     int
 	// wasEmpty is set if shop.a.test has had no record at some moment, after it had one.
 	wasEmpty bool
+	isFull   bool // Cloudflare takes no further record
 }
 
 // newMockZone takes records as "NAME TYPE VALUE TTL", where a TTL of 0 stands for a proxied record.
@@ -93,6 +94,10 @@ func (z *mockZone) handleCloudflare(mux *http.ServeMux) {
 	})
 
 	change := func(w http.ResponseWriter, r *http.Request) {
+		if z.isFull && r.Method == http.MethodPost {
+			http.Error(w, `{"errors": [{"message": "Record quota exceeded."}]}`, http.StatusBadRequest)
+			return
+		}
 		var record cloudflareRecord
 		json.NewDecoder(r.Body).Decode(&record)
 		z.remove(func(old cloudflareRecord) bool { return old.ID == r.PathValue("id") })
@@ -206,7 +211,7 @@ func TestAddressesAreReplacedWithoutAGap(t *testing.T) {
 }
 
 func TestProxiedNameStaysProxied(t *testing.T) {
-	z := newMockZone(t, "shop.a.test A 192.0.2.1 0", "*.apps.a.test A 192.0.2.1 0")
+	z := newMockZone(t, "shop.a.test A 192.0.2.1 0", "shop.a.test AAAA 2001:db8::1 300", "*.apps.a.test A 192.0.2.1 0")
 	zone := openZone(t, api.DNSProviderCloudflare)
 	if found := set(t, zone, "shop.a.test", "192.0.2.2,2001:db8::2", time.Minute); found.TTL != 0 {
 		t.Errorf("a proxied record has the TTL %s, which would be changed again and again", found.TTL)
@@ -217,7 +222,7 @@ func TestProxiedNameStaysProxied(t *testing.T) {
 
 var lookUpZone = []string{
 	"*.a.test A 192.0.2.9 300", "own.a.test A 192.0.2.1 300", "own.a.test AAAA 2001:db8::1 300",
-	"www.a.test CNAME elsewhere.test 300", "text.a.test TXT hello 300",
+	"www.a.test CNAME elsewhere.test 300", "text.a.test TXT hello 300", "same.a.test A 192.0.2.9 300",
 }
 
 func wantLookUps(t *testing.T, zone Zone, want map[string]string) {
@@ -237,7 +242,7 @@ func wantLookUps(t *testing.T, zone Zone, want map[string]string) {
 
 var lookUps = map[string]string{
 	"a.test": "", "text.a.test": "", "www.a.test": "elsewhere.test", "own.a.test": "192.0.2.1, 2001:db8::1",
-	"*.a.test": "192.0.2.9", "new.a.test": "192.0.2.9 inherited",
+	"*.a.test": "192.0.2.9", "new.a.test": "192.0.2.9 inherited", "same.a.test": "192.0.2.9",
 }
 
 func TestListingIsReadAsNameServersWould(t *testing.T) {
@@ -307,4 +312,16 @@ func TestZoneErrorsHideTheToken(t *testing.T) {
 			t.Errorf("%s shows the token: %v", provider, err)
 		}
 	}
+}
+
+func TestDeadHostLeavesAFullZone(t *testing.T) {
+	z := newMockZone(t, "shop.a.test A 192.0.2.1 60", "shop.a.test A 192.0.2.2 60")
+	z.isFull = true
+	zone := openZone(t, api.DNSProviderCloudflare)
+	found, err := zone.Read(t.Context(), []string{"shop.a.test"})
+	wantNoError(t, err)
+
+	err = zone.Write(t.Context(), Change{Name: "shop.a.test", Found: found["shop.a.test"], Wanted: addrs("192.0.2.1,192.0.2.3"), TTL: time.Minute})
+	wantError(t, err, "Record quota exceeded")
+	z.want(t, "shop.a.test A 192.0.2.1 60")
 }

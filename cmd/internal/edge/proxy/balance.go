@@ -117,6 +117,7 @@ func (x *exchange) tryUpstream(u *upstream, req *http.Request, hasFallback bool)
 	}
 
 	u.markHealthy()
+	u.gives5xx.Store(resp.StatusCode >= http.StatusInternalServerError)
 	return resp, nil
 }
 

@@ -58,7 +58,8 @@ func (r *route) cost(i int, prefer preference) int64 {
 	const penalty = 1 << 40 // exceeds any load
 
 	u := r.upstreams[i]
-	load := u.pending.load(prefer.isLocal && r.replicas[i].Local)
+	// Errors are quick, so a broken local replica would never seem busy, and would fail all of its host's visitors.
+	load := u.pending.load(prefer.isLocal && r.replicas[i].Local && !u.gives5xx.Load())
 	failure := u.recentFailure()
 	switch {
 	case u.hang.isHung():

@@ -67,6 +67,9 @@ func TestSlowLocalReplicaOnlyWinsTies(t *testing.T) {
 func TestFailedLocalReplicaIsAvoided(t *testing.T) {
 	simulate(t, func(t *testing.T, s sim) {
 		r := s.routeWith("remote", "local")
+		r.upstreams[1].gives5xx.Store(true)
+		wantSpread(t, "after a 500", spread(r, preference{isLocal: true}, 6, false), 3, 3)
+
 		r.upstreams[1].markFailed(errNoAck)
 		wantSpread(t, "after a failure", spread(r, preference{isLocal: true}, 5, false), 5, 0)
 	})

@@ -25,6 +25,7 @@ type upstream struct {
 	responses atomic.Uint64                   // the number of responses to clients' requests so far
 	failure   atomic.Pointer[upstreamFailure] // the last one; nil if the upstream has responded since
 	hang      hangState
+	gives5xx  atomic.Bool // its last response was a server error
 
 	keepsAlive     atomic.Bool // a response has left its connection open
 	keepAliveProbe sync.Once   // see hasConcurrentUpstream

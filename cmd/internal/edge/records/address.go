@@ -16,7 +16,8 @@ func isPublic(addr netip.Addr) bool {
 }
 
 // guessAddresses returns the public IPv4 and IPv6 address at which visitors probably reach a host: the address that it advertises,
-// or else that of its default route. A host without any gets its advertised address, which only a private zone can use.
+// or else that of its default route. A private advertised address stands in for a missing IPv4 address, or for both. Only a private
+// zone can use it.
 func guessAddresses(n node.Node, outbound []netip.Addr) (addrs []netip.Addr) {
 	if n.DialOut || !n.Addr.IsValid() {
 		return nil
@@ -29,8 +30,9 @@ func guessAddresses(n node.Node, outbound []netip.Addr) (addrs []netip.Addr) {
 			addrs = append(addrs, addr.WithZone(""))
 		}
 	}
-	if len(addrs) == 0 && advertised.IsGlobalUnicast() {
-		return []netip.Addr{advertised}
+	lacksIPv4 := advertised.Is4() && !slices.ContainsFunc(addrs, netip.Addr.Is4)
+	if (lacksIPv4 || len(addrs) == 0) && advertised.IsGlobalUnicast() {
+		addrs = append(addrs, advertised)
 	}
 	return sorted(addrs)
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/minictl/minictl/cmd/internal/edge/dnsprovider"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -22,6 +23,7 @@ type caches struct {
 	lastChanged string                     // the name of the last change, which the name servers get after all others
 	arrivals    map[string]*background     // the waits for the first records of names
 	expiries    map[netip.Addr]*background // the waits for addresses to be forgotten
+	removals    map[netip.Addr]time.Time   // when each address was last removed from any name
 	running     sync.WaitGroup
 }
 
@@ -50,6 +52,14 @@ func (c *caches) awaitNameServers(ctx context.Context, name string, accept func(
 // noteChange tells of a change that the provider has accepted.
 func (c *caches) noteChange(ctx context.Context, change dnsprovider.Change) {
 	c.lastChanged = change.Name
+	if c.removals == nil {
+		c.removals = map[netip.Addr]time.Time{}
+	}
+	maps.DeleteFunc(c.removals, func(addr netip.Addr, _ time.Time) bool { return !c.isLatelyRemoved(addr) })
+	for _, addr := range without(change.Found.Addrs, change.Wanted) {
+		c.removals[addr] = time.Now()
+	}
+
 	if len(change.Found.Addrs) > 0 || c.isArriving(change.Name) {
 		return
 	}
@@ -61,6 +71,12 @@ func (c *caches) noteChange(ctx context.Context, change dnsprovider.Change) {
 		// Cloudflare answers for a proxied name with addresses of its own.
 		c.awaitNameServers(ctx, change.Name, func(addrs []netip.Addr) bool { return len(addrs) > 0 })
 	})
+}
+
+// isLatelyRemoved reports whether visitors may have cached an address for a name that has lost it, although other names keep it.
+func (c *caches) isLatelyRemoved(addr netip.Addr) bool {
+	removed, wasRemoved := c.removals[addr]
+	return wasRemoved && time.Since(removed) < c.domain.CacheTime()
 }
 
 // isArriving reports whether some name servers lack a name's first records. A resolver that asks now would remember that for long.

@@ -22,6 +22,8 @@ const (
 	// rereadInterval is how often the records are read without a reason, to find what others have changed. Cloudflare allows 1,200
 	// requests in five minutes, and Gandi 1,000 in one.
 	rereadInterval = time.Minute
+	// domainsPerInterval is how many domains are read that often. More take turns, and leave most requests for a host's death.
+	domainsPerInterval = 10
 	// minRetryDelay is the first pause after a provider's failure. The pauses double up to rereadInterval.
 	minRetryDelay = 2 * time.Second
 	// failingWritesTimeout ends a series of changes, some of which fail.
@@ -147,15 +149,27 @@ func (d *domainKeeper) isExpired(name string) bool {
 func (d *domainKeeper) plan(p planner, names []string) (changes []dnsprovider.Change) {
 	for _, name := range names {
 		found, isRead := d.found[name]
-		var entry *nameEntry
-		if known, isKnown := d.ledger.Names[name]; isKnown {
-			entry = &known
-		}
-		if change, isNeeded := p.plan(name, found, entry, d.isExpired(name)); isRead && isNeeded {
+		if change, isNeeded := p.plan(name, found, d.ledger.Names[name], d.isExpired(name)); isRead && isNeeded {
+			change.Proxied = len(found.Addrs) == 0 && d.areAllProxied(p)
 			changes = append(changes, change)
 		}
 	}
 	return changes
+}
+
+// areAllProxied reports whether the cluster has names with records, and each is proxied. A new name must not expose the hosts then.
+func (d *domainKeeper) areAllProxied(p planner) bool {
+	isAnyProxied := false
+	for _, found := range d.found {
+		if len(within(found.Addrs, p.own)) == 0 {
+			continue
+		}
+		if !found.Proxied {
+			return false
+		}
+		isAnyProxied = true
+	}
+	return isAnyProxied
 }
 
 // sync reads the records, and makes the changes that they need. It keeps the provider's error in d.failure, and returns the store's.
@@ -197,7 +211,7 @@ func (d *domainKeeper) recordOutcome(failure error) {
 		return
 	}
 	d.retry.Reset()
-	d.nextSync = time.Now().Add(rereadInterval)
+	d.nextSync = time.Now().Add(rereadInterval * time.Duration(1+len(d.allDomains)/domainsPerInterval))
 }
 
 // read replaces d.found. It does not contact the provider for no names.
@@ -238,8 +252,8 @@ func (d *domainKeeper) updateLedger(p planner, changes []dnsprovider.Change) {
 			d.published.LongTTLUntil = slices.MaxFunc([]time.Time{until, d.published.LongTTLUntil}, time.Time.Compare)
 		}
 
-		entry, isKnown := d.ledger.Names[change.Name]
-		entry.Created = entry.Created || len(change.Found.Addrs) == 0 || (change.Found.Inherited && !isKnown)
+		entry := d.ledger.Names[change.Name]
+		entry.Created = entry.Created || len(change.Found.Addrs) == 0 || change.Found.Inherited
 		if p.ownership(change.Found).State == api.DNSShared {
 			entry.TakenOut = within(sorted(entry.TakenOut, without(change.Found.Addrs, change.Wanted)), p.hostAddresses())
 		}

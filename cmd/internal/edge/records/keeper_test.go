@@ -163,6 +163,10 @@ func TestHostsThatVisitorsCannotReach(t *testing.T) {
 			h.Addr = private
 			h.outbound = addrs("30 fd00::3")
 		}, "1 2 30"},
+		"a cloud's NAT, with IPv6": {func(_ *world, h *fakeHost) {
+			h.Addr = private
+			h.outbound = addrs("10.0.0.3 2001:db8::3")
+		}, "1 2"},
 		"broken IPv6": {func(_ *world, h *fakeHost) {
 			h.outbound = addrs("2001:db8::3")
 			h.closed = h.outbound
@@ -428,4 +432,49 @@ func TestWithdrawalSaysWhatItCannotPrevent(t *testing.T) {
 			t.Errorf("while the provider fails: %v", err)
 		}
 	})
+}
+
+func TestWithdrawalWaitsForTheNamesThatItCanLeave(t *testing.T) {
+	simulate(t, func(t *testing.T, w *world) {
+		w.setRecords("old.a.test", "2 99", time.Minute)
+		w.setUp()
+		w.route(shop, "old.a.test")
+		w.pass(time.Minute)
+		if took, warnings := w.withdraw("host2"); took < w.domain.CacheTime() || !strings.Contains(warnings, "no other host") {
+			t.Errorf("it took %s, and warns %q", took, warnings)
+		}
+	})
+}
+
+func TestHostWithoutPeersDoesNotCountAsReached(t *testing.T) {
+	simulate(t, func(t *testing.T, w *world) {
+		w.change(func() {
+			w.hosts = w.hosts[:2]
+			w.hosts[0].closed = addrs("1 2001:db8::1") // to all but a CDN
+			w.hosts[0].outbound = addrs("2001:db8::1")
+		})
+		w.setRecords(shop, "1 2", time.Minute)
+		w.setUp()
+
+		w.setState(2, node.Down)
+		w.wantAfter(time.Minute, "1")
+		w.setState(2, node.Up)
+		w.wantAfter(5*time.Minute, "1 2")
+	})
+}
+
+func TestNewNameIsProxiedIfAllOthersAre(t *testing.T) {
+	for _, isProxied := range []bool{false, true} {
+		simulate(t, func(t *testing.T, w *world) {
+			w.change(func() { w.zone[shop] = dnsprovider.Addresses{Addrs: addrs("1"), Proxied: isProxied} })
+			w.setUp()
+			w.route(shop, "new.a.test")
+			w.pass(time.Minute)
+			w.change(func() {
+				if got := w.zone["new.a.test"]; got.Proxied != isProxied || len(got.Addrs) != 3 {
+					t.Errorf("beside a name with Proxied=%t, the new name is %+v", isProxied, got)
+				}
+			})
+		})
+	}
 }

@@ -221,6 +221,7 @@ func (t *trackedHost) judgeAddresses(h *host, seen observation, memory *hostMemo
 		switch {
 		case !isProbed:
 			isSettled = false
+		case seen.isUntested && (isReachable || slices.Contains(memory.Reached, addr)):
 		case isReachable:
 			memory.Reached = sorted(memory.Reached, []netip.Addr{addr})
 		case !slices.Contains(memory.Reached, addr):

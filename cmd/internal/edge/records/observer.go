@@ -27,6 +27,8 @@ type observation struct {
 	report  *hostReport // nil unless the last question was answered
 	// reachable says for each guessed address whether visitors can probably connect. It is nil until the sound proxy has been probed.
 	reachable map[netip.Addr]bool
+	// isUntested is set if the host has no live peer, so that reachable is only an assumption.
+	isUntested bool
 }
 
 // observer asks one host for its report, and has other hosts connect to it.
@@ -81,23 +83,34 @@ func (o *observer) observe(ctx context.Context, n node.Node, last observation, i
 		return next
 	}
 	next.reachable = last.reachable
+	next.isUntested = last.isUntested
 	if !isProbeDue {
 		return next
 	}
 
 	addrs := guessAddresses(n, answer.Outbound)
-	if reached, isKnown := o.probe(ctx, addrs); isKnown {
-		next.reachable = map[netip.Addr]bool{}
-		for _, addr := range addrs {
-			next.reachable[addr] = slices.Contains(reached, addr) && !answer.Blocked
+	probers := o.probers()
+	reached := addrs[:min(len(addrs), 1)] // an untested host gets its IPv4 address, if it has one, because IPv6 is often broken
+	if len(probers) > 0 && len(addrs) > 0 {
+		probeCtx, cancel := context.WithTimeout(ctx, callTimeout)
+		defer cancel()
+		answers, _ := callConnect.DoAll(probeCtx, o.Peers, probers, addrs) // one answer is enough
+		if len(answers) == 0 {
+			return next
 		}
+		reached = sorted(slices.Collect(maps.Values(answers))...)
+	}
+
+	next.isUntested = len(probers) == 0
+	next.reachable = map[netip.Addr]bool{}
+	for _, addr := range addrs {
+		next.reachable[addr] = slices.Contains(reached, addr) && !answer.Blocked
 	}
 	return next
 }
 
-// probe returns the addresses to which another host can connect, since a host's own connections pass no provider's firewall. A host
-// without live peers counts as reached.
-func (o *observer) probe(ctx context.Context, addrs []netip.Addr) (reached []netip.Addr, isKnown bool) {
+// probers returns the hosts that try the observed host's addresses, since its own connections pass no provider's firewall.
+func (o *observer) probers() []node.Node {
 	var managers, workers []node.Node
 	for _, m := range o.Members() {
 		switch {
@@ -108,13 +121,6 @@ func (o *observer) probe(ctx context.Context, addrs []netip.Addr) (reached []net
 			managers = append(managers, m.Node)
 		}
 	}
-	probers := slices.Concat(managers, workers)
-	if len(probers) == 0 || len(addrs) == 0 {
-		return addrs, true
-	}
-
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	answers, _ := callConnect.DoAll(ctx, o.Peers, probers[:min(len(probers), maxProbers)], addrs) // one answer is enough
-	return sorted(slices.Collect(maps.Values(answers))...), len(answers) > 0
+	all := slices.Concat(managers, workers)
+	return all[:min(len(all), maxProbers)]
 }

@@ -34,12 +34,15 @@ func newPlanner(domain api.DNSDomain, hosts []host, l ledger) planner {
 		p.maxHosts = 1
 	}
 
-	// A name server of one's own, and no public address anywhere: that is a site for a LAN.
-	hasPublic := func(h host) bool { return slices.ContainsFunc(h.addrs, isPublic) }
-	isPrivateZone := domain.Provider == api.DNSProviderRFC2136 && !slices.ContainsFunc(hosts, hasPublic)
+	// A name server of one's own, and no public IPv4 address anywhere: that is a site for a LAN.
+	isPublicIPv4 := func(addr netip.Addr) bool { return addr.Is4() && isPublic(addr) }
+	hasPublicIPv4 := func(h host) bool { return slices.ContainsFunc(h.addrs, isPublicIPv4) }
+	isPrivateZone := domain.Provider == api.DNSProviderRFC2136 && !slices.ContainsFunc(hosts, hasPublicIPv4)
 
 	for _, h := range hosts {
-		if !h.isLabelled && !hasPublic(h) && !isPrivateZone {
+		// A host behind a cloud's NAT may have a public IPv6 address, but a name with only that would fail many visitors.
+		isBehindNAT := slices.ContainsFunc(h.addrs, func(addr netip.Addr) bool { return !isPublic(addr) })
+		if isBehindNAT && !h.isLabelled && !isPrivateZone {
 			h.addrs = nil
 		}
 		// A firewall may admit only a CDN. If the records have had such an address, a user has vouched for it.
@@ -49,7 +52,10 @@ func newPlanner(domain api.DNSDomain, hosts []host, l ledger) planner {
 		case h.standing == out:
 		case len(h.addrs) == 0:
 			c.standing = out
-			c.leftOut = "it has no public address"
+			c.leftOut = "its public address is not known"
+		case p.maxHosts == 1 && !slices.ContainsFunc(c.addrs, netip.Addr.Is4):
+			c.standing = out
+			c.leftOut = "the provider needs an IPv4 address"
 		case len(c.usable) == 0 && h.standing != undecided:
 			c.standing = out
 			c.leftOut = "its ports 80 and 443 cannot be reached"
@@ -139,9 +145,8 @@ func (p planner) fit(addrs []netip.Addr) []netip.Addr {
 	return slices.CompactFunc(addrs, func(a, b netip.Addr) bool { return a.Is4() == b.Is4() })
 }
 
-// plan returns the change that a name needs, if any. entry is nil for a name that the ledger lacks. An expired name has had no route
-// for a while.
-func (p planner) plan(name string, found dnsprovider.Addresses, entry *nameEntry, isExpired bool) (_ dnsprovider.Change, isNeeded bool) {
+// plan returns the change that a name needs, if any. An expired name has had no route for a while.
+func (p planner) plan(name string, found dnsprovider.Addresses, entry nameEntry, isExpired bool) (_ dnsprovider.Change, isNeeded bool) {
 	change := dnsprovider.Change{Name: name, Found: found, TTL: p.ttl}
 	state := p.ownership(found).State
 	if state != api.DNSKept {
@@ -149,15 +154,14 @@ func (p planner) plan(name string, found dnsprovider.Addresses, entry *nameEntry
 	}
 
 	if isExpired {
-		return change, state == api.DNSKept && entry != nil && entry.Created && len(found.Addrs) > 0
+		return change, state == api.DNSKept && entry.Created && len(found.Addrs) > 0 && !found.Inherited
 	}
 
-	change.Wanted = p.wanted(found, *cmp.Or(entry, &nameEntry{}))
+	change.Wanted = p.wanted(found, entry)
 	if state == api.DNSElsewhere || len(change.Wanted) == 0 {
 		return change, false
 	}
-	// A wildcard stops answering for a name once anything exists below it, such as the record of a DNS challenge.
-	needsOwnRecords := found.Inherited && entry == nil
+	// A name gets records of its own, because a wildcard stops answering for it once anything exists below it.
 	hasOtherTTL := found.TTL != 0 && found.TTL != change.TTL
-	return change, needsOwnRecords || hasOtherTTL || !slices.Equal(change.Wanted, found.Addrs)
+	return change, found.Inherited || hasOtherTTL || !slices.Equal(change.Wanted, found.Addrs)
 }

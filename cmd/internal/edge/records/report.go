@@ -27,7 +27,8 @@ func (d *domainKeeper) buildReport(p planner, isWriting bool) api.DNSReport {
 		status.Unreached = without(c.addrs, c.usable)
 		if c.isWithdrawn && isSettled {
 			status.Withdrawn = len(within(c.addrs, d.ledger.Addresses)) == 0
-			status.Irreplaceable = len(within(c.addrs, listed)) > 0 && !isAnyPending
+			isCached := slices.ContainsFunc(c.addrs, d.caches.isLatelyRemoved)
+			status.Irreplaceable = len(within(c.addrs, listed)) > 0 && !isAnyPending && !isCached
 		}
 		r.Hosts = append(r.Hosts, status)
 	}

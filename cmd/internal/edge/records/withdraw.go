@@ -22,6 +22,8 @@ const (
 	renewInterval = 30 * time.Second
 	// withdrawalPatience is how long the provider or the cluster may fail before a withdrawal does.
 	withdrawalPatience = 45 * time.Second
+	// withdrawalSlack is what a withdrawal may take beyond a domain's own waits, as for a host whose health is in doubt.
+	withdrawalSlack = 5 * time.Minute
 )
 
 // callWithdraw is Backend.advance for a worker that leaves. A worker can withdraw only itself.
@@ -30,12 +32,13 @@ var callWithdraw = rpc.Call[struct{}, progress]{Name: "stream/dns-withdraw", Cal
 // progress is the state of a withdrawal.
 type progress struct {
 	api.DNSWithdrawal
-	IsDone bool `json:",omitempty"`
+	IsDone bool          `json:",omitempty"`
+	Limit  time.Duration `json:",omitempty"` // how long the withdrawal may take in all
 }
 
-// Handler returns the handler with which a manager serves its workers.
-func (b *Backend) Handler() rpc.Handler {
-	return callWithdraw.Handle(func(ctx context.Context, _ struct{}) (progress, error) { return b.advance(ctx, rpc.Peer(ctx)) })
+// WithdrawHandler returns the handler with which a manager serves its workers.
+func WithdrawHandler(backend func() *Backend) rpc.Handler {
+	return callWithdraw.Handle(func(ctx context.Context, _ struct{}) (progress, error) { return backend().advance(ctx, rpc.Peer(ctx)) })
 }
 
 // DNSWithdraw takes a host out of the records, and returns once no visitor is sent there any more.
@@ -89,11 +92,15 @@ func (b *Backend) askManagers(ctx context.Context) (state progress, hasAnswer bo
 }
 
 func awaitWithdrawal(ctx context.Context, hostName string, advance func() (progress, error)) (api.DNSWithdrawal, error) {
+	began := time.Now()
 	var failingSince time.Time
 	for {
 		state, err := advance()
 		if err == nil && state.IsDone {
 			return state.DNSWithdrawal, nil
+		}
+		if err == nil && time.Since(began) > state.Limit {
+			err = fmt.Errorf("the leader has not finished that within %s: see `minictl cluster status`", state.Limit)
 		}
 		if track(&failingSince, err != nil, time.Now()) >= withdrawalPatience {
 			return api.DNSWithdrawal{}, apierror.New(errdefs.ErrFailedPrecondition, "cannot take %s out of DNS: %s", hostName, err.Error())
@@ -121,6 +128,7 @@ func (b *Backend) advance(ctx context.Context, id node.ID) (progress, error) {
 		if domain.Error != "" {
 			return progress{}, errors.New(domain.Error)
 		}
+		state.Limit = max(state.Limit, domain.Wait+domain.CacheTime()+withdrawalSlack)
 		var h api.DNSHostStatus
 		if i := slices.IndexFunc(domain.Hosts, func(h api.DNSHostStatus) bool { return h.ID == string(id) }); i >= 0 {
 			h = domain.Hosts[i]
@@ -129,7 +137,7 @@ func (b *Backend) advance(ctx context.Context, id node.ID) (progress, error) {
 		switch {
 		case h.Irreplaceable:
 			state.Warnings = append(state.Warnings,
-				fmt.Sprintf("%s stays in the DNS records of %s, because no other host can take its visitors", h.Name, domain.Name))
+				fmt.Sprintf("%s stays in the DNS records of %s, because some name there has no other host", h.Name, domain.Name))
 		case !h.Withdrawn:
 			state.IsDone = false
 		case time.Now().Before(domain.LongTTLUntil):

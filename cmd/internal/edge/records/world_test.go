@@ -319,7 +319,7 @@ func (w *world) Write(_ context.Context, change dnsprovider.Change) error {
 	defer w.mu.Unlock()
 	w.writes++
 	if w.failure == nil && !w.ignores {
-		w.zone[change.Name] = dnsprovider.Addresses{Addrs: change.Wanted, TTL: change.TTL}
+		w.zone[change.Name] = dnsprovider.Addresses{Addrs: change.Wanted, TTL: change.TTL, Proxied: change.Proxied || change.Found.Proxied}
 	}
 	return w.failure
 }

@@ -178,25 +178,7 @@ func (ms *Members) ClusterLeave(ctx context.Context, force bool) error {
 	}
 
 	if !force {
-		if err := ms.checkLeave(ctx); err != nil {
-			return err
-		}
-	}
-
-	var names []string
-	for _, c := range ms.cfg.Containers.All() {
-		if slices.ContainsFunc(c.Status().Endpoints, func(ep state.Endpoint) bool { return ep.OnCluster() && !ep.Edge }) {
-			names = append(names, c.Spec().Name)
-		}
-	}
-
-	if len(names) > 0 && !force {
-		return apierror.New(errdefs.ErrFailedPrecondition, "containers on overlay networks run on this host: %s; "+
-			"remove them, or leave with --force, which stops them", strings.Join(names, ", "))
-	}
-
-	if !force {
-		if err := ms.leaveDNS(ctx); err != nil {
+		if err := ms.prepareLeave(ctx); err != nil {
 			return err
 		}
 	}
@@ -228,12 +210,39 @@ func (ms *Members) ClusterLeave(ctx context.Context, force bool) error {
 	return ms.cfg.DataPath.Apply(ctx)
 }
 
-// leaveDNS waits until visitors have moved to other hosts.
-func (ms *Members) leaveDNS(ctx context.Context) error {
+// prepareLeave checks a leave without force, and waits until DNS leads visitors to other hosts.
+func (ms *Members) prepareLeave(ctx context.Context) error {
+	check := func() error {
+		if err := ms.checkLeave(ctx); err != nil {
+			return err
+		}
+		return ms.checkNoOverlayContainers()
+	}
+	if err := check(); err != nil {
+		return err
+	}
+	if isCopy := ms.errCopy() != nil; isCopy { // the records are the original's
+		return nil
+	}
+
 	if err := ms.cfg.WithdrawFromDNS(ctx); err != nil {
 		return fmt.Errorf("%w. To leave nevertheless, add --force", err)
 	}
-	return ms.checkLeave(ctx) // again, because minutes may have passed
+	return check() // again, because minutes may have passed
+}
+
+func (ms *Members) checkNoOverlayContainers() error {
+	var names []string
+	for _, c := range ms.cfg.Containers.All() {
+		if slices.ContainsFunc(c.Status().Endpoints, func(ep state.Endpoint) bool { return ep.OnCluster() && !ep.Edge }) {
+			names = append(names, c.Spec().Name)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return apierror.New(errdefs.ErrFailedPrecondition, "containers on overlay networks run on this host: %s; "+
+		"remove them, or leave with --force, which stops them", strings.Join(names, ", "))
 }
 
 func (ms *Members) onOverlays() []*inventory.Container {

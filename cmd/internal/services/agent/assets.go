@@ -9,8 +9,12 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// assetsTimeout limits the fetch of the previous image, most of whose layers the host has just got with the task's own.
-const assetsTimeout = time.Minute
+// These limit the fetch of the previous image, most of whose layers the host has just got with the task's own.
+const (
+	assetsTimeout = time.Minute
+	// urgentAssetsTimeout applies while no other replica serves, as after the loss of a host.
+	urgentAssetsTimeout = 3 * time.Second
+)
 
 // addAssets gives the task's container the assets of the previous image. A failure only goes to the logs, because open browser tabs
 // are no reason to keep a replica from starting.
@@ -20,7 +24,11 @@ func (r *runner) addAssets(ctx context.Context, t *object.Task) {
 		return
 	}
 
-	fetchCtx, cancel := context.WithTimeout(ctx, assetsTimeout)
+	timeout := assetsTimeout
+	if siblingServes, _ := r.a.siblings(t); !siblingServes {
+		timeout = urgentAssetsTimeout
+	}
+	fetchCtx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 
 	// The service's credentials may be for another registry than that image's, and the cluster keeps the images of its releases.

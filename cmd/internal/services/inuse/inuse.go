@@ -232,6 +232,9 @@ func (s *state) neededImages() map[string]string {
 
 	for _, task := range s.tasks {
 		addImage(needed, task.Name, task.Spec)
+		if task.PreviousImage != "" && task.Wanted() { // its successor will need the assets too
+			needed[task.PreviousImage] = "service " + task.Name
+		}
 	}
 	maps.Copy(needed, s.lastingImages())
 	return needed

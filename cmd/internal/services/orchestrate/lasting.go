@@ -181,7 +181,8 @@ func (p *plan) revive(ended, t *object.Task) {
 // that is under way judges it first.
 func (p *plan) cannotTakeOver(s *object.Service, successor *object.Task) bool {
 	hasFailed := successor.ExitsSinceRevival() > 0 || p.failsHealthCheck(successor)
-	return successor.Lasting && hasFailed && !running(successor) && !underway(s)
+	isJudged := underway(s) && successor.Version == s.Version
+	return successor.Lasting && hasFailed && !running(successor) && !isJudged
 }
 
 // leaveFailingHost stops a replica that has never worked on its host, if another host has yet to be tried.

@@ -102,6 +102,7 @@ type plan struct {
 	lenders     map[string][]*object.Task    // those that have a container, by service name
 	leaving     map[string]string            // reasons by ID, for tasks that must leave their node
 	awaited     map[string]bool              // by ID, the tasks that keep their place although their host is down
+	lacksRoom   map[string]bool              // by ID, the services with a successor that fits on no host
 	rebalancing *object.Service              // the one service being rebalanced
 	changed     bool                         // by this pass
 	again       time.Duration
@@ -314,10 +315,14 @@ func (p *plan) unanswered(t *object.Task) bool {
 	return wait <= 0
 }
 
-// survey finds the tasks that hosts have not ended, and the hosts that ignore one.
+// survey finds the tasks that hosts have not ended, the hosts that ignore one, and the services that lack room.
 func (p *plan) survey(tasks []*object.Task) {
 	p.unended = map[string][]*object.Task{}
+	p.lacksRoom = map[string]bool{}
 	for _, t := range tasks {
+		if t.Node == "" && t.Replaces != "" && t.WaitsFor == object.WaitHost {
+			p.lacksRoom[t.Service] = true
+		}
 		if t.Node == "" || t.Ended() {
 			continue
 		}

@@ -138,10 +138,10 @@ func (p *plan) handOver(s *object.Service, sl *slot) {
 	case !running(successor) && (lost || p.outdated(s, successor)): // its host is unfit, or its spec outdated: start over
 		p.end(successor, reason)
 		sl.successor = nil
-	case successor.OnStandby() && p.serves(head) && (p.outdated(s, successor) || (paused(s) && running(successor) && !leaving)):
-		p.end(successor, "") // no switch to its release is coming
+	case successor.OnStandby() && p.serves(head) && p.outdated(s, successor): // no switch to its release is coming
+		p.end(successor, "")
 		sl.successor = nil
-	case p.cannotTakeOver(s, successor):
+	case p.cannotTakeOver(s, successor), paused(s) && running(successor) && !head.OnStandby() && p.isStillNeeded(s, sl):
 		p.end(successor, schedule.WhyFailedToTakeOver)
 		sl.successor = nil
 	case successor.Node == "":

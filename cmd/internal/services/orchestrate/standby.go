@@ -16,6 +16,9 @@ import (
 // An update starts its new tasks on standby, and the old tasks keep running. Once enough new tasks are ready, one plan takes them off
 // standby and puts the old tasks on it. The proxies see that change together.
 
+// maxSessionGrace limits how long old tasks keep their sticky sessions, because the update lasts as long.
+const maxSessionGrace = time.Minute
+
 // switchesRoutes reports whether the service's update switches its routes at once.
 func (p *plan) switchesRoutes(s *object.Service) bool {
 	if !p.CanSwitchRoutes || isJob(s) || len(p.routedPorts(s)) == 0 {
@@ -35,19 +38,20 @@ func (p *plan) isOfOtherRelease(s *object.Service, t *object.Task) bool {
 	return d.task || d.content || d.endpoint
 }
 
-// assignStandby decides which of the service's tasks are on standby. isSettled is set once the update has tried every slot, and
-// knows the outcomes.
-func (p *plan) assignStandby(s *object.Service, slots []*slot, isSettled bool) {
-	var current, old []*object.Task
-	for _, sl := range slots {
-		for _, t := range sl.tasks {
-			switch {
-			case !live(t) || p.tasks[t.ID] == nil:
-			case !p.isOfOtherRelease(s, t):
-				current = append(current, t)
-			case !t.OnStandby():
-				old = append(old, t)
-			}
+// assignStandby decides which of the service's tasks are on standby. tolerated is the number of new tasks that have failed without
+// ending the update.
+func (p *plan) assignStandby(s *object.Service, slots []*slot, tolerated int) {
+	// A global service has no slot on a paused node, but a task.
+	var current, old, replaced []*object.Task
+	for _, t := range p.unended[s.Spec.Name] {
+		switch {
+		case t.Service != s.ID || !live(t) || p.tasks[t.ID] != t:
+		case !p.isOfOtherRelease(s, t):
+			current = append(current, t)
+		case t.OnStandby():
+			replaced = append(replaced, t)
+		default:
+			old = append(old, t)
 		}
 	}
 
@@ -56,12 +60,37 @@ func (p *plan) assignStandby(s *object.Service, slots []*slot, isSettled bool) {
 		return
 	}
 
-	// The switch costs no capacity, unless the update tolerates failures and no further task is on its way.
 	ready := p.countServing(current)
-	isEnough := ready > 0 && (ready >= p.countServing(old) || isSettled)
-	isSwitched := isEnough || len(old) == 0
+	isSwitched := ready > 0 && ready+tolerated >= p.countServing(headsAmong(old, slots))
+	if s.Update != nil && s.Update.State == swarm.UpdateStatePaused {
+		// The release has failed. It keeps the routes only if it has them, and has more tasks than the release before.
+		if earlier := newestRelease(replaced); len(old) == 0 && p.countServing(earlier) >= max(ready, 1) {
+			old = earlier
+		}
+		isSwitched = ready > 0 && p.countServing(old) == 0
+	}
+
+	isSwitched = isSwitched || len(old) == 0
 	p.setStandby(current, !isSwitched)
 	p.setStandby(old, isSwitched)
+}
+
+func headsAmong(tasks []*object.Task, slots []*slot) (heads []*object.Task) {
+	for _, sl := range slots {
+		if slices.Contains(tasks, sl.head) {
+			heads = append(heads, sl.head)
+		}
+	}
+	return heads
+}
+
+// newestRelease returns those of the tasks that have the highest version.
+func newestRelease(tasks []*object.Task) []*object.Task {
+	var version uint64
+	for _, t := range tasks {
+		version = max(version, t.Version)
+	}
+	return slices.DeleteFunc(slices.Clone(tasks), func(t *object.Task) bool { return t.Version != version })
 }
 
 func (p *plan) countServing(tasks []*object.Task) (n int) {
@@ -88,7 +117,7 @@ func (p *plan) setStandby(tasks []*object.Task, on bool) {
 
 // isStillNeeded reports whether a slot's head keeps running, although its successor is ready.
 func (p *plan) isStillNeeded(s *object.Service, sl *slot) bool {
-	if _, isLeaving := p.leaving[sl.head.ID]; isLeaving || !p.serves(sl.head) {
+	if _, isLeaving := p.leaving[sl.head.ID]; isLeaving || !p.serves(sl.head) || p.lacksRoom[s.ID] {
 		return false
 	}
 	if !sl.head.OnStandby() {
@@ -99,7 +128,7 @@ func (p *plan) isStillNeeded(s *object.Service, sl *slot) bool {
 	}
 
 	// Sticky sessions get the same time to end as open requests. Another leader's clock may have been ahead.
-	left := sl.head.Grace() - p.Now.Sub(sl.head.StandbySince).Abs()
+	left := min(sl.head.Grace(), maxSessionGrace) - p.Now.Sub(sl.head.StandbySince).Abs()
 	p.replanAfter(left)
 	return left > 0
 }

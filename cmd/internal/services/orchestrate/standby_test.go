@@ -272,3 +272,59 @@ func TestPreviousImageIsTheLastThatHadVisitors(t *testing.T) {
 	step("the next release", image("v4"), "v2")
 	step("a return", image("v2"), "v4")
 }
+
+func TestSwitchGivesUpRoomThatASuccessorNeeds(t *testing.T) {
+	reserve := func(gigabytes int64) func(*swarm.ServiceSpec) {
+		return func(s *swarm.ServiceSpec) {
+			s.TaskTemplate.Resources = &swarm.ResourceRequirements{Reservations: &swarm.Resources{MemoryBytes: gigabytes << 30}}
+		}
+	}
+	w := newSim(t, 1)
+	w.node(1).Description.Resources.MemoryBytes = 4 << 30
+	w.create("web", 2, startFirstSite, reserve(1))
+	w.run(time.Minute)
+
+	w.update("web", reserve(2))
+	w.run(time.Minute)
+	w.wantUpdate(swarm.UpdateStateCompleted, 2)
+}
+
+func TestReleaseSpreadsTheReplicas(t *testing.T) {
+	w := newSim(t, 1)
+	w.create("db", 1)
+	w.create("web", 2, startFirstSite)
+	w.run(time.Minute)
+
+	w.nodes = newSim(t, 2).nodes
+	w.update("web", image("v2"))
+	w.run(time.Minute)
+	if got := w.live("web"); !strings.Contains(got, "n1") || !strings.Contains(got, "n2") {
+		t.Errorf("the tasks are %s", got)
+	}
+}
+
+func TestTaskOnAPausedNodeGoesOnStandby(t *testing.T) {
+	w := newSite(t, startFirstSite, func(s *swarm.ServiceSpec) { s.Mode = swarm.ServiceMode{Global: &swarm.GlobalService{}} })
+	w.node(3).Spec.Availability = swarm.NodeAvailabilityPause
+	w.update("web", image("v2"))
+	w.wantVisitors("v1 v1 v1", "v2 v2")
+}
+
+func TestPausedUpdateSwitchesBackAndLetsTasksMove(t *testing.T) {
+	w := newSite(t, routes("a.internal:80"))
+	w.breaks = func(t *object.Task) bool {
+		return isImage("v2")(t) && t.Slot == 2 && t.State() == swarm.TaskStateStarting
+	}
+	w.update("web", image("v2"))
+	w.wantVisitors("v1 v1 v1", "v1 v1", "v2", "v1")
+
+	w.breaks = never
+	w.run(time.Minute)
+	s := *w.services["web"]
+	s.Evacuate = "n1"
+	w.services["web"] = &s
+	w.run(time.Minute)
+	if w.services["web"].Evacuate != "" || w.visited("web") != "v1" {
+		t.Errorf("the evacuation has not ended, or visitors see %q\n%s", w.visited("web"), w)
+	}
+}

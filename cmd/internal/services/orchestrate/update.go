@@ -2,6 +2,7 @@ package orchestrate
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/routing"
 	"github.com/minictl/minictl/cmd/internal/pkg/sparse"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
@@ -32,7 +34,8 @@ func (p *plan) progress(s *object.Service, slots []*slot, monitor time.Duration)
 		if i >= 0 {
 			t := sl.tasks[i]
 			pr.tried = append(pr.tried, t)
-			if p.hasFailedEarly(t, monitor) {
+			const forever = time.Duration(math.MaxInt64) // a task on standby has yet to meet its visitors
+			if p.hasFailedEarly(t, monitor) || (t.OnStandby() && p.hasFailedEarly(t, forever)) {
 				pr.failed = append(pr.failed, t)
 			}
 		}
@@ -106,9 +109,8 @@ func (p *plan) update(s *object.Service, slots []*slot) {
 		return
 	}
 
-	isStarting := func(t *object.Task) bool { return !p.outcomeKnown(t) }
-	isSettled := !paused(s) && len(pr.old)+len(pr.inTransition) == 0 && !slices.ContainsFunc(pr.tried, isStarting)
-	p.assignStandby(s, slots, isSettled)
+	hasFailedForGood := func(t *object.Task) bool { return !p.serves(t) }
+	p.assignStandby(s, slots, len(xslices.Filter(pr.failed, hasFailedForGood)))
 
 	keepsOldTasks := p.switchesRoutes(s) && slices.ContainsFunc(slots, hasReadySuccessor)
 	if underway(s) && len(pr.old) == 0 && !keepsOldTasks {
@@ -133,7 +135,7 @@ func (p *plan) update(s *object.Service, slots []*slot) {
 		free = len(pr.old)
 	}
 
-	isOutOfService := func(sl *slot) bool { return !serves(sl) || sl.head.Unhealthy() }
+	isOutOfService := func(sl *slot) bool { return !serves(sl) || sl.head.Unhealthy() || sl.head.OnStandby() }
 	slices.SortStableFunc(pr.old, func(a, b *slot) int { return first(isOutOfService(a), isOutOfService(b)) })
 	for _, sl := range pr.old {
 		if sl.head != nil && sl.head.Node == "" { // pending, so replacing it costs no capacity

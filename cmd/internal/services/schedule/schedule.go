@@ -79,9 +79,23 @@ func (s *Scheduler) Place(t *object.Task, l Limits) (node, waiting string) {
 		return "", Unsuitable(refusals.explain(t))
 	}
 
-	best := slices.MinFunc(fit, func(a, b *host) int { return slices.Compare(s.load(a, t, l), s.load(b, t, l)) })
+	replaced := s.replacedWith(t)
+	best := slices.MinFunc(fit, func(a, b *host) int { return slices.Compare(s.load(a, t, l, replaced), s.load(b, t, l, replaced)) })
 	best.tasks[t.ID] = t
 	return best.ID, ""
+}
+
+// replacedWith returns the IDs of the task's predecessor, and of the service's other tasks whose successors have a host.
+func (s *Scheduler) replacedWith(t *object.Task) map[string]bool {
+	replaced := map[string]bool{t.Replaces: true}
+	for _, h := range s.hosts {
+		for _, other := range h.tasks {
+			if other.Service == t.Service && other.Wanted() && !other.Ended() {
+				replaced[other.Replaces] = true
+			}
+		}
+	}
+	return replaced
 }
 
 // Fits returns why the task cannot run on the node, or "". It ignores the task's own usage there.
@@ -98,7 +112,7 @@ func (s *Scheduler) Fits(t *object.Task, node string) (why string) {
 // Count returns how many live tasks the node has of the service, and in all.
 func (s *Scheduler) Count(node, service string) (same, all int) {
 	if h := s.host(node); h != nil {
-		return h.count(service, "")
+		return h.count(service, nil)
 	}
 	return 0, 0
 }
@@ -124,17 +138,17 @@ func (s *Scheduler) fit(t *object.Task) (fit []*host, r refusals) {
 }
 
 // load returns a host's sort key for the task, most significant element first. The lowest wins.
-func (s *Scheduler) load(h *host, t *object.Task, l Limits) []int {
+func (s *Scheduler) load(h *host, t *object.Task, l Limits, replaced map[string]bool) []int {
 	load := []int{t.Failures[h.ID] / manyFailures}
 	if l.Rank != nil {
 		load = append(load, l.Rank(h.Node))
 	}
 	load = append(load, h.diskFull(), h.portsCutOff(t))
 	if p := t.Spec.Placement; p != nil {
-		load = append(load, s.spread(h, t, p.Preferences)...)
+		load = append(load, s.spread(h, t, p.Preferences, replaced)...)
 	}
 
-	same, all := h.count(t.Service, t.Replaces)
+	same, all := h.count(t.Service, replaced)
 	return append(load, same+h.countNamed(l.Avoid), all)
 }
 
@@ -162,7 +176,7 @@ func (h *host) portsCutOff(t *object.Task) (n int) {
 }
 
 // spread returns, for each prefix of prefs, the number of the service's tasks on hosts that share those labels with h.
-func (s *Scheduler) spread(h *host, t *object.Task, prefs []swarm.PlacementPreference) []int {
+func (s *Scheduler) spread(h *host, t *object.Task, prefs []swarm.PlacementPreference, replaced map[string]bool) []int {
 	var load []int
 	like := slices.Clone(s.hosts)
 	for _, p := range prefs {
@@ -177,7 +191,7 @@ func (s *Scheduler) spread(h *host, t *object.Task, prefs []swarm.PlacementPrefe
 		like = slices.DeleteFunc(like, func(o *host) bool { return label(o.Node) != label(h.Node) })
 		n := 0
 		for _, o := range like {
-			same, _ := o.count(t.Service, t.Replaces)
+			same, _ := o.count(t.Service, replaced)
 			n += same
 		}
 		load = append(load, n)
@@ -185,11 +199,11 @@ func (s *Scheduler) spread(h *host, t *object.Task, prefs []swarm.PlacementPrefe
 	return load
 }
 
-// count returns the host's live tasks of the service and in total. It excludes the task being replaced, or successors
+// count returns the host's live tasks of the service and in total. It excludes the tasks being replaced, or successors
 // would pile up on other hosts.
-func (h *host) count(service, replaced string) (same, all int) {
+func (h *host) count(service string, replaced map[string]bool) (same, all int) {
 	for _, t := range h.tasks {
-		if !t.Wanted() || t.Ended() || t.ID == replaced {
+		if !t.Wanted() || t.Ended() || replaced[t.ID] {
 			continue
 		}
 		all++

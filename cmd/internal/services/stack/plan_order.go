@@ -15,7 +15,11 @@ import (
 func (st *step) explainOrder(state *clusterState) {
 	replacesReplicas := st.Action != replace && st.replacesReplicas()
 	hasOneReplica := st.Spec.Mode.Replicated != nil && replicasOf(st.Spec) == 1
-	if !replacesReplicas || !hasOneReplica || st.Spec.UpdateConfig == nil || !state.isServing(st.Spec.Name) {
+	if !replacesReplicas || st.Spec.UpdateConfig == nil || !state.isServing(st.Spec.Name) {
+		return
+	}
+	if !hasOneReplica {
+		st.explainSwitch()
 		return
 	}
 
@@ -39,6 +43,15 @@ func (st *step) explainOrder(state *clusterState) {
 		st.Reasons = append(st.Reasons, "stops first; "+condition+setOrder)
 	default:
 		st.Reasons = append(st.Reasons, "stops first; "+override)
+	}
+}
+
+// explainSwitch says if the switch of a service's routes costs more than one replica.
+func (st *step) explainSwitch() {
+	switchesRoutes := st.Spec.Labels[api.LabelSwitchRoutes] == "true" && st.Spec.Labels[api.LabelRoutes] != ""
+	if switchesRoutes && st.Spec.UpdateConfig.Order != swarm.UpdateOrderStartFirst && replicasOf(st.Spec) > 2 {
+		st.Reasons = append(st.Reasons, "stops first, so for a while half of its replicas have all visitors; "+
+			"to let two releases serve instead, set deploy: {update_config: {parallelism: 1}}")
 	}
 }
 

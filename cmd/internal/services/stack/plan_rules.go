@@ -20,8 +20,8 @@ const (
 	noteOnRules     = "three new rules apply from this deploy on. A replica that fails its health check keeps running, and with " +
 		"restart: always or unless-stopped it is restarted after 5 minutes: " + api.KeyRestartUnhealthy + " sets that time. " +
 		"A single replica that listens on no port stops before its successor starts: deploy.update_config.order overrides that. " +
-		"A service with routes runs all its new replicas beside the old ones, until the routes switch: deploy.update_config.parallelism " +
-		"overrides that"
+		"Routes switch to a new release at once, so with start-first all old and new replicas run for a moment: " +
+		"deploy.update_config.parallelism overrides that"
 )
 
 func hasRules(spec swarm.ServiceSpec) bool { return spec.Labels[api.LabelRestartUnhealthy] != "" }

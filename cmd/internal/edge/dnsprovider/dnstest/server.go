@@ -106,16 +106,22 @@ func (s *Server) ServeDNS(w dns.ResponseWriter, request *dns.Msg) {
 		response.Rcode = dns.RcodeRefused
 	case len(found) == 0:
 		response.Rcode = dns.RcodeNotAuth
+	case len(request.Answer) > 0 && !s.hasName(request.Answer[0].Header().Name): // the prerequisite "name is in use"
+		response.Rcode = dns.RcodeNameError
 	default:
 		s.update(request.Ns)
 	}
 	_ = w.WriteMsg(response) // fails only if the client is gone
 }
 
+func (s *Server) hasName(name string) bool {
+	return slices.ContainsFunc(s.records, func(r dns.RR) bool { return r.Header().Name == name })
+}
+
 // find returns the name's records or, if it has none of any type, those of its wildcard.
 func (s *Server) find(question dns.Question) (found []dns.RR) {
 	owner := question.Name
-	if !slices.ContainsFunc(s.records, func(r dns.RR) bool { return r.Header().Name == owner }) {
+	if !s.hasName(owner) {
 		_, parent, _ := strings.Cut(owner, ".")
 		owner = "*." + parent
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
 )
@@ -169,7 +170,8 @@ func (h hostMap) labelsFor(n object.Node, services []*object.Service) map[string
 				left, right, _ := strings.Cut(constraint, "==")
 				return strings.EqualFold(strings.TrimSpace(left), "node.labels."+key) && strings.EqualFold(strings.TrimSpace(right), value)
 			})
-			if isAskedFor || len(predecessors) == 1 {
+			isOfLostMachine := key == api.LabelEvacuated || (key == api.LabelPublicAddress && value != api.NoPublicAddress)
+			if isAskedFor || (len(predecessors) == 1 && !isOfLostMachine) {
 				labels[key] = value
 			}
 		}
