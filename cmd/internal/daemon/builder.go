@@ -58,6 +58,16 @@ func (h builderHost) PullBase(ctx context.Context, ref string, auth *image.Auth,
 	return h.d.images.PullBase(ctx, ref, auth, p)
 }
 
+// IsCachedBase reports whether this host has a tag only as a copy of the registry's.
+func (h builderHost) IsCachedBase(ctx context.Context, ref string) bool {
+	return h.d.images.IsCachedBase(ctx, ref)
+}
+
+// RefreshBase fetches a tag again if it has moved in its registry.
+func (h builderHost) RefreshBase(ctx context.Context, ref string, auth *image.Auth, p image.Progress) error {
+	return h.d.images.RefreshBase(ctx, ref, auth, p)
+}
+
 // KeepBuilt stores and names a build's result.
 func (h builderHost) KeepBuilt(ctx context.Context, namespace string, manifest ocispec.Descriptor, names []string) error {
 	id, err := h.rt.ImageStore().Adopt(ctx, namespace, manifest, names)

@@ -23,8 +23,9 @@ type buildJob struct {
 	*build.Job
 	composefile.Build // of the first service that needs the job
 
-	isRun   bool // a service runs the image, which is not only another's base
-	started bool // resolveJob has been called
+	isRun   bool         // a service runs the image, which is not only another's base
+	started bool         // resolveJob has been called
+	reused  *buildInputs // the inputs for which an earlier deploy's image was found, or nil
 }
 
 // buildInputs describes the files and base images that a job reads.
@@ -51,12 +52,44 @@ func (r *imageResolver) buildAll(ctx context.Context, app *composefile.Applicati
 			return fmt.Errorf("service %s: %w", b.Service, err)
 		}
 	}
+	if err := r.resolveJobs(ctx); err != nil {
+		return err
+	}
+	return r.rebuildOnNewBases(ctx)
+}
+
+func (r *imageResolver) resolveJobs(ctx context.Context) error {
 	for _, job := range r.jobs {
 		if err := r.resolveJob(ctx, job); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// rebuildOnNewBases resolves all jobs again if a build has fetched a newer base for an image that was reused before it. Otherwise
+// the next deploy would build that image, although nothing has changed for its user.
+func (r *imageResolver) rebuildOnNewBases(ctx context.Context) error {
+	anyOutdated := false
+	for _, job := range r.jobs {
+		if job.reused == nil {
+			continue
+		}
+		isOutdated, err := r.hasNewerBase(ctx, *job.reused, r.resolved[fullRef(job.Image)].ReleaseImage)
+		if err != nil {
+			return job.wrapError(err)
+		}
+		anyOutdated = anyOutdated || isOutdated
+	}
+	if !anyOutdated {
+		return nil
+	}
+
+	for _, job := range r.jobs {
+		r.previousBuilds = append(r.previousBuilds, r.resolved[fullRef(job.Image)].ReleaseImage)
+		job.started = false
+	}
+	return r.resolveJobs(ctx)
 }
 
 // addJob adds a service's build to r.jobs, unless the build is unnecessary.
@@ -122,6 +155,7 @@ func (r *imageResolver) resolveJob(ctx context.Context, job *buildJob) error {
 	result, err := r.findPrebuilt(ctx, job, inputs)
 	if err == nil && result.Ref == "" {
 		result, err = r.findCachedBuild(ctx, inputs)
+		job.reused = &inputs
 	}
 	if err != nil {
 		return job.wrapError(err)
@@ -136,6 +170,7 @@ func (r *imageResolver) resolveJob(ctx context.Context, job *buildJob) error {
 			return err
 		}
 		result = resolvedImage{}
+		job.reused = nil
 		if !r.dryRun {
 			result, err = r.build(ctx, job, inputs)
 			if err != nil {
@@ -169,6 +204,10 @@ func (r *imageResolver) resolveInputs(ctx context.Context, job *buildJob) (build
 		}
 		if base, ok := r.resolved[fullRef(ref)]; ok {
 			inputs.pinnedBases[name] = base.Ref
+			continue
+		}
+		if err := r.pullBaseIfDue(ctx, job, ref); err != nil {
+			return buildInputs{}, job.wrapError(err)
 		}
 	}
 	r.setCacheKeys(ctx, job, &inputs)

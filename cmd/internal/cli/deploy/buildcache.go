@@ -87,6 +87,10 @@ func (r *imageResolver) findCachedBuild(ctx context.Context, inputs buildInputs)
 // hasNewerBase reports whether the daemon's host has received a different base image since a previous build.
 func (r *imageResolver) hasNewerBase(ctx context.Context, inputs buildInputs, previous api.ReleaseImage) (bool, error) {
 	for name, ref := range inputs.Images {
+		if r.staleBases[fullRef(ref)] {
+			return true, nil
+		}
+
 		base, err := r.inspect(ctx, ref)
 		if err != nil {
 			return false, err

@@ -32,12 +32,14 @@ type imageResolver struct {
 	previousBuilds  []api.ReleaseImage // the images that were built for the stack's earlier releases
 	jobs            []*buildJob
 	resolved        map[string]resolvedImage   // by the fullRef of the tag
-	registryQueried map[string]bool            // the tags that were looked up in a registry, or would be without --dry-run
+	registryQueried map[string]bool            // the tags that were looked up in a registry
+	checkedBases    map[string]bool            // the bases that --pull always has looked up in a registry
+	staleBases      map[string]bool            // the bases that need a build, although the host's tag has not moved
 	joined          map[string]api.JoinedImage // multi-platform images, by service: see joinPlatforms
 	joinCache       map[joinKey]api.JoinedImage
 
 	// The results of pinAll.
-	skipped      []string                 // the work that a dry run has skipped, such as "pull nginx"
+	skipped      []string                 // the work that a dry run has skipped, such as "pull image nginx"
 	imageVolumes map[string][]string      // the VOLUME paths of each service whose image is available
 	volumeNamer  *composefile.VolumeNamer // has assigned stable names to the anonymous volumes
 }
@@ -49,6 +51,8 @@ func newImageResolver(d *deployer, stack *stackState) *imageResolver {
 		preflight:       func() error { return nil },
 		resolved:        map[string]resolvedImage{},
 		registryQueried: map[string]bool{},
+		checkedBases:    map[string]bool{},
+		staleBases:      map[string]bool{},
 		joined:          map[string]api.JoinedImage{},
 		joinCache:       map[joinKey]api.JoinedImage{},
 		imageVolumes:    map[string][]string{},
@@ -209,9 +213,7 @@ func (r *imageResolver) announce(verb string, refs ...string) error {
 	names := strings.Join(shortRefs, ", ")
 
 	if r.dryRun {
-		if work := verb + " " + names; !slices.Contains(r.skipped, work) {
-			r.skipped = append(r.skipped, work)
-		}
+		r.skip(verb + " image " + names + ", and update its services if it changes")
 		return nil
 	}
 	if err := r.preflight(); err != nil {
@@ -220,4 +222,20 @@ func (r *imageResolver) announce(verb string, refs ...string) error {
 
 	fmt.Fprintf(r.console.Out, "%s%sing %s\n", strings.ToUpper(verb[:1]), verb[1:], names)
 	return nil
+}
+
+// skip records work that a dry run leaves out. Its first word is a verb.
+func (r *imageResolver) skip(work string) {
+	if !slices.Contains(r.skipped, work) {
+		r.skipped = append(r.skipped, work)
+	}
+}
+
+// announceMovedTag is announce for the pull of a tag that the registry has given to another image.
+func (r *imageResolver) announceMovedTag(tag string) error {
+	if r.dryRun {
+		r.skip("pull image " + api.ShortImage(tag) + ", whose tag has moved")
+		return nil
+	}
+	return r.announce("pull", tag)
 }

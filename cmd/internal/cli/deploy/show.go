@@ -43,8 +43,8 @@ func (d *deployer) showPlan(stackName string, plan api.StackPlan, skipped []stri
 func (d *deployer) showSteps(plan api.StackPlan, skipped []string, resources []resource) {
 	out := d.console.Out
 	for _, work := range skipped {
-		verb, ref, _ := strings.Cut(work, " ")
-		fmt.Fprintf(out, "  %-8s image %s, and update its services if it changes\n", verb, ref)
+		verb, rest, _ := strings.Cut(work, " ")
+		fmt.Fprintf(out, "  %-8s %s\n", verb, rest)
 	}
 	for _, resource := range resources {
 		if resource.description != "" {

@@ -10,7 +10,9 @@ import (
 	"github.com/containerd/containerd/v2/pkg/labels"
 	"github.com/containerd/platforms"
 	"github.com/moby/buildkit/cache"
+	"github.com/moby/buildkit/client"
 	"github.com/moby/buildkit/client/llb/sourceresolver"
+	"github.com/moby/buildkit/identity"
 	"github.com/moby/buildkit/session"
 	"github.com/moby/buildkit/session/auth"
 	"github.com/moby/buildkit/solver"
@@ -29,7 +31,7 @@ import (
 )
 
 // FROM uses the host's images, and the daemon pulls missing ones. So a base image comes from wherever a container's
-// would, other hosts of the cluster included, and the next build needs no registry. Only for another platform does
+// would, other hosts of the cluster included, and the next build works without a registry. Only for another platform does
 // BuildKit pull by itself, into its cache: the daemon would move the tag to an image that cannot run here.
 
 // pulls lets the stages that need one image share its pull.
@@ -91,18 +93,35 @@ func (w *hostWorker) findBase(
 		return nil, err
 	}
 
-	if renew || found.Manifest.Digest == "" { // an empty digest means that the host lacks the image
+	switch {
+	case renew || found.Manifest.Digest == "": // an empty digest means that the host lacks the image
 		if !native {
 			return nil, nil
 		}
-		if err := w.pull(ctx, id, sm, job); err != nil {
+		if err := w.pull(ctx, callPull, id, sm, job); err != nil {
 			return nil, err
 		}
-		if found, err = w.daemon.call(ctx, find, nil); err != nil || found.Manifest.Digest == "" {
-			return nil, err
+	case found.IsCached && native:
+		if err := w.pull(ctx, callRefresh, id, sm, job); err != nil {
+			warn(ctx, fmt.Sprintf("the build uses the stored %s, which may be out of date: %s", image.Familiar(find.Ref), err))
 		}
+	default:
+		return w.readBase(ctx, found.Manifest, want)
+	}
+
+	if found, err = w.daemon.call(ctx, find, nil); err != nil || found.Manifest.Digest == "" {
+		return nil, err
 	}
 	return w.readBase(ctx, found.Manifest, want)
+}
+
+// warn adds a warning to the output of the current step.
+func warn(ctx context.Context, text string) {
+	out, _, _ := progress.NewFromContext(ctx)
+	defer out.Close()
+
+	const stderr = 2
+	_ = out.Write(identity.NewID(), client.VertexLog{Stream: stderr, Data: []byte("WARNING: " + text + "\n")})
 }
 
 // readBase reads the manifest and configuration of one of the host's images. It returns nil for an image of another
@@ -137,9 +156,10 @@ func readJSON[T ocispec.Manifest | ocispec.Image](ctx context.Context, from cont
 	return text, json.Unmarshal(text, into)
 }
 
-// pull has the daemon pull an image with the client's credentials, and shows its progress as the step's.
-func (w *hostWorker) pull(ctx context.Context, id *containerimage.ImageIdentifier, sm *session.Manager, job solver.JobContext) error {
-	req := request{Method: callPull, Ref: id.Reference.String()}
+// pull has the daemon pull an image with the client's credentials, and shows its progress as the step's. The method is callPull or
+// callRefresh.
+func (w *hostWorker) pull(ctx context.Context, method string, id *containerimage.ImageIdentifier, sm *session.Manager, job solver.JobContext) error {
+	req := request{Method: method, Ref: id.Reference.String()}
 	if job != nil {
 		var err error
 		if req.Auth, err = credentials(ctx, sm, job.Session(), id.Reference.Hostname()); err != nil {
@@ -147,7 +167,7 @@ func (w *hostWorker) pull(ctx context.Context, id *containerimage.ImageIdentifie
 		}
 	}
 
-	_, err := w.pulls.Do(ctx, req.Ref, func(ctx context.Context) (struct{}, error) {
+	_, err := w.pulls.Do(ctx, method+" "+req.Ref, func(ctx context.Context) (struct{}, error) {
 		out, _, ctx := progress.NewFromContext(ctx)
 		defer out.Close()
 

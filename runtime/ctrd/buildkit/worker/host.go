@@ -21,6 +21,10 @@ type Host interface {
 	BaseImage(ctx context.Context, ref string) (ocispec.Descriptor, error)
 	// PullBase fetches an image as for a container. auth may be nil.
 	PullBase(ctx context.Context, ref string, auth *image.Auth, p image.Progress) error
+	// IsCachedBase reports whether the host has a tag only as a copy of the registry's, which no user has asked to keep.
+	IsCachedBase(ctx context.Context, ref string) bool
+	// RefreshBase fetches a tag again if it has moved in its registry. auth may be nil.
+	RefreshBase(ctx context.Context, ref string, auth *image.Auth, p image.Progress) error
 	// KeepBuilt makes a manifest in the given containerd namespace one of the host's images.
 	KeepBuilt(ctx context.Context, namespace string, manifest ocispec.Descriptor, names []string) error
 	// BuildSandbox creates the network namespace of one RUN step.
@@ -56,6 +60,7 @@ type (
 		Progress *layerStatus
 		Err      string
 		Manifest ocispec.Descriptor
+		IsCached bool // see Host.IsCachedBase
 		Sandbox  Sandbox
 		Settings Settings
 	}
@@ -70,6 +75,7 @@ type (
 const (
 	callImage    = "image"
 	callPull     = "pull"
+	callRefresh  = "refresh"
 	callKeep     = "keep"
 	callSandbox  = "sandbox"
 	callSettings = "settings"
@@ -116,6 +122,9 @@ func answer(ctx context.Context, conn net.Conn, h Host) {
 	switch req.Method {
 	case callImage:
 		res.Manifest, err = h.BaseImage(ctx, req.Ref)
+		res.IsCached = h.IsCachedBase(ctx, req.Ref)
+	case callRefresh:
+		err = h.RefreshBase(ctx, req.Ref, req.Auth, out)
 	case callPull:
 		err = h.PullBase(ctx, req.Ref, req.Auth, out)
 	case callKeep:

@@ -6,10 +6,8 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"time"
 
 	"github.com/moby/moby/api/types/events"
-	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -61,63 +59,4 @@ func (i *Images) Built(ctx context.Context, id string, names []string) {
 	for _, name := range names {
 		i.publishFor(ctx, id, image.Familiar(name), events.ActionTag)
 	}
-}
-
-// BaseImage returns the manifest of the image that FROM ref means on this host, or the zero value if there is none. A digest
-// may be the registry's or the manifest's.
-func (i *Images) BaseImage(ctx context.Context, ref string) (ocispec.Descriptor, error) {
-	all, err := i.cfg.Store.Images(ctx)
-	if err != nil {
-		return ocispec.Descriptor{}, err
-	}
-
-	if img, _, err := image.Find(all, ref); err == nil {
-		return img.Target, nil
-	}
-	for _, img := range all {
-		if img.Target.Digest == image.DigestOf(ref) {
-			return img.Target, nil
-		}
-	}
-	return ocispec.Descriptor{}, nil
-}
-
-// PullBase fetches a base image as run would: from its registry, or else from a member. Its last resort is a service's image.
-func (i *Images) PullBase(ctx context.Context, ref string, auth *image.Auth, p api.Progress) error {
-	ctx = image.Prepare(ctx) // it goes with the last release that was built on it
-	if err := i.cfg.Registries.Pull(ctx, ref, "", auth, p); err != nil {
-		if err := i.fallBackToMembers(ctx, ref, "", err, p); err != nil && !i.pullPinnedAsTag(ctx, ref, p) {
-			return err
-		}
-		return nil
-	}
-	i.publishPull(ctx, ref)
-	return nil
-}
-
-// pullPinnedAsTag gives a tag that no live host has to the newest image that a service runs under it, and reports whether it has.
-// Hosts keep a service's image only by its digest, so a tag that was set by hand is lost with its host, although the image is not.
-func (i *Images) pullPinnedAsTag(ctx context.Context, ref string, p api.Progress) bool {
-	if image.DigestOf(ref) != "" || len(i.offers(ctx, ref)) > 0 {
-		return false
-	}
-
-	var holders []offer
-	var newest time.Time
-	_, pinned := i.cfg.Needs.Tag(ctx, ref)
-	for _, candidate := range pinned {
-		all := i.offers(ctx, candidate)
-		if stored := firstStored(all); len(all) > 0 && !stored.Before(newest) {
-			holders = all
-			newest = stored
-		}
-	}
-
-	for _, holder := range holders {
-		if i.cfg.Exchange.PullFrom(ctx, ref, i.source(holder, ""), p) == nil {
-			i.publishPull(ctx, ref)
-			return true
-		}
-	}
-	return false
 }

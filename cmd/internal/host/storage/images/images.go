@@ -24,6 +24,7 @@ import (
 type Store interface {
 	Images(ctx context.Context) ([]image.Image, error)
 	Image(ctx context.Context, ref string) (image.Image, error)
+	Names(ctx context.Context) ([]image.Name, error)
 	Tag(ctx context.Context, ref, target string) error
 	RemoveImage(ctx context.Context, ref string, force bool, inUse func(id string) []image.User) ([]image.Removed, error)
 	Layers(ctx context.Context, img image.Image) ([]image.Layer, error)

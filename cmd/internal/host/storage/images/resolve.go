@@ -131,7 +131,10 @@ func (i *Images) askRegistry(ctx context.Context, ref, registryAuth string) (reg
 	if err != nil {
 		return registry.DistributionInspect{}, err
 	}
+	return i.askRegistryAs(ctx, ref, auth)
+}
 
+func (i *Images) askRegistryAs(ctx context.Context, ref string, auth *image.Auth) (registry.DistributionInspect, error) {
 	ctx, cancel := context.WithTimeout(ctx, registryTimeout)
 	defer cancel()
 
