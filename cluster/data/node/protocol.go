@@ -85,6 +85,8 @@ const (
 	FeatureOneInterface      Feature = 7 // containers on an overlay may have no interface on the gateway bridge
 	FeatureFullBackups       Feature = 7 // an off-site backup has the services' data that has no copies
 	FeatureTeams             Feature = 7 // a stack's stored variables, protection, expiry and journal of changes
+	FeatureRouteSwitch       Feature = 7 // a route's requests go to the replicas of one release; see object.Task.StandbySince
+	FeatureDNSRecords        Feature = 7 // the leader keeps the routes' A and AAAA records
 )
 
 // Supports reports whether the node's release has a feature.

@@ -58,6 +58,7 @@ func (d *daemon) handlers() cluster.Handlers {
 			logs.ServeArchive(d.host.Engine.Logs.ArchivedLogs),
 		},
 		rpc.Handlers{d.edge.Handler(), d.edge.TrafficHandler()},
+		d.dnsRecordHandlers(),
 		d.oneOffs.host.Handlers(),
 		rpc.Handlers{stack.ServePreviewRemoval(d.volumes.Commands, containersOf(d.host))},
 		d.alertHandlers(),

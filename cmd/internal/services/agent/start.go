@@ -26,10 +26,16 @@ func (r *runner) prepare(ctx context.Context, t *object.Task, o observed) error 
 		return err
 	}
 	if o.id != "" {
+		r.addAssets(ctx, t)
 		r.announceRestart(false)
 		return nil
 	}
-	return r.create(ctx, t)
+
+	if err := r.create(ctx, t); err != nil {
+		return err
+	}
+	r.addAssets(ctx, t)
+	return nil
 }
 
 // create writes the task's secrets and configs, and creates its container.

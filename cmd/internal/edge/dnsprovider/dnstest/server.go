@@ -1,5 +1,5 @@
-// Package dns01test provides a name server on loopback for the tests of DNS challenges.
-package dns01test
+// Package dnstest provides a name server on loopback for the tests of the packages that change DNS records.
+package dnstest
 
 import (
 	"context"
@@ -99,27 +99,35 @@ func (s *Server) ServeDNS(w dns.ResponseWriter, request *dns.Msg) {
 	response := new(dns.Msg).SetReply(request)
 	found := s.find(request.Question[0])
 	switch {
-	case request.Opcode == dns.OpcodeQuery:
+	case request.Opcode == dns.OpcodeQuery && (request.IsTsig() == nil || w.TsigStatus() == nil):
+		response.Authoritative = true
 		response.Answer = found
 	case request.IsTsig() == nil || w.TsigStatus() != nil:
 		response.Rcode = dns.RcodeRefused
 	case len(found) == 0:
 		response.Rcode = dns.RcodeNotAuth
+	case len(request.Answer) > 0 && !s.hasName(request.Answer[0].Header().Name): // the prerequisite "name is in use"
+		response.Rcode = dns.RcodeNameError
 	default:
 		s.update(request.Ns)
 	}
 	_ = w.WriteMsg(response) // fails only if the client is gone
 }
 
+func (s *Server) hasName(name string) bool {
+	return slices.ContainsFunc(s.records, func(r dns.RR) bool { return r.Header().Name == name })
+}
+
 // find returns the name's records or, if it has none of any type, those of its wildcard.
 func (s *Server) find(question dns.Question) (found []dns.RR) {
 	owner := question.Name
-	if !slices.ContainsFunc(s.records, func(r dns.RR) bool { return r.Header().Name == owner }) {
+	if !s.hasName(owner) {
 		_, parent, _ := strings.Cut(owner, ".")
 		owner = "*." + parent
 	}
 	for _, record := range s.records {
-		if record.Header().Name == owner && record.Header().Rrtype == question.Qtype {
+		isOfType := record.Header().Rrtype == question.Qtype || record.Header().Rrtype == dns.TypeCNAME
+		if record.Header().Name == owner && isOfType {
 			record = dns.Copy(record)
 			record.Header().Name = question.Name
 			found = append(found, record)
