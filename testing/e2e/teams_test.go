@@ -43,7 +43,7 @@ func TestSharedStack(t *testing.T) {
 	wantMatch(t, "a lasting stack", p.run(h, 1, "minictl deploy --expires 1s"), `it is a lasting stack`)
 
 	p.run(h, 0, "minictl stack protect && GITHUB_ACTOR=ben minictl service scale -d shop_web=0")
-	for _, removal := range []string{"compose down -v --yes", "service rm shop_web", "stack rm shop"} {
+	for _, removal := range []string{"compose down -v --yes", "service rm shop_web", "stack rm shop", "env rm --all"} {
 		wantMatch(t, removal, p.run(h, 1, "minictl "+removal), `(?s)shop is protected.*--confirm shop`)
 	}
 	wantMatch(t, "the history", p.run(h, 0, "minictl stack history"),
@@ -51,6 +51,8 @@ func TestSharedStack(t *testing.T) {
 
 	p.run(h, 0, "minictl env set -p pr-1 SESSION_SECRET=rose && minictl deploy -p pr-1 --expires 1s")
 	wantPreviewGone(l, h, p)
+	p.run(h, 0, "SESSION_SECRET=iris minictl deploy -p staging && minictl compose -p staging down")
+	wantMatch(t, "a lasting stack's data", p.run(h, 1, "minictl deploy -p staging --expires 1s"), `has left volume staging_data`)
 	wantMatch(t, "the other stack", p.run(h, 0, "minictl volume ls -q && minictl stack ls"), `(?s)shop_data.*shop +1 .* ago +protected`)
 }
 
@@ -86,6 +88,11 @@ func TestTeamKeepsItsData(t *testing.T) {
 	const broken = "minictl deploy -f compose.yaml -f broken.yaml"
 	wantMatch(t, "an automatic rollback", p.run(h2, 1, "minictl env set SESSION_SECRET=aster && "+broken), `rolled back`)
 	wantMatch(t, "an empty name", p.run(h2, 1, "minictl deploy -p ''"), `-p is empty, so this deploy goes to shop`)
+
+	p.write("worker.yaml", "services: {worker: {image: busybox, scale: 0}}")
+	p.run(h2, 0, "minictl deploy -f compose.yaml -f worker.yaml")
+	wantMatch(t, "a forgotten file", p.run(h2, 1, "minictl deploy --prune"), `is protected.*\n +service shop_worker would be removed`)
+	p.run(h2, 0, "minictl deploy --prune --confirm shop")
 
 	p.write("local.yaml", "services: {web: {env_file: local.env}}")
 	p.write("local.env", "SESSION_SECRET=tulip")

@@ -72,6 +72,8 @@ type StackSite struct {
 	Source string `json:",omitempty"`
 	// EnvFiles has the base names of the files that --env-file has named, with commas between them. Only clients of protocol 6 use it.
 	EnvFiles string `json:",omitempty"`
+	// Unstored has the names of the variables that the client has read from an env_file, as a URL query by service. Only clients read it.
+	Unstored string `json:",omitempty"`
 	// Mounts has the state of each relative mount, as a URL query by path. Only clients read it.
 	Mounts string `json:",omitempty"`
 }

@@ -1,6 +1,9 @@
 package daemon
 
 import (
+	"slices"
+
+	"github.com/minictl/minictl/cluster/feature/clocks"
 	"github.com/minictl/minictl/cmd/internal/services/stack"
 )
 
@@ -9,7 +12,7 @@ func (d *daemon) newStacks() *stack.Stacks {
 	return &stack.Stacks{
 		Log: d.log.With("component", "stacks"), Services: d.reporter(), Logs: taskLogs(d.cluster), Networks: d.host.Networks,
 		WaitForTags: d.imageGC.SyncTags, LatestTagTime: d.images.LastDate, Copier: d.snapshotCoordinator, IsImageLost: d.images.IsLost,
-		Witnesses: d.witnesses, Peers: d.cluster.Peers,
+		Witnesses: d.witnesses, Peers: d.cluster.Peers, IsClockAhead: d.isClockAhead,
 	}
 }
 
@@ -21,4 +24,12 @@ func (d *daemon) witnesses() (ids []string) {
 		}
 	}
 	return ids
+}
+
+// isClockAhead reports whether this host's clock is ahead of other hosts', or has just jumped forward.
+func (d *daemon) isClockAhead() bool {
+	view := d.host.Quorum.View()
+	return slices.ContainsFunc(view.Status.Clocks, func(fault clocks.Fault) bool {
+		return fault.Ahead > 0 && slices.Contains(fault.Hosts, view.Self.Name)
+	})
 }

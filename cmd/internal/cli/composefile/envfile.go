@@ -88,6 +88,24 @@ func ParseDotEnv(name string, content []byte) (vars map[string]string, warnings 
 	return vars, warnings, err
 }
 
+// DerivedVariables returns the variables in the content of a valid .env whose values refer to other variables.
+func DerivedVariables(content []byte) (names []string) {
+	text, _ := textfile.Decode(content)
+	parseWith := func(value string) types.Mapping {
+		vars := types.Mapping{}
+		_ = parseVariables(types.EnvFile{}, text, vars, func(string) (string, bool) { return value, true })
+		return vars
+	}
+
+	other := parseWith("b")
+	for name, value := range sorted(parseWith("a")) {
+		if value != other[name] {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
 // DotEnvLine returns the line of a .env that gives a variable its value.
 func DotEnvLine(name, value string) string {
 	if regexp.MustCompile(`^[\w@%+=:,./-]*$`).MatchString(value) {

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"net/url"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -28,6 +30,7 @@ type variableSources struct {
 
 	fromEnvFile  map[string][]string // the variables that this machine's env_file supplies, by service
 	lacksEnvFile []string            // the services with an env_file that is missing
+	lacksDotEnv  []string            // the services for whose missing .env the stored variables stand in
 }
 
 func (v *variableSources) hasStored() bool { return len(v.stored.Variables) > 0 }
@@ -59,8 +62,38 @@ func (p *Project) addStored(env types.Mapping) (err error) {
 		return nil
 	}
 	p.variables.stored, err = p.options.Stored(p.Name)
+	if err != nil || !p.variables.hasStored() {
+		return err
+	}
+	if err := p.variables.rereadFiles(env); err != nil {
+		return err
+	}
 	p.variables.overlay(env)
-	return err
+	return nil
+}
+
+// rereadFiles updates the variables that come from files, since their values may refer to a stored variable.
+func (v *variableSources) rereadFiles(env types.Mapping) error {
+	stored := v.stored.Values()
+	lookup := func(name string) (string, bool) {
+		if value, found := stored[name]; found {
+			return value, true
+		}
+		return os.LookupEnv(name)
+	}
+
+	fromFiles := types.Mapping{}
+	for _, path := range v.files {
+		if err := readVariables(types.EnvFile{Path: path}, fromFiles, lookup); err != nil {
+			return fmt.Errorf("read variables: %w", err)
+		}
+	}
+	for name, value := range fromFiles {
+		if _, isOfProcess := os.LookupEnv(name); !isOfProcess && !api.ChoosesProject(name) {
+			env[name] = value
+		}
+	}
+	return nil
 }
 
 // readEnvFile adds one env_file of a service to vars. The stored variables complete the project's .env, or stand in for it.
@@ -85,6 +118,7 @@ func (p *Project) readEnvFile(service string, f types.EnvFile, vars types.Mappin
 			sources.noteUse(name)
 		}
 		if errors.Is(err, fs.ErrNotExist) {
+			sources.lacksDotEnv = append(sources.lacksDotEnv, service)
 			err = nil
 		}
 	}
@@ -110,6 +144,15 @@ func (p *Project) LocalVariables() map[string][]string {
 		byFullName[p.FullName(service)] = names
 	}
 	return byFullName
+}
+
+// UnstoredVariables returns api.StackSite.Unstored.
+func (p *Project) UnstoredVariables() string {
+	query := url.Values{}
+	for service, names := range p.variables.fromEnvFile {
+		query.Set(service, strings.Join(names, " "))
+	}
+	return query.Encode()
 }
 
 // VariableNotes says where this machine's variables differ from the stored ones.

@@ -85,10 +85,44 @@ func TestUnsetVariableEmptiesNothing(t *testing.T) {
 		_, running := load(tc.before)
 		p, app := load(tc.after)
 
-		err := p.CheckUnset(t.Context(), app, map[string]swarm.ServiceSpec{"shop_web": running.Services[0].Spec})
+		err := p.CheckUnset(t.Context(), app, map[string]swarm.ServiceSpec{"shop_web": running.Services[0].Spec}, "")
 		if (err != nil) != (tc.refused != "") || err != nil && !strings.Contains(err.Error(), " "+tc.refused+" is not set here") {
 			t.Errorf("%s, from %q to %q: %v", tc.keys, tc.before, tc.after, err)
 		}
+	}
+}
+
+func TestSomeStoredVariablesDoNotReplaceADotEnv(t *testing.T) {
+	withFile := web("env_file: .env")
+	withFile[".env"] = "API_KEY=1\nTHEME=dark\n"
+	laptop, running := loadWithStored(t, withFile, "LOG=info")
+	specs := map[string]swarm.ServiceSpec{"shop_web": running.Services[0].Spec}
+
+	for _, tc := range []struct {
+		stored            []string
+		unstored, refused string
+	}{
+		{[]string{"LOG=info", "API_KEY=1"}, laptop.UnstoredVariables(), "THEME"},
+		{[]string{"LOG=info"}, "", "API_KEY"},
+		{[]string{"API_KEY=1", "THEME=dark"}, laptop.UnstoredVariables(), ""}, // after env rm LOG
+	} {
+		clone, app := loadWithStored(t, web("env_file: .env"), tc.stored...)
+		err := clone.CheckUnset(t.Context(), app, specs, tc.unstored)
+		if (err != nil) != (tc.refused != "") || err != nil && !strings.Contains(err.Error(), " "+tc.refused+" is not set here") {
+			t.Errorf("with %q and %q: %v", tc.stored, tc.unstored, err)
+		}
+	}
+}
+
+func TestLocalValuesReferToStoredOnes(t *testing.T) {
+	f := web(`environment: {A: "${URL}"}`)
+	f[".env"] = "PASSWORD=old\nURL=pg://u:${PASSWORD}@db\nPRICE='$5'\n"
+	_, app := loadWithStored(t, f, "PASSWORD=new")
+	if env := containerOf(t, app, "web").Env; !slices.Equal(env, []string{"A=pg://u:new@db"}) {
+		t.Errorf("the environment is %q", env)
+	}
+	if derived := DerivedVariables([]byte(f[".env"])); !slices.Equal(derived, []string{"URL"}) {
+		t.Errorf("the derived variables are %q", derived)
 	}
 }
 

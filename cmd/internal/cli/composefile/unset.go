@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/url"
 	"regexp"
 	"slices"
 	"strings"
@@ -18,8 +19,9 @@ import (
 
 // Compose takes an unset variable for an empty one. So a fresh clone, which lacks .env, would wipe the secrets of a running stack.
 
-// CheckUnset refuses an application in which a variable that is not set would empty a value of a running service.
-func (p *Project) CheckUnset(ctx context.Context, app *Application, running map[string]swarm.ServiceSpec) error {
+// CheckUnset refuses an application in which a variable that is not set would empty a value of a running service. unstored is
+// the running stack's api.StackSite.Unstored.
+func (p *Project) CheckUnset(ctx context.Context, app *Application, running map[string]swarm.ServiceSpec, unstored string) error {
 	var changed []string
 	for name := range sorted(p.model.Services) {
 		before, runs := running[p.FullName(name)]
@@ -34,7 +36,9 @@ func (p *Project) CheckUnset(ctx context.Context, app *Application, running map[
 
 	var reasons, names []string
 	for service, written := range sorted(p.writtenServices(ctx, changed)) {
-		for _, name := range p.emptiedBy(service, written, running[p.FullName(service)].TaskTemplate.ContainerSpec) {
+		before := running[p.FullName(service)].TaskTemplate.ContainerSpec
+		lost := slices.Concat(p.emptiedBy(service, written, before), p.lostWithDotEnv(service, before, unstored))
+		for _, name := range slices.Compact(slices.Sorted(slices.Values(lost))) {
 			reasons = append(reasons, fmt.Sprintf("%s is not set here, and %s would lose its value", name, p.FullName(service)))
 			names = appendNew(names, name)
 		}
@@ -91,7 +95,26 @@ func (p *Project) emptiedBy(service string, written types.ServiceConfig, running
 			names = append(names, key)
 		}
 	}
-	return slices.Compact(slices.Sorted(slices.Values(names)))
+	return names
+}
+
+// lostWithDotEnv returns the variables that a running service has from the .env of another machine, and that are not stored.
+func (p *Project) lostWithDotEnv(service string, running *swarm.ContainerSpec, unstored string) (names []string) {
+	if !slices.Contains(p.variables.lacksDotEnv, service) {
+		return nil
+	}
+
+	recorded, _ := url.ParseQuery(unstored) // a damaged record is like none
+	for key, before := range types.NewMapping(running.Env) {
+		wasInFile := slices.Contains(strings.Fields(recorded.Get(service)), key)
+		if !recorded.Has(service) { // an earlier release has deployed it
+			wasInFile = api.LooksSecret(key, before)
+		}
+		if wasInFile && before != "" && p.model.Services[service].Environment[key] == nil {
+			names = append(names, key)
+		}
+	}
+	return names
 }
 
 // unsetIn returns the unset variables of a text, if a running value is that text with something in their place. A variable with an

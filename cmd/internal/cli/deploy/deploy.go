@@ -162,7 +162,7 @@ func (a *deployAttempt) translateProject(ctx context.Context) (err error) {
 	if len(a.services) > 0 {
 		a.app = a.project.Select(a.app, a.services, a.noDeps)
 	}
-	if err := a.project.CheckUnset(ctx, a.app, a.site.ExistingData.Running()); err != nil {
+	if err := a.project.CheckUnset(ctx, a.app, a.site.ExistingData.Running(), a.stack.Unstored); err != nil {
 		return err
 	}
 	if a.expires > 0 || a.stack.Policy.IsPreview() {
@@ -187,6 +187,7 @@ func (a *deployAttempt) draftRequest(ctx context.Context) (err error) {
 		Folder:          a.site.Folder,
 		WritesHostPaths: a.app.WritesHostPaths,
 		Source:          requester.Machine() + ":" + a.project.Dir,
+		Unstored:        a.project.UnstoredVariables(),
 		Mounts:          a.app.MountStates,
 	}
 	a.request = api.StackDeploy{Spec: release, Recreate: a.servicesToRecreate(a.project, a.app), PruneNetworks: a.prune}

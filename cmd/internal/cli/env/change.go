@@ -18,6 +18,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
 	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/cmd/internal/cli/requester"
 	"github.com/minictl/minictl/runtime/textfile"
 )
 
@@ -127,6 +128,10 @@ func (e *editor) importFile(ctx context.Context, path string) error {
 		return err
 	}
 	e.console.Warn(warnings)
+	if derived := composefile.DerivedVariables(content); len(derived) > 0 {
+		fmt.Fprintf(e.console.Out, "Note: stored with other variables filled in, whose later changes will not reach them: %s\n",
+			strings.Join(derived, ", "))
+	}
 
 	if e.files.Name == "" && os.Getenv(consts.ComposeProjectName) == "" {
 		e.files.Name = values[consts.ComposeProjectName]
@@ -160,5 +165,6 @@ func (e *editor) newRemoveCommand() *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVar(&update.RemoveAll, "all", false, "Remove all of the stack's variables")
+	requester.AddConfirmFlag(cmd)
 	return cmd
 }

@@ -54,8 +54,11 @@ func (s *Stacks) ExpirePreviews(ctx context.Context) error {
 
 		pause, err := s.removeExpired(ctx)
 		if err != nil {
-			s.Log.Debug("cannot finish removing a preview; will retry", "err", err)
-			pause = min(pause, backoff.Next())
+			retry := backoff.Next()
+			pause = min(pause, retry)
+			if retry > time.Minute { // the first attempts often fail, while containers stop
+				s.Log.Warn("cannot finish removing a preview; will retry", "err", err)
+			}
 		} else {
 			backoff.Reset()
 		}
@@ -83,6 +86,10 @@ func (s *Stacks) removeExpired(ctx context.Context) (pause time.Duration, err er
 
 // removePreview is one attempt. It fails while a host is down, or while containers that are stopping still hold volumes.
 func (s *Stacks) removePreview(ctx context.Context, name string) error {
+	if s.IsClockAhead() {
+		return fmt.Errorf("remove %s: this host's clock may be wrong, see minictl cluster status: %w", name, errdefs.ErrFailedPrecondition)
+	}
+
 	claim := api.StackClaim{Token: object.NewID(), Holder: "the cluster, which is removing that expired preview"}
 	response, err := s.StackClaim(ctx, name, claim)
 	if err != nil {
@@ -112,7 +119,10 @@ func (s *Stacks) removeClaimedPreview(ctx context.Context, name string) error {
 	isLasting := func(service swarm.Service) bool { return !api.IsTemporary(service.Spec.Labels) }
 	if slices.ContainsFunc(state.ownServices(), isLasting) {
 		// As after docker stack deploy under the same name. Deleting somebody's data is worse than keeping a preview.
-		s.Log.Warn("an expired preview stays, because it has a lasting service", "stack", name)
+		if temporary := slices.DeleteFunc(state.ownServices(), isLasting); len(temporary) > 0 {
+			return fmt.Errorf("remove %s: it has a service that no deploy of the preview has made: %w", name, errdefs.ErrConflict)
+		}
+		s.Log.Warn("an expired preview stays, because lasting services have replaced its own", "stack", name)
 		_, err := s.store().Txn(ctx, store.Txn{If: []store.Cond{unchanged}, Then: []store.Op{{Key: unchanged.Key, Delete: true}}})
 		return err
 	}

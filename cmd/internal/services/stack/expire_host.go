@@ -22,16 +22,16 @@ var callRemovePreview = rpc.Call[previewRemoval, struct{}]{Name: "stack/remove-p
 
 // previewRemoval asks a host to remove a preview's volumes, and its containers of compose run.
 type previewRemoval struct {
-	Stack   string   `json:"stack"`
-	Volumes []string `json:"volumes,omitempty"` // see policy.Volumes
-	Spared  []string `json:"spared,omitempty"`  // the volumes that other services mount
+	Stack   string        `json:"stack"`
+	Volumes volumeSources `json:"volumes,omitempty"` // see policy.Volumes
+	Spared  []string      `json:"spared,omitempty"`  // the volumes that other services mount
 }
 
-// covers reports whether a volume is the preview's own.
+// covers reports whether a volume is the preview's own. One that an import has created has no labels.
 func (r previewRemoval) covers(v volume.Volume) bool {
 	creator := v.Labels[api.LabelStack]
-	isOwn := creator == r.Stack || (creator == "" && slices.Contains(r.Volumes, v.Name))
-	return isOwn && !slices.Contains(r.Spared, v.Name)
+	isImported := creator == "" && v.Labels[api.LabelComposeProject] == ""
+	return r.Volumes.has(v.Name) && (creator == r.Stack || isImported) && !slices.Contains(r.Spared, v.Name)
 }
 
 // removeFromHosts sends the removal to all hosts that can have volumes.

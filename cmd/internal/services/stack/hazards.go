@@ -40,6 +40,17 @@ func findHazards(d *deployment) []hazard {
 	return append(hazardsTo(d.state.name, texts), shared...)
 }
 
+// prunedServices describes the services that a deployment removes. Only a protected stack needs that, since every plan lists them.
+func prunedServices(d *deployment) []hazard {
+	var texts []string
+	for _, name := range d.target.toRemove {
+		if service := d.state.service(name); service != nil && service.Spec.Labels[api.LabelPreStartOf] == "" {
+			texts = append(texts, "service "+name+" would be removed")
+		}
+	}
+	return hazardsTo(d.state.name, texts)
+}
+
 func specsOf(release *api.ReleaseSpec) (specs []swarm.ServiceSpec) {
 	for _, service := range release.Services {
 		specs = append(specs, service.Spec)

@@ -2,8 +2,14 @@ package stack
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"slices"
+	"strings"
 
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cluster/data/kinds"
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -18,8 +24,8 @@ import (
 // policy is the value of object.KeyPolicy. It is not in the stack's record, because an older leader would drop it from there.
 type policy struct {
 	api.StackPolicy
-	// Volumes are a preview's own volumes. One that an import has created lacks the stack's label.
-	Volumes []string `json:",omitempty"`
+	// Volumes are the own volumes of all of a preview's releases. Its expiry deletes no others.
+	Volumes volumeSources `json:",omitempty"`
 }
 
 func (s *Stacks) loadPolicy(ctx context.Context, name string, fresh bool) (p policy, unchanged store.Cond, err error) {
@@ -98,7 +104,18 @@ func (s *Stacks) checkHazards(ctx context.Context, d *deployment, response *api.
 		return nil
 	}
 
+	p, _, err := s.loadPolicy(ctx, d.state.name, store.ReadLocal)
+	if err != nil {
+		return err
+	}
 	hazards := findHazards(d)
+	if p.Protected && !isRollbackRequest(d.req) {
+		if d.req.VariablesVersion == nil {
+			reason := "it is protected, and this client is too old to check what it would undo: install a newer minictl on this machine"
+			return apierror.Conflict("%s", api.Refused(d.state.name, []string{reason}))
+		}
+		hazards = append(hazards, prunedServices(d)...)
+	}
 	for _, h := range hazards {
 		response.Hazards = append(response.Hazards, h.text)
 	}
@@ -107,4 +124,22 @@ func (s *Stacks) checkHazards(ctx context.Context, d *deployment, response *api.
 		return err
 	}
 	return apierror.Conflict("%s", api.Unconfirmed(response.Unconfirmed, slices.Concat(d.req.Hazards, response.Hazards)))
+}
+
+// mergePolicy imports a stack's protection from an abandoned partition, but no expiry: the cluster may have a lasting stack of that name.
+func (s *Stacks) mergePolicy(ctx context.Context, key string, abandoned map[string][]byte) (string, error) {
+	name := strings.TrimPrefix(key, object.KeyPolicy)
+	var theirs policy
+	if err := json.Unmarshal(abandoned[key], &theirs); err != nil {
+		return key, err
+	}
+	if !theirs.Protected {
+		return "the expiry of preview " + name, errors.New("it could apply to a lasting stack of that name, so remove the preview by hand")
+	}
+
+	_, err := s.store().Txn(ctx, store.Txn{If: []store.Cond{{Key: key}}, Then: []store.Op{{Key: key, Value: abandoned[key]}}})
+	if errdefs.IsConflict(err) {
+		err = kinds.ErrReplaced
+	}
+	return "the protection of stack " + name, err
 }

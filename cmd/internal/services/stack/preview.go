@@ -30,7 +30,7 @@ func (s *Stacks) planPreview(ctx context.Context, d *deployment) error {
 
 	if d.req.Expires > 0 {
 		d.lifetime = d.req.Expires
-		if err := s.checkMayExpire(ctx, d, present); err != nil {
+		if err := s.checkMayExpire(d, present); err != nil {
 			return err
 		}
 	}
@@ -42,46 +42,60 @@ func (s *Stacks) planPreview(ctx context.Context, d *deployment) error {
 	for _, service := range d.target.toApply.Services { // which share their labels with the release
 		service.Spec.Labels[api.LabelTemporary] = "true"
 	}
-	return nil
+	return s.checkNewVolumes(ctx, d, present)
 }
 
-// checkMayExpire refuses to make a preview of a lasting stack, or of the data that one has left.
-func (s *Stacks) checkMayExpire(ctx context.Context, d *deployment, present policy) error {
+// checkMayExpire refuses to make a preview of a lasting stack.
+func (s *Stacks) checkMayExpire(d *deployment, present policy) error {
 	if present.IsPreview() {
 		return nil
 	}
-	if err := s.Services.Require(node.FeatureTeams, "--expires"); err != nil {
-		return err
+	if present.Protected || d.history.Rev != 0 || len(d.state.ownServices()) > 0 {
+		return refuseExpiry(d.state.name, "it is a lasting stack")
 	}
+	return s.Services.Require(node.FeatureTeams, "--expires")
+}
+
+// checkNewVolumes refuses to give a preview a volume in which another service has left data.
+func (s *Stacks) checkNewVolumes(ctx context.Context, d *deployment, present policy) error {
 	bindState, err := s.Services.BindState(ctx, store.ReadLocal)
 	if err != nil {
 		return err
 	}
 
-	name := d.state.name
-	refuse := func(reason string) error {
-		return apierror.Conflict("%s", api.Refused(name, []string{reason + ", and --expires would delete that: give the preview a name of its own with -p"}))
-	}
-	if present.Protected || d.history.Rev != 0 || len(d.state.ownServices()) > 0 {
-		return refuse("it is a lasting stack")
-	}
-	own := ownVolumes(d.target.release, name)
+	wanted := ownVolumes(d.target.release, d.state.name)
 	for _, binding := range bindState.Bindings {
-		isOwn := slices.Contains(own, binding.Volume) || api.IsAnonymousVolumeOf(binding.Service, binding.Volume)
+		isNew := wanted.has(binding.Volume) && !present.Volumes.has(binding.Volume)
 		exists := slices.ContainsFunc(bindState.Nodes, func(host object.Node) bool {
 			_, hasVolume := host.Volume(binding.Volume)
 			return host.ID == binding.Node && hasVolume
 		})
-		if d.target.release.Service(binding.Service) != nil && isOwn && exists {
-			return refuse(fmt.Sprintf("a lasting stack of this name has left volume %s on %s", binding.Volume, binding.Host))
+		if isNew && exists {
+			return refuseExpiry(d.state.name, fmt.Sprintf("a lasting stack has left volume %s on %s", binding.Volume, binding.Host))
 		}
 	}
 	return nil
 }
 
+func refuseExpiry(stack, reason string) error {
+	reason += ", and --expires would delete that: give the preview a name of its own with -p"
+	return apierror.Conflict("%s", api.Refused(stack, []string{reason}))
+}
+
+// volumeSources are the sources of volume mounts. That of an anonymous volume stands for one volume for each replica.
+type volumeSources []string
+
+func (sources volumeSources) has(volume string) bool {
+	return slices.ContainsFunc(sources, func(source string) bool {
+		base, isAnonymous := strings.CutSuffix(source, api.AnonymousVolumeSuffix)
+		return source == volume || isAnonymous && strings.HasPrefix(volume, base+".")
+	})
+}
+
 // ownVolumes returns the volumes that a release mounts under its stack's name. External ones, and those with a name of their own, may
-// be older than the stack.
-func ownVolumes(release *api.ReleaseSpec, stack string) (names []string) {
+// be older than the stack, or become another's.
+func ownVolumes(release *api.ReleaseSpec, stack string) volumeSources {
+	var names []string
 	for _, service := range release.Services {
 		for _, m := range service.Spec.TaskTemplate.ContainerSpec.Mounts {
 			isDeclared := m.VolumeOptions != nil && m.VolumeOptions.Labels[api.LabelStack] == stack

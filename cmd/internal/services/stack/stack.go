@@ -50,6 +50,8 @@ type Stacks struct {
 	Networks Networks
 	Copier   Copier
 	Peers    rpc.Sender
+	// IsClockAhead reports whether this host's clock is suspected of showing a time that has yet to come. ExpirePreviews needs it.
+	IsClockAhead func() bool
 	// WaitForTags blocks until this host's image tags reflect the given revision of the store. It may be nil.
 	WaitForTags func(ctx context.Context, rev store.Revision)
 	// LatestTagTime returns the latest time that the cluster has recorded for an image tag. built says whether the image
@@ -92,6 +94,7 @@ func Kinds(s *Stacks) kinds.Table {
 	policies.Noun = "stack setting"
 	policies.Since = node.FeatureTeams
 	policies.Takeover = kinds.Merged
+	policies.Merge = s.mergePolicy
 
 	changes := newKind(object.KeyChange, kinds.Saved)
 	changes.Noun = "stack journal"

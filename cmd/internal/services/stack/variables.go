@@ -45,10 +45,13 @@ func (s *Stacks) StackVariablesUpdate(ctx context.Context, name string, update a
 			return store.Txn{}, err
 		}
 		present := record.Variables
-		if !update.RemoveAll { // which must work even if the key is lost
-			if present, err = record.Open(s.Services.Sealer); err != nil {
-				return store.Txn{}, refusal{err}
-			}
+		if update.RemoveAll { // which must work even if the key is lost
+			err = s.requireConfirmation(ctx, name, "all of its stored variables would be removed")
+		} else {
+			present, err = record.Open(s.Services.Sealer)
+		}
+		if err != nil {
+			return store.Txn{}, refusal{err}
 		}
 
 		var next []api.Variable
