@@ -35,7 +35,7 @@ endif
 BUILD := $(GO) run ./cmd/build$(if $(VERSION), -version $(VERSION))
 
 .DEFAULT_GOAL := all
-.PHONY: all build toolchain clients man completion install uninstall deb rpm release reference vet check fmt clean help
+.PHONY: all build toolchain clients man completion install uninstall deb rpm release reference vet check vulnerabilities fmt clean help
 
 all: build man completion unit ## build, vet, and the tests that need no root
 
@@ -109,9 +109,10 @@ deb rpm: $(OUT)/minictl bin/minictl bin/man bin/completion bin/nfpm
 
 CLIENTS   := darwin/amd64 darwin/arm64 windows/amd64
 PLATFORMS := linux/amd64 linux/arm64 $(CLIENTS)
-release: bin/nfpm ## bin/release: archives, packages, clients, SBOMs and checksums for PLATFORMS
-	$(MAKE) build GOARCH=
-	$(BUILD) $(PLATFORMS)
+release: toolchain ## bin/release: archives, packages, clients, SBOMs and checksums for PLATFORMS (OLD_GO=1 accepts a Go older than go.mod's)
+	$(BUILD) $(if $(OLD_GO),,-refuse-old-go) native $(PLATFORMS)
+	@rm -rf bin/man bin/completion
+	$(MAKE) bin/nfpm
 	$(GO) build -o bin/sbom ./cmd/packaging/sbom
 	$(DATED) HOSTARCH=$(HOSTARCH) cmd/packaging/release.sh $(PLATFORMS)
 
@@ -132,6 +133,10 @@ vet: ## go vet
 
 check: ## the linters
 	$(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0 run
+	$(GO) run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12 -shellcheck= -pyflakes=
+
+vulnerabilities: ## the known vulnerabilities that the programs' code reaches; it asks vuln.go.dev
+	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 -tags $(TAGS) ./cmd/...
 
 fmt: ## gofmt
 	gofmt -w $$(git ls-files '*.go')

@@ -88,6 +88,8 @@ group_test() {
   need curl curl
   need strace strace
   need rpm rpm
+  need zip zip
+  need unzip unzip
   install_missing
   group_browser
 

@@ -8,7 +8,7 @@ EARLIER_RELEASES := $(filter-out $(LAST_RELEASE),$(RELEASES))
 
 # The stages of each tier. A test chooses its tier with the package testing/tier. Fuzzing is last, since a finding adds a source file.
 STAGES_ci      := vet check manual packages end-to-end clients race-sample test-ci test-upgrade test-stock-sample
-STAGES_release := long-packages long-end-to-end $(EARLIER_RELEASES:%=data-of-%) test-distance test-swarm test-compose test-apps test-guide
+STAGES_release := long-packages long-end-to-end $(EARLIER_RELEASES:%=data-of-%) test-distance test-swarm test-compose test-apps test-archives test-guide
 STAGES_soak    := test-soak walks swarm-walk race virtual-time test-kernel test-crun test-fast-path test-rpm test-databases test-https
 STAGES_soak    += $(EARLIER_RELEASES:%=upgrade-from-%) long-distance proof-daily chaos test-quiet test-systems test-stock-12 test-stock fuzz
 
@@ -137,7 +137,7 @@ test-stock-sample: #: ci: the demo and the tests of limits, on an emulated stock
 
 # Parts of release-check
 
-.PHONY: test-long long-packages long-end-to-end race test-distance test-swarm test-compose test-apps test-guide
+.PHONY: test-long long-packages long-end-to-end race test-distance test-swarm test-compose test-apps test-archives test-guide
 
 test-long: #: long-packages, long-end-to-end and race
 	$(MAKE) -j1 --keep-going long-packages long-end-to-end race
@@ -173,6 +173,10 @@ test-compose: test-deps build bin/cli-plugins/docker-compose #: release-check: t
 test-apps: test-deps apps-deps build images server-images bin/images/web/wordpress.tar #: release-check: WordPress, Traefik, Ansible and other real programs
 	for a in traefik prometheus etcd; do $(GO) run ./testing/images -program bin/apps/$$a -o bin/images/apps || exit 1; done
 	$(verbosetest) -timeout 80m -run '$(or $(RUN),.)' ./testing/apps
+
+test-archives: test-deps #: release-check: node add and cluster upgrade from each unpacked archive of make release
+	$(MAKE) release OLD_GO=1
+	$(verbosetest) -timeout 30m -run 'TestArchives$$' ./testing/e2e
 
 systemstest = $(verbosetest) -timeout 0 ./testing/machine
 

@@ -14,6 +14,40 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
+  quick:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6 # it caches the modules and the compiled packages
+        with:
+          go-version-file: go.mod
+      - run: make unit check
+
+  client:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [macos-15, windows-2025]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 45
+    defaults:
+      run:
+        shell: bash
+    steps:
+      - run: git config --global core.autocrlf false # the tests compare files
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: go.mod
+      - run: go run ./cmd/build native
+      - run: bin/minictl --version
+      - run: testing/client-packages.sh | xargs go test -tags no_rdt -short
+
   test:
     runs-on: ubuntu-24.04
     timeout-minutes: 240
@@ -56,3 +90,26 @@ jobs:
           name: release
           path: bin/release
           if-no-files-found: error
+
+  publish:
+    if: github.ref_type == 'tag'
+    needs: [quick, client, test, release]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v7
+        with:
+          name: release
+          path: release
+      - name: Take the notes from the changelog
+        run: |
+          awk -v version="${GITHUB_REF_NAME#v}" '/^## / { inside = ($2 == version); next } inside' CHANGELOG.md >notes.md
+          test -s notes.md
+      - run: gh release create "$GITHUB_REF_NAME" --verify-tag --title "minictl ${GITHUB_REF_NAME#v}" --notes-file notes.md release/*
+        env:
+          GH_TOKEN: ${{ github.token }}

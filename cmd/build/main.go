@@ -29,6 +29,7 @@ func main() {
 		o.goFlags = strings.Fields(flags)
 		return nil
 	})
+	flag.BoolVar(&o.refuseOldGo, "refuse-old-go", false, "fail, instead of warning, if this Go is older than go.mod's toolchain")
 	flag.Usage = func() {
 		fmt.Fprintln(os.Stderr, "Usage: go run ./cmd/build [OPTIONS] [native | OS/ARCH]...")
 		flag.PrintDefaults()
@@ -42,8 +43,15 @@ func main() {
 }
 
 func run(o options, platforms []string) error {
-	if _, err := os.Stat(filepath.Join("cmd", "minictl")); err != nil {
+	goMod, err := os.ReadFile("go.mod")
+	if _, statErr := os.Stat(filepath.Join("cmd", "minictl")); err != nil || statErr != nil {
 		return errors.New("run this command in the top folder of minictl's source")
+	}
+	if err := checkToolchain(runtime.Version(), goMod); err != nil {
+		if o.refuseOldGo {
+			return fmt.Errorf("%w\nTo release with it all the same: make release OLD_GO=1", err)
+		}
+		fmt.Fprintln(os.Stderr, "Warning:", err)
 	}
 
 	stamp, err := readCommitStamp()

@@ -33,6 +33,7 @@ type options struct {
 	dir         string
 	program     string
 	goFlags     []string
+	refuseOldGo bool
 }
 
 // target is the build for one platform.

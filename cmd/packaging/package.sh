@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # package.sh DIRECTORY FORMAT... packs the files of "make install" for $GOARCH as deb, rpm or tar.gz, and prints the paths.
-# $OUT is the folder of the programs.
+# $OUT is the folder of the programs. A tar.gz also gets those for other processors from the folders linux_ARCH in $SERVERS.
 set -euo pipefail
 umask 022
 to=$1
@@ -33,7 +33,10 @@ for format; do
 	esac
 
 	if [ "$format" = tar.gz ]; then
-		tar -czf "$file" --owner=0 --group=0 --sort=name --mtime="@$SOURCE_DATE_EPOCH" -C "$STAGE/usr/local" bin lib share
+		mkdir -p "$STAGE/usr/local/libexec"
+		cp -R "$SERVERS" "$STAGE/usr/local/libexec/minictl"
+		rm -r "$STAGE/usr/local/libexec/minictl/linux_$GOARCH"
+		tar -czf "$file" --owner=0 --group=0 --sort=name --mtime="@$SOURCE_DATE_EPOCH" -C "$STAGE/usr/local" bin lib libexec share
 	else
 		bin/nfpm package --config cmd/packaging/nfpm.yaml --target "$file" >/dev/null
 	fi

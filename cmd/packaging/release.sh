@@ -13,12 +13,24 @@ trap 'rm -rf "$to"' EXIT
 rm -rf bin/release "$to"
 mkdir "$to"
 
-server() {
-	local out=bin
-	if [ "$arch" != "$HOSTARCH" ]; then
-		out=bin/linux_$arch
+# built ARCH prints the folder of the programs for Linux.
+built() {
+	if [ "$1" = "$HOSTARCH" ]; then echo bin; else echo "bin/linux_$1"; fi
+}
+
+# Every archive carries the servers' programs, in the folders linux_ARCH where its client looks for them.
+servers=$to/servers
+mkdir "$servers"
+for platform; do
+	if [ "${platform%/*}" = linux ]; then
+		install -D -m 755 "$(built "${platform#*/}")/minictl" "$servers/linux_${platform#*/}/minictl"
 	fi
-	GOARCH=$arch OUT=$out cmd/packaging/package.sh "$to" tar.gz deb rpm >/dev/null
+done
+
+server() {
+	local out
+	out=$(built "$arch")
+	GOARCH=$arch OUT=$out SERVERS=$servers cmd/packaging/package.sh "$to" tar.gz deb rpm >/dev/null
 	bin/sbom "$version" "$out"/minictl{,-daemon,-shim,-init,-edge} >"$name.cdx.json"
 }
 
@@ -30,11 +42,12 @@ client() {
 
 	cmd/packaging/documents.sh "$stage" "bin/${os}_$arch"
 	install -m 755 "$program" "$stage"
-	touch -d "@$SOURCE_DATE_EPOCH" "$stage"/*
+	cp -R "$servers/." "$stage"
+	find "$stage" -exec touch -d "@$SOURCE_DATE_EPOCH" {} +
 	if [ "$os" = windows ]; then
-		TZ=UTC zip -qjX "$name.zip" "$stage"/*
+		(cd "$stage" && TZ=UTC zip -qrX "$name.zip" -- *)
 	else
-		(cd "$stage" && tar -czf "$name.tar.gz" --owner=0 --group=0 -- *)
+		(cd "$stage" && tar -czf "$name.tar.gz" --owner=0 --group=0 --sort=name -- *)
 	fi
 	rm -r "$stage"
 	bin/sbom "$version" "$program" >"$name.cdx.json"
@@ -46,6 +59,7 @@ for platform; do
 	if [ "$os" = linux ]; then server; else client; fi
 done
 
+rm -r "$servers"
 (cd "$to" && sha256sum minictl_* >SHA256SUMS)
 mv "$to" bin/release
 ls -1 bin/release/*

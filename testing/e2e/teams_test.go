@@ -89,15 +89,15 @@ func TestTeamKeepsItsData(t *testing.T) {
 	wantMatch(t, "an automatic rollback", p.run(h2, 1, "minictl env set SESSION_SECRET=aster && "+broken), `rolled back`)
 	wantMatch(t, "an empty name", p.run(h2, 1, "minictl deploy -p ''"), `-p is empty, so this deploy goes to shop`)
 
-	p.write("worker.yaml", "services: {worker: {image: busybox, scale: 0}}")
-	p.run(h2, 0, "minictl deploy -f compose.yaml -f worker.yaml")
-	wantMatch(t, "a forgotten file", p.run(h2, 1, "minictl deploy --prune"), `is protected.*\n +service shop_worker would be removed`)
-	p.run(h2, 0, "minictl deploy --prune --confirm shop")
-
 	p.write("local.yaml", "services: {web: {env_file: local.env}}")
 	p.write("local.env", "SESSION_SECRET=tulip")
 	wantMatch(t, "staging", p.run(h2, 1, "minictl deploy -f compose.yaml -f local.yaml --env-file local.env -p staging"),
 		`shop is protected.*\n +staging_web gets the same SESSION_SECRET as stack shop`)
+
+	p.write("worker.yaml", "services: {worker: {image: busybox, scale: 0}}")
+	p.run(h2, 0, "minictl deploy -f compose.yaml -f worker.yaml")
+	wantMatch(t, "a forgotten file", p.run(h2, 1, "minictl deploy --prune"), `is protected.*\n +service shop_worker would be removed`)
+	p.run(h2, 0, "minictl deploy --prune --confirm shop")
 
 	p.run(h2, 0, "echo 1 | minictl secret create key - && minictl service update --secret-add key shop_web && echo 2 | minictl secret update key -")
 	wantMatch(t, "the history", p.run(h2, 0, "minictl stack history"), `update secret key\n.*update shop_web: .*secret`)

@@ -145,8 +145,8 @@ func install(h Host, src *source.Source) (*Install, error) {
 	case h.Package == source.RPM:
 		return nil, fmt.Errorf("its minictl belongs to an rpm, and %s has none for %s: %s", src.Name, h.Arch(), makeRelease(h))
 	case !ok:
-		return nil, fmt.Errorf("%s has no program for Linux on %s: run `go run ./cmd/build` in minictl's source and use "+
-			"the client in its folder bin, or name a release for that architecture with --from", src.Name, h.Arch())
+		return nil, fmt.Errorf("%s has no program for Linux on %s: use the client where its archive was unpacked "+
+			"or where `go run ./cmd/build` has put it, or name a release for that architecture with --from", src.Name, h.Arch())
 	case h.Package == source.Deb:
 		return &Install{File: archive, Method: Repack, Prefix: "/usr"}, nil
 	case h.Program == "":

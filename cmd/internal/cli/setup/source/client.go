@@ -20,7 +20,7 @@ import (
 	"github.com/minictl/minictl/cmd/packaging"
 )
 
-// Client returns the running program, if it is for Linux, and the programs that cmd/build has put beside it.
+// Client returns the running program, if it is for Linux, and the programs that came with it from cmd/build or an archive.
 func Client(version string) (*Source, error) {
 	programs := map[string][]byte{}
 	executable, err := os.Executable()
@@ -43,29 +43,35 @@ func Client(version string) (*Source, error) {
 	return s, nil
 }
 
-// programsBeside returns the files linux_ARCH/minictl in a client's folder, by processor. It leaves out those of another commit.
+// programsBeside returns the files linux_ARCH/minictl that belong to a client, by processor. They are in its folder, or below libexec
+// for the archive of a server.
 func programsBeside(client string, module debug.Module) map[string][]byte {
 	if target, err := filepath.EvalSymlinks(client); err == nil {
 		client = target
 	}
+	own := filepath.Dir(client)
 
 	programs := map[string][]byte{}
-	for _, arch := range []string{"amd64", "arm64"} {
-		program, err := os.ReadFile(filepath.Join(filepath.Dir(client), "linux_"+arch, "minictl"))
-		if err != nil {
-			continue // the plan says how to build it, if a host needs it
-		}
-		info, err := buildinfo.Read(bytes.NewReader(program))
-		if err != nil {
-			continue
-		}
-
-		sameCommit := info.Main.Path == module.Path && info.Main.Version == module.Version
-		if sameCommit && slices.Contains(info.Settings, debug.BuildSetting{Key: "GOARCH", Value: arch}) {
-			programs[arch] = program
+	for _, dir := range []string{own, filepath.Join(own, "..", "libexec", "minictl")} {
+		for _, arch := range []string{"amd64", "arm64"} {
+			// After an error, the plan says how to get the program if a host needs it.
+			program, err := os.ReadFile(filepath.Join(dir, "linux_"+arch, "minictl"))
+			if err == nil && isBuildOf(program, module, arch) {
+				programs[arch] = program
+			}
 		}
 	}
 	return programs
+}
+
+// isBuildOf reports whether a program was built from a module's commit for a processor.
+func isBuildOf(program []byte, module debug.Module, arch string) bool {
+	info, err := buildinfo.Read(bytes.NewReader(program))
+	if err != nil {
+		return false
+	}
+	sameCommit := info.Main.Path == module.Path && info.Main.Version == module.Version
+	return sameCommit && slices.Contains(info.Settings, debug.BuildSetting{Key: "GOARCH", Value: arch})
 }
 
 // pack returns an archive like that of a release, without the manuals and with the scripts of the Debian package.
