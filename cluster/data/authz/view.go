@@ -29,12 +29,12 @@ type View struct {
 	sealer Sealer
 	state  []store.Pair
 
-	shares  []*share // one for each rule that has a Filter
-	current *share   // the share whose Filter is running; Seal and Reseal cache their results in it
+	filters       []*cachedFilter // one for each rule that has a Filter
+	runningFilter *cachedFilter   // Seal and Reseal cache their results in it
 }
 
-// share caches the last result of one Rule.Filter.
-type share struct {
+// cachedFilter is a Rule with the last result of its Filter.
+type cachedFilter struct {
 	Rule
 	pairs []store.Pair
 
@@ -56,25 +56,25 @@ func (p Policy) NewView(worker node.ID, sealer Sealer) *View {
 		if rule.Reads == nil {
 			rule.Reads = slices.DeleteFunc(slices.Clone(rules), func(key string) bool { return p[key].Read != Filtered })
 		}
-		v.shares = append(v.shares, &share{Rule: rule})
+		v.filters = append(v.filters, &cachedFilter{Rule: rule})
 	}
 	return v
 }
 
-// Of returns the pairs that the worker may read of state, which is a whole store. Both are sorted by key.
-func (v *View) Of(state []store.Pair) []store.Pair {
+// ReadablePairs returns the pairs that the worker may read of state, which is a whole store. Both are sorted by key.
+func (v *View) ReadablePairs(state []store.Pair) []store.Pair {
 	v.state = state
 
-	out := slices.DeleteFunc(slices.Clone(state), func(p store.Pair) bool { return !v.Shows(p.Key) })
-	for _, s := range v.shares {
-		out = append(out, v.filter(s)...)
+	out := slices.DeleteFunc(slices.Clone(state), func(p store.Pair) bool { return !v.IsReadableAsStored(p.Key) })
+	for _, f := range v.filters {
+		out = append(out, v.runFilter(f)...)
 	}
 	slices.SortFunc(out, byKey)
 	return out
 }
 
-// Shows reports whether the worker sees a key as it is stored.
-func (v *View) Shows(key string) bool {
+// IsReadableAsStored reports whether the worker may read a key without a filter.
+func (v *View) IsReadableAsStored(key string) bool {
 	kind := keyspace.Kind(key)
 	read := v.policy[kind].Read
 	return read == Public || read == Own && key[len(kind):] == string(v.Worker)
@@ -82,36 +82,36 @@ func (v *View) Shows(key string) bool {
 
 // Refilter moves on to a state in which some keys have changed, and runs the filters that read them. It returns their last results
 // and their new ones, each sorted by key.
-func (v *View) Refilter(state []store.Pair, changed []string) (was, now []store.Pair) {
+func (v *View) Refilter(state []store.Pair, changed []string) (oldPairs, newPairs []store.Pair) {
 	v.state = state
 
-	for _, s := range v.shares {
+	for _, f := range v.filters {
 		reads := func(key string) bool {
-			return slices.ContainsFunc(s.Reads, func(read string) bool { return strings.HasPrefix(key, read) })
+			return slices.ContainsFunc(f.Reads, func(read string) bool { return strings.HasPrefix(key, read) })
 		}
-		if s.incomplete || slices.ContainsFunc(changed, reads) {
-			was = append(was, s.pairs...)
-			now = append(now, v.filter(s)...)
+		if f.incomplete || slices.ContainsFunc(changed, reads) {
+			oldPairs = append(oldPairs, f.pairs...)
+			newPairs = append(newPairs, v.runFilter(f)...)
 		}
 	}
 
-	slices.SortFunc(was, byKey)
-	slices.SortFunc(now, byKey)
-	return was, now
+	slices.SortFunc(oldPairs, byKey)
+	slices.SortFunc(newPairs, byKey)
+	return oldPairs, newPairs
 }
 
-func (v *View) filter(s *share) []store.Pair {
-	s.sealed, s.sealedBefore, s.incomplete = map[string][]byte{}, s.sealed, false
-	v.current = s
-	s.pairs = slices.SortedFunc(slices.Values(s.Filter(v)), byKey)
-	return s.pairs
+func (v *View) runFilter(f *cachedFilter) []store.Pair {
+	f.sealed, f.sealedBefore, f.incomplete = map[string][]byte{}, f.sealed, false
+	v.runningFilter = f
+	f.pairs = slices.SortedFunc(slices.Values(f.Filter(v)), byKey)
+	return f.pairs
 }
 
 func byKey(a, b store.Pair) int { return strings.Compare(a.Key, b.Key) }
 
 // Incomplete reports whether the last result lacks a secret, so that the same state is worth another try.
 func (v *View) Incomplete() bool {
-	return slices.ContainsFunc(v.shares, func(s *share) bool { return s.incomplete })
+	return slices.ContainsFunc(v.filters, func(f *cachedFilter) bool { return f.incomplete })
 }
 
 // Range returns the pair with that key or, if key ends in a slash, all pairs below it. The caller must not change them.
@@ -133,20 +133,20 @@ func (v *View) Reseal(sealed []byte) (resealed []byte, ok bool) {
 	return v.seal(sealed, v.sealer.Reseal)
 }
 
-func (v *View) seal(in []byte, how func([]byte) ([]byte, error)) ([]byte, bool) {
-	if out, ok := v.current.sealed[string(in)]; ok {
+func (v *View) seal(in []byte, encrypt func([]byte) ([]byte, error)) ([]byte, bool) {
+	if out, ok := v.runningFilter.sealed[string(in)]; ok {
 		return out, true
 	}
 
-	out, ok := v.current.sealedBefore[string(in)]
+	out, ok := v.runningFilter.sealedBefore[string(in)]
 	if !ok {
 		var err error
-		if out, err = how(in); err != nil {
-			v.current.incomplete = true
+		if out, err = encrypt(in); err != nil {
+			v.runningFilter.incomplete = true
 			return nil, false
 		}
 	}
 
-	v.current.sealed[string(in)] = out
+	v.runningFilter.sealed[string(in)] = out
 	return out, true
 }

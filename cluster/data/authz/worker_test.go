@@ -190,7 +190,7 @@ func TestView(t *testing.T) {
 		t.Helper()
 
 		var got []string
-		for _, p := range view.Of(state) {
+		for _, p := range view.ReadablePairs(state) {
 			got = append(got, p.Key+"="+string(p.Value))
 		}
 		if strings.Join(got, " ") != want {

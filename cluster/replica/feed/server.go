@@ -168,13 +168,13 @@ func (f *feed) compare(u *update) error {
 	}
 
 	if f.state == nil {
-		u.Put = f.view.Of(now.pairs)
+		u.Put = f.view.ReadablePairs(now.pairs)
 	} else {
 		// Collect the changes of the filtered keys first, then of the keys that the worker sees unfiltered.
 		c := f.states.between(f.state, now)
 		u.Put, u.Del = diff(f.view.Refilter(now.pairs, c.keys))
-		u.Put = append(u.Put, slices.DeleteFunc(slices.Clone(c.put), func(p store.Pair) bool { return !f.view.Shows(p.Key) })...)
-		u.Del = append(u.Del, slices.DeleteFunc(slices.Clone(c.del), func(key string) bool { return !f.view.Shows(key) })...)
+		u.Put = append(u.Put, slices.DeleteFunc(slices.Clone(c.put), func(p store.Pair) bool { return !f.view.IsReadableAsStored(p.Key) })...)
+		u.Del = append(u.Del, slices.DeleteFunc(slices.Clone(c.del), func(key string) bool { return !f.view.IsReadableAsStored(key) })...)
 	}
 	if len(f.view.Range(node.Key(f.view.Worker))) == 0 {
 		return fmt.Errorf("node %s is no member: %w", f.view.Worker, errdefs.ErrPermissionDenied)

@@ -42,7 +42,7 @@ func TestFilterForWorker(t *testing.T) {
 		all, _, _ := w.store.Range(t.Context(), "", false)
 
 		var names []string
-		for _, p := range view.Of(all) {
+		for _, p := range view.ReadablePairs(all) {
 			var c object.Certificate
 			switch _ = json.Unmarshal(p.Value, &c); {
 			case bytes.Contains(p.Value, []byte(settings.ACMEEmail)), bytes.Contains(p.Value, []byte("Ledger")):

@@ -15,7 +15,7 @@ type Endpoint struct {
 	NetworkID   string                  `json:"networkID"`
 	NetworkName string                  `json:"networkName"`
 	Driver      string                  `json:"driver"`
-	Key         string                  `json:"key,omitempty"` // the key of Spec.Networks it fulfils; empty: the gateway bridge, or see Routed
+	Key         string                  `json:"key,omitempty"` // the key of Spec.Networks it fulfils; see IsImplicit
 	Interface   string                  `json:"interface"`
 	Address     netip.Prefix            `json:"address"` // IPv4; invalid on a network without it
 	Address6    netip.Prefix            `json:"address6,omitzero"`
@@ -55,11 +55,14 @@ type Endpoint struct {
 // not say so.
 func (e *Endpoint) OnCluster() bool { return e.Global || e.Driver == "overlay" }
 
+// IsImplicit reports whether the container has the endpoint without having asked for its network: see OnGateway and Routed.
+func (e *Endpoint) IsImplicit() bool { return e.Key == "" }
+
 // Routed reports whether the endpoint is a replica's on the edge network, rather than a proxy's.
-func (e *Endpoint) Routed() bool { return e.Edge && e.Key == "" }
+func (e *Endpoint) Routed() bool { return e.Edge && e.IsImplicit() }
 
 // OnGateway reports whether the endpoint is on the gateway bridge.
-func (e *Endpoint) OnGateway() bool { return e.Key == "" && !e.Edge }
+func (e *Endpoint) OnGateway() bool { return e.IsImplicit() && !e.Edge }
 
 // Hidden reports whether the endpoint has no interface in the container; see Carrier.
 func (e *Endpoint) Hidden() bool { return e.Carrier != "" }

@@ -102,7 +102,7 @@ func (openSealer) Reseal(b []byte) ([]byte, error) { return append([]byte("for w
 // seen returns all that the view shows, as text, with base64 decoded.
 func (s state) seen(v *authz.View) string {
 	var text string
-	for _, p := range v.Of(slices.SortedFunc(maps.Values(s), func(a, b store.Pair) int { return strings.Compare(a.Key, b.Key) })) {
+	for _, p := range v.ReadablePairs(slices.SortedFunc(maps.Values(s), func(a, b store.Pair) int { return strings.Compare(a.Key, b.Key) })) {
 		text += p.Key + " " + string(p.Value) + "\n"
 	}
 

@@ -109,7 +109,7 @@ func newPlan(state *clusterState, release *api.ReleaseSpec, toRemove []string, t
 	}
 
 	p.addRouteHandoverDependencies(state)
-	p.planMembers(state)
+	p.markDatabaseMembers(state)
 	return p
 }
 

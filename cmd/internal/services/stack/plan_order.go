@@ -15,7 +15,7 @@ import (
 func (st *step) explainOrder(state *clusterState) {
 	replacesReplicas := st.Action != replace && st.replacesReplicas()
 	hasOneReplica := st.Spec.Mode.Replicated != nil && replicasOf(st.Spec) == 1
-	if !replacesReplicas || st.Spec.UpdateConfig == nil || !state.isServing(st.Spec.Name) {
+	if !replacesReplicas || st.Spec.UpdateConfig == nil || !state.hasReadyReplica(st.Spec.Name) {
 		return
 	}
 	if !hasOneReplica {

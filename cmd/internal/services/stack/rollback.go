@@ -81,7 +81,7 @@ func (p rollbackPlan) steps(state *clusterState, failed *rollout) plan {
 	}
 
 	steps := newPlan(state, target, p.Remove, toRestart...)
-	steps.requireMembersStoppedBy(failed)
+	steps.waitForMembersStoppedBy(failed)
 	return steps
 }
 

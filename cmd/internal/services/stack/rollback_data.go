@@ -131,7 +131,7 @@ func (g *dataGuard) protectsKeptService(state *clusterState, _ plan, st step) st
 		case current == nil:
 		case state.takesOver(st, current.Spec):
 			return "was not rolled back, because " + kept.Name + " has taken over its data, port, name or route"
-		case slices.Contains(st.TakesTurnsWith, kept.Name) && !state.isServing(kept.Name):
+		case slices.Contains(st.TakesTurnsWith, kept.Name) && !state.hasReadyReplica(kept.Name):
 			return "was not rolled back, because its database is without " + kept.Name + " already"
 		}
 	}

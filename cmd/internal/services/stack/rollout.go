@@ -211,7 +211,7 @@ func (r *rollout) readySteps() (ready []*stepProgress) {
 	}
 
 	for _, p := range members {
-		if r.awaitedMember(p, ready) == nil {
+		if r.memberToWaitFor(p, ready) == nil {
 			ready = append(ready, p)
 		}
 	}
@@ -225,7 +225,7 @@ func (r *rollout) blockingDependency(p *stepProgress) *api.Dependency {
 	}
 	for _, dependency := range p.DependsOn {
 		other := r.progressOf(dependency.Service)
-		if other == nil || other.isExcused() || (other.failed != nil && !dependency.Required) {
+		if other == nil || other.isUnchangedMissingMember() || (other.failed != nil && !dependency.Required) {
 			continue
 		}
 		if !other.begun || other.failed != nil || !verdict.MeetsCondition(other.verdict.Replicas, dependency.Condition) {
@@ -263,7 +263,7 @@ func (r *rollout) fatalError() *serviceError {
 				return failure
 			}
 		}
-		if member := r.awaitedMember(p, nil); !p.begun && member != nil && member.failed != nil {
+		if member := r.memberToWaitFor(p, nil); !p.begun && member != nil && member.failed != nil {
 			return member.failed
 		}
 	}
@@ -302,7 +302,7 @@ func (r *rollout) isOptional(p *stepProgress) bool {
 
 // pending returns the steps that have neither succeeded nor failed.
 func (r *rollout) pending() []*stepProgress {
-	return slices.DeleteFunc(slices.Clone(r.services), func(p *stepProgress) bool { return p.done || p.failed != nil || p.isExcused() })
+	return slices.DeleteFunc(slices.Clone(r.services), func(p *stepProgress) bool { return p.done || p.failed != nil || p.isUnchangedMissingMember() })
 }
 
 // isReady reports whether all replicas are ready. Updates may still be in their monitor period.
@@ -315,7 +315,7 @@ func (r *rollout) isReady() bool {
 func (r *rollout) status(p *stepProgress) string {
 	replicas := p.verdict.Replicas
 	switch {
-	case p.isExcused():
+	case p.isUnchangedMissingMember():
 		return "was down before"
 	case p.failed != nil:
 		return "failed"
@@ -324,8 +324,8 @@ func (r *rollout) status(p *stepProgress) string {
 		return "waits for " + r.stopping + " to stop"
 	case !p.begun && p.blockedBy != nil:
 		return "waits for " + p.blockedBy.Service
-	case !p.begun && r.awaitedMember(p, nil) != nil:
-		return "waits for " + r.awaitedMember(p, nil).Spec.Name
+	case !p.begun && r.memberToWaitFor(p, nil) != nil:
+		return "waits for " + r.memberToWaitFor(p, nil).Spec.Name
 	case !p.begun:
 		return ""
 
@@ -366,7 +366,7 @@ func (p *stepProgress) startingStatus() string {
 func (r *rollout) failures() error {
 	var errs []error
 	for _, p := range r.services {
-		if p.failed != nil && !r.isOptional(p) && !p.isExcused() {
+		if p.failed != nil && !r.isOptional(p) && !p.isUnchangedMissingMember() {
 			errs = append(errs, p.failed)
 		}
 	}

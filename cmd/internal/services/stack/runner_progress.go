@@ -71,7 +71,7 @@ func (r *rollout) toAPI(recorded []api.ServiceProgress) []api.ServiceProgress {
 func (r *rolloutRunner) updateProgress(ctx context.Context, state *clusterState, record *api.StackRollout) {
 	entries := r.rollout.toAPI(phaseProgress(record))
 	for i, progress := range r.rollout.services {
-		if progress.isExcused() {
+		if progress.isUnchangedMissingMember() {
 			r.warnings = append(r.warnings, progress.Spec.Name+" was down before this deploy, and its database goes on without it: see minictl cluster status")
 		}
 		if why := progress.verdict.Replicas.StopsFirst; why != "" && !progress.isUnchanged() {

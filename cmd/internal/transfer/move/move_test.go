@@ -152,7 +152,7 @@ func (h host) Range(ctx context.Context, prefix string, fresh bool) ([]store.Pai
 	}
 
 	all, rev, err := h.Store.Range(ctx, "", fresh)
-	share := control.Kinds(nil).Policy().NewView(h.id, nil).Of(all)
+	share := control.Kinds(nil).Policy().NewView(h.id, nil).ReadablePairs(all)
 	return slices.DeleteFunc(share, func(p store.Pair) bool { return !strings.HasPrefix(p.Key, prefix) }), rev, err
 }
 

@@ -15,10 +15,6 @@ import (
 )
 
 // This file takes the snapshots for an off-site backup, so that the backup is as recent as its date says.
-//
-// Users know a snapshot as a copy. Its backup host is the host of the cluster that stores it. An instance is a volume
-// on one particular host, and a lineage identifies a volume through all its moves and restores. A snapshot is trusted
-// if the host that reports it can be believed, since a worker may lie.
 
 // refreshResult has the ID of a volume's new snapshot, or the reason why the snapshot failed.
 type refreshResult struct{ id, failure string }

@@ -16,10 +16,7 @@ import (
 // Managers are trusted, but workers are not. A worker may lie about the volumes and snapshots that it has, and must not get data
 // that it could not get by running a replica. This file has the rules that follow from that.
 //
-// A snapshot, which the API calls a copy, is a dated copy of a volume. The backup host is the host that stores it. An
-// instance is a volume on one particular host. Hosts can have unrelated instances of the same name. A lineage identifies a
-// volume through all its moves and restores. A volume is live unless it is the outdated, read-only one that a move or a
-// restore has left behind. Such a leftover has MovedTo set.
+// A volume is live unless it is the outdated, read-only one that a move or a restore has left behind. It has MovedTo set.
 //
 // A binding is the cluster's record that ties a replica to one host's volume. The replica is then "bound", and runs only
 // on that host.

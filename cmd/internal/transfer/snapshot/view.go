@@ -46,7 +46,7 @@ func newLineage(name, instanceID string) lineage {
 
 func lineageOf(snap object.Snapshot) lineage { return newLineage(snap.Volume, snap.InstanceID) }
 
-// instance is a volume on one particular host, as opposed to a snapshot of it.
+// instance is a volume on one particular host, as opposed to a snapshot of it. Instances of one name may be unrelated.
 type instance struct {
 	node object.Node
 	volume.Instance

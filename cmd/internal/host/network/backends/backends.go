@@ -152,7 +152,7 @@ func served(t *object.Task, endpoints []state.Endpoint) *state.Service {
 		if ep.Routed() && ep.NetworkID == t.Routed.Network {
 			s.Networks = append(s.Networks, state.ServiceNetwork{ID: ep.NetworkID}) // without names
 		}
-		if ep.Key == "" || !ep.OnCluster() {
+		if ep.IsImplicit() || !ep.OnCluster() {
 			continue // services exist only on the cluster's networks
 		}
 		n := state.ServiceNetwork{ID: ep.NetworkID, Names: []string{t.Name}}

@@ -75,7 +75,7 @@ func (bs *Backends) Update(ctx context.Context, containers ...*inventory.Contain
 		ownService, _ := object.ServiceOf(&spec)
 		desired := balance.Spec{Services: balance.Services{}, Sources: balance.Sources{}}
 		for _, ep := range st.Endpoints {
-			if ep.Key == "" || !ep.OnCluster() {
+			if ep.IsImplicit() || !ep.OnCluster() {
 				continue
 			}
 			if on[ep.NetworkID] == nil {

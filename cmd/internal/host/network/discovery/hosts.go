@@ -81,7 +81,7 @@ func extraHost(ip netip.Addr, name string) string { return fmt.Sprintf("%s\t%s\n
 
 // hostsLines returns an endpoint's lines of /etc/hosts. An endpoint on the gateway bridge has none.
 func hostsLines(spec *container.Spec, ep state.Endpoint) string {
-	if ep.Key == "" {
+	if ep.IsImplicit() {
 		return ""
 	}
 	names := spec.Hostname()

@@ -147,7 +147,7 @@ func (nm *Names) view(spec container.Spec, status state.Status) dnsd.View {
 
 	for _, shared := range []bool{true, false} { // docker's order: the cluster's networks first
 		for _, ep := range status.Endpoints {
-			if ep.Key != "" && named && shared == (ep.Global || ep.Driver == netdriver.TypeOverlay) {
+			if !ep.IsImplicit() && named && shared == (ep.Global || ep.Driver == netdriver.TypeOverlay) {
 				v.Zones = append(v.Zones, nm.Zone(ep))
 			}
 		}

@@ -23,134 +23,134 @@ import (
 // A new endpoint is in the container's status before it is in the kernel, and an old one stays there until it has left the
 // kernel. So after a crash in between, the next daemon can finish the change from the status.
 type change struct {
-	e      *Endpoints
-	c      *inventory.Container
-	spec   container.Spec
-	sb     netdriver.Sandbox
-	before []state.Endpoint
-	now    []state.Endpoint
-	gone   []state.Endpoint // the endpoints in now that are no longer requested
-	fresh  []state.Endpoint // the endpoints in now that this change has created
-	undo   undo.Steps
+	e        *Endpoints
+	c        *inventory.Container
+	spec     container.Spec
+	sandbox  netdriver.Sandbox
+	before   []state.Endpoint
+	current  []state.Endpoint
+	obsolete []state.Endpoint // in current, but no longer requested
+	created  []state.Endpoint
+	undo     undo.Steps
 }
 
 // reconcile makes a running container's endpoints match its spec. On error they are as before. c.Op must be held.
 func (e *Endpoints) reconcile(ctx context.Context, c *inventory.Container) (err error) {
 	st := c.Status()
-	r := &change{
-		e: e, c: c, spec: c.Spec(), sb: netdriver.Sandbox{ID: c.ID, Path: st.SandboxPath},
-		before: st.Endpoints, now: slices.Clone(st.Endpoints),
+	ch := &change{
+		e: e, c: c, spec: c.Spec(), sandbox: netdriver.Sandbox{ID: c.ID, Path: st.SandboxPath},
+		before: st.Endpoints, current: slices.Clone(st.Endpoints),
 	}
 	defer func() {
 		if err != nil {
-			r.undo.Run(ctx)
+			ch.undo.Run(ctx)
 		}
 	}()
 
-	plans, err := e.plan(ctx, &r.spec, r.before)
+	plans, err := e.plan(ctx, &ch.spec, ch.before)
 	if err != nil {
 		return err
 	}
 
 	// Plugins reveal their routes only when they create an endpoint, so their networks need a second plan.
 	replan := slices.ContainsFunc(plans, func(p endpointPlan) bool { return p.gatewayUnknown() || p.awaitsCNI() })
-	r.undo.Add(func(context.Context) {
-		r.now = r.before
-		r.save()
-		r.e.cfg.Names.Invalidate(r.fresh)
+	ch.undo.Add(func(context.Context) {
+		ch.current = ch.before
+		ch.save()
+		ch.e.cfg.Names.Invalidate(ch.created)
 	})
 
-	if err := r.createMissing(ctx, plans); err != nil {
+	if err := ch.createMissing(ctx, plans); err != nil {
 		return err
 	}
 
 	if replan {
-		if plans, err = e.plan(ctx, &r.spec, r.now); err != nil {
+		if plans, err = e.plan(ctx, &ch.spec, ch.current); err != nil {
 			return err
 		}
-		if err := r.createMissing(ctx, plans); err != nil {
+		if err := ch.createMissing(ctx, plans); err != nil {
 			return err
 		}
 	}
 
-	if err := r.publishAndRecheckMACs(ctx); err != nil {
+	if err := ch.publishAndRecheckMACs(ctx); err != nil {
 		return err
 	}
-	if err := r.moveGateway(ctx, plans); err != nil {
+	if err := ch.moveGateway(ctx, plans); err != nil {
 		return err
 	}
-	if err := errors.Join(e.cfg.Names.Update(ctx, c, r.before, r.after(), &r.undo), failpoint.Step("tell")); err != nil {
+	if err := errors.Join(e.cfg.Names.Update(ctx, c, ch.before, ch.remaining(), &ch.undo), failpoint.Step("tell")); err != nil {
 		return err
 	}
 
-	r.finish(ctx)
+	ch.finish(ctx)
 	return nil
 }
 
 // save stores the endpoints in the container's status, and updates its names and balancing rules.
-func (r *change) save() {
-	r.c.Update(func(s *state.Status) { s.Endpoints = slices.Clone(r.now) })
-	r.e.cfg.Names.Invalidate(r.now)
-	if err := r.e.cfg.Backends.Update(r.e.cfg.Background.Context(), r.c); err != nil {
-		r.e.cfg.Log.Error("write a container's rules for services", "container", r.c.ID, "err", err)
+func (ch *change) save() {
+	ch.c.Update(func(s *state.Status) { s.Endpoints = slices.Clone(ch.current) })
+	ch.e.cfg.Names.Invalidate(ch.current)
+	if err := ch.e.cfg.Backends.Update(ch.e.cfg.Background.Context(), ch.c); err != nil {
+		ch.e.cfg.Log.Error("write a container's rules for services", "container", ch.c.ID, "err", err)
 	}
-	r.e.cfg.Backends.UpdateNeighbours(r.e.cfg.Background.Context(), r.c, slices.Concat(r.fresh, r.gone))
+	ch.e.cfg.Backends.UpdateNeighbours(ch.e.cfg.Background.Context(), ch.c, slices.Concat(ch.created, ch.obsolete))
 }
 
-func (r *change) index(p *endpointPlan) int {
-	return slices.IndexFunc(r.now, p.isFulfilledBy)
+func (ch *change) index(p *endpointPlan) int {
+	return slices.IndexFunc(ch.current, p.isFulfilledBy)
 }
 
 // createMissing creates the endpoints that are missing, without default routes.
-func (r *change) createMissing(ctx context.Context, plans []endpointPlan) error {
-	r.gone = slices.Clone(r.now)
+func (ch *change) createMissing(ctx context.Context, plans []endpointPlan) error {
+	ch.obsolete = slices.Clone(ch.current)
 	for i := range plans {
 		p := &plans[i]
-		if at := r.index(p); at >= 0 {
-			id := r.now[at].ID
-			r.gone = slices.DeleteFunc(r.gone, func(ep state.Endpoint) bool { return ep.ID == id })
+		if at := ch.index(p); at >= 0 {
+			id := ch.current[at].ID
+			ch.obsolete = slices.DeleteFunc(ch.obsolete, func(ep state.Endpoint) bool { return ep.ID == id })
 			continue
 		}
 
-		ep, err := r.e.allocate(ctx, &r.spec, *p, &r.undo)
+		ep, err := ch.e.allocate(ctx, &ch.spec, *p, &ch.undo)
 		if err != nil {
 			return err
 		}
 
 		ep.Default, ep.Default6, ep.PortFamily, ep.Connecting = false, false, 0, true
-		r.now = append(r.now, ep)
-		r.fresh = append(r.fresh, ep)
-		r.save()
-		r.e.macs.drop(ep)
+		ch.current = append(ch.current, ep)
+		ch.created = append(ch.created, ep)
+		ch.save()
+		ch.e.macs.drop(ep)
 		failpoint.Reach("endpoint-kept")
-		if err := r.e.join(ctx, p.network, &ep, r.sb, &r.undo); err != nil {
+		if err := ch.e.join(ctx, p.network, &ep, ch.sandbox, &ch.undo); err != nil {
 			return err
 		}
 
 		if p.byPlugin || p.network.CNI() { // the plugin has filled in the endpoint
-			r.now[len(r.now)-1], r.fresh[len(r.fresh)-1] = ep, ep
-			r.save()
+			ch.current[len(ch.current)-1], ch.created[len(ch.created)-1] = ep, ep
+			ch.save()
 		}
 	}
 	return nil
 }
 
 // moveGateway moves the default routes and the published ports to the endpoints that the plans name.
-func (r *change) moveGateway(ctx context.Context, plans []endpointPlan) error {
-	was := slices.Clone(r.now)
+func (ch *change) moveGateway(ctx context.Context, plans []endpointPlan) error {
+	beforeMove := slices.Clone(ch.current)
 	var ports []netdriver.PortMapping
-	reserved := false // the container already holds its host ports
-	for i := range r.now {
-		ep := &r.now[i]
-		if r.e.cfg.Ports.Reserved(ep) && ep.Publishes(false) { // an endpoint for IPv6 alone has a copy
-			ports, reserved = append(ports, ep.Ports...), true
+	holdsHostPorts := false
+	for i := range ch.current {
+		ep := &ch.current[i]
+		if ch.e.cfg.Ports.Reserved(ep) && ep.Publishes(false) { // an endpoint for IPv6 alone has a copy
+			ports, holdsHostPorts = append(ports, ep.Ports...), true
 		}
 		ep.Default, ep.Default6, ep.Ports, ep.PortFamily = false, false, nil, 0
 	}
 
 	for i := range plans {
 		p := &plans[i]
-		ep := &r.now[r.index(p)]
+		ep := &ch.current[ch.index(p)]
 		ep.Default, ep.Default6, ep.PortFamily = p.gateway, p.gateway6, p.portFamily
 		if p.isCarrier {
 			setGateways(ep, p.network)
@@ -160,35 +160,35 @@ func (r *change) moveGateway(ctx context.Context, plans []endpointPlan) error {
 		if !p.publishes {
 			continue
 		}
-		if !reserved {
-			r.e.cfg.Ports.Release(r.spec.Name) // the host ports that stayed reserved while a plugin forwarded them
+		if !holdsHostPorts {
+			ch.e.cfg.Ports.Release(ch.spec.Name) // the host ports that stayed reserved while a plugin forwarded them
 			var err error
-			if ports, err = r.e.cfg.Ports.Reserve(ctx, &r.spec, *ep, p.ports, &r.undo); err != nil {
-				r.now = was
+			if ports, err = ch.e.cfg.Ports.Reserve(ctx, &ch.spec, *ep, p.ports, &ch.undo); err != nil {
+				ch.current = beforeMove
 				return err
 			}
 		}
 		ep.Ports = ports
 	}
-	sharePorts(r.now)
+	sharePorts(ch.current)
 
-	changed := gatewayChanges(was, r.now)
+	changed := gatewayChanges(beforeMove, ch.current)
 	if len(changed) == 0 {
 		return nil
 	}
 
-	r.save()
+	ch.save()
 	for _, i := range changed {
-		n := r.e.cfg.Networks.Reader.NetworkOf(ctx, was[i])
-		r.undo.Add(func(ctx context.Context) {
-			if err := r.e.cfg.Networks.Attachments.Join(ctx, n, &was[i], r.sb, nil); err != nil {
-				r.e.cfg.Log.Error("revert a change of the gateway", "container", r.c.ID, "network", n.Name, "err", err)
+		n := ch.e.cfg.Networks.Reader.NetworkOf(ctx, beforeMove[i])
+		ch.undo.Add(func(ctx context.Context) {
+			if err := ch.e.cfg.Networks.Attachments.Join(ctx, n, &beforeMove[i], ch.sandbox, nil); err != nil {
+				ch.e.cfg.Log.Error("revert a change of the gateway", "container", ch.c.ID, "network", n.Name, "err", err)
 			}
 		})
-		if n.CNI() && slices.ContainsFunc(r.gone, func(ep state.Endpoint) bool { return ep.ID == was[i].ID }) {
+		if n.CNI() && slices.ContainsFunc(ch.obsolete, func(ep state.Endpoint) bool { return ep.ID == beforeMove[i].ID }) {
 			continue // a CNI endpoint's ports are removed only together with the endpoint
 		}
-		err := errors.Join(failpoint.Step("lead"), r.e.cfg.Networks.Attachments.Join(ctx, n, &r.now[i], r.sb, nil))
+		err := errors.Join(failpoint.Step("lead"), ch.e.cfg.Networks.Attachments.Join(ctx, n, &ch.current[i], ch.sandbox, nil))
 		if err != nil {
 			return fmt.Errorf("change the gateway to network %s: %w", n.Name, err)
 		}
@@ -197,12 +197,13 @@ func (r *change) moveGateway(ctx context.Context, plans []endpointPlan) error {
 }
 
 // gatewayChanges returns the indexes of the endpoints whose default routes or ports differ, in the order to apply them.
-func gatewayChanges(was, is []state.Endpoint) []int {
+func gatewayChanges(before, after []state.Endpoint) []int {
 	var changed []int
-	for _, loses := range []bool{true, false} { // losers first: a host port maps to one endpoint at a time
-		for i := range is {
-			less, more := exceeds(&was[i], &is[i]), exceeds(&is[i], &was[i])
-			if loses && less || !loses && !less && more {
+	for _, losersTurn := range []bool{true, false} { // losers first: a host port maps to one endpoint at a time
+		for i := range after {
+			loses := hasRouteOrPortsMissingFrom(&before[i], &after[i])
+			gains := hasRouteOrPortsMissingFrom(&after[i], &before[i])
+			if losersTurn && loses || !losersTurn && !loses && gains {
 				changed = append(changed, i)
 			}
 		}
@@ -210,41 +211,39 @@ func gatewayChanges(was, is []state.Endpoint) []int {
 	return changed
 }
 
-// exceeds reports whether a has a default route or a family's ports that b lacks.
-func exceeds(a, b *state.Endpoint) bool {
+func hasRouteOrPortsMissingFrom(a, b *state.Endpoint) bool {
 	return a.Default && !b.Default || a.Default6 && !b.Default6 ||
 		a.Publishes(false) && !b.Publishes(false) || a.Publishes(true) && !b.Publishes(true)
 }
 
-// after returns the endpoints that remain when the change is finished.
-func (r *change) after() []state.Endpoint { return state.Without(r.now, r.gone) }
+func (ch *change) remaining() []state.Endpoint { return state.Without(ch.current, ch.obsolete) }
 
 // finish runs the steps that cannot fail.
 // Other hosts learn of the change before old endpoints are removed and their addresses become free.
-func (r *change) finish(ctx context.Context) {
-	e, c := r.e, r.c
-	after := r.after()
-	e.cfg.Announcer.Publish(ctx, e.cfg.Announcer.Records(&r.spec, after, c.Status().Serves), announce.IDs(e.cfg.Announcer.Records(&r.spec, r.gone, nil)))
+func (ch *change) finish(ctx context.Context) {
+	e, c := ch.e, ch.c
+	remaining := ch.remaining()
+	e.cfg.Announcer.Publish(ctx, e.cfg.Announcer.Records(&ch.spec, remaining, c.Status().Serves), announce.IDs(e.cfg.Announcer.Records(&ch.spec, ch.obsolete, nil)))
 	failpoint.Reach("reshape-told")
 
-	for _, ep := range r.fresh {
+	for _, ep := range ch.created {
 		e.cfg.Networks.Events.PublishEndpoint(e.cfg.Networks.Reader.NetworkOf(ctx, ep), events.ActionConnect, c.ID)
 	}
 
-	if !e.cfg.Names.NeedsResolver(&r.spec, after) {
+	if !e.cfg.Names.NeedsResolver(&ch.spec, remaining) {
 		e.cfg.Names.Stop(c)
 	}
 
-	for _, ep := range r.gone {
+	for _, ep := range ch.obsolete {
 		e.cfg.Networks.Attachments.Leave(ctx, e.cfg.Networks.Reader.NetworkOf(ctx, ep), ep)
 	}
 
 	failpoint.Reach("reshape-left")
-	r.now = after
-	for i := range r.now {
-		r.now[i].Connecting = false
+	ch.current = remaining
+	for i := range ch.current {
+		ch.current[i].Connecting = false
 	}
-	r.save()
+	ch.save()
 	failpoint.Reach("reshape-kept")
 
 	if networks := c.Status().Serves.NetworkIDs(); len(networks) > 0 {
@@ -253,12 +252,12 @@ func (r *change) finish(ctx context.Context) {
 		}
 	}
 
-	e.cfg.Names.Invalidate(r.gone)
-	if !slices.ContainsFunc(after, func(ep state.Endpoint) bool { return ep.LeadsOutside() }) {
-		e.cfg.Ports.Release(r.spec.Name)
+	e.cfg.Names.Invalidate(ch.obsolete)
+	if !slices.ContainsFunc(remaining, func(ep state.Endpoint) bool { return ep.LeadsOutside() }) {
+		e.cfg.Ports.Release(ch.spec.Name)
 	}
 
-	for _, ep := range r.gone {
+	for _, ep := range ch.obsolete {
 		n := e.cfg.Networks.Reader.NetworkOf(ctx, ep)
 		e.cfg.Networks.Addresses.ReleaseAll(ctx, n, &ep)
 		e.cfg.Networks.Events.PublishEndpoint(n, events.ActionDisconnect, c.ID)
@@ -279,6 +278,6 @@ func (e *Endpoints) FinishChange(ctx context.Context, c *inventory.Container) er
 func inChange(c *inventory.Container) bool {
 	requested := c.Spec().Networks
 	return slices.ContainsFunc(c.Status().Endpoints, func(ep state.Endpoint) bool {
-		return ep.Connecting || ep.Key != "" && requested[ep.Key] == nil
+		return ep.Connecting || !ep.IsImplicit() && requested[ep.Key] == nil
 	})
 }

@@ -130,13 +130,13 @@ func (e *Endpoints) recheckMACs(ctx context.Context, endpoints []state.Endpoint)
 
 // publishAndRecheckMACs publishes the new endpoints with a user-specified MAC, and checks them for duplicates. It runs
 // before the part of a change that cannot be undone.
-func (r *change) publishAndRecheckMACs(ctx context.Context) error {
-	pub, chosen := r.e.cfg.Announcer, withUserMAC(&r.spec, r.fresh)
-	records := pub.Records(&r.spec, chosen, r.c.Status().Serves)
-	r.undo.Add(func(ctx context.Context) { pub.Publish(ctx, nil, announce.IDs(records)) })
+func (ch *change) publishAndRecheckMACs(ctx context.Context) error {
+	pub, chosen := ch.e.cfg.Announcer, withUserMAC(&ch.spec, ch.created)
+	records := pub.Records(&ch.spec, chosen, ch.c.Status().Serves)
+	ch.undo.Add(func(ctx context.Context) { pub.Publish(ctx, nil, announce.IDs(records)) })
 
 	pub.Publish(ctx, records, nil)
-	return r.e.recheckMACs(ctx, chosen)
+	return ch.e.recheckMACs(ctx, chosen)
 }
 
 func macInUse(n *catalog.Network, ep state.Endpoint, holder string) error {

@@ -41,7 +41,7 @@ type endpointPlan struct {
 
 // isFulfilledBy reports whether an existing endpoint is the planned one.
 func (p *endpointPlan) isFulfilledBy(ep state.Endpoint) bool {
-	return ep.NetworkID == p.network.ID && (ep.Key == "") == (p.key == "") && ep.Carrier == p.carrier
+	return ep.NetworkID == p.network.ID && ep.IsImplicit() == (p.key == "") && ep.Carrier == p.carrier
 }
 
 // gatewayUnknown reports whether the driver must create the endpoint before its gateway is known.
@@ -160,7 +160,7 @@ func (e *Endpoints) requested(
 		byPlugin := e.cfg.Networks.Drivers.IsPlugin(n.Driver)
 		p := endpointPlan{network: n, key: key, set: spec.Networks[key], byPlugin: byPlugin}
 		for i := range have {
-			if have[i].NetworkID == n.ID && have[i].Key != "" {
+			if have[i].NetworkID == n.ID && !have[i].IsImplicit() {
 				p.have = &have[i]
 			}
 		}

@@ -123,7 +123,7 @@ func (l *Leases) networkGone(ctx context.Context, name string, ep state.Endpoint
 	switch n, err := catalog.Pick(all, ep.Key); {
 	case err == nil:
 		return fmt.Sprintf("%s There is another one named %s now: minictl restart %s takes it there.", out, n.Name, name)
-	case ep.Key != "" && ep.Key == ep.NetworkName:
+	case !ep.IsImplicit() && ep.Key == ep.NetworkName:
 		return fmt.Sprintf("%s Make one of that name and then minictl restart %s, or remove it.", out, name)
 	}
 	return fmt.Sprintf("%s Remove it, or run it anew on another.", out)

@@ -55,7 +55,7 @@ func TestConflict(t *testing.T) {
 	}
 
 	h1.end(ctx, ov, "web", false)
-	held, err := h2.committed(ctx, ov)
+	held, err := h2.readLeasesFromLeader(ctx, ov)
 	if err != nil || held[a].Name != "db" {
 		t.Errorf("the other's lease is %+v, %v", held[a], err)
 	}

@@ -45,7 +45,7 @@ func TestReserveOfBothFamilies(t *testing.T) {
 		t.Errorf("the next: %s", got)
 	}
 
-	held, err := hosts[0].committed(ctx, dual.ID)
+	held, err := hosts[0].readLeasesFromLeader(ctx, dual.ID)
 	if err != nil {
 		t.Fatal(err)
 	}

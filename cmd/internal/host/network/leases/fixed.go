@@ -35,10 +35,10 @@ func (l *Leases) fixed(ctx context.Context, n *catalog.Network) map[netip.Addr]b
 	return out
 }
 
-// spared returns the addresses of a global network that are never chosen automatically.
-func (l *Leases) spared(ctx context.Context, n *catalog.Network, past history) map[netip.Addr]bool {
+// excludedAddresses returns the addresses of a global network that are never chosen automatically.
+func (l *Leases) excludedAddresses(ctx context.Context, n *catalog.Network, addressHistory history) map[netip.Addr]bool {
 	out := l.fixed(ctx, n)
-	maps.Copy(out, past.binding)
+	maps.Copy(out, addressHistory.binding)
 	maps.Copy(out, l.requested(n))
 
 	// Skip the addresses in other hosts' records too. The store and the reserve already account for them, unless a disk
@@ -74,7 +74,7 @@ func (l *Leases) CheckFixed(ctx context.Context, s *object.Service, network stri
 		return err
 	}
 
-	held, err := l.committed(ctx, all[i].ID)
+	held, err := l.readLeasesFromLeader(ctx, all[i].ID)
 	if err != nil {
 		return l.cfg.Explain("look up the address "+a.String(), err)
 	}

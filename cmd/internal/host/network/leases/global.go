@@ -72,15 +72,15 @@ func (l *Leases) takeFromStore(ctx context.Context, n *catalog.Network, pool ipa
 	var err error
 	var held map[netip.Addr]lease // nil: to be read
 	lost := false                 // held has entries for races that were lost
-	var past history
-	var spared map[netip.Addr]bool
+	var addressHistory history
+	var excluded map[netip.Addr]bool
 	for range attempts {
 		if held == nil {
-			if held, err = l.committed(ctx, n.ID); err != nil {
+			if held, err = l.readLeasesFromLeader(ctx, n.ID); err != nil {
 				return asked, fmt.Errorf("take an address of network %s: %w", n.Name, err)
 			}
-			past = l.readHistory(ctx, n)
-			spared = l.spared(ctx, n, past)
+			addressHistory = l.readHistory(ctx, n)
+			excluded = l.excludedAddresses(ctx, n, addressHistory)
 		}
 
 		a := asked
@@ -90,15 +90,15 @@ func (l *Leases) takeFromStore(ctx context.Context, n *catalog.Network, pool ipa
 					return asked, err
 				}
 			}
-		} else if a, err = l.next(n, pool, held, spared, past); err != nil && lost {
+		} else if a, err = l.chooseFreeAddress(n, pool, held, excluded, addressHistory); err != nil && lost {
 			held, lost = nil, false // an address may have been given back meanwhile
 			continue
 		} else if err != nil {
-			return a, exhausted(n, pool, l.shares(pool, held))
+			return a, exhausted(n, pool, l.describeHolders(pool, held))
 		}
 
 		want.Heir = want.heirAfter(held[a])
-		err := l.claim(ctx, n, a, want, held[a], past)
+		err := l.claim(ctx, n, a, want, held[a], addressHistory)
 		var race *store.ConflictError
 		switch {
 		case errors.As(err, &race) && race.Key == addressKey(n.ID, a) && !asked.IsValid():
@@ -122,7 +122,7 @@ func (l *Leases) takeFromStore(ctx context.Context, n *catalog.Network, pool ipa
 
 // claim writes an address's key, on the condition that the key is unchanged since old was read. If another host holds
 // the address, that host is asked to run the transaction.
-func (l *Leases) claim(ctx context.Context, n *catalog.Network, a netip.Addr, want, old lease, past history) error {
+func (l *Leases) claim(ctx context.Context, n *catalog.Network, a netip.Addr, want, old lease, addressHistory history) error {
 	value, err := want.encodeReplacing(old)
 	if err != nil {
 		return err
@@ -135,7 +135,7 @@ func (l *Leases) claim(ctx context.Context, n *catalog.Network, a netip.Addr, wa
 		},
 	}
 	if old.rev == 0 && l.requireHistory() == nil {
-		txn.If = append(txn.If, past.unchanged(n, a))
+		txn.If = append(txn.If, addressHistory.unchanged(n, a))
 	}
 	if old.rev == 0 || old.Node == want.Node {
 		if _, err = l.cfg.LocalStore.Store().Txn(ctx, txn); err != nil {
@@ -188,10 +188,12 @@ func (l *Leases) alive(node string) bool {
 	return slices.ContainsFunc(l.cfg.Cluster.Members(), func(m cluster.Member) bool { return string(m.ID) == node && m.Alive() })
 }
 
-// next returns an address that is neither held nor spared, usually the lowest.
+// chooseFreeAddress returns an address that is neither held nor excluded, usually the lowest.
 // In a partition it returns one that other partitions are unlikely to choose.
-func (l *Leases) next(n *catalog.Network, pool ipam.Pool, held map[netip.Addr]lease, spared map[netip.Addr]bool, past history) (netip.Addr, error) {
-	used := func(a netip.Addr) bool { _, ok := held[a]; return ok || spared[a] }
+func (l *Leases) chooseFreeAddress(
+	n *catalog.Network, pool ipam.Pool, held map[netip.Addr]lease, excluded map[netip.Addr]bool, addressHistory history,
+) (netip.Addr, error) {
+	used := func(a netip.Addr) bool { _, ok := held[a]; return ok || excluded[a] }
 	if part := l.Partition(); part != "" {
 		return pool.Apart(part, used)
 	}
@@ -200,7 +202,7 @@ func (l *Leases) next(n *catalog.Network, pool ipam.Pool, held map[netip.Addr]le
 			return a, nil
 		}
 	}
-	return past.choose(pool, used)
+	return addressHistory.choose(pool, used)
 }
 
 // place returns the pool's nth address, where n is this host's index among the hosts. All hosts join the ingress
@@ -306,7 +308,7 @@ func (l *Leases) Clear(ctx context.Context, n *catalog.Network) (txn store.Txn, 
 	if err != nil {
 		return txn, nil, err
 	}
-	held, err := l.committed(ctx, n.ID)
+	held, err := l.readLeasesFromLeader(ctx, n.ID)
 	if err != nil {
 		return txn, nil, err
 	}
@@ -374,8 +376,8 @@ func exhausted(n *catalog.Network, pool ipam.Pool, holders string) error {
 		pool.Family(), n.Name, n.ID, pool.Total(), holders)
 }
 
-// shares lists the hosts that hold a pool's addresses, largest share first.
-func (l *Leases) shares(pool ipam.Pool, held map[netip.Addr]lease) string {
+// describeHolders lists the hosts that hold a pool's addresses, largest share first.
+func (l *Leases) describeHolders(pool ipam.Pool, held map[netip.Addr]lease) string {
 	used, reserved := map[string]int{}, map[string]int{}
 	for a, h := range held {
 		if _, in := pool.Holding(a); !in {

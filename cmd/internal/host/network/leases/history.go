@@ -70,7 +70,7 @@ func (l *Leases) readHistory(ctx context.Context, n *catalog.Network) history {
 
 // choose returns the free address that a client is least likely to remember: the lowest without a history, or else the
 // one freed longest ago, or as a last resort the one kept longest ago. It does not check h.binding: used must be true
-// for those addresses, so that they are never given away. Callers get them from Leases.spared.
+// for those addresses, so that they are never given away. Callers get them from Leases.excludedAddresses.
 func (h history) choose(pool ipam.Pool, used func(netip.Addr) bool) (netip.Addr, error) {
 	isFree := func(a netip.Addr) bool { return !used(a) && pool.Assigns(a) }
 

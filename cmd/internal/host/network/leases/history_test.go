@@ -13,14 +13,14 @@ import (
 func TestRememberedAddressesComeLast(t *testing.T) {
 	at := func(last byte) netip.Addr { return netip.AddrFrom4([4]byte{10, 0, 0, last}) }
 	pool := ipam.Pool{{Prefix: netip.PrefixFrom(at(0), 29), Gateway: at(1)}}
-	past := history{
+	addressHistory := history{
 		kept:  map[netip.Addr]object.KeptAddress{at(2): {Rev: 2}, at(3): {Rev: 1}, at(99): {Rev: 1}},
 		freed: map[netip.Addr]store.Revision{at(4): 9, at(5): 8},
 	}
 
 	var order []netip.Addr
 	for {
-		a, err := past.choose(pool, func(a netip.Addr) bool { return slices.Contains(order, a) })
+		a, err := addressHistory.choose(pool, func(a netip.Addr) bool { return slices.Contains(order, a) })
 		if err != nil {
 			break
 		}
@@ -33,15 +33,15 @@ func TestRememberedAddressesComeLast(t *testing.T) {
 
 func TestHistoryOfALargeSubnetIsBounded(t *testing.T) {
 	pool := ipam.Pool{{Prefix: netip.MustParsePrefix("fd00::/64")}}
-	past := history{freed: map[netip.Addr]store.Revision{}}
+	addressHistory := history{freed: map[netip.Addr]store.Revision{}}
 	for rev := range store.Revision(2 * maxFreed) {
-		a, err := past.choose(pool, func(netip.Addr) bool { return false })
+		a, err := addressHistory.choose(pool, func(netip.Addr) bool { return false })
 		if err != nil {
 			t.Fatal(err)
 		}
-		past.freed[a] = rev + 1
+		addressHistory.freed[a] = rev + 1
 	}
-	if len(past.freed) != maxFreed {
-		t.Errorf("%d addresses were used", len(past.freed))
+	if len(addressHistory.freed) != maxFreed {
+		t.Errorf("%d addresses were used", len(addressHistory.freed))
 	}
 }

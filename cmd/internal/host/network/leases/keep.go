@@ -59,40 +59,38 @@ func (l *Leases) planKeep(ctx context.Context, n *catalog.Network, pool ipam.Poo
 		return store.Txn{}, err
 	}
 
-	held, err := l.committed(ctx, n.ID) // the network's leases, read from the leader
+	leases, err := l.readLeasesFromLeader(ctx, n.ID)
 	if err != nil {
 		return store.Txn{}, err
 	}
-	past := l.readHistory(ctx, n)
+	addressHistory := l.readHistory(ctx, n)
 	fixed := l.fixed(ctx, n)
 
-	former, _ := past.addressOf(kept.Replica, pool)
+	keptBefore, _ := addressHistory.addressOf(kept.Replica, pool)
 	// The candidates are the replica's own addresses, so a container of its service may well be using one: usually the
 	// replica's current or previous container.
 	isAvailable := func(a netip.Addr) bool {
-		isUnused := held[a].reserved() // no container has it, although a host may hold it in its reserve of spare addresses
-		isKeptForAnother := past.binding[a] && a != former
-		return pool.Assigns(a) && !fixed[a] && !isKeptForAnother && (isUnused || isOfSameService(held[a], t))
+		isUnused := leases[a].reserved() // no container has it, although a host may hold it in its reserve of spare addresses
+		isKeptForAnother := addressHistory.binding[a] && a != keptBefore
+		return pool.Assigns(a) && !fixed[a] && !isKeptForAnother && (isUnused || isOfSameService(leases[a], t))
 	}
 
 	// Prefer the address that was kept before, then the task's current one, and only then choose a free one.
-	// l.spared lists what l.next must not choose, including all fixed addresses and binding reservations. If nothing is
-	// left, l.shares says how many addresses each host holds, for the error message.
-	candidates := append([]netip.Addr{former}, reportedAddresses(t, n.ID)...)
+	candidates := append([]netip.Addr{keptBefore}, reportedAddresses(t, n.ID)...)
 	if i := slices.IndexFunc(candidates, isAvailable); i >= 0 {
 		kept.Address = candidates[i]
-	} else if kept.Address, err = l.next(n, pool, held, l.spared(ctx, n, past), past); err != nil {
-		return store.Txn{}, exhausted(n, pool, l.shares(pool, held))
+	} else if kept.Address, err = l.chooseFreeAddress(n, pool, leases, l.excludedAddresses(ctx, n, addressHistory), addressHistory); err != nil {
+		return store.Txn{}, exhausted(n, pool, l.describeHolders(pool, leases))
 	}
 
 	a := kept.Address
-	kept.Rev = past.kept[a].Rev
-	if *kept == past.kept[a] {
+	kept.Rev = addressHistory.kept[a].Rev
+	if *kept == addressHistory.kept[a] {
 		return store.Txn{}, nil
 	}
 	// Store the reservation only if the address's lease is unchanged. A concurrent attempt to lease the free address
 	// requires in turn that its reservation is unchanged, so only one of the two commits.
-	return store.Txn{If: []store.Cond{{Key: addressKey(n.ID, a), Rev: held[a].rev}}, Then: past.keep(*kept)}, nil
+	return store.Txn{If: []store.Cond{{Key: addressKey(n.ID, a), Rev: leases[a].rev}}, Then: addressHistory.keep(*kept)}, nil
 }
 
 func reportedAddresses(t *object.Task, networkID string) (addresses []netip.Addr) {

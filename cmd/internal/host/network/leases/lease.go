@@ -124,8 +124,8 @@ func parseAddressKey(key string) (networkID string, a netip.Addr, err error) {
 	return networkID, a, err
 }
 
-// committed returns a global network's leases as the leader has them.
-func (l *Leases) committed(ctx context.Context, networkID string) (map[netip.Addr]lease, error) {
+// readLeasesFromLeader returns a global network's leases as the leader has them.
+func (l *Leases) readLeasesFromLeader(ctx context.Context, networkID string) (map[netip.Addr]lease, error) {
 	return l.read(ctx, networkID, true)
 }
 

@@ -83,7 +83,7 @@ func (l *Leases) DropRequest(ctx context.Context, n *catalog.Network, a netip.Ad
 // FreeGone frees the addresses of vanished containers, and reports whether there were any. It fails for a container on
 // another live host. matches selects the containers; ref is the user's name for them.
 func (l *Leases) FreeGone(ctx context.Context, n *catalog.Network, ref string, matches func(id, name string) bool) (found bool, err error) {
-	held, err := l.committed(ctx, n.ID)
+	held, err := l.readLeasesFromLeader(ctx, n.ID)
 	if err != nil {
 		return false, l.cfg.Explain("disconnect "+ref, err)
 	}

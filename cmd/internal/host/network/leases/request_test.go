@@ -90,7 +90,7 @@ func TestReserveIsLet(t *testing.T) {
 	ctx := t.Context()
 	hosts, ov := newHosts(t, 2)
 	asked := netip.MustParseAddr("10.0.0.49")
-	if held, err := hosts[0].committed(ctx, ov); err != nil || held[asked].Node != "host2" || !held[asked].reserved() {
+	if held, err := hosts[0].readLeasesFromLeader(ctx, ov); err != nil || held[asked].Node != "host2" || !held[asked].reserved() {
 		t.Fatalf("%s is %+v, %v", asked, held[asked], err)
 	}
 

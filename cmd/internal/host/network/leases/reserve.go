@@ -231,7 +231,7 @@ func (r *reserve) giveBack(node, networkID string, a netip.Addr, noLeader bool, 
 // takeReserved assigns an address from this host's reserve.
 func (l *Leases) takeReserved(ctx context.Context, n *catalog.Network, pool ipam.Pool, asked netip.Addr, want lease) (netip.Addr, bool) {
 	l.adoptReserve(ctx, n.ID, want.Node)
-	a, ok, err := l.reserve.take(n.ID, pool, asked, l.spared(ctx, n, l.readHistory(ctx, n)), want)
+	a, ok, err := l.reserve.take(n.ID, pool, asked, l.excludedAddresses(ctx, n, l.readHistory(ctx, n)), want)
 	if err != nil {
 		l.cfg.Log.Error("use this host's reserve", "network", n.Name, "err", err)
 	}

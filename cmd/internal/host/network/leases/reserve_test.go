@@ -205,7 +205,7 @@ func TestReserve(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	held, err := h1.committed(ctx, ov)
+	held, err := h1.readLeasesFromLeader(ctx, ov)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -313,13 +313,13 @@ func TestNewerFieldsOfALease(t *testing.T) {
 	if err := h.Reconcile(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if held, err := h.committed(ctx, ov); err != nil || held[asked].Endpoint != ep.ID {
+	if held, err := h.readLeasesFromLeader(ctx, ov); err != nil || held[asked].Endpoint != ep.ID {
 		t.Fatalf("%+v, %v", held[asked], err)
 	}
 
 	check("it is brought up to date", true)
 	// One of the reserve that a container takes is no longer what was written there.
-	held, err := h.committed(ctx, ov)
+	held, err := h.readLeasesFromLeader(ctx, ov)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -54,7 +54,7 @@ func (l *Leases) ServiceAddresses(ctx context.Context, networkID string, s *obje
 			"which has none for services: use --endpoint-mode dnsrr", n.Name, n.IPAM)
 	}
 
-	held, err := l.committed(ctx, n.ID)
+	held, err := l.readLeasesFromLeader(ctx, n.ID)
 	if err != nil {
 		return nil, take, l.cfg.Explain("take an address for service "+name, err)
 	}
@@ -65,15 +65,15 @@ func (l *Leases) ServiceAddresses(ctx context.Context, networkID string, s *obje
 		}
 	}
 
-	past := l.readHistory(ctx, n)
-	spared := l.spared(ctx, n, past)
+	addressHistory := l.readHistory(ctx, n)
+	excluded := l.excludedAddresses(ctx, n, addressHistory)
 	take.If = []store.Cond{n.Unchanged()}
 	fixed := s.Options.Addresses[n.Name]
 	for _, a := range fixed {
-		spared[a] = true // the store does not have this spec yet
+		excluded[a] = true // the store does not have this spec yet
 		if held[a].mayPassToReplicaOf(s) {
 			take.If = append(take.If, store.Cond{Key: addressKey(n.ID, a), Rev: held[a].rev})
-			take.Then = append(take.Then, l.passToReplica(n, a, s, past)...)
+			take.Then = append(take.Then, l.passToReplica(n, a, s, addressHistory)...)
 		}
 	}
 
@@ -81,14 +81,14 @@ func (l *Leases) ServiceAddresses(ctx context.Context, networkID string, s *obje
 		a, has := addressOf(held, pool, serviceID)
 		has = has && !slices.Contains(fixed, a)
 		if !has {
-			a, has = l.formerAddress(ctx, held, past, pool, name)
-			has = has && !spared[a]
+			a, has = l.formerAddress(ctx, held, addressHistory, pool, name)
+			has = has && !excluded[a]
 		}
 		if !has {
-			a, err = l.next(n, pool, held, spared, past)
+			a, err = l.chooseFreeAddress(n, pool, held, excluded, addressHistory)
 		}
 		if err != nil {
-			if a, err = l.fromReserves(ctx, n, pool, held, past, serviceLease(serviceID, name)); err != nil {
+			if a, err = l.fromReserves(ctx, n, pool, held, addressHistory, serviceLease(serviceID, name)); err != nil {
 				return nil, take, err
 			}
 		}
@@ -97,7 +97,7 @@ func (l *Leases) ServiceAddresses(ctx context.Context, networkID string, s *obje
 		if err != nil {
 			return nil, take, err
 		}
-		take.If = append(take.If, store.Cond{Key: addressKey(n.ID, a), Rev: held[a].rev}, past.unchanged(n, a))
+		take.If = append(take.If, store.Cond{Key: addressKey(n.ID, a), Rev: held[a].rev}, addressHistory.unchanged(n, a))
 		take.Then = append(take.Then, store.Op{Key: addressKey(n.ID, a), Value: value})
 		subnet, _ := pool.Holding(a)
 		out = append(out, netip.PrefixFrom(a, subnet.Prefix.Bits()))
@@ -112,25 +112,25 @@ func (l lease) mayPassToReplicaOf(s *object.Service) bool {
 }
 
 // passToReplica returns the writes that free a virtual IP. The replica keeps the address, so that the name has it after a rollback too.
-func (l *Leases) passToReplica(n *catalog.Network, a netip.Addr, s *object.Service, past history) []store.Op {
+func (l *Leases) passToReplica(n *catalog.Network, a netip.Addr, s *object.Service, addressHistory history) []store.Op {
 	ops := []store.Op{{Key: addressKey(n.ID, a), Delete: true}}
 	if l.requireHistory() != nil {
 		return ops
 	}
 	replica := object.Replica{Service: s.Spec.Name, Slot: 1}
-	return append(ops, past.keep(object.KeptAddress{Replica: replica, Network: n.Name, NetworkID: n.ID, ServiceID: s.ID, Address: a})...)
+	return append(ops, addressHistory.keep(object.KeptAddress{Replica: replica, Network: n.Name, NetworkID: n.ID, ServiceID: s.ID, Address: a})...)
 }
 
 // fromReserves takes an address for a service from a live host's reserve, largest reserve first, and updates held. Only
 // the reserve's host can commit that change, so the lease is written before the service. The leader frees the lease if
 // the service is never created.
 func (l *Leases) fromReserves(
-	ctx context.Context, n *catalog.Network, pool ipam.Pool, held map[netip.Addr]lease, past history, want lease,
+	ctx context.Context, n *catalog.Network, pool ipam.Pool, held map[netip.Addr]lease, addressHistory history, want lease,
 ) (netip.Addr, error) {
 	var spare []netip.Addr
 	size := map[string]int{}
 	for a, h := range held {
-		if _, in := pool.Holding(a); in && h.reserved() && l.alive(h.Node) && !past.binding[a] {
+		if _, in := pool.Holding(a); in && h.reserved() && l.alive(h.Node) && !addressHistory.binding[a] {
 			spare = append(spare, a)
 			size[h.Node]++
 		}
@@ -138,7 +138,7 @@ func (l *Leases) fromReserves(
 	slices.SortFunc(spare, func(a, b netip.Addr) int { return cmp.Or(size[held[b].Node]-size[held[a].Node], a.Compare(b)) })
 
 	for _, a := range spare {
-		if l.claim(ctx, n, a, want, held[a], past) != nil {
+		if l.claim(ctx, n, a, want, held[a], addressHistory) != nil {
 			continue // its host has just used it
 		}
 		if now, ok := l.knownAt(ctx, n.ID, a); ok && now.same(want) {
@@ -146,7 +146,7 @@ func (l *Leases) fromReserves(
 			return a, nil
 		}
 	}
-	return netip.Addr{}, exhausted(n, pool, l.shares(pool, held))
+	return netip.Addr{}, exhausted(n, pool, l.describeHolders(pool, held))
 }
 
 // addressOf finds a service's address in a pool.
@@ -160,7 +160,9 @@ func addressOf(held map[netip.Addr]lease, pool ipam.Pool, serviceID string) (net
 }
 
 // formerAddress finds the address that a removed service of the same name has had in a pool, unless somebody else has it now.
-func (l *Leases) formerAddress(ctx context.Context, held map[netip.Addr]lease, past history, pool ipam.Pool, name string) (netip.Addr, bool) {
+func (l *Leases) formerAddress(
+	ctx context.Context, held map[netip.Addr]lease, addressHistory history, pool ipam.Pool, name string,
+) (netip.Addr, bool) {
 	for a, h := range held {
 		if !h.isVirtualIP() || h.Name != name || !pool.Assigns(a) {
 			continue
@@ -170,7 +172,7 @@ func (l *Leases) formerAddress(ctx context.Context, held map[netip.Addr]lease, p
 		}
 	}
 
-	a, isKept := past.addressOf(object.Replica{Service: name}, pool)
+	a, isKept := addressHistory.addressOf(object.Replica{Service: name}, pool)
 	_, isHeld := held[a]
 	return a, isKept && !isHeld
 }

@@ -106,7 +106,7 @@ func TestServiceAddresses(t *testing.T) {
 		return id != "s2"
 	})
 
-	if held, herr := a.committed(ctx, ov); err != nil || herr != nil || held[vip[0].Addr()].Endpoint != "s2" {
+	if held, herr := a.readLeasesFromLeader(ctx, ov); err != nil || herr != nil || held[vip[0].Addr()].Endpoint != "s2" {
 		t.Errorf("its address is free: %v, %v", err, herr)
 	}
 

@@ -188,7 +188,7 @@ func (w walk) check(t *testing.T) {
 			}
 		}
 
-		held, err := hosts[0].committed(ctx, ov)
+		held, err := hosts[0].readLeasesFromLeader(ctx, ov)
 		if err != nil {
 			rt.Fatal(err)
 		}
