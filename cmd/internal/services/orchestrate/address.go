@@ -20,10 +20,10 @@ const addressPatience = 10 * time.Second
 const whyAddressHeld = "another host does not give up its address"
 
 // wantsNamesAddress reports whether an assigned task belongs to such a replica.
-func (p *plan) wantsNamesAddress(s *object.Service, t *object.Task) bool {
+func wantsNamesAddress(nodes map[string]object.Node, s *object.Service, t *object.Task) bool {
 	isOnlyReplica := s.Spec.Mode.Replicated != nil && t.Slot == 1
 	hasOwnNetwork := len(t.Spec.Networks) > 0 && !sharesNetwork(t)
-	return isOnlyReplica && hasOwnNetwork && neverOverlaps(s) && !volumebinding.KeepsAddresses(s, t, p.nodes[t.Node])
+	return isOnlyReplica && hasOwnNetwork && neverOverlaps(s) && !volumebinding.KeepsAddresses(s, t, nodes[t.Node])
 }
 
 // neverOverlaps reports whether a compose service has a single replica, and its spec rules out that two of its containers run at once.
@@ -36,34 +36,34 @@ func neverOverlaps(s *object.Service) bool {
 
 // isAddressHeld reports whether an earlier task may have the replica's addresses when t starts. A host that is down does not count,
 // because the leader takes the addresses from it.
-func (p *plan) isAddressHeld(s *object.Service, t *object.Task) bool {
-	if before := p.tasks[t.Replaces]; before != nil && before.Why == whyAddressHeld {
+func (g *startGate) isAddressHeld(s *object.Service, t *object.Task) bool {
+	if before := g.draft.tasks[t.Replaces]; before != nil && before.Why == whyAddressHeld {
 		return true
 	}
 
-	return slices.ContainsFunc(p.unended[t.Name], func(o *object.Task) bool {
-		if o == t || o.Slot != t.Slot || !released(o) || p.nodes[o.Node].Status.State == swarm.NodeStateDown {
+	return slices.ContainsFunc(g.draft.unended[t.Name], func(o *object.Task) bool {
+		if o == t || o.Slot != t.Slot || !released(o) || g.draft.nodes[o.Node].Status.State == swarm.NodeStateDown {
 			return false
 		}
-		if t.SoleWriter && !t.StartsFirst && p.writesBeside(s, t, o) {
+		if t.SoleWriter && !t.StartsFirst && g.writesBeside(s, t, o) {
 			return false
 		}
 		startsBeside := o.Wanted() && !neverOverlaps(s)
-		return startsBeside || p.unreachable(o)
+		return startsBeside || g.reach.unreachable(o)
 	})
 }
 
 // giveUpAddresses stops a head that has waited long enough for its name's address. Its successor starts at another address.
-func (p *plan) giveUpAddresses(s *object.Service, head *object.Task) {
-	canDoWithout := head.FromCompose() && !volumebinding.KeepsAddresses(s, head, p.nodes[head.Node])
+func (g *startGate) giveUpAddresses(s *object.Service, head *object.Task) {
+	canDoWithout := head.FromCompose() && !volumebinding.KeepsAddresses(s, head, g.draft.nodes[head.Node])
 	if len(head.Addresses) == 0 || !head.Status.AwaitsAddress || !canDoWithout {
 		return
 	}
-	if wait := addressPatience - p.since(head); wait > 0 {
-		p.replanAfter(wait)
+	if wait := addressPatience - g.draft.since(head); wait > 0 {
+		g.draft.replanAfter(wait)
 		return
 	}
 
 	head.Displaced = true
-	p.end(head, whyAddressHeld)
+	g.draft.end(head, whyAddressHeld)
 }

@@ -11,12 +11,12 @@ import (
 // mustStopFirst reports whether the single replica of a compose service has to end before its successor starts, in an update or a
 // move. A scheduler or a bot must never run twice, and no request is lost by stopping a replica that cannot get any. A replica
 // that has its name's address can pass it on only by stopping.
-func (p *plan) mustStopFirst(s *object.Service, head *object.Task) bool {
-	if !head.FromCompose() || !volumebinding.Single(&s.Spec) || p.soleWriter(s, head) { // a sole writer has rules of its own
+func mustStopFirst(nodes map[string]object.Node, s *object.Service, head *object.Task) bool {
+	if !head.FromCompose() || !volumebinding.Single(&s.Spec) || soleWriter(nodes, s, head) { // a sole writer has rules of its own
 		return false
 	}
 
-	if p.wantsNamesAddress(s, head) {
+	if wantsNamesAddress(nodes, s, head) {
 		return true
 	}
 

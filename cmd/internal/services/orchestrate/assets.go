@@ -9,14 +9,14 @@ import (
 
 // previousImage returns the object.Task.PreviousImage for a new task of the service, or "". A release that has never had visitors
 // does not count, because no browser has its pages.
-func (p *plan) previousImage(s *object.Service) string {
+func previousImage(tasks map[string]*object.Task, s *object.Service) string {
 	container := s.Spec.TaskTemplate.ContainerSpec
 	if s.Spec.Labels[api.LabelAssets] == "" || container == nil {
 		return ""
 	}
 
 	var newest, newestServed *object.Task
-	for _, t := range p.tasks {
+	for _, t := range tasks {
 		if t.Service != s.ID || t.Spec.ContainerSpec == nil {
 			continue
 		}

@@ -16,29 +16,39 @@ import (
 // deployPoll is how often a task that backs off looks whether a deploy has begun.
 const deployPoll = 2 * time.Second
 
+// stackCache answers questions about stacks and depends_on, and reads each answer once in a plan.
+type stackCache struct {
+	services  []*object.Service
+	readStack func(name string) api.Stack            // may be nil
+	dependsOn func(*object.Service) []api.Dependency // may be nil
+
+	records    map[string]api.Stack        // the results of readStack
+	dependents map[string][]api.Dependency // the results of dependenciesOn, by service ID
+}
+
 // stackOf returns the record of a service's stack, which is empty if there is none.
-func (p *plan) stackOf(s *object.Service) api.Stack {
+func (c *stackCache) stackOf(s *object.Service) api.Stack {
 	name := s.Spec.Labels[api.LabelStack]
-	stack, known := p.stacks[name]
-	if !known && p.Stack != nil {
-		stack = p.Stack(name)
-		p.stacks[name] = stack
+	stack, known := c.records[name]
+	if !known && c.readStack != nil {
+		stack = c.readStack(name)
+		c.records[name] = stack
 	}
 	return stack
 }
 
 // isDeploying reports whether a rollout of the service's stack is under way.
-func (p *plan) isDeploying(s *object.Service) bool {
-	rollout := p.stackOf(s).Rollout
+func (c *stackCache) isDeploying(s *object.Service) bool {
+	rollout := c.stackOf(s).Rollout
 	return rollout != nil && !rollout.State.Ended()
 }
 
 // releaseOf returns the ID of the release that a service's new tasks belong to, or "".
-func (p *plan) releaseOf(s *object.Service) string {
+func (c *stackCache) releaseOf(s *object.Service) string {
 	// A service's own update can roll back before the stack's rollout has noticed.
 	isRollingBack := s.Update != nil && s.Update.State == swarm.UpdateStateRollbackStarted
 
-	for _, release := range slices.Backward(p.stackOf(s).Releases) {
+	for _, release := range slices.Backward(c.stackOf(s).Releases) {
 		isAttempt := release.State == api.ReleaseDeploying || release.State == api.ReleaseFailed
 		if release.State == api.ReleaseDeployed || isAttempt && !isRollingBack {
 			return release.ID()
@@ -49,7 +59,7 @@ func (p *plan) releaseOf(s *object.Service) string {
 
 // backOff lengthens the delay of t, which follows last, if the replica keeps exiting. Any update of the service, even
 // one that changes nothing, lets the back-off start over.
-func (p *plan) backOff(s *object.Service, t, last *object.Task) {
+func backOff(s *object.Service, t, last *object.Task) {
 	if t.FromCompose() && last.RanShort() && last.Version == s.Version {
 		t.ShortRuns = last.ShortRuns + 1
 		t.Delay = max(t.Delay, object.Backoff(t.ShortRuns))
@@ -64,14 +74,59 @@ func policyDelay(t *object.Task) time.Duration {
 	return t.Delay
 }
 
-// startWait returns how long to wait before asking again whether a task may start. It is 0 or less once the task may.
-func (p *plan) startWait(s *object.Service, t *object.Task) time.Duration {
-	if wait := policyDelay(t) - p.age(t); wait > 0 || t.ShortRuns == 0 {
-		return wait
+// dependenciesOn returns the entries of other services' depends_on that name s.
+func (c *stackCache) dependenciesOn(s *object.Service) []api.Dependency {
+	found, isKnown := c.dependents[s.ID]
+	if isKnown || c.dependsOn == nil {
+		return found
 	}
-	if t.Version != s.Version || p.isDeploying(s) {
-		// The user may have cured the cause, as in another service, and waits for this replica's outcome.
-		return 0
+
+	for _, other := range c.services {
+		if other.ID == s.ID || other.Spec.Labels[api.LabelStack] != s.Spec.Labels[api.LabelStack] {
+			continue
+		}
+		for _, dependency := range c.dependsOn(other) {
+			if dependency.Service == s.Spec.Name {
+				found = append(found, dependency)
+			}
+		}
 	}
-	return min(t.Delay-p.age(t), deployPoll)
+	c.dependents[s.ID] = found
+	return found
+}
+
+// requires reports whether the depends_on of a job requires another service.
+func (c *stackCache) requires(job, other *object.Service) bool {
+	if c.dependsOn == nil {
+		return false
+	}
+	return slices.ContainsFunc(c.dependsOn(job), func(d api.Dependency) bool { return d.Required && d.Service == other.Spec.Name })
+}
+
+// isRun reports whether a task has been started, and will end by itself: it belongs to a job, or to a service such as a migration.
+func (c *stackCache) isRun(s *object.Service, t *object.Task) bool {
+	if !live(t) || !released(t) {
+		return false
+	}
+	if isJob(s) {
+		return true
+	}
+	awaitsCompletion := func(d api.Dependency) bool { return d.Condition == api.ConditionCompleted }
+	return condition(t.Spec) != swarm.RestartPolicyConditionAny && slices.ContainsFunc(c.dependenciesOn(s), awaitsCompletion)
+}
+
+// getsRequests reports whether requests would fail or wait without a task.
+func (c *stackCache) getsRequests(s *object.Service, t *object.Task) bool {
+	switch {
+	case !running(t) || isJob(s):
+		return false
+	case isDeclaredServer(t):
+		return true
+	case t.Status.Portless:
+		return false
+	}
+
+	// The task may serve other containers, as PHP does for nginx. But a worker may listen too, for its metrics, and only compose's
+	// replicas report whether they do. A long grace period tells the worker.
+	return t.Grace() <= object.DefaultGrace || len(c.dependenciesOn(s)) > 0
 }

@@ -22,38 +22,38 @@ const (
 )
 
 // updateRunWait records which service the job's next run waits for, and reports whether there is one.
-func (p *plan) updateRunWait(job *object.Service, isDue bool) (waits bool) {
+func (j *jobPlanner) updateRunWait(job *object.Service, isDue bool) (waits bool) {
 	var wait object.RunWait
 	if isDue && !job.Runs.Active && !job.Runs.Triggered {
 		since := job.Runs.Wait.Since
-		if since.IsZero() || since.After(p.Now) {
-			since = p.Now
+		if since.IsZero() || since.After(j.draft.now) {
+			since = j.draft.now
 		}
-		if name := p.awaitedService(job, p.Now.Sub(since)); name != "" {
+		if name := j.awaitedService(job, j.draft.now.Sub(since)); name != "" {
 			wait = object.RunWait{Service: name, Since: since}
 		}
 	}
 
 	if wait != job.Runs.Wait {
 		job.Runs.Wait = wait
-		p.changed = true
+		j.draft.changed = true
 	}
 	return wait.Service != ""
 }
 
 // awaitedService returns the name of a service that a due run has to wait for, or "".
-func (p *plan) awaitedService(job *object.Service, waited time.Duration) string {
+func (j *jobPlanner) awaitedService(job *object.Service, waited time.Duration) string {
 	stack := job.Spec.Labels[api.LabelStack]
 	if stack == "" {
 		return ""
 	}
-	wasMissed := p.Now.Sub(earliestStart(job.Runs)) >= missedAfter
+	wasMissed := j.draft.now.Sub(earliestStart(job.Runs)) >= missedAfter
 
-	for _, other := range p.services {
-		if other.Spec.Labels[api.LabelStack] != stack || !p.isYetToServe(other) {
+	for _, other := range j.draft.services {
+		if other.Spec.Labels[api.LabelStack] != stack || !j.isYetToServe(other) {
 			continue
 		}
-		if (wasMissed && waited < maxStackWait) || p.requires(job, other) {
+		if (wasMissed && waited < maxStackWait) || j.stacks.requires(job, other) {
 			return other.Spec.Name
 		}
 	}
@@ -68,31 +68,23 @@ func earliestStart(runs object.Runs) time.Time {
 	return runs.Timer.Next
 }
 
-// requires reports whether the depends_on of a job requires another service.
-func (p *plan) requires(job, other *object.Service) bool {
-	if p.DependsOn == nil {
-		return false
-	}
-	return slices.ContainsFunc(p.DependsOn(job), func(d api.Dependency) bool { return d.Required && d.Service == other.Spec.Name })
-}
-
 // isYetToServe reports whether a service is meant to run all the time, and has no replica that is known to serve.
-func (p *plan) isYetToServe(s *object.Service) bool {
+func (j *jobPlanner) isYetToServe(s *object.Service) bool {
 	if isJob(s) || s.Stopped() || api.Periodic(s.Spec.TaskTemplate) {
 		return false
 	}
 
-	tasks := slices.DeleteFunc(p.sorted(), func(t *object.Task) bool { return t.Service != s.ID })
-	return slices.ContainsFunc(slotsOf(tasks), p.working) && !slices.ContainsFunc(tasks, p.isKnownToServe)
+	tasks := slices.DeleteFunc(j.draft.sorted(), func(t *object.Task) bool { return t.Service != s.ID })
+	return slices.ContainsFunc(slotsOf(tasks), j.working) && !slices.ContainsFunc(tasks, j.isKnownToServe)
 }
 
 // isKnownToServe reports whether a task has been serving for trustAfter.
-func (p *plan) isKnownToServe(t *object.Task) bool {
-	if !live(t) || !running(t) || t.Status.Down != "" || !p.responds(t) {
+func (j *jobPlanner) isKnownToServe(t *object.Task) bool {
+	if !live(t) || !running(t) || t.Status.Down != "" || !j.reach.responds(t) {
 		return false
 	}
 
-	wait := trustAfter - p.since(t)
-	p.replanAfter(wait)
+	wait := trustAfter - j.draft.since(t)
+	j.draft.replanAfter(wait)
 	return wait <= 0
 }

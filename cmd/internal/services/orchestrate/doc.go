@@ -2,7 +2,8 @@
 // that are drained or gone.
 //
 // Plan is a pure function of the stored objects, the nodes and the time. It keeps no state, so a new leader can take
-// over at any point. Planning again on its own result changes nothing.
+// over at any point. Planning again on its own result changes nothing. The type plan lists the parts that do the work, all on one
+// draft of the result.
 //
 // A slot is a replica number, or a node for a global service. In the steady state it has one task that is meant to run,
 // its head. A task that names the head in Replaces is its successor. With start-first, the head stops only once the

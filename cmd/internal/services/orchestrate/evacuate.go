@@ -16,43 +16,43 @@ import (
 // to become healthy. An evacuation moves only what can move without a gap.
 
 // evacuate moves one replica off the node in s.Evacuate, start-first. It clears the request once none is left that can move.
-func (p *plan) evacuate(s *object.Service, slots []*slot) {
+func (m *mover) evacuate(s *object.Service, slots []*slot) {
 	if s.Evacuate == "" || slices.ContainsFunc(slots, inTransition) {
 		return
 	}
 
 	for _, sl := range slots {
 		// A move that failed before this request gets another attempt.
-		hasFailed := failedMove(sl) && p.since(sl.newest()) <= p.Since(s.ID)
+		hasFailed := failedMove(sl) && m.draft.since(sl.newest()) <= m.draft.observedFor(s.ID)
 		if sl.head == nil || hasFailed {
 			continue
 		}
-		if trial := p.reserveElsewhere(s, sl.head); trial != nil {
-			p.hosts.Release(trial)
-			p.addSuccessor(s, sl, true)
+		if trial := m.placer.reserveElsewhere(s, sl.head); trial != nil {
+			m.draft.hosts.Release(trial)
+			m.slots.addSuccessor(s, sl, true)
 			return
 		}
 	}
 	s.Evacuate = ""
-	p.changed = true
+	m.draft.changed = true
 }
 
 // shouldEvacuate reports whether t runs on the node that its service is leaving, and may have a successor on another node meanwhile.
-func (p *plan) shouldEvacuate(s *object.Service, t *object.Task) bool {
+func (p *placer) shouldEvacuate(s *object.Service, t *object.Task) bool {
 	if t == nil || t.Node != s.Evacuate || !live(t) || !running(t) || s.Spec.Mode.Replicated == nil {
 		return false
 	}
 
-	needsHost := p.data.Bound(s, t) || volumebinding.MountsHostPath(t) || t.Options.OfHost || len(p.joiners[s.Spec.Name]) > 0
+	needsHost := p.draft.data.Bound(s, t) || volumebinding.MountsHostPath(t) || t.Options.OfHost || len(p.joins.joiners[s.Spec.Name]) > 0
 	// Swarm's services have no depends_on that would tell.
 	mayBeOneShot := !t.FromCompose() && condition(t.Spec) == swarm.RestartPolicyConditionNone && !isDeclaredServer(t)
 	// In a compose project stop-first is not the default, so it says that two must not run at once.
-	mustRunAlone := p.soleWriter(s, t) || t.FromCompose() && stopFirst(s) && volumebinding.Single(&s.Spec)
-	return !needsHost && !mayBeOneShot && !p.isRun(s, t) && !mustRunAlone && !p.outdated(s, t)
+	mustRunAlone := soleWriter(p.draft.nodes, s, t) || t.FromCompose() && stopFirst(s) && volumebinding.Single(&s.Spec)
+	return !needsHost && !mayBeOneShot && !p.stacks.isRun(s, t) && !mustRunAlone && !p.draft.outdated(s, t)
 }
 
 // reserveElsewhere places a copy of t as an evacuation would place its successor. It returns the copy, or nil if t stays.
-func (p *plan) reserveElsewhere(s *object.Service, t *object.Task) *object.Task {
+func (p *placer) reserveElsewhere(s *object.Service, t *object.Task) *object.Task {
 	if !p.shouldEvacuate(s, t) {
 		return nil
 	}
@@ -78,6 +78,7 @@ func PreviewEvacuation(state State, node string) api.Evacuation {
 	state.Since = func(string) time.Duration { return 0 }
 	p := newPlan(state)
 	tasks := p.beginPass()
+	previewer := evacuationPreviewer{draft: p.draft, stacks: p.stacks, reach: p.reach, placer: p.placer}
 
 	byService := map[string][]*object.Task{}
 	for _, t := range tasks {
@@ -86,12 +87,12 @@ func PreviewEvacuation(state State, node string) api.Evacuation {
 
 	isStopping := func(t *object.Task) bool { return t.Node == node && !t.Wanted() && !t.Ended() }
 	var preview api.Evacuation
-	for _, s := range p.services {
-		if work := p.workUnderWay(s, byService[s.ID], node); work != "" {
+	for _, s := range p.draft.services {
+		if work := previewer.workUnderWay(s, byService[s.ID], node); work != "" {
 			preview.Busy = append(preview.Busy, work)
 		}
 		for _, t := range byService[s.ID] {
-			if t.Node == node && p.isRun(s, t) {
+			if t.Node == node && p.stacks.isRun(s, t) {
 				preview.Runs = append(preview.Runs, api.HostedRun{Service: s.Spec.Name, Task: t.ID})
 			}
 		}
@@ -100,15 +101,15 @@ func PreviewEvacuation(state State, node string) api.Evacuation {
 		}
 
 		s.Evacuate = node // s is the plan's own copy
-		if hosted := p.countHosted(s, byService[s.ID]); hosted.Movable+hosted.Staying > 0 && !isJob(s) {
+		if hosted := previewer.countHosted(s, byService[s.ID]); hosted.Movable+hosted.Staying > 0 && !isJob(s) {
 			preview.Services = append(preview.Services, hosted)
-			for _, member := range p.missingMembers(s, node) {
+			for _, member := range previewer.missingMembers(s, node) {
 				preview.Busy = append(preview.Busy, "the recovery of the database member "+member)
 			}
-			preview.PeerNodes = append(preview.PeerNodes, p.peerNodes(s, node)...)
+			preview.PeerNodes = append(preview.PeerNodes, previewer.peerNodes(s, node)...)
 		}
 	}
-	for _, hold := range p.Holds {
+	for _, hold := range state.Holds {
 		preview.Busy = append(preview.Busy, "the transfer of volume "+hold.Volume)
 	}
 
@@ -119,12 +120,20 @@ func PreviewEvacuation(state State, node string) api.Evacuation {
 	return preview
 }
 
+// evacuationPreviewer describes what the loss of a node would mean for a service.
+type evacuationPreviewer struct {
+	draft  *draft
+	stacks *stackCache
+	reach  *reachability
+	placer *placer
+}
+
 // missingMembers names the other members of a service's database that should serve on other hosts, and do not. The loss of one more may
 // cost the database its majority.
-func (p *plan) missingMembers(s *object.Service, node string) (names []string) {
-	members := volumebinding.OtherMembers(s, p.services)
-	for _, t := range p.tasks {
-		if slices.Contains(members, t.Name) && t.Node != node && live(t) && !slices.ContainsFunc(p.unended[t.Name], p.serves) {
+func (e *evacuationPreviewer) missingMembers(s *object.Service, node string) (names []string) {
+	members := volumebinding.OtherMembers(s, e.draft.services)
+	for _, t := range e.draft.tasks {
+		if slices.Contains(members, t.Name) && t.Node != node && live(t) && !slices.ContainsFunc(e.draft.unended[t.Name], e.draft.serves) {
 			names = append(names, t.Name)
 		}
 	}
@@ -132,10 +141,10 @@ func (p *plan) missingMembers(s *object.Service, node string) (names []string) {
 }
 
 // peerNodes returns the other nodes on which members of a service's database serve.
-func (p *plan) peerNodes(s *object.Service, node string) (ids []string) {
-	for _, member := range volumebinding.OtherMembers(s, p.services) {
-		for _, t := range p.unended[member] {
-			if t.Node != node && p.serves(t) {
+func (e *evacuationPreviewer) peerNodes(s *object.Service, node string) (ids []string) {
+	for _, member := range volumebinding.OtherMembers(s, e.draft.services) {
+		for _, t := range e.draft.unended[member] {
+			if t.Node != node && e.draft.serves(t) {
 				ids = append(ids, t.Node)
 			}
 		}
@@ -145,7 +154,7 @@ func (p *plan) peerNodes(s *object.Service, node string) (ids []string) {
 
 // countHosted counts a service's running replicas, as seen from the node in s.Evacuate. A paused replica counts only on that
 // node: it is affected by a reboot there, but elsewhere it cannot stand in for another.
-func (p *plan) countHosted(s *object.Service, tasks []*object.Task) api.HostedService {
+func (e *evacuationPreviewer) countHosted(s *object.Service, tasks []*object.Task) api.HostedService {
 	hosted := api.HostedService{Name: s.Spec.Name}
 	for _, t := range tasks {
 		isHere := t.Node == s.Evacuate
@@ -154,10 +163,10 @@ func (p *plan) countHosted(s *object.Service, tasks []*object.Task) api.HostedSe
 		serves := live(t) && running(t) && t.Status.Down == ""
 
 		switch {
-		case p.unreachable(t), !serves && !isPausedHere:
+		case e.reach.unreachable(t), !serves && !isPausedHere:
 		case !isHere:
 			hosted.Elsewhere++
-		case p.reserveElsewhere(s, t) != nil: // the reservation stays, because the next replica cannot have the same room
+		case e.placer.reserveElsewhere(s, t) != nil: // the reservation stays, because the next replica cannot have the same room
 			hosted.Movable++
 		default:
 			hosted.Staying++
@@ -169,14 +178,14 @@ func (p *plan) countHosted(s *object.Service, tasks []*object.Task) api.HostedSe
 }
 
 // workUnderWay describes the work on a service that the loss of a node would disturb. It returns "" if there is none.
-func (p *plan) workUnderWay(s *object.Service, tasks []*object.Task, node string) string {
+func (e *evacuationPreviewer) workUnderWay(s *object.Service, tasks []*object.Task, node string) string {
 	isHere := func(t *object.Task) bool { return t.Node == node && !t.Ended() }
 	switch {
-	case p.isDeploying(s):
+	case e.stacks.isDeploying(s):
 		return "the deploy of " + s.Spec.Labels[api.LabelStack]
 	case isJob(s) && slices.ContainsFunc(tasks, isHere):
 		return "the run of job " + s.Spec.Name
-	case slices.ContainsFunc(tasks, func(t *object.Task) bool { return isHere(t) && p.isRun(s, t) }):
+	case slices.ContainsFunc(tasks, func(t *object.Task) bool { return isHere(t) && e.stacks.isRun(s, t) }):
 		return "the run of " + s.Spec.Name
 	case underway(s):
 		return "the update of " + s.Spec.Name

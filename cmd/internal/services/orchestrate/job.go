@@ -9,6 +9,14 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
 )
 
+// jobPlanner decides which slots a job has, and when a scheduled job runs.
+type jobPlanner struct {
+	draft     *draft
+	stacks    *stackCache
+	reach     *reachability
+	evictions *evictions
+}
+
 func isJob(s *object.Service) bool {
 	return s.Spec.Mode.ReplicatedJob != nil || s.Spec.Mode.GlobalJob != nil
 }
@@ -33,10 +41,10 @@ func done(t *object.Task) bool {
 
 // currentTasks returns the tasks of the current iteration. It removes older tasks, except the ended ones of the last
 // few iterations.
-func (p *plan) currentTasks(s *object.Service, tasks []*object.Task) []*object.Task {
+func (j *jobPlanner) currentTasks(s *object.Service, tasks []*object.Task) []*object.Task {
 	if s.Job == nil {
-		s.Job = &swarm.JobStatus{LastExecution: p.Now}
-		p.changed = true
+		s.Job = &swarm.JobStatus{LastExecution: j.draft.now}
+		j.draft.changed = true
 	}
 
 	var now []*object.Task
@@ -45,28 +53,28 @@ func (p *plan) currentTasks(s *object.Service, tasks []*object.Task) []*object.T
 		case t.Desired == swarm.TaskStateRemove:
 		case current(s, t):
 			now = append(now, t)
-		case !t.Ended(), t.Iteration == nil, t.Iteration.Index+uint64(p.Settings.History()) <= iteration(s):
-			p.remove(t)
+		case !t.Ended(), t.Iteration == nil, t.Iteration.Index+uint64(j.draft.settings.History()) <= iteration(s):
+			j.draft.remove(t)
 		}
 	}
 	return now
 }
 
 // job returns the slots of the iteration that has these tasks.
-func (p *plan) job(s *object.Service, tasks []*object.Task) []*slot {
+func (j *jobPlanner) job(s *object.Service, tasks []*object.Task) []*slot {
 	if s.Spec.Mode.GlobalJob != nil {
-		return p.globalJob(s, tasks)
+		return j.globalJob(s, tasks)
 	}
-	return p.replicatedJob(s, tasks)
+	return j.replicatedJob(s, tasks)
 }
 
 // working reports whether a job's slot has a task on its way, or will get another.
-func (p *plan) working(sl *slot) bool {
-	return !finished(sl) || slices.ContainsFunc(sl.tasks, func(t *object.Task) bool { return live(t) && !p.unreachable(t) })
+func (j *jobPlanner) working(sl *slot) bool {
+	return !finished(sl) || slices.ContainsFunc(sl.tasks, func(t *object.Task) bool { return live(t) && !j.reach.unreachable(t) })
 }
 
 // replicatedJob returns the started slots, plus new ones up to MaxConcurrent. Job slots count from 0.
-func (p *plan) replicatedJob(s *object.Service, tasks []*object.Task) []*slot {
+func (j *jobPlanner) replicatedJob(s *object.Service, tasks []*object.Task) []*slot {
 	atOnce, total := 1, 0
 	if n := s.Spec.Mode.ReplicatedJob.MaxConcurrent; n != nil {
 		atOnce = int(*n)
@@ -80,7 +88,7 @@ func (p *plan) replicatedJob(s *object.Service, tasks []*object.Task) []*slot {
 	begun, busy := map[int]bool{}, 0
 	for _, sl := range slots {
 		begun[sl.number] = true
-		if p.working(sl) {
+		if j.working(sl) {
 			busy++
 		}
 	}
@@ -95,21 +103,21 @@ func (p *plan) replicatedJob(s *object.Service, tasks []*object.Task) []*slot {
 }
 
 // globalJob returns a slot for each eligible node, including nodes that joined after the job started.
-func (p *plan) globalJob(s *object.Service, tasks []*object.Task) []*slot {
+func (j *jobPlanner) globalJob(s *object.Service, tasks []*object.Task) []*slot {
 	on := map[string][]*object.Task{}
 	for _, t := range tasks {
 		on[t.Host()] = append(on[t.Host()], t)
 	}
 
 	var slots []*slot
-	for _, n := range p.Nodes {
+	for _, n := range j.draft.nodeList {
 		switch {
 		case schedule.Available(n) && meets(s, n):
 			slots = append(slots, &slot{node: n.ID, tasks: on[n.ID]})
 		case n.Spec.Availability == swarm.NodeAvailabilityDrain:
 			for _, t := range on[n.ID] {
-				if live(t) && !p.mayFinish(s, t) {
-					p.end(t, "")
+				if live(t) && !j.evictions.mayFinish(s, t) {
+					j.draft.end(t, "")
 				}
 			}
 		}

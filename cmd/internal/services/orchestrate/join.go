@@ -16,24 +16,33 @@ import (
 // A task can join the namespaces or volumes of another service's container, its lender. It runs on the lender's host, and is
 // replaced when that container is. The lender in turn keeps to hosts on which its joiners can run.
 
-// surveyJoins finds the services that are joined, and their tasks.
-func (p *plan) surveyJoins(tasks []*object.Task) {
-	p.joiners, p.lenders = map[string][]*object.Service{}, map[string][]*object.Task{}
-	for _, s := range p.services {
+// joinTracker keeps joiners and their lenders together.
+type joinTracker struct {
+	draft *draft
+	reach *reachability
+
+	joiners map[string][]*object.Service // by the name of the service that they join
+	lenders map[string][]*object.Task    // those that have a container, by service name
+}
+
+// survey finds the services that are joined, and their tasks.
+func (jt *joinTracker) survey(tasks []*object.Task) {
+	jt.joiners, jt.lenders = map[string][]*object.Service{}, map[string][]*object.Task{}
+	for _, s := range jt.draft.services {
 		for _, j := range s.Options.Joins {
-			p.joiners[j.Service] = append(p.joiners[j.Service], s)
+			jt.joiners[j.Service] = append(jt.joiners[j.Service], s)
 		}
 	}
 
 	for _, t := range tasks {
 		if t.Status.Container != "" {
-			p.lenders[t.Name] = append(p.lenders[t.Name], t)
+			jt.lenders[t.Name] = append(jt.lenders[t.Name], t)
 		}
 	}
 }
 
 // lends reports whether a task's container can be joined. It need not be ready: a VPN's published ports are its joiners'.
-func (p *plan) lends(t *object.Task, j object.Join) bool {
+func (jt *joinTracker) lends(t *object.Task, j object.Join) bool {
 	if live(t) {
 		hasProcess := running(t) || t.State() == swarm.TaskStateStarting && t.Status.PID > 0
 		return hasProcess || !j.Namespace && t.AwaitsRestart()
@@ -43,16 +52,16 @@ func (p *plan) lends(t *object.Task, j object.Join) bool {
 	}
 
 	// A container that only holds volumes does so until another takes its place, or its data moves.
-	i := slices.IndexFunc(p.services, func(s *object.Service) bool { return s.ID == t.Service })
-	return i >= 0 && p.data.Displaced(p.services[i], t) == "" && !slices.ContainsFunc(p.lenders[t.Name], func(o *object.Task) bool {
-		return sameSlot(p.services[i], t, o) && object.Older(t, o) < 0
+	i := slices.IndexFunc(jt.draft.services, func(s *object.Service) bool { return s.ID == t.Service })
+	return i >= 0 && jt.draft.data.Displaced(jt.draft.services[i], t) == "" && !slices.ContainsFunc(jt.lenders[t.Name], func(o *object.Task) bool {
+		return sameSlot(jt.draft.services[i], t, o) && object.Older(t, o) < 0
 	})
 }
 
 // lenderOn returns the task on a node whose container t should join, or nil. It prefers the same slot, then one that is ready.
-func (p *plan) lenderOn(node string, t *object.Task, j object.Join) *object.Task {
-	all := slices.DeleteFunc(slices.Clone(p.lenders[j.Service]), func(o *object.Task) bool {
-		return o.Node != node || !p.lends(o, j) || p.unreachable(o)
+func (jt *joinTracker) lenderOn(node string, t *object.Task, j object.Join) *object.Task {
+	all := slices.DeleteFunc(slices.Clone(jt.lenders[j.Service]), func(o *object.Task) bool {
+		return o.Node != node || !jt.lends(o, j) || jt.reach.unreachable(o)
 	})
 	if len(all) == 0 {
 		return nil
@@ -64,15 +73,15 @@ func (p *plan) lenderOn(node string, t *object.Task, j object.Join) *object.Task
 }
 
 // joinable returns the nodes that have all of t's lenders, or why there is none. Both are empty if t joins nothing.
-func (p *plan) joinable(t *object.Task) (nodes []string, waiting string) {
+func (jt *joinTracker) joinable(t *object.Task) (nodes []string, waiting string) {
 	joins := t.Options.Joins
 	if len(joins) == 0 {
 		return nil, ""
 	}
 
-	nodes = slices.DeleteFunc(slices.Sorted(maps.Keys(p.nodes)), func(node string) bool { return t.For != "" && node != t.For })
+	nodes = slices.DeleteFunc(slices.Sorted(maps.Keys(jt.draft.nodes)), func(node string) bool { return t.For != "" && node != t.For })
 	for i, j := range joins {
-		nodes = slices.DeleteFunc(nodes, func(node string) bool { return p.lenderOn(node, t, j) == nil })
+		nodes = slices.DeleteFunc(nodes, func(node string) bool { return jt.lenderOn(node, t, j) == nil })
 		switch {
 		case len(nodes) > 0:
 		case i > 0:
@@ -87,9 +96,9 @@ func (p *plan) joinable(t *object.Task) (nodes []string, waiting string) {
 }
 
 // join tells a task that has just been assigned which containers it joins.
-func (p *plan) join(t *object.Task) {
+func (jt *joinTracker) join(t *object.Task) {
 	for _, j := range t.Options.Joins {
-		lender := p.lenderOn(t.Node, t, j)
+		lender := jt.lenderOn(t.Node, t, j)
 		joined := object.Joined{Container: lender.Status.Container}
 		if j.Namespace {
 			joined.PID = lender.Status.PID
@@ -102,43 +111,43 @@ func (p *plan) join(t *object.Task) {
 	}
 }
 
-// checkJoins stops a task whose lender is gone, or whose joiners cannot run on its host.
-func (p *plan) checkJoins(s *object.Service, t *object.Task) {
-	if !live(t) || t.Node == "" || p.unreachable(t) {
+// check stops a task whose lender is gone, or whose joiners cannot run on its host.
+func (jt *joinTracker) check(s *object.Service, t *object.Task) {
+	if !live(t) || t.Node == "" || jt.reach.unreachable(t) {
 		return
 	}
 
 	for _, j := range t.Options.Joins {
 		was := t.Joined[j.Service]
-		if !slices.ContainsFunc(p.lenders[j.Service], func(o *object.Task) bool {
+		if !slices.ContainsFunc(jt.lenders[j.Service], func(o *object.Task) bool {
 			restarted := was.PID != 0 && o.Status.PID != 0 && was.PID != o.Status.PID
-			return o.Node == t.Node && o.Status.Container == was.Container && !restarted && p.lends(o, j)
+			return o.Node == t.Node && o.Status.Container == was.Container && !restarted && jt.lends(o, j)
 		}) {
 			t.Displaced = true
-			p.end(t, "the container of service "+j.Service+" that it joined has ended")
+			jt.draft.end(t, "the container of service "+j.Service+" that it joined has ended")
 			return
 		}
 	}
 
-	takes := func(node string) bool { return !isJob(s) && p.hosts.Fits(t, node) == "" }
-	if nodes := p.sharedHosts(s, t); !slices.Contains(nodes, t.Node) && slices.ContainsFunc(nodes, takes) {
+	takes := func(node string) bool { return !isJob(s) && jt.draft.hosts.Fits(t, node) == "" }
+	if nodes := jt.sharedHosts(s, t); !slices.Contains(nodes, t.Node) && slices.ContainsFunc(nodes, takes) {
 		t.Displaced = true
-		p.end(t, "a service that joins its container cannot run on this host")
+		jt.draft.end(t, "a service that joins its container cannot run on this host")
 	}
 }
 
 // sharedHosts returns the nodes, up or down, that constraints and data leave to a single replica and to all of its joiners.
 // It returns none if it has no joiners, or has itself to follow a lender.
-func (p *plan) sharedHosts(s *object.Service, t *object.Task) (nodes []string) {
-	joiners := p.joiners[s.Spec.Name]
+func (jt *joinTracker) sharedHosts(s *object.Service, t *object.Task) (nodes []string) {
+	joiners := jt.joiners[s.Spec.Name]
 	if len(joiners) == 0 || !volumebinding.Single(&s.Spec) || len(s.Options.Joins) > 0 {
 		return nil
 	}
 
-	suits := p.suits(s, t.Slot)
+	suits := jt.suits(s, t.Slot)
 	for _, joiner := range joiners {
 		if r := joiner.Spec.Mode.Replicated; volumebinding.Single(&joiner.Spec) && (r == nil || r.Replicas == nil || *r.Replicas > 0) {
-			theirs := p.suits(joiner, append(p.data.Slots(joiner), 1)[0])
+			theirs := jt.suits(joiner, append(jt.draft.data.Slots(joiner), 1)[0])
 			suits = slices.DeleteFunc(suits, func(node string) bool { return !slices.Contains(theirs, node) })
 		}
 	}
@@ -146,9 +155,9 @@ func (p *plan) sharedHosts(s *object.Service, t *object.Task) (nodes []string) {
 }
 
 // suits returns the nodes that a replica's constraints and volumes allow.
-func (p *plan) suits(s *object.Service, slot int) (nodes []string) {
-	v := p.data.Where(s, volumebinding.Example(s, slot), math.MaxInt64)
-	for _, n := range p.Nodes {
+func (jt *joinTracker) suits(s *object.Service, slot int) (nodes []string) {
+	v := jt.draft.data.Where(s, volumebinding.Example(s, slot), math.MaxInt64)
+	for _, n := range jt.draft.nodeList {
 		if v.Wait == "" && meets(s, n) && (v.Allow == nil || v.Allow(n)) {
 			nodes = append(nodes, n.ID)
 		}
@@ -165,8 +174,8 @@ func within(l schedule.Limits, nodes []string) schedule.Limits {
 }
 
 // explainTie says why the node that a task is tied to does not take it.
-func (p *plan) explainTie(s *object.Service, t *object.Task, n object.Node, v volumebinding.Verdict) string {
-	why := p.hosts.Fits(t, n.ID)
+func (jt *joinTracker) explainTie(s *object.Service, t *object.Task, n object.Node, v volumebinding.Verdict) string {
+	why := jt.draft.hosts.Fits(t, n.ID)
 	if v.Allow != nil && !v.Allow(n) {
 		why = cmp.Or(why, "its volumes are on another host")
 	}
@@ -174,5 +183,5 @@ func (p *plan) explainTie(s *object.Service, t *object.Task, n object.Node, v vo
 	if joins := t.Options.Joins; len(joins) > 0 {
 		return "it joins the container of service " + joins[0].Service + " on " + n.Name() + ": " + why
 	}
-	return "service " + p.joiners[s.Spec.Name][0].Spec.Name + " joins its container, so it belongs on " + n.Name() + ": " + why
+	return "service " + jt.joiners[s.Spec.Name][0].Spec.Name + " joins its container, so it belongs on " + n.Name() + ": " + why
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/cmd/internal/services/schedule"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
 
@@ -18,35 +17,45 @@ import (
 // placement apply. If that task is assigned to the host of an ended task with the same spec, it then takes that task's ID and
 // container. That is called a revival.
 
+// containerKeeper revives the containers of ended tasks, and decides when those containers and tasks are removed.
+type containerKeeper struct {
+	draft  *draft
+	stacks *stackCache
+	reach  *reachability
+	gate   *startGate
+
+	canKeepContainers map[string]bool // by node ID
+}
+
 // mayLast reports whether an assigned task keeps its container.
-func (p *plan) mayLast(t *object.Task) bool {
-	return t.FromCompose() && t.Iteration == nil && p.CanKeepContainers[t.Node]
+func (k *containerKeeper) mayLast(t *object.Task) bool {
+	return t.FromCompose() && t.Iteration == nil && k.canKeepContainers[t.Node]
 }
 
 // updateLasting brings up to date what a task's host needs to know to restart its container.
-func (p *plan) updateLasting(s *object.Service, t *object.Task) {
+func (k *containerKeeper) updateLasting(s *object.Service, t *object.Task) {
 	runsAgain := !t.Ended() || (t.Displaced && !t.Retired)
-	if runsAgain && t.Lasting != p.mayLast(t) && !p.lacksKeptAddresses(s, t) { // a host has been upgraded
+	if runsAgain && t.Lasting != k.mayLast(t) && !lacksKeptAddresses(k.draft.nodes, s, t) { // a host has been upgraded
 		t.Lasting = !t.Lasting
-		p.changed = true
+		k.draft.changed = true
 	}
 	if !t.AwaitsRestart() || t.DeployRun == t.Status.Run {
 		return
 	}
 
-	if p.isDeploying(s) {
+	if k.stacks.isDeploying(s) {
 		// The user may have cured the cause, as in another service, and waits for this replica's outcome.
 		t.DeployRun = t.Status.Run
-		p.changed = true
+		k.draft.changed = true
 	} else {
-		p.replanAfter(deployPoll)
+		k.draft.replanAfter(deployPoll)
 	}
 }
 
 // lacksKeptAddresses reports whether a task's container was created without the addresses that its replica keeps. Only a new
 // container would get them back after an exit.
-func (p *plan) lacksKeptAddresses(s *object.Service, t *object.Task) bool {
-	return !t.Lasting && len(t.Status.Networks) > 0 && len(t.Addresses) == 0 && volumebinding.KeepsAddresses(s, t, p.nodes[t.Node])
+func lacksKeptAddresses(nodes map[string]object.Node, s *object.Service, t *object.Task) bool {
+	return !t.Lasting && len(t.Status.Networks) > 0 && len(t.Addresses) == 0 && volumebinding.KeepsAddresses(s, t, nodes[t.Node])
 }
 
 func isStartRequested(t *object.Task) bool { return t.Lasting && t.Status.StartRequested != 0 }
@@ -63,14 +72,14 @@ func makeNewest(t *object.Task, tasks []*object.Task) {
 }
 
 // revivable returns the latest task whose container t could take over once that task has ended, or nil.
-func (p *plan) revivable(s *object.Service, t *object.Task) (latest *object.Task) {
-	if !t.FromCompose() || p.outdated(s, t) {
+func (k *containerKeeper) revivable(s *object.Service, t *object.Task) (latest *object.Task) {
+	if !t.FromCompose() || k.draft.outdated(s, t) {
 		return nil
 	}
-	for _, other := range p.tasks {
+	for _, other := range k.draft.tasks {
 		hasContainer := other.Lasting && other.Status.Container != "" && !other.Retired && !other.Lost
 		isOver := other.Desired == swarm.TaskStateShutdown
-		if !hasContainer || !isOver || other == t || !other.SameReplica(t) || p.outdated(s, other) {
+		if !hasContainer || !isOver || other == t || !other.SameReplica(t) || k.draft.outdated(s, other) {
 			continue
 		}
 		if latest == nil || object.Older(latest, other) < 0 {
@@ -80,55 +89,45 @@ func (p *plan) revivable(s *object.Service, t *object.Task) (latest *object.Task
 	return latest
 }
 
-// placeWithContainer places t on the host that has its replica's container, if the limits allow that. It returns that node, or "".
-func (p *plan) placeWithContainer(s *object.Service, t *object.Task, limits schedule.Limits) string {
-	earlier := p.revivable(s, t)
-	if earlier == nil || s == p.rebalancing || schedule.HasFailedOften(t, earlier.Node) {
-		return ""
-	}
-	node, _ := p.hosts.Place(t, within(limits, []string{earlier.Node}))
-	return node
-}
-
 // awaitsOwnContainer reports whether t stays unassigned for now, because the container that it would take over on a node is still
 // being stopped. It does not wait for a host that has not even acknowledged that order.
-func (p *plan) awaitsOwnContainer(s *object.Service, t *object.Task, node string) bool {
-	earlier := p.revivable(s, t)
-	if earlier == nil || earlier.Node != node || earlier.Ended() || p.unreachable(earlier) {
+func (k *containerKeeper) awaitsOwnContainer(s *object.Service, t *object.Task, node string) bool {
+	earlier := k.revivable(s, t)
+	if earlier == nil || earlier.Node != node || earlier.Ended() || k.reach.unreachable(earlier) {
 		return false
 	}
 	if earlier.Status.Down != "" {
 		return true
 	}
 
-	wait := answerTimeout - p.since(t)
-	p.replanAfter(wait)
+	wait := answerTimeout - k.draft.since(t)
+	k.draft.replanAfter(wait)
 	return wait > 0
 }
 
 // reviveAssigned revives tasks in place of the ones that the previous pass has assigned. Nobody has heard of those assignments yet.
-func (p *plan) reviveAssigned() {
-	for _, s := range p.services {
+func (k *containerKeeper) reviveAssigned() {
+	for _, s := range k.draft.services {
 		if !s.FromCompose() {
 			continue
 		}
-		for _, t := range slices.Collect(maps.Values(p.tasks)) {
-			given := p.given[t.ID]
+		for _, t := range slices.Collect(maps.Values(k.draft.tasks)) {
+			given := k.draft.given[t.ID]
 			isNewlyAssigned := t.Node != "" && (given == nil || given.Node == "")
 			if t.Service != s.ID || !isNewlyAssigned || !t.Lasting || !live(t) {
 				continue
 			}
-			if earlier := p.revivable(s, t); earlier != nil && p.canTakeOver(s, t, earlier) {
-				p.revive(earlier, t)
+			if earlier := k.revivable(s, t); earlier != nil && k.canTakeOver(s, t, earlier) {
+				k.revive(earlier, t)
 			}
 		}
 	}
 }
 
 // canTakeOver reports whether an assigned task can run in the container of an earlier task of the same spec.
-func (p *plan) canTakeOver(s *object.Service, t, earlier *object.Task) bool {
+func (k *containerKeeper) canTakeOver(s *object.Service, t, earlier *object.Task) bool {
 	// The container asks for the addresses with which it was created.
-	if len(earlier.Addresses) > 0 && !volumebinding.KeepsAddresses(s, t, p.nodes[t.Node]) && p.isAddressHeld(s, t) {
+	if len(earlier.Addresses) > 0 && !volumebinding.KeepsAddresses(s, t, k.draft.nodes[t.Node]) && k.gate.isAddressHeld(s, t) {
 		return false
 	}
 
@@ -137,8 +136,8 @@ func (p *plan) canTakeOver(s *object.Service, t, earlier *object.Task) bool {
 }
 
 // revive gives the ID and the container of an ended task to t, which takes its place.
-func (p *plan) revive(ended, t *object.Task) {
-	for _, other := range p.tasks {
+func (k *containerKeeper) revive(ended, t *object.Task) {
+	for _, other := range k.draft.tasks {
 		switch {
 		case other == t:
 		case other.Replaces == ended.ID: // it has already taken over from the earlier run
@@ -147,8 +146,8 @@ func (p *plan) revive(ended, t *object.Task) {
 			other.Replaces = ended.ID
 		}
 	}
-	delete(p.tasks, t.ID)
-	p.tasks[ended.ID] = t
+	delete(k.draft.tasks, t.ID)
+	k.draft.tasks[ended.ID] = t
 
 	t.ID = ended.ID
 	t.Rev = ended.Rev
@@ -179,63 +178,70 @@ func (p *plan) revive(ended, t *object.Task) {
 
 // cannotTakeOver reports whether a Lasting successor has failed before it was ready. Such a task does not end by itself. An update
 // that is under way judges it first.
-func (p *plan) cannotTakeOver(s *object.Service, successor *object.Task) bool {
-	hasFailed := successor.ExitsSinceRevival() > 0 || p.failsHealthCheck(successor)
+func cannotTakeOver(unended tasksByName, s *object.Service, successor *object.Task) bool {
+	hasFailed := successor.ExitsSinceRevival() > 0 || failsHealthCheck(unended, successor)
 	isJudged := underway(s) && successor.Version == s.Version
 	return successor.Lasting && hasFailed && !running(successor) && !isJudged
 }
 
-// leaveFailingHost stops a replica that has never worked on its host, if another host has yet to be tried.
-func (p *plan) leaveFailingHost(s *object.Service, sl *slot) {
-	head := sl.head
-	isSettled := sl.successor == nil && !sl.duplicates && !p.outdated(s, head)
-	mayMove := s.Spec.Mode.Global == nil && maxAttempts(head.Spec) == 0
-	if !isSettled || !mayMove || head.Rests() || !schedule.HasNeverWorked(head) {
-		return
-	}
-
-	trial := *head
-	trial.Replaces = head.ID
-	trial.Why = schedule.WhyNeverWorked
-	trial.Failures = schedule.FailuresAfter(&trial)
-	p.hosts.Release(head)
-	trial.Node, _, _ = p.pick(s, &trial)
-	p.hosts.Release(&trial)
-	p.hosts.Take(head)
-
-	if trial.Node != "" && !schedule.HasFailedOften(&trial, trial.Node) {
-		p.end(head, schedule.WhyNeverWorked)
-	}
-}
-
 // retire has the containers of a slot's earlier tasks removed, once no rollback can return to them. The container of a task that
 // has failed stays for its user to look into, until a later task has been replaced in its turn.
-func (p *plan) retire(s *object.Service, sl *slot) {
+func (k *containerKeeper) retire(s *object.Service, sl *slot) {
 	if sl.head == nil || !sl.head.Serves() || inTransition(sl) || unfinished(s) {
 		return
 	}
 
 	isSuperseded := false
 	for _, t := range slices.Backward(sl.tasks) {
-		if !t.Ended() || p.tasks[t.ID] == nil {
+		if !t.Ended() || k.draft.tasks[t.ID] == nil {
 			continue
 		}
-		isSuperseded = isSuperseded || (t.Lasting && !p.hasEndedInFailure(t))
+		isSuperseded = isSuperseded || (t.Lasting && !hasEndedInFailure(k.draft.unended, t))
 		if !isSuperseded || t.Retired || t.Status.Container == "" {
 			continue
 		}
-		if p.isDeploying(s) {
-			p.replanAfter(deployPoll)
+		if k.stacks.isDeploying(s) {
+			k.draft.replanAfter(deployPoll)
 			return
 		}
 		t.Retired = true
-		p.changed = true
+		k.draft.changed = true
 	}
 }
 
 // hasEndedInFailure reports whether a task that has ended was unhealthy, or had failed early and never recovered.
-func (p *plan) hasEndedInFailure(t *object.Task) bool {
+func hasEndedInFailure(unended tasksByName, t *object.Task) bool {
 	exit, hasExited := t.Status.LastExit()
 	hasRecovered := hasExited && t.Status.Time.Sub(exit.Time) > exit.Delay+object.StableRun && !t.Status.Started.IsZero()
-	return api.FailsHealthCheck(t.Status.Err) || (p.hasFailedEarly(t, object.StableRun) && !hasRecovered)
+	return api.FailsHealthCheck(t.Status.Err) || (hasFailedEarly(unended, t, object.StableRun) && !hasRecovered)
+}
+
+// pruneHistory deletes the slot's oldest ended tasks beyond the limit.
+func (k *containerKeeper) pruneHistory(s *object.Service, sl *slot) {
+	limit := k.draft.settings.History()
+	if u := s.Update; u != nil && (u.State == swarm.UpdateStateUpdating || u.State == swarm.UpdateStateRollbackStarted) {
+		limit = max(limit, object.DefaultHistory) // an update counts its failures from the history
+	}
+	if n := maxAttempts(s.Spec.TaskTemplate); n > 0 {
+		limit = n + 1 // exhausted counts attempts from the history
+	}
+
+	lastSuccess := finishedBeforeFailures(sl)
+	left := 0
+	for _, t := range sl.tasks {
+		if k.draft.tasks[t.ID] != nil && t != lastSuccess {
+			left++
+		}
+	}
+
+	for _, t := range sl.tasks {
+		if t == lastSuccess {
+			continue
+		}
+		isSurplus := left > limit && t != k.revivable(s, sl.newest())
+		if k.draft.tasks[t.ID] != nil && t.Ended() && t != sl.newest() && !done(t) && (isSurplus || k.draft.data.LeftBehind(s, t)) {
+			k.draft.forget(t)
+			left--
+		}
+	}
 }

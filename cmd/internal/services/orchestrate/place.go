@@ -12,9 +12,22 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
 
+// placer chooses the hosts of tasks, and stops a task that is on the wrong host.
+type placer struct {
+	draft      *draft
+	stacks     *stackCache
+	reach      *reachability
+	joins      *joinTracker
+	gate       *startGate
+	containers *containerKeeper
+
+	canStartFirst bool
+	rebalancing   *object.Service // the one service being rebalanced
+}
+
 // place assigns t, which replaces before. With startFirst it looks for room for both. Otherwise, or if that fails, t
 // may reuse the resources of before, and waits for it to end.
-func (p *plan) place(s *object.Service, t, before *object.Task, startFirst bool) {
+func (p *placer) place(s *object.Service, t, before *object.Task, startFirst bool) {
 	if volumebinding.PinnedHost(s.Spec) != "" && t.Version == s.Version {
 		t.Spec.Placement = s.Spec.TaskTemplate.Placement // a pin changes without an update
 	}
@@ -26,34 +39,34 @@ func (p *plan) place(s *object.Service, t, before *object.Task, startFirst bool)
 
 	beside := before == nil || before.Ended() || node != "" && (node != before.Node || !sharesNetwork(t))
 	if node == "" && before != nil {
-		p.hosts.Release(before)
+		p.draft.hosts.Release(before)
 		node, code, waiting = p.pick(s, t)
-		p.hosts.Take(before)
+		p.draft.hosts.Take(before)
 	}
 
-	p.wait(t, code, waiting)
-	if node == "" || !startFirst && p.awaitsOwnContainer(s, t, node) {
+	p.draft.wait(t, code, waiting)
+	if node == "" || !startFirst && p.containers.awaitsOwnContainer(s, t, node) {
 		return
 	}
 
 	t.Node, t.For = node, ""
-	t.Lasting = p.mayLast(t)
-	p.changed = true
-	p.hosts.Take(t)
-	p.data.Bind(s, t)
-	p.join(t)
-	p.unended[t.Name] = append(p.unended[t.Name], t)
-	t.SoleWriter = p.soleWriter(s, t)
+	t.Lasting = p.containers.mayLast(t)
+	p.draft.changed = true
+	p.draft.hosts.Take(t)
+	p.draft.data.Bind(s, t)
+	p.joins.join(t)
+	p.draft.unended[t.Name] = append(p.draft.unended[t.Name], t)
+	t.SoleWriter = soleWriter(p.draft.nodes, s, t)
 	if startFirst && beside && before != nil && before.Node == node {
 		hasStorage := t.SoleWriter || len(volumebinding.Writable(t)) > 0
-		t.StartsFirst = hasStorage && p.CanStartFirst && volumebinding.AsksStartFirst(s)
+		t.StartsFirst = hasStorage && p.canStartFirst && volumebinding.AsksStartFirst(s)
 	}
-	if before != nil && before.Node != node && p.needsHostToJudgeOverlap(s, t) {
+	if before != nil && before.Node != node && needsHostToJudgeOverlap(p.draft.nodes, s, t) {
 		t.SoleWriter = true
 	}
-	t.TakesNamesAddress = p.wantsNamesAddress(s, t) && !p.isAddressHeld(s, t)
+	t.TakesNamesAddress = wantsNamesAddress(p.draft.nodes, s, t) && !p.gate.isAddressHeld(s, t)
 	if t.Gated = t.SoleWriter || t.TakesNamesAddress; t.Gated || !beside {
-		p.desire(t, swarm.TaskStateReady)
+		p.draft.desire(t, swarm.TaskStateReady)
 	}
 }
 
@@ -64,37 +77,37 @@ func sharesNetwork(t *object.Task) bool {
 }
 
 // pick returns the node for a task, or else why it waits.
-func (p *plan) pick(s *object.Service, t *object.Task) (node string, code object.Wait, waiting string) {
-	if p.Settings.Rehearsal && volumebinding.MountsFileServer(s, p.Nodes) {
+func (p *placer) pick(s *object.Service, t *object.Task) (node string, code object.Wait, waiting string) {
+	if p.draft.settings.Rehearsal && volumebinding.MountsFileServer(s, p.draft.nodeList) {
 		return "", object.WaitData, schedule.Unsuitable("this cluster is a rehearsal, which mounts nothing from file servers")
 	}
 
-	tied, waiting := p.joinable(t)
+	tied, waiting := p.joins.joinable(t)
 	if waiting != "" {
 		return "", object.WaitJoined, waiting
 	}
 	if tied == nil {
-		tied = p.sharedHosts(s, t)
+		tied = p.joins.sharedHosts(s, t)
 	}
 
-	v := p.data.Where(s, t, p.age(t))
+	v := p.draft.data.Where(s, t, p.draft.age(t))
 	switch {
 	case v.Held:
 		return "", object.WaitHold, schedule.Unsuitable(v.Wait)
 	case v.Wait != "":
 		return "", object.WaitData, schedule.Unsuitable(v.Wait)
 	case v.Later > 0:
-		p.replanAfter(v.Later)
+		p.draft.replanAfter(v.Later)
 		return "", "", ""
 	case t.For != "":
-		if waiting = p.hosts.Fits(t, t.For); waiting != "" {
+		if waiting = p.draft.hosts.Fits(t, t.For); waiting != "" {
 			return "", object.WaitHost, waiting
 		}
 		return t.For, "", ""
 	}
 
-	v.Avoid = volumebinding.OtherMembers(s, p.services)
-	if p.shouldEvacuate(s, p.tasks[t.Replaces]) {
+	v.Avoid = volumebinding.OtherMembers(s, p.draft.services)
+	if p.shouldEvacuate(s, p.draft.tasks[t.Replaces]) {
 		v.Limits = excluding(v.Limits, s.Evacuate)
 	}
 	if v.Rank == nil {
@@ -103,16 +116,16 @@ func (p *plan) pick(s *object.Service, t *object.Task) (node string, code object
 		}
 		v.Rank = p.stay(s, t)
 	}
-	if node, waiting = p.hosts.Place(t, within(v.Limits, tied)); node != "" {
+	if node, waiting = p.draft.hosts.Place(t, within(v.Limits, tied)); node != "" {
 		return node, "", ""
 	}
 
-	code, why := object.WaitData, v.Explain(func(node string) string { return p.hosts.Fits(t, node) })
-	fitsElsewhere := func(n object.Node) bool { return p.hosts.Fits(t, n.ID) == "" && (v.Allow == nil || v.Allow(n)) }
-	if len(tied) > 0 && slices.ContainsFunc(p.Nodes, fitsElsewhere) {
-		code, why = object.WaitJoined, p.explainTie(s, t, p.nodes[tied[0]], v)
+	code, why := object.WaitData, v.Explain(func(node string) string { return p.draft.hosts.Fits(t, node) })
+	fitsElsewhere := func(n object.Node) bool { return p.draft.hosts.Fits(t, n.ID) == "" && (v.Allow == nil || v.Allow(n)) }
+	if len(tied) > 0 && slices.ContainsFunc(p.draft.nodeList, fitsElsewhere) {
+		code, why = object.WaitJoined, p.joins.explainTie(s, t, p.draft.nodes[tied[0]], v)
 	}
-	if t.WaitsFor == object.WaitHold && p.isPinnedAwayFromData(s) {
+	if t.WaitsFor == object.WaitHold && isPinnedAwayFromData(p.draft.data, s) {
 		code = object.WaitHold // a move ends only when the pin has followed the data, and requests must wait until then
 	}
 	if why != "" {
@@ -121,18 +134,18 @@ func (p *plan) pick(s *object.Service, t *object.Task) (node string, code object
 	return "", object.WaitHost, waiting
 }
 
-func (p *plan) isPinnedAwayFromData(s *object.Service) bool {
+func isPinnedAwayFromData(data *volumebinding.Table, s *object.Service) bool {
 	pinned := volumebinding.PinnedHost(s.Spec)
-	hosts := p.data.DataHosts(s.Spec.Name)
+	hosts := data.DataHosts(s.Spec.Name)
 	return pinned != "" && len(hosts) == 1 && hosts[0] != pinned
 }
 
 // stay ranks the predecessor's host first if other hosts may lack something: the files behind a bind mount, a device,
 // or whatever made the last attempt fail.
-func (p *plan) stay(s *object.Service, t *object.Task) func(object.Node) int {
-	before := p.tasks[t.Replaces]
+func (p *placer) stay(s *object.Service, t *object.Task) func(object.Node) int {
+	before := p.draft.tasks[t.Replaces]
 	local := volumebinding.MountsHostPath(t) || t.Options.OfHost
-	if before != nil && len(before.Remote) > 0 && p.needsHostToJudgeOverlap(s, before) {
+	if before != nil && len(before.Remote) > 0 && needsHostToJudgeOverlap(p.draft.nodes, s, before) {
 		local = true
 	}
 	if before == nil || s == p.rebalancing || !local && (len(t.Failures) == 0 || !running(before)) {
@@ -142,27 +155,74 @@ func (p *plan) stay(s *object.Service, t *object.Task) func(object.Node) int {
 }
 
 // checkVolumes stops a task that must get off its volumes, and tells the others which ones are theirs.
-func (p *plan) checkVolumes(s *object.Service, t *object.Task) {
+func (p *placer) checkVolumes(s *object.Service, t *object.Task) {
 	if !live(t) || t.Node == "" {
 		return
 	}
-	if why := p.data.Displaced(s, t); why != "" && !p.stopsLater(s, t) {
+	if why := p.draft.data.Displaced(s, t); why != "" && !p.stopsLater(s, t) {
 		t.Displaced = true
-		p.end(t, why)
+		p.draft.end(t, why)
 		return
 	}
-	if t.Gated && !released(t) && len(t.Volumes) == 0 && p.unreachable(t) { // there is no data to wait for yet
+	if t.Gated && !released(t) && len(t.Volumes) == 0 && p.reach.unreachable(t) { // there is no data to wait for yet
 		t.Displaced = true
-		p.end(t, "its host does not respond")
+		p.draft.end(t, "its host does not respond")
 		return
 	}
 
-	if remote := volumebinding.Remote(t, p.nodes[t.Node]); len(remote) > 0 && !slices.Equal(remote, t.Remote) {
+	if remote := volumebinding.Remote(t, p.draft.nodes[t.Node]); len(remote) > 0 && !slices.Equal(remote, t.Remote) {
 		t.Remote = remote
-		p.changed = true
+		p.draft.changed = true
 	}
-	if ids, _ := p.data.Identities(s, t); !maps.Equal(ids, t.Volumes) {
+	if ids, _ := p.draft.data.Identities(s, t); !maps.Equal(ids, t.Volumes) {
 		t.Volumes = ids
-		p.changed = true
+		p.draft.changed = true
 	}
+}
+
+// placeWithContainer places t on the host that has its replica's container, if the limits allow that. It returns that node, or "".
+func (p *placer) placeWithContainer(s *object.Service, t *object.Task, limits schedule.Limits) string {
+	earlier := p.containers.revivable(s, t)
+	if earlier == nil || s == p.rebalancing || schedule.HasFailedOften(t, earlier.Node) {
+		return ""
+	}
+	node, _ := p.draft.hosts.Place(t, within(limits, []string{earlier.Node}))
+	return node
+}
+
+// leaveFailingHost stops a replica that has never worked on its host, if another host has yet to be tried.
+func (p *placer) leaveFailingHost(s *object.Service, sl *slot) {
+	head := sl.head
+	isSettled := sl.successor == nil && !sl.duplicates && !p.draft.outdated(s, head)
+	mayMove := s.Spec.Mode.Global == nil && maxAttempts(head.Spec) == 0
+	if !isSettled || !mayMove || head.Rests() || !schedule.HasNeverWorked(head) {
+		return
+	}
+
+	trial := *head
+	trial.Replaces = head.ID
+	trial.Why = schedule.WhyNeverWorked
+	trial.Failures = schedule.FailuresAfter(&trial)
+	p.draft.hosts.Release(head)
+	trial.Node, _, _ = p.pick(s, &trial)
+	p.draft.hosts.Release(&trial)
+	p.draft.hosts.Take(head)
+
+	if trial.Node != "" && !schedule.HasFailedOften(&trial, trial.Node) {
+		p.draft.end(head, schedule.WhyNeverWorked)
+	}
+}
+
+// stopsLater reports whether a task on a held volume goes on serving for now. The move or the restore cannot proceed before a queue
+// worker on the same host has finished its work, and visitors should not wait for that too.
+func (p *placer) stopsLater(s *object.Service, t *object.Task) bool {
+	if !p.draft.data.Held(t) || !t.Serves() || !p.stacks.getsRequests(s, t) {
+		return false
+	}
+
+	return slices.ContainsFunc(p.draft.services, func(other *object.Service) bool {
+		return slices.ContainsFunc(p.draft.unended[other.Spec.Name], func(o *object.Task) bool {
+			return o.Node == t.Node && mayRun(o) && p.draft.data.Held(o) && !p.stacks.getsRequests(other, o)
+		})
+	})
 }

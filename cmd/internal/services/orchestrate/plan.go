@@ -1,10 +1,6 @@
 package orchestrate
 
 import (
-	"cmp"
-	"maps"
-	"reflect"
-	"slices"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -12,7 +8,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
-	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
 
 // State is the input of Plan, which does not modify it.
@@ -80,335 +75,145 @@ func Plan(s State) Changes {
 			break
 		}
 	}
-	return p.changes()
+	return p.draft.changes(s)
 }
 
-// plan holds working copies of a State's services and tasks.
+// plan runs its parts over a draft, pass by pass. Each part uses only parts that are listed before it.
 type plan struct {
-	State
-	services []*object.Service
-	tasks    map[string]*object.Task
-	given    map[string]*object.Task // the unmodified tasks
-	nodes    map[string]object.Node
-
-	compared    Comparisons
-	stacks      map[string]api.Stack         // the results of State.Stack
-	dependents  map[string][]api.Dependency  // the results of dependenciesOn, by service ID
-	ports       map[string]map[string]uint16 // those of routes, by the label's text
-	hosts       *schedule.Scheduler
-	data        *volumebinding.Table
-	unended     map[string][]*object.Task    // the assigned ones, by service name
-	joiners     map[string][]*object.Service // by the name of the service that they join
-	lenders     map[string][]*object.Task    // those that have a container, by service name
-	leaving     map[string]string            // reasons by ID, for tasks that must leave their node
-	awaited     map[string]bool              // by ID, the tasks that keep their place although their host is down
-	lacksRoom   map[string]bool              // by ID, the services with a successor that fits on no host
-	rebalancing *object.Service              // the one service being rebalanced
-	changed     bool                         // by this pass
-	again       time.Duration
+	draft      *draft
+	stacks     *stackCache
+	router     *router
+	reach      *reachability
+	evictions  *evictions
+	joins      *joinTracker
+	gate       *startGate
+	containers *containerKeeper
+	placer     *placer
+	standby    *routeSwitch
+	slots      *slotReconciler
+	updater    *updater
+	mover      *mover
+	jobs       *jobPlanner
+	scaler     *scaler
 }
 
 func newPlan(s State) *plan {
-	p := &plan{
-		State: s, tasks: map[string]*object.Task{}, given: map[string]*object.Task{}, nodes: map[string]object.Node{},
-		compared: Comparisons{}, ports: map[string]map[string]uint16{}, stacks: map[string]api.Stack{},
+	p := &plan{draft: newDraft(s)}
+	p.stacks = &stackCache{
+		services: p.draft.services, readStack: s.Stack, dependsOn: s.DependsOn, records: map[string]api.Stack{},
 		dependents: map[string][]api.Dependency{},
 	}
-	for _, v := range s.Services {
-		c := *v
-		p.services = append(p.services, &c)
+	p.router = &router{draft: p.draft, edgeNetwork: s.EdgeNetwork, ports: map[string]map[string]uint16{}}
+	p.reach = &reachability{draft: p.draft, router: p.router}
+	p.evictions = &evictions{draft: p.draft, stacks: p.stacks}
+	p.joins = &joinTracker{draft: p.draft, reach: p.reach}
+	p.gate = &startGate{draft: p.draft, reach: p.reach}
+	p.containers = &containerKeeper{
+		draft: p.draft, stacks: p.stacks, reach: p.reach, gate: p.gate, canKeepContainers: s.CanKeepContainers,
 	}
-
-	slices.SortFunc(p.services, func(a, b *object.Service) int {
-		return cmp.Or(a.Created.Compare(b.Created), cmp.Compare(a.ID, b.ID))
-	})
-
-	for _, t := range s.Tasks {
-		c := *t
-		p.tasks[t.ID], p.given[t.ID] = &c, t
+	p.placer = &placer{
+		draft: p.draft, stacks: p.stacks, reach: p.reach, joins: p.joins, gate: p.gate, containers: p.containers,
+		canStartFirst: s.CanStartFirst,
 	}
-
-	for _, n := range s.Nodes {
-		p.nodes[n.ID] = n
+	p.standby = &routeSwitch{
+		draft: p.draft, router: p.router, reach: p.reach, evictions: p.evictions, canSwitchRoutes: s.CanSwitchRoutes,
 	}
-	p.data = volumebinding.New(volumebinding.State{Services: p.services, Nodes: s.Nodes, Bindings: s.Bindings, Holds: s.Holds, Now: s.Now})
+	p.slots = &slotReconciler{
+		draft: p.draft, stacks: p.stacks, reach: p.reach, evictions: p.evictions, gate: p.gate, placer: p.placer,
+		standby: p.standby, newID: s.NewID,
+	}
+	p.updater = &updater{draft: p.draft, reach: p.reach, standby: p.standby, slots: p.slots}
+	p.mover = &mover{draft: p.draft, joins: p.joins, placer: p.placer, slots: p.slots}
+	p.jobs = &jobPlanner{draft: p.draft, stacks: p.stacks, reach: p.reach, evictions: p.evictions}
+	p.scaler = &scaler{draft: p.draft, reach: p.reach, evictions: p.evictions, slots: p.slots}
 	return p
 }
 
 // beginPass gathers what a pass needs to know of all services, and returns the tasks, the oldest first.
 func (p *plan) beginPass() []*object.Task {
-	p.changed, p.again = false, 0
-	tasks := p.sorted()
-	p.hosts = schedule.New(p.Nodes, tasks)
-	p.findAwaited(tasks)
-	p.markLost(tasks)
-	p.survey(tasks)
-	p.surveyJoins(tasks)
-	p.data.Reconcile(tasks)
-	p.findLeaving(tasks)
-	p.pickRebalance()
+	p.draft.changed, p.draft.again = false, 0
+	tasks := p.draft.sorted()
+	p.draft.hosts = schedule.New(p.draft.nodeList, tasks)
+	p.reach.findAwaited(tasks)
+	p.reach.markLost(tasks)
+	p.reach.survey(tasks)
+	p.joins.survey(tasks)
+	p.draft.data.Reconcile(tasks)
+	p.evictions.findLeaving(tasks)
+	p.placer.pickRebalance()
 	return tasks
 }
 
 // pass reconciles every service once, and reports whether anything changed.
 func (p *plan) pass() bool {
-	p.reviveAssigned()
+	p.containers.reviveAssigned()
 	tasks := p.beginPass()
 
 	of := map[string][]*object.Task{}
 	for _, t := range tasks {
 		of[t.Service] = append(of[t.Service], t)
 	}
-	for _, s := range p.services {
-		p.route(s, of[s.ID])
+	for _, s := range p.draft.services {
+		p.router.route(s, of[s.ID])
 		p.service(s, of[s.ID])
 		delete(of, s.ID)
 	}
 	for _, t := range tasks {
 		if _, unknown := of[t.Service]; unknown {
-			p.remove(t)
+			p.draft.remove(t)
 		}
 	}
 
 	for _, t := range tasks {
 		if t.Desired == swarm.TaskStateRemove && (t.Ended() || t.Node == "") {
-			p.forget(t)
+			p.draft.forget(t)
 		}
 	}
-	return p.changed
+	return p.draft.changed
 }
 
-// sorted returns the tasks, the oldest first.
-func (p *plan) sorted() []*object.Task {
-	tasks := make([]*object.Task, 0, len(p.tasks))
-	for _, t := range p.tasks {
-		tasks = append(tasks, t)
+// service runs one reconciliation pass over a service.
+func (p *plan) service(s *object.Service, tasks []*object.Task) {
+	for _, t := range tasks {
+		p.containers.updateLasting(s, t)
 	}
-	slices.SortFunc(tasks, object.Older)
-	return tasks
-}
-
-// changes returns the differences from the initial State.
-func (p *plan) changes() Changes {
-	c := Changes{Again: p.again}
-	c.Bind, c.Unbind = p.data.Changes()
-	for _, before := range p.State.Services {
-		i := slices.IndexFunc(p.services, func(s *object.Service) bool { return s.ID == before.ID })
-		if !reflect.DeepEqual(before, p.services[i]) {
-			c.Services = append(c.Services, p.services[i])
-		}
-	}
-
-	for _, t := range p.State.Tasks {
-		if p.tasks[t.ID] == nil {
-			c.Delete = append(c.Delete, t.ID)
-		}
-	}
-	for _, t := range p.sorted() {
-		if b := p.given[t.ID]; b == nil || !same(b, t) {
-			c.Tasks = append(c.Tasks, t)
-		}
-	}
-	return c
-}
-
-// same compares the fields that Plan may change in an existing task.
-func same(a, b *object.Task) bool {
-	return a.Node == b.Node && a.Waiting == b.Waiting && a.WaitsFor == b.WaitsFor && a.For == b.For && a.Desired == b.Desired &&
-		a.Why == b.Why && a.Lost == b.Lost && a.Displaced == b.Displaced && maps.Equal(a.Volumes, b.Volumes) && slices.Equal(a.Remote, b.Remote) &&
-		a.Routed.Equal(b.Routed) && a.Replaces == b.Replaces && a.Lasting == b.Lasting && a.Run == b.Run && a.DeployRun == b.DeployRun &&
-		a.Retired == b.Retired && a.StandbySince.Equal(b.StandbySince)
-}
-
-// The changes that a plan makes to tasks.
-
-func (p *plan) desire(t *object.Task, d swarm.TaskState) {
-	if t.Desired != d {
-		t.Desired, t.Waiting, t.WaitsFor = d, "", ""
-		p.changed = true
-	}
-}
-
-// wait records what a task waits for. Without a reason it waits for nothing.
-func (p *plan) wait(t *object.Task, code object.Wait, why string) {
-	if why == "" {
-		code = ""
-	}
-	if t.Waiting != why || t.WaitsFor != code {
-		t.Waiting, t.WaitsFor = why, code
-		p.changed = true
-	}
-}
-
-// end shuts a task down, or deletes it if it was never assigned.
-func (p *plan) end(t *object.Task, why string) {
-	if t.Node == "" {
-		p.forget(t)
+	p.draft.obeyStartRequest(s, tasks)
+	if s.Stopped() && !s.Scheduled() { // its schedule pauses instead
+		p.draft.stop(s, tasks)
 		return
 	}
-	if why != "" {
-		t.Why = why
-	}
-	p.desire(t, swarm.TaskStateShutdown)
-}
 
-// remove marks a task to be stopped and then deleted.
-func (p *plan) remove(t *object.Task) { p.desire(t, swarm.TaskStateRemove) }
+	before := p.draft.changed
+	p.draft.changed = false
 
-func (p *plan) forget(t *object.Task) {
-	if p.tasks[t.ID] == nil {
-		return
-	}
-	delete(p.tasks, t.ID)
-	p.hosts.Release(t)
-	p.changed = true
-}
-
-// replanAfter requests another plan within d.
-func (p *plan) replanAfter(d time.Duration) {
-	if d > 0 && (p.again == 0 || d < p.again) {
-		p.again = d
-	}
-}
-
-// since returns how long the task has been in its state; 0 if this plan created, assigned or revived it.
-func (p *plan) since(t *object.Task) time.Duration {
-	if given := p.given[t.ID]; given != nil && given.Node == t.Node && given.Run == t.Run {
-		return p.Since(t.ID)
-	}
-	return 0
-}
-
-// age returns how long the task has existed, even if the leader that created it had a fast clock.
-func (p *plan) age(t *object.Task) time.Duration { return max(p.Now.Sub(t.Created), p.since(t)) }
-
-// Predicates on tasks.
-
-// unreachable reports whether the task's host is down and not waited for, has been without its daemon for daemonGrace, or ignores the task.
-func (p *plan) unreachable(t *object.Task) bool {
-	if t.Node == "" {
-		return false
-	}
-	switch p.nodes[t.Node].Status.State {
-	case swarm.NodeStateDown:
-		return !p.awaited[t.ID]
-	case swarm.NodeStateUnknown:
-		// A host that was down answers again before its daemon does. It may have rebooted, so a replacement stays in charge.
-		if p.hasReplacement(t) {
-			return true
-		}
-		wait := max(daemonGrace, p.Settings.FailoverDelay()) - p.since(t)
-		p.replanAfter(wait)
-		return wait <= 0
-	}
-	return p.unanswered(t)
-}
-
-// unanswered reports whether the task's host is up, but has not acknowledged it for answerTimeout.
-func (p *plan) unanswered(t *object.Task) bool {
-	if t.State() != swarm.TaskStateAssigned || p.nodes[t.Node].Status.State != swarm.NodeStateReady {
-		return false
-	}
-
-	wait := answerTimeout - p.since(t)
-	p.replanAfter(wait)
-	return wait <= 0
-}
-
-// survey finds the tasks that hosts have not ended, the hosts that ignore one, and the services that lack room.
-func (p *plan) survey(tasks []*object.Task) {
-	p.unended = map[string][]*object.Task{}
-	p.lacksRoom = map[string]bool{}
 	for _, t := range tasks {
-		if t.Node == "" && t.Replaces != "" && t.WaitsFor == object.WaitHost {
-			p.lacksRoom[t.Service] = true
-		}
-		if t.Node == "" || t.Ended() {
-			continue
-		}
-		p.unended[t.Name] = append(p.unended[t.Name], t)
-		if p.unanswered(t) {
-			p.hosts.Stall(t.Node)
-		}
-	}
-}
-
-// live reports whether the task is meant to run and is not known to have ended.
-func live(t *object.Task) bool { return t.Wanted() && !t.Ended() }
-
-func running(t *object.Task) bool { return t.State() == swarm.TaskStateRunning }
-
-// failed reports whether the task ended without being told to, even with exit code 0.
-func failed(t *object.Task) bool {
-	switch t.State() {
-	case swarm.TaskStateComplete, swarm.TaskStateFailed, swarm.TaskStateRejected:
-		return true
-	}
-	return false
-}
-
-// markLost orphans the tasks of hosts that were removed, or have been down for orphanAfter.
-func (p *plan) markLost(tasks []*object.Task) {
-	for _, t := range tasks {
-		if t.Node == "" || t.Ended() {
-			continue
-		}
-		if _, member := p.nodes[t.Node]; member && !p.abandoned(t) {
-			continue
-		}
-		t.Lost = true
-		p.changed = true
-		if t.Wanted() {
-			t.Desired = swarm.TaskStateShutdown
-		}
-	}
-}
-
-// abandoned reports whether to give up on an unreachable task. Time does not prove that a writer or a run has ended.
-func (p *plan) abandoned(t *object.Task) bool {
-	if !p.unreachable(t) || p.since(t) < orphanAfter || t.Scheduled() && released(t) {
-		return false
-	}
-	n := p.nodes[t.Node]
-	return len(volumebinding.Writable(t)) == 0 || n.Status.State == swarm.NodeStateDown && len(volumebinding.Remote(t, n)) == 0
-}
-
-// findLeaving finds the tasks whose node is drained or no longer satisfies them, except those that may finish their run.
-func (p *plan) findLeaving(tasks []*object.Task) {
-	p.leaving = map[string]string{}
-	of := map[string]*object.Service{}
-	for _, s := range p.services {
-		of[s.ID] = s
+		p.placer.checkVolumes(s, t)
+		p.joins.check(s, t)
 	}
 
-	on := map[string][]*object.Task{}
-	for _, t := range tasks {
-		if !live(t) {
-			continue
-		}
-		if p.nodes[t.Node].Spec.Availability == swarm.NodeAvailabilityDrain {
-			p.leaving[t.ID] = ""
-			continue
-		}
-		if t.Desired == swarm.TaskStateReady { // may be waiting for its predecessor's resources
-			continue
-		}
-
-		now := *t
-		if s := of[t.Service]; s != nil && !s.Scheduled() && (!unfinished(s) || !p.outdated(s, t)) {
-			now.Spec.Placement = s.Spec.TaskTemplate.Placement // placement can change without replacing the task
-		}
-		on[t.Node] = append(on[t.Node], &now)
+	var slots []*slot
+	switch mode := s.Spec.Mode; {
+	case s.Scheduled():
+		slots = p.jobs.scheduledJob(s, tasks)
+	case isJob(s):
+		slots = p.jobs.job(s, p.jobs.currentTasks(s, tasks))
+	case mode.Global != nil:
+		slots = p.scaler.global(s, tasks)
+	default:
+		slots = p.scaler.replicated(s, tasks)
 	}
 
-	for _, n := range p.Nodes {
-		for _, t := range schedule.Evictions(n, on[n.ID]) {
-			p.leaving[t.ID] = "assigned node no longer meets constraints"
-		}
+	for _, sl := range slots {
+		p.slots.reconcile(s, sl)
 	}
-
-	maps.DeleteFunc(p.leaving, func(id, _ string) bool {
-		t := p.tasks[id]
-		return of[t.Service] != nil && p.mayFinish(of[t.Service], t)
-	})
+	if !p.draft.changed && !isJob(s) { // these count slots, so the slots must have settled
+		p.updater.update(s, slots)
+		p.mover.evacuate(s, slots)
+		p.mover.rebalance(s, slots)
+	}
+	for _, sl := range slots {
+		p.containers.retire(s, sl)
+		p.containers.pruneHistory(s, sl)
+	}
+	p.draft.changed = p.draft.changed || before
 }

@@ -1,90 +1,36 @@
 package orchestrate
 
 import (
-	"slices"
+	"maps"
 
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/schedule"
 )
 
 // Planned work, such as a drain or the move of a volume, interrupts as little as it can. This file has the rules for that.
 
+// evictions knows which tasks must leave their node.
+type evictions struct {
+	draft  *draft
+	stacks *stackCache
+
+	leaving map[string]string // the reasons, by task ID
+}
+
 // leavesGently reports whether a task that must leave its node is replaced whatever its restart policy, or may finish if it runs to
 // completion. Swarm's services get that only from an evacuation: Swarm's drain stops them like a crash.
-func (p *plan) leavesGently(t *object.Task) bool {
-	spec := p.nodes[t.Node].Spec
+func leavesGently(nodes map[string]object.Node, t *object.Task) bool {
+	spec := nodes[t.Node].Spec
 	isEvacuated := spec.Availability == swarm.NodeAvailabilityDrain && spec.Labels[api.LabelEvacuated] == "true"
 	return t.FromCompose() || isEvacuated
 }
 
 // mayFinish reports whether a task stays on a node that it would have to leave, until its run has ended.
-func (p *plan) mayFinish(s *object.Service, t *object.Task) bool {
-	return p.leavesGently(t) && p.isRun(s, t)
-}
-
-// isRun reports whether a task has been started, and will end by itself: it belongs to a job, or to a service such as a migration.
-func (p *plan) isRun(s *object.Service, t *object.Task) bool {
-	if !live(t) || !released(t) {
-		return false
-	}
-	if isJob(s) {
-		return true
-	}
-	awaitsCompletion := func(d api.Dependency) bool { return d.Condition == api.ConditionCompleted }
-	return condition(t.Spec) != swarm.RestartPolicyConditionAny && slices.ContainsFunc(p.dependenciesOn(s), awaitsCompletion)
-}
-
-// dependenciesOn returns the entries of other services' depends_on that name s.
-func (p *plan) dependenciesOn(s *object.Service) []api.Dependency {
-	found, isKnown := p.dependents[s.ID]
-	if isKnown || p.DependsOn == nil {
-		return found
-	}
-
-	for _, other := range p.services {
-		if other.ID == s.ID || other.Spec.Labels[api.LabelStack] != s.Spec.Labels[api.LabelStack] {
-			continue
-		}
-		for _, dependency := range p.DependsOn(other) {
-			if dependency.Service == s.Spec.Name {
-				found = append(found, dependency)
-			}
-		}
-	}
-	p.dependents[s.ID] = found
-	return found
-}
-
-// stopsLater reports whether a task on a held volume goes on serving for now. The move or the restore cannot proceed before a queue
-// worker on the same host has finished its work, and visitors should not wait for that too.
-func (p *plan) stopsLater(s *object.Service, t *object.Task) bool {
-	if !p.data.Held(t) || !t.Serves() || !p.getsRequests(s, t) {
-		return false
-	}
-
-	return slices.ContainsFunc(p.services, func(other *object.Service) bool {
-		return slices.ContainsFunc(p.unended[other.Spec.Name], func(o *object.Task) bool {
-			return o.Node == t.Node && mayRun(o) && p.data.Held(o) && !p.getsRequests(other, o)
-		})
-	})
-}
-
-// getsRequests reports whether requests would fail or wait without a task.
-func (p *plan) getsRequests(s *object.Service, t *object.Task) bool {
-	switch {
-	case !running(t) || isJob(s):
-		return false
-	case isDeclaredServer(t):
-		return true
-	case t.Status.Portless:
-		return false
-	}
-
-	// The task may serve other containers, as PHP does for nginx. But a worker may listen too, for its metrics, and only compose's
-	// replicas report whether they do. A long grace period tells the worker.
-	return t.Grace() <= object.DefaultGrace || len(p.dependenciesOn(s)) > 0
+func (e *evictions) mayFinish(s *object.Service, t *object.Task) bool {
+	return leavesGently(e.draft.nodes, t) && e.stacks.isRun(s, t)
 }
 
 // isDeclaredServer reports whether a task has a route or a published port.
@@ -103,4 +49,44 @@ func Stranded(tasks []*object.Task, node string) (stranded []*object.Task) {
 		}
 	}
 	return stranded
+}
+
+// findLeaving finds the tasks whose node is drained or no longer satisfies them, except those that may finish their run.
+func (e *evictions) findLeaving(tasks []*object.Task) {
+	e.leaving = map[string]string{}
+	of := map[string]*object.Service{}
+	for _, s := range e.draft.services {
+		of[s.ID] = s
+	}
+
+	on := map[string][]*object.Task{}
+	for _, t := range tasks {
+		if !live(t) {
+			continue
+		}
+		if e.draft.nodes[t.Node].Spec.Availability == swarm.NodeAvailabilityDrain {
+			e.leaving[t.ID] = ""
+			continue
+		}
+		if t.Desired == swarm.TaskStateReady { // may be waiting for its predecessor's resources
+			continue
+		}
+
+		now := *t
+		if s := of[t.Service]; s != nil && !s.Scheduled() && (!unfinished(s) || !e.draft.outdated(s, t)) {
+			now.Spec.Placement = s.Spec.TaskTemplate.Placement // placement can change without replacing the task
+		}
+		on[t.Node] = append(on[t.Node], &now)
+	}
+
+	for _, n := range e.draft.nodeList {
+		for _, t := range schedule.Evictions(n, on[n.ID]) {
+			e.leaving[t.ID] = "assigned node no longer meets constraints"
+		}
+	}
+
+	maps.DeleteFunc(e.leaving, func(id, _ string) bool {
+		t := e.draft.tasks[id]
+		return of[t.Service] != nil && e.mayFinish(of[t.Service], t)
+	})
 }

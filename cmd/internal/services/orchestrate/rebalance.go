@@ -13,37 +13,45 @@ import (
 // leader does.
 const rebalanceGrace = 5 * time.Second
 
+// mover moves running replicas on request, to rebalance a service or to evacuate a node.
+type mover struct {
+	draft  *draft
+	joins  *joinTracker
+	placer *placer
+	slots  *slotReconciler
+}
+
 // rebalance moves one replica to a less loaded node, start-first. It clears the request once no move helps or one has
 // failed.
-func (p *plan) rebalance(s *object.Service, slots []*slot) {
-	if s != p.rebalancing || slices.ContainsFunc(slots, inTransition) {
+func (m *mover) rebalance(s *object.Service, slots []*slot) {
+	if s != m.placer.rebalancing || slices.ContainsFunc(slots, inTransition) {
 		return
 	}
 
 	// Joiners would follow their lender, and make the other host look better again.
-	if s.Spec.Mode.Global == nil && len(p.joiners[s.Spec.Name]) == 0 && !slices.ContainsFunc(slots, failedMove) {
+	if s.Spec.Mode.Global == nil && len(m.joins.joiners[s.Spec.Name]) == 0 && !slices.ContainsFunc(slots, failedMove) {
 		for _, sl := range slots {
-			if serves(sl) && !p.data.Bound(s, sl.head) && p.moveHelps(s, sl.head) {
-				p.addSuccessor(s, sl, true)
+			if serves(sl) && !m.draft.data.Bound(s, sl.head) && m.placer.moveHelps(s, sl.head) {
+				m.slots.addSuccessor(s, sl, true)
 				return
 			}
 		}
 	}
 
-	if wait := rebalanceGrace - p.Since(s.ID); wait > 0 && slices.ContainsFunc(p.Nodes, away) {
-		p.replanAfter(wait)
+	if wait := rebalanceGrace - m.draft.observedFor(s.ID); wait > 0 && slices.ContainsFunc(m.draft.nodeList, away) {
+		m.draft.replanAfter(wait)
 		return
 	}
 	s.Rebalance = false
-	p.changed = true
+	m.draft.changed = true
 }
 
 // pickRebalance selects one service to rebalance, so that only one replica moves at a time. It skips services that are
 // updating.
-func (p *plan) pickRebalance() {
+func (p *placer) pickRebalance() {
 	p.rebalancing = nil
-	if i := slices.IndexFunc(p.services, func(s *object.Service) bool { return s.Rebalance && !underway(s) }); i >= 0 {
-		p.rebalancing = p.services[i]
+	if i := slices.IndexFunc(p.draft.services, func(s *object.Service) bool { return s.Rebalance && !underway(s) }); i >= 0 {
+		p.rebalancing = p.draft.services[i]
 	}
 }
 
@@ -58,16 +66,16 @@ func failedMove(sl *slot) bool {
 
 // moveHelps reports whether moving the task would even out the task counts of its service, or else the totals. Each
 // move is a strict improvement, so rebalancing terminates.
-func (p *plan) moveHelps(s *object.Service, t *object.Task) bool {
-	same, all := p.hosts.Count(t.Node, t.Service)
+func (p *placer) moveHelps(s *object.Service, t *object.Task) bool {
+	same, all := p.draft.hosts.Count(t.Node, t.Service)
 
-	p.hosts.Release(t)
+	p.draft.hosts.Release(t)
 	moved := *t
 	moved.Failures = nil
 	moved.Node, _, _ = p.pick(s, &moved)
-	p.hosts.Release(&moved)
-	there, allThere := p.hosts.Count(moved.Node, t.Service)
-	p.hosts.Take(t)
+	p.draft.hosts.Release(&moved)
+	there, allThere := p.draft.hosts.Count(moved.Node, t.Service)
+	p.draft.hosts.Take(t)
 
 	return moved.Node != "" && moved.Node != t.Node && (there+1 < same || there+1 == same && allThere+1 < all)
 }

@@ -58,13 +58,13 @@ func finished(sl *slot) bool {
 
 // tooSoon reports whether the slot's last task failed before its own delay ran out, for example on a missing image. The
 // next task must wait for the rest of it: tasks are prepared immediately, and would otherwise fail in a tight loop.
-func (p *plan) tooSoon(s *object.Service, sl *slot) bool {
+func (r *slotReconciler) tooSoon(s *object.Service, sl *slot) bool {
 	last := sl.newest()
-	if last == nil || !failed(last) || p.outdated(s, last) {
+	if last == nil || !failed(last) || r.draft.outdated(s, last) {
 		return false
 	}
-	wait := policyDelay(last) - p.age(last)
-	p.replanAfter(wait)
+	wait := policyDelay(last) - r.draft.age(last)
+	r.draft.replanAfter(wait)
 	return wait > 0
 }
 
@@ -108,34 +108,4 @@ func finishedBeforeFailures(sl *slot) *object.Task {
 		}
 	}
 	return nil
-}
-
-// pruneHistory deletes the slot's oldest ended tasks beyond the limit.
-func (p *plan) pruneHistory(s *object.Service, sl *slot) {
-	limit := p.Settings.History()
-	if u := s.Update; u != nil && (u.State == swarm.UpdateStateUpdating || u.State == swarm.UpdateStateRollbackStarted) {
-		limit = max(limit, object.DefaultHistory) // an update counts its failures from the history
-	}
-	if n := maxAttempts(s.Spec.TaskTemplate); n > 0 {
-		limit = n + 1 // exhausted counts attempts from the history
-	}
-
-	lastSuccess := finishedBeforeFailures(sl)
-	left := 0
-	for _, t := range sl.tasks {
-		if p.tasks[t.ID] != nil && t != lastSuccess {
-			left++
-		}
-	}
-
-	for _, t := range sl.tasks {
-		if t == lastSuccess {
-			continue
-		}
-		isSurplus := left > limit && t != p.revivable(s, sl.newest())
-		if p.tasks[t.ID] != nil && t.Ended() && t != sl.newest() && !done(t) && (isSurplus || p.data.LeftBehind(s, t)) {
-			p.forget(t)
-			left--
-		}
-	}
 }

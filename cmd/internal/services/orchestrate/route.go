@@ -2,17 +2,28 @@ package orchestrate
 
 import (
 	"maps"
+	"slices"
+
+	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
+// router tells tasks on which ports the proxies reach them.
+type router struct {
+	draft *draft
+
+	edgeNetwork string
+	ports       map[string]map[string]uint16 // those of routes, by the label's text
+}
+
 // route gives a service's live tasks the ports of its routes.
 //
 // A task that an update is to replace keeps the port that it had for a route, because the new one may belong to the new image.
-func (p *plan) route(s *object.Service, tasks []*object.Task) {
-	ports := p.routedPorts(s)
-	if len(ports) > 0 && p.EdgeNetwork == "" {
+func (rt *router) route(s *object.Service, tasks []*object.Task) {
+	ports := rt.routedPorts(s)
+	if len(ports) > 0 && rt.edgeNetwork == "" {
 		return
 	}
 
@@ -23,9 +34,9 @@ func (p *plan) route(s *object.Service, tasks []*object.Task) {
 
 		var want object.Routed
 		if len(ports) > 0 && object.ForeignNetwork(t.Spec, t.Options) == "" {
-			want = object.Routed{Network: p.EdgeNetwork, Ports: ports}
+			want = object.Routed{Network: rt.edgeNetwork, Ports: ports}
 		}
-		if want.Network != "" && !want.Equal(t.Routed) && p.outdated(s, t) {
+		if want.Network != "" && !want.Equal(t.Routed) && rt.draft.outdated(s, t) {
 			want.Ports = maps.Clone(ports)
 			for route, port := range t.Routed.Ports {
 				if ports[route] != 0 {
@@ -36,14 +47,14 @@ func (p *plan) route(s *object.Service, tasks []*object.Task) {
 
 		if !want.Equal(t.Routed) {
 			t.Routed = want
-			p.changed = true
+			rt.draft.changed = true
 		}
 	}
 }
 
 // routedPorts returns the ports of a service's routes, by host and path.
-func (p *plan) routedPorts(s *object.Service) map[string]uint16 {
-	ports, known := p.ports[s.Spec.Labels[api.LabelRoutes]]
+func (rt *router) routedPorts(s *object.Service) map[string]uint16 {
+	ports, known := rt.ports[s.Spec.Labels[api.LabelRoutes]]
 	if known {
 		return ports
 	}
@@ -56,6 +67,12 @@ func (p *plan) routedPorts(s *object.Service) map[string]uint16 {
 		}
 	}
 
-	p.ports[s.Spec.Labels[api.LabelRoutes]] = ports
+	rt.ports[s.Spec.Labels[api.LabelRoutes]] = ports
 	return ports
+}
+
+// hasVisitors reports whether the service has an HTTP route or an ingress port.
+func (rt *router) hasVisitors(s *object.Service) bool {
+	isOnAllHosts := func(port swarm.PortConfig) bool { return port.PublishMode != swarm.PortConfigPublishModeHost }
+	return len(rt.routedPorts(s)) > 0 || slices.ContainsFunc(s.Endpoint.Ports, isOnAllHosts)
 }

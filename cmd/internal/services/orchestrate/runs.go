@@ -22,31 +22,31 @@ const clockCheck = 15 * time.Second
 const skipAfter = 2 * time.Minute
 
 // scheduledJob begins and ends runs, and returns the slots of the one in progress.
-func (p *plan) scheduledJob(s *object.Service, tasks []*object.Task) []*slot {
-	timer, fired := p.timer(s)
-	fired = fired && !p.dropsTime(s)
+func (j *jobPlanner) scheduledJob(s *object.Service, tasks []*object.Task) []*slot {
+	timer, fired := j.timer(s)
+	fired = fired && !dropsTime(j.draft.now, s)
 	if was := s.Runs.Timer; !fired && (timer.Schedule != was.Schedule || !timer.Next.Equal(was.Next)) { // only a run uses a time up
-		s.Runs.Timer, p.changed = timer, true
+		s.Runs.Timer, j.draft.changed = timer, true
 	}
 
-	now := p.currentTasks(s, tasks)
+	now := j.currentTasks(s, tasks)
 	due := (fired || s.Runs.Triggered) && !s.Paused()
-	waits := p.updateRunWait(s, due)
+	waits := j.updateRunWait(s, due)
 	switch {
 	case s.Runs.Active:
-		return p.continueRun(s, now, due)
+		return j.continueRun(s, now, due)
 	case slices.ContainsFunc(now, live): // it was an ordinary job when these began
-		s.Runs.Active, p.changed = true, true
+		s.Runs.Active, j.draft.changed = true, true
 	case due && !waits:
-		s.Job = &swarm.JobStatus{JobIteration: swarm.Version{Index: iteration(s) + 1}, LastExecution: p.Now}
-		s.Runs.Timer, s.Runs.Triggered, s.Runs.Active, p.changed = timer, false, true, true
+		s.Job = &swarm.JobStatus{JobIteration: swarm.Version{Index: iteration(s) + 1}, LastExecution: j.draft.now}
+		s.Runs.Timer, s.Runs.Triggered, s.Runs.Active, j.draft.changed = timer, false, true, true
 	}
 	return nil
 }
 
 // dropsTime reports whether the job's labels forgo the run whose time has come. During a run the time stays due, so that a run which
 // hangs is reported.
-func (p *plan) dropsTime(s *object.Service) bool {
+func dropsTime(now time.Time, s *object.Service) bool {
 	due, last := s.Runs.Timer.Next, s.Runs.Last
 	switch {
 	case s.Runs.Active:
@@ -55,12 +55,12 @@ func (p *plan) dropsTime(s *object.Service) bool {
 		hasRun := last.Error == "" || last.Task != "" // or else it has only waited
 		return hasRun && s.Spec.Labels[api.LabelConcurrency] == api.ConcurrencyForbid
 	}
-	return p.Now.Sub(due) > skipAfter && s.Spec.Labels[api.LabelMissedFires] == api.MissedFiresSkip
+	return now.Sub(due) > skipAfter && s.Spec.Labels[api.LabelMissedFires] == api.MissedFiresSkip
 }
 
 // timer returns the job's timer as it is now, and whether it has fired.
-func (p *plan) timer(s *object.Service) (cron.Timer, bool) {
-	if s.Paused() || p.Settings.Rehearsal {
+func (j *jobPlanner) timer(s *object.Service) (cron.Timer, bool) {
+	if s.Paused() || j.draft.settings.Rehearsal {
 		return cron.Timer{}, false
 	}
 
@@ -69,36 +69,36 @@ func (p *plan) timer(s *object.Service) (cron.Timer, bool) {
 		return s.Runs.Timer, false
 	}
 
-	timer, fired := when.Advance(s.Runs.Timer, p.Now)
-	p.replanAfter(min(timer.Next.Sub(p.Now), clockCheck))
+	timer, fired := when.Advance(s.Runs.Timer, j.draft.now)
+	j.draft.replanAfter(min(timer.Next.Sub(j.draft.now), clockCheck))
 	return timer, fired
 }
 
 // continueRun returns the slots of the run in progress, or ends it. If the next is due, it gives up on what only waits.
-func (p *plan) continueRun(s *object.Service, tasks []*object.Task, due bool) []*slot {
+func (j *jobPlanner) continueRun(s *object.Service, tasks []*object.Task, due bool) []*slot {
 	for _, t := range tasks {
 		switch {
 		case !live(t):
 		case s.Paused():
-			p.end(t, "the job was stopped, or scaled to 0")
-		case !released(t) && p.outdated(s, t): // the update may be what it waits for
+			j.draft.end(t, "the job was stopped, or scaled to 0")
+		case !released(t) && j.draft.outdated(s, t): // the update may be what it waits for
 			t.Displaced = true
-			p.end(t, "the job was updated")
+			j.draft.end(t, "the job was updated")
 		}
 	}
 
-	tasks = slices.DeleteFunc(tasks, func(t *object.Task) bool { return p.tasks[t.ID] == nil })
+	tasks = slices.DeleteFunc(tasks, func(t *object.Task) bool { return j.draft.tasks[t.ID] == nil })
 	var slots []*slot
 	if !s.Paused() {
-		slots = p.job(s, tasks)
+		slots = j.job(s, tasks)
 	}
 
-	goesOn := func(sl *slot) bool { return p.working(sl) && (!due || !p.stalled(sl)) }
+	goesOn := func(sl *slot) bool { return j.working(sl) && (!due || !j.stalled(sl)) }
 	if slices.ContainsFunc(tasks, mayRun) || slices.ContainsFunc(slots, goesOn) {
 		return slots
 	}
 
-	p.endRun(s, tasks)
+	j.endRun(s, tasks)
 	return nil
 }
 
@@ -106,22 +106,22 @@ func (p *plan) continueRun(s *object.Service, tasks []*object.Task, due bool) []
 func mayRun(t *object.Task) bool { return released(t) && !t.Ended() }
 
 // stalled reports whether a slot waits for a host, or for another attempt.
-func (p *plan) stalled(sl *slot) bool {
+func (j *jobPlanner) stalled(sl *slot) bool {
 	t := sl.newest()
-	return t != nil && (failed(t) || live(t) && (t.Waiting != "" || t.Delay > 0 || p.unreachable(t)))
+	return t != nil && (failed(t) || live(t) && (t.Waiting != "" || t.Delay > 0 || j.reach.unreachable(t)))
 }
 
 // endRun records the result of the run that has these tasks, and calls off those that have yet to start.
-func (p *plan) endRun(s *object.Service, tasks []*object.Task) {
-	run := &api.JobRun{Number: iteration(s), Began: s.Job.LastExecution, Ended: p.Now}
+func (j *jobPlanner) endRun(s *object.Service, tasks []*object.Task) {
+	run := &api.JobRun{Number: iteration(s), Began: s.Job.LastExecution, Ended: j.draft.now}
 	if run.Error, run.Task = failure(s, tasks); run.Error == "" {
-		s.Runs.Succeeded = p.Now
+		s.Runs.Succeeded = j.draft.now
 	}
-	s.Runs.Active, s.Runs.Last, p.changed = false, run, true
+	s.Runs.Active, s.Runs.Last, j.draft.changed = false, run, true
 
 	for _, t := range tasks {
 		if t.Wanted() && !done(t) {
-			p.end(t, "")
+			j.draft.end(t, "")
 		}
 	}
 }

@@ -223,7 +223,7 @@ func TestTimeDuringARunIsSkipped(t *testing.T) {
 		s := &object.Service{}
 		s.Spec.Labels = map[string]string{api.LabelConcurrency: concurrency}
 		s.Runs.Last = &api.JobRun{Ended: s.Runs.Timer.Next.Add(time.Second)}
-		if got := new(plan).dropsTime(s); got != want {
+		if got := dropsTime(time.Time{}, s); got != want {
 			t.Errorf("%s: dropped is %t", concurrency, got)
 		}
 	}

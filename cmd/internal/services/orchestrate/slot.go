@@ -26,6 +26,19 @@ type slot struct {
 	duplicates  bool         // there are several heads; resolve that before starting anything
 }
 
+// slotReconciler creates, starts and replaces the tasks of one slot at a time.
+type slotReconciler struct {
+	draft     *draft
+	stacks    *stackCache
+	reach     *reachability
+	evictions *evictions
+	gate      *startGate
+	placer    *placer
+	standby   *routeSwitch
+
+	newID func() string
+}
+
 // newest returns the slot's latest task, or nil.
 func (sl *slot) newest() *object.Task {
 	if len(sl.tasks) == 0 {
@@ -34,24 +47,46 @@ func (sl *slot) newest() *object.Task {
 	return sl.tasks[len(sl.tasks)-1]
 }
 
+// reconcile handles one slot, independently of the others.
+func (r *slotReconciler) reconcile(s *object.Service, sl *slot) {
+	r.classify(s, sl)
+	if sl.head == nil {
+		// An update does not wait for a host that is down, whatever the restart policy. But it repeats no scheduled run.
+		stranded := sl.unreachable != nil && sl.unreachable == sl.newest() && r.draft.outdated(s, sl.unreachable) && !s.Scheduled()
+		if (stranded || !finished(sl)) && !r.tooSoon(s, sl) {
+			r.fill(s, sl)
+		}
+		return
+	}
+
+	r.handOver(s, sl)
+	if live(sl.head) {
+		r.start(s, sl.head)
+		r.gate.disown(sl)
+		r.gate.giveUpAddresses(s, sl.head)
+		r.evict(s, sl)
+		r.placer.leaveFailingHost(s, sl)
+	}
+}
+
 // classify finds the slot's head and successor. It shuts down ended tasks and duplicates.
-func (p *plan) classify(s *object.Service, sl *slot) {
+func (r *slotReconciler) classify(s *object.Service, sl *slot) {
 	var present []*object.Task
 	sl.head, sl.successor, sl.unreachable, sl.duplicates = nil, nil, nil, false
 	for _, t := range sl.tasks {
 		switch {
-		case !t.Wanted() || done(t) || p.tasks[t.ID] == nil:
+		case !t.Wanted() || done(t) || r.draft.tasks[t.ID] == nil:
 		case t.Ended():
 			makeNewest(t, sl.tasks)
-			p.desire(t, swarm.TaskStateShutdown)
-		case p.unreachable(t):
+			r.draft.desire(t, swarm.TaskStateShutdown)
+		case r.reach.unreachable(t):
 			sl.unreachable = t
-			if p.unanswered(t) {
-				p.wait(t, object.WaitAnswer, "its host does not take it up; is that disk full, or the host cut off from the leader?")
+			if r.reach.unanswered(t) {
+				r.draft.wait(t, object.WaitAnswer, "its host does not take it up; is that disk full, or the host cut off from the leader?")
 			}
 		default:
 			if t.WaitsFor == object.WaitAnswer {
-				p.wait(t, "", "")
+				r.draft.wait(t, "", "")
 			}
 			present = append(present, t)
 		}
@@ -60,7 +95,7 @@ func (p *plan) classify(s *object.Service, sl *slot) {
 
 	if slices.ContainsFunc(sl.tasks, done) { // the job is done; any other task is a duplicate
 		for _, t := range present {
-			p.end(t, "")
+			r.draft.end(t, "")
 		}
 		return
 	}
@@ -75,7 +110,7 @@ func (p *plan) classify(s *object.Service, sl *slot) {
 	}
 
 	if len(heads) > 0 {
-		sl.head, sl.duplicates = p.choose(s, heads), len(heads) > 1
+		sl.head, sl.duplicates = r.choose(s, heads), len(heads) > 1
 	}
 
 	for _, t := range successors {
@@ -83,7 +118,7 @@ func (p *plan) classify(s *object.Service, sl *slot) {
 			continue
 		}
 		if sl.successor != nil { // it was itself replaced while its host was down
-			p.end(sl.successor, "")
+			r.draft.end(sl.successor, "")
 		}
 		sl.successor = t
 	}
@@ -91,71 +126,71 @@ func (p *plan) classify(s *object.Service, sl *slot) {
 
 // choose picks one of several heads, which occur when a host returns after its tasks were replaced. It prefers the
 // current spec, then a running task, then the oldest. It stops the others once the winner is known to run.
-func (p *plan) choose(s *object.Service, heads []*object.Task) *object.Task {
+func (r *slotReconciler) choose(s *object.Service, heads []*object.Task) *object.Task {
 	rank := func(t *object.Task) int {
-		r := 0
-		if !released(t) && p.soleWriter(s, t) { // it could not start before the other has ended
-			r += 4
+		penalty := 0
+		if !released(t) && soleWriter(r.draft.nodes, s, t) { // it could not start before the other has ended
+			penalty += 4
 		}
-		if p.outdated(s, t) {
-			r += 2
+		if r.draft.outdated(s, t) {
+			penalty += 2
 		}
 		if !running(t) {
-			r++
+			penalty++
 		}
-		return r
+		return penalty
 	}
 	stays := slices.MinFunc(heads, func(a, b *object.Task) int { return cmp.Or(cmp.Compare(rank(a), rank(b)), object.Older(a, b)) })
-	if len(heads) == 1 || !running(stays) && !p.soleWriter(s, stays) {
+	if len(heads) == 1 || !running(stays) && !soleWriter(r.draft.nodes, s, stays) {
 		return stays
 	}
 
-	if wait := settleTime - p.since(stays); wait > 0 {
-		p.replanAfter(wait)
+	if wait := settleTime - r.draft.since(stays); wait > 0 {
+		r.draft.replanAfter(wait)
 		return stays
 	}
 	for _, t := range heads {
 		if t != stays {
-			p.end(t, "")
+			r.draft.end(t, "")
 		}
 	}
 	return stays
 }
 
 // handOver advances the replacement of a slot's head by its successor.
-func (p *plan) handOver(s *object.Service, sl *slot) {
+func (r *slotReconciler) handOver(s *object.Service, sl *slot) {
 	head, successor := sl.head, sl.successor
 	if successor == nil {
 		if last := sl.newest(); last.Replaces == head.ID && last.Finished() { // it did its work before it was seen to run
-			p.end(head, "")
+			r.draft.end(head, "")
 		}
 		return
 	}
-	why, leaving := p.leaving[head.ID]
-	reason, lost := p.leaving[successor.ID]
+	why, leaving := r.evictions.leaving[head.ID]
+	reason, lost := r.evictions.leaving[successor.ID]
 
 	switch {
-	case !running(successor) && (lost || p.outdated(s, successor)): // its host is unfit, or its spec outdated: start over
-		p.end(successor, reason)
+	case !running(successor) && (lost || r.draft.outdated(s, successor)): // its host is unfit, or its spec outdated: start over
+		r.draft.end(successor, reason)
 		sl.successor = nil
-	case successor.OnStandby() && p.serves(head) && p.outdated(s, successor): // no switch to its release is coming
-		p.end(successor, "")
+	case successor.OnStandby() && r.draft.serves(head) && r.draft.outdated(s, successor): // no switch to its release is coming
+		r.draft.end(successor, "")
 		sl.successor = nil
-	case p.cannotTakeOver(s, successor), paused(s) && running(successor) && !head.OnStandby() && p.isStillNeeded(s, sl):
-		p.end(successor, schedule.WhyFailedToTakeOver)
+	case cannotTakeOver(r.draft.unended, s, successor), paused(s) && running(successor) && !head.OnStandby() && r.standby.isStillNeeded(s, sl):
+		r.draft.end(successor, schedule.WhyFailedToTakeOver)
 		sl.successor = nil
 	case successor.Node == "":
-		p.place(s, successor, head, (!stopFirst(s) || leaving) && !p.mustStopFirst(s, head))
+		r.placer.place(s, successor, head, (!stopFirst(s) || leaving) && !mustStopFirst(r.draft.nodes, s, head))
 		if successor.Node == "" && leaving { // the head must leave even without a replacement
-			p.end(head, why)
+			r.draft.end(head, why)
 		}
-	case running(successor) && p.isStillNeeded(s, sl):
+	case running(successor) && r.standby.isStillNeeded(s, sl):
 	case running(successor), successor.StartsFirst && successor.Status.StopsFirst != "":
-		p.end(head, why)
+		r.draft.end(head, why)
 	case successor.StartsFirst && running(head):
-		p.start(s, successor)
+		r.start(s, successor)
 	case successor.Desired == swarm.TaskStateReady && (prepared(successor) || !running(head)):
-		p.end(head, why)
+		r.draft.end(head, why)
 	}
 }
 
@@ -164,43 +199,27 @@ func prepared(t *object.Task) bool {
 }
 
 // start lets a prepared head run, once its delay has passed, its volumes are known and its predecessors have ended.
-func (p *plan) start(s *object.Service, head *object.Task) {
+func (r *slotReconciler) start(s *object.Service, head *object.Task) {
 	if head.Node == "" {
-		before := p.tasks[head.Replaces]
-		if before != nil && (before.Ended() || p.unreachable(before)) {
+		before := r.draft.tasks[head.Replaces]
+		if before != nil && (before.Ended() || r.reach.unreachable(before)) {
 			before = nil
 		}
-		p.place(s, head, before, false)
+		r.placer.place(s, head, before, false)
 	}
 
 	if head.Desired != swarm.TaskStateReady {
 		return
 	}
-	if wait := p.startWait(s, head); wait > 0 {
-		p.replanAfter(wait)
+	if wait := r.startWait(s, head); wait > 0 {
+		r.draft.replanAfter(wait)
 		return
 	}
 
-	if head.Node == "" || p.clear(s, head) {
+	if head.Node == "" || r.gate.clear(s, head) {
 		head.Gated = false
-		p.desire(head, targetState(s))
+		r.draft.desire(head, targetState(s))
 	}
-}
-
-// clear reports whether nothing stands in the way of an assigned task.
-func (p *plan) clear(s *object.Service, t *object.Task) bool {
-	before := p.predecessor(s, t)
-	if !p.soleWriter(s, t) {
-		// The leader can pass an address only to a container that exists.
-		return before == nil && (!t.Gated || prepared(t))
-	}
-	if before != nil {
-		p.wait(t, object.WaitPredecessor, p.explainWait(t, before))
-		return false
-	}
-
-	_, known := p.data.Identities(s, t)
-	return known && prepared(t)
 }
 
 // targetState returns the desired state of a service's started tasks.
@@ -212,61 +231,61 @@ func targetState(s *object.Service) swarm.TaskState {
 }
 
 // fill creates a task for a slot without a head.
-func (p *plan) fill(s *object.Service, sl *slot) {
+func (r *slotReconciler) fill(s *object.Service, sl *slot) {
 	last := sl.newest()
-	t := p.create(s, sl)
+	t := r.create(s, sl)
 	if last == nil || last == sl.unreachable { // if last is still running, choose resolves the duplicate
-		p.place(s, t, nil, true)
+		r.placer.place(s, t, nil, true)
 		return
 	}
 
 	t.Replaces = last.ID
 	if failed(last) && !isStartRequested(last) {
 		t.Delay = restartDelay(last.Spec)
-		p.backOff(s, t, last)
+		backOff(s, t, last)
 	}
 	if t.Delay > 0 || !last.Ended() {
 		t.Desired = swarm.TaskStateReady
 	}
-	p.place(s, t, last, false)
+	r.placer.place(s, t, last, false)
 }
 
 // addSuccessor creates a task to replace the slot's head.
-func (p *plan) addSuccessor(s *object.Service, sl *slot, startFirst bool) {
-	startFirst = startFirst && !p.mustStopFirst(s, sl.head)
-	sl.successor = p.create(s, sl)
+func (r *slotReconciler) addSuccessor(s *object.Service, sl *slot, startFirst bool) {
+	startFirst = startFirst && !mustStopFirst(r.draft.nodes, s, sl.head)
+	sl.successor = r.create(s, sl)
 	sl.successor.Replaces = sl.head.ID
 	if !startFirst {
 		sl.successor.Desired = swarm.TaskStateReady
 	}
-	p.place(s, sl.successor, sl.head, startFirst)
+	r.placer.place(s, sl.successor, sl.head, startFirst)
 }
 
 // failedToTakeOver reports whether a successor has failed, or has been stopped because it was failing.
 func failedToTakeOver(t *object.Task) bool { return failed(t) || t.Why == schedule.WhyFailedToTakeOver }
 
 // mayRetry reports whether the head may get a successor now. After a failed successor it waits for the restart delay.
-func (p *plan) mayRetry(s *object.Service, sl *slot) bool {
+func (r *slotReconciler) mayRetry(s *object.Service, sl *slot) bool {
 	last := sl.newest()
-	if last.Replaces != sl.head.ID || !failedToTakeOver(last) || p.outdated(s, last) || p.secondChance(s, last) {
+	if last.Replaces != sl.head.ID || !failedToTakeOver(last) || r.draft.outdated(s, last) || r.secondChance(s, last) {
 		return true
 	}
-	wait := restartDelay(last.Spec) - p.since(last)
-	p.replanAfter(wait)
+	wait := restartDelay(last.Spec) - r.draft.since(last)
+	r.draft.replanAfter(wait)
 	return wait <= 0
 }
 
 // create adds an unassigned task with the service's current spec.
-func (p *plan) create(s *object.Service, sl *slot) *object.Task {
+func (r *slotReconciler) create(s *object.Service, sl *slot) *object.Task {
 	t := &object.Task{
-		ID: p.NewID(), Service: s.ID, Name: s.Spec.Name, Created: p.Now, Slot: sl.number, For: sl.node,
+		ID: r.newID(), Service: s.ID, Name: s.Spec.Name, Created: r.draft.now, Slot: sl.number, For: sl.node,
 		Spec: s.Spec.TaskTemplate, Options: s.Options, Version: s.Version, Labels: s.Spec.Labels, Endpoint: s.Endpoint, Desired: targetState(s),
 	}
 
-	t.PreviousImage = p.previousImage(s)
+	t.PreviousImage = previousImage(r.draft.tasks, s)
 	if t.FromCompose() {
-		t.Release = p.releaseOf(s)
-		t.DuringDeploy = p.isDeploying(s)
+		t.Release = r.stacks.releaseOf(s)
+		t.DuringDeploy = r.stacks.isDeploying(s)
 	}
 	if isJob(s) {
 		t.Iteration = &swarm.Version{Index: iteration(s)}
@@ -277,28 +296,67 @@ func (p *plan) create(s *object.Service, sl *slot) *object.Task {
 	if last := sl.newest(); last != nil {
 		t.Remote = last.Remote
 		isStartedByUser := last.Lasting && (last.Displaced || isStartRequested(last))
-		if !p.outdated(s, last) && !isStartedByUser {
+		if !r.draft.outdated(s, last) && !isStartedByUser {
 			t.Failures = schedule.FailuresAfter(last)
 		}
 	}
 
 	sl.tasks = append(sl.tasks, t)
-	p.tasks[t.ID] = t
-	p.changed = true
+	r.draft.tasks[t.ID] = t
+	r.draft.changed = true
 	return t
 }
 
 // evict replaces the slot's head if it must leave its node.
-func (p *plan) evict(s *object.Service, sl *slot) {
-	why, leaving := p.leaving[sl.head.ID]
+func (r *slotReconciler) evict(s *object.Service, sl *slot) {
+	why, leaving := r.evictions.leaving[sl.head.ID]
 	switch {
 	case !leaving || sl.successor != nil || sl.duplicates:
 	case !running(sl.head):
-		sl.head.Displaced = p.leavesGently(sl.head)
-		p.end(sl.head, why)
-	case condition(sl.head.Spec) == swarm.RestartPolicyConditionNone && !p.leavesGently(sl.head):
-		p.end(sl.head, why)
-	case p.mayRetry(s, sl):
-		p.addSuccessor(s, sl, true)
+		sl.head.Displaced = leavesGently(r.draft.nodes, sl.head)
+		r.draft.end(sl.head, why)
+	case condition(sl.head.Spec) == swarm.RestartPolicyConditionNone && !leavesGently(r.draft.nodes, sl.head):
+		r.draft.end(sl.head, why)
+	case r.mayRetry(s, sl):
+		r.addSuccessor(s, sl, true)
 	}
+}
+
+// secondChance reports whether a task's failure may be its host's fault rather than the spec's, and another host can tell.
+func (r *slotReconciler) secondChance(s *object.Service, t *object.Task) bool {
+	return t.State() == swarm.TaskStateRejected && len(t.Failures) == 0 && s.Spec.Mode.Global == nil && !r.draft.data.Bound(s, t) &&
+		condition(t.Spec) != swarm.RestartPolicyConditionNone &&
+		slices.ContainsFunc(r.draft.nodeList, func(n object.Node) bool { return n.ID != t.Node && schedule.Available(n) && meets(s, n) })
+}
+
+// replace gives the slot a task of the present spec.
+func (r *slotReconciler) replace(s *object.Service, sl *slot) {
+	switch {
+	case sl.duplicates:
+	case sl.head == nil: // the last task ended, and its policy did not restart it
+		last := sl.newest()
+		t := r.create(s, sl)
+		t.Replaces = last.ID
+		r.placer.place(s, t, last, false)
+	case sl.head.Node == "":
+		last := sl.head
+		t := r.create(s, sl)
+		t.Replaces = cmp.Or(last.Replaces, last.ID)
+		r.draft.forget(last)
+		r.placer.place(s, t, r.draft.tasks[t.Replaces], false)
+	case r.mayRetry(s, sl):
+		r.addSuccessor(s, sl, !stopFirst(s))
+	}
+}
+
+// startWait returns how long to wait before asking again whether a task may start. It is 0 or less once the task may.
+func (r *slotReconciler) startWait(s *object.Service, t *object.Task) time.Duration {
+	if wait := policyDelay(t) - r.draft.age(t); wait > 0 || t.ShortRuns == 0 {
+		return wait
+	}
+	if t.Version != s.Version || r.stacks.isDeploying(s) {
+		// The user may have cured the cause, as in another service, and waits for this replica's outcome.
+		return 0
+	}
+	return min(t.Delay-r.draft.age(t), deployPoll)
 }

@@ -28,8 +28,8 @@ type versions struct {
 // Comparisons remembers how the versions of services differ, since many tasks have the same one.
 type Comparisons map[versions]differences
 
-func (p *plan) outdated(s *object.Service, t *object.Task) bool {
-	return p.compared.Outdated(s, t, p.nodes)
+func (d *draft) outdated(s *object.Service, t *object.Task) bool {
+	return d.compared.Outdated(s, t, d.nodes)
 }
 
 // Outdated reports whether an update must replace the task. Changes to service labels, replicas and update config do
@@ -109,4 +109,10 @@ func endpointSpec(e swarm.Endpoint) swarm.EndpointSpec {
 		spec.Ports[i].PublishMode = cmp.Or(port.PublishMode, swarm.PortConfigPublishModeIngress)
 	}
 	return spec
+}
+
+// isOfOtherRelease reports whether a task differs from the service's spec in more than its placement.
+func (d *draft) isOfOtherRelease(s *object.Service, t *object.Task) bool {
+	diff := d.compared.differences(s, t)
+	return diff.task || diff.content || diff.endpoint
 }

@@ -19,9 +19,19 @@ import (
 // maxSessionGrace limits how long old tasks keep their sticky sessions, because the update lasts as long.
 const maxSessionGrace = time.Minute
 
+// routeSwitch decides which release serves a service's routes.
+type routeSwitch struct {
+	draft     *draft
+	router    *router
+	reach     *reachability
+	evictions *evictions
+
+	canSwitchRoutes bool
+}
+
 // switchesRoutes reports whether the service's update switches its routes at once.
-func (p *plan) switchesRoutes(s *object.Service) bool {
-	if !p.CanSwitchRoutes || isJob(s) || len(p.routedPorts(s)) == 0 {
+func (rs *routeSwitch) switchesRoutes(s *object.Service) bool {
+	if !rs.canSwitchRoutes || isJob(s) || len(rs.router.routedPorts(s)) == 0 {
 		return false
 	}
 	label, hasLabel := s.Spec.Labels[api.LabelSwitchRoutes]
@@ -32,21 +42,15 @@ func (p *plan) switchesRoutes(s *object.Service) bool {
 	return isWanted && config.Parallelism == 1 && config.Delay == 0
 }
 
-// isOfOtherRelease reports whether a task differs from the service's spec in more than its placement.
-func (p *plan) isOfOtherRelease(s *object.Service, t *object.Task) bool {
-	d := p.compared.differences(s, t)
-	return d.task || d.content || d.endpoint
-}
-
 // assignStandby decides which of the service's tasks are on standby. tolerated is the number of new tasks that have failed without
 // ending the update.
-func (p *plan) assignStandby(s *object.Service, slots []*slot, tolerated int) {
+func (rs *routeSwitch) assignStandby(s *object.Service, slots []*slot, tolerated int) {
 	// A global service has no slot on a paused node, but a task.
 	var current, old, replaced []*object.Task
-	for _, t := range p.unended[s.Spec.Name] {
+	for _, t := range rs.draft.unended[s.Spec.Name] {
 		switch {
-		case t.Service != s.ID || !live(t) || p.tasks[t.ID] != t:
-		case !p.isOfOtherRelease(s, t):
+		case t.Service != s.ID || !live(t) || rs.draft.tasks[t.ID] != t:
+		case !rs.draft.isOfOtherRelease(s, t):
 			current = append(current, t)
 		case t.OnStandby():
 			replaced = append(replaced, t)
@@ -55,24 +59,24 @@ func (p *plan) assignStandby(s *object.Service, slots []*slot, tolerated int) {
 		}
 	}
 
-	if !p.switchesRoutes(s) {
-		p.setStandby(current, false)
+	if !rs.switchesRoutes(s) {
+		rs.setStandby(current, false)
 		return
 	}
 
-	ready := p.countServing(current)
-	isSwitched := ready > 0 && ready+tolerated >= p.countServing(headsAmong(old, slots))
+	ready := rs.draft.countServing(current)
+	isSwitched := ready > 0 && ready+tolerated >= rs.draft.countServing(headsAmong(old, slots))
 	if s.Update != nil && s.Update.State == swarm.UpdateStatePaused {
 		// The release has failed. It keeps the routes only if it has them, and has more tasks than the release before.
-		if earlier := newestRelease(replaced); len(old) == 0 && p.countServing(earlier) >= max(ready, 1) {
+		if earlier := newestRelease(replaced); len(old) == 0 && rs.draft.countServing(earlier) >= max(ready, 1) {
 			old = earlier
 		}
-		isSwitched = ready > 0 && p.countServing(old) == 0
+		isSwitched = ready > 0 && rs.draft.countServing(old) == 0
 	}
 
 	isSwitched = isSwitched || len(old) == 0
-	p.setStandby(current, !isSwitched)
-	p.setStandby(old, isSwitched)
+	rs.setStandby(current, !isSwitched)
+	rs.setStandby(old, isSwitched)
 }
 
 func headsAmong(tasks []*object.Task, slots []*slot) (heads []*object.Task) {
@@ -93,31 +97,22 @@ func newestRelease(tasks []*object.Task) []*object.Task {
 	return slices.DeleteFunc(slices.Clone(tasks), func(t *object.Task) bool { return t.Version != version })
 }
 
-func (p *plan) countServing(tasks []*object.Task) (n int) {
-	for _, t := range tasks {
-		if p.serves(t) {
-			n++
-		}
-	}
-	return n
-}
-
-func (p *plan) setStandby(tasks []*object.Task, on bool) {
+func (rs *routeSwitch) setStandby(tasks []*object.Task, on bool) {
 	for _, t := range tasks {
 		if t.OnStandby() == on {
 			continue
 		}
 		t.StandbySince = time.Time{}
 		if on {
-			t.StandbySince = p.Now
+			t.StandbySince = rs.draft.now
 		}
-		p.changed = true
+		rs.draft.changed = true
 	}
 }
 
 // isStillNeeded reports whether a slot's head keeps running, although its successor is ready.
-func (p *plan) isStillNeeded(s *object.Service, sl *slot) bool {
-	if _, isLeaving := p.leaving[sl.head.ID]; isLeaving || !p.serves(sl.head) || p.lacksRoom[s.ID] {
+func (rs *routeSwitch) isStillNeeded(s *object.Service, sl *slot) bool {
+	if _, isLeaving := rs.evictions.leaving[sl.head.ID]; isLeaving || !rs.draft.serves(sl.head) || rs.reach.lacksRoom[s.ID] {
 		return false
 	}
 	if !sl.head.OnStandby() {
@@ -128,8 +123,8 @@ func (p *plan) isStillNeeded(s *object.Service, sl *slot) bool {
 	}
 
 	// Sticky sessions get the same time to end as open requests. Another leader's clock may have been ahead.
-	left := min(sl.head.Grace(), maxSessionGrace) - p.Now.Sub(sl.head.StandbySince).Abs()
-	p.replanAfter(left)
+	left := min(sl.head.Grace(), maxSessionGrace) - rs.draft.now.Sub(sl.head.StandbySince).Abs()
+	rs.draft.replanAfter(left)
 	return left > 0
 }
 
@@ -140,22 +135,22 @@ func hasStickyRoute(s *object.Service) bool {
 
 // startsAllAtOnce reports whether an update may start all successors that can run beside their predecessors. The first task of a
 // release starts alone, because many programs migrate their database when they start. A rollback's release has done that before.
-func (p *plan) startsAllAtOnce(s *object.Service, slots []*slot) bool {
-	if !p.switchesRoutes(s) {
+func (rs *routeSwitch) startsAllAtOnce(s *object.Service, slots []*slot) bool {
+	if !rs.switchesRoutes(s) {
 		return false
 	}
 	if s.Update != nil && s.Update.State == swarm.UpdateStateRollbackStarted {
 		return true
 	}
-	isReady := func(t *object.Task) bool { return p.serves(t) && !p.isOfOtherRelease(s, t) }
+	isReady := func(t *object.Task) bool { return rs.draft.serves(t) && !rs.draft.isOfOtherRelease(s, t) }
 	return slices.ContainsFunc(slots, func(sl *slot) bool { return slices.ContainsFunc(sl.tasks, isReady) })
 }
 
 // startsBeside reports whether a successor, which may be nil, is certain to start without stopping its predecessor.
-func (p *plan) startsBeside(t *object.Task) bool {
+func (rs *routeSwitch) startsBeside(t *object.Task) bool {
 	if t == nil || t.Node == "" || t.Desired != swarm.TaskStateRunning || t.StartsFirst {
 		return false
 	}
-	predecessor := p.tasks[t.Replaces]
+	predecessor := rs.draft.tasks[t.Replaces]
 	return predecessor != nil && live(predecessor)
 }

@@ -13,11 +13,11 @@ import (
 
 // stop ends the tasks of a stopped service. They stay in their slots with their logs. Once the service is started, each that has
 // not done its work is revived or gets a successor, whatever its restart policy.
-func (p *plan) stop(s *object.Service, tasks []*object.Task) {
+func (d *draft) stop(s *object.Service, tasks []*object.Task) {
 	if s.Update != nil || s.Rebalance || s.Evacuate != "" { // there is nothing left to replace or to move
 		s.Update, s.Rebalance = nil, false
 		s.Evacuate = ""
-		p.changed = true
+		d.changed = true
 	}
 
 	for _, t := range tasks {
@@ -26,12 +26,12 @@ func (p *plan) stop(s *object.Service, tasks []*object.Task) {
 		}
 		makeNewest(t, tasks)
 		t.Displaced = true
-		p.end(t, "")
+		d.end(t, "")
 	}
 }
 
 // obeyStartRequest starts a stopped service whose only replica a user wants to start by its container.
-func (p *plan) obeyStartRequest(s *object.Service, tasks []*object.Task) {
+func (d *draft) obeyStartRequest(s *object.Service, tasks []*object.Task) {
 	isRequested := func(t *object.Task) bool { return t.Lasting && t.Ended() && t.Status.StartRequested == s.Version }
 	if !s.Stopped() || !volumebinding.Single(&s.Spec) || !slices.ContainsFunc(tasks, isRequested) {
 		return
@@ -40,6 +40,6 @@ func (p *plan) obeyStartRequest(s *object.Service, tasks []*object.Task) {
 	s.Spec.Labels = maps.Clone(s.Spec.Labels)
 	delete(s.Spec.Labels, api.LabelStopped)
 	s.Version++
-	s.Updated = p.Now
-	p.changed = true
+	s.Updated = d.now
+	d.changed = true
 }

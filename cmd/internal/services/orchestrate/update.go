@@ -14,7 +14,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/pkg/sparse"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/cmd/internal/services/schedule"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
 
@@ -27,15 +26,23 @@ type progress struct {
 	inTransition []*object.Task // the tasks with which slots are still in transition from an earlier update or move
 }
 
-func (p *plan) progress(s *object.Service, slots []*slot, monitor time.Duration) progress {
+// updater runs rolling updates and rollbacks.
+type updater struct {
+	draft   *draft
+	reach   *reachability
+	standby *routeSwitch
+	slots   *slotReconciler
+}
+
+func (up *updater) progress(s *object.Service, slots []*slot, monitor time.Duration) progress {
 	var pr progress
 	for _, sl := range slots {
-		i := p.firstTry(s, sl)
+		i := up.firstTry(s, sl)
 		if i >= 0 {
 			t := sl.tasks[i]
 			pr.tried = append(pr.tried, t)
 			const forever = time.Duration(math.MaxInt64) // a task on standby has yet to meet its visitors
-			if p.hasFailedEarly(t, monitor) || (t.OnStandby() && p.hasFailedEarly(t, forever)) {
+			if hasFailedEarly(up.draft.unended, t, monitor) || (t.OnStandby() && hasFailedEarly(up.draft.unended, t, forever)) {
 				pr.failed = append(pr.failed, t)
 			}
 		}
@@ -44,10 +51,10 @@ func (p *plan) progress(s *object.Service, slots []*slot, monitor time.Duration)
 		if last == nil {
 			last = sl.newest()
 		}
-		if t := p.starting(s, sl); i < 0 && t != nil {
+		if t := up.starting(s, sl); i < 0 && t != nil {
 			pr.inTransition = append(pr.inTransition, t)
 		}
-		if last == nil || last == sl.unreachable || sl.successor != nil || !p.outdated(s, last) {
+		if last == nil || last == sl.unreachable || sl.successor != nil || !up.draft.outdated(s, last) {
 			continue
 		}
 
@@ -61,7 +68,7 @@ func (p *plan) progress(s *object.Service, slots []*slot, monitor time.Duration)
 }
 
 // starting returns the task that is on its way to replace another in the slot, or nil.
-func (p *plan) starting(s *object.Service, sl *slot) *object.Task {
+func (up *updater) starting(s *object.Service, sl *slot) *object.Task {
 	head := sl.head
 	switch {
 	case head == nil:
@@ -70,51 +77,44 @@ func (p *plan) starting(s *object.Service, sl *slot) *object.Task {
 		return nil
 	case sl.successor != nil:
 		return sl.successor
-	case head.Replaces != "" && head.Delay == 0 && !p.outcomeKnown(head) && !p.outdated(s, head):
+	case head.Replaces != "" && head.Delay == 0 && !outcomeKnown(up.draft.unended, head) && !up.draft.outdated(s, head):
 		return head
 	}
 	return nil
 }
 
 // firstTry returns the index of the task by which an update judges the slot, or -1.
-func (p *plan) firstTry(s *object.Service, sl *slot) int {
+func (up *updater) firstTry(s *object.Service, sl *slot) int {
 	begun := false
 	return slices.IndexFunc(sl.tasks, func(t *object.Task) bool {
-		if t.Version != s.Version || p.tasks[t.ID] == nil {
+		if t.Version != s.Version || up.draft.tasks[t.ID] == nil {
 			return false
 		}
 		begun = begun || t.Replaces != ""
 
 		_, hasExited := t.FirstExit()
 		stopped := !t.Wanted() && !failed(t) && !hasExited && t.Status.Started.IsZero() // shut down before its outcome was known
-		lost := !p.outcomeKnown(t) && p.unreachable(t)
-		return begun && !stopped && !lost && !p.secondChance(s, t)
+		lost := !outcomeKnown(up.draft.unended, t) && up.reach.unreachable(t)
+		return begun && !stopped && !lost && !up.slots.secondChance(s, t)
 	})
 }
 
-// secondChance reports whether a task's failure may be its host's fault rather than the spec's, and another host can tell.
-func (p *plan) secondChance(s *object.Service, t *object.Task) bool {
-	return t.State() == swarm.TaskStateRejected && len(t.Failures) == 0 && s.Spec.Mode.Global == nil && !p.data.Bound(s, t) &&
-		condition(t.Spec) != swarm.RestartPolicyConditionNone &&
-		slices.ContainsFunc(p.Nodes, func(n object.Node) bool { return n.ID != t.Node && schedule.Available(n) && meets(s, n) })
-}
-
 // update replaces outdated tasks a few slots at a time, and completes, pauses or rolls back the update.
-func (p *plan) update(s *object.Service, slots []*slot) {
+func (up *updater) update(s *object.Service, slots []*slot) {
 	c := updateConfig(s)
-	pr := p.progress(s, slots, c.Monitor)
+	pr := up.progress(s, slots, c.Monitor)
 
 	if t := tooManyFailures(pr, c); t != nil && underway(s) {
-		p.abortUpdate(s, c.FailureAction, t)
+		up.abortUpdate(s, c.FailureAction, t)
 		return
 	}
 
-	hasFailedForGood := func(t *object.Task) bool { return !p.serves(t) }
-	p.assignStandby(s, slots, len(xslices.Filter(pr.failed, hasFailedForGood)))
+	hasFailedForGood := func(t *object.Task) bool { return !up.draft.serves(t) }
+	up.standby.assignStandby(s, slots, len(xslices.Filter(pr.failed, hasFailedForGood)))
 
-	keepsOldTasks := p.switchesRoutes(s) && slices.ContainsFunc(slots, hasReadySuccessor)
+	keepsOldTasks := up.standby.switchesRoutes(s) && slices.ContainsFunc(slots, hasReadySuccessor)
 	if underway(s) && len(pr.old) == 0 && !keepsOldTasks {
-		p.complete(s, pr, c)
+		up.complete(s, pr, c)
 	}
 
 	if paused(s) || len(pr.old)+len(pr.retried) == 0 {
@@ -122,15 +122,15 @@ func (p *plan) update(s *object.Service, slots []*slot) {
 	}
 	if s.Update == nil {
 		s.PreviousEndpoint = nil // its addresses are free by now
-		p.status(s, swarm.UpdateStateUpdating, "update in progress")
+		up.status(s, swarm.UpdateStateUpdating, "update in progress")
 	}
 
 	for _, sl := range pr.retried {
-		p.replace(s, sl)
+		up.slots.replace(s, sl)
 	}
 
-	allAtOnce := p.startsAllAtOnce(s, slots)
-	free := int(c.Parallelism) - p.busy(pr, c.Delay, allAtOnce)
+	allAtOnce := up.standby.startsAllAtOnce(s, slots)
+	free := int(c.Parallelism) - up.busy(pr, c.Delay, allAtOnce)
 	if c.Parallelism == 0 {
 		free = len(pr.old)
 	}
@@ -139,10 +139,10 @@ func (p *plan) update(s *object.Service, slots []*slot) {
 	slices.SortStableFunc(pr.old, func(a, b *slot) int { return first(isOutOfService(a), isOutOfService(b)) })
 	for _, sl := range pr.old {
 		if sl.head != nil && sl.head.Node == "" { // pending, so replacing it costs no capacity
-			p.replace(s, sl)
+			up.slots.replace(s, sl)
 		} else if free > 0 {
-			p.replace(s, sl)
-			if !allAtOnce || !p.startsBeside(sl.successor) {
+			up.slots.replace(s, sl)
+			if !allAtOnce || !up.standby.startsBeside(sl.successor) {
 				free--
 			}
 		}
@@ -155,41 +155,41 @@ func hasReadySuccessor(sl *slot) bool { return sl.successor != nil && running(sl
 
 // busy counts the slots whose successor is still starting, or started less than delay ago. With allAtOnce, a successor that starts
 // beside its predecessor does not count.
-func (p *plan) busy(pr progress, delay time.Duration, allAtOnce bool) (n int) {
+func (up *updater) busy(pr progress, delay time.Duration, allAtOnce bool) (n int) {
 	starting := slices.Clone(pr.inTransition)
 	for _, t := range pr.tried {
-		if !p.outcomeKnown(t) {
+		if !outcomeKnown(up.draft.unended, t) {
 			starting = append(starting, t)
-		} else if wait := delay - p.since(t); wait > 0 {
+		} else if wait := delay - up.draft.since(t); wait > 0 {
 			n++
-			p.replanAfter(wait)
+			up.draft.replanAfter(wait)
 		}
 	}
 	if allAtOnce {
-		starting = slices.DeleteFunc(starting, p.startsBeside)
+		starting = slices.DeleteFunc(starting, up.standby.startsBeside)
 	}
 	return n + len(starting)
 }
 
 // outcomeKnown reports whether the task has been ready, has exited or has failed its health check.
-func (p *plan) outcomeKnown(t *object.Task) bool {
+func outcomeKnown(unended tasksByName, t *object.Task) bool {
 	_, hasExited := t.FirstExit()
 	hasBeenReady := !t.Status.Started.IsZero()
-	return object.Rank(t.State()) >= object.Rank(swarm.TaskStateRunning) || hasBeenReady || hasExited || p.failsHealthCheck(t)
+	return object.Rank(t.State()) >= object.Rank(swarm.TaskStateRunning) || hasBeenReady || hasExited || failsHealthCheck(unended, t)
 }
 
 // failsHealthCheck reports whether a task is unhealthy, without the excuse of working on its data.
-func (p *plan) failsHealthCheck(t *object.Task) bool {
-	return t.Unhealthy() && !volumebinding.IsStartingOnData(t, p.unended[t.Name])
+func failsHealthCheck(unended tasksByName, t *object.Task) bool {
+	return t.Unhealthy() && !volumebinding.IsStartingOnData(t, unended[t.Name])
 }
 
 // hasFailedEarly reports whether a task has failed before it was ready, or within the monitor period after that.
-func (p *plan) hasFailedEarly(t *object.Task, monitor time.Duration) bool {
+func hasFailedEarly(unended tasksByName, t *object.Task, monitor time.Duration) bool {
 	isEarly := func(ready, failure time.Time) bool { return ready.IsZero() || failure.Sub(ready).Abs() <= monitor }
 	if t.Finished() || t.Status.StoppedByUser {
 		return false
 	}
-	if p.failsHealthCheck(t) && isEarly(t.Status.Started, t.Status.UnhealthySince) {
+	if failsHealthCheck(unended, t) && isEarly(t.Status.Started, t.Status.UnhealthySince) {
 		return true
 	}
 
@@ -198,26 +198,6 @@ func (p *plan) hasFailedEarly(t *object.Task, monitor time.Duration) bool {
 		return !hasDoneItsWork && isEarly(exit.Ready, exit.Time)
 	}
 	return failed(t) && !t.Rests() && isEarly(t.Status.Started, t.Status.Time)
-}
-
-// replace gives the slot a task of the present spec.
-func (p *plan) replace(s *object.Service, sl *slot) {
-	switch {
-	case sl.duplicates:
-	case sl.head == nil: // the last task ended, and its policy did not restart it
-		last := sl.newest()
-		t := p.create(s, sl)
-		t.Replaces = last.ID
-		p.place(s, t, last, false)
-	case sl.head.Node == "":
-		last := sl.head
-		t := p.create(s, sl)
-		t.Replaces = cmp.Or(last.Replaces, last.ID)
-		p.forget(last)
-		p.place(s, t, p.tasks[t.Replaces], false)
-	case p.mayRetry(s, sl):
-		p.addSuccessor(s, sl, !stopFirst(s))
-	}
 }
 
 // tooManyFailures returns the latest failed task if the failures exceed MaxFailureRatio, or nil.
@@ -233,11 +213,11 @@ func tooManyFailures(pr progress, c swarm.UpdateConfig) *object.Task {
 }
 
 // abortUpdate pauses or rolls back a failed update. A failed rollback is only paused.
-func (p *plan) abortUpdate(s *object.Service, action swarm.FailureAction, t *object.Task) {
+func (up *updater) abortUpdate(s *object.Service, action swarm.FailureAction, t *object.Task) {
 	because := " due to failure or early termination of task " + t.ID
 	switch {
 	case s.Update.State == swarm.UpdateStateRollbackStarted:
-		p.status(s, swarm.UpdateStateRollbackPaused, "rollback paused"+because)
+		up.status(s, swarm.UpdateStateRollbackPaused, "rollback paused"+because)
 	case action == swarm.UpdateFailureActionRollback && s.Previous != nil:
 		if lifted := routing.LiftedRestrictions(s.Spec, *s.Previous); len(lifted) > 0 {
 			because += "; " + strings.Join(lifted, "; ")
@@ -247,10 +227,10 @@ func (p *plan) abortUpdate(s *object.Service, action swarm.FailureAction, t *obj
 		s.Inferred, s.PreviousInferred = s.InferredBefore(), nil
 		s.Previous, s.Auth, s.PreviousAuth = nil, s.PreviousAuth, ""
 		s.Version++
-		s.Updated = p.Now
-		p.status(s, swarm.UpdateStateRollbackStarted, "update rolled back"+because)
+		s.Updated = up.draft.now
+		up.status(s, swarm.UpdateStateRollbackStarted, "update rolled back"+because)
 	default:
-		p.status(s, swarm.UpdateStatePaused, "update paused"+because)
+		up.status(s, swarm.UpdateStatePaused, "update paused"+because)
 	}
 }
 
@@ -284,43 +264,43 @@ func previousEndpoint(s *object.Service) swarm.Endpoint {
 }
 
 // complete finishes the update once all new tasks have passed the monitor period.
-func (p *plan) complete(s *object.Service, pr progress, c swarm.UpdateConfig) {
+func (up *updater) complete(s *object.Service, pr progress, c swarm.UpdateConfig) {
 	back := s.Update.State == swarm.UpdateStateRollbackStarted
 	if len(pr.tried) == 0 && !back { // nothing had to be replaced
 		s.Update = nil
-		p.changed = true
+		up.draft.changed = true
 		return
 	}
 
 	for _, t := range pr.tried {
-		if !p.outcomeKnown(t) {
+		if !outcomeKnown(up.draft.unended, t) {
 			return
 		}
-		if wait := c.Monitor - p.since(t); wait > 0 && !t.Finished() {
-			p.replanAfter(wait)
+		if wait := c.Monitor - up.draft.since(t); wait > 0 && !t.Finished() {
+			up.draft.replanAfter(wait)
 			return
 		}
 	}
 
 	if back {
-		p.status(s, swarm.UpdateStateRollbackCompleted, "rollback completed")
+		up.status(s, swarm.UpdateStateRollbackCompleted, "rollback completed")
 	} else {
-		p.status(s, swarm.UpdateStateCompleted, "update completed")
+		up.status(s, swarm.UpdateStateCompleted, "update completed")
 	}
 }
 
 // status sets the service's update status.
-func (p *plan) status(s *object.Service, state swarm.UpdateState, message string) {
-	u := swarm.UpdateStatus{StartedAt: &p.Now}
+func (up *updater) status(s *object.Service, state swarm.UpdateState, message string) {
+	u := swarm.UpdateStatus{StartedAt: &up.draft.now}
 	if s.Update != nil && s.Update.StartedAt != nil {
 		u.StartedAt = s.Update.StartedAt
 	}
 	if state == swarm.UpdateStateCompleted || state == swarm.UpdateStateRollbackCompleted {
-		u.CompletedAt = &p.Now
+		u.CompletedAt = &up.draft.now
 	}
 	u.State, u.Message = state, message
 	s.Update = &u
-	p.changed = true
+	up.draft.changed = true
 }
 
 func underway(s *object.Service) bool {

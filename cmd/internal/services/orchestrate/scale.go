@@ -10,76 +10,16 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
 )
 
-// service runs one reconciliation pass over a service.
-func (p *plan) service(s *object.Service, tasks []*object.Task) {
-	for _, t := range tasks {
-		p.updateLasting(s, t)
-	}
-	p.obeyStartRequest(s, tasks)
-	if s.Stopped() && !s.Scheduled() { // its schedule pauses instead
-		p.stop(s, tasks)
-		return
-	}
-
-	before := p.changed
-	p.changed = false
-
-	for _, t := range tasks {
-		p.checkVolumes(s, t)
-		p.checkJoins(s, t)
-	}
-
-	var slots []*slot
-	switch mode := s.Spec.Mode; {
-	case s.Scheduled():
-		slots = p.scheduledJob(s, tasks)
-	case isJob(s):
-		slots = p.job(s, p.currentTasks(s, tasks))
-	case mode.Global != nil:
-		slots = p.global(s, tasks)
-	default:
-		slots = p.replicated(s, tasks)
-	}
-
-	for _, sl := range slots {
-		p.reconcileSlot(s, sl)
-	}
-	if !p.changed && !isJob(s) { // these count slots, so the slots must have settled
-		p.update(s, slots)
-		p.evacuate(s, slots)
-		p.rebalance(s, slots)
-	}
-	for _, sl := range slots {
-		p.retire(s, sl)
-		p.pruneHistory(s, sl)
-	}
-	p.changed = p.changed || before
-}
-
-// reconcileSlot handles one slot, independently of the others.
-func (p *plan) reconcileSlot(s *object.Service, sl *slot) {
-	p.classify(s, sl)
-	if sl.head == nil {
-		// An update does not wait for a host that is down, whatever the restart policy. But it repeats no scheduled run.
-		stranded := sl.unreachable != nil && sl.unreachable == sl.newest() && p.outdated(s, sl.unreachable) && !s.Scheduled()
-		if (stranded || !finished(sl)) && !p.tooSoon(s, sl) {
-			p.fill(s, sl)
-		}
-		return
-	}
-
-	p.handOver(s, sl)
-	if live(sl.head) {
-		p.start(s, sl.head)
-		p.disown(sl)
-		p.giveUpAddresses(s, sl.head)
-		p.evict(s, sl)
-		p.leaveFailingHost(s, sl)
-	}
+// scaler decides which slots a replicated or global service has.
+type scaler struct {
+	draft     *draft
+	reach     *reachability
+	evictions *evictions
+	slots     *slotReconciler
 }
 
 // replicated returns one slot per desired replica.
-func (p *plan) replicated(s *object.Service, tasks []*object.Task) []*slot {
+func (sc *scaler) replicated(s *object.Service, tasks []*object.Task) []*slot {
 	want := 1
 	if r := s.Spec.Mode.Replicated; r != nil && r.Replicas != nil {
 		want = int(*r.Replicas)
@@ -90,13 +30,13 @@ func (p *plan) replicated(s *object.Service, tasks []*object.Task) []*slot {
 		return slots
 	}
 
-	withData := p.data.Slots(s)
+	withData := sc.draft.data.Slots(s)
 	if len(slots) > want {
 		var over []*slot
-		slots, over = p.scaleDown(s, slots, want, withData)
+		slots, over = sc.scaleDown(s, slots, want, withData)
 		for _, sl := range over {
 			for _, t := range sl.tasks {
-				p.remove(t)
+				sc.draft.remove(t)
 			}
 		}
 	}
@@ -140,9 +80,9 @@ func slotsOf(tasks []*object.Task) []*slot {
 // scaleDown chooses the slots to keep. It drops unassigned slots first, then those that are not running. Among equals
 // it follows docker: slots on the fullest nodes, then the highest numbers. Slots with data come before all that, in
 // the order given.
-func (p *plan) scaleDown(s *object.Service, slots []*slot, want int, withData []int) (stay, over []*slot) {
+func (sc *scaler) scaleDown(s *object.Service, slots []*slot, want int, withData []int) (stay, over []*slot) {
 	// Compose's numbers are part of the replicas' names, so the highest go, unless only those serve.
-	serves := func(sl *slot) bool { return slices.ContainsFunc(sl.tasks, p.serves) }
+	serves := func(sl *slot) bool { return slices.ContainsFunc(sl.tasks, sc.draft.serves) }
 	if s.FromCompose() && len(withData) == 0 && slices.ContainsFunc(slots[:want], serves) {
 		return slots[:want], slots[want:]
 	}
@@ -158,14 +98,14 @@ func (p *plan) scaleDown(s *object.Service, slots []*slot, want int, withData []
 	for _, sl := range slots {
 		pl := place{slot: sl, task: sl.newest()}
 		for _, t := range sl.tasks {
-			if live(t) && p.responds(t) && (running(t) || !running(pl.task)) {
+			if live(t) && sc.reach.responds(t) && (running(t) || !running(pl.task)) {
 				pl.task = t
 			}
 		}
 		if pl.task.Node != "" {
 			pl.worth = 1
 		}
-		if running(pl.task) && pl.task.Wanted() && p.responds(pl.task) {
+		if running(pl.task) && pl.task.Wanted() && sc.reach.responds(pl.task) {
 			pl.worth = 2
 		}
 		if i := slices.Index(withData, sl.number); i >= 0 {
@@ -204,7 +144,7 @@ func first(a, b bool) int {
 }
 
 // global returns a slot for each eligible node. Tasks on paused or down nodes are left alone.
-func (p *plan) global(s *object.Service, tasks []*object.Task) []*slot {
+func (sc *scaler) global(s *object.Service, tasks []*object.Task) []*slot {
 	on := map[string][]*object.Task{}
 	for _, t := range tasks {
 		if t.Desired != swarm.TaskStateRemove {
@@ -213,7 +153,7 @@ func (p *plan) global(s *object.Service, tasks []*object.Task) []*slot {
 	}
 
 	var slots []*slot
-	for _, n := range p.Nodes {
+	for _, n := range sc.draft.nodeList {
 		sl := &slot{node: n.ID, tasks: on[n.ID]}
 		delete(on, n.ID)
 		switch {
@@ -221,11 +161,11 @@ func (p *plan) global(s *object.Service, tasks []*object.Task) []*slot {
 		case n.Spec.Availability == swarm.NodeAvailabilityDrain || !schedule.AllowsGlobal(s, n, sl.tasks):
 			for _, t := range sl.tasks {
 				if live(t) {
-					p.end(t, p.leaving[t.ID])
+					sc.draft.end(t, sc.evictions.leaving[t.ID])
 				}
 			}
 		case n.Spec.Availability == swarm.NodeAvailabilityPause:
-			p.classify(s, sl)
+			sc.slots.classify(s, sl)
 		default:
 			slots = append(slots, sl)
 		}
@@ -233,7 +173,7 @@ func (p *plan) global(s *object.Service, tasks []*object.Task) []*slot {
 
 	for _, gone := range on {
 		for _, t := range gone {
-			p.remove(t)
+			sc.draft.remove(t)
 		}
 	}
 	return slots
