@@ -82,6 +82,8 @@ func TestTeamKeepsItsData(t *testing.T) {
 	wantMatch(t, "a dry run", p.run(h2, 0, "minictl deploy --dry-run"), `WARNING: `+revives+`.*\nNote: .*--confirm shop`)
 	wantMatch(t, "a revoked key", p.run(h2, 1, "minictl compose up -d --yes --confirm other"), revives)
 	wantMatch(t, "a rollback", p.run(h2, 1, "minictl stack rollback"), revives)
+	wantMatch(t, "a service's rollback", p.run(h2, 1, "minictl service rollback shop_web"), revives)
+	wantMatch(t, "by hand", p.run(h2, 1, "minictl service update --env-rm SESSION_SECRET shop_web"), `shop_web loses its SESSION_SECRET`)
 	wantMatch(t, "at a terminal", p.run(h2, 0, "echo shop | script -qec 'minictl deploy' /dev/null"), `type its name`)
 
 	p.write("broken.yaml", "services: {web: {command: 'false'}}")

@@ -7,6 +7,7 @@ import (
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cmd/internal/host"
 	"github.com/minictl/minictl/cmd/internal/host/engine"
+	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
 	"github.com/minictl/minictl/cmd/internal/monitor/alert"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor/survey"
 	"github.com/minictl/minictl/cmd/internal/transfer/move"
@@ -27,7 +28,7 @@ func TestWhatWorkersMayCall(t *testing.T) {
 	}
 
 	emptyHost := &host.Host{Engine: &engine.Engine{}}
-	d := &daemon{host: emptyHost, survey: &survey.Survey{}, mover: &move.Mover{}, alerts: &alert.Alerts{}}
+	d := &daemon{host: emptyHost, survey: &survey.Survey{}, mover: &move.Mover{}, alerts: &alert.Alerts{}, volumes: &volumes.Volumes{}}
 	calls := d.handlers().Calls
 	for i, h := range calls {
 		want := rpc.Managers

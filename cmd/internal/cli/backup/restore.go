@@ -118,7 +118,7 @@ func runRestore(ctx context.Context, c *console.Console, cl *client.Client, req 
 	if plan.Volume != nil {
 		return nil
 	}
-	if hasRecords, err := dnsrecords.OfferTakeOver(ctx, daemon, c); hasRecords {
+	if hasRecords, err := dnsrecords.OfferTakeOver(ctx, daemon, c, force); hasRecords {
 		return err
 	}
 	if plan.Objects["certificate"] > 0 && !plan.Rehearsal {

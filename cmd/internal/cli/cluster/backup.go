@@ -96,7 +96,7 @@ type restoreClient interface {
 
 func newRestoreCommand(c *console.Console) *cobra.Command {
 	var req api.ClusterRestoreRequest
-	var dryRun bool
+	var dryRun, yes bool
 	var from string
 	cmd := &cobra.Command{
 		Use:   "restore [OPTIONS] FILE",
@@ -119,7 +119,7 @@ func newRestoreCommand(c *console.Console) *cobra.Command {
 			if err := runRestore(ctx, cl, c, plain, req); err != nil {
 				return err
 			}
-			_, err = dnsrecords.OfferTakeOver(ctx, cl, c)
+			_, err = dnsrecords.OfferTakeOver(ctx, cl, c, yes)
 			return err
 		}),
 	}
@@ -131,6 +131,7 @@ func newRestoreCommand(c *console.Console) *cobra.Command {
 	fs.StringVar(&req.DataPathAddr, "data-path-addr", "",
 		"Address or interface for container traffic (default: --advertise-addr)")
 	console.AddDryRunFlag(fs, &dryRun)
+	fs.BoolVarP(&yes, "yes", "y", false, "Do not ask about the DNS records, and leave them as they are")
 	passphraseFlag(cmd, &from)
 	return cmd
 }

@@ -32,7 +32,7 @@ rejoin automatically and their containers keep running.
 Also use this command after a manager or the external store was reverted to a
 snapshot. It lists how the other hosts differ, and then makes the cluster use
 this host's state.`,
-		Example:               "  minictl cluster recover\n  minictl cluster recover --force",
+		Example:               "  minictl cluster recover\n  minictl cluster recover --yes",
 		Args:                  console.NoArgs,
 		ValidArgsFunction:     complete.None,
 		DisableFlagsInUseLine: true,

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/cmd/internal/cli/requester"
 	"github.com/minictl/minictl/cmd/internal/cli/xcopies"
 	"github.com/minictl/minictl/runtime/wait"
@@ -264,7 +265,8 @@ func (g *global) newRemoveCommand() *cobra.Command {
 	}
 
 	fs := cmd.Flags()
-	force := fs.BoolP("force", "f", false, "Don't ask to confirm removal")
+	var force bool
+	console.AddForceFlag(fs, &force)
 	stop := fs.BoolP("stop", "s", false, "Also stop and remove running services")
 	volumes := fs.BoolP("volumes", "v", false, "Remove their anonymous volumes")
 	fs.BoolP("all", "a", false, "") // docker compose ignores it too
@@ -278,7 +280,7 @@ func (g *global) newRemoveCommand() *cobra.Command {
 			return nil
 		}
 
-		if ok, err := p.c.Confirm(ctx, *force, "Going to remove "+strings.Join(namesOf(chosen), ", ")); !ok {
+		if ok, err := p.c.Confirm(ctx, force, "Going to remove "+strings.Join(namesOf(chosen), ", ")); !ok {
 			return err
 		}
 		if err := p.removeServices(ctx, chosen, false, order, nil); err != nil || !*volumes {

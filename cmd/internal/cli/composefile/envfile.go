@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 
@@ -47,12 +48,19 @@ func (p *Project) readEnvFiles(s *types.ServiceConfig) {
 		key := []string{"services", s.Name, "env_file"}
 		switch err := p.readEnvFile(s.Name, f, vars, lookup); {
 		case errors.Is(err, fs.ErrNotExist) && bool(f.Required) && p.isSelected(s.Name):
-			p.problems = append(p.problems, problem{key, p.shown(f.Path) + " does not exist: create it, or add required: false"})
+			p.problems = append(p.problems, problem{key, p.shown(f.Path) + " does not exist: " + cureForMissing(p.Dir, f.Path)})
 		case err != nil && !errors.Is(err, fs.ErrNotExist):
 			p.problems = append(p.problems, problem{key, err.Error()})
 		}
 	}
 	s.Environment = vars.ToMappingWithEquals().OverrideBy(s.Environment)
+}
+
+func cureForMissing(projectDir, envFile string) string {
+	if envFile == filepath.Join(projectDir, ".env") {
+		return "create it, or store its variables with minictl env import, or add required: false"
+	}
+	return "create it, or add required: false"
 }
 
 // readLabelFiles merges a service's label_file into its labels, which win.

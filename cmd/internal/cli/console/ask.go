@@ -17,12 +17,10 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/requester"
 )
 
-// AddForceFlag adds docker's flag for skipping a Confirm. The --yes of node add and node reboot works too.
+// AddForceFlag adds the flags that skip a Confirm: --yes, which skips any question of minictl, and docker's --force.
 func AddForceFlag(fs *pflag.FlagSet, force *bool) {
-	const usage = "Do not prompt for confirmation"
-	fs.BoolVarP(force, "force", "f", false, usage)
-	fs.BoolVarP(force, "yes", "y", false, usage)
-	_ = fs.MarkHidden("yes")
+	fs.BoolVarP(force, "force", "f", false, "Same as --yes")
+	fs.BoolVarP(force, "yes", "y", false, "Do not prompt for confirmation")
 }
 
 // AddDryRunFlag adds --dry-run to a command that prints a plan before it acts.

@@ -9,9 +9,9 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
-// OfferTakeOver asks the user whether a cluster that has just been restored may change the DNS records. Without a terminal, it only
-// names the command. It reports whether the cluster has such records.
-func OfferTakeOver(ctx context.Context, cl Client, c *console.Console) (hasRecords bool, _ error) {
+// OfferTakeOver asks the user whether a cluster that has just been restored may change the DNS records. Without a terminal, or with
+// --yes, it only names the command: the old cluster may still serve. It reports whether the cluster has such records.
+func OfferTakeOver(ctx context.Context, cl Client, c *console.Console, yes bool) (hasRecords bool, _ error) {
 	status, err := cl.DNSStatus(ctx)
 	if err != nil {
 		return false, nil //nolint:nilerr // the restore has succeeded, and `cluster status` names the command too
@@ -27,7 +27,7 @@ func OfferTakeOver(ctx context.Context, cl Client, c *console.Console) (hasRecor
 	}
 
 	situation := "The DNS records of " + strings.Join(names, ", ") + " still lead to the cluster that was backed up."
-	if c.In.IsTerminal() {
+	if c.In.IsTerminal() && !yes {
 		isConfirmed, err := c.Confirm(ctx, false, situation+"\nThe next step points them to this cluster.")
 		if err != nil {
 			return true, err

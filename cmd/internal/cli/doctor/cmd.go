@@ -31,7 +31,7 @@ const (
 
 // NewCommand returns the doctor command.
 func NewCommand(c *console.Console) *cobra.Command {
-	var asJSON, fix bool
+	var asJSON, fix, yes bool
 	var bundle string
 	var req api.DoctorRequest
 	cmd := &cobra.Command{
@@ -87,7 +87,7 @@ Nothing is changed without --fix. The exit status is 0 if nothing is wrong,
 
 			Write(c, report, req)
 			if fix {
-				return repair(ctx, c, report)
+				return repair(ctx, c, report, yes)
 			}
 			return exitCode(report)
 		}),
@@ -96,14 +96,15 @@ Nothing is changed without --fix. The exit status is 0 if nothing is wrong,
 	fs := cmd.Flags()
 	fs.BoolVar(&asJSON, "json", false, "Print the report as JSON")
 	fs.BoolVar(&fix, "fix", false, "Apply the reversible fixes on this host, asking before each")
+	fs.BoolVarP(&yes, "yes", "y", false, "With --fix, do not ask")
 	fs.StringVar(&bundle, "report", "", "Write the findings and the cluster's state to a support bundle `file` (.tgz)")
 	fs.StringVar(&req.Host, "host", "", "Check whether this host could form a cluster with the one at `address`")
 	fs.BoolVar(&req.Encrypt, "encrypt", false, "With --host, check the ports of an encrypted cluster")
 	return cmd
 }
 
-// repair runs the reversible cures for this host, asking before each.
-func repair(ctx context.Context, c *console.Console, report api.DoctorReport) error {
+// repair runs the reversible cures for this host, asking before each unless yes is set.
+func repair(ctx context.Context, c *console.Console, report api.DoctorReport, yes bool) error {
 	if !c.Local() {
 		return console.Exit(exitError, fmt.Errorf("--fix must be run on the daemon's host, but %s is remote", cmp.Or(c.Daemon.Node, c.Host())))
 	}
@@ -113,11 +114,15 @@ func repair(ctx context.Context, c *console.Console, report api.DoctorReport) er
 			continue
 		}
 
-		yes, err := c.Confirm(ctx, false, fmt.Sprintf("\nThis will run:\n\n    %s\n\nTo undo it:\n\n    %s\n", f.Cure, f.Undo))
+		plan := fmt.Sprintf("\nThis will run:\n\n    %s\n\nTo undo it:\n\n    %s\n", f.Cure, f.Undo)
+		if yes {
+			fmt.Fprintln(c.Out, plan)
+		}
+		isConfirmed, err := c.Confirm(ctx, yes, plan)
 		if err != nil {
 			return console.Exit(exitError, err)
 		}
-		if !yes {
+		if !isConfirmed {
 			continue
 		}
 

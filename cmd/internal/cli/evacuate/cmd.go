@@ -57,7 +57,7 @@ The command prints its plan and what would be lost, and asks you to confirm.`,
 		}),
 	}
 	cmd.Flags().StringVar(&o.to, "to", "", "Host that gets the volumes (default: chosen automatically)")
-	cmd.Flags().BoolVar(&o.empty, "empty", false, "With --force, let volumes without a copy start empty")
+	cmd.Flags().BoolVar(&o.empty, "empty", false, "With --yes, let volumes without a copy start empty")
 	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "Print the plan, and change nothing")
 	console.AddForceFlag(cmd.Flags(), &o.force)
 	_ = cmd.RegisterFlagCompletionFunc("to", complete.NodeFlag(c))

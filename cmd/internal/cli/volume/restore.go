@@ -34,7 +34,7 @@ With --as, the copy becomes a new volume, and services are not touched.`,
 		Example: `  minictl volume restore pgdata
   minictl volume restore pgdata --at 2h
   minictl volume restore pgdata --at 2h --as rescue
-  minictl volume restore pgdata --from host3 --to host2 --force`,
+  minictl volume restore pgdata --from host3 --to host2 --yes`,
 		Args:                  console.Exactly(1),
 		ValidArgsFunction:     complete.Then(complete.ClusterVolumes(c), complete.None),
 		DisableFlagsInUseLine: true,

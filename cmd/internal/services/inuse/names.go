@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/store"
@@ -128,7 +129,12 @@ func ownerOf(release *object.Release) string {
 func releaseTags(release *object.Release) []image.ReleaseTag {
 	var tags []image.ReleaseTag
 	for _, img := range release.Images {
-		tags = append(tags, image.ReleaseTag{Ref: img.Ref, Stack: ownerOf(release), Since: img.Since, Built: img.IsBuilt()})
+		tag := image.ReleaseTag{Ref: img.Ref, Stack: ownerOf(release), Since: img.Since, Built: img.IsBuilt()}
+		// A preview moves only the tags that are named after it. Production would take its image from any other.
+		if strings.HasPrefix(tag.Stack, previewPrefix) && !strings.HasPrefix(img.Ref, release.Stack+"-") {
+			tag.Since = time.Time{}
+		}
+		tags = append(tags, tag)
 	}
 
 	// release.Images has only the images that a deploy has built or pulled. The services' other tags get no date.

@@ -3,6 +3,7 @@ package inuse
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/opencontainers/go-digest"
 
@@ -46,5 +47,16 @@ func TestImagesOfARemovedPreviewMayGo(t *testing.T) {
 	names := []image.Name{{Ref: "pr-1-web", ID: "a", Stack: ownerOf(preview)}, {Ref: "shop-web", ID: "b", Stack: "shop"}}
 	if v := (&state{}).evaluate(names); len(v.Images) > 0 || len(v.Deployed) != 1 || v.Deployed[0] != names[0].Stack {
 		t.Errorf("with both stacks removed, the answer is %+v", v)
+	}
+}
+
+func TestPreviewMovesOnlyItsOwnTags(t *testing.T) {
+	preview := &object.Release{Stack: "pr-1", ReleaseSpec: api.ReleaseSpec{Services: []api.ReleaseService{{Spec: spec("web", "web")}}}}
+	preview.Services[0].Spec.Labels = map[string]string{api.LabelTemporary: "true"}
+	built := time.Unix(1, 0)
+	preview.Images = []api.ReleaseImage{{Ref: "pr-1-web:latest@sha256:0", Since: built}, {Ref: "shop:latest@sha256:1", Since: built}}
+
+	if tags := releaseTags(preview); tags[0].Since.IsZero() || !tags[1].Since.IsZero() {
+		t.Errorf("the tags are %+v", tags)
 	}
 }

@@ -49,8 +49,7 @@ func (d Direct) ServiceUpdate(
 	if o.Rollback == "previous" {
 		wanted = cmp.Or(before.PreviousSpec, wanted)
 	}
-	lost := lostRoutes([]swarm.ServiceSpec{before.Spec}, []swarm.ServiceSpec{*wanted})
-	if err := d.stacks.requireConfirmation(ctx, stack, lost...); err != nil {
+	if err := d.stacks.requireConfirmation(ctx, stack, d.hazardsOfUpdate(ctx, before.Spec, *wanted)...); err != nil {
 		return swarm.ServiceUpdateResponse{}, err
 	}
 
@@ -65,6 +64,24 @@ func (d Direct) ServiceUpdate(
 		}
 	}
 	return response, nil
+}
+
+// hazardsOfUpdate describes what an update of a stack's service would undo.
+func (d Direct) hazardsOfUpdate(ctx context.Context, before, after swarm.ServiceSpec) []string {
+	stack := before.Labels[api.LabelStack]
+	texts := lostRoutes([]swarm.ServiceSpec{before}, []swarm.ServiceSpec{after})
+	if after.Labels[api.LabelStack] != stack {
+		texts = append(texts, "service "+before.Name+" would leave the stack")
+	}
+	if after.TaskTemplate.ContainerSpec == nil {
+		return texts // the update is invalid
+	}
+
+	texts = slices.Concat(texts, lostSecrets(before, after), changedDatabasePasswords(before, after))
+	if h, err := d.stacks.loadRecord(ctx, stack, store.ReadLocal); err == nil && d.stacks.loadSpecs(ctx, h) == nil {
+		texts = append(texts, revivedSecrets(h, before, after)...)
+	}
+	return texts
 }
 
 // describeUpdate returns the journal's entry for an update of a service, or "" if nothing has changed.

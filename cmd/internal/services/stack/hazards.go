@@ -31,6 +31,7 @@ func findHazards(d *deployment) []hazard {
 	var shared []hazard
 	for _, service := range d.target.toApply.Services {
 		if running := d.state.service(service.Spec.Name); running != nil {
+			texts = append(texts, lostSecrets(running.Spec, service.Spec)...)
 			texts = append(texts, revivedSecrets(d.history, running.Spec, service.Spec)...)
 			texts = append(texts, changedDatabasePasswords(running.Spec, service.Spec)...)
 		}
@@ -120,6 +121,18 @@ func credentialsOf(spec swarm.ServiceSpec) map[string]string {
 		}
 	}
 	return credentials
+}
+
+// lostSecrets describes the variables of a service that look like secrets, and that become empty or go without a replacement.
+func lostSecrets(running, wanted swarm.ServiceSpec) (texts []string) {
+	present, next := environmentOf(running), environmentOf(wanted)
+	for _, name := range slices.Sorted(maps.Keys(present)) {
+		isKept := next[name] != "" || next[name+"_FILE"] != ""
+		if present[name] != "" && api.LooksSecret(name, present[name]) && !isKept {
+			texts = append(texts, fmt.Sprintf("%s loses its %s", wanted.Name, name))
+		}
+	}
+	return texts
 }
 
 // revivedSecrets describes the credentials of a service that return to a value which a newer one has replaced.

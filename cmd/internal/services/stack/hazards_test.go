@@ -30,6 +30,15 @@ func TestLostRoutes(t *testing.T) {
 	}
 }
 
+func TestLostSecrets(t *testing.T) {
+	running := want("web", withEnv("API_KEY=tulip", "THEME=dark")).Spec
+	for next, warnings := range map[string]int{"API_KEY=rose": 0, "API_KEY_FILE=/run/secrets/key": 0, "API_KEY=": 1, "THEME=dark": 1} {
+		if got := lostSecrets(running, want("web", withEnv(next)).Spec); len(got) != warnings {
+			t.Errorf("with only %s: %q", next, got)
+		}
+	}
+}
+
 func TestPasswordOfAnExistingDatabase(t *testing.T) {
 	db := func(password, volume string) swarm.ServiceSpec {
 		data := mount.Mount{Type: mount.TypeVolume, Source: volume, Target: "/var/lib/postgresql"}

@@ -109,8 +109,8 @@ func (s *Stacks) checkHazards(ctx context.Context, d *deployment, response *api.
 		return err
 	}
 	hazards := findHazards(d)
-	if p.Protected && !isRollbackRequest(d.req) {
-		if d.req.VariablesVersion == nil {
+	if p.Protected {
+		if d.req.VariablesVersion == nil && !isRollbackRequest(d.req) {
 			reason := "it is protected, and this client is too old to check what it would undo: install a newer minictl on this machine"
 			return apierror.Conflict("%s", api.Refused(d.state.name, []string{reason}))
 		}

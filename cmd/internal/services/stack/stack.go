@@ -83,7 +83,7 @@ func Kinds(s *Stacks) kinds.Table {
 	records.Merge = s.mergeRecord
 
 	storedVariables := newKind(object.KeyVariables, kinds.Saved)
-	storedVariables.Noun = "stored variable"
+	storedVariables.Noun = "variable set"
 	storedVariables.Since = node.FeatureTeams
 	storedVariables.Takeover = kinds.Merged
 	storedVariables.Merge = s.mergeVariables
