@@ -5,16 +5,18 @@ import (
 	"path"
 	"strings"
 
+	"github.com/compose-spec/compose-go/v2/types"
+
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
 // setAssets translates x-assets, which is a directory or a list of them. It becomes a label of the service, so that adding it
 // replaces no replica.
-func (s *service) setAssets() {
-	given, isGiven := s.Extensions[api.KeyAssets]
+func (tr *mountTranslator) setAssets() {
+	given, isGiven := tr.given.Extensions[api.KeyAssets]
 	if !isGiven || given == nil {
-		if hasKeyLike(s.Extensions, api.KeyAssets) || hasKeyLike(s.deploy().Extensions, api.KeyAssets) {
-			s.note("%s has no %s: write that key directly below the service, beside its image", s.Name, api.KeyAssets)
+		if hasKeyLike(tr.given.Extensions, api.KeyAssets) || hasKeyLike(value(tr.given.Deploy).Extensions, api.KeyAssets) {
+			tr.report.note("%s has no %s: write that key directly below the service, beside its image", tr.given.Name, api.KeyAssets)
 		}
 		return
 	}
@@ -31,25 +33,25 @@ func (s *service) setAssets() {
 	}
 	dirs, err := api.ParseAssets(strings.Join(texts, ","))
 	if err != nil {
-		s.refuse(api.KeyAssets, "%v", err)
+		tr.report.refuse(api.KeyAssets, "%v", err)
 		return
 	}
 
 	for _, dir := range dirs {
-		if target := s.mountAbove(dir); target != "" {
-			s.refuse(api.KeyAssets, "the mount at %s hides the image's directory %s: remove the mount, or this key", target, dir)
+		if target := mountAbove(tr.given, dir); target != "" {
+			tr.report.refuse(api.KeyAssets, "the mount at %s hides the image's directory %s: remove the mount, or this key", target, dir)
 		}
 	}
-	s.spec.Labels[api.LabelAssets] = strings.Join(dirs, ",")
+	tr.spec.Labels[api.LabelAssets] = strings.Join(dirs, ",")
 }
 
 // mountAbove returns the target of a mount that contains a directory, or "".
-func (s *service) mountAbove(dir string) string {
+func mountAbove(given *types.ServiceConfig, dir string) string {
 	var targets []string
-	for _, v := range s.Volumes {
+	for _, v := range given.Volumes {
 		targets = append(targets, v.Target)
 	}
-	for _, tmpfs := range s.Tmpfs {
+	for _, tmpfs := range given.Tmpfs {
 		target, _, _ := strings.Cut(tmpfs, ":")
 		targets = append(targets, target)
 	}

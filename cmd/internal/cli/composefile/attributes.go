@@ -85,9 +85,9 @@ func attributesOfNew(c checkout.Checkout, local, dir attributes) attributes {
 
 // keepAttributes returns the fileTree.adjust for the files that the service gets at a target, or nil if it has none there yet.
 // givenMode is the mode that the compose file sets there, if any.
-func (s *service) keepAttributes(target string, givenMode *types.FileMode) func(string, *tar.Header) {
-	existing := value(s.t.site.ExistingData)
-	deployed := existing.headersAt(s.spec.Name, target)
+func (tr *fileTranslator) keepAttributes(target string, givenMode *types.FileMode) func(string, *tar.Header) {
+	existing := value(tr.site.ExistingData)
+	deployed := existing.headersAt(tr.spec.Name, target)
 	if !existing.KeepsAttributes || deployed["."] == nil {
 		return nil
 	}
@@ -102,26 +102,26 @@ func (s *service) keepAttributes(target string, givenMode *types.FileMode) func(
 		case was != nil && was.Typeflag == tar.TypeSymlink && h.Typeflag == tar.TypeSymlink:
 			attributesOf(was).applyTo(h)
 		case was != nil && was.Typeflag == h.Typeflag:
-			chosen, isDoubtful := chooseAttributes(s.t.checkout, attributesOf(h), attributesOf(was))
+			chosen, isDoubtful := chooseAttributes(tr.checkout, attributesOf(h), attributesOf(was))
 			if name == "." {
-				chosen = s.resetDeletedAttributes(target, chosen, attributesOf(h))
+				chosen = tr.resetDeletedAttributes(target, chosen, attributesOf(h))
 			}
 			isDoubtful = isDoubtful && chosen != attributesOf(h)
 			chosen.applyTo(h)
 			if isDoubtful {
-				s.t.app.Notes = appendNew(s.t.app.Notes, fmt.Sprintf(
-					"%s of %s keeps the owner and mode of an earlier deploy: --force-recreate takes this folder's", target, s.Name))
+				tr.app.Notes = appendNew(tr.app.Notes, fmt.Sprintf(
+					"%s of %s keeps the owner and mode of an earlier deploy: --force-recreate takes this folder's", target, tr.given.Name))
 			}
 		case name != "." && deployed["."].Typeflag == tar.TypeDir:
-			attributesOfNew(s.t.checkout, attributesOf(h), attributesOf(deployed["."])).applyTo(h)
+			attributesOfNew(tr.checkout, attributesOf(h), attributesOf(deployed["."])).applyTo(h)
 		}
 	}
 }
 
 // givenAttributes returns which of uid, gid and mode the compose file sets, by the targets of the secrets and configs from files.
-func (s *service) givenAttributes() url.Values {
+func (tr *fileTranslator) givenAttributes() url.Values {
 	given := url.Values{}
-	for _, r := range s.references() {
+	for _, r := range fileReferences(tr.project, tr.given) {
 		for key, isSet := range sorted(map[string]bool{"uid": r.UID != "", "gid": r.GID != "", "mode": r.Mode != nil}) {
 			if isSet && r.declared.File != "" {
 				given.Add(r.Target, key)
@@ -132,17 +132,17 @@ func (s *service) givenAttributes() url.Values {
 }
 
 // recordGivenAttributes lets the next deploy tell the compose file's attributes from the checkout's.
-func (s *service) recordGivenAttributes() {
-	if given := s.givenAttributes(); len(given) > 0 {
-		s.spec.Labels[api.LabelGivenAttributes] = given.Encode()
+func (tr *fileTranslator) recordGivenAttributes() {
+	if given := tr.givenAttributes(); len(given) > 0 {
+		tr.spec.Labels[api.LabelGivenAttributes] = given.Encode()
 	}
 }
 
 // resetDeletedAttributes returns chosen with the local value of each attribute that the compose file has stopped setting.
-func (s *service) resetDeletedAttributes(target string, chosen, local attributes) attributes {
-	label := s.t.site.ExistingData.Running()[s.spec.Name].Labels[api.LabelGivenAttributes]
+func (tr *fileTranslator) resetDeletedAttributes(target string, chosen, local attributes) attributes {
+	label := tr.site.ExistingData.Running()[tr.spec.Name].Labels[api.LabelGivenAttributes]
 	before, _ := url.ParseQuery(label) // a damaged label resets nothing
-	now := s.givenAttributes()
+	now := tr.givenAttributes()
 	isDeleted := func(key string) bool {
 		return slices.Contains(before[target], key) && !slices.Contains(now[target], key)
 	}

@@ -32,7 +32,7 @@ func (t *translation) readBindCopies() {
 func (t *translation) readBindCopy(service string, v types.ServiceVolumeConfig) {
 	at := []string{"services", service, "volumes"}
 	if v.ReadOnly {
-		t.refuse(at, "%s is read-only here: write %s on a mount that writes to it", v.Source, xcopies.Key)
+		t.problems.refuse(at, "%s is read-only here: write %s on a mount that writes to it", v.Source, xcopies.Key)
 		return
 	}
 
@@ -53,7 +53,7 @@ func (t *translation) readBindCopy(service string, v types.ServiceVolumeConfig) 
 	_, isActive := t.model.Services[service]
 	wish, problems := xcopies.Read(xcopies.Volume{Name: name, Unused: !isActive, Value: v.Extensions[xcopies.Key]})
 	for _, wrong := range problems {
-		t.refuse(at, "%s of %s: %s", strings.Join(wrong.Path, "."), v.Source, wrong.Text)
+		t.problems.refuse(at, "%s of %s: %s", strings.Join(wrong.Path, "."), v.Source, wrong.Text)
 	}
 
 	// Services may share the mount through an anchor.
@@ -68,11 +68,11 @@ func (t *translation) readBindCopy(service string, v types.ServiceVolumeConfig) 
 func (t *translation) addCopiedDir(at []string, dir string) string {
 	isOnThisHost := t.site.Folder != ""
 	if info, err := os.Stat(dir); isOnThisHost && err == nil && !info.IsDir() {
-		t.refuse(at, "%s is no directory, and cannot have %s: mount the directory that it is in", dir, xcopies.Key)
+		t.problems.refuse(at, "%s is no directory, and cannot have %s: mount the directory that it is in", dir, xcopies.Key)
 	}
 	for _, other := range t.copiedDirs {
 		if other != dir && (within(dir, other) || within(other, dir)) {
-			t.refuse(at, "%s and %s overlap: write %s only on the outer one", dir, other, xcopies.Key)
+			t.problems.refuse(at, "%s and %s overlap: write %s only on the outer one", dir, other, xcopies.Key)
 		}
 	}
 
@@ -81,27 +81,27 @@ func (t *translation) addCopiedDir(at []string, dir string) string {
 }
 
 // mountCopiedDir mounts a path through the volume of the directory with x-copies that it is in, and reports whether there is one.
-func (s *service) mountCopiedDir(v types.ServiceVolumeConfig, source string) bool {
-	i := slices.IndexFunc(s.t.copiedDirs, func(dir string) bool { return within(source, dir) })
+func (tr *mountTranslator) mountCopiedDir(v types.ServiceVolumeConfig, source string) bool {
+	i := slices.IndexFunc(tr.copiedDirs, func(dir string) bool { return within(source, dir) })
 	if i < 0 {
 		return false
 	}
-	dir := s.t.copiedDirs[i]
+	dir := tr.copiedDirs[i]
 	if given := value(v.Bind); given.Propagation != "" || given.Recursive != "" {
-		s.refuse("volumes", "%s has %s, so its mounts can have neither propagation nor recursive", dir, xcopies.Key)
+		tr.report.refuse("volumes", "%s has %s, so its mounts can have neither propagation nor recursive", dir, xcopies.Key)
 	}
 
 	labels := map[string]string{rules.BindLabel: rules.BindCreate}
-	if slices.Contains(s.t.mustExist, api.DirectoryVolumeName(s.t.Name, dir)) {
+	if slices.Contains(tr.mustExist, api.DirectoryVolumeName(tr.project.Name, dir)) {
 		labels[rules.BindLabel] = rules.BindExisting
 	}
 	if source != dir && creates(v) {
 		labels[rules.CreateSubpathLabel] = "true"
 	}
-	s.mount(v, mount.Mount{Type: mount.TypeVolume, Source: api.DirectoryVolumeName(s.t.Name, dir), VolumeOptions: &mount.VolumeOptions{
+	tr.mount(v, mount.Mount{Type: mount.TypeVolume, Source: api.DirectoryVolumeName(tr.project.Name, dir), VolumeOptions: &mount.VolumeOptions{
 		NoCopy:       true,
 		Subpath:      strings.TrimPrefix(source[len(dir):], "/"),
-		Labels:       s.t.labels(labels),
+		Labels:       tr.project.labels(labels),
 		DriverConfig: &mount.Driver{Name: "local", Options: escapeValues(rules.DirectoryOptions(dir))},
 	}})
 	return true

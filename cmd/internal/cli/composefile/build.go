@@ -39,11 +39,11 @@ func (p *Project) dropBuild(s *types.ServiceConfig) {
 func (t *translation) addBuilds(active []*service) {
 	finished := map[string]bool{} // false while it is being visited
 
-	var visit func(s *service)
-	visit = func(s *service) {
+	var visit func(s *types.ServiceConfig)
+	visit = func(s *types.ServiceConfig) {
 		if done, begun := finished[s.Name]; begun || s.Build == nil {
 			if begun && !done {
-				s.refuse("build.additional_contexts", "its image is built from itself, directly or through others: remove one context")
+				t.reporterFor(s.Name).refuse("build.additional_contexts", "its image is built from itself, directly or through others: remove one context")
 			}
 			return
 		}
@@ -54,18 +54,19 @@ func (t *translation) addBuilds(active []*service) {
 				visit(base)
 			}
 		}
-		finished[s.Name], t.app.Builds = true, append(t.app.Builds, s.build())
+		builder := buildTranslator{given: s, project: t.Project, report: t.reporterFor(s.Name)}
+		finished[s.Name], t.app.Builds = true, append(t.app.Builds, builder.build())
 	}
 
 	for _, s := range active {
-		visit(s)
+		visit(&s.ServiceConfig)
 	}
 }
 
 // baseOf returns the service that a build's context names, or nil.
-func (t *translation) baseOf(context string) *service {
+func (p *Project) baseOf(context string) *types.ServiceConfig {
 	if name, ok := strings.CutPrefix(context, types.ServicePrefix); ok {
-		return &service{ServiceConfig: t.model.AllServices()[name], t: t}
+		return new(p.model.AllServices()[name])
 	}
 	return nil
 }
@@ -88,18 +89,27 @@ func (f *flags) addIf(on bool, name string) {
 	}
 }
 
+// buildTranslator translates the build section of a service.
+type buildTranslator struct {
+	given   *types.ServiceConfig
+	project *Project
+
+	report reporter
+}
+
 // build translates the build section.
-func (s *service) build() Build {
-	b := s.Build
+func (tr *buildTranslator) build() Build {
+	b := tr.given.Build
+	image := ImageOf(tr.project.Name, *tr.given)
 
 	var f flags
-	f.add("-t", appendNew([]string{s.image()}, b.Tags...)...)
+	f.add("-t", appendNew([]string{image}, b.Tags...)...)
 	f.add("-f", dockerfile(b))
 	f.add("--target", b.Target)
 	f.add("--network", b.Network)
-	f.add("--platform", s.buildPlatform())
-	f.add("--cache-from", s.caches(b.CacheFrom)...)
-	f.add("--cache-to", s.caches(b.CacheTo)...)
+	f.add("--platform", tr.buildPlatform())
+	f.add("--cache-from", tr.caches(b.CacheFrom)...)
+	f.add("--cache-to", tr.caches(b.CacheTo)...)
 	f.add("--no-cache-filter", b.NoCacheFilter...)
 	f.add("--add-host", slices.Sorted(slices.Values(b.ExtraHosts.AsList(":")))...)
 	f.add("--allow", b.Entitlements...)
@@ -122,19 +132,19 @@ func (s *service) build() Build {
 		f.add("--ssh", strings.TrimSuffix(key.ID+"="+key.Path, "="))
 	}
 
-	f.add("--build-context", s.buildContexts()...)
-	secrets, env := s.buildSecrets()
+	f.add("--build-context", tr.buildContexts()...)
+	secrets, env := tr.buildSecrets()
 	f.add("--secret", secrets...)
-	return Build{Service: s.t.fullName(s.Name), Image: s.image(), Args: append(f, b.Context), Dockerfile: b.DockerfileInline, Env: env}
+	return Build{Service: tr.project.fullName(tr.given.Name), Image: image, Args: append(f, b.Context), Dockerfile: b.DockerfileInline, Env: env}
 }
 
 var cacheType = regexp.MustCompile(`(?:^|,)type=([^,]*)`)
 
 // caches leaves out the kinds of cache that the builder lacks, as compose's specification asks.
-func (s *service) caches(given []string) (out []string) {
+func (tr *buildTranslator) caches(given []string) (out []string) {
 	for _, c := range given {
 		if m := cacheType.FindStringSubmatch(c); m != nil && !slices.Contains([]string{"registry", "local", "inline"}, m[1]) {
-			s.t.noteOn([]*service{s}, "%s is built without its cache of type %s, which is not supported", s.Name, m[1])
+			tr.report.note("%s is built without its cache of type %s, which is not supported", tr.given.Name, m[1])
 			continue
 		}
 		out = append(out, c)
@@ -154,17 +164,17 @@ func dockerfile(b *types.BuildConfig) string {
 }
 
 // buildPlatform chooses one platform, as compose up does. Of several, the builder takes its own.
-func (s *service) buildPlatform() string {
-	if s.platform() == "" && len(s.Build.Platforms) == 1 {
-		return s.Build.Platforms[0]
+func (tr *buildTranslator) buildPlatform() string {
+	if platformOf(tr.project, tr.given) == "" && len(tr.given.Build.Platforms) == 1 {
+		return tr.given.Build.Platforms[0]
 	}
-	return s.platform()
+	return platformOf(tr.project, tr.given)
 }
 
-func (s *service) buildContexts() (out []string) {
-	for name, context := range sorted(s.Build.AdditionalContexts) {
-		if base := s.t.baseOf(context); base != nil {
-			context = "docker-image://" + base.image()
+func (tr *buildTranslator) buildContexts() (out []string) {
+	for name, context := range sorted(tr.given.Build.AdditionalContexts) {
+		if base := tr.project.baseOf(context); base != nil {
+			context = "docker-image://" + ImageOf(tr.project.Name, *base)
 		}
 		out = append(out, name+"="+context)
 	}
@@ -172,21 +182,21 @@ func (s *service) buildContexts() (out []string) {
 }
 
 // buildSecrets returns the values of --secret, and the variables that they name.
-func (s *service) buildSecrets() (out, env []string) {
-	for _, r := range s.Build.Secrets {
-		declared, id := s.t.model.Secrets[r.Source], "id="+cmp.Or(r.Target, r.Source)
-		_, set := s.t.model.Environment[declared.Environment]
+func (tr *buildTranslator) buildSecrets() (out, env []string) {
+	for _, r := range tr.given.Build.Secrets {
+		declared, id := tr.project.model.Secrets[r.Source], "id="+cmp.Or(r.Target, r.Source)
+		_, set := tr.project.model.Environment[declared.Environment]
 
 		switch {
 		case declared.File != "":
 			out = append(out, csvLine(id, "src="+declared.File))
 		case declared.Environment == "":
-			s.refuse("build.secrets", "%s is external, and a build cannot read the cluster's secrets: give it a file or environment", r.Source)
+			tr.report.refuse("build.secrets", "%s is external, and a build cannot read the cluster's secrets: give it a file or environment", r.Source)
 		case set || declared.Content != "":
 			out = append(out, csvLine(id, "env="+declared.Environment))
 			env = append(env, declared.Environment+"="+declared.Content)
 		default:
-			s.t.refuse([]string{secrets, r.Source, "environment"}, "%s is not set: export it, or add it to .env", declared.Environment)
+			tr.report.problems.refuse([]string{secrets, r.Source, "environment"}, "%s is not set: export it, or add it to .env", declared.Environment)
 		}
 	}
 	return out, env

@@ -11,6 +11,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/moby/moby/api/types/blkiodev"
 	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -18,52 +19,78 @@ import (
 	"github.com/minictl/minictl/runtime/textfile"
 )
 
+// runOptions describe the container as docker run would be asked for it. What Swarm's spec can say moves there at the end.
+type runOptions struct {
+	config    container.Config
+	host      container.HostConfig
+	endpoints map[string]*network.EndpointSettings
+	report    reporter
+}
+
 // set applies one key to the container. If every host would reject the result, it undoes the change and refuses the key.
-func (s *service) set(key string, apply func()) {
-	config, host := s.config, s.host
+func (o *runOptions) set(key string, apply func()) {
+	config, host := o.config, o.host
 	apply()
 
-	if err := rules.Validate(&s.config, &s.host); err != nil {
-		s.config, s.host = config, host
-		s.refuse(key, "%s", apierror.Sentence(err))
+	if err := rules.Validate(&o.config, &o.host); err != nil {
+		o.config, o.host = config, host
+		o.report.refuse(key, "%s", apierror.Sentence(err))
 	}
+}
+
+func (o *runOptions) expose(p network.Port) {
+	if o.config.ExposedPorts == nil {
+		o.config.ExposedPorts = network.PortSet{}
+	}
+	o.config.ExposedPorts[p] = struct{}{}
+}
+
+// containerTranslator translates the process of a service, with its limits, privileges and devices.
+type containerTranslator struct {
+	given   *types.ServiceConfig
+	project *Project
+
+	spec   *swarm.ServiceSpec
+	run    *runOptions
+	needs  *hostNeeds
+	report reporter
 }
 
 // setProcess translates what the container runs, and how it is watched and stopped.
-func (s *service) setProcess() {
-	c, h, spec := &s.config, &s.host, s.container()
-	spec.Command, spec.Args, spec.User, spec.Groups = s.Entrypoint, s.Command, s.User, s.GroupAdd
-	spec.TTY, spec.OpenStdin, spec.Init = s.Tty, s.StdinOpen, s.Init
-	spec.StopGracePeriod = (*time.Duration)(s.StopGracePeriod)
-	if s.Entrypoint != nil && len(s.Entrypoint) == 0 {
+func (tr *containerTranslator) setProcess() {
+	c, h, spec := &tr.run.config, &tr.run.host, containerSpec(tr.spec)
+	spec.Command, spec.Args, spec.User, spec.Groups = tr.given.Entrypoint, tr.given.Command, tr.given.User, tr.given.GroupAdd
+	spec.TTY, spec.OpenStdin, spec.Init = tr.given.Tty, tr.given.StdinOpen, tr.given.Init
+	spec.StopGracePeriod = (*time.Duration)(tr.given.StopGracePeriod)
+	if tr.given.Entrypoint != nil && len(tr.given.Entrypoint) == 0 {
 		spec.Command, c.Entrypoint = nil, []string{} // unlike [""], this keeps the image's command
 	}
 
-	s.set("environment", func() { c.Env = s.environment() })
-	s.set("working_dir", func() { c.WorkingDir = s.WorkingDir })
-	s.set("hostname", func() { c.Hostname, c.Domainname = s.Hostname, s.DomainName })
-	s.set("stop_signal", func() { c.StopSignal = s.StopSignal })
-	s.set("healthcheck", func() { c.Healthcheck = healthcheck(s.HealthCheck) })
-	s.set("annotations", func() { h.Annotations = s.Annotations })
-	s.set("umask", func() { h.Umask = s.Umask })
-	s.set("logging", func() {
-		h.LogConfig = container.LogConfig{Type: value(s.Logging).Driver, Config: value(s.Logging).Options}
+	tr.run.set("environment", func() { c.Env = environmentOf(tr.given) })
+	tr.run.set("working_dir", func() { c.WorkingDir = tr.given.WorkingDir })
+	tr.run.set("hostname", func() { c.Hostname, c.Domainname = tr.given.Hostname, tr.given.DomainName })
+	tr.run.set("stop_signal", func() { c.StopSignal = tr.given.StopSignal })
+	tr.run.set("healthcheck", func() { c.Healthcheck = healthcheck(tr.given.HealthCheck) })
+	tr.run.set("annotations", func() { h.Annotations = tr.given.Annotations })
+	tr.run.set("umask", func() { h.Umask = tr.given.Umask })
+	tr.run.set("logging", func() {
+		h.LogConfig = container.LogConfig{Type: value(tr.given.Logging).Driver, Config: value(tr.given.Logging).Options}
 	})
 
-	if s.ContainerName != "" {
-		s.exclusive = true
-		if !rules.ValidName(s.ContainerName) {
-			s.refuse("container_name", "%q is not a valid name for a container: use letters, digits and _.-", s.ContainerName)
+	if tr.given.ContainerName != "" {
+		tr.needs.exclusive = true
+		if !rules.ValidName(tr.given.ContainerName) {
+			tr.report.refuse("container_name", "%q is not a valid name for a container: use letters, digits and _.-", tr.given.ContainerName)
 		}
-		if s.global() {
-			s.refuse("container_name", "a global service has a container on each host, and they cannot share a name: leave it out")
+		if isGlobal(tr.spec) {
+			tr.report.refuse("container_name", "a global service has a container on each host, and they cannot share a name: leave it out")
 		}
 	}
 }
 
-// environment returns the variables. One without a value removes the image's.
-func (s *service) environment() (env []string) {
-	for name, v := range sorted(s.Environment) {
+// environmentOf returns the variables. One without a value removes the image's.
+func environmentOf(given *types.ServiceConfig) (env []string) {
+	for name, v := range sorted(given.Environment) {
 		if v != nil {
 			name += "=" + *v
 		}
@@ -87,44 +114,44 @@ func healthcheck(h *types.HealthCheckConfig) *container.HealthConfig {
 }
 
 // setLimits translates what the container may use, and what it reserves.
-func (s *service) setLimits() {
-	h := &s.host
-	limits, reserved := value(s.deploy().Resources.Limits), value(s.deploy().Resources.Reservations)
+func (tr *containerTranslator) setLimits() {
+	h := &tr.run.host
+	limits, reserved := value(value(tr.given.Deploy).Resources.Limits), value(value(tr.given.Deploy).Resources.Reservations)
 
-	s.set("mem_limit", func() { h.Memory = int64(s.MemLimit) })
-	s.set("cpus", func() { h.NanoCPUs = int64(s.CPUS * 1e9) })
-	s.set("deploy.resources.limits", func() {
+	tr.run.set("mem_limit", func() { h.Memory = int64(tr.given.MemLimit) })
+	tr.run.set("cpus", func() { h.NanoCPUs = int64(tr.given.CPUS * 1e9) })
+	tr.run.set("deploy.resources.limits", func() {
 		h.Memory, h.NanoCPUs = cmp.Or(int64(limits.MemoryBytes), h.Memory), cmp.Or(int64(limits.NanoCPUs*1e9), h.NanoCPUs)
 	})
-	if pids := cmp.Or(limits.Pids, s.PidsLimit); pids > 0 {
+	if pids := cmp.Or(limits.Pids, tr.given.PidsLimit); pids > 0 {
 		h.PidsLimit = &pids
 	}
 
-	s.set("memswap_limit", func() { h.MemorySwap = int64(s.MemSwapLimit) })
-	if s.MemSwappiness != 0 {
-		s.set("mem_swappiness", func() { h.MemorySwappiness = new(int64(s.MemSwappiness)) })
+	tr.run.set("memswap_limit", func() { h.MemorySwap = int64(tr.given.MemSwapLimit) })
+	if tr.given.MemSwappiness != 0 {
+		tr.run.set("mem_swappiness", func() { h.MemorySwappiness = new(int64(tr.given.MemSwappiness)) })
 	}
-	if s.OomKillDisable {
+	if tr.given.OomKillDisable {
 		h.OomKillDisable = new(true)
 	}
 
 	// To compose, reserved memory is a soft limit. Under deploy, it also decides which hosts have room.
-	s.set("mem_reservation", func() { h.MemoryReservation = int64(s.MemReservation) })
-	s.set("deploy.resources.reservations", func() { h.MemoryReservation = cmp.Or(int64(reserved.MemoryBytes), h.MemoryReservation) })
-	s.spec.TaskTemplate.Resources = &swarm.ResourceRequirements{}
+	tr.run.set("mem_reservation", func() { h.MemoryReservation = int64(tr.given.MemReservation) })
+	tr.run.set("deploy.resources.reservations", func() { h.MemoryReservation = cmp.Or(int64(reserved.MemoryBytes), h.MemoryReservation) })
+	tr.spec.TaskTemplate.Resources = &swarm.ResourceRequirements{}
 	if r := (swarm.Resources{NanoCPUs: int64(reserved.NanoCPUs * 1e9), MemoryBytes: int64(reserved.MemoryBytes)}); r.NanoCPUs+r.MemoryBytes > 0 {
-		s.spec.TaskTemplate.Resources.Reservations = &r
+		tr.spec.TaskTemplate.Resources.Reservations = &r
 	}
 
-	s.set("cpu_shares", func() { h.CPUShares = s.CPUShares })
-	s.set("cpu_period", func() { h.CPUPeriod = s.CPUPeriod })
-	s.set("cpu_quota", func() { h.CPUQuota = s.CPUQuota })
-	s.set("cpuset", func() { h.CpusetCpus = s.CPUSet })
-	s.set("cgroup_parent", func() { h.CgroupParent = s.CgroupParent })
-	s.set("oom_score_adj", func() { h.OomScoreAdj = int(s.OomScoreAdj) })
-	s.set("shm_size", func() { h.ShmSize = int64(s.ShmSize) })
-	s.set("ulimits", func() { h.Ulimits = ulimits(s.Ulimits) })
-	s.set("blkio_config", s.setBlockIO)
+	tr.run.set("cpu_shares", func() { h.CPUShares = tr.given.CPUShares })
+	tr.run.set("cpu_period", func() { h.CPUPeriod = tr.given.CPUPeriod })
+	tr.run.set("cpu_quota", func() { h.CPUQuota = tr.given.CPUQuota })
+	tr.run.set("cpuset", func() { h.CpusetCpus = tr.given.CPUSet })
+	tr.run.set("cgroup_parent", func() { h.CgroupParent = tr.given.CgroupParent })
+	tr.run.set("oom_score_adj", func() { h.OomScoreAdj = int(tr.given.OomScoreAdj) })
+	tr.run.set("shm_size", func() { h.ShmSize = int64(tr.given.ShmSize) })
+	tr.run.set("ulimits", func() { h.Ulimits = ulimits(tr.given.Ulimits) })
+	tr.run.set("blkio_config", tr.setBlockIO)
 }
 
 func ulimits(given map[string]*types.UlimitsConfig) (out []*container.Ulimit) {
@@ -134,11 +161,11 @@ func ulimits(given map[string]*types.UlimitsConfig) (out []*container.Ulimit) {
 	return out
 }
 
-func (s *service) setBlockIO() {
-	h, b := &s.host, value(s.BlkioConfig)
+func (tr *containerTranslator) setBlockIO() {
+	h, b := &tr.run.host, value(tr.given.BlkioConfig)
 	throttles := func(given []types.ThrottleDevice) (out []*blkiodev.ThrottleDevice) {
 		for _, d := range given {
-			s.need(true, "it limits "+d.Path)
+			tr.needs.need(true, "it limits "+d.Path)
 			out = append(out, &blkiodev.ThrottleDevice{Path: d.Path, Rate: uint64(d.Rate)})
 		}
 		return out
@@ -148,36 +175,36 @@ func (s *service) setBlockIO() {
 	h.BlkioDeviceReadBps, h.BlkioDeviceWriteBps = throttles(b.DeviceReadBps), throttles(b.DeviceWriteBps)
 	h.BlkioDeviceReadIOps, h.BlkioDeviceWriteIOps = throttles(b.DeviceReadIOps), throttles(b.DeviceWriteIOps)
 	for _, d := range b.WeightDevice {
-		s.need(true, "it limits "+d.Path)
+		tr.needs.need(true, "it limits "+d.Path)
 		h.BlkioWeightDevice = append(h.BlkioWeightDevice, &blkiodev.WeightDevice{Path: d.Path, Weight: d.Weight})
 	}
 }
 
 // setPrivileges translates what the container may do to its host.
-func (s *service) setPrivileges() {
-	h, spec := &s.host, s.container()
-	spec.CapabilityAdd, spec.CapabilityDrop, spec.Sysctls, spec.ReadOnly = s.CapAdd, s.CapDrop, s.Sysctls, s.ReadOnly
-	h.Privileged, h.DeviceCgroupRules = s.Privileged, s.DeviceCgroupRules
-	s.exclusive = s.exclusive || s.Privileged
+func (tr *containerTranslator) setPrivileges() {
+	h, spec := &tr.run.host, containerSpec(tr.spec)
+	spec.CapabilityAdd, spec.CapabilityDrop, spec.Sysctls, spec.ReadOnly = tr.given.CapAdd, tr.given.CapDrop, tr.given.Sysctls, tr.given.ReadOnly
+	h.Privileged, h.DeviceCgroupRules = tr.given.Privileged, tr.given.DeviceCgroupRules
+	tr.needs.exclusive = tr.needs.exclusive || tr.given.Privileged
 
-	for _, option := range s.SecurityOpt {
-		s.set("security_opt", func() { s.addSecurityOption(option) })
+	for _, option := range tr.given.SecurityOpt {
+		tr.run.set("security_opt", func() { tr.addSecurityOption(option) })
 	}
 }
 
 // addSecurityOption does the client's part of --security-opt.
-func (s *service) addSecurityOption(option string) {
+func (tr *containerTranslator) addSecurityOption(option string) {
 	if !strings.Contains(option, "=") {
 		option = strings.Replace(option, ":", "=", 1)
 	}
 
 	switch kind, arg, _ := strings.Cut(option, "="); {
 	case option == "systempaths=unconfined":
-		s.host.MaskedPaths, s.host.ReadonlyPaths = []string{}, []string{}
+		tr.run.host.MaskedPaths, tr.run.host.ReadonlyPaths = []string{}, []string{}
 		return
 	case kind == "seccomp" && arg != rules.Unconfined && arg != "builtin":
 		if !filepath.IsAbs(arg) {
-			arg = filepath.Join(s.t.Dir, arg)
+			arg = filepath.Join(tr.project.Dir, arg)
 		}
 
 		var profile bytes.Buffer
@@ -186,33 +213,33 @@ func (s *service) addSecurityOption(option string) {
 			err = json.Compact(&profile, text)
 		}
 		if err != nil {
-			s.refuse("security_opt", "read the seccomp profile %s: %v", s.t.shown(arg), err)
+			tr.report.refuse("security_opt", "read the seccomp profile %s: %v", tr.project.shown(arg), err)
 		}
 		option = "seccomp=" + profile.String()
 	}
-	s.host.SecurityOpt = append(s.host.SecurityOpt, option)
+	tr.run.host.SecurityOpt = append(tr.run.host.SecurityOpt, option)
 }
 
 // setNamespaces translates what the container shares with its host or with others. It comes last, because set would not
 // accept service:NAME.
 func (s *service) setNamespaces() {
-	h := &s.host
-	s.set("userns_mode", func() { h.UsernsMode = container.UsernsMode(s.UserNSMode) })
-	s.set("cgroup", func() { h.CgroupnsMode = container.CgroupnsMode(s.Cgroup) })
-	s.set("uts", func() { h.UTSMode = container.UTSMode(s.Uts) })
-	s.set("pid", func() { h.PidMode = container.PidMode(asContainer(s.Pid)) })
-	s.set("ipc", func() { h.IpcMode = container.IpcMode(asContainer(s.Ipc)) })
-	s.need(h.PidMode.IsHost() || h.IpcMode.IsHost() || h.UTSMode.IsHost(), "it shares a namespace with its host")
+	h := &s.run.host
+	s.run.set("userns_mode", func() { h.UsernsMode = container.UsernsMode(s.UserNSMode) })
+	s.run.set("cgroup", func() { h.CgroupnsMode = container.CgroupnsMode(s.Cgroup) })
+	s.run.set("uts", func() { h.UTSMode = container.UTSMode(s.Uts) })
+	s.run.set("pid", func() { h.PidMode = container.PidMode(asContainer(s.Pid)) })
+	s.run.set("ipc", func() { h.IpcMode = container.IpcMode(asContainer(s.Ipc)) })
+	s.needs.need(h.PidMode.IsHost() || h.IpcMode.IsHost() || h.UTSMode.IsHost(), "it shares a namespace with its host")
 
 	if mode := container.NetworkMode(asContainer(s.NetworkMode)); mode.IsContainer() {
 		h.NetworkMode = mode
 	}
-	if err := rules.ValidateShared(&s.config, h); err != nil {
+	if err := rules.ValidateShared(&s.run.config, h); err != nil {
 		key := "network_mode"
 		if h.NetworkMode == "" {
 			key = "uts"
 		}
-		s.refuse(key, "%s: set that where the namespace comes from", apierror.Sentence(err))
+		s.report.refuse(key, "%s: set that where the namespace comes from", apierror.Sentence(err))
 	}
 
 	if h.NetworkMode != "" {
@@ -247,23 +274,23 @@ func (s *service) join(mode string) string {
 	if kind != "service" && kind != "container" {
 		return mode
 	}
-	s.exclusive = true
+	s.needs.exclusive = true
 
 	other := s.t.named(kind, name)
 	if other == nil {
-		s.need(true, "it joins the container "+name)
+		s.needs.need(true, "it joins the container "+name)
 		return mode
 	}
 
 	shared := tie{kind: namespace, name: other.Name}
-	s.ties, other.ties, other.exclusive = appendNew(s.ties, shared), appendNew(other.ties, shared), true
+	s.needs.ties, other.needs.ties, other.needs.exclusive = appendNew(s.needs.ties, shared), appendNew(other.needs.ties, shared), true
 	return types.ServicePrefix + s.t.fullName(other.Name)
 }
 
 // named returns the active service that has a name as a service or as a container, or nil.
 func (t *translation) named(kind, name string) *service {
 	for _, s := range sorted(t.services) {
-		if kind == "service" && s.Name == name || kind == "container" && s.containerName() == name {
+		if kind == "service" && s.Name == name || kind == "container" && containerName(s.t.Project, &s.ServiceConfig) == name {
 			return s
 		}
 	}
@@ -271,4 +298,6 @@ func (t *translation) named(kind, name string) *service {
 }
 
 // containerName returns the name of the service's first container under compose.
-func (s *service) containerName() string { return cmp.Or(s.ContainerName, s.t.Name+"-"+s.Name+"-1") }
+func containerName(project *Project, given *types.ServiceConfig) string {
+	return cmp.Or(given.ContainerName, project.Name+"-"+given.Name+"-1")
+}

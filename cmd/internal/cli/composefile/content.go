@@ -104,13 +104,13 @@ func (c content) target(name string) swarm.ConfigReferenceFileTarget {
 }
 
 // spec returns the content under a name that changes with it. For a secret, the cluster chooses another: see RenameSecrets.
-func (t *translation) spec(name string, c content) swarm.ConfigSpec {
-	sum := sha256.Sum256(marshal([]any{t.Name, name, c.sum, c.labels, c.template}))
+func (p *Project) spec(name string, c content) swarm.ConfigSpec {
+	sum := sha256.Sum256(marshal([]any{p.Name, name, c.sum, c.labels, c.template}))
 	suffix := fmt.Sprintf(".%x", sum[:4])
 	name = api.ReplaceInvalidInName(name)
 	name = api.Slug(name[:min(len(name), api.MaxObjectName-len(suffix))], api.MaxObjectName) + suffix
 
-	out := swarm.ConfigSpec{Annotations: swarm.Annotations{Name: name, Labels: t.labels(c.labels)}, Data: c.data}
+	out := swarm.ConfigSpec{Annotations: swarm.Annotations{Name: name, Labels: p.labels(c.labels)}, Data: c.data}
 	if len(c.data) == 0 {
 		out.Labels[api.LabelEmpty] = "true"
 	}

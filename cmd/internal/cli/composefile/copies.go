@@ -54,13 +54,13 @@ func (p *Project) warnOfCopies(at string, keys types.Extensions) {
 }
 
 // excludeFromBackups lists the mounts with x-copies: false in a label of the service. A change of that label restarts no replica.
-func (s *service) excludeFromBackups() {
-	for _, v := range s.Volumes {
-		isVolumeOff := v.Type == types.VolumeTypeVolume && xcopies.IsOff(s.t.model.Volumes[v.Source].Extensions[xcopies.Key])
+func (tr *mountTranslator) excludeFromBackups() {
+	for _, v := range tr.given.Volumes {
+		isVolumeOff := v.Type == types.VolumeTypeVolume && xcopies.IsOff(tr.project.model.Volumes[v.Source].Extensions[xcopies.Key])
 		if !isVolumeOff && !xcopies.IsOff(v.Extensions[xcopies.Key]) {
 			continue
 		}
-		excluded := s.spec.Labels[api.LabelBackupExclude] + "," + path.Join("/", v.Target)
-		s.spec.Labels[api.LabelBackupExclude] = strings.TrimPrefix(excluded, ",")
+		excluded := tr.spec.Labels[api.LabelBackupExclude] + "," + path.Join("/", v.Target)
+		tr.spec.Labels[api.LabelBackupExclude] = strings.TrimPrefix(excluded, ",")
 	}
 }

@@ -11,13 +11,13 @@ import (
 )
 
 // setDevices translates the devices, the GPUs and the runtime, which can stand for GPUs. It follows setProcess and setMounts.
-func (s *service) setDevices() {
-	h := &s.host
+func (tr *containerTranslator) setDevices() {
+	h := &tr.run.host
 	request := func(key string, r container.DeviceRequest) {
-		s.set(key, func() { h.DeviceRequests = append(h.DeviceRequests, r) })
+		tr.run.set(key, func() { h.DeviceRequests = append(h.DeviceRequests, r) })
 	}
 
-	for _, d := range s.Devices {
+	for _, d := range tr.given.Devices {
 		if !absolute(d.Source) {
 			request("devices", container.DeviceRequest{Driver: rules.DriverCDI, DeviceIDs: []string{cdiName(d)}})
 			continue
@@ -25,27 +25,27 @@ func (s *service) setDevices() {
 		h.Devices = append(h.Devices, container.DeviceMapping{
 			PathOnHost: d.Source, PathInContainer: cmp.Or(d.Target, d.Source), CgroupPermissions: cmp.Or(d.Permissions, "rwm"),
 		})
-		s.need(true, "it uses the device "+d.Source)
+		tr.needs.need(true, "it uses the device "+d.Source)
 	}
-	for _, gpu := range s.Gpus {
+	for _, gpu := range tr.given.Gpus {
 		gpu.Capabilities = appendNew(slices.Clone(gpu.Capabilities), "gpu")
 		request("gpus", deviceRequest(gpu))
 	}
-	for _, d := range value(s.deploy().Resources.Reservations).Devices {
+	for _, d := range value(value(tr.given.Deploy).Resources.Reservations).Devices {
 		request("deploy.resources.reservations.devices", deviceRequest(d))
 	}
 
-	s.set("runtime", func() {
-		h.Runtime = s.Runtime
-		rules.ReplaceNVIDIARuntime(&s.config, h)
+	tr.run.set("runtime", func() {
+		h.Runtime = tr.given.Runtime
+		rules.ReplaceNVIDIARuntime(&tr.run.config, h)
 	})
 
 	// A device may admit one user, and a GPU's memory seldom holds a model twice.
-	s.exclusive = s.exclusive || len(h.Devices)+len(h.DeviceRequests) > 0
+	tr.needs.exclusive = tr.needs.exclusive || len(h.Devices)+len(h.DeviceRequests) > 0
 
 	// A volume that is filled from the folder decides the host. With a constraint, the plan checks that host's devices first.
-	hasFilledVolume := slices.ContainsFunc(s.ties, func(t tie) bool { return t.kind == copied })
-	s.need(len(h.DeviceRequests) > 0 && hasFilledVolume, "the files of its relative mounts are there")
+	hasFilledVolume := slices.ContainsFunc(tr.needs.ties, func(t tie) bool { return t.kind == copied })
+	tr.needs.need(len(h.DeviceRequests) > 0 && hasFilledVolume, "the files of its relative mounts are there")
 }
 
 // cdiName restores a name that the loader has split at a colon, such as that of the MIG instance nvidia.com/gpu=0:1.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/routing"
+	"github.com/minictl/minictl/cmd/internal/cli/checkout"
 )
 
 // The two kinds of files that a service can be given, by their keys.
@@ -30,7 +31,7 @@ type fileReference struct {
 	declared types.FileObjectConfig
 }
 
-func (s *service) references() (all []fileReference) {
+func fileReferences(project *Project, given *types.ServiceConfig) (all []fileReference) {
 	add := func(kind, dir string, r types.FileReferenceConfig, declared types.FileObjectConfig) {
 		if r.Target = cmp.Or(r.Target, r.Source); path.IsAbs(r.Target) {
 			dir = "/"
@@ -39,56 +40,70 @@ func (s *service) references() (all []fileReference) {
 		all = append(all, fileReference{r, kind, declared})
 	}
 
-	for _, r := range s.Secrets {
-		add(secrets, "/run/secrets", types.FileReferenceConfig(r), types.FileObjectConfig(s.t.model.Secrets[r.Source]))
+	for _, r := range given.Secrets {
+		add(secrets, "/run/secrets", types.FileReferenceConfig(r), types.FileObjectConfig(project.model.Secrets[r.Source]))
 	}
-	for _, r := range s.Configs {
-		add(configs, "/", types.FileReferenceConfig(r), types.FileObjectConfig(s.t.model.Configs[r.Source]))
+	for _, r := range given.Configs {
+		add(configs, "/", types.FileReferenceConfig(r), types.FileObjectConfig(project.model.Configs[r.Source]))
 	}
 	return all
 }
 
+// fileTranslator translates the secrets and configs of a service, and chooses the owners and modes of their files.
+type fileTranslator struct {
+	given    *types.ServiceConfig
+	project  *Project
+	site     *Site
+	checkout checkout.Checkout
+
+	spec     *swarm.ServiceSpec
+	run      *runOptions
+	app      *Application
+	contents contentStore
+	report   reporter
+}
+
 // setFiles gives the service its secrets and configs.
-func (s *service) setFiles() {
-	s.recordGivenAttributes()
-	for _, r := range s.references() {
-		if mounted(s.container(), s.host.Tmpfs, r.Target) { // as in compose, a volume wins
+func (tr *fileTranslator) setFiles() {
+	tr.recordGivenAttributes()
+	for _, r := range fileReferences(tr.project, tr.given) {
+		if mounted(containerSpec(tr.spec), tr.run.host.Tmpfs, r.Target) { // as in compose, a volume wins
 			continue
 		}
 
 		name, c := r.declared.Name, textContent(nil)
 		if !r.declared.External {
-			c = s.t.read(r, s.adjustAttributes(r.Target, r.Mode, r.UID))
+			c = tr.contents.read(r, tr.adjustAttributes(r.Target, r.Mode, r.UID))
 		}
-		file := s.file(r, c)
+		file := tr.file(r, c)
 
 		if r.kind == configs {
 			if !r.declared.External {
-				name = s.t.addConfig(name, c)
+				name = tr.contents.addConfig(name, c)
 			}
-			s.addConfigReference(name, file)
+			tr.addConfigReference(name, file)
 			continue
 		}
 
 		if !r.declared.External {
-			name = s.t.addSecret(name, c)
+			name = tr.contents.addSecret(name, c)
 		}
-		s.container().Secrets = append(s.container().Secrets,
+		containerSpec(tr.spec).Secrets = append(containerSpec(tr.spec).Secrets,
 			&swarm.SecretReference{SecretName: name, File: (*swarm.SecretReferenceFileTarget)(&file)})
 	}
 }
 
 // inheritFiles gives the service its own copies of the files that volumes_from brings. The lender's go when its container ends.
 func (s *service) inheritFiles() {
-	own := s.container()
+	own := containerSpec(&s.spec)
 	for _, lender := range slices.Backward(s.lenders) { // the last one wins
-		for _, r := range lender.container().Secrets {
-			if !mounted(own, s.host.Tmpfs, r.File.Name) {
+		for _, r := range containerSpec(&lender.spec).Secrets {
+			if !mounted(own, s.run.host.Tmpfs, r.File.Name) {
 				own.Secrets = append(own.Secrets, r)
 			}
 		}
-		for _, r := range lender.container().Configs {
-			if !mounted(own, s.host.Tmpfs, r.File.Name) {
+		for _, r := range containerSpec(&lender.spec).Configs {
+			if !mounted(own, s.run.host.Tmpfs, r.File.Name) {
 				own.Configs = append(own.Configs, r)
 			}
 		}
@@ -96,7 +111,7 @@ func (s *service) inheritFiles() {
 }
 
 // file applies the owner and the mode that a reference asks for.
-func (s *service) file(r fileReference, c content) swarm.ConfigReferenceFileTarget {
+func (tr *fileTranslator) file(r fileReference, c content) swarm.ConfigReferenceFileTarget {
 	file := c.target(r.Target)
 	file.UID, file.GID = cmp.Or(r.UID, file.UID), cmp.Or(r.GID, file.GID)
 	if r.Mode != nil {
@@ -105,22 +120,31 @@ func (s *service) file(r fileReference, c content) swarm.ConfigReferenceFileTarg
 
 	for _, id := range []string{file.UID, file.GID} {
 		if _, err := strconv.ParseUint(id, 10, 32); err != nil {
-			s.refuse(r.kind, "the owner %q of %s is not a number: give the uid and gid that the name has in the image", id, r.Source)
+			tr.report.refuse(r.kind, "the owner %q of %s is not a number: give the uid and gid that the name has in the image", id, r.Source)
 		}
 	}
 	return file
 }
 
+// contentStore reads the project's own secrets and configs, and adds them to the application.
+type contentStore struct {
+	project  *Project
+	problems *problemList
+	app      *Application
+}
+
 // read returns the content of a secret or config of the project's own. adjust is that of fileTree.
-func (t *translation) read(r fileReference, adjust func(string, *tar.Header)) content {
+func (cs contentStore) read(r fileReference, adjust func(string, *tar.Header)) content {
 	d, limit := r.declared, api.MaxConfig
 	if r.kind == secrets {
 		limit = api.MaxSecret
 	}
-	refuse := func(key, format string, args ...any) { t.refuse([]string{r.kind, r.Source, key}, format, args...) }
+	refuse := func(key, format string, args ...any) {
+		cs.problems.refuse([]string{r.kind, r.Source, key}, format, args...)
+	}
 
 	c := textContent([]byte(d.Content))
-	_, set := t.model.Environment[d.Environment]
+	_, set := cs.project.model.Environment[d.Environment]
 	switch {
 	case d.Driver != "" || len(d.DriverOpts) > 0:
 		refuse("driver", "drivers are not supported: use file, environment or external")
@@ -134,11 +158,11 @@ func (t *translation) read(r fileReference, adjust func(string, *tar.Header)) co
 	case d.File != "":
 		switch read, err := readContent(fileTree{root: d.File, adjust: adjust}, limit); {
 		case errors.Is(err, fs.ErrNotExist):
-			refuse("file", "%s does not exist: create it", t.shown(d.File))
+			refuse("file", "%s does not exist: create it", cs.project.shown(d.File))
 		case err != nil:
-			refuse("file", "%s cannot travel, because %v: mount it under volumes", t.shown(d.File), err)
+			refuse("file", "%s cannot travel, because %v: mount it under volumes", cs.project.shown(d.File), err)
 		case read.directory() && (r.kind == secrets || d.TemplateDriver != ""):
-			refuse("file", "%s is a directory: name each of its files", t.shown(d.File))
+			refuse("file", "%s is a directory: name each of its files", cs.project.shown(d.File))
 		default:
 			c = read
 		}
@@ -150,25 +174,25 @@ func (t *translation) read(r fileReference, adjust func(string, *tar.Header)) co
 }
 
 // addConfig adds a config to the application, and returns its full name.
-func (t *translation) addConfig(name string, c content) string {
-	spec := t.spec(name, c)
-	if !slices.ContainsFunc(t.app.Configs, func(other swarm.ConfigSpec) bool { return other.Name == spec.Name }) {
-		t.app.Configs = append(t.app.Configs, spec)
+func (cs contentStore) addConfig(name string, c content) string {
+	spec := cs.project.spec(name, c)
+	if !slices.ContainsFunc(cs.app.Configs, func(other swarm.ConfigSpec) bool { return other.Name == spec.Name }) {
+		cs.app.Configs = append(cs.app.Configs, spec)
 	}
 	return spec.Name
 }
 
 // addSecret adds a secret to the application, and returns its full name.
-func (t *translation) addSecret(name string, c content) string {
-	spec := t.spec(name, c)
-	if !slices.ContainsFunc(t.app.Secrets, func(other swarm.SecretSpec) bool { return other.Name == spec.Name }) {
-		t.app.Secrets = append(t.app.Secrets, swarm.SecretSpec{Annotations: spec.Annotations, Data: spec.Data, Templating: spec.Templating})
+func (cs contentStore) addSecret(name string, c content) string {
+	spec := cs.project.spec(name, c)
+	if !slices.ContainsFunc(cs.app.Secrets, func(other swarm.SecretSpec) bool { return other.Name == spec.Name }) {
+		cs.app.Secrets = append(cs.app.Secrets, swarm.SecretSpec{Annotations: spec.Annotations, Data: spec.Data, Templating: spec.Templating})
 	}
 	return spec.Name
 }
 
-func (s *service) addConfigReference(name string, file swarm.ConfigReferenceFileTarget) {
-	s.container().Configs = append(s.container().Configs, &swarm.ConfigReference{ConfigName: name, File: &file})
+func (tr *fileTranslator) addConfigReference(name string, file swarm.ConfigReferenceFileTarget) {
+	containerSpec(tr.spec).Configs = append(containerSpec(tr.spec).Configs, &swarm.ConfigReference{ConfigName: name, File: &file})
 }
 
 // RenameSecrets gives the application's own secrets other names. names has the new ones by the old ones.

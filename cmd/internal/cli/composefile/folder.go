@@ -120,19 +120,19 @@ func below(dir, p string) string {
 	return filepath.ToSlash(rel)
 }
 
-func (s *service) mountRelative(v types.ServiceVolumeConfig) {
-	f := s.t.folder
-	source := fileTree{root: f.local(v.Source), mountPoints: s.mountPoints(v.Target)}
+func (tr *mountTranslator) mountRelative(v types.ServiceVolumeConfig) {
+	f := tr.folder
+	source := fileTree{root: f.local(v.Source), mountPoints: tr.mountPoints(v.Target)}
 	info, err := os.Stat(source.root)
 	missing := errors.Is(err, fs.ErrNotExist)
 
 	state := f.knownState(source.root)
 	switch state {
 	case "":
-		state = s.chooseFirstState(source, v)
+		state = tr.chooseFirstState(source, v)
 	case MountCopy:
-		if why := s.tryTravel(source, v); why != "" {
-			s.refuse("volumes", "%s is sent with each deploy, but now %s: mend that, or give the mount %s: data", f.written(source.root), why, keyMount)
+		if why := tr.tryTravel(source, v); why != "" {
+			tr.report.refuse("volumes", "%s is sent with each deploy, but now %s: mend that, or give the mount %s: data", f.written(source.root), why, keyMount)
 		}
 	default:
 	}
@@ -145,47 +145,47 @@ func (s *service) mountRelative(v types.ServiceVolumeConfig) {
 		return
 	}
 
-	s.usesFolder, s.exclusive = true, s.exclusive || !v.ReadOnly
+	tr.needs.usesFolder, tr.needs.exclusive = true, tr.needs.exclusive || !v.ReadOnly
 	if state == MountHost {
 		f.onHome = appendNew(f.onHome, f.written(source.root))
-		s.usePath(v, path.Join(s.t.site.Folder, v.Source), "it mounts "+f.written(source.root))
-		s.bindMount(v, path.Join(s.t.site.Folder, v.Source))
+		tr.needs.usePath(v, path.Join(tr.site.Folder, v.Source), "it mounts "+f.written(source.root))
+		tr.bindMount(v, path.Join(tr.site.Folder, v.Source))
 		return
 	}
 
 	switch {
 	case missing && !creates(v):
-		s.refuse("volumes", "%s does not exist: create it, or leave out create_host_path: false", f.written(source.root))
+		tr.report.refuse("volumes", "%s does not exist: create it, or leave out create_host_path: false", f.written(source.root))
 	case info != nil && !info.IsDir() && !info.Mode().IsRegular():
-		s.refuse("volumes", "%s is neither a file nor a directory, so no host can get a copy: deploy on the host that has it", f.written(source.root))
+		tr.report.refuse("volumes", "%s is neither a file nor a directory, so no host can get a copy: deploy on the host that has it", f.written(source.root))
 	}
-	s.noteUnwritable(v, info)
-	s.mountCopy(source, v)
+	tr.noteUnwritable(v, info)
+	tr.mountCopy(source, v)
 }
 
 // chooseFirstState mounts a path as a copy if it can. Otherwise it notes why not.
-func (s *service) chooseFirstState(source fileTree, v types.ServiceVolumeConfig) MountState {
-	f := s.t.folder
+func (tr *mountTranslator) chooseFirstState(source fileTree, v types.ServiceVolumeConfig) MountState {
+	f := tr.folder
 	why := "it did when it was first mounted"
 	if info, err := os.Stat(source.root); err != nil || !info.IsDir() || slices.Contains(f.live, source.root) || !f.stayed(v.Source) {
-		why = s.tryTravel(source, v)
+		why = tr.tryTravel(source, v)
 	}
 	if why == "" {
 		return MountCopy
 	}
 
 	f.stay[why] = cmp.Or(f.stay[why], &use{})
-	f.stay[why].add(s, f.written(source.root))
-	if s.t.site.Folder != "" {
+	f.stay[why].add(tr.given.Name, f.written(source.root))
+	if tr.site.Folder != "" {
 		return MountHost
 	}
 	return MountSync
 }
 
 // tryTravel mounts a path as a copy, or says why it cannot.
-func (s *service) tryTravel(source fileTree, v types.ServiceVolumeConfig) (whyNot string) {
+func (tr *mountTranslator) tryTravel(source fileTree, v types.ServiceVolumeConfig) (whyNot string) {
 	info, err := os.Stat(source.root)
-	live := slices.Contains(s.t.folder.live, source.root)
+	live := slices.Contains(tr.folder.live, source.root)
 	switch propagation := value(v.Bind).Propagation; {
 	case live && err == nil && info.Mode().IsRegular():
 		return "it is a file that a service can write: add :ro there if it should travel"
@@ -196,14 +196,14 @@ func (s *service) tryTravel(source fileTree, v types.ServiceVolumeConfig) (whyNo
 	case errors.Is(err, fs.ErrNotExist):
 		return "it does not exist here"
 	}
-	if err := s.travel(source, v); err != nil {
+	if err := tr.travel(source, v); err != nil {
 		return err.Error()
 	}
 	return ""
 }
 
 // mountPoints returns where the service mounts something below a directory, relative to it, and whether that is a directory.
-func (s *service) mountPoints(dir string) map[string]bool {
+func (tr *mountTranslator) mountPoints(dir string) map[string]bool {
 	points := map[string]bool{}
 	add := func(target string, isDir bool) {
 		if target = path.Join("/", target); target != dir && within(target, dir) {
@@ -211,58 +211,58 @@ func (s *service) mountPoints(dir string) map[string]bool {
 		}
 	}
 
-	for _, v := range s.Volumes {
+	for _, v := range tr.given.Volumes {
 		source := v.Source
 		if !absolute(source) {
-			source = s.t.folder.local(source)
+			source = tr.folder.local(source)
 		}
 		info, err := os.Stat(source)
 		add(v.Target, v.Type != types.VolumeTypeBind || err != nil || info.IsDir())
 	}
-	for _, entry := range s.Tmpfs {
+	for _, entry := range tr.given.Tmpfs {
 		target, _, _ := strings.Cut(entry, ":")
 		add(target, true)
 	}
-	for _, r := range s.references() {
+	for _, r := range fileReferences(tr.project, tr.given) {
 		add(r.Target, false)
 	}
 	return points
 }
 
 // travel mounts a file or a directory as a config. Its error says why it cannot.
-func (s *service) travel(source fileTree, v types.ServiceVolumeConfig) error {
-	source.adjust = s.adjustAttributes(v.Target, nil, "")
+func (tr *mountTranslator) travel(source fileTree, v types.ServiceVolumeConfig) error {
+	source.adjust = tr.files.adjustAttributes(v.Target, nil, "")
 	c, err := readContent(source, api.MaxConfig)
 	if err != nil {
 		return err
 	}
 
-	name := s.t.addConfig(s.t.Name+"_"+api.Slug(v.Source, api.MaxObjectName), c)
-	s.addConfigReference(name, c.target(v.Target))
-	s.t.folder.travels(s, source.root)
+	name := tr.contents.addConfig(tr.project.Name+"_"+api.Slug(v.Source, api.MaxObjectName), c)
+	tr.files.addConfigReference(name, c.target(v.Target))
+	tr.folder.travels(tr.given.Name, source.root)
 	return nil
 }
 
 // mountCopy mounts a path from the volume that it is in. What is below it in other volumes is mounted on top.
-func (s *service) mountCopy(source fileTree, v types.ServiceVolumeConfig) {
-	f := s.t.folder
+func (tr *mountTranslator) mountCopy(source fileTree, v types.ServiceVolumeConfig) {
+	f := tr.folder
 	for _, top := range f.topsBelow(source.root) {
 		inner, rel := v, below(source.root, top)
 		inner.Target = path.Join(v.Target, rel)
-		if s.covers(v.Target, inner.Target) {
+		if tr.covers(v.Target, inner.Target) {
 			continue
 		}
 
 		info, err := os.Stat(top)
 		source.mountPoints[rel] = err != nil || info.IsDir()
-		s.mountFrom(top, fileTree{root: top, mountPoints: s.mountPoints(inner.Target)}, inner)
+		tr.mountFrom(top, fileTree{root: top, mountPoints: tr.mountPoints(inner.Target)}, inner)
 	}
-	s.mountFrom(f.top(source.root), source, v)
+	tr.mountFrom(f.top(source.root), source, v)
 }
 
 // covers reports whether the files mount something below dir that hides a target.
-func (s *service) covers(dir, target string) bool {
-	for point := range s.mountPoints(dir) {
+func (tr *mountTranslator) covers(dir, target string) bool {
+	for point := range tr.mountPoints(dir) {
 		if within(target, path.Join(dir, point)) {
 			return true
 		}
@@ -309,8 +309,8 @@ func (f *folder) topsBelow(dir string) (tops []string) {
 }
 
 // mountFrom mounts a path from the volume that starts as a copy of top.
-func (s *service) mountFrom(top string, source fileTree, v types.ServiceVolumeConfig) {
-	f := s.t.folder
+func (tr *mountTranslator) mountFrom(top string, source fileTree, v types.ServiceVolumeConfig) {
+	f := tr.folder
 	if f.seeds[top] == nil {
 		f.seeds[top] = &fileTree{root: top, mountPoints: map[string]bool{}}
 	}
@@ -325,18 +325,18 @@ func (s *service) mountFrom(top string, source fileTree, v types.ServiceVolumeCo
 		}
 	}
 	if !v.ReadOnly {
-		_, group, _ := strings.Cut(s.User, ":")
-		f.addWritableMount(top, writableMount{service: s.Name, target: v.Target, group: group, local: source.root, subpath: subpath})
+		_, group, _ := strings.Cut(tr.given.User, ":")
+		f.addWritableMount(top, writableMount{service: tr.given.Name, target: v.Target, group: group, local: source.root, subpath: subpath})
 	}
 	if subpath == "." {
 		subpath = ""
 	}
 
 	name := f.volumeName(top)
-	s.noteSubpath(name, subpath, source.root)
-	s.ties = appendNew(s.ties, tie{kind: copied, name: name})
-	s.mount(v, mount.Mount{
-		Type: mount.TypeVolume, Source: name, VolumeOptions: &mount.VolumeOptions{NoCopy: true, Subpath: subpath, Labels: s.t.labels(nil)},
+	tr.noteSubpath(name, subpath, source.root)
+	tr.needs.ties = appendNew(tr.needs.ties, tie{kind: copied, name: name})
+	tr.mount(v, mount.Mount{
+		Type: mount.TypeVolume, Source: name, VolumeOptions: &mount.VolumeOptions{NoCopy: true, Subpath: subpath, Labels: tr.project.labels(nil)},
 	})
 }
 

@@ -11,11 +11,11 @@ import (
 // use is some paths, as written, and the services that mount them.
 type use struct {
 	paths []string
-	by    []*service
+	by    []string
 }
 
-func (u *use) add(s *service, path string) {
-	u.paths, u.by = appendNew(u.paths, path), appendNew(u.by, s)
+func (u *use) add(service, path string) {
+	u.paths, u.by = appendNew(u.paths, path), appendNew(u.by, service)
 	slices.Sort(u.paths)
 }
 
@@ -25,11 +25,11 @@ var sensitive = regexp.MustCompile(`(?i)\.env(\.(local|prod\w*))?$|\.(key|p12|pf
 const showsSecrets = "minictl config inspect shows %s: put keys and passwords under secrets, and mount only what is needed"
 
 // travels records that a service gets a copy of a path.
-func (f *folder) travels(s *service, root string) {
-	f.travel.add(s, f.written(root))
+func (f *folder) travels(service, root string) {
+	f.travel.add(service, f.written(root))
 	for _, file := range filesIn(root) {
 		if at := filepath.Join(root, file.name); sensitive.MatchString(filepath.Base(at)) {
-			f.sensitive.add(s, f.written(at))
+			f.sensitive.add(service, f.written(at))
 		}
 	}
 }
@@ -78,9 +78,9 @@ func (f *folder) isHomes() bool {
 }
 
 // noteSubpath says that a path which is mounted for the first time may be missing from a volume that is filled already.
-func (s *service) noteSubpath(volume, subpath, local string) {
+func (tr *mountTranslator) noteSubpath(volume, subpath, local string) {
 	var filled, known bool
-	for _, r := range value(s.t.site.ExistingData).Services {
+	for _, r := range value(tr.site.ExistingData).Services {
 		for _, m := range r.Spec.TaskTemplate.ContainerSpec.Mounts {
 			filled = filled || m.Source == volume
 			known = known || m.Source == volume && within(value(m.VolumeOptions).Subpath, subpath)
@@ -88,7 +88,7 @@ func (s *service) noteSubpath(volume, subpath, local string) {
 	}
 
 	if filled && !known && subpath != "" {
-		s.note("%s is a path in the volume %s: %s starts only if the path exists there, or arrives as an edit",
-			s.t.folder.written(local), volume, s.Name)
+		tr.report.note("%s is a path in the volume %s: %s starts only if the path exists there, or arrives as an edit",
+			tr.folder.written(local), volume, tr.given.Name)
 	}
 }

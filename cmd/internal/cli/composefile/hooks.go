@@ -85,24 +85,24 @@ func preStartService(project string, parent types.ServiceConfig, hook types.PreS
 
 // hidesVolumeFromHooks reports whether the service has an anonymous volume, which compose would share with its
 // pre_start hooks. Here the hooks are separate services, and cannot see it.
-func (s *service) hidesVolumeFromHooks() bool {
+func hidesVolumeFromHooks(given *types.ServiceConfig) bool {
 	isAnonymous := func(v types.ServiceVolumeConfig) bool { return v.Type == types.VolumeTypeVolume && v.Source == "" }
-	return len(s.PreStart) > 0 && slices.ContainsFunc(s.Volumes, isAnonymous)
+	return len(given.PreStart) > 0 && slices.ContainsFunc(given.Volumes, isAnonymous)
 }
 
 // sharesDataWithHooks reports whether pre_start hooks can write to the data of a running replica, which expects no
 // second writer. A service that updates start-first is exempt, because its old and new replicas overlap anyway.
-func (s *service) sharesDataWithHooks() bool {
+func sharesDataWithHooks(given *types.ServiceConfig) bool {
 	isWritable := func(v types.ServiceVolumeConfig) bool { return v.Source != "" && !v.ReadOnly }
-	startsFirst := value(value(s.Deploy).UpdateConfig).Order == string(swarm.UpdateOrderStartFirst)
-	return len(s.PreStart) > 0 && !startsFirst && slices.ContainsFunc(s.Volumes, isWritable)
+	startsFirst := value(value(given.Deploy).UpdateConfig).Order == string(swarm.UpdateOrderStartFirst)
+	return len(given.PreStart) > 0 && !startsFirst && slices.ContainsFunc(given.Volumes, isWritable)
 }
 
 // hooks translates post_start or pre_stop.
 func (s *service) hooks(key string, given []types.ServiceHook) (hooks []api.Hook) {
 	for _, h := range given {
 		if len(h.Command) == 0 {
-			s.refuse(key, "a hook needs a command")
+			s.report.refuse(key, "a hook needs a command")
 		}
 
 		hook := api.Hook{Cmd: h.Command, User: h.User, WorkingDir: h.WorkingDir, Privileged: h.Privileged}

@@ -16,61 +16,77 @@ import (
 // restartDelay is nearer to docker's 100 ms than Swarm's 5 s are.
 const restartDelay = time.Second
 
+// lifecycleTranslator translates when the replicas of a service run, restart and are replaced.
+type lifecycleTranslator struct {
+	given   *types.ServiceConfig
+	project *Project
+	site    *Site
+
+	spec   *swarm.ServiceSpec
+	needs  *hostNeeds
+	app    *Application
+	report reporter
+}
+
 // setMode chooses between replicas and a job.
-func (s *service) setMode() {
-	mode, n := cmp.Or(s.deploy().Mode, "replicated"), uint64(s.GetScale())
-	if (s.setSchedule() || s.awaited()) && !strings.HasSuffix(mode, "-job") {
+func (tr *lifecycleTranslator) setMode() {
+	mode, n := cmp.Or(value(tr.given.Deploy).Mode, "replicated"), uint64(tr.given.GetScale())
+	if (tr.setSchedule() || tr.awaited()) && !strings.HasSuffix(mode, "-job") {
 		mode += "-job"
 	}
 
 	switch mode {
 	case "replicated":
-		s.spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: &n}
+		tr.spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: &n}
 	case "replicated-job":
-		s.spec.Mode.ReplicatedJob = &swarm.ReplicatedJob{MaxConcurrent: new(max(n, 1)), TotalCompletions: &n}
+		tr.spec.Mode.ReplicatedJob = &swarm.ReplicatedJob{MaxConcurrent: new(max(n, 1)), TotalCompletions: &n}
 	case "global":
-		s.spec.Mode.Global = &swarm.GlobalService{}
+		tr.spec.Mode.Global = &swarm.GlobalService{}
 	case "global-job":
-		s.spec.Mode.GlobalJob = &swarm.GlobalJob{}
+		tr.spec.Mode.GlobalJob = &swarm.GlobalJob{}
 	default:
-		s.refuse("deploy.mode", "%q is unknown: choose replicated, global, replicated-job or global-job", s.Deploy.Mode)
+		tr.report.refuse("deploy.mode", "%q is unknown: choose replicated, global, replicated-job or global-job", tr.given.Deploy.Mode)
 	}
 
-	if s.global() && n != 1 {
-		s.refuse("deploy.replicas", "a global service has one replica on each host: leave it out")
+	if isGlobal(tr.spec) && n != 1 {
+		tr.report.refuse("deploy.replicas", "a global service has one replica on each host: leave it out")
 	}
 }
 
 // awaited reports whether another service waits for this one to complete. Inactive ones count, as a service cannot change
 // its mode.
-func (s *service) awaited() bool {
-	for _, other := range s.t.model.AllServices() {
-		if other.DependsOn[s.Name].Condition == types.ServiceConditionCompletedSuccessfully {
+func (tr *lifecycleTranslator) awaited() bool {
+	for _, other := range tr.project.model.AllServices() {
+		if other.DependsOn[tr.given.Name].Condition == types.ServiceConditionCompletedSuccessfully {
 			return true
 		}
 	}
 	return false
 }
 
-func (s *service) job() bool { return s.spec.Mode.ReplicatedJob != nil || s.spec.Mode.GlobalJob != nil }
+func isJob(spec *swarm.ServiceSpec) bool {
+	return spec.Mode.ReplicatedJob != nil || spec.Mode.GlobalJob != nil
+}
 
-func (s *service) global() bool { return s.spec.Mode.Global != nil || s.spec.Mode.GlobalJob != nil }
+func isGlobal(spec *swarm.ServiceSpec) bool {
+	return spec.Mode.Global != nil || spec.Mode.GlobalJob != nil
+}
 
 // setRestart translates restart, or deploy.restart_policy if there is one.
-func (s *service) setRestart() {
+func (tr *lifecycleTranslator) setRestart() {
 	policy := &swarm.RestartPolicy{Delay: new(restartDelay)}
-	s.spec.TaskTemplate.RestartPolicy = policy
+	tr.spec.TaskTemplate.RestartPolicy = policy
 
 	key := "restart"
-	condition, attempts, limited := strings.Cut(cmp.Or(s.Restart, "no"), ":")
-	if p := s.deploy().RestartPolicy; p != nil {
+	condition, attempts, limited := strings.Cut(cmp.Or(tr.given.Restart, "no"), ":")
+	if p := value(tr.given.Deploy).RestartPolicy; p != nil {
 		key, condition = "deploy.restart_policy.condition", cmp.Or(p.Condition, "any")
 		policy.MaxAttempts, policy.Window = p.MaxAttempts, (*time.Duration)(p.Window)
 		policy.Delay = cmp.Or((*time.Duration)(p.Delay), policy.Delay)
 	} else if limited {
 		n, err := strconv.ParseUint(attempts, 10, 32)
 		if err != nil || condition != "on-failure" {
-			condition = s.Restart
+			condition = tr.given.Restart
 		}
 		policy.MaxAttempts = &n
 	}
@@ -82,62 +98,62 @@ func (s *service) setRestart() {
 		policy.Condition = swarm.RestartPolicyConditionOnFailure
 	case "always", "unless-stopped", "any":
 		policy.Condition = swarm.RestartPolicyConditionAny
-		if api.Scheduled(&s.spec) && key == "restart" { // the schedule brings it back
+		if api.Scheduled(tr.spec) && key == "restart" { // the schedule brings it back
 			policy.Condition = swarm.RestartPolicyConditionNone
-		} else if s.job() {
+		} else if isJob(tr.spec) {
 			policy.Condition = swarm.RestartPolicyConditionOnFailure
 		}
 	default:
-		s.refuse(key, `%q is unknown: choose "no", always, unless-stopped, on-failure or on-failure:5`, condition)
+		tr.report.refuse(key, `%q is unknown: choose "no", always, unless-stopped, on-failure or on-failure:5`, condition)
 	}
 }
 
 // setUpdates chooses how replicas are replaced. What the files say wins, key by key.
-func (s *service) setUpdates() {
-	if s.job() {
+func (tr *lifecycleTranslator) setUpdates() {
+	if isJob(tr.spec) {
 		return
 	}
 
 	update := swarm.UpdateConfig{Parallelism: 1, Order: swarm.UpdateOrderStartFirst, FailureAction: swarm.UpdateFailureActionRollback}
-	if s.exclusive {
+	if tr.needs.exclusive {
 		update.Order = swarm.UpdateOrderStopFirst
 	}
-	if !s.serves() && s.spec.TaskTemplate.RestartPolicy.Condition != swarm.RestartPolicyConditionAny {
+	if !tr.serves() && tr.spec.TaskTemplate.RestartPolicy.Condition != swarm.RestartPolicyConditionAny {
 		// It may be a one-shot, whose old version must not run again. A route rules that out, but must not change the containers.
-		s.container().Labels[api.LabelMayComplete] = "true"
-		if s.spec.Labels[api.LabelRoutes] == "" {
+		containerSpec(tr.spec).Labels[api.LabelMayComplete] = "true"
+		if tr.spec.Labels[api.LabelRoutes] == "" {
 			update.FailureAction = swarm.UpdateFailureActionContinue
 		}
 	}
-	isOrderGiven := value(s.deploy().UpdateConfig).Order != ""
+	isOrderGiven := value(value(tr.given.Deploy).UpdateConfig).Order != ""
 	if isOrderGiven {
-		s.t.app.OrderGiven = append(s.t.app.OrderGiven, s.spec.Name)
+		tr.app.OrderGiven = append(tr.app.OrderGiven, tr.spec.Name)
 	}
-	rollbacksMayOverlap := value(s.deploy().RollbackConfig).Order == string(swarm.UpdateOrderStartFirst)
-	s.spec.Labels[api.LabelDefaultOrder] = strconv.FormatBool(!isOrderGiven && !rollbacksMayOverlap)
-	given := value(s.deploy().UpdateConfig)
+	rollbacksMayOverlap := value(value(tr.given.Deploy).RollbackConfig).Order == string(swarm.UpdateOrderStartFirst)
+	tr.spec.Labels[api.LabelDefaultOrder] = strconv.FormatBool(!isOrderGiven && !rollbacksMayOverlap)
+	given := value(value(tr.given.Deploy).UpdateConfig)
 	isPaceGiven := given.Parallelism != nil || given.Delay != 0
-	s.spec.Labels[api.LabelSwitchRoutes] = cmp.Or(s.spec.Labels[api.LabelSwitchRoutes], strconv.FormatBool(!isPaceGiven))
-	s.spec.UpdateConfig = s.override("deploy.update_config", update, s.deploy().UpdateConfig)
+	tr.spec.Labels[api.LabelSwitchRoutes] = cmp.Or(tr.spec.Labels[api.LabelSwitchRoutes], strconv.FormatBool(!isPaceGiven))
+	tr.spec.UpdateConfig = tr.override("deploy.update_config", update, value(tr.given.Deploy).UpdateConfig)
 
 	// A rollback that pauses would leave the bad version running.
-	rollback := swarm.UpdateConfig{Parallelism: 1, Order: s.spec.UpdateConfig.Order, FailureAction: swarm.UpdateFailureActionContinue}
-	s.spec.RollbackConfig = s.override("deploy.rollback_config", rollback, s.deploy().RollbackConfig)
+	rollback := swarm.UpdateConfig{Parallelism: 1, Order: tr.spec.UpdateConfig.Order, FailureAction: swarm.UpdateFailureActionContinue}
+	tr.spec.RollbackConfig = tr.override("deploy.rollback_config", rollback, value(tr.given.Deploy).RollbackConfig)
 }
 
 // serves reports whether the service is certainly no one-shot. An exposed port or a disabled health check does not tell, as one-shots
 // inherit both. A client of protocol 3 took them for proof, and what it has started stays as it is.
-func (s *service) serves() bool {
-	if len(s.Ports) > 0 || s.checked() {
+func (tr *lifecycleTranslator) serves() bool {
+	if len(tr.given.Ports) > 0 || hasHealthCheck(tr.given) {
 		return true
 	}
 
-	return (len(s.Expose) > 0 || s.HealthCheck != nil) && slices.ContainsFunc(value(s.t.site.ExistingData).Services, func(d Deployed) bool {
-		return d.Spec.Name == s.spec.Name && d.Runs && d.Spec.TaskTemplate.ContainerSpec.Labels[api.LabelMayComplete] == ""
+	return (len(tr.given.Expose) > 0 || tr.given.HealthCheck != nil) && slices.ContainsFunc(value(tr.site.ExistingData).Services, func(d Deployed) bool {
+		return d.Spec.Name == tr.spec.Name && d.Runs && d.Spec.TaskTemplate.ContainerSpec.Labels[api.LabelMayComplete] == ""
 	})
 }
 
-func (s *service) override(key string, u swarm.UpdateConfig, given *types.UpdateConfig) *swarm.UpdateConfig {
+func (tr *lifecycleTranslator) override(key string, u swarm.UpdateConfig, given *types.UpdateConfig) *swarm.UpdateConfig {
 	if given == nil {
 		return &u
 	}
@@ -148,10 +164,10 @@ func (s *service) override(key string, u swarm.UpdateConfig, given *types.Update
 	u.FailureAction = cmp.Or(swarm.FailureAction(given.FailureAction), u.FailureAction)
 
 	if !slices.Contains([]string{"", "pause", "continue", "rollback"}, given.FailureAction) {
-		s.refuse(key+".failure_action", "%q is unknown: choose pause, continue or rollback", given.FailureAction)
+		tr.report.refuse(key+".failure_action", "%q is unknown: choose pause, continue or rollback", given.FailureAction)
 	}
 	if u.MaxFailureRatio < 0 || u.MaxFailureRatio > 1 {
-		s.refuse(key+".max_failure_ratio", "%v is not a fraction: choose one from 0 to 1", u.MaxFailureRatio)
+		tr.report.refuse(key+".max_failure_ratio", "%v is not a fraction: choose one from 0 to 1", u.MaxFailureRatio)
 	}
 	return &u
 }

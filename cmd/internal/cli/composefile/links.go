@@ -8,13 +8,13 @@ import (
 )
 
 // links returns the names that only this service has for others, as TARGET:ALIAS. Two services may mean different ones by an alias.
-func (s *service) links() (out []string) {
-	for _, link := range s.Links {
+func (tr *networkTranslator) links() (out []string) {
+	for _, link := range tr.given.Links {
 		if name, alias, ok := strings.Cut(link, ":"); ok {
-			out = append(out, s.t.fullName(name)+":"+alias)
+			out = append(out, tr.project.fullName(name)+":"+alias)
 		}
 	}
-	for _, link := range s.ExternalLinks {
+	for _, link := range tr.given.ExternalLinks {
 		if strings.Contains(link, ":") {
 			out = append(out, link)
 		}

@@ -17,13 +17,13 @@ import (
 
 // lower moves all that Swarm's spec can say from the container into the spec. The rest becomes the run options.
 func (s *service) lower() {
-	c, h, spec := &s.config, &s.host, s.container()
-	spec.Hostname, spec.Dir, spec.StopSignal = s.literal(take(&c.Hostname)), take(&c.WorkingDir), take(&c.StopSignal)
+	c, h, spec := &s.run.config, &s.run.host, containerSpec(&s.spec)
+	spec.Hostname, spec.Dir, spec.StopSignal = s.report.literal(take(&c.Hostname)), take(&c.WorkingDir), take(&c.StopSignal)
 	spec.Healthcheck, spec.Ulimits, spec.OomScoreAdj = take(&c.Healthcheck), take(&h.Ulimits), int64(take(&h.OomScoreAdj))
 
 	for _, variable := range take(&c.Env) {
 		if name, v, ok := strings.Cut(variable, "="); ok {
-			variable = name + "=" + s.literal(v)
+			variable = name + "=" + s.report.literal(v)
 		}
 		spec.Env = append(spec.Env, variable)
 	}
@@ -47,9 +47,9 @@ func (s *service) lower() {
 	lowerLimits(&h.Resources, s.spec.TaskTemplate.Resources)
 	spec.Privileges = lowerSecurity(h)
 
-	options := api.RunOptions{Name: s.ContainerName, Config: c, HostConfig: h, Endpoints: s.endpoints}
-	if s.sharesDataWithHooks() {
-		s.note("in an update, the pre_start hooks of %s run while its old replica still uses the volumes. "+
+	options := api.RunOptions{Name: s.ContainerName, Config: c, HostConfig: h, Endpoints: s.run.endpoints}
+	if sharesDataWithHooks(&s.ServiceConfig) {
+		s.report.note("in an update, the pre_start hooks of %s run while its old replica still uses the volumes. "+
 			"Work that needs them alone, such as a repair of a database, belongs in the entrypoint", s.Name)
 	}
 	options.PostStart = s.hooks("post_start", s.PostStart)
@@ -155,10 +155,10 @@ func marshal(v any) []byte {
 var swarmTemplate = regexp.MustCompile(`{{[^}]*\.(Task|Node|Service)\.`)
 
 // literal protects text from the templates that services expand and compose does not.
-func (s *service) literal(text string) string {
+func (r reporter) literal(text string) string {
 	if swarmTemplate.MatchString(text) {
-		s.note("%s has templates such as {{.Task.Slot}}, which stay as they are, as in compose: minictl stack deploy expands them, "+
-			"and a replica has its number in $MINICTL_REPLICA", s.Name)
+		r.note("%s has templates such as {{.Task.Slot}}, which stay as they are, as in compose: minictl stack deploy expands them, "+
+			"and a replica has its number in $MINICTL_REPLICA", r.name)
 	}
 	return escape(text)
 }

@@ -35,9 +35,9 @@ func (t *translation) machines(all []*service) map[*service]string {
 
 // meets reports whether two services may reach each other through their host: by a path, or by its network.
 func (s *service) meets(o *service) bool {
-	listens := func(s *service) bool { return s.onHostNetwork() || len(s.host.PortBindings) > 0 }
-	return s.onHostNetwork() && listens(o) || o.onHostNetwork() && listens(s) ||
-		slices.ContainsFunc(s.paths, func(p hostPath) bool { return slices.ContainsFunc(o.paths, p.overlaps) })
+	listens := func(s *service) bool { return onHostNetwork(&s.spec) || len(s.run.host.PortBindings) > 0 }
+	return onHostNetwork(&s.spec) && listens(o) || onHostNetwork(&o.spec) && listens(s) ||
+		slices.ContainsFunc(s.needs.paths, func(p hostPath) bool { return slices.ContainsFunc(o.needs.paths, p.overlaps) })
 }
 
 // needsHome reports whether a group expects something that is not its own on its host: the project's folder, files that it only
@@ -45,10 +45,10 @@ func (s *service) meets(o *service) bool {
 func needsHome(group []*service) bool {
 	var paths []hostPath
 	for _, s := range group {
-		if s.usesFolder && s.t.site.Folder != "" || s.proxy() != "" || s.joinsStranger() || s.hasAddress() {
+		if s.needs.usesFolder && s.t.site.Folder != "" || proxyOf(&s.ServiceConfig) != "" || s.joinsStranger() || s.hasAddress() {
 			return true
 		}
-		paths = append(paths, s.paths...)
+		paths = append(paths, s.needs.paths...)
 	}
 
 	return slices.ContainsFunc(paths, func(p hostPath) bool {
@@ -58,13 +58,13 @@ func needsHome(group []*service) bool {
 
 // joinsStranger reports whether the service shares something with a container that is not of the project.
 func (s *service) joinsStranger() bool {
-	h := s.host
+	h := s.run.host
 	return h.NetworkMode.IsContainer() || h.PidMode.IsContainer() || h.IpcMode.IsContainer() || len(h.VolumesFrom) > len(s.lenders)
 }
 
 // hasAddress reports whether the service has a port on an address that not every host has.
 func (s *service) hasAddress() bool {
-	return slices.ContainsFunc(slices.Concat(slices.Collect(maps.Values(s.host.PortBindings))...), func(b network.PortBinding) bool {
+	return slices.ContainsFunc(slices.Concat(slices.Collect(maps.Values(s.run.host.PortBindings))...), func(b network.PortBinding) bool {
 		return b.HostIP.IsValid() && !b.HostIP.IsLoopback() && !b.HostIP.IsUnspecified()
 	})
 }
@@ -83,7 +83,7 @@ func (h ExistingData) hostsOf(group []*service) (hosts []string) {
 
 // volumeHosts returns the hosts of a service's volumes. Where it has not used one yet, it would join those who have.
 func (h ExistingData) volumeHosts(s *service) (hosts []string) {
-	for _, m := range s.container().Mounts {
+	for _, m := range containerSpec(&s.spec).Mounts {
 		users := slices.DeleteFunc(slices.Clone(h.VolumeBindings), func(b VolumeBinding) bool { return b.Volume != m.Source })
 		own := slices.ContainsFunc(users, func(b VolumeBinding) bool { return b.Service == s.spec.Name })
 		for _, b := range users {

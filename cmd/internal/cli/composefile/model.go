@@ -70,7 +70,7 @@ func (p *Project) Builds(services []types.ServiceConfig) ([]Build, error) {
 	t := &translation{Project: p}
 	var chosen []*service
 	for _, s := range services {
-		chosen = append(chosen, &service{ServiceConfig: s, t: t})
+		chosen = append(chosen, t.newService(s))
 	}
 
 	t.addBuilds(chosen)

@@ -12,132 +12,146 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/cli/checkout"
 	rules "github.com/minictl/minictl/runtime/container"
 )
 
+// mountTranslator translates the mounts of a service. folder.go has its methods for relative mounts.
+type mountTranslator struct {
+	given      *types.ServiceConfig
+	project    *Project
+	site       *Site
+	checkout   checkout.Checkout
+	copiedDirs []string // see translation
+	mustExist  []string
+
+	spec     *swarm.ServiceSpec
+	run      *runOptions
+	needs    *hostNeeds
+	app      *Application
+	folder   *folder
+	contents contentStore
+	files    *fileTranslator
+	report   reporter
+}
+
 // setMounts translates volumes and tmpfs.
-func (s *service) setMounts() {
-	for _, entry := range s.Tmpfs {
-		s.set("tmpfs", func() {
+func (tr *mountTranslator) setMounts() {
+	for _, entry := range tr.given.Tmpfs {
+		tr.run.set("tmpfs", func() {
 			target, options, _ := strings.Cut(entry, ":")
 			all := map[string]string{target: options}
-			maps.Copy(all, s.host.Tmpfs)
-			s.host.Tmpfs = all
+			maps.Copy(all, tr.run.host.Tmpfs)
+			tr.run.host.Tmpfs = all
 		})
 	}
 
-	for _, v := range s.Volumes {
-		if name := s.volumeTakenForDrive(v); name != "" {
-			s.refuse("volumes", "compose takes %s: for a Windows drive, and would not mount the volume %[1]s: give that a longer name", name)
+	for _, v := range tr.given.Volumes {
+		if name := tr.volumeTakenForDrive(v); name != "" {
+			tr.report.refuse("volumes", "compose takes %s: for a Windows drive, and would not mount the volume %[1]s: give that a longer name", name)
 			continue
 		}
 		v.Target = path.Join("/", v.Target)
 		switch {
 		case v.Target == "/":
-			s.refuse("volumes", "nothing can be mounted at /: choose a directory")
+			tr.report.refuse("volumes", "nothing can be mounted at /: choose a directory")
 		case v.Type == types.VolumeTypeBind && !absolute(v.Source):
-			s.mountRelative(v)
+			tr.mountRelative(v)
 		case v.Type == types.VolumeTypeBind:
-			s.mountHostPath(v)
+			tr.mountHostPath(v)
 		case v.Type == types.VolumeTypeVolume:
-			s.mountVolume(v)
+			tr.mountVolume(v)
 		case v.Type == types.VolumeTypeTmpfs:
 			o := value(v.Tmpfs)
-			s.mount(v, mount.Mount{Type: mount.TypeTmpfs, TmpfsOptions: &mount.TmpfsOptions{SizeBytes: int64(o.Size), Mode: fs.FileMode(o.Mode)}})
+			tr.mount(v, mount.Mount{Type: mount.TypeTmpfs, TmpfsOptions: &mount.TmpfsOptions{SizeBytes: int64(o.Size), Mode: fs.FileMode(o.Mode)}})
 		default:
-			s.refuse("volumes", "%s has the type %s, which is not supported: use a volume, or copy the files into the image", v.Target, v.Type)
+			tr.report.refuse("volumes", "%s has the type %s, which is not supported: use a volume, or copy the files into the image", v.Target, v.Type)
 		}
 	}
 }
 
 // mount adds m at the target of v.
-func (s *service) mount(v types.ServiceVolumeConfig, m mount.Mount) {
-	m.Target, m.ReadOnly = s.literal(v.Target), v.ReadOnly
-	s.container().Mounts = append(s.container().Mounts, m)
+func (tr *mountTranslator) mount(v types.ServiceVolumeConfig, m mount.Mount) {
+	m.Target, m.ReadOnly = tr.report.literal(v.Target), v.ReadOnly
+	containerSpec(tr.spec).Mounts = append(containerSpec(tr.spec).Mounts, m)
 }
 
-func (s *service) mountHostPath(v types.ServiceVolumeConfig) {
+func (tr *mountTranslator) mountHostPath(v types.ServiceVolumeConfig) {
 	source := path.Clean(v.Source)
 	switch name := path.Base(source); {
 	case !path.IsAbs(source):
-		s.refuse("volumes", "%s is a path of this computer, not of a host: write it relative to the project's folder", v.Source)
+		tr.report.refuse("volumes", "%s is a path of this computer, not of a host: write it relative to the project's folder", v.Source)
 	case rules.IsSameOnAllHosts(source):
 	case name == "docker.sock" || name == "minictl.sock":
-		s.need(true, "it mounts "+source+", which shows only that host's containers")
-		s.paths = append(s.paths, hostPath{path: source})
+		tr.needs.need(true, "it mounts "+source+", which shows only that host's containers")
+		tr.needs.paths = append(tr.needs.paths, hostPath{path: source})
 	default:
-		s.usePath(v, source, "it mounts "+source)
+		tr.needs.usePath(v, source, "it mounts "+source)
 	}
-	s.bindMount(v, source)
+	tr.bindMount(v, source)
 }
 
-// usePath keeps the service on the host that has a mount's files.
-func (s *service) usePath(v types.ServiceVolumeConfig, source, reason string) {
-	s.need(true, reason)
-	s.paths, s.exclusive = append(s.paths, hostPath{source, !v.ReadOnly}), s.exclusive || !v.ReadOnly
-}
-
-func (s *service) bindMount(v types.ServiceVolumeConfig, source string) {
-	if s.mountCopiedDir(v, source) {
+func (tr *mountTranslator) bindMount(v types.ServiceVolumeConfig, source string) {
+	if tr.mountCopiedDir(v, source) {
 		return
 	}
 
 	given := value(v.Bind)
 	o := &mount.BindOptions{CreateMountpoint: creates(v), Propagation: mount.Propagation(given.Propagation)}
 	if o.Propagation != "" && !slices.Contains(mount.Propagations, o.Propagation) {
-		s.refuse("volumes", "the propagation %q is unknown: choose rprivate, rshared or rslave", o.Propagation)
+		tr.report.refuse("volumes", "the propagation %q is unknown: choose rprivate, rshared or rslave", o.Propagation)
 	}
 
 	o.NonRecursive = given.Recursive == "disabled"
 	o.ReadOnlyNonRecursive = given.Recursive == "writable" && v.ReadOnly
 	o.ReadOnlyForceRecursive = given.Recursive == "readonly" && v.ReadOnly
-	s.mount(v, mount.Mount{Type: mount.TypeBind, Source: s.literal(source), BindOptions: o})
+	tr.mount(v, mount.Mount{Type: mount.TypeBind, Source: tr.report.literal(source), BindOptions: o})
 }
 
 // creates reports whether a bind's missing source becomes an empty directory.
 func creates(v types.ServiceVolumeConfig) bool { return v.Bind == nil || bool(v.Bind.CreateHostPath) }
 
-func (s *service) mountVolume(v types.ServiceVolumeConfig) {
+func (tr *mountTranslator) mountVolume(v types.ServiceVolumeConfig) {
 	given := value(v.Volume)
-	o := &mount.VolumeOptions{NoCopy: given.NoCopy, Subpath: given.Subpath, Labels: s.t.labels(escapeValues(given.Labels))}
-	s.exclusive = s.exclusive || !v.ReadOnly
+	o := &mount.VolumeOptions{NoCopy: given.NoCopy, Subpath: given.Subpath, Labels: tr.project.labels(escapeValues(given.Labels))}
+	tr.needs.exclusive = tr.needs.exclusive || !v.ReadOnly
 	if v.Source == "" {
-		s.mount(v, mount.Mount{Type: mount.TypeVolume, Source: anonymousVolumeName(s.spec.Name, v.Target), VolumeOptions: o})
+		tr.mount(v, mount.Mount{Type: mount.TypeVolume, Source: anonymousVolumeName(tr.spec.Name, v.Target), VolumeOptions: o})
 		return
 	}
 
-	declared := s.t.model.Volumes[v.Source]
+	declared := tr.project.model.Volumes[v.Source]
 	if !rules.ValidName(declared.Name) {
-		s.t.refuse([]string{"volumes", v.Source, "name"}, "%q is not a valid name for a volume: use letters, digits and _.-", declared.Name)
+		tr.report.problems.refuse([]string{"volumes", v.Source, "name"}, "%q is not a valid name for a volume: use letters, digits and _.-", declared.Name)
 	}
 	if declared.External {
 		o.Labels = nil
-		if !slices.ContainsFunc(s.t.app.Volumes, func(v Volume) bool { return v.Name == declared.Name }) {
-			s.t.app.Volumes = append(s.t.app.Volumes, Volume{Name: declared.Name, External: true})
+		if !slices.ContainsFunc(tr.app.Volumes, func(v Volume) bool { return v.Name == declared.Name }) {
+			tr.app.Volumes = append(tr.app.Volumes, Volume{Name: declared.Name, External: true})
 		}
 	} else {
-		maps.Copy(o.Labels, s.t.labels(escapeValues(declared.Labels)))
-		o.DriverConfig = s.volumeDriver(v.Source, declared)
+		maps.Copy(o.Labels, tr.project.labels(escapeValues(declared.Labels)))
+		o.DriverConfig = tr.volumeDriver(v.Source, declared)
 	}
 
 	switch options := declared.DriverOpts; {
 	case binds(options["o"]):
-		s.usesFolder = s.usesFolder || !absolute(options["device"])
-		s.usePath(v, path.Clean(options["device"]), "its volume "+v.Source+" is the directory "+options["device"])
+		tr.needs.usesFolder = tr.needs.usesFolder || !absolute(options["device"])
+		tr.needs.usePath(v, path.Clean(options["device"]), "its volume "+v.Source+" is the directory "+options["device"])
 	case rules.OnDisk(options["type"]):
-		s.usePath(v, options["device"], "its volume "+v.Source+" is the disk "+options["device"])
+		tr.needs.usePath(v, options["device"], "its volume "+v.Source+" is the disk "+options["device"])
 	case options["type"] == "tmpfs":
-		s.ties = appendNew(s.ties, tie{kind: memory, name: declared.Name})
+		tr.needs.ties = appendNew(tr.needs.ties, tie{kind: memory, name: declared.Name})
 	case options["type"] == "": // all other types are on a server
-		s.ties = appendNew(s.ties, tie{kind: volume, name: declared.Name})
+		tr.needs.ties = appendNew(tr.needs.ties, tie{kind: volume, name: declared.Name})
 	}
-	s.mount(v, mount.Mount{Type: mount.TypeVolume, Source: declared.Name, VolumeOptions: o})
+	tr.mount(v, mount.Mount{Type: mount.TypeVolume, Source: declared.Name, VolumeOptions: o})
 }
 
 // volumeDriver returns the options with which a host creates a volume.
-func (s *service) volumeDriver(key string, v types.VolumeConfig) *mount.Driver {
+func (tr *mountTranslator) volumeDriver(key string, v types.VolumeConfig) *mount.Driver {
 	if v.Driver != "" && v.Driver != "local" {
-		s.t.refuse([]string{"volumes", key, "driver"}, "volume plugins are not supported: use the local driver, which also mounts NFS and CIFS")
+		tr.report.problems.refuse([]string{"volumes", key, "driver"}, "volume plugins are not supported: use the local driver, which also mounts NFS and CIFS")
 	}
 	if len(v.DriverOpts) == 0 {
 		return nil
@@ -147,15 +161,15 @@ func (s *service) volumeDriver(key string, v types.VolumeConfig) *mount.Driver {
 	switch device, kinds := options["device"], []string{"tmpfs", "nfs", "nfs4", "cifs", "smb3"}; {
 	case v.Driver != "" && v.Driver != "local":
 	case options["size"] != "":
-		s.t.refuse(at, "a local volume has no quota: leave out size")
+		tr.report.problems.refuse(at, "a local volume has no quota: leave out size")
 	case options["type"] == "" || device == "":
-		s.t.refuse(at, "the local driver takes type, device and o: give the first two, or leave all out")
+		tr.report.problems.refuse(at, "the local driver takes type, device and o: give the first two, or leave all out")
 	case !binds(options["o"]) && !slices.Contains(kinds, options["type"]) && !rules.OnDisk(options["type"]):
-		s.t.refuse(at, "volumes of type %s are not supported: mount it on the host, and bind that directory", options["type"])
-	case binds(options["o"]) && !absolute(device) && s.t.site.Folder == "":
-		s.t.refuse(at, "%s is in the project's folder, which is on no host: mount it directly, as ./%[1]s:TARGET", device)
+		tr.report.problems.refuse(at, "volumes of type %s are not supported: mount it on the host, and bind that directory", options["type"])
+	case binds(options["o"]) && !absolute(device) && tr.site.Folder == "":
+		tr.report.problems.refuse(at, "%s is in the project's folder, which is on no host: mount it directly, as ./%[1]s:TARGET", device)
 	case binds(options["o"]) && !absolute(device):
-		options["device"] = path.Join(s.t.site.Folder, device)
+		options["device"] = path.Join(tr.site.Folder, device)
 	}
 	return &mount.Driver{Name: "local", Options: escapeValues(options)}
 }

@@ -58,7 +58,7 @@ func (f *folder) readGivenStates() {
 				continue
 			}
 			if err := f.giveState(v, MountState(fmt.Sprint(text))); err != nil {
-				f.t.refuse([]string{"services", name, "volumes"}, "%s of %s: %v", keyMount, v.Target, err)
+				f.t.problems.refuse([]string{"services", name, "volumes"}, "%s of %s: %v", keyMount, v.Target, err)
 			}
 		}
 	}

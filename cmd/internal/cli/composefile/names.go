@@ -7,8 +7,8 @@ import (
 )
 
 // fullName returns the name of a service in the cluster, where it has no dots and ends in a letter or digit.
-func (t *translation) fullName(service string) string {
-	name := t.Name + "_" + strings.ReplaceAll(service, ".", "-")
+func (p *Project) fullName(service string) string {
+	name := p.Name + "_" + strings.ReplaceAll(service, ".", "-")
 	if len(name) <= api.MaxServiceName && strings.TrimRight(name, "_-") == name {
 		return name
 	}

@@ -25,45 +25,57 @@ const (
 	optionVNI         = "com.docker.network.driver.overlay.vxlanid_list"
 )
 
+// networkTranslator translates the networks, the resolver and the ports of a service.
+type networkTranslator struct {
+	given   *types.ServiceConfig
+	project *Project
+
+	spec   *swarm.ServiceSpec
+	run    *runOptions
+	needs  *hostNeeds
+	app    *Application
+	report reporter
+}
+
 // setNetworks attaches the service, and translates how it resolves names.
-func (s *service) setNetworks() {
-	on := &s.spec.TaskTemplate.Networks
-	for i, key := range s.NetworksByPriority() {
-		*on = append(*on, s.attach(key, i == 0))
+func (tr *networkTranslator) setNetworks() {
+	on := &tr.spec.TaskTemplate.Networks
+	for i, key := range tr.given.NetworksByPriority() {
+		*on = append(*on, tr.attach(key, i == 0))
 	}
 
-	switch mode := container.NetworkMode(asContainer(s.NetworkMode)); {
+	switch mode := container.NetworkMode(asContainer(tr.given.NetworkMode)); {
 	case mode == "", mode.IsContainer(), mode == network.NetworkBridge, mode == network.NetworkDefault:
-	case predefined(s.NetworkMode):
-		*on = append(*on, swarm.NetworkAttachmentConfig{Target: s.NetworkMode})
+	case predefined(tr.given.NetworkMode):
+		*on = append(*on, swarm.NetworkAttachmentConfig{Target: tr.given.NetworkMode})
 	default:
-		*on = append(*on, swarm.NetworkAttachmentConfig{Target: s.NetworkMode})
-		s.t.addNetwork(Network{Name: s.NetworkMode, External: true})
+		*on = append(*on, swarm.NetworkAttachmentConfig{Target: tr.given.NetworkMode})
+		tr.app.addNetwork(Network{Name: tr.given.NetworkMode, External: true})
 	}
 
-	if s.onHostNetwork() {
-		s.need(true, "it uses the host's network")
-		s.exclusive = true
+	if onHostNetwork(tr.spec) {
+		tr.needs.need(true, "it uses the host's network")
+		tr.needs.exclusive = true
 	}
-	if len(s.ExternalLinks) > 0 && len(s.Networks) == 0 {
-		s.refuse("external_links", "they need a network of the cluster's that both containers are on: replace network_mode with networks")
+	if len(tr.given.ExternalLinks) > 0 && len(tr.given.Networks) == 0 {
+		tr.report.refuse("external_links", "they need a network of the cluster's that both containers are on: replace network_mode with networks")
 	}
 
-	s.setResolver()
-	s.needProxysHost()
+	tr.setResolver()
+	tr.needProxysHost()
 }
 
 func predefined(name string) bool {
 	return name == network.NetworkHost || name == network.NetworkNone || name == network.NetworkBridge
 }
 
-func (s *service) onHostNetwork() bool {
-	return slices.ContainsFunc(s.spec.TaskTemplate.Networks, func(n swarm.NetworkAttachmentConfig) bool { return n.Target == network.NetworkHost })
+func onHostNetwork(spec *swarm.ServiceSpec) bool {
+	return slices.ContainsFunc(spec.TaskTemplate.Networks, func(n swarm.NetworkAttachmentConfig) bool { return n.Target == network.NetworkHost })
 }
 
 // attach returns the service's attachment to one of the project's networks.
-func (s *service) attach(key string, first bool) swarm.NetworkAttachmentConfig {
-	n, given := s.t.model.Networks[key], value(s.Networks[key])
+func (tr *networkTranslator) attach(key string, first bool) swarm.NetworkAttachmentConfig {
+	n, given := tr.project.model.Networks[key], value(tr.given.Networks[key])
 	if predefined(n.Name) {
 		return swarm.NetworkAttachmentConfig{Target: n.Name}
 	}
@@ -71,50 +83,51 @@ func (s *service) attach(key string, first bool) swarm.NetworkAttachmentConfig {
 	switch driver := driverOf(n); {
 	case bool(n.External), driver == overlay, driver == "null", predefined(driver): // networkOptions refuses the last two
 	case driver == "macvlan", driver == "ipvlan":
-		s.need(true, "its network "+key+" is a "+driver+" network")
+		tr.needs.need(true, "its network "+key+" is a "+driver+" network")
 	case driver == "cni":
-		s.refuse("networks", "services cannot use network %s, since each host has its own CNI networks: use an overlay", key)
-	case s.deploy().EndpointMode != string(swarm.ResolutionModeDNSRR): // the daemon can say so only once the network is made
-		s.refuse("networks", "a service cannot have a virtual address on network %s of the plugin %s, only on an overlay: "+
+		tr.report.refuse("networks", "services cannot use network %s, since each host has its own CNI networks: use an overlay", key)
+	case value(tr.given.Deploy).EndpointMode != string(swarm.ResolutionModeDNSRR): // the daemon can say so only once the network is made
+		tr.report.refuse("networks", "a service cannot have a virtual address on network %s of the plugin %s, only on an overlay: "+
 			"if the plugin has global scope, set deploy.endpoint_mode: dnsrr, so that the name leads to the replicas", key, driver)
 	}
 
-	out := swarm.NetworkAttachmentConfig{Target: n.Name, Aliases: s.aliases(given), DriverOpts: given.DriverOpts}
+	out := swarm.NetworkAttachmentConfig{Target: n.Name, Aliases: tr.aliases(given), DriverOpts: given.DriverOpts}
 	if given.InterfaceName != "" {
 		out.DriverOpts = map[string]string{optionInterface: given.InterfaceName}
 		maps.Copy(out.DriverOpts, given.DriverOpts)
 	}
 
 	if first {
-		given.MacAddress = cmp.Or(given.MacAddress, s.MacAddress)
+		given.MacAddress = cmp.Or(given.MacAddress, tr.given.MacAddress)
 	}
-	if e := s.endpoint(key, given); len(setFields(e)) > 0 {
-		if s.endpoints == nil {
-			s.endpoints = map[string]*network.EndpointSettings{}
+	if e := tr.endpoint(key, given); len(setFields(e)) > 0 {
+		if tr.run.endpoints == nil {
+			tr.run.endpoints = map[string]*network.EndpointSettings{}
 		}
-		s.endpoints[n.Name] = e
+		tr.run.endpoints[n.Name] = e
 	}
 	return out
 }
 
 // aliases returns the names that compose would give the service on a network.
-func (s *service) aliases(given types.ServiceNetworkConfig) (names []string) {
+func (tr *networkTranslator) aliases(given types.ServiceNetworkConfig) (names []string) {
 	if given.ServiceNameAliasEnabled() {
-		names = append(names, s.Name)
+		names = append(names, tr.given.Name)
 	}
-	return appendNew(appendNew(names, given.Aliases...), s.containerName())
+	return appendNew(appendNew(names, given.Aliases...), containerName(tr.project, tr.given))
 }
 
 // endpoint returns the settings of an attachment that Swarm lacks.
-func (s *service) endpoint(key string, given types.ServiceNetworkConfig) *network.EndpointSettings {
-	at := func(field string) []string { return []string{"services", s.Name, "networks", key, field} }
-	e := &network.EndpointSettings{GwPriority: given.GatewayPriority, Links: s.links()}
+func (tr *networkTranslator) endpoint(key string, given types.ServiceNetworkConfig) *network.EndpointSettings {
+	at := func(field string) []string { return []string{"services", tr.given.Name, "networks", key, field} }
+	e := &network.EndpointSettings{GwPriority: given.GatewayPriority, Links: tr.links()}
 
 	fixed := network.EndpointIPAMConfig{
-		IPv4Address: s.t.address(at("ipv4_address"), given.Ipv4Address), IPv6Address: s.t.address(at("ipv6_address"), given.Ipv6Address),
+		IPv4Address: tr.report.problems.address(at("ipv4_address"), given.Ipv4Address),
+		IPv6Address: tr.report.problems.address(at("ipv6_address"), given.Ipv6Address),
 	}
 	for _, text := range given.LinkLocalIPs {
-		fixed.LinkLocalIPs = append(fixed.LinkLocalIPs, s.t.address(at("link_local_ips"), text))
+		fixed.LinkLocalIPs = append(fixed.LinkLocalIPs, tr.report.problems.address(at("link_local_ips"), text))
 	}
 	if len(setFields(&fixed)) > 0 {
 		e.IPAMConfig = &fixed
@@ -123,31 +136,31 @@ func (s *service) endpoint(key string, given types.ServiceNetworkConfig) *networ
 	if given.MacAddress != "" {
 		mac, err := net.ParseMAC(given.MacAddress)
 		if err != nil {
-			s.t.refuse(at("mac_address"), "%q is no MAC address such as 02:42:ac:11:00:02", given.MacAddress)
+			tr.report.problems.refuse(at("mac_address"), "%q is no MAC address such as 02:42:ac:11:00:02", given.MacAddress)
 		}
 		e.MacAddress = network.HardwareAddr(mac)
 	}
 
 	if e.IPAMConfig != nil || given.MacAddress != "" {
-		s.exclusive = true
-		if s.GetScale() > 1 || s.global() {
-			s.t.refuse(at("")[:4], "several replicas cannot have one address: leave it out, and use the service's name")
+		tr.needs.exclusive = true
+		if tr.given.GetScale() > 1 || isGlobal(tr.spec) {
+			tr.report.problems.refuse(at("")[:4], "several replicas cannot have one address: leave it out, and use the service's name")
 		}
 	}
 	return e
 }
 
-func (s *service) setResolver() {
-	h := &s.host
-	h.DNSSearch, h.DNSOptions = s.DNSSearch, s.DNSOpts
-	for _, text := range s.DNS {
-		h.DNS = append(h.DNS, s.t.address([]string{"services", s.Name, "dns"}, text))
+func (tr *networkTranslator) setResolver() {
+	h := &tr.run.host
+	h.DNSSearch, h.DNSOptions = tr.given.DNSSearch, tr.given.DNSOpts
+	for _, text := range tr.given.DNS {
+		h.DNS = append(h.DNS, tr.report.problems.address([]string{"services", tr.given.Name, "dns"}, text))
 	}
 
-	for name, addresses := range sorted(s.ExtraHosts) {
+	for name, addresses := range sorted(tr.given.ExtraHosts) {
 		for _, address := range addresses {
-			s.set("extra_hosts", func() { h.ExtraHosts = append(h.ExtraHosts, name+":"+address) })
-			s.need(address == "host-gateway", "it reaches its host as "+name)
+			tr.run.set("extra_hosts", func() { h.ExtraHosts = append(h.ExtraHosts, name+":"+address) })
+			tr.needs.need(address == "host-gateway", "it reaches its host as "+name)
 		}
 	}
 }
@@ -158,18 +171,18 @@ func (t *translation) addNetworks() {
 		switch fixed, used := t.fixedAddresses(key); {
 		case !used || predefined(n.Name):
 		case bool(n.External):
-			t.addNetwork(Network{Name: n.Name, External: true})
+			t.app.addNetwork(Network{Name: n.Name, External: true})
 		default:
 			ranged := slices.ContainsFunc(n.Ipam.Config, func(pool *types.IPAMPool) bool { return pool.IPRange != "" })
 			_, givesLayout := n.Labels[api.LabelOneInterface]
-			t.addNetwork(Network{Name: n.Name, Options: t.networkOptions(key, n, fixed), ranged: ranged, givesLayout: givesLayout})
+			t.app.addNetwork(Network{Name: n.Name, Options: t.networkOptions(key, n, fixed), ranged: ranged, givesLayout: givesLayout})
 		}
 	}
 }
 
-func (t *translation) addNetwork(n Network) {
-	if !slices.ContainsFunc(t.app.Networks, func(other Network) bool { return other.Name == n.Name }) {
-		t.app.Networks = append(t.app.Networks, n)
+func (a *Application) addNetwork(n Network) {
+	if !slices.ContainsFunc(a.Networks, func(other Network) bool { return other.Name == n.Name }) {
+		a.Networks = append(a.Networks, n)
 	}
 }
 
@@ -201,7 +214,7 @@ func (t *translation) networkOptions(key string, n types.NetworkConfig, fixed []
 		Labels: t.labels(n.Labels), Options: maps.Clone(n.DriverOpts), IPAM: t.ipam(key, n.Ipam, fixed),
 	}
 	if o.Driver == network.NetworkHost || o.Driver == "null" || o.Driver == network.NetworkNone {
-		t.refuse([]string{"networks", key, "driver"}, "no network of this kind can be created: give the services network_mode: host or none")
+		t.problems.refuse([]string{"networks", key, "driver"}, "no network of this kind can be created: give the services network_mode: host or none")
 	}
 
 	if _, given := o.Labels[api.LabelOneInterface]; o.Driver == overlay && !given {
@@ -231,7 +244,9 @@ func (t *translation) ipam(key string, given types.IPAMConfig, fixed []netip.Add
 	at := []string{"networks", key, "ipam", "config"}
 	out := &network.IPAM{Driver: given.Driver, Options: given.Options}
 	for _, pool := range given.Config {
-		c := network.IPAMConfig{Subnet: t.prefix(at, pool.Subnet), IPRange: t.prefix(at, pool.IPRange), Gateway: t.address(at, pool.Gateway)}
+		c := network.IPAMConfig{
+			Subnet: t.problems.prefix(at, pool.Subnet), IPRange: t.problems.prefix(at, pool.IPRange), Gateway: t.problems.address(at, pool.Gateway),
+		}
 		if !c.IPRange.IsValid() {
 			c.IPRange = rangeAround(c.Subnet, fixed)
 		}
@@ -240,7 +255,7 @@ func (t *translation) ipam(key string, given types.IPAMConfig, fixed []netip.Add
 			c.AuxAddress = map[string]netip.Addr{}
 		}
 		for name, text := range pool.AuxiliaryAddresses {
-			c.AuxAddress[name] = t.address(at, text)
+			c.AuxAddress[name] = t.problems.address(at, text)
 		}
 		out.Config = append(out.Config, c)
 	}
@@ -270,19 +285,19 @@ func rangeAround(subnet netip.Prefix, fixed []netip.Addr) netip.Prefix {
 }
 
 // address parses an optional address.
-func (t *translation) address(key []string, text string) netip.Addr {
+func (l *problemList) address(key []string, text string) netip.Addr {
 	a, err := netip.ParseAddr(text)
 	if err != nil && text != "" {
-		t.refuse(key, "%q is no IP address", text)
+		l.refuse(key, "%q is no IP address", text)
 	}
 	return a
 }
 
 // prefix parses an optional subnet.
-func (t *translation) prefix(key []string, text string) netip.Prefix {
+func (l *problemList) prefix(key []string, text string) netip.Prefix {
 	p, err := netip.ParsePrefix(text)
 	if err != nil && text != "" {
-		t.refuse(key, "%q is not a subnet such as 10.5.0.0/24", text)
+		l.refuse(key, "%q is not a subnet such as 10.5.0.0/24", text)
 	}
 	return p.Masked()
 }

@@ -5,9 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/moby/moby/api/types/swarm"
-
-	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 )
 
 // NotesOn returns the notes that are worth saying when the services with these full names change. The others were said before.
@@ -21,22 +20,19 @@ func (a *Application) NotesOn(changed []string) []string {
 // IsLasting reports whether a note is about services' settings, rather than about one deploy.
 func (a *Application) IsLasting(note string) bool { return len(a.subjects[note]) > 0 }
 
-// note adds a note that is about the service.
-func (s *service) note(format string, args ...any) { s.t.noteOn([]*service{s}, format, args...) }
-
 // noteForCluster adds a note that matters only with several hosts.
 func (s *service) noteForCluster(format string, args ...any) {
 	if !s.t.hasOneHost() {
-		s.note(format, args...)
+		s.report.note(format, args...)
 	}
 }
 
 func (t *translation) hasOneHost() bool { return value(t.site.ExistingData).HasOneHost }
 
-// noteOn adds a note that is about some services.
-func (t *translation) noteOn(subjects []*service, format string, args ...any) {
-	for _, s := range subjects {
-		t.app.Note(t.fullName(s.Name), fmt.Sprintf(format, args...))
+// noteOn adds a note that is about some services, by their names in the files.
+func (t *translation) noteOn(services []string, format string, args ...any) {
+	for _, name := range services {
+		t.app.Note(t.fullName(name), fmt.Sprintf(format, args...))
 	}
 }
 
@@ -71,30 +67,29 @@ func (t *translation) noteTraps(all []*service) {
 	t.noteOn(concerned, "of the platforms of %s, only the building host's is built: hosts of another cannot run the image", names)
 }
 
-// having returns the services with replicas that have something, and a list of their names.
-func having(all []*service, has func(*service) bool) ([]*service, string) {
-	var names []string
-	concerned := xslices.Filter(all, func(s *service) bool { return s.GetScale() > 0 && has(s) })
-	for _, s := range concerned {
-		names = append(names, s.Name)
+// having returns the names of the services with replicas that have something: in the order of all, and as a sorted list.
+func having(all []*service, has func(*service) bool) (names []string, list string) {
+	for _, s := range all {
+		if s.GetScale() > 0 && has(s) {
+			names = append(names, s.Name)
+		}
 	}
-
-	slices.Sort(names)
-	return concerned, strings.Join(names, ", ")
+	return names, strings.Join(slices.Sorted(slices.Values(names)), ", ")
 }
 
 func (s *service) staysDown() bool {
-	return !s.job() && s.spec.TaskTemplate.RestartPolicy.Condition == swarm.RestartPolicyConditionNone
+	return !isJob(&s.spec) && s.spec.TaskTemplate.RestartPolicy.Condition == swarm.RestartPolicyConditionNone
 }
 
-// checked reports whether the files give the service a health check.
-func (s *service) checked() bool {
-	h := healthcheck(s.HealthCheck)
+// hasHealthCheck reports whether the files give the service a health check.
+func hasHealthCheck(given *types.ServiceConfig) bool {
+	h := healthcheck(given.HealthCheck)
 	return h != nil && !slices.Equal(h.Test, []string{"NONE"})
 }
 
 func (s *service) splitsVolume() bool {
-	return !s.t.hasOneHost() && s.placed() && (s.global() || s.GetScale() > 1) && slices.ContainsFunc(s.ties, func(t tie) bool { return t.kind == volume })
+	return !s.t.hasOneHost() && s.placed() && (isGlobal(&s.spec) || s.GetScale() > 1) &&
+		slices.ContainsFunc(s.needs.ties, func(t tie) bool { return t.kind == volume })
 }
 
 func (s *service) nameless() bool {
@@ -104,11 +99,11 @@ func (s *service) nameless() bool {
 }
 
 func (s *service) ownsSecretFile() bool {
-	return slices.ContainsFunc(s.references(), func(r fileReference) bool {
+	return slices.ContainsFunc(fileReferences(s.t.Project, &s.ServiceConfig), func(r fileReference) bool {
 		return r.declared.File != "" && (r.UID+r.GID != "" || r.Mode != nil)
 	})
 }
 
 func (s *service) buildsOnePlatform() bool {
-	return !s.t.hasOneHost() && len(value(s.Build).Platforms) > 1 && s.platform() == ""
+	return !s.t.hasOneHost() && len(value(s.Build).Platforms) > 1 && platformOf(s.t.Project, &s.ServiceConfig) == ""
 }

@@ -35,14 +35,14 @@ func isConfiguration(name string) bool {
 
 // adjustAttributes returns the function that sets each file's owner and mode in the archive of a secret, a config or a
 // read-only mount, or nil if nothing needs changing. givenMode and givenUID are those from the compose file, if any.
-func (s *service) adjustAttributes(target string, givenMode *types.FileMode, givenUID string) func(string, *tar.Header) {
+func (tr *fileTranslator) adjustAttributes(target string, givenMode *types.FileMode, givenUID string) func(string, *tar.Header) {
 	// keep, which may be nil, carries over owners and modes from the deployed files. A desktop is a Mac or Windows.
-	keep := s.keepAttributes(target, givenMode)
-	if !s.t.checkout.IsDesktop {
+	keep := tr.keepAttributes(target, givenMode)
+	if !tr.checkout.IsDesktop {
 		return keep
 	}
 
-	reader, isReaderKnown := s.readerOf(givenUID)
+	reader, isReaderKnown := readerOf(tr.given, givenUID)
 	isNoted := false
 	return func(name string, h *tar.Header) {
 		hasGivenMode := givenMode != nil && name == "." && h.Typeflag == tar.TypeReg
@@ -64,18 +64,18 @@ func (s *service) adjustAttributes(target string, givenMode *types.FileMode, giv
 		isOpened := isPrivate(localMode) && !isPrivate(h.Mode) && h.Typeflag == tar.TypeReg && !hasGivenMode
 		if isOpened && !isNoted {
 			isNoted = true
-			s.noteOpened(path.Join(target, name), localMode, h.Mode, isReaderKnown)
+			tr.noteOpened(path.Join(target, name), localMode, h.Mode, isReaderKnown)
 		}
 	}
 }
 
 // readerOf returns the user who reads a file in the container, if the compose file has that user's number. A service's root does
 // not count, because many images start as root and then switch to another user.
-func (s *service) readerOf(givenUID string) (uid int, isKnown bool) {
+func readerOf(given *types.ServiceConfig, givenUID string) (uid int, isKnown bool) {
 	if uid, err := strconv.Atoi(givenUID); err == nil {
 		return uid, true
 	}
-	user, _, _ := strings.Cut(s.User, ":")
+	user, _, _ := strings.Cut(given.User, ":")
 	uid, err := strconv.Atoi(user)
 	return uid, err == nil && uid != 0
 }
@@ -98,21 +98,21 @@ func openToAll(mode int64) int64 {
 }
 
 // noteOpened says that all users of a container can read a file that is private on this client. Some servers refuse such a key.
-func (s *service) noteOpened(file string, localMode, mode int64, isReaderKnown bool) {
+func (tr *fileTranslator) noteOpened(file string, localMode, mode int64, isReaderKnown bool) {
 	reason := "the container's user is not known. To keep it private, set user to a number, or make it a secret with uid and mode"
 	if isReaderKnown {
 		reason = "an earlier deploy has given it that. To make it private, deploy with --force-recreate"
 	}
-	s.note("%s of %s has the mode %04o instead of %04o, because %s", file, s.Name, mode, localMode, reason)
+	tr.report.note("%s of %s has the mode %04o instead of %04o, because %s", file, tr.given.Name, mode, localMode, reason)
 }
 
 // noteUnwritable says if the service's user cannot write to a directory that it mounts for writing. info is nil for a missing path.
-func (s *service) noteUnwritable(v types.ServiceVolumeConfig, info fs.FileInfo) {
-	user, group, _ := strings.Cut(s.User, ":")
+func (tr *mountTranslator) noteUnwritable(v types.ServiceVolumeConfig, info fs.FileInfo) {
+	user, group, _ := strings.Cut(tr.given.User, ":")
 	uid, err := strconv.Atoi(user)
 	// Only a numeric user can be checked without the image. Root can always write, and disown opens a desktop's
 	// directories to everyone.
-	if err != nil || uid == 0 || v.ReadOnly || s.t.checkout.IsDesktop {
+	if err != nil || uid == 0 || v.ReadOnly || tr.checkout.IsDesktop {
 		return
 	}
 
@@ -125,7 +125,7 @@ func (s *service) noteUnwritable(v types.ServiceVolumeConfig, info fs.FileInfo) 
 	const groupWrites, othersWrite = 0o020, 0o002
 	mayWrite := h.Uid == uid || h.Mode&othersWrite != 0 || (h.Mode&groupWrites != 0 && strconv.Itoa(h.Gid) == group)
 	if h.Typeflag == tar.TypeDir && !mayWrite {
-		s.note("%s runs as user %d, but its volume at %s starts as that of user %d. If it must write there:\n"+
-			"  minictl compose run --rm --no-deps -u 0 --entrypoint chown %[1]s -R %[2]d %[3]s", s.Name, uid, v.Target, h.Uid)
+		tr.report.note("%s runs as user %d, but its volume at %s starts as that of user %d. If it must write there:\n"+
+			"  minictl compose run --rm --no-deps -u 0 --entrypoint chown %[1]s -R %[2]d %[3]s", tr.given.Name, uid, v.Target, h.Uid)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/moby/moby/api/types/swarm"
 )
 
@@ -23,11 +24,37 @@ const (
 	namespace                // of the named service, or its volumes
 )
 
-// placed reports whether the files say where the service runs, or that its replicas are to be on several hosts.
-func (s *service) placed() bool {
-	p := s.deploy().Placement
-	return s.global() || len(p.Constraints) > 0 || s.GetScale() > 1 && (len(p.Preferences) > 0 || p.MaxReplicas > 0)
+// hostNeeds records what limits the choice of a service's host, and the overlap of its replicas.
+type hostNeeds struct {
+	reason     string // why it needs the one machine, such as "it mounts /srv"
+	ties       []tie  // what it shares with whoever is on its host
+	exclusive  bool   // it has something that its successor cannot have at the same time
+	usesFolder bool   // it has a relative mount that does not travel
+	paths      []hostPath
 }
+
+// need records the first reason why the service needs the one machine.
+func (n *hostNeeds) need(applies bool, reason string) {
+	if applies && n.reason == "" {
+		n.reason = reason
+	}
+}
+
+// usePath keeps the service on the host that has a mount's files.
+func (n *hostNeeds) usePath(v types.ServiceVolumeConfig, source, reason string) {
+	n.need(true, reason)
+	n.paths, n.exclusive = append(n.paths, hostPath{source, !v.ReadOnly}), n.exclusive || !v.ReadOnly
+}
+
+func (n *hostNeeds) has(t tie) bool { return slices.Contains(n.ties, t) }
+
+// isPlaced reports whether the files say where the service runs, or that its replicas are to be on several hosts.
+func isPlaced(given *types.ServiceConfig, spec *swarm.ServiceSpec) bool {
+	p := value(given.Deploy).Placement
+	return isGlobal(spec) || len(p.Constraints) > 0 || given.GetScale() > 1 && (len(p.Preferences) > 0 || p.MaxReplicas > 0)
+}
+
+func (s *service) placed() bool { return isPlaced(&s.ServiceConfig, &s.spec) }
 
 // place gives each service its placement: the files' own, or one host where one machine is needed.
 func (t *translation) place(all []*service) {
@@ -39,7 +66,7 @@ func (t *translation) place(all []*service) {
 			constraints := &s.spec.TaskTemplate.Placement.Constraints
 
 			switch reason := s.reason(group, why, len(inherited) > 0); {
-			case s.placed() && s.usesFolder && (t.site.Folder != "" || HostOf(*constraints) == ""):
+			case s.placed() && s.needs.usesFolder && (t.site.Folder != "" || HostOf(*constraints) == ""):
 				s.noteForCluster("%s places itself, but only %s has the relative mounts that stay: other hosts lack their files", s.Name, t.site.Home)
 			case s.placed():
 			case reason != "":
@@ -62,13 +89,13 @@ func (s *service) keepOn(host, reason string) {
 		return
 	}
 
-	t.app.WritesHostPaths = t.app.WritesHostPaths || slices.ContainsFunc(s.paths, func(p hostPath) bool { return p.written })
+	t.app.WritesHostPaths = t.app.WritesHostPaths || slices.ContainsFunc(s.needs.paths, func(p hostPath) bool { return p.written })
 	s.noteForCluster("%s runs on %s, because %s", s.Name, host, reason)
 }
 
 // seedOn has the volumes of the service's relative mounts filled on the host where it will run.
 func (s *service) seedOn(host string) {
-	for _, tie := range s.ties {
+	for _, tie := range s.needs.ties {
 		if tie.kind == copied && s.t.folder.hosts[tie.name] == "" {
 			s.t.folder.hosts[tie.name] = host
 		}
@@ -77,10 +104,10 @@ func (s *service) seedOn(host string) {
 
 // reason returns why a service that the files do not place needs one machine, or "".
 func (s *service) reason(group []*service, why string, constrained bool) string {
-	if s.needs != "" {
-		return s.needs
+	if s.needs.reason != "" {
+		return s.needs.reason
 	}
-	if i := slices.IndexFunc(group, func(o *service) bool { return o.needs != "" && !o.placed() }); i >= 0 {
+	if i := slices.IndexFunc(group, func(o *service) bool { return o.needs.reason != "" && !o.placed() }); i >= 0 {
 		return "it must be on one host with " + group[i].Name
 	}
 	if constrained && s.GetScale() <= 1 {
@@ -111,19 +138,17 @@ func groups(all []*service, related func(a, b *service) bool) (out [][]*service)
 	return out
 }
 
-func (s *service) tiedTo(o *service) bool { return slices.ContainsFunc(s.ties, o.has) }
-
-func (s *service) has(t tie) bool { return slices.Contains(s.ties, t) }
+func (s *service) tiedTo(o *service) bool { return slices.ContainsFunc(s.needs.ties, o.needs.has) }
 
 // together returns why only a constraint keeps a group on one host, or "" if the cluster does that itself. It does for single
 // replicas that all have one thing in common: whichever comes first chooses the host, and the others follow.
 func together(group []*service) string {
 	var ties []tie
 	for _, s := range group {
-		if s.GetScale() > 1 && len(s.ties) > 0 && !s.placed() {
-			return "the replicas of " + s.Name + " must all see " + s.ties[0].name
+		if s.GetScale() > 1 && len(s.needs.ties) > 0 && !s.placed() {
+			return "the replicas of " + s.Name + " must all see " + s.needs.ties[0].name
 		}
-		ties = appendNew(ties, s.ties...)
+		ties = appendNew(ties, s.needs.ties...)
 	}
 	if len(group) == 1 {
 		return ""
@@ -131,7 +156,7 @@ func together(group []*service) string {
 
 	hasCopy := slices.ContainsFunc(ties, func(t tie) bool { return t.kind == copied })
 	for _, t := range ties {
-		common := !slices.ContainsFunc(group, func(s *service) bool { return !s.has(t) })
+		common := !slices.ContainsFunc(group, func(s *service) bool { return !s.needs.has(t) })
 		if common && (t.kind == copied || t.kind == volume && !hasCopy || t.kind == namespace && len(ties) == 1) {
 			return ""
 		}
@@ -147,7 +172,7 @@ func together(group []*service) string {
 // constraintsOf returns the constraints of a group's single replicas, which the others must be able to follow.
 func constraintsOf(group []*service) (all []string) {
 	for _, s := range group {
-		if !s.global() && s.GetScale() <= 1 {
+		if !isGlobal(&s.spec) && s.GetScale() <= 1 {
 			all = appendNew(all, s.deploy().Placement.Constraints...)
 		}
 	}
@@ -163,7 +188,7 @@ func (s *service) placement() *swarm.Placement {
 
 	for _, c := range given.Constraints {
 		if !strings.Contains(c, "==") && !strings.Contains(c, "!=") {
-			s.refuse("deploy.placement.constraints", "%q is not a constraint: write KEY==VALUE or KEY!=VALUE", c)
+			s.report.refuse("deploy.placement.constraints", "%q is not a constraint: write KEY==VALUE or KEY!=VALUE", c)
 		}
 	}
 	return out

@@ -17,6 +17,32 @@ type problem struct {
 	text string   // why, and what to do instead
 }
 
+// problemList collects the problems of one translation.
+type problemList []problem
+
+func (l *problemList) refuse(key []string, format string, args ...any) {
+	*l = append(*l, problem{key, fmt.Sprintf(format, args...)})
+}
+
+// reporter records the problems and the notes of one service.
+type reporter struct {
+	name     string // in the files
+	fullName string
+	problems *problemList
+	app      *Application
+}
+
+// refuse records a problem with a dotted key below the service.
+func (r reporter) refuse(key, format string, args ...any) {
+	below := strings.FieldsFunc(key, func(r rune) bool { return r == '.' })
+	r.problems.refuse(append([]string{"services", r.name}, below...), format, args...)
+}
+
+// note adds a note that is about the service.
+func (r reporter) note(format string, args ...any) {
+	r.app.Note(r.fullName, fmt.Sprintf(format, args...))
+}
+
 // refusal lists problems in one error, in the order of the files.
 func (p *Project) refusal(problems []problem) error {
 	type entry struct {

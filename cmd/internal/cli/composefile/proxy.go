@@ -4,6 +4,7 @@ import (
 	"maps"
 	"strings"
 
+	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/moby/moby/api/types/swarm"
 )
 
@@ -14,13 +15,13 @@ const (
 	nginxProxy = "nginx-proxy"
 )
 
-// proxy names the one whose settings the container has, or is empty. The proxy itself is often in another project.
-func (s *service) proxy() string {
-	if s.Labels["traefik.enable"] == "false" {
+// proxyOf names the one whose settings the container has, or is empty. The proxy itself is often in another project.
+func proxyOf(given *types.ServiceConfig) string {
+	if given.Labels["traefik.enable"] == "false" {
 		return ""
 	}
 
-	for key := range sorted(s.Labels) {
+	for key := range sorted(given.Labels) {
 		switch tool, _, _ := strings.Cut(key, "."); {
 		case tool == "traefik":
 			return traefik
@@ -28,29 +29,29 @@ func (s *service) proxy() string {
 			return caddyProxy
 		}
 	}
-	if value(s.Environment["VIRTUAL_HOST"]) != "" {
+	if value(given.Environment["VIRTUAL_HOST"]) != "" {
 		return nginxProxy
 	}
 	return ""
 }
 
 // needProxysHost keeps the service where its proxy can see it.
-func (s *service) needProxysHost() {
+func (tr *networkTranslator) needProxysHost() {
 	const reason = "a proxy finds it through docker.sock, which shows one host's containers. To run it on any host, " +
 		"write x-routes: [NAME:PORT] instead"
 
-	switch s.proxy() {
+	switch proxyOf(tr.given) {
 	case "":
 	case traefik:
-		s.need(true, reason+", or move its labels to deploy.labels and start Traefik with --providers.swarm")
+		tr.needs.need(true, reason+", or move its labels to deploy.labels and start Traefik with --providers.swarm")
 	default:
-		s.need(true, reason)
+		tr.needs.need(true, reason)
 	}
 }
 
 // noteLosses says that requests through the service's proxy will fail while the replicas that run are replaced.
 func (s *service) noteLosses() {
-	if s.t.site.ExistingData == nil || s.proxy() == "" || s.job() {
+	if s.t.site.ExistingData == nil || proxyOf(&s.ServiceConfig) == "" || isJob(&s.spec) {
 		return
 	}
 	was, runs := s.t.site.ExistingData.Running()[s.spec.Name]
@@ -60,7 +61,7 @@ func (s *service) noteLosses() {
 
 	why, update := "", value(s.spec.UpdateConfig)
 	switch {
-	case s.proxy() != traefik:
+	case proxyOf(&s.ServiceConfig) != traefik:
 		why = "it is not told when a replica is about to stop"
 	case update.Order == swarm.UpdateOrderStopFirst && (update.Parallelism == 0 || int(update.Parallelism) >= s.GetScale()):
 		why = "no replica runs meanwhile"
@@ -69,8 +70,8 @@ func (s *service) noteLosses() {
 	default:
 		return
 	}
-	s.t.noteOn([]*service{s}, "requests through %s can fail while %s is updated, because %s. With x-routes: [NAME:PORT] none do",
-		s.proxy(), s.Name, why)
+	s.report.note("requests through %s can fail while %s is updated, because %s. With x-routes: [NAME:PORT] none do",
+		proxyOf(&s.ServiceConfig), s.Name, why)
 }
 
 // redefines reports whether two sets of labels give one of Traefik's objects different settings.

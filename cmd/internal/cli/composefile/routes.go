@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/compose-spec/compose-go/v2/types"
+	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/routing"
@@ -42,91 +43,101 @@ func (p *Project) explainRoutes(err error) error {
 	return err
 }
 
+// routeTranslator translates the routes of a service, with the secrets and configs that they name.
+type routeTranslator struct {
+	given   *types.ServiceConfig
+	project *Project
+
+	spec     *swarm.ServiceSpec
+	contents contentStore
+	report   reporter
+}
+
 // setRoutes translates x-routes. They become a label of the service, and must change nothing in its containers.
-func (s *service) setRoutes() {
-	value, has := s.Extensions[routing.Key]
-	s.refuseStrayRoutes(has)
+func (tr *routeTranslator) setRoutes() {
+	value, has := tr.given.Extensions[routing.Key]
+	tr.refuseStrayRoutes(has)
 
 	key := "deploy.labels"
 	if has {
 		key = routing.Key
 	}
-	routes, err := routing.Read(value, s.spec.Labels[api.LabelRoutes])
+	routes, err := routing.Read(value, tr.spec.Labels[api.LabelRoutes])
 	if err != nil {
 		hint := ""
-		if len(s.t.files) > 1 {
+		if len(tr.project.files) > 1 {
 			hint = "; " + routesAddUp
 		}
-		s.refuse(key, "%v%s", err, hint)
+		tr.report.refuse(key, "%v%s", err, hint)
 	}
 
-	passwordSecrets := routing.PasswordSecrets(routing.With(s.spec, routes))
-	routing.RenameSecrets(routes, func(name string) string { return s.addRouteSecret(name, slices.Contains(passwordSecrets, name)) })
-	routing.RenameConfigs(routes, s.addErrorPage)
-	s.spec = routing.With(s.spec, routes)
+	passwordSecrets := routing.PasswordSecrets(routing.With(*tr.spec, routes))
+	routing.RenameSecrets(routes, func(name string) string { return tr.addRouteSecret(name, slices.Contains(passwordSecrets, name)) })
+	routing.RenameConfigs(routes, tr.addErrorPage)
+	*tr.spec = routing.With(*tr.spec, routes)
 }
 
 // addRouteSecret adds a secret that a route names to the application, and returns its name in the cluster.
-func (s *service) addRouteSecret(name string, hasPasswords bool) string {
-	declared, known := s.t.model.Secrets[name]
+func (tr *routeTranslator) addRouteSecret(name string, hasPasswords bool) string {
+	declared, known := tr.project.model.Secrets[name]
 	if !known {
-		s.refuseUndeclared("secret", name)
+		tr.refuseUndeclared("secret", name)
 		return name
 	}
 	if declared.External {
 		return declared.Name
 	}
 
-	problemsBefore := len(s.t.problems)
-	c := s.t.read(fileReference{types.FileReferenceConfig{Source: name}, secrets, types.FileObjectConfig(declared)}, nil)
-	if wasRead := len(s.t.problems) == problemsBefore; wasRead && hasPasswords {
+	problemsBefore := len(*tr.report.problems)
+	c := tr.contents.read(fileReference{types.FileReferenceConfig{Source: name}, secrets, types.FileObjectConfig(declared)}, nil)
+	if wasRead := len(*tr.report.problems) == problemsBefore; wasRead && hasPasswords {
 		if _, err := htpasswd.Parse(c.data); err != nil {
-			s.t.refuse([]string{secrets, name}, "invalid password file: %v", err)
+			tr.report.problems.refuse([]string{secrets, name}, "invalid password file: %v", err)
 		}
 	}
-	return s.t.addSecret(declared.Name, c)
+	return tr.contents.addSecret(declared.Name, c)
 }
 
 // addErrorPage adds a config that a route names to the application, and returns its name in the cluster.
-func (s *service) addErrorPage(name string) string {
-	declared, known := s.t.model.Configs[name]
+func (tr *routeTranslator) addErrorPage(name string) string {
+	declared, known := tr.project.model.Configs[name]
 	if !known {
-		s.refuseUndeclared("config", name)
+		tr.refuseUndeclared("config", name)
 		return name
 	}
 	if declared.External {
 		return declared.Name
 	}
 
-	c := s.t.read(fileReference{types.FileReferenceConfig{Source: name}, configs, types.FileObjectConfig(declared)}, nil)
+	c := tr.contents.read(fileReference{types.FileReferenceConfig{Source: name}, configs, types.FileObjectConfig(declared)}, nil)
 	if c.directory() {
-		s.t.refuse([]string{configs, name, "file"}, "an error page is one file, not a directory: put its styles and images inline")
+		tr.report.problems.refuse([]string{configs, name, "file"}, "an error page is one file, not a directory: put its styles and images inline")
 	}
-	return s.t.addConfig(declared.Name, c)
+	return tr.contents.addConfig(declared.Name, c)
 }
 
 // refuseUndeclared refuses a name in x-routes. A name in the label is the cluster's, since a label means the same in every file.
-func (s *service) refuseUndeclared(noun, name string) {
-	if _, has := s.Extensions[routing.Key]; has {
-		s.refuse(routing.Key, "the %s %s is not declared: add it under the top-level %[1]ss, with its file or with external: true", noun, name)
+func (tr *routeTranslator) refuseUndeclared(noun, name string) {
+	if _, has := tr.given.Extensions[routing.Key]; has {
+		tr.report.refuse(routing.Key, "the %s %s is not declared: add it under the top-level %[1]ss, with its file or with external: true", noun, name)
 	}
 }
 
 // refuseStrayRoutes refuses what was meant as routes. The deploy would succeed, and the site stay dark.
-func (s *service) refuseStrayRoutes(has bool) {
-	for key := range sorted(s.Extensions) {
+func (tr *routeTranslator) refuseStrayRoutes(has bool) {
+	for key := range sorted(tr.given.Extensions) {
 		if !has && routing.Resembles(key) {
-			s.refuse(key, routing.Misplaced)
+			tr.report.refuse(key, routing.Misplaced)
 		}
 	}
-	for key := range sorted(s.deploy().Extensions) {
+	for key := range sorted(value(tr.given.Deploy).Extensions) {
 		if routing.Resembles(key) {
-			s.refuse("deploy."+key, routing.Misplaced)
+			tr.report.refuse("deploy."+key, routing.Misplaced)
 		}
 	}
 
-	if _, has := s.Labels[api.LabelRoutes]; has {
-		s.refuse("labels", routing.Misplaced)
+	if _, has := tr.given.Labels[api.LabelRoutes]; has {
+		tr.report.refuse("labels", routing.Misplaced)
 	}
 }
 

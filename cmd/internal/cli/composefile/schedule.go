@@ -9,56 +9,56 @@ import (
 )
 
 // setSchedule translates x-schedule, and reports whether the service has a schedule.
-func (s *service) setSchedule() bool {
+func (tr *lifecycleTranslator) setSchedule() bool {
 	key := "deploy.labels"
-	if value, has := s.Extensions[api.KeySchedule]; has {
-		key, s.spec.Labels[api.LabelSchedule] = api.KeySchedule, cron.DaysToHours(fmt.Sprint(value))
+	if value, has := tr.given.Extensions[api.KeySchedule]; has {
+		key, tr.spec.Labels[api.LabelSchedule] = api.KeySchedule, cron.DaysToHours(fmt.Sprint(value))
 	}
 
-	text, has := s.spec.Labels[api.LabelSchedule]
+	text, has := tr.spec.Labels[api.LabelSchedule]
 	if !has {
-		s.refuseStraySchedule()
+		tr.refuseStraySchedule()
 		return false
 	}
 
 	if _, err := cron.Parse(text); err != nil {
-		s.refuse(key, "%v", err)
+		tr.report.refuse(key, "%v", err)
 	}
-	if s.awaited() {
-		s.refuse(key, "another service waits for this one to complete, but a deploy does not run a scheduled job: "+
+	if tr.awaited() {
+		tr.report.refuse(key, "another service waits for this one to complete, but a deploy does not run a scheduled job: "+
 			"remove that depends_on, or give the schedule to a second service")
 	}
 	return true
 }
 
 // refuseStraySchedule refuses what was meant as a schedule. Without one, the service would run at once.
-func (s *service) refuseStraySchedule() {
-	for key := range sorted(s.Extensions) {
+func (tr *lifecycleTranslator) refuseStraySchedule() {
+	for key := range sorted(tr.given.Extensions) {
 		if typo.Nearest(key, []string{api.KeySchedule}) != "" {
-			s.refuse(key, api.ScheduleMisplaced)
+			tr.report.refuse(key, api.ScheduleMisplaced)
 		}
 	}
 
-	if _, has := s.deploy().Extensions[api.KeySchedule]; has {
-		s.refuse("deploy."+api.KeySchedule, api.ScheduleMisplaced)
+	if _, has := value(tr.given.Deploy).Extensions[api.KeySchedule]; has {
+		tr.report.refuse("deploy."+api.KeySchedule, api.ScheduleMisplaced)
 	}
-	if _, has := s.Labels[api.LabelSchedule]; has {
-		s.refuse("labels", api.ScheduleMisplaced)
+	if _, has := tr.given.Labels[api.LabelSchedule]; has {
+		tr.report.refuse("labels", api.ScheduleMisplaced)
 	}
 }
 
 // setTimeout translates x-timeout. A stray one gets only a note, because a file may use that name for its own purpose.
-func (s *service) setTimeout() {
-	value, isSet := s.Extensions[api.KeyTimeout]
+func (tr *lifecycleTranslator) setTimeout() {
+	timeout, isSet := tr.given.Extensions[api.KeyTimeout]
 	switch {
-	case isSet && s.job():
-		s.spec.Labels[api.LabelTimeout] = fmt.Sprint(value)
-		if _, err := api.JobTimeout(s.spec.Labels); err != nil {
-			s.refuse(api.KeyTimeout, "%v", err)
+	case isSet && isJob(tr.spec):
+		tr.spec.Labels[api.LabelTimeout] = fmt.Sprint(timeout)
+		if _, err := api.JobTimeout(tr.spec.Labels); err != nil {
+			tr.report.refuse(api.KeyTimeout, "%v", err)
 		}
 	case isSet:
-		s.note("%s of %s is ignored: only a job has a timeout", api.KeyTimeout, s.Name)
-	case s.job() && (hasKeyLike(s.Extensions, api.KeyTimeout) || hasKeyLike(s.deploy().Extensions, api.KeyTimeout)):
-		s.note("%s has no timeout: write %s directly below the service, beside its image", s.Name, api.KeyTimeout)
+		tr.report.note("%s of %s is ignored: only a job has a timeout", api.KeyTimeout, tr.given.Name)
+	case isJob(tr.spec) && (hasKeyLike(tr.given.Extensions, api.KeyTimeout) || hasKeyLike(value(tr.given.Deploy).Extensions, api.KeyTimeout)):
+		tr.report.note("%s has no timeout: write %s directly below the service, beside its image", tr.given.Name, api.KeyTimeout)
 	}
 }

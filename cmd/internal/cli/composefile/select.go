@@ -136,5 +136,5 @@ func uses(spec swarm.ServiceSpec, used map[string]bool) {
 
 // FullName returns the cluster's name for a service of the files.
 func (p *Project) FullName(service string) string {
-	return (&translation{Project: p}).fullName(service)
+	return p.fullName(service)
 }

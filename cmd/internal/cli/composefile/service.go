@@ -2,82 +2,80 @@ package composefile
 
 import (
 	"cmp"
-	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/distribution/reference"
-	"github.com/moby/moby/api/types/container"
-	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// service is one service during its translation.
+// service is one service during its translation. Translators for each group of keys fill in spec, run and needs. The service's own
+// methods do what depends on other services, such as the placement.
 type service struct {
 	types.ServiceConfig
-	t    *translation
-	spec swarm.ServiceSpec
+	t      *translation
+	report reporter
 
-	// The container as docker run would be asked for it. What Swarm's spec can say moves there at the end.
-	config    container.Config
-	host      container.HostConfig
-	endpoints map[string]*network.EndpointSettings
+	spec    swarm.ServiceSpec
+	run     runOptions
+	needs   hostNeeds
+	atHome  bool
+	lenders []*service // of volumes_from
+}
 
-	needs      string // why it needs the one machine, such as "it mounts /srv"
-	ties       []tie  // what it shares with whoever is on its host
-	exclusive  bool   // it has something that its successor cannot have at the same time
-	usesFolder bool   // it has a relative mount that does not travel
-	paths      []hostPath
-	atHome     bool
-	lenders    []*service // of volumes_from
+func (t *translation) newService(config types.ServiceConfig) *service {
+	report := t.reporterFor(config.Name)
+	return &service{ServiceConfig: config, t: t, report: report, run: runOptions{report: report}}
 }
 
 // translate does all that does not depend on the translation of other services.
 func (s *service) translate() {
 	s.spec.Name = s.t.fullName(s.Name)
-	if _, err := reference.ParseNormalizedNamed(s.image()); err != nil && s.Provider == nil {
-		s.refuse("image", "%q: %v", s.image(), err)
+	image := ImageOf(s.t.Name, s.ServiceConfig)
+	if _, err := reference.ParseNormalizedNamed(image); err != nil && s.Provider == nil {
+		s.report.refuse("image", "%q: %v", image, err)
 	}
 
 	s.spec.Labels = s.t.labels(s.deploy().Labels)
-	s.spec.Labels[api.LabelStackImage] = s.image()
-	if p := s.platform(); p != "" {
+	s.spec.Labels[api.LabelStackImage] = image
+	if p := platformOf(s.t.Project, &s.ServiceConfig); p != "" {
 		s.spec.Labels[api.LabelPlatform] = p
 	}
 
 	labels := s.t.labels(s.Labels)
 	// Proxies name a container's routes after these. Docker compose leaves it alone unless it also has a configuration hash.
 	labels[api.LabelComposeProject], labels[api.LabelComposeService], labels[api.LabelOwnNames] = s.t.Name, s.Name, "true"
-	s.spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: s.image(), Labels: labels}
+	s.spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: image, Labels: labels}
 
+	lifecycle, process, mounts, networking := s.lifecycle(), s.process(), s.mounts(), s.networking()
 	s.refuseUnsupported()
 	s.noteIdleKeys()
-	s.setMode()
-	s.setTimeout()
-	s.setRestart()
-	s.setRestartUnhealthy()
-	s.setProcess()
-	s.setLimits()
-	s.setPrivileges()
-	s.setMounts()
-	s.excludeFromBackups()
-	s.setAssets()
-	s.setDevices()
-	s.setFiles()
-	s.setNetworks()
-	s.setPorts()
-	s.setRoutes()
+	lifecycle.setMode()
+	lifecycle.setTimeout()
+	lifecycle.setRestart()
+	lifecycle.setRestartUnhealthy()
+	process.setProcess()
+	process.setLimits()
+	process.setPrivileges()
+	mounts.setMounts()
+	mounts.excludeFromBackups()
+	mounts.setAssets()
+	process.setDevices()
+	s.files().setFiles()
+	networking.setNetworks()
+	networking.setPorts()
+	s.routes().setRoutes()
 	s.setNamespaces()
 }
 
 // finish returns the translated service.
 func (s *service) finish() Service {
 	s.inheritFiles()
-	s.setUpdates()
+	s.lifecycle().setUpdates()
 	s.lower()
 
-	out := Service{Spec: s.spec, Pull: s.PullPolicy, Platform: s.platform(), AtHome: s.atHome, inputs: s.inputs()}
+	out := Service{Spec: s.spec, Pull: s.PullPolicy, Platform: platformOf(s.t.Project, &s.ServiceConfig), AtHome: s.atHome, inputs: s.inputs()}
 	switch {
 	case s.Image == "": // in a registry, its name is somebody else's
 		out.Pull = types.PullPolicyBuild
@@ -95,25 +93,56 @@ func (s *service) finish() Service {
 	return out
 }
 
-func (s *service) image() string { return cmp.Or(s.Image, s.t.Name+"-"+strings.ToLower(s.Name)) }
-
-func (s *service) platform() string {
-	return cmp.Or(s.Platform, s.t.model.Environment["DOCKER_DEFAULT_PLATFORM"])
+func platformOf(project *Project, given *types.ServiceConfig) string {
+	return cmp.Or(given.Platform, project.model.Environment["DOCKER_DEFAULT_PLATFORM"])
 }
 
 func (s *service) deploy() types.DeployConfig { return value(s.Deploy) }
 
-func (s *service) container() *swarm.ContainerSpec { return s.spec.TaskTemplate.ContainerSpec }
-
-// refuse records a problem with a dotted key below the service.
-func (s *service) refuse(key, format string, args ...any) {
-	below := strings.FieldsFunc(key, func(r rune) bool { return r == '.' })
-	s.t.refuse(append([]string{"services", s.Name}, below...), format, args...)
+func containerSpec(spec *swarm.ServiceSpec) *swarm.ContainerSpec {
+	return spec.TaskTemplate.ContainerSpec
 }
 
-// need records the first reason why the service needs the one machine.
-func (s *service) need(applies bool, reason string) {
-	if applies && s.needs == "" {
-		s.needs = reason
+func (s *service) process() *containerTranslator {
+	return &containerTranslator{
+		given: &s.ServiceConfig, project: s.t.Project,
+		spec: &s.spec, run: &s.run, needs: &s.needs, report: s.report,
+	}
+}
+
+func (s *service) lifecycle() *lifecycleTranslator {
+	return &lifecycleTranslator{
+		given: &s.ServiceConfig, project: s.t.Project, site: &s.t.site,
+		spec: &s.spec, needs: &s.needs, app: &s.t.app, report: s.report,
+	}
+}
+
+func (s *service) networking() *networkTranslator {
+	return &networkTranslator{
+		given: &s.ServiceConfig, project: s.t.Project,
+		spec: &s.spec, run: &s.run, needs: &s.needs, app: &s.t.app, report: s.report,
+	}
+}
+
+func (s *service) routes() *routeTranslator {
+	return &routeTranslator{
+		given: &s.ServiceConfig, project: s.t.Project,
+		spec: &s.spec, contents: s.t.contents(), report: s.report,
+	}
+}
+
+func (s *service) files() *fileTranslator {
+	return &fileTranslator{
+		given: &s.ServiceConfig, project: s.t.Project, site: &s.t.site, checkout: s.t.checkout,
+		spec: &s.spec, run: &s.run, app: &s.t.app, contents: s.t.contents(), report: s.report,
+	}
+}
+
+func (s *service) mounts() *mountTranslator {
+	return &mountTranslator{
+		given: &s.ServiceConfig, project: s.t.Project, site: &s.t.site, checkout: s.t.checkout,
+		copiedDirs: s.t.copiedDirs, mustExist: s.t.mustExist,
+		spec: &s.spec, run: &s.run, needs: &s.needs, app: &s.t.app, folder: s.t.folder,
+		contents: s.t.contents(), files: s.files(), report: s.report,
 	}
 }

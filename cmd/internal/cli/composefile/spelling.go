@@ -46,9 +46,9 @@ func (p *Project) warnOfStrayKeys() {
 
 // volumeTakenForDrive returns the name of the declared volume that the loader has read as a Windows drive, or "". For the loader,
 // d:/data is an anonymous volume at that path, and d:/data:ro a bind mount at "ro".
-func (s *service) volumeTakenForDrive(v types.ServiceVolumeConfig) string {
+func (tr *mountTranslator) volumeTakenForDrive(v types.ServiceVolumeConfig) string {
 	name, _, hasColon := strings.Cut(cmp.Or(v.Source, v.Target), ":")
-	_, isDeclared := s.t.model.Volumes[name]
+	_, isDeclared := tr.project.model.Volumes[name]
 	if hasColon && isDeclared && !strings.HasPrefix(v.Target, "/") {
 		return name
 	}

@@ -1,7 +1,6 @@
 package composefile
 
 import (
-	"fmt"
 	"iter"
 	"maps"
 	"slices"
@@ -16,7 +15,7 @@ type translation struct {
 	site     Site
 	checkout checkout.Checkout
 	app      Application
-	problems []problem
+	problems problemList
 
 	services   map[string]*service // the active ones, by the files' names
 	folder     *folder
@@ -35,7 +34,7 @@ func (p *Project) applicationFrom(from checkout.Checkout, site Site) (*Applicati
 	t.readBindCopies()
 	t.services = map[string]*service{}
 	for name, config := range p.model.Services {
-		t.services[name] = &service{ServiceConfig: config, t: t}
+		t.services[name] = t.newService(config)
 	}
 
 	ordered := t.ordered()
@@ -92,15 +91,19 @@ func (t *translation) ordered() (out []*service) {
 }
 
 // labels returns a copy of some labels with the stack's.
-func (t *translation) labels(own map[string]string) map[string]string {
+func (p *Project) labels(own map[string]string) map[string]string {
 	out := map[string]string{}
 	maps.Copy(out, own)
-	out[api.LabelStack] = t.Name
+	out[api.LabelStack] = p.Name
 	return out
 }
 
-func (t *translation) refuse(key []string, format string, args ...any) {
-	t.problems = append(t.problems, problem{key, fmt.Sprintf(format, args...)})
+func (t *translation) reporterFor(service string) reporter {
+	return reporter{name: service, fullName: t.fullName(service), problems: &t.problems, app: &t.app}
+}
+
+func (t *translation) contents() contentStore {
+	return contentStore{project: t.Project, problems: &t.problems, app: &t.app}
 }
 
 // appendNew appends the values that a list does not have yet.

@@ -122,9 +122,9 @@ func (a *Application) CompareMounts(s Service, host string, replaced []string) {
 // inputs returns the paths of the Site's folder that only the user and this service change, if this command can see them.
 func (s *service) inputs() (out []string) {
 	site := s.t.site
-	for _, p := range s.paths {
+	for _, p := range s.needs.paths {
 		shared := slices.ContainsFunc(slices.Collect(maps.Values(s.t.services)), func(o *service) bool {
-			return o != s && slices.ContainsFunc(o.paths, func(w hostPath) bool {
+			return o != s && slices.ContainsFunc(o.needs.paths, func(w hostPath) bool {
 				return w.written && (within(p.path, w.path) || within(w.path, p.path))
 			})
 		})

@@ -11,10 +11,10 @@ import (
 )
 
 // setRestartUnhealthy translates x-restart-unhealthy. The restart policy must be set.
-func (s *service) setRestartUnhealthy() {
+func (tr *lifecycleTranslator) setRestartUnhealthy() {
 	key := "deploy.labels"
-	text, isGiven := s.spec.Labels[api.LabelRestartUnhealthy]
-	if value, hasKey := s.Extensions[api.KeyRestartUnhealthy]; hasKey {
+	text, isGiven := tr.spec.Labels[api.LabelRestartUnhealthy]
+	if value, hasKey := tr.given.Extensions[api.KeyRestartUnhealthy]; hasKey {
 		key = api.KeyRestartUnhealthy
 		text = fmt.Sprint(value)
 		isGiven = true
@@ -25,25 +25,25 @@ func (s *service) setRestartUnhealthy() {
 
 	after, restarts, err := api.ParseRestartUnhealthy(text)
 	if err != nil {
-		s.refuse(key, "%v", err)
+		tr.report.refuse(key, "%v", err)
 		return
 	}
 	if restarts {
 		text = after.String() // so that another spelling of the same time is no change
 	}
-	if !s.job() {
-		s.spec.Labels[api.LabelRestartUnhealthy] = text
+	if !isJob(tr.spec) {
+		tr.spec.Labels[api.LabelRestartUnhealthy] = text
 	}
 
-	alwaysRestarts := s.spec.TaskTemplate.RestartPolicy.Condition == swarm.RestartPolicyConditionAny
-	isMisplaced := hasKeyLike(s.Extensions, api.KeyRestartUnhealthy) || hasKeyLike(s.deploy().Extensions, api.KeyRestartUnhealthy)
+	alwaysRestarts := tr.spec.TaskTemplate.RestartPolicy.Condition == swarm.RestartPolicyConditionAny
+	isMisplaced := hasKeyLike(tr.given.Extensions, api.KeyRestartUnhealthy) || hasKeyLike(value(tr.given.Deploy).Extensions, api.KeyRestartUnhealthy)
 	switch {
-	case isGiven && s.job():
-		s.note("%s of %s is ignored, because that is a job", api.KeyRestartUnhealthy, s.Name)
+	case isGiven && isJob(tr.spec):
+		tr.report.note("%s of %s is ignored, because that is a job", api.KeyRestartUnhealthy, tr.given.Name)
 	case isGiven && restarts && !alwaysRestarts:
-		s.note("%s of %s has no effect without restart: always or unless-stopped", api.KeyRestartUnhealthy, s.Name)
+		tr.report.note("%s of %s has no effect without restart: always or unless-stopped", api.KeyRestartUnhealthy, tr.given.Name)
 	case !isGiven && isMisplaced:
-		s.note("%s has no %s: write that key directly below the service, beside its image", s.Name, api.KeyRestartUnhealthy)
+		tr.report.note("%s has no %s: write that key directly below the service, beside its image", tr.given.Name, api.KeyRestartUnhealthy)
 	}
 }
 

@@ -32,7 +32,7 @@ func (s *service) refuseUnsupported() {
 		{"models", len(s.Models) > 0, "there is no model runner: run the model's server as a service"},
 		{"provider", s.Provider != nil, "providers are not supported: create the resource yourself, and pass its address in environment"},
 		{"use_api_socket", s.UseAPISocket, "it is not supported: mount /var/run/docker.sock, and give registry credentials as a secret"},
-		{"pre_start", s.hidesVolumeFromHooks(), "a hook does not see its service's anonymous volumes: give them names"},
+		{"pre_start", hidesVolumeFromHooks(&s.ServiceConfig), "a hook does not see its service's anonymous volumes: give them names"},
 		{"build.isolation", build.Isolation != "" && build.Isolation != "default", windows},
 		{"build.provenance", build.Provenance != "" && build.Provenance != "false", attested},
 		{"build.sbom", build.SBOM != "" && build.SBOM != "false", attested},
@@ -42,7 +42,7 @@ func (s *service) refuseUnsupported() {
 			"a build joins no network: choose default, host or none"},
 	} {
 		if k.given {
-			s.refuse(k.key, "%s", k.advice)
+			s.report.refuse(k.key, "%s", k.advice)
 		}
 	}
 }
@@ -57,7 +57,7 @@ func (s *service) noteIdleKeys() {
 		"mac_address":                        s.MacAddress != "" && len(s.Networks) == 0,
 	}) {
 		if given {
-			s.note("the key %s of %s has no effect, as in compose", key, s.Name)
+			s.report.note("the key %s of %s has no effect, as in compose", key, s.Name)
 		}
 	}
 }
@@ -68,7 +68,7 @@ func (t *translation) refuseConflicts(all []*service) {
 	for _, s := range all {
 		claim := func(key, what string) {
 			if owner, taken := owners[what]; taken {
-				s.refuse(key, "%s has %s too: change one of them", owner, what)
+				s.report.refuse(key, "%s has %s too: change one of them", owner, what)
 			}
 			owners[what] = s.Name
 		}
