@@ -57,7 +57,7 @@ func runLeaderLoops(
 	g.Go(func() error {
 		runner.Run(ctx,
 			leader.Loop(orchestrator),
-			leadership.Loop{Name: "secret updates", Run: services.RollReplacements},
+			leadership.Loop{Name: "secret updates", Run: services.Roller().RollReplacements},
 			leadership.Loop{Name: "scheduled copies", Run: snapshot.NewCoordinator(snapshotConfig(cl, h, runner.Log)).Lead},
 		)
 		return nil

@@ -110,7 +110,7 @@ func (d *daemon) serve(ctx context.Context) error {
 	})
 	g.Go(func() error { return d.oneOffs.host.Run(gctx) })
 	g.Go(func() error { return d.keepSpareImages(gctx) })
-	g.Go(func() error { return d.services.SealCredentials(gctx) })
+	g.Go(func() error { return d.services.Credentials().SealCredentials(gctx) })
 	g.Go(func() error {
 		d.survey.Run(gctx)
 		return nil

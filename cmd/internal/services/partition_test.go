@@ -117,8 +117,8 @@ func TestAbandonedPartition(t *testing.T) {
 func createDatabase(t *testing.T, h *host, name string) {
 	t.Helper()
 	ctx, named, self := t.Context(), swarm.Annotations{Name: name}, string(h.cluster.View.Self().ID)
-	secret, errSecret := h.control.SecretCreate(ctx, swarm.SecretSpec{Annotations: named, Data: []byte(self)})
-	_, errConfig := h.control.ConfigCreate(ctx, swarm.ConfigSpec{Annotations: named, Data: []byte(self)})
+	secret, errSecret := h.control.Contents().SecretCreate(ctx, swarm.SecretSpec{Annotations: named, Data: []byte(self)})
+	_, errConfig := h.control.Contents().ConfigCreate(ctx, swarm.ConfigSpec{Annotations: named, Data: []byte(self)})
 
 	file := &swarm.SecretReference{SecretID: secret, SecretName: name, File: &swarm.SecretReferenceFileTarget{Name: name, UID: "0", GID: "0"}}
 	spec := swarm.ServiceSpec{Annotations: named, Mode: swarm.ServiceMode{Replicated: &swarm.ReplicatedService{Replicas: new(uint64)}}}
@@ -140,13 +140,13 @@ func checkDatabase(t *testing.T, h *host, name string, origin *host) {
 	if _, err := h.control.ServiceInspect(ctx, name, false); err != nil {
 		t.Error(err)
 	}
-	if c, err := h.control.ConfigInspect(ctx, name); err != nil || string(c.Spec.Data) != want {
+	if c, err := h.control.Contents().ConfigInspect(ctx, name); err != nil || string(c.Spec.Data) != want {
 		t.Errorf("config %s: %q, %v", name, c.Spec.Data, err)
 	}
 
-	secret, _ := h.control.SecretInspect(ctx, name)
+	secret, _ := h.control.Contents().SecretInspect(ctx, name)
 	secret.Spec.Data = []byte(want)
-	if err := h.control.SecretUpdate(ctx, name, secret.Version.Index, secret.Spec); err != nil { // refused if the data differs
+	if err := h.control.Contents().SecretUpdate(ctx, name, secret.Version.Index, secret.Spec); err != nil { // refused if the data differs
 		t.Errorf("secret %s: %v", name, err)
 	}
 

@@ -147,7 +147,7 @@ func (s *simulation) begin() {
 
 	_, err := first.cluster.LocalStore.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: keyShop, Value: []byte("{}")}}})
 	must(err)
-	s.secret, err = first.control.SecretCreate(ctx, swarm.SecretSpec{Annotations: swarm.Annotations{Name: "key"}, Data: []byte("s3cret")})
+	s.secret, err = first.control.Contents().SecretCreate(ctx, swarm.SecretSpec{Annotations: swarm.Annotations{Name: "key"}, Data: []byte("s3cret")})
 	must(err)
 	must(s.eventually(s.healed))
 }

@@ -9,10 +9,10 @@ import (
 
 // checkNotUsedByEdge refuses the removal of a secret that is needed to order certificates, or to keep DNS records. Otherwise it
 // returns a condition that holds while no certificate needs the secret.
-func (c *Control) checkNotUsedByEdge(ctx context.Context, secret string, fresh bool) (store.Cond, error) {
-	options, unchanged, err := object.ReadACME(ctx, c.Store, fresh)
+func (c Contents) checkNotUsedByEdge(ctx context.Context, secret string, fresh bool) (store.Cond, error) {
+	options, unchanged, err := object.ReadACME(ctx, c.records.store, fresh)
 	if err != nil {
-		return store.Cond{}, c.Cluster.Explain("remove secret "+secret, err)
+		return store.Cond{}, c.records.cluster.Explain("remove secret "+secret, err)
 	}
 
 	inUseFor := func(purpose, flag string) error {
@@ -28,9 +28,9 @@ func (c *Control) checkNotUsedByEdge(ctx context.Context, secret string, fresh b
 		}
 	}
 
-	domains, err := object.DNSDomains(ctx, c.Store, fresh)
+	domains, err := object.DNSDomains(ctx, c.records.store, fresh)
 	if err != nil {
-		return store.Cond{}, c.Cluster.Explain("remove secret "+secret, err)
+		return store.Cond{}, c.records.cluster.Explain("remove secret "+secret, err)
 	}
 	for _, domain := range domains {
 		if domain.Secret == secret {
@@ -42,15 +42,15 @@ func (c *Control) checkNotUsedByEdge(ctx context.Context, secret string, fresh b
 
 // acmeWarnings warns if no certificate can be ordered with a secret's new content. That is no refusal, because the DNS
 // provider may be unreachable only for the moment.
-func (c *Control) acmeWarnings(ctx context.Context, noun, ref string, content []byte) []string {
-	if noun != nounSecret || c.TryACMESecret == nil {
+func (c Contents) acmeWarnings(ctx context.Context, noun, ref string, content []byte) []string {
+	if noun != nounSecret || c.tryACMESecret == nil {
 		return nil
 	}
-	secret, err := secretKind.one(ctx, c, ref)
+	secret, err := secretKind.one(ctx, c.records, ref)
 	if err != nil {
 		return nil // the secret has just been removed
 	}
-	if err := c.TryACMESecret(ctx, secret.Spec.Name, content); err != nil {
+	if err := c.tryACMESecret(ctx, secret.Spec.Name, content); err != nil {
 		return []string{err.Error()}
 	}
 	return nil

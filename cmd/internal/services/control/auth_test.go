@@ -24,7 +24,7 @@ func (r *privateRegistry) Resolve(_ context.Context, ref, _, auth string) image.
 
 func storedWeb(t *testing.T, c *Control) *object.Service {
 	t.Helper()
-	s, err := serviceKind.one(t.Context(), c, "web")
+	s, err := serviceKind.one(t.Context(), c.records(), "web")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -75,7 +75,7 @@ func TestPlainCredentialsAreSealedAfterAnUpgrade(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, upgrade := newControl(t), time.Now().Add(time.Hour)
 		c.MaySeal = func() bool { return time.Now().After(upgrade) }
-		go c.SealCredentials(t.Context())
+		go c.Credentials().SealCredentials(t.Context())
 		createAndUpdate(t, c)
 
 		<-time.After(time.Minute)

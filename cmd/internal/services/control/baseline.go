@@ -15,18 +15,28 @@ import (
 // baselineTimeout is how long a replica that hangs can delay the change that is to cure it.
 const baselineTimeout = 3 * time.Second
 
+// Prober finds out which routes of services answer.
+type Prober struct {
+	probeReplicas func(ctx context.Context, routes map[string][]api.Route, timeout time.Duration) []api.ReplicaProbe // optional
+}
+
+// Prober returns the Prober with the settings of c.
+func (c *Control) Prober() Prober {
+	return Prober{probeReplicas: c.ProbeReplicas}
+}
+
 // ProbeRoutes requests some services' routes from their replicas. It skips a service whose updates are to continue after a failure.
-func (c *Control) ProbeRoutes(ctx context.Context, services []swarm.ServiceSpec, timeout time.Duration) []api.ReplicaProbe {
+func (p Prober) ProbeRoutes(ctx context.Context, services []swarm.ServiceSpec, timeout time.Duration) []api.ReplicaProbe {
 	routes := map[string][]api.Route{}
 	for _, spec := range services {
 		if judged := judgedRoutes(spec); len(judged) > 0 {
 			routes[spec.Name] = judged
 		}
 	}
-	if len(routes) == 0 || c.ProbeReplicas == nil {
+	if len(routes) == 0 || p.probeReplicas == nil {
 		return nil
 	}
-	return c.ProbeReplicas(ctx, routes, timeout)
+	return p.probeReplicas(ctx, routes, timeout)
 }
 
 // judgedRoutes returns the routes whose failure would fail an update to spec.
@@ -38,8 +48,8 @@ func judgedRoutes(spec swarm.ServiceSpec) []api.Route {
 }
 
 // TakeBaseline finds out which routes of some services answer now. Call it before changing the services.
-func (c *Control) TakeBaseline(ctx context.Context, services ...swarm.ServiceSpec) verdict.Baseline {
-	return verdict.NewBaseline(c.ProbeRoutes(ctx, services, baselineTimeout))
+func (p Prober) TakeBaseline(ctx context.Context, services ...swarm.ServiceSpec) verdict.Baseline {
+	return verdict.NewBaseline(p.ProbeRoutes(ctx, services, baselineTimeout))
 }
 
 // WithBaseline returns a Control whose updates take no baseline of their own. In a change to several services, an earlier step
@@ -56,25 +66,25 @@ func (c *Control) baselineForUpdate(ctx context.Context, was *object.Service, sp
 	case c.baseline != nil:
 		return *c.baseline
 	case replacesTasks(was.Spec, spec) || unfinished(was.Update):
-		return c.TakeBaseline(ctx, was.Spec)
+		return c.Prober().TakeBaseline(ctx, was.Spec)
 	}
 	return nil
 }
 
 // baselineForReplacement returns the baseline for replacing the content of a secret or config. Errors are left to the transaction
 // that follows, which reads the same records.
-func (c *Control) baselineForReplacement(ctx context.Context, noun, ref string) verdict.Baseline {
+func (c Contents) baselineForReplacement(ctx context.Context, noun, ref string) verdict.Baseline {
 	_, record, err := c.loadCurrentVersion(ctx, noun, ref, false)
 	if err != nil {
 		return nil
 	}
-	services, _ := serviceKind.all(ctx, c, false)
+	services, _ := serviceKind.all(ctx, c.records, false)
 
 	var specs []swarm.ServiceSpec
 	for _, service := range servicesUsing(record, services) {
 		specs = append(specs, service.Spec)
 	}
-	return c.TakeBaseline(ctx, specs...)
+	return c.prober.TakeBaseline(ctx, specs...)
 }
 
 // requiredRoutes returns the part of the change's baseline that the service's new replicas must answer.

@@ -16,22 +16,38 @@ import (
 	"github.com/minictl/minictl/runtime/volume"
 )
 
-// BindState reads what placing replicas with volumes depends on.
-func (c *Control) BindState(ctx context.Context, fresh bool) (volumebinding.State, error) {
-	v, err := object.ReadView(ctx, c.Store, fresh)
-	if err != nil {
-		return volumebinding.State{}, c.Cluster.Explain("read services' volumes", err)
+// Bindings lists and changes the bindings of replicas to volumes.
+type Bindings struct {
+	records          records
+	workers          func() []string // optional
+	require          func(feature node.Feature, subject string) error
+	convertLeftovers func(ctx context.Context, nodeID string, names []string) error // optional
+	pinToData        func(ctx context.Context) error                                // optional
+}
+
+// Bindings returns the Bindings with the settings of c.
+func (c *Control) Bindings() Bindings {
+	return Bindings{
+		records: c.records(), workers: c.Workers, require: c.Require, convertLeftovers: c.ConvertLeftovers, pinToData: c.PinToData,
 	}
-	hosts, err := c.Cluster.NodeList(ctx, nil)
+}
+
+// BindState reads what placing replicas with volumes depends on.
+func (bs Bindings) BindState(ctx context.Context, fresh bool) (volumebinding.State, error) {
+	v, err := object.ReadView(ctx, bs.records.store, fresh)
+	if err != nil {
+		return volumebinding.State{}, bs.records.cluster.Explain("read services' volumes", err)
+	}
+	hosts, err := bs.records.cluster.NodeList(ctx, nil)
 	return volumebinding.State{
-		Services: slices.Collect(maps.Values(v.Services)), Nodes: v.Nodes(hosts, c.Workers), Now: time.Now().UTC(),
+		Services: slices.Collect(maps.Values(v.Services)), Nodes: v.Nodes(hosts, bs.workers), Now: time.Now().UTC(),
 		Bindings: slices.Collect(maps.Values(v.Bindings)), Holds: slices.Collect(maps.Values(v.Holds)),
 	}, err
 }
 
 // BindingList lists which replicas are bound to which volumes: those of the given services, or all.
-func (c *Control) BindingList(ctx context.Context, refs []string) ([]api.Binding, error) {
-	state, err := c.BindState(ctx, false)
+func (bs Bindings) BindingList(ctx context.Context, refs []string) ([]api.Binding, error) {
+	state, err := bs.BindState(ctx, false)
 	if err != nil {
 		return nil, err
 	}
@@ -56,46 +72,46 @@ func (c *Control) Storages(ctx context.Context) ([]*object.Storage, error) {
 }
 
 // ServiceBind binds a replica to a host's volumes, and returns the new bindings. The leader then moves the replica.
-func (c *Control) ServiceBind(ctx context.Context, ref string, req api.BindRequest) (made []api.Binding, err error) {
+func (bs Bindings) ServiceBind(ctx context.Context, ref string, req api.BindRequest) (made []api.Binding, err error) {
 	if req.Slot < 0 || req.Slot > maxTasks || req.Node == "" {
 		return nil, invalid("bind service %s: want a node, and a slot from 1 to %d or none", ref, maxTasks)
 	}
-	host, err := c.Cluster.NodeInspect(ctx, req.Node)
+	host, err := bs.records.cluster.NodeInspect(ctx, req.Node)
 	if err != nil {
 		return nil, err
 	}
 
-	if req.Empty && c.ConvertLeftovers != nil {
-		if err := c.clearLeftovers(ctx, ref, req, host.ID); err != nil {
+	if req.Empty && bs.convertLeftovers != nil {
+		if err := bs.clearLeftovers(ctx, ref, req, host.ID); err != nil {
 			return nil, err
 		}
 	}
 
-	_, err = c.commit(ctx, "bind service "+ref, func(ctx context.Context, _ bool) (store.Txn, error) {
-		state, err := c.BindState(ctx, true)
+	_, err = bs.records.commit(ctx, "bind service "+ref, func(ctx context.Context, _ bool) (store.Txn, error) {
+		state, err := bs.BindState(ctx, true)
 		if err != nil {
 			return store.Txn{}, err
 		}
-		table, bindings, err := c.planBind(ctx, state, ref, req, host.ID)
+		table, bindings, err := bs.planBind(ctx, state, ref, req, host.ID)
 		if err != nil {
 			return store.Txn{}, err
 		}
 		made = bindingViews(table, bindings)
 		return writeBindings(table.Changes())
 	})
-	if err == nil && c.PinToData != nil {
-		_ = c.PinToData(ctx) // the leader keeps trying
+	if err == nil && bs.pinToData != nil {
+		_ = bs.pinToData(ctx) // the leader keeps trying
 	}
 	return made, err
 }
 
 // planBind returns the table after a bind, and the new bindings in it.
-func (c *Control) planBind(
+func (bs Bindings) planBind(
 	ctx context.Context, state volumebinding.State, ref string, req api.BindRequest, nodeID string,
 ) (*volumebinding.Table, []*object.Binding, error) {
-	if c.Require(node.FeatureFollowData, "") == nil {
+	if bs.require(node.FeatureFollowData, "") == nil {
 		for i, s := range state.Services {
-			state.Services[i] = volumebinding.WithoutPin(ctx, c.Store, s)
+			state.Services[i] = volumebinding.WithoutPin(ctx, bs.records.store, s)
 		}
 	}
 	s, err := serviceKind.among(state.Services, ref)
@@ -114,15 +130,15 @@ func (c *Control) planBind(
 
 // clearLeftovers makes room for a replica's empty volumes on a host, where a move or a restore may have left volumes of their names.
 // It does nothing if the bind would fail anyway, and leaves it to ServiceBind to say why.
-func (c *Control) clearLeftovers(ctx context.Context, ref string, req api.BindRequest, nodeID string) error {
-	state, err := c.BindState(ctx, false)
+func (bs Bindings) clearLeftovers(ctx context.Context, ref string, req api.BindRequest, nodeID string) error {
+	state, err := bs.BindState(ctx, false)
 	i := slices.IndexFunc(state.Nodes, func(n object.Node) bool { return n.ID == nodeID })
 	if i < 0 {
 		return err
 	}
 	before := state.Nodes[i]
 	state.Nodes[i].Volumes = slices.DeleteFunc(slices.Clone(before.Volumes), volume.Instance.IsRemovableCopy)
-	_, bindings, _ := c.planBind(ctx, state, ref, req, nodeID)
+	_, bindings, _ := bs.planBind(ctx, state, ref, req, nodeID)
 
 	var names []string
 	for _, binding := range bindings {
@@ -130,7 +146,7 @@ func (c *Control) clearLeftovers(ctx context.Context, ref string, req api.BindRe
 			names = append(names, binding.Volume)
 		}
 	}
-	return c.ConvertLeftovers(ctx, nodeID, names)
+	return bs.convertLeftovers(ctx, nodeID, names)
 }
 
 // ChangePin keeps a service on another host; see volumebinding/pin.go. That is no update, which would run a migration again.
@@ -142,7 +158,7 @@ func (c *Control) ChangePin(ctx context.Context, ref, from, to string) error {
 		}
 		return spec
 	}
-	return c.requestOfLeader(ctx, "move service "+ref, ref, func(s *object.Service) {
+	return c.records().requestOfLeader(ctx, "move service "+ref, ref, func(s *object.Service) {
 		s.SetSpec(changed(s.Spec))
 		if s.Previous != nil {
 			s.Previous = new(changed(*s.Previous))
@@ -172,4 +188,14 @@ func bindingViews(table *volumebinding.Table, all []*object.Binding) []api.Bindi
 		})
 	}
 	return out
+}
+
+// BindingList is Bindings.BindingList, for the API's back end.
+func (c *Control) BindingList(ctx context.Context, refs []string) ([]api.Binding, error) {
+	return c.Bindings().BindingList(ctx, refs)
+}
+
+// ServiceBind is Bindings.ServiceBind, for the API's back end.
+func (c *Control) ServiceBind(ctx context.Context, ref string, req api.BindRequest) (made []api.Binding, err error) {
+	return c.Bindings().ServiceBind(ctx, ref, req)
 }

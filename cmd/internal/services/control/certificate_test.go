@@ -24,7 +24,7 @@ func TestSecretsOfRoutes(t *testing.T) {
 	mustApply(t, r.c, withRoutes("shop", "a.com:80,cert=chain,key=key"))
 
 	for _, name := range []string{"chain", "key"} {
-		if err := r.c.SecretRemove(t.Context(), name); !strings.Contains(fmt.Sprint(err), "shop (for the certificate of a.com)") {
+		if err := r.c.Contents().SecretRemove(t.Context(), name); !strings.Contains(fmt.Sprint(err), "shop (for the certificate of a.com)") {
 			t.Errorf("the removal of %s: %v", name, err)
 		}
 	}
@@ -32,10 +32,10 @@ func TestSecretsOfRoutes(t *testing.T) {
 	if got := fmt.Sprint(r.replace("new").Warnings); got != "[a.com gets no new certificate from key together with chain: they differ]" {
 		t.Error(got)
 	}
-	if both, err := r.c.Replace(t.Context(), nounSecret, "chain", []byte("new")); err != nil || both.Warnings != nil {
+	if both, err := r.c.Contents().Replace(t.Context(), nounSecret, "chain", []byte("new")); err != nil || both.Warnings != nil {
 		t.Error(both.Warnings, err)
 	}
 
 	r.must(r.c.ServiceRemove(t.Context(), "shop"))
-	r.must(r.c.SecretRemove(t.Context(), "key"))
+	r.must(r.c.Contents().SecretRemove(t.Context(), "key"))
 }

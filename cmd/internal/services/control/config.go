@@ -18,12 +18,12 @@ import (
 )
 
 // ConfigList lists the configs that match f.
-func (c *Control) ConfigList(ctx context.Context, f api.Filters) ([]swarm.Config, error) {
+func (c Contents) ConfigList(ctx context.Context, f api.Filters) ([]swarm.Config, error) {
 	if err := f.Only("name", "id", "label"); err != nil {
 		return nil, err
 	}
 
-	all, err := configKind.all(ctx, c, false)
+	all, err := configKind.all(ctx, c.records, false)
 	if err != nil {
 		return nil, err
 	}
@@ -40,8 +40,8 @@ func (c *Control) ConfigList(ctx context.Context, f api.Filters) ([]swarm.Config
 }
 
 // ConfigInspect returns a config.
-func (c *Control) ConfigInspect(ctx context.Context, ref string) (swarm.Config, error) {
-	s, err := configKind.one(ctx, c, ref)
+func (c Contents) ConfigInspect(ctx context.Context, ref string) (swarm.Config, error) {
+	s, err := configKind.one(ctx, c.records, ref)
 	if err != nil {
 		return swarm.Config{}, err
 	}
@@ -49,17 +49,17 @@ func (c *Control) ConfigInspect(ctx context.Context, ref string) (swarm.Config, 
 }
 
 // ConfigCreate stores a new config.
-func (c *Control) ConfigCreate(ctx context.Context, spec swarm.ConfigSpec) (id string, err error) {
+func (c Contents) ConfigCreate(ctx context.Context, spec swarm.ConfigSpec) (id string, err error) {
 	if err := checkObject(spec.Annotations, spec.Templating); err != nil {
 		return "", err
 	}
 	if spec.Labels[api.LabelDeploy] == api.RoleLock {
-		c = c.WithGuard(c.notKept(spec.Labels[api.LabelStack]))
+		c.records.within = notKept(c.records.store, spec.Labels[api.LabelStack])
 	}
 	return configKind.create(ctx, c, spec)
 }
 
-func (c *Control) checkConfig(spec swarm.ConfigSpec) error {
+func (c Contents) checkConfig(spec swarm.ConfigSpec) error {
 	if len(spec.Data) == 0 && !object.Marked(spec.Annotations, api.LabelEmpty) || len(spec.Data) >= api.MaxConfig {
 		return rpcError(invalidArgument, "config data must be larger than 0 and less than %d bytes", api.MaxConfig)
 	}
@@ -68,10 +68,10 @@ func (c *Control) checkConfig(spec swarm.ConfigSpec) error {
 
 // notKept guards the lock with which the client of protocol 3 begins a deploy. That client would not find the home of a stack that
 // the cluster keeps, and so could give its services other data.
-func (c *Control) notKept(stack string) Guard {
+func notKept(s store.Store, stack string) Guard {
 	return func(ctx context.Context, fresh bool) (txn store.Txn, err error) {
 		for _, key := range []string{object.KeyStack + stack, object.KeyClaim + stack} {
-			if _, exists, err := store.Get(ctx, c.Store, key, fresh); err != nil || exists {
+			if _, exists, err := store.Get(ctx, s, key, fresh); err != nil || exists {
 				return txn, cmp.Or(err, invalid("stack %s has been deployed by a newer minictl: upgrade this client", stack))
 			}
 			txn.If = append(txn.If, store.Cond{Key: key})
@@ -95,8 +95,8 @@ func checkArchive(spec swarm.ConfigSpec) error {
 }
 
 // ConfigUpdate changes a config's labels.
-func (c *Control) ConfigUpdate(ctx context.Context, ref string, version uint64, spec swarm.ConfigSpec) error {
-	s, err := configKind.one(ctx, c, ref)
+func (c Contents) ConfigUpdate(ctx context.Context, ref string, version uint64, spec swarm.ConfigSpec) error {
+	s, err := configKind.one(ctx, c.records, ref)
 	if err != nil {
 		return err
 	}
@@ -106,12 +106,12 @@ func (c *Control) ConfigUpdate(ctx context.Context, ref string, version uint64, 
 	}
 	s.Spec.Labels, s.Updated = spec.Labels, time.Now().UTC()
 	s.Spec.Data = nil // stored under its own key
-	return c.relabel(ctx, "update config "+s.Spec.Name, object.KeyConfig+s.ID, version, s)
+	return c.records.relabel(ctx, "update config "+s.Spec.Name, object.KeyConfig+s.ID, version, s)
 }
 
 // ConfigRemove removes a config that no service refers to.
-func (c *Control) ConfigRemove(ctx context.Context, ref string) error {
-	s, err := configKind.one(ctx, c, ref)
+func (c Contents) ConfigRemove(ctx context.Context, ref string) error {
+	s, err := configKind.one(ctx, c.records, ref)
 	if err != nil {
 		return err
 	}

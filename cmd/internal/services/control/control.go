@@ -4,10 +4,8 @@ package control
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"net/netip"
-	"slices"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -96,7 +94,8 @@ type Config struct {
 	ProbeReplicas func(ctx context.Context, routes map[string][]api.Route, timeout time.Duration) []api.ReplicaProbe
 }
 
-// Control is the stateless API back end.
+// Control is the stateless API back end for services. It hands out the parts with other jobs, such as Contents. A part is a value with
+// the dependencies that it needs, and keeps the guard of the Control that it came from.
 type Control struct {
 	Config
 	within    Guard // optional
@@ -126,62 +125,4 @@ func (c *Control) WithoutPreviousSpec() *Control {
 }
 
 // CheckFollows refuses an operation while this host would never see its outcome, so that its client would wait in vain.
-func (c *Control) CheckFollows(what string) error {
-	if c.StoreError == nil {
-		return nil
-	}
-	if err := c.StoreError(); err != nil {
-		return fmt.Errorf("%s: %w", what, err)
-	}
-	return nil
-}
-
-// commit writes the transaction that plan returns, and replans if any service, secret or config changed concurrently.
-// The first attempt reads the local replica. An error from plan is returned only after a fresh read confirms it.
-func (c *Control) commit(
-	ctx context.Context, what string, plan func(ctx context.Context, fresh bool) (store.Txn, error),
-) (store.Revision, error) {
-	if err := c.CheckFollows(what); err != nil {
-		return 0, err
-	}
-
-	ctx, cancel := c.Cluster.WithLeader(ctx)
-	defer cancel()
-
-	attempt := func(fresh bool) (store.Txn, error) {
-		names, _, err := store.Get(ctx, c.Store, object.KeyNames, fresh)
-		if err != nil {
-			return store.Txn{}, c.Cluster.Explain(what, err)
-		}
-
-		var guard store.Txn
-		if c.within != nil {
-			if guard, err = c.within(ctx, fresh); err != nil {
-				return guard, err
-			}
-		}
-
-		txn, err := plan(ctx, fresh)
-		txn.If = append(slices.Concat(txn.If, guard.If), store.Cond{Key: object.KeyNames, Rev: names.Rev})
-		txn.Then = append(slices.Concat(txn.Then, guard.Then), store.Op{Key: object.KeyNames, Value: []byte(time.Now().UTC().Format(time.RFC3339Nano))})
-		return txn, err
-	}
-
-	var refusal error
-	fresh := false
-	rev, err := store.Update(ctx, c.Store, func() (txn store.Txn, _ error) {
-		if txn, refusal = attempt(fresh); refusal != nil && !fresh {
-			txn, refusal = attempt(true)
-		}
-		fresh = true
-		return txn, refusal
-	})
-
-	switch {
-	case refusal != nil:
-		return 0, refusal
-	case err != nil:
-		return 0, c.Cluster.Explain(what, err)
-	}
-	return rev, c.Cluster.Synced(ctx)
-}
+func (c *Control) CheckFollows(what string) error { return c.records().checkFollows(what) }

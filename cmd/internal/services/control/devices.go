@@ -14,15 +14,15 @@ import (
 )
 
 // requireDevices refuses a service with CDI devices while a host is too old. As the leader, that host would place it anywhere.
-func (c *Control) requireDevices(service string, o object.Options) error {
+func (c SpecChecker) requireDevices(service string, o object.Options) error {
 	if len(o.Devices) == 0 {
 		return nil
 	}
-	return c.Require(node.FeatureDevices, "service "+service+" asks for "+container.DescribeDevices(o.Devices)+", and so")
+	return c.require(node.FeatureDevices, "service "+service+" asks for "+container.DescribeDevices(o.Devices)+", and so")
 }
 
 // PredictDevices says which hosts have the GPUs and other CDI devices of a spec that is to replace was, which may be nil.
-func (c *Control) PredictDevices(spec *swarm.ServiceSpec, was *object.Service, nodes []swarm.Node) Reach {
+func (c SpecChecker) PredictDevices(spec *swarm.ServiceSpec, was *object.Service, nodes []swarm.Node) Reach {
 	options := object.ParseOptions(spec.TaskTemplate)
 	if len(options.Devices) == 0 {
 		return Reach{}

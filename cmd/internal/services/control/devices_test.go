@@ -43,7 +43,7 @@ func TestPredictDevices(t *testing.T) {
 		{spec, nil, hosts[:1], "Refusal:.* no host offers"},
 		{spec, waiting, hosts[:1], "(?s)no host offers.* Refusal:}"},
 	} {
-		got := fmt.Sprintf("%+v", controlBeside(node.Protocol).PredictDevices(&c.spec, c.was, c.hosts))
+		got := fmt.Sprintf("%+v", controlBeside(node.Protocol).Checker().PredictDevices(&c.spec, c.was, c.hosts))
 		if !regexp.MustCompile(c.want).MatchString(got) {
 			t.Errorf("%s, want %s", got, c.want)
 		}
@@ -52,6 +52,6 @@ func TestPredictDevices(t *testing.T) {
 
 func TestDevicesWaitForOlderHosts(t *testing.T) {
 	spec := withOptions("web", wantsGPU)
-	_, err := controlBeside(4).checkOptions(t.Context(), &spec, object.ParseOptions(spec.TaskTemplate))
+	_, err := controlBeside(4).Checker().checkOptions(t.Context(), &spec, object.ParseOptions(spec.TaskTemplate))
 	saysOrPasses(t, "beside protocol 4", err, "asks for an NVIDIA GPU, and so needs a newer release on every host: upgrade minictl on a")
 }

@@ -88,7 +88,7 @@ func serve(t *testing.T, c *Control) (docker func(stdin string, args ...string) 
 	done := make(chan error, 1)
 	go func() {
 		done <- server.Serve(ctx, log, l, server.New(server.Config{
-			Log: log, Network: nets{}, System: host{}, Cluster: members{}, Registry: images{}, Service: reporter(c), Secret: c, Configs: c, Logs: taskLogs{},
+			Log: log, Network: nets{}, System: host{}, Cluster: members{}, Registry: images{}, Service: reporter(c), Secret: c.Contents(), Configs: c.Contents(), Logs: taskLogs{},
 		}))
 	}()
 	t.Cleanup(func() {
@@ -193,7 +193,7 @@ func TestDockerClient(t *testing.T) {
 // runTask is the leader's and the host's part: the first service's task runs.
 func runTask(t *testing.T, c *Control) {
 	t.Helper()
-	s, err := serviceKind.one(t.Context(), c, "web")
+	s, err := serviceKind.one(t.Context(), c.records(), "web")
 	if err != nil {
 		t.Fatal(err)
 	}

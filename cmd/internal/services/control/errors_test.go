@@ -192,13 +192,13 @@ func TestObjectRefusals(t *testing.T) {
 		return swarm.SecretSpec{Annotations: a, Data: make([]byte, size)}, swarm.ConfigSpec{Annotations: a, Data: make([]byte, size)}
 	}
 	secret, config := named("key", 511_999)
-	secretID, err := c.SecretCreate(ctx, secret)
+	secretID, err := c.Contents().SecretCreate(ctx, secret)
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	config.Data = make([]byte, 1_023_999)
-	configID, err := c.ConfigCreate(ctx, config)
+	configID, err := c.Contents().ConfigCreate(ctx, config)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -213,10 +213,10 @@ func TestObjectRefusals(t *testing.T) {
 	made := func(name string, size int, of string) error {
 		s, f := named(name, size)
 		if of == "secret" {
-			_, err := c.SecretCreate(ctx, s)
+			_, err := c.Contents().SecretCreate(ctx, s)
 			return err
 		}
-		_, err := c.ConfigCreate(ctx, f)
+		_, err := c.Contents().ConfigCreate(ctx, f)
 		return err
 	}
 
@@ -236,37 +236,37 @@ func TestObjectRefusals(t *testing.T) {
 		{made("a", 0, "secret"), is400, "InvalidArgument desc = secret data must be larger than 0 and less than 512000 bytes"},
 		{made("a", 512_000, "secret"), is400, "InvalidArgument desc = secret data must be larger than 0 and less than 512000 bytes"},
 		{made("a", 1_024_000, "config"), is400, "InvalidArgument desc = config data must be larger than 0 and less than 1024000 bytes"},
-		{c.SecretRemove(ctx, "key"), is400, "InvalidArgument desc = secret 'key' is in use by the following service: web; " +
+		{c.Contents().SecretRemove(ctx, "key"), is400, "InvalidArgument desc = secret 'key' is in use by the following service: web; " +
 			"to replace its content, run `minictl secret update key FILE`"},
-		{c.ConfigRemove(ctx, configID[:5]), is400, "InvalidArgument desc = config 'key' is in use by the following service: web; " +
+		{c.Contents().ConfigRemove(ctx, configID[:5]), is400, "InvalidArgument desc = config 'key' is in use by the following service: web; " +
 			"to replace its content, run `minictl config update key FILE`"},
-		{c.SecretUpdate(ctx, "key", 1, other), is400, "InvalidArgument desc = only updates to Labels are allowed: the content of secret key cannot change this way; " +
+		{c.Contents().SecretUpdate(ctx, "key", 1, other), is400, "InvalidArgument desc = only updates to Labels are allowed: the content of secret key cannot change this way; " +
 			toReplace("secret", "key")},
-		{c.ConfigUpdate(ctx, "key", 1, otherConfig), is400, "InvalidArgument desc = only updates to Labels are allowed: the content of config key cannot change this way; " +
+		{c.Contents().ConfigUpdate(ctx, "key", 1, otherConfig), is400, "InvalidArgument desc = only updates to Labels are allowed: the content of config key cannot change this way; " +
 			toReplace("config", "key")},
-		{c.SecretUpdate(ctx, "key", 99, swarm.SecretSpec{Annotations: swarm.Annotations{Name: "key"}}), is500, "Unknown desc = update out of sequence"},
+		{c.Contents().SecretUpdate(ctx, "key", 99, swarm.SecretSpec{Annotations: swarm.Annotations{Name: "key"}}), is500, "Unknown desc = update out of sequence"},
 	} {
 		if want := "rpc error: code = " + tt.text; tt.err == nil || tt.err.Error() != want || !tt.status(tt.err) {
 			t.Errorf("%v\nwant %s", tt.err, want)
 		}
 	}
 
-	if err := c.SecretRemove(ctx, "nope"); !is404(err) || err.Error() != "secret nope not found" {
+	if err := c.Contents().SecretRemove(ctx, "nope"); !is404(err) || err.Error() != "secret nope not found" {
 		t.Error(err)
 	}
 
 	// A stack that is deployed again sends what is there already.
-	s, err := c.SecretInspect(ctx, "key")
+	s, err := c.Contents().SecretInspect(ctx, "key")
 	if err == nil {
-		err = c.SecretUpdate(ctx, "key", s.Version.Index, secret)
+		err = c.Contents().SecretUpdate(ctx, "key", s.Version.Index, secret)
 	}
 	if err != nil {
 		t.Errorf("the same secret again: %v", err)
 	}
 
-	f, err := c.ConfigInspect(ctx, "key")
+	f, err := c.Contents().ConfigInspect(ctx, "key")
 	if err == nil {
-		err = c.ConfigUpdate(ctx, "key", f.Version.Index, config)
+		err = c.Contents().ConfigUpdate(ctx, "key", f.Version.Index, config)
 	}
 	if err != nil {
 		t.Errorf("the same config again: %v", err)

@@ -59,7 +59,7 @@ func (c *Control) NodeEvacuate(ctx context.Context, ref string) error {
 		if hosted.Movable == 0 {
 			continue
 		}
-		err := c.requestOfLeader(ctx, "move service "+hosted.Name, hosted.Name, func(s *object.Service) {
+		err := c.records().requestOfLeader(ctx, "move service "+hosted.Name, hosted.Name, func(s *object.Service) {
 			s.Evacuate = host.ID
 			s.Rebalance = false // it would move the replicas back
 		})
@@ -72,8 +72,8 @@ func (c *Control) NodeEvacuate(ctx context.Context, ref string) error {
 
 // ReplaceStranded has the leader replace the replicas of a dead node, whatever their restart policy.
 func (c *Control) ReplaceStranded(ctx context.Context, nodeID string) error {
-	_, err := c.commit(ctx, "replace the replicas of a dead host", func(ctx context.Context, _ bool) (txn store.Txn, _ error) {
-		tasks, err := taskKind.all(ctx, c, store.ReadFromLeader)
+	_, err := c.records().commit(ctx, "replace the replicas of a dead host", func(ctx context.Context, _ bool) (txn store.Txn, _ error) {
+		tasks, err := taskKind.all(ctx, c.records(), store.ReadFromLeader)
 		if err != nil {
 			return txn, err
 		}

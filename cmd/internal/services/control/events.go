@@ -19,14 +19,14 @@ import (
 func (c *Control) Events(ctx context.Context, table kinds.Table, publish func(events.Message)) {
 	for _, k := range table {
 		if k.Events == kinds.Published {
-			c.follow(ctx, k, publish)
+			c.records().follow(ctx, k, publish)
 		}
 	}
 }
 
 // follow loads the objects of a kind, then publishes each change in the background until ctx is done.
-func (c *Control) follow(ctx context.Context, k kinds.Kind, publish func(events.Message)) {
-	changes, err := c.Store.Watch(ctx, k.Key)
+func (r records) follow(ctx context.Context, k kinds.Kind, publish func(events.Message)) {
+	changes, err := r.store.Watch(ctx, k.Key)
 	if err != nil {
 		return // the cluster is closed
 	}
@@ -38,7 +38,7 @@ func (c *Control) follow(ctx context.Context, k kinds.Kind, publish func(events.
 
 	go func() {
 		for batch := range changes {
-			member := c.Cluster.Clustered()
+			member := r.cluster.Clustered()
 			for _, ev := range batch {
 				old, existed := known[ev.Pair.Key]
 				known[ev.Pair.Key] = ev.Pair

@@ -3,9 +3,11 @@ package control
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"slices"
 
 	"github.com/moby/moby/api/types/swarm"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -19,15 +21,34 @@ type pinning struct {
 	warnings []string
 }
 
+// ImagePinner resolves a service's image, and finds the hosts that can run it.
+type ImagePinner struct {
+	credentials    Credentials
+	cluster        Cluster
+	images         Images
+	log            *slog.Logger
+	imagePlatforms func(ctx context.Context, ref, registryAuth string) []ocispec.Platform // optional
+	within         Guard                                                                  // optional
+	undoing        bool
+}
+
+// Pinner returns the ImagePinner with the settings of c.
+func (c *Control) Pinner() ImagePinner {
+	return ImagePinner{
+		credentials: c.Credentials(), cluster: c.Cluster, images: c.Images, log: c.Log, imagePlatforms: c.ImagePlatforms,
+		within: c.within, undoing: c.undoing,
+	}
+}
+
 // pin gives the spec's image a digest, so that all tasks run the same image even if its tag moves. was is nil for a new
 // service. It refuses an image that no host can run.
-func (c *Control) pin(ctx context.Context, spec *swarm.ServiceSpec, was *object.Service, auth string, silence []api.Code) (pinning, error) {
+func (pn ImagePinner) pin(ctx context.Context, spec *swarm.ServiceSpec, was *object.Service, auth string, silence []api.Code) (pinning, error) {
 	task := &spec.TaskTemplate
-	r, follows := c.chooseImage(ctx, spec, was, auth)
+	r, follows := pn.chooseImage(ctx, spec, was, auth)
 	task.ContainerSpec.Image = r.Ref
 
 	asked := placementOf(task).Platforms
-	if err := c.setPlatforms(ctx, spec, was, r.Platforms, auth); err != nil {
+	if err := pn.setPlatforms(ctx, spec, was, r.Platforms, auth); err != nil {
 		return pinning{}, err
 	}
 
@@ -41,13 +62,13 @@ func (c *Control) pin(ctx context.Context, spec *swarm.ServiceSpec, was *object.
 	if r.Warning != "" && (!r.Shadows || !slices.Contains(silence, api.CodeLocalImage)) {
 		out.warnings = []string{r.Warning}
 		// docker's stack deploy does not print the warnings for a new service.
-		c.Log.Warn("a service may not run the intended image", "service", spec.Name, "err", r.Warning)
+		pn.log.Warn("a service may not run the intended image", "service", spec.Name, "err", r.Warning)
 	}
-	if r.Parts != "" && c.within == nil { // a deploy has said it
+	if r.Parts != "" && pn.within == nil { // a deploy has said it
 		out.warnings = append(out.warnings, r.Parts)
 	}
 
-	notes, err := c.checkReach(ctx, spec, was)
+	notes, err := pn.checkReach(ctx, spec, was)
 	out.warnings = append(out.warnings, notes...)
 	return out, err
 }
@@ -55,13 +76,13 @@ func (c *Control) pin(ctx context.Context, spec *swarm.ServiceSpec, was *object.
 // chooseImage returns the image that a spec asks for, and whether a forced update may move it with its tag. A digest that
 // the client sent never moves, because a user may have typed it. The exception is that of an image without a registry,
 // which clients get from this daemon.
-func (c *Control) chooseImage(
+func (pn ImagePinner) chooseImage(
 	ctx context.Context, spec *swarm.ServiceSpec, was *object.Service, auth string,
 ) (r image.Resolution, follows bool) {
 	ref, current := spec.TaskTemplate.ContainerSpec.Image, imageOf(was)
 	tag, bare := image.TagOf(ref), image.DigestOf(ref) == ""
 	if tag != image.TagOf(current) || image.DigestOf(ref) != image.DigestOf(current) || tag == "" {
-		r = c.Images.Resolve(ctx, ref, current, c.openAuth(auth))
+		r = pn.images.Resolve(ctx, ref, current, pn.credentials.openAuth(auth))
 		return r, bare || r.Local
 	}
 
@@ -72,9 +93,9 @@ func (c *Control) chooseImage(
 	r, follows = image.Resolution{Ref: current}, bare || was.Resolved == current
 	switch forced := spec.TaskTemplate.ForceUpdate != was.Spec.TaskTemplate.ForceUpdate; {
 	case forced && follows:
-		r = c.Images.Resolve(ctx, tag, current, c.openAuth(auth))
+		r = pn.images.Resolve(ctx, tag, current, pn.credentials.openAuth(auth))
 	case forced:
-		if now := c.Images.Resolve(ctx, tag, current, c.openAuth(auth)); image.DigestOf(now.Ref) != image.DigestOf(current) {
+		if now := pn.images.Resolve(ctx, tag, current, pn.credentials.openAuth(auth)); image.DigestOf(now.Ref) != image.DigestOf(current) {
 			r.Warning = fmt.Sprintf("service %s keeps its image, although %s now names another. To deploy that: "+
 				"minictl service update --image %[2]s %[1]s", spec.Name, tag)
 		}

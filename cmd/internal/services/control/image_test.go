@@ -105,7 +105,7 @@ func TestPlatformsFollowTheImage(t *testing.T) {
 			t.Errorf("%+v: the API shows %v", step, shown)
 		}
 
-		stored, err := serviceKind.one(t.Context(), c, "web")
+		stored, err := serviceKind.one(t.Context(), c.records(), "web")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -129,7 +129,7 @@ func TestOnlyANewSpecConflictsWithResolving(t *testing.T) {
 		if _, err := c.ServiceCreate(t.Context(), web(), api.ServiceOptions{}); err != nil {
 			t.Fatal(err)
 		}
-		s, err := serviceKind.one(t.Context(), c, "web")
+		s, err := serviceKind.one(t.Context(), c.records(), "web")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -16,13 +16,13 @@ import (
 )
 
 // inert warns of the parts of a spec that are stored and do not do what they say. Swarm accepts them too.
-func (c *Control) inert(ctx context.Context, s *swarm.ServiceSpec) []string {
+func (w warner) inert(ctx context.Context, s *swarm.ServiceSpec) []string {
 	n, t := notes{service: s.Name}, &s.TaskTemplate
 	n.add(t.PluginSpec != nil, "PluginSpec is ignored: tasks are containers")
 	n.add(t.NetworkAttachmentSpec != nil, "NetworkAttachmentSpec is ignored: tasks are containers")
 	n.add(isJob(s) && s.RollbackConfig != nil, "RollbackConfig is ignored: a job is not rolled back")
 	if s.EndpointSpec != nil && len(s.EndpointSpec.Ports) > 0 {
-		why := c.closesPorts(ctx, t.Networks)
+		why := closesPorts(ctx, w.records.cluster, t.Networks)
 		n.add(why != "", "its published ports stay closed, because %s", why)
 	}
 
@@ -43,9 +43,9 @@ func (c *Control) inert(ctx context.Context, s *swarm.ServiceSpec) []string {
 
 // closesPorts says why no published port leads to a replica on these networks, or returns "". Its default route must lead
 // through its host.
-func (c *Control) closesPorts(ctx context.Context, on []swarm.NetworkAttachmentConfig) string {
+func closesPorts(ctx context.Context, cluster Cluster, on []swarm.NetworkAttachmentConfig) string {
 	outside := map[string]bool{} // the drivers of the networks that are not internal
-	err := c.Cluster.ServiceNetworks(ctx, func(all []object.Network) error {
+	err := cluster.ServiceNetworks(ctx, func(all []object.Network) error {
 		for _, a := range on {
 			if n, err := pickNetwork(all, a.Target); err != nil || !n.Spec.Internal {
 				outside[n.DriverState.Name] = true

@@ -13,12 +13,12 @@ import (
 )
 
 // matching returns the services that match f, by ID.
-func (c *Control) matching(ctx context.Context, f api.Filters) ([]*object.Service, error) {
+func (r records) matching(ctx context.Context, f api.Filters) ([]*object.Service, error) {
 	if err := f.Only("name", "id", "label", "mode", "runtime"); err != nil {
 		return nil, err
 	}
 
-	services, err := serviceKind.all(ctx, c, false)
+	services, err := serviceKind.all(ctx, r, false)
 	services = slices.DeleteFunc(services, func(s *object.Service) bool {
 		return !f.Begins("name", s.Spec.Name) || !f.Begins("id", s.ID) || !labelled(f, s.Spec.Labels) || !f.Is("mode", mode(&s.Spec)) ||
 			!f.Is("runtime", string(swarm.RuntimeContainer))
@@ -29,7 +29,7 @@ func (c *Control) matching(ctx context.Context, f api.Filters) ([]*object.Servic
 
 // RolloutList lists the services that match f, each with the progress of its spec.
 func (c Reporter) RolloutList(ctx context.Context, f api.Filters) (out []api.Rollout, err error) {
-	services, err := c.matching(ctx, f)
+	services, err := c.records().matching(ctx, f)
 	if err != nil {
 		return nil, err
 	}
@@ -47,7 +47,7 @@ func (c Reporter) RolloutList(ctx context.Context, f api.Filters) (out []api.Rol
 
 // ServiceList lists the services that match f, with their task counts if status is set.
 func (c Reporter) ServiceList(ctx context.Context, f api.Filters, status bool) ([]swarm.Service, error) {
-	services, err := c.matching(ctx, f)
+	services, err := c.records().matching(ctx, f)
 	if err != nil {
 		return nil, err
 	}
@@ -80,7 +80,7 @@ func labelled(f api.Filters, have map[string]string) bool {
 
 // ServiceInspect returns a service, optionally with defaults filled in.
 func (c *Control) ServiceInspect(ctx context.Context, ref string, defaults bool) (swarm.Service, error) {
-	s, err := serviceKind.one(ctx, c, ref)
+	s, err := serviceKind.one(ctx, c.records(), ref)
 	if err != nil {
 		return swarm.Service{}, err
 	}

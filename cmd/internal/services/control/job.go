@@ -41,7 +41,7 @@ func normaliseSchedule(s *swarm.ServiceSpec) error {
 }
 
 // checkJob refuses an invalid timeout, and settings of a job that one of the cluster's hosts would not obey.
-func (c *Control) checkJob(s *swarm.ServiceSpec) error {
+func (c SpecChecker) checkJob(s *swarm.ServiceSpec) error {
 	if !isJob(s) {
 		return nil
 	}
@@ -51,13 +51,13 @@ func (c *Control) checkJob(s *swarm.ServiceSpec) error {
 		return invalid("service %s: %v", s.Name, err)
 	}
 	if limit > 0 {
-		if err := c.Require(node.FeatureJobTimeouts, "service "+s.Name+" has a timeout, and so"); err != nil {
+		if err := c.require(node.FeatureJobTimeouts, "service "+s.Name+" has a timeout, and so"); err != nil {
 			return err
 		}
 	}
 
 	if schedule, err := cron.Parse(s.Labels[api.LabelSchedule]); err == nil && schedule.HasWideStep() {
-		return c.Require(node.FeatureWideCronSteps, "the schedule of service "+s.Name+" has a step as wide as its range, and so")
+		return c.require(node.FeatureWideCronSteps, "the schedule of service "+s.Name+" has a step as wide as its range, and so")
 	}
 	return nil
 }
@@ -93,7 +93,7 @@ func scheduleStatus(s *object.Service) *swarm.UpdateStatus {
 
 // JobList lists the scheduled jobs by name.
 func (c Reporter) JobList(ctx context.Context) (out []api.ScheduledJob, err error) {
-	services, err := serviceKind.all(ctx, c.Control, false)
+	services, err := serviceKind.all(ctx, c.records(), false)
 	if err != nil {
 		return nil, err
 	}
@@ -108,14 +108,14 @@ func (c Reporter) JobList(ctx context.Context) (out []api.ScheduledJob, err erro
 
 // ServiceTrigger asks the leader to run a scheduled job now, or after the run in progress.
 func (c *Control) ServiceTrigger(ctx context.Context, ref string) (res api.JobTriggerResponse, err error) {
-	s, err := serviceKind.one(ctx, c, ref)
+	s, err := serviceKind.one(ctx, c.records(), ref)
 	if err != nil {
 		return res, err
 	}
 
 	name := s.Spec.Name
-	_, err = c.commit(ctx, "trigger service "+name, func(ctx context.Context, _ bool) (store.Txn, error) {
-		now, err := serviceKind.one(ctx, c, s.ID)
+	_, err = c.records().commit(ctx, "trigger service "+name, func(ctx context.Context, _ bool) (store.Txn, error) {
+		now, err := serviceKind.one(ctx, c.records(), s.ID)
 		switch {
 		case err != nil:
 			return store.Txn{}, err

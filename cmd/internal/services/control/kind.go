@@ -36,17 +36,17 @@ var (
 )
 
 // all returns all objects of the kind.
-func (k kind[T]) all(ctx context.Context, c *Control, fresh bool) ([]*T, error) {
-	all, err := k.read(ctx, c.Store, fresh)
+func (k kind[T]) all(ctx context.Context, r records, fresh bool) ([]*T, error) {
+	all, err := k.read(ctx, r.store, fresh)
 	if err != nil {
-		return nil, c.Cluster.Explain("read "+k.noun+"s", err)
+		return nil, r.cluster.Explain("read "+k.noun+"s", err)
 	}
 	return all, nil
 }
 
 // one finds an object in the local replica.
-func (k kind[T]) one(ctx context.Context, c *Control, ref string) (*T, error) {
-	all, err := k.all(ctx, c, false)
+func (k kind[T]) one(ctx context.Context, r records, ref string) (*T, error) {
+	all, err := k.all(ctx, r, false)
 	if err != nil {
 		return nil, err
 	}
@@ -56,8 +56,8 @@ func (k kind[T]) one(ctx context.Context, c *Control, ref string) (*T, error) {
 func (k kind[T]) among(all []*T, ref string) (*T, error) { return find(k.noun, all, ref, k.id, k.name) }
 
 // nameFree rejects a name that is in use, ignoring case.
-func (k kind[T]) nameFree(ctx context.Context, c *Control, name string, fresh bool) error {
-	all, err := k.all(ctx, c, fresh)
+func (k kind[T]) nameFree(ctx context.Context, r records, name string, fresh bool) error {
+	all, err := k.all(ctx, r, fresh)
 	if err == nil && slices.ContainsFunc(all, func(v *T) bool { return strings.EqualFold(k.name(v), name) }) {
 		err = rpcError(alreadyExists, "%s %s already exists", k.noun, name)
 	}
@@ -65,15 +65,15 @@ func (k kind[T]) nameFree(ctx context.Context, c *Control, name string, fresh bo
 }
 
 // create stores a secret or a config under a new name.
-func (k kind[T]) create(ctx context.Context, c *Control, spec swarm.ConfigSpec) (string, error) {
+func (k kind[T]) create(ctx context.Context, c Contents, spec swarm.ConfigSpec) (string, error) {
 	id := object.NewID()
 	ops, err := c.putVersionOps(k.noun, id, spec)
 	if err != nil {
 		return "", err
 	}
 
-	_, err = c.commit(ctx, "create "+k.noun+" "+spec.Name, func(ctx context.Context, fresh bool) (store.Txn, error) {
-		err := k.nameFree(ctx, c, spec.Name, fresh)
+	_, err = c.records.commit(ctx, "create "+k.noun+" "+spec.Name, func(ctx context.Context, fresh bool) (store.Txn, error) {
+		err := k.nameFree(ctx, c.records, spec.Name, fresh)
 		if errdefs.IsAlreadyExists(err) {
 			err = fmt.Errorf("%w; %s", err, toReplace(k.noun, spec.Name))
 		}
@@ -86,18 +86,18 @@ func (k kind[T]) create(ctx context.Context, c *Control, spec swarm.ConfigSpec) 
 type objectRef struct{ id, name string }
 
 // checkExist rejects references to missing objects.
-func (k kind[T]) checkExist(ctx context.Context, c *Control, refs []objectRef, fresh bool) error {
+func (k kind[T]) checkExist(ctx context.Context, r records, refs []objectRef, fresh bool) error {
 	if len(refs) == 0 {
 		return nil
 	}
-	all, err := k.all(ctx, c, fresh)
+	all, err := k.all(ctx, r, fresh)
 	if err != nil {
 		return err
 	}
 	var missing []string
-	for _, r := range refs {
-		if !slices.ContainsFunc(all, func(v *T) bool { return r == objectRef{k.id(v), k.name(v)} }) {
-			missing = append(missing, r.name)
+	for _, ref := range refs {
+		if !slices.ContainsFunc(all, func(v *T) bool { return ref == objectRef{k.id(v), k.name(v)} }) {
+			missing = append(missing, ref.name)
 		}
 	}
 

@@ -27,7 +27,7 @@ func (c *Control) OneOffService(ctx context.Context, o api.OneOff) (*object.Serv
 	}
 
 	s.Options = object.ParseOptions(s.Spec.TaskTemplate)
-	if _, err := c.prepare(ctx, &s.Spec); err != nil {
+	if _, err := c.Checker().prepare(ctx, &s.Spec); err != nil {
 		return nil, err
 	}
 	if err := c.identify(ctx, s.Spec.TaskTemplate.ContainerSpec, cmp.Or(o.Files, &api.OneOffFiles{})); err != nil {
@@ -37,18 +37,18 @@ func (c *Control) OneOffService(ctx context.Context, o api.OneOff) (*object.Serv
 		return nil, err
 	}
 
-	if err := c.setPlatforms(ctx, &s.Spec, nil, nil, ""); err != nil {
+	if err := c.Pinner().setPlatforms(ctx, &s.Spec, nil, nil, ""); err != nil {
 		return nil, err
 	}
 	return s, nil
 }
 
 func (c *Control) released(ctx context.Context, stack, name string) (*object.Service, error) {
-	s, err := serviceKind.one(ctx, c, name)
+	s, err := serviceKind.one(ctx, c.records(), name)
 	if err != nil {
 		return nil, err
 	}
-	s.Auth = c.openAuth(s.Auth)
+	s.Auth = c.Credentials().openAuth(s.Auth)
 
 	stacks, err := object.Stacks(ctx, c.Store, false)
 	if err != nil {
@@ -88,7 +88,7 @@ func (c *Control) identify(ctx context.Context, spec *swarm.ContainerSpec, given
 	for _, r := range spec.Secrets {
 		r.SecretID = r.SecretName
 		if !slices.ContainsFunc(given.Secrets, func(v swarm.SecretSpec) bool { return v.Name == r.SecretName }) {
-			s, err := secretKind.one(ctx, c, r.SecretName)
+			s, err := secretKind.one(ctx, c.records(), r.SecretName)
 			if err != nil {
 				return err
 			}
@@ -99,7 +99,7 @@ func (c *Control) identify(ctx context.Context, spec *swarm.ContainerSpec, given
 	for _, r := range spec.Configs {
 		r.ConfigID = r.ConfigName
 		if !slices.ContainsFunc(given.Configs, func(v swarm.ConfigSpec) bool { return v.Name == r.ConfigName }) {
-			s, err := configKind.one(ctx, c, r.ConfigName)
+			s, err := configKind.one(ctx, c.records(), r.ConfigName)
 			if err != nil {
 				return err
 			}

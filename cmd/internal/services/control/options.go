@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -13,20 +14,34 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster/data/node"
+	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/agent"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
+// SpecChecker normalises a service's spec, and refuses a spec that the cluster cannot run.
+type SpecChecker struct {
+	records   records
+	addresses Addresses
+	require   func(feature node.Feature, subject string) error
+}
+
+// Checker returns the SpecChecker with the settings of c.
+func (c *Control) Checker() SpecChecker {
+	return SpecChecker{records: c.records(), addresses: c.Addresses, require: c.Require}
+}
+
 // checkOptions validates a spec's options against the rest of it and against the networks. agent.Check sees to the
 // container itself, and needs the IDs of the service's networks by name, which this returns.
-func (c *Control) checkOptions(ctx context.Context, s *swarm.ServiceSpec, o object.Options) (ids map[string]string, err error) {
+func (c SpecChecker) checkOptions(ctx context.Context, s *swarm.ServiceSpec, o object.Options) (ids map[string]string, err error) {
 	if !o.IsSet() {
 		return nil, nil
 	}
-	if err := c.Require(node.FeatureRunOptions, "service "+s.Name+" has settings of docker run, and so"); err != nil {
+	if err := c.require(node.FeatureRunOptions, "service "+s.Name+" has settings of docker run, and so"); err != nil {
 		return nil, err
 	}
 
@@ -34,7 +49,7 @@ func (c *Control) checkOptions(ctx context.Context, s *swarm.ServiceSpec, o obje
 		return nil, invalid("service %s: %v", s.Name, o.Err)
 	}
 	if len(o.Run.PostStart)+len(o.Run.PreStop) > 0 {
-		if err := c.Require(node.FeatureHooks, "service "+s.Name+" has post_start or pre_stop, and so"); err != nil {
+		if err := c.require(node.FeatureHooks, "service "+s.Name+" has post_start or pre_stop, and so"); err != nil {
 			return nil, err
 		}
 	}
@@ -49,7 +64,7 @@ func (c *Control) checkOptions(ctx context.Context, s *swarm.ServiceSpec, o obje
 
 	ids = map[string]string{}
 	mode := string(o.Run.HostConfig.NetworkMode)
-	err = c.Cluster.ServiceNetworks(ctx, func(all []object.Network) error {
+	err = c.records.cluster.ServiceNetworks(ctx, func(all []object.Network) error {
 		for _, n := range all {
 			if (n.Global || n.PerHost) && (n.Spec.Name == mode || n.ID == mode) {
 				return invalid("service %s: its NetworkMode is the cluster's network %s: list that among its networks", s.Name, n.Spec.Name)
@@ -158,7 +173,7 @@ func boundPorts(s *object.Service) (out []swarm.PortConfig) {
 }
 
 // checkClaims refuses a container name or a fixed address that is another's. was is nil for a new service.
-func (c *Control) checkClaims(ctx context.Context, s, was *object.Service, others []*object.Service) error {
+func (c SpecChecker) checkClaims(ctx context.Context, s, was *object.Service, others []*object.Service) error {
 	own := s.Options
 	for _, other := range others {
 		theirs := other.Options
@@ -185,7 +200,7 @@ func (c *Control) checkClaims(ctx context.Context, s, was *object.Service, other
 			if slices.Contains(before.Addresses[name], a) {
 				continue
 			}
-			if err := c.Addresses.CheckFixed(ctx, s, name, a, isOwn); err != nil {
+			if err := c.addresses.CheckFixed(ctx, s, name, a, isOwn); err != nil {
 				return fmt.Errorf("service %s: %w", s.Spec.Name, err)
 			}
 		}
@@ -194,10 +209,10 @@ func (c *Control) checkClaims(ctx context.Context, s, was *object.Service, other
 }
 
 // checkMarks validates the labels that say how to read a secret's or config's data.
-func (c *Control) checkMarks(noun string, a swarm.Annotations, data []byte) error {
+func (c Contents) checkMarks(noun string, a swarm.Annotations, data []byte) error {
 	for _, mark := range marks {
 		if object.Marked(a, mark) {
-			if err := c.Require(node.FeatureRunOptions, noun+" "+a.Name+" has the label "+mark+", and so"); err != nil {
+			if err := c.require(node.FeatureRunOptions, noun+" "+a.Name+" has the label "+mark+", and so"); err != nil {
 				return err
 			}
 		}
@@ -217,4 +232,115 @@ var marks = []string{api.LabelArchive, api.LabelEmpty}
 
 func remarked(was, now swarm.Annotations) bool {
 	return slices.ContainsFunc(marks, func(mark string) bool { return object.Marked(was, mark) != object.Marked(now, mark) })
+}
+
+// checkRunnable refuses a spec whose tasks every host would reject. A service that has such tasks already can still be scaled.
+func (c SpecChecker) checkRunnable(ctx context.Context, s *swarm.ServiceSpec, o object.Options, was *object.Service) error {
+	if err := c.checkJob(s); err != nil {
+		return err
+	}
+
+	networks, err := c.checkOptions(ctx, s, o)
+	if err != nil || was != nil && sameJSON(asSent(was).TaskTemplate, s.TaskTemplate) {
+		return err
+	}
+
+	// A missing volume plugin only gets a warning, so that the rest of a stack deploys, as on a Swarm without the plugin.
+	task := s.TaskTemplate
+	task.ContainerSpec = new(*task.ContainerSpec)
+	task.ContainerSpec.Mounts = slices.DeleteFunc(slices.Clone(task.ContainerSpec.Mounts), needsPlugin)
+
+	if err := agent.Check(task, o, networks); err != nil {
+		return fmt.Errorf("service %s: %w", s.Name, err)
+	}
+	return checkVolumes(s)
+}
+
+// prepare normalises a spec, and returns the conditions that its networks still exist.
+func (c SpecChecker) prepare(ctx context.Context, spec *swarm.ServiceSpec) ([]store.Cond, error) {
+	conds, err := c.networks(ctx, spec)
+	if err != nil {
+		return nil, err
+	}
+	return conds, normalise(spec)
+}
+
+// networks replaces network names with IDs, and returns the conditions that those networks still exist.
+func (c SpecChecker) networks(ctx context.Context, spec *swarm.ServiceSpec) ([]store.Cond, error) {
+	if len(spec.TaskTemplate.Networks) == 0 {
+		return nil, nil
+	}
+
+	var conds []store.Cond
+	on := slices.Clone(spec.TaskTemplate.Networks)
+	err := c.records.cluster.ServiceNetworks(ctx, func(all []object.Network) error {
+		conds = nil
+		for i, asked := range spec.TaskTemplate.Networks {
+			n, err := pickNetwork(all, asked.Target)
+			if err == nil && n.Plugin {
+				err = c.require(node.FeaturePluginNetworks, "a service on a plugin's network")
+			}
+			if err != nil {
+				return err
+			}
+			on[i].Target = n.ID
+			if n.Global || n.PerHost {
+				conds = append(conds, n.Unchanged)
+			}
+		}
+		return nil
+	})
+	if isNotFound(err) {
+		err = unclassed("%s", err.Error()) // docker answers 500 here, not 404
+	}
+
+	spec.TaskTemplate.Networks = on
+	return conds, err
+}
+
+// fits rejects conflicts with other services, and references to missing secrets and configs. was is nil for a new service.
+func (c SpecChecker) fits(ctx context.Context, s, was *object.Service, others []*object.Service, fresh bool) error {
+	if err := cmp.Or(c.checkStop(s), portsFree(boundPorts(s), others), c.checkClaims(ctx, s, was, others)); err != nil {
+		return err
+	}
+	if s.Spec.EndpointSpec != nil {
+		if err := portsFree(s.Spec.EndpointSpec.Ports, others); err != nil {
+			return err
+		}
+	}
+	return c.checkReferences(ctx, s.Spec.TaskTemplate.ContainerSpec, fresh)
+}
+
+func pickNetwork(all []object.Network, ref string) (object.Network, error) {
+	id, name := func(n object.Network) string { return n.ID }, func(n object.Network) string { return n.Spec.Name }
+	var global, local []object.Network
+	for _, n := range all {
+		if n.Global || n.PerHost {
+			global = append(global, n)
+		} else {
+			local = append(local, n)
+		}
+	}
+
+	n, err := find("network", global, ref, id, name)
+	if n.Spec.Ingress || ref == "ingress" && isNotFound(err) { // it exists only once a port is published
+		return n, rpcError(invalidArgument, `Service cannot be explicitly attached to the ingress network "ingress"`)
+	}
+	if n.Spec.Name == api.EdgeNetwork {
+		return n, invalid("the network %s is only for routes: a service gets there with --route, or x-routes in its file", api.EdgeNetwork)
+	}
+	if !isNotFound(err) {
+		return n, err
+	}
+
+	if n, err := find("network", local, ref, id, name); err == nil {
+		if n.Spec.Name == network.NetworkHost || n.Spec.Name == network.NetworkBridge { // their IDs differ on each host
+			n.ID = n.Spec.Name
+			return n, nil
+		}
+		return n, forbidden("The network %s cannot be used with services. Only networks scoped to the swarm can be used, "+
+			"such as those created with the overlay driver.",
+			n.Spec.Name)
+	}
+	return n, err
 }

@@ -150,9 +150,9 @@ func TestOptionsWaitForAllHosts(t *testing.T) {
 		t.Helper()
 		_, err := c.ServiceCreate(ctx, withOptions("db", `{"Name": "db"}`), api.ServiceOptions{})
 		saysOrPasses(t, "service", err, want)
-		_, err = c.SecretCreate(ctx, swarm.SecretSpec{Annotations: empty})
+		_, err = c.Contents().SecretCreate(ctx, swarm.SecretSpec{Annotations: empty})
 		saysOrPasses(t, "secret", err, want)
-		_, err = c.ConfigCreate(ctx, swarm.ConfigSpec{Annotations: empty})
+		_, err = c.Contents().ConfigCreate(ctx, swarm.ConfigSpec{Annotations: empty})
 		saysOrPasses(t, "config", err, want)
 	}
 
@@ -181,15 +181,15 @@ func TestMarkedConfigs(t *testing.T) {
 	} {
 		c := newControl(t)
 		spec := swarm.ConfigSpec{Annotations: swarm.Annotations{Name: "site", Labels: map[string]string{tc.label: "true"}}, Data: []byte(tc.data)}
-		_, err := c.ConfigCreate(t.Context(), spec)
+		_, err := c.Contents().ConfigCreate(t.Context(), spec)
 		if saysOrPasses(t, tc.label, err, tc.refused); err != nil {
 			continue
 		}
 
-		stored, err := c.ConfigInspect(t.Context(), "site")
+		stored, err := c.Contents().ConfigInspect(t.Context(), "site")
 		saysOrPasses(t, "inspect", err, "")
 		stored.Spec.Labels = nil
-		saysOrPasses(t, "without the label", c.ConfigUpdate(t.Context(), "site", stored.Version.Index, stored.Spec), "cannot change")
+		saysOrPasses(t, "without the label", c.Contents().ConfigUpdate(t.Context(), "site", stored.Version.Index, stored.Spec), "cannot change")
 	}
 }
 

@@ -8,13 +8,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/minictl/minictl/runtime/wait"
-
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/data/kinds"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 const (
@@ -114,7 +113,7 @@ var errNetworks = errors.New("it has no network")
 
 // keep adds a service from another partition to the cluster, or returns why it cannot.
 func (c *Control) keep(ctx context.Context, was *object.Service) error {
-	all, err := serviceKind.all(ctx, c, true)
+	all, err := serviceKind.all(ctx, c.records(), true)
 	if err != nil {
 		return err
 	}
@@ -134,7 +133,7 @@ func (c *Control) keep(ctx context.Context, was *object.Service) error {
 		}
 	}
 
-	conds, err := c.networks(ctx, &s.Spec)
+	conds, err := c.Checker().networks(ctx, &s.Spec)
 	if err != nil {
 		return fmt.Errorf("%w: %w", errNetworks, err)
 	}

@@ -19,7 +19,7 @@ import (
 )
 
 // setPlatforms keeps a spec's tasks off the hosts that cannot run its image. known are the image's platforms, if the caller has them.
-func (c *Control) setPlatforms(ctx context.Context, spec *swarm.ServiceSpec, was *object.Service, known []ocispec.Platform, auth string) error {
+func (pn ImagePinner) setPlatforms(ctx context.Context, spec *swarm.ServiceSpec, was *object.Service, known []ocispec.Platform, auth string) error {
 	task, named := &spec.TaskTemplate, spec.Labels[api.LabelPlatform]
 	asked := placementOf(task).Platforms
 	if was != nil && task.ContainerSpec.Image == imageOf(was) && named == was.Spec.Labels[api.LabelPlatform] {
@@ -30,8 +30,8 @@ func (c *Control) setPlatforms(ctx context.Context, spec *swarm.ServiceSpec, was
 		}
 	}
 
-	if len(known) == 0 && c.ImagePlatforms != nil {
-		known = c.ImagePlatforms(ctx, task.ContainerSpec.Image, c.openAuth(auth))
+	if len(known) == 0 && pn.imagePlatforms != nil {
+		known = pn.imagePlatforms(ctx, task.ContainerSpec.Image, pn.credentials.openAuth(auth))
 	}
 
 	supported := hostsFor(known)
@@ -41,7 +41,7 @@ func (c *Control) setPlatforms(ctx context.Context, spec *swarm.ServiceSpec, was
 		return nil
 	}
 
-	nodes, err := c.Cluster.NodeList(ctx, nil)
+	nodes, err := pn.cluster.NodeList(ctx, nil)
 	if err != nil {
 		return err
 	}
@@ -125,9 +125,9 @@ type Reach struct {
 
 // PredictPlatforms gives a spec the platforms that it would get in place of was, which may be nil, and says what they mean
 // for its replicas. An image without a digest is yet to be built or pulled, and is taken to be like the present one.
-func (c *Control) PredictPlatforms(ctx context.Context, spec *swarm.ServiceSpec, was *object.Service, nodes []swarm.Node) Reach {
+func (pn ImagePinner) PredictPlatforms(ctx context.Context, spec *swarm.ServiceSpec, was *object.Service, nodes []swarm.Node) Reach {
 	if image.DigestOf(spec.TaskTemplate.ContainerSpec.Image) != "" {
-		if err := c.setPlatforms(ctx, spec, was, nil, ""); err != nil {
+		if err := pn.setPlatforms(ctx, spec, was, nil, ""); err != nil {
 			return Reach{Refusal: err.Error()}
 		}
 		return reachOf(spec, was, nodes)
@@ -140,12 +140,12 @@ func (c *Control) PredictPlatforms(ctx context.Context, spec *swarm.ServiceSpec,
 }
 
 // checkReach refuses a spec that no host has the processor for. It returns a warning if only some have.
-func (c *Control) checkReach(ctx context.Context, spec *swarm.ServiceSpec, was *object.Service) ([]string, error) {
-	if len(placementOf(&spec.TaskTemplate).Platforms) == 0 || c.undoing || samePlace(spec, was) {
+func (pn ImagePinner) checkReach(ctx context.Context, spec *swarm.ServiceSpec, was *object.Service) ([]string, error) {
+	if len(placementOf(&spec.TaskTemplate).Platforms) == 0 || pn.undoing || samePlace(spec, was) {
 		return nil, nil
 	}
 
-	nodes, err := c.Cluster.NodeList(ctx, nil)
+	nodes, err := pn.cluster.NodeList(ctx, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -153,7 +153,7 @@ func (c *Control) checkReach(ctx context.Context, spec *swarm.ServiceSpec, was *
 	switch r := reachOf(spec, was, nodes); {
 	case r.Refusal != "":
 		return nil, apierror.Conflict("%s", r.Refusal)
-	case r.Note != "" && c.within == nil: // a deploy's plan has said it
+	case r.Note != "" && pn.within == nil: // a deploy's plan has said it
 		return []string{r.Note}, nil
 	}
 	return nil, nil

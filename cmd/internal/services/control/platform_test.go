@@ -71,7 +71,7 @@ func TestSaysWhereAServiceRuns(t *testing.T) {
 
 		// A deploy's plan and the write must agree.
 		nodes, _ := control.Cluster.NodeList(t.Context(), nil)
-		planned := control.PredictPlatforms(t.Context(), new(api.CloneSpec(s)), nil, nodes)
+		planned := control.Pinner().PredictPlatforms(t.Context(), new(api.CloneSpec(s)), nil, nodes)
 		r, err := control.ServiceCreate(t.Context(), s, api.ServiceOptions{})
 
 		got := Reach{Note: strings.Join(r.Warnings, "\n")}
@@ -106,7 +106,7 @@ func TestPlatformsAfterARollback(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		stored, err := serviceKind.one(t.Context(), c, "web")
+		stored, err := serviceKind.one(t.Context(), c.records(), "web")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -97,10 +97,10 @@ func openPort(p swarm.PortConfig, before []swarm.PortConfig, taken map[port]bool
 
 // closedPorts returns, by task ID, messages about ingress ports that a host could not open. Docker's API has no field
 // for this, so it appears as the error of the service's task on that host, or else of its oldest task.
-func (c *Control) closedPorts(ctx context.Context, tasks []*object.Task) (map[string]string, error) {
-	closed, err := object.ClosedPorts(ctx, c.Store)
+func (r records) closedPorts(ctx context.Context, tasks []*object.Task) (map[string]string, error) {
+	closed, err := object.ClosedPorts(ctx, r.store)
 	if err != nil {
-		return nil, c.Cluster.Explain("read services' ports", err)
+		return nil, r.cluster.Explain("read services' ports", err)
 	}
 
 	messages := map[string][]string{}
@@ -118,7 +118,7 @@ func (c *Control) closedPorts(ctx context.Context, tasks []*object.Task) (map[st
 		}
 
 		host := p.Node
-		if n, err := c.Cluster.NodeInspect(ctx, p.Node); err == nil {
+		if n, err := r.cluster.NodeInspect(ctx, p.Node); err == nil {
 			host = n.Description.Hostname
 		}
 		messages[by.ID] = append(messages[by.ID], fmt.Sprintf("port %s is not open on %s: %s", p.Port, host, p.Why))

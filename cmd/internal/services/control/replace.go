@@ -18,19 +18,19 @@ import (
 // Replace begins a `secret update` or `config update`; noun is "secret" or "config". It stores the new content as another
 // version under the same name, together with a record of the replacement. The leader's RollReplacements then updates the
 // services. A replacement that is still under way is superseded.
-func (c *Control) Replace(ctx context.Context, noun, ref string, data []byte) (api.Replacement, error) {
+func (c Contents) Replace(ctx context.Context, noun, ref string, data []byte) (api.Replacement, error) {
 	var (
 		result   api.Replacement
 		warnings []string
 	)
 	id := object.NewID()
 	baseline := c.baselineForReplacement(ctx, noun, ref)
-	_, err := c.commit(ctx, "update "+noun+" "+ref, func(ctx context.Context, fresh bool) (store.Txn, error) {
+	_, err := c.records.commit(ctx, "update "+noun+" "+ref, func(ctx context.Context, fresh bool) (store.Txn, error) {
 		current, record, err := c.loadCurrentVersion(ctx, noun, ref, fresh)
 		if err != nil {
 			return store.Txn{}, err
 		}
-		services, err := serviceKind.all(ctx, c, fresh)
+		services, err := serviceKind.all(ctx, c.records, fresh)
 		if err != nil {
 			return store.Txn{}, err
 		}
@@ -89,7 +89,7 @@ func (c *Control) Replace(ctx context.Context, noun, ref string, data []byte) (a
 }
 
 // Replacement returns how far the latest Replace of a secret or config has come.
-func (c *Control) Replacement(ctx context.Context, noun, ref string) (api.Replacement, error) {
+func (c Contents) Replacement(ctx context.Context, noun, ref string) (api.Replacement, error) {
 	_, record, err := c.loadCurrentVersion(ctx, noun, ref, false)
 	if err != nil {
 		return api.Replacement{}, err
@@ -99,8 +99,8 @@ func (c *Control) Replacement(ctx context.Context, noun, ref string) (api.Replac
 
 // loadCurrentVersion returns the version that a secret's or config's name stands for, and the record of its latest
 // replacement. It fails if the content may not be replaced.
-func (c *Control) loadCurrentVersion(ctx context.Context, noun, ref string, fresh bool) (contentVersion, *object.Replacement, error) {
-	all, err := c.loadVersions(ctx, noun, fresh)
+func (c Contents) loadCurrentVersion(ctx context.Context, noun, ref string, fresh bool) (contentVersion, *object.Replacement, error) {
+	all, err := c.records.loadVersions(ctx, noun, fresh)
 	if err != nil {
 		return contentVersion{}, nil, err
 	}
@@ -111,9 +111,9 @@ func (c *Control) loadCurrentVersion(ctx context.Context, noun, ref string, fres
 	}
 
 	record := &object.Replacement{Noun: noun, Name: name}
-	stored, err := store.GetJSON(ctx, c.Store, record.Key(), fresh, record)
+	stored, err := store.GetJSON(ctx, c.records.store, record.Key(), fresh, record)
 	if err != nil {
-		return contentVersion{}, nil, c.Cluster.Explain("read "+noun+" "+name, err)
+		return contentVersion{}, nil, c.records.cluster.Explain("read "+noun+" "+name, err)
 	}
 	record.Rev = stored.Rev
 

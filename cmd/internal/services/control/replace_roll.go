@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"time"
 
@@ -19,11 +20,22 @@ import (
 // replacementInterval is how often RollReplacements runs although no service has changed. It does not watch the tasks.
 const replacementInterval = 2 * time.Second
 
+// ReplacementRoller moves services to the new content of a secret or config. It runs on the leader.
+type ReplacementRoller struct {
+	records records
+	log     *slog.Logger
+}
+
+// Roller returns the ReplacementRoller with the settings of c.
+func (c *Control) Roller() ReplacementRoller {
+	return ReplacementRoller{records: c.records(), log: c.Log}
+}
+
 // RollReplacements is the leader's loop for `secret update` and `config update`. Replace has stored the new content as a new
 // version, with an object.Replacement as the record of its progress. The loop gives that version to the services, rolls them
 // all back if one fails, and deletes the versions that nothing needs any more. It runs until ctx ends.
-func (c *Control) RollReplacements(ctx context.Context) error {
-	changes, err := store.Prefixes{object.KeyService, object.KeyReplacement}.Watch(ctx, c.Store)
+func (rr ReplacementRoller) RollReplacements(ctx context.Context) error {
+	changes, err := store.Prefixes{object.KeyService, object.KeyReplacement}.Watch(ctx, rr.records.store)
 	if err != nil {
 		return fmt.Errorf("follow the updates of secrets: %w", err)
 	}
@@ -46,25 +58,25 @@ func (c *Control) RollReplacements(ctx context.Context) error {
 		if !leadership.Confirm(ctx) {
 			return nil
 		}
-		if err := c.reconcileReplacements(ctx, trackers); err != nil && ctx.Err() == nil {
-			c.Log.Debug("cannot go on with the update of a secret or config; will retry", "err", err)
+		if err := rr.reconcileReplacements(ctx, trackers); err != nil && ctx.Err() == nil {
+			rr.log.Debug("cannot go on with the update of a secret or config; will retry", "err", err)
 		}
 	}
 }
 
 // reconcileReplacements takes one step with each replacement.
-func (c *Control) reconcileReplacements(ctx context.Context, trackers replacementTrackers) error {
+func (rr ReplacementRoller) reconcileReplacements(ctx context.Context, trackers replacementTrackers) error {
 	// KeyNames guards the names of services, secrets and configs. It is read first, so that a user's change from here on fails
 	// the transactions below.
-	names, _, err := store.Get(ctx, c.Store, object.KeyNames, false)
+	names, _, err := store.Get(ctx, rr.records.store, object.KeyNames, false)
 	if err != nil {
 		return err
 	}
-	records, err := object.Replacements(ctx, c.Store, false)
+	records, err := object.Replacements(ctx, rr.records.store, false)
 	if err != nil || len(records) == 0 {
 		return err
 	}
-	services, err := object.Services(ctx, c.Store, false)
+	services, err := object.Services(ctx, rr.records.store, false)
 	if err != nil {
 		return err
 	}
@@ -74,9 +86,9 @@ func (c *Control) reconcileReplacements(ctx context.Context, trackers replacemen
 		var txn store.Txn
 		if record.Ended() {
 			delete(trackers, record.Key())
-			txn, err = c.deleteUnusedVersionsTxn(ctx, record, services)
+			txn, err = rr.deleteUnusedVersionsTxn(ctx, record, services)
 		} else {
-			txn, err = c.nextStepTxn(ctx, record, servicesUsing(record, services), trackers.trackerFor(record))
+			txn, err = rr.nextStepTxn(ctx, record, servicesUsing(record, services), trackers.trackerFor(record))
 		}
 		if err != nil {
 			errs = errors.Join(errs, err)
@@ -88,7 +100,7 @@ func (c *Control) reconcileReplacements(ctx context.Context, trackers replacemen
 
 		txn.If = append(txn.If, store.Cond{Key: object.KeyNames, Rev: names.Rev}, store.Cond{Key: record.Key(), Rev: record.Rev})
 		txn.Then = append(txn.Then, store.Op{Key: object.KeyNames, Value: []byte(time.Now().UTC().Format(time.RFC3339Nano))})
-		names.Rev, err = c.Store.Txn(ctx, txn)
+		names.Rev, err = rr.records.store.Txn(ctx, txn)
 		if err != nil {
 			return errors.Join(errs, err)
 		}
@@ -98,10 +110,10 @@ func (c *Control) reconcileReplacements(ctx context.Context, trackers replacemen
 
 // nextStepTxn returns the writes of a replacement's next step, which are none while it has to wait. users are the services
 // that use the secret or config.
-func (c *Control) nextStepTxn(
+func (rr ReplacementRoller) nextStepTxn(
 	ctx context.Context, record *object.Replacement, users []*object.Service, tracker *replacementTracker,
 ) (store.Txn, error) {
-	state, err := c.loadStoredState(ctx, users)
+	state, err := rr.loadStoredState(ctx, users)
 	if err != nil {
 		return store.Txn{}, err
 	}
@@ -121,12 +133,12 @@ func (c *Control) nextStepTxn(
 
 // loadStoredState reads the input for verdicts on the given services. It goes by the tasks' stored states and the hosts'
 // liveness alone. The leader may be a witness, which runs no containers and cannot see where connections are routed.
-func (c *Control) loadStoredState(ctx context.Context, services []*object.Service) (verdict.ClusterState, error) {
-	tasks, err := object.Tasks(ctx, c.Store, false)
+func (rr ReplacementRoller) loadStoredState(ctx context.Context, services []*object.Service) (verdict.ClusterState, error) {
+	tasks, err := object.Tasks(ctx, rr.records.store, false)
 	if err != nil {
 		return verdict.ClusterState{}, err
 	}
-	nodes, err := c.Cluster.ServiceNodes(ctx)
+	nodes, err := rr.records.cluster.ServiceNodes(ctx)
 	if err != nil {
 		return verdict.ClusterState{}, err
 	}
@@ -140,9 +152,9 @@ func (c *Control) loadStoredState(ctx context.Context, services []*object.Servic
 
 // deleteUnusedVersionsTxn returns the writes that delete the old versions of a secret or config. A version stays while a replica
 // has it, or while `service rollback` could go back to it.
-func (c *Control) deleteUnusedVersionsTxn(ctx context.Context, record *object.Replacement, services []*object.Service) (store.Txn, error) {
+func (rr ReplacementRoller) deleteUnusedVersionsTxn(ctx context.Context, record *object.Replacement, services []*object.Service) (store.Txn, error) {
 	var txn store.Txn
-	versions, err := c.loadVersions(ctx, record.Noun, false)
+	versions, err := rr.records.loadVersions(ctx, record.Noun, false)
 	if err != nil {
 		return txn, err
 	}
@@ -161,7 +173,7 @@ func (c *Control) deleteUnusedVersionsTxn(ctx context.Context, record *object.Re
 		return txn, nil
 	}
 
-	tasks, err := object.Tasks(ctx, c.Store, false)
+	tasks, err := object.Tasks(ctx, rr.records.store, false)
 	if err != nil {
 		return txn, err
 	}

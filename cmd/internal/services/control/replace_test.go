@@ -59,9 +59,9 @@ func (r rotation) create(a swarm.Annotations) (id string) {
 	r.Helper()
 	var err error
 	if r.noun == nounSecret {
-		id, err = r.c.SecretCreate(r.Context(), swarm.SecretSpec{Annotations: a, Data: []byte("old")})
+		id, err = r.c.Contents().SecretCreate(r.Context(), swarm.SecretSpec{Annotations: a, Data: []byte("old")})
 	} else {
-		id, err = r.c.ConfigCreate(r.Context(), swarm.ConfigSpec{Annotations: a, Data: []byte("old")})
+		id, err = r.c.Contents().ConfigCreate(r.Context(), swarm.ConfigSpec{Annotations: a, Data: []byte("old")})
 	}
 	r.must(err)
 	return id
@@ -69,14 +69,14 @@ func (r rotation) create(a swarm.Annotations) (id string) {
 
 func (r rotation) replace(data string) api.Replacement {
 	r.Helper()
-	begun, err := r.c.Replace(r.Context(), r.noun, "key", []byte(data))
+	begun, err := r.c.Contents().Replace(r.Context(), r.noun, "key", []byte(data))
 	r.must(err)
 	return begun
 }
 
 func (r rotation) service(name string) *object.Service {
 	r.Helper()
-	s, err := serviceKind.one(r.Context(), r.c, name)
+	s, err := serviceKind.one(r.Context(), r.c.records(), name)
 	r.must(err)
 	return s
 }
@@ -112,15 +112,15 @@ func (r rotation) update(name string, o api.ServiceOptions) {
 func (r rotation) expect(state swarm.UpdateState, want string) api.Replacement {
 	r.Helper()
 	for range 10 {
-		r.must(r.c.reconcileReplacements(r.Context(), r.trackers))
+		r.must(r.c.Roller().reconcileReplacements(r.Context(), r.trackers))
 	}
 
-	all, err := r.c.loadVersions(r.Context(), r.noun, false)
+	all, err := r.c.records().loadVersions(r.Context(), r.noun, false)
 	r.must(err)
 	content, stored := map[string]string{}, []string{}
 	for _, e := range all {
 		for _, data := range []string{"old", "new", "newer"} {
-			if r.c.hasContent(r.noun, e, []byte(data)) {
+			if r.c.Contents().hasContent(r.noun, e, []byte(data)) {
 				content[e.id], stored = data, append(stored, data)
 			}
 		}
@@ -128,8 +128,8 @@ func (r rotation) expect(state swarm.UpdateState, want string) api.Replacement {
 	slices.Sort(stored)
 
 	var got []string
-	secrets, _ := r.c.SecretList(r.Context(), nil)
-	configs, _ := r.c.ConfigList(r.Context(), nil)
+	secrets, _ := r.c.Contents().SecretList(r.Context(), nil)
+	configs, _ := r.c.Contents().ConfigList(r.Context(), nil)
 	for _, v := range secrets {
 		got = append(got, content[v.ID]+":")
 	}
@@ -140,7 +140,7 @@ func (r rotation) expect(state swarm.UpdateState, want string) api.Replacement {
 		got = append(got, content[*referencedIDs(r.noun, r.service(name).Spec.TaskTemplate.ContainerSpec)["key"][0]])
 	}
 
-	now, err := r.c.Replacement(r.Context(), r.noun, "key")
+	now, err := r.c.Contents().Replacement(r.Context(), r.noun, "key")
 	r.must(err)
 	if text := strings.Join(got, " ") + " | " + strings.Join(stored, " "); text != want || now.State != state {
 		r.Fatalf("%s, %q; want %s, %q", now.State, text, state, want)
@@ -271,8 +271,8 @@ func TestReplaceWaitsForAnotherUpdate(t *testing.T) {
 func TestRemovalTakesAllVersions(t *testing.T) {
 	eachNoun(t, func(r rotation) {
 		remove := map[string]func() error{
-			nounSecret: func() error { return r.c.SecretRemove(r.Context(), "key") },
-			nounConfig: func() error { return r.c.ConfigRemove(r.Context(), "key") },
+			nounSecret: func() error { return r.c.Contents().SecretRemove(r.Context(), "key") },
+			nounConfig: func() error { return r.c.Contents().ConfigRemove(r.Context(), "key") },
 		}[r.noun]
 
 		r.replace("new")
@@ -298,7 +298,7 @@ func TestReplaceRefuses(t *testing.T) {
 		r.create(swarm.Annotations{Name: "shop_token.01234567", Labels: map[string]string{api.LabelStack: "shop", api.LabelDeploy: "file"}})
 		refuses := func(ref, data, want string) {
 			r.Helper()
-			if _, err := r.c.Replace(r.Context(), r.noun, ref, []byte(data)); err == nil || !strings.Contains(err.Error(), want) {
+			if _, err := r.c.Contents().Replace(r.Context(), r.noun, ref, []byte(data)); err == nil || !strings.Contains(err.Error(), want) {
 				r.Errorf("%s: %v, want %s", ref, err, want)
 			}
 		}
@@ -316,7 +316,7 @@ func TestRollbackOfAReplaceLeavesAStartingReplica(t *testing.T) {
 	eachNoun(t, func(r rotation) {
 		r.replace("new")
 		r.expect("updating", "new: new new new | new old")
-		_, record, err := r.c.loadCurrentVersion(r.Context(), r.noun, "key", false)
+		_, record, err := r.c.Contents().loadCurrentVersion(r.Context(), r.noun, "key", false)
 		r.must(err)
 		record.State, record.Begun = swarm.UpdateStateRollbackStarted, nil
 

@@ -17,7 +17,7 @@ type Reporter struct {
 
 // Tally returns all services with the state of their replicas.
 func (c Reporter) Tally(ctx context.Context) ([]servicestatus.Service, error) {
-	services, err := serviceKind.all(ctx, c.Control, false)
+	services, err := serviceKind.all(ctx, c.records(), false)
 	if err != nil {
 		return nil, err
 	}
@@ -29,7 +29,7 @@ func (c Reporter) count(ctx context.Context, services []*object.Service) ([]serv
 		return nil, nil
 	}
 
-	tasks, err := taskKind.all(ctx, c.Control, false)
+	tasks, err := taskKind.all(ctx, c.records(), false)
 	if err != nil {
 		return nil, err
 	}

@@ -37,12 +37,26 @@ var routeMarks = []struct {
 	{keyRouteCheck, hasRouteCheck, node.FeatureRouteChecks, "has a route with check or forwarded"},
 }
 
+// RouteClaims checks a service's routes, and settles their conflicts with other services.
+type RouteClaims struct {
+	records   records
+	sealer    Sealer
+	require   func(feature node.Feature, subject string) error
+	takesFrom []string
+	succeeds  bool
+}
+
+// RouteClaims returns the RouteClaims with the settings of c.
+func (c *Control) RouteClaims() RouteClaims {
+	return RouteClaims{records: c.records(), sealer: c.Sealer, require: c.Require, takesFrom: c.takesFrom, succeeds: c.succeeds}
+}
+
 // markRoutes returns the writes that update a service's marks, unless a host is too old for one. was is nil for a new service.
-func (c *Control) markRoutes(s, was *object.Service) (ops []store.Op, err error) {
+func (c RouteClaims) markRoutes(s, was *object.Service) (ops []store.Op, err error) {
 	for _, mark := range routeMarks {
 		switch {
 		case mark.applies(&s.Spec) || unfinished(s.Update) && mark.applies(s.Previous): // the leader may roll it back
-			if err := c.Require(mark.feature, "service "+s.Spec.Name+" "+mark.reason+", and so"); err != nil {
+			if err := c.require(mark.feature, "service "+s.Spec.Name+" "+mark.reason+", and so"); err != nil {
 				return nil, err
 			}
 			ops = append(ops, store.Op{Key: mark.key + s.ID, Value: []byte("{}")})
@@ -93,7 +107,7 @@ func (c *Control) takingAsAsked(spec *swarm.ServiceSpec) *Control {
 
 // claimRoutes refuses a service's routes, or its ports beside those of others. Otherwise it returns the writes that they need besides
 // the service's own. was is nil for a new service.
-func (c *Control) claimRoutes(ctx context.Context, s, was *object.Service, others []*object.Service, fresh bool) (txn store.Txn, err error) {
+func (c RouteClaims) claimRoutes(ctx context.Context, s, was *object.Service, others []*object.Service, fresh bool) (txn store.Txn, err error) {
 	if err := routing.Check(s.Spec); err != nil {
 		return txn, invalid("service %s: %v", s.Spec.Name, err)
 	}
@@ -188,14 +202,14 @@ func lostRoutes(was, now *swarm.ServiceSpec) []string {
 }
 
 // contestedPorts warns if a service that was just written wants a port on its replicas' hosts that routes need there, or the reverse.
-func (c *Control) contestedPorts(ctx context.Context, s *object.Service) (out []string) {
+func (w warner) contestedPorts(ctx context.Context, s *object.Service) (out []string) {
 	if !routed(&s.Spec) && hostEdgePort(s) == 0 {
 		return nil
 	}
 
 	// The write has succeeded, whatever fails here.
-	all, _ := serviceKind.all(ctx, c, false)
-	if !slices.ContainsFunc(all, func(v *object.Service) bool { return routed(&v.Spec) }) || c.someHostIsFree(ctx) {
+	all, _ := serviceKind.all(ctx, w.records, false)
+	if !slices.ContainsFunc(all, func(v *object.Service) bool { return routed(&v.Spec) }) || w.someHostIsFree(ctx) {
 		return nil
 	}
 
@@ -216,8 +230,8 @@ func hostEdgePort(s *object.Service) uint32 {
 }
 
 // someHostIsFree reports whether a host has no proxy.
-func (c *Control) someHostIsFree(ctx context.Context) bool {
-	edge, _ := object.ReadEdge(ctx, c.Store, false) // it is only for a warning
-	nodes, _ := c.Cluster.NodeList(ctx, nil)
+func (w warner) someHostIsFree(ctx context.Context) bool {
+	edge, _ := object.ReadEdge(ctx, w.records.store, false) // it is only for a warning
+	nodes, _ := w.records.cluster.NodeList(ctx, nil)
 	return slices.ContainsFunc(nodes, func(n swarm.Node) bool { return !edge.Serves(n.Spec.Role == swarm.NodeRoleWorker, n.Spec.Labels) })
 }

@@ -60,7 +60,7 @@ func mustApply(t *testing.T, c *Control, specs ...swarm.ServiceSpec) {
 func TestServiceFollowsOneFromTheFuture(t *testing.T) {
 	c := newControl(t)
 	mustApply(t, c, withRoutes("first", ""))
-	first, err := serviceKind.one(t.Context(), c, "first")
+	first, err := serviceKind.one(t.Context(), c.records(), "first")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -50,13 +50,13 @@ func purposeIn(r api.Route, noun, name string) string {
 }
 
 // checkRouteFiles refuses routes whose secrets or configs are missing, or whose passwords cannot be read.
-func (c *Control) checkRouteFiles(ctx context.Context, s *object.Service, fresh bool) error {
-	secrets, err := secretKind.neededByRoutes(ctx, c, s, routing.Secrets(s.Spec), fresh)
+func (c RouteClaims) checkRouteFiles(ctx context.Context, s *object.Service, fresh bool) error {
+	secrets, err := secretKind.neededByRoutes(ctx, c.records, s, routing.Secrets(s.Spec), fresh)
 	if err != nil {
 		return err
 	}
 	for _, name := range routing.PasswordSecrets(s.Spec) {
-		content, err := c.Sealer.Open(secrets[name].Sealed)
+		content, err := c.sealer.Open(secrets[name].Sealed)
 		if err != nil {
 			return fmt.Errorf("read secret %s: %w", name, err)
 		}
@@ -65,19 +65,19 @@ func (c *Control) checkRouteFiles(ctx context.Context, s *object.Service, fresh 
 		}
 	}
 
-	_, err = configKind.neededByRoutes(ctx, c, s, routing.Configs(s.Spec), fresh)
+	_, err = configKind.neededByRoutes(ctx, c.records, s, routing.Configs(s.Spec), fresh)
 	return err
 }
 
 // CheckRouteOptions lets a deploy refuse a service before anything has changed: if a host is too old for its routes, or a secret is
 // no password file. It passes over missing secrets, which the deploy may be about to create.
-func (c *Control) CheckRouteOptions(ctx context.Context, spec swarm.ServiceSpec) error {
+func (c RouteClaims) CheckRouteOptions(ctx context.Context, spec swarm.ServiceSpec) error {
 	s := &object.Service{Spec: spec}
 	if _, err := c.markRoutes(s, nil); err != nil {
 		return err
 	}
 	for _, name := range routing.PasswordSecrets(spec) {
-		if content := c.contentOf(ctx, name); content != nil {
+		if content := contentOf(ctx, c.records, c.sealer, name); content != nil {
 			if err := checkPasswords(name, content, s); err != nil {
 				return err
 			}
@@ -87,12 +87,12 @@ func (c *Control) CheckRouteOptions(ctx context.Context, spec swarm.ServiceSpec)
 }
 
 // neededByRoutes returns the named secrets or configs by name, or the error for the service whose routes lack one.
-func (k kind[T]) neededByRoutes(ctx context.Context, c *Control, s *object.Service, names []string, fresh bool) (map[string]*T, error) {
+func (k kind[T]) neededByRoutes(ctx context.Context, r records, s *object.Service, names []string, fresh bool) (map[string]*T, error) {
 	found := map[string]*T{}
 	if len(names) == 0 {
 		return found, nil
 	}
-	all, err := k.all(ctx, c, fresh)
+	all, err := k.all(ctx, r, fresh)
 	if err != nil {
 		return nil, err
 	}

@@ -23,11 +23,11 @@ func TestPasswordsAndPagesOfRoutes(t *testing.T) {
 	route := func(text string) string { return apply(t, c, withRoutes("web", text), api.ServiceOptions{}) }
 
 	for name, data := range map[string]string{"team": passwords, "plain": passwords + "bob:hunter2"} {
-		if _, err := c.SecretCreate(ctx, swarm.SecretSpec{Annotations: swarm.Annotations{Name: name}, Data: []byte(data)}); err != nil {
+		if _, err := c.Contents().SecretCreate(ctx, swarm.SecretSpec{Annotations: swarm.Annotations{Name: name}, Data: []byte(data)}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if _, err := c.ConfigCreate(ctx, swarm.ConfigSpec{Annotations: swarm.Annotations{Name: "sorry"}, Data: []byte("x")}); err != nil {
+	if _, err := c.Contents().ConfigCreate(ctx, swarm.ConfigSpec{Annotations: swarm.Annotations{Name: "sorry"}, Data: []byte("x")}); err != nil {
 		t.Fatal(err)
 	}
 
@@ -40,12 +40,12 @@ func TestPasswordsAndPagesOfRoutes(t *testing.T) {
 	want(route("a.com:80,auth=none"), "minictl secret create none")
 	want(route("a.com:80,error-page=none"), "minictl config create none")
 	want(route("a.com:80,auth=plain"), "secret plain, for the passwords of a.com: line 2")
-	want(fmt.Sprint(c.CheckRouteOptions(ctx, withRoutes("web", "a.com:80,auth=plain"))), "line 2")
+	want(fmt.Sprint(c.RouteClaims().CheckRouteOptions(ctx, withRoutes("web", "a.com:80,auth=plain"))), "line 2")
 
 	want(route("b.com:80 a.com:80,AUTH=team,error-page=sorry"), "https://b.com leads to the same pages")
-	want(fmt.Sprint(c.SecretRemove(ctx, "team")), "web (for the passwords of a.com)")
-	want(fmt.Sprint(c.ConfigRemove(ctx, "sorry")), "web (for the error page of a.com)")
-	_, err := c.Replace(ctx, nounSecret, "team", []byte("nonsense"))
+	want(fmt.Sprint(c.Contents().SecretRemove(ctx, "team")), "web (for the passwords of a.com)")
+	want(fmt.Sprint(c.Contents().ConfigRemove(ctx, "sorry")), "web (for the error page of a.com)")
+	_, err := c.Contents().Replace(ctx, nounSecret, "team", []byte("nonsense"))
 	want(fmt.Sprint(err), "line 1")
 
 	stored, _, err := c.Store.Range(ctx, object.KeyService, false)

@@ -17,17 +17,21 @@ func (c *Control) mergeService(ctx context.Context, key string, left map[string]
 }
 
 func (c *Control) mergeSecret(ctx context.Context, key string, left map[string][]byte) (string, error) {
-	return decoded(key, left[key], func(s *object.Secret) (string, error) { return "secret " + s.Spec.Name, c.keepSecret(ctx, s) })
+	return decoded(key, left[key], func(s *object.Secret) (string, error) {
+		return "secret " + s.Spec.Name, c.Contents().keepSecret(ctx, s)
+	})
 }
 
 func (c *Control) mergeBinding(ctx context.Context, key string, left map[string][]byte) (string, error) {
-	return decoded(key, left[key], func(b *object.Binding) (string, error) { return "the binding of " + b.String(), c.keepBinding(ctx, b) })
+	return decoded(key, left[key], func(b *object.Binding) (string, error) {
+		return "the binding of " + b.String(), c.Bindings().keepBinding(ctx, b)
+	})
 }
 
 func (c *Control) mergeConfig(ctx context.Context, key string, left map[string][]byte) (string, error) {
 	return decoded(key, left[key], func(s *object.Config) (string, error) {
 		s.Spec.Data = left[object.KeyConfigData+s.ID]
-		return "config " + s.Spec.Name, c.keepConfig(ctx, s)
+		return "config " + s.Spec.Name, c.Contents().keepConfig(ctx, s)
 	})
 }
 
@@ -46,9 +50,9 @@ func decoded[T any](key string, value []byte, keep func(*T) (string, error)) (wh
 
 // keepSecret seals the secret anew, because only the abandoned partition's hosts may have its key. If no live host has that
 // key, the secret is kept as it is, for when one returns.
-func (c *Control) keepSecret(ctx context.Context, s *object.Secret) error {
-	if data, err := c.Sealer.Open(s.Sealed); err == nil {
-		if s.Sealed, err = c.Sealer.Seal(data); err != nil {
+func (c Contents) keepSecret(ctx context.Context, s *object.Secret) error {
+	if data, err := c.sealer.Open(s.Sealed); err == nil {
+		if s.Sealed, err = c.sealer.Seal(data); err != nil {
 			return err
 		}
 	}
@@ -57,10 +61,10 @@ func (c *Control) keepSecret(ctx context.Context, s *object.Secret) error {
 	if err != nil {
 		return err
 	}
-	return secretKind.keep(ctx, c, s.Spec.Name, op)
+	return secretKind.keep(ctx, c.records, s.Spec.Name, op)
 }
 
-func (c *Control) keepConfig(ctx context.Context, s *object.Config) error {
+func (c Contents) keepConfig(ctx context.Context, s *object.Config) error {
 	if len(s.Spec.Data) == 0 && !object.Marked(s.Spec.Annotations, api.LabelEmpty) { // the cluster has seen it, and only its labels are new
 		return nil
 	}
@@ -69,29 +73,29 @@ func (c *Control) keepConfig(ctx context.Context, s *object.Config) error {
 	if err != nil {
 		return err
 	}
-	return configKind.keep(ctx, c, s.Spec.Name, ops...)
+	return configKind.keep(ctx, c.records, s.Spec.Name, ops...)
 }
 
 // keep writes an object, whose key is the first of ops, unless the cluster has it. Its name must be free.
-func (k kind[T]) keep(ctx context.Context, c *Control, name string, ops ...store.Op) error {
-	_, err := c.commit(ctx, "keep "+k.noun+" "+name, func(ctx context.Context, fresh bool) (store.Txn, error) {
-		if _, exists, err := store.Get(ctx, c.Store, ops[0].Key, fresh); err != nil || exists {
+func (k kind[T]) keep(ctx context.Context, r records, name string, ops ...store.Op) error {
+	_, err := r.commit(ctx, "keep "+k.noun+" "+name, func(ctx context.Context, fresh bool) (store.Txn, error) {
+		if _, exists, err := store.Get(ctx, r.store, ops[0].Key, fresh); err != nil || exists {
 			return store.Txn{}, err
 		}
-		return store.Txn{Then: ops}, k.nameFree(ctx, c, name, fresh)
+		return store.Txn{Then: ops}, k.nameFree(ctx, r, name, fresh)
 	})
 	return err
 }
 
 // keepBinding ties a replica to the data that it wrote in the abandoned partition, unless it has other data in the cluster.
-func (c *Control) keepBinding(ctx context.Context, was *object.Binding) error {
+func (bs Bindings) keepBinding(ctx context.Context, was *object.Binding) error {
 	if was.ID == "" {
 		return nil // it never started
 	}
 
-	_, err := c.commit(ctx, "keep the binding of "+was.String(), func(ctx context.Context, _ bool) (store.Txn, error) {
+	_, err := bs.records.commit(ctx, "keep the binding of "+was.String(), func(ctx context.Context, _ bool) (store.Txn, error) {
 		var now object.Binding
-		unchanged, err := store.GetJSON(ctx, c.Store, was.Key(), true, &now)
+		unchanged, err := store.GetJSON(ctx, bs.records.store, was.Key(), true, &now)
 		switch {
 		case err != nil || now.ID == was.ID:
 			return store.Txn{}, err

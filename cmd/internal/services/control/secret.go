@@ -10,18 +10,37 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
+// Contents is the API's back end for secrets and configs.
+type Contents struct {
+	records       records
+	prober        Prober
+	sealer        Sealer
+	require       func(feature node.Feature, subject string) error
+	certifies     func(name string, files ...[]byte) error                     // optional
+	tryACMESecret func(ctx context.Context, name string, content []byte) error // optional
+}
+
+// Contents returns the Contents with the settings of c.
+func (c *Control) Contents() Contents {
+	return Contents{
+		records: c.records(), prober: c.Prober(), sealer: c.Sealer, require: c.Require, certifies: c.Certifies,
+		tryACMESecret: c.TryACMESecret,
+	}
+}
+
 // SecretList lists the secrets that match f, without their data.
-func (c *Control) SecretList(ctx context.Context, f api.Filters) ([]swarm.Secret, error) {
+func (c Contents) SecretList(ctx context.Context, f api.Filters) ([]swarm.Secret, error) {
 	if err := f.Only("names", "name", "id", "label"); err != nil {
 		return nil, err
 	}
 
-	all, err := secretKind.all(ctx, c, false)
+	all, err := secretKind.all(ctx, c.records, false)
 	if err != nil {
 		return nil, err
 	}
@@ -57,8 +76,8 @@ func matchesNameOrID(f api.Filters, id, name string) bool {
 }
 
 // SecretInspect returns a secret without its data.
-func (c *Control) SecretInspect(ctx context.Context, ref string) (swarm.Secret, error) {
-	s, err := secretKind.one(ctx, c, ref)
+func (c Contents) SecretInspect(ctx context.Context, ref string) (swarm.Secret, error) {
+	s, err := secretKind.one(ctx, c.records, ref)
 	if err != nil {
 		return swarm.Secret{}, err
 	}
@@ -66,7 +85,7 @@ func (c *Control) SecretInspect(ctx context.Context, ref string) (swarm.Secret, 
 }
 
 // SecretCreate encrypts and stores a new secret.
-func (c *Control) SecretCreate(ctx context.Context, spec swarm.SecretSpec) (id string, err error) {
+func (c Contents) SecretCreate(ctx context.Context, spec swarm.SecretSpec) (id string, err error) {
 	if err := checkObject(spec.Annotations, spec.Templating); err != nil {
 		return "", err
 	}
@@ -76,7 +95,7 @@ func (c *Control) SecretCreate(ctx context.Context, spec swarm.SecretSpec) (id s
 	return secretKind.create(ctx, c, swarm.ConfigSpec{Annotations: spec.Annotations, Templating: spec.Templating, Data: spec.Data})
 }
 
-func (c *Control) checkSecret(a swarm.Annotations, data []byte) error {
+func (c Contents) checkSecret(a swarm.Annotations, data []byte) error {
 	if len(data) == 0 && !object.Marked(a, api.LabelEmpty) || len(data) >= api.MaxSecret {
 		return rpcError(invalidArgument, "secret data must be larger than 0 and less than %d bytes", api.MaxSecret)
 	}
@@ -84,15 +103,15 @@ func (c *Control) checkSecret(a swarm.Annotations, data []byte) error {
 }
 
 // SecretUpdate changes a secret's labels. A repeated stack deploy also sends the data, which must be unchanged.
-func (c *Control) SecretUpdate(ctx context.Context, ref string, version uint64, spec swarm.SecretSpec) error {
-	s, err := secretKind.one(ctx, c, ref)
+func (c Contents) SecretUpdate(ctx context.Context, ref string, version uint64, spec swarm.SecretSpec) error {
+	s, err := secretKind.one(ctx, c.records, ref)
 	if err != nil {
 		return err
 	}
 
 	same := s.Spec.Name == spec.Name && !retemplated(s.Spec.Templating, spec.Templating) && !remarked(s.Spec.Annotations, spec.Annotations)
 	if same && spec.Data != nil {
-		data, err := c.Sealer.Open(s.Sealed)
+		data, err := c.sealer.Open(s.Sealed)
 		if err != nil {
 			return fmt.Errorf("compare the data of secret %s: %w", s.Spec.Name, err)
 		}
@@ -104,15 +123,15 @@ func (c *Control) SecretUpdate(ctx context.Context, ref string, version uint64, 
 	}
 
 	s.Spec.Labels, s.Updated = spec.Labels, time.Now().UTC()
-	return c.relabel(ctx, "update secret "+s.Spec.Name, object.KeySecret+s.ID, version, s)
+	return c.records.relabel(ctx, "update secret "+s.Spec.Name, object.KeySecret+s.ID, version, s)
 }
 
 // relabel writes an object with new labels, if version is still current.
-func (c *Control) relabel(ctx context.Context, what, key string, version uint64, v any) error {
-	_, err := c.commit(ctx, what, func(ctx context.Context, fresh bool) (store.Txn, error) {
-		now, _, err := store.Get(ctx, c.Store, key, fresh)
+func (r records) relabel(ctx context.Context, what, key string, version uint64, v any) error {
+	_, err := r.commit(ctx, what, func(ctx context.Context, fresh bool) (store.Txn, error) {
+		now, _, err := store.Get(ctx, r.store, key, fresh)
 		if err != nil {
-			return store.Txn{}, c.Cluster.Explain(what, err)
+			return store.Txn{}, r.cluster.Explain(what, err)
 		}
 		if uint64(now.Rev) != version || version == 0 {
 			return store.Txn{}, outOfSequence()
@@ -124,8 +143,8 @@ func (c *Control) relabel(ctx context.Context, what, key string, version uint64,
 }
 
 // SecretRemove removes a secret that no service refers to.
-func (c *Control) SecretRemove(ctx context.Context, ref string) error {
-	s, err := secretKind.one(ctx, c, ref)
+func (c Contents) SecretRemove(ctx context.Context, ref string) error {
+	s, err := secretKind.one(ctx, c.records, ref)
 	if err != nil {
 		return err
 	}
@@ -133,17 +152,17 @@ func (c *Control) SecretRemove(ctx context.Context, ref string) error {
 }
 
 // removeUnused removes a secret or config with all its versions, unless a service needs one.
-func (c *Control) removeUnused(ctx context.Context, noun, name string) error {
-	_, err := c.commit(ctx, "remove "+noun+" "+name, func(ctx context.Context, fresh bool) (store.Txn, error) {
-		services, err := serviceKind.all(ctx, c, fresh)
+func (c Contents) removeUnused(ctx context.Context, noun, name string) error {
+	_, err := c.records.commit(ctx, "remove "+noun+" "+name, func(ctx context.Context, fresh bool) (store.Txn, error) {
+		services, err := serviceKind.all(ctx, c.records, fresh)
 		if err != nil {
 			return store.Txn{}, err
 		}
-		tasks, err := taskKind.all(ctx, c, fresh)
+		tasks, err := taskKind.all(ctx, c.records, fresh)
 		if err != nil {
 			return store.Txn{}, err
 		}
-		all, err := c.loadVersions(ctx, noun, fresh)
+		all, err := c.records.loadVersions(ctx, noun, fresh)
 		if err != nil {
 			return store.Txn{}, err
 		}
@@ -168,7 +187,7 @@ func (c *Control) removeUnused(ctx context.Context, noun, name string) error {
 		for _, e := range all {
 			txn.Then = append(txn.Then, deleteVersionOps(noun, e.id)...)
 		}
-		record, replaced, err := store.Get(ctx, c.Store, (&object.Replacement{Noun: noun, Name: name}).Key(), fresh)
+		record, replaced, err := store.Get(ctx, c.records.store, (&object.Replacement{Noun: noun, Name: name}).Key(), fresh)
 		if replaced {
 			txn.Then = append(txn.Then, store.Op{Key: record.Key, Delete: true})
 		}

@@ -38,7 +38,7 @@ func TestRemoveReplacedFiles(t *testing.T) {
 		put(t, c, object.KeyConfig+"old", object.Config{ID: "old"})
 		put(t, c, object.KeyConfigData+"old", "data")
 
-		for _, err := range []error{c.SecretRemove(t.Context(), "old"), c.ConfigRemove(t.Context(), "old")} {
+		for _, err := range []error{c.Contents().SecretRemove(t.Context(), "old"), c.Contents().ConfigRemove(t.Context(), "old")} {
 			if (err == nil) != (tt.refusal == "") || err != nil && !strings.Contains(err.Error(), tt.refusal+";") {
 				t.Errorf("%+v: %v", tt, err)
 			}

@@ -13,11 +13,9 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/verdict"
-	"github.com/minictl/minictl/cmd/internal/services/agent"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -25,18 +23,18 @@ import (
 func (c *Control) ServiceCreate(ctx context.Context, spec swarm.ServiceSpec, o api.ServiceOptions) (swarm.ServiceCreateResponse, error) {
 	c = c.takingAsAsked(&spec)
 	options := object.ParseOptions(spec.TaskTemplate)
-	conds, err := c.prepare(ctx, &spec)
+	conds, err := c.Checker().prepare(ctx, &spec)
 	if err == nil {
 		err = check(&spec)
 	}
 	if err == nil {
-		err = cmp.Or(c.checkRunnable(ctx, &spec, options, nil), checkAuth(o.RegistryAuth))
+		err = cmp.Or(c.Checker().checkRunnable(ctx, &spec, options, nil), checkAuth(o.RegistryAuth))
 	}
 	if err != nil {
 		return swarm.ServiceCreateResponse{}, err
 	}
 
-	pinned, err := c.pin(ctx, &spec, nil, o.RegistryAuth, o.Silence)
+	pinned, err := c.Pinner().pin(ctx, &spec, nil, o.RegistryAuth, o.Silence)
 	if err != nil {
 		return swarm.ServiceCreateResponse{}, err
 	}
@@ -55,40 +53,18 @@ func (c *Control) ServiceCreate(ctx context.Context, spec swarm.ServiceSpec, o a
 	if err := c.add(ctx, s, conds); err != nil {
 		return swarm.ServiceCreateResponse{}, err
 	}
-	return swarm.ServiceCreateResponse{ID: s.ID, Warnings: append(pinned.warnings, c.warnings(ctx, nil, s, true, o.Silence)...)}, nil
-}
-
-// checkRunnable refuses a spec whose tasks every host would reject. A service that has such tasks already can still be scaled.
-func (c *Control) checkRunnable(ctx context.Context, s *swarm.ServiceSpec, o object.Options, was *object.Service) error {
-	if err := c.checkJob(s); err != nil {
-		return err
-	}
-
-	networks, err := c.checkOptions(ctx, s, o)
-	if err != nil || was != nil && sameJSON(asSent(was).TaskTemplate, s.TaskTemplate) {
-		return err
-	}
-
-	// A missing volume plugin only gets a warning, so that the rest of a stack deploys, as on a Swarm without the plugin.
-	task := s.TaskTemplate
-	task.ContainerSpec = new(*task.ContainerSpec)
-	task.ContainerSpec.Mounts = slices.DeleteFunc(slices.Clone(task.ContainerSpec.Mounts), needsPlugin)
-
-	if err := agent.Check(task, o, networks); err != nil {
-		return fmt.Errorf("service %s: %w", s.Name, err)
-	}
-	return checkVolumes(s)
+	return swarm.ServiceCreateResponse{ID: s.ID, Warnings: append(pinned.warnings, c.warner().warnings(ctx, nil, s, true, o.Silence)...)}, nil
 }
 
 // add stores a new service unless it conflicts with another.
 func (c *Control) add(ctx context.Context, s *object.Service, conds []store.Cond) error {
 	name := s.Spec.Name
-	_, err := c.commit(ctx, "create service "+name, func(ctx context.Context, fresh bool) (store.Txn, error) {
-		others, err := serviceKind.all(ctx, c, fresh)
+	_, err := c.records().commit(ctx, "create service "+name, func(ctx context.Context, fresh bool) (store.Txn, error) {
+		others, err := serviceKind.all(ctx, c.records(), fresh)
 		if err != nil {
 			return store.Txn{}, err
 		}
-		if err := c.fits(ctx, s, nil, others, fresh); err != nil {
+		if err := c.Checker().fits(ctx, s, nil, others, fresh); err != nil {
 			return store.Txn{}, err
 		}
 		if slices.ContainsFunc(others, func(o *object.Service) bool { return strings.EqualFold(o.Spec.Name, name) }) {
@@ -111,12 +87,12 @@ func (c *Control) ServiceUpdate(
 ) (swarm.ServiceUpdateResponse, error) {
 	c = c.takingAsAsked(&spec)
 	options := object.ParseOptions(spec.TaskTemplate)
-	conds, err := c.prepare(ctx, &spec)
+	conds, err := c.Checker().prepare(ctx, &spec)
 	if err != nil {
 		return swarm.ServiceUpdateResponse{}, err
 	}
 
-	was, err := serviceKind.one(ctx, c, ref)
+	was, err := serviceKind.one(ctx, c.records(), ref)
 	if err != nil {
 		return swarm.ServiceUpdateResponse{}, err
 	}
@@ -137,10 +113,10 @@ func (c *Control) ServiceUpdate(
 	var pinned pinning
 	var baseline verdict.Baseline
 	if o.Rollback != "previous" {
-		if err := c.checkRunnable(ctx, &spec, options, was); err != nil {
+		if err := c.Checker().checkRunnable(ctx, &spec, options, was); err != nil {
 			return swarm.ServiceUpdateResponse{}, err
 		}
-		if pinned, err = c.pin(ctx, &spec, was, auth, o.Silence); err != nil {
+		if pinned, err = c.Pinner().pin(ctx, &spec, was, auth, o.Silence); err != nil {
 			return swarm.ServiceUpdateResponse{}, err
 		}
 		baseline = c.baselineForUpdate(ctx, was, spec)
@@ -148,8 +124,8 @@ func (c *Control) ServiceUpdate(
 
 	next := &object.Service{}
 	replaces := false
-	_, err = c.commit(ctx, "update service "+was.Spec.Name, func(ctx context.Context, fresh bool) (store.Txn, error) {
-		others, err := serviceKind.all(ctx, c, fresh)
+	_, err = c.records().commit(ctx, "update service "+was.Spec.Name, func(ctx context.Context, fresh bool) (store.Txn, error) {
+		others, err := serviceKind.all(ctx, c.records(), fresh)
 		if err != nil {
 			return store.Txn{}, err
 		}
@@ -169,10 +145,10 @@ func (c *Control) ServiceUpdate(
 			}
 			requested = change{spec: *was.Previous, auth: was.PreviousAuth, resolved: was.Resolved, inferred: was.InferredBefore(), rollback: true}
 			requested.options = object.ParseOptions(requested.spec.TaskTemplate)
-			if conds, err = c.networks(ctx, &requested.spec); err != nil {
+			if conds, err = c.Checker().networks(ctx, &requested.spec); err != nil {
 				return store.Txn{}, err
 			}
-			if _, err := c.checkOptions(ctx, &requested.spec, requested.options); err != nil {
+			if _, err := c.Checker().checkOptions(ctx, &requested.spec, requested.options); err != nil {
 				return store.Txn{}, err
 			}
 		}
@@ -181,7 +157,7 @@ func (c *Control) ServiceUpdate(
 		if c.undoing {
 			next.Previous, next.PreviousAuth = nil, ""
 		}
-		if err := c.fits(ctx, next, was, others, fresh); err != nil {
+		if err := c.Checker().fits(ctx, next, was, others, fresh); err != nil {
 			return store.Txn{}, err
 		}
 
@@ -201,7 +177,7 @@ func (c *Control) ServiceUpdate(
 		return swarm.ServiceUpdateResponse{}, err
 	}
 
-	return swarm.ServiceUpdateResponse{Warnings: append(pinned.warnings, c.warnings(ctx, &was.Spec, next, replaces, o.Silence)...)}, nil
+	return swarm.ServiceUpdateResponse{Warnings: append(pinned.warnings, c.warner().warnings(ctx, &was.Spec, next, replaces, o.Silence)...)}, nil
 }
 
 // change is a requested update or rollback.
@@ -313,7 +289,7 @@ func authOf(was *object.Service, o api.ServiceOptions) (string, error) {
 
 // ServiceRebalance asks the leader to spread a service's replicas over the hosts again.
 func (c *Control) ServiceRebalance(ctx context.Context, ref string) error {
-	s, err := serviceKind.one(ctx, c, ref)
+	s, err := serviceKind.one(ctx, c.records(), ref)
 	if err != nil {
 		return err
 	}
@@ -321,33 +297,18 @@ func (c *Control) ServiceRebalance(ctx context.Context, ref string) error {
 		return invalid("service %s is %s: only the replicas of a replicated service can be spread again", s.Spec.Name, mode(&s.Spec))
 	}
 
-	return c.requestOfLeader(ctx, "rebalance service "+s.Spec.Name, s.ID, func(s *object.Service) { s.Rebalance = true })
-}
-
-// requestOfLeader stores a request in a service's record, and starts no update.
-func (c *Control) requestOfLeader(ctx context.Context, what, ref string, setRequest func(*object.Service)) error {
-	_, err := c.commit(ctx, what, func(ctx context.Context, _ bool) (store.Txn, error) {
-		now, err := serviceKind.one(ctx, c, ref)
-		if err != nil {
-			return store.Txn{}, err
-		}
-		asked := *now
-		setRequest(&asked)
-		op, err := object.Put(object.KeyService+now.ID, &asked)
-		return store.Txn{If: []store.Cond{{Key: op.Key, Rev: now.Rev}}, Then: []store.Op{op}}, err
-	})
-	return err
+	return c.records().requestOfLeader(ctx, "rebalance service "+s.Spec.Name, s.ID, func(s *object.Service) { s.Rebalance = true })
 }
 
 // ServiceRemove removes a service. It marks the tasks for removal in the same write, so that an immediate network
 // removal can see that they are ending.
 func (c *Control) ServiceRemove(ctx context.Context, ref string) error {
-	s, err := serviceKind.one(ctx, c, ref)
+	s, err := serviceKind.one(ctx, c.records(), ref)
 	if err != nil {
 		return err
 	}
 
-	_, err = c.commit(ctx, "remove service "+s.Spec.Name, func(ctx context.Context, fresh bool) (store.Txn, error) {
+	_, err = c.records().commit(ctx, "remove service "+s.Spec.Name, func(ctx context.Context, fresh bool) (store.Txn, error) {
 		now, exists, err := store.Get(ctx, c.Store, object.KeyService+s.ID, fresh)
 		if err != nil {
 			return store.Txn{}, c.Cluster.Explain("remove service "+s.Spec.Name, err)
@@ -391,82 +352,6 @@ func (c *Control) ServiceRemove(ctx context.Context, ref string) error {
 	return err
 }
 
-// prepare normalises a spec, and returns the conditions that its networks still exist.
-func (c *Control) prepare(ctx context.Context, spec *swarm.ServiceSpec) ([]store.Cond, error) {
-	conds, err := c.networks(ctx, spec)
-	if err != nil {
-		return nil, err
-	}
-	return conds, normalise(spec)
-}
-
-// networks replaces network names with IDs, and returns the conditions that those networks still exist.
-func (c *Control) networks(ctx context.Context, spec *swarm.ServiceSpec) ([]store.Cond, error) {
-	if len(spec.TaskTemplate.Networks) == 0 {
-		return nil, nil
-	}
-
-	var conds []store.Cond
-	on := slices.Clone(spec.TaskTemplate.Networks)
-	err := c.Cluster.ServiceNetworks(ctx, func(all []object.Network) error {
-		conds = nil
-		for i, asked := range spec.TaskTemplate.Networks {
-			n, err := pickNetwork(all, asked.Target)
-			if err == nil && n.Plugin {
-				err = c.Require(node.FeaturePluginNetworks, "a service on a plugin's network")
-			}
-			if err != nil {
-				return err
-			}
-			on[i].Target = n.ID
-			if n.Global || n.PerHost {
-				conds = append(conds, n.Unchanged)
-			}
-		}
-		return nil
-	})
-	if isNotFound(err) {
-		err = unclassed("%s", err.Error()) // docker answers 500 here, not 404
-	}
-
-	spec.TaskTemplate.Networks = on
-	return conds, err
-}
-
-func pickNetwork(all []object.Network, ref string) (object.Network, error) {
-	id, name := func(n object.Network) string { return n.ID }, func(n object.Network) string { return n.Spec.Name }
-	var global, local []object.Network
-	for _, n := range all {
-		if n.Global || n.PerHost {
-			global = append(global, n)
-		} else {
-			local = append(local, n)
-		}
-	}
-
-	n, err := find("network", global, ref, id, name)
-	if n.Spec.Ingress || ref == "ingress" && isNotFound(err) { // it exists only once a port is published
-		return n, rpcError(invalidArgument, `Service cannot be explicitly attached to the ingress network "ingress"`)
-	}
-	if n.Spec.Name == api.EdgeNetwork {
-		return n, invalid("the network %s is only for routes: a service gets there with --route, or x-routes in its file", api.EdgeNetwork)
-	}
-	if !isNotFound(err) {
-		return n, err
-	}
-
-	if n, err := find("network", local, ref, id, name); err == nil {
-		if n.Spec.Name == network.NetworkHost || n.Spec.Name == network.NetworkBridge { // their IDs differ on each host
-			n.ID = n.Spec.Name
-			return n, nil
-		}
-		return n, forbidden("The network %s cannot be used with services. Only networks scoped to the swarm can be used, "+
-			"such as those created with the overlay driver.",
-			n.Spec.Name)
-	}
-	return n, err
-}
-
 // networksOf returns the IDs of a service's cluster networks.
 func networksOf(s *swarm.ServiceSpec) (ids []string) {
 	for _, n := range s.TaskTemplate.Networks {
@@ -478,9 +363,9 @@ func networksOf(s *swarm.ServiceSpec) (ids []string) {
 }
 
 // overlaysOf returns the IDs of the networks on which a service has addresses. It refuses a plugin's network.
-func (c *Control) overlaysOf(ctx context.Context, s *swarm.ServiceSpec) ([]string, error) {
+func overlaysOf(ctx context.Context, cluster Cluster, s *swarm.ServiceSpec) ([]string, error) {
 	ids := networksOf(s)
-	err := c.Cluster.ServiceNetworks(ctx, func(all []object.Network) error {
+	err := cluster.ServiceNetworks(ctx, func(all []object.Network) error {
 		for _, n := range all {
 			if why := n.Refusal(s); why != "" && slices.Contains(ids, n.ID) {
 				return unsupported("%s", why)
@@ -492,29 +377,16 @@ func (c *Control) overlaysOf(ctx context.Context, s *swarm.ServiceSpec) ([]strin
 	return ids, err
 }
 
-// fits rejects conflicts with other services, and references to missing secrets and configs. was is nil for a new service.
-func (c *Control) fits(ctx context.Context, s, was *object.Service, others []*object.Service, fresh bool) error {
-	if err := cmp.Or(c.checkStop(s), portsFree(boundPorts(s), others), c.checkClaims(ctx, s, was, others)); err != nil {
-		return err
-	}
-	if s.Spec.EndpointSpec != nil {
-		if err := portsFree(s.Spec.EndpointSpec.Ports, others); err != nil {
-			return err
-		}
-	}
-	return c.checkReferences(ctx, s.Spec.TaskTemplate.ContainerSpec, fresh)
-}
-
 // write seals the service's credentials, claims its routes, assigns its ports and virtual IPs, and returns the transaction that stores
 // it. was is nil for a new service.
 func (c *Control) write(
 	ctx context.Context, s, was *object.Service, others []*object.Service, conds []store.Cond, fresh bool,
 ) (store.Txn, error) {
-	txn, err := c.claimRoutes(ctx, s, was, others, fresh)
+	txn, err := c.RouteClaims().claimRoutes(ctx, s, was, others, fresh)
 	if err != nil {
 		return store.Txn{}, err
 	}
-	if _, err := c.sealAuth(s); err != nil {
+	if _, err := c.Credentials().sealAuth(s); err != nil {
 		return store.Txn{}, err
 	}
 
@@ -533,7 +405,7 @@ func (c *Control) write(
 
 	txn.If, txn.Then = append(txn.If, conds...), append(txn.Then, markScheduled(s, was)...)
 	if e.Spec.Mode == swarm.ResolutionModeVIP {
-		overlays, err := c.overlaysOf(ctx, &s.Spec)
+		overlays, err := overlaysOf(ctx, c.Cluster, &s.Spec)
 		if err != nil {
 			return store.Txn{}, err
 		}

@@ -105,7 +105,7 @@ func TestUpdate(t *testing.T) {
 
 	stored := func() *object.Service {
 		t.Helper()
-		s, err := serviceKind.one(t.Context(), c, "web")
+		s, err := serviceKind.one(t.Context(), c.records(), "web")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -370,31 +370,31 @@ func TestEvents(t *testing.T) {
 	next("service remove", map[string]string{"name": "web"})
 
 	a := swarm.Annotations{Name: "key"}
-	if _, err := c.SecretCreate(t.Context(), swarm.SecretSpec{Annotations: a, Data: []byte("x")}); err != nil {
+	if _, err := c.Contents().SecretCreate(t.Context(), swarm.SecretSpec{Annotations: a, Data: []byte("x")}); err != nil {
 		t.Fatal(err)
 	}
 
 	next("secret create", map[string]string{"name": "key"})
-	if _, err := c.ConfigCreate(t.Context(), swarm.ConfigSpec{Annotations: a, Data: []byte("x")}); err != nil {
+	if _, err := c.Contents().ConfigCreate(t.Context(), swarm.ConfigSpec{Annotations: a, Data: []byte("x")}); err != nil {
 		t.Fatal(err)
 	}
 
 	next("config create", map[string]string{"name": "key"})
-	config, err := c.ConfigInspect(t.Context(), "key")
+	config, err := c.Contents().ConfigInspect(t.Context(), "key")
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	config.Spec.Labels["a"] = "b"
-	if err := c.ConfigUpdate(t.Context(), "key", config.Version.Index, config.Spec); err != nil {
+	if err := c.Contents().ConfigUpdate(t.Context(), "key", config.Version.Index, config.Spec); err != nil {
 		t.Fatal(err)
 	}
 
 	next("config update", map[string]string{"name": "key"})
-	if config, err = c.ConfigInspect(t.Context(), "key"); err != nil || string(config.Spec.Data) != "x" || config.Spec.Labels["a"] != "b" {
+	if config, err = c.Contents().ConfigInspect(t.Context(), "key"); err != nil || string(config.Spec.Data) != "x" || config.Spec.Labels["a"] != "b" {
 		t.Errorf("%+v, %v", config, err)
 	}
-	if err := c.SecretRemove(t.Context(), "key"); err != nil {
+	if err := c.Contents().SecretRemove(t.Context(), "key"); err != nil {
 		t.Fatal(err)
 	}
 	next("secret remove", map[string]string{"name": "key"})

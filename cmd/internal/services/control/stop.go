@@ -15,11 +15,11 @@ import (
 )
 
 // checkStop refuses to stop a service while a host could lead that would start it again.
-func (c *Control) checkStop(s *object.Service) error {
+func (c SpecChecker) checkStop(s *object.Service) error {
 	if !s.Stopped() {
 		return nil
 	}
-	return c.Require(node.FeatureStoppedServices, "stopping a service")
+	return c.require(node.FeatureStoppedServices, "stopping a service")
 }
 
 // stopsOrStarts reports whether that is all that tells two specs apart.
@@ -49,7 +49,7 @@ func stillStopped(was *swarm.ServiceSpec, now *object.Service) []string {
 
 // startStopped adds to txn that the service's replicas which have ended run again. The leader sees to that, as after a move.
 func (c *Control) startStopped(ctx context.Context, txn *store.Txn, s *object.Service, fresh bool) error {
-	tasks, err := taskKind.all(ctx, c, fresh)
+	tasks, err := taskKind.all(ctx, c.records(), fresh)
 	if err != nil {
 		return err
 	}

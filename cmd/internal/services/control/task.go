@@ -24,12 +24,12 @@ func (c Reporter) TaskList(ctx context.Context, f api.Filters) ([]swarm.Task, er
 		return nil, err
 	}
 
-	services, err := serviceKind.all(ctx, c.Control, false)
+	services, err := serviceKind.all(ctx, c.records(), false)
 	if err != nil {
 		return nil, err
 	}
 
-	filter, err := c.taskFilter(ctx, f, services)
+	filter, err := newTaskFilter(ctx, c.Cluster, f, services)
 	if err != nil {
 		return nil, err
 	}
@@ -55,7 +55,7 @@ const catchUp = time.Second
 // currentTasks reads the local replica, or asks the leader if that lags behind the routes. Otherwise a proxy that polls during
 // an update could see a replica gone and its successor not yet there, and have no server until its next poll.
 func (c Reporter) currentTasks(ctx context.Context) ([]*object.Task, taskDetails, error) {
-	tasks, err := taskKind.all(ctx, c.Control, false)
+	tasks, err := taskKind.all(ctx, c.records(), false)
 	if err != nil {
 		return nil, taskDetails{}, err
 	}
@@ -67,7 +67,7 @@ func (c Reporter) currentTasks(ctx context.Context) ([]*object.Task, taskDetails
 
 	brief, cancel := context.WithTimeout(ctx, catchUp)
 	defer cancel()
-	if fresh, err := taskKind.all(brief, c.Control, true); err == nil {
+	if fresh, err := taskKind.all(brief, c.records(), true); err == nil {
 		tasks = fresh
 	}
 
@@ -77,7 +77,7 @@ func (c Reporter) currentTasks(ctx context.Context) ([]*object.Task, taskDetails
 
 // TaskInspect returns a task by ID, container name or ID prefix.
 func (c Reporter) TaskInspect(ctx context.Context, ref string) (swarm.Task, error) {
-	tasks, err := taskKind.all(ctx, c.Control, false)
+	tasks, err := taskKind.all(ctx, c.records(), false)
 	if err != nil {
 		return swarm.Task{}, err
 	}
@@ -96,7 +96,7 @@ type taskFilter struct {
 	current         map[string]*object.Service // if set, only tasks that match these services' current specs
 }
 
-func (c *Control) taskFilter(ctx context.Context, f api.Filters, services []*object.Service) (taskFilter, error) {
+func newTaskFilter(ctx context.Context, cluster Cluster, f api.Filters, services []*object.Service) (taskFilter, error) {
 	w := taskFilter{Filters: f}
 	for ref := range f["service"] {
 		s, err := serviceKind.among(services, ref)
@@ -107,7 +107,7 @@ func (c *Control) taskFilter(ctx context.Context, f api.Filters, services []*obj
 	}
 
 	for ref := range f["node"] {
-		n, err := c.Cluster.NodeInspect(ctx, ref)
+		n, err := cluster.NodeInspect(ctx, ref)
 		if err != nil {
 			return w, err
 		}
@@ -170,10 +170,10 @@ type taskDetails struct {
 }
 
 func (c Reporter) details(ctx context.Context, tasks []*object.Task) (s taskDetails, err error) {
-	if s.networks, err = c.networksByID(ctx); err != nil {
+	if s.networks, err = networksByID(c.Cluster, ctx); err != nil {
 		return s, err
 	}
-	if s.closed, err = c.closedPorts(ctx, tasks); err != nil {
+	if s.closed, err = c.records().closedPorts(ctx, tasks); err != nil {
 		return s, err
 	}
 
@@ -255,9 +255,9 @@ func latest(a, b time.Time) time.Time {
 	return a
 }
 
-func (c *Control) networksByID(ctx context.Context) (map[string]swarm.Network, error) {
+func networksByID(cluster Cluster, ctx context.Context) (map[string]swarm.Network, error) {
 	out := map[string]swarm.Network{}
-	err := c.Cluster.ServiceNetworks(ctx, func(all []object.Network) error {
+	err := cluster.ServiceNetworks(ctx, func(all []object.Network) error {
 		for _, n := range all {
 			out[n.ID] = n.Network
 		}

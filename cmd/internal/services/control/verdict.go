@@ -13,7 +13,7 @@ import (
 
 // Verdicts says of each service in the request whether it is converging, ready or failed.
 func (c Reporter) Verdicts(ctx context.Context, request api.VerdictRequest) (api.VerdictResponse, error) {
-	services, err := serviceKind.all(ctx, c.Control, false)
+	services, err := serviceKind.all(ctx, c.records(), false)
 	if err != nil {
 		return api.VerdictResponse{}, err
 	}

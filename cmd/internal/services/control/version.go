@@ -27,16 +27,16 @@ type contentVersion struct {
 }
 
 // loadVersions returns all versions of all secrets, or of all configs.
-func (c *Control) loadVersions(ctx context.Context, noun string, fresh bool) (out []contentVersion, err error) {
+func (r records) loadVersions(ctx context.Context, noun string, fresh bool) (out []contentVersion, err error) {
 	if noun == nounConfig {
 		var all []*object.Config
-		all, err = object.ConfigVersions(ctx, c.Store, fresh)
+		all, err = object.ConfigVersions(ctx, r.store, fresh)
 		for _, v := range all {
 			out = append(out, contentVersion{v.ID, v.Spec})
 		}
 	} else {
 		var all []*object.Secret
-		all, err = object.SecretVersions(ctx, c.Store, fresh)
+		all, err = object.SecretVersions(ctx, r.store, fresh)
 		for _, v := range all {
 			spec := swarm.ConfigSpec{Annotations: v.Spec.Annotations, Templating: v.Spec.Templating, Data: v.Sealed}
 			out = append(out, contentVersion{v.ID, spec})
@@ -44,22 +44,22 @@ func (c *Control) loadVersions(ctx context.Context, noun string, fresh bool) (ou
 	}
 
 	if err != nil {
-		return nil, c.Cluster.Explain("read "+noun+"s", err)
+		return nil, r.cluster.Explain("read "+noun+"s", err)
 	}
 	return out, nil
 }
 
 // hasContent reports whether a version's content equals data. It is false for a secret that can no longer be decrypted.
-func (c *Control) hasContent(noun string, version contentVersion, data []byte) bool {
+func (c Contents) hasContent(noun string, version contentVersion, data []byte) bool {
 	if noun == nounConfig {
 		return bytes.Equal(version.spec.Data, data)
 	}
-	plain, err := c.Sealer.Open(version.spec.Data)
+	plain, err := c.sealer.Open(version.spec.Data)
 	return err == nil && bytes.Equal(plain, data)
 }
 
 // putVersionOps validates a new secret or config, and returns the writes that store it. spec.Data is plain text.
-func (c *Control) putVersionOps(noun, id string, spec swarm.ConfigSpec) ([]store.Op, error) {
+func (c Contents) putVersionOps(noun, id string, spec swarm.ConfigSpec) ([]store.Op, error) {
 	now := time.Now().UTC()
 	if noun == nounConfig {
 		if err := c.checkConfig(spec); err != nil {
@@ -72,7 +72,7 @@ func (c *Control) putVersionOps(noun, id string, spec swarm.ConfigSpec) ([]store
 	if err := c.checkSecret(secret.Annotations, spec.Data); err != nil {
 		return nil, err
 	}
-	sealed, err := c.Sealer.Seal(spec.Data)
+	sealed, err := c.sealer.Seal(spec.Data)
 	if err != nil {
 		return nil, err
 	}
@@ -136,7 +136,7 @@ func cloneEach[T any](all []*T) []*T {
 }
 
 // checkReferences rejects references to missing secrets and configs.
-func (c *Control) checkReferences(ctx context.Context, spec *swarm.ContainerSpec, fresh bool) error {
+func (c SpecChecker) checkReferences(ctx context.Context, spec *swarm.ContainerSpec, fresh bool) error {
 	var secrets, configs []objectRef
 	for _, ref := range spec.Secrets {
 		secrets = append(secrets, objectRef{ref.SecretID, ref.SecretName})
@@ -151,8 +151,8 @@ func (c *Control) checkReferences(ctx context.Context, spec *swarm.ContainerSpec
 	config := configKind
 	config.read = object.ConfigVersions
 
-	if err := secret.checkExist(ctx, c, secrets, fresh); err != nil {
+	if err := secret.checkExist(ctx, c.records, secrets, fresh); err != nil {
 		return err
 	}
-	return config.checkExist(ctx, c, configs, fresh)
+	return config.checkExist(ctx, c.records, configs, fresh)
 }

@@ -14,9 +14,23 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
 
+// warner words the warnings about a service that has been stored.
+type warner struct {
+	records         records
+	credentials     Credentials
+	bindings        Bindings
+	declaredVolumes func(ctx context.Context, ref, registryAuth string) []string // optional
+}
+
+func (c *Control) warner() warner {
+	return warner{
+		records: c.records(), credentials: c.Credentials(), bindings: c.Bindings(), declaredVolumes: c.DeclaredVolumes,
+	}
+}
+
 // warnings returns advice on a service that was just written. was is nil for a new one.
-func (c *Control) warnings(ctx context.Context, was *swarm.ServiceSpec, now *object.Service, replaces bool, silence []api.Code) (out []string) {
-	out = slices.Concat(c.inert(ctx, &now.Spec), c.contestedPorts(ctx, now), restrictionWarnings(was, &now.Spec))
+func (w warner) warnings(ctx context.Context, was *swarm.ServiceSpec, now *object.Service, replaces bool, silence []api.Code) (out []string) {
+	out = slices.Concat(w.inert(ctx, &now.Spec), w.contestedPorts(ctx, now), restrictionWarnings(was, &now.Spec))
 	if !slices.Contains(silence, api.CodeStopped) {
 		out = append(out, stillStopped(was, now)...)
 	}
@@ -26,14 +40,14 @@ func (c *Control) warnings(ctx context.Context, was *swarm.ServiceSpec, now *obj
 	if !slices.Contains(silence, api.CodeRoutesLost) {
 		out = append(out, lostRoutes(was, &now.Spec)...)
 	}
-	if replaces && c.DeclaredVolumes != nil {
-		out = append(out, volumebinding.AnonymousAdvice(now, c.DeclaredVolumes(ctx, imageOf(now), c.openAuth(now.Auth)))...)
+	if replaces && w.declaredVolumes != nil {
+		out = append(out, volumebinding.AnonymousAdvice(now, w.declaredVolumes(ctx, imageOf(now), w.credentials.openAuth(now.Auth)))...)
 	}
 	if len(now.Mounts()) == 0 {
 		return out
 	}
 
-	state, err := c.BindState(ctx, false)
+	state, err := w.bindings.BindState(ctx, false)
 	if err != nil {
 		return out // the write has succeeded all the same
 	}

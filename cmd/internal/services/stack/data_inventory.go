@@ -36,7 +36,7 @@ type dataInventory struct {
 
 // loadDataInventory reads the inventory for one stack.
 func (s *Stacks) loadDataInventory(ctx context.Context, state *clusterState, h *history) (dataInventory, error) {
-	bindState, err := s.Services.BindState(ctx, store.ReadLocal)
+	bindState, err := s.Services.Bindings().BindState(ctx, store.ReadLocal)
 	if err != nil {
 		return dataInventory{}, err
 	}

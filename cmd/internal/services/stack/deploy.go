@@ -222,7 +222,7 @@ func (s *Stacks) planDeployment(ctx context.Context, name string, req api.StackD
 		return nil, err
 	}
 	if isRollbackRequest(req) {
-		if state.bindState, err = s.Services.BindState(ctx, store.ReadLocal); err != nil {
+		if state.bindState, err = s.Services.Bindings().BindState(ctx, store.ReadLocal); err != nil {
 			return nil, err
 		}
 	}
@@ -266,7 +266,7 @@ func (s *Stacks) checkDeployment(ctx context.Context, d *deployment) (api.StackP
 	}
 	refusals = append(refusals, conflicts(d.state, d.target.toApply, d.target.toRemove)...)
 	for _, service := range d.target.toApply.Services {
-		if err := s.Services.CheckRouteOptions(ctx, service.Spec); err != nil {
+		if err := s.Services.RouteClaims().CheckRouteOptions(ctx, service.Spec); err != nil {
 			refusals = append(refusals, err.Error())
 		}
 	}
@@ -313,8 +313,8 @@ func (s *Stacks) checkPlatformsAndData(ctx context.Context, d *deployment) (data
 
 		// PredictPlatforms writes the image's platforms into the spec.
 		was := serviceNamed(inventory.services, st.Spec.Name)
-		platforms := s.Services.PredictPlatforms(ctx, &steps[i].Spec, was, d.state.nodes)
-		devices := s.Services.PredictDevices(&steps[i].Spec, was, d.state.nodes)
+		platforms := s.Services.Pinner().PredictPlatforms(ctx, &steps[i].Spec, was, d.state.nodes)
+		devices := s.Services.Checker().PredictDevices(&steps[i].Spec, was, d.state.nodes)
 		for _, reach := range []control.Reach{platforms, devices} {
 			if reach.Refusal != "" {
 				refusals = append(refusals, reach.Refusal)

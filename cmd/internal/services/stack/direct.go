@@ -20,11 +20,14 @@ import (
 // If an object cannot be read, the request is passed on all the same, for Docker's own error.
 type Direct struct {
 	control.Reporter
+	control.Contents
 	stacks *Stacks
 }
 
 // Direct returns the back end for users' requests.
-func (s *Stacks) Direct() Direct { return Direct{Reporter: s.Services, stacks: s} }
+func (s *Stacks) Direct() Direct {
+	return Direct{Reporter: s.Services, Contents: s.Services.Contents(), stacks: s}
+}
 
 // ServiceCreate implements servicerouter.Backend.
 func (d Direct) ServiceCreate(ctx context.Context, spec swarm.ServiceSpec, o api.ServiceOptions) (swarm.ServiceCreateResponse, error) {
@@ -116,13 +119,13 @@ func (d Direct) ServiceRemove(ctx context.Context, ref string) error {
 // SecretRemove implements secretrouter.SecretBackend. Even an unused secret may be needed for a rollback.
 func (d Direct) SecretRemove(ctx context.Context, ref string) error {
 	secret, _ := d.SecretInspect(ctx, ref)
-	return d.remove(ctx, "secret", secret.Spec.Annotations, func() error { return d.Reporter.SecretRemove(ctx, ref) })
+	return d.remove(ctx, "secret", secret.Spec.Annotations, func() error { return d.Contents.SecretRemove(ctx, ref) })
 }
 
 // ConfigRemove implements secretrouter.ConfigBackend.
 func (d Direct) ConfigRemove(ctx context.Context, ref string) error {
 	config, _ := d.ConfigInspect(ctx, ref)
-	return d.remove(ctx, "config", config.Spec.Annotations, func() error { return d.Reporter.ConfigRemove(ctx, ref) })
+	return d.remove(ctx, "config", config.Spec.Annotations, func() error { return d.Contents.ConfigRemove(ctx, ref) })
 }
 
 func (d Direct) remove(ctx context.Context, noun string, named swarm.Annotations, removeObject func() error) error {
@@ -143,7 +146,7 @@ func (d Direct) remove(ctx context.Context, noun string, named swarm.Annotations
 
 // Replace implements secretrouter.ReplaceBackend. The change goes into the journal of each stack that uses the secret or config.
 func (d Direct) Replace(ctx context.Context, noun, ref string, data []byte) (api.Replacement, error) {
-	result, err := d.Reporter.Replace(ctx, noun, ref, data)
+	result, err := d.Contents.Replace(ctx, noun, ref, data)
 	if err != nil || result.ID == "" {
 		return result, err
 	}

@@ -185,10 +185,10 @@ func (s *Stacks) removeUnusedObjects(ctx context.Context, name string) error {
 	var errs []error
 	unused := findGarbage(state, newHistory(name))
 	for _, id := range unused.secrets {
-		errs = append(errs, s.Services.SecretRemove(ctx, id))
+		errs = append(errs, s.Services.Contents().SecretRemove(ctx, id))
 	}
 	for _, id := range unused.configs {
-		errs = append(errs, s.Services.ConfigRemove(ctx, id))
+		errs = append(errs, s.Services.Contents().ConfigRemove(ctx, id))
 	}
 	for _, id := range unused.networks {
 		errs = append(errs, s.Networks.NetworkRemove(ctx, id))

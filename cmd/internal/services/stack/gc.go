@@ -83,7 +83,7 @@ func (r *rolloutRunner) collectGarbage(ctx context.Context, state *clusterState,
 	}
 
 	// Errors are ignored. The daemon refuses to remove an object that a replica still uses, and the next rollout tries again.
-	guarded := r.Services.WithGuard(requireNoOtherDeploy)
+	guarded := r.Services.WithGuard(requireNoOtherDeploy).Contents()
 	for _, id := range unused.secrets {
 		_ = guarded.SecretRemove(ctx, id)
 	}

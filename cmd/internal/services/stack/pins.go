@@ -57,7 +57,7 @@ func (s *Stacks) pinToData(ctx context.Context, fresh bool) error {
 	if hasOlderHost := s.Services.Require(node.FeatureFollowData, "") != nil; hasOlderHost {
 		return nil
 	}
-	state, err := s.Services.BindState(ctx, fresh)
+	state, err := s.Services.Bindings().BindState(ctx, fresh)
 	if err != nil {
 		return err
 	}
@@ -169,7 +169,7 @@ func (s *Stacks) StackRelocate(ctx context.Context, req api.RelocationRequest) (
 	if err := s.Services.Require(node.FeatureFollowData, "the evacuation of a host"); err != nil {
 		return result, err
 	}
-	state, err := s.Services.BindState(ctx, store.ReadFromLeader)
+	state, err := s.Services.Bindings().BindState(ctx, store.ReadFromLeader)
 	if err != nil {
 		return result, err
 	}

@@ -58,7 +58,7 @@ func (s *Stacks) checkMayExpire(d *deployment, present policy) error {
 
 // checkNewVolumes refuses to give a preview a volume in which another service has left data.
 func (s *Stacks) checkNewVolumes(ctx context.Context, d *deployment, present policy) error {
-	bindState, err := s.Services.BindState(ctx, store.ReadLocal)
+	bindState, err := s.Services.Bindings().BindState(ctx, store.ReadLocal)
 	if err != nil {
 		return err
 	}

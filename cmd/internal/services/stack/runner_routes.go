@@ -28,7 +28,7 @@ func (s *Stacks) takeBaseline(ctx context.Context, stackName string, req api.Sta
 	if err != nil {
 		return nil // planning reads the state again, and reports the error
 	}
-	return s.Services.TakeBaseline(ctx, state.ownSpecs()...)
+	return s.Services.Prober().TakeBaseline(ctx, state.ownSpecs()...)
 }
 
 func (s *clusterState) ownSpecs() (specs []swarm.ServiceSpec) {
@@ -60,7 +60,7 @@ func (r *rolloutRunner) verifyRoutes(ctx context.Context, state *clusterState) e
 		st := r.plan.Steps.step(spec.Name)
 		return st != nil && st.Action == remove
 	})
-	probes := r.Services.ProbeRoutes(ctx, specs, routeProbeTimeout)
+	probes := r.Services.Prober().ProbeRoutes(ctx, specs, routeProbeTimeout)
 	probes = slices.DeleteFunc(probes, func(probe api.ReplicaProbe) bool {
 		_, service := state.taskWithService(probe.Task)
 		return service == nil // the task is newer than state

@@ -79,11 +79,11 @@ func (s *Stacks) loadState(ctx context.Context, name string) (*clusterState, err
 
 // loadSecretsAndConfigs reads the cluster's secrets and configs into state.
 func (s *Stacks) loadSecretsAndConfigs(ctx context.Context, state *clusterState) error {
-	secrets, err := s.Services.SecretList(ctx, nil)
+	secrets, err := s.Services.Contents().SecretList(ctx, nil)
 	if err != nil {
 		return err
 	}
-	configs, err := s.Services.ConfigList(ctx, nil)
+	configs, err := s.Services.Contents().ConfigList(ctx, nil)
 	if err != nil {
 		return err
 	}
