@@ -130,6 +130,9 @@ func TestOneReleaseServes(t *testing.T) {
 	}
 	files := worker.MustMinictl("exec", replicas[0], "sh", "-c", "cd /www/assets && echo *.js chunks/* && cat manifest.json")
 	wantMatch(t, "the worker's assets", files, `^app-1.js app-2.js chunks/chunk-1.js chunks/chunk-2.js\n1$`)
+
+	out := f.folder.run(manager, 0, "sed -i s,/www/assets,/www/asets, compose.yaml && minictl deploy")
+	wantMatch(t, "a mistyped path", out, `WARNING: the image of front_web has no directory /www/asets`)
 }
 
 // TestRequestsStayOnTheirHost counts which replicas answer through one host, when it is idle and when it is busy.

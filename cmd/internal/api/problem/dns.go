@@ -36,7 +36,7 @@ var (
 		Severity: api.SeverityWarning,
 		Headline: "{name} points elsewhere",
 		Meaning:  "It has a record that is no host's, which minictl leaves alone. This is a note if the cluster trusts a load balancer.",
-		Remedy:   "Delete the record, unless you mean to have it.",
+		Remedy:   "If you mean to have that record, you need do nothing.",
 		One:      "1 name points elsewhere",
 		Many:     "%d names point elsewhere",
 	})

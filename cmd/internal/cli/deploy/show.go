@@ -121,6 +121,9 @@ func (d *deployer) showResult(ctx context.Context, stack *stackState, rollout *a
 	}
 	d.showAddresses(ctx, stack)
 	d.console.Warn(taskWarnings(stack))
+	if changed {
+		d.console.Warn(d.assetWarnings(ctx, stack))
+	}
 }
 
 // resultMessage returns a deploy's closing sentence. unapplied is the number of warnings about parts of the compose

@@ -135,6 +135,11 @@ func Summarize(domains []api.DNSDomainStatus) (lines []string) {
 			continue
 		}
 
+		if domain.Error != "" {
+			lines = append(lines, fmt.Sprintf("The DNS records of %s cannot be changed now, so they may still lead to any host.", domain.Name))
+			continue
+		}
+
 		var hosts, exceptions []string
 		for _, h := range domain.Hosts {
 			if h.LeftOut == "" {

@@ -65,7 +65,7 @@ func (e *evacuation) apply(ctx context.Context) error {
 	// The drain has taken the host out of DNS, but it must not be switched off while visitors still have its address.
 	if e.isUp && len(e.obstacles) == 0 {
 		if err := e.leaveDNS(ctx); err != nil {
-			e.addObstacle("DNS", err)
+			e.addObstacle("its visitors", err)
 		}
 	}
 	return e.report(ctx, moved)

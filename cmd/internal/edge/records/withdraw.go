@@ -27,7 +27,11 @@ const (
 )
 
 // callWithdraw is Backend.advance for a worker that leaves. A worker can withdraw only itself.
-var callWithdraw = rpc.Call[struct{}, progress]{Name: "stream/dns-withdraw", Callers: rpc.Members, Idempotent: true}
+var callWithdraw = rpc.Call[withdrawRequest, progress]{Name: "stream/dns-withdraw", Callers: rpc.Members, Idempotent: true}
+
+type withdrawRequest struct {
+	End bool `json:",omitempty"` // the worker has given up
+}
 
 // progress is the state of a withdrawal.
 type progress struct {
@@ -38,7 +42,12 @@ type progress struct {
 
 // WithdrawHandler returns the handler with which a manager serves its workers.
 func WithdrawHandler(backend func() *Backend) rpc.Handler {
-	return callWithdraw.Handle(func(ctx context.Context, _ struct{}) (progress, error) { return backend().advance(ctx, rpc.Peer(ctx)) })
+	return callWithdraw.Handle(func(ctx context.Context, req withdrawRequest) (progress, error) {
+		if req.End {
+			return progress{}, backend().DNSEndWithdrawal(ctx, string(rpc.Peer(ctx)))
+		}
+		return backend().advance(ctx, rpc.Peer(ctx))
+	})
 }
 
 // DNSWithdraw takes a host out of the records, and returns once no visitor is sent there any more.
@@ -47,7 +56,11 @@ func (b *Backend) DNSWithdraw(ctx context.Context, ref string) (api.DNSWithdrawa
 	if err != nil {
 		return api.DNSWithdrawal{}, err
 	}
-	return awaitWithdrawal(ctx, member.Name, func() (progress, error) { return b.advance(ctx, member.ID) })
+	result, err := awaitWithdrawal(ctx, member.Name, func() (progress, error) { return b.advance(ctx, member.ID) })
+	if err != nil && ctx.Err() == nil {
+		_ = b.DNSEndWithdrawal(ctx, ref) // the host stays in service, and a withdrawal also ends by itself
+	}
+	return result, err
 }
 
 // WithdrawSelf is DNSWithdraw for this host, which may be a worker.
@@ -64,25 +77,28 @@ func (b *Backend) WithdrawSelf(ctx context.Context) error {
 	// Only a manager knows whether the cluster keeps records. Without one, the leave fails by itself, and says why.
 	hasRecords := false
 	_, err = awaitWithdrawal(ctx, self.Name, func() (progress, error) {
-		state, hasAnswer, err := b.askManagers(ctx)
+		state, hasAnswer, err := b.askManagers(ctx, withdrawRequest{})
 		hasRecords = hasRecords || hasAnswer
 		if !hasRecords {
 			return progress{IsDone: true}, nil
 		}
 		return state, err
 	})
+	if err != nil {
+		_, _, _ = b.askManagers(ctx, withdrawRequest{End: true}) // as in DNSWithdraw
+	}
 	return err
 }
 
 // askManagers returns the first answer to callWithdraw of a manager that knows the call.
-func (b *Backend) askManagers(ctx context.Context) (state progress, hasAnswer bool, err error) {
+func (b *Backend) askManagers(ctx context.Context, req withdrawRequest) (state progress, hasAnswer bool, err error) {
 	err = errors.New("no manager answers")
 	for _, m := range b.Members() {
 		if m.IsWorker() || m.Witness || !m.Alive() || !m.Supports(node.FeatureDNSRecords) {
 			continue
 		}
 		callCtx, cancel := context.WithTimeout(ctx, 3*callTimeout)
-		state, err = callWithdraw.Do(callCtx, b.Peers, m.ID, struct{}{})
+		state, err = callWithdraw.Do(callCtx, b.Peers, m.ID, req)
 		cancel()
 		if _, isAnswer := errors.AsType[*rpc.Error](err); err == nil || isAnswer {
 			return state, true, err

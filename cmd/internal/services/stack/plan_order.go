@@ -49,7 +49,7 @@ func (st *step) explainOrder(state *clusterState) {
 // explainSwitch says if the switch of a service's routes costs more than one replica.
 func (st *step) explainSwitch() {
 	switchesRoutes := st.Spec.Labels[api.LabelSwitchRoutes] == "true" && st.Spec.Labels[api.LabelRoutes] != ""
-	if switchesRoutes && st.Spec.UpdateConfig.Order != swarm.UpdateOrderStartFirst && replicasOf(st.Spec) > 2 {
+	if switchesRoutes && st.Spec.UpdateConfig.Order != swarm.UpdateOrderStartFirst && replicasOf(st.Spec) > 1 {
 		st.Reasons = append(st.Reasons, "stops first, so for a while half of its replicas have all visitors; "+
 			"to let two releases serve instead, set deploy: {update_config: {parallelism: 1}}")
 	}
