@@ -212,17 +212,3 @@ func (p *placer) leaveFailingHost(s *object.Service, sl *slot) {
 		p.draft.end(head, schedule.WhyNeverWorked)
 	}
 }
-
-// stopsLater reports whether a task on a held volume goes on serving for now. The move or the restore cannot proceed before a queue
-// worker on the same host has finished its work, and visitors should not wait for that too.
-func (p *placer) stopsLater(s *object.Service, t *object.Task) bool {
-	if !p.draft.data.Held(t) || !t.Serves() || !p.stacks.getsRequests(s, t) {
-		return false
-	}
-
-	return slices.ContainsFunc(p.draft.services, func(other *object.Service) bool {
-		return slices.ContainsFunc(p.draft.unended[other.Spec.Name], func(o *object.Task) bool {
-			return o.Node == t.Node && mayRun(o) && p.draft.data.Held(o) && !p.stacks.getsRequests(other, o)
-		})
-	})
-}

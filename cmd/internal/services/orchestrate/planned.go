@@ -2,6 +2,7 @@ package orchestrate
 
 import (
 	"maps"
+	"slices"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -31,6 +32,20 @@ func leavesGently(nodes map[string]object.Node, t *object.Task) bool {
 // mayFinish reports whether a task stays on a node that it would have to leave, until its run has ended.
 func (e *evictions) mayFinish(s *object.Service, t *object.Task) bool {
 	return leavesGently(e.draft.nodes, t) && e.stacks.isRun(s, t)
+}
+
+// stopsLater reports whether a task on a held volume goes on serving for now. The move or the restore cannot proceed before a queue
+// worker on the same host has finished its work, and visitors should not wait for that too.
+func (p *placer) stopsLater(s *object.Service, t *object.Task) bool {
+	if !p.draft.data.Held(t) || !t.Serves() || !p.stacks.getsRequests(s, t) {
+		return false
+	}
+
+	return slices.ContainsFunc(p.draft.services, func(other *object.Service) bool {
+		return slices.ContainsFunc(p.draft.unended[other.Spec.Name], func(o *object.Task) bool {
+			return o.Node == t.Node && mayRun(o) && p.draft.data.Held(o) && !p.stacks.getsRequests(other, o)
+		})
+	})
 }
 
 // isDeclaredServer reports whether a task has a route or a published port.
