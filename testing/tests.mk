@@ -8,7 +8,7 @@ EARLIER_RELEASES := $(filter-out $(LAST_RELEASE),$(RELEASES))
 
 # The stages of each tier. A test chooses its tier with the package testing/tier. Fuzzing is last, since a finding adds a source file.
 STAGES_ci      := vet check manual packages end-to-end clients race-sample test-ci test-upgrade test-stock-sample
-STAGES_release := long-packages long-end-to-end $(EARLIER_RELEASES:%=data-of-%) test-distance test-swarm test-compose test-apps test-guide
+STAGES_release := long-packages long-end-to-end $(EARLIER_RELEASES:%=data-of-%) test-distance test-swarm test-compose test-adopt test-apps test-guide
 STAGES_soak    := test-soak walks swarm-walk race virtual-time test-kernel test-crun test-fast-path test-rpm test-databases test-https
 STAGES_soak    += $(EARLIER_RELEASES:%=upgrade-from-%) long-distance proof-daily chaos test-quiet test-systems test-stock-12 test-stock fuzz
 
@@ -137,7 +137,7 @@ test-stock-sample: #: ci: the demo and the tests of limits, on an emulated stock
 
 # Parts of release-check
 
-.PHONY: test-long long-packages long-end-to-end race test-distance test-swarm test-compose test-apps test-guide
+.PHONY: test-long long-packages long-end-to-end race test-distance test-swarm test-compose test-adopt test-apps test-guide
 
 test-long: #: long-packages, long-end-to-end and race
 	$(MAKE) -j1 --keep-going long-packages long-end-to-end race
@@ -169,6 +169,11 @@ test-swarm: test-deps build images #: release-check: the same steps on a real Sw
 test-compose: test-deps build bin/cli-plugins/docker-compose #: release-check: the same events on docker compose and on minictl, compared: SEED=1,2 STEPS=50
 	@testing/bench/peer.sh trixie
 	$(verbosetest) -timeout 0 -parallel 2 ./testing/compose -run '/$(RUN)' $(if $(SEED),-seeds $(SEED)) $(if $(STEPS),-steps $(STEPS)) $(WITH)
+
+test-adopt: test-deps apps-deps build images server-images bin/cli-plugins/docker-compose #: release-check: a server moves from real Docker and back: WITH='-gb 5'
+	@testing/bench/peer.sh trixie
+	$(GO) run ./testing/images -program bin/apps/traefik -o bin/images/apps
+	$(verbosetest) -timeout 60m -parallel 2 ./testing/adopt -run '$(or $(RUN),.)' $(WITH)
 
 test-apps: test-deps apps-deps build images server-images bin/images/web/wordpress.tar #: release-check: WordPress, Traefik, Ansible and other real programs
 	for a in traefik prometheus etcd; do $(GO) run ./testing/images -program bin/apps/$$a -o bin/images/apps || exit 1; done

@@ -28,6 +28,15 @@ type StackData struct {
 	SingleFileMounts map[string][]string `json:"Files,omitempty"`
 	// Remains has what docker compose has left, by host.
 	Remains map[string]Remains `json:",omitempty"`
+	// Hostnames are those that replicas take over from Docker's containers, and then keep.
+	Hostnames []ReplicaHostname `json:",omitempty"`
+}
+
+// ReplicaHostname is the host name of one replica of a service.
+type ReplicaHostname struct {
+	Service  string // full name
+	Slot     int
+	Hostname string
 }
 
 // Remains is what docker compose has left of a project on a host. GET /system/docker/PROJECT returns the part
@@ -36,6 +45,10 @@ type Remains struct {
 	Containers []ComposeContainer `json:",omitempty"`
 	// Volumes are the directories of Docker's named volumes that have files, by name.
 	Volumes map[string]string `json:",omitempty"`
+	// Outdated names the host's volumes that were copied from Docker, and of which Docker has newer data.
+	Outdated []string `json:",omitempty"`
+	// Listens is set if Docker's socket is open.
+	Listens bool `json:",omitempty"`
 }
 
 // ComposeContainer is a container of docker compose up.
@@ -82,14 +95,6 @@ func ParseComposeContainer(project, name string, labels map[string]string, volum
 // once compose has passed the volume on to a new container.
 func RandomName(volume string) bool {
 	return len(volume) == 64 && strings.Trim(volume, "0123456789abcdef") == ""
-}
-
-// ImportCommand returns the command that fills a volume from one that docker compose has used.
-func ImportCommand(from AnonymousVolume, into string) string {
-	if from.Dir == "" {
-		return "minictl volume export " + from.Name + " | minictl volume import " + into
-	}
-	return "tar -c --sparse --xattrs --xattrs-include='*' --numeric-owner -C " + from.Dir + " . | minictl volume import " + into
 }
 
 // AnonymousVolumeSuffix ends the name that deploy gives to an anonymous volume. Each replica has its own, also the only

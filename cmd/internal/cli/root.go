@@ -185,7 +185,7 @@ func setUpNode(root *cobra.Command, c *console.Console) {
 // groupOf returns a command's help group. Everyday commands come first.
 func groupOf(name, otherwise string) string {
 	switch name {
-	case "deploy", "compose":
+	case "deploy", "compose", "adopt":
 		return groupApps
 	case "run", "exec", "ps", "logs", "build", "pull", "images", "version", "info":
 		return groupMain

@@ -12,6 +12,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/edge/certs"
 	"github.com/minictl/minictl/cmd/internal/host"
 	"github.com/minictl/minictl/cmd/internal/host/remote"
+	"github.com/minictl/minictl/cmd/internal/host/storage/dockerroot"
 	"github.com/minictl/minictl/cmd/internal/monitor/overview"
 	"github.com/minictl/minictl/cmd/internal/monitor/stats"
 	"github.com/minictl/minictl/cmd/internal/services/logs"
@@ -48,6 +49,8 @@ func (d *daemon) handlers() cluster.Handlers {
 		UnsafeRunc: func(ctx context.Context) string { return d.host.System.UnsafeRunc(ctx).Version },
 		Traffic:    d.edge.Traffic,
 		FastPath:   d.fastPath.Load,
+
+		RunInDocker: func() []string { return dockerroot.RunsAgain(d.cfg.DataRoot) },
 	}
 	calls := slices.Concat(
 		d.images.Handlers(), d.mover.Handlers(), d.snapshotHost.Handlers(), d.survey.Handlers(), d.inUse.Handlers(),

@@ -15,4 +15,14 @@ var (
 		Many:        "%d volumes not copied on schedule",
 		ExplainedBy: LostHostOrLeader,
 	})
+
+	RunInDocker = declare(Data, Problem{
+		Code:     "run-in-docker",
+		Severity: api.SeverityError,
+		Headline: "Docker runs {stack} again",
+		Meaning:  "The project was moved with minictl adopt, and now runs in both engines.",
+		Cure:     "docker compose -p {stack} stop",
+		One:      "1 stack also runs in Docker",
+		Many:     "%d stacks also run in Docker",
+	})
 )

@@ -48,8 +48,11 @@ func AddVolumesFlag(c *console.Console, rm *cobra.Command) {
 	plain := rm.RunE
 
 	rm.RunE = func(cmd *cobra.Command, names []string) error {
-		if !*volumes {
+		if !*volumes && cmd.Flags().Changed("detach") {
 			return plain(cmd, names)
+		}
+		if !*volumes {
+			return removeAndWait(cmd.Context(), c, names, func() error { return plain(cmd, names) })
 		}
 
 		for _, name := range names {

@@ -1,7 +1,10 @@
 package composefile
 
 import (
+	"errors"
 	"io"
+	"io/fs"
+	"os"
 	"slices"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -106,6 +109,12 @@ type Volume struct {
 	source *origin
 }
 
+// IsMissing reports whether the project's folder lacks the path that the volume is filled from.
+func (v Volume) IsMissing() bool {
+	_, err := os.Stat(v.source.root)
+	return errors.Is(err, fs.ErrNotExist)
+}
+
 // Site is where an application is deployed.
 type Site struct {
 	// Home is the host that stands in for compose's one machine. What belongs to a machine stays there: devices, absolute
@@ -116,6 +125,8 @@ type Site struct {
 	Folder string
 	// Here is set if this command runs on Home.
 	Here bool
+	// KeepsBinds leaves even those relative mounts in Folder that could be sent with each deploy.
+	KeepsBinds bool
 	// ExistingData tells which volumes stand for relative mounts already, and where the data is. Optional.
 	ExistingData *ExistingData
 }

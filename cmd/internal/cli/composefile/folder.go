@@ -166,6 +166,10 @@ func (s *service) mountRelative(v types.ServiceVolumeConfig) {
 // chooseFirstState mounts a path as a copy if it can. Otherwise it notes why not.
 func (s *service) chooseFirstState(source fileTree, v types.ServiceVolumeConfig) MountState {
 	f := s.t.folder
+	if s.t.site.KeepsBinds && s.t.site.Folder != "" {
+		return MountHost
+	}
+
 	why := "it did when it was first mounted"
 	if info, err := os.Stat(source.root); err != nil || !info.IsDir() || slices.Contains(f.live, source.root) || !f.stayed(v.Source) {
 		why = s.tryTravel(source, v)

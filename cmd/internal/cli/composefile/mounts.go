@@ -17,6 +17,7 @@ import (
 
 // setMounts translates volumes and tmpfs.
 func (s *service) setMounts() {
+	s.setDockerPaths()
 	for _, entry := range s.Tmpfs {
 		s.set("tmpfs", func() {
 			target, options, _ := strings.Cut(entry, ":")

@@ -286,3 +286,19 @@ func (t *translation) prefix(key []string, text string) netip.Prefix {
 	}
 	return p.Masked()
 }
+
+// IPAMAround returns settings with the subnets of another network, in which no service takes one of the fixed addresses.
+func IPAMAround(pools []network.IPAMConfig, fixed []network.EndpointIPAMConfig) *network.IPAM {
+	var addresses []netip.Addr
+	for _, given := range fixed {
+		addresses = append(addresses, given.IPv4Address, given.IPv6Address)
+	}
+
+	out := &network.IPAM{Config: slices.Clone(pools)}
+	for i, pool := range out.Config {
+		if !pool.IPRange.IsValid() {
+			out.Config[i].IPRange = rangeAround(pool.Subnet, addresses)
+		}
+	}
+	return out
+}

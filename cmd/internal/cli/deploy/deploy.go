@@ -51,6 +51,10 @@ type options struct {
 	limits      api.DeployLimits
 	rerunExited bool
 	observer    Observer
+
+	// Only adopt sets these.
+	takeover *Takeover
+	hidePlan bool
 }
 
 // deployer holds the state of one run of deploy or stack rollback.
@@ -103,6 +107,7 @@ func (d *deployer) deploy(ctx context.Context, project *composefile.Project, sta
 	if err := a.translateProject(); err != nil {
 		return err
 	}
+	d.chooseDockerSockets(ctx, stack, a.app)
 	if err := d.nameSecrets(ctx, a.app); err != nil {
 		return err
 	}
@@ -203,6 +208,10 @@ func (a *deployAttempt) draftRequest(ctx context.Context) (err error) {
 		return err
 	}
 
+	if a.takeover != nil {
+		a.takeover.amendRequest(a)
+	}
+
 	a.volumeBindings = a.site.ExistingData.VolumeBindings
 	a.remains = a.request.Remains
 	a.orderGiven = a.app.OrderGiven
@@ -262,8 +271,11 @@ func (a *deployAttempt) execute(ctx context.Context, plan api.StackPlan, images 
 	}
 	a.mounts = slices.DeleteFunc(a.app.Mounts, func(m composefile.Mount) bool { return !m.IsNew && !a.dryRun })
 	plan.Notes = append(plan.Notes, xcopies.NotesOnEmpty(a.stack.copies.all, plan.Empty, time.Now())...)
-	a.showPlan(a.stack.name, plan, images.skipped, resources, a.selectNotes(plan))
-	a.console.Warn(a.app.Unapplied)
+	notes := a.selectNotes(plan)
+	if !a.hidePlan {
+		a.showPlan(a.stack.name, plan, images.skipped, resources, notes)
+		a.console.Warn(a.app.Unapplied)
+	}
 	a.unappliedCount = len(a.app.Unapplied)
 	if a.dryRun {
 		return nil

@@ -120,6 +120,10 @@ func (r *imageResolver) pin(ctx context.Context, service composefile.Service) (s
 func (r *imageResolver) selectImage(
 	ctx context.Context, service composefile.Service,
 ) (ref string, img *mobyimage.InspectResponse, err error) {
+	if ref, img := r.takeover.imageOf(service); img != nil {
+		return ref, img, nil
+	}
+
 	// An image that this deploy has built or pulled comes first.
 	ref = imageOf(service.Spec)
 	if resolved := r.resolved[fullRef(ref)]; resolved.Ref != "" {

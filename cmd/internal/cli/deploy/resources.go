@@ -114,7 +114,11 @@ func (d *deployer) missingResources(stack *stackState, app *composefile.Applicat
 	}
 	for _, v := range app.Volumes {
 		if v.Seed != nil && !volumeExists[v.Name] {
-			add("volume "+v.Name+" from "+v.Path, func(ctx context.Context) error { return d.seedVolume(ctx, stack, v) })
+			description := "volume " + v.Name + " from " + v.Path
+			if v.IsMissing() {
+				description += " (empty: it does not exist here)"
+			}
+			add(description, func(ctx context.Context) error { return d.seedVolume(ctx, stack, v) })
 		}
 	}
 	for _, spec := range app.Secrets {

@@ -13,6 +13,9 @@ import (
 // from which Project.Site decides.
 func (d *deployer) resolveSite(project *composefile.Project, stack *stackState) (composefile.Site, error) {
 	caller := composefile.Caller{Host: stack.localHostname(), Local: d.console.Local(), Recreates: d.recreate}
+	if d.takeover != nil {
+		caller.Chosen = caller.Host
+	}
 	if d.home != "" {
 		caller.Chosen = stack.node(d.home).Description.Hostname
 		if caller.Chosen == "" {
@@ -28,5 +31,7 @@ func (d *deployer) resolveSite(project *composefile.Project, stack *stackState) 
 		hasRunningTask := slices.ContainsFunc(stack.tasksOf(&service), api.TaskServes)
 		cluster.Services = append(cluster.Services, composefile.Deployed{Spec: service.Spec, Runs: hasRunningTask})
 	}
-	return project.Site(cluster, caller), nil
+	site := project.Site(cluster, caller)
+	site.KeepsBinds = d.takeover != nil
+	return site, nil
 }

@@ -47,6 +47,7 @@ func ServiceCommands(args []string) []*cobra.Command {
 		command("stack COMMAND", "Manage stacks", exec),
 		command("deploy [OPTIONS] [SERVICE...]", "Build and run a compose project on the cluster", exec),
 		command("compose [OPTIONS] COMMAND", "Run an application with docker compose's commands, on all hosts", exec),
+		command("adopt [OPTIONS] [PROJECT...]", "Move this server's compose projects from Docker to minictl, or back", exec),
 		build(),
 		command("builder COMMAND", "Manage builds", exec),
 		image,

@@ -27,6 +27,10 @@ type serviceClient struct {
 
 // ServiceCreate prints the warnings itself, because stack deploy drops them.
 func (c serviceClient) ServiceCreate(ctx context.Context, o client.ServiceCreateOptions) (client.ServiceCreateResult, error) {
+	if err := c.chooseDockerSocket(ctx, "", &o.Spec); err != nil {
+		return client.ServiceCreateResult{}, err
+	}
+
 	r, err := c.APIClient.ServiceCreate(ctx, o)
 	for _, w := range withoutGuess(r.Warnings) {
 		fmt.Fprintln(c.stderr, w)
@@ -41,6 +45,10 @@ func (c serviceClient) ServiceUpdate(ctx context.Context, id string, o client.Se
 		o.QueryRegistry = !skip
 	}
 	if err := applyForgotten(c.cmd.Flags(), &o.Spec); err != nil {
+		return client.ServiceUpdateResult{}, err
+	}
+
+	if err := c.chooseDockerSocket(ctx, id, &o.Spec); err != nil {
 		return client.ServiceUpdateResult{}, err
 	}
 

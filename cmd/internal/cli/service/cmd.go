@@ -21,6 +21,7 @@ import (
 	"github.com/docker/cli/cli/command/commands"
 	"github.com/spf13/cobra"
 
+	"github.com/minictl/minictl/cmd/internal/cli/adopt"
 	"github.com/minictl/minictl/cmd/internal/cli/build"
 	"github.com/minictl/minictl/cmd/internal/cli/compose"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
@@ -63,7 +64,7 @@ func Commands(c *console.Console) []*cobra.Command {
 		}
 		taken = append(taken, cmd)
 	}
-	return append(append(taken, deploy.NewCommand(c), compose.NewCommand(c)), build.Commands(c)...)
+	return append(append(taken, deploy.NewCommand(c), compose.NewCommand(c), adopt.NewCommand(c)), build.Commands(c)...)
 }
 
 // keep removes all subcommands of cmd except those named.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -237,4 +238,9 @@ func (fsys *Filesystems) ContainerExport(ctx context.Context, ref string, w io.W
 	}
 	publishEvent(fsys.events, c, events.ActionExport)
 	return nil
+}
+
+func absent(path string) bool {
+	_, err := os.Stat(path)
+	return errors.Is(err, fs.ErrNotExist)
 }

@@ -1,29 +1,49 @@
 package engine
 
 import (
-	"errors"
-	"io/fs"
-	"net"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
-	"syscall"
 
 	"github.com/moby/moby/api/types/mount"
 
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/host/storage/dockerroot"
 	"github.com/minictl/minictl/runtime/container"
 )
 
-// dockerVolumes is where tools such as Portainer's agent look for volumes.
-const dockerVolumes = "/var/lib/docker/volumes"
+// chooseDockerSocket gives api.LabelDockerSocket to a new container that mounts docker's socket or volumes, so that the container
+// keeps the same ones whether docker runs later or not.
+func chooseDockerSocket(s *container.Spec, mounts []container.Mount) {
+	isDockers := func(m container.Mount) bool { return api.IsDockerSocket(m.Source) || api.IsDockerVolumes(m.Source) }
+	if !slices.ContainsFunc(mounts, isDockers) {
+		return
+	}
+	labels := map[string]string{}
+	maps.Copy(labels, s.Config.Labels)
+	labels[api.LabelDockerSocket] = socketOwner(s)
+	s.Config.Labels = labels
+}
 
-// standIn returns a bind with our socket or volumes in place of docker's, if the host lacks those. Nothing is created at
-// docker's paths, so docker can be installed or started later.
-func (mt *mounter) standIn(m container.Mount) container.Mount {
+// socketOwner returns a container's api.LabelDockerSocket. Without the label, it is docker for as long as docker listens.
+func socketOwner(s *container.Spec) string {
+	if owner := s.Config.Labels[api.LabelDockerSocket]; owner != "" {
+		return owner
+	}
+	if dockerroot.Listens() {
+		return api.SocketOfDocker
+	}
+	return api.SocketOfMinictl
+}
+
+// standIn returns a container's bind with our socket or volumes in place of docker's, unless the container is to have docker's.
+// Nothing is created at docker's paths, so docker can be installed or started later.
+func (mt *mounter) standIn(s *container.Spec, m container.Mount) container.Mount {
 	switch {
-	case isDockerSocket(m.Source) && len(mt.sockets) > 0 && !listening(m.Source):
+	case api.IsDockerSocket(m.Source) && len(mt.sockets) > 0 && socketOwner(s) != api.SocketOfDocker:
 		m.Source = mt.sockets[0]
-	case filepath.Clean(m.Source) == dockerVolumes && absent(m.Source):
+	case api.IsDockerVolumes(m.Source) && socketOwner(s) != api.SocketOfDocker:
 		m.Source = filepath.Join(mt.root, "volumes")
 		_ = os.Mkdir(m.Source, 0o701) // as the first volume would; the mount reports a failure
 		if m.Propagation == "" || m.Propagation == "rprivate" {
@@ -36,10 +56,10 @@ func (mt *mounter) standIn(m container.Mount) container.Mount {
 // renewSockets gives a running container this daemon's API sockets in place of an earlier daemon's.
 func (mt *mounter) renewSockets(s container.Spec, pid int) {
 	for _, m := range s.Mounts {
-		if m.Type != mount.TypeBind || !isDockerSocket(m.Source) && !mt.isAPISocket(m.Source) {
+		if m.Type != mount.TypeBind || !api.IsDockerSocket(m.Source) && !mt.isAPISocket(m.Source) {
 			continue
 		}
-		if err := mt.files.RebindSocket(s.ID, pid, mt.standIn(m).Source, m.Target, m.ReadOnly); err != nil {
+		if err := mt.files.RebindSocket(s.ID, pid, mt.standIn(&s, m).Source, m.Target, m.ReadOnly); err != nil {
 			mt.log.Warn("a container cannot reach the API until it is restarted", "container", s.ID, "err", err)
 		}
 	}
@@ -50,26 +70,6 @@ func (mt *mounter) isAPISocket(path string) bool {
 	return slices.ContainsFunc(mt.sockets, func(own string) bool {
 		return filepath.Base(own) == filepath.Base(path) && sameFile(own, path)
 	})
-}
-
-func isDockerSocket(path string) bool {
-	path = filepath.Clean(path)
-	return path == "/var/run/docker.sock" || path == "/run/docker.sock"
-}
-
-// listening reports whether a program has a stream socket at path. It asks for the wrong type of socket, because a real
-// connection would make systemd start docker.
-func listening(path string) bool {
-	c, err := net.Dial("unixgram", path)
-	if err == nil {
-		_ = c.Close()
-	}
-	return errors.Is(err, syscall.EPROTOTYPE)
-}
-
-func absent(path string) bool {
-	_, err := os.Stat(path)
-	return errors.Is(err, fs.ErrNotExist)
 }
 
 func sameFile(a, b string) bool {

@@ -55,11 +55,12 @@ func (mt *mounter) resolveMounts(s *container.Spec) error {
 		return err
 	}
 
+	chooseDockerSocket(s, requested)
 	for _, m := range requested {
 		if err := m.CheckDataRoot(mt.root); err != nil {
 			return err
 		}
-		if m := mt.standIn(m); m.Type == mount.TypeBind {
+		if m := mt.standIn(s, m); m.Type == mount.TypeBind {
 			if err := mt.volumes.Storage.CheckBind(m); err != nil {
 				return err
 			}
@@ -111,7 +112,7 @@ func (mt *mounter) userMounts(s *container.Spec) ([]specs.Mount, error) {
 	}
 
 	for i, m := range s.Mounts {
-		m = mt.standIn(m)
+		m = mt.standIn(s, m)
 		source := m.Source
 		switch {
 		case m.Subpath != "":

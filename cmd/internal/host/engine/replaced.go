@@ -9,6 +9,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/mount"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/runtime/archive"
 )
 
@@ -20,9 +21,10 @@ func (fsys *Filesystems) ContainerReplaced(_ context.Context, ref string) (sourc
 		return nil, err
 	}
 
+	spec := c.Spec()
 	err = fsys.files.ProcessFiles(c.ID, c.Status().Pid, func(root *archive.Root) error {
-		for _, m := range c.Spec().Mounts {
-			if m.Type != mount.TypeBind || isDockerSocket(m.Source) || fsys.mounter.isAPISocket(m.Source) {
+		for _, m := range spec.Mounts {
+			if m.Type != mount.TypeBind || api.IsDockerSocket(m.Source) || fsys.mounter.isAPISocket(m.Source) {
 				continue // renewSockets keeps the binds of sockets current
 			}
 
@@ -30,7 +32,7 @@ func (fsys *Filesystems) ContainerReplaced(_ context.Context, ref string) (sourc
 				continue // nobody can tell
 			}
 
-			now, err := os.Stat(fsys.mounter.standIn(m).Source)
+			now, err := os.Stat(fsys.mounter.standIn(&spec, m).Source)
 			if errors.Is(err, fs.ErrNotExist) || err == nil && root.Differs(m.Target, now) {
 				sources = append(sources, m.Source)
 			}

@@ -102,6 +102,7 @@ func findFaults(v View) []api.Finding {
 	findPathFaults(v, add)
 	findSuperseded(v, add)
 	findDropped(v.Hosts, add)
+	findRunInDocker(v, add)
 	findWarnings(v.Hosts, add)
 	findSilentHosts(v.Hosts, add)
 	findUnsafeRunc(v.Hosts, add)

@@ -53,6 +53,8 @@ type Report struct {
 
 	FastPath *fastpath.State      `json:"fastPath,omitempty"` // nil while it is off
 	Dropped  []api.DroppedService `json:"dropped,omitempty"`
+	// RunInDocker names the projects that minictl adopt has moved, and that the host's Docker runs again.
+	RunInDocker []string `json:"runInDocker,omitempty"`
 
 	Paths map[string]api.Path `json:"paths,omitempty"` // to the other hosts, by node ID
 	Usage map[string]Usage    `json:"usage,omitempty"` // of the replicas, by container ID; only on request

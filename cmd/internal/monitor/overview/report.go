@@ -49,6 +49,8 @@ type Reporter struct {
 	Logs    func(ctx context.Context) []api.LogUsage // the largest first; may be nil
 	Dropped func() []api.DroppedService              // may be nil
 
+	RunInDocker func() []string // see Report; may be nil
+
 	Traffic  func(ctx context.Context) traffic.Report // may be nil
 	FastPath func() *fastpath.State                   // may be nil
 
@@ -135,6 +137,9 @@ func (t *Reporter) report(ctx context.Context) (Report, error) {
 	}
 	if t.Dropped != nil {
 		f.Dropped = t.Dropped()
+	}
+	if t.RunInDocker != nil {
+		f.RunInDocker = t.RunInDocker()
 	}
 	if t.Traffic != nil {
 		routes := t.Traffic(ctx)

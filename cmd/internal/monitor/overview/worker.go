@@ -27,6 +27,7 @@ func (f Report) fromWorker(nodes []api.ClusterNodeStatus) Report {
 	out.Traffic = f.Traffic // see View.routeTraffic
 	out.FailedChecks = f.FailedChecks
 	out.HungReplicas = untrusted.First(f.HungReplicas, maxFaults)
+	out.RunInDocker = untrusted.First(f.RunInDocker, maxListed)
 	out.Proxy.Error = untrusted.Quote(f.Proxy.Error)
 	for _, n := range nodes {
 		if p, ok := f.Paths[n.ID]; ok {

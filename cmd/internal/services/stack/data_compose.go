@@ -1,7 +1,9 @@
 package stack
 
 import (
+	"fmt"
 	"maps"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,26 +22,45 @@ func (c *dataCheck) checkComposeLeftovers(service *object.Service, newVolumes []
 	for _, host := range slices.Sorted(maps.Keys(c.request.Remains)) {
 		leftovers := c.request.Remains[host]
 
-		// minictl does not use Docker's volumes, so a volume with the same name has to be imported.
-		for _, name := range newVolumes {
-			if dockerDir := leftovers.Volumes[name]; dockerDir != "" {
-				command := api.ImportCommand(api.AnonymousVolume{Dir: dockerDir}, name)
-				c.addSwitch(mountOf(service.Spec, name), "volume %s would start empty, and Docker has one with data on %s. "+
-					"There, after docker compose stop:\n    %s", name, host, command)
-			}
+		isInDocker := func(old api.ComposeContainer) bool { return old.Docker }
+		if slices.ContainsFunc(leftovers.Containers, isInDocker) {
+			c.addRefusal("Docker has containers of %s on %s. To move the project with its images, volumes and bind mounts, run there:\n"+
+				"    minictl adopt %[1]s\n  To start anew without them, run docker compose down there, without -v", c.stackName, host)
+			continue
 		}
 
+		c.checkDockerVolumes(leftovers, host, service, newVolumes)
 		for _, oldContainer := range leftovers.Containers {
 			if oldContainer.Of(service.Spec) {
 				c.checkComposeAnonymousVolumes(oldContainer, host, service, newVolumes)
-				c.refuseComposeContainer(oldContainer, host)
+				// No flag overrides this, because compose's container could run beside the service.
+				c.addRefusal("docker compose still has containers of %s on %s: run docker compose down there, without -v", c.stackName, host)
 			}
 		}
 	}
 }
 
-// checkComposeAnonymousVolumes reports each anonymous volume of a compose container for which the service would get an
-// empty volume. Only the container records which volumes those are, so the user must copy them before removing it.
+// checkDockerVolumes reports each volume of a service whose current data only Docker has.
+func (c *dataCheck) checkDockerVolumes(leftovers api.Remains, host string, service *object.Service, newVolumes []string) {
+	advice := fmt.Sprintf("To move the project with its data, run docker compose up -d there, and then:\n    minictl adopt %s", c.stackName)
+	for _, name := range newVolumes {
+		if leftovers.Volumes[name] != "" {
+			c.addSwitch(mountOf(service.Spec, name), "volume %s would start empty, and Docker has one with data on %s. %s", name, host, advice)
+		}
+	}
+
+	for _, name := range leftovers.Outdated {
+		perSlot := strings.TrimSuffix(name, path.Ext(name)) + api.AnonymousVolumeSuffix
+		for _, source := range []string{name, perSlot} {
+			if m, isMounted := api.MountOf(service.Spec, source); isMounted {
+				c.addSwitch(m, "volume %s on %s is an earlier copy, and Docker has newer data. %s", name, host, advice)
+			}
+		}
+	}
+}
+
+// checkComposeAnonymousVolumes reports each anonymous volume of a compose container on minictl's engine for which the service
+// would get an empty volume. Only the container records which volumes those are, so the user must copy them before removing it.
 func (c *dataCheck) checkComposeAnonymousVolumes(old api.ComposeContainer, host string, service *object.Service, newVolumes []string) {
 	if c.request.RenewAnonymous {
 		// The user has asked for new anonymous volumes.
@@ -55,18 +76,8 @@ func (c *dataCheck) checkComposeAnonymousVolumes(old api.ComposeContainer, host 
 		newVolume := strings.Replace(newStorage.Source, api.AnonymousVolumeSuffix, "."+strconv.Itoa(old.Number), 1)
 		if hasSameTarget && slices.Contains(newVolumes, newVolume) {
 			c.addSwitch(api.MountAt(service.Spec, oldVolume.Target), "%s would start empty at %s, where %s on %s has an anonymous volume. "+
-				"There, after docker compose stop and BEFORE down:\n    %s",
-				service.Spec.Name, oldVolume.Target, old.Name, host, api.ImportCommand(oldVolume, newVolume))
+				"There, after docker compose stop and BEFORE down:\n    minictl volume export %s | minictl volume import %s",
+				service.Spec.Name, oldVolume.Target, old.Name, host, oldVolume.Name, newVolume)
 		}
 	}
-}
-
-// refuseComposeContainer refuses the deploy whatever its flags, because compose's container could run beside the service.
-func (c *dataCheck) refuseComposeContainer(old api.ComposeContainer, host string) {
-	advice := "run docker compose down there, without -v"
-	if old.Docker {
-		// The container belongs to Docker's engine, not to minictl's.
-		advice = "run docker compose down there, against Docker and without -v"
-	}
-	c.addRefusal("docker compose still has containers of %s on %s: %s", c.stackName, host, advice)
 }

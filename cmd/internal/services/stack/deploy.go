@@ -54,8 +54,13 @@ func (s *Stacks) StackDeploy(ctx context.Context, name string, req api.StackDepl
 			return store.Txn{}, nil
 		}
 
+		hostnames, err := hostnameOps(req.Hostnames)
+		if err != nil {
+			return store.Txn{}, err
+		}
 		txn, err := toSave.saveTxn()
 		txn.If = append(txn.If, claimUnchanged)
+		txn.Then = append(txn.Then, hostnames...)
 		return txn, err
 	})
 	if requestErr != nil {
@@ -241,6 +246,7 @@ func (s *Stacks) planDeployment(ctx context.Context, name string, req api.StackD
 // checkDeployment returns the plan as the client shows it, with notes and with all reasons to refuse the plan.
 func (s *Stacks) checkDeployment(ctx context.Context, d *deployment) (api.StackPlan, error) {
 	refusals := conflicts(d.state, d.target.toApply, d.target.toRemove)
+	refusals = append(refusals, s.checkHostnames(d.req)...)
 	for _, service := range d.target.toApply.Services {
 		if err := s.Services.CheckRouteOptions(ctx, service.Spec); err != nil {
 			refusals = append(refusals, err.Error())

@@ -19,6 +19,7 @@ func (s *Stacks) adaptOlderRequest(ctx context.Context, state *clusterState, req
 	}
 	for i, service := range req.Spec.Services {
 		req.Spec.Services[i].Spec = state.withPresentRules(service.Spec) // so that the same files make no new release
+		keepDockerSocket(state, service.Spec)
 	}
 	if req.SendsEdits {
 		return nil
@@ -40,6 +41,18 @@ func (s *Stacks) adaptOlderRequest(ctx context.Context, state *clusterState, req
 		}
 	}
 	return nil
+}
+
+// keepDockerSocket gives a spec that lacks api.LabelDockerSocket the value that its service has.
+func keepDockerSocket(state *clusterState, spec swarm.ServiceSpec) {
+	current := state.service(spec.Name)
+	labels := spec.TaskTemplate.ContainerSpec.Labels
+	if current == nil || labels == nil || labels[api.LabelDockerSocket] != "" || len(api.DockerMounts(spec)) == 0 {
+		return
+	}
+	if stored := current.Spec.TaskTemplate.ContainerSpec.Labels[api.LabelDockerSocket]; stored != "" {
+		labels[api.LabelDockerSocket] = stored
+	}
 }
 
 // keepProjectFiles makes a release ask for the files that the stack's volumes have now.

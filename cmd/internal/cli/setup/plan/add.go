@@ -192,6 +192,10 @@ func (a *Addition) chooseSoftware(h Host, src *source.Source, no *Refusal) {
 	if len(h.Lacks) > 0 && h.Installer == "" {
 		no.add("it lacks %s, and has neither apt-get nor dnf: install that by hand", strings.Join(h.Lacks, ", "))
 	}
+	if len(h.ComposeProjects) > 0 {
+		a.warn("Docker runs compose projects on %s: %s. They keep running. To move them to minictl afterwards, run `minictl adopt` there.",
+			a.Name, strings.Join(h.ComposeProjects, ", "))
+	}
 	if h.DockersRuntime {
 		a.warn("The runc of %s belongs to Docker's package containerd.io. If you uninstall that, no container starts until you install runc or crun.",
 			a.Name)

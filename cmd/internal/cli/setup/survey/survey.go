@@ -49,6 +49,8 @@ type Facts struct {
 	Witness bool   // the host runs minictl-witness.service in place of minictl.service
 
 	HasDocker bool // the host has a docker command
+	// ComposeProjects names those that Docker runs.
+	ComposeProjects []string
 }
 
 // Port is a TCP or UDP port.
@@ -111,6 +113,8 @@ func (f *Facts) set(key, value string) (err error) {
 	switch key {
 	case "lacks":
 		f.Lacks = append(f.Lacks, value)
+	case "compose":
+		f.ComposeProjects = append(f.ComposeProjects, value)
 	case "config":
 		f.Config, err = base64.StdEncoding.DecodeString(value)
 	case "time":

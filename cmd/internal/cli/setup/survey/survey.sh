@@ -96,6 +96,14 @@ firewall() {
 	{ nft list chains; iptables_rules; } | grep -Eq 'MINICTL-(INPUT|FORWARD)' && echo firewall-open=yes
 }
 
+# compose_projects reads Docker's files, because a call to its socket would make systemd start it.
+compose_projects() {
+	root=$(sed -n 's/.*"data-root" *: *"\([^"]*\)".*/\1/p' /etc/docker/daemon.json)
+	for file in "${root:-/var/lib/docker}"/containers/*/config.v2.json; do
+		sed -n '/"Running":true/s/.*"com\.docker\.compose\.project":"\([a-z0-9_-]*\)".*/compose=\1\n/p' "$file"
+	done | grep . | sort -u
+}
+
 installation() {
 	if [ -x "$(command -v docker)" ] || [ -e /snap/bin/docker ]; then
 		echo docker=yes
@@ -137,6 +145,7 @@ installation() {
 	software
 	network
 	firewall
+	compose_projects
 	installation
 	echo end=
 } </dev/null 2>/dev/null

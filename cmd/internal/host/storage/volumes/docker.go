@@ -1,81 +1,27 @@
 package volumes
 
 import (
-	"cmp"
 	"context"
-	"encoding/json"
-	"io/fs"
-	"os"
-	"path"
-	"slices"
+	"path/filepath"
+	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/host/storage/dockerroot"
 )
 
-const dockerRoot = "/var/lib/docker"
-
-// DockerRemains returns what Docker's own engine has of a compose project on this host. It reads that engine's files, because it may
-// be stopped or uninstalled, and a call to its socket would make systemd start it.
+// DockerRemains returns what Docker's own engine has of a compose project on this host.
 func (c *Commands) DockerRemains(_ context.Context, project string) (api.Remains, error) {
-	r := remainsIn(os.DirFS(dockerRoot), project)
-	for name := range r.Volumes {
-		if c.table.find(name) != nil { // it has been imported
-			delete(r.Volumes, name)
-		}
-	}
-	return r, nil
+	return dockerroot.Remains(filepath.Dir(c.storage.dir), project, c.filledAt)
 }
 
-// remainsIn passes over what it cannot read: most hosts have no Docker, and a container may be going.
-func remainsIn(root fs.FS, project string) api.Remains {
-	r := api.Remains{Volumes: map[string]string{}}
-	volumes, _ := fs.ReadDir(root, "volumes")
-	for _, v := range volumes {
-		if dir := filledDir(root, v.Name()); dir != "" && !api.RandomName(v.Name()) {
-			r.Volumes[v.Name()] = dir
-		}
+// filledAt returns when a volume was created, imported or restored on this host.
+func (c *Commands) filledAt(name string) (at time.Time, exists bool) {
+	e := c.table.find(name)
+	if e == nil {
+		return time.Time{}, false
 	}
-
-	files, _ := fs.Glob(root, "containers/*/config.v2.json")
-	for _, file := range files {
-		var stored struct {
-			Name        string
-			Config      struct{ Labels map[string]string }
-			MountPoints map[string]struct{ Name string }
-		}
-		if data, err := fs.ReadFile(root, file); err != nil || json.Unmarshal(data, &stored) != nil {
-			continue
-		}
-
-		var held []api.AnonymousVolume
-		for target, m := range stored.MountPoints {
-			if dir := filledDir(root, m.Name); dir != "" {
-				held = append(held, api.AnonymousVolume{Target: target, Name: m.Name, Dir: dir})
-			}
-		}
-		slices.SortFunc(held, func(a, b api.AnonymousVolume) int { return cmp.Compare(a.Target, b.Target) })
-
-		if c, ok := api.ParseComposeContainer(project, stored.Name, stored.Config.Labels, held); ok {
-			c.Docker = true
-			r.Containers = append(r.Containers, c)
-		}
+	if r := e.record(); r.Arrived.After(r.Created) {
+		return r.Arrived, true
 	}
-	return r
-}
-
-// filledDir returns the directory of one of Docker's volumes, or "" if that has no files.
-func filledDir(root fs.FS, volume string) string {
-	name := path.Join("volumes", volume, "_data")
-	f, err := root.Open(name)
-	if err != nil {
-		return ""
-	}
-	defer f.Close()
-
-	if dir, ok := f.(fs.ReadDirFile); ok {
-		if first, _ := dir.ReadDir(1); len(first) > 0 {
-			return path.Join(dockerRoot, name)
-		}
-	}
-	return ""
+	return e.record().Created, true
 }

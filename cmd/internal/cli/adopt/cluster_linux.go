@@ -1,0 +1,117 @@
+package adopt
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/client"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/cli/compose"
+	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/cmd/internal/pkg/adoption"
+)
+
+// cluster is minictl's side of a move. It implements handover.Cluster.
+type cluster struct {
+	*server
+	group *groupPlan // nil if the move is only undone
+}
+
+// Prepare implements handover.Cluster.
+func (c *cluster) Prepare(ctx context.Context, move *adoption.Move) error {
+	for _, n := range c.group.Networks {
+		if _, err := c.client.NetworkCreate(ctx, n.Name, n.Options); err != nil && !errdefs.IsConflict(err) {
+			return fmt.Errorf("create network %s: %w", n.Name, err)
+		}
+	}
+
+	for _, options := range c.group.Volumes {
+		created, err := c.client.VolumeCreate(ctx, options)
+		if err != nil {
+			return fmt.Errorf("create volume %s: %w", options.Name, err)
+		}
+		if i := slices.IndexFunc(move.Volumes, func(v adoption.Volume) bool { return v.Name == options.Name }); i >= 0 {
+			move.Volumes[i].Dir = created.Volume.Mountpoint
+		}
+	}
+	return c.copyImages(ctx)
+}
+
+// Deploy implements handover.Cluster. The projects start at the same time, as they would after a reboot.
+func (c *cluster) Deploy(ctx context.Context) error {
+	deploys, ctx := errgroup.WithContext(ctx)
+	out := &sharedOutput{to: c.console.Out, isCanceled: func() bool { return ctx.Err() != nil }}
+	for _, t := range c.group.deploys {
+		own := c.consoleOn(out)
+		deploys.Go(func() error { return t.Run(ctx, own) })
+	}
+	return deploys.Wait()
+}
+
+// Remove implements handover.Cluster.
+func (c *cluster) Remove(ctx context.Context, move *adoption.Move) error {
+	var removals errgroup.Group
+	for _, name := range move.Projects {
+		quiet := c.consoleOn(io.Discard)
+		removals.Go(func() error { return compose.Down(ctx, quiet, name) })
+	}
+
+	// One project's network cannot be removed until the others have left it, so a failure gets a second attempt.
+	if removals.Wait() != nil {
+		for _, name := range move.Projects {
+			if err := compose.Down(ctx, c.consoleOn(io.Discard), name); err != nil {
+				return fmt.Errorf("remove the stack %s: %w", name, err)
+			}
+		}
+	}
+	return c.checkStopped(ctx, move)
+}
+
+// checkStopped returns an error if a container of a move's stacks runs on this host, or one that can write to its volumes.
+func (c *cluster) checkStopped(ctx context.Context, move *adoption.Move) error {
+	running, err := c.client.ContainerList(ctx, client.ContainerListOptions{})
+	if err != nil {
+		return err
+	}
+	writesVolume := func(m container.MountPoint) bool { return m.RW && move.HasVolume(m.Name) }
+	for _, item := range running.Items {
+		if slices.Contains(move.Projects, item.Labels[api.LabelStack]) || slices.ContainsFunc(item.Mounts, writesVolume) {
+			return fmt.Errorf("minictl's container %s is still running", strings.TrimPrefix(item.Names[0], "/"))
+		}
+	}
+	return nil
+}
+
+// consoleOn returns a console for the same daemon that writes to out. A console cannot be shared between goroutines.
+func (s *server) consoleOn(out io.Writer) *console.Console {
+	c := console.New(io.NopCloser(strings.NewReader("")), out, out)
+	c.Daemon = s.console.Daemon
+	c.Version = s.console.Version
+	c.Debug = s.console.Debug
+	return c
+}
+
+// sharedOutput lets several deploys print to one stream. Once one has failed, the others would only say that they were interrupted.
+type sharedOutput struct {
+	mu         sync.Mutex
+	to         io.Writer
+	isCanceled func() bool
+}
+
+// Write implements io.Writer.
+func (o *sharedOutput) Write(text []byte) (int, error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.isCanceled() {
+		return len(text), nil
+	}
+	return o.to.Write(text)
+}

@@ -1,0 +1,31 @@
+package overview
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
+)
+
+// findRunInDocker finds the stacks that minictl adopt has taken from Docker, and that Docker runs again. It takes only names of stacks
+// from a report, so a worker cannot put other text into the cure.
+func findRunInDocker(v View, add func(api.Finding)) {
+	for _, h := range v.Hosts {
+		if !h.Up() || h.Report == nil {
+			continue
+		}
+		for _, stack := range h.Report.RunInDocker {
+			if stack == "" || !slices.ContainsFunc(v.Services, func(s Service) bool { return s.Stack == stack }) {
+				continue
+			}
+			add(problem.RunInDocker.New(stack, api.Finding{
+				Stack:  stack,
+				Hosts:  []string{h.Name},
+				On:     h.Name,
+				Cause:  fmt.Sprintf("Docker on %s runs %s beside minictl. Both may write to its bind mounts, and their volumes drift apart.", h.Name, stack),
+				Advice: fmt.Sprintf("Disable the unit or cron job that has started it. To go back to Docker, run `minictl adopt --undo %s` on that host.", stack),
+			}))
+		}
+	}
+}
