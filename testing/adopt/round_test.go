@@ -63,8 +63,8 @@ func TestRound(t *testing.T) {
 
 	// A laptop has the compose files, and none of the data. With --node, the client takes itself for another machine.
 	s.sh("mkdir -p laptop/wiki && cp wiki/compose.yaml laptop/wiki && cp -r shop laptop")
-	s.want(s.sh("cd laptop/wiki && minictl --node host1 deploy"), `no changes`)
-	s.want(s.sh("cd laptop/shop && minictl --node host1 deploy"), `keep +service shop_db`)
+	s.want(s.sh("cd laptop/wiki && minictl --node host1 deploy -p wiki"), `no changes`)
+	s.want(s.sh("cd laptop/shop && minictl --node host1 deploy -p shop"), `keep +service shop_db`)
 	settle("deploys from elsewhere")
 
 	s.await("minictl cluster status", `(?i)all is well`)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/minictl/minictl/testing/lab"
+	"github.com/minictl/minictl/testing/tier"
 )
 
 // TestDeployKeepsData moves a project from docker compose to a stack, and then edits it in ways that would lose its data.
@@ -39,11 +40,12 @@ volumes: {data: {}, other: {}}
 
 	write("volumes: [/anonymous, data:/d]")
 	out := p.run(h1, 1, "minictl deploy --home host2")
-	wantMatch(t, "compose's container", out, `(?s)nothing was changed.*--switch-storage.*docker compose down`)
+	wantMatch(t, "compose's container", out, `(?s)nothing was changed.*minictl adopt shop.*--switch-storage.*docker compose down`)
 	compose.must("stop")
 	for _, command := range regexp.MustCompile(`(?m)^ +(.* \| minictl volume import \S+)$`).FindAllStringSubmatch(out, -1) {
 		p.run(h2, 0, command[1])
 	}
+	p.run(h2, 0, "tar -cC /var/lib/docker/volumes/shop_data/_data . | minictl volume import shop_data")
 	compose.must("down")
 
 	if out = p.run(h1, 0, "minictl deploy"); strings.Contains(out, "(empty)") {
@@ -80,4 +82,24 @@ volumes: {data: {}, other: {}}
 	}
 	namesake.write("compose.yaml", string(file))
 	wantMatch(t, "another project", namesake.run(h1, 1, "minictl deploy"), `shop is the project in \S+`+regexp.QuoteMeta(p.dir))
+}
+
+// TestStackRemoveWaitsForWriters removes a stack that has no network to wait for, and whose replica writes while it stops.
+func TestStackRemoveWaitsForWriters(t *testing.T) {
+	tier.Release(t)
+	t.Parallel()
+	h := start(t, lab.New(t), "host1")
+	h.MustMinictl("cluster", "init", "--advertise-addr", "eth0")
+	p := newAppFolder(t, "wiki")
+	p.write("compose.yaml", `
+services:
+  wiki:
+    image: busybox
+    command: [sh, -c, "trap 'sleep 2; touch /data/closed; exit' TERM; touch /data/open; sleep 1h & wait"]
+    network_mode: none
+    volumes: ["./data:/data"]
+    healthcheck: {test: test -e /data/open}
+`)
+	wantMatch(t, "from elsewhere", p.run(h, 0, "minictl --node host1 deploy --dry-run"), `from ./data \(empty`)
+	p.run(h, 0, "minictl deploy && minictl stack rm wiki && ls data/closed")
 }

@@ -64,6 +64,25 @@ func TestDockerPaths(t *testing.T) {
 	run("beside", "-v", "/var/run/docker.sock:/api.sock")
 	h.MustRun("test", socketOf("beside"), "-ef", "/run/docker.sock")
 
+	// A container keeps the socket that it was created with, and a stack gets minictl's unless it asks for the other.
+	p := newAppFolder(t, "tools")
+	p.write("compose.yaml", `
+x-tool: &tool {image: busybox, command: sleep 1h, init: true, network_mode: none, deploy: {update_config: {monitor: 1ms}},
+  volumes: ["/var/run/docker.sock:/api.sock", "/var/lib/docker/volumes:/volumes:ro"]}
+services:
+  guessed: {<<: *tool, container_name: guessed}
+  given: {<<: *tool, container_name: given, x-docker-socket: docker}
+`)
+	h.MustRun("mkdir", "-p", "/var/lib/docker/volumes/dockers")
+	h.MustMinictl("cluster", "init", "--advertise-addr", "eth0")
+	wantMatch(t, "the plan", p.run(h, 0, "minictl deploy"), `tools_guessed gets minictl's.*x-docker-socket: docker`)
+	h.KillDaemon()
+	h.RestartDaemon()
+	reach("proxy", "guessed")
+	h.MustMinictl("exec", "guessed", "test", "-d", "/volumes/later")
+	h.MustMinictl("exec", "given", "test", "-d", "/volumes/dockers")
+	h.MustRun("test", socketOf("given"), "-ef", "/run/docker.sock")
+
 	_ = docker.Close()
 	run("after", "-v", "/var/run/docker.sock:/api.sock")
 	reach("after")

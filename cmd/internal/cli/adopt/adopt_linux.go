@@ -44,7 +44,7 @@ func (s *server) adoptAll(ctx context.Context) error {
 	if len(moving) == 0 || (len(staying) > 0 && len(s.projects) > 0) {
 		return fmt.Errorf("%s cannot move, for the reasons above. Nothing was changed", strings.Join(staying, ", "))
 	}
-	if err := s.checkSpace(movable, inv); err != nil {
+	if err := s.checkSpace(ctx, movable, inv); err != nil {
 		return err
 	}
 	if s.dryRun {

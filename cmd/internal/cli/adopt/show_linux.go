@@ -1,6 +1,7 @@
 package adopt
 
 import (
+	"context"
 	"fmt"
 	"strings"
 
@@ -18,7 +19,10 @@ import (
 // showPlans prints each group's steps and deploys, then what will not follow, and last what cannot move.
 func (s *server) showPlans(plans []*groupPlan, inv *docker.Inventory, hostNotes []string) {
 	var notes []string
-	for _, p := range plans {
+	for i, p := range plans {
+		if i > 0 {
+			fmt.Fprintln(s.console.Out)
+		}
 		s.showSteps(p, inv)
 		fmt.Fprintf(s.console.Out, "\n%s", &p.previews)
 		notes = append(notes, p.Notes...)
@@ -113,7 +117,7 @@ func (s *server) showReturned(move adoption.Move) {
 }
 
 // checkSpace fails if minictl's disk cannot take the copies.
-func (s *server) checkSpace(plans []*groupPlan, inv *docker.Inventory) error {
+func (s *server) checkSpace(ctx context.Context, plans []*groupPlan, inv *docker.Inventory) error {
 	var needed int64
 	isCounted := map[string]bool{}
 	for _, p := range plans {
@@ -121,7 +125,7 @@ func (s *server) checkSpace(plans []*groupPlan, inv *docker.Inventory) error {
 			continue
 		}
 		for _, img := range p.Images {
-			if !isCounted[img.ID] {
+			if _, err := s.client.ImageInspect(ctx, img.ID); err != nil && !isCounted[img.ID] {
 				needed += 2 * inv.Images[img.ID].Size // its layers are stored, and also unpacked
 			}
 			isCounted[img.ID] = true

@@ -81,7 +81,7 @@ func (a *deployAttempt) reportSkippedServices(ctx context.Context) {
 // reportExcludedServices reports each of the excludedServices that would change if it were deployed.
 func (a *deployAttempt) reportExcludedServices(ctx context.Context) error {
 	names := a.excludedServices()
-	if len(names) == 0 {
+	if len(names) == 0 || a.takeover != nil { // adopt names those services itself
 		return nil
 	}
 	plan, images, err := a.planDryRun(ctx, names)

@@ -78,7 +78,7 @@ func (f *Report) symptoms(now time.Time) string {
 
 // hasSuspectTraffic reports whether the host's proxy has seen something that takes all hosts' current reports to judge.
 func (f *Report) hasSuspectTraffic() bool {
-	if len(f.HungReplicas)+len(f.FailedChecks) > 0 {
+	if len(f.HungReplicas)+len(f.FailedChecks)+len(f.RunInDocker) > 0 {
 		return true
 	}
 	for _, samples := range f.Traffic {

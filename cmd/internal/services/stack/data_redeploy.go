@@ -3,6 +3,7 @@ package stack
 import (
 	"path"
 	"slices"
+	"strings"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -56,7 +57,8 @@ func (c *dataCheck) checkLeftoverVolumes(service *object.Service, newVolumes []s
 func (c *dataCheck) noteReusedAnonymousVolumes(service *object.Service) {
 	for _, m := range mountsOf(service, nil) {
 		s := storage{Mount: m}
-		if s.isAnonymous() && c.mayExist(service, s) {
+		isFilledNow := c.request.Seeds[strings.Replace(s.Source, api.AnonymousVolumeSuffix, ".1", 1)] != ""
+		if s.isAnonymous() && c.mayExist(service, s) && !isFilledNow {
 			c.addNote("%s gets %s at %s as it was left: -V gives it an empty one", service.Spec.Name, s, m.Target)
 		}
 	}

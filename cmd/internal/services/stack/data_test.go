@@ -163,11 +163,26 @@ func TestComposeLeftovers(t *testing.T) {
 	}}
 
 	w := newWorld(t)
-	wantParts(t, w.deploy(db, from(volumes, false)).String(), "refused; -C /docker/data . | minictl volume import shop_data")
+	wantParts(t, w.deploy(db, from(volumes, false)).String(), "refused; shop_data would start empty; minictl adopt shop")
 	if got := w.deploy(db, from(containers, false)).String(); !regexp.MustCompile(
 		`(?s)minictl volume export f00 \| minictl volume import shop_db_d-\w+\.1\n.*run docker compose down`).MatchString(got) {
 		t.Error(got)
 	}
 	wantParts(t, w.deploy(db, from(containers, true)).String(), "refused; docker compose down")
-	wantParts(t, fmt.Sprint(w.deploy(db, from(volumes, true))), "deployed; shop_data shop_db_d-; minictl volume import shop_data")
+	wantParts(t, fmt.Sprint(w.deploy(db, from(volumes, true))), "deployed; shop_data shop_db_d-; minictl adopt shop")
+}
+
+func TestDockerHasTheProject(t *testing.T) {
+	const db = "db: {image: postgres, volumes: [data:/named]}"
+	from := func(r api.Remains, consent bool) command {
+		return command{StackData: api.StackData{StorageConsent: forAll(consent), Remains: map[string]api.Remains{"host1": r}}}
+	}
+	w := newWorld(t)
+	containers := api.Remains{Containers: []api.ComposeContainer{{Name: "shop-db-1", Service: "db", Number: 1, Docker: true}}}
+	wantParts(t, w.deploy(db, from(containers, true)).String(), "refused; bind mounts; minictl adopt shop")
+
+	w.create("host1", "shop_data")
+	outdated := api.Remains{Outdated: []string{"shop_data"}}
+	wantParts(t, w.deploy(db, from(outdated, false)).String(), "refused; shop_data on host1 is an earlier copy; minictl adopt shop")
+	wantParts(t, w.deploy(db, from(api.Remains{Outdated: []string{"blog_data"}}, false)).String(), "deployed")
 }

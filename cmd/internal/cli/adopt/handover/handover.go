@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/minictl/minictl/cmd/internal/pkg/adoption"
+	"github.com/minictl/minictl/runtime/volume"
 )
 
 // Docker is the engine that the projects come from.
@@ -255,6 +256,8 @@ func (h *Handover) addChangedVolumes(copies *copies) error {
 			if err := setAside(v.DockerDir, v.KeepAs); err != nil {
 				return fmt.Errorf("keep Docker's own data of volume %s: %w", v.DockerName, err)
 			}
+		}
+		if v.KeepAs != "" && volume.HasFiles(v.KeepAs) {
 			fmt.Fprintf(h.Out, "Docker's own data of volume %s is kept in %s\n", v.Name, v.KeepAs)
 		}
 		fmt.Fprintf(h.Out, "Copying volume %s back\n", v.Name)

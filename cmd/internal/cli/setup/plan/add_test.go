@@ -121,6 +121,7 @@ func TestAdd(t *testing.T) {
 		"a pool, too late": {func(c *addCase) { c.req.AddrPools = []netip.Prefix{netip.MustParsePrefix("10.9.0.0/16")} }, `^no: .*with its first host`},
 		"unprivileged LXC": {func(c *addCase) { c.h.UserNamespace = true }, `^no: it is an unprivileged container`},
 		"Docker's runc":    {func(c *addCase) { c.h.DockersRuntime = true }, `join.*! The runc of new belongs to .*containerd.io`},
+		"compose projects": {func(c *addCase) { c.h.ComposeProjects = []string{"shop", "wiki"} }, `join.*! .*shop, wiki.*minictl adopt`},
 		"iptables, by hand": {func(c *addCase) {
 			c.runs("single", "", "voter")
 			c.h.Firewall, c.h.Active = "iptables", false

@@ -96,3 +96,16 @@ func TestScriptAsksForRuncBesideAnOldCrun(t *testing.T) {
 		})
 	}
 }
+
+func TestScriptFindsComposeProjects(t *testing.T) {
+	const setUp = `mount -t tmpfs none /var/lib
+[ ! -d /etc/docker ] || mount -t tmpfs none /etc/docker
+add() {
+	mkdir -p /var/lib/docker/containers/$1
+	printf '{"State":{"Running":%s},"Config":{"Labels":{"com.docker.compose.project":"%s"}}}' $2 $3 >/var/lib/docker/containers/$1/config.v2.json
+}
+add 1 true wiki; add 2 true shop; add 3 true shop; add 4 false blog`
+	if got := surveyAfter(t, setUp, "unshare", "--mount").ComposeProjects; !slices.Equal(got, []string{"shop", "wiki"}) {
+		t.Errorf("got %q", got)
+	}
+}
