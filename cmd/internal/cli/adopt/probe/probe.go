@@ -90,13 +90,16 @@ func try(ctx context.Context, check adoption.Check) (status int, err error) {
 		return 0, err
 	}
 	defer conn.Close()
+	return 0, checkOpen(conn)
+}
 
-	// Send nothing, because the protocol is unknown.
+// checkOpen returns an error if the server closes a connection without a word. It sends nothing, because the protocol is unknown.
+func checkOpen(conn net.Conn) error {
 	_ = conn.SetReadDeadline(time.Now().Add(openTime))
 	if _, err := conn.Read(make([]byte, 1)); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
-		return 0, errors.New("the connection is closed at once")
+		return errors.New("the connection is closed at once")
 	}
-	return 0, nil
+	return nil
 }
 
 func request(ctx context.Context, check adoption.Check) (status int, err error) {

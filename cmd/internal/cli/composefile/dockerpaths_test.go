@@ -1,0 +1,28 @@
+package composefile
+
+import (
+	"testing"
+)
+
+func TestDockerPaths(t *testing.T) {
+	app := mustTranslate(t, web("volumes: ['/var/lib/docker/containers:/logs:ro']").write(t), onHome)
+	wantText(t, "the notes", app.Notes, "/var/lib/docker/containers, which is Docker's")
+
+	_, err := translate(t, Options{Dir: web("x-docker-socket: podman").write(t)}, onHome)
+	wantText(t, "the refusal", err, `"podman" is unknown: choose minictl or docker`)
+}
+
+func TestAdoptedBindsStayOnTheServer(t *testing.T) {
+	project := web("volumes: ['./site.conf:/c:ro']")
+	project["site.conf"] = ""
+	dir := project.write(t)
+
+	site := onHome
+	site.KeepsBinds = true
+	first := mustTranslate(t, dir, site)
+
+	fromLaptop := Site{Home: onHome.Home, Folder: onHome.Folder, ExistingData: &ExistingData{MountStates: first.MountStates}}
+	next := mustTranslate(t, dir, fromLaptop)
+	wantText(t, "the mounts", next.Mounts, "x-mount: host")
+	wantText(t, "the warning", next.Unapplied, "x-mount: copy")
+}
