@@ -104,7 +104,7 @@ func TestInterruptions(t *testing.T) {
 		s.Boot()
 		s.boot()
 		s.sh("rm notes/gate/*")
-		s.await("minictl node ls", `Leader`)
+		s.await("minictl node ls", `leader`)
 		s.want(s.sh("docker ps -q"), `^$`)
 	}
 

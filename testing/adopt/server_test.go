@@ -19,7 +19,7 @@ import (
 func TestMain(m *testing.M) { lab.Main(m) }
 
 // patient is the timeout for anything to happen on a busy machine.
-const patient = 5 * time.Minute
+const patient = 2 * time.Minute
 
 // server is a host with Docker and minictl.
 type server struct {
@@ -116,7 +116,7 @@ func (s *server) shell(line string) []string {
 // typeOn types a line on a host, and returns the output. It fails the test unless the line exits with wantCode.
 func (s *server) typeOn(h *lab.Host, wantCode int, line string) string {
 	s.t.Helper()
-	ctx, cancel := context.WithTimeout(s.t.Context(), 2*patient)
+	ctx, cancel := context.WithTimeout(s.t.Context(), 5*patient)
 	defer cancel()
 
 	out, _, code := h.Run(ctx, s.shell(line)...)

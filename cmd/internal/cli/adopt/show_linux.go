@@ -19,12 +19,13 @@ import (
 // showPlans prints each group's steps and deploys, then what will not follow, and last what cannot move.
 func (s *server) showPlans(plans []*groupPlan, inv *docker.Inventory, hostNotes []string) {
 	var notes []string
-	for i, p := range plans {
-		if i > 0 {
-			fmt.Fprintln(s.console.Out)
+	for _, p := range plans {
+		if len(p.Refusals) == 0 {
+			s.showSteps(p, inv)
 		}
-		s.showSteps(p, inv)
-		fmt.Fprintf(s.console.Out, "\n%s", &p.previews)
+		if p.previews.Len() > 0 {
+			fmt.Fprintln(s.console.Out, &p.previews)
+		}
 		notes = append(notes, p.Notes...)
 	}
 	s.showList("What will not follow:", append(notes, hostNotes...))
@@ -78,6 +79,7 @@ func (s *server) showChecks(move adoption.Move) {
 	for _, check := range move.Checks {
 		s.showStep("check", "%s, if it answers now", check)
 	}
+	fmt.Fprintln(s.console.Out)
 }
 
 func (s *server) showStep(verb, format string, args ...any) {
@@ -89,7 +91,7 @@ func (s *server) showList(title string, items []string) {
 	if len(items) == 0 {
 		return
 	}
-	fmt.Fprintf(s.console.Out, "\n%s\n", title)
+	fmt.Fprintln(s.console.Out, title)
 	for _, item := range items {
 		text, rest, hasMore := strings.Cut(item, "\n")
 		s.console.Say("* " + text)
@@ -97,6 +99,7 @@ func (s *server) showList(title string, items []string) {
 			fmt.Fprintln(s.console.Out, "  "+strings.ReplaceAll(rest, "\n", "\n  "))
 		}
 	}
+	fmt.Fprintln(s.console.Out)
 }
 
 func (s *server) showAdopted(p *groupPlan) {
@@ -147,7 +150,7 @@ func (s *server) showSpace(disk diskspace.FileSystem, dir string, needed int64) 
 	if needed > free {
 		return fmt.Errorf("the %s: make room there, or enlarge the disk. Nothing was changed", text)
 	}
-	s.console.Say("\nThe " + text + ".")
+	s.console.Say("The " + text + ".")
 	return nil
 }
 
@@ -160,7 +163,7 @@ func describeVolume(v adoption.Volume) string {
 
 func describeChecks(move adoption.Move) string {
 	if len(move.Checks) == 0 {
-		return ". No port has answered before, so none was checked"
+		return ", with no port to check"
 	}
 	return fmt.Sprintf(", and %s of ports and sites passed", plural.Count(len(move.Checks), "check"))
 }

@@ -68,6 +68,9 @@ func (f *Report) symptoms(now time.Time) string {
 			keys = append(keys, "path/"+node)
 		}
 	}
+	for _, stack := range f.RunInDocker { // only a manager knows whether the stack still exists
+		keys = append(keys, "docker/"+stack)
+	}
 	if f.hasSuspectTraffic() {
 		keys = append(keys, "traffic")
 	}
@@ -78,7 +81,7 @@ func (f *Report) symptoms(now time.Time) string {
 
 // hasSuspectTraffic reports whether the host's proxy has seen something that takes all hosts' current reports to judge.
 func (f *Report) hasSuspectTraffic() bool {
-	if len(f.HungReplicas)+len(f.FailedChecks)+len(f.RunInDocker) > 0 {
+	if len(f.HungReplicas)+len(f.FailedChecks) > 0 {
 		return true
 	}
 	for _, samples := range f.Traffic {

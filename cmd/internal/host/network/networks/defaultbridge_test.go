@@ -57,6 +57,28 @@ func TestBridgeBesideDocker(t *testing.T) {
 	settled("as asked, beside docker", "172.17.0.0/16")
 }
 
+// TestGatewayBridgeBesideDocker checks that the unused gateway bridge moves to another subnet if Docker has taken its subnet meanwhile.
+func TestGatewayBridgeBesideDocker(t *testing.T) {
+	h := hosttest.New(t, memstore.New(), "host1")
+	subnetOfGateway := func() netip.Prefix {
+		t.Helper()
+		n, err := h.Networks.Local.GatewayBridge(t.Context(), h.Catalog.Local(), false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return n.Subnets[0].Prefix
+	}
+
+	first := subnetOfGateway()
+	h.Networks.Routes.SetRoutes(func() ([]netip.Prefix, error) { return []netip.Prefix{first}, nil })
+	h.Networks.Routes.SetAddresses(func() (map[string][]netip.Prefix, error) {
+		return map[string][]netip.Prefix{"br-0123456789ab": {netip.PrefixFrom(first.Addr().Next(), first.Bits())}}, nil
+	})
+	if second := subnetOfGateway(); second == first || subnetOfGateway() != second {
+		t.Errorf("the subnet was %s, and is %s", first, second)
+	}
+}
+
 // anyBridge is a bridge driver that accepts every network.
 type anyBridge struct{ hosttest.Overlay }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/events"
 
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
@@ -24,6 +25,17 @@ func (l *Local) GatewayBridge(ctx context.Context, all []*catalog.Network, v6 bo
 		if o.Name == l.gatewayName {
 			n = o
 		}
+	}
+	if n != nil && l.hasLostSubnet(n) {
+		moved := *n // a copy: records are immutable
+		moved.Subnets = nil
+		if err := l.subnets.choose(&moved, all, l.subnets.localBlocks(), l.subnets.localULA()); err != nil {
+			return nil, err
+		}
+		if err := l.catalog.Keep(&moved); err != nil {
+			return nil, err
+		}
+		n = &moved
 	}
 	if n != nil && (!v6 || n.Has(true)) {
 		return n, nil
@@ -53,6 +65,15 @@ func (l *Local) GatewayBridge(ctx context.Context, all []*catalog.Network, v6 bo
 
 	l.events.Publish(n, events.ActionCreate)
 	return n, nil
+}
+
+// hasLostSubnet reports whether the gateway bridge is unused, and another link has its subnet. An unused gateway bridge has no link, so
+// Docker takes its subnet for free. l.mu must be held.
+func (l *Local) hasLostSubnet(n *catalog.Network) bool {
+	if l.attachments.hasEndpoints(n.ID) || len(l.containers.EndpointsOn(n.ID)) > 0 {
+		return false
+	}
+	return errdefs.IsPermissionDenied(l.routes.checkHostLAN(n))
 }
 
 // newGateway returns the gateway bridge's record: no traffic between its containers, masquerading to the outside.
