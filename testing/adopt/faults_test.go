@@ -106,6 +106,7 @@ func TestInterruptions(t *testing.T) {
 		s.sh("rm notes/gate/*")
 		s.await("minictl node ls", `leader`)
 		s.want(s.sh("docker ps -q"), `^$`)
+		s.await("minictl cluster status", `move of notes between Docker and minictl on host1 was interrupted`)
 	}
 
 	begin("hold-stop", "minictl adopt --yes", "stopping")
@@ -121,7 +122,7 @@ func TestInterruptions(t *testing.T) {
 
 	begin("hold-start", "minictl adopt --yes", "minictl")
 	cutPower()
-	s.want(s.sh("minictl adopt --yes notes"), `goes on with its deploy`)
+	s.want(s.sh("minictl adopt --yes notes"), `(?s)goes on with its deploy.*(no changes|keep +service)`)
 	s.want(s.starts(), `^docker docker( minictl)+ docker( minictl){2,}$`)
 
 	p := begin("hold-stop", "minictl adopt --undo --yes notes", "stopping")
@@ -144,6 +145,7 @@ func TestInterruptions(t *testing.T) {
 func TestOtherServer(t *testing.T) {
 	t.Parallel()
 	s := newServer(t, "busybox")
+	s.join("host2") // it has room for every replica, and none of the data
 	const idle = "init: true, restart: always, command: sleep 1h"
 
 	// Two projects run different images under one tag, and share an external volume.

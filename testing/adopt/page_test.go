@@ -35,9 +35,7 @@ func TestPage(t *testing.T) {
 	s.want(s.sh("minictl service inspect shop_db"), `shop_data17`)
 	v.settle()
 
-	next := s.lab.Host("host2")
-	next.Daemon()
-	next.MustMinictl("cluster", "join", "--token", s.sh("minictl cluster token -q"), s.Addr().String())
+	s.join("host2")
 	for _, project := range []string{"proxy", "shop", "wiki"} {
 		for _, line := range commandsOf(t, "old#") {
 			t.Logf("# %s\n%s", line, s.sh("cd "+project+" && "+line))
@@ -46,5 +44,6 @@ func TestPage(t *testing.T) {
 	v.settle()
 	s.awaitPage("wiki.test", "1")
 	s.want(s.sh("minictl ps -q"), `^$`)
+	s.want(s.fails("minictl adopt --undo --yes shop"), `minictl volume move shop_data17 self`, `wiki_wiki no longer has its data at /data`)
 	s.want(s.sh("cd wiki && minictl compose exec -T wiki ls /data"), `^host-[0-9a-f]{12}\nindex.html$`)
 }

@@ -23,7 +23,7 @@ func TestRound(t *testing.T) {
 	plan := s.sh("minictl adopt --dry-run shop")
 	s.want(plan, `proxy, shop, wiki, which share network proxy`, `copy +volume shop_data \(\d`, `create +service shop_web`, `has [\d.]+.B free`,
 		`other subnets.*proxy \(172\.`, `proxy_traefik gets minictl's`, `are not started: migrate`)
-	if strings.Contains(plan, "(empty)") || strings.Contains(plan, "tulip") || strings.Contains(refusal, "tar ") {
+	if strings.Contains(plan, "(empty)") || strings.Contains(plan, "tulip") || strings.Contains(refusal, "network create") {
 		t.Errorf("the plan or the refusal says too much:\n%s\n%s", plan, refusal)
 	}
 	s.want(s.fails("minictl adopt </dev/null"), `nothing was changed`)

@@ -76,6 +76,14 @@ func (s *server) boot() {
 	s.Daemon()
 }
 
+// join adds a host to the cluster.
+func (s *server) join(name string) {
+	s.t.Helper()
+	h := s.lab.Host(name)
+	h.Daemon()
+	h.MustMinictl("cluster", "join", "--token", s.sh("minictl cluster token -q"), s.Addr().String())
+}
+
 // newShopServer runs the three projects in Docker, and then publishes version 2 of the wiki under the tag of version 1.
 func newShopServer(t *testing.T) *server {
 	t.Helper()
@@ -113,13 +121,13 @@ func (s *server) shell(line string) []string {
 		"bash", "-eo", "pipefail", "-c", "exec 2>&1; " + line}
 }
 
-// typeOn types a line on a host, and returns the output. It fails the test unless the line exits with wantCode.
-func (s *server) typeOn(h *lab.Host, wantCode int, line string) string {
+// run types a line, and returns the output. It fails the test unless the line exits with wantCode.
+func (s *server) run(wantCode int, line string) string {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(s.t.Context(), 5*patient)
 	defer cancel()
 
-	out, _, code := h.Run(ctx, s.shell(line)...)
+	out, _, code := s.Run(ctx, s.shell(line)...)
 	if code != wantCode {
 		s.t.Fatalf("%s: exit code %d, want %d:\n%s", line, code, wantCode, out)
 	}
@@ -131,12 +139,12 @@ func (s *server) typeOn(h *lab.Host, wantCode int, line string) string {
 
 func (s *server) sh(line string) string {
 	s.t.Helper()
-	return s.typeOn(s.Host, 0, line)
+	return s.run(0, line)
 }
 
 func (s *server) fails(line string) string {
 	s.t.Helper()
-	return s.typeOn(s.Host, 1, line)
+	return s.run(1, line)
 }
 
 // want fails the test unless a text matches all patterns.

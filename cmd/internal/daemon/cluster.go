@@ -15,6 +15,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/storage/dockerroot"
 	"github.com/minictl/minictl/cmd/internal/monitor/overview"
 	"github.com/minictl/minictl/cmd/internal/monitor/stats"
+	"github.com/minictl/minictl/cmd/internal/pkg/adoption"
 	"github.com/minictl/minictl/cmd/internal/services/logs"
 )
 
@@ -51,6 +52,7 @@ func (d *daemon) handlers() cluster.Handlers {
 		FastPath:   d.fastPath.Load,
 
 		RunInDocker: func() []string { return dockerroot.RunsAgain(d.cfg.DataRoot) },
+		HalfAdopted: func() []string { return adoption.Interrupted(d.cfg.DataRoot) },
 	}
 	calls := slices.Concat(
 		d.images.Handlers(), d.mover.Handlers(), d.snapshotHost.Handlers(), d.survey.Handlers(), d.inUse.Handlers(),

@@ -16,6 +16,16 @@ var (
 		ExplainedBy: LostHostOrLeader,
 	})
 
+	HalfAdopted = declare(Data, Problem{
+		Code:     "adoption-interrupted",
+		Severity: api.SeverityError,
+		Headline: "The adoption of {project} was interrupted",
+		Meaning:  "Neither Docker nor minictl may be running it.",
+		Remedy:   "Repeat minictl adopt on its host.",
+		One:      "1 project half adopted",
+		Many:     "%d projects half adopted",
+	})
+
 	RunInDocker = declare(Data, Problem{
 		Code:     "run-in-docker",
 		Severity: api.SeverityError,

@@ -76,8 +76,7 @@ func (s *server) isChosen(move adoption.Move) bool {
 // anew, and visitors should not wait for that.
 func (s *server) returnInterrupted(ctx context.Context) (mayGoOn bool, err error) {
 	for _, move := range s.record.Moves {
-		isBetweenEngines := slices.Contains([]adoption.State{adoption.Stopping, adoption.Returning, adoption.Starting}, move.State)
-		if !isBetweenEngines || !s.isChosen(move) {
+		if !move.State.NeedsDockerStarted() || !s.isChosen(move) {
 			continue
 		}
 

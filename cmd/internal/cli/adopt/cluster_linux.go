@@ -47,13 +47,23 @@ func (c *cluster) Prepare(ctx context.Context, move *adoption.Move) error {
 
 // Deploy implements handover.Cluster. The projects start at the same time, as they would after a reboot.
 func (c *cluster) Deploy(ctx context.Context) error {
-	deploys, ctx := errgroup.WithContext(ctx)
-	out := &sharedOutput{to: c.console.Out, isCanceled: func() bool { return ctx.Err() != nil }}
+	deploys, deployCtx := errgroup.WithContext(ctx)
+	out := &sharedOutput{to: c.console.Out, isCanceled: func() bool { return deployCtx.Err() != nil }}
 	for _, t := range c.group.deploys {
 		own := c.consoleOn(out)
-		deploys.Go(func() error { return t.Run(ctx, own) })
+		deploys.Go(func() error { return t.Run(deployCtx, own) })
 	}
-	return deploys.Wait()
+	if err := deploys.Wait(); err != nil {
+		return err
+	}
+
+	volumes, err := c.readVolumes(ctx)
+	for _, v := range c.group.Move.Volumes {
+		if host := volumes[v.Name].Elsewhere; host != "" {
+			return fmt.Errorf("a replica has started on %s, without the data of volume %s: constrain its service to this host", host, v.Name)
+		}
+	}
+	return err
 }
 
 // Remove implements handover.Cluster.

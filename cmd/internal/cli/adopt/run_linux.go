@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -48,7 +47,7 @@ func run(ctx context.Context, c *console.Console, o options) error {
 		return err
 	}
 	if !o.dryRun {
-		lock, err := s.lock()
+		lock, err := adoption.Lock(s.dataRoot)
 		if err != nil {
 			return err
 		}
@@ -102,18 +101,6 @@ func connect(ctx context.Context, c *console.Console, o options) (*server, error
 		nodeID:   info.Info.Swarm.NodeID,
 		boot:     strings.TrimSpace(string(boot)),
 	}, nil
-}
-
-// lock keeps a second adopt out, until the file is closed or the process ends.
-func (s *server) lock() (*os.File, error) {
-	f, err := os.OpenFile(filepath.Join(s.dataRoot, adoption.FileName+".lock"), os.O_CREATE|os.O_RDWR, 0o600)
-	if err != nil {
-		return nil, err
-	}
-	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
-		return nil, errors.Join(errors.New("another minictl adopt is running on this host: wait until it has ended"), f.Close())
-	}
-	return f, nil
 }
 
 // confirm returns an error unless the user agrees.

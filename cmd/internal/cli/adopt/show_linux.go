@@ -1,6 +1,7 @@
 package adopt
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -46,7 +47,11 @@ func (s *server) showSteps(p *groupPlan, inv *docker.Inventory) {
 			s.showStep("copy", "image %s as Docker runs it (%.12s, %s)", img.Tag, strings.TrimPrefix(img.ID, "sha256:"), humanSize(inv.Images[img.ID].Size))
 		}
 		for _, v := range p.Move.Volumes {
-			s.showStep("copy", "%s (%s)", describeVolume(v), humanSize(sizeOf(v.DockerDir)))
+			var replaces string
+			if p.host.Volumes[v.Name].HasFiles {
+				replaces = ", over minictl's earlier copy"
+			}
+			s.showStep("copy", "%s (%s)%s", describeVolume(v), humanSize(sizeOf(v.DockerDir)), replaces)
 		}
 		s.showStep("stop", "%s in Docker, and turn the restart policy off", containerNames(p.Move, false))
 	}
@@ -69,7 +74,7 @@ func (s *server) showUndo(u *plan.Undo) {
 		}
 		s.showStep("remove", "%s from minictl, with the release history", strings.Join(u.Move.Projects, ", "))
 	}
-	s.showStep("start", "%s in Docker, and turn the restart policy on", containerNames(u.Move, true))
+	s.showStep("start", "%s in Docker, and turn the restart policy on", cmp.Or(containerNames(u.Move, true), "nothing"))
 	s.showChecks(u.Move)
 	s.showList("What will not follow:", u.Notes)
 	s.showList("What stands in the way:", u.Refusals)

@@ -89,6 +89,9 @@ func (s *server) readProject(ctx context.Context, g *groupPlan, containers []doc
 		}
 		name := files.FullName(c.Service)
 		g.images[name] = plan.ImageOf(c, composefile.ImageOf(files.Name, service))
+		if copied, err := s.client.ImageInspect(ctx, img.ID, client.ImageInspectWithManifests(true)); err == nil {
+			img = &copied.InspectResponse // so that the preview of a repeated deploy has the same digest
+		}
 		t.Images[name] = deploy.TakenImage{Tag: g.images[name].Tag, Image: img}
 		if running[c.Service] > 0 {
 			t.Services = append(t.Services, c.Service)
@@ -148,7 +151,12 @@ func (s *server) loadFiles(ctx context.Context, containers []docker.Container) (
 
 // readHost reads what minictl has.
 func (s *server) readHost(ctx context.Context) (plan.Host, error) {
-	host := plan.Host{NodeID: s.nodeID, Record: s.record}
+	self, err := s.client.NodeInspect(ctx, s.nodeID, client.NodeInspectOptions{})
+	if err != nil {
+		return plan.Host{}, err
+	}
+	host := plan.Host{Name: self.Node.Description.Hostname, NodeID: s.nodeID, Record: s.record}
+
 	networks, err := s.client.NetworkList(ctx, client.NetworkListOptions{})
 	if err != nil {
 		return host, err

@@ -57,9 +57,12 @@ func findConflicts(
 ) (conflicts []string) {
 	leftovers := slices.Collect(maps.Values(remains))
 	hasComposeContainers := slices.ContainsFunc(leftovers, func(r api.Remains) bool { return len(r.Containers) > 0 })
+	isInDocker := slices.ContainsFunc(leftovers, func(r api.Remains) bool {
+		return slices.ContainsFunc(r.Containers, func(c api.ComposeContainer) bool { return c.Docker })
+	})
 	for _, n := range app.Networks {
-		if hasComposeContainers && !n.External {
-			// Leave the advice to run docker compose down to the daemon, which first says which data must be saved.
+		if isInDocker || (hasComposeContainers && !n.External) {
+			// Leave the advice to the daemon, which says how to keep the data. A new network would not be connected to Docker's.
 			continue
 		}
 		if reason := networkConflict(stack, n); reason != "" {
@@ -72,7 +75,7 @@ func findConflicts(
 			continue
 		}
 		if slices.ContainsFunc(leftovers, func(r api.Remains) bool { return r.Volumes[v.Name] != "" }) {
-			conflicts = append(conflicts, "volume "+v.Name+" is external, and only Docker has it")
+			conflicts = append(conflicts, "volume "+v.Name+" is external, and only Docker has it: minictl adopt copies it, while the project runs there")
 		} else {
 			conflicts = append(conflicts, fmt.Sprintf("volume %s is external, and on no host: minictl volume create %[1]s", v.Name))
 		}

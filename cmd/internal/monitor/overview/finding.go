@@ -103,6 +103,7 @@ func findFaults(v View) []api.Finding {
 	findSuperseded(v, add)
 	findDropped(v.Hosts, add)
 	findRunInDocker(v, add)
+	findHalfAdopted(v.Hosts, add)
 	findWarnings(v.Hosts, add)
 	findSilentHosts(v.Hosts, add)
 	findUnsafeRunc(v.Hosts, add)

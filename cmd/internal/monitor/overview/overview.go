@@ -55,6 +55,8 @@ type Report struct {
 	Dropped  []api.DroppedService `json:"dropped,omitempty"`
 	// RunInDocker names the projects that minictl adopt has moved, and that the host's Docker runs again.
 	RunInDocker []string `json:"runInDocker,omitempty"`
+	// HalfAdopted names the projects whose move from Docker, or back, was interrupted.
+	HalfAdopted []string `json:"halfAdopted,omitempty"`
 
 	Paths map[string]api.Path `json:"paths,omitempty"` // to the other hosts, by node ID
 	Usage map[string]Usage    `json:"usage,omitempty"` // of the replicas, by container ID; only on request

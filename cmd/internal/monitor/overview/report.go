@@ -50,6 +50,7 @@ type Reporter struct {
 	Dropped func() []api.DroppedService              // may be nil
 
 	RunInDocker func() []string // see Report; may be nil
+	HalfAdopted func() []string // see Report; may be nil
 
 	Traffic  func(ctx context.Context) traffic.Report // may be nil
 	FastPath func() *fastpath.State                   // may be nil
@@ -140,6 +141,9 @@ func (t *Reporter) report(ctx context.Context) (Report, error) {
 	}
 	if t.RunInDocker != nil {
 		f.RunInDocker = t.RunInDocker()
+	}
+	if t.HalfAdopted != nil {
+		f.HalfAdopted = t.HalfAdopted()
 	}
 	if t.Traffic != nil {
 		routes := t.Traffic(ctx)

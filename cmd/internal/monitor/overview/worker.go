@@ -28,6 +28,9 @@ func (f Report) fromWorker(nodes []api.ClusterNodeStatus) Report {
 	out.FailedChecks = f.FailedChecks
 	out.HungReplicas = untrusted.First(f.HungReplicas, maxFaults)
 	out.RunInDocker = untrusted.First(f.RunInDocker, maxListed)
+	for _, project := range untrusted.First(f.HalfAdopted, maxListed) {
+		out.HalfAdopted = append(out.HalfAdopted, untrusted.Word(project))
+	}
 	out.Proxy.Error = untrusted.Quote(f.Proxy.Error)
 	for _, n := range nodes {
 		if p, ok := f.Paths[n.ID]; ok {

@@ -34,6 +34,9 @@ const (
 // MinictlHasData reports whether minictl's volumes have the current data. Otherwise Docker's have.
 func (s State) MinictlHasData() bool { return s == Deploying || s == Adopted || s == Returning }
 
+// NeedsDockerStarted reports whether neither engine may serve, and the shortest way to end that leads to Docker.
+func (s State) NeedsDockerStarted() bool { return s == Stopping || s == Returning || s == Starting }
+
 // Move is the move of some projects that belong together.
 type Move struct {
 	Projects   []string    `json:"projects"`

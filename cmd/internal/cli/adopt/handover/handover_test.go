@@ -168,7 +168,7 @@ func (w *world) run(ctx context.Context, undo bool) error {
 				return handover(w.saved).Undo(ctx)
 			case state == adoption.Deploying:
 				return handover(w.saved).Adopt(ctx)
-			case state == adoption.Stopping, state == adoption.Returning, state == adoption.Starting:
+			case state.NeedsDockerStarted():
 				if err := handover(w.saved).Undo(ctx); err != nil {
 					return err
 				}

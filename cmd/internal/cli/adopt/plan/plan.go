@@ -37,6 +37,7 @@ type Project struct {
 
 // Host is what minictl has.
 type Host struct {
+	Name     string
 	NodeID   string
 	Record   adoption.Record
 	Services []swarm.ServiceSpec // of the whole cluster

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/adopt/docker"
+	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 	"github.com/minictl/minictl/cmd/internal/pkg/adoption"
 )
 
@@ -102,6 +104,7 @@ func (u *Undo) matchContainers() {
 		}
 		matched = append(matched, now)
 		u.checkNetworks(c)
+		u.checkBinds(c)
 	}
 
 	for _, c := range recorded {
@@ -120,6 +123,34 @@ func (u *Undo) checkNetworks(c docker.Container) {
 		if present, exists := u.inv.Networks[name]; !exists || (id != "" && id != present.ID) {
 			u.refuse("Docker no longer has the network %s of %s. If it is external, create it with docker network create. Then run:\n"+
 				"    %s create --force-recreate", name, c.Name, ComposeCommand(c))
+		}
+	}
+}
+
+// checkBinds refuses a container that would write to a directory which its service has left for other storage or another host.
+func (u *Undo) checkBinds(c docker.Container) {
+	spec, isDeployed := specOf(u.host.Services, c.Project, c.Service)
+	if !isDeployed || c.Slot > 1 {
+		return
+	}
+	isAway := false
+	if placement := spec.TaskTemplate.Placement; placement != nil {
+		host := composefile.HostOf(placement.Constraints)
+		isAway = host != "" && host != u.host.Name
+	}
+
+	for _, present := range c.Details.Mounts {
+		if present.Type != mount.TypeBind || !present.RW || api.IsDockerSocket(present.Source) {
+			continue
+		}
+		hasLeft := slices.ContainsFunc(spec.TaskTemplate.ContainerSpec.Mounts, func(m mount.Mount) bool {
+			bindsDirectory := m.VolumeOptions != nil && m.VolumeOptions.DriverConfig != nil // as with x-copies
+			hasSameSource := m.Source == path.Clean(present.Source) || bindsDirectory
+			return m.Target == path.Clean(present.Destination) && !m.ReadOnly && (isAway || !hasSameSource)
+		})
+		if hasLeft {
+			u.refuse("%s no longer has its data at %s in %s on this host, where Docker would look. Stop it, copy the files there with "+
+				"minictl compose cp, remove the service, and repeat this command", spec.Name, present.Destination, present.Source)
 		}
 	}
 }
@@ -184,7 +215,7 @@ func (u *Undo) addVolume(v, was adoption.Volume, now Moment) {
 		v.KeepAs = was.KeepAs
 	}
 	// An empty volume may be the result of an accident, after which Docker's files are the last.
-	if u.hasRun || was.Name == "" || (!existing.HasFiles && v.KeepAs == "") {
+	if u.hasRun || was.Name != v.Name || (!existing.HasFiles && v.KeepAs == "") {
 		v.KeepAs = v.DockerDir + ".before-undo-" + now.Time.UTC().Format("20060102-150405")
 	}
 	if u.hasRun {

@@ -74,3 +74,17 @@ func TestUndoTakesLaterMovesOnTheSameNetwork(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestUndoRefusesADirectoryThatTheServiceHasLeft(t *testing.T) {
+	dir := t.TempDir()
+	db := running(t, "shop", "db", `{"Mounts": [{"Type": "bind", "Source": "`+dir+`/data", "Destination": "/d", "RW": true}]}`)
+	for _, c := range []struct{ mount, host, want string }{
+		{"./data:/d", "host1", ""},
+		{"./data:/d", "host2", "no longer has its data at /d"},
+		{"data:/d", "host1", "no longer has its data at /d"},
+	} {
+		u := &Undo{host: Host{Name: c.host, Services: shopIn(t, dir, "image: a, volumes: ['"+c.mount+"']").App.Specs()}}
+		u.checkBinds(inventoryOf(t, db).Containers[0])
+		wantLines(t, fmt.Sprint(c), u.Refusals, c.want)
+	}
+}
