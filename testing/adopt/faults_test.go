@@ -77,6 +77,7 @@ func TestFailedMove(t *testing.T) {
 	// minictl's volume is now an earlier copy, on which a plain deploy must not start.
 	s.sh("cd notes && docker compose down")
 	s.want(s.fails("cd notes && minictl deploy"), `(?s)notes_data on host1 is an earlier copy.*minictl adopt notes`)
+	s.sh("echo UNUSED=1 >stored.env && minictl env import -p notes stored.env")
 	s.sh("cd notes && docker compose up -d --wait && minictl adopt --yes notes")
 	s.want(s.starts(), `docker docker minictl$`)
 
@@ -214,6 +215,8 @@ volumes:
 	s.sh("cd 'Many Flags' && ! minictl service inspect flags_paused && minictl " + flags + " up -d paused && minictl exec flags-paused-1 ls /kept/row")
 
 	s.sh("minictl exec new sh -c 'echo film >>/media/file' && minictl exec flags-worker-2 sh -c 'echo more >>/scratch/slot'")
-	s.sh("minictl adopt --undo --yes old new flags")
+	s.sh("minictl stack protect new")
+	s.want(s.fails("minictl adopt --undo --yes old"), `--confirm[ =]new`)
+	s.sh("minictl adopt --undo --yes --confirm new old new flags")
 	s.want(s.sh("docker exec old cat /media/file; docker exec flags-worker-2 cat /scratch/slot"), `^photo\nfilm\n2\nmore$`)
 }

@@ -41,7 +41,7 @@ func upgradeStack(t *testing.T) {
 		w.install(t, h, w.next, h1, h2)
 	}
 
-	const getsRules = `^Plan for \w+:\n(  keep .*\n|  update +service .*\n +gets the new rules, and keeps its containers\n)+` +
+	const getsRules = `^Target: .*\n(  .*\n)*Plan for \w+:\n(  keep .*\n|  update +service .*\n +gets the new rules, and keeps its containers\n)+` +
 		`(?s:.*)Note: two new rules`
 	storedAlready := hasStacks(h1)
 	upgrade(h1)
@@ -49,6 +49,9 @@ func upgradeStack(t *testing.T) {
 		wantMatch(t, "beside an older host", p.run(h1, 0, "minictl deploy --dry-run"), getsRules)
 	} else {
 		wantMatch(t, "beside an older host", p.run(h1, 1, "minictl deploy"), `upgrade.*host2|host2.*upgrade`)
+	}
+	if _, _, code := h2.Run(t.Context(), w.old, "env", "ls", "--help"); code != 0 {
+		wantMatch(t, "variables beside an older host", p.run(h1, 1, "minictl env set A=1"), `upgrade.*host2|host2.*upgrade`)
 	}
 	upgrade(h2)
 	wantMatch(t, "the older client", p.run(h1, 0, w.old+" deploy"), `no changes`)

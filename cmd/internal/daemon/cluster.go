@@ -17,6 +17,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/monitor/stats"
 	"github.com/minictl/minictl/cmd/internal/pkg/adoption"
 	"github.com/minictl/minictl/cmd/internal/services/logs"
+	"github.com/minictl/minictl/cmd/internal/services/stack"
 )
 
 // withCluster adds the cluster's objects to cfg.
@@ -62,7 +63,9 @@ func (d *daemon) handlers() cluster.Handlers {
 			logs.ServeArchive(d.host.Engine.Logs.ArchivedLogs),
 		},
 		rpc.Handlers{d.edge.Handler(), d.edge.TrafficHandler()},
+		d.dnsRecordHandlers(),
 		d.oneOffs.host.Handlers(),
+		rpc.Handlers{stack.ServePreviewRemoval(d.volumes.Commands, containersOf(d.host))},
 		d.alertHandlers(),
 		d.backups.Handlers(),
 		d.snapshotCoordinator.Handlers(),

@@ -46,7 +46,7 @@ func (s *spyBackend) config() Config {
 		Log:       slog.New(slog.DiscardHandler),
 		Container: s, Exec: s, Network: s, Volume: s, Transfer: s, Image: s, Files: s, Registry: s, Build: s, System: s,
 		Cluster: s, Remote: s, Service: s, Secret: s, Configs: s, Contents: s, Logs: s, Copies: s, Stacks: s, Joins: s,
-		Edge: s, OneOff: s, Doctor: s, Overview: s, Alerts: s, Backups: s, Stats: s, Disk: s,
+		Edge: s, DNS: s, OneOff: s, Doctor: s, Overview: s, Alerts: s, Backups: s, Stats: s, Disk: s,
 	}
 }
 
@@ -672,6 +672,26 @@ func (s *spyBackend) Probe(ctx context.Context, request api.ProbeRequest) (api.P
 	return api.ProbeResponse{}, nil
 }
 
+func (s *spyBackend) DNSStatus(ctx context.Context) (api.DNSStatus, error) {
+	s.record(ctx, "DNSStatus")
+	return api.DNSStatus{}, nil
+}
+
+func (s *spyBackend) DNSUpdate(ctx context.Context, update api.DNSUpdate) error {
+	s.record(ctx, "DNSUpdate", update)
+	return nil
+}
+
+func (s *spyBackend) DNSWithdraw(ctx context.Context, node string) (api.DNSWithdrawal, error) {
+	s.record(ctx, "DNSWithdraw", node)
+	return api.DNSWithdrawal{}, nil
+}
+
+func (s *spyBackend) DNSEndWithdrawal(ctx context.Context, node string) error {
+	s.record(ctx, "DNSEndWithdrawal", node)
+	return nil
+}
+
 func (s *spyBackend) EdgeRoot(ctx context.Context) ([]byte, error) {
 	s.record(ctx, "EdgeRoot")
 	return nil, nil
@@ -929,4 +949,24 @@ func (s *spyBackend) DockerRemains(ctx context.Context, project string) (api.Rem
 func (s *spyBackend) StackRelocate(ctx context.Context, req api.RelocationRequest) (api.Relocation, error) {
 	s.record(ctx, "StackRelocate", req)
 	return api.Relocation{}, nil
+}
+
+func (s *spyBackend) StackVariables(ctx context.Context, name string, withValues bool) (api.StackVariables, error) {
+	s.record(ctx, "StackVariables", name, withValues)
+	return api.StackVariables{}, nil
+}
+
+func (s *spyBackend) StackVariablesUpdate(ctx context.Context, name string, update api.VariablesUpdate) (api.VariablesResult, error) {
+	s.record(ctx, "StackVariablesUpdate", name, update)
+	return api.VariablesResult{}, nil
+}
+
+func (s *spyBackend) StackProtect(ctx context.Context, name string, protected bool) error {
+	s.record(ctx, "StackProtect", name, protected)
+	return nil
+}
+
+func (s *spyBackend) StackChanges(ctx context.Context, name string) ([]api.StackChange, error) {
+	s.record(ctx, "StackChanges", name)
+	return nil, nil
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/compose"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/cmd/internal/cli/requester"
 	"github.com/minictl/minictl/cmd/internal/pkg/adoption"
 )
 
@@ -68,6 +69,10 @@ func (c *cluster) Deploy(ctx context.Context) error {
 
 // Remove implements handover.Cluster.
 func (c *cluster) Remove(ctx context.Context, move *adoption.Move) error {
+	if c.group != nil { // this command has deployed the stacks, and their protection must not keep Docker from serving again
+		ctx = requester.Confirming(ctx, move.Projects...)
+	}
+
 	var removals errgroup.Group
 	for _, name := range move.Projects {
 		quiet := c.consoleOn(io.Discard)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/cli/adopt/docker"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/cmd/internal/cli/requester"
 )
 
 type options struct {
@@ -64,5 +65,6 @@ Docker serves again. After an interruption, repeat the command.`,
 	fs.BoolVarP(&o.yes, "yes", "y", false, "Do not prompt for confirmation")
 	fs.DurationVar(&o.timeout, "timeout", 0, "Time for the services to get ready, and then for their ports to answer (default: as in a deploy, then 1m)")
 	fs.StringVar(&o.dockerHost, "docker-host", docker.DefaultHost, "Docker's socket")
+	requester.AddConfirmFlag(cmd)
 	return cmd
 }

@@ -127,6 +127,9 @@ func (s *server) loadFiles(ctx context.Context, containers []docker.Container) (
 		return nil, unreadable(err)
 	}
 	options.Proxy = s.console.Config().ParseProxyConfig(s.console.Host(), nil)
+	options.Stored = func(stack string) (api.StackVariables, error) {
+		return clusterapi.New(s.client).StackVariables(ctx, stack, true)
+	}
 	files, err := composefile.Load(ctx, options)
 	if err != nil {
 		return nil, unreadable(err)

@@ -20,6 +20,7 @@ import (
 
 // showPlan prints the changes that a deploy will make. skipped lists the builds and pulls that a dry run has skipped.
 func (d *deployer) showPlan(stackName string, plan api.StackPlan, skipped []string, resources []resource, notes []string) {
+	d.showTarget()
 	out := d.console.Out
 	if !hasChanges(plan) && len(skipped) == 0 && len(d.scheduleChanges) == 0 {
 		fmt.Fprintf(out, "Plan for %s: no changes\n", stackName)
@@ -43,8 +44,8 @@ func (d *deployer) showPlan(stackName string, plan api.StackPlan, skipped []stri
 func (d *deployer) showSteps(plan api.StackPlan, skipped []string, resources []resource) {
 	out := d.console.Out
 	for _, work := range skipped {
-		verb, ref, _ := strings.Cut(work, " ")
-		fmt.Fprintf(out, "  %-8s image %s, and update its services if it changes\n", verb, ref)
+		verb, rest, _ := strings.Cut(work, " ")
+		fmt.Fprintf(out, "  %-8s %s\n", verb, rest)
 	}
 	for _, resource := range resources {
 		if resource.description != "" {

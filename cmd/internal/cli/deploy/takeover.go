@@ -46,7 +46,7 @@ func (t *Takeover) Translate(ctx context.Context, c *console.Console) (*composef
 		return nil, err
 	}
 	a := &deployAttempt{deployer: d, project: t.Project, stack: stack}
-	if err := a.translateProject(); err != nil {
+	if err := a.translateProject(ctx); err != nil {
 		return nil, err
 	}
 

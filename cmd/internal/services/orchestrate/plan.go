@@ -30,6 +30,8 @@ type State struct {
 	EdgeNetwork string
 	// CanStartFirst is set if all hosts know Task.StartsFirst.
 	CanStartFirst bool
+	// CanSwitchRoutes is set if all hosts know Task.StandbySince.
+	CanSwitchRoutes bool
 	// CanKeepContainers holds the IDs of the nodes whose tasks may be Lasting: they and all managers know of that.
 	CanKeepContainers map[string]bool
 	// Stack returns a stack's record, which is empty if there is none. It may be nil.
@@ -100,6 +102,7 @@ type plan struct {
 	lenders     map[string][]*object.Task    // those that have a container, by service name
 	leaving     map[string]string            // reasons by ID, for tasks that must leave their node
 	awaited     map[string]bool              // by ID, the tasks that keep their place although their host is down
+	lacksRoom   map[string]bool              // by ID, the services with a successor that fits on no host
 	rebalancing *object.Service              // the one service being rebalanced
 	changed     bool                         // by this pass
 	again       time.Duration
@@ -214,7 +217,7 @@ func same(a, b *object.Task) bool {
 	return a.Node == b.Node && a.Waiting == b.Waiting && a.WaitsFor == b.WaitsFor && a.For == b.For && a.Desired == b.Desired &&
 		a.Why == b.Why && a.Lost == b.Lost && a.Displaced == b.Displaced && maps.Equal(a.Volumes, b.Volumes) && slices.Equal(a.Remote, b.Remote) &&
 		a.Routed.Equal(b.Routed) && a.Replaces == b.Replaces && a.Lasting == b.Lasting && a.Run == b.Run && a.DeployRun == b.DeployRun &&
-		a.Retired == b.Retired
+		a.Retired == b.Retired && a.StandbySince.Equal(b.StandbySince)
 }
 
 // The changes that a plan makes to tasks.
@@ -312,10 +315,14 @@ func (p *plan) unanswered(t *object.Task) bool {
 	return wait <= 0
 }
 
-// survey finds the tasks that hosts have not ended, and the hosts that ignore one.
+// survey finds the tasks that hosts have not ended, the hosts that ignore one, and the services that lack room.
 func (p *plan) survey(tasks []*object.Task) {
 	p.unended = map[string][]*object.Task{}
+	p.lacksRoom = map[string]bool{}
 	for _, t := range tasks {
+		if t.Node == "" && t.Replaces != "" && t.WaitsFor == object.WaitHost {
+			p.lacksRoom[t.Service] = true
+		}
 		if t.Node == "" || t.Ended() {
 			continue
 		}

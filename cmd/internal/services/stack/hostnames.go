@@ -32,15 +32,15 @@ func (s *Stacks) checkHostnames(req api.StackDeploy) (refusals []string) {
 	return refusals
 }
 
-// hostnameOps returns the operations that record host names.
-func hostnameOps(hostnames []api.ReplicaHostname) (ops []store.Op, err error) {
+// withHostnames returns a transaction that also records host names.
+func withHostnames(txn store.Txn, hostnames []api.ReplicaHostname) (store.Txn, error) {
 	for _, given := range hostnames {
 		kept := object.KeptHostname{Replica: object.Replica{Service: given.Service, Slot: given.Slot}, Hostname: given.Hostname}
 		op, err := object.Put(kept.Key(), kept)
 		if err != nil {
-			return nil, err
+			return store.Txn{}, err
 		}
-		ops = append(ops, op)
+		txn.Then = append(txn.Then, op)
 	}
-	return ops, nil
+	return txn, nil
 }
