@@ -41,7 +41,13 @@ type world struct {
 
 func newWorld(t *testing.T) *world {
 	t.Helper()
-	root := t.TempDir()
+	// The tests make hundreds of copies, and would mostly wait for a disk to sync them.
+	root, err := os.MkdirTemp("/dev/shm", "handover-")
+	if err != nil {
+		root = t.TempDir()
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(root) })
+
 	w := &world{t: t, restarts: true, runs: map[string]bool{docker: true}, dirs: map[string]string{}}
 	for _, engine := range []string{docker, minictl} {
 		w.dirs[engine] = filepath.Join(root, engine, "_data")
@@ -153,7 +159,7 @@ func (w *world) save(move adoption.Move) error {
 func (w *world) run(ctx context.Context, undo bool) error {
 	handover := func(move adoption.Move) *Handover {
 		move.Volumes = slices.Clone(move.Volumes)
-		return &Handover{Move: &move, Docker: w, Cluster: w, Prober: w, Save: w.save, Scratch: w.t.TempDir(), Out: io.Discard}
+		return &Handover{Move: &move, Docker: w, Cluster: w, Prober: w, Save: w.save, Scratch: filepath.Dir(w.dirs[minictl]), Out: io.Discard}
 	}
 
 	err := errCut
