@@ -15,4 +15,24 @@ var (
 		Many:        "%d volumes not copied on schedule",
 		ExplainedBy: LostHostOrLeader,
 	})
+
+	HalfAdopted = declare(Data, Problem{
+		Code:     "adoption-interrupted",
+		Severity: api.SeverityError,
+		Headline: "The adoption of {project} was interrupted",
+		Meaning:  "Neither Docker nor minictl may be running it.",
+		Remedy:   "Repeat minictl adopt on its host.",
+		One:      "1 project half adopted",
+		Many:     "%d projects half adopted",
+	})
+
+	RunInDocker = declare(Data, Problem{
+		Code:     "run-in-docker",
+		Severity: api.SeverityError,
+		Headline: "Docker runs {stack} again",
+		Meaning:  "The project was moved with minictl adopt, and now runs in both engines.",
+		Cure:     "docker compose -p {stack} stop",
+		One:      "1 stack also runs in Docker",
+		Many:     "%d stacks also run in Docker",
+	})
 )

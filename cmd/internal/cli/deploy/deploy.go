@@ -54,6 +54,10 @@ type options struct {
 	limits      api.DeployLimits
 	rerunExited bool
 	observer    Observer
+
+	// Only adopt sets these.
+	takeover *Takeover
+	hidePlan bool
 }
 
 // deployer holds the state of one run of deploy or stack rollback.
@@ -110,6 +114,7 @@ func (d *deployer) deploy(ctx context.Context, project *composefile.Project, sta
 	if err := a.translateProject(ctx); err != nil {
 		return err
 	}
+	d.chooseDockerSockets(ctx, stack, a.app)
 	if err := d.nameSecrets(ctx, a.app); err != nil {
 		return err
 	}
@@ -214,6 +219,10 @@ func (a *deployAttempt) draftRequest(ctx context.Context) (err error) {
 		return err
 	}
 
+	if a.takeover != nil {
+		a.takeover.amendRequest(a)
+	}
+
 	a.volumeBindings = a.site.ExistingData.VolumeBindings
 	a.remains = a.request.Remains
 	a.orderGiven = a.app.OrderGiven
@@ -275,8 +284,11 @@ func (a *deployAttempt) execute(ctx context.Context, plan api.StackPlan, images 
 	}
 	a.mounts = slices.DeleteFunc(a.app.Mounts, func(m composefile.Mount) bool { return !m.IsNew && !a.dryRun })
 	plan.Notes = slices.Concat(plan.Notes, xcopies.NotesOnEmpty(a.stack.copies.all, plan.Empty, time.Now()), a.project.VariableNotes())
-	a.showPlan(a.stack.name, plan, images.skipped, resources, a.selectNotes(plan))
-	a.console.Warn(a.app.Unapplied)
+	notes := a.selectNotes(plan)
+	if !a.hidePlan {
+		a.showPlan(a.stack.name, plan, images.skipped, resources, notes)
+		a.console.Warn(a.app.Unapplied)
+	}
 	a.unappliedCount = len(a.app.Unapplied)
 	ctx, err := a.confirmHazards(ctx, a.request, plan)
 	if err != nil || a.dryRun {

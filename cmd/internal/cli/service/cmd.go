@@ -21,6 +21,7 @@ import (
 	"github.com/docker/cli/cli/command/commands"
 	"github.com/spf13/cobra"
 
+	"github.com/minictl/minictl/cmd/internal/cli/adopt"
 	"github.com/minictl/minictl/cmd/internal/cli/build"
 	"github.com/minictl/minictl/cmd/internal/cli/compose"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
@@ -68,7 +69,8 @@ func Commands(c *console.Console) []*cobra.Command {
 		}
 		taken = append(taken, cmd)
 	}
-	return append(append(taken, deploy.NewCommand(c), compose.NewCommand(c), env.NewCommand(c)), build.Commands(c)...)
+	taken = append(taken, deploy.NewCommand(c), compose.NewCommand(c), env.NewCommand(c), adopt.NewCommand(c))
+	return append(taken, build.Commands(c)...)
 }
 
 // keep removes all subcommands of cmd except those named.

@@ -56,6 +56,9 @@ func (s *Stacks) StackDeploy(ctx context.Context, name string, req api.StackDepl
 		if err == nil {
 			txn, err = s.withRenewal(ctx, txn, name, response.Lifetime, req.Spec)
 		}
+		if err == nil {
+			txn, err = withHostnames(txn, req.Hostnames)
+		}
 		if len(txn.Then) > 0 {
 			txn.If = append(txn.If, claimUnchanged)
 		}
@@ -265,6 +268,7 @@ func (s *Stacks) checkDeployment(ctx context.Context, d *deployment) (api.StackP
 		return api.StackPlan{}, err
 	}
 	refusals = append(refusals, conflicts(d.state, d.target.toApply, d.target.toRemove)...)
+	refusals = append(refusals, s.checkHostnames(d.req)...)
 	for _, service := range d.target.toApply.Services {
 		if err := s.Services.CheckRouteOptions(ctx, service.Spec); err != nil {
 			refusals = append(refusals, err.Error())
