@@ -57,7 +57,10 @@ func ExtendStackRemove(c *console.Console, rm *cobra.Command) {
 				return err
 			}
 			cmd.SetContext(ctx)
-			return plain(cmd, names)
+			if cmd.Flags().Changed("detach") {
+				return plain(cmd, names)
+			}
+			return removeAndWait(ctx, c, names, func() error { return plain(cmd, names) })
 		}
 
 		for _, name := range names {

@@ -166,6 +166,10 @@ func (tr *mountTranslator) mountRelative(v types.ServiceVolumeConfig) {
 // chooseFirstState mounts a path as a copy if it can. Otherwise it notes why not.
 func (tr *mountTranslator) chooseFirstState(source fileTree, v types.ServiceVolumeConfig) MountState {
 	f := tr.folder
+	if tr.site.KeepsBinds && tr.site.Folder != "" {
+		return MountHost
+	}
+
 	why := "it did when it was first mounted"
 	if info, err := os.Stat(source.root); err != nil || !info.IsDir() || slices.Contains(f.live, source.root) || !f.stayed(v.Source) {
 		why = tr.tryTravel(source, v)

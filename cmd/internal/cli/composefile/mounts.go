@@ -37,6 +37,7 @@ type mountTranslator struct {
 
 // setMounts translates volumes and tmpfs.
 func (tr *mountTranslator) setMounts() {
+	tr.setDockerPaths()
 	for _, entry := range tr.given.Tmpfs {
 		tr.run.set("tmpfs", func() {
 			target, options, _ := strings.Cut(entry, ":")

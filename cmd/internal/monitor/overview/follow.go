@@ -68,6 +68,9 @@ func (f *Report) symptoms(now time.Time) string {
 			keys = append(keys, "path/"+node)
 		}
 	}
+	for _, stack := range f.RunInDocker { // only a manager knows whether the stack still exists
+		keys = append(keys, "docker/"+stack)
+	}
 	if f.hasSuspectTraffic() {
 		keys = append(keys, "traffic")
 	}

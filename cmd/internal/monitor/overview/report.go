@@ -49,6 +49,9 @@ type Reporter struct {
 	Logs    func(ctx context.Context) []api.LogUsage // the largest first; may be nil
 	Dropped func() []api.DroppedService              // may be nil
 
+	RunInDocker func() []string // see Report; may be nil
+	HalfAdopted func() []string // see Report; may be nil
+
 	Traffic  func(ctx context.Context) traffic.Report // may be nil
 	FastPath func() *fastpath.State                   // may be nil
 
@@ -135,6 +138,12 @@ func (t *Reporter) report(ctx context.Context) (Report, error) {
 	}
 	if t.Dropped != nil {
 		f.Dropped = t.Dropped()
+	}
+	if t.RunInDocker != nil {
+		f.RunInDocker = t.RunInDocker()
+	}
+	if t.HalfAdopted != nil {
+		f.HalfAdopted = t.HalfAdopted()
 	}
 	if t.Traffic != nil {
 		routes := t.Traffic(ctx)
