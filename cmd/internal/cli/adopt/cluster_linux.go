@@ -41,6 +41,7 @@ func (c *cluster) Prepare(ctx context.Context, move *adoption.Move) error {
 		}
 		if i := slices.IndexFunc(move.Volumes, func(v adoption.Volume) bool { return v.Name == options.Name }); i >= 0 {
 			move.Volumes[i].Dir = created.Volume.Mountpoint
+			move.Volumes[i].Created = created.Volume.CreatedAt
 		}
 	}
 	return c.copyImages(ctx)

@@ -10,10 +10,13 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/adopt/docker"
+	"github.com/minictl/minictl/cmd/internal/cli/adopt/handover"
 	"github.com/minictl/minictl/cmd/internal/cli/adopt/plan"
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/composefile"
@@ -183,8 +186,42 @@ func (s *server) readHost(ctx context.Context) (plan.Host, error) {
 		host.Services = append(host.Services, service.Spec)
 	}
 
+	if host.Unreachable, err = s.readUnreachable(ctx, services.Items); err != nil {
+		return host, err
+	}
 	host.Volumes, err = s.readVolumes(ctx)
 	return host, err
+}
+
+// readUnreachable returns plan.Host.Unreachable.
+func (s *server) readUnreachable(ctx context.Context, services []swarm.Service) (map[string][]string, error) {
+	nodes, err := s.client.NodeList(ctx, client.NodeListOptions{})
+	if err != nil {
+		return nil, err
+	}
+	tasks, err := s.client.TaskList(ctx, client.TaskListOptions{})
+	if err != nil {
+		return nil, err
+	}
+
+	writesShared := func(m mount.Mount) bool {
+		return !m.ReadOnly && m.VolumeOptions != nil && m.VolumeOptions.DriverConfig != nil
+	}
+	unreachable := map[string][]string{}
+	for _, service := range services {
+		spec := service.Spec.TaskTemplate.ContainerSpec
+		if spec == nil || !slices.ContainsFunc(spec.Mounts, writesShared) {
+			continue
+		}
+		for _, node := range nodes.Items {
+			hasReplica := slices.ContainsFunc(tasks.Items, func(t swarm.Task) bool { return t.ServiceID == service.ID && t.NodeID == node.ID })
+			stack, name := service.Spec.Labels[api.LabelStack], node.Description.Hostname
+			if hasReplica && node.Status.State != swarm.NodeStateReady && !slices.Contains(unreachable[stack], name) {
+				unreachable[stack] = append(unreachable[stack], name)
+			}
+		}
+	}
+	return unreachable, nil
 }
 
 func (s *server) readVolumes(ctx context.Context) (map[string]plan.HostVolume, error) {
@@ -195,10 +232,12 @@ func (s *server) readVolumes(ctx context.Context) (map[string]plan.HostVolume, e
 	volumes := map[string]plan.HostVolume{}
 	for _, v := range local.Items {
 		movedTo, _ := v.Status[api.VolumeMovedTo].(string)
-		found := plan.HostVolume{HasOptions: len(v.Options) > 0, Elsewhere: movedTo}
+		found := plan.HostVolume{HasOptions: len(v.Options) > 0, Elsewhere: movedTo, Created: v.CreatedAt}
 		if !found.HasOptions { // a file server could hang
 			found.Dir = v.Mountpoint
 			found.HasFiles = volume.HasFiles(v.Mountpoint)
+			atUndo := s.record.FingerprintAtUndo(v.Name)
+			found.HasChanged = atUndo != "" && atUndo != handover.Fingerprint(v.Mountpoint)
 		}
 		volumes[v.Name] = found
 	}

@@ -22,22 +22,22 @@ func (d *deployer) chooseDockerSockets(ctx context.Context, stack *stackState, a
 			current = &service.Spec
 		}
 
-		guess, other := dockersocket.Choose(spec, current, func() bool { return d.dockerListensFor(ctx, stack, *current) })
+		guess, other := dockersocket.Choose(spec, current, func() *bool { return d.dockerListensFor(ctx, stack, *current) })
 		if guess != "" {
 			app.Note(spec.Name, fmt.Sprintf("%s: %s: %s changes that", guess, api.KeyDockerSocket, other))
 		}
 	}
 }
 
-// dockerListensFor reports whether Docker runs on a deployed service's host. A host that cannot tell counts as having no Docker.
-func (d *deployer) dockerListensFor(ctx context.Context, stack *stackState, spec swarm.ServiceSpec) bool {
+// dockerListensFor reports whether Docker runs on a deployed service's host. It returns nil if that host cannot tell.
+func (d *deployer) dockerListensFor(ctx context.Context, stack *stackState, spec swarm.ServiceSpec) *bool {
 	host := stack.localHostname()
 	if placement := spec.TaskTemplate.Placement; placement != nil {
 		host = cmp.Or(composefile.HostOf(placement.Constraints), host)
 	}
 	hostClient, err := d.clientOn(stack, host)
 	if err != nil {
-		return false
+		return nil
 	}
 	remains, _ := clusterapi.New(hostClient).DockerRemains(ctx, stack.name)
 	return remains.Listens

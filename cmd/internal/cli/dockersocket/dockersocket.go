@@ -13,8 +13,9 @@ import (
 )
 
 // Choose sets the label in spec, unless the user has. current is the service that exists, or nil. dockerListens reports whether Docker
-// runs on the service's host. If Choose has had to guess, it returns the guess as a sentence, and the other value.
-func Choose(spec *swarm.ServiceSpec, current *swarm.ServiceSpec, dockerListens func() bool) (guess, other string) {
+// runs on the service's host, or returns nil if that host cannot tell. If Choose has had to guess, it returns the guess as a
+// sentence, and the other value.
+func Choose(spec *swarm.ServiceSpec, current *swarm.ServiceSpec, dockerListens func() *bool) (guess, other string) {
 	sources := api.DockerMounts(*spec)
 	if len(sources) == 0 || labelOf(spec) != "" {
 		return "", ""
@@ -26,9 +27,15 @@ func Choose(spec *swarm.ServiceSpec, current *swarm.ServiceSpec, dockerListens f
 
 	paths := strings.Join(sources, " and ")
 	// An earlier release gave the service Docker's socket whenever there was one, and an upgrade must not take that away.
-	if current != nil && len(api.DockerMounts(*current)) > 0 && dockerListens() {
-		setLabel(spec, api.SocketOfDocker)
-		return fmt.Sprintf("%s keeps Docker's own %s, and sees nothing of minictl there", spec.Name, paths), api.SocketOfMinictl
+	if current != nil && len(api.DockerMounts(*current)) > 0 {
+		listens := dockerListens()
+		if listens == nil {
+			return "", "" // a later deploy chooses
+		}
+		if *listens {
+			setLabel(spec, api.SocketOfDocker)
+			return fmt.Sprintf("%s keeps Docker's own %s, and sees nothing of minictl there", spec.Name, paths), api.SocketOfMinictl
+		}
 	}
 	setLabel(spec, api.SocketOfMinictl)
 	return fmt.Sprintf("%s gets minictl's in place of Docker's %s", spec.Name, paths), api.SocketOfDocker

@@ -27,7 +27,7 @@ func (c serviceClient) chooseDockerSocket(ctx context.Context, id string, spec *
 		current = &found.Service.Spec
 	}
 
-	dockerListens := func() bool {
+	dockerListens := func() *bool {
 		remains, _ := clusterapi.New(c.APIClient).DockerRemains(ctx, spec.Labels[api.LabelStack]) // an older daemon cannot tell
 		return remains.Listens
 	}

@@ -43,7 +43,7 @@ func (mt *mounter) standIn(s *container.Spec, m container.Mount) container.Mount
 	switch {
 	case api.IsDockerSocket(m.Source) && len(mt.sockets) > 0 && socketOwner(s) != api.SocketOfDocker:
 		m.Source = mt.sockets[0]
-	case api.IsDockerVolumes(m.Source) && socketOwner(s) != api.SocketOfDocker:
+	case api.IsDockerVolumes(m.Source) && (socketOwner(s) != api.SocketOfDocker || absent(m.Source)):
 		m.Source = filepath.Join(mt.root, "volumes")
 		_ = os.Mkdir(m.Source, 0o701) // as the first volume would; the mount reports a failure
 		if m.Propagation == "" || m.Propagation == "rprivate" {

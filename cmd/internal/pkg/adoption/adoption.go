@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 )
 
 // FileName is the record's name in minictl's data root.
@@ -60,7 +61,8 @@ type Container struct {
 	Slot    int    `json:"slot"` // its place among the service's containers, from 1
 
 	Runs       bool   `json:"runs,omitempty"`
-	StartedAt  string `json:"startedAt,omitempty"` // as Docker reports it
+	Restarting bool   `json:"restarting,omitempty"` // it is between two runs, and so is not deployed
+	StartedAt  string `json:"startedAt,omitempty"`  // as Docker reports it
 	Restart    string `json:"restart,omitempty"`
 	MaxRetries int    `json:"maxRetries,omitempty"`
 	// DependsOn has compose's condition for each service of the project that must start first.
@@ -71,6 +73,8 @@ type Container struct {
 type Volume struct {
 	Name string `json:"name"`
 	Dir  string `json:"dir,omitempty"`
+	// Created is as minictl reports it. It tells this volume from a later one of the same name.
+	Created string `json:"created,omitempty"`
 
 	DockerName    string `json:"dockerName"`
 	DockerDir     string `json:"dockerDir"`
@@ -84,8 +88,15 @@ type Volume struct {
 
 	// Fingerprint describes Dir at a time when DockerDir had the same files. It is empty if there was no such time.
 	Fingerprint string `json:"fingerprint,omitempty"`
+	// DockerFingerprint describes DockerDir after the move's last copy. It is empty once a copy back has begun.
+	DockerFingerprint string `json:"dockerFingerprint,omitempty"`
 	// KeepAs is the path to which DockerDir is renamed before it is overwritten, because it has data that Dir lacks.
 	KeepAs string `json:"keepAs,omitempty"`
+}
+
+// PathToKeep returns a value for KeepAs.
+func (v Volume) PathToKeep(now time.Time) string {
+	return v.DockerDir + ".before-undo-" + now.UTC().Format("20060102-150405")
 }
 
 // Check is a published TCP port, or a site behind one.
@@ -160,6 +171,17 @@ func (r Record) HasCurrent(volume string) bool {
 func (r Record) HasOutdated(volume string) bool {
 	isListed := slices.ContainsFunc(r.Moves, func(m Move) bool { return m.HasVolume(volume) })
 	return isListed && !r.HasCurrent(volume)
+}
+
+// FingerprintAtUndo returns the Fingerprint that a finished undo has recorded for one of minictl's volumes, or "".
+func (r Record) FingerprintAtUndo(volume string) string {
+	for _, m := range r.Moves {
+		i := slices.IndexFunc(m.Volumes, func(v Volume) bool { return v.Name == volume })
+		if i >= 0 && m.State == Returned {
+			return m.Volumes[i].Fingerprint
+		}
+	}
+	return ""
 }
 
 // With returns a record in which move has replaced the earlier moves of its projects.

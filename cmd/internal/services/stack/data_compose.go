@@ -19,10 +19,12 @@ import (
 // checkComposeLeftovers checks a service that is to be created against the containers and volumes that compose has left.
 // newVolumes names the service's volumes that do not exist in the cluster yet.
 func (c *dataCheck) checkComposeLeftovers(service *object.Service, newVolumes []string) {
+	stackRuns := slices.ContainsFunc(c.services, func(s *object.Service) bool { return s.Spec.Labels[api.LabelStack] == c.stackName })
 	for _, host := range slices.Sorted(maps.Keys(c.request.Remains)) {
 		leftovers := c.request.Remains[host]
 
-		isInDocker := func(old api.ComposeContainer) bool { return old.Docker }
+		// Once the stack runs, a container that the project has left in Docker concerns only its own service.
+		isInDocker := func(old api.ComposeContainer) bool { return old.Docker && (!stackRuns || old.Of(service.Spec)) }
 		if slices.ContainsFunc(leftovers.Containers, isInDocker) {
 			c.addRefusal("Docker has containers of %s on %s. To move the project with its images, volumes and bind mounts, run there:\n"+
 				"    minictl adopt %[1]s\n  To start anew without them, run docker compose down there, without -v", c.stackName, host)

@@ -106,6 +106,7 @@ func Describe(details []container.InspectResponse) (all []Container) {
 			ID:         d.ID,
 			Name:       strings.TrimPrefix(d.Name, "/"),
 			Runs:       d.State.Running && !d.State.Restarting,
+			Restarting: d.State.Restarting,
 			StartedAt:  d.State.StartedAt,
 			Restart:    string(d.HostConfig.RestartPolicy.Name),
 			MaxRetries: d.HostConfig.RestartPolicy.MaximumRetryCount,

@@ -84,7 +84,7 @@ func (e *Engine) Start(ctx context.Context, move *adoption.Move) error {
 		if errdefs.IsNotFound(err) {
 			return nil
 		}
-		if err != nil || !c.Runs {
+		if err != nil || !(c.Runs || c.Restarting) {
 			return err
 		}
 		if err := e.start(ctx, *c); err != nil {

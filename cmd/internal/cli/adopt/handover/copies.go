@@ -100,8 +100,8 @@ func (c volumeCopy) pass(ctx context.Context) error {
 	return err
 }
 
-// fingerprint returns a text that changes whenever anything in a directory does, or "" if the directory cannot be read.
-func fingerprint(dir string) string {
+// Fingerprint returns a text that changes whenever anything in a directory does, or "" if the directory cannot be read.
+func Fingerprint(dir string) string {
 	sum := sha256.New()
 	err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil {

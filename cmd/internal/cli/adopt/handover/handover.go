@@ -9,7 +9,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os/signal"
 	"strings"
+	"syscall"
+	"time"
 
 	"github.com/minictl/minictl/cmd/internal/pkg/adoption"
 	"github.com/minictl/minictl/runtime/volume"
@@ -117,7 +120,8 @@ func (h *Handover) stopDocker(ctx context.Context, copies *copies) error {
 		return err
 	}
 	for i, v := range h.Move.Volumes {
-		h.Move.Volumes[i].Fingerprint = fingerprint(v.Dir)
+		h.Move.Volumes[i].Fingerprint = Fingerprint(v.Dir)
+		h.Move.Volumes[i].DockerFingerprint = Fingerprint(v.DockerDir)
 	}
 	h.Move.Boot = h.Boot
 
@@ -237,6 +241,9 @@ func (h *Handover) stopMinictl(ctx context.Context, copies *copies) error {
 	if err := errors.Join(copies.pass(ctx), h.Docker.CheckStopped(ctx, h.Move)); err != nil {
 		return err
 	}
+	for i, v := range h.Move.Volumes {
+		h.Move.Volumes[i].Fingerprint = Fingerprint(v.Dir)
+	}
 	return h.enter(adoption.Starting)
 }
 
@@ -244,11 +251,18 @@ func (h *Handover) stopMinictl(ctx context.Context, copies *copies) error {
 func (h *Handover) addChangedVolumes(copies *copies) error {
 	for i := range h.Move.Volumes {
 		v := &h.Move.Volumes[i]
-		if copies.has(v.Name) || (v.Fingerprint != "" && v.Fingerprint == fingerprint(v.Dir)) {
+		if copies.has(v.Name) || (v.Fingerprint != "" && v.Fingerprint == Fingerprint(v.Dir)) {
 			continue
 		}
 
-		v.Fingerprint = "" // Docker's files are about to differ from it
+		hasDockerWritten := v.DockerFingerprint != "" && v.DockerFingerprint != Fingerprint(v.DockerDir)
+		if hasDockerWritten && v.KeepAs == "" {
+			v.KeepAs = v.PathToKeep(time.Now())
+		}
+
+		// Docker's files are about to differ from both.
+		v.Fingerprint = ""
+		v.DockerFingerprint = ""
 		if err := h.Save(*h.Move); err != nil {
 			return err
 		}
@@ -279,6 +293,7 @@ func (h *Handover) enter(state adoption.State) error {
 
 // ignoreInterrupt returns a context that outlasts ctx. Neither Ctrl-C nor a lost ssh connection should leave the sites down.
 func (h *Handover) ignoreInterrupt(ctx context.Context) (_ context.Context, release func() bool) {
+	signal.Ignore(syscall.SIGHUP) // a shell that hangs up sends it twice, and the second would end the process
 	release = context.AfterFunc(ctx, func() {
 		fmt.Fprintln(h.Out, "Going on, because visitors are waiting. A second Ctrl-C stops at once: then repeat the command")
 	})

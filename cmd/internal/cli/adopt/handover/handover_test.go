@@ -267,17 +267,16 @@ func TestUndoAfterDockerHasWritten(t *testing.T) {
 		w := newWorld(t)
 		w.must(w.run(t.Context(), false))
 		w.runs[minictl] = false
-		kept := w.dirs[docker] + ".kept"
-		w.saved.Volumes[0].KeepAs = kept
 		w.must(os.WriteFile(filepath.Join(w.dirs[docker], "rows"), []byte("own"), 0o644))
 		if !hasMinictlWritten {
-			w.saved.Volumes[0].Fingerprint = fingerprint(w.dirs[minictl])
+			w.saved.Volumes[0].Fingerprint = Fingerprint(w.dirs[minictl])
 			w.rows = []string{"own"}
 		}
 
 		w.must(w.run(t.Context(), true))
 		w.wantServing(docker)
-		if isKept := slices.Equal(w.read(kept), []string{"own"}); isKept != hasMinictlWritten {
+		kept := w.saved.Volumes[0].KeepAs
+		if isKept := kept != "" && slices.Equal(w.read(kept), []string{"own"}); isKept != hasMinictlWritten {
 			t.Errorf("%s written: Docker's rows are set aside: %t", name, isKept)
 		}
 	}

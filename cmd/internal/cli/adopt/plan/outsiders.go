@@ -21,6 +21,12 @@ const cureForPlain = "Describe it in a compose file and start it with docker com
 // checkOutsiders refuses a move that would break an outsider's data or the group's sites, and notes those that lose their peers.
 func (p *Plan) checkOutsiders(containers []docker.Container) {
 	for _, c := range p.inv.Containers {
+		labels := c.Details.Config.Labels
+		if c.Runs && c.Project == "" && labels[api.LabelComposeHash] != "" && slices.Contains(p.Projects, labels[api.LabelComposeProject]) {
+			p.refuse("the container %s of docker compose run is still running. Wait for it, or stop it:\n    docker stop %[1]s", c.Name)
+			continue
+		}
+
 		shared := sharedBy([]docker.Container{c}, containers)
 		if slices.Contains(p.Projects, c.Project) || len(shared) == 0 {
 			continue

@@ -43,12 +43,17 @@ type Host struct {
 	Services []swarm.ServiceSpec // of the whole cluster
 	Networks []string
 	Volumes  map[string]HostVolume
+	// Unreachable has the hosts that are down with a replica that may still write to a file server or a disk, by stack.
+	Unreachable map[string][]string
 }
 
 // HostVolume is one of minictl's volumes that matters to a move.
 type HostVolume struct {
 	Dir      string // empty unless this host has the volume in its own directory
 	HasFiles bool
+	Created  string
+	// HasChanged is set if its files are no longer those that an undo has carried back to Docker.
+	HasChanged bool
 	// HasOptions is set if the volume stands for a directory, a disk or a file server.
 	HasOptions bool
 	// Elsewhere names the host that has the volume's current data, if that is another.
@@ -114,6 +119,7 @@ func New(group Group, projects []Project, inv *docker.Inventory, host Host) *Pla
 
 	if earlier := host.Record.Of(group.Projects[0]); earlier != nil && earlier.State == adoption.Deploying {
 		p.Move = *earlier // it has the restart policies, and minictl has the data
+		p.checkCopiesRemain()
 	} else {
 		p.checkStacks()
 		p.checkHostVolumes()

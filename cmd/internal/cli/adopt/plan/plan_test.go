@@ -89,6 +89,8 @@ func TestVolumesOfMinictlAreNotOverwritten(t *testing.T) {
 	}{
 		"empty":              {Host{Volumes: has(HostVolume{})}, ""},
 		"after an undo":      {Host{Volumes: filled, Record: record(adoption.Returned)}, ""},
+		"used after an undo": {Host{Volumes: has(HostVolume{HasFiles: true, HasChanged: true}), Record: record(adoption.Returned)}, "volume rm shop_data"},
+		"removed half way":   {Host{Record: record(adoption.Deploying)}, "copy in volume shop_data has been removed"},
 		"half copied":        {Host{Volumes: filled, Record: record(adoption.Copying)}, ""},
 		"imported":           {Host{Volumes: filled}, "minictl volume rm shop_data"},
 		"never carried back": {Host{Volumes: filled, Record: record(adoption.Adopted)}, "minictl volume rm shop_data"},
@@ -98,6 +100,17 @@ func TestVolumesOfMinictlAreNotOverwritten(t *testing.T) {
 		"in both engines":    {Host{Services: shop.App.Specs(), Record: record(adoption.Adopted)}, "compose -p shop stop.*adopt --undo shop"},
 	} {
 		wantLines(t, name, New(shopGroup, []Project{shop}, inventoryOf(t, shopDB(t, dir, `{}`)), c.host).Refusals, c.want)
+	}
+}
+
+func TestStoppedContainerOfEarlierFilesGivesNoData(t *testing.T) {
+	dir := t.TempDir()
+	shop := shopIn(t, dir, shopFile+`}, backup: {image: postgres:15, volumes: ["data:/d"]`)
+	backup := running(t, "shop", "backup", `{"State": {"Running": false}, "Mounts": [{"Type": "volume", "Name": "shop_old", "Destination": "/d"}]}`)
+
+	p := New(shopGroup, []Project{shop}, inventoryOf(t, backup, shopDB(t, dir, `{}`)), Host{})
+	if v := p.Move.Volumes[0]; v.Name != "shop_data" || v.DockerName != "shop_data" {
+		t.Errorf("%s is filled from %s", v.Name, v.DockerName)
 	}
 }
 

@@ -48,6 +48,12 @@ func NewUndo(project string, inv *docker.Inventory, host Host, now Moment) (*Und
 	u.matchContainers()
 	u.matchVolumes(now)
 	u.noteServices()
+	for _, stack := range u.Move.Projects {
+		for _, name := range host.Unreachable[stack] {
+			u.refuse("%s is down, and may still run a replica of %s that writes to shared storage. Bring it back, or switch it off and run:\n"+
+				"    minictl node rm %[1]s", name, stack)
+		}
+	}
 	if u.Move.State == adoption.Adopted {
 		var containers []docker.Container
 		for _, c := range inv.Of(u.Move.Projects...) {
@@ -94,6 +100,7 @@ func (u *Undo) matchContainers() {
 		now := c.Container
 		if i := slices.IndexFunc(recorded, func(o adoption.Container) bool { return isSameReplica(o, now) }); i >= 0 {
 			now.Runs = now.Runs || recorded[i].Runs
+			now.Restarting = now.Restarting || recorded[i].Restarting
 			if recorded[i].ID == now.ID {
 				now.Restart = recorded[i].Restart
 				now.MaxRetries = recorded[i].MaxRetries
@@ -166,7 +173,9 @@ func (u *Undo) matchVolumes(now Moment) {
 			was := recordOf(recorded, v)
 			v.Name = was.Name
 			if spec, isDeployed := specOf(u.host.Services, c.Project, c.Service); isDeployed {
-				if _, name := volumeAt(spec, v.Target, c.Slot, u.host.NodeID); name != "" {
+				wanted, name := volumeAt(spec, v.Target, c.Slot, u.host.NodeID)
+				isOfEarlierFiles := was.Name == "" && isOtherVolume(wanted, present)
+				if name != "" && !isOfEarlierFiles {
 					v.Name = name
 				}
 			}
@@ -206,6 +215,7 @@ func (u *Undo) addVolume(v, was adoption.Volume, now Moment) {
 	}
 
 	v.Dir = existing.Dir
+	v.Created = existing.Created
 	isSamePair := v.Name == was.Name && v.DockerName == was.DockerName && v.DockerCreated == was.DockerCreated
 	// A power cut can lose a file's new times and keep its new contents. Then only newer data in Docker is a reason to rely on the times.
 	if isSamePair && (u.Move.Boot == now.Boot || u.hasRun) {
@@ -213,10 +223,12 @@ func (u *Undo) addVolume(v, was adoption.Volume, now Moment) {
 	}
 	if v.DockerName == was.DockerName {
 		v.KeepAs = was.KeepAs
+		v.DockerFingerprint = was.DockerFingerprint
 	}
-	// An empty volume may be the result of an accident, after which Docker's files are the last.
-	if u.hasRun || was.Name != v.Name || (!existing.HasFiles && v.KeepAs == "") {
-		v.KeepAs = v.DockerDir + ".before-undo-" + now.Time.UTC().Format("20060102-150405")
+	// An empty or new volume may be the result of an accident, after which Docker's files are the last.
+	isReplaced := was.Name != v.Name || was.Created != v.Created
+	if u.hasRun || isReplaced || (!existing.HasFiles && v.KeepAs == "") {
+		v.KeepAs = v.PathToKeep(now.Time)
 	}
 	if u.hasRun {
 		u.note("Docker has run on its own volume %s since the move. If minictl's has changed too, minictl's data counts, and Docker's is kept in %s",

@@ -26,7 +26,7 @@ func (p *Plan) addVolumes(c docker.Container, spec swarm.ServiceSpec) (lacking [
 		switch {
 		case name == "" && (api.IsJob(spec) || len(run.HostConfig.VolumesFrom) > 0): // it needs none, or has its lender's
 			continue
-		case name == "":
+		case name == "" || isOtherVolume(wanted, present): // a stopped container may be of earlier files
 			lacking = append(lacking, "mount "+path.Clean(present.Destination))
 			continue
 		case source.Driver != "local":
@@ -50,6 +50,11 @@ func (p *Plan) addVolumes(c docker.Container, spec swarm.ServiceSpec) (lacking [
 		}
 	}
 	return lacking
+}
+
+// isOtherVolume reports whether a service mounts a named volume where a container has a different one.
+func isOtherVolume(wanted mount.Mount, present container.MountPoint) bool {
+	return !strings.HasSuffix(wanted.Source, api.AnonymousVolumeSuffix) && wanted.Source != present.Name
 }
 
 // isPlain reports whether a volume's files are in the engine's own directory. The others are used where they are.
@@ -96,9 +101,19 @@ func (p *Plan) checkHostVolumes() {
 		case existing.Elsewhere != "":
 			p.refuse("minictl has a volume %s already, on %s. If Docker's data is the one that counts, remove it:\n"+
 				"    minictl --node %[2]s volume rm %[1]s", v.Name, existing.Elsewhere)
-		case existing.HasOptions || (existing.HasFiles && !p.host.Record.HasOutdated(v.Name)):
+		case existing.HasOptions || (existing.HasFiles && (existing.HasChanged || !p.host.Record.HasOutdated(v.Name))):
 			p.refuse("minictl has a volume %s already, whose files Docker's may lack. If Docker's data is the one that counts, remove it:\n"+
 				"    minictl volume rm %[1]s", v.Name)
+		}
+	}
+}
+
+// checkCopiesRemain refuses to go on with an interrupted deploy if a volume has lost what was copied into it.
+func (p *Plan) checkCopiesRemain() {
+	for _, v := range p.Move.Volumes {
+		if existing := p.host.Volumes[v.Name]; existing.Dir == "" || existing.Created != v.Created {
+			p.refuse("the copy in volume %s has been removed since the interruption. Go back, and then move again:\n    minictl adopt --undo %s",
+				v.Name, v.Project)
 		}
 	}
 }

@@ -32,7 +32,7 @@ func Remains(dataRoot, project string, filledAt FilledAt) (api.Remains, error) {
 	}
 
 	r := engineOn(os.DirFS("/"), record.Of(project)).remains(project, record, filledAt)
-	r.Listens = Listens()
+	r.Listens = new(Listens())
 	return r, nil
 }
 
@@ -91,9 +91,8 @@ func engineOn(host fs.FS, move *adoption.Move) engine {
 type storedContainer struct {
 	ID, Name string
 	State    struct {
-		Running   bool
-		Pid       int
-		StartedAt string
+		Running bool
+		Pid     int
 	}
 	Config      struct{ Labels map[string]string }
 	MountPoints map[string]struct{ Name string }
@@ -150,8 +149,8 @@ func (e engine) remains(project string, record adoption.Record, filledAt FilledA
 	}
 
 	for _, stored := range e.containers() {
-		if move != nil && move.HasStopped(stored.ID, stored.State.StartedAt) {
-			continue
+		if move != nil && move.State.MinictlHasData() && !e.isRunning(stored) {
+			continue // it is kept for the way back
 		}
 		if c, ok := api.ParseComposeContainer(project, stored.Name, stored.Config.Labels, e.filledVolumes(stored)); ok {
 			c.Docker = true

@@ -59,20 +59,21 @@ func TestRemains(t *testing.T) {
 func TestWhichCopyIsCurrent(t *testing.T) {
 	for name, c := range map[string]struct {
 		record                       adoption.Record
-		startedAt                    string
+		state                        string
 		written                      time.Duration // in Docker, after the import
 		wantOutdated, wantContainers int
 	}{
 		"imported by hand":           {written: -time.Hour, wantContainers: 1},
 		"written after the import":   {written: time.Hour, wantOutdated: 1, wantContainers: 1},
-		"half copied":                {record: recordIn(adoption.Copying), startedAt: "monday", wantOutdated: 1, wantContainers: 1},
-		"adopted":                    {record: recordIn(adoption.Adopted), startedAt: "monday", written: time.Hour},
-		"adopted, and started again": {record: recordIn(adoption.Adopted), startedAt: "friday", wantContainers: 1},
-		"returned":                   {record: recordIn(adoption.Returned), startedAt: "monday", wantOutdated: 1, wantContainers: 1},
+		"half copied":                {record: recordIn(adoption.Copying), wantOutdated: 1, wantContainers: 1},
+		"adopted":                    {record: recordIn(adoption.Adopted), written: time.Hour},
+		"adopted, and started again": {record: recordIn(adoption.Adopted), state: `"Running": true, "Pid": 7`, wantContainers: 1},
+		"returned":                   {record: recordIn(adoption.Returned), wantOutdated: 1, wantContainers: 1},
 	} {
 		host := fstest.MapFS{
 			"srv/docker/volumes/shop_data/_data/pg/row": {ModTime: importTime.Add(c.written)},
-			"srv/docker/containers/1/config.v2.json":    containerFile("shop", fromComposeUp, `"StartedAt": "`+c.startedAt+`"`),
+			"srv/docker/containers/1/config.v2.json":    containerFile("shop", fromComposeUp, c.state),
+			"proc/7/cgroup":                             {Data: []byte("0::/system.slice/docker-c0ffee.scope\n")},
 		}
 		r := engine{host, "srv/docker"}.remains("shop", c.record, func(string) (time.Time, bool) { return importTime, true })
 		if len(r.Outdated) != c.wantOutdated || len(r.Containers) != c.wantContainers || len(r.Volumes) > 0 {
