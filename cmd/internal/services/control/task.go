@@ -170,7 +170,7 @@ type taskDetails struct {
 }
 
 func (c Reporter) details(ctx context.Context, tasks []*object.Task) (s taskDetails, err error) {
-	if s.networks, err = networksByID(c.Cluster, ctx); err != nil {
+	if s.networks, err = networksByID(ctx, c.Cluster); err != nil {
 		return s, err
 	}
 	if s.closed, err = c.records().closedPorts(ctx, tasks); err != nil {
@@ -255,7 +255,7 @@ func latest(a, b time.Time) time.Time {
 	return a
 }
 
-func networksByID(cluster Cluster, ctx context.Context) (map[string]swarm.Network, error) {
+func networksByID(ctx context.Context, cluster Cluster) (map[string]swarm.Network, error) {
 	out := map[string]swarm.Network{}
 	err := cluster.ServiceNetworks(ctx, func(all []object.Network) error {
 		for _, n := range all {
