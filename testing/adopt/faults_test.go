@@ -8,6 +8,7 @@ import (
 
 	"github.com/minictl/minictl/testing/dockerd"
 	"github.com/minictl/minictl/testing/lab"
+	"github.com/minictl/minictl/testing/tier"
 )
 
 // notesFile is a project whose service logs its starts and stops in a volume, and serves that log. Files in ./gate hold it up.
@@ -59,6 +60,7 @@ func (s *server) starts() (page string) {
 
 // TestFailedMove has Docker serve again, with what was written under minictl.
 func TestFailedMove(t *testing.T) {
+	tier.Release(t, "test-adopt")
 	t.Parallel()
 	s := newNotesServer(t)
 	before := s.dockersContainers()
@@ -83,13 +85,14 @@ func TestFailedMove(t *testing.T) {
 
 	// A prune takes Docker's containers and network, and the undo says how to get them back.
 	s.sh("docker system prune -f")
-	s.want(s.fails("minictl adopt --undo --yes notes"), `docker compose -p notes create`)
+	s.want(s.fails("minictl adopt --undo --yes notes"), `cd .*notes && docker compose -p notes -f compose.yaml create`)
 	s.sh("cd notes && docker compose -p notes create && minictl adopt --undo --yes notes")
 	s.want(s.starts(), `docker docker minictl docker$`)
 }
 
 // TestInterruptions cuts the power while Docker stops, during the deploy and during an undo, and then presses Ctrl-C.
 func TestInterruptions(t *testing.T) {
+	tier.Release(t, "test-adopt")
 	t.Parallel()
 	s := newNotesServer(t)
 
@@ -144,6 +147,7 @@ func TestInterruptions(t *testing.T) {
 
 // TestOtherServer has what servers collect over the years. Some projects move, and the plan names the rest.
 func TestOtherServer(t *testing.T) {
+	tier.Release(t, "test-adopt")
 	t.Parallel()
 	s := newServer(t, "busybox")
 	s.join("host2") // it has room for every replica, and none of the data

@@ -4,6 +4,8 @@ import (
 	"os"
 	"regexp"
 	"testing"
+
+	"github.com/minictl/minictl/testing/tier"
 )
 
 // commandsOf returns the lines of docs/migrating.md that have a prompt.
@@ -23,6 +25,7 @@ func commandsOf(t *testing.T, prompt string) (lines []string) {
 // TestPage types the page's way on from an adopted server: a new volume for PostgreSQL, and a new server. The fixtures have only one
 // version of PostgreSQL, so the tag stays.
 func TestPage(t *testing.T) {
+	tier.Release(t, "test-adopt")
 	t.Parallel()
 	s := newShopServer(t)
 	v := s.startVisitor()

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/minictl/minictl/testing/tier"
 )
 
 var (
@@ -14,6 +16,7 @@ var (
 
 // TestRound moves the server to minictl, back, and to minictl again, while a visitor places orders.
 func TestRound(t *testing.T) {
+	tier.Release(t, "test-adopt")
 	s := newShopServer(t)
 	v := s.startVisitor()
 	before := s.dockersContainers()
@@ -69,9 +72,9 @@ func TestRound(t *testing.T) {
 
 	s.await("minictl cluster status", `(?i)all is well`)
 	s.sh("cd shop && docker compose start db")
-	s.await("minictl cluster status", `(?s)Docker on host1 runs shop.*docker compose -p shop stop`)
+	s.await("minictl cluster status", `(?s)Docker on host1 runs shop.*docker compose -p shop ps -aq \| xargs docker update --restart no \| xargs docker stop`)
 	s.want(s.fails("minictl adopt --yes shop"), `shop has been adopted, and Docker runs it again`)
-	s.sh("docker compose -p shop stop")
+	s.sh("docker compose -p shop ps -aq | xargs docker update --restart no | xargs docker stop")
 	s.await("minictl cluster status", `(?i)all is well`)
 
 	s.want(s.sh("minictl adopt --undo --yes shop"), `Docker's own data of volume shop_data is kept in`)
@@ -80,6 +83,7 @@ func TestRound(t *testing.T) {
 
 // TestPause compares how long the visitor waits in a move with a plain stop and start in Docker.
 func TestPause(t *testing.T) {
+	tier.Release(t, "test-adopt")
 	if *gigabytes == 0 {
 		t.Skip("it only measures: give -gb")
 	}

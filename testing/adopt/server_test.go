@@ -13,7 +13,6 @@ import (
 	"github.com/minictl/minictl/testing/dockerd"
 	"github.com/minictl/minictl/testing/lab"
 	"github.com/minictl/minictl/testing/registry"
-	"github.com/minictl/minictl/testing/tier"
 )
 
 func TestMain(m *testing.M) { lab.Main(m) }
@@ -40,7 +39,6 @@ func (undumped) Failed() bool { return false }
 // newServer gives Docker some images from bin/images, and minictl none.
 func newServer(t *testing.T, images ...string) *server {
 	t.Helper()
-	tier.Release(t, "test-adopt")
 	l := lab.New(undumped{t})
 	s := &server{Host: l.Host("host1"), t: t, lab: l, client: l.Client("client"), bin: t.TempDir()}
 	s.dir = filepath.Join(s.Dir(), "srv")

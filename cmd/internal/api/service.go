@@ -27,6 +27,9 @@ type Binding struct {
 // Bound is the status of a Binding that is in use.
 const Bound = "bound"
 
+// ServiceRemoved is the status of a Binding whose volume waits for the next service of that name.
+const ServiceRemoved = "service removed"
+
 // Rollout is an element of the response of GET /cluster/rollouts: a service, and how far the replicas of that very spec have come.
 // It is a minictl extension.
 type Rollout struct {

@@ -31,8 +31,13 @@ var (
 		Severity: api.SeverityError,
 		Headline: "Docker runs {stack} again",
 		Meaning:  "The project was moved with minictl adopt, and now runs in both engines.",
-		Cure:     "docker compose -p {stack} stop",
+		Cure:     StopInDocker("{stack}"),
 		One:      "1 stack also runs in Docker",
 		Many:     "%d stacks also run in Docker",
 	})
 )
+
+// StopInDocker returns the command that stops a compose project in Docker, and keeps a reboot from starting it again.
+func StopInDocker(project string) string {
+	return "docker compose -p " + project + " ps -aq | xargs docker update --restart no | xargs docker stop"
+}

@@ -55,8 +55,11 @@ func (s *server) adoptAll(ctx context.Context) error {
 		return err
 	}
 
-	for _, p := range movable {
+	for i, p := range movable {
 		if err := s.newHandover(&p.Move, p).Adopt(ctx); err != nil {
+			if untried := projectsOf(movable[i+1:]); len(untried) > 0 {
+				err = fmt.Errorf("%w\nThe other projects were not tried. To move them:\n    minictl adopt %s", err, strings.Join(untried, " "))
+			}
 			return fmt.Errorf("move %s: %w", p.Group, err)
 		}
 		s.showAdopted(p)

@@ -247,7 +247,7 @@ func (s *server) readVolumes(ctx context.Context) (map[string]plan.HostVolume, e
 		return nil, err
 	}
 	for _, b := range bindings {
-		if v := volumes[b.Volume]; b.NodeID != s.nodeID && b.Status == api.Bound {
+		if v := volumes[b.Volume]; b.NodeID != s.nodeID && (b.Status == api.Bound || b.Status == api.ServiceRemoved) {
 			v.Elsewhere = b.Node
 			volumes[b.Volume] = v
 		}

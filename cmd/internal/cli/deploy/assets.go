@@ -23,7 +23,9 @@ func (d *deployer) assetWarnings(ctx context.Context, stack *stackState) (warnin
 
 		// In a deploy that returns early, old replicas may still serve.
 		tasks := stack.tasksOf(&service)
-		i := slices.IndexFunc(tasks, func(t swarm.Task) bool { return api.TaskServes(t) && t.Spec.ContainerSpec.Image == imageOf(service.Spec) })
+		i := slices.IndexFunc(tasks, func(t swarm.Task) bool {
+			return api.TaskServes(t) && t.Spec.ContainerSpec.Image == imageOf(service.Spec)
+		})
 		if i < 0 {
 			continue
 		}

@@ -24,7 +24,7 @@ func findRunInDocker(v View, add func(api.Finding)) {
 				Hosts:  []string{h.Name},
 				On:     h.Name,
 				Cause:  fmt.Sprintf("Docker on %s runs %s beside minictl. Both may write to its bind mounts, and their volumes drift apart.", h.Name, stack),
-				Advice: fmt.Sprintf("Disable the unit or cron job that has started it. To go back to Docker, log in to that host, and use adopt --undo %s.", stack),
+				Advice: fmt.Sprintf("If a unit or a cron job has started it, disable that. To go back to Docker, log in to that host, and use adopt --undo %s.", stack),
 			}))
 		}
 	}

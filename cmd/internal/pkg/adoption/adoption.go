@@ -65,6 +65,8 @@ type Container struct {
 	StartedAt  string `json:"startedAt,omitempty"`  // as Docker reports it
 	Restart    string `json:"restart,omitempty"`
 	MaxRetries int    `json:"maxRetries,omitempty"`
+	// Compose is docker compose's command line for the container's files, up to the verb.
+	Compose string `json:"compose,omitempty"`
 	// DependsOn has compose's condition for each service of the project that must start first.
 	DependsOn map[string]string `json:"dependsOn,omitempty"`
 }

@@ -103,7 +103,7 @@ func (tb *Table) Status(b *object.Binding) string {
 	case problem != "":
 		return "the volume " + problem
 	case s == nil:
-		return "service removed"
+		return api.ServiceRemoved
 	case b.ID == "" && tb.node(b).Identifies:
 		return "not created yet"
 	case !tb.mounted(b):

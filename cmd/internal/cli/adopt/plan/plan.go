@@ -11,7 +11,6 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/docker/go-units"
-	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
@@ -20,12 +19,16 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/adopt/docker"
 	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 	"github.com/minictl/minictl/cmd/internal/pkg/adoption"
+	"github.com/minictl/minictl/cmd/internal/pkg/mounts"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/runtime/image"
 )
 
 // largeLayer is the size from which the files that a container has written outside its mounts get a note.
 const largeLayer = 10 << 20
+
+// manyRestarts is the number of restarts from which a container may be in a crash loop.
+const manyRestarts = 3
 
 // Project is a project's files.
 type Project struct {
@@ -106,6 +109,7 @@ func New(group Group, projects []Project, inv *docker.Inventory, host Host) *Pla
 	p.Move = adoption.Move{Projects: group.Projects, State: adoption.Copying, DockerRoot: inv.Root}
 	containers := inv.Of(group.Projects...)
 	for _, c := range containers {
+		c.Compose = ComposeCommand(c)
 		p.Move.Containers = append(p.Move.Containers, c.Container)
 		p.Move.Networks = sortedUnique(append(p.Move.Networks, c.Networks()...))
 	}
@@ -177,9 +181,7 @@ func (p *Plan) addImage(c docker.Container, spec swarm.ServiceSpec) {
 func (p *Plan) addHostname(c docker.Container, spec swarm.ServiceSpec) {
 	hostname := c.Details.Config.Hostname
 	isDockersChoice := len(c.ID) > 12 && hostname == c.ID[:12]
-	writes := slices.ContainsFunc(c.Details.Mounts, func(m container.MountPoint) bool {
-		return m.RW && m.Source != "" && !api.IsDockerSocket(m.Source)
-	})
+	writes := len(mounts.Written(spec)) > 0
 	if isDockersChoice && writes && c.Runs && spec.Mode.Replicated != nil {
 		p.Hostnames = append(p.Hostnames, api.ReplicaHostname{Service: spec.Name, Slot: c.Slot, Hostname: hostname})
 	}
@@ -207,6 +209,9 @@ func (p *Plan) noteServices(project Project) {
 }
 
 func (p *Plan) noteContainer(c docker.Container) {
+	if count := c.Details.RestartCount; c.Restarting || (c.Runs && count >= manyRestarts) {
+		p.note("Docker has restarted %s %d times. If it keeps crashing, the move can fail: mend it, or first run docker stop %[1]s", c.Name, count)
+	}
 	if !c.Runs {
 		return
 	}
@@ -238,8 +243,8 @@ func (p *Plan) checkStacks() {
 		switch {
 		case len(p.host.servicesOf(project)) == 0:
 		case earlier != nil && earlier.State.MinictlHasData():
-			p.refuse("%s has been adopted, and Docker runs it again. To go on with minictl:\n    docker compose -p %[1]s stop\n"+
-				"To go back to Docker, with minictl's data:\n    minictl adopt --undo %[1]s", project)
+			p.refuse("%s has been adopted, and Docker runs it again. To go on with minictl:\n    %s\n"+
+				"To go back to Docker, with minictl's data:\n    minictl adopt --undo %[1]s", project, problem.StopInDocker(project))
 		default:
 			p.refuse("minictl has a stack %s already. If that was only a trial, remove it with its data:\n    minictl stack rm -v %[1]s", project)
 		}

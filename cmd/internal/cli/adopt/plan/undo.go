@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
@@ -45,9 +46,13 @@ func NewUndo(project string, inv *docker.Inventory, host Host, now Moment) (*Und
 		return u, nil // only Docker's containers have to be started
 	}
 
+	moved := u.Move.Volumes
 	u.matchContainers()
 	u.matchVolumes(now)
-	u.noteServices()
+	u.checkVolumesReturn(moved)
+	if len(u.Refusals) == 0 { // a cure for those changes what the notes would say
+		u.noteServices()
+	}
 	for _, stack := range u.Move.Projects {
 		for _, name := range host.Unreachable[stack] {
 			u.refuse("%s is down, and may still run a replica of %s that writes to shared storage. Bring it back, or switch it off and run:\n"+
@@ -101,7 +106,8 @@ func (u *Undo) matchContainers() {
 		if i := slices.IndexFunc(recorded, func(o adoption.Container) bool { return isSameReplica(o, now) }); i >= 0 {
 			now.Runs = now.Runs || recorded[i].Runs
 			now.Restarting = now.Restarting || recorded[i].Restarting
-			if recorded[i].ID == now.ID {
+			now.Compose = recorded[i].Compose
+			if recorded[i].ID == now.ID || now.Restart == string(container.RestartPolicyDisabled) { // as after problem.StopInDocker
 				now.Restart = recorded[i].Restart
 				now.MaxRetries = recorded[i].MaxRetries
 			}
@@ -116,8 +122,8 @@ func (u *Undo) matchContainers() {
 
 	for _, c := range recorded {
 		if c.Runs && !slices.ContainsFunc(matched, func(o adoption.Container) bool { return isSameReplica(c, o) }) {
-			u.refuse("Docker no longer has the container %s. To create it again, run this in the folder of %s. If Docker lacks the image too, "+
-				"first bring that back with minictl save IMAGE | docker load:\n    docker compose -p %[2]s create", c.Name, c.Project)
+			u.refuse("Docker no longer has the container %s. If it lacks the image too, first bring that back with "+
+				"minictl save IMAGE | docker load. To create the container again:\n    %s create", c.Name, c.Compose)
 		}
 	}
 	u.Move.Containers = matched
@@ -184,6 +190,24 @@ func (u *Undo) matchVolumes(now Moment) {
 			if v.Name != "" && isPlain(source) && !isPaired {
 				u.addVolume(v, was, now)
 			}
+		}
+	}
+}
+
+// checkVolumesReturn refuses to leave a volume behind that came from Docker, as when compose has made its container from other files.
+func (u *Undo) checkVolumesReturn(moved []adoption.Volume) {
+	for _, v := range moved {
+		spec, isDeployed := specOf(u.host.Services, v.Project, v.Service)
+		if !isDeployed || u.Move.HasVolume(v.Name) || !u.host.Volumes[v.Name].HasFiles {
+			continue
+		}
+		i := slices.IndexFunc(u.Move.Containers, func(c adoption.Container) bool {
+			return c.Project == v.Project && c.Service == v.Service && c.Slot == v.Slot
+		})
+		if _, name := volumeAt(spec, v.Target, v.Slot, u.host.NodeID); name == v.Name && i >= 0 {
+			c := u.Move.Containers[i]
+			u.refuse("Docker's container %s no longer has a volume at %s, and would start without the data of %s. "+
+				"To create it from its files of the move:\n    %s create", c.Name, v.Target, v.Name, c.Compose)
 		}
 	}
 }

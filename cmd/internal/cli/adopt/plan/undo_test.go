@@ -34,7 +34,7 @@ func TestUndo(t *testing.T) {
 		"emptied":       {docker: stopped + "}", volume: HostVolume{Dir: "/minictl"}, want: "before-undo"},
 		"removed":       {docker: stopped + "}", note: "no longer has volume shop_data"},
 		"moved":         {docker: stopped + "}", volume: HostVolume{Elsewhere: "host2"}, refusal: "minictl volume move shop_data self"},
-		"pruned":        {volume: filled, refusal: "docker compose -p shop create"},
+		"pruned":        {volume: filled, refusal: "cd .* && docker compose -p shop create"},
 	} {
 		var containers []container.InspectResponse
 		if c.docker != "" {
@@ -53,6 +53,22 @@ func TestUndo(t *testing.T) {
 			wantLines(t, name, []string{fmt.Sprintf("%t %s, %s, %s", db.Runs, db.Restart, v.Fingerprint, v.KeepAs)}, c.want)
 		}
 	}
+}
+
+func TestUndoLeavesNoVolumeBehind(t *testing.T) {
+	dir := t.TempDir()
+	shop := shopIn(t, dir, shopFile)
+	move := New(shopGroup, []Project{shop}, inventoryOf(t, shopDB(t, dir, `{}`)), Host{}).Move
+	move.State = adoption.Adopted
+	host := Host{
+		Record: adoption.Record{}.With(move), Services: shop.App.Specs(), Volumes: map[string]HostVolume{"shop_data": {Dir: "/minictl", HasFiles: true}},
+	}
+
+	u, err := NewUndo("shop", inventoryOf(t, shopDB(t, dir, `{"Id": "new", "Mounts": []}`)), host, Moment{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantLines(t, "a container of other files", u.Refusals, "would start without the data of shop_data")
 }
 
 func TestUndoNamesAnotherImage(t *testing.T) {

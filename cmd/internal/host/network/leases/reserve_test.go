@@ -63,21 +63,26 @@ func TestGivenBackSoon(t *testing.T) {
 		return !readLease(pairs[0]).reserved()
 	}
 
-	for name, end := range map[string]func(t *testing.T, h *host, network string){
-		"unanswered": func(t *testing.T, h *host, network string) {
+	// Each function ends the container, and reports whether the first attempt to give its address back has failed. The store cannot
+	// tell that afterwards, because the second attempt may follow at once.
+	for name, end := range map[string]func(t *testing.T, h *host, network string, a netip.Addr) bool{
+		"unanswered": func(t *testing.T, h *host, network string, _ netip.Addr) (wasLost bool) {
 			h.fake.fate = func() fate {
 				h.fake.fate = nil
+				wasLost = true
 				return lost
 			}
 			h.end(t.Context(), network, "web", false)
+			return wasLost
 		},
-		"busy": func(_ *testing.T, h *host, _ string) {
+		"busy": func(_ *testing.T, h *host, network string, a netip.Addr) bool {
 			b := h.fakeContainer("web")
 			b.op.Lock()
+			defer b.op.Unlock()
 			b.Status.Endpoints = nil
 			h.Wake()
 			synctest.Wait()
-			b.op.Unlock()
+			return leased(h, network, a)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -91,8 +96,7 @@ func TestGivenBackSoon(t *testing.T) {
 
 				go h.Run(t.Context())
 				synctest.Wait()
-				end(t, h, ov)
-				if !leased(h, ov, a) {
+				if !end(t, h, ov, a) {
 					t.Fatal("nothing to give back")
 				}
 
