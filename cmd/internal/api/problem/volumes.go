@@ -39,5 +39,5 @@ var (
 
 // StopInDocker returns the command that stops a compose project in Docker, and keeps a reboot from starting it again.
 func StopInDocker(project string) string {
-	return "docker compose -p " + project + " ps -aq | xargs docker update --restart no | xargs docker stop"
+	return "docker stop $(docker update --restart no $(docker compose -p " + project + " ps -aq))"
 }

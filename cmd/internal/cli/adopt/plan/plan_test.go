@@ -97,7 +97,7 @@ func TestVolumesOfMinictlAreNotOverwritten(t *testing.T) {
 		"on another host":    {Host{Volumes: has(HostVolume{Elsewhere: "host2"})}, "minictl --node host2 volume rm shop_data"},
 		"in use":             {Host{Volumes: has(HostVolume{Containers: []string{"tool"}}), Record: record(adoption.Returned)}, "which tool uses"},
 		"a trial":            {Host{Services: shop.App.Specs()}, "minictl stack rm -v shop"},
-		"in both engines":    {Host{Services: shop.App.Specs(), Record: record(adoption.Adopted)}, "compose -p shop ps.*docker stop.*adopt --undo shop"},
+		"in both engines":    {Host{Services: shop.App.Specs(), Record: record(adoption.Adopted)}, "docker stop .*compose -p shop ps.*adopt --undo shop"},
 	} {
 		wantLines(t, name, New(shopGroup, []Project{shop}, inventoryOf(t, shopDB(t, dir, `{}`)), c.host).Refusals, c.want)
 	}
