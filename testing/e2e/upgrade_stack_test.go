@@ -42,7 +42,7 @@ func upgradeStack(t *testing.T) {
 	}
 
 	const getsRules = `^Target: .*\n(  .*\n)*Plan for \w+:\n(  keep .*\n|  update +service .*\n +gets the new rules, and keeps its containers\n)+` +
-		`(?s:.*)Note: two new rules`
+		`(?s:.*)Note: three new rules`
 	storedAlready := hasStacks(h1)
 	upgrade(h1)
 	if storedAlready {
