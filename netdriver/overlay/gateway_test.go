@@ -220,10 +220,29 @@ func (f flow) checkUDP(t *testing.T, prepare func(fd int) error, sizes ...int) {
 	}
 
 	// The client's kernel finds the socket only if the header that the ICMP error quotes is translated too.
-	server.Close()
+	closePort(t, server)
 	_, _ = client.Write([]byte("x"))
 	if _, err := client.Read(got); !errors.Is(err, unix.ECONNREFUSED) {
 		t.Errorf("%s: a datagram to a closed port gets %v, want a refusal", f.name, err)
+	}
+}
+
+// closePort connects a socket to itself, so that its port refuses all others. Closing the socket would not do: a process that another
+// test is starting has a copy of it until its exec.
+func closePort(t *testing.T, server *net.UDPConn) {
+	t.Helper()
+	raw, err := server.SyscallConn()
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = raw.Control(func(fd uintptr) {
+		var own unix.Sockaddr
+		if own, err = unix.Getsockname(int(fd)); err == nil {
+			err = unix.Connect(int(fd), own)
+		}
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
 }
 
