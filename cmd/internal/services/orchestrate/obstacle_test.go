@@ -37,6 +37,29 @@ func TestPastHostsThatReject(t *testing.T) {
 	wantUpdated(t, w, "web", 2)
 }
 
+// A compose file without restart has this policy. A rejected task has not run, so the next one is no restart.
+func TestUpdateWithoutRestartsPassesAHostThatRejects(t *testing.T) {
+	for _, order := range []swarm.UpdateOrder{swarm.UpdateOrderStopFirst, swarm.UpdateOrderStartFirst} {
+		w := newSim(t, 3)
+		w.create("web", 3, policy(swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionNone}), func(s *swarm.ServiceSpec) {
+			s.UpdateConfig = &swarm.UpdateConfig{Order: order, Parallelism: 1}
+		})
+		w.run(10 * time.Second)
+
+		w.breaks = func(t *object.Task) bool { return t.Node == "n3" && t.Spec.ContainerSpec.Image == "v2" }
+		w.update("web", image("v2"))
+		w.run(time.Minute)
+		wantUpdated(t, w, "web", 3)
+
+		w.breaks = func(t *object.Task) bool { return t.Spec.ContainerSpec.Image == "v3" }
+		w.update("web", image("v3"))
+		w.run(time.Minute)
+		if !paused(w.services["web"]) || w.running("web") != 3 {
+			t.Errorf("%s: an update that every host rejects must pause, and stop no replica\n%s", order, w)
+		}
+	}
+}
+
 func TestPastAFullDisk(t *testing.T) {
 	w := newSim(t, 3)
 	w.create("old", 3)

@@ -267,7 +267,7 @@ func failedToTakeOver(t *object.Task) bool { return failed(t) || t.Why == schedu
 // mayRetry reports whether the head may get a successor now. After a failed successor it waits for the restart delay.
 func (r *slotReconciler) mayRetry(s *object.Service, sl *slot) bool {
 	last := sl.newest()
-	if last.Replaces != sl.head.ID || !failedToTakeOver(last) || r.draft.outdated(s, last) || r.secondChance(s, last) {
+	if last.Replaces != sl.head.ID || !failedToTakeOver(last) || r.draft.outdated(s, last) || r.secondChance(s, sl, last) {
 		return true
 	}
 	wait := restartDelay(last.Spec) - r.draft.since(last)
@@ -323,10 +323,33 @@ func (r *slotReconciler) evict(s *object.Service, sl *slot) {
 }
 
 // secondChance reports whether a task's failure may be its host's fault rather than the spec's, and another host can tell.
-func (r *slotReconciler) secondChance(s *object.Service, t *object.Task) bool {
-	return t.State() == swarm.TaskStateRejected && len(t.Failures) == 0 && s.Spec.Mode.Global == nil && !r.draft.data.Bound(s, t) &&
-		condition(t.Spec) != swarm.RestartPolicyConditionNone &&
-		slices.ContainsFunc(r.draft.nodeList, func(n object.Node) bool { return n.ID != t.Node && schedule.Available(n) && meets(s, n) })
+func (r *slotReconciler) secondChance(s *object.Service, sl *slot, t *object.Task) bool {
+	if !isFirstRejection(t) || s.Spec.Mode.Global != nil || r.draft.data.Bound(s, t) || !isRepeated(sl, t) {
+		return false
+	}
+	return slices.ContainsFunc(r.draft.nodeList, func(n object.Node) bool { return n.ID != t.Node && schedule.Available(n) && meets(s, n) })
+}
+
+// MayGetSecondChance reports whether an update may yet repeat an ended task on another host, whatever the restart policy.
+func MayGetSecondChance(s *object.Service, t *object.Task) bool {
+	return underway(s) && isFirstRejection(t)
+}
+
+func isFirstRejection(t *object.Task) bool {
+	return t.State() == swarm.TaskStateRejected && len(t.Failures) == 0
+}
+
+// isRepeated reports whether a rejected task gets another in its place, or has got one. That needs no restart policy as long as
+// its predecessor is still to be replaced.
+func isRepeated(sl *slot, rejected *object.Task) bool {
+	if condition(rejected.Spec) != swarm.RestartPolicyConditionNone {
+		return true
+	}
+	return slices.ContainsFunc(sl.tasks, func(t *object.Task) bool {
+		isPredecessor := t.ID == rejected.Replaces && t.Wanted()
+		isRepetition := t.Replaces == rejected.Replaces && t.Failures[rejected.Node] > 0
+		return isPredecessor || isRepetition
+	})
 }
 
 // replace gives the slot a task of the present spec.

@@ -95,7 +95,7 @@ func (up *updater) firstTry(s *object.Service, sl *slot) int {
 		_, hasExited := t.FirstExit()
 		stopped := !t.Wanted() && !failed(t) && !hasExited && t.Status.Started.IsZero() // shut down before its outcome was known
 		lost := !outcomeKnown(up.draft.unended, t) && up.reach.unreachable(t)
-		return begun && !stopped && !lost && !up.slots.secondChance(s, t)
+		return begun && !stopped && !lost && !up.slots.secondChance(s, sl, t)
 	})
 }
 

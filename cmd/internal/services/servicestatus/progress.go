@@ -106,7 +106,7 @@ func (f Facts) serviceProgress(service *object.Service, tasks []*object.Task) (p
 			progress.Running++
 		case slices.ContainsFunc(r.tasks, f.isUnderWay):
 			unfinished = append(unfinished, r.tasks...)
-		case f.hasStoppedForGood(r.tasks):
+		case f.hasStoppedForGood(r.tasks) && !orchestrate.MayGetSecondChance(service, r.tasks[0]):
 			progress.Stopped = true
 			stopConfirmed = stopConfirmed || r.tasks[0].Ended() || !r.tasks[0].Wanted()
 		}

@@ -72,6 +72,16 @@ func TestUnpauseCommand(t *testing.T) {
 	}
 }
 
+func TestRejectionIsFinalOnlyAfterTheUpdate(t *testing.T) {
+	for state, want := range map[swarm.UpdateState]bool{swarm.UpdateStateUpdating: false, swarm.UpdateStateCompleted: true} {
+		service := &object.Service{Spec: twoReplicas(), Update: &swarm.UpdateStatus{State: state}}
+		f := facts()
+		if got := f.Progress([]*object.Service{service}, parse(f, "1 up running rejected once"))[0].Stopped; got != want {
+			t.Errorf("update %s: Stopped is %t", state, got)
+		}
+	}
+}
+
 func TestJobStaysCompletedWithAnotherSpec(t *testing.T) {
 	job := &object.Service{Job: &swarm.JobStatus{}}
 	job.Spec.Mode.ReplicatedJob = &swarm.ReplicatedJob{MaxConcurrent: new(uint64(1))}
