@@ -28,11 +28,12 @@ func (p StackPolicy) IsPreview() bool { return p.Lifetime > 0 }
 type StackProtection struct{ Protected bool }
 
 // Unconfirmed returns the message for a change that protected stacks have refused. reasons say what the change would do.
+// Docker's client prints it too, and lacks the flag.
 func Unconfirmed(stacks, reasons []string) string {
 	verb := "is"
 	if len(stacks) > 1 {
 		verb = "are"
 	}
-	return fmt.Sprintf("%s %s protected, and nothing was changed:\n  %s\nIf that is what you want, repeat the command with --confirm %s",
+	return fmt.Sprintf("%s %s protected, and nothing was changed:\n  %s\nIf that is what you want, repeat the command with minictl's --confirm %s",
 		strings.Join(stacks, " and "), verb, strings.Join(reasons, "\n  "), strings.Join(stacks, ","))
 }

@@ -179,12 +179,17 @@ func (p *stepProgress) updateStatusDetails(state *clusterState, now time.Time) {
 		p.stageSince = now
 	}
 	if now.Sub(p.stageSince) >= slowAfter {
-		p.slowHint = describeSlowTask(task, p.Spec.Name, state.node(task.NodeID).Description.Hostname)
+		p.slowHint = describeSlowTask(state, task, p.Spec.Name)
 	}
 }
 
 // describeSlowTask says what a task is doing, and which command shows more.
-func describeSlowTask(task *swarm.Task, service, host string) string {
+func describeSlowTask(state *clusterState, task *swarm.Task, service string) string {
+	host := state.node(task.NodeID).Description.Hostname
+	if state.isOnDownHost(*task) { // the task's state is then only the last one that was reported
+		return fmt.Sprintf("the daemon of %s does not respond: see minictl cluster status", host)
+	}
+
 	switch task.Status.State {
 	case swarm.TaskStatePreparing:
 		image := task.Spec.ContainerSpec.Image

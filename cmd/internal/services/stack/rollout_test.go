@@ -355,6 +355,12 @@ func TestLongWaitIsExplained(t *testing.T) {
 		}
 		r.now = r.now.Add(slowAfter)
 	}
+
+	r.s.nodes[0].Status.State = swarm.NodeStateUnknown
+	const want = "the daemon of host1 does not respond: see minictl cluster status"
+	if r.ends(""); r.status(r.services[0]) != want {
+		t.Errorf("the status is %q, want %q", r.status(r.services[0]), want)
+	}
 }
 
 func TestRenamedServiceWaitsForItsData(t *testing.T) {
