@@ -10,7 +10,7 @@ import (
 )
 
 var (
-	gigabytes = flag.Int("gb", 0, "add this many files of 1 GB to the database's volume, and measure how long the visitor waits")
+	gigabytes = flag.Int("gb", 1, "how many files of 1 GB TestPause adds to the database's volume")
 	written   = flag.Int("written", 1, "how many of those files are being written to")
 )
 
@@ -81,12 +81,10 @@ func TestRound(t *testing.T) {
 	settle("undo after Docker has run")
 }
 
-// TestPause compares how long the visitor waits in a move with a plain stop and start in Docker.
+// TestPause loses no order while large files are being written to. It logs how long the visitor waits in each move, and in a plain
+// stop and start in Docker.
 func TestPause(t *testing.T) {
 	tier.Release(t, "test-adopt")
-	if *gigabytes == 0 {
-		t.Skip("it only measures: give -gb")
-	}
 	s := newShopServer(t)
 	s.sh(fmt.Sprintf("docker exec shop-db-1 sh -c 'for i in $(seq %d); do head -c 1000000000 /dev/urandom >/var/lib/postgresql/table$i; done; sync'", *gigabytes))
 	s.write("shop/compose.override.yaml", fmt.Sprintf(`
