@@ -60,6 +60,26 @@ func TestUpdateWithoutRestartsPassesAHostThatRejects(t *testing.T) {
 	}
 }
 
+// Without a predecessor and a restart policy, nothing repeats the rejected task.
+func TestRejectionAfterAHostsDeathFailsTheUpdate(t *testing.T) {
+	w := newSim(t, 3)
+	w.create("web", 1, policy(swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionNone}))
+	w.run(10 * time.Second)
+	wantLive(t, w, "web", "1:n1:v1:running")
+
+	w.update("web", func(s *swarm.ServiceSpec) {
+		image("v2")(s)
+		s.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.id!=n1"}}
+	})
+	w.plan()
+	w.down(1)
+	w.breaks = always
+	w.run(time.Minute)
+	if !paused(w.services["web"]) {
+		t.Errorf("the update is not paused\n%s", w)
+	}
+}
+
 func TestPastAFullDisk(t *testing.T) {
 	w := newSim(t, 3)
 	w.create("old", 3)

@@ -346,7 +346,7 @@ func isRepeated(sl *slot, rejected *object.Task) bool {
 		return true
 	}
 	return slices.ContainsFunc(sl.tasks, func(t *object.Task) bool {
-		isPredecessor := t.ID == rejected.Replaces && t.Wanted()
+		isPredecessor := t == sl.head && t.ID == rejected.Replaces
 		isRepetition := t.Replaces == rejected.Replaces && t.Failures[rejected.Node] > 0
 		return isPredecessor || isRepetition
 	})
