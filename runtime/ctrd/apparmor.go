@@ -51,13 +51,10 @@ func appArmorProfile(name string) (string, error) {
 		return "", errors.New("containerd's profile does not end with a brace")
 	}
 
-	// The seccomp profile refuses the kernel's crypto API and the channel to the hypervisor too, but it cannot see the
-	// address family in the socketcall(2) of a 32-bit program.
-	rules := []string{"deny network alg", "deny network vsock"}
-
 	// With no-new-privileges, and for an exec on newer kernels, the profile is stacked on the OCI runtime's own
 	// profile, which gives the process a label of the form "A//&B". Without rules for that label, such a process could
 	// not even signal its children. The kernel sorts the names in a stack, so either may come first.
+	var rules []string
 	for _, runtime := range []string{"unconfined", runc, crun} {
 		for _, stack := range []string{name + "//&" + runtime, runtime + "//&" + name} {
 			rules = append(rules,
