@@ -75,3 +75,11 @@ func (p CachePrune) Spares() bool {
 func IsNoSpace(err error) bool {
 	return err != nil && strings.Contains(err.Error(), "no space left on device")
 }
+
+// NoMatchingManifest begins the error of a pull whose index lacks the wanted platform. The words are docker's.
+const NoMatchingManifest = "no matching manifest"
+
+// LacksPlatform reports whether a pull has failed in that way. A client gets only the text of the error.
+func LacksPlatform(err error) bool {
+	return err != nil && strings.Contains(err.Error(), NoMatchingManifest)
+}

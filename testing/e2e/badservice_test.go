@@ -49,6 +49,7 @@ func serviceRoutes() []apiRoute {
 		{"GET", "/cluster/stacks/ID/variables", false, []string{"values"}, "shop"},
 		{"POST", "/cluster/stacks/ID/variables", true, nil, "shop"},
 		{"PUT", "/cluster/stacks/ID/protection", true, nil, "shop"},
+		{"GET", "/cluster/images/base", false, []string{"tag"}, ""},
 		{"POST", "/cluster/images/join", false, []string{"tag", "current", "dryRun"}, ""},
 		{"POST", "/cluster/oneoffs", true, nil, ""},
 		{"PUT", "/cluster/stacks/ID/claim", true, nil, "shop"},

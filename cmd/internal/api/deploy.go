@@ -31,6 +31,12 @@ type JoinedImage struct {
 	Note   string    `json:",omitempty"` // tells the user which hosts the images come from
 }
 
+// BaseImage is the response of GET /cluster/images/base.
+type BaseImage struct {
+	// IsCached is set if the host has the tag only because a build has fetched it from a registry.
+	IsCached bool
+}
+
 // TaggedAt returns the date in a service's LabelTagged. A service made by stack deploy lacks the label, so the time
 // of its last update counts.
 func TaggedAt(spec swarm.ServiceSpec, updated time.Time) time.Time {

@@ -144,6 +144,8 @@ type ReleaseImage struct {
 	// Inputs is a digest of what the build has read, if that is known, and Bases has the IDs of the images that it has read.
 	Inputs digest.Digest `json:",omitempty"`
 	Bases  []string      `json:",omitempty"`
+	// BaseRefs has the same images as NAME:TAG@DIGEST, to compare with a registry's. Earlier releases drop it.
+	BaseRefs []string `json:",omitempty"`
 	// NormalModes is set if the build got its files as under the umask 022. Earlier clients sent the modes as they were.
 	NormalModes bool `json:",omitempty"`
 }

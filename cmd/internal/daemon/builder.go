@@ -54,7 +54,7 @@ func (h builderHost) BaseImage(ctx context.Context, ref string) (ocispec.Descrip
 }
 
 // PullBase fetches an image from its registry or from a member.
-func (h builderHost) PullBase(ctx context.Context, ref string, auth *image.Auth, p image.Progress) error {
+func (h builderHost) PullBase(ctx context.Context, ref string, auth *image.Auth, p image.Progress) (unchecked string, err error) {
 	return h.d.images.PullBase(ctx, ref, auth, p)
 }
 

@@ -154,7 +154,7 @@ func (d *daemon) newAPI(o *overview.Overview, webPage http.Handler, partitionMer
 		backends.Builder = d.builder
 	}
 	backends.Transfer = transferAPI{d.volumes.Commands, d.volumes.ProjectFiles, d.mover}
-	backends.Copies, backends.Stacks, backends.Joins = d.snapshotCoordinator, d.stacks, d.images
+	backends.Copies, backends.Stacks, backends.DeployImages = d.snapshotCoordinator, d.stacks, d.images
 	services := d.stacks.Direct()
 	backends.Service, backends.Secret, backends.Configs, backends.Logs = services, services, services, taskLogs(d.cluster)
 	backends.Contents, backends.OneOff, backends.Edge = services, d.oneOffs.manager, d.edgeStatus()

@@ -170,8 +170,8 @@ func (p *pull) manifest(ctx context.Context, d ocispec.Descriptor) (ocispec.Desc
 
 		next, err := bestManifest(ctx, p.cs, d, p.match)
 		if errdefs.IsNotFound(err) {
-			return d, fmt.Errorf("no matching manifest for %s in the manifest list entries: %w",
-				platforms.Format(p.want), errdefs.ErrNotFound)
+			return d, fmt.Errorf("%s for %s in the manifest list entries: %w",
+				image.NoMatchingManifest, platforms.Format(p.want), errdefs.ErrNotFound)
 		}
 		if err != nil {
 			return d, err

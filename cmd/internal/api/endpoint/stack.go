@@ -125,7 +125,21 @@ var (
 		Access:  api.AllowWitness | api.RequireCluster,
 		Query:   imageJoinQuery,
 	}
+	BaseImage = api.Endpoint[BaseImageRequest, api.BaseImage]{
+		Method:  http.MethodGet,
+		Path:    "/cluster/images/base",
+		Summary: "Tell whether this host has a tag only because a build has fetched it.",
+		Access:  api.RequireCluster,
+		Query:   baseImageQuery,
+	}
 )
+
+// BaseImageRequest is the request of BaseImage.
+type BaseImageRequest struct{ Tag string }
+
+func baseImageQuery(req *BaseImageRequest) []api.Param {
+	return []api.Param{stringParam("tag", &req.Tag)}
+}
 
 // ImageJoinRequest is the request of ImageJoin.
 type ImageJoinRequest struct {

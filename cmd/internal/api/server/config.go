@@ -51,8 +51,8 @@ type Config struct {
 	Copies copyrouter.Backend
 	// Stacks keeps applications and their releases. Optional.
 	Stacks stackrouter.Backend
-	// Joins pins the tags of a deploy that hosts of several architectures have. Required if Stacks is set.
-	Joins stackrouter.JoinBackend
+	// DeployImages helps a deploy to choose its images. Required if Stacks is set.
+	DeployImages stackrouter.ImageBackend
 	// Edge reports on the HTTPS proxies, and keeps their settings. Optional.
 	Edge edgerouter.Backend
 	// DNS reports on the routes' DNS records, and keeps their settings. Optional.
@@ -116,7 +116,7 @@ func (cfg Config) routes(membership router.Membership) []router.Route {
 		&swarmrouter.Router{Backend: cfg.Cluster, System: cfg.System, Membership: membership, Log: cfg.Log},
 		&servicerouter.Router{Backend: cfg.Service, TaskLogs: cfg.Logs, OneOff: cfg.OneOff, Log: cfg.Log},
 		&secretrouter.Router{Secrets: cfg.Secret, Configs: cfg.Configs, Contents: cfg.Contents},
-		&stackrouter.Router{Backend: cfg.Stacks, Images: cfg.Joins},
+		&stackrouter.Router{Backend: cfg.Stacks, Images: cfg.DeployImages},
 		&edgerouter.Router{Backend: cfg.Edge},
 		&dnsrouter.Router{Backend: cfg.DNS},
 		&alertrouter.Router{Backend: cfg.Alerts},

@@ -45,7 +45,7 @@ func (s *spyBackend) config() Config {
 	return Config{
 		Log:       slog.New(slog.DiscardHandler),
 		Container: s, Exec: s, Network: s, Volume: s, Transfer: s, Image: s, Files: s, Registry: s, Build: s, System: s,
-		Cluster: s, Remote: s, Service: s, Secret: s, Configs: s, Contents: s, Logs: s, Copies: s, Stacks: s, Joins: s,
+		Cluster: s, Remote: s, Service: s, Secret: s, Configs: s, Contents: s, Logs: s, Copies: s, Stacks: s, DeployImages: s,
 		Edge: s, DNS: s, OneOff: s, Doctor: s, Overview: s, Alerts: s, Backups: s, Stats: s, Disk: s,
 	}
 }
@@ -919,6 +919,11 @@ func (s *spyBackend) StackDeploy(ctx context.Context, name string, req api.Stack
 func (s *spyBackend) ImageJoin(ctx context.Context, ref, current string, dryRun bool) (api.JoinedImage, error) {
 	s.record(ctx, "ImageJoin", ref, current, dryRun)
 	return api.JoinedImage{}, nil
+}
+
+func (s *spyBackend) IsCachedBase(ctx context.Context, ref string) bool {
+	s.record(ctx, "IsCachedBase", ref)
+	return false
 }
 
 func (s *spyBackend) VolumeExport(ctx context.Context, name string, force bool, _ func(string), _ io.Writer) error {

@@ -68,7 +68,7 @@ func (s situation) serve(r *http.Request) (*httptest.ResponseRecorder, string) {
 		cfg.Witness = func() string { return "this host is a witness" }
 	}
 	if s.noOptionalBackends {
-		cfg.Copies, cfg.Stacks, cfg.Joins, cfg.Edge, cfg.OneOff, cfg.Doctor, cfg.Overview = nil, nil, nil, nil, nil, nil, nil
+		cfg.Copies, cfg.Stacks, cfg.DeployImages, cfg.Edge, cfg.OneOff, cfg.Doctor, cfg.Overview = nil, nil, nil, nil, nil, nil, nil
 		cfg.DNS = nil
 	}
 

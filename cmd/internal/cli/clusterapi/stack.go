@@ -31,6 +31,11 @@ func (c *Client) ImageJoin(ctx context.Context, tag, current string, dryRun bool
 	return call(ctx, c, endpoint.ImageJoin, noName, endpoint.ImageJoinRequest{Tag: tag, Current: current, DryRun: dryRun})
 }
 
+// BaseImage describes one of the host's tags as the base of builds. A daemon that is too old answers "not found".
+func (c *Client) BaseImage(ctx context.Context, tag string) (api.BaseImage, error) {
+	return call(ctx, c, endpoint.BaseImage, noName, endpoint.BaseImageRequest{Tag: tag})
+}
+
 // StackDependencies returns depends_on of a stack's services, by their full names.
 func (c *Client) StackDependencies(ctx context.Context, name string) (map[string][]api.Dependency, error) {
 	return call(ctx, c, endpoint.StackDependencies, name, api.None{})

@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -23,9 +24,8 @@ type buildJob struct {
 	*build.Job
 	composefile.Build // of the first service that needs the job
 
-	isRun   bool         // a service runs the image, which is not only another's base
-	started bool         // resolveJob has been called
-	reused  *buildInputs // the inputs for which an earlier deploy's image was found, or nil
+	isRun   bool // a service runs the image, which is not only another's base
+	started bool // resolveJob has been called
 }
 
 // buildInputs describes the files and base images that a job reads.
@@ -52,44 +52,12 @@ func (r *imageResolver) buildAll(ctx context.Context, app *composefile.Applicati
 			return fmt.Errorf("service %s: %w", b.Service, err)
 		}
 	}
-	if err := r.resolveJobs(ctx); err != nil {
-		return err
-	}
-	return r.rebuildOnNewBases(ctx)
-}
-
-func (r *imageResolver) resolveJobs(ctx context.Context) error {
 	for _, job := range r.jobs {
 		if err := r.resolveJob(ctx, job); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// rebuildOnNewBases resolves all jobs again if a build has fetched a newer base for an image that was reused before it. Otherwise
-// the next deploy would build that image, although nothing has changed for its user.
-func (r *imageResolver) rebuildOnNewBases(ctx context.Context) error {
-	anyOutdated := false
-	for _, job := range r.jobs {
-		if job.reused == nil {
-			continue
-		}
-		isOutdated, err := r.hasNewerBase(ctx, *job.reused, r.resolved[fullRef(job.Image)].ReleaseImage)
-		if err != nil {
-			return job.wrapError(err)
-		}
-		anyOutdated = anyOutdated || isOutdated
-	}
-	if !anyOutdated {
-		return nil
-	}
-
-	for _, job := range r.jobs {
-		r.previousBuilds = append(r.previousBuilds, r.resolved[fullRef(job.Image)].ReleaseImage)
-		job.started = false
-	}
-	return r.resolveJobs(ctx)
 }
 
 // addJob adds a service's build to r.jobs, unless the build is unnecessary.
@@ -154,8 +122,7 @@ func (r *imageResolver) resolveJob(ctx context.Context, job *buildJob) error {
 	}
 	result, err := r.findPrebuilt(ctx, job, inputs)
 	if err == nil && result.Ref == "" {
-		result, err = r.findCachedBuild(ctx, inputs)
-		job.reused = &inputs
+		result, err = r.findCachedBuild(ctx, job, inputs)
 	}
 	if err != nil {
 		return job.wrapError(err)
@@ -170,7 +137,6 @@ func (r *imageResolver) resolveJob(ctx context.Context, job *buildJob) error {
 			return err
 		}
 		result = resolvedImage{}
-		job.reused = nil
 		if !r.dryRun {
 			result, err = r.build(ctx, job, inputs)
 			if err != nil {
@@ -202,12 +168,11 @@ func (r *imageResolver) resolveInputs(ctx context.Context, job *buildJob) (build
 				return buildInputs{}, err
 			}
 		}
-		if base, ok := r.resolved[fullRef(ref)]; ok {
-			inputs.pinnedBases[name] = base.Ref
-			continue
-		}
 		if err := r.pullBaseIfDue(ctx, job, ref); err != nil {
 			return buildInputs{}, job.wrapError(err)
+		}
+		if base, ok := r.resolved[fullRef(ref)]; ok {
+			inputs.pinnedBases[name] = base.Ref
 		}
 	}
 	r.setCacheKeys(ctx, job, &inputs)
@@ -248,7 +213,11 @@ func (r *imageResolver) runBuilder(ctx context.Context, job *buildJob, inputs bu
 	if err := r.reserve(ctx, pendingTag); err != nil {
 		return resolvedImage{}, err
 	}
-	if err := job.Run(ctx, r.client, *r.console, []string{pendingTag}, inputs.pinnedBases); err != nil {
+	bases, err := r.basesToPin(ctx, job, inputs)
+	if err != nil {
+		return resolvedImage{}, err
+	}
+	if err := job.Run(ctx, r.client, *r.console, []string{pendingTag}, bases); err != nil {
 		return resolvedImage{}, err
 	}
 	img, err := r.inspectNew(ctx, pendingTag)
@@ -279,6 +248,7 @@ func (r *imageResolver) describeBuild(
 		}
 		if base != nil {
 			result.Bases = append(result.Bases, base.ID)
+			result.BaseRefs = append(result.BaseRefs, cmp.Or(r.latestBases[fullRef(ref)], pinnedRef(ref, base)))
 		}
 
 		// A base image's ONBUILD triggers may read files that the cache key does not cover.

@@ -46,66 +46,61 @@ func (r *imageResolver) setCacheKeys(ctx context.Context, job *buildJob, inputs 
 	}
 }
 
-// findCachedBuild returns the latest image that was built from the same inputs, and fetches it to the daemon's host if
-// necessary. The result has no Ref if the image must be built.
-func (r *imageResolver) findCachedBuild(ctx context.Context, inputs buildInputs) (resolvedImage, error) {
+// findCachedBuild returns an image that was built from the same inputs, and fetches it to the daemon's host if necessary.
+// The result has no Ref if the image must be built.
+func (r *imageResolver) findCachedBuild(ctx context.Context, job *buildJob, inputs buildInputs) (resolvedImage, error) {
 	if inputs.cacheKey == "" || r.forceBuild {
 		return resolvedImage{}, nil
 	}
 
-	var latest api.ReleaseImage
-	for _, previous := range r.previousBuilds {
-		if slices.Contains(inputs.lookupKeys, previous.Inputs) && previous.Built.After(latest.Built) {
-			latest = previous
-		}
-	}
-	if latest.Ref == "" {
+	cached := r.matchingBuild(job, inputs)
+	if cached.Ref == "" {
 		return resolvedImage{}, nil
 	}
-	if isOutdated, err := r.hasNewerBase(ctx, inputs, latest); err != nil || isOutdated {
+	if isOutdated, err := r.hasNewerBase(ctx, inputs, cached); err != nil || isOutdated {
 		return resolvedImage{}, err
 	}
 
-	if err := r.reserve(ctx, latest.Ref); err != nil {
+	if err := r.reserve(ctx, cached.Ref); err != nil {
 		return resolvedImage{}, err
 	}
-	img, err := r.inspect(ctx, latest.Ref)
+	img, err := r.inspect(ctx, cached.Ref)
 	if err != nil {
 		return resolvedImage{}, err
 	}
 	if img == nil && !r.dryRun {
 		const quiet = true
-		img, err = r.download(ctx, latest.Ref, "", quiet)
+		img, err = r.download(ctx, cached.Ref, "", quiet)
 		if err != nil {
 			// No host has the image any more. That is only a cache miss, unless the command was interrupted.
 			return resolvedImage{}, ctx.Err()
 		}
 	}
-	return resolvedImage{ReleaseImage: latest, local: img}, nil
+	return resolvedImage{ReleaseImage: cached, local: img}, nil
 }
 
-// hasNewerBase reports whether the daemon's host has received a different base image since a previous build.
-func (r *imageResolver) hasNewerBase(ctx context.Context, inputs buildInputs, previous api.ReleaseImage) (bool, error) {
-	for name, ref := range inputs.Images {
-		if r.staleBases[fullRef(ref)] {
-			return true, nil
-		}
+// matchingBuild returns the latest build from the same inputs, or the zero value. If the service has been rolled back to such a build
+// on other bases, it returns that one.
+func (r *imageResolver) matchingBuild(job *buildJob, inputs buildInputs) api.ReleaseImage {
+	service := r.stack.service(job.Service)
 
-		base, err := r.inspect(ctx, ref)
-		if err != nil {
-			return false, err
-		}
-
-		isDifferent := inputs.pinnedBases[name] == "" && base != nil && !slices.Contains(previous.Bases, base.ID)
-		if !isDifferent {
+	var latest, running api.ReleaseImage
+	for _, previous := range r.previousBuilds {
+		if !slices.Contains(inputs.lookupKeys, previous.Inputs) {
 			continue
 		}
-		// A build time in the future cannot show which came first, so assume that the base is newer.
-		if base.Metadata.LastTagTime.After(previous.Built) || previous.Built.After(time.Now()) {
-			return true, nil
+		if previous.Built.After(latest.Built) {
+			latest = previous
+		}
+		if service != nil && previous.Ref == imageOf(service.Spec) && previous.Built.After(running.Built) {
+			running = previous
 		}
 	}
-	return false, nil
+
+	if running.Ref != "" && !slices.Equal(running.Bases, latest.Bases) {
+		return running
+	}
+	return latest
 }
 
 // isRetaggedSince reports whether a user has pointed the job's tag at another image since builtAt, for example with

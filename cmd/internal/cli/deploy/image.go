@@ -29,12 +29,12 @@ type imageResolver struct {
 	// preflight is called before anything is built, pulled or reserved. An error stops the deploy.
 	preflight func() error
 
+	services        []composefile.Service
 	previousBuilds  []api.ReleaseImage // the images that were built for the stack's earlier releases
 	jobs            []*buildJob
 	resolved        map[string]resolvedImage   // by the fullRef of the tag
 	registryQueried map[string]bool            // the tags that were looked up in a registry
-	checkedBases    map[string]bool            // the bases that --pull always has looked up in a registry
-	staleBases      map[string]bool            // the bases that need a build, although the host's tag has not moved
+	latestBases     map[string]string          // the pinned references that --pull always has found for bases, by tag
 	joined          map[string]api.JoinedImage // multi-platform images, by service: see joinPlatforms
 	joinCache       map[joinKey]api.JoinedImage
 
@@ -51,8 +51,7 @@ func newImageResolver(d *deployer, stack *stackState) *imageResolver {
 		preflight:       func() error { return nil },
 		resolved:        map[string]resolvedImage{},
 		registryQueried: map[string]bool{},
-		checkedBases:    map[string]bool{},
-		staleBases:      map[string]bool{},
+		latestBases:     map[string]string{},
 		joined:          map[string]api.JoinedImage{},
 		joinCache:       map[joinKey]api.JoinedImage{},
 		imageVolumes:    map[string][]string{},
@@ -69,6 +68,8 @@ type resolvedImage struct {
 // pinAll replaces release.Services with the application's services, each with a pinned image. It adds the images that
 // it has built or refreshed to release.Images.
 func (r *imageResolver) pinAll(ctx context.Context, app *composefile.Application, release *api.ReleaseSpec) error {
+	r.services = app.Services
+
 	// Build first, because a service may run an image that another service builds.
 	if err := r.buildAll(ctx, app); err != nil {
 		return err

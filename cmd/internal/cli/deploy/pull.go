@@ -141,50 +141,6 @@ func (r *imageResolver) planPull(ctx context.Context, service composefile.Servic
 	return r.announceMovedTag(imageOf(service.Spec))
 }
 
-// pullBaseIfDue fetches the registry's current image for the base of a build, if the deploy has --pull always. hasNewerBase then
-// decides whether to build. The cache key stays the same, so that a later deploy without the flag finds the new build.
-func (r *imageResolver) pullBaseIfDue(ctx context.Context, job *buildJob, ref string) error {
-	tag := fullRef(ref)
-	if r.options.pull != types.PullPolicyAlways || isPinned(tag) || r.checkedBases[tag] {
-		return nil
-	}
-	if job.Platform != "" && job.Platform != platformOf(r.stack.node(r.stack.localNodeID)) {
-		// The host's tag cannot hold the base of another platform, so only the builder can resolve it.
-		r.staleBases[tag] = true
-		return nil
-	}
-	r.checkedBases[tag] = true
-
-	latest, err := r.resolveInRegistry(ctx, tag)
-	if err != nil {
-		return err
-	}
-	stored, err := r.inspect(ctx, tag)
-	switch {
-	case err != nil:
-		return err
-	case stored == nil:
-		err = r.announce("pull", ref)
-	case pinnedRef(tag, stored) == latest:
-		return nil
-	case r.dryRun:
-		r.staleBases[tag] = true
-		err = r.announceMovedTag(ref)
-	default:
-		err = r.announceMovedTag(ref)
-	}
-	if err != nil || r.dryRun {
-		return err
-	}
-
-	if err := r.reserve(ctx, latest); err != nil {
-		return err
-	}
-	const quiet = false
-	_, err = r.download(ctx, tag, "", quiet)
-	return err
-}
-
 // isHandled reports whether this deploy has already built a tag or looked it up in the registry.
 func (r *imageResolver) isHandled(tag string) bool {
 	_, isResolved := r.resolved[tag]

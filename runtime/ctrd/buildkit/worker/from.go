@@ -103,7 +103,7 @@ func (w *hostWorker) findBase(
 		}
 	case found.IsCached && native:
 		if err := w.pull(ctx, callRefresh, id, sm, job); err != nil {
-			warn(ctx, fmt.Sprintf("the build uses the stored %s, which may be out of date: %s", image.Familiar(find.Ref), err))
+			warnOfStoredBase(ctx, find.Ref, err.Error())
 		}
 	default:
 		return w.readBase(ctx, found.Manifest, want)
@@ -115,13 +115,15 @@ func (w *hostWorker) findBase(
 	return w.readBase(ctx, found.Manifest, want)
 }
 
-// warn adds a warning to the output of the current step.
-func warn(ctx context.Context, text string) {
+// warnOfStoredBase adds a warning to the output of the current step. why is the registry's error.
+func warnOfStoredBase(ctx context.Context, ref, why string) {
 	out, _, _ := progress.NewFromContext(ctx)
 	defer out.Close()
 
 	const stderr = 2
-	_ = out.Write(identity.NewID(), client.VertexLog{Stream: stderr, Data: []byte("WARNING: " + text + "\n")})
+	text := fmt.Sprintf("WARNING: the build uses the stored %s, which may be out of date, or older than an earlier build's: %s\n",
+		image.Familiar(ref), why)
+	_ = out.Write(identity.NewID(), client.VertexLog{Stream: stderr, Data: []byte(text)})
 }
 
 // readBase reads the manifest and configuration of one of the host's images. It returns nil for an image of another
@@ -173,7 +175,7 @@ func (w *hostWorker) pull(ctx context.Context, method string, id *containerimage
 
 		// The daemon sends docker's status lines. A layer starts with its first line that has a size.
 		layers := map[string]progress.Status{}
-		_, err := w.daemon.call(ctx, req, func(l layerStatus) {
+		res, err := w.daemon.call(ctx, req, func(l layerStatus) {
 			now := time.Now()
 			s, begun := layers[l.ID]
 			switch {
@@ -190,6 +192,9 @@ func (w *hostWorker) pull(ctx context.Context, method string, id *containerimage
 			layers[l.ID] = s
 			_ = out.Write("pulling "+l.ID, s)
 		})
+		if res.Unchecked != "" {
+			warnOfStoredBase(ctx, req.Ref, res.Unchecked)
+		}
 		return struct{}{}, err
 	})
 	return err

@@ -19,8 +19,9 @@ import (
 type Host interface {
 	// BaseImage returns the manifest of one of the host's images. Its digest is empty if there is no such image.
 	BaseImage(ctx context.Context, ref string) (ocispec.Descriptor, error)
-	// PullBase fetches an image as for a container. auth may be nil.
-	PullBase(ctx context.Context, ref string, auth *image.Auth, p image.Progress) error
+	// PullBase fetches an image as for a container. auth may be nil. unchecked is the registry's error if another host's copy has
+	// stood in, which may be out of date.
+	PullBase(ctx context.Context, ref string, auth *image.Auth, p image.Progress) (unchecked string, err error)
 	// IsCachedBase reports whether the host has a tag only as a copy of the registry's, which no user has asked to keep.
 	IsCachedBase(ctx context.Context, ref string) bool
 	// RefreshBase fetches a tag again if it has moved in its registry. auth may be nil.
@@ -57,12 +58,13 @@ type (
 	}
 
 	reply struct {
-		Progress *layerStatus
-		Err      string
-		Manifest ocispec.Descriptor
-		IsCached bool // see Host.IsCachedBase
-		Sandbox  Sandbox
-		Settings Settings
+		Progress  *layerStatus
+		Err       string
+		Manifest  ocispec.Descriptor
+		IsCached  bool   // see Host.IsCachedBase
+		Unchecked string // see Host.PullBase
+		Sandbox   Sandbox
+		Settings  Settings
 	}
 
 	layerStatus struct {
@@ -126,7 +128,7 @@ func answer(ctx context.Context, conn net.Conn, h Host) {
 	case callRefresh:
 		err = h.RefreshBase(ctx, req.Ref, req.Auth, out)
 	case callPull:
-		err = h.PullBase(ctx, req.Ref, req.Auth, out)
+		res.Unchecked, err = h.PullBase(ctx, req.Ref, req.Auth, out)
 	case callKeep:
 		err = h.KeepBuilt(ctx, Namespace, req.Manifest, req.Names)
 	case callSandbox:

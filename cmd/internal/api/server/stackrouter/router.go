@@ -12,8 +12,8 @@ import (
 
 // Router holds the back ends that the handlers call.
 type Router struct {
-	Backend Backend     // optional
-	Images  JoinBackend // required if Backend is set
+	Backend Backend      // optional
+	Images  ImageBackend // required if Backend is set
 }
 
 // Routes returns the routes with their handlers.
@@ -34,6 +34,7 @@ func (rt *Router) Routes() []router.Route {
 		router.HandleNoResult(endpoint.StackProtect, rt.stackProtect),
 		router.Handle(endpoint.StackChanges, rt.stackChanges),
 		router.Handle(endpoint.ImageJoin, rt.imageJoin),
+		router.Handle(endpoint.BaseImage, rt.baseImage),
 	}
 	if rt.Backend == nil {
 		router.Disable(routes, "this host keeps no stacks: ask a manager")
@@ -59,9 +60,12 @@ type Backend interface {
 	StackChanges(ctx context.Context, name string) ([]api.StackChange, error)
 }
 
-// JoinBackend joins the images that hosts of several architectures have made under one tag.
-type JoinBackend interface {
+// ImageBackend is what a deploy needs to choose its images.
+type ImageBackend interface {
+	// ImageJoin joins the images that hosts of several architectures have made under one tag.
 	ImageJoin(ctx context.Context, ref, current string, dryRun bool) (api.JoinedImage, error)
+	// IsCachedBase reports whether this host has a tag only because a build has fetched it.
+	IsCachedBase(ctx context.Context, ref string) bool
 }
 
 func (rt *Router) stackList(r *router.Request, _ api.None) ([]api.Stack, error) {
@@ -116,6 +120,10 @@ func (rt *Router) stackProtect(r *router.Request, req api.StackProtection) error
 func (rt *Router) stackChanges(r *router.Request, _ api.None) ([]api.StackChange, error) {
 	changes, err := rt.Backend.StackChanges(r.Context(), r.Name)
 	return router.OrEmpty(changes), err
+}
+
+func (rt *Router) baseImage(r *router.Request, req endpoint.BaseImageRequest) (api.BaseImage, error) {
+	return api.BaseImage{IsCached: rt.Images.IsCachedBase(r.Context(), req.Tag)}, nil
 }
 
 func (rt *Router) imageJoin(r *router.Request, req endpoint.ImageJoinRequest) (api.JoinedImage, error) {

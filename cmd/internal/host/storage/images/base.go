@@ -30,16 +30,22 @@ func (i *Images) BaseImage(ctx context.Context, ref string) (ocispec.Descriptor,
 }
 
 // PullBase fetches a base image as run would: from its registry, or else from a member. Its last resort is a service's image.
-func (i *Images) PullBase(ctx context.Context, ref string, auth *image.Auth, p api.Progress) error {
+// unchecked is the registry's error if a member's copy of the registry's image has stood in.
+func (i *Images) PullBase(ctx context.Context, ref string, auth *image.Auth, p api.Progress) (unchecked string, err error) {
 	ctx = image.Prepare(ctx) // it goes with the last release that was built on it
-	if err := i.cfg.Registries.Pull(ctx, ref, "", auth, p); err != nil {
-		if err := i.fallBackToMembers(ctx, ref, "", err, p); err != nil && !i.pullPinnedAsTag(ctx, ref, p) {
-			return err
-		}
-		return nil
+	registryErr := i.cfg.Registries.Pull(ctx, ref, "", auth, p)
+	if registryErr == nil {
+		i.publishPull(ctx, ref)
+		return "", nil
 	}
-	i.publishPull(ctx, ref)
-	return nil
+
+	if err := i.fallBackToMembers(ctx, ref, "", registryErr, p); err != nil && !i.pullPinnedAsTag(ctx, ref, p) {
+		return "", err
+	}
+	if i.IsCachedBase(ctx, ref) {
+		return registryErr.Error(), nil
+	}
+	return "", nil
 }
 
 // IsCachedBase reports whether this host has a tag only because a build once fetched it from a registry. As in docker, a build
@@ -70,7 +76,8 @@ func (i *Images) RefreshBase(ctx context.Context, ref string, auth *image.Auth, 
 	if err != nil || current.Descriptor.Digest == stored.Root.Digest {
 		return err
 	}
-	return i.PullBase(ctx, ref, auth, p)
+	_, err = i.PullBase(ctx, ref, auth, p) // no member stands in for a tag that this host has
+	return err
 }
 
 // pullPinnedAsTag gives a tag that no live host has to the newest image that a service runs under it, and reports whether it has.
