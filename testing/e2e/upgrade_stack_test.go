@@ -41,9 +41,13 @@ func upgradeStack(t *testing.T) {
 		w.install(t, h, w.next, h1, h2)
 	}
 
-	const getsRules = `^Target: .*\n(  .*\n)*Plan for \w+:\n(  keep .*\n|  update +service .*\n +gets the new rules, and keeps its containers\n)+` +
-		`(?s:.*)Note: three new rules`
 	storedAlready := hasStacks(h1)
+	preamble := `^Target: .*\n(  .*\n)*`
+	if !storedAlready { // the older release has no record of its builds
+		preamble += `(Building (?s:.*)Successfully built .*\n)?`
+	}
+	getsRules := preamble + `Plan for \w+:\n(  keep .*\n|  update +service .*\n +gets the new rules, and keeps its containers\n)+` +
+		`(?s:.*)Note: three new rules`
 	upgrade(h1)
 	if storedAlready {
 		wantMatch(t, "beside an older host", p.run(h1, 0, "minictl deploy --dry-run"), getsRules)
