@@ -160,7 +160,7 @@ volumes: {data: {}, unused: {}}`})
 
 	for line, want := range map[string]string{
 		"compose config":                           "COST: 5$$\n    image: web:1\n",
-		"compose config web":                       "source: " + dir + "/site\n",
+		"compose config web":                       "source: " + filepath.Join(dir, "site") + "\n",
 		"compose config debug":                     "image: busybox",
 		"compose config --format json":             `"name": "shop"`,
 		"compose config --no-interpolate":          "web:${TAG:-0}",

@@ -92,10 +92,11 @@ func runCp(ctx context.Context, c *console.Console, from, to string, o cpOptions
 	})
 }
 
-// splitPath splits CONTAINER:PATH. An argument that is absolute, begins with a dot or has no colon is a local path.
+// splitPath splits CONTAINER:PATH. An argument that is absolute, begins with a dot or a slash, or has no colon is a local path.
 func splitPath(arg string) (container, p string) {
 	name, rest, found := strings.Cut(arg, ":")
-	if filepath.IsAbs(arg) || !found || strings.HasPrefix(name, ".") {
+	beginsLikePath := strings.IndexAny(name, `./\`) == 0 // on Windows, a path without a drive is not absolute
+	if filepath.IsAbs(arg) || !found || beginsLikePath {
 		return "", arg
 	}
 	return name, rest

@@ -22,6 +22,9 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
+// wsaAddressInUse is WSAEADDRINUSE, which Windows returns instead of EADDRINUSE.
+const wsaAddressInUse = syscall.Errno(10048)
+
 // localhost stands for the loopback addresses of both families.
 const localhost = "localhost"
 
@@ -175,7 +178,7 @@ func (f *forwarding) listen(ctx context.Context) error {
 		case err == nil:
 			f.listeners = append(f.listeners, l.(*net.TCPListener))
 			port = l.Addr().(*net.TCPAddr).AddrPort().Port()
-		case errors.Is(err, syscall.EADDRINUSE):
+		case errors.Is(err, syscall.EADDRINUSE), errors.Is(err, wsaAddressInUse):
 			return fmt.Errorf("%s is in use on this machine: choose another local port, as in %s", at, f.alternatives())
 		case errors.Is(err, os.ErrPermission):
 			return fmt.Errorf("you may not listen on %s: choose another local port, as in %s", at, f.alternatives())
