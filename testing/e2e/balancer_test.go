@@ -31,6 +31,7 @@ func (s *site) awaitDrain(h *lab.Host, url string) {
 }
 
 func TestHealthCheckFailsBeforeAShutdown(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	l := lab.New(t)
 	s := &site{t: t, l: l, visitor: l.Client("visitor")}

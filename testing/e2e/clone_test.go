@@ -48,6 +48,7 @@ func reboot(h *lab.Host) {
 
 // TestCloneIsKeptOut: a clone takes neither the original's packets nor its replica, and one command makes it a host of its own.
 func TestCloneIsKeptOut(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	l := lab.New(t)
 	manager, worker, clone := clonedWorker(t, l)

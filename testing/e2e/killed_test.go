@@ -49,6 +49,7 @@ func killShim(t *testing.T, h *lab.Host, name string) {
 // TestShimKilled kills a container's shim. The container exits and reports why, its restart policy applies, and nothing
 // leaks.
 func TestShimKilled(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	l := lab.New(t)
 	h := start(t, l, "host1")

@@ -43,6 +43,7 @@ func inReplica(p *appFolder, h *lab.Host, service, script string) string {
 }
 
 func TestNamesOutlastUpdates(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	l := lab.New(t)
 	h1, h2 := start(t, l, "host1"), start(t, l, "host2")
@@ -100,6 +101,7 @@ networks: {default: {name: front, external: true}}
 }
 
 func TestKeptConnections(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	l := lab.New(t)
 	hosts := three(t, l)

@@ -151,6 +151,7 @@ secrets:
 
 // TestBackupAfterLossOfAllServers brings a site from a manager and a worker back on one bare server, as docs/backup.md does.
 func TestBackupAfterLossOfAllServers(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	l := lab.New(t)
 	o := newOffsite(t)

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/minictl/minictl/testing/lab"
+	"github.com/minictl/minictl/testing/tier"
 )
 
 // uploadsServer logs the start and the end of each release to a file that it does not hold open.
@@ -40,6 +41,7 @@ func startAlone(t *testing.T) (*lab.Lab, *lab.Host, *appFolder) {
 const curlShop = "curl -s -w ' %{http_code}' -H 'Host: shop.test' 127.0.0.1"
 
 func TestReleasesWithUploads(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	l, h, p := startAlone(t)
 	p.write("compose.yaml", uploadsServer)
@@ -67,6 +69,7 @@ func TestReleasesWithUploads(t *testing.T) {
 }
 
 func TestRollbackBringsFilesBackToReplicasThatStillRun(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	_, h, p := startAlone(t)
 	p.write("www/index.html", "first")

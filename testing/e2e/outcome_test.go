@@ -38,6 +38,7 @@ func statusProject(webStatus, dbStatus string) string {
 
 // TestDeployPrintsWhatVisitorsGet deploys a site that is broken from the start, and then its fix.
 func TestDeployPrintsWhatVisitorsGet(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	l := lab.New(t)
 	h := start(t, l, "host1")

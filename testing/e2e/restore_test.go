@@ -47,6 +47,7 @@ volumes:
 
 // TestEveryMountComesBack loses a stack's host, and then all hosts.
 func TestEveryMountComesBack(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	l := lab.New(t)
 	o := newOffsite(t)

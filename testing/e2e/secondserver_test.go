@@ -60,6 +60,7 @@ func (p *postgresProject) insertRows(service string) {
 }
 
 func TestSecondPostgresIsRefused(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	p := deployPostgres(t)
 

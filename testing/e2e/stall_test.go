@@ -85,6 +85,7 @@ func (s stallSite) wantUndisturbed() {
 }
 
 func TestStall(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	s := newStallSite(t)
 	h1, stalled, h3 := s.hosts[0], s.hosts[1], s.hosts[2]
