@@ -2,7 +2,7 @@
 # A target with ## is listed by make help, and one with #: by make help-tests.
 
 # The oldest comes first.
-RELEASES         := 3c95c29 333ba21 2bbf4e8 08d797e9 9ec623e0 67779e12
+RELEASES         := 3c95c29 333ba21 2bbf4e8 08d797e9 9ec623e0 67779e12 d82decd2
 LAST_RELEASE     := $(lastword $(RELEASES))
 EARLIER_RELEASES := $(filter-out $(LAST_RELEASE),$(RELEASES))
 

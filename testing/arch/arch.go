@@ -54,7 +54,7 @@ var layers = map[string][]string{
 	"cmd/internal": {
 		"pkg", "api", "cli", "services", "edge",
 		"host/config", "host/state", "host/quorum", "host/storage", "host/network", "host/engine", "host/members", "host/sysinfo", "host",
-		"transfer", "monitor", "daemon",
+		"transfer", "monitor", "migrate", "upgrade", "daemon",
 	},
 }
 

@@ -18,6 +18,7 @@ const (
 	Epochs   = "epochs"   // the past epochs
 
 	Encryption = "encryption" // an encryption.Settings
+	Format     = "format"     // a format.Record
 
 	TokenPrefix = "token/" // + ID: a manager's join token
 	// WorkerTokenPrefix holds the workers' join tokens. It is separate because older versions of minictl give a

@@ -42,6 +42,7 @@ func Base() Table {
 		internal(keyspace.Epochs, public, Saved, Dropped),
 		internal(history.Prefix, hidden, Omitted, Dropped), // its revisions mean nothing in another log
 		internal(keyspace.Encryption, public, Saved, Dropped),
+		internal(keyspace.Format, public, Saved, Dropped),
 
 		// Tokens last a day, and a backup may be kept for years.
 		internal(keyspace.TokenPrefix, hidden, Omitted, Dropped),

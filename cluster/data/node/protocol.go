@@ -13,7 +13,7 @@ import (
 // The values of Node.Protocol that move from release to release. They are typed so that neither can be used as a Feature: raising
 // it would then switch a released feature off during an upgrade.
 const (
-	Protocol       int = 7 // of this release
+	Protocol       int = 8 // of this release
 	OldestProtocol int = 3 // of the oldest release that works beside this one
 )
 

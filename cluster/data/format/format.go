@@ -1,0 +1,29 @@
+// Package format defines the record that says which release a cluster's store belongs to.
+package format
+
+import (
+	"context"
+
+	"github.com/minictl/minictl/cluster/data/keyspace"
+	"github.com/minictl/minictl/cluster/store"
+)
+
+// Record is the value of keyspace.Format. A store without that key has the zero Record.
+type Record struct {
+	// Protocol is that of the release which the cluster runs. Raising it is the step of an upgrade after which no host goes back.
+	Protocol int `json:"protocol"`
+	// Migrations counts the migrations that have been run on the store.
+	Migrations int `json:"migrations"`
+}
+
+// Read returns a store's record, and a condition that holds while the record is unchanged.
+func Read(ctx context.Context, s store.Store, fresh bool) (Record, store.Cond, error) {
+	var record Record
+	unchanged, err := store.GetJSON(ctx, s, keyspace.Format, fresh, &record)
+	return record, unchanged, err
+}
+
+// Write replaces a store's record, if the condition from Read still holds.
+func Write(ctx context.Context, s store.Store, record Record, unchanged store.Cond) error {
+	return store.PutJSON(ctx, s, []store.Cond{unchanged}, map[string]any{keyspace.Format: record})
+}

@@ -1,0 +1,95 @@
+package migrate
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cluster/data/format"
+	"github.com/minictl/minictl/cluster/data/node"
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cluster/store/memstore"
+	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
+)
+
+// Sealer encrypts and decrypts with the cluster's keys.
+type Sealer interface {
+	Seal(plain []byte) ([]byte, error)
+	Open(sealed []byte) ([]byte, error)
+}
+
+// Cluster is what the migrations of the store work on.
+type Cluster struct {
+	Store  store.Store
+	Sealer Sealer
+	// Notify gets a sentence for each change that users will notice. It names the objects, and is a line of the upgrade's plan.
+	Notify func(change string)
+}
+
+type storeMigration struct {
+	name string
+	run  func(context.Context, Cluster) error
+}
+
+// storeMigrations lists the migrations of the store. The first has the number 1.
+func storeMigrations() []storeMigration {
+	return []storeMigration{}
+}
+
+// Format returns the record of a store in today's form.
+func Format() format.Record {
+	return format.Record{Protocol: node.Protocol, Migrations: len(storeMigrations())}
+}
+
+// Store runs the migrations that a store has not had, and records each.
+func Store(ctx context.Context, c Cluster) error {
+	migrations := storeMigrations()
+	for {
+		record, unchanged, err := format.Read(ctx, c.Store, store.ReadFromLeader)
+		switch {
+		case err != nil:
+			return err
+		case record == Format():
+			return nil
+		case record.Protocol > node.Protocol || record.Migrations > len(migrations):
+			return fmt.Errorf("the cluster's state was written by a newer minictl, of protocol %d: install that one: %w",
+				record.Protocol, errdefs.ErrFailedPrecondition)
+		}
+
+		// The protocol is raised first and by itself. That stops the daemons of an earlier release which write to an external store.
+		if record.Protocol == node.Protocol {
+			next := migrations[record.Migrations]
+			record.Migrations++
+			if err := next.run(ctx, c); err != nil {
+				return fmt.Errorf("migration %d of the cluster's state (%s): %w", record.Migrations, next.name, err)
+			}
+			if err := failpoint.Step(fmt.Sprintf("migrate-store-%d", record.Migrations)); err != nil {
+				return err
+			}
+		}
+
+		record.Protocol = node.Protocol
+		if err := format.Write(ctx, c.Store, record, unchanged); err != nil {
+			return fmt.Errorf("record the store's format: %w", err)
+		}
+	}
+}
+
+// Pairs returns records from outside the store, such as a backup's, in today's form. The result includes keyspace.Format.
+func Pairs(ctx context.Context, pairs []store.Pair, sealer Sealer, notify func(change string)) ([]store.Pair, error) {
+	scratch := memstore.New()
+	defer scratch.Close()
+
+	for _, pair := range pairs {
+		if _, err := scratch.Txn(ctx, store.Txn{Then: []store.Op{{Key: pair.Key, Value: pair.Value}}}); err != nil {
+			return nil, err
+		}
+	}
+	if err := Store(ctx, Cluster{Store: scratch, Sealer: sealer, Notify: notify}); err != nil {
+		return nil, err
+	}
+
+	migrated, _, err := scratch.Range(ctx, "", store.ReadLocal)
+	return migrated, err
+}
