@@ -96,8 +96,9 @@ type ClusterToken struct {
 type ClusterStatus struct {
 	ClusterID string `json:"ClusterID"`
 	Epoch     string `json:"Epoch"`
-	State     string `json:"State"` // "single" (no other host can join yet) or "cluster"
-	Self      string `json:"Self"`  // node ID
+	State     string `json:"State"`              // "single" (no other host can join yet) or "cluster"
+	Self      string `json:"Self"`               // node ID
+	Protocol  int    `json:"Protocol,omitempty"` // between hosts, of the daemon that answers
 	Leader    string `json:"Leader,omitempty"`
 	Store     string `json:"Store,omitempty"` // address of the external store; empty with raft
 	// StoreError says why the external store cannot be used, if it cannot.
@@ -162,6 +163,8 @@ type ClusterNodeStatus struct {
 	Version string  `json:"Version,omitempty"`
 	// Outdated means that the node's release is too old to work beside this one; see Upgrade.
 	Outdated bool `json:"Outdated,omitempty"`
+	// OtherProtocol means that the node's daemon runs, but speaks another protocol than the one that answers.
+	OtherProtocol bool `json:"OtherProtocol,omitempty"`
 
 	DialOut bool  `json:"DialOut,omitempty"` // the node is behind a router that forwards no port
 	Path    *Path `json:"Path,omitempty"`    // from the host that answers; nil for that host itself, and for a witness

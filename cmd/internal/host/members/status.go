@@ -106,7 +106,7 @@ func (ms *Members) figures(ctx context.Context, v summary.View) api.ClusterStatu
 func nodeStatus(m cluster.Member, role cluster.Role, spec cluster.NodeSpec, lags map[cluster.NodeID]uint64) api.ClusterNodeStatus {
 	n := api.ClusterNodeStatus{
 		ID: string(m.ID), Name: m.Name, Role: "learner", Status: "Down", Leader: m.Leader, Endpoints: m.Endpoints, Version: m.Version,
-		NodeRole: api.NodeRole(role), Witness: m.Witness, Outdated: m.Outdated(), Awaited: m.Awaited,
+		NodeRole: api.NodeRole(role), Witness: m.Witness, Outdated: m.Outdated(), Awaited: m.Awaited, OtherProtocol: m.OtherProtocol,
 	}
 	if m.Addr.IsValid() {
 		n.Addr = m.Addr.String()
