@@ -1,28 +1,40 @@
 package state
 
 import (
+	"errors"
 	"fmt"
 	"strconv"
 
 	bolt "go.etcd.io/bbolt"
 )
 
-// oldestVersion is the schema of the first release.
+// oldestVersion is the schema of the first release. The records of all versions since can be read alike.
 const oldestVersion = 5
 
-// migrate brings the file's schema from another version to [version]. No record has to change: version 6 only keeps out older
-// daemons, which would write to the old copy of a moved volume.
-func migrate(tx *bolt.Tx, from string) error {
-	have, err := strconv.Atoi(from)
+// checkVersion refuses a file of an unknown or a newer schema.
+func checkVersion(stored string) error {
+	have, err := strconv.Atoi(stored)
 	if err != nil || have < oldestVersion {
-		return fmt.Errorf("schema version %q is none of minictl's releases: is this its file?", from)
+		return fmt.Errorf("schema version %q is none of minictl's releases: is this its file?", stored)
 	}
-	want, err := strconv.Atoi(version)
-	if err != nil {
-		return err
+	if have > version {
+		return fmt.Errorf("schema version %d is newer than this minictl's %d: install the newer minictl again", have, version)
 	}
-	if have > want {
-		return fmt.Errorf("schema version %s is newer than this minictl's %s: install the newer minictl again", from, version)
+	return nil
+}
+
+// RaiseVersion gives the file this release's version, after which earlier releases refuse it. Open leaves the version alone, because
+// an upgrade may still go back.
+func (s *DB) RaiseVersion() error {
+	err := s.Update(func(tx *bolt.Tx) error {
+		about := tx.Bucket([]byte(meta))
+		if string(about.Get([]byte("version"))) == strconv.Itoa(version) {
+			return errUnchanged
+		}
+		return about.Put([]byte("version"), []byte(strconv.Itoa(version)))
+	})
+	if err != nil && !errors.Is(err, errUnchanged) {
+		return fmt.Errorf("raise the version of state.db: %w", err)
 	}
-	return tx.Bucket([]byte(meta)).Put([]byte("version"), []byte(version))
+	return nil
 }

@@ -66,13 +66,49 @@ func TestMigration(t *testing.T) {
 	}
 
 	setVersion(t, path, "99")
-	if _, err := Open(path); err == nil || !strings.Contains(err.Error(), "schema version 99 is newer than this minictl's "+version) {
+	if _, err := Open(path); err == nil || !strings.Contains(err.Error(), "schema version 99 is newer than this minictl's 7") {
 		t.Error(err)
 	}
 
 	setVersion(t, path, "x")
 	if _, err := Open(path); err == nil || !strings.Contains(err.Error(), `schema version "x" is none of minictl's`) {
 		t.Error(err)
+	}
+}
+
+func TestOnlyRaiseVersionRaisesTheVersion(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "state.db")
+	versionAfter := func(change func(*DB) error) (stored string) {
+		t.Helper()
+		db, err := Open(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		changeErr := change(db)
+		readErr := db.View(func(tx *bolt.Tx) error {
+			stored = string(tx.Bucket([]byte("meta")).Get([]byte("version")))
+			return nil
+		})
+		if err := errors.Join(changeErr, readErr, db.Close()); err != nil {
+			t.Fatal(err)
+		}
+		return stored
+	}
+	nothing := func(*DB) error { return nil }
+
+	if got := versionAfter(nothing); got != "7" {
+		t.Errorf("a new file has version %s", got)
+	}
+	for _, old := range []string{"5", "6"} {
+		setVersion(t, path, old)
+		if got := versionAfter(nothing); got != old {
+			t.Errorf("Open has changed version %s to %s", old, got)
+		}
+		for range 2 {
+			if got := versionAfter((*DB).RaiseVersion); got != "7" {
+				t.Errorf("RaiseVersion has changed version %s to %s", old, got)
+			}
+		}
 	}
 }
 

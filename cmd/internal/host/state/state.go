@@ -12,6 +12,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -25,10 +26,10 @@ import (
 	"github.com/minictl/minictl/runtime/container"
 )
 
-// version is the schema's; an older one is migrated to it, a newer one is refused.
+// version is the schema's; a newer one is refused. See [DB.RaiseVersion].
 //
 //	meta
-//	├── version     "6"
+//	├── version     "7"
 //	├── identity    this engine's ID, 64 hexadecimal digits
 //	└── docker-user "true", unless 0.3.0 or an earlier release has created the file
 //	containers
@@ -42,10 +43,10 @@ import (
 //	debts
 //	└── <id>        JSON pending delete for a plugin
 //	ingress
-//	└── ingress     JSON Endpoint: the host's own on the network of that name; older releases pass it over
+//	└── ingress     JSON Endpoint: the host's own on the network of that name
 //	arrivals
-//	└── <id>        JSON receipt for volumes that were moved here or imported, since version 6
-const version = "6"
+//	└── <id>        JSON receipt for volumes that were moved here or imported
+const version = 7
 
 // Bucket holds the records of one kind.
 type Bucket string
@@ -89,7 +90,7 @@ type DB struct {
 	stale []string   // containers whose records the next transaction deletes
 }
 
-// Open opens the file. It creates a missing one, migrates an older one, and refuses a damaged one.
+// Open opens the file. It creates a missing one, and refuses a damaged or a newer one.
 func Open(path string) (*DB, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return nil, err
@@ -123,7 +124,7 @@ func Open(path string) (*DB, error) {
 	return s, nil
 }
 
-// prepare initialises or migrates the file. It then reads every record, so that damage shows at the start.
+// prepare initialises the file or checks its version. It then reads every record, so that damage shows at the start.
 func prepare(db *bolt.DB) error {
 	err := db.Update(func(tx *bolt.Tx) error {
 		for _, b := range []Bucket{meta, Containers, Networks, Volumes, Reserves, PendingDeletes, Ingress, Arrivals} {
@@ -133,20 +134,16 @@ func prepare(db *bolt.DB) error {
 		}
 
 		about := tx.Bucket([]byte(meta))
-		switch v := string(about.Get([]byte("version"))); v {
-		case "":
-			if err := about.Put([]byte("identity"), []byte(NewID())); err != nil {
-				return err
-			}
-			if err := about.Put([]byte("docker-user"), []byte("true")); err != nil {
-				return err
-			}
-			return about.Put([]byte("version"), []byte(version))
-		case version:
-			return nil
-		default:
-			return migrate(tx, v)
+		if stored := about.Get([]byte("version")); len(stored) > 0 {
+			return checkVersion(string(stored))
 		}
+		if err := about.Put([]byte("identity"), []byte(NewID())); err != nil {
+			return err
+		}
+		if err := about.Put([]byte("docker-user"), []byte("true")); err != nil {
+			return err
+		}
+		return about.Put([]byte("version"), []byte(strconv.Itoa(version)))
 	})
 	if err != nil {
 		return err
