@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -51,9 +50,6 @@ func (s *Stacks) withJournal(ctx context.Context, txn store.Txn, name string, ch
 	if !isKnown {
 		txn.Then = append(txn.Then, j.Clear()...)
 		return txn, nil
-	}
-	if s.Services.Require(node.FeatureTeams, "") != nil {
-		return txn, nil // during an upgrade, changes go unrecorded rather than refused
 	}
 	ops, err := j.Add(changes...)
 	txn.Then = append(txn.Then, ops...)

@@ -10,7 +10,6 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -46,12 +45,6 @@ func (p copyPlan) volumes() (names []string) {
 func (s *Stacks) planCopies(ctx context.Context, d *deployment) error {
 	if isRollbackRequest(d.req) {
 		d.target.notes = append(d.target.notes, notesOnData(d.state, d.steps, d.history.copiesSince(d.target.rollbackTo))...)
-	}
-	hasOlderHost := s.Services.Require(node.FeatureReleaseCopies, "") != nil
-	if hasOlderHost {
-		// That host may come to lead the rollout.
-		d.target.release.Schedules = nil
-		return nil
 	}
 
 	schedules, err := s.loadSchedules(ctx)

@@ -268,7 +268,7 @@ func (s *Stacks) checkDeployment(ctx context.Context, d *deployment) (api.StackP
 		return api.StackPlan{}, err
 	}
 	refusals = append(refusals, conflicts(d.state, d.target.toApply, d.target.toRemove)...)
-	refusals = append(refusals, s.checkHostnames(d.req)...)
+	refusals = append(refusals, checkHostnames(d.req)...)
 	for _, service := range d.target.toApply.Services {
 		if err := s.Services.RouteClaims().CheckRouteOptions(ctx, service.Spec); err != nil {
 			refusals = append(refusals, err.Error())

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"regexp"
 
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -16,13 +15,7 @@ import (
 var dockerHostname = regexp.MustCompile(`^[0-9a-f]{12}$`)
 
 // checkHostnames returns the reasons why the host names of a request cannot be kept.
-func (s *Stacks) checkHostnames(req api.StackDeploy) (refusals []string) {
-	if len(req.Hostnames) == 0 {
-		return nil
-	}
-	if err := s.Services.Require(node.FeatureKeptHostnames, "keeping the host names of Docker's containers"); err != nil {
-		refusals = append(refusals, err.Error())
-	}
+func checkHostnames(req api.StackDeploy) (refusals []string) {
 	for _, given := range req.Hostnames {
 		if req.Spec.Service(given.Service) == nil || given.Slot < 1 || !dockerHostname.MatchString(given.Hostname) {
 			refusals = append(refusals, fmt.Sprintf("invalid host name %.80q for replica %d of %.80q: want a container's short ID, "+

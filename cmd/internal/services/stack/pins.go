@@ -8,7 +8,6 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -54,9 +53,6 @@ func (s *Stacks) FollowData(ctx context.Context) error {
 func (s *Stacks) PinToData(ctx context.Context) error { return s.pinToData(ctx, store.ReadFromLeader) }
 
 func (s *Stacks) pinToData(ctx context.Context, fresh bool) error {
-	if hasOlderHost := s.Services.Require(node.FeatureFollowData, "") != nil; hasOlderHost {
-		return nil
-	}
 	state, err := s.Services.Bindings().BindState(ctx, fresh)
 	if err != nil {
 		return err
@@ -166,9 +162,6 @@ func (h *history) relocate(number int, service string, move api.RelocationReques
 // If req.To is empty, StackRelocate only reports which services would move or stay.
 func (s *Stacks) StackRelocate(ctx context.Context, req api.RelocationRequest) (api.Relocation, error) {
 	result := api.Relocation{Staying: map[string]string{}}
-	if err := s.Services.Require(node.FeatureFollowData, "the evacuation of a host"); err != nil {
-		return result, err
-	}
 	state, err := s.Services.Bindings().BindState(ctx, store.ReadFromLeader)
 	if err != nil {
 		return result, err

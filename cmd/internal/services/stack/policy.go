@@ -10,7 +10,6 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster/data/kinds"
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -35,10 +34,6 @@ func (s *Stacks) loadPolicy(ctx context.Context, name string, fresh bool) (p pol
 
 // StackProtect turns a stack's protection on or off.
 func (s *Stacks) StackProtect(ctx context.Context, name string, protected bool) error {
-	if err := s.Services.Require(node.FeatureTeams, "protecting a stack"); err != nil {
-		return err
-	}
-
 	return s.updateStore(ctx, "protect "+name, func(ctx context.Context) (store.Txn, error) {
 		present, unchanged, err := s.loadPolicy(ctx, name, store.ReadFromLeader)
 		if err != nil {

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -30,7 +29,7 @@ func (s *Stacks) planPreview(ctx context.Context, d *deployment) error {
 
 	if d.req.Expires > 0 {
 		d.lifetime = d.req.Expires
-		if err := s.checkMayExpire(d, present); err != nil {
+		if err := checkMayExpire(d, present); err != nil {
 			return err
 		}
 	}
@@ -46,14 +45,14 @@ func (s *Stacks) planPreview(ctx context.Context, d *deployment) error {
 }
 
 // checkMayExpire refuses to make a preview of a lasting stack.
-func (s *Stacks) checkMayExpire(d *deployment, present policy) error {
+func checkMayExpire(d *deployment, present policy) error {
 	if present.IsPreview() {
 		return nil
 	}
 	if present.Protected || d.history.Rev != 0 || len(d.state.ownServices()) > 0 {
 		return refuseExpiry(d.state.name, "it is a lasting stack")
 	}
-	return s.Services.Require(node.FeatureTeams, "--expires")
+	return nil
 }
 
 // checkNewVolumes refuses to give a preview a volume in which another service has left data.

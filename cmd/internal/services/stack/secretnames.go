@@ -13,7 +13,6 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/opencontainers/go-digest"
 
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
@@ -42,8 +41,6 @@ func (s *Stacks) StackSecretNames(ctx context.Context, name string, req api.Stac
 		})
 	})
 
-	// A deploy through an older manager would not find a random name again.
-	hasOlderHost := s.Services.Require(node.FeatureSecretNames, "") != nil
 	names := map[string]string{}
 	for _, wanted := range req.Secrets {
 		existing, err := s.findSecret(slices.Concat(inUse, secrets), wanted)
@@ -52,8 +49,6 @@ func (s *Stacks) StackSecretNames(ctx context.Context, name string, req api.Stac
 			return nil, err
 		case existing != "":
 			names[wanted.Name] = existing
-		case hasOlderHost:
-			names[wanted.Name] = wanted.Name
 		default:
 			var suffix [4]byte
 			rand.Read(suffix[:])

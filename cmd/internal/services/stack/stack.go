@@ -14,7 +14,6 @@ import (
 
 	"github.com/minictl/minictl/cluster/data/authz"
 	"github.com/minictl/minictl/cluster/data/kinds"
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -74,7 +73,6 @@ func Kinds(s *Stacks) kinds.Table {
 			Takeover: kinds.Dropped,
 			Leave:    kinds.Discarded,
 			Events:   kinds.Silent,
-			Since:    node.FeatureStacks,
 		}
 	}
 
@@ -84,7 +82,6 @@ func Kinds(s *Stacks) kinds.Table {
 
 	storedVariables := newKind(object.KeyVariables, kinds.Saved)
 	storedVariables.Noun = "variable set"
-	storedVariables.Since = node.FeatureTeams
 	storedVariables.Takeover = kinds.Merged
 	storedVariables.Merge = s.mergeVariables
 	storedVariables.Leave = kinds.Kept
@@ -92,13 +89,11 @@ func Kinds(s *Stacks) kinds.Table {
 
 	policies := newKind(object.KeyPolicy, kinds.Saved)
 	policies.Noun = "stack setting"
-	policies.Since = node.FeatureTeams
 	policies.Takeover = kinds.Merged
 	policies.Merge = s.mergePolicy
 
 	changes := newKind(object.KeyChange, kinds.Saved)
 	changes.Noun = "stack journal"
-	changes.Since = node.FeatureTeams
 
 	return kinds.Table{
 		storedVariables,

@@ -10,7 +10,6 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster/data/kinds"
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -33,9 +32,6 @@ func (s *Stacks) StackVariables(ctx context.Context, name string, withValues boo
 func (s *Stacks) StackVariablesUpdate(ctx context.Context, name string, update api.VariablesUpdate) (api.VariablesResult, error) {
 	var result api.VariablesResult
 	if err := validateStackName(name); err != nil {
-		return result, err
-	}
-	if err := s.Services.Require(node.FeatureTeams, "storing variables"); err != nil {
 		return result, err
 	}
 
