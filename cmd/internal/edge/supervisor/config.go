@@ -25,6 +25,9 @@ type Config struct {
 
 	// Store is this host's copy of the cluster's state. It must not appear empty while the host rejoins the cluster.
 	Store store.Store
+	// Settled is closed once Store has today's form, and an upgrade can no longer go back. Until then, a running proxy is left
+	// as it is, and none is started. Nil means at once.
+	Settled <-chan struct{}
 	// Self returns this host's record in the cluster.
 	Self func() cluster.Node
 	// Removed reports whether the cluster has removed this host.

@@ -18,7 +18,7 @@ const confirmTimeout = 3 * time.Second
 // is the edge network, the overlay that connects proxies and replicas, RecordsChanged waits until the proxies have
 // the new routing table. A replica that has withdrawn its endpoint can then be stopped without losing requests.
 func (s *Supervisor) RecordsChanged(ctx context.Context, networks []string) error {
-	if !s.hasProxyOn(networks) || !s.isRestored() {
+	if !s.hasProxyOn(networks) || !s.mayWork() {
 		return nil
 	}
 

@@ -21,13 +21,16 @@ func (s *Supervisor) Restore(ctx context.Context) {
 	s.ports.restore(ctx)
 }
 
-// Restored signals that the rest of the host has been restored, which lets Run begin its work. From then on,
-// RecordsChanged waits for Run.
+// Restored signals that the rest of the host has been restored, which lets Run begin its work. From then on, and once
+// Config.Settled is closed, RecordsChanged waits for Run.
 func (s *Supervisor) Restored() { close(s.restored) }
 
-func (s *Supervisor) isRestored() bool {
+// mayWork reports whether Run has nothing left to wait for.
+func (s *Supervisor) mayWork() bool { return isClosed(s.restored) && isClosed(s.cfg.Settled) }
+
+func isClosed(signal <-chan struct{}) bool {
 	select {
-	case <-s.restored:
+	case <-signal:
 		return true
 	default:
 		return false

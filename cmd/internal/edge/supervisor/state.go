@@ -63,11 +63,10 @@ func (s *Supervisor) State() State {
 	defer s.mu.Unlock()
 
 	if s.clusterState == nil && active != nil {
-		return State{
-			Wanted:   true,
-			Starting: true,
-			Error:    "the daemon has restarted, and its copy of the cluster's state has not caught up yet",
+		if !isClosed(s.cfg.Settled) {
+			return State{Wanted: true, Starting: true, Error: "the proxy keeps its routes as they are until the upgrade has finished"}
 		}
+		return State{Wanted: true, Starting: true, Error: "the daemon has restarted, and its copy of the cluster's state has not caught up yet"}
 	}
 	if s.clusterState == nil || !s.clusterState.proxyWanted {
 		return State{}

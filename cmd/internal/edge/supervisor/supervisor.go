@@ -59,6 +59,12 @@ type Supervisor struct {
 
 // New returns a Supervisor. The caller then calls Restore and Restored, in that order. Run may be called at any time.
 func New(cfg Config) *Supervisor {
+	if cfg.Settled == nil {
+		settled := make(chan struct{})
+		close(settled)
+		cfg.Settled = settled
+	}
+
 	s := &Supervisor{
 		cfg:           cfg,
 		wakeWatch:     wait.NewWakeup(),
@@ -79,10 +85,12 @@ func (s *Supervisor) MembersChanged() { s.wakeWatch.Send() }
 
 // Run supervises the proxy until ctx ends. It leaves the proxy running, for the next daemon to adopt.
 func (s *Supervisor) Run(ctx context.Context) error {
-	select {
-	case <-s.restored:
-	case <-ctx.Done():
-		return nil
+	for _, awaited := range []<-chan struct{}{s.restored, s.cfg.Settled} {
+		select {
+		case <-awaited:
+		case <-ctx.Done():
+			return nil
+		}
 	}
 
 	containerEvents, err := s.cfg.Containers.Events(ctx, "", "", filters.Set{

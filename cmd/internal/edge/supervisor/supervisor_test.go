@@ -35,6 +35,7 @@ type host struct {
 	t       *testing.T
 	dir     string
 	store   store.Store
+	settled chan struct{}
 	records []cluster.Owned
 
 	supervisor *Supervisor
@@ -62,7 +63,7 @@ func newHost(t *testing.T) *host {
 // boot starts a daemon that carries a version of the proxy.
 func (h *host) boot(version string) {
 	h.supervisor = New(Config{
-		Log: slog.New(slog.DiscardHandler), DataRoot: h.dir, ExecRoot: h.dir, Store: h.store, Removed: h.removed.Load,
+		Log: slog.New(slog.DiscardHandler), DataRoot: h.dir, ExecRoot: h.dir, Store: h.store, Settled: h.settled, Removed: h.removed.Load,
 		Self: func() cluster.Node { return cluster.Node{ID: "self", Name: "host1"} },
 		EndpointRecords: func(string) []cluster.Owned {
 			h.mu.Lock()
@@ -233,6 +234,51 @@ func TestRestartsAndUpgrades(t *testing.T) {
 
 	h.ContainerRemove(t.Context(), second.ID, true, false)
 	h.awaitProxy()
+}
+
+func TestAnUnsettledDaemonLeavesTheProxyAlone(t *testing.T) {
+	h := newHost(t)
+	h.route("web", "http://a.test:80")
+	h.boot("v1")
+	first := h.awaitProxy()
+	h.stop()
+	h.expectCalls("v1 has 1 routes", "v1 listens")
+
+	// To this daemon, the store seems to have no routes.
+	h.route("web", "")
+	h.Release(portOwner)
+	watched := watchedStore{h.store, wait.NewWakeup()}
+	h.store, h.settled = watched, make(chan struct{})
+	h.boot("v2")
+
+	gaveUp, cancel := context.WithCancel(t.Context())
+	cancel()
+	if err := h.supervisor.RecordsChanged(gaveUp, []string{"net"}); err != nil {
+		t.Errorf("a change of endpoints waits: %v", err)
+	}
+	h.await("the ports are reserved", func(s State) bool { return s.Starting && h.holder == portOwner })
+	h.stop()
+	if len(watched.watched) > 0 {
+		t.Error("the daemon has begun to follow the store")
+	}
+	h.expectCalls()
+
+	h.boot("v2")
+	h.route("web", "http://a.test:80")
+	close(h.settled)
+	h.await("the upgrade", func(State) bool { return h.find(first.ID) == nil })
+	h.awaitProxy()
+	h.expectCalls("v2 has 1 routes", "v2 listens", "v1 retires")
+}
+
+type watchedStore struct {
+	store.Store
+	watched wait.Wakeup
+}
+
+func (s watchedStore) Watch(ctx context.Context, prefix string) (<-chan []store.Event, error) {
+	s.watched.Send()
+	return s.Store.Watch(ctx, prefix)
 }
 
 // leaderless has only its own copy.
