@@ -55,14 +55,12 @@ type BackupSpec struct {
 	Policy     *BackupPolicy     `json:",omitempty"`
 	// URLPassword replaces the password in the present repository's URL.
 	URLPassword string `json:",omitempty"`
-	// Everything widens backups that an earlier release has set up; see BackupStatus.Everything. New backups need not ask for that.
-	Everything bool `json:",omitempty"`
 }
 
 // UnknownSize is the size of a volume that its host could not measure.
 const UnknownSize = -1
 
-// BackupContents is what a backup of everything would have now. Its sizes are in bytes, before deduplication and compression.
+// BackupContents is what a backup would have now. Its sizes are in bytes, before deduplication and compression.
 type BackupContents struct {
 	Volumes    []BackupVolume
 	Images     int
@@ -83,7 +81,7 @@ type BackupStatus struct {
 	Cluster    string // this cluster's name in the repository
 	Host       string // the manager that is asked first
 	BackupPolicy
-	// Everything is set if backups have all data and images of the services. Otherwise they have only the volumes with copies.
+	// Everything is always set: backups have all data and images of the services.
 	Everything bool `json:",omitempty"`
 
 	Last     *Backup   `json:",omitempty"` // the last one without a failure

@@ -362,10 +362,9 @@ func (s daemonStore) Txn(ctx context.Context, txn store.Txn) (store.Revision, er
 	return s.Store.Txn(ctx, txn)
 }
 
-func (*simCluster) Require(node.Feature, string) error { return nil }
-func (*simCluster) Explain(_ string, err error) error  { return err }
-func (*simCluster) Clustered() bool                    { return true }
-func (*simCluster) Synced(context.Context) error       { return nil }
+func (*simCluster) Explain(_ string, err error) error { return err }
+func (*simCluster) Clustered() bool                   { return true }
+func (*simCluster) Synced(context.Context) error      { return nil }
 
 func (*simCluster) WithLeader(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithCancel(ctx)

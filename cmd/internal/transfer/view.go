@@ -11,7 +11,6 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster"
-	clusternode "github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
@@ -81,11 +80,8 @@ func (l *ViewLoader) Load(ctx context.Context, fresh bool) (View, error) {
 // LoadTasks prepares a view for placement checks. It adds the tasks in the local store, and drops the constraints that would follow
 // the data. It is a separate step because the loops that load a view every few seconds need neither.
 func (l *ViewLoader) LoadTasks(ctx context.Context, view *View) (err error) {
-	isOlder := func(member cluster.Member) bool { return !member.Supports(clusternode.FeatureFollowData) }
-	if !slices.ContainsFunc(l.Cluster.Members(), isOlder) {
-		for name, service := range view.Services {
-			view.Services[name] = volumebinding.WithoutPin(ctx, l.Store, service)
-		}
+	for name, service := range view.Services {
+		view.Services[name] = volumebinding.WithoutPin(ctx, l.Store, service)
 	}
 
 	view.Tasks, err = object.Tasks(ctx, l.Store, store.ReadLocal)

@@ -31,7 +31,7 @@ var (
 	BackupContents = api.Endpoint[api.None, api.BackupContents]{
 		Method:  http.MethodGet,
 		Path:    "/backups/contents",
-		Summary: "Measure the volumes and images that a backup of everything would have.",
+		Summary: "Measure the volumes and images that a backup would have.",
 		Access:  api.ManagersOnly,
 	}
 	BackupList = api.Endpoint[api.None, []api.Backup]{

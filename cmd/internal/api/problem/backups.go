@@ -31,15 +31,6 @@ var (
 		Remedy:   "Name the same directory on a manager that has it, or choose a new repository.",
 		One:      "no backups",
 	})
-	BackupIncomplete = declare(Data, Problem{
-		Code:     "backup-incomplete",
-		Severity: api.SeverityWarning,
-		Headline: "The off-site backups leave out data and images",
-		Meaning:  "They were set up while a host ran 0.3.0 or earlier, and lack volumes without copies and images from registries.",
-		Cure:     "minictl backup update --everything",
-		Remedy:   "Upgrade all hosts first. The command shows the sizes. To leave a volume out, give it `x-copies: false`.",
-		One:      "backups incomplete",
-	})
 	BackupLacksPath = declare(Data, Problem{
 		Code:     "backup-lacks-path",
 		Severity: api.SeverityWarning,

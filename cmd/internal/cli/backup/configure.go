@@ -103,10 +103,7 @@ RESTIC_PASSWORD.`,
 			spec.Policy = o.applyTo(present.BackupPolicy, cmd.Flags())
 		}
 
-		// Nor does it widen the backups in the present repository.
-		location, _ := api.RedactRepository(spec.Repository)
-		spec.Everything = location != present.Repository
-		if spec.Everything {
+		if location, _ := api.RedactRepository(spec.Repository); location != present.Repository {
 			if err := confirmContents(ctx, c, daemon, o.force); err != nil {
 				return err
 			}
@@ -119,10 +116,9 @@ RESTIC_PASSWORD.`,
 
 func newUpdateCommand(c *console.Console) *cobra.Command {
 	var o settingOptions
-	var everything bool
 	cmd := &cobra.Command{
 		Use:                   "update [OPTIONS]",
-		Short:                 "Change the interval, the retention, the scope or the credentials",
+		Short:                 "Change the interval, the retention or the credentials",
 		Example:               "  minictl backup update --every 6h --keep-daily 30\n  minictl backup update --env-file new-keys",
 		Args:                  console.NoArgs,
 		ValidArgsFunction:     complete.None,
@@ -145,16 +141,15 @@ func newUpdateCommand(c *console.Console) *cobra.Command {
 		spec.Repository = ""
 		spec.URLPassword = urlPassword
 		spec.Policy = o.applyTo(present.BackupPolicy, cmd.Flags())
-		spec.Everything = everything
-		if everything {
-			if err := confirmContents(ctx, c, daemon, o.force); err != nil {
-				return err
-			}
-		}
 		return configure(ctx, c, daemon, spec)
 	})
 	o.addFlags(cmd.Flags())
-	cmd.Flags().BoolVar(&everything, "everything", false, "Add the volumes and images that backups of earlier releases leave out")
+
+	// Scripts may have these flags, which have no effect.
+	cmd.Flags().Bool("everything", false, "")
+	for _, name := range []string{"everything", "force", "yes"} {
+		cmd.Flags().Lookup(name).Hidden = true
+	}
 	return cmd
 }
 
@@ -167,23 +162,6 @@ func configure(ctx context.Context, c *console.Console, daemon *clusterapi.Clien
 		return err
 	}
 	fmt.Fprintf(c.Out, "Backups are taken %s. Kept: %s.\n", describeInterval(spec.Policy.Every), describeKeep(spec.Policy.Keep))
-	if !spec.Everything {
-		return nil
-	}
-
-	// A host of an earlier release keeps the backups from having all that was shown.
-	status, err := daemon.BackupStatus(ctx)
-	switch {
-	case err != nil:
-		return err
-	case status.Everything && spec.Repository == "":
-		fmt.Fprintln(c.Out, "The next backup has all volumes and images. To take it at once:\n    minictl backup now")
-	case !status.Everything && spec.Repository == "":
-		return errors.New("the daemon is too old for --everything: upgrade minictl on all hosts")
-	case !status.Everything:
-		fmt.Fprintln(c.Err, "Warning: a host runs an earlier release, so backups have only the volumes with copies. After the upgrade:\n"+
-			"    minictl backup update --everything")
-	}
 	return nil
 }
 

@@ -30,7 +30,6 @@ type Cluster interface {
 	Self() node.Node
 	Members() []node.Member
 	Standing() machine.Standing
-	Require(feature node.Feature, subject string) error
 }
 
 // Sealer encrypts with the keys that only managers have.
@@ -84,7 +83,7 @@ func (a *Alerts) managers() []node.Member {
 	}
 
 	managers := slices.DeleteFunc(a.cfg.Cluster.Members(), func(m node.Member) bool {
-		return !m.Alive() || m.IsWorker() || m.Witness || !m.Supports(node.FeatureAlerts)
+		return !m.Alive() || m.IsWorker() || m.Witness
 	})
 	slices.SortFunc(managers, func(a, b node.Member) int { return cmp.Compare(a.ID, b.ID) })
 	return managers

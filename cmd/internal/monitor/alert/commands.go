@@ -9,7 +9,6 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -63,9 +62,6 @@ func (a *Alerts) prepare(ctx context.Context, spec api.AlertSpec) (storedAlert, 
 	if err != nil {
 		return storedAlert{}, err
 	}
-	if err := a.cfg.Cluster.Require(node.FeatureAlerts, "an alert"); err != nil {
-		return storedAlert{}, err
-	}
 
 	if spec.Stack != "" && target.Type == api.AlertHeartbeat {
 		return storedAlert{}, apierror.Invalid("a heartbeat says only that the cluster is alive: leave out --stack")
@@ -104,7 +100,7 @@ func (a *Alerts) checkStack(ctx context.Context, stack string) error {
 	if !slices.ContainsFunc(services, func(s *object.Service) bool { return s.Spec.Labels[api.LabelStack] == stack }) {
 		return apierror.Invalid("there is no stack %.80q: see minictl stack ls", stack)
 	}
-	return a.cfg.Cluster.Require(node.FeatureStackAlerts, "--stack")
+	return nil
 }
 
 func nameTaken(name string) error {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/minictl/minictl/cluster/data/authz"
 	"github.com/minictl/minictl/cluster/data/kinds"
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -27,7 +26,6 @@ func Kinds() kinds.Table {
 		Takeover: kinds.Merged,
 		Leave:    kinds.Kept,
 		Events:   kinds.Silent,
-		Since:    node.FeatureAlerts,
 	}}
 }
 

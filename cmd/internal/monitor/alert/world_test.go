@@ -152,11 +152,10 @@ func keys(sign string, records []api.ProblemRecord) (out []string) {
 	return out
 }
 
-func (h *host) ID() string                         { return "cluster" }
-func (h *host) Standing() machine.Standing         { return machine.Host }
-func (h *host) Require(node.Feature, string) error { return nil }
-func (h *host) Self() node.Node                    { return h.member(h.name).Node }
-func (h *host) Seal(plain []byte) ([]byte, error)  { return h.w.key.Seal(plain) }
+func (h *host) ID() string                        { return "cluster" }
+func (h *host) Standing() machine.Standing        { return machine.Host }
+func (h *host) Self() node.Node                   { return h.member(h.name).Node }
+func (h *host) Seal(plain []byte) ([]byte, error) { return h.w.key.Seal(plain) }
 
 func (h *host) OpenWithin(_ context.Context, sealed []byte) ([]byte, error) {
 	return h.w.key.Open(sealed)

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -58,13 +57,6 @@ func (c *Collector) ClusterStats(ctx context.Context, req api.StatsRequest) (api
 		}
 	}
 	slices.SortStableFunc(result.Events, func(a, b api.StatsEvent) int { return a.Time.Compare(b.Time) })
-
-	for _, member := range c.Cluster.Members() {
-		// A witness is a manager that runs no containers, and is never asked for stats.
-		if !member.Witness && !member.Supports(node.FeatureStats) {
-			result.Warning = member.Name + " has an older minictl, and is missing from all sums: run minictl cluster upgrade."
-		}
-	}
 	return result, nil
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/cmd/internal/transfer/backup/site"
 	"github.com/minictl/minictl/cmd/internal/transfer/snapshot"
 	"github.com/minictl/minictl/runtime/image/bundle"
@@ -23,7 +24,7 @@ import (
 
 // Cluster knows this cluster and its members.
 type Cluster interface {
-	snapshot.Cluster
+	transfer.Cluster
 	ID() string
 	Clustered() bool
 }
@@ -37,7 +38,6 @@ type Sealer interface {
 // Images are the cluster's images.
 type Images interface {
 	NewBundle() bundle.Builder
-	IsMadeInCluster(ctx context.Context, ref string) bool
 	DeclaredVolumesOfHeld(ctx context.Context, ref string) (paths []string, isHeld bool)
 	RestoreBundle(ctx context.Context, all []bundle.Image, archive *io.SectionReader) error
 }

@@ -7,14 +7,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/problem"
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/cmd/internal/transfer/snapshot"
 	"github.com/minictl/minictl/runtime/image"
 )
 
@@ -39,7 +37,7 @@ func (b *Backups) BackupStatus(ctx context.Context) (api.BackupStatus, error) {
 		Cluster:      b.clusterName(),
 		Host:         s.Host,
 		BackupPolicy: s.Policy,
-		Everything:   s.Scope == snapshot.ScopeEverything,
+		Everything:   s.Location != "",
 		Last:         s.Last,
 		LeftOut:      s.LeftOut,
 		Next:         next,
@@ -54,8 +52,8 @@ func (b *Backups) Findings(ctx context.Context) (all []api.Finding) {
 	s, err := b.loadSetting(ctx, store.ReadLocal)
 	isRestoring := s.Restore != nil && b.isRunning(ctx, s)
 	if err == nil && !isRestoring {
-		gaps, _ := b.cfg.Copies.BackupGaps(ctx, s.Scope) // the status reports a store that cannot be read
-		all = slices.Concat(s.findings(time.Now()), s.hostFindings(b.cfg.Cluster.Members()), s.scopeFindings(gaps))
+		gaps, _ := b.cfg.Copies.BackupGaps(ctx) // the status reports a store that cannot be read
+		all = slices.Concat(s.findings(time.Now()), s.hostFindings(b.cfg.Cluster.Members()), pathFindings(gaps, s.Files))
 	}
 	if !object.IsRehearsal(ctx, b.cfg.Store) {
 		return all
@@ -186,18 +184,7 @@ func (b *Backups) dispatchRestore(ctx context.Context, kind jobKind, req api.Bac
 	case req.AllowOutside && !req.Rehearsal:
 		return result{}, apierror.Invalid("--allow-outside needs --rehearsal: only a rehearsal blocks the outside")
 	}
-	if err := b.cfg.Cluster.Require(node.FeatureRehearsal, "a rehearsal"); err != nil && req.Rehearsal {
-		return result{}, err
-	}
-	// An older manager that runs the job would ignore the new name, and replace the volume.
-	if err := b.cfg.Cluster.Require(node.FeatureRestoreAs, "a restore under a new name"); err != nil && req.As != "" {
-		return result{}, err
-	}
-	if req.Rehearsal && !req.AllowOutside {
-		if err := b.cfg.Cluster.Require(node.FeatureOutsideBlock, "a rehearsal without --allow-outside"); err != nil {
-			return result{}, err
-		}
-	}
+
 	s, err := b.loadSetting(ctx, store.ReadFromLeader)
 	if err != nil {
 		return result{}, err

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -19,19 +18,8 @@ import (
 
 // BackupConfigure stores a setting, once a manager has opened or created its repository.
 func (b *Backups) BackupConfigure(ctx context.Context, spec api.BackupSpec, progress api.Progress) error {
-	if err := b.cfg.Cluster.Require(node.FeatureBackups, "an off-site backup"); err != nil {
-		return err
-	}
 	next, err := b.newSetting(ctx, spec)
 	if err != nil {
-		return err
-	}
-
-	present, err := b.loadSetting(ctx, store.ReadFromLeader)
-	if err != nil && !errors.Is(err, errNotSetUp) {
-		return err
-	}
-	if next.Scope, err = b.chooseScope(present, spec); err != nil {
 		return err
 	}
 
@@ -52,7 +40,6 @@ func (b *Backups) BackupConfigure(ctx context.Context, spec api.BackupSpec, prog
 		}
 		s.Sealed = next.Sealed
 		s.Policy = next.Policy
-		s.Scope = cmp.Or(next.Scope, s.Scope) // a concurrent command may have widened it
 		s.Node = next.Node
 		s.Host = next.Host
 		s.Backups.Failures = min(s.Backups.Failures, 1) // new credentials are tried soon

@@ -13,8 +13,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer/backup/history"
 	"github.com/minictl/minictl/cmd/internal/transfer/backup/site"
-	"github.com/minictl/minictl/cmd/internal/transfer/snapshot"
-	"github.com/minictl/minictl/runtime/image"
 	"github.com/minictl/minictl/runtime/image/bundle"
 )
 
@@ -25,9 +23,9 @@ type collectedImages struct {
 	leftOut []string // the images that no host has, or that only a rollback needs
 }
 
-// collectImages finds the services' images for which isInScope is true, and the images that were built for the kept releases.
+// collectImages finds the services' images, and the images that were built for the kept releases.
 // It asks no registry: one that gives an image today may refuse it on the day of a restore.
-func (b *Backups) collectImages(ctx context.Context, manifest *site.Manifest, isInScope func(ref string) bool) collectedImages {
+func (b *Backups) collectImages(ctx context.Context, manifest *site.Manifest) collectedImages {
 	images := collectedImages{archive: b.cfg.Images.NewBundle()}
 	seen := map[string]bool{}
 	add := func(ref string, failures *[]string) {
@@ -45,9 +43,7 @@ func (b *Backups) collectImages(ctx context.Context, manifest *site.Manifest, is
 	}
 
 	for _, service := range manifest.Services {
-		if ref := service.Spec.TaskTemplate.ContainerSpec.Image; isInScope(ref) {
-			add(ref, &images.missing)
-		}
+		add(service.Spec.TaskTemplate.ContainerSpec.Image, &images.missing)
 	}
 	for _, release := range manifest.Releases() {
 		for _, img := range release.Images {
@@ -64,7 +60,7 @@ func describeImage(ref string, err error) string {
 }
 
 func (s *saver) saveImages(ctx context.Context) error {
-	images := s.collectImages(ctx, s.manifest, s.imageScope(ctx))
+	images := s.collectImages(ctx, s.manifest)
 	s.missing = append(s.missing, images.missing...)
 	s.manifest.LeftOut = append(s.manifest.LeftOut, images.leftOut...)
 	if len(images.archive.Images()) == 0 {
@@ -96,27 +92,5 @@ func (s *saver) noteUnreadable(causes map[string]error) {
 		} else {
 			s.manifest.LeftOut = append(s.manifest.LeftOut, describeImage(ref, causes[ref]))
 		}
-	}
-}
-
-// imageScope returns the test for whether a service's image belongs in the backup. With the scope of an earlier release, these are the
-// images that were made in the cluster, and any version of those in the last backup, such as a private one.
-func (s *saver) imageScope(ctx context.Context) func(ref string) bool {
-	all := func(string) bool { return true }
-	if s.Setting.Scope == snapshot.ScopeEverything || s.Setting.Last == nil {
-		return all
-	}
-	i := slices.IndexFunc(s.existing, func(b history.Backup) bool { return b.ID == s.Setting.Last.ID })
-	if i < 0 {
-		return all
-	}
-	last := &restorer{job: s.job, chosen: s.existing[i]}
-	if err := last.readManifest(ctx); err != nil {
-		return all
-	}
-
-	return func(ref string) bool {
-		isVersion := func(saved bundle.Image) bool { return image.Repository(saved.Ref) == image.Repository(ref) }
-		return slices.ContainsFunc(last.manifest.Images, isVersion) || s.cfg.Images.IsMadeInCluster(ctx, ref)
 	}
 }

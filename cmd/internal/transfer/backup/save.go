@@ -50,7 +50,7 @@ func (j *job) save(ctx context.Context) error {
 	if j.Setting.Backups.Failures > 0 {
 		j.makeRoom(ctx)
 	}
-	exports, err := j.cfg.Copies.OpenNewest(ctx, j.Setting.Scope)
+	exports, err := j.cfg.Copies.OpenNewest(ctx)
 	if err != nil {
 		return err
 	}

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/problem"
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
@@ -18,16 +17,13 @@ import (
 
 // This file tells the user what backups have, and warns of the data that they lack. Package snapshot has the rules.
 
-// maxNamedVolumes is how many volumes a finding names.
-const maxNamedVolumes = 10
-
-// BackupContents returns what a backup of everything would have now. It needs no repository, and changes nothing.
+// BackupContents returns what a backup would have now. It needs no repository, and changes nothing.
 func (b *Backups) BackupContents(ctx context.Context) (contents api.BackupContents, err error) {
 	sizes, err := b.cfg.Copies.BackupSizes(ctx)
 	if err != nil {
 		return contents, err
 	}
-	gaps, err := b.cfg.Copies.BackupGaps(ctx, snapshot.ScopeEverything)
+	gaps, err := b.cfg.Copies.BackupGaps(ctx)
 	if err != nil {
 		return contents, err
 	}
@@ -36,7 +32,7 @@ func (b *Backups) BackupContents(ctx context.Context) (contents api.BackupConten
 		return contents, b.cfg.Explain("read the cluster's state", err)
 	}
 
-	images := b.collectImages(ctx, manifest, func(string) bool { return true })
+	images := b.collectImages(ctx, manifest)
 	return api.BackupContents{
 		Volumes:    sizes.Volumes,
 		Images:     len(images.archive.Images()),
@@ -58,45 +54,6 @@ func (b *Backups) anonymousVolumes(ctx context.Context, services []*object.Servi
 		}
 	}
 	return leftOut
-}
-
-// chooseScope returns the scope of the backups after a change of the setting. No change narrows the scope. present is zero if
-// backups are not set up.
-func (b *Backups) chooseScope(present setting, spec api.BackupSpec) (snapshot.Scope, error) {
-	isWidened := spec.Everything || present.Location == ""
-	if !isWidened || present.Scope == snapshot.ScopeEverything {
-		return present.Scope, nil
-	}
-
-	// A manager of an earlier release would ignore the scope when it takes a backup, and drop it when it records one.
-	err := b.cfg.Cluster.Require(node.FeatureFullBackups, "a backup of everything")
-	switch {
-	case err == nil:
-		return snapshot.ScopeEverything, nil
-	case spec.Repository != "":
-		// Some backup is better than none, and the status says what it lacks.
-		return snapshot.ScopeCopied, nil
-	}
-	return snapshot.ScopeCopied, err
-}
-
-// scopeFindings returns the warnings about data that backups lack.
-func (s setting) scopeFindings(gaps snapshot.Gaps) []api.Finding {
-	findings := pathFindings(gaps, s.Files)
-	if s.Scope == snapshot.ScopeEverything {
-		return findings
-	}
-
-	lacking := "images from registries, and any new volume without copies"
-	if names := gaps.OutOfScope; len(names) > 0 {
-		lacking = untrusted.Flat(strings.Join(untrusted.First(names, maxNamedVolumes), ", "))
-		if len(names) > maxNamedVolumes {
-			lacking += fmt.Sprintf(", %d more", len(names)-maxNamedVolumes)
-		}
-		lacking += ", and images from registries"
-	}
-	cause := "The off-site backups have the scope of an earlier release. They leave out " + lacking + "."
-	return append(findings, problem.BackupIncomplete.New("", api.Finding{Cause: cause}))
 }
 
 // pathFindings returns a warning for each bind mount that needs the user's choice. files are the paths of projects that have turned

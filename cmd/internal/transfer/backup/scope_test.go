@@ -2,7 +2,6 @@ package backup
 
 import (
 	"context"
-	"errors"
 	"strings"
 	"testing"
 
@@ -15,50 +14,12 @@ import (
 	"github.com/minictl/minictl/cmd/internal/transfer/snapshot"
 )
 
-// releases is a cluster in which a host may lack the newest features.
-type releases struct {
-	Cluster
-	areMixed bool
-}
-
-func (r releases) Require(node.Feature, string) error {
-	if r.areMixed {
-		return errors.New("upgrade host2")
-	}
-	return nil
-}
-
-func TestChooseScope(t *testing.T) {
-	narrow, wide := setting{Location: "/a"}, setting{Location: "/a", Scope: snapshot.ScopeEverything}
-	for name, c := range map[string]struct {
-		present   setting
-		spec      api.BackupSpec
-		areMixed  bool
-		want      snapshot.Scope
-		isRefused bool
-	}{
-		"new":                    {spec: api.BackupSpec{Repository: "/a"}, want: snapshot.ScopeEverything},
-		"new, with an old host":  {spec: api.BackupSpec{Repository: "/a", Everything: true}, areMixed: true},
-		"repeated init":          {present: narrow, spec: api.BackupSpec{Repository: "/a"}},
-		"other update":           {present: narrow},
-		"widened":                {present: narrow, spec: api.BackupSpec{Everything: true}, want: snapshot.ScopeEverything},
-		"widened, with old host": {present: narrow, spec: api.BackupSpec{Everything: true}, areMixed: true, isRefused: true},
-		"by an old client":       {present: wide, spec: api.BackupSpec{Repository: "/b"}, want: snapshot.ScopeEverything},
-	} {
-		got, err := New(Config{Cluster: releases{areMixed: c.areMixed}}).chooseScope(c.present, c.spec)
-		if got != c.want || (err != nil) != c.isRefused {
-			t.Errorf("%s: got %q, %v", name, got, err)
-		}
-	}
-}
-
-func TestScopeFindings(t *testing.T) {
+func TestPathFindings(t *testing.T) {
 	web := &object.Service{}
 	web.Spec.Name = "web"
 	web.Spec.Labels = map[string]string{api.LabelBackupExclude: "/cache"}
 	gaps := snapshot.Gaps{
-		OutOfScope: []string{"shop_db"},
-		HostPaths:  []snapshot.ServiceMount{{Service: web, Mount: mount.Mount{Source: "/srv/media", Target: "/media"}}},
+		HostPaths: []snapshot.ServiceMount{{Service: web, Mount: mount.Mount{Source: "/srv/media", Target: "/media"}}},
 		ProjectPaths: []snapshot.ServiceMount{
 			{Service: web, Mount: mount.Mount{Source: "/shop/app.conf", Target: "/app.conf"}, Relative: "./app.conf"},
 			{Service: web, Mount: mount.Mount{Source: "/shop/data", Target: "/data"}, Relative: "./data"},
@@ -67,10 +28,9 @@ func TestScopeFindings(t *testing.T) {
 	want := [][2]string{
 		{"backup-lacks-path/web:/app.conf", "{type: bind, source: ./app.conf, target: /app.conf, x-copies: false}"},
 		{"backup-lacks-path/web:/media", "io.minictl.backup.exclude=/cache,/media"},
-		{"backup-incomplete/", "leave out shop_db, and images from registries. minictl backup update --everything"},
 	}
 
-	got := setting{Files: []string{"/shop/app.conf"}}.scopeFindings(gaps)
+	got := pathFindings(gaps, []string{"/shop/app.conf"})
 	if len(got) != len(want) {
 		t.Fatalf("got %+v", got)
 	}
@@ -79,7 +39,7 @@ func TestScopeFindings(t *testing.T) {
 			t.Errorf("got %+v, want %q", f, want[i])
 		}
 	}
-	if got := (setting{Scope: snapshot.ScopeEverything}).scopeFindings(snapshot.Gaps{}); len(got) > 0 {
+	if got := pathFindings(snapshot.Gaps{}, nil); len(got) > 0 {
 		t.Errorf("without gaps: %+v", got)
 	}
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/cmd/internal/transfer/backup/restic"
 	"github.com/minictl/minictl/cmd/internal/transfer/backup/site"
-	"github.com/minictl/minictl/cmd/internal/transfer/snapshot"
 )
 
 const (
@@ -34,7 +33,6 @@ func Kinds() kinds.Table {
 		Takeover: kinds.Merged,
 		Leave:    kinds.Kept,
 		Events:   kinds.Silent,
-		Since:    node.FeatureBackups,
 		Removal:  "minictl backup disable%.0s", // it takes no name
 	}}
 }
@@ -44,7 +42,6 @@ type setting struct {
 	Location string           `json:"location"` // without a password; empty if there is no setting
 	Sealed   []byte           `json:"sealed"`   // a restic.Repository
 	Policy   api.BackupPolicy `json:"policy"`
-	Scope    snapshot.Scope   `json:"scope,omitempty"`
 	// Node is the manager that is asked first, and Host its name. If the repository is a directory, no other is asked.
 	Node        node.ID `json:"node"`
 	Host        string  `json:"host"`

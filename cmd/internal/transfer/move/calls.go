@@ -127,7 +127,7 @@ var errUnknownMove = apierror.Conflict("the move was given up")
 
 // Handlers returns the handlers of the calls that other hosts make to this one.
 func (m *Mover) Handlers() rpc.Handlers {
-	handlers := rpc.Handlers{
+	return rpc.Handlers{
 		callInstances.Handle(m.serveInstances),
 		callCheck.Handle(m.serveCheck),
 		streamMove.Handle(m.serveMove),
@@ -139,7 +139,6 @@ func (m *Mover) Handlers() rpc.Handlers {
 		callCommit.Handle(m.serveCommit),
 		callOutcome.Handle(m.serveOutcome),
 	}
-	return append(handlers, legacyHandler(handlers))
 }
 
 // callerID returns the ID of the host whose call a handler is serving, which may be this host.
@@ -150,15 +149,7 @@ func (m *Mover) callerID(ctx context.Context) string {
 // Send implements rpc.Sender. It words the transport's errors for the user.
 func (m *Mover) Send(ctx context.Context, to cluster.NodeID, req rpc.Request) (io.ReadCloser, error) {
 	resp, err := m.cfg.Peers.Send(ctx, to, req)
-	if errdefs.IsNotImplemented(err) {
-		// A host of protocol 3 knows the call under another name.
-		resp, err = m.cfg.Peers.Send(ctx, to, toLegacyRequest(req))
-	}
-
-	switch {
-	case errdefs.IsNotImplemented(err):
-		return nil, apierror.Unsupported("the minictl on %s cannot move volumes: upgrade it", m.nodeName(ctx, string(to)))
-	case errdefs.IsUnavailable(err) || errors.Is(err, context.DeadlineExceeded):
+	if errdefs.IsUnavailable(err) || errors.Is(err, context.DeadlineExceeded) {
 		m.cfg.Log.Debug("a request about volumes failed", "node", to, "err", err)
 		return nil, apierror.Unavailable("lost contact with %s", m.nodeName(ctx, string(to)))
 	}

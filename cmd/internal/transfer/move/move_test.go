@@ -41,7 +41,6 @@ type world struct {
 	movers  map[cluster.NodeID]*Mover
 	workers string // their IDs
 	stalls  bool   // the target hangs in the last pass
-	legacy  bool   // the hosts know only legacyName
 
 	fault           fault
 	requests        atomic.Int64
@@ -79,9 +78,6 @@ func (w *world) Txn(ctx context.Context, t store.Txn) (store.Revision, error) {
 
 func (h host) Send(ctx context.Context, to cluster.NodeID, r rpc.Request) (stream io.ReadCloser, err error) {
 	w := h.world
-	if w.legacy && r.Name != legacyName {
-		return nil, errdefs.ErrNotImplemented
-	}
 
 	if holds, _ := w.movers["c"].loadHolds(ctx, true); w.stalls && len(holds) > 0 && r.Name == callFetch.Name {
 		<-ctx.Done()

@@ -28,9 +28,9 @@ func withWorkers(t *testing.T, test func(t *testing.T, w *world)) {
 	synctest.Test(t, func(t *testing.T) { test(t, newWorld(t, "ab", fault{at: math.MaxInt64})) })
 }
 
-// request is any call, as hosts of protocol 3 send it.
+// request is any call. Op is its name.
 type request struct {
-	Op      string          `json:"op"`
+	Op      string          `json:"-"`
 	Move    string          `json:"move,omitempty"`
 	Node    string          `json:"node,omitempty"`
 	Names   []string        `json:"names,omitempty"`
@@ -40,7 +40,7 @@ type request struct {
 
 // send makes a request, whose stream stays open until ctx ends.
 func (w *world) send(ctx context.Context, from, to cluster.NodeID, r request) error {
-	_, err := rpc.Stream[request]{Name: legacyName}.Open(ctx, host{w, from}, to, r)
+	_, err := rpc.Stream[request]{Name: callPrefix + r.Op}.Open(ctx, host{w, from}, to, r)
 	return err
 }
 
@@ -132,17 +132,6 @@ func TestAThirdHostHasNoPartInAMove(t *testing.T) {
 
 		for _, r := range requests {
 			must(t, w.send(ctx, "a", "c", r))
-		}
-	})
-}
-
-func TestMoveBetweenHostsOfProtocol3(t *testing.T) {
-	withWorkers(t, func(t *testing.T, w *world) {
-		w.legacy = true
-		must(t, w.movers["c"].VolumeMove(t.Context(), api.VolumeMoveRequest{Volumes: []string{"data"}, To: "b"}, silent{}))
-
-		if got, err := os.ReadFile(w.movers["b"].cfg.Volumes.Storage.Path("data") + "/rows"); string(got) != "1" {
-			t.Errorf("%q, %v", got, err)
 		}
 	})
 }

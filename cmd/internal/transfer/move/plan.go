@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/mount"
 
 	"github.com/minictl/minictl/cluster"
@@ -119,10 +118,6 @@ func (m *Mover) prepareTarget(ctx context.Context, v *view, p *plan, target obje
 		}
 
 		result, err := transfer.CallPrepare.Do(ctx, m, cluster.NodeID(target.ID), required)
-		if errdefs.IsNotImplemented(err) {
-			p.warnf("%s is not upgraded, and gets the image of %s only once that has stopped", target.Name(), replica)
-			continue
-		}
 		if err != nil {
 			return err
 		}

@@ -243,5 +243,5 @@ func (v *view) noSourceError(name string) error {
 			advice = ". If the volume was removed, restore the copy that a move has left:\n    minictl volume restore " + name
 		}
 	}
-	return apierror.NotFound("no host reports a current copy of volume %s: check the name, and that its host is up and upgraded%s", name, advice)
+	return apierror.NotFound("no host reports a current copy of volume %s: check the name, and that its host is up%s", name, advice)
 }

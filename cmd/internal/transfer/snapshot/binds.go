@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -41,9 +40,6 @@ func (s *session) directoriesFor(v *view, target object.Node, restored []volume.
 	for _, vol := range restored {
 		if _, exists := target.Volume(vol.Name); exists || (!vol.ReplacesBind() && v.directoryOf(vol.Name) == "") {
 			continue
-		}
-		if err := s.cfg.Cluster.Require(node.FeatureBindCopies, "a restore of a bind mount"); err != nil {
-			return nil, err
 		}
 
 		directories[vol.Name] = v.directoryOf(vol.Name)

@@ -32,7 +32,7 @@ var (
 	callSupersede = idempotentManagerCall[supersedeRequest, struct{}]("supersede")
 	// callCheckContainers fails if standalone containers run on the named volumes.
 	callCheckContainers = idempotentManagerCall[[]string, struct{}]("users")
-	// callAddDirectory tells a host to create the volume for a project's directory. It needs node.FeatureFullBackups.
+	// callAddDirectory tells a host to create the volume for a project's directory.
 	callAddDirectory = idempotentManagerCall[addDirectoryRequest, addDirectoryResult]("add-directory")
 	// callMeasure asks a host for the size of a volume or a directory. Earlier releases do not know it.
 	callMeasure = idempotentManagerCall[measureRequest, measureResult]("measure")
@@ -164,9 +164,9 @@ type restoreOrder struct {
 	Size        int64             `json:"size"`                  // of all volumes, in bytes
 	GracePeriod time.Duration     `json:"grace"`                 // the longest stop grace period of the volumes' replicas
 	Directories map[string]string `json:"directories,omitempty"` // by volume name; see session.directoriesFor
-	// FromArchives is set if the peer serves streamFetchArchive instead of streamFetch. That needs node.FeatureBackups.
+	// FromArchives is set if the peer serves streamFetchArchive instead of streamFetch.
 	FromArchives bool `json:"fromArchives,omitempty"`
-	// OriginalName is set if Volumes has a single new volume, which gets the data of this one. That needs node.FeatureRestoreAs.
+	// OriginalName is set if Volumes has a single new volume, which gets the data of this one.
 	OriginalName string `json:"originalName,omitempty"`
 }
 

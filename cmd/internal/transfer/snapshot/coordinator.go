@@ -8,9 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/containerd/errdefs"
-
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -29,16 +26,10 @@ const (
 	reportPollInterval = 20 * time.Millisecond
 )
 
-// Cluster knows this host and the other members, and whether all of them support a feature.
-type Cluster interface {
-	transfer.Cluster
-	Require(feature node.Feature, subject string) error
-}
-
 // Config holds the dependencies of a [Coordinator].
 type Config struct {
 	Log     *slog.Logger
-	Cluster Cluster
+	Cluster transfer.Cluster
 	Store   store.Store
 	Peers   rpc.Sender
 	Nodes   transfer.Nodes
@@ -167,10 +158,6 @@ func callHost[Req, Resp any](ctx context.Context, c *Coordinator, call rpc.Call[
 
 // explainCallError words the transport's errors for the user. The errors of the host's own handler, and nil, pass unchanged.
 func explainCallError(host object.Node, err error) error {
-	if errdefs.IsNotImplemented(err) {
-		return apierror.Unsupported("the minictl on %s knows no copies of volumes: upgrade it", host.Name())
-	}
-
 	_, isFromHandler := errors.AsType[*rpc.Error](err)
 	isCutOff := errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, context.DeadlineExceeded)
 	if isCutOff && !isFromHandler {

@@ -11,7 +11,6 @@ import (
 	"github.com/docker/go-units"
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -58,9 +57,6 @@ type snapshotResult struct {
 func (c *Coordinator) VolumeCopy(ctx context.Context, req api.VolumeCopyRequest, progress api.Progress) error {
 	requested := api.CopySchedule{Volume: req.Volume, Every: req.Every, CopyOptions: req.CopyOptions}
 	if err := object.ValidateSchedule(requested); err != nil {
-		return err
-	}
-	if err := c.cfg.Cluster.Require(node.FeatureVolumeSnapshots, "a copy of a volume"); err != nil {
 		return err
 	}
 

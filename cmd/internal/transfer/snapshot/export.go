@@ -78,8 +78,8 @@ type Exports struct {
 }
 
 // OpenNewest takes a snapshot of each volume that belongs in a backup, and then opens the newest snapshot of every volume that has any.
-func (c *Coordinator) OpenNewest(ctx context.Context, scope Scope) (Exports, error) {
-	refreshed, files, err := c.refreshSnapshots(ctx, scope)
+func (c *Coordinator) OpenNewest(ctx context.Context) (Exports, error) {
+	refreshed, files, err := c.refreshSnapshots(ctx)
 	exports := Exports{Files: files}
 	if err != nil {
 		return exports, err

@@ -6,19 +6,18 @@ import (
 	"context"
 	"errors"
 	"io"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-func (w *world) backUp() (Archives, Exports) { return w.backUpScope(ScopeCopied) }
-
-// backUpScope returns the newest snapshot as an off-site backup would keep it.
-func (w *world) backUpScope(scope Scope) (Archives, Exports) {
+// backUp returns the newest snapshot as an off-site backup would keep it.
+func (w *world) backUp() (Archives, Exports) {
 	ctx, cancel := context.WithCancel(w.t.Context())
 	defer cancel()
-	exports, err := w.OpenNewest(ctx, scope)
+	exports, err := w.OpenNewest(ctx)
 	must(w.t, err)
 
 	files := map[string][]byte{}
@@ -61,7 +60,7 @@ func TestImportIsWholeOrNothing(t *testing.T) {
 
 func TestExportNamesWhatItLacks(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		if _, exports := w.backUp(); len(exports.LeftOut) != 2 || len(exports.Missing) != 0 {
+		if _, exports := w.backUp(); len(exports.Open) != 1 || len(exports.LeftOut)+len(exports.Missing) != 0 {
 			t.Errorf("without copies: %+v", exports)
 		}
 
@@ -87,7 +86,7 @@ func TestWorkerCannotAddToBackups(t *testing.T) {
 		w.create("w", "junk")
 		req := api.VolumeCopyRequest{Volume: "junk", CopyOptions: api.CopyOptions{To: "w"}}
 		must(t, w.VolumeCopy(t.Context(), req, discardProgress{}))
-		if _, exports := w.backUp(); len(exports.Open) != 0 || len(exports.LeftOut) != 3 {
+		if exports := w.wantSaved("data+wal"); len(exports.LeftOut) != 1 || !strings.HasPrefix(exports.LeftOut[0], "volume junk: ") {
 			t.Errorf("got %+v", exports)
 		}
 	})

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -59,9 +58,6 @@ func (c *Coordinator) CopyHandover(ctx context.Context, req api.CopyHandoverRequ
 func (c *Coordinator) loadHandoverView(ctx context.Context, ref string) (_ *view, from object.Node, err error) {
 	if ref == "" {
 		return nil, from, apierror.Invalid("the name of a host is needed")
-	}
-	if err := c.cfg.Cluster.Require(node.FeatureCopyHandover, "handing on copies"); err != nil {
-		return nil, from, err
 	}
 	v, err := c.loadView(ctx, store.ReadFromLeader)
 	if err != nil {

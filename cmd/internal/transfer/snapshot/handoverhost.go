@@ -21,7 +21,7 @@ import (
 // releases the snapshots, and the new one adopts them, the oldest first. Only the blocks in which a snapshot differs from the one
 // before are sent.
 
-// The calls of a handover. They need node.FeatureCopyHandover.
+// The calls of a handover.
 var (
 	// streamRelease and streamAdopt are the coordinator's orders.
 	streamRelease = rpc.Stream[handoverOrder]{Name: callPrefix + "release", Callers: rpc.Managers}

@@ -39,7 +39,7 @@ func (w *world) wantDirectories(want ...string) Exports {
 	w.t.Helper()
 	w.pass(time.Second)
 	began := time.Now()
-	_, exports := w.backUpScope(ScopeEverything)
+	_, exports := w.backUp()
 
 	var got []string
 	for _, export := range exports.Open {
@@ -75,7 +75,7 @@ func TestDirectoryStaysInBackupsAfterComposeDown(t *testing.T) {
 		stack.Left = []swarm.ServiceSpec{web}
 		w.put(object.KeyStack+"shop", stack)
 		w.wantDirectories(uploads)
-		if gaps, err := w.BackupGaps(t.Context(), ScopeEverything); err != nil || len(gaps.HostPaths)+len(gaps.ProjectPaths) > 0 {
+		if gaps, err := w.BackupGaps(t.Context()); err != nil || len(gaps.HostPaths)+len(gaps.ProjectPaths) > 0 {
 			t.Errorf("the status looks at a removed service: %+v, %v", gaps, err)
 		}
 
@@ -99,7 +99,7 @@ func TestDeletedDirectoryCostsNoOther(t *testing.T) {
 		t.Log("an empty directory in its place may be the mount point of a missing disk")
 		must(t, os.Mkdir(cache, 0o700))
 		name := api.DirectoryVolumeName("shop", cache)
-		_, exports := w.backUpScope(ScopeEverything)
+		_, exports := w.backUp()
 		if len(exports.Outdated) != 1 || !strings.HasSuffix(exports.Outdated[0], "minictl --node a volume rm "+name) {
 			t.Errorf("the backup's faults are %q", exports.Outdated)
 		}

@@ -9,7 +9,6 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster"
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -67,9 +66,6 @@ func (c *Coordinator) CheckLeave(ctx context.Context, local *Host) error {
 // checkLastingSnapshots returns an error if only this host has a snapshot that never expires. A snapshot of one of the host's own
 // volumes does not count, since the volume leaves too.
 func (c *Coordinator) checkLastingSnapshots(ctx context.Context, self cluster.Node) error {
-	if cannotHandOver := c.cfg.Cluster.Require(node.FeatureCopyHandover, "") != nil; cannotHandOver {
-		return nil
-	}
 	v, host, err := c.loadHandoverView(ctx, string(self.ID))
 	if err != nil || len(v.Nodes) == 1 {
 		return err

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -37,9 +36,6 @@ type convertOrder struct {
 func (c *Coordinator) VolumeReflinks(ctx context.Context, req api.VolumeReflinksRequest, progress api.Progress) error {
 	if req.Volume == "" {
 		return apierror.Invalid("the name of a volume is needed")
-	}
-	if err := c.cfg.Cluster.Require(node.FeatureReflinks, "a volume with reflinks"); err != nil {
-		return err
 	}
 	v, err := c.loadLiveView(ctx, req.Volume, store.ReadFromLeader)
 	if err != nil {

@@ -20,25 +20,23 @@ import (
 type refreshResult struct{ id, failure string }
 
 // refreshSnapshots takes a new snapshot of each volume that belongs in a backup. files are as in Exports.
-func (c *Coordinator) refreshSnapshots(ctx context.Context, scope Scope) (results map[lineage]refreshResult, files []string, err error) {
+func (c *Coordinator) refreshSnapshots(ctx context.Context) (results map[lineage]refreshResult, files []string, err error) {
 	v, err := c.loadViewWithStacks(ctx, store.ReadFromLeader)
 	if err != nil {
 		return nil, nil, err
 	}
 	results = map[lineage]refreshResult{}
-	if scope == ScopeEverything {
-		files = c.addDirectoryVolumes(ctx, v, results)
-	}
+	files = c.addDirectoryVolumes(ctx, v, results)
 
 	// The scheduled volumes come first, because their snapshots may include other volumes.
 	scheduled := xslices.Filter(v.instances(), func(inst instance) bool { return v.scheduleOf(inst) != nil })
-	inBackups := xslices.Filter(v.instances(), func(inst instance) bool { return v.isInBackups(inst, scope) })
+	inBackups := xslices.Filter(v.instances(), func(inst instance) bool { return v.isInBackups(inst) })
 	for _, inst := range append(scheduled, inBackups...) {
 		if _, isDone := results[inst.lineage()]; isDone {
 			continue
 		}
 
-		job := v.planRefresh(inst, scope)
+		job := v.planRefresh(inst)
 		taken, _, err := c.runWithFallback(ctx, v, job)
 		if err != nil {
 			for _, name := range job.names {
@@ -84,7 +82,7 @@ func (c *Coordinator) addDirectoryVolumes(ctx context.Context, v *view, results 
 // planRefresh returns the job that snapshots a volume for a backup. job.names starts with that volume, and may go on
 // with others that its replicas write to. planSnapshot's error is ignored: it only means that the job has no backup
 // host, which runWithFallback handles.
-func (v *view) planRefresh(inst instance, scope Scope) snapshotJob {
+func (v *view) planRefresh(inst instance) snapshotJob {
 	if sched := v.scheduleOf(inst); sched != nil {
 		job, _ := v.planSnapshot(inst, sched)
 		return job
@@ -102,7 +100,7 @@ func (v *view) planRefresh(inst instance, scope Scope) snapshotJob {
 	}
 	job.names = xslices.Filter(job.names, func(name string) bool {
 		other := instanceOn(inst.node, name)
-		return other.isInService() && v.isInBackups(other, scope)
+		return other.isInService() && v.isInBackups(other)
 	})
 
 	// Keep to the host that has the copies, which the user may have chosen. But a copy on the volume's own host is only a fallback.

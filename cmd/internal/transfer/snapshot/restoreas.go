@@ -9,7 +9,6 @@ import (
 
 	"github.com/docker/go-units"
 
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/state"
@@ -23,9 +22,6 @@ import (
 
 // completePlanAs is completePlan for a request with a new name.
 func (c *Coordinator) completePlanAs(ctx context.Context, v *view, plan restorePlan, req api.VolumeRestoreRequest) (restorePlan, error) {
-	if err := c.cfg.Cluster.Require(node.FeatureRestoreAs, "a restore under a new name"); err != nil {
-		return plan, err
-	}
 	if err := v.checkNewName(req.As); err != nil {
 		return plan, err
 	}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -100,9 +99,6 @@ func (v *view) describePlan(plan restorePlan) api.VolumeRestorePlan {
 // planRestore chooses the snapshot and the target, and returns an error if the restore must not begin.
 func (c *Coordinator) planRestore(ctx context.Context, req api.VolumeRestoreRequest) (*view, restorePlan, error) {
 	var plan restorePlan
-	if err := c.cfg.Cluster.Require(node.FeatureVolumeSnapshots, "a restore of a volume"); err != nil {
-		return nil, plan, err
-	}
 	v, err := c.loadViewForRef(ctx, &req.CopyRef, store.ReadFromLeader)
 	if err != nil {
 		return nil, plan, err

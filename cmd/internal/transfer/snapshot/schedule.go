@@ -7,7 +7,6 @@ import (
 
 	"github.com/minictl/minictl/cluster/data/authz"
 	"github.com/minictl/minictl/cluster/data/kinds"
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -32,7 +31,6 @@ func Kinds() kinds.Table {
 		Takeover: kinds.Merged,
 		Leave:    kinds.Kept,
 		Events:   kinds.Silent,
-		Since:    node.FeatureVolumeSnapshots,
 		Removal:  "minictl volume copy %s --every 0",
 	}}
 }

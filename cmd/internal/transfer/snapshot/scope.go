@@ -17,16 +17,6 @@ import (
 // Users know a snapshot as a copy. An instance is a volume on one particular host, and a lineage identifies a volume through all its
 // moves and restores. A snapshot is trusted if the host that reports it can be believed, since a worker may lie.
 
-// Scope says which volumes a backup has. Its values are stored.
-type Scope string
-
-const (
-	// ScopeCopied is the scope of backups that an earlier release has set up: only the volumes that have copies or a schedule.
-	ScopeCopied Scope = ""
-	// ScopeEverything adds the other volumes of services and the directories of projects, unless their services exclude them.
-	ScopeEverything Scope = "everything"
-)
-
 // ServiceMount is one mount of a service.
 type ServiceMount struct {
 	mount.Mount
@@ -43,44 +33,30 @@ func (m ServiceMount) isExcluded() bool {
 
 // Gaps is the data that services write, that backups lack, and that the user has not excluded.
 type Gaps struct {
-	OutOfScope []string // the volumes and directories that ScopeEverything would add, sorted
 	// HostPaths need the user's choice. ProjectPaths are in backups, provided that they are directories.
 	HostPaths, ProjectPaths []ServiceMount
 }
 
-// BackupGaps returns what backups of a scope lack. It reads only the local store, and asks no other host.
-func (c *Coordinator) BackupGaps(ctx context.Context, scope Scope) (Gaps, error) {
+// BackupGaps returns what backups lack. It reads only the local store, and asks no other host.
+func (c *Coordinator) BackupGaps(ctx context.Context) (Gaps, error) {
 	v, err := c.loadViewWithStacks(ctx, store.ReadLocal)
 	if err != nil {
 		return Gaps{}, err
 	}
-	return v.gaps(scope), nil
+	return v.gaps(), nil
 }
 
-func (v *view) gaps(scope Scope) Gaps {
+func (v *view) gaps() Gaps {
 	gaps := Gaps{HostPaths: v.undecidedHostPaths()}
-	for _, inst := range v.instances() {
-		isWritten := slices.ContainsFunc(v.mountsOfLineage(inst.lineage()), ServiceMount.isWritable)
-		if isWritten && v.isInBackups(inst, ScopeEverything) && !v.isInBackups(inst, scope) {
-			gaps.OutOfScope = append(gaps.OutOfScope, inst.Name)
-		}
-	}
 	isOfExistingService := func(m ServiceMount) bool { return v.Services[m.Service.Spec.Name] != nil }
 	for _, dir := range v.projectDirectories {
 		gaps.ProjectPaths = append(gaps.ProjectPaths, xslices.Filter(dir.mounts, isOfExistingService)...)
-		if scope != ScopeEverything && !v.isInBackups(instanceOn(dir.home, dir.volume), scope) {
-			gaps.OutOfScope = append(gaps.OutOfScope, dir.path)
-		}
 	}
-
-	slices.Sort(gaps.OutOfScope)
-	gaps.OutOfScope = slices.Compact(gaps.OutOfScope)
 	return gaps
 }
 
 // isInBackups reports whether a backup takes a new snapshot of a volume.
-func (v *view) isInBackups(inst instance, scope Scope) bool {
-	copies := v.trustedSnapshotsOf(inst.lineage())
+func (v *view) isInBackups(inst instance) bool {
 	isMounted := v.isBound(inst) && len(v.mountsOfLineage(inst.lineage())) > 0
 
 	switch {
@@ -90,12 +66,12 @@ func (v *view) isInBackups(inst instance, scope Scope) bool {
 		return false
 	case isMounted || v.projectDirectoryOf(inst.node.Name(), inst.Name) != nil:
 		// A volume that is only read counts too, because its replica does not start without it.
-		return scope == ScopeEverything || len(copies) > 0
+		return true
 	}
 
 	// No replica uses this instance. It may be outdated, or a worker may have invented it, along with snapshots of it on
 	// that worker. So it needs a snapshot on a manager, or on a backup host that the user has chosen.
-	copies = xslices.Filter(copies, v.isOnChosenHost)
+	copies := xslices.Filter(v.trustedSnapshotsOf(inst.lineage()), v.isOnChosenHost)
 	if len(copies) == 0 {
 		return false
 	}

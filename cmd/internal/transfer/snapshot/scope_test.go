@@ -17,9 +17,9 @@ import (
 	"github.com/minictl/minictl/cmd/internal/transfer"
 )
 
-func (w *world) wantSaved(scope Scope, want string) Exports {
+func (w *world) wantSaved(want string) Exports {
 	w.t.Helper()
-	_, exports := w.backUpScope(scope)
+	_, exports := w.backUp()
 	var names []string
 	for _, export := range exports.Open {
 		names = append(names, strings.Join(export.Names(), "+"))
@@ -40,18 +40,12 @@ func TestBackupHasVolumesWithoutCopies(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.create("a", "unused")
 		w.pass(time.Second)
-		gaps, err := w.BackupGaps(t.Context(), ScopeCopied)
-		if err != nil || !slices.Equal(gaps.OutOfScope, []string{"data", "wal"}) {
-			t.Errorf("the old scope lacks %v, %v", gaps.OutOfScope, err)
-		}
-		w.wantSaved(ScopeCopied, "")
-
 		sizes, err := w.BackupSizes(t.Context())
 		if err != nil || len(sizes.Volumes) != 2 || sizes.Volumes[0].Name != "data" || sizes.Volumes[0].Size <= 0 {
 			t.Errorf("the sizes are %+v, %v", sizes, err)
 		}
 
-		saved, exports := w.backUpScope(ScopeEverything)
+		saved, exports := w.backUp()
 		if len(exports.Open) != 1 || !slices.Equal(exports.LeftOut, []string{"volume unused: it has no copies"}) {
 			t.Fatalf("got %+v", exports)
 		}
@@ -65,7 +59,7 @@ func TestNamesakeIsLeftOutWithItsHost(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.create("b", "data")
 		w.pass(time.Second)
-		exports := w.wantSaved(ScopeEverything, "data+wal")
+		exports := w.wantSaved("data+wal")
 		if !slices.Equal(exports.LeftOut, []string{"volume data: the one on b has no copies"}) {
 			t.Errorf("the backup leaves out %q", exports.LeftOut)
 		}
@@ -75,7 +69,7 @@ func TestNamesakeIsLeftOutWithItsHost(t *testing.T) {
 func TestBackupFailsWithoutAVolumesHost(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.down.Store("a", true)
-		if exports := w.wantSaved(ScopeEverything, ""); len(exports.Missing) != 2 {
+		if exports := w.wantSaved(""); len(exports.Missing) != 2 {
 			t.Errorf("got %+v", exports)
 		}
 	})
@@ -88,7 +82,7 @@ func TestExcludedVolume(t *testing.T) {
 		if with := w.copies()[0].With; len(with) > 0 {
 			t.Errorf("the scheduled copy also has %v", with)
 		}
-		exports := w.wantSaved(ScopeEverything, "data")
+		exports := w.wantSaved("data")
 		if !slices.Equal(exports.LeftOut, []string{"volume wal: its services exclude it"}) {
 			t.Errorf("left out: %v", exports.LeftOut)
 		}
@@ -100,26 +94,26 @@ func TestExcludedVolume(t *testing.T) {
 		w.put(object.KeyService+"other", other)
 		wal, _ := w.volumes("a").Inventory.Instance("wal")
 		w.bind("other", "a", wal)
-		w.wantSaved(ScopeEverything, "data+wal")
+		w.wantSaved("data+wal")
 
 		t.Log("an exclusion ends the backups of a volume that has copies by now")
 		must(t, w.VolumeSchedule(t.Context(), api.CopySchedule{Volume: "data"}))
 		_, err := w.Txn(t.Context(), store.Txn{Then: []store.Op{{Key: object.KeyService + "other", Delete: true}}})
 		must(t, err)
-		w.wantSaved(ScopeEverything, "data")
+		w.wantSaved("data")
 	})
 }
 
 func TestRemovedVolumeLeavesLaterBackups(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		w.wantSaved(ScopeEverything, "data+wal")
+		w.wantSaved("data+wal")
 		_, err := w.Txn(t.Context(), store.Txn{Then: []store.Op{{Key: object.KeyService + "db", Delete: true}}})
 		must(t, err)
-		w.wantSaved(ScopeEverything, "data+wal")
+		w.wantSaved("data+wal")
 
 		must(t, w.volumes("a").Commands.VolumeRemove(t.Context(), "wal", false))
 		w.pass(time.Second)
-		w.wantSaved(ScopeEverything, "data")
+		w.wantSaved("data")
 	})
 }
 
@@ -175,7 +169,7 @@ func TestBindMountsInBackups(t *testing.T) {
 		for _, dir := range v.projectDirectories {
 			saved = append(saved, dir.path)
 		}
-		for _, m := range v.gaps(ScopeEverything).HostPaths {
+		for _, m := range v.gaps().HostPaths {
 			undecided = append(undecided, m.Source)
 		}
 		if got := fmt.Sprint(saved, undecided); got != c.want {
@@ -204,7 +198,7 @@ func TestMountThatLeadsOutOfADirectoryIsNotInBackups(t *testing.T) {
 		if err != nil || !slices.Equal(sizes.Files, []string{folder + "/pg"}) {
 			t.Errorf("the sizes are %+v, %v", sizes, err)
 		}
-		_, exports := w.backUpScope(ScopeEverything)
+		_, exports := w.backUp()
 		isNamed := slices.Contains(exports.LeftOut, "bind mount "+folder+"/pg: it has no copies")
 		if !isNamed || !slices.Equal(exports.Files, []string{folder + "/pg"}) {
 			t.Errorf("the backup leaves out %v, and warns of %v", exports.LeftOut, exports.Files)
@@ -217,12 +211,12 @@ func TestBackupReplacesItsCopyOnTheVolumesNewHost(t *testing.T) {
 		backupCopies := func() []api.VolumeCopy {
 			return slices.DeleteFunc(w.copies(), func(c api.VolumeCopy) bool { return c.Reason != api.CopyBackup })
 		}
-		w.wantSaved(ScopeEverything, "data+wal")
+		w.wantSaved("data+wal")
 		home := backupCopies()[0].Host
 		must(t, w.move(home))
 		w.pass(time.Second)
 
-		w.wantSaved(ScopeEverything, "data+wal")
+		w.wantSaved("data+wal")
 		if hosts := keptOn(backupCopies()); len(hosts) != 1 || hosts == home {
 			t.Errorf("the volume is on %s, and the copies for backups are on %s", home, hosts)
 		}
@@ -231,12 +225,12 @@ func TestBackupReplacesItsCopyOnTheVolumesNewHost(t *testing.T) {
 
 func TestBackupKeepsItsLastCopyBeforeALoss(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		w.wantSaved(ScopeEverything, "data+wal")
+		w.wantSaved("data+wal")
 		first := w.copies()[0]
 		must(t, w.move(first.Host), os.Remove(w.volumes(first.Host).Storage.Path("wal")+"/rows"))
 		w.pass(time.Second)
 
-		w.wantSaved(ScopeEverything, "data+wal")
+		w.wantSaved("data+wal")
 		if !slices.ContainsFunc(w.copies(), func(c api.VolumeCopy) bool { return c.ID == first.ID }) {
 			t.Error("the last copy with the data of wal is gone")
 		}

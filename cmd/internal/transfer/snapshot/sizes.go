@@ -19,13 +19,13 @@ import (
 // measureTimeout is how long the hosts may count their files. A size that takes longer is shown as unknown.
 const measureTimeout = 30 * time.Second
 
-// BackupSizes is what a backup of everything would have now.
+// BackupSizes is what a backup would have now.
 type BackupSizes struct {
 	Volumes []api.BackupVolume // sorted by name
 	Files   []string           // as in Exports
 }
 
-// BackupSizes asks the hosts for the sizes of the volumes and directories in a backup of everything. It changes nothing.
+// BackupSizes asks the hosts for the sizes of the volumes and directories in a backup. It changes nothing.
 func (c *Coordinator) BackupSizes(ctx context.Context) (sizes BackupSizes, err error) {
 	v, err := c.loadViewWithStacks(ctx, store.ReadFromLeader)
 	if err != nil {
@@ -48,7 +48,7 @@ func (c *Coordinator) BackupSizes(ctx context.Context) (sizes BackupSizes, err e
 		}
 	}
 	for _, inst := range v.instances() {
-		if v.isInBackups(inst, ScopeEverything) && v.projectDirectoryOf(inst.node.Name(), inst.Name) == nil {
+		if v.isInBackups(inst) && v.projectDirectoryOf(inst.node.Name(), inst.Name) == nil {
 			wg.Go(func() { measure(inst.node, measureRequest{Volume: inst.Name}) })
 		}
 	}

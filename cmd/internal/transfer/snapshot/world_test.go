@@ -25,7 +25,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/minictl/minictl/cluster"
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/memstore"
@@ -439,8 +438,6 @@ func (m member) Self() cluster.Node {
 	}
 	return n
 }
-
-func (member) Require(node.Feature, string) error { return nil }
 
 func (m member) Members() (all []cluster.Member) {
 	for _, id := range m.w.memberIDs() {

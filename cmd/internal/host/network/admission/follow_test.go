@@ -231,11 +231,6 @@ func TestClosingANetwork(t *testing.T) {
 		if _, err := p.worker.Networks.NetworkUpdate(ctx, "ov", closed); !errdefs.IsPermissionDenied(err) {
 			t.Errorf("on a worker: %v", err)
 		}
-		p.manager.Cluster.Outdated = true
-		if _, err := p.manager.Networks.NetworkUpdate(ctx, "ov", closed); !errdefs.IsConflict(err) {
-			t.Errorf("beside an older release: %v", err)
-		}
-		p.manager.Cluster.Outdated = false
 
 		before := p.find()
 		res, err := p.manager.Networks.NetworkUpdate(ctx, "ov", closed)

@@ -24,16 +24,14 @@ func TestWorkersMTU(t *testing.T) {
 }
 
 func TestJumboFramesEndAtNAT(t *testing.T) {
-	cloud := cluster.Member{Node: cluster.Node{Protocol: 5, DataPathBind: netip.MustParseAddr("172.31.0.11")}}
-	direct := cluster.Member{Node: cluster.Node{Protocol: 5}}
-	old := cluster.Member{Node: cluster.Node{Protocol: 4}}
+	cloud := cluster.Member{Node: cluster.Node{DataPathBind: netip.MustParseAddr("172.31.0.11")}}
+	direct := cluster.Member{}
 	for name, c := range map[string]struct {
 		members []cluster.Member
 		want    int
 	}{
-		"no NAT":            {[]cluster.Member{direct}, 0},
-		"NAT":               {[]cluster.Member{direct, cloud}, 1500},
-		"during an upgrade": {[]cluster.Member{cloud, old}, 0},
+		"no NAT": {[]cluster.Member{direct}, 0},
+		"NAT":    {[]cluster.Member{direct, cloud}, 1500},
 	} {
 		if got := natMTU(c.members); got != c.want {
 			t.Errorf("%s: got %d, want %d", name, got, c.want)

@@ -100,13 +100,9 @@ func (t *Tunnel) apply(ctx context.Context) tunnelState {
 // defaultMTU is assumed until an interface has told its own.
 const defaultMTU = 1500
 
-// natMTU returns the internet's MTU if a host is behind NAT, where a cloud's jumbo frames end, and otherwise 0. It is 0 too while a
-// host of an earlier release would go on sending larger packets.
+// natMTU returns the internet's MTU if a host is behind NAT, where a cloud's jumbo frames end, and otherwise 0.
 func natMTU(members []cluster.Member) (mtu int) {
 	for _, m := range cluster.Hosts(members) {
-		if !m.Supports(node.FeatureNATMTU) {
-			return 0
-		}
 		if m.DataPathBind.IsValid() || m.DialOut {
 			mtu = defaultMTU
 		}

@@ -119,7 +119,7 @@ func (l *Leases) Reassign(ctx context.Context, t *object.Task, earlier func(cont
 				continue
 			}
 
-			value, err := heir{t.Node, t.Status.Container, t.ContainerName(), t.Name}.lease().encodeReplacing(h)
+			value, err := json.Marshal(heir{t.Node, t.Status.Container, t.ContainerName(), t.Name}.lease())
 			if err != nil {
 				return err
 			}

@@ -3,6 +3,7 @@ package leases
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -123,7 +124,7 @@ func (l *Leases) takeFromStore(ctx context.Context, n *catalog.Network, pool ipa
 // claim writes an address's key, on the condition that the key is unchanged since old was read. If another host holds
 // the address, that host is asked to run the transaction.
 func (l *Leases) claim(ctx context.Context, n *catalog.Network, a netip.Addr, want, old lease, addressHistory history) error {
-	value, err := want.encodeReplacing(old)
+	value, err := json.Marshal(want)
 	if err != nil {
 		return err
 	}
@@ -134,7 +135,7 @@ func (l *Leases) claim(ctx context.Context, n *catalog.Network, a netip.Addr, wa
 			{Key: addressKey(n.ID, a), Value: value}, {Key: keyUse + n.ID, Value: []byte(want.Endpoint)},
 		},
 	}
-	if old.rev == 0 && l.requireHistory() == nil {
+	if old.rev == 0 {
 		txn.If = append(txn.If, addressHistory.unchanged(n, a))
 	}
 	if old.rev == 0 || old.Node == want.Node {
@@ -284,7 +285,7 @@ func (l *Leases) planChange(ctx context.Context, networkID string, a netip.Addr,
 
 	op := store.Op{Key: p.Key, Delete: true}
 	if next.Static || next.Endpoint != "" {
-		value, err := next.encodeReplacing(old)
+		value, err := json.Marshal(next)
 		if err != nil {
 			return store.Txn{}, err
 		}

@@ -9,7 +9,6 @@ import (
 	"slices"
 
 	"github.com/minictl/minictl/cluster/data/keyspace"
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -130,7 +129,7 @@ func (h history) keep(kept object.KeptAddress) []store.Op {
 // service's virtual IP as kept. Other containers' addresses are not recorded.
 func (l *Leases) remember(ctx context.Context, networkID string, a netip.Addr, ended lease) []store.Op {
 	isPlainContainer := ended.Service == "" && !ended.isVirtualIP()
-	if isPlainContainer || l.requireHistory() != nil {
+	if isPlainContainer {
 		return nil
 	}
 
@@ -170,9 +169,4 @@ func (l *Leases) forgetNetwork(ctx context.Context, n *catalog.Network) ([]store
 		ops = append(ops, store.Op{Key: oldest.Key(), Delete: true})
 	}
 	return ops, nil
-}
-
-// requireHistory fails while some host runs a version of minictl that does not know the history's keys.
-func (l *Leases) requireHistory() error {
-	return l.cfg.Cluster.Require(node.FeatureKeptAddresses, "keeping addresses")
 }

@@ -21,7 +21,6 @@ import (
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/data/authz"
 	"github.com/minictl/minictl/cluster/data/machine"
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/memstore"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -462,5 +461,3 @@ func (h *host) stop(ctx context.Context, networkID string, b *fakeContainer) {
 		h.Release(ctx, &catalog.Network{ID: networkID, Scope: catalog.ScopeGlobal}, ep.Address.Addr(), ep.ID)
 	}
 }
-
-func (c *fakeCluster) Require(node.Feature, string) error { return nil }

@@ -52,13 +52,6 @@ func (l *Leases) Keep(ctx context.Context, replica object.Replica, t *object.Tas
 
 // planKeep fills in kept.Address, and returns the transaction that makes it binding, unless it is so already.
 func (l *Leases) planKeep(ctx context.Context, n *catalog.Network, pool ipam.Pool, t *object.Task, kept *object.KeptAddress) (store.Txn, error) {
-	// A network's history holds its kept and its recently freed addresses. requireHistory fails if some host's minictl
-	// is too old for those records. A network that already has binding reservations goes on using them even then, since
-	// its replicas would otherwise change their addresses.
-	if err := l.requireHistory(); err != nil && len(l.readHistory(ctx, n).binding) == 0 {
-		return store.Txn{}, err
-	}
-
 	leases, err := l.readLeasesFromLeader(ctx, n.ID)
 	if err != nil {
 		return store.Txn{}, err

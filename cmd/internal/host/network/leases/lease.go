@@ -33,7 +33,6 @@ type lease struct {
 	Heir heir `json:"heir,omitzero"` // who gets the address next
 
 	rev store.Revision // of the key
-	was string         // the value as it was read
 
 	// damaged says that the value cannot be read. Anybody may have the address, so it stays taken until its holder writes it anew.
 	damaged bool
@@ -82,9 +81,9 @@ func (l lease) same(o lease) bool {
 	return l.Node == o.Node && l.Endpoint == o.Endpoint && l.Container == o.Container && l.Static == o.Static
 }
 
-// bare returns the lease without its key's revision and raw value.
+// bare returns the lease without its key's revision.
 func (l lease) bare() lease {
-	l.rev, l.was = 0, ""
+	l.rev = 0
 	return l
 }
 
@@ -96,18 +95,10 @@ func (l lease) listed() lease {
 	return l.bare()
 }
 
-// encodeReplacing encodes a lease that replaces old. For the same holder, it keeps fields added by a newer release.
-func (l lease) encodeReplacing(old lease) ([]byte, error) {
-	if old.Node != l.Node || old.Container != l.Container {
-		old.was = ""
-	}
-	return store.Carry([]byte(old.was), l)
-}
-
 // readLease decodes a lease. An unreadable value yields a damaged lease rather than an error, so that it blocks only
 // its own address.
 func readLease(p store.Pair) lease {
-	l := lease{rev: p.Rev, was: string(p.Value)}
+	l := lease{rev: p.Rev}
 	if json.Unmarshal(p.Value, &l) != nil {
 		return lease{rev: p.Rev, damaged: true}
 	}

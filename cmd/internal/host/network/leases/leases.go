@@ -26,7 +26,6 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/data/machine"
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/host/state"
@@ -45,7 +44,6 @@ type Cluster interface {
 	Standing() machine.Standing
 	Self() cluster.Node
 	Members() []cluster.Member
-	Require(feature node.Feature, subject string) error
 }
 
 // LocalStore is this host's copy of the cluster's store.

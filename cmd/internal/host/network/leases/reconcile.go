@@ -3,6 +3,7 @@ package leases
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"net/netip"
 	"slices"
@@ -291,15 +292,12 @@ func (l *Leases) reconcileNetwork(
 		v.fixed[a] = true
 	}
 	steps, found := plan(v)
-	repairsLease := func(s step) bool { return held[s.addr].damaged }
 
 	var full error // other steps go on, since they may free space
 	for _, batch := range batches(steps) {
 		switch err := l.apply(ctx, n, batch, v); {
 		case errdefs.IsResourceExhausted(err):
 			full = err
-		case errdefs.IsPermissionDenied(err) && slices.ContainsFunc(batch, repairsLease):
-			// A leader of protocol 3 does not let a worker repair a damaged lease.
 		case err != nil:
 			return nil, err
 		}
@@ -380,7 +378,7 @@ func (s step) op(networkID string, held lease) (store.Op, error) {
 	if !put.reserved() {
 		put.Heir = put.heirAfter(lease{Heir: held.Heir})
 	}
-	value, err := put.encodeReplacing(held)
+	value, err := json.Marshal(put)
 	return store.Op{Key: key, Value: value}, err
 }
 

@@ -12,15 +12,11 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	mobycontainer "github.com/moby/moby/api/types/container"
-	"github.com/moby/moby/api/types/network"
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/host/state"
-	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/ipam"
-	"github.com/minictl/minictl/runtime/container"
 )
 
 // A start that is cancelled while its lease is being committed leaks no address.
@@ -260,87 +256,6 @@ func TestReserve(t *testing.T) {
 	h2.fake.cut = false
 	must(h2, "h", "10.0.0.5")
 	must(h1, "i", "10.0.0.6")
-}
-
-// TestNewerFieldsOfALease: what a newer release has noted with an address outlives what this one does with it, as long as
-// the same container has it, and does not pass to the next.
-func TestNewerFieldsOfALease(t *testing.T) {
-	ctx := t.Context()
-	hosts, ov := newHosts(t, 2)
-	h := hosts[0]
-	n, err := h.network(ctx, ov)
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	asked := netip.MustParseAddr("10.0.0.7")
-	key := addressKey(ov, asked)
-	id := state.NewID()
-	b := &fakeContainer{Container: state.Container{Spec: container.Spec{ID: id, Name: "kept"}}}
-	h.put(b)
-
-	take := func(holder, endpoint string) {
-		t.Helper()
-		if _, err := h.Take(ctx, n, ipam.Pools(n.Subnets)[0], asked, User{Container: holder, Name: "kept", Endpoint: endpoint, Static: true}); err != nil {
-			t.Fatal(err)
-		}
-	}
-
-	check := func(what string, want bool) {
-		t.Helper()
-		p, ok, err := store.Get(ctx, h.fake.Store(), key, true)
-		if err != nil || !ok || strings.Contains(string(p.Value), `"weight":9`) != want {
-			t.Errorf("%s: %s, %v", what, p.Value, err)
-		}
-	}
-
-	take(id, "")
-	p, _, err := store.Get(ctx, h.fake.Store(), key, true)
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	newer := strings.Replace(string(p.Value), "{", `{"weight":9,`, 1)
-	if _, err := h.fake.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: key, Value: []byte(newer)}}}); err != nil {
-		t.Fatal(err)
-	}
-
-	ep := state.Endpoint{ID: state.NewID(), NetworkID: ov, Driver: netdriver.TypeOverlay, Address: netip.PrefixFrom(asked, 26)}
-	take(id, ep.ID)
-	check("the container starts", true)
-	h.Release(ctx, &catalog.Network{ID: ov, Scope: catalog.ScopeGlobal}, asked, ep.ID)
-	check("it stops", true)
-
-	// The cluster's word is behind what the container has: it is brought up to date.
-	b.Spec.Networks = map[string]*network.EndpointSettings{"ov": {IPAMConfig: &network.EndpointIPAMConfig{IPv4Address: asked}}}
-	b.Status = state.Status{Status: container.Status{State: mobycontainer.StateRunning}, Endpoints: []state.Endpoint{ep}}
-	if err := h.Reconcile(ctx); err != nil {
-		t.Fatal(err)
-	}
-	if held, err := h.readLeasesFromLeader(ctx, ov); err != nil || held[asked].Endpoint != ep.ID {
-		t.Fatalf("%+v, %v", held[asked], err)
-	}
-
-	check("it is brought up to date", true)
-	// One of the reserve that a container takes is no longer what was written there.
-	held, err := h.readLeasesFromLeader(ctx, ov)
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	for a, l := range held {
-		if l.reserved() && l.Node == "host1" {
-			asked = a
-		}
-	}
-
-	key = addressKey(ov, asked)
-	if _, err := h.fake.Store().Txn(ctx, store.Txn{Then: []store.Op{{Key: key, Value: []byte(`{"node":"host1","weight":9}`)}}}); err != nil {
-		t.Fatal(err)
-	}
-
-	take(state.NewID(), state.NewID())
-	check("another has the address", false)
 }
 
 // Every transaction wakes all hosts, so a host that joins takes its reserve in one.

@@ -3,6 +3,7 @@ package leases
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"net/netip"
 	"slices"
 
@@ -93,7 +94,7 @@ func (l *Leases) ServiceAddresses(ctx context.Context, networkID string, s *obje
 			}
 		}
 
-		value, err := serviceLease(serviceID, name).encodeReplacing(held[a])
+		value, err := json.Marshal(serviceLease(serviceID, name))
 		if err != nil {
 			return nil, take, err
 		}
@@ -114,9 +115,6 @@ func (l lease) mayPassToReplicaOf(s *object.Service) bool {
 // passToReplica returns the writes that free a virtual IP. The replica keeps the address, so that the name has it after a rollback too.
 func (l *Leases) passToReplica(n *catalog.Network, a netip.Addr, s *object.Service, addressHistory history) []store.Op {
 	ops := []store.Op{{Key: addressKey(n.ID, a), Delete: true}}
-	if l.requireHistory() != nil {
-		return ops
-	}
 	replica := object.Replica{Service: s.Spec.Name, Slot: 1}
 	return append(ops, addressHistory.keep(object.KeptAddress{Replica: replica, Network: n.Name, NetworkID: n.ID, ServiceID: s.ID, Address: a})...)
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/events"
 
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/host/state"
@@ -27,9 +26,6 @@ const (
 func (g *Global) EnsureEdge(ctx context.Context) (id string, err error) {
 	if n, err := g.catalog.Edge(ctx, false); !errdefs.IsNotFound(err) {
 		return idOf(n, err)
-	}
-	if err := g.cluster.Require(node.FeatureRoutes, "serving routes"); err != nil {
-		return "", err
 	}
 
 	n := &catalog.Network{

@@ -10,7 +10,6 @@ import (
 	"github.com/moby/moby/api/types/network"
 
 	"github.com/minictl/minictl/cluster"
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/host/network/leases"
@@ -29,7 +28,6 @@ import (
 type Cluster interface {
 	ID() string
 	Clustered() bool
-	Require(feature node.Feature, subject string) error
 	Self() cluster.Node
 	Members() []cluster.Member
 }

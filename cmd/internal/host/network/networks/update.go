@@ -1,13 +1,13 @@
 package networks
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
 	"strconv"
 
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -48,14 +48,6 @@ func (ns *Networks) NetworkUpdate(ctx context.Context, ref string, req api.Netwo
 			n.Name)
 	}
 
-	feature := node.FeatureNetworkUpdate
-	if req.OneInterface != nil {
-		feature = node.FeatureOneInterface
-	}
-	if err := ns.cluster.Require(feature, "updating network "+n.Name); err != nil {
-		return res, apierror.Conflict("%v", err)
-	}
-
 	ctx, cancel := ns.quorum.WithLeader(ctx)
 	defer cancel()
 
@@ -81,10 +73,11 @@ func (g *Global) setLabels(ctx context.Context, n *catalog.Network, changes map[
 		}
 
 		// Re-encode only the labels: the leader requires all other fields to stay the same, byte by byte.
+		var fields map[string]json.RawMessage
 		var labelled struct {
 			Labels map[string]string `json:"labels"`
 		}
-		if err := json.Unmarshal(record.Value, &labelled); err != nil {
+		if err := cmp.Or(json.Unmarshal(record.Value, &fields), json.Unmarshal(record.Value, &labelled)); err != nil {
 			return store.Txn{}, fmt.Errorf("read %s: %w", record.Key, err)
 		}
 
@@ -94,9 +87,9 @@ func (g *Global) setLabels(ctx context.Context, n *catalog.Network, changes map[
 		if maps.Equal(labels, labelled.Labels) {
 			return store.Txn{}, nil
 		}
-		labelled.Labels = labels
+		fields["labels"], _ = json.Marshal(labels) // only text
 
-		changed, err := store.Carry(record.Value, labelled)
+		changed, err := json.Marshal(fields)
 		return store.Txn{If: []store.Cond{{Key: record.Key, Rev: record.Rev}}, Then: []store.Op{{Key: record.Key, Value: changed}}}, err
 	})
 }

@@ -64,12 +64,6 @@ func (b *bundleBuilder) Size() (total int64) {
 	return total
 }
 
-// IsMadeInCluster reports whether an image was built, loaded or tagged in the cluster, and not pulled from a registry.
-func (i *Images) IsMadeInCluster(ctx context.Context, ref string) bool {
-	tagged, _ := latest(i.offers(ctx, image.TagOf(ref)))
-	return tagged.Local || i.cfg.Needs.Origin(ctx, ref).Built
-}
-
 // Add implements bundle.Builder.
 func (b *bundleBuilder) Add(ctx context.Context, ref string) error {
 	i := b.images
