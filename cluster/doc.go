@@ -71,6 +71,7 @@
 //	keyspace      the keys in the store
 //	local         this host's key, its state and the node table
 //	node          a host's record, its state and the version gate
+//	protocol      the number that says which programs work together
 //	records       endpoint records and their merge rules
 //	statedir      the files in Config.Dir, and the content of cluster.json
 //	machine       the identifiers that tell a machine from its clones

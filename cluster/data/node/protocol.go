@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cluster/data/protocol"
 )
 
 // Hosts are upgraded one at a time, so a cluster may run several releases of minictl. Each host's record has the
@@ -13,8 +15,8 @@ import (
 // The values of Node.Protocol that move from release to release. They are typed so that neither can be used as a Feature: raising
 // it would then switch a released feature off during an upgrade.
 const (
-	Protocol       int = 8 // of this release
-	OldestProtocol int = 3 // of the oldest release that works beside this one
+	Protocol       int = protocol.Number // of this release
+	OldestProtocol int = 3               // of the oldest release that works beside this one
 )
 
 // Feature is something that older releases would refuse or misread. Its value is the protocol of the release that introduced it,

@@ -14,6 +14,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/cmd/internal/cli/protocolguard"
 )
 
 // signalled is the cause of a context that a signal ended.
@@ -35,7 +36,7 @@ func Main(ctx context.Context, args []string, s Streams, daemon ...*cobra.Comman
 	root := newRoot(c, s.Services, daemon...)
 	root.SetArgs(args)
 	c.Daemon.Batch = len(args) > 0 && strings.HasPrefix(args[0], cobra.ShellCompRequestCmd)
-	ctx, stop := withSignals(ctx)
+	ctx, stop := withSignals(protocolguard.WithGuard(ctx, c.Guard))
 	defer stop()
 	cmd, err := root.ExecuteContextC(ctx)
 	explain := func(err error) string { return c.Explain(err) + c.Misnamed(ctx, cmd, err) }

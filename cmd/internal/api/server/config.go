@@ -77,6 +77,9 @@ type Config struct {
 	Witness func() string
 	// Explain returns advice to append to an error message, or "". Optional.
 	Explain func(error) string
+	// AwaitChanges is called before the handler of each request that endpoint.IsChange, from any client. It returns once changes may be
+	// made. An error refuses the request. Optional.
+	AwaitChanges func(ctx context.Context) error
 }
 
 // ClusterBackend is this host's membership in a cluster, which both minictl's and Docker's routes change.

@@ -1,8 +1,8 @@
 // Package server serves the Docker Engine API, and the routes that minictl adds to it.
 //
 // This package does what is common to all requests: it negotiates the API version, finds the route, checks the route's
-// access rules, and turns errors and panics into responses. The handlers are in one package for each resource, which also
-// declares the back ends that the handlers call:
+// access rules, refuses changes from a minictl of another protocol, and turns errors and panics into responses. The handlers
+// are in one package for each resource, which also declares the back ends that the handlers call:
 //
 //	containerrouter  containers, with their streams, files and execs
 //	imagerouter      images and registries

@@ -1,11 +1,14 @@
 package server
 
 import (
+	"context"
 	"log/slog"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 
+	"github.com/minictl/minictl/cluster/data/protocol"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/compat"
@@ -20,13 +23,17 @@ type server struct {
 	access   accessChecker
 	overview OverviewBackend    // may be nil
 	explain  func(error) string // may be nil
+	// awaitChanges is Config.AwaitChanges. It may be nil.
+	awaitChanges func(ctx context.Context) error
 }
 
 // New returns the handler for the API and the web page. It needs HTTP/1.1, because attach and exec hijack the
 // connection.
 func New(cfg Config) http.Handler {
 	access := accessChecker{system: cfg.System, cluster: cfg.Cluster, witnessNotice: cfg.Witness}
-	return &server{log: cfg.Log, routes: cfg.routes(access), access: access, overview: cfg.Overview, explain: cfg.Explain}
+	return &server{
+		log: cfg.Log, routes: cfg.routes(access), access: access, overview: cfg.Overview, explain: cfg.Explain, awaitChanges: cfg.AwaitChanges,
+	}
 }
 
 // ServeHTTP finds the route, and turns an error or a panic into an answer.
@@ -34,7 +41,8 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	tracked := &router.TrackingWriter{ResponseWriter: w}
 	defer s.recoverPanic(tracked, r)
 	header := tracked.Header()
-	header.Set("Server", "minictl (linux)")
+	header.Set("Server", api.ServerName)
+	header.Set(api.ProtocolHeader, strconv.Itoa(protocol.Number))
 	header.Set("Api-Version", compat.MaxVersion)
 	header.Set("Ostype", "linux")
 	header.Set("Docker-Experimental", "false")
@@ -71,6 +79,9 @@ func (s *server) dispatch(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if err := s.access.checkInCluster(r.Context(), route); err != nil {
+		return err
+	}
+	if err := s.admitChange(route, r); err != nil {
 		return err
 	}
 	explain := func(err error) string { return s.explainError(r, err) }

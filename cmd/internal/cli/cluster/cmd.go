@@ -329,11 +329,12 @@ func newStatusCommand(c *console.Console) *cobra.Command {
 		Args:                  console.NoArgs,
 		ValidArgsFunction:     complete.None,
 		DisableFlagsInUseLine: true,
-		RunE: withClient(c, func(ctx context.Context, cl *clusterapi.Client, _ []string) error {
+		RunE: c.WithClient(func(ctx context.Context, cl *client.Client, _ []string) error {
+			defer c.WarnOfOtherProtocol(ctx, cl)
 			if history {
-				return runHistory(ctx, cl, c, o)
+				return runHistory(ctx, clusterapi.New(cl), c, o)
 			}
-			return runStatus(ctx, cl, c, o, check)
+			return runStatus(ctx, clusterapi.New(cl), c, o, check)
 		}),
 	}
 	cmd.Flags().StringVarP(&o.Format, "format", "f", "", "Format output: 'json' or a Go template such as '{{.ClusterID}}'")

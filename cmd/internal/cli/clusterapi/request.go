@@ -119,10 +119,16 @@ func newRequest[Req any](
 // send makes one request, and turns a status of 400 or above into an error.
 func (c *Client) send(request *http.Request) (*http.Response, error) {
 	requester.AddHeaders(request)
+	guard := c.guardFor(request.Context())
+	if err := guard.Admit(request, c.dialer.Dialer()); err != nil {
+		return nil, err
+	}
+
 	response, err := c.http.Do(request)
 	if err != nil {
 		return nil, unwrapURL(err)
 	}
+	guard.Observe(response)
 	if response.StatusCode >= http.StatusBadRequest {
 		defer response.Body.Close()
 		return nil, responseError(response)

@@ -19,6 +19,9 @@ func upgrade[Req any](
 		return nil, nil, err
 	}
 	request.Header = http.Header{"Connection": {"Upgrade"}, "Upgrade": {"tcp"}, "Content-Type": {"application/json"}}
+	if err := c.guardFor(ctx).Admit(request, c.dialer.Dialer()); err != nil {
+		return nil, nil, err
+	}
 
 	conn, err := c.dialer.Dialer()(ctx)
 	if err != nil {

@@ -24,6 +24,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api/advice"
 	"github.com/minictl/minictl/cmd/internal/cli/dial"
+	"github.com/minictl/minictl/cmd/internal/cli/protocolguard"
 	"github.com/minictl/minictl/cmd/internal/cli/requester"
 )
 
@@ -42,6 +43,8 @@ type Console struct {
 	Args []string
 	// APIVersion, if set, spares each new client the request for the daemon's version.
 	APIVersion string
+	// Guard refuses changes through a daemon of another protocol. It covers the nodes too, since a daemon reaches only its like.
+	Guard *protocolguard.Guard
 
 	target        *dial.Target              // of the daemon, once it has a client
 	clients       map[string]*client.Client // by node
@@ -56,7 +59,7 @@ type Console struct {
 func New(in io.ReadCloser, out, err io.Writer) *Console {
 	c := &Console{
 		In: streams.NewIn(in), Out: streams.NewOut(out), Err: streams.NewOut(err),
-		clients: map[string]*client.Client{}, foundOn: new(atomic.Pointer[[]string]),
+		clients: map[string]*client.Client{}, foundOn: new(atomic.Pointer[[]string]), Guard: new(protocolguard.Guard),
 	}
 	c.Daemon.Warn = func(text string) { c.Warn([]string{text}) }
 	return c
@@ -114,6 +117,8 @@ func (c *Console) ClientOn(node string) (*client.Client, error) {
 
 	o := append(t.Opts, client.WithUserAgent("minictl/"+c.Version), client.WithAPIVersion(c.APIVersion), client.WithHTTPRequestHook(addHeaders),
 		client.WithHTTPResponseHook(keepHeaders), client.WithHTTPResponseHook(c.noteElsewhere))
+	var cl *client.Client
+	o = append(o, c.Guard.ClientOpts(func(ctx context.Context) (net.Conn, error) { return cl.Dialer()(ctx) })...)
 	if c.Debug {
 		o = append(o, client.WithHTTPRequestHook(func(r *http.Request) error {
 			fmt.Fprintf(c.Err, "debug: %s %s\n", r.Method, r.URL.RequestURI())
@@ -121,7 +126,7 @@ func (c *Console) ClientOn(node string) (*client.Client, error) {
 		}))
 	}
 
-	cl, err := client.New(o...)
+	cl, err = client.New(o...)
 	if err != nil {
 		return nil, fmt.Errorf("host %q: %w", t.Host(), err)
 	}
@@ -131,6 +136,13 @@ func (c *Console) ClientOn(node string) (*client.Client, error) {
 	}
 	c.clients[node] = cl
 	return cl, nil
+}
+
+// WarnOfOtherProtocol prints a warning if the daemon, which has answered a request before, has another protocol.
+func (c *Console) WarnOfOtherProtocol(ctx context.Context, cl *client.Client) {
+	if mismatch, ok := errors.AsType[*protocolguard.MismatchError](c.Guard.Check(ctx, cl.Dialer())); ok {
+		fmt.Fprintln(c.Err, "WARNING: "+Printable(mismatch.Error()))
+	}
 }
 
 // WithClient adapts do to cobra's RunE, passing it the daemon's client.
@@ -215,6 +227,9 @@ func (c *Console) Explain(err error) string { return c.explain(err, nil) }
 
 // explain is Explain for one of several names that the command was given.
 func (c *Console) explain(err error, others []string) string {
+	if mismatch, ok := errors.AsType[*protocolguard.MismatchError](err); ok {
+		return Printable(mismatch.Error())
+	}
 	if node, ok := errors.AsType[*dial.NodeError](err); ok {
 		return node.Error()
 	}

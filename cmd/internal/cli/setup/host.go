@@ -19,6 +19,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/cmd/internal/cli/dial"
+	"github.com/minictl/minictl/cmd/internal/cli/protocolguard"
 	"github.com/minictl/minictl/cmd/internal/cli/setup/login"
 	"github.com/minictl/minictl/cmd/internal/cli/setup/plan"
 	"github.com/minictl/minictl/cmd/internal/cli/setup/source"
@@ -85,10 +86,13 @@ func (h *host) connect() (err error) {
 		return h.session.Dial(ctx, h.Program, "--host", dial.DefaultHost, "system", "dial-stdio")
 	}
 
-	h.docker, err = client.New(client.WithHTTPClient(&http.Client{Transport: &http.Transport{DialContext: open, DisableKeepAlives: true}}),
+	guard := new(protocolguard.Guard)
+	opts := append(guard.ClientOpts(func(ctx context.Context) (net.Conn, error) { return open(ctx, "", "") }),
+		client.WithHTTPClient(&http.Client{Transport: &http.Transport{DialContext: open, DisableKeepAlives: true}}),
 		client.WithHost("http://minictl.invalid"), client.WithDialContext(open))
+	h.docker, err = client.New(opts...)
 	if err == nil {
-		h.cluster = clusterapi.New(h.docker)
+		h.cluster = clusterapi.NewSeparate(h.docker, guard)
 	}
 	return err
 }

@@ -1,0 +1,40 @@
+package endpoint
+
+import (
+	"net/http"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// harmlessPosts returns the paths at which a POST leaves alone what the daemon keeps. A dry run at any other path counts as a
+// change: its answer would describe a change that cannot be made.
+func harmlessPosts() []string {
+	return []string{
+		// These talk to a container's processes.
+		"/containers/{id}/attach", "/containers/{id}/wait", "/containers/{id}/resize", ContainerForward.Path,
+		"/containers/{id}/exec", "/exec/{id}/start", "/exec/{id}/resize",
+		// The other node checks each request that arrives through this tunnel.
+		ClusterDial.Path,
+		// These are questions.
+		"/auth", ClusterDoctor.Path, Probe.Path, ServiceVerdicts.Path,
+		BackupRestorePlan.Path, CopyHandoverPlan.Path, CopyRestorePlan.Path, ClusterRejoinPlan.Path, ClusterRestorePlan.Path,
+	}
+}
+
+// IsChange reports whether a request to Docker's routes or minictl's may change a host or the cluster. The path may begin with an API
+// version, and may be a route's pattern.
+func IsChange(method, urlPath string) bool {
+	switch method {
+	case http.MethodGet, http.MethodHead:
+		return false
+	case http.MethodPost:
+		urlPath = regexp.MustCompile(`^/v[0-9.]+/`).ReplaceAllString(path.Clean(urlPath), "/")
+		return !slices.ContainsFunc(harmlessPosts(), func(pattern string) bool {
+			matches, _ := path.Match(strings.Replace(pattern, "{id}", "*", 1), urlPath) // the patterns are valid
+			return matches
+		})
+	}
+	return true
+}
