@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/ecdh"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"os"
@@ -291,12 +290,6 @@ func TestEncryptionIsForGood(t *testing.T) {
 		b.openOnly(t)
 		if now := b.Encryption.Keys(); !now.Encrypted || now.Private != before.Private || len(now.Public) != 1 {
 			t.Errorf("alone after a boot: encrypted %v, %d peers", now.Encrypted, len(now.Public))
-		}
-
-		var file struct{ Version int }
-		text, err := os.ReadFile(b.local.Dir().StateFile())
-		if must(t, err); json.Unmarshal(text, &file) != nil || file.Version == 1 {
-			t.Error("an older release would open cluster.json")
 		}
 
 		must(t, b.Membership.Leave(t.Context(), true))

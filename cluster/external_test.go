@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"encoding/json"
 	"strings"
 	"sync"
 	"testing"
@@ -10,7 +9,6 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/minictl/minictl/cluster/data/keyspace"
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/membership"
 	"github.com/minictl/minictl/cluster/store"
@@ -402,39 +400,6 @@ func TestExternalChange(t *testing.T) {
 			if cl.View.ExternalStore() != name || cl.View.Clustered() != (c.store != nil) {
 				t.Errorf("store %q, clustered %v", cl.View.ExternalStore(), cl.View.Clustered())
 			}
-		}
-	})
-}
-
-// An older release needs the identity at the top of its record. This one reads every form that a release has written.
-func TestExternalKeepsOldReleasesOut(t *testing.T) {
-	type clusterRecord struct { // as an older release declares it
-		Cluster string `json:"cluster"`
-		Epoch   string `json:"epoch"`
-	}
-
-	bubble(t, func(t *testing.T) {
-		a, _, r := externalPair(t)
-		nested := func() bool {
-			var older clusterRecord
-			_, err := store.GetJSON(t.Context(), a.LocalStore.Store(), keyspace.Cluster, true, &older)
-			return err == nil && older == clusterRecord{}
-		}
-		if !nested() {
-			t.Error("an older release finds the identity of a new cluster")
-		}
-
-		id := clusterRecord{a.View.ID(), a.View.Epoch()}
-		for name, form := range map[string]any{"plain": id, "encrypted": map[string]any{"encrypted": id}} {
-			value, err := json.Marshal(form)
-			must(t, err)
-			put(t, a, keyspace.Cluster, string(value))
-
-			c := externalHost(t, name, r)
-			if c.open(t); c.View.ID() != id.Cluster {
-				t.Errorf("this release cannot come in by the %s form", name)
-			}
-			eventually(t, "an older release cannot come in", nested)
 		}
 	})
 }

@@ -20,6 +20,7 @@ import (
 
 	"github.com/hashicorp/go-msgpack/v2/codec"
 
+	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/network/gossip"
 	"github.com/minictl/minictl/cluster/network/liveness"
 	"github.com/minictl/minictl/cluster/network/transport"
@@ -103,7 +104,7 @@ func (h *host) spread(t *testing.T, to *host, kind byte, r rumor) {
 
 	block, _ := aes.NewCipher(st.Keys[0])
 	gcm, _ := cipher.NewGCM(block)
-	label, nonce := []byte(st.Cluster+"/"+st.Epoch), make([]byte, gcm.NonceSize())
+	label, nonce := fmt.Appendf(nil, "%s/%s/%d", st.Cluster, st.Epoch, node.Protocol), make([]byte, gcm.NonceSize())
 	head := bytes.Join([][]byte{{244, byte(len(label))}, label, {1}, nonce}, nil)
 	packet := gcm.Seal(head, nonce, message.Bytes(), label)
 	if _, err := h.Peers.Session().Transport.Packets().WriteTo(packet, net.UDPAddrFromAddrPort(to.addr)); err != nil {

@@ -147,12 +147,7 @@ func (c *JoinClient) PreviewRejoin(
 
 	question.Secret = token.Secret
 	question.Node = c.env.Local.Self().ID
-	preview, err := readmit.CallPreviewByToken.Do(ctx, client, dialedManager, question)
-	if errdefs.IsNotImplemented(err) {
-		return readmit.Preview{}, fmt.Errorf("the minictl at %s is too old to take a host back by a token: upgrade it: %w",
-			remote, errdefs.ErrFailedPrecondition)
-	}
-	return preview, err
+	return readmit.CallPreviewByToken.Do(ctx, client, dialedManager, question)
 }
 
 // dialManager connects to the manager at remote, which must belong to the token's cluster. It returns the connection and a
@@ -185,6 +180,10 @@ func (c *JoinClient) explainDialError(addr string, err error) error {
 	case errors.Is(err, transport.ErrWorker):
 		return fmt.Errorf("the host at %s is a worker, and was not sent the token: join through a manager, "+
 			"with the command that `minictl cluster token` prints there: %w", addr, errdefs.ErrFailedPrecondition)
+	case errors.Is(err, transport.ErrOtherRelease):
+		return fmt.Errorf("the cluster at %s runs an earlier release than this host's minictl %s: install the version that "+
+			"`minictl version` shows there on this host, or run `minictl cluster upgrade` first: %w",
+			addr, c.env.Config.Version, errdefs.ErrFailedPrecondition)
 	default:
 		_, port, _ := net.SplitHostPort(addr)
 		return fmt.Errorf("no member of a cluster answers at %s: is that its --advertise-addr, "+

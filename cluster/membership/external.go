@@ -19,6 +19,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/statedir"
 	"github.com/minictl/minictl/cluster/feature/encryption"
 	"github.com/minictl/minictl/cluster/feature/trust"
+	"github.com/minictl/minictl/cluster/replica"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/runtime/wait"
 )
@@ -42,8 +43,6 @@ func NewExternalJoiner(env *core.Env, cfg Config, admitter *Admitter) *ExternalJ
 // Start joins the cluster, or resumes this host's membership. It retries in the background while the store or this host's
 // address is unavailable.
 func (j *ExternalJoiner) Start() error {
-	j.env.Ops.Go(j.migrateOnceJoined)
-
 	if j.env.Local.Clustered() {
 		j.updateAddresses()
 		j.cfg.Port.ListenOrRetry()
@@ -63,18 +62,8 @@ func (j *ExternalJoiner) Start() error {
 
 // needsOperator reports whether a failed join cannot succeed without an operator's help.
 func needsOperator(err error) bool {
-	return errdefs.IsAlreadyExists(err) || errdefs.IsInvalidArgument(err) || errdefs.IsDataLoss(err)
-}
-
-// migrateOnceJoined waits until this host is a member, and then retries migrateClusterRecord until that succeeds.
-func (j *ExternalJoiner) migrateOnceJoined(ctx context.Context) {
-	core.EverySecond(ctx, func() (done bool) {
-		if !j.env.Local.Clustered() {
-			return false
-		}
-		err := migrateClusterRecord(ctx, j.env.Store)
-		return err == nil
-	})
+	_, isOtherRelease := errors.AsType[replica.OtherReleaseError](err)
+	return isOtherRelease || errdefs.IsAlreadyExists(err) || errdefs.IsInvalidArgument(err) || errdefs.IsDataLoss(err)
 }
 
 // warnIfRemoved logs why the other members ignore this host, if its node record was removed.
@@ -155,6 +144,9 @@ func (j *ExternalJoiner) join(ctx context.Context) error {
 		return err
 	}
 
+	if err := j.env.LocalStore.CheckMayJoin(ctx); err != nil {
+		return err
+	}
 	record, err := j.loadOrCreateCluster(ctx)
 	if err != nil {
 		return err
@@ -223,7 +215,7 @@ func (j *ExternalJoiner) createCluster(ctx context.Context) error {
 
 	ifAbsent := store.Cond{Key: keyspace.Cluster}
 	return store.PutJSON(ctx, j.env.Store, []store.Cond{ifAbsent}, map[string]any{
-		keyspace.Cluster:    nestedRecord{Options: clusterRecord{Cluster: state.Cluster, Epoch: state.Epoch}},
+		keyspace.Cluster:    storedClusterRecord{Options: clusterRecord{Cluster: state.Cluster, Epoch: state.Epoch}},
 		keyspace.CA:         ca,
 		keyspace.GossipKeys: [][]byte{trust.NewGossipKey()},
 	})

@@ -75,6 +75,10 @@ func (rep *LocalStore) prepare(ctx context.Context, t store.Txn, h history.Histo
 		return t, fmt.Errorf("the members have not been heard yet: %w (%w)", errdefs.ErrUnavailable, context.Cause(ctx))
 	}
 
+	if err := errors.Join(checkFormat(rep.Backend()), rep.CheckMayJoin(ctx)); err != nil {
+		return t, err
+	}
+
 	epoch := rep.local.State().Epoch // the generation of the store, which each `cluster recover` starts anew
 	if rep.IsExternal() {
 		epoch = "" // a host writes there before it knows the cluster's epoch

@@ -9,6 +9,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/minictl/minictl/cluster/data/format"
+	"github.com/minictl/minictl/cluster/data/keyspace"
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/data/statedir"
 	"github.com/minictl/minictl/cluster/store/external"
@@ -44,7 +46,7 @@ func (rep *LocalStore) openExternal(id node.ID) (Backend, error) {
 	}
 	return &externalBackend{remote: r, Store: journal.Open(journal.Config{
 		Remote: r, Name: rep.cfg.External.Name, By: string(id), File: rep.local.Dir().ExternalReplica(),
-		Log: rep.cfg.Log.With("component", "store"), Prepare: rep.prepare,
+		Log: rep.cfg.Log.With("component", "store"), Prepare: rep.prepare, FormatKey: keyspace.Format, CheckFormat: format.Check,
 	})}, nil
 }
 

@@ -111,10 +111,10 @@ func (rep *LocalStore) Term() uint64 { return termOf(rep.Backend()) }
 // Stopped returns the error that stopped this host's local store, or nil. A local store stops at an entry from a newer
 // version of minictl that it cannot apply, because skipping it would make the local stores diverge.
 func (rep *LocalStore) Stopped() error {
-	if q, ok := rep.Backend().(Quorum); ok {
+	if q, ok := rep.Backend().(Quorum); ok && q.Err() != nil {
 		return q.Err()
 	}
-	return nil
+	return checkFormat(rep.Backend())
 }
 
 // LeaderElsewhere asks the live managers for a leader that this host cannot reach. who is that leader's name. how is a

@@ -15,7 +15,6 @@ import (
 	"github.com/minictl/minictl/cluster/data/authz"
 	"github.com/minictl/minictl/cluster/data/kinds"
 	"github.com/minictl/minictl/cluster/data/local"
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/data/statedir"
 	"github.com/minictl/minictl/cluster/network/connqueue"
 	"github.com/minictl/minictl/cluster/network/peers"
@@ -79,6 +78,10 @@ func Open(ctx context.Context, host *local.Host, others *peers.Peers, cfg Config
 		return nil, err
 	}
 
+	if err := checkFormat(b); err != nil {
+		return nil, errors.Join(err, b.Close())
+	}
+
 	rep.setBackend(b, s)
 	rep.store = stable.New(rep.backend, rep.awaitLearner)
 	rep.steady.store = stable.New(rep.backend, nil)
@@ -117,7 +120,7 @@ func (rep *LocalStore) openBackend(ctx context.Context, worker, bootstrap bool) 
 
 	b, err := raft.Open(ctx, raft.Config{
 		Dir: rep.local.Dir().Raft(), NodeID: string(id), Log: rep.cfg.Log,
-		Stream: s, Bootstrap: bootstrap, Forward: forwarder{rep.peers}, Prepare: rep.prepare, CheckFollower: rep.vet, Waits: rep.waits,
+		Stream: s, Bootstrap: bootstrap, Forward: forwarder{rep.peers}, Prepare: rep.prepare, CheckFollower: rep.vet,
 		MajorityAlive: rep.majorityAlive, ObserveCommit: rep.commits.observe, LogReserve: logReserve,
 	})
 	if err != nil {
@@ -126,13 +129,6 @@ func (rep *LocalStore) openBackend(ctx context.Context, worker, bootstrap bool) 
 
 	rep.setOpened()
 	return b, s, nil
-}
-
-// waits reports whether a member's version of minictl tolerates the rare heartbeats that non-voters get in a large
-// cluster.
-func (rep *LocalStore) waits(id string) bool {
-	n, _ := rep.local.Node(node.ID(id))
-	return n.Supports(node.FeatureRaftWaits)
 }
 
 func (rep *LocalStore) setBackend(b Backend, s *streams) {

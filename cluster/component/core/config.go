@@ -34,6 +34,8 @@ type Config struct {
 	// Step lets tests inject failures. If set, it is called at each named step of an init, join, rejoin, leave or admission.
 	// An error fails the step, except in a leave that the other members already know of.
 	Step func(name string) error
+	// Protocol lets tests make a daemon that the others refuse. Zero means node.Protocol.
+	Protocol int
 	// Rebooted says that the endpoints which an earlier daemon has published no longer exist.
 	Rebooted bool
 	// Witness makes this host vote but run no containers.
@@ -80,6 +82,9 @@ func (cfg *Config) SetDefaults() error {
 	}
 	if cfg.Network == nil {
 		cfg.Network = transport.Kernel{}
+	}
+	if cfg.Protocol == 0 {
+		cfg.Protocol = node.Protocol
 	}
 	if cfg.Now == nil {
 		cfg.Now = time.Now

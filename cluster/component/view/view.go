@@ -72,12 +72,13 @@ func (v *View) Members() []node.Member {
 			record.Role = node.Manager
 		}
 		members = append(members, node.Member{
-			Node:      record,
-			Voter:     isVoter[id],
-			Leader:    hasRaftLeader && leader == id,
-			State:     v.env.Peers.StateOf(id),
-			Awaited:   v.env.Peers.IsAwaited(id),
-			Endpoints: v.env.Endpoints.Count(id),
+			Node:          record,
+			Voter:         isVoter[id],
+			Leader:        hasRaftLeader && leader == id,
+			State:         v.env.Peers.StateOf(id),
+			Awaited:       v.env.Peers.IsAwaited(id),
+			OtherProtocol: v.env.Peers.Liveness.HasOtherProtocol(id),
+			Endpoints:     v.env.Endpoints.Count(id),
 		})
 	}
 

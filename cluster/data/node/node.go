@@ -69,7 +69,7 @@ type Member struct {
 	Voter     bool // it votes in raft
 	Leader    bool
 	Endpoints int // the number of its endpoints on networks that span hosts
-	// OtherProtocol is set while its daemon runs, but speaks another protocol than this one. The member is then at most DaemonDown.
+	// OtherProtocol is set while its daemon runs, but speaks another protocol than this one. The member is then DaemonDown.
 	OtherProtocol bool
 }
 

@@ -6,7 +6,7 @@ type State uint8
 // The states, from the least alive to the most.
 const (
 	Down       State = iota // its host does not answer, or has been silent since its daemon last ran
-	DaemonDown              // its host answers without a daemon, or has not been probed yet
+	DaemonDown              // its host answers without a daemon of this protocol, or has not been probed yet
 	Busy                    // its daemon is too slow for gossip
 	Up
 )

@@ -80,12 +80,6 @@ func (d Dir) Load() (State, error) {
 
 // Save replaces cluster.json atomically and durably.
 func (d Dir) Save(st State) error {
-	// A host that encrypts or is behind NAT writes a higher format version, so that an older minictl refuses to start.
-	// That minictl would send in clear, or forget where to listen.
-	if n := st.Self; n.Tunnel.Encrypted || n.Bind.IsValid() || n.DataPathBind.IsValid() || n.DialOut {
-		st.Version = versionEncrypted
-	}
-
 	b, err := json.MarshalIndent(st, "", "\t")
 	if err != nil {
 		return fmt.Errorf("encode cluster state: %w", err)

@@ -16,12 +16,9 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 )
 
-// Version is the format version of cluster.json. A host that encrypts or is behind NAT writes versionEncrypted, so that an
-// older release, which would send in clear or forget where to listen, refuses to start.
-const (
-	Version          = 1
-	versionEncrypted = 2
-)
+// Version is the format version of a new cluster.json. Version 1 has the same fields, and a file keeps its version, so that an upgrade
+// can go back.
+const Version = 2
 
 // State is the content of cluster.json: the data that a host needs before it can contact other members. An epoch is a
 // generation of the store; each takeover (`cluster recover`) starts a new one. The other hosts then rejoin: they drop
@@ -70,12 +67,9 @@ func decodeState(b []byte) (State, error) {
 	if err := json.Unmarshal(b, &st); err != nil {
 		return State{}, fmt.Errorf("decode cluster state: %w: %w", err, errdefs.ErrDataLoss)
 	}
-	if st.Version == versionEncrypted {
-		st.Version = Version // Dir.Save raises the version again if the state still calls for that
-	}
-	if st.Version != Version {
+	if st.Version < 1 || st.Version > Version {
 		return State{}, fmt.Errorf("decode cluster state: version %d, this minictl knows up to %d: %w",
-			st.Version, versionEncrypted, errdefs.ErrFailedPrecondition)
+			st.Version, Version, errdefs.ErrFailedPrecondition)
 	}
 	return st, nil
 }

@@ -25,7 +25,7 @@ func FuzzDecodeState(f *testing.F) {
 	f.Add(b)
 	f.Add([]byte(`{"version":2}`))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if st, err := decodeState(b); err == nil && st.Version != Version {
+		if st, err := decodeState(b); err == nil && (st.Version < 1 || st.Version > Version) {
 			t.Fatalf("%q: version %d", b, st.Version)
 		}
 	})

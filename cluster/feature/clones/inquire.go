@@ -125,7 +125,7 @@ func (g *Guard) send(ctx context.Context, st statedir.State, to node.ID, addr ne
 		return machine.Reply{}, err
 	}
 
-	cfg := transport.Config{Credentials: cred, Fence: st.Fence(), Network: g.cfg.Network, Release: node.Protocol}
+	cfg := transport.Config{Credentials: cred, Fence: st.Fence(), Network: g.cfg.Network}
 	if from := st.Self.LocalAddr(); g.cfg.Has(from.Addr()) {
 		cfg.Addr = from // it may be the only one that the member's firewall allows
 	}

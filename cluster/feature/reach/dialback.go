@@ -87,7 +87,6 @@ func (c *Checker) serveDialBack(ctx context.Context, r request) (verdict, error)
 
 		failure, err := callDialJoiner.Do(ctx, s, m.ID, j.at(j.Node.Addr))
 		switch {
-		case errdefs.IsNotImplemented(err): // that manager's minictl is too old to probe, so go on without its check
 		case err != nil:
 			return verdict{}, fmt.Errorf("ask %s to dial %s: %s: %w", m.Name, j.Node.Name, err.Error(), errdefs.ErrUnavailable)
 		case failure != "":

@@ -4,12 +4,9 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"fmt"
 	"net"
 	"net/netip"
 	"sync"
-
-	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster/data/identity"
 	"github.com/minictl/minictl/cluster/data/node"
@@ -44,11 +41,7 @@ func (j Join) Try(ctx context.Context) (node.Node, error) {
 
 	// The manager's ID is not known yet. "member" is a placeholder, since Client always uses Conn.
 	v, err := callDialBack.Do(ctx, j.Client, "member", r)
-	switch {
-	case errdefs.IsNotImplemented(err):
-		return j.Self, fmt.Errorf("the minictl at %s is too old to admit this host: upgrade it, or join through another manager: %w",
-			j.Conn.RemoteAddr(), errdefs.ErrFailedPrecondition)
-	case err != nil:
+	if err != nil {
 		return j.Self, err
 	}
 

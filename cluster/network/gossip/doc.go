@@ -3,7 +3,7 @@
 //
 // Members probe each other with encrypted UDP packets. A host that answers neither directly, nor through others, nor
 // over TCP is marked dead within five seconds of that probe. Members are named by node ID. Their metadata carries their
-// name, cluster and epoch (see fence.Fence), and packets from another cluster or epoch are ignored.
+// name, cluster and epoch (see fence.Fence), and packets from another cluster, epoch or protocol are ignored.
 //
 // In a cluster of more than ten, a slow member gets more time for the TCP probe, as long as its kernel acknowledges the
 // data. Connecting to a member gets more time too; see grace.go.

@@ -43,13 +43,14 @@ type Layer interface {
 
 // Config describes a member.
 type Config struct {
-	ID      string
-	Addr    netip.AddrPort // to advertise
-	Meta    Meta           // the cluster and epoch (generation of its store), which all members must share
-	Keys    [][]byte       // AES keys; the first one encrypts, all decrypt
-	Network Network
-	Layer   Layer
-	Log     *slog.Logger
+	ID       string
+	Addr     netip.AddrPort // to advertise
+	Meta     Meta           // the cluster and epoch (generation of its store), which all members must share
+	Protocol int            // of this release, which all members must share too
+	Keys     [][]byte       // AES keys; the first one encrypts, all decrypt
+	Network  Network
+	Layer    Layer
+	Log      *slog.Logger
 }
 
 // Timings. Members probe each other in a random order, so a dead host misses a probe after about one interval, and
@@ -124,8 +125,8 @@ func (g *Gossip) listConfig() *memberlist.Config {
 	c.BindPort = int(g.cfg.Addr.Port())
 	c.Keyring = g.keyring
 
-	// The label is authenticated in every packet and stream, so those from another epoch are dropped unread.
-	c.Label = g.cfg.Meta.Cluster + "/" + g.cfg.Meta.Epoch
+	// The label is authenticated in every packet and stream, so those from another epoch or protocol are dropped unread.
+	c.Label = fmt.Sprintf("%s/%s/%d", g.cfg.Meta.Cluster, g.cfg.Meta.Epoch, g.cfg.Protocol)
 	// newFabric adapts the Network to memberlist. g.grace returns the extra time that a busy member gets to answer,
 	// which is zero for up to ten members.
 	c.Transport = newFabric(g.life, g.cfg.Network, g.cfg.Addr, c.Label, g.grace)

@@ -27,7 +27,6 @@ type wire struct {
 
 	late    atomic.Int64 // how long each packet and each answer on a stream takes
 	packets atomic.Int64
-	older   string // the member whose release needs the label
 }
 
 func newWire() *wire {
@@ -119,7 +118,6 @@ func (c lateConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-func (e *end) TakesBare(id string) bool { return id != e.wire.older }
 func (e *end) Acknowledges(string) bool { return true } // a cut line has no stream
 
 func (e *end) Streams() net.Listener   { return streamEnd{e} }
@@ -128,7 +126,7 @@ func (e *end) Packets() net.PacketConn { return packetEnd{e} }
 func (e *end) DetouredPackets() <-chan []byte { return nil }
 
 func (e *end) SendPacket(id string, addr netip.AddrPort, packet []byte) error {
-	if _, label, _ := memberlist.RemoveLabelHeaderFromPacket(packet); (label == "") != e.TakesBare(id) {
+	if _, label, _ := memberlist.RemoveLabelHeaderFromPacket(packet); label != "" {
 		return fmt.Errorf("the label for %s is %q", id, label)
 	}
 
@@ -448,11 +446,10 @@ func TestStrangersStayOut(t *testing.T) {
 	})
 }
 
-// TestPacketsWithoutLabel: the wire carries a label only to an earlier release, and yet another epoch gets no answer.
+// TestPacketsWithoutLabel: the wire carries no label, and yet another epoch gets no answer.
 func TestPacketsWithoutLabel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWire()
-		w.older = idOf(3)
 
 		var ms []*member
 		for i, epoch := range []string{"1.a", "1.a", "1.a", "2.b"} {

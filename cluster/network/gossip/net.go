@@ -24,15 +24,13 @@ type Network interface {
 	DetouredPackets() <-chan []byte
 	// SendPacket sends a packet to the node id, expected at addr. Private addresses are not unique.
 	SendPacket(id string, addr netip.AddrPort, packet []byte) error
-	// TakesBare reports whether a node's version of minictl accepts packets without memberlist's label header.
-	TakesBare(id string) bool
 	// Acknowledges reports whether a node's kernel is known to acknowledge the data sent on streams to the node.
 	Acknowledges(id string) bool
 }
 
 // fabric adapts a Network to memberlist.
 //
-// memberlist's label header (the cluster and epoch) is more than a quarter of a probe's size. So the sender strips the
+// memberlist's label header (the cluster, epoch and protocol) is more than a quarter of a probe's size. So the sender strips the
 // label, and the receiver inserts its own. Decryption authenticates the label, and fails if the two labels differ.
 type fabric struct {
 	life    context.Context // ends dials
@@ -136,7 +134,7 @@ func (f *fabric) WriteToAddress(b []byte, a memberlist.Address) (time.Time, erro
 		return time.Time{}, fmt.Errorf("send gossip packet: %w", err)
 	}
 
-	if bare, _, err := memberlist.RemoveLabelHeaderFromPacket(b); err == nil && f.net.TakesBare(a.Name) {
+	if bare, _, err := memberlist.RemoveLabelHeaderFromPacket(b); err == nil {
 		b = bare
 	}
 	return time.Now(), f.net.SendPacket(a.Name, to, b)

@@ -78,7 +78,11 @@ type entry struct {
 	addr      netip.AddrPort     // where gossip last listed it
 	confirmed netip.AddrPort     // the last address on which gossip and its node record have agreed
 	stop      context.CancelFunc // ends its probes
+
+	otherProtocolAt time.Time // when its daemon last showed another protocol; zero if that daemon is known to be gone
 }
+
+func (en *entry) hasOtherProtocol() bool { return time.Since(en.otherProtocolAt) < otherProtocolTTL }
 
 // New returns a Monitor, which must be Run.
 func New(net Network, log *slog.Logger) *Monitor {
@@ -238,6 +242,40 @@ func (m *Monitor) Answered(id node.ID) {
 	}
 }
 
+// Spoke records whether a member's daemon has shown another protocol in an authenticated handshake. While it does, the member is
+// DaemonDown.
+func (m *Monitor) Spoke(id node.ID, otherProtocol bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+
+	en := m.members[id]
+	if en == nil {
+		return
+	}
+	if !otherProtocol {
+		en.otherProtocolAt = time.Time{}
+		return
+	}
+
+	if !en.hasOtherProtocol() {
+		m.log.Warn("a member's daemon has another protocol: see `minictl cluster status`", "node", id, "name", en.node.Name)
+	}
+	en.otherProtocolAt = time.Now()
+	if en.state == node.Down {
+		m.judge(en, evidence{answer: daemon})
+		m.startProbes(en, probeTimeout)
+	}
+}
+
+// HasOtherProtocol reports whether a member's daemon runs, and has another protocol.
+func (m *Monitor) HasOtherProtocol(id node.ID) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+
+	en := m.members[id]
+	return en != nil && en.state == node.DaemonDown && en.hasOtherProtocol()
+}
+
 // MarkAbsentDown marks all members that are not alive as down, except the expected members. A host calls it after an
 // absence, when it cannot know whether the other hosts have rebooted.
 func (m *Monitor) MarkAbsentDown(expected ...node.Node) {
@@ -278,12 +316,16 @@ func (m *Monitor) probe(ctx context.Context, en *entry, first bool) (next time.D
 	n, was := en.node, en.verdict
 	m.mu.Unlock()
 
+	began := time.Now()
 	e := m.gather(ctx, n, was.state.Alive(), first)
 
 	m.mu.Lock()
 	if ctx.Err() != nil { // newer evidence has overtaken the probe
 		m.mu.Unlock()
 		return 0, false
+	}
+	if e.portClosed && en.otherProtocolAt.Before(began) {
+		en.otherProtocolAt = time.Time{}
 	}
 	m.judge(en, e)
 	v := en.verdict
@@ -297,7 +339,7 @@ func (m *Monitor) probe(ctx context.Context, en *entry, first bool) (next time.D
 
 // judge applies evidence together with what gossip says. The caller holds m.mu.
 func (m *Monitor) judge(en *entry, e evidence) {
-	e.offline, e.listed = m.offline, en.listed
+	e.offline, e.listed, e.otherProtocol = m.offline, en.listed, en.hasOtherProtocol()
 	e.failoverDelay = m.failoverDelay
 	m.set(en, en.next(e, time.Now()))
 }

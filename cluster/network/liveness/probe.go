@@ -55,7 +55,8 @@ func (m *Monitor) gather(ctx context.Context, n node.Node, alive, first bool) ev
 	if alive {
 		e.answer = m.askDaemon(ctx, n.ID, first)
 	} else {
-		e.answer = answerOf(m.net.Probe(ctx, n.ID, probeTimeout, probeTimeout))
+		err := m.net.Probe(ctx, n.ID, probeTimeout, probeTimeout)
+		e.answer, e.portClosed = answerOf(err), errors.Is(err, syscall.ECONNREFUSED)
 	}
 
 	if n.DialOut { // the member accepts no connections, so other signs must show whether its host is up

@@ -18,6 +18,9 @@ const (
 	// dropGrace is how long the connections to a hung daemon stay open. If all members reconnected, the daemon would
 	// only get busier.
 	dropGrace = 5 * time.Second
+	// otherProtocolTTL is how long a handshake with a daemon of another protocol counts. Gossip's retries, and those of a dial-out
+	// host's link, repeat the handshake sooner.
+	otherProtocolTTL = 12 * time.Second
 )
 
 // answer is the result of a probe.
@@ -37,8 +40,11 @@ type evidence struct {
 	offline bool // this host's own port is closed
 	listed  bool // gossip lists the member as alive
 	answer  answer
-	dialOut bool
-	Detour  // if dialOut
+	// otherProtocol is set if the member's daemon has lately shown, authenticated, that it has another protocol.
+	otherProtocol bool
+	portClosed    bool // the host has refused the probe's connection
+	dialOut       bool
+	Detour        // if dialOut
 
 	failoverDelay time.Duration // how long to wait for a silent member before its containers are replaced
 }
@@ -52,9 +58,11 @@ type Detour struct {
 	Pong     bool // the member answers these pings
 }
 
-// onlyHost reports whether the member's host answers without its daemon.
+// onlyHost reports whether the member's host answers without a daemon that this host can talk to.
 func (e evidence) onlyHost() bool {
 	switch {
+	case e.otherProtocol: // a dial-out member's link is refused, so its silence means nothing
+		return e.answer != silence || e.dialOut
 	case e.answer != silence || !e.dialOut:
 		return e.answer == kernel
 	case e.TooEarly: // silence proves nothing yet, so assume that the host is up
@@ -91,6 +99,8 @@ func (v verdict) next(e evidence, now time.Time) verdict {
 		return verdict{state: node.Up, since: now}
 	case v.state.Alive():
 		return v.unlisted(e, now)
+	case e.otherProtocol && e.onlyHost(): // even if it was down: an authenticated daemon proves that this is the member's host
+		return verdict{state: node.DaemonDown, since: now, restarted: true, drop: !v.lost.IsZero()}
 	case v.mayReturnWithoutDaemon():
 		return v.afterSilence(e, now)
 	case v.final || e.answer == notAsked:
@@ -122,7 +132,7 @@ func (v verdict) unlisted(e evidence, now time.Time) verdict {
 	switch {
 	case e.offline:
 		return verdict{state: node.DaemonDown, since: now}
-	case e.answer != notAsked && e.answer != daemon:
+	case e.otherProtocol, e.answer != notAsked && e.answer != daemon:
 		// The probe found no daemon that could be this member's, so the member is not merely busy.
 	case v.state == node.Up:
 		return verdict{state: node.Busy, since: now}

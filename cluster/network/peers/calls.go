@@ -2,8 +2,11 @@ package peers
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"net"
+
+	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/network/rpc"
@@ -53,14 +56,23 @@ func (s *Session) find(name string) (rpc.Handler, error) {
 	return rpc.Handler{}, rpc.ErrStarting
 }
 
+// refuseJoin answers every call of a joining host that has another protocol.
+func (s *Session) refuseJoin(string) (rpc.Handler, error) {
+	return rpc.Handler{}, errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
+		"this cluster runs minictl %s, and this host another release: install minictl %[1]s on this host, and join again", s.peers.cfg.Version))
+}
+
 // serve answers a protocol's calls until the session ends.
 func (s *Session) serve(protocol transport.Protocol) {
 	cfg := rpc.ServerConfig{
 		Log: s.peers.log, Find: s.Calls[protocol].Find, Member: s.peers.local.Node, Strangers: protocol == transport.Join,
 		Peer: func(conn net.Conn) node.ID { return node.ID(conn.(*transport.Conn).Peer) },
 	}
-	if protocol == transport.RPC {
+	switch protocol {
+	case transport.RPC:
 		cfg.Find = s.find
+	case transport.RefusedJoin:
+		cfg.Find, cfg.Strangers = s.refuseJoin, true
 	}
 
 	server := rpc.NewServer(cfg)

@@ -22,8 +22,10 @@ import (
 
 // Config configures Peers.
 type Config struct {
-	Network transport.Network
-	Log     *slog.Logger
+	Network  transport.Network
+	Log      *slog.Logger
+	Version  string // of this minictl
+	Protocol int    // which the other members must share
 }
 
 // Peers connects this host to the other members. It outlives its sessions, each of which is one opening of the control

@@ -94,7 +94,7 @@ func (ps *Peers) IsClone(id node.ID, addr netip.AddrPort) bool {
 	return id == ps.local.Self().ID || ok && up != addr && recorded != addr
 }
 
-// Answers reports whether a daemon with a member's key answers now, in whatever epoch.
+// Answers reports whether a daemon with a member's key answers now, in whatever epoch and release.
 func (ps *Peers) Answers(ctx context.Context, id node.ID) bool {
 	s := ps.Session()
 	if s == nil || id == s.self {
@@ -107,7 +107,7 @@ func (ps *Peers) Answers(ctx context.Context, id node.ID) bool {
 		conn.Close()
 	}
 	_, refuses := errors.AsType[transport.Refusal](err)
-	return err == nil || refuses
+	return err == nil || refuses || errors.Is(err, transport.ErrOtherRelease)
 }
 
 // checkMoves implements transport.Config.Replaced. Moves counts how often another machine has replaced a member's host,

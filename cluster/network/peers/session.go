@@ -68,8 +68,9 @@ func (ps *Peers) Listen(ctx context.Context, cred *identity.Credentials, service
 		Log:         ps.log,
 		Network:     ps.cfg.Network,
 		Detour:      detour{ps, links},
-		Release:     node.Describe(st.Self).Protocol,
-		Encrypted:   func() bool { return ps.local.Self().Tunnel.Encrypted },
+		Release:     ps.cfg.Protocol,
+		Version:     ps.cfg.Version,
+		Spoke:       func(id string, protocol int) { ps.Liveness.Spoke(node.ID(id), protocol != ps.cfg.Protocol) },
 		Met:         ps.sighted,
 		Untrusted:   services.Untrusted,
 		Refused:     ps.refused,
@@ -102,10 +103,11 @@ func (ps *Peers) Listen(ctx context.Context, cred *identity.Credentials, service
 	for protocol := range s.Calls {
 		s.serve(protocol)
 	}
+	s.serve(transport.RefusedJoin)
 	s.wg.Go(func() { services.Raft(tr.Listener(transport.Raft)) })
 
 	s.Gossip, err = gossip.Start(gossip.Config{
-		ID: string(st.Self.ID), Addr: gossipAddr(st.Self), Keys: st.Keys,
+		ID: string(st.Self.ID), Addr: gossipAddr(st.Self), Keys: st.Keys, Protocol: ps.cfg.Protocol,
 		Meta:    gossip.Meta{Cluster: st.Cluster, Epoch: st.Epoch, Name: st.Self.Name, Version: st.Self.Version},
 		Network: network{tr}, Layer: layer{services.Digests, ps}, Log: ps.cfg.Log.With("component", "gossip"),
 	})
@@ -169,11 +171,6 @@ func (d directory) Address(id string) (netip.AddrPort, bool) { return d.peers.ad
 
 func (d directory) Recorded(id string) (netip.AddrPort, bool) { return d.peers.recorded(node.ID(id)) }
 
-func (d directory) Shares(id string) bool {
-	n, _ := d.peers.local.Node(node.ID(id))
-	return n.Supports(node.FeatureSharedConnection)
-}
-
 func (d directory) Authorize(ctx context.Context, id string, addr netip.AddrPort) error {
 	if err := d.member(ctx, node.ID(id)); err != nil {
 		return err
@@ -189,11 +186,6 @@ func (d directory) Authorize(ctx context.Context, id string, addr netip.AddrPort
 
 // network implements gossip.Network with the transport.
 type network struct{ *transport.Transport }
-
-// TakesBare reports whether a node accepts gossip packets without memberlist's label header. It checks for a shared
-// (multiplexed) connection, because only versions of minictl that accept such packets open one. The node's record would
-// be wrong for a while after a downgrade, and reading it may wait for the disk.
-func (n network) TakesBare(id string) bool { return n.Connected(id) }
 
 func (n network) Dial(ctx context.Context, id, addr string) (net.Conn, error) {
 	return n.OpenAddr(ctx, id, addr, transport.Gossip)

@@ -2,6 +2,7 @@ package reverse
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"time"
 
@@ -31,6 +32,8 @@ func (ls *Links) keep(ctx context.Context, gone <-chan struct{}, port Port, id n
 		switch {
 		case lasted > redialMax: // the link has worked for a while, so redial quickly
 			backoff.Max = redialMin
+		case errors.Is(err, transport.ErrOtherRelease): // the member is about to switch, or this host is
+			backoff.Max = redialMax
 		case ls.member(id).DialOut:
 			backoff.Max = redialLAN
 		case errdefs.IsPermissionDenied(err):

@@ -5,7 +5,8 @@
 // the server verifies that the client is a current member.
 //
 // After the handshake the client presents its Fence: cluster and epoch. A host from another cluster or epoch is
-// rejected with an explanation. A member from another epoch may only use Rejoin and Link.
+// rejected with an explanation. A member from another epoch may only use Rejoin and Link. A daemon with another
+// protocol number may use nothing; see release.go.
 //
 // Calls, streams and gossip's exchanges share one kept connection for each pair of members; see Open.
 //

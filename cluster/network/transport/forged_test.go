@@ -91,7 +91,7 @@ func TestForgedIdentity(t *testing.T) {
 func TestRenewProtocol(t *testing.T) {
 	peers, epoch := book{}, fence.Fence{Cluster: "c", Epoch: "1.a"}
 	b, bID := member(t, authority(t), epoch, peers)
-	slept, sleptID := member(t, authority(t), fence.Fence{Cluster: "c", Epoch: "0.x"}, peers)
+	slept, sleptID := member(t, authority(t), epoch, peers)
 	untrusted := make(chan string, 4)
 	slept.cfg.Untrusted = func(node string) { untrusted <- node }
 	if _, err := slept.Dial(t.Context(), bID, RPC); err == nil {
@@ -150,34 +150,4 @@ func TestClock(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.Close()
-}
-
-// TestAnotherRelease: what a host of another release speaks is refused with a sentence, and what it says beyond what this
-// one knows is no obstacle.
-func TestAnotherRelease(t *testing.T) {
-	ca, peers, epoch := authority(t), book{}, fence.Fence{Cluster: "c", Epoch: "1.a"}
-	a, _ := member(t, ca, epoch, peers)
-	b, bID := member(t, ca, epoch, peers)
-	for _, p := range []Protocol{"minictl-rpc/2", "minictl-raft/2"} {
-		_, err := a.Dial(t.Context(), bID, p)
-		if err == nil || !strings.Contains(err.Error(), "upgrade minictl on the older") || !strings.Contains(err.Error(), string(p)) {
-			t.Errorf("%s: %v", p, err)
-		}
-	}
-
-	conn, err := tls.Dial("tcp", b.Addr().String(), a.clientConfig(bID, RPC))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-
-	if err := writeFrame(conn, map[string]any{"cluster": "c", "epoch": "1.a", "release": 7}); err != nil {
-		t.Fatal(err)
-	}
-
-	go b.Listener(RPC).Accept()
-	var got answer
-	if err := readFrame(conn, &got); err != nil || got.Refused != "" {
-		t.Errorf("%+v, %v", got, err)
-	}
 }

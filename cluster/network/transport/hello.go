@@ -25,7 +25,6 @@ type hello struct {
 	Release int    `json:"protocol,omitempty"` // the protocol number of its version of minictl
 	Run     string `json:"run,omitempty"`      // random, and new each time the client opens its port
 	Moves   int    `json:"moves,omitempty"`    // how often another machine has replaced this member
-	Terse   bool   `json:"terse,omitempty"`    // the client offers to compress repeated writes
 
 	Inquiry *machine.Inquiry `json:"inquiry,omitempty"` // set if the client only asks whether it is a clone
 }
@@ -40,7 +39,6 @@ type answer struct {
 	Addr    netip.AddrPort `json:"addr,omitzero"`      // the server's, sent with Fence
 	Release int            `json:"protocol,omitempty"` // as in hello, for the server
 	Moves   int            `json:"moves,omitempty"`    // as in hello, for the server
-	Terse   bool           `json:"terse,omitempty"`    // the server agrees to compress; an older minictl does not
 	Reply   machine.Reply  `json:"reply,omitzero"`     // to an inquiry
 }
 
@@ -55,13 +53,12 @@ type Refusal struct {
 func (r Refusal) Error() string { return r.Reason + ": " + errdefs.ErrPermissionDenied.Error() }
 func (r Refusal) Unwrap() error { return errdefs.ErrPermissionDenied }
 
-// refusal converts the answer to a Refusal, and strips the error classes from its text. Protocol 3 has no field Copy,
-// and marks a clone only in that text.
+// refusal converts the answer to a Refusal, and strips the error classes from its text.
 func (a answer) refusal() Refusal {
 	reason := strings.TrimSuffix(sanitize.Line(a.Refused), ": "+errdefs.ErrPermissionDenied.Error())
-	reason, named := strings.CutSuffix(reason, ": "+ErrCopy.Error())
+	reason = strings.TrimSuffix(reason, ": "+ErrCopy.Error())
 
-	return Refusal{Reason: reason, Copy: a.Copy || named, Removed: a.Removed, LeftOut: a.LeftOut}
+	return Refusal{Reason: reason, Copy: a.Copy, Removed: a.Removed, LeftOut: a.LeftOut}
 }
 
 // ErrFenced matches a refusal that is only due to the epoch. The refused host is still a member and can rejoin.

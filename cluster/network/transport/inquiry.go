@@ -8,16 +8,14 @@ import (
 	"net/netip"
 
 	"github.com/minictl/minictl/cluster/data/machine"
+	"github.com/minictl/minictl/cluster/data/node"
 )
 
 // A clone is a machine that was started from a copy of a member's disk, and so has the member's key. A machine that may
 // be one sends an inquiry: it asks the members whether it is the real member, without connecting as that member.
 
 // Inquire sends q, a possible clone's inquiry, to the node id at addr. This host's port may be closed. Of cfg it uses
-// Addr, Credentials, Fence, Network and Release. Both ends authenticate by key, so an old disk's certificate works.
-//
-// An older minictl treats the inquiry as an ordinary handshake. It detects a clone only if the original is behind NAT
-// and keeps a connection (a link) open to it.
+// Addr, Credentials, Fence and Network. Both ends authenticate by key, so an old disk's certificate works.
 func Inquire(ctx context.Context, cfg Config, id string, addr netip.AddrPort, q machine.Inquiry) (machine.Reply, error) {
 	conn, err := cfg.Network.Dial(ctx, cfg.Addr.Addr(), addr.String())
 	if err != nil {
@@ -29,7 +27,7 @@ func Inquire(ctx context.Context, cfg Config, id string, addr netip.AddrPort, q 
 	t := Transport{cfg: cfg}
 	t.cred.Store(cfg.Credentials)
 	tc := tls.Client(conn, t.clientConfig(id, Renew)) // Renew is a protocol that checks keys, and not the CA
-	if err := writeFrame(tc, hello{Fence: cfg.Fence, Release: cfg.Release, Inquiry: &q}); err != nil {
+	if err := writeFrame(tc, hello{Fence: cfg.Fence, Release: node.Protocol, Inquiry: &q}); err != nil {
 		return machine.Reply{}, err
 	}
 
@@ -37,8 +35,8 @@ func Inquire(ctx context.Context, cfg Config, id string, addr netip.AddrPort, q 
 	if err := readFrame(tc, &a); err != nil {
 		return machine.Reply{}, err
 	}
-	if a.refusal().Copy {
-		a.Reply.Ruling = machine.Taken // refused as a clone, so another daemon with this key is running
+	if a.Release != node.Protocol {
+		return unsure(), nil
 	}
 	return a.Reply, nil
 }

@@ -20,9 +20,8 @@ import (
 // their handshakes would keep it busy for good. So two members keep one connection, whichever of them has dialled it, and a
 // caller that gives up ends only its stream.
 
-// streamed are the protocols of a shared connection's streams. A stream's first byte is an index into them. Raft has
-// its own connections, and is listed only because minictl 0.2.0 resends late heartbeats on the shared one.
-var streamed = []Protocol{RPC, Gossip, Raft}
+// streamed are the protocols of a shared connection's streams. A stream's first byte is an index into them.
+var streamed = []Protocol{RPC, Gossip}
 
 const (
 	maxStreams = 4096
@@ -45,8 +44,7 @@ type sharedDial struct {
 	err    error
 }
 
-// Open opens a stream to a member. It dials only if they have no connection. A member of an earlier release shares none, and
-// is dialled each time.
+// Open opens a stream to a member. It dials only if they have no connection.
 func (t *Transport) Open(ctx context.Context, id string, p Protocol) (*Conn, error) {
 	to, err := t.routeTo(id)
 	if err != nil {
@@ -64,9 +62,6 @@ func (t *Transport) OpenAddr(ctx context.Context, id, addr string, p Protocol) (
 // open opens a stream along a route, which is a node's ID with the one or two addresses at which it is expected.
 func (t *Transport) open(ctx context.Context, to route, p Protocol) (*Conn, error) {
 	s := t.sharedOn(to)
-	if s == nil && !t.cfg.Peers.Shares(to.id) {
-		return t.dial(ctx, to, p)
-	}
 
 	// A dial from before the call may have missed the member's return, so its failure does not count.
 	for asked := time.Now(); s == nil; {
@@ -238,7 +233,7 @@ func (t *Transport) serveStream(on *shared, stream net.Conn) {
 
 	c := &Conn{Conn: stream, Peer: on.conn.Peer, below: stream, protocol: streamed[first[0]], owner: t}
 
-	// RPC and raft check the caller's rights themselves. For gossip, the check is made here.
+	// RPC checks the caller's rights itself. For gossip, the check is made here.
 	if c.protocol == Gossip && errdefs.IsPermissionDenied(t.reauthorize(ctx, on.conn)) {
 		on.Close()
 		return
@@ -266,13 +261,6 @@ func (t *Transport) sharedWith(id string) *shared {
 		return nil
 	}
 	return t.sharedOn(to)
-}
-
-// Connected reports whether a member shares a connection with this host. It does not consult Peers.
-func (t *Transport) Connected(id string) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return slices.ContainsFunc(t.shared[id], func(s *shared) bool { return !s.Closed() })
 }
 
 // Ping returns nil once a member's daemon has answered on their connection, and fails at once if they have none.

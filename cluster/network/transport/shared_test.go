@@ -26,25 +26,22 @@ import (
 type lan struct {
 	*memnet.Net
 	ca    *identity.Authority
-	peers releases
+	peers cloneBook
 	dials atomic.Int32
 }
 
-// releases is a book in which all hosts may be of an earlier release.
-type releases struct {
+// cloneBook is a book in which everybody is a member, except for one clone.
+type cloneBook struct {
 	book
-	old   bool
 	clone atomic.Value // the netip.AddrPort at which one is known
 }
 
-func (r *releases) Authorize(_ context.Context, _ string, addr netip.AddrPort) error {
+func (r *cloneBook) Authorize(_ context.Context, _ string, addr netip.AddrPort) error {
 	if r.clone.Load() == addr {
 		return errors.Join(ErrCopy, errdefs.ErrPermissionDenied)
 	}
 	return nil
 }
-
-func (r *releases) Shares(string) bool { return !r.old }
 
 type counted struct {
 	Network
@@ -59,7 +56,7 @@ func (c counted) Dial(ctx context.Context, from netip.Addr, to string) (net.Conn
 func withPair(t *testing.T, test func(t *testing.T, l *lan, a, b *Transport)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		l := &lan{Net: memnet.New(), ca: authority(t), peers: releases{book: book{}}}
+		l := &lan{Net: memnet.New(), ca: authority(t), peers: cloneBook{book: book{}}}
 		a, b := l.listen(t, "10.0.0.1:7946", credentials(t, l.ca, l.ca)), l.listen(t, "10.0.0.2:7946", credentials(t, l.ca, l.ca))
 		l.peers.book[a.id()], l.peers.book[b.id()] = a.Addr(), b.Addr()
 
@@ -164,19 +161,6 @@ func TestGivingUpNeverDials(t *testing.T) {
 		}
 
 		if greet(t, a, b, RPC); l.dials.Load() != 1 {
-			t.Errorf("%d dials", l.dials.Load())
-		}
-	})
-}
-
-func TestAnEarlierReleaseIsDialledEachTime(t *testing.T) {
-	withPair(t, func(t *testing.T, l *lan, a, b *Transport) {
-		l.peers.old = true
-		for _, p := range streamed {
-			greet(t, a, b, p)
-		}
-
-		if l.dials.Load() != int32(len(streamed)) || !a.Heard(b.id()).IsZero() {
 			t.Errorf("%d dials", l.dials.Load())
 		}
 	})

@@ -2,15 +2,12 @@ package transport
 
 import (
 	"bytes"
-	"crypto/tls"
 	"io"
 	"net"
 	"testing"
 	"testing/iotest"
 
 	"pgregory.net/rapid"
-
-	"github.com/minictl/minictl/cluster/data/fence"
 )
 
 // recorded is a connection that reads what was written to it.
@@ -42,36 +39,4 @@ func TestTerseCarriesAnyWrites(t *testing.T) {
 			t.Fatalf("read %d bytes of %d, or others: %v", len(got), len(want), err)
 		}
 	})
-}
-
-// An earlier release makes no offer, and gets its bytes as they are.
-func TestEarlierReleaseIsNotAnsweredTersely(t *testing.T) {
-	ca, peers, epoch := authority(t), book{}, fence.Fence{Cluster: "c", Epoch: "1.a"}
-	a, _ := member(t, ca, epoch, peers)
-	b, bID := member(t, ca, epoch, peers)
-
-	out, err := tls.Dial("tcp", b.Addr().String(), a.clientConfig(bID, Raft))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer out.Close()
-
-	var reply answer
-	if err := writeFrame(out, hello{Fence: epoch}); err != nil {
-		t.Fatal(err)
-	}
-	if err := readFrame(out, &reply); err != nil || reply.Terse {
-		t.Fatalf("%+v, %v", reply, err)
-	}
-
-	in, err := b.Listener(Raft).Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
-	io.WriteString(in, "hello")
-	in.Close()
-
-	if got, _ := io.ReadAll(out); string(got) != "hello" {
-		t.Errorf("read %q", got)
-	}
 }

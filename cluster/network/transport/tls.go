@@ -10,12 +10,12 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster/data/identity"
+	"github.com/minictl/minictl/cluster/data/node"
 )
 
 // ErrForeign means that the server's CA is not the one that the join token names.
@@ -37,7 +37,7 @@ func (t *Transport) serverConfig() *tls.Config {
 
 	base.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		for _, name := range hello.SupportedProtos {
-			p := Protocol(name)
+			p := t.protocolOf(name)
 			if _, known := t.listeners[p]; !known {
 				continue
 			}
@@ -46,7 +46,7 @@ func (t *Transport) serverConfig() *tls.Config {
 			c.GetConfigForClient = nil
 			c.NextProtos = []string{name}
 			switch p {
-			case Join: // a joining host has no certificate yet; its token authenticates it later
+			case Join, RefusedJoin: // a joining host has no certificate yet; its token authenticates it later
 			case Rejoin, Renew, Link: // these must work for a member whose certificate is from another CA
 				c.ClientAuth = tls.RequireAnyClientCert // authenticated by its key alone
 			default:
@@ -110,15 +110,6 @@ func checkKey(s tls.ConnectionState, id string) error {
 	return nil
 }
 
-// otherRelease explains a failed protocol negotiation (RFC 7301, alert 120).
-func otherRelease(p Protocol, err error) error {
-	if !strings.Contains(err.Error(), "no application protocol") {
-		return err
-	}
-	return fmt.Errorf("it does not speak %s, so it is of another release: upgrade minictl on the older of the two hosts: %w: %w",
-		p, err, errdefs.ErrNotImplemented)
-}
-
 // joinDialTimeout outlasts two lost SYNs, and lets a join to a host that drops packets fail within five seconds.
 const joinDialTimeout = 3500 * time.Millisecond
 
@@ -138,14 +129,17 @@ func DialJoin(ctx context.Context, w Network, addr string, digest [32]byte) (net
 
 	tc := tls.Client(conn, &tls.Config{
 		MinVersion: tls.VersionTLS13,
-		NextProtos: []string{string(Join)},
+		NextProtos: []string{joinName(node.Protocol)},
 		// The usual verification needs a root and a name, and there is only a digest to go by: VerifyConnection does it.
 		InsecureSkipVerify: true,
 		VerifyConnection:   func(cs tls.ConnectionState) error { return verifyDigest(cs.PeerCertificates, digest) },
 	})
 	if err := tc.HandshakeContext(ctx); err != nil {
 		conn.Close()
-		return nil, fmt.Errorf("dial %s: %w: %w", addr, otherRelease(Join, err), errdefs.ErrUnavailable)
+		if isUnknownProtocol(err) {
+			err = ErrOtherRelease
+		}
+		return nil, fmt.Errorf("dial %s: %w: %w", addr, err, errdefs.ErrUnavailable)
 	}
 	return tc, nil
 }
@@ -169,7 +163,7 @@ func Probe(ctx context.Context, w Network, from netip.Addr, addr string, toConne
 	defer context.AfterFunc(answer, func() { conn.Close() })()
 
 	// This is no TLS record, so a daemon hangs up at once. A handshake would load a host that all members probe because it is slow.
-	if _, err := conn.Write([]byte("probe")); err == nil {
+	if _, err := conn.Write(probeBytes(node.Protocol)); err == nil {
 		_, _ = conn.Read(make([]byte, 1))
 	}
 	if answer.Err() != nil {

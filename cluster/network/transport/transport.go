@@ -33,16 +33,19 @@ import (
 // Protocol is the ALPN name of what a connection carries.
 type Protocol string
 
-// The protocols. Their numbers change when an old and a new host could not understand each other.
+// The protocols. Their names never change, so that any two releases get as far as the hello, which tells them apart.
 const (
-	Shared Protocol = "minictl-shared/1" // carries the next three as streams; see Open
+	Shared Protocol = "minictl-shared/1" // carries the next two as streams; see Open
 	Gossip Protocol = "minictl-gossip/1"
-	Raft   Protocol = "minictl-raft/1"
 	RPC    Protocol = "minictl-rpc/1"
-	Join   Protocol = "minictl-join/1"
+	Raft   Protocol = "minictl-raft/1"
 	Rejoin Protocol = "minictl-rejoin/1" // for members from another epoch; by node keys alone, since either may have another CA
 	Renew  Protocol = "minictl-renew/1"  // for members with an invalid certificate; authenticated by node keys alone
 	Link   Protocol = "minictl-link/1"   // carries the others to a host that only dials out; by node keys alone, in any epoch
+
+	// A joining host sends no hello, so its ALPN name carries its release; see joinName. These two only name listeners.
+	Join        Protocol = "join"
+	RefusedJoin Protocol = "refused join" // from a host of another release
 )
 
 // byKey reports whether the two ends authenticate each other without the CA.
@@ -65,8 +68,6 @@ type Peers interface {
 	Address(id string) (netip.AddrPort, bool)
 	// Recorded returns the address in a node's record, which may be outdated but does not depend on gossip.
 	Recorded(id string) (netip.AddrPort, bool)
-	// Shares reports whether a node's release knows the protocol Shared.
-	Shares(id string) bool
 }
 
 // ErrCopy means that a host has the key of a node that is up elsewhere.
@@ -82,10 +83,11 @@ type Config struct {
 	Log         *slog.Logger
 	Network     Network // nil: Kernel
 	Detour      Detour  // reaches members behind NAT; nil: all members can be dialled
-	Release     int     // the protocol number of this version of minictl; see node.Node.Protocol
+	Release     int     // the protocol number that peers must share; 0: node.Protocol
+	Version     string  // of this minictl, which a peer of another release is told to install
 	Moves       int     // how often another machine has replaced this member's host; see node.Node.Moves
-	// Encrypted reports whether this host encrypts containers' traffic. Peers that send no Release cannot encrypt.
-	Encrypted func() bool
+	// Spoke is called after each hello and each answer to one, with the protocol number of the node that has sent it.
+	Spoke func(node string, release int)
 	// Met is called for a member in another epoch, with its listening address.
 	Met func(node string, theirs fence.Fence, addr netip.AddrPort)
 	// Untrusted is called when either end rejects the other's certificate. node is empty for an incoming connection.
@@ -125,6 +127,7 @@ func Listen(ctx context.Context, cfg Config) (*Transport, error) {
 	if cfg.Network == nil {
 		cfg.Network = Kernel{}
 	}
+	cfg.Release = cmp.Or(cfg.Release, node.Protocol)
 
 	tcp, udp, err := cfg.Network.Listen(ctx, cfg.Addr)
 	if err != nil {
@@ -145,7 +148,7 @@ func Listen(ctx context.Context, cfg Config) (*Transport, error) {
 
 	t.cred.Store(cfg.Credentials)
 	t.fence.Store(&cfg.Fence)
-	for _, p := range []Protocol{Shared, Gossip, Raft, RPC, Join, Rejoin, Renew, Link} {
+	for _, p := range []Protocol{Shared, Gossip, Raft, RPC, Join, RefusedJoin, Rejoin, Renew, Link} {
 		t.listeners[p] = connqueue.New(tcp.Addr())
 	}
 
@@ -222,6 +225,9 @@ func (t *Transport) serve(conn net.Conn) {
 	if err := tc.HandshakeContext(ctx); err != nil {
 		// Anybody can open a connection; that is nothing an operator acts upon.
 		t.cfg.Log.Debug("refused cluster connection", "remote", conn.RemoteAddr().String(), "err", err)
+		if t.isProbeOfOtherRelease(err) {
+			_, _ = io.Copy(io.Discard, conn) // until the caller gives up, or the deadline
+		}
 		conn.Close()
 		// A failed Link says nothing about certificates: its caller expected another host at this private address.
 		if Protocol(tc.ConnectionState().NegotiatedProtocol) != Link {
@@ -231,11 +237,11 @@ func (t *Transport) serve(conn net.Conn) {
 	}
 
 	state := tc.ConnectionState()
-	p := Protocol(state.NegotiatedProtocol)
+	p := t.protocolOf(state.NegotiatedProtocol)
 	setKeepAlive(conn, p)
 
 	c := &Conn{Conn: tc, below: conn, protocol: p, owner: t}
-	if p != Join {
+	if !p.isJoin() {
 		c.Peer, _ = identity.IDOf(state.PeerCertificates[0].PublicKey) // verified by the handshake
 		if err := t.admit(ctx, c, p); err != nil {
 			t.cfg.Log.Log(ctx, level(err), "refused cluster connection", "node", c.Peer, "remote", conn.RemoteAddr().String(), "err", err)
@@ -245,7 +251,7 @@ func (t *Transport) serve(conn net.Conn) {
 	}
 
 	conn.SetDeadline(time.Time{})
-	joins = p == Join // counts as unauthenticated until it closes
+	joins = p.isJoin() // counts as unauthenticated until it closes
 	if !t.adopt(c) || t.deliver(ctx, c) != nil {
 		c.Close()
 	}
@@ -273,10 +279,14 @@ func (t *Transport) admit(ctx context.Context, c *Conn, p Protocol) error {
 		return err
 	}
 
+	if theirs.Release != t.cfg.Release {
+		return t.refuseRelease(c, theirs)
+	}
 	if theirs.Inquiry != nil && t.cfg.Inquired != nil {
 		return t.reply(ctx, c, *theirs.Inquiry)
 	}
 
+	t.spoke(c.Peer, theirs.Release)
 	c.Run, c.listens, c.hello = theirs.Run, theirs.Addr.String(), &theirs
 	own := *t.fence.Load()
 	relation, err, member := own.Compare(theirs.Fence), own.Check(theirs.Fence), false
@@ -286,7 +296,7 @@ func (t *Transport) admit(ctx context.Context, c *Conn, p Protocol) error {
 		member = unknown == nil
 		isLeftOut = relation == fence.Behind && errors.Is(unknown, node.ErrNotMember)
 		// Being no member outranks a wrong epoch. For a member, this clears the error if p is allowed between epochs.
-		if !member || p.crossesEpochs(theirs.Release) {
+		if !member || p.crossesEpochs() {
 			err = unknown
 		}
 		if !member && (relation == fence.Behind || relation == fence.Split) {
@@ -303,8 +313,7 @@ func (t *Transport) admit(ctx context.Context, c *Conn, p Protocol) error {
 		return fmt.Errorf("both hosts have dialled: %w", errdefs.ErrUnavailable)
 	}
 
-	// Terse agrees to compress repeated writes, such as raft's heartbeats.
-	a := answer{Release: t.cfg.Release, Moves: t.cfg.Moves, Terse: theirs.Terse && p == Raft}
+	a := answer{Release: t.cfg.Release, Moves: t.cfg.Moves}
 	if err != nil {
 		a.Refused, a.Copy = err.Error(), errors.Is(err, ErrCopy)
 		a.Removed = errors.Is(err, node.ErrNotMember)
@@ -316,7 +325,7 @@ func (t *Transport) admit(ctx context.Context, c *Conn, p Protocol) error {
 	}
 
 	err = errors.Join(err, writeFrame(c, a))
-	if a.Terse {
+	if p == Raft {
 		c.Conn = &terse{Conn: c.Conn}
 	}
 	return err
@@ -331,19 +340,10 @@ func (t *Transport) authorize(ctx context.Context, id string, theirs hello) erro
 	if err := t.checkMoves(id, theirs.Moves); err != nil && theirs.Epoch == t.fence.Load().Epoch {
 		return err
 	}
-	if err := t.checkRelease(id, theirs.Release); err != nil || t.cfg.Detour == nil {
-		return err
-	}
-	return t.cfg.Detour.CheckRun(ctx, id, theirs.Run)
-}
-
-// checkRelease keeps a release that cannot encrypt out of a cluster that does. It may have been started from an old disk.
-func (t *Transport) checkRelease(id string, release int) error {
-	if release > 0 || t.cfg.Encrypted == nil || !t.cfg.Encrypted() {
+	if t.cfg.Detour == nil {
 		return nil
 	}
-	return fmt.Errorf("this cluster is encrypted, and node %s runs a release that would send containers' packets in clear: "+
-		"upgrade its minictl: %w", id, errdefs.ErrPermissionDenied)
+	return t.cfg.Detour.CheckRun(ctx, id, theirs.Run)
 }
 
 // met reports a member in another epoch.
@@ -353,8 +353,8 @@ func (t *Transport) met(node string, theirs hello) {
 	}
 }
 
-// DialAddr opens a connection to the node id, which is expected at addr unless it takes the Detour. If a certificate is
-// rejected, greet dials again without the CA, so that both hosts learn whether their epochs differ.
+// DialAddr opens a connection to the node id, which is expected at addr unless it takes the Detour. If a certificate or
+// the protocol is rejected, greet dials again without the CA, so that both hosts learn whether their epochs or releases differ.
 func (t *Transport) DialAddr(ctx context.Context, id, addr string, p Protocol) (_ *Conn, err error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
@@ -387,7 +387,7 @@ func (t *Transport) DialAddr(ctx context.Context, id, addr string, p Protocol) (
 	c := &Conn{Conn: tc, Peer: id, below: conn, listens: addr, protocol: p, owner: t}
 	if err := tc.HandshakeContext(ctx); err != nil {
 		conn.Close()
-		if err = otherRelease(p, err); !errdefs.IsNotImplemented(err) && t.untrusted(id, p, err) {
+		if isUnknownProtocol(err) && !p.byKey() || t.untrusted(id, p, err) {
 			t.greet(ctx, id, addr)
 		}
 		return nil, fmt.Errorf("dial node %s at %s: %w: %w", id, addr, err, errdefs.ErrUnavailable)
@@ -431,7 +431,7 @@ func (t *Transport) untrusted(id string, p Protocol, err error) bool {
 
 // introduce is the client's side of admit: it sends the hello and checks the answer.
 func (t *Transport) introduce(c *Conn) error {
-	own := hello{Fence: *t.fence.Load(), Addr: t.Addr(), Release: t.cfg.Release, Run: t.run, Moves: t.cfg.Moves, Terse: c.protocol == Raft}
+	own := hello{Fence: *t.fence.Load(), Addr: t.Addr(), Release: t.cfg.Release, Run: t.run, Moves: t.cfg.Moves}
 	if err := writeFrame(c, own); err != nil {
 		return err
 	}
@@ -441,8 +441,10 @@ func (t *Transport) introduce(c *Conn) error {
 		return err
 	}
 
-	if err := t.checkRelease(c.Peer, a.Release); err != nil {
-		return err
+	// This comes first. What a daemon of another release says of this host, such as that it was removed, may be long outdated.
+	t.spoke(c.Peer, a.Release)
+	if a.Release != t.cfg.Release {
+		return t.errOtherRelease(a.Release)
 	}
 	if a.Refused != "" {
 		if a.Fence != nil {
@@ -454,7 +456,7 @@ func (t *Transport) introduce(c *Conn) error {
 		}
 		return a.refusal()
 	}
-	if own.Terse && a.Terse {
+	if c.protocol == Raft {
 		c.Conn = &terse{Conn: c.Conn}
 	}
 	// Share no connection with a machine that another has replaced. It would never need to dial this host, and so would

@@ -18,6 +18,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/data/fence"
 	"github.com/minictl/minictl/cluster/data/identity"
+	"github.com/minictl/minictl/cluster/data/node"
 )
 
 // book is the members that a host knows.
@@ -33,8 +34,6 @@ func (b book) Authorize(_ context.Context, id string, _ netip.AddrPort) error {
 func (b book) Address(id string) (netip.AddrPort, bool) { a, ok := b[id]; return a, ok }
 
 func (b book) Recorded(id string) (netip.AddrPort, bool) { return b.Address(id) }
-
-func (book) Shares(string) bool { return true }
 
 // pair of hosts, in one cluster unless told otherwise.
 func member(t *testing.T, ca *identity.Authority, epoch fence.Fence, peers book) (*Transport, string) {
@@ -176,7 +175,7 @@ func TestRefusals(t *testing.T) {
 func TestNoCertificateGetsNowhereButJoining(t *testing.T) {
 	ca, peers := authority(t), book{}
 	b, _ := member(t, ca, fence.Fence{Cluster: "c", Epoch: "1.a"}, peers)
-	for _, protos := range [][]string{{string(RPC)}, {string(Raft)}, {string(Gossip)}, {string(RPC), string(Join)}, {"h2"}, nil} {
+	for _, protos := range [][]string{{string(RPC)}, {string(Raft)}, {string(Gossip)}, {string(RPC), joinName(node.Protocol)}, {"h2"}, nil} {
 		c, err := tls.Dial("tcp", b.Addr().String(), &tls.Config{InsecureSkipVerify: true, NextProtos: protos})
 		if err == nil { // TLS 1.3 tells a client of its missing certificate after the handshake
 			_, err = c.Read(make([]byte, 1))
@@ -198,7 +197,7 @@ func TestNoCertificateGetsNowhereButJoining(t *testing.T) {
 		t.Errorf("answered %q", got)
 	}
 
-	old, err := tls.Dial("tcp", b.Addr().String(), &tls.Config{InsecureSkipVerify: true, NextProtos: []string{string(Join)}, MaxVersion: tls.VersionTLS12})
+	old, err := tls.Dial("tcp", b.Addr().String(), &tls.Config{InsecureSkipVerify: true, NextProtos: []string{joinName(node.Protocol)}, MaxVersion: tls.VersionTLS12})
 	if err == nil {
 		old.Close()
 		t.Error("TLS 1.2 was accepted")

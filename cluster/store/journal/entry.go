@@ -15,8 +15,12 @@ import (
 
 // The journal is a numbered log of transactions in etcd, Consul or ZooKeeper. This file defines its keys and values.
 
-// format is the format version that this daemon writes, and the newest that it reads.
-const format = 1
+// The versions of the journal's values, which have the same fields in both. A journal gets the second with the first write of
+// Config.FormatKey. That stops the daemons which do not know this key, and would go on writing.
+const (
+	versionOpen    = 1
+	versionGuarded = 2
+)
 
 // partSize limits one value. Consul takes 512 KiB of base64 and ZooKeeper 1 MiB, and the request also holds the head.
 const partSize = 256 << 10
@@ -137,12 +141,12 @@ func decode[T any](what string, b []byte, formatOf func(T) int) (T, error) {
 	var only struct {
 		Format int `json:"v"`
 	}
-	if err := json.Unmarshal(b, &only); err == nil && only.Format > format {
+	if err := json.Unmarshal(b, &only); err == nil && only.Format > versionGuarded {
 		return v, fmt.Errorf("read the journal's %s: a newer minictl wrote it: upgrade this host: %w", what, errdefs.ErrNotImplemented)
 	}
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.DisallowUnknownFields() // an unknown field could change the meaning
-	if err := d.Decode(&v); err != nil || formatOf(v) != format {
+	if err := d.Decode(&v); err != nil || formatOf(v) < versionOpen {
 		return v, fmt.Errorf("read the journal's %s: %.40q is none (%w): %w", what, b, errOrNone(err), errdefs.ErrDataLoss)
 	}
 	return v, nil

@@ -120,6 +120,9 @@ func (s *Store) readUpTo(ctx context.Context, h head, version uint64) error {
 		if err != nil {
 			return err
 		}
+		if err := s.checkFormat(s.formatWrittenBy(*e.Txn)); err != nil {
+			return err
+		}
 		if e.By != s.cfg.By {
 			s.rival = time.Now()
 		}
@@ -233,11 +236,15 @@ func (s *Store) append(ctx context.Context, t store.Txn) (store.Revision, error)
 
 	next := s.head
 	if next.Index == 0 {
-		next = head{Format: format, Journal: store.NewID()}
+		next = head{Format: versionOpen, Journal: store.NewID()}
+	}
+
+	if s.formatWrittenBy(t) != nil {
+		next.Format = versionGuarded
 	}
 
 	next.Index++
-	value, err := s.encodeEntry(ctx, next.Index, t)
+	value, err := s.encodeEntry(ctx, next, t)
 	if err != nil {
 		return 0, err
 	}
@@ -259,10 +266,10 @@ func (s *Store) append(ctx context.Context, t store.Txn) (store.Revision, error)
 	return s.apply(next.Journal, next.Index, t)
 }
 
-// encodeEntry returns the entry's value. It first writes a large transaction as parts under a unique name. If the entry
+// encodeEntry returns the value of h's last entry. It first writes a large transaction as parts under a unique name. If the entry
 // is never committed, the next snapshot deletes them.
-func (s *Store) encodeEntry(ctx context.Context, index uint64, t store.Txn) ([]byte, error) {
-	e := entry{Format: format, By: s.cfg.By, Txn: &store.Txn{ID: t.ID, Then: t.Then}}
+func (s *Store) encodeEntry(ctx context.Context, h head, t store.Txn) ([]byte, error) {
+	e := entry{Format: h.Format, By: s.cfg.By, Txn: &store.Txn{ID: t.ID, Then: t.Then}}
 	value, err := json.Marshal(e)
 	if err != nil || len(value) <= partSize {
 		return value, err
@@ -272,7 +279,7 @@ func (s *Store) encodeEntry(ctx context.Context, index uint64, t store.Txn) ([]b
 		return nil, err
 	}
 	e.Txn, e.Name = nil, store.NewID()
-	if e.Parts, err = s.writeParts(ctx, prefixLog, index, e.Name, body); err != nil {
+	if e.Parts, err = s.writeParts(ctx, prefixLog, h.Index, e.Name, body); err != nil {
 		return nil, err
 	}
 	return json.Marshal(e)

@@ -129,7 +129,7 @@ func (s *Store) Replace(ctx context.Context) error {
 	if ref.Parts, err = s.writeParts(ctx, prefixSnapshot, ref.Index, ref.Name, body); err != nil {
 		return s.unreachable(ctx, err)
 	}
-	if _, err := s.swap(ctx, version, head{Format: format, Journal: i.Journal, Index: i.Index, Snapshot: &ref}, KV{}); err != nil {
+	if _, err := s.swap(ctx, version, head{Format: i.Format, Journal: i.Journal, Index: i.Index, Snapshot: &ref}, KV{}); err != nil {
 		return s.unreachable(ctx, err)
 	}
 

@@ -62,6 +62,11 @@ type Config struct {
 	// Prepare sees each transaction before it is appended. Optional.
 	Prepare history.PrepareFunc
 
+	// FormatKey is the key that says which release the state belongs to. If CheckFormat returns an error for a new value of it, this
+	// host stops before that entry, and writes no more. Both are optional.
+	FormatKey   string
+	CheckFormat func(value []byte) error
+
 	SnapshotEvery int           // entries; 0: 512
 	CallTimeout   time.Duration // of one call to the store; 0: 3 s
 	Heartbeat     time.Duration // the longest time between two calls; 0: 3 s

@@ -295,7 +295,7 @@ func TestNotOurs(t *testing.T) {
 		{"another", "another cluster's log", func(_, other map[string][]byte) map[string][]byte { return other }},
 		{"set back", "was set back: it ends at entry 2, and this host knows 3", func(old, _ map[string][]byte) map[string][]byte { return old }},
 		{"newer", "upgrade this host", func(_, _ map[string][]byte) map[string][]byte {
-			return map[string][]byte{"head": []byte(`{"v":2,"news":1}`)}
+			return map[string][]byte{"head": []byte(`{"v":3,"news":1}`)}
 		}},
 		{"damaged", "data loss", func(_, _ map[string][]byte) map[string][]byte {
 			return map[string][]byte{"head": []byte(`{"v":1,`)}
@@ -345,4 +345,74 @@ func TestMissingEntry(t *testing.T) {
 	if err := b.Sync(ctx); !errdefs.IsDataLoss(err) {
 		t.Errorf("sync: %v, want data loss", err)
 	}
+}
+
+func withFormat(c *journal.Config) {
+	c.FormatKey = "format"
+	c.CheckFormat = func(value []byte) error {
+		if string(value) != "ours" {
+			return errdefs.ErrFailedPrecondition
+		}
+		return nil
+	}
+}
+
+// Releases without the format key refuse every version but 1.
+func TestFormatKeyRaisesTheVersion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, file := &journaltest.Remote{}, filepath.Join(t.TempDir(), "copy")
+		s := open(t, r, "a", often, withFormat, func(c *journal.Config) { c.File = file })
+		wantVersion := func(version int) {
+			t.Helper()
+			for range 7 {
+				put(t, s, "k", "v")
+			}
+			<-time.After(2 * time.Second)
+
+			entries, _ := r.Keys(t.Context(), "log/")
+			snapshots, _ := r.Keys(t.Context(), "snapshot/")
+			saved, _ := os.ReadFile(file)
+			values := map[string][]byte{"the copy": saved}
+			for _, key := range append(append(entries, snapshots...), "head") {
+				values[key], _, _ = r.Get(t.Context(), key)
+			}
+			for key, value := range values {
+				if !strings.HasPrefix(string(value), fmt.Sprintf(`{"v":%d,`, version)) {
+					t.Errorf("%s is %.20s, want version %d", key, value, version)
+				}
+			}
+		}
+
+		wantVersion(1)
+		put(t, s, "format", "ours")
+		if head, _, _ := r.Get(t.Context(), "head"); !strings.HasPrefix(string(head), `{"v":2,`) {
+			t.Errorf("after the first write of the key, the head is %s", head)
+		}
+		wantVersion(2)
+		want(t, open(t, r, "b", withFormat), true, "format", "ours")
+	})
+}
+
+func TestHostStopsBeforeAnotherFormat(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &journaltest.Remote{}
+		newer, byEntries := open(t, r, "a", often), open(t, r, "b", withFormat)
+		put(t, byEntries, "k", "before")
+		put(t, newer, "format", "theirs")
+		wantStopped := func(s *journal.Store) {
+			t.Helper()
+			if _, err := s.Txn(t.Context(), store.Txn{Then: []store.Op{{Key: "late"}}}); !errdefs.IsFailedPrecondition(err) {
+				t.Errorf("a write: %v", err)
+			}
+			want(t, s, false, "format", "")
+		}
+		wantStopped(byEntries)
+
+		for range 7 {
+			put(t, newer, "k", "after")
+		}
+		synctest.Wait()
+		wantStopped(open(t, r, "c", withFormat)) // it starts from the snapshot
+		want(t, byEntries, false, "k", "before")
+	})
 }

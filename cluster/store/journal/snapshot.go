@@ -30,7 +30,12 @@ const saveAfter = time.Second
 func (s *Store) image() image {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return image{Format: format, Journal: s.journal, Index: s.applied.Index(), State: s.mem.Snapshot()}
+
+	i := image{Format: versionOpen, Journal: s.journal, Index: s.applied.Index(), State: s.mem.Snapshot()}
+	if s.formatIn(i.State) != nil {
+		i.Format = versionGuarded
+	}
+	return i
 }
 
 // adopt replaces the replica with an image.
@@ -46,6 +51,9 @@ func (s *Store) adopt(i image) error {
 func (s *Store) readSnapshot(ctx context.Context, h head) error {
 	i, err := s.fetchSnapshot(ctx, h)
 	if err != nil {
+		return err
+	}
+	if err := s.checkFormat(s.formatIn(i.State)); err != nil {
 		return err
 	}
 	return s.adopt(i)
@@ -213,6 +221,16 @@ func (s *Store) saveCopy() error {
 		return fmt.Errorf("encode replica: %w", err)
 	}
 	return atomicfile.Write(s.cfg.File, b)
+}
+
+// ReadCopy returns the pairs in a host's copy on disk; see Config.File.
+func ReadCopy(file string) ([]store.Pair, error) {
+	b, err := os.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	i, err := decodeImage(b)
+	return i.State.Pairs, err
 }
 
 // loadCopy restores the replica from disk. An unreadable copy is ignored, because the journal has everything.

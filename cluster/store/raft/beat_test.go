@@ -30,11 +30,10 @@ func watchSilence(t *testing.T, b *Backend, d time.Duration) (longest time.Durat
 func TestOnlySparesHearRarely(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFabric(t)
-		f.older.Store("n7")
 		f.grow(7, MaxVoters)
 		<-time.After(spareBeat)
 
-		for id, spare := range map[string]bool{"n2": false, "n6": true, "n7": false} {
+		for id, spare := range map[string]bool{"n2": false, "n6": true, "n7": true} {
 			if got := watchSilence(t, f.host(id), time.Minute); got > spareBeat || got > beat != spare {
 				t.Errorf("%s has heard nothing for %v", id, got)
 			}

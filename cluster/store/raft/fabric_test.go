@@ -34,12 +34,12 @@ type fabric struct {
 
 	loseAnswers atomic.Int32 // every n-th forwarded transaction loses its answer
 	hung        atomic.Value // the ID of a host that takes transactions and never answers
-	older       atomic.Value // the ID of a host of an earlier release
-	flush       atomic.Int64 // how long a flush takes on every disk, as a time.Duration
-	forwarded   atomic.Int32
-	downloaded  atomic.Int64 // pairs that leaders have sent for fresh reads
-	written     atomic.Int64 // messages written to connections
-	refused     atomic.Int32 // dials that failed
+
+	flush      atomic.Int64 // how long a flush takes on every disk, as a time.Duration
+	forwarded  atomic.Int32
+	downloaded atomic.Int64 // pairs that leaders have sent for fresh reads
+	written    atomic.Int64 // messages written to connections
+	refused    atomic.Int32 // dials that failed
 }
 
 func newFabric(t testing.TB) *fabric {
@@ -100,7 +100,6 @@ func (f *fabric) start(id string, bootstrap bool) *Backend {
 	b, err := Open(context.Background(), Config{
 		Dir: filepath.Join(f.dir, id), NodeID: id, Log: testLog(f.t), Bootstrap: bootstrap,
 		Stream: &layer{f, id, l}, Forward: &forwarder{f, id},
-		Waits:         func(id string) bool { return f.older.Load() != id },
 		ObserveCommit: f.newDisk(),
 	})
 	if err != nil {

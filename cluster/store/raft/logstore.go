@@ -49,6 +49,9 @@ type logStore struct {
 	full error // set when a write found the disk full; cleared by the next stored entry
 }
 
+// anyNode makes openLog accept the file of whichever node.
+const anyNode = ""
+
 // openLog opens or creates the file and verifies all of it. Damage must surface here as an error, because raft panics
 // when it cannot read an entry later.
 //
@@ -105,7 +108,7 @@ func (l *logStore) prepare(node string) error {
 			return makeBuckets(tx, node)
 		}
 
-		if owner := root.Get([]byte(keyNode)); string(owner) != node {
+		if owner := root.Get([]byte(keyNode)); node != anyNode && string(owner) != node {
 			return fmt.Errorf("open %s: it belongs to node %q, not to %q: %w", l.path, owner, node, errdefs.ErrFailedPrecondition)
 		}
 		if root.Bucket([]byte(bucketLog)) == nil || root.Bucket([]byte(bucketStable)) == nil {

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -43,11 +44,8 @@ type Config struct {
 	// CheckFollower must return nil before entries or a snapshot go to a follower. Raft takes entries with the same term and index for
 	// equal, and overwrites others, which is wrong once a disk has been restored to an earlier state. Optional.
 	CheckFollower func(ctx context.Context, id string) error
-	// Waits reports whether a member's version of minictl tolerates the rare heartbeats that learners get in a large
-	// cluster; see isSpare. If Waits is nil, all members tolerate them.
-	Waits func(id string) bool
 	// MajorityAlive reports whether enough voters are up to elect a leader. If not, requests wait for a leader only for
-	// majorityGrace. A nil function counts as true.
+	// majorityGrace. A nil function counts as true, but brings no early election; see electEarly.
 	MajorityAlive func() bool
 	// LogReserve is how many bytes the log keeps allocated ahead, so that this host goes on following when its disk is full.
 	LogReserve int
@@ -179,7 +177,13 @@ func (b *Backend) start(c Config) error {
 	b.running.Go(b.watchLeader)
 	b.running.Go(b.watchReplica)
 	b.running.Go(b.saveApplied)
-	return b.elect()
+	if b.onlyVoter() {
+		return b.elect()
+	}
+	if b.majorityAlive != nil {
+		b.running.Go(b.electEarly)
+	}
+	return nil
 }
 
 func raftConfig(node string, log *slog.Logger) *hraft.Config {
@@ -244,12 +248,29 @@ func (b *Backend) replay(snaps hraft.SnapshotStore) error {
 	return b.logs.Applied(first, func(entry *hraft.Log) { b.fsm.Apply(entry) })
 }
 
-// elect makes a sole voter the leader without waiting for a heartbeat timeout. Lowering the timeout makes raft check
-// its timer and start the election.
-func (b *Backend) elect() error {
-	if !b.onlyVoter() {
-		return nil
+// electEarly holds the first election after Open as soon as a majority is up, unless a leader is heard first. Voters that have
+// restarted together would otherwise wait for the heartbeat timeout. They take turns, so that the vote is not split. Raft's pre-vote
+// keeps a host that has restarted alone from disturbing the leader.
+func (b *Backend) electEarly() {
+	for !b.majorityAlive() {
+		hasTimedOut := time.Since(b.opened) > 2*HeartbeatTimeout // raft has begun an election by itself
+		if hasTimedOut || !wait.Sleep(b.ctx, retryPause) {
+			return
+		}
 	}
+
+	turn := slices.Index(b.voters(), b.node) + 1
+	if turn == 0 || !wait.Sleep(b.ctx, time.Duration(turn)*electionTurn) || b.LastLeader() != "" {
+		return
+	}
+	if err := b.elect(); err != nil {
+		b.log.Warn("cannot start an early election", "err", err)
+	}
+}
+
+// elect starts an election without waiting for a heartbeat timeout, unless a leader has been heard. Lowering the timeout makes raft
+// check its timer, so this works only once.
+func (b *Backend) elect() error {
 	conf := b.raft.ReloadableConfig()
 	conf.HeartbeatTimeout = HeartbeatTimeout
 	return b.raft.ReloadConfig(conf)

@@ -2,6 +2,7 @@ package raft
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -9,6 +10,8 @@ import (
 
 	"github.com/containerd/errdefs"
 	hraft "github.com/hashicorp/raft"
+
+	"github.com/minictl/minictl/cluster/store"
 )
 
 // Recover makes this host the only voter and only member, after the quorum is permanently lost. The backend must be
@@ -56,4 +59,38 @@ func Recover(ctx context.Context, c Config) error {
 // onlyVoter is the configuration of a cluster of one.
 func onlyVoter(node string) hraft.Configuration {
 	return hraft.Configuration{Servers: []hraft.Server{{ID: hraft.ServerID(node), Address: hraft.ServerAddress(node)}}}
+}
+
+// ReadCopy returns the pairs in a scratch copy of a node's directory: the newest snapshot, and the whole log after it. The last
+// entries may be uncommitted. ReadCopy may change the files.
+func ReadCopy(dir string) ([]store.Pair, error) {
+	path := filepath.Join(dir, "raft.db")
+	if _, err := os.Stat(path); err != nil {
+		return nil, err
+	}
+
+	b := &Backend{fsm: newFSM()}
+	defer b.fsm.mem.Close()
+	var err error
+	if b.logs, err = openLog(path, anyNode, b.fsm.index); err != nil {
+		return nil, err
+	}
+	defer b.logs.Close()
+
+	snaps, err := hraft.NewFileSnapshotStoreWithLogger(dir, keepSnapshots, newLogger(slog.New(slog.DiscardHandler)))
+	if err != nil {
+		return nil, err
+	}
+	// The saved applied index lags by up to saveAfter, and the copy is to have the latest writes.
+	last, err := b.logs.LastIndex()
+	if err != nil {
+		return nil, err
+	}
+	if err := b.logs.SaveApplied(last); err != nil {
+		return nil, err
+	}
+	if err := errors.Join(b.replay(snaps), b.fsm.failed()); err != nil {
+		return nil, err
+	}
+	return b.fsm.mem.Snapshot().Pairs, nil
 }

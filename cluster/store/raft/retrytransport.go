@@ -20,7 +20,6 @@ type retryTransport struct {
 	*hraft.NetworkTransport
 	closed        <-chan struct{}
 	checkFollower func(hraft.ServerID) error // fails unless the follower's applied transactions match this host's
-	waits         func(id string) bool       // reports whether the follower's version tolerates delayed heartbeats
 	beats         beats                      // when each follower's next heartbeat is due; hurry makes it due now
 	acks          acks                       // how much of the log each follower has acknowledged
 	raft          atomic.Pointer[hraft.Raft] // nil until raft has started
@@ -33,7 +32,7 @@ type retryTransport struct {
 // newRetryTransport wraps network. The caller must set the field raft once raft has started.
 func newRetryTransport(ctx context.Context, network *hraft.NetworkTransport, c Config) *retryTransport {
 	p := &retryTransport{NetworkTransport: network, closed: ctx.Done(), absent: map[hraft.ServerID]chan struct{}{}}
-	p.waits, p.beats.followers = c.Waits, map[hraft.ServerID]*beatState{}
+	p.beats.followers = map[hraft.ServerID]*beatState{}
 	p.checkFollower = func(id hraft.ServerID) error {
 		if c.CheckFollower == nil {
 			return nil
@@ -104,7 +103,7 @@ func (t *retryTransport) exchange(id hraft.ServerID, to hraft.ServerAddress, req
 // hearsRarely reports whether a message every spareBeat is enough for a follower.
 func (t *retryTransport) hearsRarely(id hraft.ServerID) bool {
 	r := t.raft.Load()
-	return r != nil && isSpare(r, id) && (t.waits == nil || t.waits(string(id)))
+	return r != nil && isSpare(r, id)
 }
 
 // InstallSnapshot implements raft.Transport.

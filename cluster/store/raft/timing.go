@@ -13,6 +13,9 @@ const (
 	// a voter must each save a vote, which is four flushes in all. So no round succeeds if a flush takes two seconds.
 	electionTimeout = 4 * time.Second
 
+	// electionTurn separates the voters' early elections after a joint restart. It outlasts a round of voting on a usual disk.
+	electionTurn = 300 * time.Millisecond
+
 	// SlowFailover is the time needed to replace a lost leader if the first two rounds of voting elect nobody and the
 	// disks are slow. Noticing the loss takes up to three heartbeat timeouts, and each failed round up to two election
 	// timeouts, which leaves one for the round that succeeds.

@@ -34,7 +34,9 @@ type storeMigration struct {
 
 // storeMigrations lists the migrations of the store. The first has the number 1.
 func storeMigrations() []storeMigration {
-	return []storeMigration{}
+	return []storeMigration{
+		{"nest the cluster's identity", nestClusterRecord},
+	}
 }
 
 // Format returns the record of a store in today's form.
