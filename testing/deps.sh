@@ -76,6 +76,7 @@ group_test() {
   need_file /usr/lib/cni/bridge containernetworking-plugins
   need_file /usr/include/stdlib.h libc6-dev # with gcc, for the race detector
   need gcc gcc
+  need musl-gcc musl-tools # for look-ups with the resolver of Alpine's images
   need java default-jre-headless # for ZooKeeper
   need iptables iptables
   need ssh openssh-client

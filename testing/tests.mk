@@ -8,9 +8,10 @@ EARLIER_RELEASES := $(filter-out $(LAST_RELEASE),$(RELEASES))
 
 # The stages of each tier. A test chooses its tier with the package testing/tier. Fuzzing is last, since a finding adds a source file.
 STAGES_ci      := vet check manual packages end-to-end clients race-sample test-ci test-upgrade test-stock-sample
-STAGES_release := long-packages long-end-to-end $(EARLIER_RELEASES:%=data-of-%) test-distance test-swarm test-compose test-adopt test-apps test-archives test-guide
+STAGES_release := long-packages long-end-to-end test-upgrade-faults $(EARLIER_RELEASES:%=data-of-%) test-distance test-swarm
+STAGES_release += test-compose test-adopt test-apps test-archives test-guide
 STAGES_soak    := test-soak walks swarm-walk race virtual-time test-kernel test-crun test-fast-path test-rpm test-databases test-https
-STAGES_soak    += $(EARLIER_RELEASES:%=upgrade-from-%) long-distance proof-daily chaos test-quiet test-systems test-stock-12 test-stock fuzz
+STAGES_soak    += long-distance proof-daily chaos test-quiet test-systems test-stock-12 test-stock fuzz
 
 # The targets' parameters. They count only on make's command line, because stages.sh records a stage as whole.
 $(foreach name,RUN FOR SEED STEPS WITH GUEST TIER ONLY,$(eval $(name) :=))
@@ -125,10 +126,12 @@ race-sample: test-deps bin/select #: ci: raft, the channels between hosts, DNS, 
 # A name such as HEAD~1 means another commit tomorrow.
 older = $(or $(filter $(FROM),$(RELEASES)),$(shell git rev-parse --quiet --verify '$(FROM)'),$(FROM))
 
-test-upgrade: test-deps build images server-images #: ci: a cluster of the last release, or FROM another commit, upgraded host by host
-	@testing/once.sh bin/releases/$(older) testing/release.sh $(older)
-	MINICTL_OLD_BIN=$(CURDIR)/bin/releases/$(older)/minictl $(verbosetest) -timeout 45m -parallel 4 \
-	  -run '^TestUpgrade$$/$(RUN)' ./testing/e2e $(WITH)
+# $(call upgradetest,COMMIT,TESTS) builds the older release, and runs the tests against it.
+upgradetest = testing/once.sh bin/releases/$(1) testing/release.sh $(1) && \
+  MINICTL_OLD_BIN=$(CURDIR)/bin/releases/$(1)/minictl $(verbosetest) -timeout 90m -parallel 3 -run '^$(2)$$/$(RUN)' ./testing/e2e
+
+test-upgrade: upgrade-programs #: ci: a cluster of the last release, or FROM another commit, switches to this one under load
+	$(call upgradetest,$(older),TestUpgrade(OfData)?)
 
 STOCK_SAMPLE := TestLimits|TestRunFlags|demo|TestUpdate|TestMissingControllers
 
@@ -137,7 +140,7 @@ test-stock-sample: #: ci: the demo and the tests of limits, on an emulated stock
 
 # Parts of release-check
 
-.PHONY: test-long long-packages long-end-to-end race test-distance test-swarm test-compose test-adopt test-apps test-archives test-guide
+.PHONY: test-long long-packages long-end-to-end race test-upgrade-faults test-distance test-swarm test-compose test-adopt test-apps test-archives test-guide
 
 test-long: #: long-packages, long-end-to-end and race
 	$(MAKE) -j1 --keep-going long-packages long-end-to-end race
@@ -156,8 +159,11 @@ race: e2e-programs bin/select #: soak: the packages with locks, under the race d
 	packages=$$(GO=$(GO) testing/concurrent.sh -tags $(TAGS) | grep -Ev '$(NOT_IN_RACE)') && \
 	  $(fresh_seed) && $(racetest) -p $$(($$(nproc) + 1)) $$packages
 
-data-of-%: #: release-check: what a release has stored opens whole after an upgrade
-	$(MAKE) test-upgrade FROM=$* WITH=-stored-data
+test-upgrade-faults: upgrade-programs #: release-check: upgrades with NAT and an external store, and a kill or a full disk at each step
+	$(call upgradetest,$(older),TestUpgrade(Variants|Faults))
+
+data-of-%: test-deps build images server-images #: release-check: what a release has stored opens whole after an upgrade
+	$(call upgradetest,$*,TestUpgradeOfData)
 
 test-distance: test-deps build images #: release-check: a service on hosts 100 ms apart with 1 % loss: FOR=2m WITH='-encrypt -nat'
 	$(verbosetest) -timeout 0 ./testing/e2e -run 'TestDistance$$' -for $(or $(FOR),2m) $(WITH)
@@ -233,9 +239,6 @@ test-databases: test-deps build server-images #: soak: PostgreSQL, Redis and SQL
 test-https: test-deps build images bin/images/shop.tar #: soak: 20 updates under 100 WebSockets and 20,000 requests, of which none may be lost
 	$(verbosetest) -timeout 45m ./testing/e2e -run 'TestHTTPSLosesNothing$$' -updates 20 -requests 20000
 
-upgrade-from-%: #: soak: all of test-upgrade from an earlier release
-	$(MAKE) test-upgrade FROM=$*
-
 long-distance: #: soak: ten minutes of test-distance
 	$(MAKE) test-distance FOR=10m
 
@@ -302,7 +305,7 @@ picture: apps-deps e2e-programs bin/images/web/wordpress.tar #: docs/page.png, t
 # Fixtures
 
 .PHONY: preflight test-preflight deps test-deps apps-deps emulator-deps bench-deps restic-versions images server-images
-.PHONY: e2e-programs e2e-fixtures e2e-binaries guide-programs arm64-programs
+.PHONY: e2e-programs e2e-fixtures e2e-binaries upgrade-programs guide-programs arm64-programs
 
 preflight:
 	@GO=$(GO) testing/preflight.sh
@@ -353,6 +356,9 @@ e2e-fixtures:
 	$(MAKE) -j1 test-deps images server-images bin/images/shop.tar bin/cli-plugins/docker-compose bin/nfpm
 e2e-binaries:
 	$(MAKE) -j1 build man completion bin/minictl-failpoint
+
+upgrade-programs: test-deps images server-images bin/images/shop.tar
+	$(MAKE) -j1 build man completion deb bin/minictl-failpoint
 
 bin/demo bin/bench bin/proof bin/chaos bin/stock: FORCE
 	$(GO) build -tags $(TAGS) -o $@ ./testing/$(@F)

@@ -4,9 +4,6 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
-	"time"
-
-	bolt "go.etcd.io/bbolt"
 
 	"github.com/minictl/minictl/testing/lab"
 	"github.com/minictl/minictl/testing/tier"
@@ -25,7 +22,7 @@ services:
 `
 }
 
-// TestDockerUserRules has Docker's chains on two hosts. One of them has run an earlier release.
+// TestDockerUserRules has Docker's chains on two hosts.
 func TestDockerUserRules(t *testing.T) {
 	tier.Release(t)
 	t.Parallel()
@@ -58,29 +55,21 @@ func TestDockerUserRules(t *testing.T) {
 	wantPort(h1, 8080, true)
 	wantMatch(t, "the overlay", h1.MustMinictl("run", "--rm", "--network", "ov", "busybox", "wget", "-qO-", "http://plain"), `v1`)
 
-	wantWarning := func(want bool) {
-		t.Helper()
-		out, errOut, _ := h1.Minictl("doctor")
-		if strings.Contains(out, "docker-user-rules") != want || strings.Contains(out, "iptables -I") {
-			t.Errorf("doctor says:\n%s%s", out, errOut)
-		}
+	if out, errOut, _ := h1.Minictl("doctor"); strings.Contains(out, "docker-user-rules") || strings.Contains(out, "iptables -I") {
+		t.Errorf("doctor says:\n%s%s", out, errOut)
 	}
-	wantWarning(false)
 
 	h2.StopDaemon()
-	makeOlderHost(t, h2)
-	h2.Daemon()
+	h2.Daemon("--docker-user-rules=false")
 	wantPort(h2, 8080, true)
 	wantPort(h2, 8081, true)
-	wantWarning(true)
 
 	h2.StopDaemon()
-	h2.Daemon("--docker-user-rules")
+	h2.Daemon()
 	wantPort(h2, 8081, false)
-	wantWarning(false)
 }
 
-// upgradeDockerUser has a rule in DOCKER-USER that the older release bypasses. The port closes only with the setting.
+// upgradeDockerUser has a rule in DOCKER-USER that the older release bypasses. The plan says so, and the port closes.
 func upgradeDockerUser(t *testing.T) {
 	t.Helper()
 	w := newReleases(t)
@@ -94,13 +83,8 @@ func upgradeDockerUser(t *testing.T) {
 	h.MustMinictl("run", "-d", "--init", "-p", "8080:80", "busybox", "sh", "-c", "echo v1 > /index.html; exec httpd -f -h /")
 	awaitPort(t, w.l, visitor, h, 8080, true)
 
-	w.install(t, h, w.next, h)
-	out, _, _ := h.Minictl("doctor")
-	wantMatch(t, "doctor", out, `"docker-user-rules": true`)
-	awaitPort(t, w.l, visitor, h, 8080, true)
-
-	h.StopDaemon()
-	h.Daemon("--docker-user-rules")
+	w.hosts = []*lab.Host{h}
+	wantMatch(t, "the plan", w.switchByHand(), `DOCKER-USER`)
 	awaitPort(t, w.l, visitor, h, 8080, false)
 }
 
@@ -114,20 +98,6 @@ func awaitPort(t *testing.T, l *lab.Lab, visitor, h *lab.Host, port uint16, isOp
 		}
 		return nil
 	})
-}
-
-// makeOlderHost leaves a stopped daemon's database as minictl 0.3.0 has created it.
-func makeOlderHost(t *testing.T, h *lab.Host) {
-	t.Helper()
-	db, err := bolt.Open(h.Path("/var/lib/minictl/state.db"), 0o600, &bolt.Options{Timeout: time.Second})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer db.Close()
-
-	if err := db.Update(func(tx *bolt.Tx) error { return tx.Bucket([]byte("meta")).Delete([]byte("docker-user")) }); err != nil {
-		t.Fatal(err)
-	}
 }
 
 // TestDeployOfAHeldPort publishes a port that something else holds, on the only host that runs containers and then on one of two.

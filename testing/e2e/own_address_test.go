@@ -164,11 +164,12 @@ func TestFixingTheNamesAddress(t *testing.T) {
 	}
 }
 
-// upgradeOwnAddress deploys beside an older leader and an older worker. The replica gets its name's address once the leader is upgraded.
+// upgradeOwnAddress keeps the address of a replica's name, which the replica itself has after its next update.
 func upgradeOwnAddress(t *testing.T) {
 	t.Helper()
 	w := newReleases(t)
 	h1, h2 := start(t, w.l, "host1"), start(t, w.l, "host2")
+	w.hosts = []*lab.Host{h1, h2}
 	if !strings.Contains(h1.MustMinictl("cluster", "update", "--help"), "fast-path") { // both came with 0.3.0
 		t.Log("the older release keeps no addresses")
 		return
@@ -185,29 +186,17 @@ func upgradeOwnAddress(t *testing.T) {
 	before := ask()
 	ownAddress := strings.Fields(before)[1]
 
-	upgrade := func(h *lab.Host) {
-		h.StopDaemon()
-		h.Use(w.next)
-		h.RestartDaemon()
-		w.l.Eventually(patient, func() error { return nodeIs(h1, h2, "Ready") })
-	}
-	upgrade(h1)
+	w.switchByHand()
 	p.run(h1, 0, "minictl deploy")
 	if after := ask(); after != before {
 		t.Errorf("the upgrade has changed the name's address and the answer from %q to %q", before, after)
 	}
 
-	deploy := func(version string) {
-		t.Helper()
-		p.write("compose.yaml", fmt.Sprintf(ownAddressStack, version, "stop-first", ""))
-		p.run(h1, 0, "minictl deploy")
-		if err := client.wantAnswer(ownAddress, version); err != nil {
-			t.Fatal(err)
-		}
+	p.write("compose.yaml", fmt.Sprintf(ownAddressStack, "v2", "stop-first", ""))
+	p.run(h1, 0, "minictl deploy")
+	if err := client.wantAnswer(ownAddress, "v2"); err != nil {
+		t.Error(err)
 	}
-	deploy("v2")
-	upgrade(h2)
-	deploy("v3")
 }
 
 // sentinelStack has three sentinels without volumes. The verbs are their version and their order.

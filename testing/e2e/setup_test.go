@@ -29,14 +29,20 @@ func newServers(t *testing.T, l *lab.Lab, laptop *lab.Host, hosts ...*lab.Host) 
 		t.Fatal(err)
 	}
 
-	for _, h := range hosts { // these are the machine's own
-		h.MustRun("sh", "-ec", "for d in /usr/local/bin /usr/local/lib /usr/local/share /var/backups; do mount -t tmpfs -o mode=755 none $d; done")
-		h.MustRun("sh", "-ec", "mkdir -p /etc/pki/tls/certs; echo none >/etc/pki/tls/certs/ca-bundle.crt") // or node add would run apt
-		installRestic(t, h)                                                                                // likewise
+	for _, h := range hosts {
+		prepareServer(t, h)
 	}
 
 	ssh := sshd.StartAll(t, l, "22", systemd+":/usr/local/bin:/usr/sbin:/usr/bin", hosts...)
 	return &servers{laptop: laptop, client: built(t, "minictl"), ssh: ssh, dir: t.TempDir()}
+}
+
+// prepareServer hides this machine's own directories from a host, and gives it what node add would install with apt.
+func prepareServer(t *testing.T, h *lab.Host) {
+	t.Helper()
+	h.MustRun("sh", "-ec", "for d in /usr/local/bin /usr/local/lib /usr/local/share /var/backups; do mount -t tmpfs -o mode=755 none $d; done")
+	h.MustRun("sh", "-ec", "mkdir -p /etc/pki/tls/certs; echo none >/etc/pki/tls/certs/ca-bundle.crt")
+	installRestic(t, h)
 }
 
 // bareServers is newServers for hosts that must not have minictl, although this machine may have its package.

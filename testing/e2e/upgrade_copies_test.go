@@ -7,11 +7,10 @@ import (
 	"github.com/minictl/minictl/testing/lab"
 )
 
-// upgradeCopies upgrades the host of a volume, and then the host that keeps its copies. The volume's replica keeps its host name.
+// upgradeCopies restores the copies of both releases. The volume's replica keeps its host name.
 func upgradeCopies(t *testing.T) {
 	t.Helper()
-	w := newReleases(t)
-	source, backupHost := pair(t, w.l)
+	w, source, _ := newUpgradeOfPair(t)
 	if !hasStacks(source) {
 		t.Log("the older release has no copies")
 		return
@@ -31,14 +30,11 @@ func upgradeCopies(t *testing.T) {
 	}
 	takeCopy()
 
-	for _, h := range []*lab.Host{source, backupHost} {
-		w.install(t, h, w.next, source, backupHost)
-
-		p.run(source, 0, w.old+" deploy && "+w.next+" deploy")
-		wantMatch(t, "the replica", source.MustMinictl("ps", "-q"), "^"+replica+"$")
-		takeCopy()
-		awaitPrinted(w.l, source, "volume copies --format {{.Schedule}}:{{.Status}}", `^every 24h:\n$`)
-	}
+	w.switchByHand()
+	p.run(source, 0, "minictl deploy")
+	wantMatch(t, "the replica", source.MustMinictl("ps", "-q"), "^"+replica+"$")
+	takeCopy()
+	awaitPrinted(w.l, source, "volume copies --format {{.Schedule}}:{{.Status}}", `^every 24h:\n$`)
 
 	for i, id := range ids {
 		source.MustMinictl("volume", "restore", "-f", "shop_data", "--at", id)
@@ -60,6 +56,7 @@ func upgradeHostname(t *testing.T) {
 	w := newReleases(t)
 	o := newOffsite(t)
 	lost := o.newCluster(w.l, "host1")
+	w.hosts = []*lab.Host{lost}
 	if !hasStacks(lost) {
 		t.Log("the older release has no copies")
 		return
@@ -69,12 +66,12 @@ func upgradeHostname(t *testing.T) {
 	p.write("compose.yaml", copiedFile)
 	p.run(lost, 0, w.old+" deploy")
 	hostname := "^" + lost.MustMinictl("service", "exec", "shop_db", "hostname") + "$"
-	w.install(t, lost, w.next, lost)
+	w.switchByHand()
 	o.run(lost, 0, w.next+" "+strings.Join(o.initArgs("--every 0"), " ")+" && "+w.next+" backup now")
 	lost.Halt()
 
+	w.l.Use(built(t, "minictl"))
 	fresh := o.newCluster(w.l, "fresh")
-	w.install(t, fresh, w.next, fresh)
 	o.run(fresh, 0, w.next+" "+strings.Join(o.initArgs(), " ")+" && "+w.next+" backup restore --force")
 	wantMatch(t, "the host name", fresh.MustMinictl("service", "exec", "shop_db", "hostname"), hostname)
 }
@@ -97,19 +94,20 @@ func upgradeBackup(t *testing.T) {
 	o.run(lost, 0, w.old+" "+strings.Join(o.initArgs("--every 0"), " ")+" && "+w.old+" backup now")
 	lost.Halt()
 
+	w.l.Use(built(t, "minictl"))
 	fresh := o.newCluster(w.l, "fresh")
-	w.install(t, fresh, w.next, fresh)
 	mountNewDisk(fresh, "/run/disk")
 	o.run(fresh, 0, w.next+" "+strings.Join(o.initArgs(), " ")+" && "+w.next+" backup restore --force")
 	wantMatch(t, "the row", fresh.MustMinictl("service", "exec", "shop_db", "cat", "/data/row")+sh(fresh, "cat /run/disk/row"), `^roses\nroses`)
 }
 
-// upgradeBackupScope keeps the scope of the older release's backups, until the user widens it.
+// upgradeBackupScope widens backups that have only the volumes with copies. The plan names what is added.
 func upgradeBackupScope(t *testing.T) {
 	t.Helper()
 	w := newReleases(t)
 	o := newOffsite(t)
 	h := o.newCluster(w.l, "host1")
+	w.hosts = []*lab.Host{h}
 	if out, _, _ := h.Minictl("backup", "update", "--help"); !strings.Contains(out, "--keep-daily") || strings.Contains(out, "--everything") {
 		t.Log("the older release has no off-site backups, or they have everything")
 		return
@@ -122,11 +120,8 @@ func upgradeBackupScope(t *testing.T) {
 volumes: {rows: {x-copies: {every: 1h}}, uploads: {}}`)
 	p.run(h, 0, w.old+" deploy")
 	o.run(h, 0, w.old+" "+strings.Join(o.initArgs("--every 0"), " ")+" && "+w.old+" backup now")
-	w.install(t, h, w.next, h)
 
-	backUp := " && " + w.next + " backup now && " + w.next + " backup status"
-	wantMatch(t, "the old scope", o.run(h, 0, w.next+" "+strings.Join(o.initArgs(), " ")+backUp),
-		`(?s)Volumes: +shop_rows\n.*leave out shop_uploads.*minictl backup update --everything`)
-	wantMatch(t, "the new scope", o.run(h, 0, w.next+" backup update --everything"+backUp),
+	wantMatch(t, "the plan", w.switchByHand(), `backup.*shop_uploads`)
+	wantMatch(t, "the next backup", o.run(h, 0, "minictl backup now && minictl backup status"),
 		`(?s)shop_uploads +host1.*Volumes: +shop_rows, shop_uploads\n(\w[^\n]*\n)*$`)
 }

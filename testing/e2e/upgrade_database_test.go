@@ -5,7 +5,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"testing"
 
 	"github.com/jackc/pgx/v5"
 
@@ -21,15 +20,9 @@ type database struct {
 	rows      int
 }
 
-// startDatabase does nothing if the older release has no services.
-func (w *upgrade) startDatabase(t *testing.T) {
+func (w *upgrade) startDatabase() {
+	t, h1 := w.t, w.hosts[0]
 	t.Helper()
-	h1 := w.hosts[0]
-	if !strings.Contains(h1.MustMinictl("--help"), "  service ") {
-		t.Log("the older release has no services")
-		return
-	}
-
 	h1.MustMinictl("load", "-q", "-i", filepath.Join(imageDir(t), "servers", "postgres.tar"))
 	if _, errOut, code := h1.RunInput(t.Context(), postgres.Password, w.old, "secret", "create", "password", "-"); code != 0 {
 		t.Fatal(errOut)
@@ -40,19 +33,19 @@ func (w *upgrade) startDatabase(t *testing.T) {
 	for _, h := range w.hosts {
 		if id := strings.TrimSpace(h.MustMinictl("ps", "-q", "--filter", "name=^db.1")); id != "" {
 			w.db.host, w.db.container = h, id
-			w.containers[id], w.inspected[id] = h, h.MustMinictl("inspect", "-f", kept, id)
 		} else {
 			h.MustMinictl("volume", "create", "pgdata") // a decoy
 		}
 	}
 
-	w.connect(t)
+	w.connect()
 	if _, err := w.db.conn.Exec(t.Context(), "create table orders (n serial)"); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func (w *upgrade) connect(t *testing.T) {
+func (w *upgrade) connect() {
+	t := w.t
 	t.Helper()
 	via := w.hosts[(slices.Index(w.hosts, w.db.host)+1)%len(w.hosts)]
 	pool, err := postgres.Pool(t.Context(), w.laptop, via, 1)
@@ -73,50 +66,44 @@ func (w *upgrade) connect(t *testing.T) {
 }
 
 // insert adds a row, and checks that all earlier ones are there.
-func (d *database) insert(t *testing.T) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patient)
+func (d *database) insert(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, patient)
 	defer cancel()
 
 	var before int
 	err := d.conn.QueryRow(ctx, "insert into orders default values returning (select count(*) from orders)").Scan(&before)
 	if err != nil || before != d.rows {
-		t.Fatalf("the database has %d rows, want %d: %v", before, d.rows, err)
+		return errf("the database has %d rows, want %d: %v", before, d.rows, err)
 	}
 	d.rows++
+	return nil
 }
 
-// databaseUntouched checks that the connection and the secret are still there, and that every host counts the replica.
-func (w *upgrade) databaseUntouched(t *testing.T) {
-	t.Helper()
-	w.db.insert(t)
-	wantMatch(t, "the secret", w.db.host.MustMinictl("exec", w.db.container, "cat", "/run/secrets/password"), "^"+postgres.Password+"$")
+// wantDatabaseUntouched checks that the connection and the secret are still there, and that the cluster counts the replica.
+func (w *upgrade) wantDatabaseUntouched() {
+	w.t.Helper()
+	if err := w.db.insert(w.t.Context()); err != nil {
+		w.t.Fatal(err)
+	}
+	wantMatch(w.t, "the secret", w.db.host.MustMinictl("exec", w.db.container, "cat", "/run/secrets/password"), "^"+postgres.Password+"$")
 	for _, h := range w.hosts {
-		w.prints(h, "1/1", "service", "ls", "--format", "{{.Replicas}}")
+		w.prints(h, "1/1", "service", "ls", "--filter", "name=db", "--format", "{{.Replicas}}")
 	}
 }
 
-// databaseBound checks that the newer release has the replica wait for its host, rather than start on a decoy.
-func (w *upgrade) databaseBound(t *testing.T) {
-	t.Helper()
+// wantDatabaseBound checks that the newer release has the replica wait for its host, rather than start on a decoy.
+func (w *upgrade) wantDatabaseBound() {
+	w.t.Helper()
 	h := w.db.host
-	w.prints(h, h.Name(), "service", "volumes")
+	awaitPrinted(w.l, h, "service volumes", `pgdata.*`+h.Name())
 
 	h.MustMinictl("node", "update", "--availability", "drain", h.Name())
 	w.prints(h, "pgdata", "service", "ps", "--no-trunc", "--format", "{{.Error}}", "db")
 	w.prints(h, "exited", "inspect", "-f", "{{.State.Status}}", w.db.container)
 
 	h.MustMinictl("node", "update", "--availability", "active", h.Name())
-	w.connect(t)
-	w.db.insert(t)
-}
-
-// prints waits until a command's output contains want.
-func (w *upgrade) prints(h *lab.Host, want string, args ...string) {
-	w.l.Eventually(patient, func() error {
-		if out, errOut, _ := h.Minictl(args...); !strings.Contains(out, want) {
-			return errf("%s: %v: want %q in: %s%s", h.Name(), args, want, out, errOut)
-		}
-		return nil
-	})
+	w.connect()
+	if err := w.db.insert(w.t.Context()); err != nil {
+		w.t.Fatal(err)
+	}
 }

@@ -1,0 +1,111 @@
+package e2e
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/minictl/minictl/testing/lab"
+	"github.com/minictl/minictl/testing/tier"
+)
+
+// TestUpgradeVariants upgrades other kinds of cluster than TestUpgrade, under load.
+func TestUpgradeVariants(t *testing.T) {
+	tier.Release(t, "test-upgrade-faults")
+	t.Parallel()
+	runSubtests(t, []subtest{
+		{"worker, witness and NAT", upgradeAtHome},
+		{"external store", upgradeWithExternalStore},
+		{"straggler with an external store", upgradeStragglerWithExternalStore},
+	})
+}
+
+// upgradeAtHome has a manager in a cloud, a manager that only dials out, a worker and a witness, with encryption.
+func upgradeAtHome(t *testing.T) {
+	w := newReleases(t)
+	router := w.l.Router("router")
+	cloud, home, worker := w.l.PublicHost("cloud"), router.Host("home"), w.l.PublicHost("worker")
+	w.hosts, w.witness, w.laptop = []*lab.Host{cloud, home, worker}, w.l.PublicHost("witness"), router.Host("laptop")
+	w.installOlderPackage()
+	for _, h := range w.hosts {
+		w.startService(h, userSettings)
+	}
+
+	home.MustMinictl(joinLine(t, cloud.MustMinictl("cluster", "init", "--advertise-addr", "eth0", "--encrypt"))...)
+	joinWorker(t, cloud, worker)
+	token := strings.TrimSpace(cloud.MustMinictl("cluster", "token", "-q"))
+	sh(w.witness, fmt.Sprintf(`echo "MINICTL_WITNESS='--join %s --token %s'" >/etc/default/minictl-witness`, cloud.Addr(), token))
+	w.witness.MustRun(w.withSystemd("systemctl", "restart", "minictl-witness")...)
+	says(t, w.l, cloud, "the quorum needs 2 of cloud, home, witness")
+
+	w.populate()
+	w.deployShop()
+	w.record()
+	w.underLoad(func() {
+		w.clusterUpgrade(0, `Switching all hosts.*All 4 hosts run`, "--ssh", "home=ssh://root@"+home.Addr().String())
+		w.awaitRelease(w.next, w.members()...)
+		w.awaitNewProxies()
+	})
+	w.wantUntouched()
+}
+
+// newUpgradeWithEtcd returns three managers that have the older release's package, and keep their state in etcd.
+func newUpgradeWithEtcd(t *testing.T) *upgrade {
+	t.Helper()
+	w := newReleases(t)
+	keys := serve(t, w.l, "etcd")
+	w.hosts = []*lab.Host{w.l.Host("host1"), w.l.Host("host2"), w.l.Host("host3")}
+	w.laptop = w.l.Client("laptop")
+	w.installOlderPackage()
+	for _, h := range w.hosts {
+		w.startService(h, fmt.Sprintf(`{"cluster-store": %q, "cluster-advertise": "eth0"}`, keys.url()))
+	}
+
+	for _, h := range w.hosts {
+		w.prints(h, "Ready\nReady\nReady\n", "node", "ls", "--format", "{{.Status}}")
+	}
+	return w
+}
+
+func upgradeWithExternalStore(t *testing.T) {
+	w := newUpgradeWithEtcd(t)
+	w.populate()
+	w.deployShop()
+	w.record()
+	w.underLoad(func() {
+		w.clusterUpgrade(0, `Switching all hosts.*All 3 hosts run`)
+		w.awaitRelease(w.next, w.hosts...)
+		w.awaitNewProxies()
+	})
+	w.wantUntouched()
+}
+
+// upgradeStragglerWithExternalStore switches while a manager is cut off. Its old daemon then reaches the store again.
+func upgradeStragglerWithExternalStore(t *testing.T) {
+	w := newUpgradeWithEtcd(t)
+	h1, h2, h3 := w.hosts[0], w.hosts[1], w.hosts[2]
+	w.populate()
+	w.record()
+	w.containers[h3] = lines(h3.MustMinictl("inspect", "-f", "{{.Name}} "+kept, "box-host3")) // its replicas may be replaced
+
+	w.l.Unplug(h3)
+	w.prints(h1, "host3 Down", "node", "ls", "--format", "{{.Hostname}} {{.Status}}")
+	w.l.Eventually(patient, func() error { return acceptsChanges(h1) })
+	w.clusterUpgrade(0, `Switching all hosts`, "--without", "host3")
+	w.awaitRelease(w.next, h1, h2)
+
+	w.l.Plug(h3)
+	w.prints(h1, "minictl cluster upgrade host3", "cluster", "status")
+	out, errOut, code := h3.Minictl("network", "create", "-d", "overlay", "stray")
+	if code == 0 {
+		t.Errorf("the straggler has written to the store: %s", out)
+	}
+	t.Log(errOut)
+
+	w.clusterUpgrade(0, `host3`, "host3")
+	w.awaitRelease(w.next, h3)
+	w.wantUntouched()
+	if networks := h1.MustMinictl("network", "ls"); strings.Contains(networks, "stray") {
+		t.Errorf("the store has the straggler's network:\n%s", networks)
+	}
+}
