@@ -24,68 +24,30 @@ const (
 	dockerOurs    = "MINICTL"
 )
 
-// DockerUserMode says whether the rules in DOCKER-USER apply to our bridges' packets.
-type DockerUserMode int
-
-// The modes. Earlier releases bypassed the rules: with iptables-nft, they jumped to our chain from the top of DOCKER-USER. They
-// did not change Docker's rules in iptables-legacy.
-const (
-	ApplyDockerUser  DockerUserMode = iota
-	BypassDockerUser                // as earlier releases did
-	ReportDockerUser                // bypass the rules, and have BypassesDockerUser say so
-)
-
-// SetDockerUserMode replaces the default, which is ApplyDockerUser. Call it before Sync.
-func (f *Firewall) SetDockerUserMode(mode DockerUserMode) {
+// BypassDockerUser sets whether our bridges' packets bypass the rules in DOCKER-USER. With iptables-nft, the jump to our chain is then
+// at the top of DOCKER-USER, and Docker's rules in iptables-legacy are left alone. Call it before Sync.
+func (f *Firewall) BypassDockerUser(bypass bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
-	f.dockerUser = mode
-}
-
-// BypassesDockerUser reports whether the mode is ReportDockerUser, and DOCKER-USER has rules that may deny packets.
-func (f *Firewall) BypassesDockerUser() (bypasses bool, err error) {
-	err = f.eachForeignTable(func(ev *evaluator, fam tableFamily, _ [2]string) error {
-		if f.dockerUser != ReportDockerUser || !isDockersTable(ev, fam) {
-			return nil
-		}
-		rules, err := ev.rulesOf(dockerUser)
-		bypasses = bypasses || slices.ContainsFunc(rules, mayDeny)
-		return err
-	})
-	return bypasses, err
+	f.bypassesDockerUser = bypass
 }
 
 func isDockersTable(ev *evaluator, fam tableFamily) bool {
 	return fam.family != nftables.TableFamilyINet && ev.table.Name == dockerTable && ev.chains[dockerUser] != nil
 }
 
-// mayDeny reports whether a rule drops or rejects packets, or passes them to another program's chain.
-func mayDeny(r *nftables.Rule) bool {
-	return slices.ContainsFunc(r.Exprs, func(e expr.Any) bool {
-		switch e := e.(type) {
-		case *expr.Verdict:
-			return e.Kind == expr.VerdictDrop || (e.Chain != "" && e.Chain != dockerOurs)
-		case *expr.Target:
-			return e.Name == "REJECT"
-		case *expr.Reject:
-			return true
-		}
-		return false
-	})
-}
-
 // syncDockerChain makes docker's chains, if present, accept these bridges' packets. A failure is only logged, because
 // Blocks reports whatever still drops them. Callers hold mu.
 func (f *Firewall) syncDockerChain(bridges map[string]Bridge) {
 	names := slices.Sorted(maps.Keys(bridges))
-	if err := errors.Join(f.kernel.passDocker(names, f.dockerUser), passLegacyDocker(names, f.dockerUser)); err != nil {
+	if err := errors.Join(f.kernel.passDocker(names, f.bypassesDockerUser), passLegacyDocker(names, f.bypassesDockerUser)); err != nil {
 		f.log.Warn("docker's rules may drop the packets of containers", "err", err)
 	}
 }
 
 // passDocker updates our chain in each IP family of iptables-nft that has a DOCKER-USER chain.
-func (k *kernel) passDocker(bridges []string, mode DockerUserMode) error {
+func (k *kernel) passDocker(bridges []string, bypass bool) error {
 	c, err := k.dial()
 	if err != nil {
 		return err
@@ -102,7 +64,7 @@ func (k *kernel) passDocker(bridges []string, mode DockerUserMode) error {
 			if !isDockersTable(ev, fam) || nothingToDo {
 				continue
 			}
-			if err := passTable(ev, bridges, mode); err != nil {
+			if err := passTable(ev, bridges, bypass); err != nil {
 				return fmt.Errorf("let containers' packets pass docker's table %s %s: %w", fam.name, dockerTable, closeAfter(err, k))
 			}
 		}
@@ -111,7 +73,7 @@ func (k *kernel) passDocker(bridges []string, mode DockerUserMode) error {
 }
 
 // passTable creates or corrects our chain in docker's table, and the jump to it, in one transaction. Without bridges it removes both.
-func passTable(ev *evaluator, bridges []string, mode DockerUserMode) error {
+func passTable(ev *evaluator, bridges []string, bypass bool) error {
 	others, err := foreignBridges(bridges)
 	if err != nil {
 		return err
@@ -136,11 +98,11 @@ func passTable(ev *evaluator, bridges []string, mode DockerUserMode) error {
 	}
 
 	needed := len(bridges) > 0
-	return writeOpening(ev, dockerOurs, passRules(bridges, others), planDockerJumps(chains, mode, needed), needed)
+	return writeOpening(ev, dockerOurs, passRules(bridges, others), planDockerJumps(chains, bypass, needed), needed)
 }
 
 // planDockerJumps plans the jumps to our chain from FORWARD and DOCKER-USER. If needed is false, it removes them.
-func planDockerJumps(chains map[string][]foreignRule, mode DockerUserMode, needed bool) map[string]jumpPlan {
+func planDockerJumps(chains map[string][]foreignRule, bypass bool, needed bool) map[string]jumpPlan {
 	forward, user := chains[dockerForward], chains[dockerUser]
 	isOurJump := func(r foreignRule) bool { return r.kind == ourJump }
 	dockersJump := nowhere
@@ -153,7 +115,7 @@ func planDockerJumps(chains map[string][]foreignRule, mode DockerUserMode, neede
 	inForward, inUser := nowhere, nowhere
 	switch {
 	case !needed:
-	case mode != ApplyDockerUser:
+	case bypass:
 		// Rules that were inserted above our jump stay there.
 		inUser = max(slices.IndexFunc(user, isOurJump), 0)
 	case dockersJump != nowhere:
@@ -166,8 +128,8 @@ func planDockerJumps(chains map[string][]foreignRule, mode DockerUserMode, neede
 }
 
 // passLegacyDocker is passDocker for iptables-legacy.
-func passLegacyDocker(bridges []string, mode DockerUserMode) error {
-	if mode != ApplyDockerUser {
+func passLegacyDocker(bridges []string, bypass bool) error {
+	if bypass {
 		bridges = nil
 	}
 
@@ -186,7 +148,7 @@ func passLegacyDocker(bridges []string, mode DockerUserMode) error {
 			chains[dockerForward] = append(chains[dockerForward], t.classify(rule, dockerOurs, [2]string{}))
 		}
 		needed := len(bridges) > 0
-		jumps := planDockerJumps(chains, ApplyDockerUser, needed)
+		jumps := planDockerJumps(chains, bypass, needed)
 		return t.commands(dockerOurs, legacyPassRules(bridges, others), jumps, needed), nil
 	})
 }

@@ -126,27 +126,20 @@ func TestDockerUserRulesApply(t *testing.T) {
 	}
 }
 
-func TestOlderHostBypassesDockerUser(t *testing.T) {
+func TestBypassDockerUser(t *testing.T) {
 	const open, closed = "c1 saw 192.0.2.9", "timeout"
 	l, expect := newPublishingLab(t)
-	setMode := func(mode DockerUserMode, wantReport bool) {
-		t.Helper()
-		l.fw.SetDockerUserMode(mode)
+	setBypass := func(bypass bool) {
+		l.fw.BypassDockerUser(bypass)
 		l.repair()
-		if isReported, err := l.fw.BypassesDockerUser(); isReported != wantReport || err != nil {
-			t.Errorf("mode %d is reported: %t, %v", mode, isReported, err)
-		}
 	}
 
 	l.load("iptables-nft-restore", restrictedDocker)
-	setMode(ReportDockerUser, true)
+	setBypass(true)
 	expect("8080", open)
-	setMode(ApplyDockerUser, false)
+	setBypass(false)
 	expect("8081", open)
 	expect("8080", closed)
-	setMode(BypassDockerUser, false)
+	setBypass(true)
 	expect("8080", open)
-
-	l.run("iptables-nft -D DOCKER-USER -i pclient -p tcp -m conntrack --ctorigdstport 8080 -j DROP")
-	setMode(ReportDockerUser, false)
 }

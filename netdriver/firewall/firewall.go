@@ -38,7 +38,7 @@ type Firewall struct {
 	web       []uint16   // the reverse proxy's TCP ports, which Blocks checks too
 	openPorts []HostPort // the ports to open in the host's own firewall; see OpenHostFirewall
 
-	dockerUser DockerUserMode
+	bypassesDockerUser bool
 }
 
 // New returns a Firewall with an empty spec. It binds to the network namespace in which it is first used. Rules left by

@@ -36,7 +36,7 @@ type opening struct {
 	foreignBridges []string  // left to the host's firewall, as its policy may protect Docker's containers
 	uplinks        [2]string // the interfaces of the IPv4 and IPv6 default routes
 
-	appliesDockerUser bool // see ApplyDockerUser
+	appliesDockerUser bool // see Firewall.BypassDockerUser
 }
 
 func (o opening) wanted() bool { return len(o.ports) > 0 }
@@ -65,7 +65,7 @@ func (f *Firewall) opening(bridges map[string]Bridge) (o opening, err error) {
 		return o, nil
 	}
 
-	o = opening{ports: f.openPorts, bridges: slices.Sorted(maps.Keys(bridges)), appliesDockerUser: f.dockerUser == ApplyDockerUser}
+	o = opening{ports: f.openPorts, bridges: slices.Sorted(maps.Keys(bridges)), appliesDockerUser: !f.bypassesDockerUser}
 	if o.uplinks, err = uplinks(); err != nil {
 		return o, err
 	}

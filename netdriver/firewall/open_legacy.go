@@ -26,7 +26,7 @@ const (
 // KeepLegacyOpen restores our rules in iptables-legacy after a reload, or a start of Docker, until ctx ends.
 func (f *Firewall) KeepLegacyOpen(ctx context.Context) {
 	f.mu.Lock()
-	wanted := len(f.openPorts) > 0 || f.dockerUser == ApplyDockerUser
+	wanted := len(f.openPorts) > 0 || !f.bypassesDockerUser
 	f.mu.Unlock()
 
 	for wanted && wait.Sleep(ctx, legacyInterval) {
@@ -43,7 +43,7 @@ func (f *Firewall) reopenLegacy() error {
 	if f.held { // the daemon is starting, and the spec may be incomplete
 		return nil
 	}
-	dockerErr := passLegacyDocker(slices.Sorted(maps.Keys(f.spec.bridges)), f.dockerUser)
+	dockerErr := passLegacyDocker(slices.Sorted(maps.Keys(f.spec.bridges)), f.bypassesDockerUser)
 
 	o, err := f.opening(f.spec.bridges)
 	if err == nil && o.wanted() {

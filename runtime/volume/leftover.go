@@ -12,7 +12,7 @@ type Leftover struct {
 }
 
 // IsCopy reports whether the instance is a leftover that its host can turn into a snapshot. That excludes the source of an
-// unconfirmed move, which may return to service, and the leftovers on a host of protocol 6 or older.
+// unconfirmed move, which may return to service, and a leftover that its host has yet to measure.
 func (c Instance) IsCopy() bool { return c.MovedTo != "" && !c.Leftover.Time.IsZero() }
 
 // IsRemovableCopy reports whether the instance gives up its name once it is a snapshot. A volume with a device stays, because its

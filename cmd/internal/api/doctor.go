@@ -41,7 +41,9 @@ type Finding struct {
 	Task string   `json:"Task,omitempty"` // ID of the task behind a service's problem
 	Log  []string `json:"Log,omitempty"`  // that task's last output
 
-	Kind   string `json:"Kind,omitempty"`   // a category, for some problems coarser than Code
+	// Unexplained is set on a symptom whose cause doctor has not found.
+	Unexplained bool `json:"Unexplained,omitempty"`
+
 	On     string `json:"On,omitempty"`     // the host to run Cure on; empty for any
 	Undo   string `json:"Undo,omitempty"`   // the command that reverts Cure
 	Advice string `json:"Advice,omitempty"` // what to do if no command helps

@@ -188,11 +188,7 @@ func (d *daemon) buildHost(rt *ctrd.Runtime, fw *firewall.Firewall, ports *portm
 	}
 	d.onClose(cfg.State.Close)
 
-	isOlderHost, err := cfg.State.PredatesDockerUser()
-	if err != nil {
-		return err
-	}
-	fw.SetDockerUserMode(d.cfg.Networks.DockerUserMode(isOlderHost))
+	fw.BypassDockerUser(!d.cfg.Networks.DockerUserRules)
 
 	d.inUse = d.newInUse()
 	d.volumes = volumes.New(volumes.Config{

@@ -7,7 +7,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 )
 
-// LostReflinks says, by volume name, why the target of a move or a restore cannot keep reflinks. Earlier releases send none.
+// LostReflinks says, by volume name, why the target of a move or a restore cannot keep reflinks.
 type LostReflinks map[string]string
 
 // Warnings returns what to tell the user about the named volumes.

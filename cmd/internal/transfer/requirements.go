@@ -29,7 +29,6 @@ import (
 // that they can. A bind source is the host path of a bind mount.
 
 // CallPrepare asks the target of a move or a restore to check a replica's requirements, and to pull its image if one is named.
-// Restores use the call under this name too, so that hosts of earlier releases can answer.
 var CallPrepare = rpc.Call[Requirements, PrepareResult]{
 	Name: "volume-move/ready", Callers: rpc.Managers, Idempotent: true, MaxResponse: 1 << 20,
 }
@@ -47,7 +46,7 @@ type Requirements struct {
 
 // PrepareResult is the answer to [CallPrepare]. The zero value means that the replica can start.
 type PrepareResult struct {
-	// PullError says why the host cannot get the image. Ignore it if no image was named: earlier releases set it then.
+	// PullError says why the host cannot get the image.
 	PullError string `json:"noImage,omitempty"`
 	// Refusal says which bind source or port is not available.
 	Refusal string `json:"refusal,omitempty"`

@@ -15,7 +15,6 @@ var (
 
 	SelfIsClone = declare(Cluster, Problem{
 		Code:     "machine-is-copy",
-		Kind:     "duplicate-node",
 		Severity: api.SeverityError,
 		Headline: "This machine takes no part in the cluster",
 		Meaning:  "It has the disk of a member, and may be a copy.",
@@ -73,7 +72,6 @@ var (
 
 	StoreUnavailable = declare(Cluster, Problem{
 		Code:     "store-unavailable",
-		Kind:     "undecided",
 		Severity: api.SeverityError,
 		Headline: "The cluster's external store is unavailable",
 		Meaning:  "Containers keep running, but nothing is deployed, replaced or scheduled.",
@@ -83,7 +81,6 @@ var (
 
 	NoLeader = declare(Cluster, Problem{
 		Code:        "no-leader",
-		Kind:        "undecided",
 		Severity:    api.SeverityError,
 		Headline:    "The cluster has no leader",
 		Meaning:     "Containers keep running, but nothing is deployed, replaced or scheduled.",

@@ -6,7 +6,6 @@ import "github.com/minictl/minictl/cmd/internal/api"
 var (
 	ContainerUnhealthy = declare(Containers, Problem{
 		Code:        "container-unhealthy",
-		Kind:        "status",
 		Severity:    api.SeverityError,
 		Headline:    "Container {name} is unhealthy",
 		Meaning:     "Its health check fails.",
@@ -18,7 +17,6 @@ var (
 
 	ContainerRestarting = declare(Containers, Problem{
 		Code:        "container-restarting",
-		Kind:        "status",
 		Severity:    api.SeverityError,
 		Headline:    "Container {name} keeps restarting",
 		Remedy:      "Read its log.",

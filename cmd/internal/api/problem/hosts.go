@@ -24,7 +24,6 @@ var (
 
 	DiskFull = declare(Hosts, Problem{
 		Code:     "disk-full",
-		Kind:     "status",
 		Severity: api.SeverityWarning,
 		Headline: "The disk of {host} is nearly full",
 		Meaning:  "Over 85 % of its bytes or inodes are used. With less than 512 MiB or 1,000 inodes free, this is an error.",
@@ -35,7 +34,6 @@ var (
 
 	DiskSlow = declare(Hosts, Problem{
 		Code:     "disk-slow",
-		Kind:     "status",
 		Severity: api.SeverityWarning,
 		Headline: "The disk of {host} is slow",
 		Meaning:  "A flush of the cluster's state takes a second there. From 0.2 s this is a note.",
@@ -46,7 +44,6 @@ var (
 
 	SpaceReclaimed = declare(Hosts, Problem{
 		Code:     "space-reclaimed",
-		Kind:     "status",
 		Severity: api.SeverityNote,
 		Headline: "{host} has deleted its build cache or old images for lack of disk space",
 		Meaning:  "That was within the last day.",
@@ -55,7 +52,6 @@ var (
 
 	MemoryLow = declare(Hosts, Problem{
 		Code:     "memory-low",
-		Kind:     "status",
 		Severity: api.SeverityWarning,
 		Headline: "{host} is low on memory",
 		Meaning:  "Less than 5 % is available.",
@@ -66,7 +62,6 @@ var (
 
 	HostOutdated = declare(Hosts, Problem{
 		Code:     "host-outdated",
-		Kind:     "status",
 		Severity: api.SeverityWarning,
 		Headline: "{host} runs a minictl that is too old for this cluster",
 		Remedy:   "Upgrade minictl there.",
@@ -87,14 +82,6 @@ var (
 		Headline: "The firewall of {host} drops container traffic",
 		Meaning:  "Docker and ufw set such a FORWARD policy.",
 		Remedy:   "Accept the bridge's packets.",
-	})
-
-	DockerUserBypassed = declare(Hosts, Problem{
-		Code:     "docker-user-bypassed",
-		Severity: api.SeverityWarning,
-		Headline: "Published ports on {host} bypass the rules in DOCKER-USER",
-		Meaning:  "The host has run minictl 0.3.0 or earlier, and an upgrade closes no port.",
-		Remedy:   "Set `docker-user-rules` in daemon.json.",
 	})
 
 	TunnelPortInUse = declare(Hosts, Problem{

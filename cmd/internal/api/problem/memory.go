@@ -5,7 +5,6 @@ import "github.com/minictl/minictl/cmd/internal/api"
 // OutOfMemory is a service whose processes the kernel keeps killing, whether or not their container survives that.
 var OutOfMemory = declare(Services, Problem{
 	Code:     "out-of-memory",
-	Kind:     "replica-missing",
 	Severity: api.SeverityError,
 	Headline: "Service {service} keeps running out of memory",
 	Meaning:  "The kernel has killed a process of one replica three times within an hour.",
@@ -18,7 +17,6 @@ var OutOfMemory = declare(Services, Problem{
 // HostOutOfMemory is a host on which the kernel has killed a process that had no limit of its own to exceed.
 var HostOutOfMemory = declare(Hosts, Problem{
 	Code:     "host-out-of-memory",
-	Kind:     "status",
 	Severity: api.SeverityWarning,
 	Headline: "{host} has run out of memory",
 	Meaning:  "Within the last hour, the kernel has killed a process of a replica that has no memory limit.",

@@ -6,7 +6,6 @@ import "github.com/minictl/minictl/cmd/internal/api"
 var (
 	StatusIncomplete = declare(Other, Problem{
 		Code:     "status-incomplete",
-		Kind:     "status",
 		Severity: api.SeverityError,
 		Headline: "A part of the cluster's state cannot be read",
 		Remedy:   "Read the daemon's log, with `journalctl -u minictl`.",

@@ -17,7 +17,6 @@ import (
 // Problem is one kind of thing that can be wrong. In Headline and Cure, one word in braces stands for a finding's subject.
 type Problem struct {
 	Code     string // programs and alert rules match on it, so it never changes
-	Kind     string // the coarser category that earlier releases gave; the default is Code
 	Severity string // the usual one
 	Headline string // one line without a full stop
 	Meaning  string // more on when it is reported, for the reference page
@@ -62,7 +61,6 @@ func declare(area Area, p Problem) *Problem {
 	if declared[p.Code] != nil {
 		panic("problem " + p.Code + " is declared twice")
 	}
-	p.Kind = cmp.Or(p.Kind, p.Code)
 	p.area = area
 	declared[p.Code] = &p
 	return &p
@@ -84,7 +82,6 @@ func Of(f api.Finding) *Problem {
 func (p *Problem) New(subject string, details api.Finding) api.Finding {
 	f := details
 	f.Code = p.Code
-	f.Kind = p.Kind
 	f.Subject = subject
 	f.Severity = cmp.Or(f.Severity, p.Severity)
 	f.Headline = untrusted.Line(cmp.Or(f.Headline, fill(p.Headline, subject)))

@@ -6,7 +6,6 @@ import "github.com/minictl/minictl/cmd/internal/api"
 var (
 	ServiceLost = declare(Services, Problem{
 		Code:        "service-lost",
-		Kind:        "replica-missing",
 		Severity:    api.SeverityError,
 		Headline:    "Service {service} has stopped with its host",
 		Meaning:     "All of its replicas were on hosts that are down.",
@@ -19,7 +18,6 @@ var (
 
 	ReplicaLost = declare(Services, Problem{
 		Code:        "replica-lost",
-		Kind:        "replica-missing",
 		Severity:    api.SeverityError,
 		Headline:    "Service {service} has lost replicas with a host",
 		Meaning:     "Its other replicas serve.",
@@ -42,7 +40,6 @@ var (
 
 	ReplicaStopped = declare(Services, Problem{
 		Code:     "replica-stopped",
-		Kind:     "replica-missing",
 		Severity: api.SeverityError,
 		Headline: "Service {service} has a stopped replica",
 		Meaning:  "A user has stopped its container, so it stays stopped. The alert waits half an hour, as for a nightly backup.",
@@ -53,7 +50,6 @@ var (
 
 	ReplicaUnhealthy = declare(Services, Problem{
 		Code:     "replica-unhealthy",
-		Kind:     "replica-missing",
 		Severity: api.SeverityError,
 		Headline: "Service {service} is unhealthy",
 		Meaning: "A replica runs on, but fails its health check. It gets requests only if no other is healthy. " +
@@ -66,7 +62,6 @@ var (
 
 	RouteUnanswered = declare(Services, Problem{
 		Code:        "route-unanswered",
-		Kind:        "replica-missing",
 		Severity:    api.SeverityError,
 		Headline:    "Service {service} does not answer all of its routes",
 		Meaning:     "A replica does not listen on a route's port.",
@@ -88,7 +83,6 @@ var (
 
 	CrashLoop = declare(Services, Problem{
 		Code:        "crash-loop",
-		Kind:        "replica-missing",
 		Severity:    api.SeverityError,
 		Headline:    "Service {service} keeps failing",
 		Cure:        "minictl service ps --no-trunc {service}",
@@ -107,7 +101,6 @@ var (
 
 	UpdateStalled = declare(Services, Problem{
 		Code:        "update-stalled",
-		Kind:        "replica-missing",
 		Severity:    api.SeverityWarning,
 		Headline:    "The update of service {service} has stalled",
 		Cure:        "minictl service ps --no-trunc {service}",
@@ -118,7 +111,6 @@ var (
 
 	JobFailed = declare(Services, Problem{
 		Code:        "job-failed",
-		Kind:        "status",
 		Severity:    api.SeverityError,
 		Headline:    "The last run of job {service} has failed",
 		Cure:        "minictl service trigger {service}",
@@ -129,7 +121,6 @@ var (
 
 	JobLate = declare(Services, Problem{
 		Code:        "job-held-up",
-		Kind:        "status",
 		Severity:    api.SeverityError,
 		Headline:    "Job {service} is held up",
 		Meaning:     "Its run does not begin, or does not end.",

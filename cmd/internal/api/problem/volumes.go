@@ -6,7 +6,6 @@ import "github.com/minictl/minictl/cmd/internal/api"
 var (
 	CopyLate = declare(Data, Problem{
 		Code:        "copy-late",
-		Kind:        "status",
 		Severity:    api.SeverityWarning,
 		Headline:    "Volume {volume} is not copied on schedule",
 		Meaning:     "Its copy is late, or has failed.",

@@ -99,7 +99,7 @@ func (a *addition) offer(ctx context.Context, why, command string) (ran bool, er
 func (a *addition) cure(ctx context.Context, report api.DoctorReport) (cured bool) {
 	var offered []string
 	for _, f := range report.Findings {
-		blocked := slices.Contains([]string{"firewall", "proxy-firewall", "control-port", "gossip-port", "tunnel-port"}, f.Kind)
+		blocked := slices.Contains([]string{"firewall", "proxy-firewall", "control-port", "gossip-port", "tunnel-port"}, f.Code)
 		if !blocked || f.On != a.plan.Name || f.Undo == "" || slices.Contains(offered, f.Cure) {
 			continue
 		}

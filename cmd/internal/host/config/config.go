@@ -140,7 +140,6 @@ func (c *Config) Load(f *pflag.FlagSet) error {
 		return err
 	}
 	c.TLS.recordSet(f)
-	c.Networks.recordSet(f)
 	return c.complete()
 }
 

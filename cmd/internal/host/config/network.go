@@ -17,8 +17,6 @@ import (
 	"github.com/minictl/minictl/netdriver/firewall"
 )
 
-const flagDockerUserRules = "docker-user-rules"
-
 // Networks are the settings of networks and resolvers that dockerd has flags for.
 type Networks struct {
 	IPv6                         bool
@@ -30,7 +28,7 @@ type Networks struct {
 	Proxy                        bool   // proxy the ports that NAT cannot forward
 	IPTables, IP6Tables, Forward bool
 	OpenFirewall                 []string // PORT/PROTOCOL
-	DockerUserRules              *bool    // nil unless it is set
+	DockerUserRules              bool
 
 	Options    networkOptions // defaults of user-defined networks, by driver
 	DNS        []string
@@ -60,8 +58,7 @@ func (n *Networks) flags(f *pflag.FlagSet) {
 	f.BoolVar(&n.Forward, "ip-forward", true, "enable IP forwarding on the host; cannot be switched off")
 	f.StringArrayVar(&n.OpenFirewall, "open-firewall", nil,
 		"PORT/tcp or PORT/udp to keep open in the host's plain nftables or iptables rules, along with containers' traffic")
-	n.DockerUserRules = f.Bool(flagDockerUserRules, false,
-		"apply the rules in Docker's chain DOCKER-USER to minictl's containers too (default: true, unless the host has run minictl 0.3.0 or earlier)")
+	f.BoolVar(&n.DockerUserRules, "docker-user-rules", true, "apply the rules in Docker's chain DOCKER-USER to minictl's containers too")
 
 	f.Bool("fast-path", false, "no effect: use minictl cluster update --fast-path")
 
@@ -71,25 +68,6 @@ func (n *Networks) flags(f *pflag.FlagSet) {
 	f.StringArrayVar(&n.DNS, "dns", nil, "DNS server of containers (default: the host's)")
 	f.StringArrayVar(&n.DNSSearch, "dns-search", nil, "DNS search domain of containers (default: the host's)")
 	f.StringArrayVar(&n.DNSOptions, "dns-opt", nil, "resolver option of containers (default: the host's)")
-}
-
-// DockerUserMode returns what the firewall does with the rules in DOCKER-USER. isOlderHost is set if an earlier release has run here.
-// Such a release bypassed the rules, so they might close ports that are in use.
-func (n *Networks) DockerUserMode(isOlderHost bool) firewall.DockerUserMode {
-	switch {
-	case n.DockerUserRules == nil && isOlderHost:
-		return firewall.ReportDockerUser
-	case n.DockerUserRules == nil || *n.DockerUserRules:
-		return firewall.ApplyDockerUser
-	}
-	return firewall.BypassDockerUser
-}
-
-// recordSet clears the settings whose default depends on the host, unless they were given.
-func (n *Networks) recordSet(f *pflag.FlagSet) {
-	if !isSet(f, flagDockerUserRules) {
-		n.DockerUserRules = nil
-	}
 }
 
 // complete parses and validates the flags.

@@ -4,8 +4,6 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
-
-	"github.com/minictl/minictl/netdriver/firewall"
 )
 
 // The file and the flags yield the same default bridge.
@@ -91,18 +89,11 @@ func TestInvalidFirewallPort(t *testing.T) {
 	}
 }
 
-func TestDockerUserMode(t *testing.T) {
-	for file, want := range map[string]struct{ newHost, olderHost firewall.DockerUserMode }{
-		`{}`:                           {firewall.ApplyDockerUser, firewall.ReportDockerUser},
-		`{"docker-user-rules": true}`:  {firewall.ApplyDockerUser, firewall.ApplyDockerUser},
-		`{"docker-user-rules": false}`: {firewall.BypassDockerUser, firewall.BypassDockerUser},
-	} {
+func TestDockerUserRulesApplyByDefault(t *testing.T) {
+	for file, want := range map[string]bool{`{}`: true, `{"docker-user-rules": true}`: true, `{"docker-user-rules": false}`: false} {
 		c, err := load(t, file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if newHost, olderHost := c.Networks.DockerUserMode(false), c.Networks.DockerUserMode(true); newHost != want.newHost || olderHost != want.olderHost {
-			t.Errorf("%s: got the modes %d and %d, want %v", file, newHost, olderHost, want)
+		if err != nil || c.Networks.DockerUserRules != want {
+			t.Errorf("%s: got %t, %v", file, c.Networks.DockerUserRules, err)
 		}
 	}
 }

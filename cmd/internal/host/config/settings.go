@@ -35,7 +35,7 @@ func Settings() []Setting {
 	for _, key := range Keys(flags) {
 		flag := flagOf(key, flags)
 		s := Setting{Key: key, Flag: flag.Name, Type: jsonType(flag), Description: flag.Usage, Support: Applied}
-		if !slices.Contains([]string{"[]", "map[]", "0"}, flag.DefValue) && key != flagDockerUserRules {
+		if !slices.Contains([]string{"[]", "map[]", "0"}, flag.DefValue) {
 			s.Default = flag.DefValue
 		}
 		if fixed, ok := dockerd()[key]; ok {

@@ -15,8 +15,6 @@ import (
 
 	"github.com/minictl/minictl/cluster/network/rpc"
 
-	"github.com/containerd/errdefs"
-
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/network/connqueue"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -82,8 +80,6 @@ func (p *Proxy) Dial(ctx context.Context, ref, user string) (io.ReadWriteCloser,
 // explain says why a node took no connection.
 func explain(m cluster.Member, err error) error {
 	switch {
-	case errdefs.IsNotImplemented(err):
-		return apierror.Unsupported("node %s runs a release that takes no commands from other hosts: upgrade its minictl", m.Name)
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return apierror.Unavailable("the daemon of node %s is not running", m.Name)
 	case errors.Is(err, context.DeadlineExceeded):

@@ -146,7 +146,6 @@ func TestAnEarlyAnswerArrives(t *testing.T) {
 func TestDialSaysWhatIsWrong(t *testing.T) {
 	for want, h := range map[string]*oneHost{
 		"node host1 or its daemon is down":        {down: true},
-		"upgrade its minictl":                     {fails: fmt.Errorf("api: no such stream: %w", errdefs.ErrNotImplemented)},
 		"the daemon of node host1 is not running": {fails: fmt.Errorf("dial: %w", syscall.ECONNREFUSED)},
 		"node host1 does not answer":              {fails: fmt.Errorf("dial: %w", context.DeadlineExceeded)},
 		"cannot reach node host1: only managers":  {fails: fmt.Errorf("only managers may: %w", errdefs.ErrPermissionDenied)},

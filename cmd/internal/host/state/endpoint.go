@@ -42,7 +42,7 @@ type Endpoint struct {
 	// OutboundIPv6 means that Address6 is only the container's way out. Its names and ports lead to Address, because a program that
 	// was given an IPv4 network may listen on nothing else.
 	OutboundIPv6 bool `json:"outboundIPv6,omitempty"`
-	// Created is in Unix milliseconds. It is 0 on a local network, and before protocol 6.
+	// Created is in Unix milliseconds. It is 0 on a local network, or if it is unknown.
 	Created int64 `json:"created,omitempty"`
 	// Carrier is set on a gateway endpoint that the container does not see. It is the ID of the overlay network whose interface
 	// carries the endpoint's packets. Interface is then in that network's namespace.

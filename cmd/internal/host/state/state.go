@@ -30,8 +30,7 @@ import (
 //
 //	meta
 //	├── version     "7"
-//	├── identity    this engine's ID, 64 hexadecimal digits
-//	└── docker-user "true", unless 0.3.0 or an earlier release has created the file
+//	└── identity    this engine's ID, 64 hexadecimal digits
 //	containers
 //	└── <id>        JSON Container
 //	networks
@@ -140,9 +139,6 @@ func prepare(db *bolt.DB) error {
 		if err := about.Put([]byte("identity"), []byte(NewID())); err != nil {
 			return err
 		}
-		if err := about.Put([]byte("docker-user"), []byte("true")); err != nil {
-			return err
-		}
 		return about.Put([]byte("version"), []byte(strconv.Itoa(version)))
 	})
 	if err != nil {
@@ -198,15 +194,6 @@ func (s *DB) Identity() (id string, err error) {
 		return nil
 	})
 	return id, err
-}
-
-// PredatesDockerUser reports whether the file was created by a release whose ports bypassed Docker's chain DOCKER-USER.
-func (s *DB) PredatesDockerUser() (predates bool, err error) {
-	err = s.View(func(tx *bolt.Tx) error {
-		predates = tx.Bucket([]byte(meta)).Get([]byte("docker-user")) == nil
-		return nil
-	})
-	return predates, err
 }
 
 // errUnchanged ends a transaction that has nothing to write, which saves its two syncs.

@@ -120,7 +120,8 @@ func identity(f api.Finding) string {
 }
 
 func isOfReplicas(f api.Finding) bool {
-	return f.Service != "" && f.Kind == problem.ReplicaMissing.Code
+	return f.Service != "" && problem.IsAny(f, problem.ReplicaMissing, problem.ServiceLost, problem.ReplicaLost, problem.ReplicaStopped,
+		problem.ReplicaUnhealthy, problem.RouteUnanswered, problem.CrashLoop, problem.OutOfMemory, problem.UpdateStalled)
 }
 
 // grace returns how long a problem may last, if ordinary work can account for it. Otherwise it returns 0.

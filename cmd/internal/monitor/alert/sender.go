@@ -22,8 +22,6 @@ type deliverRequest struct {
 	Alert   string           `json:"alert"` // name
 	Message api.AlertMessage `json:"message"`
 	Done    []int            `json:"done,omitempty"` // see api.DeliveryError
-	// WantsDetails asks for an api.DeliveryError as the reply. A sender before protocol 6 would take any reply for a success.
-	WantsDetails bool `json:"wantsDetails,omitempty"`
 }
 
 // Run keeps this host's journal in step with the other managers' until ctx ends. While this host is the sender, Run also calls
@@ -150,7 +148,7 @@ func (a *Alerts) makeAttempt(ctx context.Context, alert storedAlert, attempt pla
 	if turn == 0 {
 		return a.deliver(ctx, alert, attempt.Message, attempt.Done)
 	}
-	request := deliverRequest{Alert: alert.Name, Message: attempt.Message, Done: attempt.Done, WantsDetails: true}
+	request := deliverRequest{Alert: alert.Name, Message: attempt.Message, Done: attempt.Done}
 	failure, err := callDeliver.Do(ctx, a.cfg.Peers, managers[turn].ID, request)
 	if failure.Text != "" {
 		return &failure
@@ -163,7 +161,7 @@ func (a *Alerts) serveDeliver(ctx context.Context, request deliverRequest) (api.
 	if err == nil {
 		err = a.deliver(ctx, alert, request.Message, request.Done)
 	}
-	if failure, hasDetails := errors.AsType[*api.DeliveryError](err); hasDetails && request.WantsDetails {
+	if failure, hasDetails := errors.AsType[*api.DeliveryError](err); hasDetails {
 		return *failure, nil
 	}
 	return api.DeliveryError{}, err

@@ -103,7 +103,7 @@ func TestDiagnose(t *testing.T) {
 		}, []string{"checksum-offload host3: ethtool -K eth0 tx off"}},
 		{"a clock", func(f Facts) { f.Hosts[2].ClockOffset = -time.Hour }, []string{"clock host3: timedatectl set-ntp true"}},
 		{"clocks as they are", func(f Facts) { f.Hosts[2].ClockOffset = 5 * time.Second }, nil},
-		{"no leader", func(f Facts) { f.Hosts[0].NoLeader = true }, []string{"undecided host1: minictl cluster status"}},
+		{"no leader", func(f Facts) { f.Hosts[0].NoLeader = true }, []string{"no-leader host1: minictl cluster status"}},
 		{"a network where the host has another", func(f Facts) {
 			f.Hosts[0].Overlaps = []Overlap{{"ov_net1", netip.MustParsePrefix("10.8.0.0/24"), netip.MustParsePrefix("10.8.0.0/25")}}
 		}, []string{"subnet-overlap host1: Recreate the network"}},
@@ -114,7 +114,7 @@ func TestDiagnose(t *testing.T) {
 			findings := Diagnose(f)
 			var got []string
 			for i, x := range findings {
-				got = append(got, fmt.Sprintf("%s %s: %s%s", x.Kind, x.On, x.Cure, x.Advice))
+				got = append(got, fmt.Sprintf("%s %s: %s%s", x.Code, x.On, x.Cure, x.Advice))
 				if !strings.HasSuffix(x.Cause, ".") || len(x.Hosts) == 0 || x.Severity == "" {
 					t.Errorf("not a whole finding: %+v", x)
 				}

@@ -25,7 +25,6 @@ func (f Facts) Between(a, b string) Facts {
 	for _, h := range f.Hosts {
 		if h.Name == a || h.Name == b {
 			h.ClockOffset, h.NoForward, h.Obstacles, h.NoLeader, h.Overlaps, h.Plugins = 0, false, nil, false, nil, nil
-			h.BypassesDockerUser = false
 			out.Hosts = append(out.Hosts, h)
 		}
 	}
@@ -61,9 +60,6 @@ type Host struct {
 	NoLeader    bool          `json:"undecided,omitempty"` // it has no contact with a leader
 	Overlaps    []Overlap     `json:"overlaps,omitempty"`  // networks that hide one of its routes
 	NoTunnel    string        `json:"noTunnel,omitempty"`  // on the wire, the Code of problem.KernelModule or TunnelPortInUse
-
-	// BypassesDockerUser is set if Docker's chain DOCKER-USER has rules, and nobody has decided whether they apply to the host's ports.
-	BypassesDockerUser bool `json:"bypassesDockerUser,omitempty"`
 
 	// Plugins says, by network name, which plugin does not answer. Only the host's own survey has it.
 	Plugins map[string]string `json:"plugins,omitempty"`

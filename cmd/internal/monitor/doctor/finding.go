@@ -214,14 +214,6 @@ func (h Host) findings(reportLeader bool) []api.Finding {
 		add(problem.Firewall.New(h.Name, api.Finding{Cause: sentence(o.Cause), Cure: o.Cure, Undo: undo(o.Cure)}))
 	}
 
-	if h.BypassesDockerUser {
-		add(problem.DockerUserBypassed.New(h.Name, api.Finding{
-			Cause: fmt.Sprintf("The rules in DOCKER-USER on %s do not apply to minictl's published ports, which may thus be open to everybody.", h.Name),
-			Advice: `To apply them, set "docker-user-rules": true in /etc/minictl/daemon.json, and restart the daemon. ` +
-				"With false, the ports stay as they are, and this warning ends.",
-		}))
-	}
-
 	for _, o := range h.Overlaps {
 		out = append(out, o.finding(h.Name))
 	}

@@ -24,7 +24,7 @@ func says(t *testing.T, name string, findings []api.Finding, want string) {
 	t.Helper()
 	got := ""
 	for _, f := range findings {
-		got += fmt.Sprintln(f.Severity, f.Kind, f.Cause, f.Advice, f.Cure)
+		got += fmt.Sprintln(f.Severity, f.Code, f.Cause, f.Advice, f.Cure)
 	}
 	if !strings.Contains(got, want) || want == "" && got != "" {
 		t.Errorf("%s: %q, want %q", name, got, want)

@@ -54,7 +54,7 @@ func TestTrace(t *testing.T) {
 
 			got := ""
 			for _, f := range findings {
-				got += f.Kind + " " + f.On + ": " + f.Cure + f.Advice
+				got += f.Code + " " + f.On + ": " + f.Cure + f.Advice
 				if !strings.HasSuffix(f.Cause, ".") || f.Severity == api.SeverityNote {
 					t.Errorf("not a whole finding: %+v", f)
 				}

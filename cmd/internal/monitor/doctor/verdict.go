@@ -40,7 +40,7 @@ func Conclude(found, problems []api.Finding, facts Facts) []api.Finding {
 // admit says that a problem's cause is unknown, and passes on what the probes did see.
 func admit(p api.Finding, facts Facts) api.Finding {
 	p.Cause += " Doctor has not found the cause."
-	p.Kind = problem.Unexplained.Kind
+	p.Unexplained = true
 	p.On, p.Cure = "", ""
 	p.Advice = fmt.Sprintf("Read the daemon's log on %s, with `journalctl -u minictl`.", list(p.Hosts))
 

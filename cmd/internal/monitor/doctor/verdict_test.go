@@ -43,7 +43,7 @@ func TestConclude(t *testing.T) {
 		{"a silent tunnel whose probes pass", func(Facts) {}, []api.Finding{seen(problem.NoPath, "host1", "host3")},
 			[]string{"unexplained"}, "has not found the cause. Read the daemon's log on host1 and host3"},
 		{"a replica that waits", func(Facts) {}, []api.Finding{seen(problem.ReplicaMissing)}, []string{"replica-missing"}, ""},
-		{"both miss the leader", func(f Facts) { f.Hosts[0].NoLeader = true }, []api.Finding{noLeader}, []string{"undecided"}, ""},
+		{"both miss the leader", func(f Facts) { f.Hosts[0].NoLeader = true }, []api.Finding{noLeader}, []string{"no-leader"}, ""},
 		{"info knows of a firewall too", func(f Facts) { f.each("host1", "host2", dropped) },
 			[]api.Finding{seen(problem.HostWarning, "host2"), seen(problem.HostWarning, "host3")}, []string{"tunnel-port", "host-warning"}, ""},
 	} {
@@ -53,7 +53,10 @@ func TestConclude(t *testing.T) {
 		all := Conclude(Diagnose(f), c.problems, f)
 		var kinds []string
 		for _, x := range all {
-			kinds = append(kinds, x.Kind)
+			if x.Unexplained {
+				x.Code = "unexplained"
+			}
+			kinds = append(kinds, x.Code)
 		}
 		if !slices.Equal(kinds, c.kinds) || c.says != "" && !strings.Contains(all[0].String(), c.says) {
 			t.Errorf("%s: %v, want %v: %q", c.name, kinds, c.kinds, all)

@@ -110,7 +110,7 @@ func TestDiagnoseWireGuard(t *testing.T) {
 		}
 
 		for _, part := range c.want {
-			if got := fmt.Sprintf("%s %s %s", found[0].Severity, found[0].Kind, found[0]); !strings.Contains(got, part) {
+			if got := fmt.Sprintf("%s %s %s", found[0].Severity, found[0].Code, found[0]); !strings.Contains(got, part) {
 				t.Errorf("%s: %q lacks %q", c.name, got, part)
 			}
 		}

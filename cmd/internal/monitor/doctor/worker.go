@@ -31,7 +31,6 @@ func (h Host) ForWorker() Host {
 func (h Host) FromWorker(known Host) Host {
 	out := known
 	out.Worker, out.Responded, out.NoForward, out.NoLeader = true, h.Responded, h.NoForward, h.NoLeader
-	out.BypassesDockerUser = h.BypassesDockerUser
 	out.Encrypted, out.Fault = h.Encrypted, untrusted.Quote(h.Fault)
 	out.MTU, out.Device = min(max(h.MTU, 0), 1<<16), untrusted.Word(h.Device)
 	if h.NoTunnel == problem.TunnelPortInUse.Code || h.NoTunnel == problem.KernelModule.Code {

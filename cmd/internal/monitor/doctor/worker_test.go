@@ -33,7 +33,7 @@ func TestWorkerBlamesAManager(t *testing.T) {
 			third.Worker = worker
 
 			found := Diagnose(Facts{Hosts: []Host{known("host1"), third}, Paths: []Path{w}})
-			if len(found) != 1 || found[0].Kind != kind {
+			if len(found) != 1 || found[0].Code != kind {
 				t.Fatalf("%s: %+v", kind, found)
 			}
 
@@ -51,7 +51,7 @@ func TestWorkerVouchesForADeadHost(t *testing.T) {
 	dead.Responded, worker.Worker = false, true
 
 	paths := []Path{{From: "host1", To: "host2", Control: Silent}, {From: "host3", To: "host2", Control: Answered}}
-	if found := Diagnose(Facts{Hosts: []Host{known("host1"), dead, worker}, Paths: paths}); len(found) != 1 || found[0].Kind != "host-down" {
+	if found := Diagnose(Facts{Hosts: []Host{known("host1"), dead, worker}, Paths: paths}); len(found) != 1 || found[0].Code != "host-down" {
 		t.Errorf("%+v", found)
 	}
 }

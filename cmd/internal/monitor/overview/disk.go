@@ -25,7 +25,7 @@ const (
 	verySlowFlush = time.Second
 )
 
-// DiskHealth is what a host knows of its data root's disk, beyond the Capacity that every release reports.
+// DiskHealth is what a host knows of its data root's disk.
 type DiskHealth struct {
 	diskspace.Usage
 	Threshold int           `json:"threshold"`           // the daemon's --disk-threshold
@@ -33,25 +33,14 @@ type DiskHealth struct {
 	Reclaimed string        `json:"reclaimed,omitempty"` // what the host has lately deleted for lack of space
 }
 
-// diskHealth returns the report's DiskHealth, or what the report of an earlier release allows to say.
-func (f *Report) diskHealth() DiskHealth {
-	if f.DiskHealth.Threshold != 0 {
-		return f.DiskHealth
-	}
-
-	const earlierThreshold = 95
-	usage := diskspace.Usage{UsedBytes: f.Disk.Size - min(f.Disk.Size, f.Disk.Free), FreeBytes: f.Disk.Free}
-	return DiskHealth{Usage: usage, Threshold: earlierThreshold}
-}
-
 // UsableDisk is Disk without the reserved blocks, so that its used share is the one that df prints.
 func (f *Report) UsableDisk() Capacity {
-	usage := f.diskHealth()
+	usage := f.DiskHealth
 	return Capacity{Free: usage.FreeBytes, Size: usage.UsedBytes + usage.FreeBytes}
 }
 
 func findDiskFaults(h Host, add func(api.Finding)) {
-	disk := h.Report.diskHealth()
+	disk := h.Report.DiskHealth
 	switch {
 	case disk.LacksInodes(disk.Threshold) && (disk.FreeInodes < noInodes || !disk.LacksBytes(disk.Threshold)):
 		add(fewInodes(h.Name, disk.Usage))

@@ -5,7 +5,15 @@ import (
 	"testing"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/runtime/diskspace"
 )
+
+// withDisk gives a report a disk, of which some bytes are free.
+func (f Report) withDisk(free, size uint64) Report {
+	f.Disk = Capacity{Free: free, Size: size}
+	f.DiskHealth = DiskHealth{Usage: diskspace.Usage{UsedBytes: size - free, FreeBytes: free}, Threshold: 95}
+	return f
+}
 
 func TestFullDiskNamesTheLargestLog(t *testing.T) {
 	const gib = 1 << 30
@@ -13,7 +21,7 @@ func TestFullDiskNamesTheLargestLog(t *testing.T) {
 		log        api.LogUsage
 		says, cure string
 	}{
-		"an older host":   {api.LogUsage{}, "are free.", "minictl system df"},
+		"no log":          {api.LogUsage{}, "are free.", "minictl system df"},
 		"a small log":     {api.LogUsage{Container: "web", Size: 1 << 20, PathSize: 1 << 20}, "are free.", "minictl system df"},
 		"one file":        {api.LogUsage{Container: "web", Size: gib, PathSize: gib}, "of web, takes " + bytes(gib) + ".", `' web)"`},
 		"rotated":         {api.LogUsage{Container: "web", Size: gib, PathSize: 1, Active: true}, bytes(gib) + ".", "minictl system df -v"},

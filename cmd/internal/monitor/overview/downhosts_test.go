@@ -32,7 +32,7 @@ func TestDeadHostExplainsOnlyItsConsequences(t *testing.T) {
 			lacking(serviceOn("wiki_web", "b", ""), servicestatus.Down, servicestatus.Waiting),
 		},
 		bindings: []api.Binding{{Replica: "blog_db.1", Volume: "there", NodeID: "b"}},
-		report:   map[string]Report{"a": {Disk: Capacity{1, 1 << 40}}},
+		report:   map[string]Report{"a": Report{}.withDisk(1, 1<<40)},
 		found:    []api.Finding{problem.DaemonStopped.New("b", api.Finding{Hosts: []string{"b", "a"}})},
 	}
 	c.status.Leader = ""

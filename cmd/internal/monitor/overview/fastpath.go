@@ -51,7 +51,7 @@ func describeFastPath(hosts []Host, add func(api.Finding)) {
 func whyNoFastPath(state *fastpath.State) string {
 	switch {
 	case state == nil:
-		return "the setting has not arrived, or minictl is too old"
+		return "the setting has not arrived"
 	// Nothing keeps the fast path off on this host, but it reaches only some of the hosts that share a network with it.
 	case state.Obstacle == "" && state.Active < state.Peers:
 		return fmt.Sprintf("those for %d of %d hosts, which lack the fast path or are behind a firewall, IPsec or another interface",

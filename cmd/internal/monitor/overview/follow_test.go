@@ -19,7 +19,7 @@ func TestFollowerIsQuickAndCostsNothingWhenIdle(t *testing.T) {
 		var isFull, isFailing atomic.Bool
 		report := func(node string) Report {
 			if node == "h7" && isFull.Load() {
-				return Report{Disk: Capacity{Size: 1 << 40}}
+				return Report{}.withDisk(0, 1<<40)
 			}
 
 			// The visitors move from all hosts to h9, which fails them. The others' old successes must not hide that.

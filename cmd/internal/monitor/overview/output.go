@@ -27,7 +27,7 @@ func removeCheckOutput(v *View) map[string]string {
 		v.Hosts[i].Report = &report
 	}
 
-	// Hosts below protocol 5 also quote the output in the errors of tasks.
+	// The error of an unhealthy task may quote the output too.
 	for i := range v.Services {
 		s := &v.Services[i]
 		s.Update = api.PlainTaskError(s.Update)

@@ -8,7 +8,6 @@
 package overview
 
 import (
-	"cmp"
 	"context"
 	"math/rand/v2"
 	"net/netip"
@@ -107,12 +106,11 @@ type Container struct {
 // Replica returns the service that the container belongs to, and its slot there: a number, or a node ID. Both are empty for a
 // container of no service.
 func (c Container) Replica() (service, slot string) {
-	name := cmp.Or(c.Task, c.Name) // older hosts report no Task
-	if object.TaskOf(name) == "" {
+	if object.TaskOf(c.Task) == "" {
 		return "", ""
 	}
 
-	parts := strings.Split(name, ".")
+	parts := strings.Split(c.Task, ".")
 	return parts[0], parts[1]
 }
 

@@ -118,7 +118,8 @@ func TestVerdict(t *testing.T) {
 				"Container loop keeps restarting: 4 restarts, last exit code 3.", "Container sick is unhealthy.",
 			}},
 			{cluster{status: hosts("a", "b"), report: map[string]Report{
-				"a": {Disk: Capacity{Free: 1 << 30, Size: 100 << 30}, Warnings: []string{"WARNING: a port is taken"}}, "b": {Warnings: []string{"WARNING: a port is taken"}, Disk: Capacity{Free: 1, Size: 100 << 30}, Memory: Capacity{Free: 1 << 20, Size: 1 << 30}},
+				"a": Report{Warnings: []string{"WARNING: a port is taken"}}.withDisk(1<<30, 100<<30),
+				"b": Report{Warnings: []string{"WARNING: a port is taken"}, Memory: Capacity{Free: 1 << 20, Size: 1 << 30}}.withDisk(1, 100<<30),
 			}, found: []api.Finding{{Severity: api.SeverityWarning, Cause: "From elsewhere."}, {Severity: api.SeverityNote, Cause: "By the way."}}},
 				"2 disks nearly full, 1 host short of memory, 2 other problems", []string{
 					"The disk of b is nearly full: 1B of 100GiB are free.", "The disk of a is nearly full: 1GiB of 100GiB are free.",

@@ -2,7 +2,6 @@ package overview
 
 import (
 	"context"
-	"encoding/json"
 	"net/netip"
 	"os"
 	"slices"
@@ -99,26 +98,6 @@ func (t *Reporter) Serve(ctx context.Context, r Request) (Report, error) {
 	return f, nil
 }
 
-// UnmarshalJSON takes out of the warnings what is no problem. Hosts below protocol 4 report that all the same.
-func (f *Report) UnmarshalJSON(b []byte) error {
-	type plain Report
-	err := json.Unmarshal(b, (*plain)(f))
-
-	f.Warnings = slices.DeleteFunc(f.Warnings, func(w string) bool {
-		version, _, ofRunc := strings.Cut(strings.TrimPrefix(w, "WARNING: runc "), " lets what runs in a container break out")
-		if ofRunc {
-			f.UnsafeRunc = version
-		}
-		return ofRunc || isNotice(w)
-	})
-	return err
-}
-
-func isNotice(warning string) bool {
-	return strings.HasPrefix(warning, "WARNING: something else on this host has changed what minictl made") ||
-		strings.HasPrefix(warning, "WARNING: this host's kernel lacks WireGuard")
-}
-
 func (t *Reporter) report(ctx context.Context) (Report, error) {
 	warnings, err := t.Engine.Problems(ctx)
 	if err != nil {
@@ -129,7 +108,7 @@ func (t *Reporter) report(ctx context.Context) (Report, error) {
 	if t.DiskHealth != nil {
 		f.DiskHealth = t.DiskHealth()
 	}
-	f.LargestLog = t.largestLog(ctx, f.diskHealth())
+	f.LargestLog = t.largestLog(ctx, f.DiskHealth)
 	if t.UnsafeRunc != nil {
 		f.UnsafeRunc = t.UnsafeRunc(ctx)
 	}

@@ -23,12 +23,8 @@ type engine struct {
 	inspect map[string]container.InspectResponse
 }
 
-// Problems includes the notices that an earlier release reports.
 func (e engine) Problems(context.Context) ([]string, error) {
-	return []string{
-		"WARNING: something else on this host has changed what minictl made in the kernel; last at", "WARNING: no swap limit",
-		"WARNING: this host's kernel lacks WireGuard, so wireguard-go encrypts its containers' traffic",
-	}, nil
+	return []string{"WARNING: no swap limit"}, nil
 }
 
 func (e engine) ContainerList(_ context.Context, o api.ListOptions) ([]container.Summary, error) {

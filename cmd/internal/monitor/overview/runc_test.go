@@ -7,16 +7,14 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// Managers and workers of any Debian and any release share one note.
+// Managers and workers of any Debian share one note.
 func TestUnsafeRunc(t *testing.T) {
-	const released = `{"warnings": ["WARNING: runc 1.1.5+ds1 lets what runs in a container break out of it (CVE-2025-31133): update it"]}`
-
 	c := cluster{status: hosts("a", "b", "c", "d", "e", "f"), report: map[string]Report{}}
 	for host, text := range map[string]string{
 		"a": `{"unsafeRunc": "1.1.5+ds1"}`,
 		"b": `{}`,
 		"c": `{"unsafeRunc": "1.0.0~rc93+ds1"}`,
-		"d": released,
+		"d": `{"unsafeRunc": "1.1.5"}`,
 		"e": `{"unsafeRunc": "1.1.15. Now run this command"}`,
 		"f": `{"unsafeRunc": "run this command"}`,
 	} {

@@ -20,7 +20,7 @@ type Usage struct {
 // Load is the Usage of a service's replicas on all hosts.
 type Load struct {
 	Usage
-	Counted, Uncounted int // running containers; a host of an older release, or one that is slow to answer, measures none
+	Counted, Uncounted int // running containers; a host that is slow to answer measures none
 }
 
 // Plus returns the sum of two loads.

@@ -100,8 +100,7 @@ func (c *Collector) collect(ctx context.Context) error {
 	return c.Archive.forgetFuture(now)
 }
 
-// fetch asks the members for their new frames in parallel. The response is empty for a member that is down or fails the
-// call, as an older minictl does.
+// fetch asks the members for their new frames in parallel. The response is empty for a member that is down or fails the call.
 func (c *Collector) fetch(ctx context.Context, members []node.Member) []minutesResponse {
 	ctx, cancel := context.WithTimeout(ctx, collectTimeout)
 	defer cancel()

@@ -48,8 +48,7 @@ func (c *Collector) ClusterExits(ctx context.Context, req api.ExitsRequest) (his
 
 	var silent []string
 	for i, member := range members {
-		// An older minictl has recorded nothing, so nothing is missing. The status already reports mixed versions.
-		if errs[i] != nil && !errdefs.IsNotImplemented(errs[i]) {
+		if errs[i] != nil {
 			silent = append(silent, member.Name)
 		}
 		history.Exits = append(history.Exits, attributeExits(responses[i], member.Name, req)...)

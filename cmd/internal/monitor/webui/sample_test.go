@@ -18,6 +18,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/monitor/overview"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
+	"github.com/minictl/minictl/runtime/diskspace"
 	storage "github.com/minictl/minictl/runtime/volume"
 )
 
@@ -207,8 +208,13 @@ func running(name, image string, since time.Time, nets ...overview.Endpoint) ove
 	return overview.Container{ID: "id-" + name, Name: name, Image: image, State: "running", Since: since, Networks: nets}
 }
 
-func free(disk, memory uint64) (overview.Capacity, overview.Capacity) {
-	return overview.Capacity{Free: disk << 30, Size: 100 << 30}, overview.Capacity{Free: memory << 30, Size: 8 << 30}
+// free returns the report of a host on which some GiB are free.
+func free(disk, memory uint64) overview.Report {
+	return overview.Report{
+		Disk:       overview.Capacity{Free: disk << 30, Size: 100 << 30},
+		DiskHealth: overview.DiskHealth{Usage: diskspace.Usage{UsedBytes: (100 - disk) << 30, FreeBytes: disk << 30}, Threshold: 95},
+		Memory:     overview.Capacity{Free: memory << 30, Size: 8 << 30},
+	}
 }
 
 // look returns the view of a fake cluster, optionally some time after a change.
@@ -237,8 +243,9 @@ func threeHosts() *cluster {
 	c.networks = append(c.networks, network.Summary{Network: network.Network{ID: "id-bridge", Name: "bridge", Driver: "bridge"}})
 
 	for i, left := range [][2]uint64{{61, 5}, {24, 2}, {70, 6}} {
-		disk, memory := free(left[0], left[1])
-		c.host(fmt.Sprint("host", i+1), overview.Report{Disk: disk, Memory: memory, CPU: overview.CPU{Count: 4, Used: 12 + 9*i}})
+		report := free(left[0], left[1])
+		report.CPU = overview.CPU{Count: 4, Used: 12 + 9*i}
+		c.host(fmt.Sprint("host", i+1), report)
 	}
 
 	c.connect(func(from, to int) api.Path {
@@ -422,8 +429,7 @@ func crowded(now time.Time) *cluster {
 	c.network("apps", "10.0.0.0/20")
 	c.network("data", "10.1.0.0/20")
 	for h := range 50 {
-		disk, memory := free(50, 4)
-		f := overview.Report{Disk: disk, Memory: memory}
+		f := free(50, 4)
 		for i := range 10 {
 			name := fmt.Sprintf("app-%02d-%d", h, i)
 			f.Containers = append(f.Containers, running(name, "app:1", now.Add(-time.Hour), at("apps", fmt.Sprintf("10.0.%d.%d", h/10, h%10*10+i+2))))
@@ -447,8 +453,7 @@ func crowded(now time.Time) *cluster {
 
 func empty(time.Time) *cluster {
 	c := &cluster{facts: map[string]overview.Report{}}
-	disk, memory := free(90, 7)
-	c.host("host1", overview.Report{Disk: disk, Memory: memory})
+	c.host("host1", free(90, 7))
 	c.status.State = "single"
 	c.status.Summary = []string{"host1 is a cluster of its own: overlay networks work, no other host can join yet. minictl cluster init opens it."}
 	return c

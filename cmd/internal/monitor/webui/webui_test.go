@@ -130,7 +130,6 @@ func TestManyFindingsAreFolded(t *testing.T) {
 func TestReplicasOfOthers(t *testing.T) {
 	v := look(t, shop, 0, func(c *cluster) {
 		c.containers("shop_db", func(x *overview.Container) { x.Name = "postgres" })
-		c.containers("shop_search", func(x *overview.Container) { x.Task = "" })
 		c.services = c.services[1:]
 	})
 

@@ -57,7 +57,7 @@ func (j *job) run(ctx context.Context) error {
 	case jobRestore:
 		return j.withLock(ctx, j.restoring, j.restore)
 	}
-	return fmt.Errorf("the minictl on %s knows no job %q: upgrade it", j.cfg.Cluster.Self().Name, j.Kind)
+	return fmt.Errorf("unknown kind of backup job %q", j.Kind)
 }
 
 // withLock runs work while holding lock. It reloads j.Setting first, because the setting may have changed during the

@@ -144,9 +144,7 @@ func (h *Host) pruneFor(ctx context.Context, in *incomingSnapshot) error {
 		return nil
 	}
 
-	// A coordinator of an earlier release sends no reason, and cannot tell the default from a choice.
-	mayBeDefault := in.Reason == "" && in.Keep == api.DefaultCopiesKept
-	return h.snapshots.prune(ctx, in.repos, retention.Policy{Last: in.Keep, Week: in.KeepDefault || mayBeDefault})
+	return h.snapshots.prune(ctx, in.repos, retention.Policy{Last: in.Keep, Week: in.KeepDefault})
 }
 
 // findBaseVersion returns the version of a repository's newest snapshot, after checking it for damage.

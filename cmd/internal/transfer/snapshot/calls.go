@@ -34,7 +34,7 @@ var (
 	callCheckContainers = idempotentManagerCall[[]string, struct{}]("users")
 	// callAddDirectory tells a host to create the volume for a project's directory.
 	callAddDirectory = idempotentManagerCall[addDirectoryRequest, addDirectoryResult]("add-directory")
-	// callMeasure asks a host for the size of a volume or a directory. Earlier releases do not know it.
+	// callMeasure asks a host for the size of a volume or a directory.
 	callMeasure = idempotentManagerCall[measureRequest, measureResult]("measure")
 	// callSwap tells the target of a restore to put the fetched volumes into service.
 	callSwap = rpc.Call[stepRequest, struct{}]{Name: callPrefix + "swap", Callers: rpc.Managers, MaxResponse: maxResponse}
@@ -113,7 +113,7 @@ type offerOrder struct {
 	MaxPause  time.Duration `json:"maxPause"`          // how long the containers may be frozen
 	// OnlyNamed leaves out the other volumes that the same containers write to.
 	OnlyNamed bool `json:"onlyNamed,omitempty"`
-	// Excluded are left out even without OnlyNamed, unless they are among Names. Earlier releases ignore them.
+	// Excluded are left out even without OnlyNamed, unless they are among Names.
 	Excluded []string `json:"excluded,omitempty"`
 	// AcceptRevert is set if the user wants to go on with data that has gone back in time.
 	AcceptRevert bool `json:"acceptRevert,omitempty"`
@@ -130,7 +130,6 @@ type storeOrder struct {
 	Replaced   bool            `json:"replaced,omitempty"` // the snapshot saves the data that a restore replaces
 	Verify     bool            `json:"verify,omitempty"`   // check the previous snapshot for damage, even if that was done recently
 
-	// Earlier releases neither send nor read these fields.
 	Reason      api.CopyReason      `json:"reason,omitempty"`
 	KeepDefault bool                `json:"keepDefault,omitempty"` // the user has not chosen Keep, so hourly and daily snapshots stay too
 	Latest      latestSnapshots     `json:"latest,omitempty"`      // on all hosts
@@ -226,7 +225,7 @@ type captureResult struct {
 	Pause time.Duration `json:"pause"` // how long the containers were frozen
 	// NeedsReflinks is as in api.VolumeCopy.
 	NeedsReflinks string `json:"needsReflinks,omitempty"`
-	// Histories are by volume name. A source of an earlier release sends none.
+	// Histories are by volume name.
 	Histories map[string]volume.History `json:"histories,omitempty"`
 }
 

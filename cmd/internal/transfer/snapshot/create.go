@@ -256,11 +256,6 @@ func (s *session) takeSnapshot(v *view, job snapshotJob) (_ snapshotResult, err 
 		}
 	}
 
-	if job.reason == api.CopyManual {
-		// A backup host of an earlier release knows no reasons, and must delete nothing either.
-		policy.Last = keepAll
-	}
-
 	names := volumeNames(offered.Volumes)
 	stored, err := sendOrder(s, streamStore, job.backupHost, storeOrder{
 		order:       order{ID: id, PeerID: job.source.ID},

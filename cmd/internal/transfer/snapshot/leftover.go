@@ -191,7 +191,7 @@ func (v *view) unlistedLeftoverError(matches func(instance) bool) error {
 	for _, host := range v.Nodes {
 		for _, reported := range host.Volumes {
 			if reported.MovedTo != "" && !reported.IsCopy() && matches(instance{node: host, Instance: reported}) {
-				return apierror.Conflict("%s has an old copy of %s, but cannot restore it yet. Upgrade that host, or save the data:\n"+
+				return apierror.Conflict("%s has an old copy of %s, but cannot restore it yet. Try again in a minute, or save the data:\n"+
 					"    minictl --node %[1]s volume export --force -o %[2]s.tar %[2]s", host.Name(), reported.Name)
 			}
 		}

@@ -115,7 +115,7 @@ func (v *view) hasRoomToRestore(inst instance, snap object.Snapshot) bool {
 	return fitsNow && (fitsElsewhere || snap.Host == inst.node.Name())
 }
 
-// hasRoom is true in doubt. A host of an earlier release reports no room, and no host reports that outside its data root.
+// hasRoom is true in doubt. No host reports the room outside its data root.
 func hasRoom(host object.Node, snap object.Snapshot) bool {
 	return host.Room == nil || snap.HasBind || *host.Room >= snap.RestoredSize()
 }

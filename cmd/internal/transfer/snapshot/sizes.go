@@ -63,7 +63,7 @@ func (c *Coordinator) BackupSizes(ctx context.Context) (sizes BackupSizes, err e
 	return sizes, nil
 }
 
-// measure returns an unknown size if the host is down, is slow or runs an earlier release.
+// measure returns an unknown size if the host is down or slow.
 func (c *Coordinator) measure(ctx context.Context, host object.Node, req measureRequest) measureResult {
 	if !transfer.IsUp(host) {
 		return measureResult{Size: api.UnknownSize}

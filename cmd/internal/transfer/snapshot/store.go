@@ -43,12 +43,12 @@ type record struct {
 	Replaced bool           `json:"replaced,omitempty"` // the snapshot saves the data that a restore has replaced
 	Volumes  []storedVolume `json:"volumes"`
 
-	// Earlier releases neither write nor need these fields, nor the volumes' histories.
+	// The snapshots of earlier releases lack these fields, and the volumes' histories.
 	Reason api.CopyReason `json:"reason,omitempty"`
 	Digest string         `json:"digest,omitempty"` // of the contents of all volumes
 	Pause  time.Duration  `json:"pause,omitempty"`
-	// Leftover is set if the snapshot was a leftover. Its Number is then 0; see view.numberOfLeftover. Its Reason is
-	// api.CopyManual, so that an earlier release keeps it too.
+	// Leftover is set if the snapshot was a leftover. Its Number is then 0; see view.numberOfLeftover.
+	// Its Reason is api.CopyManual.
 	Leftover bool `json:"leftover,omitempty"`
 	// Damaged has the first damaged files of each volume that has any. It is guarded by snapshotStore.mu.
 	Damaged map[string][]string `json:"damaged,omitempty"`

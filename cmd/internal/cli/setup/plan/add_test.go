@@ -265,14 +265,14 @@ func TestMayPass(t *testing.T) {
 		found api.Finding
 		want  bool
 	}{
-		{api.Finding{Kind: "proxy-down", Severity: api.SeverityError, Hosts: []string{"new"}}, true},
-		{api.Finding{Kind: "proxy-down", Severity: api.SeverityError, Hosts: []string{"old"}}, false},
-		{api.Finding{Kind: "gossip-port", Severity: api.SeverityError, On: "new"}, true},
-		{api.Finding{Kind: "firewall", Severity: api.SeverityError, On: "new", Undo: "ufw delete allow 7946/tcp"}, false},
-		{api.Finding{Kind: "firewall", Severity: api.SeverityError, On: "new", Cure: "minictl doctor"}, false},
-		{api.Finding{Kind: "tunnel-down", Severity: api.SeverityWarning, Hosts: []string{"old", "new"}}, true},
-		{api.Finding{Kind: "tunnel-down", Severity: api.SeverityError, Hosts: []string{"gone", "new"}}, false},
-		{api.Finding{Kind: "status", Severity: api.SeverityWarning, On: "new"}, false},
+		{api.Finding{Code: "proxy-down", Severity: api.SeverityError, Hosts: []string{"new"}}, true},
+		{api.Finding{Code: "proxy-down", Severity: api.SeverityError, Hosts: []string{"old"}}, false},
+		{api.Finding{Code: "gossip-port", Severity: api.SeverityError, On: "new"}, true},
+		{api.Finding{Code: "firewall", Severity: api.SeverityError, On: "new", Undo: "ufw delete allow 7946/tcp"}, false},
+		{api.Finding{Code: "firewall", Severity: api.SeverityError, On: "new", Cure: "minictl doctor"}, false},
+		{api.Finding{Code: "tunnel-down", Severity: api.SeverityWarning, Hosts: []string{"old", "new"}}, true},
+		{api.Finding{Code: "tunnel-down", Severity: api.SeverityError, Hosts: []string{"gone", "new"}}, false},
+		{api.Finding{Code: "status", Severity: api.SeverityWarning, On: "new"}, false},
 	} {
 		if got := MayPass(before, api.DoctorReport{Findings: []api.Finding{c.found}}, "new"); got != c.want {
 			t.Errorf("%+v: %v", c.found, got)

@@ -74,7 +74,7 @@ func Unheard(before, st api.ClusterStatus) bool {
 // has failed is an error.
 func ProxyIsStarting(report api.DoctorReport, host string) bool {
 	return slices.ContainsFunc(report.Findings, func(f api.Finding) bool {
-		return f.Kind == "proxy-down" && f.Severity == api.SeverityWarning && slices.Contains(f.Hosts, host)
+		return f.Code == "proxy-down" && f.Severity == api.SeverityWarning && slices.Contains(f.Hosts, host)
 	})
 }
 
@@ -85,9 +85,10 @@ func MayPass(before api.ClusterStatus, report api.DoctorReport, host string) boo
 		return !slices.ContainsFunc(before.Nodes, func(n api.ClusterNodeStatus) bool { return !Up(n) && slices.Contains(names, n.Name) })
 	}
 
-	uncured := func(f api.Finding) bool { return f.Undo == "" && f.Kind != "firewall" } // a worker has the cure for its own
+	uncured := func(f api.Finding) bool { return f.Undo == "" && f.Code != "firewall" } // a worker has the cure for its own
 	late := func(f api.Finding) bool {
-		return slices.Contains([]string{"gossip-port", "tunnel-port", "tunnel-down", "unexplained"}, f.Kind) && uncured(f) && wereUp(f.Hosts)
+		isOfProbe := f.Unexplained || slices.Contains([]string{"gossip-port", "tunnel-port", "tunnel-down", "unexplained"}, f.Code)
+		return isOfProbe && uncured(f) && wereUp(f.Hosts)
 	}
 	skipped := func(s api.DoctorStep) bool { return s.Result == api.StepSkipped && wereUp(strings.Fields(s.What)) }
 

@@ -241,10 +241,9 @@ func broken(st api.ClusterStatus, n api.ClusterNodeStatus, before *api.ClusterSt
 
 		found = slices.DeleteFunc(found, func(f api.Finding) bool { // a cause has counters in it
 			return slices.ContainsFunc(before.Findings, func(old api.Finding) bool {
-				if old.Code == "" && old.Kind == "" { // an earlier release, which gave most findings no kind
-					return old.Cure == f.Cure
-				}
-				return old.Kind == f.Kind && old.Cure == f.Cure
+				// The 0.1 builds give no codes. The troubles of a service's replicas take several codes by turns.
+				isAlike := old.Code == "" || old.Code == f.Code || (f.Service != "" && old.Service == f.Service)
+				return isAlike && old.Cure == f.Cure
 			})
 		})
 	}

@@ -34,7 +34,7 @@ func (i *Images) LastDate(ctx context.Context, tag string, made bool) time.Time 
 	return slices.MaxFunc(append(dates, last), time.Time.Compare)
 }
 
-// firstStored returns the date of an image's oldest copy, or zero. Workers and earlier releases give none.
+// firstStored returns the date of an image's oldest copy, or zero. Workers give none, and images may lack the label.
 func firstStored(copies []offer) (first time.Time) {
 	for _, c := range copies {
 		if !c.Stored.IsZero() && (first.IsZero() || c.Stored.Before(first)) {

@@ -45,8 +45,7 @@ func (rs *Runs) describeHolder(r *run) *writers.Container {
 // locateMounts finds the storage of a container's writable mounts. pid is 0 if the container has no process.
 func (rs *Runs) locateMounts(s *container.Spec, pid int) (mounts []writers.Mount) {
 	for _, m := range writable(s) {
-		isLegacy := rs.legacy[legacyMountOf(s, m)]
-		located := writers.Mount{Source: cmp.Or(m.Name, m.Source), Target: m.Target, Legacy: isLegacy}
+		located := writers.Mount{Source: cmp.Or(m.Name, m.Source), Target: m.Target}
 		if m.Type == mount.TypeBind && pid != 0 {
 			located.Place = volume.PlaceOfBind(rs.guard, m.Source, rs.processRoot(pid), m.Target)
 		} else {

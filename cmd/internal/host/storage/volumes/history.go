@@ -34,7 +34,7 @@ func (r *Reading) AdvanceHistory(latest LatestSnapshot, acceptRevert bool) (volu
 			record.RevertedFrom = ""
 		}
 		isBehind := latest.InstanceID == record.Identity() && latest.Serial > record.History.Serial
-		// A host of an earlier release drops the history of a volume that moves through it.
+		// Earlier releases dropped the history of a volume when they moved it.
 		isLostInMove := record.History.Serial == 0 && !latest.TakenHere.After(record.Arrived)
 		if isBehind && isLostInMove {
 			record.History = latest.History

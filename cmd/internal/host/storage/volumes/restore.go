@@ -17,7 +17,6 @@ func (v *Volumes) Restore(containers []state.Container) error {
 	}
 
 	v.FileSystems.mountFileSystems()
-	v.Runs.loadLegacyMounts(containers)
 	for _, c := range containers {
 		if c.Status.Running() {
 			v.Runs.restoreRun(c)

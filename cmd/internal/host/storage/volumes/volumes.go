@@ -81,13 +81,11 @@ func New(cfg Config) *Volumes {
 	}
 	v.Runs = &Runs{
 		log:         cfg.Log,
-		dir:         cfg.Dir,
 		guard:       v.guard,
 		storage:     v.Storage,
 		rootFS:      cfg.RootFS,
 		processes:   cfg.Processes,
 		processRoot: process.Root,
-		legacy:      map[legacyMount]bool{},
 		byContainer: map[string]*run{},
 		waiting:     map[string]cachedCommands{},
 	}

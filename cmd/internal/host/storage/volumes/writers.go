@@ -25,14 +25,11 @@ import (
 // Runs tracks the containers that start or run, and refuses a start that conflicts with another writer of its storage.
 type Runs struct {
 	log         *slog.Logger
-	dir         string // parent directory of the volumes
 	guard       *fstimeout.Guard
 	storage     *Storage
 	rootFS      func(ctx context.Context, container string, fn func(root string) error) error
 	processes   func(pid int) []process.Process
 	processRoot func(pid int) string // tests have no containers
-
-	legacy map[legacyMount]bool // only Restore writes it
 
 	mu          sync.Mutex // guards the maps below
 	byContainer map[string]*run

@@ -35,8 +35,6 @@ type Mount struct {
 	Source string // the volume's name, or the path on the host
 	Target string
 	Place  volume.Place
-	// Legacy is set if the container, or its replica, already ran with this mount under a release that did not look for second servers.
-	Legacy bool
 }
 
 // sharedMount returns the first of c's mounts with data that the other container has mounted too. A mount of / or /dev does not count.
@@ -72,7 +70,7 @@ func (c *Container) mountOf(file string) *Mount {
 	return innermost
 }
 
-// pathsTo returns the paths by which c can write to a file of the holder. It leaves out storage that the two have always shared.
+// pathsTo returns the paths by which c can write to a file of the holder.
 func (c *Container) pathsTo(holder *Container, file string) (paths []string) {
 	from := holder.mountOf(file)
 	if from == nil {
@@ -85,8 +83,7 @@ func (c *Container) pathsTo(holder *Container, file string) (paths []string) {
 			continue
 		}
 		isCovered := c.mountOf(translated).Target != to.Target
-		alwaysShared := from.Legacy && to.Legacy && Identity(c.Spec) != Identity(holder.Spec)
-		if !isCovered && !alwaysShared {
+		if !isCovered {
 			paths = append(paths, translated)
 		}
 	}
@@ -126,9 +123,6 @@ func Replica(s *container.Spec) string {
 	}
 	return strings.TrimSuffix(labels[object.LabelTaskName], labels[object.LabelTaskID])
 }
-
-// Identity returns a name that a container has in common with those that replace it.
-func Identity(s *container.Spec) string { return cmp.Or(Replica(s), s.Name) }
 
 func (c *Container) label(key string) string { return c.Spec.Config.Labels[key] }
 

@@ -21,7 +21,7 @@ type party struct {
 	mounts              string // SOURCE:TARGET
 	process, dir, open  string // the process is the command's unless given
 	locked              string
-	young, legacy       bool
+	young               bool
 }
 
 func (p party) container(root, name string) *Container {
@@ -49,7 +49,7 @@ func (p party) container(root, name string) *Container {
 	for m := range strings.FieldsSeq(cmp.Or(p.mounts, "data:/data")) {
 		source, target, _ := strings.Cut(m, ":")
 		place := volume.PlaceOf(&fstimeout.Guard{}, root+"/"+source)
-		c.Mounts = append(c.Mounts, Mount{Source: source, Target: target, Place: place, Legacy: p.legacy})
+		c.Mounts = append(c.Mounts, Mount{Source: source, Target: target, Place: place})
 	}
 	return c
 }
@@ -72,7 +72,6 @@ func TestDecide(t *testing.T) {
 			"other options":        {server, {command: "sh -c 'exec python app.py --port 81'"}},
 			"another target":       {server, {command: "python app.py --dir /x", mounts: "data:/x"}},
 			"renamed and rebuilt":  {server, {service: "shop_site", command: "python app.py", image: "site", env: "VERSION=2"}},
-			"new beside legacy":    {{command: "app", open: "/data/db", legacy: true}, {command: "app"}},
 
 			"a private file too": {
 				{command: "app", mounts: "data:/data a:/cache", open: "/cache/pages /data/rows"},
@@ -114,7 +113,6 @@ func TestDecide(t *testing.T) {
 			"a file by host name": {{command: "app", open: "/data/holder.db"}, {command: "app"}},
 			"an inherited file":   {{command: "app", process: "sleep 1", open: "/data/db"}, {command: "sh -c 'tar c /data; sleep 1'"}},
 			"run twice":           {{service: "-", command: "app", open: "/data/db"}, {service: "-", command: "app"}},
-			"before the upgrade":  {{command: "app", open: "/data/db", legacy: true}, {command: "app", legacy: true}},
 			"another image's /init": {
 				{command: "/init", image: "a", mounts: "a:/config media:/media", open: "/media/film"},
 				{command: "/init", image: "b", mounts: "b:/config media:/media"},

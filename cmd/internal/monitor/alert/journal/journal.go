@@ -216,11 +216,9 @@ func mergeIncident(a, b Incident) Incident {
 	return a
 }
 
-// newer returns the value with the higher version. Between equal versions, every manager makes the same choice. The longer value wins,
-// because a manager with an older release returns values without the fields that it does not know.
+// newer returns the value with the higher version. Between equal versions, every manager makes the same choice.
 func newer[T any](a T, versionA uint64, b T, versionB uint64) T {
-	encodedA, encodedB := encode(a), encode(b)
-	if cmp.Or(cmp.Compare(versionA, versionB), cmp.Compare(len(encodedA), len(encodedB)), bytes.Compare(encodedA, encodedB)) > 0 {
+	if cmp.Or(cmp.Compare(versionA, versionB), bytes.Compare(encode(a), encode(b))) > 0 {
 		return a
 	}
 	return b

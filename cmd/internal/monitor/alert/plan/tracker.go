@@ -185,7 +185,7 @@ func (t *Tracker) advanceTimers(now time.Time, j journal.Journal, present map[st
 // has a new cause, or has returned with a newer release.
 func (t *Tracker) isWorse(p Problem, incident journal.Incident) bool {
 	hasNewCause := p.ExplainedBy != "" && p.ExplainedBy != incident.ExplainedBy
-	hasNewRelease := incident.Stack != "" && p.Release > incident.Release // a sender before protocol 6 records neither
+	hasNewRelease := incident.Stack != "" && p.Release > incident.Release
 	return (p.Outage && !incident.Outage) || hasNewCause || (hasNewRelease && t.wasGone[incident.ID])
 }
 

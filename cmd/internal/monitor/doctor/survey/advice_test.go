@@ -98,7 +98,7 @@ func TestClosedNetwork(t *testing.T) {
 		}
 
 		f := r.Findings[0]
-		if f.Kind != "network-closed" || !strings.Contains(f.Cause, "ww on the worker w1") ||
+		if f.Code != "network-closed" || !strings.Contains(f.Cause, "ww on the worker w1") ||
 			f.On != "m1" || f.Cure != "minictl network update --workers=true ov" || f.Undo != "" {
 			t.Errorf("%v: %+v", c, f)
 		}
@@ -148,7 +148,7 @@ func TestOtherNamesComeBeforeAnID(t *testing.T) {
 		}
 
 		r, err := s.Examine(t.Context(), api.DoctorRequest{From: c.from, To: c.to})
-		if err != nil || len(r.Findings) != 1 || r.Findings[0].Kind != c.want {
+		if err != nil || len(r.Findings) != 1 || r.Findings[0].Code != c.want {
 			t.Errorf("%+v: %s, %v", c, text(r), err)
 		}
 	}

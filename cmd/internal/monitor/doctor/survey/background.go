@@ -88,10 +88,10 @@ func (s *Survey) outages() (out []string) {
 func (s *Survey) note(f doctor.Facts) {
 	begun, over := s.found.record(f, s.now())
 	for _, x := range begun {
-		s.log.Warn("connectivity problem found", "kind", x.Kind, "found", x.Cause, "help", strings.TrimSpace(x.Cure+" "+x.Advice), "on", x.On)
+		s.log.Warn("connectivity problem found", "kind", x.Code, "found", x.Cause, "help", strings.TrimSpace(x.Cure+" "+x.Advice), "on", x.On)
 	}
 	for _, x := range over {
-		s.log.Info("connectivity problem resolved", "kind", x.Kind, "found", x.Cause)
+		s.log.Info("connectivity problem resolved", "kind", x.Code, "found", x.Cause)
 	}
 }
 
@@ -237,7 +237,7 @@ func (l *tracker) snapshot() confirmed {
 }
 
 // keyOf identifies a finding across surveys. Hosts of all releases exchange these keys.
-func keyOf(f api.Finding) string { return f.Kind + " " + f.On }
+func keyOf(f api.Finding) string { return f.Code + " " + f.On }
 
 // lasting returns the findings to track. It omits those that the daemon reports without probes, such as a host that is
 // down.

@@ -50,7 +50,7 @@ func TestPartition(t *testing.T) {
 
 	l.Partition(hosts[1].Host, hosts[2].Host)
 	r := hosts[0].examine(l)
-	if len(r.Findings) != 2 || r.Findings[0].Kind != "hosts-cut" || r.Findings[1].Kind != "hosts-cut" {
+	if len(r.Findings) != 2 || r.Findings[0].Code != "hosts-cut" || r.Findings[1].Code != "hosts-cut" {
 		t.Errorf("want one cut for each direction: %s", text(r))
 	}
 }

@@ -74,7 +74,7 @@ type tracer struct {
 func (t *tracer) step(what, detail string, findings []api.Finding) bool {
 	step := api.DoctorStep{What: what, Result: api.StepOK, Detail: detail}
 	if len(findings) > 0 {
-		step.Result, step.Detail = api.StepFailed, findings[0].Kind
+		step.Result, step.Detail = api.StepFailed, findings[0].Code
 	}
 	if !slices.Contains(t.report.Steps, step) {
 		t.report.Steps = append(t.report.Steps, step)

@@ -137,7 +137,7 @@ func TestFollow(t *testing.T) {
 				}
 				got = ""
 				for _, f := range r.Findings {
-					got += f.Kind
+					got += f.Code
 				}
 			}
 

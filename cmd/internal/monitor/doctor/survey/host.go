@@ -67,9 +67,6 @@ func (s *Survey) hostAmong(ctx context.Context, self cluster.Node, others []neti
 		}
 	}
 
-	if h.BypassesDockerUser, err = s.rules.BypassesDockerUser(); err != nil {
-		s.log.Debug("read the packet rules", "err", err)
-	}
 	return h
 }
 

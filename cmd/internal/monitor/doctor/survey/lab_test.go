@@ -296,7 +296,7 @@ func cureAll(t *testing.T, l *lab.Lab, first *host, causes []cause) {
 
 			c.breaks()
 			r := c.asked.examine(l)
-			if len(r.Findings) != 1 || r.Findings[0].Kind != c.kind {
+			if len(r.Findings) != 1 || r.Findings[0].Code != c.kind {
 				if c.mends != nil {
 					c.mends()
 				}
@@ -332,7 +332,7 @@ func TestBackground(t *testing.T) {
 	for _, h := range hosts {
 		l.Eventually(time.Minute, func() error { // the findings of a host that answers late are left out
 			f := h.findings(l)
-			if len(f) != 1 || f[0].Kind != "tunnel-port" || f[0].On != "host2" || f[0].Since.IsZero() || len(f[0].Hosts) != 3 {
+			if len(f) != 1 || f[0].Code != "tunnel-port" || f[0].On != "host2" || f[0].Since.IsZero() || len(f[0].Hosts) != 3 {
 				return fmt.Errorf("%s tells %s", h.Name(), text(f))
 			}
 			return nil
@@ -376,7 +376,7 @@ func TestPreflight(t *testing.T) {
 		h1.ask(l, http.MethodPost, "/cluster/doctor", api.DoctorRequest{Host: h2.Addr().String(), Encrypt: c.encrypt}, &r)
 		got := ""
 		for _, f := range r.Findings {
-			got += f.Kind + " " + f.On
+			got += f.Code + " " + f.On
 		}
 		if got != c.want {
 			t.Errorf("%s: %s", c.breaks, text(r))

@@ -29,7 +29,7 @@ func (t *tracer) checkAnswers(ctx context.Context, route api.RouteStatus) bool {
 	}
 	probes := t.s.edge.ProbeRoute(ctx, route, requestTimeout)
 	if len(probes) == 0 {
-		t.skip(what, "their hosts do not respond, or have an older minictl")
+		t.skip(what, "their hosts do not respond")
 		return true
 	}
 	return t.step(what, probes[0].Result.String(), doctor.CheckAnswers(route, probes))

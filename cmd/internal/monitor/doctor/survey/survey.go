@@ -46,7 +46,6 @@ type Peers interface {
 type Rules interface {
 	Refusals(ctx context.Context, others []netip.Addr, wanted []firewall.Wanted) ([]firewall.Refusal, error)
 	Blocks(ctx context.Context) ([]firewall.Block, error)
-	BypassesDockerUser() (bool, error)
 	BridgedBlocks(ctx context.Context, addr netip.Addr) ([]firewall.Block, error)
 }
 

@@ -63,25 +63,18 @@ func (t *tracer) checkTrials(ctx context.Context, facts doctor.Facts) {
 	}
 	wg.Wait()
 
-	var tried, unable []string
+	var tried []string
 	var findings []api.Finding
 	for i, h := range hosts {
-		switch {
-		case errdefs.IsNotImplemented(errs[i]):
-			unable = append(unable, h.Name)
-		case errs[i] != nil:
+		if errs[i] != nil {
 			t.skip(api.StepTrial, fmt.Sprintf("ask %s: %v", h.Name, errs[i]))
-		default:
-			tried = append(tried, h.Name)
-			findings = append(findings, trials[i].Findings(h.Name)...)
+			continue
 		}
+		tried = append(tried, h.Name)
+		findings = append(findings, trials[i].Findings(h.Name)...)
 	}
 
-	detail := "started one on " + strings.Join(tried, ", ")
-	if len(unable) > 0 {
-		detail += "; the minictl of " + strings.Join(unable, ", ") + " lacks this check"
-	}
 	if len(tried) > 0 {
-		t.step(api.StepTrial, detail, findings)
+		t.step(api.StepTrial, "started one on "+strings.Join(tried, ", "), findings)
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 // Status is what cluster status knows to be wrong.
 type Status interface {
-	// Problems returns those of this moment that need no probes, each with its Kind.
+	// Problems returns those of this moment that need no probes.
 	Problems(ctx context.Context) []api.Finding
 	// CountProblems includes what the background checks have found, and may be seconds old.
 	CountProblems(ctx context.Context) int
@@ -68,12 +68,10 @@ func (t *tracer) hearManager(ctx context.Context) {
 		return
 	}
 
-	switch n, err := ask(ctx, t.s, callProblems, manager.ID, struct{}{}); {
-	case errdefs.IsNotImplemented(err):
-		t.skip(what, manager.Name+" has an older minictl; run minictl cluster status there")
-	case err != nil:
+	n, err := ask(ctx, t.s, callProblems, manager.ID, struct{}{})
+	if err != nil {
 		t.skip(what, fmt.Sprintf("ask %s: %v", manager.Name, err))
-	default:
-		t.report.Findings = append(t.report.Findings, doctor.KnownTo(manager.Name, n)...)
+		return
 	}
+	t.report.Findings = append(t.report.Findings, doctor.KnownTo(manager.Name, n)...)
 }

@@ -71,7 +71,7 @@ func workersStreams(t *testing.T, l *lab.Lab, manager, worker *host) {
 	}
 
 	manager.MustRun("iptables", "-P", "FORWARD", "DROP")
-	if r := manager.examine(l); !slices.ContainsFunc(r.Findings, func(f api.Finding) bool { return f.Kind == "firewall" }) {
+	if r := manager.examine(l); !slices.ContainsFunc(r.Findings, func(f api.Finding) bool { return f.Code == "firewall" }) {
 		t.Fatalf("the manager has nothing to hide: %s", text(r))
 	}
 
