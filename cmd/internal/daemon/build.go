@@ -69,7 +69,7 @@ func (d *daemon) build(ctx context.Context) error {
 	}
 
 	ports := portmap.New()
-	if err := d.buildHost(rt, fw, ports); err != nil {
+	if err := d.buildHost(ctx, rt, fw, ports); err != nil {
 		return err
 	}
 	d.buildImages(rt)
@@ -167,7 +167,7 @@ func lacksSandboxes(cfg config.Config) bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-func (d *daemon) buildHost(rt *ctrd.Runtime, fw *firewall.Firewall, ports *portmap.Allocator) (err error) {
+func (d *daemon) buildHost(ctx context.Context, rt *ctrd.Runtime, fw *firewall.Firewall, ports *portmap.Allocator) (err error) {
 	cfg := d.hostConfig()
 	cfg.Runtime, cfg.Files, cfg.Images = rt, rt, rt.ImageStore()
 	cfg.Ports = ports
@@ -187,6 +187,11 @@ func (d *daemon) buildHost(rt *ctrd.Runtime, fw *firewall.Firewall, ports *portm
 		return err
 	}
 	d.onClose(cfg.State.Close)
+	if !d.halting {
+		if err := d.upgrade.MigrateFiles(ctx, cfg.State, d.cfg); err != nil {
+			return err
+		}
+	}
 
 	fw.BypassDockerUser(!d.cfg.Networks.DockerUserRules)
 

@@ -72,6 +72,9 @@ func (d *daemon) handlers() cluster.Handlers {
 		d.probeHandlers(),
 		rpc.Handlers{certs.Handler(), d.recorder.Handler(), stats.ServeExits(d.exits)},
 	)
+	if !d.halting {
+		calls = append(calls, d.upgrade.Handler())
+	}
 
 	return cluster.Handlers{
 		Calls:       calls,

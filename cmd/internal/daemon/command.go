@@ -66,8 +66,10 @@ as a reboot would, and exits.`,
 				return errors.New("--halt and --cleanup are two commands: --halt first")
 			}
 
-			if err := cfg.Load(cmd.Flags()); err != nil {
+			if err := cfg.Load(cmd.Flags()); err != nil && validate {
 				return err
+			} else if err != nil {
+				return orClustersRelease(cfg, installation(cfg).RefuseSettings(err))
 			}
 
 			if validate {
@@ -92,6 +94,9 @@ as a reboot would, and exits.`,
 			ctx, stop := signal.NotifyContext(context.WithoutCancel(cmd.Context()), syscall.SIGTERM, syscall.SIGINT)
 			defer stop()
 
+			if clean.wanted || halts {
+				leaveToClustersRelease(cfg, logger(cfg, level))
+			}
 			if clean.wanted {
 				return clean.run(ctx, cfg, logger(cfg, level), cmd.OutOrStdout())
 			}
@@ -105,7 +110,7 @@ as a reboot would, and exits.`,
 			if err := cfg.Proxies.Use(); err != nil {
 				return err
 			}
-			return Run(ctx, cfg, log, reloader(cfg, log, level, cmd.Flags()))
+			return orClustersRelease(cfg, Run(ctx, cfg, log, reloader(cfg, log, level, cmd.Flags())))
 		},
 	}
 
@@ -113,6 +118,7 @@ as a reboot would, and exits.`,
 	cmd.Flags().BoolVar(&validate, "validate", false, "check the configuration and exit")
 	cmd.Flags().BoolVar(&halts, "halt", false, "stop the running daemon and all containers, as for a shutdown")
 	clean.flags(cmd.Flags())
+	cmd.AddCommand(newSwitchCommand(version))
 	return cmd
 }
 

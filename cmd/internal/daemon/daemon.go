@@ -33,6 +33,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/transfer/backup"
 	"github.com/minictl/minictl/cmd/internal/transfer/move"
 	"github.com/minictl/minictl/cmd/internal/transfer/snapshot"
+	"github.com/minictl/minictl/cmd/internal/upgrade"
 	"github.com/minictl/minictl/dnsd"
 	"github.com/minictl/minictl/netdriver/fastpath"
 	"github.com/minictl/minictl/netdriver/firewall"
@@ -46,10 +47,13 @@ import (
 const netnsDir = "/run/netns"
 
 // Run runs the daemon until ctx ends. Containers keep running, unless SIGPWR ends it. reload is called at every SIGHUP.
+// It returns upgrade.ErrNotSwitched if another release's daemon must run instead.
 func Run(ctx context.Context, cfg config.Config, log *slog.Logger, reload func() (config.Live, error)) (err error) {
 	d := &daemon{cfg: cfg, log: log, reload: reload, members: wait.NewWakeup(), seen: wait.NewWakeup()}
 	ctx, done := untilHalt(ctx, d.withdrawReplicas)
 	defer done()
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
 
 	end := &deadline{log: log, exit: os.Exit}
 	defer end.lift()
@@ -63,6 +67,11 @@ func Run(ctx context.Context, cfg config.Config, log *slog.Logger, reload func()
 	}
 	defer func() { err = errors.Join(err, lock.release()) }()
 	defer forgetHalt(cfg.ExecRoot)
+
+	if d.upgrade, err = startSwitch(ctx, cfg, log, stop); err != nil {
+		return err
+	}
+	defer func() { err = endSwitch(ctx, d.upgrade, err) }()
 
 	if err := rememberSysctls(cfg.ExecRoot); err != nil {
 		return err
@@ -129,6 +138,7 @@ type daemon struct {
 	hangup              <-chan os.Signal
 	live                atomic.Pointer[config.Live]
 	api                 []net.Listener
+	upgrade             *upgrade.Switch // nil while halting
 	cluster             *cluster.Cluster
 	host                *host.Host
 	images              *images.Images

@@ -19,7 +19,11 @@ const proxyUser = 65530
 
 // startEdgeSupervisor creates the supervisor of this host's reverse proxy, and runs it until d.stopEdge is called.
 func (d *daemon) startEdgeSupervisor(allocator *portmap.Allocator) *supervisor.Supervisor {
-	edge := supervisor.New(d.edgeSupervisorConfig(allocator))
+	cfg := d.edgeSupervisorConfig(allocator)
+	if !d.halting {
+		cfg.Settled = d.upgrade.Settled()
+	}
+	edge := supervisor.New(cfg)
 
 	// The supervisor must begin its work as soon as the host is restored. The rest of the daemon's start applies
 	// changes of endpoints, and those changes wait for the supervisor.

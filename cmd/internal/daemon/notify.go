@@ -19,6 +19,17 @@ func notify(log *slog.Logger, state string) {
 	}
 }
 
+// notifyStopping tells systemd why ctx has ended. STOPPING starts a timeout, after which systemd kills the process.
+func notifyStopping(ctx context.Context, log *slog.Logger) {
+	switch {
+	case halting(ctx):
+		notify(log, "STATUS=Ending all containers")
+	case goesBack(ctx): // the process lives on as the previous release's daemon
+	default:
+		notify(log, sd.SdNotifyStopping)
+	}
+}
+
 // reloadOnHangup reads the configuration again at every SIGHUP until ctx ends.
 func reloadOnHangup(ctx context.Context, log *slog.Logger, hangup <-chan os.Signal, reload func() (config.Live, error), apply func(config.Live)) {
 	for {

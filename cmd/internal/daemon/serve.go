@@ -79,13 +79,17 @@ func (d *daemon) serve(ctx context.Context) error {
 		o.Run(gctx)
 		return nil
 	})
-	d.runAlerts(gctx, g, o)
 	g.Go(func() error {
-		d.stats.Run(gctx)
+		d.survey.Run(gctx)
 		return nil
 	})
+	g.Go(func() error { return d.followFastPath(gctx) })
+	g.Go(func() error {
+		<-gctx.Done()
+		return d.stopEdge() // before a halt ends the proxy
+	})
 
-	runner := newLeaderRunner(gctx, g, d.cluster, d.log)
+	runner := leadSwitch(gctx, g, newLeaderRunner(gctx, g, d.cluster, d.log), d.cluster, d.upgrade)
 	if err := runLeaderLoops(gctx, g, runner, d.cluster, h, d.members); err != nil {
 		return err
 	}
@@ -93,47 +97,23 @@ func (d *daemon) serve(ctx context.Context) error {
 		d.runApplicationLoops(gctx, runner.IsLeader)
 		return nil
 	})
-
-	d.runTasks(gctx, g)
 	g.Go(func() error {
-		<-gctx.Done()
-		return d.stopEdge() // before a halt ends the proxy
-	})
-	g.Go(func() error { return d.imageGC.Run(gctx) })
-	g.Go(func() error {
-		d.imageGC.RunReclaimer(gctx)
-		return nil
-	})
-	g.Go(func() error {
-		d.fillBallast(gctx)
-		return nil
-	})
-	g.Go(func() error { return d.oneOffs.host.Run(gctx) })
-	g.Go(func() error { return d.keepSpareImages(gctx) })
-	g.Go(func() error { return d.services.Credentials().SealCredentials(gctx) })
-	g.Go(func() error {
-		d.survey.Run(gctx)
+		select {
+		case <-d.upgrade.Settled():
+			d.runSettled(gctx, g, o, partitionMerger)
+		case <-gctx.Done():
+		}
 		return nil
 	})
 
-	g.Go(func() error { return partitionMerger.Run(gctx) })
-	g.Go(func() error { d.dropped.Run(gctx, d.cluster.LocalStore.Store(), d.cluster.View.Epoch); return nil })
-	g.Go(func() error { return d.followFastPath(gctx) })
-	g.Go(func() error { return d.mover.Run(gctx) })
-	g.Go(func() error { return d.snapshotHost.CollectGarbage(gctx) })
 	g.Go(func() error {
 		h.Engine.Lifecycle.AwaitBoot(gctx)
+		d.upgrade.Serve(switchingCluster(d.cluster))
 		freeStartupGarbage(gctx)
 		return nil
 	})
 	notify(d.log, sd.SdNotifyReady)
-	context.AfterFunc(gctx, func() {
-		if halting(gctx) {
-			notify(d.log, "STATUS=Ending all containers") // unlike STOPPING, this starts no timeout in systemd
-			return
-		}
-		notify(d.log, sd.SdNotifyStopping)
-	})
+	context.AfterFunc(gctx, func() { notifyStopping(gctx, d.log) })
 
 	<-gctx.Done()
 	err = d.await("commands and tasks", g.Wait)
@@ -143,6 +123,35 @@ func (d *daemon) serve(ctx context.Context) error {
 		d.log.Info("stopped; containers go on")
 	}
 	return errors.Join(err, removePidfile(d.cfg.Pidfile))
+}
+
+// runSettled starts the work that acts on the store's records or changes this host's data, which must wait during an upgrade.
+func (d *daemon) runSettled(ctx context.Context, g *errgroup.Group, o *overview.Overview, partitionMerger *control.PartitionMerger) {
+	d.runTasks(ctx, g)
+	d.runAlerts(ctx, g, o)
+	g.Go(func() error {
+		d.stats.Run(ctx)
+		return nil
+	})
+	g.Go(func() error { return d.imageGC.Run(ctx) })
+	g.Go(func() error {
+		d.imageGC.RunReclaimer(ctx)
+		return nil
+	})
+	g.Go(func() error {
+		d.fillBallast(ctx)
+		return nil
+	})
+	g.Go(func() error { return d.oneOffs.host.Run(ctx) })
+	g.Go(func() error { return d.keepSpareImages(ctx) })
+	g.Go(func() error { return d.services.Credentials().SealCredentials(ctx) })
+	g.Go(func() error { return partitionMerger.Run(ctx) })
+	g.Go(func() error {
+		d.dropped.Run(ctx, d.cluster.LocalStore.Store(), d.cluster.View.Epoch)
+		return nil
+	})
+	g.Go(func() error { return d.mover.Run(ctx) })
+	g.Go(func() error { return d.snapshotHost.CollectGarbage(ctx) })
 }
 
 func (d *daemon) newAPI(o *overview.Overview, webPage http.Handler, partitionMerger *control.PartitionMerger) http.Handler {
@@ -163,6 +172,7 @@ func (d *daemon) newAPI(o *overview.Overview, webPage http.Handler, partitionMer
 	backends.Backups = d.backups
 	backends.Stats = d.stats
 	backends.Disk = diskAPI{d.host.System, d.imageGC}
+	backends.AwaitChanges = d.upgrade.AwaitSettled
 	return server.New(backends)
 }
 

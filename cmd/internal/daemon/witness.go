@@ -29,6 +29,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/monitor/overview"
 	"github.com/minictl/minictl/cmd/internal/pkg/version"
 	"github.com/minictl/minictl/cmd/internal/services/rejoin"
+	"github.com/minictl/minictl/cmd/internal/upgrade"
 	"github.com/minictl/minictl/netdriver/firewall"
 	"github.com/minictl/minictl/runtime/wait"
 )
@@ -63,7 +64,7 @@ run minictl cluster leave on its machine.`,
 				return err
 			}
 			if err := cfg.Load(all); err != nil {
-				return err
+				return orClustersRelease(cfg, installation(cfg).RefuseSettings(err))
 			}
 			if cfg.ClusterStore != "" {
 				return errors.New("with --cluster-store managers do not vote, so a witness has no use")
@@ -77,7 +78,7 @@ run minictl cluster leave on its machine.`,
 			setLevel(level, cfg)
 			ctx, stop := signal.NotifyContext(context.WithoutCancel(cmd.Context()), syscall.SIGTERM, syscall.SIGINT, syscall.SIGPWR) // see halt
 			defer stop()
-			return runWitness(ctx, cfg, join, logger(cfg, level))
+			return orClustersRelease(cfg, runWitness(ctx, cfg, join, logger(cfg, level)))
 		},
 	}
 
@@ -102,6 +103,14 @@ func runWitness(ctx context.Context, cfg config.Config, join api.ClusterJoinRequ
 	}
 	defer func() { err = errors.Join(err, lock.release()) }()
 
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	switching, err := startSwitch(ctx, cfg, log, stop)
+	if err != nil {
+		return err
+	}
+	defer func() { err = endSwitch(ctx, switching, err) }()
+
 	members := wait.NewWakeup()
 	fw := firewall.New(log) // only reads other programs' rules
 	defer fw.Close()
@@ -120,6 +129,9 @@ func runWitness(ctx context.Context, cfg config.Config, join api.ClusterJoinRequ
 		return err
 	}
 	defer func() { err = errors.Join(err, own.Close()) }()
+	if err := switching.MigrateFiles(ctx, own, cfg); err != nil {
+		return err
+	}
 
 	h, err := host.New(withCluster(cl, host.Config{
 		Log:      log,
@@ -139,7 +151,7 @@ func runWitness(ctx context.Context, cfg config.Config, join api.ClusterJoinRequ
 	look := survey.New(log.With("component", "doctor"), fw, cl.View, cl.Peers, nil, nil, nil)
 	look.SetStatus(overview.New(overview.Config{Cluster: viewOf(h), DaemonDown: daemonDown(cl)}))
 	proxy := remote.New(h.Members, cl.Peers)
-	cl.Start(cluster.Handlers{OnMembers: members.Send, Calls: append(look.Handlers(), proxy.Handler(), certs.Handler())})
+	cl.Start(cluster.Handlers{OnMembers: members.Send, Calls: append(look.Handlers(), proxy.Handler(), certs.Handler(), switching.Handler())})
 
 	if join.Remote == "" && !cl.View.Clustered() {
 		return errors.New("a witness needs a cluster to vote in: give --join and --token; minictl cluster token, on a manager, prints both")
@@ -148,15 +160,16 @@ func runWitness(ctx context.Context, cfg config.Config, join api.ClusterJoinRequ
 		return err
 	}
 
-	return serveWitness(ctx, cfg, cl, h, look, proxy, members, log)
+	return serveWitness(ctx, cfg, cl, h, look, proxy, members, switching, log)
 }
 
 func serveWitness(
 	ctx context.Context, cfg config.Config, cl *cluster.Cluster, h *host.Host, look *survey.Survey, proxy *remote.Proxy,
-	members wait.Wakeup, log *slog.Logger,
+	members wait.Wakeup, switching *upgrade.Switch, log *slog.Logger,
 ) error {
 	backends := apiOf(h, nil, look, proxy, log)
 	backends.Witness = h.Members.WitnessNotice
+	backends.AwaitChanges = switching.AwaitSettled
 	handler := server.New(backends)
 
 	listeners, err := listen(cfg, log, "unix", "fd", "tcp")
@@ -175,7 +188,8 @@ func serveWitness(
 		g.Go(func() error { return server.Serve(gctx, backends.Log, l, handler) })
 	}
 
-	runner := newLeaderRunner(gctx, g, cl, log)
+	switching.Serve(switchingCluster(cl))
+	runner := leadSwitch(gctx, g, newLeaderRunner(gctx, g, cl, log), cl, switching)
 	if err := runLeaderLoops(gctx, g, runner, cl, h, members); err != nil {
 		return errors.Join(err, closeAll(listeners))
 	}
@@ -194,6 +208,6 @@ func serveWitness(
 	})
 
 	notify(log, sd.SdNotifyReady)
-	context.AfterFunc(gctx, func() { notify(log, sd.SdNotifyStopping) })
+	context.AfterFunc(gctx, func() { notifyStopping(gctx, log) })
 	return errors.Join(g.Wait(), removePidfile(cfg.Pidfile))
 }

@@ -2,6 +2,7 @@ package server
 
 import (
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -24,7 +25,9 @@ func (s *server) admitChange(route *router.Route, r *http.Request) error {
 		return apierror.Invalid("this minictl cannot make changes here, because the daemon is of another release: "+
 			"install minictl %s on the machine where you typed the command", version.String())
 	}
-	if s.awaitChanges == nil {
+	// These are the ways out of a cluster that has lost its quorum, without which no upgrade ends.
+	isWayOut := slices.Contains([]string{endpoint.ClusterRecover.Path, endpoint.ClusterRejoin.Path, endpoint.ClusterLeave.Path}, route.Pattern)
+	if s.awaitChanges == nil || isWayOut {
 		return nil
 	}
 	return s.awaitChanges(r.Context())

@@ -7,15 +7,14 @@ import (
 	"path/filepath"
 
 	"golang.org/x/sys/unix"
-)
 
-// programs is the directory that caches the unpacked daemon.
-const programs = "/var/lib/minictl/programs"
+	"github.com/minictl/minictl/cmd/internal/api"
+)
 
 // commandCopy returns an unpacked copy for a short-lived command. Root needs none of its own where a daemon has left one.
 func (p program) commandCopy() (path string, ok bool) {
 	root := os.Geteuid() == 0
-	if path, ok := p.kept(programs); ok && root {
+	if path, ok := p.kept(api.ProgramsDir); ok && root {
 		return path, true
 	}
 
@@ -38,7 +37,11 @@ func (p program) userCopy(cache string) (path string, ok bool) {
 		return path, true
 	}
 	path, err := p.keep(dir)
-	return path, err == nil
+	if err != nil {
+		return "", false
+	}
+	removeSiblings(filepath.Dir(path))
+	return path, true
 }
 
 // makeForRoot creates dir, and reports whether only root can change where that path leads. Under sudo, $HOME may be another
@@ -70,7 +73,8 @@ func (p program) kept(dir string) (path string, ok bool) {
 	return path, err == nil && st.Size() == p.size
 }
 
-// keep unpacks the program below dir unless an intact copy is there, removes other versions, and returns its path.
+// keep unpacks the program below dir unless an intact copy is there, and returns its path. Other versions stay: the daemon removes
+// them once it knows that its cluster does not run one.
 func (p program) keep(dir string) (string, error) {
 	path, ok := p.kept(dir)
 	if ok && p.intact(path) {
@@ -83,7 +87,6 @@ func (p program) keep(dir string) (string, error) {
 	}
 
 	removeSiblings(path)
-	removeSiblings(filepath.Dir(path))
 	return path, nil
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/embedded/startgc"
 )
 
@@ -78,12 +79,13 @@ func command(use, short string, exec func() error) *cobra.Command {
 // place returns the directory to unpack into, or "" for short-lived invocations, which must leave nothing behind.
 func place(args []string) string {
 	shortLived := []string{
-		"help", "--help", "-h", "--validate", "--cleanup", "--halt", cobra.ShellCompRequestCmd, cobra.ShellCompNoDescRequestCmd,
+		"help", "--help", "-h", "--validate", "--cleanup", "--halt", "--dry-run", "try",
+		cobra.ShellCompRequestCmd, cobra.ShellCompNoDescRequestCmd,
 	}
 	for _, arg := range shortLived {
 		if slices.Contains(args, arg) {
 			return ""
 		}
 	}
-	return programs
+	return api.ProgramsDir
 }

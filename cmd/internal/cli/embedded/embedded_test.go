@@ -13,6 +13,8 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/minictl/minictl/testing/disk"
+
+	"github.com/minictl/minictl/cmd/internal/api"
 )
 
 const (
@@ -57,8 +59,8 @@ func TestKeep(t *testing.T) {
 		t.Errorf("path %q, want %q", path, want)
 	}
 
-	if _, err := os.Stat(old); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("the older program: %v", err)
+	if _, err := os.Stat(old); err != nil {
+		t.Errorf("the cluster may still run the other release: %v", err)
 	}
 
 	left, err := filepath.Glob(filepath.Join(dir, "*", ".*"))
@@ -168,7 +170,8 @@ func TestLoad(t *testing.T) {
 
 func TestPlace(t *testing.T) {
 	for args, want := range map[string]string{
-		"minictl daemon": programs, "minictl daemon --data-root /x -H unix:///y": programs,
+		"minictl daemon": api.ProgramsDir, "minictl daemon --data-root /x -H unix:///y": api.ProgramsDir,
+		"minictl daemon switch": api.ProgramsDir, "minictl daemon switch --dry-run": "", "minictl daemon switch try": "",
 		"minictl help daemon": "", "minictl daemon --help": "", "minictl daemon --cleanup --purge": "", "minictl daemon --data-root /x --halt": "",
 		"minictl daemon --config-file /x --validate": "", "minictl __complete daemon --": "",
 	} {

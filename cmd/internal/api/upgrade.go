@@ -1,0 +1,53 @@
+package api
+
+// These types are not served by the daemon. `minictl daemon switch` prints them for `cluster upgrade`, which runs it over ssh.
+
+// SwitchTrial is the result of trying a program's migrations on a copy of a host's data.
+type SwitchTrial struct {
+	Protocol int  // of the program
+	Needed   bool // the data belongs to a release of another protocol
+	// HostChanges and ClusterChanges are sentences on what users will notice. Only a manager knows the cluster's.
+	HostChanges    []string `json:",omitempty"`
+	ClusterChanges []string `json:",omitempty"`
+}
+
+// SwitchState says how far a host is on its way to the installed program's release.
+type SwitchState string
+
+// The values of SwitchState, in their order.
+const (
+	SwitchWaiting   SwitchState = "waiting"   // the host runs the cluster's release
+	SwitchArmed     SwitchState = "armed"     // it will restart into the installed release
+	SwitchProbation SwitchState = "probation" // it runs the installed release, and may still go back
+	SwitchMigrating SwitchState = "migrating" // all hosts have switched, and the leader converts the cluster's state
+	SwitchDone      SwitchState = "done"
+)
+
+// SwitchStatus describes a host on which a program is installed.
+type SwitchStatus struct {
+	State     SwitchState
+	Installed string // the version of that program
+	Version   string // of the release that the host's data belongs to
+	Program   string `json:",omitempty"` // the path of that release's program; only in WaitingFile
+	Failure   string `json:",omitempty"` // why the host has gone back from its last switch
+}
+
+// ProgramsDir has the unpacked daemon of the installed release, and that of the cluster's release until the host has switched.
+const ProgramsDir = "/var/lib/minictl/programs"
+
+// WaitingFile, in the daemon's exec root, holds a SwitchStatus while the host runs another release than the installed one.
+const WaitingFile = "waiting.json"
+
+// Notice returns what to tell the user of a host that is SwitchWaiting.
+func (s SwitchStatus) Notice() string {
+	return "minictl " + s.Installed + " is installed, but this host goes on with minictl " + s.Version + " until its cluster switches. " +
+		"Run `minictl cluster upgrade` on your own machine, or `minictl daemon switch` as root on all hosts at once."
+}
+
+// Reason says why the host has gone back. unit is that of its daemon.
+func (s SwitchStatus) Reason(unit string) string {
+	if s.Failure == "" {
+		return "the switch was cancelled, or the disk is too full for the reason: see `journalctl -u " + unit + "`"
+	}
+	return s.Failure
+}

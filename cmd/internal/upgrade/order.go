@@ -1,0 +1,110 @@
+package upgrade
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cluster/data/node"
+	"github.com/minictl/minictl/cluster/data/statedir"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
+)
+
+// Arm orders the switch. It replaces an order that has not begun.
+func (h Host) Arm(order Order) error {
+	data, err := h.releaseToLeave()
+	if err != nil {
+		return err
+	}
+
+	if err := os.MkdirAll(h.switchDir(), 0o700); err != nil {
+		return err
+	}
+	if err := errors.Join(statedir.RemoveFile(h.failureFile()), statedir.RemoveFile(h.promiseFile())); err != nil {
+		return err
+	}
+	// A daemon on probation writes its own version into the node record, which dataRelease would otherwise go by.
+	if err := writeJSON(h.releaseFile(), data); err != nil {
+		return err
+	}
+	if err := failpoint.Step("upgrade-arm"); err != nil {
+		return err
+	}
+
+	order.Protocol = node.Protocol
+	if err := writeJSON(h.orderFile(), order); err != nil {
+		return err
+	}
+	if err := h.startTimer(order); err != nil {
+		return errors.Join(err, os.Remove(h.orderFile()))
+	}
+	return nil
+}
+
+// CheckWithout refuses to leave out a host that the cluster does not have, which the switch would then wait for in vain.
+func (h Host) CheckWithout(names []string) error {
+	var cluster struct{ Nodes []node.Node }
+	_, err := readJSON(statedir.Dir(h.clusterDir()).StateFile(), &cluster)
+	for _, name := range names {
+		if !slices.ContainsFunc(cluster.Nodes, func(n node.Node) bool { return n.Name == name }) {
+			return errors.Join(err, fmt.Errorf("the cluster has no host named %s: see `minictl node ls`", name))
+		}
+	}
+	return nil
+}
+
+// Cancel takes back an order that has not begun.
+func (h Host) Cancel() error {
+	if _, err := h.releaseToLeave(); err != nil {
+		return err
+	}
+	return statedir.RemoveFile(h.orderFile())
+}
+
+// releaseToLeave returns the release that the host's data belongs to, or an error unless a switch from there may be ordered now.
+func (h Host) releaseToLeave() (release, error) {
+	status, err := h.Status()
+	if err != nil {
+		return release{}, err
+	}
+	data, err := h.dataRelease()
+
+	switch {
+	case err != nil:
+		return data, err
+	case data.Protocol > node.Protocol:
+		return data, errdefs.ErrFailedPrecondition.WithMessage(
+			"this host's data belongs to the newer minictl " + data.Version + ", and cannot be converted back: install that version again")
+	case status.State == api.SwitchDone:
+		return data, errdefs.ErrFailedPrecondition.WithMessage("this host has switched already")
+	case status.State != api.SwitchWaiting && status.State != api.SwitchArmed:
+		return data, errdefs.ErrConflict.WithMessage("the switch has begun on this host: it ends or goes back by itself while the daemon runs")
+	}
+	return data, nil
+}
+
+// timerScript restarts the unit $2 after $1 seconds, unless the order in the file $3 has been cancelled.
+const timerScript = `sleep "$1" && [ -e "$3" ] || exit; systemctl reset-failed "$2"; systemctl restart "$2"`
+
+// startTimer has the daemon restarted at the order's time. The timer has a session of its own, so it outlasts a lost ssh login.
+func (h Host) startTimer(order Order) error {
+	if order.Unit == "" {
+		return nil
+	}
+
+	const margin = 10 * time.Millisecond // a start before the time would not switch
+	seconds := fmt.Sprintf("%.3f", (max(time.Until(order.At), 0) + margin).Seconds())
+	timer := exec.Command("sh", "-c", timerScript, "minictl-switch", seconds, order.Unit, h.orderFile())
+	timer.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	if err := timer.Start(); err != nil {
+		return fmt.Errorf("start the timer of the switch: %w", err)
+	}
+	return timer.Process.Release()
+}

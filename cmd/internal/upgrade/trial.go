@@ -1,0 +1,145 @@
+package upgrade
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/data/node"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/host/config"
+	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/migrate"
+	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
+)
+
+// changeWithoutWayBack is a line of the plan.
+const changeWithoutWayBack = "It cannot go back if the switch fails, because the daemon of minictl %s is no longer in %s."
+
+// Try runs this program's migrations on a copy of the host's data, and reports what they change. The host's daemon may be running.
+func (h Host) Try(ctx context.Context, cfg config.Config) (trial api.SwitchTrial, err error) {
+	trial.Protocol = node.Protocol
+	if status, err := h.Status(); err != nil || status.State == api.SwitchDone {
+		return trial, err
+	}
+	data, err := h.releaseToLeave()
+	if err != nil {
+		return trial, err
+	}
+
+	trial.Needed = true
+	if _, err := h.findProgram(data); err != nil {
+		trial.HostChanges = append(trial.HostChanges, fmt.Sprintf(changeWithoutWayBack, data.Version, h.Programs))
+	}
+
+	// The copy has the cluster's keys, so it stays on their disk. What a killed trial leaves goes at the end of the switch.
+	if err := os.MkdirAll(h.switchDir(), 0o700); err != nil {
+		return trial, err
+	}
+	defer os.Remove(h.switchDir()) // unless it has other files
+	scratch, err := os.MkdirTemp(h.switchDir(), "trial-")
+	if err != nil {
+		return trial, err
+	}
+	defer os.RemoveAll(scratch)
+
+	copied := Host{DataRoot: scratch}
+	if err := errors.Join(h.copyData(scratch), failpoint.Step("upgrade-trial")); err != nil {
+		return trial, fmt.Errorf("copy this host's data for a trial: %w", err)
+	}
+	if err := copied.tryFiles(ctx, cfg, data.Migrations, &trial); err != nil {
+		return trial, fmt.Errorf("try the migrations on a copy: %w", err)
+	}
+	if err := copied.tryStore(ctx, &trial); err != nil {
+		return trial, fmt.Errorf("try the migrations on a copy: %w", err)
+	}
+	return trial, nil
+}
+
+func (h Host) tryFiles(ctx context.Context, cfg config.Config, done int, trial *api.SwitchTrial) error {
+	db, err := state.Open(h.stateFile())
+	if err != nil {
+		return err
+	}
+
+	notify := func(change string) { trial.HostChanges = append(trial.HostChanges, change) }
+	err = migrate.Files(ctx, migrate.Host{Root: h.DataRoot, State: db, Config: cfg, Notify: notify}, done)
+	return errors.Join(err, db.Close())
+}
+
+func (h Host) tryStore(ctx context.Context, trial *api.SwitchTrial) error {
+	copied, err := cluster.ReadCopy(h.clusterDir())
+	if err != nil || copied.IsWorker {
+		return err
+	}
+
+	notify := func(change string) { trial.ClusterChanges = append(trial.ClusterChanges, change) }
+	_, err = migrate.Pairs(ctx, copied.Pairs, copied.Sealer, notify)
+	return err
+}
+
+// copyData copies what migrations work on into a directory; see migrate.Host.
+func (h Host) copyData(to string) error {
+	sources, _ := filepath.Glob(filepath.Join(h.DataRoot, "*.json")) // the pattern is valid
+	for _, source := range append(sources, h.stateFile(), h.clusterDir()) {
+		err := filepath.WalkDir(source, func(path string, entry fs.DirEntry, err error) error {
+			relative, _ := filepath.Rel(h.DataRoot, path) // path is below the root
+			switch {
+			case err != nil:
+			case entry.IsDir():
+				err = os.Mkdir(filepath.Join(to, relative), 0o700)
+			case entry.Type().IsRegular():
+				err = copyQuietFile(path, filepath.Join(to, relative))
+			}
+			if errors.Is(err, fs.ErrNotExist) { // such as a temporary file of the daemon's
+				return nil
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// copyQuietFile copies a file again and again until it was not written meanwhile. A database's copy may be torn otherwise.
+func copyQuietFile(from, to string) error {
+	const attempts = 20
+	for range attempts {
+		if isWhole, err := copyFile(from, to); isWhole || err != nil {
+			return err
+		}
+	}
+	return fmt.Errorf("%s was written during each of %d attempts: try again when the cluster is less busy", from, attempts)
+}
+
+// copyFile copies a file, and reports whether that was left unchanged meanwhile.
+func copyFile(from, to string) (isWhole bool, err error) {
+	source, err := os.Open(from)
+	if err != nil {
+		return false, err
+	}
+	defer source.Close()
+	before, err := source.Stat()
+	if err != nil {
+		return false, err
+	}
+
+	target, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return false, err
+	}
+	_, err = io.Copy(target, source)
+	if err := errors.Join(err, target.Close()); err != nil {
+		return false, err
+	}
+
+	after, err := source.Stat()
+	return err == nil && after.ModTime().Equal(before.ModTime()), err
+}
