@@ -40,10 +40,18 @@ func Main(ctx context.Context, args []string, s Streams, daemon ...*cobra.Comman
 	defer stop()
 	cmd, err := root.ExecuteContextC(ctx)
 	explain := func(err error) string { return c.Explain(err) + c.Misnamed(ctx, cmd, err) }
-	if slices.Contains(daemon, cmd) { // its connection errors are not about the API socket
+	if slices.Contains(daemon, topCommand(cmd)) { // its connection errors are not about the API socket
 		explain = apierror.Sentence
 	}
 	return exitCode(ctx, c, explain, err)
+}
+
+// topCommand returns the child of the root that cmd is, or is below.
+func topCommand(cmd *cobra.Command) *cobra.Command {
+	for cmd.HasParent() && cmd.Parent().HasParent() {
+		cmd = cmd.Parent()
+	}
+	return cmd
 }
 
 // exitCode prints err and returns its exit code. Nothing is printed for a container's own exit code.

@@ -116,6 +116,7 @@ func newRoot(c *console.Console, services func(*console.Console) []*cobra.Comman
 	inheritRootFlags(root)
 	setUpNode(root, c)
 	setUpFailover(root, c)
+	setUpHandover(root, c)
 	addGroup(root, groupRest, daemon...)
 	refuseUnknown(root)
 	return root
