@@ -125,7 +125,7 @@ func (s *servers) upgradeFails(t *testing.T, l *lab.Lab, first *lab.Host) {
 	t.Helper()
 	release := t.TempDir()
 	s.laptop.MustRun("sh", "-ec", `cd "$1" && mkdir -p bin lib/systemd/system
-		printf '#!/bin/sh\n[ "$1" != daemon ] && echo minictl version 99.0.0\n' >bin/minictl && chmod +x bin/minictl
+		printf '#!/bin/sh\n[ "$3" != try ] || exec echo {}\n[ "$1" != daemon ] && echo minictl version 99.0.0\n' >bin/minictl && chmod +x bin/minictl
 		echo ExecStart=/usr/local/bin/minictl daemon >lib/systemd/system/minictl.service
 		tar -czf minictl_99.0.0_linux_$2.tar.gz bin lib && sha256sum minictl_* >SHA256SUMS`, "sh", release, runtime.GOARCH)
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/moby/moby/client"
 
+	"github.com/minictl/minictl/cluster/data/protocol"
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/cmd/internal/cli/dial"
@@ -210,6 +211,30 @@ func (a *addition) startDaemon(ctx context.Context) (err error) {
 		}
 	}
 	if err != nil {
+		return err
+	}
+	if err := a.awaitDaemon(ctx); err != nil {
+		return err
+	}
+	return a.switchAlone(ctx)
+}
+
+// switchAlone brings a host that has run another protocol, and is in no cluster, to the installed release.
+func (a *addition) switchAlone(ctx context.Context) error {
+	h := a.host
+	if h.Status.Protocol == protocol.Number || plan.Clustered(h.Status) {
+		return nil
+	}
+
+	trial, err := parseTrial(h.switchCommand(ctx, "try"))
+	if err != nil {
+		return err
+	}
+	if changes := slices.Concat(trial.HostChanges, trial.ClusterChanges); len(changes) > 0 {
+		return fmt.Errorf("it has the data of minictl %s, whose upgrade changes this:\n  - %s\n"+
+			"Run `minictl daemon switch` there as root, and repeat this command", plan.Self(*h.Status).Version, strings.Join(changes, "\n  - "))
+	}
+	if _, err := h.switchCommand(ctx, "--yes"); err != nil {
 		return err
 	}
 	return a.awaitDaemon(ctx)

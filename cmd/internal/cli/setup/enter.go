@@ -95,9 +95,6 @@ func (a *addition) join(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if token.Role != role {
-		return errors.New("the cluster's release is too old for this: run `minictl cluster upgrade` first")
-	}
 
 	a.entrance = token.JoinCommand[strings.LastIndexByte(token.JoinCommand, ' ')+1:]
 	say(a.c, "Joining the cluster at %s", a.entrance)

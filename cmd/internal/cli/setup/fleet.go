@@ -65,8 +65,9 @@ func (f *fleet) logOut() {
 	}
 }
 
-// visitAll logs in to the named hosts, or to all. The refusal lists the logins that have failed.
-func (f *fleet) visitAll(ctx context.Context, st api.ClusterStatus, names []string) ([]plan.Member, plan.Refusal, error) {
+// visitAll logs in to the named hosts, or to all. The refusal lists the logins that have failed, each with otherwise, in
+// which %[1]s stands for the host's name.
+func (f *fleet) visitAll(ctx context.Context, st api.ClusterStatus, names []string, otherwise string) ([]plan.Member, plan.Refusal, error) {
 	if err := plan.CheckManager(st); err != nil {
 		return nil, nil, err
 	}
@@ -89,11 +90,11 @@ func (f *fleet) visitAll(ctx context.Context, st api.ClusterStatus, names []stri
 			return nil, nil, context.Cause(ctx)
 		}
 		if err != nil {
-			no = append(no, fmt.Sprintf("%s: %v\n    Name its login with --ssh %[1]s=ssh://USER@HOST, or name only the other hosts", n.Name, err))
+			no = append(no, fmt.Sprintf("%s: %v\n    Name its login with --ssh %[1]s=ssh://USER@HOST, "+otherwise, n.Name, err))
 			continue
 		}
 
-		if !plan.Up(n) && h.Status != nil && h.Status.Self == n.ID {
+		if !plan.Up(n) && h.Status != nil && h.Status.Self == n.ID && h.Status.Protocol == st.Protocol {
 			st.Nodes[i] = f.awaitHeard(ctx, n)
 		}
 		members = append(members, plan.Member{Node: st.Nodes[i], Host: h.Host, Named: f.o.logins[n.Name] != ""})

@@ -145,7 +145,16 @@ func (h *host) send(ctx context.Context, c *console.Console, src *source.Source,
 	return source.Sum(content), err
 }
 
-// install installs what was sent, and restarts the daemon. The host finishes that even if the client is interrupted.
+// awaitInstaller waits until another installation by apt has ended.
+func (h *host) awaitInstaller(ctx context.Context) error {
+	if h.Package != source.Deb {
+		return nil
+	}
+	return h.do(ctx, "await_apt")
+}
+
+// install installs what was sent, and restarts the daemon unless the host must wait for its cluster's switch. The host finishes that
+// even if the client is interrupted.
 func (h *host) install(ctx context.Context, src *source.Source, i plan.Install, sum string) error {
 	h.Program = i.Prefix + "/bin/minictl"
 	return h.do(ctx, "install", h.Unit(), i.Method, sum, src.Version, i.Prefix)

@@ -148,7 +148,7 @@ unpack() {
 	notices
 }
 
-# notices adds the program's licence notices to what was unpacked. Builds of 0.1, and those of a plain go build, have none.
+# notices adds the program's licence notices to what was unpacked. A plain go build has none.
 notices() {
 	if "$tmp/new/bin/minictl" licenses >"$tmp/notices" 2>/dev/null; then
 		install -D -m 644 "$tmp/notices" "$tmp/new/share/doc/minictl/THIRD_PARTY_NOTICES"
@@ -197,13 +197,33 @@ install_repacked() {
 
 main_pid() { systemctl show --property=MainPID "$1"; }
 
-# install UNIT METHOD SUM VERSION PREFIX installs the file that was sent, and leaves its daemon running.
-step_install() {
-	mv $work/sent "$tmp/sent"
-	if [ "$(sha256sum <"$tmp/sent" | cut -d' ' -f1)" != "$3" ]; then
+# check_sum FILE SUM
+check_sum() {
+	if [ "$(sha256sum <"$1" | cut -d' ' -f1)" != "$2" ]; then
 		echo "the file was damaged on its way: its checksum differs" >&2
 		return 1
 	fi
+}
+
+# try FORMAT SUM has the program in the file that was sent try its migrations, and prints the result. It installs nothing.
+step_try() {
+	check_sum $work/sent "$2"
+	case $1 in
+	deb) dpkg-deb --extract $work/sent "$tmp" && program=$tmp/usr/bin/minictl ;;
+	rpm) rpm2archive - <$work/sent | tar -C "$tmp" -xzf - && program=$tmp/usr/bin/minictl ;;
+	*) tar -C "$tmp" -xzof $work/sent && program=$tmp/bin/minictl ;;
+	esac
+	"$program" daemon switch try
+}
+
+# discard removes the file that was sent.
+step_discard() { rm -f $work/sent; }
+
+# install UNIT METHOD SUM VERSION PREFIX installs the file that was sent, and leaves a daemon running. That is the new one, unless
+# the host must wait for its cluster's switch.
+step_install() {
+	mv $work/sent "$tmp/sent"
+	check_sum "$tmp/sent" "$3"
 
 	# The plan has refused older versions. dpkg and rpm would also refuse a commit of the same second whose hash sorts lower.
 	before=$(main_pid "$1")
@@ -213,6 +233,11 @@ step_install() {
 	deb) mv "$tmp/sent" "$tmp/minictl.deb" && quietly apt install --allow-downgrades "$tmp/minictl.deb" ;;
 	rpm) mv "$tmp/sent" "$tmp/minictl.rpm" && quietly rpm --upgrade --oldpackage "$tmp/minictl.rpm" ;;
 	esac
+
+	if "$5/bin/minictl" daemon switch pending >/dev/null; then
+		rm -rf $work/previous # no way back from a switch
+		[ "$(main_pid "$1")" = MainPID=0 ] || return 0
+	fi
 
 	# A package may have restarted it.
 	[ "$(main_pid "$1")" != "$before" ] || step_restart "$1"
@@ -269,7 +294,7 @@ main() {
 	step=$1
 	shift
 	case $step in
-	keep | install)
+	keep | try | install)
 		exec 9>$work/lock
 		flock -n 9 || { echo "an earlier installation is still running there: wait for it, and repeat this command" >&2 && exit 1; }
 		tmp=$(mktemp -d $work/tmp.XXXXXX)

@@ -71,7 +71,7 @@ func (r *reboot) run(ctx context.Context, names []string) error {
 
 // makePlan visits and checks all hosts, before any is touched.
 func (r *reboot) makePlan(ctx context.Context, st api.ClusterStatus, names []string) error {
-	members, refusal, err := r.visitAll(ctx, st, names)
+	members, refusal, err := r.visitAll(ctx, st, names, "or name only the other hosts")
 	if err != nil {
 		return err
 	}

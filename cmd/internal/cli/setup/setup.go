@@ -74,11 +74,15 @@ func (o *options) agree(ctx context.Context, c *console.Console, question string
 
 // confirm prints a plan, and reports whether to carry it out.
 func (o *options) confirm(ctx context.Context, c *console.Console, title string, steps, warnings []string) (bool, error) {
-	fmt.Fprintf(c.Out, "\n%s\n", console.Printable(title))
-	for _, step := range steps {
-		fmt.Fprintf(c.Out, "  - %s\n", console.Printable(step))
-	}
+	printList(c, title, steps)
 	return o.askToGoOn(ctx, c, warnings)
+}
+
+func printList(c *console.Console, title string, items []string) {
+	fmt.Fprintf(c.Out, "\n%s\n", console.Printable(title))
+	for _, item := range items {
+		fmt.Fprintf(c.Out, "  - %s\n", console.Printable(item))
+	}
 }
 
 // askToGoOn ends a printed plan with its warnings, and reports whether to carry it out.

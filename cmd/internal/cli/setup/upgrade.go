@@ -5,13 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 
+	"github.com/minictl/minictl/cluster/data/protocol"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
@@ -21,18 +21,25 @@ import (
 
 func newUpgradeCommand(c *console.Console) *cobra.Command {
 	var o fleetOptions
+	var without []string
 	cmd := &cobra.Command{
 		Use:   "upgrade [OPTIONS] [NODE...]",
 		Short: "Upgrade every host to this client's version, over ssh",
 		Long: `Upgrade every host, or the named hosts, to this client's version. Containers
 keep running.
 
-The command checks all hosts over ssh and backs up the cluster's state. It then
-upgrades one host at a time, the leader last. If a host does not become healthy,
-the command stops and prints how to roll that host back. Repeat the command to
-continue.`,
+The command checks all hosts over ssh, prints what will change, and backs up the
+cluster's state. A release with another protocol is installed and tried on every
+host, and then all daemons restart together. If no healthy cluster forms, all go
+back by themselves. With named hosts, such a release is only installed and
+tried, unless they have missed their cluster's switch.
+
+A release with the cluster's protocol goes to one host at a time, the leader
+last. If a host does not become healthy, the command stops and prints how to
+roll that host back. Repeat the command to continue.`,
 		Example: `  minictl cluster upgrade
   minictl cluster upgrade --from bin/release host3
+  minictl cluster upgrade --without host2
   minictl cluster upgrade --ssh home=ssh://admin@192.168.1.11`,
 		ValidArgsFunction:     complete.Nodes(c),
 		DisableFlagsInUseLine: true,
@@ -41,22 +48,27 @@ continue.`,
 				return err
 			}
 
-			u := &upgrade{fleet: newFleet(c, o, cl)}
+			u := &upgrade{fleet: newFleet(c, o, cl), without: without, sent: map[string]string{}}
 			defer u.logOut()
+			defer u.discardSent(ctx)
 			return u.run(ctx, names)
 		}),
 	}
 
 	o.addFlags(cmd)
 	o.addFleetFlags(cmd, 5*time.Minute)
+	cmd.Flags().StringSliceVar(&without, "without", nil, "Leave out this `node`, which is down")
+	_ = cmd.RegisterFlagCompletionFunc("without", complete.NodeFlag(c))
 	return cmd
 }
 
 // upgrade is one run of cluster upgrade.
 type upgrade struct {
 	*fleet
-	src    *source.Source
-	backup string // where it is, if one was taken
+	src     *source.Source
+	without []string          // the names of the hosts that are left out
+	sent    map[string]string // the checksum of the file that a host has been sent, by node ID
+	backup  string            // where it is, if one was taken
 }
 
 func (u *upgrade) run(ctx context.Context, names []string) (err error) {
@@ -73,12 +85,19 @@ func (u *upgrade) run(ctx context.Context, names []string) (err error) {
 	if err != nil {
 		return fmt.Errorf("cannot upgrade: %w", err)
 	}
+	mode, err := plan.ChooseMode(st, todo, u.without)
+	if err != nil {
+		return fmt.Errorf("cannot upgrade: %w", err)
+	}
 
 	if len(todo) == 0 {
 		return u.conclude(ctx)
 	}
-	if yes, err := u.confirm(ctx, st, todo); !yes {
+	if yes, err := u.confirm(ctx, st, todo, mode); !yes {
 		return err
+	}
+	if mode == plan.PrepareOnly {
+		return u.prepareOnly(ctx, todo)
 	}
 
 	keeper := u.keeper(st, todo)
@@ -86,13 +105,13 @@ func (u *upgrade) run(ctx context.Context, names []string) (err error) {
 		return fmt.Errorf("no host was changed, because the backup failed: %w", err)
 	}
 
-	for ; len(todo) > 0; todo = todo[1:] {
-		if st, err = u.awaitTurn(ctx, todo); err != nil {
-			return fmt.Errorf("stopped before %s: %w", todo[0].Node.Name, err)
-		}
-		if err := u.step(ctx, todo[0], st); err != nil {
-			return err
-		}
+	if mode == plan.AllAtOnce {
+		err = u.switchAll(ctx, todo)
+	} else {
+		err = u.goHostByHost(ctx, todo)
+	}
+	if err != nil {
+		return err
 	}
 
 	if keeper != nil { // only now, or repetitions would push out the backup from before the upgrade
@@ -101,29 +120,26 @@ func (u *upgrade) run(ctx context.Context, names []string) (err error) {
 	return u.conclude(ctx)
 }
 
-// awaitTurn waits out an election, and puts the host that can go next first.
-func (u *upgrade) awaitTurn(ctx context.Context, todo []plan.Step) (st api.ClusterStatus, err error) {
-	err = await(ctx, u.o.timeout, func() (err error) {
-		if st, err = u.cluster.Status(ctx); err != nil {
-			return err
-		}
-
-		plan.Order(todo, st.Leader)
-		return cmp.Or(plan.CheckManager(st), plan.CheckTurn(st, todo[0]))
-	})
-	return st, err
-}
-
-// makePlan visits all hosts and gets all files, before any host is touched.
+// makePlan visits the hosts, gets all files and tries the release where its protocol may be new, before any host is changed.
 func (u *upgrade) makePlan(ctx context.Context, st api.ClusterStatus, names []string) ([]plan.Step, error) {
-	members, no, err := u.visitAll(ctx, st, names)
+	names, err := plan.Select(st, names, u.without)
+	if err != nil {
+		return nil, err
+	}
+	members, no, err := u.visitAll(ctx, st, names, "or leave it out with --without %[1]s")
 	if err != nil {
 		return nil, err
 	}
 
 	todo, err := plan.Upgrade(st, members, u.src)
 	more, _ := errors.AsType[plan.Refusal](err)
-	if no = append(no, more...); len(no) > 0 {
+	no = append(no, more...)
+	for _, m := range members {
+		if err := u.checkNoSwitch(ctx, m); err != nil {
+			no = append(no, fmt.Sprintf("%s: %v", m.Node.Name, err))
+		}
+	}
+	if len(no) > 0 {
 		return nil, no
 	}
 
@@ -135,12 +151,52 @@ func (u *upgrade) makePlan(ctx context.Context, st api.ClusterStatus, names []st
 			return nil, err
 		}
 	}
-	return todo, nil
+	return todo, u.tryAll(ctx, todo)
 }
 
-func (u *upgrade) confirm(ctx context.Context, st api.ClusterStatus, todo []plan.Step) (bool, error) {
+// tryAll fills in the steps' trials. It skips the hosts whose daemons have the release's protocol already.
+func (u *upgrade) tryAll(ctx context.Context, todo []plan.Step) (err error) {
+	var releaseProtocol int // unknown for another version than the client's, until its program has run
+	if u.src.Version == u.c.Version {
+		releaseProtocol = protocol.Number
+	}
+
+	for i, s := range todo {
+		if status := s.Host.Status; releaseProtocol != 0 && status != nil && status.Protocol == releaseProtocol {
+			continue
+		}
+		if todo[i].Trial, err = u.try(ctx, s); err != nil {
+			return fmt.Errorf("no host was changed, because the trial failed on %s: %w", s.Node.Name, err)
+		}
+		releaseProtocol = todo[i].Trial.Protocol
+	}
+	return nil
+}
+
+// send transfers the file of a step's installation, unless the host has it.
+func (u *upgrade) send(ctx context.Context, s plan.Step) error {
+	if s.Install == nil || u.sent[s.Node.ID] != "" {
+		return nil
+	}
+
+	sum, err := u.hosts[s.Node.ID].send(ctx, u.c, u.src, *s.Install)
+	if err == nil {
+		u.sent[s.Node.ID] = sum
+	}
+	return err
+}
+
+// discardSent removes the files that were sent and not installed, as after a dry run.
+func (u *upgrade) discardSent(ctx context.Context) {
+	for id := range u.sent {
+		_ = u.hosts[id].do(ctx, "discard") // the next upgrade overwrites the file
+	}
+}
+
+func (u *upgrade) confirm(ctx context.Context, st api.ClusterStatus, todo []plan.Step, mode plan.Mode) (bool, error) {
 	var lines, warnings []string
 	switch keeper := u.keeper(st, todo); {
+	case mode == plan.PrepareOnly:
 	case st.Store != "":
 		warnings = append(warnings, fmt.Sprintf("no backup is taken: the cluster's state is in %s, which has its own tools for that", st.Store))
 	case keeper != nil:
@@ -152,59 +208,19 @@ func (u *upgrade) confirm(ctx context.Context, st api.ClusterStatus, todo []plan
 	for _, s := range todo {
 		lines = append(lines, s.Describe(u.src))
 	}
-	if slices.ContainsFunc(todo, plan.Step.Converts) {
-		warnings = append(warnings, "this upgrade converts the hosts' data: once the new daemon has started on a host, the old one cannot run there")
+	if mode == plan.AllAtOnce {
+		lines = append(lines, "restart all daemons together. If no healthy cluster forms, all go back; if one does, only a backup leads back")
 	}
-	return u.o.confirm(ctx, u.c, fmt.Sprintf("Plan for minictl %s, from %s:", u.src.Version, u.src.Name), lines, warnings)
-}
+	printList(u.c, fmt.Sprintf("Plan for minictl %s, from %s:", u.src.Version, u.src.Name), lines)
 
-// step upgrades one host, and waits until it is as well as it was.
-func (u *upgrade) step(ctx context.Context, s plan.Step, before api.ClusterStatus) (err error) {
-	h, name := u.hosts[s.Node.ID], s.Node.Name
-	say(u.c, "Upgrading %s", name)
-
-	var sum string
-	if s.Install != nil {
-		sum, err = h.send(ctx, u.c, u.src, *s.Install)
+	changes := plan.Changes(todo)
+	if len(changes) > 0 {
+		printList(u.c, "What the switch will change:", changes)
 	}
-	if err == nil && s.Install != nil && h.Package == source.Deb { // here, or the wait would count as the daemon's
-		err = h.do(ctx, "await_apt")
+	if isUnanswered := !u.o.yes && !u.o.dryRun && !u.c.In.IsTerminal(); isUnanswered && len(changes) > 0 && mode != plan.PrepareOnly {
+		return false, errors.New("nothing was changed: add --yes to accept these changes without a terminal")
 	}
-	if err == nil && s.Keep {
-		err = h.do(ctx, "keep", h.Program, h.Package, h.Version)
-	}
-	if err != nil {
-		return fmt.Errorf("stopped before %s, which is unchanged: %w", name, err)
-	}
-
-	if err := u.replace(ctx, s, sum, before); ctx.Err() != nil {
-		say(u.c, "Interrupted. %s finishes its installation by itself. Repeat this command to go on.", name)
-		return context.Cause(ctx)
-	} else if err != nil {
-		return fmt.Errorf("stopped at %s: %w%s\n\n%s", name, err, h.log(ctx), u.wayBack(s, before))
-	}
-
-	say(u.c, "%s runs %s, and is well.", name, u.src.Version)
-	return nil
-}
-
-func (u *upgrade) replace(ctx context.Context, s plan.Step, sum string, before api.ClusterStatus) error {
-	h := u.hosts[s.Node.ID]
-	late := fmt.Errorf("its daemon has not started within %s", u.o.timeout)
-	starting, cancel := context.WithTimeoutCause(ctx, u.o.timeout, late) // systemd waits for ever
-	defer cancel()
-
-	var err error
-	if s.Install != nil {
-		err = h.install(starting, u.src, *s.Install, sum)
-	} else {
-		err = h.do(starting, "restart", h.Unit())
-	}
-	if err != nil {
-		return err
-	}
-
-	return u.awaitWell(ctx, func() error { return u.check(ctx, h, s.Node.ID, before) })
+	return u.o.askToGoOn(ctx, u.c, warnings)
 }
 
 func (u *upgrade) check(ctx context.Context, h *host, id string, before api.ClusterStatus) error {
@@ -219,23 +235,12 @@ func (u *upgrade) check(ctx context.Context, h *host, id string, before api.Clus
 	return nil
 }
 
-func (u *upgrade) wayBack(s plan.Step, before api.ClusterStatus) string {
-	text := "The hosts after it are unchanged. To go on, mend the cause and repeat this command.\n"
-	if s.Node.ID == before.Self || s.Node.ID == before.Leader {
-		text += fmt.Sprintf("That needs a leader and the current context's daemon: if either is gone with %s, go back first.\n", s.Node.Name)
+// backupNote returns a line to append to an error, if a backup was taken.
+func (u *upgrade) backupNote() string {
+	if u.backup == "" {
+		return ""
 	}
-
-	if command := s.WayBack(); command != "" {
-		text += fmt.Sprintf("To go back, run this as root on %s:\n\n    %s\n\n", s.Node.Name, command)
-	} else {
-		text += fmt.Sprintf("To go back, install the previous release on %s by hand.\n", s.Node.Name)
-	}
-
-	text += "If that release refuses data which the new one has converted, its log says so, and only the new one can run there."
-	if u.backup != "" {
-		text += "\nThe backup is " + u.backup + "."
-	}
-	return text
+	return "\nThe backup is " + u.backup + "."
 }
 
 // conclude says what the cluster runs now.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/minictl/minictl/cluster/data/protocol"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/setup/source"
 )
@@ -267,8 +268,8 @@ func (a *Addition) join(h Host, c Cluster, src *source.Source, req Request, no *
 	if err := CheckManager(st); err != nil {
 		no.add("%v", err)
 	}
-	if beforeRoles(&st) {
-		no.add("the cluster's release is too old to take this host: run `minictl cluster upgrade` first")
+	if st.Protocol < protocol.Number {
+		no.add("the cluster runs minictl %s, which this client's release cannot join: run `minictl cluster upgrade` first", Self(st).Version)
 	}
 	checkEncryption(st, req, no)
 	if req.choosesPools() {

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/minictl/minictl/cluster/data/protocol"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/setup/source"
 	"github.com/minictl/minictl/cmd/internal/cli/setup/survey"
@@ -33,7 +34,7 @@ func release(version string) *source.Source {
 
 // status has a node for each "NAME ROLE". The first leads, and answers.
 func status(version string, nodes ...string) api.ClusterStatus {
-	st := api.ClusterStatus{ClusterID: "ours", State: "cluster", Encryption: "on", Verdict: "All is well"}
+	st := api.ClusterStatus{ClusterID: "ours", State: "cluster", Encryption: "on", Verdict: "All is well", Protocol: protocol.Number}
 	for _, n := range nodes {
 		name, role, _ := strings.Cut(n, " ")
 		row := api.ClusterNodeStatus{ID: name, Name: name, Role: role, NodeRole: api.RoleManager, Status: "Ready", Version: version}
@@ -147,7 +148,7 @@ func TestAdd(t *testing.T) {
 		"only the program":  {func(c *addCase) { c.h.Program, c.h.Version = "/usr/local/bin/minictl", "1.0.0" }, `^install minictl`},
 		"another exec-root": {func(c *addCase) { c.h.Config = []byte(`{"exec-root":"/run/x"}`) }, `^no: "exec-root"`},
 		"old witness":       {func(c *addCase) { c.member("witness, no vote"); c.c = nil }, `^no: it is a witness`},
-		"before roles":      {func(c *addCase) { c.c.Status.Nodes[0].NodeRole = "" }, `^no: the cluster's release is too old.*cluster upgrade`},
+		"other protocol":    {func(c *addCase) { c.c.Status.Protocol = 0 }, `^no: the cluster runs minictl .*cannot join.*cluster upgrade`},
 		"newer is kept":     {func(c *addCase) { c.runs("single", "", "voter"); c.src = client("0.9.0") }, `^join the cluster`},
 		"daemon stopped":    {func(c *addCase) { c.runs("single", "", "voter"); c.h.Status = nil }, `^no: its daemon does not answer`},
 		"member, stopped": {func(c *addCase) {

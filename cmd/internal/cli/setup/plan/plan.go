@@ -53,9 +53,6 @@ func Up(n api.ClusterNodeStatus) bool { return n.Status == "Ready" }
 // Witness reports whether a node is one. Earlier releases say so only in its role.
 func Witness(n api.ClusterNodeStatus) bool { return strings.HasPrefix(n.Role, "witness") }
 
-// beforeRoles reports whether a status comes from a release that had no roles, and an earlier format of the hosts' data.
-func beforeRoles(st *api.ClusterStatus) bool { return st != nil && Self(*st).NodeRole == "" }
-
 func votes(n api.ClusterNodeStatus) bool { return n.Role == "voter" || n.Role == "witness" }
 
 // CheckManager refuses a daemon that cannot speak for its cluster.

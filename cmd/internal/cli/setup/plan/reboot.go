@@ -68,7 +68,7 @@ type Reboot struct {
 
 // Check refuses a host that would not come back as a member, or that the quorum cannot spare.
 func (r Reboot) Check(st api.ClusterStatus) error {
-	if err := cmp.Or(checkIdentity(r.Member), checkUnit(r.Host)); err != nil {
+	if err := cmp.Or(checkIdentity(st, r.Member), checkUnit(r.Host)); err != nil {
 		return err
 	}
 

@@ -51,6 +51,29 @@ type Step struct {
 	Member
 	Install *Install // nil if it has the program, and only its daemon is old or down
 	Keep    bool     // the installed release works, and is the way back
+	Trial   api.SwitchTrial
+}
+
+// Select returns the names of the hosts to upgrade: the named ones or else all, less those in without.
+func Select(st api.ClusterStatus, names, without []string) ([]string, error) {
+	var all []string
+	for _, n := range st.Nodes {
+		all = append(all, n.Name)
+	}
+	for _, name := range without {
+		if !slices.Contains(all, name) {
+			return nil, fmt.Errorf("the cluster has no host named %s: see `minictl node ls`", name)
+		}
+	}
+
+	if len(names) == 0 {
+		names = all
+	}
+	names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(without, name) })
+	if len(names) == 0 {
+		return nil, errors.New("--without leaves no host")
+	}
+	return names, nil
 }
 
 // Upgrade plans the steps for those members that need any, in their order. Its error is a Refusal.
@@ -76,18 +99,21 @@ func Upgrade(st api.ClusterStatus, members []Member, src *source.Source) ([]Step
 		}
 	}
 
-	// Those that are down have their turn first.
-	if i := slices.IndexFunc(steps, func(s Step) bool { return Up(s.Node) && votes(s.Node) }); i >= 0 {
-		st.Nodes = slices.DeleteFunc(slices.Clone(st.Nodes), func(n api.ClusterNodeStatus) bool {
-			return slices.ContainsFunc(members, func(m Member) bool { return m.Node.ID == n.ID })
-		})
-		if err := CheckTurn(st, steps[i]); err != nil {
-			no.add("%v", err)
-		}
-	}
-
 	Order(steps, st.Leader)
 	return steps, no.err()
+}
+
+// checkTurns refuses to go host by host if a voter is down and stays so. Those that are down and have a step have their turn first.
+func checkTurns(st api.ClusterStatus, steps []Step) error {
+	i := slices.IndexFunc(steps, func(s Step) bool { return Up(s.Node) && votes(s.Node) })
+	if i < 0 {
+		return nil
+	}
+
+	st.Nodes = slices.DeleteFunc(slices.Clone(st.Nodes), func(n api.ClusterNodeStatus) bool {
+		return slices.ContainsFunc(steps, func(s Step) bool { return s.Node.ID == n.ID })
+	})
+	return CheckTurn(st, steps[i])
 }
 
 // CheckTurn refuses to restart a voter while another is down.
@@ -102,7 +128,7 @@ func CheckTurn(st api.ClusterStatus, s Step) error {
 
 func upgrade(st api.ClusterStatus, m Member, src *source.Source) (*Step, error) {
 	h, running := m.Host, m.Node.Version
-	if err := checkIdentity(m); err != nil {
+	if err := checkIdentity(st, m); err != nil {
 		return nil, err
 	}
 
@@ -128,8 +154,9 @@ func upgrade(st api.ClusterStatus, m Member, src *source.Source) (*Step, error) 
 	return &Step{Member: m}, nil
 }
 
-// checkIdentity makes sure that the login has led to the node, and that nothing but a stopped daemon is wrong with it.
-func checkIdentity(m Member) error {
+// checkIdentity makes sure that the login has led to the node, and that nothing is wrong with it but a daemon that is stopped, or
+// has missed the cluster's switch.
+func checkIdentity(st api.ClusterStatus, m Member) error {
 	var alone Addition
 	alone.chooseName(m.Host, "", new(Refusal))
 
@@ -141,7 +168,7 @@ func checkIdentity(m Member) error {
 			h.Login, m.Node.Name)
 	case h.Status != nil && h.Status.Standing != "":
 		return fmt.Errorf("%s leads to a copy of it: see `minictl cluster status`", h.Login)
-	case h.Status != nil && !Up(m.Node):
+	case h.Status != nil && !Up(m.Node) && h.Status.Protocol == st.Protocol:
 		return errors.New("its daemon runs, but the cluster does not hear it: see `minictl doctor`")
 	}
 	return nil
@@ -161,14 +188,14 @@ func compareTurns(a, b Member, leader string) int {
 
 // Describe returns the step's line in the plan.
 func (s Step) Describe(src *source.Source) string {
+	if s.Install == nil && s.Trial.Needed {
+		return fmt.Sprintf("%s (%s): has %s installed, and waits for the switch", s.Node.Name, s.Host.Login, src.Version)
+	}
 	if s.Install == nil {
 		return fmt.Sprintf("%s (%s): restart the daemon, since %s is installed", s.Node.Name, s.Host.Login, src.Version)
 	}
 	return fmt.Sprintf("%s (%s): replace %s, %v", s.Node.Name, s.Host.Login, s.Host.Version, s.Install)
 }
-
-// Converts reports whether the new daemon converts the host's data, which the old one then refuses.
-func (s Step) Converts() bool { return beforeRoles(s.Host.Status) }
 
 // Previous is where a host keeps the release that an upgrade has replaced.
 const Previous = "/var/lib/minictl/install/previous"

@@ -76,6 +76,9 @@ func TestUpgrade(t *testing.T) {
 			c.change(in)
 
 			steps, err := Upgrade(in.st, in.members, in.src)
+			if err == nil {
+				_, err = ChooseMode(in.st, steps, nil)
+			}
 			got := ""
 			for _, s := range steps {
 				how := "restart"

@@ -1,0 +1,79 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+)
+
+// Mode says how an upgrade goes through its steps.
+type Mode int
+
+// The values of Mode.
+const (
+	// HostByHost is for a release with the cluster's protocol. That includes the hosts that have missed their cluster's switch.
+	HostByHost Mode = iota
+	// AllAtOnce switches the cluster to another protocol.
+	AllAtOnce
+	// PrepareOnly installs such a release on some hosts, which go on with the cluster's release.
+	PrepareOnly
+)
+
+// ChooseMode decides how to carry out steps that have been tried. without names the hosts that the user has left out of a switch.
+func ChooseMode(st api.ClusterStatus, steps []Step, without []string) (Mode, error) {
+	changesProtocol := slices.ContainsFunc(steps, func(s Step) bool { return s.Trial.Needed && s.Trial.Protocol != st.Protocol })
+	if !changesProtocol {
+		return HostByHost, checkTurns(st, steps)
+	}
+	if len(unprepared(st, steps, without)) > 0 {
+		return PrepareOnly, nil
+	}
+
+	var no Refusal
+	var voters, switchingVoters int
+	for _, n := range st.Nodes {
+		isLeftOut := slices.Contains(without, n.Name)
+		if isLeftOut && Up(n) {
+			no.add("%s is up, and would be cut off from the others: switch it too, or stop its daemon first", n.Name)
+		}
+		if votes(n) {
+			voters++
+		}
+		if votes(n) && !isLeftOut {
+			switchingVoters++
+		}
+	}
+	if voters > 0 && 2*switchingVoters <= voters {
+		no.add("only %d of %d voting managers would switch, which is no quorum: leave fewer hosts out", switchingVoters, voters)
+	}
+	return AllAtOnce, no.err()
+}
+
+// unprepared returns the names of the hosts that a switch needs, and that the steps do not cover.
+func unprepared(st api.ClusterStatus, steps []Step, without []string) (names []string) {
+	for _, n := range st.Nodes {
+		hasStep := slices.ContainsFunc(steps, func(s Step) bool { return s.Node.ID == n.ID })
+		if !hasStep && !slices.Contains(without, n.Name) {
+			names = append(names, n.Name)
+		}
+	}
+	return names
+}
+
+// Changes returns what the trials say that users will notice. All managers report the cluster's changes, which are listed once.
+func Changes(steps []Step) (lines []string) {
+	for _, s := range steps {
+		for _, change := range s.Trial.ClusterChanges {
+			if !slices.Contains(lines, change) {
+				lines = append(lines, change)
+			}
+		}
+	}
+	for _, s := range steps {
+		for _, change := range s.Trial.HostChanges {
+			lines = append(lines, fmt.Sprintf("On %s: %s", s.Node.Name, change))
+		}
+	}
+	return lines
+}
