@@ -277,14 +277,14 @@ func (w *upgrade) awaitRelease(program string, hosts ...*lab.Host) {
 }
 
 // armSwitch stops every daemon, and has its next start switch. It returns the plans of all hosts.
-func (w *upgrade) armSwitch() (plans string) {
+func (w *upgrade) armSwitch(flags ...string) (plans string) {
 	w.t.Helper()
 	for _, h := range w.hosts {
 		h.StopDaemon()
 	}
 	for _, h := range w.hosts {
 		h.Use(w.next)
-		plans += h.MustMinictl("daemon", "switch", "--yes")
+		plans += h.MustMinictl(append([]string{"daemon", "switch", "--yes"}, flags...)...)
 	}
 	w.t.Log(plans)
 	return plans
@@ -294,13 +294,20 @@ func (w *upgrade) armSwitch() (plans string) {
 func (w *upgrade) switchByHand() (plans string) {
 	w.t.Helper()
 	plans = w.armSwitch()
-	for _, h := range w.hosts {
-		h.RestartDaemon()
-	}
+	w.restartDaemons()
 	w.l.Eventually(patient, func() error { return acceptsChanges(w.hosts[0]) })
 	w.awaitRelease(w.next, w.hosts...)
 	oneCluster(w.t, w.l, w.hosts...)
 	return plans
+}
+
+// restartDaemons starts the daemons with the new program, which may execute the older one.
+func (w *upgrade) restartDaemons() {
+	w.t.Helper()
+	for _, h := range w.hosts {
+		h.Use(w.next)
+		h.RestartDaemon()
+	}
 }
 
 // acceptsChanges fails while a host is on probation, or has no leader.

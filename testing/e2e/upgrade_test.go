@@ -1,6 +1,8 @@
 package e2e
 
 import (
+	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -85,8 +87,15 @@ func upgradeGoesBack(t *testing.T) {
 	w.servers.client = built(t, "minictl-failpoint")
 
 	w.underLoad(func() {
-		arm(t, w.hosts[1], "upgrade-start")
-		w.clusterUpgrade(1, `repacks.*Switching all hosts.*went back`)
+		// The migration must fail only in the daemon, after it has passed the trial.
+		arm(t, w.hosts[1], "upgrade-start wait")
+		client := w.startUpgrade()
+		arm(t, w.hosts[1], "migrate-host-1")
+		if code, err := client.Wait(2 * deployTime); code != 1 || err != nil {
+			t.Fatalf("exit code %d, %v:\n%s", code, err, client.Output())
+		}
+		t.Log(client.Output())
+		wantMatch(t, "the failed upgrade", client.Output(), `(?s)repacks.*Switching all hosts.*went back`)
 		w.awaitRelease(w.old, w.hosts...)
 		w.l.Eventually(patient, func() error { return acceptsChanges(w.hosts[1]) })
 	})
@@ -94,13 +103,7 @@ func upgradeGoesBack(t *testing.T) {
 	disarm(t, w.hosts[1])
 
 	w.underLoad(func() {
-		client := w.laptop.Start(w.servers.command(w.upgradeArgs()...)...)
-		w.l.Eventually(deployTime, func() error {
-			if !strings.Contains(client.Output(), "Switching all hosts") {
-				return errf("the client has printed:\n%s", client.Output())
-			}
-			return nil
-		})
+		client := w.startUpgrade()
 		for _, h := range w.hosts {
 			endLogins(h)
 		}
@@ -112,6 +115,20 @@ func upgradeGoesBack(t *testing.T) {
 	w.wantUntouched()
 	w.clusterUpgrade(0, `^[^P]*All 3 hosts run`)
 	w.wantPackageRecords(w.hosts[0])
+}
+
+// startUpgrade starts cluster upgrade on the laptop, and waits until it has ordered the switch.
+func (w *upgrade) startUpgrade() *lab.Process {
+	w.t.Helper()
+	_ = os.Remove(filepath.Join(w.laptop.Dir(), "env.log")) // the output of an earlier attempt
+	client := w.laptop.Start(w.servers.command(w.upgradeArgs()...)...)
+	w.l.Eventually(deployTime, func() error {
+		if !strings.Contains(client.Output(), "Switching all hosts") {
+			return errf("the client has printed:\n%s", client.Output())
+		}
+		return nil
+	})
+	return client
 }
 
 // endLogins kills the processes of sshd that hold a connection on a host.
