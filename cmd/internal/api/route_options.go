@@ -52,12 +52,6 @@ type RouteOptions struct {
 // CheckOff is the Check of a route that is not judged by its answers.
 const CheckOff = "off"
 
-// NeedsRouteChecks is like NeedsRouteOptions, for node.FeatureRouteChecks.
-func NeedsRouteChecks(labels map[string]string) bool {
-	text := strings.ToLower(labels[LabelRoutes])
-	return strings.Contains(text, ",check=") || strings.Contains(text, ",forwarded")
-}
-
 func parseCheck(text string) (string, error) {
 	if isOn, err := parseSwitch("check", text); err == nil && !isOn {
 		return CheckOff, nil
@@ -67,26 +61,6 @@ func parseCheck(text string) (string, error) {
 		return "", fmt.Errorf("check= takes a path of up to %d bytes, as in check=/healthz, or off", MaxRoutePath)
 	}
 	return text, nil
-}
-
-// NeedsRouteOptions reports whether hosts before node.FeatureRouteOptions would skip a route of a service as invalid. It goes by
-// the label's text, because they also skip a route with sticky=false.
-func NeedsRouteOptions(labels map[string]string) bool {
-	isNewOption := func(option string) bool {
-		key, _, _ := strings.Cut(option, "=")
-		isOld := slices.Contains([]string{"redirect", "issuer", "cert", "key"}, key) ||
-			slices.Contains([]string{"strip", "strip=", "strip=true", "strip=false"}, option)
-		return !isOld
-	}
-
-	for text := range strings.FieldsSeq(strings.ToLower(labels[LabelRoutes])) {
-		r, err := ParseRoute(text)
-		isNewOrder := r.Issuer == IssuerACME && (strings.HasPrefix(r.Host, "*.") || isAddress(r.Host))
-		if err == nil && (isNewOrder || slices.ContainsFunc(strings.Split(text, ",")[1:], isNewOption)) {
-			return true
-		}
-	}
-	return false
 }
 
 // IsRestricted reports whether only some visitors are let in.

@@ -8,7 +8,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/minictl/minictl/cluster"
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/edge/certs"
 	"github.com/minictl/minictl/cmd/internal/host/members"
@@ -21,10 +20,6 @@ import (
 
 // newServices returns the API's back end for services, secrets and configs.
 func (d *daemon) newServices() *control.Control {
-	maySeal := func() bool {
-		return d.cluster.View.Require(node.FeatureSealedCredentials, "") == nil && !d.cluster.View.Self().IsWorker()
-	}
-
 	return control.New(control.Config{
 		Log:       d.log.With("component", "services"),
 		Store:     d.cluster.LocalStore.Store(),
@@ -33,11 +28,9 @@ func (d *daemon) newServices() *control.Control {
 		Sealer:    d.cluster.Secrets,
 		Images:    d.images,
 		Workers:   func() []string { return workers(d.cluster) },
-		MaySeal:   maySeal,
 
 		StoreError:    d.storeError,
 		ProbeReplicas: clusterProber(d.cluster).Probe,
-		Require:       d.cluster.View.Require,
 		Certifies:     certs.Check,
 		TryACMESecret: func(ctx context.Context, name string, content []byte) error {
 			return d.edgeStatus().TryACMESecret(ctx, name, content)

@@ -18,7 +18,6 @@ func (d *daemon) dnsRecords() *records.Backend {
 		Quorum:   viewOf(d.host),
 		Peers:    cl.Peers,
 		FindZone: new(dnsprovider.Client).FindZone,
-		Require:  cl.View.Require,
 		Members:  cl.View.Members,
 		Member:   d.host.Members.Member,
 	}

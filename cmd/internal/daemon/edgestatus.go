@@ -25,7 +25,6 @@ func (d *daemon) edgeStatus() *status.Backend {
 		Quorum:          viewOf(d.host),
 		Peers:           cl.Peers,
 		ProbeReplicas:   prober.Probe,
-		Require:         cl.View.Require,
 		Members:         cl.View.Members,
 		ServiceStatuses: d.reporter().Tally,
 		WriteProxyLogs:  taskLogs(cl).WriteProxies,

@@ -38,19 +38,15 @@ func runLeaderLoops(
 	g.Go(func() error { return followFailoverDelay(ctx, cl) })
 
 	orchestrator := leader.Config{
-		Log:           runner.Log,
-		Store:         cl.LocalStore.Store(),
-		Node:          func() string { return string(cl.View.Self().ID) },
-		Nodes:         h.Members.ServiceNodes,
-		CanStartFirst: func() bool { return cl.View.Require(node.FeatureStartFirst, "") == nil },
-		NodesChanged:  nodesChanged,
-		Workers:       func() []string { return workers(cl) },
-		OffIngress:    h.Networks.Routes.OffIngress,
-		Addresses:     h.Leases,
-		Edge:          h.Networks.Global,
-
-		CanSwitchRoutes:   func() bool { return cl.View.Require(node.FeatureRouteSwitch, "") == nil },
-		CanKeepContainers: func() map[string]bool { return hostsThatKeepContainers(cl.View.Members()) },
+		Log:          runner.Log,
+		Store:        cl.LocalStore.Store(),
+		Node:         func() string { return string(cl.View.Self().ID) },
+		Nodes:        h.Members.ServiceNodes,
+		NodesChanged: nodesChanged,
+		Workers:      func() []string { return workers(cl) },
+		OffIngress:   h.Networks.Routes.OffIngress,
+		Addresses:    h.Leases,
+		Edge:         h.Networks.Global,
 	}
 	services := control.New(control.Config{Log: runner.Log, Store: cl.LocalStore.Store(), Cluster: viewOf(h)})
 
@@ -135,18 +131,4 @@ func newLeaderRunner(ctx context.Context, g *errgroup.Group, cl *cluster.Cluster
 		return nil
 	})
 	return leadership.Runner{Log: log, IsLeader: func() bool { return election.IsLeader(ctx) }}
-}
-
-// hostsThatKeepContainers returns the IDs of the hosts on which compose replicas may keep their containers. There are none while
-// a manager has an earlier release: as the leader it would not see their crashes, and let a broken release pass.
-func hostsThatKeepContainers(members []node.Member) map[string]bool {
-	ids := map[string]bool{}
-	for _, m := range members {
-		if m.Supports(node.FeatureLastingContainers) {
-			ids[string(m.ID)] = true
-		} else if !m.IsWorker() {
-			return nil
-		}
-	}
-	return ids
 }

@@ -144,7 +144,6 @@ func (d *daemon) runSettled(ctx context.Context, g *errgroup.Group, o *overview.
 	})
 	g.Go(func() error { return d.oneOffs.host.Run(ctx) })
 	g.Go(func() error { return d.keepSpareImages(ctx) })
-	g.Go(func() error { return d.services.Credentials().SealCredentials(ctx) })
 	g.Go(func() error { return partitionMerger.Run(ctx) })
 	g.Go(func() error {
 		d.dropped.Run(ctx, d.cluster.LocalStore.Store(), d.cluster.View.Epoch)

@@ -105,7 +105,7 @@ func (h *host) boot() {
 	h.mu.Lock()
 	h.off, h.cluster, h.met = false, c, false
 	h.control = control.New(control.Config{
-		Store: c.LocalStore.Store(), Cluster: h, Addresses: h, Sealer: c.Secrets, Images: h, Log: h.cfg.Log, MaySeal: func() bool { return true },
+		Store: c.LocalStore.Store(), Cluster: h, Addresses: h, Sealer: c.Secrets, Images: h, Log: h.cfg.Log,
 	})
 	h.stacks = h.newStacks()
 	h.keeper = control.NewPartitionMerger(h.control, append(kinds.Base(), control.Kinds(h.control)...), c.Partitions)
@@ -126,7 +126,6 @@ func (h *host) boot() {
 	runner := leadership.Runner{Log: h.cfg.Log, IsLeader: h.leads}
 	orchestrator := leader.Loop(leader.Config{
 		Log: h.cfg.Log, Store: c.LocalStore.Store(), Node: self, Nodes: h.nodes, NodesChanged: members, Addresses: h, Now: h.now,
-		CanKeepContainers: h.keepsContainers,
 	})
 	wg.Go(func() { runner.Run(ctx, orchestrator, leadership.Loop{Name: "rollouts", Run: h.stacks.Lead}) })
 
@@ -591,15 +590,6 @@ func (h *host) ContainerAwaitRestart(ref string, isAutomatic bool) error {
 
 func (h *host) ContainerRestartOn(ctx context.Context, ref string, terms volume.MountRequirements) error {
 	return h.ContainerStartOn(ctx, ref, terms)
-}
-
-// keepsContainers implements leader.Config.CanKeepContainers.
-func (h *host) keepsContainers() map[string]bool {
-	ids := map[string]bool{}
-	for _, m := range h.cluster.View.Members() {
-		ids[string(m.ID)] = true
-	}
-	return ids
 }
 
 func (h *host) AppendToLog(string, string) error { return nil }

@@ -179,7 +179,7 @@ func (c *simCluster) boot(h *host) {
 		Fetch: func(context.Context, string, string) error { return nil }, ConvertLeftovers: d.copies.ConvertLeftovers, PinToData: pinToData,
 	})
 	d.control = control.New(control.Config{
-		Log: log, Store: st, Cluster: d, Images: d, Sealer: d, MaySeal: always, Workers: c.workers, PinToData: pinToData,
+		Log: log, Store: st, Cluster: d, Images: d, Sealer: d, Workers: c.workers, PinToData: pinToData,
 		ConvertLeftovers: func(ctx context.Context, nodeID string, names []string) error {
 			return d.copies.ConvertLeftovers(ctx, nodeID, names, d)
 		},
@@ -204,21 +204,10 @@ func (c *simCluster) boot(h *host) {
 	runner := leadership.Runner{Log: log, IsLeader: func() bool { return c.leader() == d }}
 	orchestrator := leader.Loop(leader.Config{
 		Log: log, Store: st, Node: self, Nodes: c.ServiceNodes, NodesChanged: d.nodesChanged, Workers: c.workers, Addresses: d,
-		CanKeepContainers: c.keepContainers,
 	})
 	d.loops.Go(func() {
 		runner.Run(d.ctx, orchestrator, leadership.Loop{Run: d.stacks.Lead}, leadership.Loop{Run: d.copies.Lead})
 	})
-}
-
-// keepContainers implements leader.Config.CanKeepContainers.
-func (c *simCluster) keepContainers() map[string]bool {
-	nodes, _ := c.ServiceNodes(context.Background())
-	ids := map[string]bool{}
-	for _, n := range nodes {
-		ids[n.ID] = true
-	}
-	return ids
 }
 
 func (c *simCluster) leader() *daemon {

@@ -6,7 +6,6 @@ import (
 	"github.com/minictl/minictl/cluster/data/authz"
 	"github.com/minictl/minictl/cluster/data/keyspace"
 	"github.com/minictl/minictl/cluster/data/kinds"
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/access"
@@ -35,15 +34,11 @@ func Kinds() kinds.Table {
 			Takeover: kinds.Dropped,
 			Leave:    kinds.Discarded,
 			Events:   kinds.Silent,
-			Since:    node.FeatureRoutes,
 		}
 	}
 
-	acmeOptions := newKind(object.KeyACMEPrefix, "ACME option", authz.Rule{Read: authz.Hidden})
-	acmeOptions.Since = node.FeatureACMEOptions
-
 	return kinds.Table{
-		acmeOptions,
+		newKind(object.KeyACMEPrefix, "ACME option", authz.Rule{Read: authz.Hidden}),
 		// The settings need no filter of their own: filterForWorker returns them together with the certificates.
 		newKind(object.KeyEdgePrefix, "HTTPS setting", authz.Rule{Read: authz.Filtered}),
 		newKind(keyIssuers, "certificate issuer", authz.Rule{Read: authz.Hidden}),

@@ -43,8 +43,6 @@ type Backend struct {
 
 	// FindZone is that of dnsprovider.Client.
 	FindZone func(ctx context.Context, domain api.DNSDomain, secret []byte) (string, error)
-	// Require returns an error unless all hosts have a feature.
-	Require func(feature node.Feature, subject string) error
 	// Members returns the cluster's hosts, and Member finds one by its name or ID, or by "self".
 	Members func() []node.Member
 	Member  func(ref string) (node.Member, error)
@@ -90,9 +88,6 @@ func (b *Backend) proxyAddresses(ctx context.Context, settings object.Edge) (map
 
 // DNSUpdate adds and removes domains. It tries the provider of each new domain first.
 func (b *Backend) DNSUpdate(ctx context.Context, update api.DNSUpdate) error {
-	if err := b.Require(node.FeatureDNSRecords, "keeping DNS records"); err != nil {
-		return err
-	}
 	if object.IsRehearsal(ctx, b.Store) && (len(update.Add) > 0 || update.TakeOver) {
 		return apierror.New(errdefs.ErrFailedPrecondition, "this cluster is a rehearsal, which changes no DNS records")
 	}

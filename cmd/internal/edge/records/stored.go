@@ -9,7 +9,6 @@ import (
 
 	"github.com/minictl/minictl/cluster/data/authz"
 	"github.com/minictl/minictl/cluster/data/kinds"
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/edge/table"
@@ -38,7 +37,6 @@ func Kinds() kinds.Table {
 		Takeover: kinds.Dropped,
 		Leave:    kinds.Discarded,
 		Events:   kinds.Silent,
-		Since:    node.FeatureDNSRecords,
 	}
 
 	status := settings

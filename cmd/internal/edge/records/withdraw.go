@@ -90,11 +90,11 @@ func (b *Backend) WithdrawSelf(ctx context.Context) error {
 	return err
 }
 
-// askManagers returns the first answer to callWithdraw of a manager that knows the call.
+// askManagers returns the first manager's answer to callWithdraw.
 func (b *Backend) askManagers(ctx context.Context, req withdrawRequest) (state progress, hasAnswer bool, err error) {
 	err = errors.New("no manager answers")
 	for _, m := range b.Members() {
-		if m.IsWorker() || m.Witness || !m.Alive() || !m.Supports(node.FeatureDNSRecords) {
+		if m.IsWorker() || m.Witness || !m.Alive() {
 			continue
 		}
 		callCtx, cancel := context.WithTimeout(ctx, 3*callTimeout)

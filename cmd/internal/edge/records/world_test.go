@@ -70,7 +70,6 @@ func simulate(t *testing.T, test func(*testing.T, *world)) {
 		w.backend = &Backend{
 			Store: w.store, Secrets: w, Quorum: w, Members: w.members, Member: w.member,
 			FindZone: func(context.Context, api.DNSDomain, []byte) (string, error) { return "a.test", nil },
-			Require:  func(node.Feature, string) error { return nil },
 		}
 		secret := object.Secret{ID: "s"}
 		secret.Spec.Name = "token"

@@ -6,7 +6,6 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -19,11 +18,6 @@ func (b *Backend) RouteMaintenance(ctx context.Context, request api.RouteMainten
 	name, err := api.ParseRouteName(request.Name)
 	if err != nil {
 		return apierror.Invalid("%v", err)
-	}
-	if request.On {
-		if err := b.Require(node.FeatureRouteChecks, "a route's maintenance"); err != nil {
-			return err
-		}
 	}
 	routes, err := b.Routes(ctx)
 	if err != nil {

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cluster"
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -41,8 +40,6 @@ type Backend struct {
 	Peers  rpc.Sender
 	DNS    dnsprovider.Client
 
-	// Require returns an error unless all hosts have a feature.
-	Require func(feature node.Feature, subject string) error
 	// Members returns the cluster's hosts.
 	Members func() []cluster.Member
 	// ServiceStatuses returns all services with their replica counts.

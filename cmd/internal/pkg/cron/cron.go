@@ -111,12 +111,6 @@ func parse(text string) (Schedule, error) {
 	return s, nil
 }
 
-// HasWideStep reports whether a step is as wide as its range or wider, as in "*/60 * * * *". Earlier releases cannot read that.
-func (s Schedule) HasWideStep() bool {
-	_, err := parseWith(syntax&^gocron.LenientSteps, s.text)
-	return err != nil
-}
-
 // MisleadingStep returns a step that is wider than its whole field, or "". As in cron, "*/90" in the minutes means minute 0 of
 // every hour, and not every 90 minutes.
 func (s Schedule) MisleadingStep() string {

@@ -4,8 +4,6 @@ import (
 	"context"
 	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/containerd/errdefs"
 
@@ -54,7 +52,7 @@ func wantSealed(t *testing.T, c *Control, auth, previous string) {
 
 func TestCredentialsAreSealed(t *testing.T) {
 	c, registry := newControl(t), &privateRegistry{}
-	c.Images, c.MaySeal = registry, func() bool { return true }
+	c.Images = registry
 	createAndUpdate(t, c)
 	wantSealed(t, c, "two", "one")
 
@@ -71,47 +69,20 @@ func TestCredentialsAreSealed(t *testing.T) {
 	}
 }
 
-func TestPlainCredentialsAreSealedAfterAnUpgrade(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c, upgrade := newControl(t), time.Now().Add(time.Hour)
-		c.MaySeal = func() bool { return time.Now().After(upgrade) }
-		go c.Credentials().SealCredentials(t.Context())
-		createAndUpdate(t, c)
-
-		<-time.After(time.Minute)
-		before := storedWeb(t, c)
-		if before.Auth != "two" || before.PreviousAuth != "one" {
-			t.Fatalf("an earlier release cannot use %q and %q", before.Auth, before.PreviousAuth)
-		}
-
-		<-time.After(time.Hour)
-		wantSealed(t, c, "two", "one")
-		if after := storedWeb(t, c); after.Version != before.Version || !after.Updated.Equal(before.Updated) || after.Rev != before.Rev+1 {
-			t.Errorf("%+v became %+v", before, after)
-		}
-		if _, err := c.ServiceUpdate(t.Context(), "web", uint64(before.Rev), web(), api.ServiceOptions{}); err != nil {
-			t.Errorf("a client that read the service before: %v", err)
-		}
-	})
-}
-
 func TestASealedSecretIsNoCredential(t *testing.T) {
-	for _, upgraded := range []bool{false, true} {
-		c, registry := newControl(t), &privateRegistry{}
-		c.MaySeal = func() bool { return upgraded }
-		createAndUpdate(t, c)
-		c.Images = registry
+	c, registry := newControl(t), &privateRegistry{}
+	createAndUpdate(t, c)
+	c.Images = registry
 
-		sealed, _ := c.Sealer.Seal([]byte("password"))
-		o, other := api.ServiceOptions{RegistryAuth: object.AuthOf(sealed)}, web()
-		other.TaskTemplate.ContainerSpec.Image = "elsewhere.example/shop:1"
-		_, updating := c.ServiceUpdate(t.Context(), "web", uint64(storedWeb(t, c).Rev), other, o)
-		other.Name = "other"
-		_, creating := c.ServiceCreate(t.Context(), other, o)
+	sealed, _ := c.Sealer.Seal([]byte("password"))
+	o, other := api.ServiceOptions{RegistryAuth: object.AuthOf(sealed)}, web()
+	other.TaskTemplate.ContainerSpec.Image = "elsewhere.example/shop:1"
+	_, updating := c.ServiceUpdate(t.Context(), "web", uint64(storedWeb(t, c).Rev), other, o)
+	other.Name = "other"
+	_, creating := c.ServiceCreate(t.Context(), other, o)
 
-		if !errdefs.IsInvalidArgument(updating) || !errdefs.IsInvalidArgument(creating) || len(registry.got) > 0 {
-			t.Errorf("update: %v; create: %v; the registry got %q", updating, creating, registry.got)
-		}
+	if !errdefs.IsInvalidArgument(updating) || !errdefs.IsInvalidArgument(creating) || len(registry.got) > 0 {
+		t.Errorf("update: %v; create: %v; the registry got %q", updating, creating, registry.got)
 	}
 }
 
@@ -129,10 +100,10 @@ func (k keyed) Open(sealed []byte) ([]byte, error) {
 
 func TestSalvagedCredentialsGetTheClustersKey(t *testing.T) {
 	abandoned, c := newControl(t), newControl(t)
-	abandoned.Sealer, abandoned.MaySeal = keyed{"a", "a"}, func() bool { return true }
+	abandoned.Sealer = keyed{"a", "a"}
 	createAndUpdate(t, abandoned)
 
-	c.Sealer, c.MaySeal = keyed{"b", "ab"}, abandoned.MaySeal
+	c.Sealer = keyed{"b", "ab"}
 	if err := c.keep(t.Context(), storedWeb(t, abandoned)); err != nil {
 		t.Fatal(err)
 	}

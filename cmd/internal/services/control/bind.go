@@ -8,7 +8,6 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -19,8 +18,7 @@ import (
 // Bindings lists and changes the bindings of replicas to volumes.
 type Bindings struct {
 	records          records
-	workers          func() []string // optional
-	require          func(feature node.Feature, subject string) error
+	workers          func() []string                                                // optional
 	convertLeftovers func(ctx context.Context, nodeID string, names []string) error // optional
 	pinToData        func(ctx context.Context) error                                // optional
 }
@@ -28,7 +26,7 @@ type Bindings struct {
 // Bindings returns the Bindings with the settings of c.
 func (c *Control) Bindings() Bindings {
 	return Bindings{
-		records: c.records(), workers: c.Workers, require: c.Require, convertLeftovers: c.ConvertLeftovers, pinToData: c.PinToData,
+		records: c.records(), workers: c.Workers, convertLeftovers: c.ConvertLeftovers, pinToData: c.PinToData,
 	}
 }
 
@@ -109,10 +107,8 @@ func (bs Bindings) ServiceBind(ctx context.Context, ref string, req api.BindRequ
 func (bs Bindings) planBind(
 	ctx context.Context, state volumebinding.State, ref string, req api.BindRequest, nodeID string,
 ) (*volumebinding.Table, []*object.Binding, error) {
-	if bs.require(node.FeatureFollowData, "") == nil {
-		for i, s := range state.Services {
-			state.Services[i] = volumebinding.WithoutPin(ctx, bs.records.store, s)
-		}
+	for i, s := range state.Services {
+		state.Services[i] = volumebinding.WithoutPin(ctx, bs.records.store, s)
 	}
 	s, err := serviceKind.among(state.Services, ref)
 	if err != nil {

@@ -11,7 +11,6 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/files"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -53,31 +52,14 @@ func (c Contents) ConfigCreate(ctx context.Context, spec swarm.ConfigSpec) (id s
 	if err := checkObject(spec.Annotations, spec.Templating); err != nil {
 		return "", err
 	}
-	if spec.Labels[api.LabelDeploy] == api.RoleLock {
-		c.records.within = notKept(c.records.store, spec.Labels[api.LabelStack])
-	}
 	return configKind.create(ctx, c, spec)
 }
 
-func (c Contents) checkConfig(spec swarm.ConfigSpec) error {
+func checkConfig(spec swarm.ConfigSpec) error {
 	if len(spec.Data) == 0 && !object.Marked(spec.Annotations, api.LabelEmpty) || len(spec.Data) >= api.MaxConfig {
 		return rpcError(invalidArgument, "config data must be larger than 0 and less than %d bytes", api.MaxConfig)
 	}
-	return cmp.Or(c.checkMarks(nounConfig, spec.Annotations, spec.Data), checkArchive(spec))
-}
-
-// notKept guards the lock with which the client of protocol 3 begins a deploy. That client would not find the home of a stack that
-// the cluster keeps, and so could give its services other data.
-func notKept(s store.Store, stack string) Guard {
-	return func(ctx context.Context, fresh bool) (txn store.Txn, err error) {
-		for _, key := range []string{object.KeyStack + stack, object.KeyClaim + stack} {
-			if _, exists, err := store.Get(ctx, s, key, fresh); err != nil || exists {
-				return txn, cmp.Or(err, invalid("stack %s has been deployed by a newer minictl: upgrade this client", stack))
-			}
-			txn.If = append(txn.If, store.Cond{Key: key})
-		}
-		return txn, nil
-	}
+	return cmp.Or(checkMarks(nounConfig, spec.Annotations, spec.Data), checkArchive(spec))
 }
 
 func checkArchive(spec swarm.ConfigSpec) error {

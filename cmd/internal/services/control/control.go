@@ -11,7 +11,6 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/verdict"
@@ -72,16 +71,12 @@ type Config struct {
 	Sealer    Sealer
 	Images    Images
 	Log       *slog.Logger
-	// MaySeal reports whether this host has the keys to seal registry credentials, and every host's release can open them.
-	MaySeal func() bool
 	// DeclaredVolumes returns the paths that an image declares with VOLUME, as far as they are known. Optional.
 	DeclaredVolumes func(ctx context.Context, ref, registryAuth string) []string
 	// ImagePlatforms returns those of an image with a digest, as far as they are known. Optional.
 	ImagePlatforms func(ctx context.Context, ref, registryAuth string) []ocispec.Platform
 	// Workers returns the IDs of the cluster's workers. Optional.
 	Workers func() []string
-	// Require returns an error unless every host supports the feature; see node.Require. Optional.
-	Require func(feature node.Feature, subject string) error
 	// Certifies returns why the contents of a route's secrets give its name no certificate. Optional.
 	Certifies func(name string, files ...[]byte) error
 	// TryACMESecret returns why DNS challenges fail with a secret's new content. Optional.
@@ -106,12 +101,7 @@ type Control struct {
 }
 
 // New returns a Control.
-func New(cfg Config) *Control {
-	if cfg.Require == nil {
-		cfg.Require = func(node.Feature, string) error { return nil }
-	}
-	return &Control{Config: cfg}
-}
+func New(cfg Config) *Control { return &Control{Config: cfg} }
 
 // Guard returns more conditions and changes for a transaction, or refuses it.
 type Guard func(ctx context.Context, fresh bool) (store.Txn, error)

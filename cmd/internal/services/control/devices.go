@@ -7,28 +7,16 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
 	"github.com/minictl/minictl/runtime/container"
 )
 
-// requireDevices refuses a service with CDI devices while a host is too old. As the leader, that host would place it anywhere.
-func (c SpecChecker) requireDevices(service string, o object.Options) error {
-	if len(o.Devices) == 0 {
-		return nil
-	}
-	return c.require(node.FeatureDevices, "service "+service+" asks for "+container.DescribeDevices(o.Devices)+", and so")
-}
-
 // PredictDevices says which hosts have the GPUs and other CDI devices of a spec that is to replace was, which may be nil.
-func (c SpecChecker) PredictDevices(spec *swarm.ServiceSpec, was *object.Service, nodes []swarm.Node) Reach {
+func PredictDevices(spec *swarm.ServiceSpec, was *object.Service, nodes []swarm.Node) Reach {
 	options := object.ParseOptions(spec.TaskTemplate)
 	if len(options.Devices) == 0 {
 		return Reach{}
-	}
-	if err := c.requireDevices(spec.Name, options); err != nil {
-		return Reach{Refusal: err.Error()}
 	}
 
 	constraints := placementOf(&spec.TaskTemplate).Constraints

@@ -7,19 +7,10 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
 const wantsGPU = `{"HostConfig": {"DeviceRequests": [{"Driver": "nvidia", "Count": 1}]}}`
-
-func controlBeside(protocol int) *Control {
-	c := &Control{}
-	c.Require = func(feature node.Feature, subject string) error {
-		return node.Require(map[node.ID]node.Node{"a": {Name: "a", Protocol: protocol}}, feature, subject)
-	}
-	return c
-}
 
 func TestPredictDevices(t *testing.T) {
 	hosts := []swarm.Node{{Description: swarm.NodeDescription{Hostname: "a"}}, {Description: swarm.NodeDescription{Hostname: "b"}}}
@@ -43,15 +34,9 @@ func TestPredictDevices(t *testing.T) {
 		{spec, nil, hosts[:1], "Refusal:.* no host offers"},
 		{spec, waiting, hosts[:1], "(?s)no host offers.* Refusal:}"},
 	} {
-		got := fmt.Sprintf("%+v", controlBeside(node.Protocol).Checker().PredictDevices(&c.spec, c.was, c.hosts))
+		got := fmt.Sprintf("%+v", PredictDevices(&c.spec, c.was, c.hosts))
 		if !regexp.MustCompile(c.want).MatchString(got) {
 			t.Errorf("%s, want %s", got, c.want)
 		}
 	}
-}
-
-func TestDevicesWaitForOlderHosts(t *testing.T) {
-	spec := withOptions("web", wantsGPU)
-	_, err := controlBeside(4).Checker().checkOptions(t.Context(), &spec, object.ParseOptions(spec.TaskTemplate))
-	saysOrPasses(t, "beside protocol 4", err, "asks for an NVIDIA GPU, and so needs a newer release on every host: upgrade minictl on a")
 }

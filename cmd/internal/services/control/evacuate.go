@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -15,9 +14,6 @@ import (
 
 // NodeEvacuation says which replicas NodeEvacuate would move, and what work is under way.
 func (c *Control) NodeEvacuation(ctx context.Context, ref string) (api.Evacuation, error) {
-	if err := c.Require(node.FeatureEvacuation, "moving replicas before a reboot"); err != nil {
-		return api.Evacuation{}, err
-	}
 	host, err := c.Cluster.NodeInspect(ctx, ref)
 	if err != nil {
 		return api.Evacuation{}, err

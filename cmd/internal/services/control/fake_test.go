@@ -93,7 +93,7 @@ func newControl(t *testing.T) *Control {
 	s := memstore.New()
 	return New(Config{
 		Store: s, Cluster: &hosts{[]object.Network{aNetwork("net1", "shop", true), aNetwork("net2", "back", true), aNetwork("br1", "lonely", false), aNetwork("own1", "host", false)}},
-		Addresses: addresses{s}, Sealer: seal{}, Images: tags{}, Log: slog.New(slog.DiscardHandler), MaySeal: func() bool { return false },
+		Addresses: addresses{s}, Sealer: seal{}, Images: tags{}, Log: slog.New(slog.DiscardHandler),
 	})
 }
 

@@ -8,7 +8,6 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/pkg/cron"
@@ -40,24 +39,10 @@ func normaliseSchedule(s *swarm.ServiceSpec) error {
 	return nil
 }
 
-// checkJob refuses an invalid timeout, and settings of a job that one of the cluster's hosts would not obey.
-func (c SpecChecker) checkJob(s *swarm.ServiceSpec) error {
-	if !isJob(s) {
-		return nil
-	}
-
-	limit, err := api.JobTimeout(s.Labels)
-	if err != nil {
+// checkJob refuses an invalid timeout.
+func checkJob(s *swarm.ServiceSpec) error {
+	if _, err := api.JobTimeout(s.Labels); err != nil && isJob(s) {
 		return invalid("service %s: %v", s.Name, err)
-	}
-	if limit > 0 {
-		if err := c.require(node.FeatureJobTimeouts, "service "+s.Name+" has a timeout, and so"); err != nil {
-			return err
-		}
-	}
-
-	if schedule, err := cron.Parse(s.Labels[api.LabelSchedule]); err == nil && schedule.HasWideStep() {
-		return c.require(node.FeatureWideCronSteps, "the schedule of service "+s.Name+" has a step as wide as its range, and so")
 	}
 	return nil
 }
@@ -70,17 +55,6 @@ func (n *notes) job(s *swarm.ServiceSpec) {
 		step := schedule.MisleadingStep()
 		n.add(step != "", `as in cron, %s matches only the first value of its field: for an interval, use a schedule such as "@every 90m"`, step)
 	}
-}
-
-// markScheduled returns the write that keeps object.KeyScheduled in step with a service, if one is needed. was is nil for a new one.
-func markScheduled(s, was *object.Service) []store.Op {
-	switch key := object.KeyScheduled + s.ID; {
-	case s.Scheduled():
-		return []store.Op{{Key: key, Value: []byte("{}")}}
-	case was != nil && was.Scheduled():
-		return []store.Op{{Key: key, Delete: true}}
-	}
-	return nil
 }
 
 // scheduleStatus returns the update status of a scheduled job. Docker's clients wait for a job's run unless its update has completed,

@@ -6,7 +6,6 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
@@ -18,15 +17,14 @@ func scheduled(text string) swarm.ServiceSpec {
 
 func TestScheduledJob(t *testing.T) {
 	c, ctx := newControl(t), t.Context()
-	admitsOld := func() bool { return Kinds(nil).Admit(ctx, c.Store, node.Node{Protocol: 3}) == nil }
 
 	for _, text := range []string{"", "0 0 31 4 *"} {
 		if _, err := c.ServiceCreate(ctx, scheduled(text), api.ServiceOptions{}); err == nil || !strings.Contains(err.Error(), "invalid schedule") {
 			t.Errorf("%q: %v", text, err)
 		}
 	}
-	if _, err := c.ServiceCreate(ctx, scheduled("@daily"), api.ServiceOptions{}); err != nil || admitsOld() {
-		t.Fatal(err, admitsOld())
+	if _, err := c.ServiceCreate(ctx, scheduled("@daily"), api.ServiceOptions{}); err != nil {
+		t.Fatal(err)
 	}
 
 	// As docker's stack deploy sends it again.
@@ -46,8 +44,8 @@ func TestScheduledJob(t *testing.T) {
 		t.Error(res, err)
 	}
 
-	if err := c.ServiceRemove(ctx, "web"); err != nil || !admitsOld() {
-		t.Error(err, admitsOld())
+	if err := c.ServiceRemove(ctx, "web"); err != nil {
+		t.Error(err)
 	}
 }
 
@@ -70,18 +68,13 @@ func TestServiceWithoutSchedule(t *testing.T) {
 func TestJobSettings(t *testing.T) {
 	for _, tt := range []struct {
 		schedule, timeout string
-		protocol          int // of another host
 		refusal, warning  string
 	}{
-		{"*/60 * * * *", "1d", 5, "", ""},
-		{"*/90 * * * *", "0", 5, "", "*/90 matches only"},
-		{"@daily", "3600", 5, "invalid timeout", ""},
-		{"*/30 * * * *", "0", 4, "", ""},
-		{"*/60 * * * *", "0", 4, "as wide as its range", ""},
-		{"@daily", "1h", 4, "has a timeout", ""},
+		{"*/60 * * * *", "1d", "", ""},
+		{"*/90 * * * *", "0", "", "*/90 matches only"},
+		{"@daily", "3600", "invalid timeout", ""},
 	} {
 		c := newControl(t)
-		c.Require = besideProtocol(tt.protocol)
 		spec := scheduled(tt.schedule)
 		spec.Labels[api.LabelTimeout] = tt.timeout
 

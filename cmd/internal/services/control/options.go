@@ -13,7 +13,6 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/agent"
@@ -27,12 +26,11 @@ import (
 type SpecChecker struct {
 	records   records
 	addresses Addresses
-	require   func(feature node.Feature, subject string) error
 }
 
 // Checker returns the SpecChecker with the settings of c.
 func (c *Control) Checker() SpecChecker {
-	return SpecChecker{records: c.records(), addresses: c.Addresses, require: c.Require}
+	return SpecChecker{records: c.records(), addresses: c.Addresses}
 }
 
 // checkOptions validates a spec's options against the rest of it and against the networks. agent.Check sees to the
@@ -41,20 +39,8 @@ func (c SpecChecker) checkOptions(ctx context.Context, s *swarm.ServiceSpec, o o
 	if !o.IsSet() {
 		return nil, nil
 	}
-	if err := c.require(node.FeatureRunOptions, "service "+s.Name+" has settings of docker run, and so"); err != nil {
-		return nil, err
-	}
-
 	if o.Err != nil {
 		return nil, invalid("service %s: %v", s.Name, o.Err)
-	}
-	if len(o.Run.PostStart)+len(o.Run.PreStop) > 0 {
-		if err := c.require(node.FeatureHooks, "service "+s.Name+" has post_start or pre_stop, and so"); err != nil {
-			return nil, err
-		}
-	}
-	if err := c.requireDevices(s.Name, o); err != nil {
-		return nil, err
 	}
 	for _, part := range []func(*swarm.ServiceSpec, object.Options) error{checkExclusive, checkJoins, checkNetworkMode, checkBindings, checkBinds} {
 		if err := part(s, o); err != nil {
@@ -209,15 +195,7 @@ func (c SpecChecker) checkClaims(ctx context.Context, s, was *object.Service, ot
 }
 
 // checkMarks validates the labels that say how to read a secret's or config's data.
-func (c Contents) checkMarks(noun string, a swarm.Annotations, data []byte) error {
-	for _, mark := range marks {
-		if object.Marked(a, mark) {
-			if err := c.require(node.FeatureRunOptions, noun+" "+a.Name+" has the label "+mark+", and so"); err != nil {
-				return err
-			}
-		}
-	}
-
+func checkMarks(noun string, a swarm.Annotations, data []byte) error {
 	switch {
 	case object.Marked(a, api.LabelEmpty) && len(data) > 0:
 		return invalid("%s %s has data: leave out the label %s", noun, a.Name, api.LabelEmpty)
@@ -236,7 +214,7 @@ func remarked(was, now swarm.Annotations) bool {
 
 // checkRunnable refuses a spec whose tasks every host would reject. A service that has such tasks already can still be scaled.
 func (c SpecChecker) checkRunnable(ctx context.Context, s *swarm.ServiceSpec, o object.Options, was *object.Service) error {
-	if err := c.checkJob(s); err != nil {
+	if err := checkJob(s); err != nil {
 		return err
 	}
 
@@ -277,9 +255,6 @@ func (c SpecChecker) networks(ctx context.Context, spec *swarm.ServiceSpec) ([]s
 		conds = nil
 		for i, asked := range spec.TaskTemplate.Networks {
 			n, err := pickNetwork(all, asked.Target)
-			if err == nil && n.Plugin {
-				err = c.require(node.FeaturePluginNetworks, "a service on a plugin's network")
-			}
 			if err != nil {
 				return err
 			}
@@ -300,7 +275,7 @@ func (c SpecChecker) networks(ctx context.Context, spec *swarm.ServiceSpec) ([]s
 
 // fits rejects conflicts with other services, and references to missing secrets and configs. was is nil for a new service.
 func (c SpecChecker) fits(ctx context.Context, s, was *object.Service, others []*object.Service, fresh bool) error {
-	if err := cmp.Or(c.checkStop(s), portsFree(boundPorts(s), others), c.checkClaims(ctx, s, was, others)); err != nil {
+	if err := cmp.Or(portsFree(boundPorts(s), others), c.checkClaims(ctx, s, was, others)); err != nil {
 		return err
 	}
 	if s.Spec.EndpointSpec != nil {

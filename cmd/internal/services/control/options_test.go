@@ -10,7 +10,6 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
@@ -143,28 +142,6 @@ func TestNamedServiceIsNotScaled(t *testing.T) {
 	saysOrPasses(t, "scale", err, "service web has the container name db, and so can run only one replica")
 }
 
-func TestOptionsWaitForAllHosts(t *testing.T) {
-	c, ctx := newControl(t), t.Context()
-	empty := swarm.Annotations{Name: "empty", Labels: map[string]string{api.LabelEmpty: ""}}
-	create := func(want string) {
-		t.Helper()
-		_, err := c.ServiceCreate(ctx, withOptions("db", `{"Name": "db"}`), api.ServiceOptions{})
-		saysOrPasses(t, "service", err, want)
-		_, err = c.Contents().SecretCreate(ctx, swarm.SecretSpec{Annotations: empty})
-		saysOrPasses(t, "secret", err, want)
-		_, err = c.Contents().ConfigCreate(ctx, swarm.ConfigSpec{Annotations: empty})
-		saysOrPasses(t, "config", err, want)
-	}
-
-	c.Require = besideProtocol(2)
-	create("upgrade minictl on host2")
-	_, err := c.ServiceCreate(ctx, web(), api.ServiceOptions{})
-	saysOrPasses(t, "a plain service", err, "")
-
-	c.Require = besideProtocol(3)
-	create("")
-}
-
 func TestMarkedConfigs(t *testing.T) {
 	var archive bytes.Buffer
 	zipped := gzip.NewWriter(&archive)
@@ -191,10 +168,4 @@ func TestMarkedConfigs(t *testing.T) {
 		stored.Spec.Labels = nil
 		saysOrPasses(t, "without the label", c.Contents().ConfigUpdate(t.Context(), "site", stored.Version.Index, stored.Spec), "cannot change")
 	}
-}
-
-// besideProtocol returns the version gate of a cluster in which host2 has that protocol.
-func besideProtocol(protocol int) func(node.Feature, string) error {
-	nodes := map[node.ID]node.Node{"node2": {Name: "host2", Protocol: protocol}}
-	return func(feature node.Feature, subject string) error { return node.Require(nodes, feature, subject) }
 }

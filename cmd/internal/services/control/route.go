@@ -10,71 +10,23 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/routing"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// These keys, followed by its ID, mark a service. Nothing reads them: as kinds of their own they keep out the releases that would
-// not answer for the service's routes.
-const (
-	keyRouted       = "routed-service/"
-	keyRouteOptions = "route-options/"
-	keyRouteCheck   = "route-check/"
-)
-
-// routeMarks says which services get each mark.
-var routeMarks = []struct {
-	key     string
-	applies func(*swarm.ServiceSpec) bool
-	feature node.Feature
-	reason  string
-}{
-	{keyRouted, routed, node.FeatureRoutes, "has a route"},
-	{keyRouteOptions, hasRouteOptions, node.FeatureRouteOptions, "has a route with options, or an ACME certificate for a wildcard or an address"},
-	{keyRouteCheck, hasRouteCheck, node.FeatureRouteChecks, "has a route with check or forwarded"},
-}
-
 // RouteClaims checks a service's routes, and settles their conflicts with other services.
 type RouteClaims struct {
 	records   records
 	sealer    Sealer
-	require   func(feature node.Feature, subject string) error
 	takesFrom []string
 	succeeds  bool
 }
 
 // RouteClaims returns the RouteClaims with the settings of c.
 func (c *Control) RouteClaims() RouteClaims {
-	return RouteClaims{records: c.records(), sealer: c.Sealer, require: c.Require, takesFrom: c.takesFrom, succeeds: c.succeeds}
-}
-
-// markRoutes returns the writes that update a service's marks, unless a host is too old for one. was is nil for a new service.
-func (c RouteClaims) markRoutes(s, was *object.Service) (ops []store.Op, err error) {
-	for _, mark := range routeMarks {
-		switch {
-		case mark.applies(&s.Spec) || unfinished(s.Update) && mark.applies(s.Previous): // the leader may roll it back
-			if err := c.require(mark.feature, "service "+s.Spec.Name+" "+mark.reason+", and so"); err != nil {
-				return nil, err
-			}
-			ops = append(ops, store.Op{Key: mark.key + s.ID, Value: []byte("{}")})
-		case was != nil && (mark.applies(&was.Spec) || mark.applies(was.Previous)):
-			ops = append(ops, store.Op{Key: mark.key + s.ID, Delete: true})
-		}
-	}
-	return ops, nil
-}
-
-// unmarkRoutes returns the writes that delete a service's marks.
-func unmarkRoutes(s *object.Service) (ops []store.Op) {
-	for _, mark := range routeMarks {
-		if mark.applies(&s.Spec) || mark.applies(s.Previous) {
-			ops = append(ops, store.Op{Key: mark.key + s.ID, Delete: true})
-		}
-	}
-	return ops
+	return RouteClaims{records: c.records(), sealer: c.Sealer, takesFrom: c.takesFrom, succeeds: c.succeeds}
 }
 
 // WithRoutesTakenFrom returns a Control whose writes take from the named services the routes that are in their way. That
@@ -112,11 +64,9 @@ func (c RouteClaims) claimRoutes(ctx context.Context, s, was *object.Service, ot
 		return txn, invalid("service %s: %v", s.Spec.Name, err)
 	}
 
-	txn.Then, err = c.markRoutes(s, was)
-
 	// A rollback by the leader may have brought a conflict about. That must not keep anybody from scaling either service.
-	if err != nil || !claimsMore(was, s) {
-		return txn, err
+	if !claimsMore(was, s) {
+		return txn, nil
 	}
 
 	var beside []swarm.ServiceSpec
@@ -142,14 +92,6 @@ func (c RouteClaims) claimRoutes(ctx context.Context, s, was *object.Service, ot
 
 func routed(spec *swarm.ServiceSpec) bool { return spec != nil && len(routing.Of(*spec)) > 0 }
 
-func hasRouteOptions(spec *swarm.ServiceSpec) bool {
-	return spec != nil && api.NeedsRouteOptions(spec.Labels)
-}
-
-func hasRouteCheck(spec *swarm.ServiceSpec) bool {
-	return spec != nil && api.NeedsRouteChecks(spec.Labels)
-}
-
 // claimsMore reports whether a service gets other routes, or a port that routes need.
 func claimsMore(was, s *object.Service) bool {
 	var before swarm.ServiceSpec
@@ -173,11 +115,6 @@ func yield(txn *store.Txn, s, to *object.Service) (*object.Service, error) {
 	next.Spec, next.Version, next.Updated = routing.With(s.Spec, kept), s.Version+1, time.Now().UTC()
 	op, err := object.Put(object.KeyService+s.ID, &next)
 	txn.If, txn.Then = append(txn.If, store.Cond{Key: op.Key, Rev: s.Rev}), append(txn.Then, op)
-	for _, mark := range routeMarks {
-		if mark.applies(&s.Spec) && !mark.applies(&next.Spec) {
-			txn.Then = append(txn.Then, store.Op{Key: mark.key + s.ID, Delete: true})
-		}
-	}
 	return &next, err
 }
 

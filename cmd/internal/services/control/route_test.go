@@ -8,7 +8,6 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/routing"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -139,26 +138,6 @@ func TestChangeOfRoutesReplacesNothing(t *testing.T) {
 	mustApply(t, c, withRoutes("other", "a.com:80"))
 	if got := apply(t, c, withRoutes("web", "b.com:81"), api.ServiceOptions{Rollback: "previous"}); !strings.Contains(got, "in use by service other") {
 		t.Errorf("a rollback to a route that is taken: %q", got)
-	}
-}
-
-func TestRoutesAndOlderHosts(t *testing.T) {
-	c := newControl(t)
-	admitsOld := func() bool { return Kinds(nil).Admit(t.Context(), c.Store, node.Node{Protocol: 3}) == nil }
-
-	c.Require = besideProtocol(3)
-	if got := apply(t, c, withRoutes("web", "a.com:80"), api.ServiceOptions{}); !strings.Contains(got, "newer release") {
-		t.Error(got)
-	}
-
-	c.Require = besideProtocol(4)
-	for _, routes := range []string{"", "a.com:80", "", "a.com:80"} {
-		if mustApply(t, c, withRoutes("web", routes)); admitsOld() != (routes == "") {
-			t.Errorf("with %q: %v", routes, admitsOld())
-		}
-	}
-	if err := c.ServiceRemove(t.Context(), "web"); err != nil || !admitsOld() {
-		t.Error(err, admitsOld())
 	}
 }
 

@@ -69,13 +69,10 @@ func (c RouteClaims) checkRouteFiles(ctx context.Context, s *object.Service, fre
 	return err
 }
 
-// CheckRouteOptions lets a deploy refuse a service before anything has changed: if a host is too old for its routes, or a secret is
-// no password file. It passes over missing secrets, which the deploy may be about to create.
+// CheckRouteOptions lets a deploy refuse a service before anything has changed, if a secret is no password file. It passes over
+// missing secrets, which the deploy may be about to create.
 func (c RouteClaims) CheckRouteOptions(ctx context.Context, spec swarm.ServiceSpec) error {
 	s := &object.Service{Spec: spec}
-	if _, err := c.markRoutes(s, nil); err != nil {
-		return err
-	}
 	for _, name := range routing.PasswordSecrets(spec) {
 		if content := contentOf(ctx, c.records, c.sealer, name); content != nil {
 			if err := checkPasswords(name, content, s); err != nil {

@@ -31,12 +31,6 @@ func TestPasswordsAndPagesOfRoutes(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	c.Require = besideProtocol(4)
-	want(route("a.com:80,sticky"), "newer release")
-	want(route("a.com:80,sticky=false"), "newer release")
-	want(route("*.a.com:80"), "newer release")
-	c.Require = besideProtocol(5)
-
 	want(route("a.com:80,auth=none"), "minictl secret create none")
 	want(route("a.com:80,error-page=none"), "minictl config create none")
 	want(route("a.com:80,auth=plain"), "secret plain, for the passwords of a.com: line 2")

@@ -10,7 +10,6 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -21,7 +20,6 @@ type Contents struct {
 	records       records
 	prober        Prober
 	sealer        Sealer
-	require       func(feature node.Feature, subject string) error
 	certifies     func(name string, files ...[]byte) error                     // optional
 	tryACMESecret func(ctx context.Context, name string, content []byte) error // optional
 }
@@ -29,7 +27,7 @@ type Contents struct {
 // Contents returns the Contents with the settings of c.
 func (c *Control) Contents() Contents {
 	return Contents{
-		records: c.records(), prober: c.Prober(), sealer: c.Sealer, require: c.Require, certifies: c.Certifies,
+		records: c.records(), prober: c.Prober(), sealer: c.Sealer, certifies: c.Certifies,
 		tryACMESecret: c.TryACMESecret,
 	}
 }
@@ -95,11 +93,11 @@ func (c Contents) SecretCreate(ctx context.Context, spec swarm.SecretSpec) (id s
 	return secretKind.create(ctx, c, swarm.ConfigSpec{Annotations: spec.Annotations, Templating: spec.Templating, Data: spec.Data})
 }
 
-func (c Contents) checkSecret(a swarm.Annotations, data []byte) error {
+func checkSecret(a swarm.Annotations, data []byte) error {
 	if len(data) == 0 && !object.Marked(a, api.LabelEmpty) || len(data) >= api.MaxSecret {
 		return rpcError(invalidArgument, "secret data must be larger than 0 and less than %d bytes", api.MaxSecret)
 	}
-	return c.checkMarks(nounSecret, a, data)
+	return checkMarks(nounSecret, a, data)
 }
 
 // SecretUpdate changes a secret's labels. A repeated stack deploy also sends the data, which must be unchanged.

@@ -322,10 +322,6 @@ func (c *Control) ServiceRemove(ctx context.Context, ref string) error {
 		}
 
 		txn := store.Txn{If: []store.Cond{{Key: now.Key, Rev: now.Rev}}, Then: []store.Op{{Key: now.Key, Delete: true}}}
-		if s.Scheduled() {
-			txn.Then = append(txn.Then, store.Op{Key: object.KeyScheduled + s.ID, Delete: true})
-		}
-		txn.Then = append(txn.Then, unmarkRoutes(s)...)
 
 		size := 0
 		for _, t := range tasks {
@@ -386,7 +382,7 @@ func (c *Control) write(
 	if err != nil {
 		return store.Txn{}, err
 	}
-	if _, err := c.Credentials().sealAuth(s); err != nil {
+	if err := c.Credentials().sealAuth(s); err != nil {
 		return store.Txn{}, err
 	}
 
@@ -403,7 +399,7 @@ func (c *Control) write(
 		}
 	}
 
-	txn.If, txn.Then = append(txn.If, conds...), append(txn.Then, markScheduled(s, was)...)
+	txn.If = append(txn.If, conds...)
 	if e.Spec.Mode == swarm.ResolutionModeVIP {
 		overlays, err := overlaysOf(ctx, c.Cluster, &s.Spec)
 		if err != nil {

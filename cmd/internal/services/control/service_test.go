@@ -113,7 +113,7 @@ func TestUpdate(t *testing.T) {
 	}
 
 	got := update(api.ServiceOptions{}, func(s *swarm.ServiceSpec) { s.Mode.Replicated.Replicas = new(uint64(3)) })
-	if got.UpdateStatus != nil || stored().Version != 2 || stored().Auth != "one" {
+	if got.UpdateStatus != nil || stored().Version != 2 || c.Credentials().openAuth(stored().Auth) != "one" {
 		t.Errorf("more replicas: %+v, %+v", got.UpdateStatus, stored())
 	}
 	got = update(api.ServiceOptions{RegistryAuth: "two"}, func(s *swarm.ServiceSpec) {
@@ -129,11 +129,11 @@ func TestUpdate(t *testing.T) {
 
 	got = update(api.ServiceOptions{Rollback: "previous"}, func(*swarm.ServiceSpec) {})
 	if u := got.UpdateStatus; u.State != "rollback_started" || u.Message != "manually requested rollback" || got.Spec.TaskTemplate.ContainerSpec.Image != "shop:1" ||
-		got.PreviousSpec.TaskTemplate.ContainerSpec.Image != "shop:2" || stored().Auth != "one" || stored().Version != 4 {
+		got.PreviousSpec.TaskTemplate.ContainerSpec.Image != "shop:2" || c.Credentials().openAuth(stored().Auth) != "one" || stored().Version != 4 {
 		t.Errorf("back: %+v, %+v", u, stored())
 	}
 	got = update(api.ServiceOptions{Rollback: "previous"}, func(*swarm.ServiceSpec) {})
-	if got.Spec.TaskTemplate.ContainerSpec.Image != "shop:2" || stored().Auth != "two" {
+	if got.Spec.TaskTemplate.ContainerSpec.Image != "shop:2" || c.Credentials().openAuth(stored().Auth) != "two" {
 		t.Errorf("back and forth: %+v", stored())
 	}
 }

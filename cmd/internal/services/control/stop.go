@@ -8,19 +8,10 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
-
-// checkStop refuses to stop a service while a host could lead that would start it again.
-func (c SpecChecker) checkStop(s *object.Service) error {
-	if !s.Stopped() {
-		return nil
-	}
-	return c.require(node.FeatureStoppedServices, "stopping a service")
-}
 
 // stopsOrStarts reports whether that is all that tells two specs apart.
 func stopsOrStarts(was, now swarm.ServiceSpec) bool {

@@ -28,18 +28,13 @@ func TestStopIsNoNewVersion(t *testing.T) {
 	}
 }
 
-func TestStopWaitsForAllHosts(t *testing.T) {
+func TestUpdateOfAStoppedServiceWarns(t *testing.T) {
 	c := newControl(t)
 	if _, err := c.ServiceCreate(t.Context(), web(), api.ServiceOptions{}); err != nil {
 		t.Fatal(err)
 	}
 
-	c.Require = besideProtocol(3)
 	_, err := resend(t, c, "web", stopped)
-	saysOrPasses(t, "stop", err, "upgrade minictl on host2")
-
-	c.Require = besideProtocol(4)
-	_, err = resend(t, c, "web", stopped)
 	saysOrPasses(t, "stop", err, "")
 
 	s, _ := c.ServiceInspect(t.Context(), "web", false)

@@ -4,7 +4,6 @@ import (
 	"github.com/minictl/minictl/cluster/data/authz"
 	"github.com/minictl/minictl/cluster/data/keyspace"
 	"github.com/minictl/minictl/cluster/data/kinds"
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cmd/internal/services/access"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
@@ -25,7 +24,6 @@ func Kinds(c *Control) kinds.Table {
 	internal := func(key string, access authz.Rule) kinds.Kind {
 		return kinds.Kind{
 			Key: key, Access: access, Backup: kinds.SameCluster, Takeover: kinds.Dropped, Leave: kinds.Discarded, Events: kinds.Silent,
-			Since: kinds.AnyRelease,
 		}
 	}
 
@@ -35,58 +33,40 @@ func Kinds(c *Control) kinds.Table {
 	return kinds.Table{
 		{
 			Key: object.KeyConfig, Noun: "config", Access: filtered, Backup: kinds.Saved,
-			Takeover: kinds.Merged, Merge: c.mergeConfig, Leave: kinds.Kept, Events: kinds.Published, Since: kinds.AnyRelease,
+			Takeover: kinds.Merged, Merge: c.mergeConfig, Leave: kinds.Kept, Events: kinds.Published,
 		},
 		{
 			Key: object.KeyConfigData, Noun: "config", Access: filtered, Backup: kinds.Saved,
-			Takeover: kinds.Merged, Merge: mergedWithConfig, Leave: kinds.Discarded, Events: kinds.Silent, Since: kinds.AnyRelease,
+			Takeover: kinds.Merged, Merge: mergedWithConfig, Leave: kinds.Discarded, Events: kinds.Silent,
 		},
 		{
 			Key: object.KeySecret, Noun: "secret", Access: filtered, Backup: kinds.Saved,
-			Takeover: kinds.Merged, Merge: c.mergeSecret, Leave: kinds.Kept, Events: kinds.Published, Since: kinds.AnyRelease,
+			Takeover: kinds.Merged, Merge: c.mergeSecret, Leave: kinds.Kept, Events: kinds.Published,
 		},
 		{
 			Key: object.KeyBinding, Noun: "binding", Access: rule(access.WriteBinding, authz.Filtered), Backup: kinds.Saved,
-			Takeover: kinds.Merged, Merge: c.mergeBinding, Leave: kinds.Discarded, Events: kinds.Silent, Since: kinds.AnyRelease,
+			Takeover: kinds.Merged, Merge: c.mergeBinding, Leave: kinds.Discarded, Events: kinds.Silent,
 		},
 		{
 			Key: object.KeyKeptAddress, Noun: "kept IP", Access: rule(authz.Never, authz.Public), Backup: kinds.Saved,
-			Takeover: kinds.Dropped, Leave: kinds.Discarded, Events: kinds.Silent, Since: node.FeatureKeptAddresses,
+			Takeover: kinds.Dropped, Leave: kinds.Discarded, Events: kinds.Silent,
 		},
 		{
 			Key: object.KeyKeptHostname, Noun: "kept host name", Access: hidden, Backup: kinds.Saved,
-			Takeover: kinds.Dropped, Leave: kinds.Discarded, Events: kinds.Silent, Since: node.FeatureKeptHostnames,
+			Takeover: kinds.Dropped, Leave: kinds.Discarded, Events: kinds.Silent,
 		},
 		{
 			Key: object.KeyOutsideBlock, Noun: "rehearsal", Access: rule(authz.Never, authz.Public), Backup: kinds.SameCluster,
-			Takeover: kinds.Dropped, Leave: kinds.Discarded, Events: kinds.Silent, Since: node.FeatureOutsideBlock,
+			Takeover: kinds.Dropped, Leave: kinds.Discarded, Events: kinds.Silent,
 		},
 		{
 			Key: object.KeyService, Noun: "service", Access: filtered, Backup: kinds.Saved,
 			Takeover: kinds.Merged, Merge: c.mergeService, Leave: kinds.Kept, Events: kinds.Published, Changes: serviceChanges,
-			Since: kinds.AnyRelease,
-		},
-
-		{
-			Key: object.KeyScheduled, Noun: "scheduled job", Access: hidden, Backup: kinds.SameCluster,
-			Takeover: kinds.Dropped, Leave: kinds.Discarded, Events: kinds.Silent, Since: node.FeatureScheduledJobs,
-		},
-		{
-			Key: keyRouted, Noun: "route", Access: hidden, Backup: kinds.SameCluster,
-			Takeover: kinds.Dropped, Leave: kinds.Discarded, Events: kinds.Silent, Since: node.FeatureRoutes,
-		},
-		{
-			Key: keyRouteOptions, Noun: "route option", Access: hidden, Backup: kinds.SameCluster,
-			Takeover: kinds.Dropped, Leave: kinds.Discarded, Events: kinds.Silent, Since: node.FeatureRouteOptions,
-		},
-		{
-			Key: keyRouteCheck, Noun: "route check", Access: hidden, Backup: kinds.SameCluster,
-			Takeover: kinds.Dropped, Leave: kinds.Discarded, Events: kinds.Silent, Since: node.FeatureRouteChecks,
 		},
 
 		{
 			Key: object.KeyReplacement, Noun: "secret or config update", Access: filtered, Backup: kinds.Saved,
-			Takeover: kinds.Dropped, Leave: kinds.Discarded, Events: kinds.Silent, Since: node.FeatureSecretUpdate,
+			Takeover: kinds.Dropped, Leave: kinds.Discarded, Events: kinds.Silent,
 		},
 
 		internal(object.KeyNames, hidden),

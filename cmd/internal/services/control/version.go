@@ -62,14 +62,14 @@ func (c Contents) hasContent(noun string, version contentVersion, data []byte) b
 func (c Contents) putVersionOps(noun, id string, spec swarm.ConfigSpec) ([]store.Op, error) {
 	now := time.Now().UTC()
 	if noun == nounConfig {
-		if err := c.checkConfig(spec); err != nil {
+		if err := checkConfig(spec); err != nil {
 			return nil, err
 		}
 		return object.PutConfig(&object.Config{ID: id, Created: now, Updated: now, Spec: spec})
 	}
 
 	secret := swarm.SecretSpec{Annotations: spec.Annotations, Templating: spec.Templating}
-	if err := c.checkSecret(secret.Annotations, spec.Data); err != nil {
+	if err := checkSecret(secret.Annotations, spec.Data); err != nil {
 		return nil, err
 	}
 	sealed, err := c.sealer.Seal(spec.Data)

@@ -136,15 +136,6 @@ func TestHostnameOfAnEarlierRelease(t *testing.T) {
 	})
 }
 
-func TestOlderHostGetsNoHostname(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, "older")
-		w.put(object.KeyService+"s", queueService())
-		w.lead("older")
-		w.wantHostnames("")
-	})
-}
-
 // A revived task has its container again, whose ID is not its host name.
 func TestRevivedTaskKeepsItsHostname(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -56,11 +56,6 @@ type Config struct {
 	Edge Edge
 	// Now reads the wall clock, which may jump. The default is time.Now.
 	Now func() time.Time
-	// CanStartFirst gives orchestrate.State its field of that name. Optional.
-	CanStartFirst func() bool
-	// CanSwitchRoutes and CanKeepContainers do likewise.
-	CanSwitchRoutes   func() bool
-	CanKeepContainers func() map[string]bool
 }
 
 // orchestrator is the state of one run of Loop.
@@ -230,25 +225,18 @@ func (o *orchestrator) planAndCommit(ctx context.Context) (time.Duration, error)
 	o.updateObservations(nodes, now)
 
 	state := orchestrate.State{
-		Services:      slices.Collect(maps.Values(o.view.Services)),
-		Tasks:         slices.Collect(maps.Values(o.view.Tasks)),
-		Nodes:         nodes,
-		Bindings:      slices.Collect(maps.Values(o.view.Bindings)), // each ties a replica to one host's volume
-		Holds:         slices.Collect(maps.Values(o.view.Holds)),    // each keeps replicas stopped while their volume moves
-		Settings:      o.view.Settings,
-		CanStartFirst: o.cfg.CanStartFirst != nil && o.cfg.CanStartFirst(),
-		Now:           o.cfg.Now().UTC(),
-		Since:         func(id string) time.Duration { return now.Sub(o.observations[id].since) },
-		NewID:         object.NewID,
-		Stack:         func(name string) api.Stack { return object.LocalStack(ctx, o.cfg.Store, name) },
-		DependsOn:     func(s *object.Service) []api.Dependency { return object.LocalDependencies(ctx, o.cfg.Store, s) },
-		EdgeNetwork:   o.ensureEdgeNetwork(ctx),
-	}
-	if o.cfg.CanSwitchRoutes != nil {
-		state.CanSwitchRoutes = o.cfg.CanSwitchRoutes()
-	}
-	if o.cfg.CanKeepContainers != nil {
-		state.CanKeepContainers = o.cfg.CanKeepContainers()
+		Services:    slices.Collect(maps.Values(o.view.Services)),
+		Tasks:       slices.Collect(maps.Values(o.view.Tasks)),
+		Nodes:       nodes,
+		Bindings:    slices.Collect(maps.Values(o.view.Bindings)), // each ties a replica to one host's volume
+		Holds:       slices.Collect(maps.Values(o.view.Holds)),    // each keeps replicas stopped while their volume moves
+		Settings:    o.view.Settings,
+		Now:         o.cfg.Now().UTC(),
+		Since:       func(id string) time.Duration { return now.Sub(o.observations[id].since) },
+		NewID:       object.NewID,
+		Stack:       func(name string) api.Stack { return object.LocalStack(ctx, o.cfg.Store, name) },
+		DependsOn:   func(s *object.Service) []api.Dependency { return object.LocalDependencies(ctx, o.cfg.Store, s) },
+		EdgeNetwork: o.ensureEdgeNetwork(ctx),
 	}
 	changes := orchestrate.Plan(state)
 

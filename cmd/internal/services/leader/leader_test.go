@@ -58,7 +58,7 @@ func newWorldOn(t *testing.T, s closingStore, hosts ...string) *world {
 		}}
 		loop := Loop(Config{
 			Log: runner.Log, Store: s, Node: func() string { return h }, Nodes: w.nodes, NodesChanged: changed,
-			Addresses: w, Edge: w, CanKeepContainers: upgradedHosts,
+			Addresses: w, Edge: w,
 		})
 		wg.Go(func() { runner.Run(ctx, loop) })
 	}
@@ -66,9 +66,6 @@ func newWorldOn(t *testing.T, s closingStore, hosts ...string) *world {
 	wg.Go(func() { w.obey(ctx) })
 	return w
 }
-
-// upgradedHosts returns the hosts that have this release. Any other in a test has an older one.
-func upgradedHosts() map[string]bool { return map[string]bool{"a": true, "b": true, "c": true} }
 
 func (w *world) nodes(context.Context) ([]swarm.Node, error) {
 	w.mu.Lock()

@@ -9,10 +9,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/pkg/cron"
 )
 
-// KeyScheduled, followed by its ID, marks a scheduled job. Nothing reads it: as a kind of its own it keeps out the releases that would
-// run such a job at once.
-const KeyScheduled = "scheduled-job/"
-
 // Runs is the state of a scheduled job. It is part of the Service, so that one write uses up a time and begins its iteration.
 // The API sets Triggered, and the leader writes the rest.
 type Runs struct {

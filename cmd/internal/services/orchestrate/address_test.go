@@ -26,7 +26,6 @@ func startingFirst(s *swarm.ServiceSpec) {
 // on hosts that are not down have it.
 func newAddressSim(t *testing.T, change func(*swarm.ServiceSpec)) *sim {
 	w := newSim(t, 2)
-	w.keepsContainers = true
 	w.check = func() {
 		holders := 0
 		for _, task := range w.tasks {

@@ -61,7 +61,7 @@ func TestPortlessReplicaNeverRunsTwice(t *testing.T) {
 				w.plan()
 				w.run(time.Minute)
 
-				isReplaced := w.tasks[first.ID] == nil || w.tasks[first.ID].Ended()
+				isReplaced := w.tasks[first.ID] == nil || w.tasks[first.ID].Ended() || w.tasks[first.ID].Run > 0 // a rollback revives it
 				if overlaps != c.overlaps || w.running("app") != 1 || !isReplaced {
 					t.Errorf("two have run at once: %t, want %t\n%s", overlaps, c.overlaps, w)
 				}

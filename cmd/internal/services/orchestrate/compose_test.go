@@ -17,10 +17,15 @@ func fromCompose(s *swarm.ServiceSpec) {
 
 func (w *sim) newest() *object.Task { return w.sorted()[len(w.tasks)-1] }
 
+// isToldToStart picks the failures for which the leader backs off. A container that has started is restarted by its host.
+func isToldToStart(t *object.Task) bool {
+	return t.State() == swarm.TaskStateReady && t.Desired == swarm.TaskStateRunning
+}
+
 func TestComposeReplicaBacksOff(t *testing.T) {
 	w := newSim(t, 1)
 	w.create("web", 1, fromCompose)
-	w.breaks = running
+	w.breaks = isToldToStart
 	w.run(10 * time.Minute)
 	if w.ids > 20 || w.newest().Delay != time.Minute {
 		t.Fatalf("%d tasks in ten minutes, the last with a delay of %s", w.ids, w.newest().Delay)
@@ -39,10 +44,11 @@ func TestComposeReplicaBacksOff(t *testing.T) {
 	wantLive(t, w, "web", "1:n1:v1:running")
 
 	w.run(object.StableRun)
-	w.breaks = running
+	w.back(1, true)
 	w.step()
-	if got := w.newest().Delay; got != time.Second {
-		t.Errorf("the delay after a stable run is %s", got)
+	w.step()
+	if got := w.newest().Delay; got != 0 {
+		t.Errorf("the delay after a stable run and a reboot is %s", got)
 	}
 }
 
@@ -58,7 +64,7 @@ func TestUpdateEndsTheBackoff(t *testing.T) {
 	for want, change := range map[string]func(*swarm.ServiceSpec){"1:n1:v1:running": scale(1), "1:n1:v2:running": image("v2")} {
 		w := newSim(t, 1)
 		w.create("web", 1, fromCompose)
-		w.breaks = running
+		w.breaks = isToldToStart
 		w.run(10 * time.Minute)
 		for before := w.ids; w.ids == before; {
 			w.step()

@@ -23,19 +23,15 @@ type containerKeeper struct {
 	stacks *stackCache
 	reach  *reachability
 	gate   *startGate
-
-	canKeepContainers map[string]bool // by node ID
 }
 
-// mayLast reports whether an assigned task keeps its container.
-func (k *containerKeeper) mayLast(t *object.Task) bool {
-	return t.FromCompose() && t.Iteration == nil && k.canKeepContainers[t.Node]
-}
+// mayLast reports whether a task is assigned, and of the kind that keeps its container.
+func mayLast(t *object.Task) bool { return t.Node != "" && t.FromCompose() && t.Iteration == nil }
 
 // updateLasting brings up to date what a task's host needs to know to restart its container.
 func (k *containerKeeper) updateLasting(s *object.Service, t *object.Task) {
 	runsAgain := !t.Ended() || (t.Displaced && !t.Retired)
-	if runsAgain && t.Lasting != k.mayLast(t) && !lacksKeptAddresses(k.draft.nodes, s, t) { // a host has been upgraded
+	if runsAgain && t.Lasting != mayLast(t) && !lacksKeptAddresses(k.draft.nodes, s, t) { // a host has been upgraded
 		t.Lasting = !t.Lasting
 		k.draft.changed = true
 	}

@@ -15,7 +15,6 @@ import (
 func deployed(t *testing.T, changes ...func(*swarm.ServiceSpec)) *sim {
 	t.Helper()
 	w := newSim(t, 3)
-	w.keepsContainers = true
 	w.create("web", 1, append([]func(*swarm.ServiceSpec){fromCompose}, changes...)...)
 	w.run(time.Minute)
 	wantLive(t, w, "web", "1:n1:v1:running")
@@ -99,7 +98,6 @@ func TestRunningReplicaIsKeptFromTheUpgradeOn(t *testing.T) {
 	w.create("migration", 1, fromCompose, job(1, 1))
 	w.run(time.Minute)
 
-	w.keepsContainers = true
 	w.run(time.Minute)
 	for _, task := range w.tasks {
 		if task.Lasting != (task.Name == "web") || task.Status.Run != 0 {
@@ -208,7 +206,6 @@ func TestUnhealthyReleaseIsRolledBackUnlessItIsStartingOnData(t *testing.T) {
 
 func TestLastingReplicaTriesEachHostOnlyWhileItHasNeverWorked(t *testing.T) {
 	w := newSim(t, 3)
-	w.keepsContainers = true
 	w.create("web", 1, fromCompose)
 	w.breaks = running
 	w.run(10 * time.Minute)

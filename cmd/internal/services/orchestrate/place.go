@@ -21,8 +21,7 @@ type placer struct {
 	gate       *startGate
 	containers *containerKeeper
 
-	canStartFirst bool
-	rebalancing   *object.Service // the one service being rebalanced
+	rebalancing *object.Service // the one service being rebalanced
 }
 
 // place assigns t, which replaces before. With startFirst it looks for room for both. Otherwise, or if that fails, t
@@ -50,7 +49,7 @@ func (p *placer) place(s *object.Service, t, before *object.Task, startFirst boo
 	}
 
 	t.Node, t.For = node, ""
-	t.Lasting = p.containers.mayLast(t)
+	t.Lasting = mayLast(t)
 	p.draft.changed = true
 	p.draft.hosts.Take(t)
 	p.draft.data.Bind(s, t)
@@ -59,7 +58,7 @@ func (p *placer) place(s *object.Service, t, before *object.Task, startFirst boo
 	t.SoleWriter = soleWriter(p.draft.nodes, s, t)
 	if startFirst && beside && before != nil && before.Node == node {
 		hasStorage := t.SoleWriter || len(volumebinding.Writable(t)) > 0
-		t.StartsFirst = hasStorage && p.canStartFirst && volumebinding.AsksStartFirst(s)
+		t.StartsFirst = hasStorage && volumebinding.AsksStartFirst(s)
 	}
 	if before != nil && before.Node != node && needsHostToJudgeOverlap(p.draft.nodes, s, t) {
 		t.SoleWriter = true

@@ -23,12 +23,6 @@ type State struct {
 	Now   time.Time
 	// EdgeNetwork is the ID of the network that proxies reach tasks by, or "" while there is none.
 	EdgeNetwork string
-	// CanStartFirst is set if all hosts know Task.StartsFirst.
-	CanStartFirst bool
-	// CanSwitchRoutes is set if all hosts know Task.StandbySince.
-	CanSwitchRoutes bool
-	// CanKeepContainers holds the IDs of the nodes whose tasks may be Lasting: they and all managers know of that.
-	CanKeepContainers map[string]bool
 	// Stack returns a stack's record, which is empty if there is none. It may be nil.
 	Stack func(name string) api.Stack
 	// DependsOn returns a service's depends_on. It may be nil.
@@ -108,16 +102,9 @@ func newPlan(s State) *plan {
 	p.evictions = &evictions{draft: p.draft, stacks: p.stacks}
 	p.joins = &joinTracker{draft: p.draft, reach: p.reach}
 	p.gate = &startGate{draft: p.draft, reach: p.reach}
-	p.containers = &containerKeeper{
-		draft: p.draft, stacks: p.stacks, reach: p.reach, gate: p.gate, canKeepContainers: s.CanKeepContainers,
-	}
-	p.placer = &placer{
-		draft: p.draft, stacks: p.stacks, reach: p.reach, joins: p.joins, gate: p.gate, containers: p.containers,
-		canStartFirst: s.CanStartFirst,
-	}
-	p.standby = &routeSwitch{
-		draft: p.draft, router: p.router, reach: p.reach, evictions: p.evictions, canSwitchRoutes: s.CanSwitchRoutes,
-	}
+	p.containers = &containerKeeper{draft: p.draft, stacks: p.stacks, reach: p.reach, gate: p.gate}
+	p.placer = &placer{draft: p.draft, stacks: p.stacks, reach: p.reach, joins: p.joins, gate: p.gate, containers: p.containers}
+	p.standby = &routeSwitch{draft: p.draft, router: p.router, reach: p.reach, evictions: p.evictions}
 	p.slots = &slotReconciler{
 		draft: p.draft, stacks: p.stacks, reach: p.reach, evictions: p.evictions, gate: p.gate, placer: p.placer,
 		standby: p.standby, newID: s.NewID,

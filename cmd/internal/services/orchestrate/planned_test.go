@@ -37,7 +37,6 @@ func TestReplicasThatServeStopLast(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newSim(t, 1)
-			w.keepsContainers = true
 			w.dependsOn = []api.Dependency{{Service: "required", Required: true}}
 			w.create("web", 1, fromCompose, volumes("uploads"), published, longGrace)
 			w.create("php", 1, fromCompose, volumes("uploads"))
@@ -87,7 +86,6 @@ func TestPlannedMoveIgnoresTheRestartPolicy(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newSim(t, 2)
-			w.keepsContainers = true
 			w.create("app", 1, c.kind, neverRestarted)
 			w.run(time.Minute)
 			w.check = func() {
@@ -114,7 +112,6 @@ func TestEvacuationMovesAReplicaThatIsStarting(t *testing.T) {
 func TestEvacuationOfADeadHostIgnoresTheRestartPolicy(t *testing.T) {
 	for _, rebooted := range []bool{false, true} {
 		w := newSim(t, 2)
-		w.keepsContainers = true
 		w.create("app", 1, fromCompose, neverRestarted)
 		w.run(time.Minute)
 		w.down(1)

@@ -29,9 +29,6 @@ type sim struct {
 	stack     api.Stack
 	dependsOn []api.Dependency // of every service
 
-	keepsContainers bool // the hosts' release knows Task.Lasting
-	hasOldHost      bool // some host's release does not know Task.StandbySince
-
 	testingT
 	now      time.Time
 	services map[string]*object.Service
@@ -151,14 +148,7 @@ func (w *sim) state() State {
 			w.seen[s.ID] = sight{since: w.now}
 		}
 	}
-	upgraded := map[string]bool{}
-	for _, n := range w.nodes {
-		upgraded[n.ID] = w.keepsContainers
-	}
 	return State{
-		CanKeepContainers: upgraded,
-		CanSwitchRoutes:   !w.hasOldHost,
-
 		Services: slices.SortedFunc(maps.Values(w.services), func(a, b *object.Service) int { return cmp.Compare(a.ID, b.ID) }),
 		Tasks:    w.sorted(), Nodes: w.nodes, Now: w.now, Bindings: slices.Collect(maps.Values(w.bindings)), Holds: w.holds,
 		Settings: w.settings, EdgeNetwork: "edge", Stack: func(string) api.Stack { return w.stack },
@@ -329,7 +319,7 @@ func (w *sim) next(t *object.Task, now swarm.TaskState) swarm.TaskState {
 	case !t.Wanted():
 		return swarm.TaskStateShutdown
 	case w.breaks(t):
-		if i < 3 {
+		if i < 3 && !isToldToStart(t) {
 			return swarm.TaskStateRejected
 		}
 		return swarm.TaskStateFailed

@@ -59,7 +59,7 @@ func (w *sim) alive(t *object.Task) bool {
 	return state == swarm.TaskStateStarting || state == swarm.TaskStateRunning
 }
 
-// starts checks that a replica with local volumes has the data that it had before, and has it to itself.
+// starts checks that a replica with local volumes has the data that it had before, and has it to itself unless it starts first.
 func (w *sim) starts(t *object.Task) {
 	if s := w.services[t.Name]; s != nil && volumebinding.HasDisposableData(&s.Spec) {
 		return
@@ -74,7 +74,8 @@ func (w *sim) starts(t *object.Task) {
 		w.data[key] = c.ID
 
 		for _, o := range w.tasks {
-			if o.Name == t.Name && o.Place() == t.Place() && w.alive(o) && !o.Lost {
+			mayOverlap := t.StartsFirst && o.Service == t.Service && o.Node == t.Node
+			if o.Name == t.Name && o.Place() == t.Place() && w.alive(o) && !o.Lost && !mayOverlap {
 				w.Fatalf("%s starts beside %s\n%s", t.ID, o.ID, w)
 			}
 		}

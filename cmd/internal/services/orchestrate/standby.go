@@ -25,13 +25,11 @@ type routeSwitch struct {
 	router    *router
 	reach     *reachability
 	evictions *evictions
-
-	canSwitchRoutes bool
 }
 
 // switchesRoutes reports whether the service's update switches its routes at once.
 func (rs *routeSwitch) switchesRoutes(s *object.Service) bool {
-	if !rs.canSwitchRoutes || isJob(s) || len(rs.router.routedPorts(s)) == 0 {
+	if isJob(s) || len(rs.router.routedPorts(s)) == 0 {
 		return false
 	}
 	label, hasLabel := s.Spec.Labels[api.LabelSwitchRoutes]

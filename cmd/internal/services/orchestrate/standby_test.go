@@ -145,7 +145,6 @@ func TestGradualUpdates(t *testing.T) {
 		"settings of Swarm":       func(_ *sim, s *swarm.ServiceSpec) { delete(s.Labels, api.LabelSwitchRoutes) },
 		"a delay":                 func(_ *sim, s *swarm.ServiceSpec) { s.UpdateConfig.Delay = time.Second },
 		"no route":                func(_ *sim, s *swarm.ServiceSpec) { delete(s.Labels, api.LabelRoutes) },
-		"an older host":           func(w *sim, _ *swarm.ServiceSpec) { w.hasOldHost = true },
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newSite(t, startFirstSite)
@@ -194,7 +193,6 @@ func TestNewVersionDuringTheSwitch(t *testing.T) {
 func TestOneReleaseAtATime(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newSim(t, rapid.IntRange(1, 4).Draw(t, "nodes"))
-		w.keepsContainers = true
 		route := rapid.SampledFrom([]string{"a.internal:80", "a.internal:80,sticky"}).Draw(t, "route")
 		order := rapid.SampledFrom([]swarm.UpdateOrder{"stop-first", "start-first"}).Draw(t, "order")
 		w.create("web", uint64(rapid.IntRange(1, 5).Draw(t, "replicas")), site(route, order), func(s *swarm.ServiceSpec) {

@@ -21,7 +21,6 @@ import (
 func TestWalk(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newSim(t, rapid.IntRange(1, 5).Draw(t, "nodes"))
-		w.keepsContainers = true
 		walkServices(t, w)
 		broken := rapid.IntRange(0, 10).Draw(t, "broken") // of a hundred steps
 		w.breaks = func(*object.Task) bool { return rapid.IntRange(0, 99).Draw(t, "breaks") < broken }

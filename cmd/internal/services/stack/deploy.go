@@ -318,7 +318,7 @@ func (s *Stacks) checkPlatformsAndData(ctx context.Context, d *deployment) (data
 		// PredictPlatforms writes the image's platforms into the spec.
 		was := serviceNamed(inventory.services, st.Spec.Name)
 		platforms := s.Services.Pinner().PredictPlatforms(ctx, &steps[i].Spec, was, d.state.nodes)
-		devices := s.Services.Checker().PredictDevices(&steps[i].Spec, was, d.state.nodes)
+		devices := control.PredictDevices(&steps[i].Spec, was, d.state.nodes)
 		for _, reach := range []control.Reach{platforms, devices} {
 			if reach.Refusal != "" {
 				refusals = append(refusals, reach.Refusal)
