@@ -15,6 +15,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/files"
 	"github.com/minictl/minictl/cmd/internal/services/logs"
 	"github.com/minictl/minictl/cmd/internal/services/template"
+	"github.com/minictl/minictl/cmd/internal/upgrade"
 	"github.com/minictl/minictl/runtime/image"
 )
 
@@ -46,16 +47,20 @@ func (d *daemon) newServices() *control.Control {
 	})
 }
 
-// clusterAPI adds the services lost in a recovery to the cluster's status.
+// clusterAPI adds the services lost in a recovery, and a switch that is under way, to the cluster's status.
 type clusterAPI struct {
 	*members.Members
-	merger *control.PartitionMerger
+	merger  *control.PartitionMerger
+	upgrade *upgrade.Switch
 }
 
 // ClusterStatus implements server.ClusterBackend.
 func (c clusterAPI) ClusterStatus(ctx context.Context) (api.ClusterStatus, error) {
 	s, err := c.Members.ClusterStatus(ctx)
 	s.Summary = append(s.Summary, c.merger.Lost()...)
+	if notice := c.upgrade.Notice(); notice != "" {
+		s.Summary = append(s.Summary, notice)
+	}
 	return s, err
 }
 

@@ -139,11 +139,12 @@ func parseMoment(text string, now time.Time) (time.Time, error) {
 	if text == "" {
 		return now, nil
 	}
-	if delay, err := time.ParseDuration(text); err == nil {
-		return now.Add(delay), nil
-	}
 
-	moment, err := time.Parse(time.RFC3339, text)
+	delay, err := time.ParseDuration(text)
+	moment := now.Add(delay)
+	if err != nil {
+		moment, err = time.Parse(time.RFC3339, text)
+	}
 	for _, layout := range []string{"15:04", time.TimeOnly} {
 		if err != nil {
 			moment, err = time.ParseInLocation(time.DateOnly+" "+layout, now.Format(time.DateOnly)+" "+text, now.Location())

@@ -101,6 +101,18 @@ func (s *Switch) AwaitSettled(ctx context.Context) error {
 		", and takes no changes until that has ended or gone back: see `minictl cluster status`, and try again")
 }
 
+// Notice returns a sentence for the cluster's status while the switch is under way, and otherwise "".
+func (s *Switch) Notice() string {
+	switch {
+	case s.IsSettled():
+		return ""
+	case isClosed(s.stays):
+		return "All hosts have switched to minictl " + s.host.Version + ". Changes wait until the leader has converted the cluster's " +
+			"state; its log says if that fails."
+	}
+	return "This host is switching to minictl " + s.host.Version + ". Changes wait until all hosts have switched, or gone back."
+}
+
 // Serve tells the Switch that the daemon has taken over the host's containers, and serves.
 func (s *Switch) Serve(c Cluster) { s.serving.Store(&serving{c, time.Now()}) }
 

@@ -1,0 +1,115 @@
+package upgrade
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/minictl/minictl/cluster/data/node"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/host/config"
+)
+
+func wantStart(t *testing.T, h Host, want error) {
+	t.Helper()
+	if _, err := h.Start(slog.New(slog.DiscardHandler)); !errors.Is(err, want) {
+		t.Fatalf("start: %v, want %v", err, want)
+	}
+}
+
+func TestInstalledProgramWaitsForTheOrder(t *testing.T) {
+	h := oldHost(t)
+	wantStart(t, h, ErrNotSwitched)
+
+	if err := h.Arm(Order{At: time.Now().Add(time.Hour)}); err != nil {
+		t.Fatal(err)
+	}
+	wantStart(t, h, ErrNotSwitched)
+
+	if err := errors.Join(h.Arm(Order{At: time.Now()}), h.Cancel()); err != nil {
+		t.Fatal(err)
+	}
+	wantStart(t, h, ErrNotSwitched)
+
+	if err := h.Arm(Order{At: time.Now()}); err != nil {
+		t.Fatal(err)
+	}
+	wantStart(t, h, nil)
+	if h.Cancel() == nil || h.Arm(Order{}) == nil {
+		t.Error("a switch that has begun was ordered again or cancelled")
+	}
+
+	// The daemon on probation has written its own protocol into the node record.
+	writeFile(t, h.clusterDir()+"/cluster.json", fmt.Sprintf(`{"self": {"id": "n", "protocol": %d}}`, node.Protocol))
+	if err := h.abandon("why"); err != nil {
+		t.Fatal(err)
+	}
+	wantStart(t, h, ErrNotSwitched)
+}
+
+func TestNewHostNeedsNoSwitch(t *testing.T) {
+	h := Host{DataRoot: t.TempDir(), Version: "2.0.0"}
+	wantStart(t, h, nil)
+	if trial, err := h.Try(t.Context(), config.Config{}); err != nil || trial.Needed || trial.Protocol != node.Protocol {
+		t.Errorf("trial: %+v, %v", trial, err)
+	}
+}
+
+func TestNewerDataIsNotConverted(t *testing.T) {
+	h := oldHost(t)
+	writeFile(t, h.releaseFile(), fmt.Sprintf(`{"protocol": %d, "version": "3.0.0"}`, node.Protocol+1))
+	wantStart(t, h, ErrNotSwitched)
+	if err := h.Arm(Order{}); err == nil || !strings.Contains(err.Error(), "newer minictl 3.0.0") {
+		t.Errorf("arm: %v", err)
+	}
+}
+
+func TestHoldFindsTheClustersRelease(t *testing.T) {
+	h := oldHost(t)
+	writeFile(t, h.Programs+"/1/minictl", "#!/bin/sh\necho minictl version 1.5.0")
+	if _, err := h.Hold(); err == nil || !strings.Contains(err.Error(), "minictl 1.0.0, whose daemon is no longer in") {
+		t.Errorf("without that release: %v", err)
+	}
+
+	wanted := h.Programs + "/2/minictl"
+	writeFile(t, wanted, "#!/bin/sh\necho minictl version 1.0.0")
+	if program, err := h.Hold(); program != wanted {
+		t.Errorf("got %q, %v", program, err)
+	}
+
+	var waiting api.SwitchStatus
+	_, err := readJSON(h.waitingFile(), &waiting)
+	if want := (api.SwitchStatus{State: api.SwitchWaiting, Installed: "2.0.0", Version: "1.0.0", Program: wanted}); waiting != want {
+		t.Errorf("the client is told %+v, %v", waiting, err)
+	}
+}
+
+func TestTrialLeavesNothing(t *testing.T) {
+	h := oldHost(t)
+	trial, err := h.Try(t.Context(), config.Config{})
+	if err != nil || !trial.Needed || len(trial.HostChanges) != 1 || !strings.Contains(trial.HostChanges[0], "cannot go back") {
+		t.Errorf("trial: %+v, %v", trial, err)
+	}
+	if entries, _ := os.ReadDir(h.DataRoot); len(entries) != 1 {
+		t.Errorf("the data root has %v", entries)
+	}
+
+	writeFile(t, h.stateFile(), "damaged")
+	if _, err := h.Try(t.Context(), config.Config{}); err == nil {
+		t.Error("the trial passes with a damaged state.db")
+	}
+}
+
+func TestCheckWithout(t *testing.T) {
+	h := oldHost(t)
+	if err := h.CheckWithout([]string{"a"}); err != nil {
+		t.Error(err)
+	}
+	if h.CheckWithout([]string{"a", "typo"}) == nil {
+		t.Error("an unknown host can be left out")
+	}
+}
