@@ -8,8 +8,8 @@ import (
 // The labels in this file are a compose service's, not its containers', so that changing them replaces no replica.
 
 // LabelRestartUnhealthy on a compose service says how long a replica that has been healthy may be unhealthy before it is
-// restarted: a duration, or RestartNever. It counts only with a restart policy of "any". Without the label, as after the deploy of
-// an earlier release, an unhealthy replica is stopped at once, as in Swarm.
+// restarted: a duration, or RestartNever. It counts only with a restart policy of "any". Without the label,
+// DefaultRestartUnhealthy applies.
 const LabelRestartUnhealthy = "io.minictl.restart-unhealthy"
 
 // KeyRestartUnhealthy on a service in a compose file stands for LabelRestartUnhealthy.

@@ -33,8 +33,6 @@ type StackDeploy struct {
 	// Spec is the new release. Services of the stack that it lacks stay as they are, unless Remove names them.
 	Spec   *ReleaseSpec `json:",omitempty"`
 	Remove []string     `json:",omitempty"`
-	// SendsEdits is set by clients that know ProjectFilesConfigs and StackSecrets.
-	SendsEdits bool `json:",omitempty"`
 	// To is the release that is repeated if there is no Spec. 0 is the last that succeeded before the latest.
 	To int `json:",omitempty"`
 	// KeepFiles names the volumes of relative mounts for which a rollback does not ask for the earlier files.
@@ -50,7 +48,7 @@ type StackDeploy struct {
 
 	// Expires makes a new stack a preview, or changes a preview's StackPolicy.Lifetime.
 	Expires time.Duration `json:",omitempty"`
-	// VariablesVersion is that of the StackVariables from which Spec was made. Earlier clients, which know none, leave it out.
+	// VariablesVersion is that of the StackVariables from which Spec was made. It is required if the stack has any, or is protected.
 	VariablesVersion *uint64 `json:",omitempty"`
 	// LocalVariables has the names of the variables that an env_file of the client has supplied, by service.
 	LocalVariables map[string][]string `json:",omitempty"`
@@ -69,8 +67,6 @@ type StackDeploy struct {
 
 // StackPlan is the response to a StackDeploy.
 type StackPlan struct {
-	Limits DeployLimits `json:",omitzero"` // those of the request
-
 	Steps []PlanStep
 	Empty []string   `json:",omitempty"` // the volumes that will start empty
 	Notes []string   `json:",omitempty"`
@@ -79,7 +75,7 @@ type StackPlan struct {
 	EditedVolumes []string `json:",omitempty"`
 	// CopyFirst has the volumes that are copied before the first step, because the release may change their data.
 	CopyFirst []string `json:",omitempty"`
-	// Schedules are the changes that the cluster makes at the end of the rollout. If it is nil, they are left to the client.
+	// Schedules are the changes that the cluster makes at the end of the rollout.
 	Schedules []ScheduleChange `json:",omitzero"`
 	// Refusals are the reasons why the release cannot be deployed. Without DryRun they are an error.
 	Refusals []string `json:",omitempty"`
@@ -130,8 +126,6 @@ type PlanStep struct {
 	Image            string
 	Why              []string `json:",omitempty"`
 	ReplacesReplicas bool     `json:"Renews,omitempty"` // the replicas are replaced, and not only more or fewer
-	// OnlyAddsRules is set for an update that only gives a service from an earlier client the labels of lifecycle.go.
-	OnlyAddsRules bool `json:",omitempty"`
 }
 
 // Action is the verb of a PlanStep.

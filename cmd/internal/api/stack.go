@@ -70,8 +70,6 @@ type StackSite struct {
 	WritesHostPaths bool `json:"WritesHome,omitempty"`
 	// Source is the project's folder on the machine that deployed it, as MACHINE:PATH.
 	Source string `json:",omitempty"`
-	// EnvFiles has the base names of the files that --env-file has named, with commas between them. Only clients of protocol 6 use it.
-	EnvFiles string `json:",omitempty"`
 	// Unstored has the names of the variables that the client has read from an env_file, as a URL query by service. Only clients read it.
 	Unstored string `json:",omitempty"`
 	// Mounts has the state of each relative mount, as a URL query by path. Only clients read it.
@@ -131,7 +129,7 @@ type ReleaseSpec struct {
 	Services []ReleaseService // each after the services that it depends on
 	// Images were built or newly pulled by deploys. They get their tags while the release is the current one.
 	Images []ReleaseImage `json:",omitempty"`
-	// Schedules has all of the stack's schedules of copies. If it is nil, as from an earlier client, the schedules stay as they are.
+	// Schedules has all of the stack's schedules of copies. If it is nil, the schedules stay as they are.
 	Schedules []CopySchedule `json:",omitzero"`
 }
 
@@ -144,10 +142,8 @@ type ReleaseImage struct {
 	// Inputs is a digest of what the build has read, if that is known, and Bases has the IDs of the images that it has read.
 	Inputs digest.Digest `json:",omitempty"`
 	Bases  []string      `json:",omitempty"`
-	// BaseRefs has the same images as NAME:TAG@DIGEST, to compare with a registry's. Earlier releases drop it.
+	// BaseRefs has the same images as NAME:TAG@DIGEST, to compare with a registry's.
 	BaseRefs []string `json:",omitempty"`
-	// NormalModes is set if the build got its files as under the umask 022. Earlier clients sent the modes as they were.
-	NormalModes bool `json:",omitempty"`
 }
 
 // IsBuilt reports whether a deploy has built the image.

@@ -47,8 +47,6 @@ type Remains struct {
 	Volumes map[string]string `json:",omitempty"`
 	// Outdated names the host's volumes that were copied from Docker, and of which Docker has newer data.
 	Outdated []string `json:",omitempty"`
-	// Listens says whether Docker's socket is open. A host of protocol 6 leaves it out.
-	Listens *bool `json:",omitempty"`
 }
 
 // ComposeContainer is a container of docker compose up.

@@ -294,21 +294,3 @@ func TestCompletionAcrossHosts(t *testing.T) {
 		}
 	}
 }
-
-// A daemon that keeps no stacks gets no deploy.
-func TestDeployNeedsAnUpgradedDaemon(t *testing.T) {
-	old := clitest.Start(t)
-	old.Handle("GET /info", clitest.JSON(200, `{"Name": "host2"}`))
-
-	for _, r := range []clitest.Result{
-		clitest.Run(t, old, "stack", "rollback", "shop"),
-		clitest.Run(t, manager(t, map[string]*clitest.Daemon{"host2": old}), "--node", "host2", "stack", "rollback", "shop"),
-	} {
-		if r.Code != 1 || !strings.Contains(r.Err, "the daemon on host2 is too old to keep stacks: upgrade minictl") {
-			t.Errorf("%+v", r)
-		}
-	}
-	if got := slices.Compact(slices.Sorted(slices.Values(old.Requests()))); !slices.Equal(got, []string{"GET /cluster/stacks/shop", "GET /info"}) {
-		t.Errorf("it went on: %q", got)
-	}
-}

@@ -123,6 +123,8 @@ func TestComposeKillIncludesOneOffs(t *testing.T) {
 		d := manager(t, map[string]*clitest.Daemon{"h2": far})
 		d.Handle("GET /nodes", clitest.JSON(200, `[{"ID": "h2", "Status": {"State": "ready"}}]`))
 		d.Handle("GET /cluster/rollouts", clitest.JSON(200, `[]`))
+		d.Handle("GET /cluster/stacks/shop", clitest.JSON(200, `{}`))
+		d.Handle("GET /cluster/stacks/shop/dependencies", clitest.JSON(200, `{}`))
 		d.Handle("GET /tasks", clitest.JSON(200, `[]`))
 
 		r := clitest.Run(t, d, strings.Fields("compose -p shop "+line)...)

@@ -27,7 +27,9 @@ type hostMigration struct {
 
 // hostMigrations lists the migrations of a host's files. The first has the number 1.
 func hostMigrations() []hostMigration {
-	return []hostMigration{}
+	return []hostMigration{
+		{"Docker's socket", storeDockerSockets},
+	}
 }
 
 // HostMigrations returns the number of migrations that a host's files in today's form have had.

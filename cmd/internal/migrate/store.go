@@ -36,6 +36,13 @@ type storeMigration struct {
 func storeMigrations() []storeMigration {
 	return []storeMigration{
 		{"nest the cluster's identity", nestClusterRecord},
+		{"stacks in configs", convertStackConfigs},
+		{"the health rule", addHealthRule},
+		{"possible one-shot services", markPossibleOneShots},
+		{"deferred starts", markDeferredStarts},
+		{"hashed names of secrets", renameHashedSecrets},
+		{"logs of failed deploys", protectFailureLogs},
+		{"file modes of builds", announceNormalModes},
 	}
 }
 

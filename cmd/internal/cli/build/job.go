@@ -35,8 +35,6 @@ type Job struct {
 	NoCache bool
 	// Platform is that of the arguments. The caller may set DefaultPlatform to what an empty one means.
 	Platform, DefaultPlatform string
-	// KeepsModes can be set to send the files' modes as they are; see modes.go.
-	KeepsModes bool
 
 	o             *options
 	where, inline string
@@ -72,7 +70,7 @@ type Inputs struct {
 	Equivalents []digest.Digest
 	// Sources is like Digest, but covers only what the client knows, and is never empty.
 	Sources digest.Digest
-	// HasOtherModes is set if Job.KeepsModes may make a difference.
+	// HasOtherModes is set if the files may have other modes than the build gets; see modes.go.
 	HasOtherModes bool
 	// Images are those that the build reads, by the names that the Dockerfile has for them.
 	Images map[string]string
@@ -101,8 +99,7 @@ func (j *Job) Inputs(ctx context.Context) Inputs {
 	}
 
 	folder := j.o.checkoutOf(j.where)
-	view := normalView(ctx, folder)
-	normal := s.digest(view)
+	normal := s.digest(normalView(ctx, folder))
 	local := s.digest(localView)
 	in.HasOtherModes = local != normal && folder.Umask != 0o022
 	in.Sources = j.digest(j.Platform, normal)
@@ -118,11 +115,8 @@ func (j *Job) Inputs(ctx context.Context) Inputs {
 	if j.Platform == "" || j.Platform == j.DefaultPlatform {
 		platforms = []string{"", j.DefaultPlatform}
 	}
-	// Earlier clients recorded the modes as they were.
-	for _, files := range []digest.Digest{normal, local, s.digest(view.groupWritable)} {
-		for _, platform := range platforms {
-			in.Equivalents = append(in.Equivalents, j.digest(platform, files))
-		}
+	for _, platform := range platforms {
+		in.Equivalents = append(in.Equivalents, j.digest(platform, normal))
 	}
 	return in
 }
@@ -173,7 +167,7 @@ func (j *Job) Run(ctx context.Context, cl *client.Client, c console.Console, tag
 	}
 
 	o := *j.o
-	o.normalizesModes = !j.KeepsModes
+	o.normalizesModes = true
 	o.tags, o.bases = opts.NewListOpts(validTag), slices.Sorted(maps.Values(images))
 	for _, tag := range tags {
 		if err := o.tags.Set(tag); err != nil {

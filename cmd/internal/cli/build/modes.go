@@ -58,12 +58,3 @@ func normalView(ctx context.Context, c checkout.Checkout) fileView {
 		return path, mode
 	}
 }
-
-// groupWritable turns a normalView into that under the umask 002.
-func (view fileView) groupWritable(f *source) (string, fs.FileMode) {
-	path, mode := view(f)
-	if mode&0o666 == 0o644 {
-		mode |= 0o020
-	}
-	return path, mode
-}

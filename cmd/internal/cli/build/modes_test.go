@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"testing"
 
 	"github.com/minictl/minictl/cmd/internal/cli/checkout"
@@ -35,11 +34,6 @@ func TestInputsOfAnotherCheckout(t *testing.T) {
 		if inputs(0o666&^umask, 0o777&^umask).Digest != usual.Digest {
 			t.Errorf("the umask %03o is a change", umask)
 		}
-	}
-
-	s, _ := j.o.sources(t.Context(), dir, "")
-	if err := s.read(t.Context()); err != nil || !slices.Contains(usual.Equivalents, j.digest("", s.digest(localView))) {
-		t.Errorf("an earlier client's build under the umask 002 is not found (%v)", err)
 	}
 
 	for _, args := range [][]string{{"-C", dir, "init"}, {"-C", dir, "add", "."}} {

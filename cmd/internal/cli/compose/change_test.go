@@ -323,22 +323,19 @@ func TestOrderHoldsThroughASkippedMigration(t *testing.T) {
 	}
 }
 
-// TestStartCompletesACreateOfAnEarlierRelease: a daemon of 0.3.0 does not report StartDeferred.
-func TestStartCompletesACreateOfAnEarlierRelease(t *testing.T) {
+func TestStartCompletesACreate(t *testing.T) {
 	created := named("migrate")
 	created.Service.Spec.Mode.ReplicatedJob = &swarm.ReplicatedJob{}
 	created.Service.Spec.Labels = map[string]string{api.LabelStopped: "true"}
+	created.StartDeferred = true
 	if (change{}).skips(created) {
 		t.Error("the migration is skipped after compose create")
 	}
 
-	rolledBack, restored := created, created
-	rolledBack.Service.UpdatedAt = created.Service.CreatedAt.Add(time.Hour)
-	restored.HasFinished = true
-	for name, s := range map[string]service{"a rollback": rolledBack, "a restore": restored} {
-		if !(change{}).skips(s) {
-			t.Errorf("the migration runs after %s", name)
-		}
+	rolledBack := created
+	rolledBack.StartDeferred = false
+	if !(change{}).skips(rolledBack) {
+		t.Error("the migration runs after a rollback")
 	}
 }
 

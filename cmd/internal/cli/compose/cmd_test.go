@@ -54,10 +54,22 @@ func folder(t *testing.T, files map[string]string) string {
 	return dir
 }
 
+// withoutStacks is a daemon that knows no release, and no copies of volumes.
+func withoutStacks(t *testing.T) *clitest.Daemon {
+	t.Helper()
+	d := clitest.Start(t)
+	d.Handle("GET /cluster/stacks", clitest.JSON(200, `[]`))
+	d.Handle("GET /cluster/stacks/{name}", clitest.JSON(200, `{}`))
+	d.Handle("GET /cluster/stacks/{name}/dependencies", clitest.JSON(200, `{}`))
+	d.Handle("GET /cluster/stacks/{name}/variables", clitest.JSON(200, `{}`))
+	d.Handle("GET /copies/status", clitest.JSON(200, `[]`))
+	return d
+}
+
 // shop is a daemon with the services web and db of stack deploy.
 func shop(t *testing.T) *clitest.Daemon {
 	t.Helper()
-	d := clitest.Start(t)
+	d := withoutStacks(t)
 	d.Handle("GET /cluster/rollouts", clitest.JSON(200, `[
 		{"Service": {"ID": "w", "Spec": {"Name": "shop_web", "Mode": {"Global": {}}, "TaskTemplate": {"ContainerSpec": {}}}}},
 		{"Service": {"ID": "d", "Spec": {"Name": "shop_db", "Mode": {"Replicated": {"Replicas": 1}},
@@ -83,7 +95,6 @@ func TestRefusals(t *testing.T) {
 		"-p shop logs --index 2 db":      "service db has no replica 2",
 		"-p shop logs --since noon":      `invalid --since "noon"`,
 		"-p shop logs --tail few":        `invalid --tail "few"`,
-		"-p shop logs":                   "upgrade minictl there",
 		"-p shop exec db true":           "db-1 is on h3, which is down",
 		"-p shop cp a db:/a":             "Nothing was copied",
 		"-p shop stop -t 60":             "raise its stop_grace_period",

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/containerd/errdefs"
-
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/deploy"
 	volumecli "github.com/minictl/minictl/cmd/internal/cli/volume"
@@ -32,7 +30,7 @@ func (p *project) approve(ctx context.Context, r removal) (context.Context, erro
 	}
 
 	stack, err := p.cluster.Stack(ctx, p.name)
-	if err != nil && !errdefs.IsNotFound(err) { // an older daemon keeps no stacks
+	if err != nil {
 		return ctx, err
 	}
 	target := deploy.Target{Name: p.name, Stack: stack}
@@ -101,7 +99,7 @@ func (p *project) takeLastCopies(ctx context.Context, r removal) error {
 		return nil
 	}
 	statuses, err := p.cluster.VolumeCopyStatus(ctx)
-	if err != nil && !errdefs.IsNotFound(err) && !errdefs.IsNotImplemented(err) { // an earlier release has no copies
+	if err != nil {
 		return err
 	}
 	statuses = slices.DeleteFunc(statuses, func(s api.VolumeCopyStatus) bool { return s.Schedule == nil && s.Count == 0 })

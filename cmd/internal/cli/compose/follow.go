@@ -64,9 +64,6 @@ func (r *logReader) read(ctx context.Context, request api.StackLogsOptions, from
 		}
 		return r.print(r.project.serviceOfLine(ctx, line), line)
 	})
-	if errdefs.IsNotFound(err) {
-		return errors.New("the daemon cannot merge the logs of a project: upgrade minictl there, or use minictl service logs")
-	}
 	return err
 }
 
@@ -187,7 +184,7 @@ func (p *project) awaitExit(ctx context.Context, names []string, isOver func(ser
 func (p *project) haveExited(ctx context.Context, names []string, isOver func(service) bool) (bool, error) {
 	// The stack is read first. A rollout that has ended by then has made all its changes to the services.
 	stack, err := p.cluster.Stack(ctx, p.name)
-	if unlessGone(err) != nil || stack.Rollout != nil && !stack.Rollout.State.Ended() {
+	if err != nil || stack.Rollout != nil && !stack.Rollout.State.Ended() {
 		return false, err
 	}
 	if err := p.refresh(ctx); err != nil {

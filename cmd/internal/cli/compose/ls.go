@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
@@ -87,7 +86,7 @@ func listProjects(ctx context.Context, p *project, all bool) (rows []listed, err
 		return nil, err
 	}
 	stacks, err := p.cluster.Stacks(ctx)
-	if err != nil && !errdefs.IsNotFound(err) { // a daemon of protocol 3
+	if err != nil {
 		return nil, err
 	}
 

@@ -32,17 +32,10 @@ func (s service) hasCompleted() bool {
 	return s.Completed > 0 && uint64(s.Completed) >= wanted
 }
 
-// isStartDeferred reports whether compose create has left the service to start. 0.3.0 keeps no record of that, but it shows in a
-// service that was created stopped, and has not been updated since.
-func (s service) isStartDeferred() bool {
-	wasCreatedStopped := s.isStopped() && s.Service.UpdatedAt.Equal(s.Service.CreatedAt)
-	return s.StartDeferred || (wasCreatedStopped && !s.HasFinished)
-}
-
 // skips reports whether the change neither runs nor awaits a service. A start after compose create is the rest of that deploy,
 // and the start of a scheduled job only resumes its schedule.
 func (c change) skips(s service) bool {
-	if c.stopsReplicas || s.among(c.named) || s.isStartDeferred() {
+	if c.stopsReplicas || s.among(c.named) || s.StartDeferred {
 		return false
 	}
 	return s.isOneShot() && !api.Scheduled(&s.Service.Spec)

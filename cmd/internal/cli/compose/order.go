@@ -19,8 +19,8 @@ type graph map[string][]api.Dependency
 // graph returns the dependencies of the release that runs, or without one those of the files.
 func (p *project) graph(ctx context.Context) (graph, error) {
 	g, err := p.cluster.StackDependencies(ctx, p.name)
-	if len(g) > 0 || p.model == nil || unlessGone(err) != nil { // a daemon of protocol 3 lacks the route
-		return g, unlessGone(err)
+	if len(g) > 0 || p.model == nil || err != nil {
+		return g, err
 	}
 
 	g = graph{}
@@ -39,7 +39,7 @@ func (p *project) graph(ctx context.Context) (graph, error) {
 func (p *project) settle(ctx context.Context) error {
 	for said := false; p.name != ""; said = true {
 		s, err := p.cluster.Stack(ctx, p.name)
-		if unlessGone(err) != nil {
+		if err != nil {
 			return err
 		}
 		if s.Rollout == nil || s.Rollout.State.Ended() {

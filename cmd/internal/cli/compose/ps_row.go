@@ -183,7 +183,7 @@ func (r *psRow) ports() (all []container.PortSummary) {
 		}
 	}
 
-	// The container repeats its service's ports, unless its host runs an earlier release. They are then only exposed.
+	// A deployed container repeats its service's ports. One of stack deploy may have them as exposed ports.
 	ofService := slices.Clone(all)
 	for _, p := range r.c.Ports {
 		isListed := slices.ContainsFunc(ofService, func(o container.PortSummary) bool {

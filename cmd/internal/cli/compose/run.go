@@ -2,13 +2,11 @@ package compose
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
 
 	"github.com/compose-spec/compose-go/v2/types"
-	"github.com/containerd/errdefs"
 	"github.com/docker/cli/cli/streams"
 	"github.com/spf13/cobra"
 
@@ -119,9 +117,7 @@ func (p *project) createOneOff(ctx context.Context, name string, o runOptions, r
 
 	create := func(files *api.OneOffFiles) (err error) {
 		req.Files = files
-		if created, err = p.cluster.OneOff(ctx, req); errdefs.IsNotFound(err) && p.lacksStacks(ctx) {
-			err = errors.New("this daemon is too old for compose run: upgrade its minictl")
-		}
+		created, err = p.cluster.OneOff(ctx, req)
 		return err
 	}
 	if !needsFiles {
@@ -196,9 +192,4 @@ func (p *project) runOneOff(ctx context.Context, req api.OneOff, created *cluste
 		created.Release()
 	}
 	return err
-}
-
-func (p *project) lacksStacks(ctx context.Context) bool {
-	_, err := p.cluster.Stacks(ctx)
-	return errdefs.IsNotFound(err)
 }

@@ -22,7 +22,7 @@ func TestExitCodesWithNothingDeployed(t *testing.T) {
 		1: {"start", "start db", "stop typo", "logs typo", "exec db true", "wait db", "port db 80"},
 	} {
 		for _, line := range lines {
-			d := clitest.Start(t)
+			d := withoutStacks(t)
 			for _, path := range []string{"/cluster/rollouts", "/nodes", "/tasks"} {
 				d.Handle("GET "+path, clitest.JSON(200, `[]`))
 			}
@@ -39,7 +39,7 @@ func TestExitCodesWithNothingDeployed(t *testing.T) {
 
 func TestFollowerEndsWithEachLineOnce(t *testing.T) {
 	const line = `{"Service": "shop_job", "Slot": 1, "Time": %q, "Text": %q}`
-	d := clitest.Start(t)
+	d := withoutStacks(t)
 	d.Handle("GET /cluster/rollouts", clitest.JSON(200, `[{"Service": {"ID": "j", "Spec": {"Name": "shop_job"}}, "Wanted": 1, "Stopped": true}]`))
 	d.Handle("GET /nodes", clitest.JSON(200, `[]`))
 	d.Handle("GET /tasks", clitest.JSON(200, `[{"ServiceID": "j", "Slot": 1,
@@ -68,7 +68,7 @@ func TestRunningServicesAreLeftAlone(t *testing.T) {
 		{"db", "up -d -t 120", "raise its stop_grace_period"},
 	} {
 		folder(t, map[string]string{"compose.yaml": "services: {" + tt.service + ": {image: one}}"})
-		d := clitest.Start(t)
+		d := withoutStacks(t)
 		d.Handle("GET /cluster/rollouts", clitest.JSON(200, `[{"Wanted": 1, "Running": 1,
 			"Service": {"Spec": {"Name": "shop_db", "TaskTemplate": {"ContainerSpec": {}}}}}]`))
 

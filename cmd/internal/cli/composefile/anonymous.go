@@ -83,8 +83,8 @@ func (n *VolumeNamer) addImageVolumes(spec *swarm.ServiceSpec, imagePaths []stri
 
 		maySwitch := n.Consent.Allows(api.MountAt(*spec, target))
 
-		// A client of protocol 3 did not name the image volumes of a service with volumes_from. Adding a name now would
-		// replace the running replica, and the data in its unnamed volume would be lost.
+		// A running service with volumes_from may have data in an unnamed volume. Adding a name would replace the replica, and that
+		// data would be lost.
 		runsWithUnnamedVolume := len(api.VolumesFromServices(running)) > 0 && !n.hasMountAt(running, target, nil)
 		if runsWithUnnamedVolume && !maySwitch && n.NewGeneration == 0 {
 			if n.Unnamed == nil {

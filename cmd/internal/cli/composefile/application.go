@@ -139,7 +139,7 @@ type ExistingData struct {
 	// KeptOn is the host that each service is constrained to, by its full name. It is nil if the user chooses the home.
 	KeptOn map[string]string
 
-	Services []Deployed
+	Services []swarm.ServiceSpec
 	Configs  []swarm.Config
 	// KeepsAttributes makes files keep the owners and modes that Services have them with; see attributes.go.
 	KeepsAttributes bool
@@ -147,12 +147,6 @@ type ExistingData struct {
 	MountStates string
 	// HasOneHost drops the notes that concern only several hosts.
 	HasOneHost bool
-}
-
-// Deployed is a service as the cluster has it.
-type Deployed struct {
-	Spec swarm.ServiceSpec
-	Runs bool // a replica does
 }
 
 // VolumeBinding is the cluster's record that ties a service's replica to one host's volume.

@@ -66,7 +66,7 @@ func (o origin) accessChanges(there mobyvolume.Volume) (changes []accessChange) 
 		return nil
 	}
 	var filled map[string]api.FileAccess
-	_ = json.Unmarshal([]byte(there.Labels[api.LabelFilledAccess]), &filled) // 0.3.0 has recorded nothing
+	_ = json.Unmarshal([]byte(there.Labels[api.LabelFilledAccess]), &filled) // a volume may lack the record
 
 	for _, m := range o.mounts {
 		local, exists := localAccess(m.local)
@@ -105,7 +105,7 @@ func (a *Application) reportAccessChanges(v Volume, instance VolumeInstance) {
 		}
 
 		local := change.local
-		current, isKnown := value(instance.Files).Access[change.subpath] // an older host does not say
+		current, isKnown := value(instance.Files).Access[change.subpath] // the volume may lack the path
 		if !isKnown && !change.isRecorded {
 			continue // nothing shows that the path differs from the volume, or ever has
 		}

@@ -47,7 +47,7 @@ type packedFiles struct {
 type VolumeInstance struct {
 	mobyvolume.Volume
 	Host  string
-	Files *api.ProjectFiles // nil if the host was not asked, or is too old
+	Files *api.ProjectFiles // nil if the host was not asked
 }
 
 // packEdits packs the files of a volume. Owners are left to the host.
@@ -154,8 +154,6 @@ func (a *Application) chooseFiles(ctx context.Context, v Volume, instances []Vol
 		lacking := xslices.Filter(state.Names, func(name string) bool { return !packed.tree.HasFile(name) })
 
 		switch {
-		case instance.Files == nil:
-			a.reportEdits(v, instance, instance.Host+" has an older minictl: upgrade it")
 		case state.RestoreID != "" && !hasFiles && !limits.MayRemove:
 			a.AddUnapplied("volume %s on %s keeps its restored files, which differ from %s. To replace them:\n  minictl deploy %s",
 				v.Name, instance.Host, v.Path, api.FlagForVolume(a.Specs(), v.Name))

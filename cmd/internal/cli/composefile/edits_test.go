@@ -47,7 +47,6 @@ func TestPlanEdits(t *testing.T) {
 		"a placeholder":    {"", 0o644, []VolumeInstance{intact}, nil, false, ""},
 		"written":          {"2", 0o644, []VolumeInstance{written}, nil, false, "has written"},
 		"one of two hosts": {"2", 0o644, []VolumeInstance{written, intact}, nil, true, "has written"},
-		"an older host":    {"2", 0o644, []VolumeInstance{on(nil)}, nil, false, "upgrade"},
 		"no host answers":  {"2", 0o644, nil, nil, false, ""},
 		"a user left out":  {"2", 0o644, []VolumeInstance{intact}, []string{"shop_php"}, false, "leaves out shop_php"},
 	} {
@@ -62,7 +61,7 @@ func TestPlanEdits(t *testing.T) {
 	}
 }
 
-// A volume of an earlier client has no other record of its files.
+// A volume may have no other record of its files.
 func TestHostRecognizesAFilling(t *testing.T) {
 	f := web("volumes: [./conf:/conf, ./one:/one]")
 	f["conf/a/b"], f["conf/a.b"], f["one"] = "1", "2", "3"

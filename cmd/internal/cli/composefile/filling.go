@@ -61,7 +61,7 @@ func changesSinceFilling(root string, there mobyvolume.Volume) []string {
 	if json.Unmarshal([]byte(there.Labels[api.LabelFilling]), &f) == nil {
 		return changedParts(f, all)
 	}
-	if created, err := time.Parse(time.RFC3339, there.CreatedAt); err == nil { // protocol 3 kept no record
+	if created, err := time.Parse(time.RFC3339, there.CreatedAt); err == nil { // a volume may lack the record
 		return newer(all, created.Add(time.Second)) // it has whole seconds
 	}
 	return nil

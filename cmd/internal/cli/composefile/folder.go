@@ -92,8 +92,8 @@ func (f *folder) stayed(source string) (stayed bool) {
 	}
 
 	source = escape(path.Join(f.t.site.Folder, source))
-	for _, r := range value(f.t.site.ExistingData).Services {
-		for _, m := range r.Spec.TaskTemplate.ContainerSpec.Mounts {
+	for _, deployed := range value(f.t.site.ExistingData).Services {
+		for _, m := range deployed.TaskTemplate.ContainerSpec.Mounts {
 			if m.Type == mount.TypeBind && !m.ReadOnly && f.reaches(m.Source) && (within(m.Source, source) || within(source, m.Source)) {
 				return false
 			}

@@ -90,8 +90,8 @@ func (f *folder) isHomes() bool {
 // noteSubpath says that a path which is mounted for the first time may be missing from a volume that is filled already.
 func (tr *mountTranslator) noteSubpath(volume, subpath, local string) {
 	var filled, known bool
-	for _, r := range value(tr.site.ExistingData).Services {
-		for _, m := range r.Spec.TaskTemplate.ContainerSpec.Mounts {
+	for _, deployed := range value(tr.site.ExistingData).Services {
+		for _, m := range deployed.TaskTemplate.ContainerSpec.Mounts {
 			filled = filled || m.Source == volume
 			known = known || m.Source == volume && within(value(m.VolumeOptions).Subpath, subpath)
 		}

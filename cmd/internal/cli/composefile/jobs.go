@@ -83,7 +83,7 @@ func awaitedJobs(model *types.Project) map[string]bool {
 // scheduleLabels returns the service labels that make the cluster run a job on a schedule. By default, a run that is
 // due during another is dropped, and one run makes up for all that were missed while the cluster was down.
 func scheduleLabels(schedule types.ScheduleConfig) types.Labels {
-	text := cron.DaysToHours(schedule.Cron) // "@every 1d" becomes "@every 24h", which older managers can read too
+	text := cron.DaysToHours(schedule.Cron) // so that "@every 1d" and "@every 24h" are the same job
 	if schedule.Timezone != "" {
 		text = "CRON_TZ=" + schedule.Timezone + " " + text
 	}

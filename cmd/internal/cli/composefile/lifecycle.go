@@ -142,15 +142,9 @@ func (tr *lifecycleTranslator) setUpdates() {
 }
 
 // serves reports whether the service is certainly no one-shot. An exposed port or a disabled health check does not tell, as one-shots
-// inherit both. A client of protocol 3 took them for proof, and what it has started stays as it is.
+// inherit both.
 func (tr *lifecycleTranslator) serves() bool {
-	if len(tr.given.Ports) > 0 || hasHealthCheck(tr.given) {
-		return true
-	}
-
-	return (len(tr.given.Expose) > 0 || tr.given.HealthCheck != nil) && slices.ContainsFunc(value(tr.site.ExistingData).Services, func(d Deployed) bool {
-		return d.Spec.Name == tr.spec.Name && d.Runs && d.Spec.TaskTemplate.ContainerSpec.Labels[api.LabelMayComplete] == ""
-	})
+	return len(tr.given.Ports) > 0 || hasHealthCheck(tr.given)
 }
 
 func (tr *lifecycleTranslator) override(key string, u swarm.UpdateConfig, given *types.UpdateConfig) *swarm.UpdateConfig {

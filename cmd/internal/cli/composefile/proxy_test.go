@@ -3,6 +3,8 @@ package composefile
 import (
 	"strings"
 	"testing"
+
+	"github.com/moby/moby/api/types/swarm"
 )
 
 func TestLossesBehindAProxyAreSaid(t *testing.T) {
@@ -17,7 +19,7 @@ func TestLossesBehindAProxyAreSaid(t *testing.T) {
 		{rule, "labels: [traefik.enable=false], deploy: {update_config: {order: stop-first}}", ""},
 	} {
 		old := serviceOf(t, mustTranslate(t, web(c.was).write(t), afar), "web").Spec
-		site := Site{Home: "host1", ExistingData: &ExistingData{Services: []Deployed{{Spec: old, Runs: true}}}}
+		site := Site{Home: "host1", ExistingData: &ExistingData{Services: []swarm.ServiceSpec{old}}}
 
 		notes := strings.Join(mustTranslate(t, web(c.is).write(t), site).NotesOn([]string{"shop_web"}), "\n")
 		if strings.Contains(notes, "can fail") != (c.want != "") || !strings.Contains(notes, c.want) {

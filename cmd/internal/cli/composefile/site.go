@@ -20,8 +20,8 @@ import (
 type Cluster struct {
 	Hosts    []string
 	Stack    api.Stack
-	Services []Deployed    // the stack's
-	Bindings []api.Binding // of all stacks
+	Services []swarm.ServiceSpec // the stack's
+	Bindings []api.Binding       // of all stacks
 	Configs  []swarm.Config
 }
 
@@ -94,8 +94,8 @@ func (c Cluster) had() *ExistingData {
 // Running returns the specs of the stack's services, by name.
 func (h *ExistingData) Running() map[string]swarm.ServiceSpec {
 	specs := map[string]swarm.ServiceSpec{}
-	for _, r := range h.Services {
-		specs[r.Spec.Name] = r.Spec
+	for _, deployed := range h.Services {
+		specs[deployed.Name] = deployed
 	}
 	return specs
 }

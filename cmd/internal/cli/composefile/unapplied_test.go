@@ -31,7 +31,7 @@ func running(site Site, app *Application) Site {
 		site.ExistingData.Configs = append(site.ExistingData.Configs, swarm.Config{Spec: spec})
 	}
 	for _, s := range app.Services {
-		site.ExistingData.Services = append(site.ExistingData.Services, Deployed{s.Spec, true})
+		site.ExistingData.Services = append(site.ExistingData.Services, s.Spec)
 	}
 	return site
 }
@@ -243,15 +243,6 @@ func TestOneShotsThatInheritKeys(t *testing.T) {
 		}
 		if !mayComplete(afar) || !mayComplete(running(afar, app)) {
 			t.Errorf("with %s, it must not exit", keys)
-		}
-
-		delete(containerOf(t, app, "web").Labels, api.LabelMayComplete) // as 2bbf4e8 deployed it
-		site := running(afar, app)
-		if mayComplete(site) {
-			t.Errorf("with %s, an upgrade replaces its replicas", keys)
-		}
-		if site.ExistingData.Services[0].Runs = false; !mayComplete(site) {
-			t.Errorf("with %s, it fails again", keys)
 		}
 	}
 }

@@ -107,7 +107,7 @@ func (p *Project) lostWithDotEnv(service string, running *swarm.ContainerSpec, u
 	recorded, _ := url.ParseQuery(unstored) // a damaged record is like none
 	for key, before := range types.NewMapping(running.Env) {
 		wasInFile := slices.Contains(strings.Fields(recorded.Get(service)), key)
-		if !recorded.Has(service) { // an earlier release has deployed it
+		if !recorded.Has(service) { // as after stack deploy
 			wasInFile = api.LooksSecret(key, before)
 		}
 		if wasInFile && before != "" && p.model.Services[service].Environment[key] == nil {

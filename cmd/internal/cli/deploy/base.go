@@ -71,7 +71,8 @@ func (r *imageResolver) latestBase(ctx context.Context, tag string) (string, err
 func (r *imageResolver) planBasePull(job *buildJob, stored, latest string) error {
 	tag := image.TagOf(latest)
 	current := stored
-	if last := r.lastBuild(job); last != nil {
+	last := find(r.previousBuilds, func(b *api.ReleaseImage) bool { return image.TagOf(b.Ref) == image.TagOf(job.Image) })
+	if last != nil {
 		if used := find(last.BaseRefs, func(ref *string) bool { return image.TagOf(*ref) == tag }); used != nil {
 			current = *used
 		}
@@ -160,8 +161,5 @@ func (r *imageResolver) isBaseNewer(ctx context.Context, tag string, previous ap
 
 	// What another build has fetched does not count, or a preview's deploy would change production's next one.
 	base, err := r.cluster.BaseImage(ctx, tag)
-	if errdefs.IsNotFound(err) {
-		return true, nil // the builds of an earlier release's daemon move no tag
-	}
 	return !base.IsCached, err
 }

@@ -10,7 +10,6 @@ import (
 	mobyimage "github.com/moby/moby/api/types/image"
 	"github.com/opencontainers/go-digest"
 
-	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/build"
 	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 	"github.com/minictl/minictl/runtime/image"
@@ -181,33 +180,10 @@ func (r *imageResolver) resolveInputs(ctx context.Context, job *buildJob) (build
 
 // build runs the builder, and returns the new image with the facts that a later deploy needs to reuse it.
 func (r *imageResolver) build(ctx context.Context, job *buildJob, inputs buildInputs) (resolvedImage, error) {
-	// An earlier client has sent the files' modes as they were. As long as that yields its image, the services keep running.
-	last := r.lastBuild(job)
-	mayBeUnchanged := last != nil && !job.NoCache && (last.Inputs == "" || slices.Contains(inputs.lookupKeys, last.Inputs))
-	if mayBeUnchanged && !last.NormalModes && inputs.HasOtherModes {
-		job.KeepsModes = true
-		if result, err := r.runBuilder(ctx, job, inputs); err != nil || result.Ref == last.Ref {
-			return result, err
-		}
-		job.KeepsModes = false
-	}
 	if inputs.HasOtherModes {
 		fmt.Fprintln(r.console.Out, "Note: the build gets its files as the umask 022 would leave them: COPY --chmod sets other modes")
 	}
-	return r.runBuilder(ctx, job, inputs)
-}
 
-// lastBuild returns the image that a job has produced most recently, or nil. The oldest releases have no record of their
-// builds, so the image that the job's service runs counts too.
-func (r *imageResolver) lastBuild(job *buildJob) *api.ReleaseImage {
-	builds := slices.Clone(r.previousBuilds)
-	if service := r.stack.service(job.Service); service != nil {
-		builds = append(builds, api.ReleaseImage{Ref: service.Spec.TaskTemplate.ContainerSpec.Image})
-	}
-	return find(builds, func(b *api.ReleaseImage) bool { return image.TagOf(b.Ref) == image.TagOf(job.Image) })
-}
-
-func (r *imageResolver) runBuilder(ctx context.Context, job *buildJob, inputs buildInputs) (resolvedImage, error) {
 	// Build under a temporary tag that no service follows. The real tags move when the release has succeeded.
 	pendingTag := image.Pending(job.Image, r.claim.request.Token)
 	if err := r.reserve(ctx, pendingTag); err != nil {
@@ -232,7 +208,6 @@ func (r *imageResolver) describeBuild(
 	ctx context.Context, job *buildJob, inputs buildInputs, img *mobyimage.InspectResponse, tag string,
 ) (result resolvedImage, err error) {
 	result.local = img
-	result.NormalModes = !job.KeepsModes
 	result.Ref = image.TagOf(job.Image) + "@" + digestOf(img, tag)
 	result.Built = r.buildTime(ctx, job, inputs.lookupKeys, img.Metadata.LastTagTime)
 

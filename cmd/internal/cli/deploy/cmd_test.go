@@ -148,6 +148,7 @@ func TestWhoseLogsUpFollows(t *testing.T) {
 func TestRunReadsStandardInputOnce(t *testing.T) {
 	d := cluster(t, nil, "", func() {})
 	d.Handle("GET /cluster/rollouts", clitest.JSON(200, `[]`))
+	d.Handle("GET /cluster/stacks/shop/dependencies", clitest.JSON(200, `{}`))
 	d.Handle("POST /cluster/oneoffs", clitest.Fail(409, "so far, so good"))
 
 	const file = "name: shop\nservices: {a: {image: one, profiles: [p], depends_on: [b]}, b: {image: one, profiles: [p]}}"
@@ -170,14 +171,9 @@ func TestHistorySaysWhy(t *testing.T) {
 }
 
 func TestUpRefusesBeforeItChangesAnything(t *testing.T) {
-	for line, want := range map[string]string{
-		"create":                  "too old", // the daemon's plan does not repeat the limits
-		"up -d --no-recreate":     "too old",
-		"up --exit-code-from b a": "no such service: b",
-	} {
-		d := cluster(t, map[string]string{"compose.yaml": "name: shop\nservices: {a: {image: one}, b: {image: one}}"}, "", func() {})
-		if r := clitest.Run(t, d, strings.Fields("compose "+line)...); r.Code != 1 || !strings.Contains(r.Err, want) || r.Out != "" {
-			t.Errorf("%s: %+v", line, r)
-		}
+	d := cluster(t, map[string]string{"compose.yaml": "name: shop\nservices: {a: {image: one}, b: {image: one}}"}, "", func() {})
+	r := clitest.Run(t, d, "compose", "up", "--exit-code-from", "b", "a")
+	if r.Code != 1 || !strings.Contains(r.Err, "no such service: b") || r.Out != "" {
+		t.Errorf("%+v", r)
 	}
 }

@@ -17,7 +17,7 @@ func (f consentFlag) Type() string { return "mount" }
 func (f consentFlag) String() string { return "" }
 
 func (f consentFlag) Set(value string) error {
-	// Earlier releases had a boolean flag.
+	// The bare flag arrives as "true".
 	if all, err := strconv.ParseBool(value); err == nil {
 		f.consent.SwitchStorage = all
 		return nil

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
@@ -76,7 +75,7 @@ func (a *deployAttempt) findComposeRemains(ctx context.Context, host string) (ap
 	}
 
 	remains, err := clusterapi.New(hostClient).DockerRemains(ctx, a.stack.name)
-	if err != nil && !errdefs.IsNotFound(err) { // an older daemon lacks this endpoint
+	if err != nil {
 		return api.Remains{}, err
 	}
 

@@ -68,12 +68,11 @@ type deployer struct {
 	cluster *clusterapi.Client // minictl's own API, on the same daemon
 	claim   *claim             // the lease that keeps other deploys of the stack out
 
-	prefetched      map[string]func() (*stackState, error) // by stack name: see prefetchStack
-	volumeBindings  []composefile.VolumeBinding            // the records that tie the stack's replicas to hosts' volumes
-	remains         map[string]api.Remains                 // containers and volumes left by docker compose, by host name
-	mounts          []composefile.Mount                    // to be shown in the plan
-	orderGiven      []string                               // see composefile.Application
-	scheduleChanges []xcopies.Change                       // to the volumes' snapshot schedules (x-copies)
+	prefetched     map[string]func() (*stackState, error) // by stack name: see prefetchStack
+	volumeBindings []composefile.VolumeBinding            // the records that tie the stack's replicas to hosts' volumes
+	remains        map[string]api.Remains                 // containers and volumes left by docker compose, by host name
+	mounts         []composefile.Mount                    // to be shown in the plan
+	orderGiven     []string                               // see composefile.Application
 
 	target      Target
 	shownTarget string
@@ -114,7 +113,7 @@ func (d *deployer) deploy(ctx context.Context, project *composefile.Project, sta
 	if err := a.translateProject(ctx); err != nil {
 		return err
 	}
-	d.chooseDockerSockets(ctx, stack, a.app)
+	chooseDockerSockets(stack, a.app)
 	if err := d.nameSecrets(ctx, a.app); err != nil {
 		return err
 	}
@@ -127,12 +126,11 @@ func (d *deployer) deploy(ctx context.Context, project *composefile.Project, sta
 		return err
 	}
 
-	var err error
-	d.scheduleChanges, err = xcopies.Plan(ctx, stack.copies, stack.name, a.app.Copies, stack.nodes)
+	wishes, err := xcopies.Plan(ctx, stack.copies, stack.name, a.app.Copies, stack.nodes)
 	if err != nil {
 		return err
 	}
-	a.request.Spec.Schedules = xcopies.Resulting(stack.name, stack.copies.all, d.scheduleChanges)
+	a.request.Spec.Schedules = xcopies.Resulting(stack.name, stack.copies.all, wishes)
 
 	images, err := a.pinImages(ctx)
 	if err != nil {
@@ -148,7 +146,6 @@ func (d *deployer) deploy(ctx context.Context, project *composefile.Project, sta
 		return err
 	}
 
-	d.adoptScheduleChanges(plan)
 	a.reportSkippedServices(ctx)
 	reportUnapplied(stack, a.app, plan, inspections)
 	return a.execute(ctx, plan, images)
@@ -271,7 +268,7 @@ func (a *deployAttempt) execute(ctx context.Context, plan api.StackPlan, images 
 	resources := a.missingResources(a.stack, a.app, a.volumeExists)
 	// The daemon returns a rollout that has ended if it has nothing to do.
 	servicesUpToDate := plan.Rollout != nil && plan.Rollout.State.Ended()
-	nothingToDo := servicesUpToDate && len(resources) == 0 && len(a.scheduleChanges) == 0
+	nothingToDo := servicesUpToDate && len(resources) == 0 && len(plan.Schedules) == 0
 	nothingToDo = nothingToDo && plan.Lifetime == 0 // every deploy renews a preview
 	if !nothingToDo {
 		if err := a.holdClaim(); err != nil {
@@ -301,9 +298,6 @@ func (a *deployAttempt) execute(ctx context.Context, plan api.StackPlan, images 
 		return nil
 	}
 
-	if err := a.setSchedules(ctx, plan); err != nil {
-		return err
-	}
 	for _, resource := range resources {
 		if err := resource.create(ctx); err != nil {
 			return err

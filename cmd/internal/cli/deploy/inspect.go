@@ -165,15 +165,14 @@ func (h *hostInspection) load(ctx context.Context, hostClient *client.Client, ap
 			continue
 		}
 		state, err := clusterapi.New(hostClient).VolumeProjectFiles(ctx, v.Name)
-		if err == nil {
-			h.projectFiles[v.Name] = &state
-		} else if !errdefs.IsNotFound(err) { // an older daemon lacks this endpoint
+		if err != nil {
 			return err
 		}
+		h.projectFiles[v.Name] = &state
 	}
 
 	for i := range h.replicas {
-		// NotFound means that the container is gone, or that the host's daemon is too old to have the endpoint.
+		// NotFound means that the container is gone.
 		if err := h.replicas[i].load(ctx, hostClient); err != nil && !errdefs.IsNotFound(err) {
 			return err
 		}

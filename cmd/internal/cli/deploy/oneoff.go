@@ -55,7 +55,7 @@ func (d *deployer) prepareOneOff(
 	const withoutDependencies = true
 	app = project.Select(app, []string{service}, withoutDependencies)
 	app.Services = app.Services[len(app.Services)-1:] // as in compose, a one-off has no pre_start hooks
-	d.chooseDockerSockets(ctx, stack, app)
+	chooseDockerSockets(stack, app)
 	if err := d.nameSecrets(ctx, app); err != nil {
 		return nil, err
 	}

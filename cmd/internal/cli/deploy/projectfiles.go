@@ -20,7 +20,6 @@ import (
 
 // addProjectFiles adds the edits that can arrive to the request, and reports the others as not applied.
 func (a *deployAttempt) addProjectFiles(ctx context.Context, inspections []*hostInspection) {
-	a.request.SendsEdits = true
 	for _, v := range a.app.Volumes {
 		if v.Seed == nil {
 			continue

@@ -35,7 +35,6 @@ func (d *deployer) rollback(ctx context.Context, stack *stackState, number int) 
 		}
 	}
 
-	d.adoptScheduleChanges(plan)
 	d.target = rollbackTarget(stack, plan.RollbackTo)
 	d.showPlan(stack.name, plan, nil, nil, nil)
 	d.console.Warn(warnings)
@@ -56,11 +55,6 @@ func (d *deployer) plan(ctx context.Context, stackName string, req api.StackDepl
 		switch {
 		case err != nil:
 			return plan, err
-		case plan.Limits != req.Limits:
-			return plan, errors.New("the daemon is too old for create, --no-start, --no-recreate, --exit-code-from and " +
-				"--abort-on-container-*. To upgrade it:\n  minictl cluster upgrade")
-		case req.Expires > 0 && plan.Lifetime == 0:
-			return plan, errors.New("the daemon is too old for --expires. To upgrade it:\n  minictl cluster upgrade")
 		case len(plan.Refusals) > 0:
 			return plan, errors.New(api.Refused(stackName, plan.Refusals))
 		case plan.Behind == nil || d.dryRun:
@@ -103,16 +97,12 @@ func (d *deployer) submitRelease(ctx context.Context, stack *stackState, req api
 		return err
 	}
 
-	// Remove schedules only now, because a failed deploy is rolled back and still needs them.
-	if err := d.removeSchedules(ctx, plan); err != nil {
-		return err
-	}
 	if rollout.Error != "" { // the release has succeeded, but a service that it did not change is failing
 		return errors.New(rollout.Error + "\nthis command has not touched what failed, so nothing was rolled back")
 	}
 
 	wasRollingOut := stack.Rollout != nil && !stack.Rollout.State.Ended()
-	changed := hasChanges(plan) || len(d.scheduleChanges) > 0 || wasRollingOut
+	changed := hasChanges(plan) || len(preview.Schedules) > 0 || wasRollingOut
 	d.showResult(ctx, stack, rollout, changed)
 	d.warnOfRisks(ctx, req.Spec)
 	return nil

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/containerd/errdefs"
 	"github.com/opencontainers/go-digest"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -27,7 +26,7 @@ func (d *deployer) nameSecrets(ctx context.Context, app *composefile.Application
 	}
 
 	names, err := d.cluster.StackSecretNames(ctx, app.Name, req)
-	if err != nil && !errdefs.IsNotFound(err) { // an older daemon lacks this endpoint
+	if err != nil {
 		return fmt.Errorf("compare the secrets of %s: %w", app.Name, err)
 	}
 	app.RenameSecrets(names)

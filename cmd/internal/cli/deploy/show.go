@@ -13,6 +13,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/route"
+	"github.com/minictl/minictl/cmd/internal/cli/xcopies"
 )
 
 // This file prints a deploy's plan and its result. A release is one numbered version of a stack's services, and a rollout
@@ -22,7 +23,7 @@ import (
 func (d *deployer) showPlan(stackName string, plan api.StackPlan, skipped []string, resources []resource, notes []string) {
 	d.showTarget()
 	out := d.console.Out
-	if !hasChanges(plan) && len(skipped) == 0 && len(d.scheduleChanges) == 0 {
+	if !hasChanges(plan) && len(skipped) == 0 && len(plan.Schedules) == 0 {
 		fmt.Fprintf(out, "Plan for %s: no changes\n", stackName)
 	} else {
 		fmt.Fprintf(out, "Plan for %s:\n", stackName)
@@ -59,7 +60,8 @@ func (d *deployer) showSteps(plan api.StackPlan, skipped []string, resources []r
 	if len(plan.CopyFirst) > 0 {
 		fmt.Fprintf(out, "  %-8s volume %s, before anything changes\n", "copy", strings.Join(plan.CopyFirst, ", "))
 	}
-	for _, change := range d.scheduleChanges {
+	for _, planned := range plan.Schedules {
+		change := xcopies.Change(planned)
 		verb := api.ActionCreate
 		if change.Ends() {
 			verb = api.ActionRemove

@@ -2,9 +2,7 @@ package deploy
 
 import (
 	"fmt"
-	"slices"
 
-	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 )
 
@@ -28,8 +26,7 @@ func (d *deployer) resolveSite(project *composefile.Project, stack *stackState) 
 		cluster.Hosts = append(cluster.Hosts, node.Description.Hostname)
 	}
 	for _, service := range stack.ownServices() {
-		hasRunningTask := slices.ContainsFunc(stack.tasksOf(&service), api.TaskServes)
-		cluster.Services = append(cluster.Services, composefile.Deployed{Spec: service.Spec, Runs: hasRunningTask})
+		cluster.Services = append(cluster.Services, service.Spec)
 	}
 	site := project.Site(cluster, caller)
 	site.KeepsBinds = d.takeover != nil

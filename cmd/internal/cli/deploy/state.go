@@ -2,11 +2,9 @@ package deploy
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"sync"
 
-	"github.com/containerd/errdefs"
 	mobyimage "github.com/moby/moby/api/types/image"
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
@@ -126,11 +124,6 @@ func (d *deployer) loadReleases(ctx context.Context, name string) (*stackState, 
 	record, err := d.cluster.Stack(ctx, name)
 	if infoErr := g.Wait(); infoErr != nil {
 		return nil, infoErr
-	}
-
-	if errdefs.IsNotFound(err) { // the endpoint is missing; an unknown stack would have an empty record
-		return nil, fmt.Errorf("the daemon on %s is too old to keep stacks: upgrade minictl on all hosts, or use the client of its release",
-			info.Info.Name)
 	}
 	if err != nil {
 		return nil, err

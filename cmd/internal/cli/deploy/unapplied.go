@@ -99,7 +99,7 @@ func (a *deployAttempt) reportExcludedServices(ctx context.Context) error {
 		fullName := a.project.FullName(name)
 		step := stepOf(plan, fullName)
 		switch {
-		case step.Action != api.ActionKeep && step.Action != api.ActionRestart && !step.OnlyAddsRules:
+		case step.Action != api.ActionKeep && step.Action != api.ActionRestart:
 			difference := cmp.Or(strings.Join(step.Why, ", "), "it does not exist")
 			a.app.AddUnapplied("%s is left out, and differs from the files (%s): %s", fullName, difference, advice)
 		case config.Build != nil && (a.noBuild || images.wouldBuild(step.Image)):

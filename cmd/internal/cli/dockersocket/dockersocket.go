@@ -12,10 +12,9 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// Choose sets the label in spec, unless the user has. current is the service that exists, or nil. dockerListens reports whether Docker
-// runs on the service's host, or returns nil if that host cannot tell. If Choose has had to guess, it returns the guess as a
-// sentence, and the other value.
-func Choose(spec *swarm.ServiceSpec, current *swarm.ServiceSpec, dockerListens func() *bool) (guess, other string) {
+// Choose sets the label in spec, unless the user has. current is the service that exists, or nil. If Choose has had to guess, it
+// returns the guess as a sentence, and the value that changes it.
+func Choose(spec *swarm.ServiceSpec, current *swarm.ServiceSpec) (guess, other string) {
 	sources := api.DockerMounts(*spec)
 	if len(sources) == 0 || labelOf(spec) != "" {
 		return "", ""
@@ -26,16 +25,10 @@ func Choose(spec *swarm.ServiceSpec, current *swarm.ServiceSpec, dockerListens f
 	}
 
 	paths := strings.Join(sources, " and ")
-	// An earlier release gave the service Docker's socket whenever there was one, and an upgrade must not take that away.
+	// A service without the label, as from Docker's client, leaves the choice to each container's host. Only that host knows
+	// whose socket the service has, and a deploy must not give it the other engine's.
 	if current != nil && len(api.DockerMounts(*current)) > 0 {
-		listens := dockerListens()
-		if listens == nil {
-			return "", "" // a later deploy chooses
-		}
-		if *listens {
-			setLabel(spec, api.SocketOfDocker)
-			return fmt.Sprintf("%s keeps Docker's own %s, and sees nothing of minictl there", spec.Name, paths), api.SocketOfMinictl
-		}
+		return fmt.Sprintf("%s gets Docker's own %s on a host where Docker runs, and otherwise minictl's", spec.Name, paths), api.SocketOfMinictl
 	}
 	setLabel(spec, api.SocketOfMinictl)
 	return fmt.Sprintf("%s gets minictl's in place of Docker's %s", spec.Name, paths), api.SocketOfDocker

@@ -8,7 +8,6 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/dockersocket"
 )
 
@@ -27,11 +26,7 @@ func (c serviceClient) chooseDockerSocket(ctx context.Context, id string, spec *
 		current = &found.Service.Spec
 	}
 
-	dockerListens := func() *bool {
-		remains, _ := clusterapi.New(c.APIClient).DockerRemains(ctx, spec.Labels[api.LabelStack]) // an older daemon cannot tell
-		return remains.Listens
-	}
-	if guess, other := dockersocket.Choose(spec, current, dockerListens); guess != "" {
+	if guess, other := dockersocket.Choose(spec, current); guess != "" {
 		fmt.Fprintf(c.stderr, "Note: %s: the label %s=%s changes that\n", guess, api.LabelDockerSocket, other)
 	}
 	return nil

@@ -17,33 +17,27 @@ import (
 // keeps the same ones whether docker runs later or not.
 func chooseDockerSocket(s *container.Spec, mounts []container.Mount) {
 	isDockers := func(m container.Mount) bool { return api.IsDockerSocket(m.Source) || api.IsDockerVolumes(m.Source) }
-	if !slices.ContainsFunc(mounts, isDockers) {
+	if s.Config.Labels[api.LabelDockerSocket] != "" || !slices.ContainsFunc(mounts, isDockers) {
 		return
 	}
+
 	labels := map[string]string{}
 	maps.Copy(labels, s.Config.Labels)
-	labels[api.LabelDockerSocket] = socketOwner(s)
-	s.Config.Labels = labels
-}
-
-// socketOwner returns a container's api.LabelDockerSocket. Without the label, it is docker for as long as docker listens.
-func socketOwner(s *container.Spec) string {
-	if owner := s.Config.Labels[api.LabelDockerSocket]; owner != "" {
-		return owner
-	}
+	labels[api.LabelDockerSocket] = api.SocketOfMinictl
 	if dockerroot.Listens() {
-		return api.SocketOfDocker
+		labels[api.LabelDockerSocket] = api.SocketOfDocker
 	}
-	return api.SocketOfMinictl
+	s.Config.Labels = labels
 }
 
 // standIn returns a container's bind with our socket or volumes in place of docker's, unless the container is to have docker's.
 // Nothing is created at docker's paths, so docker can be installed or started later.
 func (mt *mounter) standIn(s *container.Spec, m container.Mount) container.Mount {
+	getsDockers := s.Config.Labels[api.LabelDockerSocket] == api.SocketOfDocker
 	switch {
-	case api.IsDockerSocket(m.Source) && len(mt.sockets) > 0 && socketOwner(s) != api.SocketOfDocker:
+	case api.IsDockerSocket(m.Source) && len(mt.sockets) > 0 && !getsDockers:
 		m.Source = mt.sockets[0]
-	case api.IsDockerVolumes(m.Source) && (socketOwner(s) != api.SocketOfDocker || absent(m.Source)):
+	case api.IsDockerVolumes(m.Source) && (!getsDockers || absent(m.Source)):
 		m.Source = filepath.Join(mt.root, "volumes")
 		_ = os.Mkdir(m.Source, 0o701) // as the first volume would; the mount reports a failure
 		if m.Propagation == "" || m.Propagation == "rprivate" {

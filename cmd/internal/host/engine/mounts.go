@@ -80,6 +80,7 @@ func (mt *mounter) resolveMounts(s *container.Spec) error {
 		inherited = container.Overlay(inherited, container.Inherit(other.Spec().Mounts, readOnly))
 	}
 
+	chooseDockerSocket(s, inherited)
 	mounts := container.Overlay(inherited, requested)
 	anonymous, err := container.Anonymous(s.Config, s.HostConfig, mounts)
 	if err != nil {

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -40,11 +41,7 @@ func (r *runner) judgeUnhealthy(ctx context.Context, t *object.Task, o observed)
 	if err != nil || service == nil || r.isStartingOnData(t) {
 		return ""
 	}
-	setting, isSet := service.Spec.Labels[api.LabelRestartUnhealthy]
-	if !isSet {
-		return api.TaskUnhealthy
-	}
-
+	setting := cmp.Or(service.Spec.Labels[api.LabelRestartUnhealthy], api.DefaultRestartUnhealthy.String())
 	after, isOn, _ := api.ParseRestartUnhealthy(setting) // the API refuses an invalid one
 	hasBeenHealthy := r.reported.State == swarm.TaskStateRunning
 	restartsAlways := restarts(t.Spec.RestartPolicy, swarm.TaskStateComplete)

@@ -51,9 +51,9 @@ func TestWhenAnUnhealthyReplicaIsStopped(t *testing.T) {
 		{"turned off", restartUnhealthy(api.RestartNever), nil, true, never},
 		{"never healthy", restartUnhealthy("0"), nil, false, never},
 		{"on-failure", restartUnhealthy("0"), onFailure, true, never},
-		{"an earlier deploy", nil, nil, false, 0},
-		{"an earlier deploy, with data", nil, withData, true, 0},
-		{"an earlier deploy, starting on data", nil, withData, false, never},
+		{"without the label", nil, nil, true, 5 * time.Minute},
+		{"with data", restartUnhealthy("0"), withData, true, 0},
+		{"starting on data", restartUnhealthy("0"), withData, false, never},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -33,13 +33,6 @@ func (s *Stacks) StackClaim(ctx context.Context, name string, req api.StackClaim
 		if err != nil {
 			return store.Txn{}, err
 		}
-		if unchanged.Rev == 0 {
-			// There is no claim, but an old client may have locked the stack with a config.
-			current.Holder, err = s.legacyLockHolder(ctx, name)
-			if err != nil {
-				return store.Txn{}, err
-			}
-		}
 
 		if current.Token != req.Token {
 			if req.Renew {

@@ -124,7 +124,7 @@ func (inv dataInventory) volumeInstances() []volumeInstance {
 		}
 
 		for _, binding := range inv.bindings {
-			// A binding gets the volume's ID once the host has reported the volume. Hosts of older versions report no IDs.
+			// A binding gets the volume's ID once the host has reported the volume. Until a host's first report, any may exist.
 			wasCreated := binding.ID != "" || !node.Identifies
 			wasRemoved := binding.RemovedFrom != ""
 			if binding.Node == node.ID && wasCreated && !wasRemoved {

@@ -221,13 +221,12 @@ func (s *Stacks) planDeployment(ctx context.Context, name string, req api.StackD
 	if req.Limits.NoRecreate && !isRollbackRequest(req) {
 		req.Spec = withExistingSpecs(state, *req.Spec, h.lastDeployedSpec())
 	}
-	if err := s.adaptOlderRequest(ctx, state, req); err != nil {
-		return nil, err
-	}
 	if isRollbackRequest(req) {
 		if state.bindState, err = s.Services.Bindings().BindState(ctx, store.ReadLocal); err != nil {
 			return nil, err
 		}
+	} else {
+		fillInLabels(state, req.Spec)
 	}
 	target, err := resolveTarget(state, h, req)
 	if err != nil {
@@ -286,7 +285,6 @@ func (s *Stacks) checkDeployment(ctx context.Context, d *deployment) (api.StackP
 		return api.StackPlan{}, err
 	}
 	return api.StackPlan{
-		Limits:        d.req.Limits,
 		Lifetime:      d.lifetime,
 		RollbackTo:    d.target.rollbackTo,
 		Steps:         d.steps.toAPI(),
@@ -295,7 +293,7 @@ func (s *Stacks) checkDeployment(ctx context.Context, d *deployment) (api.StackP
 		Empty:         data.emptyVolumes,
 		CopyFirst:     d.copyFirst.volumes(),
 		Schedules:     d.scheduleChanges,
-		Notes:         slices.Concat(d.steps.notesOnRules(d.state), d.target.notes, data.notes),
+		Notes:         slices.Concat(d.target.notes, data.notes),
 		Refusals:      append(sortedUnique(refusals), data.refusals...),
 	}, nil
 }

@@ -41,17 +41,13 @@ func diff(oldSpec, newSpec swarm.ServiceSpec) []string {
 			// A rollback adds this label to a service that must not run again, such as a migration; see asStopped.
 			lines = append(lines, "it is a one-shot service, and is not run")
 		case name == "service label "+api.LabelGivenAttributes && !inOld:
-			// A service from an earlier version gets this label with its next change. An update would run a job again.
+			// The label alone is not worth an update, which would run a job again. It comes with the service's next change.
 		case name == "service label "+api.LabelGivenAttributes:
 			lines = append(lines, "~ uid, gid or mode of secrets and configs")
-		case name == "service label "+api.LabelRestartUnhealthy:
-			lines = append(lines, diffRestartUnhealthy(oldValue, newValue)...)
-		case name == "service label "+api.LabelDefaultOrder && inOld != inNew:
-			// See plan_rules.go.
+		case name == "service label "+api.LabelRestartUnhealthy && inOld && inNew:
+			lines = append(lines, fmt.Sprintf("~ %s: %s → %s", api.KeyRestartUnhealthy, oldValue, newValue))
 		case name == "service label "+api.LabelDefaultOrder:
 			lines = append(lines, "~ order of updates")
-		case name == "service label "+api.LabelSwitchRoutes && inOld != inNew:
-			// Likewise.
 		case name == "service label "+api.LabelSwitchRoutes:
 			lines = append(lines, "~ pace of updates")
 		case name == "service label "+api.LabelAssets:

@@ -1,8 +1,6 @@
 package stack
 
 import (
-	"bytes"
-	"compress/gzip"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -13,7 +11,6 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
 // recorded returns a stack whose history has a release for each "IMAGE STATE". Each release has a secret named after its image.
@@ -114,57 +111,7 @@ func TestRollbackSaysThatAOneShotIsNotRun(t *testing.T) {
 	}
 }
 
-func legacyConfig(name, text string, labels ...string) *object.Config {
-	var data bytes.Buffer
-	z := gzip.NewWriter(&data)
-	_, _ = z.Write([]byte(text))
-	z.Close()
-
-	c := &object.Config{ID: name, Spec: swarm.ConfigSpec{Annotations: swarm.Annotations{Name: name, Labels: map[string]string{}}, Data: data.Bytes()}}
-	for _, l := range labels {
-		key, value, _ := strings.Cut(l, "=")
-		c.Spec.Labels[key] = value
-	}
-	return c
-}
-
-func legacyRelease(number int, state, text string) *object.Config {
-	return legacyConfig(fmt.Sprint("shop.release.", number), text, "com.docker.stack.namespace=shop", "io.minictl.deploy=release",
-		fmt.Sprint("io.minictl.deploy.release=", number), "io.minictl.deploy.state="+state)
-}
-
-func TestHistoryOf2bbf4e8(t *testing.T) {
-	const text = `{"format":1,"home":"host2","folder":"/srv/shop","services":[{"spec":{"Name":"shop_web","TaskTemplate":{"ContainerSpec":` +
-		`{"Image":"app:1"}}},"dependsOn":[{"Service":"shop_db","Condition":"service_healthy","Required":true,"Restart":false}]}]}`
-	all, err := legacyHistories([]*object.Config{
-		legacyRelease(10, "deploying", text), legacyRelease(9, "done", text), legacyConfig("own", ""),
-		legacyConfig("shop.home", "", "io.minictl.deploy=home", "io.minictl.deploy.home=host2", "io.minictl.deploy.folder=/srv/shop"),
-	}, "")
-	if err != nil || len(all) != 1 {
-		t.Fatal(all, err)
-	}
-
-	h := all["shop"]
-	if want := (api.StackSite{Home: "host2", Folder: "/srv/shop", WritesHostPaths: true}); h.StackSite != want {
-		t.Errorf("the site is %+v", h.StackSite)
-	}
-	if h.isSettled() || h.rollbackTarget().Number != 9 || h.lastDeployedSpec().Service("shop_web").DependsOn[0].Condition != api.ConditionHealthy {
-		t.Errorf("the releases are %+v", h.Releases)
-	}
-
-	var got []string
-	txn, err := h.saveTxn()
-	for _, op := range txn.Then {
-		if !op.Delete {
-			got = append(got, op.Key)
-		}
-	}
-	if err != nil || len(txn.Then) != 8 || !slices.Equal(got, []string{"stack-release/shop/9", "stack/shop"}) {
-		t.Errorf("%d changes write %v: %v", len(txn.Then), got, err)
-	}
-}
-
-// Anybody who may create a config can write a release. Whatever is accepted can be planned.
+// A user of the API can send any release. Whatever is accepted can be planned.
 func FuzzRelease(f *testing.F) {
 	for _, r := range []*api.ReleaseSpec{releaseOf(want("web", publishes(80), after("web", "")), want("init", job)), releaseOf(api.ReleaseService{})} {
 		text, _ := json.Marshal(r)
@@ -174,8 +121,10 @@ func FuzzRelease(f *testing.F) {
 	f.Add(`{"services": [{"spec": {"Name": "web", "TaskTemplate": {"ContainerSpec": {"Configs": [null]}}}}]}`)
 
 	f.Fuzz(func(_ *testing.T, text string) {
-		if all, err := legacyHistories([]*object.Config{legacyRelease(1, "done", text)}, "shop"); err == nil {
-			s, h := stackOf(swarm.TaskStateRunning, want("web")), all["shop"]
+		var release api.ReleaseSpec
+		if json.Unmarshal([]byte(text), &release) == nil && !slices.ContainsFunc(release.Services, isMalformed) {
+			s, h := stackOf(swarm.TaskStateRunning, want("web")), newHistory("shop")
+			h.addRelease(api.Release{State: api.ReleaseDeployed}, &release)
 			p := newPlan(s, h.lastDeployedSpec(), nil)
 			r := newRollout(p, nil)
 			r.observe(s, time.Time{})

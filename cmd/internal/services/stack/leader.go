@@ -2,7 +2,6 @@ package stack
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -43,7 +42,7 @@ func (s *Stacks) Lead(ctx context.Context) error {
 	defer l.goroutines.Wait()
 	defer cancel()
 
-	changed, err := l.watchPrefixes(ctx, &l.goroutines, object.KeyStack, object.KeyClaim, object.KeyService, object.KeyConfig)
+	changed, err := l.watchPrefixes(ctx, &l.goroutines, object.KeyStack, object.KeyClaim, object.KeyService)
 	if err != nil {
 		return err
 	}
@@ -183,7 +182,7 @@ func (l *leader) deleteHistory(ctx context.Context, h *history) error {
 
 // expireClaims deletes the claims that have not been renewed for api.ClaimLasts.
 func (l *leader) expireClaims(ctx context.Context) error {
-	deletions, err := l.claimDeletions(ctx)
+	claims, _, err := l.store().Range(ctx, object.KeyClaim, store.ReadLocal)
 	if err != nil {
 		return err
 	}
@@ -193,7 +192,8 @@ func (l *leader) expireClaims(ctx context.Context) error {
 	l.claimsSeenAt = map[store.Cond]time.Time{}
 
 	var errs []error
-	for notRenewed, deleteOps := range deletions {
+	for _, claim := range claims {
+		notRenewed := store.Cond{Key: claim.Key, Rev: claim.Rev}
 		seenAt, known := previous[notRenewed]
 		if !known {
 			seenAt = time.Now()
@@ -201,36 +201,9 @@ func (l *leader) expireClaims(ctx context.Context) error {
 		l.claimsSeenAt[notRenewed] = seenAt
 
 		if time.Since(seenAt) >= api.ClaimLasts {
-			_, err := l.store().Txn(ctx, store.Txn{If: []store.Cond{notRenewed}, Then: deleteOps})
+			_, err := l.store().Txn(ctx, store.Txn{If: []store.Cond{notRenewed}, Then: []store.Op{{Key: claim.Key, Delete: true}}})
 			errs = append(errs, err)
 		}
 	}
 	return errors.Join(errs...)
-}
-
-// claimDeletions returns the operations that would delete each existing claim, by the claim's key and revision.
-func (l *leader) claimDeletions(ctx context.Context) (map[store.Cond][]store.Op, error) {
-	claims, _, err := l.store().Range(ctx, object.KeyClaim, store.ReadLocal)
-	if err != nil {
-		return nil, err
-	}
-	configs, _, err := l.store().Range(ctx, object.KeyConfig, store.ReadLocal)
-	if err != nil {
-		return nil, err
-	}
-
-	deletions := map[store.Cond][]store.Op{}
-	for _, pair := range claims {
-		deletions[store.Cond{Key: pair.Key, Rev: pair.Rev}] = []store.Op{{Key: pair.Key, Delete: true}}
-	}
-
-	// An old client locks a stack with a config instead (see legacy.go). Such a lock expires like a claim.
-	for _, pair := range configs {
-		var config object.Config
-		err := json.Unmarshal(pair.Value, &config)
-		if err == nil && config.Spec.Labels[api.LabelDeploy] == api.RoleLock {
-			deletions[store.Cond{Key: pair.Key, Rev: pair.Rev}] = deleteConfigOps(&config)
-		}
-	}
-	return deletions, nil
 }

@@ -56,8 +56,6 @@ type step struct {
 	TakesTurnsWith []string `json:",omitempty"`
 	// IsMissingMember is set if the service is a member of a database that was serving without it when the plan was made.
 	IsMissingMember bool `json:",omitempty"`
-	// OnlyAddsRules is set for an update that changes nothing but the labels of plan_rules.go.
-	OnlyAddsRules bool `json:",omitempty"`
 }
 
 // isResponsible reports whether the plan is responsible for the step's service. If so, a failure of the service is a
@@ -65,7 +63,7 @@ type step struct {
 func (st step) isResponsible() bool { return !st.isUnchanged() || st.Inherited }
 
 // isUnchanged reports whether the step leaves its service's replicas and settings as they are.
-func (st step) isUnchanged() bool { return st.Action == keep || st.OnlyAddsRules }
+func (st step) isUnchanged() bool { return st.Action == keep }
 
 // replacesReplicas reports whether the step gives its service new containers.
 func (st step) replacesReplicas() bool {
@@ -79,12 +77,10 @@ func newPlan(state *clusterState, release *api.ReleaseSpec, toRemove []string, t
 	var p plan
 	var acquiredByServices []exclusiveResource
 	for _, desired := range release.Services {
-		desired.Spec = state.withPresentRules(desired.Spec)
 		p = append(p, p.stepFor(state, desired, slices.Contains(toRecreate, desired.Spec.Name)))
 		acquiredByServices = append(acquiredByServices, state.acquiredResources(desired.Spec)...)
 	}
 	p.rerunOneShots(state)
-	p.addRules(state)
 
 	// Then plan the removals, and how the current services give up those resources and their routes.
 	for _, current := range state.ownServices() {
@@ -127,7 +123,7 @@ func (p plan) stepFor(state *clusterState, desired api.ReleaseService, recreate 
 	}
 	desired.Spec = withRestartCounters(current.Spec, desired.Spec, restartReason != "")
 
-	changes := diff(state.withNetworkNames(current.Spec), desired.Spec)
+	changes := state.changesTo(current, desired.Spec)
 	count := state.replicaCounts[current.ID]
 	startsStopped := count.Stopped && count.KeepsContainers
 	switch {
@@ -260,7 +256,6 @@ func (p plan) toAPI() []api.PlanStep {
 			Image:            st.Image(),
 			Why:              st.Reasons,
 			ReplacesReplicas: st.replacesReplicas(),
-			OnlyAddsRules:    st.OnlyAddsRules,
 		})
 	}
 	return steps

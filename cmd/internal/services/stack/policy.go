@@ -20,7 +20,7 @@ import (
 //
 // Protection applies only to users' requests. The leader writes services directly, so it never holds up a rollout or its rollback.
 
-// policy is the value of object.KeyPolicy. It is not in the stack's record, because an older leader would drop it from there.
+// policy is the value of object.KeyPolicy. It is not in the stack's record, which it may outlast.
 type policy struct {
 	api.StackPolicy
 	// Volumes are the own volumes of all of a preview's releases. Its expiry deletes no others.
@@ -106,7 +106,7 @@ func (s *Stacks) checkHazards(ctx context.Context, d *deployment, response *api.
 	hazards := findHazards(d)
 	if p.Protected {
 		if d.req.VariablesVersion == nil && !isRollbackRequest(d.req) {
-			reason := "it is protected, and this client is too old to check what it would undo: install a newer minictl on this machine"
+			reason := "it is protected, and the request lacks VariablesVersion, so it may not have checked what it would undo: use minictl deploy"
 			return apierror.Conflict("%s", api.Refused(d.state.name, []string{reason}))
 		}
 		hazards = append(hazards, prunedServices(d)...)

@@ -22,17 +22,12 @@ func withFiles(config string) func(*api.ReleaseService) {
 	}
 }
 
-func TestOlderClientKeepsEditedFiles(t *testing.T) {
+func TestOtherFilesReplaceTheContainers(t *testing.T) {
 	state := stackOf(swarm.TaskStateRunning, want("web", withFiles("edited")))
 	release := releaseOf(want("web", withFiles("")))
 	p := newPlan(state, release, nil)
 	if !p[0].ReplacesContainers || !slices.Equal(p.editedVolumes(state), []string{confVolume}) {
 		t.Errorf("going back to the first files is planned as %+v", p.toAPI())
-	}
-
-	keepProjectFiles(state, release)
-	if p := newPlan(state, release, nil); p.hasChanges() {
-		t.Errorf("the plan is %+v", p.toAPI())
 	}
 }
 

@@ -31,8 +31,7 @@ type rollout struct {
 	isUndo       bool
 
 	// mustStopFirst holds the names, by ID, of the removed services whose replicas must have ended before any step begins. A
-	// host makes a new replica wait for their data, but not for an address or a port on the host's own network. A host of
-	// protocol 3 does not wait at all.
+	// host makes a new replica wait for their data, but not for an address or a port on the host's own network.
 	mustStopFirst map[string]string
 	// stopping names a service in mustStopFirst that still has replicas, if there is one.
 	stopping string
@@ -225,9 +224,6 @@ func (r *rollout) readySteps() (ready []*stepProgress) {
 
 // blockingDependency returns an entry of depends_on that a step has to wait for, or nil.
 func (r *rollout) blockingDependency(p *stepProgress) *api.Dependency {
-	if p.OnlyAddsRules && !p.begun {
-		return nil // the step starts no replica
-	}
 	for _, dependency := range p.DependsOn {
 		other := r.progressOf(dependency.Service)
 		if other == nil || other.isUnchangedMissingMember() || (other.failed != nil && !dependency.Required) {

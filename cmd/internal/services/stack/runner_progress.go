@@ -129,15 +129,6 @@ func (s *Stacks) sealLog(log string) []byte {
 	return sealed
 }
 
-// forClient turns a stack's record, which it modifies, into the API's form.
-func (s *Stacks) forClient(record api.Stack) api.Stack {
-	for i, release := range record.Releases {
-		record.Releases[i].Error = api.PlainTaskError(release.Error) // a leader below protocol 5 has quoted health checks
-	}
-	s.openLogs(record.Rollout)
-	return record
-}
-
 // openLogs decrypts the logs of a rollout's failed replicas. rollout may be nil.
 func (s *Stacks) openLogs(rollout *api.StackRollout) {
 	if rollout == nil {

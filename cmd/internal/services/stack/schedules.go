@@ -65,7 +65,7 @@ func (t scheduleTable) changesTo(stack string, wanted []api.CopySchedule) []api.
 func (d *deployment) planSchedules(existing scheduleTable) {
 	h, release := d.history, d.target.release
 	if current := h.lastDeployedSpec(); current != nil && current.Schedules == nil {
-		// An earlier version of minictl has not recorded them. A rollback to that release should bring them back all the same.
+		// A release from stack deploy or the API may not record them. A rollback to that release should bring them back all the same.
 		current.Schedules = existing.ofStack(h.Name)
 		h.setSpec(h.Current().Number, current)
 	}

@@ -33,7 +33,7 @@ func (s *Stacks) StackSecretNames(ctx context.Context, name string, req api.Stac
 		return nil, err
 	}
 
-	// An earlier client may have stored the same content under a second name.
+	// If the same content is stored under two names, the one in use wins.
 	secrets = xslices.Filter(secrets, func(secret *object.Secret) bool { return secret.Spec.Labels[api.LabelStack] == name })
 	inUse := xslices.Filter(secrets, func(secret *object.Secret) bool {
 		return slices.ContainsFunc(services, func(service *object.Service) bool {
@@ -64,7 +64,7 @@ func (s *Stacks) findSecret(candidates []*object.Secret, wanted api.StackSecret)
 		spec := secret.Spec
 		template := templateOf(spec)
 		isAlike := withoutSuffix(spec.Name) == withoutSuffix(wanted.Name) && maps.Equal(spec.Labels, wanted.Labels) && template == wanted.Template
-		if !isAlike && spec.Name != wanted.Name {
+		if !isAlike {
 			continue
 		}
 

@@ -45,10 +45,4 @@ func TestSecretNamesShowNoContent(t *testing.T) {
 	if nameOf("tulip") != first || nameOf("rose") == first {
 		t.Error("a stored secret's name does not change just when its content does")
 	}
-
-	create(hashed)
-	ref := &swarm.SecretReference{SecretName: hashed}
-	if err := s.keepSecretName(t.Context(), ref, []*swarm.SecretReference{{SecretName: first}}); err != nil || ref.SecretName != first {
-		t.Errorf("an older client changes the secret to %s (%v)", ref.SecretName, err)
-	}
 }

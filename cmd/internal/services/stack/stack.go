@@ -6,8 +6,6 @@ import (
 	"encoding/json"
 	"io"
 	"log/slog"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -127,21 +125,12 @@ func (s *Stacks) mergeRecord(ctx context.Context, key string, abandoned map[stri
 
 // StackList returns the stacks that minictl deploy has made, sorted by name.
 func (s *Stacks) StackList(ctx context.Context) ([]api.Stack, error) {
-	histories, err := s.loadLegacyHistories(ctx, allStacks)
-	if err != nil {
-		return nil, err
-	}
-
-	// A stack's record takes precedence over the configs in which an old client kept its history.
 	records, err := object.Stacks(ctx, s.store(), store.ReadLocal)
-	for _, record := range records {
-		histories[record.Name] = &history{Stack: *record}
-	}
-
 	stacks := []api.Stack{}
-	for _, name := range slices.Sorted(maps.Keys(histories)) {
-		stack := s.forClient(histories[name].Stack.Stack)
-		p, _, _ := s.loadPolicy(ctx, name, store.ReadLocal) // one damaged policy must not hide all stacks
+	for _, record := range records {
+		stack := record.Stack
+		s.openLogs(stack.Rollout)
+		p, _, _ := s.loadPolicy(ctx, stack.Name, store.ReadLocal) // one damaged policy must not hide all stacks
 		stack.Policy = p.StackPolicy
 		stacks = append(stacks, stack)
 	}
@@ -154,7 +143,7 @@ func (s *Stacks) StackInspect(ctx context.Context, name string) (api.Stack, erro
 		return api.Stack{}, err
 	}
 
-	h, err := s.loadRecordOrLegacy(ctx, name)
+	h, err := s.loadRecord(ctx, name, store.ReadLocal)
 	if err != nil {
 		return api.Stack{}, err
 	}
@@ -164,7 +153,8 @@ func (s *Stacks) StackInspect(ctx context.Context, name string) (api.Stack, erro
 		s.WaitForTags(ctx, h.Rev)
 	}
 
-	stack := s.forClient(h.Stack.Stack)
+	stack := h.Stack.Stack
+	s.openLogs(stack.Rollout)
 	stack.ClosedPorts = s.closedPorts(ctx)
 	p, _, err := s.loadPolicy(ctx, name, store.ReadLocal)
 	stack.Policy = p.StackPolicy
@@ -213,14 +203,6 @@ func (s *Stacks) StackRemove(ctx context.Context, name string, forgetSite bool) 
 			return s.withJournal(ctx, txn, name, append(h.endedReleases(), newChange(ctx, "remove the stack"))...)
 		}
 
-		// An old client has recorded the location of the data in a config.
-		configs, err := s.loadLegacyConfigs(ctx, name, roleHome)
-		if err != nil {
-			return store.Txn{}, err
-		}
-		for _, config := range configs {
-			txn.Then = append(txn.Then, deleteConfigOps(config)...)
-		}
 		if txn, err = s.withoutPreview(ctx, txn, name); err != nil {
 			return store.Txn{}, err
 		}

@@ -17,7 +17,7 @@ import (
 // back a stack, with the services that run now (state), the ones that should run (target), and the steps between the two.
 
 // rolloutPlan is everything that the cluster's leader needs to roll out a release. The manager that accepts a deploy
-// stores the rolloutPlan, and a leader of another minictl version may read it, so the JSON keys must not change.
+// stores the rolloutPlan, so its JSON keys change only with a migration.
 type rolloutPlan struct {
 	Steps plan `json:"Plan"`
 	// EndedTasks holds the IDs of the tasks that had ended before the rollout. Their failures do not count against it.

@@ -150,7 +150,7 @@ func (s *clusterState) tasksOf(service *swarm.Service) []swarm.Task {
 // hasSpec reports whether the service that spec names exists, and has an equivalent spec.
 func (s *clusterState) hasSpec(spec swarm.ServiceSpec) bool {
 	current := s.service(spec.Name)
-	return current != nil && len(diff(s.withNetworkNames(current.Spec), spec)) == 0
+	return current != nil && len(s.changesTo(current, spec)) == 0
 }
 
 // hasApplied reports whether a step's service, which must exist, has the spec that the step asks for.

@@ -59,23 +59,9 @@ func (s *Stacks) loadRecord(ctx context.Context, name string, fresh bool) (*hist
 	return h, err
 }
 
-// loadRecordOrLegacy is like loadRecord, but falls back on the history that an old client has kept in configs.
-func (s *Stacks) loadRecordOrLegacy(ctx context.Context, name string) (*history, error) {
-	h, err := s.loadRecord(ctx, name, store.ReadLocal)
-	if err != nil || h.Rev != 0 {
-		return h, err
-	}
-
-	legacy, err := s.loadLegacyHistories(ctx, name)
-	if legacy[name] != nil {
-		h = legacy[name]
-	}
-	return h, err
-}
-
 // loadHistory reads a stack's whole history, including the specs of its releases.
 func (s *Stacks) loadHistory(ctx context.Context, name string) (*history, error) {
-	h, err := s.loadRecordOrLegacy(ctx, name)
+	h, err := s.loadRecord(ctx, name, store.ReadLocal)
 	if err != nil {
 		return nil, err
 	}
@@ -85,8 +71,7 @@ func (s *Stacks) loadHistory(ctx context.Context, name string) (*history, error)
 // loadSpecs reads the specs of a stack's releases into h.
 func (s *Stacks) loadSpecs(ctx context.Context, h *history) error {
 	if h.Rev == 0 {
-		// Either the stack is new, or its history was read from legacy configs and already has its specs.
-		return nil
+		return nil // the stack is new
 	}
 
 	pairs, _, err := s.store().Range(ctx, object.KeyRelease+h.Name+"/", store.ReadLocal)

@@ -95,7 +95,7 @@ func (s *Stacks) variablesRefusals(ctx context.Context, name string, req api.Sta
 	case err != nil || isRollbackRequest(req):
 		return nil, err
 	case req.VariablesVersion == nil && version != 0:
-		return []string{"the cluster stores its variables, and this client would ignore them: install a newer minictl on this machine"}, nil
+		return []string{"the cluster stores its variables, and the request lacks their VariablesVersion: use minictl deploy"}, nil
 	case req.VariablesVersion != nil && *req.VariablesVersion != version:
 		return []string{"its stored variables have changed since this command read them: repeat the command"}, nil
 	}

@@ -20,9 +20,9 @@ func TestReleaseNeedsThePresentVariables(t *testing.T) {
 		}
 		return strings.Join(refusals, "")
 	}
-	fromOldClient := api.StackDeploy{Spec: releaseOf(want("web"))}
-	fromNone := api.StackDeploy{Spec: fromOldClient.Spec, VariablesVersion: new(uint64(0))}
-	if got := refusal(fromOldClient) + refusal(fromNone); got != "" {
+	withoutVersion := api.StackDeploy{Spec: releaseOf(want("web"))}
+	fromNone := api.StackDeploy{Spec: withoutVersion.Spec, VariablesVersion: new(uint64(0))}
+	if got := refusal(withoutVersion) + refusal(fromNone); got != "" {
 		t.Errorf("without variables: %s", got)
 	}
 
@@ -31,7 +31,7 @@ func TestReleaseNeedsThePresentVariables(t *testing.T) {
 	if _, err := s.store().Txn(t.Context(), store.Txn{Then: []store.Op{put}}); err != nil {
 		t.Fatal(err)
 	}
-	wantParts(t, refusal(fromOldClient), "install a newer minictl")
+	wantParts(t, refusal(withoutVersion), "lacks their VariablesVersion")
 	wantParts(t, refusal(fromNone), "have changed")
 
 	stored, _ := s.StackVariables(t.Context(), "shop", false)

@@ -137,7 +137,7 @@ func (w *world) cluster() composefile.Cluster {
 	c := composefile.Cluster{Hosts: []string{"host1", "host2", "host3"}}
 	c.Stack = api.Stack{StackSite: w.site, Left: w.left, Releases: make([]api.Release, len(w.releases))}
 	for _, s := range w.services {
-		c.Services = append(c.Services, composefile.Deployed{Spec: s.Spec, Runs: len(w.running[s.Spec.Name]) > 0})
+		c.Services = append(c.Services, s.Spec)
 	}
 
 	tb := w.table()

@@ -31,9 +31,7 @@ func Remains(dataRoot, project string, filledAt FilledAt) (api.Remains, error) {
 		return api.Remains{}, err
 	}
 
-	r := engineOn(os.DirFS("/"), record.Of(project)).remains(project, record, filledAt)
-	r.Listens = new(Listens())
-	return r, nil
+	return engineOn(os.DirFS("/"), record.Of(project)).remains(project, record, filledAt), nil
 }
 
 // RunsAgain returns the projects that minictl adopt has moved, and of which Docker runs a container all the same.

@@ -26,41 +26,51 @@ func rules(restartUnhealthy string) func(*api.ReleaseService) {
 	}
 }
 
-func TestExistingStackGetsTheRulesOnce(t *testing.T) {
-	awaits := after("migrate", api.ConditionCompleted)
-	state := stackOf(swarm.TaskStateComplete, want("migrate", job), want("seed", noRestart, fromCompose))
-	state.store(want("web", fromCompose))
+func TestOrderOfUpdatesChangesNoContainer(t *testing.T) {
+	withoutOrder := func(s *api.ReleaseService) {
+		rules("5m0s")(s)
+		delete(s.Spec.Labels, api.LabelDefaultOrder)
+	}
+	awaits := after("seed", api.ConditionCompleted)
+	state := stackOf(swarm.TaskStateComplete, want("seed", noRestart, withoutOrder))
+	state.store(want("web", withoutOrder))
 	state.addTask("web", swarm.TaskStateRunning)
-	release := releaseOf(want("migrate", job), want("seed", noRestart, rules("5m0s")), want("web", awaits, rules("5m0s")))
+	release := releaseOf(want("seed", noRestart, rules("5m0s")), want("web", awaits, rules("5m0s")))
 
 	p := newPlan(state, release, nil)
 	web := p.step("web")
-	if web.Action != update || web.ReplacesContainers || web.isResponsible() || !slices.Equal(web.Reasons, []string{reasonGetsRules}) {
+	if web.Action != update || web.replacesReplicas() || !slices.Equal(web.Reasons, []string{"~ order of updates"}) {
 		t.Errorf("web's step is %+v", web)
 	}
-	if p.step("migrate").Action != keep || p.step("seed").Action != keep || !state.hasApplied(*p.step("seed")) {
+	if p.step("seed").Action != keep || !state.hasApplied(*p.step("seed")) {
 		t.Errorf("a one-shot service is touched: %+v", p.toAPI())
-	}
-	if notes := p.notesOnRules(state); len(notes) != 1 {
-		t.Errorf("the notes are %q", notes)
 	}
 
 	state.store(web.ReleaseService)
-	if p := newPlan(state, release, nil); p.hasChanges() || p.notesOnRules(state) != nil {
+	if p := newPlan(state, release, nil); p.hasChanges() {
 		t.Errorf("the second plan is %+v", p.toAPI())
+	}
+	if back, notRun := withOneShotsStopped(state, release); len(back.Services) != 1 || notRun != nil {
+		t.Errorf("a rollback touches the one-shot service: %+v", back)
 	}
 }
 
-func TestEarlierReleaseKeepsTheRules(t *testing.T) {
-	state := stackOf(swarm.TaskStateRunning, want("db", rules("5m0s")), want("web", rules("never"), imageOf("app:2")))
-	p := newPlan(state, releaseOf(want("db", fromCompose), want("web", fromCompose), want("gone", fromCompose)), nil)
+func TestMissingLabelsAreFilledIn(t *testing.T) {
+	mountsSocket := func(s *api.ReleaseService) {
+		s.Spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeBind, Source: "/run/docker.sock", Target: "/s"}}
+	}
+	web := want("web", rules("never"), mountsSocket)
+	web.Spec.TaskTemplate.ContainerSpec.Labels[api.LabelDockerSocket] = api.SocketOfDocker
+	state := stackOf(swarm.TaskStateRunning, web)
+	release := releaseOf(want("web", fromCompose, mountsSocket), want("new", fromCompose), want("job", fromCompose, job), want("plain"))
+	fillInLabels(state, release)
 
-	for name, label := range map[string]string{"db": "5m0s", "web": "never", "gone": "5m0s"} {
-		if got := p.step(name).Spec.Labels[api.LabelRestartUnhealthy]; got != label {
+	for name, label := range map[string]string{"web": "never", "new": "5m0s", "job": "", "plain": ""} {
+		if got := release.Service(name).Spec.Labels[api.LabelRestartUnhealthy]; got != label {
 			t.Errorf("%s has the label %q, want %q", name, got, label)
 		}
 	}
-	if p.step("db").Action != keep || len(p.step("web").Reasons) != 1 {
+	if p := newPlan(state, release, nil); p.step("web").Action != keep {
 		t.Errorf("the plan is %+v", p.toAPI())
 	}
 }
