@@ -33,14 +33,20 @@ func TestOrderOfUpdatesChangesNoContainer(t *testing.T) {
 	}
 	awaits := after("seed", api.ConditionCompleted)
 	state := stackOf(swarm.TaskStateComplete, want("seed", noRestart, withoutOrder))
-	state.store(want("web", withoutOrder))
+	env := func(variables ...string) func(*api.ReleaseService) {
+		return func(s *api.ReleaseService) { s.Spec.TaskTemplate.ContainerSpec.Env = variables }
+	}
+	state.store(want("web", withoutOrder, env("B=2", "A=1")))
 	state.addTask("web", swarm.TaskStateRunning)
-	release := releaseOf(want("seed", noRestart, rules("5m0s")), want("web", awaits, rules("5m0s")))
+	release := releaseOf(want("seed", noRestart, rules("5m0s")), want("web", awaits, rules("5m0s"), env("A=1", "B=2")))
 
 	p := newPlan(state, release, nil)
 	web := p.step("web")
 	if web.Action != update || web.replacesReplicas() || !slices.Equal(web.Reasons, []string{"~ order of updates"}) {
 		t.Errorf("web's step is %+v", web)
+	}
+	if got := web.Spec.TaskTemplate.ContainerSpec.Env; got[0] != "B=2" {
+		t.Errorf("the orchestrator would replace the replicas for %q", got)
 	}
 	if p.step("seed").Action != keep || !state.hasApplied(*p.step("seed")) {
 		t.Errorf("a one-shot service is touched: %+v", p.toAPI())

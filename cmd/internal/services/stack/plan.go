@@ -134,6 +134,9 @@ func (p plan) stepFor(state *clusterState, desired api.ReleaseService, recreate 
 		containerChanges := diff(state.containerSettings(current.Spec), state.containerSettings(desired.Spec))
 		st := step{Action: update, ReleaseService: desired, Reasons: changes, ReplacesContainers: len(containerChanges) > 0}
 		st.StartsStopped = startsStopped && !st.ReplacesContainers
+		if !st.ReplacesContainers && restartReason == "" {
+			st.Spec = withContainersOf(state.withNetworkNames(current.Spec), st.Spec)
+		}
 		return st
 	case restartReason != "":
 		return step{Action: restart, ReleaseService: desired, Reasons: []string{restartReason}}
@@ -146,6 +149,16 @@ func (p plan) stepFor(state *clusterState, desired api.ReleaseService, recreate 
 // containerSettings returns the part of a spec that the service's containers are created from.
 func (s *clusterState) containerSettings(spec swarm.ServiceSpec) swarm.ServiceSpec {
 	return s.withNetworkNames(swarm.ServiceSpec{TaskTemplate: spec.TaskTemplate, EndpointSpec: spec.EndpointSpec})
+}
+
+// withContainersOf returns desired with the equivalent settings of the containers that current has. diff ignores such things as the
+// order of variables, for which the orchestrator would replace the replicas.
+func withContainersOf(current, desired swarm.ServiceSpec) swarm.ServiceSpec {
+	placement := desired.TaskTemplate.Placement // diff ignores its platforms too, but they count
+	desired.TaskTemplate = current.TaskTemplate
+	desired.TaskTemplate.Placement = placement
+	desired.EndpointSpec = current.EndpointSpec
+	return desired
 }
 
 // restartReason says why a service needs new replicas even if its spec stays the same. It returns "" if it needs none.
