@@ -46,17 +46,8 @@ func TaggedAt(spec swarm.ServiceSpec, updated time.Time) time.Time {
 	return updated
 }
 
-// The roles of the configs in which the client of protocol 3 keeps a stack.
-const (
-	RoleRelease = "release" // gzipped JSON, with the specs at services[].spec
-	RoleLock    = "lock"    // exists while a deploy runs
-)
-
 // MaxRelease bounds a release's size when it is unpacked, in bytes.
 const MaxRelease = 64 << 20
-
-// LabelDeployNeeds on a lock holds DeployNeeds as JSON.
-const LabelDeployNeeds = "io.minictl.deploy.needs"
 
 // DeployNeeds lists the images and volumes that a deploy is about to use, and that no release or service names yet.
 type DeployNeeds struct {

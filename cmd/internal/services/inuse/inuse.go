@@ -12,7 +12,6 @@ package inuse
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -54,14 +53,6 @@ func loadState(ctx context.Context, st store.Store, fresh bool) (*state, error) 
 	}
 	for stack, claim := range claims {
 		s.deploys[stack] = claim.DeployNeeds
-	}
-
-	configs, err := object.Configs(ctx, st, fresh)
-	if err != nil {
-		return nil, err
-	}
-	for _, config := range configs {
-		s.addLegacyConfig(config.Spec)
 	}
 
 	if err := s.loadReleases(ctx, st, fresh); err != nil {
@@ -115,22 +106,6 @@ func (s *state) loadReleases(ctx context.Context, st store.Store, fresh bool) er
 		}
 	}
 	return nil
-}
-
-// addLegacyConfig adds a claim or a release that a client of protocol 3 has stored as a config. It ignores other configs.
-func (s *state) addLegacyConfig(config swarm.ConfigSpec) {
-	switch config.Labels[api.LabelDeploy] {
-	case api.RoleLock:
-		var reserved api.DeployNeeds
-		_ = json.Unmarshal([]byte(config.Labels[api.LabelDeployNeeds]), &reserved)
-		s.deploys[config.Labels[api.LabelStack]] = reserved
-
-	case api.RoleRelease:
-		// A release that cannot be decoded needs nothing, because nobody can roll back to it.
-		if release, err := object.Unpack[api.ReleaseSpec](config.Data); err == nil {
-			s.addRelease(release)
-		}
-	}
 }
 
 func (s *state) addRelease(release *api.ReleaseSpec) { s.specs = append(s.specs, specsOf(release)...) }

@@ -1,9 +1,6 @@
 package inuse
 
 import (
-	"bytes"
-	"compress/gzip"
-	"encoding/json"
 	"testing"
 
 	"github.com/moby/moby/api/types/mount"
@@ -26,20 +23,8 @@ func spec(name, ref string, volumes ...string) swarm.ServiceSpec {
 	return s
 }
 
-func config(role, needs string, data []byte) swarm.ConfigSpec {
-	labels := map[string]string{api.LabelStack: "shop", api.LabelDeploy: role, api.LabelDeployNeeds: needs}
-	return swarm.ConfigSpec{Annotations: swarm.Annotations{Labels: labels}, Data: data}
-}
-
 func example(t *testing.T) *state {
 	t.Helper()
-	var release bytes.Buffer
-	z := gzip.NewWriter(&release)
-	err := json.NewEncoder(z).Encode(map[string]any{"services": []any{map[string]any{"spec": spec("shop_old", "old:1", "released")}}})
-	if err != nil || z.Close() != nil {
-		t.Fatal(err)
-	}
-
 	s := &state{deploys: map[string]api.DeployNeeds{}, bindings: []*object.Binding{
 		{Replica: object.Replica{Service: "db"}, Volume: "former", Node: "a"},
 		{Replica: object.Replica{Service: "db"}, Volume: "arrived", Node: "b", ID: "1"},
@@ -48,9 +33,8 @@ func example(t *testing.T) *state {
 		{Replica: object.Replica{Service: "my_blog_db"}, Volume: "my_blog_data-3a6eb0", Node: "a"},
 	}}
 	s.addSpec("1", spec("db", "db:1", "data", "pg17{{.Task.Slot}}", "{{.Service.Name}}-{{.Node.Hostname}}", "job-{{.Task.ID}}"))
-	s.addLegacyConfig(config(api.RoleRelease, "", release.Bytes()))
-	s.addLegacyConfig(config(api.RoleRelease, "", []byte("damaged")))
-	s.addLegacyConfig(config(api.RoleLock, `{"images": ["built"], "volumes": ["reserved"]}`, nil))
+	s.addRelease(&api.ReleaseSpec{Services: []api.ReleaseService{{Spec: spec("shop_old", "old:1", "released")}}})
+	s.deploys["shop"] = api.DeployNeeds{Images: []string{"built"}, Volumes: []string{"reserved"}}
 	return s
 }
 
