@@ -38,7 +38,8 @@ func TestStackConfigsOf2bbf4e8(t *testing.T) {
 
 	got, notes := migrateRecords(t, convertStackConfigs, records)
 	keys := strings.Join(slices.Sorted(maps.Keys(got)), " ")
-	if keys != "config-data/shop_conf config/shop_conf stack-release/shop/9 stack/gone stack/newer stack/shop" || got["stack/newer"] != records["stack/newer"] {
+	if keys != "config-data/shop_conf config/shop_conf stack-release/shop/9 stack/gone stack/newer stack/shop" ||
+		got["stack/newer"] != records["stack/newer"] {
 		t.Errorf("the keys are %s", keys)
 	}
 	if !strings.Contains(notes, "Release 8 of stack shop is damaged") || strings.Count(notes, "\n") != 4 {
