@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/cmd/internal/host/config"
 )
 
@@ -54,6 +55,7 @@ as a reboot would, and exits.`,
   minictl daemon --cleanup --purge`,
 		Args: cobra.NoArgs,
 
+		Annotations:           map[string]string{console.TakesArguments: ""},
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := refuseClientFlags(cmd.Root().Flags()); err != nil {

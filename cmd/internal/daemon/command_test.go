@@ -7,8 +7,19 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/cmd/internal/host/config"
 )
+
+// The client makes a group print its help instead of running.
+func TestCommandsWithSubcommandsAreNoGroups(t *testing.T) {
+	daemon := Command("1.0.0")
+	for _, cmd := range append(daemon.Commands(), daemon) {
+		if console.IsGroup(cmd) {
+			t.Errorf("%s would only print its help", cmd.CommandPath())
+		}
+	}
+}
 
 // What the command line said is said again whenever the file is read again, values that are lists and maps included.
 func TestRepeat(t *testing.T) {

@@ -52,6 +52,7 @@ A host that has missed its cluster's switch needs the command only on itself.`,
   minictl daemon switch --yes --without host3`,
 		Args: cobra.NoArgs,
 
+		Annotations:           map[string]string{console.TakesArguments: ""},
 		DisableFlagsInUseLine: true,
 		RunE:                  s.withConfig(s.run),
 	}
