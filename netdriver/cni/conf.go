@@ -84,8 +84,6 @@ func parse(options map[string]string) (conf, error) {
 	}
 
 	c.spans = slices.ContainsFunc(c.list.Plugins, func(p *libcni.PluginConfig) bool { return slices.Contains(spanning(), p.Network.Type) })
-	// Resolve always sets optionMultiAttach. This default lets containers start on networks stored without the option.
-	c.multiAttach = !c.spans
 	for option, to := range map[string]*bool{optionClusterNames: &c.spans, optionMultiAttach: &c.multiAttach} {
 		if asked, ok := options[option]; ok {
 			if *to, err = strconv.ParseBool(asked); err != nil {

@@ -52,7 +52,6 @@ func TestShortID(t *testing.T) {
 	h.leave(t, n, next)
 	h.calls(t)
 
-	delete(n.Options, optionMultiAttach) // as a release stored it
 	h.join(t, n, testEndpoint(4, "eth2"), s)
 	h.leave(t, n, old)
 	calls := h.calls(t)

@@ -120,10 +120,10 @@ func (w *world) wrongClock(ctx context.Context, a accident) error {
 }
 
 // finding is a problem in a host's status, or in its doctor's report.
-type finding struct{ Kind, Severity, Cause string }
+type finding struct{ Code, Severity, Cause string }
 
 func hasError(findings []finding, kind string) bool {
-	return slices.ContainsFunc(findings, func(f finding) bool { return f.Kind == kind && f.Severity != "note" })
+	return slices.ContainsFunc(findings, func(f finding) bool { return f.Code == kind && f.Severity != "note" })
 }
 
 // awaitFinding waits until a host's status has a problem of that kind, or has none.

@@ -99,7 +99,7 @@ func TestDoctorVerdict(t *testing.T) {
 
 	createReplicas(t, manager, "--name web --constraint node.hostname==nowhere", "httpd -f")
 	says(manager, "doctor", 2, `\n\nService web lacks replicas\.\nService web has 0 of 1 replica: .*\nType:\n\n    minictl service ps --no-trunc web\n$`)
-	says(manager, "doctor --json", 2, `"Kind": "replica-missing"`)
+	says(manager, "doctor --json", 2, `"Code": "replica-missing"`)
 	says(manager, "doctor app db", 1, `from app to db +ok.*\n\nThese checks have passed, but the cluster has a problem\. Service web has 0 of 1`)
 	for _, h := range []*lab.Host{worker, witness} {
 		says(h, "doctor", 1, `\n\nThe manager host1 knows of a problem .*\nType on host1:\n\n    minictl doctor\n$`)

@@ -1,8 +1,11 @@
 package daemon
 
 import (
+	"context"
 	"path/filepath"
 
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/migrate"
 	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/cmd/internal/transfer/backup"
 	"github.com/minictl/minictl/cmd/internal/transfer/backup/site"
@@ -20,6 +23,9 @@ func (d *daemon) newBackups() *backup.Backups {
 		Copies:  d.snapshotCoordinator,
 		Images:  d.images,
 		Explain: d.host.Quorum.Explain,
+		Migrate: func(ctx context.Context, pairs []store.Pair, sealer backup.Sealer, notify func(string)) ([]store.Pair, error) {
+			return migrate.Pairs(ctx, pairs, sealer, notify)
+		},
 		Site: &site.Site{
 			Store:    st,
 			Kinds:    storedKinds(nil, nil),

@@ -13,7 +13,7 @@ import (
 func TestLeaseHost(t *testing.T) {
 	hosts, ov := hosttest.NewCluster(t, 1)
 	h, ctr := hosts[0], hosts[0].AddContainer(t, "web")
-	ep := state.Endpoint{ID: "e1", NetworkID: ov, Driver: netdriver.TypeOverlay, Key: "ov", Address: netip.MustParsePrefix("10.0.0.2/26")}
+	ep := state.Endpoint{ID: "e1", NetworkID: ov, Driver: netdriver.TypeOverlay, Global: true, Key: "ov", Address: netip.MustParsePrefix("10.0.0.2/26")}
 	ctr.Edit(func(s *state.Status) { s.Endpoints = []state.Endpoint{ep} })
 	host := h.LeaseHost()
 

@@ -29,6 +29,10 @@ type hostMigration struct {
 func hostMigrations() []hostMigration {
 	return []hostMigration{
 		{"Docker's socket", storeDockerSockets},
+		{"mark the endpoints on overlays", markGlobalEndpoints},
+		{"store multi-attach in CNI networks", addMultiAttach},
+		{"apply the rules in DOCKER-USER", announceDockerUser},
+		{"excuse no second server", announceSecondServers},
 	}
 }
 

@@ -43,6 +43,7 @@ func storeMigrations() []storeMigration {
 		{"hashed names of secrets", renameHashedSecrets},
 		{"logs of failed deploys", protectFailureLogs},
 		{"file modes of builds", announceNormalModes},
+		{"back up everything", announceFullBackups},
 	}
 }
 

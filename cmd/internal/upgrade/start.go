@@ -98,7 +98,7 @@ func (s *Switch) MigrateFiles(ctx context.Context, db *state.DB, cfg config.Conf
 // leavePreviousRelease keeps earlier daemons off the host's data, and deletes their programs. After a failure, the next start
 // tries again.
 func (s *Switch) leavePreviousRelease() {
-	if err := errors.Join(s.state.RaiseVersion(), s.host.removeOtherPrograms()); err != nil {
+	if err := errors.Join(migrate.Commit(s.host.DataRoot, s.state), s.host.removeOtherPrograms()); err != nil {
 		s.log.Warn("cannot tidy up after the previous release", "err", err)
 	}
 }

@@ -178,7 +178,7 @@ func TestLeaveStopsAtOnce(t *testing.T) {
 		ctr := h.AddContainer(t, fmt.Sprint("web", i))
 		ctr.Edit(func(s *state.Status) {
 			s.State = mobycontainer.StateRunning
-			s.Endpoints = []state.Endpoint{{ID: state.NewID(), NetworkID: "n", Driver: netdriver.TypeOverlay, Key: "k"}}
+			s.Endpoints = []state.Endpoint{{ID: state.NewID(), NetworkID: "n", Driver: netdriver.TypeOverlay, Global: true, Key: "k"}}
 		})
 		gone = append(gone, ctr.SetTask(nil))
 		ctr.Spec().Config.StopTimeout = &hour

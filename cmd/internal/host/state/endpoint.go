@@ -51,9 +51,8 @@ type Endpoint struct {
 	Connecting bool `json:"connecting,omitempty"`
 }
 
-// OnCluster reports whether the endpoint's network is the cluster's, not this host's alone. Older records of overlays do
-// not say so.
-func (e *Endpoint) OnCluster() bool { return e.Global || e.Driver == "overlay" }
+// OnCluster reports whether the endpoint's network is the cluster's, not this host's alone.
+func (e *Endpoint) OnCluster() bool { return e.Global }
 
 // IsImplicit reports whether the container has the endpoint without having asked for its network: see OnGateway and Routed.
 func (e *Endpoint) IsImplicit() bool { return e.Key == "" }

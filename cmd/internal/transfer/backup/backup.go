@@ -53,6 +53,8 @@ type Config struct {
 	Copies  *snapshot.Coordinator
 	Images  Images
 	Site    *site.Site
+	// Migrate returns a backup's records in today's form. notify gets a sentence for each change that users will notice.
+	Migrate func(ctx context.Context, pairs []store.Pair, sealer Sealer, notify func(change string)) ([]store.Pair, error)
 	// Explain turns an error of the store into an error for the user.
 	Explain func(action string, err error) error
 }

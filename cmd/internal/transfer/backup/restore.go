@@ -3,7 +3,6 @@ package backup
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -13,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/transfer/backup/history"
@@ -27,7 +27,8 @@ import (
 type restorer struct {
 	*job
 	chosen   history.Backup
-	manifest site.Manifest
+	saved    *site.Saved
+	manifest *site.Manifest // saved, in today's form; only the restore of a whole backup needs it
 }
 
 // restore plans a restore, and carries it out unless the job asks only for the plan.
@@ -68,23 +69,42 @@ func (r *restorer) dump(ctx context.Context, file string, w io.Writer) error {
 	return err
 }
 
-func (r *restorer) readManifest(ctx context.Context) error {
+func (r *restorer) readManifest(ctx context.Context) (err error) {
 	var encoded bytes.Buffer
 	if err := r.dump(ctx, history.ManifestFile, &encoded); err != nil {
 		return err
 	}
-	err := json.Unmarshal(encoded.Bytes(), &r.manifest)
-	if r.manifest.Format > site.Format {
-		return errors.New("a later release has written it: upgrade minictl")
-	}
+	r.saved, err = site.Decode(encoded.Bytes())
 	return err
+}
+
+// migrate sets r.manifest, and returns what the user will notice of the migrations.
+func (r *restorer) migrate(ctx context.Context) (changes []string, err error) {
+	notify := func(change string) { changes = append(changes, "The backup is of an earlier release. "+change) }
+	r.manifest, err = r.saved.Migrated(ctx, r.cfg.Site.Kinds, func(ctx context.Context, pairs []store.Pair) ([]store.Pair, error) {
+		return r.cfg.Migrate(ctx, pairs, restoreSealer{Sealer: r.cfg.Sealer, saved: r.saved}, notify)
+	})
+	return changes, err
+}
+
+// restoreSealer seals with this cluster's key. It opens the backup's values too, whose keys the cluster gets only during the restore.
+type restoreSealer struct {
+	Sealer
+	saved *site.Saved
+}
+
+func (s restoreSealer) Open(sealed []byte) ([]byte, error) {
+	if plain, err := s.saved.Open(sealed); err == nil {
+		return plain, nil
+	}
+	return s.Sealer.Open(sealed)
 }
 
 func (r *restorer) restoreVolume(ctx context.Context) error {
 	name := r.Restore.Volume
 	var hosts []string
 	var matches []snapshot.Exported
-	for _, saved := range r.manifest.Copies {
+	for _, saved := range r.saved.Copies {
 		if !slices.Contains(saved.Names(), name) {
 			continue
 		}
@@ -109,6 +129,10 @@ func (r *restorer) restoreVolume(ctx context.Context) error {
 }
 
 func (r *restorer) restoreSite(ctx context.Context) error {
+	changes, err := r.migrate(ctx)
+	if err != nil {
+		return fmt.Errorf("convert backup %s for this release: %w", r.chosen.ID, err)
+	}
 	for _, name := range r.Restore.Skip {
 		if err := r.manifest.Skip(name); err != nil {
 			return err
@@ -121,7 +145,7 @@ func (r *restorer) restoreSite(ctx context.Context) error {
 	if err != nil {
 		return r.cfg.Explain("read the cluster's state", err)
 	}
-	plan, err := site.NewPlan(&r.manifest, present, r.choices())
+	plan, err := site.NewPlan(r.manifest, present, r.choices())
 	if err != nil {
 		return err
 	}
@@ -130,6 +154,7 @@ func (r *restorer) restoreSite(ctx context.Context) error {
 	}
 	policy, note := r.choosePolicy()
 	r.result.Plan = plan.Summary
+	r.result.Plan.Notes = append(r.result.Plan.Notes, changes...)
 	if note != "" && !plan.Choices.Rehearsal {
 		r.result.Plan.Notes = append(r.result.Plan.Notes, note)
 	}

@@ -39,7 +39,7 @@ func runs(ctr *inventory.Container, ip string) {
 	ctr.Update(func(s *state.Status) {
 		s.State, s.SandboxPath = mobycontainer.StateRunning, "/run/netns/"+ctr.ID[:12]
 		s.Endpoints = []state.Endpoint{
-			{ID: "e" + ctr.ID, NetworkID: "n1", NetworkName: "shop", Key: "shop", Driver: "overlay", Address: netip.MustParsePrefix(ip + "/24"), Names: []string{name}},
+			{ID: "e" + ctr.ID, NetworkID: "n1", NetworkName: "shop", Key: "shop", Driver: "overlay", Global: true, Address: netip.MustParsePrefix(ip + "/24"), Names: []string{name}},
 			{ID: "g" + ctr.ID, NetworkID: "gw", Driver: "bridge", Address: netip.MustParsePrefix("172.18.0.2/16")},
 		}
 	})

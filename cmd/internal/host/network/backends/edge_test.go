@@ -18,7 +18,7 @@ func TestServesTheProxiesWithoutNames(t *testing.T) {
 	runs(ctr, "10.0.0.5")
 	ctr.Update(func(s *state.Status) {
 		s.Endpoints = append(s.Endpoints, state.Endpoint{
-			ID: "on edge", NetworkID: "edge", Driver: "overlay", Edge: true, Address: netip.MustParsePrefix("10.9.0.5/20"),
+			ID: "on edge", NetworkID: "edge", Driver: "overlay", Global: true, Edge: true, Address: netip.MustParsePrefix("10.9.0.5/20"),
 		})
 	})
 

@@ -190,7 +190,7 @@ func TestSpreadPorts(t *testing.T) {
 	ctr.Edit(func(s *state.Status) {
 		s.State = mobycontainer.StateRunning
 		s.Endpoints = []state.Endpoint{
-			{Driver: netdriver.TypeOverlay, Address: netip.MustParsePrefix("10.9.0.2/24")},
+			{Driver: netdriver.TypeOverlay, Global: true, Address: netip.MustParsePrefix("10.9.0.2/24")},
 			{Driver: netdriver.TypeBridge, Default: true, Address: netip.MustParsePrefix("172.18.0.2/16")},
 		}
 	})

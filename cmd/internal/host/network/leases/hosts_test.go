@@ -347,7 +347,7 @@ func (h *host) run(ctx context.Context, network, name string) (netip.Addr, error
 	defer b.op.Unlock()
 
 	h.put(b)
-	ep := state.Endpoint{ID: state.NewID(), NetworkID: network, Driver: netdriver.TypeOverlay}
+	ep := state.Endpoint{ID: state.NewID(), NetworkID: network, Driver: netdriver.TypeOverlay, Global: true}
 	p, err := h.Take(ctx, n, ipam.Pools(n.Subnets)[0], netip.Addr{}, User{Container: b.id(), Name: name, Endpoint: ep.ID})
 	if err != nil {
 		h.forget(b)
@@ -441,7 +441,7 @@ func (h *host) startLocked(ctx context.Context, networkID string, b *fakeContain
 		return
 	}
 
-	ep := state.Endpoint{ID: state.NewID(), NetworkID: networkID, Driver: netdriver.TypeOverlay}
+	ep := state.Endpoint{ID: state.NewID(), NetworkID: networkID, Driver: netdriver.TypeOverlay, Global: true}
 	p, err := h.Take(ctx, n, ipam.Pools(n.Subnets)[0], container.StaticAddress(set, false), User{Container: b.id(), Name: b.Spec.Name, Endpoint: ep.ID, Static: true})
 	if err != nil {
 		return

@@ -80,7 +80,7 @@ func TestRecoveryPendingReserves(t *testing.T) {
 	addrs := slices.SortedFunc(maps.Keys(first), netip.Addr.Compare)
 	own, others := addrs[0], addrs[1]
 	h.put(&fakeContainer{Container: state.Container{Spec: container.Spec{ID: state.NewID(), Name: "own"}, Status: state.Status{Endpoints: []state.Endpoint{
-		{ID: state.NewID(), NetworkID: n.ID, Driver: netdriver.TypeOverlay, Address: netip.PrefixFrom(own, 24)},
+		{ID: state.NewID(), NetworkID: n.ID, Driver: netdriver.TypeOverlay, Global: true, Address: netip.PrefixFrom(own, 24)},
 	}}}})
 
 	h.fake.records = []cluster.Owned{{Record: cluster.Record{ID: state.NewID(), Network: n.ID, Address: others, PrefixLen: 24}}}

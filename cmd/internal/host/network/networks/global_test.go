@@ -174,7 +174,7 @@ func TestPruneLeavesWhatIsUsedHere(t *testing.T) {
 	l.Refuse = catalog.KeyNetwork + n.ID
 	ctr := h.AddContainer(t, "web")
 	ctr.Edit(func(s *state.Status) {
-		s.Endpoints = []state.Endpoint{{ID: state.NewID(), NetworkID: n.ID, Driver: netdriver.TypeOverlay, Key: "k"}}
+		s.Endpoints = []state.Endpoint{{ID: state.NewID(), NetworkID: n.ID, Driver: netdriver.TypeOverlay, Global: true, Key: "k"}}
 	})
 	if r, err := h.Networks.NetworkPrune(t.Context(), api.Filters{}); err != nil || len(r.NetworksDeleted) > 0 {
 		t.Errorf("removed %v, %v", r.NetworksDeleted, err)

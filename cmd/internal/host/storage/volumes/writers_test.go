@@ -3,11 +3,16 @@ package volumes
 import (
 	"context"
 	"errors"
+	"fmt"
+	"log/slog"
+	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	mobycontainer "github.com/moby/moby/api/types/container"
 	mobyvolume "github.com/moby/moby/api/types/volume"
@@ -164,25 +169,35 @@ func TestDeviceIsRecognised(t *testing.T) {
 	want("mounted again", false, true)
 }
 
-func TestSharingOutlastsUpgradeAndReboot(t *testing.T) {
-	service := func(name, task string) *container.Spec {
-		s := replica(name, task, "/srv/queue")
-		s.Config.Cmd = []string{"worker"}
-		return s
+func TestFindSecondServers(t *testing.T) {
+	const idlePid = math.MaxInt32 // no process has it, or the one below
+	service := func(name, source string, pid int) state.Container {
+		c := state.Container{Spec: *replica(name, "t", source)}
+		c.Spec.Config.Cmd = []string{"worker"}
+		if pid != 0 {
+			c.Status.Status = container.Status{State: mobycontainer.StateRunning, Pid: pid, StartedAt: time.Now().Add(-time.Hour)}
+		}
+		return c
 	}
-	interrupted := state.Status{Status: container.Status{Interrupted: true}}
-	v := open(t, t.TempDir())
-	must(t, v.Restore([]state.Container{{Spec: *service("a", "old"), Status: interrupted}, {Spec: *service("b", "old"), Status: interrupted}}))
+	cfg := Config{Log: slog.New(slog.DiscardHandler), State: open(t, t.TempDir()).table.db, Dir: t.TempDir()}
+	cfg.Processes = func(pid int) []process.Process {
+		if pid == idlePid {
+			return []process.Process{{}}
+		}
+		return []process.Process{{Written: []string{"/d/jobs"}}}
+	}
 
-	v = restart(t, v)
-	v.Runs.processRoot = func(int) string { return t.TempDir() }
-	v.Runs.processes = func(int) []process.Process { return []process.Process{{Written: []string{"/d/jobs"}}} }
-	for _, name := range []string{"b", "a"} {
-		must(t, admit(v, service(name, "new"), volume.MountRequirements{}))
-		v.Runs.Started(service(name, "new"), 1)
+	found, err := FindSecondServers(cfg, []state.Container{
+		service("idle", "/srv/queue", idlePid), service("server", "/srv/queue", idlePid-1),
+		service("reader1", "/srv/media", idlePid), service("reader2", "/srv/media", idlePid),
+		service("running", "/srv/other", idlePid), service("stopped", "/srv/other", 0),
+	})
+	var got []string
+	for _, second := range found {
+		got = append(got, fmt.Sprint(second.Pair[0].Name, " ", second.Pair[1].Name, " ", second.Source, " ", second.IsCertain))
 	}
-	if err := admit(v, service("c", "new"), volume.MountRequirements{}); !busy(err) {
-		t.Errorf("a service from after the upgrade: %v", err)
+	if want := []string{"idle.1.t server.1.t /srv/queue true", "running.1.t stopped.1.t /srv/other false"}; !slices.Equal(got, want) || err != nil {
+		t.Errorf("got %q, %v", got, err)
 	}
 }
 

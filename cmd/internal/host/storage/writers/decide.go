@@ -138,3 +138,9 @@ func advice(newcomer, holder *Container) string {
 	}
 	return fmt.Sprintf("%s; to run both, set the container label %s=true", remedy, api.LabelSharedData)
 }
+
+// SharedWithoutConsent returns a mount of a with data that b can write to as well, unless one of them has the label of consent.
+func SharedWithoutConsent(a, b *Container) (Mount, bool) {
+	shared, sharesData := a.sharedMount(b)
+	return shared, sharesData && !a.consents() && !b.consents()
+}

@@ -66,12 +66,14 @@ func (t *tracer) checkTrials(ctx context.Context, facts doctor.Facts) {
 	var tried []string
 	var findings []api.Finding
 	for i, h := range hosts {
-		if errs[i] != nil {
+		switch {
+		case errdefs.IsNotImplemented(errs[i]): // it runs no containers; see serveTrial
+		case errs[i] != nil:
 			t.skip(api.StepTrial, fmt.Sprintf("ask %s: %v", h.Name, errs[i]))
-			continue
+		default:
+			tried = append(tried, h.Name)
+			findings = append(findings, trials[i].Findings(h.Name)...)
 		}
-		tried = append(tried, h.Name)
-		findings = append(findings, trials[i].Findings(h.Name)...)
 	}
 
 	if len(tried) > 0 {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cluster/data/format"
 	"github.com/minictl/minictl/cluster/data/keyring"
 	"github.com/minictl/minictl/cluster/data/keyspace"
 	"github.com/minictl/minictl/cluster/data/kinds"
@@ -28,14 +29,17 @@ import (
 	"github.com/minictl/minictl/runtime/volume"
 )
 
-// Format is the version of a Manifest.
-const Format = 1
+// Format is the version of a Manifest. Version 2 adds StoreFormat, without which a release would misread a later one's records.
+const Format = 2
 
 // Manifest is a backup's file cluster.json: the cluster's state, and an index of the backup's other files.
 type Manifest struct {
 	Format    int    `json:"format"`
 	Encrypted bool   `json:"encrypted,omitempty"`
 	Hosts     []Host `json:"hosts"`
+
+	// StoreFormat says which migrations the services, bindings and records have had. It is zero in version 1.
+	StoreFormat format.Record `json:"storeFormat"`
 
 	Services []*object.Service `json:"services"` // in the order of their creation, with networks by name
 	// Finished names the services that had run to their end, such as migrations.
@@ -113,22 +117,9 @@ func (s *Site) Capture(ctx context.Context) (*Manifest, error) {
 		})
 	}
 
-	m.Records = slices.Concat(ofKind(present.Records, keyspace.NetworkPrefix), ofKind(present.Records, keyspace.PerHostNetworkPrefix))
-	for _, kind := range s.Kinds {
-		hasOwnField := kind.Key == object.KeyService || kind.Key == object.KeyBinding
-		if kind.Backup == kinds.Saved && !hasOwnField {
-			m.Records = append(m.Records, ofKind(present.Records, kind.Key)...)
-		}
-	}
-	if m.Bindings, err = decodeAll[object.Binding](present.Records, object.KeyBinding); err != nil {
+	if err := m.setRecords(present.Records, s.Kinds); err != nil {
 		return nil, err
 	}
-	if m.Services, err = decodeAll[object.Service](present.Records, object.KeyService); err != nil {
-		return nil, err
-	}
-	slices.SortFunc(m.Services, func(a, b *object.Service) int {
-		return cmp.Or(cmp.Compare(a.Serial, b.Serial), a.Created.Compare(b.Created))
-	})
 	m.dropPreviews()
 
 	tasks, err := object.Tasks(ctx, s.Store, store.ReadFromLeader)
@@ -141,6 +132,33 @@ func (s *Site) Capture(ctx context.Context) (*Manifest, error) {
 		}
 	}
 	return m, s.Networks.ServiceNetworks(ctx, m.nameNetworks)
+}
+
+// setRecords takes what belongs in a backup from all records of a store.
+func (m *Manifest) setRecords(all []Record, table kinds.Table) (err error) {
+	for _, record := range ofKind(all, keyspace.Format) {
+		if err := json.Unmarshal(record.Value, &m.StoreFormat); err != nil {
+			return fmt.Errorf("read %s: %w", record.Key, err)
+		}
+	}
+
+	m.Records = slices.Concat(ofKind(all, keyspace.NetworkPrefix), ofKind(all, keyspace.PerHostNetworkPrefix))
+	for _, kind := range table {
+		hasOwnField := kind.Key == object.KeyService || kind.Key == object.KeyBinding
+		if kind.Backup == kinds.Saved && !hasOwnField {
+			m.Records = append(m.Records, ofKind(all, kind.Key)...)
+		}
+	}
+	if m.Bindings, err = decodeAll[object.Binding](all, object.KeyBinding); err != nil {
+		return err
+	}
+	if m.Services, err = decodeAll[object.Service](all, object.KeyService); err != nil {
+		return err
+	}
+	slices.SortFunc(m.Services, func(a, b *object.Service) int {
+		return cmp.Or(cmp.Compare(a.Serial, b.Serial), a.Created.Compare(b.Created))
+	})
+	return nil
 }
 
 // nameNetworks makes the services refer to networks by name. The new cluster may have its own network of that name, such as host.
@@ -198,10 +216,15 @@ func (s *Site) ReadPresent(ctx context.Context) (Present, error) {
 	}
 	present := Present{View: view, Kinds: s.Kinds, Encrypted: s.Views.Cluster.Self().Tunnel.Encrypted}
 	pairs, _, err := s.Store.Range(ctx, "", store.ReadFromLeader)
-	for _, pair := range pairs {
-		present.Records = append(present.Records, Record{Key: pair.Key, Value: pair.Value})
-	}
+	present.Records = recordsOf(pairs)
 	return present, err
+}
+
+func recordsOf(pairs []store.Pair) (records []Record) {
+	for _, pair := range pairs {
+		records = append(records, Record{Key: pair.Key, Value: pair.Value})
+	}
+	return records
 }
 
 // Releases returns the kept releases of all stacks, sorted by number. It skips damaged releases, which no rollback can

@@ -1,0 +1,52 @@
+package migrate
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	bolt "go.etcd.io/bbolt"
+
+	"github.com/minictl/minictl/cmd/internal/host/state"
+)
+
+// rawFields is a JSON object whose fields stay as they are, unless a migration replaces them.
+type rawFields map[string]json.RawMessage
+
+// editRecords calls edit for each record in a bucket of state.db, and stores those that edit reports as changed.
+func editRecords(db *state.DB, bucket state.Bucket, edit func(record rawFields) (isChanged bool)) error {
+	changed := map[string]rawFields{}
+	err := db.EachKey(bucket, func(id string, value []byte) error {
+		var record rawFields
+		err := json.Unmarshal(value, &record)
+		if err == nil && edit(record) {
+			changed[id] = record
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+
+	for id, record := range changed {
+		if err := db.Put(bucket, id, record); err != nil {
+			return fmt.Errorf("write %s %s: %w", bucket, id, err)
+		}
+	}
+	return nil
+}
+
+// Commit follows [Files] once the upgrade cannot go back. It keeps earlier releases off the host's data, and removes what only they read.
+func Commit(root string, db *state.DB) error {
+	if err := db.RaiseVersion(); err != nil {
+		return err
+	}
+	if err := os.Remove(filepath.Join(root, excusedMountsFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	// With this key, 0.4.0 applied the rules in DOCKER-USER.
+	return db.Update(func(tx *bolt.Tx) error { return tx.Bucket([]byte("meta")).Delete([]byte("docker-user")) })
+}
