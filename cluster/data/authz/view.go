@@ -13,8 +13,6 @@ import (
 
 // Sealer encrypts secrets for one worker.
 type Sealer interface {
-	// Seal encrypts plain with the worker's own key.
-	Seal(plain []byte) ([]byte, error)
 	// Reseal re-encrypts for the worker a secret that the cluster's key has encrypted. It fails at once if this host
 	// lacks the cluster's key.
 	Reseal(sealed []byte) ([]byte, error)
@@ -30,7 +28,7 @@ type View struct {
 	state  []store.Pair
 
 	filters       []*cachedFilter // one for each rule that has a Filter
-	runningFilter *cachedFilter   // Seal and Reseal cache their results in it
+	runningFilter *cachedFilter   // Reseal caches its results in it
 }
 
 // cachedFilter is a Rule with the last result of its Filter.
@@ -125,15 +123,8 @@ func (v *View) Range(key string) []store.Pair {
 	return rest[:sort.Search(len(rest), func(i int) bool { return !matches(rest[i]) })]
 }
 
-// Seal encrypts plain for the worker. If that fails, the caller leaves it out.
-func (v *View) Seal(plain []byte) (sealed []byte, ok bool) { return v.seal(plain, v.sealer.Seal) }
-
-// Reseal is like Seal, for a secret that is already encrypted with the cluster's key.
-func (v *View) Reseal(sealed []byte) (resealed []byte, ok bool) {
-	return v.seal(sealed, v.sealer.Reseal)
-}
-
-func (v *View) seal(in []byte, encrypt func([]byte) ([]byte, error)) ([]byte, bool) {
+// Reseal encrypts for the worker a secret that is encrypted with the cluster's key. If that fails, the caller leaves it out.
+func (v *View) Reseal(in []byte) (resealed []byte, ok bool) {
 	if out, ok := v.runningFilter.sealed[string(in)]; ok {
 		return out, true
 	}
@@ -141,7 +132,7 @@ func (v *View) seal(in []byte, encrypt func([]byte) ([]byte, error)) ([]byte, bo
 	out, ok := v.runningFilter.sealedBefore[string(in)]
 	if !ok {
 		var err error
-		if out, err = encrypt(in); err != nil {
+		if out, err = v.sealer.Reseal(in); err != nil {
 			v.runningFilter.incomplete = true
 			return nil, false
 		}

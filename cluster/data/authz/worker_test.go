@@ -149,8 +149,6 @@ type countingSealer struct {
 	broken bool
 }
 
-func (s *countingSealer) Seal(b []byte) ([]byte, error) { return s.Reseal(b) }
-
 func (s *countingSealer) Reseal(b []byte) ([]byte, error) {
 	if s.broken {
 		return nil, errors.New("no key yet")

@@ -67,7 +67,6 @@ const (
 	BindingPrefix = "task-binding/" // which host's instance of a volume a replica runs on
 	HoldPrefix    = "task-hold/"    // an order to keep replicas off one instance of a volume
 	StoragePrefix = "task-storage/" // + node ID: the host's volumes and their snapshots
-	VolumesPrefix = "task-volumes/" // + node ID: only the names of the host's volumes
 	PortsPrefix   = "task-ports/"   // + node ID: the services' ports that the host could not open
 )
 

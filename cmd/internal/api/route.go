@@ -8,9 +8,6 @@ import (
 // LabelRoutes on a service lists its routes, separated by white space. Changing it replaces no replica.
 const LabelRoutes = "io.minictl.routes"
 
-// LabelRestrictedRoutes stands for LabelRoutes in a stored service that has a route with auth or allow. Clients never see it.
-const LabelRestrictedRoutes = LabelRoutes + "-restricted"
-
 // LabelEdge on a node says whether it answers on ports 80 and 443. With "false" it does not, and gets no private key.
 const LabelEdge = "io.minictl.edge"
 

@@ -44,6 +44,13 @@ func storeMigrations() []storeMigration {
 		{"logs of failed deploys", protectFailureLogs},
 		{"file modes of builds", announceNormalModes},
 		{"back up everything", announceFullBackups},
+		{"marks of services", deleteServiceMarks},
+		{"restricted routes", revealRestrictedRoutes},
+		{"reports of volumes' names", convertVolumeReports},
+		{"plain registry credentials", sealCredentials},
+		{"serials of services", numberServices},
+		{"platforms of previous specs", recordPreviousPlatforms},
+		{"codes of waiting tasks", addWaitCodes},
 	}
 }
 

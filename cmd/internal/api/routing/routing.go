@@ -67,9 +67,6 @@ func namesIn(spec swarm.ServiceSpec, namesOf func(api.Route) []string) (names []
 
 // Check refuses routes that are invalid, or that no request could follow to this service.
 func Check(spec swarm.ServiceSpec) error {
-	if _, exists := spec.Labels[api.LabelRestrictedRoutes]; exists {
-		return fmt.Errorf("the label %s is reserved: write routes in %s", api.LabelRestrictedRoutes, api.LabelRoutes)
-	}
 	routes, err := api.Routes(spec.Labels)
 	if err != nil || len(routes) == 0 {
 		return err

@@ -50,8 +50,8 @@ func (c config) acmeSpec(name string) certSpec {
 	return spec
 }
 
-// accountID returns a short hash of the settings that concern the ACME server and the account there. Without options,
-// it is the hash that earlier releases have stored, so an upgrade resets no backoff.
+// accountID returns a short hash of the settings that concern the ACME server and the account there. It is stored, so
+// changing its form resets all backoffs.
 func (c config) accountID() string {
 	text := fmt.Appendf(nil, "%q %q %q", Directory(c.settings), c.settings.ACMEEmail, c.settings.ACMECA)
 	if c.options.EABKeyID != "" {

@@ -43,7 +43,7 @@ func addressesOf(n node.Node, labels map[string]string, outbound []netip.Addr) (
 	if !isLabelled {
 		return guessAddresses(n, outbound), false
 	}
-	addrs, _ = api.ParsePublicAddresses(text) // only an earlier release can have stored an invalid label, which then names none
+	addrs, _ = api.ParsePublicAddresses(text) // an invalid label names none
 	return addrs, true
 }
 

@@ -75,6 +75,6 @@ func TestACMEOptions(t *testing.T) {
 
 	f.must(update(&api.ACMEOptions{}))
 	if isStored() {
-		t.Error("empty options are stored, and keep older hosts from joining")
+		t.Error("empty options are stored")
 	}
 }

@@ -9,8 +9,6 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/containerd/errdefs"
-
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -94,8 +92,6 @@ func hostFromResponse(name string, state supervisor.State, err error) hostState 
 	}
 
 	switch {
-	case errdefs.IsNotImplemented(err):
-		host.problem = "its release has no routes, and keeps all hosts from answering: upgrade minictl there"
 	case err != nil:
 		host.problem = "it cannot be asked: " + printable(err.Error())
 		host.problemIsTransient = true

@@ -135,18 +135,6 @@ func TestHostsAreAwaitedWithoutACertificate(t *testing.T) {
 	}
 }
 
-func TestHostOfAnEarlierRelease(t *testing.T) {
-	f := newFixture(t, "http://a.com:80")
-	f.states["old"] = supervisor.State{}
-	f.ProxyState = func(context.Context, cluster.NodeID) (supervisor.State, error) {
-		return supervisor.State{}, errdefs.ErrNotImplemented
-	}
-
-	if r := f.route(); r.Pending || !strings.Contains(r.Silent["old"], "upgrade minictl") {
-		t.Errorf("%+v", r)
-	}
-}
-
 func TestAFirewallSilencesAHost(t *testing.T) {
 	for route, want := range map[string]string{"a.com:80": "open 443", "http://a.com:80": ""} {
 		f := newFixture(t, route)

@@ -150,6 +150,7 @@ func (s *Supervisor) describeContainer(summary container.Summary, token string) 
 	isLateToExit := !p.retiredAt.IsZero() && time.Since(p.retiredAt) >= retireTimeout
 	c.defunct = isHung || isLateToExit || len(summary.NetworkSettings.Networks) == 0
 	c.listening = p.listening
+	c.frozen = p.frozen
 	return c
 }
 

@@ -38,7 +38,7 @@ func StartDrain(ctx context.Context, execRoot string) *Drain {
 	return d
 }
 
-// setDraining returns the proxy's drain time. That is zero for a proxy that hangs, or that is too old to have a health check.
+// setDraining returns the proxy's drain time. That is zero if the call fails.
 func setDraining(ctx context.Context, client *wire.Client, draining bool) time.Duration {
 	ctx, cancel := context.WithTimeout(ctx, drainCallTimeout)
 	defer cancel()

@@ -19,6 +19,7 @@ type proxyContainer struct {
 	restarting bool // `docker restart` is in progress
 	stopped    bool // a user has told the container to stop; it may still be running
 	listening  bool // the proxy has the listening sockets, and has not been told to retire
+	frozen     bool // the proxy gets no routing table
 	defunct    bool // the proxy does not respond, has left its network, or has taken too long to retire
 }
 
@@ -50,7 +51,7 @@ func planContainers(desired *proxyVersion, containers []proxyContainer) plan {
 			p.kill = append(p.kill, c)
 		case !isRunning:
 			p.remove = append(p.remove, c)
-		case c.listening && isUsable && p.start:
+		case c.listening && isUsable && !c.frozen && p.start:
 			// This is the proxy to keep.
 			p.start = false
 		case c.listening:

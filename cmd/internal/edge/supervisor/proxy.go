@@ -8,8 +8,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"time"
 
+	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cmd/internal/edge/wire"
 	"github.com/minictl/minictl/runtime/wait"
 )
@@ -27,6 +29,9 @@ const (
 type proxy struct {
 	containerID string
 	client      *wire.Client
+	// frozen is set if a daemon of another protocol has started the proxy. It keeps the table that it has until it is replaced,
+	// because it could misread a new one, and let everybody in where a route asks for a password.
+	frozen bool
 
 	// Supervisor.mu guards these fields.
 	listening         bool      // the proxy has the listening sockets of ports 80 and 443
@@ -65,6 +70,7 @@ func (s *Supervisor) startProxy(ctx context.Context, c proxyContainer) error {
 		os.MkdirAll(socketDir, 0o700),
 		os.Chown(socketDir, s.cfg.Program.User, -1),
 		os.WriteFile(containerIDFile(s.cfg.ExecRoot, c.token), []byte(c.id), 0o600),
+		os.WriteFile(protocolFile(s.cfg.ExecRoot, c.token), []byte(strconv.Itoa(node.Protocol)), 0o600),
 	)
 	if err != nil {
 		return err
@@ -118,7 +124,7 @@ func (s *Supervisor) dialWhenReady(ctx context.Context, c proxyContainer) (*prox
 	}
 }
 
-// dial connects to a proxy's control socket and registers the proxy, which receives routing tables from then on.
+// dial connects to a proxy's control socket and registers the proxy. Unless it is frozen, it receives routing tables from then on.
 // token is the proxy's random name.
 func (s *Supervisor) dial(token, containerID string) (*proxy, error) {
 	// Dial does not follow a symbolic link, which the proxy could have put in place of its socket.
@@ -127,10 +133,12 @@ func (s *Supervisor) dial(token, containerID string) (*proxy, error) {
 		return nil, err
 	}
 
+	protocol, _ := os.ReadFile(protocolFile(s.cfg.ExecRoot, token)) // an unknown protocol is another one
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	p := &proxy{containerID: containerID, client: client}
+	p := &proxy{containerID: containerID, client: client, frozen: string(protocol) != strconv.Itoa(node.Protocol)}
 	s.proxies[token] = p
 	return p, nil
 }

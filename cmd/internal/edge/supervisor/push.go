@@ -118,8 +118,13 @@ func (s *Supervisor) pushTable(ctx context.Context, state *clusterState, proxies
 	confirmed := State{Running: true, Routes: routingTable.Routes, Serials: serials, Thumbprint: routingTable.Thumbprint}
 	confirmed.SecretErrors = state.files.secretErrors
 
+	s.noteRestrictions(routingTable)
+
 	var calls sync.WaitGroup
 	for _, p := range proxies {
+		if p.frozen {
+			continue
+		}
 		calls.Go(func() {
 			err := p.client.Set(ctx, routingTable)
 

@@ -105,7 +105,8 @@ func (s *Supervisor) reconcile(ctx context.Context) error {
 	killErr := s.removeContainers(ctx, plan.kill...)
 	if plan.start {
 		if startErr := s.startReplacement(ctx, state, *desired, plan.reuse); startErr != nil {
-			// Retire nothing: an outdated proxy keeps serving until its replacement works.
+			// An outdated proxy keeps serving until its replacement works.
+			s.retireIfUnsafe(ctx, plan.retire)
 			if s.activeProxy() == nil {
 				s.ports.markNotAccepting()
 			}

@@ -14,6 +14,7 @@ import (
 //	edge/source.json             the tableSource
 //	edge/drain-time              see saveDrainTime
 //	edge/TOKEN/id                the ID of the proxy's container
+//	edge/TOKEN/protocol          the node.Protocol of the daemon that started the proxy
 //	edge/TOKEN/run/              bind-mounted into the container at socketMount
 //	edge/TOKEN/run/control.sock  the control socket, which the proxy creates
 const (
@@ -27,6 +28,10 @@ func runtimeDir(execRoot string) string {
 
 func containerIDFile(execRoot, token string) string {
 	return filepath.Join(runtimeDir(execRoot), token, "id")
+}
+
+func protocolFile(execRoot, token string) string {
+	return filepath.Join(runtimeDir(execRoot), token, "protocol")
 }
 
 func socketDir(execRoot, token string) string {

@@ -163,7 +163,6 @@ func (c *storeCache) clusterState(self cluster.Node) *clusterState {
 
 // hasRoute reports whether the service's labels declare a route: a domain name and path for the proxy to serve.
 func hasRoute(service *object.Service) bool {
-	// A manager of an older release may have stored a label that does not parse. It counts as no route.
-	routes, _ := api.Routes(service.Spec.Labels)
+	routes, _ := api.Routes(service.Spec.Labels) // a label that does not parse counts as no route
 	return len(routes) > 0
 }

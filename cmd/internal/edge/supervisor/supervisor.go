@@ -53,6 +53,8 @@ type Supervisor struct {
 	clusterState         *clusterState     // nil until the store has been read
 	proxies              map[string]*proxy // by token, the random name in the label of the proxy's container
 	nextPushDone         chan struct{}     // closed when the next push of the routing table has ended
+	firstRestrictions    *restrictions     // nil until a table has been built
+	restrictionsChanged  bool              // the last table's differ from firstRestrictions
 	lastError            string            // why the last reconcile failed; empty if it succeeded
 	lastErrorIsTransient bool              // lastError will go away without the operator's help
 }

@@ -51,15 +51,11 @@ func Build(in Input) wire.Table {
 	}
 
 	portsByService := map[*object.Service]routePorts{}
-	restricted := map[*object.Service]bool{}
 	for _, route := range Routes(in.Services) {
 		if route.ShadowedBy != nil {
 			continue // an older service has the same host name and path
 		}
 		table.Routes = append(table.Routes, route.ToWire(in.Edge))
-		if route.IsRestricted() {
-			restricted[route.Service] = true
-		}
 
 		if route.Port != 0 { // a redirect has no port, and needs no upstreams
 			if portsByService[route.Service] == nil {
@@ -79,7 +75,6 @@ func Build(in Input) wire.Table {
 			Name:            service.Spec.Name,
 			Upstreams:       replicas.upstreams(service, ports),
 			UpstreamPending: replicas.isUpstreamPending(service),
-			Restricted:      restricted[service],
 		}
 	}
 	return table

@@ -16,10 +16,6 @@ type tableDiff struct {
 	Passwords    map[string]*Users       `json:",omitempty"` // likewise
 	Pages        map[string]*[]byte      `json:",omitempty"` // likewise
 
-	// RestrictedServices holds the changed services with Service.Restricted, which Services deletes. A proxy that is too old for
-	// Route.Auth and Route.Allow ignores this key too, and so has no upstream to send a request to.
-	RestrictedServices map[string]*Service `json:",omitempty"`
-
 	// These settings are sent every time, changed or not.
 	Thumbprint     string         `json:",omitempty"`
 	TrustedProxies []netip.Prefix `json:",omitempty"`
@@ -40,14 +36,6 @@ func diffTables(from, to Table) *tableDiff {
 		ChecksRoutes:   to.ChecksRoutes,
 	}
 
-	diff.RestrictedServices = map[string]*Service{}
-	for id, service := range diff.Services {
-		if service != nil && service.Restricted {
-			diff.RestrictedServices[id] = service
-			diff.Services[id] = nil
-		}
-	}
-
 	if !slices.Equal(from.Routes, to.Routes) {
 		// The copy must not be nil: a JSON null would be read as "unchanged".
 		routes := append([]Route{}, to.Routes...)
@@ -62,7 +50,6 @@ func (d *tableDiff) apply(t Table) Table {
 		t.Routes = *d.Routes
 	}
 	t.Services = applyMap(t.Services, d.Services)
-	t.Services = applyMap(t.Services, d.RestrictedServices)
 	t.Passwords = applyMap(t.Passwords, d.Passwords)
 	t.Pages = applyMap(t.Pages, d.Pages)
 	t.Certificates = applyMap(t.Certificates, d.Certificates)
@@ -109,7 +96,6 @@ func applyMap[V any](from map[string]V, changed map[string]*V) map[string]V {
 
 func (s Service) equal(other Service) bool {
 	return s.Name == other.Name &&
-		s.Restricted == other.Restricted &&
 		s.UpstreamPending == other.UpstreamPending &&
 		slices.EqualFunc(s.Upstreams, other.Upstreams, Upstream.equal)
 }

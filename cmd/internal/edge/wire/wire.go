@@ -1,8 +1,8 @@
 // Package wire is the protocol by which a daemon controls the reverse proxy on its host, over a Unix socket. The daemon
 // uses a [Client] to send the routing [Table] and the listening sockets, and the proxy responds through [Serve].
 //
-// A proxy keeps running when its daemon is upgraded, so a daemon must understand the proxies of earlier releases.
-// JSON keys may be added, but never renamed or removed.
+// A proxy keeps running when its daemon is upgraded. A daemon sends tables only to the proxies of its own node.Protocol, so a new key
+// that restricts access needs a new protocol. The calls that adopt, drain and retire a proxy, and its Counts, must work with any release.
 package wire
 
 import (
@@ -66,12 +66,10 @@ type Users map[string]string
 // Service is the set of upstreams among which a route's requests are balanced.
 type Service struct {
 	Name      string
-	Upstreams []Upstream `json:"Replicas"`
+	Upstreams []Upstream
 	// UpstreamPending is set while a replica is expected to become ready. A request that finds no upstream then waits
 	// instead of failing.
-	UpstreamPending bool `json:"Coming,omitempty"`
-	// Restricted is set if any route to the service is restricted. A proxy that cannot enforce that does not get the service.
-	Restricted bool `json:",omitempty"`
+	UpstreamPending bool `json:",omitempty"`
 }
 
 // Upstream is the address of a replica that is ready for requests.

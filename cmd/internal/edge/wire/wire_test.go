@@ -142,12 +142,3 @@ func FuzzMessage(f *testing.F) {
 		}
 	})
 }
-
-// Proxies of earlier releases read these keys, which differ from the names of the fields.
-func TestServiceKeepsItsJSONKeys(t *testing.T) {
-	service := Service{Name: "web", Upstreams: []Upstream{{Addr: netip.MustParseAddr("192.0.2.1")}}, UpstreamPending: true}
-	const want = `{"Name":"web","Replicas":[{"Addr":"192.0.2.1"}],"Coming":true}`
-	if got := string(must(json.Marshal(service))); got != want {
-		t.Errorf("got %s, want %s", got, want)
-	}
-}

@@ -70,17 +70,13 @@ func findExtension(text string) string {
 	return ""
 }
 
-func parseWith(options gocron.ParseOption, text string) (gocron.Schedule, error) {
-	return gocron.MustNewParser(options).WithMaxSearchYears(searchYears).Parse(strings.Join(strings.Fields(text), " "))
-}
-
 func parse(text string) (Schedule, error) {
 	s := Schedule{text: text}
 	if strings.TrimSpace(text) == "@reboot" {
 		return s, errors.New("a cluster does not boot as a whole: a service with a restart policy starts after its host's boot")
 	}
 
-	parsed, err := parseWith(syntax, text)
+	parsed, err := gocron.MustNewParser(syntax).WithMaxSearchYears(searchYears).Parse(strings.Join(strings.Fields(text), " "))
 	if err != nil {
 		if extension := findExtension(text); extension != "" {
 			err = fmt.Errorf("%q is not supported", extension)

@@ -89,14 +89,13 @@ func (s state) deploy(name, on string) object.Task {
 
 	binding := object.Binding{Replica: object.Replica{Service: name, Slot: 1}, Volume: mark("volume"), Node: on}
 	put(s, binding.Key(), binding)
-	put(s, object.KeyVolumes+on, []string{mark("volume")})
+	put(s, object.KeyStorage+on, json.RawMessage(`{"copies":[{"name":"`+mark("volume")+`"}]}`))
 	return task
 }
 
 // openSealer leaves what it seals readable.
 type openSealer struct{}
 
-func (openSealer) Seal(b []byte) ([]byte, error)   { return append([]byte("for w:"), b...), nil }
 func (openSealer) Reseal(b []byte) ([]byte, error) { return append([]byte("for w:"), b...), nil }
 
 // seen returns all that the view shows, as text, with base64 decoded.
@@ -210,9 +209,9 @@ func TestWorkerWrites(t *testing.T) {
 
 		{"one that could not be passed on", [2]string{"task-status/web1", `{"node":"w","time":"2020-01-01T00:00:00+24:00"}`}, false},
 
-		{"its volumes", [2]string{"task-volumes/w", `["a"]`}, true},
-		{"unreadable ones", [2]string{"task-volumes/w", `{}`}, false},
-		{"another's volumes", [2]string{"task-volumes/m", `[]`}, false},
+		{"its volumes", [2]string{"task-storage/w", `{"copies":[{"name":"a"}]}`}, true},
+		{"unreadable ones", [2]string{"task-storage/w", `[]`}, false},
+		{"another's volumes", [2]string{"task-storage/m", `{}`}, false},
 		{"another's storage", [2]string{"task-storage/m"}, false},
 		{"another's ports", [2]string{"task-ports/m", `[]`}, false},
 

@@ -130,7 +130,7 @@ func (f *filter) showTasks(v *authz.View) (out []store.Pair, n needs) {
 			}
 		case !now.Ended(), now.Unreplaced() && now.Routed.Network != "": // requests wait for its successor
 			others = append(others, t)
-			if st != nil && st.value.Run >= now.Run { // an earlier release would take a revived task for ended
+			if st != nil && st.value.Run >= now.Run { // outlines have no Run, so a revived task would seem ended
 				out = append(out, st.outlined(false, statusOutline))
 			}
 		}
@@ -186,8 +186,6 @@ func resealAuth(v *authz.View, auth string) (string, bool) {
 	sealed, ok := object.SealedAuth(auth)
 	if ok {
 		sealed, ok = v.Reseal(sealed)
-	} else {
-		sealed, ok = v.Seal([]byte(auth))
 	}
 	return object.AuthOf(sealed), ok
 }

@@ -32,8 +32,7 @@ func (a *Agent) checkRemoval() {
 
 // isBarredByRemoval reports whether a task must not run, because it writes data on a host that was removed.
 func (a *Agent) isBarredByRemoval(t *object.Task) bool {
-	isSoleWriter := t.SoleWriter || len(t.Volumes) > 0 // older tasks have no SoleWriter
-	return a.removed.Load() && isSoleWriter && len(volumebinding.Writable(t)) > 0
+	return a.removed.Load() && t.SoleWriter && len(volumebinding.Writable(t)) > 0
 }
 
 // awaitMembership holds back a task that a leader from before a takeover has assigned to this host.

@@ -29,7 +29,7 @@ func config(t *object.Task, spec *swarm.ContainerSpec) *container.Config {
 		WorkingDir: spec.Dir, StopSignal: spec.StopSignal, Healthcheck: healthCheckOf(t), Labels: maps.Clone(spec.Labels),
 	}
 
-	// An unset variable in a stack file leaves an empty entry. Such services ran on earlier releases.
+	// An unset variable in a stack file leaves an empty entry.
 	c.Env = slices.DeleteFunc(slices.Clone(spec.Env), func(kv string) bool { return kv == "" })
 
 	if len(spec.Command) > 0 {

@@ -124,7 +124,7 @@ func (a *Agent) stopDelay(ctx context.Context, t *object.Task) time.Duration {
 // whoever stops a database to get at its files.
 func (a *Agent) prolongsOutage(t *object.Task) bool {
 	serves, waits := a.siblings(t)
-	return !serves && (waits || t.SoleWriter || len(t.Volumes) > 0 || t.HasOwnAddresses())
+	return !serves && (waits || t.SoleWriter || t.HasOwnAddresses())
 }
 
 // keepsVisitorsWaiting reports whether the proxies hold requests back until a successor of t serves.

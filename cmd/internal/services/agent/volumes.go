@@ -126,11 +126,7 @@ func (a *Agent) reportVolumes(ctx context.Context, here, removed []volume.Instan
 		return err
 	}
 
-	names, err := object.Put(object.KeyVolumes+self, localNames(here))
-	if err != nil {
-		return err
-	}
-	txn.Then = append(txn.Then, report, names)
+	txn.Then = append(txn.Then, report)
 	_, err = a.cfg.Store.Txn(ctx, txn)
 	return err
 }
@@ -164,14 +160,4 @@ func (a *Agent) unbind(ctx context.Context, self string, removed []volume.Instan
 		txn.If, txn.Then = append(txn.If, store.Cond{Key: b.Key(), Rev: b.Rev}), append(txn.Then, op)
 	}
 	return txn, nil
-}
-
-func localNames(all []volume.Instance) []string {
-	names := []string{}
-	for _, c := range all {
-		if !c.Portable && c.MovedTo == "" {
-			names = append(names, c.Name)
-		}
-	}
-	return names
 }

@@ -38,7 +38,7 @@ const sightingsOfDatabase = 20
 
 // storageTerms says beside which other writers a task may start.
 func (r *runner) storageTerms(ctx context.Context, t *object.Task) volume.MountRequirements {
-	overlaps := !t.SoleWriter && len(t.Volumes) == 0 // older tasks have no SoleWriter
+	overlaps := !t.SoleWriter
 	if t.StartsFirst {
 		overlaps = r.reported.StopsFirst == ""
 	}

@@ -8,7 +8,6 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
 func TestPasswordsAndPagesOfRoutes(t *testing.T) {
@@ -41,11 +40,6 @@ func TestPasswordsAndPagesOfRoutes(t *testing.T) {
 	want(fmt.Sprint(c.Contents().ConfigRemove(ctx, "sorry")), "web (for the error page of a.com)")
 	_, err := c.Contents().Replace(ctx, nounSecret, "team", []byte("nonsense"))
 	want(fmt.Sprint(err), "line 1")
-
-	stored, _, err := c.Store.Range(ctx, object.KeyService, false)
-	if err != nil || strings.Contains(string(stored[0].Value), `"`+api.LabelRoutes+`"`) {
-		t.Errorf("an earlier release would see the open route: %v, %v", stored, err)
-	}
 
 	want(route("a.com:80,sticky"), "no longer asks for a password")
 }

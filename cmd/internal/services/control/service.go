@@ -143,7 +143,7 @@ func (c *Control) ServiceUpdate(
 			if was.Previous == nil {
 				return store.Txn{}, rpcError(failedPrecondition, "service %s does not have a previous spec", was.ID)
 			}
-			requested = change{spec: *was.Previous, auth: was.PreviousAuth, resolved: was.Resolved, inferred: was.InferredBefore(), rollback: true}
+			requested = change{spec: *was.Previous, auth: was.PreviousAuth, resolved: was.Resolved, inferred: was.PreviousInferred, rollback: true}
 			requested.options = object.ParseOptions(requested.spec.TaskTemplate)
 			if conds, err = c.Checker().networks(ctx, &requested.spec); err != nil {
 				return store.Txn{}, err

@@ -79,7 +79,6 @@ func Kinds(c *Control) kinds.Table {
 		internal(object.KeyHold, rule(access.WriteHold, authz.Filtered)),
 
 		internal(object.KeyStorage, rule(access.WriteReport[object.Storage](object.KeyStorage), authz.Own)),
-		internal(object.KeyVolumes, rule(access.WriteReport[[]string](object.KeyVolumes), authz.Own)),
 		internal(object.KeyPorts, rule(access.WriteReport[[]object.ClosedPort](object.KeyPorts), authz.Own)),
 	}
 }

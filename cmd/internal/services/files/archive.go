@@ -99,7 +99,7 @@ func (c *contents) add(h *tar.Header) error {
 
 // unpack makes dir the directory that an archive holds. Without an entry of its own it is root's, and readable by all.
 func unpack(ctx context.Context, dir string, data []byte) error {
-	if err := CheckArchive(data); err != nil { // a host of an earlier release may have stored it
+	if err := CheckArchive(data); err != nil { // this host does not rely on the check of the one that has stored it
 		return err
 	}
 	if err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o700), os.Chmod(dir, 0o755)); err != nil {

@@ -6,8 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/containerd/errdefs"
-
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/runtime/wait"
@@ -71,8 +69,7 @@ func (c *Collector) wakeWorkers(ctx context.Context, workers []cluster.Member) (
 		}
 		calls.Go(func() {
 			_, err := callWake.Do(ctx, c.cfg.Peers, worker.ID, struct{}{})
-			// A version of minictl that lacks the call has no images to collect either.
-			reached[i] = err == nil || errdefs.IsNotImplemented(err)
+			reached[i] = err == nil
 		})
 	}
 	calls.Wait()

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
@@ -182,9 +181,6 @@ func askManagers[Req, Resp any](
 		}
 	}
 
-	if errdefs.IsNotImplemented(err) {
-		err = apierror.Unsupported("the managers' minictl is too old to tell: upgrade it")
-	}
 	return resp, c.Explain("find out what services need", err)
 }
 

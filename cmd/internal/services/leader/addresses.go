@@ -20,7 +20,6 @@ type Addresses interface {
 	// FreeServiceAddresses releases each virtual IP for which keep returns false.
 	FreeServiceAddresses(ctx context.Context, keep func(networkID, serviceID string) bool) error
 	// Keep returns the addresses that a replica keeps, by network ID. It chooses them the first time, preferring those that task has.
-	// The error is ErrFailedPrecondition while some host's release is too old for that.
 	Keep(ctx context.Context, replica object.Replica, task *object.Task) (map[string][]netip.Addr, error)
 	// Reassign gives a task its own addresses, if a host that is down still holds them for a predecessor's container.
 	Reassign(ctx context.Context, task *object.Task, isPredecessor func(containerID, containerName string) bool) error
@@ -38,7 +37,7 @@ func (o *orchestrator) keepAddresses(ctx context.Context, plannedTasks []*object
 		switch {
 		case errdefs.IsConflict(err), errdefs.IsUnavailable(err):
 			return err
-		case err != nil && !errdefs.IsFailedPrecondition(err):
+		case err != nil:
 			// A full network must not hold up the other services. The task may still get an address from its host's reserve.
 			o.log.Warn("cannot keep a replica's address", "service", task.Name, "err", err)
 		}
@@ -52,7 +51,7 @@ func (o *orchestrator) isAssignedNow(planned *object.Task) bool {
 	return planned.Node != "" && (stored == nil || stored.Node == "")
 }
 
-// adoptAddresses lets the replicas that were started without kept addresses, as by an earlier release, keep those that they have.
+// adoptAddresses lets the replicas that were started without kept addresses, as on a full network, keep those that they have.
 func (o *orchestrator) adoptAddresses(ctx context.Context, nodes []object.Node) {
 	maps.DeleteFunc(o.adopted, func(id string, _ bool) bool { return o.view.Tasks[id] == nil })
 	for id, task := range o.view.Tasks {

@@ -84,9 +84,6 @@ func (o *orchestrator) addStaleKeyDeletions(batch *txnBatch, nodes []object.Node
 			batch.delete(prefix + nodeID)
 		}
 	}
-	for nodeID := range o.view.Volumes {
-		deleteIfRemoved(object.KeyVolumes, nodeID)
-	}
 	for nodeID := range o.view.Storages {
 		deleteIfRemoved(object.KeyStorage, nodeID)
 	}

@@ -6,7 +6,6 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster/store"
@@ -30,10 +29,9 @@ func (o *orchestrator) keepHostnames(ctx context.Context, plannedTasks []*object
 	lastTasks := o.lastTasks(recorded, nodes)
 
 	for _, task := range plannedTasks {
-		// Only a Lasting task is sure to have a host that applies the name, and later leaders that do not drop it.
 		replica, keeps := o.replicaWithHostname(task, nodes)
 		switch {
-		case !keeps || !task.Lasting:
+		case !keeps:
 		case !o.isAssignedNow(task):
 			task.Hostname = hostnameOf(task) // it may have to create its container again
 		case !task.StartsFirst: // a task that starts beside its predecessor needs another name, which the replica then keeps
@@ -41,9 +39,8 @@ func (o *orchestrator) keepHostnames(ctx context.Context, plannedTasks []*object
 		}
 	}
 
-	// The tasks hold the names meanwhile, so a failure must not hold up the plan. While a host's release is too old, it is expected.
-	err = o.recordHostnames(ctx, recorded, lastTasks, nodes)
-	if err != nil && !errdefs.IsFailedPrecondition(err) && ctx.Err() == nil {
+	// The tasks hold the names meanwhile, so a failure must not hold up the plan.
+	if err := o.recordHostnames(ctx, recorded, lastTasks, nodes); err != nil && ctx.Err() == nil {
 		o.log.Warn("cannot record replicas' host names; will retry", "err", err)
 	}
 	return nil

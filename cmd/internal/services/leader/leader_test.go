@@ -313,11 +313,11 @@ func TestLeftovers(t *testing.T) {
 		w := newWorld(t, "a")
 		w.lead("a")
 		w.put(object.KeyStatus+"gone", object.Status{Node: "a"})
-		w.put(object.KeyVolumes+"gone", []string{"data"})
+		w.put(object.KeyStorage+"gone", object.Storage{})
 		w.put(object.KeyPorts+"gone", []object.ClosedPort{{}})
 		w.service(1)
 		w.running(1)
-		for _, key := range []string{object.KeyStatus + "gone", object.KeyVolumes + "gone", object.KeyPorts + "gone"} {
+		for _, key := range []string{object.KeyStatus + "gone", object.KeyStorage + "gone", object.KeyPorts + "gone"} {
 			if _, there, err := store.Get(t.Context(), w.store, key, false); there || err != nil {
 				t.Errorf("%s is still there, %v", key, err)
 			}

@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster"
@@ -44,7 +43,7 @@ func (q *query) archived(ctx context.Context, view *object.View, stack api.Stack
 	for i, host := range hosts {
 		calls.Go(func() {
 			segments, err := listArchive.Do(ctx, q.Members, host.ID, o.Stack)
-			if err != nil && !errdefs.IsNotImplemented(err) { // an earlier release has no archive
+			if err != nil {
 				q.miss(q.why(string(host.ID), untrusted.Error(err)))
 			}
 

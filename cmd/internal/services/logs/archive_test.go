@@ -52,10 +52,9 @@ func TestArchivedLogs(t *testing.T) {
 			lines{"new": {"5 trace"}, "lie": {"6 forged"}},
 			[]logarchive.Segment{segment("new", "shop_new", 4), segment("lie", "shop_web", 4)},
 		},
-		"old": lines{},
 	}
 	l.LiveHosts = func() []cluster.Member {
-		return []cluster.Member{{Node: node.Node{ID: "a"}}, {Node: node.Node{ID: "old"}}, {Node: node.Node{ID: "w", Name: "worker", Role: node.Worker}}}
+		return []cluster.Member{{Node: node.Node{ID: "a"}}, {Node: node.Node{ID: "w", Name: "worker", Role: node.Worker}}}
 	}
 
 	for _, c := range []struct {

@@ -42,7 +42,7 @@ func ofRelease(tasks []*object.Task, stack api.Stack, number int) (out []*object
 		ids = append(ids, "")
 	}
 
-	// A task may be older than the stack's history, and a leader below protocol 5 records no release.
+	// A task may be older than the stack's history, or have no release.
 	releaseOf := func(t *object.Task) string {
 		if isInHistory(t, stack) {
 			return t.Release

@@ -7,8 +7,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// The key of the api.ACMEOptions, which exists only while an option is set. The options are not part of KeyEdge's value,
-// because managers of earlier releases rewrite that value without the fields that they do not know.
+// The key of the api.ACMEOptions, which exists only while an option is set.
 const (
 	KeyACMEPrefix = "acme/"
 	KeyACME       = KeyACMEPrefix + "options"

@@ -5,21 +5,20 @@ import (
 	"strings"
 )
 
-// sealedMark begins a sealed Service.Auth; a plain one is base64, which has no colon. Both forms share one field, so that
-// the leader of any release carries them along.
+// sealedMark begins a Service.Auth. The X-Registry-Auth value of a request is base64, which has no colon.
 const sealedMark = "sealed:"
 
 // AuthOf returns sealed registry credentials as Service.Auth holds them.
 func AuthOf(sealed []byte) string { return sealedMark + base64.StdEncoding.EncodeToString(sealed) }
 
-// SealedAuth is the inverse of AuthOf. ok is false for plain credentials, which earlier releases stored.
+// SealedAuth is the inverse of AuthOf. ok is false for the plain credentials of a request.
 func SealedAuth(auth string) (sealed []byte, ok bool) {
 	text, ok := strings.CutPrefix(auth, sealedMark)
 	sealed, err := base64.StdEncoding.DecodeString(text)
 	return sealed, ok && err == nil
 }
 
-// OpenAuth returns the X-Registry-Auth value in a Service.Auth of either form.
+// OpenAuth returns the X-Registry-Auth value in a Service.Auth. It returns a request's credentials as they are.
 func OpenAuth(auth string, open func(sealed []byte) ([]byte, error)) (string, error) {
 	sealed, ok := SealedAuth(auth)
 	if !ok {

@@ -20,7 +20,7 @@ import (
 const KeyKeptHostname = "service-hostname/"
 
 // KeptHostname records the host name of a replica with data, where DefaultHostname would not give that name again. Mostly it is the
-// short ID of a container from an earlier release.
+// short ID of a container that has run without a given name.
 //
 // The record outlives the service and its volumes, because a copy or an export of those may be restored at any time.
 type KeptHostname struct {

@@ -3,6 +3,8 @@ package object
 import (
 	"strings"
 
+	"github.com/moby/moby/api/types/swarm"
+
 	"github.com/minictl/minictl/runtime/container"
 )
 
@@ -43,4 +45,10 @@ func ServiceOf(spec *container.Spec) (id, name string) {
 		return "", ""
 	}
 	return spec.Config.Labels[LabelService], spec.Config.Labels[LabelServiceName]
+}
+
+// Marked reports whether an object has a label, whatever its value.
+func Marked(a swarm.Annotations, label string) bool {
+	_, has := a.Labels[label]
+	return has
 }

@@ -20,10 +20,9 @@ type Node struct {
 	Room *int64
 	// DiskFull is as in Storage.
 	DiskFull bool
-	// Identifies is set once the host has reported its Storage. Older releases report names only, and not of every volume.
+	// Identifies is set once the host has reported its Storage, with the identities of its volumes.
 	Identifies bool
-	// Worker is set if the host's reports count only for replicas that may run there. Spec.Role does not tell: a learner from
-	// before there were roles is shown as a worker too.
+	// Worker is set if the host's reports count only for replicas that may run there.
 	Worker bool
 	// OffIngress is set if other hosts cannot forward services' ports to the host. Only the leader fills it in.
 	OffIngress bool
@@ -53,12 +52,8 @@ func (v *View) Nodes(hosts []swarm.Node, workers func() []string) []Node {
 	for i, h := range hosts {
 		out[i].Node, out[i].Worker = h, slices.Contains(ids, h.ID)
 		if s := v.Storages[h.ID]; s != nil {
-			out[i].Volumes, out[i].Snapshots, out[i].Identifies = s.Instances, s.Snapshots, true
-			out[i].DiskFull = s.DiskFull
-			continue
-		}
-		for _, name := range v.Volumes[h.ID] {
-			out[i].Volumes = append(out[i].Volumes, volume.Instance{Name: name})
+			out[i].Volumes, out[i].Snapshots, out[i].DiskFull = s.Instances, s.Snapshots, s.DiskFull
+			out[i].Identifies = !slices.ContainsFunc(s.Instances, func(c volume.Instance) bool { return c.ID == "" && !c.Importing })
 		}
 	}
 	return out

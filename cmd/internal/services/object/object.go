@@ -29,7 +29,7 @@ type Service struct {
 	ID      string    `json:"id"`
 	Created time.Time `json:"created"`
 	Updated time.Time `json:"updated"`
-	// Serial is above that of all services that existed when this one was created. Earlier releases gave none.
+	// Serial is above that of all services that existed when this one was created.
 	Serial uint64 `json:"serial,omitempty"`
 
 	Spec    swarm.ServiceSpec `json:"spec"`
@@ -67,7 +67,7 @@ type Service struct {
 	// Inferred are the platforms that the daemon added to a spec that had none. The API leaves them out, because tools compare
 	// a service with what they sent.
 	Inferred []swarm.Platform `json:"inferred,omitempty"`
-	// PreviousInferred is that for the previous spec. It is nil, rather than empty, if an earlier release has made the update.
+	// PreviousInferred is that for the previous spec. An update stores it even if it is empty.
 	PreviousInferred []swarm.Platform `json:"previousInferred,omitzero"`
 
 	// Auth is the X-Registry-Auth value for pulling the image; see OpenAuth. The API never returns it.
@@ -77,14 +77,6 @@ type Service struct {
 	Rev store.Revision `json:"-"` // of the key: docker's Version.Index
 	// Since is where the current spec first appeared. Readers fill it in, and writes that keep the spec carry it on.
 	Since SpecRevision `json:"since,omitzero"`
-}
-
-// InferredBefore returns what Inferred is after a rollback.
-func (s *Service) InferredBefore() []swarm.Platform {
-	if s.PreviousInferred == nil {
-		return s.Inferred
-	}
-	return s.PreviousInferred
 }
 
 // SpecRevision is the first revision known to hold a version of a service's spec.
@@ -189,8 +181,7 @@ type Task struct {
 	ShortRuns int `json:"shortRuns,omitempty"`
 
 	// Lasting is set if the task keeps its container until an update or a move, as a compose service's replica does. Its host
-	// restarts the container after a crash, and the leader revives the task after any other end. The leader sets it once all
-	// managers and the task's host know of it.
+	// restarts the container after a crash, and the leader revives the task after any other end.
 	Lasting bool `json:"lasting,omitempty"`
 	// Run is the Status.Run with which the leader has last revived the task, or 0. FirstRun is the first with the present Version.
 	Run      int `json:"run,omitempty"`
@@ -209,7 +200,7 @@ type Task struct {
 	Status Status         `json:"-"` // State is empty until the host reports
 }
 
-// Wait is the code of what a task waits for. A leader below protocol 4 writes none.
+// Wait is the code of what a task waits for.
 type Wait string
 
 // What tasks wait for.
@@ -308,5 +299,5 @@ type Config struct {
 	Rev store.Revision `json:"-"`
 }
 
-// DownPaused is the Status.Down of a task whose container a user has paused. Hosts of earlier releases report the same text.
+// DownPaused is the Status.Down of a task whose container a user has paused.
 const DownPaused = "its container is paused"

@@ -11,8 +11,7 @@ import (
 // Docker's API has no port ranges: -p 10000-20000:10000-20000/udp arrives as 10,001 ports. A service holds that list six times,
 // which no transaction has room for. So a long list is stored with each run of ports folded into its first.
 //
-// The number of ports that follow is kept in the unused upper half of TargetPort. A new field would be dropped by a leader of an
-// older release, and the ports lost for good.
+// The number of ports that follow is kept in the unused upper half of TargetPort.
 const (
 	longList = 1800 // six lists of this length still fit as they are
 	portBits = 16
@@ -97,9 +96,8 @@ type (
 	plainTask    Task
 )
 
-// MarshalJSON folds the service's port ranges, and hides its restricted routes from earlier releases.
+// MarshalJSON folds the service's port ranges.
 func (s Service) MarshalJSON() ([]byte, error) {
-	s = withSpecs(s, hideRestrictedRoutes)
 	return json.Marshal(plainService(recoding(fold).service(s)))
 }
 
@@ -107,7 +105,6 @@ func (s Service) MarshalJSON() ([]byte, error) {
 func (s *Service) UnmarshalJSON(b []byte) error {
 	err := json.Unmarshal(b, (*plainService)(s))
 	*s = recoding(unfold).service(*s)
-	*s = withSpecs(*s, revealRestrictedRoutes)
 	s.Options = ParseOptions(s.Spec.TaskTemplate)
 	return err
 }
@@ -122,6 +119,5 @@ func (t Task) MarshalJSON() ([]byte, error) {
 func (t *Task) UnmarshalJSON(b []byte) error {
 	err := json.Unmarshal(b, (*plainTask)(t))
 	t.Endpoint, t.Options = recoding(unfold).endpoint(t.Endpoint), ParseOptions(t.Spec)
-	t.addWaitCode()
 	return err
 }

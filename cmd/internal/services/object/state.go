@@ -11,7 +11,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// CompareByCreation orders services as they were created. The clocks decide only between those that have no serial, or the same.
+// CompareByCreation orders services as they were created. The clocks decide only between those that have the same serial.
 func CompareByCreation(a, b *Service) int {
 	return cmp.Or(cmp.Compare(a.Serial, b.Serial), a.Created.Compare(b.Created), cmp.Compare(a.ID, b.ID))
 }

@@ -19,8 +19,6 @@ const (
 	KeyStatus  = keyspace.StatusPrefix
 	KeySecret  = keyspace.SecretPrefix
 	KeyConfig  = keyspace.ConfigPrefix
-	// KeyVolumes, followed by a node ID, holds the names of that node's volumes. A leader before protocol 3 reads no other report.
-	KeyVolumes = keyspace.VolumesPrefix
 	// KeyConfigData, followed by a config ID, holds the raw data. Encoded as JSON, the largest config would not fit in
 	// a transaction.
 	KeyConfigData = keyspace.ConfigDataPrefix

@@ -33,7 +33,6 @@ var viewed = map[string]func(v *View, id string, ev store.Event) error{
 	},
 	KeyStatus:   (*View).applyStatus,
 	KeySettings: (*View).applySettings,
-	KeyVolumes:  (*View).applyVolumes,
 	KeyPorts:    (*View).applyPorts,
 }
 
@@ -51,7 +50,6 @@ type View struct {
 	Bindings map[string]*Binding // by key
 	Holds    map[string]*Hold    // by key
 	Storages map[string]*Storage // by node
-	Volumes  map[string][]string // names, by node
 	Ports    map[string]bool     // nodes that have closed ports
 	Settings Settings
 
@@ -66,7 +64,6 @@ func NewView() *View {
 		Bindings: map[string]*Binding{},
 		Holds:    map[string]*Hold{},
 		Storages: map[string]*Storage{},
-		Volumes:  map[string][]string{},
 		Ports:    map[string]bool{},
 		statuses: map[string]Status{},
 	}
@@ -150,19 +147,6 @@ func (v *View) applyStatus(id string, ev store.Event) error {
 		v.statuses[id] = st
 	}
 	v.joinStatus(id)
-	return nil
-}
-
-func (v *View) applyVolumes(node string, ev store.Event) error {
-	if ev.Deleted {
-		delete(v.Volumes, node)
-		return nil
-	}
-	var names []string
-	if err := json.Unmarshal(ev.Pair.Value, &names); err != nil {
-		return fmt.Errorf("read %s: %w: %w", ev.Pair.Key, err, errdefs.ErrDataLoss)
-	}
-	v.Volumes[node] = names
 	return nil
 }
 

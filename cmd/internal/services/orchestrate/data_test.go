@@ -89,7 +89,11 @@ func TestStaysWithItsData(t *testing.T) {
 		"an upgrade from a release without bindings": func(w *sim) {
 			clear(w.bindings)
 			for _, task := range w.tasks {
-				task.Volumes = nil
+				task.Volumes, task.SoleWriter = nil, false
+			}
+			w.run(time.Minute)
+			if task := w.newest(); task.ID != "t004" || !task.SoleWriter || len(task.Volumes) == 0 {
+				w.Errorf("the running task is not brought up to date\n%s", w)
 			}
 			w.update("db", force)
 		},

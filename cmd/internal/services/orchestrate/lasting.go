@@ -31,8 +31,8 @@ func mayLast(t *object.Task) bool { return t.Node != "" && t.FromCompose() && t.
 // updateLasting brings up to date what a task's host needs to know to restart its container.
 func (k *containerKeeper) updateLasting(s *object.Service, t *object.Task) {
 	runsAgain := !t.Ended() || (t.Displaced && !t.Retired)
-	if runsAgain && t.Lasting != mayLast(t) && !lacksKeptAddresses(k.draft.nodes, s, t) { // a host has been upgraded
-		t.Lasting = !t.Lasting
+	if runsAgain && !t.Lasting && mayLast(t) && !lacksKeptAddresses(k.draft.nodes, s, t) {
+		t.Lasting = true
 		k.draft.changed = true
 	}
 	if !t.AwaitsRestart() || t.DeployRun == t.Status.Run {

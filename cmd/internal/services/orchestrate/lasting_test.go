@@ -98,6 +98,9 @@ func TestRunningReplicaIsKeptFromTheUpgradeOn(t *testing.T) {
 	w.create("migration", 1, fromCompose, job(1, 1))
 	w.run(time.Minute)
 
+	for _, task := range w.tasks {
+		task.Lasting = false
+	}
 	w.run(time.Minute)
 	for _, task := range w.tasks {
 		if task.Lasting != (task.Name == "web") || task.Status.Run != 0 {

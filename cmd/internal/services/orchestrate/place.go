@@ -177,6 +177,10 @@ func (p *placer) checkVolumes(s *object.Service, t *object.Task) {
 		t.Volumes = ids
 		p.draft.changed = true
 	}
+	if len(t.Volumes) > 0 && !t.SoleWriter { // it was assigned before its volumes were bound
+		t.SoleWriter = true
+		p.draft.changed = true
+	}
 }
 
 // placeWithContainer places t on the host that has its replica's container, if the limits allow that. It returns that node, or "".

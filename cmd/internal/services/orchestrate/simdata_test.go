@@ -68,7 +68,7 @@ func (w *sim) starts(t *object.Task) {
 	for _, name := range volumebinding.Local(t, *w.nodeOf(t)) {
 		c, _ := w.nodeOf(t).Volume(name)
 		key := t.Name + "." + t.Place() + "/" + name
-		if had, ok := w.data[key]; ok && had != c.ID || c.MovedTo != "" || t.Volumes[name] != c.ID && w.nodeOf(t).Identifies {
+		if had, ok := w.data[key]; ok && had != c.ID || c.MovedTo != "" || t.Volumes[name] != c.ID {
 			w.Fatalf("%s starts on %+v, had %s, and was told %v\n%s", t.ID, c, had, t.Volumes, w)
 		}
 		w.data[key] = c.ID

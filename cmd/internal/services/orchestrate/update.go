@@ -224,7 +224,7 @@ func (up *updater) abortUpdate(s *object.Service, action swarm.FailureAction, t 
 		}
 		s.Endpoint, s.PreviousEndpoint = previousEndpoint(s), nil
 		s.SetSpec(*s.Previous)
-		s.Inferred, s.PreviousInferred = s.InferredBefore(), nil
+		s.Inferred, s.PreviousInferred = s.PreviousInferred, nil
 		s.Previous, s.Auth, s.PreviousAuth = nil, s.PreviousAuth, ""
 		s.Version++
 		s.Updated = up.draft.now

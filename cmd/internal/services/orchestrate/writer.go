@@ -139,7 +139,7 @@ func (g *startGate) stopsBefore(s *object.Service, t, o *object.Task) bool {
 	if !isOfSameService || !sameSlot(s, t, o) || o.Wanted() || g.reach.unreachable(o) {
 		return false
 	}
-	if o.Status.Down != "" || !g.draft.nodes[o.Node].Identifies || !prepared(t) { // older releases do not acknowledge
+	if o.Status.Down != "" || !prepared(t) {
 		return true
 	}
 
@@ -165,7 +165,7 @@ func (g *startGate) explainWait(t, before *object.Task) string {
 		return text + ", whose daemon is down; start that daemon"
 	case before.Name != t.Name:
 		return text + ", for service " + before.Name
-	case before.Status.Down != "" || !n.Identifies:
+	case before.Status.Down != "":
 		return ""
 	}
 

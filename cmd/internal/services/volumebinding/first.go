@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// reportWait is how long a first placement waits for a new host to report its volumes. Older releases may never do so.
+	// reportWait is how long a first placement waits for a new host to report its volumes.
 	reportWait = 5 * time.Second
 	// stackPause is how long after a stack's latest service the stack counts as complete. A client creates them one by one,
 	// and a later one may share a volume and be limited to some hosts.

@@ -212,12 +212,12 @@ func (tb *Table) latest(s *object.Service) time.Time {
 	return at
 }
 
-// Identities returns the identities of a task's volumes by name, and whether all are known that ever will be.
+// Identities returns the identities of a task's volumes by name, and whether all are known.
 func (tb *Table) Identities(s *object.Service, t *object.Task) (ids map[string]string, complete bool) {
 	complete = true
 	for _, b := range tb.of(s, t) {
 		if b.ID == "" {
-			complete = complete && !tb.node(b).Identifies
+			complete = false
 			continue
 		}
 		if ids == nil {
@@ -296,7 +296,7 @@ func (tb *Table) Reconcile(tasks []*object.Task) {
 }
 
 // witnesses returns the tasks that show where replicas have their data, the most telling first: those that run, those
-// that ran, the latest first, and those about to. This is how services from before there were bindings get theirs.
+// that ran, the latest first, and those about to. A replica without a binding gets it from them.
 func (tb *Table) witnesses(tasks []*object.Task) []*object.Task {
 	var run, ran, will []*object.Task
 	for _, t := range tasks {
