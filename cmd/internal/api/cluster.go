@@ -86,7 +86,7 @@ type ClusterJoinResponse struct {
 // ClusterToken is what a host needs to join.
 type ClusterToken struct {
 	Token string `json:"Token"`
-	// Role is given to the hosts that join with the token. An older daemon has only managers' tokens, and sends no role.
+	// Role is given to the hosts that join with the token.
 	Role        swarm.NodeRole `json:"Role,omitempty"`
 	Expires     time.Time      `json:"Expires"`
 	JoinCommand string         `json:"JoinCommand,omitempty"` // complete, to be pasted on another host
@@ -204,7 +204,7 @@ type Path struct {
 // LabelSSH on a node is the address, ssh://USER@HOST, by which minictl node add has logged in to it.
 const LabelSSH = "io.minictl.ssh"
 
-// NodeRole says how far a node is trusted. An older daemon sends none.
+// NodeRole says how far a node is trusted.
 type NodeRole string
 
 // The roles. A trusted worker is a worker to docker's API and to constraints, but has a manager's rights and keys.
@@ -296,7 +296,7 @@ type ClusterAcceptRequest struct {
 	Node string `json:"Node"` // name or ID
 }
 
-// ClusterFindResponse answers POST /cluster/find. Earlier releases send no body.
+// ClusterFindResponse answers POST /cluster/find.
 type ClusterFindResponse struct {
 	Notice string `json:"Notice,omitempty"` // what happens next, if the node is in another partition
 }

@@ -22,7 +22,7 @@ const NeedsLeader = "the replicas of a lost host are not replaced, scheduled job
 
 // Finding is a problem and its remedy. Package problem declares the problems, and makes their findings.
 type Finding struct {
-	// Code and Subject identify the finding, on every host and for as long as it lasts. Older daemons send none of these four.
+	// Code and Subject identify the finding, on every host and for as long as it lasts.
 	Code        string `json:"Code,omitempty"`        // listed in docs/reference/problems.md
 	Subject     string `json:"Subject,omitempty"`     // such as a host's name; empty for the whole cluster
 	Headline    string `json:"Headline,omitempty"`    // one line, which never holds a container's output

@@ -30,8 +30,7 @@ var (
 	portWithProtocol = regexp.MustCompile(`(?i)^(.*:\d+)/(tcp|udp|sctp|https?)$`)
 )
 
-// Routes reads a service's routes from its labels. With an error it still returns the valid routes, since a host of
-// an earlier release stores any label.
+// Routes reads a service's routes from its labels. With an error it still returns the valid routes.
 func Routes(labels map[string]string) ([]Route, error) {
 	texts := strings.Fields(labels[LabelRoutes])
 

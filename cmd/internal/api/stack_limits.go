@@ -1,7 +1,6 @@
 package api
 
-// DeployLimits hold a deploy back, as the flags of compose up with the same names do. An earlier daemon ignores them, so a
-// StackPlan repeats the limits that it observes.
+// DeployLimits hold a deploy back, as the flags of compose up with the same names do.
 type DeployLimits struct {
 	// NoStart leaves each service stopped that the deploy would start, or give new containers.
 	NoStart bool `json:",omitempty"`

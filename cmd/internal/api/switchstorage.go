@@ -66,7 +66,7 @@ func FlagForVolume(specs []swarm.ServiceSpec, volume string) string {
 type StorageConsent struct {
 	// SwitchStorage allows that for the whole stack.
 	SwitchStorage bool `json:",omitempty"`
-	// SwitchMounts allows it for some mounts. A daemon of an earlier release ignores the field, and refuses the deploy.
+	// SwitchMounts allows it for some mounts.
 	SwitchMounts []ServiceMount `json:",omitempty"`
 }
 

@@ -13,6 +13,7 @@ func TestAlertCommands(t *testing.T) {
 	d := clitest.Start(t)
 	d.Handle("GET /cluster/alerts", clitest.JSON(200, `[{"Name":"ops","Type":"slack","Error":"connection refused"}]`))
 	d.Handle("GET /cluster/history", clitest.JSON(200, `[{"code":"host-down"},{"code":"disk-full"}]`))
+	d.Handle("GET /cluster/exits", clitest.JSON(200, `{}`))
 
 	for args, want := range map[string]string{
 		"alert ls -q":            "ops\n",

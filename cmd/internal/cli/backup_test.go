@@ -46,12 +46,6 @@ func TestClusterBackup(t *testing.T) {
 		io.WriteString(w, `{"NodeID":"n1","NodeName":"host1","Epoch":"2.b","Made":"2026-11-25T12:00:00Z","Missing":["host2","host3"]}`)
 	})
 
-	d.Handle("POST /cluster/restore/plan", clitest.Empty(404)) // as 0.3.0
-	r = clitest.RunInput(t, d, "from standard input\n", "cluster", "restore", "--dry-run", file)
-	if r.Code != 1 || !strings.Contains(r.Err, "knows no --dry-run") || got != "" {
-		t.Errorf("a dry run on an older daemon: %+v; it has restored %q", r, got)
-	}
-
 	r = clitest.RunInput(t, d, "from standard input\n", "cluster", "restore", "--advertise-addr", "eth0", file)
 	if r.Code != 0 || got != plain || !strings.Contains(r.Out, "This host is node host1 (n1) of the cluster as it was ") ||
 		!strings.Contains(r.Out, "Missing: host2, host3.") || !strings.Contains(r.Out, "minictl cluster rejoin") ||

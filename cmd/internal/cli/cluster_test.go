@@ -28,6 +28,8 @@ func TestClusterInit(t *testing.T) {
 To add a host, run this there within 24 hours:
 
     minictl cluster join --token MCTL1-abc 192.168.66.11
+
+That host becomes a manager. For a worker: minictl cluster token --role worker
 `
 	if r.Code != 0 || r.Out != want {
 		t.Errorf("code %d, err %q, got\n%s", r.Code, r.Err, r.Out)
@@ -188,7 +190,7 @@ func TestClusterRecover(t *testing.T) {
 
 func TestClusterFind(t *testing.T) {
 	d := clitest.Start(t)
-	d.Handle("POST /cluster/find", clitest.Empty(200))
+	d.Handle("POST /cluster/find", clitest.JSON(200, `{}`))
 	if r := clitest.Run(t, d, "cluster", "find", "host2", "192.0.2.2"); r.Code != 0 || r.Out != "Found host2.\n" {
 		t.Errorf("%+v", r)
 	}
@@ -217,10 +219,7 @@ func TestClusterAccept(t *testing.T) {
 func TestClusterRejoin(t *testing.T) {
 	d := clitest.Start(t)
 	d.Handle("POST /cluster/rejoin", clitest.Empty(200))
-	d.Handle("POST /cluster/rejoin/plan", clitest.Empty(404)) // as a daemon of 2bbf4e8, which would also ignore a token
-	if r := clitest.Run(t, d, "cluster", "rejoin", "-f", "--token", "x", "host2"); r.Code != 1 {
-		t.Errorf("with a token: %+v", r)
-	}
+	d.Handle("POST /cluster/rejoin/plan", clitest.JSON(200, `{"Summary":["This host gives up its state."]}`))
 	if r := clitest.RunInput(t, d, "n\n", "cluster", "rejoin"); r.Code != 1 || strings.Contains(r.Out, "joined") || r.Err != "minictl: nothing was changed\n" {
 		t.Errorf("declined: %+v", r)
 	}

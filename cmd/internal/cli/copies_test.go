@@ -79,7 +79,6 @@ func TestCopyCommands(t *testing.T) {
 		{"", "restore pg --dry-run -f", 0, "nothing was changed", ""},
 		{"", "restore pg -y", 0, "Restored\n$", `POST /copies/restore {"Volume":"pg","From":"host3","ID":"bbbb22223333cccc","To":"host3","With":["wal"]}`},
 		{"", "copies rm pg --yes --from host1", 0, "^Removed copy", "DELETE /copies from=host1&id=&volume=pg"},
-		{"", "restore pg --as rescue -f", 1, "knows no --as", ""},
 		{"", "restore pg --as= -f", 125, "the name is empty", ""},
 		{"", "restore pg --at 1d", 125, "such as 42m or 24h", ""},
 		{"", "export --at 1h pg", 1, "add --copy", ""},
@@ -155,8 +154,9 @@ func TestStatusShowsCopies(t *testing.T) {
 	bindings := clitest.JSON(200, `[{"Replica":"db.1","Volume":"pg","Node":"host1","Status":"bound"},
 		{"Replica":"other.1","Volume":"pg","Node":"host2","Status":"bound"}]`)
 	d.Handle("GET /cluster/bindings", bindings)
-	older := clitest.Start(t)
-	older.Handle("GET /cluster/bindings", bindings)
+	without := clitest.Start(t)
+	without.Handle("GET /cluster/bindings", bindings)
+	without.Handle("GET /copies/status", clitest.Fail(501, "this host keeps no copies"))
 
 	for _, c := range []struct {
 		d          *clitest.Daemon
@@ -164,7 +164,7 @@ func TestStatusShowsCopies(t *testing.T) {
 	}{
 		{d, "cluster status", `\nNewest copy of pg: \d+ years ago on host3 \(late\).\nNewest copy of logs, web: none.\n$`},
 		{d, "service volumes", `STATUS +COPY\ndb.1 .* bound +\d+ years ago on host3 \(last attempt failed\)\nother.1 .* bound +none\n$`},
-		{older, "service volumes", `STATUS\ndb.1 .* bound\n`},
+		{without, "service volumes", `STATUS\ndb.1 .* bound\n`},
 	} {
 		if r := clitest.Run(t, c.d, strings.Fields(c.args)...); !regexp.MustCompile(c.want).MatchString(r.Out) {
 			t.Errorf("%s: %+v\nwant %s", c.args, r, c.want)

@@ -6,14 +6,18 @@ import (
 	"testing"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/input"
 	"github.com/minictl/minictl/cmd/internal/cli/clitest"
 )
 
 func TestExportOfAVolumeThatHasMoved(t *testing.T) {
 	d := clitest.Start(t)
-	d.Handle("GET /volumes/pg", clitest.JSON(200, `{"Name": "pg", "Status": {"MovedTo": "host3"}}`))
 	d.Handle("GET /containers/json", clitest.JSON(200, `[]`))
-	d.Handle("GET /volumes/pg/export", func(w http.ResponseWriter, _ *http.Request) {
+	d.Handle("GET /volumes/pg/export", func(w http.ResponseWriter, r *http.Request) {
+		if !input.IsTrue(r.URL.Query().Get("force")) {
+			clitest.Fail(409, "volume pg here is an old copy, and the one in use is on host3")(w, r)
+			return
+		}
 		w.Header().Add(api.WarningHeader, "a doubt")
 		_, _ = w.Write([]byte("tar"))
 	})

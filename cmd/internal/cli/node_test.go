@@ -134,7 +134,7 @@ func TestNodeNeverFallsBackToThisHost(t *testing.T) {
 	agreeable.Handle("POST "+endpoint.ClusterDial.Path, clitest.Empty(200))
 	raw.Handle("POST "+endpoint.ClusterDial.Path, clitest.Hijack(func(net.Conn, io.Reader) {}))
 
-	const unable = "cannot reach node host2: this daemon passes no commands on: it is docker's, or its minictl needs an upgrade"
+	const unable = "cannot reach node host2: this daemon passes no commands on: it is not minictl's, or of another release"
 	for d, want := range map[*clitest.Daemon]string{
 		old: unable, agreeable: unable, raw: unable,
 		manager(t, nil): "Error response from daemon: node host2 not found",

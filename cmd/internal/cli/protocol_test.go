@@ -52,13 +52,14 @@ func TestChangesThroughADaemonOfAnotherProtocol(t *testing.T) {
 	} {
 		want := "cannot make changes, because the daemon is of another release: " + advice
 
-		// These use moby's client, minictl's own, and docker's commands.
-		for _, command := range []string{"volume create data", "stop web", "alert rm mail", "cluster init", "service rm web", "secret rm key"} {
+		// These use moby's client, minictl's own, docker's commands and BuildKit's.
+		for _, command := range []string{"volume create data", "stop web", "alert rm mail", "cluster token", "service rm web", "build ."} {
 			result, requests := runAgainst(t, api.ServerName, daemonProtocol, command)
 			if result.Code != 1 || !strings.Contains(result.Err, want) || strings.Contains(result.Err, "connect") {
 				t.Errorf("%s with protocol %q: %+v", command, daemonProtocol, result)
 			}
-			if slices.ContainsFunc(requests, func(r string) bool { return strings.HasPrefix(r, "POST") || strings.HasPrefix(r, "DELETE") }) {
+			isChange := func(r string) bool { return !strings.HasPrefix(r, "GET") && r != "HEAD /_ping" && r != "POST /grpc+" }
+			if slices.ContainsFunc(requests, isChange) {
 				t.Errorf("%s with protocol %q has sent %q", command, daemonProtocol, requests)
 			}
 		}

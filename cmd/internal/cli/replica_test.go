@@ -72,7 +72,7 @@ func TestOnlyLastingReplicasAreStoppedOnTheirHosts(t *testing.T) {
 		isRefused := r.Code == 1 && strings.Contains(r.Err, "compose -p shop "+verb+" db")
 		isSent := strings.Contains(strings.Join(far.Requests(), " "), "/replaced/")
 		if isRefused != needsLasting || isSent == needsLasting {
-			t.Errorf("%s on an earlier release: %+v after %q", verb, r, far.Requests())
+			t.Errorf("%s on a replica that does not last: %+v after %q", verb, r, far.Requests())
 		}
 	}
 }

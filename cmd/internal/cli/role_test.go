@@ -8,33 +8,16 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/clitest"
 )
 
-// An older daemon ignores the role. Its token is a manager's, and must be neither shown nor revoked.
-func TestWorkerTokenOfAnOlderDaemon(t *testing.T) {
-	d := clitest.Start(t)
-	d.Handle("/cluster/token", clitest.JSON(200, token()))
-
-	r := clitest.Run(t, d, "cluster", "token", "--role", "worker", "--rotate")
-	if r.Code != 1 || r.Out != "" || !strings.Contains(r.Err, "does not know workers") {
-		t.Errorf("got %+v", r)
-	}
-	for _, call := range d.Log() {
-		if call.Method == "POST" {
-			t.Errorf("sent %+v", call)
-		}
-	}
-}
-
-// mixedNodes serves a voter, a manager without a vote, a trusted worker and a worker.
+// mixedNodes serves a voter, a manager without a vote, and a worker.
 func mixedNodes(t *testing.T) *clitest.Daemon {
 	d := clitest.Start(t)
 	d.Handle("GET /cluster/status", clitest.JSON(200, `{"Nodes":[
 		{"ID":"v","Name":"v","Status":"Ready","Role":"voter","NodeRole":"manager","Leader":true},
 		{"ID":"m","Name":"m","Status":"Ready","Role":"learner","NodeRole":"manager"},
-		{"ID":"t","Name":"t","Status":"Ready","Role":"learner","NodeRole":"trusted-worker"},
 		{"ID":"w","Name":"w","Status":"Ready","Role":"worker","NodeRole":"worker"}]}`))
 
 	var all []string
-	for id, role := range map[string]string{"v": "manager", "m": "manager", "t": "worker", "w": "worker"} {
+	for id, role := range map[string]string{"v": "manager", "m": "manager", "w": "worker"} {
 		node := `{"ID":"` + id + `","Description":{"Hostname":"` + id + `"},"Spec":{"Role":"` + role + `"}}`
 		d.Handle("GET /nodes/"+id, clitest.JSON(200, node))
 		all = append(all, node)
@@ -52,31 +35,31 @@ func TestNodeListShowsRoles(t *testing.T) {
 	}
 	if want := []string{
 		"ID HOSTNAME STATUS AVAILABILITY ROLE ADDRESS VERSION MANAGER STATUS",
-		"m m Ready learner Reachable", "t t Ready learner (trusted worker)", "v v Ready voter (leader) Leader", "w w Ready worker",
+		"m m Ready learner Reachable", "v v Ready voter (leader) Leader", "w w Ready worker",
 	}; !slices.Equal(got, want) {
 		t.Errorf("got %q", got)
 	}
 
-	for role, want := range map[string]string{"manager": "m\nv\n", "worker": "t\nw\n", "learner": "m\nt\n"} {
+	for role, want := range map[string]string{"manager": "m\nv\n", "worker": "w\n", "learner": "m\n"} {
 		if r := clitest.Run(t, d, "node", "ls", "-q", "--filter", "role="+role); r.Out != want {
 			t.Errorf("role=%s: %+v", role, r)
 		}
 	}
 }
 
-func TestDemoteATrustedWorker(t *testing.T) {
-	for _, args := range [][]string{{"node", "demote", "t"}, {"node", "update", "--role", "worker", "t"}} {
-		d := mixedNodes(t)
-		d.Handle("POST /nodes/t/update", clitest.Empty(200))
-		d.Handle("POST /cluster/role", clitest.JSON(200, `{"NodeID":"t","NodeName":"t","Was":"trusted-worker"}`))
+func TestDemotionSaysWhatIsLeftToDo(t *testing.T) {
+	d := mixedNodes(t)
+	d.Handle("POST /nodes/{id}/update", clitest.Empty(200))
+	d.Handle("POST /cluster/role", clitest.JSON(200, `{"NodeID":"m","NodeName":"m","Was":"manager"}`))
 
-		r := clitest.Run(t, d, args...)
-		if r.Code != 0 || !strings.Contains(r.Err, "t has not confirmed") || !strings.Contains(r.Err, "minictl cluster ca rotate") {
-			t.Errorf("%v: %+v", args, r)
+	for args, want := range map[string]bool{"node demote m": true, "node update --role worker m": true, "node update --role worker w": false} {
+		r := clitest.Run(t, d, strings.Fields(args)...)
+		if r.Code != 0 || strings.Contains(r.Err, "has not confirmed") != want || strings.Contains(r.Err, "minictl cluster ca rotate") != want {
+			t.Errorf("%s: %+v", args, r)
 		}
-		if b := d.Find(t, "POST", "/cluster/role").Body; b != `{"Node":"t","Role":"worker"}` {
-			t.Errorf("%v: body %s", args, b)
-		}
+	}
+	if b := d.Find(t, "POST", "/cluster/role").Body; b != `{"Node":"m","Role":"worker"}` {
+		t.Errorf("body %s", b)
 	}
 }
 
@@ -84,7 +67,7 @@ func TestRemovalAdvisesOnlyForHostsWithKeys(t *testing.T) {
 	d := mixedNodes(t)
 	d.Handle("DELETE /nodes/{id}", clitest.Empty(200))
 
-	for name, want := range map[string]bool{"m": true, "t": true, "w": false} {
+	for name, want := range map[string]bool{"m": true, "w": false} {
 		if r := clitest.Run(t, d, "node", "rm", "--force", name); r.Code != 0 || strings.Contains(r.Err, "ca rotate") != want {
 			t.Errorf("%s: %+v", name, r)
 		}
@@ -140,7 +123,7 @@ func TestAcceptNamesTheRole(t *testing.T) {
 	d := mixedNodes(t)
 	d.Handle("POST /cluster/accept", clitest.Empty(200))
 
-	for node, want := range map[string]string{"m": "as a manager", "t": "as a trusted worker", "w": "as a worker."} {
+	for node, want := range map[string]string{"m": "as a manager", "w": "as a worker."} {
 		r := clitest.Run(t, d, "cluster", "accept", node)
 		if r.Out != node+" may come back: run minictl cluster rejoin on it\n" || !strings.Contains(r.Err, want) {
 			t.Errorf("%s: %+v", node, r)

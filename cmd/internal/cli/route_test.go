@@ -76,17 +76,17 @@ func TestRouteFlags(t *testing.T) {
 		}
 	}
 
-	old := clitest.Start(t)
-	r := clitest.Run(t, old, strings.Fields("service create -d --no-resolve-image --route a.com:80 shop")...)
-	if !strings.Contains(r.Err, "upgrade minictl") || strings.Contains(strings.Join(old.Requests(), ""), http.MethodPost) {
-		t.Errorf("%+v, %q", r, old.Requests())
+	docker := clitest.Start(t)
+	r := clitest.Run(t, docker, strings.Fields("service create -d --no-resolve-image --route a.com:80 shop")...)
+	if !strings.Contains(r.Err, "knows no routes") || strings.Contains(strings.Join(docker.Requests(), ""), http.MethodPost) {
+		t.Errorf("%+v, %q", r, docker.Requests())
 	}
 }
 
 func TestSettingsOfRoutes(t *testing.T) {
 	d := routingDaemon(t)
 	r := clitest.Run(t, d, strings.Fields("cluster update --acme-email me@a.com --trusted-proxy-rm 10.0.0.1 --trusted-proxy-add 10.1.2.3/16,::1")...)
-	want := `{"ACMEEmail":"me@a.com","TrustedProxies":["10.1.0.0/16","::1/128"],"Version":7}`
+	want := `{"ACMEEmail":"me@a.com","ACME":{},"TrustedProxies":["10.1.0.0/16","::1/128"],"Version":7}`
 	if sent := d.Find(t, "PUT", "/cluster/edge").Body; sent != want || r.Code != 0 || !strings.Contains(r.Out, "you accept that CA's terms") {
 		t.Errorf("%s, %+v", sent, r)
 	}

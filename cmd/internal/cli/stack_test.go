@@ -102,7 +102,7 @@ func TestStacksScheduleCopies(t *testing.T) {
 	)
 
 	for _, c := range []struct {
-		command, file, status string // no status: the daemon is too old
+		command, file, status string // no status: the daemon is Docker's
 		scheduled, err        string
 	}{
 		{deploy, "volumes: {pg: {x-copies: {every: 1m, keep: '2'}}}", had, "shop_pg 1m0s 2, old 0s 0, ", ""},
@@ -110,7 +110,7 @@ func TestStacksScheduleCopies(t *testing.T) {
 		{deploy, "volumes: {pg: {external: true, x-copies: {every: 1m}}}", "[]", "pg 1m0s 0, ", ""},
 		{deploy, "volumes: {pg: }", had, "old 0s 0, ", ""},
 		{deploy, "volumes: {pg: }", "", "", ""},
-		{deploy, "volumes: {pg: {x-copies: {every: 1m}}}", "", "", "upgrade minictl"},
+		{deploy, "volumes: {pg: {x-copies: {every: 1m}}}", "", "", "cannot copy volumes"},
 		{deploy, "volumes: {pg: {x-copies: {every: 1m, kep: 2}}}", had, "", "volumes.pg.x-copies.kep: there is no such key"},
 		{deploy, "volumes: {pg: {x-copies: {every: 1m, host: h9}}}", had, "", "no host h9"},
 		{deploy, "volumes: {pg: {x-copies: {every: 1m}, nonsense: 1}}", had, "", "nonsense"},

@@ -27,8 +27,7 @@ const program = "minictl "
 
 var moveToSelf = regexp.MustCompile(`(minictl volume move \S+) self\b`)
 
-// namesPlace matches a message that says in words where to type its command. That may be another host than the message's: a source
-// of 0.3.0 passes on its target's "remove it there with minictl volume rm data", which on the source would delete the live volume.
+// namesPlace matches a message that says in words where to type its command. That may be another host than the message's.
 var namesPlace = regexp.MustCompile("(there with `?|there: |run on \\S+: )minictl |There, after ")
 
 // OnHost returns a message of the named host, with --node in each command that acts on one host and names none.

@@ -24,8 +24,6 @@ var (
 		Detached: true,
 	}
 
-	// ClusterRejoinPlan is not a dry-run field of ClusterRejoin, because an older daemon would ignore that field, and
-	// rejoin.
 	ClusterRejoinPlan = api.Endpoint[api.ClusterRejoinRequest, api.ClusterRejoinPlan]{
 		Method:  http.MethodPost,
 		Path:    "/cluster/rejoin/plan",

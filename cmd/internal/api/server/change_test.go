@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -50,7 +51,7 @@ func TestChangesFromAnotherProtocol(t *testing.T) {
 	}
 }
 
-// The golden file lists the routes other than GET and HEAD that are no changes.
+// The golden file lists the routes other than GET and HEAD that are never held.
 func TestAwaitChanges(t *testing.T) {
 	var passed strings.Builder
 	wildcard := regexp.MustCompile(`\{.*?\}`)
@@ -69,7 +70,8 @@ func TestAwaitChanges(t *testing.T) {
 		if held && len(spy.calls) > 0 {
 			t.Errorf("%s %s was held, but has called %q", method, path, spy.calls)
 		}
-		if held != endpoint.IsChange(method, path) {
+		isWayOut := slices.Contains([]string{"/cluster/leave", "/cluster/recover", "/cluster/rejoin"}, route.Pattern)
+		if held != (endpoint.IsChange(method, path) && !isWayOut) {
 			t.Errorf("%s %s: held: %v, but the client thinks otherwise", method, path, held)
 		}
 		if !held && method != http.MethodGet && method != http.MethodHead {

@@ -78,7 +78,7 @@ type Config struct {
 	// Explain returns advice to append to an error message, or "". Optional.
 	Explain func(error) string
 	// AwaitChanges is called before the handler of each request that endpoint.IsChange, from any client. It returns once changes may be
-	// made. An error refuses the request. Optional.
+	// made. The commands that lead out of a lost quorum do not wait. An error refuses the request. Optional.
 	AwaitChanges func(ctx context.Context) error
 }
 

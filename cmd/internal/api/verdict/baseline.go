@@ -17,8 +17,7 @@ import (
 // reached or exceeded.
 type Baseline []string
 
-// gradePrefixes mark the grades that a route has reached. Hosts with an older minictl, before version 6 of the
-// cluster's protocol, know only the first two: "busy " and the empty prefix.
+// gradePrefixes mark the grades that a route has reached.
 var gradePrefixes = map[api.Grade]string{api.GradeSlow: "busy ", api.GradeRejected: "", api.GradeAnswered: "answered ", api.GradeGood: "good "}
 
 // servedPrefix marks a route that answered its probe, and for which the proxies did not see many real requests fail.

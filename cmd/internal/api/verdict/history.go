@@ -81,7 +81,7 @@ func (e *evaluation) countNewExits(taskID string, count int) int {
 	if before, isEarlier := e.earlier[taskID]; isEarlier {
 		return count - before
 	}
-	return 1 // a client of an earlier release does not say which exits it had found
+	return 1 // the request does not say which exits preceded the change
 }
 
 // recordFailure counts a number of failures of which task shows the last, unless its end is no failure.

@@ -3,7 +3,7 @@
 // `secret update`.
 //
 // The package is pure. The leader uses a Tracker for deploys and for updates of secrets, and the daemon answers clients with
-// Respond. The package reads only API types, so that a client can call Respond itself if its daemon is too old to do so.
+// Respond.
 package verdict
 
 import (

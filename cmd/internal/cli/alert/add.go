@@ -87,9 +87,6 @@ func runAdd(ctx context.Context, c *console.Console, cl *clusterapi.Client, o ad
 	if err != nil {
 		return err
 	}
-	if alert.Stack != spec.Stack {
-		return errors.Join(errors.New("the daemon is too old for --stack: run minictl cluster upgrade"), cl.AlertRemove(ctx, alert.Name))
-	}
 	if o.noTest {
 		fmt.Fprintf(c.Out, "Added alert %s (%s). To test it:\n    minictl alert test %[1]s\n", alert.Name, alert.Type)
 	} else {

@@ -7,7 +7,6 @@ import (
 	"io"
 	"text/tabwriter"
 
-	"github.com/containerd/errdefs"
 	"github.com/docker/go-units"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -19,9 +18,6 @@ import (
 // confirmContents shows what backups of everything would have. It asks only on a terminal, so that scripts need no flag.
 func confirmContents(ctx context.Context, c *console.Console, daemon *clusterapi.Client, force bool) error {
 	contents, err := daemon.BackupContents(ctx)
-	if errdefs.IsNotFound(err) {
-		return nil // the daemon is of an earlier release, and backs up only the volumes that have copies
-	}
 	if err != nil {
 		return err
 	}

@@ -76,16 +76,6 @@ func runRestore(ctx context.Context, c *console.Console, cl *client.Client, req 
 	if err != nil {
 		return err
 	}
-	if req.Rehearsal && !plan.Rehearsal {
-		return errors.New("the daemon knows no --rehearsal. First run:\n    minictl cluster upgrade")
-	}
-	if req.Rehearsal && !req.AllowOutside && !plan.BlocksOutside {
-		return errors.New("the daemon is too old to block the outside in a rehearsal. Add --allow-outside, or first run:\n" +
-			"    minictl cluster upgrade")
-	}
-	if req.As != "" && (plan.Volume == nil || plan.Volume.As != req.As) {
-		return volume.ErrAsUnknown
-	}
 	if dryRun {
 		c.PrintDryRun(describePlan(plan))
 		return nil

@@ -102,13 +102,13 @@ func TestOutputsThatAreImages(t *testing.T) {
 	}
 }
 
-func TestOlderDaemon(t *testing.T) {
+func TestDaemonWithoutItsOwnBuildKit(t *testing.T) {
 	if out, err := runAgainst(t, refuse, "-t", "a:1", "-"); out != "built a:1" || err != nil {
 		t.Errorf("%q, %v", out, err)
 	}
 
 	_, err := runAgainst(t, refuse, "--ssh", "default", "--secret", "id=a", "-")
-	if err == nil || !strings.Contains(err.Error(), "does not support --secret, --ssh: it is an older release") {
+	if err == nil || !strings.Contains(err.Error(), "does not support --secret, --ssh: it runs with --buildkit") {
 		t.Error(err)
 	}
 }

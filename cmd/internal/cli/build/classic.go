@@ -37,7 +37,7 @@ func (o *options) buildClassic(ctx context.Context, cl *client.Client, c *consol
 		return "", err
 	}
 	if flags := o.needSession(); len(flags) > 0 {
-		return "", fmt.Errorf("this daemon does not support %s: it is an older release, or runs with --buildkit", strings.Join(flags, ", "))
+		return "", fmt.Errorf("this daemon does not support %s: it runs with --buildkit, or is not minictl's", strings.Join(flags, ", "))
 	}
 
 	req, err := o.request(c)

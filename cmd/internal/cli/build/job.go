@@ -185,7 +185,7 @@ func (j *Job) Run(ctx context.Context, cl *client.Client, c console.Console, tag
 		return err
 	}
 
-	reclaimed, _ := clusterapi.New(cl).ReclaimSpace(ctx) // earlier releases cannot, and the build's error says more
+	reclaimed, _ := clusterapi.New(cl).ReclaimSpace(ctx) // if this fails, the build's error says more
 	if reclaimed.Deleted == "" {
 		return err
 	}

@@ -19,22 +19,28 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/cmd/internal/cli/protocolguard"
 	"github.com/minictl/minictl/runtime/ctrd/buildkit/frontend"
 	"github.com/minictl/minictl/runtime/image"
 )
 
 // build returns the ID of the image, or "" if the result went elsewhere.
 func (o *options) build(ctx context.Context, cl *client.Client, c *console.Console, where string) (id string, err error) {
-	// No ping goes first: over ssh, every connection is a login.
+	// No ping goes first, which would cost a round trip. Opening the connection changes nothing, so the protocol is checked afterwards.
 	var header http.Header
-	conn, err := cl.DialHijack(console.KeepHeader(ctx, &header), "/grpc", "h2c", nil)
+	conn, err := cl.DialHijack(protocolguard.Unchecked(console.KeepHeader(ctx, &header)), "/grpc", "h2c", nil)
+	if err == nil {
+		defer conn.Close()
+	}
+	if err := c.Guard.Check(ctx, cl.Dialer()); err != nil {
+		return "", err
+	}
 	if why := header.Get(api.HeaderBuilderError); why != "" {
 		return "", errors.New(why)
 	}
-	if err != nil { // an older daemon, one with --buildkit, or none
+	if err != nil { // a daemon with --buildkit, or none
 		return o.buildClassic(ctx, cl, c, where)
 	}
-	defer conn.Close()
 
 	builder, err := buildkit.New(ctx, "", buildkit.WithContextDialer(once(conn)))
 	if err != nil {

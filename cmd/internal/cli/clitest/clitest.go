@@ -67,6 +67,7 @@ func Start(t testing.TB) *Daemon {
 		io.WriteString(w, "OK")
 	})
 
+	d.mux.HandleFunc("/cluster/verdicts", d.serveVerdicts)
 	d.mux.HandleFunc("/", Fail(http.StatusNotFound, "page not found"))
 	return d
 }

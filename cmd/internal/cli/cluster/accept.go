@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -45,15 +44,9 @@ func tellRole(w io.Writer, st api.ClusterStatus, node string) {
 	i := slices.IndexFunc(st.Nodes, func(n api.ClusterNodeStatus) bool { return n.Name == node || n.ID == node })
 	switch {
 	case i < 0:
-	case hasKeys(st.Nodes[i]):
-		fmt.Fprintf(w, "%s returns as a %s, with all keys. If it was demoted after the backup, run minictl node demote %[1]s now.\n",
-			node, strings.ReplaceAll(string(st.Nodes[i].NodeRole), "-", " "))
 	case st.Nodes[i].NodeRole == api.RoleWorker:
 		fmt.Fprintf(w, "%s returns as a worker.\n", node)
+	default:
+		fmt.Fprintf(w, "%s returns as a manager, with all keys. If it was demoted after the backup, run minictl node demote %[1]s now.\n", node)
 	}
-}
-
-// hasKeys reports whether a node has a manager's keys. An older daemon does not say.
-func hasKeys(n api.ClusterNodeStatus) bool {
-	return n.NodeRole != "" && n.NodeRole != api.RoleWorker
 }

@@ -33,15 +33,8 @@ func (*acmeFlags) names() []string {
 
 func (f *acmeFlags) given() bool { return slices.ContainsFunc(f.names(), f.set.Changed) }
 
-// apply changes the options. They are nil if the daemon is too old to know them.
+// apply changes the options.
 func (f *acmeFlags) apply(options *api.ACMEOptions, isOtherCA bool) error {
-	if options == nil && f.given() {
-		return errors.New("this daemon knows no DNS challenges, account bindings or profiles: upgrade minictl on every host first")
-	}
-	if options == nil {
-		return nil
-	}
-
 	// A binding and a profile belong to one CA.
 	if isOtherCA || f.set.Changed("acme-profile") {
 		options.Profile = f.profile

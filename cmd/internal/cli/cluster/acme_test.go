@@ -36,7 +36,5 @@ func TestACMEFlags(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", args, got, want)
 		}
 	}
-	if got := apply("--acme-profile brief", nil); !strings.Contains(got, "upgrade minictl") {
-		t.Errorf("with an old daemon: %s", got)
-	}
+
 }

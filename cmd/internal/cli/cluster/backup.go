@@ -3,14 +3,12 @@ package cluster
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"os"
 	"strings"
 	"time"
 
-	"github.com/containerd/errdefs"
 	"github.com/docker/go-units"
 	"github.com/spf13/cobra"
 
@@ -159,9 +157,6 @@ func readBackup(ctx context.Context, c *console.Console, file, from string) ([]b
 // printRestorePlan has the daemon check the backup, and says what a restore would do.
 func printRestorePlan(ctx context.Context, cl restoreClient, c *console.Console, plain []byte, req api.ClusterRestoreRequest) error {
 	plan, err := cl.RestorePlan(ctx, req, bytes.NewReader(plain))
-	if errdefs.IsNotFound(err) || errdefs.IsNotImplemented(err) {
-		return errors.New("the daemon knows no --dry-run for this command: upgrade minictl there")
-	}
 	if err != nil {
 		return err
 	}
@@ -205,7 +200,7 @@ func runRestore(ctx context.Context, cl restoreClient, c *console.Console, plain
 func warnOfOldRoles(w io.Writer, st api.ClusterStatus) {
 	var names []string
 	for _, n := range st.Nodes {
-		if n.ID != st.Self && hasKeys(n) {
+		if n.ID != st.Self && n.NodeRole != api.RoleWorker {
 			names = append(names, n.Name)
 		}
 	}

@@ -101,9 +101,7 @@ func runInit(ctx context.Context, cl initClient, c *console.Console, req api.Clu
 	writeNotice(out, res.Notice)
 	fmt.Fprintln(out)
 	writeJoin(out, "host", res.Token.Expires, cmp.Or(res.JoinCommand, res.Token.JoinCommand))
-	if res.Token.Role != "" { // an older daemon has no workers
-		fmt.Fprintln(out, "\nThat host becomes a manager. For a worker: minictl cluster token --role worker")
-	}
+	fmt.Fprintln(out, "\nThat host becomes a manager. For a worker: minictl cluster token --role worker")
 	c.Warn(res.Warnings)
 	return nil
 }
@@ -369,7 +367,7 @@ func writeStatus(c *console.Console, st api.ClusterStatus, o console.ListOptions
 		return c.List(o, "", func(out io.Writer, _ string) error { return table(out, st) }, "ID", "VERSION", "DATA PATH", "ENDPOINTS")
 	}
 
-	if st.Verdict == "" { // a witness or an older daemon
+	if st.Verdict == "" { // a witness makes none
 		words := slices.Clone(st.Summary)
 		for _, f := range st.Findings {
 			words = append(words, f.String())

@@ -90,6 +90,7 @@ func (f *edgeFlags) run(ctx context.Context, cl *clusterapi.Client, c *console.C
 
 func (f *edgeFlags) apply(s *api.EdgeSettings, roots string) error {
 	isOtherCA := routing.Orders(*s) && f.given("acme-directory") && f.directory != s.ACMEDirectory
+	s.ACME = cmp.Or(s.ACME, &api.ACMEOptions{})
 	if err := f.acme.apply(s.ACME, isOtherCA); err != nil {
 		return err
 	}

@@ -37,7 +37,7 @@ func reportFastPath(ctx context.Context, cl *clusterapi.Client, out io.Writer, o
 			fmt.Fprintf(out, "%s\n%s\n", status.Findings[i].Cause, fastPathCaveat)
 			return nil
 		case isLate:
-			return errors.New("the hosts have not followed the setting so far. They may need minictl cluster upgrade: see minictl cluster status")
+			return errors.New("the hosts have not followed the setting so far: see minictl cluster status")
 		}
 	}
 	return ctx.Err()

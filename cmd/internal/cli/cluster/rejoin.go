@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/containerd/errdefs"
 	"github.com/spf13/cobra"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -64,10 +63,7 @@ A host that the cluster does not list, or that knows none of its managers, needs
 // runRejoin prints the plan also with force, since a script's log may be the only trace of what was stopped.
 func runRejoin(ctx context.Context, cl rejoinClient, c *console.Console, force bool, req api.ClusterRejoinRequest) error {
 	plan, err := cl.RejoinPlan(ctx, req)
-	if older := errdefs.IsNotFound(err) || errdefs.IsNotImplemented(err); older && req.Token == "" {
-		plan.Summary = []string{"This host gives up its partition's state. Replicas that the other partition does not know are removed.",
-			"They cannot be listed, because this host's daemon or the manager is of an older release."}
-	} else if err != nil {
+	if err != nil {
 		return err
 	}
 

@@ -22,9 +22,6 @@ func table(out io.Writer, st api.ClusterStatus) error {
 		if n.Leader {
 			role += " (leader)"
 		}
-		if n.NodeRole == api.RoleTrustedWorker {
-			role += " (trusted worker)"
-		}
 		if n.DialOut {
 			n.Addr += " (dials out)"
 		}

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 
@@ -52,7 +51,7 @@ func runToken(ctx context.Context, cl tokenClient, out io.Writer, o tokenOptions
 		return fmt.Errorf("invalid --role %q: want manager or worker", o.role)
 	}
 
-	t, err := fetchToken(ctx, cl, o)
+	t, err := cl.Token(ctx, o.role, o.rotate)
 	if err != nil {
 		return err
 	}
@@ -71,18 +70,4 @@ func runToken(ctx context.Context, cl tokenClient, out io.Writer, o tokenOptions
 	}
 	writeJoin(out, what, t.Expires, t.JoinCommand)
 	return nil
-}
-
-// fetchToken guards against an older daemon, which ignores the role: it would hand out, or revoke, a manager's token.
-func fetchToken(ctx context.Context, cl tokenClient, o tokenOptions) (api.ClusterToken, error) {
-	if o.role == swarm.NodeRoleWorker {
-		t, err := cl.Token(ctx, o.role, false)
-		if err == nil && t.Role != o.role {
-			err = errors.New("this host's daemon does not know workers: upgrade minictl on every host, and restart its daemon")
-		}
-		if err != nil || !o.rotate {
-			return t, err
-		}
-	}
-	return cl.Token(ctx, o.role, o.rotate)
 }

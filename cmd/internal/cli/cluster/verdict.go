@@ -86,7 +86,7 @@ func hasProblem(st api.ClusterStatus) bool {
 		return false
 	}
 
-	// A witness or an older daemon makes no findings of these.
+	// A witness makes no findings of these.
 	lacksLeader := st.State == "cluster" && st.Leader == "" && st.Store == ""
 	return lacksLeader || slices.ContainsFunc(st.Nodes, func(n api.ClusterNodeStatus) bool { return n.Status != "Ready" })
 }

@@ -4,22 +4,18 @@ import (
 	"context"
 	"time"
 
-	"github.com/containerd/errdefs"
-
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/endpoint"
 )
 
 // Alerts lists the alerts.
 func (c *Client) Alerts(ctx context.Context) ([]api.Alert, error) {
-	alerts, err := call(ctx, c, endpoint.AlertList, noName, api.None{})
-	return alerts, explainNoAlerts(err)
+	return call(ctx, c, endpoint.AlertList, noName, api.None{})
 }
 
 // AlertAdd tests and adds an alert.
 func (c *Client) AlertAdd(ctx context.Context, spec api.AlertSpec) (api.Alert, error) {
-	alert, err := call(ctx, c, endpoint.AlertAdd, noName, spec)
-	return alert, explainNoAlerts(err)
+	return call(ctx, c, endpoint.AlertAdd, noName, spec)
 }
 
 // AlertRemove removes an alert.
@@ -34,21 +30,12 @@ func (c *Client) AlertTest(ctx context.Context, name string) error {
 
 // AlertSilence holds back all messages for d, or ends the silence if d is 0.
 func (c *Client) AlertSilence(ctx context.Context, d time.Duration) error {
-	return explainNoAlerts(callNoResult(ctx, c, endpoint.AlertSilence, noName, api.AlertSilence{Duration: d}))
+	return callNoResult(ctx, c, endpoint.AlertSilence, noName, api.AlertSilence{Duration: d})
 }
 
 // ProblemHistory lists the last week's problems, the oldest first.
 func (c *Client) ProblemHistory(ctx context.Context) ([]api.ProblemRecord, error) {
-	records, err := call(ctx, c, endpoint.ProblemHistory, noName, api.None{})
-	return records, explainNoAlerts(err)
-}
-
-// explainNoAlerts replaces the "not found" of a daemon that predates alerts with advice.
-func explainNoAlerts(err error) error {
-	if errdefs.IsNotFound(err) {
-		return errdefs.ErrNotImplemented.WithMessage("this daemon is too old for alerts and the history of problems:\n    minictl cluster upgrade")
-	}
-	return err
+	return call(ctx, c, endpoint.ProblemHistory, noName, api.None{})
 }
 
 // StackSilence is like AlertSilence, for the messages about one stack.

@@ -2,10 +2,7 @@ package clusterapi
 
 import (
 	"context"
-	"errors"
 	"io"
-
-	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/endpoint"
@@ -13,12 +10,12 @@ import (
 
 // BackupStatus returns the setting of off-site backups, and how they have gone.
 func (c *Client) BackupStatus(ctx context.Context) (api.BackupStatus, error) {
-	return explainNoBackups(call(ctx, c, endpoint.BackupStatus, noName, api.None{}))
+	return call(ctx, c, endpoint.BackupStatus, noName, api.None{})
 }
 
 // BackupConfigure sets up or changes off-site backups, and returns the progress messages.
 func (c *Client) BackupConfigure(ctx context.Context, spec api.BackupSpec) (io.ReadCloser, error) {
-	return explainNoBackups(openStream(ctx, c, endpoint.BackupConfigure, noName, spec))
+	return openStream(ctx, c, endpoint.BackupConfigure, noName, spec)
 }
 
 // BackupDisable ends off-site backups.
@@ -26,45 +23,37 @@ func (c *Client) BackupDisable(ctx context.Context) error {
 	return callNoResult(ctx, c, endpoint.BackupDisable, noName, api.None{})
 }
 
-// BackupContents measures what a backup of everything would have. A daemon of an earlier release answers "not found".
+// BackupContents measures what a backup of everything would have.
 func (c *Client) BackupContents(ctx context.Context) (api.BackupContents, error) {
 	return call(ctx, c, endpoint.BackupContents, noName, api.None{})
 }
 
 // BackupList lists the backups in the repository.
 func (c *Client) BackupList(ctx context.Context) ([]api.Backup, error) {
-	return explainNoBackups(call(ctx, c, endpoint.BackupList, noName, api.None{}))
+	return call(ctx, c, endpoint.BackupList, noName, api.None{})
 }
 
 // BackupCreate starts a backup, and returns its progress messages.
 func (c *Client) BackupCreate(ctx context.Context) (io.ReadCloser, error) {
-	return explainNoBackups(openStream(ctx, c, endpoint.BackupCreate, noName, api.None{}))
+	return openStream(ctx, c, endpoint.BackupCreate, noName, api.None{})
 }
 
 // BackupRemove starts removing backups, and returns the progress messages.
 func (c *Client) BackupRemove(ctx context.Context, req api.BackupRemoveRequest) (io.ReadCloser, error) {
-	return explainNoBackups(openStream(ctx, c, endpoint.BackupRemove, noName, req))
+	return openStream(ctx, c, endpoint.BackupRemove, noName, req)
 }
 
 // BackupCheck starts reading the repository back, and returns the progress messages.
 func (c *Client) BackupCheck(ctx context.Context, req api.BackupCheckRequest) (io.ReadCloser, error) {
-	return explainNoBackups(openStream(ctx, c, endpoint.BackupCheck, noName, req))
+	return openStream(ctx, c, endpoint.BackupCheck, noName, req)
 }
 
 // BackupRestorePlan says what BackupRestore would do.
 func (c *Client) BackupRestorePlan(ctx context.Context, req api.BackupRestoreRequest) (api.BackupRestorePlan, error) {
-	return explainNoBackups(call(ctx, c, endpoint.BackupRestorePlan, noName, req))
+	return call(ctx, c, endpoint.BackupRestorePlan, noName, req)
 }
 
 // BackupRestore starts a restore, and returns its progress messages.
 func (c *Client) BackupRestore(ctx context.Context, req api.BackupRestoreRequest) (io.ReadCloser, error) {
 	return openStream(ctx, c, endpoint.BackupRestore, noName, req)
-}
-
-// explainNoBackups replaces the "not found" of a daemon that predates off-site backups with advice. No later one answers so.
-func explainNoBackups[T any](result T, err error) (T, error) {
-	if errdefs.IsNotFound(err) {
-		err = errors.New("the daemon is too old for off-site backups: upgrade minictl on all hosts")
-	}
-	return result, err
 }

@@ -2,8 +2,6 @@ package clusterapi
 
 import (
 	"context"
-	"errors"
-	"io"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -32,7 +30,13 @@ func (c *Client) Token(ctx context.Context, role swarm.NodeRole, rotate bool) (a
 	if rotate {
 		return call(ctx, c, endpoint.ClusterRotateToken, noName, req)
 	}
-	return call(ctx, c, endpoint.ClusterToken, noName, req)
+
+	// A token serves only for a change, and a daemon of another protocol may understand the role differently.
+	token, err := call(ctx, c, endpoint.ClusterToken, noName, req)
+	if err != nil {
+		return token, err
+	}
+	return token, c.guardFor(ctx).Check(ctx, c.dialer.Dialer())
 }
 
 // SetRole promotes or demotes a node.
@@ -47,11 +51,7 @@ func (c *Client) Advertise(ctx context.Context, req api.ClusterAdvertiseRequest)
 
 // Find tells the host where another member is now.
 func (c *Client) Find(ctx context.Context, req api.ClusterFindRequest) (api.ClusterFindResponse, error) {
-	response, err := call(ctx, c, endpoint.ClusterFind, noName, req)
-	if errors.Is(err, io.EOF) { // an earlier release sends no body
-		return response, nil
-	}
-	return response, err
+	return call(ctx, c, endpoint.ClusterFind, noName, req)
 }
 
 // RotateCA starts replacing the certificate authority. With finish it completes a rotation without waiting for hosts.

@@ -8,7 +8,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/forward"
 )
 
-// Forward opens a tunnel to the ports of a container. A daemon that is too old for that answers "not found".
+// Forward opens a tunnel to the ports of a container.
 func (c *Client) Forward(ctx context.Context, id string) (*forward.Tunnel, error) {
 	conn, reader, err := upgrade(ctx, c, endpoint.ContainerForward, id, api.None{})
 	if err != nil {

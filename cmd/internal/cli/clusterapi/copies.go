@@ -19,7 +19,7 @@ func (c *Client) VolumeSchedule(ctx context.Context, s api.CopySchedule) error {
 	return callNoResult(ctx, c, endpoint.CopySchedule, noName, s)
 }
 
-// VolumeCopyStatus sums up the copies of each named volume. A daemon that is too old for copies answers "not found".
+// VolumeCopyStatus sums up the copies of each named volume.
 func (c *Client) VolumeCopyStatus(ctx context.Context) ([]api.VolumeCopyStatus, error) {
 	return call(ctx, c, endpoint.CopyStatus, noName, api.None{})
 }

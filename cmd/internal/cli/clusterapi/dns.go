@@ -3,28 +3,18 @@ package clusterapi
 import (
 	"context"
 
-	"github.com/containerd/errdefs"
-
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/endpoint"
 )
 
-// DNSStatus returns the state of the routes' DNS records. It is empty if the daemon is too old to keep any.
+// DNSStatus returns the state of the routes' DNS records.
 func (c *Client) DNSStatus(ctx context.Context) (api.DNSStatus, error) {
-	status, err := call(ctx, c, endpoint.DNSStatus, noName, api.None{})
-	if errdefs.IsNotFound(err) {
-		return api.DNSStatus{}, nil
-	}
-	return status, err
+	return call(ctx, c, endpoint.DNSStatus, noName, api.None{})
 }
 
 // DNSUpdate changes the domains in which the cluster keeps records.
 func (c *Client) DNSUpdate(ctx context.Context, update api.DNSUpdate) error {
-	err := callNoResult(ctx, c, endpoint.DNSUpdate, noName, update)
-	if errdefs.IsNotFound(err) {
-		return errdefs.ErrNotImplemented.WithMessage("this daemon keeps no DNS records. First run:\n    minictl cluster upgrade")
-	}
-	return err
+	return callNoResult(ctx, c, endpoint.DNSUpdate, noName, update)
 }
 
 // DNSWithdraw takes a host out of the records, and waits until no visitor is sent there.

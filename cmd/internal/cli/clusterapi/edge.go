@@ -13,8 +13,7 @@ import (
 
 // Routes lists the routes that match f. A route is a host name and path that the HTTPS proxies lead to a service.
 func (c *Client) Routes(ctx context.Context, f client.Filters) ([]api.RouteStatus, error) {
-	routes, err := call(ctx, c, endpoint.RouteList, noName, api.Filters(f))
-	return routes, explainOldDaemon(err)
+	return call(ctx, c, endpoint.RouteList, noName, api.Filters(f))
 }
 
 // Probe has hosts try their routes and published ports. The response has an element for each element of the request.
@@ -28,8 +27,7 @@ func (c *Client) Probe(ctx context.Context, request api.ProbeRequest) (api.Probe
 
 // EdgeSettings returns the cluster's settings for routes.
 func (c *Client) EdgeSettings(ctx context.Context) (api.EdgeSettings, error) {
-	settings, err := call(ctx, c, endpoint.EdgeSettings, noName, api.None{})
-	return settings, explainOldDaemon(err)
+	return call(ctx, c, endpoint.EdgeSettings, noName, api.None{})
 }
 
 // EdgeUpdate replaces the settings. The daemon answers "conflict" if they have changed since their Version.
@@ -41,18 +39,10 @@ func (c *Client) EdgeUpdate(ctx context.Context, settings api.EdgeSettings) erro
 func (c *Client) EdgeRoot(ctx context.Context) ([]byte, error) {
 	body, err := openStream(ctx, c, endpoint.EdgeRoot, noName, api.None{})
 	if err != nil {
-		return nil, explainOldDaemon(err)
+		return nil, err
 	}
 	defer body.Close()
 	return io.ReadAll(body)
-}
-
-// explainOldDaemon replaces the "not found" of a daemon that predates routes with advice.
-func explainOldDaemon(err error) error {
-	if errdefs.IsNotFound(err) {
-		return errdefs.ErrNotImplemented.WithMessage("this daemon knows no routes: upgrade minictl on every host first")
-	}
-	return err
 }
 
 // RouteMaintenance begins or ends the maintenance of some routes.

@@ -11,8 +11,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/endpoint"
 )
 
-// StackLogs calls handle for each line of a stack's replicas, from stdout and stderr. A daemon that is too old for that
-// answers "not found".
+// StackLogs calls handle for each line of a stack's replicas, from stdout and stderr.
 func (c *Client) StackLogs(ctx context.Context, opts api.StackLogsOptions, handle func(api.LogLine) error) error {
 	opts.LogsOptions = api.LogsOptions{
 		Stdout: true, Stderr: true, Follow: opts.Follow, Since: opts.Since, Until: opts.Until, Tail: opts.Tail,
@@ -30,7 +29,7 @@ func (c *Client) RouteLogs(ctx context.Context, opts api.LogsOptions, handle fun
 	req := api.LogsOptions{Stdout: true, Follow: opts.Follow, Since: opts.Since, Tail: opts.Tail}
 	body, err := openStream(ctx, c, endpoint.RouteLogs, noName, req)
 	if err != nil {
-		return explainOldDaemon(err)
+		return err
 	}
 	defer body.Close()
 	return readLogLines(body, "the proxies", handle)

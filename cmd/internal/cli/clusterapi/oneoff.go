@@ -15,7 +15,7 @@ type OneOff struct {
 	conn net.Conn
 }
 
-// OneOff creates a container for compose run. A daemon that is too old for that answers "not found".
+// OneOff creates a container for compose run.
 func (c *Client) OneOff(ctx context.Context, req api.OneOff) (*OneOff, error) {
 	conn, reader, err := upgrade(ctx, c, endpoint.OneOffCreate, noName, req)
 	if err != nil {

@@ -29,17 +29,17 @@ func (c *Client) Bindings(ctx context.Context, services []string) ([]api.Binding
 	return call(ctx, c, endpoint.BindingList, noName, services)
 }
 
-// Jobs lists the scheduled jobs. A daemon that is too old for them answers "not found".
+// Jobs lists the scheduled jobs.
 func (c *Client) Jobs(ctx context.Context) ([]api.ScheduledJob, error) {
 	return call(ctx, c, endpoint.JobList, noName, api.None{})
 }
 
-// Rollouts lists the services that match f, with their progress. A daemon that is too old for that answers "not found".
+// Rollouts lists the services that match f, with their progress.
 func (c *Client) Rollouts(ctx context.Context, f client.Filters) ([]api.Rollout, error) {
 	return call(ctx, c, endpoint.RolloutList, noName, api.Filters(f))
 }
 
-// Verdicts says whether services are converging, ready or failed. A daemon that is too old for that answers "not found".
+// Verdicts says whether services are converging, ready or failed.
 func (c *Client) Verdicts(ctx context.Context, request api.VerdictRequest) (api.VerdictResponse, error) {
 	return call(ctx, c, endpoint.ServiceVerdicts, noName, request)
 }

@@ -2,7 +2,6 @@ package clusterapi
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/containerd/errdefs"
 
@@ -10,12 +9,12 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/endpoint"
 )
 
-// Stacks lists the stacks that minictl deploy has made. A daemon that is too old for that answers "not found".
+// Stacks lists the stacks that minictl deploy has made.
 func (c *Client) Stacks(ctx context.Context) ([]api.Stack, error) {
 	return call(ctx, c, endpoint.StackList, noName, api.None{})
 }
 
-// Stack returns a stack, which has only its name if it was never deployed. A daemon that is too old answers "not found".
+// Stack returns a stack, which has only its name if it was never deployed.
 func (c *Client) Stack(ctx context.Context, name string) (api.Stack, error) {
 	return call(ctx, c, endpoint.StackInspect, name, api.None{})
 }
@@ -31,7 +30,7 @@ func (c *Client) ImageJoin(ctx context.Context, tag, current string, dryRun bool
 	return call(ctx, c, endpoint.ImageJoin, noName, endpoint.ImageJoinRequest{Tag: tag, Current: current, DryRun: dryRun})
 }
 
-// BaseImage describes one of the host's tags as the base of builds. A daemon that is too old answers "not found".
+// BaseImage describes one of the host's tags as the base of builds.
 func (c *Client) BaseImage(ctx context.Context, tag string) (api.BaseImage, error) {
 	return call(ctx, c, endpoint.BaseImage, noName, endpoint.BaseImageRequest{Tag: tag})
 }
@@ -44,11 +43,7 @@ func (c *Client) StackDependencies(ctx context.Context, name string) (map[string
 // StackRemove ends a stack's rollout and history. The caller removes its services. With forgetSite, the next deploy chooses a
 // new home host for the stack.
 func (c *Client) StackRemove(ctx context.Context, name string, forgetSite bool) error {
-	err := callNoResult(ctx, c, endpoint.StackRemove, name, forgetSite)
-	if errdefs.IsNotFound(err) {
-		return nil // an older daemon keeps no stacks, so it has nothing to end
-	}
-	return err
+	return callNoResult(ctx, c, endpoint.StackRemove, name, forgetSite)
 }
 
 // StackClaim takes or renews a claim, the lock that keeps other deploys off a stack, or returns who holds the claim.
@@ -76,7 +71,7 @@ func (c *Client) StackRelocate(ctx context.Context, req api.RelocationRequest) (
 	return call(ctx, c, endpoint.StackRelocate, noName, req)
 }
 
-// StackVariables returns a stack's stored variables. A daemon that is too old for them has none.
+// StackVariables returns a stack's stored variables. Docker's daemon has none.
 func (c *Client) StackVariables(ctx context.Context, name string, withValues bool) (api.StackVariables, error) {
 	variables, err := call(ctx, c, endpoint.StackVariables, name, withValues)
 	if errdefs.IsNotFound(err) {
@@ -87,28 +82,15 @@ func (c *Client) StackVariables(ctx context.Context, name string, withValues boo
 
 // StackVariablesUpdate sets and removes stored variables.
 func (c *Client) StackVariablesUpdate(ctx context.Context, name string, update api.VariablesUpdate) (api.VariablesResult, error) {
-	result, err := call(ctx, c, endpoint.StackVariablesUpdate, name, update)
-	return result, explainTooOld(err, "store variables")
+	return call(ctx, c, endpoint.StackVariablesUpdate, name, update)
 }
 
 // StackProtect turns a stack's protection on or off.
 func (c *Client) StackProtect(ctx context.Context, name string, protected bool) error {
-	return explainTooOld(callNoResult(ctx, c, endpoint.StackProtect, name, api.StackProtection{Protected: protected}), "protect stacks")
+	return callNoResult(ctx, c, endpoint.StackProtect, name, api.StackProtection{Protected: protected})
 }
 
-// StackChanges returns a stack's journal, oldest first. A daemon that is too old for that has none.
+// StackChanges returns a stack's journal, oldest first.
 func (c *Client) StackChanges(ctx context.Context, name string) ([]api.StackChange, error) {
-	changes, err := call(ctx, c, endpoint.StackChanges, name, api.None{})
-	if errdefs.IsNotFound(err) {
-		return nil, nil
-	}
-	return changes, err
-}
-
-// explainTooOld is for an endpoint that answers "not found" only if the daemon lacks it.
-func explainTooOld(err error, task string) error {
-	if errdefs.IsNotFound(err) {
-		return fmt.Errorf("the daemon is too old to %s. To upgrade it:\n    minictl cluster upgrade", task)
-	}
-	return err
+	return call(ctx, c, endpoint.StackChanges, name, api.None{})
 }

@@ -60,7 +60,7 @@ func (p *project) applyChange(ctx context.Context, services []service, order gra
 	if err := p.checkDeferredStart(services, order, c); err != nil {
 		return err
 	}
-	r := &changeRunner{project: p, change: c, order: order, poller: servicewatch.NewPoller(p.cl, p.cluster)}
+	r := &changeRunner{project: p, change: c, order: order, poller: servicewatch.NewPoller(p.cluster)}
 	for _, s := range services {
 		r.steps = append(r.steps, &step{service: s, isSkipped: c.skips(s)})
 	}

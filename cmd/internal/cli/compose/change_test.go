@@ -101,7 +101,7 @@ func TestLateFailureMattersOnlyToWaitingDependents(t *testing.T) {
 	for condition, wantErr := range map[api.Condition]bool{api.ConditionStarted: false, api.ConditionCompleted: true} {
 		runner := changeRunner{
 			project: &project{global: &global{}},
-			poller:  servicewatch.NewPoller(cl, clusterapi.New(cl)),
+			poller:  servicewatch.NewPoller(clusterapi.New(cl)),
 			steps:   []*step{{service: named("seed"), begun: true, done: true}, {service: named("web")}},
 			order:   graph{"shop_web": {{Service: "shop_seed", Condition: condition, Required: true}}},
 		}
@@ -113,7 +113,7 @@ func TestLateFailureMattersOnlyToWaitingDependents(t *testing.T) {
 	var warnings strings.Builder
 	optional := changeRunner{
 		project: &project{global: &global{c: console.New(http.NoBody, &warnings, &warnings)}},
-		poller:  servicewatch.NewPoller(cl, clusterapi.New(cl)),
+		poller:  servicewatch.NewPoller(clusterapi.New(cl)),
 		steps:   []*step{{service: named("seed"), begun: true}, {service: named("web")}},
 		order:   graph{"shop_web": {{Service: "shop_seed", Condition: api.ConditionHealthy}}},
 	}

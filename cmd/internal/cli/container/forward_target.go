@@ -125,13 +125,7 @@ func (t *target) connect(ctx context.Context, at destination) error {
 	}
 
 	tunnel, err := clusterapi.New(cl).Forward(ctx, at.container)
-	switch {
-	case errdefs.IsNotFound(err):
-		if _, err := cl.ContainerInspect(ctx, at.container, client.ContainerInspectOptions{}); err != nil { // it has just been replaced
-			return err
-		}
-		return fmt.Errorf("the host of %s runs a release that forwards no ports: upgrade its minictl", t.ref)
-	case err == nil:
+	if err == nil {
 		t.tunnels[at.container] = tunnel
 	}
 	return err

@@ -10,7 +10,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 )
 
-// runningElsewhere counts the containers that other hosts run. Errors count as none: an older daemon lacks the route.
+// runningElsewhere counts the containers that other hosts run. Errors count as none: Docker's daemon lacks the route.
 func runningElsewhere(ctx context.Context, cl *client.Client) (n int) {
 	all, _ := clusterapi.New(cl).Containers(ctx)
 	here, err := cl.ContainerList(ctx, client.ContainerListOptions{All: true})

@@ -50,7 +50,7 @@ func requireLasting(task swarm.Task, verb, ref string) error {
 		return fmt.Errorf("%s is a replica of a Swarm service, which replaces a stopped container. To %s it anyway, run `%s`", ref, verb, command)
 	}
 
-	why := "its host or a manager runs an earlier release of minictl, which would replace it"
+	why := "the cluster would replace it"
 	if task.JobIteration != nil {
 		why = "it is a run of a job"
 	}

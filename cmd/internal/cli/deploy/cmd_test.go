@@ -162,6 +162,7 @@ func TestHistorySaysWhy(t *testing.T) {
 	d := clitest.Start(t)
 	d.Handle("GET /cluster/stacks/shop", clitest.JSON(200, `{"Releases": [{"Number": 1, "State": "deployed"},
 		{"Number": 2, "State": "rolled back", "Error": "\u001b[2J`+why+`"}]}`))
+	d.Handle("GET /cluster/stacks/shop/changes", clitest.JSON(200, `[]`))
 
 	for flags, want := range map[string]string{"": "current\n\nRelease 2: " + why + "\n", "--no-trunc": why + "\n1 ", "--format json": why + `"`} {
 		if r := clitest.Run(t, d, strings.Fields("stack history shop "+flags)...); !strings.Contains(r.Out, want) || strings.Count(r.Out, why) != 1 {

@@ -149,7 +149,7 @@ func (d *nodeDialer) refuse(res *http.Response) error {
 
 	text := "Error response from daemon: " + cmp.Or(answer.Message, res.Status)
 	if res.StatusCode < http.StatusBadRequest || answer.Message == "page not found" {
-		text = fmt.Sprintf("cannot reach node %s: this daemon passes no commands on: it is docker's, or its minictl needs an upgrade", d.node)
+		text = fmt.Sprintf("cannot reach node %s: this daemon passes no commands on: it is not minictl's, or of another release", d.node)
 	}
 
 	d.mu.Lock()

@@ -14,7 +14,7 @@ import (
 	"github.com/docker/cli/cli/context/store"
 )
 
-// recordKey is the key of a clusterRecord in a context's metadata. Docker and earlier releases keep keys that they do not know.
+// recordKey is the key of a clusterRecord in a context's metadata. Docker keeps keys that it does not know.
 const recordKey = "io.minictl.cluster"
 
 // clusterRecord is what an ssh context remembers about its host's cluster.

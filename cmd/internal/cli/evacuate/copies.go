@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/containerd/errdefs"
-
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 )
@@ -32,7 +30,7 @@ func (e *evacuation) planHandovers(ctx context.Context) ([]api.CopyHandover, err
 		return plans, nil
 	}
 
-	// A host may run an earlier release. That matters only if there are copies.
+	// The failure matters only if there are copies.
 	all, err := e.cluster.VolumeCopyStatus(ctx)
 	var kept []string
 	for _, status := range all {
@@ -43,11 +41,7 @@ func (e *evacuation) planHandovers(ctx context.Context) ([]api.CopyHandover, err
 	if len(kept) == 0 {
 		return nil, err
 	}
-	obstacle := apierror.Sentence(planErr)
-	if errdefs.IsNotFound(planErr) {
-		obstacle = "the cluster is too old to hand them on: first run minictl cluster upgrade"
-	}
-	return []api.CopyHandover{{Volumes: kept, Obstacle: obstacle}}, nil
+	return []api.CopyHandover{{Volumes: kept, Obstacle: apierror.Sentence(planErr)}}, nil
 }
 
 // describeHandovers adds the lines about the copies to the plan.

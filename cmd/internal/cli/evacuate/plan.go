@@ -67,9 +67,6 @@ func (e *evacuation) plan(ctx context.Context) error {
 	// Without a destination, this request changes nothing. It lists the services that a placement constraint ties to
 	// the host: Following has those whose constraint can be changed to another host, and Staying the others.
 	e.relocation, err = e.cluster.StackRelocate(ctx, api.RelocationRequest{From: e.host})
-	if errdefs.IsNotFound(err) {
-		return errors.New("the cluster is too old for this command: use minictl volume restore or move, or first run minictl cluster upgrade")
-	}
 	if err != nil {
 		return err
 	}

@@ -33,15 +33,12 @@ func newDemoteCommand(c *console.Console) *cobra.Command {
 		Use:   "demote NODE [NODE...]",
 		Short: "Demote one or more nodes from manager in the swarm",
 		Long: `Demote managers to workers. A demoted host loses its rights at once and erases
-the cluster's keys. Its containers keep running. The join tokens are revoked.
-
-This also works on a worker from an older version that still holds the cluster's
-keys.`,
+the cluster's keys. Its containers keep running. The join tokens are revoked.`,
 		Example: "  minictl node demote host2",
 	})
 }
 
-// roleCommand completes promote or demote. Docker's own would take a trusted worker for a worker, and send nothing.
+// roleCommand completes promote or demote. Unlike docker's own, it waits for the node to confirm, and says what is left to do.
 func roleCommand(c *console.Console, role swarm.NodeRole, cmd *cobra.Command) *cobra.Command {
 	cmd.Args, cmd.ValidArgsFunction, cmd.DisableFlagsInUseLine = console.AtLeast(1), complete.Nodes(c), true
 	cmd.RunE = c.WithClient(func(ctx context.Context, cl *client.Client, refs []string) error {
@@ -122,13 +119,8 @@ func adviseAfterDemotion(w io.Writer, names []string) {
 	}
 }
 
-// isWorker reports whether a node is a worker without a manager's keys. It returns false if in doubt.
+// isWorker reports whether a node is a worker. It returns false if in doubt.
 func isWorker(ctx context.Context, cl *client.Client, ref string) bool {
 	res, err := cl.NodeInspect(ctx, ref, client.NodeInspectOptions{})
-	if err != nil || res.Node.Spec.Role != swarm.NodeRoleWorker {
-		return false
-	}
-
-	st, _ := clusterapi.New(cl).Status(ctx)
-	return slices.ContainsFunc(st.Nodes, func(n api.ClusterNodeStatus) bool { return n.ID == res.Node.ID && n.NodeRole == api.RoleWorker })
+	return err == nil && res.Node.Spec.Role == swarm.NodeRoleWorker
 }

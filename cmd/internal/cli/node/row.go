@@ -8,7 +8,7 @@ import (
 )
 
 const defaultTable = "table {{.ID}}{{if .Self}} *{{else}}  {{end}}\t{{.Hostname}}\t{{.Status}}\t{{.Availability}}" +
-	"\t{{.Role}}{{if .TrustedWorker}} (trusted worker){{end}}\t{{.Address}}\t{{.EngineVersion}}"
+	"\t{{.Role}}\t{{.Address}}\t{{.EngineVersion}}"
 
 // listFormat expands "table". mixed is whether there are workers, which the managers must be told from. far is whether there are
 // tunnels or NAT, without which all paths are alike.
@@ -34,7 +34,7 @@ func header() *row {
 	return &row{HeaderContext: formatter.HeaderContext{Header: formatter.SubHeaderContext{
 		"ID": "ID", "Self": "", "Hostname": "HOSTNAME", "Status": "STATUS", "Availability": "AVAILABILITY",
 		"Role": "ROLE", "ManagerStatus": "MANAGER STATUS", "Address": "ADDRESS", "DataPathAddress": "DATA PATH",
-		"Endpoints": "ENDPOINTS", "EngineVersion": "VERSION", "TrustedWorker": "", "Path": "PATH", "DialOut": "DIAL-OUT",
+		"Endpoints": "ENDPOINTS", "EngineVersion": "VERSION", "Path": "PATH", "DialOut": "DIAL-OUT",
 	}}}
 }
 
@@ -71,9 +71,6 @@ func (r *row) Role() string {
 	}
 	return r.n.Role
 }
-
-// TrustedWorker reports whether docker shows the node as a worker although it has a manager's rights.
-func (r *row) TrustedWorker() bool { return r.n.NodeRole == api.RoleTrustedWorker }
 
 // ManagerStatus is the role in docker's terms: Leader, Reachable, Unreachable, or empty for a worker.
 func (r *row) ManagerStatus() string {

@@ -13,7 +13,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/xcopies"
 )
 
-// boundVolumes returns what ties replicas to a host. A witness or an older daemon cannot tell, which fails no command.
+// boundVolumes returns what ties replicas to a host. A witness cannot tell, which fails no command.
 func boundVolumes(ctx context.Context, cl *client.Client, node string) []api.BoundVolumes {
 	groups, _ := clusterapi.New(cl).NodeVolumes(ctx, node)
 	return groups

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 
 	"github.com/docker/cli/opts"
@@ -13,7 +12,6 @@ import (
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 
-	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
@@ -101,30 +99,13 @@ func runUpdate(ctx context.Context, cl updateClient, st *clusterapi.Client, c *c
 		return err
 	}
 
-	if o.role == string(swarm.NodeRoleWorker) {
-		if err := finishDemotion(ctx, st, c.Err, res.Node); err != nil {
-			return err
+	if was := res.Node; was.Spec.Role != swarm.NodeRoleWorker && spec.Role == swarm.NodeRoleWorker {
+		if was.Status.State != swarm.NodeStateReady {
+			warnOfSilence(c.Err, was.Description.Hostname, swarm.NodeRoleWorker)
 		}
+		adviseAfterDemotion(c.Err, []string{was.Description.Hostname})
 	}
 
 	_, err = fmt.Fprintln(c.Out, ref)
 	return err
-}
-
-// finishDemotion follows an update to the role worker, which leaves a trusted worker as it was.
-func finishDemotion(ctx context.Context, cl *clusterapi.Client, w io.Writer, was swarm.Node) (err error) {
-	res := api.ClusterRoleResponse{Was: api.RoleManager, Confirmed: was.Status.State == swarm.NodeStateReady}
-	if was.Spec.Role == swarm.NodeRoleWorker {
-		if res, err = cl.SetRole(ctx, api.ClusterRoleRequest{Node: was.ID, Role: swarm.NodeRoleWorker}); err != nil {
-			return err
-		}
-	}
-
-	if !res.Confirmed {
-		warnOfSilence(w, was.Description.Hostname, swarm.NodeRoleWorker)
-	}
-	if res.Was != api.RoleWorker {
-		adviseAfterDemotion(w, []string{was.Description.Hostname})
-	}
-	return nil
 }

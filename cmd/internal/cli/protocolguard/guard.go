@@ -55,6 +55,13 @@ func GuardOf(ctx context.Context) *Guard {
 	return g
 }
 
+type uncheckedKey struct{}
+
+// Unchecked returns a context whose requests Admit lets pass. The caller must call Check before it changes anything.
+func Unchecked(ctx context.Context) context.Context {
+	return context.WithValue(ctx, uncheckedKey{}, true)
+}
+
 // ClientOpts returns the options that put moby's client under the guard.
 func (g *Guard) ClientOpts(dial DialFunc) []client.Opt {
 	return []client.Opt{
@@ -73,6 +80,9 @@ func (g *Guard) Admit(r *http.Request, dial DialFunc) error {
 		return nil
 	}
 	r.Header.Set(api.ProtocolHeader, strconv.Itoa(protocol.Number))
+	if r.Context().Value(uncheckedKey{}) != nil {
+		return nil
+	}
 
 	if g.latest.Load() == nil {
 		// Unlike /version, a ping starts no program on the host.

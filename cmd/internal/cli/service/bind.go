@@ -73,7 +73,7 @@ func volumes(c *console.Console) *cobra.Command {
 			}
 
 			copies, err := clusterapi.New(cl).VolumeCopyStatus(ctx)
-			if err != nil && !errdefs.IsNotFound(err) && !errdefs.IsNotImplemented(err) { // an earlier release has no copies
+			if err != nil && !errdefs.IsNotImplemented(err) { // the daemon may run without copies
 				return err
 			}
 			return c.List(o, "", func(out io.Writer, format string) error { return writeBindings(out, format, all, copies) })

@@ -81,7 +81,7 @@ func (r *replacer) run(ctx context.Context, data []byte, detach bool) error {
 	r.c.Warn(begun.Warnings)
 	switch {
 	case errdefs.IsNotFound(err):
-		return r.explainMissing(ctx, err)
+		return fmt.Errorf("%w: see `minictl %[2]s ls`, or make it with `minictl %[2]s create`", err, r.noun)
 	case err != nil:
 		return err
 	case begun.ID == "":
@@ -102,20 +102,6 @@ func (r *replacer) run(ctx context.Context, data []byte, detach bool) error {
 		return err
 	}
 	return r.reportResult(end)
-}
-
-// explainMissing explains a "not found", which means either an unknown name or a daemon that lacks the route.
-func (r *replacer) explainMissing(ctx context.Context, cause error) (err error) {
-	if r.noun == "secret" {
-		_, err = r.watcher.SecretInspect(ctx, r.name, client.SecretInspectOptions{})
-	} else {
-		_, err = r.watcher.ConfigInspect(ctx, r.name, client.ConfigInspectOptions{})
-	}
-
-	if err == nil {
-		return fmt.Errorf("this daemon cannot update a %s: upgrade minictl on all hosts", r.noun)
-	}
-	return fmt.Errorf("%w: see `minictl %[2]s ls`, or make it with `minictl %[2]s create`", cause, r.noun)
 }
 
 const (

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
@@ -117,8 +118,10 @@ func (c routeClient) route(ctx context.Context, spec *swarm.ServiceSpec) (err er
 		return nil
 	}
 	c.labelPace(spec)
-	if known.written == nil { // an earlier release would store the label, and do nothing
-		_, err = clusterapi.New(c).EdgeSettings(ctx)
+	if known.written == nil { // Docker's daemon would store the label, and do nothing
+		if _, err = clusterapi.New(c).EdgeSettings(ctx); errdefs.IsNotFound(err) {
+			return errors.New("this daemon knows no routes: name one of minictl's with --host or --context")
+		}
 	}
 	known.written = append(known.written, *spec)
 	return err

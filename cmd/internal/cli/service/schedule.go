@@ -85,8 +85,8 @@ func (c scheduleClient) schedule(ctx context.Context, spec *swarm.ServiceSpec) e
 	}
 
 	_, err := clusterapi.New(c).Jobs(ctx)
-	if errdefs.IsNotFound(err) {
-		return errors.New("this daemon knows no schedules, and would run the service all the time: upgrade minictl on every host first")
+	if errdefs.IsNotFound(err) { // it is Docker's
+		return errors.New("this daemon knows no schedules, and would run the service all the time: name one of minictl's with --host or --context")
 	}
 	return err
 }

@@ -39,7 +39,7 @@ func listStacks(cmd *cobra.Command, c *console.Console) error {
 		return err
 	}
 	records, err := clusterapi.New(cl).Stacks(cmd.Context())
-	if err != nil && !errdefs.IsNotFound(err) { // an older daemon keeps none
+	if err != nil && !errdefs.IsNotFound(err) { // Docker's daemon keeps none
 		return err
 	}
 

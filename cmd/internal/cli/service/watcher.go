@@ -56,7 +56,7 @@ func newWatcher(cl client.APIClient, out io.Writer, isTerminal bool) *watcher {
 		cluster:     cluster,
 		out:         out,
 		isTerminal:  isTerminal,
-		poller:      servicewatch.NewPoller(cl, cluster),
+		poller:      servicewatch.NewPoller(cluster),
 		names:       map[string]string{},
 		waitReasons: map[string]string{},
 		printed:     map[notice]bool{},
@@ -205,7 +205,7 @@ func (w *watcher) explainRestarts(ctx context.Context, tasks []swarm.Task) {
 		return
 	}
 
-	// If the daemon is too old for this request, the reports at the end have to do.
+	// If this request fails, as it does on Docker's daemon, the reports at the end have to do.
 	rollouts, _ := w.cluster.Rollouts(ctx, client.Filters{}.Add("id", tasks[first].ServiceID))
 	for _, rollout := range rollouts {
 		for i, task := range tasks {

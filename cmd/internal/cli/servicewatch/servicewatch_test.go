@@ -17,7 +17,7 @@ import (
 
 // crashingDaemon has the service shop_web, whose five replicas all fail once more before each verdict. Like a daemon with a
 // short task history, it shows only the latest failures, whose exit code is the number of the round.
-func crashingDaemon(t *testing.T, servesVerdicts bool) *clitest.Daemon {
+func crashingDaemon(t *testing.T) *clitest.Daemon {
 	t.Helper()
 	var round atomic.Int32
 	var updated atomic.Bool
@@ -40,11 +40,10 @@ func crashingDaemon(t *testing.T, servesVerdicts bool) *clitest.Daemon {
 
 	d := clitest.Start(t)
 	d.Handle("GET /info", clitest.JSON(200, `{"Swarm": {"LocalNodeState": "active", "ControlAvailable": true}}`))
+	d.Handle("GET /cluster/stacks/shop/dependencies", clitest.JSON(200, `{}`))
+	d.Handle("GET /cluster/stacks/shop", clitest.JSON(200, `{"Name": "shop"}`))
 	d.Handle("GET /nodes", clitest.JSON(200, `[]`))
-	d.Handle("GET /cluster/rollouts", func(w http.ResponseWriter, r *http.Request) {
-		if !r.URL.Query().Has("filters") { // only a client that computes the verdict itself lists all services
-			round.Add(1)
-		}
+	d.Handle("GET /cluster/rollouts", func(w http.ResponseWriter, _ *http.Request) {
 		json.NewEncoder(w).Encode(state().Services)
 	})
 	d.Handle("GET /tasks", func(w http.ResponseWriter, _ *http.Request) { json.NewEncoder(w).Encode(state().Tasks) })
@@ -59,45 +58,39 @@ func crashingDaemon(t *testing.T, servesVerdicts bool) *clitest.Daemon {
 		updated.Store(true)
 		fmt.Fprint(w, `{}`)
 	})
-	if servesVerdicts {
-		d.Handle("POST /cluster/verdicts", func(w http.ResponseWriter, r *http.Request) {
-			var request api.VerdictRequest
-			if err := json.NewDecoder(r.Body).Decode(&request); err != nil {
-				t.Error(err)
-			}
-			round.Add(1)
-			response, err := verdict.Respond(request, state())
-			if err != nil {
-				t.Error(err)
-			}
-			json.NewEncoder(w).Encode(response)
-		})
-	}
+	d.Handle("POST /cluster/verdicts", func(w http.ResponseWriter, r *http.Request) {
+		var request api.VerdictRequest
+		if err := json.NewDecoder(r.Body).Decode(&request); err != nil {
+			t.Error(err)
+		}
+		round.Add(1)
+		response, err := verdict.Respond(request, state())
+		if err != nil {
+			t.Error(err)
+		}
+		json.NewEncoder(w).Encode(response)
+	})
 	return d
 }
 
 func TestComposeWithFiveCrashingReplicas(t *testing.T) {
-	for _, servesVerdicts := range []bool{true, false} {
-		for _, command := range []string{"start", "restart", "scale web=5"} {
-			r := clitest.Run(t, crashingDaemon(t, servesVerdicts), strings.Fields("compose -p shop "+command)...)
-			if r.Code != 1 || !strings.Contains(r.Err, "shop_web failed on h1: exit 3\n") || !strings.Contains(r.Err, "web has failed: exit 3\n") {
-				t.Errorf("%s, daemon serves verdicts: %t: %+v", command, servesVerdicts, r)
-			}
+	for _, command := range []string{"start", "restart", "scale web=5"} {
+		r := clitest.Run(t, crashingDaemon(t), strings.Fields("compose -p shop "+command)...)
+		if r.Code != 1 || !strings.Contains(r.Err, "shop_web failed on h1: exit 3\n") || !strings.Contains(r.Err, "web has failed: exit 3\n") {
+			t.Errorf("%s: %+v", command, r)
 		}
 	}
 }
 
 // As with Swarm, the command waits through a crash loop, until the update is paused. It prints each new error once.
 func TestServiceUpdateWithFiveCrashingReplicas(t *testing.T) {
-	for _, servesVerdicts := range []bool{true, false} {
-		r := clitest.Run(t, crashingDaemon(t, servesVerdicts), "service", "update", "--force", "shop_web")
-		if r.Code != 1 || !strings.Contains(r.Err, "update paused: by the leader") {
-			t.Errorf("daemon serves verdicts: %t: %+v", servesVerdicts, r)
-		}
-		for round, want := range []int{0, 1, 1, 1, 1} { // round 0 came before the command
-			if got := strings.Count(r.Err, fmt.Sprintf("shop_web failed on h1: exit %d\n", round)); got != want {
-				t.Errorf("daemon serves verdicts: %t: round %d is reported %d times:\n%s", servesVerdicts, round, got, r.Err)
-			}
+	r := clitest.Run(t, crashingDaemon(t), "service", "update", "--force", "shop_web")
+	if r.Code != 1 || !strings.Contains(r.Err, "update paused: by the leader") {
+		t.Errorf("%+v", r)
+	}
+	for round, want := range []int{0, 1, 1, 1, 1} { // round 0 came before the command
+		if got := strings.Count(r.Err, fmt.Sprintf("shop_web failed on h1: exit %d\n", round)); got != want {
+			t.Errorf("round %d is reported %d times:\n%s", round, got, r.Err)
 		}
 	}
 }

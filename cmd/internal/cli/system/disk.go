@@ -38,7 +38,7 @@ func newDfCommand(c *console.Console) *cobra.Command {
 		RunE: c.WithClient(func(ctx context.Context, cl *client.Client, _ []string) error {
 			var more otherUsage
 			if format == "" || format == formatter.TableFormatKey { // scripts that choose a format get Docker's four rows
-				// Docker and older daemons measure neither.
+				// Docker's daemon measures neither.
 				more.logs, _ = clusterapi.New(cl).LogUsage(ctx)
 				more.data, _ = clusterapi.New(cl).DataUsage(ctx)
 			}

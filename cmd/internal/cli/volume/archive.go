@@ -56,9 +56,6 @@ func newExportCommand(c *console.Console) *cobra.Command {
 					return download{c.WithProgress(archive), archive}, err
 				}
 
-				if err := checkMoved(ctx, cl, args[0]); err != nil && !force {
-					return nil, err
-				}
 				if err := warnOfExport(ctx, cl, c.Err, args[0]); err != nil {
 					return nil, err
 				}
@@ -92,16 +89,6 @@ func (d download) Read(b []byte) (int, error) {
 		err = errors.New("the export broke off, and the archive is incomplete: the daemon's log has the reason")
 	}
 	return n, err
-}
-
-// checkMoved refuses the old copy of a volume that has moved, which a daemon of protocol 3 would export.
-func checkMoved(ctx context.Context, cl *client.Client, name string) error {
-	res, err := cl.VolumeInspect(ctx, name, client.VolumeInspectOptions{})
-	if host, moved := res.Volume.Status[api.VolumeMovedTo]; moved {
-		return fmt.Errorf("volume %s here is an old copy, and the one in use is on %s: "+
-			"export that with minictl --node %[2]s volume export %[1]s, or add --force to export this one", name, host)
-	}
-	return err
 }
 
 // warnOfExport says why an archive may not be the backup that the user expects.

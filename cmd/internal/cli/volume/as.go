@@ -6,9 +6,6 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// ErrAsUnknown stops a restore with --as whose plan lacks the new name. That daemon would replace the live volume.
-var ErrAsUnknown = errors.New("the daemon knows no --as. First run:\n    minictl cluster upgrade")
-
 // AddAsFlag adds the --as of a restore.
 func AddAsFlag(flags *pflag.FlagSet, name *string) {
 	flags.Var(asFlag{name}, "as", "Restore into a new volume of this `NAME`, and leave the present one in service")

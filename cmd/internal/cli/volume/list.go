@@ -43,7 +43,7 @@ func newListCommand(c *console.Console) *cobra.Command {
 	return cmd
 }
 
-// volumesElsewhere counts the named volumes of other hosts. Errors count as none: a worker and an older daemon do not know.
+// volumesElsewhere counts the named volumes of other hosts. Errors count as none: a worker and Docker's daemon do not know.
 func volumesElsewhere(ctx context.Context, cl *client.Client) int {
 	all, _ := clusterapi.New(cl).VolumeCopyStatus(ctx)
 	all = slices.DeleteFunc(all, func(s api.VolumeCopyStatus) bool { return s.Host == "" })

@@ -3,7 +3,6 @@ package volume
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -58,12 +57,6 @@ func runRestore(ctx context.Context, c *console.Console, cl *clusterapi.Client, 
 	plan, err := cl.VolumeRestorePlan(ctx, req)
 	if err != nil {
 		return err
-	}
-	if req.Only && len(plan.Copy.With) > 0 {
-		return errors.New("the daemon cannot restore one volume alone, as --only asks: upgrade minictl there")
-	}
-	if req.As != plan.As {
-		return ErrAsUnknown
 	}
 
 	if dryRun {

@@ -62,11 +62,11 @@ func (c Change) Apply(ctx context.Context, d Daemon) error {
 // Plan returns the changes after which a stack has the schedules that it wishes for, and no others.
 func Plan(ctx context.Context, d Status, stack string, wishes []Wish, nodes []swarm.Node) ([]Change, error) {
 	now, err := d.VolumeCopyStatus(ctx)
-	switch tooOld := errdefs.IsNotFound(err) || errdefs.IsNotImplemented(err); {
-	case tooOld && len(wishes) == 0:
+	switch lacksCopies := errdefs.IsNotFound(err) || errdefs.IsNotImplemented(err); { // Docker's daemon, or a witness
+	case lacksCopies && len(wishes) == 0:
 		return nil, nil
-	case tooOld:
-		return nil, errors.New("the daemon cannot copy volumes, as " + Key + " asks: upgrade minictl there, or name an upgraded manager with --node")
+	case lacksCopies:
+		return nil, errors.New("the daemon cannot copy volumes, as " + Key + " asks: name a manager of minictl's that runs containers, with --node or --host")
 	case err != nil:
 		return nil, err
 	}

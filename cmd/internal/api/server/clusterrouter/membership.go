@@ -20,7 +20,7 @@ type MembershipBackend interface {
 	ClusterJoin(ctx context.Context, req api.ClusterJoinRequest) (api.ClusterJoinResponse, error)
 	ClusterLeave(ctx context.Context, force bool) error
 	ClusterToken(ctx context.Context, role swarm.NodeRole, rotate bool) (api.ClusterToken, error)
-	// ClusterRole promotes or demotes a node. Unlike NodeUpdate, it also demotes a trusted worker.
+	// ClusterRole promotes or demotes a node.
 	ClusterRole(ctx context.Context, req api.ClusterRoleRequest) (api.ClusterRoleResponse, error)
 	ClusterAdvertise(ctx context.Context, req api.ClusterAdvertiseRequest) (api.ClusterAdvertiseResponse, error)
 	// ClusterFind contacts a member, given by name or ID, at its new address.
