@@ -84,7 +84,8 @@ func (c *Cluster) buildFeatures(cfg *Config, log *slog.Logger) {
 	// A takeover (`cluster recover`) can split the cluster. The stash is a file with the objects of a part that this
 	// host has given up, and the ledger is the store's record of takeovers.
 	c.stash = takeover.NewStash(dir.Stash())
-	c.ledger = takeover.NewLedger(clusterStore, c.stash, hostWithStore{c.local, c.LocalStore}, log)
+	migration := takeover.Migration{Run: cfg.Migrate, Keys: ring, Kinds: cfg.Kinds}
+	c.ledger = takeover.NewLedger(clusterStore, c.stash, hostWithStore{c.local, c.LocalStore}, migration, log)
 
 	c.Endpoints = endpointsync.New(host, endpointsync.Config{
 		Dir: dir, Incarnation: c.local.State().Incarnation, Rebooted: cfg.Rebooted, Log: log,

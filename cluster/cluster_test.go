@@ -49,7 +49,7 @@ func testKinds() (table kinds.Table) {
 		for _, key := range keys {
 			table = append(table, kinds.Kind{
 				Key: key, Noun: strings.TrimSuffix(key, "/"), Access: access, Backup: kinds.Saved, Takeover: takeover, Leave: leave,
-				Events: kinds.Silent, Since: kinds.AnyRelease,
+				Events: kinds.Silent,
 			})
 		}
 	}

@@ -229,30 +229,6 @@ func TestEncryptionOutlivesTheLeader(t *testing.T) {
 	}
 }
 
-func TestOldReleaseBlocksEncryption(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		withTunnels(t)
-		all := managers(t, 2)
-		a, b := all[0], all[1]
-		asReleased(t, a, func(n *Node) { n.Protocol = 0 }, b)
-		pass(time.Second)
-
-		if err := encrypt(t, a, true); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "upgrade minictl on b ") {
-			t.Errorf("beside an old member: %v", err)
-		}
-
-		asReleased(t, a, func(*Node) {}, b)
-		pass(time.Second)
-		must(t, encrypt(t, a, true))
-
-		old := newHost(t, "old")
-		old.local.SetSelf(func(n *Node) { n.Protocol = 0 })
-		if err := old.Membership.Join(t.Context(), old.options(a.token(t), a)); err == nil || !strings.Contains(err.Error(), "upgrade this host") {
-			t.Errorf("an old host joins: %v", err)
-		}
-	})
-}
-
 // encryptedCluster returns n managers, of which the first was encrypted from its start.
 func encryptedCluster(t *testing.T, n int) []*host {
 	t.Helper()
@@ -281,7 +257,7 @@ func TestEncryptionIsForGood(t *testing.T) {
 
 		// As in a store from before the switch.
 		must(t, store.PutJSON(t.Context(), a.LocalStore.Store(), nil, map[string]any{keyspace.Encryption: encryption.Settings{}}))
-		asReleased(t, a, func(n *Node) { n.Tunnel = node.Tunnel{} }, a, b)
+		rewriteRecords(t, a, func(n *Node) { n.Tunnel = node.Tunnel{} }, a, b)
 		pass(5 * time.Second)
 		allEncrypt(t, all...)
 

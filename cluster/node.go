@@ -20,9 +20,8 @@ type Role = node.Role
 
 // The roles; see package node.
 const (
-	Manager       = node.Manager
-	Worker        = node.Worker
-	TrustedWorker = node.TrustedWorker
+	Manager = node.Manager
+	Worker  = node.Worker
 )
 
 // Member is a node and its current status as seen from this host.

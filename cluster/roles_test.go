@@ -237,8 +237,8 @@ func TestDemotionCutsStreams(t *testing.T) {
 	})
 }
 
-// asReleased rewrites the hosts' records as an earlier release wrote them.
-func asReleased(t *testing.T, leader *host, change func(*Node), hosts ...*host) {
+// rewriteRecords rewrites the hosts' records in the store.
+func rewriteRecords(t *testing.T, leader *host, change func(*Node), hosts ...*host) {
 	t.Helper()
 	values := map[string]any{}
 	for _, h := range hosts {
@@ -252,13 +252,14 @@ func asReleased(t *testing.T, leader *host, change func(*Node), hosts ...*host) 
 	}
 }
 
-// TestInheritedRoles: members from before there were roles keep both the name that they were shown with and their rights.
-func TestInheritedRoles(t *testing.T) {
+// Until the store is migrated, a member may have no role, or one that this release does not know.
+func TestAnyRoleButWorkerHasAManagersRights(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		all := managers(t, 2)
 		a, b := all[0], all[1]
-		asReleased(t, a, func(n *Node) { n.Role = "" }, a, b)
-		eventually(t, "the roles are recorded", func() bool { return b.roles() == "a:manager b:trusted-worker" })
+		rewriteRecords(t, a, func(n *Node) { n.Role = "" }, a)
+		rewriteRecords(t, a, func(n *Node) { n.Role = "trusted-worker" }, b)
+		pass(time.Second)
 		put(t, b, "network/n1", "{}")
 
 		c := newHost(t, "c")
@@ -266,39 +267,11 @@ func TestInheritedRoles(t *testing.T) {
 		eventually(t, "all three vote", func() bool { return a.LocalStore.IsVoter(b.id()) && a.LocalStore.IsVoter(c.id()) })
 		b.reopen(t)
 		pass(5 * time.Second)
-		if got := a.roles(); got != "a:manager b:trusted-worker c:manager" {
-			t.Errorf("a third host has changed the roles to %s", got)
-		}
 
 		secrets := managersOnly(t, a)
 		setRole(t, a, b, Worker)
 		if found := onDisk(t, b, secrets); found != nil {
 			t.Errorf("the worker still has %v", found)
-		}
-	})
-}
-
-func TestWorkersWaitForTheUpgrade(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		all := managers(t, 2)
-		a, b, w := all[0], all[1], newHost(t, "w")
-		asReleased(t, a, func(n *Node) { n.Protocol = 0 }, b)
-		pass(time.Second)
-
-		_, demotion := a.Roles.Set(t.Context(), a.id(), Worker)
-		for _, err := range []error{demotion, w.Membership.Join(t.Context(), w.options(a.workerToken(t), a))} {
-			if !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "upgrade minictl on b first") {
-				t.Errorf("with an older member: %v", err)
-			}
-		}
-
-		b.reopen(t)
-		eventually(t, "b is upgraded", func() bool { return a.View.Require(node.FeatureWorkers, "") == nil })
-		newWorker(t, "v", a)
-
-		w.local.SetSelf(func(n *Node) { n.Protocol = 0 })
-		if err := w.Membership.Join(t.Context(), w.options(a.token(t), a)); !errdefs.IsFailedPrecondition(err) {
-			t.Errorf("an older release joins a cluster with workers: %v", err)
 		}
 	})
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster/component/core"
-	"github.com/minictl/minictl/cluster/component/roles"
 	"github.com/minictl/minictl/cluster/data/authz"
 	"github.com/minictl/minictl/cluster/data/keyring"
 	"github.com/minictl/minictl/cluster/data/keyspace"
@@ -127,10 +126,6 @@ func (a *Admitter) checkAdmissible(ctx context.Context, record node.Node, rejoin
 			return err
 		}
 	}
-	// The host's minictl must be new enough for every kind of object in the store.
-	if err := a.env.Config.Kinds.Admit(ctx, a.env.Store, record); err != nil {
-		return err
-	}
 	// The members must be able to exchange packets with the host's addresses.
 	if err := reach.Admissible(record, a.env.Local.Self(), a.env.Local.Known()); err != nil {
 		return err
@@ -153,9 +148,6 @@ func (a *Admitter) checkWorker(ctx context.Context, record node.Node) error {
 		return err
 	}
 	nodes := node.DecodeAll(pairs, a.env.Log)
-	if err := roles.RequireWorkerSupport(nodes, a.env.Local.Self().ID); err != nil {
-		return err
-	}
 	if err := checkWorkerRecord(record, rpc.Source(ctx), nodes); err != nil {
 		return fmt.Errorf("the record of %s: %w: %w", record.Name, err, errdefs.ErrInvalidArgument)
 	}
@@ -271,10 +263,8 @@ func (a *Admitter) serveRejoin(ctx context.Context, request readmit.Request) (Ad
 	if err != nil {
 		return AdmitReply{}, err
 	}
-	if issued.Certificate != nil {
-		reply.Certificate = issued.Certificate
-		reply.Authority = issued.Authority
-		reply.Roots = issued.Roots
-	}
+	reply.Certificate = issued.Certificate
+	reply.Authority = issued.Authority
+	reply.Roots = issued.Roots
 	return reply, nil
 }

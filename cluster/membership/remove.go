@@ -63,10 +63,7 @@ func (m *Membership) removeNode(ctx context.Context, nameOrID string, force bool
 
 // revokeCredentials retires the join tokens and keys that the removed node has known.
 func (m *Membership) revokeCredentials(ctx context.Context, removed node.Node) error {
-	ops, err := trust.RevokeTokens(ctx, m.env.Store, removed.Role)
-	if err != nil {
-		return err
-	}
+	ops := trust.RevokeTokens(removed.Role)
 	if !removed.IsWorker() { // only managers have the key for secrets
 		ops = append(ops, store.Op{Key: keyspace.SealingKey, Delete: true})
 	}

@@ -62,7 +62,7 @@ func (r *Recovery) Restore(ctx context.Context, saved backup.Backup, opts core.I
 	}
 	defer r.env.Ops.Unlock()
 
-	self, err := r.PlanRestore(ctx, saved, opts)
+	saved, self, err := r.prepareRestore(ctx, saved, opts)
 	if err != nil {
 		return err
 	}
@@ -79,6 +79,25 @@ func (r *Recovery) Restore(ctx context.Context, saved backup.Backup, opts core.I
 
 // PlanRestore returns the record that Restore would give this host, or the reason why Restore would refuse. It changes nothing.
 func (r *Recovery) PlanRestore(ctx context.Context, saved backup.Backup, opts core.InitOptions) (node.Node, error) {
+	_, self, err := r.prepareRestore(ctx, saved, opts)
+	return self, err
+}
+
+// prepareRestore returns the backup in today's form, and this host's record. It changes nothing.
+func (r *Recovery) prepareRestore(ctx context.Context, saved backup.Backup, opts core.InitOptions) (backup.Backup, node.Node, error) {
+	self, err := r.restoredSelf(ctx, saved, opts)
+	if err != nil {
+		return backup.Backup{}, node.Node{}, err
+	}
+	migrated, err := saved.Migrated(ctx, r.env.Config.Migrate)
+	if err != nil {
+		return backup.Backup{}, node.Node{}, fmt.Errorf("restore cluster: %w", err)
+	}
+	return migrated, self, nil
+}
+
+// restoredSelf returns this host's record after a restore, or the reason why it cannot restore the backup.
+func (r *Recovery) restoredSelf(ctx context.Context, saved backup.Backup, opts core.InitOptions) (node.Node, error) {
 	if err := r.env.RequireRaft("restore"); err != nil {
 		return node.Node{}, err
 	}
@@ -94,6 +113,7 @@ func (r *Recovery) PlanRestore(ctx context.Context, saved backup.Backup, opts co
 
 	opts.DataPathPort = saved.Self.DataPathPort // the other members still send to this port
 	self := opts.ApplyTo(saved.Self)
+	self.Role = node.Manager // only a manager makes backups
 	self.Joined = saved.Self.Joined
 	self.Version = r.env.Config.Version
 	if err := self.Check(); err != nil {
@@ -159,8 +179,7 @@ func (r *Recovery) installBackup(ctx context.Context, saved backup.Backup, self 
 		return err
 	}
 
-	// The store refuses kinds of records that this release does not know, or that some member's release is too old for. A
-	// backup must come back whole, so it is written to the backend, which has no such check.
+	// The store refuses keys of no declared kind. A backup must come back whole, so it is written to the backend, which has no such check.
 	if err := saved.Fill(ctx, r.env.LocalStore.Backend(), state, r.env.Config.Now()); err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/minictl/minictl/cluster/data/format"
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/data/statedir"
 	"github.com/minictl/minictl/cluster/membership"
@@ -65,7 +66,7 @@ func (r *Recovery) replaceStore(ctx context.Context, reply membership.AdmitReply
 	}
 	if err != nil {
 		// This host stays in its epoch and keeps its store, so take that epoch's objects out of the stash again.
-		unstashErr := r.cfg.Stash.Replace(r.env.Local.State().Epoch, nil, 0)
+		unstashErr := r.cfg.Stash.Replace(r.env.Local.State().Epoch, nil, 0, format.Record{})
 		return errors.Join(err, unstashErr)
 	}
 
@@ -99,14 +100,12 @@ func (r *Recovery) saveNewEpoch(reply membership.AdmitReply) error {
 		return err
 	}
 
-	if reply.Certificate != nil { // a manager of protocol 3 sends no certificate
-		creds, err := reply.Credentials(r.env.Local.Key())
-		if err != nil {
-			return err
-		}
-		if err := creds.Save(r.env.Local.Dir().Identity()); err != nil {
-			return err
-		}
+	creds, err := reply.Credentials(r.env.Local.Key())
+	if err != nil {
+		return err
+	}
+	if err := creds.Save(r.env.Local.Dir().Identity()); err != nil {
+		return err
 	}
 
 	lastShared := r.lastSharedRevision(reply)
@@ -142,9 +141,4 @@ func applyReply(state *statedir.State, reply membership.AdmitReply, lastShared s
 	state.TakenOver = nil
 
 	state.Authority = reply.Roots.Generation // the version number of the list of trusted CAs
-	if state.Feed && reply.Certificate == nil && state.Authority > 0 {
-		// The worker got no certificate, and the number of its old one means nothing in the new epoch. Recording it as
-		// one version behind makes the worker ask for a new certificate.
-		state.Authority--
-	}
 }

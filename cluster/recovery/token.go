@@ -18,7 +18,7 @@ import (
 // join token shows that the manager at addr is the operator's choice. Unlike in a join, the host keeps its key and its
 // containers.
 func (r *Recovery) RejoinWithToken(ctx context.Context, token, addr string) error {
-	// An older manager would take this host for a new one. The preview fails with such a manager.
+	// The preview fails for a wrong token or address, while the control port is still open.
 	if _, err := r.Preview(ctx, token, addr, readmit.Work{}); err != nil {
 		return fmt.Errorf("rejoin cluster: %w", err)
 	}

@@ -36,7 +36,7 @@ type appliedBody struct {
 	Leader string `json:"leader,omitempty"` // in a reply, the leader if the responder heard from it recently
 
 	// The remaining fields detect a fork: members have applied transactions that the leader lacks, because its state
-	// was rolled back. An older minictl sends none of them.
+	// was rolled back.
 	At        history.Position `json:"at,omitzero"`        // identifies the sender's last applied transaction
 	Term      uint64           `json:"term,omitempty"`     // in a reply, raft's
 	Committed raft.Mark        `json:"committed,omitzero"` // in a reply, the index and term of the last committed entry

@@ -18,7 +18,7 @@ type declared struct {
 
 // Txn implements store.Store.
 func (d declared) Txn(ctx context.Context, t store.Txn) (store.Revision, error) {
-	if err := d.rep.cfg.Kinds.CheckWrite(t, d.rep.local.Require); err != nil {
+	if err := d.rep.cfg.Kinds.CheckWrite(t); err != nil {
 		return 0, err
 	}
 	if err := d.rep.halted(); err != nil { // the leader would refuse it, and be asked again until ctx ends

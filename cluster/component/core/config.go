@@ -7,6 +7,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/minictl/minictl/cluster/data/keyring"
 	"github.com/minictl/minictl/cluster/data/kinds"
 	"github.com/minictl/minictl/cluster/data/machine"
 	"github.com/minictl/minictl/cluster/data/node"
@@ -46,6 +47,9 @@ type Config struct {
 	Network transport.Network
 	// Kinds declares the keys that the daemon stores, in addition to kinds.Base. No other key can be written.
 	Kinds kinds.Table
+	// Migrate returns records from outside the store in today's form, with keyspace.Format: those of a backup, and those that a host
+	// brings from an abandoned partition. If it is nil, they are taken as they are.
+	Migrate func(ctx context.Context, pairs []store.Pair, sealer *keyring.Set) ([]store.Pair, error)
 
 	// The last two fields concern a rejoin. After `cluster recover` has split a cluster, a host rejoins by giving up its own
 	// store for that of the other part.

@@ -118,9 +118,7 @@ func (t *Trust) renewForRole(ctx context.Context) {
 		if creds == nil {
 			continue
 		}
-		// If the certificate is due, ask even a manager that seems down: a manager with an older minictl (protocol 3)
-		// does not look alive once the certificate has expired.
-		if t.isDueByClockOf(manager, creds) || (t.env.Peers.Alive(manager) && t.authority.Outdated(ctx, creds)) {
+		if t.env.Peers.Alive(manager) && (t.isDueByClockOf(manager, creds) || t.authority.Outdated(ctx, creds)) {
 			t.Renew(ctx, manager)
 		}
 	}
@@ -155,8 +153,7 @@ const noSigner node.ID = ""
 
 // Renew renews this host's certificate from the local store, and then through signer, if that member is a manager.
 //
-// Renew is also the remedy for a TLS handshake that failed for lack of trust: the CA was rotated while this host was down,
-// or a member of protocol 3 rejects the certificate's dates.
+// Renew is also the remedy for a TLS handshake that failed for lack of trust: the CA was rotated while this host was down.
 func (t *Trust) Renew(ctx context.Context, signer node.ID) {
 	if !t.env.Ops.TryLock() {
 		return // the next check or failed handshake retries

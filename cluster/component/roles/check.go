@@ -2,7 +2,6 @@ package roles
 
 import (
 	"fmt"
-	"maps"
 
 	"github.com/containerd/errdefs"
 
@@ -54,27 +53,18 @@ func checkDemotion(nodes map[node.ID]node.Node, target node.Node, state statedir
 	if len(otherManagers(nodes, target.ID)) == 0 {
 		return ErrLastManager
 	}
-	return RequireWorkerSupport(nodes, state.Self.ID)
+	return nil
 }
 
 // otherManagers returns the hosts on which users can manage the cluster, without the excluded one.
 func otherManagers(nodes map[node.ID]node.Node, excluded node.ID) []node.ID {
 	var managers []node.ID
 	for _, record := range nodes {
-		isManager := record.Role == node.Manager || record.Role == "" // an earlier release recorded no role
-		if isManager && !record.Witness && record.ID != excluded {
+		if !record.IsWorker() && !record.Witness && record.ID != excluded {
 			managers = append(managers, record.ID)
 		}
 	}
 	return managers
-}
-
-// RequireWorkerSupport returns an error if a member's release is too old to restrict a worker's rights. Such a member would
-// treat a worker as a manager.
-func RequireWorkerSupport(nodes map[node.ID]node.Node, self node.ID) error {
-	others := maps.Clone(nodes)
-	delete(others, self) // this host's record shows the old release for a moment after an upgrade
-	return node.Require(others, node.FeatureWorkers, "a worker")
 }
 
 // refuse returns a failed precondition with the formatted message.

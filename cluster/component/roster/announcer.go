@@ -119,8 +119,7 @@ func (a *Announcer) Refresh() {
 
 // Run writes the record after each Announce, and retries failed writes, until ctx ends.
 func (a *Announcer) Run(ctx context.Context) {
-	// Retry soon. The first attempts often come before the leader is found, and after an upgrade no worker is admitted until
-	// the record shows the new release.
+	// Retry soon. The first attempts often come before the leader is found.
 	backoff := wait.Backoff{Min: core.RetryInterval, Max: core.CallTimeout}
 	var retry <-chan time.Time
 	for {

@@ -60,7 +60,6 @@ func (v *View) Members() []node.Member {
 
 	leader, hasLeader := v.env.LocalStore.Leader()
 	hasRaftLeader := hasLeader && len(isVoter) > 0 // an external store has neither voters nor a leader
-	usesExternalStore := v.env.UsesExternalStore()
 
 	self := v.env.Local.Self()
 	nodes := v.env.Local.Known()
@@ -68,9 +67,6 @@ func (v *View) Members() []node.Member {
 
 	members := make([]node.Member, 0, len(nodes))
 	for id, record := range nodes {
-		if record.Role == "" && usesExternalStore { // an earlier release recorded no role
-			record.Role = node.Manager
-		}
 		members = append(members, node.Member{
 			Node:          record,
 			Voter:         isVoter[id],

@@ -19,8 +19,7 @@ import (
 var errNoRecord = errors.New("that is no record of this node")
 
 // ManagerNode lets a manager register or delete any host, but not alter the record of a protected node. It may write
-// that record again unchanged, because a host that retries a failed join may still look active. The records are
-// compared byte by byte, which also protects the fields that only newer versions of minictl know.
+// that record again unchanged, because a host that retries a failed join may still look active.
 func ManagerNode(r *Request, op store.Op) error {
 	if op.Delete {
 		return nil

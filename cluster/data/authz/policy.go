@@ -105,7 +105,7 @@ var errWorker = errors.New("it is a worker")
 func (p Policy) allow(r *Request, op store.Op) error {
 	rule, known := p[keyspace.Kind(op.Key)]
 	switch worker := r.Caller.IsWorker(); {
-	case op.Prefix && (worker || op.Key != keyspace.TokenPrefix):
+	case op.Prefix && (worker || op.Key != keyspace.TokenPrefix && op.Key != keyspace.WorkerTokenPrefix):
 		return errors.New("members must delete key by key")
 	case !known:
 		return errors.New("no rule allows that")

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Certificates have dates, and are renewed in time, for those who check them: members of protocol 3, and other programs.
+// Certificates have dates, and are renewed in time, for other programs that check them.
 const (
 	caLifetime    = 10 * 365 * 24 * time.Hour
 	renewCABefore = 365 * 24 * time.Hour

@@ -8,20 +8,24 @@ import (
 )
 
 // Set seals and opens records outside a running cluster, such as those of a backup. It is not safe for concurrent use.
-type Set struct{ keys []Key }
+type Set struct {
+	keys []Key
+	own  Key // made by the first Seal
+}
 
-// NewSet returns a Set of the keys, with the newest last.
-func NewSet(keys []Key) *Set { return &Set{slices.Clone(keys)} }
+// NewSet returns a Set that opens what the keys have sealed.
+func NewSet(keys []Key) *Set { return &Set{keys: slices.Clone(keys)} }
 
-// Keys returns the keys, including one that Seal has made.
+// Keys returns the keys, including the one that Seal has made.
 func (s *Set) Keys() []Key { return s.keys }
 
-// Seal encrypts with the newest key. It makes one if there is none.
+// Seal encrypts with a new key, because a host that was removed may know any of the others.
 func (s *Set) Seal(plain []byte) ([]byte, error) {
-	if len(s.keys) == 0 {
-		s.keys = []Key{NewKey()}
+	if s.own == nil {
+		s.own = NewKey()
+		s.keys = append(s.keys, s.own)
 	}
-	return s.keys[len(s.keys)-1].Seal(plain)
+	return s.own.Seal(plain)
 }
 
 // Open decrypts what one of the keys has sealed.

@@ -20,10 +20,8 @@ const (
 	Encryption = "encryption" // an encryption.Settings
 	Format     = "format"     // a format.Record
 
-	TokenPrefix = "token/" // + ID: a manager's join token
-	// WorkerTokenPrefix holds the workers' join tokens. It is separate because older versions of minictl give a
-	// manager's rights to every token under TokenPrefix.
-	WorkerTokenPrefix = "worker-token/"
+	TokenPrefix       = "token/"        // + ID: a manager's join token
+	WorkerTokenPrefix = "worker-token/" // + ID: a worker's join token
 
 	CA            = "ca"           // the signing CA with its private key, so that any manager can admit a host
 	NextCA        = "ca-next"      // the CA that a rotation introduces

@@ -3,7 +3,6 @@ package kinds
 import (
 	"github.com/minictl/minictl/cluster/data/authz"
 	"github.com/minictl/minictl/cluster/data/keyspace"
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store/history"
 )
 
@@ -21,16 +20,14 @@ func Base() Table {
 	// An internal key causes no events, and may be discarded with the store. A network shows in `minictl events`, and
 	// blocks the commands that would discard the store.
 	internal := func(key string, access authz.Rule, b Backup, t Takeover) Kind {
-		return Kind{Key: key, Access: access, Backup: b, Takeover: t, Leave: Discarded, Events: Silent, Since: AnyRelease}
+		return Kind{Key: key, Access: access, Backup: b, Takeover: t, Leave: Discarded, Events: Silent}
 	}
 	network := func(key string, access authz.Rule, t Takeover) Kind {
-		return Kind{Key: key, Noun: "network", Access: access, Backup: Saved, Takeover: t, Leave: Kept, Events: Published, Since: AnyRelease}
+		return Kind{Key: key, Noun: "network", Access: access, Backup: Saved, Takeover: t, Leave: Kept, Events: Published}
 	}
 
 	// These keys record the IP addresses that replicas have used recently, which are allocated last.
 	freed := internal(keyspace.FreedPrefix, rule(authz.Always, authz.WorkerFreed, authz.Public), Omitted, Dropped)
-	freed.Noun = "kept IP"
-	freed.Since = node.FeatureKeptAddresses
 
 	return Table{
 		internal(keyspace.NodePrefix, rule(authz.ManagerNode, authz.WorkerNode, authz.Public), Saved, Stashed),

@@ -1,11 +1,10 @@
 // Package kinds is the table of what the cluster's store holds. A Kind is declared once, and authorization, backups, takeovers,
-// leaving, events and rolling upgrades all follow from the table. A key of no kind cannot be written.
+// leaving and events all follow from the table. A key of no kind cannot be written.
 //
 // Base has the cluster's own kinds and those of networks. The daemon adds the rest through cluster.Config.
 package kinds
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -106,7 +105,6 @@ func (t Table) Check() error {
 			"Takeover":       k.Takeover != 0 && (k.Merge == nil || k.Takeover == Merged),
 			"Leave":          k.Leave != 0,
 			"Events":         k.Events != 0,
-			"Since":          k.Since == AnyRelease || (k.Since > 0 && int(k.Since) <= node.Protocol),
 		} {
 			if !valid {
 				return fmt.Errorf("the stored kind %q has no valid %s: %w", k.Key, field, errdefs.ErrInvalidArgument)
@@ -138,45 +136,11 @@ func (t Table) Policy() authz.Policy {
 	return rules
 }
 
-// CheckWrite refuses a transaction that writes a key of no kind, or of one that a member does not know. require is the
-// version gate; see node.Require.
-func (t Table) CheckWrite(txn store.Txn, require func(feature node.Feature, subject string) error) error {
+// CheckWrite refuses a transaction that writes a key of no kind.
+func (t Table) CheckWrite(txn store.Txn) error {
 	for _, op := range txn.Then {
-		switch k := t.Of(op.Key); {
-		case op.Delete || op.Prefix:
-		case k.Key == "":
+		if !op.Delete && !op.Prefix && t.index(op.Key) < 0 {
 			return fmt.Errorf("the key %q is of no declared kind: %w", op.Key, errdefs.ErrPermissionDenied)
-		case k.Since != AnyRelease:
-			if err := require(k.Since, "storing "+k.plural()); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-// Admit refuses a joining host whose minictl is too old to work with this host's, or to know a kind that is in use.
-func (t Table) Admit(ctx context.Context, s store.Store, n node.Node) error {
-	tooOld := func(what string) error {
-		return fmt.Errorf("the minictl on %s is too old for %s: upgrade this host, and join again: %w",
-			n.Name, what, errdefs.ErrFailedPrecondition)
-	}
-	if n.Protocol < node.OldestProtocol {
-		return tooOld("this cluster")
-	}
-
-	for _, k := range t {
-		if n.Supports(k.Since) {
-			continue
-		}
-
-		pairs, _, err := s.Range(ctx, k.Key, true)
-		if err != nil {
-			return err
-		}
-		// Range matches by prefix, so for a single key such as "ca" it also finds other kinds, such as "ca-next".
-		if len(pairs) > 0 && keyspace.Kind(pairs[0].Key) == k.Key {
-			return tooOld("this cluster's " + k.plural())
 		}
 	}
 	return nil

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/minictl/minictl/cluster/data/authz"
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/memstore"
 )
@@ -16,7 +15,7 @@ func TestNoFieldCanBeForgotten(t *testing.T) {
 
 	whole := Kind{
 		Key: "route/", Noun: "route", Access: authz.Rule{Manager: authz.Always, Worker: authz.Never, Read: authz.Hidden},
-		Backup: Saved, Takeover: Merged, Leave: Kept, Events: Published, Since: node.Feature(node.Protocol),
+		Backup: Saved, Takeover: Merged, Leave: Kept, Events: Published,
 	}
 	if err := append(Base(), whole).Check(); err != nil {
 		t.Fatal(err)
@@ -29,7 +28,7 @@ func TestNoFieldCanBeForgotten(t *testing.T) {
 		for _, f := range reflect.VisibleFields(part(&whole).Type()) {
 			k := whole
 			part(&k).FieldByIndex(f.Index).SetZero()
-			if optional := slices.Contains([]string{"Removal", "Merge", "Changes", "Filter", "Reads"}, f.Name); (Table{k}.Check() == nil) != optional {
+			if optional := slices.Contains([]string{"Since", "Removal", "Merge", "Changes", "Filter", "Reads"}, f.Name); (Table{k}.Check() == nil) != optional {
 				t.Errorf("without %s: %v", f.Name, Table{k}.Check())
 			}
 		}
@@ -38,9 +37,7 @@ func TestNoFieldCanBeForgotten(t *testing.T) {
 	if (Table{whole, whole}).Check() == nil {
 		t.Error("a kind is declared twice")
 	}
-	if whole.Since++; (Table{whole}).Check() == nil {
-		t.Error("a kind waits for a protocol that no release has")
-	}
+
 }
 
 func TestPerHostNetworkIsMergedUnlessItsNameIsTaken(t *testing.T) {

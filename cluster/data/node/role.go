@@ -13,29 +13,14 @@ import (
 // Role says how far a node is trusted. Its join token chooses it, and only an operator changes it.
 type Role string
 
-// The roles. A node that joined under an earlier release has none until the leader records one; see Member.Inherited.
+// The roles. Only a Worker is restricted, so a standalone host, which has no role, counts as a manager.
 const (
 	Manager Role = "manager" // has the whole store and all keys, and may vote
 	Worker  Role = "worker"  // has only what its own tasks need
-
-	// TrustedWorker is a non-voting raft member that joined before minictl had roles. Docker's API called it a worker
-	// and placement constraints may rely on that, so it keeps the name. It has every right of a manager.
-	TrustedWorker Role = "trusted-worker"
 )
 
 // IsWorker reports whether the node lacks a manager's rights.
 func (n Node) IsWorker() bool { return n.Role == Worker }
-
-// Inherited returns the member's role or, if it has none, the one that earlier releases showed for it.
-func (m Member) Inherited() Role {
-	switch {
-	case m.Role != "":
-		return m.Role
-	case m.Voter || m.Witness:
-		return Manager
-	}
-	return TrustedWorker
-}
 
 // ChangeRole returns the transaction that gives a node a role. It also rewrites the node's Spec (its labels and
 // availability) unchanged. API clients use the Spec's revision as the node's version, and an update that is based on
@@ -55,7 +40,7 @@ func ChangeRole(ctx context.Context, s store.Store, id ID, role Role) (store.Txn
 	}
 
 	n.Role = role
-	value, err := store.Carry(record.Value, n) // encodes n, and keeps the fields that only a newer minictl knows
+	value, err := json.Marshal(n)
 	if err != nil {
 		return store.Txn{}, err
 	}

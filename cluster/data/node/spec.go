@@ -95,7 +95,7 @@ func PutSpec(ctx context.Context, s store.Store, id ID, spec Spec) error {
 			return store.Txn{}, &store.ConflictError{Key: SpecKey(id), Want: spec.Rev, Have: old.Rev}
 		}
 
-		value, err := store.Carry(old.Value, spec) // encodes spec, and keeps the fields that only a newer minictl knows
+		value, err := json.Marshal(spec)
 		return store.Txn{
 			// The condition on the node record keeps a concurrent removal from leaving the spec behind.
 			If:   []store.Cond{{Key: record.Key, Rev: record.Rev}, {Key: SpecKey(id), Rev: spec.Rev}},

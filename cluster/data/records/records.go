@@ -24,9 +24,9 @@ type Record struct {
 	// Address6 is the IPv6 address; invalid on a network without it.
 	Address6   netip.Addr `json:"address6,omitzero"`
 	PrefixLen6 int        `json:"prefixLen6,omitempty"`
-	// Created is in Unix milliseconds by the owner's clock. It is 0 if the owner's minictl is older than protocol 6.
+	// Created is in Unix milliseconds by the owner's clock.
 	Created int64 `json:"created,omitempty"`
-	// ReplicaOf is the ID of the service whose task the container is, ready or not. Hosts before protocol 6 leave it out; see ServiceID.
+	// ReplicaOf is the ID of the service whose task the container is, ready or not.
 	ReplicaOf string `json:"replicaOf,omitempty"`
 	// Service is set while the endpoint is a ready task of a service.
 	Service *Service `json:"service,omitempty"`

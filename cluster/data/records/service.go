@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Service marks an endpoint as a task that is ready for a service's traffic. Older releases ignore it.
+// Service marks an endpoint as a task that is ready for a service's traffic.
 type Service struct {
 	ID    string   `json:"id"`
 	Names []string `json:"names,omitempty"` // the service's name, then its aliases on this network

@@ -24,7 +24,7 @@ import (
 // The header lets Read recognize unrelated files and newer formats.
 const (
 	format  = "minictl cluster backup"
-	version = 1
+	version = 2         // has the fields of version 1, and keeps out the releases that would ignore keyspace.Format
 	maxSize = 256 << 20 // bytes; 10,000 endpoints take 5 MB
 )
 
@@ -102,7 +102,7 @@ func Read(r io.Reader) (Backup, error) {
 		return bad("this is not what minictl cluster backup writes, or not all of it")
 	}
 
-	if head.Version != version {
+	if head.Version < 1 || head.Version > version {
 		return Backup{}, fmt.Errorf("read backup: it has version %d, written by minictl %.40q, and this minictl knows %d; "+
 			"upgrade minictl on this host: %w",
 			head.Version, head.By, version, errdefs.ErrNotImplemented)

@@ -55,7 +55,7 @@ func TestReadBackup(t *testing.T) {
 		says   string
 		class  func(error) bool
 	}{
-		"newer":          {func(b *Backup) { b.Version, b.By = 2, "9.0" }, "version 2, written by minictl \"9.0\", and this minictl knows 1; upgrade", errdefs.IsNotImplemented},
+		"newer":          {func(b *Backup) { b.Version, b.By = 3, "9.0" }, "version 3, written by minictl \"9.0\", and this minictl knows 2; upgrade", errdefs.IsNotImplemented},
 		"another file":   {func(b *Backup) { b.Format = "store" }, "not what minictl cluster backup writes", errdefs.IsInvalidArgument},
 		"another's key":  {func(b *Backup) { b.Self.ID = "x" }, "holds the key of node", errdefs.IsInvalidArgument},
 		"no key":         {func(b *Backup) { b.Key = nil }, "node key", errdefs.IsInvalidArgument},

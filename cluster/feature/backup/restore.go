@@ -8,13 +8,46 @@ import (
 	"strings"
 	"time"
 
+	"github.com/containerd/errdefs"
+
+	storeformat "github.com/minictl/minictl/cluster/data/format"
 	"github.com/minictl/minictl/cluster/data/identity"
+	"github.com/minictl/minictl/cluster/data/keyring"
 	"github.com/minictl/minictl/cluster/data/keyspace"
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/data/statedir"
 	"github.com/minictl/minictl/cluster/feature/takeover"
 	"github.com/minictl/minictl/cluster/store"
 )
+
+// Migrated returns b with its records in today's form; see core.Config.Migrate. It fails for the records of a later release.
+func (b Backup) Migrated(
+	ctx context.Context, migrate func(context.Context, []store.Pair, *keyring.Set) ([]store.Pair, error),
+) (Backup, error) {
+	if value := b.value(keyspace.Format); value != nil && errdefs.IsFailedPrecondition(storeformat.Check(value)) {
+		return Backup{}, fmt.Errorf("the backup was made by the newer minictl %.40s: install that version on this host: %w",
+			b.By, errdefs.ErrFailedPrecondition)
+	}
+	if migrate == nil {
+		return b, nil
+	}
+
+	var pairs []store.Pair
+	for _, p := range b.Pairs {
+		pairs = append(pairs, store.Pair{Key: p.Key, Value: p.Value})
+	}
+	sealer := keyring.NewSet(b.Sealing)
+	migrated, err := migrate(ctx, pairs, sealer)
+	if err != nil {
+		return Backup{}, err
+	}
+
+	b.Pairs, b.Sealing = nil, sealer.Keys()
+	for _, p := range migrated {
+		b.Pairs = append(b.Pairs, pair{p.Key, p.Value})
+	}
+	return b, nil
+}
 
 // Nodes returns all members, with self in place of its backed-up record.
 func (b Backup) Nodes(self node.Node) []node.Node {

@@ -126,7 +126,7 @@ func (w *Watch) due() (ids []node.ID) {
 
 	others := map[node.ID]sample{}
 	for _, n := range live {
-		if !n.Supports(node.FeatureClockCheck) || (self.IsWorker() && n.IsWorker()) {
+		if self.IsWorker() && n.IsWorker() {
 			continue
 		}
 
@@ -190,12 +190,8 @@ func (w *Watch) answers() (all []host) {
 	return all
 }
 
-// TimeOf returns a member's wall clock time, if known. If the member is too old to report it, this host's time is used.
+// TimeOf returns a member's wall clock time, if known.
 func (w *Watch) TimeOf(id node.ID) (_ time.Time, known bool) {
-	if n, _ := w.cfg.Host.Node(id); !n.Supports(node.FeatureClockCheck) {
-		return w.now(), true
-	}
-
 	w.mu.Lock()
 	defer w.mu.Unlock()
 

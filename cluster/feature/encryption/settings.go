@@ -89,8 +89,7 @@ func (set Settings) with(c Change, nodes map[node.ID]node.Node) (Settings, error
 		set.MTU = *c.MTU
 	}
 
-	// Check the members only if the change asks something new of them. Skip the check once the cluster encrypts: a
-	// member that claims to run an old minictl must not be able to block a key rotation.
+	// Check the members only if the change asks something new of them. Nothing may block a key rotation once the cluster encrypts.
 	if set == was || set.Phase == On || set.Phase == Off && set.MTU == 0 {
 		return set, nil
 	}
@@ -129,7 +128,7 @@ func checkMembers(nodes map[node.ID]node.Node) error {
 		}
 	}
 
-	return node.Require(nodes, node.FeatureEncryption, "encryption or a data path MTU")
+	return nil
 }
 
 // twinOf returns another node with the same ID.Number, and therefore the same address in the tunnel.

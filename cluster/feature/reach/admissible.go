@@ -2,7 +2,6 @@ package reach
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/containerd/errdefs"
 
@@ -42,14 +41,10 @@ func shareRouter(a, b node.Node) bool {
 
 // dialOutObstacle returns what an operator must do before n can join as a host that only dials out, or "".
 func dialOutObstacle(n node.Node, nodes map[node.ID]node.Node) string {
-	var steps []string
-	if err := node.Require(nodes, node.FeatureDialOut, "the cluster"); err != nil {
-		steps = append(steps, err.Error())
+	if n.Witness || node.ManagerEncrypts(nodes) {
+		return ""
 	}
-	if !n.Witness && !node.ManagerEncrypts(nodes) {
-		steps = append(steps, "the cluster must be encrypted: "+howToEncrypt(nodes))
-	}
-	return strings.Join(steps, ", and ")
+	return "the cluster must be encrypted: " + howToEncrypt(nodes)
 }
 
 // howToEncrypt returns advice for the operator of an unencrypted cluster.

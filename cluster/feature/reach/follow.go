@@ -77,12 +77,12 @@ func (c *Checker) ask(ctx context.Context, self node.Node, turn int) netip.Addr 
 	return seen.Moved
 }
 
-// askable returns the other managers that can be dialled, and whose minictl knows the call. It returns only the live
-// ones if there are any. To a host whose address has changed, all managers may seem down.
+// askable returns the other managers that can be dialled. It returns only the live ones if there are any.
+// To a host whose address has changed, all managers may seem down.
 func (c *Checker) askable() []node.ID {
 	all := slices.DeleteFunc(c.cfg.Local.Managers(), func(id node.ID) bool {
 		n, _ := c.cfg.Local.Node(id)
-		return n.DialOut || !n.Supports(node.FeatureDialOut)
+		return n.DialOut
 	})
 
 	if live := slices.DeleteFunc(slices.Clone(all), func(id node.ID) bool { return !c.cfg.Peers.Alive(id) }); len(live) > 0 {

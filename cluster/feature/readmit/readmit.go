@@ -31,7 +31,7 @@ type Request struct {
 	Fence     fence.Fence `json:"fence"`
 	Discard   bool        `json:"discard,omitempty"`   // an operator chose to abandon the sender's partition
 	Encrypted bool        `json:"encrypted,omitempty"` // it accepts no containers' packets in clear
-	Signing   []byte      `json:"request,omitempty"`   // certificate request, PKCS #10; protocol 3 sends none
+	Signing   []byte      `json:"request,omitempty"`   // certificate request, PKCS #10; a host with a token sends it in its admission
 }
 
 // Config is what a Server is built from.
@@ -56,7 +56,7 @@ type Server struct{ cfg Config }
 // New returns a Server.
 func New(cfg Config) *Server { return &Server{cfg} }
 
-// Member readmits a member that has shown its key. It returns its new credentials, if it has asked for some.
+// Member readmits a member that has shown its key. It returns its new credentials.
 func (srv *Server) Member(ctx context.Context, id node.ID, r Request) (cred trust.RenewReply, err error) {
 	if err := srv.checkMember(ctx, id, r); err != nil {
 		return cred, err
@@ -64,10 +64,8 @@ func (srv *Server) Member(ctx context.Context, id node.ID, r Request) (cred trus
 
 	// Due makes the authority sign even if its CA is no newer than the caller's. The counters of CA changes in two
 	// epochs cannot be compared.
-	if r.Signing != nil {
-		if cred, err = srv.cfg.Authority.ServeRenew(ctx, trust.RenewRequest{Request: r.Signing, Due: true}); err != nil {
-			return cred, err
-		}
+	if cred, err = srv.cfg.Authority.ServeRenew(ctx, trust.RenewRequest{Request: r.Signing, Due: true}); err != nil {
+		return cred, err
 	}
 
 	if srv.cfg.Local.IsWorker(id) {

@@ -40,15 +40,16 @@ type Backend interface {
 // Ledger reads and updates the Record of the last takeover (`cluster recover`). Each takeover starts a new epoch, a
 // generation of the store, which the other hosts must rejoin. A Ledger is safe for concurrent use.
 type Ledger struct {
-	store store.Store
-	stash *Stash // a file with the objects of the stores that this host gave up when it rejoined
-	host  Host
-	log   *slog.Logger
+	store     store.Store
+	stash     *Stash // a file with the objects of the stores that this host gave up when it rejoined
+	host      Host
+	migration Migration
+	log       *slog.Logger
 }
 
 // NewLedger returns a Ledger. s must follow the host from one epoch to the next.
-func NewLedger(s store.Store, stash *Stash, host Host, log *slog.Logger) *Ledger {
-	return &Ledger{store: s, stash: stash, host: host, log: log}
+func NewLedger(s store.Store, stash *Stash, host Host, migration Migration, log *slog.Logger) *Ledger {
+	return &Ledger{store: s, stash: stash, host: host, migration: migration, log: log}
 }
 
 // Last returns the last takeover according to the local replica.
@@ -176,7 +177,7 @@ func (l *Ledger) StopAwaiting(ctx context.Context, id node.ID, txn *store.Txn) e
 	t.Missing = slices.DeleteFunc(t.Missing, is)
 	t.Settling = slices.DeleteFunc(t.Settling, is)
 	t.Unaccepted = slices.DeleteFunc(t.Unaccepted, is)
-	value, err := l.carried(ctx, keyspace.Takeover, t)
+	value, err := json.Marshal(t)
 	txn.If, txn.Then = append(txn.If, last), append(txn.Then, store.Op{Key: keyspace.Takeover, Value: value})
 	return err
 }
@@ -203,7 +204,7 @@ func (l *Ledger) update(ctx context.Context, epoch string, change func(*Record, 
 			return store.Txn{}, err
 		}
 
-		value, err := l.carried(ctx, keyspace.Takeover, t)
+		value, err := json.Marshal(t)
 		txn.Then = append(txn.Then, store.Op{Key: keyspace.Takeover, Value: value})
 		return txn, err
 	})
@@ -218,13 +219,4 @@ func (l *Ledger) stillIn(epoch string) error {
 		return fmt.Errorf("this host was in epoch %s, and is in %s: %w", epoch, now, errdefs.ErrUnavailable)
 	}
 	return nil
-}
-
-// carried encodes v as the new value of key, preserving fields that a newer release has stored there.
-func (l *Ledger) carried(ctx context.Context, key string, v any) (json.RawMessage, error) {
-	p, _, err := store.Get(ctx, l.store, key, false)
-	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", key, err)
-	}
-	return store.Carry(p.Value, v)
 }

@@ -3,6 +3,7 @@ package takeover
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -29,11 +30,19 @@ func (l *Ledger) StashEpoch(ctx context.Context, table kinds.Table, shared store
 		return err
 	}
 
-	return l.stash.Replace(l.host.State().Epoch, slices.DeleteFunc(slices.Clone(all), func(p store.Pair) bool {
-		how := table.Of(p.Key).Takeover
-		// Keep the kinds that the common code merges (Merged), and those with merge code of their own (Stashed).
-		return how != kinds.Merged && how != kinds.Stashed
-	}), shared)
+	form, err := formatOf(all)
+	if err != nil {
+		return err
+	}
+
+	kept := slices.DeleteFunc(slices.Clone(all), func(p store.Pair) bool { return !survives(table, p.Key) })
+	return l.stash.Replace(l.host.State().Epoch, kept, shared, form)
+}
+
+// survives reports whether a key is of a kind that the common code merges (Merged), or that has merge code of its own (Stashed).
+func survives(table kinds.Table, key string) bool {
+	how := table.Of(key).Takeover
+	return how == kinds.Merged || how == kinds.Stashed
 }
 
 // Unmerged returns the leftovers below prefixes that the current partition has never seen, in the order of prefixes. It
@@ -41,6 +50,10 @@ func (l *Ledger) StashEpoch(ctx context.Context, table kinds.Table, shared store
 func (l *Ledger) Unmerged(ctx context.Context, prefixes ...string) ([]Leftover, error) {
 	rank := func(p Leftover) int {
 		return slices.IndexFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(p.Key, prefix) })
+	}
+
+	if err := l.migrateStash(ctx); err != nil {
+		return nil, err
 	}
 
 	list, err := l.leftovers(func(p Leftover) bool { return rank(p) >= 0 })
@@ -158,6 +171,11 @@ func (l *Ledger) Flush(ctx context.Context) error {
 // skips nodes that the current partition has removed.
 func (l *Ledger) Introduce(ctx context.Context) error {
 	epoch := l.host.State().Epoch
+	// Nodes do not wait for the store's migrations, which may wait for these very hosts, and convert their records too.
+	if err := l.migrateStash(ctx); err != nil && !errors.Is(err, errStoreNotMigrated) {
+		return err
+	}
+
 	list, err := l.leftovers(Leftover.isNode)
 	if err != nil || len(list) == 0 {
 		return err

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/minictl/minictl/cluster/data/format"
 	"github.com/minictl/minictl/cluster/data/keyspace"
 	"github.com/minictl/minictl/cluster/data/statedir"
 	"github.com/minictl/minictl/cluster/store"
@@ -22,9 +23,10 @@ import (
 type Leftover struct {
 	store.Pair
 
-	Epoch    string `json:"epoch,omitempty"`  // the abandoned epoch
-	Forked   bool   `json:"forked,omitempty"` // written after the two stores diverged, so Rev cannot be compared
-	listedIn string // the epoch in which Unmerged returned it
+	Epoch    string        `json:"epoch,omitempty"`  // the abandoned epoch
+	Forked   bool          `json:"forked,omitempty"` // written after the two stores diverged, so Rev cannot be compared
+	Format   format.Record `json:"format,omitzero"`  // of the store that it comes from, or after its migration
+	listedIn string        // the epoch in which Unmerged returned it
 }
 
 // isNode reports whether p is a node's record, name or spec.
@@ -82,15 +84,26 @@ func (s *Stash) Update(change func([]Leftover) []Leftover) error {
 
 // Replace replaces the leftovers of epoch with pairs. Leftovers of other epochs stay, unless pairs has the same key.
 // shared is the last revision that the old and the new store have in common; later pairs are marked Forked.
-func (s *Stash) Replace(epoch string, pairs []store.Pair, shared store.Revision) error {
+func (s *Stash) Replace(epoch string, pairs []store.Pair, shared store.Revision, form format.Record) error {
 	return s.Update(func(old []Leftover) []Leftover {
 		old = slices.DeleteFunc(old, func(o Leftover) bool {
 			return o.Epoch == epoch || slices.ContainsFunc(pairs, func(p store.Pair) bool { return p.Key == o.Key })
 		})
 		for _, p := range pairs {
-			old = append(old, Leftover{Pair: p, Epoch: epoch, Forked: p.Rev > shared})
+			old = append(old, Leftover{Pair: p, Epoch: epoch, Forked: p.Rev > shared, Format: form})
 		}
 		return old
+	})
+}
+
+// swap replaces leftovers of one epoch with their migrated form. It does nothing if another caller has been faster.
+func (s *Stash) swap(before, after []Leftover) error {
+	return s.Update(func(old []Leftover) []Leftover {
+		isBehind := func(p Leftover) bool { return p.Epoch == before[0].Epoch && p.Format == before[0].Format }
+		if !slices.ContainsFunc(old, isBehind) {
+			return old
+		}
+		return append(slices.DeleteFunc(old, isBehind), after...)
 	})
 }
 

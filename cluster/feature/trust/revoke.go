@@ -11,18 +11,13 @@ import (
 )
 
 // RevokeTokens returns the operations that revoke the join tokens that a node of that role has known: all tokens for a
-// manager, and the workers' tokens for a worker. The workers' tokens are deleted one by one, because a leader with an
-// older minictl allows deletion by prefix only for the managers' tokens.
-func RevokeTokens(ctx context.Context, s store.Store, role node.Role) (ops []store.Op, err error) {
+// manager, and the workers' tokens for a worker.
+func RevokeTokens(role node.Role) []store.Op {
+	ops := []store.Op{{Key: keyspace.WorkerTokenPrefix, Prefix: true}}
 	if role != node.Worker {
 		ops = append(ops, store.Op{Key: keyspace.TokenPrefix, Prefix: true})
 	}
-
-	pairs, _, err := s.Range(ctx, keyspace.WorkerTokenPrefix, true)
-	for _, p := range pairs {
-		ops = append(ops, store.Op{Key: p.Key, Delete: true})
-	}
-	return ops, err
+	return ops
 }
 
 // Revoke extends t, which demotes the named host, to revoke the join tokens and retire the sealing key, which encrypts
@@ -35,14 +30,9 @@ func Revoke(ctx context.Context, s store.Store, name string, t *store.Txn) error
 		return err
 	}
 
-	tokens, err := RevokeTokens(ctx, s, node.Manager)
-	if err != nil {
-		return err
-	}
-
 	value, err := json.Marshal(slices.Compact(slices.Sorted(slices.Values(append(exposed, name)))))
 	t.If = append(t.If, unchanged)
-	t.Then = append(t.Then, tokens...)
+	t.Then = append(t.Then, RevokeTokens(node.Manager)...)
 	t.Then = append(t.Then, store.Op{Key: keyspace.SealingKey, Delete: true}, store.Op{Key: keyspace.Exposed, Value: value})
 	return err
 }

@@ -38,10 +38,7 @@ func (m *Manager) RotateAuthority(ctx context.Context) error {
 		}
 
 		// Revoke the tokens: an old secret could be combined with the new CA's digest.
-		del, err := RevokeTokens(ctx, m.store, node.Manager)
-		if err != nil {
-			return store.Txn{}, fmt.Errorf("rotate authority: %w", err)
-		}
+		del := RevokeTokens(node.Manager)
 
 		// Exposed lists the demoted managers that have had the old CA's key. They do not know the new one.
 		del = append(del, store.Op{Key: keyspace.Exposed, Delete: true})

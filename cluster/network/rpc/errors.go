@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 
 	"github.com/containerd/errdefs"
 
@@ -18,14 +17,13 @@ const maxText = 4096
 // ErrStarting answers a request that needs more of the daemon than has started.
 var ErrStarting = fmt.Errorf("this host's daemon is starting: %w", errdefs.ErrUnavailable)
 
-var errUnknown = fmt.Errorf("that host does not know the call: upgrade its minictl: %w", errdefs.ErrNotImplemented)
+var errUnknown = fmt.Errorf("that host does not know the call: %w", errdefs.ErrNotImplemented)
 
 // Error is an error returned by another host. errors.Is matches its class.
 type Error struct {
 	Class   string `json:"class"`
 	Message string `json:"message"`
-	// Starting marks ErrStarting. It has no class of its own, because an older minictl would treat that class as
-	// unknown instead of "unavailable".
+	// Starting marks ErrStarting. Its class is "unavailable".
 	Starting bool `json:"starting,omitempty"`
 }
 
@@ -35,7 +33,7 @@ func (e *Error) Is(target error) bool { return e.Starting && target == ErrStarti
 // Error implements error. It removes control characters, which could manipulate an operator's terminal.
 func (e *Error) Error() string { return sanitize.Text(e.Message) }
 
-// Unwrap returns the error's class, or errdefs.ErrUnknown for a class from a newer release.
+// Unwrap returns the error's class, or errdefs.ErrUnknown for any other.
 func (e *Error) Unwrap() error {
 	for _, c := range classes {
 		if c.name == e.Class {
@@ -84,9 +82,6 @@ func encodeError(err error, limit int) []byte {
 func decodeError(b []byte, status int) error {
 	var e Error
 	if err := json.Unmarshal(b, &e); err != nil || e.Message == "" {
-		if status == http.StatusNotFound { // how an older minictl answers a call that it does not know
-			return errUnknown
-		}
 		return fmt.Errorf("status %d and no readable error: %w", status, errdefs.ErrUnknown)
 	}
 	if len(e.Message) > maxText {

@@ -36,7 +36,7 @@ type request struct {
 
 	At history.Position `json:"at,omitzero"` // identifies the transactions that have led to the worker's state
 
-	Slow bool `json:"slow,omitempty"` // asks for slowBeat; older versions neither send nor read this field
+	Slow bool `json:"slow,omitempty"` // asks for slowBeat
 }
 
 // beat returns the longest pause that the worker expects.
@@ -63,7 +63,7 @@ type update struct {
 	Put []store.Pair   `json:"put,omitempty"`
 	Del []string       `json:"del,omitempty"`
 
-	At history.Position `json:"at,omitzero"` // zero in a heartbeat, and from a manager of an older version
+	At history.Position `json:"at,omitzero"` // zero in a heartbeat
 }
 
 // diff returns the puts and deletions that turn was into now. Both must be sorted by key. A value can change without

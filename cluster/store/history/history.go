@@ -5,9 +5,9 @@
 //   - Timelines. A writer's first transaction after it has started or been elected adds a key with a random name below
 //     [Prefix]. All revisions up to the next such key are on that timeline. This reaches back for years.
 //   - The random IDs of the last few thousand transactions, which every replica remembers. They also show a fork within a
-//     timeline: that of a machine that was resumed with its memory, or of an older minictl that begins no timelines.
+//     timeline: that of a machine that was resumed with its memory.
 //
-// Both are ordinary state, so snapshots and earlier versions of minictl carry them along.
+// Both are ordinary state, so snapshots carry them along.
 package history
 
 import (

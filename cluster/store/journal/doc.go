@@ -30,6 +30,9 @@
 // writes a snapshot, points head to it and deletes the older entries. Every
 // key carries an entry number, so the next snapshot can clean up after a crash.
 //
+// Values have version 1 until [Config.FormatKey] is first written, and version 2
+// from that entry on.
+//
 // # Outages
 //
 // A host calls every few seconds. Once a call has failed, transactions and

@@ -161,8 +161,6 @@ type ClusterNodeStatus struct {
 	// Behind is how many log entries the node's replica lags, or nil if unknown.
 	Behind  *uint64 `json:"Behind,omitempty"`
 	Version string  `json:"Version,omitempty"`
-	// Outdated means that the node's release is too old to work beside this one; see Upgrade.
-	Outdated bool `json:"Outdated,omitempty"`
 	// OtherProtocol means that the node's daemon runs, but speaks another protocol than the one that answers.
 	OtherProtocol bool `json:"OtherProtocol,omitempty"`
 
@@ -187,9 +185,14 @@ func (n ClusterNodeStatus) RoleText() string {
 	return n.Role
 }
 
-// Upgrade returns what users are told of an Outdated host.
-func (n ClusterNodeStatus) Upgrade() string {
-	return n.Name + " runs a minictl that is too old for this cluster: upgrade this host."
+// SwitchAdvice says how to bring a host with OtherProtocol back into the cluster.
+func (n ClusterNodeStatus) SwitchAdvice() string {
+	return "Run minictl cluster upgrade " + n.Name + ", or install this version there and run minictl daemon switch on it."
+}
+
+// MissedSwitch describes a host with OtherProtocol.
+func (n ClusterNodeStatus) MissedSwitch() string {
+	return n.Name + " has missed the switch to this release, and takes no part in the cluster. Its containers keep running."
 }
 
 // Path is how containers' packets get from one host to another.
@@ -207,11 +210,10 @@ const LabelSSH = "io.minictl.ssh"
 // NodeRole says how far a node is trusted.
 type NodeRole string
 
-// The roles. A trusted worker is a worker to docker's API and to constraints, but has a manager's rights and keys.
+// The roles.
 const (
-	RoleManager       NodeRole = "manager"
-	RoleWorker        NodeRole = "worker"
-	RoleTrustedWorker NodeRole = "trusted-worker"
+	RoleManager NodeRole = "manager"
+	RoleWorker  NodeRole = "worker"
 )
 
 // ClusterRoleRequest is the body of POST /cluster/role.

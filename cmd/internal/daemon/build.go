@@ -148,6 +148,7 @@ func (d *daemon) openCluster(ctx context.Context) (err error) {
 		Rebooted:  lacksSandboxes(d.cfg),
 		Step:      failpoint.Hit,
 		Kinds:     storedKinds(nil, nil),
+		Migrate:   migrateRecords(d.log),
 
 		Lacking: rejoin.Lacking, BeforeRejoin: d.dropped.Note,
 	})

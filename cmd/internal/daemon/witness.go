@@ -118,6 +118,7 @@ func runWitness(ctx context.Context, cfg config.Config, join api.ClusterJoinRequ
 	cl, err := cluster.Open(ctx, cluster.Config{
 		Dir: filepath.Join(cfg.DataRoot, "cluster"), Name: cfg.NodeName, Version: cfg.Version, Log: log, Witness: true,
 		Addresses: advertise.Host{}, Machine: marks, Earliest: version.Earliest(), Kinds: storedKinds(nil, nil), Lacking: rejoin.Lacking,
+		Migrate: migrateRecords(log),
 	})
 	if err != nil {
 		return err

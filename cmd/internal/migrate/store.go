@@ -51,6 +51,7 @@ func storeMigrations() []storeMigration {
 		{"serials of services", numberServices},
 		{"platforms of previous specs", recordPreviousPlatforms},
 		{"codes of waiting tasks", addWaitCodes},
+		{"make trusted workers managers", recordManagers},
 	}
 }
 

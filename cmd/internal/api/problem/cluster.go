@@ -70,6 +70,16 @@ var (
 		NeedsDiagnosis: true,
 	})
 
+	MissedSwitch = declare(Cluster, Problem{
+		Code:     "missed-switch",
+		Severity: api.SeverityError,
+		Headline: "{host} has missed the switch to this release",
+		Meaning:  "Its daemon has another protocol, and takes no part in the cluster. Its containers keep running, but get no changes.",
+		Remedy:   "Run `minictl cluster upgrade` with its name. Or install this version there, and run `minictl daemon switch`.",
+		One:      "1 host has missed the switch",
+		Many:     "%d hosts have missed the switch",
+	})
+
 	StoreUnavailable = declare(Cluster, Problem{
 		Code:     "store-unavailable",
 		Severity: api.SeverityError,
@@ -87,13 +97,13 @@ var (
 		Cure:        "minictl cluster status",
 		Remedy:      "Bring a majority of the managers back.",
 		One:         "no leader",
-		ExplainedBy: []Cause{{HostDown, DownHost}},
+		ExplainedBy: []Cause{{HostDown, DownHost}, {MissedSwitch, DownHost}},
 		Diagnoses:   hostDownOrDisconnections,
 	})
 )
 
 // LostHostOrLeader explains scheduled work that does not happen.
-var LostHostOrLeader = []Cause{{HostDown, DownHost}, {NoLeader, Anywhere}, {StoreUnavailable, Anywhere}}
+var LostHostOrLeader = []Cause{{HostDown, DownHost}, {MissedSwitch, DownHost}, {NoLeader, Anywhere}, {StoreUnavailable, Anywhere}}
 
 // disconnections can make a running host look dead, or its tunnel silent.
 var disconnections = []*Problem{

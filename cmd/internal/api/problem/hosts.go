@@ -60,15 +60,6 @@ var (
 		Many:     "%d hosts short of memory",
 	})
 
-	HostOutdated = declare(Hosts, Problem{
-		Code:     "host-outdated",
-		Severity: api.SeverityWarning,
-		Headline: "{host} runs a minictl that is too old for this cluster",
-		Remedy:   "Upgrade minictl there.",
-		One:      "1 host needs an upgrade",
-		Many:     "%d hosts need an upgrade",
-	})
-
 	ForwardingOff = declare(Hosts, Problem{
 		Code:     "forwarding",
 		Severity: api.SeverityError,

@@ -165,11 +165,4 @@ var (
 		Meaning:  "Only `doctor --host` reports this.",
 		Remedy:   "Give `--advertise-addr`, or let the host dial out.",
 	})
-
-	NotProbed = declare(Paths, Problem{
-		Code:     "old-version",
-		Severity: api.SeverityNote,
-		Headline: "{host} is too old to answer probes",
-		Remedy:   "Upgrade minictl there.",
-	})
 )

@@ -13,7 +13,7 @@ var (
 		Remedy:      "Bring the host back. If it is gone for good, restore the service's volumes on another.",
 		One:         "1 service lacks replicas",
 		Many:        "%d services lack replicas",
-		ExplainedBy: []Cause{{HostDown, DownHost}},
+		ExplainedBy: []Cause{{HostDown, DownHost}, {MissedSwitch, DownHost}},
 	})
 
 	ReplicaLost = declare(Services, Problem{
@@ -24,7 +24,7 @@ var (
 		Cure:        "minictl service ps --no-trunc {service}",
 		One:         "1 service lacks replicas",
 		Many:        "%d services lack replicas",
-		ExplainedBy: []Cause{{HostDown, DownHost}},
+		ExplainedBy: []Cause{{HostDown, DownHost}, {MissedSwitch, DownHost}},
 	})
 
 	ReplicaMissing = declare(Services, Problem{

@@ -16,7 +16,6 @@ import (
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/data/authz"
 	"github.com/minictl/minictl/cluster/data/kinds"
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/host/members"
 	"github.com/minictl/minictl/cmd/internal/services/control"
@@ -26,7 +25,7 @@ import (
 // routeKind is made up. No code but this declaration knows of it.
 var routeKind = kinds.Kind{
 	Key: "route/", Noun: "route", Access: authz.Rule{Manager: authz.Always, Worker: authz.Never, Read: authz.Public},
-	Backup: kinds.Saved, Takeover: kinds.Merged, Leave: kinds.Kept, Events: kinds.Published, Since: node.Feature(node.Protocol),
+	Backup: kinds.Saved, Takeover: kinds.Merged, Leave: kinds.Kept, Events: kinds.Published,
 }
 
 // router is a real cluster's host that stores routes. It lives in a bubble.
@@ -166,24 +165,5 @@ func TestNewKindSurvivesATakeover(t *testing.T) {
 			}
 			return nil
 		})
-	})
-}
-
-func TestNewKindWaitsForOldMembers(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		a, b := routers(t, memnet.New())
-		old := b.View.Self()
-		old.Protocol--
-
-		b.must(b.Close())
-		a.must(node.Update(t.Context(), a.LocalStore.Store(), func() node.Node { return old }))
-		synctest.Wait()
-		a.refuses(a.put("route/1", "shop"), "upgrade minictl on b")
-		a.must(a.LocalStore.Kinds().Admit(t.Context(), a.LocalStore.Store(), old))
-
-		b.open()
-		a.eventually(func() error { return a.put("route/1", "shop") })
-		a.refuses(a.LocalStore.Kinds().Admit(t.Context(), a.LocalStore.Store(), old), "too old for this cluster's routes")
 	})
 }

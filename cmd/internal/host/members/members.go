@@ -12,7 +12,6 @@ import (
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/data/kinds"
 	"github.com/minictl/minictl/cluster/data/machine"
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/feature/readmit"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/host/engine"
@@ -40,7 +39,6 @@ type Cluster interface {
 	Standing() machine.Standing
 	ExternalStore() string
 	Echo(id cluster.NodeID) cluster.Echo
-	Require(feature node.Feature, subject string) error
 }
 
 // Membership lets hosts enter and leave.

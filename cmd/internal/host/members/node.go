@@ -49,6 +49,9 @@ func (ms *Members) ServiceNodes(ctx context.Context) ([]swarm.Node, error) {
 		if slices.ContainsFunc(members, func(m cluster.Member) bool { return m.Awaited && string(m.ID) == n.ID }) {
 			nodes[i].Status.Message = object.MessageAwaited
 		}
+		if slices.ContainsFunc(members, func(m cluster.Member) bool { return m.OtherProtocol && string(m.ID) == n.ID }) {
+			nodes[i].Status.Message = object.MessageOtherProtocol
+		}
 		if n.Spec.Availability == swarm.NodeAvailabilityActive && ms.stored(ctx, n.ID).Leaving {
 			nodes[i].Spec.Availability = swarm.NodeAvailabilityPause
 		}
@@ -95,10 +98,6 @@ func (ms *Members) NodeInspect(ctx context.Context, ref string) (swarm.Node, err
 	}
 
 	n := nodes[0]
-	if n.ManagerStatus == nil && m.ID == ms.cfg.Cluster.Self().ID && !m.IsWorker() {
-		// A trusted worker takes a manager's commands, and its info says so. Clients then rely on this field.
-		n.ManagerStatus = &swarm.ManagerStatus{Reachability: swarm.ReachabilityReachable, Addr: m.Addr.String()}
-	}
 	if n.ManagerStatus != nil && m.DialOut && m.ID == ms.cfg.Cluster.Self().ID {
 		// docker swarm join-token prints this address.
 		n.ManagerStatus.Addr = entrance(m.Node, ms.cfg.Cluster.Members()).Addr.String()
@@ -137,7 +136,6 @@ func (ms *Members) NodeUpdate(ctx context.Context, ref string, version uint64, s
 		return ms.cfg.Quorum.Explain("update node "+name, err)
 	}
 
-	// Clients send back the role that they were shown, and that must not demote a trusted worker.
 	if spec.Role != now.Spec.Role {
 		if _, err := ms.cfg.Roles.Set(ctx, id, cluster.Role(spec.Role)); err != nil {
 			return ms.explainRole(name, err)
@@ -208,7 +206,7 @@ func (ms *Members) swarmNodes(ctx context.Context, members []cluster.Member, tls
 		// A client that got an old role with a new version would restore that role.
 		m.Role = cmp.Or(ms.stored(ctx, string(m.ID)).Role, m.Role)
 
-		n := swarmNode(m, ms.shownRole(m), specs[m.ID])
+		n := swarmNode(m, swarm.NodeRole(roleOf(m)), specs[m.ID])
 		n.Description.TLSInfo = tls
 		out = append(out, n)
 	}

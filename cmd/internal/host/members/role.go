@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/containerd/errdefs"
-	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/component/roles"
@@ -22,7 +21,7 @@ func (ms *Members) ClusterRole(ctx context.Context, req api.ClusterRoleRequest) 
 		return api.ClusterRoleResponse{}, err
 	}
 
-	r := api.ClusterRoleResponse{NodeID: string(m.ID), NodeName: m.Name, Was: api.NodeRole(ms.roleOf(m))}
+	r := api.ClusterRoleResponse{NodeID: string(m.ID), NodeName: m.Name, Was: roleOf(m)}
 	if r.Confirmed, err = ms.cfg.Roles.Set(ctx, m.ID, cluster.Role(req.Role)); err != nil {
 		return r, ms.explainRole(m.Name, err)
 	}
@@ -40,21 +39,12 @@ func (ms *Members) explainRole(name string, err error) error {
 	return err
 }
 
-// roleOf returns a member's role. With an external store, a member of an earlier release has none recorded, and is a manager.
-// A worker cannot tell that there is such a store, but meets no other member without a role.
-func (ms *Members) roleOf(m cluster.Member) cluster.Role {
-	if m.Role == "" && (ms.cfg.Cluster.ExternalStore() != "" || ms.cfg.Cluster.Self().IsWorker()) {
-		return cluster.Manager
+// roleOf returns a member's role. A standalone host has none recorded, and is a manager.
+func roleOf(m cluster.Member) api.NodeRole {
+	if m.IsWorker() {
+		return api.RoleWorker
 	}
-	return m.Inherited()
-}
-
-// shownRole returns a member's role in docker's API and for constraints.
-func (ms *Members) shownRole(m cluster.Member) swarm.NodeRole {
-	if ms.roleOf(m) == cluster.Manager {
-		return swarm.NodeRoleManager
-	}
-	return swarm.NodeRoleWorker
+	return api.RoleManager
 }
 
 // Managers names the hosts that take commands for the cluster, the live ones first.

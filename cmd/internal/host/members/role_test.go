@@ -41,7 +41,7 @@ func mixedCluster(t *testing.T, self string) (*hosttest.Host, *fakeRoles) {
 
 	for _, n := range []cluster.Node{
 		{Name: "voter", Role: cluster.Manager}, {Name: "learner", Role: cluster.Manager}, {Name: "witness", Role: cluster.Manager, Witness: true},
-		{Name: "trusted", Role: cluster.TrustedWorker}, {Name: "worker", Role: cluster.Worker},
+		{Name: "trusted", Role: "trusted-worker"}, {Name: "worker", Role: cluster.Worker},
 	} {
 		if n.ID = cluster.NodeID(n.Name); n.Name == self {
 			h.Cluster.Node = n
@@ -61,7 +61,7 @@ func putNode(t *testing.T, h *hosttest.Host, n cluster.Node) {
 
 func TestShownRoles(t *testing.T) {
 	h, _ := mixedCluster(t, "learner")
-	for role, want := range map[string][]string{"manager": {"voter", "learner", "witness"}, "worker": {"trusted", "worker"}} {
+	for role, want := range map[string][]string{"manager": {"voter", "learner", "witness", "trusted"}, "worker": {"worker"}} {
 		nodes, err := h.Members.NodeList(t.Context(), api.Filters{"role": {role: true}})
 
 		var got []string
@@ -76,9 +76,9 @@ func TestShownRoles(t *testing.T) {
 	}
 
 	for self, want := range map[string]string{
-		"learner": "active/manager true true: 3 of 5, 3 remote",
-		"trusted": "active/manager true true: 3 of 5, 3 remote",
-		"worker":  "active/worker false false: 0 of 0, 3 remote",
+		"learner": "active/manager true true: 4 of 5, 4 remote",
+		"trusted": "active/manager true true: 4 of 5, 4 remote",
+		"worker":  "active/worker false false: 0 of 0, 4 remote",
 	} {
 		h, _ := mixedCluster(t, self)
 		i := h.Members.SwarmInfo(t.Context())
@@ -111,10 +111,10 @@ func TestNodeUpdateChangesTheRole(t *testing.T) {
 		return h.Members.NodeUpdate(t.Context(), name, version, spec)
 	}
 
-	if err := update("trusted", 1, "worker"); err != nil || len(r.set) > 0 {
-		t.Errorf("a label for a trusted worker: %v, roles %v", err, r.set)
+	if err := update("learner", 1, "manager"); err != nil || len(r.set) > 0 {
+		t.Errorf("only a label: %v, roles %v", err, r.set)
 	}
-	if err := update("trusted", 1, "manager"); err == nil || len(r.set) > 0 {
+	if err := update("learner", 1, "worker"); err == nil || len(r.set) > 0 {
 		t.Errorf("an outdated version: %v, roles %v", err, r.set)
 	}
 	if err := update("worker", 1, "manager"); err != nil || !slices.Equal(r.set, []string{"worker manager"}) {

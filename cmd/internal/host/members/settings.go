@@ -11,7 +11,6 @@ import (
 	mobycontainer "github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -77,9 +76,6 @@ func (ms *Members) setFailoverDelay(ctx context.Context, delay time.Duration) er
 
 // setFastPath changes that setting alone.
 func (ms *Members) setFastPath(ctx context.Context, on bool) error {
-	if err := ms.cfg.Cluster.Require(node.FeatureFastPath, "the fast path"); err != nil && on {
-		return err
-	}
 	if on && ms.cfg.Cluster.Self().Tunnel.Encrypted {
 		return apierror.Conflict("the fast path is only for unencrypted clusters")
 	}

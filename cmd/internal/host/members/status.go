@@ -36,8 +36,8 @@ func (ms *Members) ClusterStatus(ctx context.Context) (api.ClusterStatus, error)
 		s.Summary = append(s.Summary, v.Roles(ms.cfg.Trust.Exposed(ctx))...)
 	}
 	for _, n := range s.Nodes {
-		if n.Outdated {
-			s.Summary = append(s.Summary, n.Upgrade())
+		if n.OtherProtocol {
+			s.Summary = append(s.Summary, n.MissedSwitch()+" "+n.SwitchAdvice())
 		}
 	}
 
@@ -69,6 +69,7 @@ func (ms *Members) figures(ctx context.Context, v summary.View) api.ClusterStatu
 		Epoch:     ms.cfg.Cluster.Epoch(),
 		State:     "single",
 		Self:      string(v.Self.ID),
+		Protocol:  node.Protocol,
 		Nodes:     []api.ClusterNodeStatus{},
 		Clocks:    wrongClocks(v.Status.Clocks),
 	}
@@ -92,7 +93,7 @@ func (ms *Members) figures(ctx context.Context, v summary.View) api.ClusterStatu
 	specs, _ := node.Specs(ctx, ms.cfg.LocalStore.Store()) // the status is needed most when the store fails
 	votes := slices.ContainsFunc(v.Members, func(m cluster.Member) bool { return m.Voter })
 	for _, m := range v.Members {
-		n := nodeStatus(m, ms.roleOf(m), specs[m.ID], v.Lags)
+		n := nodeStatus(m, specs[m.ID], v.Lags)
 		if v.Self.IsWorker() && !votes && !m.Witness { // there is an external store, or no manager has answered yet
 			n.Role, n.Behind = string(n.NodeRole), nil
 		}
@@ -103,10 +104,10 @@ func (ms *Members) figures(ctx context.Context, v summary.View) api.ClusterStatu
 	return s
 }
 
-func nodeStatus(m cluster.Member, role cluster.Role, spec cluster.NodeSpec, lags map[cluster.NodeID]uint64) api.ClusterNodeStatus {
+func nodeStatus(m cluster.Member, spec cluster.NodeSpec, lags map[cluster.NodeID]uint64) api.ClusterNodeStatus {
 	n := api.ClusterNodeStatus{
 		ID: string(m.ID), Name: m.Name, Role: "learner", Status: "Down", Leader: m.Leader, Endpoints: m.Endpoints, Version: m.Version,
-		NodeRole: api.NodeRole(role), Witness: m.Witness, Outdated: m.Outdated(), Awaited: m.Awaited, OtherProtocol: m.OtherProtocol,
+		NodeRole: roleOf(m), Witness: m.Witness, Awaited: m.Awaited, OtherProtocol: m.OtherProtocol,
 	}
 	if m.Addr.IsValid() {
 		n.Addr = m.Addr.String()
@@ -175,7 +176,7 @@ func (ms *Members) SwarmInfo(ctx context.Context) swarm.Info {
 	self, members := ms.cfg.Cluster.Self(), ms.cfg.Cluster.Members()
 	s := swarm.Info{NodeID: string(self.ID), NodeAddr: self.Addr.Addr().String(), LocalNodeState: swarm.LocalNodeStateActive}
 	for _, m := range members {
-		if ms.shownRole(m) == swarm.NodeRoleManager {
+		if !m.IsWorker() {
 			s.RemoteManagers = append(s.RemoteManagers, swarm.Peer{NodeID: string(m.ID), Addr: m.Addr.String()})
 		}
 	}
@@ -202,7 +203,7 @@ func (ms *Members) SwarmInfo(ctx context.Context) swarm.Info {
 	return s
 }
 
-// SwarmState returns the Swarm header of /_ping. A trusted worker says manager, or docker's client would hide commands.
+// SwarmState returns the Swarm header of /_ping.
 func (ms *Members) SwarmState(context.Context) string {
 	switch {
 	case !ms.cfg.Cluster.Clustered():

@@ -132,6 +132,8 @@ func grace(v overview.View, f api.Finding) time.Duration {
 	switch {
 	case problem.IsAny(f, problem.HostDown, problem.WitnessDown) && slices.ContainsFunc(v.Hosts, isDaemonOnly):
 		return restartGrace
+	case problem.MissedSwitch.Is(f): // it may be about to switch
+		return restartGrace
 	case problem.ReplicaStopped.Is(f):
 		return stopGrace
 	case problem.NoCertificate.Is(f) && f.Severity == api.SeverityWarning: // the first order has not failed

@@ -127,8 +127,6 @@ func classify(w Path, hosts map[string]Host, all []Path) (x fault, bad bool) {
 		x.kind = problem.HostsCut
 	case w.Control != Answered:
 		x.kind = problem.HostDown
-	case w.Old:
-		x.kind = problem.NotProbed
 	case w.Clone:
 		x.kind, x.at = problem.Clone, w.From
 	case w.Refused != "":

@@ -93,10 +93,6 @@ func TestDiagnose(t *testing.T) {
 			f.each("host1", "host2", func(w *Path) { *w = Path{From: w.From, To: w.To, Control: Silent} })
 		},
 			[]string{"hosts-cut : Check the link between them"}},
-		{"an older member", func(f Facts) {
-			f.each("", "host2", func(w *Path) { *w = Path{From: w.From, To: w.To, Control: Answered, Old: true} })
-		},
-			[]string{"old-version host2: Upgrade minictl on host2"}},
 		{"a kernel without VXLAN", func(f Facts) { f.Hosts[1].NoTunnel = "kernel-module" }, []string{"kernel-module host2: modprobe vxlan"}},
 		{"a card that breaks checksums, and so segments", func(f Facts) {
 			f.each("host3", "", func(w *Path) { w.BadChecksum, w.BadSegmentation = true, true })

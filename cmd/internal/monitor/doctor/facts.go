@@ -103,7 +103,6 @@ type Path struct {
 	Pings   bool    `json:"pings,omitempty"` // To answers pings; set only if Control failed
 	Refused string  `json:"refused,omitempty"`
 	Clone   bool    `json:"clone,omitempty"` // refused because another live host has From's node key
-	Old     bool    `json:"old,omitempty"`   // To's version has no probes, so the fields below are unset
 
 	Gossip     Packets `json:"gossip"`          // UDP to the cluster port
 	Tunnel     Packets `json:"tunnel"`          // UDP to the VXLAN port

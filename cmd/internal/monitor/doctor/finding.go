@@ -53,9 +53,6 @@ func (x fault) finding(hosts map[string]Host) api.Finding {
 			"it was cloned from that machine or restored from its backup.", at.Addr.Addr(), x.at)
 		f.Advice = "If its address has just changed, this passes within seconds. Otherwise its status says what to do."
 		f.Cure = "minictl cluster status"
-	case problem.NotProbed:
-		f.Cause = fmt.Sprintf("%s runs an older minictl that does not answer probes, so the path to it was not checked.", x.at)
-		f.Advice = fmt.Sprintf("Upgrade minictl on %s.", x.at)
 	case problem.ControlPort, problem.GossipPort, problem.TunnelPort:
 		if x.between {
 			x.explainNetworkBlock(&f, hosts)

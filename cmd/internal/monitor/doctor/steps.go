@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/api/problem"
 )
 
 // Steps reports for each pair of hosts whether they reach each other in both directions.
@@ -51,10 +50,8 @@ func pair(a, b string, paths []Path, hosts map[string]Host) api.DoctorStep {
 		switch x, bad := classify(w, hosts, paths); {
 		case bad && x.effect:
 			failure = x.kind.Code // unless the other direction has the cause
-		case bad && x.kind != problem.NotProbed:
-			return api.DoctorStep{What: step.What, Result: api.StepFailed, Detail: x.kind.Code}
 		case bad:
-			return api.DoctorStep{What: step.What, Result: api.StepSkipped, Detail: w.To + " has an older minictl"}
+			return api.DoctorStep{What: step.What, Result: api.StepFailed, Detail: x.kind.Code}
 		case w.WatchError != "":
 			return api.DoctorStep{What: step.What, Result: api.StepSkipped, Detail: w.To + " cannot watch for probes: " + w.WatchError}
 		case w.Switching:

@@ -53,13 +53,14 @@ func findFaults(v View) []api.Finding {
 		if h.Up() && h.Version != "" {
 			versions[h.Version] = append(versions[h.Version], h.Name)
 		}
-		if h.Outdated {
-			add(problem.HostOutdated.New(h.Name, api.Finding{Hosts: []string{h.Name}, Cause: h.Upgrade()}))
-		}
 
 		switch {
 		case h.Up():
 			hostFaults(v, h, add)
+		case h.OtherProtocol:
+			add(problem.MissedSwitch.New(h.Name, api.Finding{
+				Hosts: []string{h.Name}, Cause: h.MissedSwitch(), Advice: h.SwitchAdvice(), Cure: "minictl cluster upgrade " + h.Name,
+			}))
 		case h.Witness():
 			add(problem.WitnessDown.New(h.Name, api.Finding{
 				Hosts: []string{h.Name},

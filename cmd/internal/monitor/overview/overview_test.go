@@ -84,8 +84,8 @@ func TestVerdict(t *testing.T) {
 		sick, loop, settled, ended := newContainer("sick", "running", now), newContainer("loop", "running", now), newContainer("settled", "running", now.Add(-time.Hour)), newContainer("ended", "exited", now)
 		sick.Health, sick.Why = "unhealthy", "refused."
 		loop.Restarts, loop.ExitCode, settled.Restarts, ended.ExitCode = 4, 3, 9, 1
-		noLeader, mixed, old := hosts("a"), hosts("a", "b"), hosts("a", "b")
-		old.Nodes[1].Outdated = true
+		noLeader, mixed, old := hosts("a"), hosts("a", "b"), hosts("a", "b!")
+		old.Nodes[1].OtherProtocol = true
 		noStore := hosts("a")
 		noStore.Store, noStore.StoreError = "etcd://keys", "it does not answer"
 		noLeader.Leader, mixed.Nodes[1].Version = "", "2"
@@ -130,7 +130,7 @@ func TestVerdict(t *testing.T) {
 			{cluster{status: late}, "A clock is wrong", lateCause},
 			{cluster{status: late, found: []api.Finding{{Severity: api.SeverityError, Code: "clock", Hosts: []string{"b", "a"}}}}, "A clock is wrong", lateCause},
 			{cluster{status: jumped}, "All is well: no containers running", []string{clockFinding(jumped.Clocks[0]).Cause}},
-			{cluster{status: old}, "1 host needs an upgrade", []string{"b runs a minictl that is too old for this cluster: upgrade this host."}},
+			{cluster{status: old}, "1 host has missed the switch", []string{old.Nodes[1].MissedSwitch()}},
 			{cluster{status: mixed}, "All is well: 2 hosts up, no containers running", []string{"Hosts have different versions: 1 on a; 2 on b."}},
 			{cluster{broken: errors.New("disk on fire")}, "1 problem", []string{"Disk on fire."}},
 			{cluster{status: clone, broken: errors.New("this machine is a copy")}, "This machine takes no part in the cluster",

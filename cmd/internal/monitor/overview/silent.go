@@ -41,7 +41,7 @@ func (o *Overview) isAnyReportMissing() bool {
 func findSilentHosts(hosts []Host, add func(api.Finding)) {
 	for _, h := range hosts {
 		hasLasted := h.missed.count >= maxMissedReports && h.missed.last.Sub(h.missed.first) >= maxSilence
-		if h.Silent == "" || !hasLasted || h.Outdated { // an outdated host has a finding of its own
+		if h.Silent == "" || !hasLasted {
 			continue
 		}
 

@@ -87,7 +87,9 @@ type observation struct {
 	taskState swarm.TaskState
 	taskRun   int
 	hostReady bool
-	since     time.Time
+	// otherProtocol is the host's. When such a host switches, the grace for its daemon's restart begins.
+	otherProtocol bool
+	since         time.Time
 }
 
 // Loop returns the loop that orchestrates services. Each run of the loop starts from the store alone.
@@ -300,27 +302,31 @@ func (o *orchestrator) loadNodes(ctx context.Context) ([]object.Node, error) {
 // updateObservations records the times from which the planner measures its delays. It uses this host's clock instead of
 // the tasks' timestamps, because other hosts' clocks may be wrong.
 func (o *orchestrator) updateObservations(nodes []object.Node, now time.Time) {
-	isReady := map[string]bool{}
+	isReady, hasOtherProtocol := map[string]bool{}, map[string]bool{}
 	for _, node := range nodes {
 		isReady[node.ID] = node.Status.State == swarm.NodeStateReady
+		hasOtherProtocol[node.ID] = object.HasOtherProtocol(node.Node)
 	}
 
 	// Build the map anew, so that it drops the tasks that were deleted.
 	previous := o.observations
 	o.observations = make(map[string]observation, len(o.view.Tasks))
 	record := func(id string, current observation) {
-		if old, ok := previous[id]; ok && old.taskState == current.taskState && old.taskRun == current.taskRun && old.hostReady == current.hostReady {
-			current.since = old.since
+		old, ok := previous[id]
+		if current.since = old.since; !ok || current != old {
+			current.since = now
 		}
 		o.observations[id] = current
 	}
 
 	for id, task := range o.view.Tasks {
-		record(id, observation{taskState: task.State(), taskRun: task.Status.Run, hostReady: isReady[task.Node], since: now})
+		record(id, observation{
+			taskState: task.State(), taskRun: task.Status.Run, hostReady: isReady[task.Node], otherProtocol: hasOtherProtocol[task.Node],
+		})
 	}
 	for id, service := range o.view.Services {
 		if service.Rebalance || service.Evacuate != "" {
-			record(id, observation{since: now})
+			record(id, observation{})
 		}
 	}
 }

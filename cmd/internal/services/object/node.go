@@ -75,3 +75,9 @@ const MessageAwaited = "heartbeat failure; waiting for the host to return"
 
 // IsAwaited reports whether a host that is down may only have stalled.
 func IsAwaited(n swarm.Node) bool { return n.Status.Message == MessageAwaited }
+
+// MessageOtherProtocol is the status message of a host whose daemon runs, but has missed the cluster's switch to this release.
+const MessageOtherProtocol = "the daemon has another protocol"
+
+// HasOtherProtocol reports whether a host has such a daemon. It looks after the host's replicas, but takes no orders.
+func HasOtherProtocol(n swarm.Node) bool { return n.Status.Message == MessageOtherProtocol }

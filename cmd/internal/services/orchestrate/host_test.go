@@ -55,6 +55,15 @@ func TestDaemonDown(t *testing.T) {
 	wantLive(t, w, "web", "1:n1:v1:running 2:n2:v1:running")
 }
 
+func TestHostOfAnotherProtocolKeepsItsReplicas(t *testing.T) {
+	w := newSim(t, 2)
+	w.create("web", 2)
+	w.run(10 * time.Second)
+	w.node(2).Status = swarm.NodeStatus{State: swarm.NodeStateUnknown, Message: object.MessageOtherProtocol}
+	w.run(10 * time.Minute)
+	wantLive(t, w, "web", "1:n1:v1:running 2:n2:v1:running")
+}
+
 // A host that lost its power returns with its last words, that all runs. Nothing may be ended for that.
 func TestHostRebooted(t *testing.T) {
 	w := newSim(t, 2)

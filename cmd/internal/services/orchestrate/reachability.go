@@ -29,6 +29,9 @@ func (r *reachability) unreachable(t *object.Task) bool {
 		if r.hasReplacement(t) {
 			return true
 		}
+		if t.Wanted() && t.Serves() && object.HasOtherProtocol(r.draft.nodes[t.Node].Node) {
+			return false
+		}
 		wait := max(daemonGrace, r.draft.settings.FailoverDelay()) - r.draft.since(t)
 		r.draft.replanAfter(wait)
 		return wait <= 0

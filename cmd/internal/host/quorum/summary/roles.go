@@ -9,7 +9,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/pkg/plural"
 )
 
-// Managers returns the hosts that take commands for the cluster and can recover it, which includes trusted workers.
+// Managers returns the hosts that take commands for the cluster and can recover it.
 func Managers(members []cluster.Member) []cluster.Member {
 	return slices.DeleteFunc(cluster.Hosts(members), cluster.Member.IsWorker)
 }
@@ -35,14 +35,6 @@ const byToken = "run minictl cluster token on a manager, with --role worker if t
 func (v View) Roles(exposed []string) (out []string) {
 	if v.Self.IsWorker() { // it can do nothing about them
 		return nil
-	}
-
-	known := slices.ContainsFunc(v.Members, func(m cluster.Member) bool { return m.Voter }) // a role may follow from the vote
-	for _, m := range v.Members {
-		if known && m.Inherited() == cluster.TrustedWorker {
-			out = append(out, fmt.Sprintf("%s is shown as a worker but still holds the cluster's keys: "+
-				"minictl node demote %[1]s ends that, minictl node promote %[1]s makes it a manager.", m.Name))
-		}
 	}
 
 	if len(exposed) > 0 {

@@ -11,10 +11,10 @@ import (
 	"github.com/minictl/minictl/cluster/data/fence"
 )
 
-// viewOf returns what self sees of hosts. Their names begin with v for a voter, m for another manager, t for a trusted worker
-// and w for a worker. A ! follows those that are down.
+// viewOf returns what self sees of hosts. Their names begin with v for a voter, m for another manager and w for a worker.
+// A ! follows those that are down.
 func viewOf(self, hosts string, led bool) View {
-	roles := map[byte]cluster.Role{'v': cluster.Manager, 'm': cluster.Manager, 't': cluster.TrustedWorker, 'w': cluster.Worker}
+	roles := map[byte]cluster.Role{'v': cluster.Manager, 'm': cluster.Manager, 'w': cluster.Worker}
 	v := View{Clustered: true, Status: cluster.Status{HasLeader: led}}
 
 	for word := range strings.FieldsSeq(hosts) {
@@ -39,8 +39,6 @@ func TestSummaryWithWorkers(t *testing.T) {
 		{"m", "v m w", true, "minictl cluster recover is run here.", "worker but"},
 		{"m", "v m w", true, "A third manager (minictl node promote), or minictl witness", "third machine"},
 		{"w", "v m w", true, "minictl cluster recover is run on m.", "here"},
-		{"w", "v t w", true, "is run on t.", "demote"},
-		{"v", "v t", true, "t is shown as a worker but still holds the cluster's keys: minictl node demote t ends that", "(1 worker)"},
 
 		{"w", "v! m w", false, "gone for good: minictl cluster recover, on m.", "here."},
 		{"w", "v! m! w", false, "minictl cluster recover, on a manager that is left.", ", here."},

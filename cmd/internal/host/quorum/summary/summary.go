@@ -61,7 +61,7 @@ func (v View) Summary() []string {
 
 	out = append(out, Down(cluster.Hosts(v.Members))...)
 	for _, m := range v.Members {
-		if m.Witness && !m.Alive() {
+		if m.Witness && !m.Alive() && !m.OtherProtocol {
 			out = append(out, fmt.Sprintf("The witness %s is down.", m.Name))
 		}
 	}
@@ -82,7 +82,8 @@ func (v View) Summary() []string {
 	}
 
 	others := slices.DeleteFunc(slices.Clone(v.Members), func(m cluster.Member) bool { return m.ID == v.Self.ID })
-	heard := slices.ContainsFunc(others, cluster.Member.Alive) || len(v.Status.OtherEpochs) > 0
+	answers := func(m cluster.Member) bool { return m.Alive() || m.OtherProtocol }
+	heard := slices.ContainsFunc(others, answers) || len(v.Status.OtherEpochs) > 0
 	if len(others) > 0 && !heard {
 		out = append(out, "No other host can be heard. Should all have got other addresses at once, tell this one where another is: "+
 			"minictl cluster find NODE ADDRESS.")
@@ -108,10 +109,11 @@ func aloneWords(self cluster.Node) string {
 		self.Name)
 }
 
-// Down names those of members that are down, and says what becomes of their containers' names.
+// Down names those of members that are down, and says what becomes of their containers' names. It leaves out those with
+// another protocol, which have a sentence of their own.
 func Down(members []cluster.Member) []string {
 	in := func(s cluster.State) []cluster.Member {
-		return slices.DeleteFunc(slices.Clone(members), func(m cluster.Member) bool { return m.State != s || m.Awaited })
+		return slices.DeleteFunc(slices.Clone(members), func(m cluster.Member) bool { return m.State != s || m.Awaited || m.OtherProtocol })
 	}
 	hidden, stay := in(cluster.Down), in(cluster.DaemonDown)
 

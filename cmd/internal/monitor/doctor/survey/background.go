@@ -243,6 +243,6 @@ func keyOf(f api.Finding) string { return f.Code + " " + f.On }
 // down.
 func lasting(f doctor.Facts) []api.Finding {
 	return slices.DeleteFunc(doctor.Diagnose(f), func(x api.Finding) bool {
-		return problem.IsAny(x, problem.HostDown, problem.NoLeader, problem.NotProbed, problem.PluginDown)
+		return problem.IsAny(x, problem.HostDown, problem.NoLeader, problem.PluginDown)
 	})
 }

@@ -77,8 +77,6 @@ func (s *Survey) probePath(ctx context.Context, self doctor.Host, to cluster.Mem
 		defer r.Close()
 		go t.listen(watching, r)
 		t.run(watching)
-	case errdefs.IsNotImplemented(err):
-		w.Old = true
 	case w.Control == doctor.Answered && errdefs.IsPermissionDenied(err):
 		said, _ := errors.AsType[transport.Refusal](err)
 		w.Refused, w.Clone = whyRefused(err, s.cluster.Self(), to), said.Copy
