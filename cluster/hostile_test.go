@@ -300,7 +300,10 @@ func TestWorkerRejoinsFromNowhere(t *testing.T) {
 		a := managers(t, 1)[0]
 		w := newWorker(t, "w", a)
 
-		_, err := call(t, w, a, membership.CallRejoin.Name, readmit.Request{Fence: fence.Fence{Cluster: a.local.State().Cluster, Epoch: "x"}, Discard: true})
+		csr, err := w.local.Key().Request()
+		must(t, err)
+		nowhere := fence.Fence{Cluster: a.local.State().Cluster, Epoch: "x"}
+		_, err = call(t, w, a, membership.CallRejoin.Name, readmit.Request{Fence: nowhere, Discard: true, Signing: csr})
 		if err != nil || has(t, a, keyspace.Takeover, true) || has(t, a, keyspace.Epochs, true) {
 			t.Errorf("the cluster has recorded a takeover, or: %v", err)
 		}

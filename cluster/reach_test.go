@@ -257,11 +257,7 @@ func TestWhoMayOnlyDialOut(t *testing.T) {
 		one, two := newNATHost(t, "one", 1), newNATHost(t, "two", 2)
 		witness := newNATHost(t, "witness", 3, func(cfg *Config) { cfg.Witness = true })
 
-		rewriteSelf(t, w, func(n *Node) { n.Protocol, n.Tunnel.Encrypted = 0, true })
-		rewriteSelf(t, a, func(n *Node) { n.Protocol = 0 })
-		wantRefusedJoin(t, witness.host, a, witness.guessing(a.token(t), a), "forward port 7946", "upgrade minictl on a first")
-
-		rewriteSelf(t, a, func(n *Node) { *n = node.Describe(*n) })
+		rewriteSelf(t, w, func(n *Node) { n.Tunnel.Encrypted = true })
 		wantRefusedJoin(t, one.host, a, one.guessing(a.workerToken(t), a), "--encrypt") // a worker's word does not count
 		wantDialOut(t, witness, a.token(t), a)
 

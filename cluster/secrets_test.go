@@ -26,7 +26,7 @@ func opens(t *testing.T, h *host, sealed []byte, want string) {
 	}
 }
 
-// forgetful is a host as one is whose minictl was older when the others made the keys.
+// forgetful is a host that was away when the others made the keys.
 func forgetful(t *testing.T, h *host) {
 	t.Helper()
 	if err := h.keyring.Forget(); err != nil {
@@ -89,7 +89,7 @@ func TestSecretsOfAllMembers(t *testing.T) {
 	})
 }
 
-// TestMissedKeyIsFetched: a host that was of an older release when the key was made has it soon after, not when it is needed.
+// TestMissedKeyIsFetched: a host that was away when the key was made has it soon after, not when it is needed.
 func TestMissedKeyIsFetched(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a, b := pair(t)

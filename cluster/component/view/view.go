@@ -98,11 +98,6 @@ func (v *View) ScaleTimeout(onLAN time.Duration) time.Duration {
 	return v.env.Peers.ScaleTimeout(onLAN)
 }
 
-// Require returns an error unless every member supports the feature; see node.Require.
-func (v *View) Require(feature node.Feature, subject string) error {
-	return v.env.Local.Require(feature, subject)
-}
-
 // Status says whether the cluster can commit writes, as far as this host knows, and what stands in the way.
 type Status struct {
 	// HasLeader means that requests to the store can be expected to succeed.

@@ -13,7 +13,6 @@ import (
 
 	"github.com/minictl/minictl/cluster/data/authz"
 	"github.com/minictl/minictl/cluster/data/keyspace"
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 )
 
@@ -29,9 +28,6 @@ type Kind struct {
 	Takeover Takeover
 	Leave    Leave
 	Events   Events
-	// Since is the feature of minictl that introduces the kind. The kind cannot be written while a member's version
-	// lacks that feature, and while the kind has keys, a host with such a version cannot join.
-	Since node.Feature
 
 	// Removal is the command that removes the object %s, if that is not `minictl NOUN rm`. Optional.
 	Removal string
@@ -80,10 +76,6 @@ const (
 	Silent Events = iota + 1
 	Published
 )
-
-// AnyRelease is the Since of a kind that needs no version check: the last released minictl knows the kind, and the kind
-// does no harm to earlier versions.
-const AnyRelease node.Feature = -1
 
 // Table lists kinds in dependency order: a kind follows the kinds that it refers to.
 type Table []Kind

@@ -28,7 +28,7 @@ func TestNoFieldCanBeForgotten(t *testing.T) {
 		for _, f := range reflect.VisibleFields(part(&whole).Type()) {
 			k := whole
 			part(&k).FieldByIndex(f.Index).SetZero()
-			if optional := slices.Contains([]string{"Since", "Removal", "Merge", "Changes", "Filter", "Reads"}, f.Name); (Table{k}.Check() == nil) != optional {
+			if optional := slices.Contains([]string{"Removal", "Merge", "Changes", "Filter", "Reads"}, f.Name); (Table{k}.Check() == nil) != optional {
 				t.Errorf("without %s: %v", f.Name, Table{k}.Check())
 			}
 		}

@@ -39,14 +39,6 @@ func (h *Host) Node(id node.ID) (node.Node, bool) {
 	return n, ok
 }
 
-// Require returns an error unless the minictl on every other member supports the feature. It skips this host, whose
-// stored record still shows the old version for a moment after an upgrade.
-func (h *Host) Require(feature node.Feature, subject string) error {
-	nodes := h.Known()
-	delete(nodes, h.Self().ID)
-	return node.Require(nodes, feature, subject)
-}
-
 // IsWorker reports whether a node is a member without a manager's rights.
 func (h *Host) IsWorker(id node.ID) bool {
 	n, _ := h.Node(id)

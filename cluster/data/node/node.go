@@ -29,7 +29,7 @@ type Node struct {
 	DataPathPort uint16         `json:"dataPathPort,omitzero"` // UDP
 	MTU          int            `json:"mtu,omitempty"`         // of the data path, bytes
 	Role         Role           `json:"role,omitempty"`
-	Protocol     int            `json:"protocol,omitempty"` // its minictl's feature level; see Require
+	Protocol     int            `json:"protocol,omitempty"` // of its minictl
 	Version      string         `json:"version,omitempty"`
 	Witness      bool           `json:"witness,omitempty"` // it votes, and runs no containers
 	Joined       time.Time      `json:"joined,omitzero"`

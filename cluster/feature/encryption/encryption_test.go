@@ -44,7 +44,7 @@ func FuzzPublicKey(f *testing.F) {
 }
 
 func TestChanges(t *testing.T) {
-	now, old := node.Describe(node.Node{ID: "a", Name: "a"}), node.Node{ID: "b", Name: "b"}
+	now := node.Describe(node.Node{ID: "a", Name: "a"})
 	encrypting, worker := now, now
 	encrypting.Tunnel.Encrypted = true
 	worker.Tunnel.Encrypted, worker.Role = true, node.Worker
@@ -60,15 +60,13 @@ func TestChanges(t *testing.T) {
 	}{
 		{Settings{}, now, Change{Encrypt: new(true)}, "{preparing 0 0}"},
 		{Settings{Phase: On}, now, Change{Encrypt: new(true)}, "{on 0 0}"},
-		{Settings{Phase: Preparing}, old, Change{Encrypt: new(false)}, "{ 0 0}"},
+		{Settings{Phase: Preparing}, now, Change{Encrypt: new(false)}, "{ 0 0}"},
 		{Settings{}, encrypting, Change{Encrypt: new(false)}, "cannot be turned off"},
 		{Settings{}, worker, Change{Encrypt: new(false)}, "{ 0 0}"},
-		{Settings{}, old, Change{Encrypt: new(true)}, "upgrade minictl on b "},
-		{Settings{}, old, Change{MTU: new(1400)}, "upgrade minictl on b "},
 		{Settings{}, now, Change{Encrypt: new(true), RotateKeys: true}, "no keys to rotate"},
 		{Settings{Phase: Preparing}, now, Change{RotateKeys: true}, "is under way"},
 		{Settings{Phase: On, MTU: 1400}, now, Change{RotateKeys: true}, "{on 1 1400}"},
-		{Settings{Phase: On}, old, Change{RotateKeys: true}, "{on 1 0}"},
+		{Settings{Phase: On}, now, Change{RotateKeys: true}, "{on 1 0}"},
 		{Settings{Phase: On, Generation: 1}, ahead, Change{RotateKeys: true}, "{on 4 0}"},
 		{Settings{Phase: On, Generation: 1}, greedy, Change{RotateKeys: true}, "{on 2 0}"},
 		{Settings{MTU: 1400}, now, Change{MTU: new(0)}, "{ 0 0}"},

@@ -85,7 +85,7 @@ func TestStreamsEndAsTheirReadersDo(t *testing.T) {
 	}
 
 	if _, err := (Stream[question]{Name: "unheard"}).Open(t.Context(), c, "node1", question{}); !errdefs.IsNotImplemented(err) {
-		t.Errorf("a name that an older host does not know: %v", err)
+		t.Errorf("a name that the host does not know: %v", err)
 	}
 }
 

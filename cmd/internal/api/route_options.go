@@ -31,7 +31,7 @@ var framingHeaders = []string{
 	"Connection", "Content-Encoding", "Content-Length", "Content-Range", "Keep-Alive", "Te", "Trailer", "Transfer-Encoding", "Upgrade",
 }
 
-// RouteOptions say how the proxy treats a route's requests. Hosts before node.FeatureRouteOptions know none of them.
+// RouteOptions say how the proxy treats a route's requests.
 // The lists are strings, so that routes can be compared with ==.
 type RouteOptions struct {
 	Sticky   bool `json:",omitempty"` // a cookie keeps each visitor on one replica
@@ -44,7 +44,6 @@ type RouteOptions struct {
 	Headers   string `json:",omitempty"` // a line "Name:value\n" for each response header; an empty value removes the header
 	ErrorPage string `json:",omitempty"` // the name of a config with the body of the proxy's own 502 and 503
 
-	// These need node.FeatureRouteChecks.
 	Check     string `json:",omitempty"` // the path that probes request from a replica, or CheckOff; by default the route's own
 	Forwarded bool   `json:",omitempty"` // a trusted proxy may name another host and prefix
 }

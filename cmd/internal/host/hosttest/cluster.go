@@ -8,12 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/containerd/errdefs"
-
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/data/kinds"
 	"github.com/minictl/minictl/cluster/data/machine"
-	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/host"
 	"github.com/minictl/minictl/cmd/internal/host/members"
@@ -35,7 +32,6 @@ type Cluster struct {
 	Probes        atomic.Int32 // the calls of ProbeMembers
 
 	NoLeader    bool
-	Outdated    bool   // some host is older than node.OldestProtocol
 	InEpoch     string // default "1"
 	Partitioned bool
 	Stands      machine.Standing
@@ -66,14 +62,6 @@ func (c *Cluster) Settled(context.Context, string) error { return nil }
 
 // Kinds returns the daemon's kinds.
 func (c *Cluster) Kinds() kinds.Table { return append(kinds.Base(), control.Kinds(nil)...) }
-
-// Require fails if the cluster is Outdated.
-func (c *Cluster) Require(node.Feature, string) error {
-	if c.Outdated {
-		return errdefs.ErrFailedPrecondition
-	}
-	return nil
-}
 
 func (c *Cluster) WorkerNetworks() (networks []string) {
 	for _, r := range c.Remote {
