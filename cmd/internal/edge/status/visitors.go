@@ -23,7 +23,7 @@ func FailingVisitors(ctx context.Context, peers rpc.Sender, members []cluster.Me
 	var calls sync.WaitGroup
 	for i, member := range members {
 		if member.Alive() && !member.Witness {
-			calls.Go(func() { reports[i], _ = supervisor.CallTraffic.Do(ctx, peers, member.ID, struct{}{}) }) // a host that does not answer reports nothing
+			calls.Go(func() { reports[i], _ = supervisor.CallTraffic.Do(ctx, peers, member.ID, struct{}{}) }) // empty after an error
 		}
 	}
 	calls.Wait()

@@ -56,7 +56,7 @@ func TestAddressesOfServicesThatGo(t *testing.T) {
 		}
 		holds(other)
 
-		// An older release writes a service down after its address.
+		// A service may be stored after its address.
 		w.mu.Lock()
 		w.held[shop] = true
 		w.mu.Unlock()

@@ -56,6 +56,6 @@ func TestShortListsKeepTheirFormat(t *testing.T) {
 	s := publishing(2000)
 	s = Service{Endpoint: swarm.Endpoint{Ports: s.Endpoint.Ports[:longList]}}
 	if !bytes.Equal(through[json.RawMessage](t, s), through[json.RawMessage](t, plainService(s))) {
-		t.Error("an older release would misread the ports")
+		t.Error("a short list of ports is folded")
 	}
 }
