@@ -207,7 +207,8 @@ func containerPorts(db *state.DB) (ports []publishedPorts, err error) {
 		for _, endpoint := range c.Status.Endpoints {
 			for _, p := range endpoint.Ports {
 				if !p.HostIP.IsLoopback() { // the host's own connections are not forwarded
-					ports = append(ports, publishedPorts{owner: c.Spec.Name, protocol: p.Proto, first: p.HostPort, last: p.HostPort, target: p.ContainerPort})
+					port := publishedPorts{owner: c.Spec.Name, protocol: p.Proto, first: p.HostPort, last: p.HostPort, target: p.ContainerPort}
+					ports = append(ports, port)
 				}
 			}
 		}

@@ -15,7 +15,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
-// confirmContents shows what backups of everything would have. It asks only on a terminal, so that scripts need no flag.
+// confirmContents shows what backups would have. It asks only on a terminal, so that scripts need no flag.
 func confirmContents(ctx context.Context, c *console.Console, daemon *clusterapi.Client, force bool) error {
 	contents, err := daemon.BackupContents(ctx)
 	if err != nil {

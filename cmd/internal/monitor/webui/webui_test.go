@@ -125,8 +125,7 @@ func TestManyFindingsAreFolded(t *testing.T) {
 	}
 }
 
-// TestReplicasOfOthers checks replicas that lack something: the label, on an older host; the usual name; or, as on a worker, the
-// service.
+// TestReplicasOfOthers checks replicas that lack something: the usual name or, as on a worker, the service.
 func TestReplicasOfOthers(t *testing.T) {
 	v := look(t, shop, 0, func(c *cluster) {
 		c.containers("shop_db", func(x *overview.Container) { x.Name = "postgres" })

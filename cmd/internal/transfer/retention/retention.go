@@ -108,7 +108,7 @@ func (d Decision) keepLastBeforeGoingBack(snapshots []object.Snapshot) {
 	for _, snap := range snapshots {
 		serial := snap.History.Serial
 		if serial == 0 {
-			// A host of an earlier release took part, so the history is unknown.
+			// An earlier release has taken the snapshot, and recorded no history.
 			continue
 		}
 

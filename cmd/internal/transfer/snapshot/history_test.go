@@ -1,7 +1,6 @@
 package snapshot
 
 import (
-	"maps"
 	"slices"
 	"testing"
 	"time"
@@ -145,11 +144,8 @@ func TestWeekSurvivesOtherCounts(t *testing.T) {
 		w.pass(11 * time.Minute)
 		w.endLeadership()
 
-		host := w.host("b")
-		ofEarlierRelease := &incomingSnapshot{storeOrder: storeOrder{Keep: 8}, repos: slices.Collect(maps.Values(host.snapshots.repos))}
-		must(t, host.pruneFor(t.Context(), ofEarlierRelease))
-		if all := w.copies(); len(all) != 9 || all[8].ID != first.ID {
-			t.Errorf("want the last eight and the first: %+v", all)
+		if all := w.copies(); len(all) != 10 || all[9].ID != first.ID {
+			t.Errorf("want the last nine and the first: %+v", all)
 		}
 	})
 }

@@ -229,12 +229,6 @@ func TestChoiceOfRestoreTarget(t *testing.T) {
 			w.put(b.Key(), b)
 		}},
 		{"no image is pulled", "a", func(w *world, db *object.Service) { addBindMount(db, w.t.TempDir()) }},
-		{"an earlier release fails to pull the unnamed image", "a", func(w *world, db *object.Service) {
-			addBindMount(db, w.t.TempDir())
-			w.prepareOnA = func(context.Context, transfer.Requirements) (transfer.PrepareResult, error) {
-				return transfer.PrepareResult{PullError: "invalid reference format"}, nil
-			}
-		}},
 		{"a lost request does not send the data elsewhere", "", func(w *world, db *object.Service) {
 			addBindMount(db, w.t.TempDir())
 			w.prepareOnA = func(context.Context, transfer.Requirements) (transfer.PrepareResult, error) {

@@ -143,7 +143,7 @@ func (w *world) boot(id, root string) {
 	})
 }
 
-// unbound lets a test remove a volume in service, as a host of an earlier release does.
+// unbound lets a test remove a volume in service.
 type unbound struct{ volumes.Needs }
 
 func (unbound) CheckUnbound(context.Context, volume.Instance) error { return nil }

@@ -87,7 +87,7 @@ func (an *Announcer) Records(spec *container.Spec, endpoints []state.Endpoint, s
 		if !ep.OnGateway() {
 			r.ReplicaOf, _ = object.ServiceOf(spec)
 			r.Service = serves.Record(ep.NetworkID)
-			r.Names = slices.Concat(r.Names, listed[ep.NetworkID]) // as plain names, which every release resolves
+			r.Names = slices.Concat(r.Names, listed[ep.NetworkID]) // as plain names
 		}
 		out = append(out, r)
 	}

@@ -20,8 +20,8 @@ type Cluster interface {
 	Members() []cluster.Member
 }
 
-// Replicas tells which replica of a compose service a container is. It needs no leader, and nothing of the container but the
-// labels that every release has set.
+// Replicas tells which replica of a compose service a container is. It needs no leader, and nothing of the container but its
+// labels.
 type Replicas struct {
 	Directory *Directory
 	Store     store.Store

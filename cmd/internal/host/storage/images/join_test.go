@@ -24,7 +24,7 @@ type processors struct {
 	*members
 	joined []string // the hosts that were given an index
 	index  []byte
-	old    bool // b does not know the call
+	fails  bool // b does not know the call
 }
 
 func mixed(offers ...image.Offer) *processors {
@@ -42,8 +42,8 @@ func (p *processors) Send(ctx context.Context, node cluster.NodeID, r rpc.Reques
 	if r.Name != callJoin.Name {
 		return p.members.Send(ctx, node, r)
 	}
-	if p.old && node == "b" {
-		return nil, errdefs.ErrNotImplemented
+	if p.fails && node == "b" {
+		return nil, errdefs.ErrUnavailable
 	}
 
 	var req joinRequest
@@ -66,26 +66,26 @@ func TestTagOfSeveralProcessors(t *testing.T) {
 	pulled.Local, pulled.Tagged = false, time.Unix(0, 1)
 
 	for name, c := range map[string]struct {
-		hosts, want hosts
-		on          string
-		worker, old bool // b
+		hosts, want   hosts
+		on            string
+		worker, fails bool // b
 	}{
-		"each has built it":          {hosts: hosts{amd, arm}, want: hosts{amd, arm}, on: "ab"},
-		"the newest of a processor":  {hosts: hosts{amd, arm, newer}, want: hosts{newer, arm}, on: "cb"},
-		"one has the other's":        {hosts: hosts{arm, arm}, want: hosts{arm}},
-		"one has pulled it":          {hosts: hosts{amd, pulled}, want: hosts{amd}},
-		"a worker's does not count":  {hosts: hosts{amd, arm}, worker: true, want: hosts{amd}},
-		"one is of an older release": {hosts: hosts{amd, arm}, old: true, want: hosts{arm}},
+		"each has built it":         {hosts: hosts{amd, arm}, want: hosts{amd, arm}, on: "ab"},
+		"the newest of a processor": {hosts: hosts{amd, arm, newer}, want: hosts{newer, arm}, on: "cb"},
+		"one has the other's":       {hosts: hosts{arm, arm}, want: hosts{arm}},
+		"one has pulled it":         {hosts: hosts{amd, pulled}, want: hosts{amd}},
+		"a worker's does not count": {hosts: hosts{amd, arm}, worker: true, want: hosts{amd}},
+		"one fails the call":        {hosts: hosts{amd, arm}, fails: true, want: hosts{arm}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := mixed(c.hosts...)
-			if p.old = c.old; c.worker {
+			if p.fails = c.fails; c.worker {
 				p.list[1].Role = cluster.Worker
 			}
 
 			i := New(Config{Log: slog.New(slog.DiscardHandler), Registries: upstream{}, Members: p, Peers: p, Needs: needed{}})
 			r := i.Resolve(t.Context(), "app:1", "", "")
-			if len(r.Platforms) != len(c.want) || (r.Warning != "") != c.old || (r.Parts != "") != (c.on != "") {
+			if len(r.Platforms) != len(c.want) || (r.Warning != "") != c.fails || (r.Parts != "") != (c.on != "") {
 				t.Errorf("%+v", r)
 			}
 			if c.on == "" {
@@ -111,7 +111,7 @@ func TestTagOfSeveralProcessors(t *testing.T) {
 				t.Errorf("a dry run: %+v, %v, and %q have got the index", j, err, p.joined)
 			}
 
-			p.old = true // from now on the join fails
+			p.fails = true // from now on the join fails
 			for ref, current := range map[string]string{r.Ref: "", "app:1": r.Ref} {
 				if again := i.Resolve(t.Context(), ref, current, ""); again.Ref != r.Ref {
 					t.Errorf("%s has become %s", ref, again.Ref)
