@@ -40,6 +40,7 @@ func editRecords(db *state.DB, bucket state.Bucket, edit func(record rawFields) 
 }
 
 // Commit follows [Files] once the upgrade cannot go back. It keeps earlier releases off the host's data, and removes what only they read.
+// Each start repeats it, and it then writes nothing.
 func Commit(root string, db *state.DB) error {
 	if err := db.RaiseVersion(); err != nil {
 		return err
@@ -48,5 +49,14 @@ func Commit(root string, db *state.DB) error {
 		return err
 	}
 	// With this key, 0.4.0 applied the rules in DOCKER-USER.
-	return db.Update(func(tx *bolt.Tx) error { return tx.Bucket([]byte("meta")).Delete([]byte("docker-user")) })
+	meta, key := []byte("meta"), []byte("docker-user")
+	var hasKey bool
+	err := db.View(func(tx *bolt.Tx) error {
+		hasKey = tx.Bucket(meta).Get(key) != nil
+		return nil
+	})
+	if err != nil || !hasKey {
+		return err
+	}
+	return db.Update(func(tx *bolt.Tx) error { return tx.Bucket(meta).Delete(key) })
 }
