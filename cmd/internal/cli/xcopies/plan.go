@@ -66,7 +66,7 @@ func Plan(ctx context.Context, d Status, stack string, wishes []Wish, nodes []sw
 	case lacksCopies && len(wishes) == 0:
 		return nil, nil
 	case lacksCopies:
-		return nil, errors.New("the daemon cannot copy volumes, as " + Key + " asks: name a manager of minictl's that runs containers, with --node or --host")
+		return nil, errors.New("the daemon cannot copy volumes, as " + Key + " asks: name a minictl manager that is no witness with --host")
 	case err != nil:
 		return nil, err
 	}
