@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io/fs"
 
+	"github.com/containerd/errdefs"
+
 	"github.com/minictl/minictl/cluster/data/keyring"
 	"github.com/minictl/minictl/cluster/data/statedir"
 	"github.com/minictl/minictl/cluster/store"
@@ -43,7 +45,8 @@ func ReadCopy(path string) (Copy, error) {
 	default:
 		c.Pairs, err = raft.ReadCopy(dir.Raft())
 	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	isEmpty := errors.Is(err, fs.ErrNotExist) && !errdefs.IsDataLoss(err) // a missing snapshot is damage
+	if err != nil && !isEmpty {
 		return Copy{}, fmt.Errorf("read the copy of the cluster's state: %w", err)
 	}
 	c.Sealer = keyring.NewSet(ring.Keys())
