@@ -163,6 +163,7 @@ func TestStoreOfALaterReleaseIsNotUsed(t *testing.T) {
 func TestJointRestartElectsAtOnce(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		hosts := managers(t, 3)
+		pass(10 * time.Second) // until all know that all vote
 		for _, h := range hosts {
 			h.close(t)
 		}

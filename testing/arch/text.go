@@ -11,7 +11,7 @@ var readsText = []string{
 	// Other programs and libraries.
 	"runtime/shim/crun.go",                                                                                                // crun
 	"runtime/ctrd", "cmd/internal/api/exitcode", "cmd/internal/host/engine/start.go", "cmd/internal/host/sysinfo/full.go", // runc, containerd
-	"cluster/store/boltfile/boltfile.go", "cluster/store/etcd/etcd.go", "cluster/network/transport/tls.go",
+	"cluster/store/boltfile/boltfile.go", "cluster/store/etcd/etcd.go", "cluster/network/transport/release.go",
 	"cluster/network/gossip/logs.go",
 	"runtime/image/build.go", // containerd, BuildKit
 	"cmd/internal/cli/composefile/load.go", "cmd/internal/cli/composefile/problem.go", "cmd/internal/cli/usage.go", "cmd/internal/cli/dial/ssh.go",

@@ -313,7 +313,8 @@ func (o *orchestrator) updateObservations(nodes []object.Node, now time.Time) {
 	o.observations = make(map[string]observation, len(o.view.Tasks))
 	record := func(id string, current observation) {
 		old, ok := previous[id]
-		if current.since = old.since; !ok || current != old {
+		current.since = old.since
+		if !ok || current != old {
 			current.since = now
 		}
 		o.observations[id] = current
