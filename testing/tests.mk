@@ -9,7 +9,7 @@ EARLIER_RELEASES := $(filter-out $(LAST_RELEASE),$(RELEASES))
 # The stages of each tier. A test chooses its tier with the package testing/tier. Fuzzing is last, since a finding adds a source file.
 STAGES_ci      := vet check manual packages end-to-end clients race-sample test-ci test-upgrade test-stock-sample
 STAGES_release := long-packages long-end-to-end test-upgrade-faults $(EARLIER_RELEASES:%=data-of-%) test-distance test-swarm
-STAGES_release += test-compose test-adopt test-apps test-archives test-guide
+STAGES_release += test-compose test-adopt test-apps test-archives test-guide test-switch
 STAGES_soak    := test-soak walks swarm-walk race virtual-time test-kernel test-crun test-fast-path test-rpm test-databases test-https
 STAGES_soak    += long-distance proof-daily chaos test-quiet test-systems test-stock-12 test-stock fuzz
 
@@ -141,6 +141,7 @@ test-stock-sample: #: ci: the demo and the tests of limits, on an emulated stock
 # Parts of release-check
 
 .PHONY: test-long long-packages long-end-to-end race test-upgrade-faults test-distance test-swarm test-compose test-adopt test-apps test-archives test-guide
+.PHONY: test-switch
 
 test-long: #: long-packages, long-end-to-end and race
 	$(MAKE) -j1 --keep-going long-packages long-end-to-end race
@@ -193,6 +194,11 @@ systemstest = $(verbosetest) -timeout 0 ./testing/machine
 
 test-guide: guide-programs #: release-check: docs/guide.md, typed as it is written, on emulated Debians 12 and 13 that have only sshd
 	$(systemstest) -run 'TestGuide$$'
+
+test-switch: test-deps build bin/systems/bookworm-server bin/systems/trixie-server #: release-check: an upgrade by the real debs, on emulated Debians
+	$(MAKE) deb
+	testing/once.sh bin/debs/$(older) testing/machine/deb.sh $(older)
+	$(systemstest) -run 'TestSwitch$$' -older-deb $(CURDIR)/bin/debs/$(older)/minictl.deb -newer-deb $(CURDIR)/bin/minictl_*_amd64.deb
 
 # Parts of soak
 

@@ -101,6 +101,7 @@ type model struct {
 
 var (
 	debian12 = model{image: "bookworm"}
+	debian13 = model{image: "trixie"}
 	// likeUbuntu has AppArmor 4, sudo-rs and uutils.
 	likeUbuntu = model{image: "trixie-ubuntu", hasNetplan: true}
 	// likeOracle has iptables that admit only ssh. Like a Raspberry Pi, it lacks the memory cgroup.
