@@ -13,8 +13,6 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/coreos/go-systemd/v22/activation"
-
 	"github.com/minictl/minictl/cmd/internal/host/config"
 )
 
@@ -97,7 +95,7 @@ func (o opener) secure(l net.Listener) net.Listener {
 
 // inherited returns the sockets passed by systemd (sd_listen_fds(3)): those with a name, or all.
 func (o opener) inherited(name string) ([]net.Listener, error) {
-	byName, err := activation.ListenersWithNames()
+	byName, err := takePassedSockets()
 	if err != nil {
 		return nil, err
 	}
@@ -106,7 +104,6 @@ func (o opener) inherited(name string) ([]net.Listener, error) {
 	for n, list := range byName {
 		for _, l := range list {
 			switch {
-			case l == nil: // not a stream socket
 			case name != "" && n != name:
 				_ = l.Close()
 			case l.Addr().Network() == "tcp":

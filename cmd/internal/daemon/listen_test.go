@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/minictl/minictl/cmd/internal/host/config"
@@ -16,6 +17,9 @@ import (
 
 // asActivated makes this test program open the sockets that it was started with, and say which they are.
 const asActivated = "MINICTL_TEST_ACTIVATED"
+
+// goesBackOnce makes it open and close them first, and execute itself, as a daemon does with the previous release.
+const goesBackOnce = "MINICTL_TEST_GOES_BACK"
 
 func TestMain(m *testing.M) {
 	if name, ok := os.LookupEnv(asActivated); ok {
@@ -30,6 +34,14 @@ func printInherited(host string) int {
 		os.Stdout.WriteString(err.Error())
 		return 1
 	}
+	if os.Getenv(goesBackOnce) != "" {
+		_ = closeAll(list)
+		_ = os.Unsetenv(goesBackOnce)
+		passSocketsOn()
+		os.Stdout.WriteString(syscall.Exec("/proc/self/exe", os.Args, os.Environ()).Error())
+		return 1
+	}
+
 	var out []string
 	for _, l := range list {
 		out = append(out, l.Addr().String())
@@ -76,18 +88,20 @@ func TestSocketActivation(t *testing.T) {
 		{"fd://", []string{"loop"}, `["127.0.0.1:`},
 		{"fd://", []string{"all"}, "whoever reaches it is root on this host"},
 	} {
-		// systemd names the process in LISTEN_PID; only a shell knows its own in time.
-		cmd := exec.Command("sh", "-c", `LISTEN_PID=$$ exec "$0"`, self(t))
-		cmd.Env = append(os.Environ(), asActivated+"="+c.host)
-		for _, n := range c.names {
-			cmd.ExtraFiles = append(cmd.ExtraFiles, files[n])
-		}
-		if n := len(c.names); n > 0 {
-			cmd.Env = append(cmd.Env, "LISTEN_FDS="+string(rune('0'+n)), "LISTEN_FDNAMES="+strings.Join(c.names, ":"))
-		}
-		out, _ := cmd.Output()
-		if !strings.Contains(string(out), c.want) {
-			t.Errorf("%s of %v: %s, want %s", c.host, c.names, out, c.want)
+		for _, goesBack := range []string{"", "yes"} {
+			// systemd names the process in LISTEN_PID; only a shell knows its own in time.
+			cmd := exec.Command("sh", "-c", `LISTEN_PID=$$ exec "$0"`, self(t))
+			cmd.Env = append(os.Environ(), asActivated+"="+c.host, goesBackOnce+"="+goesBack)
+			for _, n := range c.names {
+				cmd.ExtraFiles = append(cmd.ExtraFiles, files[n])
+			}
+			if n := len(c.names); n > 0 {
+				cmd.Env = append(cmd.Env, "LISTEN_FDS="+string(rune('0'+n)), "LISTEN_FDNAMES="+strings.Join(c.names, ":"))
+			}
+			out, _ := cmd.Output()
+			if !strings.Contains(string(out), c.want) {
+				t.Errorf("%s of %v, going back %q: %s, want %s", c.host, c.names, goesBack, out, c.want)
+			}
 		}
 	}
 }

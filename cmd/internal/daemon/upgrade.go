@@ -21,6 +21,7 @@ func installation(cfg config.Config) upgrade.Host {
 // orClustersRelease returns err, unless that calls for the daemon of the cluster's release. This process then becomes that daemon.
 func orClustersRelease(cfg config.Config, err error) error {
 	if errors.Is(err, upgrade.ErrNotSwitched) {
+		passSocketsOn()
 		return installation(cfg).ExecClustersRelease()
 	}
 	return err
