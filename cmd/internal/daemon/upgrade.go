@@ -15,7 +15,7 @@ import (
 )
 
 func installation(cfg config.Config) upgrade.Host {
-	return upgrade.Host{DataRoot: cfg.DataRoot, ExecRoot: cfg.ExecRoot, Programs: api.ProgramsDir, Version: cfg.Version}
+	return upgrade.Host{DataRoot: cfg.DataRoot, ExecRoot: cfg.ExecRoot, Programs: api.ProgramsDir, Version: cfg.Version, Group: cfg.Group}
 }
 
 // orClustersRelease returns err, unless that calls for the daemon of the cluster's release. This process then becomes that daemon.

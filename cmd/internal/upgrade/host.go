@@ -22,6 +22,7 @@ type Host struct {
 	ExecRoot string
 	Programs string // the directory with an unpacked daemon of each release
 	Version  string // of this program
+	Group    string // whose members may use the daemon
 }
 
 // release is the content of release.json.

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"os/user"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -85,6 +87,31 @@ func TestHoldFindsTheClustersRelease(t *testing.T) {
 	_, err := readJSON(h.waitingFile(), &waiting)
 	if want := (api.SwitchStatus{State: api.SwitchWaiting, Installed: "2.0.0", Version: "1.0.0", Program: wanted}); waiting != want {
 		t.Errorf("the client is told %+v, %v", waiting, err)
+	}
+}
+
+func TestHoldLetsOnlyTheGroupReachTheProgram(t *testing.T) {
+	group, err := user.LookupGroupId(strconv.Itoa(os.Getgid()))
+	if err != nil {
+		t.Skip(err)
+	}
+
+	for before, want := range map[os.FileMode]os.FileMode{0o700: 0o710, 0o711: 0o711, 0o750: 0o750} {
+		h := oldHost(t)
+		h.Group = group.Name
+		parent := t.TempDir()
+		h.Programs = parent + "/programs"
+		writeFile(t, h.Programs+"/1/minictl", "#!/bin/sh\necho minictl version 1.0.0")
+		if err := os.Chmod(parent, before); err != nil {
+			t.Fatal(err)
+		}
+
+		if _, err := h.Hold(); err != nil {
+			t.Fatal(err)
+		}
+		if info, err := os.Stat(parent); err != nil || info.Mode().Perm() != want {
+			t.Errorf("a directory with the mode %o is now %v (%v), want %o", before, info, err, want)
+		}
 	}
 }
 

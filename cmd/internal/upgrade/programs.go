@@ -6,7 +6,9 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
+	"os/user"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 
@@ -54,11 +56,34 @@ func (h Host) Hold() (string, error) {
 	for _, path := range []string{program, filepath.Dir(program), h.Programs} {
 		_ = os.Chmod(path, 0o755)
 	}
+	_ = letGroupPass(filepath.Dir(h.Programs), h.Group)
+
 	waiting := api.SwitchStatus{State: api.SwitchWaiting, Installed: h.Version, Version: data.Version, Program: program}
 	if os.MkdirAll(h.ExecRoot, 0o711) == nil && writeJSON(h.waitingFile(), waiting) == nil {
 		_ = os.Chmod(h.waitingFile(), 0o644)
 	}
 	return program, nil
+}
+
+// letGroupPass opens a directory of root's for a group to pass through. Other users stay out, because the directory has volumes too.
+func letGroupPass(dir, name string) error {
+	group, err := user.LookupGroup(name)
+	if err != nil {
+		return err
+	}
+	gid, err := strconv.Atoi(group.Gid)
+	if err != nil {
+		return err
+	}
+
+	info, err := os.Stat(dir)
+	if err != nil || info.Mode().Perm() != 0o700 { // any other mode is open already, or is the administrator's choice
+		return err
+	}
+	if err := os.Chown(dir, -1, gid); err != nil {
+		return err
+	}
+	return os.Chmod(dir, 0o710)
 }
 
 // ExecClustersRelease replaces this process with the same command of the release that the host's data belongs to. It returns only
