@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/containerd/errdefs"
 	"github.com/spf13/cobra"
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -39,6 +40,9 @@ func Main(ctx context.Context, args []string, s Streams, daemon ...*cobra.Comman
 	ctx, stop := withSignals(protocolguard.WithGuard(ctx, c.Guard))
 	defer stop()
 	cmd, err := root.ExecuteContextC(ctx)
+	if errdefs.IsNotFound(err) { // a daemon of another protocol may lack the route
+		c.WarnOfOtherProtocol(ctx)
+	}
 	explain := func(err error) string { return c.Explain(err) + c.Misnamed(ctx, cmd, err) }
 	if slices.Contains(daemon, topCommand(cmd)) { // its connection errors are not about the API socket
 		explain = apierror.Sentence

@@ -15,8 +15,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/clitest"
 )
 
-// runAgainst runs a command against a daemon that agrees to everything, and answers with the given headers Server and Minictl-Protocol.
-// It also returns the daemon's requests. Those that name the client's protocol end in a plus sign.
+// runAgainst runs a command against a daemon that agrees to everything but backup ls, and answers with the given headers Server and
+// Minictl-Protocol. It also returns the daemon's requests. Those that name the client's protocol end in a plus sign.
 func runAgainst(t *testing.T, server, daemonProtocol, command string) (clitest.Result, []string) {
 	t.Helper()
 	var mu sync.Mutex
@@ -34,6 +34,9 @@ func runAgainst(t *testing.T, server, daemonProtocol, command string) (clitest.R
 		w.Header().Set("Api-Version", "1.51")
 		if daemonProtocol != "" {
 			w.Header().Set(api.ProtocolHeader, daemonProtocol)
+		}
+		if r.URL.Path == "/backups" {
+			w.WriteHeader(http.StatusNotFound)
 		}
 		_, _ = io.WriteString(w, `{"Version": "7.7.7"}`)
 	}))
@@ -62,6 +65,10 @@ func TestChangesThroughADaemonOfAnotherProtocol(t *testing.T) {
 			if slices.ContainsFunc(requests, isChange) {
 				t.Errorf("%s with protocol %q has sent %q", command, daemonProtocol, requests)
 			}
+		}
+
+		if result, _ := runAgainst(t, api.ServerName, daemonProtocol, "backup ls"); result.Code != 1 || !strings.Contains(result.Err, want) {
+			t.Errorf("a route that protocol %q lacks: %+v", daemonProtocol, result)
 		}
 
 		for command, warns := range map[string]bool{"version": true, "cluster status": true, "wait web": false, "volume inspect data": false} {

@@ -328,7 +328,7 @@ func newStatusCommand(c *console.Console) *cobra.Command {
 		ValidArgsFunction:     complete.None,
 		DisableFlagsInUseLine: true,
 		RunE: c.WithClient(func(ctx context.Context, cl *client.Client, _ []string) error {
-			defer c.WarnOfOtherProtocol(ctx, cl)
+			defer c.WarnOfOtherProtocol(ctx)
 			if history {
 				return runHistory(ctx, clusterapi.New(cl), c, o)
 			}

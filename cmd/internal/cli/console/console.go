@@ -139,7 +139,11 @@ func (c *Console) ClientOn(node string) (*client.Client, error) {
 }
 
 // WarnOfOtherProtocol prints a warning if the daemon, which has answered a request before, has another protocol.
-func (c *Console) WarnOfOtherProtocol(ctx context.Context, cl *client.Client) {
+func (c *Console) WarnOfOtherProtocol(ctx context.Context) {
+	cl := c.clients[""]
+	if cl == nil {
+		return
+	}
 	if mismatch, ok := errors.AsType[*protocolguard.MismatchError](c.Guard.Check(ctx, cl.Dialer())); ok {
 		fmt.Fprintln(c.Err, "WARNING: "+Printable(mismatch.Error()))
 	}

@@ -44,7 +44,7 @@ func newVersionCommand(c *console.Console, version string) *cobra.Command {
 		ValidArgsFunction:     complete.None,
 		DisableFlagsInUseLine: true,
 		RunE: c.WithClient(func(ctx context.Context, cl *client.Client, _ []string) error {
-			defer c.WarnOfOtherProtocol(ctx, cl)
+			defer c.WarnOfOtherProtocol(ctx)
 			return runVersion(ctx, cl, c.Out, clientVersion{Version: version, Context: c.Daemon.ContextName(c.Config())}, format)
 		}),
 	}
