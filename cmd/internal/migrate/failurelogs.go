@@ -7,8 +7,8 @@ import (
 	"slices"
 )
 
-// protectFailureLogs takes what failed replicas have printed out of the plain text of the stacks' records, because it may hold a password.
-// Earlier leaders stored a replica's last lines unencrypted, and before protocol 5 a release's error quoted the health check's output.
+// protectFailureLogs takes what failed replicas have printed out of the plain text of stacks and tasks, because it may hold a password.
+// Earlier leaders stored a replica's last lines unencrypted, and before protocol 5 errors quoted the health check's output.
 func protectFailureLogs(ctx context.Context, c Cluster) error {
 	quotedCheck := regexp.MustCompile(`(task: non-zero exit \(\d+\): )?dockerexec: unhealthy container(: .*)?`)
 
@@ -35,5 +35,14 @@ func protectFailureLogs(ctx context.Context, c Cluster) error {
 			delete(failure, "Log")
 		}
 	})
-	return errors.Join(err, sealErr)
+	if err := errors.Join(err, sealErr); err != nil {
+		return err
+	}
+
+	checkOutput := regexp.MustCompile(`(?s)(dockerexec: unhealthy container): .*`)
+	return editTrees(ctx, c.Store, "task-status/", func(status jsonTree) {
+		if text := status.text("err"); text != "" {
+			status["err"] = checkOutput.ReplaceAllString(text, "$1")
+		}
+	})
 }

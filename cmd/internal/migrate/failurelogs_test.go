@@ -14,3 +14,11 @@ func TestFailureLogsLeaveThePlainText(t *testing.T) {
 	got, _ := migrateRecords(t, protectFailureLogs, stack("task: non-zero exit (143): dockerexec: unhealthy container: tulip", `"Log":"tulip"`))
 	wantTrees(t, got, stack("its health check failed", `"SealedLog":"`+base64.StdEncoding.EncodeToString([]byte("sealed tulip"))+`"`))
 }
+
+func TestHealthChecksOutputLeavesTasks(t *testing.T) {
+	status := func(suffix string) map[string]string {
+		return map[string]string{"task-status/1": `{"err":"task: non-zero exit (143): dockerexec: unhealthy container` + suffix + `"}`}
+	}
+	got, _ := migrateRecords(t, protectFailureLogs, status(`: tulip\nrose`))
+	wantTrees(t, got, status(""))
+}
