@@ -23,15 +23,16 @@ func (u *upgrade) keeper(st api.ClusterStatus, todo []plan.Step) *host {
 		return nil
 	}
 
-	var candidates []*host
+	var candidates []api.ClusterNodeStatus
 	for _, s := range slices.Backward(todo) {
-		candidates = append(candidates, u.hosts[s.Node.ID])
-	}
-	for _, n := range st.Nodes {
-		candidates = append(candidates, u.hosts[n.ID])
+		candidates = append(candidates, s.Node)
 	}
 
-	for _, h := range candidates {
+	for _, n := range append(candidates, st.Nodes...) {
+		if !plan.Up(n) { // a host that has missed the switch answers, but cannot read the cluster's state
+			continue
+		}
+		h := u.hosts[n.ID]
 		if h != nil && plan.Clustered(h.Status) && !plan.Witness(plan.Self(*h.Status)) && plan.Self(*h.Status).NodeRole != api.RoleWorker {
 			return h
 		}
