@@ -71,7 +71,6 @@ func TestDockerUserRules(t *testing.T) {
 
 // upgradeDockerUser has a rule in DOCKER-USER that the older release bypasses. The plan says so, and the port closes.
 func upgradeDockerUser(t *testing.T) {
-	t.Helper()
 	w := newReleases(t)
 	h, visitor := start(t, w.l, "host1"), w.l.Host("visitor")
 	if strings.Contains(h.MustMinictl("daemon", "--help"), "docker-user-rules") {

@@ -166,7 +166,6 @@ func TestFixingTheNamesAddress(t *testing.T) {
 
 // upgradeOwnAddress keeps the address of a replica's name, which the replica itself has after its next update.
 func upgradeOwnAddress(t *testing.T) {
-	t.Helper()
 	w := newReleases(t)
 	h1, h2 := start(t, w.l, "host1"), start(t, w.l, "host2")
 	w.hosts = []*lab.Host{h1, h2}

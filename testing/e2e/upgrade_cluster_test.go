@@ -196,7 +196,7 @@ func (w *upgrade) listObjects() (objects []string) {
 		list(h1, "secret", "{{.ID}} {{.Name}}")
 		list(h1, "config", "{{.ID}} {{.Name}}")
 	}
-	return objects
+	return slices.DeleteFunc(objects, func(object string) bool { return strings.Contains(object, " minictl-edge:") }) // the proxy's image
 }
 
 // kept is a template of the container fields that an upgrade must not change.

@@ -100,7 +100,7 @@ func (w *upgrade) boot(h *lab.Host, program string) {
 
 // upgradeArgs returns the laptop's arguments for cluster upgrade.
 func (w *upgrade) upgradeArgs(more ...string) []string {
-	return slices.Concat([]string{"-H", sshTo(w.hosts[0]), "cluster", "upgrade"}, more)
+	return slices.Concat([]string{"-H", sshTo(w.hosts[0]), "cluster", "upgrade", "--yes"}, more)
 }
 
 // clusterUpgrade runs that command on the laptop, and checks its exit code and all that it prints.

@@ -9,7 +9,6 @@ import (
 
 // upgradeCopies restores the copies of both releases. The volume's replica keeps its host name.
 func upgradeCopies(t *testing.T) {
-	t.Helper()
 	w, source, _ := newUpgradeOfPair(t)
 	if !hasStacks(source) {
 		t.Log("the older release has no copies")
@@ -52,7 +51,6 @@ func upgradeCopies(t *testing.T) {
 
 // upgradeHostname has this release back up a replica that the older one has started, and restore it on a new cluster.
 func upgradeHostname(t *testing.T) {
-	t.Helper()
 	w := newReleases(t)
 	o := newOffsite(t)
 	lost := o.newCluster(w.l, "host1")
@@ -78,7 +76,6 @@ func upgradeHostname(t *testing.T) {
 
 // upgradeBackup restores the older release's backup on a new cluster of this one.
 func upgradeBackup(t *testing.T) {
-	t.Helper()
 	w := newReleases(t)
 	o := newOffsite(t)
 	lost := o.newCluster(w.l, "host1")
@@ -103,7 +100,6 @@ func upgradeBackup(t *testing.T) {
 
 // upgradeBackupScope widens backups that have only the volumes with copies. The plan names what is added.
 func upgradeBackupScope(t *testing.T) {
-	t.Helper()
 	w := newReleases(t)
 	o := newOffsite(t)
 	h := o.newCluster(w.l, "host1")

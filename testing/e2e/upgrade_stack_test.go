@@ -9,7 +9,6 @@ import (
 
 // upgradeStack has the older release deploy twice, and the newer one take that stack over with its history and its folder.
 func upgradeStack(t *testing.T) {
-	t.Helper()
 	w, h1, h2 := newUpgradeOfPair(t)
 	if _, _, code := h1.Minictl("deploy", "--dry-run", "--help"); code != 0 {
 		t.Log("the older release has no deploy")
