@@ -73,7 +73,8 @@ func TestDockerUserRules(t *testing.T) {
 func upgradeDockerUser(t *testing.T) {
 	w := newReleases(t)
 	h, visitor := start(t, w.l, "host1"), w.l.Host("visitor")
-	if strings.Contains(h.MustMinictl("daemon", "--help"), "docker-user-rules") {
+	bypasses := hasServices(h) && !strings.Contains(h.MustMinictl("daemon", "--help"), "docker-user-rules") // the bypass came with services
+	if !bypasses {
 		t.Log("the older release applies the rules")
 		return
 	}
@@ -83,7 +84,7 @@ func upgradeDockerUser(t *testing.T) {
 	awaitPort(t, w.l, visitor, h, 8080, true)
 
 	w.hosts = []*lab.Host{h}
-	wantMatch(t, "the plan", w.switchByHand(), `DOCKER-USER`)
+	wantMatch(t, "the plan", w.switchByHand(), `DOCKER-USER.*8080/tcp`)
 	awaitPort(t, w.l, visitor, h, 8080, false)
 }
 

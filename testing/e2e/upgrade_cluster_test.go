@@ -24,6 +24,7 @@ type upgrade struct {
 	laptop    *lab.Host
 	servers   *servers  // nil unless the hosts have the package
 	db        *database // or nil
+	usesEtcd  bool
 
 	// What record has found.
 	objects    []string
@@ -212,7 +213,7 @@ func runningContainers(h *lab.Host) []string {
 // wantUntouched checks that the cluster is whole, has what populate and record have left, and has restarted no container.
 func (w *upgrade) wantUntouched() {
 	w.t.Helper()
-	oneCluster(w.t, w.l, w.members()...)
+	w.awaitWholeCluster()
 
 	objects := w.listObjects()
 	for _, object := range w.objects {
@@ -236,6 +237,18 @@ func (w *upgrade) wantUntouched() {
 	}
 	if w.db != nil {
 		w.wantDatabaseUntouched()
+	}
+}
+
+func (w *upgrade) awaitWholeCluster() {
+	w.t.Helper()
+	if !w.usesEtcd {
+		oneCluster(w.t, w.l, w.members()...)
+		return
+	}
+
+	for _, h := range w.hosts { // the status names no leader
+		w.prints(h, strings.Repeat("Ready\n", len(w.hosts)), "node", "ls", "--format", "{{.Status}}")
 	}
 }
 

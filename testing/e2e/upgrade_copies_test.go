@@ -119,5 +119,5 @@ volumes: {rows: {x-copies: {every: 1h}}, uploads: {}}`)
 
 	wantMatch(t, "the plan", w.switchByHand(), `backup.*shop_uploads`)
 	wantMatch(t, "the next backup", o.run(h, 0, "minictl backup now && minictl backup status"),
-		`(?s)shop_uploads +host1.*Volumes: +shop_rows, shop_uploads\n(\w[^\n]*\n)*$`)
+		`(?s)shop_uploads: Saved.*Volumes: +shop_rows, shop_uploads\n(\w[^\n]*\n)*$`)
 }

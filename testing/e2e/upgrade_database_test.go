@@ -87,7 +87,9 @@ func (w *upgrade) wantDatabaseUntouched() {
 	}
 	wantMatch(w.t, "the secret", w.db.host.MustMinictl("exec", w.db.container, "cat", "/run/secrets/password"), "^"+postgres.Password+"$")
 	for _, h := range w.hosts {
-		w.prints(h, "1/1", "service", "ls", "--filter", "name=db", "--format", "{{.Replicas}}")
+		if isManager := h.MustMinictl("info", "-f", "{{.Swarm.ControlAvailable}}") == "true\n"; isManager {
+			w.prints(h, "1/1", "service", "ls", "--filter", "name=db", "--format", "{{.Replicas}}")
+		}
 	}
 }
 

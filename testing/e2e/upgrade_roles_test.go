@@ -25,8 +25,8 @@ func upgradeRoles(t *testing.T) {
 
 	wantReplicaStays := w.replicaOn(h2)
 	plans := w.switchByHand()
-	wantMatch(t, "the plan", plans, `host2.*manager`)
-	wantMatch(t, "the plan", plans, `token`)
+	wantMatch(t, "the plan", plans, `become managers.*host2`)
+	wantMatch(t, "the plan", plans, `join token ends`)
 	wantReplicaStays("the hosts have switched")
 
 	w.l.Use(built(t, "minictl"))

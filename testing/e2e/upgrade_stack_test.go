@@ -1,7 +1,9 @@
 package e2e
 
 import (
+	"regexp"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/minictl/minictl/testing/lab"
@@ -31,25 +33,51 @@ func upgradeStack(t *testing.T) {
 
 	p.run(h1, 0, "chmod -R g+w . && VERSION=1 "+w.old+" deploy && "+w.old+" deploy")
 
-	tasks := func() []string {
-		return slices.Sorted(slices.Values(lines(h1.MustMinictl("stack", "ps", "-q", "shop"))))
+	tasks := func(service string) []string {
+		return slices.Sorted(slices.Values(lines(h1.MustMinictl("service", "ps", "-q", service))))
 	}
-	before := tasks()
+	before := map[string][]string{}
+	for _, service := range []string{"shop_app", "shop_migrate", "shop_web", "blog_web"} {
+		before[service] = tasks(service)
+	}
+	wantSameTasks := func(when string) {
+		t.Helper()
+		for service, was := range before {
+			if now := tasks(service); !slices.Equal(now, was) {
+				t.Errorf("%s: the tasks of %s were %v, and are %v", when, service, was, now)
+			}
+		}
+	}
+
 	storedAlready := hasStacks(h1)
-	w.switchByHand()
+	plans := w.switchByHand()
+	wantSameTasks("after the switch")
+	if !storedAlready {
+		wantMatch(t, "the plan", plans, `shop_key.*random suffix`)
+	}
 
 	const history = "minictl stack history shop --format '{{.Release}} {{.State}}'"
 	wantMatch(t, "the history", p.run(h2, 0, history), `^2 deployed\n1 deployed\n$`)
+
+	// A release without the health rule also had other defaults for updates, which arrive with the first deploy.
+	firstDeploy := `no changes`
+	if !storedAlready || strings.Contains(plans, "x-restart-unhealthy") {
+		firstDeploy = `Plan for \w+:\n(  keep .*\n|  update +service .*\n( +~ (order|pace) of updates\n)+)+(\S|  mount)`
+	}
+	wantMatch(t, "a folder in a volume", remote.run(h1, 0, "minictl deploy"), firstDeploy)
+	if rebuilds := regexp.MustCompile(`next deploy.*build`).MatchString(plans); rebuilds { // the files are writable for their group
+		firstDeploy = `shop is deployed`
+		delete(before, "shop_app")
+	}
+	wantMatch(t, "the first deploy", p.run(h1, 0, "minictl deploy"), firstDeploy)
+
 	for _, h := range []*lab.Host{h1, h2} {
 		wantMatch(t, "an unchanged deploy", p.run(h, 0, "minictl deploy"), `no changes`)
 	}
 	wantMatch(t, "a build", p.run(h1, 0, "minictl deploy --build"), `no changes`)
 	wantMatch(t, "another checkout", p.run(h1, 0, "cp -r . ../ci && cd ../ci && chmod -R g-w . && chown -R 1001 . && minictl deploy -p shop"), `no changes`)
-	wantMatch(t, "a folder in a volume", remote.run(h1, 0, "minictl deploy"), `no changes`)
 	wantMatch(t, "the history after deploys", p.run(h2, 0, history), `(?m)^2 deployed\n1 deployed\n\z`)
-	if now := tasks(); !slices.Equal(now, before) {
-		t.Errorf("the tasks were %v, and are %v", before, now)
-	}
+	wantSameTasks("after deploys")
 
 	wantMatch(t, "the configs", p.run(h1, 0, "minictl config ls --format '{{.Name}}'"), `^shop_\S+\n$`)
 

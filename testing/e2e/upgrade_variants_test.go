@@ -61,9 +61,8 @@ func newUpgradeWithEtcd(t *testing.T) *upgrade {
 		w.startService(h, fmt.Sprintf(`{"cluster-store": %q, "cluster-advertise": "eth0"}`, keys.url()))
 	}
 
-	for _, h := range w.hosts {
-		w.prints(h, "Ready\nReady\nReady\n", "node", "ls", "--format", "{{.Status}}")
-	}
+	w.usesEtcd = true
+	w.awaitWholeCluster()
 	return w
 }
 
@@ -96,11 +95,17 @@ func upgradeStragglerWithExternalStore(t *testing.T) {
 
 	w.l.Plug(h3)
 	w.prints(h1, "minictl cluster upgrade host3", "cluster", "status")
-	out, errOut, code := h3.Minictl("network", "create", "-d", "overlay", "stray")
-	if code == 0 {
-		t.Errorf("the straggler has written to the store: %s", out)
-	}
-	t.Log(errOut)
+	w.l.Eventually(patient, func() error {
+		_, refusal, code := h3.Minictl("network", "create", "-d", "overlay", "stray")
+		if code == 0 {
+			t.Fatal("the straggler has written to the store")
+		}
+		if strings.Contains(refusal, "does not answer") {
+			return errf("the straggler has not reached the store yet: %s", refusal)
+		}
+		t.Log(refusal)
+		return nil
+	})
 
 	w.clusterUpgrade(0, `host3`, "host3")
 	w.awaitRelease(w.next, h3)
