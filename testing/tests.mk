@@ -8,7 +8,7 @@ EARLIER_RELEASES := $(filter-out $(LAST_RELEASE),$(RELEASES))
 
 # The stages of each tier. A test chooses its tier with the package testing/tier. Fuzzing is last, since a finding adds a source file.
 STAGES_ci      := vet check manual packages end-to-end clients race-sample test-ci test-upgrade test-stock-sample
-STAGES_release := long-packages long-end-to-end test-upgrade-faults $(EARLIER_RELEASES:%=data-of-%) test-distance test-swarm
+STAGES_release := long-packages long-end-to-end upgrade-faults $(EARLIER_RELEASES:%=data-of-%) test-distance test-swarm
 STAGES_release += test-compose test-adopt test-apps test-archives test-guide test-switch
 STAGES_soak    := test-soak walks swarm-walk race virtual-time test-kernel test-crun test-fast-path test-rpm test-databases test-https
 STAGES_soak    += long-distance proof-daily chaos test-quiet test-systems test-stock-12 test-stock fuzz
@@ -140,7 +140,7 @@ test-stock-sample: #: ci: the demo and the tests of limits, on an emulated stock
 
 # Parts of release-check
 
-.PHONY: test-long long-packages long-end-to-end race test-upgrade-faults test-distance test-swarm test-compose test-adopt test-apps test-archives test-guide
+.PHONY: test-long long-packages long-end-to-end race upgrade-faults test-distance test-swarm test-compose test-adopt test-apps test-archives test-guide
 .PHONY: test-switch
 
 test-long: #: long-packages, long-end-to-end and race
@@ -160,7 +160,7 @@ race: e2e-programs bin/select #: soak: the packages with locks, under the race d
 	packages=$$(GO=$(GO) testing/concurrent.sh -tags $(TAGS) | grep -Ev '$(NOT_IN_RACE)') && \
 	  $(fresh_seed) && $(racetest) -p $$(($$(nproc) + 1)) $$packages
 
-test-upgrade-faults: upgrade-programs #: release-check: upgrades with NAT and an external store, and a kill or a full disk at each step
+upgrade-faults: upgrade-programs #: release-check: upgrades with NAT and an external store, and a kill or a full disk at each step
 	$(call upgradetest,$(older),TestUpgrade(Variants|Faults))
 
 data-of-%: test-deps build images server-images #: release-check: what a release has stored opens whole after an upgrade

@@ -17,7 +17,7 @@ const tooShort = "100ms"
 // TestUpgradeFaults kills the command or the daemons at each step of the switch and of the migrations, and fills a disk. Afterwards
 // one release runs on all hosts, with all data. If that is the older one, a second attempt succeeds.
 func TestUpgradeFaults(t *testing.T) {
-	tier.Release(t, "test-upgrade-faults")
+	tier.Release(t, "upgrade-faults")
 	t.Parallel()
 	ofCommand, ofGoingBack, ofSwitch := listUpgradeSteps(t)
 	cases := []subtest{

@@ -11,7 +11,7 @@ import (
 
 // TestUpgradeVariants upgrades other kinds of cluster than TestUpgrade, under load.
 func TestUpgradeVariants(t *testing.T) {
-	tier.Release(t, "test-upgrade-faults")
+	tier.Release(t, "upgrade-faults")
 	t.Parallel()
 	runSubtests(t, []subtest{
 		{"worker, witness and NAT", upgradeAtHome},
