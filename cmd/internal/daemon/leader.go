@@ -64,7 +64,7 @@ func runLeaderLoops(
 // runApplicationLoops runs the leader's loops that a witness cannot run, because it knows no images and sees no replica serve. While
 // a witness leads, another manager runs them.
 func (d *daemon) runApplicationLoops(ctx context.Context, isLeader func() bool) {
-	runner := leadership.Runner{Log: d.log, IsLeader: func() bool { return isLeader() || d.standsInForWitness() }}
+	runner := onceSettled(d.upgrade, leadership.Runner{Log: d.log, IsLeader: func() bool { return isLeader() || d.standsInForWitness() }})
 	issuer := &certs.Issuer{
 		Log:       d.log.With("component", "certificates"),
 		Store:     d.cluster.LocalStore.Store(),

@@ -78,5 +78,10 @@ func leadSwitch(
 		runner.Run(ctx, leadership.Loop{Name: "migrations", Run: lead})
 		return nil
 	})
+	return onceSettled(switching, runner)
+}
+
+// onceSettled returns a runner that does not lead during a switch.
+func onceSettled(switching *upgrade.Switch, runner leadership.Runner) leadership.Runner {
 	return leadership.Runner{Log: runner.Log, IsLeader: func() bool { return switching.IsSettled() && runner.IsLeader() }}
 }
