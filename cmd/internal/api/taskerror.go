@@ -9,8 +9,8 @@ const (
 )
 
 var (
-	// The exit code is only that of the stop signal.
-	unhealthyError   = regexp.MustCompile(`(task: non-zero exit \(\d+\): )?` + TaskUnhealthy)
+	// The exit code is only that of the stop signal. What follows a further colon is the check's output, which may be secret.
+	unhealthyError   = regexp.MustCompile(`(task: non-zero exit \(\d+\): )?` + TaskUnhealthy + `(: .*)?`)
 	outOfMemoryError = regexp.MustCompile(`task: non-zero exit \((\d+)\): ` + TaskOutOfMemory)
 	// A replica that broke a route, or whose hook failed, was stopped by minictl too.
 	routeError = regexp.MustCompile(`task: non-zero exit \(\d+\): (https?://|post_start)`)
