@@ -39,7 +39,7 @@ func build(ctx context.Context, cfg *Config) (*Cluster, error) {
 	}
 
 	members := peers.New(host, peers.Config{Network: cfg.Network, Log: cfg.Log, Version: cfg.Version, Protocol: cfg.Protocol})
-	storeConfig := replica.Config{Log: cfg.Log, Kinds: cfg.Kinds}
+	storeConfig := replica.Config{Log: cfg.Log, Kinds: cfg.Kinds, IsSettled: cfg.IsSettled}
 	if cfg.External != nil {
 		storeConfig.External = &replica.External{Name: cfg.External.Name, Dial: cfg.External.Dial}
 	}

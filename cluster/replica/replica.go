@@ -26,6 +26,10 @@ import (
 
 // Config configures a LocalStore.
 type Config struct {
+	// IsSettled is that of core.Config. Until then a worker saves no feed: filtered from unmigrated records, it may lack routes, which
+	// the previous release would stop serving after the way back.
+	IsSettled func() bool
+
 	Log      *slog.Logger
 	External *External   // nil for raft
 	Kinds    kinds.Table // the kinds of keys that the store may hold, and who may read and write them

@@ -28,6 +28,7 @@ func (rep *LocalStore) openFeed() (Backend, error) {
 
 	return feed.Open(feed.Config{
 		File:          rep.local.Dir().Feed(),
+		MaySave:       rep.cfg.IsSettled,
 		Key:           key,
 		Log:           rep.cfg.Log.With("component", "feed"),
 		Managers:      func() []node.ID { return rep.local.Managers() },

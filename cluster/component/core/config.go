@@ -37,6 +37,8 @@ type Config struct {
 	Step func(name string) error
 	// Protocol lets tests make a daemon that the others refuse. Zero means node.Protocol.
 	Protocol int
+	// IsSettled returns false while an upgrade may go back, or has not migrated the store. Optional.
+	IsSettled func() bool
 	// Rebooted says that the endpoints which an earlier daemon has published no longer exist.
 	Rebooted bool
 	// Witness makes this host vote but run no containers.

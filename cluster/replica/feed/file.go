@@ -61,10 +61,15 @@ func (f *Follower) load() error {
 	return nil
 }
 
-// Save writes the copy to disk now.
+// Save writes the copy to disk now, or as soon as Config.MaySave allows.
 func (f *Follower) Save() error {
 	f.saving.Lock()
 	defer f.saving.Unlock()
+
+	if f.cfg.MaySave != nil && !f.cfg.MaySave() {
+		f.unsaved.Send()
+		return nil
+	}
 
 	at, state := f.Position(), f.mem.Snapshot()
 	b, err := json.Marshal(file{Version: fileVersion, Rev: state.Rev, Peers: f.Configuration(), Pairs: state.Pairs, At: at})

@@ -22,9 +22,11 @@ import (
 
 // Config is what Open needs.
 type Config struct {
-	File string      // path of the worker's saved copy of the store
-	Key  keyring.Key // managers encrypt this worker's secrets with this key
-	Log  *slog.Logger
+	File string // path of the worker's saved copy of the store
+	// MaySave returns false while the saved copy must stay as it is. Optional.
+	MaySave func() bool
+	Key     keyring.Key // managers encrypt this worker's secrets with this key
+	Log     *slog.Logger
 
 	// Managers returns the IDs of the managers, sorted. The Follower accepts a feed from no other host.
 	Managers func() []node.ID

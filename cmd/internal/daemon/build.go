@@ -150,6 +150,8 @@ func (d *daemon) openCluster(ctx context.Context) (err error) {
 		Kinds:     storedKinds(nil, nil),
 		Migrate:   migrateRecords(d.log),
 
+		IsSettled: func() bool { return d.halting || d.upgrade.IsSettled() },
+
 		Lacking: rejoin.Lacking, BeforeRejoin: d.dropped.Note,
 	})
 	if err == nil {
