@@ -37,6 +37,14 @@ func Always(*Request, store.Op) error { return nil }
 // Never is the WriteFunc for workers that allows nothing.
 func Never(*Request, store.Op) error { return errWorker }
 
+// Marker is the WriteFunc for a key of which only the revision counts. Its value is an empty object.
+func Marker(_ *Request, op store.Op) error {
+	if op.Delete || string(op.Value) != "{}" {
+		return errors.New("that is no marker")
+	}
+	return nil
+}
+
 // Fixed is the WriteFunc for managers that allows nothing. Only the leader writes such a key.
 func Fixed(*Request, store.Op) error { return errors.New("it was fixed when the cluster began") }
 

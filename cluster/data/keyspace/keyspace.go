@@ -19,6 +19,8 @@ const (
 
 	Encryption = "encryption" // an encryption.Settings
 	Format     = "format"     // a format.Record
+	// FormatVeto is rewritten by a host that gives an upgrade up. Raising the protocol depends on its revision.
+	FormatVeto = "format-veto"
 
 	TokenPrefix       = "token/"        // + ID: a manager's join token
 	WorkerTokenPrefix = "worker-token/" // + ID: a worker's join token

@@ -40,6 +40,7 @@ func Base() Table {
 		internal(history.Prefix, hidden, Omitted, Dropped), // its revisions mean nothing in another log
 		internal(keyspace.Encryption, public, Saved, Dropped),
 		internal(keyspace.Format, public, Saved, Dropped),
+		internal(keyspace.FormatVeto, rule(authz.Always, authz.Marker, authz.Public), Omitted, Dropped),
 
 		// Tokens last a day, and a backup may be kept for years.
 		internal(keyspace.TokenPrefix, hidden, Omitted, Dropped),

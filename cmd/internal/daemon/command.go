@@ -71,7 +71,7 @@ as a reboot would, and exits.`,
 			if err := cfg.Load(cmd.Flags()); err != nil && validate {
 				return err
 			} else if err != nil {
-				return orClustersRelease(cfg, installation(cfg).RefuseSettings(err))
+				return refuseSettings(cfg, err)
 			}
 
 			if validate {

@@ -64,7 +64,7 @@ A host that has missed its cluster's switch needs the command only on itself.`,
 	shared := cmd.PersistentFlags()
 	shared.StringVar(&s.at, "at", "", "when to restart the daemon: a `time` such as 14:30 or 2027-03-01T14:30:00Z, or a delay such as 5m")
 	shared.DurationVar(&s.order.Timeout, "timeout", 5*time.Minute, "time to wait for a healthy cluster before going back")
-	shared.StringSliceVar(&s.order.Without, "without", nil, "do not wait for this `host`, which is down")
+	shared.StringSliceVar(&s.order.Without, "without", nil, "do not wait for this `host`, whose daemon is down")
 	cmd.Flags().BoolVarP(&s.yes, "yes", "y", false, "do not ask")
 	cmd.Flags().BoolVar(&s.dryRun, "dry-run", false, "try the migrations and print the plan, and change nothing")
 	cmd.Flags().BoolVar(&s.cancel, "cancel", false, "take back a switch whose time has not come")

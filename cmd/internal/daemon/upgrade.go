@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"path/filepath"
 
 	"golang.org/x/sync/errgroup"
 
@@ -25,6 +26,16 @@ func orClustersRelease(cfg config.Config, err error) error {
 		return installation(cfg).ExecClustersRelease()
 	}
 	return err
+}
+
+// refuseSettings returns why the settings cannot be loaded, unless the daemon of the cluster's release should try them.
+func refuseSettings(cfg config.Config, cause error) error {
+	lock, err := lockFile(filepath.Join(cfg.DataRoot, lockName))
+	if err != nil {
+		return cause // the data root is missing, or another daemon's
+	}
+	defer lock.Close()
+	return orClustersRelease(cfg, installation(cfg).RefuseSettings(cause))
 }
 
 // leaveToClustersRelease has the cluster's release carry out --halt or --cleanup, if the host has not switched. If that cannot be done,

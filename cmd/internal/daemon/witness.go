@@ -64,7 +64,7 @@ run minictl cluster leave on its machine.`,
 				return err
 			}
 			if err := cfg.Load(all); err != nil {
-				return orClustersRelease(cfg, installation(cfg).RefuseSettings(err))
+				return refuseSettings(cfg, err)
 			}
 			if cfg.ClusterStore != "" {
 				return errors.New("with --cluster-store managers do not vote, so a witness has no use")

@@ -6,7 +6,7 @@
 // The switch is a two-phase commit. Each new daemon starts on probation. It keeps containers, networks and names going, but changes
 // nothing, and writes nothing that the previous release cannot read. Once all hosts are healthy, the leader has each promise to stay,
 // and raises the protocol in the store. After that no host goes back, and the leader runs the migrations. A host that has not
-// promised goes back whenever it likes; one that has must first make sure that the protocol was not raised. Going back is executing
+// promised goes back whenever it likes; one that has must first veto the switch in the store, and find the protocol as it was. Going back is executing
 // the previous daemon on the same data, so it restores nothing and loses nothing.
 //
 // # Files

@@ -87,6 +87,9 @@ func (h Host) order() *Order {
 	return &order
 }
 
+// hasPromised reports whether the leader may have counted on this host. It then goes back only through Switch.mayGoBack.
+func (h Host) hasPromised() bool { return exists(h.promiseFile()) }
+
 // Status says how far the host is on its way to this program's release.
 func (h Host) Status() (api.SwitchStatus, error) {
 	order := h.order() // before the release, because the order is removed after the release has changed

@@ -53,6 +53,15 @@ func TestInstalledProgramWaitsForTheOrder(t *testing.T) {
 	wantStart(t, h, ErrNotSwitched)
 }
 
+func TestMissedOrderExpires(t *testing.T) {
+	h := oldHost(t)
+	missed := Order{At: time.Now().Add(-time.Hour), Timeout: time.Minute, Unit: "minictl", Protocol: node.Protocol}
+	if err := errors.Join(h.Arm(Order{}), writeJSON(h.orderFile(), missed)); err != nil {
+		t.Fatal(err)
+	}
+	wantStart(t, h, ErrNotSwitched)
+}
+
 func TestNewHostNeedsNoSwitch(t *testing.T) {
 	h := Host{DataRoot: t.TempDir(), Version: "2.0.0"}
 	wantStart(t, h, nil)

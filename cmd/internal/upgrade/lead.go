@@ -18,19 +18,13 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
-const (
-	callTimeout = 5 * time.Second
-	// commitTimeout bounds the leader's collecting of the promises together with its raising of the protocol.
-	commitTimeout = 8 * time.Second
-	// promiseLifetime is how long after giving a promise a host must expect the leader to act on it.
-	promiseLifetime = commitTimeout + 2*time.Second
-)
+const callTimeout = 5 * time.Second
 
 // callReady fails unless a host is healthy on the leader's protocol.
 var callReady = rpc.Call[readyRequest, struct{}]{Name: "upgrade/ready", Callers: rpc.Managers, Idempotent: true}
 
 type readyRequest struct {
-	// Promise binds a healthy host not to go back until it knows that the protocol was not raised.
+	// Promise binds a healthy host not to go back until it has vetoed the switch in the store.
 	Promise bool `json:"promise,omitempty"`
 }
 
@@ -71,7 +65,7 @@ func (s *Switch) whyNotReady() string {
 		return "it knows no leader"
 	}
 
-	if names := s.namesOf(daemon.Cluster, func(m node.Member) bool { return m.Voter && !m.Alive() }); names != "" {
+	if names := namesOf(s.participants(daemon.Cluster), func(m node.Member) bool { return m.Voter && !m.Alive() }); names != "" {
 		return "it does not hear " + names
 	}
 	return ""
@@ -129,6 +123,10 @@ func (s *Switch) tryRaiseProtocol(ctx context.Context, c Cluster) error {
 		return err
 	}
 
+	if names := namesOf(c.Members(), hasOtherProtocol); names != "" { // even if left out, since it would be cut off
+		return errors.New("the previous release still runs on " + names)
+	}
+
 	var hosts []node.Node
 	for _, m := range s.participants(c) {
 		if !m.Alive() {
@@ -144,14 +142,19 @@ func (s *Switch) tryRaiseProtocol(ctx context.Context, c Cluster) error {
 		return err
 	}
 
-	committing, cancel := context.WithTimeout(ctx, commitTimeout)
+	// A host that takes its promise back writes the veto. Reading that first makes the commit fail then, however late it arrives.
+	committing, cancel := context.WithTimeout(ctx, 2*callTimeout)
 	defer cancel()
+	notVetoed, err := store.GetJSON(committing, c.Store, keyspace.FormatVeto, store.ReadFromLeader, new(struct{}))
+	if err != nil {
+		return err
+	}
 	if _, err := callReady.DoAll(committing, c.Peers, hosts, readyRequest{Promise: true}); err != nil {
 		return err
 	}
-	if err := errors.Join(failpoint.Step("upgrade-commit"), committing.Err()); err != nil {
+	if err := failpoint.Step("upgrade-commit"); err != nil {
 		return err
 	}
 	stored.Protocol = node.Protocol
-	return format.Write(committing, c.Store, stored, unchanged)
+	return store.PutJSON(committing, c.Store, []store.Cond{unchanged, notVetoed}, map[string]any{keyspace.Format: stored})
 }

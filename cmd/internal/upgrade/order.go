@@ -91,9 +91,9 @@ func (h Host) releaseToLeave() (release, error) {
 }
 
 // timerScript restarts the unit $2 after $1 seconds, unless the order in the file $3 has been cancelled.
-const timerScript = `sleep "$1" && [ -e "$3" ] || exit; systemctl reset-failed "$2"; systemctl restart "$2"`
+const timerScript = `sleep "$1" && [ -e "$3" ] || exit 0; systemctl reset-failed "$2"; systemctl restart "$2"`
 
-// startTimer has the daemon restarted at the order's time. The timer has a session of its own, so it outlasts a lost ssh login.
+// startTimer has the daemon restarted at the order's time. The timer outlasts a lost ssh login.
 func (h Host) startTimer(order Order) error {
 	if order.Unit == "" {
 		return nil
@@ -101,7 +101,15 @@ func (h Host) startTimer(order Order) error {
 
 	const margin = 10 * time.Millisecond // a start before the time would not switch
 	seconds := fmt.Sprintf("%.3f", (max(time.Until(order.At), 0) + margin).Seconds())
-	timer := exec.Command("sh", "-c", timerScript, "minictl-switch", seconds, order.Unit, h.orderFile())
+	command := []string{"sh", "-c", timerScript, "minictl-switch", seconds, order.Unit, h.orderFile()}
+
+	// logind may kill all processes of a login that has ended, so the timer is a unit if it can be.
+	asUnit := []string{"--quiet", "--no-block", "--collect", "--description=switch of minictl to the installed release"}
+	if exists("/run/systemd/system") && exec.Command("systemd-run", append(asUnit, command...)...).Run() == nil {
+		return nil
+	}
+
+	timer := exec.Command(command[0], command[1:]...)
 	timer.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := timer.Start(); err != nil {
 		return fmt.Errorf("start the timer of the switch: %w", err)

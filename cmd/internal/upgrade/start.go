@@ -30,11 +30,11 @@ func (h Host) RunsClustersRelease() (bool, error) {
 }
 
 // RefuseSettings is for a program that cannot even load the daemon's settings. It returns ErrNotSwitched if the release that the
-// host's data belongs to should try instead, and otherwise cause.
+// host's data belongs to should try instead, and otherwise cause. The caller holds the daemon's lock.
 func (h Host) RefuseSettings(cause error) error {
 	status, err := h.Status()
 	switch {
-	case err != nil || status.State == api.SwitchDone || status.State == api.SwitchMigrating:
+	case err != nil || status.State == api.SwitchDone || status.State == api.SwitchMigrating || h.hasPromised():
 		return cause
 	case status.State == api.SwitchWaiting:
 		return ErrNotSwitched
@@ -59,12 +59,14 @@ func (h Host) Start(log *slog.Logger) (*Switch, error) {
 	case order.Starts == 0 && time.Now().Before(order.At):
 		// The timer has not survived a reboot. A second timer does no harm.
 		return nil, errors.Join(ErrNotSwitched, h.startTimer(*order))
-	case order.Starts >= maxStarts:
+	case order.Starts == 0 && order.Unit != "" && time.Since(order.At) > order.Timeout:
+		return nil, s.goBack("its daemon was not restarted at the time of the switch")
+	case order.Starts >= maxStarts && !h.hasPromised():
 		return nil, s.goBack(fmt.Sprintf("its new daemon has ended %d times before the cluster had formed", order.Starts))
 	}
 
 	order.Starts++
-	if err := writeJSON(h.orderFile(), order); err != nil {
+	if err := writeJSON(h.orderFile(), order); err != nil && !h.hasPromised() {
 		return nil, s.goBack(fmt.Sprintf("it cannot record the switch: %v", err))
 	}
 	_ = statedir.RemoveFile(h.waitingFile()) // Hold writes it again if the host goes back

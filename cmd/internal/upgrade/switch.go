@@ -15,6 +15,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster/data/format"
+	"github.com/minictl/minictl/cluster/data/keyspace"
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/store"
@@ -152,11 +153,12 @@ func (s *Switch) Run(ctx context.Context) error {
 
 // Fail goes back if the daemon has failed on probation, and then returns ErrNotSwitched. Otherwise it returns err.
 func (s *Switch) Fail(err error) error {
-	if isClosed(s.stays) {
+	s.mu.Lock()
+	s.withdrawn = true
+	s.mu.Unlock()
+
+	if isClosed(s.stays) || s.host.hasPromised() { // the protocol may have been raised: the next start finds out
 		return err
-	}
-	if s.hasPromised() {
-		return err // the protocol may have been raised: the next start finds out
 	}
 	return s.goBack("its new daemon has failed: " + err.Error())
 }
@@ -168,10 +170,10 @@ func (s *Switch) participants(c Cluster) []node.Member {
 	})
 }
 
-// namesOf returns the names of the participants that match, as a list for a message.
-func (s *Switch) namesOf(c Cluster, matches func(node.Member) bool) string {
+// namesOf returns the names of the members that match, as a list for a message.
+func namesOf(members []node.Member, matches func(node.Member) bool) string {
 	var names []string
-	for _, m := range s.participants(c) {
+	for _, m := range members {
 		if matches(m) {
 			names = append(names, m.Name)
 		}
@@ -185,7 +187,7 @@ func hasOtherProtocol(m node.Member) bool { return m.OtherProtocol }
 func (s *Switch) whyGiveUp(daemon *serving) string {
 	waited := time.Since(s.started)
 	if daemon != nil && waited > Together {
-		if names := s.namesOf(daemon.Cluster, hasOtherProtocol); names != "" {
+		if names := namesOf(daemon.Members(), hasOtherProtocol); names != "" {
 			return "the previous release still runs on " + names
 		}
 	}
@@ -196,7 +198,7 @@ func (s *Switch) whyGiveUp(daemon *serving) string {
 	if daemon == nil {
 		return fmt.Sprintf("its new daemon has not started within %s", s.order.Timeout)
 	}
-	if names := s.namesOf(daemon.Cluster, func(m node.Member) bool { return !m.Alive() }); names != "" {
+	if names := namesOf(s.participants(daemon.Cluster), func(m node.Member) bool { return !m.Alive() }); names != "" {
 		return fmt.Sprintf("it has not heard %s within %s", names, s.order.Timeout)
 	}
 	return fmt.Sprintf("no healthy cluster has formed within %s", s.order.Timeout)
@@ -205,29 +207,26 @@ func (s *Switch) whyGiveUp(daemon *serving) string {
 // mayGoBack stops the host from promising, and reports whether it is sure that the protocol will not be raised.
 func (s *Switch) mayGoBack(ctx context.Context, daemon *serving) bool {
 	s.mu.Lock()
-	isFirstCall := !s.withdrawn
 	s.withdrawn = true
 	s.mu.Unlock()
 
-	if !s.hasPromised() || daemon == nil { // a daemon that does not start cannot find out, and is of no use
+	if !s.host.hasPromised() {
 		return true
 	}
-	if isFirstCall && !wait.Sleep(ctx, promiseLifetime) {
+	if daemon == nil {
 		return false
 	}
 
 	asking, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	stored, _, err := format.Read(asking, daemon.Store, store.ReadFromLeader)
-	if err == nil {
-		return stored.Protocol != node.Protocol
+	if err := store.PutJSON(asking, daemon.Store, nil, map[string]any{keyspace.FormatVeto: struct{}{}}); err == nil {
+		stored, _, err := format.Read(asking, daemon.Store, store.ReadFromLeader)
+		return err == nil && stored.Protocol != node.Protocol
 	}
 
-	// There is no leader to ask. But a host that has gone back either never promised, or has made sure itself.
-	return ctx.Err() == nil && s.namesOf(daemon.Cluster, hasOtherProtocol) != ""
+	// There is no leader to tell. But a host that has gone back either never promised, or has made sure itself.
+	return ctx.Err() == nil && namesOf(s.participants(daemon.Cluster), hasOtherProtocol) != ""
 }
-
-func (s *Switch) hasPromised() bool { return exists(s.host.promiseFile()) }
 
 // goBack ends the switch on this host. Its error is ErrNotSwitched, unless that fails.
 func (s *Switch) goBack(reason string) error {
@@ -276,7 +275,7 @@ func (s *Switch) stay() error {
 
 // writePromise needs s.mu held.
 func (s *Switch) writePromise() error {
-	if s.hasPromised() {
+	if s.host.hasPromised() {
 		return nil
 	}
 	return writeJSON(s.host.promiseFile(), s.host.ownRelease())

@@ -18,6 +18,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/minictl/minictl/cluster/data/format"
+	"github.com/minictl/minictl/cluster/data/keyspace"
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/store"
@@ -64,6 +65,9 @@ type fakeCluster struct {
 
 	mu           sync.Mutex // guards the hosts' fields
 	beforeCommit func()     // called once, when the leader is about to raise the protocol
+	// While delaysCommits is set, such transactions fail for the leader, and wait in delayed.
+	delaysCommits bool
+	delayed       []store.Txn
 }
 
 type fakeHost struct {
@@ -218,10 +222,23 @@ func (r replica) Txn(ctx context.Context, txn store.Txn) (store.Revision, error)
 	if r.host.leader() == nil {
 		return 0, errdefs.ErrUnavailable
 	}
+	c := r.host.cluster
 	var hook func()
-	r.host.cluster.set(func() { hook, r.host.cluster.beforeCommit = r.host.cluster.beforeCommit, nil })
+	var isDelayed bool
+	c.set(func() {
+		if txn.Then[0].Key == keyspace.Format {
+			hook, c.beforeCommit = c.beforeCommit, nil
+			isDelayed = c.delaysCommits
+		}
+		if isDelayed {
+			c.delayed = append(c.delayed, txn)
+		}
+	})
 	if hook != nil {
 		hook()
+	}
+	if isDelayed {
+		return 0, errdefs.ErrUnavailable
 	}
 	return r.Store.Txn(ctx, txn)
 }
@@ -236,7 +253,7 @@ func (c *fakeCluster) restart(names string) {
 
 // after lets time pass, and returns the hosts' states and then the store's.
 func (c *fakeCluster) after(d time.Duration) string {
-	time.Sleep(d) // the bubble's time
+	time.Sleep(d) //nolint:forbidigo // of the bubble
 	synctest.Wait()
 
 	var words []string
@@ -298,7 +315,7 @@ func TestAllGoBackIfOneStays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newFakeCluster(t)
 		c.restart("a")
-		time.Sleep(time.Second)
+		c.after(time.Second)
 		c.restart("b")
 		c.want(Together+time.Second, "waiting waiting armed untouched")
 		c.wantFailure(0, "the previous release still runs on c")
@@ -318,7 +335,7 @@ func TestHostThatIsDown(t *testing.T) {
 		c := newFakeCluster(t)
 		c.hosts[2].isCut = true
 		c.restart("a")
-		time.Sleep(time.Second)
+		c.after(time.Second)
 		c.restart("b")
 		c.want(testTimeout-2*time.Second, "probation probation armed untouched")
 		c.want(3*time.Second, "waiting waiting armed untouched")
@@ -329,6 +346,7 @@ func TestHostThatIsDown(t *testing.T) {
 func TestHostThatIsLeftOutFollows(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newFakeCluster(t, "c")
+		c.hosts[2].runsOld = false
 		c.restart("ab")
 		c.want(time.Hour, "done done armed migrated")
 		c.restart("c")
@@ -344,6 +362,48 @@ func TestPromiseHoldsThroughAPartition(t *testing.T) {
 		c.want(2*testTimeout, "done done probation migrated")
 		c.set(func() { c.hosts[2].isCut = false })
 		c.want(time.Second, "done done done migrated")
+	})
+}
+
+func TestPromiseHoldsThroughCrashes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newFakeCluster(t)
+		c.beforeCommit = func() { c.set(func() { c.hosts[2].isCut = true }) }
+		c.restart("abc")
+		c.want(5*time.Second, "done done probation migrated")
+		for range 2 * maxStarts {
+			c.restart("c")
+		}
+		if cause := errors.New("no such key"); !errors.Is(c.hosts[2].RefuseSettings(cause), cause) {
+			t.Error("bad settings end a promise")
+		}
+		c.set(func() { c.hosts[2].isCut = false })
+		c.want(time.Second, "done done done migrated")
+	})
+}
+
+func TestLateCommitIsVetoed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newFakeCluster(t)
+		c.delaysCommits = true
+		c.restart("abc")
+		c.want(testTimeout+Together, "waiting waiting waiting untouched")
+		if len(c.delayed) == 0 {
+			t.Fatal("the leader has not tried to commit")
+		}
+		for _, txn := range c.delayed {
+			if _, err := c.store.Txn(t.Context(), txn); !errdefs.IsConflict(err) {
+				t.Fatalf("a commit after the way back: %v", err)
+			}
+		}
+	})
+}
+
+func TestRunningHostCannotBeLeftOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newFakeCluster(t, "c")
+		c.restart("ab")
+		c.want(Together+time.Second, "waiting waiting armed untouched")
 	})
 }
 
@@ -378,7 +438,7 @@ func TestDaemonThatFailsOrHangsGoesBack(t *testing.T) {
 	})
 }
 
-// TestOneReleaseEverywhere starts the daemons at random times, kills each up to twice, and cuts hosts off.
+// TestOneReleaseEverywhere restarts daemons and cuts hosts off at random times.
 func TestOneReleaseEverywhere(t *testing.T) {
 	type event struct {
 		Pause  time.Duration
@@ -396,13 +456,11 @@ func TestOneReleaseEverywhere(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			c := newFakeCluster(t)
 			c.restart("abc")
-			starts := []int{1, 1, 1}
 			for _, e := range script {
-				time.Sleep(e.Pause)
+				c.after(e.Pause)
 				h := c.hosts[e.Host]
 				switch {
-				case e.Action == "restart" && starts[e.Host] < maxStarts:
-					starts[e.Host]++
+				case e.Action == "restart":
 					h.restart()
 				case e.Action == "cut at the commit":
 					c.set(func() { c.beforeCommit = func() { c.set(func() { h.isCut = true }) } })
