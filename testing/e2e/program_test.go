@@ -81,6 +81,8 @@ func TestProgram(t *testing.T) {
 	if got := h.MustRun("stat", "-c", "%i %Z", programs+"/"+filepath.Base(filepath.Dir(first))+"/minictl"); got != inode {
 		t.Errorf("unpacked again: %s, was %s", got, inode)
 	}
+	h.MustRun("sed", "-i", `s/"version":"[^"]*"/"version":"0.0.1"/`, "/var/lib/minictl/release.json") // as before an upgrade
+	run()
 	if got := lines(h.MustRun("ls", "-A", programs)); len(got) != 1 {
 		t.Errorf("programs of other versions stay: %q", got)
 	}

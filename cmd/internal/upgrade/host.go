@@ -29,7 +29,8 @@ type Host struct {
 type release struct {
 	Protocol   int    `json:"protocol"`
 	Version    string `json:"version"`
-	Migrations int    `json:"migrations"` // how many of the host's migrations its files have had
+	Program    string `json:"program,omitempty"` // the path of its daemon, which tells the builds of one version apart
+	Migrations int    `json:"migrations"`        // how many of the host's migrations its files have had
 }
 
 // Order is a switch that the user has asked for.
@@ -53,25 +54,31 @@ func (h Host) failureFile() string { return filepath.Join(h.switchDir(), "failur
 func (h Host) waitingFile() string { return filepath.Join(h.ExecRoot, api.WaitingFile) }
 
 func (h Host) ownRelease() release {
-	return release{Protocol: node.Protocol, Version: h.Version, Migrations: migrate.HostMigrations()}
+	program, _ := os.Executable() // without it, other builds' programs stay
+	return release{Protocol: node.Protocol, Version: h.Version, Program: program, Migrations: migrate.HostMigrations()}
 }
 
 // dataRelease returns the release that the host's data belongs to. That is this program's if there is no data.
 func (h Host) dataRelease() (release, error) {
 	var recorded release
-	if found, err := readJSON(h.releaseFile(), &recorded); found && err == nil {
+	isRecorded, err := readJSON(h.releaseFile(), &recorded)
+	isRecorded = isRecorded && err == nil
+	if isRecorded && recorded.Protocol >= node.Protocol {
 		return recorded, nil
 	}
 
-	// Without a readable record, the host's own node record tells which daemon has run last. If that is damaged too, opening the
-	// cluster says so.
+	// The host's own node record names the daemon that has run last, which is also one that knows no release.json. But it may have
+	// been on probation. If the record is damaged, opening the cluster says so.
 	var cluster struct{ Self node.Node }
 	found, err := readJSON(statedir.Dir(h.clusterDir()).StateFile(), &cluster)
+	hasSelf := found && err == nil && cluster.Self.ID != ""
 	switch {
 	case errors.Is(err, fs.ErrPermission):
 		return release{}, err
-	case found && err == nil && cluster.Self.ID != "":
-		return release{Protocol: cluster.Self.Protocol, Version: cluster.Self.Version}, nil
+	case hasSelf && (!isRecorded || cluster.Self.Protocol < node.Protocol):
+		return release{Protocol: cluster.Self.Protocol, Version: cluster.Self.Version, Migrations: recorded.Migrations}, nil
+	case isRecorded:
+		return recorded, nil
 	case exists(h.stateFile()):
 		return release{Protocol: node.Protocol}, nil
 	}

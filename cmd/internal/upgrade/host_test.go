@@ -14,6 +14,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/host/config"
+	"github.com/minictl/minictl/cmd/internal/host/state"
 )
 
 func wantStart(t *testing.T, h Host, want error) {
@@ -121,6 +122,49 @@ func TestHoldLetsOnlyTheGroupReachTheProgram(t *testing.T) {
 		if info, err := os.Stat(parent); err != nil || info.Mode().Perm() != want {
 			t.Errorf("a directory with the mode %o is now %v (%v), want %o", before, info, err, want)
 		}
+	}
+}
+
+func TestProgramsGoOnlyWhenTheDataHasMovedOn(t *testing.T) {
+	h := Host{DataRoot: t.TempDir(), Programs: t.TempDir(), Version: "1.0.0"}
+	writeFile(t, h.Programs+"/1/minictl", "#!/bin/sh\necho minictl version 1.0.0")
+	writeFile(t, h.Programs+"/2/minictl", "#!/bin/sh\necho minictl version 1.0.1")
+
+	for _, start := range []struct{ version, want string }{{"1.0.0", "[d 1/ d 2/]"}, {"1.0.0", "[d 1/ d 2/]"}, {"1.0.1", "[d 2/]"}} {
+		h.Version = start.version
+		daemon, err := h.Start(slog.New(slog.DiscardHandler))
+		db, openErr := state.Open(h.stateFile())
+		if err := errors.Join(err, openErr); err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(daemon.MigrateFiles(t.Context(), db, config.Config{}), db.Close()); err != nil {
+			t.Fatal(err)
+		}
+		if entries, _ := os.ReadDir(h.Programs); fmt.Sprint(entries) != start.want {
+			t.Errorf("after a start of %s: %v, want %s", start.version, entries, start.want)
+		}
+	}
+}
+
+func TestEarlierReleaseMayBeUpgradedAfterACancelledSwitch(t *testing.T) {
+	h := oldHost(t)
+	if err := errors.Join(h.Arm(Order{}), h.Cancel()); err != nil {
+		t.Fatal(err)
+	}
+	writeFile(t, h.clusterDir()+"/cluster.json", `{"self": {"id": "n", "protocol": 7, "version": "1.1.0"}}`)
+	if got := statusOf(t, h).Version; got != "1.1.0" {
+		t.Errorf("the data belongs to %s", got)
+	}
+}
+
+func TestProgramRunsWithoutTheRightToExecute(t *testing.T) {
+	program := t.TempDir() + "/minictl"
+	echo, err := os.ReadFile("/bin/echo")
+	if err := errors.Join(err, os.WriteFile(program, echo, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	if versionOf(program) == "" {
+		t.Error("it has printed nothing")
 	}
 }
 

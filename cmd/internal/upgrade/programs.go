@@ -3,16 +3,16 @@ package upgrade
 import (
 	"errors"
 	"fmt"
-	"io/fs"
+	"io"
 	"os"
 	"os/exec"
 	"os/user"
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 
 	"github.com/containerd/errdefs"
+	"golang.org/x/sys/unix"
 
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -20,14 +20,13 @@ import (
 
 // findProgram returns the unpacked daemon of a release.
 func (h Host) findProgram(wanted release) (string, error) {
-	self, _ := os.Executable()                                           // builds with uncommitted changes may share a version
+	self := h.ownRelease().Program                                       // builds with uncommitted changes may share a version
 	programs, _ := filepath.Glob(filepath.Join(h.Programs, "*/minictl")) // the pattern is valid
 	for _, program := range programs {
 		if program == self {
 			continue
 		}
-		printed, err := exec.Command(program, "--version").Output()
-		if err == nil && strings.TrimSpace(string(printed)) == "minictl version "+wanted.Version {
+		if versionOf(program) == wanted.Version {
 			return program, nil
 		}
 	}
@@ -38,6 +37,38 @@ func (h Host) findProgram(wanted release) (string, error) {
 	}
 	return "", errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
 		"this host's data belongs to minictl %s, whose daemon is no longer in %s: %s", wanted.Version, h.Programs, cure))
+}
+
+// versionOf returns a program's version, or "" if it does not run.
+func versionOf(program string) string {
+	path, done := runnable(program)
+	defer done()
+
+	printed, _ := exec.Command(path, "--version").Output()
+	return strings.TrimPrefix(strings.TrimSpace(string(printed)), "minictl version ")
+}
+
+// runnable returns a path by which a program can be executed until done is called. On a noexec mount, that is a copy in memory.
+func runnable(program string) (path string, done func()) {
+	content, err := os.Open(program)
+	if err != nil {
+		return program, func() {} // executing it reports the error
+	}
+	defer content.Close()
+
+	if unix.Access(program, unix.X_OK) == nil {
+		return program, func() {}
+	}
+	fd, err := unix.MemfdCreate("minictl", unix.MFD_CLOEXEC)
+	if err != nil {
+		return program, func() {}
+	}
+	memory := os.NewFile(uintptr(fd), "minictl")
+	done = func() { memory.Close() }
+	if _, err := io.Copy(memory, content); err != nil {
+		return program, done
+	}
+	return fmt.Sprintf("/proc/self/fd/%d", fd), done
 }
 
 // Hold makes the installed client hand its commands to the release that the host's data belongs to, and returns that release's
@@ -93,31 +124,33 @@ func (h Host) ExecClustersRelease() error {
 	if err != nil {
 		return err
 	}
-	return fmt.Errorf("execute %s: %w", program, syscall.Exec(program, os.Args, os.Environ()))
+	path, done := runnable(program)
+	defer done()
+	return fmt.Errorf("execute %s: %w", program, unix.Exec(path, os.Args, os.Environ()))
 }
 
-// removeOtherPrograms deletes the unpacked daemons of other builds, unless one of those is installed and has executed this one.
-func (h Host) removeOtherPrograms() error {
-	self, err := os.Executable()
-	if err != nil {
-		return err
-	}
-
+// endHold makes the installed client keep its commands, if that is of this release.
+func (h Host) endHold() {
 	var waiting api.SwitchStatus
-	if found, _ := readJSON(h.waitingFile(), &waiting); found && waiting.Program == self {
+	if found, _ := readJSON(h.waitingFile(), &waiting); found && waiting.Installed == h.Version {
+		_ = os.Remove(h.waitingFile()) // otherwise the daemon refuses the other client's changes, and says why
+	}
+}
+
+// removeOtherPrograms deletes the unpacked daemons of all other builds.
+func (h Host) removeOtherPrograms() error {
+	programs, _ := filepath.EvalSymlinks(h.Programs) // "" if there are none
+	own := h.ownRelease().Program
+	if filepath.Dir(filepath.Dir(own)) != programs { // this daemon runs from memory, or from a plain go build
+		own, _ = h.findProgram(h.ownRelease())
+	}
+	if own == "" {
 		return nil
 	}
-	if err := os.Remove(h.waitingFile()); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
 
-	ownDir := filepath.Dir(self)
-	if programs, _ := filepath.EvalSymlinks(h.Programs); filepath.Dir(ownDir) != programs {
-		return nil // this daemon runs from memory, or from a plain go build
-	}
 	entries, err := os.ReadDir(h.Programs)
 	for _, entry := range entries {
-		if entry.Name() != filepath.Base(ownDir) {
+		if entry.Name() != filepath.Base(filepath.Dir(own)) {
 			err = errors.Join(err, os.RemoveAll(filepath.Join(h.Programs, entry.Name())))
 		}
 	}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cluster/data/node"
-	"github.com/minictl/minictl/cluster/data/statedir"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/host/config"
 	"github.com/minictl/minictl/cmd/internal/host/state"
@@ -53,6 +52,7 @@ func (h Host) Start(log *slog.Logger) (*Switch, error) {
 
 	switch {
 	case data.Protocol == node.Protocol:
+		h.endHold()
 		return s, nil
 	case order == nil:
 		return nil, ErrNotSwitched
@@ -69,7 +69,7 @@ func (h Host) Start(log *slog.Logger) (*Switch, error) {
 	if err := writeJSON(h.orderFile(), order); err != nil && !h.hasPromised() {
 		return nil, s.goBack(fmt.Sprintf("it cannot record the switch: %v", err))
 	}
-	_ = statedir.RemoveFile(h.waitingFile()) // Hold writes it again if the host goes back
+	h.endHold()
 	failpoint.Reach("upgrade-start")
 
 	log.Info("switching with the cluster", "from", data.Version, "version", h.Version)
@@ -97,10 +97,14 @@ func (s *Switch) MigrateFiles(ctx context.Context, db *state.DB, cfg config.Conf
 	return nil
 }
 
-// leavePreviousRelease keeps earlier daemons off the host's data, and deletes their programs. After a failure, the next start
-// tries again.
+// leavePreviousRelease keeps earlier daemons off the host's data, and deletes their programs.
 func (s *Switch) leavePreviousRelease() {
-	if err := errors.Join(migrate.Commit(s.host.DataRoot, s.state), s.host.removeOtherPrograms()); err != nil {
+	err := migrate.Commit(s.host.DataRoot, s.state)
+	// A daemon on other data, or one that a later release's program has executed, must not take a program that is still needed.
+	if hasMovedOn := s.order != nil || s.data != s.host.ownRelease(); hasMovedOn {
+		err = errors.Join(err, s.host.removeOtherPrograms())
+	}
+	if err != nil {
 		s.log.Warn("cannot tidy up after the previous release", "err", err)
 	}
 }

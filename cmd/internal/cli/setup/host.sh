@@ -205,7 +205,8 @@ check_sum() {
 	fi
 }
 
-# try FORMAT SUM has the program in the file that was sent try its migrations, and prints the result. It installs nothing.
+# try FORMAT SUM PROGRAM has the program in the file that was sent try its migrations, and prints the result. It installs nothing.
+# The program runs beside the installed one, since /var/lib may be mounted noexec.
 step_try() {
 	check_sum $work/sent "$2"
 	case $1 in
@@ -213,7 +214,10 @@ step_try() {
 	rpm) rpm2archive - <$work/sent | tar -C "$tmp" -xzf - && program=$tmp/usr/bin/minictl ;;
 	*) tar -C "$tmp" -xzof $work/sent && program=$tmp/bin/minictl ;;
 	esac
-	"$program" daemon switch try
+	beside=$(dirname "$3")/.minictl.try
+	trap 'rm -rf "$tmp" "$beside"' EXIT
+	mv -f "$program" "$beside"
+	"$beside" daemon switch try
 }
 
 # discard removes the file that was sent.

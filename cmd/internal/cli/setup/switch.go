@@ -51,7 +51,7 @@ func (u *upgrade) try(ctx context.Context, s plan.Step) (api.SwitchTrial, error)
 	if err := u.send(ctx, s); err != nil {
 		return api.SwitchTrial{}, err
 	}
-	return parseTrial(h.session.Script(ctx, steps, "try", s.Install.File.Format, u.sent[s.Node.ID]))
+	return parseTrial(h.session.Script(ctx, steps, "try", s.Install.File.Format, u.sent[s.Node.ID], h.Program))
 }
 
 // parseTrial reads the result of `minictl daemon switch try`.
