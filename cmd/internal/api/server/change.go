@@ -25,12 +25,18 @@ func (s *server) admitChange(route *router.Route, r *http.Request) error {
 		return apierror.Invalid("this minictl cannot make changes here, because the daemon is of another release: "+
 			"install minictl %s on the machine where you typed the command", version.String())
 	}
-	// These are the ways out of a cluster that has lost its quorum, without which no upgrade ends.
-	isWayOut := slices.Contains([]string{endpoint.ClusterRecover.Path, endpoint.ClusterRejoin.Path, endpoint.ClusterLeave.Path}, route.Pattern)
-	if s.awaitChanges == nil || isWayOut {
+	if s.awaitChanges == nil || slices.Contains(waysOut(), r.Method+" "+route.Pattern) {
 		return nil
 	}
 	return s.awaitChanges(r.Context())
+}
+
+// waysOut returns the changes that are never held, because no upgrade ends without a quorum or on a full disk.
+func waysOut() []string {
+	return []string{
+		"POST " + endpoint.ClusterRecover.Path, "POST " + endpoint.ClusterRejoin.Path, "POST " + endpoint.ClusterLeave.Path,
+		"DELETE /containers/{id}", "DELETE /images/{name...}", "DELETE /volumes/{name}", "POST /build/prune",
+	}
 }
 
 // isFromMinictl tells minictl's client, of any release, from Docker's clients and other users of the API.
