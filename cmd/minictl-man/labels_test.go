@@ -16,7 +16,8 @@ func TestEveryLabelIsOnItsPage(t *testing.T) {
 
 	label := regexp.MustCompile(`"(io\.minictl\.[\w.-]*\w)"`)
 	for name, text := range repository(t) {
-		if !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go") || strings.HasPrefix(name, "testing/") {
+		isProduct := strings.HasSuffix(name, ".go") && !strings.HasSuffix(name, "_test.go") && !strings.HasPrefix(name, "testing/")
+		if knowsRetiredLabels := strings.HasPrefix(name, "cmd/internal/migrate/"); !isProduct || knowsRetiredLabels {
 			continue
 		}
 		for _, m := range label.FindAllStringSubmatch(text, -1) {

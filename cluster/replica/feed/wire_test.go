@@ -113,6 +113,24 @@ func TestFile(t *testing.T) {
 	}
 }
 
+func TestSavedCopyWaitsForMaySave(t *testing.T) {
+	t.Parallel()
+
+	f, _ := openAlone(t, fileV1)
+	for _, maySave := range []bool{false, true} {
+		f.cfg.MaySave = func() bool { return maySave }
+		if err := f.Save(); err != nil {
+			t.Fatal(err)
+		}
+		if content, _ := os.ReadFile(f.cfg.File); (string(content) != fileV1) != maySave {
+			t.Errorf("MaySave is %t, and the file has %s", maySave, content)
+		}
+	}
+	if len(f.unsaved) == 0 {
+		t.Error("the refused save is forgotten")
+	}
+}
+
 func FuzzFile(f *testing.F) {
 	f.Add(fileV1)
 	f.Add(`{"version":1,"rev":1,"pairs":[{"key":"b","rev":9},{"key":"a"},{"key":"a"}]}`)

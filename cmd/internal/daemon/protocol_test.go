@@ -29,6 +29,7 @@ var storedTypes = map[string]string{
 	"history/":      "cluster/store/history.timeline",
 	"encryption":    "cluster/feature/encryption.Settings",
 	"format":        "cluster/data/format.Record",
+	"format-veto":   "text",
 	"token/":        "cluster/feature/trust.StoredToken",
 	"worker-token/": "cluster/feature/trust.StoredToken",
 	"ca":            "cluster/data/identity.authorityJSON",

@@ -35,7 +35,8 @@ func (s *server) admitChange(route *router.Route, r *http.Request) error {
 func waysOut() []string {
 	return []string{
 		"POST " + endpoint.ClusterRecover.Path, "POST " + endpoint.ClusterRejoin.Path, "POST " + endpoint.ClusterLeave.Path,
-		"DELETE /containers/{id}", "DELETE /images/{name...}", "DELETE /volumes/{name}", "POST /build/prune",
+		"DELETE /containers/{id}", "DELETE /containers/{name...}",
+		"DELETE /images/{name...}", "DELETE /volumes/{name}", "POST /build/prune",
 	}
 }
 

@@ -70,7 +70,7 @@ func TestAwaitChanges(t *testing.T) {
 		if held && len(spy.calls) > 0 {
 			t.Errorf("%s %s was held, but has called %q", method, path, spy.calls)
 		}
-		isWayOut := slices.Contains([]string{"/cluster/leave", "/cluster/recover", "/cluster/rejoin"}, route.Pattern)
+		isWayOut := slices.Contains(waysOut(), method+" "+route.Pattern)
 		if held != (endpoint.IsChange(method, path) && !isWayOut) {
 			t.Errorf("%s %s: held: %v, but the client thinks otherwise", method, path, held)
 		}
