@@ -1,5 +1,7 @@
 package api
 
+import "time"
+
 // These types are not served by the daemon. `minictl daemon switch` prints them for `cluster upgrade`, which runs it over ssh.
 
 // SwitchTrial is the result of trying a program's migrations on a copy of a host's data.
@@ -30,6 +32,9 @@ type SwitchStatus struct {
 	Version   string // of the release that the host's data belongs to
 	Program   string `json:",omitempty"` // the path of that release's program; only in WaitingFile
 	Failure   string `json:",omitempty"` // why the host has gone back from its last switch
+
+	At    time.Time `json:",omitzero"`  // when the switch is ordered for
+	Alone bool      `json:",omitempty"` // no other host has to switch with this one
 }
 
 // ProgramsDir has the unpacked daemon of the installed release, and that of the cluster's release until the host has switched.
@@ -38,16 +43,25 @@ const ProgramsDir = "/var/lib/minictl/programs"
 // WaitingFile, in the daemon's exec root, holds a SwitchStatus while the host runs another release than the installed one.
 const WaitingFile = "waiting.json"
 
-// Notice returns what to tell the user of a host that is SwitchWaiting.
+// Notice returns what to tell the user of a host that has not switched yet.
 func (s SwitchStatus) Notice() string {
-	return "minictl " + s.Installed + " is installed, but this host goes on with minictl " + s.Version + " until its cluster switches. " +
-		"Run `minictl cluster upgrade` on your own machine, or `minictl daemon switch` as root on all hosts at once."
+	until := "minictl " + s.Installed + " is installed, but this host goes on with minictl " + s.Version + " until "
+	switch {
+	case s.State == SwitchArmed:
+		return until + "it switches at " + s.When() + ". `minictl daemon switch --cancel` takes that back."
+	case s.Alone:
+		return until + "you run `minictl daemon switch` as root."
+	}
+	return until + "its cluster switches. Run `minictl cluster upgrade` on your own machine, or `minictl daemon switch` as root on all hosts at once."
 }
+
+// When returns At for a message.
+func (s SwitchStatus) When() string { return s.At.Local().Format(time.DateTime + " MST") }
 
 // Reason says why the host has gone back. unit is that of its daemon.
 func (s SwitchStatus) Reason(unit string) string {
 	if s.Failure == "" {
-		return "the switch was cancelled, or the disk is too full for the reason: see `journalctl -u " + unit + "`"
+		return "it has recorded no reason: see `journalctl -u " + unit + "`"
 	}
 	return s.Failure
 }

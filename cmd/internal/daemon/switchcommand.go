@@ -68,6 +68,9 @@ A host that has missed its cluster's switch needs the command only on itself.`,
 	cmd.Flags().BoolVarP(&s.yes, "yes", "y", false, "do not ask")
 	cmd.Flags().BoolVar(&s.dryRun, "dry-run", false, "try the migrations and print the plan, and change nothing")
 	cmd.Flags().BoolVar(&s.cancel, "cancel", false, "take back a switch whose time has not come")
+	for _, name := range []string{"dry-run", "at", "without"} {
+		cmd.MarkFlagsMutuallyExclusive("cancel", name)
+	}
 
 	// The steps that `cluster upgrade` and the packages' scripts call.
 	cmd.AddCommand(
@@ -82,8 +85,14 @@ A host that has missed its cluster's switch needs the command only on itself.`,
 // withConfig adapts a step to cobra. It loads the settings of the host's daemon, including the flags that the daemon runs with.
 func (s *switchCommand) withConfig(step func(context.Context, *console.Console, []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) (err error) {
-		if s.order.At, err = parseMoment(s.at, time.Now()); err != nil {
+		if err := refuseClientFlags(cmd.Root().Flags()); err != nil {
 			return err
+		}
+		s.order.At = time.Now()
+		if cmd.Flags().Changed("at") {
+			if s.order.At, err = parseMoment(s.at, s.order.At); err != nil {
+				return err
+			}
 		}
 		if s.order.Timeout <= 0 {
 			return fmt.Errorf("invalid --timeout %s: want a time such as 5m", s.order.Timeout)
@@ -98,6 +107,9 @@ func (s *switchCommand) withConfig(step func(context.Context, *console.Console, 
 		}
 		if err := s.cfg.Load(s.daemonFlags); err != nil {
 			return err
+		}
+		if _, err := os.Stat(s.cfg.DataRoot); err != nil && cmd.Flags().Changed("data-root") {
+			return fmt.Errorf("invalid --data-root: %w", err)
 		}
 		return step(cmd.Context(), console.New(os.Stdin, cmd.OutOrStdout(), cmd.ErrOrStderr()), args)
 	}
@@ -137,10 +149,6 @@ func (s *switchCommand) runningUnit(ctx context.Context) string {
 
 // parseMoment reads --at.
 func parseMoment(text string, now time.Time) (time.Time, error) {
-	if text == "" {
-		return now, nil
-	}
-
 	delay, err := time.ParseDuration(text)
 	moment := now.Add(delay)
 	if err != nil {
@@ -162,12 +170,12 @@ func parseMoment(text string, now time.Time) (time.Time, error) {
 
 func (s *switchCommand) run(ctx context.Context, c *console.Console, _ []string) error {
 	host := installation(s.cfg)
+	status, err := host.Status()
+	if err != nil {
+		return err
+	}
 	if s.cancel {
-		if err := host.Cancel(); err != nil {
-			return err
-		}
-		c.Say("No switch is planned on this host now.")
-		return nil
+		return cancelSwitch(c, host, status)
 	}
 
 	if err := host.CheckWithout(s.order.Without); err != nil {
@@ -178,7 +186,7 @@ func (s *switchCommand) run(ctx context.Context, c *console.Console, _ []string)
 		return err
 	}
 	if !trial.Needed {
-		c.Say("This host needs no switch: its data suits minictl " + s.cfg.Version + ". A restart of its daemon is enough.")
+		c.Say("This host needs no switch: its data suits minictl " + s.cfg.Version + ". If its daemon runs another version, restart it.")
 		return nil
 	}
 
@@ -186,7 +194,7 @@ func (s *switchCommand) run(ctx context.Context, c *console.Console, _ []string)
 	if s.order.Unit == "" && s.at != "" {
 		return errors.New("--at needs a daemon that systemd runs: leave it out, and restart the daemon yourself at that time")
 	}
-	if yes, err := s.confirm(ctx, c, trial); !yes {
+	if yes, err := s.confirm(ctx, c, status, trial); !yes {
 		return err
 	}
 	if s.at != "" && time.Since(s.order.At) > upgrade.Together {
@@ -197,16 +205,42 @@ func (s *switchCommand) run(ctx context.Context, c *console.Console, _ []string)
 	}
 
 	if s.order.Unit == "" {
-		c.Say(fmt.Sprintf("The next start of this host's daemon switches. Restart the daemons of all hosts within %s.", upgrade.Together))
+		c.Say("The next start of this host's daemon switches.")
+		if !status.Alone {
+			c.Say(fmt.Sprintf("Restart the daemons of all hosts within %s.", upgrade.Together))
+		}
 		return nil
 	}
 	c.Say(fmt.Sprintf("Switching at %s. This goes on if you log out.", s.order.At.Format("15:04:05 MST")))
 	return s.awaitOutcome(ctx, c)
 }
 
-func (s *switchCommand) confirm(ctx context.Context, c *console.Console, trial api.SwitchTrial) (bool, error) {
+func cancelSwitch(c *console.Console, host upgrade.Host, status api.SwitchStatus) error {
+	if status.State == api.SwitchWaiting || status.State == api.SwitchDone {
+		c.Say("No switch is planned on this host.")
+		return nil
+	}
+	if err := host.Cancel(); err != nil {
+		return err
+	}
+
+	c.Say("Cancelled this host's switch at " + status.When() + ".")
+	if !status.Alone {
+		c.Say("Cancel it on the other hosts too, or they will try it and go back.")
+	}
+	return nil
+}
+
+func (s *switchCommand) confirm(ctx context.Context, c *console.Console, status api.SwitchStatus, trial api.SwitchTrial) (bool, error) {
 	c.Say("Plan for minictl " + s.cfg.Version + ":")
-	c.Say("  - restart this host's daemon together with those of all other hosts")
+	if status.State == api.SwitchArmed {
+		c.Say("  - cancel the switch at " + status.When())
+	}
+	if status.Alone {
+		c.Say("  - restart the daemon")
+	} else {
+		c.Say("  - restart this host's daemon together with those of all other hosts")
+	}
 	for _, change := range slices.Concat(trial.HostChanges, trial.ClusterChanges) {
 		c.Say("  - " + console.Printable(change))
 	}
@@ -218,7 +252,7 @@ func (s *switchCommand) confirm(ctx context.Context, c *console.Console, trial a
 	if !s.yes && !c.CanAsk() {
 		return false, errors.New("nothing was changed: add --yes to switch without a terminal")
 	}
-	yes, err := c.Confirm(ctx, s.yes, "Once all hosts have switched, there is no way back but a backup.")
+	yes, err := c.Confirm(ctx, s.yes, "Once the switch has succeeded, there is no way back but a backup.")
 	if err == nil && !yes {
 		err = errors.New("nothing was changed")
 	}
@@ -234,8 +268,12 @@ func (s *switchCommand) awaitOutcome(ctx context.Context, c *console.Console) er
 		case err != nil:
 			return err
 		case status.State == api.SwitchDone:
-			c.Say("This host and its cluster run minictl " + s.cfg.Version + ".")
+			c.Say("The switch to minictl " + s.cfg.Version + " has succeeded.")
 			return nil
+		case status.State == api.SwitchArmed && !status.At.Equal(s.order.At):
+			return errors.New("another command has moved the switch to " + status.When())
+		case status.State == api.SwitchWaiting && time.Now().Before(s.order.At):
+			return errors.New("the switch was cancelled")
 		case status.State == api.SwitchWaiting:
 			return fmt.Errorf("this host went back to minictl %s: %s", status.Version, status.Reason(s.order.Unit))
 		case time.Now().After(giveUp):

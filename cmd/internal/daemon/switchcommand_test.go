@@ -9,7 +9,7 @@ import (
 func TestParseMoment(t *testing.T) {
 	now := time.Date(2027, 3, 1, 12, 0, 0, 0, time.FixedZone("", 3600))
 	for text, want := range map[string]string{
-		"":                     "2027-03-01T11:00:00Z",
+		"":                     "invalid --at",
 		"90s":                  "2027-03-01T11:01:30Z",
 		"14:30":                "2027-03-01T13:30:00Z",
 		"14:30:05":             "2027-03-01T13:30:05Z",

@@ -85,6 +85,21 @@ func (h Host) dataRelease() (release, error) {
 	return h.ownRelease(), nil
 }
 
+// otherHosts returns the names of the cluster's other hosts.
+func (h Host) otherHosts() (names []string, err error) {
+	var cluster struct {
+		Self  node.Node
+		Nodes []node.Node
+	}
+	_, err = readJSON(statedir.Dir(h.clusterDir()).StateFile(), &cluster)
+	for _, n := range cluster.Nodes {
+		if n.ID != cluster.Self.ID {
+			names = append(names, n.Name)
+		}
+	}
+	return names, err
+}
+
 // order returns the switch that is ordered for this program, or nil.
 func (h Host) order() *Order {
 	var order Order
@@ -105,7 +120,12 @@ func (h Host) Status() (api.SwitchStatus, error) {
 		return api.SwitchStatus{}, err
 	}
 
-	status := api.SwitchStatus{Installed: h.Version, Version: data.Version}
+	others, _ := h.otherHosts() // it only chooses words
+	status := api.SwitchStatus{Installed: h.Version, Version: data.Version, Alone: len(others) == 0}
+	if order != nil {
+		status.At = order.At
+	}
+
 	switch isOwn := data.Protocol == node.Protocol; {
 	case isOwn && order == nil:
 		status.State = api.SwitchDone

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"os/exec"
 	"os/user"
 	"strconv"
 	"strings"
@@ -61,6 +62,49 @@ func TestMissedOrderExpires(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantStart(t, h, ErrNotSwitched)
+}
+
+func TestOnlyTheTimerOfTheCurrentOrderRestarts(t *testing.T) {
+	h := oldHost(t)
+	bin := t.TempDir()
+	writeFile(t, bin+"/systemctl", "#!/bin/sh\necho $1")
+	t.Setenv("PATH", bin+":"+os.Getenv("PATH"))
+	restarts := func(order Order) bool {
+		command := h.timerCommand(order)
+		printed, err := exec.Command(command[0], command[1:]...).Output()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return strings.Contains(string(printed), "restart")
+	}
+
+	replaced, current := Order{At: time.Now().Add(-time.Second)}, Order{At: time.Now()}
+	if err := errors.Join(h.Arm(replaced), h.Arm(current)); err != nil {
+		t.Fatal(err)
+	}
+	if restarts(replaced) || !restarts(current) {
+		t.Error("the wrong timer restarts the daemon")
+	}
+	if err := h.Cancel(); err != nil || restarts(current) {
+		t.Errorf("the timer of a cancelled switch restarts the daemon (%v)", err)
+	}
+}
+
+func TestClientIsToldOfAPlannedSwitch(t *testing.T) {
+	h := oldHost(t)
+	writeFile(t, h.Programs+"/1/minictl", "#!/bin/sh\necho minictl version 1.0.0")
+	wantNotice := func(after error, want string) {
+		t.Helper()
+		var waiting api.SwitchStatus
+		if _, err := readJSON(h.waitingFile(), &waiting); errors.Join(after, err) != nil || !strings.Contains(waiting.Notice(), want) {
+			t.Errorf("the client says %q (%v), want %q", waiting.Notice(), errors.Join(after, err), want)
+		}
+	}
+
+	wantNotice(h.Arm(Order{At: time.Date(2099, 3, 1, 14, 30, 0, 0, time.Local)}), "switches at 2099-03-01 14:30:00")
+	wantNotice(h.Cancel(), "on all hosts at once")
+	writeFile(t, h.clusterDir()+"/cluster.json", `{"self": {"id": "n", "protocol": 7, "version": "1.0.0"}, "nodes": [{"id": "n"}]}`)
+	wantNotice(h.Cancel(), "until you run `minictl daemon switch`")
 }
 
 func TestNewHostNeedsNoSwitch(t *testing.T) {

@@ -42,19 +42,19 @@ func (h Host) Arm(order Order) error {
 	if err := writeJSON(h.orderFile(), order); err != nil {
 		return err
 	}
+	_, _ = h.Hold() // so that the client names the time; the trial has told if there is no program to hold
 	if err := h.startTimer(order); err != nil {
-		return errors.Join(err, os.Remove(h.orderFile()))
+		return errors.Join(err, h.Cancel())
 	}
 	return nil
 }
 
 // CheckWithout refuses to leave out a host that the cluster does not have, which the switch would then wait for in vain.
 func (h Host) CheckWithout(names []string) error {
-	var cluster struct{ Nodes []node.Node }
-	_, err := readJSON(statedir.Dir(h.clusterDir()).StateFile(), &cluster)
+	others, err := h.otherHosts()
 	for _, name := range names {
-		if !slices.ContainsFunc(cluster.Nodes, func(n node.Node) bool { return n.Name == name }) {
-			return errors.Join(err, fmt.Errorf("the cluster has no host named %s: see `minictl node ls`", name))
+		if !slices.Contains(others, name) {
+			return errors.Join(err, fmt.Errorf("the cluster has no other host named %s: see `minictl node ls`", name))
 		}
 	}
 	return nil
@@ -65,7 +65,11 @@ func (h Host) Cancel() error {
 	if _, err := h.releaseToLeave(); err != nil {
 		return err
 	}
-	return statedir.RemoveFile(h.orderFile())
+	if err := statedir.RemoveFile(h.orderFile()); err != nil {
+		return err
+	}
+	_, _ = h.Hold() // as in Arm
+	return nil
 }
 
 // releaseToLeave returns the release that the host's data belongs to, or an error unless a switch from there may be ordered now.
@@ -90,8 +94,14 @@ func (h Host) releaseToLeave() (release, error) {
 	return data, nil
 }
 
-// timerScript restarts the unit $2 after $1 seconds, unless the order in the file $3 has been cancelled.
-const timerScript = `sleep "$1" && [ -e "$3" ] || exit 0; systemctl reset-failed "$2"; systemctl restart "$2"`
+// timerScript restarts the unit $2 after $1 seconds, if the file $3 still has the order for the time $4.
+const timerScript = `sleep "$1" && grep -qsF "$4" "$3" || exit 0; systemctl reset-failed "$2"; systemctl restart "$2"`
+
+func (h Host) timerCommand(order Order) []string {
+	const margin = 10 * time.Millisecond // a start before the time would not switch
+	seconds := fmt.Sprintf("%.3f", (max(time.Until(order.At), 0) + margin).Seconds())
+	return []string{"sh", "-c", timerScript, "minictl-switch", seconds, order.Unit, h.orderFile(), order.At.Format(time.RFC3339Nano)}
+}
 
 // startTimer has the daemon restarted at the order's time. The timer outlasts a lost ssh login.
 func (h Host) startTimer(order Order) error {
@@ -99,9 +109,7 @@ func (h Host) startTimer(order Order) error {
 		return nil
 	}
 
-	const margin = 10 * time.Millisecond // a start before the time would not switch
-	seconds := fmt.Sprintf("%.3f", (max(time.Until(order.At), 0) + margin).Seconds())
-	command := []string{"sh", "-c", timerScript, "minictl-switch", seconds, order.Unit, h.orderFile()}
+	command := h.timerCommand(order)
 
 	// logind may kill all processes of a login that has ended, so the timer is a unit if it can be.
 	asUnit := []string{"--quiet", "--no-block", "--collect", "--description=switch of minictl to the installed release"}

@@ -89,7 +89,12 @@ func (h Host) Hold() (string, error) {
 	}
 	_ = letGroupPass(filepath.Dir(h.Programs), h.Group)
 
-	waiting := api.SwitchStatus{State: api.SwitchWaiting, Installed: h.Version, Version: data.Version, Program: program}
+	waiting, err := h.Status()
+	if err != nil {
+		return "", err
+	}
+	waiting.Program = program
+	waiting.Failure = "" // every user may read the file
 	if os.MkdirAll(h.ExecRoot, 0o711) == nil && writeJSON(h.waitingFile(), waiting) == nil {
 		_ = os.Chmod(h.waitingFile(), 0o644)
 	}

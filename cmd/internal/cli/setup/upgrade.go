@@ -81,6 +81,14 @@ func (u *upgrade) run(ctx context.Context, names []string) (err error) {
 		return err
 	}
 
+	if isOnOnlyHost := !plan.Clustered(&st) && strings.HasPrefix(u.c.Host(), "unix://"); isOnOnlyHost && len(u.o.logins) == 0 {
+		if plan.Self(st).Version == u.src.Version {
+			return u.conclude(ctx)
+		}
+		return fmt.Errorf("cluster upgrade works over ssh, and this is the only host: install minictl %s here, "+
+			"and run `sudo minictl daemon switch`", u.src.Version)
+	}
+
 	todo, err := u.makePlan(ctx, st, names)
 	if err != nil {
 		return fmt.Errorf("cannot upgrade: %w", err)
@@ -208,8 +216,12 @@ func (u *upgrade) confirm(ctx context.Context, st api.ClusterStatus, todo []plan
 	for _, s := range todo {
 		lines = append(lines, s.Describe(u.src))
 	}
-	if mode == plan.AllAtOnce {
+	switch mode {
+	case plan.AllAtOnce:
 		lines = append(lines, "restart all daemons together. If no healthy cluster forms, all go back; if one does, only a backup leads back")
+	case plan.PrepareOnly:
+		lines = append(lines, "switch no host yet: this only prepares them, since all must switch together")
+	case plan.HostByHost:
 	}
 	printList(u.c, fmt.Sprintf("Plan for minictl %s, from %s:", u.src.Version, u.src.Name), lines)
 

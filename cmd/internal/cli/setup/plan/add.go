@@ -332,6 +332,7 @@ func (a Addition) Steps(h Host, src *source.Source) (steps []string) {
 	add(a.Config != nil, "name it %s in /etc/minictl/daemon.json", a.Name)
 	add(a.Install != nil, "install minictl %s from %s, %v", src.Version, src.Name, a.Install)
 	add(a.Install != nil || a.Restart, "start the daemon, now and at every boot")
+	add(a.Entry != Stay && h.Status != nil && h.Status.Protocol < protocol.Number, "convert its data, which only this release can use then")
 	add(a.Firewall != nil, "open its firewall, if you agree: %s", a.Firewall)
 	add(a.Group, "add %s to the group minictl, which amounts to root without sudo", h.User)
 
