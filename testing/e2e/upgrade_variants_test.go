@@ -47,6 +47,10 @@ func upgradeAtHome(t *testing.T) {
 		w.awaitNewProxies()
 	})
 	w.wantUntouched()
+
+	if _, errOut, code := cloud.Minictl("compose", "-p", "blog", "logs"); code != 0 || errOut != "" {
+		t.Errorf("the logs of a cluster with a witness: exit code %d, %s", code, errOut)
+	}
 }
 
 // newUpgradeWithEtcd returns three managers that have the older release's package, and keep their state in etcd.

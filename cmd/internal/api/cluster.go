@@ -185,16 +185,6 @@ func (n ClusterNodeStatus) RoleText() string {
 	return n.Role
 }
 
-// SwitchAdvice says how to bring a host with OtherProtocol back into the cluster.
-func (n ClusterNodeStatus) SwitchAdvice() string {
-	return "Run minictl cluster upgrade " + n.Name + ", or install this version there and run minictl daemon switch on it."
-}
-
-// MissedSwitch describes a host with OtherProtocol.
-func (n ClusterNodeStatus) MissedSwitch() string {
-	return n.Name + " has missed the switch to this release, and takes no part in the cluster. Its containers keep running."
-}
-
 // Path is how containers' packets get from one host to another.
 type Path struct {
 	Encrypted bool          `json:"Encrypted"`

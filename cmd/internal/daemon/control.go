@@ -15,7 +15,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/files"
 	"github.com/minictl/minictl/cmd/internal/services/logs"
 	"github.com/minictl/minictl/cmd/internal/services/template"
-	"github.com/minictl/minictl/cmd/internal/upgrade"
 	"github.com/minictl/minictl/runtime/image"
 )
 
@@ -47,20 +46,16 @@ func (d *daemon) newServices() *control.Control {
 	})
 }
 
-// clusterAPI adds the services lost in a recovery, and a switch that is under way, to the cluster's status.
+// clusterAPI adds the services lost in a recovery to the cluster's status.
 type clusterAPI struct {
 	*members.Members
-	merger  *control.PartitionMerger
-	upgrade *upgrade.Switch
+	merger *control.PartitionMerger
 }
 
 // ClusterStatus implements server.ClusterBackend.
 func (c clusterAPI) ClusterStatus(ctx context.Context) (api.ClusterStatus, error) {
 	s, err := c.Members.ClusterStatus(ctx)
 	s.Summary = append(s.Summary, c.merger.Lost()...)
-	if notice := c.upgrade.Notice(); notice != "" {
-		s.Summary = append(s.Summary, notice)
-	}
 	return s, err
 }
 
@@ -71,7 +66,7 @@ func taskLogs(cl *cluster.Cluster) *logs.Logs {
 		Members: cl.Peers,
 		Name:    func(node string) string { return cluster.NameOf(cl.View.Members(), node) },
 		LiveHosts: func() []cluster.Member {
-			return slices.DeleteFunc(slices.Clone(cl.View.Members()), func(m cluster.Member) bool { return !m.Alive() })
+			return slices.DeleteFunc(cluster.Hosts(cl.View.Members()), func(m cluster.Member) bool { return !m.Alive() })
 		},
 	}
 }

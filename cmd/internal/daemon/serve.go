@@ -155,7 +155,7 @@ func (d *daemon) runSettled(ctx context.Context, g *errgroup.Group, o *overview.
 
 func (d *daemon) newAPI(o *overview.Overview, webPage http.Handler, partitionMerger *control.PartitionMerger) http.Handler {
 	backends := apiOf(d.host, d.startReplica, d.survey, d.proxy, d.log)
-	backends.Page, backends.Overview, backends.Cluster = webPage, o, clusterAPI{d.host.Members, partitionMerger, d.upgrade}
+	backends.Page, backends.Overview, backends.Cluster = webPage, o, clusterAPI{d.host.Members, partitionMerger}
 	backends.Image, backends.Registry, backends.Build = d.images, d.images, d.images
 	backends.Volume = d.volumes.Commands
 	if d.builder != nil {

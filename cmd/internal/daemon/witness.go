@@ -150,7 +150,7 @@ func runWitness(ctx context.Context, cfg config.Config, join api.ClusterJoinRequ
 	defer h.Close()
 
 	look := survey.New(log.With("component", "doctor"), fw, cl.View, cl.Peers, nil, nil, nil)
-	look.SetStatus(overview.New(overview.Config{Cluster: viewOf(h), DaemonDown: daemonDown(cl)}))
+	look.SetStatus(overview.New(overview.Config{Cluster: viewOf(h), DaemonDown: daemonDown(cl), Switching: switching.Notice}))
 	proxy := remote.New(h.Members, cl.Peers)
 	cl.Start(cluster.Handlers{OnMembers: members.Send, Calls: append(look.Handlers(), proxy.Handler(), certs.Handler(), switching.Handler())})
 

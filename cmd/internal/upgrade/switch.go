@@ -102,7 +102,7 @@ func (s *Switch) AwaitSettled(ctx context.Context) error {
 		", and takes no changes until that has ended or gone back: see `minictl cluster status`, and try again")
 }
 
-// Notice returns a sentence for the cluster's status while the switch is under way, and otherwise "".
+// Notice returns sentences for the cluster's status while the switch is under way, and otherwise "".
 func (s *Switch) Notice() string {
 	switch {
 	case s.IsSettled():
@@ -111,7 +111,14 @@ func (s *Switch) Notice() string {
 		return "All hosts have switched to minictl " + s.host.Version + ". Changes wait until the leader has converted the cluster's " +
 			"state; its log says if that fails."
 	}
-	return "This host is switching to minictl " + s.host.Version + ". Changes wait until all hosts have switched, or gone back."
+
+	notice := "This host is switching to minictl " + s.host.Version + ". Changes wait until all hosts have switched, or gone back."
+	if daemon := s.serving.Load(); daemon != nil {
+		if names := namesOf(s.participants(daemon.Cluster), func(m node.Member) bool { return !m.Alive() }); names != "" {
+			notice += " It waits for " + names + "."
+		}
+	}
+	return notice
 }
 
 // Serve tells the Switch that the daemon has taken over the host's containers, and serves.

@@ -70,6 +70,15 @@ var (
 		NeedsDiagnosis: true,
 	})
 
+	Switching = declare(Cluster, Problem{
+		Code:     "switching",
+		Severity: api.SeverityWarning,
+		Headline: "This host is switching to a new release",
+		Meaning:  "Containers keep running, and changes wait. Until it ends, the status judges only the hosts themselves.",
+		Remedy:   "Wait: it succeeds or goes back by itself. `journalctl -u minictl` says what it waits for.",
+		One:      "switching to a new release",
+	})
+
 	MissedSwitch = declare(Cluster, Problem{
 		Code:     "missed-switch",
 		Severity: api.SeverityError,

@@ -35,11 +35,6 @@ func (ms *Members) ClusterStatus(ctx context.Context) (api.ClusterStatus, error)
 	if v.Clustered {
 		s.Summary = append(s.Summary, v.Roles(ms.cfg.Trust.Exposed(ctx))...)
 	}
-	for _, n := range s.Nodes {
-		if n.OtherProtocol {
-			s.Summary = append(s.Summary, n.MissedSwitch()+" "+n.SwitchAdvice())
-		}
-	}
 
 	s.Summary = append(s.Summary, ms.cfg.Leases.Conflicts(ctx)...)
 	if words := ms.cfg.Repairer.Summary(); words != "" {

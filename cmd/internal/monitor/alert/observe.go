@@ -132,7 +132,7 @@ func grace(v overview.View, f api.Finding) time.Duration {
 	switch {
 	case problem.IsAny(f, problem.HostDown, problem.WitnessDown) && slices.ContainsFunc(v.Hosts, isDaemonOnly):
 		return restartGrace
-	case problem.MissedSwitch.Is(f): // it may be about to switch
+	case problem.IsAny(f, problem.Switching, problem.MissedSwitch): // the latter may be about to switch
 		return restartGrace
 	case problem.ReplicaStopped.Is(f):
 		return stopGrace

@@ -36,6 +36,16 @@ func findFaults(v View) []api.Finding {
 		return []api.Finding{doctor.StandingFinding(v.Status.Standing, v.Status.SelfName())}
 	}
 
+	if v.switching != "" { // daemons are restarting, and the records may have their old form, so only the machines can be judged
+		add(problem.Switching.New("", api.Finding{Cause: v.switching}))
+		for _, h := range v.Hosts {
+			if h.Up() {
+				hostFaults(v, h, add)
+			}
+		}
+		return out
+	}
+
 	findClones(v, add)
 	if f := v.Status.Fork; f != nil {
 		add(problem.Fork.New("", api.Finding{Hosts: f.Hosts, Cause: f.Cause, Advice: f.Advice}))
@@ -59,7 +69,10 @@ func findFaults(v View) []api.Finding {
 			hostFaults(v, h, add)
 		case h.OtherProtocol:
 			add(problem.MissedSwitch.New(h.Name, api.Finding{
-				Hosts: []string{h.Name}, Cause: h.MissedSwitch(), Advice: h.SwitchAdvice(), Cure: "minictl cluster upgrade " + h.Name,
+				Hosts:  []string{h.Name},
+				Cause:  h.Name + " has missed the switch to this release, and takes no part in the cluster. Its containers keep running.",
+				Advice: "If you cannot log in from here, install this version on it and run minictl daemon switch there.",
+				Cure:   "minictl cluster upgrade " + h.Name,
 			}))
 		case h.Witness():
 			add(problem.WitnessDown.New(h.Name, api.Finding{

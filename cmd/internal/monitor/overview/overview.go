@@ -173,6 +173,7 @@ type View struct {
 	Verdict  string                 // one line
 
 	measured    bool              // the services have their Load
+	switching   string            // see Config.Switching
 	checkOutput map[string]string // see removeCheckOutput
 }
 
@@ -244,6 +245,8 @@ type Config struct {
 	Starts func() map[string]time.Time
 	// Revision returns the revision of this host's copy of the cluster's state. It may be nil.
 	Revision func(ctx context.Context) store.Revision
+	// Switching describes this host's switch to another release while that is under way, and is otherwise "". It may be nil.
+	Switching func() string
 	// Found returns findings from other sources. It may be nil.
 	Found func(ctx context.Context) []api.Finding
 }
@@ -422,7 +425,7 @@ func (o *Overview) judge(ctx context.Context, r Request, found func(context.Cont
 
 // conclude gives a view its findings and its verdict. problems are those that the view itself does not show. o.mu must be held.
 func (o *Overview) conclude(v View, problems []api.Finding) View {
-	if v.Status.Standing != "" { // a copy can read nothing, and each failure would say so again
+	if v.Status.Standing != "" || v.switching != "" { // each failure would only say so again
 		problems = nil
 	}
 
@@ -438,6 +441,9 @@ func (o *Overview) conclude(v View, problems []api.Finding) View {
 // gather returns a view that is yet to be judged, and what went wrong in making it.
 func (o *Overview) gather(ctx context.Context, status api.ClusterStatus, r Request, due func(was Host) bool) (View, []api.Finding) {
 	v := View{Status: status, Hosts: o.ask(ctx, status, r, due)}
+	if o.cfg.Switching != nil {
+		v.switching = o.cfg.Switching()
+	}
 
 	var problems []api.Finding
 	var err error

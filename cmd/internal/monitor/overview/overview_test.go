@@ -24,14 +24,15 @@ import (
 
 // cluster answers as its fields say.
 type cluster struct {
-	status   api.ClusterStatus
-	services []servicestatus.Service
-	storages []*object.Storage
-	bindings []api.Binding
-	report   map[string]Report
-	found    []api.Finding
-	broken   error
-	stopped  string // the host that lacks only its daemon
+	status    api.ClusterStatus
+	services  []servicestatus.Service
+	storages  []*object.Storage
+	bindings  []api.Binding
+	report    map[string]Report
+	found     []api.Finding
+	broken    error
+	stopped   string // the host that lacks only its daemon
+	switching string
 }
 
 func (c *cluster) ClusterStatus(context.Context) (api.ClusterStatus, error) {
@@ -53,7 +54,7 @@ func (c *cluster) overview() *Overview {
 			return f, nil
 		}
 		return Report{}, errors.New("upgrade its minictl")
-	}, DaemonDown: func(id string) bool { return id == c.stopped }})
+	}, DaemonDown: func(id string) bool { return id == c.stopped }, Switching: func() string { return c.switching }})
 }
 
 // hosts makes a status with one host for each word: its name, and a "!" behind it if it is down.
@@ -130,7 +131,10 @@ func TestVerdict(t *testing.T) {
 			{cluster{status: late}, "A clock is wrong", lateCause},
 			{cluster{status: late, found: []api.Finding{{Severity: api.SeverityError, Code: "clock", Hosts: []string{"b", "a"}}}}, "A clock is wrong", lateCause},
 			{cluster{status: jumped}, "All is well: no containers running", []string{clockFinding(jumped.Clocks[0]).Cause}},
-			{cluster{status: old}, "1 host has missed the switch", []string{old.Nodes[1].MissedSwitch()}},
+			{cluster{status: old}, "1 host has missed the switch",
+				[]string{"b has missed the switch to this release, and takes no part in the cluster. Its containers keep running."}},
+			{cluster{status: old, switching: "It waits for b.", report: map[string]Report{"a": {Proxy: Proxy{Wanted: true}}}},
+				"Switching to a new release", []string{"It waits for b."}},
 			{cluster{status: mixed}, "All is well: 2 hosts up, no containers running", []string{"Hosts have different versions: 1 on a; 2 on b."}},
 			{cluster{broken: errors.New("disk on fire")}, "1 problem", []string{"Disk on fire."}},
 			{cluster{status: clone, broken: errors.New("this machine is a copy")}, "This machine takes no part in the cluster",

@@ -3,7 +3,6 @@ package survey
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"net"
 	"net/netip"
 	"slices"
@@ -15,6 +14,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/edge/supervisor"
 	"github.com/minictl/minictl/cmd/internal/edge/wire"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
+	"github.com/minictl/minictl/cmd/internal/pkg/plural"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/netdriver/firewall"
 )
@@ -157,6 +157,6 @@ func (t *tracer) checkProxies(all []doctor.Proxy) {
 	}
 
 	if wanted > 0 {
-		t.step("ports 80 and 443", fmt.Sprintf("%d of %d hosts answer", wanted, len(all)), findings)
+		t.step("ports 80 and 443", "served by "+plural.Count(wanted, "host"), findings)
 	}
 }
