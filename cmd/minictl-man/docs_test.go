@@ -183,7 +183,8 @@ func TestMakeTargetsInTheManual(t *testing.T) {
 	target := regexp.MustCompile("(?m)(?:^    |`|&& )make ([a-z0-9-]+)")
 	for path, text := range manual(t) {
 		for _, m := range target.FindAllStringSubmatch(text, -1) {
-			if !strings.Contains(makefile, "\n"+m[1]+":") {
+			pattern := m[1][:strings.LastIndex(m[1], "-")+1] + "%" // such as data-of-%
+			if !strings.Contains(makefile, "\n"+m[1]+":") && !strings.Contains(makefile, "\n"+pattern+":") {
 				t.Errorf("%s: the Makefile has no target %s", path, m[1])
 			}
 		}

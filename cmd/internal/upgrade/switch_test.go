@@ -459,10 +459,10 @@ func TestOneReleaseEverywhere(t *testing.T) {
 			for _, e := range script {
 				c.after(e.Pause)
 				h := c.hosts[e.Host]
-				switch {
-				case e.Action == "restart":
+				switch e.Action {
+				case "restart":
 					h.restart()
-				case e.Action == "cut at the commit":
+				case "cut at the commit":
 					c.set(func() { c.beforeCommit = func() { c.set(func() { h.isCut = true }) } })
 				default:
 					c.set(func() { h.isCut = e.Action == "cut" })
