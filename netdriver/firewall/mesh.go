@@ -65,6 +65,8 @@ type MeshPort struct {
 	Targets []Target
 	// Taken means that something else uses the port on this host, so it serves only connections from neighbours.
 	Taken bool
+	// PrivateOnly is as in Port.
+	PrivateOnly bool
 }
 
 // Target receives a share of a port's connections in proportion to its weight.
@@ -162,7 +164,7 @@ func (n Neighbour) equal(o Neighbour) bool {
 }
 
 func (s MeshPort) equal(o MeshPort) bool {
-	return s.Proto == o.Proto && s.Port == o.Port && s.Taken == o.Taken && slices.Equal(s.Targets, o.Targets)
+	return s.Proto == o.Proto && s.Port == o.Port && s.Taken == o.Taken && s.PrivateOnly == o.PrivateOnly && slices.Equal(s.Targets, o.Targets)
 }
 
 // meshRules are the rules that the mesh adds to the chains shared by all bridges.

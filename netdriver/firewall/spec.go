@@ -57,6 +57,8 @@ type Port struct {
 	HostPort uint16
 	Target   netip.AddrPort
 	Bridge   string // Target's bridge; the port is inactive until that bridge is set
+	// PrivateOnly closes HostPort, in both families, to other machines that have no private address.
+	PrivateOnly bool
 }
 
 // spec is the desired state of the table. It is immutable once written: the setters edit a clone.

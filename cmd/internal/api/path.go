@@ -5,6 +5,8 @@ import (
 	"math"
 	"net/netip"
 	"time"
+
+	"github.com/minictl/minictl/netdriver/private"
 )
 
 // NodeTunnel is a node's end of the WireGuard tunnels.
@@ -65,7 +67,5 @@ func (p Path) Delay() string {
 // Percent returns the loss in percent.
 func (p Path) Percent() int { return int(math.Round(100 * p.Loss)) }
 
-// Public reports whether an address is one of the internet's. Carriers' NAT and Tailscale share a range that is not (RFC 6598).
-func Public(a netip.Addr) bool {
-	return a.IsGlobalUnicast() && !a.IsPrivate() && !netip.MustParsePrefix("100.64.0.0/10").Contains(a.Unmap())
-}
+// Public reports whether an address is one of the internet's.
+func Public(a netip.Addr) bool { return a.IsGlobalUnicast() && !private.Contains(a) }
