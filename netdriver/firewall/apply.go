@@ -204,12 +204,16 @@ func (l *layout) clear(c *nftables.Conn, t *nftables.Table, recreate bool) (elem
 
 // present reports whether our table exists. On error it returns false, since writing again is harmless.
 func (k *kernel) present() bool {
+	return k.hasTable(&nftables.Table{Name: tableName, Family: nftables.TableFamilyINet})
+}
+
+func (k *kernel) hasTable(t *nftables.Table) bool {
 	c, err := k.dial()
 	if err != nil {
 		return false
 	}
-	t, err := c.ListTableOfFamily(tableName, nftables.TableFamilyINet)
-	return err == nil && t != nil
+	found, err := c.ListTableOfFamily(t.Name, t.Family)
+	return err == nil && found != nil
 }
 
 // queue adds the layout's sets, chains and rules to the transaction.

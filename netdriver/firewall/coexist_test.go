@@ -20,7 +20,7 @@ const firewalld = `table inet firewalld {
 		ct status dnat accept
 		iifname "lo" accept
 		ct state invalid drop
-		tcp dport 22 ct state new accept
+		tcp dport { 22, 8080 } ct state new accept
 		reject with icmpx admin-prohibited
 	}
 	chain filter_FORWARD {

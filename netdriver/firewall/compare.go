@@ -30,7 +30,7 @@ func normal(e expr.Any) expr.Any {
 		return &n
 	case *expr.Payload:
 		n := *e
-		n.DestRegister = register(n.DestRegister)
+		n.SourceRegister, n.DestRegister = register(n.SourceRegister), register(n.DestRegister)
 		return &n
 	case *expr.Cmp:
 		n := *e

@@ -16,11 +16,12 @@ const (
 	dropLoopback        dropReason = "loopback"         // from or to 127.0.0.0/8 on another interface
 	dropIsolation       dropReason = "isolation"        // into or out of a restricted network, or to another's gateway
 	dropUnpublished     dropReason = "unpublished"      // to a container port that is not published
+	dropPrivatePort     dropReason = "private_port"     // from a public address to a port that is PrivateOnly
 	dropInvalid         dropReason = "invalid_state"    // rejected by connection tracking
 )
 
 func dropReasons() []dropReason {
-	return []dropReason{dropNonMember, dropContainerTunnel, dropLoopback, dropIsolation, dropUnpublished, dropInvalid}
+	return []dropReason{dropNonMember, dropContainerTunnel, dropLoopback, dropIsolation, dropUnpublished, dropPrivatePort, dropInvalid}
 }
 
 // dropFor counts a packet and drops it.

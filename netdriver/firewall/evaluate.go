@@ -71,7 +71,7 @@ func evaluators(c *nftables.Conn, f nftables.TableFamily) ([]*evaluator, error) 
 
 	var out []*evaluator
 	for _, ch := range chains {
-		if f == nftables.TableFamilyINet && ch.Table.Name == tableName {
+		if ch.Table.Name == tableName {
 			continue
 		}
 		i := slices.IndexFunc(out, func(ev *evaluator) bool { return ev.table.Name == ch.Table.Name })

@@ -48,6 +48,10 @@ func jump(chain string) []expr.Any {
 	return []expr.Any{&expr.Verdict{Kind: expr.VerdictJump, Chain: chain}}
 }
 
+func goTo(chain string) []expr.Any {
+	return []expr.Any{&expr.Verdict{Kind: expr.VerdictGoto, Chain: chain}}
+}
+
 func accept() []expr.Any     { return verdict(expr.VerdictAccept) }
 func drop() []expr.Any       { return verdict(expr.VerdictDrop) }
 func masquerade() []expr.Any { return []expr.Any{&expr.Masq{}} }

@@ -3,7 +3,8 @@
 //
 // All rules live in one nftables table, `inet minictl`. The setters edit a spec (spec.go). The whole table is derived
 // from the spec (plan.go) and written in one transaction (apply.go), so packets never see a partial update and
-// rewriting repairs any outside change (repair.go).
+// rewriting repairs any outside change (repair.go). Two fixed tables, `ip minictl` and `ip6 minictl`, help to lead
+// visitors of published ports through the host's own firewall (visitors.go).
 //
 // Other programs' tables are only read, to report rules that drop our traffic (blocks.go, refusals.go). The
 // exceptions are docker's table (docker.go), and a firewall that the user has asked to open (open.go).
@@ -11,6 +12,7 @@ package firewall
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -33,6 +35,8 @@ type Firewall struct {
 	held    bool   // between Hold and Sync
 	written bool   // this process has written or adopted the table
 	ignored string // a difference that remains after rewriting; see Repair
+
+	reenters [2]bool // by family: the kernel is known to have the parts in reentry.go
 
 	wireGuard guard      // WireGuard's port and peers, which Blocks checks instead of VXLAN's if the port is set
 	web       []uint16   // the reverse proxy's TCP ports, which Blocks checks too
@@ -72,17 +76,18 @@ func (f *Firewall) Sync(ctx context.Context) error {
 		f.log.WarnContext(ctx, "the rules inside the tunnel stay as they were", "err", err)
 	}
 
-	if f.adopt() {
-		f.syncForeignChains(f.spec.bridges)
-		f.held, f.written = false, true
-		return ctx.Err()
+	if _, err := f.ensureReentry(f.spec); err != nil {
+		return err
 	}
 
-	if err := f.restore(ctx); err != nil {
+	if f.adopt() {
+		f.syncForeignChains(f.spec.bridges)
+		f.written = true
+	} else if err := f.restore(ctx); err != nil {
 		return fmt.Errorf("write firewall table: %w", err)
 	}
 	f.held = false
-	return nil
+	return errors.Join(ctx.Err(), f.removeUnusedReentry())
 }
 
 // adopt reports whether the kernel's table already matches the spec. The quota rules, which limit each source's share
@@ -190,6 +195,9 @@ func (f *Firewall) change(ctx context.Context, what string, edit func(*spec) err
 // in other programs' tables, which name the bridges. Callers hold mu.
 func (f *Firewall) write(ctx context.Context, sp spec) error {
 	if err := ctx.Err(); err != nil {
+		return err
+	}
+	if err := f.prepareReentry(sp); err != nil {
 		return err
 	}
 	if err := f.kernel.apply(plan(sp)); err != nil {

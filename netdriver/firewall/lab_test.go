@@ -62,6 +62,7 @@ func newLab(t testing.TB) *lab {
 	netdrivertest.NewNS(t)
 	l := &lab{t: t, dir: netdrivertest.Dir(t), fw: newFirewall(t), host: fmt.Sprintf("/proc/%d/task/%d/ns/net", os.Getpid(), syscall.Gettid())}
 	l.sysctl("net/ipv4/ip_forward", "1")
+	l.fw.ObeyHostFirewall(true)
 
 	// A host without br_netfilter; TestHairpinThroughBrNetfilter turns it on.
 	if err := nl.SetSysctl("net/bridge/bridge-nf-call-iptables", "0"); err != nil && !errdefs.IsNotFound(err) {

@@ -87,7 +87,9 @@ func TestOpenHostFirewall(t *testing.T) {
 			l.serve("host", "udp", ":7946")
 			l.serve("c1", "tcp", ":80")
 			l.serve("client", "tcp", ":80")
-			l.ok(l.fw.SetPorts(t.Context(), "c1", []Port{port("tcp", "", 8080, "172.18.0.2:80", "br-a")}))
+			l.ok(l.fw.SetPorts(t.Context(), "c1", []Port{
+				port("tcp", "", 8080, "172.18.0.2:80", "br-a"), port("tcp", "", 8081, "172.18.0.2:80", "br-a"),
+			}))
 
 			closed := func(to string) {
 				t.Helper()
@@ -101,14 +103,14 @@ func TestOpenHostFirewall(t *testing.T) {
 			l.repair()
 			closed("192.0.2.1:80") // nobody has asked
 
-			l.fw.OpenHostFirewall(testPorts)
+			l.fw.OpenHostFirewall(append(testPorts, HostPort{"tcp", 8080}))
 			l.repair()
 			l.expect(t, "host saw 192.0.2.9", func() string { return l.ask("client", "tcp", "192.0.2.1:22") })
 			l.expect(t, "host saw 192.0.2.9", func() string { return l.ask("client", "tcp", "192.0.2.1:80") })
 			l.expect(t, "host saw 192.0.2.9", func() string { return l.ask("client", "udp", "192.0.2.1:7946") })
 			l.expect(t, "c1 saw 192.0.2.9", func() string { return l.ask("client", "tcp", "192.0.2.1:8080") })
 			l.expect(t, "client saw 192.0.2.1", func() string { return l.ask("c1", "tcp", "192.0.2.9:80") })
-			for _, to := range []string{"192.0.2.1:81", "192.0.2.1:82", "172.18.0.2:80"} {
+			for _, to := range []string{"192.0.2.1:81", "192.0.2.1:82", "192.0.2.1:8081", "172.18.0.2:80"} {
 				closed(to)
 			}
 

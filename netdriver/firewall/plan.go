@@ -114,12 +114,14 @@ func (l *layout) planBridges(t *nftables.Table, sp spec, ifs interfaces) {
 
 	l.regular(t, "to_ports", append(portRules(nats), mesh.published...)...)
 	toPorts := rule(local(), jump("to_ports"))
+	admit := l.planVisitors(t, sp, ifs)
 
 	// A link-local client cannot be routed to a bridge. Its packets go to the socket that the daemon holds to reserve
 	// the port.
-	linkLocal := rule(nats[1].onLinkOnly(), []expr.Any{meta(expr.MetaKeyIIFNAME, reg1), notIn(ifs.bridges)}, accept())
+	linkLocal := rule(nats[1].onLinkOnly(), accept())
+	fromContainer := rule(iifIn(ifs.bridges), local(), goTo("to_ports"))
 	l.base(t, "publish", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, *nftables.ChainPriorityNATDest,
-		slices.Concat(quotaFromBridge, mesh.arriving, [][]expr.Any{linkLocal, toPorts})...)
+		slices.Concat(quotaFromBridge, mesh.arriving, [][]expr.Any{fromContainer, linkLocal, rule(local(), jump("from_visitor"))})...)
 
 	// ::1 cannot be translated: IPv6 has no route_localnet, so the kernel drops replies to ::1 from a bridge. Such
 	// packets go to that socket too.
@@ -133,9 +135,8 @@ func (l *layout) planBridges(t *nftables.Table, sp spec, ifs interfaces) {
 	// Accept replies first: the host may have connected from any of its addresses.
 	l.input(t, rule(established(), accept()), rule(iifIn(ifs.bridges), jump("from_bridge")))
 
-	// Run after IPVS (priorities 98 and 99), which balances connections of which it sees only one direction.
-	l.base(t, "guard_connections", nftables.ChainTypeFilter, nftables.ChainHookInput, *nftables.ChainPriorityNATSource+1,
-		strayRules()...)
+	// Run after all of the host's own rules. That is also after IPVS, which balances connections of which it sees only one direction.
+	l.base(t, "after_firewall", nftables.ChainTypeFilter, nftables.ChainHookInput, afterFirewallPriority, append(strayRules(), admit...)...)
 
 	l.base(t, "leave", nftables.ChainTypeNAT, nftables.ChainHookPostrouting, *nftables.ChainPriorityNATSource,
 		slices.Concat(mesh.leave, leaveRules(ifs, nats))...)

@@ -28,6 +28,10 @@ func (f *Firewall) Repair(ctx context.Context) (diff string, err error) {
 
 	f.syncForeignChains(f.spec.bridges) // our rules in docker's tables and in the host's own firewall
 
+	// A link may have appeared, too.
+	lackedReentry, reentryErr := f.ensureReentry(f.spec)
+	defer func() { err = errors.Join(err, reentryErr) }()
+
 	// Our own writes also trigger Repair. Avoid listing the table then, which takes longer than writing it.
 	if f.kernel.untouched() {
 		return "", nil
@@ -41,6 +45,9 @@ func (f *Firewall) Repair(ctx context.Context) (diff string, err error) {
 	}
 	if diff == "" {
 		f.ignored, f.kernel.verifiedGen, f.kernel.layout = "", gen, l
+	}
+	if diff == f.ignored && lackedReentry {
+		return "the table for published ports was gone", flushUntranslated(ctx, f.spec)
 	}
 	if diff == f.ignored { // no difference, or one that rewriting did not remove
 		return "", nil

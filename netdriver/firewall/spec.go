@@ -71,6 +71,7 @@ type spec struct {
 	quota   quota    // the limit on each source's share of the conntrack table
 
 	outsideBlocked bool // see SetOutsideBlocked
+	obeysHost      bool // see ObeyHostFirewall
 }
 
 // guard restricts the VXLAN port to members, the addresses of the cluster's hosts. Port 0 disables it.

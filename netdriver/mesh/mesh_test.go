@@ -97,6 +97,7 @@ func newLab(t *testing.T) *lab {
 		l.serve(filepath.Base(c), 8080)
 
 		fw := firewall.New(netdrivertest.Quiet())
+		fw.ObeyHostFirewall(true)
 		t.Cleanup(func() { _ = fw.Close() })
 		h.Do(t, func() error {
 			return fw.SetBridge(t.Context(), firewall.Bridge{Interface: "gw0", Subnets: inside, Masquerade: true,

@@ -197,6 +197,7 @@ func (d *daemon) buildHost(ctx context.Context, rt *ctrd.Runtime, fw *firewall.F
 	}
 
 	fw.BypassDockerUser(!d.cfg.Networks.DockerUserRules)
+	fw.ObeyHostFirewall(d.cfg.Networks.PortsObeyFirewall)
 
 	d.inUse = d.newInUse()
 	d.volumes = volumes.New(volumes.Config{

@@ -29,6 +29,7 @@ type Networks struct {
 	IPTables, IP6Tables, Forward bool
 	OpenFirewall                 []string // PORT/PROTOCOL
 	DockerUserRules              bool
+	PortsObeyFirewall            bool
 
 	Options    networkOptions // defaults of user-defined networks, by driver
 	DNS        []string
@@ -59,6 +60,8 @@ func (n *Networks) flags(f *pflag.FlagSet) {
 	f.StringArrayVar(&n.OpenFirewall, "open-firewall", nil,
 		"PORT/tcp or PORT/udp to keep open in the host's plain nftables or iptables rules, along with containers' traffic")
 	f.BoolVar(&n.DockerUserRules, "docker-user-rules", true, "apply the rules in Docker's chain DOCKER-USER to minictl's containers too")
+	f.BoolVar(&n.PortsObeyFirewall, "ports-obey-firewall", true,
+		"let other machines reach a published port only if the host's firewall allows it; false bypasses the firewall, as Docker does")
 
 	f.Bool("fast-path", false, "no effect: use minictl cluster update --fast-path")
 
