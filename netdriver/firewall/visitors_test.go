@@ -152,6 +152,7 @@ func TestFirstDatagramMayBeLarge(t *testing.T) {
 func TestVisitorsComeByAnyLink(t *testing.T) {
 	t.Parallel()
 	l := newVisitedLab(t)
+	_ = nl.SetSysctl("net/bridge/bridge-nf-call-iptables", "1") // if the kernel has br_netfilter
 	l.bridge("uplink", "198.51.100.1/24")
 	l.endpoint("neighbour", "uplink", "198.51.100.9/24", "198.51.100.1")
 	l.repair()

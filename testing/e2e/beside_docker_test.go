@@ -22,6 +22,38 @@ services:
 `
 }
 
+// TestPortsObeyTheFirewall closes and opens a container's port, and a service's on the host that only forwards it.
+func TestPortsObeyTheFirewall(t *testing.T) {
+	t.Parallel()
+	l := lab.New(t)
+	h1, h2 := pair(t, l)
+	visitor := l.Client("visitor")
+
+	const serve = "echo v1 > /index.html; exec httpd -f -h /"
+	h2.MustMinictl("run", "-d", "--init", "-p", "8081:80", "busybox", "sh", "-c", serve)
+	h1.MustMinictl("service", "create", "-q", "--name", "web", "--constraint", "node.hostname==host1", "-p", "8080:80", "busybox", "sh", "-c", serve)
+	wantPorts := func(isOpen bool) {
+		t.Helper()
+		awaitPort(t, l, visitor, h2, 8080, isOpen)
+		awaitPort(t, l, visitor, h2, 8081, isOpen)
+	}
+	wantPorts(true)
+
+	h2.MustRun("iptables", "-A", "INPUT", "-p", "tcp", "--dport", "8080:8081", "-j", "REJECT")
+	wantPorts(false)
+	awaitPort(t, l, visitor, h1, 8080, true)
+
+	// The kernel needs no daemon for that.
+	h2.StopDaemon()
+	h2.MustRun("iptables", "-I", "INPUT", "-s", visitor.Addr().String(), "-j", "ACCEPT")
+	wantPorts(true)
+	h2.MustRun("iptables", "-D", "INPUT", "1")
+	wantPorts(false)
+
+	h2.Daemon("--ports-obey-firewall=false")
+	wantPorts(true)
+}
+
 // TestDockerUserRules has Docker's chains on two hosts.
 func TestDockerUserRules(t *testing.T) {
 	tier.Release(t)

@@ -11,7 +11,7 @@ import (
 )
 
 // TestFirewalls adds servers that have ufw and firewalld, from a release's package. What node add opens must be enough for
-// the services that come later, since their user does not log in.
+// the traffic of the services that come later. Their published ports are closed until the firewall allows them.
 func TestFirewalls(t *testing.T) {
 	tier.Soak(t, "test-systems")
 	g := newGuide(t)
@@ -36,13 +36,32 @@ func TestFirewalls(t *testing.T) {
 			"busybox sh -c 'echo %[1]s >index.html && exec httpd -f'", s.name, 8080+i))
 	}
 
-	for i, s := range g.servers {
-		g.run(fmt.Sprintf("minictl service exec %s timeout 60 wget -qO- http://%s/", s.name, g.provider.rack.Addr()))
-		for _, through := range g.servers {
-			if got := g.run(fmt.Sprintf("curl -sS -m 60 http://%s:%d/", through.addr, 8080+i)); strings.TrimSpace(got) != s.name {
+	wantPorts := func(through server, isOpen bool) {
+		t.Helper()
+		patience := map[bool]int{true: 60, false: 5}[isOpen]
+		for i, s := range g.servers {
+			got, _ := g.try(fmt.Sprintf("curl -sS -m %d http://%s:%d/", patience, through.addr, 8080+i))
+			if (strings.TrimSpace(got) == s.name) != isOpen {
 				t.Errorf("the service on %s answers through %s: %q", s.name, through.name, got)
 			}
 		}
 	}
+	for _, s := range g.servers {
+		g.run(fmt.Sprintf("minictl service exec %s timeout 60 wget -qO- http://%s/", s.name, g.provider.rack.Addr()))
+		wantPorts(s, false)
+	}
+
+	g.ssh(manager, "ufw allow 8080:8081/tcp")
+	wantPorts(manager, true)
+	wantPorts(worker, false)
+	g.ssh(worker, "firewall-cmd --permanent --add-port=8080-8081/tcp && firewall-cmd --reload")
+	wantPorts(worker, true)
+
+	g.ssh(worker, "nft 'table inet own { chain in { type filter hook input priority 0; tcp dport 8080-8081 drop; }; }'")
+	wantPorts(worker, false)
+	g.ssh(worker, "nft delete table inet own")
+	g.ssh(manager, "ufw prepend deny from 203.0.113.0/24 to any port 8080:8081 proto tcp")
+	wantPorts(manager, false)
+	wantPorts(worker, true)
 	g.await("minictl doctor")
 }

@@ -25,7 +25,8 @@ func TestOldKernel(t *testing.T) {
 		{pkg: "netdriver/antispoof", tests: "."},
 		{pkg: "netdriver/nl", tests: "."},
 		{pkg: "netdriver/sandbox", tests: "."},
-		{pkg: "netdriver/firewall", tests: "TestListing|TestShareListing|TestTraffic|TestRepair|TestHairpinThrough|TestNoConnectionIsRefused|TestSCTP"},
+		{pkg: "netdriver/firewall", tests: "TestListing|TestShareListing|TestTraffic|TestRepair|TestHairpinThrough|TestNoConnectionIsRefused|TestSCTP|" +
+			"TestVisitorsObeyTheHostsFirewall/one|TestVisitorsComeByAnyLink|TestOtherRulesSee|TestFirstDatagram|TestReentry"},
 		{pkg: "netdriver/bridge", tests: "TestConformance/golden"},
 		{pkg: "netdriver/overlay", tests: "TestFastPathIsDetached|TestHiddenGateway|TestRoutesFit"},
 		{pkg: "netdriver/tcpabort", tests: "."},

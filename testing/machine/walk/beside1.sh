@@ -46,6 +46,16 @@ no_advice() { ! info_cures; }
 step 'type what doctor prints, until it finds nothing' soon cured
 step 'info names nothing' soon no_advice
 meet cured
+
+# Both firewalls close a published port until it is allowed.
+closed() { ! inwards "$1"; }
+allow() { if [ "$host" = 1 ]; then firewall-cmd --permanent "--add-port=$1/tcp" && firewall-cmd "--add-port=$1/tcp"; else ufw allow "$1/tcp"; fi; }
+step 'a port that nobody has allowed' minictl run -d --stop-timeout 0 --name shut -p 8082:80 httpd
+meet published
+step 'it is closed' closed 8082
+step "allow an overlay's port" allow 8080
+step "allow a bridge's port" allow 8081
+meet allowed
 reach
 
 # on_vlan ID DRIVER [OPTION...] runs the container vlanID on a network whose parent is that 802.1Q VLAN.
