@@ -27,6 +27,7 @@ import (
 
 // Firewall writes the rules for NAT, isolation and published ports. See netdriver/firewall.
 type Firewall interface {
+	EnableForwarding(ctx context.Context, ipv6 bool) error
 	SetBridge(ctx context.Context, b firewall.Bridge) error
 	RemoveBridge(ctx context.Context, iface string) error
 	SetPorts(ctx context.Context, owner string, ports []firewall.Port) error
@@ -213,6 +214,9 @@ func (d *Driver) ensure(ctx context.Context, c *nl.Conn, n netdriver.Network, o 
 		return nl.Link{}, err
 	}
 
+	if err := d.enableForwarding(ctx, n); err != nil {
+		return nl.Link{}, err
+	}
 	if !br.Up {
 		if err := c.SetUp(br.Index); err != nil {
 			return nl.Link{}, err

@@ -38,6 +38,10 @@ func newRecorder() *recorder {
 	return &recorder{bridges: make(map[string]firewall.Bridge), ports: make(map[string][]firewall.Port), targets: make(map[string][]portmap.Target)}
 }
 
+func (r *recorder) EnableForwarding(ctx context.Context, ipv6 bool) error {
+	return firewall.New(netdrivertest.Quiet()).EnableForwarding(ctx, ipv6) // without a record it writes no rules
+}
+
 func (r *recorder) SetBridge(_ context.Context, b firewall.Bridge) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

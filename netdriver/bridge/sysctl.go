@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,19 +12,25 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
-// Sysctls returns the host-wide sysctls that a Driver changes.
-func Sysctls() []string { return []string{nl.Forwarding, nl.Forwarding6} }
+func hasIPv6(n netdriver.Network) bool {
+	return slices.ContainsFunc(n.Subnets, func(s netdriver.Subnet) bool { return s.Prefix.Addr().Is6() })
+}
 
-// setSysctls enables forwarding. It also sets route_localnet, so that ports published on 127.0.0.1 can reach a
-// container. The firewall drops other loopback traffic from the bridge.
-func setSysctls(n netdriver.Network, name string, own bool) error {
-	if err := nl.SetSysctl(nl.Forwarding, "1"); err != nil {
+// enableForwarding turns on the host's IP forwarding for IPv4, and for IPv6 if the network has that.
+func (d *Driver) enableForwarding(ctx context.Context, n netdriver.Network) error {
+	if err := d.firewall.EnableForwarding(ctx, false); err != nil || !hasIPv6(n) {
 		return err
 	}
+	return d.firewall.EnableForwarding(ctx, true)
+}
+
+// setSysctls sets route_localnet, so that ports published on 127.0.0.1 can reach a container. The firewall drops other
+// loopback traffic from the bridge.
+func setSysctls(n netdriver.Network, name string, own bool) error {
 	if err := nl.SetSysctl("net/ipv4/conf/"+name+"/route_localnet", "1"); err != nil {
 		return err
 	}
-	if slices.ContainsFunc(n.Subnets, func(s netdriver.Subnet) bool { return s.Prefix.Addr().Is6() }) {
+	if hasIPv6(n) {
 		return setIPv6(name)
 	}
 
@@ -39,7 +46,7 @@ func setSysctls(n netdriver.Network, name string, own bool) error {
 	return err
 }
 
-// setIPv6 enables IPv6 on a bridge and IPv6 forwarding on the host. It disables duplicate address detection, which
+// setIPv6 enables IPv6 on a bridge. It disables duplicate address detection, which
 // would delay the gateway by a second, and ignores router advertisements, since the bridge is the router.
 func setIPv6(name string) error {
 	conf := "net/ipv6/conf/" + name
@@ -47,8 +54,5 @@ func setIPv6(name string) error {
 	if errdefs.IsNotFound(err) {
 		return fmt.Errorf("this kernel has no IPv6: %w", errdefs.ErrFailedPrecondition)
 	}
-	if err != nil {
-		return err
-	}
-	return nl.ForwardIPv6()
+	return err
 }

@@ -18,10 +18,13 @@ const (
 	dropUnpublished     dropReason = "unpublished"      // to a container port that is not published
 	dropPrivatePort     dropReason = "private_port"     // from a public address to a port that is PrivateOnly
 	dropInvalid         dropReason = "invalid_state"    // rejected by connection tracking
+	dropTransit         dropReason = "transit"          // from one other machine to another
 )
 
 func dropReasons() []dropReason {
-	return []dropReason{dropNonMember, dropContainerTunnel, dropLoopback, dropIsolation, dropUnpublished, dropPrivatePort, dropInvalid}
+	return []dropReason{
+		dropNonMember, dropContainerTunnel, dropLoopback, dropIsolation, dropUnpublished, dropPrivatePort, dropInvalid, dropTransit,
+	}
 }
 
 // dropFor counts a packet and drops it.

@@ -43,6 +43,8 @@ type Firewall struct {
 	openPorts []HostPort // the ports to open in the host's own firewall; see OpenHostFirewall
 
 	bypassesDockerUser bool
+	forwardingRecord   ForwardingRecord // nil: transit is never dropped
+	wroteWhileHeld     bool             // see EnableForwarding
 }
 
 // New returns a Firewall with an empty spec. It binds to the network namespace in which it is first used. Rules left by

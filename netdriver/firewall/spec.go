@@ -69,6 +69,7 @@ type spec struct {
 	barred  []Tunnel // VXLAN traffic that is dropped although a host of the cluster sends it
 	mesh    Mesh     // the ports that are published on every host
 	quota   quota    // the limit on each source's share of the conntrack table
+	transit transit  // what the host does not forward
 
 	outsideBlocked bool // see SetOutsideBlocked
 	obeysHost      bool // see ObeyHostFirewall
@@ -93,12 +94,14 @@ func (sp spec) clone() spec {
 	return next
 }
 
-func (sp spec) empty() bool { return len(sp.bridges) == 0 && sp.guard.port == 0 }
+func (sp spec) empty() bool {
+	return len(sp.bridges) == 0 && sp.guard.port == 0 && !sp.transit.isDropped()
+}
 
 func (sp spec) equal(o spec) bool {
 	return maps.EqualFunc(sp.bridges, o.bridges, Bridge.equal) &&
 		maps.EqualFunc(sp.ports, o.ports, slices.Equal[[]Port]) &&
-		slices.Equal(sp.barred, o.barred) && sp.outsideBlocked == o.outsideBlocked &&
+		slices.Equal(sp.barred, o.barred) && sp.outsideBlocked == o.outsideBlocked && sp.transit.equal(o.transit) &&
 		sp.guard.port == o.guard.port && slices.Equal(sp.guard.members, o.guard.members) && sp.mesh.equal(o.mesh) && sp.quota.equal(o.quota)
 }
 

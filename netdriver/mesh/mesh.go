@@ -31,6 +31,7 @@ import (
 
 // Firewall writes the packet rules.
 type Firewall interface {
+	EnableForwarding(ctx context.Context, ipv6 bool) error
 	SetMesh(ctx context.Context, m firewall.Mesh) error
 }
 
@@ -149,7 +150,7 @@ func (m *Mesh) apply(ctx context.Context, spec Spec, have *routing) (changed int
 	defer c.Close()
 
 	if have == nil {
-		if have, err = prepare(c, spec); err != nil {
+		if have, err = m.prepare(ctx, c, spec); err != nil {
 			return 0, err
 		}
 	}
@@ -199,7 +200,7 @@ func (m *Mesh) apply(ctx context.Context, spec Spec, have *routing) (changed int
 }
 
 // prepare sets the interface up for forwarding, and lists the routes and rules.
-func prepare(c *nl.Conn, spec Spec) (*routing, error) {
+func (m *Mesh) prepare(ctx context.Context, c *nl.Conn, spec Spec) (*routing, error) {
 	rules, err := c.Rules()
 	if err != nil {
 		return nil, err
@@ -215,7 +216,7 @@ func prepare(c *nl.Conn, spec Spec) (*routing, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := setSysctls(spec); err != nil {
+	if err := m.setSysctls(ctx, spec); err != nil {
 		return nil, err
 	}
 
@@ -226,13 +227,13 @@ func prepare(c *nl.Conn, spec Spec) (*routing, error) {
 
 // setSysctls enables forwarding, loose reverse path filtering for forwarded clients, and route_localnet for replies to
 // 127.0.0.1. The firewall drops other loopback traffic on the interface.
-func setSysctls(spec Spec) error {
+func (m *Mesh) setSysctls(ctx context.Context, spec Spec) error {
 	conf := "net/ipv4/conf/" + spec.Interface
-	err := errors.Join(nl.SetSysctl(conf+"/rp_filter", "2"), nl.SetSysctl(conf+"/route_localnet", "1"), nl.SetSysctl(nl.Forwarding, "1"))
+	err := errors.Join(nl.SetSysctl(conf+"/rp_filter", "2"), nl.SetSysctl(conf+"/route_localnet", "1"), m.firewall.EnableForwarding(ctx, false))
 	if err != nil || !slices.ContainsFunc(spec.Self.Addresses, isSix) {
 		return err
 	}
-	return nl.ForwardIPv6()
+	return m.firewall.EnableForwarding(ctx, true)
 }
 
 // Prune removes all mesh routing rules from the calling thread's namespace. The routes vanish with the interface.

@@ -32,6 +32,10 @@ func (noFirewall) SetBridge(context.Context, firewall.Bridge) error        { ret
 func (noFirewall) RemoveBridge(context.Context, string) error              { return nil }
 func (noFirewall) SetPorts(context.Context, string, []firewall.Port) error { return nil }
 
+func (noFirewall) EnableForwarding(ctx context.Context, ipv6 bool) error {
+	return firewall.New(netdrivertest.Quiet()).EnableForwarding(ctx, ipv6) // without a record it writes no rules
+}
+
 // gatewayLab is a host whose containers have hidden gateway endpoints, and another machine on its LAN.
 type gatewayLab struct {
 	host, outside *node

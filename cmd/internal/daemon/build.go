@@ -18,6 +18,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/config"
 	"github.com/minictl/minictl/cmd/internal/host/network/advertise"
 	"github.com/minictl/minictl/cmd/internal/host/network/networks"
+	"github.com/minictl/minictl/cmd/internal/host/network/sysctls"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
 	"github.com/minictl/minictl/cmd/internal/host/storage/images"
@@ -60,6 +61,7 @@ func (d *daemon) build(ctx context.Context) error {
 	}
 
 	fw := firewall.New(d.log)
+	fw.SetForwardingRecord(sysctlRecord(d.cfg))
 	fw.OpenHostFirewall(d.cfg.Networks.OpenPorts)
 	d.firewall = fw
 	d.onClose(func() error { fw.Close(); return nil })
@@ -159,6 +161,11 @@ func (d *daemon) openCluster(ctx context.Context) (err error) {
 		applyFailoverDelay(ctx, d.cluster)
 	}
 	return err
+}
+
+// sysctlRecord returns the record of the kernel settings that daemons have changed since boot.
+func sysctlRecord(cfg config.Config) sysctls.Record {
+	return sysctls.Record{ExecRoot: cfg.ExecRoot, ForwardsAll: cfg.Networks.ForwardNoDrop}
 }
 
 // sandboxDir holds the containers' network namespaces.

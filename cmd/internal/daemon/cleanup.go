@@ -120,7 +120,7 @@ func (c *cleaning) cleanKernel(ctx context.Context, cfg config.Config, log *slog
 		return err
 	}
 
-	if err := restoreSysctls(cfg.ExecRoot, len(others) == 0); err != nil {
+	if err := sysctlRecord(cfg).Restore(len(others) > 0); err != nil {
 		return err
 	}
 	if len(running) > 0 {

@@ -73,7 +73,7 @@ func Run(ctx context.Context, cfg config.Config, log *slog.Logger, reload func()
 	}
 	defer func() { err = endSwitch(ctx, d.upgrade, err) }()
 
-	if err := rememberSysctls(cfg.ExecRoot); err != nil {
+	if err := sysctlRecord(cfg).Begin(); err != nil {
 		return err
 	}
 

@@ -143,6 +143,9 @@ func (h *Host) load(ctx context.Context) error {
 	h.Directory.Load(ctx, h.log("directory"), h.cfg.LocalStore.Steady())
 	h.cfg.Resolver.Hold()
 	h.cfg.Firewall.Hold() // the old rules keep serving until every port is restored
+	if err := h.cfg.Firewall.UpdateTransit(ctx); err != nil {
+		return err
+	}
 	if _, err := h.Outside.Apply(ctx); err != nil {
 		return err
 	}

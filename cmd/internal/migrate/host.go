@@ -33,6 +33,7 @@ func hostMigrations() []hostMigration {
 		{"store multi-attach in CNI networks", addMultiAttach},
 		{"apply the rules in DOCKER-USER", announceDockerUser},
 		{"excuse no second server", announceSecondServers},
+		{"forward nothing between other machines", announceTransit},
 	}
 }
 

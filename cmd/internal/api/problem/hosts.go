@@ -67,6 +67,14 @@ var (
 		Cure:     "sysctl -w net.ipv4.ip_forward=1",
 	})
 
+	TransitDropped = declare(Hosts, Problem{
+		Code:     "transit-dropped",
+		Severity: api.SeverityNote,
+		Headline: "{host} has dropped packets between other machines",
+		Meaning:  "That was within ten minutes, and only minictl has turned its IP forwarding on.",
+		Remedy:   "On a router or a VPN gateway, set `ip-forward-no-drop`.",
+	})
+
 	Firewall = declare(Hosts, Problem{
 		Code:     "firewall",
 		Severity: api.SeverityError,

@@ -61,7 +61,6 @@ func dockerd() map[string]fixedSetting {
 		},
 		"firewall-backend":          {value: "nftables", reason: "packet rules are written with nftables"},
 		"init-path":                 {value: "", reason: "the init of containers is minictl's own"},
-		"ip-forward-no-drop":        {value: true, reason: "the host's policy for forwarded packets stays as it is"},
 		"live-restore":              {value: true, reason: "containers keep running while the daemon is down"},
 		"max-download-attempts":     {value: 5, reason: "an interrupted pull resumes when it is repeated"},
 		"min-api-version":           {value: "1.24", reason: "clients from API 1.24 on are answered"},

@@ -27,6 +27,7 @@ type Networks struct {
 	HostIP                       string // default host address of its published ports
 	Proxy                        bool   // proxy the ports that NAT cannot forward
 	IPTables, IP6Tables, Forward bool
+	ForwardNoDrop                bool
 	OpenFirewall                 []string // PORT/PROTOCOL
 	DockerUserRules              bool
 	PortsObeyFirewall            bool
@@ -57,6 +58,8 @@ func (n *Networks) flags(f *pflag.FlagSet) {
 	f.BoolVar(&n.IPTables, "iptables", true, "add firewall rules; cannot be switched off")
 	f.BoolVar(&n.IP6Tables, "ip6tables", true, "add IPv6 firewall rules; cannot be switched off")
 	f.BoolVar(&n.Forward, "ip-forward", true, "enable IP forwarding on the host; cannot be switched off")
+	f.BoolVar(&n.ForwardNoDrop, "ip-forward-no-drop", false,
+		"forward packets between other machines, as a router or VPN gateway does, even if only minictl has enabled IP forwarding")
 	f.StringArrayVar(&n.OpenFirewall, "open-firewall", nil,
 		"PORT/tcp or PORT/udp to keep open in the host's plain nftables or iptables rules, along with containers' traffic")
 	f.BoolVar(&n.DockerUserRules, "docker-user-rules", true, "apply the rules in Docker's chain DOCKER-USER to minictl's containers too")

@@ -207,6 +207,10 @@ func (h Host) findings(reportLeader bool) []api.Finding {
 		}))
 	}
 
+	if len(h.Transit) > 0 {
+		add(h.transitDropped())
+	}
+
 	for _, o := range h.Obstacles {
 		add(problem.Firewall.New(h.Name, api.Finding{Cause: sentence(o.Cause), Cure: o.Cure, Undo: undo(o.Cure)}))
 	}

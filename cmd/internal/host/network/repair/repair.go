@@ -180,6 +180,7 @@ const repairEvery = 30 * time.Second
 // repair compares rules, links and rows with the kernel's listing, and restores what differs.
 func (rp *Repairer) repair(ctx context.Context) {
 	rp.repairRules(ctx)
+	rp.repairFailed(ctx, "rules for forwarding", rp.cfg.Firewall.UpdateTransit(ctx))
 	rp.cfg.UnlessTearingDown(func() { rp.repairOverlays(ctx) }) // else the next round does it
 	rp.repairBridges(ctx)
 	rp.repairServices(ctx)

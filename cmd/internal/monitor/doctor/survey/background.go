@@ -240,9 +240,9 @@ func (l *tracker) snapshot() confirmed {
 func keyOf(f api.Finding) string { return f.Code + " " + f.On }
 
 // lasting returns the findings to track. It omits those that the daemon reports without probes, such as a host that is
-// down.
+// down, and the notes on packets that were stopped on purpose.
 func lasting(f doctor.Facts) []api.Finding {
 	return slices.DeleteFunc(doctor.Diagnose(f), func(x api.Finding) bool {
-		return problem.IsAny(x, problem.HostDown, problem.NoLeader, problem.PluginDown)
+		return problem.IsAny(x, problem.HostDown, problem.NoLeader, problem.PluginDown, problem.TransitDropped)
 	})
 }

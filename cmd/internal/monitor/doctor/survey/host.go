@@ -57,6 +57,14 @@ func (s *Survey) hostAmong(ctx context.Context, self cluster.Node, others []neti
 	}
 	h.Overlaps = s.overlaps(ctx, self.Routes)
 
+	dropped, err := s.rules.DroppedTransit()
+	if err != nil {
+		s.log.Debug("read the packet rules", "err", err)
+	}
+	for _, t := range dropped {
+		h.Transit = append(h.Transit, doctor.Transit(t))
+	}
+
 	blocks, err := s.rules.Blocks(ctx)
 	if err != nil {
 		s.log.Debug("read the packet rules", "err", err)

@@ -47,6 +47,7 @@ type Rules interface {
 	Refusals(ctx context.Context, others []netip.Addr, wanted []firewall.Wanted) ([]firewall.Refusal, error)
 	Blocks(ctx context.Context) ([]firewall.Block, error)
 	BridgedBlocks(ctx context.Context, addr netip.Addr) ([]firewall.Block, error)
+	DroppedTransit() ([]firewall.Transit, error)
 }
 
 // Survey runs this host's probes and answers those of other members.
