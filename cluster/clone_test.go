@@ -80,7 +80,7 @@ func TestCopyStaysOut(t *testing.T) {
 			bubble(t, func(t *testing.T) {
 				withTunnels(t)
 				a, b := rented(t, "a"), rented(t, "b")
-				must(t, a.Membership.Init(t.Context(), InitOptions{Advertise: a.addr, MTU: 1500, Encrypt: true}))
+				must(t, a.Membership.Init(t.Context(), InitOptions{Advertise: a.addr, MTU: 1500, Encrypt: new(true)}))
 				token := a.workerToken(t)
 				if of == "a learner" {
 					token = a.token(t)
@@ -195,7 +195,7 @@ func TestMachineIsReplaced(t *testing.T) {
 			bubble(t, func(t *testing.T) {
 				withTunnels(t)
 				a, b := rented(t, "a"), rented(t, "b")
-				must(t, a.Membership.Init(t.Context(), InitOptions{Advertise: a.addr, MTU: 1500, Encrypt: true}))
+				must(t, a.Membership.Init(t.Context(), InitOptions{Advertise: a.addr, MTU: 1500, Encrypt: new(true)}))
 				must(t, b.Membership.Join(t.Context(), b.options(a.workerToken(t), a)))
 				eventually(t, "b has a key", func() bool { return b.Encryption.Keys().Ready })
 

@@ -235,7 +235,7 @@ func encryptedCluster(t *testing.T, n int) []*host {
 	withTunnels(t)
 
 	all := []*host{newHost(t, "a")}
-	must(t, all[0].Membership.Init(t.Context(), InitOptions{Advertise: all[0].addr, Encrypt: true}))
+	must(t, all[0].Membership.Init(t.Context(), InitOptions{Advertise: all[0].addr, Encrypt: new(true)}))
 	for i := 1; i < n; i++ {
 		h := newHost(t, string(rune('a'+i)))
 		if h.join(t, all[0]); !h.Encryption.Keys().Encrypted {
@@ -409,7 +409,7 @@ func TestFailedInitLeavesNoEncryption(t *testing.T) {
 		a := newHost(t, "a")
 
 		slowFailure := func(context.Context) error { <-time.After(3 * time.Second); return errdefs.ErrUnavailable }
-		if err := a.Membership.Init(t.Context(), InitOptions{Advertise: a.addr, Encrypt: true, Prepare: slowFailure}); err == nil {
+		if err := a.Membership.Init(t.Context(), InitOptions{Advertise: a.addr, Encrypt: new(true), Prepare: slowFailure}); err == nil {
 			t.Fatal("init succeeds without a tunnel")
 		}
 

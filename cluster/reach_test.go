@@ -86,7 +86,7 @@ func rewriteSelf(t *testing.T, h *host, change func(*Node)) {
 func TestOneToOneNAT(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a, b := newNATHost(t, "a", 1).oneToOne(), newNATHost(t, "b", 2).oneToOne()
-		if err := a.Membership.Init(t.Context(), InitOptions{Advertise: a.public(), Bind: a.addr}); err != nil {
+		if err := a.Membership.Init(t.Context(), InitOptions{Advertise: a.public(), Bind: a.addr, Encrypt: new(false)}); err != nil {
 			t.Fatal(err)
 		}
 

@@ -213,7 +213,7 @@ func simPrivate() netip.AddrPort {
 // initOptions returns the host's addresses. It marks the host as encrypted if the cluster has to be.
 func (h *simHost) initOptions(c *Cluster, founding bool) InitOptions {
 	c.local.SetSelf(func(n *Node) { n.Tunnel.Encrypted = h.sim.size.dialOut })
-	return InitOptions{Advertise: h.advertised(), MTU: 1500, DialOut: h.dialsOut(), Encrypt: h.sim.size.encrypted && founding}
+	return InitOptions{Advertise: h.advertised(), MTU: 1500, DialOut: h.dialsOut(), Encrypt: new(h.sim.size.encrypted && founding)}
 }
 
 // use is what users and operators of the host do.

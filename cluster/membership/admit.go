@@ -95,7 +95,8 @@ func (a *Admitter) serveAdmit(ctx context.Context, request admitRequest) (AdmitR
 	}
 
 	// In an encrypted cluster the host's first record must say so, or the host would send containers' traffic in clear.
-	record.Tunnel, err = encryption.Admit(ctx, a.env.Store, a.env.Local.Known())
+	record.Tunnel.Encrypted = request.Rejoin != nil && request.Rejoin.Encrypted
+	record.Tunnel, err = encryption.Admit(ctx, a.env.Store, record, a.env.Local.Known())
 	if err != nil {
 		return AdmitReply{}, err
 	}

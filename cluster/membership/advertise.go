@@ -10,6 +10,7 @@ import (
 	"github.com/minictl/minictl/cluster/component/core"
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/data/statedir"
+	"github.com/minictl/minictl/cluster/feature/encryption"
 	"github.com/minictl/minictl/cluster/feature/reach"
 )
 
@@ -17,7 +18,7 @@ import (
 //
 // Advertise cannot check that the members reach the new addresses, since this host may be the only manager. Another
 // Advertise corrects a mistake.
-func (m *Membership) Advertise(_ context.Context, opts core.InitOptions) error {
+func (m *Membership) Advertise(ctx context.Context, opts core.InitOptions) error {
 	if err := m.env.Ops.Begin("advertise"); err != nil {
 		return err
 	}
@@ -35,6 +36,9 @@ func (m *Membership) Advertise(_ context.Context, opts core.InitOptions) error {
 		return err
 	}
 	if err := m.env.RequireRaft("advertise"); err != nil {
+		return err
+	}
+	if err := encryption.CheckMove(ctx, m.env.Store, newRecord, m.env.Local.Known()); err != nil {
 		return err
 	}
 

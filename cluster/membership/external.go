@@ -147,7 +147,7 @@ func (j *ExternalJoiner) join(ctx context.Context) error {
 	if err := j.env.LocalStore.CheckMayJoin(ctx); err != nil {
 		return err
 	}
-	record, err := j.loadOrCreateCluster(ctx)
+	record, err := j.loadOrCreateCluster(ctx, encryption.Initial(self, opts.Encrypt))
 	if err != nil {
 		return err
 	}
@@ -155,8 +155,12 @@ func (j *ExternalJoiner) join(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	pairs, _, err := j.env.Store.Range(ctx, keyspace.NodePrefix, store.ReadFromLeader)
+	if err != nil {
+		return err
+	}
 	// In an encrypted cluster this host's first record must say so, or it would send containers' traffic in clear.
-	self.Tunnel, err = encryption.Admit(ctx, j.env.Store, nil)
+	self.Tunnel, err = encryption.Admit(ctx, j.env.Store, self, node.DecodeAll(pairs, j.env.Log))
 	if err != nil {
 		return err
 	}
@@ -183,12 +187,13 @@ func (j *ExternalJoiner) join(ctx context.Context) error {
 
 	j.contactMembers(ctx)
 	j.env.Endpoints.NotifyMembers()
-	j.env.Log.Info("this host is a member of the cluster in the store", "store", j.env.Local.State().Store, "cluster", record.Cluster)
+	j.env.Log.Info("this host is a member of the cluster in the store", "store", j.env.Local.State().Store, "cluster", record.Cluster,
+		"encrypted", self.Tunnel.Encrypted)
 	return nil
 }
 
 // loadOrCreateCluster returns the cluster's identity. If the store has no cluster, it creates one first.
-func (j *ExternalJoiner) loadOrCreateCluster(ctx context.Context) (clusterRecord, error) {
+func (j *ExternalJoiner) loadOrCreateCluster(ctx context.Context, initial encryption.Settings) (clusterRecord, error) {
 	for {
 		pair, found, err := store.Get(ctx, j.env.Store, keyspace.Cluster, store.ReadFromLeader)
 		if err != nil {
@@ -199,14 +204,14 @@ func (j *ExternalJoiner) loadOrCreateCluster(ctx context.Context) (clusterRecord
 		}
 
 		// A conflict means that another host has created the cluster first. The next round reads that host's record.
-		if err := j.createCluster(ctx); err != nil && !errdefs.IsConflict(err) {
+		if err := j.createCluster(ctx, initial); err != nil && !errdefs.IsConflict(err) {
 			return clusterRecord{}, err
 		}
 	}
 }
 
-// createCluster writes a new cluster's identity, CA and gossip key, unless the store has a cluster already.
-func (j *ExternalJoiner) createCluster(ctx context.Context) error {
+// createCluster writes a new cluster's identity, CA, gossip key and encryption settings, unless the store has a cluster already.
+func (j *ExternalJoiner) createCluster(ctx context.Context, initial encryption.Settings) error {
 	state := j.env.Local.State()
 	ca, err := identity.NewAuthority(state.Cluster, j.env.Config.Now())
 	if err != nil {
@@ -217,6 +222,7 @@ func (j *ExternalJoiner) createCluster(ctx context.Context) error {
 	return store.PutJSON(ctx, j.env.Store, []store.Cond{ifAbsent}, map[string]any{
 		keyspace.Cluster:    storedClusterRecord{Options: clusterRecord{Cluster: state.Cluster, Epoch: state.Epoch}},
 		keyspace.CA:         ca,
+		keyspace.Encryption: initial,
 		keyspace.GossipKeys: [][]byte{trust.NewGossipKey()},
 	})
 }

@@ -67,10 +67,9 @@ func (m *Membership) bootstrap(ctx context.Context, self node.Node, opts core.In
 	gossipKey := trust.NewGossipKey()
 	state := m.env.Local.State()
 	state.Self = self
-	if opts.Encrypt {
-		encryption.FromStart(&state) // creates this host's WireGuard key, and marks state.Self as encrypted
-		self = state.Self
-	}
+	encryptionSettings := encryption.Initial(self, opts.Encrypt)
+	encryptionSettings.Start(&state) // may create this host's WireGuard key, and mark state.Self as encrypted
+	self = state.Self
 	state.Nodes = []node.Node{self}
 	state.Keys = [][]byte{gossipKey}
 	state.Clustered = true
@@ -96,6 +95,7 @@ func (m *Membership) bootstrap(ctx context.Context, self node.Node, opts core.In
 	}
 	err = store.PutJSON(ctx, m.env.Store, nil, map[string]any{
 		keyspace.CA:                       ca,
+		keyspace.Encryption:               encryptionSettings,
 		keyspace.GossipKeys:               [][]byte{gossipKey},
 		keyspace.TokenPrefix + token.ID(): trust.StoredToken{Secret: token.Secret, Expires: token.Expires},
 		node.Key(self.ID):                 self,

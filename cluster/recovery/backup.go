@@ -90,6 +90,9 @@ func (r *Recovery) prepareRestore(ctx context.Context, saved backup.Backup, opts
 		return backup.Backup{}, node.Node{}, err
 	}
 	migrated, err := saved.Migrated(ctx, r.env.Config.Migrate)
+	if err == nil {
+		migrated, self, err = migrated.WithEncryption(self, opts.Encrypt)
+	}
 	if err != nil {
 		return backup.Backup{}, node.Node{}, fmt.Errorf("restore cluster: %w", err)
 	}

@@ -26,3 +26,6 @@ func Contains(a netip.Addr) bool {
 	a = a.Unmap().WithZone("")
 	return slices.ContainsFunc(ranges, func(p netip.Prefix) bool { return p.Contains(a) })
 }
+
+// IsPublic reports whether an address is one of the internet's.
+func IsPublic(a netip.Addr) bool { return a.IsGlobalUnicast() && !Contains(a) }

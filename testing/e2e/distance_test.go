@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -36,9 +37,7 @@ func distantHosts(t *testing.T, l *lab.Lab) []*lab.Host {
 	}
 
 	create := []string{"cluster", "init", "--advertise-addr", "eth0"}
-	if *encrypted || *behindNAT {
-		create = append(create, "--encrypt")
-	}
+	create = append(create, "--encrypt="+strconv.FormatBool(*encrypted || *behindNAT))
 
 	line := joinLine(t, hosts[0].MustMinictl(create...))
 	hosts[1].MustMinictl(slices.Concat(line, []string{"--advertise-addr", hosts[1].PublicAddr().String()})...)

@@ -19,7 +19,7 @@ func TestCloudsWithNAT(t *testing.T) {
 		loadImages(t, h)
 	}
 
-	out := h1.MustMinictl("cluster", "init", "--advertise-addr", h1.PublicAddr().String())
+	out := h1.MustMinictl("cluster", "init", "--encrypt=false", "--advertise-addr", h1.PublicAddr().String())
 	wantMatch(t, "init", out, "No interface has the address "+h1.PublicAddr().String()+": this host listens on "+h1.Addr().String())
 	wantMatch(t, "join", h2.MustMinictl(joinLine(t, out)...), "advertises "+h2.PublicAddr().String())
 

@@ -36,7 +36,7 @@ func TestPathsAreVisible(t *testing.T) {
 		return found
 	}
 
-	join := joinLine(t, public.MustMinictl("cluster", "init"))
+	join := joinLine(t, public.MustMinictl("cluster", "init", "--encrypt=false"))
 	cloud.MustMinictl(append(join, "--advertise-addr", cloud.PublicAddr().String())...)
 	says(cloud, "doctor", 0, `^cloud - public  ok: packets of 1500 bytes, not encrypted, direct, [\d.]+ ms, \d+% loss\ncontainers +ok: .*\n\n`+
 		`Nothing is wrong\.\n\nNote: .* not encrypted, and cloud and public have `)

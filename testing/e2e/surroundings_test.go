@@ -44,7 +44,7 @@ func TestSurroundings(t *testing.T) {
 	}
 	const ingressLink = "ip -4 -br address show mc-ingress"
 
-	out, warnings, _ := public.Minictl("cluster", "init", "--default-addr-pool", "172.31.0.0/16")
+	out, warnings, _ := public.Minictl("cluster", "init", "--encrypt=false", "--default-addr-pool", "172.31.0.0/16")
 	wantMatch(t, "init", warnings, `^WARNING: .*not encrypted, and public has an address on the internet.*: minictl cluster update --encrypt\n$`)
 	public.MustMinictl("service", "create", "-q", "--name", "far", "--constraint", "node.hostname==public", "-p", "8080:80", "httpd")
 

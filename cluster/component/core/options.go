@@ -20,7 +20,10 @@ type InitOptions struct {
 	DataPath     netip.Addr     // where they send containers' traffic; default: the address of Advertise
 	DataPathPort uint16         // default: the constant DataPathPort
 	MTU          int            // of the data path
-	Encrypt      bool           // encrypt containers' traffic; for Init only
+
+	// Encrypt is the operator's choice for containers' traffic, in a cluster that is created or restored. False allows plain text on
+	// public addresses.
+	Encrypt *bool
 
 	// Bind and DataPathBind are the local addresses to listen on, if they differ from the advertised ones, as behind NAT.
 	Bind         netip.AddrPort

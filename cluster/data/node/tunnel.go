@@ -3,6 +3,8 @@ package node
 import (
 	"crypto/sha256"
 	"net/netip"
+
+	"github.com/minictl/minictl/netdriver/private"
 )
 
 // Tunnel is a host's end of the WireGuard tunnels. It is zero until the cluster begins to encrypt.
@@ -25,6 +27,9 @@ type TunnelKey struct {
 	Proof      []byte `json:"proof,omitempty"`      // a signature of the host's ID, made with the private half
 	Generation uint64 `json:"generation,omitempty"` // the number of the key rotation that the key was made for
 }
+
+// HasPublicDataPath reports whether the host exchanges containers' packets at an address of the internet.
+func (n Node) HasPublicDataPath() bool { return !n.Witness && private.IsPublic(n.DataPath) }
 
 // TunnelAddr returns where other hosts send WireGuard's packets. The port is the control port plus one.
 func (n Node) TunnelAddr() netip.AddrPort { return netip.AddrPortFrom(n.DataPath, n.Addr.Port()+1) }

@@ -56,6 +56,8 @@ type State struct {
 
 	TunnelKey []byte `json:"tunnelKey,omitempty"` // the private half of the WireGuard key in Self.Tunnel
 	PathMTU   int    `json:"pathMTU,omitempty"`   // a copy of encryption.Settings.MTU
+
+	PrivateOnly bool `json:"privateOnly,omitempty"` // encryption.Settings.Plain is PlainPrivate
 }
 
 func freshState() State {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/keyspace"
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/data/statedir"
+	"github.com/minictl/minictl/cluster/feature/encryption"
 	"github.com/minictl/minictl/cluster/feature/takeover"
 	"github.com/minictl/minictl/cluster/store"
 )
@@ -58,6 +60,31 @@ func (b Backup) Nodes(self node.Node) []node.Node {
 		}
 	}
 	return out
+}
+
+// WithEncryption returns the backup and its manager's new record after the operator's choice of encryption, which may be nil.
+func (b Backup) WithEncryption(self node.Node, encrypt *bool) (Backup, node.Node, error) {
+	var saved encryption.Settings
+	if value := b.value(keyspace.Encryption); value != nil {
+		if err := json.Unmarshal(value, &saved); err != nil {
+			return b, self, fmt.Errorf("read the settings of encryption: %w", err)
+		}
+	}
+	nodes := map[node.ID]node.Node{}
+	for _, n := range b.Nodes(b.Self) {
+		nodes[n.ID] = n
+	}
+
+	settings, err := saved.Restored(self, nodes, encrypt)
+	if err != nil || settings == saved {
+		return b, self, err
+	}
+
+	value, err := json.Marshal(settings)
+	b.Pairs = slices.DeleteFunc(slices.Clone(b.Pairs), func(p pair) bool { return p.Key == keyspace.Encryption })
+	b.Pairs = append(b.Pairs, pair{keyspace.Encryption, value})
+	self.Tunnel.Encrypted = settings.Phase == encryption.On
+	return b, self, err
 }
 
 // SaveIdentity writes the backed-up host's key and a new certificate to dir.

@@ -132,11 +132,12 @@ func (k *Reconciler) followKey(ctx context.Context, tunnel Tunnel, set Settings)
 	return nil
 }
 
-// followPhase saves the phase and the MTU of the settings in this host's state, and applies them to the tunnel.
+// followPhase saves the phase, the MTU and the rule for plain text in this host's state, and applies them to the tunnel.
 func (k *Reconciler) followPhase(ctx context.Context, tunnel Tunnel, set Settings) error {
 	userspace := tunnel != nil && tunnel.Report().Userspace
 	follow := func(st *statedir.State) {
 		st.PathMTU, st.Self.Tunnel.Encrypted, st.Self.Tunnel.Userspace = set.MTU, set.Phase == On, userspace
+		st.PrivateOnly = set.Plain == PlainPrivate
 		if set.Phase == Off {
 			st.TunnelKey, st.Self.Tunnel = nil, node.Tunnel{}
 		}
@@ -145,7 +146,7 @@ func (k *Reconciler) followPhase(ctx context.Context, tunnel Tunnel, set Setting
 	was := k.cfg.Host.State()
 	now := was
 	follow(&now)
-	if now.PathMTU == was.PathMTU && reflect.DeepEqual(now.Self.Tunnel, was.Self.Tunnel) {
+	if now.PathMTU == was.PathMTU && now.PrivateOnly == was.PrivateOnly && reflect.DeepEqual(now.Self.Tunnel, was.Self.Tunnel) {
 		return nil
 	}
 

@@ -54,7 +54,7 @@ func TestAnnouncedKeyThatIsNeverRecorded(t *testing.T) {
 				state: statedir.State{Clustered: true, Standing: machine.Host, Epoch: "old", Self: node.Node{ID: "self"}},
 				peer:  node.Node{ID: "peer", Tunnel: node.Tunnel{TunnelKey: recorded, Encrypted: true}},
 			}
-			FromStart(&host.state)
+			Settings{Phase: On}.Start(&host.state)
 
 			content := map[string]any{node.Key("self"): host.state.Self}
 			if c.settings != nil {

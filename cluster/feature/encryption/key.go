@@ -56,9 +56,3 @@ func publicKey(owner node.ID, k node.TunnelKey) (key Key, ok bool) {
 
 // hasKey reports whether st holds a private key. A backup has only the public half.
 func hasKey(st statedir.State) bool { return len(st.TunnelKey) == ed25519.SeedSize }
-
-// FromStart makes a new cluster encrypt from the beginning. It puts a key into st, the state of the first host.
-func FromStart(st *statedir.State) {
-	st.TunnelKey, st.Self.Tunnel.TunnelKey = newKey(st.Self.ID, 0)
-	st.Self.Tunnel.Encrypted = true
-}

@@ -97,6 +97,10 @@ type Keys struct {
 	Private   Key
 	Public    map[node.ID]Key // of the other members that have one
 	MTU       int             // see Settings
+
+	// PrivateOnly closes the plain path to and from public addresses. Commands refuse such an address, but a host also gets one from
+	// DHCP or its daemon's settings, or brings it along from another partition.
+	PrivateOnly bool
 }
 
 // Keys returns the tunnel's configuration. It needs neither the store nor other members, so a host encrypts from boot.
@@ -111,6 +115,7 @@ func (k *Reconciler) Keys() Keys {
 	k.mu.Unlock()
 
 	keys := Keys{Encrypted: st.Self.Tunnel.Encrypted || switched, Withheld: st.Standing != machine.Host, MTU: st.PathMTU}
+	keys.PrivateOnly = st.PrivateOnly && !keys.Encrypted
 	if keys.Ready = hasKey(st) && !keys.Withheld; !keys.Ready {
 		return keys
 	}

@@ -27,11 +27,13 @@ type Settings struct {
 	Phase      Phase  `json:"phase,omitempty"`
 	Generation uint64 `json:"generation,omitempty"` // raised by each key rotation; hosts replace older keys
 	MTU        int    `json:"mtu,omitempty"`        // of the paths between hosts, in bytes; 0: that of their interfaces
+
+	Plain PlainText `json:"plain,omitempty"` // means nothing in the phase On
 }
 
 // Change is what an operator asks for. Fields that are nil or false change nothing.
 type Change struct {
-	Encrypt    *bool
+	Encrypt    *bool // false calls a switch off, and allows plain text on public addresses
 	RotateKeys bool
 	MTU        *int
 }
@@ -66,7 +68,7 @@ func (set Settings) with(c Change, nodes map[node.ID]node.Node) (Settings, error
 	case !*c.Encrypt && set.Phase == On:
 		return set, errdefs.ErrFailedPrecondition.WithMessage("encryption cannot be turned off: a host encrypts until it leaves the cluster")
 	case !*c.Encrypt:
-		set.Phase = Off
+		set.Phase, set.Plain = Off, PlainAnywhere
 	case set.Phase == Off:
 		set.Phase = Preparing
 	}
@@ -149,14 +151,15 @@ func NumberTaken(id node.ID, nodes map[node.ID]node.Node) bool {
 	return taken
 }
 
-// Admit returns the Tunnel of a joining host's first record, so that it never sends in clear.
-func Admit(ctx context.Context, s store.Store, nodes map[node.ID]node.Node) (node.Tunnel, error) {
+// Admit returns the Tunnel of a joining host's first record, so that it never sends in clear in an encrypted cluster. Any other
+// cluster refuses a host that would bring plain text to a public address.
+func Admit(ctx context.Context, s store.Store, joining node.Node, nodes map[node.ID]node.Node) (node.Tunnel, error) {
 	set, _, _, err := read(ctx, s, true)
 	if err != nil {
 		return node.Tunnel{}, err
 	}
 
-	return node.Tunnel{Encrypted: set.given(nodes).Phase == On}, nil
+	return node.Tunnel{Encrypted: set.given(nodes).Phase == On}, set.checkPlain(joining, nodes)
 }
 
 // Begun reports whether the cluster encrypts or prepares to, so that a host which encrypts already will reach the others.

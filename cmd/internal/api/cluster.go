@@ -21,13 +21,14 @@ type ClusterInitRequest struct {
 
 	Settings swarm.Spec `json:"Settings,omitzero"`
 
-	Encrypt     bool `json:"Encrypt,omitempty"`
-	DataPathMTU int  `json:"DataPathMTU,omitempty"` // see ClusterUpdateRequest
+	// Encrypt defaults to whether the data path's address is public. False allows plain text on public addresses, also later.
+	Encrypt     *bool `json:"Encrypt,omitempty"`
+	DataPathMTU int   `json:"DataPathMTU,omitempty"` // see ClusterUpdateRequest
 }
 
 // ClusterUpdateRequest is the body of POST /cluster/update. Fields that are left out change nothing.
 type ClusterUpdateRequest struct {
-	Encrypt    *bool `json:"Encrypt,omitempty"` // false calls off a switch that is still being prepared
+	Encrypt    *bool `json:"Encrypt,omitempty"` // false calls off an unfinished switch, and allows plain text on public addresses
 	RotateKeys bool  `json:"RotateKeys,omitempty"`
 	// DataPathMTU is the largest IP packet that passes between the hosts, in bytes. 0 means their interfaces' MTU.
 	DataPathMTU *int `json:"DataPathMTU,omitempty"`
@@ -54,7 +55,7 @@ type ClusterInitResponse struct {
 	NodeName    string       `json:"NodeName"`
 	Token       ClusterToken `json:"Token"`
 	JoinCommand string       `json:"JoinCommand"`      // complete, to be pasted on another host
-	Notice      string       `json:"Notice,omitempty"` // a sentence about addresses behind NAT
+	Notice      string       `json:"Notice,omitempty"` // about addresses behind NAT, and about encryption that nobody has asked for
 	Warnings    []string     `json:"Warnings,omitempty"`
 }
 
@@ -105,6 +106,8 @@ type ClusterStatus struct {
 	StoreError string `json:"StoreError,omitempty"`
 	// Encryption is "on" once every host encrypts, "preparing" until then, and empty if nobody has asked for it.
 	Encryption string `json:"Encryption,omitempty"`
+	// PrivateOnly means that the cluster is not encrypted, and carries no containers' traffic to or from public addresses.
+	PrivateOnly bool `json:"PrivateOnly,omitempty"`
 	// LastContact is when this host last heard from another host as leader. It is zero if that has not happened since
 	// the daemon started.
 	LastContact time.Time           `json:"LastContact,omitzero"`
@@ -255,6 +258,7 @@ type ClusterRestoreRequest struct {
 	AdvertiseAddr string
 	ListenAddr    string
 	DataPathAddr  string
+	Encrypt       *bool // for the backup of an unencrypted cluster; see ClusterUpdateRequest
 }
 
 // ClusterRestoreResponse describes the identity that the host has assumed.

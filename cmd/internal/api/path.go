@@ -68,4 +68,4 @@ func (p Path) Delay() string {
 func (p Path) Percent() int { return int(math.Round(100 * p.Loss)) }
 
 // Public reports whether an address is one of the internet's.
-func Public(a netip.Addr) bool { return a.IsGlobalUnicast() && !private.Contains(a) }
+func Public(a netip.Addr) bool { return private.IsPublic(a) }

@@ -16,7 +16,11 @@ func clusterStore(cfg config.Config) *cluster.External {
 		Name: cfg.Store.String(),
 		Dial: func() (external.Remote, error) { return cfg.Store.Dial() },
 		Advertise: func() (cluster.InitOptions, error) {
-			return advertise.ForStore(cfg.ClusterAdvertise, cfg.Store.Hosts[0])
+			options, err := advertise.ForStore(cfg.ClusterAdvertise, cfg.Store.Hosts[0])
+			if cfg.ClusterPlainText {
+				options.Encrypt = new(false)
+			}
+			return options, err
 		},
 	}
 }

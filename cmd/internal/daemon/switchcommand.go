@@ -29,6 +29,7 @@ type switchCommand struct {
 
 	order               upgrade.Order
 	at                  string
+	encrypt             bool
 	yes, dryRun, cancel bool
 }
 
@@ -65,6 +66,7 @@ A host that has missed its cluster's switch needs the command only on itself.`,
 	shared.StringVar(&s.at, "at", "", "when to restart the daemon: a `time` such as 14:30 or 2027-03-01T14:30:00Z, or a delay such as 5m")
 	shared.DurationVar(&s.order.Timeout, "timeout", 5*time.Minute, "time to wait for a healthy cluster before going back")
 	shared.StringSliceVar(&s.order.Without, "without", nil, "do not wait for this `host`, whose daemon is down")
+	shared.BoolVar(&s.encrypt, "encrypt", true, "encrypt a cluster that has public addresses; false, on every manager, allows plain text there")
 	cmd.Flags().BoolVarP(&s.yes, "yes", "y", false, "do not ask")
 	cmd.Flags().BoolVar(&s.dryRun, "dry-run", false, "try the migrations and print the plan, and change nothing")
 	cmd.Flags().BoolVar(&s.cancel, "cancel", false, "take back a switch whose time has not come")
@@ -88,6 +90,7 @@ func (s *switchCommand) withConfig(step func(context.Context, *console.Console, 
 		if err := refuseClientFlags(cmd.Root().Flags()); err != nil {
 			return err
 		}
+		s.order.AllowPlainText = !s.encrypt
 		s.order.At = time.Now()
 		if cmd.Flags().Changed("at") {
 			if s.order.At, err = parseMoment(s.at, s.order.At); err != nil {
@@ -181,7 +184,7 @@ func (s *switchCommand) run(ctx context.Context, c *console.Console, _ []string)
 	if err := host.CheckWithout(s.order.Without); err != nil {
 		return err
 	}
-	trial, err := host.Try(ctx, s.cfg)
+	trial, err := host.Try(ctx, s.cfg, s.order)
 	if err != nil {
 		return err
 	}
@@ -286,7 +289,7 @@ func (s *switchCommand) awaitOutcome(ctx context.Context, c *console.Console) er
 }
 
 func (s *switchCommand) printTrial(ctx context.Context, c *console.Console, _ []string) error {
-	trial, err := installation(s.cfg).Try(ctx, s.cfg)
+	trial, err := installation(s.cfg).Try(ctx, s.cfg, s.order)
 	if err != nil {
 		return err
 	}

@@ -140,10 +140,7 @@ type (
 	}
 
 	// Encryption is cluster/encryption.
-	Encryption interface {
-		datapath.Keys
-		members.Encryption
-	}
+	Encryption = members.Encryption
 
 	// Runtime is containerd.
 	Runtime interface {

@@ -25,6 +25,8 @@ type Cluster struct {
 	Sealer Sealer
 	// Notify gets a sentence for each change that users will notice. It names the objects, and is a line of the upgrade's plan.
 	Notify func(change string)
+
+	AllowPlainText bool // the upgrade was ordered with --encrypt=false
 }
 
 type storeMigration struct {
@@ -52,6 +54,7 @@ func storeMigrations() []storeMigration {
 		{"platforms of previous specs", recordPreviousPlatforms},
 		{"codes of waiting tasks", addWaitCodes},
 		{"make trusted workers managers", recordManagers},
+		{"no plain text on public addresses", encryptPublicClusters},
 	}
 }
 
@@ -96,6 +99,11 @@ func Store(ctx context.Context, c Cluster) error {
 
 // Pairs returns records from outside the store, such as a backup's, in today's form. The result includes keyspace.Format.
 func Pairs(ctx context.Context, pairs []store.Pair, sealer Sealer, notify func(change string)) ([]store.Pair, error) {
+	return Cluster{Sealer: sealer, Notify: notify}.Pairs(ctx, pairs)
+}
+
+// Pairs is the function Pairs with the user's choices for an upgrade. It does not use c.Store.
+func (c Cluster) Pairs(ctx context.Context, pairs []store.Pair) ([]store.Pair, error) {
 	scratch := memstore.New()
 	defer scratch.Close()
 
@@ -104,7 +112,8 @@ func Pairs(ctx context.Context, pairs []store.Pair, sealer Sealer, notify func(c
 			return nil, err
 		}
 	}
-	if err := Store(ctx, Cluster{Store: scratch, Sealer: sealer, Notify: notify}); err != nil {
+	c.Store = scratch
+	if err := Store(ctx, c); err != nil {
 		return nil, err
 	}
 

@@ -40,6 +40,8 @@ type Order struct {
 	Without []string      `json:"without,omitempty"` // the names of the hosts that are not waited for
 	Unit    string        `json:"unit,omitempty"`    // systemd's, which is restarted at the time; empty if the user starts the daemon
 
+	AllowPlainText bool `json:"allowPlainText,omitempty"` // see migrate.Cluster; the leader's order decides
+
 	Protocol int `json:"protocol"` // of the program that the order is for
 	Starts   int `json:"starts"`   // how often its daemon has been started
 }

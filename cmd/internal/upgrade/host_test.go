@@ -110,7 +110,7 @@ func TestClientIsToldOfAPlannedSwitch(t *testing.T) {
 func TestNewHostNeedsNoSwitch(t *testing.T) {
 	h := Host{DataRoot: t.TempDir(), Version: "2.0.0"}
 	wantStart(t, h, nil)
-	if trial, err := h.Try(t.Context(), config.Config{}); err != nil || trial.Needed || trial.Protocol != node.Protocol {
+	if trial, err := h.Try(t.Context(), config.Config{}, Order{}); err != nil || trial.Needed || trial.Protocol != node.Protocol {
 		t.Errorf("trial: %+v, %v", trial, err)
 	}
 }
@@ -214,7 +214,7 @@ func TestProgramRunsWithoutTheRightToExecute(t *testing.T) {
 
 func TestTrialLeavesNothing(t *testing.T) {
 	h := oldHost(t)
-	trial, err := h.Try(t.Context(), config.Config{})
+	trial, err := h.Try(t.Context(), config.Config{}, Order{})
 	if err != nil || !trial.Needed || len(trial.HostChanges) != 1 || !strings.Contains(trial.HostChanges[0], "cannot go back") {
 		t.Errorf("trial: %+v, %v", trial, err)
 	}
@@ -223,7 +223,7 @@ func TestTrialLeavesNothing(t *testing.T) {
 	}
 
 	writeFile(t, h.stateFile(), "damaged")
-	if _, err := h.Try(t.Context(), config.Config{}); err == nil {
+	if _, err := h.Try(t.Context(), config.Config{}, Order{}); err == nil {
 		t.Error("the trial passes with a damaged state.db")
 	}
 }

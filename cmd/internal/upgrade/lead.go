@@ -91,7 +91,8 @@ func (s *Switch) Lead(ctx context.Context, c Cluster) error {
 		case <-ctx.Done():
 			return nil
 		}
-		if err := migrate.Store(ctx, migrate.Cluster{Store: c.Store, Sealer: c.Sealer, Notify: s.logChange}); err != nil {
+		migrated := migrate.Cluster{Store: c.Store, Sealer: c.Sealer, Notify: s.logChange, AllowPlainText: s.order != nil && s.order.AllowPlainText}
+		if err := migrate.Store(ctx, migrated); err != nil {
 			return err
 		}
 	}

@@ -22,7 +22,7 @@ import (
 const changeWithoutWayBack = "It cannot go back if the switch fails, because the daemon of minictl %s is no longer in %s."
 
 // Try runs this program's migrations on a copy of the host's data, and reports what they change. The host's daemon may be running.
-func (h Host) Try(ctx context.Context, cfg config.Config) (trial api.SwitchTrial, err error) {
+func (h Host) Try(ctx context.Context, cfg config.Config, order Order) (trial api.SwitchTrial, err error) {
 	trial.Protocol = node.Protocol
 	if status, err := h.Status(); err != nil || status.State == api.SwitchDone {
 		return trial, err
@@ -55,7 +55,7 @@ func (h Host) Try(ctx context.Context, cfg config.Config) (trial api.SwitchTrial
 	if err := copied.tryFiles(ctx, cfg, data.Migrations, &trial); err != nil {
 		return trial, fmt.Errorf("try the migrations on a copy: %w", err)
 	}
-	if err := copied.tryStore(ctx, &trial); err != nil {
+	if err := copied.tryStore(ctx, order, &trial); err != nil {
 		return trial, fmt.Errorf("try the migrations on a copy: %w", err)
 	}
 	return trial, nil
@@ -72,14 +72,14 @@ func (h Host) tryFiles(ctx context.Context, cfg config.Config, done int, trial *
 	return errors.Join(err, db.Close())
 }
 
-func (h Host) tryStore(ctx context.Context, trial *api.SwitchTrial) error {
+func (h Host) tryStore(ctx context.Context, order Order, trial *api.SwitchTrial) error {
 	copied, err := cluster.ReadCopy(h.clusterDir())
 	if err != nil || copied.IsWorker {
 		return err
 	}
 
 	notify := func(change string) { trial.ClusterChanges = append(trial.ClusterChanges, change) }
-	_, err = migrate.Pairs(ctx, copied.Pairs, copied.Sealer, notify)
+	_, err = migrate.Cluster{Sealer: copied.Sealer, Notify: notify, AllowPlainText: order.AllowPlainText}.Pairs(ctx, copied.Pairs)
 	return err
 }
 

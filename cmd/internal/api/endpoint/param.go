@@ -77,6 +77,25 @@ func boolParam(name string, value *bool) api.Param {
 	}
 }
 
+// optionalBoolParam is a boolean for which false means more than leaving it out.
+func optionalBoolParam(name string, value **bool) api.Param {
+	return api.Param{
+		Name: name,
+		Encode: func() []string {
+			if *value == nil {
+				return nil
+			}
+			return []string{strconv.FormatBool(**value)}
+		},
+		Decode: func(values []string) error {
+			if text := firstValue(values); text != "" {
+				*value = new(input.IsTrue(text))
+			}
+			return nil
+		},
+	}
+}
+
 // flagParam is a boolean that the client sends as 1, or leaves out.
 func flagParam(name string, value *bool) api.Param {
 	param := boolParam(name, value)

@@ -90,5 +90,6 @@ func restoreQuery(req *api.ClusterRestoreRequest) []api.Param {
 		optionalStringParam("advertise-addr", &req.AdvertiseAddr),
 		optionalStringParam("listen-addr", &req.ListenAddr),
 		optionalStringParam("data-path-addr", &req.DataPathAddr),
+		optionalBoolParam("encrypt", &req.Encrypt),
 	}
 }

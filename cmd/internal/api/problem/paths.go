@@ -126,11 +126,20 @@ var (
 		NeedsDiagnosis: true,
 	})
 
+	PlainTextRefused = declare(Paths, Problem{
+		Code:     "plain-text-refused",
+		Severity: api.SeverityError,
+		Headline: "A host with a public address needs encryption",
+		Meaning:  "Its address has changed in an unencrypted cluster, so its containers are cut off from the other hosts.",
+		Cure:     "minictl cluster update --encrypt",
+		One:      "a host with a public address needs encryption",
+	})
+
 	Unencrypted = declare(Paths, Problem{
 		Code:     "in-clear",
 		Severity: api.SeverityNote,
 		Headline: "Container traffic crosses the internet unencrypted",
-		Meaning:  "A host's data path has a public address.",
+		Meaning:  "A host's data path has a public address, and `--encrypt=false` has allowed that.",
 		Cure:     "minictl cluster update --encrypt",
 	})
 

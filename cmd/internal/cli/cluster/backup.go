@@ -128,6 +128,7 @@ func newRestoreCommand(c *console.Console) *cobra.Command {
 	listenFlag(cmd, &req.ListenAddr)
 	fs.StringVar(&req.DataPathAddr, "data-path-addr", "",
 		"Address or interface for container traffic (default: --advertise-addr)")
+	encryptFlag(cmd, &req.Encrypt, encryptUsage+"; false allows plain text on public addresses (default: as in the backup)")
 	console.AddDryRunFlag(fs, &dryRun)
 	fs.BoolVarP(&yes, "yes", "y", false, "Do not ask about the DNS records, and leave them as they are")
 	passphraseFlag(cmd, &from)

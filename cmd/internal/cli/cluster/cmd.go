@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -85,7 +86,7 @@ func newInitCommand(c *console.Console) *cobra.Command {
 		"Prefix length of subnets from --default-addr-pool (default 24; 64 for IPv6)")
 	fs.Uint16Var(&req.DataPathPort, "data-path-port", 0, "UDP port for container traffic (default 4789)")
 	fs.IntVar(&req.DataPathMTU, "data-path-mtu", 0, mtuUsage)
-	fs.BoolVar(&req.Encrypt, "encrypt", false, encryptUsage)
+	encryptFlag(cmd, &req.Encrypt, encryptUsage+" (default: if the address is public); false allows plain text on public addresses")
 	return cmd
 }
 
@@ -108,6 +109,15 @@ func runInit(ctx context.Context, cl initClient, c *console.Console, req api.Clu
 
 func listenFlag(cmd *cobra.Command, addr *string) {
 	cmd.Flags().StringVar(addr, "listen-addr", "", "Address or interface to listen on (default: --advertise-addr, if an interface has it)")
+}
+
+// encryptFlag adds --encrypt. The choice stays nil without the flag, because only an explicit false allows plain text.
+func encryptFlag(cmd *cobra.Command, choice **bool, usage string) {
+	cmd.Flags().BoolFunc("encrypt", usage, func(text string) error {
+		encrypt, err := strconv.ParseBool(text)
+		*choice = &encrypt
+		return err
+	})
 }
 
 func writeNotice(out io.Writer, notice string) {

@@ -33,10 +33,10 @@ type updateClient interface {
 
 func newUpdateCommand(c *console.Console) *cobra.Command {
 	var (
-		req                       api.ClusterUpdateRequest
-		encrypt, fastPath, detach bool
-		mtu                       int
-		failoverDelay, heartbeat  time.Duration
+		req                      api.ClusterUpdateRequest
+		fastPath, detach         bool
+		mtu                      int
+		failoverDelay, heartbeat time.Duration
 	)
 
 	cmd := &cobra.Command{
@@ -49,7 +49,8 @@ func newUpdateCommand(c *console.Console) *cobra.Command {
 			"With --dns-add, which has the same providers, the cluster keeps the A and AAAA records of a domain's routes.\n" +
 			"A host leaves them when it dies, and before a planned reboot or removal.\n\n" +
 			"With --encrypt the hosts first set up their tunnels, on UDP port 7947. They switch once each reaches all others.\n" +
-			"Until then --encrypt=false calls it off; afterwards it is for good.",
+			"Until then --encrypt=false calls it off; afterwards it is for good.\n" +
+			"An unencrypted cluster takes hosts with public addresses only after --encrypt=false.",
 		Example: "  minictl cluster update --acme-email me@example.com\n" +
 			"  minictl cluster update --acme-dns-add example.com,provider=cloudflare,secret=dns-token\n" +
 			"  minictl cluster update --dns-add example.com,provider=cloudflare,secret=dns-token\n" +
@@ -61,7 +62,7 @@ func newUpdateCommand(c *console.Console) *cobra.Command {
 	}
 
 	fs := cmd.Flags()
-	fs.BoolVar(&encrypt, "encrypt", false, encryptUsage)
+	encryptFlag(cmd, &req.Encrypt, encryptUsage+"; false allows plain text on public addresses")
 	fs.BoolVar(&fastPath, "fast-path", false, "Speed up containers' traffic between hosts, which then skips most firewall rules")
 	fs.BoolVar(&req.RotateKeys, "rotate-keys", false, "Have every host replace its WireGuard key")
 	fs.IntVar(&mtu, "data-path-mtu", 0, mtuUsage)
@@ -73,9 +74,6 @@ func newUpdateCommand(c *console.Console) *cobra.Command {
 	dns := addDNSFlags(cmd)
 
 	cmd.RunE = withClient(c, func(ctx context.Context, cl *clusterapi.Client, _ []string) error {
-		if fs.Changed("encrypt") {
-			req.Encrypt = &encrypt
-		}
 		if fs.Changed("fast-path") {
 			req.FastPath = &fastPath
 		}
@@ -134,7 +132,7 @@ func runUpdate(ctx context.Context, cl updateClient, c *console.Console, req api
 	case encrypt:
 		fmt.Fprintln(c.Out, "The cluster is encrypted.")
 	case req.Encrypt != nil:
-		fmt.Fprintln(c.Out, "The cluster stays unencrypted.")
+		fmt.Fprintln(c.Out, "The cluster stays unencrypted, and may send plain text between public addresses.")
 	}
 
 	if req.RotateKeys {

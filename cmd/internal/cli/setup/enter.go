@@ -77,7 +77,7 @@ func entryError(err error) error {
 
 func (a *addition) init(ctx context.Context) error {
 	res, err := a.host.cluster.Init(ctx, api.ClusterInitRequest{
-		AdvertiseAddr: a.plan.Advertise, Encrypt: a.plan.Encrypt, AddrPools: a.plan.AddrPools, AddrPoolBits: a.o.AddrPoolBits,
+		AdvertiseAddr: a.plan.Advertise, Encrypt: &a.plan.Encrypt, AddrPools: a.plan.AddrPools, AddrPoolBits: a.o.AddrPoolBits,
 	})
 	if err != nil {
 		return entryError(err)

@@ -205,7 +205,7 @@ check_sum() {
 	fi
 }
 
-# try FORMAT SUM PROGRAM has the program in the file that was sent try its migrations, and prints the result. It installs nothing.
+# try FORMAT SUM PROGRAM [FLAG...] has the program in the file that was sent try its migrations, and prints the result. It installs nothing.
 # The program runs beside the installed one, since /var/lib may be mounted noexec.
 step_try() {
 	check_sum $work/sent "$2"
@@ -217,7 +217,8 @@ step_try() {
 	beside=$(dirname "$3")/.minictl.try
 	trap 'rm -rf "$tmp" "$beside"' EXIT
 	mv -f "$program" "$beside"
-	"$beside" daemon switch try
+	shift 3
+	"$beside" daemon switch try "$@"
 }
 
 # discard removes the file that was sent.

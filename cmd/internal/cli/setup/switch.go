@@ -46,12 +46,13 @@ func (u *upgrade) try(ctx context.Context, s plan.Step) (api.SwitchTrial, error)
 	say(u.c, "Trying minictl %s on %s", u.src.Version, s.Node.Name)
 
 	if s.Install == nil {
-		return parseTrial(h.switchCommand(ctx, "try"))
+		return parseTrial(h.switchCommand(ctx, append([]string{"try"}, u.choices()...)...))
 	}
 	if err := u.send(ctx, s); err != nil {
 		return api.SwitchTrial{}, err
 	}
-	return parseTrial(h.session.Script(ctx, steps, "try", s.Install.File.Format, u.sent[s.Node.ID], h.Program))
+	args := append([]string{"try", s.Install.File.Format, u.sent[s.Node.ID], h.Program}, u.choices()...)
+	return parseTrial(h.session.Script(ctx, steps, args...))
 }
 
 // parseTrial reads the result of `minictl daemon switch try`.
@@ -214,6 +215,7 @@ func (u *upgrade) arm(ctx context.Context, todo []plan.Step, without []string) e
 
 	delay := (armingTime + 3*time.Since(began)).String()
 	args := []string{"--at", delay, "--timeout", u.o.timeout.String(), "--without", strings.Join(without, ",")}
+	args = append(args, u.choices()...)
 	err = u.onAll(todo, func(_ plan.Step, h *host) error {
 		_, err := h.switchCommand(ctx, append([]string{"arm", h.Unit()}, args...)...)
 		return err
@@ -289,6 +291,14 @@ func (u *upgrade) checkNoSwitch(ctx context.Context, m plan.Member) error {
 		return errors.New("it is set to switch: wait for that, or run `minictl daemon switch --cancel` there")
 	case status.State == api.SwitchProbation || status.State == api.SwitchMigrating:
 		return errors.New("it is switching, which ends or goes back by itself: repeat this command in a minute")
+	}
+	return nil
+}
+
+// choices returns the flags of `daemon switch` that decide what the migrations do.
+func (u *upgrade) choices() []string {
+	if u.allowPlainText {
+		return []string{"--encrypt=false"}
 	}
 	return nil
 }

@@ -22,6 +22,7 @@ import (
 func newUpgradeCommand(c *console.Console) *cobra.Command {
 	var o fleetOptions
 	var without []string
+	var encrypt bool
 	cmd := &cobra.Command{
 		Use:   "upgrade [OPTIONS] [NODE...]",
 		Short: "Upgrade every host to this client's version, over ssh",
@@ -48,7 +49,7 @@ roll that host back. Repeat the command to continue.`,
 				return err
 			}
 
-			u := &upgrade{fleet: newFleet(c, o, cl), without: without, sent: map[string]string{}}
+			u := &upgrade{fleet: newFleet(c, o, cl), without: without, allowPlainText: !encrypt, sent: map[string]string{}}
 			defer u.logOut()
 			defer u.discardSent(ctx)
 			return u.run(ctx, names)
@@ -59,6 +60,7 @@ roll that host back. Repeat the command to continue.`,
 	o.addFleetFlags(cmd, 5*time.Minute)
 	cmd.Flags().StringSliceVar(&without, "without", nil, "Leave out this `node`, which is down")
 	_ = cmd.RegisterFlagCompletionFunc("without", complete.NodeFlag(c))
+	cmd.Flags().BoolVar(&encrypt, "encrypt", true, "Encrypt a cluster that has public addresses; false allows plain text there")
 	return cmd
 }
 
@@ -69,6 +71,8 @@ type upgrade struct {
 	without []string          // the names of the hosts that are left out
 	sent    map[string]string // the checksum of the file that a host has been sent, by node ID
 	backup  string            // where it is, if one was taken
+
+	allowPlainText bool
 }
 
 func (u *upgrade) run(ctx context.Context, names []string) (err error) {

@@ -63,6 +63,7 @@ type Config struct {
 	ClusterStore     string // address of the external store; empty: the built-in raft
 	ClusterStoreOpts map[string]string
 	ClusterAdvertise string        // this host's address or interface for a cluster with an external store
+	ClusterPlainText bool          // creates such a cluster as `cluster init --encrypt=false` would
 	Store            external.Spec // parsed from ClusterStore and its options by complete
 
 	Version string
@@ -106,6 +107,8 @@ func (c *Config) Flags(f *pflag.FlagSet) {
 		"kv.cacertfile, kv.certfile, kv.keyfile=FILE (TLS), kv.path=PATH or kv.token=TOKEN (Consul)")
 	f.StringVar(&c.ClusterAdvertise, "cluster-advertise", "",
 		"with --cluster-store: address or interface that other hosts reach this one by, [:PORT] if not 7946")
+	f.BoolVar(&c.ClusterPlainText, "cluster-plain-text", false,
+		"with --cluster-store: if this host creates the cluster, allow unencrypted traffic between public addresses")
 
 	f.StringVar(&c.HostDNS, "host-dns", "",
 		"address, such as 127.0.0.153, of a DNS server that resolves container names for this host's programs; see "+
@@ -282,6 +285,7 @@ func (c Config) Fixed(next Config) []string {
 		"cluster-store-opts":    maps.Equal(c.ClusterStoreOpts, next.ClusterStoreOpts),
 		"proxies":               c.Proxies == next.Proxies,
 		"cluster-advertise":     c.ClusterAdvertise == next.ClusterAdvertise,
+		"cluster-plain-text":    c.ClusterPlainText == next.ClusterPlainText,
 		"host-dns":              c.HostDNS == next.HostDNS,
 		"cdi-spec-dirs":         slices.Equal(c.Containers.CDISpecDirs, next.Containers.CDISpecDirs),
 	} {
@@ -297,6 +301,9 @@ func (c Config) Fixed(next Config) []string {
 // completeStore parses --cluster-store, and rejects the flags that depend on it if it is unset.
 func (c *Config) completeStore() (err error) {
 	if c.ClusterStore == "" {
+		if c.ClusterPlainText {
+			return fmt.Errorf("--cluster-plain-text goes with --cluster-store; without it there is `minictl cluster init --encrypt=false`")
+		}
 		if c.ClusterAdvertise != "" || len(c.ClusterStoreOpts) > 0 {
 			return fmt.Errorf("--cluster-advertise and --cluster-store-opt go with --cluster-store; " +
 				"without it there is `minictl cluster init --advertise-addr`")

@@ -83,8 +83,14 @@ func (ms *Members) ClusterRestorePlan(ctx context.Context, req api.ClusterRestor
 	return plan, nil
 }
 
-// restoreOptions returns the addresses to advertise: by default those in the backup, if this host has the one it listened on.
 func restoreOptions(req api.ClusterRestoreRequest, was cluster.Node) (cluster.InitOptions, error) {
+	options, err := restoreAddresses(req, was)
+	options.Encrypt = req.Encrypt
+	return options, err
+}
+
+// restoreAddresses returns the addresses to advertise: by default those in the backup, if this host has the one it listened on.
+func restoreAddresses(req api.ClusterRestoreRequest, was cluster.Node) (cluster.InitOptions, error) {
 	f := advertise.Flags{Advertise: req.AdvertiseAddr, Listen: req.ListenAddr, DataPath: req.DataPathAddr, DataPathPort: was.DataPathPort}
 	if f.Advertise != "" || f.Listen != "" {
 		return f.Options()

@@ -18,6 +18,7 @@ type Encryption interface {
 	Follow(ctx context.Context) error
 	Progress(ctx context.Context) ([]string, error)
 	Phase(ctx context.Context) encryption.Phase
+	Keys() encryption.Keys
 }
 
 // ClusterUpdate changes the cluster's encryption or MTU.
@@ -44,8 +45,11 @@ func (ms *Members) ClusterUpdate(ctx context.Context, req api.ClusterUpdateReque
 	if errdefs.IsUnavailable(err) {
 		return ms.cfg.Quorum.Explain("update the cluster", err)
 	}
+	if err != nil || req.Encrypt == nil || *req.Encrypt {
+		return err
+	}
 
-	return err
+	return ms.cfg.Quorum.Synced(ctx) // the next command may be another host's `cluster advertise`, which reads its own copy
 }
 
 // ClusterUpdateProgress returns what the last update waits for.

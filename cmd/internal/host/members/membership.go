@@ -74,8 +74,13 @@ func (ms *Members) ClusterInit(ctx context.Context, req api.ClusterInitRequest) 
 	}
 
 	self := ms.cfg.Cluster.Self()
+	notice := advertise.Notice(self)
+	if req.Encrypt == nil && self.Tunnel.Encrypted {
+		notice = strings.TrimSpace(fmt.Sprintf("%s\nThe cluster is encrypted, because %s is a public address. "+
+			"Containers' traffic between hosts needs UDP port %d.", notice, self.DataPath, self.TunnelAddr().Port()))
+	}
 	return api.ClusterInitResponse{
-		NodeID: string(self.ID), NodeName: self.Name, Token: token, JoinCommand: token.JoinCommand, Notice: advertise.Notice(self),
+		NodeID: string(self.ID), NodeName: self.Name, Token: token, JoinCommand: token.JoinCommand, Notice: notice,
 		Warnings: ms.entryWarnings(ctx),
 	}, nil
 }

@@ -71,6 +71,7 @@ func (ms *Members) figures(ctx context.Context, v summary.View) api.ClusterStatu
 	if v.Clustered {
 		s.State, s.LastContact = "cluster", v.Status.LastContact
 		s.Encryption = string(ms.cfg.Encryption.Phase(ctx))
+		s.PrivateOnly = ms.cfg.Encryption.Keys().PrivateOnly
 	}
 
 	if f := v.Status.Fork; f != nil {

@@ -118,6 +118,8 @@ type Path struct {
 	Switching bool     `json:"switching,omitempty"` // only one end encrypts, so Tunnel was not tried
 	NoRelay   bool     `json:"noRelay,omitempty"`   // both ends only dial out, and no live host can relay
 
+	PlainRefused bool `json:"plainRefused,omitempty"` // one end has a public address and must not send in clear, so Tunnel was not tried
+
 	// MTU is the smaller of the two interfaces' MTUs, or the cluster's if Inside. PathMTU is the size of the largest packet that arrived.
 	MTU     int `json:"mtu,omitempty"`
 	PathMTU int `json:"carries,omitempty"`

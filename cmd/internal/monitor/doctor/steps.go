@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 )
 
 // Steps reports for each pair of hosts whether they reach each other in both directions.
@@ -54,6 +55,8 @@ func pair(a, b string, paths []Path, hosts map[string]Host) api.DoctorStep {
 			return api.DoctorStep{What: step.What, Result: api.StepFailed, Detail: x.kind.Code}
 		case w.WatchError != "":
 			return api.DoctorStep{What: step.What, Result: api.StepSkipped, Detail: w.To + " cannot watch for probes: " + w.WatchError}
+		case w.PlainRefused:
+			return api.DoctorStep{What: step.What, Result: api.StepFailed, Detail: problem.PlainTextRefused.Code}
 		case w.Switching:
 			return api.DoctorStep{What: step.What, Result: api.StepSkipped, Detail: "only one of them has switched to encryption"}
 		case shown.From == "" || w.Measured.Loss > shown.Measured.Loss:

@@ -62,7 +62,16 @@ func findPathFaults(v View, add func(api.Finding)) {
 		addr, _ := netip.ParseAddr(h.DataPathAddr)
 		return api.Public(addr)
 	})
-	if len(public) > 0 && v.Status.Encryption == "" {
+	switch {
+	case len(public) == 0:
+	case v.Status.PrivateOnly:
+		add(problem.PlainTextRefused.New("", api.Finding{
+			Hosts: public,
+			Cause: fmt.Sprintf("%s a public address, and the cluster is not encrypted: containers there are cut off from the other hosts.",
+				subject(public, "has", "have")),
+			Advice: "Open UDP port 7947 between the hosts first. `minictl cluster update --encrypt=false` allows plain text instead.",
+		}))
+	case v.Status.Encryption == "":
 		add(summary.UnencryptedAt(public))
 	}
 

@@ -140,7 +140,8 @@ func (dp *DataPath) admitMembers(ctx context.Context) error {
 	if self := dp.cfg.Cluster.Self(); dp.cfg.Cluster.Clustered() {
 		port = self.DataPathPort
 		for _, m := range dp.cfg.Cluster.Members() {
-			if m.DataPath.IsValid() && !m.Witness && !self.Tunnel.Encrypted { // else the port is closed to all
+			sendsPlain := !self.Tunnel.Encrypted && !dp.cfg.Tunnel.Refuses(m.DataPath) // the port is closed to all others
+			if m.DataPath.IsValid() && !m.Witness && sendsPlain {
 				members = append(members, m.DataPath)
 			}
 		}

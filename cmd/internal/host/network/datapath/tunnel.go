@@ -70,6 +70,8 @@ type tunnelState struct {
 	mtu       int    // of the paths between hosts
 	userspace bool
 	fault     error
+
+	privateOnly bool // see encryption.Keys
 }
 
 // NewTunnel returns the Tunnel of a host. It does not touch the kernel.
@@ -94,6 +96,7 @@ func (t *Tunnel) apply(ctx context.Context) tunnelState {
 
 	now := t.current()
 	now.wanted, now.encrypted, now.withheld, now.mtu = keys.Ready, keys.Encrypted, keys.Withheld, mtu
+	now.privateOnly = keys.PrivateOnly
 	return t.ensure(ctx, now)
 }
 
@@ -195,10 +198,16 @@ func (t *Tunnel) current() tunnelState {
 	return t.state
 }
 
+// refuses reports whether no packet may go to or come from a host's address, because it would be plain text on the internet.
+func (s tunnelState) refuses(dataPath netip.Addr) bool { return s.privateOnly && api.Public(dataPath) }
+
+// Refuses reports whether this host exchanges no containers' packets with a data path. The data path may be its own.
+func (t *Tunnel) Refuses(dataPath netip.Addr) bool { return t.current().refuses(dataPath) }
+
 // dataPath returns the overlays' end of the path to other hosts.
 func (s tunnelState) dataPath(self cluster.Node) netdriver.DataPath {
 	switch {
-	case !s.encrypted && s.withheld:
+	case !s.encrypted && s.withheld, s.refuses(self.DataPath):
 		return netdriver.DataPath{MTU: s.mtu}
 	case !s.encrypted:
 		return netdriver.DataPath{Addr: self.LocalDataPath(), Port: self.DataPathPort, MTU: s.mtu}

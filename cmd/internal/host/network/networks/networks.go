@@ -60,9 +60,10 @@ type Defaults struct {
 	GatewayBridge string                       // the name of the gateway bridge, and of its link
 }
 
-// Tunnel provides each host's address inside the tunnel of an encrypted cluster.
+// Tunnel provides each host's address inside the tunnel of an encrypted cluster, and the data paths that an unencrypted one refuses.
 type Tunnel interface {
 	Address(id cluster.NodeID) netip.Addr
+	Refuses(dataPath netip.Addr) bool
 }
 
 // Config holds the dependencies of [Networks].

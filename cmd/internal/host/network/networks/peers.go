@@ -30,7 +30,7 @@ func (as *Attachments) peers(networkID string) []netdriver.Peer {
 	var out []netdriver.Peer
 	for _, r := range as.records.Records(networkID) {
 		mac, err := net.ParseMAC(r.MAC)
-		if r.Owner == self || !r.Alive || !r.VTEP.IsValid() || err != nil {
+		if r.Owner == self || !r.Alive || !r.VTEP.IsValid() || as.tunnel.Refuses(r.VTEP) || err != nil {
 			continue
 		}
 		for _, p := range r.Addresses() {

@@ -17,7 +17,7 @@ func Unencrypted(members []cluster.Member) (note api.Finding, found bool) {
 		if m.Tunnel.Encrypted && !m.IsWorker() {
 			return note, false
 		}
-		if !m.Witness && api.Public(m.DataPath) {
+		if m.HasPublicDataPath() {
 			public = append(public, m.Name)
 		}
 	}

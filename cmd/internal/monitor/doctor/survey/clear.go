@@ -1,6 +1,8 @@
 package survey
 
 import (
+	"slices"
+
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/host/quorum/summary"
@@ -9,7 +11,8 @@ import (
 // inClear returns the note on traffic that crosses the internet in clear, if any does.
 func (s *Survey) inClear() []api.Finding {
 	note, found := summary.Unencrypted(s.cluster.Members())
-	if !found {
+	isRefused := func(m cluster.Member) bool { return s.tunnels.Refuses(m.DataPath) }
+	if !found || slices.ContainsFunc(s.cluster.Members(), isRefused) { // the status has a problem for that
 		return nil
 	}
 
@@ -26,6 +29,6 @@ func wouldBeInClear(a, b cluster.Node) []api.Finding {
 		return nil
 	}
 
-	note.Cure, note.Advice = "", "Create the cluster with `minictl cluster init --encrypt`, or run `"+note.Cure+"` in one that exists."
+	note.Cure, note.Advice = "", "These hosts need an encrypted cluster: check its ports with --encrypt."
 	return []api.Finding{note}
 }

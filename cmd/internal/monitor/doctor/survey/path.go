@@ -247,7 +247,8 @@ func (t *prober) plan(hello watchEvent) {
 
 	hosts := !t.self.Witness && !t.peer.Witness && t.peer.DataPath.IsValid()
 	w.Switching = hosts && t.vtep.encrypted != t.peer.Encrypted
-	w.Tunnel.Tried = hosts && hello.WatchError == "" && !w.Switching && (t.vtep.encrypted || !t.to.DialOut)
+	w.PlainRefused = hosts && (t.s.tunnels.Refuses(t.self.DataPath.Addr()) || t.s.tunnels.Refuses(t.peer.DataPath.Addr()))
+	w.Tunnel.Tried = hosts && hello.WatchError == "" && !w.Switching && !w.PlainRefused && (t.vtep.encrypted || !t.to.DialOut)
 	w.Knock.Tried = w.WireGuard && hello.Door && !t.to.DialOut
 
 	w.Inside = w.Tunnel.Tried && t.vtep.encrypted

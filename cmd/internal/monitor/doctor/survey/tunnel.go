@@ -22,6 +22,8 @@ type Tunnels interface {
 	TunnelNamespace() string
 	// VTEP returns where this host sends VXLAN packets for a node at the moment.
 	VTEP(n cluster.Node) netip.Addr
+	// Refuses reports whether a data path gets no packets, because they would cross the internet in clear.
+	Refuses(dataPath netip.Addr) bool
 	// TunnelMTU returns the size of the largest VXLAN packet that fits into WireGuard's tunnel, whether or not there is one.
 	TunnelMTU() int
 	// Fault returns why WireGuard could not be set up, or nil.
@@ -34,6 +36,7 @@ type noTunnels struct{}
 func (noTunnels) Paths() map[cluster.NodeID]api.Path { return nil }
 func (noTunnels) TunnelNamespace() string            { return "" }
 func (noTunnels) VTEP(n cluster.Node) netip.Addr     { return n.DataPath }
+func (noTunnels) Refuses(netip.Addr) bool            { return false }
 func (noTunnels) TunnelMTU() int                     { return 0 }
 func (noTunnels) Fault() error                       { return nil }
 
