@@ -122,8 +122,8 @@ func TestRestoreAtPublicAddress(t *testing.T) {
 			options.Encrypt = &on
 			must(t, a.Recovery.Restore(t.Context(), saved, options))
 			must(t, a.Recovery.Accept(t.Context(), "w"))
-			pass(time.Second)
-			must(t, w.Recovery.Rejoin(t.Context(), a.addr.String()))
+			pass(15 * time.Second)
+			must(t, w.Recovery.Rejoin(t.Context(), ""))
 
 			pass(10 * time.Second)
 			for _, h := range []*host{a, w} {

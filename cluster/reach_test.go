@@ -271,6 +271,7 @@ func TestPublicAddressChanges(t *testing.T) {
 	for _, role := range []Role{Manager, Worker} {
 		bubble(t, func(t *testing.T) {
 			a, b := managers(t, 1)[0], newNATHost(t, "b", 1).oneToOne()
+			must(t, encrypt(t, a, false))
 			token, _, err := a.Trust.Token(t.Context(), role, false)
 			if err := cmp.Or(err, b.Membership.Join(t.Context(), b.guessing(token, a))); err != nil {
 				t.Fatal(err)
@@ -321,6 +322,7 @@ func passOn(l net.Listener, h natHost) {
 func TestPublicAddressStays(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a, b := managers(t, 1)[0], newNATHost(t, "b", 1).oneToOne()
+		must(t, encrypt(t, a, false))
 		if err := b.Membership.Join(t.Context(), b.guessing(a.token(t), a)); err != nil {
 			t.Fatal(err)
 		}

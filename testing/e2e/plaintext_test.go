@@ -30,7 +30,7 @@ func TestNoPlainTextOnPublicAddresses(t *testing.T) {
 	h2.MustRun("sh", "-ec", "ip -4 address flush dev eth0; ip address add "+leased+"/24 dev eth0; ip route add default dev eth0")
 	awaitPrinted(l, h1, "cluster status", `(?s)host2 has a public address, and the cluster is not encrypted.*minictl cluster update --encrypt\n`)
 	l.Eventually(soon, func() error {
-		const listTunnels = `for ns in /run/minictl/netns/*; do nsenter --net=$ns bridge fdb show; done`
+		const listTunnels = `for ns in /run/netns/1-*; do bridge -n ${ns##*/} fdb; done`
 		for _, h := range []*lab.Host{h1, h2} {
 			if rows := h.MustRun("sh", "-c", listTunnels); strings.Contains(rows, " dst ") {
 				return errf("%s still sends VXLAN:\n%s", h.Name(), rows)
@@ -45,10 +45,5 @@ func TestNoPlainTextOnPublicAddresses(t *testing.T) {
 	t.Log(out)
 
 	h1.MustMinictl("cluster", "update", "--encrypt")
-	l.Eventually(soon, func() error {
-		if _, errOut, code := h1.Minictl("exec", "box1", "ping", "-c1", "-W1", "box2"); code != 0 {
-			return errf("after the cure: %s", errOut)
-		}
-		return nil
-	})
+	awaitPing(t, l, h1, "box1", "box2")
 }

@@ -15,6 +15,7 @@ func TestUpgradeVariants(t *testing.T) {
 	t.Parallel()
 	runSubtests(t, []subtest{
 		{"worker, witness and NAT", upgradeAtHome},
+		{"public addresses", upgradeInPlainText},
 		{"external store", upgradeWithExternalStore},
 		{"straggler with an external store", upgradeStragglerWithExternalStore},
 	})
@@ -51,6 +52,38 @@ func upgradeAtHome(t *testing.T) {
 	if _, errOut, code := cloud.Minictl("compose", "-p", "blog", "logs"); code != 0 || errOut != "" {
 		t.Errorf("the logs of a cluster with a witness: exit code %d, %s", code, errOut)
 	}
+}
+
+// upgradeInPlainText has an unencrypted cluster on the internet, with WireGuard's port closed at first.
+func upgradeInPlainText(t *testing.T) {
+	w := newReleases(t)
+	h1, h2 := w.l.PublicHost("host1"), w.l.PublicHost("host2")
+	w.hosts, w.laptop = []*lab.Host{h1, h2}, w.l.Client("laptop")
+	w.installOlderPackage()
+	for _, h := range w.hosts {
+		w.startService(h, userSettings)
+		h.MustRun("iptables", "-A", "INPUT", "-p", "udp", "--dport", "7947", "-j", "DROP")
+	}
+	w.joinManagers()
+	h1.MustMinictl("network", "create", "-d", "overlay", "ov")
+	for _, h := range w.hosts {
+		h.MustMinictl("run", "-d", "--name", "on-"+h.Name(), "--network", "ov", "busybox", "sleep", "3600")
+	}
+
+	losesNothing(t, w.l, h1, "ov", "on-host2", "an upgrade with the port closed", func() {
+		if plan := w.clusterUpgrade(0, ``, "--dry-run", "--encrypt=false"); strings.Contains(plan, "encryption") {
+			t.Errorf("with --encrypt=false:\n%s", plan)
+		}
+		w.clusterUpgrade(0, `switches to encryption.*: host1, host2\. Open 7947/udp.*All 2 hosts run`)
+		w.awaitRelease(w.next, w.hosts...)
+		w.prints(h1, "no answer through the tunnel", "cluster", "status")
+	})
+
+	for _, h := range w.hosts {
+		h.MustRun("iptables", "-D", "INPUT", "-p", "udp", "--dport", "7947", "-j", "DROP")
+	}
+	awaitPrinted(w.l, h1, "cluster status -f {{.Encryption}}", `^on\n$`)
+	awaitPing(t, w.l, h1, "on-host1", "on-host2")
 }
 
 // newUpgradeWithEtcd returns three managers that have the older release's package, and keep their state in etcd.

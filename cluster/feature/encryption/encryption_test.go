@@ -58,18 +58,18 @@ func TestChanges(t *testing.T) {
 		change Change
 		want   string
 	}{
-		{Settings{}, now, Change{Encrypt: new(true)}, "{preparing 0 0}"},
-		{Settings{Phase: On}, now, Change{Encrypt: new(true)}, "{on 0 0}"},
-		{Settings{Phase: Preparing}, now, Change{Encrypt: new(false)}, "{ 0 0}"},
+		{Settings{}, now, Change{Encrypt: new(true)}, "{preparing 0 0 }"},
+		{Settings{Phase: On}, now, Change{Encrypt: new(true)}, "{on 0 0 }"},
+		{Settings{Phase: Preparing}, now, Change{Encrypt: new(false)}, "{ 0 0 anywhere}"},
 		{Settings{}, encrypting, Change{Encrypt: new(false)}, "cannot be turned off"},
-		{Settings{}, worker, Change{Encrypt: new(false)}, "{ 0 0}"},
+		{Settings{}, worker, Change{Encrypt: new(false)}, "{ 0 0 anywhere}"},
 		{Settings{}, now, Change{Encrypt: new(true), RotateKeys: true}, "no keys to rotate"},
 		{Settings{Phase: Preparing}, now, Change{RotateKeys: true}, "is under way"},
-		{Settings{Phase: On, MTU: 1400}, now, Change{RotateKeys: true}, "{on 1 1400}"},
-		{Settings{Phase: On}, now, Change{RotateKeys: true}, "{on 1 0}"},
-		{Settings{Phase: On, Generation: 1}, ahead, Change{RotateKeys: true}, "{on 4 0}"},
-		{Settings{Phase: On, Generation: 1}, greedy, Change{RotateKeys: true}, "{on 2 0}"},
-		{Settings{MTU: 1400}, now, Change{MTU: new(0)}, "{ 0 0}"},
+		{Settings{Phase: On, MTU: 1400}, now, Change{RotateKeys: true}, "{on 1 1400 }"},
+		{Settings{Phase: On}, now, Change{RotateKeys: true}, "{on 1 0 }"},
+		{Settings{Phase: On, Generation: 1}, ahead, Change{RotateKeys: true}, "{on 4 0 }"},
+		{Settings{Phase: On, Generation: 1}, greedy, Change{RotateKeys: true}, "{on 2 0 }"},
+		{Settings{MTU: 1400}, now, Change{MTU: new(0)}, "{ 0 0 }"},
 		{Settings{}, now, Change{MTU: new(140)}, "want 706 to 9216"},
 	} {
 		set, err := c.was.with(c.change, map[node.ID]node.Node{c.member.ID: c.member})
