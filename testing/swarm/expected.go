@@ -49,6 +49,9 @@ var documented = map[string][]pattern{
 	"Log drivers": {
 		where(`node\.Description\.Engine\.Plugins\.Name`, `awslogs|fluentd|gcplogs|gelf|logentries|splunk`, `none`),
 	},
+	"A stack's overlay": {
+		where(`.*\.Labels\.io\.minictl\.workers`, nothing, `false`),
+	},
 	"Managers": {
 		where(`node\.ManagerStatus\.Addr`, `.*:2377`, `.*:7946`),
 	},

@@ -33,6 +33,7 @@ type NetworkUpdateResponse struct {
 }
 
 // LabelWorkers, if false, closes an overlay to the containers that workers start by themselves. Tasks may still use it there.
+// A stack's overlay gets it when it is created.
 const LabelWorkers = "io.minictl.workers"
 
 // ClosedToWorkers reports whether a network with this driver and these labels refuses the containers that workers

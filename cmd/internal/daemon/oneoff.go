@@ -16,11 +16,12 @@ type oneOffs struct {
 
 func (d *daemon) newOneOffs() oneOffs {
 	cl, h := d.cluster, d.host
+	self := func() string { return string(cl.View.Self().ID) }
 	return oneOffs{
 		manager: &oneoff.Manager{
 			Files: taskFiles(cl, d.cfg.ExecRoot).Source, Images: d.images, Peers: cl.Peers,
 			Service: d.services.OneOffService,
-			Self:    func() string { return string(cl.View.Self().ID) },
+			Self:    self,
 			Nodes:   h.Members.ServiceNodes,
 			Workers: func() []string { return workers(cl) },
 		},
@@ -30,6 +31,8 @@ func (d *daemon) newOneOffs() oneOffs {
 			Containers: containersOf(h),
 			Volumes:    d.volumes.Inventory,
 			Files:      files.Tasks{Dir: filepath.Join(d.cfg.ExecRoot, "oneoffs")},
+			Store:      cl.LocalStore.Store(),
+			Self:       self,
 		},
 	}
 }

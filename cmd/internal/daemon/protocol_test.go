@@ -54,6 +54,7 @@ var storedTypes = map[string]string{
 	"replacement/":      "services/object.Replacement",
 	"service/":          "services/object.Service api.RunOptions",
 	"service-address/":  "services/object.KeptAddress",
+	"network-grant/":    "services/object.Grant",
 	"service-hostname/": "services/object.KeptHostname",
 	"service-names":     "text",
 	"service-leader":    "text",

@@ -55,6 +55,7 @@ func storeMigrations() []storeMigration {
 		{"codes of waiting tasks", addWaitCodes},
 		{"make trusted workers managers", recordManagers},
 		{"no plain text on public addresses", encryptPublicClusters},
+		{"close deployed networks to workers", closeDeployedNetworks},
 	}
 }
 

@@ -86,6 +86,11 @@ func (a *Application) CompareNetwork(there network.Network) {
 			n.Name, api.LabelOneInterface, wantsOneInterface)
 	}
 
+	wantsClosed := api.ClosedToWorkers(o.Driver, o.Labels)
+	if _, isGiven := o.Labels[api.LabelWorkers]; isGiven && wantsClosed != api.ClosedToWorkers(there.Driver, there.Labels) {
+		a.AddUnapplied("network %s differs from the files in %s: minictl network update --workers=%t %[1]s", n.Name, api.LabelWorkers, !wantsClosed)
+	}
+
 	if len(keys) > 0 {
 		a.AddUnapplied("network %s differs from the files in %s, and cannot change: give it another name, or change the files back",
 			n.Name, strings.Join(keys, ", "))

@@ -144,6 +144,7 @@ func TestNetworksKeepTheirSettings(t *testing.T) {
 		"external: true, name: shop_default": "",
 
 		"labels: {a: b, io.minictl.one-interface: 'true'}, driver_opts: {mtu: 1400}": "network update --one-interface=true shop_default",
+		"labels: {a: b, io.minictl.workers: 'false'}, driver_opts: {mtu: 1400}":      "network update --workers=false shop_default",
 	} {
 		f := web("")
 		f["compose.yaml"] += "networks: {default: {" + keys + "}}"

@@ -31,7 +31,10 @@ func onClosedNetworks(ctx context.Context, cl *client.Client) map[string][]strin
 	out := map[string][]string{}
 	containers, _ := clusterapi.New(cl).Containers(ctx)
 	for _, c := range containers {
-		isTask := slices.ContainsFunc(tasks.Items, func(t swarm.Task) bool { return strings.HasSuffix(c.Name, "."+t.ID) })
+		isTask := slices.ContainsFunc(tasks.Items, func(t swarm.Task) bool {
+			status := t.Status.ContainerStatus // tells the container of a task with container_name
+			return strings.HasSuffix(c.Name, "."+t.ID) || status != nil && status.ContainerID == c.ID
+		})
 		for _, n := range closed {
 			if c.State == "running" && !isTask && slices.Contains(c.Networks, n.Name) {
 				out[c.Host] = append(out[c.Host], fmt.Sprintf("%s on %s keeps running, but is cut off from the other hosts on %s, "+

@@ -221,6 +221,10 @@ func TestWorkerWrites(t *testing.T) {
 		{"its config", [2]string{"config-data/web-config", `""`}, false},
 		{"the lead", [2]string{"service-leader", `"w"`}, false},
 
+		{"it gives up its grant", [2]string{"network-grant/w/1"}, true},
+		{"another's grant", [2]string{"network-grant/m/1"}, false},
+		{"it grants itself a network", [2]string{"network-grant/w/1", `{"node":"w","networks":["n"]}`}, false},
+
 		{"it holds its volume", [2]string{"task-hold/w/v", `{"volume":"v","node":"w"}`}, true},
 		{"another's volume", [2]string{"task-hold/m/v", `{"volume":"v","node":"m","to":{"node":"w"}}`}, false},
 		{"under another's key", [2]string{"task-hold/m/v", `{"volume":"v","node":"w"}`}, false},

@@ -49,6 +49,14 @@ func WriteStatus(r *authz.Request, op store.Op) error {
 	return nil
 }
 
+// DeleteGrant lets a worker give up its own grants.
+func DeleteGrant(r *authz.Request, op store.Op) error {
+	if !op.Delete || !strings.HasPrefix(op.Key, object.GrantsOf(string(r.Caller.ID))) {
+		return errors.New("a worker only gives up its own grants")
+	}
+	return nil
+}
+
 // hold is an object.Hold as package move writes it.
 type hold struct {
 	object.Hold

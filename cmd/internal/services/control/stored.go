@@ -52,6 +52,10 @@ func Kinds(c *Control) kinds.Table {
 			Takeover: kinds.Dropped, Leave: kinds.Discarded, Events: kinds.Silent,
 		},
 		{
+			Key: object.KeyGrant, Noun: "network grant", Access: rule(access.DeleteGrant, authz.Public), Backup: kinds.SameCluster,
+			Takeover: kinds.Dropped, Leave: kinds.Discarded, Events: kinds.Silent,
+		},
+		{
 			Key: object.KeyKeptHostname, Noun: "kept host name", Access: hidden, Backup: kinds.Saved,
 			Takeover: kinds.Dropped, Leave: kinds.Discarded, Events: kinds.Silent,
 		},

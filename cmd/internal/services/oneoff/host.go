@@ -13,6 +13,7 @@ import (
 	"github.com/moby/moby/api/types/events"
 
 	"github.com/minictl/minictl/cluster/network/rpc"
+	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/filters"
 	"github.com/minictl/minictl/cmd/internal/services/agent"
@@ -37,8 +38,12 @@ type Host struct {
 	Containers Containers
 	Volumes    agent.Volumes
 	Files      files.Tasks // only its Dir, which is not the agent's
+	Store      store.Store
+	Self       func() string // this host's ID
 
-	creating sync.RWMutex // read-locked while files exist without their container
+	creating     sync.RWMutex    // read-locked while files exist without their container
+	ordered      sync.Map        // the IDs of the one-offs that are being created, from before their images are fetched
+	unusedGrants map[string]bool // at the last sweep, by ID
 }
 
 // Handlers returns what managers can ask.
@@ -48,6 +53,14 @@ func (h *Host) Handlers() rpc.Handlers {
 
 func (h *Host) create(ctx context.Context, o order) (created container.CreateResponse, err error) {
 	t := o.Task
+	h.ordered.Store(t.ID, nil)
+	defer h.ordered.Delete(t.ID)
+
+	if o.HasGrant {
+		if err := h.awaitGrant(ctx, t.ID); err != nil {
+			return created, err
+		}
+	}
 	if err := agent.Fetch(ctx, h.Images, t.Spec.ContainerSpec.Image, func() (string, error) { return o.Auth, nil }); err != nil {
 		return created, err
 	}
@@ -60,6 +73,7 @@ func (h *Host) create(ctx context.Context, o order) (created container.CreateRes
 	defer func() {
 		if err != nil {
 			h.removeFiles(t.ID)
+			h.dropGrant(ctx, t.ID)
 		}
 	}()
 
@@ -92,7 +106,7 @@ func (h *Host) end(ctx context.Context, id string) (struct{}, error) {
 // sweepEvery is also how long a client has at least to start its container.
 const sweepEvery = time.Minute
 
-// Run removes a one-off's secrets and configs with its container, until ctx ends.
+// Run removes a one-off's secrets, configs and grant with its container, until ctx ends.
 func (h *Host) Run(ctx context.Context) error {
 	removed, err := h.Containers.Events(ctx, "", "", filters.Set{
 		"type": {string(events.ContainerEventType): true}, "event": {string(events.ActionDestroy): true}, "label": {label: true},
@@ -111,6 +125,7 @@ func (h *Host) Run(ctx context.Context) error {
 				return nil
 			}
 			h.removeFiles(m.Actor.Attributes[label])
+			h.dropGrant(ctx, m.Actor.Attributes[label])
 		case <-tick.C:
 			unstarted = h.sweep(ctx, unstarted)
 		case <-ctx.Done():
@@ -119,8 +134,8 @@ func (h *Host) Run(ctx context.Context) error {
 	}
 }
 
-// sweep is for what a daemon's end has left: files without a container, and containers with --rm that nobody will start. It removes
-// those of the latter that it has returned before.
+// sweep is for what a daemon's end has left: files and grants without a container, and containers with --rm that nobody will start.
+// It removes those of the latter that it has returned before.
 func (h *Host) sweep(ctx context.Context, before map[string]bool) (unstarted map[string]bool) {
 	if !h.creating.TryLock() {
 		return before
@@ -148,6 +163,7 @@ func (h *Host) sweep(ctx context.Context, before map[string]bool) (unstarted map
 			h.removeFiles(id)
 		}
 	}
+	h.sweepGrants(ctx, exists)
 	return unstarted
 }
 

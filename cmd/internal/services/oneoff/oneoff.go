@@ -36,6 +36,8 @@ type order struct {
 	Files []files.File `json:"files,omitempty"`
 	Auth  string       `json:"auth,omitempty"`
 	Run   api.OneOff   `json:"run"`
+
+	HasGrant bool `json:"hasGrant,omitempty"` // see object.Grant
 }
 
 // Images finds and fetches images.
@@ -116,6 +118,12 @@ func (m *Manager) send(ctx context.Context, to object.Node, o order) (container.
 	// No other host knows that the worker may have the image. If this one cannot get it, the worker may yet pull it.
 	if ref := o.Task.Spec.ContainerSpec.Image; to.Worker && !slices.Contains(m.Images.Holders(ctx, ref), to.ID) {
 		_ = agent.Fetch(ctx, m.Images, ref, func() (string, error) { return o.Auth, nil })
+	}
+
+	if o.HasGrant = to.Worker && len(o.Task.Spec.Networks) > 0; o.HasGrant {
+		if err := m.grantNetworks(ctx, o); err != nil {
+			return container.CreateResponse{}, err
+		}
 	}
 
 	created, err := callCreate.Do(ctx, m.Peers, node.ID(to.ID), o)

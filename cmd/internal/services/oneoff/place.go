@@ -30,7 +30,7 @@ type placing struct {
 	task    *object.Task // with the mounts of the command line, to look for their data
 }
 
-// place returns a one-off's task, on the host of its data. Without data it prefers a manager, which may be on every network.
+// place returns a one-off's task, on the host of its data. Without data it prefers a manager, whose containers need no grant.
 func place(s *object.Service, o api.OneOff, v *object.View, nodes []object.Node, self string) (*object.Task, object.Node, error) {
 	p := &placing{view: v, nodes: nodes, service: s, table: volumebinding.New(volumebinding.State{
 		Services: slices.Collect(maps.Values(v.Services)), Nodes: nodes, Bindings: slices.Collect(maps.Values(v.Bindings)),

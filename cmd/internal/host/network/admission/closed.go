@@ -26,8 +26,8 @@ type blockedTunnels struct {
 	tunnels []firewall.Tunnel
 }
 
-// Admit refuses a worker's container on a network that is closed to workers, unless the container runs a task on that
-// network. The other hosts would reject the container's endpoint record.
+// Admit refuses a worker's container on a network that is closed to workers, unless a manager has ordered the container
+// there. The other hosts would reject the container's endpoint record.
 func (v *Validator) Admit(ctx context.Context, n *catalog.Network, container string) error {
 	self := v.cfg.Cluster.Self()
 	if !n.ClosedToWorkers() || !self.IsWorker() {
@@ -44,24 +44,49 @@ func (v *Validator) Admit(ctx context.Context, n *catalog.Network, container str
 	}) {
 		return nil
 	}
+
+	grants, err := object.Grants(ctx, v.cfg.Store, string(self.ID))
+	isGranted := func(g *object.Grant) bool { return g.Container == container && slices.Contains(g.Networks, n.ID) }
+	if err != nil || slices.ContainsFunc(grants, isGranted) {
+		return err
+	}
 	return apierror.Forbidden("network %[1]s is closed to workers' own containers, and %[2]s is a worker.\n"+
 		"Run the container on a manager or as a service, or open the network from a manager:\n    minictl network update --workers=true %[1]s", n.Name, self.Name)
 }
 
 // CutOff lists, as "NAME on HOST", the containers that would lose a network if it were closed to workers: the
-// containers on workers that run no task on the network.
+// containers that workers have started by themselves.
 func (v *Validator) CutOff(network string) (containers []string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 
 	f, members := v.current(), v.cfg.Cluster.Members()
 	for _, r := range v.cfg.Records.Records(network) {
-		if r.Worker && attachment(f.taskOf(r), network) == nil {
+		if r.Worker && !f.isOrdered(r, network) {
 			containers = append(containers, printable(r.Name)+" on "+cluster.NameOf(members, string(r.Owner)))
 		}
 	}
 
 	slices.Sort(containers)
+	return containers
+}
+
+// isOrdered reports whether a manager has put a record's container on a network: as a task, or as a one-off with a grant.
+func (f *facts) isOrdered(r cluster.Owned, network string) bool {
+	// Unlike taskOf, this does not wait for the status of a task with a custom name, which may come after its first packets.
+	isOwnersTask := func(t *object.Task) bool { return t.Node == string(r.Owner) && attachment(t, network) != nil }
+	return attachment(f.taskOf(r), network) != nil ||
+		slices.ContainsFunc(f.named[r.Name], isOwnersTask) ||
+		slices.Contains(f.granted(r.Owner, network), r.Name)
+}
+
+// granted returns the names of a host's one-offs that may use a network.
+func (f *facts) granted(host cluster.NodeID, network string) (containers []string) {
+	for _, grant := range f.grants.all {
+		if grant.Node == string(host) && slices.Contains(grant.Networks, network) {
+			containers = append(containers, grant.Container)
+		}
+	}
 	return containers
 }
 
@@ -96,7 +121,7 @@ func (v *Validator) Block(ctx context.Context) error {
 	return err
 }
 
-// barred returns the tunnels from workers into the closed networks on which they have no task.
+// barred returns the tunnels from workers into the closed networks on which they have no task and no grant.
 func (f *facts) barred(self cluster.NodeID, members []cluster.Member) (tunnels []firewall.Tunnel) {
 	encrypts := slices.ContainsFunc(members, func(m cluster.Member) bool { return m.ID == self && m.Tunnel.Key != nil })
 
@@ -111,7 +136,7 @@ func (f *facts) barred(self cluster.NodeID, members []cluster.Member) (tunnels [
 		for _, m := range members {
 			hasTask := slices.ContainsFunc(f.onHost[m.ID], func(t *object.Task) bool { return attachment(t, id) != nil })
 			isTrusted := !m.IsWorker() || m.ID == self
-			if isTrusted || hasTask || n.Edge && f.onEdge(m.ID, id) {
+			if isTrusted || hasTask || len(f.granted(m.ID, id)) > 0 || n.Edge && f.onEdge(m.ID, id) {
 				for _, from := range sources(m.Node, encrypts) {
 					allowed[from] = true
 				}

@@ -26,6 +26,7 @@ type facts struct {
 	services table[object.Service]
 	tasks    table[object.Task]
 	statuses table[object.Status]
+	grants   table[object.Grant]
 	specs    table[cluster.NodeSpec]
 	edge     table[object.Edge] // a single entry with an empty ID
 
@@ -78,6 +79,7 @@ func newFacts(pairs []store.Pair, old *facts) *facts {
 		services: old.services.next(pairs, object.KeyService),
 		tasks:    old.tasks.next(pairs, object.KeyTask),
 		statuses: old.statuses.next(pairs, object.KeyStatus),
+		grants:   old.grants.next(pairs, object.KeyGrant),
 		specs:    old.specs.next(pairs, keyspace.SpecPrefix),
 		edge:     old.edge.next(pairs, object.KeyEdge),
 

@@ -116,7 +116,7 @@ func (v *validation) refuse(r cluster.Owned) (why string) {
 		return ""
 	case v.network == nil:
 		return "the cluster has no such network"
-	case v.network.ClosedToWorkers() && attachment(v.taskOf(r), v.key) == nil:
+	case v.network.ClosedToWorkers() && !v.isOrdered(r, v.key):
 		return "the network is closed to workers' own containers"
 	// The edge network is only for the HTTP proxies, and the tasks that they route requests to.
 	case v.network.Edge && !routed(v.taskOf(r), v.key) && !v.hasProxy(r.Owner):

@@ -298,6 +298,33 @@ func TestPorts(t *testing.T) {
 	})
 }
 
+func TestClosedNetworkTakesWhatManagersOrder(t *testing.T) {
+	w := newWorld()
+	for _, grant := range []object.Grant{
+		{ID: "1", Node: "w2", Container: "shop-db-run-1", Networks: []string{"closed"}},
+		{ID: "2", Node: "w2", Container: "shop-mail-run-2", Networks: []string{"apart"}},
+	} {
+		put(w, grant.Key(), grant)
+	}
+	starting := object.Task{ID: "named", Service: "db-id", Name: "db", Slot: 1, Node: "w1", Desired: "running"}
+	starting.Options.Name, starting.Spec.Networks = "chosen", []swarm.NetworkAttachmentConfig{{Target: "closed"}}
+	put(w, object.KeyTask+starting.ID, starting)
+
+	f := w.facts()
+	check(t, f, []validationCase{
+		{"a one-off", "closed", of(record("w2", "shop-db-run-1", "10.0.0.20")), "shop-db-run-1", ""},
+		{"another container", "closed", of(record("w2", "a", "10.0.0.20")), "", "closed"},
+		{"another host's grant", "closed", of(record("w1", "shop-db-run-1", "10.0.0.10")), "", "closed"},
+		{"another network's grant", "closed", of(record("w2", "shop-mail-run-2", "10.0.0.20")), "", "closed"},
+	})
+	if !f.isOrdered(record("w1", "chosen", "10.0.0.10"), "closed") || f.isOrdered(record("w2", "chosen", "10.0.0.20"), "closed") {
+		t.Error("a task with a custom name and no status must pass, and only on its own host")
+	}
+	if got := f.barred("self", []cluster.Member{{Node: cluster.Node{ID: "w2", Role: cluster.Worker, DataPath: addr("192.0.2.3")}}}); len(got) > 0 {
+		t.Errorf("a worker with a grant is barred: %v", got)
+	}
+}
+
 func TestClosedNetwork(t *testing.T) {
 	f := newWorld().facts()
 	check(t, f, []validationCase{

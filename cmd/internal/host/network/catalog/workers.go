@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"maps"
 	"strconv"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -13,6 +14,14 @@ const LabelWorkers = api.LabelWorkers
 
 // ClosedToWorkers reports whether the network takes no containers of workers but tasks.
 func (n *Network) ClosedToWorkers() bool { return api.ClosedToWorkers(n.Driver, n.Labels) }
+
+// CloseIfDeployed closes a stack's new overlay to workers, unless its labels say otherwise.
+func (n *Network) CloseIfDeployed() {
+	if _, isGiven := n.Labels[LabelWorkers]; !isGiven && n.Labels[api.LabelStack] != "" && n.Driver == netdriver.TypeOverlay {
+		n.Labels = maps.Clone(n.Labels) // the map is the request's
+		n.Labels[LabelWorkers] = "false"
+	}
+}
 
 // CheckWorkers refuses a value of LabelWorkers that would leave the network open although the user may have meant to close it.
 func (n *Network) CheckWorkers() error {

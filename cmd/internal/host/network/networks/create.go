@@ -128,6 +128,7 @@ func (rp *requestParser) newNetwork(ctx context.Context, req network.CreateReque
 		return n, n.SetIPAM(req)
 	}
 
+	n.CloseIfDeployed()
 	if err := cmp.Or(n.CheckWorkers(), n.CheckOneInterface()); err != nil {
 		return nil, err
 	}

@@ -56,7 +56,11 @@ func (s *Survey) inspect(ctx context.Context, name string) (doctor.Container, st
 	}
 
 	b := doctor.Container{Name: strings.TrimPrefix(c.Name, "/"), Host: s.cluster.Self().Name, Running: c.State.Running}
-	b.Task = c.Config != nil && c.Config.Labels[object.LabelTaskID] != ""
+	if c.Config != nil {
+		labels := c.Config.Labels
+		isOneOff := labels[api.LabelComposeOneOff] == "True" && labels[api.LabelStack] != "" // it has its service's networks
+		b.Task = labels[object.LabelTaskID] != "" || isOneOff
+	}
 
 	for key, ep := range c.NetworkSettings.Networks {
 		p := doctor.Endpoint{Network: key, ID: ep.NetworkID, Unnamed: len(ep.DNSNames) == 0, Addr: ep.IPAddress, HasGateway: ep.Gateway.IsValid()}
