@@ -42,7 +42,7 @@ func TestNoPlainTextOnPublicAddresses(t *testing.T) {
 		return nil
 	})
 	out, _, _ := h1.Minictl("doctor")
-	t.Log(out)
+	wantMatch(t, "doctor", out, `host1 - host2 +failed: plain-text-refused`)
 
 	h1.MustMinictl("cluster", "update", "--encrypt")
 	awaitPing(t, l, h1, "box1", "box2")

@@ -307,7 +307,8 @@ func TestClosedNetworkTakesWhatManagersOrder(t *testing.T) {
 		put(w, grant.Key(), grant)
 	}
 	starting := object.Task{ID: "named", Service: "db-id", Name: "db", Slot: 1, Node: "w1", Desired: "running"}
-	starting.Options.Name, starting.Spec.Networks = "chosen", []swarm.NetworkAttachmentConfig{{Target: "closed"}}
+	starting.Spec.ContainerSpec = &swarm.ContainerSpec{Labels: map[string]string{api.LabelRunOptions: `{"Name":"chosen"}`}}
+	starting.Spec.Networks = []swarm.NetworkAttachmentConfig{{Target: "closed"}}
 	put(w, object.KeyTask+starting.ID, starting)
 
 	f := w.facts()
