@@ -128,7 +128,8 @@ func TestRestoreAtPublicAddress(t *testing.T) {
 			pass(10 * time.Second)
 			for _, h := range []*host{a, w} {
 				if keys := h.Encryption.Keys(); keys.Encrypted != on || keys.Ready != on || keys.PrivateOnly {
-					t.Errorf("--encrypt=%v: %s is encrypted %v, ready %v, private only %v", on, h.cfg.Name, keys.Encrypted, keys.Ready, keys.PrivateOnly)
+					t.Errorf("--encrypt=%v: %s is encrypted %v, ready %v, private only %v",
+						on, h.cfg.Name, keys.Encrypted, keys.Ready, keys.PrivateOnly)
 				}
 			}
 		})
