@@ -142,7 +142,7 @@ func (l *layout) planBridges(t *nftables.Table, sp spec, ifs interfaces) {
 	l.base(t, "after_firewall", nftables.ChainTypeFilter, nftables.ChainHookInput, afterFirewallPriority, append(strayRules(), admit...)...)
 
 	l.base(t, "leave", nftables.ChainTypeNAT, nftables.ChainHookPostrouting, *nftables.ChainPriorityNATSource,
-		slices.Concat(mesh.leave, leaveRules(ifs, nats))...)
+		slices.Concat(relaySourceRules(ifs), mesh.leave, leaveRules(ifs, nats))...)
 }
 
 // portRules translates connections to published ports. A port bound to one address takes precedence over the same port on all.

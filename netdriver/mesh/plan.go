@@ -77,6 +77,12 @@ func derive(spec Spec) plan {
 		p.mesh.Neighbours = append(p.mesh.Neighbours, neighbour)
 	}
 
+	// The reverse path filter admits a client that another host has relayed only if some route leads to its source, and a host with
+	// an IPv6 uplink alone has no default route for that. Replies take the sender's table, so any next hop will do.
+	if i := slices.IndexFunc(p.routes, func(r nl.GatewayRoute) bool { return r.Via.Is4() }); i >= 0 {
+		p.routes = append(p.routes, nl.GatewayRoute{To: netip.PrefixFrom(firewall.RelaySource4, 32), Via: p.routes[i].Via})
+	}
+
 	for _, port := range spec.Ports {
 		p.mesh.Ports = append(p.mesh.Ports, firewall.MeshPort{
 			Proto:   port.Proto,

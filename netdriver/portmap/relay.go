@@ -7,14 +7,17 @@ import (
 	"net/netip"
 	"os"
 	"sync"
+	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/minictl/minictl/netdriver"
 )
 
 // Target is the container address to which a reserved port is proxied. The proxy serves the IPv6 clients that NAT
-// cannot: clients of ::1, and clients of a container without IPv6. The container sees the host's address, and the
-// connections end with the daemon.
+// cannot: clients of ::1, and clients of a container without IPv6. The container sees the host's address for a client
+// at ::1, and one of the firewall's relay sources for any other. The connections end with the daemon.
 type Target struct {
 	Proto    string // tcp or udp
 	HostIP   netip.Addr
@@ -210,7 +213,8 @@ func (r *relay) accept(s socket) error {
 			return err
 		}
 
-		if a, ok := from.(*unix.SockaddrInet6); !ok || netip.AddrFrom16(a.Addr).Is4In6() {
+		a, ok := from.(*unix.SockaddrInet6)
+		if !ok || netip.AddrFrom16(a.Addr).Is4In6() {
 			reset(c) // IPv4 clients may reach the container only through the firewall's NAT rules
 			return nil
 		}
@@ -219,7 +223,7 @@ func (r *relay) accept(s socket) error {
 		}
 
 		l.open[c] = true
-		go r.proxy(l, c)
+		go r.proxy(l, c, netip.AddrFrom16(a.Addr))
 	}
 	return nil
 }
@@ -231,9 +235,25 @@ func fileConn(fd int) (net.Conn, error) {
 	return net.FileConn(f)
 }
 
+// dial connects to the container for a client. Unless the client is the host itself, the socket's priority has the firewall replace
+// the connection's source, which would look internal to the container.
+func (l *listener) dial(client netip.Addr) (net.Conn, error) {
+	dialer := net.Dialer{Timeout: dialTimeout}
+	if !client.IsLoopback() {
+		dialer.Control = func(_, _ string, raw syscall.RawConn) error {
+			var failed error
+			err := raw.Control(func(fd uintptr) {
+				failed = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_PRIORITY, netdriver.RelayedPriority)
+			})
+			return errors.Join(err, failed)
+		}
+	}
+	return dialer.Dial(l.proto, l.to.String())
+}
+
 // proxy copies between a client and the container until both are done or the listener closes.
-func (r *relay) proxy(l *listener, client net.Conn) {
-	backend, err := net.DialTimeout("tcp", l.to.String(), dialTimeout)
+func (r *relay) proxy(l *listener, client net.Conn, from netip.Addr) {
+	backend, err := l.dial(from)
 	if err != nil || !r.track(l, client, backend) {
 		reset(client)
 		r.forget(l, client, backend)

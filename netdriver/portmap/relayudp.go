@@ -76,7 +76,7 @@ func (r *relay) newFlow(l *listener, client udpClient) *udpFlow {
 	if len(l.udp) >= maxClients {
 		return nil
 	}
-	conn, err := net.Dial("udp", l.to.String()) // nothing is sent: it returns at once
+	conn, err := l.dial(client.addr.Addr()) // nothing is sent: it returns at once
 	if err != nil {
 		return nil
 	}
