@@ -76,7 +76,7 @@ type PortMapping struct {
 
 // RelayedPriority is the socket priority (SO_PRIORITY) by which the firewall recognizes the connections that the daemon relays for
 // another machine. Unlike a packet mark, it does not affect routing, and VPNs leave it alone.
-const RelayedPriority = 0x6d690001
+const RelayedPriority = 0x6d690020
 
 // Family selects an IP family. The zero value selects both.
 type Family int

@@ -65,6 +65,8 @@ type MeshPort struct {
 	Targets []Target
 	// Taken means that something else uses the port on this host, so it serves only connections from neighbours.
 	Taken bool
+	// IPv6Only keeps the IPv4 Targets for neighbours, and for the relay of IPv6 clients; see RelayEntrance.
+	IPv6Only bool
 	// PrivateOnly is as in Port.
 	PrivateOnly bool
 }
@@ -164,7 +166,8 @@ func (n Neighbour) equal(o Neighbour) bool {
 }
 
 func (s MeshPort) equal(o MeshPort) bool {
-	return s.Proto == o.Proto && s.Port == o.Port && s.Taken == o.Taken && s.PrivateOnly == o.PrivateOnly && slices.Equal(s.Targets, o.Targets)
+	return s.Proto == o.Proto && s.Port == o.Port && s.Taken == o.Taken && s.IPv6Only == o.IPv6Only && s.PrivateOnly == o.PrivateOnly &&
+		slices.Equal(s.Targets, o.Targets)
 }
 
 // meshRules are the rules that the mesh adds to the chains shared by all bridges.
@@ -234,6 +237,7 @@ func (l *layout) planMesh(t *nftables.Table, m Mesh, ifs interfaces, nats []nat)
 	fallbackPorts := outsideLongRanges(m.Ports, ranges)
 	slot := nftables.MustConcatSetType(nftables.TypeInetProto, nftables.TypeInetService, nftables.TypeMark)
 
+	r.published = l.ipv6OnlyRules(t, m.Ports, nats[0])
 	for _, n := range nats {
 		translate := func(key, dnat []expr.Any) {
 			r.arriving = append(r.arriving, rule(n.Match(), from, key, dnat))

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/firewall"
 	"github.com/minictl/minictl/netdriver/ipam"
 	"github.com/minictl/minictl/netdriver/netdrivertest"
@@ -33,7 +34,8 @@ type lab struct {
 	paths  map[string]string    // of namespaces
 	walls  []*firewall.Firewall
 	meshes []*Mesh
-	taken  int // the number of a host where something else has port 80
+	taken  int              // the number of a host where something else has port 80
+	family netdriver.Family // of port 80
 }
 
 const link = "mc-ingress"
@@ -126,7 +128,7 @@ func (l *lab) state(serving ...int) {
 		}
 
 		for _, proto := range []string{"tcp", "udp"} {
-			p := Port{Proto: proto, Port: 80, Taken: l.taken == i+1}
+			p := Port{Proto: proto, Port: 80, Taken: l.taken == i+1, Family: l.family}
 			for _, j := range serving {
 				if j-1 == i {
 					p.Here = []netip.AddrPort{netip.MustParseAddrPort("172.18.0.5:8080"), netip.MustParseAddrPort("[fd00:18::5]:8080")}

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/firewall"
 	"github.com/minictl/minictl/netdriver/nl"
 )
@@ -34,6 +35,7 @@ type Port struct {
 	Here   []netip.AddrPort // the local containers that serve it
 	Others []Count          // how many containers serve it on each other host
 	Taken  bool             // in other use on this host, so only forwarded connections are served
+	Family netdriver.Family // of its clients
 }
 
 // Count is the number of a host's containers that serve a port, per IP family.
@@ -85,10 +87,11 @@ func derive(spec Spec) plan {
 
 	for _, port := range spec.Ports {
 		p.mesh.Ports = append(p.mesh.Ports, firewall.MeshPort{
-			Proto:   port.Proto,
-			Port:    port.Port,
-			Taken:   port.Taken,
-			Targets: targets(port, transit),
+			Proto:    port.Proto,
+			Port:     port.Port,
+			Taken:    port.Taken,
+			IPv6Only: port.Family == netdriver.IPv6,
+			Targets:  targets(port, transit),
 		})
 	}
 	return p
@@ -98,6 +101,10 @@ func derive(spec Spec) plan {
 func targets(p Port, transit map[netip.Addr][]netip.Addr) []firewall.Target {
 	var out []firewall.Target
 	for _, six := range []bool{false, true} {
+		if six && !p.Family.Has(true) {
+			continue // an IPv6 port keeps its IPv4 targets, because the relay leads its clients there
+		}
+
 		var here, there []firewall.Target
 		for _, a := range p.Here {
 			if a.Addr().Is6() == six {

@@ -21,7 +21,8 @@ func TestStackFileMessages(t *testing.T) {
 		{"config", `tmpfs: /run`, "WARNING: services.db.tmpfs: ", 0},
 		{"config", `mem_limit: 1g`, "mem_limit: Set resource limits using deploy.resources", 1},
 		{"config", `[`, "stack.yml: yaml: ", 1},
-		{"config", `ports: ["127.0.0.1:5432:5432"]`, "the port opens to everybody", 0},
+		{"config", `ports: ["127.0.0.1:5432:5432"]`, "cannot be on one address", 1},
+		{"config", `ports: ["0.0.0.0:5432:5432"]`, "the output lacks the addresses", 0},
 	} {
 		if err := os.WriteFile(file, []byte("services: {db: {image: postgres, "+c.keys+"}}"), 0o600); err != nil {
 			t.Fatal(err)
@@ -62,6 +63,49 @@ func TestServiceUpdateForgetsNoFlag(t *testing.T) {
 		if body := string(d.Find(t, "POST", "/services/s1/update").Body); !strings.Contains(body, want) {
 			t.Errorf("%s: %+v; sent %s", flag, r, body)
 		}
+	}
+}
+
+func TestServicePortsKeepTheirAddresses(t *testing.T) {
+	const service = `{"ID":"s1","Spec":{"TaskTemplate":{"ContainerSpec":{"Image":"shop:1"}},` +
+		`"EndpointSpec":{"Ports":[{"Name":"@::","Protocol":"tcp","TargetPort":25,"PublishedPort":25,"PublishMode":"ingress"}]}}}`
+	for flag, want := range map[string]string{
+		"--replicas-max-per-node=1":   `"Ports":[{"Name":"@::",`,
+		"--publish-add=0.0.0.0:25:25": `"Ports":[{"Name":"@0.0.0.0",`,
+		"--publish-add=25:25":         `"Ports":[{"Protocol"`,
+		"--publish-add=published=26,target=26,mode=host,host_ip=0.0.0.0": `{"Name":"@0.0.0.0","Protocol":"tcp","TargetPort":26,`,
+		"--publish-add=127.0.0.1:25:25":                                  "",
+		"--publish-add=target=26,host_ip=::1":                            "",
+	} {
+		d := clitest.Start(t)
+		d.Handle("GET /services/web", clitest.JSON(200, service))
+		d.Handle("POST /services/s1/update", clitest.JSON(200, `{}`))
+
+		r := clitest.Run(t, d, "service", "update", "-d", flag, "web")
+		if want == "" {
+			if r.Code == 0 || !strings.Contains(r.Err, "only the address 0.0.0.0 or [::]") {
+				t.Errorf("%s: %+v", flag, r)
+			}
+		} else if body := string(d.Find(t, "POST", "/services/s1/update").Body); !strings.Contains(body, want) {
+			t.Errorf("%s: %+v; sent %s", flag, r, body)
+		}
+	}
+}
+
+// A shell passes <(envsubst < stack.yml) as a pipe, which can be read only once.
+func TestStackFromAPipeKeepsAddresses(t *testing.T) {
+	reader, writer, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer reader.Close()
+	fmt.Fprint(writer, `services: {mail: {image: postfix, ports: ["0.0.0.0:25:25"]}}`)
+	writer.Close()
+
+	d := stackDaemon(t, `[]`)
+	r := clitest.Run(t, d, "stack", "deploy", "--detach", "--resolve-image=never", "-c", fmt.Sprint("/dev/fd/", reader.Fd()), "shop")
+	if body := string(d.Find(t, "POST", "/services/create").Body); !strings.Contains(body, `"Name":"@0.0.0.0"`) {
+		t.Errorf("%+v; sent %s", r, body)
 	}
 }
 

@@ -177,8 +177,12 @@ func (r *psRow) Health() string {
 func (r *psRow) ports() (all []container.PortSummary) {
 	for _, p := range r.r.service.Service.Endpoint.Ports {
 		if p.PublishMode != swarm.PortConfigPublishModeHost && r.r.runs() {
+			ip := netip.IPv4Unspecified()
+			if !api.PortWildcardsOf(p).OpensIPv4() {
+				ip = netip.IPv6Unspecified()
+			}
 			all = append(all, container.PortSummary{ //nolint:gosec // ports have 16 bits
-				IP: netip.IPv4Unspecified(), PrivatePort: uint16(p.TargetPort), PublicPort: uint16(p.PublishedPort), Type: string(p.Protocol),
+				IP: ip, PrivatePort: uint16(p.TargetPort), PublicPort: uint16(p.PublishedPort), Type: string(p.Protocol),
 			})
 		}
 	}

@@ -11,6 +11,8 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/api"
 )
 
 // setPorts publishes and exposes the service's ports.
@@ -57,13 +59,18 @@ func (tr *networkTranslator) publish(p types.ServicePortConfig) {
 
 	// A port on one address is never a service's port, which would open on all addresses of all hosts.
 	address := tr.report.problems.address([]string{"services", tr.given.Name, "ports"}, strings.Trim(cmp.Or(p.HostIP, tr.defaultAddress()), "[]"))
-	if address.IsValid() && !address.IsUnspecified() {
+	wildcards := api.WildcardOf(address)
+	if address.IsValid() && wildcards.IsZero() {
 		tr.bind(target, address, p.Published)
 		if tr.given.GetScale() > 1 && !isPlaced(tr.given, tr.spec) && published.Start() != 0 && published.Start() == published.End() {
 			tr.report.refuse("ports", "several replicas cannot all have %s: leave out the address, or give a range of ports",
 				netip.AddrPortFrom(address, published.Start()))
 		}
 		return
+	}
+
+	if p.HostIP == "" && wildcards.IPv4 { // as a network's default, docker takes 0.0.0.0 for both families
+		wildcards = api.PortWildcards{}
 	}
 
 	out := swarm.PortConfig{
@@ -80,26 +87,30 @@ func (tr *networkTranslator) publish(p types.ServicePortConfig) {
 		tr.report.refuse("ports", "endpoint_mode: dnsrr has no ports on all hosts: leave that out, or give the port mode: host")
 	}
 
-	if address.IsValid() && p.HostIP != "" && !publishesBothFamilies(tr.given, p) {
-		tr.app.AddUnapplied("port %s of %s is open over IPv4 and IPv6, not on %s alone: leave out the address, or give one of the host's own",
-			cmp.Or(p.Published, target.String()), tr.given.Name, address)
-	}
 	if published.Start() != published.End() {
 		tr.report.note("%s gets port %d of the range %s: one port leads to all replicas", tr.given.Name, published.Start(), p.Published)
 	}
 	if proxyOf(tr.given) != "" { // proxies look for the container's exposed port
 		tr.run.expose(target)
 	}
-	tr.spec.EndpointSpec.Ports = appendNew(tr.spec.EndpointSpec.Ports, out)
+	tr.addPort(out, wildcards)
 }
 
-// publishesBothFamilies reports whether the files ask for a port on all IPv4 addresses, and on all IPv6 addresses.
-func publishesBothFamilies(given *types.ServiceConfig, p types.ServicePortConfig) bool {
-	return slices.ContainsFunc(given.Ports, func(o types.ServicePortConfig) bool {
-		a, err := netip.ParseAddr(strings.Trim(o.HostIP, "[]"))
-		other := o.HostIP == "" || err == nil && a.IsUnspecified() && a.Is6() != strings.Contains(p.HostIP, ":")
-		return other && o.Published == p.Published && o.Protocol == p.Protocol
+// addPort adds a port of the service. One that the files list for each IP family becomes one port.
+func (tr *networkTranslator) addPort(port swarm.PortConfig, wildcards api.PortWildcards) {
+	endpoint := tr.spec.EndpointSpec
+	i := slices.IndexFunc(endpoint.Ports, func(other swarm.PortConfig) bool {
+		other = api.WithPortWildcards(other, api.PortWildcards{})
+		if port.PublishedPort != 0 { // only ports without a number differ by their names
+			other.Name = port.Name
+		}
+		return other == port
 	})
+	if i < 0 {
+		endpoint.Ports = append(endpoint.Ports, api.WithPortWildcards(port, wildcards))
+		return
+	}
+	endpoint.Ports[i] = api.WithPortWildcards(endpoint.Ports[i], wildcards.Merge(api.PortWildcardsOf(endpoint.Ports[i])))
 }
 
 // defaultAddress returns the address that the service's networks give to ports without one.

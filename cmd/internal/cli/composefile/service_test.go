@@ -69,9 +69,14 @@ func TestKeys(t *testing.T) {
 		},
 
 		"ports: ['0.0.0.0:80:8080', '[::]:80:8080', 53/udp]": {
-			"Spec.EndpointSpec.Ports": `[{"Protocol":"tcp","TargetPort":8080,"PublishedPort":80,"PublishMode":"ingress"},` +
+			"Spec.EndpointSpec.Ports": `[{"Name":"@0.0.0.0,::","Protocol":"tcp","TargetPort":8080,"PublishedPort":80,"PublishMode":"ingress"},` +
 				`{"Protocol":"udp","TargetPort":53,"PublishMode":"ingress"}]`,
 			"Run": "null", "T.Placement.Constraints": "null",
+		},
+		"ports: [{name: mail, host_ip: 0.0.0.0, published: 25, target: 25}, '[::]:26:26', '27:27', '[::]:27:27']": {
+			"Spec.EndpointSpec.Ports": `[{"Name":"mail@0.0.0.0","Protocol":"tcp","TargetPort":25,"PublishedPort":25,"PublishMode":"ingress"},` +
+				`{"Name":"@::","Protocol":"tcp","TargetPort":26,"PublishedPort":26,"PublishMode":"ingress"},` +
+				`{"Protocol":"tcp","TargetPort":27,"PublishedPort":27,"PublishMode":"ingress"}]`,
 		},
 		"ports: ['127.0.0.1:5432:5432', '[::1]::5432']": {
 			"Spec.EndpointSpec.Ports": "null", "T.Placement.Constraints": home, "Spec.UpdateConfig.Order": `"stop-first"`,

@@ -154,17 +154,6 @@ func TestNetworksKeepTheirSettings(t *testing.T) {
 	}
 }
 
-func TestPortsOfOneFamily(t *testing.T) {
-	for ports, want := range map[string]string{
-		"'0.0.0.0:8080:80'":                 "port 8080 of web is open over IPv4 and IPv6, not on 0.0.0.0 alone",
-		"'[::]:8080:80'":                    "not on :: alone",
-		"'0.0.0.0:8080:80', '[::]:8080:80'": "",
-		"'8080:80', '127.0.0.1:81:81'":      "",
-	} {
-		wantUnapplied(t, ports, mustTranslate(t, web("ports: ["+ports+"]").write(t), afar), want)
-	}
-}
-
 func TestMountsOfAnotherFolder(t *testing.T) {
 	f := web("volumes: [./src:/www, './conf:/conf:ro']")
 	f["conf/a"] = ""

@@ -20,13 +20,41 @@ type address struct {
 	first, last uint32 // the ports, inclusive
 	protocol    network.IPProtocol
 	hosts       string // tells the user where the ports are open, such as "on host1"
+	clients     string // tells the user whom the ports answer, such as "IPv4 only"; empty for all
 
 	hostname string     // of the host that has ip
 	boundIP  netip.Addr // set if the ports are open on ip only
+	probeIP  netip.Addr // where that host can try the ports; invalid for its address in the cluster
 }
 
 func newAddress(hostname, ip string, port uint32, protocol network.IPProtocol, hosts string) address {
 	return address{hostname: hostname, ip: ip, first: port, last: port, protocol: protocol, hosts: hosts}
+}
+
+// restrictedAs returns the address with the limits that a service's port has.
+func (a address) restrictedAs(port swarm.PortConfig) address {
+	ip, _ := netip.ParseAddr(a.ip)
+	switch wildcards := api.PortWildcardsOf(port); {
+	case !wildcards.OpensIPv6():
+		a.clients = "IPv4 only"
+		if !ip.Is4() {
+			a.ip, a.probeIP = netip.IPv4Unspecified().String(), netip.MustParseAddr("127.0.0.1")
+		}
+	case !wildcards.OpensIPv4():
+		a.clients = "IPv6 only"
+		if !ip.Is6() {
+			a.ip, a.probeIP = netip.IPv6Unspecified().String(), netip.IPv6Loopback()
+		}
+	}
+	return a
+}
+
+// reach tells the user where the ports are open, and to whom.
+func (a address) reach() string {
+	if a.clients == "" {
+		return a.hosts
+	}
+	return a.hosts + "; " + a.clients
 }
 
 func (a address) String() string {
@@ -49,7 +77,7 @@ func (s *stackState) addressesOf(service *swarm.Service) []address {
 			continue
 		}
 		if a, isOpen := s.ingressAddress(service, port); isOpen {
-			all = append(all, a)
+			all = append(all, a.restrictedAs(port))
 		}
 	}
 
@@ -62,8 +90,9 @@ func (s *stackState) addressesOf(service *swarm.Service) []address {
 		node := s.node(task.NodeID)
 		hostname := node.Description.Hostname
 		for _, port := range task.Status.PortStatus.Ports {
-			if port.PublishMode == swarm.PortConfigPublishModeHost && isOpenOnAllAddresses(service, port) {
-				all = append(all, newAddress(hostname, node.Status.Addr, port.PublishedPort, port.Protocol, "on "+hostname))
+			if given := portInSpec(service, port); given != nil && port.PublishMode == swarm.PortConfigPublishModeHost {
+				a := newAddress(hostname, node.Status.Addr, port.PublishedPort, port.Protocol, "on "+hostname)
+				all = append(all, a.restrictedAs(*given))
 			}
 		}
 		all = append(all, singleAddressPorts(task, hostname)...)
@@ -98,10 +127,11 @@ func (s *stackState) ingressAddress(service *swarm.Service, port swarm.PortConfi
 	return newAddress(example.Description.Hostname, example.Status.Addr, port.PublishedPort, port.Protocol, hosts), example.ID != ""
 }
 
-// isOpenOnAllAddresses reports whether a task's port comes from the service's endpoint spec, which cannot name an IP address.
-func isOpenOnAllAddresses(s *swarm.Service, open swarm.PortConfig) bool {
-	return slices.ContainsFunc(s.Endpoint.Spec.Ports, func(p swarm.PortConfig) bool {
-		return p.PublishMode == open.PublishMode && p.TargetPort == open.TargetPort && cmp.Or(p.Protocol, network.TCP) == open.Protocol
+// portInSpec returns the port of the service's endpoint spec that a task's port comes from. It returns nil for a port on one address.
+func portInSpec(s *swarm.Service, open swarm.PortConfig) *swarm.PortConfig {
+	return find(s.Endpoint.Spec.Ports, func(p *swarm.PortConfig) bool {
+		hasNumber := p.PublishedPort == 0 || p.PublishedPort == open.PublishedPort
+		return hasNumber && p.PublishMode == open.PublishMode && p.TargetPort == open.TargetPort && cmp.Or(p.Protocol, network.TCP) == open.Protocol
 	})
 }
 
@@ -120,7 +150,7 @@ func singleAddressPorts(task swarm.Task, hostname string) (addresses []address) 
 				hostPort = uint64(chosen.PublishedPort)
 			}
 			a := newAddress(hostname, binding.HostIP.String(), uint32(hostPort), port.Proto(), "on "+hostname+" only")
-			a.boundIP = binding.HostIP
+			a.boundIP, a.probeIP = binding.HostIP, binding.HostIP
 			addresses = append(addresses, a)
 		}
 	}
@@ -149,6 +179,6 @@ func mergePortRanges(all []address) (merged []address) {
 }
 
 func (a address) isContinuedBy(next address) bool {
-	differsOnlyInPorts := a.ip == next.ip && a.protocol == next.protocol && a.hosts == next.hosts
+	differsOnlyInPorts := a.ip == next.ip && a.protocol == next.protocol && a.reach() == next.reach()
 	return differsOnlyInPorts && next.first <= a.last+1
 }

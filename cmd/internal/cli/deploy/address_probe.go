@@ -16,7 +16,7 @@ func (d *deployer) probeAddresses(ctx context.Context, addresses []address) []*a
 	var indexes []int
 	for i, a := range addresses {
 		if a.protocol == network.TCP {
-			request.Ports = append(request.Ports, api.PortProbe{Host: a.hostname, IP: a.boundIP, Port: uint16(a.first)})
+			request.Ports = append(request.Ports, api.PortProbe{Host: a.hostname, IP: a.probeIP, Port: uint16(a.first)})
 			indexes = append(indexes, i)
 		}
 	}
@@ -37,9 +37,9 @@ func (d *deployer) probeAddresses(ctx context.Context, addresses []address) []*a
 func describeAddress(service string, a address, result *api.ProbeFailure) (text, advice string) {
 	switch {
 	case result == nil:
-		return a.hosts + " (not tried)", ""
+		return a.reach() + " (not tried)", ""
 	case *result == "":
-		return a.hosts, ""
+		return a.reach(), ""
 	}
 
 	command := fmt.Sprintf("minictl doctor %s:%d", service, a.first)

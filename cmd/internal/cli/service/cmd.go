@@ -93,6 +93,7 @@ func (s *dockerCLI) adapt(cmd *cobra.Command, path string) {
 	cmd.Example = examples[path]
 	addScheduleFlag(cmd, path)
 	s.addRouteFlags(cmd, path)
+	s.extendPublishFlag(cmd, path)
 	if slices.Contains(guarded, path) {
 		requester.AddConfirmFlag(cmd)
 	}

@@ -14,7 +14,7 @@ import (
 // planCopies returns what stack deploy does to the schedules of copies, which docker's command knows nothing of.
 func (s *dockerCLI) planCopies(ctx context.Context, name string, files *stackfile.Stack) ([]xcopies.Change, error) {
 	wishes, err := files.Copies(name)
-	if err != nil || !files.Whole() { // what was not read may have the key
+	if err != nil {
 		return nil, err
 	}
 

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/cmd/internal/cli/stackfile"
 	"github.com/minictl/minictl/cmd/internal/cli/xcopies"
 )
 
@@ -29,6 +30,8 @@ type dockerCLI struct {
 	listed    []string          // the scheduled jobs that the command has listed
 
 	routes routed
+	// portAddresses returns what the flags or a stack's files say of a service's ports. It is nil for a command that has neither.
+	portAddresses func(service string) stackfile.PortAddresses
 }
 
 // Client returns the daemon's client. On error it returns a client whose requests fail, which only completion can
@@ -40,7 +43,7 @@ func (s *dockerCLI) Client() client.APIClient {
 
 	cl, err := s.c.Client()
 	if err == nil {
-		return serviceClient{scheduleClient{routeClient{cl, s}, s}, s.cmd, s.c.Err}
+		return serviceClient{scheduleClient{routeClient{portClient{cl, s}, s}, s}, s.cmd, s.c.Err}
 	}
 	broken, err := client.New(client.WithHTTPClient(&http.Client{Transport: failing{err}}))
 	if err != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/stackfile"
@@ -45,10 +46,20 @@ func (s *dockerCLI) checkStack(cmd *cobra.Command, args []string) error {
 		return nil
 	}
 
-	stack, err := s.readStack(names)
+	stack, err := s.readStack(cmd.Flags(), names)
 	if err != nil {
 		return err
 	}
+
+	stackName := ""
+	if cmd.Name() == "deploy" {
+		stackName = args[0]
+	}
+	addresses, err := stack.PortAddresses(stackName)
+	if err != nil {
+		return err
+	}
+	s.portAddresses = func(service string) stackfile.PortAddresses { return addresses[service] }
 
 	if cmd.Name() == "deploy" {
 		if existing, err := s.Client().NetworkList(cmd.Context(), client.NetworkListOptions{}); err == nil { // else the deploy says why
@@ -78,6 +89,9 @@ func (s *dockerCLI) checkStack(cmd *cobra.Command, args []string) error {
 
 	if schedules, _ := stack.Schedules(""); len(schedules) > 0 {
 		s.c.Warn([]string{"the output may lack x-schedule: deploy the files themselves"})
+	}
+	if stack.HasPortAddresses() {
+		s.c.Warn([]string{"the output lacks the addresses in ports: deploy the files themselves"})
 	}
 	if stack.UsesRoutesKey() {
 		s.c.Warn([]string{"the output may lack x-routes: deploy the files themselves"})
@@ -127,33 +141,49 @@ func without(all, others []swarm.ServiceSpec) []swarm.ServiceSpec {
 }
 
 // readStack reads the files of a stack, and leaves their content for docker's command to read again.
-func (s *dockerCLI) readStack(names []string) (*stackfile.Stack, error) {
+func (s *dockerCLI) readStack(flags *pflag.FlagSet, names []string) (*stackfile.Stack, error) {
 	dir, err := filepath.Abs(filepath.Dir(names[0]))
 	if err != nil {
 		return nil, err
 	}
 
 	stack := &stackfile.Stack{Dir: dir, LookupEnv: os.LookupEnv}
-	for _, name := range names {
-		if name == "-" {
-			err = s.addInput(stack)
-		} else {
+	usesInput := false
+	for i, name := range names {
+		info, err := os.Stat(name)
+		isPipe := err == nil && !info.Mode().IsRegular() && !info.IsDir()
+		switch {
+		case name != "-" && !isPipe:
 			err = stack.AddFile(name)
+		case usesInput:
+			err = fmt.Errorf("%s: only one of the files can be a pipe or standard input: save the others to files", name)
+		default:
+			err = s.addPipe(stack, name)
+			names[i], usesInput = "-", true
 		}
 		if err != nil {
 			return nil, err
 		}
 	}
-	return stack, nil
+
+	files, _ := given[listValue](flags, "compose-file")
+	return stack, files.Replace(names)
 }
 
-func (s *dockerCLI) addInput(stack *stackfile.Stack) error {
-	text, err := io.ReadAll(s.c.In)
+// addPipe adds a file that can be read only once, or standard input for "-". Docker's command then finds it on standard input.
+func (s *dockerCLI) addPipe(stack *stackfile.Stack, name string) (err error) {
+	var text []byte
+	if name == "-" {
+		name = "standard input"
+		text, err = io.ReadAll(s.c.In)
+	} else {
+		text, err = os.ReadFile(name)
+	}
 	if err != nil {
 		return fmt.Errorf("read the stack file: %w", err)
 	}
 	s.c.In = streams.NewIn(io.NopCloser(bytes.NewReader(text)))
-	return stack.Add("standard input", text)
+	return stack.Add(name, text)
 }
 
 // nameForbidden adds the keys to the error of stack config, which only says that some are forbidden.

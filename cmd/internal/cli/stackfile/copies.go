@@ -14,9 +14,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/xcopies"
 )
 
-// Whole reports whether all files could be read.
-func (s *Stack) Whole() bool { return len(s.unread) == 0 }
-
 // Copies returns the schedules that the volumes' x-copies ask for, which the loader passes over. Its error lists all mistakes.
 func (s *Stack) Copies(stack string) (wishes []xcopies.Wish, err error) {
 	declared, keys := map[string]node{}, map[string]node{}

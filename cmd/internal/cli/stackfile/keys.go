@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/docker/go-connections/nat"
-
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/routing"
 	"github.com/minictl/minictl/cmd/internal/cli/xcopies"
@@ -27,7 +25,6 @@ var drops = []drop{
 	{"services.*.tmpfs", always, "the files go to disk; use an entry under volumes with type: tmpfs"},
 	{"services.*.networks.*.ipv4_address|ipv6_address", always, "replicas get any free address; use the service's name"},
 	{"services.*.restart", runsOnce, "the service is restarted whenever it exits; set deploy.restart_policy.condition: none"},
-	{"services.*.ports.*", hasHostIP, "the port opens to everybody, on all addresses of all hosts; other services need no published port"},
 	{"services.*.dns", notAddresses, "name servers must be IP addresses"},
 	{"services.*.extra_hosts.*", notHostEntry, "write NAME:ADDRESS"},
 	{"services.*.secrets|configs.*.*", except("source", "target", "uid", "gid", "mode"), "stacks know source, target, uid, gid and mode here"},
@@ -99,16 +96,6 @@ func runsOnce(n node) bool {
 }
 
 func besideExternal(n node) bool { return n.parent.has("external") && except("external", "name")(n) }
-
-func hasHostIP(n node) bool {
-	ports, err := nat.ParsePortSpec(n.text())
-	if err != nil || len(ports) == 0 {
-		return false
-	}
-
-	ip, err := netip.ParseAddr(ports[0].Binding.HostIP)
-	return err == nil && !ip.IsUnspecified()
-}
 
 func notAddresses(n node) bool {
 	return slices.ContainsFunc(n.texts(), func(server node) bool {

@@ -11,12 +11,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 )
 
-// Outlines returns the names, images and mounts of the services, or nothing if the files cannot be read or loaded.
+// Outlines returns the names, images and mounts of the services, or nothing if the files cannot be loaded.
 func (s *Stack) Outlines(stack string, environ []string) (out []swarm.ServiceSpec) {
-	if !s.Whole() {
-		return nil
-	}
-
 	details := types.ConfigDetails{WorkingDir: s.Dir, Environment: map[string]string{}}
 	for _, entry := range environ {
 		name, value, _ := strings.Cut(entry, "=")

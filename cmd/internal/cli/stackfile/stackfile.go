@@ -1,8 +1,8 @@
 // Package stackfile finds where docker's loader changes the meaning of a stack file without saying so, and reads x-copies,
-// x-routes and x-schedule.
+// x-routes, x-schedule and the addresses of ports.
 //
-// It only reports. The loader still decides what is deployed, so a file means the same from every client. Invalid keys are
-// passed over here, because the loader refuses them with its own messages.
+// Apart from these it only reports. The loader still decides what is deployed, so a file means the same from every client. Invalid
+// keys are passed over here, because the loader refuses them with its own messages.
 package stackfile
 
 import (
@@ -23,8 +23,7 @@ type Stack struct {
 	Dir       string // that relative paths start from
 	LookupEnv func(name string) (string, bool)
 
-	files  []file
-	unread []string // warnings
+	files []file
 }
 
 type file struct {
@@ -36,11 +35,6 @@ type file struct {
 
 // AddFile adds a file by its name.
 func (s *Stack) AddFile(name string) error {
-	if info, err := os.Stat(name); err == nil && !info.Mode().IsRegular() && !info.IsDir() { // it can be read only once
-		s.unread = append(s.unread, name+" is not a regular file, so x-copies, x-routes, x-schedule and dropped keys go unnoticed: use -c - instead")
-		return nil
-	}
-
 	text, err := os.ReadFile(name)
 	if err != nil {
 		return err
@@ -65,7 +59,7 @@ func (s *Stack) Add(name string, text []byte) error {
 
 // Warnings says what the loader will drop, or read differently from compose. They never contain a variable's value.
 func (s *Stack) Warnings() []string {
-	return slices.Concat(s.unread, s.extraDocuments(), s.unsetVariables(), s.droppedKeys(), s.envFiles())
+	return slices.Concat(s.extraDocuments(), s.unsetVariables(), s.droppedKeys(), s.envFiles())
 }
 
 // find returns what matches a pattern of [node.find] in any of the files.

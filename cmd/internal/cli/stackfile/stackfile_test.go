@@ -1,12 +1,15 @@
 package stackfile
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/swarm"
 )
 
 func stack(dir string, files ...string) *Stack {
@@ -91,9 +94,36 @@ func TestEnvFiles(t *testing.T) {
 	}
 }
 
-func TestLoopbackPorts(t *testing.T) {
-	for port, want := range map[string]string{"${SET}:5432:5432": "everybody", "[::1]:53:53/udp": "everybody", "80": ""} {
-		wantOne(t, port, stack("", web(`ports: ["`+port+`"]`)).Warnings(), want)
+func TestPortAddresses(t *testing.T) {
+	for _, port := range []string{"${SET}:5432:5432", "[::1]:53:53/udp"} {
+		if _, err := stack("", web(`ports: ["`+port+`"]`)).PortAddresses("shop"); err == nil {
+			t.Errorf("%s is accepted, and would open on all addresses", port)
+		}
+	}
+
+	files := stack("", web(`ports: ["0.0.0.0:1:1", "0.0.0.0:2:2", "[::]:2:2", "[::]::3/udp", "0.0.0.0:4-5:4-5", 6, {target: 7}]`))
+	if err := files.Add("override", []byte(web(`ports: [{published: 5, target: 5}]`))); err != nil {
+		t.Fatal(err)
+	}
+	addresses, err := files.PortAddresses("shop")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	spec := swarm.ServiceSpec{EndpointSpec: &swarm.EndpointSpec{}}
+	for _, text := range []string{"1:1", "2:2", "2:2", "3/udp", "4-5:4-5", "6", "7"} {
+		ports, _ := ParsePorts(text)
+		slices.SortFunc(ports, swarm.PortConfig.Compare)
+		spec.EndpointSpec.Ports = append(spec.EndpointSpec.Ports, ports...)
+	}
+	addresses["shop_web"].Apply(&spec)
+
+	got := ""
+	for _, port := range spec.EndpointSpec.Ports {
+		got += fmt.Sprintf("%d%s ", port.TargetPort, port.Name)
+	}
+	if want := "1@0.0.0.0 2@0.0.0.0,:: 3@:: 4@0.0.0.0 5 6 7 "; got != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }
 

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"maps"
+	"net/netip"
 	"slices"
 	"strconv"
 
@@ -10,6 +11,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/runtime/container"
 )
 
@@ -69,6 +71,12 @@ func requestServicePorts(r *mobycontainer.InspectResponse, ports []state.Service
 		target := p.TargetPort()
 		config.ExposedPorts[target] = struct{}{}
 		binding := network.PortBinding{HostPort: strconv.Itoa(int(p.Published))}
+		switch p.Family {
+		case netdriver.IPv4:
+			binding.HostIP = netip.IPv4Unspecified()
+		case netdriver.IPv6:
+			binding.HostIP = netip.IPv6Unspecified()
+		}
 		host.PortBindings[target] = append(slices.Clone(host.PortBindings[target]), binding)
 	}
 	r.Config, r.HostConfig = &config, &host

@@ -10,6 +10,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/netdriver"
 )
 
 // Service is a service as one of its containers answers for it. It is replaced, never changed in place.
@@ -43,9 +45,21 @@ func (s *Service) On(networkID string) (n ServiceNetwork, ok bool) {
 
 // ServicePort is a service's port that every host has.
 type ServicePort struct {
-	Proto     string `json:"proto"` // tcp, udp or sctp
-	Published uint16 `json:"published"`
-	Target    uint16 `json:"target"` // the container's
+	Proto     string           `json:"proto"` // tcp, udp or sctp
+	Published uint16           `json:"published"`
+	Target    uint16           `json:"target"`           // the container's
+	Family    netdriver.Family `json:"family,omitempty"` // of its clients
+}
+
+// FamilyOf returns the IP family in which a service's port is open.
+func FamilyOf(port swarm.PortConfig) netdriver.Family {
+	switch wildcards := api.PortWildcardsOf(port); {
+	case !wildcards.OpensIPv6():
+		return netdriver.IPv4
+	case !wildcards.OpensIPv4():
+		return netdriver.IPv6
+	}
+	return 0
 }
 
 // ServicePorts returns the ports of a service that every host has.
@@ -57,6 +71,7 @@ func ServicePorts(endpoint swarm.Endpoint) []ServicePort {
 				Proto:     strings.ToLower(cmp.Or(string(p.Protocol), "tcp")),
 				Published: uint16(p.PublishedPort),
 				Target:    uint16(p.TargetPort),
+				Family:    FamilyOf(p),
 			})
 		}
 	}

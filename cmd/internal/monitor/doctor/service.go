@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -29,6 +30,15 @@ type Replica struct {
 type PublishedPort struct {
 	Published, Target uint16
 	Host              string // the one host that has it; empty: all
+	Wildcards         api.PortWildcards
+}
+
+// Answers reports whether the port is meant to answer a client.
+func (p PublishedPort) Answers(client netip.Addr) bool {
+	if client.Is6() {
+		return p.Wildcards.OpensIPv6()
+	}
+	return p.Wildcards.OpensIPv4()
 }
 
 // RunsOn reports whether the host has a replica.

@@ -14,6 +14,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -168,7 +169,10 @@ func hostPorts(ports []swarm.PortConfig) network.PortMap {
 		if p.PublishedPort != 0 {
 			b.HostPort = strconv.Itoa(int(p.PublishedPort))
 		}
-		out[port] = append(out[port], b)
+		for _, ip := range api.PortWildcardsOf(p).HostIPs() {
+			b.HostIP = ip
+			out[port] = append(out[port], b)
+		}
 	}
 	return out
 }

@@ -82,7 +82,7 @@ func choosePorts(ports, before, bound []swarm.PortConfig, others []*object.Servi
 func openPort(p swarm.PortConfig, before []swarm.PortConfig, taken map[port]bool) uint32 {
 	for _, b := range before {
 		same := b
-		same.PublishedPort = 0
+		same.PublishedPort, same.Name = 0, p.Name // a port keeps its number when it gets an address
 		if same == p && b.PublishedPort >= firstPort && b.PublishedPort <= lastPort && !taken[portOf(b)] {
 			return b.PublishedPort
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -115,6 +116,9 @@ func normaliseEndpoint(s *swarm.ServiceSpec) error {
 			return invalid("invalid publish mode: %q", p.PublishMode)
 		case p.TargetPort == 0 || p.TargetPort > maxPort || p.PublishedPort > maxPort:
 			return invalid("invalid port: %d to %d: ports are 1 to %d", p.PublishedPort, p.TargetPort, maxPort)
+		}
+		if err := api.CheckPortWildcards(*p); err != nil {
+			return invalid("%v", err)
 		}
 	}
 

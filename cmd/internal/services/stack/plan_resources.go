@@ -31,8 +31,8 @@ func (st step) freesPort(port swarm.PortConfig) bool { return slices.Contains(st
 // warnOfPortDowntime adds a warning to the step for each container port that gets a different published port. Such a
 // port is unreachable for a while, even if the update starts new replicas before it stops the old ones.
 func (st *step) warnOfPortDowntime(current swarm.ServiceSpec) {
-	oldPorts := portsOf(current)
-	newPorts := portsOf(st.Spec)
+	oldPorts := withoutNames(portsOf(current))
+	newPorts := withoutNames(portsOf(st.Spec))
 	for _, oldPort := range oldPorts {
 		closes := oldPort.PublishedPort != 0 && !slices.Contains(newPorts, oldPort)
 		hasSuccessor := slices.ContainsFunc(newPorts, func(newPort swarm.PortConfig) bool {
@@ -40,11 +40,20 @@ func (st *step) warnOfPortDowntime(current swarm.ServiceSpec) {
 		})
 
 		// A freed port already has a warning from planFreedPorts.
-		if closes && hasSuccessor && !st.freesPort(oldPort) {
+		if closes && hasSuccessor && !slices.Contains(withoutNames(st.FreedPorts), oldPort) {
 			st.Reasons = append(st.Reasons,
 				portName(oldPort)+" closes at once, and its successor opens only when a new replica has started")
 		}
 	}
+}
+
+// withoutNames returns a copy of ports without their names. A port stays open while its name or its addresses change.
+func withoutNames(ports []swarm.PortConfig) []swarm.PortConfig {
+	ports = slices.Clone(ports)
+	for i := range ports {
+		ports[i].Name = ""
+	}
+	return ports
 }
 
 // removalStep returns the step that removes a service. The removal comes last, unless another service needs one of the

@@ -10,6 +10,7 @@ import (
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/netdriver"
+	"github.com/minictl/minictl/netdriver/firewall"
 	"github.com/minictl/minictl/netdriver/mesh"
 	"github.com/minictl/minictl/netdriver/portmap"
 )
@@ -37,15 +38,15 @@ func (in *Ingress) Forward(ctx context.Context) error {
 }
 
 // forward is Forward with in.mu held.
-func (in *Ingress) forward(ctx context.Context, wanted map[openPort]string) error {
+func (in *Ingress) forward(ctx context.Context, wanted map[openPort]wantedPort) error {
 	if !in.serving() {
 		return nil
 	}
 
 	here := in.portTargets(true)
 	ports := map[openPort]*mesh.Port{}
-	for p := range wanted {
-		ports[p] = &mesh.Port{Proto: p.proto, Port: p.port, Here: here[p], Taken: in.ports[p].taken != ""}
+	for p, want := range wanted {
+		ports[p] = &mesh.Port{Proto: p.proto, Port: p.port, Here: here[p], Taken: in.ports[p].taken != "", Family: want.family}
 	}
 
 	w := mesh.Spec{Interface: Link}
@@ -115,10 +116,16 @@ func (in *Ingress) relayPorts(ports []mesh.Port) error {
 
 	var targets []portmap.Target
 	for _, p := range ports {
-		if !p.Taken && p.Proto != "sctp" && len(p.Here)+len(p.Others) > 0 {
-			to := netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), p.Port) // the firewall forwards from there
-			targets = append(targets, portmap.Target{Proto: p.Proto, HostPort: p.Port, To: to})
+		hasTargets := len(p.Here)+len(p.Others) > 0
+		if !hasTargets || p.Taken || p.Proto == "sctp" || !p.Family.Has(true) {
+			continue
 		}
+		// The firewall forwards from the entrance.
+		target := portmap.Target{Proto: p.Proto, HostPort: p.Port, To: netip.AddrPortFrom(firewall.RelayEntrance, p.Port)}
+		if p.Family == netdriver.IPv6 {
+			target.HostIP = netip.IPv6Unspecified()
+		}
+		targets = append(targets, target)
 	}
 	return in.cfg.Allocator.Relay("all services", targets)
 }

@@ -6,13 +6,16 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/portmap"
 )
 
@@ -24,23 +27,45 @@ type openPort struct {
 
 func (p openPort) String() string { return fmt.Sprintf("%d/%s", p.port, p.proto) }
 
-// heldPort is the state of a service's port on this host. taken is the error of reserving the port, or "".
-type heldPort struct{ service, taken string }
+// wantedPort is what a service asks of its port.
+type wantedPort struct {
+	service string // name
+	family  netdriver.Family
+}
+
+// heldPort is the state of a service's port on this host.
+type heldPort struct {
+	wantedPort
+	taken string // the error of reserving the port, or ""
+}
+
+// hostIPs returns the addresses on which the port is reserved. An invalid one stands for both families.
+func (w wantedPort) hostIPs() []netip.Addr {
+	switch w.family {
+	case netdriver.IPv4:
+		return []netip.Addr{netip.IPv4Unspecified()}
+	case netdriver.IPv6:
+		// The relay connects over IPv4, where it must not meet another program. A socket of its own refuses IPv4 clients.
+		return []netip.Addr{netip.IPv6Unspecified(), netip.IPv4Unspecified()}
+	}
+	return []netip.Addr{{}}
+}
 
 // owner returns the name under which the port is reserved.
 func (h heldPort) owner(p openPort) string { return fmt.Sprintf("service %s (%s)", h.service, p) }
 
-// servicePorts returns the published ports, each with its service's name.
-func (in *Ingress) servicePorts(ctx context.Context) (map[openPort]string, error) {
+// servicePorts returns the published ports, each with what its service asks of it.
+func (in *Ingress) servicePorts(ctx context.Context) (map[openPort]wantedPort, error) {
 	all, err := in.services.Services(ctx, in.cfg.Store, false)
 	if err != nil {
 		return nil, err
 	}
-	out := map[openPort]string{}
+	out := map[openPort]wantedPort{}
 	for _, s := range all {
 		for _, p := range s.Endpoint.Ports {
 			if p.PublishMode != swarm.PortConfigPublishModeHost && p.PublishedPort != 0 {
-				out[openPort{cmp.Or(string(p.Protocol), "tcp"), uint16(p.PublishedPort)}] = s.Spec.Name
+				key := openPort{cmp.Or(string(p.Protocol), "tcp"), uint16(p.PublishedPort)}
+				out[key] = wantedPort{service: s.Spec.Name, family: state.FamilyOf(p)}
 			}
 		}
 	}
@@ -135,7 +160,7 @@ func (in *Ingress) Sync(ctx context.Context) error {
 }
 
 // takePorts reserves the ports and forwards them.
-func (in *Ingress) takePorts(ctx context.Context, wanted map[openPort]string) error {
+func (in *Ingress) takePorts(ctx context.Context, wanted map[openPort]wantedPort) error {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.holdPorts(ctx, wanted)
@@ -148,10 +173,10 @@ func sortedPorts[T any](m map[openPort]T) []openPort {
 
 // holdPorts reserves the services' ports on this host, and releases ports that are no longer wanted. A port that is in
 // use is retried on the next call. in.mu must be held.
-func (in *Ingress) holdPorts(ctx context.Context, wanted map[openPort]string) {
+func (in *Ingress) holdPorts(ctx context.Context, wanted map[openPort]wantedPort) {
 	held := in.ports
 	for p, h := range held {
-		if wanted[p] != h.service {
+		if wanted[p] != h.wantedPort {
 			in.cfg.Allocator.ReleasePort(h.owner(p), p.proto, p.port)
 			delete(held, p)
 		}
@@ -162,8 +187,12 @@ func (in *Ingress) holdPorts(ctx context.Context, wanted map[openPort]string) {
 		if known && was.taken == "" {
 			continue
 		}
-		h := heldPort{service: wanted[p]}
-		if _, err := in.cfg.Allocator.Reserve(ctx, h.owner(p), []portmap.Request{{Proto: p.proto, First: p.port, Last: p.port}}); err != nil {
+		h := heldPort{wantedPort: wanted[p]}
+		var requests []portmap.Request
+		for _, ip := range h.hostIPs() {
+			requests = append(requests, portmap.Request{Proto: p.proto, HostIP: ip, First: p.port, Last: p.port})
+		}
+		if _, err := in.cfg.Allocator.Reserve(ctx, h.owner(p), requests); err != nil {
 			if h.taken = err.Error(); h.taken != was.taken {
 				in.cfg.Log.Warn("a service's port is taken on this host, and open on the others", "service", h.service, "port", p.String(), "err", err)
 			}

@@ -40,8 +40,11 @@ func (ps *Ports) Map(s *container.Spec, st *state.Status) network.PortMap {
 // ServiceBindings returns a service's port as docker shows a container's port that is published on all addresses.
 func (ps *Ports) ServiceBindings(p state.ServicePort) []network.PortBinding {
 	hostPort := strconv.Itoa(int(p.Published))
-	out := []network.PortBinding{{HostIP: netip.IPv4Unspecified(), HostPort: hostPort}}
-	if ps.cfg.Relayed && p.Proto != "sctp" && hostHasIPv6() {
+	var out []network.PortBinding
+	if p.Family.Has(false) {
+		out = append(out, network.PortBinding{HostIP: netip.IPv4Unspecified(), HostPort: hostPort})
+	}
+	if p.Family == netdriver.IPv6 || p.Family.Has(true) && ps.cfg.Relayed && p.Proto != "sctp" && hostHasIPv6() {
 		out = append(out, network.PortBinding{HostIP: netip.IPv6Unspecified(), HostPort: hostPort})
 	}
 	return out

@@ -79,6 +79,9 @@ func Requests(s *container.Spec) ([]portmap.Request, error) {
 func (ps *Ports) Reserve(
 	ctx context.Context, spec *container.Spec, ep state.Endpoint, reqs []portmap.Request, u *undo.Steps,
 ) ([]netdriver.PortMapping, error) {
+	if err := ps.checkRouted(ep, reqs); err != nil {
+		return nil, err
+	}
 	reqs, out := ps.split(ep, reqs)
 	if len(reqs) == 0 {
 		return out, nil
@@ -90,6 +93,24 @@ func (ps *Ports) Reserve(
 	}
 	u.Add(func(context.Context) { ps.cfg.Allocator.Release(spec.Name) })
 	return append(out, mappings...), nil
+}
+
+// checkRouted refuses a port on one of the host's addresses where a bridge would open it to all, at the container's own address.
+func (ps *Ports) checkRouted(ep state.Endpoint, reqs []portmap.Request) error {
+	n := ps.cfg.Catalog.LocalByID(ep.NetworkID)
+	if n == nil || n.Driver != netdriver.TypeBridge {
+		return nil
+	}
+
+	for _, r := range reqs {
+		ip := r.HostIP.Unmap()
+		hasFamily := ip.Is4() && ep.Address.IsValid() || ip.Is6() && ep.Address6.IsValid()
+		if hasFamily && !ip.IsUnspecified() && n.GatewayMode(ip.Is6()) == firewall.Routed {
+			return apierror.Invalid("port %d/%s cannot be on %s alone, because the network %s is routed, and opens it to all at the "+
+				"container's own address: leave out the address, or use another network", r.ContainerPort, r.Proto, ip, n.Name)
+		}
+	}
+	return nil
 }
 
 // Reserved reports whether an endpoint's mappings use reserved host ports. Those of plugins and of routed networks do not.

@@ -38,7 +38,8 @@ func TestSplit(t *testing.T) {
 		{"the user's address wins", "bridge", bound, address, loopback, "reserve 127.0.0.1:8080"},
 		{"IPv4 to a container without it", "bridge", nil, netip.Prefix{}, loopback, ""},
 		{"CNI has no address yet", "cni", nil, netip.Prefix{}, loopback, "reserve 127.0.0.1:8080"},
-		{"routed", "bridge", map[string]string{bridge.OptionMode4: "routed"}, address, loopback, "direct 0:80"},
+		{"routed", "bridge", map[string]string{bridge.OptionMode4: "routed"}, address, netip.IPv4Unspecified(), "direct 0:80"},
+		{"routed, on one address", "bridge", map[string]string{bridge.OptionMode4: "routed"}, address, loopback, "refused"},
 		{"on the LAN", "macvlan", nil, address, loopback, "direct 0:80"},
 		{"left to a plugin", "weave", nil, address, loopback, "direct 8080:80"},
 	} {
@@ -48,7 +49,8 @@ func TestSplit(t *testing.T) {
 		}
 
 		req := portmap.Request{Proto: "tcp", HostIP: c.hostIP, First: 8080, Last: 8080, ContainerPort: 80}
-		held, direct := ps.split(state.Endpoint{NetworkID: n.ID, Address: c.address}, []portmap.Request{req})
+		ep := state.Endpoint{NetworkID: n.ID, Address: c.address}
+		held, direct := ps.split(ep, []portmap.Request{req})
 
 		got := ""
 		for _, r := range held {
@@ -56,6 +58,9 @@ func TestSplit(t *testing.T) {
 		}
 		for _, m := range direct {
 			got += fmt.Sprintf("direct %d:%d", m.HostPort, m.ContainerPort)
+		}
+		if ps.checkRouted(ep, []portmap.Request{req}) != nil {
+			got = "refused"
 		}
 		if got != c.want {
 			t.Errorf("%s: %q, want %q", c.name, got, c.want)

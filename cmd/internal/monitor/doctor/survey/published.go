@@ -57,6 +57,10 @@ func (t *tracer) toPublished(ctx context.Context, name string, port uint16) erro
 	}
 
 	traces := planPorts(service, ports, t.s.cluster.Members())
+	if len(traces) == 0 {
+		t.skip("connections from the hosts", "the port is closed to their addresses")
+		return nil
+	}
 	if onWorker {
 		return t.fromHere(ctx, traces)
 	}
@@ -122,16 +126,16 @@ func (t *tracer) checkMesh(ctx context.Context) {
 func planPorts(service doctor.Service, ports []doctor.PublishedPort, members []cluster.Member) (out []doctor.PortTrace) {
 	members = slices.DeleteFunc(slices.Clone(members), func(m cluster.Member) bool { return m.Witness || !m.Alive() })
 	for _, entry := range members {
-		client := entry.Name
+		client := entry
 		for _, m := range members {
-			if m.ID != entry.ID && !m.DialOut && !entry.DialOut && (client == entry.Name || !service.RunsOn(m.Name)) {
-				client = m.Name
+			if m.ID != entry.ID && !m.DialOut && !entry.DialOut && (client.ID == entry.ID || !service.RunsOn(m.Name)) {
+				client = m
 			}
 		}
 
 		for _, p := range ports {
-			if p.Host == "" || p.Host == entry.Name {
-				out = append(out, doctor.PortTrace{Service: service, Port: p, Client: client, Entry: entry.Name})
+			if (p.Host == "" || p.Host == entry.Name) && p.Answers(client.Addr.Addr()) {
+				out = append(out, doctor.PortTrace{Service: service, Port: p, Client: client.Name, Entry: entry.Name})
 			}
 		}
 	}

@@ -93,17 +93,33 @@ func describe(service swarm.Service, tasks []swarm.Task, members []cluster.Membe
 			out.Starting = append(out.Starting, doctor.Replica{Container: id, Host: host})
 		case swarm.TaskStateRunning:
 			out.Replicas = append(out.Replicas, doctor.Replica{Container: id, Host: host, Problem: problem})
-			out.Ports = append(out.Ports, tcpPorts(t.Status.PortStatus.Ports, host)...)
+			out.Ports = append(out.Ports, tcpPorts(withNames(t.Status.PortStatus.Ports, service.Endpoint.Ports), host)...)
 		}
 	}
 	return out
+}
+
+// withNames returns a task's ports with the names, and so the addresses, that its service has given them.
+func withNames(ofTask, ofService []swarm.PortConfig) []swarm.PortConfig {
+	ports := slices.Clone(ofTask)
+	for i, port := range ports {
+		for _, given := range ofService {
+			hasNumber := given.PublishedPort == 0 || given.PublishedPort == port.PublishedPort
+			if hasNumber && given.PublishMode == port.PublishMode && given.Protocol == port.Protocol && given.TargetPort == port.TargetPort {
+				ports[i].Name = given.Name
+			}
+		}
+	}
+	return ports
 }
 
 // tcpPorts selects the ports that are published on one host, or on all if host is empty.
 func tcpPorts(ports []swarm.PortConfig, host string) (out []doctor.PublishedPort) {
 	for _, p := range ports {
 		if p.Protocol == network.TCP && (p.PublishMode == swarm.PortConfigPublishModeHost) == (host != "") {
-			out = append(out, doctor.PublishedPort{Published: uint16(p.PublishedPort), Target: uint16(p.TargetPort), Host: host})
+			out = append(out, doctor.PublishedPort{
+				Published: uint16(p.PublishedPort), Target: uint16(p.TargetPort), Host: host, Wildcards: api.PortWildcardsOf(p),
+			})
 		}
 	}
 	return out
