@@ -72,6 +72,8 @@ type PortMapping struct {
 	HostIP        netip.Addr `json:"hostIP,omitzero"`
 	HostPort      uint16     `json:"hostPort"`
 	ContainerPort uint16     `json:"containerPort"`
+	// PrivateOnly closes HostPort to machines that have no private address. Only the bridge driver applies it.
+	PrivateOnly bool `json:"privateOnly,omitempty"`
 }
 
 // RelayedPriority is the socket priority (SO_PRIORITY) by which the firewall recognizes the connections that the daemon relays for

@@ -342,7 +342,7 @@ func ports(bridge string, e netdriver.Endpoint) []firewall.Port {
 				continue // NAT cannot cross families
 			}
 			list = append(list, firewall.Port{
-				Proto: p.Proto, HostIP: p.HostIP, HostPort: p.HostPort, Bridge: bridge,
+				Proto: p.Proto, HostIP: p.HostIP, HostPort: p.HostPort, Bridge: bridge, PrivateOnly: p.PrivateOnly,
 				Target: netip.AddrPortFrom(a.Addr(), p.ContainerPort),
 			})
 		}

@@ -36,6 +36,8 @@ type Port struct {
 	Others []Count          // how many containers serve it on each other host
 	Taken  bool             // in other use on this host, so only forwarded connections are served
 	Family netdriver.Family // of its clients
+	// PrivateOnly closes the port to machines that have no private address.
+	PrivateOnly bool
 }
 
 // Count is the number of a host's containers that serve a port, per IP family.
@@ -87,11 +89,12 @@ func derive(spec Spec) plan {
 
 	for _, port := range spec.Ports {
 		p.mesh.Ports = append(p.mesh.Ports, firewall.MeshPort{
-			Proto:    port.Proto,
-			Port:     port.Port,
-			Taken:    port.Taken,
-			IPv6Only: port.Family == netdriver.IPv6,
-			Targets:  targets(port, transit),
+			Proto:       port.Proto,
+			Port:        port.Port,
+			Taken:       port.Taken,
+			IPv6Only:    port.Family == netdriver.IPv6,
+			PrivateOnly: port.PrivateOnly,
+			Targets:     targets(port, transit),
 		})
 	}
 	return p

@@ -30,6 +30,7 @@ type Request struct {
 	// one in net.ipv4.ip_local_port_range.
 	First, Last   uint16
 	ContainerPort uint16
+	PrivateOnly   bool // passed on to the mapping
 }
 
 // choices returns how many ports would satisfy the request.
@@ -167,7 +168,7 @@ func (a *Allocator) reserve(ctx context.Context, owner string, r Request) (netdr
 				a.last[r.Proto] = port
 			}
 			return netdriver.PortMapping{Proto: r.Proto, HostIP: r.HostIP, HostPort: port,
-				ContainerPort: r.ContainerPort}, nil
+				ContainerPort: r.ContainerPort, PrivateOnly: r.PrivateOnly}, nil
 		}
 		if !errdefs.IsAlreadyExists(err) {
 			return netdriver.PortMapping{}, err

@@ -2,8 +2,6 @@ package e2e
 
 import (
 	"fmt"
-	"io"
-	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -46,29 +44,11 @@ func TestPortOnEveryHost(t *testing.T) {
 	service("dns", "5353:53/udp", "/program", udpEcho)
 	service("flow", "7000:7000", "/program", traffic, "serve", "7000")
 
-	ask := func(from *lab.Host, at, want string) {
-		t.Helper()
-		l.Eventually(soon, func() error {
-			client := &http.Client{Timeout: 2 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, DialContext: from.Dial}}
-			resp, err := client.Get("http://" + at + "/cgi-bin/who")
-			if err != nil {
-				return err
-			}
-			defer resp.Body.Close()
-			b, err := io.ReadAll(resp.Body)
-			got := strings.TrimPrefix(strings.Trim(strings.TrimSpace(string(b)), "[]"), "::ffff:")
-			if err != nil || got != want {
-				return errf("%s by %s: %q, want %q, %v", from.Name(), at, got, want, err)
-			}
-			return nil
-		})
-	}
-
 	everywhere := func() {
 		t.Helper()
 		for i, h := range hosts {
-			ask(laptop, h.Addr().String(), laptop.Addr().String())
-			ask(laptop, "["+six[i]+"]", client6)
+			wantSeenAs(t, l, laptop, h.Addr().String(), laptop.Addr().String())
+			wantSeenAs(t, l, laptop, "["+six[i]+"]", client6)
 		}
 	}
 	everywhere()

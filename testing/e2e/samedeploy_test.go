@@ -40,8 +40,7 @@ secrets: {key: {file: key}}
 
 	wantMatch(t, "another platform", p.run(h, 1, "DOCKER_DEFAULT_PLATFORM=linux/s390x minictl deploy"), `(?m)^minictl: .*\n +unset DOCKER_DEFAULT_PLATFORM`)
 	out := p.run(h, 0, "chown -R 1000:1000 . && chmod 600 key && minictl deploy")
-	wantMatch(t, "the plan", out, `open +port 5432 of shop_db on every host, public at `+public)
-	wantMatch(t, "the warning", out, `WARNING: port 5432 .*PostgreSQL.* internet.*\n.*ufw.*\n.*127.0.0.1:5432:5432`)
+	wantMatch(t, "the plan", out, `open +port 5432 of shop_db on every host, to private addresses only`)
 	if strings.Contains(out, "port 6379") {
 		t.Errorf("a port on the loopback is said to be open:\n%s", out)
 	}

@@ -97,10 +97,11 @@ type StackPlan struct {
 // OpenPort is a published port that other machines can reach.
 type OpenPort struct {
 	swarm.PortConfig
-	Service string
-	Address netip.Addr `json:",omitzero"`  // set if the port is open on that address only
-	Public  netip.Addr `json:",omitzero"`  // one of the internet's addresses that lead to the port, if one is known
-	New     bool       `json:",omitempty"` // the plan opens it
+	Service     string
+	Address     netip.Addr `json:",omitzero"`  // set if the port is open on that address only
+	Public      netip.Addr `json:",omitzero"`  // one of the internet's addresses that lead to the port, if one is known
+	New         bool       `json:",omitempty"` // the plan opens it
+	PrivateOnly bool       `json:",omitempty"` // see IsPrivateOnly
 }
 
 // StackSecrets is the body of POST /cluster/stacks/NAME/secret-names.

@@ -34,6 +34,7 @@ func hostMigrations() []hostMigration {
 		{"apply the rules in DOCKER-USER", announceDockerUser},
 		{"excuse no second server", announceSecondServers},
 		{"forward nothing between other machines", announceTransit},
+		{"private ports of databases", markPrivatePorts},
 	}
 }
 

@@ -56,6 +56,7 @@ func storeMigrations() []storeMigration {
 		{"make trusted workers managers", recordManagers},
 		{"no plain text on public addresses", encryptPublicClusters},
 		{"close deployed networks to workers", closeDeployedNetworks},
+		{"addresses of services' ports", announcePortAddresses},
 	}
 }
 

@@ -20,7 +20,8 @@ type address struct {
 	first, last uint32 // the ports, inclusive
 	protocol    network.IPProtocol
 	hosts       string // tells the user where the ports are open, such as "on host1"
-	clients     string // tells the user whom the ports answer, such as "IPv4 only"; empty for all
+	family      string // see describeFamily
+	clients     string // tells the user whom a database's port answers; empty for other ports
 
 	hostname string     // of the host that has ip
 	boundIP  netip.Addr // set if the ports are open on ip only
@@ -35,26 +36,25 @@ func newAddress(hostname, ip string, port uint32, protocol network.IPProtocol, h
 func (a address) restrictedAs(port swarm.PortConfig) address {
 	ip, _ := netip.ParseAddr(a.ip)
 	switch wildcards := api.PortWildcardsOf(port); {
-	case !wildcards.OpensIPv6():
-		a.clients = "IPv4 only"
-		if !ip.Is4() {
-			a.ip, a.probeIP = netip.IPv4Unspecified().String(), netip.MustParseAddr("127.0.0.1")
-		}
-	case !wildcards.OpensIPv4():
-		a.clients = "IPv6 only"
-		if !ip.Is6() {
-			a.ip, a.probeIP = netip.IPv6Unspecified().String(), netip.IPv6Loopback()
-		}
+	case !wildcards.OpensIPv6() && !ip.Is4():
+		a.ip, a.probeIP = netip.IPv4Unspecified().String(), netip.MustParseAddr("127.0.0.1")
+	case !wildcards.OpensIPv4() && !ip.Is6():
+		a.ip, a.probeIP = netip.IPv6Unspecified().String(), netip.IPv6Loopback()
+	}
+
+	a.family = describeFamily(port)
+	if api.IsPrivateOnly(port, netip.Addr{}) {
+		a.clients = "private addresses only"
+	} else if api.DatabaseOf(port) != "" {
+		a.clients = "open to all"
 	}
 	return a
 }
 
 // reach tells the user where the ports are open, and to whom.
 func (a address) reach() string {
-	if a.clients == "" {
-		return a.hosts
-	}
-	return a.hosts + "; " + a.clients
+	parts := []string{a.hosts, a.family, a.clients}
+	return strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), "; ")
 }
 
 func (a address) String() string {

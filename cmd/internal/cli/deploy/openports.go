@@ -10,15 +10,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// databaseOn names the database, broker or debugger that usually listens on a container's port, or returns "".
-func databaseOn(port swarm.PortConfig) string {
-	return map[uint32]string{
-		1433: "SQL Server", 1521: "Oracle", 2379: "etcd", 3306: "MySQL", 5432: "PostgreSQL", 5672: "RabbitMQ", 5984: "CouchDB",
-		6333: "Qdrant", 6379: "Redis", 6432: "PgBouncer", 7687: "Neo4j", 8086: "InfluxDB", 9042: "Cassandra", 9092: "Kafka",
-		9200: "Elasticsearch", 9229: "Node's debugger", 11211: "Memcached", 26257: "CockroachDB", 27017: "MongoDB",
-	}[port.TargetPort]
-}
-
 // describeNewPorts returns a line of the plan for each port, or range of ports, that a deploy opens.
 func describeNewPorts(ports []api.OpenPort) (lines []string) {
 	ports = slices.DeleteFunc(slices.Clone(ports), func(port api.OpenPort) bool { return !port.New })
@@ -35,7 +26,12 @@ func describeNewPorts(ports []api.OpenPort) (lines []string) {
 		} else if first.PublishMode == swarm.PortConfigPublishModeHost {
 			where = "each replica's host"
 		}
-		if first.Public.IsValid() {
+		if family := describeFamily(first.PortConfig); family != "" {
+			where += ", " + family
+		}
+		if first.PrivateOnly {
+			where += ", to private addresses only"
+		} else if first.Public.IsValid() {
 			where += ", public at " + first.Public.String()
 		}
 		lines = append(lines, describePorts(first, count)+" on "+where)
@@ -63,31 +59,29 @@ func describePorts(first api.OpenPort, count int) string {
 	return text + " of " + first.Service
 }
 
-// adviseOnPorts says how to close the ports that may be open by mistake. A database that is known to be public gets a warning in every
-// deploy. A new one gets a warning anyway, because a host cannot see a cloud's public address that it does not advertise.
-func adviseOnPorts(ports []api.OpenPort) (notes, warnings []string) {
-	for _, port := range ports {
-		database := databaseOn(port.PortConfig)
-		isPublic := port.Public.IsValid()
-		switch {
-		case database != "" && isPublic:
-			warnings = append(warnings, fmt.Sprintf("%s (%s) is open to the internet at %s.\n%s",
-				describePorts(port, 1), database, port.Public, howToClose(port)))
-		case database != "" && port.New:
-			warnings = append(warnings, fmt.Sprintf("%s (%s) is open to all who reach the host, also by a cloud's public address.\n%s",
-				describePorts(port, 1), database, howToClose(port)))
-		case isPublic && port.New:
-			notes = []string{"ufw does not close a published port. Your provider's firewall does, and so does 127.0.0.1: before the port"}
-		}
+// describeFamily names a port's IP family, or returns "" if it has both.
+func describeFamily(port swarm.PortConfig) string {
+	switch wildcards := api.PortWildcardsOf(port); {
+	case !wildcards.OpensIPv6():
+		return "IPv4 only"
+	case !wildcards.OpensIPv4():
+		return "IPv6 only"
 	}
-	return notes, warnings
+	return ""
 }
 
-func howToClose(port api.OpenPort) string {
-	published := ""
-	if port.PublishedPort != 0 {
-		published = fmt.Sprint(port.PublishedPort)
+// adviseOnPorts says how to open the new ports that are private.
+func adviseOnPorts(ports []api.OpenPort) (notes []string) {
+	for _, port := range ports {
+		if !port.PrivateOnly || !port.New {
+			continue
+		}
+		cure := fmt.Sprintf("write %q in ports", api.PublicForm(port.PortConfig))
+		if port.PublishMode == swarm.PortConfigPublishModeHost {
+			cure = "give it host_ip: 0.0.0.0"
+		}
+		notes = append(notes, fmt.Sprintf("%s (%s) answers only private addresses. To open it to all, %s",
+			describePorts(port, 1), api.DatabaseOf(port.PortConfig), cure))
 	}
-	return fmt.Sprintf("  ufw does not close it, but your provider's firewall does. Other services need no ports entry: remove it, or write\n"+
-		"    ports: [\"127.0.0.1:%s:%d\"]", published, port.TargetPort)
+	return notes
 }

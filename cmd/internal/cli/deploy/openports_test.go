@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/moby/moby/api/types/network"
@@ -29,16 +28,14 @@ func TestNewPortsAreListed(t *testing.T) {
 	}
 }
 
-func TestAdviceOnPorts(t *testing.T) {
-	for port, want := range map[api.OpenPort]string{
-		openPort(15432, 5432, "203.0.113.1", false): "[] [port 15432 of shop_a (PostgreSQL) is open to the internet",
-		openPort(6379, 6379, "", true):              "[] [port 6379 of shop_a (Redis) is open to all who reach",
-		openPort(6379, 6379, "", false):             "[] []",
-		openPort(80, 80, "203.0.113.1", true):       "[ufw does not close",
-		openPort(80, 80, "203.0.113.1", false):      "[] []",
-	} {
-		if got := fmt.Sprint(adviseOnPorts([]api.OpenPort{port})); !strings.HasPrefix(got, want) {
-			t.Errorf("%v: got %s, want %s", port, got, want)
-		}
+func TestPrivatePortsAreExplained(t *testing.T) {
+	ports := []api.OpenPort{openPort(15432, 5432, "203.0.113.1", true), openPort(6379, 6379, "", false)}
+	ports[0].PrivateOnly, ports[1].PrivateOnly = true, true
+
+	got := fmt.Sprint(describeNewPorts(ports), adviseOnPorts(ports))
+	want := `[port 15432 of shop_a on every host, to private addresses only] ` +
+		`[port 15432 of shop_a (PostgreSQL) answers only private addresses. To open it to all, write "0.0.0.0:15432:5432" in ports]`
+	if got != want {
+		t.Errorf("got %s", got)
 	}
 }

@@ -34,11 +34,9 @@ func (d *deployer) showPlan(stackName string, plan api.StackPlan, skipped []stri
 	}
 
 	_, width := out.GetTtySize()
-	portNotes, portWarnings := adviseOnPorts(plan.Ports)
-	for _, note := range slices.Concat(notes, plan.Notes, portNotes) {
+	for _, note := range slices.Concat(notes, plan.Notes, adviseOnPorts(plan.Ports)) {
 		fmt.Fprintln(out, wrapNote("Note: "+note, int(width)))
 	}
-	d.console.Warn(portWarnings)
 }
 
 // showSteps prints a line for each image, resource, snapshot schedule, service and new port of a plan.

@@ -42,6 +42,7 @@ type Creator struct {
 	containers *inventory.Inventory
 	volumes    *volumes.Volumes
 	leases     *leases.Leases
+	ports      *ports.Ports
 	names      *discovery.Names
 	runtime    Runtime
 	files      Files
@@ -61,6 +62,7 @@ func newCreator(cfg Config, mounter *mounter) *Creator {
 		containers: cfg.Containers,
 		volumes:    cfg.Volumes,
 		leases:     cfg.Leases,
+		ports:      cfg.Ports,
 		names:      cfg.Names,
 		runtime:    cfg.Runtime,
 		files:      cfg.Files,
@@ -107,6 +109,7 @@ func (cr *Creator) ContainerCreate(
 
 	publishEvent(cr.events, c, events.ActionCreate)
 	warnings = append(warnings, oci.Warnings(spec.HostConfig)...)
+	warnings = append(warnings, cr.ports.DescribePrivate(spec)...)
 	if odd := image.ForeignPlatform(img); odd != "" && o.Platform == "" {
 		warnings = append(warnings, odd)
 	}

@@ -31,10 +31,14 @@ type PublishedPort struct {
 	Published, Target uint16
 	Host              string // the one host that has it; empty: all
 	Wildcards         api.PortWildcards
+	PrivateOnly       bool
 }
 
 // Answers reports whether the port is meant to answer a client.
 func (p PublishedPort) Answers(client netip.Addr) bool {
+	if p.PrivateOnly && api.Public(client) {
+		return false
+	}
 	if client.Is6() {
 		return p.Wildcards.OpensIPv6()
 	}

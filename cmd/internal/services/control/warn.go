@@ -3,6 +3,7 @@ package control
 import (
 	"context"
 	"fmt"
+	"net/netip"
 	"reflect"
 	"slices"
 
@@ -31,6 +32,7 @@ func (c *Control) warner() warner {
 // warnings returns advice on a service that was just written. was is nil for a new one.
 func (w warner) warnings(ctx context.Context, was *swarm.ServiceSpec, now *object.Service, replaces bool, silence []api.Code) (out []string) {
 	out = slices.Concat(w.inert(ctx, &now.Spec), w.contestedPorts(ctx, now), restrictionWarnings(was, &now.Spec))
+	out = append(out, newPrivatePorts(was, &now.Spec)...)
 	if !slices.Contains(silence, api.CodeStopped) {
 		out = append(out, stillStopped(was, now)...)
 	}
@@ -65,6 +67,20 @@ func (w warner) warnings(ctx context.Context, was *swarm.ServiceSpec, now *objec
 	}
 	if was != nil && volumebinding.Single(was) && !volumebinding.Single(&now.Spec) {
 		out = append(out, table.ScalingAdvice(s)...)
+	}
+	return out
+}
+
+// newPrivatePorts tells of the ports that a spec adds, and that answer only private addresses. A deploy tells of its own.
+func newPrivatePorts(was, now *swarm.ServiceSpec) (out []string) {
+	if now.EndpointSpec == nil || object.IsFromCompose(now.TaskTemplate.ContainerSpec.Labels) {
+		return nil
+	}
+	for _, port := range now.EndpointSpec.Ports {
+		isOld := was != nil && was.EndpointSpec != nil && slices.Contains(was.EndpointSpec.Ports, port)
+		if !isOld && api.IsPrivateOnly(port, netip.Addr{}) {
+			out = append(out, fmt.Sprintf("service %s: %s", now.Name, api.DescribePrivatePort(port)))
+		}
 	}
 	return out
 }

@@ -33,11 +33,12 @@ func (p plan) openPorts(state *clusterState, local func() []netip.Addr) (open []
 				continue
 			}
 			open = append(open, api.OpenPort{
-				PortConfig: port.PortConfig,
-				Service:    st.Spec.Name,
-				Address:    port.Addr,
-				Public:     publicAddress(state.nodes, st.Spec, port, local()),
-				New:        !wasOpen[port],
+				PortConfig:  port.PortConfig,
+				Service:     st.Spec.Name,
+				Address:     port.Addr,
+				Public:      publicAddress(state.nodes, st.Spec, port, local()),
+				New:         !wasOpen[port],
+				PrivateOnly: api.IsPrivateOnly(port.PortConfig, port.Addr),
 			})
 		}
 	}

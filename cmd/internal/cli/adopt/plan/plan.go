@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
@@ -223,6 +224,12 @@ func (p *Plan) noteContainer(c docker.Container) {
 		for _, b := range bindings {
 			if b.HostPort == "" || b.HostPort == "0" {
 				p.note("port %s of %s has a random number on the host, which will change: give it a fixed one in the files", target, c.Name)
+			}
+			published, _ := strconv.ParseUint(b.HostPort, 10, 16) // 0 for one that the host chooses
+			port := swarm.PortConfig{Protocol: target.Proto(), TargetPort: uint32(target.Num()), PublishedPort: uint32(published)}
+			if api.IsPrivateOnly(port, b.HostIP) {
+				p.note("port %s of %s (%s) will answer only private addresses. To keep it open to all, write %q in ports",
+					target, c.Name, api.DatabaseOf(port), api.PublicForm(port))
 			}
 		}
 	}

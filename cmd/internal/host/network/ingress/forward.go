@@ -46,7 +46,9 @@ func (in *Ingress) forward(ctx context.Context, wanted map[openPort]wantedPort) 
 	here := in.portTargets(true)
 	ports := map[openPort]*mesh.Port{}
 	for p, want := range wanted {
-		ports[p] = &mesh.Port{Proto: p.proto, Port: p.port, Here: here[p], Taken: in.ports[p].taken != "", Family: want.family}
+		ports[p] = &mesh.Port{
+			Proto: p.proto, Port: p.port, Here: here[p], Taken: in.ports[p].taken != "", Family: want.family, PrivateOnly: want.privateOnly,
+		}
 	}
 
 	w := mesh.Spec{Interface: Link}

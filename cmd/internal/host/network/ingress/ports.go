@@ -12,6 +12,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -29,8 +30,9 @@ func (p openPort) String() string { return fmt.Sprintf("%d/%s", p.port, p.proto)
 
 // wantedPort is what a service asks of its port.
 type wantedPort struct {
-	service string // name
-	family  netdriver.Family
+	service     string // name
+	family      netdriver.Family
+	privateOnly bool
 }
 
 // heldPort is the state of a service's port on this host.
@@ -65,7 +67,7 @@ func (in *Ingress) servicePorts(ctx context.Context) (map[openPort]wantedPort, e
 		for _, p := range s.Endpoint.Ports {
 			if p.PublishMode != swarm.PortConfigPublishModeHost && p.PublishedPort != 0 {
 				key := openPort{cmp.Or(string(p.Protocol), "tcp"), uint16(p.PublishedPort)}
-				out[key] = wantedPort{service: s.Spec.Name, family: state.FamilyOf(p)}
+				out[key] = wantedPort{service: s.Spec.Name, family: state.FamilyOf(p), privateOnly: api.IsPrivateOnly(p, netip.Addr{})}
 			}
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/moby/moby/api/types/network"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/host/state"
@@ -67,6 +68,10 @@ func Requests(s *container.Spec) ([]portmap.Request, error) {
 				out = append(out, portmap.Request{Proto: string(p.Proto()), ContainerPort: p.Num()})
 			}
 		}
+	}
+
+	for i, r := range out {
+		out[i].PrivateOnly = api.IsPrivateOnly(PortOf(r), r.HostIP)
 	}
 
 	slices.SortStableFunc(out, func(a, b portmap.Request) int {
@@ -151,6 +156,7 @@ func (ps *Ports) split(ep state.Endpoint, reqs []portmap.Request) (held []portma
 		}
 		if !r.HostIP.IsValid() && binding.IsValid() {
 			r.HostIP = binding
+			r.PrivateOnly = r.PrivateOnly && !binding.IsLoopback()
 		}
 		held = append(held, r)
 	}

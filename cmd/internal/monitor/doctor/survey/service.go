@@ -3,6 +3,7 @@ package survey
 import (
 	"context"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -119,6 +120,7 @@ func tcpPorts(ports []swarm.PortConfig, host string) (out []doctor.PublishedPort
 		if p.Protocol == network.TCP && (p.PublishMode == swarm.PortConfigPublishModeHost) == (host != "") {
 			out = append(out, doctor.PublishedPort{
 				Published: uint16(p.PublishedPort), Target: uint16(p.TargetPort), Host: host, Wildcards: api.PortWildcardsOf(p),
+				PrivateOnly: api.IsPrivateOnly(p, netip.Addr{}),
 			})
 		}
 	}
