@@ -70,7 +70,7 @@ func TestServicePortsKeepTheirAddresses(t *testing.T) {
 	const service = `{"ID":"s1","Spec":{"TaskTemplate":{"ContainerSpec":{"Image":"shop:1"}},` +
 		`"EndpointSpec":{"Ports":[{"Name":"@::","Protocol":"tcp","TargetPort":25,"PublishedPort":25,"PublishMode":"ingress"}]}}}`
 	for flag, want := range map[string]string{
-		"--replicas-max-per-node=1":   `"Ports":[{"Name":"@::",`,
+		"--env-add=A=1":               `"Ports":[{"Name":"@::",`,
 		"--publish-add=0.0.0.0:25:25": `"Ports":[{"Name":"@0.0.0.0",`,
 		"--publish-add=25:25":         `"Ports":[{"Protocol"`,
 		"--publish-add=published=26,target=26,mode=host,host_ip=0.0.0.0": `{"Name":"@0.0.0.0","Protocol":"tcp","TargetPort":26,`,

@@ -30,7 +30,8 @@ func TestMarkPrivatePorts(t *testing.T) {
 
 func TestPortAddressesAreAnnounced(t *testing.T) {
 	service := func(stack, name, ports string) string {
-		return `{"spec":{"Name":"` + name + `","Labels":{"com.docker.stack.namespace":"` + stack + `"}},"endpoint":{"Spec":{"Ports":[` + ports + `]}}}`
+		return `{"spec":{"Name":"` + name + `","Labels":{"com.docker.stack.namespace":"` + stack + `"}},` +
+			`"endpoint":{"Spec":{"Ports":[` + ports + `]}}}`
 	}
 	records := map[string]string{
 		"service/1": service("", "db", `{"Protocol":"tcp","TargetPort":5432,"PublishedPort":5432}`),

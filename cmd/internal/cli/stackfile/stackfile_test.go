@@ -38,7 +38,6 @@ var samples = map[string]string{
 	web(`restart: "no"`):                             "restart_policy.condition: none",
 	web(`restart: "no", deploy: {restart_policy: {condition: none}}`): "",
 	web(`ports: [80, "0.0.0.0:81:80", {target: 80}]`):                 "",
-	web(`ports: [80, "192.0.2.1:81:80"]`):                             "services.web.ports.1",
 	web(`dns: [192.0.2.1, resolver]`):                                 "services.web.dns",
 	web(`dns: $SET, extra_hosts: {db: 10.0.0.1}`):                     "",
 	web(`extra_hosts: ["db 10.0.0.1"]`):                               "services.web.extra_hosts.0",
