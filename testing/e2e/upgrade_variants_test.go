@@ -64,7 +64,8 @@ func upgradeInPlainText(t *testing.T) {
 		w.startService(h, userSettings)
 		h.MustRun("iptables", "-A", "INPUT", "-p", "udp", "--dport", "7947", "-j", "DROP")
 	}
-	w.joinManagers()
+	h2.MustMinictl(joinLine(t, h1.MustMinictl("cluster", "init", "--advertise-addr", "eth0"))...)
+	oneCluster(t, w.l, h1, h2)
 	h1.MustMinictl("network", "create", "-d", "overlay", "ov")
 	for _, h := range w.hosts {
 		h.MustMinictl("run", "-d", "--name", "on-"+h.Name(), "--network", "ov", "busybox", "sleep", "3600")
