@@ -16,6 +16,7 @@ func TestUpgradeVariants(t *testing.T) {
 	runSubtests(t, []subtest{
 		{"worker, witness and NAT", upgradeAtHome},
 		{"public addresses", upgradeInPlainText},
+		{"plain text allowed", upgradeKeepingPlainText},
 		{"external store", upgradeWithExternalStore},
 		{"straggler with an external store", upgradeStragglerWithExternalStore},
 	})
@@ -85,6 +86,24 @@ func upgradeInPlainText(t *testing.T) {
 	}
 	awaitPrinted(w.l, h1, "cluster status -f {{.Encryption}}", `^on\n$`)
 	awaitPing(t, w.l, h1, "on-host1", "on-host2")
+}
+
+// upgradeKeepingPlainText orders the upgrade of an unencrypted cluster on the internet with --encrypt=false, which then holds for new hosts.
+func upgradeKeepingPlainText(t *testing.T) {
+	w := newReleases(t)
+	h1, h2 := w.l.PublicHost("host1"), w.l.PublicHost("host2")
+	w.hosts, w.laptop = []*lab.Host{h1}, w.l.Client("laptop")
+	w.installOlderPackage()
+	w.startService(h1, userSettings)
+	h1.MustMinictl("cluster", "init", "--advertise-addr", "eth0")
+
+	w.clusterUpgrade(0, `Switching`, "--encrypt=false")
+	w.awaitRelease(w.next, h1)
+
+	h2.Use(w.next)
+	h2.Daemon()
+	h2.MustMinictl(joinLine(t, h1.MustMinictl("cluster", "token"))...)
+	w.prints(h1, "not encrypted, and host1 and host2 have addresses on the internet", "cluster", "status")
 }
 
 // newUpgradeWithEtcd returns three managers that have the older release's package, and keep their state in etcd.
