@@ -68,6 +68,14 @@ func TestRouteOptions(t *testing.T) {
 	s.await(worker.Addr(), url+"/office", http.StatusForbidden)
 	s.ca.Point(shopName, worker.Addr())
 	wantMatch(t, "doctor", s.typed(manager, "doctor "+shopName+"/admin"), `(?s)each replica.*200 OK.*as a visitor.*401.*restricted`)
+	s.await(worker.Addr(), url+"/.env", http.StatusNotFound)
+
+	s.create(manager, "reports", "--route "+url+"/admin/reports:8000 --route "+url+"/admin/hook:8000,auth=off")
+	s.await(worker.Addr(), url+"/admin/reports", http.StatusUnauthorized)
+	s.await(worker.Addr(), url+"/admin/hook", http.StatusOK)
+	wantMatch(t, "the list", s.typed(manager, "route ls"), `(?s)/hook .* auth=off\n.*/reports .* auth\(inherited\)\n`)
+	fails(t, manager, 1, `/admin/reports no longer asks for a password: first remove`, "service", "rm", "shop_web")
+	s.typed(manager, "service rm reports")
 
 	first := s.await(manager.Addr(), url+"/who", http.StatusOK)
 	cookie, _, _ := strings.Cut(first.Header.Get("Set-Cookie"), ";")

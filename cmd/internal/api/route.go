@@ -8,6 +8,10 @@ import (
 // LabelRoutes on a service lists its routes, separated by white space. Changing it replaces no replica.
 const LabelRoutes = "io.minictl.routes"
 
+// LabelInherits on a service has a word ROUTE=SHORTER for each of its routes that inherits auth or allow from another service of its
+// stack. A deploy sets it. Services come and go one by one, so the route is not served while the shorter one is missing.
+const LabelInherits = "io.minictl.inherits"
+
 // LabelEdge on a node says whether it answers on ports 80 and 443. With "false" it does not, and gets no private key.
 const LabelEdge = "io.minictl.edge"
 
@@ -66,7 +70,8 @@ type EdgeSettings struct {
 type RouteStatus struct {
 	Route
 	Service string
-	Stack   string `json:",omitempty"`
+	Stack   string      `json:",omitempty"`
+	Access  RouteAccess `json:",omitzero"`
 
 	Ready, Wanted int                // replicas
 	Deaf          int                `json:",omitempty"` // further replicas, which run but do not listen on the route's port

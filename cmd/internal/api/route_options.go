@@ -23,7 +23,7 @@ const (
 // RouteOptionKeys are the keys that may follow a route's port.
 var RouteOptionKeys = []string{
 	"strip", "redirect", "issuer", "cert", "key", "sticky", "compress", "stream", "hsts", "auth", "allow", "header", "error-page",
-	"check", "forwarded",
+	"check", "forwarded", "dotfiles",
 }
 
 // framingHeaders describe a response's encoding or its connection. A fixed value would corrupt responses.
@@ -39,8 +39,13 @@ type RouteOptions struct {
 	Stream   bool `json:",omitempty"` // bodies are not buffered
 	HSTS     bool `json:",omitempty"`
 
-	Auth      string `json:",omitempty"` // the name of a secret in htpasswd's format
-	Allow     string `json:",omitempty"` // the visitors' prefixes, separated by spaces
+	// These four are what the route itself says. RouteAccess has what holds.
+	Auth     string `json:",omitempty"` // the name of a secret in htpasswd's format
+	Allow    string `json:",omitempty"` // the visitors' prefixes, separated by spaces
+	AuthOff  bool   `json:",omitempty"`
+	AllowOff bool   `json:",omitempty"`
+
+	Dotfiles  bool   `json:",omitempty"` // requests for /.env and /.git/ are passed on
 	Headers   string `json:",omitempty"` // a line "Name:value\n" for each response header; an empty value removes the header
 	ErrorPage string `json:",omitempty"` // the name of a config with the body of the proxy's own 502 and 503
 
@@ -62,12 +67,22 @@ func parseCheck(text string) (string, error) {
 	return text, nil
 }
 
+// RouteAccess says who is let in at a route, by its own options or by those that it inherits. routing.Sites decides that.
+type RouteAccess struct {
+	Auth  string `json:",omitempty"` // as in RouteOptions
+	Allow string `json:",omitempty"`
+
+	// AuthFrom and AllowFrom name the route that has the option, if it is inherited.
+	AuthFrom  string `json:",omitempty"`
+	AllowFrom string `json:",omitempty"`
+}
+
 // IsRestricted reports whether only some visitors are let in.
-func (o RouteOptions) IsRestricted() bool { return o.Auth != "" || o.Allow != "" }
+func (a RouteAccess) IsRestricted() bool { return a.Auth != "" || a.Allow != "" }
 
 // Refuses reports whether a probe's result is the proxy's answer to a visitor whom auth or allow keeps out.
-func (o RouteOptions) Refuses(result ProbeResult) bool {
-	return (o.Auth != "" && result.Status == http.StatusUnauthorized) || (o.Allow != "" && result.Status == http.StatusForbidden)
+func (a RouteAccess) Refuses(result ProbeResult) bool {
+	return (a.Auth != "" && result.Status == http.StatusUnauthorized) || (a.Allow != "" && result.Status == http.StatusForbidden)
 }
 
 // Texts returns the options as they are written after a route's port.
@@ -84,6 +99,8 @@ func (o RouteOptions) Texts() []string {
 	add(o.Stream, "stream")
 	add(o.HSTS, "hsts")
 	add(o.Auth != "", "auth="+o.Auth)
+	add(o.AuthOff, "auth=off")
+	add(o.AllowOff, "allow=off")
 	for prefix := range strings.FieldsSeq(o.Allow) {
 		texts = append(texts, "allow="+prefix)
 	}
@@ -93,6 +110,7 @@ func (o RouteOptions) Texts() []string {
 	add(o.ErrorPage != "", "error-page="+o.ErrorPage)
 	add(o.Check != "", "check="+o.Check)
 	add(o.Forwarded, "forwarded")
+	add(o.Dotfiles, "dotfiles")
 	return texts
 }
 
@@ -120,7 +138,11 @@ func (o *RouteOptions) set(key, value string) (err error) {
 	case "hsts":
 		o.HSTS, err = parseSwitch(key, value)
 	case "auth":
-		o.Auth, err = parseObjectName(key, "secret", value)
+		if o.AuthOff = value == "off"; !o.AuthOff {
+			o.Auth, err = parseObjectName(key, "secret", value)
+		}
+	case "dotfiles":
+		o.Dotfiles, err = parseSwitch(key, value)
 	case "error-page":
 		o.ErrorPage, err = parseObjectName(key, "config", value)
 	case "check":
@@ -179,6 +201,15 @@ func ParsePrefix(text string) (netip.Prefix, error) {
 }
 
 func (o *RouteOptions) addAllowed(text string) error {
+	isOff := text == "off"
+	if o.AllowOff || isOff && o.Allow != "" {
+		return errors.New("allow=off lets all addresses in: keep either that, or the other allow=")
+	}
+	if isOff {
+		o.AllowOff = true
+		return nil
+	}
+
 	prefix, err := ParsePrefix(text)
 	if err != nil {
 		return fmt.Errorf("allow: %w", err)

@@ -306,8 +306,8 @@ func (r Route) checkTarget() error {
 			r.textBeforePort(), bracketed(r.Redirect))
 	case r.Strip && r.Redirect != "":
 		return errors.New("a redirect keeps the path: leave out strip")
-	case r.Redirect != "" && (r.Sticky || r.Compress || r.Stream || r.ErrorPage != "" || r.Check != ""):
-		return errors.New("a redirect reaches no container: leave out sticky, compress, stream, error-page and check")
+	case r.Redirect != "" && (r.Sticky || r.Compress || r.Stream || r.Dotfiles || r.ErrorPage != "" || r.Check != ""):
+		return errors.New("a redirect reaches no container: leave out sticky, compress, stream, dotfiles, error-page and check")
 	case r.Strip && r.Path == "":
 		return fmt.Errorf("it has no path to strip: leave out strip, or write %s/PATH:%d,strip", r.textBeforePort(), r.Port)
 	}

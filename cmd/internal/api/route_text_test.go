@@ -33,6 +33,7 @@ var goodRoutes = []struct {
 	{"a.com:80,header=x-a:%20b=1%2c%20c%25,header=server:", "a.com:80,header=X-A:b=1%2C%20c%25,header=Server:", IssuerACME},
 	{"*.example.com:80", "", IssuerACME},
 	{"192.0.2.1:80,issuer=acme", "", IssuerACME},
+	{"a.com/hook:80,dotfiles=yes,allow=off,auth=off", "a.com/hook:80,auth=off,allow=off,dotfiles", IssuerACME},
 	{"a.com/tcp:80", "", IssuerACME},
 }
 
@@ -81,6 +82,9 @@ var badRoutes = map[string]string{
 	"a.com:80,auth=a,auth=b":           "twice",
 	"a.com:80,allow=":                  "neither an IP address",
 	"a.com:80,allow=10.0.0.1,10.0.0.2": "write allow=10.0.0.2",
+	"a.com:80,auth=off,auth=b":         "twice",
+	"a.com:80,allow=off,allow=::1":     "keep either",
+	"a.com:80,allow=::1,allow=off":     "keep either",
 	"a.com:80,sticky=cookie":           "true or false",
 	"a.com:80,header=X-A":              "a colon",
 	"a.com:80,header=X-A:1%0D%0AX-B:2": "one line",

@@ -57,6 +57,7 @@ func storeMigrations() []storeMigration {
 		{"no plain text on public addresses", encryptPublicClusters},
 		{"close deployed networks to workers", closeDeployedNetworks},
 		{"addresses of services' ports", announcePortAddresses},
+		{"access to routes", announceRouteAccess},
 	}
 }
 

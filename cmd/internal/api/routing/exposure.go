@@ -12,11 +12,18 @@ import (
 )
 
 // Exposures warns of each restricted route of a service whose pages an open route or a published port serves too. That is no
-// conflict, because a firewall may close the port, and an application may tell its names apart.
-func Exposures(spec swarm.ServiceSpec) (warnings []string) {
+// conflict, because a firewall may close the port, and an application may tell its names apart. others are the cluster's other services.
+func Exposures(spec swarm.ServiceSpec, others ...swarm.ServiceSpec) (warnings []string) {
+	sites := SitesOf(append(slices.Clip(others), spec)...)
 	routes := Of(spec)
+	for i, route := range routes {
+		access := sites.Access(route)
+		routes[i].Auth = access.Auth
+		routes[i].Allow = access.Allow
+	}
+
 	for _, restricted := range routes {
-		if !restricted.IsRestricted() || restricted.Port == 0 {
+		if !isRestricted(restricted) || restricted.Port == 0 {
 			continue
 		}
 		if restricted.Plain && restricted.Auth != "" {
@@ -33,6 +40,8 @@ func Exposures(spec swarm.ServiceSpec) (warnings []string) {
 	}
 	return warnings
 }
+
+func isRestricted(r api.Route) bool { return r.Auth != "" || r.Allow != "" }
 
 // isPublished reports whether a TCP port of the service's containers is published on any address but loopback.
 func isPublished(spec swarm.ServiceSpec, port uint16) bool {
@@ -51,7 +60,7 @@ func isPublished(spec swarm.ServiceSpec, port uint16) bool {
 // exposes reports whether a request by the route open can reach what the replicas serve for the route restricted.
 func exposes(open, restricted api.Route, all []api.Route) bool {
 	target := pathAtReplica(restricted)
-	if open.IsRestricted() || open.Port != restricted.Port || !isAtOrBelow(target, pathAtReplica(open)) {
+	if isRestricted(open) || open.Port != restricted.Port || !isAtOrBelow(target, pathAtReplica(open)) {
 		return false
 	}
 
@@ -59,7 +68,7 @@ func exposes(open, restricted api.Route, all []api.Route) bool {
 	_, parent, _ := strings.Cut(open.Host, ".")
 	protects := func(r api.Route) bool {
 		coversName := r.Host == open.Host || r.Host == "*."+parent
-		return r.IsRestricted() && coversName && len(r.Path) > len(pathAtReplica(open)) && isAtOrBelow(target, r.Path)
+		return isRestricted(r) && coversName && len(r.Path) > len(pathAtReplica(open)) && isAtOrBelow(target, r.Path)
 	}
 	return !slices.ContainsFunc(all, protects)
 }
@@ -73,21 +82,37 @@ func pathAtReplica(r api.Route) string {
 
 func isAtOrBelow(path, parent string) bool { return strings.HasPrefix(path+"/", parent+"/") }
 
-// LiftedRestrictions warns of each URL that has lost auth or allow: because --route-add has not repeated them, or because its
-// route is gone and an open route of the service now covers it.
-func LiftedRestrictions(before, after swarm.ServiceSpec) (warnings []string) {
-	remaining := routeTable{}.add(after)
-	for _, old := range Of(before) {
-		if !old.IsRestricted() {
-			continue
+// LiftedRestrictions warns of each URL that has lost auth or allow: because --route-add has not repeated them, because its route is
+// gone and an open route of the service now covers it, or because it has inherited them. others are the cluster's other services.
+func LiftedRestrictions(before, after swarm.ServiceSpec, others ...swarm.ServiceSpec) (warnings []string) {
+	if before.Labels[api.LabelRoutes] == after.Labels[api.LabelRoutes] {
+		return nil
+	}
+
+	oldSites := SitesOf(append(slices.Clip(others), before)...)
+	newSites := SitesOf(append(slices.Clip(others), after)...)
+	compare := func(old, now api.Route) {
+		if now.Port == 0 {
+			return // no request reaches a replica
 		}
-		now := remaining.match(old.Host, old.Path)
-		reachesReplicas := now.Port != 0
-		if reachesReplicas && old.Auth != "" && now.Auth == "" {
+		was, is := oldSites.Access(old), newSites.Access(now)
+		if was.Auth != "" && is.Auth == "" {
 			warnings = append(warnings, old.URL()+" no longer asks for a password")
 		}
-		if reachesReplicas && old.Allow != "" && now.Allow == "" {
+		if was.Allow != "" && is.Allow == "" {
 			warnings = append(warnings, old.URL()+" is no longer limited to some addresses")
+		}
+	}
+
+	remaining := routeTable{}.add(after)
+	for _, old := range Of(before) {
+		compare(old, remaining.match(old.Host, old.Path).Route)
+	}
+	for _, other := range others {
+		for _, route := range Of(other) {
+			if newSites.Awaited(route, other.Labels) == "" {
+				compare(route, route)
+			}
 		}
 	}
 	return warnings

@@ -122,7 +122,8 @@ func TestExposures(t *testing.T) {
 		"www.a.com:80 a.com/admin:80,auth=t":            1,
 		"*.a.com:80 x.a.com:80,allow=::1":               1,
 		"a.com:80 a.com/admin:80,strip,auth=t":          1,
-		"a.com:80,auth=t a.com/pub:80,strip":            1,
+		"a.com:80,auth=t a.com/pub:80,strip":            0,
+		"a.com:80,auth=t a.com/pub:80,strip,auth=off":   1,
 	} {
 		if got := Exposures(service("web", routes, swarm.PortConfig{TargetPort: 90})); len(got) != want {
 			t.Errorf("%s: %q", routes, got)
@@ -146,6 +147,43 @@ func TestLiftedRestrictions(t *testing.T) {
 	for after, want := range map[string]int{"": 0, "b.com:80": 0, "x.a.com:80": 2, "*.a.com:80": 2, "x.a.com/admin:80,auth=u": 1} {
 		if got := LiftedRestrictions(before, service("web", after)); len(got) != want {
 			t.Errorf("%s: %q", after, got)
+		}
+	}
+}
+
+func TestLiftedInheritedRestrictions(t *testing.T) {
+	site, below := service("web", "a.com:80,auth=t"), service("api", "a.com/api:80")
+	if got := LiftedRestrictions(site, service("web", ""), below); len(got) != 1 || !strings.Contains(got[0], "a.com/api no longer") {
+		t.Errorf("without the site: %q", got)
+	}
+	if got := LiftedRestrictions(service("api", "a.com/api:80,auth=t"), below, site); len(got) != 0 {
+		t.Errorf("with the site's password: %q", got)
+	}
+}
+
+func TestAccess(t *testing.T) {
+	sites := SitesOf(
+		service("web", "a.com:80,auth=team,allow=::1 *.b.com:80,auth=all www.b.com:80 c.com/admin:80,auth=root"),
+		service("api", "a.com/api:80 a.com/api/v1/x:80 a.com/own:80,auth=own a.com/own/x:80 a.com/hook:80,auth=off,allow=off "+
+			"a.com/hook/x:80 x.b.com/api:80 www.b.com/api:80 c.com/administrator:80 www.a.com/api:80"),
+	)
+	inherited := api.RouteAccess{Auth: "team", AuthFrom: "a.com", Allow: "::1/128", AllowFrom: "a.com"}
+	for name, want := range map[string]api.RouteAccess{
+		"a.com":               {Auth: "team", Allow: "::1/128"},
+		"a.com/api":           inherited,
+		"a.com/api/v1/x":      inherited,
+		"a.com/own":           {Auth: "own", Allow: "::1/128", AllowFrom: "a.com"},
+		"a.com/own/x":         {Auth: "own", AuthFrom: "a.com/own", Allow: "::1/128", AllowFrom: "a.com"},
+		"a.com/hook":          {},
+		"a.com/hook/x":        {},
+		"x.b.com/api":         {Auth: "all", AuthFrom: "*.b.com"},
+		"www.b.com":           {},
+		"www.b.com/api":       {},
+		"c.com/administrator": {},
+		"www.a.com/api":       {},
+	} {
+		if route, exists := sites[name]; !exists || sites.Access(route) != want {
+			t.Errorf("%s: %+v, want %+v", name, sites.Access(route), want)
 		}
 	}
 }

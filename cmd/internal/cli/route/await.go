@@ -200,12 +200,7 @@ func verdict(r api.RouteStatus, result *api.ProbeResult, now time.Time) string {
 	} else if r.Redirect == "" {
 		where += " (" + result.String() + ")"
 	}
-	if r.Auth != "" {
-		where += ", with a password"
-	}
-	if r.Allow != "" {
-		where += ", to the allowed addresses"
-	}
+	where += describeAccess(r)
 	if r.Issuer == api.IssuerCluster {
 		where += ", for clients that trust `minictl route ca`"
 	}
@@ -217,4 +212,26 @@ func verdict(r api.RouteStatus, result *api.ProbeResult, now time.Time) string {
 		return "redirects to " + r.Redirect + " " + where
 	}
 	return "answers " + where
+}
+
+// describeAccess says who is let in, in clauses that each begin with a comma. It says nothing of an ordinary open route.
+func describeAccess(r api.RouteStatus) (text string) {
+	switch {
+	case r.Access.AuthFrom != "":
+		text += ", with the password of " + r.Access.AuthFrom
+	case r.Access.Auth != "":
+		text += ", with a password"
+	case r.AuthOff:
+		text += ", without a password"
+	}
+
+	switch {
+	case r.Access.AllowFrom != "":
+		text += ", to the addresses that " + r.Access.AllowFrom + " allows"
+	case r.Access.Allow != "":
+		text += ", to the allowed addresses"
+	case r.AllowOff:
+		text += ", to all addresses"
+	}
+	return text
 }

@@ -77,7 +77,7 @@ func write(c *console.Console, o console.ListOptions, heading string, all []api.
 	header := &row{HeaderContext: formatter.HeaderContext{Header: formatter.SubHeaderContext{
 		"Name": heading, "URL": "URL", "Route": "ROUTE", "Service": "SERVICE", "Stack": "STACK", "Target": "TARGET", "Replicas": "REPLICAS",
 		"Certificate": "CERTIFICATE", "Issuer": "ISSUER", "Serial": "SERIAL", "Expires": "EXPIRES", "Error": "ERROR",
-		"Hosts": "HOSTS", "Silent": "SILENT", "Options": "OPTIONS",
+		"Hosts": "HOSTS", "Silent": "SILENT", "Options": "OPTIONS", "Auth": "AUTH", "Allow": "ALLOW",
 	}}}
 
 	now := time.Now()
@@ -87,7 +87,7 @@ func write(c *console.Console, o console.ListOptions, heading string, all []api.
 			format = "{{.Name}}"
 		} else if plain {
 			format = "table {{.Name}}" + columns
-			if slices.ContainsFunc(all, func(r api.RouteStatus) bool { return len(r.Texts()) > 0 }) {
+			if slices.ContainsFunc(all, func(r api.RouteStatus) bool { return len(r.Texts()) > 0 || r.Access.IsRestricted() }) {
 				format += "\t{{.Options}}"
 			}
 		}

@@ -45,14 +45,29 @@ func (r *row) Target() string {
 	return fmt.Sprint("port ", r.r.Port)
 }
 
-// Options names the route's options without their values, which Route has.
+// Options names the options that hold for the route. It leaves out their values, which Route has, except for off.
 func (r *row) Options() string {
-	keys := r.r.Texts()
-	for i, text := range keys {
-		keys[i], _, _ = strings.Cut(text, "=")
+	var names []string
+	for _, text := range r.r.Texts() {
+		if text != "auth=off" && text != "allow=off" {
+			text, _, _ = strings.Cut(text, "=")
+		}
+		names = append(names, text)
 	}
-	return strings.Join(slices.Compact(keys), ",")
+	if r.r.Access.AuthFrom != "" {
+		names = append(names, "auth(inherited)")
+	}
+	if r.r.Access.AllowFrom != "" {
+		names = append(names, "allow(inherited)")
+	}
+	return strings.Join(slices.Compact(names), ",")
 }
+
+// Auth names the secret with the route's passwords, be it the route's own or an inherited one.
+func (r *row) Auth() string { return r.r.Access.Auth }
+
+// Allow lists the addresses that are let in, separated by commas. It is empty if all are.
+func (r *row) Allow() string { return strings.ReplaceAll(r.r.Access.Allow, " ", ",") }
 
 // Replicas are the ready ones of those that are wanted. A redirect needs none.
 func (r *row) Replicas() string {

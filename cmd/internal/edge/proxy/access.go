@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"errors"
 	"net/http"
 	"net/netip"
@@ -81,7 +82,8 @@ func restrictionsFor(matched *route, routes []*route, path, upstreamPath string)
 
 	// A route hides a wildcard's routes, unless both lead to the same application.
 	isRelated := func(r *route) bool {
-		return r != matched && r.IsRestricted() && (r.Host == matched.Host || r.Service == matched.Service)
+		hasOtherRules := r.Auth != matched.Auth || r.Allow != matched.Allow
+		return r.IsRestricted() && hasOtherRules && (r.Host == matched.Host || r.Service == matched.Service)
 	}
 	if !slices.ContainsFunc(routes, isRelated) {
 		return restrictions, nil
@@ -123,6 +125,15 @@ func (r *route) covers(folded string) bool {
 // foldPath maps all the spellings of a path that some application takes as equal to one text, which ends with a slash. It returns
 // errAmbiguousPath if applications disagree on the path's segments.
 func foldPath(path string) (string, error) {
+	folded, isAmbiguous := foldSegments(path)
+	if isAmbiguous {
+		return "", errAmbiguousPath
+	}
+	return folded, nil
+}
+
+// foldSegments is like foldPath, but also returns the segments of an ambiguous path.
+func foldSegments(path string) (text string, isAmbiguous bool) {
 	literalSlashes := strings.Count(path, "/")
 	for range maxDecodings {
 		path = unescapeLeniently(path)
@@ -134,9 +145,7 @@ func foldPath(path string) (string, error) {
 	mayNameHost := strings.HasPrefix(path, "//")
 	// A ";parameter" may or may not end at a disguised separator.
 	hasUnclearParameter := strings.Contains(path, ";") && strings.Count(path, "/") > literalSlashes
-	if isStillEscaped || mayNameHost || hasUnclearParameter {
-		return "", errAmbiguousPath
-	}
+	isAmbiguous = isStillEscaped || mayNameHost || hasUnclearParameter
 	path = strings.ToLower(strings.ToUpper(path)) // ſ and ı become ASCII only by way of upper case
 
 	folded := []byte{'/'}
@@ -146,13 +155,13 @@ func foldPath(path string) (string, error) {
 		}
 		segment = strings.Join(strings.Fields(segment), "") // URL parsers trim spaces, and drop tabs and line ends
 		if segment == "." || segment == ".." {
-			return "", errAmbiguousPath
+			isAmbiguous = true
 		}
 		if segment = strings.TrimRight(segment, "."); segment != "" {
 			folded = append(append(folded, segment...), '/')
 		}
 	}
-	return string(folded), nil
+	return string(folded), isAmbiguous
 }
 
 // unescapeLeniently decodes the valid percent escapes of a text, even if others are malformed.
@@ -210,7 +219,7 @@ func (x *exchange) authenticate(r *route) bool {
 		x.Header().Set("Retry-After", "5")
 		x.writeErrorPage(http.StatusTooManyRequests, "Too many passwords are being tried. Try again in a moment.")
 	default:
-		x.Header().Set("WWW-Authenticate", `Basic realm="`+escape(r.key, pathBytes)+`", charset="UTF-8"`)
+		x.Header().Set("WWW-Authenticate", `Basic realm="`+escape(cmp.Or(r.Realm, r.key), pathBytes)+`", charset="UTF-8"`)
 		x.writeErrorPage(http.StatusUnauthorized, "This page needs a user name and a password.")
 	}
 	return err == nil

@@ -82,6 +82,8 @@ func (x *exchange) serve() {
 	case !x.admit(routes, path): // admit has responded
 	case x.route.Redirect != "":
 		x.redirect(x.route.Redirect, path)
+	case x.route.hides(path):
+		x.writeErrorPage(http.StatusNotFound, "This path is served only by a route with the option dotfiles.")
 	case x.route.Maintenance:
 		x.Header().Set("Retry-After", "60")
 		x.writeOutagePage(http.StatusServiceUnavailable, "This site is down for maintenance. Try again later.")

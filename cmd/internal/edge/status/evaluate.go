@@ -34,6 +34,7 @@ func (e evaluator) evaluate(route table.Route) api.RouteStatus {
 		Route:     route.Route,
 		Service:   route.Service.Spec.Name,
 		Stack:     route.Service.Spec.Labels[api.LabelStack],
+		Access:    route.Access,
 		Ready:     int(count.Serving),
 		Wanted:    int(count.Wanted),
 		Answering: []string{},
@@ -94,11 +95,14 @@ func (e evaluator) evaluateHost(host hostState, route table.Route, cert *api.Cer
 	if problem := host.firewallProblem(route.Route); problem != "" {
 		return problem, false
 	}
+	if route.Awaited != "" {
+		return route.Name() + " stays closed without the route " + route.Awaited + ", whose auth or allow it inherits: deploy its stack again", false
+	}
 	if !host.routes[route.ToWire(e.settings)] {
 		return "its proxy does not have the route yet", true
 	}
-	if cause := host.secretErrors[route.Auth]; cause != "" {
-		return "its proxy lets nobody in, for lack of the passwords in secret " + route.Auth + ": " + printable(cause), false
+	if cause := host.secretErrors[route.Access.Auth]; cause != "" {
+		return "its proxy lets nobody in, for lack of the passwords in secret " + route.Access.Auth + ": " + printable(cause), false
 	}
 
 	isIssued := cert != nil && cert.Serial != ""

@@ -105,7 +105,7 @@ func (b *Backend) probeProxy(ctx context.Context, host cluster.NodeID, route api
 		return nil
 	}
 
-	if route.Refuses(result) && route.Port != 0 {
+	if route.Access.Refuses(result) && route.Port != 0 {
 		return worstResult(b.ProbeRoute(ctx, route, routeProbeTimeout)) // the proxy's refusal says nothing about the application
 	}
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/routing"
 	"github.com/minictl/minictl/cmd/internal/edge/wire"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
@@ -13,6 +14,9 @@ import (
 type Route struct {
 	api.Route
 	Service *object.Service
+	Access  api.RouteAccess
+	// Awaited names the missing route whose auth or allow this route is to inherit. Until that is there, this route is not served.
+	Awaited string
 	// ShadowedBy is set if several services declare the same host name and path. It points to the oldest of them,
 	// which gets the requests. It is nil in the route of that oldest service.
 	ShadowedBy *object.Service
@@ -40,6 +44,15 @@ func Routes(services []*object.Service) []Route {
 			routes[i].ShadowedBy = cmp.Or(previous.ShadowedBy, previous.Service)
 		}
 	}
+
+	sites := routing.Sites{}
+	for _, route := range routes {
+		sites.Add(route.Route)
+	}
+	for i, route := range routes {
+		routes[i].Access = sites.Access(route.Route)
+		routes[i].Awaited = sites.Awaited(route.Route, route.Service.Spec.Labels)
+	}
 	return routes
 }
 
@@ -57,8 +70,10 @@ func (r Route) ToWire(settings object.Edge) wire.Route {
 		Compress:  r.Compress,
 		Stream:    r.Stream,
 		HSTS:      r.HSTS,
-		Auth:      r.Auth,
-		Allow:     r.Allow,
+		Auth:      r.Access.Auth,
+		Realm:     r.Access.AuthFrom,
+		Allow:     r.Access.Allow,
+		Dotfiles:  r.Dotfiles,
 		Headers:   r.Headers,
 		ErrorPage: r.ErrorPage,
 

@@ -55,6 +55,9 @@ func Build(in Input) wire.Table {
 		if route.ShadowedBy != nil {
 			continue // an older service has the same host name and path
 		}
+		if route.Awaited != "" {
+			continue
+		}
 		table.Routes = append(table.Routes, route.ToWire(in.Edge))
 
 		if route.Port != 0 { // a redirect has no port, and needs no upstreams

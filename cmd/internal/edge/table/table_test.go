@@ -173,3 +173,18 @@ func TestLastResortServesOnlyIfItsHostAnswers(t *testing.T) {
 		}
 	}
 }
+
+func TestInheritedAccess(t *testing.T) {
+	below := service("api", 1, "http://a.com/api:80")
+	below.Spec.Labels[api.LabelInherits] = "a.com/api=a.com"
+	if got := Build(Input{Services: []*object.Service{below}}).Routes; len(got) > 0 {
+		t.Errorf("before the site is there: %+v", got)
+	}
+
+	site, shadowed := service("web", 2, "http://a.com:80,auth=team,allow=::1,dotfiles"), service("late", 3, "http://a.com:80")
+	got := Build(Input{Services: []*object.Service{shadowed, below, site}}).Routes
+	want := wire.Route{Host: "a.com", Path: "/api", Plain: true, Service: "api", Port: 80, Auth: "team", Realm: "a.com", Allow: "::1/128"}
+	if len(got) != 2 || !got[0].Dotfiles || got[1] != want {
+		t.Errorf("%+v", got)
+	}
+}

@@ -48,6 +48,8 @@ type Route struct {
 	HSTS     bool `json:",omitempty"`
 
 	Auth      string `json:",omitempty"` // a key of Table.Passwords; without that entry, no request is let in
+	Realm     string `json:",omitempty"` // the route that Auth is inherited from. With one realm, browsers ask for the password once
+	Dotfiles  bool   `json:",omitempty"` // forward requests for /.env and /.git/
 	Allow     string `json:",omitempty"` // the clients' prefixes, separated by spaces
 	Headers   string `json:",omitempty"` // a line "Name:value\n" for each response header; an empty value removes the header
 	ErrorPage string `json:",omitempty"` // a key of Table.Pages

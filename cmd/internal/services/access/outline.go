@@ -39,7 +39,9 @@ func serviceOutline(s *object.Service, withImage bool) object.Service {
 	}
 
 	// Labels hold such things as a proxy's passwords.
-	for _, label := range []string{api.LabelStack, api.LabelRoutes, api.LabelStopped, api.LabelRestartUnhealthy, api.LabelDefaultOrder} {
+	for _, label := range []string{
+		api.LabelStack, api.LabelRoutes, api.LabelInherits, api.LabelStopped, api.LabelRestartUnhealthy, api.LabelDefaultOrder,
+	} {
 		if value, ok := s.Spec.Labels[label]; ok {
 			out.Spec.Labels[label] = value
 		}

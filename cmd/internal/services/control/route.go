@@ -119,14 +119,21 @@ func yield(txn *store.Txn, s, to *object.Service) (*object.Service, error) {
 }
 
 // restrictionWarnings says where changed routes are less protected than the user may think. was is nil for a new service.
-func restrictionWarnings(was, now *swarm.ServiceSpec) []string {
-	exposures := routing.Exposures(*now)
+func (w warner) restrictionWarnings(ctx context.Context, was, now *swarm.ServiceSpec) []string {
+	if !routed(was) && !routed(now) {
+		return nil
+	}
+
+	all, _ := serviceKind.all(ctx, w.records, false) // the write has succeeded, whatever fails here
+	others := object.OtherSpecs(all, now.Name)
+
+	exposures := routing.Exposures(*now, others...)
 	if was == nil {
 		return exposures
 	}
-	known := routing.Exposures(*was)
+	known := routing.Exposures(*was, others...)
 	exposures = slices.DeleteFunc(exposures, func(warning string) bool { return slices.Contains(known, warning) })
-	return append(routing.LiftedRestrictions(*was, *now), exposures...)
+	return append(routing.LiftedRestrictions(*was, *now, others...), exposures...)
 }
 
 // lostRoutes warns a client that may not know that it has just taken a site down: docker's drops x-routes without a word.

@@ -31,7 +31,7 @@ func (c *Control) warner() warner {
 
 // warnings returns advice on a service that was just written. was is nil for a new one.
 func (w warner) warnings(ctx context.Context, was *swarm.ServiceSpec, now *object.Service, replaces bool, silence []api.Code) (out []string) {
-	out = slices.Concat(w.inert(ctx, &now.Spec), w.contestedPorts(ctx, now), restrictionWarnings(was, &now.Spec))
+	out = slices.Concat(w.inert(ctx, &now.Spec), w.contestedPorts(ctx, now), w.restrictionWarnings(ctx, was, &now.Spec))
 	out = append(out, newPrivatePorts(was, &now.Spec)...)
 	if !slices.Contains(silence, api.CodeStopped) {
 		out = append(out, stillStopped(was, now)...)

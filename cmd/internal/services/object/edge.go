@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/moby/moby/api/types/swarm"
+
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 )
@@ -46,6 +48,16 @@ func (e Edge) InMaintenance(route api.Route) bool {
 func (e Edge) Serves(isWorker bool, nodeLabels map[string]string) bool {
 	optedOut := slices.Contains([]string{"false", "no", "off", "0"}, strings.ToLower(nodeLabels[api.LabelEdge]))
 	return !optedOut && (!isWorker || !e.ManagersOnly)
+}
+
+// OtherSpecs returns the specs of all services but the named one. Their routes and those of that service inherit from each other.
+func OtherSpecs(services []*Service, except string) (specs []swarm.ServiceSpec) {
+	for _, service := range services {
+		if service.Spec.Name != except {
+			specs = append(specs, service.Spec)
+		}
+	}
+	return specs
 }
 
 // Certificate is a name's chain and key, whoever has issued them. The leader writes it. A worker sees it only if it has a proxy.

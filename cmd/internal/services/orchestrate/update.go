@@ -219,7 +219,7 @@ func (up *updater) abortUpdate(s *object.Service, action swarm.FailureAction, t 
 	case s.Update.State == swarm.UpdateStateRollbackStarted:
 		up.status(s, swarm.UpdateStateRollbackPaused, "rollback paused"+because)
 	case action == swarm.UpdateFailureActionRollback && s.Previous != nil:
-		if lifted := routing.LiftedRestrictions(s.Spec, *s.Previous); len(lifted) > 0 {
+		if lifted := up.liftedByRollback(s); len(lifted) > 0 {
 			because += "; " + strings.Join(lifted, "; ")
 		}
 		s.Endpoint, s.PreviousEndpoint = previousEndpoint(s), nil
@@ -232,6 +232,11 @@ func (up *updater) abortUpdate(s *object.Service, action swarm.FailureAction, t 
 	default:
 		up.status(s, swarm.UpdateStatePaused, "update paused"+because)
 	}
+}
+
+// liftedByRollback describes the routes that lose auth or allow if a service returns to its previous spec.
+func (up *updater) liftedByRollback(s *object.Service) []string {
+	return routing.LiftedRestrictions(s.Spec, *s.Previous, object.OtherSpecs(up.draft.services, s.Spec.Name)...)
 }
 
 // previousEndpoint returns the endpoint for the service's previous spec, keeping automatically assigned ports.

@@ -227,6 +227,7 @@ func (s *Stacks) planDeployment(ctx context.Context, name string, req api.StackD
 		}
 	} else {
 		fillInLabels(state, req.Spec)
+		labelInheritingRoutes(state, req.Spec, req.Remove)
 	}
 	target, err := resolveTarget(state, h, req)
 	if err != nil {

@@ -50,6 +50,8 @@ func diff(oldSpec, newSpec swarm.ServiceSpec) []string {
 			lines = append(lines, "~ order of updates")
 		case name == "service label "+api.LabelSwitchRoutes:
 			lines = append(lines, "~ pace of updates")
+		case name == "service label "+api.LabelInherits:
+			lines = append(lines, "~ inherited auth and allow of routes")
 		case name == "service label "+api.LabelAssets:
 			lines = append(lines, "~ "+api.KeyAssets+": "+cmp.Or(newValue, "none"))
 		case name == "service label "+api.LabelSchedule:

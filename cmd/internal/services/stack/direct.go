@@ -10,6 +10,8 @@ import (
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/routing"
 	"github.com/minictl/minictl/cmd/internal/services/control"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
@@ -72,7 +74,8 @@ func (d Direct) ServiceUpdate(
 // hazardsOfUpdate describes what an update of a stack's service would undo.
 func (d Direct) hazardsOfUpdate(ctx context.Context, before, after swarm.ServiceSpec) []string {
 	stack := before.Labels[api.LabelStack]
-	texts := lostRoutes([]swarm.ServiceSpec{before}, []swarm.ServiceSpec{after})
+	all, _ := d.ServiceList(ctx, nil, false)
+	texts := lostRoutes([]swarm.ServiceSpec{before}, []swarm.ServiceSpec{after}, all...)
 	if after.Labels[api.LabelStack] != stack {
 		texts = append(texts, "service "+before.Name+" would leave the stack")
 	}
@@ -113,7 +116,32 @@ func describeUpdate(before, after swarm.ServiceSpec) string {
 // ServiceRemove implements servicerouter.Backend.
 func (d Direct) ServiceRemove(ctx context.Context, ref string) error {
 	service, _ := d.ServiceInspect(ctx, ref, false)
+	if err := d.checkNoRouteOpens(ctx, service.Spec); err != nil {
+		return err
+	}
 	return d.remove(ctx, "service", service.Spec.Annotations, func() error { return d.Reporter.ServiceRemove(ctx, ref) })
+}
+
+// checkNoRouteOpens refuses the removal of a service if a route outside its stack would lose an inherited auth or allow. Within the
+// stack, api.LabelInherits closes such a route instead, so that the services can go in any order.
+func (d Direct) checkNoRouteOpens(ctx context.Context, spec swarm.ServiceSpec) error {
+	if !hasRoutes(spec) {
+		return nil
+	}
+	services, err := object.Services(ctx, d.Store, store.ReadLocal)
+	if err != nil {
+		return err
+	}
+
+	stack := spec.Labels[api.LabelStack]
+	others := slices.DeleteFunc(object.OtherSpecs(services, spec.Name), func(other swarm.ServiceSpec) bool {
+		return stack != "" && other.Labels[api.LabelStack] == stack
+	})
+	if lifted := routing.LiftedRestrictions(spec, swarm.ServiceSpec{}, others...); len(lifted) > 0 {
+		return apierror.Conflict("without service %s, %s: first remove that route, or give it its own auth= and allow=, which may be off",
+			spec.Name, lifted[0])
+	}
+	return nil
 }
 
 // SecretRemove implements secretrouter.SecretBackend. Even an unused secret may be needed for a rollback.

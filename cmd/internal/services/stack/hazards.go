@@ -27,7 +27,7 @@ func hazardsTo(stack string, texts []string) (hazards []hazard) {
 
 // findHazards compares a deployment's release with what runs, with the earlier releases, and with other stacks.
 func findHazards(d *deployment) []hazard {
-	texts := lostRoutes(specsOf(d.state.runningRelease()), specsOf(d.target.release))
+	texts := lostRoutes(specsOf(d.state.runningRelease()), specsOf(d.target.release), d.state.services...)
 	var shared []hazard
 	for _, service := range d.target.toApply.Services {
 		if running := d.state.service(service.Spec.Name); running != nil {
@@ -60,8 +60,18 @@ func specsOf(release *api.ReleaseSpec) (specs []swarm.ServiceSpec) {
 }
 
 // lostRoutes describes the routes that some services lose, and those that lose their password or their list of addresses. A route
-// that passes to another of the services is not lost.
-func lostRoutes(before, after []swarm.ServiceSpec) (texts []string) {
+// that passes to another of the services is not lost. all are the cluster's services, whose routes inherit from each other.
+func lostRoutes(before, after []swarm.ServiceSpec, all ...swarm.Service) (texts []string) {
+	changed := slices.Concat(before, after)
+	var others []swarm.ServiceSpec
+	for _, service := range all {
+		if !slices.ContainsFunc(changed, func(spec swarm.ServiceSpec) bool { return spec.Name == service.Spec.Name }) {
+			others = append(others, service.Spec)
+		}
+	}
+	before, after = slices.Concat(others, before), slices.Concat(others, after)
+	oldSites, newSites := routing.SitesOf(before...), routing.SitesOf(after...)
+
 	remaining := routesByName(after)
 	old := routesByName(before)
 	for _, name := range slices.Sorted(maps.Keys(old)) {
@@ -71,10 +81,10 @@ func lostRoutes(before, after []swarm.ServiceSpec) (texts []string) {
 		if !remains {
 			texts = append(texts, "the route "+was.URL()+" is dropped")
 		}
-		if reachesReplicas && was.Auth != "" && route.Auth == "" {
+		if reachesReplicas && oldSites.Access(was).Auth != "" && newSites.Access(route).Auth == "" {
 			texts = append(texts, "the route "+was.URL()+" loses its password")
 		}
-		if reachesReplicas && was.Allow != "" && route.Allow == "" {
+		if reachesReplicas && oldSites.Access(was).Allow != "" && newSites.Access(route).Allow == "" {
 			texts = append(texts, "the route "+was.URL()+" opens to all addresses")
 		}
 	}

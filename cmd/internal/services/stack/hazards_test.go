@@ -28,6 +28,13 @@ func TestLostRoutes(t *testing.T) {
 	if lost := lostRoutes(specs("web", open), specs("proxy", closed)); len(lost) > 0 {
 		t.Errorf("a route that passes to another service: %q", lost)
 	}
+
+	below := api.Route{Host: open.Host, Path: "/api", Port: 80}
+	otherStack := swarm.Service{Spec: specs("api", below)[0]}
+	wantParts(t, strings.Join(lostRoutes(specs("web", closed), nil, otherStack), ""), "/api loses its password")
+	off := below
+	off.AuthOff = true
+	wantParts(t, strings.Join(lostRoutes(specs("web", closed, below), specs("web", closed, off)), ""), "/api loses its password")
 }
 
 func TestLostSecrets(t *testing.T) {

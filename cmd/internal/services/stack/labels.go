@@ -6,6 +6,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/routing"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -32,6 +33,17 @@ func fillInLabels(state *clusterState, release *api.ReleaseSpec) {
 			if spec.Labels[api.LabelRestartUnhealthy] == "" {
 				spec.Labels[api.LabelRestartUnhealthy] = api.DefaultRestartUnhealthy.String()
 			}
+		}
+	}
+}
+
+// labelInheritingRoutes sets api.LabelInherits on the services of a release. The stack's other services count, unless they are removed.
+func labelInheritingRoutes(state *clusterState, release *api.ReleaseSpec, toRemove []string) {
+	sites := routing.SitesOf(specsOf(withUntouchedServices(state, *release, toRemove, &api.ReleaseSpec{}))...)
+	for _, service := range release.Services {
+		delete(service.Spec.Labels, api.LabelInherits)
+		if value := sites.InheritsLabel(service.Spec); value != "" {
+			service.Spec.Labels[api.LabelInherits] = value
 		}
 	}
 }

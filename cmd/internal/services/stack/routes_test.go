@@ -132,3 +132,17 @@ func TestRollbackReturnsARoute(t *testing.T) {
 		t.Errorf("%+v", undo.toAPI())
 	}
 }
+
+func TestInheritingRoutesAreLabelled(t *testing.T) {
+	state := stackOf(swarm.TaskStateRunning, want("web", routed("a.com:80,auth=team a.com/own:80")))
+	for _, c := range []struct {
+		toRemove []string
+		want     string
+	}{{nil, "a.com/api=a.com"}, {[]string{"web"}, ""}} {
+		release := releaseOf(want("api", routed("a.com/api:80 a.com/hook:80,auth=off b.com:80,auth=team b.com/api:80")))
+		labelInheritingRoutes(state, release, c.toRemove)
+		if got := release.Services[0].Spec.Labels[api.LabelInherits]; got != c.want {
+			t.Errorf("without %v: %q", c.toRemove, got)
+		}
+	}
+}

@@ -104,7 +104,7 @@ func (t *tracer) checkVisit(ctx context.Context, site doctor.Site, at doctor.Add
 	}
 
 	answer := result.String()
-	if site.Route.Refuses(result) {
+	if site.Route.Access.Refuses(result) {
 		answer += ", since the route is restricted"
 	} else if site.Route.Maintenance {
 		answer += ", since the route is in maintenance"
