@@ -26,7 +26,7 @@ services:
     ports: ["8080:8000"]
     deploy: {replicas: 3, update_config: {monitor: 100ms}}
     x-routes:
-      - shop.internal:8000
+      - shop.internal:8000,allow=0.0.0.0/0 # some visitors come from the lab's internet
       - {name: shop.internal/admin, port: 8000, auth: team}
 secrets: {team: {file: team.htpasswd}}
 `

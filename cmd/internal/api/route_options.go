@@ -41,7 +41,7 @@ type RouteOptions struct {
 
 	// These four are what the route itself says. RouteAccess has what holds.
 	Auth     string `json:",omitempty"` // the name of a secret in htpasswd's format
-	Allow    string `json:",omitempty"` // the visitors' prefixes, separated by spaces
+	Allow    string `json:",omitempty"` // the visitors' prefixes or AllowPrivate, separated by spaces
 	AuthOff  bool   `json:",omitempty"`
 	AllowOff bool   `json:",omitempty"`
 
@@ -52,6 +52,9 @@ type RouteOptions struct {
 	Check     string `json:",omitempty"` // the path that probes request from a replica, or CheckOff; by default the route's own
 	Forwarded bool   `json:",omitempty"` // a trusted proxy may name another host and prefix
 }
+
+// AllowPrivate in a route's Allow stands for all private addresses.
+const AllowPrivate = "private"
 
 // CheckOff is the Check of a route that is not judged by its answers.
 const CheckOff = "off"
@@ -75,6 +78,8 @@ type RouteAccess struct {
 	// AuthFrom and AllowFrom name the route that has the option, if it is inherited.
 	AuthFrom  string `json:",omitempty"`
 	AllowFrom string `json:",omitempty"`
+	// ByName is set if Allow is AllowPrivate only because the route has a private name.
+	ByName bool `json:",omitempty"`
 }
 
 // IsRestricted reports whether only some visitors are let in.
@@ -210,14 +215,17 @@ func (o *RouteOptions) addAllowed(text string) error {
 		return nil
 	}
 
-	prefix, err := ParsePrefix(text)
-	if err != nil {
-		return fmt.Errorf("allow: %w", err)
+	if text != AllowPrivate {
+		prefix, err := ParsePrefix(text)
+		if err != nil {
+			return fmt.Errorf("allow: %w, nor private or off", err)
+		}
+		text = prefix.String()
 	}
-	if strings.Count(o.Allow, "/") == MaxRouteAllow {
+	if strings.Count(o.Allow, " ")+1 == MaxRouteAllow {
 		return fmt.Errorf("a route allows at most %d addresses or prefixes", MaxRouteAllow)
 	}
-	o.Allow = strings.TrimSpace(o.Allow + " " + prefix.String())
+	o.Allow = strings.TrimSpace(o.Allow + " " + text)
 	return nil
 }
 

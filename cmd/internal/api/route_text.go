@@ -11,6 +11,8 @@ import (
 	"unicode"
 
 	"golang.org/x/net/idna"
+
+	"github.com/minictl/minictl/netdriver/private"
 )
 
 // The limits of routes.
@@ -342,9 +344,17 @@ func (r *Route) resolveIssuer() error {
 	return nil
 }
 
+// IsPrivateName reports whether a route's host is a name that the internet's DNS cannot have, or a private address.
+func IsPrivateName(host string) bool {
+	if addr, err := netip.ParseAddr(host); err == nil {
+		return private.Contains(addr)
+	}
+	hasSuffix := func(suffix string) bool { return strings.HasSuffix("."+host, suffix) }
+	return !strings.Contains(host, ".") || slices.ContainsFunc(privateSuffixes, hasSuffix)
+}
+
 func defaultIssuer(host string) Issuer {
-	private := slices.ContainsFunc(privateSuffixes, func(suffix string) bool { return strings.HasSuffix("."+host, suffix) })
-	if private || !strings.Contains(host, ".") || isAddress(host) {
+	if IsPrivateName(host) || isAddress(host) {
 		return IssuerCluster
 	}
 	return IssuerACME

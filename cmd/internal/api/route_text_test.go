@@ -34,6 +34,7 @@ var goodRoutes = []struct {
 	{"*.example.com:80", "", IssuerACME},
 	{"192.0.2.1:80,issuer=acme", "", IssuerACME},
 	{"a.com/hook:80,dotfiles=yes,allow=off,auth=off", "a.com/hook:80,auth=off,allow=off,dotfiles", IssuerACME},
+	{"a.com:80,allow=private,allow=203.0.113.0/24", "", IssuerACME},
 	{"a.com/tcp:80", "", IssuerACME},
 }
 

@@ -20,7 +20,7 @@ func announceRouteAccess(ctx context.Context, c Cluster) error {
 		sites.Add(route)
 	}
 
-	var forwarding, inheritAuth, inheritAllow, loseAuth []string
+	var forwarding, inheritAuth, inheritAllow, private, loseAuth []string
 	for _, route := range routes {
 		add := func(names *[]string, applies bool) {
 			if applies {
@@ -31,6 +31,7 @@ func announceRouteAccess(ctx context.Context, c Cluster) error {
 		add(&forwarding, route.Port != 0)
 		add(&inheritAuth, access.AuthFrom != "")
 		add(&inheritAllow, access.AllowFrom != "")
+		add(&private, access.ByName)
 		add(&loseAuth, route.AuthOff)
 	}
 
@@ -41,6 +42,7 @@ func announceRouteAccess(ctx context.Context, c Cluster) error {
 	}
 	announce(inheritAuth, "These routes will ask for the password of their shorter path, until you add auth=off to them: %s.")
 	announce(inheritAllow, "These routes will answer only the addresses that their shorter path allows, until you add allow=off to them: %s.")
+	announce(private, "These routes have private names, and will answer only private addresses, until you add allow=off to them: %s.")
 	announce(loseAuth, `These routes will lose their password, because auth=off no longer names a secret: %s. First give them a secret of another name.`)
 	announce(forwarding, "These routes will give 404 for /.env and /.git/, until you add the option dotfiles to them: %s.")
 	return nil

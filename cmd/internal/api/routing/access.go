@@ -30,7 +30,8 @@ func (s Sites) Add(route api.Route) {
 	}
 }
 
-// Access returns who is let in at a route. A route without auth or allow inherits that option from the nearest shorter route.
+// Access returns who is let in at a route. A route without auth or allow inherits that option from the nearest shorter route. If
+// none says anything of allow, a private name is for private addresses: any stranger can send that name to a public address.
 func (s Sites) Access(route api.Route) api.RouteAccess {
 	var access api.RouteAccess
 	if parent, exists := s.parent(route); exists {
@@ -41,6 +42,8 @@ func (s Sites) Access(route api.Route) api.RouteAccess {
 		if parent.Allow != "" {
 			access.AllowFrom = parent.Name()
 		}
+	} else if api.IsPrivateName(route.Host) {
+		access = api.RouteAccess{Allow: api.AllowPrivate, ByName: true}
 	}
 
 	if route.Auth != "" || route.AuthOff {
@@ -50,6 +53,7 @@ func (s Sites) Access(route api.Route) api.RouteAccess {
 	if route.Allow != "" || route.AllowOff {
 		access.Allow = route.Allow
 		access.AllowFrom = ""
+		access.ByName = false
 	}
 	return access
 }

@@ -19,7 +19,9 @@ func Exposures(spec swarm.ServiceSpec, others ...swarm.ServiceSpec) (warnings []
 	for i, route := range routes {
 		access := sites.Access(route)
 		routes[i].Auth = access.Auth
-		routes[i].Allow = access.Allow
+		if !access.ByName { // a public name beside a private one is no oversight
+			routes[i].Allow = access.Allow
+		}
 	}
 
 	for _, restricted := range routes {

@@ -118,6 +118,7 @@ func TestExposures(t *testing.T) {
 		"a.com:80,auth=t b.com:81 c.com,redirect=a.com": 0,
 		"x.a.com:80 *.a.com/admin:80,auth=t":            0,
 		"a.com/pub:80,strip a.com/admin:80,auth=t":      0,
+		"wiki.internal:90 a.com:90":                     0,
 		"a.com:90,auth=t":                               1,
 		"www.a.com:80 a.com/admin:80,auth=t":            1,
 		"*.a.com:80 x.a.com:80,allow=::1":               1,
@@ -184,6 +185,30 @@ func TestAccess(t *testing.T) {
 	} {
 		if route, exists := sites[name]; !exists || sites.Access(route) != want {
 			t.Errorf("%s: %+v, want %+v", name, sites.Access(route), want)
+		}
+	}
+}
+
+func TestAccessOfPrivateNames(t *testing.T) {
+	byName := api.RouteAccess{Allow: api.AllowPrivate, ByName: true}
+	for routes, want := range map[string]api.RouteAccess{ // of the first route
+		"wiki.internal:80":               byName,
+		"http://wiki/api:80":             byName,
+		"*.apps.lan:80,issuer=acme":      byName,
+		"100.64.0.7:80":                  byName,
+		"[fd00::1]/a:80 [fd00::1]:80":    byName,
+		"203.0.113.7:80":                 {},
+		"[2001:db8::1]:80":               {},
+		"internal.com:80,issuer=cluster": {},
+		"a.com:80,allow=private":         {Allow: api.AllowPrivate},
+		"wiki:80,auth=t":                 {Auth: "t", Allow: api.AllowPrivate, ByName: true},
+		"wiki:80,allow=off":              {},
+		"wiki/api:80 wiki:80,allow=off":  {},
+		"wiki/a:80 wiki:80,allow=::1":    {Allow: "::1/128", AllowFrom: "wiki"},
+	} {
+		spec := service("web", routes)
+		if got := SitesOf(spec).Access(Of(spec)[0]); got != want {
+			t.Errorf("%s: %+v, want %+v", routes, got, want)
 		}
 	}
 }

@@ -133,6 +133,9 @@ func announce(out io.Writer, all []api.RouteStatus, results map[string]*api.Prob
 	}
 	w.Flush()
 
+	if slices.ContainsFunc(all, func(r api.RouteStatus) bool { return r.Access.ByName }) {
+		fmt.Fprintln(out, "To open a private name to other addresses, add allow=PREFIX or allow=off to its route.")
+	}
 	for _, note := range troubles(all, now) {
 		fmt.Fprintln(out, note)
 	}
@@ -226,11 +229,13 @@ func describeAccess(r api.RouteStatus) (text string) {
 	}
 
 	switch {
+	case r.Access.Allow == api.AllowPrivate:
+		text += ", to private addresses only"
 	case r.Access.AllowFrom != "":
 		text += ", to the addresses that " + r.Access.AllowFrom + " allows"
 	case r.Access.Allow != "":
 		text += ", to the allowed addresses"
-	case r.AllowOff:
+	case r.AllowOff, api.IsPrivateName(r.Host):
 		text += ", to all addresses"
 	}
 	return text

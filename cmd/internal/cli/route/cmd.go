@@ -30,6 +30,7 @@ func NewCommand(c *console.Console) *cobra.Command {
 			"  stream              do not buffer bodies\n" +
 			"  auth=SECRET         ask for a password from an htpasswd file\n" +
 			"  allow=PREFIX        let only these addresses in; may be repeated\n" +
+			"  allow=private       let private addresses in; the default for names such as wiki.internal\n" +
 			"  auth=off, allow=off do not inherit that option from a shorter path\n" +
 			"  dotfiles            pass on requests for /.env and /.git/, which otherwise get 404\n" +
 			"  hsts                make browsers insist on HTTPS\n" +

@@ -45,11 +45,11 @@ func (r *row) Target() string {
 	return fmt.Sprint("port ", r.r.Port)
 }
 
-// Options names the options that hold for the route. It leaves out their values, which Route has, except for off.
+// Options names the options that hold for the route. It leaves out their values, which Route has, except for off and private.
 func (r *row) Options() string {
 	var names []string
 	for _, text := range r.r.Texts() {
-		if text != "auth=off" && text != "allow=off" {
+		if text != "auth=off" && text != "allow=off" && text != "allow=private" {
 			text, _, _ = strings.Cut(text, "=")
 		}
 		names = append(names, text)
@@ -59,6 +59,9 @@ func (r *row) Options() string {
 	}
 	if r.r.Access.AllowFrom != "" {
 		names = append(names, "allow(inherited)")
+	}
+	if r.r.Access.ByName {
+		names = append(names, "allow=private")
 	}
 	return strings.Join(slices.Compact(names), ",")
 }

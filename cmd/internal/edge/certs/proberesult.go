@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"github.com/minictl/minictl/cmd/internal/api"
 )
 
 // ProbeResult says whether a domain name leads to this cluster. [Prober.Probe] finds that out by requesting an ACME
@@ -63,10 +65,7 @@ func (r ProbeResult) hasNoDNSRecord() bool { return r.Err == nil && len(r.Answer
 
 // hasOnlyPrivateAddrs reports whether the name has addresses, but none that a public CA would try.
 func (r ProbeResult) hasOnlyPrivateAddrs() bool {
-	carrierNAT := netip.MustParsePrefix("100.64.0.0/10") // also used by VPNs
-	isPublic := func(a Answer) bool {
-		return a.Addr.IsGlobalUnicast() && !a.Addr.IsPrivate() && !carrierNAT.Contains(a.Addr)
-	}
+	isPublic := func(a Answer) bool { return api.Public(a.Addr) }
 	return len(r.Answers) > 0 && !slices.ContainsFunc(r.Answers, isPublic)
 }
 

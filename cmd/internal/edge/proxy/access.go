@@ -9,7 +9,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/edge/basicauth"
+	"github.com/minictl/minictl/netdriver/private"
 )
 
 // This file enforces the options auth and allow. A route that has either is called restricted.
@@ -40,8 +42,12 @@ func (x *exchange) admit(routes []*route, path string) bool {
 
 	// The addresses come first, so that a stranger cannot try passwords.
 	for _, r := range restrictions {
-		if !r.allows(x.origin.client) {
-			x.writeErrorPage(http.StatusForbidden, "The address "+x.origin.client.String()+" is not allowed here.")
+		if !x.isAllowed(r) {
+			text := "The address " + x.origin.client.String() + " is not allowed here."
+			if r.allowsPrivate && private.Contains(x.origin.client) {
+				text = "Only private addresses are allowed here, and this request was forwarded for another."
+			}
+			x.writeErrorPage(http.StatusForbidden, text)
 			return false
 		}
 	}
@@ -184,17 +190,25 @@ func unescapeLeniently(text string) string {
 }
 
 // parseAllowed reads wire.Route.Allow. A malformed prefix contains no address.
-func parseAllowed(list string) []netip.Prefix {
-	var prefixes []netip.Prefix
+func parseAllowed(list string) (prefixes []netip.Prefix, allowsPrivate bool) {
 	for text := range strings.FieldsSeq(list) {
+		if text == api.AllowPrivate {
+			allowsPrivate = true
+			continue
+		}
 		prefix, _ := netip.ParsePrefix(text)
 		prefixes = append(prefixes, prefix)
 	}
-	return prefixes
+	return prefixes, allowsPrivate
 }
 
-func (r *route) allows(client netip.Addr) bool {
-	return r.Allow == "" || slices.ContainsFunc(r.allowed, func(p netip.Prefix) bool { return p.Contains(client) })
+// isAllowed reports whether the request's client passes r's option allow.
+func (x *exchange) isAllowed(r *route) bool {
+	client := x.origin.client
+	if r.Allow == "" || slices.ContainsFunc(r.allowed, func(p netip.Prefix) bool { return p.Contains(client) }) {
+		return true
+	}
+	return r.allowsPrivate && private.Contains(client) && !x.table.isForwardedForStranger(x.req.Header)
 }
 
 // authenticate reports whether the request has the password of one of r's users. If not, authenticate has responded.

@@ -88,6 +88,29 @@ func TestAllow(t *testing.T) {
 	r.get(site, "/", annsLogin, "X-Forwarded-For: 203.0.113.7, 192.0.2.1").want(t, http.StatusForbidden)
 }
 
+func TestAllowPrivate(t *testing.T) {
+	table := tableWithRoutes(newApp(t, mirror("a")).addr, wire.Route{Host: site, Allow: "private 198.51.100.0/24"})
+	r := newRig(t, table)
+	r.get(site, "/").want(t, http.StatusOK)
+	r.get(site, "/", "X-Forwarded-For: 10.0.0.7").want(t, http.StatusOK)
+	for _, header := range []string{"X-Forwarded-For: 10.0.0.7, 203.0.113.7", "X-Real-Ip: 203.0.113.7", "X-Forwarded-For: 198.51.100.1"} {
+		r.get(site, "/", header).want(t, http.StatusForbidden)
+	}
+
+	table.TrustedProxies = []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32"), netip.MustParsePrefix("192.0.2.1/32")}
+	r.Set(table)
+	for chain, want := range map[string]int{
+		"100.64.0.7": http.StatusOK, "fd00::7, 192.0.2.1": http.StatusOK, "198.51.100.1": http.StatusOK,
+		"203.0.113.7": http.StatusForbidden, "10.0.0.7, 203.0.113.7": http.StatusForbidden, "203.0.113.7, 10.0.0.7": http.StatusForbidden,
+		"192.0.2.1": http.StatusForbidden, "unknown": http.StatusForbidden,
+	} {
+		if got := r.get(site, "/", "X-Forwarded-For: "+chain); got.status != want {
+			t.Errorf("for %s: %d", chain, got.status)
+		}
+	}
+	r.raw("PROXY TCP4 203.0.113.7 10.0.0.1 5000 80\r\nGET / HTTP/1.1\r\nHost: "+site+"\r\n\r\n").want(t, http.StatusForbidden)
+}
+
 var restrictedPaths = []wire.Route{
 	{Host: site}, {Host: site, Path: "/admin", Auth: "team"}, {Host: site, Path: "/admin/hook"}, {Host: site, Path: "/v1", Strip: true},
 	{Host: "*.open.test"}, {Host: "a.open.test", Path: "/admin", Auth: "team"},

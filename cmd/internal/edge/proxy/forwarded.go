@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"github.com/minictl/minictl/netdriver/private"
 )
 
 // origin says who sent a request. Headers such as X-Forwarded-For count only if the peer is a trusted proxy.
@@ -45,6 +47,20 @@ func (t *table) originOf(r *http.Request, peer netip.Addr) origin {
 		}
 	}
 	return o
+}
+
+// isForwardedForStranger reports whether a request's headers name a sender that is neither private nor a trusted proxy. A load
+// balancer or a tunnel has a private address, but brings the internet's visitors. Forging these headers can only lock the forger out,
+// so they count whether or not the peer is trusted.
+func (t *table) isForwardedForStranger(h http.Header) bool {
+	for _, line := range slices.Concat(h["X-Forwarded-For"], h["X-Real-Ip"]) {
+		for hop := range strings.SplitSeq(line, ",") {
+			if addr, _ := parseHop(strings.TrimSpace(hop)); !private.Contains(addr) && !t.isTrustedProxy(addr) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // parseHop parses an element of X-Forwarded-For: an IP address with an optional port.

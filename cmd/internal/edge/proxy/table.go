@@ -37,10 +37,11 @@ type route struct {
 	counts     *counts
 	roundRobin *atomic.Uint32 // breaks ties between equally loaded upstreams
 
-	foldedPath string // see foldPath
-	allowed    []netip.Prefix
-	headers    http.Header
-	cookie     stickyCookie
+	foldedPath    string // see foldPath
+	allowed       []netip.Prefix
+	allowsPrivate bool
+	headers       http.Header
+	cookie        stickyCookie
 }
 
 // service is the state that all routes to one service share.
@@ -102,7 +103,7 @@ func newTable(config wire.Table, old *table, dial dialFunc, errorLog *log.Logger
 func (t *table) addRoute(config wire.Route, old *table, dial dialFunc) {
 	r := &route{Route: config, key: config.Host + config.Path, segments: segmentsOf(config.Path)}
 	r.foldedPath, _ = foldPath(r.Path) // after an error, the route's restrictions cover all paths
-	r.allowed = parseAllowed(r.Allow)
+	r.allowed, r.allowsPrivate = parseAllowed(r.Allow)
 	r.headers = parseHeaders(r.Headers)
 	t.routes[r.key] = r
 	t.routesByHost[r.Host] = append(t.routesByHost[r.Host], r)

@@ -8,13 +8,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// sharedAddressSpace is used by carriers' NAT and by VPNs such as Tailscale (RFC 6598).
-var sharedAddressSpace = netip.MustParsePrefix("100.64.0.0/10")
-
-func isPublic(addr netip.Addr) bool {
-	return addr.IsGlobalUnicast() && !addr.IsPrivate() && !sharedAddressSpace.Contains(addr)
-}
-
 // guessAddresses returns the public IPv4 and IPv6 address at which visitors probably reach a host: the address that it advertises,
 // or else that of its default route. A private advertised address stands in for a missing IPv4 address, or for both. Only a private
 // zone can use it.
@@ -26,7 +19,7 @@ func guessAddresses(n node.Node, outbound []netip.Addr) (addrs []netip.Addr) {
 	advertised := n.Addr.Addr()
 	for _, addr := range slices.Concat([]netip.Addr{advertised}, outbound) {
 		hasFamily := slices.ContainsFunc(addrs, func(other netip.Addr) bool { return other.Is4() == addr.Is4() })
-		if isPublic(addr) && !addr.Is4In6() && !hasFamily {
+		if api.Public(addr) && !addr.Is4In6() && !hasFamily {
 			addrs = append(addrs, addr.WithZone(""))
 		}
 	}

@@ -35,13 +35,13 @@ func newPlanner(domain api.DNSDomain, hosts []host, l ledger) planner {
 	}
 
 	// A name server of one's own, and no public IPv4 address anywhere: that is a site for a LAN.
-	isPublicIPv4 := func(addr netip.Addr) bool { return addr.Is4() && isPublic(addr) }
+	isPublicIPv4 := func(addr netip.Addr) bool { return addr.Is4() && api.Public(addr) }
 	hasPublicIPv4 := func(h host) bool { return slices.ContainsFunc(h.addrs, isPublicIPv4) }
 	isPrivateZone := domain.Provider == api.DNSProviderRFC2136 && !slices.ContainsFunc(hosts, hasPublicIPv4)
 
 	for _, h := range hosts {
 		// A host behind a cloud's NAT may have a public IPv6 address, but a name with only that would fail many visitors.
-		isBehindNAT := slices.ContainsFunc(h.addrs, func(addr netip.Addr) bool { return !isPublic(addr) })
+		isBehindNAT := slices.ContainsFunc(h.addrs, func(addr netip.Addr) bool { return !api.Public(addr) })
 		if isBehindNAT && !h.isLabelled && !isPrivateZone {
 			h.addrs = nil
 		}

@@ -56,7 +56,7 @@ func TestBuild(t *testing.T) {
 	}
 	want := wire.Table{
 		Routes: []wire.Route{
-			{Host: "app.internal", Path: "/api", Strip: true, Service: "api", Port: 90},
+			{Host: "app.internal", Path: "/api", Strip: true, Service: "api", Port: 90, Allow: api.AllowPrivate},
 			{Host: "plain.example.com", Plain: true, Service: "web", Port: 8000},
 			{Host: "shop.example.com", ACME: true, Service: "web", Port: 8000},
 			{Host: "www.example.com", ACME: true, Redirect: "shop.example.com"},

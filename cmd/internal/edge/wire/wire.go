@@ -50,7 +50,7 @@ type Route struct {
 	Auth      string `json:",omitempty"` // a key of Table.Passwords; without that entry, no request is let in
 	Realm     string `json:",omitempty"` // the route that Auth is inherited from. With one realm, browsers ask for the password once
 	Dotfiles  bool   `json:",omitempty"` // forward requests for /.env and /.git/
-	Allow     string `json:",omitempty"` // the clients' prefixes, separated by spaces
+	Allow     string `json:",omitempty"` // the clients' prefixes or api.AllowPrivate, separated by spaces
 	Headers   string `json:",omitempty"` // a line "Name:value\n" for each response header; an empty value removes the header
 	ErrorPage string `json:",omitempty"` // a key of Table.Pages
 

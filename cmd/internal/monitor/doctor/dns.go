@@ -149,7 +149,7 @@ func (s Site) explainStranger(f *api.Finding, r Record, what string) {
 		f.Advice += " If a router or load balancer has that address, forward TCP ports 80 and 443."
 		if r.Plain == Unreachable {
 			f.Severity, f.Cause = api.SeverityWarning, fmt.Sprintf("%s, which is no host's address, and %s has no route there.", what, s.Self)
-		} else if public(r.Addr) && s.behindNAT() {
+		} else if api.Public(r.Addr) && s.behindNAT() {
 			f.Severity, f.Advice = api.SeverityWarning, f.Advice+hairpin
 		}
 	case r.Asked && r.Plain == Answered:
@@ -167,7 +167,5 @@ func (s Site) explainStranger(f *api.Finding, r Record, what string) {
 
 // behindNAT reports whether the host that looks lacks a public address.
 func (s Site) behindNAT() bool {
-	return !slices.ContainsFunc(s.Proxies, func(p Proxy) bool { return p.Host == s.Self && slices.ContainsFunc(p.Addrs, public) })
+	return !slices.ContainsFunc(s.Proxies, func(p Proxy) bool { return p.Host == s.Self && slices.ContainsFunc(p.Addrs, api.Public) })
 }
-
-func public(a netip.Addr) bool { return a.IsGlobalUnicast() && !a.IsPrivate() }

@@ -55,7 +55,7 @@ func (s *Survey) serveProxy(ctx context.Context, req proxyRequest) (doctor.Proxy
 // get through, the LAN.
 func (s *Survey) visitors(ctx context.Context, st supervisor.State, own []netip.Addr) []netip.Addr {
 	out := []netip.Addr{netip.MustParseAddr("192.0.2.1")}
-	if slices.ContainsFunc(own, func(a netip.Addr) bool { return a.Is6() && !a.IsPrivate() }) {
+	if slices.ContainsFunc(own, func(a netip.Addr) bool { return a.Is6() && api.Public(a) }) {
 		out = append(out, netip.MustParseAddr("2001:db8:ffff::1"))
 	}
 
@@ -67,7 +67,7 @@ func (s *Survey) visitors(ctx context.Context, st supervisor.State, own []netip.
 	}
 
 	if st.Running && !slices.ContainsFunc(st.Routes, func(r wire.Route) bool { return r.ACME }) {
-		out = append(out, slices.DeleteFunc(slices.Clone(own), func(a netip.Addr) bool { return !a.Is4() || !a.IsPrivate() })...)
+		out = append(out, slices.DeleteFunc(slices.Clone(own), func(a netip.Addr) bool { return !a.Is4() || api.Public(a) })...)
 	}
 	return out
 }
