@@ -122,6 +122,10 @@ func (a *Admitter) checkAdmissible(ctx context.Context, record node.Node, rejoin
 	if err := record.Check(); err != nil {
 		return err
 	}
+	// The migrations take every host in the store for one of the previous release, and give it the rights that it had there.
+	if isSettled := a.env.Config.IsSettled; rejoin == nil && isSettled != nil && !isSettled() {
+		return fmt.Errorf("the cluster is switching to another release: join when that has ended: %w", errdefs.ErrFailedPrecondition)
+	}
 	if rejoin != nil {
 		if err := a.readmission.CheckToken(ctx, record.ID, record.Role, *rejoin); err != nil {
 			return err

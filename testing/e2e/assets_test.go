@@ -57,7 +57,7 @@ func newFrontEnd(t *testing.T, hosts int) *frontEnd {
 func (f *frontEnd) addWorker() *lab.Host {
 	h := f.l.Host("host" + itoa(len(f.hosts)+1))
 	h.Daemon()
-	joinWorker(f.t, f.hosts[0], h)
+	joinServingWorker(f.t, f.hosts[0], h)
 	f.hosts = append(f.hosts, h)
 	return h
 }

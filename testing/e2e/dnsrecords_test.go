@@ -71,7 +71,7 @@ func TestDNSRecords(t *testing.T) {
 	s := &site{t: t, l: l, visitor: l.Client("visitor")}
 	manager, worker := s.add(), s.add()
 	manager.MustMinictl("cluster", "init", "--advertise-addr", "eth0")
-	joinWorker(t, manager, worker)
+	joinServingWorker(t, manager, worker)
 
 	const elsewhere = "198.51.100.9"
 	z := s.startZone("old A " + elsewhere + "\nmail A " + worker.Addr().String() + "\n*.apps A " + manager.Addr().String())
@@ -230,7 +230,7 @@ func TestRestoredClusterAsksForTheNames(t *testing.T) {
 
 	old, worker, spare := rent("host1"), rent("host2"), rent("spare")
 	old.MustMinictl("cluster", "init", "--advertise-addr", "eth0")
-	joinWorker(t, old, worker)
+	joinServingWorker(t, old, worker)
 	s.create(old, "web", "--route http://"+shopName+":8000")
 	provider.Add(cloudflare.Record{Name: shopName, Type: "A", Content: old.Addr().String(), TTL: 1, Proxied: true})
 

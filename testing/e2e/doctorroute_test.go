@@ -22,7 +22,7 @@ func TestDoctorRoutes(t *testing.T) {
 	ca := pebble.Start(t, l, 90*24*time.Hour)
 	h1, worker := start(t, l, "host1", "--metrics-addr", "127.0.0.1:9323"), start(t, l, "host2")
 	h1.MustMinictl("cluster", "init", "--advertise-addr", "eth0")
-	joinWorker(t, h1, worker)
+	joinServingWorker(t, h1, worker)
 
 	const name = "shop.example.com"
 	says := func(args, pattern string) {

@@ -15,7 +15,7 @@ func TestEdgeNetwork(t *testing.T) {
 	l := lab.New(t)
 	manager, worker := start(t, l, "host1"), start(t, l, "host2")
 	manager.MustMinictl("cluster", "init", "--encrypt", "--advertise-addr", "eth0")
-	joinWorker(t, manager, worker)
+	joinServingWorker(t, manager, worker)
 	manager.MustMinictl("network", "create", "-d", "overlay", "--internal", "back")
 
 	const (

@@ -239,10 +239,13 @@ func TestEdgeHosts(t *testing.T) {
 	s.run(h1, "node update --label-rm io.minictl.edge host2")
 	s.answers(h2)
 
-	s.run(h1, "cluster update --edge-hosts managers")
-	s.run(h1, "node demote host2")
+	_, warning, _ := h1.Minictl("node", "demote", "host2")
+	wantMatch(t, "demote", warning, `host2 no longer answers for routes.*--label-add io.minictl.edge=true host2`)
 	s.bare(h2)
+	s.run(h1, "cluster update --edge-hosts managers")
+	fails(t, h1, 1, `--edge-hosts all`, "node", "update", "--label-add", "io.minictl.edge=true", "host2")
 	s.run(h1, "cluster update --edge-hosts all")
+	s.run(h1, "node update --label-add io.minictl.edge=true host2")
 	s.answers(h2)
 
 	s.run(h2, "cluster leave")
@@ -250,6 +253,8 @@ func TestEdgeHosts(t *testing.T) {
 	h2.StopDaemon()
 	h2.Daemon("--node-name", "renamed")
 	joinWorker(t, h1, h2)
+	wantMatch(t, "the hosts with a new worker", s.run(h1, "route ls --format {{.Hosts}}"), `^1/1`)
+	s.run(h1, "node update --label-add io.minictl.edge=true renamed")
 	s.answers(h2)
 
 	s.run(h1, "node promote renamed")

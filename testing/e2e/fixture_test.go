@@ -121,6 +121,13 @@ func joinWorker(t *testing.T, manager, h *lab.Host) {
 	h.MustMinictl(joinLine(t, manager.MustMinictl("cluster", "token", "--role", "worker"))...)
 }
 
+// joinServingWorker is like joinWorker, and has the worker answer for routes.
+func joinServingWorker(t *testing.T, manager, h *lab.Host) {
+	t.Helper()
+	joinWorker(t, manager, h)
+	manager.MustMinictl("node", "update", "--label-add", "io.minictl.edge=true", h.Name())
+}
+
 // joinLine finds the pasteable line in what init printed, without the program's name.
 func joinLine(t *testing.T, out string) []string {
 	t.Helper()

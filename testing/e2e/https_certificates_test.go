@@ -90,7 +90,6 @@ func TestHTTPSExternalStore(t *testing.T) {
 
 	s.ca.Point(shopName, h.Addr())
 	s.useCA(h)
-	s.typed(h, "cluster update --edge-hosts managers")
 	own := s.ownCertificate(h, "own.example.com")
 	s.roots.AppendCertsFromPEM(append(own.root, h.MustMinictl("route", "ca")...))
 	s.create(h, "web", "--constraint node.role==worker --route "+shopName+":8000 --route shop.internal:8000 "+

@@ -61,7 +61,7 @@ func (s *site) encrypted() (h1, h2, worker *lab.Host) {
 	s.t.Helper()
 	h1, h2, worker = s.add(), s.add(), s.add()
 	h2.MustMinictl(joinLine(s.t, h1.MustMinictl("cluster", "init", "--advertise-addr", "eth0", "--encrypt"))...)
-	joinWorker(s.t, h1, worker)
+	joinServingWorker(s.t, h1, worker)
 	return h1, h2, worker
 }
 

@@ -99,7 +99,7 @@ func TestUpdateThatGivesErrorsFails(t *testing.T) {
 	l := lab.New(t)
 	h, worker := start(t, l, "host1"), start(t, l, "host2")
 	h.MustMinictl("cluster", "init", "--advertise-addr", "eth0")
-	joinWorker(t, h, worker)
+	joinServingWorker(t, h, worker)
 	p := newAppFolder(t, "shop")
 
 	p.write("status", "200")

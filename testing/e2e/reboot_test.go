@@ -131,7 +131,7 @@ func TestNodeReboot(t *testing.T) {
 	r := newRebootLab(t, 2)
 	manager, worker := r.hosts[0], r.hosts[1]
 	manager.MustMinictl("cluster", "init", "--advertise-addr", "eth0")
-	joinWorker(t, manager, worker)
+	joinServingWorker(t, manager, worker)
 	r.create(manager, "web", "--replicas 2 --route http://web.test:8000")
 	r.create(manager, "each", "--mode global --restart-delay 1s --route http://each.test:8000")
 	r.create(manager, "store", "--mount source=rows,target=/rows --restart-delay 1s --constraint node.role==worker")

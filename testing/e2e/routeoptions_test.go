@@ -43,7 +43,7 @@ func (s *site) awaitPassword(valid, revoked string, hosts ...*lab.Host) {
 func (s *site) managerAndWorker() (manager, worker *lab.Host) {
 	manager, worker = s.add(), s.add()
 	manager.MustMinictl("cluster", "init", "--advertise-addr", "eth0")
-	joinWorker(s.t, manager, worker)
+	joinServingWorker(s.t, manager, worker)
 	return manager, worker
 }
 

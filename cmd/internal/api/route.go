@@ -12,7 +12,8 @@ const LabelRoutes = "io.minictl.routes"
 // stack. A deploy sets it. Services come and go one by one, so the route is not served while the shorter one is missing.
 const LabelInherits = "io.minictl.inherits"
 
-// LabelEdge on a node says whether it answers on ports 80 and 443. With "false" it does not, and gets no private key.
+// LabelEdge on a node is "true" or "false", and says whether the node answers on ports 80 and 443. Without the label, managers do and
+// workers do not. A worker that does not answer gets no private key.
 const LabelEdge = "io.minictl.edge"
 
 // LabelEdgeProxy marks the containers that run a host's proxy.
@@ -61,7 +62,7 @@ type EdgeSettings struct {
 
 	TrustedProxies []string `json:",omitempty"` // prefixes
 	AccessLog      bool     `json:",omitempty"`
-	ManagersOnly   bool     `json:",omitempty"` // workers do not answer, and get no private key
+	ManagersOnly   bool     `json:",omitempty"` // workers do not answer, even with LabelEdge
 
 	Version uint64 `json:",omitempty"` // a PUT fails unless it is still that of the GET
 }
@@ -112,4 +113,9 @@ type CertificateStatus struct {
 	// Error is why the last attempt to get or renew the certificate has failed, or why no attempt is made. It says what to do.
 	Error string    `json:",omitempty"`
 	Next  time.Time `json:",omitzero"` // of the next attempt; zero during an attempt, and while waiting for the operator
+}
+
+// ServeCommand returns the command that has a host answer for routes.
+func ServeCommand(host string) string {
+	return "minictl node update --label-add " + LabelEdge + "=true " + host
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host"
 	"github.com/minictl/minictl/cmd/internal/host/remote"
 	"github.com/minictl/minictl/cmd/internal/host/storage/dockerroot"
+	"github.com/minictl/minictl/cmd/internal/migrate"
 	"github.com/minictl/minictl/cmd/internal/monitor/overview"
 	"github.com/minictl/minictl/cmd/internal/monitor/stats"
 	"github.com/minictl/minictl/cmd/internal/pkg/adoption"
@@ -25,6 +26,7 @@ func withCluster(cl *cluster.Cluster, cfg host.Config) host.Config {
 	cfg.View, cfg.LocalStore, cfg.Records, cfg.Announcer = cl.View, cl.LocalStore, cl.Endpoints, cl.Announcer
 	cfg.Partitions, cfg.Membership, cfg.Recovery, cfg.Trust = cl.Partitions, cl.Membership, cl.Recovery, cl.Trust
 	cfg.Roles, cfg.Encryption, cfg.Clones = cl.Roles, cl.Encryption, cl.Clones
+	cfg.StoreFormat = migrate.Format()
 	return cfg
 }
 

@@ -52,6 +52,7 @@ func (h *Host) buildRecords() (err error) {
 		Store:    cfg.LocalStore.Store(),
 		Takeover: cfg.Partitions,
 		Firewall: cfg.Firewall,
+		Format:   cfg.StoreFormat,
 		CatchUp:  h.Catalog.Refresh,
 	})
 	cfg.Records = admittedRecords{cfg.Records, h} // no other package sees a worker's unchecked word

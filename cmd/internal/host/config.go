@@ -7,6 +7,7 @@ import (
 
 	mobycontainer "github.com/moby/moby/api/types/container"
 
+	"github.com/minictl/minictl/cluster/data/format"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/host/config"
 	"github.com/minictl/minictl/cmd/internal/host/engine"
@@ -67,6 +68,9 @@ type Config struct {
 	Roles      members.Roles
 	Clones     members.Clones
 	Encryption Encryption
+
+	// StoreFormat is that of a store that has had all migrations.
+	StoreFormat format.Record
 
 	// Witness is a host that only votes. It needs none of the fields below.
 	Witness bool

@@ -58,6 +58,7 @@ func storeMigrations() []storeMigration {
 		{"close deployed networks to workers", closeDeployedNetworks},
 		{"addresses of services' ports", announcePortAddresses},
 		{"access to routes", announceRouteAccess},
+		{"label the workers that serve", labelServingWorkers},
 	}
 }
 

@@ -34,8 +34,8 @@ var (
 		Code:     "no-proxy",
 		Severity: api.SeverityError,
 		Headline: "No host answers on ports 80 and 443",
-		Meaning:  "All are opted out.",
-		Remedy:   "Opt one in.",
+		Meaning:  "All are opted out, or are workers without the label io.minictl.edge=true.",
+		Remedy:   "Give one that label.",
 	})
 
 	NoCertificate = declare(Routes, Problem{
@@ -109,7 +109,7 @@ var (
 		Code:     "host-opted-out",
 		Severity: api.SeverityError,
 		Headline: "A DNS record points to {host}, which has no proxy",
-		Remedy:   "Remove the record, or opt the host in.",
+		Remedy:   "Remove the record, or give the host the label io.minictl.edge=true.",
 	})
 
 	PortIntercepted = declare(Routes, Problem{

@@ -45,7 +45,7 @@ func addEdgeFlags(cmd *cobra.Command) *edgeFlags {
 	fs.StringSliceVar(&f.trust, "trusted-proxy-add", nil, "Trust X-Forwarded-For and the PROXY protocol from this address or prefix")
 	fs.StringSliceVar(&f.distrust, "trusted-proxy-rm", nil, "Stop trusting this address or prefix")
 	fs.BoolVar(&f.accessLog, "access-log", false, "Log the requests to routes, for minictl route logs")
-	fs.StringVar(&f.serving, "edge-hosts", "", `Hosts that answer for routes, and get their private keys ("all", "managers")`)
+	fs.StringVar(&f.serving, "edge-hosts", "", `Hosts that may answer for routes ("all", "managers"); a worker also needs the label `+api.LabelEdge+"=true")
 	cmd.Flags().AddFlagSet(fs)
 
 	for _, name := range append(f.acme.names(), "acme-email", "acme-directory", "trusted-proxy-add", "trusted-proxy-rm") {
@@ -113,7 +113,7 @@ func (f *edgeFlags) apply(s *api.EdgeSettings, roots string) error {
 
 	if f.given("edge-hosts") {
 		if s.ManagersOnly = f.serving == "managers"; !s.ManagersOnly && f.serving != "all" {
-			return fmt.Errorf("invalid --edge-hosts %q: want all or managers; the node label %s=false opts one host out", f.serving, api.LabelEdge)
+			return fmt.Errorf("invalid --edge-hosts %q: want all or managers; the node label %s decides for one host", f.serving, api.LabelEdge)
 		}
 	}
 	return f.applyProxies(s)
@@ -231,7 +231,7 @@ func describeHosts(s api.EdgeSettings) string {
 	if s.ManagersOnly {
 		return "Only managers answer for routes, and workers get no private keys."
 	}
-	return "Managers and workers answer for routes, and get their private keys."
+	return "Managers answer for routes. So do the workers with the label " + api.LabelEdge + "=true, which get the private keys."
 }
 
 // writeEdge prints the routes, and those of their settings that are not as in a new cluster.

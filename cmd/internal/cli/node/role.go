@@ -33,7 +33,8 @@ func newDemoteCommand(c *console.Console) *cobra.Command {
 		Use:   "demote NODE [NODE...]",
 		Short: "Demote one or more nodes from manager in the swarm",
 		Long: `Demote managers to workers. A demoted host loses its rights at once and erases
-the cluster's keys. Its containers keep running. The join tokens are revoked.`,
+the cluster's keys. Its containers keep running. The join tokens are revoked.
+It answers for routes only if it has the label io.minictl.edge=true.`,
 		Example: "  minictl node demote host2",
 	})
 }
@@ -53,6 +54,12 @@ func roleCommand(c *console.Console, role swarm.NodeRole, cmd *cobra.Command) *c
 		}
 
 		for _, ref := range refs {
+			stopsServing := false
+			if role == swarm.NodeRoleWorker {
+				before, err := cl.NodeInspect(ctx, ref, client.NodeInspectOptions{}) // only for a warning
+				stopsServing = err == nil && servesOnlyAsManager(ctx, clusterapi.New(cl), before.Node)
+			}
+
 			res, err := clusterapi.New(cl).SetRole(ctx, api.ClusterRoleRequest{Node: ref, Role: role})
 			if err != nil {
 				return err
@@ -67,6 +74,9 @@ func roleCommand(c *console.Console, role swarm.NodeRole, cmd *cobra.Command) *c
 				fmt.Fprintf(c.Out, "Manager %s demoted in the swarm.\n", ref)
 				demoted = append(demoted, res.NodeName)
 				xcopies.WarnOfDemotion(c.Err, copies, res.NodeName)
+				if stopsServing {
+					warnOfRoutes(c.Err, res.NodeName)
+				}
 				for _, words := range cutOff[res.NodeName] {
 					fmt.Fprintf(c.Err, "Warning: %s.\n", words)
 				}
@@ -98,6 +108,20 @@ func selfLast(ctx context.Context, cl *client.Client, refs []string) []string {
 		}
 	}
 	return append(others, self...)
+}
+
+// servesOnlyAsManager reports whether a node has routes to answer for, and would not answer as a worker. It returns false if in doubt.
+func servesOnlyAsManager(ctx context.Context, cl *clusterapi.Client, node swarm.Node) bool {
+	if node.Spec.Role == swarm.NodeRoleWorker || node.Spec.Labels[api.LabelEdge] != "" {
+		return false
+	}
+	st, _ := cl.Status(ctx)
+	return len(st.Routes) > 0
+}
+
+// warnOfRoutes says that a demoted host has stopped answering for routes.
+func warnOfRoutes(w io.Writer, name string) {
+	fmt.Fprintf(w, "Warning: %s no longer answers for routes. Take it out of their DNS records, or run: %s\n", name, api.ServeCommand(name))
 }
 
 // warnOfSilence says what is left to do for a node that has not confirmed its role.

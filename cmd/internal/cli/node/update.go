@@ -12,6 +12,7 @@ import (
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
@@ -95,6 +96,7 @@ func runUpdate(ctx context.Context, cl updateClient, st *clusterapi.Client, c *c
 	spec.Labels = labels
 	spec.Availability = cmp.Or(swarm.NodeAvailability(o.availability), spec.Availability)
 	spec.Role = cmp.Or(swarm.NodeRole(o.role), spec.Role)
+	stopsServing := spec.Role == swarm.NodeRoleWorker && labels[api.LabelEdge] == "" && servesOnlyAsManager(ctx, st, res.Node)
 	if _, err := cl.NodeUpdate(ctx, res.Node.ID, client.NodeUpdateOptions{Version: res.Node.Version, Spec: spec}); err != nil {
 		return err
 	}
@@ -102,6 +104,9 @@ func runUpdate(ctx context.Context, cl updateClient, st *clusterapi.Client, c *c
 	if was := res.Node; was.Spec.Role != swarm.NodeRoleWorker && spec.Role == swarm.NodeRoleWorker {
 		if was.Status.State != swarm.NodeStateReady {
 			warnOfSilence(c.Err, was.Description.Hostname, swarm.NodeRoleWorker)
+		}
+		if stopsServing {
+			warnOfRoutes(c.Err, was.Description.Hostname)
 		}
 		adviseAfterDemotion(c.Err, []string{was.Description.Hostname})
 	}

@@ -60,7 +60,7 @@ func troubles(all []api.RouteStatus, now time.Time) (out []string) {
 			s.add("No replica is ready for ", r.Name(), ": see `minictl service ps "+r.Service+"`")
 		}
 		if len(r.Answering)+len(r.Silent) == 0 {
-			s.add("No host answers for ", r.Name(), ", because all are opted out: run `minictl node update --label-rm "+api.LabelEdge+" NODE`")
+			s.add("No host answers for ", r.Name(), ", because all are opted out or are workers: run `"+api.ServeCommand("NODE")+"`")
 		}
 		for _, host := range slices.Sorted(maps.Keys(r.Silent)) {
 			s.add("No answer on ", host, ": "+r.Silent[host])

@@ -106,6 +106,9 @@ func (a *addition) join(ctx context.Context) error {
 	}
 
 	say(a.c, "%s joined the cluster as a %s. %s", res.NodeName, a.plan.Role, res.Notice)
+	if a.plan.Role == api.RoleWorker {
+		say(a.c, "It answers for no route, and gets no site's key. To change that: %s", api.ServeCommand(res.NodeName))
+	}
 	a.c.Warn(res.Warnings)
 	return nil
 }

@@ -115,7 +115,8 @@ func (a Answer) problem(name string, known knownAddrs) string {
 	case a.Outcome == Passed:
 		return ""
 	case host.hasNoProxy:
-		return fmt.Sprintf("%s (%s), which serves no routes: point the record to another host", prefix, host.name)
+		return fmt.Sprintf("%s (%s), which serves no routes: point the record to another host, or run `%s`",
+			prefix, host.name, api.ServeCommand(host.name))
 	case host.isDown:
 		return fmt.Sprintf("%s (%s), which is down, and the CA may try only that address: start the host, or remove the record",
 			prefix, host.name)

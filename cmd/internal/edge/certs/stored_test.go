@@ -59,10 +59,10 @@ func TestFilterForWorker(t *testing.T) {
 		}
 	}
 
-	expect("at first", shop, "wiki.internal")
+	expect("at first")
 	w.put(node.SpecKey("w"), node.Spec{Labels: map[string]string{api.LabelEdge: "false"}})
 	expect("opted out")
-	w.put(node.SpecKey("w"), node.Spec{})
+	w.put(node.SpecKey("w"), node.Spec{Labels: map[string]string{api.LabelEdge: "true"}})
 	expect("opted in", shop, "wiki.internal")
 
 	settings.ManagersOnly = true

@@ -173,6 +173,8 @@ func (m *monitor) judge(member node.Member, labels map[string]string, t *tracked
 // reasonToLeaveOut returns why a host gets no records however sound it is, or "".
 func reasonToLeaveOut(h host, member node.Member, labels map[string]string, hasProxy bool) string {
 	switch {
+	case !hasProxy && member.IsWorker() && labels[api.LabelEdge] == "":
+		return "it is a worker without the label " + api.LabelEdge + "=true"
 	case !hasProxy:
 		return "it does not answer for routes"
 	case len(h.addrs) == 0 && h.isLabelled:

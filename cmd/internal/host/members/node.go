@@ -144,11 +144,16 @@ func (ms *Members) NodeUpdate(ctx context.Context, ref string, version uint64, s
 	return ms.cfg.Quorum.Synced(ctx)
 }
 
-// checkProxyRemains refuses to opt the last host out of the routes.
+// checkProxyRemains refuses to opt the last host out of the routes, and to opt a worker in where that has no effect.
 func (ms *Members) checkProxyRemains(ctx context.Context, now swarm.Node, spec swarm.NodeSpec) error {
 	st := ms.cfg.LocalStore.Store()
 	edge, _ := object.ReadEdge(ctx, st, store.ReadLocal) // unreadable settings count as the defaults
 	hasProxy := func(spec swarm.NodeSpec) bool { return edge.Serves(spec.Role == swarm.NodeRoleWorker, spec.Labels) }
+	isOptedIn := spec.Labels[api.LabelEdge] == "true" && now.Spec.Labels[api.LabelEdge] != "true"
+	if isOptedIn && !hasProxy(spec) {
+		return apierror.Conflict("%s is a worker, and only managers answer for routes: first run minictl cluster update --edge-hosts all",
+			now.Description.Hostname)
+	}
 	if !hasProxy(now.Spec) || hasProxy(spec) {
 		return nil
 	}

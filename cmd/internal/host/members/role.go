@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/component/roles"
@@ -21,11 +22,29 @@ func (ms *Members) ClusterRole(ctx context.Context, req api.ClusterRoleRequest) 
 		return api.ClusterRoleResponse{}, err
 	}
 
+	if err := ms.checkDemotion(ctx, m, req.Role); err != nil {
+		return api.ClusterRoleResponse{}, err
+	}
+
 	r := api.ClusterRoleResponse{NodeID: string(m.ID), NodeName: m.Name, Was: roleOf(m)}
 	if r.Confirmed, err = ms.cfg.Roles.Set(ctx, m.ID, cluster.Role(req.Role)); err != nil {
 		return r, ms.explainRole(m.Name, err)
 	}
 	return r, ms.cfg.Quorum.Synced(ctx)
+}
+
+// checkDemotion refuses to demote the last host that answers for routes, if it would stop as a worker.
+func (ms *Members) checkDemotion(ctx context.Context, m cluster.Member, role swarm.NodeRole) error {
+	if role != swarm.NodeRoleWorker || ms.cfg.Roles.Check(m.ID, cluster.Role(role)) != nil {
+		return nil // Roles.Set reports that error
+	}
+	now, err := ms.NodeInspect(ctx, string(m.ID))
+	if err != nil {
+		return err
+	}
+	spec := now.Spec
+	spec.Role = role
+	return ms.checkProxyRemains(ctx, now, spec)
 }
 
 // explainRole words the failure to change a node's role.

@@ -113,8 +113,8 @@ func (s Site) explainHost(f *api.Finding, r Record, host Proxy, what string) {
 	case !host.Wanted:
 		*f = problem.HostOptedOut.New(host.Host, *f)
 		f.Cause = what + ", which has no proxy."
-		f.Advice = fmt.Sprintf("Point it to another host, or have %s answer: a witness never does, a worker needs "+
-			"`minictl cluster update --edge-hosts all`, and `minictl node update --label-rm %s %[1]s` undoes an opt-out.", host.Host, api.LabelEdge)
+		f.Advice = fmt.Sprintf("Point it to another host, or have %s answer and give it the sites' keys, with `%s`. A witness never answers.",
+			host.Host, api.ServeCommand(host.Host))
 	case len(host.Check()) > 0, r.Plain == Unreachable && r.Addr.Is6():
 	case closed != "":
 		*f = problem.PortBlocked.New(host.Host, *f)

@@ -93,14 +93,14 @@ func (p Proxy) CheckTable(r api.RouteStatus) []api.Finding {
 	return []api.Finding{f}
 }
 
-// CheckAnyProxy returns a finding if all hosts are opted out.
+// CheckAnyProxy returns a finding if no host is to run a proxy.
 func CheckAnyProxy(all []Proxy) []api.Finding {
 	if slices.ContainsFunc(all, func(p Proxy) bool { return p.Wanted || !p.Heard }) {
 		return nil
 	}
 
 	return []api.Finding{problem.NoProxy.New("", api.Finding{
-		Cause: "No host answers on ports 80 and 443: all are opted out.",
-		Cure:  "minictl node update --label-rm " + api.LabelEdge + " HOST",
+		Cause: "No host answers on ports 80 and 443: all are opted out or are workers.",
+		Cure:  api.ServeCommand("HOST"),
 	})}
 }

@@ -267,6 +267,9 @@ func TestWorkerGetsTheFilesOfRoutesOnlyForItsProxy(t *testing.T) {
 	record := object.Replacement{Noun: "secret", Name: "team", Former: "first"}
 	record.Replacement = api.Replacement{ID: "second", State: swarm.UpdateStateUpdating}
 	put(s, record.Key(), record)
+	expect(t, "at first", s.seen(view), nil, []string{"for w:", "back soon", record.Key()})
+
+	put(s, node.SpecKey("w"), node.Spec{Labels: map[string]string{api.LabelEdge: "true"}})
 	expect(t, "after an update", s.seen(view), []string{"for w:second", "back soon", record.Key()}, []string{"first", "for w:key"})
 
 	record.State = swarm.UpdateStateRollbackStarted

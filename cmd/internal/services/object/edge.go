@@ -46,8 +46,11 @@ func (e Edge) InMaintenance(route api.Route) bool {
 // Serves reports whether a host that runs containers has a proxy, and so gets the certificates' keys. nodeLabels are those of
 // `node update`, which no worker can change.
 func (e Edge) Serves(isWorker bool, nodeLabels map[string]string) bool {
-	optedOut := slices.Contains([]string{"false", "no", "off", "0"}, strings.ToLower(nodeLabels[api.LabelEdge]))
-	return !optedOut && (!isWorker || !e.ManagersOnly)
+	label := strings.ToLower(nodeLabels[api.LabelEdge])
+	if isWorker {
+		return label == "true" && !e.ManagersOnly
+	}
+	return !slices.Contains([]string{"false", "no", "off", "0"}, label)
 }
 
 // OtherSpecs returns the specs of all services but the named one. Their routes and those of that service inherit from each other.

@@ -13,7 +13,8 @@ func RefuseIfRouted(ctx context.Context, s store.Store) error {
 	services, err := Services(ctx, s, store.ReadLocal)
 	for _, service := range services {
 		if routes, _ := api.Routes(service.Spec.Labels); len(routes) > 0 {
-			return apierror.Conflict("no host would be left to answer for %s: first opt another host in, or remove the routes", routes[0].URL())
+			return apierror.Conflict("no host would be left to answer for %s: first run `%s` for another, or remove the routes",
+				routes[0].URL(), api.ServeCommand("NODE"))
 		}
 	}
 	return err

@@ -70,7 +70,7 @@ func (a *Addition) checkHost(h Host, no *Refusal) {
 	if taken := listening(h, between); taken != "" {
 		no.add("another program uses %s, which the cluster needs: `ss -tulpn` there names it", taken)
 	}
-	if taken := listening(h, web); taken != "" {
+	if taken := listening(h, web); taken != "" && a.Role != api.RoleWorker { // a new worker serves no routes
 		a.warn("Another program uses %s on %s, so that host cannot serve routes until it stops. `ss -tlpn` there names it.", taken, a.Name)
 	}
 }

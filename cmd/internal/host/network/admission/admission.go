@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/data/format"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/runtime/wait"
 )
@@ -48,6 +49,7 @@ type Config struct {
 	Store    store.Store
 	Takeover Takeover
 	Firewall Firewall
+	Format   format.Record // of a store that has had all migrations
 
 	// CatchUp waits until this host's copy of the store has all that is committed. It fails if no leader answers in time.
 	CatchUp func(ctx context.Context) error

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -18,6 +19,10 @@ func (f *facts) hasProxy(worker cluster.NodeID) bool {
 	}
 	if spec := f.specs.get(string(worker)); spec != nil {
 		labels = spec.Labels
+	}
+	if _, isLabelled := labels[api.LabelEdge]; f.migrating && !isLabelled {
+		// During an upgrade the proxies serve on, and their workers may not have been labelled yet.
+		return !edge.ManagersOnly
 	}
 	return edge.Serves(true, labels)
 }

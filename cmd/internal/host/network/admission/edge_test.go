@@ -18,6 +18,7 @@ func edgeWorld() world {
 	put(w, keyspace.NetworkPrefix+"edge", n)
 	put(w, keyspace.AddressPrefix+"edge/10.0.0.10", lease{Node: "w1"})
 	put(w, keyspace.AddressPrefix+"edge/10.0.0.20", lease{Node: "w2"})
+	put(w, keyspace.SpecPrefix+"w2", cluster.NodeSpec{Labels: map[string]string{api.LabelEdge: "true"}})
 
 	for _, id := range []string{"runs", "stopping"} {
 		t := w.facts().tasks.get(id)
@@ -62,10 +63,15 @@ func TestEdge(t *testing.T) {
 		t.Errorf("bars %v", got)
 	}
 
-	optedOut, managersOnly := edgeWorld(), edgeWorld()
+	unlabelled, optedOut, managersOnly := edgeWorld(), edgeWorld(), edgeWorld()
+	put(unlabelled, keyspace.SpecPrefix+"w2", cluster.NodeSpec{})
+	upgrading := unlabelled.facts()
+	upgrading.migrating = true
+	check(t, upgrading, []validationCase{{"a proxy during an upgrade", "edge", proxy, "(proxy)", ""}})
+
 	put(optedOut, keyspace.SpecPrefix+"w2", cluster.NodeSpec{Labels: map[string]string{api.LabelEdge: "false"}})
 	put(managersOnly, object.KeyEdge, object.Edge{EdgeSettings: api.EdgeSettings{ManagersOnly: true}})
-	for _, w := range []world{optedOut, managersOnly} {
+	for _, w := range []world{unlabelled, optedOut, managersOnly} {
 		check(t, w.facts(), []validationCase{
 			{"an unwanted proxy", "edge", proxy, "", "no proxy"},
 			{"a replica without a proxy", "edge", replica, "(web.1.runs) serves", ""},

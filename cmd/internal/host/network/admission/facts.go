@@ -1,6 +1,7 @@
 package admission
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"net/netip"
@@ -8,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/data/format"
 	"github.com/minictl/minictl/cluster/data/keyspace"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
@@ -19,6 +21,7 @@ type facts struct {
 	cluster, epoch string
 	rev            store.Revision
 	recovering     bool // see Takeover
+	migrating      bool // the store does not have Config.Format yet
 
 	networks table[catalog.Network]
 	leases   table[lease] // by NETWORK/ADDRESS
@@ -60,6 +63,9 @@ func (v *Validator) current() *facts {
 func (v *Validator) read() *facts {
 	pairs, rev, _ := v.cfg.Store.Range(context.Background(), "", false)
 	f := newFacts(pairs, v.facts)
+
+	stored := table[format.Record]{}.next(pairs, keyspace.Format).get("")
+	f.migrating = *cmp.Or(stored, &format.Record{}) != v.cfg.Format
 
 	// The epoch changes before the copy does, so it is read second.
 	f.rev, f.recovering, f.cluster, f.epoch = rev, v.cfg.Takeover.RecoveryPending(), v.cfg.Cluster.ID(), v.cfg.Cluster.Epoch()
