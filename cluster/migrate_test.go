@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/containerd/errdefs"
@@ -53,6 +54,18 @@ func TestRestoreMigrates(t *testing.T) {
 		if has(t, h, "config/1", true) || !has(t, h, keyspace.Format, true) {
 			t.Error("the old record is restored, or the format is not")
 		}
+	})
+}
+
+func TestNoHostJoinsDuringASwitch(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		var isSettled atomic.Bool
+		a, b := newHost(t, "a", func(cfg *Config) { cfg.IsSettled = isSettled.Load }), newHost(t, "b")
+		a.init(t)
+		wantError(t, b.Membership.Join(t.Context(), b.options(a.token(t), a)), "switching to another release")
+
+		isSettled.Store(true)
+		b.join(t, a)
 	})
 }
 

@@ -13,6 +13,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/moby/moby/api/types/swarm"
+
 	"github.com/minictl/minictl/testing/lab"
 	"github.com/minictl/minictl/testing/visitor"
 	"github.com/minictl/minictl/testing/visitor/outage"
@@ -147,6 +149,9 @@ func newWorld(ctx context.Context, tb lab.TB, o options, is roles, began time.Ti
 		return nil, err
 	}
 
+	if err := w.serve(ctx, 0, 0); err != nil {
+		return nil, err
+	}
 	for i := 1; i < len(is); i++ {
 		if err := w.join(ctx, i, 0); err != nil {
 			return nil, err
@@ -182,7 +187,19 @@ func (w *world) join(ctx context.Context, host, via int) error {
 	if err != nil {
 		return fmt.Errorf("join host%d through host%d: %w", host+1, via+1, err)
 	}
-	return nil
+	return w.serve(ctx, host, via)
+}
+
+// serve has a host answer for routes whatever its role, since the visitor comes through all hosts.
+func (w *world) serve(ctx context.Context, host, via int) error {
+	return w.eventually(ctx, w.patience, func() error {
+		var n swarm.Node
+		if err := w.daemons[via].call(ctx, "GET", fmt.Sprintf("/nodes/host%d", host+1), nil, &n); err != nil {
+			return err
+		}
+		n.Spec.Labels = map[string]string{"io.minictl.edge": "true"}
+		return w.daemons[via].call(ctx, "POST", fmt.Sprintf("/nodes/%s/update?version=%d", n.ID, n.Version.Index), n.Spec, nil)
+	})
 }
 
 // episode runs the rounds, heals and checks the cluster, and applies the changes of membership and role, and the accident.

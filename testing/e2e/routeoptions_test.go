@@ -21,6 +21,7 @@ services:
       - http://shop.example.com:8000,sticky,compress,error-page=sorry
       - {name: "http://shop.example.com/admin", port: 8000, auth: team, header: {X-Robots-Tag: "noindex, nofollow"}}
       - {name: "http://shop.example.com/office", port: 8000, allow: [203.0.113.0/24]}
+  api: {image: shop, restart: always, deploy: {update_config: {monitor: 100ms}}, x-routes: ["http://shop.example.com/admin/api:8000"]}
 secrets: {team: {file: team.htpasswd}}
 configs: {sorry: {content: Back soon}}
 `
@@ -65,6 +66,8 @@ func TestRouteOptions(t *testing.T) {
 		`(?s)port 8000, sticky, compress.*/admin +answers on 2 hosts \(200 OK\), with a password.*/office +answers on 2 hosts \(200 OK\)`)
 	wantMatch(t, "the list", s.typed(manager, "route ls"), `(?s)OPTIONS\n.* sticky,compress,error-page\n.* auth,header\n`)
 	s.awaitPassword("one", "two", manager, worker)
+	s.await(worker.Addr(), url+"/admin/api", http.StatusUnauthorized)
+	wantMatch(t, "the same deploy", deploy(0, passwordLine("one")), `no changes`)
 	s.await(worker.Addr(), url+"/office", http.StatusForbidden)
 	s.ca.Point(shopName, worker.Addr())
 	wantMatch(t, "doctor", s.typed(manager, "doctor "+shopName+"/admin"), `(?s)each replica.*200 OK.*as a visitor.*401.*restricted`)
@@ -102,6 +105,10 @@ func TestRouteOptions(t *testing.T) {
 
 	s.typed(manager, "service scale -d shop_web=0")
 	wantMatch(t, "the page", s.await(worker.Addr(), url, http.StatusServiceUnavailable).text, `^Back soon$`)
+
+	s.typed(manager, "service rm shop_web")
+	s.await(worker.Addr(), url+"/admin/api", http.StatusNotFound)
+	wantMatch(t, "the list", s.typed(manager, "route ls"), `/admin/api stays closed without the route`)
 }
 
 // TestPasswordAfterUpdateAndReboot changes a secret that only a route uses, and then boots a worker without its manager.

@@ -149,6 +149,7 @@ func (w *world) startHosts(ctx context.Context) {
 
 	first := w.hosts[0]
 	w.must(first.minictl(ctx, "cluster", "init", "--advertise-addr", "eth0"))
+	w.serve(ctx, first, first)
 	for _, h := range w.others(first) {
 		w.join(ctx, h, first)
 	}
@@ -167,6 +168,14 @@ func (w *world) join(ctx context.Context, h, manager *host) {
 		args = append(args, "--role", "worker")
 	}
 	w.must(h.minictl(ctx, "cluster", "join", "--token", strings.TrimSpace(manager.MustMinictl(args...)), manager.Addr().String()))
+	w.serve(ctx, h, manager)
+}
+
+// serve has a host answer for routes whatever its role, since the visitor comes through all hosts.
+func (w *world) serve(ctx context.Context, h, manager *host) {
+	w.insist(ctx, func() error {
+		return manager.minictl(ctx, "node", "update", "--label-add", "io.minictl.edge=true", h.Name())
+	})
 }
 
 func (w *world) startRegistry() {
