@@ -19,11 +19,12 @@ const (
 	dropPrivatePort     dropReason = "private_port"     // from a public address to a port that is PrivateOnly
 	dropInvalid         dropReason = "invalid_state"    // rejected by connection tracking
 	dropTransit         dropReason = "transit"          // from one other machine to another
+	dropMetadata        dropReason = "cloud_metadata"   // from a container to the cloud's metadata service
 )
 
 func dropReasons() []dropReason {
 	return []dropReason{
-		dropNonMember, dropContainerTunnel, dropLoopback, dropIsolation, dropUnpublished, dropPrivatePort, dropInvalid, dropTransit,
+		dropNonMember, dropContainerTunnel, dropLoopback, dropIsolation, dropUnpublished, dropPrivatePort, dropInvalid, dropTransit, dropMetadata,
 	}
 }
 

@@ -57,6 +57,9 @@ func plan(sp spec) *layout {
 	if len(sp.bridges) > 0 {
 		l.planBridges(table, sp, ifs)
 	}
+	if sp.guardsMetadata() {
+		l.planMetadata(table, sp.metadata, ifs.bridges)
+	}
 	if sp.transit.isDropped() {
 		l.planTransit(table, sp)
 	}

@@ -63,13 +63,14 @@ type Port struct {
 
 // spec is the desired state of the table. It is immutable once written: the setters edit a clone.
 type spec struct {
-	bridges map[string]Bridge
-	ports   map[string][]Port // by owner, which is an endpoint's ID
-	guard   guard
-	barred  []Tunnel // VXLAN traffic that is dropped although a host of the cluster sends it
-	mesh    Mesh     // the ports that are published on every host
-	quota   quota    // the limit on each source's share of the conntrack table
-	transit transit  // what the host does not forward
+	bridges  map[string]Bridge
+	ports    map[string][]Port // by owner, which is an endpoint's ID
+	guard    guard
+	barred   []Tunnel // VXLAN traffic that is dropped although a host of the cluster sends it
+	mesh     Mesh     // the ports that are published on every host
+	quota    quota    // the limit on each source's share of the conntrack table
+	transit  transit  // what the host does not forward
+	metadata metadata // who may reach the cloud's metadata service
 
 	outsideBlocked bool // see SetOutsideBlocked
 	obeysHost      bool // see ObeyHostFirewall
@@ -95,13 +96,14 @@ func (sp spec) clone() spec {
 }
 
 func (sp spec) empty() bool {
-	return len(sp.bridges) == 0 && sp.guard.port == 0 && !sp.transit.isDropped()
+	return len(sp.bridges) == 0 && sp.guard.port == 0 && !sp.transit.isDropped() && !sp.guardsMetadata()
 }
 
 func (sp spec) equal(o spec) bool {
 	return maps.EqualFunc(sp.bridges, o.bridges, Bridge.equal) &&
 		maps.EqualFunc(sp.ports, o.ports, slices.Equal[[]Port]) &&
-		slices.Equal(sp.barred, o.barred) && sp.outsideBlocked == o.outsideBlocked && sp.transit.equal(o.transit) &&
+		slices.Equal(sp.barred, o.barred) && sp.outsideBlocked == o.outsideBlocked &&
+		sp.transit.equal(o.transit) && sp.metadata.equal(o.metadata) &&
 		sp.guard.port == o.guard.port && slices.Equal(sp.guard.members, o.guard.members) && sp.mesh.equal(o.mesh) && sp.quota.equal(o.quota)
 }
 

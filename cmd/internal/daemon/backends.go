@@ -74,6 +74,7 @@ type (
 		*engine.Inspector
 		*networks.Reader
 		*networks.Plugins
+		*networks.Attachments
 		*endpointsync.Replicator // the endpoints' records
 	}
 

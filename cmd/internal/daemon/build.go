@@ -62,6 +62,7 @@ func (d *daemon) build(ctx context.Context) error {
 
 	fw := firewall.New(d.log)
 	fw.SetForwardingRecord(sysctlRecord(d.cfg))
+	fw.SetMetadataAddresses(d.cfg.Networks.Metadata)
 	fw.OpenHostFirewall(d.cfg.Networks.OpenPorts)
 	d.firewall = fw
 	d.onClose(func() error { fw.Close(); return nil })
@@ -96,7 +97,8 @@ func (d *daemon) build(ctx context.Context) error {
 	d.oneOffs = d.newOneOffs()
 	d.stacks = d.newStacks()
 	d.survey = survey.New(d.log.With("component", "doctor"), fw, d.cluster.View, d.cluster.Peers, d.host.Tunnel,
-		doctorHost{d.host.Engine.Inspector, d.host.Networks.Reader, d.host.Networks.Plugins, d.cluster.Endpoints}, d.reporter())
+		doctorHost{d.host.Engine.Inspector, d.host.Networks.Reader, d.host.Networks.Plugins, d.host.Networks.Attachments, d.cluster.Endpoints},
+		d.reporter())
 	d.survey.SetTrial(d.newTrial(rt))
 	d.survey.SetEdge(doctorEdge{d.edge, d.edgeStatus()})
 

@@ -111,6 +111,7 @@ func (h *Host) buildNetworks() {
 		Store:      cfg.LocalStore.Store(),
 		Recovery:   cfg.Partitions,
 		Tunnel:     h.Tunnel,
+		Metadata:   cfg.Firewall,
 		CutOff:     h.Admission.CutOff,
 		Drivers:    cfg.Drivers,
 		Overlay:    cfg.Overlay,

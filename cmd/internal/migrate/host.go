@@ -35,6 +35,7 @@ func hostMigrations() []hostMigration {
 		{"excuse no second server", announceSecondServers},
 		{"forward nothing between other machines", announceTransit},
 		{"private ports of databases", markPrivatePorts},
+		{"refuse containers at clouds' metadata", announceCloudMetadata},
 	}
 }
 

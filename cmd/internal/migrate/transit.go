@@ -28,8 +28,8 @@ func announceTransit(_ context.Context, h Host) error {
 	}
 
 	if len(families) > 0 {
-		h.Notify(fmt.Sprintf("The host will no longer forward %s packets between other machines: "+
-			`if it is a router or a VPN gateway, first set "ip-forward-no-drop": true in /etc/minictl/daemon.json.`, strings.Join(families, " and ")))
+		h.Notify(fmt.Sprintf("%s packets between other machines will no longer be forwarded: "+
+			`on a router or a VPN gateway, first set "ip-forward-no-drop": true in /etc/minictl/daemon.json.`, strings.Join(families, " and ")))
 	}
 	return nil
 }

@@ -23,7 +23,7 @@ func TestAnnounceTransit(t *testing.T) {
 
 	h.writeFile("sysctls.json", `{"net/ipv4/ip_forward":"0","net/ipv6/conf/all/forwarding":"0"}`)
 	isOnlyOurs, _ := sysctls.Record{ExecRoot: h.Root}.IsForwardingOnlyOurs(nl.Forwarding) // false if this machine is configured as a router
-	if said := h.run(announceTransit); strings.Contains(said, "no longer forward IPv4 packets") != isOnlyOurs {
+	if said := h.run(announceTransit); strings.HasPrefix(said, "IPv4 packets") != isOnlyOurs {
 		t.Errorf("after minictl has turned it on: %q", said)
 	}
 

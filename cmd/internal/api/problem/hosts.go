@@ -75,6 +75,14 @@ var (
 		Remedy:   "On a router or a VPN gateway, set `ip-forward-no-drop`.",
 	})
 
+	MetadataRefused = declare(Hosts, Problem{
+		Code:     "metadata-refused",
+		Severity: api.SeverityNote,
+		Headline: "{host} has refused a container at the cloud's metadata service",
+		Meaning:  "That was within ten minutes. Many programs only try whether they run in a cloud.",
+		Remedy:   "If it needs the machine's credentials, give it the label `io.minictl.cloud-metadata=true`.",
+	})
+
 	Firewall = declare(Hosts, Problem{
 		Code:     "firewall",
 		Severity: api.SeverityError,

@@ -74,8 +74,10 @@ func preStartService(project string, parent types.ServiceConfig, hook types.PreS
 	s.Hostname = ""
 	s.MacAddress = ""
 	s.LabelFiles = nil
-	// LabelSharedData stays, because it allows the hook to run on the same files as the parent's containers.
-	maps.DeleteFunc(s.Labels, func(key, text string) bool { return parent.Labels[key] == text && key != api.LabelSharedData })
+	// Two labels stay, because the hook needs the same files and credentials as the parent's containers.
+	maps.DeleteFunc(s.Labels, func(key, text string) bool {
+		return parent.Labels[key] == text && key != api.LabelSharedData && key != api.LabelCloudMetadata
+	})
 	delete(s.Environment, "VIRTUAL_HOST") // nginx-proxy routes by this variable
 	for name := range s.Networks {
 		s.Networks[name] = nil // stay on the network, without aliases or a fixed address

@@ -117,7 +117,7 @@ func flatten(keys map[string]json.RawMessage) error {
 
 // plural maps repeatable flags to their keys, which are plural as in dockerd.
 func plural() map[string]string {
-	out := map[string]string{"insecure-registry": "insecure-registries", "add-runtime": "runtimes"}
+	out := map[string]string{"insecure-registry": "insecure-registries", "add-runtime": "runtimes", "metadata-address": "metadata-addresses"}
 	for _, flag := range []string{
 		"host", "label", "registry-mirror", "log-opt", "cluster-store-opt", "default-address-pool", "default-network-opt", "dns-opt",
 		"default-ulimit", "host-gateway-ip", "authorization-plugin", "cdi-spec-dir", "exec-opt", "extension-dir", "feature",

@@ -29,6 +29,7 @@ type Networks struct {
 	IPTables, IP6Tables, Forward bool
 	ForwardNoDrop                bool
 	OpenFirewall                 []string // PORT/PROTOCOL
+	MetadataAddresses            []string
 	DockerUserRules              bool
 	PortsObeyFirewall            bool
 
@@ -40,6 +41,7 @@ type Networks struct {
 	Bridge    network.CreateRequest // the default bridge; set by complete
 	Servers   []netip.Addr          // DNS, parsed
 	OpenPorts []firewall.HostPort   // OpenFirewall, parsed
+	Metadata  []netip.Addr          // MetadataAddresses, parsed, or the known clouds'
 }
 
 func (n *Networks) flags(f *pflag.FlagSet) {
@@ -60,6 +62,8 @@ func (n *Networks) flags(f *pflag.FlagSet) {
 	f.BoolVar(&n.Forward, "ip-forward", true, "enable IP forwarding on the host; cannot be switched off")
 	f.BoolVar(&n.ForwardNoDrop, "ip-forward-no-drop", false,
 		"forward packets between other machines, as a router or VPN gateway does, even if only minictl has enabled IP forwarding")
+	f.StringArrayVar(&n.MetadataAddresses, "metadata-address", nil,
+		"address of a cloud's metadata service, which containers need a label to reach (default: those of the known clouds)")
 	f.StringArrayVar(&n.OpenFirewall, "open-firewall", nil,
 		"PORT/tcp or PORT/udp to keep open in the host's plain nftables or iptables rules, along with containers' traffic")
 	f.BoolVar(&n.DockerUserRules, "docker-user-rules", true, "apply the rules in Docker's chain DOCKER-USER to minictl's containers too")
@@ -90,6 +94,17 @@ func (n *Networks) complete() error {
 			return fmt.Errorf("--dns %q: want an IP address", s)
 		}
 		n.Servers = append(n.Servers, a)
+	}
+
+	for _, text := range n.MetadataAddresses {
+		a, err := netip.ParseAddr(text)
+		if err != nil {
+			return fmt.Errorf("--metadata-address %q: want an IP address", text)
+		}
+		n.Metadata = append(n.Metadata, a)
+	}
+	if len(n.Metadata) == 0 {
+		n.Metadata = firewall.CloudMetadataAddresses()
 	}
 
 	for _, text := range n.OpenFirewall {

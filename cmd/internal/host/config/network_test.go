@@ -89,6 +89,18 @@ func TestInvalidFirewallPort(t *testing.T) {
 	}
 }
 
+func TestMetadataAddresses(t *testing.T) {
+	if c, err := load(t, `{}`); err != nil || len(c.Networks.Metadata) < 2 {
+		t.Errorf("by default: %v, %v", c.Networks.Metadata, err)
+	}
+	if c, err := load(t, `{"metadata-addresses": ["192.0.2.9"]}`); err != nil || len(c.Networks.Metadata) != 1 {
+		t.Errorf("replaced: %v, %v", c.Networks.Metadata, err)
+	}
+	if _, err := load(t, `{"metadata-addresses": ["cloud"]}`); err == nil {
+		t.Error("a name was accepted")
+	}
+}
+
 func TestDockerUserRulesApplyByDefault(t *testing.T) {
 	for file, want := range map[string]bool{`{}`: true, `{"docker-user-rules": true}`: true, `{"docker-user-rules": false}`: false} {
 		c, err := load(t, file)

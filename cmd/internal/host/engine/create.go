@@ -229,7 +229,11 @@ func (cr *Creator) completeConfig(
 
 	defaults := img.Config.Config
 	defaults.Labels = withoutTaskLabels(defaults.Labels) // docker's commit keeps them
+	delete(defaults.Labels, api.LabelCloudMetadata)      // only the user may allow that
 	container.Merge(c, defaults)
+	if _, err := api.AllowsCloudMetadata(c.Labels); err != nil {
+		return nil, apierror.Invalid("%v", err)
+	}
 	container.MergeHealth(c, img.Docker.Healthcheck)
 	if c.Shell == nil {
 		c.Shell = img.Docker.Shell

@@ -25,7 +25,7 @@ func (f Facts) Between(a, b string) Facts {
 	for _, h := range f.Hosts {
 		if h.Name == a || h.Name == b {
 			h.ClockOffset, h.NoForward, h.Obstacles, h.NoLeader, h.Overlaps, h.Plugins = 0, false, nil, false, nil, nil
-			h.Transit = nil
+			h.Transit, h.MetadataRefusals = nil, nil
 			out.Hosts = append(out.Hosts, h)
 		}
 	}
@@ -62,7 +62,8 @@ type Host struct {
 	Overlaps    []Overlap     `json:"overlaps,omitempty"`  // networks that hide one of its routes
 	NoTunnel    string        `json:"noTunnel,omitempty"`  // on the wire, the Code of problem.KernelModule or TunnelPortInUse
 
-	Transit []Transit `json:"transit,omitempty"` // other machines' packets that it has dropped in the last minutes
+	Transit          []Transit         `json:"transit,omitempty"`          // other machines' packets that it has dropped in the last minutes
+	MetadataRefusals []MetadataRefusal `json:"metadataRefusals,omitempty"` // in the last minutes
 
 	// Plugins says, by network name, which plugin does not answer. Only the host's own survey has it.
 	Plugins map[string]string `json:"plugins,omitempty"`

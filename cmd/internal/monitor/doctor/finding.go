@@ -210,6 +210,9 @@ func (h Host) findings(reportLeader bool) []api.Finding {
 	if len(h.Transit) > 0 {
 		add(h.transitDropped())
 	}
+	if len(h.MetadataRefusals) > 0 {
+		add(h.metadataRefused())
+	}
 
 	for _, o := range h.Obstacles {
 		add(problem.Firewall.New(h.Name, api.Finding{Cause: sentence(o.Cause), Cure: o.Cure, Undo: undo(o.Cure)}))

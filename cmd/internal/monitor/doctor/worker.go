@@ -48,6 +48,9 @@ func (h Host) FromWorker(known Host) Host {
 	for _, t := range untrusted.First(h.Transit, maxProblems) {
 		out.Transit = append(out.Transit, Transit{word(t.From), word(t.To), t.IPv6})
 	}
+	for _, r := range untrusted.First(h.MetadataRefusals, maxProblems) {
+		out.MetadataRefusals = append(out.MetadataRefusals, MetadataRefusal{word(r.Container), word(r.Service)})
+	}
 
 	if len(h.Plugins) > 0 {
 		out.Plugins = map[string]string{}

@@ -38,6 +38,9 @@ func standApart(req mobycontainer.CreateRequest, o api.OneOff, id string) {
 	routed := slices.ContainsFunc(slices.Collect(maps.Keys(req.Labels)), func(key string) bool { return strings.HasPrefix(key, "traefik.") })
 	req.Env = slices.DeleteFunc(req.Env, func(kv string) bool { return strings.HasPrefix(kv, "VIRTUAL_HOST=") })
 	maps.DeleteFunc(req.Labels, func(key, _ string) bool {
+		if key == api.LabelCloudMetadata { // it needs the same credentials as the service
+			return false
+		}
 		return slices.ContainsFunc([]string{"com.docker.swarm.", "io.minictl.", "traefik.", "caddy"}, func(p string) bool {
 			return strings.HasPrefix(key, p)
 		})

@@ -3,6 +3,7 @@ package plan
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 )
@@ -61,7 +62,7 @@ func unprepared(st api.ClusterStatus, steps []Step, without []string) (names []s
 	return names
 }
 
-// Changes returns what the trials say that users will notice. All managers report the cluster's changes, which are listed once.
+// Changes returns what the trials say that users will notice. A change that several hosts report is listed once.
 func Changes(steps []Step) (lines []string) {
 	for _, s := range steps {
 		for _, change := range s.Trial.ClusterChanges {
@@ -70,10 +71,19 @@ func Changes(steps []Step) (lines []string) {
 			}
 		}
 	}
+
+	var hostChanges []string
+	hostsByChange := map[string][]string{}
 	for _, s := range steps {
 		for _, change := range s.Trial.HostChanges {
-			lines = append(lines, fmt.Sprintf("On %s: %s", s.Node.Name, change))
+			if hostsByChange[change] == nil {
+				hostChanges = append(hostChanges, change)
+			}
+			hostsByChange[change] = append(hostsByChange[change], s.Node.Name)
 		}
+	}
+	for _, change := range hostChanges {
+		lines = append(lines, fmt.Sprintf("On %s: %s", strings.Join(hostsByChange[change], ", "), change))
 	}
 	return lines
 }

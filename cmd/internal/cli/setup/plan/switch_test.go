@@ -70,7 +70,7 @@ func TestChangesAreListedOnce(t *testing.T) {
 		step("a", api.SwitchTrial{HostChanges: []string{"80 closes."}, ClusterChanges: []string{"Backups grow."}}),
 		step("b", api.SwitchTrial{HostChanges: []string{"80 closes."}, ClusterChanges: []string{"Backups grow."}}),
 	})
-	if want := `["Backups grow." "On a: 80 closes." "On b: 80 closes."]`; fmt.Sprintf("%q", got) != want {
+	if want := `["Backups grow." "On a, b: 80 closes."]`; fmt.Sprintf("%q", got) != want {
 		t.Errorf("got %q", got)
 	}
 }

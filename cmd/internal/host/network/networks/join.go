@@ -32,6 +32,7 @@ type Attachments struct {
 	records     Records
 	tunnel      Tunnel
 	overlay     Overlay // nil on a witness
+	metadata    MetadataRules
 	setSysctl   func(path, key, value string) error
 
 	drivers  *Drivers
@@ -68,6 +69,18 @@ func (as *Attachments) join(
 		u.Add(func(ctx context.Context) { as.Leave(ctx, n, *ep) })
 	}
 
+	// A failed repair may leave the endpoint working, so its access is set in any case.
+	err := as.plugIn(ctx, n, ep, sb, u, unchanged)
+	if accessErr := as.setMetadataAccess(ctx, n, ep, sb.ID); err == nil {
+		err = accessErr
+	}
+	return err
+}
+
+// plugIn creates or repairs an endpoint's interface, routes and settings.
+func (as *Attachments) plugIn(
+	ctx context.Context, n *catalog.Network, ep *state.Endpoint, sb netdriver.Sandbox, u *undo.Steps, unchanged bool,
+) error {
 	if ep.Hidden() {
 		return as.joinHidden(ctx, n, ep, sb, unchanged)
 	}
@@ -228,6 +241,9 @@ func adoptResult(ep *state.Endpoint, d netdriver.Decided) (changed bool) {
 // Leave removes an endpoint from the kernel. After the last endpoint of a lazy network, it removes the network's kernel
 // objects too.
 func (as *Attachments) Leave(ctx context.Context, n *catalog.Network, ep state.Endpoint) {
+	// This comes last, so that a container on a plugin's network is refused until its interface is gone.
+	defer as.removeMetadataAccess(ctx, ep.ID)
+
 	d := as.drivers.Driver(n)
 	if n.CNI() || as.drivers.plugin(n) != nil {
 		as.pluginLeave(ctx, d, n, ep)

@@ -85,6 +85,7 @@ type Config struct {
 	Store      store.Store
 	Recovery   Recovery
 	Tunnel     Tunnel
+	Metadata   MetadataRules
 
 	Drivers []netdriver.Driver // the built-in ones except Overlay
 	Overlay Overlay            // nil on a witness, a member that votes but runs no containers
@@ -202,6 +203,7 @@ func (ns *Networks) buildHostParts(cfg Config, pending *pendingDeletes) {
 		records:     cfg.Records,
 		tunnel:      cfg.Tunnel,
 		overlay:     cfg.Overlay,
+		metadata:    cfg.Metadata,
 		setSysctl:   cfg.SetSysctl,
 		drivers:     ns.Drivers,
 		pending:     pending,

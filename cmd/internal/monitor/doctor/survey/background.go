@@ -243,6 +243,6 @@ func keyOf(f api.Finding) string { return f.Code + " " + f.On }
 // down, and the notes on packets that were stopped on purpose.
 func lasting(f doctor.Facts) []api.Finding {
 	return slices.DeleteFunc(doctor.Diagnose(f), func(x api.Finding) bool {
-		return problem.IsAny(x, problem.HostDown, problem.NoLeader, problem.PluginDown, problem.TransitDropped)
+		return problem.IsAny(x, problem.HostDown, problem.NoLeader, problem.PluginDown, problem.TransitDropped, problem.MetadataRefused)
 	})
 }

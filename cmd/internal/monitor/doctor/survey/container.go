@@ -18,6 +18,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/netdriver/sockets"
+	runtimecontainer "github.com/minictl/minictl/runtime/container"
 )
 
 // Containers gives access to this host's containers and networks.
@@ -31,6 +32,8 @@ type Containers interface {
 	Carrier(ctx context.Context, networkID string) (plugin, key string)
 	// PluginFaults says, by network name, which plugin does not answer.
 	PluginFaults(ctx context.Context) map[string]string
+	// RefusedAtMetadata returns the running containers that the cloud's metadata was refused to, and whether there were others.
+	RefusedAtMetadata() (running []runtimecontainer.Spec, hasOthers bool, err error)
 }
 
 // containerRequest asks a host to describe one of its containers.
@@ -92,6 +95,26 @@ func (s *Survey) inspect(ctx context.Context, name string) (doctor.Container, st
 		}
 	}
 	return b, c.NetworkSettings.SandboxKey, nil
+}
+
+// metadataRefusals returns who was refused at the cloud's metadata service on this host.
+func (s *Survey) metadataRefusals() (refusals []doctor.MetadataRefusal) {
+	if s.containers == nil {
+		return nil
+	}
+	running, hasOthers, err := s.containers.RefusedAtMetadata()
+	if err != nil {
+		s.log.Debug("read the packet rules", "err", err)
+	}
+
+	for _, spec := range running {
+		_, service := object.ServiceOf(&spec)
+		refusals = append(refusals, doctor.MetadataRefusal{Container: spec.Name, Service: service})
+	}
+	if hasOthers {
+		refusals = append(refusals, doctor.MetadataRefusal{})
+	}
+	return refusals
 }
 
 // optionICC is the bridge option that allows traffic between containers.

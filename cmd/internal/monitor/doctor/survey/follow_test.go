@@ -24,6 +24,7 @@ import (
 	"github.com/minictl/minictl/netdriver/firewall"
 	"github.com/minictl/minictl/netdriver/netdrivertest"
 	"github.com/minictl/minictl/netdriver/nl"
+	runtimecontainer "github.com/minictl/minictl/runtime/container"
 )
 
 // alone is a cluster of one host, which asks itself.
@@ -69,6 +70,10 @@ func (fakeContainers) Records(string) []cluster.Owned { return nil }
 func (fakeContainers) Carrier(_ context.Context, id string) (plugin, key string) { return "", id }
 
 func (fakeContainers) PluginFaults(context.Context) map[string]string { return nil }
+
+func (fakeContainers) RefusedAtMetadata() ([]runtimecontainer.Spec, bool, error) {
+	return nil, false, nil
+}
 
 // noRules is a host without a firewall.
 type noRules struct{ Rules }

@@ -56,6 +56,7 @@ func (s *Survey) hostAmong(ctx context.Context, self cluster.Node, others []neti
 		h.Fault = err.Error()
 	}
 	h.Overlaps = s.overlaps(ctx, self.Routes)
+	h.MetadataRefusals = s.metadataRefusals()
 
 	dropped, err := s.rules.DroppedTransit()
 	if err != nil {
