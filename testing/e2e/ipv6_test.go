@@ -31,6 +31,9 @@ func TestIPv6(t *testing.T) {
 	for _, h := range []*lab.Host{h1, h2} {
 		h.Daemon()
 		loadImages(t, h)
+		// The first network with IPv6 turns forwarding on. That stays, with its addresses and its rules against transit.
+		h.MustMinictl("network", "create", "--ipv6", "first")
+		h.MustMinictl("network", "rm", "first")
 	}
 	line := joinLine(t, h1.MustMinictl("cluster", "init", "--advertise-addr", a1))
 	h2.MustMinictl(append(line, "--advertise-addr", a2)...)
@@ -137,7 +140,6 @@ func TestIPv6(t *testing.T) {
 	h2.MustMinictl("rm", "-f", "box", "only2")
 	h1.MustMinictl("network", "rm", "dual", "six", "one", "br6", "br6only")
 	for i, h := range []*lab.Host{h1, h2} {
-		h.MustRun("sysctl", "-qw", "net.ipv6.conf.all.forwarding=0") // as before; a router has addresses of its own
 		if diff := lab.Diff(before[i], h.Snapshot()); diff != "" {
 			t.Errorf("%s: left behind:\n%s", h.Name(), diff)
 		}
