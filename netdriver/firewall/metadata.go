@@ -121,7 +121,8 @@ func (l *layout) planMetadata(t *nftables.Table, m metadata, bridges *nftables.S
 		set := func(name string, addrs []netip.Addr) *nftables.Set {
 			return l.set(&nftables.Set{Table: t, Name: name + f.Suffix, KeyType: f.AddrType}, addressElements(f, addrs))
 		}
-		addresses, allowed, refused := set("metadata", m.addresses), set("metadata_allowed", m.sources(true)), set("metadata_refused", m.sources(false))
+		addresses := set("metadata", m.addresses)
+		allowed, refused := set("metadata_allowed", m.sources(true)), set("metadata_refused", m.sources(false))
 		recent := l.recentSet(t, recentMetadata+f.Suffix, f.AddrType)
 
 		jumps = append(jumps, rule(f.Match(), []expr.Any{f.Load(f.Dst, reg1), in(addresses)}, jump("to_metadata")))
