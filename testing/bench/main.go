@@ -158,6 +158,7 @@ func (b *bench) parts() []part {
 		{"net-local", func() error { return b.onOneHost("overlay on one host", overlay) }},
 		{"net-bridge", func() error { return b.onOneHost("bridge", "bridge") }},
 		{"net-port", b.publishedPort},
+		{"net-port-firewall", b.portBehindFirewall},
 		{"net-port-one", b.portOnOneInterface},
 		{"net-service", b.servicePort},
 		{"encrypted", b.encrypted},

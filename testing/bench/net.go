@@ -88,6 +88,28 @@ func (b *bench) publishedPort() error {
 	})
 }
 
+// portBehindFirewall measures new connections to a port that the host's firewall allows, while it denies the visitor all others.
+func (b *bench) portBehindFirewall() error {
+	outside := b.ground().Client("to-firewall")
+	visitor, err := b.clientOn(outside)
+	if err != nil {
+		return err
+	}
+
+	rules := fmt.Sprintf(`table inet own { chain in {
+		type filter hook input priority 0; ct state established,related accept; th dport 17000-17999 accept; ip saddr %s drop; }; }`, outside.Addr())
+	return b.compareEngines("published port behind a firewall", []string{"conns"}, func(e *engine) (*path, error) {
+		e.host.MustRun("nft", rules)
+		b.afterPart = append(b.afterPart, func() error {
+			e.host.MustRun("nft", "delete table inet own")
+			return nil
+		})
+
+		_, err := b.inContainer(e, "server", probe.Published(), "serve")
+		return &path{from: visitor, to: probe.PublishedOn(e.host.Addr().String())}, err
+	})
+}
+
 // portOnOneInterface measures the port of a container that has one interface. Other engines take the label for a plain one.
 func (b *bench) portOnOneInterface() error {
 	visitor, err := b.clientOn(b.ground().Client("to-one"))
