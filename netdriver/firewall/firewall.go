@@ -36,7 +36,7 @@ type Firewall struct {
 	written bool   // this process has written or adopted the table
 	ignored string // a difference that remains after rewriting; see Repair
 
-	reenters [2]bool // by family: the kernel is known to have the parts in reentry.go
+	reentry reentry
 
 	wireGuard guard      // WireGuard's port and peers, which Blocks checks instead of VXLAN's if the port is set
 	web       []uint16   // the reverse proxy's TCP ports, which Blocks checks too

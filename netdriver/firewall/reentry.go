@@ -21,52 +21,63 @@ import (
 // Only tables of a single IP family can duplicate, so there are two more. They never change, and act only on what the main table has
 // tagged. If a part is missing, the packet goes to the socket that reserves the port, so the port is closed and not open.
 
-// The priorities at the input hook. Only the confirmation of a connection comes later.
+// The priorities at the input hook. Only the confirmation of a connection may come later, which for IPv6 has MaxInt32 - 1. A
+// confirmed connection would stay untranslated.
 const (
-	afterFirewallPriority nftables.ChainPriority = math.MaxInt32 - 2
-	reentryPriority       nftables.ChainPriority = math.MaxInt32 - 1
+	afterFirewallPriority nftables.ChainPriority = math.MaxInt32 - 3
+	reentryPriority       nftables.ChainPriority = math.MaxInt32 - 2
 )
 
 const reentryChain = "reenter"
 
-// needsReentry reports whether visitors of a family can come to a published port.
-func (sp spec) needsReentry(f fam) bool {
-	return sp.obeysHost && len(sp.bridges) > 0 && len(sp.visitedPorts(f)) > 0
+// needsReentry does not depend on the ports. The first filter on lo makes the kernel drop that link's packets for a moment, which is
+// better done once as the host starts.
+func (sp spec) needsReentry() bool { return sp.obeysHost && len(sp.bridges) > 0 }
+
+// reentry is the result of the last attempt to set the parts up.
+type reentry struct {
+	wasTried bool
+	errs     [2]error // by family
 }
 
-// prepareReentry runs before the table for sp is written. The parts stay when the last port goes, since removing them is slow.
-// Callers hold mu.
-func (f *Firewall) prepareReentry(sp spec) error {
-	for i, family := range families {
-		if !f.reenters[i] && sp.needsReentry(family) {
-			_, err := f.ensureReentry(sp)
-			return err
+// check returns an error if sp has a port for which the parts are missing. A host without such ports does without them.
+func (r reentry) check(sp spec) error {
+	for i, err := range r.errs {
+		if err != nil && len(sp.visitedPorts(families[i])) > 0 {
+			return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("published ports cannot pass this host's firewall: %v. "+
+				"That takes the kernel's modules nft_dup_ipv4, nft_dup_ipv6, cls_u32 and act_mirred. "+
+				`To open published ports whatever the firewall says, set "ports-obey-firewall": false in /etc/minictl/daemon.json`, err))
 		}
 	}
 	return nil
 }
 
-// ensureReentry adds the tables and filters that sp needs, and reports whether a table was missing. Callers hold mu.
-func (f *Firewall) ensureReentry(sp spec) (wasMissing bool, err error) {
-	f.reenters = [2]bool{}
-	var needed [2]bool
-	for i, family := range families {
-		if needed[i] = sp.needsReentry(family); needed[i] && !f.kernel.hasReentryTable(family) {
-			wasMissing = true
-			err = errors.Join(err, f.kernel.writeReentryTable(family))
-		}
+// prepareReentry runs before the table for sp is written. Callers hold mu.
+func (f *Firewall) prepareReentry(sp spec) error {
+	if f.reentry.wasTried && f.reentry.check(sp) == nil {
+		return nil
 	}
-	if needed == [2]bool{} {
+	_, err := f.ensureReentry(sp)
+	return err
+}
+
+// ensureReentry adds the missing tables and filters, and reports whether it has added a table. Callers hold mu.
+func (f *Firewall) ensureReentry(sp spec) (hasAdded bool, err error) {
+	f.reentry = reentry{wasTried: sp.needsReentry()}
+	if !sp.needsReentry() {
 		return false, nil
 	}
 
-	if err := errors.Join(err, redirectToLinks(sp)); err != nil {
-		return wasMissing, errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("published ports cannot pass this host's firewall: %v. "+
-			"That takes the kernel's modules nft_dup_ipv4, nft_dup_ipv6, cls_u32 and act_mirred. "+
-			`To open published ports whatever the firewall says, set "ports-obey-firewall": false in /etc/minictl/daemon.json`, err))
+	filterErr := redirectToLinks(sp)
+	for i, family := range families {
+		var tableErr error
+		if !f.kernel.hasReentryTable(family) {
+			tableErr = f.kernel.writeReentryTable(family)
+			hasAdded = hasAdded || tableErr == nil
+		}
+		f.reentry.errs[i] = errors.Join(filterErr, tableErr)
 	}
-	f.reenters = needed
-	return wasMissing, nil
+	return hasAdded, f.reentry.check(sp)
 }
 
 // redirectToLinks gives a filter to each link by which visitors can come.
@@ -85,10 +96,9 @@ func redirectToLinks(sp spec) error {
 
 // removeUnusedReentry removes the tables and filters, unless the spec needs some. Callers hold mu.
 func (f *Firewall) removeUnusedReentry() error {
-	if slices.ContainsFunc(families, f.spec.needsReentry) {
+	if f.spec.needsReentry() {
 		return nil
 	}
-	f.reenters = [2]bool{}
 
 	c, err := f.kernel.dial()
 	if err != nil {

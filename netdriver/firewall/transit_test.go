@@ -37,6 +37,7 @@ func TestTransit(t *testing.T) {
 	l, record, ctx := newLab(t), fakeRecord{}, t.Context()
 	l.addMachine("neighbour", "eth0", "198.51.100.", "2001:db8:1::")
 	l.addMachine("private", "eth1", "10.1.0.", "fd00:1::")
+	l.repair() // as the daemon does when a link appears
 	const private4, private6 = "10.1.0.2:80", "[fd00:1::2]:80"
 	l.serve("private", "tcp", private4)
 	l.serve("private", "tcp", private6)

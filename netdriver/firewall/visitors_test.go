@@ -190,7 +190,9 @@ func TestReentryIsRepairedAndRemoved(t *testing.T) {
 func TestPortIsRefusedIfItCannotPassTheFirewall(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
+	l.run("tc qdisc del dev lo clsact")
 	l.run("tc qdisc add dev lo ingress")
+	l.repair()
 	l.ok(l.fw.SetPorts(t.Context(), "c1", []Port{port("tcp", "127.0.0.1", 8080, "172.18.0.2:80", "br-a")}))
 
 	err := l.fw.SetPorts(t.Context(), "c1", []Port{port("tcp", "", 8080, "172.18.0.2:80", "br-a")})
