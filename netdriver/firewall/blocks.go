@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/google/nftables"
+	"golang.org/x/sys/unix"
 
 	"github.com/minictl/minictl/netdriver/nl"
 )
@@ -196,7 +197,7 @@ func (f *Firewall) passChecks(uplinkNames [2]string) []passCheck {
 	for _, port := range f.web {
 		for i, uplink := range uplinkNames {
 			if uplink != "" {
-				client := packet{in: uplink, six: i == 1, port: port, tcp: true, tracked: true}
+				client := packet{in: uplink, six: i == 1, port: port, proto: unix.IPPROTO_TCP, tracked: true}
 				out = append(out, passCheck{nftables.ChainHookInput, []packet{client}, Block{Port: port, Web: true}})
 			}
 		}
@@ -216,7 +217,9 @@ func (f *Firewall) passChecks(uplinkNames [2]string) []passCheck {
 		if m.Is6() {
 			uplink = uplinkNames[1]
 		}
-		tunnels.packets = append(tunnels.packets, packet{in: uplink, six: m.Is6(), port: g.port, from: m, tracked: encrypted})
+		tunnels.packets = append(tunnels.packets, packet{
+			in: uplink, six: m.Is6(), proto: unix.IPPROTO_UDP, port: g.port, from: m, tracked: encrypted,
+		})
 	}
 	return append(out, tunnels)
 }
@@ -286,7 +289,7 @@ func (ev *evaluator) blocks(q passCheck) (string, error) {
 func (ev *evaluator) owner(family string) string {
 	met := func(chain string) bool { _, ok := ev.rules[chain]; return ok }
 	switch {
-	case ev.table.Name == "firewalld":
+	case ev.table.Name == "firewalld" || met("INPUT_ZONES"):
 		return "firewalld"
 	case met("ufw-user-forward") || met("ufw6-user-forward") || met("ufw-user-input") || met("ufw6-user-input"):
 		return "ufw"

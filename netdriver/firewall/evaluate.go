@@ -23,8 +23,8 @@ type packet struct {
 	six     bool
 	dnat    bool // addressed to a published port
 
-	port     uint16     // destination; 0: any protocol and port
-	tcp      bool       // TCP rather than UDP
+	port     uint16     // destination; 0: any port
+	proto    uint8      // IP protocol number; 0: unknown
 	tracked  bool       // seen by conntrack; our rules exempt tunnels
 	from, to netip.Addr // the peer, if port is set
 
@@ -35,6 +35,9 @@ type packet struct {
 
 // somePort is the source port of a packet that has ports.
 const somePort = 49152
+
+// The first packet of a TCP connection has only this flag, in the header's byte at this offset.
+const synFlag, tcpFlagsOffset = 0x02, 13
 
 // ruling is the outcome of evaluating a chain. none leaves the decision to the calling chain or the policy.
 type ruling int
@@ -54,6 +57,8 @@ type evaluator struct {
 	chains map[string]*nftables.Chain
 	rules  map[string][]*nftables.Rule // by chain, loaded on first visit
 	sets   map[string]set
+
+	linkIndexes map[string][]byte // by name, looked up on first use
 }
 
 // set is one of a table's sets or maps.
@@ -79,7 +84,7 @@ func evaluators(c *nftables.Conn, f nftables.TableFamily) ([]*evaluator, error) 
 			i = len(out)
 			out = append(out, &evaluator{
 				conn: c, table: ch.Table, chains: map[string]*nftables.Chain{},
-				rules: map[string][]*nftables.Rule{}, sets: map[string]set{},
+				rules: map[string][]*nftables.Rule{}, sets: map[string]set{}, linkIndexes: map[string][]byte{},
 			})
 		}
 		out[i].chains[ch.Name] = ch
@@ -149,113 +154,224 @@ func (ev *evaluator) followRules(rules []*nftables.Rule, p packet) (ruling, erro
 
 // apply returns one rule's verdict, or VerdictContinue if the rule does not match.
 func (ev *evaluator) apply(r *nftables.Rule, p packet) (*expr.Verdict, error) {
-	next := &expr.Verdict{Kind: expr.VerdictContinue}
-	regs := map[uint32][]byte{} // register contents; nil if unknown
-	unsure := false             // the rule tests an unknown property of the packet
+	v, unsure, err := ev.test(r, p)
+	if v == nil || (unsure && !p.isAssumedToMatch(v)) {
+		return &expr.Verdict{Kind: expr.VerdictContinue}, err
+	}
+	return v, err
+}
+
+// isAssumedToMatch reports whether a rule with this verdict counts as matching although it tests an unknown property.
+func (p packet) isAssumedToMatch(v *expr.Verdict) bool {
+	if p.arbitrary {
+		// A rate-limiting chain has a return rule for packets within the limit, and drops the rest. Assume that the
+		// packet returns, so that this drop is not taken for the default denial.
+		return v.Kind == expr.VerdictReturn
+	}
+	return p.port != 0 && v.Kind == expr.VerdictAccept
+}
+
+// test returns a rule's verdict, or nil if the rule has none or cannot match. unsure is set if the rule tests an
+// unknown property of the packet.
+func (ev *evaluator) test(r *nftables.Rule, p packet) (v *expr.Verdict, unsure bool, err error) {
+	var regs registers
 	for _, e := range r.Exprs {
-		fits := true
+		same, known := true, true
 		switch e := e.(type) {
 		case *expr.Meta:
-			regs[e.Register] = p.meta(e.Key)
+			regs.set(e.Register, ev.meta(p, e.Key))
 		case *expr.Ct:
-			regs[e.Register] = p.ct(e.Key)
+			regs.set(e.Register, p.ct(e.Key))
 		case *expr.Bitwise:
-			regs[e.DestRegister] = masked(regs[e.SourceRegister], e)
+			regs.set(e.DestRegister, masked(regs.get(e.SourceRegister), e))
 		case *expr.Payload:
-			regs[e.DestRegister] = p.payload(e)
+			regs.set(e.DestRegister, p.payload(e))
 		case *expr.Fib:
-			regs[e.Register] = p.fib(e)
+			regs.set(e.Register, p.fib(e))
 		case *expr.Cmp:
-			have := regs[e.Register]
-			same := len(have) >= len(e.Data) && bytes.Equal(have[:len(e.Data)], e.Data)
-			known := have != nil && (e.Op == expr.CmpOpEq || e.Op == expr.CmpOpNeq)
-			unsure = unsure || !known
-			fits = !known || same == (e.Op == expr.CmpOpEq)
+			same, known = compare(regs.get(e.Register), e.Op, e.Data)
+		case *expr.Range:
+			have := regs.get(e.Register)
+			isWithin := bytes.Compare(e.FromData, have) <= 0 && bytes.Compare(have, e.ToData) <= 0
+			same, known = isWithin == (e.Op == expr.CmpOpEq), len(have) == len(e.FromData)
 		case *expr.Lookup:
-			if p.port != 0 && bytes.Equal(regs[e.SourceRegister], p.from.AsSlice()) {
-				regs[e.SourceRegister] = nil // do not load address sets: block lists can be huge
+			var element *nftables.SetElement
+			if element, known, err = ev.lookup(e, &regs, p); err != nil {
+				return nil, false, err
 			}
-			v, found, ranges, err := ev.lookup(e, regs[e.SourceRegister])
-			if err != nil || v != nil {
-				return v, err
+			isMap := e.IsDestRegSet
+			isVerdictMap := isMap && e.DestRegister == unix.NFT_REG_VERDICT
+			switch {
+			case isVerdictMap && element != nil:
+				v, err := verdictOf(element.Val)
+				return v, unsure, err
+			case isVerdictMap && !known: // the map may have any verdict for the packet
+				return &expr.Verdict{Kind: expr.VerdictAccept}, true, nil
+			case isMap:
+				regs.set(e.DestRegister, nil)
 			}
-			// lookup finds only exact keys, so a port that it misses may still lie within one of the set's ranges.
-			known := regs[e.SourceRegister] != nil && (found || p.port == 0 || !ranges)
-			unsure = unsure || !known
-			fits = !known || found != e.Invert
+			same = (element != nil) != e.Invert
 		case *expr.Match:
-			same, known := p.matches(e)
-			unsure = unsure || !known
-			fits = !known || same
+			same, known = p.matches(e)
 		case *expr.Verdict:
-			// assumed says whether the rule counts as matching although it tests an unknown property.
-			assumed := p.port != 0 && e.Kind == expr.VerdictAccept
-			if p.arbitrary {
-				// A rate-limiting chain has a return rule for packets within the limit, and drops the rest. Assume that
-				// the packet returns, so that this drop is not taken for the default denial.
-				assumed = e.Kind == expr.VerdictReturn
-			}
-			if unsure && !assumed {
-				return next, nil
-			}
-			return e, nil
+			return e, unsure, nil
 		case *expr.Reject:
-			return rejectVerdict(unsure), nil
+			return &expr.Verdict{Kind: expr.VerdictDrop}, unsure, nil
 		case *expr.Target:
 			if e.Name == "REJECT" {
-				return rejectVerdict(unsure), nil
+				return &expr.Verdict{Kind: expr.VerdictDrop}, unsure, nil
 			}
 		case *expr.Limit:
-			unsure = unsure || !p.arbitrary || e.Over // only an arbitrary packet is known to be within the limit
+			known = p.arbitrary && !e.Over // only an arbitrary packet is known to be within the limit
 		case *expr.Counter, *expr.Log:
 		default:
-			unsure = true
+			known = false
 		}
 
-		if !fits {
-			return next, nil
+		if known && !same {
+			return nil, false, nil
 		}
+		unsure = unsure || !known
 	}
-	return next, nil
+	return nil, false, nil
 }
 
-// protocol returns the IP protocol number of a packet that has a port.
-func (p packet) protocol() byte {
-	if p.tcp {
-		return unix.IPPROTO_TCP
+// registers has the values that a rule has loaded, by the 32-bit register at which each begins. nil is unknown.
+type registers [unix.NFT_REG32_15 + 1][]byte
+
+// register32 returns the first of the 32-bit registers that a register of 128 bits stands for.
+func register32(r uint32) uint32 {
+	if unix.NFT_REG_1 <= r && r <= unix.NFT_REG_4 {
+		return unix.NFT_REG32_00 + 4*(r-unix.NFT_REG_1)
 	}
-	return unix.IPPROTO_UDP
+	return r
 }
 
-// rejectVerdict returns the verdict of a reject statement.
-func rejectVerdict(unsure bool) *expr.Verdict {
-	if unsure {
-		return &expr.Verdict{Kind: expr.VerdictContinue}
+func (regs *registers) set(r uint32, value []byte) {
+	if r = register32(r); int(r) < len(regs) {
+		regs[r] = value
 	}
-	return &expr.Verdict{Kind: expr.VerdictDrop}
 }
 
-// lookup finds key in a set or verdict map. It does not evaluate intervals. The set is not loaded if key is nil.
-func (ev *evaluator) lookup(e *expr.Lookup, key []byte) (v *expr.Verdict, found, ranges bool, err error) {
-	if key == nil {
-		return nil, false, false, nil
+func (regs *registers) get(r uint32) []byte {
+	if r = register32(r); int(r) < len(regs) {
+		return regs[r]
+	}
+	return nil
+}
+
+// fields returns the values that make up a set's key of size bytes, or nil if one is unknown. The fields of a
+// concatenation, such as "meta l4proto . th dport", are padded to whole registers.
+func (regs *registers) fields(r uint32, size int) (fields [][]byte) {
+	if first := regs.get(r); len(first) >= size {
+		return [][]byte{first[:size]}
+	}
+
+	for r = register32(r); size > 0; {
+		field := padded(slices.Clone(regs.get(r)))
+		if len(field) == 0 || len(field) > size {
+			return nil
+		}
+		fields = append(fields, field)
+		size -= len(field)
+		r += uint32(len(field) / 4) //nolint:gosec // a register's size
+	}
+	return fields
+}
+
+// compare evaluates a comparison of a register's value, which is nil if it is unknown.
+func compare(have []byte, op expr.CmpOp, data []byte) (same, known bool) {
+	if have == nil {
+		return false, false
+	}
+
+	order := bytes.Compare(have[:min(len(have), len(data))], data)
+	switch op {
+	case expr.CmpOpEq:
+		return order == 0, true
+	case expr.CmpOpNeq:
+		return order != 0, true
+	case expr.CmpOpLt:
+		return order < 0, true
+	case expr.CmpOpLte:
+		return order <= 0, true
+	case expr.CmpOpGt:
+		return order > 0, true
+	case expr.CmpOpGte:
+		return order >= 0, true
+	}
+	return false, false
+}
+
+// lookup returns the element of a set or map that has the packet's key, or nil. The set is not loaded if the key is
+// unknown.
+func (ev *evaluator) lookup(e *expr.Lookup, regs *registers, p packet) (found *nftables.SetElement, known bool, err error) {
+	first := regs.get(e.SourceRegister)
+	if first == nil {
+		return nil, false, nil
+	}
+	if p.from.IsValid() && bytes.Equal(first, p.from.AsSlice()) {
+		return nil, p.arbitrary, nil // do not load address sets: block lists can be huge
 	}
 
 	in, ok := ev.sets[e.SetName]
 	if !ok {
 		if in, err = ev.set(e.SetName); err != nil {
-			return nil, false, false, err
+			return nil, false, err
 		}
 		ev.sets[e.SetName] = in
 	}
+	if len(in.elements) == 0 {
+		return nil, true, nil
+	}
 
-	for _, el := range in.elements {
-		if bytes.Equal(el.Key, key) {
-			v, err := verdictOf(el.Val)
-			return v, true, in.ranges, err
+	fields := regs.fields(e.SourceRegister, len(in.elements[0].Key))
+	if fields == nil {
+		return nil, false, nil
+	}
+	return in.find(fields), true, nil
+}
+
+// find returns the element that has a key, or nil.
+func (s set) find(fields [][]byte) *nftables.SetElement {
+	key := slices.Concat(fields...)
+	var nearest *nftables.SetElement // of ranges with an element for each bound: the last bound that is not above the key
+	for i := range s.elements {
+		el := &s.elements[i]
+		switch {
+		case len(el.KeyEnd) > 0:
+			if fieldsWithin(fields, el.Key, el.KeyEnd) {
+				return el
+			}
+		case bytes.Equal(el.Key, key) && !el.IntervalEnd:
+			return el
+		case s.ranges && len(fields) == 1 && bytes.Compare(el.Key, key) <= 0:
+			if nearest == nil {
+				nearest = el
+			}
+			// Where two ranges touch, the end of the first has the same key as the beginning of the second.
+			if order := bytes.Compare(el.Key, nearest.Key); order > 0 || (order == 0 && !el.IntervalEnd) {
+				nearest = el
+			}
 		}
 	}
-	return nil, false, in.ranges, nil
+
+	if nearest == nil || nearest.IntervalEnd {
+		return nil
+	}
+	return nearest
+}
+
+// fieldsWithin reports whether each field of a key lies between the same fields of two other keys.
+func fieldsWithin(fields [][]byte, first, last []byte) bool {
+	for _, field := range fields {
+		size := len(field)
+		if size > min(len(first), len(last)) || bytes.Compare(field, first[:size]) < 0 || bytes.Compare(field, last[:size]) > 0 {
+			return false
+		}
+		first, last = first[size:], last[size:]
+	}
+	return true
 }
 
 func (ev *evaluator) set(name string) (set, error) {
@@ -270,13 +386,8 @@ func (ev *evaluator) set(name string) (set, error) {
 	return set{elements, s.Interval}, nil
 }
 
-// verdictOf decodes the value of a verdict map's element, which the library leaves raw. It returns nil for an element
-// of a plain set.
+// verdictOf decodes the value of a verdict map's element, which the library leaves raw.
 func verdictOf(data []byte) (*expr.Verdict, error) {
-	if len(data) == 0 {
-		return nil, nil
-	}
-
 	ad, err := netlink.NewAttributeDecoder(data)
 	if err != nil {
 		return nil, fmt.Errorf("read verdict: %w", err)
@@ -296,16 +407,16 @@ func verdictOf(data []byte) (*expr.Verdict, error) {
 }
 
 // meta returns the value of a meta key, or nil if it is unknown.
-func (p packet) meta(key expr.MetaKey) []byte {
+func (ev *evaluator) meta(p packet, key expr.MetaKey) []byte {
 	switch key {
 	case expr.MetaKeyIIFNAME:
 		return ifname(p.in)
 	case expr.MetaKeyOIFNAME:
 		return ifname(p.out)
 	case expr.MetaKeyIIF:
-		return ifindex(p.in)
+		return ev.ifindex(p.in)
 	case expr.MetaKeyOIF:
-		return ifindex(p.out)
+		return ev.ifindex(p.out)
 	case expr.MetaKeyPKTTYPE:
 		return []byte{unix.PACKET_HOST}
 	case expr.MetaKeyNFPROTO:
@@ -314,8 +425,8 @@ func (p packet) meta(key expr.MetaKey) []byte {
 		}
 		return []byte{unix.NFPROTO_IPV4}
 	case expr.MetaKeyL4PROTO:
-		if p.port != 0 {
-			return []byte{p.protocol()}
+		if p.proto != 0 {
+			return []byte{p.proto}
 		}
 	}
 	return nil
@@ -323,7 +434,10 @@ func (p packet) meta(key expr.MetaKey) []byte {
 
 // ifindex returns a link's index as a register value, for rules such as "iif lo". A missing link has index 0, which no
 // rule names.
-func ifindex(name string) []byte {
+func (ev *evaluator) ifindex(name string) []byte {
+	if index, ok := ev.linkIndexes[name]; ok {
+		return index
+	}
 	c, err := nl.Here()
 	if err != nil {
 		return nil
@@ -331,7 +445,8 @@ func ifindex(name string) []byte {
 	defer c.Close()
 
 	l, _ := c.Link(name)
-	return nft.Native(uint32(l.Index)) //nolint:gosec // the kernel's are positive
+	ev.linkIndexes[name] = nft.Native(uint32(l.Index)) //nolint:gosec // the kernel's are positive
+	return ev.linkIndexes[name]
 }
 
 // payload returns the header bytes that e loads, or nil if they are unknown.
@@ -343,11 +458,13 @@ func (p packet) payload(e *expr.Payload) []byte {
 
 	var known []byte
 	switch {
+	case e.Base == expr.PayloadBaseNetworkHeader && e.Offset == protocol && p.proto != 0:
+		known = []byte{p.proto}
 	case p.port == 0:
+	case e.Base == expr.PayloadBaseTransportHeader && e.Offset == tcpFlagsOffset && p.proto == unix.IPPROTO_TCP:
+		known = []byte{synFlag}
 	case e.Base == expr.PayloadBaseTransportHeader && e.Offset < 4: // the header begins with the two ports
 		known = binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(nil, somePort), p.port)[e.Offset:]
-	case e.Base == expr.PayloadBaseNetworkHeader && e.Offset == protocol:
-		known = []byte{p.protocol()}
 	case e.Base == expr.PayloadBaseNetworkHeader && e.Offset == source:
 		known = p.from.AsSlice()
 	case e.Base == expr.PayloadBaseNetworkHeader && e.Offset == destination:

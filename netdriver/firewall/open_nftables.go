@@ -9,6 +9,7 @@ import (
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 	"github.com/google/nftables/xt"
+	"golang.org/x/sys/unix"
 )
 
 // This file opens the host's own firewall. It adds our chains of accept rules to that firewall's tables, and jumps to
@@ -105,9 +106,9 @@ func arbitraryPackets(family tableFamily, uplinkNames [2]string) (toHost, forwar
 		if tableLacksFamily || hostLacksFamily {
 			continue
 		}
-		udp := packet{in: uplink, six: six, port: port, tracked: true, arbitrary: true}
+		udp := packet{in: uplink, six: six, proto: unix.IPPROTO_UDP, port: port, tracked: true, arbitrary: true}
 		tcp := udp
-		tcp.tcp = true
+		tcp.proto = unix.IPPROTO_TCP
 		toHost = append(toHost, []packet{tcp, udp})
 		forwarded = append(forwarded,
 			[]packet{{in: uplink, out: bridge, six: six, arbitrary: true}},

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/google/nftables"
+	"golang.org/x/sys/unix"
 )
 
 // Wanted is a port that must be open between the hosts of a cluster.
@@ -92,7 +93,10 @@ func packetOf(w Wanted, out bool, other netip.Addr, uplinkNames [2]string) packe
 	if other.Is6() {
 		uplink = uplinkNames[1]
 	}
-	p := packet{port: w.Port, tcp: w.TCP, tracked: !w.Untracked, six: other.Is6()}
+	p := packet{port: w.Port, proto: unix.IPPROTO_UDP, tracked: !w.Untracked, six: other.Is6()}
+	if w.TCP {
+		p.proto = unix.IPPROTO_TCP
+	}
 	if out {
 		p.out, p.to = uplink, other
 	} else {

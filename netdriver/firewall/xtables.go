@@ -9,7 +9,7 @@ import (
 )
 
 // matches evaluates the xtables matches (iptables -m) that ufw and docker use, for a simulated first packet of a
-// connection. A p.port of 0 means that the packet's protocol and ports are unknown. same reports whether the packet
+// connection. A p.port of 0 means that the packet's ports are unknown. same reports whether the packet
 // matches, and is meaningful only if known is true. The bits come from xt_conntrack.h.
 func (p packet) matches(e *expr.Match) (same, known bool) {
 	switch m := e.Info.(type) {
@@ -35,11 +35,16 @@ func (p packet) matches(e *expr.Match) (same, known bool) {
 	case *xt.Tcp:
 		source, destination := m.InvFlags&xt.TcpInvSrcPorts == 0, m.InvFlags&xt.TcpInvDestPorts == 0
 		same = within(somePort, m.SrcPorts) == source && within(p.port, m.DstPorts) == destination
-		testsOnlyPorts := m.FlagsMask == 0 && m.Option == 0
-		return same, p.port != 0 && (!same || testsOnlyPorts)
+		hasFlags := synFlag&m.FlagsMask == m.FlagsCmp
+		same = same && hasFlags == (m.InvFlags&xt.TcpInvFlags == 0)
+		return same, p.port != 0 && (!same || m.Option == 0)
 	case *xt.Unknown:
 		if e.Name == "limit" {
 			return true, p.arbitrary // only a packet that stands for any client is assumed to be within the limit
+		}
+		if e.Name == "set" && e.Rev >= 1 && len(*m) >= 4 {
+			const flagsOffset, inverted = 3, 1                  // in struct xt_set_info
+			return (*m)[flagsOffset]&inverted != 0, p.arbitrary // no ipset has a packet that stands for any client
 		}
 		if e.Name == "multiport" && e.Rev == 1 && p.port != 0 {
 			return amongPorts(p.port, *m)

@@ -19,7 +19,8 @@ func TestPortMatches(t *testing.T) {
 		"all but it":     {&xt.Udp{SrcPorts: all, DstPorts: control, InvFlags: xt.UdpInvDestPorts}, false, true},
 		"a range":        {&xt.Tcp{SrcPorts: all, DstPorts: [2]uint16{7000, 8000}}, true, true},
 		"ssh with flags": {&xt.Tcp{SrcPorts: all, DstPorts: [2]uint16{22, 22}, FlagsMask: 2}, false, true},
-		"only flags":     {&xt.Tcp{SrcPorts: all, DstPorts: all, FlagsMask: 2}, true, false},
+		"only flags":     {&xt.Tcp{SrcPorts: all, DstPorts: all, FlagsMask: 0x17, FlagsCmp: 2}, true, true},
+		"all but SYN":    {&xt.Tcp{SrcPorts: all, DstPorts: all, FlagsMask: 0x17, FlagsCmp: 2, InvFlags: xt.TcpInvFlags}, false, true},
 	} {
 		if same, known := (packet{port: 7946}).matches(&expr.Match{Info: c.info}); same != c.same || known != c.known {
 			t.Errorf("%s: same %v, known %v", name, same, known)

@@ -103,6 +103,7 @@ func apiRoutes() []apiRoute {
 		{"POST", "/session", false, nil, ""},
 		{"POST", "/cluster/update", true, nil, ""},
 		{"POST", "/cluster/doctor", true, nil, ""},
+		{"POST", "/cluster/firewall", true, nil, ""},
 		{"POST", "/cluster/rejoin/plan", true, nil, ""},
 		{"POST", "/cluster/advertise", true, nil, ""},
 		{"POST", "/cluster/accept", true, nil, ""},

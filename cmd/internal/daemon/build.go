@@ -17,6 +17,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host"
 	"github.com/minictl/minictl/cmd/internal/host/config"
 	"github.com/minictl/minictl/cmd/internal/host/network/advertise"
+	"github.com/minictl/minictl/cmd/internal/host/network/hostfirewall"
 	"github.com/minictl/minictl/cmd/internal/host/network/networks"
 	"github.com/minictl/minictl/cmd/internal/host/network/sysctls"
 	"github.com/minictl/minictl/cmd/internal/host/state"
@@ -99,6 +100,7 @@ func (d *daemon) build(ctx context.Context) error {
 	d.survey = survey.New(d.log.With("component", "doctor"), fw, d.cluster.View, d.cluster.Peers, d.host.Tunnel,
 		doctorHost{d.host.Engine.Inspector, d.host.Networks.Reader, d.host.Networks.Plugins, d.host.Networks.Attachments, d.cluster.Endpoints},
 		d.reporter())
+	d.survey.SetHostFirewall(d.hostFirewall())
 	d.survey.SetTrial(d.newTrial(rt))
 	d.survey.SetEdge(doctorEdge{d.edge, d.edgeStatus()})
 
@@ -252,6 +254,10 @@ func (d *daemon) hostConfig() host.Config {
 	})
 }
 
+func (d *daemon) hostFirewall() hostfirewall.Checker {
+	return hostfirewall.Checker{Firewall: d.firewall, Obeyed: d.cfg.Networks.PortsObeyFirewall}
+}
+
 // addNetworking builds the resolver, the drivers and the other parts that work on the kernel's network.
 func (d *daemon) addNetworking(cfg *host.Config, fw *firewall.Firewall) {
 	d.resolver = dnsd.NewServer(d.log)
@@ -262,6 +268,7 @@ func (d *daemon) addNetworking(cfg *host.Config, fw *firewall.Firewall) {
 	cfg.Resolver, cfg.Balancer = d.resolver, balancer
 	cfg.TCP = tcpabort.Kernel{}
 	cfg.Firewall, cfg.Mesh = fw, mesh.New(fw)
+	cfg.HostFirewall = d.hostFirewall()
 	cfg.Sandboxes, cfg.SetSysctl = sandboxes{}, sandboxes{}.SetSysctl
 
 	dir := sandboxDir(d.cfg)

@@ -127,6 +127,8 @@ func (h *Host) buildNetworks() {
 		Allocator: cfg.Ports,
 		IsPlugin:  h.Networks.Drivers.IsPlugin,
 		Relayed:   cfg.Relayed,
+
+		HostFirewall: cfg.HostFirewall,
 	})
 
 	h.Names = discovery.New(discovery.Config{

@@ -19,6 +19,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/network/departures"
 	"github.com/minictl/minictl/cmd/internal/host/network/discovery"
 	"github.com/minictl/minictl/cmd/internal/host/network/endpoints"
+	"github.com/minictl/minictl/cmd/internal/host/network/hostfirewall"
 	"github.com/minictl/minictl/cmd/internal/host/network/ingress"
 	"github.com/minictl/minictl/cmd/internal/host/network/leases"
 	"github.com/minictl/minictl/cmd/internal/host/network/networks"
@@ -99,7 +100,9 @@ type Config struct {
 	Ports     *portmap.Allocator
 	Resolver  *dnsd.Server
 	Sandboxes Sandboxes
-	SetSysctl func(path, key, value string) error
+
+	HostFirewall hostfirewall.Checker
+	SetSysctl    func(path, key, value string) error
 
 	Routes         func() ([]netip.Prefix, error)
 	Addresses      func() (map[string][]netip.Prefix, error)

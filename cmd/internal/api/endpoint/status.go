@@ -31,6 +31,14 @@ var (
 		Access:  api.AllowAnyRole,
 	}
 
+	// ClusterFirewall is a POST because of the size of its question.
+	ClusterFirewall = api.Endpoint[api.FirewallCheck, []api.FirewalledPort]{
+		Method:  http.MethodPost,
+		Path:    "/cluster/firewall",
+		Summary: "List the published ports that the hosts' own firewalls close.",
+		Access:  api.AllowAnyRole,
+	}
+
 	ClusterFindings = api.Endpoint[api.None, []api.Finding]{
 		Method:  http.MethodGet,
 		Path:    "/cluster/findings",

@@ -18,7 +18,7 @@ var (
 		Code:     "proxy-firewall",
 		Severity: api.SeverityError,
 		Headline: "The firewall of {host} drops visitors' connections",
-		Meaning:  "Unlike published ports, 80 and 443 are subject to ufw and firewalld.",
+		Meaning:  "It closes port 80 or 443.",
 		Remedy:   "Open the ports.",
 	})
 

@@ -159,6 +159,13 @@ var (
 		Remedy:   "Open or forward the port.",
 	})
 
+	PortFirewalled = declare(Traces, Problem{
+		Code:     "port-firewalled",
+		Severity: api.SeverityNote,
+		Headline: "The firewall of {host} closes a published port",
+		Remedy:   "Open the port, if other machines should reach it.",
+	})
+
 	PortForwarding = declare(Traces, Problem{
 		Code:     "port-forwarding",
 		Severity: api.SeverityError,

@@ -41,6 +41,7 @@ func TestEveryRouteOnAWorker(t *testing.T) {
 		"POST /cluster/init", "POST /cluster/join", "POST /cluster/leave", "POST /cluster/restore", "POST /cluster/rejoin",
 		"POST /cluster/rejoin/plan", "POST /cluster/restore/plan", "DELETE /cluster/rejoin/dropped", "POST /cluster/advertise",
 		"POST /cluster/claim", "POST /cluster/find", "GET /cluster/status", "POST /cluster/doctor", "GET /cluster/findings",
+		"POST /cluster/firewall",
 	}
 
 	wildcard := regexp.MustCompile(`\{.*?\}`)

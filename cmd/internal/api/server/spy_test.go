@@ -632,6 +632,11 @@ func (s *spyBackend) Examine(ctx context.Context, req api.DoctorRequest) (api.Do
 	return api.DoctorReport{}, nil
 }
 
+func (s *spyBackend) FirewalledPorts(ctx context.Context, check api.FirewallCheck) ([]api.FirewalledPort, error) {
+	s.record(ctx, "FirewalledPorts", check)
+	return nil, nil
+}
+
 func (s *spyBackend) Findings(ctx context.Context) []api.Finding {
 	s.record(ctx, "Findings")
 	return nil

@@ -7,6 +7,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/endpoint"
+	"github.com/minictl/minictl/cmd/internal/api/firewalled"
 )
 
 // Init makes this host the first of a cluster.
@@ -82,6 +83,20 @@ func (c *Client) Status(ctx context.Context) (api.ClusterStatus, error) {
 // Containers lists the containers of all hosts.
 func (c *Client) Containers(ctx context.Context) ([]api.ClusterContainer, error) {
 	return call(ctx, c, endpoint.ClusterContainers, noName, api.None{})
+}
+
+// FirewalledPorts returns the published ports that the hosts' own firewalls close.
+func (c *Client) FirewalledPorts(ctx context.Context, check api.FirewallCheck) ([]api.FirewalledPort, error) {
+	return call(ctx, c, endpoint.ClusterFirewall, noName, check)
+}
+
+// ClosedPortWarnings says how to open those of the services' ports that the hosts' firewalls close. It asks nothing without ports.
+func (c *Client) ClosedPortWarnings(ctx context.Context, ports []api.HostPort) []string {
+	if len(ports) == 0 {
+		return nil
+	}
+	closed, _ := c.FirewalledPorts(ctx, api.FirewallCheck{OfServices: ports}) // the command has succeeded, and doctor reports them too
+	return firewalled.Warnings(closed)
 }
 
 // Doctor runs the connectivity checks.

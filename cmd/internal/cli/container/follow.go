@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 
 	"github.com/docker/cli/cli/streams"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/client"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/cmd/internal/cli/stream"
 )
@@ -56,15 +58,30 @@ func (f follow) run(ctx context.Context, cl followClient, c *console.Console) er
 	go func() { streamed <- f.session(c, conn.HijackedResponse).Run(streamCtx) }()
 
 	exited := f.wait(ctx, cl)
-	if _, err := cl.ContainerStart(ctx, f.id, client.ContainerStartOptions{}); err != nil {
+	var header http.Header
+	if _, err := cl.ContainerStart(console.KeepHeader(ctx, &header), f.id, client.ContainerStartOptions{}); err != nil {
 		stop()
 		<-streamed // restore the terminal before printing
 		return errNotStarted{err}
 	}
+	f.warn(c, header.Values(api.WarningHeader))
 	if f.tty {
 		stream.FollowSize(streamCtx, c.Out, f.resizer(cl))
 	}
 	return f.end(stop, streamed, exited)
+}
+
+// warn prints the warnings of a start, such as that of a port which the firewall closes, if a person is watching.
+func (f follow) warn(c *console.Console, warnings []string) {
+	if !c.Err.IsTerminal() { // a script gets only the container's output
+		return
+	}
+	for _, warning := range warnings {
+		c.Warn([]string{warning})
+		if f.tty {
+			fmt.Fprint(c.Err, "\r") // the terminal may be in raw mode
+		}
+	}
 }
 
 // end waits for both the stream and the container, so that no output is lost, and returns the exit status.

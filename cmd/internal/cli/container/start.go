@@ -44,8 +44,8 @@ type inspectFollowClient interface {
 	ContainerInspect(ctx context.Context, id string, o client.ContainerInspectOptions) (client.ContainerInspectResult, error)
 }
 
-// startDetached starts a container and prints the daemon's warnings. An attached start prints none, because its stderr is the
-// container's; the daemon's log has them.
+// startDetached starts a container and prints the daemon's warnings. An attached start prints them only on a terminal, because its
+// stderr is the container's.
 func startDetached(ctx context.Context, cl followClient, c *console.Console, ref string) error {
 	var header http.Header
 	_, err := cl.ContainerStart(console.KeepHeader(ctx, &header), ref, client.ContainerStartOptions{})

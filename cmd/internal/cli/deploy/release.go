@@ -105,6 +105,7 @@ func (d *deployer) submitRelease(ctx context.Context, stack *stackState, req api
 	changed := hasChanges(plan) || len(preview.Schedules) > 0 || wasRollingOut
 	d.showResult(ctx, stack, rollout, changed)
 	d.warnOfRisks(ctx, req.Spec)
+	d.warnOfClosedPorts(ctx, preview.Ports)
 	return nil
 }
 

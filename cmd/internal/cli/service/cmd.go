@@ -133,6 +133,7 @@ func (s *dockerCLI) adapt(cmd *cobra.Command, path string) {
 				err = s.watcher.awaitScaleDown(cmd.Context())
 			}
 			if err == nil {
+				s.warnOfClosedPorts(cmd.Context())
 				err = s.showRoutes(cmd.Context(), path)
 			}
 			return exit(nameForbidden(err))

@@ -10,6 +10,7 @@ import (
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/cmd/internal/cli/stackfile"
 	"github.com/minictl/minictl/cmd/internal/cli/xcopies"
@@ -32,6 +33,7 @@ type dockerCLI struct {
 	routes routed
 	// portAddresses returns what the flags or a stack's files say of a service's ports. It is nil for a command that has neither.
 	portAddresses func(service string) stackfile.PortAddresses
+	newPorts      []api.HostPort // that the command has published
 }
 
 // Client returns the daemon's client. On error it returns a client whose requests fail, which only completion can
@@ -43,7 +45,7 @@ func (s *dockerCLI) Client() client.APIClient {
 
 	cl, err := s.c.Client()
 	if err == nil {
-		return serviceClient{scheduleClient{routeClient{portClient{cl, s}, s}, s}, s.cmd, s.c.Err}
+		return serviceClient{scheduleClient{routeClient{portClient{newPortClient{cl, s}, s}, s}, s}, s.cmd, s.c.Err}
 	}
 	broken, err := client.New(client.WithHTTPClient(&http.Client{Transport: failing{err}}))
 	if err != nil {

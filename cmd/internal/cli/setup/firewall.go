@@ -13,9 +13,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/doctor"
 )
 
-// publishedPortsNote is what users must know before they let a firewall forward containers' traffic.
-const publishedPortsNote = "As with Docker, ports that containers and services publish are then forwarded for everybody, " +
-	"whatever the firewall's rules for incoming traffic say."
+// publishedPortsNote is for users who know Docker, where a firewall that forwards containers' traffic leaves all their ports open.
+const publishedPortsNote = "This opens no other port: one that a container or a service publishes stays closed until you open it."
 
 // askFirewall reports whether the user agrees to the plan's change of the firewall.
 func (a *addition) askFirewall(ctx context.Context) (bool, error) {

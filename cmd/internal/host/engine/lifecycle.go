@@ -7,6 +7,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/network/discovery"
 	"github.com/minictl/minictl/cmd/internal/host/network/endpoints"
 	"github.com/minictl/minictl/cmd/internal/host/network/leases"
+	"github.com/minictl/minictl/cmd/internal/host/network/ports"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
@@ -26,6 +27,7 @@ type Lifecycle struct {
 	leases     *leases.Leases // allocates the containers' IP addresses
 	names      *discovery.Names
 	endpoints  *endpoints.Endpoints
+	ports      *ports.Ports
 	runtime    Runtime
 	files      Files
 
@@ -53,6 +55,7 @@ func newLifecycle(
 		leases:     cfg.Leases,
 		names:      cfg.Names,
 		endpoints:  cfg.Endpoints,
+		ports:      cfg.Ports,
 		runtime:    cfg.Runtime,
 		files:      cfg.Files,
 		mounter:    mounter,

@@ -27,7 +27,14 @@ import (
 
 // ContainerStart starts a container. It returns, with warnings, when the process runs and every live host knows its names.
 func (lc *Lifecycle) ContainerStart(ctx context.Context, ref string) ([]string, error) {
-	return lc.startOn(ctx, ref, volume.MountRequirements{})
+	warnings, err := lc.startOn(ctx, ref, volume.MountRequirements{})
+	if err != nil {
+		return nil, err
+	}
+	if c, err := lc.containers.Find(ref); err == nil { // --rm may have removed it
+		warnings = append(warnings, lc.ports.FirewallWarnings(ctx, c.Spec().Name, c.Status().Endpoints)...)
+	}
+	return warnings, nil
 }
 
 // ContainerStartOn starts a replica's container on its terms. After a *volume.BusyError or an object.AddressPendingError nothing

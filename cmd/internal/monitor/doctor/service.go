@@ -146,7 +146,8 @@ func (tr PortTrace) Check() []api.Finding {
 	case len(tr.Passed) == 0 && last == "":
 		f = problem.PortBlocked.New(tr.Entry, f)
 		f.Cause = fmt.Sprintf("%s cannot connect to %s: the connection is stopped before %s sends it on to %s.", tr.Client, where, tr.Entry, name)
-		f.Advice = fmt.Sprintf("Open TCP port %d in the provider's firewall, and in the FORWARD rules of %s.", tr.Port.Published, tr.Entry)
+		f.Advice = fmt.Sprintf("Unless the port is meant for other sources only, open TCP port %d in the provider's firewall, "+
+			"and in the INPUT and FORWARD rules of %s.", tr.Port.Published, tr.Entry)
 	case last == "":
 		f = problem.PortForwarding.New(name, f)
 		f.Cause = fmt.Sprintf("Connections to %s are forwarded, but reach no replica of %s.", where, name)

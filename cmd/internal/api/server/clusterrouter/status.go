@@ -32,6 +32,8 @@ type DoctorBackend interface {
 	Examine(ctx context.Context, req api.DoctorRequest) (api.DoctorReport, error)
 	// Findings returns the unresolved problems that the hosts' background checks have found.
 	Findings(ctx context.Context) []api.Finding
+	// FirewalledPorts evaluates the hosts' own firewalls.
+	FirewalledPorts(ctx context.Context, check api.FirewallCheck) ([]api.FirewalledPort, error)
 }
 
 // OverviewBackend reports on all hosts at once.
@@ -77,6 +79,7 @@ func (rt *StatusRouter) Routes() []router.Route {
 	doctorRoutes := []router.Route{
 		router.Handle(endpoint.ClusterDoctor, rt.clusterDoctor),
 		router.Handle(endpoint.ClusterFindings, rt.clusterFindings),
+		router.Handle(endpoint.ClusterFirewall, rt.clusterFirewall),
 	}
 	if rt.Doctor == nil {
 		router.Disable(doctorRoutes, "this host does not look after the others")
@@ -131,6 +134,11 @@ func (rt *StatusRouter) clusterDoctor(r *router.Request, req api.DoctorRequest) 
 	report.Steps = router.OrEmpty(report.Steps)
 	report.Findings = router.OrEmpty(report.Findings)
 	return report, err
+}
+
+func (rt *StatusRouter) clusterFirewall(r *router.Request, check api.FirewallCheck) ([]api.FirewalledPort, error) {
+	ports, err := rt.Doctor.FirewalledPorts(r.Context(), check)
+	return router.OrEmpty(ports), err
 }
 
 func (rt *StatusRouter) clusterFindings(r *router.Request, _ api.None) ([]api.Finding, error) {

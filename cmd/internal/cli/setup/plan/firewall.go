@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/netip"
 	"slices"
 	"strings"
 
@@ -36,12 +35,6 @@ func (a *Addition) chooseFirewall(h Host) {
 		ports = append(ports, p.String())
 	}
 	links := []string{api.BridgeLink, api.GatewayLink, api.IngressLink}
-
-	ipv6Only := len(h.Addresses) > 0 && !slices.ContainsFunc(h.Addresses, netip.Addr.Is4)
-	if h.Firewall != "" && ipv6Only {
-		a.warn("%s has no IPv4, so its daemon proxies published ports: admit each of them in %s yourself. Routes need nothing more.",
-			a.Name, h.Firewall)
-	}
 
 	switch h.Firewall {
 	case "ufw":

@@ -16,7 +16,9 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/firewalled"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/cmd/internal/host/network/hostfirewall"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/pkg/undo"
 	"github.com/minictl/minictl/netdriver"
@@ -34,6 +36,8 @@ type Config struct {
 	IsPlugin func(driver string) bool
 	// Relayed is whether the daemon proxies IPv6 connections to containers without IPv6.
 	Relayed bool
+	// HostFirewall evaluates the host's own firewall.
+	HostFirewall hostfirewall.Checker
 }
 
 // Ports are the published ports of this host's containers.
@@ -116,6 +120,22 @@ func (ps *Ports) checkRouted(ep state.Endpoint, reqs []portmap.Request) error {
 		}
 	}
 	return nil
+}
+
+// FirewallWarnings says how to open those of a container's ports that the host's firewall closes to all. Each warning is one line.
+func (ps *Ports) FirewallWarnings(ctx context.Context, name string, endpoints []state.Endpoint) (warnings []string) {
+	var published []api.HostPort
+	for _, ep := range endpoints {
+		if len(ep.Ports) == 0 || !ps.Reserved(&ep) {
+			continue
+		}
+		for _, p := range ep.Ports {
+			published = append(published, api.HostPort{Publisher: name, Protocol: p.Proto, Address: p.HostIP, Number: p.HostPort})
+		}
+	}
+
+	closed, _ := ps.cfg.HostFirewall.Closed(ctx, published) // the repair loop logs rules that cannot be read
+	return firewalled.Lines(closed)
 }
 
 // Reserved reports whether an endpoint's mappings use reserved host ports. Those of plugins and of routed networks do not.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/network/rpc"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
 )
@@ -25,6 +26,9 @@ var (
 	callPassed    = newCall[connection, bool]("passed", rpc.Managers)                      // whether that came through
 	callTrial     = newCall[struct{}, doctor.Trial]("trial", rpc.Managers)                 // start and remove a container
 	callProxy     = newCall[proxyRequest, doctor.Proxy]("proxy", rpc.Managers)             // describe ports 80 and 443
+
+	// List the published ports that the host's firewall closes.
+	callFirewall = newCall[firewallRequest, []api.FirewalledPort]("firewall", rpc.Managers)
 )
 
 // maxAnswer bounds the size of a response, in bytes.
@@ -39,7 +43,7 @@ func (s *Survey) Handlers() rpc.Handlers {
 	return rpc.Handlers{
 		streamWatch.Handle(s.serveWatch), callSurvey.Handle(s.serveSurvey), callFound.Handle(s.serveFound), callProblems.Handle(s.serveProblems),
 		callContainer.Handle(s.serveContainer), callAttempt.Handle(s.serveAttempt), callTrial.Handle(s.serveTrial),
-		callConnect.Handle(s.serveConnect), callPassed.Handle(s.servePassed), callProxy.Handle(s.serveProxy),
+		callConnect.Handle(s.serveConnect), callPassed.Handle(s.servePassed), callProxy.Handle(s.serveProxy), callFirewall.Handle(s.serveFirewall),
 	}
 }
 

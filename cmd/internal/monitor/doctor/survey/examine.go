@@ -55,6 +55,7 @@ func (s *Survey) Examine(ctx context.Context, req api.DoctorRequest) (api.Doctor
 	}
 	t.report.Findings = append(t.report.Findings, doctor.Diagnose(facts)...)
 	t.checkProxies(<-proxies)
+	t.noteClosedPorts(ctx)
 	t.checkTrials(ctx, facts)
 	t.report.Findings = append(t.report.Findings, s.inClear()...)
 	return t.finish(ctx), nil

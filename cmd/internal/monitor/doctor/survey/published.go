@@ -61,6 +61,9 @@ func (t *tracer) toPublished(ctx context.Context, name string, port uint16) erro
 		t.skip("connections from the hosts", "the port is closed to their addresses")
 		return nil
 	}
+	if traces, err = t.checkFirewalls(ctx, traces); err != nil {
+		return err
+	}
 	if onWorker {
 		return t.fromHere(ctx, traces)
 	}

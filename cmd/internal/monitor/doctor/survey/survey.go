@@ -63,6 +63,8 @@ type Survey struct {
 	trial      TrialFunc              // nil on a witness
 	status     atomic.Pointer[Status] // set after the members may have begun to call
 
+	hostFirewall HostFirewall // nil on a witness
+
 	port, tunnelPort probe.Port // in the host's namespace, and in the tunnel's
 
 	now     func() time.Time
