@@ -202,6 +202,9 @@ func (f *Firewall) write(ctx context.Context, sp spec) error {
 	if err := f.prepareReentry(sp); err != nil {
 		return err
 	}
+	if !f.written && len(f.openPorts) > 0 { // the table that is replaced may have led published ports past the host's firewall
+		f.syncOpening(sp.bridges)
+	}
 	if err := f.kernel.apply(plan(sp)); err != nil {
 		return err
 	}

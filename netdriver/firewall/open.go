@@ -21,12 +21,16 @@ type HostPort struct {
 }
 
 // OpenHostFirewall makes the host's plain nftables and iptables rules accept these ports, and the traffic of our
-// bridges. Call it before Sync. Without ports, Sync removes the rules that an earlier process has added.
+// bridges. It takes effect with Sync, or at once after that. Without ports, the rules are removed, also an earlier process's.
 func (f *Firewall) OpenHostFirewall(ports []HostPort) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
+	hasChanged := !slices.Equal(f.openPorts, ports)
 	f.openPorts = slices.Clone(ports)
+	if hasChanged && f.written && !f.held {
+		f.syncOpening(f.spec.bridges)
+	}
 }
 
 // opening is the traffic that the host's firewall is to accept. The zero value asks for no rules.
@@ -47,10 +51,12 @@ func (f *Firewall) syncForeignChains(bridges map[string]Bridge) {
 
 	// Before this process's first write, an earlier daemon's rules may exist and have to be removed.
 	mayHaveLeftovers := !f.written
-	if len(f.openPorts) == 0 && !mayHaveLeftovers {
-		return
+	if len(f.openPorts) > 0 || mayHaveLeftovers {
+		f.syncOpening(bridges)
 	}
+}
 
+func (f *Firewall) syncOpening(bridges map[string]Bridge) {
 	o, err := f.opening(bridges)
 	if err == nil {
 		err = errors.Join(f.kernel.openNftables(o), openLegacy(o))

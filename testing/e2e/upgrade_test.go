@@ -21,6 +21,7 @@ func TestUpgrade(t *testing.T) {
 		{"going back", upgradeGoesBack},
 		{"by hand", upgradeByHand},
 		{"straggler", upgradeStraggler},
+		{"firewalls", upgradeBehindFirewalls},
 	})
 }
 

@@ -11,6 +11,8 @@ type SwitchTrial struct {
 	// HostChanges and ClusterChanges are sentences on what users will notice. Only a manager knows the cluster's.
 	HostChanges    []string `json:",omitempty"`
 	ClusterChanges []string `json:",omitempty"`
+	// ClosingPorts answer today, and the host's firewall would close them. The user must choose whether they are opened.
+	ClosingPorts []FirewalledPort `json:",omitempty"`
 }
 
 // SwitchState says how far a host is on its way to the installed program's release.

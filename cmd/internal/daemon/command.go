@@ -34,8 +34,8 @@ cluster of one, with working overlay networks. Containers keep running while the
 daemon is stopped or restarted.
 
 SIGHUP reloads the configuration file. These settings can be reloaded: debug,
-log-level, labels, registry settings and container defaults. If any other
-setting has changed, the reload applies nothing.
+log-level, labels, open-firewall, registry settings and container defaults. If
+any other setting has changed, the reload applies nothing.
 
 With --cluster-store, your own etcd, Consul or ZooKeeper holds the cluster's
 state. Hosts that use the same store form a cluster without cluster init or
@@ -182,7 +182,9 @@ func reloader(cfg config.Config, log *slog.Logger, level *slog.LevelVar, given *
 
 // live returns the settings that a running daemon can change.
 func live(cfg config.Config) config.Live {
-	return config.Live{Debug: cfg.Debug, Labels: cfg.Labels, Registries: cfg.Registries, Containers: cfg.Containers.Defaults}
+	return config.Live{
+		Debug: cfg.Debug, Labels: cfg.Labels, Registries: cfg.Registries, Containers: cfg.Containers.Defaults, OpenPorts: cfg.Networks.OpenPorts,
+	}
 }
 
 // repeat sets in to the flags that were given in from.

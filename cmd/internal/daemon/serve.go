@@ -63,6 +63,7 @@ func (d *daemon) serve(ctx context.Context) error {
 			d.live.Store(&l)
 			d.cluster.Announcer.SetLabels(l.Labels)
 			d.devices.Refresh()
+			d.firewall.OpenHostFirewall(l.OpenPorts)
 		})
 		return nil
 	})

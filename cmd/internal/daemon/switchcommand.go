@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/cli/closingports"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/cmd/internal/host/config"
 	"github.com/minictl/minictl/cmd/internal/upgrade"
@@ -31,6 +32,8 @@ type switchCommand struct {
 	at                  string
 	encrypt             bool
 	yes, dryRun, cancel bool
+	openFirewall        closingports.Choice
+	opensPorts          bool // the user's answer
 }
 
 func newSwitchCommand(version string) *cobra.Command {
@@ -70,14 +73,16 @@ A host that has missed its cluster's switch needs the command only on itself.`,
 	cmd.Flags().BoolVarP(&s.yes, "yes", "y", false, "do not ask")
 	cmd.Flags().BoolVar(&s.dryRun, "dry-run", false, "try the migrations and print the plan, and change nothing")
 	cmd.Flags().BoolVar(&s.cancel, "cancel", false, "take back a switch whose time has not come")
+	s.openFirewall.AddFlag(cmd.Flags())
 	for _, name := range []string{"dry-run", "at", "without"} {
 		cmd.MarkFlagsMutuallyExclusive("cancel", name)
 	}
 
-	// The steps that `cluster upgrade` and the packages' scripts call.
+	// The steps that `cluster upgrade`, `adopt` and the packages' scripts call.
 	cmd.AddCommand(
 		&cobra.Command{Use: "try", Hidden: true, Args: cobra.NoArgs, RunE: s.withConfig(s.printTrial)},
 		&cobra.Command{Use: "arm UNIT", Hidden: true, Args: cobra.ExactArgs(1), RunE: s.withConfig(s.armUnit)},
+		&cobra.Command{Use: "open-ports", Hidden: true, Args: cobra.NoArgs, RunE: s.withConfig(s.openGivenPorts)},
 		&cobra.Command{Use: "status", Hidden: true, Args: cobra.NoArgs, RunE: s.withConfig(s.printStatus)},
 		&cobra.Command{Use: "pending", Hidden: true, Args: cobra.NoArgs, RunE: s.withConfig(s.sayIfPending)},
 	)
@@ -200,8 +205,13 @@ func (s *switchCommand) run(ctx context.Context, c *console.Console, _ []string)
 	if yes, err := s.confirm(ctx, c, status, trial); !yes {
 		return err
 	}
+	if s.opensPorts {
+		if err := s.openPorts(ctx, trial.ClosingPorts); err != nil {
+			return fmt.Errorf("this host has not switched, because its firewall could not be opened: %w", err)
+		}
+	}
 	if s.at != "" && time.Since(s.order.At) > upgrade.Together {
-		return fmt.Errorf("nothing was changed, because --at %s has passed meanwhile", s.at)
+		return fmt.Errorf("this host has not switched, because --at %s has passed meanwhile", s.at)
 	}
 	if err := host.Arm(s.order); err != nil {
 		return err
@@ -247,10 +257,15 @@ func (s *switchCommand) confirm(ctx context.Context, c *console.Console, status 
 	for _, change := range slices.Concat(trial.HostChanges, trial.ClusterChanges) {
 		c.Say("  - " + console.Printable(change))
 	}
+	closingports.Show(c, trial.ClosingPorts)
 
 	if s.dryRun {
 		c.Say("This was a dry run: nothing was changed.")
 		return false, nil
+	}
+	var err error
+	if s.opensPorts, err = s.openFirewall.Ask(ctx, c, trial.ClosingPorts); err != nil {
+		return false, err
 	}
 	if !s.yes && !c.CanAsk() {
 		return false, errors.New("nothing was changed: add --yes to switch without a terminal")

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"net/netip"
 	"os"
 	"os/exec"
 	"slices"
@@ -30,6 +31,9 @@ type publishedPorts struct {
 	protocol    string
 	first, last uint16
 	target      uint16 // the containers' port for first
+
+	address   netip.Addr // the host's; unspecified for all of a family, and invalid for all
+	isProxied bool       // the daemon listens on the port itself
 }
 
 func (p publishedPorts) String() string {
@@ -208,6 +212,11 @@ func containerPorts(db *state.DB) (ports []publishedPorts, err error) {
 			for _, p := range endpoint.Ports {
 				if !p.HostIP.IsLoopback() { // the host's own connections are not forwarded
 					port := publishedPorts{owner: c.Spec.Name, protocol: p.Proto, first: p.HostPort, last: p.HostPort, target: p.ContainerPort}
+					port.address = p.HostIP
+					if !endpoint.Address6.IsValid() { // IPv6 is not forwarded
+						port.address = cmp.Or(p.HostIP, netip.IPv4Unspecified())
+						port.isProxied = p.HostIP.Unmap().Is6()
+					}
 					ports = append(ports, port)
 				}
 			}
@@ -236,6 +245,10 @@ func servicePorts() (ports []publishedPorts, err error) {
 		for _, element := range elements {
 			first := binary.BigEndian.Uint16(element.Key[4:])
 			p := publishedPorts{protocol: protocols[element.Key[0]], first: first, last: first, target: first}
+			p.address = netip.IPv4Unspecified()
+			if strings.HasSuffix(name, "6") {
+				p.address = netip.IPv6Unspecified()
+			}
 			if len(element.KeyEnd) > 0 {
 				p.last = binary.BigEndian.Uint16(element.KeyEnd[4:])
 			}

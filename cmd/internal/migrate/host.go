@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/host/config"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
@@ -18,6 +19,8 @@ type Host struct {
 	Config config.Config
 	// Notify is as in Cluster. The plan puts the host's name before the sentence.
 	Notify func(change string)
+	// ClosingPorts is set in a trial. It gets the published ports that the host's firewall would close.
+	ClosingPorts func([]api.FirewalledPort)
 }
 
 type hostMigration struct {
@@ -36,6 +39,7 @@ func hostMigrations() []hostMigration {
 		{"forward nothing between other machines", announceTransit},
 		{"private ports of databases", markPrivatePorts},
 		{"refuse containers at clouds' metadata", announceCloudMetadata},
+		{"have published ports obey the firewall", findClosingPorts},
 	}
 }
 

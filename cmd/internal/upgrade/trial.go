@@ -68,7 +68,8 @@ func (h Host) tryFiles(ctx context.Context, cfg config.Config, done int, trial *
 	}
 
 	notify := func(change string) { trial.HostChanges = append(trial.HostChanges, change) }
-	err = migrate.Files(ctx, migrate.Host{Root: h.DataRoot, State: db, Config: cfg, Notify: notify}, done)
+	closing := func(ports []api.FirewalledPort) { trial.ClosingPorts = ports }
+	err = migrate.Files(ctx, migrate.Host{Root: h.DataRoot, State: db, Config: cfg, Notify: notify, ClosingPorts: closing}, done)
 	return errors.Join(err, db.Close())
 }
 

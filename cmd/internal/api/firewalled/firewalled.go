@@ -154,9 +154,6 @@ func Lines(ports []api.FirewalledPort) (warnings []string) {
 	return warnings
 }
 
-// ClosingTitle heads the lines of Closing.
-const ClosingTitle = "These published ports bypass the host's firewall today, and will obey it:"
-
 // Closing describes ports that are about to obey their hosts' firewalls, a line for each.
 func Closing(ports []api.FirewalledPort) (lines []string) {
 	for _, p := range ports {

@@ -118,6 +118,10 @@ func (u *upgrade) switchAll(ctx context.Context, todo []plan.Step) error {
 		return err
 	}
 
+	if err := u.openClosingPorts(ctx, todo); err != nil {
+		return err
+	}
+
 	before, err := u.awaitIdle(ctx)
 	if err != nil {
 		return fmt.Errorf("all hosts are prepared, but none has switched: %w. Repeat this command later", err)
@@ -148,6 +152,9 @@ func (u *upgrade) switchAll(ctx context.Context, todo []plan.Step) error {
 func (u *upgrade) switchLate(ctx context.Context, s plan.Step, before api.ClusterStatus) error {
 	todo := []plan.Step{s}
 	if err := u.prepare(ctx, todo); err != nil {
+		return err
+	}
+	if err := u.openClosingPorts(ctx, todo); err != nil {
 		return err
 	}
 	if err := u.arm(ctx, todo, nil); err != nil {

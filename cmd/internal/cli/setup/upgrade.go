@@ -13,6 +13,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/data/protocol"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/cli/closingports"
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/cmd/internal/cli/setup/plan"
@@ -23,6 +24,7 @@ func newUpgradeCommand(c *console.Console) *cobra.Command {
 	var o fleetOptions
 	var without []string
 	var encrypt bool
+	var openFirewall closingports.Choice
 	cmd := &cobra.Command{
 		Use:   "upgrade [OPTIONS] [NODE...]",
 		Short: "Upgrade every host to this client's version, over ssh",
@@ -49,7 +51,7 @@ roll that host back. Repeat the command to continue.`,
 				return err
 			}
 
-			u := &upgrade{fleet: newFleet(c, o, cl), without: without, allowPlainText: !encrypt, sent: map[string]string{}}
+			u := &upgrade{fleet: newFleet(c, o, cl), without: without, allowPlainText: !encrypt, openFirewall: &openFirewall, sent: map[string]string{}}
 			defer u.logOut()
 			defer u.discardSent(ctx)
 			return u.run(ctx, names)
@@ -61,6 +63,7 @@ roll that host back. Repeat the command to continue.`,
 	cmd.Flags().StringSliceVar(&without, "without", nil, "Leave out this `node`, which is down")
 	_ = cmd.RegisterFlagCompletionFunc("without", complete.NodeFlag(c))
 	cmd.Flags().BoolVar(&encrypt, "encrypt", true, "Encrypt a cluster that has public addresses; false allows plain text there")
+	openFirewall.AddFlag(cmd.Flags())
 	return cmd
 }
 
@@ -73,6 +76,8 @@ type upgrade struct {
 	backup  string            // where it is, if one was taken
 
 	allowPlainText bool
+	openFirewall   *closingports.Choice
+	opensPorts     bool // the user's answer
 }
 
 func (u *upgrade) run(ctx context.Context, names []string) (err error) {
@@ -232,6 +237,13 @@ func (u *upgrade) confirm(ctx context.Context, st api.ClusterStatus, todo []plan
 	changes := plan.Changes(todo)
 	if len(changes) > 0 {
 		printList(u.c, "What the switch will change:", changes)
+	}
+	closingports.Show(u.c, closingPorts(todo))
+	if !u.o.dryRun && mode != plan.PrepareOnly {
+		var err error
+		if u.opensPorts, err = u.openFirewall.Ask(ctx, u.c, closingPorts(todo)); err != nil {
+			return false, err
+		}
 	}
 	if isUnanswered := !u.o.yes && !u.o.dryRun && !u.c.In.IsTerminal(); isUnanswered && len(changes) > 0 && mode != plan.PrepareOnly {
 		return false, errors.New("nothing was changed: add --yes to accept these changes without a terminal")

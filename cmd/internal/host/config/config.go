@@ -261,6 +261,8 @@ func (c Config) Level() (slog.Level, error) {
 
 // Fixed lists the settings that differ in next but cannot be reloaded without a restart.
 func (c Config) Fixed(next Config) []string {
+	next.Networks.OpenFirewall, next.Networks.OpenPorts = c.Networks.OpenFirewall, c.Networks.OpenPorts // see Live
+
 	var out []string
 	for name, same := range map[string]bool{
 		"hosts":                 slices.Equal(c.Hosts, next.Hosts),

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"github.com/minictl/minictl/netdriver/firewall"
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/image"
 )
@@ -11,4 +12,5 @@ type Live struct {
 	Labels     []string // key=value, about this host
 	Registries image.Registries
 	Containers container.Defaults
+	OpenPorts  []firewall.HostPort
 }
