@@ -47,12 +47,25 @@ func (s *server) adoptAll(ctx context.Context) error {
 	if err := s.checkSpace(ctx, movable, inv); err != nil {
 		return err
 	}
+	changes, err := s.showFirewallChanges(ctx, inv, moving)
+	if err != nil {
+		return err
+	}
 	if s.dryRun {
 		s.console.PrintDryRun("")
 		return nil
 	}
+	opensPorts, err := s.confirmFirewallChanges(ctx, changes)
+	if err != nil {
+		return err
+	}
 	if err := s.confirm(ctx, "Visitors of "+strings.Join(moving, ", ")+" wait from Docker's stop until minictl's start."); err != nil {
 		return err
+	}
+	if opensPorts {
+		if err := s.openPorts(ctx, changes.closing); err != nil {
+			return err
+		}
 	}
 
 	for i, p := range movable {

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/minictl/minictl/cmd/internal/cli/adopt/docker"
+	"github.com/minictl/minictl/cmd/internal/cli/closingports"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/cmd/internal/cli/requester"
 )
@@ -22,6 +23,9 @@ type options struct {
 	timeout    time.Duration
 
 	undo, dryRun, yes bool
+
+	openFirewall     *closingports.Choice
+	acceptStaleRules bool
 }
 
 var errNotOnServer = errors.New("adopt copies files between two engines of one machine: log in to the server that runs Docker, " +
@@ -29,7 +33,7 @@ var errNotOnServer = errors.New("adopt copies files between two engines of one m
 
 // NewCommand returns minictl adopt.
 func NewCommand(c *console.Console) *cobra.Command {
-	var o options
+	o := options{openFirewall: &closingports.Choice{}}
 	cmd := &cobra.Command{
 		Use:   "adopt [OPTIONS] [PROJECT...]",
 		Short: "Move this server's compose projects from Docker to minictl, or back",
@@ -65,6 +69,8 @@ Docker serves again. After an interruption, repeat the command.`,
 	fs.BoolVarP(&o.yes, "yes", "y", false, "Do not prompt for confirmation")
 	fs.DurationVar(&o.timeout, "timeout", 0, "Time for the services to get ready, and then for their ports to answer (default: as in a deploy, then 1m)")
 	fs.StringVar(&o.dockerHost, "docker-host", docker.DefaultHost, "Docker's socket")
+	o.openFirewall.AddFlag(fs)
+	fs.BoolVar(&o.acceptStaleRules, "accept-stale-rules", false, "Go on although firewall rules that name Docker's bridges or addresses stop matching")
 	requester.AddConfirmFlag(cmd)
 	return cmd
 }
