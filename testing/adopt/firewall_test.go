@@ -18,6 +18,13 @@ func TestFirewall(t *testing.T) {
 	s.want(s.fails("minictl adopt --yes --open-firewall"),
 		`will close 8080/tcp of notes-notes-1`, `matching:\n  - iptables -t filter -A DOCKER-USER .* -o br-\+ -j DROP\nWhat`, `add --accept-stale-rules`)
 	s.want(s.fails("minictl adopt --yes --accept-stale-rules"), `add --open-firewall`)
+
+	terminal := s.TTY(s.shell("minictl adopt")...)
+	for _, step := range [][2]string{{"protect or admit", "y"}, {"Open these ports", "no"}, {"Visitors of notes", "n"}} {
+		terminal.Expect(step[0], patient)
+		terminal.Type(step[1] + "\r")
+	}
+	terminal.Expect("nothing was changed", patient)
 	s.want(s.starts(), `^docker$`)
 
 	s.sh("minictl adopt --yes --accept-stale-rules --open-firewall")

@@ -59,7 +59,7 @@ func TestAdviceOnClosedPorts(t *testing.T) {
 	wantSilence(h1, "minictl deploy && minictl cluster status")
 
 	cure := wantAdvice(h1, 0, "minictl doctor", `(?s)firewall of host2 closes 8083/tcp of api, 5353/udp of api,\s+8084/tcp`)
-	wantAdvice(h1, 1, "minictl doctor api", `firewall of host2 closes 8083/tcp of api to`)
+	wantAdvice(h1, 2, "minictl doctor api", `firewall of host2 closes 8083/tcp of api to`)
 	sh(h2, cure)
 	wantSilence(h1, "minictl doctor api")
 }
