@@ -35,8 +35,12 @@ func (f *Firewall) Published() (ports []Published) {
 		}
 	}
 	for _, p := range f.spec.mesh.Ports {
+		port := Published{Proto: p.Proto, Number: p.Port}
+		if p.IPv6Only {
+			port.Addr = netip.IPv6Unspecified()
+		}
 		if !p.Taken {
-			ports = append(ports, Published{Proto: p.Proto, Number: p.Port})
+			ports = append(ports, port)
 		}
 	}
 	return ports

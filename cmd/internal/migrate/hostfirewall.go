@@ -29,9 +29,10 @@ func findClosingPorts(ctx context.Context, h Host) error {
 
 	var ports []api.HostPort
 	for _, p := range slices.Concat(ofContainers, ofServices) {
+		publisher := cmp.Or(p.owner, "a service")
 		for number := int(p.first); number <= int(p.last) && !p.isProxied; number++ {
 			if !slices.Contains(h.Config.Networks.OpenPorts, firewall.HostPort{Proto: p.protocol, Number: uint16(number)}) {
-				ports = append(ports, api.HostPort{Publisher: cmp.Or(p.owner, "a service"), Protocol: p.protocol, Address: p.address, Number: uint16(number)})
+				ports = append(ports, api.HostPort{Publisher: publisher, Protocol: p.protocol, Address: p.address, Number: uint16(number)})
 			}
 		}
 	}

@@ -40,7 +40,8 @@ func TestWarningsJoinPortsAndHosts(t *testing.T) {
 		}
 	}
 
-	const want = "other machines cannot reach 80-81/tcp of web, because of the firewall of a, b. To allow it, run there as root:\n    ufw allow 80:81/tcp"
+	const want = "other machines cannot reach 80-81/tcp of web, because of the firewall of a, b. " +
+		"To allow it, run there as root:\n    ufw allow 80:81/tcp"
 	if got := Warnings(Merge(ports)); len(got) != 2 || got[0] != want {
 		t.Errorf("%q", got)
 	}

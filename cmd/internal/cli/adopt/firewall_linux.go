@@ -91,7 +91,8 @@ func (s *server) confirmFirewallChanges(ctx context.Context, changes firewallCha
 			}
 		}
 		if !isAgreed {
-			return false, errors.New("nothing was changed, because firewall rules would stop matching. Once others do their job, add --accept-stale-rules")
+			return false, errors.New("nothing was changed, because firewall rules would stop matching. " +
+				"Once others do their job, add --accept-stale-rules")
 		}
 	}
 	return s.openFirewall.Ask(ctx, s.console, changes.closing)

@@ -25,7 +25,8 @@ type Choice struct {
 
 // AddFlag adds the flag to a command's.
 func (ch *Choice) AddFlag(flags *pflag.FlagSet) {
-	flags.BoolVar(&ch.open, "open-firewall", false, "Open the published ports that a host's firewall would close; =false lets them close (default: ask)")
+	flags.BoolVar(&ch.open, "open-firewall", false,
+		"Open the published ports that a host's firewall would close; =false lets them close (default: ask)")
 	ch.flag = flags.Lookup("open-firewall")
 }
 
