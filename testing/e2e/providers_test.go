@@ -68,7 +68,7 @@ END`,
 	s.want(t, 1, `iptables is left as it is`, "node", "add", "--default-addr-pool", "10.200.0.0/16", sshTo(oracle))
 	oracle.MustRun("sh", "-c", "! iptables-nft -S | grep MINICTL")
 	for _, h := range []*lab.Host{oracle, debian} {
-		out := s.want(t, 0, `Opening the firewall: .*for everybody.*Nothing is wrong`, "node", "add", "--open-firewall", sshTo(h))
+		out := s.want(t, 0, `Opening the firewall: .*opens no other port.*Nothing is wrong`, "node", "add", "--open-firewall", sshTo(h))
 		if regexp.MustCompile(`added no rule|until the host reboots`).MatchString(out) {
 			t.Error("the daemon's rules were not enough")
 		}

@@ -115,6 +115,9 @@ func requests(t *testing.T, run func(host string), dir string) string {
 		if r.Method == "GET" && len(r.Query) == 0 {
 			continue
 		}
+		if r.Path == "/cluster/firewall" { // a question of our own, which changes nothing
+			continue
+		}
 
 		line := strings.TrimSuffix(r.Method+" "+r.Path+"?"+r.Query.Encode(), "?")
 		switch {
