@@ -29,7 +29,7 @@ func (rt *Router) volumeMove(w http.ResponseWriter, r *router.Request, req api.V
 
 func (rt *Router) volumeExport(w http.ResponseWriter, r *router.Request, force bool) error {
 	warn := func(text string) { w.Header().Add(api.WarningHeader, text) }
-	return rt.Transfer.VolumeExport(r.Context(), r.Name, force, warn, w)
+	return rt.locateMissingVolume(r.Context(), r.Name, rt.Transfer.VolumeExport(r.Context(), r.Name, force, warn, w))
 }
 
 func (rt *Router) volumeImport(r *router.Request, labels map[string]string) error {
