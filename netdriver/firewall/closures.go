@@ -76,9 +76,10 @@ type entrance struct {
 	link   string
 	addr   netip.Addr
 	client netip.Addr // stands for the clients there that no rule names
+	isSide bool       // it counts only for a port that is published on this very address
 }
 
-// entrances returns the host's entrances. Bridges lead to containers, unless they have a default route, and so do ownLinks.
+// entrances returns the host's entrances. Bridges without a default route lead to guests. Those of minictl, and ownLinks, are left out.
 func entrances(ownLinks []string) (found []entrance, err error) {
 	uplinkNames, err := uplinks()
 	if err != nil {
@@ -90,14 +91,22 @@ func entrances(ownLinks []string) (found []entrance, err error) {
 		for _, name := range slices.Sorted(maps.Keys(addresses)) {
 			link, err := c.Link(name)
 			isUplink := slices.Contains(uplinkNames[:], name)
-			leadsToContainers := (link.Kind == "bridge" && !isUplink) || slices.Contains(ownLinks, name)
-			if err != nil || !link.Up || name == "lo" || leadsToContainers {
+			isOurs := strings.HasPrefix(link.Alias, tableName) || slices.Contains(ownLinks, name)
+			if err != nil || !link.Up || isOurs {
 				continue
 			}
 
 			for _, prefix := range addresses[name] {
 				e := entrance{link: name, addr: prefix.Addr(), client: stranger(prefix.Addr().Is6())}
-				if !isUplink && private.Contains(e.addr) {
+				e.isSide = name == "lo" || (link.Kind == "bridge" && !isUplink)
+				switch {
+				case e.addr.IsLoopback():
+					continue
+				case name == "lo" && e.addr.Is6(): // a floating address, which visitors reach by the uplink
+					e.link = uplinkNames[1]
+				case name == "lo":
+					e.link = uplinkNames[0]
+				case !isUplink && private.Contains(e.addr):
 					e.client = e.addr // stands for its subnet
 				}
 				found = append(found, e)
@@ -118,7 +127,7 @@ func stranger(six bool) netip.Addr {
 
 func (e entrance) leadsTo(p Published) bool {
 	isAllOfFamily := p.Addr.IsUnspecified() && p.Addr.Is6() == e.addr.Is6()
-	return !p.Addr.IsValid() || isAllOfFamily || p.Addr.Unmap() == e.addr
+	return p.Addr.Unmap() == e.addr || (!e.isSide && (!p.Addr.IsValid() || isAllOfFamily))
 }
 
 // Closures returns the chains at the input hook that close one of the ports to other machines. ownLinks names the interfaces, other
@@ -234,7 +243,7 @@ func (f *Firewall) Forwards(_ context.Context, proto string, ownLinks ...string)
 	}
 
 	var packets []packet
-	for _, door := range doors {
+	for _, door := range slices.DeleteFunc(doors, func(door entrance) bool { return door.isSide }) {
 		for _, out := range slices.Concat(bridges, ownLinks) {
 			packets = append(packets, packet{in: door.link, out: out, six: door.addr.Is6(), proto: protocols[proto], dnat: true})
 		}

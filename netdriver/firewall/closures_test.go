@@ -119,6 +119,21 @@ func TestClosuresByNftables(t *testing.T) {
 }
 
 // TestClosuresByUfw has the rules of ufw, as iptables writes them.
+func TestClosuresOnOtherAddresses(t *testing.T) {
+	f := newServer(t)
+	for _, command := range []string{
+		"link set mini0 alias minictl", "link add docker0 up type bridge", "addr add 172.17.0.1/16 dev docker0", "addr add 198.51.100.7/32 dev lo",
+	} {
+		netdrivertest.MustRun(t, "", "ip "+command)
+	}
+
+	const rules = "table inet mine { chain input { type filter hook input priority 0; policy drop; iif lo accept; }; }"
+	loadRuleset(t, rules)
+	for address, want := range map[string]string{"172.17.0.1": "nft closed", "198.51.100.7": "nft closed", "172.30.0.1": "", "127.0.0.1": ""} {
+		wantClosures(t, f, Published{Proto: "tcp", Addr: netip.MustParseAddr(address), Number: 8080}, rules, want)
+	}
+}
+
 func TestClosuresByUfw(t *testing.T) {
 	f := newServer(t)
 	for _, rule := range []string{

@@ -12,11 +12,11 @@ import (
 // This file holds the rules for the connections that the daemon's relay makes for IPv6 clients; see netdriver/portmap.
 
 // The sources that a container sees for a relayed client. They must not be private, nor the host's address on the container's
-// network, because mail servers and many other programs trust those. Both are reserved, so no real client has them
-// (RFC 1112 section 4, RFC 6666).
+// network, because mail servers and many other programs trust those. Python counts the reserved ranges as private too. So the
+// first is from the retired prefix of 6to4's relays, which no real client has (RFC 7526), and the second is its NAT64 form (RFC 6052).
 var (
-	RelaySource4 = netip.MustParseAddr("241.0.0.1")
-	RelaySource6 = netip.MustParseAddr("100::1")
+	RelaySource4 = netip.MustParseAddr("192.88.99.254")
+	RelaySource6 = netip.MustParseAddr("64:ff9b::c058:63fe")
 )
 
 // relaySourceRules translates the source of the relay's connections to a bridge or to another host of the mesh. The rules must precede

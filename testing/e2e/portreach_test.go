@@ -47,7 +47,7 @@ services:
 		"-v", self(t)+":/echo:ro", "busybox", "sh", "-c", "/echo "+udpEcho+" & "+who)
 	wantMatch(t, "run", said, `port 3306 \(MySQL\) answers only private addresses.* 0\.0\.0\.0:3306:8080`)
 
-	const relayed = "241.0.0.1"
+	const relayed = "192.88.99.254"
 	for _, h := range []*lab.Host{h2, h1} {
 		four, six := h.Addr().String(), "["+public6[h]+"]"
 		wantSeenAs(t, l, stranger, four+":8004", stranger.Addr().String())

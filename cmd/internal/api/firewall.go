@@ -24,6 +24,7 @@ type FirewalledPort struct {
 	Publisher   string
 	Protocol    string
 	First, Last uint16
+	Address     netip.Addr `json:",omitzero"` // as in HostPort
 
 	Extent string // PortClosed, PortRestricted or PortMayBeClosed
 	ByName bool   `json:",omitempty"` // a rule denies these very ports; otherwise they meet the default denial

@@ -228,6 +228,18 @@ func TestTrialLeavesNothing(t *testing.T) {
 	}
 }
 
+func TestTrialNamesSettingsThatBarTheWayBack(t *testing.T) {
+	h := oldHost(t)
+	writeFile(t, h.Programs+"/1/minictl", "#!/bin/sh\n[ $1 = --version ] && echo minictl version 1.0.0 || ! grep new-key $4")
+	cfg := config.Config{File: t.TempDir() + "/daemon.json"}
+	for settings, want := range map[string]int{`{"debug": true}`: 0, `{"new-key": true}`: 1} {
+		writeFile(t, cfg.File, settings)
+		if trial, err := h.Try(t.Context(), cfg, Order{}); err != nil || len(trial.HostChanges) != want {
+			t.Errorf("%s: %+v, %v", settings, trial, err)
+		}
+	}
+}
+
 func TestCheckWithout(t *testing.T) {
 	h := oldHost(t)
 	if err := h.CheckWithout([]string{"a"}); err != nil {

@@ -7,7 +7,9 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"strings"
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/data/node"
@@ -18,8 +20,11 @@ import (
 	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
 )
 
-// changeWithoutWayBack is a line of the plan.
-const changeWithoutWayBack = "It cannot go back if the switch fails, because the daemon of minictl %s is no longer in %s."
+// These are lines of the plan.
+const (
+	changeWithoutWayBack  = "It cannot go back if the switch fails, because the daemon of minictl %s is no longer in %s."
+	changeWithNewSettings = "It cannot go back if the switch fails, nor restart before it, because minictl %s refuses its settings: %s"
+)
 
 // Try runs this program's migrations on a copy of the host's data, and reports what they change. The host's daemon may be running.
 func (h Host) Try(ctx context.Context, cfg config.Config, order Order) (trial api.SwitchTrial, err error) {
@@ -33,8 +38,10 @@ func (h Host) Try(ctx context.Context, cfg config.Config, order Order) (trial ap
 	}
 
 	trial.Needed = true
-	if _, err := h.findProgram(data); err != nil {
+	if program, err := h.findProgram(data); err != nil {
 		trial.HostChanges = append(trial.HostChanges, fmt.Sprintf(changeWithoutWayBack, data.Version, h.Programs))
+	} else if refusal := refusalOfSettings(ctx, program, cfg.File); refusal != "" {
+		trial.HostChanges = append(trial.HostChanges, fmt.Sprintf(changeWithNewSettings, data.Version, refusal))
 	}
 
 	// The copy has the cluster's keys, so it stays on their disk. What a killed trial leaves goes at the end of the switch.
@@ -59,6 +66,20 @@ func (h Host) Try(ctx context.Context, cfg config.Config, order Order) (trial ap
 		return trial, fmt.Errorf("try the migrations on a copy: %w", err)
 	}
 	return trial, nil
+}
+
+// refusalOfSettings returns why another release's daemon would not start with a file of settings, or "".
+func refusalOfSettings(ctx context.Context, program, file string) string {
+	if !exists(file) {
+		return ""
+	}
+	path, done := runnable(program)
+	defer done()
+
+	if printed, err := exec.CommandContext(ctx, path, "daemon", "--validate", "--config-file", file).CombinedOutput(); err != nil {
+		return strings.Join(strings.Fields(string(printed)), " ")
+	}
+	return ""
 }
 
 func (h Host) tryFiles(ctx context.Context, cfg config.Config, done int, trial *api.SwitchTrial) error {

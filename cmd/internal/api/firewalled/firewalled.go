@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,7 +22,8 @@ func Merge(ports []api.FirewalledPort) (merged []api.FirewalledPort) {
 	ports = slices.Clone(ports)
 	slices.SortStableFunc(ports, func(a, b api.FirewalledPort) int {
 		return cmp.Or(cmp.Compare(a.Host, b.Host), cmp.Compare(a.Publisher, b.Publisher), cmp.Compare(a.Protocol, b.Protocol),
-			cmp.Compare(a.Family, b.Family), cmp.Compare(a.Table, b.Table), cmp.Compare(a.Chain, b.Chain), cmp.Compare(a.First, b.First))
+			cmp.Compare(a.Family, b.Family), cmp.Compare(a.Table, b.Table), cmp.Compare(a.Chain, b.Chain), a.Address.Compare(b.Address),
+			cmp.Compare(a.First, b.First))
 	})
 
 	for _, p := range ports {
@@ -68,15 +70,46 @@ func commandFor(p api.FirewalledPort) string {
 	switch {
 	case p.Firewall == "firewalld":
 		// Adding the port twice spares a reload, which would also discard other programs' rules.
-		return fmt.Sprintf("firewall-cmd --add-port=%s/%s && firewall-cmd --permanent --add-port=%[1]s/%[2]s", numbers(p, "-"), p.Protocol)
+		return fmt.Sprintf("firewall-cmd %s && firewall-cmd --permanent %[1]s", firewalldOption(p))
 	case p.Firewall == "nft":
 		return fmt.Sprintf("nft insert rule %s %s %s %s dport %s accept", p.Family, p.Table, p.Chain, p.Protocol, numbers(p, "-"))
 	case IsStored(p) && p.ByName:
-		return fmt.Sprintf("ufw prepend allow %s/%s", numbers(p, ":"), p.Protocol)
+		return "ufw prepend allow " + ufwRule(p)
 	case IsStored(p):
-		return fmt.Sprintf("ufw allow %s/%s", numbers(p, ":"), p.Protocol)
+		return "ufw allow " + ufwRule(p)
 	}
 	return fmt.Sprintf("%stables -I %s -p %s --dport %s -j ACCEPT", p.Family, p.Chain, p.Protocol, numbers(p, ":"))
+}
+
+// destination returns the prefix of a port's address. A rule without it would also open the port on the host's other addresses, where
+// another program may listen, or the daemon's relay, which no rule for forwarded packets restricts.
+func destination(p api.FirewalledPort) netip.Prefix {
+	if p.Address.IsUnspecified() {
+		return netip.PrefixFrom(p.Address, 0)
+	}
+	return netip.PrefixFrom(p.Address, p.Address.BitLen())
+}
+
+func ufwRule(p api.FirewalledPort) string {
+	if !p.Address.IsValid() {
+		return numbers(p, ":") + "/" + p.Protocol
+	}
+	return fmt.Sprintf("proto %s to %s port %s", p.Protocol, destination(p), numbers(p, ":"))
+}
+
+func firewalldOption(p api.FirewalledPort) string {
+	if !p.Address.IsValid() {
+		return fmt.Sprintf("--add-port=%s/%s", numbers(p, "-"), p.Protocol)
+	}
+
+	match := "family=ipv4"
+	if p.Address.Is6() {
+		match = "family=ipv6"
+	}
+	if !p.Address.IsUnspecified() {
+		match += " destination address=" + p.Address.String()
+	}
+	return fmt.Sprintf("--add-rich-rule='rule %s port port=%s protocol=%s accept'", match, numbers(p, "-"), p.Protocol)
 }
 
 func appendNew(list []string, item string) []string {

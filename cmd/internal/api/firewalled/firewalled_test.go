@@ -1,6 +1,7 @@
 package firewalled
 
 import (
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -28,6 +29,21 @@ func TestCommand(t *testing.T) {
 	} {
 		if got := Command([]api.FirewalledPort{port}); got != want {
 			t.Errorf("%+v: %s", port, got)
+		}
+	}
+}
+
+func TestCommandOpensOnlyThePortsAddress(t *testing.T) {
+	for _, c := range []struct{ firewall, address, want string }{
+		{"ufw", "0.0.0.0", "ufw allow proto udp to 0.0.0.0/0 port 53"},
+		{"ufw", "10.0.0.5", "ufw allow proto udp to 10.0.0.5/32 port 53"},
+		{"firewalld", "::", "firewall-cmd --add-rich-rule='rule family=ipv6 port port=53 protocol=udp accept' &&"},
+		{"firewalld", "10.0.0.5", "firewall-cmd --add-rich-rule='rule family=ipv4 destination address=10.0.0.5 port port=53 protocol=udp accept' &&"},
+	} {
+		port := closed("", c.firewall, "ip", "udp", 53, 53)
+		port.Address = netip.MustParseAddr(c.address)
+		if got := Command([]api.FirewalledPort{port}); !strings.HasPrefix(got, c.want) {
+			t.Errorf("%s: %s", c.address, got)
 		}
 	}
 }

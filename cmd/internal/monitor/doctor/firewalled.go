@@ -27,6 +27,7 @@ func FirewalledFromWorker(reported []api.FirewalledPort) (ports []api.Firewalled
 			p.Family = "ip"
 		}
 		p.Protocol, p.Extent, p.Firewall, p.Table, p.Chain = word(p.Protocol), api.PortClosed, word(p.Firewall), word(p.Table), word(p.Chain)
+		p.Address = p.Address.WithZone("")
 		ports = append(ports, p)
 	}
 	return ports

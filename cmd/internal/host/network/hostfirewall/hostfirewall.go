@@ -82,7 +82,7 @@ func (c Checker) evaluate(ctx context.Context, ports []api.HostPort, withLegacy 
 	for _, closure := range closures {
 		found = append(found, api.FirewalledPort{
 			Publisher: publishers[closure.Port], Protocol: closure.Port.Proto, First: closure.Port.Number, Last: closure.Port.Number,
-			Extent: extents[closure.Extent], ByName: closure.ByName,
+			Address: closure.Port.Addr.Unmap(), Extent: extents[closure.Extent], ByName: closure.ByName,
 			Firewall: closure.Owner, Family: closure.Family, Table: closure.Table, Chain: closure.Chain,
 		})
 	}

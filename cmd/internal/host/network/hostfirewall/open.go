@@ -2,6 +2,7 @@ package hostfirewall
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -80,8 +81,9 @@ func (c Checker) CheckOpen(ctx context.Context, opened []api.FirewalledPort) err
 	addresses := map[string]netip.Addr{"ip": netip.IPv4Unspecified(), "ip6": netip.IPv6Unspecified()} // inet has both
 	var ports []api.HostPort
 	for _, p := range opened {
+		address := cmp.Or(p.Address, addresses[p.Family])
 		for number := int(p.First); number <= int(p.Last); number++ {
-			ports = append(ports, api.HostPort{Publisher: p.Publisher, Protocol: p.Protocol, Address: addresses[p.Family], Number: uint16(number)})
+			ports = append(ports, api.HostPort{Publisher: p.Publisher, Protocol: p.Protocol, Address: address, Number: uint16(number)})
 		}
 	}
 
