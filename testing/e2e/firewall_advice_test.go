@@ -62,4 +62,7 @@ func TestAdviceOnClosedPorts(t *testing.T) {
 	wantAdvice(h1, 2, "minictl doctor api", `firewall of host2 closes 8083/tcp of api to`)
 	sh(h2, cure)
 	wantSilence(h1, "minictl doctor api")
+
+	app.write("compose.yaml", `services: {web: {image: httpd, ports: ["`+h2.Addr().String()+`:8085:80"], deploy: {update_config: {monitor: 100ms}}}}`)
+	wantAdvice(h2, 0, "minictl deploy -p bound", `8085/tcp of bound.web, because of the firewall of host2\.`)
 }

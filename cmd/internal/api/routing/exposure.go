@@ -84,6 +84,29 @@ func pathAtReplica(r api.Route) string {
 
 func isAtOrBelow(path, parent string) bool { return strings.HasPrefix(path+"/", parent+"/") }
 
+// CheckRemoval returns an error if a route would lose an inherited auth or allow without some services. all are the cluster's. Routes
+// of their own stack do not count: api.LabelInherits closes those instead, so that the services can go in any order.
+func CheckRemoval(all []swarm.Service, isRemoved func(swarm.Service) bool) error {
+	for _, removed := range all {
+		if !isRemoved(removed) {
+			continue
+		}
+
+		stack := removed.Spec.Labels[api.LabelStack]
+		var others []swarm.ServiceSpec
+		for _, other := range all {
+			if isOfStack := stack != "" && other.Spec.Labels[api.LabelStack] == stack; !isOfStack && !isRemoved(other) {
+				others = append(others, other.Spec)
+			}
+		}
+		if lifted := LiftedRestrictions(removed.Spec, swarm.ServiceSpec{}, others...); len(lifted) > 0 {
+			return fmt.Errorf("without service %s, %s: first remove that route, or give it its own auth= and allow=, which may be off",
+				removed.Spec.Name, lifted[0])
+		}
+	}
+	return nil
+}
+
 // LiftedRestrictions warns of each URL that has lost auth or allow: because --route-add has not repeated them, because its route is
 // gone and an open route of the service now covers it, or because it has inherited them. others are the cluster's other services.
 func LiftedRestrictions(before, after swarm.ServiceSpec, others ...swarm.ServiceSpec) (warnings []string) {

@@ -7,7 +7,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/routing"
 	"github.com/minictl/minictl/cmd/internal/cli/deploy"
 	volumecli "github.com/minictl/minictl/cmd/internal/cli/volume"
 )
@@ -27,6 +31,10 @@ func (p *project) approve(ctx context.Context, r removal) (context.Context, erro
 		return ctx, fmt.Errorf("%s is empty, so nothing was removed. If you do mean %s and its data, write -p %[2]s", what, p.name)
 	} else if what != "" {
 		p.c.Warn([]string{what + " is empty, so this removes " + p.name})
+	}
+
+	if err := p.checkNoRouteOpens(ctx, r.services); err != nil {
+		return ctx, err
 	}
 
 	stack, err := p.cluster.Stack(ctx, p.name)
@@ -62,6 +70,20 @@ func (p *project) approve(ctx context.Context, r removal) (context.Context, erro
 		return p.c.ConfirmProtected(ctx, []string{p.name}, slices.Insert(losses, 0, what+" would be removed"))
 	}
 	return ctx, p.askAboutData(ctx, losses)
+}
+
+// checkNoRouteOpens anticipates the daemon's refusal of one service, which would come after others are gone.
+func (p *project) checkNoRouteOpens(ctx context.Context, going []service) error {
+	if !slices.ContainsFunc(going, func(s service) bool { return len(routing.Of(s.Service.Spec)) > 0 }) {
+		return nil
+	}
+	all, err := p.cl.ServiceList(ctx, client.ServiceListOptions{})
+	if err != nil {
+		return err
+	}
+	return routing.CheckRemoval(all.Items, func(other swarm.Service) bool {
+		return slices.ContainsFunc(going, func(s service) bool { return s.Service.ID == other.ID })
+	})
 }
 
 func (p *project) askAboutData(ctx context.Context, losses []string) error {

@@ -2,6 +2,7 @@ package deploy
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"github.com/moby/moby/api/types/network"
@@ -31,7 +32,7 @@ func describeNewPorts(ports []api.OpenPort) (lines []string) {
 		}
 		if first.PrivateOnly {
 			where += ", to private addresses only"
-		} else if first.Public.IsValid() {
+		} else if first.Public.IsValid() && opensFamilyOf(first.PortConfig, first.Public) {
 			where += ", public at " + first.Public.String()
 		}
 		lines = append(lines, describePorts(first, count)+" on "+where)
@@ -57,6 +58,13 @@ func describePorts(first api.OpenPort, count int) string {
 		text += "/" + string(first.Protocol)
 	}
 	return text + " of " + first.Service
+}
+
+func opensFamilyOf(port swarm.PortConfig, address netip.Addr) bool {
+	if address.Is6() {
+		return api.PortWildcardsOf(port).OpensIPv6()
+	}
+	return api.PortWildcardsOf(port).OpensIPv4()
 }
 
 // describeFamily names a port's IP family, or returns "" if it has both.

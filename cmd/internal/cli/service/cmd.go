@@ -114,6 +114,11 @@ func (s *dockerCLI) adapt(cmd *cobra.Command, path string) {
 			if err := s.checkStack(cmd, args); err != nil {
 				return err
 			}
+			if path == "stack rm" {
+				if err := s.checkNoRouteOpens(cmd.Context(), args); err != nil {
+					return err
+				}
+			}
 			s.c.Warn(droppedFlags(cmd.Flags()))
 
 			if detach, err := cmd.Flags().GetBool("detach"); err == nil && !detach {

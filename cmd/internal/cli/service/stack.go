@@ -20,6 +20,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/routing"
 	"github.com/minictl/minictl/cmd/internal/cli/stackfile"
 	"github.com/minictl/minictl/cmd/internal/pkg/mounts"
 	"github.com/minictl/minictl/runtime/image"
@@ -102,6 +103,21 @@ func (s *dockerCLI) checkStack(cmd *cobra.Command, args []string) error {
 		s.c.Warn([]string{"the output may lack x-copies: deploy the files themselves"})
 	}
 	return err
+}
+
+// checkNoRouteOpens anticipates the daemon's refusal to remove one of the stacks' services, which would come after others are gone.
+func (s *dockerCLI) checkNoRouteOpens(ctx context.Context, stacks []string) error {
+	all, _ := s.Client().ServiceList(ctx, client.ServiceListOptions{}) // else the removal says why
+	for i, stack := range stacks {                                     // docker's command removes them in this order
+		isOfStack := func(service swarm.Service) bool { return service.Spec.Labels[api.LabelStack] == stack }
+		isGone := func(service swarm.Service) bool {
+			return slices.Contains(stacks[:i], service.Spec.Labels[api.LabelStack])
+		}
+		if err := routing.CheckRemoval(slices.DeleteFunc(slices.Clone(all.Items), isGone), isOfStack); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // checkRenames refuses a deploy that would run a service beside its former self.

@@ -71,15 +71,19 @@ func (w warner) warnings(ctx context.Context, was *swarm.ServiceSpec, now *objec
 	return out
 }
 
-// newPrivatePorts tells of the ports that a spec adds, and that answer only private addresses. A deploy tells of its own.
+// newPrivatePorts tells of the ports that a spec adds, and says whom those of databases answer. A deploy tells of its own.
 func newPrivatePorts(was, now *swarm.ServiceSpec) (out []string) {
 	if now.EndpointSpec == nil || object.IsFromCompose(now.TaskTemplate.ContainerSpec.Labels) {
 		return nil
 	}
 	for _, port := range now.EndpointSpec.Ports {
 		isOld := was != nil && was.EndpointSpec != nil && slices.Contains(was.EndpointSpec.Ports, port)
-		if !isOld && api.IsPrivateOnly(port, netip.Addr{}) {
+		switch {
+		case isOld:
+		case api.IsPrivateOnly(port, netip.Addr{}):
 			out = append(out, fmt.Sprintf("service %s: %s", now.Name, api.DescribePrivatePort(port)))
+		case was != nil && api.DatabaseOf(port) != "": // also in a rollback, where the user has typed no address
+			out = append(out, fmt.Sprintf("service %s: port %d (%s) is now open to all", now.Name, port.PublishedPort, api.DatabaseOf(port)))
 		}
 	}
 	return out

@@ -122,24 +122,17 @@ func (d Direct) ServiceRemove(ctx context.Context, ref string) error {
 	return d.remove(ctx, "service", service.Spec.Annotations, func() error { return d.Reporter.ServiceRemove(ctx, ref) })
 }
 
-// checkNoRouteOpens refuses the removal of a service if a route outside its stack would lose an inherited auth or allow. Within the
-// stack, api.LabelInherits closes such a route instead, so that the services can go in any order.
+// checkNoRouteOpens refuses the removal of a service from which another stack's route inherits auth or allow.
 func (d Direct) checkNoRouteOpens(ctx context.Context, spec swarm.ServiceSpec) error {
 	if !hasRoutes(spec) {
 		return nil
 	}
-	services, err := object.Services(ctx, d.Store, store.ReadLocal)
+	services, err := d.ServiceList(ctx, nil, false)
 	if err != nil {
 		return err
 	}
-
-	stack := spec.Labels[api.LabelStack]
-	others := slices.DeleteFunc(object.OtherSpecs(services, spec.Name), func(other swarm.ServiceSpec) bool {
-		return stack != "" && other.Labels[api.LabelStack] == stack
-	})
-	if lifted := routing.LiftedRestrictions(spec, swarm.ServiceSpec{}, others...); len(lifted) > 0 {
-		return apierror.Conflict("without service %s, %s: first remove that route, or give it its own auth= and allow=, which may be off",
-			spec.Name, lifted[0])
+	if err := routing.CheckRemoval(services, func(s swarm.Service) bool { return s.Spec.Name == spec.Name }); err != nil {
+		return apierror.Conflict("%v", err)
 	}
 	return nil
 }

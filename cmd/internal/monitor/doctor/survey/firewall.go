@@ -12,6 +12,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/firewalled"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
 // HostFirewall knows what this host's own firewall does to published ports.
@@ -167,11 +168,21 @@ func (s *Survey) servicePorts(
 		ingress = append(ingress, ofMesh...)
 		for _, t := range tasks {
 			if node := cluster.NodeID(t.NodeID); t.ServiceID == service.ID && t.DesiredState == swarm.TaskStateRunning {
-				byNode[node] = slices.Concat(byNode[node], ofMesh, matching(service, t.Status.PortStatus.Ports, false))
+				byNode[node] = slices.Concat(byNode[node], ofMesh, matching(service, portsOnHost(t), false))
 			}
 		}
 	}
 	return ingress, byNode, nil
+}
+
+// portsOnHost returns the ports that a task's container publishes itself. The status lacks those on a single address.
+func portsOnHost(t swarm.Task) []swarm.PortConfig {
+	ports := slices.Clone(t.Status.PortStatus.Ports)
+	for _, port := range object.ParseOptions(t.Spec).Ports {
+		port.PublishMode = swarm.PortConfigPublishModeHost
+		ports = append(ports, port.PortConfig)
+	}
+	return ports
 }
 
 // noteClosedPorts adds notes, since a port may be closed on purpose.
