@@ -50,8 +50,8 @@ var netnsDirs = []string{"/run/netns", "/run/minictl/netns"}
 // noise matches values that change on their own, including listeners' queue lengths.
 var noise = regexp.MustCompile(`\b\w*_timer +[\d.]+|\btentative\b|\bexpires \d+sec\b|\bvalid_lft \d+sec\b|\bpreferred_lft \d+sec\b|\bpromiscuity \d+|\ballmulti \d+|(?:\bUNCONN|\bLISTEN) +\d+ +\d+`)
 
-// transient matches the elements of rate limit sets, which packets add and timeouts remove.
-var transient = regexp.MustCompile(`\n\s*elements = \{[^}]*\blimit rate over\b[^}]*\}`)
+// transient matches the elements of sets with a timeout, which packets add. Its group is the line before them.
+var transient = regexp.MustCompile(`(\btimeout \w+)\n\s*elements = \{[^}]*\}`)
 
 // idleBridge matches what varies in the default bridge, which every daemon has: its index after a reboot, and what it takes from
 // the ports that it has had.
@@ -100,7 +100,7 @@ func (h *Host) list(l listing, prefix []string) Section {
 	}
 
 	var lines []string
-	for line := range strings.SplitSeq(transient.ReplaceAllString(out, ""), "\n") {
+	for line := range strings.SplitSeq(transient.ReplaceAllString(out, "$1"), "\n") {
 		if strings.Contains(line, " mini0") && !strings.Contains(line, "master mini0") {
 			line = idleBridge.ReplaceAllString(line, "")
 		}

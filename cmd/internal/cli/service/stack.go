@@ -108,7 +108,9 @@ func (s *dockerCLI) checkStack(cmd *cobra.Command, args []string) error {
 // checkNoRouteOpens anticipates the daemon's refusal to remove one of the stacks' services, which would come after others are gone.
 func (s *dockerCLI) checkNoRouteOpens(ctx context.Context, stacks []string) error {
 	all, _ := s.Client().ServiceList(ctx, client.ServiceListOptions{}) // else the removal says why
-	for i, stack := range stacks {                                     // docker's command removes them in this order
+
+	// Docker's command removes the stacks in this order.
+	for i, stack := range stacks {
 		isOfStack := func(service swarm.Service) bool { return service.Spec.Labels[api.LabelStack] == stack }
 		isGone := func(service swarm.Service) bool {
 			return slices.Contains(stacks[:i], service.Spec.Labels[api.LabelStack])
