@@ -107,7 +107,7 @@ func (v *view) writtenHostPaths(services []*object.Service) (all []ServiceMount)
 		for _, given := range service.Mounts() {
 			m := ServiceMount{Mount: given, Service: service}
 			m.Source = path.Clean(m.Source)
-			isData := m.Type == mount.TypeBind && !m.ReadOnly && !isSystemPath(m.Source)
+			isData := m.Type == mount.TypeBind && !m.ReadOnly && !container.IsSystemPath(m.Source)
 			if isData && !m.isExcluded() && !volumebinding.HasDisposableData(&service.Spec) {
 				m.Relative = relativePath(v.stackOf(service).StackSite, m.Source)
 				all = append(all, m)
@@ -128,12 +128,6 @@ func (v *view) undecidedHostPaths() []ServiceMount {
 			return isWithin(m.Source, dir.path) && !slices.ContainsFunc(v.Nodes, isOtherHost)
 		})
 	})
-}
-
-// isSystemPath reports whether a path has devices, sockets or the state of running programs, which no restore could use.
-func isSystemPath(source string) bool {
-	isRuntimeState := isWithin(source, "/var/run") || (isWithin(source, "/run") && !isWithin(source, "/run/media"))
-	return isRuntimeState || isWithin(source, "/dev") || container.Plumbing(source) || container.IsSameOnAllHosts(source)
 }
 
 // stackOf returns the zero Stack for a service that no deploy has created.

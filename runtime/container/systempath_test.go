@@ -1,0 +1,15 @@
+package container
+
+import "testing"
+
+func TestIsSystemPath(t *testing.T) {
+	for source, want := range map[string]bool{
+		"/": true, "/dev/dri": true, "/var/run/docker.sock": true, "/srv/app.sock": true, "/var/log/": true, "/usr/bin/docker": true, "/tmp": true,
+		"/etc/localtime": true, "/srv/db": false, "/var/lib/mysql": false, "/etc/letsencrypt": false, "/run/media/disk": false,
+		"/development": false, "/tmp/db": false, "volume": false,
+	} {
+		if got := IsSystemPath(source); got != want {
+			t.Errorf("%s: %t", source, got)
+		}
+	}
+}
