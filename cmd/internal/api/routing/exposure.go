@@ -107,38 +107,58 @@ func CheckRemoval(all []swarm.Service, isRemoved func(swarm.Service) bool) error
 	return nil
 }
 
-// LiftedRestrictions warns of each URL that has lost auth or allow: because --route-add has not repeated them, because its route is
-// gone and an open route of the service now covers it, or because it has inherited them. others are the cluster's other services.
-func LiftedRestrictions(before, after swarm.ServiceSpec, others ...swarm.ServiceSpec) (warnings []string) {
+// LiftedRestrictions is Lifted for a change of one service. others are the cluster's other services.
+func LiftedRestrictions(before, after swarm.ServiceSpec, others ...swarm.ServiceSpec) []string {
 	if before.Labels[api.LabelRoutes] == after.Labels[api.LabelRoutes] {
 		return nil
 	}
+	return Lifted(append([]swarm.ServiceSpec{before}, others...), append([]swarm.ServiceSpec{after}, others...))
+}
 
-	oldSites := SitesOf(append(slices.Clip(others), before)...)
-	newSites := SitesOf(append(slices.Clip(others), after)...)
-	compare := func(old, now api.Route) {
-		if now.Port == 0 {
-			return // no request reaches a replica
-		}
-		was, is := oldSites.Access(old), newSites.Access(now)
-		if was.Auth != "" && is.Auth == "" {
-			warnings = append(warnings, old.URL()+" no longer asks for a password")
-		}
-		if was.Allow != "" && is.Allow == "" {
-			warnings = append(warnings, old.URL()+" is no longer limited to some addresses")
+// Lifted describes each URL that loses auth or allow when the cluster's services change: because its route no longer has them, because
+// it has inherited them, or because its route is gone and an open route now leads to the same pages.
+func Lifted(before, after []swarm.ServiceSpec) (texts []string) {
+	oldSites, newSites := SitesOf(before...), SitesOf(after...)
+	newLabels := map[string]map[string]string{} // by the names of routes
+	for _, spec := range after {
+		for _, route := range Of(spec) {
+			newLabels[route.Name()] = spec.Labels
 		}
 	}
 
-	remaining := routeTable{}.add(after)
-	for _, old := range Of(before) {
-		compare(old, remaining.match(old.Host, old.Path).Route)
-	}
-	for _, other := range others {
-		for _, route := range Of(other) {
-			if newSites.Awaited(route, other.Labels) == "" {
-				compare(route, route)
+	for _, spec := range before {
+		for _, old := range Of(spec) {
+			now, remains := newSites[old.Name()]
+			if !remains {
+				now = routeTable{}.add(successorsOf(spec, before, after)...).match(old.Host, old.Path).Route
+			}
+			if now.Port == 0 || newSites.Awaited(now, newLabels[now.Name()]) != "" {
+				continue // no request reaches a replica
+			}
+
+			was, is := oldSites.Access(old), newSites.Access(now)
+			if was.Auth != "" && is.Auth == "" {
+				texts = append(texts, old.URL()+" no longer asks for a password")
+			}
+			if was.Allow != "" && is.Allow == "" {
+				texts = append(texts, old.URL()+" is no longer limited to some addresses")
+			}
+			isOpen := is.Auth == "" && (is.Allow == "" || is.ByName)
+			if source := oldSites.Awaited(old, spec.Labels); source != "" && isOpen {
+				texts = append(texts, old.URL()+" opens without the auth or allow that it had from "+source)
 			}
 		}
 	}
-	return warnings
+	return texts
+}
+
+// successorsOf returns the services that may serve a service's pages after a change: itself, and the new ones, since it may be renamed.
+func successorsOf(service swarm.ServiceSpec, before, after []swarm.ServiceSpec) (successors []swarm.ServiceSpec) {
+	for _, spec := range after {
+		isNew := !slices.ContainsFunc(before, func(old swarm.ServiceSpec) bool { return old.Name == spec.Name })
+		if isNew || spec.Name == service.Name {
+			successors = append(successors, spec)
+		}
+	}
+	return successors
 }
