@@ -254,8 +254,8 @@ secrets:
 	// After stack rm, a deploy from another place finds the data: in a volume, and in a folder.
 	p.write("compose.yaml", "services: {show: {image: busybox, network_mode: none, command: 'grep -q ${WORD} /data/posts', volumes: [./data:/data]}}")
 	p.run(h2, 0, "minictl stack rm blog && WORD=written minictl deploy")
-	p.run(h2, 0, "WORD=again minictl deploy -p folder && minictl stack rm folder")
-	wantMatch(t, "a removed stack", p.run(laptop, 0, "WORD=again "+remote+"deploy -p folder"), `its home is host2, where it has data`)
+	p.run(h2, 0, "WORD=again minictl deploy -p folder --confirm folder && minictl stack rm folder")
+	wantMatch(t, "a removed stack", p.run(laptop, 0, "WORD=again "+remote+"deploy -p folder --confirm folder"), `its home is host2, where it has data`)
 
 	// A service that comes first runs the image that a later one builds, at a home that is not the command's host.
 	p.write("Dockerfile", "FROM busybox\nCMD [\"grep\", \"again\", \"/data/posts\"]\n")

@@ -179,7 +179,7 @@ configs: {sorry: {content: Back soon}}
 	p.write("staging.env", "NAME=staging.test")
 	wantMatch(t, "the check", p.run(h, 0, "minictl deploy"), `200 OK`)
 	wantMatch(t, "a forgotten -p", p.run(h, 1, "minictl stack protect && minictl deploy --env-file staging.env"), `http://shop.test is dropped`)
-	wantMatch(t, "by hand", p.run(h, 1, "minictl service update --route-rm shop.test p_web"), `is protected.*\n.*is dropped`)
+	wantMatch(t, "by hand", p.run(h, 1, "minictl service update --route-rm shop.test p_web"), `is protected, and .* is dropped`)
 	fails(t, h, 1, `no host would be left to answer`, "node", "update", "--label-add", "io.minictl.edge=false", "host1")
 	fails(t, h, 1, `no route leads from shop.tset`, "route", "maintenance", "shop.tset", "on")
 

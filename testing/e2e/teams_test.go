@@ -43,7 +43,7 @@ func TestSharedStack(t *testing.T) {
 	wantMatch(t, "a lasting stack", p.run(h, 1, "minictl deploy --expires 1s"), `it is a lasting stack`)
 
 	p.run(h, 0, "minictl stack protect && GITHUB_ACTOR=ben minictl service scale -d shop_web=0")
-	for _, removal := range []string{"compose down -v --yes", "service rm shop_web", "stack rm shop", "env rm --all"} {
+	for _, removal := range []string{"compose down -v --yes", "service rm shop_web", "stack rm shop", "env rm --all", "env rm SESSION_SECRET"} {
 		wantMatch(t, removal, p.run(h, 1, "minictl "+removal), `(?s)shop is protected.*--confirm shop`)
 	}
 	wantMatch(t, "the history", p.run(h, 0, "minictl stack history"),
@@ -54,6 +54,11 @@ func TestSharedStack(t *testing.T) {
 	p.run(h, 0, "SESSION_SECRET=iris minictl deploy -p staging && minictl compose -p staging down")
 	wantMatch(t, "a lasting stack's data", p.run(h, 1, "minictl deploy -p staging --expires 1s"), `has left volume staging_data`)
 	wantMatch(t, "the other stack", p.run(h, 0, "minictl volume ls -q && minictl stack ls"), `(?s)shop_data.*shop +1 .* ago +protected`)
+
+	p.run(h, 0, "minictl compose down --confirm shop")
+	wantMatch(t, "a prune", p.run(h, 0, "minictl volume prune -af"), `^Deleted Volumes:\nstaging_data\n\n`)
+	wantMatch(t, "its volume", p.run(h, 1, "minictl volume rm shop_data"), `(?s)shop is protected, and volume shop_data.*--confirm shop`)
+	p.run(h, 0, "minictl volume rm --confirm shop shop_data")
 }
 
 func wantPreviewGone(l *lab.Lab, h *lab.Host, p *appFolder) {
@@ -67,6 +72,36 @@ func wantPreviewGone(l *lab.Lab, h *lab.Host, p *appFolder) {
 	})
 }
 
+// TestPreviewWaitsForAHost lets a preview expire while a host is down that has never run it.
+func TestPreviewWaitsForAHost(t *testing.T) {
+	tier.Release(t)
+	t.Parallel()
+	l := lab.New(t)
+	h1, h2 := pair(t, l)
+	p := newAppFolder(t, "shop")
+	p.write("compose.yaml", fmt.Sprintf(teamFile, ""))
+	const deploy = "SESSION_SECRET=tulip minictl deploy -p pr-1"
+
+	h2.KillDaemon()
+	l.Eventually(patient, func() error {
+		if state := h1.MustMinictl("node", "inspect", "--format", "{{.Status.State}}", "host2"); state != "down\n" {
+			return errf("host2 is %s", state)
+		}
+		return nil
+	})
+	p.run(h1, 0, deploy+" --expires 1h && "+deploy+" --expires 1s")
+	l.Eventually(time.Minute, func() error {
+		if list := h1.MustMinictl("stack", "ls"); !regexp.MustCompile(`pr-1 +0 .*expired; waits`).MatchString(list) {
+			return errf("the stacks are\n%s", list)
+		}
+		return nil
+	})
+
+	wantMatch(t, "a lasting stack", p.run(h1, 1, deploy), `(?s)removed preview.*minictl compose -p pr-1 down -v`)
+	p.run(h1, 0, "minictl compose -p pr-1 down -v")
+	wantMatch(t, "the free name", p.run(h1, 0, deploy+" && minictl stack ls"), `pr-1 +1 .* ago *\n`)
+}
+
 // TestTeamKeepsItsData makes a team's mistakes on two hosts, from the one that does not lead.
 func TestTeamKeepsItsData(t *testing.T) {
 	tier.CI(t)
@@ -77,28 +112,29 @@ func TestTeamKeepsItsData(t *testing.T) {
 	p.write("compose.yaml", fmt.Sprintf(teamFile, "x-copies: {every: 1h}"))
 
 	p.run(h2, 0, "minictl env set SESSION_SECRET=tulip && minictl deploy && minictl env set SESSION_SECRET=rose && minictl deploy")
-	p.run(h2, 0, "minictl stack protect && minictl env set SESSION_SECRET=tulip")
+	p.run(h2, 0, "minictl env set SESSION_SECRET=tulip")
 	const revives = `shop_web gets back the SESSION_SECRET of release 1`
 	wantMatch(t, "a dry run", p.run(h2, 0, "minictl deploy --dry-run"), `WARNING: `+revives+`.*\nNote: .*--confirm shop`)
 	wantMatch(t, "a revoked key", p.run(h2, 1, "minictl compose up -d --yes --confirm other"), revives)
 	wantMatch(t, "a rollback", p.run(h2, 1, "minictl stack rollback"), revives)
 	wantMatch(t, "a service's rollback", p.run(h2, 1, "minictl service rollback shop_web"), revives)
 	wantMatch(t, "by hand", p.run(h2, 1, "minictl service update --env-rm SESSION_SECRET shop_web"), `shop_web loses its SESSION_SECRET`)
-	wantMatch(t, "at a terminal", p.run(h2, 0, "echo shop | script -qec 'minictl deploy' /dev/null"), `type its name`)
+	wantMatch(t, "at a terminal", p.run(h2, 0, "echo shop | script -qec 'minictl deploy' /dev/null"), `To go on, type shop`)
 
 	p.write("broken.yaml", "services: {web: {command: 'false'}}")
 	const broken = "minictl deploy -f compose.yaml -f broken.yaml"
 	wantMatch(t, "an automatic rollback", p.run(h2, 1, "minictl env set SESSION_SECRET=aster && "+broken), `rolled back`)
 	wantMatch(t, "an empty name", p.run(h2, 1, "minictl deploy -p ''"), `-p is empty, so this deploy goes to shop`)
 
+	p.run(h2, 0, "minictl stack protect")
 	p.write("local.yaml", "services: {web: {env_file: local.env}}")
 	p.write("local.env", "SESSION_SECRET=tulip")
 	wantMatch(t, "staging", p.run(h2, 1, "minictl deploy -f compose.yaml -f local.yaml --env-file local.env -p staging"),
-		`shop is protected.*\n +staging_web gets the same SESSION_SECRET as stack shop`)
+		`staging_web gets the same SESSION_SECRET as stack shop.*\n.*--confirm shop`)
 
 	p.write("worker.yaml", "services: {worker: {image: busybox, scale: 0}}")
 	p.run(h2, 0, "minictl deploy -f compose.yaml -f worker.yaml")
-	wantMatch(t, "a forgotten file", p.run(h2, 1, "minictl deploy --prune"), `is protected.*\n +service shop_worker would be removed`)
+	wantMatch(t, "a forgotten file", p.run(h2, 1, "minictl deploy --prune"), `is protected, and service shop_worker would be removed`)
 	p.run(h2, 0, "minictl deploy --prune --confirm shop")
 
 	p.run(h2, 0, "echo 1 | minictl secret create key - && minictl service update --secret-add key shop_web && echo 2 | minictl secret update key -")
@@ -119,7 +155,9 @@ func TestTeamKeepsItsData(t *testing.T) {
 	wantPreviewGone(l, h1, p)
 	wantPreviewGone(l, h2, p)
 
-	p.run(h2, 0, "minictl stack unprotect && minictl compose exec -T web sh -c 'echo last-order > /data/row'")
+	p.run(h2, 0, "minictl compose exec -T web sh -c 'echo last-order > /data/row'")
+	wantMatch(t, "its copies", p.run(h2, 1, "minictl volume copy shop_data && minictl volume copies rm -f shop_data"), `shop is protected, and copies`)
+	p.run(h2, 0, "minictl volume copies rm -f --confirm shop shop_data && minictl stack unprotect")
 	wantMatch(t, "an empty name", p.run(h2, 1, `minictl compose -p "$PREVIEW" down -v`), `-p is empty, so nothing was removed`)
 	wantMatch(t, "a no", p.run(h2, 1, "echo n | script -qec 'minictl compose down -v' /dev/null"), `volume shop_data on host. would be deleted`)
 	wantMatch(t, "down -v", p.run(h2, 0, "minictl compose down -v"), `(?s)^Target: shop on .*shop_data on host.  Copied.*shop_data on host.  Removed`)
@@ -201,7 +239,7 @@ func TestTeamsManual(t *testing.T) {
 		}
 
 		code := 0
-		if strings.Contains(strings.Join(step.Shown, " "), "is protected,") || step.Section == "When somebody leaves" && who == "ben" {
+		if strings.Contains(strings.Join(step.Shown, " "), "may be an accident") || step.Section == "When somebody leaves" && who == "ben" {
 			code = 1
 		}
 		out := w.run(w.laptop, code, w.as(who, inLab.Replace(line)))

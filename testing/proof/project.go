@@ -97,12 +97,13 @@ func (w *world) rename(ctx context.Context, s step) {
 	}
 }
 
-// addName deploys the database under another project's name while it runs. It has no port and no x-copies, whose conflicts would hide
-// that of the data. During the faults both services compete for the volume.
+// addName deploys the database under another project's name while it runs, and insists. It has no port and no x-copies, whose conflicts
+// would hide that of the data. During the faults both services compete for the volume.
 func (w *world) addName(ctx context.Context, s step) {
 	running := w.versions[db]
 	file := stackFile{Name: "twin", DB: w.shortName(db), DBImage: w.newDB(ctx, s), WebImage: w.webImage(), NoPorts: true}
-	w.mustRefuse(w.withFile(ctx, s, file, "deploy", "-f", "-", file.DB)(), secondServer)
+	w.mustRefuse(w.withFile(ctx, s, file, "deploy", "-f", "-", file.DB)(), "--confirm "+file.Name)
+	w.mustRefuse(w.withFile(ctx, s, file, "deploy", "--confirm", file.Name, "-f", "-", file.DB)(), secondServer)
 	w.disturb(ctx, s, func() error { return nil })
 
 	w.want(db, running)

@@ -9,7 +9,7 @@ import (
 const (
 	// AuthorHeader says who makes a change, escaped as a URL's path. It is the client's own word, and grants nothing.
 	AuthorHeader = "Minictl-Author"
-	// ConfirmHeader names a protected stack for which the user has confirmed the change. It may be repeated.
+	// ConfirmHeader names a stack for which the user has confirmed the change. It may be repeated.
 	ConfirmHeader = "Minictl-Confirm"
 )
 
@@ -34,3 +34,8 @@ func RequesterOf(ctx context.Context) Requester {
 
 // HasConfirmed reports whether the user has confirmed the change with a stack's name.
 func (r Requester) HasConfirmed(stack string) bool { return slices.Contains(r.Confirmed, stack) }
+
+// Lacking returns those of some stacks for which the user has not confirmed the change.
+func (r Requester) Lacking(stacks []string) []string {
+	return slices.DeleteFunc(slices.Clone(stacks), r.HasConfirmed)
+}

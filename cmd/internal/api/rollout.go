@@ -48,7 +48,7 @@ type StackDeploy struct {
 
 	// Expires makes a new stack a preview, or changes a preview's StackPolicy.Lifetime.
 	Expires time.Duration `json:",omitempty"`
-	// VariablesVersion is that of the StackVariables from which Spec was made. It is required if the stack has any, or is protected.
+	// VariablesVersion is that of the StackVariables from which Spec was made. It is required if the stack has any.
 	VariablesVersion *uint64 `json:",omitempty"`
 	// LocalVariables has the names of the variables that an env_file of the client has supplied, by service.
 	LocalVariables map[string][]string `json:",omitempty"`
@@ -81,7 +81,9 @@ type StackPlan struct {
 	Refusals []string `json:",omitempty"`
 	// Hazards say what the release would undo or endanger. They do not repeat those of the request.
 	Hazards []string `json:",omitempty"`
-	// Unconfirmed names the protected stacks that the hazards concern, and the ConfirmHeader lacks. Without DryRun they are an error.
+	// Warnings say what else the release takes away. They refuse nothing.
+	Warnings []string `json:",omitempty"`
+	// Unconfirmed has the names of stacks that the hazards need, and the ConfirmHeader lacks. Without DryRun they are an error.
 	Unconfirmed []string `json:",omitempty"`
 	// Lifetime is set if the stack is a preview.
 	Lifetime time.Duration `json:",omitempty"`

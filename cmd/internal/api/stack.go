@@ -70,10 +70,19 @@ type StackSite struct {
 	WritesHostPaths bool `json:"WritesHome,omitempty"`
 	// Source is the project's folder on the machine that deployed it, as MACHINE:PATH.
 	Source string `json:",omitempty"`
+	// Repository is the git repository that has Source. Only clients read it.
+	Repository Repository `json:",omitzero"`
 	// Unstored has the names of the variables that the client has read from an env_file, as a URL query by service. Only clients read it.
 	Unstored string `json:",omitempty"`
 	// Mounts has the state of each relative mount, as a URL query by path. Only clients read it.
 	Mounts string `json:",omitempty"`
+}
+
+// Repository tells a project from another of the same name, whichever machine has a checkout of it.
+type Repository struct {
+	FirstCommit string `json:",omitempty"` // unknown in a shallow clone
+	Origin      string `json:",omitempty"` // the last part of that remote's URL, which forks and mirrors share
+	Folder      string `json:",omitempty"` // the project's, within the repository
 }
 
 // Release is one entry of a stack's history.
@@ -99,6 +108,8 @@ type Revision struct {
 	Commit  string `json:",omitempty"` // with DirtySuffix if files differed from it
 	Branch  string `json:",omitempty"`
 	Subject string `json:",omitempty"` // the first line of the commit's message
+	// Committed is the commit's time, in seconds since 1970. A shallow clone has nothing else to compare.
+	Committed int64 `json:",omitempty"`
 }
 
 // DirtySuffix follows the ID of a commit from which the deployed files differ.

@@ -14,7 +14,7 @@ type StackData struct {
 	// RenewAnonymous lets paths that have data get another anonymous volume.
 	RenewAnonymous bool `json:",omitempty"`
 
-	// IsOtherProject is set if the stack's Source is another project, whose folder merely has the same name.
+	// IsOtherProject is set if the stack's Source is another project of the same name. That is a hazard.
 	IsOtherProject bool `json:"Namesake,omitempty"`
 	// EphemeralVolumePaths are the paths, by service, where the running replicas have a volume that is removed together with them.
 	EphemeralVolumePaths map[string][]string `json:"Unkept,omitempty"`

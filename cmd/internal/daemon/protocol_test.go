@@ -73,7 +73,7 @@ var storedTypes = map[string]string{
 	"stack-claim/":   "api.StackClaim",
 	"stack-course/":  "services/stack.rolloutPlan",
 	"stack-env/":     "services/stack/variables.Record",
-	"stack-policy/":  "services/stack.policy",
+	"stack-policy/":  "services/object.Policy",
 	"stack-release/": "services/object.Release",
 
 	"acme/":        "api.ACMEOptions",

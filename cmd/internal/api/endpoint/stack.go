@@ -105,7 +105,7 @@ var (
 	StackProtect = api.Endpoint[api.StackProtection, api.None]{
 		Method:   http.MethodPut,
 		Path:     "/cluster/stacks/{id}/protection",
-		Summary:  "Make a stack's removal, and deploys that undo something, need the header Minictl-Confirm, or end that.",
+		Summary:  "Make the removal of a stack, its parts or its data need the header Minictl-Confirm, or end that.",
 		Access:   api.RequireCluster,
 		Status:   http.StatusNoContent,
 		Detached: true,

@@ -84,7 +84,7 @@ func (s *server) confirmProtected(ctx context.Context, stacks []string) (context
 			protected = append(protected, name)
 		}
 	}
-	return s.console.ConfirmProtected(ctx, protected, []string{"the stack would be removed"})
+	return s.console.ConfirmRemoval(ctx, protected)
 }
 
 // checkSpaceInDocker fails if Docker's disk cannot take what the volumes have grown by.

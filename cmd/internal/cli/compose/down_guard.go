@@ -67,7 +67,7 @@ func (p *project) approve(ctx context.Context, r removal) (context.Context, erro
 		if !r.all {
 			what = strings.Join(namesOf(r.services), ", ")
 		}
-		return p.c.ConfirmProtected(ctx, []string{p.name}, slices.Insert(losses, 0, what+" would be removed"))
+		return p.c.ConfirmStacks(ctx, []string{p.name}, slices.Insert(losses, 0, api.Protected(p.name, what+" would be removed")))
 	}
 	return ctx, p.askAboutData(ctx, losses)
 }

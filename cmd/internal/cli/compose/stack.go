@@ -88,7 +88,7 @@ func confirmStackRemoval(ctx context.Context, c *console.Console, names []string
 			protected = append(protected, name)
 		}
 	}
-	return c.ConfirmProtected(ctx, protected, []string{"the stack would be removed"})
+	return c.ConfirmRemoval(ctx, protected)
 }
 
 // NewServiceRestartCommand returns minictl service restart.

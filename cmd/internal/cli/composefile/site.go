@@ -6,10 +6,9 @@ import (
 	"io/fs"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 
+	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/moby/moby/api/types/swarm"
 	"go.yaml.in/yaml/v3"
 
@@ -150,23 +149,10 @@ func (p *Project) firstSite(c Cluster, had *ExistingData, from Caller) Site {
 // on reports whether the command runs on a host.
 func (c Caller) on(host string) bool { return c.Local && host == c.Host }
 
-// Namesake reports whether a stack's source is another project that has its name by chance: both are named after their folder,
-// and both are on this machine. here is the source of this one.
-func (p *Project) Namesake(source, here string) bool {
-	machine, _, _ := strings.Cut(here, ":")
-	dir, sameMachine := strings.CutPrefix(source, machine+":")
-	if !sameMachine || p.named || filepath.Base(dir) != filepath.Base(p.Dir) {
-		return false
-	}
-
-	for _, f := range p.files {
+// IsNamedAfterFolder reports whether nobody has chosen the project's name, so that another project may have it by chance.
+func (p *Project) IsNamedAfterFolder() bool {
+	return !p.named && !slices.ContainsFunc(p.files, func(f types.ConfigFile) bool {
 		var top struct{ Name string }
-		if yaml.Unmarshal(f.Content, &top) == nil && top.Name != "" {
-			return false
-		}
-	}
-
-	theirs, err := os.Stat(dir)
-	ours, _ := os.Stat(p.Dir)
-	return err == nil && !os.SameFile(theirs, ours)
+		return yaml.Unmarshal(f.Content, &top) == nil && top.Name != ""
+	})
 }

@@ -65,23 +65,19 @@ func TestFolderFollowsOnlyAMove(t *testing.T) {
 	}
 }
 
-func TestNamesake(t *testing.T) {
-	other, dir := web("").write(t), web("").write(t)
+func TestIsNamedAfterFolder(t *testing.T) {
+	dir := web("").write(t)
 	named := files{"compose.yaml": "name: shop\nservices: {web: {image: a}}"}.write(t)
 
 	for name, c := range map[string]struct {
 		Options
-		source string
-		want   bool
+		want bool
 	}{
-		"another folder":   {Options{Dir: dir}, "laptop:" + other, true},
-		"the same folder":  {Options{Dir: dir}, "laptop:" + dir, false},
-		"another machine":  {Options{Dir: dir}, "ci:" + other, false},
-		"a folder is gone": {Options{Dir: dir}, "laptop:/gone/shop", false},
-		"with -p":          {Options{Dir: dir, Name: "shop"}, "laptop:" + other, false},
-		"with a name":      {Options{Dir: named}, "laptop:" + other, false},
+		"without a name": {Options{Dir: dir}, true},
+		"with -p":        {Options{Dir: dir, Name: "shop"}, false},
+		"with a name":    {Options{Dir: named}, false},
 	} {
-		if got := mustLoad(t, c.Options).Namesake(c.source, "laptop:"+c.Dir); got != c.want {
+		if got := mustLoad(t, c.Options).IsNamedAfterFolder(); got != c.want {
 			t.Errorf("%s: %t", name, got)
 		}
 	}

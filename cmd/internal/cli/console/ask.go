@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 
 	"github.com/moby/term"
@@ -49,14 +48,14 @@ func (c *Console) Confirm(ctx context.Context, force bool, warning string) (bool
 // CanAsk reports whether a person sees questions and can answer them.
 func (c *Console) CanAsk() bool { return c.In.IsTerminal() && c.Err.IsTerminal() }
 
-// ConfirmProtected has the user type the names of protected stacks, unless --confirm has given them. It returns the context for the
-// confirmed requests. reasons say what those would do.
-func (c *Console) ConfirmProtected(ctx context.Context, stacks, reasons []string) (context.Context, error) {
-	stacks = slices.DeleteFunc(slices.Clone(stacks), api.RequesterOf(ctx).HasConfirmed)
+// ConfirmStacks has the user type the names of some stacks, unless --confirm has given them. It returns the context for the confirmed
+// requests. reasons say what those would do.
+func (c *Console) ConfirmStacks(ctx context.Context, stacks, reasons []string) (context.Context, error) {
+	stacks = api.RequesterOf(ctx).Lacking(stacks)
 	for _, stack := range stacks {
 		var answer string
 		if c.CanAsk() {
-			question := fmt.Sprintf("%s is protected:\n  %s\nTo go on, type its name: ", stack, strings.Join(reasons, "\n  "))
+			question := fmt.Sprintf("This may be an accident:\n  %s\nTo go on, type %s: ", strings.Join(reasons, "\n  "), stack)
 			answer, _ = c.Ask(ctx, c.Err, Printable(question)) // no answer is a refusal
 		}
 		if strings.TrimSpace(answer) != stack {
@@ -64,6 +63,15 @@ func (c *Console) ConfirmProtected(ctx context.Context, stacks, reasons []string
 		}
 	}
 	return requester.Confirming(ctx, stacks...), nil
+}
+
+// ConfirmRemoval is ConfirmStacks for the removal of protected stacks.
+func (c *Console) ConfirmRemoval(ctx context.Context, protected []string) (context.Context, error) {
+	var reasons []string
+	for _, stack := range api.RequesterOf(ctx).Lacking(protected) {
+		reasons = append(reasons, api.Protected(stack, "the stack would be removed"))
+	}
+	return c.ConfirmStacks(ctx, protected, reasons)
 }
 
 // Ask writes a question to out and returns one line of input, without its line ending. It returns early if ctx ends.

@@ -25,10 +25,9 @@ import (
 // would separate a service from its data.
 func (a *deployAttempt) describeData(ctx context.Context) (api.StackData, error) {
 	data := api.StackData{
-		StorageConsent: a.consent,
-		RenewAnonymous: a.renewAnonymous,
-		// The stack may belong to a different project, whose folder merely has the same name.
-		IsOtherProject:   a.project.Namesake(a.stack.Source, a.request.Spec.Source),
+		StorageConsent:   a.consent,
+		RenewAnonymous:   a.renewAnonymous,
+		IsOtherProject:   a.isOtherProject(),
 		SingleFileMounts: a.app.SingleFileMounts(),
 		Seeds:            map[string]string{},
 		Remains:          map[string]api.Remains{},

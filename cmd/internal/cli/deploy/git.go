@@ -3,12 +3,14 @@ package deploy
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -17,20 +19,47 @@ import (
 // repository is a directory that may be in a git repository.
 type repository string
 
-// git returns a command's output. It does not write to .git, which a service may mount.
-func (r repository) git(ctx context.Context, args ...string) (out string, ok bool) {
+// run returns the output of a git command. It does not write to .git, which a service may mount.
+func (r repository) run(ctx context.Context, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, "git", append([]string{"--no-optional-locks"}, args...)...)
 	cmd.Dir = string(r)
+	cmd.Env = append(os.Environ(), "LC_ALL=C") // explainFailure reads the messages
 	text, err := cmd.Output()
-	return strings.TrimSuffix(string(text), "\n"), err == nil
+	return strings.TrimSuffix(string(text), "\n"), err
+}
+
+// git is run for a command whose failure is an answer.
+func (r repository) git(ctx context.Context, args ...string) (out string, ok bool) {
+	out, err := r.run(ctx, args...)
+	return out, err == nil
+}
+
+// explainFailure returns git's own words for a repository that it cannot read, which include the cure for one of another owner. It
+// returns nil if there is no repository, or no git.
+func explainFailure(err error) error {
+	exit, hasExited := errors.AsType[*exec.ExitError](err)
+	if !hasExited || strings.Contains(string(exit.Stderr), "not a git repository") {
+		return nil
+	}
+	var lines []string
+	for line := range strings.Lines(string(exit.Stderr)) {
+		if line = strings.TrimSpace(line); line != "" {
+			lines = append(lines, line)
+		}
+	}
+	return fmt.Errorf("git fails here:\n    %s", cmp.Or(strings.Join(lines, "\n    "), err.Error()))
 }
 
 // ciBranches are the variables in which CI systems name the branch whose commit they have checked out.
 var ciBranches = []string{"GITHUB_HEAD_REF", "GITHUB_REF_NAME", "CI_COMMIT_REF_NAME", "CI_COMMIT_BRANCH", "CIRCLE_BRANCH", "BUILDKITE_BRANCH"}
 
 // revision returns what is checked out. It is zero outside a repository. shipped is called only if there are untracked files.
-func (r repository) revision(ctx context.Context, shipped func() []string) (revision api.Revision) {
-	status, _ := r.git(ctx, "status", "--porcelain=v2", "--branch", "--no-ahead-behind", "-uno")
+func (r repository) revision(ctx context.Context, shipped func() []string) (revision api.Revision, _ error) {
+	status, err := r.run(ctx, "status", "--porcelain=v2", "--branch", "--no-ahead-behind", "-uno")
+	if err != nil {
+		return api.Revision{}, explainFailure(err)
+	}
+
 	isModified := false
 	for line := range strings.SplitSeq(status, "\n") {
 		// Git writes "(initial)" before the first commit, and "(detached)" without a branch.
@@ -43,17 +72,40 @@ func (r repository) revision(ctx context.Context, shipped func() []string) (revi
 		isModified = isModified || !strings.HasPrefix(line, "#")
 	}
 	if revision.Commit == "" {
-		return api.Revision{}
+		return api.Revision{}, nil
 	}
 
 	for _, variable := range ciBranches {
 		revision.Branch = cmp.Or(revision.Branch, os.Getenv(variable))
 	}
-	revision.Subject, _ = r.git(ctx, "log", "-1", "--no-show-signature", "--format=%s")
+	last, _ := r.git(ctx, "log", "-1", "--no-show-signature", "--format=%ct %s")
+	seconds, subject, _ := strings.Cut(last, " ")
+	revision.Subject = subject
+	revision.Committed, _ = strconv.ParseInt(seconds, 10, 64) // zero is unknown
 	if isModified || r.shipsUntracked(ctx, shipped) {
 		revision.Commit += api.DirtySuffix
 	}
-	return revision
+	return revision, nil
+}
+
+// identity returns what all checkouts of a project have in common.
+func (r repository) identity(ctx context.Context) (identity api.Repository) {
+	identity.Folder, _ = r.git(ctx, "rev-parse", "--show-prefix")
+	if !r.isShallow(ctx) {
+		first, _ := r.git(ctx, "rev-list", "--max-parents=0", "--first-parent", "HEAD")
+		identity.FirstCommit = fmt.Sprintf("%.12s", first)
+	}
+
+	url, _ := r.git(ctx, "config", "remote.origin.url")
+	url = strings.TrimSuffix(strings.TrimRight(url, "/."), ".git")
+	url = strings.TrimRight(url, "/")
+	identity.Origin = strings.ToLower(url[strings.LastIndexAny(url, `/:\@`)+1:])
+	return identity
+}
+
+func (r repository) isShallow(ctx context.Context) bool {
+	answer, _ := r.git(ctx, "rev-parse", "--is-shallow-repository")
+	return answer == "true"
 }
 
 // shipsUntracked reports whether a file that git neither tracks nor ignores is among some paths, or below one.
@@ -77,10 +129,9 @@ func (r repository) shipsUntracked(ctx context.Context, shipped func() []string)
 }
 
 // compareHistory says how the checkout fails to build on the running release. A hazard is certain, and a doubt is not.
+//
+// To deploy another branch is a choice. Without a branch, as at a tag, only a step back is known to be within one.
 func (r repository) compareHistory(ctx context.Context, running *api.Release, next api.Revision) (hazard, doubt string) {
-	if running == nil {
-		return "", ""
-	}
 	commit := strings.TrimSuffix(running.Commit, api.DirtySuffix)
 	if !regexp.MustCompile(`^[0-9a-f]+$`).MatchString(commit) || commit == strings.TrimSuffix(next.Commit, api.DirtySuffix) {
 		return "", ""
@@ -94,9 +145,14 @@ func (r repository) compareHistory(ctx context.Context, running *api.Release, ne
 		return "", "this is no git checkout, so it may be older than " + described
 	}
 
+	hasBranches := r.isBranch(ctx, running.Branch) && r.isBranch(ctx, next.Branch)
+	if hasBranches && running.Branch != next.Branch {
+		return "", ""
+	}
+
 	missing, isKnown := r.git(ctx, "rev-list", "--count", "HEAD.."+commit)
 	_, isBehind := r.git(ctx, "merge-base", "--is-ancestor", "HEAD", commit)
-	shallow, _ := r.git(ctx, "rev-parse", "--is-shallow-repository")
+	isShallow := r.isShallow(ctx)
 	commits := missing + " commits"
 	if missing == "1" {
 		commits = "1 commit"
@@ -106,10 +162,38 @@ func (r repository) compareHistory(ctx context.Context, running *api.Release, ne
 		return "", ""
 	case isBehind:
 		return fmt.Sprintf("this checkout goes %s back from %s: run git pull", commits, described), ""
-	case shallow == "true":
-		return "", "this clone is shallow, so it may be older than " + described + ": fetch the whole history"
+	case isShallow && hasBranches && next.Committed < running.Committed:
+		return "this checkout is older than " + described + ": deploy the branch's latest commit", ""
+	case isShallow:
+		return "", "this clone is shallow, so it may lack " + described + ": fetch the whole history"
+	case !hasBranches || r.hasRewritten(ctx, next.Branch, commit):
+		return "", ""
 	case isKnown:
 		return fmt.Sprintf("this checkout lacks %s of %s: merge or rebase", commits, described), ""
 	}
 	return "this checkout does not have " + described + ": run git pull, or have that commit pushed", ""
+}
+
+// isBranch reports whether a Revision's Branch is one. CI systems put a tag's name in the same variables.
+func (r repository) isBranch(ctx context.Context, name string) bool {
+	_, isTag := r.git(ctx, "show-ref", "--verify", "--quiet", "refs/tags/"+name)
+	return name != "" && !isTag
+}
+
+// hasRewritten reports whether this checkout's branch was at a commit, and has lost it only through an amendment or a rebase.
+func (r repository) hasRewritten(ctx context.Context, branch, commit string) bool {
+	reflog, _ := r.git(ctx, "log", "--walk-reflogs", "--no-show-signature", "--format=%H %gs", "refs/heads/"+branch, "--")
+	isRewritten := false
+	for entry := range strings.Lines(reflog) { // the newest first
+		id, description, _ := strings.Cut(entry, " ")
+		action, _, _ := strings.Cut(description, ":")
+		switch {
+		case strings.HasPrefix(id, commit):
+			return isRewritten
+		case action == "reset" || action == "branch":
+			return false
+		}
+		isRewritten = isRewritten || strings.HasSuffix(action, "(amend)") || strings.HasSuffix(action, "(finish)")
+	}
+	return false
 }

@@ -14,15 +14,14 @@ import (
 
 // NewProtectCommands returns minictl stack protect and minictl stack unprotect.
 func NewProtectCommands(c *console.Console) []*cobra.Command {
-	protect := newProtectionCommand(c, "protect", true, "%s on %s is protected. Its removal, and a deploy that undoes something, need its name.\n")
-	protect.Short = "Refuse a stack's removal, and deploys that undo something"
-	protect.Long = `Refuse a stack's removal, and deploys that undo something, until the user types
-the stack's name or gives it with --confirm. --yes does not confirm.
+	protect := newProtectionCommand(c, "protect", true, "%s on %s is protected. Removing it, a part of it or its data needs its name.\n")
+	protect.Short = "Refuse the removal of a stack, its parts and its data"
+	protect.Long = `Refuse the removal of a stack, its parts and its data, until the user gives the
+stack's name with --confirm. --yes does not confirm.
 
-That covers a deploy that goes back in git's history, drops a route or its
-password, revives an old secret, changes the password of an existing database,
-or shares the stack's data or secrets with another stack. It guards against
-mistakes, not against people. Automatic rollbacks are never held up.`
+That covers its services, routes, secrets, configs, stored variables, volumes
+and their copies, also after compose down. It guards against mistakes, not
+against people. Automatic rollbacks are never held up.`
 
 	unprotect := newProtectionCommand(c, "unprotect", false, "%s on %s is not protected.\n")
 	unprotect.Short = "End a stack's protection"

@@ -12,6 +12,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/cmd/internal/cli/requester"
 )
 
 // Takeover is the deploy with which minictl adopt runs a project of Docker's on the same host. It builds and pulls nothing, and leaves
@@ -102,6 +103,8 @@ func (t *Takeover) run(ctx context.Context, c *console.Console, o options) error
 	if err != nil {
 		return err
 	}
+	// Whatever data the project shares with others, it has shared under Docker too.
+	ctx = requester.Confirming(ctx, t.Project.Name)
 	return d.withStack(ctx, t.Project.Name, func(ctx context.Context, stack *stackState) error {
 		for _, name := range t.Networks {
 			if d.dryRun && stack.network(name) == nil && t.isExternal(name) {

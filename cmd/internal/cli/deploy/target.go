@@ -84,22 +84,41 @@ func (d *deployer) showTarget() {
 // describeSource adds to the request what it is made from, and the hazards that follow from that. It also sets the target.
 func (a *deployAttempt) describeSource(ctx context.Context) {
 	repo := repository(a.project.Dir)
-	a.request.Revision = repo.revision(ctx, func() []string { return a.shippedPaths(ctx) })
+	revision, gitErr := repo.revision(ctx, func() []string { return a.shippedPaths(ctx) })
+	a.request.Revision = revision
+	if revision.Commit != "" {
+		a.request.Spec.Repository = repo.identity(ctx)
+	}
 	a.request.VariablesVersion = a.project.VariablesVersion()
 	a.request.LocalVariables = a.project.LocalVariables()
 	a.request.Expires = time.Duration(a.expires)
 
-	var hazard string
-	hazard, a.doubt = repo.compareHistory(ctx, a.stack.Running(), a.request.Revision)
-	if hazard != "" {
-		a.request.Hazards = append(a.request.Hazards, hazard)
-	}
+	a.checkHistory(ctx, repo, gitErr)
 	if what := a.project.Options().EmptyName(); what != "" && a.stack.Running() != nil {
 		a.request.Hazards = append(a.request.Hazards, what+" is empty, so this deploy goes to "+a.stack.name)
 	}
 
 	a.target = Target{
 		Name: a.stack.name, Stack: a.stack.Stack, Sources: a.project.Sources(), Next: &a.request.Revision, Lifetime: a.request.Expires,
+	}
+}
+
+// checkHistory compares the checkout with the running release. A preview is exempt, because its branch is rewritten and merged all the time.
+func (a *deployAttempt) checkHistory(ctx context.Context, repo repository, gitErr error) {
+	var hazard string
+	a.doubt = ""
+	running := a.stack.Running()
+	isExempt := running == nil || a.expires > 0 || a.stack.Policy.IsPreview()
+	switch {
+	case gitErr != nil && isExempt:
+		a.doubt = "the release records no commit, because " + gitErr.Error()
+	case gitErr != nil:
+		hazard = "this checkout may be older than the running release, because " + gitErr.Error()
+	case !isExempt:
+		hazard, a.doubt = repo.compareHistory(ctx, running, a.request.Revision)
+	}
+	if hazard != "" {
+		a.request.Hazards = append(a.request.Hazards, hazard)
 	}
 }
 
@@ -123,20 +142,24 @@ func rollbackTarget(stack *stackState, number int) Target {
 	return target
 }
 
-// confirmHazards warns of what a plan would undo. For a protected stack it asks the user, and returns the context that carries the answer.
+// confirmHazards has the user confirm what a plan would undo, and returns the context that carries the answer. Hazards that are
+// confirmed already, and those of a dry run, are printed as warnings.
 func (d *deployer) confirmHazards(ctx context.Context, req api.StackDeploy, plan api.StackPlan) (context.Context, error) {
-	if !hasChanges(plan) && !d.dryRun { // a dry run has skipped the builds
+	if !hasChanges(plan) && len(plan.Unconfirmed) == 0 && !d.dryRun { // a dry run has skipped the builds
 		return ctx, nil
 	}
 
 	hazards := slices.Concat(req.Hazards, plan.Hazards)
-	d.console.Warn([]string{d.doubt})
+	d.console.Warn(append([]string{d.doubt}, plan.Warnings...))
 	if len(plan.Unconfirmed) > 0 && !d.dryRun {
-		return d.console.ConfirmProtected(ctx, plan.Unconfirmed, hazards)
+		return d.console.ConfirmStacks(ctx, plan.Unconfirmed, hazards)
 	}
+
 	d.console.Warn(hazards)
 	if len(plan.Unconfirmed) > 0 {
 		fmt.Fprintln(d.console.Out, "Note: because of these warnings, a real run needs --confirm "+strings.Join(plan.Unconfirmed, ","))
+	} else if len(hazards) > 0 && !hasChanges(plan) && len(api.RequesterOf(ctx).Confirmed) == 0 {
+		fmt.Fprintln(d.console.Out, "Note: because of these warnings, a real run that changes something needs --confirm "+d.target.Name)
 	}
 	return ctx, nil
 }

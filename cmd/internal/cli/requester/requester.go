@@ -1,4 +1,4 @@
-// Package requester tells the daemon who asks for a change, and for which protected stacks that user has confirmed it.
+// Package requester tells the daemon who asks for a change, and for which stacks that user has confirmed it.
 package requester
 
 import (
@@ -56,7 +56,7 @@ func Confirming(ctx context.Context, stacks ...string) context.Context {
 
 // AddConfirmFlag adds --confirm, whose stacks go into the command's context.
 func AddConfirmFlag(cmd *cobra.Command) {
-	stacks := cmd.Flags().StringSlice("confirm", nil, "Go on even if this `STACK` is protected")
+	stacks := cmd.Flags().StringSlice("confirm", nil, "Go on although the change to this `STACK` may be an accident, or the stack is protected")
 	next := cmd.PreRunE
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
 		cmd.SetContext(Confirming(cmd.Context(), *stacks...))

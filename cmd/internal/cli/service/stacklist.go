@@ -51,6 +51,9 @@ func listStacks(cmd *cobra.Command, c *console.Console) error {
 	policies := map[string]api.StackPolicy{}
 	for _, record := range records {
 		policies[record.Name] = record.Policy
+		if record.Policy.IsPreview() && byStack[record.Name] == nil { // its name is taken until its volumes are gone
+			byStack[record.Name] = []swarm.Service{}
+		}
 	}
 
 	header := &stackRow{}
@@ -66,19 +69,21 @@ func listStacks(cmd *cobra.Command, c *console.Console) error {
 }
 
 func newStackRow(name string, services []swarm.Service, policy api.StackPolicy, now time.Time) *stackRow {
-	oldest := slices.MinFunc(services, func(a, b swarm.Service) int { return a.CreatedAt.Compare(b.CreatedAt) })
-	latest := slices.MaxFunc(services, func(a, b swarm.Service) int { return a.UpdatedAt.Compare(b.UpdatedAt) })
-	row := &stackRow{
-		Name:     name,
-		Services: strconv.Itoa(len(services)),
-		Created:  units.HumanDuration(now.Sub(oldest.CreatedAt)) + " ago",
-		Updated:  units.HumanDuration(now.Sub(latest.UpdatedAt)) + " ago",
+	row := &stackRow{Name: name, Services: strconv.Itoa(len(services))}
+	if len(services) > 0 {
+		oldest := slices.MinFunc(services, func(a, b swarm.Service) int { return a.CreatedAt.Compare(b.CreatedAt) })
+		latest := slices.MaxFunc(services, func(a, b swarm.Service) int { return a.UpdatedAt.Compare(b.UpdatedAt) })
+		row.Created = units.HumanDuration(now.Sub(oldest.CreatedAt)) + " ago"
+		row.Updated = units.HumanDuration(now.Sub(latest.UpdatedAt)) + " ago"
 	}
+
 	switch {
 	case policy.Protected:
 		row.Note = "protected"
 	case policy.IsPreview() && policy.Expires.After(now):
 		row.Note = "expires in " + strings.ToLower(units.HumanDuration(policy.Expires.Sub(now)))
+	case policy.IsPreview() && len(services) == 0:
+		row.Note = "expired; waits until all hosts have deleted its volumes"
 	case policy.IsPreview():
 		row.Note = "expired"
 	}

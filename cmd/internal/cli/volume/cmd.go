@@ -11,6 +11,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/cmd/internal/cli/inspect"
+	"github.com/minictl/minictl/cmd/internal/cli/requester"
 )
 
 // NewCommand returns the minictl volume command.
@@ -74,5 +75,6 @@ func newRemoveCommand(c *console.Console) *cobra.Command {
 	}
 
 	cmd.Flags().BoolVarP(&force, "force", "f", false, "Force the removal of one or more volumes")
+	requester.AddConfirmFlag(cmd)
 	return cmd
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/cmd/internal/cli/requester"
 )
 
 func newRemoveCopiesCommand(c *console.Console) *cobra.Command {
@@ -51,6 +52,7 @@ func newRemoveCopiesCommand(c *console.Console) *cobra.Command {
 
 	addWhichFlags(c, cmd, &ref)
 	console.AddForceFlag(cmd.Flags(), &force)
+	requester.AddConfirmFlag(cmd)
 	return cmd
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/cmd/internal/cli/requester"
 )
 
 func newPruneCommand(c *console.Console) *cobra.Command {
@@ -45,6 +46,7 @@ func newPruneCommand(c *console.Console) *cobra.Command {
 	fs.BoolVarP(&all, "all", "a", false, "Remove all unused volumes, not just anonymous ones")
 	console.AddForceFlag(fs, &force)
 	fs.Var(&filter, "filter", `Provide filter values (e.g. "label=<label>")`)
+	requester.AddConfirmFlag(cmd)
 	return cmd
 }
 

@@ -192,6 +192,7 @@ func (c *Checker) Handlers() rpc.Handlers {
 	return rpc.Handlers{
 		managerHandler(c, callCheck, serveCheck),
 		managerHandler(c, callBound, c.serveBound),
+		managerHandler(c, callProtecting, c.serveProtecting),
 		managerHandler(c, callNames, c.evaluateLocally),
 		managerHandler(c, callOrigin, c.originLocally),
 	}

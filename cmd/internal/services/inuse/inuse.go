@@ -1,5 +1,5 @@
 // Package inuse tells a host whether the cluster needs a volume or an image that the host is about to prune. bound.go has the
-// narrower question for a volume that a user removes by its name.
+// narrower question for a volume that a user removes by its name, and protected.go that for the data of protected stacks.
 //
 //   - A service needs the image and the volumes in its spec, at any scale and on any host. The same goes for the previous
 //     spec, to which the service would roll back.

@@ -95,7 +95,6 @@ func checkData(stackName string, inventory dataInventory, newSite api.StackSite,
 		}
 	}
 
-	c.checkProjectSource(p)
 	c.checkLeftoverFiles(p)
 	return c.result()
 }
@@ -116,19 +115,6 @@ func serviceFromSpec(spec swarm.ServiceSpec) *object.Service {
 	service := &object.Service{ID: spec.Name}
 	service.SetSpec(spec)
 	return service
-}
-
-// checkProjectSource reports a deploy that comes from another machine or folder than the stack's last deploy.
-func (c *dataCheck) checkProjectSource(p plan) {
-	oldSource := c.site.Source
-	switch {
-	case c.request.IsOtherProject:
-		// The client has found that this is a different project, in a folder that merely has the same name.
-		c.addSwitch("", "%s is the project in %s, whose services and data this one would take over: "+
-			"choose another name with -p, or add -p %[1]s if it is the same project", c.stackName, oldSource)
-	case oldSource != "" && oldSource != c.newSite.Source && p.hasChanges():
-		c.addNote("%s was last deployed from %s, and keeps that project's data", c.stackName, oldSource)
-	}
 }
 
 // addSwitch records a storage switch, which refuses the plan unless --switch-storage allows it for the mount m.

@@ -119,7 +119,6 @@ func TestDataOfTheSite(t *testing.T) {
 
 	first := w.dir
 	w.newFolder()
-	wantParts(t, w.deploy(db, command{on: "host1", StackData: api.StackData{IsOtherProject: true}}).String(), first+"; another name with -p")
 	w.removeFolder(first)
 	wantParts(t, w.deploy(db, command{on: "host1"}).String(), "in "+first+"/data, and would get "+w.dir+"/data")
 

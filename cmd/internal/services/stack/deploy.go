@@ -330,11 +330,7 @@ func (s *Stacks) checkPlatformsAndData(ctx context.Context, d *deployment) (data
 		return dataCheckResult{refusals: refusals}, nil
 	}
 
-	site := d.target.release.StackSite
-	if running := d.history.Running(); running != nil && running.Commit != "" && d.req.Commit != "" {
-		site.Source = inventory.site.Source // another checkout is not worth a note, because the client compares the commits
-	}
-	result := checkData(d.state.name, inventory, site, steps, d.req.StackData)
+	result := checkData(d.state.name, inventory, d.target.release.StackSite, steps, d.req.StackData)
 	result.notes = append(notes, result.notes...)
 	return result, nil
 }

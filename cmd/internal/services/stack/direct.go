@@ -16,8 +16,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// Direct is the API's back end for services, secrets and configs, through which users change a stack without a release. It applies the
-// stack's protection to such a change, whichever client sends it, and records the change in the stack's journal.
+// Direct is the API's back end for services, secrets and configs, through which users change a stack without a release. It has the user
+// confirm hazards and removals as in a deploy, whichever client sends the change, and records the change in the stack's journal.
 //
 // If an object cannot be read, the request is passed on all the same, for Docker's own error.
 type Direct struct {
@@ -46,20 +46,17 @@ func (d Direct) ServiceUpdate(
 ) (swarm.ServiceUpdateResponse, error) {
 	before, _ := d.ServiceInspect(ctx, ref, false)
 	stack := before.Spec.Labels[api.LabelStack]
-	if stack == "" {
-		return d.Reporter.ServiceUpdate(ctx, ref, version, spec, o)
-	}
 
 	wanted := &spec
 	if o.Rollback == "previous" {
 		wanted = cmp.Or(before.PreviousSpec, wanted)
 	}
-	if err := d.stacks.requireConfirmation(ctx, stack, d.hazardsOfUpdate(ctx, before.Spec, *wanted)...); err != nil {
+	if err := d.checkUpdate(ctx, before.Spec, *wanted); err != nil {
 		return swarm.ServiceUpdateResponse{}, err
 	}
 
 	response, err := d.Reporter.ServiceUpdate(ctx, ref, version, spec, o)
-	if err != nil {
+	if err != nil || stack == "" {
 		return response, err
 	}
 	// The stored spec has the pinned image and the networks' IDs, which the request may lack.
@@ -71,23 +68,37 @@ func (d Direct) ServiceUpdate(
 	return response, nil
 }
 
-// hazardsOfUpdate describes what an update of a stack's service would undo.
-func (d Direct) hazardsOfUpdate(ctx context.Context, before, after swarm.ServiceSpec) []string {
-	stack := before.Labels[api.LabelStack]
-	all, _ := d.ServiceList(ctx, nil, false)
-	texts := lostRoutes([]swarm.ServiceSpec{before}, []swarm.ServiceSpec{after}, all...)
-	if after.Labels[api.LabelStack] != stack {
-		texts = append(texts, "service "+before.Name+" would leave the stack")
+// checkUpdate refuses an update that has a hazard, or that takes something from a protected stack, unless the user has confirmed it.
+// For a service outside of stacks only the routes count, and the service's own name confirms.
+func (d Direct) checkUpdate(ctx context.Context, before, after swarm.ServiceSpec) error {
+	if before.TaskTemplate.ContainerSpec == nil || after.TaskTemplate.ContainerSpec == nil {
+		return nil // the service is missing, or the update is invalid
 	}
-	if after.TaskTemplate.ContainerSpec == nil {
-		return texts // the update is invalid
+	stack := before.Labels[api.LabelStack]
+
+	var hazards []string
+	if hasRoutes(before) || hasRoutes(after) {
+		all, err := d.ServiceList(ctx, nil, false)
+		if err != nil {
+			return err
+		}
+		hazards = liftedRestrictions([]swarm.ServiceSpec{before}, []swarm.ServiceSpec{after}, all)
+	}
+	if stack != "" {
+		hazards = slices.Concat(hazards, lostSecrets(before, after), changedDatabasePasswords(before, after))
+		if h, err := d.stacks.loadHistory(ctx, stack); err == nil {
+			hazards = append(hazards, revivedSecrets(h, before, after)...)
+		}
+	}
+	if err := errUnconfirmed(api.RequesterOf(ctx).Lacking([]string{cmp.Or(stack, before.Name)}), hazards); err != nil {
+		return err
 	}
 
-	texts = slices.Concat(texts, lostSecrets(before, after), changedDatabasePasswords(before, after))
-	if h, err := d.stacks.loadRecord(ctx, stack, store.ReadLocal); err == nil && d.stacks.loadSpecs(ctx, h) == nil {
-		texts = append(texts, revivedSecrets(h, before, after)...)
+	removals := droppedRoutes([]swarm.ServiceSpec{before}, []swarm.ServiceSpec{after})
+	if after.Labels[api.LabelStack] != stack {
+		removals = append(removals, "service "+before.Name+" would leave the stack")
 	}
-	return texts
+	return d.stacks.checkRemoval(ctx, stack, removals...)
 }
 
 // describeUpdate returns the journal's entry for an update of a service, or "" if nothing has changed.
@@ -151,7 +162,7 @@ func (d Direct) ConfigRemove(ctx context.Context, ref string) error {
 
 func (d Direct) remove(ctx context.Context, noun string, named swarm.Annotations, removeObject func() error) error {
 	stack := named.Labels[api.LabelStack]
-	if err := d.stacks.requireConfirmation(ctx, stack, noun+" "+named.Name+" would be removed"); err != nil {
+	if err := d.stacks.checkRemoval(ctx, stack, noun+" "+named.Name+" would be removed"); err != nil {
 		return err
 	}
 	if err := removeObject(); err != nil {

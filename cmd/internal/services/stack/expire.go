@@ -71,7 +71,7 @@ func (s *Stacks) removeExpired(ctx context.Context) (pause time.Duration, err er
 	pause = expiryRecheck
 	pairs, _, err := s.store().Range(ctx, object.KeyPolicy, store.ReadLocal)
 	for _, pair := range pairs {
-		var p policy
+		var p object.Policy
 		if json.Unmarshal(pair.Value, &p) != nil || !p.IsPreview() {
 			continue
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/filters"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
 // This file removes what an expired preview has on the hosts. Its images need no call: see inuse.ownerOf.
@@ -22,20 +23,20 @@ var callRemovePreview = rpc.Call[previewRemoval, struct{}]{Name: "stack/remove-p
 
 // previewRemoval asks a host to remove a preview's volumes, and its containers of compose run.
 type previewRemoval struct {
-	Stack   string        `json:"stack"`
-	Volumes volumeSources `json:"volumes,omitempty"` // see policy.Volumes
-	Spared  []string      `json:"spared,omitempty"`  // the volumes that other services mount
+	Stack   string               `json:"stack"`
+	Volumes object.VolumeSources `json:"volumes,omitempty"` // see object.Policy
+	Spared  []string             `json:"spared,omitempty"`  // the volumes that other services mount
 }
 
 // covers reports whether a volume is the preview's own. One that an import has created has no labels.
 func (r previewRemoval) covers(v volume.Volume) bool {
 	creator := v.Labels[api.LabelStack]
 	isImported := creator == "" && v.Labels[api.LabelComposeProject] == ""
-	return r.Volumes.has(v.Name) && (creator == r.Stack || isImported) && !slices.Contains(r.Spared, v.Name)
+	return r.Volumes.Has(v.Name) && (creator == r.Stack || isImported) && !slices.Contains(r.Spared, v.Name)
 }
 
 // removeFromHosts sends the removal to all hosts that can have volumes.
-func (s *Stacks) removeFromHosts(ctx context.Context, state *clusterState, p policy) error {
+func (s *Stacks) removeFromHosts(ctx context.Context, state *clusterState, p object.Policy) error {
 	removal := previewRemoval{Stack: state.name, Volumes: p.Volumes}
 	for _, service := range state.services {
 		for _, m := range service.Spec.TaskTemplate.ContainerSpec.Mounts {

@@ -12,7 +12,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/routing"
 )
 
-// hazard is something that a change would undo or endanger. It is a warning, unless one of its stacks is protected.
+// hazard is something that a change would undo or endanger. It refuses the change until the user confirms: see confirm.go.
 type hazard struct {
 	text   string // it holds no value of a variable
 	stacks []string
@@ -25,9 +25,16 @@ func hazardsTo(stack string, texts []string) (hazards []hazard) {
 	return hazards
 }
 
+func textsOf(hazards []hazard) (texts []string) {
+	for _, h := range hazards {
+		texts = append(texts, h.text)
+	}
+	return texts
+}
+
 // findHazards compares a deployment's release with what runs, with the earlier releases, and with other stacks.
 func findHazards(d *deployment) []hazard {
-	texts := lostRoutes(specsOf(d.state.runningRelease()), specsOf(d.target.release), d.state.services...)
+	texts := liftedRestrictions(specsOf(d.state.runningRelease()), specsOf(d.target.release), d.state.services)
 	var shared []hazard
 	for _, service := range d.target.toApply.Services {
 		if running := d.state.service(service.Spec.Name); running != nil {
@@ -41,15 +48,32 @@ func findHazards(d *deployment) []hazard {
 	return append(hazardsTo(d.state.name, texts), shared...)
 }
 
-// prunedServices describes the services that a deployment removes. Only a protected stack needs that, since every plan lists them.
-func prunedServices(d *deployment) []hazard {
-	var texts []string
+// otherProject describes the takeover of a stack by another project of the same name, which the client has recognised.
+//
+// A release that changes nothing is the same project's, if it comes from another machine. On one machine, it comes from a second copy
+// of the folder, which must not become the stack's source unnoticed.
+func otherProject(d *deployment) []hazard {
+	oldMachine, _, _ := strings.Cut(d.history.Source, ":")
+	newMachine, _, _ := strings.Cut(d.target.release.Source, ":")
+	if !d.req.IsOtherProject || oldMachine != newMachine && !d.hasChanges() {
+		return nil
+	}
+	text := fmt.Sprintf("%s is the project in %s, whose services and data this one would take over: "+
+		"give each project a name of its own, in its compose file or with -p", d.state.name, d.history.Source)
+	return hazardsTo(d.state.name, []string{text})
+}
+
+// hasChanges reports whether the deployment changes a service or a schedule of copies.
+func (d *deployment) hasChanges() bool { return d.steps.hasChanges() || len(d.scheduleChanges) > 0 }
+
+// prunedServices describes the services that a deployment removes.
+func prunedServices(d *deployment) (texts []string) {
 	for _, name := range d.target.toRemove {
 		if service := d.state.service(name); service != nil && service.Spec.Labels[api.LabelPreStartOf] == "" {
 			texts = append(texts, "service "+name+" would be removed")
 		}
 	}
-	return hazardsTo(d.state.name, texts)
+	return texts
 }
 
 func specsOf(release *api.ReleaseSpec) (specs []swarm.ServiceSpec) {
@@ -59,9 +83,20 @@ func specsOf(release *api.ReleaseSpec) (specs []swarm.ServiceSpec) {
 	return specs
 }
 
-// lostRoutes describes the routes that some services lose, and those that lose their password or their list of addresses. A route
-// that passes to another of the services is not lost. all are the cluster's services, whose routes inherit from each other.
-func lostRoutes(before, after []swarm.ServiceSpec, all ...swarm.Service) (texts []string) {
+// droppedRoutes describes the routes that some services lose. A route that passes to another of the services is not lost.
+func droppedRoutes(before, after []swarm.ServiceSpec) (texts []string) {
+	old, remaining := routing.SitesOf(before...), routing.SitesOf(after...)
+	for _, name := range slices.Sorted(maps.Keys(old)) {
+		if _, remains := remaining[name]; !remains {
+			texts = append(texts, "the route "+old[name].URL()+" is dropped")
+		}
+	}
+	return texts
+}
+
+// liftedRestrictions describes the URLs that lose their password or their list of addresses when some services change. all are the
+// cluster's services, whose routes inherit from each other.
+func liftedRestrictions(before, after []swarm.ServiceSpec, all []swarm.Service) []string {
 	changed := slices.Concat(before, after)
 	var others []swarm.ServiceSpec
 	for _, service := range all {
@@ -69,36 +104,7 @@ func lostRoutes(before, after []swarm.ServiceSpec, all ...swarm.Service) (texts 
 			others = append(others, service.Spec)
 		}
 	}
-	before, after = slices.Concat(others, before), slices.Concat(others, after)
-	oldSites, newSites := routing.SitesOf(before...), routing.SitesOf(after...)
-
-	remaining := routesByName(after)
-	old := routesByName(before)
-	for _, name := range slices.Sorted(maps.Keys(old)) {
-		was := old[name]
-		route, remains := remaining[name]
-		reachesReplicas := route.Port != 0
-		if !remains {
-			texts = append(texts, "the route "+was.URL()+" is dropped")
-		}
-		if reachesReplicas && oldSites.Access(was).Auth != "" && newSites.Access(route).Auth == "" {
-			texts = append(texts, "the route "+was.URL()+" loses its password")
-		}
-		if reachesReplicas && oldSites.Access(was).Allow != "" && newSites.Access(route).Allow == "" {
-			texts = append(texts, "the route "+was.URL()+" opens to all addresses")
-		}
-	}
-	return texts
-}
-
-func routesByName(specs []swarm.ServiceSpec) map[string]api.Route {
-	routes := map[string]api.Route{}
-	for _, spec := range specs {
-		for _, route := range routing.Of(spec) {
-			routes[route.Name()] = route
-		}
-	}
-	return routes
+	return routing.Lifted(slices.Concat(before, others), slices.Concat(after, others))
 }
 
 // environmentOf returns a service's variables by name.

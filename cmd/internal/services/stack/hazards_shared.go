@@ -11,6 +11,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
+	"github.com/minictl/minictl/runtime/container"
 )
 
 // This file finds what a second environment of a project would have in common with the first. Such a hazard concerns both stacks, and
@@ -31,7 +32,8 @@ func sharedData(state *clusterState, wanted swarm.ServiceSpec) (hazards []hazard
 	for _, m := range wanted.TaskTemplate.ContainerSpec.Mounts {
 		data := storage{Mount: m}
 		writesAlready := slices.ContainsFunc(state.ownServices(), func(own swarm.Service) bool { return writesToStorage(own.Spec, data) })
-		if m.ReadOnly || !data.isPersistent() || writesAlready {
+		isData := data.isPersistent() && !container.IsSystemPath(m.Source)
+		if m.ReadOnly || !isData || writesAlready {
 			continue
 		}
 
@@ -42,8 +44,8 @@ func sharedData(state *clusterState, wanted swarm.ServiceSpec) (hazards []hazard
 			}
 		}
 		if stacks = sortedUnique(stacks); len(stacks) > 0 {
-			text := fmt.Sprintf("%s would write to %s, as stack %s does: for separate data, take its name or path from a variable",
-				wanted.Name, data, strings.Join(stacks, " and "))
+			text := fmt.Sprintf("%s would write to %s, as stack %s does: for separate data, take its name or path from a variable. "+
+				"If the project was renamed, first remove its old stack", wanted.Name, data, strings.Join(stacks, " and "))
 			hazards = append(hazards, hazard{text: text, stacks: append(stacks, state.name)})
 		}
 	}

@@ -15,26 +15,46 @@ func withEnv(pairs ...string) func(*api.ReleaseService) {
 	return func(s *api.ReleaseService) { s.Spec.TaskTemplate.ContainerSpec.Env = pairs }
 }
 
-func TestLostRoutes(t *testing.T) {
-	specs := func(name string, routes ...api.Route) []swarm.ServiceSpec {
-		return []swarm.ServiceSpec{routing.With(want(name).Spec, routes)}
-	}
-	open := api.Route{Host: "shop.example.com", Port: 80}
-	closed := open
-	closed.Auth = "shop_password"
+func withRouteList(routes ...api.Route) func(*api.ReleaseService) {
+	return func(s *api.ReleaseService) { s.Spec = routing.With(s.Spec, routes) }
+}
 
-	wantParts(t, strings.Join(lostRoutes(specs("web", open), specs("web")), ""), "is dropped")
-	wantParts(t, strings.Join(lostRoutes(specs("web", closed), specs("web", open)), ""), "loses its password")
-	if lost := lostRoutes(specs("web", open), specs("proxy", closed)); len(lost) > 0 {
-		t.Errorf("a route that passes to another service: %q", lost)
+func TestLiftedRestrictions(t *testing.T) {
+	site := api.Route{Host: "shop.example.com", Port: 80}
+	closed := api.Route{Host: site.Host, Port: 80, RouteOptions: api.RouteOptions{Auth: "team"}}
+	below := api.Route{Host: site.Host, Path: "/api", Port: 80}
+	admin := api.Route{Host: site.Host, Path: "/admin", Port: 80, RouteOptions: api.RouteOptions{Allow: "10.0.0.0/8"}}
+	off := api.Route{Host: site.Host, Path: "/api", Port: 80, RouteOptions: api.RouteOptions{AuthOff: true}}
+	service := func(name string, routes ...api.Route) swarm.ServiceSpec {
+		return want(name, withRouteList(routes...)).Spec
 	}
+	waiting := service("api", below)
+	waiting.Labels[api.LabelInherits] = "shop.example.com/api=shop.example.com"
 
-	below := api.Route{Host: open.Host, Path: "/api", Port: 80}
-	otherStack := swarm.Service{Spec: specs("api", below)[0]}
-	wantParts(t, strings.Join(lostRoutes(specs("web", closed), nil, otherStack), ""), "/api loses its password")
-	off := below
-	off.AuthOff = true
-	wantParts(t, strings.Join(lostRoutes(specs("web", closed, below), specs("web", closed, off)), ""), "/api loses its password")
+	type specs = []swarm.ServiceSpec
+	for name, tc := range map[string]struct {
+		before, after specs
+		other         swarm.ServiceSpec
+		want          string
+	}{
+		"a password goes":            {before: specs{service("web", closed)}, after: specs{service("web", site)}, want: "no longer asks"},
+		"it goes in a rename":        {before: specs{service("web", closed)}, after: specs{service("app", site)}, want: "no longer asks"},
+		"it stays in a rename":       {before: specs{service("web", closed)}, after: specs{service("app", closed)}},
+		"the site goes":              {before: specs{service("web", closed)}, after: specs{service("web")}},
+		"another stack inherited it": {before: specs{service("web", closed)}, other: service("api", below), want: "/api no longer asks"},
+		"auth=off":                   {before: specs{service("web", closed, below)}, after: specs{service("web", closed, off)}, want: "/api no longer"},
+		"an open route takes over":   {before: specs{service("web", site, admin)}, after: specs{service("web", site)}, want: "/admin is no longer"},
+		"it does so in a rename":     {before: specs{service("web", site, admin)}, after: specs{service("app", site)}, want: "/admin is no longer"},
+		"the pages go too":           {before: specs{service("web", site), service("admin", admin)}, after: specs{service("web", site)}},
+		"a route closes":             {before: specs{service("web", closed), waiting}, after: specs{waiting}},
+		"a closed route opens":       {before: specs{waiting}, after: specs{service("api", below)}, want: "/api opens without"},
+		"its password returns":       {before: specs{waiting}, after: specs{service("web", closed), waiting}},
+	} {
+		got := strings.Join(liftedRestrictions(tc.before, tc.after, []swarm.Service{{Spec: tc.other}}), "\n")
+		if !strings.Contains(got, tc.want) || (got == "") != (tc.want == "") {
+			t.Errorf("%s: %q", name, got)
+		}
+	}
 }
 
 func TestLostSecrets(t *testing.T) {
@@ -65,10 +85,12 @@ func TestPasswordOfAnExistingDatabase(t *testing.T) {
 func TestWhatStagingSharesWithProduction(t *testing.T) {
 	uploads := mount.Mount{Type: mount.TypeVolume, Source: "uploads", Target: "/uploads"}
 	values := withEnv("DATABASE_URL=postgres://u:tulip@db.example.com/shop", "LOG=info")
-	state := stackOf(swarm.TaskStateRunning, want("web", values, mounting(uploads)))
+	logs := mount.Mount{Type: mount.TypeBind, Source: "/var/log", Target: "/logs"}
+	mounts := func(s *api.ReleaseService) { s.Spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{uploads, logs} }
+	state := stackOf(swarm.TaskStateRunning, want("web", values, mounts))
 	state.services[0].Spec.Labels = map[string]string{api.LabelStack: "live"}
 	state.services[0].Spec.Name = "live_web"
-	staging := want("web", values, mounting(uploads)).Spec
+	staging := want("web", values, mounts).Spec
 	staging.Labels = map[string]string{api.LabelStack: state.name}
 
 	hazards := append(sharedData(state, staging), sharedValues(state, staging, []string{"DATABASE_URL", "LOG"})...)

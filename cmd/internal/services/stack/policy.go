@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"slices"
 	"strings"
 
 	"github.com/containerd/errdefs"
@@ -16,18 +15,9 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// A stack's policy makes it either protected or a preview. This file has the protection, and preview.go the rest.
-//
-// Protection applies only to users' requests. The leader writes services directly, so it never holds up a rollout or its rollback.
+// A stack's policy makes it either protected or a preview. confirm.go applies the protection, and preview.go has the previews.
 
-// policy is the value of object.KeyPolicy. It is not in the stack's record, which it may outlast.
-type policy struct {
-	api.StackPolicy
-	// Volumes are the own volumes of all of a preview's releases. Its expiry deletes no others.
-	Volumes volumeSources `json:",omitempty"`
-}
-
-func (s *Stacks) loadPolicy(ctx context.Context, name string, fresh bool) (p policy, unchanged store.Cond, err error) {
+func (s *Stacks) loadPolicy(ctx context.Context, name string, fresh bool) (p object.Policy, unchanged store.Cond, err error) {
 	unchanged, err = store.GetJSON(ctx, s.store(), object.KeyPolicy+name, fresh, &p)
 	return p, unchanged, err
 }
@@ -54,7 +44,7 @@ func (s *Stacks) StackProtect(ctx context.Context, name string, protected bool) 
 		op, summary := store.Op{Key: unchanged.Key, Delete: true}, "unprotect"
 		if protected {
 			summary = "protect"
-			if op, err = object.Put(unchanged.Key, policy{StackPolicy: api.StackPolicy{Protected: true}}); err != nil {
+			if op, err = object.Put(unchanged.Key, object.Policy{StackPolicy: api.StackPolicy{Protected: true}}); err != nil {
 				return store.Txn{}, err
 			}
 		}
@@ -62,69 +52,28 @@ func (s *Stacks) StackProtect(ctx context.Context, name string, protected bool) 
 	})
 }
 
-// unconfirmedStacks returns the protected stacks that some hazards concern, and for which the user of ctx has not confirmed.
-func (s *Stacks) unconfirmedStacks(ctx context.Context, hazards []hazard) (names []string, err error) {
-	var concerned []string
-	for _, h := range hazards {
-		concerned = append(concerned, h.stacks...)
+// withProtectedVolumes adds to the removal of a protected stack a record of its volumes, so that their protection lasts.
+func (s *Stacks) withProtectedVolumes(ctx context.Context, txn store.Txn, name string) (store.Txn, error) {
+	p, unchanged, err := s.loadPolicy(ctx, name, store.ReadLocal)
+	if err != nil || !p.Protected {
+		return txn, err
 	}
-
-	for _, name := range sortedUnique(concerned) {
-		p, _, err := s.loadPolicy(ctx, name, store.ReadLocal)
-		if err != nil {
-			return nil, err
-		}
-		if p.Protected && !api.RequesterOf(ctx).HasConfirmed(name) {
-			names = append(names, name)
-		}
-	}
-	return names, nil
-}
-
-// requireConfirmation refuses a change of a protected stack, unless the user has confirmed it or there is no reason to.
-func (s *Stacks) requireConfirmation(ctx context.Context, name string, reasons ...string) error {
-	if name == "" {
-		return nil
-	}
-	unconfirmed, err := s.unconfirmedStacks(ctx, hazardsTo(name, reasons))
-	if err != nil || len(unconfirmed) == 0 {
-		return err
-	}
-	return refusal{apierror.Conflict("%s", api.Unconfirmed(unconfirmed, reasons))}
-}
-
-// checkHazards completes a plan with what the deployment would undo, and with the confirmations that it lacks for that.
-func (s *Stacks) checkHazards(ctx context.Context, d *deployment, response *api.StackPlan) (err error) {
-	if !d.steps.hasChanges() {
-		return nil
-	}
-
-	p, _, err := s.loadPolicy(ctx, d.state.name, store.ReadLocal)
+	services, err := object.Services(ctx, s.store(), store.ReadLocal)
 	if err != nil {
-		return err
+		return txn, err
 	}
-	hazards := findHazards(d)
-	if p.Protected {
-		if d.req.VariablesVersion == nil && !isRollbackRequest(d.req) {
-			reason := "it is protected, and the request lacks VariablesVersion, so it may not have checked what it would undo: use minictl deploy"
-			return apierror.Conflict("%s", api.Refused(d.state.name, []string{reason}))
-		}
-		hazards = append(hazards, prunedServices(d)...)
-	}
-	for _, h := range hazards {
-		response.Hazards = append(response.Hazards, h.text)
-	}
-	response.Unconfirmed, err = s.unconfirmedStacks(ctx, slices.Concat(hazardsTo(d.state.name, d.req.Hazards), hazards))
-	if err != nil || d.req.DryRun || len(response.Unconfirmed) == 0 {
-		return err
-	}
-	return apierror.Conflict("%s", api.Unconfirmed(response.Unconfirmed, slices.Concat(d.req.Hazards, response.Hazards)))
+
+	p.Volumes = sortedUnique(append(p.Volumes, object.WrittenVolumes(ctx, s.store(), name, services)...))
+	put, err := object.Put(unchanged.Key, p)
+	txn.If = append(txn.If, unchanged)
+	txn.Then = append(txn.Then, put)
+	return txn, err
 }
 
 // mergePolicy imports a stack's protection from an abandoned partition, but no expiry: the cluster may have a lasting stack of that name.
 func (s *Stacks) mergePolicy(ctx context.Context, key string, abandoned map[string][]byte) (string, error) {
 	name := strings.TrimPrefix(key, object.KeyPolicy)
-	var theirs policy
+	var theirs object.Policy
 	if err := json.Unmarshal(abandoned[key], &theirs); err != nil {
 		return key, err
 	}

@@ -36,6 +36,9 @@ func (s *Stacks) planPreview(ctx context.Context, d *deployment) error {
 	if d.lifetime == 0 {
 		return nil
 	}
+	if d.req.Expires == 0 && !d.continuesStack() {
+		return refuseFormerPreview(d.state.name)
+	}
 
 	d.target.release.Schedules = []api.CopySchedule{}
 	for _, service := range d.target.toApply.Services { // which share their labels with the release
@@ -44,8 +47,22 @@ func (s *Stacks) planPreview(ctx context.Context, d *deployment) error {
 	return s.checkNewVolumes(ctx, d, present)
 }
 
+// continuesStack reports whether the deployment changes a stack that runs, as opposed to one that is new or was removed.
+func (d *deployment) continuesStack() bool {
+	return len(d.history.Releases) > 0 && (len(d.state.ownServices()) > 0 || d.history.hasActiveRollout())
+}
+
+// refuseFormerPreview answers a deploy without --expires, under a name whose preview has gone except for its policy. That stays for as
+// long as a host may have the preview's volumes.
+func refuseFormerPreview(stack string) error {
+	return apierror.Conflict("%s", api.Refused(stack, []string{
+		"it is the name of a removed preview, whose volumes the cluster has yet to delete: add --expires for a new preview",
+		"for a lasting stack, choose another name with -p, or first run: minictl compose -p " + stack + " down -v",
+	}))
+}
+
 // checkMayExpire refuses to make a preview of a lasting stack.
-func checkMayExpire(d *deployment, present policy) error {
+func checkMayExpire(d *deployment, present object.Policy) error {
 	if present.IsPreview() {
 		return nil
 	}
@@ -56,7 +73,7 @@ func checkMayExpire(d *deployment, present policy) error {
 }
 
 // checkNewVolumes refuses to give a preview a volume in which another service has left data.
-func (s *Stacks) checkNewVolumes(ctx context.Context, d *deployment, present policy) error {
+func (s *Stacks) checkNewVolumes(ctx context.Context, d *deployment, present object.Policy) error {
 	bindState, err := s.Services.Bindings().BindState(ctx, store.ReadLocal)
 	if err != nil {
 		return err
@@ -64,7 +81,7 @@ func (s *Stacks) checkNewVolumes(ctx context.Context, d *deployment, present pol
 
 	wanted := ownVolumes(d.target.release, d.state.name)
 	for _, binding := range bindState.Bindings {
-		isNew := wanted.has(binding.Volume) && !present.Volumes.has(binding.Volume)
+		isNew := wanted.Has(binding.Volume) && !present.Volumes.Has(binding.Volume)
 		exists := slices.ContainsFunc(bindState.Nodes, func(host object.Node) bool {
 			_, hasVolume := host.Volume(binding.Volume)
 			return host.ID == binding.Node && hasVolume
@@ -81,19 +98,9 @@ func refuseExpiry(stack, reason string) error {
 	return apierror.Conflict("%s", api.Refused(stack, []string{reason}))
 }
 
-// volumeSources are the sources of volume mounts. That of an anonymous volume stands for one volume for each replica.
-type volumeSources []string
-
-func (sources volumeSources) has(volume string) bool {
-	return slices.ContainsFunc(sources, func(source string) bool {
-		base, isAnonymous := strings.CutSuffix(source, api.AnonymousVolumeSuffix)
-		return source == volume || isAnonymous && strings.HasPrefix(volume, base+".")
-	})
-}
-
 // ownVolumes returns the volumes that a release mounts under its stack's name. External ones, and those with a name of their own, may
 // be older than the stack, or become another's.
-func ownVolumes(release *api.ReleaseSpec, stack string) volumeSources {
+func ownVolumes(release *api.ReleaseSpec, stack string) object.VolumeSources {
 	var names []string
 	for _, service := range release.Services {
 		for _, m := range service.Spec.TaskTemplate.ContainerSpec.Mounts {

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"io"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -123,17 +124,25 @@ func (s *Stacks) mergeRecord(ctx context.Context, key string, abandoned map[stri
 	return "stack " + record.Name, err
 }
 
-// StackList returns the stacks that minictl deploy has made, sorted by name.
+// StackList returns the stacks that minictl deploy has made, sorted by name. A preview is listed until all of it is removed.
 func (s *Stacks) StackList(ctx context.Context) ([]api.Stack, error) {
 	records, err := object.Stacks(ctx, s.store(), store.ReadLocal)
+	policies, _ := object.Policies(ctx, s.store()) // a damaged policy must not hide all stacks
+
 	stacks := []api.Stack{}
 	for _, record := range records {
 		stack := record.Stack
 		s.openLogs(stack.Rollout)
-		p, _, _ := s.loadPolicy(ctx, stack.Name, store.ReadLocal) // one damaged policy must not hide all stacks
-		stack.Policy = p.StackPolicy
+		stack.Policy = policies[stack.Name].StackPolicy
+		delete(policies, stack.Name)
 		stacks = append(stacks, stack)
 	}
+	for name, p := range policies {
+		if p.IsPreview() {
+			stacks = append(stacks, api.Stack{Name: name, Policy: p.StackPolicy})
+		}
+	}
+	slices.SortFunc(stacks, func(a, b api.Stack) int { return cmp.Compare(a.Name, b.Name) })
 	return stacks, err
 }
 
@@ -188,7 +197,7 @@ func (s *Stacks) StackRemove(ctx context.Context, name string, forgetSite bool) 
 		if err != nil {
 			return store.Txn{}, err
 		}
-		if err := s.requireConfirmation(ctx, name, "the stack would be removed"); err != nil {
+		if err := s.checkRemoval(ctx, name, "the stack would be removed"); err != nil {
 			return store.Txn{}, err
 		}
 		_ = s.loadSpecs(ctx, h) // A damaged release must not prevent the stack's removal.
@@ -198,6 +207,9 @@ func (s *Stacks) StackRemove(ctx context.Context, name string, forgetSite bool) 
 			return store.Txn{}, err
 		}
 		txn.Then = append(txn.Then, store.Op{Key: object.KeyClaim + name, Delete: true})
+		if txn, err = s.withProtectedVolumes(ctx, txn, name); err != nil {
+			return store.Txn{}, err
+		}
 
 		if !forgetSite {
 			return s.withJournal(ctx, txn, name, append(h.endedReleases(), newChange(ctx, "remove the stack"))...)

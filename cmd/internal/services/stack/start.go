@@ -153,11 +153,14 @@ func (d *deployment) recordRelease(now time.Time) (number int, changed bool) {
 		return h.Current().Number, changed
 	}
 
+	revision := d.req.Revision
+	revision.Branch = untrusted.Line(revision.Branch)
+	revision.Subject = untrusted.Line(revision.Subject)
 	release := api.Release{
 		State:    api.ReleaseDeploying,
 		Time:     now,
 		Author:   d.req.Author,
-		Revision: api.Revision{Commit: d.req.Commit, Branch: untrusted.Line(d.req.Branch), Subject: untrusted.Line(d.req.Subject)},
+		Revision: revision,
 		From:     d.target.rollbackTo,
 		Routes:   summarizeRouteChanges(previous, spec),
 

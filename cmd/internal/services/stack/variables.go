@@ -41,13 +41,10 @@ func (s *Stacks) StackVariablesUpdate(ctx context.Context, name string, update a
 			return store.Txn{}, err
 		}
 		present := record.Variables
-		if update.RemoveAll { // which must work even if the key is lost
-			err = s.requireConfirmation(ctx, name, "all of its stored variables would be removed")
-		} else {
-			present, err = record.Open(s.Services.Sealer)
-		}
-		if err != nil {
-			return store.Txn{}, refusal{err}
+		if !update.RemoveAll { // which must work even if the key is lost
+			if present, err = record.Open(s.Services.Sealer); err != nil {
+				return store.Txn{}, refusal{err}
+			}
 		}
 
 		var next []api.Variable
@@ -57,6 +54,12 @@ func (s *Stacks) StackVariablesUpdate(ctx context.Context, name string, update a
 		}
 		if len(result.Signed()) == 0 {
 			return store.Txn{}, nil
+		}
+
+		if len(result.Removed) > 0 {
+			if err := s.checkRemoval(ctx, name, "its stored "+strings.Join(result.Removed, ", ")+" would be removed"); err != nil {
+				return store.Txn{}, err
+			}
 		}
 
 		op, err := s.variablesOp(name, next)

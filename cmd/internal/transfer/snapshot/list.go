@@ -15,6 +15,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
+	"github.com/minictl/minictl/cmd/internal/services/inuse"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -207,6 +208,9 @@ func (c *Coordinator) VolumeCopyRemove(ctx context.Context, ref api.CopyRef) ([]
 		}
 		selected = []object.Snapshot{snap}
 	}
+	if err := c.checkUnprotected(ctx, ref.Volume, selected); err != nil {
+		return nil, err
+	}
 
 	for _, backupHost := range v.Nodes {
 		var req removeRequest
@@ -224,6 +228,21 @@ func (c *Coordinator) VolumeCopyRemove(ctx context.Context, ref api.CopyRef) ([]
 		}
 	}
 	return toAPI(selected), nil
+}
+
+// checkUnprotected refuses to remove snapshots with the data of a protected stack, unless the user has confirmed that.
+func (c *Coordinator) checkUnprotected(ctx context.Context, name string, snapshots []object.Snapshot) error {
+	volumes := []inuse.StackVolume{{Name: name}}
+	for _, snap := range snapshots {
+		for _, other := range snap.With {
+			volumes = append(volumes, inuse.StackVolume{Name: other})
+		}
+	}
+	stacks, err := inuse.ProtectingStacks(ctx, c.cfg.Store, volumes...)
+	if err != nil {
+		return c.explainStoreError("remove copies of "+name, err)
+	}
+	return inuse.RequireConfirmation(ctx, stacks, "copies of volume "+name+" would be deleted")
 }
 
 // removeSnapshots deletes snapshots of the named volume on one host, and waits until the host's report shows that.

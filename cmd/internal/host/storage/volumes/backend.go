@@ -169,6 +169,11 @@ func (c *Commands) VolumeRemove(ctx context.Context, name string, force bool) er
 			return err
 		}
 	}
+	if !checked.Anonymous() {
+		if err := c.needs.CheckUnprotected(ctx, name, checked.Labels[api.LabelStack]); err != nil {
+			return err
+		}
+	}
 
 	e.op.Lock()
 	defer e.op.Unlock()
@@ -209,7 +214,7 @@ func (c *Commands) VolumePrune(ctx context.Context, f filters.Set) (mobyvolume.P
 		}
 
 		if err := c.VolumeRemove(ctx, e.Name, true); errdefs.IsConflict(err) || fstimeout.Is(err) {
-			continue // a container started using it, or it has to wait for the next prune
+			continue // a container started using it, its stack is protected, or it has to wait for the next prune
 		} else if err != nil {
 			return r, err
 		}

@@ -38,6 +38,29 @@ func (n *needs) CheckUnbound(context.Context, volume.Instance) error {
 	return nil
 }
 
+func (n *needs) CheckUnprotected(_ context.Context, _, creator string) error {
+	if creator == "protected" {
+		return errdefs.ErrConflict
+	}
+	return nil
+}
+
+func TestProtectedVolumeStays(t *testing.T) {
+	v := open(t, t.TempDir())
+	for _, stack := range []string{"protected", "other"} {
+		_, err := v.Commands.VolumeCreate(t.Context(), mobyvolume.CreateRequest{Name: stack, Labels: map[string]string{api.LabelStack: stack}})
+		must(t, err)
+	}
+
+	if err := v.Commands.VolumeRemove(t.Context(), "protected", true); !errdefs.IsConflict(err) {
+		t.Errorf("its removal: %v", err)
+	}
+	report, err := v.Commands.VolumePrune(t.Context(), filters.Set{"all": {"true": true}})
+	if err != nil || !slices.Equal(report.VolumesDeleted, []string{"other"}) {
+		t.Errorf("a prune deletes %v: %v", report.VolumesDeleted, err)
+	}
+}
+
 func TestRemoveRefusesABoundVolume(t *testing.T) {
 	v := open(t, t.TempDir())
 	_, err := v.Commands.VolumeCreate(t.Context(), mobyvolume.CreateRequest{Name: "data"})

@@ -20,6 +20,8 @@ type Needs interface {
 	Successor(ctx context.Context, c volume.Instance) (host string, err error)
 	// CheckUnbound returns an error, which names the way out, if an existing service is bound to the volume.
 	CheckUnbound(ctx context.Context, c volume.Instance) error
+	// CheckUnprotected returns an error if the volume belongs to a protected stack, and the user has not confirmed its removal.
+	CheckUnprotected(ctx context.Context, name, creator string) error
 }
 
 // Config holds the dependencies of [Volumes].

@@ -1,0 +1,124 @@
+package deploy
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/runtime/image"
+)
+
+// Two projects can have one name, most easily if both are in a folder such as docker or app. The second would take over the first one's
+// services and data. This file tells that from another checkout of the same project.
+
+// projectTraits are what is known of the project that a stack was deployed from, or of the one that is to be deployed.
+type projectTraits struct {
+	source     string // MACHINE:PATH
+	repository api.Repository
+	hasCommit  bool
+	// images has the name of each service's image, without a tag, by service. It is empty for a service that the command leaves out.
+	images map[string]string
+}
+
+// isOtherProject reports whether the stack belongs to another project than the one that is to be deployed.
+func (a *deployAttempt) isOtherProject() bool {
+	running := a.stack.Running()
+	theirs := projectTraits{
+		source: a.stack.Source, repository: a.stack.Repository, hasCommit: running != nil && running.Commit != "", images: map[string]string{},
+	}
+	for _, service := range a.stack.ownServices() {
+		theirs.images[service.Spec.Name] = imageNameOf(service.Spec)
+	}
+
+	ours := projectTraits{
+		source: a.request.Spec.Source, repository: a.request.Spec.Repository, hasCommit: a.request.Commit != "", images: map[string]string{},
+	}
+	for _, name := range a.app.Inactive {
+		ours.images[name] = ""
+	}
+	for _, service := range a.app.Services {
+		ours.images[service.Spec.Name] = imageNameOf(service.Spec)
+	}
+
+	if a.project.IsNamedAfterFolder() {
+		return ours.isNamesakeByChance(theirs)
+	}
+	// With IgnoreOrphans, several projects share a stack on purpose.
+	return !a.project.IgnoreOrphans && ours.isNamesakeByChoice(theirs)
+}
+
+func imageNameOf(spec swarm.ServiceSpec) string {
+	tag := image.TagOf(spec.TaskTemplate.ContainerSpec.Image)
+	return tag[:max(0, strings.LastIndexByte(tag, ':'))]
+}
+
+// isNamesakeByChoice decides for a project that has a name of its own. That is the same project, unless something shows otherwise.
+func (p projectTraits) isNamesakeByChoice(other projectTraits) bool {
+	if isSame, isKnown := p.sharesRepository(other); isKnown {
+		return !isSame
+	}
+	for name := range other.images {
+		if p.sharesService(other, name) {
+			return false
+		}
+	}
+	return other.source != "" && other.source != p.source && len(other.images) > 0
+}
+
+// isNamesakeByChance decides for a project that is named after its folder. That is another project, unless something shows otherwise.
+func (p projectTraits) isNamesakeByChance(other projectTraits) bool {
+	if p.isBeside(other) {
+		return true
+	}
+	if isSame, isKnown := p.sharesRepository(other); isKnown {
+		return !isSame || p.repository.Folder != other.repository.Folder
+	}
+	if other.source == "" || other.source == p.source {
+		return false
+	}
+
+	machine, dir, _ := strings.Cut(p.source, ":")
+	otherMachine, otherDir, _ := strings.Cut(other.source, ":")
+	mayBeSame := machine == otherMachine || dir == otherDir || p.hasCommit && other.hasCommit
+	return !mayBeSame || p.lacksServiceOf(other) && other.lacksServiceOf(p)
+}
+
+// isBeside reports whether the other project is in another folder of the same name, which is still on this machine.
+func (p projectTraits) isBeside(other projectTraits) bool {
+	machine, dir, _ := strings.Cut(p.source, ":")
+	otherDir, isOnThisMachine := strings.CutPrefix(other.source, machine+":")
+	if !isOnThisMachine || filepath.Base(dir) != filepath.Base(otherDir) {
+		return false
+	}
+	theirs, err := os.Stat(otherDir)
+	ours, _ := os.Stat(dir)
+	return err == nil && !os.SameFile(theirs, ours)
+}
+
+func (p projectTraits) sharesRepository(other projectTraits) (isSame, isKnown bool) {
+	ours, theirs := p.repository, other.repository
+	if ours.FirstCommit != "" && theirs.FirstCommit != "" {
+		return ours.FirstCommit == theirs.FirstCommit, true
+	}
+	return ours.Origin == theirs.Origin, ours.Origin != "" && theirs.Origin != ""
+}
+
+// lacksServiceOf reports whether the other project has a service that this one does not share.
+func (p projectTraits) lacksServiceOf(other projectTraits) bool {
+	for name := range other.images {
+		if !p.sharesService(other, name) {
+			return true
+		}
+	}
+	return false
+}
+
+// sharesService reports whether this project also has one of the other's services, with an image of the same name.
+func (p projectTraits) sharesService(other projectTraits, name string) bool {
+	ours, exists := p.images[name]
+	theirs := other.images[name]
+	return exists && (ours == theirs || ours == "" || theirs == "")
+}

@@ -1,0 +1,116 @@
+package stack
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+)
+
+func stacksWithPolicy(t *testing.T, name string, policy api.StackPolicy) *Stacks {
+	t.Helper()
+	s := newEmptyStacks()
+	if err := store.PutJSON(t.Context(), s.store(), nil, map[string]any{object.KeyPolicy + name: policy}); err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+func deploymentOf(state *clusterState, req api.StackDeploy) *deployment {
+	d := &deployment{req: req, history: newHistory(state.name), state: state}
+	d.target, _ = resolveTarget(state, d.history, req)
+	d.steps = newPlan(state, req.Spec, req.Remove)
+	return d
+}
+
+func confirming(t *testing.T, stacks ...string) context.Context {
+	return api.WithRequester(t.Context(), api.Requester{Confirmed: stacks})
+}
+
+func TestWhichDeploysNeedAName(t *testing.T) {
+	closed := withRouteList(api.Route{Host: "shop.example.com", Port: 80, RouteOptions: api.RouteOptions{Auth: "team"}})
+	running := want("web", closed)
+	changed := want("web", closed, imageOf("app:2"))
+	deploy := func(services ...api.ReleaseService) api.StackDeploy {
+		return api.StackDeploy{Spec: releaseOf(services...)}
+	}
+	stale := func(service api.ReleaseService) api.StackDeploy {
+		return api.StackDeploy{Spec: releaseOf(service), Hazards: []string{"it goes back"}}
+	}
+	namesake := func(source string, service api.ReleaseService) api.StackDeploy {
+		req := deploy(service)
+		req.Spec.Source = source
+		req.IsOtherProject = true
+		return req
+	}
+
+	for name, tc := range map[string]struct {
+		req              api.StackDeploy
+		protected, needs string
+	}{
+		"a new image":                        {deploy(changed), "shop", ""},
+		"a lost password":                    {deploy(want("web", withRouteList(api.Route{Host: "shop.example.com", Port: 80}))), "", "shop"},
+		"a stale checkout":                   {stale(changed), "", "shop"},
+		"a stale checkout without changes":   {stale(running), "", ""},
+		"a dropped route":                    {deploy(want("web")), "", ""},
+		"a protected stack's route":          {deploy(want("web")), "shop", "shop"},
+		"a pruned service":                   {api.StackDeploy{Spec: releaseOf(), Remove: []string{"idle"}}, "", ""},
+		"a protected stack's service":        {api.StackDeploy{Spec: releaseOf(), Remove: []string{"idle"}}, "shop", "shop"},
+		"another stack's volume":             {deploy(want("web", closed, withData)), "", "shop"},
+		"a protected stack's volume":         {deploy(want("web", closed, withData)), "live", "live"},
+		"another project":                    {namesake("desk:/shop", changed), "", "shop"},
+		"the same release from elsewhere":    {namesake("desk:/shop", running), "", ""},
+		"the same release from another copy": {namesake("laptop:/staging/shop", running), "", "shop"},
+	} {
+		state := stackOf(swarm.TaskStateRunning, running, want("idle"), want("live_db", withData))
+		state.service("live_db").Spec.Labels[api.LabelStack] = "live"
+		d := deploymentOf(state, tc.req)
+		d.history.Source = "laptop:/shop"
+		s := stacksWithPolicy(t, tc.protected, api.StackPolicy{Protected: true})
+
+		var plan api.StackPlan
+		err := s.checkHazards(confirming(t, "other"), d, &plan)
+		if strings.Join(plan.Unconfirmed, ",") != tc.needs || errdefs.IsConflict(err) != (tc.needs != "") {
+			t.Errorf("%s needs %q: %v", name, plan.Unconfirmed, err)
+		}
+		if err := s.checkHazards(confirming(t, tc.needs), d, &plan); err != nil {
+			t.Errorf("%s, confirmed: %v", name, err)
+		}
+		if name == "a dropped route" && !slices.Equal(plan.Warnings, []string{"the route https://shop.example.com is dropped"}) {
+			t.Errorf("%s warns: %q", name, plan.Warnings)
+		}
+	}
+}
+
+func TestWhichUpdatesNeedAName(t *testing.T) {
+	outsideStacks := func(s *api.ReleaseService) { delete(s.Spec.Labels, api.LabelStack) }
+	closed := withRouteList(api.Route{Host: "shop.example.com", Port: 80, RouteOptions: api.RouteOptions{Auth: "team"}})
+	open := withRouteList(api.Route{Host: "shop.example.com", Port: 80})
+
+	for name, tc := range map[string]struct {
+		before, after api.ReleaseService
+		needs         string
+	}{
+		"a lost key":                     {want("web", withEnv("API_KEY=tulip")), want("web"), "shop"},
+		"a lost key outside stacks":      {want("web", outsideStacks, withEnv("API_KEY=tulip")), want("web", outsideStacks), ""},
+		"a lost password":                {want("web", closed), want("web", open), "shop"},
+		"a lost password outside stacks": {want("web", outsideStacks, closed), want("web", outsideStacks, open), "web"},
+		"a dropped route":                {want("web", closed), want("web"), ""},
+	} {
+		direct := newEmptyStacks().Direct()
+		err := direct.checkUpdate(t.Context(), tc.before.Spec, tc.after.Spec)
+		if (err != nil) != (tc.needs != "") || err != nil && !strings.HasSuffix(err.Error(), "--confirm "+tc.needs) {
+			t.Errorf("%s: %v", name, err)
+		}
+		if err := direct.checkUpdate(confirming(t, tc.needs), tc.before.Spec, tc.after.Spec); err != nil {
+			t.Errorf("%s, confirmed: %v", name, err)
+		}
+	}
+}
