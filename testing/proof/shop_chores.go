@@ -52,6 +52,9 @@ func chores() map[string]chore {
 		"evacuate-dead": {do: (*shop).evacuateDead, isCalm: true},
 		"retire":        {do: (*shop).retireHost, isPlanned: true},
 
+		"other-project": {do: (*shop).deployOtherProject, isCalm: true},
+		"protected":     {do: (*shop).removeProtected, isCalm: true},
+
 		"status":     {do: (*shop).readStatus},
 		"old-advice": {do: (*shop).pasteOldAdvice, isCalm: true},
 	}
