@@ -160,7 +160,7 @@ func TestTeamKeepsItsData(t *testing.T) {
 	p.run(h2, 0, "minictl volume copies rm -f --confirm shop shop_data && minictl stack unprotect")
 	wantMatch(t, "an empty name", p.run(h2, 1, `minictl compose -p "$PREVIEW" down -v`), `-p is empty, so nothing was removed`)
 	wantMatch(t, "a no", p.run(h2, 1, "echo n | script -qec 'minictl compose down -v' /dev/null"), `volume shop_data on host. would be deleted`)
-	wantMatch(t, "down -v", p.run(h2, 0, "minictl compose down -v"), `(?s)^Target: shop on .*shop_data on host.  Copied.*shop_data on host.  Removed`)
+	wantMatch(t, "down -v", p.run(h2, 0, "minictl compose down -v"), `(?s)^Target: shop on .*shop_data on host.  Copied.*shop_data on host.  Removed.*copies of shop_data stay on host.*volume copies rm shop_data`)
 	wantMatch(t, "the last copy", p.run(h2, 0, "minictl volume export --copy shop_data | tar -xO"), `last-order`)
 }
 

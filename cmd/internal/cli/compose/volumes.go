@@ -154,6 +154,7 @@ func (p *project) removeVolumes(ctx context.Context, c claim) error {
 		return err
 	}
 
+	var removed []located
 	found, err := p.volumes(ctx, hosts, c)
 	for _, v := range found {
 		what := "Volume " + v.Name + " on " + v.host.name
@@ -165,16 +166,42 @@ func (p *project) removeVolumes(ctx context.Context, c claim) error {
 		case c.spares(v.Volume):
 			p.leave(v, "no active service of the files has it")
 		default:
-			err = errors.Join(err, p.remove(what, func() error {
+			removeErr := p.remove(what, func() error {
 				cl, err := p.c.ClientOn(v.host.id)
 				if err == nil {
 					_, err = cl.VolumeRemove(ctx, v.Name, client.VolumeRemoveOptions{})
 				}
 				return err
-			}))
+			})
+			if removeErr == nil {
+				removed = append(removed, v)
+			}
+			err = errors.Join(err, removeErr)
 		}
 	}
+	p.reportRemainingCopies(ctx, removed)
 	return errors.Join(err, p.checkUnreached(ctx, hosts, c))
+}
+
+// reportRemainingCopies says where the data of removed volumes still is, and how to delete it.
+func (p *project) reportRemainingCopies(ctx context.Context, removed []located) {
+	if len(removed) == 0 {
+		return
+	}
+	statuses, err := p.cluster.VolumeCopyStatus(ctx)
+	if err != nil {
+		p.c.Warn([]string{"the volumes' copies stay, but cannot be listed: " + p.c.Explain(err)})
+		return
+	}
+
+	for _, s := range statuses {
+		// A status has no host once that host has reported the removal.
+		isRemoved := slices.ContainsFunc(removed, func(v located) bool { return v.Name == s.Volume && (s.Host == "" || s.Host == v.host.name) })
+		if isRemoved && s.Count > 0 {
+			fmt.Fprintf(p.c.Err, "The copies of %s stay on %s, but enter no new backup. To delete them: minictl volume copies rm %[1]s\n",
+				console.Printable(s.Volume), console.Printable(strings.Join(s.KeptOn, ", ")))
+		}
+	}
 }
 
 func (p *project) standsForFolder(v located) bool {

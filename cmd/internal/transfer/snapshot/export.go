@@ -120,9 +120,15 @@ func (v *view) selectExports(exports *Exports, refreshed map[lineage]refreshResu
 		}
 
 		snap := newestOf(usable)
-		_, isInScope := refreshed[l]
-		isInScope = isInScope || sched != nil
+		_, wasRefreshed := refreshed[l]
+		isInScope := wasRefreshed || sched != nil
 		switch {
+		case !wasRefreshed && v.isGone(l):
+			// Otherwise every backup would have its last copy, and retention would never drop the data.
+			if len(all) > 0 && !v.HasNode(v.nodeByName(all[0].Source).ID) {
+				exports.LeftOut = append(exports.LeftOut, describeVolume(l.name, "its host has left the cluster, and no service uses it"))
+			}
+			continue
 		case v.isExcluded(l):
 			exports.LeftOut = append(exports.LeftOut, describeVolume(l.name, "its services exclude it"))
 			continue
@@ -133,7 +139,7 @@ func (v *view) selectExports(exports *Exports, refreshed map[lineage]refreshResu
 			exports.LeftOut = append(exports.LeftOut, describeVolume(l.name, "its directory is excluded, or no service writes to it any more"))
 			continue
 		case !isInScope && isTakenForBackup(all[0]) && len(v.mountsOfLineage(l)) == 0:
-			// The volume has been removed or given up. The backup that took this copy has its last state.
+			// The volume has been given up. The backup that took this copy has its last state.
 			continue
 		case len(usable) == 0:
 			exports.Missing = append(exports.Missing, describeVolume(l.name, cmp.Or(refreshed[l].failure, "no host that is up has a whole copy")))

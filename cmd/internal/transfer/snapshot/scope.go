@@ -84,6 +84,12 @@ func (v *view) isInBackups(inst instance) bool {
 	return v.findCurrentHost(newest).ID == inst.node.ID
 }
 
+// isGone reports whether no host has a volume any more, and no service waits for it. Its copies may be left.
+func (v *view) isGone(l lineage) bool {
+	exists := slices.ContainsFunc(v.instances(), func(inst instance) bool { return inst.lineage() == l })
+	return !exists && len(v.mountsOfLineage(l)) == 0
+}
+
 // isExcluded reports whether all services that write to a volume exclude it. If none writes to it, those that read it decide.
 // A schedule overrules them.
 func (v *view) isExcluded(l lineage) bool {

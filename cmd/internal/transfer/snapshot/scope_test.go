@@ -117,6 +117,25 @@ func TestRemovedVolumeLeavesLaterBackups(t *testing.T) {
 	})
 }
 
+func TestLastCopyOfARemovedVolumeEntersNoBackup(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.schedule(time.Hour, api.CopyOptions{})
+		_, err := w.Txn(t.Context(), store.Txn{Then: []store.Op{{Key: object.KeyService + "db", Delete: true}}})
+		must(t, err, w.copy(api.CopyOptions{}))
+		for _, name := range []string{"data", "wal"} {
+			must(t, w.volumes("a").Commands.VolumeRemove(t.Context(), name, false))
+		}
+		w.pass(time.Second)
+
+		if exports := w.wantSaved(""); len(exports.LeftOut)+len(exports.Missing)+len(exports.Outdated) > 0 {
+			t.Errorf("got %+v", exports)
+		}
+		if len(w.copies()) == 0 {
+			t.Error("the copies are gone too")
+		}
+	})
+}
+
 func TestBindMountsInBackups(t *testing.T) {
 	const atHome = "node.hostname==a"
 	bind := func(source string) mount.Mount {
