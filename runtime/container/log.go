@@ -309,7 +309,8 @@ func CheckLog(c container.LogConfig) error {
 	return err
 }
 
-// DefaultLog applies the default log driver. The default options apply only if the container uses that driver.
+// DefaultLog applies the default log driver. The default options apply only if the container uses that driver. A log that
+// would grow without end is rotated.
 func DefaultLog(c *container.LogConfig, def container.LogConfig) {
 	def.Type = orJSON(def.Type)
 	if c.Type == "" {
@@ -321,15 +322,11 @@ func DefaultLog(c *container.LogConfig, def container.LogConfig) {
 		maps.Copy(c.Config, def.Config)
 	}
 	maps.Copy(c.Config, own)
-}
 
-// RotateByDefault limits a log that would grow without end. c must be the result of DefaultLog.
-func RotateByDefault(c *container.LogConfig) {
-	if c.Type != LogJSON || c.Config["max-size"] != "" { // the other drivers have limits of their own
-		return
+	if c.Type == LogJSON && c.Config["max-size"] == "" { // the other drivers have limits of their own
+		c.Config["max-size"] = "10m"
+		c.Config["max-file"] = cmp.Or(c.Config["max-file"], "5")
 	}
-	c.Config["max-size"] = "10m"
-	c.Config["max-file"] = cmp.Or(c.Config["max-file"], "5")
 }
 
 func orJSON(driver string) string {

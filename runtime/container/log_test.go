@@ -86,12 +86,14 @@ func TestValidateLog(t *testing.T) {
 
 func TestDefaultLog(t *testing.T) {
 	for _, c := range []struct{ own, def, want mobycontainer.LogConfig }{
-		{logConfig(""), logConfig(""), logConfig("json-file")},
+		{logConfig(""), logConfig(""), logConfig("json-file", "max-size", "10m", "max-file", "5")},
+		{logConfig("", "max-size", "-1"), logConfig(""), logConfig("json-file", "max-size", "-1")},
+		{logConfig(""), logConfig("", "max-size", "1g"), logConfig("json-file", "max-size", "1g")},
 		{logConfig(""), logConfig("local", "max-file", "2"), logConfig("local", "max-file", "2")},
 		{logConfig("", "max-file", "9"), logConfig("local", "max-file", "2", "max-size", "1m"), logConfig("local", "max-file", "9", "max-size", "1m")},
-		{logConfig("json-file"), logConfig("local", "max-file", "2"), logConfig("json-file")},
+		{logConfig("json-file"), logConfig("local", "max-file", "2"), logConfig("json-file", "max-size", "10m", "max-file", "5")},
 		{logConfig("none"), logConfig("json-file", "tag", "x"), logConfig("none")},
-		{logConfig("json-file", "max-file", "3"), logConfig("", "tag", "x"), logConfig("json-file", "max-file", "3", "tag", "x")},
+		{logConfig("json-file", "max-file", "3"), logConfig("", "tag", "x"), logConfig("json-file", "max-file", "3", "tag", "x", "max-size", "10m")},
 	} {
 		got := c.own
 		DefaultLog(&got, c.def)

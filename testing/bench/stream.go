@@ -41,7 +41,9 @@ func (b *bench) streams() error {
 	}
 
 	err = b.each(func(e *engine) error {
-		_, err := e.runTo(null, append([]string{"run", "--name", "printed", "--network", "none"}, printer()...)...)
+		// The log must keep all output.
+		run := []string{"run", "--name", "printed", "--network", "none", "--log-opt", "max-size=10g"}
+		_, err := e.runTo(null, append(run, printer()...)...)
 		return err
 	})
 	if err != nil {

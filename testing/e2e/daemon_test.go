@@ -144,7 +144,7 @@ func TestDaemonConfiguration(t *testing.T) {
 		const logOf = "{{.HostConfig.LogConfig.Type}} {{json .HostConfig.LogConfig.Config}}"
 		c.must(h, "run", "--name", "told", "--log-opt", "max-size=1m", "busybox", "echo", "x")
 		c.must(h, "run", "--name", "other", "--log-driver", "json-file", "busybox", "true")
-		if got := c.field(h, "told", logOf) + " " + c.field(h, "other", logOf) + " " + c.must(h, "logs", "told"); got != `local {"max-file":"3","max-size":"1m"} json-file {} x`+"\n" {
+		if got := c.field(h, "told", logOf) + " " + c.field(h, "other", logOf) + " " + c.must(h, "logs", "told"); got != `local {"max-file":"3","max-size":"1m"} json-file {"max-file":"5","max-size":"10m"} x`+"\n" {
 			t.Errorf("%s: containers' logs: %s", c.name, got)
 		}
 		c.must(h, "rm", "told", "other")

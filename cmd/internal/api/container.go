@@ -61,8 +61,6 @@ type CreateOptions struct {
 	HostCgroupns bool
 	// NetworkOrder lists the body's networks in the user's order. It is empty unless the client sent NetworkOrderHeader.
 	NetworkOrder []string
-	// RotateLog limits the size of the log, unless the request or the daemon's configuration sets max-size.
-	RotateLog bool
 }
 
 // NetworkOrderHeader lists a new container's networks in the order of its interfaces, query-escaped and separated by

@@ -184,10 +184,6 @@ func (cr *Creator) newSpec(
 		return nil, nil, err
 	}
 
-	if o.RotateLog {
-		container.RotateByDefault(&h.LogConfig)
-	}
-
 	s := &container.Spec{
 		ID: state.NewID(), Name: strings.TrimPrefix(name, "/"), Created: time.Now().UTC(), Image: c.Image, ImageID: img.ID,
 		Platform: "linux", Config: c, HostConfig: h,
