@@ -100,12 +100,11 @@ func (m *movers) offDrainedHost(t *testing.T) {
 	m.third.MustMinictl("service", "update", "-d", "--constraint-rm", "node.hostname==host1", "db")
 	fails(t, m.third, 1, `minictl volume move --from host1 data wal host2`, "volume", "move", "data", "host2")
 
-	_, warning, _ := m.from.Minictl("volume", "export", "-o", "/run/data.tar", "data")
-	wantMatch(t, "export", warning, `(?s)in use by db\.1\..*not a snapshot`)
+	m.from.MustMinictl("volume", "export", "-o", "/run/data.tar", "data")
 	m.from.MustMinictl("volume", "import", "-i", "/run/data.tar", "restored")
 	wantMatch(t, "import", m.from.MustMinictl("run", "--rm", "-v", "restored:/v", "busybox", "cat", "/v/rows"), `^first\n$`)
 
-	_, warning, _ = m.third.Minictl("node", "update", "--availability", "drain", "host1")
+	_, warning, _ := m.third.Minictl("node", "update", "--availability", "drain", "host1")
 	wantMatch(t, "drain", warning, `db\.1 cannot run.*\n  minictl volume move --from host1 data wal host2\n`)
 	for range 2 { // it is safe to repeat
 		m.third.MustMinictl(strings.Fields(lines(warning)[1])[1:]...)

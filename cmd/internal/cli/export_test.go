@@ -12,7 +12,6 @@ import (
 
 func TestExportOfAVolumeThatHasMoved(t *testing.T) {
 	d := clitest.Start(t)
-	d.Handle("GET /containers/json", clitest.JSON(200, `[]`))
 	d.Handle("GET /volumes/pg/export", func(w http.ResponseWriter, r *http.Request) {
 		if !input.IsTrue(r.URL.Query().Get("force")) {
 			clitest.Fail(409, "volume pg here is an old copy, and the one in use is on host3")(w, r)

@@ -83,9 +83,10 @@ func (d *daemon) verdicts(ctx context.Context, request api.VerdictRequest) (api.
 	return d.reporter().Verdicts(ctx, request)
 }
 
-// transferAPI joins this host's volumes with their moves.
+// transferAPI joins this host's volumes with their moves and exports.
 type transferAPI struct {
 	*volumes.Commands
 	*volumes.ProjectFiles
 	*move.Mover
+	*snapshot.Host
 }

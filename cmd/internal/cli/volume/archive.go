@@ -6,10 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
-	"strings"
 
-	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 
@@ -26,6 +23,10 @@ func newExportCommand(c *console.Console) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "export [OPTIONS] VOLUME",
 		Short: "Write a volume's contents as a tar archive",
+		Long: `Write a volume's contents as a tar archive, as they were at one instant.
+
+If containers write to the volume, its host needs room for a temporary copy,
+and pauses them for a moment.`,
 		Example: `  minictl volume export pgdata > pg.tar
   minictl volume export --copy -o pg.tar pgdata`,
 		Args: console.Exactly(1),
@@ -56,10 +57,6 @@ func newExportCommand(c *console.Console) *cobra.Command {
 					return download{c.WithProgress(archive), archive}, err
 				}
 
-				if err := warnOfExport(ctx, cl, c.Err, args[0]); err != nil {
-					return nil, err
-				}
-
 				archive, warnings, err := clusterapi.New(cl).VolumeExport(ctx, args[0], force)
 				c.Warn(warnings)
 				return download{c.WithProgress(archive), archive}, err
@@ -70,7 +67,7 @@ func newExportCommand(c *console.Console) *cobra.Command {
 	addWhichFlags(c, cmd, &ref)
 	cmd.Flags().BoolVar(&ofCopy, "copy", false, "Export a copy of the volume, from any host (default: the newest copy)")
 	cmd.Flags().BoolVarP(&force, "force", "f", false,
-		"Export a volume even if it has moved to another host; with --copy, skip damaged files")
+		"Export a volume even if it has moved, or changes meanwhile; with --copy, skip damaged files")
 	cmd.Flags().BoolVar(&ref.Only, "only", false, "Export a copy even if another volume with data was mounted inside it")
 	cmd.Flags().StringVarP(&output, "output", "o", "", "Write to a file instead of standard output")
 	return cmd
@@ -86,31 +83,9 @@ type download struct {
 func (d download) Read(b []byte) (int, error) {
 	n, err := d.from.Read(b)
 	if errors.Is(err, io.ErrUnexpectedEOF) {
-		err = errors.New("the export broke off, and the archive is incomplete: the daemon's log has the reason")
+		err = errors.New("the export broke off, and the archive is incomplete: the volume may have changed, and the daemon's log has the reason")
 	}
 	return n, err
-}
-
-// warnOfExport says why an archive may not be the backup that the user expects.
-func warnOfExport(ctx context.Context, cl *client.Client, w io.Writer, name string) error {
-	users, err := cl.ContainerList(ctx, client.ContainerListOptions{Filters: client.Filters{}.Add("volume", name).Add("status", "running")})
-	if err != nil {
-		return err
-	}
-
-	var writers []string
-	for _, u := range users.Items {
-		if slices.ContainsFunc(u.Mounts, func(m container.MountPoint) bool { return m.Name == name && m.RW }) {
-			writers = append(writers, strings.TrimPrefix(u.Names[0], "/"))
-		}
-	}
-
-	if len(writers) > 0 {
-		fmt.Fprintf(w, "Warning: volume %s is in use by %s.\nThe archive is not a snapshot: its files are from different moments, "+
-			"and a database may not start from them.\nTake one with `minictl volume copy %[1]s`, and export that with --copy.\n",
-			name, strings.Join(writers, ", "))
-	}
-	return nil
 }
 
 func newImportCommand(c *console.Console) *cobra.Command {

@@ -112,7 +112,7 @@ func (h *Host) receiveSnapshot(ctx context.Context, req storeOrder, report progr
 		}
 	}
 
-	if err := h.fetchLivePasses(ctx, in); err != nil {
+	if err := runLivePasses(func() error { return h.fetchPass(ctx, in) }); err != nil {
 		return message{}, err
 	}
 	// The source freezes its containers for a moment and saves the last changes, which one more pass fetches.
@@ -170,12 +170,12 @@ func (h *Host) findBaseVersion(ctx context.Context, repo *repository, forceVerif
 	return base, err
 }
 
-// fetchLivePasses fetches passes while the volumes are in use.
-func (h *Host) fetchLivePasses(ctx context.Context, in *incomingSnapshot) error {
+// runLivePasses runs the passes before the capture, while the volumes are in use.
+func runLivePasses(pass func() error) error {
 	previous := time.Duration(math.MaxInt64)
 	for {
 		start := time.Now()
-		if err := h.fetchPass(ctx, in); err != nil {
+		if err := pass(); err != nil {
 			return err
 		}
 

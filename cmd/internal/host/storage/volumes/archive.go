@@ -2,10 +2,14 @@ package volumes
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"hash/fnv"
 	"io"
+	"io/fs"
+	"path/filepath"
 	"time"
 
 	"github.com/moby/moby/api/types/events"
@@ -16,25 +20,53 @@ import (
 	"github.com/minictl/minictl/runtime/volume"
 )
 
-// VolumeExport writes a volume's contents as a tar archive. It is not a snapshot. An old copy takes force, or a
-// nightly export would save it for ever.
-func (c *Commands) VolumeExport(ctx context.Context, name string, force bool, warn func(string), w io.Writer) error {
-	done, err := c.mounter.borrow(name, true)
+// OpenExport begins the export of a volume of any type. An old copy takes force, or a nightly export would save it for ever.
+func (c *Commands) OpenExport(ctx context.Context, name string, force bool, warn func(string)) (*Reading, error) {
+	reading, err := c.readings.open(name)
 	if err != nil {
+		return nil, err
+	}
+	if force {
+		return reading, nil
+	}
+	if err := c.checkCurrent(ctx, reading.was, warn); err != nil {
+		reading.Close()
+		return nil, err
+	}
+	return reading, nil
+}
+
+// IsShared reports whether other hosts can write to the volume.
+func (r *Reading) IsShared() bool { return volume.Shared(r.was.Options) }
+
+// Pack writes the volume's files as a tar archive. Unless mayChange is set, it fails if anything has written to them meanwhile.
+func (r *Reading) Pack(ctx context.Context, w io.Writer, mayChange bool) error {
+	name := r.was.Name
+	if mayChange {
+		return r.storage.pack(ctx, name, w)
+	}
+
+	before := fingerprint(ctx, r.storage.Path(name))
+	if err := r.storage.pack(ctx, name, w); err != nil {
 		return err
 	}
-	defer done()
-
-	e := c.table.find(name) // a borrowed volume stays
-	if !force {
-		if err := c.checkCurrent(ctx, e.record(), warn); err != nil {
-			return err
-		}
+	if fingerprint(ctx, r.storage.Path(name)) != before {
+		return cmp.Or(ctx.Err(), apierror.Conflict("volume %s has changed during the export, so the archive mixes several moments: "+
+			"repeat the command, or accept that with --force", name))
 	}
+	return nil
+}
 
-	c.table.countExport(e, 1)
-	defer c.table.countExport(e, -1)
-	return c.storage.pack(ctx, name, w)
+// fingerprint returns a hash of the names, sizes, modes and modification times in a directory. It skips the files that it cannot read.
+func fingerprint(ctx context.Context, dir string) uint64 {
+	hash := fnv.New64a()
+	_ = filepath.Walk(dir+"/", func(path string, file fs.FileInfo, err error) error { // the slash follows a symbolic link
+		if err == nil {
+			fmt.Fprintln(hash, path, file.Size(), file.Mode(), file.ModTime().UnixNano())
+		}
+		return ctx.Err()
+	})
+	return hash.Sum64()
 }
 
 // pack writes a mounted volume as a tar archive.

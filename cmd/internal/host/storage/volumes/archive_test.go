@@ -2,7 +2,9 @@ package volumes
 
 import (
 	"bytes"
+	"context"
 	"errors"
+	"io"
 	"os"
 	"os/exec"
 	"strings"
@@ -56,7 +58,7 @@ func TestArchivesKeepEverything(t *testing.T) {
 	want := shell(t, data, pack, nil)
 
 	var ours bytes.Buffer
-	must(t, v.Commands.VolumeExport(t.Context(), "data", false, nil, &ours))
+	must(t, export(t.Context(), v, "data", false, nil, &ours))
 	extracted := t.TempDir()
 	shell(t, extracted, "tar -xp --xattrs --numeric-owner", ours.Bytes())
 
@@ -128,4 +130,28 @@ func TestImportOfOtherArchives(t *testing.T) {
 		!strings.Contains(err.Error(), "not a tar") {
 		t.Error(err)
 	}
+}
+
+func export(ctx context.Context, v *Volumes, name string, force bool, warn func(string), w io.Writer) error {
+	reading, err := v.Commands.OpenExport(ctx, name, force, warn)
+	if err != nil {
+		return err
+	}
+	defer reading.Close()
+	return reading.Pack(ctx, w, force)
+}
+
+// rewriter changes a file whenever it gets a part of an archive.
+type rewriter struct{ file string }
+
+func (r rewriter) Write(b []byte) (int, error) {
+	old, _ := os.ReadFile(r.file) // it is missing at first
+	return len(b), os.WriteFile(r.file, append(old, 'x'), 0o600)
+}
+
+func TestExportNoticesAWriter(t *testing.T) {
+	v := withData(t, t.TempDir())
+	writer := rewriter{v.Storage.Path("data") + "/counter"}
+	wantConflict(t, "an export", export(t.Context(), v, "data", false, func(string) {}, writer))
+	must(t, export(t.Context(), v, "data", true, nil, writer))
 }

@@ -31,6 +31,7 @@ type Commands struct {
 	lifecycle *Lifecycle
 	mounter   *Mounter
 	arrivals  *Arrivals
+	readings  *Readings
 }
 
 // VolumeCreate creates a volume. As in docker, it returns an existing volume of that name.

@@ -124,17 +124,17 @@ func TestExportOfAnOldCopyTakesForce(t *testing.T) {
 	must(t, err)
 
 	v.Commands.needs = &needs{successor: "b"}
-	wantConflict(t, "after service bind", v.Commands.VolumeExport(t.Context(), "data", false, nil, io.Discard))
+	wantConflict(t, "after service bind", export(t.Context(), v, "data", false, nil, io.Discard))
 
 	warned := false
 	v.Commands.needs = &needs{err: errdefs.ErrUnavailable}
-	if err := v.Commands.VolumeExport(t.Context(), "data", false, func(string) { warned = true },
+	if err := export(t.Context(), v, "data", false, func(string) { warned = true },
 		io.Discard); err != nil || !warned {
 		t.Errorf("without an answer: %v, warned: %t", err, warned)
 	}
 
 	v.Commands.needs = &needs{}
 	must(t, v.table.amend(v.table.find("data"), func(r *volume.Volume) { r.MovedTo = "b" }))
-	wantConflict(t, "after a move", v.Commands.VolumeExport(t.Context(), "data", false, nil, io.Discard))
-	must(t, v.Commands.VolumeExport(t.Context(), "data", true, nil, io.Discard))
+	wantConflict(t, "after a move", export(t.Context(), v, "data", false, nil, io.Discard))
+	must(t, export(t.Context(), v, "data", true, nil, io.Discard))
 }

@@ -184,7 +184,7 @@ func TestRestoredFilesOfTheSameReleaseFollowEdits(t *testing.T) {
 func TestImportedFilesStay(t *testing.T) {
 	c := newConfVolume(t)
 	var exported bytes.Buffer
-	c.must(c.volumes.Commands.VolumeExport(t.Context(), "conf", true, nil, &exported))
+	c.must(export(t.Context(), c.volumes, "conf", true, nil, &exported))
 	c.must(os.Remove(c.file))
 	c.must(c.volumes.Commands.VolumeImport(t.Context(), "conf", nil, &exported))
 	c.update(c.archive("2"), "1")

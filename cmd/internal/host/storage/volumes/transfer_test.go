@@ -54,7 +54,7 @@ func TestDeparture(t *testing.T) {
 	v = restart(t, v)
 	wantConflict(t, "mount when retired", v.Mounter.Mount(c))
 	wantConflict(t, "rm before the outcome is known", v.Commands.VolumeRemove(t.Context(), "data", true))
-	must(t, v.Commands.VolumeExport(t.Context(), "data", true, nil, io.Discard))
+	must(t, export(t.Context(), v, "data", true, nil, io.Discard))
 
 	must(t, v.Departures.Resolve(h, Declined), v.Mounter.Mount(c))
 }
@@ -123,7 +123,7 @@ func TestLostDirectoryIsOtherData(t *testing.T) {
 func TestExportDoesNotDelayAMove(t *testing.T) {
 	v := withData(t, t.TempDir())
 	r, w := io.Pipe()
-	go func() { w.CloseWithError(v.Commands.VolumeExport(t.Context(), "data", true, nil, w)) }()
+	go func() { w.CloseWithError(export(t.Context(), v, "data", true, nil, w)) }()
 	_, err := r.Read(make([]byte, 1))
 	must(t, err)
 	wantConflict(t, "rm during an export", v.Commands.VolumeRemove(t.Context(), "data", true))

@@ -154,6 +154,7 @@ func New(cfg Config) *Volumes {
 		lifecycle: v.Lifecycle,
 		mounter:   v.Mounter,
 		arrivals:  v.Arrivals,
+		readings:  v.Readings,
 	}
 	return v
 }
