@@ -47,7 +47,7 @@ func plain(t *testing.T, dir string, args ...string) clitest.Result {
 // noWhere takes what the caller's own environment says about daemons away.
 func noWhere(t *testing.T) {
 	t.Helper()
-	for _, e := range []string{"MINICTL_HOST", "MINICTL_CONTEXT", "DOCKER_TLS_VERIFY", "DOCKER_CERT_PATH", "DOCKER_API_VERSION"} {
+	for _, e := range []string{"MINICTL_HOST", "MINICTL_CONTEXT", "DOCKER_HOST", "DOCKER_CONTEXT", "DOCKER_TLS_VERIFY", "DOCKER_CERT_PATH", "DOCKER_API_VERSION"} {
 		t.Setenv(e, "")
 	}
 }

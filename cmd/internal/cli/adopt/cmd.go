@@ -59,6 +59,9 @@ Docker serves again. After an interruption, repeat the command.`,
 			case !c.Local():
 				return errNotOnServer
 			}
+			if err := c.CheckTarget(); err != nil {
+				return err
+			}
 			return run(cmd.Context(), c, o)
 		},
 	}

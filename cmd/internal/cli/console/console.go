@@ -43,7 +43,7 @@ type Console struct {
 	Args []string
 	// APIVersion, if set, spares each new client the request for the daemon's version.
 	APIVersion string
-	// Guard refuses changes through a daemon of another protocol. It covers the nodes too, since a daemon reaches only its like.
+	// Guard refuses changes through the wrong daemon. It covers the nodes too, since a daemon reaches only its like.
 	Guard *protocolguard.Guard
 
 	target        *dial.Target              // of the daemon, once it has a client
@@ -89,6 +89,10 @@ func (c *Console) Cluster() string {
 	return c.Host()
 }
 
+// CheckTarget refuses a change if the user may mean another machine. Guard does so for the daemon's requests, so only the commands that
+// also change a host by other means must call it.
+func (c *Console) CheckTarget() error { return c.Daemon.CheckTarget(c.Config()) }
+
 // Local reports whether commands go to this very machine's daemon, so that a path means the same file to both.
 func (c *Console) Local() bool { return c.Daemon.Node == "" && strings.HasPrefix(c.Host(), "unix://") }
 
@@ -133,6 +137,7 @@ func (c *Console) ClientOn(node string) (*client.Client, error) {
 
 	if node == "" {
 		c.target = &t
+		c.Guard.TargetErr = c.CheckTarget()
 	}
 	c.clients[node] = cl
 	return cl, nil
@@ -233,6 +238,9 @@ func (c *Console) Explain(err error) string { return c.explain(err, nil) }
 func (c *Console) explain(err error, others []string) string {
 	if mismatch, ok := errors.AsType[*protocolguard.MismatchError](err); ok {
 		return Printable(mismatch.Error())
+	}
+	if ambiguous, ok := errors.AsType[*dial.AmbiguousError](err); ok {
+		return Printable(ambiguous.Error())
 	}
 	if node, ok := errors.AsType[*dial.NodeError](err); ok {
 		return node.Error()

@@ -32,7 +32,7 @@ const (
 	sshBaseURL    = "http://minictl.invalid"
 )
 
-// Environment variables. DOCKER_HOST and DOCKER_CONTEXT are ignored, because they select docker's engine.
+// Environment variables. DOCKER_HOST and DOCKER_CONTEXT select docker's engine, and never minictl's daemon; see CheckTarget.
 // DOCKER_TLS_VERIFY and DOCKER_CERT_PATH are honoured, because they only configure the connection.
 const (
 	HostEnv    = "MINICTL_HOST"

@@ -1,5 +1,6 @@
-// Package protocolguard keeps the client from making changes through a daemon of another protocol. The daemons up to 0.4.0 cannot refuse
-// such a client themselves. Reads always pass, so that any cluster can be inspected and upgraded.
+// Package protocolguard keeps the client from making changes through the wrong daemon: one that the user may not mean, or one of another
+// protocol. The daemons up to 0.4.0 cannot refuse such a client themselves. Reads always pass, so that any cluster can be inspected and
+// upgraded.
 package protocolguard
 
 import (
@@ -26,6 +27,9 @@ type DialFunc = func(context.Context) (net.Conn, error)
 // Guard checks the requests to one daemon. It learns the daemon's protocol from the responses that a command gets anyway, and asks
 // only if a command begins with a change. The zero value is ready, and safe for concurrent use.
 type Guard struct {
+	// TargetErr, if set before the first request, refuses every change, and every command inside a container.
+	TargetErr error
+
 	latest atomic.Pointer[daemon] // nil before the first response
 }
 
@@ -57,7 +61,7 @@ func GuardOf(ctx context.Context) *Guard {
 
 type uncheckedKey struct{}
 
-// Unchecked returns a context whose requests Admit lets pass. The caller must call Check before it changes anything.
+// Unchecked returns a context whose requests Admit lets pass whatever the protocol. The caller must call Check before it changes anything.
 func Unchecked(ctx context.Context) context.Context {
 	return context.WithValue(ctx, uncheckedKey{}, true)
 }
@@ -76,7 +80,11 @@ func (g *Guard) Observe(response *http.Response) { g.latest.Store(daemonOf(respo
 // Admit must precede each request. It returns a *MismatchError for a change through a daemon of another protocol, and adds this client's
 // protocol to any other change.
 func (g *Guard) Admit(r *http.Request, dial DialFunc) error {
-	if !endpoint.IsChange(r.Method, r.URL.Path) {
+	isChange := endpoint.IsChange(r.Method, r.URL.Path)
+	if g.TargetErr != nil && (isChange || endpoint.ReachesProcess(r.Method, r.URL.Path)) {
+		return g.TargetErr
+	}
+	if !isChange {
 		return nil
 	}
 	r.Header.Set(api.ProtocolHeader, strconv.Itoa(protocol.Number))

@@ -98,6 +98,9 @@ func (a *addition) findCluster(ctx context.Context) error {
 		return nil
 	}
 
+	if err := a.c.CheckTarget(); err != nil {
+		return err
+	}
 	a.manager, a.cluster = manager, &plan.Cluster{Status: st}
 	if !plan.Clustered(&st) || plan.Leaderless(st) { // no host can join
 		return nil

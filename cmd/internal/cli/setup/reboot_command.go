@@ -41,7 +41,7 @@ at a host that does not return.`,
 			if hasNames := len(names) > 0; hasNames == all {
 				return errors.New("either name the hosts to reboot, or give --all")
 			}
-			if err := errors.Join(refuseNode(c, "node reboot"), o.check()); err != nil {
+			if err := errors.Join(refuseNode(c, "node reboot"), c.CheckTarget(), o.check()); err != nil {
 				return err
 			}
 

@@ -47,7 +47,7 @@ roll that host back. Repeat the command to continue.`,
 		ValidArgsFunction:     complete.Nodes(c),
 		DisableFlagsInUseLine: true,
 		RunE: c.WithClient(func(ctx context.Context, cl *client.Client, names []string) error {
-			if err := errors.Join(refuseNode(c, "cluster upgrade"), o.check()); err != nil {
+			if err := errors.Join(refuseNode(c, "cluster upgrade"), c.CheckTarget(), o.check()); err != nil {
 				return err
 			}
 
