@@ -19,13 +19,15 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/cmd/internal/cli/dnsrecords"
+	"github.com/minictl/minictl/cmd/internal/cli/losthost"
 	"github.com/minictl/minictl/cmd/internal/cli/route"
 	"github.com/minictl/minictl/cmd/internal/cli/volume"
 )
 
 func newRestoreCommand(c *console.Console) *cobra.Command {
 	var req api.BackupRestoreRequest
-	var force, dryRun bool
+	var consent losthost.Consent
+	var dryRun bool
 	cmd := &cobra.Command{
 		Use:   "restore [OPTIONS] [VOLUME]",
 		Short: "Restore one volume, or everything into a new cluster",
@@ -50,7 +52,7 @@ can repeat it if it is interrupted.`,
 			if len(args) > 0 {
 				req.Volume = args[0]
 			}
-			return runRestore(ctx, c, cl, req, force, dryRun)
+			return runRestore(ctx, c, cl, req, consent, dryRun)
 		}),
 	}
 	flags := cmd.Flags()
@@ -64,23 +66,28 @@ can repeat it if it is interrupted.`,
 	flags.BoolVar(&req.Rehearsal, "rehearsal", false, "Restore on a spare server, without disturbing the real cluster")
 	volume.AddAsFlag(flags, &req.As)
 	flags.BoolVar(&req.AllowOutside, "allow-outside", false, "Let a rehearsal's containers connect to other machines")
-	console.AddForceFlag(flags, &force)
+	consent.AddFlags(flags)
 	console.AddDryRunFlag(flags, &dryRun)
 	_ = cmd.RegisterFlagCompletionFunc("to", complete.NodeFlag(c))
 	return cmd
 }
 
-func runRestore(ctx context.Context, c *console.Console, cl *client.Client, req api.BackupRestoreRequest, force, dryRun bool) error {
+func runRestore(
+	ctx context.Context, c *console.Console, cl *client.Client, req api.BackupRestoreRequest, consent losthost.Consent, dryRun bool,
+) error {
 	daemon := clusterapi.New(cl)
 	plan, err := daemon.BackupRestorePlan(ctx, req)
 	if err != nil {
+		return err
+	}
+	if err := consent.CheckPlan(ctx, c, cl, plan.Volume); err != nil {
 		return err
 	}
 	if dryRun {
 		c.PrintDryRun(describePlan(plan))
 		return nil
 	}
-	if force || req.As != "" {
+	if consent.SkipsPrompt() || req.As != "" {
 		fmt.Fprintln(c.Out, describePlan(plan))
 	} else if ok, err := c.Confirm(ctx, false, describePlan(plan)); !ok {
 		return cmp.Or(err, errDeclined)
@@ -108,7 +115,7 @@ func runRestore(ctx context.Context, c *console.Console, cl *client.Client, req 
 	if plan.Volume != nil {
 		return nil
 	}
-	if hasRecords, err := dnsrecords.OfferTakeOver(ctx, daemon, c, force); hasRecords {
+	if hasRecords, err := dnsrecords.OfferTakeOver(ctx, daemon, c, consent.SkipsPrompt()); hasRecords {
 		return err
 	}
 	if plan.Objects["certificate"] > 0 && !plan.Rehearsal {

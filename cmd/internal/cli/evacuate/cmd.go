@@ -18,13 +18,14 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/cmd/internal/cli/losthost"
 )
 
 type options struct {
-	to     string
-	force  bool
-	empty  bool
-	dryRun bool
+	to      string
+	consent losthost.Consent
+	empty   bool
+	dryRun  bool
 }
 
 // NewCommand returns minictl node evacuate.
@@ -43,7 +44,7 @@ volumes that belong to no service stay too.
 
 If the host is down, its volumes are restored from their newest copies or
 backups, and later writes are lost. Make sure that the host is switched off
-first.
+first. The command refuses while the host answers over ssh.
 
 The command prints its plan and what would be lost, and asks you to confirm.`,
 		Example:               "  minictl node evacuate host2\n  minictl node evacuate host2 --to host4",
@@ -59,7 +60,7 @@ The command prints its plan and what would be lost, and asks you to confirm.`,
 	cmd.Flags().StringVar(&o.to, "to", "", "Host that gets the volumes (default: chosen automatically)")
 	cmd.Flags().BoolVar(&o.empty, "empty", false, "With --yes, let volumes without a copy start empty")
 	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "Print the plan, and change nothing")
-	console.AddForceFlag(cmd.Flags(), &o.force)
+	o.consent.AddFlags(cmd.Flags())
 	_ = cmd.RegisterFlagCompletionFunc("to", complete.NodeFlag(c))
 	return cmd
 }
@@ -90,6 +91,11 @@ func (e *evacuation) run(ctx context.Context) error {
 	if err := e.plan(ctx); err != nil {
 		return err
 	}
+	if !e.isUp && len(e.groups) > 0 {
+		if err := e.consent.Check(ctx, e.console, e.docker, e.host); err != nil {
+			return err
+		}
+	}
 	if e.dryRun {
 		fmt.Fprintln(e.console.Out, e.describe())
 		return nil
@@ -98,7 +104,7 @@ func (e *evacuation) run(ctx context.Context) error {
 		return e.unfinished()
 	}
 
-	if e.force {
+	if e.consent.SkipsPrompt() {
 		fmt.Fprintln(e.console.Out, e.describe())
 	} else if ok, err := e.console.Confirm(ctx, false, e.describe()); !ok {
 		return cmp.Or(err, errors.New("nothing was changed"))

@@ -50,9 +50,9 @@ func (e *evacuation) planRestores(ctx context.Context, g *group) error {
 		g.to = newest.To
 		all = append(all, *newest)
 	}
-	// Normally the user accepts the loss of these volumes at the confirmation prompt. --force skips the prompt, so the
+	// Normally the user accepts the loss of these volumes at the confirmation prompt. --yes skips the prompt, so the
 	// loss must then be accepted with --empty.
-	if len(g.empty) > 0 && e.force && !e.empty {
+	if len(g.empty) > 0 && e.consent.SkipsPrompt() && !e.empty {
 		return fmt.Errorf("no other host has a copy of %s: add --empty to start without that data", strings.Join(g.empty, ", "))
 	}
 

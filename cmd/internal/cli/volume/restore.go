@@ -14,12 +14,14 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/cmd/internal/cli/losthost"
 	"github.com/minictl/minictl/cmd/internal/cli/xcopies"
 )
 
 func newRestoreCommand(c *console.Console) *cobra.Command {
 	var req api.VolumeRestoreRequest
-	var force, dryRun bool
+	var consent losthost.Consent
+	var dryRun bool
 	cmd := &cobra.Command{
 		Use:   "restore [OPTIONS] VOLUME",
 		Short: "Restore a volume from a copy",
@@ -39,7 +41,7 @@ With --as, the copy becomes a new volume, and services are not touched.`,
 		DisableFlagsInUseLine: true,
 		RunE: c.WithClient(func(ctx context.Context, cl *client.Client, args []string) error {
 			req.Volume = args[0]
-			return runRestore(ctx, c, clusterapi.New(cl), req, force, dryRun)
+			return runRestore(ctx, c, cl, req, consent, dryRun)
 		}),
 	}
 
@@ -47,15 +49,21 @@ With --as, the copy becomes a new volume, and services are not touched.`,
 	cmd.Flags().StringVar(&req.To, "to", "", "Host to restore on (default: the volume's if that is up, or else the copy's)")
 	cmd.Flags().BoolVar(&req.Only, "only", false, "Do not restore the other volumes that were copied together with this one")
 	AddAsFlag(cmd.Flags(), &req.As)
-	console.AddForceFlag(cmd.Flags(), &force)
+	consent.AddFlags(cmd.Flags())
 	console.AddDryRunFlag(cmd.Flags(), &dryRun)
 	_ = cmd.RegisterFlagCompletionFunc("to", complete.NodeFlag(c))
 	return cmd
 }
 
-func runRestore(ctx context.Context, c *console.Console, cl *clusterapi.Client, req api.VolumeRestoreRequest, force, dryRun bool) error {
+func runRestore(
+	ctx context.Context, c *console.Console, docker *client.Client, req api.VolumeRestoreRequest, consent losthost.Consent, dryRun bool,
+) error {
+	cl := clusterapi.New(docker)
 	plan, err := cl.VolumeRestorePlan(ctx, req)
 	if err != nil {
+		return err
+	}
+	if err := consent.CheckPlan(ctx, c, docker, &plan); err != nil {
 		return err
 	}
 
@@ -63,7 +71,7 @@ func runRestore(ctx context.Context, c *console.Console, cl *clusterapi.Client, 
 		c.PrintDryRun(describeRestore(plan))
 		return nil
 	}
-	if force || req.As != "" {
+	if consent.SkipsPrompt() || req.As != "" {
 		fmt.Fprintln(c.Out, describeRestore(plan))
 	} else if ok, err := c.Confirm(ctx, false, describeRestore(plan)); !ok {
 		return cmp.Or(err, errDeclined)
