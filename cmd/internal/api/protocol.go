@@ -8,3 +8,6 @@ const (
 	// ServerName is the header Server of every release's daemon.
 	ServerName = "minictl (linux)"
 )
+
+// QuorumHeader is "true" or "false" on the responses of the routes that only managers serve. If it is false, the response may be outdated.
+const QuorumHeader = "Minictl-Quorum"

@@ -16,6 +16,12 @@ const (
 	MaxVariablesSize = 256 << 10 // of all names and values
 )
 
+// VariablesQuery asks for a stack's stored variables.
+type VariablesQuery struct {
+	WithValues bool
+	LastKnown  bool // the answer may be outdated, and needs no quorum
+}
+
 // StackVariables is the response of GET /cluster/stacks/NAME/variables.
 type StackVariables struct {
 	// Version changes with any variable. It is 0 if there are none.

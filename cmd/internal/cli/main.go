@@ -43,6 +43,9 @@ func Main(ctx context.Context, args []string, s Streams, daemon ...*cobra.Comman
 	if errdefs.IsNotFound(err) { // a daemon of another protocol may lack the route
 		c.WarnOfOtherProtocol(ctx)
 	}
+	if err == nil && c.Guard.LacksQuorum() && !c.Daemon.Batch {
+		c.Warn([]string{"this manager has no quorum, so its answer may be outdated: see minictl cluster status"})
+	}
 	explain := func(err error) string { return c.Explain(err) + c.Misnamed(ctx, cmd, err) }
 	if slices.Contains(daemon, topCommand(cmd)) { // its connection errors are not about the API socket
 		explain = apierror.Sentence

@@ -48,6 +48,19 @@ func runAgainst(t *testing.T, server, daemonProtocol, command string) (clitest.R
 	return result, slices.Clone(requests)
 }
 
+func TestListOfAManagerWithoutAQuorum(t *testing.T) {
+	for _, hasQuorum := range []bool{true, false} {
+		d := clitest.Start(t)
+		d.Handle("GET /secrets", func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set(api.QuorumHeader, strconv.FormatBool(hasQuorum))
+			clitest.JSON(200, `[]`)(w, r)
+		})
+		if r := clitest.Run(t, d, "secret", "ls"); r.Code != 0 || strings.Contains(r.Err, "no quorum") == hasQuorum {
+			t.Errorf("with a quorum %t: %+v", hasQuorum, r)
+		}
+	}
+}
+
 func TestChangesThroughADaemonOfAnotherProtocol(t *testing.T) {
 	for daemonProtocol, advice := range map[string]string{
 		"":                                "run `minictl cluster upgrade`, or install minictl 7.7.7 on this machine\n",

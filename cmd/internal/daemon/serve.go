@@ -172,6 +172,7 @@ func (d *daemon) newAPI(o *overview.Overview, webPage http.Handler, partitionMer
 	backends.Backups = d.backups
 	backends.Stats = d.stats
 	backends.Disk = diskAPI{d.host.System, d.imageGC}
+	backends.HasQuorum = func() bool { return !d.cluster.View.Clustered() || d.cluster.LocalStore.LeaderExpected() }
 	backends.AwaitChanges = d.upgrade.AwaitSettled
 	return server.New(backends)
 }

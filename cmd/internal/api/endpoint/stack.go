@@ -16,11 +16,12 @@ var (
 		Access:  api.AllowWitness | api.RequireCluster,
 	}
 
-	StackInspect = api.Endpoint[api.None, api.Stack]{
+	StackInspect = api.Endpoint[bool, api.Stack]{
 		Method:  http.MethodGet,
 		Path:    "/cluster/stacks/{id}",
-		Summary: "Return a stack, which has only its name if it was never deployed.",
+		Summary: "Return a stack, which has only its name if it was never deployed. With current, fail without a quorum.",
 		Access:  api.AllowWitness | api.RequireCluster,
+		Query:   func(current *bool) []api.Param { return []api.Param{flagParam("current", current)} },
 	}
 
 	StackRemove = api.Endpoint[bool, api.None]{
@@ -86,12 +87,14 @@ var (
 		Detached: true,
 	}
 
-	StackVariables = api.Endpoint[bool, api.StackVariables]{
+	StackVariables = api.Endpoint[api.VariablesQuery, api.StackVariables]{
 		Method:  http.MethodGet,
 		Path:    "/cluster/stacks/{id}/variables",
-		Summary: "List a stack's stored variables. With values, also decrypt them.",
+		Summary: "List a stack's stored variables. With values, also decrypt them. Only lastKnown works without a quorum.",
 		Access:  api.ManagersOnly,
-		Query:   func(withValues *bool) []api.Param { return []api.Param{flagParam("values", withValues)} },
+		Query: func(q *api.VariablesQuery) []api.Param {
+			return []api.Param{flagParam("values", &q.WithValues), flagParam("lastKnown", &q.LastKnown)}
+		},
 	}
 
 	StackVariablesUpdate = api.Endpoint[api.VariablesUpdate, api.VariablesResult]{

@@ -77,6 +77,8 @@ type Config struct {
 	Witness func() string
 	// Explain returns advice to append to an error message, or "". Optional.
 	Explain func(error) string
+	// HasQuorum reports whether this host has a leader, or is likely to have one soon. Optional.
+	HasQuorum func() bool
 	// AwaitChanges is called before the handler of each request that endpoint.IsChange, from any client. It returns once changes may be
 	// made. The commands that lead out of a lost quorum do not wait. An error refuses the request. Optional.
 	AwaitChanges func(ctx context.Context) error

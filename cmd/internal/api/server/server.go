@@ -18,11 +18,12 @@ import (
 
 // server passes each request to the handler of its route.
 type server struct {
-	log      *slog.Logger
-	routes   []router.Route
-	access   accessChecker
-	overview OverviewBackend    // may be nil
-	explain  func(error) string // may be nil
+	log       *slog.Logger
+	routes    []router.Route
+	access    accessChecker
+	overview  OverviewBackend    // may be nil
+	explain   func(error) string // may be nil
+	hasQuorum func() bool        // may be nil
 	// awaitChanges is Config.AwaitChanges. It may be nil.
 	awaitChanges func(ctx context.Context) error
 }
@@ -32,7 +33,8 @@ type server struct {
 func New(cfg Config) http.Handler {
 	access := accessChecker{system: cfg.System, cluster: cfg.Cluster, witnessNotice: cfg.Witness}
 	return &server{
-		log: cfg.Log, routes: cfg.routes(access), access: access, overview: cfg.Overview, explain: cfg.Explain, awaitChanges: cfg.AwaitChanges,
+		log: cfg.Log, routes: cfg.routes(access), access: access, overview: cfg.Overview, explain: cfg.Explain,
+		hasQuorum: cfg.HasQuorum, awaitChanges: cfg.AwaitChanges,
 	}
 }
 
@@ -83,6 +85,9 @@ func (s *server) dispatch(w http.ResponseWriter, r *http.Request) error {
 	}
 	if err := s.admitChange(route, r); err != nil {
 		return err
+	}
+	if s.hasQuorum != nil && !route.Access.Has(api.AllowWorker) {
+		w.Header().Set(api.QuorumHeader, strconv.FormatBool(s.hasQuorum()))
 	}
 	explain := func(err error) string { return s.explainError(r, err) }
 	return route.Handler(w, &router.Request{Request: r, Name: name, Version: version, Query: query, ExplainError: explain})

@@ -961,6 +961,11 @@ func (s *spyBackend) StackRelocate(ctx context.Context, req api.RelocationReques
 	return api.Relocation{}, nil
 }
 
+func (s *spyBackend) CatchUp(ctx context.Context, operation string) error {
+	s.record(ctx, "CatchUp", operation)
+	return nil
+}
+
 func (s *spyBackend) StackVariables(ctx context.Context, name string, withValues bool) (api.StackVariables, error) {
 	s.record(ctx, "StackVariables", name, withValues)
 	return api.StackVariables{}, nil

@@ -16,7 +16,12 @@ func (c *Client) Stacks(ctx context.Context) ([]api.Stack, error) {
 
 // Stack returns a stack, which has only its name if it was never deployed.
 func (c *Client) Stack(ctx context.Context, name string) (api.Stack, error) {
-	return call(ctx, c, endpoint.StackInspect, name, api.None{})
+	return call(ctx, c, endpoint.StackInspect, name, false)
+}
+
+// CurrentStack is Stack for a command that decides whether there is anything to change. It fails without a quorum.
+func (c *Client) CurrentStack(ctx context.Context, name string) (api.Stack, error) {
+	return call(ctx, c, endpoint.StackInspect, name, true)
 }
 
 // StackBuilds returns the images that deploys have built for a stack's kept releases.
@@ -73,7 +78,16 @@ func (c *Client) StackRelocate(ctx context.Context, req api.RelocationRequest) (
 
 // StackVariables returns a stack's stored variables. Docker's daemon has none.
 func (c *Client) StackVariables(ctx context.Context, name string, withValues bool) (api.StackVariables, error) {
-	variables, err := call(ctx, c, endpoint.StackVariables, name, withValues)
+	return c.variables(ctx, name, api.VariablesQuery{WithValues: withValues})
+}
+
+// LastKnownVariables returns a stack's stored variables with their values, even without a quorum. They may be outdated.
+func (c *Client) LastKnownVariables(ctx context.Context, name string) (api.StackVariables, error) {
+	return c.variables(ctx, name, api.VariablesQuery{WithValues: true, LastKnown: true})
+}
+
+func (c *Client) variables(ctx context.Context, name string, query api.VariablesQuery) (api.StackVariables, error) {
+	variables, err := call(ctx, c, endpoint.StackVariables, name, query)
 	if errdefs.IsNotFound(err) {
 		return api.StackVariables{}, nil
 	}

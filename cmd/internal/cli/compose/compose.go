@@ -61,7 +61,7 @@ func (g *global) storedVariables(ctx context.Context) func(string) (api.StackVar
 		if err != nil {
 			return api.StackVariables{}, err
 		}
-		stored, err := clusterapi.New(cl).StackVariables(ctx, name, true)
+		stored, err := clusterapi.New(cl).LastKnownVariables(ctx, name)
 		// A verb that needs a manager reports by itself that there is none.
 		if clusterapi.Answered(err) && !errdefs.IsUnavailable(err) {
 			g.c.Warn([]string{"the stored variables are left out: " + err.Error()})

@@ -83,6 +83,9 @@ func (p *project) down(ctx context.Context, names []string, o downOptions) error
 		return err
 	}
 	if len(names) > 0 && len(going) == 0 { // the rest of the project is not meant
+		if _, err := p.cluster.CurrentStack(ctx, p.name); err != nil {
+			return err
+		}
 		fmt.Fprintf(p.c.Err, "Not deployed: %s\n", strings.Join(names, ", "))
 		return nil
 	}

@@ -38,7 +38,7 @@ func (p *project) graph(ctx context.Context) (graph, error) {
 // settle waits until the cluster has rolled a release out, which would otherwise take a verb's changes for failures of its own.
 func (p *project) settle(ctx context.Context) error {
 	for said := false; p.name != ""; said = true {
-		s, err := p.cluster.Stack(ctx, p.name)
+		s, err := p.cluster.CurrentStack(ctx, p.name)
 		if err != nil {
 			return err
 		}

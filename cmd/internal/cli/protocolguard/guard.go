@@ -30,7 +30,8 @@ type Guard struct {
 	// TargetErr, if set before the first request, refuses every change, and every command inside a container.
 	TargetErr error
 
-	latest atomic.Pointer[daemon] // nil before the first response
+	latest      atomic.Pointer[daemon] // nil before the first response
+	lacksQuorum atomic.Bool
 }
 
 // daemon is what a response says about its sender.
@@ -74,8 +75,16 @@ func (g *Guard) ClientOpts(dial DialFunc) []client.Opt {
 	}
 }
 
-// Observe notes the protocol of the daemon that has sent a response.
-func (g *Guard) Observe(response *http.Response) { g.latest.Store(daemonOf(response)) }
+// Observe notes what a response says about its sender.
+func (g *Guard) Observe(response *http.Response) {
+	g.latest.Store(daemonOf(response))
+	if hasQuorum, err := strconv.ParseBool(response.Header.Get(api.QuorumHeader)); err == nil {
+		g.lacksQuorum.Store(!hasQuorum)
+	}
+}
+
+// LacksQuorum reports whether the latest answer about the cluster came from a manager without a quorum.
+func (g *Guard) LacksQuorum() bool { return g.lacksQuorum.Load() }
 
 // Admit must precede each request. It returns a *MismatchError for a change through a daemon of another protocol, and adds this client's
 // protocol to any other change.

@@ -29,6 +29,10 @@ func (s *Stacks) StackDeploy(ctx context.Context, name string, req api.StackDepl
 	}
 
 	if req.DryRun {
+		// If the plan has no changes, the client sends nothing else.
+		if err := s.CatchUp(ctx, "deploy "+name); err != nil {
+			return api.StackPlan{}, err
+		}
 		response, _, err := s.prepareDeploy(ctx, name, req, nil)
 		return response, err
 	}

@@ -50,6 +50,24 @@ func (s *Stacks) updateStore(ctx context.Context, operation string, buildTxn fun
 	return cluster.Synced(ctx)
 }
 
+// CatchUp returns once this host's copy of the store has every change so far. It precedes the answers that a user acts on, and that write
+// nothing: a manager that is cut off would give them from its outdated copy. operation is as for updateStore.
+func (s *Stacks) CatchUp(ctx context.Context, operation string) error {
+	if err := s.Services.CheckFollows(operation); err != nil {
+		return err
+	}
+
+	cluster := s.Services.Cluster
+	ctx, cancel := cluster.WithLeader(ctx)
+	defer cancel()
+
+	// Any read from the leader waits for the local copy.
+	if _, _, err := store.Get(ctx, s.store(), object.KeyNames, store.ReadFromLeader); err != nil {
+		return cluster.Explain(operation, err)
+	}
+	return nil
+}
+
 // loadRecord reads a stack's record, without the specs of its releases. If the stack has no record, the history is
 // empty and its Rev is 0. Unless fresh is set, the result may lag behind the latest write.
 func (s *Stacks) loadRecord(ctx context.Context, name string, fresh bool) (*history, error) {

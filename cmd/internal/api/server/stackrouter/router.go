@@ -44,6 +44,8 @@ func (rt *Router) Routes() []router.Route {
 
 // Backend keeps the applications that minictl deploy creates. Docker has no such routes: its stacks are only labels.
 type Backend interface {
+	// CatchUp waits until this host has the cluster's present state. It fails without a quorum, and names operation then.
+	CatchUp(ctx context.Context, operation string) error
 	StackList(ctx context.Context) ([]api.Stack, error)
 	StackInspect(ctx context.Context, name string) (api.Stack, error)
 	StackBuilds(ctx context.Context, name string) ([]api.ReleaseImage, error)
@@ -72,7 +74,12 @@ func (rt *Router) stackList(r *router.Request, _ api.None) ([]api.Stack, error) 
 	return rt.Backend.StackList(r.Context())
 }
 
-func (rt *Router) stackInspect(r *router.Request, _ api.None) (api.Stack, error) {
+func (rt *Router) stackInspect(r *router.Request, current bool) (api.Stack, error) {
+	if current {
+		if err := rt.Backend.CatchUp(r.Context(), "read the present state of "+r.Name); err != nil {
+			return api.Stack{}, err
+		}
+	}
 	return rt.Backend.StackInspect(r.Context(), r.Name)
 }
 
@@ -105,8 +112,13 @@ func (rt *Router) stackDeploy(r *router.Request, req api.StackDeploy) (api.Stack
 	return rt.Backend.StackDeploy(r.Context(), r.Name, req)
 }
 
-func (rt *Router) stackVariables(r *router.Request, withValues bool) (api.StackVariables, error) {
-	return rt.Backend.StackVariables(r.Context(), r.Name, withValues)
+func (rt *Router) stackVariables(r *router.Request, query api.VariablesQuery) (api.StackVariables, error) {
+	if !query.LastKnown {
+		if err := rt.Backend.CatchUp(r.Context(), "read the variables of "+r.Name); err != nil {
+			return api.StackVariables{}, err
+		}
+	}
+	return rt.Backend.StackVariables(r.Context(), r.Name, query.WithValues)
 }
 
 func (rt *Router) stackVariablesUpdate(r *router.Request, update api.VariablesUpdate) (api.VariablesResult, error) {
