@@ -39,6 +39,12 @@ func TestLogsFillTheDisk(t *testing.T) {
 		t.Errorf("after the cure %d bytes are free, want about 12 MB", got)
 	}
 
+	t.Log("the largest user is a volume")
+	h.MustRun("rm", lab.DataRoot+"/filler")
+	h.MustMinictl("volume", "create", "hog")
+	h.MustRun("fallocate", "-l", itoa(int(free())-4e6), lab.DataRoot+"/volumes/hog/_data/uploads")
+	awaitPrinted(l, h, "cluster status", `nearly full.* in volume hog`)
+
 	before := free()
 	total := regexp.MustCompile(`Total reclaimed space: (.*)`).FindStringSubmatch(h.MustMinictl("system", "prune", "-af"))
 	reported, err := units.FromHumanSize(total[1])

@@ -4,6 +4,8 @@ package api
 type DataUsage struct {
 	Type string // as minictl system df shows it
 	Size int64  // bytes on disk
+	// Volumes divides the size of the copies among their volumes, by name.
+	Volumes map[string]int64 `json:",omitempty"`
 }
 
 // ReclaimedSpace is the response of POST /system/reclaim.

@@ -5,10 +5,12 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/config"
 	"github.com/minictl/minictl/cmd/internal/monitor/overview"
 	"github.com/minictl/minictl/cmd/internal/services/imagegc"
+	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/runtime/ctrd/imagestore"
 	"github.com/minictl/minictl/runtime/diskspace"
 	"github.com/minictl/minictl/runtime/wait"
@@ -46,6 +48,33 @@ func (d *daemon) diskHealth() overview.DiskHealth {
 		FlushTime: d.cluster.LocalStore.FlushTime(),
 		Reclaimed: d.imageGC.Reclaimed(),
 	}
+}
+
+// listDiskUsers measures what takes space on the data root's disk. It leaves out the build cache, which only a running builder can measure.
+func (d *daemon) listDiskUsers(ctx context.Context) (users []overview.DiskUser) {
+	add := func(kind overview.DiskUserKind, sizes map[string]int64) {
+		for name, size := range sizes {
+			users = append(users, overview.DiskUser{Kind: kind, Name: name, Size: size})
+		}
+	}
+
+	volumes, directories := d.volumes.UsageOn(d.cfg.DataRoot)
+	add(overview.DiskUserVolume, volumes)
+	add(overview.DiskUserDirectory, directories)
+	for _, data := range d.host.System.DataUsage(ctx) {
+		add(overview.DiskUserCopies, data.Volumes)
+	}
+	for _, log := range d.host.Engine.Logs.LogUsage(ctx) {
+		users = append(users, overview.DiskUser{Kind: overview.DiskUserLog, Name: log.Container, Size: log.Size, Log: log})
+	}
+
+	// After an error, these count among the other files.
+	containers, _ := d.host.Engine.Inspector.ContainerList(ctx, api.ListOptions{All: true, Size: true})
+	for _, c := range containers {
+		users = append(users, overview.DiskUser{Kind: overview.DiskUserContainer, Name: transfer.ContainerName(c), Size: c.SizeRw})
+	}
+	layers, _ := d.images.LayersSize(ctx)
+	return append(users, overview.DiskUser{Kind: overview.DiskUserImages, Size: layers})
 }
 
 // storeError returns an error while a full disk keeps this host's copy of the store from being updated. It implements

@@ -83,7 +83,7 @@ func runDf(ctx context.Context, cl dfClient, out io.Writer, more otherUsage, for
 	case more.logs == nil:
 		return dc.Write()
 	case verbose:
-		return writeDetailsWithLogs(dc, more.logs)
+		return writeVerboseUsage(dc, more)
 	}
 	return writeSummary(dc, more)
 }

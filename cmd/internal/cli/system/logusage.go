@@ -3,6 +3,8 @@ package system
 import (
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"text/tabwriter"
 
 	"github.com/docker/cli/cli/command/formatter"
@@ -53,15 +55,24 @@ func writeSummary(docker formatter.DiskUsageContext, more otherUsage) error {
 	return table.Flush()
 }
 
-// writeDetailsWithLogs prints Docker's verbose tables, and then one of the logs.
-func writeDetailsWithLogs(docker formatter.DiskUsageContext, logs []api.LogUsage) error {
+// writeVerboseUsage prints Docker's verbose tables, and then those of the copies and the logs.
+func writeVerboseUsage(docker formatter.DiskUsageContext, more otherUsage) error {
 	if err := docker.Write(); err != nil {
 		return err
 	}
 
 	table := newDiskTable(docker.Output)
+	for _, data := range more.data {
+		if len(data.Volumes) > 0 {
+			fmt.Fprintf(table, "\n%s space usage:\n\nVOLUME NAME\tSIZE\n", console.Printable(data.Type))
+		}
+		for _, name := range slices.Sorted(maps.Keys(data.Volumes)) {
+			fmt.Fprintf(table, "%s\t%s\n", console.Printable(name), units.HumanSize(float64(data.Volumes[name])))
+		}
+	}
+
 	fmt.Fprint(table, "\nLogs space usage:\n\nCONTAINER\tSIZE\n")
-	for _, log := range logs {
+	for _, log := range more.logs {
 		fmt.Fprintf(table, "%s\t%s\n", console.Printable(log.Container), units.HumanSize(float64(log.Size)))
 	}
 	return table.Flush()

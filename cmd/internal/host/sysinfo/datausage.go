@@ -22,7 +22,7 @@ const statBlockSize = 512
 
 // DataUsage measures the daemon's directory, except for the paths in countedElsewhere.
 func (sys *System) DataUsage(ctx context.Context) []api.DataUsage {
-	copies := api.DataUsage{Type: "Volume Copies"}
+	copies := api.DataUsage{Type: "Volume Copies", Volumes: map[string]int64{}}
 	own := api.DataUsage{Type: "Daemon"}
 	seen := map[uint64]bool{} // hard-linked inodes, which count only once
 
@@ -38,10 +38,16 @@ func (sys *System) DataUsage(ctx context.Context) []api.DataUsage {
 		if !entry.IsDir() && st.Nlink > 1 {
 			seen[st.Ino] = true
 		}
-		if strings.HasPrefix(name, "copies/") {
-			copies.Size += st.Blocks * statBlockSize
-		} else {
-			own.Size += st.Blocks * statBlockSize
+		size := st.Blocks * statBlockSize
+		path, isCopy := strings.CutPrefix(name, "copies/")
+		if !isCopy {
+			own.Size += size
+			return ctx.Err()
+		}
+
+		copies.Size += size
+		if volume, _, isRepository := strings.Cut(path, "@"); isRepository { // a volume's copies are in VOLUME@HASH
+			copies.Volumes[volume] += size
 		}
 		return ctx.Err()
 	})

@@ -1,7 +1,7 @@
 package overview
 
 import (
-	"context"
+	"cmp"
 	"fmt"
 	"time"
 
@@ -10,8 +10,8 @@ import (
 	"github.com/minictl/minictl/runtime/diskspace"
 )
 
-// largeLogShare is the part of a disk, a 100th, from which a log is worth naming.
-const largeLogShare = 100
+// largeUserShare is the part of a disk, a 100th, from which a DiskUser is worth naming.
+const largeUserShare = 100
 
 // With less than this free, a disk that is nearly full is an error.
 const (
@@ -86,20 +86,9 @@ func slowDisk(host string, flush time.Duration) api.Finding {
 	return problem.DiskSlow.New(host, f)
 }
 
-// largestLog measures the logs only if the disk is nearly full.
-func (t *Reporter) largestLog(ctx context.Context, disk DiskHealth) api.LogUsage {
-	if t.Logs == nil || !disk.LacksBytes(disk.Threshold) {
-		return api.LogUsage{}
-	}
-	if logs := t.Logs(ctx); len(logs) > 0 {
-		return logs[0]
-	}
-	return api.LogUsage{}
-}
-
 // fullDisk returns the finding for a host whose disk is nearly full.
 func fullDisk(h Host) api.Finding {
-	disk, log := h.Report.Disk, h.Report.LargestLog
+	disk, users := h.Report.Disk, h.Report.DiskUsers
 	f := api.Finding{
 		Hosts: []string{h.Name}, On: h.Name,
 		Cause: fmt.Sprintf("The disk of %s is nearly full: %s of %s are free.", h.Name, bytes(disk.Free), bytes(disk.Size)),
@@ -108,20 +97,49 @@ func fullDisk(h Host) api.Finding {
 		f.Severity = api.SeverityError
 	}
 
-	if size := uint64(max(log.Size, 0)); size > disk.Size/largeLogShare {
-		f.Headline = fmt.Sprintf("The disk of %s is nearly full, and the log of %s takes %s", h.Name, log.Container, bytes(size))
-		f.Cause += fmt.Sprintf(" The largest log, of %s, takes %s.", log.Container, bytes(size))
-		f.Advice, f.Cure = shrinkLog(log)
+	name := func(subject string, size uint64) {
+		f.Headline = cmp.Or(f.Headline, fmt.Sprintf("The disk of %s is nearly full, with %s in %s", h.Name, bytes(size), subject))
+		f.Cause += fmt.Sprintf(" It has %s in %s.", bytes(size), subject)
+	}
+	if users.Unknown > max(users.Largest.Size, 0) {
+		name("the system, the build cache and other files", uint64(max(users.Unknown, 0)))
+	}
+	if size := uint64(max(users.Largest.Size, 0)); size > disk.Size/largeUserShare {
+		var subject string
+		subject, f.Advice, f.Cure = describeDiskUser(users.Largest)
+		name(subject, size)
 	}
 	return problem.DiskFull.New(h.Name, f)
 }
 
+// describeDiskUser returns the words for a user of a disk, and how to get its space back. An empty cure means the problem's own.
+func describeDiskUser(user DiskUser) (subject, advice, cure string) {
+	const listSizes = "minictl system df -v"
+	switch user.Kind {
+	case DiskUserLog:
+		advice, cure = shrinkLog(user.Name, user.Log)
+		return "the log of " + user.Name, advice, cure
+	case DiskUserContainer:
+		return "the files of container " + user.Name, "They are outside its volumes, and go when it is recreated.", listSizes
+	case DiskUserVolume:
+		return "volume " + user.Name, "Delete files in it, or give it another host with minictl volume move.", listSizes
+	case DiskUserCopies:
+		return "the copies of volume " + user.Name, "Keep fewer copies, or keep them on another host.",
+			"minictl volume copies " + problem.Argument(user.Name)
+	case DiskUserDirectory:
+		return "the mounted directory " + user.Name, "Delete files in it, or give it a disk of its own.", ""
+	case DiskUserImages:
+		return "images", "minictl image prune -a removes the unused ones.", listSizes
+	}
+	return "other data", "", ""
+}
+
 // shrinkLog says how to get a log's space back. The command looks the path up, so that none is taken from a worker.
-func shrinkLog(log api.LogUsage) (advice, cure string) {
+func shrinkLog(container string, log api.LogUsage) (advice, cure string) {
 	switch {
 	case log.PathSize > log.Size/2:
 		return "The command empties that log. The logging option max-size keeps it small.",
-			fmt.Sprintf(`truncate -s 0 "$(minictl container inspect -f '{{.LogPath}}' %s)"`, problem.Argument(log.Container))
+			fmt.Sprintf(`truncate -s 0 "$(minictl container inspect -f '{{.LogPath}}' %s)"`, problem.Argument(container))
 	case !log.Active:
 		return "The command removes all stopped containers, with their logs.", "minictl container prune"
 	}

@@ -41,8 +41,8 @@ type Report struct {
 	Containers []Container `json:"containers,omitempty"`
 	Proxy      Proxy       `json:"proxy,omitzero"`
 
-	DiskHealth DiskHealth   `json:"diskHealth,omitzero"`
-	LargestLog api.LogUsage `json:"largestLog,omitzero"` // only while the disk is nearly full
+	DiskHealth DiskHealth `json:"diskHealth,omitzero"`
+	DiskUsers  DiskUsers  `json:"diskUsers,omitzero"` // only while the disk is nearly full
 
 	Traffic map[string][]traffic.Sample `json:"traffic,omitempty"` // the recent requests, by the route's Host+Path
 	// FailedChecks has the last result of each route whose check keeps failing, likewise.

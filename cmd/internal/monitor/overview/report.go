@@ -45,8 +45,8 @@ type Reporter struct {
 	UnsafeRunc func(ctx context.Context) string // see Report; may be nil
 	Recheck    func(ctx context.Context)        // brings the Engine's Problems up to date; may be nil
 
-	Logs    func(ctx context.Context) []api.LogUsage // the largest first; may be nil
-	Dropped func() []api.DroppedService              // may be nil
+	ListDiskUsers func(ctx context.Context) []DiskUser // may be nil
+	Dropped       func() []api.DroppedService          // may be nil
 
 	RunInDocker func() []string // see Report; may be nil
 	HalfAdopted func() []string // see Report; may be nil
@@ -60,6 +60,7 @@ type Reporter struct {
 	cpu          cpuMeter
 	usage        usageMeter
 	regularUsage usageMeter
+	measurement  *diskMeasurement // the latest, or nil
 }
 
 // Request asks a host for its Report.
@@ -108,7 +109,7 @@ func (t *Reporter) report(ctx context.Context) (Report, error) {
 	if t.DiskHealth != nil {
 		f.DiskHealth = t.DiskHealth()
 	}
-	f.LargestLog = t.largestLog(ctx, f.DiskHealth)
+	f.DiskUsers = t.diskUsers(ctx, f.DiskHealth)
 	if t.UnsafeRunc != nil {
 		f.UnsafeRunc = t.UnsafeRunc(ctx)
 	}

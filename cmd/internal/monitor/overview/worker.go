@@ -45,8 +45,12 @@ func (f Report) fromWorker(nodes []api.ClusterNodeStatus) Report {
 
 	out.DiskHealth = f.DiskHealth
 	out.DiskHealth.Reclaimed = untrusted.Quote(f.DiskHealth.Reclaimed)
-	out.LargestLog = f.LargestLog
-	out.LargestLog.Container = untrusted.Word(f.LargestLog.Container)
+	out.DiskUsers = f.DiskUsers
+	out.DiskUsers.Largest.Log.Container = ""
+	out.DiskUsers.Largest.Name = untrusted.Word(f.DiskUsers.Largest.Name)
+	if f.DiskUsers.Largest.Kind == DiskUserDirectory { // a path is in no command
+		out.DiskUsers.Largest.Name = untrusted.Quote(f.DiskUsers.Largest.Name)
+	}
 	out.UnsafeRunc = releaseOf(f.UnsafeRunc)
 	for _, w := range untrusted.First(f.Warnings, maxWarnings) {
 		out.Warnings = append(out.Warnings, "the worker reports "+untrusted.Quote(strings.TrimPrefix(w, "WARNING: ")))
