@@ -1,9 +1,13 @@
 package e2e
 
 import (
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/minictl/minictl/testing/lab"
+	"github.com/minictl/minictl/testing/sshd"
 	"github.com/minictl/minictl/testing/tier"
 )
 
@@ -28,10 +32,25 @@ func TestRestoreLeavesNoOldServer(t *testing.T) {
 	h1.Daemon()
 	awaitPrinted(l, h2, "node ls", `host1 +Ready`)
 
-	t.Log("the host is cut off, and removed")
-	l.Unplug(h1)
+	t.Log("the host is cut off from the cluster, but not from the user")
+	laptop := l.Client("laptop")
+	path := "PATH=" + sshd.StartAll(t, l, "22", filepath.Dir(built(t, "minictl"))+":"+os.Getenv("PATH"), h1, h2) + ":" + os.Getenv("PATH")
+	fromLaptop := func(command string) string {
+		args := []string{"env", path, built(t, "minictl"), "--config", t.TempDir(), "-H", "ssh://root@" + h2.Addr().String()}
+		out, errs, _ := laptop.Run(t.Context(), append(args, strings.Fields(command)...)...)
+		return out + errs
+	}
+	l.Partition(h1, h2)
+	l.Partition(h1, h3)
 	awaitPrinted(l, h2, "service ps --no-trunc db", "minictl node evacuate host")
-	wantMatch(t, "restore", h2.MustMinictl("volume", "restore", "data", "--force"), "Switch host1 off first")
+	for _, command := range []string{"node evacuate --yes host1", "volume restore --yes data"} {
+		wantMatch(t, command, fromLaptop(command), `^minictl: host1 is cut off from the cluster, but still answers at ssh://root@`)
+	}
+
+	t.Log("nobody reaches the host, and it is removed")
+	l.Unplug(h1)
+	l.HealAll()
+	wantMatch(t, "restore", fromLaptop("volume restore --yes data"), "(?s)Switch host1 off first.*Restored data")
 	h2.MustMinictl("node", "rm", "host1")
 	keepsCounting(l, h1)
 

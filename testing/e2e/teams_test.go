@@ -162,6 +162,14 @@ func TestTeamKeepsItsData(t *testing.T) {
 	wantMatch(t, "a no", p.run(h2, 1, "echo n | script -qec 'minictl compose down -v' /dev/null"), `volume shop_data on host. would be deleted`)
 	wantMatch(t, "down -v", p.run(h2, 0, "minictl compose down -v"), `(?s)^Target: shop on .*shop_data on host.  Copied.*shop_data on host.  Removed.*copies of shop_data stay on host.*volume copies rm shop_data`)
 	wantMatch(t, "the last copy", p.run(h2, 0, "minictl volume export --copy shop_data | tar -xO"), `last-order`)
+
+	t.Log("a manager without a quorum")
+	p.run(h2, 0, "minictl env set -p blog SESSION_SECRET=rose && minictl deploy -p blog && minictl compose -p blog stop")
+	l.Partition(h1, h2)
+	for _, command := range []string{"env get -p blog SESSION_SECRET", "deploy -p blog --dry-run", "compose -p blog stop"} {
+		wantMatch(t, command, p.run(h2, 1, "minictl "+command), `host1`)
+	}
+	wantMatch(t, "a list", p.run(h2, 0, "COMPOSE_PROJECT_NAME=blog minictl compose ps -a 2>&1"), `(?s)blog.*this manager has no quorum`)
 }
 
 // team is the three checkouts of docs/teams.md. Each has its own home, key and shell.

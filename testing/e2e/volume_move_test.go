@@ -191,3 +191,27 @@ func TestMoveOfARemovedVolume(t *testing.T) {
 	target.MustMinictl("volume", "restore", "data", "--force")
 	wantMatch(t, "the rows", source.MustMinictl("run", "--rm", "-v", "data:/d", "busybox", "cat", "/d/rows"), "precious")
 }
+
+func TestExportIsOneInstant(t *testing.T) {
+	tier.CI(t)
+	t.Parallel()
+	l := lab.New(t)
+	h := start(t, l, "host1")
+	h.MustMinictl("volume", "create", "--opt", "type=tmpfs", "--opt", "device=tmpfs", "memory")
+
+	// The large file lies between the two counters in the archive.
+	const inStep = `head -c 20000000 /dev/urandom >/d/m; while :; do i=$((i+1)); echo $i >>/d/a; echo $i >>/d/z; done`
+	for _, volume := range []string{"disk", "memory"} {
+		h.MustMinictl("run", "-d", "--name", volume, "-v", volume+":/d", "busybox", "sh", "-c", inStep)
+		h.MustMinictl("exec", volume, "sh", "-c", "until [ -s /d/z ]; do sleep 0.01; done")
+		h.MustMinictl("volume", "export", "-o", "/run/export.tar", volume)
+		h.MustMinictl("rm", "-f", volume)
+
+		first := lastNumber(h.MustRun("tar", "-xOf", "/run/export.tar", "./a"))
+		second := lastNumber(h.MustRun("tar", "-xOf", "/run/export.tar", "./z"))
+		if second == 0 || first != second && first != second+1 {
+			t.Errorf("%s: the counters are %d and %d", volume, first, second)
+		}
+	}
+	wantMatch(t, "the temporary copies", h.MustRun("ls", lab.DataRoot+"/copies"), `^$`)
+}
