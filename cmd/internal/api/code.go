@@ -20,7 +20,7 @@ const (
 const (
 	// CodeHeader has the code of an error, if it has one.
 	CodeHeader = "Minictl-Code"
-	// ElsewhereHeader names a host that has the container which an error is about. It may be repeated.
+	// ElsewhereHeader names a host that has the container or volume which an error is about. It may be repeated.
 	ElsewhereHeader = "Minictl-Elsewhere"
 	// SilenceHeader of a request lists the codes of the warnings that its client does not want, separated by spaces.
 	SilenceHeader = "Minictl-Silence"

@@ -188,6 +188,10 @@ func TestElsewherePrintsTheCommand(t *testing.T) {
 			clitest.Fail(404, "No such container: "+name+" (it is on "+strings.Join(hosts, " and ")+")")(w, r)
 		})
 	}
+	d.Handle("GET /volumes/data/export", func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set(api.ElsewhereHeader, "host2")
+		clitest.Fail(404, "get data: no such volume (it is on host2)")(w, r)
+	})
 	d.Handle("GET /tasks", clitest.Fail(503, "This node is not a swarm manager."))
 	d.Handle("POST /containers/5/stop", clitest.Empty(204))
 
@@ -198,6 +202,8 @@ func TestElsewherePrintsTheCommand(t *testing.T) {
 		"logs -f db":     "minictl: Error response from daemon: No such container: db (it is on host2): run " + on("host2", "logs -f db") + "\n",
 		"logs twin":      "): run " + on("host2", "logs twin") + " or " + on("host3", "logs twin") + "\n",
 		"stop -t 5 5 db": "): run " + on("host2", "stop -t 5 db") + "\n",
+
+		"volume export data": "): run " + on("host2", "volume export data") + "\n",
 	} {
 		if r := clitest.Run(t, d, strings.Fields(line)...); !strings.Contains(r.Err, want) {
 			t.Errorf("%s: %q, want %q", line, r.Err, want)

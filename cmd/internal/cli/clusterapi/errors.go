@@ -10,9 +10,12 @@ import (
 
 	"github.com/containerd/errdefs/pkg/errhttp"
 	"github.com/moby/moby/api/types/common"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
 )
 
-// responseError converts an error response, with docker's wording and the errdefs class of its status.
+// responseError converts an error response, with docker's wording, the errdefs class of its status, and the hosts that it names.
 func responseError(resp *http.Response) error {
 	b, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
 	var e common.ErrorResponse
@@ -22,7 +25,8 @@ func responseError(resp *http.Response) error {
 	if e.Message == "" {
 		e.Message = resp.Status
 	}
-	return &daemonError{text: "Error response from daemon: " + e.Message, class: errhttp.ToNative(resp.StatusCode)}
+	err := &daemonError{text: "Error response from daemon: " + e.Message, class: errhttp.ToNative(resp.StatusCode)}
+	return apierror.With(err, apierror.Detail{Hosts: resp.Header.Values(api.ElsewhereHeader)})
 }
 
 // daemonError has a text and an errdefs class, like the errors of moby's client.

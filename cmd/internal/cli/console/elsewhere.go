@@ -13,6 +13,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
 )
 
 // noteElsewhere remembers the hosts that the daemon's latest 404 or 409 names. The errors of docker's client have no headers.
@@ -25,8 +26,11 @@ func (c *Console) noteElsewhere(r *http.Response) {
 // elsewhere returns the command to type if an error is about a container or a volume on another host, or "". It leaves out the
 // arguments in others, because the containers of those names on that host are not meant.
 func (c *Console) elsewhere(err error, others []string) string {
-	hosts := c.foundOn.Swap(nil)
-	if hosts == nil || len(*hosts) == 0 || !errdefs.IsNotFound(err) && !errdefs.IsConflict(err) {
+	hosts := apierror.DetailOf(err).Hosts // as in the errors of minictl's own routes
+	if noted := c.foundOn.Swap(nil); len(hosts) == 0 && noted != nil {
+		hosts = *noted
+	}
+	if len(hosts) == 0 || !errdefs.IsNotFound(err) && !errdefs.IsConflict(err) {
 		return ""
 	}
 	if len(c.Args) == 0 || c.Daemon.Node != "" { // a worker must not suggest commands for other hosts
@@ -44,7 +48,7 @@ func (c *Console) elsewhere(err error, others []string) string {
 	}
 
 	var commands []string
-	for _, node := range *hosts {
+	for _, node := range hosts {
 		commands = append(commands, "`"+shellLine(slices.Concat([]string{"minictl", "--node", node}, args))+"`")
 	}
 	return ": run " + strings.Join(commands, " or ")
