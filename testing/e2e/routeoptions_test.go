@@ -102,7 +102,7 @@ func TestRouteOptions(t *testing.T) {
 	replicas := s.typed(manager, "service ps -q shop_web")
 	wantMatch(t, "the plan", deploy(0, passwordLine("two")), `~ options of route http://shop.example.com/admin: -auth=\S+ \+auth=`)
 	s.awaitPassword("two", "one", manager, worker)
-	fails(t, manager, 1, `gets back the password of`, "stack", "rollback", "shop")
+	wantMatch(t, "an old password", p.run(manager, 1, "minictl stack rollback shop"), `gets back the password of`)
 	s.typed(manager, "stack rollback --confirm shop shop")
 	s.awaitPassword("one", "two", manager, worker)
 	wantMatch(t, "the replicas", s.typed(manager, "service ps -q shop_web"), "^"+replicas+"$")

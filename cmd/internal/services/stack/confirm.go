@@ -41,6 +41,14 @@ func (s *Stacks) checkHazards(ctx context.Context, d *deployment, response *api.
 	return errUnconfirmed(response.Unconfirmed, textsOf(hazards))
 }
 
+// withOtherProject puts the likely cause before a plan's refusals, whose own advice would help another project to take the stack over.
+func withOtherProject(ctx context.Context, d *deployment, refusals []string) []string {
+	if len(refusals) == 0 || api.RequesterOf(ctx).HasConfirmed(d.state.name) {
+		return refusals
+	}
+	return append(textsOf(otherProject(d)), refusals...)
+}
+
 // unconfirmedStacks returns the names that the user of ctx has yet to give for the hazards of a change to a stack. A hazard needs the
 // names of the protected stacks that it concerns. If there is none, it needs the name of the stack that changes.
 func (s *Stacks) unconfirmedStacks(ctx context.Context, changing string, hazards []hazard) ([]string, error) {

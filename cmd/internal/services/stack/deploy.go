@@ -164,6 +164,7 @@ func (s *Stacks) prepareDeploy(
 	if err != nil {
 		return response, nil, err
 	}
+	response.Refusals = withOtherProject(ctx, d, response.Refusals)
 	if len(response.Refusals) > 0 && !req.DryRun {
 		return response, nil, apierror.Conflict("%s", api.Refused(name, response.Refusals))
 	}
