@@ -40,6 +40,7 @@ func hostMigrations() []hostMigration {
 		{"private ports of databases", markPrivatePorts},
 		{"refuse containers at clouds' metadata", announceCloudMetadata},
 		{"have published ports obey the firewall", findClosingPorts},
+		{"unknown labels", announceUnknownLocalLabels},
 	}
 }
 

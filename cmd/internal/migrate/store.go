@@ -59,6 +59,7 @@ func storeMigrations() []storeMigration {
 		{"addresses of services' ports", announcePortAddresses},
 		{"access to routes", announceRouteAccess},
 		{"label the workers that serve", labelServingWorkers},
+		{"unknown labels", announceUnknownLabels},
 	}
 }
 

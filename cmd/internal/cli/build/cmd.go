@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/minictl/minictl/cmd/internal/api/labelcheck"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/runtime/image"
 )
@@ -117,7 +118,8 @@ func validTag(name string) (string, error) {
 }
 
 func (o *options) run(ctx context.Context, cl *client.Client, c *console.Console, where string) error {
-	if err := cmp.Or(o.check(where), o.sortOutputs()); err != nil {
+	labels := opts.ConvertKVStringsToMap(o.labels.GetSlice())
+	if err := cmp.Or(o.check(where), o.sortOutputs(), labelcheck.In(labelcheck.Container, labels).Err()); err != nil {
 		return err
 	}
 

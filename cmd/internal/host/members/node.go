@@ -17,6 +17,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/labelcheck"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -181,6 +182,9 @@ func (ms *Members) checkNodeSpec(now swarm.Node, spec swarm.NodeSpec) error {
 		if strings.TrimSpace(k) == "" {
 			return apierror.Invalid("invalid node label: the key is empty")
 		}
+	}
+	if err := labelcheck.In(labelcheck.Node, spec.Labels).Without(labelcheck.In(labelcheck.Node, now.Spec.Labels)).Err(); err != nil {
+		return err
 	}
 	if v, has := spec.Labels[api.LabelEdge]; has && v != "true" && v != "false" {
 		return apierror.Invalid("invalid node label %s=%.40s: with the value false %s does not answer for routes, and with true it does",

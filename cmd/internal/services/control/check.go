@@ -58,18 +58,8 @@ func check(s *swarm.ServiceSpec) error {
 	if text, isSet := s.Labels[api.LabelSwitchRoutes]; isSet && text != "true" && text != "false" {
 		return rpcError(invalidArgument, "label %s: invalid value %q: use true or false", api.LabelSwitchRoutes, text)
 	}
-	return checkCloudMetadata(s)
-}
-
-// checkCloudMetadata refuses the label if it is invalid, or is only on the service, where it would have no effect.
-func checkCloudMetadata(s *swarm.ServiceSpec) error {
-	containerLabels := s.TaskTemplate.ContainerSpec.Labels
-	if _, err := api.AllowsCloudMetadata(containerLabels); err != nil {
+	if _, err := api.AllowsCloudMetadata(s.TaskTemplate.ContainerSpec.Labels); err != nil {
 		return rpcError(invalidArgument, "%v", err)
-	}
-	if value, isSet := s.Labels[api.LabelCloudMetadata]; isSet && value != containerLabels[api.LabelCloudMetadata] {
-		return rpcError(invalidArgument, "label %s belongs on the containers: set it with --container-label, or under labels "+
-			"instead of deploy.labels", api.LabelCloudMetadata)
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/labelcheck"
 	"github.com/minictl/minictl/cmd/internal/services/files"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
@@ -49,7 +50,7 @@ func (c Contents) ConfigInspect(ctx context.Context, ref string) (swarm.Config, 
 
 // ConfigCreate stores a new config.
 func (c Contents) ConfigCreate(ctx context.Context, spec swarm.ConfigSpec) (id string, err error) {
-	if err := checkObject(spec.Annotations, spec.Templating); err != nil {
+	if err := cmp.Or(checkObject(spec.Annotations, spec.Templating), labelcheck.In(labelcheck.Config, spec.Labels).Err()); err != nil {
 		return "", err
 	}
 	return configKind.create(ctx, c, spec)
@@ -86,6 +87,10 @@ func (c Contents) ConfigUpdate(ctx context.Context, ref string, version uint64, 
 		spec.Data != nil && !bytes.Equal(spec.Data, s.Spec.Data) {
 		return immutable("config", s.Spec.Name)
 	}
+	if err := labelcheck.In(labelcheck.Config, spec.Labels).Without(labelcheck.In(labelcheck.Config, s.Spec.Labels)).Err(); err != nil {
+		return err
+	}
+
 	s.Spec.Labels, s.Updated = spec.Labels, time.Now().UTC()
 	s.Spec.Data = nil // stored under its own key
 	return c.records.relabel(ctx, "update config "+s.Spec.Name, object.KeyConfig+s.ID, version, s)

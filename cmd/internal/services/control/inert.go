@@ -11,7 +11,6 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -77,9 +76,6 @@ func (n *notes) add(applies bool, format string, args ...any) {
 }
 
 func (n *notes) container(c *swarm.ContainerSpec) {
-	for _, label := range []string{api.LabelSchedule, api.LabelTimeout, api.LabelRoutes} {
-		n.add(c.Labels[label] != "", "%s is ignored as a container's label: make it the service's", label)
-	}
 	for _, line := range c.Hosts {
 		n.add(len(strings.Fields(line)) < 2, "the Hosts entry %q is ignored: write ADDRESS NAME", line)
 	}

@@ -66,16 +66,6 @@ func TestInvalidStopDelay(t *testing.T) {
 	}
 }
 
-func TestMisplacedCloudMetadata(t *testing.T) {
-	s := web()
-	s.Mode.Global = &swarm.GlobalService{}
-	s.Labels = map[string]string{api.LabelCloudMetadata: "true"}
-
-	if err := check(&s); err == nil || !strings.Contains(err.Error(), "--container-label") {
-		t.Errorf("got %v", err)
-	}
-}
-
 func TestInvalidRestartUnhealthy(t *testing.T) {
 	s := web()
 	s.Mode.Global = &swarm.GlobalService{}

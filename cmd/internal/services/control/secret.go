@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"crypto/subtle"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/labelcheck"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -84,7 +86,7 @@ func (c Contents) SecretInspect(ctx context.Context, ref string) (swarm.Secret, 
 
 // SecretCreate encrypts and stores a new secret.
 func (c Contents) SecretCreate(ctx context.Context, spec swarm.SecretSpec) (id string, err error) {
-	if err := checkObject(spec.Annotations, spec.Templating); err != nil {
+	if err := cmp.Or(checkObject(spec.Annotations, spec.Templating), labelcheck.In(labelcheck.Secret, spec.Labels).Err()); err != nil {
 		return "", err
 	}
 	if spec.Driver != nil {
@@ -118,6 +120,10 @@ func (c Contents) SecretUpdate(ctx context.Context, ref string, version uint64, 
 
 	if !same {
 		return immutable("secret", s.Spec.Name)
+	}
+
+	if err := labelcheck.In(labelcheck.Secret, spec.Labels).Without(labelcheck.In(labelcheck.Secret, s.Spec.Labels)).Err(); err != nil {
+		return err
 	}
 
 	s.Spec.Labels, s.Updated = spec.Labels, time.Now().UTC()

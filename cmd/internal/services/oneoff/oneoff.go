@@ -18,6 +18,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/labelcheck"
 	"github.com/minictl/minictl/cmd/internal/services/agent"
 	"github.com/minictl/minictl/cmd/internal/services/files"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -62,6 +63,10 @@ type Manager struct {
 
 // Create creates a container on the host that suits it.
 func (m *Manager) Create(ctx context.Context, o api.OneOff) (api.OneOffCreated, error) {
+	if err := labelcheck.In(labelcheck.Container, o.Labels).Err(); err != nil {
+		return api.OneOffCreated{}, err
+	}
+
 	s, err := m.Service(ctx, o)
 	if err != nil {
 		return api.OneOffCreated{}, err

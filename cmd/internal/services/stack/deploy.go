@@ -11,6 +11,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/labelcheck"
 	"github.com/minictl/minictl/cmd/internal/api/verdict"
 	"github.com/minictl/minictl/cmd/internal/services/control"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -103,6 +104,9 @@ func validateDeployRequest(name string, req api.StackDeploy) error {
 		if isMalformed(service) || service.Spec.Labels[api.LabelStack] != name || seen[service.Spec.Name] {
 			return apierror.Invalid("invalid service %.80q in the release: it needs a name of its own, a container and the label %s=%s",
 				service.Spec.Name, api.LabelStack, name)
+		}
+		if err := labelcheck.InService(service.Spec).Err(); err != nil {
+			return fmt.Errorf("service %.80s: %w", service.Spec.Name, err)
 		}
 		seen[service.Spec.Name] = true
 	}

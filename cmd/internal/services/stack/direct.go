@@ -11,6 +11,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/labelcheck"
 	"github.com/minictl/minictl/cmd/internal/api/routing"
 	"github.com/minictl/minictl/cmd/internal/services/control"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -33,6 +34,10 @@ func (s *Stacks) Direct() Direct {
 
 // ServiceCreate implements servicerouter.Backend.
 func (d Direct) ServiceCreate(ctx context.Context, spec swarm.ServiceSpec, o api.ServiceOptions) (swarm.ServiceCreateResponse, error) {
+	if err := labelcheck.InService(spec).Err(); err != nil {
+		return swarm.ServiceCreateResponse{}, err
+	}
+
 	response, err := d.Reporter.ServiceCreate(ctx, spec, o)
 	if stack := spec.Labels[api.LabelStack]; err == nil && stack != "" {
 		d.stacks.recordChange(ctx, stack, "create "+spec.Name)
@@ -45,6 +50,10 @@ func (d Direct) ServiceUpdate(
 	ctx context.Context, ref string, version uint64, spec swarm.ServiceSpec, o api.ServiceOptions,
 ) (swarm.ServiceUpdateResponse, error) {
 	before, _ := d.ServiceInspect(ctx, ref, false)
+	if err := labelcheck.InService(spec).Without(labelcheck.InService(before.Spec)).Err(); err != nil {
+		return swarm.ServiceUpdateResponse{}, err
+	}
+
 	stack := before.Spec.Labels[api.LabelStack]
 
 	wanted := &spec

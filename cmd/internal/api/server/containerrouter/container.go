@@ -12,6 +12,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/compat"
 	"github.com/minictl/minictl/cmd/internal/api/input"
+	"github.com/minictl/minictl/cmd/internal/api/labelcheck"
 	"github.com/minictl/minictl/cmd/internal/api/server/router"
 	runtimecontainer "github.com/minictl/minictl/runtime/container"
 )
@@ -81,6 +82,9 @@ func (rt *Router) containerCreate(w http.ResponseWriter, r *router.Request) erro
 	if err != nil {
 		return err
 	}
+	if err := checkLabels(req); err != nil {
+		return err
+	}
 
 	opts := api.CreateOptions{
 		Platform:     r.Query.Get("platform"),
@@ -102,6 +106,14 @@ func (rt *Router) containerCreate(w http.ResponseWriter, r *router.Request) erro
 
 	response.Warnings = router.OrEmpty(append(response.Warnings, body.Warnings()...))
 	return router.WriteJSON(w, http.StatusCreated, response)
+}
+
+func checkLabels(req container.CreateRequest) error {
+	mistakes := labelcheck.In(labelcheck.Container, req.Config.Labels)
+	if req.HostConfig != nil {
+		mistakes = append(mistakes, labelcheck.InMounts(req.HostConfig.Mounts)...)
+	}
+	return mistakes.Err()
 }
 
 // nameChars is how docker writes the rule in its messages.

@@ -11,6 +11,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/compat"
 	"github.com/minictl/minictl/cmd/internal/api/input"
+	"github.com/minictl/minictl/cmd/internal/api/labelcheck"
 	"github.com/minictl/minictl/cmd/internal/api/server/router"
 )
 
@@ -50,6 +51,9 @@ func (rt *Router) networkCreate(w http.ResponseWriter, r *router.Request) error 
 		return err
 	}
 	if err := checkNetworkName(req.Name); err != nil {
+		return err
+	}
+	if err := labelcheck.InNetwork(req.Labels, req.Options).Err(); err != nil {
 		return err
 	}
 	if !r.Version.Since(48) {

@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/api/types/volume"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/labelcheck"
 	"github.com/minictl/minictl/cmd/internal/api/server/router"
 )
 
@@ -37,6 +38,9 @@ func (rt *Router) volumeInspect(w http.ResponseWriter, r *router.Request) error 
 func (rt *Router) volumeCreate(w http.ResponseWriter, r *router.Request) error {
 	var req volume.CreateRequest
 	if err := r.DecodeJSON(w, &req); err != nil {
+		return err
+	}
+	if err := labelcheck.In(labelcheck.Volume, req.Labels).Err(); err != nil {
 		return err
 	}
 
