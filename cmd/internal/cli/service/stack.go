@@ -62,17 +62,12 @@ func (s *dockerCLI) checkStack(cmd *cobra.Command, args []string) error {
 	}
 	s.portAddresses = func(service string) stackfile.PortAddresses { return addresses[service] }
 
-	if cmd.Name() == "deploy" {
-		if existing, err := s.Client().NetworkList(cmd.Context(), client.NetworkListOptions{}); err == nil { // else the deploy says why
-			s.c.Warn(stack.ChangedNetworks(args[0], existing.Items))
-		}
-		if prune, _ := cmd.Flags().GetBool("prune"); !prune {
-			if err := s.checkRenames(cmd.Context(), args[0], stack); err != nil {
-				return err
-			}
-		}
-	}
 	s.c.Warn(stack.Warnings())
+	if cmd.Name() != "deploy" {
+		s.c.Warn(stack.Refusals())
+	} else if err := s.refuseUnapplied(cmd, args[0], stack); err != nil {
+		return err
+	}
 
 	if cmd.Name() == "deploy" {
 		if s.schedules, err = stack.Schedules(args[0]); err != nil {
@@ -103,6 +98,21 @@ func (s *dockerCLI) checkStack(cmd *cobra.Command, args []string) error {
 		s.c.Warn([]string{"the output may lack x-copies: deploy the files themselves"})
 	}
 	return err
+}
+
+// refuseUnapplied refuses a deploy that would not do what its files say. Docker's command changes one object after another.
+func (s *dockerCLI) refuseUnapplied(cmd *cobra.Command, name string, files *stackfile.Stack) error {
+	existing, _ := s.Client().NetworkList(cmd.Context(), client.NetworkListOptions{}) // else the deploy says why
+	warnings, refusals := files.ChangedNetworks(name, existing.Items)
+	s.c.Warn(warnings)
+	if refusals = append(refusals, files.Refusals()...); len(refusals) > 0 {
+		return errors.New(api.Refused(name, refusals))
+	}
+
+	if prune, _ := cmd.Flags().GetBool("prune"); prune {
+		return nil
+	}
+	return s.checkRenames(cmd.Context(), name, files)
 }
 
 // checkNoRouteOpens anticipates the daemon's refusal to remove one of the stacks' services, which would come after others are gone.

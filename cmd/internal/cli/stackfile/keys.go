@@ -10,6 +10,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/routing"
 	"github.com/minictl/minictl/cmd/internal/cli/xcopies"
 	"github.com/minictl/minictl/cmd/internal/cli/xkeys"
+	"github.com/minictl/minictl/cmd/internal/pkg/typo"
 )
 
 // drop describes keys that pass docker's schema and then have no effect.
@@ -38,6 +39,12 @@ var drops = []drop{
 	{"secrets.*.driver_opts", without("driver"), "the secret has no driver"},
 	{"services.*." + api.KeyAssets, always, "put the directory into deploy.labels, as " + api.LabelAssets},
 	{"volumes.*.x-cluster-spec", always, "there are no cluster volumes"},
+	{"services.*.*", otherWordFor(routing.Key), routing.Misplaced},
+	{"services|volumes.*.*", otherWordFor(xcopies.Key), xcopies.Misplaced},
+}
+
+// harmfulDrops would copy data at other times, run a job at once, leave a site dark, or let a service write to what it should only read.
+var harmfulDrops = []drop{
 	{"volumes.*.*", misspeltCopies, xcopies.Misplaced},
 	{"services.*.*", likeCopies, xcopies.Misplaced},
 	{"services.*.volumes.*.*", likeCopies, xcopies.Misplaced},
@@ -46,17 +53,36 @@ var drops = []drop{
 	{"services.*.*", misspeltRoutes, routing.Misplaced},
 	{"services.*.deploy.*", likeRoutes, routing.Misplaced},
 	{"services.*.*", otherWordFor(api.KeySchedule), api.ScheduleMisplaced},
-	{"services.*.*", otherWordFor(routing.Key), routing.Misplaced},
-	{"services|volumes.*.*", otherWordFor(xcopies.Key), xcopies.Misplaced},
+	{"services.*.volumes.*", misspeltReadOnly, "the mount would be writable: write ro"},
 }
 
-func (s *Stack) droppedKeys() (out []string) {
-	unused := []drop{
-		{"networks.*", s.unusedNetwork, "a network is created only if a service is on it"},
-		{"*", s.routesOfNobody, routing.Misplaced},
-		{xcopies.Key, s.copiesNoVolume, xcopies.Misplaced},
+func (s *Stack) droppedKeys() []string {
+	unused := []drop{{"networks.*", s.unusedNetwork, "a network is created only if a service is on it"}}
+	return s.matching(slices.Concat(drops, unused, s.keysAtTop(true)))
+}
+
+func (s *Stack) refusedKeys() []string {
+	return s.matching(slices.Concat(harmfulDrops, s.keysAtTop(false)))
+}
+
+// keysAtTop describes minictl's keys at the top of a file, where they have no effect. One with an anchor may have another purpose.
+func (s *Stack) keysAtTop(withAnchor bool) []drop {
+	only := func(isUnused func(node) bool) func(node) bool {
+		return func(n node) bool {
+			return isUnused(n) && slices.ContainsFunc(s.files, func(f file) bool { return xkeys.HasAnchor(f.text, n.key) }) == withAnchor
+		}
 	}
-	for _, d := range slices.Concat(drops, unused) {
+	schedulesNobody := func(node) bool { return len(s.find("services.*."+api.KeySchedule)) == 0 }
+	return []drop{
+		{"*", only(s.routesOfNobody), routing.Misplaced},
+		{xcopies.Key, only(s.copiesNoVolume), xcopies.Misplaced},
+		{api.KeySchedule, only(schedulesNobody), api.ScheduleMisplaced},
+	}
+}
+
+// matching returns a sentence for each of the drops that the files have.
+func (s *Stack) matching(drops []drop) (out []string) {
+	for _, d := range drops {
 		var paths []string
 		for _, n := range s.find(d.pattern) {
 			if d.when(n) && !slices.Contains(paths, n.path) {
@@ -113,13 +139,22 @@ func notHostEntry(n node) bool {
 	return n.value == nil || n.listed() && !strings.ContainsAny(n.text(), ":=")
 }
 
-// hasUnknownMode looks at SOURCE:TARGET:MODES, where a misspelt ro gives a writable mount.
 func hasUnknownMode(n node) bool {
+	known := []string{"ro", "rw", "nocopy", "private", "rprivate", "shared", "rshared", "slave", "rslave"}
+	return slices.ContainsFunc(modesOf(n), func(mode string) bool { return !slices.Contains(known, mode) })
+}
+
+func misspeltReadOnly(n node) bool {
+	return slices.ContainsFunc(modesOf(n), func(mode string) bool {
+		return mode != "ro" && (slices.Contains([]string{"ro", "r", "r0"}, strings.ToLower(mode)) || typo.Nearest(mode, []string{"readonly"}) != "")
+	})
+}
+
+// modesOf returns the modes of a mount that is written as SOURCE:TARGET:MODES.
+func modesOf(n node) []string {
 	parts := strings.Split(n.text(), ":")
 	if len(parts) != 3 || !strings.HasPrefix(parts[1], "/") {
-		return false
+		return nil
 	}
-
-	known := []string{"ro", "rw", "nocopy", "private", "rprivate", "shared", "rshared", "slave", "rslave"}
-	return slices.ContainsFunc(strings.Split(parts[2], ","), func(mode string) bool { return !slices.Contains(known, mode) })
+	return strings.Split(parts[2], ",")
 }

@@ -9,10 +9,13 @@ import (
 	"github.com/docker/cli/cli/compose/schema"
 	"github.com/docker/cli/cli/compose/types"
 	"github.com/moby/moby/api/types/network"
+
+	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// ChangedNetworks warns of settings that the stack's existing networks lack. A deploy never changes a network.
-func (s *Stack) ChangedNetworks(stack string, existing []network.Summary) (out []string) {
+// ChangedNetworks names the settings that the stack's existing networks lack. A deploy never changes a network. Labels that mean
+// nothing to minictl get only a warning.
+func (s *Stack) ChangedNetworks(stack string, existing []network.Summary) (warnings, refusals []string) {
 	for _, n := range s.find("networks.*") {
 		if schema.Validate(map[string]any{"version": "3", "networks": map[string]any{"n": n.value}}, "3") != nil {
 			continue // Transform panics on the wrong types
@@ -29,12 +32,33 @@ func (s *Stack) ChangedNetworks(stack string, existing []network.Summary) (out [
 			continue
 		}
 
-		if keys := lacking(existing[i].Network, want); len(keys) > 0 {
-			out = append(out, fmt.Sprintf("%s: network %s exists, so changes to %s are not applied: remove the stack first, or rename the network",
-				n.path, name, list(keys)))
+		for _, flag := range updateFlags(existing[i].Network, want.Labels) {
+			refusals = append(refusals, fmt.Sprintf("%s: network %s has another setting: first run minictl network update %s %[2]s", n.path, name, flag))
+		}
+
+		keys := lacking(existing[i].Network, want)
+		text := fmt.Sprintf("%s: network %s exists, so changes to %s are not applied: remove the stack first, or rename the network",
+			n.path, name, list(slices.Clone(keys)))
+		if slices.ContainsFunc(keys, func(key string) bool { return key != "labels" }) {
+			refusals = append(refusals, text)
+		} else if len(keys) > 0 {
+			warnings = append(warnings, text)
 		}
 	}
-	return out
+	return warnings, refusals
+}
+
+// updateFlags returns the flags of network update that give a network what its labels in the files ask for.
+func updateFlags(have network.Network, labels map[string]string) (flags []string) {
+	wantsClosed := api.ClosedToWorkers(have.Driver, labels)
+	if labels[api.LabelWorkers] != "" && wantsClosed != api.ClosedToWorkers(have.Driver, have.Labels) {
+		flags = append(flags, fmt.Sprintf("--workers=%t", !wantsClosed))
+	}
+	wantsOneInterface := api.HasOneInterface(have.Driver, labels)
+	if labels[api.LabelOneInterface] != "" && wantsOneInterface != api.HasOneInterface(have.Driver, have.Labels) {
+		flags = append(flags, fmt.Sprintf("--one-interface=%t", wantsOneInterface))
+	}
+	return flags
 }
 
 func lacking(have network.Network, want types.NetworkConfig) (keys []string) {
@@ -51,7 +75,7 @@ func lacking(have network.Network, want types.NetworkConfig) (keys []string) {
 		add(!ok || had != value, "driver_opts")
 	}
 	for key, value := range want.Labels {
-		add(have.Labels[key] != value, "labels")
+		add(have.Labels[key] != value && key != api.LabelWorkers && key != api.LabelOneInterface, "labels")
 	}
 	for _, pool := range want.Ipam.Config {
 		same := func(c network.IPAMConfig) bool { return c.Subnet.String() == pool.Subnet }

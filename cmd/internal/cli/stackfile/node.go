@@ -1,6 +1,7 @@
 package stackfile
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -83,4 +84,31 @@ func (n node) texts() (out []node) {
 func (n node) listed() bool {
 	_, ok := n.parent.value.([]any)
 	return ok
+}
+
+// keys returns the keys that lead to n, without the numbers of list items.
+func (n node) keys() []string {
+	switch {
+	case n.parent == nil:
+		return nil
+	case n.listed():
+		return n.parent.keys()
+	}
+	return append(n.parent.keys(), n.key)
+}
+
+// labels returns a mapping, or a list of KEY=VALUE, as a map.
+func (n node) labels() map[string]string {
+	labels := map[string]string{}
+	for _, c := range n.children() {
+		if c.listed() {
+			key, value, _ := strings.Cut(c.text(), "=")
+			labels[key] = value
+		} else if c.value != nil {
+			labels[c.key] = fmt.Sprint(c.value)
+		} else {
+			labels[c.key] = ""
+		}
+	}
+	return labels
 }

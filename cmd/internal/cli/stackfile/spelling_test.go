@@ -16,7 +16,7 @@ func TestSlipsWithOwnKeys(t *testing.T) {
 	} {
 		var s Stack
 		err := s.Add("stack.yml", []byte(text))
-		if got := fmt.Sprint(err, s.droppedKeys()); !strings.Contains(got, want) {
+		if got := fmt.Sprint(err, s.droppedKeys(), s.refusedKeys()); !strings.Contains(got, want) {
 			t.Errorf("%s: got %s, want %s", text, got, want)
 		}
 	}

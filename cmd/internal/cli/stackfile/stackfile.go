@@ -1,8 +1,8 @@
 // Package stackfile finds where docker's loader changes the meaning of a stack file without saying so, and reads x-copies,
 // x-routes, x-schedule and the addresses of ports.
 //
-// Apart from these it only reports. The loader still decides what is deployed, so a file means the same from every client. Invalid
-// keys are passed over here, because the loader refuses them with its own messages.
+// Apart from these it only warns or refuses. The loader still decides what is deployed, so a file means the same from every client.
+// Invalid keys are passed over here, because the loader refuses them with its own messages.
 package stackfile
 
 import (
@@ -59,7 +59,12 @@ func (s *Stack) Add(name string, text []byte) error {
 
 // Warnings says what the loader will drop, or read differently from compose. They never contain a variable's value.
 func (s *Stack) Warnings() []string {
-	return slices.Concat(s.extraDocuments(), s.unsetVariables(), s.droppedKeys(), s.envFiles())
+	return slices.Concat(s.unsetVariables(), s.droppedKeys(), s.envFiles())
+}
+
+// Refusals is like Warnings, for what would hide a wrong result, a loss or a leak. A deploy must not go on.
+func (s *Stack) Refusals() []string {
+	return slices.Concat(s.extraDocuments(), s.harmfulBlanks(), s.refusedKeys(), s.idleLabels())
 }
 
 // find returns what matches a pattern of [node.find] in any of the files.

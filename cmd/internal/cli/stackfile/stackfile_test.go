@@ -54,7 +54,6 @@ var samples = map[string]string{
 	`networks: {default: {ipam: {config: [{subnet: 10.0.0.0}]}}}`:  "ipam.config.0.subnet",
 
 	"---\n" + web("") + "---\n":                         "",
-	web("") + "---\n" + web(""):                         "only the first YAML document",
 	web(`command: "$B ${A} $B $$C ${SET}"`):             "become empty: A, B.",
 	web(`command: "${A:-} ${B-$2y$05$hash} ${C:?why}"`): "",
 	web(`command: "${A:-${SET}}"`):                      "the default of A is taken literally",
@@ -66,6 +65,31 @@ func TestWarnings(t *testing.T) {
 		wantOne(t, text, stack(t.TempDir(), text).Warnings(), want)
 	}
 	wantOne(t, "a network of another file", stack(t.TempDir(), web("networks: [a]"), "networks: {a: }").Warnings(), "")
+}
+
+func TestRefusals(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, ".env"), []byte("DB_PASSWORD=s3cret\nPORT=1"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for text, want := range map[string]string{
+		web("") + "---\n" + web(""):                           "only the first YAML document",
+		`x-schedule: "@daily"`:                                "would run at once",
+		`x-schedule: &often "@daily"`:                         "",
+		`volumes: {db: {x-copy: 5m}}`:                         "it has no effect",
+		web(`volumes: ["/a:/b:readonly"]`):                    "would be writable",
+		web(`environment: ["API_KEY=${X}"]`):                  "X is not set, so a secret",
+		web(`environment: {URL: "pg://u:${X}@db"}`):           "X is not set, so a secret",
+		web(`ports: ["${BIND}:80:80"]`):                       "BIND is not set, so the port",
+		web(`volumes: ["${DATA}/db:/db"]`):                    "DATA is not set, so the data",
+		web(`command: "${DB_PASSWORD:-dev}"`):                 "DB_PASSWORD is only in .env",
+		web(`deploy: {labels: [io.minictl.shedule=@daily]}`):  "services.web: unknown label io.minictl.shedule",
+		`networks: {a: {labels: {io.minictl.worker: false}}}`: "networks.a: unknown label",
+
+		web(`volumes: ["/a:/b:z,ro"], ports: ["${PORT:-80}:80"], command: "$X ${API_KEY:-}", labels: {io.minictl.shared-data: true}`): "",
+	} {
+		wantOne(t, text, stack(dir, text).Refusals(), want)
+	}
 }
 
 func TestEnvFiles(t *testing.T) {
@@ -130,11 +154,16 @@ func TestChangedNetworks(t *testing.T) {
 	existing := []network.Summary{{Network: network.Network{Name: "shop_back", Driver: "overlay"}}}
 	for text, want := range map[string]string{
 		`back: {driver: overlay}, new: {internal: true}, bare: `:        "",
+		`back: {labels: {io.minictl.workers: "true"}}`:                  "",
+		`back: {labels: {io.minictl.workers: "false"}}`:                 "network update --workers=false shop_back",
 		`back: {internal: true, driver_opts: {encrypted: ""}}`:          "changes to driver_opts, internal are not applied",
 		`b: {name: shop_back, ipam: {config: [{subnet: 10.1.0.0/24}]}}`: "changes to ipam",
 	} {
-		wantOne(t, text, stack("", "networks: {"+text+"}").ChangedNetworks("shop", existing), want)
+		_, refusals := stack("", "networks: {"+text+"}").ChangedNetworks("shop", existing)
+		wantOne(t, text, refusals, want)
 	}
+	warnings, _ := stack("", "networks: {back: {labels: {a: b}}}").ChangedNetworks("shop", existing)
+	wantOne(t, "a label", warnings, "changes to labels")
 }
 
 func FuzzStack(f *testing.F) {
@@ -147,6 +176,7 @@ func FuzzStack(f *testing.F) {
 	f.Fuzz(func(_ *testing.T, text string) {
 		s := stack(dir, text)
 		s.Warnings()
+		s.Refusals()
 		s.ChangedNetworks("s", []network.Summary{{Network: network.Network{Name: "s_a"}}, {Network: network.Network{Name: "s_c"}}})
 	})
 }
@@ -161,6 +191,6 @@ func TestSchedules(t *testing.T) {
 	}
 
 	for _, keys := range []string{"x-shedule: daily", "deploy: {x-schedule: daily}"} {
-		wantOne(t, keys, stack("", web(keys)).Warnings(), "would run at once")
+		wantOne(t, keys, stack("", web(keys)).Refusals(), "would run at once")
 	}
 }

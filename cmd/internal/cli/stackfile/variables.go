@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/minictl/minictl/cmd/internal/cli/blankvar"
 	"github.com/minictl/minictl/runtime/textfile"
 )
 
@@ -25,7 +26,7 @@ func (s *Stack) unsetVariables() (out []string) {
 	var unread, empty []string
 	for _, u := range s.uses() {
 		if strings.Contains(u.fallback, "${") || strings.Contains(u.fallback, "$$") {
-			out = append(out, fmt.Sprintf("%s: the default of %s is taken literally: stacks expand neither variables nor $$ there", u.path, u.name))
+			out = append(out, fmt.Sprintf("%s: the default of %s is taken literally: stacks expand neither variables nor $$ there", u.at.path, u.name))
 		}
 
 		switch _, set := s.LookupEnv(u.name); {
@@ -48,11 +49,37 @@ func (s *Stack) unsetVariables() (out []string) {
 	return out
 }
 
+// harmfulBlanks names the unset variables that a deploy must not take for empty, and the secrets that it would miss in .env.
+func (s *Stack) harmfulBlanks() (out []string) {
+	dotEnv := filepath.Join(s.Dir, ".env")
+	defined := namesIn(dotEnv)
+
+	for _, u := range s.uses() {
+		key := u.at.keys()
+		if _, isSet := s.LookupEnv(u.name); isSet || slices.Contains(key, "healthcheck") {
+			continue
+		}
+
+		harm := blankvar.Harm(key, u.at.text(), u.name, u.written)
+		switch {
+		case defined[u.name] && harm != "" && (!u.optional || blankvar.IsSecret(key, u.at.text(), u.name, u.written)):
+			out = append(out, fmt.Sprintf("%s: %s is only in .env, which stacks do not read. Export it first: set -a; . %q; set +a",
+				u.at.path, u.name, dotEnv))
+		case harm != "" && !u.optional:
+			out = append(out, fmt.Sprintf("%s: %s is not set, so %s: export it, even if only as %[2]s=, or write $$ for a dollar sign",
+				u.at.path, u.name, harm))
+		}
+	}
+	return out
+}
+
 // use is a place that takes a value from the client's environment.
 type use struct {
-	path, name string
-	fallback   string // such as :-8080
-	optional   bool   // the file says what happens if it is not set
+	at       node
+	name     string
+	written  string // such as ${PORT:-8080, without the closing brace
+	fallback string // such as :-8080
+	optional bool   // the file says what happens if it is not set
 }
 
 func (s *Stack) uses() (out []use) {
@@ -66,9 +93,9 @@ func (s *Stack) uses() (out []use) {
 
 	for _, n := range s.find("services.*.environment.*") { // a name without a value is passed through
 		if n.value == nil {
-			out = append(out, use{path: n.path, name: n.key, optional: true})
+			out = append(out, use{at: n, name: n.key, optional: true})
 		} else if n.listed() && !strings.Contains(n.text(), "=") {
-			out = append(out, use{path: n.path, name: n.text(), optional: true})
+			out = append(out, use{at: n, name: n.text(), optional: true})
 		}
 	}
 	return out
@@ -77,7 +104,7 @@ func (s *Stack) uses() (out []use) {
 func usesIn(n node) (out []use) {
 	for _, m := range variable.FindAllStringSubmatch(n.text(), -1) {
 		if m[1] != "" {
-			out = append(out, use{path: n.path, name: m[1], fallback: m[2], optional: m[2] != ""})
+			out = append(out, use{at: n, name: m[1], written: m[0], fallback: m[2], optional: m[2] != ""})
 		}
 	}
 	return out

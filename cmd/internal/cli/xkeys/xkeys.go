@@ -11,8 +11,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/xcopies"
 )
 
-// Meant returns the key for which a key is another word, such as x-schedule for x-cron, or "". Such a key deserves a warning
-// and no refusal, because it may be there for another tool.
+// Meant returns the key for which a key is another word, such as x-schedule for x-cron, or "". Such a key may be there for
+// another tool, so it gets only a warning, unless a job would run at once.
 func Meant(key string) string {
 	switch strings.ToLower(key) {
 	case "x-cron", "x-crontab", "x-cronjob", "x-cron-schedule":
@@ -23,6 +23,11 @@ func Meant(key string) string {
 		return routing.Key
 	}
 	return ""
+}
+
+// HasAnchor reports whether a key at the top of a file has a YAML anchor.
+func HasAnchor(text []byte, key string) bool {
+	return regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(key) + `:\s*&`).Match(text)
 }
 
 // bareSchedule finds a schedule that begins with a character which YAML reserves.
