@@ -183,7 +183,13 @@ func TestBasesThroughTwoHosts(t *testing.T) {
 	wantMatch(t, "a dry run without the base", s.deploy("--pull always --dry-run"), `no changes`)
 	s.h.MustMinictl("logout", s.registry)
 	s.write("Dockerfile", "FROM "+base+"\nENV APP=changed\n")
-	wantMatch(t, "a build on the other host's base", s.deploy(""), `WARNING: the build uses the stored \S+/base:1`)
+	wantMatch(t, "a build without the registry", s.deploy(""), `WARNING: shop_web stays on the running release's \S+/base:1`)
+	s.wantBase("without the registry", "second", "web")
+
+	s.write("Dockerfile", "FROM "+base+"\nENV APP=again\n")
+	s.run(stale, 0, "minictl deploy")
+	s.wantBase("again through the host with the old base", "second", "web")
+	wantMatch(t, "the next deploy", s.run(stale, 0, "minictl deploy"), `is up to date`)
 }
 
 func TestPullAlwaysKeepsALocalBase(t *testing.T) {

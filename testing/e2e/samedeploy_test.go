@@ -58,7 +58,8 @@ secrets: {key: {file: key}}
 	wantApp("code conf new rose dev")
 	inCI("minictl stack rollback shop")
 	wantApp("code conf new rose 1.2.3")
-	wantMatch(t, "an edit", inCI("printf 'edit ' > src/code && minictl deploy"), `WARNING: .*without the --build-arg`)
+	wantMatch(t, "an edit", inCI("printf 'edit ' > src/code && ! minictl deploy"), `would lack the --build-arg`)
+	inCI("minictl deploy --build")
 	wantApp("edit conf new rose dev")
 
 	const secretNames = "minictl secret ls --format '{{.Name}}'"
@@ -121,10 +122,9 @@ func TestEditsArriveUntilAContainerWrites(t *testing.T) {
 	p.wantFiles("a1.")
 
 	p.minictl(0, "service exec shop_peer sh -c 'printf own > /conf/a'")
-	wantMatch(t, "after a write", p.minictl(0, "deploy"), `keep +service shop_peer(?s:.*)\./conf/b do not arrive, because a container has written`)
-	p.wantFiles("own!")
+	wantMatch(t, "after a write", p.minictl(1, "deploy"), `\./conf/b do not arrive, because a container has written`)
 	wantMatch(t, "a rollback after a write", p.minictl(0, "stack rollback --to 2 shop"),
-		`Plan for shop: no changes(?s:.*)WARNING: volume shop_conf-.* keeps its files, because a container has written`)
+		`WARNING: volume shop_conf-.* keeps its files, because a container has written`)
 	p.wantFiles("own!")
 }
 
@@ -168,11 +168,12 @@ func TestEditsFollowTheirVolume(t *testing.T) {
 	p.wantFiles("a4.")
 	p.minictl(0, "stack rollback --to 2 shop")
 	p.wantFiles("a2.")
-	wantMatch(t, "the first files", p.minictl(0, "stack rollback --to 1 shop"), `WARNING: .* has not got its first files back`)
+	wantMatch(t, "the first files", p.minictl(1, "stack rollback --to 1 shop"), `has not got its first files back`)
 	edit("a1")
 	p.wantFiles("a1.")
 
 	p.minictl(0, "service exec shop_web touch /armed")
-	wantMatch(t, "a write during the deploy", edit("a5"), `WARNING: volume shop_conf-.* has written(?s:.*)not applied`)
+	p.write("conf/a", "a5")
+	wantMatch(t, "a write during the deploy", p.minictl(1, "deploy"), `volume shop_conf-.* has written`)
 	p.wantFiles("own.")
 }

@@ -40,6 +40,15 @@ func TestSharedStack(t *testing.T) {
 	p.run(h, 0, "SESSION_SECRET=tulip minictl deploy")
 	wantMatch(t, "a clone", p.run(h, 1, "minictl deploy"), `SESSION_SECRET is not set here, and shop_web would lose its value`)
 	wantMatch(t, "with stored variables", p.run(h, 0, "echo tulip | MINICTL_AUTHOR=ana minictl env set SESSION_SECRET && minictl deploy"), `no changes`)
+	wantMatch(t, "the shell's value", p.run(h, 1, "SESSION_SECRET=rose minictl deploy"), `SESSION_SECRET has another value in the shell`)
+	for _, line := range []string{
+		"node update --label-add io.minictl.egde=false host1", "service update --label-add io.minictl.shedule=@yearly shop_web",
+		"service create --container-label io.minictl.x=1 busybox", "create -l io.minictl.x busybox", "network create --label io.minictl.x n",
+		"volume create --label io.minictl.x v", "secret create -l io.minictl.x s compose.yaml", "config create -l io.minictl.x c compose.yaml",
+		"build --label io.minictl.x .", "compose run -l io.minictl.x=1 web",
+	} {
+		wantMatch(t, line, p.run(h, 0, "! SESSION_SECRET=tulip minictl "+line), `unknown label io\.minictl\.`)
+	}
 	wantMatch(t, "a lasting stack", p.run(h, 1, "minictl deploy --expires 1s"), `it is a lasting stack`)
 
 	p.run(h, 0, "minictl stack protect && GITHUB_ACTOR=ben minictl service scale -d shop_web=0")
@@ -52,7 +61,7 @@ func TestSharedStack(t *testing.T) {
 	p.run(h, 0, "minictl env set -p pr-1 SESSION_SECRET=rose && minictl deploy -p pr-1 --expires 1s")
 	wantPreviewGone(l, h, p)
 	p.run(h, 0, "SESSION_SECRET=iris minictl deploy -p staging && minictl compose -p staging down")
-	wantMatch(t, "a lasting stack's data", p.run(h, 1, "minictl deploy -p staging --expires 1s"), `has left volume staging_data`)
+	wantMatch(t, "a lasting stack's data", p.run(h, 1, "SESSION_SECRET=iris minictl deploy -p staging --expires 1s"), `has left volume staging_data`)
 	wantMatch(t, "the other stack", p.run(h, 0, "minictl volume ls -q && minictl stack ls"), `(?s)shop_data.*shop +1 .* ago +protected`)
 
 	p.run(h, 0, "minictl compose down --confirm shop")

@@ -8,7 +8,7 @@ import (
 	"github.com/minictl/minictl/testing/tier"
 )
 
-// TestUpToDateIsTrue edits what a deploy cannot apply, and expects every deploy to say so.
+// TestUpToDateIsTrue edits what a deploy cannot apply, and expects every deploy to refuse it or say so.
 func TestUpToDateIsTrue(t *testing.T) {
 	tier.Release(t)
 	t.Parallel()
@@ -53,12 +53,12 @@ networks: {default: {labels: {tier: one}}}
 	quiet("data that the service has written", p.run(h1, 0, "minictl deploy"))
 	quiet("through another manager", p.run(h2, 0, "minictl deploy"))
 
-	p.write("app.conf", "second")
 	p.write("compose.yaml", strings.NewReplacer("tier: one", "tier: two", "LEVEL=one", "LEVEL=two").Replace(file))
 	for _, line := range []string{elsewhere, "minictl deploy", "minictl deploy --dry-run"} {
-		warns(line, p.run(h1, 0, line), `the changes to \./app\.conf do not arrive.*add :ro`, `volume shop_cache on host2 .* labels\.tier`,
-			`network shop_default .* labels\.tier`, `shop_debug .*--profile`)
+		warns(line, p.run(h1, 0, line), `volume shop_cache on host2 .* labels\.tier`, `network shop_default .* labels\.tier`, `shop_debug .*--profile`)
 	}
+	p.write("app.conf", "second")
+	wantMatch(t, "an edit", p.run(h1, 1, elsewhere), `nothing was changed:\n  the changes to \./app\.conf do not arrive.*add :ro`)
 
 	p.write("compose.yaml", strings.Replace(file, ":/app.conf", ":/app.conf:ro", 1))
 	wantMatch(t, "the advice", p.run(h1, 0, elsewhere), `Note: a copy of \./app\.conf travels(?s:.*)shop is deployed\.`)
@@ -95,16 +95,21 @@ services:
 	const current = "cd current && minictl deploy"
 	p.run(h1, 0, "ln -s r1 current && "+current)
 	quiet("a folder that the deploy has created", p.run(h1, 0, current))
-	warns("another folder", p.run(h1, 0, "cd r2 && minictl deploy"), `the mounts of \./media, \./sql, \./src are those of \S+/current on host1`)
+	wantMatch(t, "another folder", p.run(h1, 1, "cd r2 && minictl deploy"), `the changes to \./src/page do not arrive.* \S+/current on host1`)
+	wantMatch(t, "a copy of the folder", p.run(h1, 0, "cp -r r1 copy && cd copy && minictl deploy --dry-run"), `no changes`)
 
 	p.write("r1/sql/2.sql", "")
-	warns("a one-shot's files", p.run(h1, 0, current), `site_migrate has not run since the changes to \S+/sql/2.sql: minictl service restart`)
-	restart("site_migrate")
+	wantMatch(t, "a one-shot's files", p.run(h1, 0, current), `restart +service site_migrate\n +it has not run since the changes to \S+/sql/2.sql`)
 	quiet("a one-shot that has run again", p.run(h1, 0, current))
 
+	p.run(h1, 0, "mv r1/media r1/former")
+	warns("a directory that is gone", p.run(h1, 0, current), `site_web still has \S+/current/media, which is gone`)
+	p.write("r1/media/logo", "new")
+	wantMatch(t, "a replaced directory", p.run(h1, 0, current), `restart +service site_web\n +host1 has replaced \S+/current/media`)
+	h1.MustMinictl("service", "exec", "site_web", "cat", "/media/logo")
+
 	p.run(h1, 0, "mkdir r2/media && ln -sfn r2 current")
-	warns("a moved link", p.run(h1, 0, current), `site_web still has the former \S+/current/media, \S+/current/src.*service restart site_web`)
-	wantMatch(t, "a new replica", p.run(h1, 1, current+" --force-recreate"), `data in the former \S+/current/src, (?s:.*)--switch-storage`)
+	wantMatch(t, "a moved link", p.run(h1, 1, current), `data in the former \S+/current/src, (?s:.*)--switch-storage`)
 
 	restart("site_web")
 	quiet("a restarted replica", p.run(h1, 0, current))

@@ -17,11 +17,12 @@ var (
 		Upgrade:     true,
 	}
 
-	ContainerReplaced = api.Endpoint[api.None, []string]{
+	ContainerReplaced = api.Endpoint[ContainerReplacedRequest, []string]{
 		Method:  http.MethodGet,
 		Path:    "/containers/{id}/replaced",
-		Summary: "List the sources of bind mounts that were replaced or removed since the container started.",
+		Summary: "List the sources of bind mounts that were replaced or removed since the container started, or only the removed ones.",
 		Access:  api.AllowWorker,
+		Query:   containerReplacedQuery,
 	}
 
 	NetworkUpdate = api.Endpoint[api.NetworkUpdateRequest, api.NetworkUpdateResponse]{
@@ -32,3 +33,10 @@ var (
 		Detached: true,
 	}
 )
+
+// ContainerReplacedRequest is the request of ContainerReplaced.
+type ContainerReplacedRequest struct{ OnlyRemoved bool }
+
+func containerReplacedQuery(req *ContainerReplacedRequest) []api.Param {
+	return []api.Param{boolParam("removed", &req.OnlyRemoved)}
+}

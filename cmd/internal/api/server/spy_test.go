@@ -537,8 +537,8 @@ func (s *spyBackend) ContainerChanges(ctx context.Context, ref string) ([]contai
 	return nil, nil
 }
 
-func (s *spyBackend) ContainerReplaced(ctx context.Context, ref string) ([]string, error) {
-	s.record(ctx, "ContainerReplaced", ref)
+func (s *spyBackend) ContainerReplaced(ctx context.Context, ref string, onlyRemoved bool) ([]string, error) {
+	s.record(ctx, "ContainerReplaced", ref, onlyRemoved)
 	return nil, nil
 }
 

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"runtime"
 	"strings"
 )
@@ -92,4 +93,12 @@ func IgnoresNone(ctx context.Context, dir string, paths []string) bool {
 	git.Stdin = strings.NewReader("./" + strings.Join(paths, "\x00./"))
 	exit, hasRun := errors.AsType[*exec.ExitError](git.Run())
 	return hasRun && exit.ExitCode() == 1
+}
+
+// IsCommitted reports whether git tracks a file, and has it as it is.
+func IsCommitted(ctx context.Context, file string) bool {
+	git := exec.CommandContext(ctx, "git", "--no-optional-locks", "status", "--porcelain", "--ignored", "-uall", "--", filepath.Base(file))
+	git.Dir = filepath.Dir(file)
+	changes, err := git.Output()
+	return err == nil && len(changes) == 0
 }

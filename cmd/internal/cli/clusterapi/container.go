@@ -19,7 +19,12 @@ func (c *Client) Forward(ctx context.Context, id string) (*forward.Tunnel, error
 
 // Replaced returns the sources of a container's binds that its host has replaced or removed since it started.
 func (c *Client) Replaced(ctx context.Context, container string) ([]string, error) {
-	return call(ctx, c, endpoint.ContainerReplaced, container, api.None{})
+	return call(ctx, c, endpoint.ContainerReplaced, container, endpoint.ContainerReplacedRequest{})
+}
+
+// Removed returns those of Replaced that no longer exist.
+func (c *Client) Removed(ctx context.Context, container string) ([]string, error) {
+	return call(ctx, c, endpoint.ContainerReplaced, container, endpoint.ContainerReplacedRequest{OnlyRemoved: true})
 }
 
 // UpdateNetwork closes a network to workers' own containers, or opens it.

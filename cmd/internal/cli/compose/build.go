@@ -41,6 +41,9 @@ func (g *global) forImages(cmd *cobra.Command, withDeps string, do func(context.
 			return err
 		}
 		g.c.Warn(d.files.Warnings)
+		if err := d.files.CheckOverridden(ctx); err != nil {
+			return err
+		}
 
 		policy := types.IgnoreDependencies
 		if *deps {

@@ -38,10 +38,13 @@ type Application struct {
 	Inactive []string
 	// Notes tell the user what was decided for them, such as why a service stays on one host.
 	Notes []string
-	// Unapplied is what the files say and a deploy will not bring about, each with the way out. Every deploy must say all of it.
+	// Refusals is what the files say and a deploy cannot bring about, each with the way out. To go on would hide a wrong result.
+	Refusals []string
+	// Unapplied is like Refusals, for what is harmless, uncertain, or the user's choice. Every deploy must say all of it.
 	Unapplied []string
 
 	subjects map[string][]string // the services that a note is about
+	deployed []swarm.ServiceSpec // the stack's services before this deploy
 }
 
 // SingleFileMounts returns the paths, by service, that get a single file rather than a directory.
@@ -73,6 +76,10 @@ type Service struct {
 	Pull      string // compose's pull_policy; empty means missing. It is build if the files name no image.
 	Platform  string
 	AtHome    bool // it is kept on one host: the Site's Home, unless its data is on another
+
+	HomeMounts []HomeMount
+	// MissingDockerfile is set if the service has a build section, and runs its image instead.
+	MissingDockerfile string
 
 	inputs []string // the paths of this very folder that it mounts, and no other service writes to
 }

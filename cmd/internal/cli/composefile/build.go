@@ -32,6 +32,7 @@ func (p *Project) dropBuild(s *types.ServiceConfig) {
 	}
 
 	s.Build = nil
+	p.missingDockerfiles[s.Name] = p.shown(file)
 	p.Warnings = append(p.Warnings, fmt.Sprintf("%s does not exist, so %s runs the image %s without a build", p.shown(file), s.Name, s.Image))
 }
 

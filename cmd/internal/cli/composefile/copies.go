@@ -15,12 +15,12 @@ import (
 func (p *Project) readCopies() {
 	mounted := map[string]bool{}
 	for name, s := range sorted(p.model.Services) {
-		p.warnOfCopies("services."+name, s.Extensions)
+		p.refuseStrayCopies(s.Extensions, "services", name)
 		for _, v := range s.Volumes {
 			value, has := v.Extensions[xcopies.Key]
 			hasEffect := has && (v.Type == types.VolumeTypeBind || xcopies.IsOff(value))
 			if !hasEffect {
-				p.warnOfCopies("services."+name+".volumes", v.Extensions)
+				p.refuseStrayCopies(v.Extensions, "services", name, "volumes")
 			}
 			mounted[v.Source] = true
 		}
@@ -29,7 +29,7 @@ func (p *Project) readCopies() {
 	for key, v := range sorted(p.model.Volumes) {
 		value, has := v.Extensions[xcopies.Key]
 		if !has {
-			p.warnOfCopies("volumes."+key, v.Extensions)
+			p.refuseStrayCopies(v.Extensions, "volumes", key)
 			continue
 		}
 		if xcopies.IsOff(value) {
@@ -44,11 +44,11 @@ func (p *Project) readCopies() {
 	}
 }
 
-// warnOfCopies names the keys that seem to ask for copies, and do not.
-func (p *Project) warnOfCopies(at string, keys types.Extensions) {
+// refuseStrayCopies refuses the keys that seem to ask for copies, and do not.
+func (p *Project) refuseStrayCopies(keys types.Extensions, at ...string) {
 	for key := range sorted(keys) {
 		if xcopies.Resembles(key) {
-			p.Warnings = appendNew(p.Warnings, at+"."+key+": "+xcopies.Misplaced)
+			p.problems = append(p.problems, problem{append(slices.Clip(at), key), xcopies.Misplaced})
 		}
 	}
 }

@@ -31,10 +31,10 @@ volumes:
 		got = append(got, fmt.Sprintf("%s %s %d %q %t", w.Volume, w.Interval(), w.Keep, w.To, w.Unused))
 	}
 	wantText(t, "the schedules", got, `[shop_pg 15m 3 "" false shared 15m 3 "host3" false other 1h 0 "" true]`)
-	wantText(t, "the warnings", p.Warnings, "services.db.x-copies: it has no effect", "volumes.slip.x-copy: it has no effect")
 
 	_, err = translate(t, Options{Dir: files{"compose.yaml": strings.Replace(text, "keep", "kep", 1)}.write(t)}, afar)
-	wantText(t, "the refusal", err, "compose.yaml:3: volumes.pg.x-copies.kep: there is no such key")
+	wantText(t, "the refusal", err, "compose.yaml:3: volumes.pg.x-copies.kep: there is no such key",
+		"services.db.x-copies: it has no effect", "volumes.slip.x-copy: it has no effect")
 }
 
 func TestCopiesOfABindMount(t *testing.T) {

@@ -24,5 +24,6 @@ func TestAdoptedBindsStayOnTheServer(t *testing.T) {
 	fromLaptop := Site{Home: onHome.Home, Folder: onHome.Folder, ExistingData: &ExistingData{MountStates: first.MountStates}}
 	next := mustTranslate(t, dir, fromLaptop)
 	wantText(t, "the mounts", next.Mounts, "x-mount: host")
-	wantText(t, "the warning", next.Unapplied, "x-mount: copy")
+	next.ReportHomeMount(serviceOf(t, next, "web").HomeMounts[0], []string{"."}, true)
+	wantText(t, "the refusal", next.Refusals, "x-mount: copy")
 }

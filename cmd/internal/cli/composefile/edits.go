@@ -85,8 +85,13 @@ func (v Volume) CanSendEdits() bool {
 // isPlaceholder reports whether a folder is what a fresh checkout has in place of data. That must not empty a volume.
 func isPlaceholder(tree filetree.Tree) bool {
 	return !slices.ContainsFunc(tree.Files(), func(name string) bool {
-		return len(tree[name].Data) > 0 && !slices.Contains([]string{".gitkeep", ".gitignore", ".keep"}, path.Base(name))
+		return len(tree[name].Data) > 0 && !isKeepFile(name)
 	})
+}
+
+// isKeepFile reports whether a file may be there only so that git has its directory.
+func isKeepFile(name string) bool {
+	return slices.Contains([]string{".gitkeep", ".gitignore", ".keep"}, path.Base(name))
 }
 
 // EditLimits says what a deploy may do to a volume.
@@ -96,7 +101,7 @@ type EditLimits struct {
 }
 
 // PlanEdits returns the config with the files that an existing volume is to have, or "" for its original files. It adds a new config
-// to the application, and the edits that cannot arrive to Unapplied.
+// to the application, and the edits that cannot arrive to Refusals.
 func (a *Application) PlanEdits(ctx context.Context, v Volume, instances []VolumeInstance, limits EditLimits) (config string) {
 	config = a.chooseFiles(ctx, v, instances, limits)
 	for _, instance := range instances {
@@ -120,8 +125,8 @@ func emptyArchive() content {
 	return content{data: packed.Bytes(), labels: map[string]string{api.LabelArchive: "true"}}
 }
 
-// ifData ends the warning about an edit that cannot arrive.
-const ifData = "; if it is data, give the mount " + keyMount + ": data"
+// ifData ends the refusal of an edit that cannot arrive.
+const ifData = "; if it is data, or you copy it with minictl compose cp, give the mount " + keyMount + ": data"
 
 func (a *Application) chooseFiles(ctx context.Context, v Volume, instances []VolumeInstance, limits EditLimits) (config string) {
 	deployed := v.source.deployed
@@ -131,7 +136,7 @@ func (a *Application) chooseFiles(ctx context.Context, v Volume, instances []Vol
 	packed, err := v.source.pack()
 	if err != nil {
 		for _, instance := range instances {
-			a.reportEdits(v, instance, fmt.Sprintf("%s cannot travel (%v): put it into the image, or use minictl compose cp"+ifData, v.Path, err))
+			a.reportEdits(v, instance, fmt.Sprintf("%s cannot travel (%v): put it into the image"+ifData, v.Path, err))
 		}
 		return deployed.Name
 	}
@@ -152,8 +157,12 @@ func (a *Application) chooseFiles(ctx context.Context, v Volume, instances []Vol
 			isInRelease = deployedTree.Digest() == packed.tree.Digest() && !v.source.addsExecutables(packed.tree, deployedTree.Executables())
 		}
 		lacking := xslices.Filter(state.Names, func(name string) bool { return !packed.tree.HasFile(name) })
+		isEdited := !isInRelease && packed.tree.Digest() != state.Original && packed.tree.Digest() != state.Deployed
 
 		switch {
+		case state.RestoreID != "" && !hasFiles && !limits.MayRemove && isEdited:
+			a.refuse("the changes to %s do not arrive, because volume %s on %s has restored files: minictl deploy %s replaces them"+ifData,
+				v.Path, v.Name, instance.Host, api.FlagForVolume(a.Specs(), v.Name))
 		case state.RestoreID != "" && !hasFiles && !limits.MayRemove:
 			a.AddUnapplied("volume %s on %s keeps its restored files, which differ from %s. To replace them:\n  minictl deploy %s",
 				v.Name, instance.Host, v.Path, api.FlagForVolume(a.Specs(), v.Name))
@@ -163,7 +172,7 @@ func (a *Application) chooseFiles(ctx context.Context, v Volume, instances []Vol
 			removed = appendNew(removed, lacking...)
 		case state.Written && !hasFiles:
 			a.reportEdits(v, instance, fmt.Sprintf("a container has written to the volume %s on %s: "+
-				"copy them with minictl compose cp, or add :ro to every mount of %s"+ifData, v.Name, instance.Host, v.Path))
+				"add :ro to every mount of %s"+ifData, v.Name, instance.Host, v.Path))
 		case state.Written: // it has these very files
 		case !isInRelease: // an edit that can arrive, or a volume that has started empty after a loss
 			needsConfig = true
@@ -175,7 +184,7 @@ func (a *Application) chooseFiles(ctx context.Context, v Volume, instances []Vol
 
 	if limits.MayRemove && len(restoreIDs) > 0 {
 		if packed.archive, err = replacingRestores(packed.archive, restoreIDs); err != nil {
-			a.AddUnapplied("%s cannot replace the restored files in volume %s: %v", v.Path, v.Name, err)
+			a.refuse("%s cannot replace the restored files in volume %s: %v", v.Path, v.Name, err)
 			return deployed.Name
 		}
 	}
@@ -196,14 +205,14 @@ func replacingRestores(archive content, restoreIDs []string) (_ content, err err
 // addEdits adds the config with a volume's edited files, and reports whether the limits allow that. removed comes from a host.
 func (a *Application) addEdits(ctx context.Context, v Volume, packed packedFiles, removed []string, limits EditLimits) bool {
 	if len(limits.LeftOut) > 0 { // their next start would bring the earlier files back
-		a.AddUnapplied("the changes to %s do not arrive, because this deploy leaves out %s: deploy all services that mount it",
+		a.refuse("the changes to %s do not arrive, because this deploy leaves out %s: deploy all services that mount it",
 			v.Path, strings.Join(limits.LeftOut, ", "))
 		return false
 	}
 	if len(removed) > 0 {
 		// A file that git ignores is missing from every other checkout, and the volume may have the only copy.
 		if !limits.MayRemove && !checkout.IgnoresNone(ctx, v.source.root, removed) {
-			a.AddUnapplied("the changes to %s do not arrive, because it lacks %q, which git may not have: %s removes that from %s",
+			a.refuse("the changes to %s do not arrive, because it lacks %q, which git may not have: %s removes that from %s"+ifData,
 				v.Path, some(removed), api.FlagForVolume(a.Specs(), v.Name), v.Name)
 			return false
 		}
@@ -224,7 +233,7 @@ func (o origin) addsExecutables(tree filetree.Tree, before []string) bool {
 	return o.checkout.HasModes && slices.ContainsFunc(tree.Executables(), func(name string) bool { return !slices.Contains(before, name) })
 }
 
-// reportEdits adds the files that differ from those which deploys have put into a volume, if there are any.
+// reportEdits refuses the files that differ from those which deploys have put into a volume, if there are any.
 func (a *Application) reportEdits(v Volume, instance VolumeInstance, reason string) {
 	deployed := instance.Labels[api.LabelDeployedFiles]
 	if packed, err := v.source.pack(); err == nil && packed.tree.Digest().String() == deployed {
@@ -236,6 +245,6 @@ func (a *Application) reportEdits(v Volume, instance VolumeInstance, reason stri
 		changed = changesSinceFilling(v.source.root, instance.Volume)
 	}
 	if len(changed) > 0 {
-		a.AddUnapplied("the changes to %s do not arrive, because %s", someBelow(v.Path, changed), reason)
+		a.refuse("the changes to %s do not arrive, because %s", someBelow(v.Path, changed), reason)
 	}
 }

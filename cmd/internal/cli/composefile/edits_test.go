@@ -39,7 +39,7 @@ func TestPlanEdits(t *testing.T) {
 		instances []VolumeInstance
 		leftOut   []string
 		isSent    bool
-		warning   string
+		refusal   string
 	}{
 		"unchanged":        {"1", 0o664, []VolumeInstance{intact, written}, nil, false, ""},
 		"edited":           {"2", 0o644, []VolumeInstance{intact}, nil, true, ""},
@@ -57,7 +57,7 @@ func TestPlanEdits(t *testing.T) {
 		if config := app.PlanEdits(t.Context(), app.Volumes[0], c.instances, EditLimits{LeftOut: c.leftOut}); (config != "") != c.isSent {
 			t.Errorf("%s: the config is %q", name, config)
 		}
-		wantUnapplied(t, name, app, c.warning)
+		wantRefused(t, name, app, c.refusal)
 	}
 }
 
@@ -119,10 +119,15 @@ func TestEditsReplaceRestoredFilesOnlyOnRequest(t *testing.T) {
 	}
 
 	app, config := plan("first", EditLimits{})
-	wantUnapplied(t, "without the flag", app, "minictl deploy --switch-storage=web:/conf")
+	wantRefused(t, "without the flag", app, "minictl deploy --switch-storage=web:/conf")
 	if config != app.Volumes[0].source.noFiles.Name {
 		t.Errorf("a new service asks for the files %q", config)
 	}
+
+	app = mustTranslate(t, dir, afar)
+	unedited := &api.ProjectFiles{Written: true, RestoreID: "first", Original: filetree.Tree{"a": {Data: []byte("4")}}.Digest()}
+	app.PlanEdits(t.Context(), app.Volumes[0], []VolumeInstance{{Files: unedited}}, EditLimits{})
+	wantUnapplied(t, "without an edit", app, "keeps its restored files")
 
 	app, config = plan("first", EditLimits{MayRemove: true})
 	wantUnapplied(t, "with the flag", app, "")

@@ -36,6 +36,7 @@ func withDotEnv(o *cli.ProjectOptions) error {
 // leaves the service out.
 func (p *Project) readEnvFiles(s *types.ServiceConfig) {
 	s.Environment = s.Environment.Resolve(p.model.Environment.Resolve)
+	p.variables.notePassedThrough(s.Environment)
 	own, vars := s.Environment.ToMapping(), s.Environment.ToMapping()
 	lookup := func(name string) (string, bool) {
 		if value, ok := p.model.Environment[name]; ok {

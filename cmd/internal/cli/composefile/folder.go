@@ -38,7 +38,6 @@ type folder struct {
 	stored, states url.Values            // before and after this deploy; see api.StackSite.Mounts
 
 	stay      map[string]*use // the paths that do not travel, by reason
-	onHome    []string        // the paths in the state MountHost
 	travel    use
 	sensitive use // the files among those that travel which seem to hold secrets
 }
@@ -147,7 +146,7 @@ func (tr *mountTranslator) mountRelative(v types.ServiceVolumeConfig) {
 
 	tr.needs.usesFolder, tr.needs.exclusive = true, tr.needs.exclusive || !v.ReadOnly
 	if state == MountHost {
-		f.onHome = appendNew(f.onHome, f.written(source.root))
+		tr.addHomeMount(source, v)
 		tr.needs.usePath(v, path.Join(tr.site.Folder, v.Source), "it mounts "+f.written(source.root))
 		tr.bindMount(v, path.Join(tr.site.Folder, v.Source))
 		return

@@ -58,22 +58,6 @@ func (f *folder) explain() {
 			f.t.noteOn(u.by, "%s stays %s, because %s", u.paths[0], where, why)
 		}
 	}
-
-	slices.Sort(f.onHome)
-	if len(f.onHome) > 0 && !f.isHomes() {
-		f.t.app.AddUnapplied("the mounts of %s are those of %s on %s, which gets nothing from this folder: change them there, "+
-			"or add :ro to a mount to upload it with each deploy%s", strings.Join(f.onHome, ", "), site.Folder, site.Home, f.adviceOnReadOnly())
-	}
-}
-
-// adviceOnReadOnly is for the mounts in the state MountHost that have :ro already.
-func (f *folder) adviceOnReadOnly() string {
-	for _, name := range f.onHome {
-		if strings.HasSuffix(f.states.Get(name), readOnlyMark) {
-			return ". If it has :ro, add " + keyMount + ": copy"
-		}
-	}
-	return ""
 }
 
 // isHomes reports whether the project's folder is the Site's, perhaps by another name.

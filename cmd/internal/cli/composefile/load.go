@@ -64,11 +64,13 @@ type Project struct {
 	named     bool // by a flag or a variable
 	variables variableSources
 	problems  []problem // found while loading, and reported with those of the translation
+
+	missingDockerfiles map[string]string // by service
 }
 
 // Load reads a project as docker compose does, which includes the process's environment and working directory.
 func Load(ctx context.Context, o Options) (*Project, error) {
-	p := &Project{options: o}
+	p := &Project{options: o, missingDockerfiles: map[string]string{}}
 	done := make(chan error, 1)
 	go func() { // neither the loader nor a read of standard input heeds a context
 		var err error
@@ -81,6 +83,9 @@ func Load(ctx context.Context, o Options) (*Project, error) {
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	case err := <-done:
+		if unset := p.unsetVariables(); err != nil && len(unset) > 0 { // a likely cause, as in ${DATA}:/data
+			return nil, fmt.Errorf("%w\nThese variables are not set: %s", err, strings.Join(unset, ", "))
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -155,6 +160,20 @@ func (p *Project) load(ctx context.Context, o Options) error {
 	return nil
 }
 
+// blankWarning is the only way in which compose-go tells a blank from a variable with a default.
+var blankWarning = regexp.MustCompile(`^The "(\w+)" variable is not set`)
+
+// unsetVariables returns the names of all blanks: see blanks.go.
+func (p *Project) unsetVariables() (names []string) {
+	for _, warning := range p.Warnings {
+		// The loader also warns of a stored variable, when it first reads .env.
+		if match := blankWarning.FindStringSubmatch(warning); match != nil && !p.variables.isStored(match[1]) {
+			names = append(names, match[1])
+		}
+	}
+	return names
+}
+
 // read finds and reads the files, and names the project. It returns this machine's variables.
 func (p *Project) read(o Options) (types.Mapping, error) {
 	found, err := find(o)
@@ -175,7 +194,7 @@ func (p *Project) read(o Options) (types.Mapping, error) {
 	given := cmp.Or(o.Name, env[consts.ComposeProjectName])
 	p.named = given != ""
 	p.Name = cmp.Or(given, writtenName(p.files, env), loader.NormalizeProjectName(filepath.Base(p.Dir)))
-	p.variables = variableSources{files: found.EnvFiles, local: env.Clone()}
+	p.variables = variableSources{files: found.EnvFiles, local: env.Clone(), inFiles: map[string]fileValue{}, used: map[string]bool{}}
 	return env, nil
 }
 

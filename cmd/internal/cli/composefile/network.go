@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
@@ -208,6 +209,12 @@ func driverOf(n types.NetworkConfig) string {
 	return n.Driver
 }
 
+// isolatingOptions are those of a bridge that close something if they are false, each with what to do instead.
+var isolatingOptions = map[string]string{
+	"com.docker.network.bridge.enable_icc":           "leave it out, and give each service a network of its own",
+	"com.docker.network.bridge.enable_ip_masquerade": "leave it out, and write internal: true to close the way out",
+}
+
 func (t *translation) networkOptions(key string, n types.NetworkConfig, fixed []netip.Addr) client.NetworkCreateOptions {
 	o := client.NetworkCreateOptions{
 		Driver: driverOf(n), Scope: "swarm", Attachable: true, Internal: n.Internal, EnableIPv4: n.EnableIPv4, EnableIPv6: n.EnableIPv6,
@@ -225,7 +232,10 @@ func (t *translation) networkOptions(key string, n types.NetworkConfig, fixed []
 	for name := range sorted(n.DriverOpts) {
 		if o.Driver == overlay && (strings.HasPrefix(name, "com.docker.network.bridge.") || strings.HasPrefix(name, "com.docker.network.host_ipv")) {
 			delete(o.Options, name)
-			if name != optionHostBinding { // the ports have it
+			isOn, err := strconv.ParseBool(n.DriverOpts[name])
+			if instead := isolatingOptions[name]; instead != "" && err == nil && !isOn {
+				t.problems.refuse([]string{"networks", key, "driver_opts"}, "only a bridge has %s, and this network spans all hosts: %s", name, instead)
+			} else if name != optionHostBinding { // the ports have it
 				dropped = append(dropped, name)
 			}
 		}

@@ -31,6 +31,8 @@ type hostNeeds struct {
 	exclusive  bool   // it has something that its successor cannot have at the same time
 	usesFolder bool   // it has a relative mount that does not travel
 	paths      []hostPath
+
+	homeMounts []HomeMount
 }
 
 // need records the first reason why the service needs the one machine.

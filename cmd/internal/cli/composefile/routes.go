@@ -135,10 +135,6 @@ func (tr *routeTranslator) refuseStrayRoutes(has bool) {
 			tr.report.refuse("deploy."+key, routing.Misplaced)
 		}
 	}
-
-	if _, has := tr.given.Labels[api.LabelRoutes]; has {
-		tr.report.refuse("labels", routing.Misplaced)
-	}
 }
 
 // warnOfRoutes names routes at the top of the files, unless that seems to be an anchor which a service uses.
@@ -146,7 +142,7 @@ func (p *Project) warnOfRoutes() {
 	routed := func(s types.ServiceConfig) bool { _, has := s.Extensions[routing.Key]; return has }
 	for key := range sorted(p.model.Extensions) {
 		if routing.Resembles(key) && !slices.ContainsFunc(slices.Collect(maps.Values(p.model.AllServices())), routed) {
-			p.Warnings = append(p.Warnings, key+": "+routing.Misplaced)
+			p.reportKeyAtTop(key, routing.Misplaced)
 		}
 	}
 }

@@ -58,7 +58,7 @@ func TestRoutes(t *testing.T) {
 		`x-routes: [a.com:80,cert=tls]`:           "tls is not declared",
 		`x-route: a.com:80`:                       routing.Misplaced,
 		`deploy: {x-routes: [a.com:80]}`:          routing.Misplaced,
-		`labels: {io.minictl.routes: "a.com:80"}`: routing.Misplaced,
+		`labels: {io.minictl.routes: "a.com:80"}`: "belongs on a service",
 
 		`x-routes: [a.com:80, auth: team]`:                           "long form",
 		`x-routes: [a.com:80,error-page=sorry]`:                      "config sorry is not declared",
@@ -85,7 +85,7 @@ func TestRoutesThatCannotBeMerged(t *testing.T) {
 
 func TestRoutesAtTheTop(t *testing.T) {
 	for text, warned := range map[string]bool{
-		"x-routes: [a.com:80]\nservices: {web: {image: nginx}}":                  true,
+		"x-routes: &r [a.com:80]\nservices: {web: {image: nginx}}":               true,
 		"x-routes: &r [a.com:80]\nservices: {web: {image: nginx, x-routes: *r}}": false,
 	} {
 		p, err := Load(t.Context(), Options{Dir: files{"compose.yaml": text}.write(t)})

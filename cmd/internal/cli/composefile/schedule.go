@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/cli/xkeys"
 	"github.com/minictl/minictl/cmd/internal/pkg/cron"
 	"github.com/minictl/minictl/cmd/internal/pkg/typo"
 )
@@ -34,17 +35,20 @@ func (tr *lifecycleTranslator) setSchedule() bool {
 // refuseStraySchedule refuses what was meant as a schedule. Without one, the service would run at once.
 func (tr *lifecycleTranslator) refuseStraySchedule() {
 	for key := range sorted(tr.given.Extensions) {
-		if typo.Nearest(key, []string{api.KeySchedule}) != "" {
+		if resemblesSchedule(key) {
 			tr.report.refuse(key, api.ScheduleMisplaced)
 		}
 	}
 
-	if _, has := value(tr.given.Deploy).Extensions[api.KeySchedule]; has {
-		tr.report.refuse("deploy."+api.KeySchedule, api.ScheduleMisplaced)
+	for key := range sorted(value(tr.given.Deploy).Extensions) {
+		if resemblesSchedule(key) {
+			tr.report.refuse("deploy."+key, api.ScheduleMisplaced)
+		}
 	}
-	if _, has := tr.given.Labels[api.LabelSchedule]; has {
-		tr.report.refuse("labels", api.ScheduleMisplaced)
-	}
+}
+
+func resemblesSchedule(key string) bool {
+	return key == api.KeySchedule || typo.Nearest(key, []string{api.KeySchedule}) != "" || xkeys.Meant(key) == api.KeySchedule
 }
 
 // setTimeout translates x-timeout. A stray one gets only a note, because a file may use that name for its own purpose.

@@ -25,7 +25,10 @@ func TestSchedule(t *testing.T) {
 		`x-schedule: ""`:                          "invalid schedule",
 		`x-shedule: "@daily"`:                     api.ScheduleMisplaced,
 		`deploy: {x-schedule: "@daily"}`:          api.ScheduleMisplaced,
-		`labels: {io.minictl.schedule: "@daily"}`: api.ScheduleMisplaced,
+		`deploy: {x-cron: "@daily"}`:              api.ScheduleMisplaced,
+		`x-cron: "@daily"`:                        api.ScheduleMisplaced,
+		`labels: {io.minictl.shedule: "@daily"}`:  "services.web.labels: unknown label",
+		`labels: {io.minictl.schedule: "@daily"}`: "belongs on a service",
 		`x-schedule: "@daily"}` + "\n" + `  next: {image: nginx, depends_on: {web: {condition: service_completed_successfully}}`: "waits for this one",
 	} {
 		_, err := translate(t, Options{Dir: web(keys).write(t)}, afar)

@@ -76,6 +76,8 @@ func (s *service) finish() Service {
 	s.lower()
 
 	out := Service{Spec: s.spec, Pull: s.PullPolicy, Platform: platformOf(s.t.Project, &s.ServiceConfig), AtHome: s.atHome, inputs: s.inputs()}
+	out.HomeMounts = s.needs.homeMounts
+	out.MissingDockerfile = s.t.missingDockerfiles[s.Name]
 	switch {
 	case s.Image == "": // in a registry, its name is somebody else's
 		out.Pull = types.PullPolicyBuild

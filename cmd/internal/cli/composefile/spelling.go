@@ -2,6 +2,7 @@ package composefile
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
@@ -36,11 +37,20 @@ func (p *Project) warnOfStrayKeys() {
 		check("volumes."+name, v.Extensions)
 	}
 
-	// At the top, such a key may hold an anchor for the places where it counts.
 	for _, key := range []string{xcopies.Key, api.KeySchedule} {
 		if p.model.Extensions[key] != nil && !used[key] {
-			p.Warnings = append(p.Warnings, key+": "+advice[key])
+			p.reportKeyAtTop(key, advice[key])
 		}
+	}
+}
+
+// reportKeyAtTop refuses one of minictl's keys at the top of the files, where it has no effect. With an anchor it may have another
+// purpose, and gets only a warning.
+func (p *Project) reportKeyAtTop(key, advice string) {
+	if slices.ContainsFunc(p.files, func(f types.ConfigFile) bool { return xkeys.HasAnchor(f.Content, key) }) {
+		p.Warnings = append(p.Warnings, key+": "+advice)
+	} else {
+		p.problems = append(p.problems, problem{[]string{key}, advice})
 	}
 }
 

@@ -12,8 +12,8 @@ func TestStrayKeys(t *testing.T) {
 		`    x-domains: [a.test]`:           "services.web.x-domains: routes are the key x-routes",
 		`    x-backup: true`:                "services.web.x-backup: it has no effect",
 		`volumes: {pg: {x-backup: daily}}`:  "volumes.pg.x-backup: it has no effect",
-		`x-copies: {every: 1d}`:             "x-copies: it has no effect",
-		`x-schedule: "@daily"`:              "x-schedule: the service would run at once",
+		`x-copies: &c {every: 1d}`:          "x-copies: it has no effect",
+		`x-schedule: &s "@daily"`:           "x-schedule: the service would run at once",
 		`x-backup: &backup {image: restic}`: "",
 
 		"x-copies: &c {every: 1d}\nvolumes: {pg: {x-copies: *c, x-backup: true}}": "",
@@ -25,6 +25,14 @@ func TestStrayKeys(t *testing.T) {
 		if got := strings.Join(p.Warnings, "\n"); !strings.HasPrefix(got, want) || want == "" && got != "" {
 			t.Errorf("%s: got %q, want %q", text, got, want)
 		}
+	}
+}
+
+func TestKeysAtTheTopAreRefused(t *testing.T) {
+	for _, key := range []string{`x-copies: {every: 1d}`, `x-schedule: "@daily"`, `x-routes: [a.com:80]`} {
+		_, err := translate(t, Options{Dir: files{"compose.yaml": "services: {web: {image: nginx}}\n" + key}.write(t)}, afar)
+		name, _, _ := strings.Cut(key, " ")
+		wantText(t, key, err, "compose.yaml:2: "+name)
 	}
 }
 

@@ -25,6 +25,9 @@ type variableSources struct {
 	local  types.Mapping // of the process, and of files
 	files  []string      // .env, or those of --env-file
 
+	inFiles map[string]fileValue // the variables of files; read only if there are stored ones
+	used    map[string]bool      // the variables that the compose files refer to, and the stored ones that files refer to
+
 	overridden []string // stored variables that have another value here
 	unstored   []string // used variables that only this machine has
 
@@ -32,6 +35,9 @@ type variableSources struct {
 	lacksEnvFile []string            // the services with an env_file that is missing
 	lacksDotEnv  []string            // the services for whose missing .env the stored variables stand in
 }
+
+// fileValue is a variable's value in a file.
+type fileValue struct{ path, value string }
 
 func (v *variableSources) hasStored() bool { return len(v.stored.Variables) > 0 }
 
@@ -41,6 +47,7 @@ func (v *variableSources) isStored(name string) bool {
 
 // noteUse records that the files use a variable.
 func (v *variableSources) noteUse(name string) {
+	v.used[name] = true
 	if _, isLocal := v.local[name]; isLocal && !v.isStored(name) && !api.ChoosesProject(name) {
 		v.unstored = appendNew(v.unstored, name)
 	}
@@ -77,6 +84,7 @@ func (v *variableSources) rereadFiles(env types.Mapping) error {
 	stored := v.stored.Values()
 	lookup := func(name string) (string, bool) {
 		if value, found := stored[name]; found {
+			v.used[name] = true
 			return value, true
 		}
 		return os.LookupEnv(name)
@@ -86,6 +94,11 @@ func (v *variableSources) rereadFiles(env types.Mapping) error {
 	for _, path := range v.files {
 		if err := readVariables(types.EnvFile{Path: path}, fromFiles, lookup); err != nil {
 			return fmt.Errorf("read variables: %w", err)
+		}
+		for name, value := range fromFiles {
+			if earlier, isKnown := v.inFiles[name]; !isKnown || earlier.value != value {
+				v.inFiles[name] = fileValue{path: path, value: value}
+			}
 		}
 	}
 	for name, value := range fromFiles {

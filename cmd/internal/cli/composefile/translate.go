@@ -30,6 +30,7 @@ func (p *Project) Application(site Site) (*Application, error) {
 
 func (p *Project) applicationFrom(from checkout.Checkout, site Site) (*Application, error) {
 	t := &translation{Project: p, site: site, checkout: from, app: Application{Name: p.Name}, problems: slices.Clone(p.problems)}
+	t.app.deployed = value(site.ExistingData).Services
 	t.folder = newFolder(t)
 	t.readBindCopies()
 	t.services = map[string]*service{}
@@ -46,6 +47,7 @@ func (p *Project) applicationFrom(from checkout.Checkout, site Site) (*Applicati
 	t.addNetworks()
 	t.place(ordered)
 	t.refuseConflicts(ordered)
+	t.refuseIdleLabels()
 
 	for _, s := range ordered {
 		t.app.Services = append(t.app.Services, s.finish())

@@ -10,6 +10,7 @@ import (
 
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/swarm"
 	mobyvolume "github.com/moby/moby/api/types/volume"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -17,9 +18,16 @@ import (
 	rules "github.com/minictl/minictl/runtime/container"
 )
 
+const optionPortSecurity = "io.minictl.port_security"
+
 // AddUnapplied adds to what is not applied.
 func (a *Application) AddUnapplied(format string, args ...any) {
 	a.Unapplied = appendNew(a.Unapplied, fmt.Sprintf(format, args...))
+}
+
+// refuse adds to what stops a deploy.
+func (a *Application) refuse(format string, args ...any) {
+	a.Refusals = appendNew(a.Refusals, fmt.Sprintf(format, args...))
 }
 
 // CompareVolume adds what a host's volume lacks of the files. It keeps the options and labels that it began with.
@@ -27,27 +35,40 @@ func (a *Application) CompareVolume(host string, there mobyvolume.Volume) {
 	if slices.ContainsFunc(a.Volumes, func(v Volume) bool { return v.Name == there.Name && v.source != nil }) {
 		return // see PlanEdits
 	}
-
-	var wanted *mount.VolumeOptions
-	labels := map[string]string{}
-	for _, s := range a.Services {
-		for _, m := range s.Spec.TaskTemplate.ContainerSpec.Mounts {
-			if m.Source == there.Name && value(m.VolumeOptions).Labels != nil { // an external one has none
-				wanted = m.VolumeOptions
-				maps.Copy(labels, wanted.Labels)
-			}
-		}
-	}
-	if wanted == nil {
+	options, labels := volumeSettings(a.Specs(), there.Name)
+	if labels == nil {
 		return
 	}
 
-	keys := slices.Concat(differing("driver_opts", escapeValues(there.Options), value(wanted.DriverConfig).Options),
-		differing("labels", usersOwn(escapeValues(there.Labels)), usersOwn(labels)))
-	if len(keys) > 0 {
-		a.AddUnapplied("volume %s on %s differs from the files in %s, and cannot change: give it another name, or change the files back",
+	// A volume that was created by hand, moved or restored may differ from files that have not changed. Those ask for nothing new.
+	deployedOptions, _ := volumeSettings(a.deployed, there.Name)
+	asksForOtherStorage := !maps.Equal(options, deployedOptions) && labels[rules.BindLabel] == ""
+
+	const differs = "volume %s on %s differs from the files in %s, and cannot change: "
+	keys := differing("driver_opts", escapeValues(there.Options), options)
+	if len(keys) > 0 && asksForOtherStorage {
+		a.refuse(differs+"change the files back, or give it another name and add --switch-storage to start on other storage",
 			there.Name, host, strings.Join(keys, ", "))
+		return
 	}
+	if keys = append(keys, differing("labels", usersOwn(escapeValues(there.Labels)), usersOwn(labels))...); len(keys) > 0 {
+		a.AddUnapplied(differs+"give it another name, or change the files back", there.Name, host, strings.Join(keys, ", "))
+	}
+}
+
+// volumeSettings returns what services would create a volume with. labels is nil if none mounts it, or if it is external.
+func volumeSettings(specs []swarm.ServiceSpec, name string) (options, labels map[string]string) {
+	for _, spec := range specs {
+		for _, m := range spec.TaskTemplate.ContainerSpec.Mounts {
+			if o := value(m.VolumeOptions); m.Source == name && o.Labels != nil {
+				options = value(o.DriverConfig).Options
+				merged := maps.Clone(o.Labels)
+				maps.Insert(merged, maps.All(labels))
+				labels = merged
+			}
+		}
+	}
+	return options, labels
 }
 
 // CompareNetwork adds what one of the cluster's networks lacks of the files.
@@ -57,44 +78,66 @@ func (a *Application) CompareNetwork(there network.Network) {
 		return
 	}
 	n := a.Networks[i]
-	o, ipam := n.Options, value(n.Options.IPAM)
+	o := n.Options
 
-	options := maps.Clone(there.Options)
-	if o.Options[optionVNI] == "" { // the cluster has chosen it
-		delete(options, optionVNI)
+	// Without the label in the files, a network keeps its layout until the user updates it.
+	wantsOneInterface := api.HasOneInterface(o.Driver, o.Labels)
+	if n.givesLayout && wantsOneInterface != api.HasOneInterface(there.Driver, there.Labels) {
+		a.refuse("network %s differs from the files in %s: first run minictl network update --one-interface=%t %[1]s",
+			n.Name, api.LabelOneInterface, wantsOneInterface)
 	}
-	keys := slices.Concat(differing("driver_opts", options, o.Options), differing("labels", usersOwn(there.Labels), usersOwn(o.Labels)),
-		differing("ipam.options", there.IPAM.Options, ipam.Options))
+	wantsClosed := api.ClosedToWorkers(o.Driver, o.Labels)
+	if _, isGiven := o.Labels[api.LabelWorkers]; isGiven && wantsClosed != api.ClosedToWorkers(there.Driver, there.Labels) {
+		a.refuse("network %s differs from the files in %s: first run minictl network update --workers=%t %[1]s",
+			n.Name, api.LabelWorkers, !wantsClosed)
+	}
 
+	const differs = "network %s differs from the files in %s, and cannot change: give it another name, or change the files back"
+	if keys := n.unmetSettings(there); len(keys) > 0 {
+		a.refuse(differs, n.Name, strings.Join(keys, ", "))
+	} else if keys := n.leftoverSettings(there); len(keys) > 0 {
+		a.AddUnapplied(differs, n.Name, strings.Join(keys, ", "))
+	}
+}
+
+// unmetSettings names what the files ask of a network's addresses and security, and the network lacks. A deploy has checked its
+// driver, its subnets and the options that the files give before.
+func (n Network) unmetSettings(there network.Network) (keys []string) {
+	o, ipam := n.Options, value(n.Options.IPAM)
 	for key, differs := range sorted(map[string]bool{
-		"enable_ipv4": o.EnableIPv4 != nil && *o.EnableIPv4 != there.EnableIPv4 || o.EnableIPv4 == nil && !there.EnableIPv4,
-		"ipam.driver": ipam.Driver != "" && ipam.Driver != there.IPAM.Driver,
+		"driver_opts." + optionPortSecurity: there.Options[optionPortSecurity] == "false" && o.Options[optionPortSecurity] == "",
+
+		"enable_ipv4":  o.EnableIPv4 != nil && *o.EnableIPv4 != there.EnableIPv4,
+		"ipam.driver":  ipam.Driver != "" && ipam.Driver != there.IPAM.Driver,
+		"ipam.options": len(ipam.Options) > 0 && !maps.Equal(ipam.Options, there.IPAM.Options),
 		"ipam.config": slices.ContainsFunc(ipam.Config, func(want network.IPAMConfig) bool {
 			return !slices.ContainsFunc(there.IPAM.Config, func(has network.IPAMConfig) bool { return n.meets(has, want) })
 		}),
-		"enable_ipv6": o.EnableIPv6 == nil && there.EnableIPv6, // any other change of it is refused
 	}) {
 		if differs {
 			keys = append(keys, key)
 		}
 	}
+	return keys
+}
 
-	// Without the label in the files, a network keeps its layout until the user updates it.
-	wantsOneInterface := api.HasOneInterface(o.Driver, o.Labels)
-	if n.givesLayout && wantsOneInterface != api.HasOneInterface(there.Driver, there.Labels) {
-		a.AddUnapplied("network %s differs from the files in %s: minictl network update --one-interface=%t %[1]s",
-			n.Name, api.LabelOneInterface, wantsOneInterface)
+// leftoverSettings names a network's other labels, and what it has although the files do not ask for that.
+func (n Network) leftoverSettings(there network.Network) []string {
+	o := n.Options
+	options := maps.Clone(there.Options)
+	if o.Options[optionVNI] == "" { // the cluster has chosen it
+		delete(options, optionVNI)
 	}
 
-	wantsClosed := api.ClosedToWorkers(o.Driver, o.Labels)
-	if _, isGiven := o.Labels[api.LabelWorkers]; isGiven && wantsClosed != api.ClosedToWorkers(there.Driver, there.Labels) {
-		a.AddUnapplied("network %s differs from the files in %s: minictl network update --workers=%t %[1]s", n.Name, api.LabelWorkers, !wantsClosed)
+	keys := slices.Concat(differing("driver_opts", options, o.Options), differing("labels", usersOwn(there.Labels), usersOwn(o.Labels)),
+		differing("ipam.options", there.IPAM.Options, value(o.IPAM).Options))
+	if o.EnableIPv4 == nil && !there.EnableIPv4 {
+		keys = append(keys, "enable_ipv4")
 	}
-
-	if len(keys) > 0 {
-		a.AddUnapplied("network %s differs from the files in %s, and cannot change: give it another name, or change the files back",
-			n.Name, strings.Join(keys, ", "))
+	if o.EnableIPv6 == nil && there.EnableIPv6 {
+		keys = append(keys, "enable_ipv6")
 	}
+	return keys
 }
 
 // meets reports whether a network's subnet is as the files want one. What they leave out, the cluster or the translation chooses.
@@ -110,18 +153,14 @@ func (s Service) MountsPaths() bool {
 	})
 }
 
-// CompareMounts adds the paths that a host has replaced since it gave them to a replica, as far as the files mount them.
-func (a *Application) CompareMounts(s Service, host string, replaced []string) {
-	replaced = xslices.Filter(replaced, func(source string) bool {
+// Mounted lists those of a host's paths that the files mount in the service, or returns "".
+func (s Service) Mounted(sources []string) string {
+	sources = xslices.Filter(sources, func(source string) bool {
 		return !rules.IsSameOnAllHosts(source) &&
 			slices.ContainsFunc(s.Spec.TaskTemplate.ContainerSpec.Mounts, func(m mount.Mount) bool { return m.Source == escape(source) })
 	})
-
-	slices.Sort(replaced)
-	if len(replaced) > 0 {
-		a.AddUnapplied("%s still has the former %s, which %s has replaced since: move any data over, then run minictl service restart %[1]s",
-			s.Spec.Name, strings.Join(slices.Compact(replaced), ", "), host)
-	}
+	slices.Sort(sources)
+	return strings.Join(slices.Compact(sources), ", ")
 }
 
 // inputs returns the paths of the Site's folder that only the user and this service change, if this command can see them.
@@ -140,13 +179,14 @@ func (s *service) inputs() (out []string) {
 	return out
 }
 
-// CompareRun adds the files that a one-shot service mounts, and that have changed since its run ended.
-func (a *Application) CompareRun(s Service, ended time.Time) {
+// InputsChangedSince lists some of the files that a one-shot service mounts, and that have changed since its run ended, or returns "".
+func (s Service) InputsChangedSince(ended time.Time) string {
 	for _, root := range s.inputs {
 		if changed := newer(filesIn(root), ended); len(changed) > 0 {
-			a.AddUnapplied("%s has not run since the changes to %s: minictl service restart %[1]s runs it again", s.Spec.Name, someBelow(root, changed))
+			return someBelow(root, changed)
 		}
 	}
+	return ""
 }
 
 // differing names the keys in which two maps differ. It shows no value, which may be a password.

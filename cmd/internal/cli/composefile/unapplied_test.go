@@ -16,11 +16,19 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// wantUnapplied expects one entry that has the text, or none for "".
+// wantUnapplied expects one warning that has the text, or none for "", and no refusal.
 func wantUnapplied(t *testing.T, what string, app *Application, want string) {
 	t.Helper()
-	if len(app.Unapplied) != min(len(want), 1) || !strings.Contains(fmt.Sprint(app.Unapplied), want) {
-		t.Errorf("%s: not applied is %q, want %q", what, app.Unapplied, want)
+	if len(app.Unapplied) != min(len(want), 1) || !strings.Contains(fmt.Sprint(app.Unapplied), want) || len(app.Refusals) > 0 {
+		t.Errorf("%s: not applied is %q and refused is %q, want the warning %q", what, app.Unapplied, app.Refusals, want)
+	}
+}
+
+// wantRefused expects one refusal that has the text, or none for "", and no warning.
+func wantRefused(t *testing.T, what string, app *Application, want string) {
+	t.Helper()
+	if len(app.Refusals) != min(len(want), 1) || !strings.Contains(fmt.Sprint(app.Refusals), want) || len(app.Unapplied) > 0 {
+		t.Errorf("%s: not applied is %q and refused is %q, want the refusal %q", what, app.Unapplied, app.Refusals, want)
 	}
 }
 
@@ -88,7 +96,7 @@ func TestEditsThatDoNotArrive(t *testing.T) {
 			for _, v := range filled {
 				planEditsOfWritten(app, v)
 			}
-			wantUnapplied(t, name, app, c.want)
+			wantRefused(t, name, app, c.want)
 		})
 	}
 }
@@ -105,7 +113,7 @@ func TestEditsSinceAVolumeWithoutARecord(t *testing.T) {
 
 	app := mustTranslate(t, dir, afar)
 	planEditsOfWritten(app, mobyvolume.Volume{Name: app.Volumes[0].Name, CreatedAt: time.Unix(200, 0).Format(time.RFC3339)})
-	wantUnapplied(t, "by their times", app, "to ./conf/new do not arrive")
+	wantRefused(t, "by their times", app, "to ./conf/new do not arrive")
 }
 
 func TestVolumesKeepTheirSettings(t *testing.T) {
@@ -114,18 +122,26 @@ func TestVolumesKeepTheirSettings(t *testing.T) {
 		Labels: map[string]string{"tier": "gold", "com.docker.compose.volume": "v"},
 	}
 
-	for keys, want := range map[string]string{
-		"labels: {tier: gold}, driver_opts: {type: cifs, device: //a/b, o: password=old}": "",
-		"labels: {tier: gold}, driver_opts: {type: cifs, device: //a/b, o: password=new}": "on host2 differs from the files in driver_opts.o,",
-		"labels: {a: b}":                "in driver_opts.device, driver_opts.o, driver_opts.type, labels.a, labels.tier, and",
-		"external: true, name: shop_db": "",
-	} {
+	compare := func(keys string, site Site) *Application {
 		f := web("volumes: ['db:/v']")
 		f["compose.yaml"] += "volumes: {db: {" + keys + "}}"
-		app := mustTranslate(t, f.write(t), afar)
+		app := mustTranslate(t, f.write(t), site)
 		app.CompareVolume("host2", there)
-		wantUnapplied(t, keys, app, want)
+		return app
 	}
+	const old = "labels: {tier: gold}, driver_opts: {type: cifs, device: //a/b, o: password=old}"
+	const changed = "labels: {tier: gold}, driver_opts: {type: cifs, device: //a/b, o: password=new}"
+
+	wantUnapplied(t, "the same", compare(old, afar), "")
+	wantUnapplied(t, "external", compare("external: true, name: shop_db", afar), "")
+	wantUnapplied(t, "made by hand", compare("labels: {a: b}", afar), "in driver_opts.device, driver_opts.o, driver_opts.type, labels.a, labels.tier, and")
+	wantRefused(t, "other options", compare(changed, afar), "on host2 differs from the files in driver_opts.o,")
+
+	deployed := running(afar, compare(old, afar))
+	wantRefused(t, "changed options", compare(changed, deployed), "in driver_opts.o,")
+	wantRefused(t, "removed options", compare("labels: {tier: gold}", deployed), "in driver_opts.device,")
+	there.Options = nil
+	wantUnapplied(t, "restored on another host", compare(old, deployed), "in driver_opts.device,")
 }
 
 func TestNetworksKeepTheirSettings(t *testing.T) {
@@ -135,39 +151,36 @@ func TestNetworksKeepTheirSettings(t *testing.T) {
 	}
 	const same = "labels: {a: b}, driver_opts: {mtu: 1400}"
 
+	compare := func(keys string) *Application {
+		f := web("")
+		f["compose.yaml"] += "networks: {default: {" + keys + "}}"
+		app := mustTranslate(t, f.write(t), afar)
+		app.CompareNetwork(there)
+		return app
+	}
+
 	for keys, want := range map[string]string{
 		same: "",
 		same + ", ipam: {config: [{subnet: 10.1.0.0/24}]}":                        "",
 		same + ", ipam: {config: [{subnet: 10.1.0.0/24, gateway: 10.1.0.9}]}":     "in ipam.config, and",
 		same + ", ipam: {config: [{subnet: 10.1.0.0/24, ip_range: 10.1.0.0/25}]}": "in ipam.config, and",
-		"labels: {a: c}":                     "in driver_opts.mtu, labels.a, and",
-		"external: true, name: shop_default": "",
+		"external: true, name: shop_default":                                      "",
 
 		"labels: {a: b, io.minictl.one-interface: 'true'}, driver_opts: {mtu: 1400}": "network update --one-interface=true shop_default",
 		"labels: {a: b, io.minictl.workers: 'false'}, driver_opts: {mtu: 1400}":      "network update --workers=false shop_default",
 	} {
-		f := web("")
-		f["compose.yaml"] += "networks: {default: {" + keys + "}}"
-		app := mustTranslate(t, f.write(t), afar)
-		app.CompareNetwork(there)
-		wantUnapplied(t, keys, app, want)
+		wantRefused(t, keys, compare(keys), want)
 	}
+	wantUnapplied(t, "leftovers", compare("labels: {a: c}"), "in driver_opts.mtu, labels.a, and")
+	there.Options[optionPortSecurity] = "false"
+	wantRefused(t, "port security", compare(same), "port_security")
 }
 
-func TestMountsOfAnotherFolder(t *testing.T) {
-	f := web("volumes: [./src:/www, './conf:/conf:ro']")
-	f["conf/a"] = ""
-	r1, r2 := f.write(t), f.write(t)
-	if err := os.Symlink(r1, r1+"-link"); err != nil {
-		t.Fatal(err)
-	}
-
-	site := Site{Home: "host1", Folder: r1, Here: true}
-	wantUnapplied(t, "the same folder", mustTranslate(t, r1, site), "")
-	wantUnapplied(t, "through a link", mustTranslate(t, r1+"-link", site), "")
-	wantUnapplied(t, "another", mustTranslate(t, r2, site), "the mounts of ./src are those of "+r1+" on host1")
-	site.Here = false
-	wantUnapplied(t, "another machine's", mustTranslate(t, r1, site), "the mounts of ./src are those of "+r1+" on host1")
+func TestIsolationIsNotDropped(t *testing.T) {
+	f := web("")
+	f["compose.yaml"] += "networks: {default: {driver_opts: {com.docker.network.bridge.enable_ip_masquerade: 'false'}}}"
+	_, err := translate(t, Options{Dir: f.write(t)}, afar)
+	wantText(t, "the refusal", err, "write internal: true")
 }
 
 func TestFilesOfAOneShot(t *testing.T) {
@@ -182,8 +195,9 @@ func TestFilesOfAOneShot(t *testing.T) {
 	}
 
 	app := mustTranslate(t, dir, Site{Home: "host1", Folder: dir, Here: true})
-	app.CompareRun(serviceOf(t, app, "migrate"), time.Unix(200, 0))
-	wantUnapplied(t, "a new migration", app, "shop_migrate has not run since the changes to "+dir+"/sql/2.sql: ")
+	if changed := serviceOf(t, app, "migrate").InputsChangedSince(time.Unix(200, 0)); changed != dir+"/sql/2.sql" {
+		t.Errorf("the changed files are %q", changed)
+	}
 }
 
 func TestWhatStayedKeepsStaying(t *testing.T) {

@@ -19,9 +19,16 @@ import (
 
 // Compose takes an unset variable for an empty one. So a fresh clone, which lacks .env, would wipe the secrets of a running stack.
 
-// CheckUnset refuses an application in which a variable that is not set would empty a value of a running service. unstored is
-// the running stack's api.StackSite.Unstored.
+// CheckUnset refuses an application in which a variable that is not set would empty a value of a running service, or is a harmful
+// blank. unstored is the running stack's api.StackSite.Unstored.
 func (p *Project) CheckUnset(ctx context.Context, app *Application, running map[string]swarm.ServiceSpec, unstored string) error {
+	if err := p.checkRunningValues(ctx, app, running, unstored); err != nil {
+		return err
+	}
+	return p.checkBlanks(ctx, app)
+}
+
+func (p *Project) checkRunningValues(ctx context.Context, app *Application, running map[string]swarm.ServiceSpec, unstored string) error {
 	var changed []string
 	for name := range sorted(p.model.Services) {
 		before, runs := running[p.FullName(name)]

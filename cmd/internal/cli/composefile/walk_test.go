@@ -55,7 +55,7 @@ func TestUpToDateOverRandomEdits(t *testing.T) {
 
 			stale := w.stale(second)
 			for _, app := range []*Application{first, second} {
-				said := strings.Join(app.Unapplied, "\n")
+				said := strings.Join(slices.Concat(app.Refusals, app.Unapplied), "\n")
 				if (said == "") != (len(stale) == 0) || slices.ContainsFunc(stale, func(s string) bool { return !strings.Contains(said, s) }) {
 					t.Fatalf("seed %d, step %d: with %v, %q differ, and the deploy says:\n%s", seed, step, w.mounts, stale, said)
 				}

@@ -108,16 +108,23 @@ func (r *imageResolver) downloadBase(ctx context.Context, tag, latest string) er
 // include all that the host has.
 func (r *imageResolver) basesToPin(ctx context.Context, job *buildJob, inputs buildInputs) (map[string]string, error) {
 	bases := maps.Clone(inputs.pinnedBases)
-	if r.options.pull != types.PullPolicyNever || job.Pull {
-		return bases, nil
-	}
-
 	for name, ref := range inputs.Images {
-		stored, err := r.inspect(ctx, ref)
+		if bases[name] != "" || isPinned(ref) {
+			continue
+		}
+
+		chosen, err := r.chooseBase(ctx, job, fullRef(ref))
 		if err != nil {
 			return nil, err
 		}
-		if stored != nil && bases[name] == "" && !isPinned(ref) {
+		r.chosenBases[fullRef(ref)] = chosen
+		stored, err := r.inspect(ctx, ref)
+		switch {
+		case err != nil:
+			return nil, err
+		case chosen.Ref != "":
+			bases[name] = chosen.Ref
+		case stored != nil && r.options.pull == types.PullPolicyNever && !job.Pull:
 			bases[name] = pinnedRef(ref, stored)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	mobyimage "github.com/moby/moby/api/types/image"
 	"github.com/opencontainers/go-digest"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/build"
 	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 	"github.com/minictl/minictl/runtime/image"
@@ -39,10 +40,14 @@ type buildInputs struct {
 
 // buildAll builds the application's images, or reuses earlier builds, and records the results in r.resolved.
 func (r *imageResolver) buildAll(ctx context.Context, app *composefile.Application) (err error) {
-	if len(app.Builds) == 0 || r.noBuild {
+	lacksDockerfile := slices.ContainsFunc(app.Services, func(s composefile.Service) bool { return s.MissingDockerfile != "" })
+	if len(app.Builds) == 0 && !lacksDockerfile || r.noBuild {
 		return nil
 	}
 	if r.previousBuilds, err = r.cluster.StackBuilds(ctx, r.stack.name); err != nil {
+		return err
+	}
+	if err := r.checkMissingDockerfiles(app); err != nil {
 		return err
 	}
 
@@ -54,6 +59,19 @@ func (r *imageResolver) buildAll(ctx context.Context, app *composefile.Applicati
 	for _, job := range r.jobs {
 		if err := r.resolveJob(ctx, job); err != nil {
 			return err
+		}
+	}
+	return nil
+}
+
+// checkMissingDockerfiles refuses to keep a service on the image of an earlier build, because its Dockerfile was moved or misspelt.
+func (r *imageResolver) checkMissingDockerfiles(app *composefile.Application) error {
+	for _, service := range app.Services {
+		existing := r.stack.service(service.Spec.Name)
+		keepsBuild := isPinnedFromTag(existing, imageOf(service.Spec)) && r.wasBuilt(imageOf(existing.Spec))
+		if service.MissingDockerfile != "" && keepsBuild && !r.isProbe {
+			return fmt.Errorf("service %s runs an earlier build, and %s does not exist: correct the path, or add --no-build",
+				service.Spec.Name, service.MissingDockerfile)
 		}
 	}
 	return nil
@@ -131,7 +149,9 @@ func (r *imageResolver) resolveJob(ctx context.Context, job *buildJob) error {
 		if err := r.stack.checkBuildPlatform(job.Platform); err != nil && job.isRun {
 			return job.wrapError(err)
 		}
-		r.warnOfLostArguments(ctx, job)
+		if err := r.checkLostArguments(ctx, job); err != nil {
+			return job.wrapError(err)
+		}
 		if err := r.announce("build", job.Tags...); err != nil {
 			return err
 		}
@@ -215,7 +235,8 @@ func (r *imageResolver) describeBuild(
 	isCacheable := inputs.cacheKey != "" && job.Inputs(ctx).Digest == inputs.Digest
 	for _, name := range slices.Sorted(maps.Keys(inputs.Images)) {
 		ref := inputs.Images[name]
-		base := r.resolved[fullRef(ref)].local
+		chosen := r.chosenBases[fullRef(ref)]
+		base := cmp.Or(r.resolved[fullRef(ref)].local, chosen.local)
 		if base == nil {
 			if base, err = r.inspect(ctx, ref); err != nil {
 				return resolvedImage{}, err
@@ -223,7 +244,7 @@ func (r *imageResolver) describeBuild(
 		}
 		if base != nil {
 			result.Bases = append(result.Bases, base.ID)
-			result.BaseRefs = append(result.BaseRefs, cmp.Or(r.latestBases[fullRef(ref)], pinnedRef(ref, base)))
+			result.BaseRefs = append(result.BaseRefs, cmp.Or(r.latestBases[fullRef(ref)], chosen.Ref, pinnedRef(ref, base)))
 		}
 
 		// A base image's ONBUILD triggers may read files that the cache key does not cover.
@@ -243,4 +264,32 @@ func (r *imageResolver) describeBuild(
 func (r *imageResolver) wouldBuild(ref string) bool {
 	resolved, ok := r.resolved[image.TagOf(ref)]
 	return ok && resolved.Ref == ""
+}
+
+// actionMayUpdate is shown in a dry run's plan instead of api.ActionKeep, if only a build can tell.
+const actionMayUpdate api.Action = "may update"
+
+// explainSkippedBuilds adds to the plan of a dry run what its skipped builds may change.
+func (r *imageResolver) explainSkippedBuilds(plan api.StackPlan) {
+	replaced := map[string]bool{}
+	for _, service := range r.services { // each after its dependencies
+		step := find(plan.Steps, func(step *api.PlanStep) bool { return step.Service == service.Spec.Name })
+		if step == nil || step.Action == api.ActionCreate || r.limits.NoRecreate {
+			continue
+		}
+
+		restartsWith := find(service.DependsOn, func(d *api.Dependency) bool { return d.Restart && replaced[d.Service] })
+		switch {
+		case r.wouldBuild(imageOf(service.Spec)):
+			step.Why = append(step.Why, "~ image, if the build changes it")
+		case restartsWith != nil && !step.ReplacesReplicas:
+			step.Why = append(step.Why, "it restarts if "+restartsWith.Service+" is updated")
+		default:
+			continue
+		}
+		replaced[step.Service] = true
+		if step.Action == api.ActionKeep {
+			step.Action = actionMayUpdate
+		}
+	}
 }

@@ -169,6 +169,9 @@ func runDeploy(ctx context.Context, c *console.Console, files composefile.Option
 		return err
 	}
 	c.Warn(project.Warnings)
+	if err := project.CheckOverridden(ctx); err != nil {
+		return err
+	}
 	if len(project.Name) > api.MaxStackName {
 		return fmt.Errorf("the project name %s has more than %d characters: choose a shorter one with -p",
 			project.Name, api.MaxStackName)

@@ -41,7 +41,7 @@ func cluster(t *testing.T, files map[string]string, steps string, listing func()
 	d.Handle("GET /info", clitest.JSON(200, `{"Swarm": {"NodeID": "n"}, "SystemTime": "2026-01-01T00:00:00Z"}`))
 	d.Handle("/cluster/stacks/{name}", clitest.JSON(200, `{}`))
 	d.Handle("/cluster/stacks/shop/claim", clitest.JSON(200, `{}`))
-	d.Handle("GET /cluster/stacks/shop/builds", clitest.JSON(200, `[]`))
+	d.Handle("/cluster/stacks/shop/builds", clitest.JSON(200, `[]`))
 	d.Handle("/cluster/stacks/shop/releases", clitest.JSON(200, `{"Steps": [`+steps+`], "Rollout": {"State": "deployed"}}`))
 	d.Handle("GET /images/{name}/json", clitest.JSON(200, anImage))
 	d.Handle("GET /images/gone/json", clitest.Fail(404, "no such image"))
@@ -176,5 +176,34 @@ func TestUpRefusesBeforeItChangesAnything(t *testing.T) {
 	r := clitest.Run(t, d, "compose", "up", "--exit-code-from", "b", "a")
 	if r.Code != 1 || !strings.Contains(r.Err, "no such service: b") || r.Out != "" {
 		t.Errorf("%+v", r)
+	}
+}
+
+func TestDryRunSaysWhatABuildMayChange(t *testing.T) {
+	const file = "name: shop\nservices: {a: {build: .}, b: {image: one, depends_on: {a: {condition: service_started, restart: true}}}, c: {image: one}}"
+	d := cluster(t, map[string]string{"compose.yaml": file, "Dockerfile": "FROM here"},
+		`{"Service": "shop_a", "Action": "keep"}, {"Service": "shop_b", "Action": "keep"}, {"Service": "shop_c", "Action": "keep"}`, func() {})
+
+	r := clitest.Run(t, d, "deploy", "--dry-run")
+	for _, want := range []string{"may update service shop_a", "may update service shop_b", "keep     service shop_c"} {
+		if !strings.Contains(r.Out, want) {
+			t.Errorf("the plan lacks %q: %+v", want, r)
+		}
+	}
+}
+
+func TestWhatCannotBeAppliedIsRefused(t *testing.T) {
+	t.Setenv("TAG", "v2")
+	for keys, want := range map[string]string{
+		`services: {a: {image: "one:$TAG"}}`:                                                     "TAG has another value in the shell",
+		`services: {a: {image: one, ports: ["${NO_BIND}:8080:80"]}}`:                             "NO_BIND is not set",
+		`services: {a: {image: one, deploy: {labels: [io.minictl.shedule=@yearly]}}}`:            "did you mean io.minictl.schedule?",
+		"services: {a: {image: one}}\nnetworks: {default: {labels: [io.minictl.workers=false]}}": "network update --workers=false",
+	} {
+		d := cluster(t, map[string]string{"compose.yaml": "name: shop\n" + keys}, "", func() {})
+		d.Handle("GET /cluster/stacks/shop/variables", clitest.JSON(200, `{"Variables": [{"Name": "TAG", "Value": "v1"}]}`))
+		if r := clitest.Run(t, d, "deploy"); r.Code != 1 || !strings.Contains(r.Err, want) || strings.Contains(r.Out, "Plan for") {
+			t.Errorf("%s: %+v", keys, r)
+		}
 	}
 }

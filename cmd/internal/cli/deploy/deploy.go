@@ -141,13 +141,19 @@ func (d *deployer) deploy(ctx context.Context, project *composefile.Project, sta
 	inspections := d.inspectHosts(ctx, stack, a.app)
 	a.request.Replaced = replacedDataDirs(inspections)
 	a.addProjectFiles(ctx, inspections)
+	restartReasons := a.addRestarts(inspections)
+	reportUnapplied(stack, a.app, inspections)
+	if err := a.checkRefusals(ctx); err != nil {
+		return err
+	}
+
 	plan, err := d.plan(ctx, stack.name, a.request)
 	if err != nil {
 		return err
 	}
-
+	explainRestarts(plan, restartReasons)
+	images.explainSkippedBuilds(plan)
 	a.reportSkippedServices(ctx)
-	reportUnapplied(stack, a.app, plan, inspections)
 	return a.execute(ctx, plan, images)
 }
 

@@ -11,7 +11,8 @@
 //	claim.go      locks the stack against other deploys, before the first change
 //	image.go      pins each service's image, which build.go builds or pull.go pulls
 //	projectfiles.go  sends the edits of relative mounts that are volumes
-//	unapplied.go  warns about differences from the compose files that the deploy will leave
+//	restarts.go   restarts the services whose mounted files have changed on their host
+//	unapplied.go  refuses, or warns of, the differences from the compose files that the deploy would leave
 //	resources.go  creates networks, volumes, secrets and configs
 //	release.go    asks the daemon for a plan, and submits the release
 //	watch.go      polls the rollout, which progress.go displays

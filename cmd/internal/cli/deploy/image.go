@@ -28,6 +28,8 @@ type imageResolver struct {
 	stack *stackState
 	// preflight is called before anything is built, pulled or reserved. An error stops the deploy.
 	preflight func() error
+	// isProbe is set if the resolver only finds out what differs, for services that the deploy leaves out.
+	isProbe bool
 
 	services        []composefile.Service
 	previousBuilds  []api.ReleaseImage // the images that were built for the stack's earlier releases
@@ -35,6 +37,7 @@ type imageResolver struct {
 	resolved        map[string]resolvedImage   // by the fullRef of the tag
 	registryQueried map[string]bool            // the tags that were looked up in a registry
 	latestBases     map[string]string          // the pinned references that --pull always has found for bases, by tag
+	chosenBases     map[string]resolvedImage   // by tag: see chooseBase
 	joined          map[string]api.JoinedImage // multi-platform images, by service: see joinPlatforms
 	joinCache       map[joinKey]api.JoinedImage
 
@@ -52,6 +55,7 @@ func newImageResolver(d *deployer, stack *stackState) *imageResolver {
 		resolved:        map[string]resolvedImage{},
 		registryQueried: map[string]bool{},
 		latestBases:     map[string]string{},
+		chosenBases:     map[string]resolvedImage{},
 		joined:          map[string]api.JoinedImage{},
 		joinCache:       map[joinKey]api.JoinedImage{},
 		imageVolumes:    map[string][]string{},
@@ -218,7 +222,7 @@ func (r *imageResolver) announce(verb string, refs ...string) error {
 	names := strings.Join(shortRefs, ", ")
 
 	if r.dryRun {
-		r.skip(verb + " image " + names + ", and update its services if it changes")
+		r.skip(verb + " image " + names)
 		return nil
 	}
 	if err := r.preflight(); err != nil {

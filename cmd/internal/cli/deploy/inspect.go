@@ -26,7 +26,7 @@ const inspectTimeout = 20 * time.Second
 
 // hostInspection collects facts that only one host knows: how its volumes are configured, and whether its replicas'
 // bind mounts are stale, because the mounted file or directory was replaced on the host after the container started.
-// A deploy uses the facts to warn about differences from the compose files, and to protect data.
+// A deploy uses the facts to find differences from the compose files, and to protect data.
 type hostInspection struct {
 	host        string
 	volumeNames []string        // the volumes to ask for
@@ -35,7 +35,14 @@ type hostInspection struct {
 	// The results of load.
 	volumes      []volume.Volume
 	projectFiles map[string]*api.ProjectFiles // by volume
+	homeMounts   map[string]homeComparison    // by path
 	err          error
+}
+
+// homeComparison is the result of composefile.HomeMount.Differing.
+type homeComparison struct {
+	differing  []string
+	isComplete bool
 }
 
 // replicaMounts describes a running container that bind-mounts paths of its host.
@@ -47,6 +54,7 @@ type replicaMounts struct {
 	// The results of load. A mount's source is replaced if its path on the host now leads to a different file or
 	// directory, while the container still sees the old one.
 	replaced         []string
+	removed          []string // the replaced sources that no longer exist
 	replacedDataDirs []string // the replaced sources that are writable directories
 }
 
@@ -116,7 +124,7 @@ func planInspections(stack *stackState, app *composefile.Application, bindings [
 			for _, m := range task.Spec.ContainerSpec.Mounts {
 				addVolume(task.NodeID, m.Source)
 			}
-			if service.MountsPaths() && task.Status.ContainerStatus != nil {
+			if (service.MountsPaths() || len(service.HomeMounts) > 0) && task.Status.ContainerStatus != nil {
 				inspection := inspectionOf(task.NodeID)
 				inspection.replicas = append(inspection.replicas, replicaMounts{
 					service:   service,
@@ -177,12 +185,45 @@ func (h *hostInspection) load(ctx context.Context, hostClient *client.Client, ap
 			return err
 		}
 	}
+	h.compareHomeMounts(ctx, hostClient)
 	return nil
+}
+
+// compareHomeMounts compares this folder's files with those that the replicas have from the project's folder on the host. It skips a
+// mount that it cannot read, which then gets a warning.
+func (h *hostInspection) compareHomeMounts(ctx context.Context, hostClient *client.Client) {
+	h.homeMounts = map[string]homeComparison{}
+	for _, replica := range h.replicas {
+		for _, m := range replica.service.HomeMounts {
+			// A replica with a replaced mount does not show what the host has.
+			if _, isDone := h.homeMounts[m.Path]; isDone || len(replica.replaced) > 0 || !replica.hasMountAt(m.Target) {
+				continue
+			}
+			archive, err := hostClient.CopyFromContainer(ctx, replica.container, client.CopyFromContainerOptions{SourcePath: m.Target})
+			if err != nil {
+				continue
+			}
+
+			differing, isComplete := m.Differing(archive.Content)
+			archive.Content.Close()
+			h.homeMounts[m.Path] = homeComparison{differing: differing, isComplete: isComplete}
+		}
+	}
+}
+
+// hasMountAt reports whether the replica already has the mount that the files want at a path.
+func (r *replicaMounts) hasMountAt(target string) bool {
+	wanted := find(r.service.Spec.TaskTemplate.ContainerSpec.Mounts, func(m *mount.Mount) bool { return m.Target == target })
+	return wanted != nil && slices.ContainsFunc(r.mounts, func(m mount.Mount) bool { return m.Target == target && m.Source == wanted.Source })
 }
 
 // load asks the host which of the container's mount sources were replaced.
 func (r *replicaMounts) load(ctx context.Context, hostClient *client.Client) (err error) {
-	if r.replaced, err = clusterapi.New(hostClient).Replaced(ctx, r.container); err != nil {
+	host := clusterapi.New(hostClient)
+	if r.replaced, err = host.Replaced(ctx, r.container); err != nil || len(r.replaced) == 0 {
+		return err
+	}
+	if r.removed, err = host.Removed(ctx, r.container); err != nil {
 		return err
 	}
 

@@ -8,7 +8,6 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
-	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 )
 
@@ -21,7 +20,7 @@ func TestAHostThatIsDownIsNotTakenForUpToDate(t *testing.T) {
 	db.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: "shop_data"}}}
 	app := &composefile.Application{Services: []composefile.Service{db}}
 
-	reportUnapplied(s, app, api.StackPlan{}, d.inspectHosts(t.Context(), s, app))
+	reportUnapplied(s, app, d.inspectHosts(t.Context(), s, app))
 	if want := "cannot tell whether the volumes and mounts on host2 are as in the files: host2 is down"; !slices.Equal(app.Unapplied, []string{want}) {
 		t.Errorf("not applied: %q", app.Unapplied)
 	}

@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -55,6 +56,9 @@ func (d *deployer) prepareOneOff(
 	const withoutDependencies = true
 	app = project.Select(app, []string{service}, withoutDependencies)
 	app.Services = app.Services[len(app.Services)-1:] // as in compose, a one-off has no pre_start hooks
+	if err := cmp.Or(project.CheckOverridden(ctx), project.CheckUnset(ctx, app, nil, "")); err != nil {
+		return nil, err
+	}
 	chooseDockerSockets(stack, app)
 	if err := d.nameSecrets(ctx, app); err != nil {
 		return nil, err

@@ -2,7 +2,7 @@ package deploy
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"slices"
 
 	mobyimage "github.com/moby/moby/api/types/image"
@@ -73,12 +73,13 @@ func (r *imageResolver) hasOwnBuild(ctx context.Context, tag string) bool {
 	return sourcesOf(img) != ""
 }
 
-// warnOfLostArguments says that a build replaces an image which has had --build-arg.
-func (r *imageResolver) warnOfLostArguments(ctx context.Context, job *buildJob) {
-	if !r.dryRun && !job.NoCache && r.hasOwnBuild(ctx, job.Image) {
-		r.console.Warn([]string{fmt.Sprintf("%s is built again, without the --build-arg of minictl compose build: "+
-			"repeat that command first, or put the arguments under build.args", job.Image)})
+// checkLostArguments refuses a build that would replace an image which has had --build-arg.
+func (r *imageResolver) checkLostArguments(ctx context.Context, job *buildJob) error {
+	if r.forceBuild || job.NoCache || r.isProbe || !r.hasOwnBuild(ctx, job.Image) {
+		return nil
 	}
+	return errors.New("it is out of date, and a new build would lack the --build-arg of minictl compose build: " +
+		"repeat that command first, or add --build to build with the compose files' arguments alone")
 }
 
 func sourcesOf(img *mobyimage.InspectResponse) digest.Digest {

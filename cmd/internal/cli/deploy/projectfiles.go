@@ -2,9 +2,11 @@ package deploy
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -18,7 +20,7 @@ import (
 // This file is the client's part in updating the volumes that stand for relative mounts; see api/projectfiles.go. The client only
 // predicts whether an edit can arrive, so that no service restarts in vain. The volume's host decides.
 
-// addProjectFiles adds the edits that can arrive to the request, and reports the others as not applied.
+// addProjectFiles adds the edits that can arrive to the request, and refuses the others.
 func (a *deployAttempt) addProjectFiles(ctx context.Context, inspections []*hostInspection) {
 	for _, v := range a.app.Volumes {
 		if v.Seed == nil {
@@ -107,19 +109,20 @@ func (d *deployer) loadProjectFiles(ctx context.Context, stack *stackState, bind
 	return clusterapi.New(hostClient).VolumeProjectFiles(ctx, binding.Volume)
 }
 
-// verifyProjectFiles returns a warning for each volume that a rollout, or its rollback, has left with other files than its services
-// ask for. volumes are those that the rollout was to update.
-func (d *deployer) verifyProjectFiles(ctx context.Context, stackName string, volumes []string) (warnings []string) {
+// verifyProjectFiles finds the volumes that a rollout, or its rollback, has left with other files than its services ask for. volumes
+// are those that the rollout was to update. It returns warnings for those that may yet get the files, and an error for the others.
+func (d *deployer) verifyProjectFiles(ctx context.Context, stackName string, volumes []string) (warnings []string, _ error) {
 	if len(volumes) == 0 || d.limits.NoStart || ctx.Err() != nil {
-		return nil
+		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
 	stack, err := d.loadStack(ctx, stackName)
 	if err != nil {
-		return []string{"cannot tell whether the edited files have arrived: " + apierror.Sentence(err)}
+		return nil, fmt.Errorf("cannot tell whether the edited files have arrived: %w", err)
 	}
 
+	var failures []string
 	configs := stack.projectFilesConfigs()
 	for _, binding := range stack.bindings {
 		config, isMounted := configs[binding.Volume]
@@ -128,16 +131,25 @@ func (d *deployer) verifyProjectFiles(ctx context.Context, stackName string, vol
 		}
 
 		reason, err := d.whyOtherFiles(ctx, stack, binding, config)
-		if err != nil {
-			warnings = append(warnings, fmt.Sprintf("cannot tell which files volume %s on %s has: %s",
-				binding.Volume, binding.Node, apierror.Sentence(err)))
-		} else if reason != "" {
-			warnings = append(warnings, fmt.Sprintf("volume %s on %s has the files of another release, %s", binding.Volume, binding.Node, reason))
+		text := fmt.Sprintf("volume %s on %s has the files of another release, %s", binding.Volume, binding.Node, reason)
+		switch {
+		case err != nil:
+			failures = append(failures, fmt.Sprintf("cannot tell which files volume %s on %s has: %s", binding.Volume, binding.Node, apierror.Sentence(err)))
+		case reason == untilAReplicaStarts:
+			warnings = append(warnings, text)
+		case reason != "":
+			failures = append(failures, text)
 		}
 	}
-	slices.Sort(warnings)
-	return slices.Compact(warnings)
+
+	warnings = slices.Compact(slices.Sorted(slices.Values(warnings)))
+	if len(failures) > 0 {
+		return warnings, errors.New(strings.Join(slices.Compact(slices.Sorted(slices.Values(failures))), "\n"))
+	}
+	return warnings, nil
 }
+
+const untilAReplicaStarts = "until a replica that mounts it starts"
 
 // whyOtherFiles returns "" if a host has put a config's files into its volume.
 func (d *deployer) whyOtherFiles(ctx context.Context, stack *stackState, binding api.Binding, configName string) (string, error) {
@@ -163,7 +175,7 @@ func (d *deployer) whyOtherFiles(ctx context.Context, stack *stackState, binding
 	case configName == "":
 		return "and has not got its first files back: check them out, and deploy", nil
 	}
-	return "until a replica that mounts it starts", nil
+	return untilAReplicaStarts, nil
 }
 
 // whyFilesStay explains a volume's state that is Written.

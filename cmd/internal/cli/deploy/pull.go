@@ -50,6 +50,13 @@ func (r *imageResolver) usesPublishedImage(ctx context.Context, service composef
 			return false, nil
 		}
 	}
+
+	// An image that an earlier deploy has built does not count, or it would never be rebuilt after an edit.
+	ref = pinnedRef(ref, img)
+	isPublished := image.DigestOf(ref) != "" && !r.wasBuilt(ref)
+	if pullErr != nil && isPublished {
+		return false, pullErr // the service would run an image that may be out of date
+	}
 	if pullErr != nil {
 		// The error may come from the preflight check rather than from the pull, and then stops the deploy.
 		if err := r.preflight(); err != nil {
@@ -58,10 +65,7 @@ func (r *imageResolver) usesPublishedImage(ctx context.Context, service composef
 		// As in docker compose, a failed pull is only a warning, because the image can still be built.
 		r.console.Warn([]string{pullErr.Error()})
 	}
-
-	// An image that an earlier deploy has built does not count, or it would never be rebuilt after an edit.
-	ref = pinnedRef(ref, img)
-	return image.DigestOf(ref) != "" && !r.wasBuilt(ref), ctx.Err()
+	return isPublished, ctx.Err()
 }
 
 // pullIfDue fetches the registry's current image for a service's tag, if the pull policy calls for a refresh. It records

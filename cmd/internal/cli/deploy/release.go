@@ -87,9 +87,12 @@ func (d *deployer) submitRelease(ctx context.Context, stack *stackState, req api
 		return err
 	}
 	rollout, err := d.watchRollout(ctx, stack, plan.Rollout)
-	outdated := d.verifyProjectFiles(ctx, stack.name, plan.EditedVolumes) // also after a failure
+	outdated, filesErr := d.verifyProjectFiles(ctx, stack.name, plan.EditedVolumes) // also after a failure
 	d.console.Warn(outdated)
 	d.unappliedCount += len(outdated)
+	if filesErr != nil && (err != nil || rollout.Error != "") {
+		d.console.Warn([]string{filesErr.Error()})
+	}
 	if err != nil && rollout != nil && stack.Current() != nil {
 		return d.withVisitors(ctx, stack, err)
 	}
@@ -99,6 +102,9 @@ func (d *deployer) submitRelease(ctx context.Context, stack *stackState, req api
 
 	if rollout.Error != "" { // the release has succeeded, but a service that it did not change is failing
 		return errors.New(rollout.Error + "\nthis command has not touched what failed, so nothing was rolled back")
+	}
+	if filesErr != nil {
+		return fmt.Errorf("%w\nthe rest of the release runs, and nothing was rolled back", filesErr)
 	}
 
 	wasRollingOut := stack.Rollout != nil && !stack.Rollout.State.Ended()

@@ -15,42 +15,44 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 )
 
-// A deploy does not apply everything in the compose files. For example, it cannot change an existing volume's options,
-// and it skips services that the command does not select. This file finds such differences. Application.AddUnapplied and the
-// Application.Compare methods add them to Application.Unapplied, which the deploy prints as warnings.
+// A deploy cannot apply everything in the compose files. For example, it cannot change an existing volume's options,
+// and it skips services that the command does not select. This file finds such differences. Those that would hide a wrong
+// result go to Application.Refusals, and the others to Application.Unapplied, which the deploy prints as warnings.
 
-// reportUnapplied reports the networks, volumes, mounts and jobs that will still differ from the files after the plan.
-func reportUnapplied(stack *stackState, app *composefile.Application, plan api.StackPlan, inspections []*hostInspection) {
+// reportUnapplied reports the networks, volumes and mounts that would still differ from the files after the deploy.
+func reportUnapplied(stack *stackState, app *composefile.Application, inspections []*hostInspection) {
 	for _, n := range stack.networks {
 		app.CompareNetwork(n.Network)
 	}
-	for _, inspection := range inspections {
-		inspection.reportUnapplied(app, plan)
+
+	comparisons := map[string]homeComparison{} // by path
+	for _, h := range inspections {
+		if h.err != nil {
+			app.AddUnapplied("cannot tell whether the volumes and mounts on %s are as in the files: %s", h.host, apierror.Sentence(h.err))
+		}
+		for _, existing := range h.volumes {
+			app.CompareVolume(h.host, existing)
+		}
+		maps.Copy(comparisons, h.homeMounts)
 	}
 
 	for _, service := range app.Services {
-		// A completed job that the plan keeps does not run again, even if files that it mounts have changed since.
-		completed := stack.completedAt(service.Spec.Name)
-		if !completed.IsZero() && stepOf(plan, service.Spec.Name).Action == api.ActionKeep {
-			app.CompareRun(service, completed)
+		for _, m := range service.HomeMounts {
+			app.ReportHomeMount(m, comparisons[m.Path].differing, comparisons[m.Path].isComplete)
 		}
 	}
 }
 
-// reportUnapplied reports the differences on one host, or that the host could not be inspected.
-func (h *hostInspection) reportUnapplied(app *composefile.Application, plan api.StackPlan) {
-	if h.err != nil {
-		app.AddUnapplied("cannot tell whether the volumes and mounts on %s are as in the files: %s", h.host, apierror.Sentence(h.err))
+// checkRefusals fails if a part of the files cannot be applied. With --no-recreate, the user expects that.
+func (a *deployAttempt) checkRefusals(ctx context.Context) error {
+	if len(a.app.Refusals) == 0 {
+		return nil
 	}
-	for _, existing := range h.volumes {
-		app.CompareVolume(h.host, existing)
+	if a.limits.NoRecreate {
+		a.app.Unapplied = append(a.app.Unapplied, a.app.Refusals...)
+		return nil
 	}
-	for _, replica := range h.replicas {
-		// A stale bind mount remains only if the plan does not replace the replica.
-		if !stepOf(plan, replica.service.Spec.Name).ReplacesReplicas {
-			app.CompareMounts(replica.service, h.host, replica.replaced)
-		}
-	}
+	return a.checkDraft(ctx, a.stack.name, a.request, a.app.Refusals)
 }
 
 // completedAt returns when a job last completed. It returns the zero time if the service is running or has a schedule.
@@ -149,6 +151,7 @@ func (a *deployAttempt) planDryRun(ctx context.Context, names []string) (api.Sta
 
 	req := api.StackDeploy{Spec: &api.ReleaseSpec{}, DryRun: true}
 	images := newImageResolver(&dry, a.stack)
+	images.isProbe = true
 	if err := images.pinAll(ctx, app, req.Spec); err != nil {
 		return api.StackPlan{}, nil, err
 	}

@@ -26,7 +26,8 @@ func NewCommand(c *console.Console) *cobra.Command {
 		Short: "Keep a stack's .env in the cluster",
 		Long: fmt.Sprintf(`Keep a stack's .env in the cluster, encrypted. Deploys from every machine use it
 for ${VARIABLE}, for secrets from the environment, and for env_file: .env. A
-stored value wins over a local one. The next deploy applies a change.
+stored value wins over an older .env, and another value in the shell is refused.
+The next deploy applies a change.
 
 The commands act on the project in the current directory, or on the stack given
 with -p. A stack has at most %d variables of %s each, and %s in all.`,

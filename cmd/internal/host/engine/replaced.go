@@ -15,7 +15,7 @@ import (
 
 // ContainerReplaced returns the sources of a running container's binds that lead to another file than when it started, or to none.
 // A bind holds on to its file through a new checkout, an editor's rename or a link that is moved.
-func (fsys *Filesystems) ContainerReplaced(_ context.Context, ref string) (sources []string, err error) {
+func (fsys *Filesystems) ContainerReplaced(_ context.Context, ref string, onlyRemoved bool) (sources []string, err error) {
 	c, err := fsys.containers.Find(ref)
 	if err != nil {
 		return nil, err
@@ -33,7 +33,7 @@ func (fsys *Filesystems) ContainerReplaced(_ context.Context, ref string) (sourc
 			}
 
 			now, err := os.Stat(fsys.mounter.standIn(&spec, m).Source)
-			if errors.Is(err, fs.ErrNotExist) || err == nil && root.Differs(m.Target, now) {
+			if errors.Is(err, fs.ErrNotExist) || err == nil && !onlyRemoved && root.Differs(m.Target, now) {
 				sources = append(sources, m.Source)
 			}
 		}

@@ -72,7 +72,7 @@ type FileBackend interface {
 	ContainerExport(ctx context.Context, ref string, w io.Writer) error
 	ContainerChanges(ctx context.Context, ref string) ([]container.FilesystemChange, error)
 	// ContainerReplaced returns the sources of binds that have been replaced on the host since the container started.
-	ContainerReplaced(ctx context.Context, ref string) ([]string, error)
+	ContainerReplaced(ctx context.Context, ref string, onlyRemoved bool) ([]string, error)
 	// ContainerCommit returns the new image's ID.
 	ContainerCommit(ctx context.Context, ref string, opts api.CommitOptions) (string, error)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/endpoint"
 	"github.com/minictl/minictl/cmd/internal/api/input"
 	"github.com/minictl/minictl/cmd/internal/api/server/router"
 )
@@ -87,8 +88,8 @@ func (rt *Router) containerChanges(w http.ResponseWriter, r *router.Request) err
 	return router.WriteJSON(w, http.StatusOK, router.OrEmpty(list))
 }
 
-func (rt *Router) containerReplaced(r *router.Request, _ api.None) ([]string, error) {
-	sources, err := rt.Files.ContainerReplaced(r.Context(), r.Name)
+func (rt *Router) containerReplaced(r *router.Request, req endpoint.ContainerReplacedRequest) ([]string, error) {
+	sources, err := rt.Files.ContainerReplaced(r.Context(), r.Name, req.OnlyRemoved)
 	return router.OrEmpty(sources), err
 }
 
