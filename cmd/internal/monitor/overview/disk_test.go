@@ -69,5 +69,7 @@ func TestDiskUsersAreMeasuredInTheBackground(t *testing.T) {
 		want(40, "", 1)
 		want(39, "hog", 1)
 		want(0, "hog", 2)
+		want(0, "hog", 2)
+		want(0, "hog", 3)
 	})
 }

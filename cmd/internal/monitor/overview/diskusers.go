@@ -14,11 +14,11 @@ import (
 const (
 	// measureWait is how long a report waits for a measurement that it has started.
 	measureWait = askTimeout / 2
-	// measureTimeout bounds a measurement, and measureInterval is how long its result lasts while the disk's usage stays the same.
-	measureTimeout  = 10 * time.Minute
-	measureInterval = 10 * time.Minute
-	// measureShare is the part of the time, a 10th, that measurements may take.
-	measureShare = 10
+	// measureTimeout bounds a measurement.
+	measureTimeout = 10 * time.Minute
+	// Measurements may take a 10th of the time while the disk's usage changes, and otherwise a 100th.
+	changingShare = 10
+	steadyShare   = 100
 )
 
 // DiskUserKind says what a DiskUser is.
@@ -120,6 +120,9 @@ func (m *diskMeasurement) isOutdated(disk DiskHealth) bool {
 	}
 	age := time.Since(m.ended)
 	change := max(disk.UsedBytes, m.usedBytes) - min(disk.UsedBytes, m.usedBytes)
-	hasChanged := change > disk.UsedBytes/largeUserShare
-	return age >= m.took*measureShare && (hasChanged || age > measureInterval)
+	if change > disk.UsedBytes/largeUserShare {
+		return age >= m.took*changingShare
+	}
+	// On a full disk, one user takes the space that another frees, and the usage stays the same.
+	return age >= m.took*steadyShare
 }
