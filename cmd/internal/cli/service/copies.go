@@ -3,9 +3,12 @@ package service
 import (
 	"context"
 	"fmt"
+	"strings"
 
+	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/stackfile"
 	"github.com/minictl/minictl/cmd/internal/cli/xcopies"
@@ -25,6 +28,16 @@ func (s *dockerCLI) planCopies(ctx context.Context, name string, files *stackfil
 		}
 	}
 	return xcopies.Plan(ctx, clusterapi.New(s.Client()), name, wishes, nodes.Items)
+}
+
+// setExclusions adds the mounts with x-copies: false in a stack's files to a service's label.
+func (s *dockerCLI) setExclusions(spec *swarm.ServiceSpec) {
+	for _, target := range s.excluded[spec.Name] {
+		// Each service of a stack has labels.
+		if !api.IsExcludedFromBackups(spec.Labels, target) {
+			spec.Labels[api.LabelBackupExclude] = strings.TrimPrefix(spec.Labels[api.LabelBackupExclude]+","+target, ",")
+		}
+	}
 }
 
 // endCopies ends the schedules of stacks that have been removed.

@@ -25,10 +25,11 @@ type dockerCLI struct {
 	copies  []xcopies.Change // what a stack deploy does to the schedules of copies, once its services are there
 	watcher *watcher         // set if that command waits for services
 
-	schedules map[string]string // of a stack's files, by service
-	timeouts  map[string]string // likewise
-	found     []swarm.Service   // by the command so far
-	listed    []string          // the scheduled jobs that the command has listed
+	schedules map[string]string   // of a stack's files, by service
+	timeouts  map[string]string   // likewise
+	excluded  map[string][]string // likewise; see stackfile.Stack.Exclusions
+	found     []swarm.Service     // by the command so far
+	listed    []string            // the scheduled jobs that the command has listed
 
 	routes routed
 	// portAddresses returns what the flags or a stack's files say of a service's ports. It is nil for a command that has neither.

@@ -43,6 +43,7 @@ type scheduleClient struct {
 // ServiceCreate gives the service its schedule and timeout.
 func (c scheduleClient) ServiceCreate(ctx context.Context, o client.ServiceCreateOptions) (r client.ServiceCreateResult, err error) {
 	c.setTimeout(&o.Spec)
+	c.s.setExclusions(&o.Spec)
 	if err = c.schedule(ctx, &o.Spec); err == nil {
 		r, err = c.APIClient.ServiceCreate(ctx, o)
 	}
@@ -57,6 +58,7 @@ func (c scheduleClient) ServiceUpdate(
 	ctx context.Context, id string, o client.ServiceUpdateOptions,
 ) (r client.ServiceUpdateResult, err error) {
 	c.setTimeout(&o.Spec)
+	c.s.setExclusions(&o.Spec)
 	if err = c.schedule(ctx, &o.Spec); err == nil {
 		r, err = c.APIClient.ServiceUpdate(ctx, id, o)
 	}

@@ -79,6 +79,7 @@ func (s *dockerCLI) checkStack(cmd *cobra.Command, args []string) error {
 		if err := s.planRoutes(cmd, args[0], stack); err != nil {
 			return err
 		}
+		s.excluded = stack.Exclusions(args[0])
 		s.copies, err = s.planCopies(cmd.Context(), args[0], stack)
 		return err
 	}
@@ -94,7 +95,7 @@ func (s *dockerCLI) checkStack(cmd *cobra.Command, args []string) error {
 	}
 
 	wishes, err := stack.Copies("")
-	if len(wishes) > 0 {
+	if len(wishes)+len(stack.Exclusions("")) > 0 {
 		s.c.Warn([]string{"the output may lack x-copies: deploy the files themselves"})
 	}
 	return err

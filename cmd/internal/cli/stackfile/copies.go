@@ -32,6 +32,9 @@ func (s *Stack) Copies(stack string) (wishes []xcopies.Wish, err error) {
 	}
 
 	for _, key := range slices.Sorted(maps.Keys(keys)) {
+		if xcopies.IsOff(keys[key].value) {
+			continue // see Exclusions
+		}
 		v := declared[key]
 		wish, problems := xcopies.Read(xcopies.Volume{
 			Name: objectName(stack, v), Type: v.textAt("driver_opts.type"), Unused: !s.mounts(key), Value: keys[key].value,
@@ -44,6 +47,29 @@ func (s *Stack) Copies(stack string) (wishes []xcopies.Wish, err error) {
 	}
 	return wishes, err
 }
+
+// Exclusions returns the targets of the mounts with x-copies: false, which may stand on their volumes, by the services' names in a stack.
+func (s *Stack) Exclusions(stack string) map[string][]string {
+	isOff := map[string]bool{}
+	for _, n := range s.find("volumes.*." + xcopies.Key) {
+		isOff[n.parent.key] = xcopies.IsOff(n.value)
+	}
+
+	targets := map[string][]string{}
+	for _, m := range s.find("services.*.volumes.*") {
+		source, target := m.textAt("source"), m.textAt("target")
+		if short := strings.Split(m.text(), ":"); len(short) > 1 {
+			source, target = short[0], short[1]
+		}
+		if isOff[source] || slices.ContainsFunc(m.find(xcopies.Key), isCopiesOff) {
+			name := stack + "_" + m.parent.parent.key
+			targets[name] = append(targets[name], target)
+		}
+	}
+	return targets
+}
+
+func isCopiesOff(n node) bool { return n.key == xcopies.Key && xcopies.IsOff(n.value) }
 
 // objectName returns the name that the loader gives a volume or a secret.
 func objectName(stack string, v node) string {
@@ -63,4 +89,6 @@ func (s *Stack) mounts(volume string) bool {
 
 func likeCopies(n node) bool { return xcopies.Resembles(n.key) }
 
-func misspeltCopies(n node) bool { return likeCopies(n) && !n.parent.has(xcopies.Key) }
+func likeCopiesButNotOff(n node) bool { return likeCopies(n) && !isCopiesOff(n) }
+
+func misspeltCopies(n node) bool { return likeCopies(n) && len(n.parent.find(xcopies.Key)) == 0 }

@@ -47,7 +47,7 @@ var drops = []drop{
 var harmfulDrops = []drop{
 	{"volumes.*.*", misspeltCopies, xcopies.Misplaced},
 	{"services.*.*", likeCopies, xcopies.Misplaced},
-	{"services.*.volumes.*.*", likeCopies, xcopies.Misplaced},
+	{"services.*.volumes.*.*", likeCopiesButNotOff, xcopies.Misplaced},
 	{"services.*.*", misspeltSchedule, api.ScheduleMisplaced},
 	{"services.*.deploy.*", likeSchedule, api.ScheduleMisplaced},
 	{"services.*.*", misspeltRoutes, routing.Misplaced},
@@ -101,7 +101,9 @@ func (s *Stack) unusedNetwork(n node) bool {
 		!slices.ContainsFunc(s.find("services.*.networks.*"), func(on node) bool { return on.key == n.key || on.text() == n.key })
 }
 
-func (s *Stack) copiesNoVolume(node) bool { return len(s.find("volumes.*."+xcopies.Key)) == 0 }
+func (s *Stack) copiesNoVolume(node) bool {
+	return len(s.find("volumes.*."+xcopies.Key)) == 0 && len(s.Exclusions("")) == 0
+}
 
 func otherWordFor(key string) func(node) bool {
 	return func(n node) bool { return xkeys.Meant(n.key) == key && !n.parent.has(key) }

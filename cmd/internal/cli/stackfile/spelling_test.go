@@ -21,3 +21,16 @@ func TestSlipsWithOwnKeys(t *testing.T) {
 		}
 	}
 }
+
+func TestCopiesAreTurnedOff(t *testing.T) {
+	var s Stack
+	err := s.Add("stack.yml", []byte(`
+services:
+  web: {volumes: ["cache:/cache:rw", "rows:/rows", {type: bind, source: /srv/media, target: /media, x-copies: false}]}
+volumes: {cache: {x-copies: false}, rows: {}}`))
+	wishes, copiesErr := s.Copies("shop")
+	got := fmt.Sprint(err, copiesErr, wishes, s.droppedKeys(), s.Exclusions("shop"))
+	if want := "<nil> <nil> [] [] map[shop_web:[/cache /media]]"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

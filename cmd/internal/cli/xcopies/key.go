@@ -66,9 +66,7 @@ func Read(v Volume) (w Wish, problems []Problem) {
 	}
 
 	keys, _ := v.Value.(map[string]any)
-	if IsOff(v.Value) {
-		refuse("only minictl deploy takes false: list the mount's target in the service's label " + api.LabelBackupExclude)
-	} else if _, has := keys["every"]; !has {
+	if _, has := keys["every"]; !has {
 		refuse("it needs an interval: write {every: 15m}")
 	}
 
