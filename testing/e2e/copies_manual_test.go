@@ -43,5 +43,10 @@ func TestCopiesManual(t *testing.T) {
 
 	p.write("compose.yaml", services+"volumes: {pgdata: }")
 	wantMatch(t, "plan", p.run(h1, 0, "minictl deploy"), `remove +schedule of copies for volume shop_pgdata`)
+	wantMatch(t, "schedules", h1.MustMinictl("volume", "copies", "--format", "{{.Schedule}}"), `^every 1h \(default\)\n$`)
+	fails(t, h1, 1, "x-copies: false", "volume", "copy", "shop_pgdata", "--every", "0")
+
+	p.write("compose.yaml", services+"volumes: {pgdata: {x-copies: false}}")
+	p.run(h1, 0, "minictl deploy")
 	wantMatch(t, "schedules", h1.MustMinictl("volume", "copies", "--format", "{{.Schedule}}"), `^\s*$`)
 }

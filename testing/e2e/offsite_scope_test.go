@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"errors"
 	"os"
 	"strings"
 	"testing"
@@ -46,19 +47,17 @@ func TestBackupHasEverything(t *testing.T) {
 		minictl login -u joe -p secret $REGISTRY && minictl push $REGISTRY/shop:1 && minictl rm base && minictl rmi $REGISTRY/shop:1 &&
 		minictl deploy --with-registry-auth && x="minictl service exec" &&
 		$x shop_db sh -c 'printf 2 >/rows/f; printf 3 >/anonymous/f; printf 4 >/uploads/f' &&
+		$x shop_media sh -c 'printf 8 >/media/f' &&
 		$x shop_agent sh -c 'printf 5 >/state/f' && $x shop_paused sh -c 'printf 6 >/drafts/f' && minictl compose stop paused`)
 	const listContainers = "minictl ps -q --filter name=shop_db --filter name=shop_media"
 	containers := p.run(h, 0, listContainers)
 
-	o.typeOn(h, 0, `/shop/uploads +host1 +\d.*shop_rows +host1 +\d.*images: 1 +\d.*lack `+media+`.*Created`, o.initArgs("--every 0")...)
-	o.typeOn(h, 0, `shop_cache: its services exclude it.*Saved backup`, "backup now")
-	status := o.typeOn(h, 1, `source: ./app.conf, target: /app.conf, x-copies: false`, "cluster status --check")
-	wantMatch(t, "the status", status, `source: `+media+`, target: /media, x-copies: \{every: 24h\}`)
+	o.typeOn(h, 0, `/shop/uploads +host1 +\d.*shop_rows +host1 +\d.*images: 1 +\d.*lack \S*app.conf.*Created`, o.initArgs("--every 0")...)
+	o.typeOn(h, 1, `shop_cache: its services exclude it.*Saved backup.*source: ./app.conf, target: /app.conf, x-copies: false`, "backup now")
+	o.typeOn(h, 1, `source: ./app.conf, target: /app.conf, x-copies: false`, "cluster status --check")
 
-	p.write("compose.yaml", strings.NewReplacer(
-		"${MEDIA}:/media", `{type: bind, source: "${MEDIA}", target: /media, x-copies: false}`,
-		"./app.conf:/app.conf", "{type: bind, source: ./app.conf, target: /app.conf, x-copies: false}",
-	).Replace(ordinaryShop))
+	const excluded = "{type: bind, source: ./app.conf, target: /app.conf, x-copies: false}"
+	p.write("compose.yaml", strings.Replace(ordinaryShop, "./app.conf:/app.conf", excluded, 1))
 	p.run(h, 0, "minictl deploy --with-registry-auth && minictl compose stop paused")
 	if status, _, _ := h.Minictl("cluster", "status"); strings.Contains(status, "backups lack") {
 		t.Errorf("after the choice:\n%s", status)
@@ -72,7 +71,7 @@ func TestBackupHasEverything(t *testing.T) {
 	p.run(h, 0, "rm -r uploads && mkdir uploads && printf 44 >uploads/f && minictl compose start db && minictl backup now")
 
 	h.Halt()
-	if err := os.RemoveAll(p.dir); err != nil {
+	if err := errors.Join(os.RemoveAll(p.dir), os.RemoveAll(media)); err != nil {
 		t.Fatal(err)
 	}
 	fresh := o.newCluster(l, "fresh")
@@ -82,6 +81,7 @@ func TestBackupHasEverything(t *testing.T) {
 	awaitPrinted(l, fresh, "service ls", `shop_db +replicated +1/1`)
 	wantMatch(t, "the data", o.run(fresh, 0, `minictl service exec shop_db cat /origin /rows/f /anonymous/f /uploads/f &&
 		minictl service exec shop_agent cat /state/f && minictl run --rm -v shop_drafts:/a -v shop_log:/b busybox cat /a/f /b/f`), `^12344567$`)
+	wantMatch(t, "the host's directory", o.run(fresh, 0, "cat "+media+"/f"), `^8$`)
 
 	o.run(fresh, 0, "minictl backup now && minictl compose -p shop down -t 0")
 	o.typeOn(fresh, 0, `shop_uploads-\w+: Saved.*Saved backup`, "backup now")

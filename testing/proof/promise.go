@@ -20,6 +20,8 @@ type copySchedule struct {
 	Every time.Duration // 0 if there is no schedule
 	Keep  int
 	To    string
+
+	Default bool // the file has none
 }
 
 // copyStatus is an entry of /copies/status.
@@ -55,6 +57,9 @@ func brokenPromise(err error) error {
 func (w *world) copyStatus(ctx context.Context, s step) (copyStatus, error) {
 	all := ask[[]copyStatus](ctx, w.hosts[s.host], "/copies/status")
 	for _, status := range all {
+		if status.Schedule.Default {
+			status.Schedule = copySchedule{}
+		}
 		if status.Volume == volume && status.Host == w.data.Name() && status.Schedule == w.copies {
 			return status, nil
 		}

@@ -127,7 +127,7 @@ type ClusterStatus struct {
 	Clocks []WrongClock `json:"Clocks,omitempty"`
 	// Copies has each named volume's newest snapshot. It is empty on a worker.
 	Copies []VolumeCopyStatus `json:"Copies,omitempty"`
-	// UncopiedPaths are the sources of the bind mounts that services write to. They have no copies.
+	// UncopiedPaths are the sources of the bind mounts that services write to, and that have no copies.
 	UncopiedPaths []string `json:"UncopiedPaths,omitempty"`
 	// Jobs lists the scheduled jobs. It is empty on a worker.
 	Jobs []ScheduledJob `json:"Jobs,omitempty"`

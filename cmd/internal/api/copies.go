@@ -16,6 +16,15 @@ const (
 	LongestPause  = 10 * time.Minute
 )
 
+// Data that a service writes is copied every DefaultCopyInterval, unless the user has decided otherwise. RareCopyInterval applies while the
+// last copy has exceeded LongPause or LargeData.
+const (
+	DefaultCopyInterval = time.Hour
+	RareCopyInterval    = 24 * time.Hour
+	LongPause           = time.Second
+	LargeData           = 50 << 30
+)
+
 // MinCopyInterval is the shortest CopySchedule.Every.
 const MinCopyInterval = 10 * time.Second
 
@@ -41,6 +50,8 @@ type CopySchedule struct {
 	Every  time.Duration // 0 ends the schedule
 	CopyOptions
 	Stack string `json:",omitempty"` // the stack whose file declares the schedule
+	// Default is set in a status if nobody has set the schedule. It applies because a service writes to the volume.
+	Default bool `json:",omitempty"`
 }
 
 // ScheduleChange sets a volume's schedule, or ends it.
@@ -77,11 +88,12 @@ type CopyReason string
 // The reasons for a copy.
 const (
 	CopyRoutine CopyReason = "routine" // by a schedule, or by a command that says how many to keep
+	CopyDefault CopyReason = "default" // by a default schedule
 	CopyManual  CopyReason = "manual"  // by any other command
 	CopyRelease CopyReason = "release" // before a deploy that may change the data
 	CopyRestore CopyReason = "restore" // of the data that a restore replaces
 	CopyBackup  CopyReason = "backup"  // for an off-site backup, of a volume without a schedule
-	CopyProject CopyReason = "project" // likewise, of a project's directory that services mount by its path
+	CopyProject CopyReason = "project" // likewise, of a directory that services mount by its path
 	// CopyLeftover is the volume that a move, or with Replaced a restore, has left on its former host.
 	CopyLeftover CopyReason = "leftover"
 )

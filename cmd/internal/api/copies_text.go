@@ -37,6 +37,13 @@ func CopyStatusOf(all []VolumeCopyStatus, volume, host string) (found VolumeCopy
 // Wanted reports whether somebody has asked for copies of the volume.
 func (s VolumeCopyStatus) Wanted() bool { return s.Newest != nil || s.Schedule != nil }
 
+// HasDefaultSchedule reports whether the volume is copied only because a service writes to it.
+func (s VolumeCopyStatus) HasDefaultSchedule() bool { return s.Schedule != nil && s.Schedule.Default }
+
+// HowToDecideCopies is the advice for data that its default schedule cannot copy.
+const HowToDecideCopies = "These copies are the default. To decide yourself, give the volume or the mount x-copies in the compose file: " +
+	"a schedule such as {every: 24h, max-pause: 1m}, or false."
+
 // Trouble says in a word or two what is wrong with the volume's copies, or returns "".
 func (s VolumeCopyStatus) Trouble() string {
 	switch {

@@ -85,6 +85,7 @@ var storedTypes = map[string]string{
 
 	"alert/":         "monitor/alert.storedAlert",
 	"backup/":        "transfer/backup.setting transfer/backup/restic.Repository",
+	"copy-default/":  "services/object.Schedule",
 	"copy-schedule/": "services/object.Schedule",
 }
 

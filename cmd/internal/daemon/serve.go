@@ -152,6 +152,7 @@ func (d *daemon) runSettled(ctx context.Context, g *errgroup.Group, o *overview.
 	})
 	g.Go(func() error { return d.mover.Run(ctx) })
 	g.Go(func() error { return d.snapshotHost.CollectGarbage(ctx) })
+	g.Go(func() error { return d.snapshotHost.KeepRoom(ctx) })
 }
 
 func (d *daemon) newAPI(o *overview.Overview, webPage http.Handler, partitionMerger *control.PartitionMerger) http.Handler {

@@ -197,7 +197,7 @@ func (c *simCluster) boot(h *host) {
 		HasLeader: always, Alive: func(string) bool { return true },
 		Files: files.Tasks{Source: files.Source{Store: st, Open: d.Open}, Dir: h.root + "/tasks", Hostname: h.name},
 	})
-	for _, run := range []func(context.Context) error{tasks.Run, d.mover.Run, d.snapshots.CollectGarbage} {
+	for _, run := range []func(context.Context) error{tasks.Run, d.mover.Run, d.snapshots.CollectGarbage, d.snapshots.KeepRoom} {
 		d.loops.Go(func() { _ = run(d.ctx) })
 	}
 

@@ -53,9 +53,9 @@ jobs:
     triggers: {schedule: ["0 3 * * *"]}
 
 volumes:
-  db: {x-copies: {every: 15m}}
-  uploads: {x-copies: {every: 1h}}
-  queue: {x-copies: {every: 15m}}
+  db:
+  uploads:
+  queue:
 
 secrets:
   db_password: {environment: DB_PASSWORD}

@@ -35,8 +35,8 @@ var (
 		Code:     "backup-lacks-path",
 		Severity: api.SeverityWarning,
 		Headline: "The off-site backups lack the bind mount {mount}",
-		Meaning:  "A service writes to a host's absolute path, or to a single file of its project.",
-		Remedy: "Give the mount `x-copies` with an interval to back the directory up, or `x-copies: false` to leave it out. " +
+		Meaning:  "A service writes to a single file, through a symbolic link, or around the directory of a volume. `backup now` exits with 1.",
+		Remedy: "Mount the directory that has the data, add `:ro`, or write `x-copies: false` to leave it out. " +
 			"Without `minictl deploy`, list the mount's target in the service's label `" + api.LabelBackupExclude + "`.",
 		One:  "1 mount not backed up",
 		Many: "%d mounts not backed up",

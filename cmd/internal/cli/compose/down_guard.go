@@ -124,7 +124,9 @@ func (p *project) takeLastCopies(ctx context.Context, r removal) error {
 	if err != nil {
 		return err
 	}
-	statuses = slices.DeleteFunc(statuses, func(s api.VolumeCopyStatus) bool { return s.Schedule == nil && s.Count == 0 })
+	statuses = slices.DeleteFunc(statuses, func(s api.VolumeCopyStatus) bool {
+		return (s.Schedule == nil || s.Schedule.Default) && s.Count == 0
+	})
 	if len(statuses) == 0 {
 		return nil
 	}

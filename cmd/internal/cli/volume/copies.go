@@ -96,6 +96,9 @@ func newNewestRow(s api.VolumeCopyStatus) *newestRow {
 	if s.Schedule != nil {
 		r.Schedule = "every " + s.Schedule.Interval()
 	}
+	if s.HasDefaultSchedule() {
+		r.Schedule += " (default)"
+	}
 	if s.Failure != "" {
 		r.Status += ": " + s.Failure
 	}

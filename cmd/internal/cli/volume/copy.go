@@ -80,23 +80,32 @@ func checkCopyFlags(fs *pflag.FlagSet, req api.VolumeCopyRequest) error {
 	return nil
 }
 
+const howToEndDefault = "To end that, give it x-copies: false in the compose file, or list its target in the service's label " +
+	api.LabelBackupExclude
+
 func endSchedule(ctx context.Context, c *console.Console, cl *clusterapi.Client, volume string) error {
 	all, err := statusOf(ctx, cl, volume)
 	if err != nil {
 		return err
 	}
 
+	i := slices.IndexFunc(all, func(s api.VolumeCopyStatus) bool { return s.Schedule != nil && !s.Schedule.Default })
+	if i < 0 && slices.ContainsFunc(all, api.VolumeCopyStatus.HasDefaultSchedule) {
+		return fmt.Errorf("volume %s is copied by default, because a service writes to it. %s", volume, howToEndDefault)
+	}
 	if err := cl.VolumeSchedule(ctx, api.CopySchedule{Volume: volume}); err != nil {
 		return err
 	}
 
-	i := slices.IndexFunc(all, func(s api.VolumeCopyStatus) bool { return s.Schedule != nil })
 	if i < 0 {
 		fmt.Fprintf(c.Out, "Volume %s has no schedule.\n", volume)
 		return nil
 	}
 
 	fmt.Fprintf(c.Out, "The schedule of volume %s has ended. Its copies stay until you run minictl volume copies rm %[1]s\n", volume)
+	if now, _ := statusOf(ctx, cl, volume); slices.ContainsFunc(now, api.VolumeCopyStatus.HasDefaultSchedule) {
+		fmt.Fprintf(c.Out, "It is copied by default from now on. %s.\n", howToEndDefault)
+	}
 	if stack := all[i].Schedule.Stack; stack != "" {
 		c.Warn([]string{"the next deploy of " + stack + " starts it again, unless you remove x-copies from its file"})
 	}

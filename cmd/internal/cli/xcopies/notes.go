@@ -81,13 +81,12 @@ func whatRemains(s api.VolumeCopyStatus, host string) string {
 	return "It has no others. To take one:\n  minictl volume copy " + untrusted.Word(s.Volume)
 }
 
-// NoteOnPaths names bind mounts that have no copies, and the way to get some.
+// NoteOnPaths names bind mounts that have no copies: single files, or directories before their first copy.
 func NoteOnPaths(paths []string) string {
 	const maxNamed = 10
 	names := strings.Join(untrusted.First(paths, maxNamed), ", ")
 	if len(paths) > maxNamed {
 		names += fmt.Sprintf(", and %d more", len(paths)-maxNamed)
 	}
-	return fmt.Sprintf("Bind mounts without copies: %s. To copy a directory, add %s to its mount in the compose file.",
-		untrusted.Flat(names), Key)
+	return fmt.Sprintf("Bind mounts without copies: %s.", untrusted.Flat(names))
 }

@@ -76,6 +76,9 @@ func Plan(ctx context.Context, d Status, stack string, wishes []Wish, nodes []sw
 func plan(stack string, wishes []Wish, now []api.VolumeCopyStatus, nodes []swarm.Node) (changes []Change, err error) {
 	schedules, exists := map[string]*api.CopySchedule{}, map[string]bool{}
 	for _, s := range now {
+		if s.HasDefaultSchedule() {
+			s.Schedule = nil
+		}
 		schedules[s.Volume], exists[s.Volume] = cmp.Or(schedules[s.Volume], s.Schedule), exists[s.Volume] || s.Host != ""
 	}
 

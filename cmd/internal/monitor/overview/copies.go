@@ -51,6 +51,8 @@ func (v View) protectionFaults(s api.VolumeCopyStatus) []api.Finding {
 	f := api.Finding{Cause: cause, Cure: cure, DownHosts: v.downHostsOfCopy(s)}
 
 	switch {
+	case s.HasDefaultSchedule() && (s.RiskExpected || v.isHostDown(s.Host)): // the user has nothing to do, or the host's problem says what
+		return nil
 	case s.Failure != "" || s.Late || s.Risk == api.RiskLate:
 		return []api.Finding{v.lateCopyFault(s)}
 	case s.Risk == "", s.Risk == api.RiskSameHost && len(v.Hosts) == 1: // the notes on backups say what helps a single server
@@ -75,10 +77,17 @@ func (v View) lateCopyFault(s api.VolumeCopyStatus) api.Finding {
 	}
 
 	f := api.Finding{Cause: cause + newest, DownHosts: v.downHostsOfCopy(s)}
-	if s.Host == "" || slices.ContainsFunc(v.Hosts, func(h Host) bool { return h.Name == s.Host && !h.Up() }) {
+	if s.Host == "" || v.isHostDown(s.Host) {
 		f.Cause, f.Cure = f.Cause+" No host that is up has the volume.", "minictl volume copies "+s.Volume
 	}
+	if s.HasDefaultSchedule() && len(f.DownHosts) == 0 {
+		f.Advice = api.HowToDecideCopies
+	}
 	return problem.CopyLate.New(s.Volume, f)
+}
+
+func (v View) isHostDown(name string) bool {
+	return slices.ContainsFunc(v.Hosts, func(h Host) bool { return h.Name == name && !h.Up() })
 }
 
 // storedCopyFaults returns what the existing copies of a volume show to be wrong.

@@ -60,3 +60,16 @@ func TestFindingsOfCopies(t *testing.T) {
 		}
 	}
 }
+
+func TestFindingsOfDefaultCopies(t *testing.T) {
+	byDefault := &api.CopySchedule{Every: time.Hour, Default: true}
+	first := api.VolumeCopyStatus{Volume: "pg", Host: "a", Schedule: byDefault, Risk: api.RiskNoCopy, RiskExpected: true}
+	if got := (View{}).protectionFaults(first); len(got) > 0 {
+		t.Errorf("before the first copy: %+v", got)
+	}
+
+	tooLarge := api.VolumeCopyStatus{Volume: "pg", Host: "a", Schedule: byDefault, Risk: api.RiskNoCopy, Failure: "no room"}
+	if got := (View{}).protectionFaults(tooLarge); len(got) != 1 || !got[0].IsProblem() || got[0].Advice != api.HowToDecideCopies {
+		t.Errorf("without room: %+v", got)
+	}
+}

@@ -13,6 +13,12 @@ import (
 // KeySchedule, followed by a volume's name, holds its Schedule.
 const KeySchedule = "copy-schedule/"
 
+// KeyDefaultSchedule begins the key of each default schedule. The leader derives these from the services, and stores how they have gone.
+const KeyDefaultSchedule = "copy-default/"
+
+// DefaultScheduleKey returns the key of the default schedule of one host's volume.
+func DefaultScheduleKey(nodeID, name string) string { return KeyDefaultSchedule + nodeID + "/" + name }
+
 // Schedule makes the leader take snapshots of a volume regularly. Several hosts can have a volume of that name. The schedule applies to
 // each one that a replica is bound to, and to the one for which a user has set it.
 type Schedule struct {
@@ -34,9 +40,19 @@ type Schedule struct {
 	Rev store.Revision `json:"-"` // of the key
 }
 
+// Key returns the schedule's key in the store.
+func (s *Schedule) Key() string {
+	if s.Default {
+		return DefaultScheduleKey(s.Node, s.Volume)
+	}
+	return KeySchedule + s.Volume
+}
+
 // ValidateSchedule checks a schedule that a client has sent.
 func ValidateSchedule(s api.CopySchedule) error {
 	switch {
+	case s.Default:
+		return apierror.Invalid("a default schedule cannot be set: end the volume's own instead")
 	case s.Every != 0 && s.Every < api.MinCopyInterval:
 		return apierror.Invalid("cannot copy a volume every %s: the shortest interval is %s", s.Every, api.MinCopyInterval)
 	case s.Keep < 0 || s.Keep > api.MaxCopiesKept:
@@ -47,9 +63,14 @@ func ValidateSchedule(s api.CopySchedule) error {
 	return volume.CheckName(s.Volume)
 }
 
-// Schedules returns all schedules.
+// Schedules returns the schedules that users have set.
 func Schedules(ctx context.Context, s store.Store, fresh bool) ([]*Schedule, error) {
 	return list(ctx, s, KeySchedule, fresh, func(v *Schedule, p store.Pair) { v.Rev = p.Rev })
+}
+
+// DefaultSchedules returns the stored default schedules. Some may have just ended.
+func DefaultSchedules(ctx context.Context, s store.Store, fresh bool) ([]*Schedule, error) {
+	return list(ctx, s, KeyDefaultSchedule, fresh, func(v *Schedule, p store.Pair) { v.Rev = p.Rev })
 }
 
 // Snapshot describes a volume's data as it was at one instant, which some host stores. Commands and the API call it a copy.

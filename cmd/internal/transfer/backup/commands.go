@@ -5,6 +5,7 @@ import (
 	"context"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/minictl/minictl/cluster/store"
@@ -78,24 +79,34 @@ func (b *Backups) BackupList(ctx context.Context) ([]api.Backup, error) {
 	return listed.Backups, err
 }
 
-// BackupCreate takes a backup, and removes those that have expired.
+// BackupCreate takes a backup, and removes those that have expired. It also fails if the saved backup lacks data that the user has not
+// excluded.
 func (b *Backups) BackupCreate(ctx context.Context, progress api.Progress) error {
-	s, err := b.loadSetting(ctx, store.ReadFromLeader)
-	if err != nil {
+	saved, err := b.create(ctx, progress)
+	if err != nil || len(saved.Undecided) == 0 {
 		return err
 	}
+	return apierror.Conflict("the backup was saved, but without some data that services write:\n  %s", strings.Join(saved.Undecided, "\n  "))
+}
+
+// create takes a backup, and records the outcome. Undecided data is no failure there, since a retry would lack it too.
+func (b *Backups) create(ctx context.Context, progress api.Progress) (result, error) {
+	s, err := b.loadSetting(ctx, store.ReadFromLeader)
+	if err != nil {
+		return result{}, err
+	}
 	if s.Restore != nil {
-		return apierror.Conflict("no backup is taken until the restore has finished. If it was interrupted, give it up with " +
+		return result{}, apierror.Conflict("no backup is taken until the restore has finished. If it was interrupted, give it up with " +
 			"minictl backup disable, or repeat it:\n    minictl backup restore")
 	}
 	if b.isEmpty(ctx) {
-		return errNothingToSave
+		return result{}, errNothingToSave
 	}
 
 	start := time.Now().UTC()
 	saved, err := b.dispatch(ctx, request{Kind: jobSave, Setting: s}, progress)
 	if ctx.Err() != nil {
-		return errInterrupted // an interruption is no failure: the backup stays due, also for the next leader
+		return result{}, errInterrupted // an interruption is no failure: the backup stays due, also for the next leader
 	}
 	recordErr := b.recordOutcome(ctx, s, func(s *setting) {
 		s.Backups.record(start, time.Now().UTC(), err)
@@ -105,7 +116,7 @@ func (b *Backups) BackupCreate(ctx context.Context, progress api.Progress) error
 			s.Files = untrusted.First(saved.Files, maxLeftOut)
 		}
 	})
-	return cmp.Or(err, recordErr)
+	return saved, cmp.Or(err, recordErr)
 }
 
 // isEmpty reports whether the cluster has neither services nor volume copies, like a new cluster before a restore.

@@ -68,6 +68,8 @@ type result struct {
 	Files   []string              `json:"files,omitempty"` // see snapshot.Exports
 	Damage  string                `json:"damage,omitempty"`
 	Plan    api.BackupRestorePlan `json:"plan,omitzero"`
+	// Undecided has a sentence for each piece of data that a saved backup lacks, although the user has not excluded it.
+	Undecided []string `json:"undecided,omitempty"`
 
 	runner node.Member
 }

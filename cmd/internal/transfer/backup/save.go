@@ -65,7 +65,12 @@ func (j *job) save(ctx context.Context) error {
 		Services: len(s.manifest.Services),
 		Own:      true,
 	}
-	s.manifest.LeftOut = append(exports.LeftOut, j.anonymousVolumes(ctx, s.manifest.Services)...)
+	anonymous := j.anonymousVolumes(ctx, s.manifest.Services)
+	undecided, err := j.undecidedData(ctx, anonymous, exports.Files)
+	if err != nil {
+		return err
+	}
+	s.manifest.LeftOut = append(exports.LeftOut, anonymous...)
 	s.manifest.Policy = &j.Setting.Policy
 
 	// The images come first, because nothing keeps a deploy from removing them.
@@ -95,6 +100,7 @@ func (j *job) save(ctx context.Context) error {
 	j.result.Backups = []api.Backup{s.summary}
 	j.result.LeftOut = s.manifest.LeftOut
 	j.result.Files = exports.Files
+	j.result.Undecided = untrusted.First(undecided, maxLeftOut)
 	printf(j.progress, "Saved backup %s: %s, of which %s was new.",
 		s.summary.ID, units.HumanSize(float64(s.summary.Size)), units.HumanSize(float64(s.added)))
 

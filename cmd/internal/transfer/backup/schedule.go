@@ -162,7 +162,8 @@ func (b *Backups) runDueWork(ctx context.Context, s setting, now time.Time) erro
 	case !s.nextBackup(now).Equal(now):
 		return nil
 	case !b.isEmpty(ctx):
-		return b.BackupCreate(ctx, image.Quiet{})
+		_, err := b.create(ctx, image.Quiet{})
+		return err
 	case now.Sub(s.Since).Abs() > s.Policy.Every || s.Backups.Failures > 0:
 		// An empty cluster's backup is neither late nor failing.
 		return b.recordOutcome(ctx, s, func(s *setting) {

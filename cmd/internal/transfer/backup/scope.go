@@ -48,15 +48,15 @@ func (b *Backups) anonymousVolumes(ctx context.Context, services []*object.Servi
 		declared, _ := b.cfg.Images.DeclaredVolumesOfHeld(ctx, service.Spec.TaskTemplate.ContainerSpec.Image)
 		for _, target := range volumebinding.AnonymousTargets(service, declared) {
 			if !api.IsExcludedFromBackups(service.Spec.Labels, target) {
-				leftOut = append(leftOut, fmt.Sprintf("the anonymous volume of %s at %s: mount a named volume there to back it up",
-					service.Spec.Name, untrusted.Line(target)))
+				leftOut = append(leftOut, fmt.Sprintf("the anonymous volume of %s at %s: mount a named volume there to back it up, "+
+					"or give the service the label %s", service.Spec.Name, untrusted.Line(target), exclusionLabel(service, target)))
 			}
 		}
 	}
 	return leftOut
 }
 
-// pathFindings returns a warning for each bind mount that needs the user's choice. files are the paths of projects that have turned
+// pathFindings returns a warning for each bind mount that needs the user's choice. files are the paths that have turned
 // out to be single files or symbolic links; see snapshot.Exports.
 func pathFindings(gaps snapshot.Gaps, files []string) (findings []api.Finding) {
 	add := func(m snapshot.ServiceMount, advice string) {
@@ -72,32 +72,40 @@ func pathFindings(gaps snapshot.Gaps, files []string) (findings []api.Finding) {
 		}
 	}
 
-	for _, m := range gaps.ProjectPaths {
+	for _, m := range gaps.Paths {
 		if slices.Contains(files, m.Source) {
 			add(m, "Only directories are backed up, and no symbolic link in them is followed. "+
-				"Add :ro if the service only reads this path, or mount the directory that has the data. "+
-				"To leave it out, write: "+longMount(m, "false"))
+				"Add :ro if the service only reads this path, or mount the directory that has the data. "+howToExclude(m))
 		}
 	}
-	for _, m := range gaps.HostPaths {
-		add(m, adviceOnHostPath(m))
+	for _, m := range gaps.Overlapping {
+		add(m, "It overlaps the directory of a volume, and a restore could not bring back both. "+howToExclude(m))
 	}
 	return findings
 }
 
-func adviceOnHostPath(m snapshot.ServiceMount) string {
+func howToExclude(m snapshot.ServiceMount) string {
 	if m.Service.FromCompose() {
-		return "To back the directory up, write in the compose file: " + longMount(m, "{every: 24h}") +
-			". To leave it out, write x-copies: false there instead."
+		return untrusted.Line(fmt.Sprintf("To leave it out, write: {type: bind, source: %s, target: %s, x-copies: false}",
+			cmp.Or(m.Relative, m.Source), m.Target))
 	}
-
-	// The label has one value for all of the service's mounts.
-	excluded := strings.TrimPrefix(m.Service.Spec.Labels[api.LabelBackupExclude]+","+m.Target, ",")
-	return fmt.Sprintf("To back the directory up, mount it as a volume with the options type=none, o=bind and device=%s. "+
-		"To leave it out, give the service the label %s=%s.", untrusted.Line(m.Source), api.LabelBackupExclude, untrusted.Line(excluded))
+	return "To leave it out, give the service the label " + exclusionLabel(m.Service, m.Target) + "."
 }
 
-// longMount returns a bind mount with x-copies, as a line of a compose file.
-func longMount(m snapshot.ServiceMount, copies string) string {
-	return untrusted.Line(fmt.Sprintf("{type: bind, source: %s, target: %s, x-copies: %s}", cmp.Or(m.Relative, m.Source), m.Target, copies))
+// exclusionLabel returns the label that also excludes a target. It has one value for all of a service's mounts.
+func exclusionLabel(service *object.Service, target string) string {
+	return api.LabelBackupExclude + "=" + untrusted.Line(strings.TrimPrefix(service.Spec.Labels[api.LabelBackupExclude]+","+target, ","))
+}
+
+// undecidedData says what a backup lacks although services write to it, and the user has not excluded it. anonymous is the result of
+// anonymousVolumes, and files are as in pathFindings.
+func (b *Backups) undecidedData(ctx context.Context, anonymous, files []string) (all []string, err error) {
+	gaps, err := b.cfg.Copies.BackupGaps(ctx)
+	for _, finding := range pathFindings(gaps, files) {
+		all = append(all, finding.Headline+". "+finding.Advice)
+	}
+	for _, what := range anonymous {
+		all = append(all, "It lacks "+what+".")
+	}
+	return all, err
 }

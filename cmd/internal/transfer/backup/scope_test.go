@@ -17,11 +17,15 @@ import (
 func TestPathFindings(t *testing.T) {
 	web := &object.Service{}
 	web.Spec.Name = "web"
+	web.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{}
 	web.Spec.Labels = map[string]string{api.LabelBackupExclude: "/cache"}
+	composed := &object.Service{}
+	composed.Spec.Name = "web"
+	composed.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Labels: map[string]string{api.LabelOwnNames: "true"}}
 	gaps := snapshot.Gaps{
-		HostPaths: []snapshot.ServiceMount{{Service: web, Mount: mount.Mount{Source: "/srv/media", Target: "/media"}}},
-		ProjectPaths: []snapshot.ServiceMount{
-			{Service: web, Mount: mount.Mount{Source: "/shop/app.conf", Target: "/app.conf"}, Relative: "./app.conf"},
+		Overlapping: []snapshot.ServiceMount{{Service: web, Mount: mount.Mount{Source: "/srv/media", Target: "/media"}}},
+		Paths: []snapshot.ServiceMount{
+			{Service: composed, Mount: mount.Mount{Source: "/shop/app.conf", Target: "/app.conf"}, Relative: "./app.conf"},
 			{Service: web, Mount: mount.Mount{Source: "/shop/data", Target: "/data"}, Relative: "./data"},
 		},
 	}

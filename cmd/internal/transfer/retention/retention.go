@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/volume"
 )
@@ -76,16 +77,22 @@ func Decide(snapshots []object.Snapshot, policy Policy) Decision {
 	d.keepRestored(snapshots)
 	routine := d.keepByReason(snapshots)
 
+	// The snapshots of a default schedule push out none that the user has asked for, and stay only as room allows.
+	d.keepRecent(xslices.Filter(routine, func(snap object.Snapshot) bool { return snap.Reason != api.CopyDefault }), policy, Needed)
+	d.keepRecent(routine, policy, Spare)
+	return d
+}
+
+// keepRecent applies a policy to routine snapshots. The last ones get the given need.
+func (d Decision) keepRecent(routine []object.Snapshot, policy Policy, need Need) {
 	changed := withoutUnchanged(routine)
-	recent := min(len(changed), policy.Last)
-	for _, snap := range changed[:recent] {
-		d.raise(snap, Needed)
+	for _, snap := range changed[:min(len(changed), policy.Last)] {
+		d.raise(snap, need)
 	}
 	if policy.Week {
 		d.keepFirstOfEach(changed, time.Hour, hourlyFor)
 		d.keepFirstOfEach(changed, day, dailyFor)
 	}
-	return d
 }
 
 func (d Decision) raise(snap object.Snapshot, need Need) {

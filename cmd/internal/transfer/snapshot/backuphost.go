@@ -6,7 +6,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -22,7 +21,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
 	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/cmd/internal/transfer/retention"
-	"github.com/minictl/minictl/runtime/diskspace"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
@@ -104,12 +102,8 @@ func (h *Host) receiveSnapshot(ctx context.Context, req storeOrder, report progr
 	}
 	h.incoming.Put(req.ID, in)
 
-	// Only for a full transfer is the needed space known in advance.
-	isIncremental := slices.ContainsFunc(in.stored, func(vol storedVolume) bool { return vol.Version != 0 })
-	if !isIncremental {
-		if err := diskspace.Fits(h.snapshots.disk, in.Size); err != nil {
-			return message{}, apierror.Conflict("%v", err)
-		}
+	if err := h.snapshots.checkRoom(in.Reason, h.snapshots.growthOf(in)); err != nil {
+		return message{}, err
 	}
 
 	if err := runLivePasses(func() error { return h.fetchPass(ctx, in) }); err != nil {
@@ -137,6 +131,25 @@ func (h *Host) receiveSnapshot(ctx context.Context, req storeOrder, report progr
 	return message{BytesSent: in.bytesReceived, captureResult: captured}, h.pruneFor(ctx, in)
 }
 
+// growthOf returns by how many bytes some volumes have grown since their last snapshot here. Blocks that were rewritten need room too.
+func (s *snapshotStore) growthOf(in *incomingSnapshot) int64 {
+	if !slices.ContainsFunc(in.stored, func(vol storedVolume) bool { return vol.Version != 0 }) {
+		return in.Size
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	isBase := func(old, base storedVolume) bool {
+		return old.Name == base.Name && old.ID == base.ID && old.Version == base.Version
+	}
+	for _, rec := range s.records {
+		if rec.Allocated > 0 && slices.EqualFunc(rec.Volumes, in.stored, isBase) {
+			return max(0, in.Size-rec.Allocated)
+		}
+	}
+	return 0
+}
+
 // pruneFor deletes the old snapshots of an incoming snapshot's volumes.
 func (h *Host) pruneFor(ctx context.Context, in *incomingSnapshot) error {
 	if in.Replaced || in.Reason == api.CopyManual {
@@ -144,7 +157,7 @@ func (h *Host) pruneFor(ctx context.Context, in *incomingSnapshot) error {
 		return nil
 	}
 
-	return h.snapshots.prune(ctx, in.repos, retention.Policy{Last: in.Keep, Week: in.KeepDefault})
+	return h.snapshots.prune(ctx, in.repos, retention.Policy{Last: in.Keep, Week: in.KeepDefault}, in.Reason)
 }
 
 // findBaseVersion returns the version of a repository's newest snapshot, after checking it for damage.
@@ -193,22 +206,15 @@ func runLivePasses(pass func() error) error {
 func (h *Host) fetchPass(ctx context.Context, in *incomingSnapshot) error {
 	for i := range in.stored {
 		vol := &in.stored[i]
-		err := diskspace.Keep(ctx, h.snapshots.disk, func(ctx context.Context) error {
-			pass, err := streamPass.Open(ctx, h.cfg.Peers, cluster.NodeID(in.PeerID), stepRequest{ID: in.ID, Volume: vol.Name})
-			if err != nil {
-				return err
-			}
-			defer pass.Close()
-
+		open := func(ctx context.Context) (io.ReadCloser, error) {
+			return streamPass.Open(ctx, h.cfg.Peers, cluster.NodeID(in.PeerID), stepRequest{ID: in.ID, Volume: vol.Name})
+		}
+		err := h.snapshots.receive(ctx, in.Reason, open, func(pass io.ReadCloser) (err error) {
 			reader := &progressReader{ReadCloser: pass, progress: transfer.Progress{Volume: vol.Name, Text: "Copying"}, report: in.report}
 			vol.Version, err = in.bases[vol.Name].repo.Add(reader, vol.Version)
 			in.bytesReceived += reader.progress.Current
 			return err
 		})
-
-		if errors.Is(err, diskspace.ErrFull) {
-			return apierror.Conflict("%v\nOr keep fewer copies, or choose another host", err)
-		}
 		if err != nil {
 			return fmt.Errorf("volume %s: %w", vol.Name, err)
 		}
@@ -256,6 +262,8 @@ func (h *Host) commitSnapshot(ctx context.Context, in *incomingSnapshot, capture
 		Reason:   in.Reason,
 		Pause:    captured.Pause,
 		Digest:   hex.EncodeToString(digest.Sum(nil)[:16]),
+
+		Allocated: in.Size,
 	})
 }
 

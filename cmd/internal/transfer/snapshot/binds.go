@@ -14,7 +14,7 @@ import (
 
 // Only volumes are copied. For a bind mount with x-copies, a deploy mounts a volume that is the same directory; see container.BindLabel.
 
-// UncopiedPaths returns the sources of the bind mounts that services write to and that have no copies, sorted.
+// UncopiedPaths returns the sources of the bind mounts with data that have no copies, sorted.
 func (c *Coordinator) UncopiedPaths(ctx context.Context) ([]string, error) {
 	v, err := c.loadViewWithStacks(ctx, store.ReadLocal)
 	if err != nil {
@@ -22,15 +22,15 @@ func (c *Coordinator) UncopiedPaths(ctx context.Context) ([]string, error) {
 	}
 
 	var paths []string
-	for _, storage := range v.Inventory() {
-		isCopied := slices.ContainsFunc(v.projectDirectories, func(dir *projectDirectory) bool {
-			return isWithin(storage.Source, dir.path) && len(v.trustedSnapshotsOf(instanceOn(dir.home, dir.volume).lineage())) > 0
+	for _, m := range v.writtenHostPaths(v.existingServices()) {
+		isCopied := slices.ContainsFunc(v.hostDirectories, func(dir *hostDirectory) bool {
+			return isWithin(m.Source, dir.path) && len(v.trustedSnapshotsOf(instanceOn(dir.host, dir.volume).lineage())) > 0
 		})
-		if storage.Kind == volumebinding.HostPath && !storage.ReadOnly && !isCopied {
-			paths = append(paths, storage.Source)
+		if !isCopied {
+			paths = append(paths, m.Source)
 		}
 	}
-	return paths, nil
+	return slices.Compact(paths), nil
 }
 
 // directoriesFor returns where a target is to create the volumes that are directories, by name. The paths come from the services,
@@ -69,9 +69,10 @@ func (v *view) directoryOf(name string) string {
 	if storage := v.StorageOf(name); storage.Kind == volumebinding.Directory {
 		return storage.Device
 	}
-	for _, dir := range v.projectDirectories {
-		if dir.volume == name {
-			return dir.path
+	// Not v.hostDirectories, because the directory's host may have left the cluster.
+	for _, m := range v.copyableHostPaths() {
+		if m.directoryVolume() == name {
+			return m.Source
 		}
 	}
 	return ""

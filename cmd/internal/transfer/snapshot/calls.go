@@ -28,11 +28,13 @@ var (
 	callList = idempotentManagerCall[string, object.Storage]("has")
 	// callRemove tells a host to delete snapshots.
 	callRemove = idempotentManagerCall[removeRequest, struct{}]("remove")
+	// callYield tells a host of a newer snapshot on another, after which its own may yield to disk space.
+	callYield = idempotentManagerCall[[]object.Snapshot, struct{}]("yield")
 	// callSupersede tells a host to retire a volume that a restore elsewhere has replaced.
 	callSupersede = idempotentManagerCall[supersedeRequest, struct{}]("supersede")
 	// callCheckContainers fails if standalone containers run on the named volumes.
 	callCheckContainers = idempotentManagerCall[[]string, struct{}]("users")
-	// callAddDirectory tells a host to create the volume for a project's directory.
+	// callAddDirectory tells a host to create the volume for a directory that services write to.
 	callAddDirectory = idempotentManagerCall[addDirectoryRequest, addDirectoryResult]("add-directory")
 	// callMeasure asks a host for the size of a volume or a directory.
 	callMeasure = idempotentManagerCall[measureRequest, measureResult]("measure")
@@ -73,6 +75,7 @@ func (h *Host) Handlers() rpc.Handlers {
 	return rpc.Handlers{
 		callList.Handle(h.serveList),
 		callRemove.Handle(h.serveRemove),
+		callYield.Handle(h.serveYield),
 		callSupersede.Handle(h.serveSupersede),
 		callCheckContainers.Handle(h.serveCheckContainers),
 		callAddDirectory.Handle(h.serveAddDirectory),
@@ -117,6 +120,8 @@ type offerOrder struct {
 	Excluded []string `json:"excluded,omitempty"`
 	// AcceptRevert is set if the user wants to go on with data that has gone back in time.
 	AcceptRevert bool `json:"acceptRevert,omitempty"`
+	// Yields ends the order if a user removes one of the volumes. Otherwise the removal is refused.
+	Yields bool `json:"yields,omitempty"`
 }
 
 // storeOrder tells the backup host to fetch the offered volumes, and to store them as a snapshot.

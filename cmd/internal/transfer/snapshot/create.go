@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"github.com/docker/go-units"
 	"github.com/moby/moby/api/types/swarm"
 
@@ -34,10 +35,11 @@ const keepAll = math.MaxInt32
 
 // snapshotJob describes a snapshot to be taken.
 type snapshotJob struct {
-	source     object.Node // has the volumes
-	backupHost object.Node // will store the snapshot
-	names      []string    // of the volumes; the first is the one that was asked for
-	restoreID  string      // set to save the volumes that this restore is about to replace
+	source     object.Node   // has the volumes
+	backupHost object.Node   // will store the snapshot
+	fallbacks  []object.Node // are tried in turn if backupHost has no room
+	names      []string      // of the volumes; the first is the one that was asked for
+	restoreID  string        // set to save the volumes that this restore is about to replace
 	reason     api.CopyReason
 	keep       int           // as for retention.PolicyFor
 	maxPause   time.Duration // how long the volumes' containers may be frozen
@@ -47,10 +49,11 @@ type snapshotJob struct {
 
 // snapshotResult describes a snapshot that was taken.
 type snapshotResult struct {
-	id        string
-	names     []string // of its volumes; empty if there was nothing to save
-	bytesSent int64
-	capture   captureResult
+	id         string
+	backupHost object.Node
+	names      []string // of its volumes; empty if there was nothing to save
+	bytesSent  int64
+	capture    captureResult
 }
 
 // VolumeCopy takes a snapshot now. If req.Every is set, it then saves the request as the volume's schedule.
@@ -140,15 +143,27 @@ func (v *view) planSnapshot(inst instance, sched *object.Schedule) (job snapshot
 		reason:   api.CopyRoutine,
 		maxPause: cmp.Or(sched.MaxPause, api.DefaultMaxPause),
 	}
+	if sched.Default {
+		job.names = v.defaultGroup(inst)
+		job.reason = api.CopyDefault
+	}
+	if !namesBackupHost(sched, inst) {
+		job.fallbacks = v.rankManagers(inst)
+	}
 	job.backupHost, err = v.backupHostFor(inst, sched)
 	return job, err
 }
 
-// backupHostFor returns the host that stores a schedule's next snapshot.
-func (v *view) backupHostFor(inst instance, sched *object.Schedule) (object.Node, error) {
+// namesBackupHost reports whether the user has chosen the host that stores a schedule's next snapshot.
+func namesBackupHost(sched *object.Schedule, inst instance) bool {
 	// A move or a restore may have brought the volume to its backup host. The snapshots must then go elsewhere.
 	hasMovedToBackupHost := sched.BackupHost == inst.node.ID && !sched.Local
-	if sched.BackupHost == "" || hasMovedToBackupHost {
+	return sched.BackupHost != "" && !hasMovedToBackupHost
+}
+
+// backupHostFor returns the host that stores a schedule's next snapshot.
+func (v *view) backupHostFor(inst instance, sched *object.Schedule) (object.Node, error) {
+	if !namesBackupHost(sched, inst) {
 		return v.chooseBackupHost(inst)
 	}
 
@@ -161,23 +176,31 @@ func (v *view) backupHostFor(inst instance, sched *object.Schedule) (object.Node
 
 // chooseBackupHost picks another manager to store a volume's next snapshot, or the volume's own host if the cluster has none.
 func (v *view) chooseBackupHost(inst instance) (object.Node, error) {
-	managers := xslices.Filter(v.Nodes, func(host object.Node) bool { return !host.Worker && host.ID != inst.node.ID })
-	if len(managers) == 0 {
+	if !v.hasOtherManager(inst.node) {
 		return inst.node, nil
 	}
-	managers = xslices.Filter(managers, transfer.IsUp)
+	managers := v.rankManagers(inst)
 	if len(managers) == 0 {
 		// Do not fall back to the volume's own host: the status would show the data as safer than it is.
 		return object.Node{}, apierror.Unavailable("cannot copy %s: all other managers are down; start or add one, "+
 			"or keep a copy on the volume's own host with `minictl volume copy %[1]s %s`", inst.Name, inst.node.Name())
 	}
+	return managers[0], nil
+}
+
+// rankManagers returns the other managers that are up, the best for a volume's next snapshot first.
+func (v *view) rankManagers(inst instance) []object.Node {
+	size := newestOf(v.trustedSnapshotsOf(inst.lineage())).RestoredSize()
 
 	// The lowest key wins: a host that is not drained; then the host with the volume's latest snapshot, because only changes have to be
-	// sent there; then the host that stores the least.
+	// sent there; then a host with room for all the data; then the host that stores the least.
 	sortKey := func(host object.Node) []int64 {
-		var drained, latest, storedBytes int64
+		var drained, latest, full, storedBytes int64
 		if host.Spec.Availability == swarm.NodeAvailabilityDrain {
 			drained = 1
+		}
+		if host.Room != nil && *host.Room < size {
+			full = 1
 		}
 		for _, snap := range host.Snapshots {
 			storedBytes += snap.Size
@@ -185,13 +208,31 @@ func (v *view) chooseBackupHost(inst instance) (object.Node, error) {
 				latest = 1 + int64(snap.Number)
 			}
 		}
-		return []int64{drained, -latest, storedBytes}
+		return []int64{drained, -latest, full, storedBytes}
 	}
-	return slices.MinFunc(managers, func(a, b object.Node) int { return slices.Compare(sortKey(a), sortKey(b)) }), nil
+	managers := xslices.Filter(v.Nodes, func(host object.Node) bool { return !host.Worker && host.ID != inst.node.ID && transfer.IsUp(host) })
+	slices.SortStableFunc(managers, func(a, b object.Node) int { return slices.Compare(sortKey(a), sortKey(b)) })
+	return managers
 }
 
-// runJob takes a snapshot in a session of its own, and waits until the backup host reports it.
+// runJob takes a snapshot on the first of a job's hosts that has room. Only a host itself can tell, and often only during the transfer.
 func (c *Coordinator) runJob(ctx context.Context, v *view, job snapshotJob, progress api.Progress) (snapshotResult, error) {
+	fallbacks := xslices.Filter(job.fallbacks, func(host object.Node) bool { return host.ID != job.backupHost.ID })
+	for {
+		result, err := c.runOnBackupHost(ctx, v, job, progress)
+		if !errdefs.IsResourceExhausted(err) {
+			return result, err
+		}
+		if len(fallbacks) == 0 {
+			return result, apierror.Conflict("%v", err)
+		}
+		progress.Stream(job.backupHost.Name() + " has no room for the copy.\n")
+		job.backupHost, fallbacks = fallbacks[0], fallbacks[1:]
+	}
+}
+
+// runOnBackupHost takes a snapshot in a session of its own, and waits until the backup host reports it.
+func (c *Coordinator) runOnBackupHost(ctx context.Context, v *view, job snapshotJob, progress api.Progress) (snapshotResult, error) {
 	s := c.newSession(ctx, progress)
 	s.printf("Copying %s from %s to %s", commaList(job.names), job.source.Name(), job.backupHost.Name())
 	result, err := s.takeSnapshot(v, job)
@@ -233,6 +274,7 @@ func (s *session) takeSnapshot(v *view, job snapshotJob) (_ snapshotResult, err 
 		RestoreID:    job.restoreID,
 		MaxPause:     job.maxPause,
 		AcceptRevert: job.reason == api.CopyManual,
+		Yields:       job.reason == api.CopyDefault,
 	})
 	if err != nil || len(offered.Volumes) == 0 {
 		return snapshotResult{}, err
@@ -271,7 +313,7 @@ func (s *session) takeSnapshot(v *view, job snapshotJob) (_ snapshotResult, err 
 		Replaced:    isForRestore,
 		Verify:      job.verify,
 	})
-	return snapshotResult{id: id, names: names, bytesSent: stored.BytesSent, capture: stored.captureResult}, err
+	return snapshotResult{id: id, backupHost: job.backupHost, names: names, bytesSent: stored.BytesSent, capture: stored.captureResult}, err
 }
 
 // knownSnapshots returns the trusted snapshots, with the newest that each host has reported even if it is down.

@@ -20,6 +20,8 @@
 //  3. The target swaps the volumes.
 //  4. The coordinator binds the replicas to the restored volumes.
 //
+// The leader takes snapshots by the users' schedules, and by default of all other data that services write; see defaults.go.
+//
 // Before a backup host is retired, a handover passes its snapshots on to other hosts; see handover.go.
 //
 // A volume's ID consists of a lineage, which stays the same through moves and restores, and a generation. A restore raises the

@@ -31,6 +31,9 @@ type attempts struct {
 	hasFailed  bool
 	backoff    wait.Backoff
 	retryAt    time.Time
+	// pauseBackoff replaces backoff after a default schedule has paused the writers for as long as it may, in vain.
+	pauseBackoff    wait.Backoff
+	hasPausedInVain bool // the last attempt
 
 	// These count the attempts since the backoff was reset.
 	successes      int
@@ -75,7 +78,7 @@ func (a *attempts) isDue(v *view, inst instance, sched *object.Schedule, now tim
 
 	isOld := a.isOld(snap, sched, now)
 	switch {
-	case now.Before(a.retryAt):
+	case now.Before(a.retryAt), isTooEarly(sched, now):
 		return false
 	case risk == api.RiskHostDown && sched.Copied == inst.placement():
 		return isOld || a.hasFailed || now.Sub(a.hostDownSince) >= rebootTime
@@ -96,6 +99,10 @@ func (a *attempts) isOld(snap object.Snapshot, sched *object.Schedule, now time.
 
 func (a *attempts) resetBackoff(sched *object.Schedule) {
 	longest := maxRetryIntervals * min(sched.Every, maxRetryDelay/maxRetryIntervals)
+	if sched.Default {
+		longest = api.DefaultCopyInterval // its usual failure is a lack of room, which pauses nobody
+	}
+	a.pauseBackoff = wait.Backoff{Min: api.DefaultCopyInterval, Max: api.RareCopyInterval}
 	a.backoff = wait.Backoff{Min: min(sched.Every, firstRetryDelay), Max: longest}
 	a.retryAt = time.Time{}
 	a.successes = 0
@@ -103,8 +110,9 @@ func (a *attempts) resetBackoff(sched *object.Schedule) {
 }
 
 // finish records an attempt's end.
-func (a *attempts) finish(err error, now time.Time) {
+func (a *attempts) finish(sched *object.Schedule, err error, now time.Time) {
 	a.hasFailed = err != nil
+	a.hasPausedInVain = sched.Default && errors.Is(err, errThawed)
 	if err == nil {
 		a.successes++
 	}
@@ -115,6 +123,8 @@ func (a *attempts) finish(err error, now time.Time) {
 		// worker might never report.
 	case a.awaitsStartup(err):
 		a.startupRetries++
+	case a.hasPausedInVain:
+		a.retryAt = now.Add(a.pauseBackoff.Next())
 	default:
 		a.retryAt = now.Add(a.backoff.Next())
 	}

@@ -72,7 +72,7 @@ type Exports struct {
 	LeftOut  []string // data outside the scope
 	Missing  []string // volumes that should be among Open
 	Outdated []string // volumes that have got no new snapshot
-	// Files has the bare paths of the projects' writable mounts that cannot be copied: single files, and the paths in a directory that a
+	// Files has the bare paths of the writable bind mounts that cannot be copied: single files, and the paths in a directory that a
 	// symbolic link leads out of it.
 	Files []string
 }
@@ -135,7 +135,7 @@ func (v *view) selectExports(exports *Exports, refreshed map[lineage]refreshResu
 		case !isInScope && len(all) == 0:
 			exports.LeftOut = append(exports.LeftOut, describeVolume(l.name, v.describeNoCopies(l)))
 			continue
-		case !isInScope && all[0].Reason == api.CopyProject && v.isAbandonedDirectory(l):
+		case !isInScope && v.isOfHostDirectory(all[0]) && v.isAbandonedDirectory(l):
 			exports.LeftOut = append(exports.LeftOut, describeVolume(l.name, "its directory is excluded, or no service writes to it any more"))
 			continue
 		case !isInScope && isTakenForBackup(all[0]) && len(v.mountsOfLineage(l)) == 0:
@@ -186,7 +186,7 @@ func (v *view) describeNoCopies(l lineage) string {
 	return "the one on " + strings.Join(hosts, ", ") + " has no copies"
 }
 
-// isAbandonedDirectory reports whether the volume for a project's directory still exists, although no mount asks for it.
+// isAbandonedDirectory reports whether the volume for a bind mount's directory still exists, although no mount asks for it.
 func (v *view) isAbandonedDirectory(l lineage) bool {
 	exists := slices.ContainsFunc(v.instances(), func(inst instance) bool { return inst.lineage() == l })
 	return exists && v.directoryOf(l.name) == ""
@@ -251,7 +251,7 @@ func (c *Coordinator) openExport(ctx context.Context, v *view, group []object.Sn
 			return export, apierror.Conflict("the copy on %s has other volumes than it was said to", first.Host)
 		}
 		exported := ExportedVolume{Volume: shared.Volumes[i], Size: snap.Size}
-		isNamesake := len(v.bindingsOf(lineageOf(snap))) == 0 && v.projectDirectoryOf(snap.Source, snap.Volume) == nil
+		isNamesake := len(v.bindingsOf(lineageOf(snap))) == 0 && v.hostDirectoryOf(snap.Source, snap.Volume) == nil
 		if !isNamesake { // a mere namesake has no claim to the directory
 			exported.BindSource = v.directoryOf(snap.Volume)
 		}

@@ -59,7 +59,7 @@ func (c *Coordinator) loadHandoverView(ctx context.Context, ref string) (_ *view
 	if ref == "" {
 		return nil, from, apierror.Invalid("the name of a host is needed")
 	}
-	v, err := c.loadView(ctx, store.ReadFromLeader)
+	v, err := c.loadViewWithStacks(ctx, store.ReadFromLeader)
 	if err != nil {
 		return nil, from, err
 	}

@@ -45,7 +45,7 @@ func TestHandoverKeepsTheHistory(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.copyByHand("b", "1", "12", "123")
 		before := w.copies()
-		w.wantHandovers("b", api.CopyHandover{Volumes: []string{"data", "wal"}, To: "c", Count: 3, Manual: 3})
+		w.wantHandovers("b", api.CopyHandover{Volumes: []string{"data", "wal"}, To: "c", Count: 3, Manual: 3, Scheduled: true})
 
 		must(t, w.handOver("b"))
 		w.wantHandovers("b")
@@ -123,7 +123,7 @@ func TestHandoverToTheVolumesOwnHostRemovesNothing(t *testing.T) {
 		w.copyByHand("c", "1")
 		w.left.Store("b", true)
 		must(t, w.handOver("c"))
-		w.wantHandovers("c", api.CopyHandover{Volumes: []string{"data", "wal"}, To: "a", IsOwnHost: true})
+		w.wantHandovers("c", api.CopyHandover{Volumes: []string{"data", "wal"}, To: "a", Scheduled: true, IsOwnHost: true})
 		if hosts := keptOn(w.copies()); hosts != "ac" {
 			t.Errorf("the copies are on %s", hosts)
 		}
@@ -254,7 +254,7 @@ func TestHandoverTakesTheDataThatARestoreHasGivenUp(t *testing.T) {
 		w.down.Delete("a")
 		w.pass(2 * reconcileInterval)
 
-		w.wantHandovers("a", api.CopyHandover{Volumes: []string{"data", "wal"}, To: "c", Count: 1})
+		w.wantHandovers("a", api.CopyHandover{Volumes: []string{"data", "wal"}, To: "c", Count: 1, Scheduled: true})
 		must(t, w.handOver("a"))
 		w.wantHandovers("a")
 		w.left.Store("a", true)

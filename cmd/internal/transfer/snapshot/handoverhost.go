@@ -9,10 +9,10 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/network/rpc"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer"
-	"github.com/minictl/minictl/runtime/diskspace"
 	"github.com/minictl/minictl/runtime/mirror"
 	"github.com/minictl/minictl/runtime/volume"
 )
@@ -227,13 +227,11 @@ func (a *adoption) fetchVolume(ctx context.Context, repo *repository, snapshotID
 		base = own.version
 	}
 
-	err := diskspace.Keep(ctx, a.snapshots.disk, func(ctx context.Context) error {
-		changes, err := streamChanges.Open(ctx, a.cfg.Peers, cluster.NodeID(a.PeerID), req)
-		if err != nil {
-			return err
-		}
-		defer changes.Close()
-
+	open := func(ctx context.Context) (io.ReadCloser, error) {
+		return streamChanges.Open(ctx, a.cfg.Peers, cluster.NodeID(a.PeerID), req)
+	}
+	// The user has asked for the handover, so even a default schedule's snapshot may use the margin.
+	err := a.snapshots.receive(ctx, api.CopyManual, open, func(changes io.ReadCloser) (err error) {
 		progress := transfer.Progress{Volume: vol.Name, Text: "Copying"}
 		vol.Version, err = repo.Import(&progressReader{ReadCloser: changes, progress: progress, report: a.report}, base)
 		return err

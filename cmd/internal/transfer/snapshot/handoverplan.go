@@ -114,6 +114,8 @@ func (v *view) completeHandover(plan *handover, from object.Node, destination st
 		plan.EndsNaming = sched.BackupHost == from.ID
 		plan.Scheduled = plan.EndsNaming || !sched.Local
 		plan.Stack = sched.Stack
+	} else {
+		plan.Scheduled = v.scheduleOrDefault(v.futureInstance(plan.lineage, "")) != nil
 	}
 }
 

@@ -10,11 +10,14 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/moby/moby/api/types/mount"
 	mobyvolume "github.com/moby/moby/api/types/volume"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 	"github.com/minictl/minictl/cmd/internal/transfer"
@@ -22,30 +25,34 @@ import (
 	"github.com/minictl/minictl/runtime/volume"
 )
 
-// This file decides which bind mounts belong in an off-site backup.
+// This file decides which bind mounts have default copies, and belong in an off-site backup.
 //
-// A path in a project's folder, such as ./data, is the project's data, so backups have it. Only volumes are copied, so a backup creates
-// a volume that is the same directory. No service mounts that volume, and none restarts: a snapshot freezes the containers that write to
-// the directory by any mount. Any other path of a host may be a shared file system or a media library, so the user has to choose.
+// A directory that a service writes to is its data, unless it belongs to the system. Only volumes are copied, so the leader or a backup
+// creates a volume that is the same directory. No service mounts that volume, and none restarts: a snapshot freezes the containers that
+// write to the directory by any mount.
 
-// projectDirectory is an outermost path in a project's folder that services write to through bind mounts. Only its host can tell
-// whether it really is a directory.
-type projectDirectory struct {
-	home   object.Node // the host that has the project's folder
-	stack  string
+// hostDirectory is an outermost path of one host that services write to through bind mounts. Only that host can tell whether it really
+// is a directory.
+type hostDirectory struct {
+	host   object.Node
+	stack  string // may be empty
 	path   string
 	volume string         // the name of the volume for it
 	mounts []ServiceMount // of the directory, or of paths in it
 }
 
-func (d *projectDirectory) sources() (sources []string) {
+func (d *hostDirectory) addRequest() addDirectoryRequest {
+	return addDirectoryRequest{Volume: d.volume, Path: d.path, Stack: d.stack, Sources: d.sources()}
+}
+
+func (d *hostDirectory) sources() (sources []string) {
 	for _, m := range d.mounts {
 		sources = append(sources, m.Source)
 	}
 	return slices.Compact(sources)
 }
 
-// loadViewWithStacks is loadView, and also sets view.stacks and view.projectDirectories.
+// loadViewWithStacks is loadView, and also sets the view's stacks, directories and default schedules.
 func (c *Coordinator) loadViewWithStacks(ctx context.Context, fresh bool) (*view, error) {
 	v, err := c.loadView(ctx, fresh)
 	if err != nil {
@@ -58,31 +65,51 @@ func (c *Coordinator) loadViewWithStacks(ctx context.Context, fresh bool) (*view
 	if err != nil {
 		return nil, c.cfg.Explain("read the stacks", err)
 	}
-	v.projectDirectories = v.findProjectDirectories()
+	v.storedDefaults, err = object.DefaultSchedules(ctx, c.cfg.Store, fresh)
+	if err != nil {
+		return nil, c.cfg.Explain("read the default schedules of copies", err)
+	}
+	v.hostDirectories = v.findHostDirectories()
+	v.defaults = v.findDefaults(v.storedDefaults, time.Now())
 	return v, nil
 }
 
-func (v *view) findProjectDirectories() (dirs []*projectDirectory) {
-	for _, m := range v.writtenHostPaths(append(v.existingServices(), v.servicesOfRemovedStacks()...)) {
-		if m.Relative == "" || v.overlapsDirectoryVolume(m.Source) {
-			continue
+func (v *view) findHostDirectories() (dirs []*hostDirectory) {
+	for _, m := range v.copyableHostPaths() {
+		for _, host := range v.hostsOfPath(m) {
+			outer := slices.IndexFunc(dirs, func(dir *hostDirectory) bool { return dir.host.ID == host.ID && isWithin(m.Source, dir.path) })
+			if outer >= 0 {
+				dirs[outer].mounts = append(dirs[outer].mounts, m)
+				continue
+			}
+			dirs = append(dirs, &hostDirectory{
+				host: host, stack: m.Service.Spec.Labels[api.LabelStack], path: m.Source, volume: m.directoryVolume(), mounts: []ServiceMount{m},
+			})
 		}
-		stack := v.stackOf(m.Service)
-		home := v.nodeByName(stack.Home)
-		if !v.HasNode(home.ID) || !mayRunOn(m.Service, home) {
-			continue
-		}
-
-		outer := slices.IndexFunc(dirs, func(dir *projectDirectory) bool { return dir.home.ID == home.ID && isWithin(m.Source, dir.path) })
-		if outer >= 0 {
-			dirs[outer].mounts = append(dirs[outer].mounts, m)
-			continue
-		}
-		dirs = append(dirs, &projectDirectory{
-			home: home, stack: stack.Name, path: m.Source, volume: api.DirectoryVolumeName(stack.Name, m.Source), mounts: []ServiceMount{m},
-		})
 	}
 	return dirs
+}
+
+// copyableHostPaths returns the bind mounts for which a volume can stand.
+func (v *view) copyableHostPaths() []ServiceMount {
+	written := v.writtenHostPaths(append(v.existingServices(), v.servicesOfRemovedStacks()...))
+	return slices.DeleteFunc(written, func(m ServiceMount) bool { return v.overlapsDirectoryVolume(m.Source) })
+}
+
+// directoryVolume returns the name of the volume for a bind mount's source.
+func (m ServiceMount) directoryVolume() string {
+	return api.DirectoryVolumeName(cmp.Or(m.Service.Spec.Labels[api.LabelStack], m.Service.Spec.Name), m.Source)
+}
+
+// hostsOfPath returns the hosts on which a service writes, or has written, to a bind mount's source.
+func (v *view) hostsOfPath(m ServiceMount) []object.Node {
+	home := v.stackOf(m.Service).Home
+	return xslices.Filter(v.Nodes, func(host object.Node) bool {
+		hasReplica := slices.ContainsFunc(v.Bindings, func(b *object.Binding) bool { return b.Service == m.Service.Spec.Name && b.Node == host.ID })
+		isOnlyHost := volumebinding.PinnedHost(m.Service.Spec) == host.Name()
+		hasProjectFolder := m.Relative != "" && host.Name() == home
+		return hasReplica || ((isOnlyHost || hasProjectFolder || m.Service.Spec.Mode.Global != nil) && mayRunOn(m.Service, host))
+	})
 }
 
 func (v *view) existingServices() []*object.Service { return slices.Collect(maps.Values(v.Services)) }
@@ -118,16 +145,6 @@ func (v *view) writtenHostPaths(services []*object.Service) (all []ServiceMount)
 		return cmp.Or(cmp.Compare(a.Source, b.Source), cmp.Compare(a.Service.Spec.Name, b.Service.Spec.Name))
 	})
 	return all
-}
-
-// undecidedHostPaths returns the bind mounts with data that backups lack, on at least one host.
-func (v *view) undecidedHostPaths() []ServiceMount {
-	return slices.DeleteFunc(v.writtenHostPaths(v.existingServices()), func(m ServiceMount) bool {
-		return slices.ContainsFunc(v.projectDirectories, func(dir *projectDirectory) bool {
-			isOtherHost := func(node object.Node) bool { return node.ID != dir.home.ID && mayRunOn(m.Service, node) }
-			return isWithin(m.Source, dir.path) && !slices.ContainsFunc(v.Nodes, isOtherHost)
-		})
-	})
 }
 
 // stackOf returns the zero Stack for a service that no deploy has created.
@@ -167,10 +184,10 @@ func (v *view) overlapsDirectoryVolume(source string) bool {
 	})
 }
 
-// projectDirectoryOf returns the directory for which a host's volume stands, or nil.
-func (v *view) projectDirectoryOf(hostname, name string) *projectDirectory {
-	for _, dir := range v.projectDirectories {
-		if dir.home.Name() == hostname && dir.volume == name {
+// hostDirectoryOf returns the directory for which a host's volume stands, or nil.
+func (v *view) hostDirectoryOf(hostname, name string) *hostDirectory {
+	for _, dir := range v.hostDirectories {
+		if dir.host.Name() == hostname && dir.volume == name {
 			return dir
 		}
 	}
@@ -178,14 +195,14 @@ func (v *view) projectDirectoryOf(hostname, name string) *projectDirectory {
 }
 
 // directoryGroup returns the name of a directory's volume, followed by those of the other directories that its services write to.
-func (v *view) directoryGroup(dir *projectDirectory) []string {
+func (v *view) directoryGroup(dir *hostDirectory) []string {
 	isWriter := func(m ServiceMount) bool {
 		return slices.ContainsFunc(dir.mounts, func(own ServiceMount) bool { return own.Service == m.Service })
 	}
 
 	names := []string{dir.volume}
-	for _, other := range v.projectDirectories {
-		if other != dir && other.home.ID == dir.home.ID && slices.ContainsFunc(other.mounts, isWriter) {
+	for _, other := range v.hostDirectories {
+		if other != dir && other.host.ID == dir.host.ID && slices.ContainsFunc(other.mounts, isWriter) {
 			names = append(names, other.volume)
 		}
 	}
@@ -199,7 +216,7 @@ func mayRunOn(service *object.Service, node object.Node) bool {
 // isWithin reports whether p is dir or a path in it. No other path is within the root directory.
 func isWithin(p, dir string) bool { return strings.HasPrefix(p+"/", dir+"/") }
 
-// serveAddDirectory creates the volume for a project's directory, unless that volume exists or the path is no directory.
+// serveAddDirectory creates the volume for a directory, unless that volume exists or the path is no directory.
 func (h *Host) serveAddDirectory(ctx context.Context, req addDirectoryRequest) (result addDirectoryResult, err error) {
 	mode, err := h.cfg.Volumes.Storage.PathMode(req.Path)
 	switch {
@@ -208,14 +225,20 @@ func (h *Host) serveAddDirectory(ctx context.Context, req addDirectoryRequest) (
 	case err != nil || !mode.IsDir():
 		result.IsFile = err == nil && mode.IsRegular()
 		return result, err
+	case isWithin(h.cfg.Dir, req.Path):
+		return result, apierror.Conflict("%s contains minictl's own data, and cannot be copied: give its mount x-copies: false", req.Path)
 	}
 
+	labels := map[string]string{container.BindLabel: container.BindExisting}
+	if req.Stack != "" {
+		labels[api.LabelStack] = req.Stack
+	}
 	result.Outside = h.cfg.Volumes.Storage.PathsOutside(req.Path, req.Sources)
 	_, err = h.cfg.Volumes.Commands.VolumeCreate(ctx, mobyvolume.CreateRequest{
 		Name:       req.Volume,
 		Driver:     volume.Driver,
 		DriverOpts: container.DirectoryOptions(req.Path),
-		Labels:     map[string]string{container.BindLabel: container.BindExisting, api.LabelStack: req.Stack},
+		Labels:     labels,
 	})
 	if err != nil {
 		return result, err

@@ -75,7 +75,7 @@ func TestDirectoryStaysInBackupsAfterComposeDown(t *testing.T) {
 		stack.Left = []swarm.ServiceSpec{web}
 		w.put(object.KeyStack+"shop", stack)
 		w.wantDirectories(uploads)
-		if gaps, err := w.BackupGaps(t.Context()); err != nil || len(gaps.HostPaths)+len(gaps.ProjectPaths) > 0 {
+		if gaps, err := w.BackupGaps(t.Context()); err != nil || len(gaps.Overlapping)+len(gaps.Paths) > 0 {
 			t.Errorf("the status looks at a removed service: %+v, %v", gaps, err)
 		}
 

@@ -29,6 +29,8 @@ import (
 const (
 	// reconcileInterval is how often the leader checks for work.
 	reconcileInterval = 2 * time.Second
+	// quietInterval replaces reconcileInterval while the store does not change, and only default schedules can become due.
+	quietInterval = 10 * time.Second
 	// maxFailureLength is how many characters of an error are stored in a schedule.
 	maxFailureLength = 500
 )
@@ -37,6 +39,8 @@ const (
 type leaderLoop struct {
 	*Coordinator
 	running sync.WaitGroup
+	// directoriesDueAt says when addDueDirectories is to ask for each directory that has no volume yet.
+	directoriesDueAt map[string]time.Time
 
 	mu          sync.Mutex
 	busySources map[string]bool // by node ID: a host's containers are frozen for only one snapshot at a time
@@ -56,14 +60,15 @@ func (c *Coordinator) Lead(ctx context.Context) error {
 	defer l.running.Wait()
 
 	var idleRevision store.Revision
+	var quiet wait.Period
 	for wait.Sleep(ctx, reconcileInterval) {
 		// While there is no work and the store does not change, a round costs only this read.
 		_, revision, err := c.cfg.Store.Range(ctx, object.KeySchedule, store.ReadLocal)
-		if err != nil || revision == idleRevision {
+		if err != nil || (revision == idleRevision && quiet.Lasts()) {
 			continue
 		}
 
-		v, err := c.loadView(ctx, store.ReadLocal)
+		v, err := c.loadViewWithStacks(ctx, store.ReadLocal)
 		if err != nil {
 			c.cfg.Log.Debug("cannot look for due copies", "err", err)
 			continue
@@ -72,10 +77,13 @@ func (c *Coordinator) Lead(ctx context.Context) error {
 		if !leadership.Confirm(ctx) {
 			return nil
 		}
+		l.addDueDirectories(ctx, v, time.Now())
+		l.recordDefaults(ctx, v)
 		l.startDueSnapshots(ctx, v)
 		hasSuperseded := l.retireSupersededVolumes(ctx, v)
 		if !hasSuperseded && len(v.schedules) == 0 {
 			idleRevision = revision
+			quiet.Begin(quietInterval)
 		}
 	}
 	return nil
@@ -86,7 +94,7 @@ func (l *leaderLoop) startDueSnapshots(ctx context.Context, v *view) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	instances := xslices.Filter(v.instances(), func(inst instance) bool { return v.scheduleOf(inst) != nil })
+	instances := xslices.Filter(v.instances(), func(inst instance) bool { return v.scheduleOrDefault(inst) != nil })
 	scheduled := map[lineage]*attempts{}
 	for _, inst := range instances {
 		scheduled[inst.lineage()] = cmp.Or(l.attempts[inst.lineage()], &attempts{})
@@ -97,10 +105,10 @@ func (l *leaderLoop) startDueSnapshots(ctx context.Context, v *view) {
 	})
 
 	for _, inst := range instances {
-		sched := v.scheduleOf(inst)
+		sched := v.scheduleOrDefault(inst)
 		past := scheduled[inst.lineage()]
 		canStart := transfer.IsUp(inst.node) && !l.busySources[inst.node.ID] && !inst.Restoring
-		if !canStart || !past.isDue(v, inst, sched, time.Now()) {
+		if !canStart || !past.isDue(v, inst, sched, time.Now()) || l.wouldPauseInVain(v, inst, sched) {
 			continue
 		}
 
@@ -112,7 +120,7 @@ func (l *leaderLoop) startDueSnapshots(ctx context.Context, v *view) {
 			l.mu.Lock()
 			defer l.mu.Unlock()
 			delete(l.busySources, inst.node.ID)
-			past.finish(err, time.Now())
+			past.finish(sched, err, time.Now())
 		})
 	}
 }
@@ -124,8 +132,12 @@ func (l *leaderLoop) takeScheduledSnapshot(ctx context.Context, v *view, inst in
 		// A user who restores one snapshot after the other, in search of the right one, must not lose the oldest each time.
 		job.keep = keepAll
 	}
+	var taken snapshotResult
 	if err == nil {
-		_, err = l.runJob(ctx, v, job, discardProgress{})
+		taken, err = l.runJob(ctx, v, job, discardProgress{})
+	}
+	if err == nil {
+		l.announceSuccessor(ctx, v, taken)
 	}
 
 	l.mu.Lock()
@@ -137,7 +149,7 @@ func (l *leaderLoop) takeScheduledSnapshot(ctx context.Context, v *view, inst in
 	}
 
 	l.cfg.Log.Warn("a scheduled copy has failed", "volume", inst.Name, "err", err)
-	l.recordOutcome(ctx, sched.Volume, func(sched *object.Schedule) {
+	l.recordOutcome(ctx, sched, func(sched *object.Schedule) {
 		sched.Failure = untrusted.Clip(apierror.Sentence(err), maxFailureLength)
 	})
 	return err

@@ -9,9 +9,11 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/cmd/internal/transfer/retention"
 	"github.com/minictl/minictl/runtime/volume"
 )
@@ -44,13 +46,15 @@ func (c *Coordinator) CheckLeave(ctx context.Context, local *Host) error {
 		return local.checkWorkerLeave(self.Name)
 	}
 
-	all, err := c.VolumeCopyStatus(ctx)
+	v, err := c.loadViewWithStacks(ctx, store.ReadLocal)
 	if err != nil {
 		return err
 	}
 	var names, commands []string
-	for _, status := range all {
-		if status.ReliesOn == self.Name {
+	for _, status := range v.statusRows(time.Now()) {
+		// A default schedule ends, or turns to another manager. It needs the volume for that.
+		isReplaceable := status.HasDefaultSchedule() && transfer.IsUp(v.nodeByName(status.Host))
+		if status.ReliesOn == self.Name && !isReplaceable {
 			names = append(names, status.Volume)
 			commands = append(commands, status.ReplacementCommand())
 		}

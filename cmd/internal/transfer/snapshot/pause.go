@@ -3,6 +3,8 @@ package snapshot
 import (
 	"time"
 
+	"github.com/containerd/errdefs"
+
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 )
@@ -20,17 +22,20 @@ func (o *offer) needsReflinks(pause time.Duration) (name string) {
 	return name
 }
 
+// errThawed is the class of explainThaw's errors. It survives the way through other hosts, and no other failure of a snapshot has it.
+var errThawed = errdefs.ErrFailedPrecondition
+
 // explainThaw returns the error of a capture that has taken longer than its pause may.
 func (o *offer) explainThaw() error {
 	const thawed = "its containers were thawed after %s, too soon"
 	if name := o.needsReflinks(o.MaxPause); name != "" {
-		return apierror.Unavailable(thawed+", because large files had to be read. Reflinks avoid that:\n    %s",
+		return apierror.New(errThawed, thawed+", because large files had to be read. Reflinks avoid that:\n    %s",
 			o.MaxPause, api.EnableReflinksCommand(name))
 	}
 	for _, name := range o.allNames {
 		if cause := o.captures[name].Untracked; cause != nil {
-			return apierror.Unavailable(thawed+". Every file of %s had to be checked (%v): allow a longer --max-pause", o.MaxPause, name, cause)
+			return apierror.New(errThawed, thawed+". Every file of %s had to be checked (%v): allow a longer --max-pause", o.MaxPause, name, cause)
 		}
 	}
-	return apierror.Unavailable(thawed+": allow a longer --max-pause. %s", o.MaxPause, api.BindReflinksAdvice)
+	return apierror.New(errThawed, thawed+": allow a longer --max-pause. %s", o.MaxPause, api.BindReflinksAdvice)
 }

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer/retention"
@@ -16,15 +17,21 @@ import (
 	"github.com/minictl/minictl/runtime/volume"
 )
 
-// This file deletes the snapshots that package retention lets go. Only removeReplacedSnapshots does that too, across hosts.
+// This file deletes the snapshots that package retention lets go. Only room.go and removeReplacedSnapshots do that too.
 
 // freeShare is the part of its disk that a host does not fill with spare snapshots.
 const freeShare = 0.15
 
 // prune deletes the expired snapshots of some volumes, whose repositories must be locked. Then it deletes spare snapshots, the oldest
-// first, if that gives the disk the room that it lacks.
-func (s *snapshotStore) prune(ctx context.Context, repos []*repository, policy retention.Policy) error {
-	byNeed := s.recordsByNeed(repos, policy)
+// first, if that gives the disk the room that it lacks. reason is that of the new snapshot.
+func (s *snapshotStore) prune(ctx context.Context, repos []*repository, policy retention.Policy, reason api.CopyReason) error {
+	byNeed := s.recordsByNeed(repos, policy, nil)
+	if reason == api.CopyDefault {
+		// The policy is not the user's, who may have asked for more of the other snapshots.
+		for need, records := range byNeed {
+			byNeed[need] = xslices.Filter(records, isByDefault)
+		}
+	}
 	if err := s.deleteAndSweep(ctx, repos, byNeed[retention.Expired]...); err != nil {
 		return err
 	}
@@ -48,7 +55,8 @@ func (s *snapshotStore) prune(ctx context.Context, repos []*repository, policy r
 }
 
 // recordsByNeed gives each snapshot the greatest need among its volumes. A volume outside repos is not judged, and counts as needed.
-func (s *snapshotStore) recordsByNeed(repos []*repository, policy retention.Policy) map[retention.Need][]*record {
+// elsewhere are snapshots on other hosts that count too.
+func (s *snapshotStore) recordsByNeed(repos []*repository, policy retention.Policy, elsewhere []object.Snapshot) map[retention.Need][]*record {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
@@ -58,6 +66,10 @@ func (s *snapshotStore) recordsByNeed(repos []*repository, policy retention.Poli
 			path := s.repositoryOf(vol.Volume)
 			snapshots[path] = append(snapshots[path], rec.describe(vol))
 		}
+	}
+	for _, snap := range elsewhere {
+		path := s.repositoryOf(volume.Volume{Name: snap.Volume, ID: snap.InstanceID})
+		snapshots[path] = append(snapshots[path], snap)
 	}
 	decisions := map[mirror.Repository]retention.Decision{}
 	for _, repo := range repos {

@@ -51,25 +51,25 @@ func (c *Coordinator) refreshSnapshots(ctx context.Context) (results map[lineage
 	return results, files, ctx.Err()
 }
 
-// addDirectoryVolumes gives each project's directory a volume, and puts that into the view, because the host's report may lag.
+// addDirectoryVolumes gives each directory a volume, and puts that into the view, because the host's report may lag.
 // It takes the volume of a missing or unreadable directory out of the view, where it would fail the snapshot that it shares with
 // other directories. It notes failures in results, and returns the paths for Exports.Files.
 func (c *Coordinator) addDirectoryVolumes(ctx context.Context, v *view, results map[lineage]refreshResult) (files []string) {
-	for _, dir := range v.projectDirectories {
-		req := addDirectoryRequest{Volume: dir.volume, Path: dir.path, Stack: dir.stack, Sources: dir.sources()}
-		added, err := callHost(ctx, c, callAddDirectory, dir.home, req)
+	for _, dir := range v.hostDirectories {
+		req := dir.addRequest()
+		added, err := callHost(ctx, c, callAddDirectory, dir.host, req)
 		files = append(files, xslices.Filter(req.Sources, func(source string) bool { return slices.Contains(added.Outside, source) })...)
 
-		home := &v.Nodes[slices.IndexFunc(v.Nodes, func(node object.Node) bool { return node.ID == dir.home.ID })]
+		home := &v.Nodes[slices.IndexFunc(v.Nodes, func(node object.Node) bool { return node.ID == dir.host.ID })]
 		home.Volumes = xslices.Filter(home.Volumes, func(other volume.Instance) bool { return other.Name != dir.volume })
 		if err == nil && added.Instance.Unmounted {
 			// The directory may be a mount point whose disk is missing.
 			err = apierror.Conflict("its directory is new and empty. Mount its disk, or accept that with: minictl --node %s volume rm %s",
-				dir.home.Name(), dir.volume)
+				dir.host.Name(), dir.volume)
 		}
 		switch {
 		case err != nil:
-			results[newLineage(dir.volume, instanceOn(dir.home, dir.volume).ID)] = refreshResult{failure: apierror.Sentence(err)}
+			results[newLineage(dir.volume, instanceOn(dir.host, dir.volume).ID)] = refreshResult{failure: apierror.Sentence(err)}
 		case added.IsFile:
 			files = append(files, dir.path)
 		case added.Instance.Name == dir.volume:
@@ -93,7 +93,7 @@ func (v *view) planRefresh(inst instance) snapshotJob {
 	job.reason = api.CopyBackup
 	job.keep = keepAll   // the user's own copies stay
 	job.onlyNamed = true // add no volumes beyond job.names, even if the same containers write to them
-	if dir := v.projectDirectoryOf(inst.node.Name(), inst.Name); dir != nil {
+	if dir := v.hostDirectoryOf(inst.node.Name(), inst.Name); dir != nil {
 		// Directories share no snapshot with mounted volumes, because a restore can stop only the replicas of the latter.
 		job.names = v.directoryGroup(dir)
 		job.reason = api.CopyProject
@@ -154,7 +154,8 @@ func (c *Coordinator) runWithFallback(ctx context.Context, v *view, job snapshot
 	if err != nil && job.backupHost.ID != job.source.ID {
 		c.cfg.Log.Warn("a copy stays on the volume's own host", "volume", job.names[0], "err", err)
 		job.backupHost = job.source
+		job.fallbacks = nil
 		result, err = c.runJob(ctx, v, job, discardProgress{})
 	}
-	return result, job.backupHost.Name(), err
+	return result, result.backupHost.Name(), err
 }

@@ -3,6 +3,7 @@ package snapshot
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -158,7 +159,7 @@ func (s *session) saveReplacedVolumes(v *view, plan restorePlan, restoreID strin
 			}
 			return nil
 		}
-		if s.ctx.Err() != nil || errdefs.IsUnavailable(err) {
+		if s.ctx.Err() != nil || errdefs.IsUnavailable(err) || errors.Is(err, errThawed) {
 			return err
 		}
 		firstErr = cmp.Or(firstErr, err)

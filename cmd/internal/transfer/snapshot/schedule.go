@@ -32,6 +32,13 @@ func Kinds() kinds.Table {
 		Leave:    kinds.Kept,
 		Events:   kinds.Silent,
 		Removal:  "minictl volume copy %s --every 0",
+	}, {
+		Key:      object.KeyDefaultSchedule,
+		Access:   authz.Rule{Manager: authz.Always, Worker: authz.Never, Read: authz.Hidden},
+		Backup:   kinds.Omitted,
+		Takeover: kinds.Dropped,
+		Leave:    kinds.Discarded,
+		Events:   kinds.Silent,
 	}}
 }
 
@@ -92,13 +99,13 @@ func (c *Coordinator) saveSchedule(ctx context.Context, sched object.Schedule) e
 func (c *Coordinator) recordSuccess(ctx context.Context, v *view, job snapshotJob, names []string) {
 	for _, name := range names {
 		inst := instanceOn(job.source, name)
-		present := v.scheduleOf(inst)
+		present := v.scheduleOrDefault(inst)
 		isLocal := job.backupHost.ID == job.source.ID
 		if present == nil || (isLocal && !v.staysLocal(inst, present)) {
 			// Such a snapshot does not show that the schedule works.
 			continue
 		}
-		c.recordOutcome(ctx, name, func(sched *object.Schedule) {
+		c.recordOutcome(ctx, present, func(sched *object.Schedule) {
 			sched.Failure = ""
 			if !isLocal {
 				sched.Copied = inst.placement()
@@ -107,14 +114,14 @@ func (c *Coordinator) recordSuccess(ctx context.Context, v *view, job snapshotJo
 	}
 }
 
-// recordOutcome changes a volume's schedule, if it has one. If that fails, the next snapshot makes up for it.
-func (c *Coordinator) recordOutcome(ctx context.Context, name string, change func(*object.Schedule)) {
+// recordOutcome changes a stored schedule, unless it has ended. If that fails, the next snapshot makes up for it.
+func (c *Coordinator) recordOutcome(ctx context.Context, present *object.Schedule, change func(*object.Schedule)) {
 	ctx, cancel := context.WithTimeout(ctx, transfer.CallTimeout)
 	defer cancel()
 
 	_, err := store.Update(ctx, c.cfg.Store, func() (store.Txn, error) {
 		var old object.Schedule
-		unchanged, err := store.GetJSON(ctx, c.cfg.Store, object.KeySchedule+name, store.ReadFromLeader, &old)
+		unchanged, err := store.GetJSON(ctx, c.cfg.Store, present.Key(), store.ReadFromLeader, &old)
 		sched := old
 		change(&sched)
 		if err != nil || old.Volume == "" || sched == old {
@@ -125,11 +132,11 @@ func (c *Coordinator) recordOutcome(ctx context.Context, name string, change fun
 		return store.Txn{If: []store.Cond{unchanged}, Then: []store.Op{put}}, err
 	})
 	if err != nil {
-		c.cfg.Log.Debug("cannot record how a copy went", "volume", name, "err", err)
+		c.cfg.Log.Debug("cannot record how a copy went", "volume", present.Volume, "err", err)
 	}
 }
 
-// scheduleOf returns the schedule that applies to a volume on a particular host, or nil. Schedules are stored by volume name, and
+// scheduleOf returns the user's schedule for a volume on a particular host, or nil. Schedules are stored by volume name, and
 // several hosts can have a volume of that name.
 func (v *view) scheduleOf(inst instance) *object.Schedule {
 	sched := v.schedules[inst.Name]

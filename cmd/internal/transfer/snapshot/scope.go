@@ -31,10 +31,12 @@ func (m ServiceMount) isExcluded() bool {
 	return api.IsExcludedFromBackups(m.Service.Spec.Labels, m.Target)
 }
 
-// Gaps is the data that services write, that backups lack, and that the user has not excluded.
+// Gaps is the data that services write, that backups may lack, and that the user has not excluded.
 type Gaps struct {
-	// HostPaths need the user's choice. ProjectPaths are in backups, provided that they are directories.
-	HostPaths, ProjectPaths []ServiceMount
+	// Overlapping bind mounts contain a volume's directory or lie in one, and need the user's choice.
+	Overlapping []ServiceMount
+	// Paths are the other bind mounts. They are in backups, provided that they are directories.
+	Paths []ServiceMount
 }
 
 // BackupGaps returns what backups lack. It reads only the local store, and asks no other host.
@@ -47,10 +49,13 @@ func (c *Coordinator) BackupGaps(ctx context.Context) (Gaps, error) {
 }
 
 func (v *view) gaps() Gaps {
-	gaps := Gaps{HostPaths: v.undecidedHostPaths()}
-	isOfExistingService := func(m ServiceMount) bool { return v.Services[m.Service.Spec.Name] != nil }
-	for _, dir := range v.projectDirectories {
-		gaps.ProjectPaths = append(gaps.ProjectPaths, xslices.Filter(dir.mounts, isOfExistingService)...)
+	var gaps Gaps
+	for _, m := range v.writtenHostPaths(v.existingServices()) {
+		if v.overlapsDirectoryVolume(m.Source) {
+			gaps.Overlapping = append(gaps.Overlapping, m)
+		} else {
+			gaps.Paths = append(gaps.Paths, m)
+		}
 	}
 	return gaps
 }
@@ -64,7 +69,7 @@ func (v *view) isInBackups(inst instance) bool {
 		return true
 	case v.isExcluded(inst.lineage()):
 		return false
-	case isMounted || v.projectDirectoryOf(inst.node.Name(), inst.Name) != nil:
+	case isMounted || v.hostDirectoryOf(inst.node.Name(), inst.Name) != nil:
 		// A volume that is only read counts too, because its replica does not start without it.
 		return true
 	}
@@ -76,8 +81,8 @@ func (v *view) isInBackups(inst instance) bool {
 		return false
 	}
 	newest := copies[0]
-	if newest.Reason == api.CopyProject {
-		// The volume stood for a project's directory. The user may since have excluded or deleted that directory.
+	if v.isOfHostDirectory(newest) {
+		// The volume stood for a bind mount's directory. The user may since have excluded or deleted that directory.
 		return false
 	}
 	// Several hosts may have an instance. The current one is the one that a restore of the newest snapshot would replace.
@@ -87,7 +92,20 @@ func (v *view) isInBackups(inst instance) bool {
 // isGone reports whether no host has a volume any more, and no service waits for it. Its copies may be left.
 func (v *view) isGone(l lineage) bool {
 	exists := slices.ContainsFunc(v.instances(), func(inst instance) bool { return inst.lineage() == l })
-	return !exists && len(v.mountsOfLineage(l)) == 0
+	return !exists && len(v.mountsOfLineage(l)) == 0 && !v.isLostDirectory(l)
+}
+
+// isLostDirectory reports whether a volume stands for a directory that a service still mounts, and whose host has left the cluster.
+func (v *view) isLostDirectory(l lineage) bool {
+	source := newestOf(v.trustedSnapshotsOf(l)).Source
+	isMounted := slices.ContainsFunc(v.writtenHostPaths(v.existingServices()), func(m ServiceMount) bool { return m.directoryVolume() == l.name })
+	return isMounted && !v.HasNode(v.nodeByName(source).ID)
+}
+
+// isOfHostDirectory reports whether a snapshot was taken of a volume that no service mounts, for the sake of a bind mount.
+func (v *view) isOfHostDirectory(snap object.Snapshot) bool {
+	isByDefault := snap.Reason == api.CopyDefault && snap.HasBind && len(v.bindingsOf(lineageOf(snap))) == 0
+	return isByDefault || snap.Reason == api.CopyProject
 }
 
 // isExcluded reports whether all services that write to a volume exclude it. If none writes to it, those that read it decide.

@@ -149,14 +149,15 @@ func TestBindMountsInBackups(t *testing.T) {
 		mounts     []mount.Mount
 		labels     map[string]string
 		constraint string
+		boundTo    string
 		want       string // the directories in backups, and the paths that need a choice
 	}{
 		"in the project":       {mounts: []mount.Mount{bind("/srv/shop/data")}, constraint: atHome, want: "[/srv/shop/data] []"},
 		"beside the project":   {mounts: []mount.Mount{bind("/srv/shared")}, constraint: atHome, want: "[/srv/shared] []"},
 		"nested":               {mounts: []mount.Mount{bind("/srv/shop/a/b"), bind("/srv/shop/a")}, constraint: atHome, want: "[/srv/shop/a] []"},
-		"absolute":             {mounts: []mount.Mount{bind("/srv/shopping")}, constraint: atHome, want: "[] [/srv/shopping]"},
-		"on other hosts too":   {mounts: []mount.Mount{bind("/srv/shop/data")}, want: "[/srv/shop/data] [/srv/shop/data]"},
-		"only on another host": {mounts: []mount.Mount{bind("/srv/shop/data")}, constraint: "node.hostname==b", want: "[] [/srv/shop/data]"},
+		"absolute":             {mounts: []mount.Mount{bind("/srv/shopping")}, constraint: atHome, want: "[/srv/shopping] []"},
+		"on other hosts too":   {mounts: []mount.Mount{bind("/srv/shop/data")}, boundTo: "b", want: "[/srv/shop/data /srv/shop/data] []"},
+		"only on another host": {mounts: []mount.Mount{bind("/srv/shop/data")}, constraint: "node.hostname==b", want: "[/srv/shop/data] []"},
 		"around a volume":      {mounts: []mount.Mount{bind("/srv/shop/data"), directory}, constraint: atHome, want: "[] [/srv/shop/data]"},
 		"read-only":            {mounts: []mount.Mount{{Type: mount.TypeBind, Source: "/srv/media", ReadOnly: true}}, want: "[] []"},
 		"of the system": {
@@ -175,20 +176,21 @@ func TestBindMountsInBackups(t *testing.T) {
 		web.Spec.TaskTemplate.ContainerSpec.Mounts = c.mounts
 
 		site := api.StackSite{Home: "a", Folder: "/srv/shop", Mounts: "..%2Fshared=host"}
+		bindings := []*object.Binding{{Replica: object.Replica{Service: "db"}, Node: c.boundTo}}
 		v := &view{
-			View:   transfer.View{Services: map[string]*object.Service{"db": &web}},
+			View:   transfer.View{Services: map[string]*object.Service{"db": &web}, Bindings: bindings},
 			stacks: []*object.Stack{{Stack: api.Stack{Name: "shop", StackSite: site}}},
 		}
 		for _, host := range []string{"a", "b"} {
 			v.Nodes = append(v.Nodes, object.Node{Node: swarm.Node{ID: host, Description: swarm.NodeDescription{Hostname: host}}})
 		}
-		v.projectDirectories = v.findProjectDirectories()
+		v.hostDirectories = v.findHostDirectories()
 
 		var saved, undecided []string
-		for _, dir := range v.projectDirectories {
+		for _, dir := range v.hostDirectories {
 			saved = append(saved, dir.path)
 		}
-		for _, m := range v.gaps().HostPaths {
+		for _, m := range v.gaps().Overlapping {
 			undecided = append(undecided, m.Source)
 		}
 		if got := fmt.Sprint(saved, undecided); got != c.want {

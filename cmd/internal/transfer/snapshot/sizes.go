@@ -48,12 +48,12 @@ func (c *Coordinator) BackupSizes(ctx context.Context) (sizes BackupSizes, err e
 		}
 	}
 	for _, inst := range v.instances() {
-		if v.isInBackups(inst) && v.projectDirectoryOf(inst.node.Name(), inst.Name) == nil {
+		if v.isInBackups(inst) && v.hostDirectoryOf(inst.node.Name(), inst.Name) == nil {
 			wg.Go(func() { measure(inst.node, measureRequest{Volume: inst.Name}) })
 		}
 	}
-	for _, dir := range v.projectDirectories {
-		wg.Go(func() { measure(dir.home, measureRequest{Path: dir.path, Sources: dir.sources()}) })
+	for _, dir := range v.hostDirectories {
+		wg.Go(func() { measure(dir.host, measureRequest{Path: dir.path, Sources: dir.sources()}) })
 	}
 	wg.Wait()
 

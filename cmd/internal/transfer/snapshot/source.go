@@ -119,6 +119,9 @@ func (h *Host) openVolumes(ctx context.Context, o *offer) error {
 			return err
 		}
 		o.readers = append(o.readers, reader)
+		if o.Yields {
+			reader.YieldToRemoval(o.cancel)
+		}
 	}
 	return nil
 }

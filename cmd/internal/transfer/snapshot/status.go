@@ -18,7 +18,7 @@ import (
 
 // VolumeCopyStatus returns each volume's newest snapshot and its schedule. It reads only the local store, and asks no other host.
 func (c *Coordinator) VolumeCopyStatus(ctx context.Context) ([]api.VolumeCopyStatus, error) {
-	v, err := c.loadView(ctx, store.ReadLocal)
+	v, err := c.loadViewWithStacks(ctx, store.ReadLocal)
 	if err != nil {
 		return nil, err
 	}
@@ -33,7 +33,7 @@ func (v *view) statusRows(now time.Time) []api.VolumeCopyStatus {
 	addRow := func(l lineage, hostname string, sched *object.Schedule) *api.VolumeCopyStatus {
 		rows = append(rows, v.statusRow(l, hostname, sched, now))
 		listedLineages[l] = true
-		if sched != nil {
+		if sched != nil && !sched.Default {
 			listedSchedules[l.name] = true
 		}
 		return &rows[len(rows)-1]
@@ -41,7 +41,7 @@ func (v *view) statusRows(now time.Time) []api.VolumeCopyStatus {
 
 	// The volumes that exist.
 	for _, inst := range v.instances() {
-		sched := v.scheduleOf(inst)
+		sched := v.scheduleOrDefault(inst)
 		row := addRow(inst.lineage(), inst.node.Name(), sched)
 		row.RevertedFrom = untrusted.Word(inst.RevertedFrom)
 		if sched != nil {

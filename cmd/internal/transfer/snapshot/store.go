@@ -47,6 +47,8 @@ type record struct {
 	Reason api.CopyReason `json:"reason,omitempty"`
 	Digest string         `json:"digest,omitempty"` // of the contents of all volumes
 	Pause  time.Duration  `json:"pause,omitempty"`
+	// Allocated is the disk space that all volumes took on their host, or 0 if that is unknown.
+	Allocated int64 `json:"allocated,omitempty"`
 	// Leftover is set if the snapshot was a leftover. Its Number is then 0; see view.numberOfLeftover.
 	// Its Reason is api.CopyManual.
 	Leftover bool `json:"leftover,omitempty"`

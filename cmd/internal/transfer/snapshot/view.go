@@ -26,8 +26,10 @@ type view struct {
 	schedules map[string]*object.Schedule // by volume name
 
 	// loadView leaves these fields empty, and loadViewWithStacks sets them.
-	stacks             []*object.Stack
-	projectDirectories []*projectDirectory
+	stacks          []*object.Stack
+	hostDirectories []*hostDirectory
+	defaults        map[string]*object.Schedule // by their keys in the store; see defaults.go
+	storedDefaults  []*object.Schedule
 
 	// Only loadLiveView sets these fields.
 	unreachableHosts  []string          // the names of the hosts that have reported snapshots of the volume, but did not answer

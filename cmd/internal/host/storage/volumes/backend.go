@@ -176,6 +176,7 @@ func (c *Commands) VolumeRemove(ctx context.Context, name string, force bool) er
 		}
 	}
 
+	c.table.endYieldingReadings(ctx, e)
 	e.op.Lock()
 	defer e.op.Unlock()
 	if now := e.record(); now.Identity() != checked.Identity() || now.MovedTo != checked.MovedTo {

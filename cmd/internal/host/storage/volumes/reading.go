@@ -1,6 +1,8 @@
 package volumes
 
 import (
+	"context"
+	"maps"
 	"slices"
 
 	"github.com/moby/moby/api/types/events"
@@ -33,6 +35,7 @@ type Reading struct {
 	e       *entry
 	was     *volume.Volume
 	done    func()
+	closed  chan struct{} // set by YieldToRemoval
 }
 
 // Read begins a copy of a volume.
@@ -82,6 +85,35 @@ func (r *Reading) Size() (int64, error) { return r.storage.allocated(r.e.Name) }
 func (r *Reading) Close() {
 	r.Sender.Close()
 	r.done()
+	if r.closed != nil {
+		r.table.mu.Lock()
+		defer r.table.mu.Unlock()
+		delete(r.e.yielding, r)
+		close(r.closed)
+	}
+}
+
+// YieldToRemoval makes a user's removal of the volume call cancel and wait for Close, instead of failing.
+func (r *Reading) YieldToRemoval(cancel func()) {
+	r.table.mu.Lock()
+	defer r.table.mu.Unlock()
+	r.closed = make(chan struct{})
+	r.e.yielding[r] = cancel
+}
+
+// endYieldingReadings ends a volume's readings that yield to its removal. e.op must not be held.
+func (t *table) endYieldingReadings(ctx context.Context, e *entry) {
+	t.mu.Lock()
+	yielding := maps.Clone(e.yielding)
+	t.mu.Unlock()
+
+	for reading, cancel := range yielding {
+		cancel()
+		select {
+		case <-reading.closed:
+		case <-ctx.Done():
+		}
+	}
 }
 
 // Writers returns the running containers that can write to some volumes' storage, by whatever name or path. They are sorted.

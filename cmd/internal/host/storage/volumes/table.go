@@ -42,10 +42,12 @@ type entry struct {
 	exports int             // borrowers that only read; guarded like the maps
 	found   bool            // its directory was there before its record; guarded by op
 	gone    bool            // removed, being removed, or never made; written with op and table.mu held
+
+	yielding map[*Reading]func() // see Reading.YieldToRemoval
 }
 
 func newEntry(v volume.Volume) *entry {
-	e := &entry{Name: v.Name, users: map[string]bool{}, mounted: map[string]bool{}}
+	e := &entry{Name: v.Name, users: map[string]bool{}, mounted: map[string]bool{}, yielding: map[*Reading]func(){}}
 	e.stored.Store(&v)
 	return e
 }
