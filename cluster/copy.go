@@ -16,6 +16,8 @@ import (
 
 // Copy is the store as a copy of a host's state directory has it.
 type Copy struct {
+	// Name is the host's name in its cluster.
+	Name string
 	// IsWorker is set if the host has only its share of the store. Pairs is then empty.
 	IsWorker bool
 	// Pairs is also empty if the host has stored nothing yet.
@@ -37,7 +39,7 @@ func ReadCopy(path string) (Copy, error) {
 		return Copy{}, err
 	}
 
-	c := Copy{IsWorker: state.Feed}
+	c := Copy{Name: state.Self.Name, IsWorker: state.Feed}
 	switch {
 	case c.IsWorker:
 	case state.Store != "":

@@ -1,6 +1,12 @@
 package api
 
-import "time"
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/docker/go-units"
+)
 
 // These types are not served by the daemon. `minictl daemon switch` prints them for `cluster upgrade`, which runs it over ssh.
 
@@ -13,6 +19,40 @@ type SwitchTrial struct {
 	ClusterChanges []string `json:",omitempty"`
 	// ClosingPorts answer today, and the host's firewall would close them. The user must choose whether they are opened.
 	ClosingPorts []FirewalledPort `json:",omitempty"`
+	// NewCopies is the cluster's data that will be copied by default. Only a manager knows it, and sets Host to its own name there.
+	Host      string     `json:",omitempty"`
+	NewCopies []HostData `json:",omitempty"`
+	// DataSizes has the bytes of this host's data, by HostData.Source.
+	DataSizes map[string]int64 `json:",omitempty"`
+}
+
+// HostData is a volume or a directory of one host.
+type HostData struct {
+	Host   string
+	Source string // the volume's name, or the directory's path
+}
+
+// DescribeNewCopies returns the sentence on SwitchTrial.NewCopies for an upgrade's plan, or nothing. sizesOn has the hosts' DataSizes.
+func DescribeNewCopies(all []HostData, sizesOn map[string]map[string]int64) []string {
+	if len(all) == 0 {
+		return nil
+	}
+
+	var described []string
+	var total int64
+	lowerBound := ""
+	for _, data := range all {
+		size, isKnown := sizesOn[data.Host][data.Source]
+		text := units.HumanSize(float64(size))
+		if !isKnown {
+			text, lowerBound = "size unknown", "at least "
+		}
+		total += size
+		described = append(described, fmt.Sprintf("%s on %s (%s)", data.Source, data.Host, text))
+	}
+	size := lowerBound + units.HumanSize(float64(total))
+	return []string{fmt.Sprintf("What services write will be copied to another manager every hour, as far as there is room. "+
+		"That takes %s: %s. To leave data out, give it x-copies: false.", size, strings.Join(described, ", "))}
 }
 
 // SwitchState says how far a host is on its way to the installed program's release.

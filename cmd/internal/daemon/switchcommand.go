@@ -254,7 +254,8 @@ func (s *switchCommand) confirm(ctx context.Context, c *console.Console, status 
 	} else {
 		c.Say("  - restart this host's daemon together with those of all other hosts")
 	}
-	for _, change := range slices.Concat(trial.HostChanges, trial.ClusterChanges) {
+	newCopies := api.DescribeNewCopies(trial.NewCopies, map[string]map[string]int64{trial.Host: trial.DataSizes})
+	for _, change := range slices.Concat(trial.HostChanges, trial.ClusterChanges, newCopies) {
 		c.Say("  - " + console.Printable(change))
 	}
 	closingports.Show(c, trial.ClosingPorts)

@@ -21,6 +21,8 @@ type Host struct {
 	Notify func(change string)
 	// ClosingPorts is set in a trial. It gets the published ports that the host's firewall would close.
 	ClosingPorts func([]api.FirewalledPort)
+	// DataSizes is set in a trial, if the plan may need api.SwitchTrial.DataSizes.
+	DataSizes func(map[string]int64)
 }
 
 type hostMigration struct {
@@ -41,6 +43,7 @@ func hostMigrations() []hostMigration {
 		{"refuse containers at clouds' metadata", announceCloudMetadata},
 		{"have published ports obey the firewall", findClosingPorts},
 		{"unknown labels", announceUnknownLocalLabels},
+		{"sizes of default copies", measureData},
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/memstore"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
 )
 
@@ -25,6 +26,8 @@ type Cluster struct {
 	Sealer Sealer
 	// Notify gets a sentence for each change that users will notice. It names the objects, and is a line of the upgrade's plan.
 	Notify func(change string)
+	// NewCopies is set in a trial. It gets the data that will be copied by default.
+	NewCopies func([]api.HostData)
 
 	AllowPlainText bool // the upgrade was ordered with --encrypt=false
 }
@@ -60,6 +63,7 @@ func storeMigrations() []storeMigration {
 		{"access to routes", announceRouteAccess},
 		{"label the workers that serve", labelServingWorkers},
 		{"unknown labels", announceUnknownLabels},
+		{"default copies", announceDefaultCopies},
 	}
 }
 

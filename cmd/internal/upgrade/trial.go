@@ -59,10 +59,11 @@ func (h Host) Try(ctx context.Context, cfg config.Config, order Order) (trial ap
 	if err := errors.Join(h.copyData(scratch), failpoint.Step("upgrade-trial")); err != nil {
 		return trial, fmt.Errorf("copy this host's data for a trial: %w", err)
 	}
-	if err := copied.tryFiles(ctx, cfg, data.Migrations, &trial); err != nil {
-		return trial, fmt.Errorf("try the migrations on a copy: %w", err)
+	isWorker, err := copied.tryStore(ctx, order, &trial)
+	if err == nil {
+		err = copied.tryFiles(ctx, cfg, data.Migrations, isWorker || len(trial.NewCopies) > 0, &trial)
 	}
-	if err := copied.tryStore(ctx, order, &trial); err != nil {
+	if err != nil {
 		return trial, fmt.Errorf("try the migrations on a copy: %w", err)
 	}
 	return trial, nil
@@ -82,7 +83,7 @@ func refusalOfSettings(ctx context.Context, program, file string) string {
 	return ""
 }
 
-func (h Host) tryFiles(ctx context.Context, cfg config.Config, done int, trial *api.SwitchTrial) error {
+func (h Host) tryFiles(ctx context.Context, cfg config.Config, done int, needsSizes bool, trial *api.SwitchTrial) error {
 	db, err := state.Open(h.stateFile())
 	if err != nil {
 		return err
@@ -90,19 +91,28 @@ func (h Host) tryFiles(ctx context.Context, cfg config.Config, done int, trial *
 
 	notify := func(change string) { trial.HostChanges = append(trial.HostChanges, change) }
 	closing := func(ports []api.FirewalledPort) { trial.ClosingPorts = ports }
-	err = migrate.Files(ctx, migrate.Host{Root: h.DataRoot, State: db, Config: cfg, Notify: notify, ClosingPorts: closing}, done)
+	files := migrate.Host{Root: h.DataRoot, State: db, Config: cfg, Notify: notify, ClosingPorts: closing}
+	if needsSizes {
+		files.DataSizes = func(sizes map[string]int64) { trial.DataSizes = sizes }
+	}
+	err = migrate.Files(ctx, files, done)
 	return errors.Join(err, db.Close())
 }
 
-func (h Host) tryStore(ctx context.Context, order Order, trial *api.SwitchTrial) error {
+func (h Host) tryStore(ctx context.Context, order Order, trial *api.SwitchTrial) (isWorker bool, err error) {
 	copied, err := cluster.ReadCopy(h.clusterDir())
 	if err != nil || copied.IsWorker {
-		return err
+		return err == nil, err
 	}
 
-	notify := func(change string) { trial.ClusterChanges = append(trial.ClusterChanges, change) }
-	_, err = migrate.Cluster{Sealer: copied.Sealer, Notify: notify, AllowPlainText: order.AllowPlainText}.Pairs(ctx, copied.Pairs)
-	return err
+	trial.Host = copied.Name
+	_, err = migrate.Cluster{
+		Sealer:         copied.Sealer,
+		Notify:         func(change string) { trial.ClusterChanges = append(trial.ClusterChanges, change) },
+		NewCopies:      func(all []api.HostData) { trial.NewCopies = all },
+		AllowPlainText: order.AllowPlainText,
+	}.Pairs(ctx, copied.Pairs)
+	return false, err
 }
 
 // copyData copies what migrations work on into a directory; see migrate.Host.

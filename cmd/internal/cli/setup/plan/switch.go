@@ -72,6 +72,16 @@ func Changes(steps []Step) (lines []string) {
 		}
 	}
 
+	var newCopies []api.HostData
+	sizesOn := map[string]map[string]int64{}
+	for _, s := range steps {
+		sizesOn[s.Node.Name] = s.Trial.DataSizes
+		if len(s.Trial.NewCopies) > 0 {
+			newCopies = s.Trial.NewCopies
+		}
+	}
+	lines = append(lines, api.DescribeNewCopies(newCopies, sizesOn)...)
+
 	var hostChanges []string
 	hostsByChange := map[string][]string{}
 	for _, s := range steps {

@@ -3,6 +3,7 @@ package plan
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -71,6 +72,18 @@ func TestChangesAreListedOnce(t *testing.T) {
 		step("b", api.SwitchTrial{HostChanges: []string{"80 closes."}, ClusterChanges: []string{"Backups grow."}}),
 	})
 	if want := `["Backups grow." "On a, b: 80 closes."]`; fmt.Sprintf("%q", got) != want {
+		t.Errorf("got %q", got)
+	}
+}
+
+func TestChangesHaveTheSizesOfNewCopies(t *testing.T) {
+	manager := Step{Member: Member{Node: api.ClusterNodeStatus{Name: "a"}}}
+	manager.Trial.NewCopies = []api.HostData{{Host: "a", Source: "/srv/db"}, {Host: "b", Source: "rows"}}
+	worker := Step{Member: Member{Node: api.ClusterNodeStatus{Name: "b"}}}
+	worker.Trial.DataSizes = map[string]int64{"rows": 2e9, "/srv/db": 1}
+
+	const want = "at least 2GB: /srv/db on a (size unknown), rows on b (2GB)."
+	if got := Changes([]Step{manager, worker}); len(got) != 1 || !strings.Contains(got[0], want) {
 		t.Errorf("got %q", got)
 	}
 }
