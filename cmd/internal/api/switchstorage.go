@@ -2,11 +2,12 @@ package api
 
 import (
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/pkg/shellword"
 )
 
 // ServiceMount names a mount as --switch-storage does: SERVICE:PATH, with the service's name in the compose file and the path in
@@ -43,16 +44,8 @@ func MountsOf(specs []swarm.ServiceSpec, volume string) (mounts []ServiceMount) 
 	return mounts
 }
 
-// needsNoQuotes matches a word that a shell takes as it is.
-var needsNoQuotes = regexp.MustCompile(`^[\w./:@+-]+$`)
-
 // Flag returns the flag that allows the mount to switch, for pasting into a shell.
-func (m ServiceMount) Flag() string {
-	if needsNoQuotes.MatchString(string(m)) {
-		return "--switch-storage=" + string(m)
-	}
-	return "--switch-storage='" + strings.ReplaceAll(string(m), "'", `'\''`) + "'"
-}
+func (m ServiceMount) Flag() string { return "--switch-storage=" + shellword.Quote(string(m)) }
 
 // FlagForVolume returns the flag that lets a project's files replace those of a volume. One of the volume's mounts is enough.
 func FlagForVolume(specs []swarm.ServiceSpec, volume string) string {

@@ -44,7 +44,7 @@ func TestExplain(t *testing.T) {
 
 func TestSubjectStaysText(t *testing.T) {
 	f := CopyLate.New("a\n{b}; 'c'", api.Finding{})
-	if f.Headline != "Volume a {b}; 'c' is not copied on schedule" || f.Cure != "minictl volume copy 'a\n{b}; '\\''c'\\'''" {
+	if f.Headline != "Volume a {b}; 'c' is not copied on schedule" || f.Cure != `minictl volume copy $'a\012{b}; \047c\047'` {
 		t.Errorf("%q, %q", f.Headline, f.Cure)
 	}
 }

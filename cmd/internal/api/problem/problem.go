@@ -12,6 +12,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
+	"github.com/minictl/minictl/cmd/internal/pkg/shellword"
 )
 
 // Problem is one kind of thing that can be wrong. In Headline and Cure, one word in braces stands for a finding's subject.
@@ -118,12 +119,12 @@ func fill(text, subject string) string {
 	return before + subject + after
 }
 
-// Argument quotes a text for a cure, if a shell would not take it as one word.
+// Argument quotes a text for a cure, if a shell would not take it as one word. An empty text stands for no argument.
 func Argument(text string) string {
-	if !strings.ContainsAny(text, "*?#[]{}$&'\"`\\();!~<>| \t\n") {
-		return text
+	if text == "" {
+		return ""
 	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+	return shellword.Quote(text)
 }
 
 // Compare orders problems by area, and then by code.

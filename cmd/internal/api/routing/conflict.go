@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/pkg/shellword"
 )
 
 // maxHops is how many redirects a browser follows.
@@ -189,7 +190,7 @@ func portTakenText(publisher string, port uint32, entry serviceRoute) string {
 
 func nameTakenText(own, other serviceRoute) string {
 	return fmt.Sprintf("the route %s of %s is already in use by service %s: choose another name or path, or remove it there first with "+
-		"\"minictl service update --route-rm %s %[3]s\"", own.Name(), own.service, other.service, shellQuote(own.Name()))
+		"\"minictl service update --route-rm %s %[3]s\"", own.Name(), own.service, other.service, shellword.Quote(own.Name()))
 }
 
 func certificateMismatchText(own, other serviceRoute) string {
@@ -213,12 +214,4 @@ func redirectLoopConflict(service string, chain []serviceRoute) Conflict {
 
 	c.Text = "these redirects never reach a replica: " + strings.Join(steps, ", then ") + ": let the last name lead to a port"
 	return c
-}
-
-// shellQuote keeps a shell from expanding a name.
-func shellQuote(name string) string {
-	if strings.ContainsAny(name, "*[") {
-		return "'" + name + "'"
-	}
-	return name
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/adopt/probe"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/cmd/internal/pkg/adoption"
+	"github.com/minictl/minictl/cmd/internal/pkg/shellword"
 )
 
 // defaultProbeTimeout is how long ports and sites get to answer, once the services are ready.
@@ -38,7 +39,7 @@ type server struct {
 
 func run(ctx context.Context, c *console.Console, o options) error {
 	if os.Geteuid() != 0 {
-		return fmt.Errorf("adopt reads and writes the files of both engines, which takes root:\n    sudo minictl %s", strings.Join(c.Args, " "))
+		return fmt.Errorf("adopt reads and writes the files of both engines, which takes root:\n    sudo minictl %s", shellword.Join(c.Args))
 	}
 	signal.Ignore(unix.SIGPIPE) // a lost terminal must not end the command while visitors wait
 

@@ -11,6 +11,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/adopt/docker"
 	"github.com/minictl/minictl/cmd/internal/cli/adopt/plan"
+	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/cmd/internal/pkg/adoption"
 	"github.com/minictl/minictl/cmd/internal/pkg/plural"
 	"github.com/minictl/minictl/runtime/diskspace"
@@ -88,7 +89,7 @@ func (s *server) showChecks(move adoption.Move) {
 }
 
 func (s *server) showStep(verb, format string, args ...any) {
-	fmt.Fprintf(s.console.Out, "  %-8s %s\n", verb, fmt.Sprintf(format, args...))
+	fmt.Fprintf(s.console.Out, "  %-8s %s\n", verb, console.Printable(fmt.Sprintf(format, args...)))
 }
 
 // showList prints a title and its items, or nothing. The commands in an item stay on lines of their own.

@@ -88,7 +88,7 @@ func runRestore(
 		return nil
 	}
 	if consent.SkipsPrompt() || req.As != "" {
-		fmt.Fprintln(c.Out, describePlan(plan))
+		fmt.Fprintln(c.Out, console.Printable(describePlan(plan)))
 	} else if ok, err := c.Confirm(ctx, false, describePlan(plan)); !ok {
 		return cmp.Or(err, errDeclined)
 	}

@@ -77,7 +77,7 @@ func writeStatus(w io.Writer, s api.BackupStatus) {
 
 func writeProblems(w io.Writer, problems []api.Finding) {
 	for _, finding := range problems {
-		fmt.Fprintf(w, "\n%s\n    %s\n", finding.Cause, cmp.Or(finding.Cure, finding.Advice))
+		fmt.Fprintf(console.PrintableWriter(w), "\n%s\n    %s\n", finding.Cause, cmp.Or(finding.Cure, finding.Advice))
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/checkout"
+	"github.com/minictl/minictl/cmd/internal/pkg/shellword"
 )
 
 // A volume keeps the owners and modes that it was filled with, since its services may have changed them. This file finds a later
@@ -101,7 +102,7 @@ func (a *Application) reportAccessChanges(v Volume, instance VolumeInstance) {
 		report := func(program, argument string) {
 			a.AddUnapplied("the %s of %s does not arrive, because its volume keeps its owners and modes. To do the same there:\n"+
 				"  minictl compose run --rm --no-deps -u 0 --entrypoint %[1]s %[3]s %[4]s %[5]s",
-				program, change.written, change.service, argument, change.target)
+				program, change.written, change.service, argument, shellword.Quote(change.target))
 		}
 
 		local := change.local

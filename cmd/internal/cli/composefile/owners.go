@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/minictl/minictl/cmd/internal/pkg/shellword"
 )
 
 // disown prepares a file from a Mac or Windows, whose owner means nothing in a container, for a volume (see
@@ -126,6 +128,7 @@ func (tr *mountTranslator) noteUnwritable(v types.ServiceVolumeConfig, info fs.F
 	mayWrite := h.Uid == uid || h.Mode&othersWrite != 0 || (h.Mode&groupWrites != 0 && strconv.Itoa(h.Gid) == group)
 	if h.Typeflag == tar.TypeDir && !mayWrite {
 		tr.report.note("%s runs as user %d, but its volume at %s starts as that of user %d. If it must write there:\n"+
-			"  minictl compose run --rm --no-deps -u 0 --entrypoint chown %[1]s -R %[2]d %[3]s", tr.given.Name, uid, v.Target, h.Uid)
+			"  minictl compose run --rm --no-deps -u 0 --entrypoint chown %[1]s -R %[2]d %[5]s",
+			tr.given.Name, uid, v.Target, h.Uid, shellword.Quote(v.Target))
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/pkg/shellword"
 )
 
 // noteElsewhere remembers the hosts that the daemon's latest 404 or 409 names. The errors of docker's client have no headers.
@@ -49,7 +49,7 @@ func (c *Console) elsewhere(err error, others []string) string {
 
 	var commands []string
 	for _, node := range hosts {
-		commands = append(commands, "`"+shellLine(slices.Concat([]string{"minictl", "--node", node}, args))+"`")
+		commands = append(commands, "`"+shellword.Join(slices.Concat([]string{"minictl", "--node", node}, args))+"`")
 	}
 	return ": run " + strings.Join(commands, " or ")
 }
@@ -76,16 +76,3 @@ func (c *Console) PartialNote(ctx context.Context, cl *client.Client, things, co
 
 // Counter counts what other hosts have.
 type Counter func(context.Context, *client.Client) int
-
-// shellLine returns the line that a POSIX shell splits into these words.
-func shellLine(words []string) string {
-	bare := regexp.MustCompile(`^[\w@%+:,./-][\w@%+=:,./-]*$`) // zsh expands a leading =
-
-	quoted := slices.Clone(words)
-	for i, w := range words {
-		if !bare.MatchString(w) {
-			quoted[i] = "'" + strings.ReplaceAll(w, "'", `'\''`) + "'"
-		}
-	}
-	return strings.Join(quoted, " ")
-}

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/pkg/shellword"
 )
 
 // Misnamed returns the command to type if cmd has failed on a service's name: where it takes a container's, or without the
@@ -43,7 +44,7 @@ func (c *Console) Misnamed(ctx context.Context, cmd *cobra.Command, err error) s
 		if ofService && s.Name == name { // the error has another cause
 			return ""
 		}
-		commands = append(commands, "`"+shellLine(c.commandFor(cmd, s, s.Name+typed[len(name):]))+"`")
+		commands = append(commands, "`"+shellword.Join(c.commandFor(cmd, s, s.Name+typed[len(name):]))+"`")
 	}
 
 	switch {

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"io"
 	"regexp"
 	"strings"
 	"unicode"
@@ -22,4 +23,18 @@ func Printable(text string) string {
 		}
 		return r
 	}, strings.ReplaceAll(text, "\r\n", "\n"))
+}
+
+// PrintableWriter returns a writer that passes each write on to w as Printable has it. It is for plans and reports, which quote paths,
+// labels and other text from users' files.
+func PrintableWriter(w io.Writer) io.Writer { return printableWriter{w} }
+
+type printableWriter struct{ w io.Writer }
+
+// Write implements io.Writer.
+func (p printableWriter) Write(text []byte) (int, error) {
+	if _, err := io.WriteString(p.w, Printable(string(text))); err != nil {
+		return 0, err
+	}
+	return len(text), nil
 }

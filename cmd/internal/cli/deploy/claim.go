@@ -112,7 +112,7 @@ func (c *claim) acquire(ctx context.Context) (waited bool, err error) {
 
 		if resp.Holder != otherHolder {
 			otherHolder = resp.Holder
-			fmt.Fprintf(c.console.Err, "Waiting for the deploy of %s by %s\n", c.stackName, otherHolder)
+			fmt.Fprintf(c.console.Err, "Waiting for the deploy of %s by %s\n", c.stackName, oneLine(otherHolder))
 		}
 		if !wait.Sleep(ctx, claimPollInterval) {
 			return true, ctx.Err()

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/cmd/internal/cli/route"
 	"github.com/minictl/minictl/cmd/internal/cli/xcopies"
 )
@@ -22,7 +23,7 @@ import (
 // showPlan prints the changes that a deploy will make. skipped lists the builds and pulls that a dry run has skipped.
 func (d *deployer) showPlan(stackName string, plan api.StackPlan, skipped []string, resources []resource, notes []string) {
 	d.showTarget()
-	out := d.console.Out
+	out := console.PrintableWriter(d.console.Out)
 	if !hasChanges(plan) && len(skipped) == 0 && len(plan.Schedules) == 0 {
 		fmt.Fprintf(out, "Plan for %s: no changes\n", stackName)
 	} else {
@@ -33,7 +34,7 @@ func (d *deployer) showPlan(stackName string, plan api.StackPlan, skipped []stri
 		fmt.Fprintf(out, "  %-8s %s\n", "mount", m)
 	}
 
-	_, width := out.GetTtySize()
+	_, width := d.console.Out.GetTtySize()
 	for _, note := range slices.Concat(notes, plan.Notes, adviseOnPorts(plan.Ports)) {
 		fmt.Fprintln(out, wrapNote("Note: "+note, int(width)))
 	}
@@ -41,7 +42,7 @@ func (d *deployer) showPlan(stackName string, plan api.StackPlan, skipped []stri
 
 // showSteps prints a line for each image, resource, snapshot schedule, service and new port of a plan.
 func (d *deployer) showSteps(plan api.StackPlan, skipped []string, resources []resource) {
-	out := d.console.Out
+	out := console.PrintableWriter(d.console.Out)
 	for _, work := range skipped {
 		verb, rest, _ := strings.Cut(work, " ")
 		fmt.Fprintf(out, "  %-8s %s\n", verb, rest)
@@ -81,7 +82,7 @@ func (d *deployer) showSteps(plan api.StackPlan, skipped []string, resources []r
 	for _, step := range steps {
 		fmt.Fprintf(out, "  %-8s service %s\n", step.Action, step.Service)
 		for _, reason := range step.Why {
-			fmt.Fprintf(out, "             %s\n", reason)
+			fmt.Fprintf(out, "             %s\n", oneLine(reason))
 		}
 	}
 	for _, line := range describeNewPorts(plan.Ports) {

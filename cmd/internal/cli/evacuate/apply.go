@@ -19,6 +19,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/dnsrecords"
 	"github.com/minictl/minictl/cmd/internal/cli/route"
 	"github.com/minictl/minictl/cmd/internal/cli/volume"
+	"github.com/minictl/minictl/cmd/internal/pkg/shellword"
 )
 
 // startTimeout is how long the command waits for the services. A database has to replay its log first.
@@ -169,7 +170,7 @@ func describeRepositoryOn(host string, backups api.BackupStatus) string {
 		return ""
 	}
 	return fmt.Sprintf("The backups stay in %s on %s, and end when that host leaves. Once another manager has the directory, run there:\n"+
-		"    minictl backup init %[1]s --password-file FILE\n", backups.Repository, host)
+		"    minictl backup init %s --password-file FILE\n", backups.Repository, host, shellword.Quote(backups.Repository))
 }
 
 // checkResult looks again at what the host has, and says that no service needs it if that is so.

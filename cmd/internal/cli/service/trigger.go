@@ -62,7 +62,7 @@ func awaitRun(ctx context.Context, c *console.Console, cl *client.Client, name s
 		}
 
 		if j.Obstacle != "" && j.Obstacle != told {
-			fmt.Fprintf(c.Err, "%s waits: %s\n", name, j.Obstacle)
+			fmt.Fprintf(c.Err, "%s waits: %s\n", name, console.Printable(j.Obstacle))
 			told = j.Obstacle
 		}
 	}

@@ -2,9 +2,12 @@ package volume
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"io"
+	"iter"
 
+	"github.com/moby/moby/api/types/jsonstream"
 	"github.com/moby/moby/client"
 	"github.com/moby/moby/client/pkg/jsonmessage"
 	"github.com/spf13/cobra"
@@ -53,9 +56,24 @@ The old host keeps its volume, read-only, until you remove it.`,
 func Follow(c *console.Console, progress io.ReadCloser, ifLost string) error {
 	defer progress.Close()
 
-	err := jsonmessage.DisplayJSONMessagesStream(progress, c.Out, c.Out.FD(), c.Out.IsTerminal(), nil)
+	err := jsonmessage.DisplayJSONMessages(printableMessages(progress), c.Out, c.Out.FD(), c.Out.IsTerminal(), nil)
 	if errors.Is(err, io.ErrUnexpectedEOF) {
 		return errors.New("lost contact with the daemon; " + ifLost)
 	}
 	return err
+}
+
+// printableMessages decodes a daemon's progress, whose texts quote the paths of mounts and files.
+func printableMessages(progress io.Reader) iter.Seq2[jsonstream.Message, error] {
+	return func(yield func(jsonstream.Message, error) bool) {
+		decoder := json.NewDecoder(progress)
+		for {
+			var message jsonstream.Message
+			err := decoder.Decode(&message)
+			message.Stream = console.Printable(message.Stream)
+			if errors.Is(err, io.EOF) || !yield(message, err) || err != nil {
+				return
+			}
+		}
+	}
 }

@@ -72,7 +72,7 @@ func runRestore(
 		return nil
 	}
 	if consent.SkipsPrompt() || req.As != "" {
-		fmt.Fprintln(c.Out, describeRestore(plan))
+		fmt.Fprintln(c.Out, console.Printable(describeRestore(plan)))
 	} else if ok, err := c.Confirm(ctx, false, describeRestore(plan)); !ok {
 		return cmp.Or(err, errDeclined)
 	}

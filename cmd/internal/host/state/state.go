@@ -18,11 +18,11 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-
 	bolt "go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
 
 	"github.com/minictl/minictl/cluster/store/boltfile"
+	"github.com/minictl/minictl/cmd/internal/pkg/shellword"
 	"github.com/minictl/minictl/runtime/container"
 )
 
@@ -159,11 +159,11 @@ func prepare(db *bolt.DB) error {
 
 // damaged says what the user can do about a file that cannot be trusted.
 func damaged(path string, cause error) error {
-	dir := filepath.Dir(path)
+	dir := shellword.Quote(filepath.Dir(path))
 	return errdefs.ErrDataLoss.WithMessage(fmt.Sprintf("the file is damaged (%v).\n"+
 		"It lists this host's containers, local networks and volumes. Restore it from a backup, or start without it:\n"+
 		"    mkdir %[2]s/damaged && mv %[3]s %[2]s/containers %[2]s/damaged\n"+
-		"This loses the host's containers. It keeps images, the cluster's networks, and the data below %[2]s/volumes", cause, dir, path))
+		"This loses the host's containers. It keeps images, the cluster's networks, and the data below %[2]s/volumes", cause, dir, shellword.Quote(path)))
 }
 
 // notLost refuses to create a new file where containers' directories exist.

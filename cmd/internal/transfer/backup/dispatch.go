@@ -15,6 +15,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/advice"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/pkg/shellword"
 	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/cmd/internal/transfer/backup/restic"
 	"github.com/minictl/minictl/runtime/wait"
@@ -122,7 +123,8 @@ func (b *Backups) dispatch(ctx context.Context, req request, progress api.Progre
 		return result{}, apierror.Conflict("backups need restic, which is missing on %s. %s", strings.Join(lacking, ", "), installAdvice)
 	}
 	return result{}, apierror.Unavailable("the repository %s is a directory of %s, which is down or no longer a manager. "+
-		"If another manager has it too, run there:\n    minictl backup init %[1]s --password-file FILE", req.Setting.Location, req.Setting.Host)
+		"If another manager has it too, run there:\n    minictl backup init %s --password-file FILE",
+		req.Setting.Location, req.Setting.Host, shellword.Quote(req.Setting.Location))
 }
 
 // runOn runs a job on one manager and relays its progress. The error is a failure to communicate; a failure of the job

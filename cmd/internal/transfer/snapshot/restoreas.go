@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/docker/go-units"
@@ -12,6 +13,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/pkg/shellword"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/runtime/volume"
@@ -122,10 +124,19 @@ func (c *Coordinator) runRestoreAs(ctx context.Context, v *view, plan restorePla
 	c.awaitReport(ctx, plan.target, func(report object.Storage) bool {
 		return instanceOn(object.Node{Volumes: report.Instances}, plan.newName).ID != ""
 	})
-	path, image := v.exampleMount(plan.snapshot.Volume)
 	s.printf("Restored %s as the new volume %s on %s. To start a container on it:\n"+
-		"    minictl --node %[3]s run -d --name %[2]s -v %[2]s:%[4]s %[5]s", plan.snapshot.Volume, plan.newName, plan.target.Name(), path, image)
+		"    minictl --node %[3]s run -d --name %[2]s %[4]s",
+		plan.snapshot.Volume, plan.newName, plan.target.Name(), v.exampleArguments(plan.snapshot.Volume, plan.newName))
 	return nil
+}
+
+// exampleArguments returns the end of a run command that mounts the volume newName as a service mounts the original.
+func (v *view) exampleArguments(original, newName string) string {
+	path, image := v.exampleMount(original)
+	if strings.Contains(path, ":") { // -v would take the rest for options
+		return shellword.Join([]string{"--mount", "src=" + newName + `,"dst=` + strings.ReplaceAll(path, `"`, `""`) + `"`, image})
+	}
+	return shellword.Join([]string{"-v", newName + ":" + path, image})
 }
 
 // exampleMount returns the mount path and the image of a service that writes to a volume, or placeholders.

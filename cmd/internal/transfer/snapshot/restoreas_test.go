@@ -5,7 +5,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
@@ -85,4 +89,23 @@ func TestRestoreAsWhileTheHostIsDown(t *testing.T) {
 		w.wantFile("b", "rescue", "1")
 		w.wantRows("a 1 1")
 	})
+}
+
+func TestRestoreAsQuotesItsCommand(t *testing.T) {
+	for target, want := range map[string]string{
+		"/my data":  "-v 'rescue:/my data' postgres",
+		"/a;\x1b[m": `-v $'rescue:/a;\033[m' postgres`,
+		"/a:b":      `--mount 'src=rescue,"dst=/a:b"' postgres`,
+	} {
+		db := &object.Service{}
+		db.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{
+			Image: "postgres", Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: "data", Target: target}},
+		}
+		v := &view{}
+		v.Services = map[string]*object.Service{"db": db}
+		v.Bindings = []*object.Binding{{Replica: object.Replica{Service: "db", Slot: 1}, Volume: "data"}}
+		if got := v.exampleArguments("data", "rescue"); got != want {
+			t.Errorf("%q: got %s, want %s", target, got, want)
+		}
+	}
 }

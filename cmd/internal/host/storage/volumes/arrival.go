@@ -18,6 +18,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
+	"github.com/minictl/minictl/cmd/internal/pkg/shellword"
 	"github.com/minictl/minictl/runtime/diskspace"
 	"github.com/minictl/minictl/runtime/fstimeout"
 	"github.com/minictl/minictl/runtime/mirror"
@@ -120,8 +121,8 @@ func (as *Arrivals) replaceable(r volume.Volume) error {
 // installable returns an error if installing a volume would fail, or would replace files that no record knows of.
 func (as *Arrivals) installable(name string) error {
 	if own := as.local.FileSystem(name); own.Exists() && !own.IsMounted() {
-		return apierror.Conflict("%s may hold data, but cannot be mounted. Set it aside first:\n    mv -i %[1]s %s",
-			own.File, filepath.Join(filepath.Dir(as.dir), name+".xfs"))
+		return apierror.Conflict("%s may hold data, but cannot be mounted. Set it aside first:\n    mv -i %s",
+			own.File, shellword.Join([]string{own.File, filepath.Join(filepath.Dir(as.dir), name+".xfs")}))
 	}
 	if !as.local.Installable(name) {
 		return apierror.Conflict("%s involves a mount or a symlink, and cannot be replaced: remove that first",
