@@ -147,6 +147,9 @@ func fromMount(w mount.Mount) Mount {
 	m.Name, m.Mode, m.Anonymous = w.Source, volumeMode, w.Source == ""
 	if o := w.VolumeOptions; o != nil {
 		m.NoCopy, m.Subpath, m.Labels = o.NoCopy || o.Subpath != "", o.Subpath, o.Labels
+		if _, isTakenOver := o.Labels[AnonymousLabel]; isTakenOver {
+			m.Anonymous = true
+		}
 		if o.DriverConfig != nil {
 			m.Options = o.DriverConfig.Options
 		}
@@ -162,6 +165,10 @@ func FlattenReadOnly(mounts []Mount) {
 		}
 	}
 }
+
+// AnonymousLabel is docker's label on a volume with a generated name. On a mount that has such a name, it says that the container takes
+// the volume over as its own.
+const AnonymousLabel = "com.docker.volume.anonymous"
 
 // volumeMode is what docker shows as the mode of a volume for which none was given.
 const volumeMode = "z"

@@ -7,7 +7,7 @@ import (
 )
 
 // IsSystemPath reports whether the source of a bind gives access to the host itself, rather than to an application's data: to its
-// devices, sockets, programs or running state. Such a mount ties no replica to its host, and is neither copied nor backed up.
+// devices, sockets, programs or running state. Such a mount is neither copied nor backed up.
 func IsSystemPath(source string) bool {
 	source = path.Clean(source)
 	contains := func(dir string) bool { return strings.HasPrefix(source+"/", dir+"/") }
@@ -26,4 +26,20 @@ func IsSystemPath(source string) bool {
 		"/etc/group", "/etc/hostname", "/etc/hosts", "/etc/machine-id", "/etc/os-release", "/etc/passwd", "/etc/resolv.conf",
 	}
 	return slices.ContainsFunc(trees, contains) || slices.Contains(exact, source) || Plumbing(source) || IsSameOnAllHosts(source)
+}
+
+// MayHoldData reports whether an application may keep files of its own in the source of a bind. That is so outside the system paths,
+// and also in a directory of its own among the host's logs, caches or running state.
+func MayHoldData(source string) bool {
+	source = path.Clean(source)
+	isBelow := func(dir string) bool { return strings.HasPrefix(source, dir+"/") }
+	isOwnDirectory := slices.ContainsFunc([]string{"/run", "/var/cache", "/var/log"}, isBelow) && !ShowsHost(source) && !Plumbing(source)
+	return isOwnDirectory || !IsSystemPath(source)
+}
+
+// ShowsHost reports whether a bind is a view of the whole host or of its devices, as monitors and drivers have. Such a mount overlaps
+// other containers' files without sharing them. Even a system path such as /run/db may hold files that two servers must not share.
+func ShowsHost(source string) bool {
+	source = path.Clean(source)
+	return strings.HasPrefix(source+"/", "/dev/") || slices.Contains([]string{"/", "/run", "/var/run", "/run/dbus", "/run/udev"}, source)
 }

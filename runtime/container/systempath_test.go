@@ -13,3 +13,14 @@ func TestIsSystemPath(t *testing.T) {
 		}
 	}
 }
+
+func TestMayHoldData(t *testing.T) {
+	for source, want := range map[string]bool{
+		"/srv/db": true, "/var/log/shop": true, "/var/cache/shop": true, "/run/disk": true,
+		"/var/log/": false, "/run": false, "/run/dbus": false, "/run/docker.sock": false, "/dev/dri": false, "/usr/bin/docker": false,
+	} {
+		if got := MayHoldData(source); got != want {
+			t.Errorf("%s: %t", source, got)
+		}
+	}
+}

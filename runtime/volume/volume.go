@@ -16,13 +16,15 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/sys/mountinfo"
+
+	"github.com/minictl/minictl/runtime/container"
 )
 
 // Driver is the one driver's name.
 const Driver = "local"
 
 // AnonymousLabel is docker's label for volumes with a generated name.
-const AnonymousLabel = "com.docker.volume.anonymous"
+const AnonymousLabel = container.AnonymousLabel
 
 // nameChars is how docker writes the rule in its messages.
 const nameChars = "[a-zA-Z0-9][a-zA-Z0-9_.-]"

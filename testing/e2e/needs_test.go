@@ -98,6 +98,8 @@ func anonymousData(t *testing.T, l *lab.Lab, from, to *lab.Host) {
 		"wants", "sleep", "3600")
 	wantMatch(t, "create", warning, `anonymous volume at /data,`)
 	serviceSays(l, from, "1\n", "db", "echo 1 | tee /data/rows")
+	from.MustMinictl("service", "update", "-d", "--env-add", "NEW=1", "db")
+	serviceSays(l, from, "1 1\n", "db", "echo $NEW $(cat /data/rows)")
 
 	wantMatch(t, "move", from.MustMinictl("volume", "move", "outer", to.Name()), `Warning: db\.1\S* has files at /data .* stays on host1`)
 	from.MustMinictl("service", "rm", "db")

@@ -116,8 +116,22 @@ func TestReplicaKeepsItsData(t *testing.T) {
 		}
 	}
 
+	t.Log("a directory binds too, although the constraint allows both hosts")
+	for _, h := range []*lab.Host{h1, h2} {
+		h.MustRun("sh", "-c", "mkdir /var/lib/minictl/site && printf "+h.Name()+" > /var/lib/minictl/site/log")
+	}
+	createReplicas(t, h1, "--name site -p 8082:80 --constraint node.role==manager --mount type=bind,src=/var/lib/minictl/site,dst=/d", fileServer)
+	awaitPrinted(l, h1, "service volumes site", `site.1 +/var/lib/minictl/site +host\d +bound`)
+	wantMatch(t, "bind", h1.MustMinictl("service", "bind", "site", "host2"), "^site.1 is bound to whatever is in /var/lib/minictl/site on host2\n$")
+	awaitServed(l, h1, "8082/log", "host2")
+
 	t.Log("its host is lost, and the user starts afresh")
 	h2.Halt()
+	awaitPrinted(l, h1, "service ps --no-trunc site", "/site is on host2, which is down.*minictl service bind site.1 HOST")
+	fails(t, h1, 1, `minictl node evacuate host2`, "node", "rm", "host2")
+	h1.MustMinictl("service", "bind", "site", "host1")
+	awaitServed(l, h1, "8082/log", "host1")
+	h1.MustMinictl("service", "rm", "site")
 	awaitPrinted(l, h1, "service ps --no-trunc db", "volume data is on host2, which is down")
 	h1.MustMinictl("volume", "rm", "data")
 	awaitPrinted(l, h1, "service bind --empty db host1", "a new, empty volume")
@@ -141,8 +155,7 @@ func TestReplicasAvoidBrokenHosts(t *testing.T) {
 	join(t, h1, h2)
 
 	h1.MustRun("mkdir", "/run/only")
-	warning := createReplicas(t, h1, "--name files --replicas 2 --restart-delay 1s --mount type=bind,src=/run/only,dst=/d", fileServer)
-	wantMatch(t, "create", warning, "bind mount /run/only, and is free to move")
+	createReplicas(t, h1, "--name files --replicas 2 --restart-delay 1s --mount type=bind,src=/run/only,dst=/d", fileServer)
 	createReplicas(t, h1, "--name web --replicas 2 --update-parallelism 0", fileServer)
 	awaitPrinted(l, h1, "ps -q --filter name=^files", `^\w+\n\w+\n$`)
 	awaitPrinted(l, h2, "ps -q --filter name=^web", `^\w+\n$`)

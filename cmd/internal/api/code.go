@@ -26,6 +26,8 @@ const (
 	SilenceHeader = "Minictl-Silence"
 	// StartStoppedHeader of a service's update sets ServiceOptions.StartStopped, if it is "true".
 	StartStoppedHeader = "Minictl-Start-Stopped"
+	// SwitchStorageHeader of a service's update sets ServiceOptions.SwitchStorage, if it is "true".
+	SwitchStorageHeader = "Minictl-Switch-Storage"
 	// ManagedHeader on a pull or a tag marks the request as a deploy's. The tag is removed once no release needs it.
 	ManagedHeader = "Minictl-Managed"
 	// PreparedHeader is like ManagedHeader, for an image that a later deploy is to use. The tag waits for that deploy.

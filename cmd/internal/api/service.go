@@ -17,12 +17,15 @@ import (
 type Binding struct {
 	Service  string // name
 	Replica  string // db.1
-	Volume   string
+	Volume   string // a name, or the path of a directory
 	VolumeID string // empty until the host has created the volume
 	Node     string // name
 	NodeID   string
 	Status   string // Bound, or a few words on why the replica does not use it
 }
+
+// IsDirectory reports whether the binding is to the source of a bind mount.
+func (b Binding) IsDirectory() bool { return strings.HasPrefix(b.Volume, "/") }
 
 // Bound is the status of a Binding that is in use.
 const Bound = "bound"
@@ -93,6 +96,8 @@ type ServiceOptions struct {
 	Silence          []Code // the warnings to leave out
 	// StartStopped lets an update also start the replicas that have ended, whatever their restart policy.
 	StartStopped bool
+	// SwitchStorage lets the replicas start without data that the new spec takes away from them. A deploy has asked its user before.
+	SwitchStorage bool
 	// DefersStart is set by a deploy that leaves the service stopped, as compose create does. No request can set it.
 	DefersStart bool `json:"-"`
 }

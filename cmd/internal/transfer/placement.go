@@ -84,6 +84,10 @@ func (v *View) CheckPlacement(p Placement) error {
 			return apierror.Conflict("%s could not start there (%s): %s", replica, reason, suggestRemedy(task, target))
 		}
 
+		if dir := v.directoryElsewhere(task, replica, target); dir != nil && shouldRun && !p.IgnoreOtherVolumes {
+			return apierror.Conflict("%s also writes to %s on %s. Stop its service, put those files on %s, repeat this command, and run:\n"+
+				"    minictl service bind %[1]s %[4]s", replica, dir.Volume, dir.Host, target.Name())
+		}
 		if !p.IgnoreOtherVolumes {
 			const taskAge = math.MaxInt64 // for a young task, Where may put the decision off
 			verdict := bindings.Where(service, task, taskAge)
@@ -101,6 +105,16 @@ func (v *View) CheckPlacement(p Placement) error {
 			task.Node = target.ID
 			scheduler.Take(task)
 			placedServices[replica.Service] = true
+		}
+	}
+	return nil
+}
+
+// directoryElsewhere returns a binding that ties a replica's task to a directory of another host than the target, or nil.
+func (v *View) directoryElsewhere(task *object.Task, replica object.Replica, target object.Node) *object.Binding {
+	for _, b := range v.Directories {
+		if b.Replica == replica && b.Node != target.ID && slices.Contains(volumebinding.Directories(task, v.Node(b.Node)), b.Volume) {
+			return b
 		}
 	}
 	return nil

@@ -42,6 +42,8 @@ type View struct {
 	Services map[string]*object.Service
 	// Bindings tie replicas to volumes on particular hosts. The bindings of removed services are included.
 	Bindings []*object.Binding
+	// Directories are the bindings to the sources of bind mounts.
+	Directories []*object.Binding
 	// Tasks is nil until [ViewLoader.LoadTasks] is called.
 	Tasks []*object.Task
 }
@@ -57,7 +59,7 @@ type ViewLoader struct {
 
 // Load returns a view without tasks. It reads from the leader if fresh is set, and otherwise from this host's local store.
 func (l *ViewLoader) Load(ctx context.Context, fresh bool) (View, error) {
-	bindings, err := object.Bindings(ctx, l.Store, fresh)
+	bindings, directories, err := object.BindingsByKind(ctx, l.Store, fresh)
 	if err != nil {
 		return View{}, err
 	}
@@ -70,7 +72,7 @@ func (l *ViewLoader) Load(ctx context.Context, fresh bool) (View, error) {
 		return View{}, err
 	}
 
-	view := View{Nodes: nodes, Services: map[string]*object.Service{}, Bindings: bindings}
+	view := View{Nodes: nodes, Services: map[string]*object.Service{}, Bindings: bindings, Directories: directories}
 	for _, service := range services {
 		view.Services[service.Spec.Name] = service
 	}

@@ -50,7 +50,8 @@ func (n *hostNeeds) usePath(v types.ServiceVolumeConfig, source, reason string) 
 
 func (n *hostNeeds) has(t tie) bool { return slices.Contains(n.ties, t) }
 
-// isPlaced reports whether the files say where the service runs, or that its replicas are to be on several hosts.
+// isPlaced reports whether the files say where the service runs, or that its replicas are to be on several hosts. Within constraints,
+// the cluster itself keeps replicas with their data, and together.
 func isPlaced(given *types.ServiceConfig, spec *swarm.ServiceSpec) bool {
 	p := value(given.Deploy).Placement
 	return isGlobal(spec) || len(p.Constraints) > 0 || given.GetScale() > 1 && (len(p.Preferences) > 0 || p.MaxReplicas > 0)

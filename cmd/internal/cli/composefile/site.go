@@ -75,6 +75,12 @@ func (c Cluster) had() *ExistingData {
 
 	for _, b := range c.Bindings {
 		_, runs := running[b.Service]
+		if b.IsDirectory() {
+			if b.Status == api.Bound && slices.Contains(c.Hosts, b.Node) {
+				had.KeptOn[b.Service] = b.Node
+			}
+			continue
+		}
 		if !runs {
 			had.Left[b.Service] = append(had.Left[b.Service], b.Volume)
 		}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/runtime/wait"
 )
 
@@ -142,6 +144,10 @@ func (e *evacuation) findHosts(ctx context.Context) error {
 // planGroup chooses a group's new host and, if the old host is down, the copies to restore.
 func (e *evacuation) planGroup(ctx context.Context, g *group) error {
 	// Device is set if one of the volumes is a directory or a disk of the host, which a move does not take along.
+	if e.isUp && path.IsAbs(g.Volumes[0]) {
+		return fmt.Errorf("%s cannot be moved while in use. Stop its services, put the files on another host, and run minictl service bind %s HOST",
+			g.Volumes[0], g.Replicas[0])
+	}
 	if e.isUp && g.Device != "" {
 		return fmt.Errorf("%s cannot be moved while in use. Stop its services, and run minictl volume copy %s and minictl volume restore %[2]s --to HOST",
 			g.Device, g.Volumes[0])
@@ -215,5 +221,5 @@ func (e *evacuation) describe() string {
 	case !e.isUp:
 		lines = append(lines, "Switch "+e.host+" off first: if it is only cut off, its containers go on accepting writes that will be lost.")
 	}
-	return strings.Join(lines, "\n")
+	return console.Printable(strings.Join(lines, "\n"))
 }

@@ -29,6 +29,10 @@ func warnOfDrain(w io.Writer, groups []api.BoundVolumes) {
 
 		fmt.Fprintf(w, "Warning: %s cannot run while %s is drained, because the data is there. To move it:\n",
 			strings.Join(g.Replicas, ", "), g.Host)
+		if g.Device != "" { // a move does not take it along
+			fmt.Fprintf(w, "  minictl node evacuate %s\n", g.Host)
+			continue
+		}
 		fmt.Fprintf(w, "  minictl volume move --from %s %s %s\n", g.Host, strings.Join(g.Volumes, " "), target)
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
@@ -26,9 +27,10 @@ func bind(c *console.Console) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "bind [OPTIONS] SERVICE[.SLOT] HOST",
 		Short: "Bind a replica to the volumes on a host",
-		Long: `Bind a replica to the volumes on HOST, so that it runs there. Use this if
-several hosts have a volume of the same name, or with --empty if the data is
-lost. Single replicas that shared a volume stay together.
+		Long: `Bind a replica to the volumes and directories on HOST, so that it runs there.
+Use this if several hosts have a volume of the same name, after you have copied
+a bind mount's files to HOST, or with --empty if a volume is lost. Single
+replicas that shared their data stay together.
 
 No data is moved or removed. To move the data too, use minictl volume move.`,
 		Args:                  console.Exactly(2),
@@ -46,10 +48,12 @@ No data is moved or removed. To move the data too, use minictl volume move.`,
 			made, err := clusterapi.New(cl).Bind(ctx, service, req)
 			for _, b := range made {
 				which := "volume"
-				if b.VolumeID == "" {
+				if b.IsDirectory() {
+					which = "whatever is in"
+				} else if b.VolumeID == "" {
 					which = "a new, empty volume"
 				}
-				fmt.Fprintf(c.Out, "%s is bound to %s %s on %s\n", b.Replica, which, b.Volume, b.Node)
+				fmt.Fprintf(c.Out, "%s is bound to %s %s on %s\n", b.Replica, which, console.Printable(b.Volume), b.Node)
 			}
 			return err
 		}),
@@ -63,7 +67,7 @@ func volumes(c *console.Console) *cobra.Command {
 	var o console.ListOptions
 	cmd := &cobra.Command{
 		Use:                   "volumes [OPTIONS] [SERVICE...]",
-		Short:                 "List the volumes that replicas are bound to",
+		Short:                 "List the volumes and directories that replicas are bound to",
 		ValidArgsFunction:     complete.Services(c),
 		DisableFlagsInUseLine: true,
 		RunE: c.WithClient(func(ctx context.Context, cl *client.Client, services []string) error {
@@ -99,6 +103,7 @@ func writeBindings(out io.Writer, format string, all []api.Binding, copies []api
 		"Status": "STATUS", "Copy": "COPY",
 	}
 	return console.WriteRows(formatter.Context{Output: out, Format: formatter.Format(format)}, header, all, func(b api.Binding) *bindingRow {
+		b.Volume = untrusted.Flat(b.Volume)
 		return &bindingRow{Binding: b, Copy: api.CopyStatusOf(copies, b.Volume, b.Node).Summary(time.Now())}
 	})
 }

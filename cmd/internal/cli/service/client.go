@@ -33,7 +33,7 @@ func (c serviceClient) ServiceCreate(ctx context.Context, o client.ServiceCreate
 
 	r, err := c.APIClient.ServiceCreate(ctx, o)
 	for _, w := range withoutGuess(r.Warnings) {
-		fmt.Fprintln(c.stderr, w)
+		fmt.Fprintln(c.stderr, console.Printable(w))
 	}
 	r.Warnings = nil
 	return r, err
@@ -56,8 +56,15 @@ func (c serviceClient) ServiceUpdate(ctx context.Context, id string, o client.Se
 		_ = c.cmd.Flags().Set("detach", "true") // all that update have the flag
 	}
 
+	if maySwitch, _ := c.cmd.Flags().GetBool("switch-storage"); maySwitch { // not all that update have the flag
+		ctx = console.WithHeader(ctx, api.SwitchStorageHeader, "true")
+	}
+
 	r, err := c.APIClient.ServiceUpdate(ctx, id, o)
 	r.Warnings = withoutGuess(r.Warnings)
+	for i, warning := range r.Warnings { // docker's command prints them as they are
+		r.Warnings[i] = console.Printable(warning)
+	}
 	return r, err
 }
 
@@ -69,7 +76,7 @@ func (c serviceClient) TaskList(ctx context.Context, o client.TaskListOptions) (
 			if c.cmd.Name() == "ps" {
 				task.Status.Err = errorWithExits(task)
 			}
-			r.Items[i].Status.Err = api.PlainTaskError(task.Status.Err)
+			r.Items[i].Status.Err = console.Printable(api.PlainTaskError(task.Status.Err))
 		}
 	}
 	return r, err

@@ -94,6 +94,9 @@ func (s *dockerCLI) adapt(cmd *cobra.Command, path string) {
 	addScheduleFlag(cmd, path)
 	s.addRouteFlags(cmd, path)
 	s.extendPublishFlag(cmd, path)
+	if path == "service update" || path == "stack deploy" {
+		cmd.Flags().Bool("switch-storage", false, "Start without the data that a new image or constraint leaves behind")
+	}
 	if slices.Contains(guarded, path) {
 		requester.AddConfirmFlag(cmd)
 	}

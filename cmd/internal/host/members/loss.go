@@ -35,7 +35,7 @@ func (ms *Members) checkLastHost(ctx context.Context) error {
 // checkNoData refuses to part with a host whose volumes replicas are bound to, since they could run nowhere else. A global
 // service's replica goes with its host.
 func (ms *Members) checkNoData(ctx context.Context, n cluster.Node) error {
-	bindings, err := object.Bindings(ctx, ms.cfg.LocalStore.Store(), false)
+	bindings, directories, err := object.BindingsByKind(ctx, ms.cfg.LocalStore.Store(), false)
 	if err != nil {
 		return err
 	}
@@ -50,7 +50,7 @@ func (ms *Members) checkNoData(ctx context.Context, n cluster.Node) error {
 		return !deployed || b.Node != string(n.ID) || b.ID == "" || b.Global != ""
 	})
 	if len(bindings) == 0 {
-		return nil
+		return checkNoDirectories(n, directories, services)
 	}
 
 	// A host that leaves by itself is up. Another host is checked only while it is down, when its data cannot be moved.
@@ -61,6 +61,20 @@ func (ms *Members) checkNoData(ctx context.Context, n cluster.Node) error {
 		return errDownWithFormerData(n, bindings)
 	}
 	return errDownWithData(n, bindings)
+}
+
+// checkNoDirectories is checkNoData for the sources of bind mounts.
+func checkNoDirectories(n cluster.Node, directories []*object.Binding, services []*object.Service) error {
+	host := object.Node{Node: swarm.Node{ID: string(n.ID), Description: swarm.NodeDescription{Hostname: n.Name}}}
+	table := volumebinding.New(volumebinding.State{Services: services, Nodes: []object.Node{host}, Bindings: directories})
+	needed := slices.DeleteFunc(table.All(), func(b *object.Binding) bool { return b.Node != host.ID || !table.IsNeeded(b) })
+	if len(needed) == 0 {
+		return nil
+	}
+
+	replicas, paths := boundNames(needed)
+	return apierror.New(errdefs.ErrFailedPrecondition, "%s has the data of %s, in %s.\nBring that to other hosts first, from a manager:\n"+
+		"    minictl node evacuate %[1]s\nOr add --force. The replicas then wait", n.Name, strings.Join(replicas, ", "), strings.Join(paths, ", "))
 }
 
 // isAnyMounted reports whether a service still mounts the volume of one of a host's bindings. An evacuation restores only those.

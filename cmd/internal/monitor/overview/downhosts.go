@@ -43,9 +43,10 @@ func (v View) downHostsOfService(s Service) (all []string) {
 	return all
 }
 
-// hasDataOn reports whether a replica is bound to a volume on a host.
+// hasDataOn reports whether a replica is bound to a volume or a directory on a host.
 func (v View) hasDataOn(r servicestatus.Replica, h Host) bool {
-	return slices.ContainsFunc(v.Volumes, func(volume Volume) bool {
+	hasDirectory := slices.ContainsFunc(v.Directories, func(b api.Binding) bool { return b.NodeID == h.ID && b.Replica == r.Name })
+	return hasDirectory || slices.ContainsFunc(v.Volumes, func(volume Volume) bool {
 		return volume.Host.ID == h.ID && slices.ContainsFunc(volume.Bindings, func(b api.Binding) bool { return b.Replica == r.Name })
 	})
 }

@@ -166,11 +166,13 @@ type View struct {
 	Routes   []api.RouteStatus // without the hosts that answer
 	DNS      api.DNSStatus
 	Volumes  []Volume
-	Copies   []api.VolumeCopyStatus
-	Releases map[string]api.Release // the last of each stack
-	Networks []network.Summary      // those that this host knows
-	Findings []api.Finding          // the worst first
-	Verdict  string                 // one line
+	// Directories tie replicas to the sources of their bind mounts.
+	Directories []api.Binding
+	Copies      []api.VolumeCopyStatus
+	Releases    map[string]api.Release // the last of each stack
+	Networks    []network.Summary      // those that this host knows
+	Findings    []api.Finding          // the worst first
+	Verdict     string                 // one line
 
 	measured    bool              // the services have their Load
 	switching   string            // see Config.Switching
@@ -452,7 +454,7 @@ func (o *Overview) gather(ctx context.Context, status api.ClusterStatus, r Reque
 	} else if o.cfg.Services != nil {
 		v.Services, err = readServices(ctx, o.cfg.Services)
 		problems = append(problems, failure(err)...)
-		v.Volumes, err = readVolumes(ctx, o.cfg.Services, v.Hosts)
+		v.Volumes, v.Directories, err = readVolumes(ctx, o.cfg.Services, v.Hosts)
 		problems = append(problems, failure(err)...)
 		v.Copies, err = o.readCopies(ctx)
 		problems = append(problems, failure(err)...)

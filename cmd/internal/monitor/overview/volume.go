@@ -25,15 +25,15 @@ func (v Volume) Lost() bool {
 }
 
 // readVolumes returns the volumes that hosts have or that replicas are tied to, by name and host. They come from the store, so
-// they are known of a host that is down.
-func readVolumes(ctx context.Context, from Services, hosts []Host) ([]Volume, error) {
+// they are known of a host that is down. It also returns the replicas' bindings to directories.
+func readVolumes(ctx context.Context, from Services, hosts []Host) (_ []Volume, directories []api.Binding, _ error) {
 	storages, err := from.Storages(ctx)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	bindings, err := from.BindingList(ctx, nil)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 
 	members := map[string]Host{}
@@ -54,6 +54,10 @@ func readVolumes(ctx context.Context, from Services, hosts []Host) ([]Volume, er
 	}
 
 	for _, b := range bindings {
+		if b.IsDirectory() {
+			directories = append(directories, b)
+			continue
+		}
 		v := all[place{b.NodeID, b.Volume}]
 		v.Name, v.Host = b.Volume, members[b.NodeID]
 		v.Host.ID, v.Host.Name = b.NodeID, cmp.Or(v.Host.Name, b.Node)
@@ -76,7 +80,7 @@ func readVolumes(ctx context.Context, from Services, hosts []Host) ([]Volume, er
 
 	return slices.SortedFunc(maps.Values(all), func(a, b Volume) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Host.Name, b.Host.Name), cmp.Compare(a.Host.ID, b.Host.ID))
-	}), nil
+	}), directories, nil
 }
 
 // VolumeElsewhere implements server.OverviewBackend. It asks no host, since clients routinely look for volumes that do not exist.

@@ -183,7 +183,7 @@ func (a *Agent) request(ctx context.Context, t *object.Task) (container.CreateRe
 	}
 	addReplicaNumber(req.Config, t)
 	requestKeptAddresses(req.NetworkingConfig, t)
-	return req, nil
+	return req, a.mountInherited(ctx, req.HostConfig, t)
 }
 
 // Request returns the create request for a task whose files and templates are filled in.

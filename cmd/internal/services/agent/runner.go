@@ -164,6 +164,7 @@ func (r *runner) step(ctx context.Context, t *object.Task) (again bool) {
 	}
 
 	r.updatePortless(t, o, st)
+	r.updateAnonymous(t, o, st)
 	r.report(t, o, st)
 	r.reportOOMKills(o)
 	r.reportHealth(t, o)
@@ -244,6 +245,7 @@ func (r *runner) observe(ctx context.Context) (observed, error) {
 		o.exit = 0
 	}
 	o.restartCount = c.RestartCount
+	o.mounts = c.Mounts
 	o.started, _ = time.Parse(time.RFC3339Nano, c.State.StartedAt) // the engine writes no other format
 	o.finished, _ = time.Parse(time.RFC3339Nano, c.State.FinishedAt)
 	o.stopped, o.interrupted = r.a.cfg.Containers.ContainerEnd(c.ID)
@@ -368,6 +370,7 @@ func (r *runner) report(t *object.Task, o observed, st object.Status) {
 	st.Container, st.PID, st.ExitCode = r.container, o.pid, o.exit
 	st.Networks, st.Ports = r.reported.Networks, r.reported.Ports
 	st.Started = r.reported.Started
+	st.Anonymous = r.reported.Anonymous
 	st.StopsFirst = r.reported.StopsFirst
 	st.OOM = withFinalKill(r.reported.OOM, o)
 	st.Run, st.ExitCount, st.Exits = r.reported.Run, r.reported.ExitCount, r.reported.Exits

@@ -38,6 +38,7 @@ type observed struct {
 
 	started, finished time.Time
 	restartCount      int
+	mounts            []container.MountPoint
 
 	// These are set while the container is unhealthy.
 	check      *runtime.Check

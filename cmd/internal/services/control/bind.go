@@ -10,6 +10,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 	"github.com/minictl/minictl/runtime/volume"
@@ -61,7 +62,12 @@ func (bs Bindings) BindingList(ctx context.Context, refs []string) ([]api.Bindin
 		}
 		names[ref] = true
 	}
-	return bindingViews(table, slices.DeleteFunc(table.All(), func(b *object.Binding) bool { return len(refs) > 0 && !names[b.Service] })), nil
+	isListed := func(b *object.Binding) bool {
+		// Nobody removes a directory through minictl, so the bindings of removed services would stay in the list for good.
+		isLeftover := b.IsDirectory() && table.Status(b) == api.ServiceRemoved
+		return names[b.Service] || (len(refs) == 0 && !isLeftover)
+	}
+	return bindingViews(table, xslices.Filter(table.All(), isListed)), nil
 }
 
 // Storages returns each host's last report of its named volumes.
@@ -160,6 +166,22 @@ func (c *Control) ChangePin(ctx context.Context, ref, from, to string) error {
 			s.Previous = new(changed(*s.Previous))
 		}
 	})
+}
+
+// endAbandoned adds to a write of s that its replicas leave the directories which its constraints exclude. was is nil for a
+// new service.
+func (bs Bindings) endAbandoned(ctx context.Context, txn *store.Txn, was, s *object.Service, fresh bool) error {
+	if len(volumebinding.Directories(volumebinding.Example(s, 1), object.Node{})) == 0 {
+		return nil
+	}
+	state, err := bs.BindState(ctx, fresh)
+	if err != nil {
+		return err
+	}
+	for _, b := range volumebinding.New(state).Abandoned(was, s) {
+		txn.Then = append(txn.Then, store.Op{Key: b.Key(), Delete: true})
+	}
+	return nil
 }
 
 func writeBindings(put, drop []*object.Binding) (txn store.Txn, err error) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/data/kinds"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/wait"
 )
@@ -137,5 +138,5 @@ func (c *Control) keep(ctx context.Context, was *object.Service) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", errNetworks, err)
 	}
-	return c.add(ctx, &s, conds)
+	return c.add(ctx, &s, conds, api.ServiceOptions{})
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/runtime/volume"
 )
 
 // The kinds.MergeFunc of each kind.
@@ -89,7 +90,7 @@ func (k kind[T]) keep(ctx context.Context, r records, name string, ops ...store.
 
 // keepBinding ties a replica to the data that it wrote in the abandoned partition, unless it has other data in the cluster.
 func (bs Bindings) keepBinding(ctx context.Context, was *object.Binding) error {
-	if was.ID == "" {
+	if was.ID == "" && !was.Used {
 		return nil // it never started
 	}
 
@@ -97,11 +98,11 @@ func (bs Bindings) keepBinding(ctx context.Context, was *object.Binding) error {
 		var now object.Binding
 		unchanged, err := store.GetJSON(ctx, bs.records.store, was.Key(), true, &now)
 		switch {
-		case err != nil || now.ID == was.ID:
+		case err != nil || now.ID == was.ID && (!was.Used || now.Node == was.Node):
 			return store.Txn{}, err
-		case now.ID != "":
-			return store.Txn{}, fmt.Errorf("it uses volume %s on %s now, and the copy on %s remains: `minictl service bind %s %s` returns to that",
-				was.Volume, now.Host, was.Host, was, was.Host)
+		case now.ID != "" || now.Used:
+			return store.Txn{}, fmt.Errorf("it uses %s on %s now, and the copy on %s remains: `minictl service bind %s %s` returns to that",
+				volume.Describe(was.Volume), now.Host, was.Host, was, was.Host)
 		}
 
 		op, err := object.Put(was.Key(), was)

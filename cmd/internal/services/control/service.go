@@ -50,14 +50,14 @@ func (c *Control) ServiceCreate(ctx context.Context, spec swarm.ServiceSpec, o a
 		s.Job = &swarm.JobStatus{LastExecution: now}
 	}
 
-	if err := c.add(ctx, s, conds); err != nil {
+	if err := c.add(ctx, s, conds, o); err != nil {
 		return swarm.ServiceCreateResponse{}, err
 	}
 	return swarm.ServiceCreateResponse{ID: s.ID, Warnings: append(pinned.warnings, c.warner().warnings(ctx, nil, s, true, o.Silence)...)}, nil
 }
 
 // add stores a new service unless it conflicts with another.
-func (c *Control) add(ctx context.Context, s *object.Service, conds []store.Cond) error {
+func (c *Control) add(ctx context.Context, s *object.Service, conds []store.Cond, o api.ServiceOptions) error {
 	name := s.Spec.Name
 	_, err := c.records().commit(ctx, "create service "+name, func(ctx context.Context, fresh bool) (store.Txn, error) {
 		others, err := serviceKind.all(ctx, c.records(), fresh)
@@ -67,15 +67,19 @@ func (c *Control) add(ctx context.Context, s *object.Service, conds []store.Cond
 		if err := c.Checker().fits(ctx, s, nil, others, fresh); err != nil {
 			return store.Txn{}, err
 		}
-		if slices.ContainsFunc(others, func(o *object.Service) bool { return strings.EqualFold(o.Spec.Name, name) }) {
+		if slices.ContainsFunc(others, func(other *object.Service) bool { return strings.EqualFold(other.Spec.Name, name) }) {
 			return store.Txn{}, rpcError(alreadyExists, "name conflicts with an existing object: service %s already exists", name)
 		}
 
 		s.Serial = 1
-		for _, o := range others {
-			s.Serial = max(s.Serial, o.Serial+1)
+		for _, other := range others {
+			s.Serial = max(s.Serial, other.Serial+1)
 		}
-		return c.write(ctx, s, nil, others, conds, fresh)
+		txn, err := c.write(ctx, s, nil, others, conds, fresh)
+		if err == nil && o.SwitchStorage {
+			err = c.Bindings().endAbandoned(ctx, &txn, nil, s, fresh)
+		}
+		return txn, err
 	})
 	return err
 }
@@ -117,6 +121,9 @@ func (c *Control) ServiceUpdate(
 			return swarm.ServiceUpdateResponse{}, err
 		}
 		if pinned, err = c.Pinner().pin(ctx, &spec, was, auth, o.Silence); err != nil {
+			return swarm.ServiceUpdateResponse{}, err
+		}
+		if err := c.checkImageVolumes(ctx, was, spec, o); err != nil {
 			return swarm.ServiceUpdateResponse{}, err
 		}
 		baseline = c.baselineForUpdate(ctx, was, spec)
@@ -170,6 +177,9 @@ func (c *Control) ServiceUpdate(
 		txn, err := c.write(ctx, next, was, others, conds, fresh)
 		if err == nil && o.StartStopped {
 			err = c.startStopped(ctx, &txn, next, fresh)
+		}
+		if err == nil && o.SwitchStorage {
+			err = c.Bindings().endAbandoned(ctx, &txn, was, next, fresh)
 		}
 		return txn, err
 	})

@@ -112,6 +112,16 @@ func (o *orchestrator) serviceGuards(changes orchestrate.Changes) []store.Cond {
 			guards = append(guards, store.Cond{Key: object.KeyService + service.ID, Rev: service.Rev})
 		}
 	}
+
+	// An update may end a binding to a directory. A plan that has seen only that part of it would make the binding again.
+	for _, service := range o.view.Services {
+		bindsDirectory := slices.ContainsFunc(changes.Bind, func(b *object.Binding) bool {
+			return b.Service == service.Spec.Name && b.IsDirectory() && b.Rev == 0
+		})
+		if bindsDirectory && !isGuarded[service.ID] {
+			guards = append(guards, store.Cond{Key: object.KeyService + service.ID, Rev: service.Rev})
+		}
+	}
 	return guards
 }
 

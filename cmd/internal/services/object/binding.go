@@ -2,6 +2,9 @@ package object
 
 import (
 	"context"
+	"crypto/sha256"
+	"fmt"
+	"path"
 	"strconv"
 	"time"
 
@@ -30,10 +33,10 @@ func (r Replica) String() string {
 	return r.Service + "." + strconv.Itoa(r.Slot)
 }
 
-// Binding ties a replica to one copy of a local volume. It outlives the service, and ends when both are removed.
+// Binding ties a replica to one copy of a local volume, or to one host's directory. It outlives the service, and ends when both are gone.
 type Binding struct {
 	Replica
-	Volume  string    `json:"volume"` // name
+	Volume  string    `json:"volume"` // name, or the source of a bind mount; see IsDirectory
 	Created time.Time `json:"created"`
 
 	Node string `json:"node"`
@@ -45,16 +48,40 @@ type Binding struct {
 	RemovedFrom string `json:"removedFrom,omitempty"`
 	// Chosen is set if a user picked the host. Otherwise a binding without an ID lasts only as long as its task.
 	Chosen bool `json:"chosen,omitempty"`
+	// Used stands in for the ID of a directory, which has no identity. It is set once the replica has had a container there.
+	Used bool `json:"used,omitempty"`
 
 	Rev store.Revision `json:"-"` // of the key
 }
 
-// Key returns the binding's key in the store.
-func (b *Binding) Key() string { return KeyBinding + b.String() + "/" + b.Volume }
+// IsDirectory reports whether the binding is to the source of a bind mount, which may also be a single file.
+func (b *Binding) IsDirectory() bool { return path.IsAbs(b.Volume) }
 
-// Bindings returns all bindings, including those of removed services.
+// Key returns the binding's key in the store.
+func (b *Binding) Key() string {
+	if b.IsDirectory() { // a key has a limited length, and only printable characters
+		return fmt.Sprintf("%s%s/@%.16x", KeyBinding, b.String(), sha256.Sum256([]byte(b.Volume)))
+	}
+	return KeyBinding + b.String() + "/" + b.Volume
+}
+
+// Bindings returns the bindings to volumes, including those of removed services.
 func Bindings(ctx context.Context, s store.Store, fresh bool) ([]*Binding, error) {
-	return list(ctx, s, KeyBinding, fresh, func(v *Binding, p store.Pair) { v.Rev = p.Rev })
+	volumes, _, err := BindingsByKind(ctx, s, fresh)
+	return volumes, err
+}
+
+// BindingsByKind returns the bindings to volumes and those to directories, including those of removed services.
+func BindingsByKind(ctx context.Context, s store.Store, fresh bool) (volumes, directories []*Binding, err error) {
+	all, err := list(ctx, s, KeyBinding, fresh, func(v *Binding, p store.Pair) { v.Rev = p.Rev })
+	for _, b := range all {
+		if b.IsDirectory() {
+			directories = append(directories, b)
+		} else {
+			volumes = append(volumes, b)
+		}
+	}
+	return volumes, directories, err
 }
 
 // Hold keeps replicas off one copy of a volume. The leader stops those that use it, and their successors wait until the

@@ -161,6 +161,8 @@ type Task struct {
 
 	// Volumes holds the identities of the task's bound volumes, by name. Its host starts it on no others.
 	Volumes map[string]string `json:"volumes,omitempty"`
+	// Inherits is what the task takes over if it runs on that host. Its assignment to another host clears the field.
+	Inherits Inheritance `json:"inherits,omitzero"`
 	// Addresses holds the addresses that the replica keeps from task to task, by network ID; see KeptAddress.
 	Addresses map[string][]netip.Addr `json:"addresses,omitempty"`
 	// TakesNamesAddress is how the planner asks the leader to fill in Addresses for a replica without data, when it assigns the task.
@@ -200,6 +202,12 @@ type Task struct {
 	Status Status         `json:"-"` // State is empty until the host reports
 }
 
+// Inheritance names the anonymous volumes that an earlier task of a replica has on one host.
+type Inheritance struct {
+	Node    string            `json:"node"`
+	Volumes map[string]string `json:"volumes"` // as in Status.Anonymous
+}
+
 // Wait is the code of what a task waits for.
 type Wait string
 
@@ -237,6 +245,8 @@ type Status struct {
 	Down string `json:"down,omitempty"`
 	// Closed are the routed ports on which a task that serves does not listen.
 	Closed []uint16 `json:"closed,omitempty"`
+	// Anonymous holds the names of the volumes that the task's successor inherits, by their targets. It is set once the task has run.
+	Anonymous map[string]string `json:"anonymous,omitempty"`
 	// OOM tells of the container's processes that the kernel has killed for lack of memory.
 	OOM OOMKills `json:"oom,omitzero"`
 

@@ -18,6 +18,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 	"github.com/minictl/minictl/runtime/container"
+	"github.com/minictl/minictl/runtime/volume"
 )
 
 // placing is the search for a one-off's host. It is pure.
@@ -156,6 +157,17 @@ func (p *placing) assign(t *object.Task, n object.Node) (why string) {
 		}
 	}
 
+	for _, b := range p.table.All() {
+		isOwn := b.Service == p.service.Spec.Name && b.Slot == p.firstSlot(p.service)
+		if !isOwn || !slices.Contains(volumebinding.Directories(p.task, n), b.Volume) {
+			continue
+		}
+		if b.Node != n.ID {
+			return p.describe(b)
+		}
+		hasData = true
+	}
+
 	for _, j := range t.Options.Joins {
 		id := p.lender(j, n)
 		if id == "" {
@@ -226,9 +238,9 @@ func (p *placing) named(name string) *object.Service {
 
 func (p *placing) describe(b *object.Binding) string {
 	if !slices.ContainsFunc(p.nodes, func(n object.Node) bool { return n.ID == b.Node }) {
-		return fmt.Sprintf("volume %s is on %s, which has left the cluster", b.Volume, b.Host)
+		return fmt.Sprintf("%s is on %s, which has left the cluster", volume.Describe(b.Volume), b.Host)
 	}
-	return fmt.Sprintf("volume %s is on %s", b.Volume, b.Host)
+	return fmt.Sprintf("%s is on %s", volume.Describe(b.Volume), b.Host)
 }
 
 // held says why nothing may use a volume on a node now, as during a move.

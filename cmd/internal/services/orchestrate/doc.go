@@ -14,9 +14,9 @@
 // The tasks of a host that is down may still be running. They keep their desired state, but do not count and are
 // replaced at once. If the host returns, a slot briefly has two heads, and the newer one is stopped.
 //
-// Replicas with data are the exception: package volumebinding says where they may run, and writer.go when. Tasks that share
-// another service's container follow it; see join.go. runs.go has the jobs with a schedule, and lasting.go the
-// replicas of compose services, which keep their task and container until an update or a move. planned.go says
+// Replicas with data are the exception: package volumebinding says where they may run, and writer.go when. inherit.go passes on
+// anonymous volumes. Tasks that share another service's container follow it; see join.go. runs.go has the jobs with a schedule,
+// and lasting.go the replicas of compose services, which keep their task and container until an update or a move. planned.go says
 // what a drain and the move of a volume leave running. standby.go has one release at a time serve a service's routes.
 //
 // # Why not swarmkit

@@ -43,7 +43,8 @@ func (p *placer) shouldEvacuate(s *object.Service, t *object.Task) bool {
 		return false
 	}
 
-	needsHost := p.draft.data.Bound(s, t) || volumebinding.MountsHostPath(t) || t.Options.OfHost || len(p.joins.joiners[s.Spec.Name]) > 0
+	hasData := p.draft.data.Bound(s, t) || hasVolumesToPassOn(s, t)
+	needsHost := hasData || volumebinding.MountsHostPath(t) || t.Options.OfHost || len(p.joins.joiners[s.Spec.Name]) > 0
 	// Swarm's services have no depends_on that would tell.
 	mayBeOneShot := !t.FromCompose() && condition(t.Spec) == swarm.RestartPolicyConditionNone && !isDeclaredServer(t)
 	// In a compose project stop-first is not the default, so it says that two must not run at once.
@@ -170,7 +171,7 @@ func (e *evacuationPreviewer) countHosted(s *object.Service, tasks []*object.Tas
 			hosted.Movable++
 		default:
 			hosted.Staying++
-			hosted.HasData = len(volumebinding.Writable(t)) > 0
+			hosted.HasData = len(volumebinding.Writable(t)) > 0 || hasVolumesToPassOn(s, t)
 			hosted.NoRestart = condition(t.Spec) == swarm.RestartPolicyConditionNone
 		}
 	}

@@ -1,6 +1,7 @@
 package orchestrate
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 
@@ -27,6 +28,9 @@ type placer struct {
 // place assigns t, which replaces before. With startFirst it looks for room for both. Otherwise, or if that fails, t
 // may reuse the resources of before, and waits for it to end.
 func (p *placer) place(s *object.Service, t, before *object.Task, startFirst bool) {
+	if volumebinding.HasDisposableData(&s.Spec) { // the label may be newer than the task
+		t.Inherits = object.Inheritance{}
+	}
 	if volumebinding.PinnedHost(s.Spec) != "" && t.Version == s.Version {
 		t.Spec.Placement = s.Spec.TaskTemplate.Placement // a pin changes without an update
 	}
@@ -63,6 +67,7 @@ func (p *placer) place(s *object.Service, t, before *object.Task, startFirst boo
 	if before != nil && before.Node != node && needsHostToJudgeOverlap(p.draft.nodes, s, t) {
 		t.SoleWriter = true
 	}
+	settleInheritance(t, startFirst && beside && before != nil && before.Node == node)
 	t.TakesNamesAddress = wantsNamesAddress(p.draft.nodes, s, t) && !p.gate.isAddressHeld(s, t)
 	if t.Gated = t.SoleWriter || t.TakesNamesAddress; t.Gated || !beside {
 		p.draft.desire(t, swarm.TaskStateReady)
@@ -109,6 +114,13 @@ func (p *placer) pick(s *object.Service, t *object.Task) (node string, code obje
 	if p.shouldEvacuate(s, p.draft.tasks[t.Replaces]) {
 		v.Limits = excluding(v.Limits, s.Evacuate)
 	}
+	if host, exists := p.draft.nodes[p.inheritanceHost(s, t)]; exists && tied == nil && (v.Allow == nil || v.Allow(host)) {
+		if why := p.draft.hosts.Fits(t, host.ID); why != "" {
+			return "", object.WaitHost, schedule.Unsuitable(fmt.Sprintf("its anonymous volumes are on %s: %s; to start without them, run "+
+				"`minictl service update --label-add %s %s`", host.Name(), why, volumebinding.AnywhereLabel, s.Spec.Name))
+		}
+		v.Limits = within(v.Limits, []string{host.ID})
+	}
 	if v.Rank == nil {
 		if node = p.placeWithContainer(s, t, within(v.Limits, tied)); node != "" {
 			return node, "", ""
@@ -146,6 +158,13 @@ func (p *placer) stay(s *object.Service, t *object.Task) func(object.Node) int {
 	local := volumebinding.MountsHostPath(t) || t.Options.OfHost
 	if before != nil && len(before.Remote) > 0 && needsHostToJudgeOverlap(p.draft.nodes, s, before) {
 		local = true
+	}
+	// The files that a project expects are at its home. Constraints only narrow the choice.
+	writesDirectory := len(volumebinding.Directories(t, object.Node{})) > 0
+	runsOnOneHost := volumebinding.Single(&s.Spec) || (writesDirectory && volumebinding.SharesOneCopy(s))
+	if before == nil && s != p.rebalancing && s.FromCompose() && volumebinding.MountsHostPath(t) && runsOnOneHost {
+		home := p.stacks.stackOf(s).Home
+		return func(n object.Node) int { return first(n.Name() == home, true) }
 	}
 	if before == nil || s == p.rebalancing || !local && (len(t.Failures) == 0 || !running(before)) {
 		return nil

@@ -248,6 +248,7 @@ func (w *sim) step() {
 				w.starts(t)
 			case swarm.TaskStateRunning:
 				st.Started = cmp.Or(st.Started, w.now)
+				st.Anonymous = anonymousVolumes(t)
 			}
 		}
 		if !t.Wanted() {

@@ -1,6 +1,7 @@
 package orchestrate
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -116,4 +117,12 @@ func (w *sim) rebind(name string, slot, node int, empty bool) error {
 	w.apply(Changes{Bind: put, Unbind: drop})
 	clear(w.data)
 	return nil
+}
+
+// anonymousVolumes returns what a task reports. A new volume is named after the task.
+func anonymousVolumes(t *object.Task) (names map[string]string) {
+	for _, target := range volumebinding.AnonymousTargetsOf(t, nil) {
+		names = map[string]string{target: cmp.Or(t.Inherits.Volumes[target], t.ID)}
+	}
+	return names
 }

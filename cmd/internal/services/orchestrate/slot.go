@@ -9,6 +9,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
 
 // settleTime is how long a host must be back before its task statuses are trusted again.
@@ -289,6 +290,9 @@ func (r *slotReconciler) create(s *object.Service, sl *slot) *object.Task {
 	}
 	if isJob(s) {
 		t.Iteration = &swarm.Version{Index: iteration(s)}
+	}
+	if volumebinding.PassesOnVolumes(t) {
+		t.Inherits = inheritanceOf(sl)
 	}
 	if last := sl.newest(); last != nil && !t.Created.After(last.Created) { // another leader's clock may have been ahead
 		t.Created = last.Created.Add(1)

@@ -30,6 +30,9 @@ type dataCheck struct {
 	// plannedServices holds all of the cluster's services as they would be after the plan.
 	plannedServices []*object.Service
 
+	// abandoned holds the bindings to directories that the plan would end.
+	abandoned []*object.Binding
+
 	// The findings so far.
 	switches     []storageSwitch
 	refusals     []string // messages about problems that no flag overrides
@@ -65,7 +68,8 @@ func checkData(stackName string, inventory dataInventory, newSite api.StackSite,
 	}
 	// A binding is the cluster's record that ties a replica to one host's volume.
 	oldBindings := c.bindingTable(c.services)
-	newBindings := c.bindingTable(c.plannedServices)
+	c.checkAbandonedDirectories(p, oldBindings)
+	newBindings := c.plannedBindingTable()
 
 	for _, st := range p {
 		if st.isUnchanged() || st.Action == remove {
@@ -81,6 +85,7 @@ func checkData(stackName string, inventory dataInventory, newSite api.StackSite,
 			// A label in the compose file says that this service's data does not matter.
 		case oldService != nil:
 			c.checkMountChanges(oldService, newService)
+			c.checkMovedVolumes(oldService, newService)
 			c.checkHostChanges(oldService, newService, oldBindings, newBindings)
 			c.checkDataTiedToReplicas(st)
 		default:

@@ -32,6 +32,8 @@ type dataInventory struct {
 	bindings []*object.Binding
 	// lastHosts holds the IDs of the hosts on which the stack's replicas last ran, by service name.
 	lastHosts map[string][]string
+	// movedVolumes holds the VOLUME paths that the plan's new images have moved, by service name.
+	movedVolumes map[string][]volumebinding.VolumeMove
 }
 
 // loadDataInventory reads the inventory for one stack.
@@ -59,6 +61,19 @@ func (s *Stacks) loadDataInventory(ctx context.Context, state *clusterState, h *
 		bindings:       bindState.Bindings,
 		lastHosts:      state.lastHosts(),
 	}, nil
+}
+
+// findMovedVolumes compares the images that a plan replaces with their successors.
+func (s *Stacks) findMovedVolumes(ctx context.Context, inv dataInventory, p plan, req api.StackDeploy) map[string][]volumebinding.VolumeMove {
+	moved := map[string][]volumebinding.VolumeMove{}
+	for _, st := range p {
+		name := st.Spec.Name
+		was := inv.lastKnownService(name)
+		if was != nil && st.Action != remove && !slices.Contains(req.UnknownImageServices, name) {
+			moved[name] = s.Services.MovedVolumes(ctx, was, st.Spec, req.Auth[name])
+		}
+	}
+	return moved
 }
 
 // lastHosts returns the IDs of the hosts on which the stack's replicas last had a container, by service name.
@@ -127,7 +142,7 @@ func (inv dataInventory) volumeInstances() []volumeInstance {
 			// A binding gets the volume's ID once the host has reported the volume. Until a host's first report, any may exist.
 			wasCreated := binding.ID != "" || !node.Identifies
 			wasRemoved := binding.RemovedFrom != ""
-			if binding.Node == node.ID && wasCreated && !wasRemoved {
+			if binding.Node == node.ID && !binding.IsDirectory() && wasCreated && !wasRemoved {
 				instances = append(instances, volumeInstance{name: binding.Volume, node: node, boundService: binding.Service})
 			}
 		}

@@ -38,6 +38,17 @@ func (c *dataCheck) checkMountChanges(oldService, newService *object.Service) {
 	}
 }
 
+// checkMovedVolumes reports each path at which a service has data that its new image no longer looks for. The mounts may be unchanged.
+func (c *dataCheck) checkMovedVolumes(oldService, newService *object.Service) {
+	name := newService.Spec.Name
+	for _, move := range c.movedVolumes[name] {
+		// checkMountChanges sees an anonymous volume go.
+		if old := mountsOf(oldService, c.services).storageAt(move.From); !old.isAnonymous() && c.hasData(oldService, old) {
+			c.addSwitch(api.MountAt(newService.Spec, move.From), "%s", move.Describe(name))
+		}
+	}
+}
+
 // isStorageSwitch reports whether replacing oldStorage by newStorage at one path takes data away from the named service.
 func (c *dataCheck) isStorageSwitch(service string, oldStorage, newStorage storage) bool {
 	wasInsideMount := oldStorage.relativePath != ""

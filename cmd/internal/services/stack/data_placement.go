@@ -3,6 +3,7 @@ package stack
 import (
 	"cmp"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -97,6 +98,38 @@ func (c *dataCheck) reportUnschedulable(service *object.Service, reason string) 
 	}
 }
 
+// checkAbandonedDirectories reports each directory that a replica has written to, on a host that its new constraints exclude.
+func (c *dataCheck) checkAbandonedDirectories(p plan, bindings *volumebinding.Table) {
+	for _, st := range p {
+		if st.isUnchanged() || st.Action == remove {
+			continue
+		}
+
+		service := serviceNamed(c.plannedServices, st.Spec.Name)
+		allowed := xslices.Filter(c.nodes, func(node object.Node) bool { return schedule.Allows(service, node) })
+		was := serviceNamed(c.services, st.Spec.Name)
+		if st.Action == replace {
+			was = nil // the step creates the service anew
+		}
+		for _, binding := range bindings.Abandoned(was, service) {
+			c.abandoned = append(c.abandoned, binding)
+			if !volumebinding.HasDisposableData(&service.Spec) {
+				c.addSwitch(mountOf(st.Spec, binding.Volume), "%s has its data in %s on %s, and would run with the files of %s",
+					st.Spec.Name, binding.Volume, binding.Host, cmp.Or(strings.ReplaceAll(hostNames(allowed), ",", " or"), "another host"))
+			}
+		}
+	}
+}
+
+// plannedBindingTable returns the table by which the scheduler would place the replicas after the plan.
+func (c *dataCheck) plannedBindingTable() *volumebinding.Table {
+	after := c.dataInventory
+	after.bindings = xslices.Filter(c.bindings, func(binding *object.Binding) bool {
+		return !slices.ContainsFunc(c.abandoned, func(ended *object.Binding) bool { return ended.Key() == binding.Key() })
+	})
+	return after.bindingTable(c.plannedServices)
+}
+
 // checkHostChanges reports each path at which a service keeps its mount, but would see the files of another host, or of
 // several hosts.
 func (c *dataCheck) checkHostChanges(oldService, newService *object.Service, oldBindings, newBindings *volumebinding.Table) {
@@ -134,19 +167,23 @@ func (c *dataCheck) checkHostChanges(oldService, newService *object.Service, old
 			splitsData = isGlobal(newService.Spec) != isGlobal(oldService.Spec)
 		}
 
-		// Nothing keeps a replica with a host directory, so one more eligible host is enough for the replica to move.
+		// Nothing keeps a replica with a directory that it only reads, so one more eligible host is enough for the replica to move.
 		leavesData := losesDataHost || (gainsHost && !wasMultiHost)
 		if oldStorage.isVolume() && newStorage.isVolume() {
 			// Bindings keep replicas with their volumes, except for the replicas of a global service.
 			leavesData = losesDataHost && isGlobal(oldService.Spec)
 		}
 
+		isReported := slices.ContainsFunc(c.abandoned, func(binding *object.Binding) bool {
+			return binding.Service == newService.Spec.Name && binding.Volume == path.Clean(oldStorage.Source)
+		})
+
 		m := api.MountAt(newService.Spec, target)
 		subject := fmt.Sprintf("%s has its data at %s in %s on %s", newService.Spec.Name, target, oldStorage, hostNames(dataHosts))
 		switch {
 		case splitsData:
 			c.addSwitch(m, "%s, and its replicas would each have their own, on %s", subject, hostNames(newHosts))
-		case leavesData:
+		case leavesData && !isReported:
 			c.addSwitch(m, "%s, and would run with the files of %s", subject, strings.ReplaceAll(hostNames(newHosts), ",", " or"))
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
 
 // TestDataIsKeptOrRefused deploys one file and then another. The scheduler chooses host2 where it can, and the home is host1.
@@ -14,6 +15,7 @@ func TestDataIsKeptOrRefused(t *testing.T) {
 	const (
 		data     = "volumes: [data:/d]"
 		onHost3  = "deploy: {placement: {constraints: [node.hostname==host3]}}"
+		notHost2 = "deploy: {placement: {constraints: [node.hostname!=host2]}}"
 		consents = "--switch-storage"
 	)
 	db := func(keys ...string) string { return "db: {image: app, " + strings.Join(keys, ", ") + "}" }
@@ -45,6 +47,12 @@ func TestDataIsKeptOrRefused(t *testing.T) {
 			"a: {image: app, " + data + "}, " + db("volumes_from: [a]"), "a: {image: app, " + data + "}, " + db(), false, "shop_db has its data at /d",
 		},
 		"another host's files": {db("volumes: [/srv/a:/d]"), db("volumes: [/srv/a:/d]", onHost3), false, "on host1, and would run with the files of host3"},
+		"only a constraint":    {db("volumes: [/srv/a:/d]"), db("volumes: [/srv/a:/d]", notHost2), false, "deployed"},
+		"no more constraints":  {db("volumes: [/srv/a:/d]", notHost2), db("volumes: [/srv/a:/d]"), false, "deployed; stays with its data on host3"},
+		"replicas, narrowed":   {db(data, notHost2), db(data, notHost2, "scale: 2"), false, "deployed; empty []"},
+		"removed, and excluded": {
+			db("volumes: [/srv/a:/d]"), db("volumes: [/srv/a:/d]", onHost3), true, "in /srv/a on host1, and would run with the files of host3; " + consents,
+		},
 		"a copy on each host":  {db(data), db(data, "deploy: {mode: global}"), false, "would each have their own, on host1, host2, host3; " + consents},
 		"away from its volume": {db(data), db(data, onHost3), false, "shop_data is on host2; node.hostname==host3; minictl volume move shop_data"},
 		"the home's files":     {db(data), db("volumes: [data:/d, '/etc/keys:/k:ro']"), false, "shop_data is on host2; --home; minictl volume move"},
@@ -71,6 +79,9 @@ func TestDataIsKeptOrRefused(t *testing.T) {
 			wantParts(t, got.String(), c.want)
 			if strings.Contains(c.want, consents) {
 				w.mustDeploy(c.then, got.following())
+				if waiting := w.waiting(); len(waiting) > 0 {
+					t.Errorf("%v wait after the switch", waiting)
+				}
 			}
 		})
 	}
@@ -140,6 +151,17 @@ func TestRenewAnonymousVolumes(t *testing.T) {
 	if a := w.deploy(web, command{}); a.plan.hasChanges() {
 		t.Errorf("the next deploy does %v", a.plan.toAPI())
 	}
+}
+
+func TestMovedVolumeNeedsConsent(t *testing.T) {
+	w := newWorld(t)
+	w.mustDeploy("db: {image: app, volumes: [data:/pg/data]}", command{})
+
+	const upgraded = "db: {image: postgres, volumes: [data:/pg/data]}"
+	w.movedVolumes = map[string][]volumebinding.VolumeMove{"shop_db": {{From: "/pg/data", To: "/d"}}}
+	got := w.deploy(upgraded, command{})
+	wantParts(t, got.String(), "refused; moved that VOLUME to /d; --switch-storage=db:/pg/data")
+	w.mustDeploy(upgraded, got.following())
 }
 
 func TestUnkeptVolume(t *testing.T) {

@@ -339,6 +339,7 @@ func (s *Stacks) checkPlatformsAndData(ctx context.Context, d *deployment) (data
 		return dataCheckResult{refusals: refusals}, nil
 	}
 
+	inventory.movedVolumes = s.findMovedVolumes(ctx, inventory, steps, d.req)
 	result := checkData(d.state.name, inventory, d.target.release.StackSite, steps, d.req.StackData)
 	result.notes = append(notes, result.notes...)
 	return result, nil

@@ -14,7 +14,6 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 	"github.com/minictl/minictl/cmd/internal/pkg/sparse"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/testing/seeds"
@@ -188,7 +187,7 @@ func (k *walk) step() bool {
 		c.home = pick(k.r, "host1", "host2", "host3")
 	case 2:
 		if len(k.releases) > 0 && !k.rolledBack {
-			next, before, waiting = k.file, k.findable(before), []string{"shop_db", "shop_web", "shop_backup"}
+			next, waiting = k.file, []string{"shop_db", "shop_web", "shop_backup"}
 			k.steps = append(k.steps, "stack rm")
 			k.removeStack()
 		}
@@ -221,15 +220,6 @@ func (k *walk) step() bool {
 		}
 	}
 	return true
-}
-
-// findable leaves out the hosts' paths of the services that may run on several. After stack rm, nothing says which it was.
-func (w *world) findable(files map[string][]seen) map[string][]seen {
-	maps.DeleteFunc(files, func(at string, all []seen) bool {
-		name, _, _ := strings.Cut(at, ":")
-		return strings.Contains(all[0].place, ":/") && composefile.HostOf(serviceNamed(w.services, name).Spec.TaskTemplate.Placement.Constraints) == ""
-	})
-	return files
 }
 
 // waiting returns the services that lack a replica.

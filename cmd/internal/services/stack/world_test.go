@@ -198,6 +198,17 @@ func (w *world) release(spec *api.ReleaseSpec, data api.StackData, seeds []compo
 		w.create(host, name)
 	}
 
+	for _, st := range a.plan {
+		if was := serviceNamed(w.services, st.Spec.Name); st.Action != remove && !st.isUnchanged() {
+			if st.Action == replace {
+				was = nil
+			}
+			for _, ended := range w.table().Abandoned(was, serviceFromSpec(st.Spec)) {
+				w.bindings = slices.DeleteFunc(w.bindings, func(b *object.Binding) bool { return b.Key() == ended.Key() })
+			}
+		}
+	}
+
 	site := spec.StackSite
 	site.WritesHostPaths = site.WritesHostPaths || w.site.WritesHostPaths && site.Home == w.site.Home && site.Folder == w.site.Folder
 	w.site, w.releases, w.services = site, append(w.releases, spec), servicesAfter(w.services, a.plan)
@@ -237,6 +248,7 @@ func (w *world) start(st step) {
 		}
 
 		w.clock++
+		t.Status.Container = "created"
 		tb = w.table()
 		tb.Bind(s, t)
 		w.bindings, w.running[name] = tb.All(), append(w.running[name], t)

@@ -2,11 +2,8 @@ package volumebinding
 
 import (
 	"fmt"
-	"maps"
-	"path"
 	"slices"
 
-	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
@@ -30,14 +27,9 @@ func (tb *Table) Advice(s *object.Service) (out []string) {
 
 	// A cluster of one may grow, so only a constraint counts as keeping a replica in place.
 	pinned := len(hosts) <= 1 && t.Spec.Placement != nil && len(t.Spec.Placement.Constraints) > 0
-	free := xslices.Filter(hosts, func(n object.Node) bool { return len(Local(t, n)) == 0 })
+	free := xslices.Filter(hosts, func(n object.Node) bool { return len(bindable(t, n)) == 0 })
 	if pinned || len(free) == 0 {
 		return out
-	}
-
-	for _, m := range xslices.Filter(Writable(t), func(m mount.Mount) bool { return m.Type == mount.TypeBind }) {
-		out = append(out, fmt.Sprintf("service %s writes to the bind mount %s, and is free to move to a host where that path has other data. "+
-			"Use a volume, add --constraint node.hostname==HOST, or mount it readonly.", name, m.Source))
 	}
 
 	startFirst := s.Spec.UpdateConfig != nil && s.Spec.UpdateConfig.Order == swarm.UpdateOrderStartFirst
@@ -78,7 +70,7 @@ func (tb *Table) placementAdvice(s *object.Service, t *object.Task) (out []strin
 // ScalingAdvice returns a warning if more replicas of a service that had one would not see its data.
 func (tb *Table) ScalingAdvice(s *object.Service) []string {
 	t := Example(s, tb.onlySlot(s))
-	if hosts := xslices.Filter(tb.given.Nodes, func(n object.Node) bool { return meets(t.Spec, n) }); len(hosts) <= 1 {
+	if hosts := xslices.Filter(tb.given.Nodes, func(n object.Node) bool { return meets(t.Spec, n) }); len(hosts) <= 1 || SharesOneCopy(s) {
 		return nil
 	}
 	for _, m := range named(t) {
@@ -88,39 +80,4 @@ func (tb *Table) ScalingAdvice(s *object.Service) []string {
 		}
 	}
 	return nil
-}
-
-// AnonymousAdvice warns of each of a service's AnonymousTargets.
-func AnonymousAdvice(s *object.Service, declared []string) (out []string) {
-	for _, target := range AnonymousTargets(s, declared) {
-		out = append(out, fmt.Sprintf("service %s has an anonymous volume at %s, so each task starts without its predecessor's files there. "+
-			"For data, mount a volume at that very path: --mount src=NAME,dst=%[2]s. Unless the task keeps crashing, a volume "+
-			"that it wrote to stays on its host until minictl --node HOST volume prune. No backup has it.", s.Spec.Name, target))
-	}
-	return out
-}
-
-// AnonymousTargets returns the paths at which each task of a service gets a new volume, sorted. declared are its image's.
-func AnonymousTargets(s *object.Service, declared []string) []string {
-	if HasDisposableData(&s.Spec) || s.HasTemporaryVolumes() {
-		return nil
-	}
-
-	anonymous := map[string]bool{}
-	for _, target := range declared {
-		anonymous[path.Join("/", target)] = true
-	}
-	if run := s.Options.Run; run != nil {
-		if len(run.HostConfig.VolumesFrom) > 0 { // they may bring a volume for any path
-			clear(anonymous)
-		}
-		for target := range run.HostConfig.Tmpfs {
-			delete(anonymous, path.Clean(target))
-		}
-	}
-	for _, m := range s.Mounts() {
-		anonymous[path.Clean(m.Target)] = m.Type == mount.TypeVolume && m.Source == "" && !m.ReadOnly && len(options(m)) == 0
-	}
-
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(anonymous)), func(target string) bool { return !anonymous[target] })
 }

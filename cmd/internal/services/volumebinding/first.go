@@ -45,7 +45,9 @@ func (tb *Table) first(v *Verdict, s *object.Service, t *object.Task, bound []*o
 		case len(all) == 0:
 		case !slices.ContainsFunc(all, site.local): // created beforehand, on the hosts that can reach its server
 			v.narrow(all)
-		case Single(&s.Spec) || varies(m, t, nextSlot):
+		case SharesOneCopy(s) && len(tb.ownSites(s, t, all)) > 0:
+			v.narrow(tb.ownSites(s, t, all))
+		case SharesOneCopy(s) || varies(m, t, nextSlot):
 			if sites, distinct := tb.candidates(t, all); len(sites) > 0 {
 				v.narrow(sites)
 				ask = ask || distinct
@@ -65,10 +67,22 @@ func (tb *Table) first(v *Verdict, s *object.Service, t *object.Task, bound []*o
 	switch {
 	case v.Wait != "":
 	case ask && len(v.sites) > 1:
-		v.Wait = fmt.Sprintf("%s, and the copies may differ; `minictl service bind %s HOST` chooses one", describe(v.sites), v.replica)
-	case v.sites == nil && Single(&s.Spec):
+		v.Wait = v.askWhich()
+	case v.sites == nil && SharesOneCopy(s):
 		v.Later, v.Rank = min(tb.stackPause(s), stackWait-age), tb.nearCompanions(s)
 	}
+}
+
+func (v *Verdict) askWhich() string {
+	return fmt.Sprintf("%s, and the copies may differ; `minictl service bind %s HOST` chooses one", describe(v.sites), v.replica)
+}
+
+// ownSites returns those of some copies on which a task's fellow replicas run, or have run.
+func (tb *Table) ownSites(s *object.Service, t *object.Task, all []site) []site {
+	isFellow := func(b *object.Binding) bool { return b.Service == s.Spec.Name && b.Global == "" && !Single(&s.Spec) }
+	return xslices.Filter(all, func(at site) bool {
+		return meets(t.Spec, at.Node) && slices.ContainsFunc(tb.users[place{at.ID, at.volume}], isFellow)
+	})
 }
 
 // sites returns the copies of a mount's volume: those that hosts report, and those that replicas are bound to.
@@ -147,10 +161,17 @@ func (tb *Table) candidates(t *object.Task, all []site) (sites []site, distinct 
 		return xslices.Filter(all, tb.unused), false
 	}
 
-	if shared := xslices.Filter(allowed, func(at site) bool { return len(tb.singlesOn(place{at.ID, at.volume})) > 0 }); len(shared) > 0 {
+	if shared := xslices.Filter(allowed, func(at site) bool { return tb.isOnlyCopy(place{at.ID, at.volume}) }); len(shared) > 0 {
 		return shared, true
 	}
 	return allowed, slices.ContainsFunc(allowed, tb.unused) // the others are some service's copies per host
+}
+
+// isOnlyCopy reports whether a copy is that of all replicas of some service.
+func (tb *Table) isOnlyCopy(at place) bool {
+	return len(tb.singlesOn(at)) > 0 || slices.ContainsFunc(tb.users[at], func(b *object.Binding) bool {
+		return tb.IsNeeded(b) && !Single(&tb.services[b.Service].Spec) && SharesOneCopy(tb.services[b.Service])
+	})
 }
 
 // singlesOn returns the services whose only replica is bound to a copy. Slots that were scaled away do not count.
@@ -185,7 +206,7 @@ func (tb *Table) nearCompanions(s *object.Service) func(object.Node) int {
 	return func(n object.Node) int { return apart[n.ID] }
 }
 
-// companions returns the single replicas that share a volume with s, directly or through others.
+// companions returns the services with one copy of their data that share a volume with s, directly or through others.
 func (tb *Table) companions(s *object.Service) []*object.Service {
 	volumes := func(s *object.Service) []string { return Local(Example(s, 1), object.Node{}) }
 
@@ -193,7 +214,7 @@ func (tb *Table) companions(s *object.Service) []*object.Service {
 	for i := 0; i < len(group); i++ {
 		names := volumes(group[i])
 		for _, o := range tb.given.Services {
-			if Single(&o.Spec) && !HasDisposableData(&o.Spec) && !slices.Contains(group, o) &&
+			if SharesOneCopy(o) && !HasDisposableData(&o.Spec) && !slices.Contains(group, o) &&
 				slices.ContainsFunc(volumes(o), func(name string) bool { return slices.Contains(names, name) }) {
 				group = append(group, o)
 			}

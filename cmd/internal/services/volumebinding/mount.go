@@ -1,6 +1,7 @@
 package volumebinding
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -14,7 +15,7 @@ import (
 	"github.com/minictl/minictl/runtime/volume"
 )
 
-// AnywhereLabel on a service says that its volumes do not matter: its replicas are not bound, and fail over like others.
+// AnywhereLabel on a service says that its data does not matter, or is the same on all hosts: its replicas are not bound.
 const AnywhereLabel = anywhereKey + "=" + anywhereValue
 
 const anywhereKey, anywhereValue = "io.minictl.volumes", "anywhere"
@@ -31,6 +32,20 @@ func Single(s *swarm.ServiceSpec) bool {
 		return concurrency(m.ReplicatedJob) == 1
 	}
 	return false
+}
+
+// SharesOneCopy reports whether all replicas of a service must see the same files. Those of a compose file do, as on one machine,
+// unless the file spreads them. Constraints only narrow the choice of their host.
+func SharesOneCopy(s *object.Service) bool {
+	if Single(&s.Spec) {
+		return true
+	}
+	placement := cmp.Or(s.Spec.TaskTemplate.Placement, &swarm.Placement{})
+	takesHostPort := slices.ContainsFunc(cmp.Or(s.Spec.EndpointSpec, &swarm.EndpointSpec{}).Ports, func(p swarm.PortConfig) bool {
+		return p.PublishMode == swarm.PortConfigPublishModeHost && p.PublishedPort != 0
+	})
+	isSpread := len(placement.Preferences) > 0 || placement.MaxReplicas > 0 || takesHostPort
+	return s.FromCompose() && s.Spec.Mode.Replicated != nil && !isSpread
 }
 
 func concurrency(j *swarm.ReplicatedJob) int {
@@ -83,7 +98,7 @@ func PerSlot(t *object.Task) bool {
 // KeepsAddresses reports whether a task of s has data of its own on n, and never runs beside its predecessor. Such data often holds
 // the addresses of a cluster's members.
 func KeepsAddresses(s *object.Service, t *object.Task, n object.Node) bool {
-	return writesLastingData(s, t) && !AsksStartFirst(s) && hasDataToItself(s, t, n)
+	return writesLastingData(s, t) && !AsksStartFirst(s) && !t.StartsFirst && hasDataToItself(s, t, n)
 }
 
 // KeepsHostname reports whether a task of s belongs to a compose replica with data of its own on n, and nothing else decides its host
@@ -112,6 +127,7 @@ func AsksStartFirst(s *object.Service) bool {
 }
 
 func nextSlot(t *object.Task) { t.Slot++ }
+func nextTask(t *object.Task) { t.ID += "x" }
 
 // MountsHostPath reports whether a task depends on files that may differ from host to host.
 func MountsHostPath(t *object.Task) bool {
@@ -127,6 +143,14 @@ func Local(t *object.Task, n object.Node) (names []string) {
 	}
 	return names
 }
+
+// bindable returns what a task is bound to if it runs on n: its local volumes and its directories.
+func bindable(t *object.Task, n object.Node) []string {
+	return append(Local(t, n), Directories(t, n)...)
+}
+
+// mayBind reports whether a task has any mount that could tie it to a host.
+func mayBind(t *object.Task) bool { return len(named(t)) > 0 || len(directoryMounts(t)) > 0 }
 
 // Remote returns the names of the volumes on a server that the task writes to if it runs on n.
 func Remote(t *object.Task, n object.Node) (names []string) {
@@ -161,8 +185,7 @@ func driver(m mount.Mount) mount.Driver {
 func named(t *object.Task) []mount.Mount {
 	return xslices.Filter(t.Mounts(), func(m mount.Mount) bool {
 		d := driver(m).Name
-		return m.Type == mount.TypeVolume && m.Source != "" && (d == "" || d == volume.Driver) &&
-			!varies(m, t, func(o *object.Task) { o.ID += "x" })
+		return m.Type == mount.TypeVolume && m.Source != "" && (d == "" || d == volume.Driver) && !varies(m, t, nextTask)
 	})
 }
 

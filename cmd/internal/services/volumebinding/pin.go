@@ -42,7 +42,10 @@ func WhyPinStays(s *object.Service, release *object.Release, nodes []object.Node
 	}
 
 	const cure = ". Prepare another host, and run minictl deploy --home HOST"
-	if paths := StorageOfKind(HostPath, s); len(paths) > 0 {
+	// The pin follows the directories that bind the service, as it follows its volumes.
+	bound := Directories(Example(s, 1), object.Node{})
+	paths := slices.DeleteFunc(StorageOfKind(HostPath, s), func(p Storage) bool { return slices.Contains(bound, path.Clean(p.Source)) })
+	if len(paths) > 0 {
 		return describeHostPaths(s, paths, nodes) + cure
 	}
 	hasAddress := slices.ContainsFunc(s.Options.Ports, object.HostPort.HasOwnAddress)
@@ -60,7 +63,7 @@ func describeHostPaths(s *object.Service, paths []Storage, nodes []object.Node) 
 		return n.Name() == PinnedHost(s.Spec) && n.Status.State == swarm.NodeStateReady
 	})
 	for _, mounted := range paths {
-		name := copiedDirectoryVolume(s.Spec.Labels[api.LabelStack], mounted.Source, nodes)
+		name := copiedDirectoryVolume(s, mounted.Source, nodes)
 		if name == "" || slices.Contains(described, name) {
 			continue
 		}
@@ -78,10 +81,10 @@ func describeHostPaths(s *object.Service, paths []Storage, nodes []object.Node) 
 	return "it mounts " + paths[0].Source + strings.Join(sentences, "")
 }
 
-// copiedDirectoryVolume returns the volume through which backups have copied a path or a directory around it, or "".
-func copiedDirectoryVolume(stack, source string, nodes []object.Node) string {
+// copiedDirectoryVolume returns the volume through which a path or a directory around it has been copied, or "".
+func copiedDirectoryVolume(s *object.Service, source string, nodes []object.Node) string {
 	for dir := path.Clean(source); dir != path.Dir(dir); dir = path.Dir(dir) {
-		name := api.DirectoryVolumeName(stack, dir)
+		name := api.DirectoryVolumeName(cmp.Or(s.Spec.Labels[api.LabelStack], s.Spec.Name), dir)
 		for _, n := range nodes {
 			if slices.ContainsFunc(n.Snapshots, func(snap object.Snapshot) bool { return snap.Volume == name }) {
 				return name
@@ -103,7 +106,7 @@ func WithoutPin(ctx context.Context, st store.Store, s *object.Service) *object.
 	return &unpinned
 }
 
-// DataHosts returns the names of the hosts with the volumes that a service mounts.
+// DataHosts returns the names of the hosts with the volumes and directories that a service is bound to.
 func (tb *Table) DataHosts(service string) (hosts []string) {
 	// Each b is a binding: the record of which host has one volume of a replica.
 	for _, b := range tb.All() {

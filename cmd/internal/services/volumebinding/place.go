@@ -3,6 +3,7 @@ package volumebinding
 import (
 	"cmp"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -28,12 +29,13 @@ type Verdict struct {
 
 	replica  object.Replica
 	lossHint string // for a replica that is bound
+	moveHint string // for a replica that is bound to a directory
 	sites    []site // what Limits allows, if it is limited to existing copies
 }
 
 // Where returns where a task may run. age is how long it has waited for that.
 func (tb *Table) Where(s *object.Service, t *object.Task, age time.Duration) Verdict {
-	if len(named(t)) == 0 {
+	if !mayBind(t) {
 		return Verdict{}
 	}
 
@@ -49,10 +51,13 @@ func (tb *Table) Where(s *object.Service, t *object.Task, age time.Duration) Ver
 			return v
 		}
 		if problem := tb.Problem(b); problem != "" {
-			v.Wait = fmt.Sprintf("volume %s %s; %s", b.Volume, problem, tb.lossHint(b))
+			v.Wait = fmt.Sprintf("%s %s; %s", volume.Describe(b.Volume), problem, tb.lossHint(s, b))
 			return v
 		}
-		v.lossHint = cmp.Or(v.lossHint, tb.lossHint(b))
+		v.lossHint = cmp.Or(v.lossHint, tb.lossHint(s, b))
+		if b.IsDirectory() {
+			v.moveHint = cmp.Or(v.moveHint, tb.moveHint(s, b))
+		}
 		v.narrow([]site{{tb.node(b), b.Volume}})
 		if v.Wait != "" {
 			return v
@@ -61,6 +66,7 @@ func (tb *Table) Where(s *object.Service, t *object.Task, age time.Duration) Ver
 
 	if t.For == "" && !HasDisposableData(&s.Spec) {
 		tb.first(&v, s, t, bound, age)
+		tb.joinDirectories(&v, s, t)
 	}
 
 	sites := v.sites
@@ -100,11 +106,13 @@ func (tb *Table) Problem(b *object.Binding) string {
 func (tb *Table) Status(b *object.Binding) string {
 	s := tb.services[b.Service]
 	switch problem := tb.Problem(b); {
+	case problem != "" && b.IsDirectory():
+		return "the directory " + problem
 	case problem != "":
 		return "the volume " + problem
 	case s == nil:
 		return api.ServiceRemoved
-	case b.ID == "" && tb.node(b).Identifies:
+	case b.ID == "" && !b.IsDirectory() && tb.node(b).Identifies:
 		return "not created yet"
 	case !tb.mounted(b):
 		return "not mounted"
@@ -160,7 +168,7 @@ func (tb *Table) allBarred(t *object.Task, sites []site) (why string) {
 	return why
 }
 
-// site is a copy of a volume.
+// site is a copy of a volume, or one host's directory.
 type site struct {
 	object.Node
 	volume string
@@ -177,7 +185,7 @@ func describe(sites []site) string {
 		hosts = append(hosts, s.Name())
 	}
 	slices.Sort(hosts)
-	return "volume " + sites[0].volume + " is on " + strings.Join(hosts, " and ")
+	return volume.Describe(sites[0].volume) + " is on " + strings.Join(hosts, " and ")
 }
 
 // narrow limits the task to the hosts of one more volume.
@@ -189,11 +197,18 @@ func (v *Verdict) narrow(sites []site) {
 
 	both := xslices.Filter(v.sites, func(s site) bool { return among(sites, s.Node) })
 	if len(both) == 0 {
-		v.Wait = fmt.Sprintf("%s, but %s; `minictl volume move %s %s` brings them together",
-			describe(v.sites), describe(sites), sites[0].volume, v.sites[0].Name())
+		v.Wait = fmt.Sprintf("%s, but %s; %s", describe(v.sites), describe(sites), v.reunionHint(v.sites[0], sites[0]))
 		return
 	}
 	v.sites = both
+}
+
+// reunionHint says how to bring two parts of a replica's data to one host.
+func (v *Verdict) reunionHint(first, second site) string {
+	if path.IsAbs(first.volume) {
+		return fmt.Sprintf("put its files on %s, and run `minictl service bind %s %[1]s`", second.Name(), v.replica)
+	}
+	return fmt.Sprintf("`minictl volume move %s %s` brings them together", second.volume, first.Name())
 }
 
 // Explain says why none of the hosts with the task's data takes it, given the scheduler's reason for each. It returns ""
@@ -205,6 +220,9 @@ func (v *Verdict) Explain(refusal func(node string) string) string {
 
 	var texts []string
 	hint := "`minictl volume move " + v.sites[0].volume + " HOST` moves it"
+	if path.IsAbs(v.sites[0].volume) {
+		hint = cmp.Or(v.moveHint, bindHint(v.replica))
+	}
 	for _, s := range v.sites {
 		text := describe([]site{s})
 		switch {
@@ -228,7 +246,10 @@ func (v *Verdict) Explain(refusal func(node string) string) string {
 
 // lossHint says what to do if a binding's data is lost: restore its newest copy, if a host that is up keeps one. A worker may have
 // made its copy up, so that comes last.
-func (tb *Table) lossHint(b *object.Binding) string {
+func (tb *Table) lossHint(s *object.Service, b *object.Binding) string {
+	if b.IsDirectory() {
+		return tb.directoryHint(s, b)
+	}
 	isHostLost := b.Global == "" && tb.node(b).Status.State != swarm.NodeStateReady
 	for _, worker := range []bool{false, true} {
 		var newest object.Snapshot

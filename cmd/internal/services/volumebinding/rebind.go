@@ -1,6 +1,7 @@
 package volumebinding
 
 import (
+	"path"
 	"slices"
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -9,8 +10,8 @@ import (
 	"github.com/minictl/minictl/runtime/container"
 )
 
-// Rebind binds a replica to the volumes that n has, because a user says so. With empty, n may lack them. slot may be 0 if
-// the service has one replica, or one on each host. Single replicas that shared a volume stay together.
+// Rebind binds a replica to the volumes and directories of n, because a user says so. With empty, n may lack the volumes.
+// slot may be 0 if the service has one replica, or one on each host. Single replicas that shared a volume stay together.
 //
 // It returns the new bindings. After an error the table must not be used.
 func (tb *Table) Rebind(s *object.Service, slot int, n object.Node, empty bool) ([]*object.Binding, error) {
@@ -31,7 +32,10 @@ func (tb *Table) Rebind(s *object.Service, slot int, n object.Node, empty bool) 
 	}
 
 	var made []*object.Binding
-	for _, name := range slices.Compact(slices.Sorted(slices.Values(Local(t, n)))) {
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(bindable(t, n)))) {
+		if r.Global != "" && path.IsAbs(name) {
+			continue
+		}
 		c, _ := n.Volume(name)
 		b := &object.Binding{Replica: r, Volume: name, Created: created, Node: n.ID, Host: n.Name(), ID: c.ID, Chosen: true}
 		tb.add(b)
@@ -82,8 +86,8 @@ func (tb *Table) replica(s *object.Service, slot int, n object.Node) (*object.Ta
 func (tb *Table) checkRebind(s *object.Service, t *object.Task, n object.Node, empty bool) error {
 	name, volumes := s.Spec.Name, Local(t, n)
 	switch {
-	case len(volumes) == 0:
-		return apierror.Invalid("service %s has no local volume; a --constraint keeps it on a host", name)
+	case len(volumes) == 0 && (t.For != "" || len(Directories(t, n)) == 0):
+		return apierror.Invalid("service %s has no local volume, and no directory that binds it; a --constraint keeps it on a host", name)
 	case HasDisposableData(&s.Spec):
 		return apierror.Conflict("service %s has the label %s: remove it with `minictl service update --label-rm %s %[1]s`",
 			name, AnywhereLabel, anywhereKey)

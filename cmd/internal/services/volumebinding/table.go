@@ -7,6 +7,8 @@
 // From then on the replica runs on that copy, or waits (place.go). A binding changes only when a user says so
 // (rebind.go), or when its identity turns up on another host.
 //
+// Writable bind mounts tie replicas in the same way (directory.go).
+//
 // A worker's report may be a lie, so it counts only for replicas that the worker may get anyway (worker.go).
 package volumebinding
 
@@ -142,7 +144,7 @@ func (tb *Table) node(b *object.Binding) object.Node {
 // of returns the bindings that apply to a task. Its replica may have more, from volumes that the spec no longer mounts.
 func (tb *Table) of(s *object.Service, t *object.Task) (out []*object.Binding) {
 	for _, b := range tb.bindings[ReplicaOf(s, t)] {
-		if slices.Contains(Local(t, tb.node(b)), b.Volume) {
+		if slices.Contains(bindable(t, tb.node(b)), b.Volume) {
 			out = append(out, b)
 		}
 	}
@@ -175,13 +177,14 @@ func (tb *Table) Slots(s *object.Service) []int {
 	return tb.slots[key]
 }
 
-// Bind binds the volumes of an assigned task to its node, unless they are bound.
+// Bind binds the volumes and directories of an assigned task to its node, unless they are bound.
 func (tb *Table) Bind(s *object.Service, t *object.Task) {
 	n, member := tb.members[t.Node]
 	if !member || HasDisposableData(&s.Spec) || tb.Displaced(s, t) != "" {
 		return
 	}
 
+	tb.bindDirectories(s, t, n)
 	r := ReplicaOf(s, t)
 	for _, name := range Local(t, n) {
 		c, exists := n.Volume(name)
@@ -216,6 +219,9 @@ func (tb *Table) latest(s *object.Service) time.Time {
 func (tb *Table) Identities(s *object.Service, t *object.Task) (ids map[string]string, complete bool) {
 	complete = true
 	for _, b := range tb.of(s, t) {
+		if b.IsDirectory() {
+			continue
+		}
 		if b.ID == "" {
 			complete = false
 			continue
@@ -235,7 +241,7 @@ func (tb *Table) Displaced(s *object.Service, t *object.Task) string {
 	}
 	for _, b := range tb.of(s, t) {
 		if id := t.Volumes[b.Volume]; b.Node != t.Node || id != "" && id != b.ID {
-			return "the replica is bound to volume " + b.Volume + " on " + tb.node(b).Name()
+			return "the replica is bound to " + volume.Describe(b.Volume) + " on " + tb.node(b).Name()
 		}
 	}
 	return ""
@@ -272,7 +278,7 @@ func (tb *Table) Reconcile(tasks []*object.Task) {
 	for _, t := range tb.witnesses(tasks) {
 		s, n := tb.services[t.Name], tb.members[t.Node]
 		tb.Bind(s, t)
-		for _, name := range Local(t, n) {
+		for _, name := range bindable(t, n) {
 			if !t.Ended() || !n.Identifies {
 				used[use{ReplicaOf(s, t), place{t.Node, name}}] = true
 			}
@@ -283,11 +289,11 @@ func (tb *Table) Reconcile(tasks []*object.Task) {
 		s := tb.services[b.Service]
 		_, member := tb.members[b.Node]
 		switch {
-		case s != nil && HasDisposableData(&s.Spec), b.Global != "" && !member:
+		case s != nil && HasDisposableData(&s.Spec), b.Global != "" && !member, b.IsDirectory() && s == nil && !member:
 			tb.drop(b)
 		case b.RemovedFrom != "":
 			tb.awaitRestore(s, b)
-		case b.ID == "" && !b.Chosen && !used[use{b.Replica, place{b.Node, b.Volume}}]: // nothing was written: any host will do
+		case b.ID == "" && !b.Used && !b.Chosen && !used[use{b.Replica, place{b.Node, b.Volume}}]: // nothing was written: any host will do
 			tb.drop(b)
 		case b.ID != "" && b.Global == "":
 			tb.follow(b)
@@ -300,7 +306,7 @@ func (tb *Table) Reconcile(tasks []*object.Task) {
 func (tb *Table) witnesses(tasks []*object.Task) []*object.Task {
 	var run, ran, will []*object.Task
 	for _, t := range tasks {
-		if s := tb.services[t.Name]; s == nil || s.ID != t.Service || t.Node == "" || len(named(t)) == 0 {
+		if s := tb.services[t.Name]; s == nil || s.ID != t.Service || t.Node == "" || !mayBind(t) {
 			continue
 		}
 		switch {
@@ -328,7 +334,9 @@ func (tb *Table) awaitRestore(s *object.Service, b *object.Binding) {
 
 // LeftBehind reports whether an ended task's container keeps a user from removing a copy that its replica has left.
 func (tb *Table) LeftBehind(s *object.Service, t *object.Task) bool {
-	return slices.ContainsFunc(tb.of(s, t), func(b *object.Binding) bool { return b.Node != t.Node && t.Status.Container != "" })
+	return slices.ContainsFunc(tb.of(s, t), func(b *object.Binding) bool {
+		return !b.IsDirectory() && b.Node != t.Node && t.Status.Container != ""
+	})
 }
 
 // follow moves a binding to the one host that has its data, if its own has not. That host has joined again under a new

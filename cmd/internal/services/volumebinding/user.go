@@ -15,12 +15,15 @@ func (tb *Table) UsersOf(c volume.Instance) (services []string) {
 	for _, b := range tb.All() {
 		// The identity decides, and not the host, because a binding follows a move or a restore a moment later.
 		isSameData := b.Volume == c.Name && b.ID != "" && (b.ID == c.ID || volume.Supersedes(c.ID, b.ID))
-		if isSameData && tb.mounted(b) && !tb.isSurplus(b) {
+		if isSameData && tb.IsNeeded(b) {
 			services = append(services, b.Service)
 		}
 	}
 	return slices.Compact(services)
 }
+
+// IsNeeded reports whether a replica uses a binding's data, or would as soon as its service runs.
+func (tb *Table) IsNeeded(b *object.Binding) bool { return tb.mounted(b) && !tb.isSurplus(b) }
 
 // isSurplus reports whether a service goes on without a binding's replica. A service that is scaled to zero has only stopped.
 func (tb *Table) isSurplus(b *object.Binding) bool {

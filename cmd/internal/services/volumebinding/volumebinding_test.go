@@ -46,7 +46,7 @@ func TestAdvice(t *testing.T) {
 		s    *object.Service
 		want string
 	}{
-		{service("free", 1, dir("/srv")), "bind mount /srv, and is free to move"},
+		{service("free", 1, dir("/srv")), ""},
 		{service("pinned", 1, dir("/srv"), "node.id==a"), ""},
 		{service("reader", 1, mount.Mount{Type: mount.TypeBind, Source: "/srv", ReadOnly: true}), ""},
 		{service("proxy", 1, dir("/var/run/docker.sock")), ""},
@@ -85,6 +85,30 @@ func TestAnonymousAdvice(t *testing.T) {
 		s := service("db", 1, mount.Mount{Type: mount.TypeVolume, Source: c.source, Target: c.target})
 		if got := strings.Join(AnonymousAdvice(s, []string{"/d/data/"}), "\n"); !strings.Contains(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("%+v: %s", c, got)
+		}
+	}
+}
+
+func TestMovedVolumes(t *testing.T) {
+	at := func(m mount.Mount, target string) mount.Mount { m.Target = target; return m }
+	named, none := at(vol("data"), "/pg/data"), mount.Mount{}
+	for name, c := range map[string]struct {
+		was, now      mount.Mount
+		before, after string
+		isMoved       bool
+	}{
+		"a named volume":      {named, named, "/pg/data/", "/pg", true},
+		"a directory":         {at(dir("/srv/db"), "/pg/data"), at(dir("/srv/db"), "/pg/data"), "/pg/data", "/db", true},
+		"an anonymous volume": {none, none, "/pg/data", "/pg", true},
+		"the same path":       {named, named, "/pg/data", "/pg/data/", false},
+		"one more":            {named, named, "/pg/data", "/pg/data /logs", false},
+		"one fewer":           {named, named, "/pg/data /logs", "/logs", false},
+		"the mount follows":   {named, at(vol("data"), "/pg"), "/pg/data", "/pg", false},
+		"in memory":           {mount.Mount{Type: mount.TypeTmpfs, Target: "/pg/data"}, none, "/pg/data", "/pg", false},
+	} {
+		moves := MovedVolumes(service("db", 1, c.was), service("db", 1, c.now), strings.Fields(c.before), strings.Fields(c.after))
+		if (len(moves) > 0) != c.isMoved {
+			t.Errorf("%s: %v", name, moves)
 		}
 	}
 }

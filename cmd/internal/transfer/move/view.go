@@ -160,7 +160,7 @@ func (v *view) boundVolumeGroups(nodeID string) []api.BoundVolumes {
 		v.addDetails(&group, nodeID)
 		groups = append(groups, group)
 	}
-	return groups
+	return v.withDirectories(groups, nodeID)
 }
 
 // addDetails adds what an evacuation must know of a group.

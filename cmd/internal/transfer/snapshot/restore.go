@@ -60,7 +60,7 @@ func (c *Coordinator) runRestore(ctx context.Context, v *view, plan restorePlan,
 		return apierror.WithNote(fmt.Errorf("cannot restore %s to %s: %w", names, targetName, err), "nothing has changed")
 	}
 
-	if err := c.commitRestore(ctx, plan, restoreID, restored); err != nil {
+	if err := c.commitRestore(ctx, v, plan, restoreID, restored); err != nil {
 		options := fmt.Sprintf("--at %.12s", plan.snapshot.ID)
 		if req.Only {
 			options += " --only"
@@ -217,7 +217,7 @@ func (v *view) longestMonitor(replicas []object.Replica) time.Duration {
 }
 
 // commitRestore tells the target to swap the volumes, and binds the replicas to the restored ones.
-func (c *Coordinator) commitRestore(ctx context.Context, plan restorePlan, restoreID string, restored []volume.Volume) error {
+func (c *Coordinator) commitRestore(ctx context.Context, v *view, plan restorePlan, restoreID string, restored []volume.Volume) error {
 	// A client that goes away must not stop the restore between these two steps.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*transfer.CallTimeout)
 	defer cancel()
@@ -228,7 +228,7 @@ func (c *Coordinator) commitRestore(ctx context.Context, plan restorePlan, resto
 	failpoint.Reach("restore-swapped")
 
 	_, err := store.Update(ctx, c.cfg.Store, func() (store.Txn, error) {
-		bindings, err := object.Bindings(ctx, c.cfg.Store, store.ReadFromLeader)
+		bindings, directories, err := object.BindingsByKind(ctx, c.cfg.Store, store.ReadFromLeader)
 		if err != nil {
 			return store.Txn{}, err
 		}
@@ -241,9 +241,26 @@ func (c *Coordinator) commitRestore(ctx context.Context, plan restorePlan, resto
 				return store.Txn{}, err
 			}
 		}
+		for _, binding := range v.restoredDirectories(plan, directories) {
+			if err := transfer.Rebind(&txn, *binding, plan.target, ""); err != nil {
+				return store.Txn{}, err
+			}
+		}
 		return txn, nil
 	})
 	return c.explainStoreError("bind the replicas", err)
+}
+
+// restoredDirectories returns those of the bindings to directories whose files a restore brings to another host.
+func (v *view) restoredDirectories(plan restorePlan, directories []*object.Binding) []*object.Binding {
+	return xslices.Filter(directories, func(b *object.Binding) bool {
+		// No volume shows where the data was, once that host has left the cluster.
+		isFromThere := b.Node == plan.currentHost.ID || (!v.HasNode(b.Node) && b.Host == plan.snapshot.Source)
+		return isFromThere && b.Node != plan.target.ID && slices.ContainsFunc(plan.names, func(name string) bool {
+			dir := v.directoryOf(name)
+			return dir != "" && isWithin(b.Volume, dir)
+		})
+	})
 }
 
 // withoutExcluded warns of the services whose constraints the plan has ignored, and returns the replicas of the others.

@@ -133,6 +133,9 @@ func (c *Coordinator) checkTarget(ctx context.Context, v *view, plan restorePlan
 		return nil
 	}
 
+	if err := v.checkDirectoriesTarget(plan); err != nil {
+		return err
+	}
 	placement, err := v.restorePlacement(plan)
 	if err != nil {
 		return err
@@ -151,6 +154,20 @@ func (c *Coordinator) checkTarget(ctx context.Context, v *view, plan restorePlan
 		return err
 	}
 	return c.checkRequirements(ctx, v, mustStart, plan.target)
+}
+
+// checkDirectoriesTarget refuses a target on which the replicas of the restored directories could not run, if they could on another.
+func (v *view) checkDirectoriesTarget(plan restorePlan) error {
+	bindings := v.restoredDirectories(plan, v.Directories)
+	service := v.serviceExcludedFrom(plan.target, bindings)
+	isAllowed := func(node object.Node) bool {
+		return transfer.IsUp(node) && v.serviceExcludedFrom(node, bindings) == nil
+	}
+	if service != nil && slices.ContainsFunc(v.Nodes, isAllowed) {
+		return apierror.Conflict("a constraint of service %s excludes it: choose another host with --to, or first run %s",
+			service.Spec.Name, removeConstraintsCommand(service, plan.target))
+	}
+	return nil
 }
 
 // checkSnapshotOrigin refuses a snapshot from a worker that could not have written to the volume itself.

@@ -122,6 +122,7 @@ func (rt *Router) serviceUpdate(w http.ResponseWriter, r *router.Request) error 
 		Rollback:         r.Query.Get("rollback"),
 		Silence:          silencedWarnings(r),
 		StartStopped:     r.Header.Get(api.StartStoppedHeader) == "true",
+		SwitchStorage:    r.Header.Get(api.SwitchStorageHeader) == "true",
 	})
 	if err != nil {
 		return err

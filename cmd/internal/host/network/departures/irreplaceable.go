@@ -5,7 +5,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
 
-// isIrreplaceable reports whether a service has one replica, whose volume ties it to its host, and is no member of a replicated
+// isIrreplaceable reports whether a service has one replica, whose data ties it to its host, and is no member of a replicated
 // database. all holds the services on its network.
 func isIrreplaceable(s *object.Service, all []*object.Service) bool {
 	replicated := s.Spec.Mode.Replicated
@@ -14,8 +14,9 @@ func isIrreplaceable(s *object.Service, all []*object.Service) bool {
 	}
 
 	hasOneReplica := replicated.Replicas == nil || *replicated.Replicas == 1
-	hasLocalVolume := len(volumebinding.Local(volumebinding.Example(s, 1), object.Node{})) > 0
-	return hasOneReplica && hasLocalVolume && len(volumebinding.OtherMembers(s, all)) == 0
+	task := volumebinding.Example(s, 1)
+	hasLocalData := len(volumebinding.Local(task, object.Node{})) > 0 || len(volumebinding.Directories(task, object.Node{})) > 0
+	return hasOneReplica && hasLocalData && len(volumebinding.OtherMembers(s, all)) == 0
 }
 
 // irreplaceableOn returns a function that applies isIrreplaceable to the services on a network, by their IDs.

@@ -53,8 +53,9 @@ func (l *Lifecycle) Drop(s *container.Spec, st container.Status) {
 		}
 		l.table.release(e, s.ID)
 
+		isOnlyUser := e.record().For == s.ID // otherwise it may have the data of a task that worked
 		switch service := serviceOf(s); {
-		case m.Anonymous && (st.RemoveVolumes || crashed(s, st) && l.crashes(service, m.Target) >= keptCrashes):
+		case m.Anonymous && (st.RemoveVolumes || isOnlyUser && crashed(s, st) && l.crashes(service, m.Target) >= keptCrashes):
 			l.discard(e, l.remove)
 		case m.Anonymous && service != "":
 			l.discard(e, l.tidy)

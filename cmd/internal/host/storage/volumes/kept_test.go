@@ -103,6 +103,18 @@ func TestACrashLoopFillsNoDisk(t *testing.T) {
 			t.Errorf("%s is kept: %t", name, kept)
 		}
 	}
+
+	worked := createTask(t, v, "inherited")
+	save(t, v.Storage.Path("inherited")+"/rows", "1")
+	worked.Created, worked.Mounts[0].Target = began, "/d"
+	successor := *worked
+	successor.ID = "successor"
+	must(t, v.Lifecycle.Take(&successor, &undo.Steps{}))
+	v.Lifecycle.Drop(worked, container.Status{ManuallyStopped: true, FinishedAt: late})
+	v.Lifecycle.Drop(&successor, container.Status{ExitCode: 1, FinishedAt: began})
+	if v.table.find("inherited") == nil {
+		t.Error("a crash has removed the data of the task before")
+	}
 }
 
 func TestUndoRemovesOnlyWhatItMade(t *testing.T) {

@@ -41,7 +41,7 @@ type Mount struct {
 func (c *Container) sharedMount(other *Container) (Mount, bool) {
 	for _, own := range c.Mounts {
 		for _, theirs := range other.Mounts {
-			isData := !container.IsSystemPath(own.Source) && !container.IsSystemPath(theirs.Source)
+			isData := !container.ShowsHost(own.Source) && !container.ShowsHost(theirs.Source)
 			if isData && own.Place.Overlaps(theirs.Place) {
 				return own, true
 			}

@@ -280,6 +280,10 @@ func (p *Plan) planBindings() {
 	var waiting []*object.Binding
 	for _, old := range p.manifest.Bindings {
 		binding := *old
+		if binding.IsDirectory() {
+			p.planDirectoryBinding(binding)
+			continue
+		}
 		id, host := p.restoredVolume(old)
 		successor := p.hosts.successorOf(cmp.Or(host, old.Node))
 		if successor.ID != "" {
@@ -316,6 +320,27 @@ func (p *Plan) planBindings() {
 			p.notef("    minictl deploy   # sends the project's files again")
 		}
 	}
+}
+
+// planDirectoryBinding binds a replica to the host that gets its directory, if the backup has that.
+func (p *Plan) planDirectoryBinding(binding object.Binding) {
+	hasFiles := func(saved snapshot.Exported) bool {
+		return saved.Host == binding.Host && coversPath(saved, binding.Volume)
+	}
+	if !slices.ContainsFunc(p.copies, hasFiles) {
+		return
+	}
+	successor := p.hosts.successorOf(binding.Host)
+	binding.Node = successor.ID
+	binding.Host = successor.Name()
+	p.bindings = append(p.bindings, &binding)
+}
+
+// coversPath reports whether a copy has the files of a bind mount's source.
+func coversPath(saved snapshot.Exported, source string) bool {
+	return slices.ContainsFunc(saved.Volumes, func(vol snapshot.ExportedVolume) bool {
+		return vol.BindSource != "" && strings.HasPrefix(source+"/", vol.BindSource+"/")
+	})
 }
 
 // restoredVolume returns the new ID of a binding's volume and the name of its lost host, or nothing.
@@ -364,15 +389,12 @@ func (p *Plan) planService(saved *object.Service) {
 	}
 }
 
-// lostPaths returns the sources of a service's writable and read-only bind mounts that no restored volume covers. Bind
-// mounts have no binding that would make the replica wait for its data.
+// lostPaths returns the sources of a service's writable and read-only bind mounts that no restored volume covers. No
+// binding would make the replica wait for such a path.
 func (p *Plan) lostPaths(service *object.Service) (written, read []string) {
 	for _, storage := range volumebinding.StorageOfKind(volumebinding.HostPath, service) {
-		covers := func(vol snapshot.ExportedVolume) bool {
-			return vol.BindSource != "" && strings.HasPrefix(storage.Source+"/", vol.BindSource+"/")
-		}
 		switch {
-		case slices.ContainsFunc(p.copies, func(saved snapshot.Exported) bool { return slices.ContainsFunc(saved.Volumes, covers) }):
+		case slices.ContainsFunc(p.copies, func(saved snapshot.Exported) bool { return coversPath(saved, storage.Source) }):
 		case storage.ReadOnly:
 			read = append(read, storage.Source)
 		default:

@@ -125,6 +125,18 @@ func TestReplicaGetsItsOwnVolume(t *testing.T) {
 	}
 }
 
+func TestReplicaGetsItsOwnDirectory(t *testing.T) {
+	m := lostSite("node.role==manager")
+	m.Services[0].Spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeBind, Source: "/srv/db/rows", Target: "/data"}}
+	m.Bindings = []*object.Binding{{Replica: m.Bindings[0].Replica, Volume: "/srv/db/rows", Node: "old-b", Host: "b", Used: true}}
+	m.Copies[0].Volumes[0].BindSource = "/srv/db"
+
+	p := mustPlan(t, m, hostsNamed("a", "b"), Choices{})
+	if len(p.bindings) != 1 || p.bindings[0].Node != "new-b" || !p.bindings[0].Used {
+		t.Errorf("bound to %+v", p.bindings)
+	}
+}
+
 func TestReplicaWithoutItsVolumeWaits(t *testing.T) {
 	m := lostSite()
 	if err := m.Skip("data"); err != nil || len(m.Copies) > 0 {
