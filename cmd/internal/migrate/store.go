@@ -64,6 +64,7 @@ func storeMigrations() []storeMigration {
 		{"label the workers that serve", labelServingWorkers},
 		{"unknown labels", announceUnknownLabels},
 		{"default copies", announceDefaultCopies},
+		{"bind replicas to their directories", bindDirectories},
 	}
 }
 
