@@ -9,6 +9,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/runtime/container"
 )
 
 func binding(source string) func(*swarm.ServiceSpec) {
@@ -135,6 +136,23 @@ func TestFirstPlacementWithinConstraints(t *testing.T) {
 			c.deploy(w)
 			w.run(time.Minute)
 			wantLive(t, w, "db", c.want)
+		})
+	}
+}
+
+func TestStartsWithTheFilesOfItsHome(t *testing.T) {
+	copied := &mount.VolumeOptions{Labels: map[string]string{container.BindLabel: container.BindCreate}}
+	for name, mounts := range map[string]func(*swarm.ServiceSpec){
+		"a directory":             directory,
+		"a directory with copies": mounting(mount.Mount{Type: mount.TypeVolume, Source: "db-1234", VolumeOptions: copied}),
+		"and a volume":            mounting(mount.Mount{Type: mount.TypeBind, Source: "/srv/db"}, mount.Mount{Type: mount.TypeVolume, Source: "data"}),
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newSim(t, 3)
+			w.stack.Home = "host3"
+			w.create("db", 1, ofComposeFile, mounts, constrained("node.hostname!=host1"))
+			w.run(time.Minute)
+			wantLive(t, w, "db", "1:n3:v1:running")
 		})
 	}
 }

@@ -127,6 +127,9 @@ func (p *placer) pick(s *object.Service, t *object.Task) (node string, code obje
 		}
 		v.Rank = p.stay(s, t)
 	}
+	if p.draft.tasks[t.Replaces] == nil && s != p.rebalancing && volumebinding.ExpectsFilesOfHome(s, t) {
+		v.Rank = preferHost(v.Rank, p.stacks.stackOf(s).Home)
+	}
 	if node, waiting = p.draft.hosts.Place(t, within(v.Limits, tied)); node != "" {
 		return node, "", ""
 	}
@@ -151,6 +154,17 @@ func isPinnedAwayFromData(data *volumebinding.Table, s *object.Service) bool {
 	return pinned != "" && len(hosts) == 1 && hosts[0] != pinned
 }
 
+// preferHost returns a ranking in which the named host wins the ties of rank, which may be nil.
+func preferHost(rank func(object.Node) int, name string) func(object.Node) int {
+	return func(n object.Node) int {
+		tieBreak := first(n.Name() == name, true)
+		if rank == nil {
+			return tieBreak
+		}
+		return 2*rank(n) + tieBreak
+	}
+}
+
 // stay ranks the predecessor's host first if other hosts may lack something: the files behind a bind mount, a device,
 // or whatever made the last attempt fail.
 func (p *placer) stay(s *object.Service, t *object.Task) func(object.Node) int {
@@ -158,13 +172,6 @@ func (p *placer) stay(s *object.Service, t *object.Task) func(object.Node) int {
 	local := volumebinding.MountsHostPath(t) || t.Options.OfHost
 	if before != nil && len(before.Remote) > 0 && needsHostToJudgeOverlap(p.draft.nodes, s, before) {
 		local = true
-	}
-	// The files that a project expects are at its home. Constraints only narrow the choice.
-	writesDirectory := len(volumebinding.Directories(t, object.Node{})) > 0
-	runsOnOneHost := volumebinding.Single(&s.Spec) || (writesDirectory && volumebinding.SharesOneCopy(s))
-	if before == nil && s != p.rebalancing && s.FromCompose() && volumebinding.MountsHostPath(t) && runsOnOneHost {
-		home := p.stacks.stackOf(s).Home
-		return func(n object.Node) int { return first(n.Name() == home, true) }
 	}
 	if before == nil || s == p.rebalancing || !local && (len(t.Failures) == 0 || !running(before)) {
 		return nil

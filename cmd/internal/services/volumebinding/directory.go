@@ -32,6 +32,16 @@ func directoryMounts(t *object.Task) []mount.Mount {
 	})
 }
 
+// ExpectsFilesOfHome reports whether a compose service runs on one host, and mounts a path that its project has at its home. Such a service
+// starts there if its constraints allow it.
+func ExpectsFilesOfHome(s *object.Service, t *object.Task) bool {
+	hasCopiedBind := slices.ContainsFunc(t.Mounts(), func(m mount.Mount) bool {
+		return m.VolumeOptions != nil && m.VolumeOptions.Labels[container.BindLabel] != ""
+	})
+	writesDirectory := hasCopiedBind || len(directoryMounts(t)) > 0
+	return s.FromCompose() && (writesDirectory && SharesOneCopy(s) || MountsHostPath(t) && Single(&s.Spec))
+}
+
 // bindDirectories is Bind for the directories of a task on n.
 func (tb *Table) bindDirectories(s *object.Service, t *object.Task, n object.Node) {
 	r := ReplicaOf(s, t)
