@@ -16,7 +16,11 @@ import (
 // ChangedNetworks names the settings that the stack's existing networks lack. A deploy never changes a network. Labels that mean
 // nothing to minictl get only a warning.
 func (s *Stack) ChangedNetworks(stack string, existing []network.Summary) (warnings, refusals []string) {
-	for _, n := range s.find("networks.*") {
+	declared := s.find("networks.*")
+	for position, n := range declared {
+		if slices.ContainsFunc(declared[position+1:], func(later node) bool { return later.key == n.key }) {
+			continue // a later file overrides it
+		}
 		if schema.Validate(map[string]any{"version": "3", "networks": map[string]any{"n": n.value}}, "3") != nil {
 			continue // Transform panics on the wrong types
 		}

@@ -162,6 +162,8 @@ func TestChangedNetworks(t *testing.T) {
 		_, refusals := stack("", "networks: {"+text+"}").ChangedNetworks("shop", existing)
 		wantOne(t, text, refusals, want)
 	}
+	_, refusals := stack("", "networks: {back: {driver: bridge}}", "networks: {back: {driver: overlay}}").ChangedNetworks("shop", existing)
+	wantOne(t, "an override", refusals, "")
 	warnings, _ := stack("", "networks: {back: {labels: {a: b}}}").ChangedNetworks("shop", existing)
 	wantOne(t, "a label", warnings, "changes to labels")
 }
