@@ -183,11 +183,14 @@ func TestBasesThroughTwoHosts(t *testing.T) {
 	wantMatch(t, "a dry run without the base", s.deploy("--pull always --dry-run"), `no changes`)
 	s.h.MustMinictl("logout", s.registry)
 	s.write("Dockerfile", "FROM "+base+"\nENV APP=changed\n")
-	wantMatch(t, "a build without the registry", s.deploy(""), `WARNING: shop_web stays on the running release's \S+/base:1`)
-	s.wantBase("without the registry", "second", "web")
+	wantMatch(t, "only the old base is left", s.run(s.h, 1, "minictl deploy 2>&1"), `no host has the running release's base`)
+	s.h.MustMinictl("login", "-u", "joe", "-p", "secret", s.registry)
+	s.deploy("")
 
+	s.h.MustMinictl("logout", s.registry)
+	stale.MustMinictl("logout", s.registry)
 	s.write("Dockerfile", "FROM "+base+"\nENV APP=again\n")
-	s.run(stale, 0, "minictl deploy")
+	wantMatch(t, "a build without the registry", s.run(stale, 0, "minictl deploy"), `shop_web stays on the running release's \S+/base:1`)
 	s.wantBase("again through the host with the old base", "second", "web")
 	wantMatch(t, "the next deploy", s.run(stale, 0, "minictl deploy"), `is up to date`)
 }

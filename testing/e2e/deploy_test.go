@@ -221,6 +221,9 @@ secrets:
 	p.write("site/index.html", "second")
 	p.write("data/posts", "not again")
 	p.write("key.txt", "hunter3")
+	wantMatch(t, "an edit of data", p.run(laptop, 1, remote+"deploy"), `\./data/posts do not arrive.*x-mount: data`)
+	serves("first", "hunter2")
+	p.write("data/posts", "seed")
 	out = p.run(laptop, 0, remote+"deploy")
 	wantMatch(t, "changed files", out, `update +service blog_web\n +~ file /www\n +~ secret \S*key\n`)
 	if strings.Contains(out, "hunter") {
@@ -254,6 +257,7 @@ secrets:
 	// After stack rm, a deploy from another place finds the data: in a volume, and in a folder.
 	p.write("compose.yaml", "services: {show: {image: busybox, network_mode: none, command: 'grep -q ${WORD} /data/posts', volumes: [./data:/data]}}")
 	p.run(h2, 0, "minictl stack rm blog && WORD=written minictl deploy")
+	p.write("data/posts", "not again")
 	p.run(h2, 0, "WORD=again minictl deploy -p folder --confirm folder && minictl stack rm folder")
 	wantMatch(t, "a removed stack", p.run(laptop, 0, "WORD=again "+remote+"deploy -p folder --confirm folder"), `its home is host2, where it has data`)
 
