@@ -59,9 +59,9 @@ func readView(ctx context.Context, s store.Store) (transfer.View, error) {
 	records, _, nodesErr := s.Range(ctx, keyspace.NodePrefix, store.ReadFromLeader)
 	reports, reportsErr := object.Storages(ctx, s, store.ReadFromLeader)
 	services, servicesErr := object.Services(ctx, s, store.ReadFromLeader)
-	bindings, bindingsErr := object.Bindings(ctx, s, store.ReadFromLeader)
+	bindings, directories, bindingsErr := object.BindingsByKind(ctx, s, store.ReadFromLeader)
 
-	view := transfer.View{Services: map[string]*object.Service{}, Bindings: bindings}
+	view := transfer.View{Services: map[string]*object.Service{}, Bindings: bindings, Directories: directories}
 	for _, service := range services {
 		view.Services[service.Spec.Name] = service
 	}

@@ -21,6 +21,7 @@ func TestDefaultCopiesAreAnnounced(t *testing.T) {
 		"node/a":                        `{"id":"a","name":"a",` + manager + `}`,
 		"service/1":                     `{"id":"1","spec":{"Name":"db","TaskTemplate":{"ContainerSpec":{"Mounts":` + mounts + `}}}}`,
 		object.KeyBinding + "db.1/rows": `{"service":"db","slot":1,"volume":"rows","node":"a","id":"x"}`,
+		object.KeyBinding + "db.1/@1":   `{"service":"db","slot":1,"volume":"/srv/db","node":"a","used":true}`,
 		object.KeyStorage + "a":         `{"copies":[{"name":"rows","id":"x"},{"name":"unused","id":"y"}]}`,
 		"backup/repository":             `{"location":"s3:bucket"}`,
 	}

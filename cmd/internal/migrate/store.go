@@ -63,8 +63,8 @@ func storeMigrations() []storeMigration {
 		{"access to routes", announceRouteAccess},
 		{"label the workers that serve", labelServingWorkers},
 		{"unknown labels", announceUnknownLabels},
-		{"default copies", announceDefaultCopies},
 		{"bind replicas to their directories", bindDirectories},
+		{"default copies", announceDefaultCopies},
 	}
 }
 

@@ -133,18 +133,16 @@ func (v *view) mergeSchedule(inst instance, requested api.CopySchedule, backupHo
 
 // planSnapshot returns the job for a volume's next snapshot, with the options of a schedule.
 func (v *view) planSnapshot(inst instance, sched *object.Schedule) (job snapshotJob, err error) {
-	isExcluded := func(name string) bool {
-		return name != inst.Name && v.isExcluded(instanceOn(inst.node, name).lineage())
-	}
 	job = snapshotJob{
 		source:   inst.node,
-		names:    slices.DeleteFunc(v.volumeGroup(inst), isExcluded),
+		names:    v.includedGroup(inst),
 		keep:     sched.Keep,
 		reason:   api.CopyRoutine,
 		maxPause: cmp.Or(sched.MaxPause, api.DefaultMaxPause),
 	}
 	if sched.Default {
 		job.names = v.defaultGroup(inst)
+		job.onlyNamed = v.hostDirectoryOf(inst.node.Name(), inst.Name) != nil // see planRefresh
 		job.reason = api.CopyDefault
 	}
 	if !namesBackupHost(sched, inst) {
@@ -152,6 +150,13 @@ func (v *view) planSnapshot(inst instance, sched *object.Schedule) (job snapshot
 	}
 	job.backupHost, err = v.backupHostFor(inst, sched)
 	return job, err
+}
+
+// includedGroup is volumeGroup without the other volumes that their services exclude.
+func (v *view) includedGroup(inst instance) []string {
+	return slices.DeleteFunc(v.volumeGroup(inst), func(name string) bool {
+		return name != inst.Name && v.isExcluded(instanceOn(inst.node, name).lineage())
+	})
 }
 
 // namesBackupHost reports whether the user has chosen the host that stores a schedule's next snapshot.

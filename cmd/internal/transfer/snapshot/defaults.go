@@ -75,7 +75,7 @@ func (v *view) hasScheduleAmong(host object.Node, names []string) bool {
 func (v *view) defaultGroup(inst instance) []string {
 	dir := v.hostDirectoryOf(inst.node.Name(), inst.Name)
 	if dir == nil {
-		return v.volumeGroup(inst)
+		return v.includedGroup(inst)
 	}
 	// A directory that has gone missing must not fail the snapshot of the others.
 	return xslices.Filter(v.directoryGroup(dir), func(name string) bool {

@@ -102,6 +102,18 @@ func TestDataWithoutDefaultCopies(t *testing.T) {
 	}
 }
 
+func TestDefaultCopiesLackAnExcludedVolumeOfTheReplica(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		db := newDB()
+		db.Spec.Labels = map[string]string{api.LabelBackupExclude: "/wal"}
+		w.put(object.KeyService+"db", db)
+		w.pass(firstCopyDeadline)
+		if copies := w.copies(); len(copies) != 1 || len(copies[0].With) > 0 {
+			t.Errorf("got %+v", copies)
+		}
+	})
+}
+
 func TestDefaultCopiesBeginWithASecondManager(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.demoted.Store("b", true)
@@ -277,13 +289,15 @@ func TestDirectoryHasDefaultCopies(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		dir := t.TempDir() + "/db"
 		must(t, os.Mkdir(dir, 0o700), os.WriteFile(dir+"/rows", []byte("1"), 0o600))
-		web := newDB("node.hostname==a")
+		web := newDB()
 		web.ID = "web"
 		web.Spec.Name = "web"
 		web.Spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{
 			{Type: mount.TypeBind, Source: dir, Target: "/data"}, {Type: mount.TypeBind, Source: "/var/log", Target: "/logs"},
 		}
 		w.put(object.KeyService+"web", web)
+		binding := &object.Binding{Replica: object.Replica{Service: "web", Slot: 1}, Volume: dir, Node: "a", Host: "a", Used: true}
+		w.put(binding.Key(), binding)
 
 		w.pass(firstCopyDeadline)
 		all, err := w.VolumeCopyStatus(t.Context())

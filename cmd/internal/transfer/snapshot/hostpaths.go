@@ -105,7 +105,9 @@ func (m ServiceMount) directoryVolume() string {
 func (v *view) hostsOfPath(m ServiceMount) []object.Node {
 	home := v.stackOf(m.Service).Home
 	return xslices.Filter(v.Nodes, func(host object.Node) bool {
-		hasReplica := slices.ContainsFunc(v.Bindings, func(b *object.Binding) bool { return b.Service == m.Service.Spec.Name && b.Node == host.ID })
+		hasReplica := slices.ContainsFunc(v.Directories, func(b *object.Binding) bool {
+			return b.Service == m.Service.Spec.Name && b.Volume == m.Source && b.Node == host.ID
+		})
 		isOnlyHost := volumebinding.PinnedHost(m.Service.Spec) == host.Name()
 		hasProjectFolder := m.Relative != "" && host.Name() == home
 		return hasReplica || ((isOnlyHost || hasProjectFolder || m.Service.Spec.Mode.Global != nil) && mayRunOn(m.Service, host))

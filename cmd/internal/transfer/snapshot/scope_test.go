@@ -176,9 +176,9 @@ func TestBindMountsInBackups(t *testing.T) {
 		web.Spec.TaskTemplate.ContainerSpec.Mounts = c.mounts
 
 		site := api.StackSite{Home: "a", Folder: "/srv/shop", Mounts: "..%2Fshared=host"}
-		bindings := []*object.Binding{{Replica: object.Replica{Service: "db"}, Node: c.boundTo}}
+		bindings := []*object.Binding{{Replica: object.Replica{Service: "db"}, Volume: "/srv/shop/data", Node: c.boundTo}}
 		v := &view{
-			View:   transfer.View{Services: map[string]*object.Service{"db": &web}, Bindings: bindings},
+			View:   transfer.View{Services: map[string]*object.Service{"db": &web}, Directories: bindings},
 			stacks: []*object.Stack{{Stack: api.Stack{Name: "shop", StackSite: site}}},
 		}
 		for _, host := range []string{"a", "b"} {
