@@ -68,3 +68,30 @@ func TestRollbackFollowsAVolumeThatMovedWithoutAPin(t *testing.T) {
 		}
 	}
 }
+
+func TestRollbackReturnsToItsDirectory(t *testing.T) {
+	for name, tt := range map[string]struct {
+		oldHost swarm.Node
+		bound   []string
+		want    string
+	}{
+		"its host is up":         {host("old", swarm.NodeStateReady), []string{"/srv/db"}, "old"},
+		"its host is down":       {host("old", swarm.NodeStateDown), []string{"/srv/db"}, "new"},
+		"its host is gone":       {host("other", swarm.NodeStateReady), []string{"/srv/db"}, "new"},
+		"a volume has moved too": {host("old", swarm.NodeStateReady), []string{"/srv/db", "data"}, "new"},
+	} {
+		db := want("db")
+		db.Spec.TaskTemplate.Placement = &swarm.Placement{Constraints: volumebinding.PinTo("old")}
+		db.Spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{
+			{Type: mount.TypeBind, Source: "/srv/db", Target: "/d"}, {Type: mount.TypeVolume, Source: "data", Target: "/v"},
+		}
+		now := volumebinding.State{Nodes: []object.Node{{Node: tt.oldHost}, {Node: host("new", swarm.NodeStateReady)}}}
+		for _, source := range tt.bound {
+			now.Bindings = append(now.Bindings, &object.Binding{Replica: object.Replica{Service: "db", Slot: 1}, Volume: source, Node: "new"})
+		}
+
+		if got := pinnedToData(releaseOf(db), now).Services[0].Spec; !isKeptOn(got, tt.want) {
+			t.Errorf("%s: the constraints are %v", name, got.TaskTemplate.Placement.Constraints)
+		}
+	}
+}

@@ -86,12 +86,25 @@ func pinnedToData(earlier *api.ReleaseSpec, now volumebinding.State) *api.Releas
 	moved.Services = slices.Clone(earlier.Services)
 	for i, service := range now.Services {
 		hosts := bindings.DataHosts(service.Spec.Name)
-		if len(hosts) == 1 && volumebinding.WhyPinStays(service, &object.Release{ReleaseSpec: *earlier}, now.Nodes) == "" {
+		isMovable := volumebinding.WhyPinStays(service, &object.Release{ReleaseSpec: *earlier}, now.Nodes) == ""
+		if len(hosts) == 1 && isMovable && !canReturnToPin(service, bindings, now.Nodes) {
 			moved.Services[i].Spec = api.CloneSpec(service.Spec)
 			moved.Services[i].Spec.TaskTemplate.Placement.Constraints = volumebinding.PinTo(hosts[0])
 		}
 	}
 	return &moved
+}
+
+// canReturnToPin reports whether the host of a service's earlier pin is up, and still has all of the service's data. A volume may have
+// moved away, but a directory stays behind when its replica leaves.
+func canReturnToPin(service *object.Service, bindings *volumebinding.Table, nodes []object.Node) bool {
+	isHostUp := slices.ContainsFunc(nodes, func(n object.Node) bool {
+		return isKeptOn(service.Spec, n.Name()) && n.Status.State == swarm.NodeStateReady
+	})
+	hasVolume := slices.ContainsFunc(bindings.All(), func(b *object.Binding) bool {
+		return b.Service == service.Spec.Name && !b.IsDirectory() && bindings.IsNeeded(b)
+	})
+	return isHostUp && !hasVolume
 }
 
 // whyPinStays returns why a service cannot leave its host, or "" if its pin may be changed. A service without a pin,
