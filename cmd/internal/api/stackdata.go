@@ -18,7 +18,7 @@ type StackData struct {
 	IsOtherProject bool `json:"Namesake,omitempty"`
 	// EphemeralVolumePaths are the paths, by service, where the running replicas have a volume that is removed together with them.
 	EphemeralVolumePaths map[string][]string `json:"Unkept,omitempty"`
-	// Replaced are the directories of hosts, by service, that were replaced after the running replicas had mounted them for writing.
+	// Replaced are the writable directories and written files of hosts, by service, that were replaced under the running replicas.
 	Replaced map[string][]string `json:",omitempty"`
 	// UnknownImageServices names the services whose image is not available, so that its volumes are not known.
 	UnknownImageServices []string `json:"Unsure,omitempty"`

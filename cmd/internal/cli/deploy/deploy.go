@@ -137,9 +137,9 @@ func (d *deployer) deploy(ctx context.Context, project *composefile.Project, sta
 		return err
 	}
 
-	// Ask the hosts about existing volumes, and about bind-mounted directories that were replaced under running replicas.
+	// Ask the hosts about existing volumes, and about bind-mounted paths that were replaced under running replicas.
 	inspections := d.inspectHosts(ctx, stack, a.app)
-	a.request.Replaced = replacedDataDirs(inspections)
+	a.request.Replaced = replacedData(inspections)
 	a.addProjectFiles(ctx, inspections)
 	restartReasons := a.addRestarts(inspections)
 	reportUnapplied(stack, a.app, inspections)

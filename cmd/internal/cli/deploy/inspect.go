@@ -24,6 +24,9 @@ import (
 // inspectTimeout limits the wait for a host that has just died, or whose file server has.
 const inspectTimeout = 20 * time.Second
 
+// startRecordDelay is how long a container's process may have run before its host records the start.
+const startRecordDelay = 5 * time.Second
+
 // hostInspection collects facts that only one host knows: how its volumes are configured, and whether its replicas'
 // bind mounts are stale, because the mounted file or directory was replaced on the host after the container started.
 // A deploy uses the facts to find differences from the compose files, and to protect data.
@@ -53,9 +56,9 @@ type replicaMounts struct {
 
 	// The results of load. A mount's source is replaced if its path on the host now leads to a different file or
 	// directory, while the container still sees the old one.
-	replaced         []string
-	removed          []string // the replaced sources that no longer exist
-	replacedDataDirs []string // the replaced sources that are writable directories
+	replaced     []string
+	removed      []string // the replaced sources that no longer exist
+	replacedData []string // the replaced sources that may hold data: writable directories, and files that were written
 }
 
 // inspectHosts concurrently inspects the hosts that have volumes or bind mounts of the application.
@@ -236,22 +239,45 @@ func (r *replicaMounts) load(ctx context.Context, hostClient *client.Client) (er
 		if err != nil {
 			return err
 		}
-		if found.Stat.Mode.IsDir() { // a replaced file is normal: editors save that way
-			r.replacedDataDirs = append(r.replacedDataDirs, m.Source)
+
+		// Editors replace a file when they save it, and configuration is often mounted without :ro. So only a written file is data.
+		hasData := found.Stat.Mode.IsDir()
+		if found.Stat.Mode.IsRegular() {
+			started, err := earliestStart(ctx, hostClient, r.container)
+			if err != nil {
+				return err
+			}
+			hasData = found.Stat.Mtime.After(started)
+		}
+		if hasData {
+			r.replacedData = append(r.replacedData, m.Source)
 		}
 	}
 	return nil
 }
 
-// replacedDataDirs returns, by service, the replaced directories that running replicas still write to. New replicas
+// earliestStart returns a time, by the host's clock, before which a container's present process cannot have written anything.
+func earliestStart(ctx context.Context, hostClient *client.Client, container string) (time.Time, error) {
+	found, err := hostClient.ContainerInspect(ctx, container, client.ContainerInspectOptions{})
+	if err != nil || found.Container.State == nil {
+		return time.Time{}, err
+	}
+
+	// An invalid time becomes the zero time, so that every file counts as written.
+	created, _ := time.Parse(time.RFC3339Nano, found.Container.Created)
+	started, _ := time.Parse(time.RFC3339Nano, found.Container.State.StartedAt)
+	return slices.MaxFunc([]time.Time{created, started.Add(-startRecordDelay)}, time.Time.Compare), nil
+}
+
+// replacedData returns, by service, the replaced paths that running replicas still write to. New replicas
 // would not see that data.
-func replacedDataDirs(inspections []*hostInspection) map[string][]string {
-	dirs := map[string][]string{}
+func replacedData(inspections []*hostInspection) map[string][]string {
+	paths := map[string][]string{}
 	for _, inspection := range inspections {
 		for _, replica := range inspection.replicas {
 			name := replica.service.Spec.Name
-			dirs[name] = append(dirs[name], replica.replacedDataDirs...)
+			paths[name] = append(paths[name], replica.replacedData...)
 		}
 	}
-	return dirs
+	return paths
 }

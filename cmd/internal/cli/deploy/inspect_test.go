@@ -1,9 +1,18 @@
 package deploy
 
 import (
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"net/http/httptest"
+	"path"
 	"slices"
 	"testing"
+	"time"
 
+	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
@@ -23,5 +32,44 @@ func TestAHostThatIsDownIsNotTakenForUpToDate(t *testing.T) {
 	reportUnapplied(s, app, d.inspectHosts(t.Context(), s, app))
 	if want := "cannot tell whether the volumes and mounts on host2 are as in the files: host2 is down"; !slices.Equal(app.Unapplied, []string{want}) {
 		t.Errorf("not applied: %q", app.Unapplied)
+	}
+}
+
+func TestAReplacedFileIsDataIfItWasWritten(t *testing.T) {
+	for name, c := range map[string]struct {
+		mode             fs.FileMode
+		started, written time.Duration // since the container's creation
+		isReadOnly, want bool
+	}{
+		"a directory":                  {mode: fs.ModeDir, written: -time.Hour, want: true},
+		"a database":                   {written: time.Hour, want: true},
+		"written during the start":     {started: 2 * time.Second, written: time.Second, want: true},
+		"saved just before the deploy": {started: time.Second, written: -time.Second},
+		"saved before a reboot":        {started: time.Hour, written: time.Minute},
+		"read-only":                    {written: time.Hour, isReadOnly: true},
+	} {
+		created := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+		host := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			switch path.Base(r.URL.Path) {
+			case "archive":
+				stat, _ := json.Marshal(container.PathStat{Mode: c.mode, Mtime: created.Add(c.written)})
+				w.Header().Set("X-Docker-Container-Path-Stat", base64.StdEncoding.EncodeToString(stat))
+			case "json":
+				fmt.Fprintf(w, `{"Created": %q, "State": {"StartedAt": %q}}`, created.Format(time.RFC3339), created.Add(c.started).Format(time.RFC3339))
+			default:
+				fmt.Fprint(w, `["/srv/app.db"]`)
+			}
+		}))
+		t.Cleanup(host.Close)
+		hostClient, err := client.New(client.WithHost("tcp://" + host.Listener.Addr().String()))
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		replica := replicaMounts{container: "c1", mounts: []mount.Mount{{Source: "/srv/app.db", Target: "/app.db", ReadOnly: c.isReadOnly}}}
+		err = replica.load(t.Context(), hostClient)
+		if err != nil || len(replica.replaced) != 1 || (len(replica.replacedData) > 0) != c.want {
+			t.Errorf("%s: of %q, the data is %q (%v)", name, replica.replaced, replica.replacedData, err)
+		}
 	}
 }

@@ -115,10 +115,10 @@ func (c *dataCheck) checkDataTiedToReplicas(st step) {
 		c.addSwitch(api.MountAt(st.Spec, target), "%s has its data at %s in a volume that goes with its replica: "+
 			"save it with minictl compose cp, and copy it back afterwards", name, target)
 	}
-	// These host directories were replaced after a container had mounted them. The container still sees the old ones.
-	for _, dir := range c.request.Replaced[name] {
-		c.addSwitch(mountOf(st.Spec, dir), "%s has its data in the former %s, which was replaced since, and would get the present one",
-			name, dir)
+	// These host paths were replaced after a container had mounted them. The container still sees the old ones.
+	for _, source := range c.request.Replaced[name] {
+		c.addSwitch(mountOf(st.Spec, source), "%s has its data in the former %s, which was replaced since, and would get the present one",
+			name, source)
 	}
 }
 
