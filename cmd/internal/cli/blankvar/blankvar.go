@@ -30,12 +30,12 @@ func Harm(key []string, text, name, use string) string {
 	return ""
 }
 
-// IsSecret reports whether a variable looks like a secret: by its name, by what it is assigned to, or as the password in a URL.
+// IsSecret reports whether a variable looks like a secret: by its name, by what it is assigned to, or as part of a URL's password.
 func IsSecret(key []string, text, name, use string) bool {
 	assignedTo := key[len(key)-1]
 	if match := assignment.FindStringSubmatch(text); match != nil {
 		assignedTo = match[1]
 	}
-	isPasswordOfURL := regexp.MustCompile(`://[^/@]*:` + regexp.QuoteMeta(use) + `\}?@`).MatchString(text)
+	isPasswordOfURL := regexp.MustCompile(`://[^/@]*:[^/@\s]*` + regexp.QuoteMeta(use) + `[^/@\s]*@`).MatchString(text)
 	return api.LooksSecret(name, "") || api.LooksSecret(assignedTo, "") || isPasswordOfURL
 }

@@ -35,14 +35,17 @@ func (p *Project) checkBlanks(ctx context.Context, app *Application) error {
 
 	var blanks []blank
 	warningsOf(func() { // Load has reported them
+		dotEnv := p.markDotEnv(unset)
+		blanks = p.secretBlanksInFiles(app, dotEnv, unset)
 		for _, tree := range p.writtenTrees(ctx) {
 			for _, key := range p.keysInUse(app) {
-				blanks = append(blanks, p.blanksBelow(key, mapping(tree[key[0]])[key[1]], unset)...)
+				blanks = append(blanks, p.blanksBelow(key, mapping(tree[key[0]])[key[1]], unset, dotEnv)...)
 			}
 		}
 	})
 	for _, name := range unset {
-		if !p.variables.used[name] && api.LooksSecret(name, "") {
+		isReported := slices.ContainsFunc(blanks, func(b blank) bool { return b.name == name })
+		if !isReported && !p.variables.used[name] && api.LooksSecret(name, "") {
 			blanks = append(blanks, blank{problem{[]string{"env_file"}, name + " is not set, so a secret in this file or in .env would be empty"}, name})
 		}
 	}
@@ -97,21 +100,21 @@ func (p *Project) keysInUse(app *Application) (keys [][]string) {
 }
 
 // blanksBelow returns the harmful blanks in the value of a key.
-func (p *Project) blanksBelow(key []string, value any, unset []string) (blanks []blank) {
+func (p *Project) blanksBelow(key []string, value any, unset []string, dotEnv types.Mapping) (blanks []blank) {
 	switch value := value.(type) {
 	case map[string]any:
 		for name, child := range sorted(value) {
 			// A check with an empty password opens nothing, and many public files have one by accident.
 			if name != "healthcheck" && name != "develop" {
-				blanks = append(blanks, p.blanksBelow(append(slices.Clip(key), name), child, unset)...)
+				blanks = append(blanks, p.blanksBelow(append(slices.Clip(key), name), child, unset, dotEnv)...)
 			}
 		}
 	case []any:
 		for _, item := range value {
-			blanks = append(blanks, p.blanksBelow(key, item, unset)...)
+			blanks = append(blanks, p.blanksBelow(key, item, unset, dotEnv)...)
 		}
 	case string:
-		marked := p.markBlanks(value, unset)
+		marked := p.markBlanks(value, unset, dotEnv)
 		for _, match := range markedBlank.FindAllStringSubmatch(marked, -1) {
 			name := match[1]
 			if harm := blankvar.Harm(key, marked, name, match[0]); harm != "" {
@@ -122,9 +125,15 @@ func (p *Project) blanksBelow(key []string, value any, unset []string) (blanks [
 	return blanks
 }
 
-// markBlanks fills in a text's variables, and leaves the name of each blank between two zero bytes.
-func (p *Project) markBlanks(text string, unset []string) string {
+// markBlanks fills in a text's variables, and leaves the name of each blank between two zero bytes. dotEnv is from markDotEnv.
+func (p *Project) markBlanks(text string, unset []string, dotEnv types.Mapping) string {
 	marked, _ := template.Substitute(text, func(name string) (string, bool) { // Load has reported any error
+		// ${NAME:-default} and ${NAME:+text} treat an empty value as none.
+		handlesEmpty := p.model.Environment[name] == "" && strings.Contains(text, "${"+name+":")
+		if value, hasBlank := dotEnv[name]; hasBlank && !handlesEmpty {
+			return value, true
+		}
+
 		isCondition := strings.Contains(text, "${"+name+":+") || strings.Contains(text, "${"+name+"+")
 		if value, isSet := p.model.Environment[name]; isSet || isCondition || !slices.Contains(unset, name) {
 			return value, isSet
