@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"time"
 )
 
 // Checkout describes the files of a folder that nobody has run chown or chmod on.
@@ -101,4 +102,20 @@ func IsCommitted(ctx context.Context, file string) bool {
 	git.Dir = filepath.Dir(file)
 	changes, err := git.Output()
 	return err == nil && len(changes) == 0
+}
+
+// ContentAt returns what the checked-out branch had in a file at some time. It fails if the file is newer, or a shallow clone lacks
+// the commit.
+func ContentAt(ctx context.Context, file string, at time.Time) (content []byte, isKnown bool) {
+	git := exec.CommandContext(ctx, "git", "rev-list", "-1", "--first-parent", "--before="+at.UTC().Format(time.RFC3339), "HEAD", "--")
+	git.Dir = filepath.Dir(file)
+	commit, err := git.Output()
+	if err != nil || len(commit) == 0 {
+		return nil, false
+	}
+
+	git = exec.CommandContext(ctx, "git", "cat-file", "blob", strings.TrimSpace(string(commit))+":./"+filepath.Base(file))
+	git.Dir = filepath.Dir(file)
+	content, err = git.Output()
+	return content, err == nil
 }

@@ -8,10 +8,12 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -133,4 +135,29 @@ func chmod(t *testing.T, path string, mode os.FileMode) {
 	if err := os.Chmod(path, mode); err != nil {
 		t.Fatal(err)
 	}
+}
+
+func git(t *testing.T, dir string, args ...string) {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), "git", append([]string{"-C", dir, "-c", "user.name=a", "-c", "user.email=a@a"}, args...)...)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+}
+
+// commitAll commits a folder's files with some date.
+func commitAll(t *testing.T, dir string, date time.Time) {
+	t.Helper()
+	t.Setenv("GIT_COMMITTER_DATE", date.Format(time.RFC3339))
+	git(t, dir, "init")
+	git(t, dir, "add", ".")
+	git(t, dir, "commit", "-m", "edit")
+}
+
+// shallowClone returns a checkout of a repository as CI makes one.
+func shallowClone(t *testing.T, dir string) string {
+	t.Helper()
+	clone := filepath.Join(t.TempDir(), "shop")
+	git(t, dir, "clone", "--depth=1", "--no-local", ".", clone)
+	return clone
 }

@@ -49,11 +49,33 @@ func (p *Project) whereGivenAnew(ctx context.Context, stored api.Variable) strin
 	if len(p.options.EnvFiles) > 0 {
 		return p.shown(file.path)
 	}
-	// A .env in git has the project's defaults, and is as new as the checkout.
-	if info, err := os.Stat(file.path); err == nil && info.ModTime().After(stored.Updated) && !checkout.IsCommitted(ctx, file.path) {
+	// A .env in git may have mere defaults, and is as new as the checkout. So only a commit that changes this variable counts.
+	if checkout.IsCommitted(ctx, file.path) {
+		if isChangedByCommit(ctx, file.path, stored) {
+			return p.shown(file.path) + ", where a commit has changed it after that was stored\n" +
+				"  (to keep it as a default, remove the stored one and store it anew)"
+		}
+		return ""
+	}
+	if info, err := os.Stat(file.path); err == nil && info.ModTime().After(stored.Updated) {
 		return p.shown(file.path) + ", which was saved after that was stored"
 	}
 	return ""
+}
+
+// isChangedByCommit reports whether a committed file had another value for a variable when the variable was stored. A new line or an
+// emptied one is only a default. It is false if git cannot tell.
+func isChangedByCommit(ctx context.Context, path string, stored api.Variable) bool {
+	former, isKnown := checkout.ContentAt(ctx, path, stored.Updated)
+	present, err := os.ReadFile(path)
+	if !isKnown || err != nil {
+		return false
+	}
+
+	before, _, err := ParseDotEnv(path, former)
+	now, _, _ := ParseDotEnv(path, present) // Load has reported any error
+	formerValue, hadLine := before[stored.Name]
+	return err == nil && hadLine && now[stored.Name] != "" && now[stored.Name] != formerValue
 }
 
 // takesFromEnvironment reports whether compose would take a variable from the shell. It does not for a line of an env_file, so a

@@ -2,7 +2,6 @@ package composefile
 
 import (
 	"fmt"
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -54,12 +53,26 @@ func TestOnlyAnOutdatedDotEnvIsOverridden(t *testing.T) {
 	checkOverridden(t, Options{Dir: dir}, before, "in .env, which was saved after")
 	checkOverridden(t, Options{Dir: dir, EnvFiles: []string{dir + "/.env"}}, after, "TAG has another value in .env")
 
-	commit := exec.CommandContext(t.Context(), "sh", "-c", "git init && git add . && git -c user.name=a -c user.email=a@a commit -m defaults")
-	commit.Dir = dir
-	if out, err := commit.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	commitAll(t, dir, time.Now())
 	checkOverridden(t, Options{Dir: dir}, before, "")
 	save(t, dir+"/.env", "TAG=v3")
 	checkOverridden(t, Options{Dir: dir}, before, "in .env, which was saved after")
+}
+
+func TestACommittedEditIsNotOverridden(t *testing.T) {
+	day := func(n int) time.Time { return time.Date(2020, 1, n, 0, 0, 0, 0, time.UTC) }
+	dir := web(`user: $TAG`).write(t)
+	for i, text := range []string{"OTHER=0", "TAG=default", "TAG=v2", "OTHER=1\nTAG='v2'"} {
+		save(t, dir+"/.env", text)
+		commitAll(t, dir, day(2*i))
+	}
+
+	checkOverridden(t, Options{Dir: dir}, day(1), "") // the line is new
+	checkOverridden(t, Options{Dir: dir}, day(3), "in .env, where a commit has changed it")
+	checkOverridden(t, Options{Dir: dir}, day(5), "") // only another variable has changed since
+	checkOverridden(t, Options{Dir: shallowClone(t, dir)}, day(5), "")
+
+	save(t, dir+"/.env", "TAG=")
+	commitAll(t, dir, day(8))
+	checkOverridden(t, Options{Dir: dir}, day(3), "")
 }
