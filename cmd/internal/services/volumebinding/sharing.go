@@ -55,7 +55,7 @@ func (tb *Table) mayShareHost(a, b *object.Service) bool {
 // sameStorage reports whether two mounts name the same storage, or one a part of the other's.
 func sameStorage(a, b mount.Mount) bool {
 	first, second := storagePath(a)+"/", storagePath(b)+"/"
-	isData := !container.IsSystemPath(a.Source) && !container.IsSystemPath(b.Source)
+	isData := !container.ShowsHost(a.Source) && !container.ShowsHost(b.Source)
 	return isData && !templated(a) && (strings.HasPrefix(first, second) || strings.HasPrefix(second, first))
 }
 
