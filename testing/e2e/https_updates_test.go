@@ -38,7 +38,7 @@ func TestHTTPSLosesNothing(t *testing.T) {
 
 	ledger := t.TempDir()
 	s.create(h1, "web", "--replicas 3 --update-order start-first --route "+shopName+":8000 "+
-		"--mount type=bind,src="+ledger+",dst=/ledger --env LEDGER=/ledger/orders")
+		"--mount type=bind,src="+ledger+",dst=/ledger --label io.minictl.volumes=anywhere --env LEDGER=/ledger/orders")
 	s.certificate(s.hosts...)
 
 	c := s.customers(filepath.Join(ledger, "orders"))
