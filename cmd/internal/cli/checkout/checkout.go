@@ -3,8 +3,10 @@ package checkout
 
 import (
 	"archive/tar"
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -118,4 +120,42 @@ func ContentAt(ctx context.Context, file string, at time.Time) (content []byte, 
 	git.Dir = filepath.Dir(file)
 	content, err = git.Output()
 	return content, err == nil
+}
+
+// Ignored returns those of some paths below root that git ignores. The path "." is root itself, which may be a file.
+func Ignored(ctx context.Context, root string, paths []string) map[string]bool {
+	dir, prefix := root, "./"
+	if len(paths) == 1 && paths[0] == "." {
+		dir, prefix, paths = filepath.Dir(root), "./"+filepath.Base(root), []string{""}
+	}
+	git := exec.CommandContext(ctx, "git", "check-ignore", "--stdin", "-z")
+	git.Dir = dir
+	git.Stdin = strings.NewReader(prefix + strings.Join(paths, "\x00"+prefix))
+	out, _ := git.Output() // it fails if it ignores none, and outside a repository
+
+	ignored := map[string]bool{}
+	for path := range strings.FieldsFuncSeq(string(out), func(r rune) bool { return r == 0 }) {
+		ignored[cmp.Or(strings.TrimPrefix(path, prefix), ".")] = true
+	}
+	return ignored
+}
+
+// EditedAt returns when somebody last changed a file. The time of a committed file is only that of the checkout, so its commit counts.
+// It returns the zero time for a commit without a parent, because all files of a shallow clone seem to come from such a commit.
+func EditedAt(ctx context.Context, file string, info fs.FileInfo) time.Time {
+	if !IsCommitted(ctx, file) {
+		return info.ModTime()
+	}
+
+	git := exec.CommandContext(ctx, "git", "--literal-pathspecs", "rev-list", "-1", "--first-parent", "--timestamp", "--parents", "HEAD",
+		"--", filepath.Base(file))
+	git.Dir = filepath.Dir(file)
+	out, _ := git.Output()
+
+	var seconds int64
+	var commit, parent string
+	if _, err := fmt.Sscan(string(out), &seconds, &commit, &parent); err != nil {
+		return time.Time{}
+	}
+	return time.Unix(seconds, 0)
 }

@@ -33,7 +33,7 @@ func TestChmodOfAWritableMountIsNamed(t *testing.T) {
 		var there mobyvolume.Volume
 		if c.filled != 0 {
 			chmod(t, dir+"/uploads", c.filled)
-			there.Labels = mustTranslate(t, dir, afar).Volumes[0].Labels()
+			there.Labels = mustTranslate(t, dir, afar).Volumes[0].Labels(t.Context())
 		}
 		chmod(t, dir+"/uploads", c.local)
 		current, _ := localAccess(dir + "/uploads")
@@ -56,7 +56,7 @@ func TestChownOfAWritableMountIsNamed(t *testing.T) {
 	f := web("volumes: [./uploads:/uploads]")
 	f["uploads/.gitkeep"] = ""
 	dir := f.write(t)
-	there := mobyvolume.Volume{Labels: mustTranslate(t, dir, afar).Volumes[0].Labels()}
+	there := mobyvolume.Volume{Labels: mustTranslate(t, dir, afar).Volumes[0].Labels(t.Context())}
 	if err := os.Chown(dir+"/uploads", 4321, 4322); err != nil {
 		t.Fatal(err)
 	}

@@ -2,6 +2,7 @@ package composefile
 
 import (
 	"testing"
+	"time"
 )
 
 func TestDockerPaths(t *testing.T) {
@@ -14,7 +15,7 @@ func TestDockerPaths(t *testing.T) {
 
 func TestAdoptedBindsStayOnTheServer(t *testing.T) {
 	project := web("volumes: ['./site.conf:/c:ro']")
-	project["site.conf"] = ""
+	project["site.conf"] = "listen 80"
 	dir := project.write(t)
 
 	site := onHome
@@ -24,6 +25,6 @@ func TestAdoptedBindsStayOnTheServer(t *testing.T) {
 	fromLaptop := Site{Home: onHome.Home, Folder: onHome.Folder, ExistingData: &ExistingData{MountStates: first.MountStates}}
 	next := mustTranslate(t, dir, fromLaptop)
 	wantText(t, "the mounts", next.Mounts, "x-mount: host")
-	next.ReportHomeMount(serviceOf(t, next, "web").HomeMounts[0], []string{"."}, true)
+	next.ReportHomeMount(t.Context(), serviceOf(t, next, "web").HomeMounts[0], HomeComparison{differing: map[string]time.Time{".": {}}})
 	wantText(t, "the refusal", next.Refusals, "x-mount: copy")
 }

@@ -136,7 +136,7 @@ func (a *Application) chooseFiles(ctx context.Context, v Volume, instances []Vol
 	packed, err := v.source.pack()
 	if err != nil {
 		for _, instance := range instances {
-			a.reportEdits(v, instance, fmt.Sprintf("%s cannot travel (%v): put it into the image"+ifData, v.Path, err))
+			a.reportEdits(ctx, v, instance, fmt.Sprintf("%s cannot travel (%v): put it into the image"+ifData, v.Path, err))
 		}
 		return deployed.Name
 	}
@@ -171,7 +171,7 @@ func (a *Application) chooseFiles(ctx context.Context, v Volume, instances []Vol
 			needsConfig = true
 			removed = appendNew(removed, lacking...)
 		case state.Written && !hasFiles:
-			a.reportEdits(v, instance, fmt.Sprintf("a container has written to the volume %s on %s: "+
+			a.reportEdits(ctx, v, instance, fmt.Sprintf("a container has written to the volume %s on %s: "+
 				"add :ro to every mount of %s"+ifData, v.Name, instance.Host, v.Path))
 		case state.Written: // it has these very files
 		case !isInRelease: // an edit that can arrive, or a volume that has started empty after a loss
@@ -234,17 +234,20 @@ func (o origin) addsExecutables(tree filetree.Tree, before []string) bool {
 }
 
 // reportEdits refuses the files that differ from those which deploys have put into a volume, if there are any.
-func (a *Application) reportEdits(v Volume, instance VolumeInstance, reason string) {
+func (a *Application) reportEdits(ctx context.Context, v Volume, instance VolumeInstance, reason string) {
 	deployed := instance.Labels[api.LabelDeployedFiles]
 	if packed, err := v.source.pack(); err == nil && packed.tree.Digest().String() == deployed {
 		return
 	}
 
 	changed := []string{"."}
+	var unsure []string
 	if cmp.Or(instance.Labels[api.LabelOriginalFiles], deployed) == deployed {
-		changed = changesSinceFilling(v.source.root, instance.Volume)
+		changed, unsure = changesSinceFilling(ctx, v.source, instance.Volume)
 	}
 	if len(changed) > 0 {
 		a.refuse("the changes to %s do not arrive, because %s", someBelow(v.Path, changed), reason)
+	} else if len(unsure) > 0 {
+		a.AddUnapplied("the files that git ignores in %s do not arrive, because %s", someBelow(v.Path, unsure), reason)
 	}
 }

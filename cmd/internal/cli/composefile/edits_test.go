@@ -3,6 +3,7 @@ package composefile
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"os"
 	"os/exec"
 	"testing"
@@ -25,7 +26,7 @@ func planEditsOfWritten(app *Application, there mobyvolume.Volume) {
 func TestPlanEdits(t *testing.T) {
 	f := web("volumes: [./conf:/conf]")
 	f["conf/a"] = "1"
-	labels := mustTranslate(t, f.write(t), afar).Volumes[0].Labels()
+	labels := mustTranslate(t, f.write(t), afar).Volumes[0].Labels(t.Context())
 	original := filetree.Tree{"a": {Data: []byte("1")}}.Digest()
 	on := func(state *api.ProjectFiles) VolumeInstance {
 		return VolumeInstance{Volume: mobyvolume.Volume{Labels: labels}, Host: "host1", Files: state}
@@ -67,7 +68,7 @@ func TestHostRecognizesAFilling(t *testing.T) {
 	f["conf/a/b"], f["conf/a.b"], f["one"] = "1", "2", "3"
 	for _, v := range mustTranslate(t, f.write(t), afar).Volumes {
 		var filling filetree.Filling
-		_ = json.Unmarshal([]byte(v.Labels()[api.LabelFilling]), &filling)
+		_ = json.Unmarshal([]byte(v.Labels(t.Context())[api.LabelFilling]), &filling)
 		packed, err := v.source.pack()
 		if err != nil || !filling.Matches(packed.tree) {
 			t.Fatalf("%s counts as written (%v)", v.Path, err)
@@ -136,5 +137,49 @@ func TestEditsReplaceRestoredFilesOnlyOnRequest(t *testing.T) {
 	}
 	if _, next := plan("second", EditLimits{MayRemove: true}); next == config {
 		t.Error("after another restore, the release does not change")
+	}
+}
+
+func TestIgnoredFilesAreNoEdits(t *testing.T) {
+	for name, c := range map[string]struct {
+		first, next      files
+		refusal, warning string
+	}{
+		"from a Mac, then CI":  {first: files{".DS_Store": "x", "0/.DS_Store": "x", "1/a.log": "x", "logs/a.log": "x"}},
+		"from CI, then a Mac":  {next: files{".DS_Store": "x", "0/.DS_Store": "x"}},
+		"an ignored file":      {first: files{"0/a.log": "x"}, next: files{"0/a.log": "y"}, warning: "git ignores in ./public/0 do not"},
+		"an edit beside those": {first: files{"0/.DS_Store": "x"}, next: files{"0/a": "edited"}, refusal: "./public/0 do not arrive"},
+	} {
+		translateWith := func(more files) *Application {
+			f := web("volumes: [./public:/www]")
+			f[".gitignore"] = "*.log"
+			for i := range maxParts + 1 { // so that a part is a directory
+				f[fmt.Sprintf("public/%d/%d", i%2, i)] = "page"
+			}
+			for name, text := range more {
+				f["public/"+name] = text
+			}
+			dir := f.write(t)
+			git(t, dir, "init")
+			return mustTranslate(t, dir, afar)
+		}
+
+		filled := translateWith(c.first).Volumes[0]
+		app := translateWith(c.next)
+		planEditsOfWritten(app, mobyvolume.Volume{Name: filled.Name, Labels: filled.Labels(t.Context())})
+		if c.refusal != "" {
+			wantRefused(t, name, app, c.refusal)
+		} else {
+			wantUnapplied(t, name, app, c.warning)
+		}
+	}
+}
+
+func TestAnIgnoredBuildIsAnEdit(t *testing.T) {
+	dir := files{".gitignore": "dist", "dist/app.js": "1"}.write(t)
+	git(t, dir, "init")
+	filling := mobyvolume.Volume{Labels: map[string]string{api.LabelFilling: "{}"}}
+	if edited, _ := changesSinceFilling(t.Context(), &origin{root: dir + "/dist"}, filling); len(edited) == 0 {
+		t.Error("a new build of a read-only path is not refused")
 	}
 }

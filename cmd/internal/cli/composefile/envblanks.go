@@ -99,7 +99,8 @@ func secretBlanks(key []string, marked types.Mapping) (blanks []blank) {
 	for variable, value := range sorted(marked) {
 		for _, match := range markedBlank.FindAllStringSubmatch(value, -1) {
 			if name := match[1]; blankvar.IsSecret(key, variable+"="+value, name, match[0]) {
-				blanks = append(blanks, blank{problem{key, name + " is not set, so a secret in " + variable + " would be empty or cut short"}, name})
+				text := name + " is not set, so a secret in " + variable + " would be empty or cut short"
+				blanks = append(blanks, blank{problem{key, text}, name})
 			}
 		}
 	}

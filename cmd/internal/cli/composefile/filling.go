@@ -1,6 +1,8 @@
 package composefile
 
 import (
+	"cmp"
+	"context"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
@@ -26,7 +28,7 @@ const (
 )
 
 // Labels returns the labels that a volume must get when Seed fills it.
-func (v Volume) Labels() map[string]string {
+func (v Volume) Labels(ctx context.Context) map[string]string {
 	all := filesIn(v.source.root)
 	f := filetree.Filling{Parts: map[string]filetree.Sums{}}
 	for _, file := range all {
@@ -36,8 +38,14 @@ func (v Volume) Labels() map[string]string {
 		f.Depth--
 	}
 
+	shared, _ := splitIgnored(ctx, v.source.root, all)
+	sharedParts := partsOf(shared, f.Depth)
 	for name, part := range partsOf(all, f.Depth) {
-		f.Parts[name] = filetree.Sums{Quick: sum(part, true), Full: sum(part, false)}
+		sums := filetree.Sums{Quick: sum(part, true), Full: sum(part, false)}
+		if len(sharedParts[name]) < len(part) {
+			sums.Shared = sum(sharedParts[name], false)
+		}
+		f.Parts[name] = sums
 	}
 	labels := map[string]string{api.LabelFilling: string(marshal(f)), api.LabelFilledAccess: v.source.accessLabel()}
 	if v.source.isUnowned {
@@ -50,21 +58,37 @@ func (v Volume) Labels() map[string]string {
 }
 
 // changesSinceFilling returns the files below root that have changed since they filled a volume. That shows the user's edits, and
-// none of the service's.
-func changesSinceFilling(root string, there mobyvolume.Volume) []string {
-	all := filesIn(root)
+// none of the service's. unsure has those that may differ only because git ignores them.
+func changesSinceFilling(ctx context.Context, source *origin, there mobyvolume.Volume) (edited, unsure []string) {
+	all := filesIn(source.root)
 	if len(all) == 0 { // a checkout has no data
-		return nil
+		return nil, nil
 	}
+	shared, ignored := splitIgnored(ctx, source.root, all)
 
 	var f filetree.Filling
 	if json.Unmarshal([]byte(there.Labels[api.LabelFilling]), &f) == nil {
-		return changedParts(f, all)
+		sharedParts, ignoredParts := partsOf(shared, f.Depth), partsOf(ignored, f.Depth)
+		for _, name := range changedParts(f, all) {
+			was := f.Parts[name]
+			switch {
+			case isOfFileManager(name):
+			case sum(sharedParts[name], false) != cmp.Or(was.Shared, was.Full, sum(nil, false)):
+				edited = append(edited, name)
+			case len(ignoredParts[name]) > 0:
+				unsure = append(unsure, name)
+			}
+		}
+	} else if created, err := time.Parse(time.RFC3339, there.CreatedAt); err == nil { // a volume may lack the record
+		created = created.Add(time.Second) // it has whole seconds
+		edited, unsure = newer(shared, created), newer(ignored, created)
 	}
-	if created, err := time.Parse(time.RFC3339, there.CreatedAt); err == nil { // a volume may lack the record
-		return newer(all, created.Add(time.Second)) // it has whole seconds
+
+	// A path that git ignores as a whole, and that no service writes to, is a build's output, such as ./dist.
+	if len(shared) == 0 && len(source.mounts) == 0 {
+		return append(edited, unsure...), nil
 	}
-	return nil
+	return edited, unsure
 }
 
 // newer returns the names of the files that were modified after a time.

@@ -4,6 +4,7 @@ import (
 	"archive/tar"
 	"bytes"
 	"cmp"
+	"context"
 	"errors"
 	"io"
 	"maps"
@@ -11,8 +12,11 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/minictl/minictl/cmd/internal/cli/checkout"
 )
 
 // A mount in the state MountHost is a path of the project's folder on the stack's home. A deploy from another folder does not change
@@ -21,13 +25,18 @@ import (
 // maxCompared limits how much of a mount's archive a deploy reads. The mount may be a large directory of data.
 const maxCompared = 16 << 20
 
+// maxDated limits how many of a mount's differing files git is asked about, since each takes two processes.
+const maxDated = 100
+
 // HomeMount is a mount in the state MountHost, whose path has files in a folder other than the home's.
 type HomeMount struct {
 	Path, Target string
 
-	files  map[string]file // this folder's, by their names below Path
-	advice string          // continues "Path ... "
-	isNew  bool            // the stack runs without it, so nothing suggests that the home has these files
+	root       string // Path on this client
+	files      []file
+	isWritable bool
+	advice     string // continues "Path ... "
+	isNew      bool   // the stack runs without it, so nothing suggests that the home has these files
 }
 
 // addHomeMount records a mount in the state MountHost, unless the home has these very files, or the user has chosen that state.
@@ -37,17 +46,18 @@ func (tr *mountTranslator) addHomeMount(source fileTree, v types.ServiceVolumeCo
 		return
 	}
 
-	m := HomeMount{Path: f.written(source.root), Target: v.Target, files: map[string]file{}}
+	m := HomeMount{Path: f.written(source.root), Target: v.Target, root: source.root, isWritable: slices.Contains(f.live, source.root)}
 	m.isNew = len(f.t.app.deployed) > 0 && !f.t.app.hasDeployedBind(path.Join(tr.site.Folder, v.Source))
 	for _, file := range filesIn(source.root) {
 		isHidden := slices.ContainsFunc(slices.Collect(maps.Keys(source.mountPoints)), func(point string) bool { return within(file.name, point) })
-		if file.Mode().IsRegular() && !isHidden && !isKeepFile(file.name) {
-			m.files[file.name] = file
+		isPlaceholder := file.Size() == 0 || isKeepFile(file.name) // such as an empty acme.json
+		if file.Mode().IsRegular() && !isHidden && !isPlaceholder {
+			m.files = append(m.files, file)
 		}
 	}
 
 	upload := "add :ro to every mount of it"
-	if !slices.Contains(f.live, source.root) {
+	if !m.isWritable {
 		upload = "give the mount " + keyMount + ": copy"
 	}
 	m.advice = "is that of " + tr.site.Folder + " on " + tr.site.Home + ", which gets nothing from this folder: change it there, or " +
@@ -70,24 +80,37 @@ func (a *Application) hasDeployedBind(source string) bool {
 	return false
 }
 
-// Differing returns the files of this folder that are missing from a replica's archive of the mount, or have another content there.
-// isComplete is false if it could not compare all of them.
-func (m HomeMount) Differing(archive io.Reader) (names []string, isComplete bool) {
-	unseen := maps.Clone(m.files)
+// HomeComparison is the result of HomeMount.Compare. Its zero value stands for a mount that no replica could show.
+type HomeComparison struct {
+	// differing has the files of this folder that the home lacks, or has with another content. The time is that of the last change
+	// to the home's file, or else to the nearest directory above it.
+	differing  map[string]time.Time
+	isComplete bool
+}
+
+// Compare compares this folder's files with a replica's archive of the mount.
+func (m HomeMount) Compare(ctx context.Context, archive io.Reader) HomeComparison {
+	unseen, ignored := m.filesToCompare(ctx)
+	maps.Copy(unseen, ignored)
+
+	result := HomeComparison{differing: map[string]time.Time{}}
+	dirTimes := map[string]time.Time{}
 	limited := &io.LimitedReader{R: archive, N: maxCompared}
 	entries := tar.NewReader(limited)
 	for len(unseen) > 0 {
 		h, err := entries.Next()
 		if errors.Is(err, io.EOF) && limited.N > 0 {
-			names = slices.AppendSeq(names, maps.Keys(unseen))
 			break
 		}
 		if err != nil {
-			return names, false
+			return result
 		}
 
 		_, name, _ := strings.Cut(h.Name, "/") // the archive's root is named after the target
 		name = path.Clean(name)
+		if h.Typeflag == tar.TypeDir {
+			dirTimes[name] = h.ModTime
+		}
 		local, isLocal := unseen[name]
 		delete(unseen, name)
 		if !isLocal || h.Typeflag == tar.TypeLink {
@@ -96,14 +119,40 @@ func (m HomeMount) Differing(archive io.Reader) (names []string, isComplete bool
 
 		isSame, err := hasContent(local, h, entries)
 		if err != nil {
-			return names, false
+			return result
 		}
 		if !isSame {
-			names = append(names, name)
+			result.differing[name] = h.ModTime
 		}
 	}
-	slices.Sort(names)
-	return names, true
+
+	for name := range unseen {
+		dir := path.Dir(name)
+		for dir != "." && dirTimes[dir].IsZero() {
+			dir = path.Dir(dir)
+		}
+		result.differing[name] = dirTimes[dir]
+	}
+	result.isComplete = true
+	return result
+}
+
+// filesToCompare returns the files that every checkout has, and those that git ignores, by name. In a writable mount, the latter are
+// a developer's own data, and are left out.
+func (m HomeMount) filesToCompare(ctx context.Context) (shared, ignored map[string]file) {
+	byName := func(files []file) map[string]file {
+		named := map[string]file{}
+		for _, f := range files {
+			named[f.name] = f
+		}
+		return named
+	}
+
+	sharedFiles, ignoredFiles := splitIgnored(ctx, m.root, m.files)
+	if m.isWritable {
+		ignoredFiles = nil
+	}
+	return byName(sharedFiles), byName(ignoredFiles)
 }
 
 func hasContent(local file, h *tar.Header, content io.Reader) (bool, error) {
@@ -118,14 +167,40 @@ func hasContent(local file, h *tar.Header, content io.Reader) (bool, error) {
 	return bytes.Equal(ours, theirs), err
 }
 
-// ReportHomeMount refuses the results of Differing. If those are not complete, it warns, or refuses a new mount.
-func (a *Application) ReportHomeMount(m HomeMount, differing []string, isComplete bool) {
+// ReportHomeMount refuses the edits that a comparison has found, and warns of the differences that may be no edits. If the comparison
+// is not complete, it refuses a mount that is new or read-only.
+func (a *Application) ReportHomeMount(ctx context.Context, m HomeMount, comparison HomeComparison) {
+	shared, ignored := m.filesToCompare(ctx)
+	var edited, unsure []string
+	for name, changedOnHome := range sorted(comparison.differing) {
+		local, isShared := shared[name]
+		switch {
+		case !isShared, m.isWritable && len(edited)+len(unsure) >= maxDated:
+			unsure = append(unsure, name)
+		case m.isWritable && mayBeRewritten(ctx, local, changedOnHome):
+			unsure = append(unsure, name)
+		default:
+			edited = append(edited, name)
+		}
+	}
+
+	mayMissEdits := !comparison.isComplete && len(shared) > 0
 	switch {
-	case len(differing) > 0:
-		a.refuse("the changes to %s do not arrive, because the mounted %s %s", someBelow(m.Path, differing), m.Path, m.advice)
-	case !isComplete && m.isNew:
+	case len(edited) > 0:
+		a.refuse("the changes to %s do not arrive, because the mounted %s %s", someBelow(m.Path, edited), m.Path, m.advice)
+	case mayMissEdits && m.isNew:
 		a.refuse("the files in %s do not arrive, because the new mount %s", m.Path, m.advice)
-	case !isComplete:
+	case mayMissEdits && !m.isWritable && len(a.deployed) > 0: // a stack without services cannot have a replica to ask
+		a.refuse("changes to %s would go unnoticed, because it is too large to compare or no replica shows it. The mounted one %s",
+			m.Path, m.advice)
+	case len(unsure) > 0:
+		a.AddUnapplied("the server has another version of %s, which stays. The mounted %s %s", someBelow(m.Path, unsure), m.Path, m.advice)
+	case !comparison.isComplete && len(shared)+len(ignored) > 0:
 		a.AddUnapplied("cannot tell whether %s is as on the server. The mounted one %s", m.Path, m.advice)
 	}
+}
+
+// mayBeRewritten reports whether the home's file has changed since the last edit of this folder's, so that a service may have done it.
+func mayBeRewritten(ctx context.Context, local file, changedOnHome time.Time) bool {
+	return changedOnHome.After(checkout.EditedAt(ctx, local.at, local).Add(time.Second)) // an archive has whole seconds
 }

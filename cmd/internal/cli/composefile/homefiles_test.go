@@ -4,8 +4,10 @@ import (
 	"archive/tar"
 	"bytes"
 	"os"
+	"path"
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestMountsOfAnotherFolder(t *testing.T) {
@@ -27,20 +29,7 @@ func TestMountsOfAnotherFolder(t *testing.T) {
 		t.Fatalf("another folder compares %v", mounts)
 	}
 
-	compare := func(onHome files) *Application {
-		var archive bytes.Buffer
-		w := tar.NewWriter(&archive)
-		for name, text := range sorted(onHome) {
-			_ = w.WriteHeader(&tar.Header{Name: "www/" + name, Size: int64(len(text))})
-			_, _ = w.Write([]byte(text))
-		}
-		_ = w.Close()
-
-		app := &Application{}
-		differing, isComplete := mounts[0].Differing(&archive)
-		app.ReportHomeMount(mounts[0], differing, isComplete)
-		return app
-	}
+	compare := func(onHome files) *Application { return compareWithHome(t, mounts[0], onHome, time.Time{}) }
 	wantRefused(t, "the same files", compare(files{"page": "new", "sub/b": "b", "upload": "1"}), "")
 	wantRefused(t, "edits", compare(files{"page": "old"}), "to ./src/page, ./src/sub/b do not arrive, because the mounted ./src is that of "+r1)
 	wantUnapplied(t, "too much to read", compare(files{"a": strings.Repeat("x", maxCompared), "page": "new"}), "cannot tell whether ./src")
@@ -57,9 +46,85 @@ func TestNewMountFromAnotherFolder(t *testing.T) {
 
 	withoutComparison := func(mounts string) *Application {
 		app := mustTranslate(t, project(mounts), site)
-		app.ReportHomeMount(serviceOf(t, app, "web").HomeMounts[0], nil, false)
+		app.ReportHomeMount(t.Context(), serviceOf(t, app, "web").HomeMounts[0], HomeComparison{})
 		return app
 	}
 	wantUnapplied(t, "a deployed mount", withoutComparison("./src:/www"), "cannot tell whether ./src")
 	wantRefused(t, "a new mount", withoutComparison("./media:/media"), "the files in ./media do not arrive")
+}
+
+// compareWithHome reports a mount whose files on the home were all changed at one time.
+func compareWithHome(t *testing.T, m HomeMount, onHome files, changed time.Time) *Application {
+	t.Helper()
+	var archive bytes.Buffer
+	w := tar.NewWriter(&archive)
+	if onHome["."] == "" {
+		_ = w.WriteHeader(&tar.Header{Name: "www/", Typeflag: tar.TypeDir, ModTime: changed})
+	}
+	for name, text := range sorted(onHome) {
+		_ = w.WriteHeader(&tar.Header{Name: path.Join("www", name), Size: int64(len(text)), ModTime: changed})
+		_, _ = w.Write([]byte(text))
+	}
+	_ = w.Close()
+
+	app := &Application{}
+	app.ReportHomeMount(t.Context(), m, m.Compare(t.Context(), &archive))
+	return app
+}
+
+func TestOnlyEditsOfAHomeMountAreRefused(t *testing.T) {
+	day := func(n int) time.Time { return time.Date(2020, 1, n, 0, 0, 0, 0, time.UTC) }
+	f := web("volumes: [./data:/data, './certs:/certs:ro', ./dev.db:/db]")
+	f[".gitignore"], f["data/acme.json"], f["data/conf"], f["data/.DS_Store"] = "*.db\ncerts", "", "first", "x"
+	f["data/dev.db"], f["dev.db"], f["certs/key"] = "dev", "dev", "dev"
+	dir := f.write(t)
+	commitAll(t, dir, day(1))
+	save(t, dir+"/data/conf", "second")
+	commitAll(t, dir, day(3))
+
+	site := onHome
+	site.KeepsBinds = true
+	mountsIn := func(dir string) []HomeMount { return serviceOf(t, mustTranslate(t, dir, site), "web").HomeMounts }
+	mounts := mountsIn(dir)
+	data, certs, db := mounts[0], mounts[1], mounts[2]
+	const stays = "another version of ./data/conf"
+
+	for name, c := range map[string]struct {
+		mount            HomeMount
+		onHome           files
+		day              int
+		refusal, warning string
+	}{
+		"placeholders and ignored files": {data, files{"conf": "second", "acme.json": "{}", "dev.db": "rows"}, 2, "", ""},
+		"an ignored single file":         {db, files{".": "rows"}, 2, "", ""},
+		"ignored and read-only":          {certs, files{"key": "real"}, 2, "", "another version of ./certs/key"},
+		"edited after the home's":        {data, files{"conf": "first"}, 2, "the changes to ./data/conf do not", ""},
+		"rewritten on the home":          {data, files{"conf": "other"}, 4, "", stays},
+		"removed on the home":            {data, files{}, 4, "", stays},
+		"a shallow clone":                {mountsIn(shallowClone(t, dir))[0], files{"conf": "other"}, 2, "", stays},
+	} {
+		app := compareWithHome(t, c.mount, c.onHome, day(c.day))
+		if c.refusal != "" {
+			wantRefused(t, name, app, c.refusal)
+		} else {
+			wantUnapplied(t, name, app, c.warning)
+		}
+	}
+}
+
+func TestReadOnlyHomeMountMustBeCompared(t *testing.T) {
+	f := web("volumes: ['./migrations:/sql:ro']")
+	f["migrations/1.sql"] = "create"
+	dir := f.write(t)
+	site := onHome
+	site.KeepsBinds = true
+	withoutComparison := func(site Site) *Application {
+		app := mustTranslate(t, dir, site)
+		app.ReportHomeMount(t.Context(), serviceOf(t, app, "web").HomeMounts[0], HomeComparison{})
+		return app
+	}
+
+	first := withoutComparison(site)
+	wantUnapplied(t, "a first deploy", first, "cannot tell whether ./migrations")
+	wantRefused(t, "a later deploy", withoutComparison(running(site, first)), "changes to ./migrations would go unnoticed")
 }

@@ -88,7 +88,7 @@ func TestEditsThatDoNotArrive(t *testing.T) {
 
 			var filled []mobyvolume.Volume
 			for _, v := range mustTranslate(t, dir, afar).Volumes {
-				filled = append(filled, mobyvolume.Volume{Name: v.Name, Labels: v.Labels()})
+				filled = append(filled, mobyvolume.Volume{Name: v.Name, Labels: v.Labels(t.Context())})
 			}
 			c.edit(t, dir)
 

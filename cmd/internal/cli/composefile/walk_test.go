@@ -110,7 +110,7 @@ func (w *walk) deploy() *Application {
 			if err := v.Seed(&archive); err != nil {
 				w.t.Fatal(err)
 			}
-			w.volumes[v.Name], w.filled[v.Name] = mobyvolume.Volume{Name: v.Name, Labels: v.Labels()}, w.unpack(&archive)
+			w.volumes[v.Name], w.filled[v.Name] = mobyvolume.Volume{Name: v.Name, Labels: v.Labels(w.t.Context())}, w.unpack(&archive)
 		}
 	}
 	if m := containerOf(w.t, app, "web").Mounts[0]; w.volumes[m.Source].Name == "" {

@@ -142,7 +142,7 @@ func (d *deployer) deploy(ctx context.Context, project *composefile.Project, sta
 	a.request.Replaced = replacedData(inspections)
 	a.addProjectFiles(ctx, inspections)
 	restartReasons := a.addRestarts(inspections)
-	reportUnapplied(stack, a.app, inspections)
+	reportUnapplied(ctx, stack, a.app, inspections)
 	if err := a.checkRefusals(ctx); err != nil {
 		return err
 	}

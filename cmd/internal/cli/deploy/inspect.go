@@ -37,15 +37,9 @@ type hostInspection struct {
 
 	// The results of load.
 	volumes      []volume.Volume
-	projectFiles map[string]*api.ProjectFiles // by volume
-	homeMounts   map[string]homeComparison    // by path
+	projectFiles map[string]*api.ProjectFiles          // by volume
+	homeMounts   map[string]composefile.HomeComparison // by path
 	err          error
-}
-
-// homeComparison is the result of composefile.HomeMount.Differing.
-type homeComparison struct {
-	differing  []string
-	isComplete bool
 }
 
 // replicaMounts describes a running container that bind-mounts paths of its host.
@@ -193,9 +187,9 @@ func (h *hostInspection) load(ctx context.Context, hostClient *client.Client, ap
 }
 
 // compareHomeMounts compares this folder's files with those that the replicas have from the project's folder on the host. It skips a
-// mount that it cannot read, which then gets a warning.
+// mount that it cannot read, which then counts as not compared.
 func (h *hostInspection) compareHomeMounts(ctx context.Context, hostClient *client.Client) {
-	h.homeMounts = map[string]homeComparison{}
+	h.homeMounts = map[string]composefile.HomeComparison{}
 	for _, replica := range h.replicas {
 		for _, m := range replica.service.HomeMounts {
 			// A replica with a replaced mount does not show what the host has.
@@ -207,9 +201,8 @@ func (h *hostInspection) compareHomeMounts(ctx context.Context, hostClient *clie
 				continue
 			}
 
-			differing, isComplete := m.Differing(archive.Content)
+			h.homeMounts[m.Path] = m.Compare(ctx, archive.Content)
 			archive.Content.Close()
-			h.homeMounts[m.Path] = homeComparison{differing: differing, isComplete: isComplete}
 		}
 	}
 }

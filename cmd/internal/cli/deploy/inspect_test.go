@@ -29,7 +29,7 @@ func TestAHostThatIsDownIsNotTakenForUpToDate(t *testing.T) {
 	db.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: "shop_data"}}}
 	app := &composefile.Application{Services: []composefile.Service{db}}
 
-	reportUnapplied(s, app, d.inspectHosts(t.Context(), s, app))
+	reportUnapplied(t.Context(), s, app, d.inspectHosts(t.Context(), s, app))
 	if want := "cannot tell whether the volumes and mounts on host2 are as in the files: host2 is down"; !slices.Equal(app.Unapplied, []string{want}) {
 		t.Errorf("not applied: %q", app.Unapplied)
 	}
@@ -55,7 +55,8 @@ func TestAReplacedFileIsDataIfItWasWritten(t *testing.T) {
 				stat, _ := json.Marshal(container.PathStat{Mode: c.mode, Mtime: created.Add(c.written)})
 				w.Header().Set("X-Docker-Container-Path-Stat", base64.StdEncoding.EncodeToString(stat))
 			case "json":
-				fmt.Fprintf(w, `{"Created": %q, "State": {"StartedAt": %q}}`, created.Format(time.RFC3339), created.Add(c.started).Format(time.RFC3339))
+				fmt.Fprintf(w, `{"Created": %q, "State": {"StartedAt": %q}}`,
+					created.Format(time.RFC3339), created.Add(c.started).Format(time.RFC3339))
 			default:
 				fmt.Fprint(w, `["/srv/app.db"]`)
 			}

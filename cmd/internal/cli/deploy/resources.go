@@ -158,7 +158,7 @@ func (d *deployer) seedVolume(ctx context.Context, stack *stackState, v composef
 	defer r.Close()
 	go func() { w.CloseWithError(v.Seed(w)) }()
 
-	if err := clusterapi.New(hostClient).VolumeImport(ctx, v.Name, v.Labels(), d.console.WithProgress(r)); err != nil {
+	if err := clusterapi.New(hostClient).VolumeImport(ctx, v.Name, v.Labels(ctx), d.console.WithProgress(r)); err != nil {
 		return fmt.Errorf("copy %s to volume %s: %w", v.Path, v.Name, err)
 	}
 	return nil

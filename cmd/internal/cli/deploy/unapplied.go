@@ -20,12 +20,12 @@ import (
 // result go to Application.Refusals, and the others to Application.Unapplied, which the deploy prints as warnings.
 
 // reportUnapplied reports the networks, volumes and mounts that would still differ from the files after the deploy.
-func reportUnapplied(stack *stackState, app *composefile.Application, inspections []*hostInspection) {
+func reportUnapplied(ctx context.Context, stack *stackState, app *composefile.Application, inspections []*hostInspection) {
 	for _, n := range stack.networks {
 		app.CompareNetwork(n.Network)
 	}
 
-	comparisons := map[string]homeComparison{} // by path
+	comparisons := map[string]composefile.HomeComparison{} // by path
 	for _, h := range inspections {
 		if h.err != nil {
 			app.AddUnapplied("cannot tell whether the volumes and mounts on %s are as in the files: %s", h.host, apierror.Sentence(h.err))
@@ -38,7 +38,7 @@ func reportUnapplied(stack *stackState, app *composefile.Application, inspection
 
 	for _, service := range app.Services {
 		for _, m := range service.HomeMounts {
-			app.ReportHomeMount(m, comparisons[m.Path].differing, comparisons[m.Path].isComplete)
+			app.ReportHomeMount(ctx, m, comparisons[m.Path])
 		}
 	}
 }

@@ -17,9 +17,13 @@ type Filling struct {
 	Parts map[string]Sums // by path
 }
 
-// Sums are two hashes of some files. Quick takes the size and the time of a large one for its content, so that a deploy
+// Sums are hashes of some files. Quick takes the size and the time of a large one for its content, so that a deploy
 // reads large files only if they were touched.
-type Sums struct{ Quick, Full string }
+type Sums struct {
+	Quick, Full string
+	// Shared is Full without the files that other checkouts lack, such as those that git ignores. It is empty if there were none.
+	Shared string `json:",omitempty"`
+}
 
 // PartOf returns the part that a file belongs to.
 func PartOf(name string, depth int) string {
