@@ -81,7 +81,7 @@ type StackSite struct {
 // Repository tells a project from another of the same name, whichever machine has a checkout of it.
 type Repository struct {
 	FirstCommit string `json:",omitempty"` // unknown in a shallow clone
-	Origin      string `json:",omitempty"` // the last part of that remote's URL, which forks and mirrors share
+	Origin      string `json:",omitempty"` // the end of that remote's URL, as OWNER/NAME
 	Folder      string `json:",omitempty"` // the project's, within the repository
 }
 

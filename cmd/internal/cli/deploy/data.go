@@ -27,7 +27,7 @@ func (a *deployAttempt) describeData(ctx context.Context) (api.StackData, error)
 	data := api.StackData{
 		StorageConsent:   a.consent,
 		RenewAnonymous:   a.renewAnonymous,
-		IsOtherProject:   a.isOtherProject(),
+		IsOtherProject:   a.isOtherProject(ctx),
 		SingleFileMounts: a.app.SingleFileMounts(),
 		Seeds:            map[string]string{},
 		Remains:          map[string]api.Remains{},

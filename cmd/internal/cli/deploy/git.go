@@ -16,6 +16,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
+var commitID = regexp.MustCompile(`^[0-9a-f]+$`)
+
 // repository is a directory that may be in a git repository.
 type repository string
 
@@ -23,7 +25,6 @@ type repository string
 func (r repository) run(ctx context.Context, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, "git", append([]string{"--no-optional-locks"}, args...)...)
 	cmd.Dir = string(r)
-	cmd.Env = append(os.Environ(), "LC_ALL=C") // explainFailure reads the messages
 	text, err := cmd.Output()
 	return strings.TrimSuffix(string(text), "\n"), err
 }
@@ -36,9 +37,9 @@ func (r repository) git(ctx context.Context, args ...string) (out string, ok boo
 
 // explainFailure returns git's own words for a repository that it cannot read, which include the cure for one of another owner. It
 // returns nil if there is no repository, or no git.
-func explainFailure(err error) error {
+func (r repository) explainFailure(err error) error {
 	exit, hasExited := errors.AsType[*exec.ExitError](err)
-	if !hasExited || strings.Contains(string(exit.Stderr), "not a git repository") {
+	if !hasExited || !r.exists() {
 		return nil
 	}
 	var lines []string
@@ -50,14 +51,60 @@ func explainFailure(err error) error {
 	return fmt.Errorf("git fails here:\n    %s", cmp.Or(strings.Join(lines, "\n    "), err.Error()))
 }
 
+// exists reports whether the directory, or one above it, has a .git.
+func (r repository) exists() bool {
+	dir, _ := filepath.EvalSymlinks(string(r))
+	for dir = cmp.Or(dir, string(r)); ; dir = filepath.Dir(dir) {
+		if _, err := os.Stat(filepath.Join(dir, ".git")); err == nil {
+			return true
+		}
+		if dir == filepath.Dir(dir) {
+			return false
+		}
+	}
+}
+
 // ciBranches are the variables in which CI systems name the branch whose commit they have checked out.
 var ciBranches = []string{"GITHUB_HEAD_REF", "GITHUB_REF_NAME", "CI_COMMIT_REF_NAME", "CI_COMMIT_BRANCH", "CIRCLE_BRANCH", "BUILDKITE_BRANCH"}
+
+// ciTags are the variables that are set if a CI job runs for a tag. ciBranches may then have the tag's name.
+var ciTags = []string{"CI_COMMIT_TAG", "CIRCLE_TAG", "BUILDKITE_TAG"}
+
+// ciBranch returns the branch for which a CI job runs, or "".
+func ciBranch() (branch string) {
+	isSet := func(variable string) bool { return os.Getenv(variable) != "" }
+	if os.Getenv("GITHUB_REF_TYPE") == "tag" || slices.ContainsFunc(ciTags, isSet) {
+		return ""
+	}
+	for _, variable := range ciBranches {
+		branch = cmp.Or(branch, os.Getenv(variable))
+	}
+	return branch
+}
+
+// pullRequestHead returns the last commit of a pull request, if head is GitHub's trial merge of that request, and otherwise "". GitHub
+// makes a new merge for each push, and no later checkout has an earlier one.
+func (r repository) pullRequestHead(ctx context.Context, head string) string {
+	isTrialMerge := regexp.MustCompile(`^refs/pull/\d+/merge$`).MatchString(os.Getenv("GITHUB_REF"))
+	if !isTrialMerge || !strings.HasPrefix(os.Getenv("GITHUB_SHA"), head) {
+		return ""
+	}
+
+	// A clone of depth 1 cannot resolve HEAD^2, but the commit's own text names its parents.
+	text, _ := r.git(ctx, "cat-file", "commit", "HEAD")
+	header, _, _ := strings.Cut(text, "\n\n")
+	parents := regexp.MustCompile(`(?m)^parent (\w{12})`).FindAllStringSubmatch(header, -1)
+	if len(parents) != 2 {
+		return ""
+	}
+	return parents[1][1]
+}
 
 // revision returns what is checked out. It is zero outside a repository. shipped is called only if there are untracked files.
 func (r repository) revision(ctx context.Context, shipped func() []string) (revision api.Revision, _ error) {
 	status, err := r.run(ctx, "status", "--porcelain=v2", "--branch", "--no-ahead-behind", "-uno")
 	if err != nil {
-		return api.Revision{}, explainFailure(err)
+		return api.Revision{}, r.explainFailure(err)
 	}
 
 	isModified := false
@@ -75,10 +122,12 @@ func (r repository) revision(ctx context.Context, shipped func() []string) (revi
 		return api.Revision{}, nil
 	}
 
-	for _, variable := range ciBranches {
-		revision.Branch = cmp.Or(revision.Branch, os.Getenv(variable))
+	revision.Branch = cmp.Or(revision.Branch, ciBranch())
+	revision.Commit = cmp.Or(r.pullRequestHead(ctx, revision.Commit), revision.Commit)
+	last, isFetched := r.git(ctx, "log", "-1", "--no-show-signature", "--format=%ct %s", revision.Commit, "--")
+	if !isFetched {
+		last, _ = r.git(ctx, "log", "-1", "--no-show-signature", "--format=%ct %s")
 	}
-	last, _ := r.git(ctx, "log", "-1", "--no-show-signature", "--format=%ct %s")
 	seconds, subject, _ := strings.Cut(last, " ")
 	revision.Subject = subject
 	revision.Committed, _ = strconv.ParseInt(seconds, 10, 64) // zero is unknown
@@ -97,10 +146,27 @@ func (r repository) identity(ctx context.Context) (identity api.Repository) {
 	}
 
 	url, _ := r.git(ctx, "config", "remote.origin.url")
-	url = strings.TrimSuffix(strings.TrimRight(url, "/."), ".git")
-	url = strings.TrimRight(url, "/")
-	identity.Origin = strings.ToLower(url[strings.LastIndexAny(url, `/:\@`)+1:])
+	identity.Origin = originOf(url)
 	return identity
+}
+
+// originOf returns the OWNER/NAME of a remote's URL, which is the same for ssh and https.
+func originOf(url string) string {
+	url = strings.TrimSuffix(strings.TrimRight(url, "/."), ".git")
+	url = url[strings.LastIndexByte(url, '@')+1:] // a token must not be stored
+	url = strings.ReplaceAll(url, "/_git/", "/")  // Azure has that only in https URLs
+	parts := strings.FieldsFunc(strings.ToLower(url), func(c rune) bool { return strings.ContainsRune(`/:\`, c) })
+	return strings.Join(parts[max(0, len(parts)-2):], "/")
+}
+
+// hasCommit reports whether the clone has a release's commit, on any branch.
+func (r repository) hasCommit(ctx context.Context, commit string) bool {
+	commit = strings.TrimSuffix(commit, api.DirtySuffix)
+	if !commitID.MatchString(commit) {
+		return false
+	}
+	_, exists := r.git(ctx, "cat-file", "-e", commit+"^{commit}")
+	return exists
 }
 
 func (r repository) isShallow(ctx context.Context) bool {
@@ -130,10 +196,11 @@ func (r repository) shipsUntracked(ctx context.Context, shipped func() []string)
 
 // compareHistory says how the checkout fails to build on the running release. A hazard is certain, and a doubt is not.
 //
-// To deploy another branch is a choice. Without a branch, as at a tag, only a step back is known to be within one.
+// To deploy another branch is a choice. Without a branch, as at a tag, only a step back, in history or in time, is refused.
 func (r repository) compareHistory(ctx context.Context, running *api.Release, next api.Revision) (hazard, doubt string) {
 	commit := strings.TrimSuffix(running.Commit, api.DirtySuffix)
-	if !regexp.MustCompile(`^[0-9a-f]+$`).MatchString(commit) || commit == strings.TrimSuffix(next.Commit, api.DirtySuffix) {
+	nextCommit := strings.TrimSuffix(next.Commit, api.DirtySuffix)
+	if !commitID.MatchString(commit) || commit == nextCommit {
 		return "", ""
 	}
 
@@ -151,8 +218,9 @@ func (r repository) compareHistory(ctx context.Context, running *api.Release, ne
 	}
 
 	missing, isKnown := r.git(ctx, "rev-list", "--count", "HEAD.."+commit)
-	_, isBehind := r.git(ctx, "merge-base", "--is-ancestor", "HEAD", commit)
+	_, isBehind := r.git(ctx, "merge-base", "--is-ancestor", nextCommit, commit)
 	isShallow := r.isShallow(ctx)
+	hasOnlyTimes := isShallow || !isKnown && !hasBranches
 	commits := missing + " commits"
 	if missing == "1" {
 		commits = "1 commit"
@@ -162,11 +230,13 @@ func (r repository) compareHistory(ctx context.Context, running *api.Release, ne
 		return "", ""
 	case isBehind:
 		return fmt.Sprintf("this checkout goes %s back from %s: run git pull", commits, described), ""
-	case isShallow && hasBranches && next.Committed < running.Committed:
+	case hasOnlyTimes && next.Committed < running.Committed:
 		return "this checkout is older than " + described + ": deploy the branch's latest commit", ""
 	case isShallow:
 		return "", "this clone is shallow, so it may lack " + described + ": fetch the whole history"
-	case !hasBranches || r.hasRewritten(ctx, next.Branch, commit):
+	case !hasBranches:
+		return "", "this checkout does not build on " + described
+	case r.hasRewritten(ctx, next.Branch, commit):
 		return "", ""
 	case isKnown:
 		return fmt.Sprintf("this checkout lacks %s of %s: merge or rebase", commits, described), ""
@@ -174,7 +244,7 @@ func (r repository) compareHistory(ctx context.Context, running *api.Release, ne
 	return "this checkout does not have " + described + ": run git pull, or have that commit pushed", ""
 }
 
-// isBranch reports whether a Revision's Branch is one. CI systems put a tag's name in the same variables.
+// isBranch reports whether a Revision's Branch is one. A CI system may put a tag's name in the same variables, and not say so.
 func (r repository) isBranch(ctx context.Context, name string) bool {
 	_, isTag := r.git(ctx, "show-ref", "--verify", "--quiet", "refs/tags/"+name)
 	return name != "" && !isTag

@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -58,9 +59,7 @@ func TestCommitLeavesGitAlone(t *testing.T) {
 }
 
 func TestWhatACheckoutKnowsOfTheRunningCommit(t *testing.T) {
-	for _, variable := range ciBranches {
-		t.Setenv(variable, "")
-	}
+	leaveCI(t)
 	dir := t.TempDir()
 	cmd := exec.CommandContext(t.Context(), "sh", "-ec", `
 		export GIT_AUTHOR_NAME=a GIT_AUTHOR_EMAIL=a@b GIT_COMMITTER_NAME=a GIT_COMMITTER_EMAIL=a@b
@@ -69,6 +68,14 @@ func TestWhatACheckoutKnowsOfTheRunningCommit(t *testing.T) {
 		git clone -q . ../stale && git clone -q --depth 1 "file://$PWD" ../old-job && commit 2 Two
 		for name in running behind forked amended branch detached detached-fork; do git clone -q . ../$name; done
 		commit 3 Three && git clone -q --depth 1 "file://$PWD" ../shallow && mkdir src && touch src/new notes
+		git clone -q ../stale ../newer && (cd ../newer && commit 4 Other)
+		git clone -q . ../merge && cd ../merge && git checkout -q HEAD~2 && commit 4 Base
+		for job in main^:first-push main:second-push; do
+			git checkout -q --detach && git merge -q --no-ff -m Merge ${job%:*} && git branch trial
+			git clone -q --single-branch -b trial "file://$PWD" ../${job#*:} && git -C ../${job#*:} checkout -q --detach
+			git clone -q --depth 1 -b trial "file://$PWD" ../shallow-${job#*:}
+			git checkout -q HEAD^ && git branch -qD trial
+		done
 		cd ../behind && git reset -q --hard HEAD^
 		cd ../forked && git reset -q --hard HEAD^ && commit 4 Other
 		cd ../amended && commit 4 Better --amend
@@ -84,7 +91,7 @@ func TestWhatACheckoutKnowsOfTheRunningCommit(t *testing.T) {
 
 	for checkout, want := range map[string]string{
 		"ahead": "^/$", "behind": "goes 1 commit back.*/$", "forked": "lacks 1 commit.*/$", "stale": "does not have.*/$",
-		"amended": "^/$", "branch": "^/$", "detached": "goes 1 commit back.*/$", "detached-fork": "^/$",
+		"amended": "^/$", "branch": "^/$", "detached": "goes 1 commit back.*/$", "detached-fork": "^/.*does not build on",
 		"old-job": "is older than.*/$", "shallow": "^/this clone is shallow", ".": "^/this is no git checkout",
 	} {
 		repo := repository(filepath.Join(dir, checkout))
@@ -102,13 +109,74 @@ func TestWhatACheckoutKnowsOfTheRunningCommit(t *testing.T) {
 	}
 
 	first := revisionOf(t, dir+"/stale").Commit
+	origin := filepath.Base(dir) + "/ahead"
 	for checkout, want := range map[string]api.Repository{
-		"ahead/src": {FirstCommit: first, Folder: "src/"}, "forked": {FirstCommit: first, Origin: "ahead"}, "shallow": {Origin: "ahead"},
+		"ahead/src": {FirstCommit: first, Folder: "src/"}, "forked": {FirstCommit: first, Origin: origin}, "shallow": {Origin: origin},
 	} {
 		if got := repository(filepath.Join(dir, checkout)).identity(t.Context()); got != want {
 			t.Errorf("%s is %+v, want %+v", checkout, got, want)
 		}
 	}
+
+	for checkout, want := range map[string]bool{"behind": true, "stale": false} {
+		if repository(filepath.Join(dir, checkout)).hasCommit(t.Context(), running.Commit) != want {
+			t.Errorf("%s has the running commit: %t", checkout, !want)
+		}
+	}
+
+	t.Run("after a tag", func(t *testing.T) {
+		t.Setenv("GITHUB_REF_TYPE", "tag")
+		t.Setenv("GITHUB_REF_NAME", "v1.2")
+		tagged := *running
+		tagged.Branch = revisionOf(t, dir+"/detached").Branch
+		for checkout, want := range map[string]string{
+			"ahead": "^/$", "stale": "is older than.*/$", "old-job": "is older than.*/$", "newer": "^/.*does not build on",
+		} {
+			repo := repository(filepath.Join(dir, checkout))
+			hazard, doubt := repo.compareHistory(t.Context(), &tagged, revisionOf(t, string(repo)))
+			if !regexp.MustCompile(want).MatchString(hazard + "/" + doubt) {
+				t.Errorf("%s: the hazard is %q, and the doubt %q", checkout, hazard, doubt)
+			}
+		}
+	})
+
+	t.Run("a pull request", func(t *testing.T) {
+		t.Setenv("GITHUB_REF", "refs/pull/7/merge")
+		t.Setenv("GITHUB_HEAD_REF", "feature")
+		job := func(checkout string) (repository, api.Revision) {
+			repo := repository(filepath.Join(dir, checkout))
+			head, _ := repo.git(t.Context(), "rev-parse", "HEAD")
+			t.Setenv("GITHUB_SHA", head)
+			return repo, revisionOf(t, string(repo))
+		}
+		firstRepo, first := job("first-push")
+		secondRepo, second := job("second-push")
+		if hazard, doubt := secondRepo.compareHistory(t.Context(), &api.Release{Revision: first}, second); hazard+doubt != "" {
+			t.Errorf("the second push: the hazard is %q, and the doubt %q", hazard, doubt)
+		}
+		if hazard, _ := firstRepo.compareHistory(t.Context(), &api.Release{Revision: second}, first); hazard == "" {
+			t.Error("the first push's job may run again")
+		}
+		if _, shallow := job("shallow-second-push"); shallow.Commit != second.Commit || shallow.Committed == 0 || second.Subject != "Three" {
+			t.Errorf("the revision is %+v, and at depth 1 %+v", second, shallow)
+		}
+		if own := revisionOf(t, dir+"/first-push"); own.Subject != "Merge" {
+			t.Errorf("a merge that is not GitHub's gives %+v", own)
+		}
+	})
+
+	t.Run("a git that always fails", func(t *testing.T) {
+		bin := t.TempDir()
+		if err := os.WriteFile(bin+"/git", []byte("#!/bin/sh\necho no developer tools >&2; exit 1"), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		t.Setenv("PATH", bin)
+		for checkout, isError := range map[string]bool{".": false, "ahead/src": true} {
+			if _, err := repository(filepath.Join(dir, checkout)).revision(t.Context(), nil); (err != nil) != isError {
+				t.Errorf("%s: the error is %v", checkout, err)
+			}
+		}
+	})
 
 	t.Run("a preview", func(t *testing.T) {
 		a := attemptAfter(*running)
@@ -129,6 +197,25 @@ func TestWhatACheckoutKnowsOfTheRunningCommit(t *testing.T) {
 			t.Errorf("the hazards are %q", a.request.Hazards)
 		}
 	})
+}
+
+func TestOrigin(t *testing.T) {
+	for url, want := range map[string]string{
+		"git@example.com:Alice/docker.git": "alice/docker", "https://ci:token@example.com/alice/docker/": "alice/docker",
+		"https://example.com/org/shop/_git/web": "shop/web", "https://token@example.com": "example.com", "": "",
+	} {
+		if got := originOf(url); got != want {
+			t.Errorf("%s gives %q, want %q", url, got, want)
+		}
+	}
+}
+
+// leaveCI hides the job that runs the tests.
+func leaveCI(t *testing.T) {
+	t.Helper()
+	for _, variable := range slices.Concat(ciBranches, ciTags, []string{"GITHUB_REF", "GITHUB_REF_TYPE"}) {
+		t.Setenv(variable, "")
+	}
 }
 
 func attemptAfter(running api.Release) *deployAttempt {

@@ -1,7 +1,9 @@
 package deploy
 
 import (
+	"context"
 	"os"
+	"path"
 	"path/filepath"
 	"strings"
 
@@ -19,12 +21,14 @@ type projectTraits struct {
 	source     string // MACHINE:PATH
 	repository api.Repository
 	hasCommit  bool
+	// hasRunningCommit is set for a checkout that has the stack's running commit.
+	hasRunningCommit bool
 	// images has the name of each service's image, without a tag, by service. It is empty for a service that the command leaves out.
 	images map[string]string
 }
 
 // isOtherProject reports whether the stack belongs to another project than the one that is to be deployed.
-func (a *deployAttempt) isOtherProject() bool {
+func (a *deployAttempt) isOtherProject(ctx context.Context) bool {
 	running := a.stack.Running()
 	theirs := projectTraits{
 		source: a.stack.Source, repository: a.stack.Repository, hasCommit: running != nil && running.Commit != "", images: map[string]string{},
@@ -44,6 +48,7 @@ func (a *deployAttempt) isOtherProject() bool {
 	}
 
 	if a.project.IsNamedAfterFolder() {
+		ours.hasRunningCommit = theirs.hasCommit && repository(a.project.Dir).hasCommit(ctx, running.Commit)
 		return ours.isNamesakeByChance(theirs)
 	}
 	// With IgnoreOrphans, several projects share a stack on purpose.
@@ -57,7 +62,7 @@ func imageNameOf(spec swarm.ServiceSpec) string {
 
 // isNamesakeByChoice decides for a project that has a name of its own. That is the same project, unless something shows otherwise.
 func (p projectTraits) isNamesakeByChoice(other projectTraits) bool {
-	if isSame, isKnown := p.sharesRepository(other); isKnown {
+	if isSame, isKnown := p.sharesRepository(other); isKnown && (isSame || !p.mayBeForkOf(other)) {
 		return !isSame
 	}
 	for name := range other.images {
@@ -80,9 +85,15 @@ func (p projectTraits) isNamesakeByChance(other projectTraits) bool {
 		return false
 	}
 
+	// Services prove little: many projects have a db and a web, and a built image is named after the project.
+	hasWholeHistory := p.repository.FirstCommit != ""
+	if hasWholeHistory && other.hasCommit && !p.hasRunningCommit {
+		return true
+	}
+
 	machine, dir, _ := strings.Cut(p.source, ":")
 	otherMachine, otherDir, _ := strings.Cut(other.source, ":")
-	mayBeSame := machine == otherMachine || dir == otherDir || p.hasCommit && other.hasCommit
+	mayBeSame := machine == otherMachine || dir == otherDir || p.hasRunningCommit
 	return !mayBeSame || p.lacksServiceOf(other) && other.lacksServiceOf(p)
 }
 
@@ -104,6 +115,12 @@ func (p projectTraits) sharesRepository(other projectTraits) (isSame, isKnown bo
 		return ours.FirstCommit == theirs.FirstCommit, true
 	}
 	return ours.Origin == theirs.Origin, ours.Origin != "" && theirs.Origin != ""
+}
+
+// mayBeForkOf reports whether the repositories have one name, and no first commits to tell them apart.
+func (p projectTraits) mayBeForkOf(other projectTraits) bool {
+	ours, theirs := p.repository, other.repository
+	return (ours.FirstCommit == "" || theirs.FirstCommit == "") && path.Base(ours.Origin) == path.Base(theirs.Origin)
 }
 
 // lacksServiceOf reports whether the other project has a service that this one does not share.

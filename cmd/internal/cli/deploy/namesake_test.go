@@ -25,6 +25,12 @@ func TestNamesakes(t *testing.T) {
 		repo := api.Repository{FirstCommit: firstCommit, Origin: origin, Folder: folder}
 		return projectTraits{source: source, repository: repo, hasCommit: true, images: shop}
 	}
+	withoutRepository := inGit("ana:/old/docker", "", "", "")
+	upToDate := inGit("ben:/docker", "a1", "shop", "docker/")
+	upToDate.hasRunningCommit = true
+	alices := inGit("ana:/docker", "a1", "alice/docker", "")
+	bobsWiki := inGit("ci:/docker", "", "bob/docker", "")
+	bobsWiki.images = wiki
 	withoutGit, withGit := plain("ana:"+first, shop), inGit("ana:"+first, "a1", "shop", "docker/")
 
 	for name, tc := range map[string]struct {
@@ -40,7 +46,12 @@ func TestNamesakes(t *testing.T) {
 		"other services at that path":  {withoutGit, plain("ben:"+first, wiki), true, true},
 		"a clone":                      {withGit, inGit("ben:/docker", "a1", "fork", "docker/"), false, false},
 		"a shallow clone":              {withGit, inGit("ci:/docker", "", "shop", "docker/"), false, false},
-		"a clone that shows nothing":   {withGit, inGit("ci:/docker", "", "", "docker/"), false, false},
+		"a clone that shows nothing":   {withGit, inGit("ci:/docker", "", "", "docker/"), true, false},
+		"another owner, shallow":       {alices, inGit("ci:/docker", "", "bob/docker", ""), true, false},
+		"another owner and services":   {alices, bobsWiki, true, true},
+		"a clone with the commit":      {withoutRepository, upToDate, false, false},
+		"a clone without the commit":   {withoutRepository, inGit("ben:/old/docker", "b2", "wiki", "docker/"), true, false},
+		"a shallow one without it":     {withoutRepository, inGit("ci:/docker", "", "wiki", "docker/"), true, false},
 		"another repository":           {withGit, inGit("ben:"+first, "b2", "shop", "docker/"), true, true},
 		"another shallow repository":   {withGit, inGit("ci:/docker", "", "wiki", "docker/"), true, true},
 		"another folder of a monorepo": {withGit, inGit("ben:/docker", "a1", "shop", "wiki/docker/"), true, false},

@@ -114,3 +114,24 @@ func TestWhichUpdatesNeedAName(t *testing.T) {
 		}
 	}
 }
+
+func TestShallowCloneKeepsTheFirstCommit(t *testing.T) {
+	for origin, want := range map[string]string{"alice/shop": "a1", "bob/shop": ""} {
+		var h history
+		h.Repository = api.Repository{FirstCommit: "a1", Origin: "alice/shop"}
+		if h.setSite(api.StackSite{Repository: api.Repository{Origin: origin}}); h.Repository.FirstCommit != want {
+			t.Errorf("after a deploy from %s, the repository is %+v", origin, h.Repository)
+		}
+	}
+}
+
+func TestOtherSourceIsNotedWithoutARepository(t *testing.T) {
+	for repository, count := range map[api.Repository]int{{}: 1, {FirstCommit: "a1"}: 0} {
+		c := dataCheck{newSite: api.StackSite{Source: "desk:/shop"}}
+		c.site = api.StackSite{Source: "laptop:/shop", Repository: repository}
+		d := deploymentOf(stackOf(swarm.TaskStateRunning, want("web")), api.StackDeploy{Spec: releaseOf(want("web", withEnv("A=1")))})
+		if c.noteOtherSource(d.steps); len(c.notes) != count {
+			t.Errorf("with %+v, the notes are %q", repository, c.notes)
+		}
+	}
+}

@@ -100,6 +100,7 @@ func checkData(stackName string, inventory dataInventory, newSite api.StackSite,
 		}
 	}
 
+	c.noteOtherSource(p)
 	c.checkLeftoverFiles(p)
 	return c.result()
 }
@@ -120,6 +121,14 @@ func serviceFromSpec(spec swarm.ServiceSpec) *object.Service {
 	service := &object.Service{ID: spec.Name}
 	service.SetSpec(spec)
 	return service
+}
+
+// noteOtherSource mentions a deploy from another machine or folder, if the stack has no repository by which to recognise its project.
+func (c *dataCheck) noteOtherSource(p plan) {
+	hasMoved := c.site.Source != "" && c.newSite.Source != "" && c.site.Source != c.newSite.Source
+	if hasMoved && c.site.Repository == (api.Repository{}) && !c.request.IsOtherProject && p.hasChanges() {
+		c.addNote("%s was last deployed from %s, and keeps that project's data", c.stackName, c.site.Source)
+	}
 }
 
 // addSwitch records a storage switch, which refuses the plan unless --switch-storage allows it for the mount m.

@@ -77,6 +77,10 @@ func (h *history) setSite(site api.StackSite) {
 		// The files that earlier releases wrote are still there, even if the new release writes none.
 		site.WritesHostPaths = true
 	}
+	if site.Repository.FirstCommit == "" && site.Repository.Origin != "" && site.Repository.Origin == h.Repository.Origin {
+		// A shallow clone does not know its repository's first commit.
+		site.Repository.FirstCommit = h.Repository.FirstCommit
+	}
 	h.StackSite = site
 }
 
