@@ -15,10 +15,17 @@ import (
 )
 
 // changing makes cmd a verb that changes the services that it names, or all. These are as no deploy is changing them.
-func (g *global) changing(cmd *cobra.Command, do func(ctx context.Context, p *project, chosen []service, order graph) error) *cobra.Command {
+func (g *global) changing(cmd *cobra.Command, do changeFunc) *cobra.Command {
+	return g.changingWith(cmd, func() bool { return true }, do)
+}
+
+type changeFunc func(ctx context.Context, p *project, chosen []service, order graph) error
+
+// changingWith is changing for a verb that may act on containers alone, and then needs no quorum.
+func (g *global) changingWith(cmd *cobra.Command, needsQuorum func() bool, do changeFunc) *cobra.Command {
 	g.addDryRun(cmd)
 	return g.verb(cmd, func(ctx context.Context, p *project, names []string) error {
-		if err := p.settle(ctx); err != nil {
+		if err := p.awaitRollout(ctx, needsQuorum()); err != nil {
 			return err
 		}
 

@@ -36,9 +36,16 @@ func (p *project) graph(ctx context.Context) (graph, error) {
 }
 
 // settle waits until the cluster has rolled a release out, which would otherwise take a verb's changes for failures of its own.
-func (p *project) settle(ctx context.Context) error {
+func (p *project) settle(ctx context.Context) error { return p.awaitRollout(ctx, true) }
+
+// awaitRollout is settle, with the choice to trust a manager that has no quorum.
+func (p *project) awaitRollout(ctx context.Context, needsQuorum bool) error {
+	readStack := p.cluster.Stack
+	if needsQuorum {
+		readStack = p.cluster.CurrentStack
+	}
 	for said := false; p.name != ""; said = true {
-		s, err := p.cluster.CurrentStack(ctx, p.name)
+		s, err := readStack(ctx, p.name)
 		if err != nil {
 			return err
 		}

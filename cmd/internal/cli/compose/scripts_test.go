@@ -119,3 +119,24 @@ func TestCrashOfAReplicaThatRunsAgain(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 }
+
+func TestSignalsNeedNoQuorum(t *testing.T) {
+	for line, isRefused := range map[string]bool{"kill -s HUP": false, "pause": false, "kill": true, "stop": true} {
+		d := withoutStacks(t)
+		for _, path := range []string{"/cluster/rollouts", "/nodes", "/tasks"} {
+			d.Handle("GET "+path, clitest.JSON(200, `[]`))
+		}
+		d.Handle("GET /cluster/stacks/shop", func(w http.ResponseWriter, r *http.Request) {
+			if r.FormValue("current") != "" {
+				clitest.Fail(503, "no quorum")(w, r)
+				return
+			}
+			clitest.JSON(200, `{}`)(w, r)
+		})
+
+		r := clitest.Run(t, d, strings.Fields("compose -p shop "+line)...)
+		if strings.Contains(r.Err, "no quorum") != isRefused || (r.Code != 0) != isRefused {
+			t.Errorf("%s: %+v", line, r)
+		}
+	}
+}

@@ -25,7 +25,8 @@ func (g *global) newKillCommand() *cobra.Command {
 
 	signal := cmd.Flags().StringP("signal", "s", "SIGKILL", "Signal to send to the replicas")
 	orphans := cmd.Flags().Bool("remove-orphans", false, "Include services that are no longer in the compose files")
-	return g.changing(cmd, func(ctx context.Context, p *project, chosen []service, _ graph) error {
+	stopsServices := func() bool { return slices.Contains([]string{"KILL", "SIGKILL", "9"}, strings.ToUpper(*signal)) }
+	return g.changingWith(cmd, stopsServices, func(ctx context.Context, p *project, chosen []service, _ graph) error {
 		if *orphans && cmd.Flags().NArg() == 0 {
 			chosen = append(chosen, p.orphans()...)
 		}
@@ -36,7 +37,7 @@ func (g *global) newKillCommand() *cobra.Command {
 			return err
 		}
 
-		if slices.Contains([]string{"KILL", "SIGKILL", "9"}, strings.ToUpper(*signal)) {
+		if stopsServices() {
 			p.killLasting(ctx, chosen, kill)
 			c := p.stopping(new(0)) // any other replica would be replaced if it were killed
 			c.startStatus, c.doneStatus = "Killing", "Killed"
@@ -81,7 +82,8 @@ func (g *global) newPauseCommand() *cobra.Command {
 		Short:   "Pause the processes of services",
 		Example: "  minictl compose pause worker",
 	}
-	return g.changing(cmd, func(ctx context.Context, p *project, chosen []service, _ graph) error {
+	needsQuorum := func() bool { return false }
+	return g.changingWith(cmd, needsQuorum, func(ctx context.Context, p *project, chosen []service, _ graph) error {
 		return p.setPaused(ctx, chosen, true)
 	})
 }
