@@ -88,6 +88,8 @@ func (c *Coordinator) VolumeCopy(ctx context.Context, req api.VolumeCopyRequest,
 	job.verify = true
 	if req.Every == 0 && req.Keep == 0 {
 		job.reason = api.CopyManual
+	} else if err := c.checkRetention(ctx, v, inst, job.keep); err != nil {
+		return err
 	}
 	if _, err := c.runJob(ctx, v, job, progress); err != nil {
 		return err
@@ -108,6 +110,23 @@ func (c *Coordinator) VolumeCopy(ctx context.Context, req api.VolumeCopyRequest,
 	}
 	progress.Stream(fmt.Sprintf("From now on it is copied every %s, and %s.\n", sched.Interval(), kept))
 	return nil
+}
+
+// checkRetention refuses a keep that may delete a protected stack's snapshots sooner than the volume's present schedule would.
+func (c *Coordinator) checkRetention(ctx context.Context, v *view, inst instance, keep int) error {
+	policy := retention.PolicyFor(keep)
+	if old := v.scheduleOf(inst); old != nil && policy.Union(retention.PolicyFor(old.Keep)) == policy {
+		return nil
+	}
+
+	atRisk := v.snapshotsWhere(func(_ object.Node, snap object.Snapshot) bool {
+		isAffected := cmp.Or(snap.Reason, api.CopyRoutine) == api.CopyRoutine || snap.Reason == api.CopyDefault && keep != 0
+		return lineageOf(snap) == inst.lineage() && isAffected && !retention.StaysUntilRemoved(snap)
+	})
+	if len(atRisk) == 0 {
+		return nil
+	}
+	return c.checkUnprotected(ctx, inst.Name, atRisk)
 }
 
 // mergeSchedule returns the requested options as a schedule for a volume. Options that the user has left out are taken from the
