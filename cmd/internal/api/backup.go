@@ -157,6 +157,13 @@ type BackupRestorePlan struct {
 	Volumes  []VolumeCopy       `json:",omitempty"` // Host gets the volume
 	Services []string           `json:",omitempty"`
 	Objects  map[string]int     `json:",omitempty"` // how many secrets, images and so on, by noun
+	Lost     []LostHost         `json:",omitempty"`
+}
+
+// LostHost is a host of the cluster that has taken a backup.
+type LostHost struct {
+	ID, Name string
+	Login    string `json:",omitempty"` // its LabelSSH
 }
 
 // repositoryPassword goes on to the last @, because people leave slashes and @ in passwords unescaped.

@@ -1,6 +1,7 @@
 package cli_test
 
 import (
+	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -57,6 +58,40 @@ func TestRestoreWhileTheLostHostAnswers(t *testing.T) {
 		r := clitest.Run(t, d, strings.Fields(c.command)...)
 		hasRestored := slices.ContainsFunc(d.Requests(), func(request string) bool { return strings.HasSuffix(request, "/restore") })
 		if strings.Contains(r.Err, "still answers at ssh://root@host2.invalid") != c.isRefused || hasRestored == c.isRefused {
+			t.Errorf("%+v: %+v after %q", c, r, d.Requests())
+		}
+	}
+}
+
+func TestRestoreOfEverythingWhileAnOldHostAnswers(t *testing.T) {
+	for _, c := range []struct {
+		ssh, flag, id, login, ip string
+		isRehearsal, isRefused   bool
+	}{
+		{ssh: "exit 0", flag: "--yes", isRefused: true},
+		{ssh: "exit 0", flag: "--yes", login: "ssh://root@192.0.2.1:2222", isRefused: true},
+		{ssh: "exit 255", flag: "--yes"},
+		{ssh: "exit 0", flag: "--force"},
+		{ssh: "exit 0", flag: "--yes", isRehearsal: true},
+		{ssh: "exit 0", flag: "--yes", login: "ssh://admin@192.0.2.1:22"},
+		{ssh: "exit 0", flag: "--yes", ip: "192.0.2.1"},
+		{ssh: "exit 0", flag: "--yes", id: "old"},
+	} {
+		bin := t.TempDir()
+		if err := os.WriteFile(bin+"/ssh", []byte("#!/bin/sh\n"+c.ssh), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		t.Setenv("PATH", bin)
+
+		d := clitest.Start(t)
+		d.Handle("GET /nodes", clitest.JSON(200, fmt.Sprintf(
+			`[{"ID":%q,"Status":{"State":"ready","Addr":%q},"Spec":{"Labels":{"io.minictl.ssh":%q}}}]`, c.id, c.ip, c.login)))
+		d.Handle("POST /backups/restore/plan", clitest.JSON(200, fmt.Sprintf(
+			`{"Rehearsal":%t,"Lost":[{"ID":"old","Name":"host1","Login":"ssh://root@192.0.2.1"}]}`, c.isRehearsal)))
+
+		r := clitest.Run(t, d, "backup", "restore", c.flag)
+		hasRestored := slices.ContainsFunc(d.Requests(), func(request string) bool { return strings.HasSuffix(request, "/restore") })
+		if strings.Contains(r.Err, "still answers at ssh://root@192.0.2.1") != c.isRefused || hasRestored == c.isRefused {
 			t.Errorf("%+v: %+v after %q", c, r, d.Requests())
 		}
 	}

@@ -83,6 +83,11 @@ func runRestore(
 	if err := consent.CheckPlan(ctx, c, cl, plan.Volume); err != nil {
 		return err
 	}
+	if !plan.Rehearsal {
+		if err := consent.CheckCluster(ctx, c, cl, plan.Lost); err != nil {
+			return err
+		}
+	}
 	if dryRun {
 		c.PrintDryRun(describePlan(plan))
 		return nil

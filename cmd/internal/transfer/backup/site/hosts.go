@@ -170,7 +170,7 @@ func (h hostMap) labelsFor(n object.Node, services []*object.Service) map[string
 				left, right, _ := strings.Cut(constraint, "==")
 				return strings.EqualFold(strings.TrimSpace(left), "node.labels."+key) && strings.EqualFold(strings.TrimSpace(right), value)
 			})
-			isOfLostMachine := key == api.LabelEvacuated || (key == api.LabelPublicAddress && value != api.NoPublicAddress)
+			isOfLostMachine := key == api.LabelEvacuated || key == api.LabelSSH || (key == api.LabelPublicAddress && value != api.NoPublicAddress)
 			if isAskedFor || (len(predecessors) == 1 && !isOfLostMachine) {
 				labels[key] = value
 			}

@@ -110,6 +110,9 @@ func NewPlan(m *Manifest, present Present, choices Choices) (*Plan, error) {
 	p.Summary.BlocksOutside = choices.BlocksOutside
 	p.Summary.Rehearsal = choices.Rehearsal
 	p.Summary.Hosts = p.Choices.Hosts
+	for _, host := range m.Hosts {
+		p.Summary.Lost = append(p.Summary.Lost, api.LostHost{ID: host.ID, Name: host.Name, Login: host.Labels[api.LabelSSH]})
+	}
 	p.Summary.Objects = map[string]int{
 		"image":       len(m.Images),
 		"secret":      len(ofKind(m.Records, object.KeySecret)),

@@ -263,3 +263,15 @@ func TestSkippedServiceLeavesTheReleases(t *testing.T) {
 		t.Errorf("a rollback would run %+v: %v", restored, err)
 	}
 }
+
+func TestLostHostsKeepTheirLogins(t *testing.T) {
+	m := lostSite()
+	m.Hosts[1].Labels[api.LabelSSH] = "ssh://root@b"
+	p := mustPlan(t, m, hostsNamed("a", "b", "w"), Choices{})
+	if !slices.Contains(p.Summary.Lost, api.LostHost{ID: "old-b", Name: "b", Login: "ssh://root@b"}) {
+		t.Errorf("the lost hosts are %+v", p.Summary.Lost)
+	}
+	if login := p.nodes[1].Spec.Labels[api.LabelSSH]; login != "" {
+		t.Errorf("the successor has the login %s", login)
+	}
+}
