@@ -122,6 +122,8 @@ type VolumeCopyStatus struct {
 	Schedule *CopySchedule `json:",omitempty"`
 	Late     bool          `json:",omitempty"` // a scheduled copy is overdue
 	Failure  string        `json:",omitempty"` // the error of the last scheduled attempt
+	// DefaultCount is how many of the copies a default schedule has taken.
+	DefaultCount int `json:",omitempty"`
 
 	// Risk is empty if a volume with a schedule has a whole, recent copy on another host, and there is room to restore that.
 	Risk CopyRisk `json:",omitempty"`

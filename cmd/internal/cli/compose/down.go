@@ -36,7 +36,7 @@ type downOptions struct {
 // addDataFlags adds the flags that go with -v.
 func (o *downOptions) addDataFlags(fs *pflag.FlagSet) {
 	fs.BoolVarP(&o.yes, "yes", "y", false, "With -v, do not ask before deleting volumes")
-	fs.BoolVar(&o.skipCopy, "skip-copy", false, "With -v, take no last copy of the volumes that have copies")
+	fs.BoolVar(&o.skipCopy, "skip-copy", false, "With -v, take no last copy of the volumes that you have copied")
 }
 
 func (g *global) newDownCommand() *cobra.Command {
@@ -47,8 +47,8 @@ func (g *global) newDownCommand() *cobra.Command {
 and release history. Volumes are kept unless you add -v. If you name services,
 only they and their dependents are removed.
 
-At a terminal, -v asks first. Volumes that have copies get a last one, which
-stays. So do the stored variables, unless the stack is a preview.`,
+At a terminal, -v asks first. Volumes that you have copied get a last copy,
+which stays. So do the stored variables, unless the stack is a preview.`,
 		Example: "  minictl compose down\n  minictl compose -p shop down -v --rmi local",
 	}
 

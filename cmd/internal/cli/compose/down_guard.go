@@ -115,7 +115,7 @@ func (p *project) doomedVolumes(ctx context.Context, r removal) ([]located, erro
 	return slices.DeleteFunc(found, func(v located) bool { return p.standsForFolder(v) || c.spares(v.Volume) }), err
 }
 
-// takeLastCopies copies the doomed volumes that have copies. Their services are gone by now, so the copies lack no write.
+// takeLastCopies copies the doomed volumes that need it. Their services are gone by now, so the copies lack no write.
 func (p *project) takeLastCopies(ctx context.Context, r removal) error {
 	if !r.volumes || r.skipCopy {
 		return nil
@@ -124,9 +124,7 @@ func (p *project) takeLastCopies(ctx context.Context, r removal) error {
 	if err != nil {
 		return err
 	}
-	statuses = slices.DeleteFunc(statuses, func(s api.VolumeCopyStatus) bool {
-		return (s.Schedule == nil || s.Schedule.Default) && s.Count == 0
-	})
+	statuses = slices.DeleteFunc(statuses, func(s api.VolumeCopyStatus) bool { return !needsLastCopy(s) })
 	if len(statuses) == 0 {
 		return nil
 	}
@@ -146,6 +144,13 @@ func (p *project) takeLastCopies(ctx context.Context, r removal) error {
 		p.report("Volume "+v.Name+" on "+v.host.name, "Copied")
 	}
 	return nil
+}
+
+// needsLastCopy reports whether the user has asked for copies of a volume. Nearly every volume has default copies, and a last copy would
+// stay for good.
+func needsLastCopy(s api.VolumeCopyStatus) bool {
+	hasOwnSchedule := s.Schedule != nil && !s.Schedule.Default
+	return hasOwnSchedule || s.Count > s.DefaultCount
 }
 
 func (p *project) copyVolume(ctx context.Context, v located) error {

@@ -5,6 +5,7 @@
 //     spec, to which the service would roll back.
 //   - A stack needs the images and volumes of its releases (its deployed versions), and any that a running deploy has reserved.
 //   - A schedule of snapshots needs its volume.
+//   - A service needs the volumes through which the directories of its bind mounts are copied.
 //   - A volume that stands for a path of a project's folder is needed even after its stack is removed.
 //
 // The caller checks the uses that only its own host knows of, such as containers.
@@ -17,6 +18,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster/store"
@@ -129,7 +131,7 @@ func (s *state) addSpec(serviceID string, spec swarm.ServiceSpec) {
 func (s *state) needsVolume(node object.Node, instance volume.Instance) bool {
 	for _, service := range slices.Concat(s.specs, s.oldSpecs) {
 		// The name is enough, even if the replica uses another host's volume: a user may yet have to choose between the two.
-		if volumebinding.Names(service, node, instance.Name) {
+		if volumebinding.Names(service, node, instance.Name) || mountsDirectoryOf(service, instance.Name) {
 			return true
 		}
 	}
@@ -144,6 +146,14 @@ func (s *state) needsVolume(node object.Node, instance volume.Instance) bool {
 		}
 	}
 	return s.isReservedByDeploy(instance.Name)
+}
+
+// mountsDirectoryOf reports whether a volume stands for the source of a service's bind mount. The leader would create such a volume again
+// with a new identity, and so copy all its data once more.
+func mountsDirectoryOf(service *object.Service, volumeName string) bool {
+	return slices.ContainsFunc(service.Mounts(), func(m mount.Mount) bool {
+		return m.Type == mount.TypeBind && service.DirectoryVolume(m.Source) == volumeName
+	})
 }
 
 // isBoundTo reports whether a binding refers to a volume on the given node.

@@ -53,6 +53,22 @@ func TestVolumes(t *testing.T) {
 	}
 }
 
+func TestVolumeOfAMountedDirectory(t *testing.T) {
+	for _, c := range []struct{ stack, prefix string }{{"shop", "shop"}, {"", "web"}} {
+		web := spec("web", "web:1")
+		web.Labels = map[string]string{api.LabelStack: c.stack}
+		web.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeBind, Source: "/srv/uploads/"}}
+		s := &state{}
+		s.addSpec("1", web)
+
+		for dir, want := range map[string]bool{"/srv/uploads": true, "/srv/other": false} {
+			if got := s.needsVolume(object.Node{}, volume.Instance{Name: api.DirectoryVolumeName(c.prefix, dir)}); got != want {
+				t.Errorf("%s's volume for %s is needed: %t", c.prefix, dir, got)
+			}
+		}
+	}
+}
+
 func TestImages(t *testing.T) {
 	s := example(t)
 	for tag, want := range map[string]bool{"db:1": true, "old:1": true, "built:latest": true, "db:0": false} {

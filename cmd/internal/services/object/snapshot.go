@@ -1,7 +1,9 @@
 package object
 
 import (
+	"cmp"
 	"context"
+	"path"
 	"time"
 
 	"github.com/minictl/minictl/cluster/store"
@@ -73,6 +75,11 @@ func DefaultSchedules(ctx context.Context, s store.Store, fresh bool) ([]*Schedu
 	return list(ctx, s, KeyDefaultSchedule, fresh, func(v *Schedule, p store.Pair) { v.Rev = p.Rev })
 }
 
+// DirectoryVolume returns the name of the volume through which the source of one of the service's bind mounts is copied.
+func (s *Service) DirectoryVolume(source string) string {
+	return api.DirectoryVolumeName(cmp.Or(s.Spec.Labels[api.LabelStack], s.Spec.Name), path.Clean(source))
+}
+
 // Snapshot describes a volume's data as it was at one instant, which some host stores. Commands and the API call it a copy.
 type Snapshot struct {
 	api.VolumeCopy
@@ -80,6 +87,8 @@ type Snapshot struct {
 	InstanceID string `json:"data"`
 	// Count is how many snapshots this one stands for. A host's Storage lists only the newest of each volume.
 	Count int `json:"count,omitempty"`
+	// DefaultCount is like Count, for the snapshots of default schedules.
+	DefaultCount int `json:"defaultCount,omitempty"`
 	// Number orders the snapshots of a volume on all hosts, whatever the clocks say.
 	Number int `json:"number,omitempty"`
 	// History says which snapshots this one descends from.

@@ -153,6 +153,9 @@ func TestDefaultCopiesPushOutNoOthers(t *testing.T) {
 		if copies := w.copies(); len(copies) != kept+1 || copies[0].Reason != api.CopyDefault {
 			t.Errorf("got %+v", copies)
 		}
+		if status := w.status(); status.Count != kept+1 || status.DefaultCount != 1 {
+			t.Errorf("got %+v", status)
+		}
 	})
 }
 

@@ -74,9 +74,11 @@ func groupByLineage(snapshots []object.Snapshot) [][]object.Snapshot {
 func newestOf(snapshots []object.Snapshot) object.Snapshot {
 	newest := retention.Decide(snapshots, retention.Policy{}).Newest
 	newest.Count = 0
+	newest.DefaultCount = 0
 	newest.DamagedCount = 0
 	for _, snap := range snapshots {
 		newest.Count += snap.Count
+		newest.DefaultCount += snap.DefaultCount
 		newest.DamagedCount += snap.DamagedCount
 	}
 	return newest

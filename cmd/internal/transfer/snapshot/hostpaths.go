@@ -98,7 +98,7 @@ func (v *view) copyableHostPaths() []ServiceMount {
 
 // directoryVolume returns the name of the volume for a bind mount's source.
 func (m ServiceMount) directoryVolume() string {
-	return api.DirectoryVolumeName(cmp.Or(m.Service.Spec.Labels[api.LabelStack], m.Service.Spec.Name), m.Source)
+	return m.Service.DirectoryVolume(m.Source)
 }
 
 // hostsOfPath returns the hosts on which a service writes, or has written, to a bind mount's source.

@@ -98,6 +98,7 @@ func (v *view) statusRow(l lineage, hostname string, sched *object.Schedule, now
 	if len(snapshots) > 0 {
 		row.Newest = &newest.VolumeCopy
 		row.Count = newest.Count
+		row.DefaultCount = newest.DefaultCount
 		row.DamagedCount = newest.DamagedCount
 	}
 

@@ -404,6 +404,9 @@ func (r *record) describe(vol storedVolume) object.Snapshot {
 		Incomplete:   len(r.Damaged) > 0,
 		DamagedCount: min(1, len(info.Damaged)),
 	}
+	if isByDefault(r) {
+		snap.DefaultCount = 1
+	}
 	for _, other := range r.Volumes {
 		snap.TotalSize += other.Size
 		snap.HasBind = snap.HasBind || other.ReplacesBind()
