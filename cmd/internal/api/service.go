@@ -100,6 +100,8 @@ type ServiceOptions struct {
 	SwitchStorage bool
 	// DefersStart is set by a deploy that leaves the service stopped, as compose create does. No request can set it.
 	DefersStart bool `json:"-"`
+	// UndoesRollout is set by the automatic rollback of a deploy. No request can set it.
+	UndoesRollout bool `json:"-"`
 }
 
 // Docker's limits for services, secrets and configs.

@@ -168,20 +168,28 @@ func (c *Control) ChangePin(ctx context.Context, ref, from, to string) error {
 	})
 }
 
-// endAbandoned adds to a write of s that its replicas leave the directories which its constraints exclude. was is nil for a
+// switchDirectories returns the changes of bindings that go with a write of s, and updates s.Abandoned. A switch of storage takes the
+// replicas away from the directories that the new constraints exclude, and the rollback of a failed update returns them. was is nil for a
 // new service.
-func (bs Bindings) endAbandoned(ctx context.Context, txn *store.Txn, was, s *object.Service, fresh bool) error {
-	if len(volumebinding.Directories(volumebinding.Example(s, 1), object.Node{})) == 0 {
-		return nil
+func (bs Bindings) switchDirectories(ctx context.Context, was, s *object.Service, o api.ServiceOptions, fresh bool) (store.Txn, error) {
+	undoesFailure := was != nil && (o.UndoesRollout || (o.Rollback == "previous" && unfinished(was.Update)))
+	hasDirectories := len(volumebinding.Directories(volumebinding.Example(s, 1), object.Node{})) > 0
+	if !hasDirectories || (!o.SwitchStorage && !undoesFailure) {
+		return store.Txn{}, nil
 	}
 	state, err := bs.BindState(ctx, fresh)
 	if err != nil {
-		return err
+		return store.Txn{}, err
 	}
-	for _, b := range volumebinding.New(state).Abandoned(was, s) {
-		txn.Then = append(txn.Then, store.Op{Key: b.Key(), Delete: true})
+
+	table := volumebinding.New(state)
+	if o.SwitchStorage {
+		table.Abandon(was, s)
 	}
-	return nil
+	if undoesFailure {
+		table.UndoAbandon(was, s)
+	}
+	return writeBindings(table.Changes())
 }
 
 func writeBindings(put, drop []*object.Binding) (txn store.Txn, err error) {

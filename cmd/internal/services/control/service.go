@@ -75,10 +75,12 @@ func (c *Control) add(ctx context.Context, s *object.Service, conds []store.Cond
 		for _, other := range others {
 			s.Serial = max(s.Serial, other.Serial+1)
 		}
-		txn, err := c.write(ctx, s, nil, others, conds, fresh)
-		if err == nil && o.SwitchStorage {
-			err = c.Bindings().endAbandoned(ctx, &txn, nil, s, fresh)
+		bindings, err := c.Bindings().switchDirectories(ctx, nil, s, o, fresh)
+		if err != nil {
+			return store.Txn{}, err
 		}
+		txn, err := c.write(ctx, s, nil, others, append(bindings.If, conds...), fresh)
+		txn.Then = append(txn.Then, bindings.Then...)
 		return txn, err
 	})
 	return err
@@ -163,6 +165,7 @@ func (c *Control) ServiceUpdate(
 		next, replaces = requested.apply(was, time.Now().UTC())
 		if c.undoing {
 			next.Previous, next.PreviousAuth = nil, ""
+			next.Abandoned = was.Abandoned // a rollback would go back to before the failed release
 		}
 		if err := c.Checker().fits(ctx, next, was, others, fresh); err != nil {
 			return store.Txn{}, err
@@ -174,12 +177,14 @@ func (c *Control) ServiceUpdate(
 		if !was.SameSpecAt(store.Revision(version)) {
 			return store.Txn{}, outOfSequence()
 		}
-		txn, err := c.write(ctx, next, was, others, conds, fresh)
+		bindings, err := c.Bindings().switchDirectories(ctx, was, next, o, fresh)
+		if err != nil {
+			return store.Txn{}, err
+		}
+		txn, err := c.write(ctx, next, was, others, append(bindings.If, conds...), fresh)
+		txn.Then = append(txn.Then, bindings.Then...)
 		if err == nil && o.StartStopped {
 			err = c.startStopped(ctx, &txn, next, fresh)
-		}
-		if err == nil && o.SwitchStorage {
-			err = c.Bindings().endAbandoned(ctx, &txn, was, next, fresh)
 		}
 		return txn, err
 	})
@@ -218,6 +223,7 @@ func (c change) apply(was *object.Service, now time.Time) (next *object.Service,
 
 	s.Baseline = c.requiredRoutes()
 	s.Previous, s.PreviousAuth, s.PreviousEndpoint = &was.Spec, was.Auth, &was.Endpoint
+	s.Abandoned = nil
 	s.PreviousInferred = append([]swarm.Platform{}, was.Inferred...)
 	if was.Job != nil && !s.Scheduled() {
 		s.Runs = object.Runs{}

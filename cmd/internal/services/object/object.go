@@ -38,6 +38,8 @@ type Service struct {
 	Version uint64 `json:"version"`
 	// Previous is the spec before the last update, for a rollback; nil: none.
 	Previous *swarm.ServiceSpec `json:"previous,omitempty"`
+	// Abandoned holds the bindings to directories that the last update has ended. They apply again if that update fails and is rolled back.
+	Abandoned []Binding `json:"abandoned,omitempty"`
 
 	// Endpoint holds the assigned virtual IPs and published ports.
 	Endpoint swarm.Endpoint `json:"endpoint"`

@@ -9,6 +9,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 	"github.com/minictl/minictl/runtime/container"
 )
 
@@ -68,6 +69,22 @@ func TestWaitsForItsDirectory(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestFailedSwitchOfStorageReturnsToItsDirectory(t *testing.T) {
+	w := onDirectory(t, directory, constrained("node.hostname!=host3"), rolledBack)
+	w.exits = func(task *object.Task) bool { return task.Name == "db" && task.Version == 2 }
+	was := w.services["db"]
+	w.update("db", constrained("node.hostname==host2"))
+
+	state := w.state()
+	table := volumebinding.New(volumebinding.State{Services: state.Services, Nodes: state.Nodes, Bindings: state.Bindings})
+	table.Abandon(was, w.services["db"])
+	_, ended := table.Changes()
+	w.apply(Changes{Unbind: ended})
+
+	w.run(2 * time.Minute)
+	wantLive(t, w, "db", "1:n1:v1:running")
 }
 
 func runsOn(w *sim, service, node string) bool {

@@ -223,7 +223,9 @@ func (up *updater) abortUpdate(s *object.Service, action swarm.FailureAction, t 
 			because += "; " + strings.Join(lifted, "; ")
 		}
 		s.Endpoint, s.PreviousEndpoint = previousEndpoint(s), nil
+		failed := *s
 		s.SetSpec(*s.Previous)
+		up.draft.data.UndoAbandon(&failed, s)
 		s.Inferred, s.PreviousInferred = s.PreviousInferred, nil
 		s.Previous, s.Auth, s.PreviousAuth = nil, s.PreviousAuth, ""
 		s.Version++

@@ -120,6 +120,7 @@ func (r *rolloutRunner) serviceOptions(st step, current *swarm.Service) (api.Ser
 	options := api.ServiceOptions{Silence: []api.Code{api.CodeDowntime, api.CodeLocalImage, api.CodeRoutesLost, api.CodeStopped}}
 	options.StartStopped = st.StartsStopped
 	options.DefersStart = st.DefersStart
+	options.UndoesRollout = r.phase == api.ReleaseRollingBack
 	options.SwitchStorage = true // checkData has passed the plan
 
 	if sealed := r.plan.Auth[st.Spec.Name]; sealed != nil {

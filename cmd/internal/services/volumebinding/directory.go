@@ -118,6 +118,36 @@ func (tb *Table) Abandoned(was, s *object.Service) []*object.Binding {
 	})
 }
 
+// Abandon ends the bindings that Abandoned returns, and records them in s for a rollback. If s has a record for the same replica and
+// directory, that one stays: it is from before a failed release.
+func (tb *Table) Abandon(was, s *object.Service) {
+	for _, b := range tb.Abandoned(was, s) {
+		tb.drop(b)
+		if !slices.ContainsFunc(s.Abandoned, func(earlier object.Binding) bool { return earlier.Key() == b.Key() }) {
+			s.Abandoned = append(slices.Clip(s.Abandoned), *b)
+		}
+	}
+}
+
+// UndoAbandon binds the replicas of s to the directories that they had before a failed update. was is the service with that update, and
+// s is the service after the rollback. Its constraints are not enough, because they may also allow the host of the failed update.
+func (tb *Table) UndoAbandon(was, s *object.Service) {
+	if slices.Equal(constraintsOf(was), constraintsOf(s)) { // the rollback undoes some later update
+		return
+	}
+	for _, earlier := range was.Abandoned {
+		if n, isMember := tb.members[earlier.Node]; isMember && !meets(s.Spec.TaskTemplate, n) {
+			continue
+		}
+		if b := tb.find(earlier.Replica, earlier.Volume); b != nil {
+			tb.drop(b)
+		}
+		earlier.Rev = 0
+		tb.add(&earlier)
+	}
+	s.Abandoned = nil
+}
+
 func constraintsOf(s *object.Service) []string {
 	if s.Spec.TaskTemplate.Placement == nil {
 		return nil
