@@ -30,4 +30,8 @@ type BoundVolumes struct {
 	Device string `json:",omitempty"`
 	// HasProjectFiles is set if one of the volumes stands for a relative mount.
 	HasProjectFiles bool `json:",omitempty"`
+	// SystemPaths are the replicas' directories among the host's logs, caches or running state. They are never copied, and stay behind.
+	SystemPaths []string `json:",omitempty"`
+	// WithoutVolumes has those of Replicas that only SystemPaths tie to the host. No move or restore takes them along.
+	WithoutVolumes []string `json:",omitempty"`
 }

@@ -110,10 +110,12 @@ func (v *View) CheckPlacement(p Placement) error {
 	return nil
 }
 
-// directoryElsewhere returns a binding that ties a replica's task to a directory of another host than the target, or nil.
+// directoryElsewhere returns a binding that ties a replica's task to a directory of another host than the target, or nil. The
+// binding to a system path is no such tie, because it follows the replica's volumes.
 func (v *View) directoryElsewhere(task *object.Task, replica object.Replica, target object.Node) *object.Binding {
 	for _, b := range v.Directories {
-		if b.Replica == replica && b.Node != target.ID && slices.Contains(volumebinding.Directories(task, v.Node(b.Node)), b.Volume) {
+		isElsewhere := b.Replica == replica && b.Node != target.ID && !volumebinding.IsToSystemPath(b)
+		if isElsewhere && slices.Contains(volumebinding.Directories(task, v.Node(b.Node)), b.Volume) {
 			return b
 		}
 	}

@@ -35,7 +35,7 @@ func (e *evacuation) apply(ctx context.Context) error {
 	var moved []string
 	for _, g := range e.groups {
 		if err := e.applyGroup(ctx, g); err != nil {
-			e.addObstacle(strings.Join(g.Volumes, ", "), err)
+			e.addObstacle(g.String(), err)
 			continue
 		}
 		// A volume that starts empty may have held the files of a relative bind mount, such as ./data. Only a deploy
@@ -77,7 +77,7 @@ func (e *evacuation) apply(ctx context.Context) error {
 // copy exists (g.empty).
 func (e *evacuation) applyGroup(ctx context.Context, g group) error {
 	if e.isUp {
-		return e.follow(e.cluster.VolumeMove(ctx, api.VolumeMoveRequest{Volumes: g.Volumes, From: e.host, To: g.to}))
+		return e.moveGroup(ctx, g)
 	}
 	if found, err := e.docker.NodeInspect(ctx, e.host, client.NodeInspectOptions{}); err == nil && found.Node.Status.State == swarm.NodeStateReady {
 		return fmt.Errorf("%s is back with its data: to move that, repeat the command", e.host)
@@ -90,13 +90,29 @@ func (e *evacuation) applyGroup(ctx context.Context, g group) error {
 	}
 
 	if len(g.empty) == 0 {
-		return nil
+		return e.bind(ctx, g.WithoutVolumes, api.BindRequest{Node: g.to})
 	}
 	// A replica is tied to the host that has its volumes. Bind ties it to the new host, although volumes are missing
 	// there.
-	for _, replica := range g.Replicas {
+	return e.bind(ctx, g.Replicas, api.BindRequest{Node: g.to, Empty: true})
+}
+
+// moveGroup takes a group off a host that is up. The replicas with volumes follow them, and the others are bound to the new host.
+func (e *evacuation) moveGroup(ctx context.Context, g group) error {
+	if len(g.Volumes) > 0 {
+		if err := e.follow(e.cluster.VolumeMove(ctx, api.VolumeMoveRequest{Volumes: g.Volumes, From: e.host, To: g.to})); err != nil {
+			return err
+		}
+	}
+	return e.bind(ctx, g.WithoutVolumes, api.BindRequest{Node: g.to})
+}
+
+// bind sends req for each of the named replicas.
+func (e *evacuation) bind(ctx context.Context, replicas []string, req api.BindRequest) error {
+	for _, replica := range replicas {
 		service, slot := splitReplica(replica)
-		if _, err := e.cluster.Bind(ctx, service, api.BindRequest{Slot: slot, Node: g.to, Empty: true}); err != nil {
+		req.Slot = slot
+		if _, err := e.cluster.Bind(ctx, service, req); err != nil {
 			return err
 		}
 	}
@@ -181,7 +197,7 @@ func (e *evacuation) checkResult(ctx context.Context) {
 			e.addObstacle("its volumes", err)
 		}
 		for _, g := range bound {
-			e.obstacles = append(e.obstacles, strings.Join(g.Volumes, ", ")+": replicas are bound there: repeat the command")
+			e.obstacles = append(e.obstacles, group{BoundVolumes: g}.String()+": replicas are bound there: repeat the command")
 		}
 	}
 

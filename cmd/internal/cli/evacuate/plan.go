@@ -41,6 +41,9 @@ func (g group) services() (names []string) {
 	return names
 }
 
+// String names a group in a message.
+func (g group) String() string { return strings.Join(slices.Concat(g.Volumes, g.SystemPaths), ", ") }
+
 // loadVolumes returns the host's volumes that replicas are bound to. It fails if the host's containers still run
 // without their daemon. A host that was just switched off can look the same, so loadVolumes retries for a while.
 func (e *evacuation) loadVolumes(ctx context.Context) ([]api.BoundVolumes, error) {
@@ -85,7 +88,7 @@ func (e *evacuation) plan(ctx context.Context) error {
 			g.to = cmp.Or(g.to, commonHost)
 		}
 		if err := e.planGroup(ctx, &g); err != nil {
-			e.addObstacle(strings.Join(g.Volumes, ", "), err)
+			e.addObstacle(g.String(), err)
 			continue
 		}
 		e.groups = append(e.groups, g)
@@ -144,7 +147,7 @@ func (e *evacuation) findHosts(ctx context.Context) error {
 // planGroup chooses a group's new host and, if the old host is down, the copies to restore.
 func (e *evacuation) planGroup(ctx context.Context, g *group) error {
 	// Device is set if one of the volumes is a directory or a disk of the host, which a move does not take along.
-	if e.isUp && path.IsAbs(g.Volumes[0]) {
+	if e.isUp && len(g.Volumes) > 0 && path.IsAbs(g.Volumes[0]) {
 		return fmt.Errorf("%s cannot be moved while in use. Stop its services, put the files on another host, and run minictl service bind %s HOST",
 			g.Volumes[0], g.Replicas[0])
 	}
@@ -178,7 +181,7 @@ func (e *evacuation) describe() string {
 		add("wait", "for the run of %s", name)
 	}
 	for _, g := range e.groups {
-		if e.isUp {
+		if e.isUp && len(g.Volumes) > 0 {
 			add("move", "%s to %s%s", strings.Join(g.Volumes, ", "), g.to, e.describeRestarts(g))
 			if replaced := g.Replaces[g.to]; len(replaced) > 0 {
 				add("", "That replaces the old copy of %s that an earlier move has left there.", strings.Join(replaced, ", "))
@@ -199,6 +202,10 @@ func (e *evacuation) describe() string {
 		}
 		for _, name := range g.empty {
 			add("EMPTY", "%s on %s: it has no copy, so all its data is lost", name, g.to)
+		}
+		if len(g.SystemPaths) > 0 {
+			add("bind", "%s to %s, without the files in %s: logs, caches and running state are not copied",
+				strings.Join(g.Replicas, ", "), g.to, strings.Join(g.SystemPaths, ", "))
 		}
 	}
 	if len(e.relocation.Following) > 0 {

@@ -29,7 +29,7 @@ func warnOfDrain(w io.Writer, groups []api.BoundVolumes) {
 
 		fmt.Fprintf(w, "Warning: %s cannot run while %s is drained, because the data is there. To move it:\n",
 			strings.Join(g.Replicas, ", "), g.Host)
-		if g.Device != "" { // a move does not take it along
+		if g.Device != "" || len(g.WithoutVolumes) > 0 { // a move does not take those along
 			fmt.Fprintf(w, "  minictl node evacuate %s\n", g.Host)
 			continue
 		}

@@ -87,6 +87,22 @@ func TestFailedSwitchOfStorageReturnsToItsDirectory(t *testing.T) {
 	wantLive(t, w, "db", "1:n1:v1:running")
 }
 
+func TestOnlyLogsFollowTheOtherData(t *testing.T) {
+	for source, follows := range map[string]bool{"/var/log/mysql": true, "/srv/files": false} {
+		w := onDirectory(t, mounting(mount.Mount{Type: mount.TypeBind, Source: "/srv/db"}, mount.Mount{Type: mount.TypeBind, Source: source}))
+		w.down(1)
+		for _, b := range w.state().Bindings {
+			if restored := *b; b.Volume == "/srv/db" {
+				restored.Node, restored.Host = "n2", "host2"
+				w.apply(Changes{Bind: []*object.Binding{&restored}})
+			}
+		}
+		if w.run(2 * time.Minute); runsOn(w, "db", "n2") != follows {
+			t.Errorf("with %s\n%s", source, w)
+		}
+	}
+}
+
 func runsOn(w *sim, service, node string) bool {
 	for _, t := range w.tasks {
 		if t.Name == service && t.Node == node && t.Serves() {

@@ -61,6 +61,28 @@ func (tb *Table) bindDirectories(s *object.Service, t *object.Task, n object.Nod
 	}
 }
 
+// followOtherData takes the bindings to logs, caches and running state to the host to which a move or a restore has brought all other
+// data of their replica. Such directories are never copied, so the replica would wait for them for good.
+func (tb *Table) followOtherData() {
+	for _, b := range tb.All() {
+		if !IsToSystemPath(b) || !tb.mounted(b) {
+			continue
+		}
+		others := xslices.Filter(tb.bindings[b.Replica], func(o *object.Binding) bool { return !IsToSystemPath(o) && tb.mounted(o) })
+		isSplit := slices.ContainsFunc(others, func(o *object.Binding) bool { return o.Node != others[0].Node })
+		if len(others) > 0 && !isSplit && others[0].Node != b.Node {
+			tb.drop(b)
+			b.Node, b.Host = others[0].Node, others[0].Host
+			tb.add(b)
+		}
+	}
+}
+
+// IsToSystemPath reports whether a binding is to a directory among the host's logs, caches or running state, which gets no copies.
+func IsToSystemPath(b *object.Binding) bool {
+	return b.IsDirectory() && container.IsSystemPath(b.Volume)
+}
+
 // joinDirectories limits a task that no volume has placed to the hosts on which others have written to its directories: its fellow
 // replicas, a service that it shares them with, or the service that it was before a rename.
 func (tb *Table) joinDirectories(v *Verdict, s *object.Service, t *object.Task) {

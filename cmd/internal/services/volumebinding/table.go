@@ -299,6 +299,7 @@ func (tb *Table) Reconcile(tasks []*object.Task) {
 			tb.follow(b)
 		}
 	}
+	tb.followOtherData()
 }
 
 // witnesses returns the tasks that show where replicas have their data, the most telling first: those that run, those

@@ -20,8 +20,13 @@ import (
 // withDirectories adds a node's directories to the groups of its volumes. Groups that share a directory or a replica become one.
 func (v *view) withDirectories(groups []api.BoundVolumes, nodeID string) []api.BoundVolumes {
 	table := volumebinding.New(volumebinding.State{Services: slices.Collect(maps.Values(v.Services)), Nodes: v.Nodes, Bindings: v.Directories})
+	var systemPaths []*object.Binding
 	for _, binding := range table.All() {
 		if binding.Node != nodeID || !table.IsNeeded(binding) {
+			continue
+		}
+		if volumebinding.IsToSystemPath(binding) {
+			systemPaths = append(systemPaths, binding)
 			continue
 		}
 
@@ -41,7 +46,43 @@ func (v *view) withDirectories(groups []api.BoundVolumes, nodeID string) []api.B
 		v.addDestinations(&merged, nodeID)
 		groups = append(others, merged)
 	}
+
+	for _, binding := range systemPaths {
+		groups = v.withSystemPath(groups, binding)
+	}
 	return groups
+}
+
+// withSystemPath adds a binding to logs, a cache or running state to the groups. It is no volume of its group, because nothing is moved
+// or restored for it. But replicas that share the path stay together, since it may hold a socket.
+func (v *view) withSystemPath(groups []api.BoundVolumes, binding *object.Binding) (others []api.BoundVolumes) {
+	node, replica := v.Node(binding.Node), binding.String()
+	merged := api.BoundVolumes{
+		Host: cmp.Or(node.Name(), binding.Host), Replicas: []string{replica}, SystemPaths: []string{binding.Volume},
+		IDs: map[string]string{}, Replaces: map[string][]string{}, OnlyDaemonDown: node.Status.State == swarm.NodeStateUnknown,
+	}
+	if !slices.ContainsFunc(groups, func(group api.BoundVolumes) bool { return slices.Contains(group.Replicas, replica) }) {
+		merged.WithoutVolumes = []string{replica}
+	}
+	v.addDestinations(&merged, binding.Node)
+
+	for _, group := range groups {
+		if !slices.Contains(group.SystemPaths, binding.Volume) && !slices.Contains(group.Replicas, replica) {
+			others = append(others, group)
+			continue
+		}
+		if merged.Device == "" && group.Device != "" { // its directories stay in front
+			merged, group = group, merged
+		}
+		merge(&merged, group)
+		merged.Targets = slices.DeleteFunc(merged.Targets, func(host string) bool { return !slices.Contains(group.Targets, host) })
+		for host, replaced := range group.Replaces {
+			if merged.Replaces != nil { // a group with directories is not moved
+				merged.Replaces[host] = append(merged.Replaces[host], replaced...)
+			}
+		}
+	}
+	return append(others, merged)
 }
 
 // volumeFor returns the name and the identity of the volume through which a binding's directory, or one around it, is copied. If there is
@@ -83,10 +124,16 @@ func merge(group *api.BoundVolumes, other api.BoundVolumes) {
 			group.Volumes = append(group.Volumes, name)
 		}
 	}
-	group.Replicas = slices.Compact(slices.Sorted(slices.Values(slices.Concat(group.Replicas, other.Replicas))))
+	group.Replicas = union(group.Replicas, other.Replicas)
+	group.SystemPaths = union(group.SystemPaths, other.SystemPaths)
+	group.WithoutVolumes = union(group.WithoutVolumes, other.WithoutVolumes)
 	maps.Copy(group.IDs, other.IDs)
 	group.HasProjectFiles = group.HasProjectFiles || other.HasProjectFiles
 	group.OtherHost = cmp.Or(group.OtherHost, other.OtherHost)
+}
+
+func union(a, b []string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
 }
 
 // addDestinations sets the hosts that suit the replicas of a group with directories, and the one that has other data of theirs already.

@@ -246,7 +246,7 @@ func (m *Mover) NodeVolumes(ctx context.Context, ref string) ([]api.BoundVolumes
 		return v.boundVolumeGroups(node.ID), nil
 	}
 
-	for _, binding := range v.Bindings {
+	for _, binding := range slices.Concat(v.Bindings, v.Directories) {
 		if binding.Host == ref && !v.HasNode(binding.Node) {
 			return v.boundVolumeGroups(binding.Node), nil
 		}
