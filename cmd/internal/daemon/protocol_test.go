@@ -86,6 +86,7 @@ var storedTypes = map[string]string{
 	"alert/":         "monitor/alert.storedAlert",
 	"backup/":        "transfer/backup.setting transfer/backup/restic.Repository",
 	"copy-default/":  "services/object.Schedule",
+	"copy-gap/":      "services/object.CopyGap",
 	"copy-schedule/": "services/object.Schedule",
 }
 

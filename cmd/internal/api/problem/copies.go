@@ -14,6 +14,14 @@ var (
 		Many:        "%d volumes unprotected",
 		ExplainedBy: LostHostOrLeader,
 	})
+	MountUncopied = declare(Data, Problem{
+		Code:     "mount-uncopied",
+		Severity: api.SeverityWarning,
+		Headline: "The bind mount {mount} cannot be copied",
+		Remedy:   "Mount the directory that has the data, add `:ro`, or write `x-copies: false`.",
+		One:      "1 mount without copies",
+		Many:     "%d mounts without copies",
+	})
 	NoRoomToRestore = declare(Data, Problem{
 		Code:        "no-room-to-restore",
 		Severity:    api.SeverityWarning,

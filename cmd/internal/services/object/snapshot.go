@@ -3,6 +3,7 @@ package object
 import (
 	"cmp"
 	"context"
+	"net/url"
 	"path"
 	"time"
 
@@ -20,6 +21,26 @@ const KeyDefaultSchedule = "copy-default/"
 
 // DefaultScheduleKey returns the key of the default schedule of one host's volume.
 func DefaultScheduleKey(nodeID, name string) string { return KeyDefaultSchedule + nodeID + "/" + name }
+
+// KeyCopyGap, followed by a node's ID, a slash and a path, holds a CopyGap.
+const KeyCopyGap = "copy-gap/"
+
+// CopyGap is the source of a bind mount that has a service's data, and cannot get default copies.
+type CopyGap struct {
+	Node   string `json:"node"`
+	Path   string `json:"path"`
+	Reason string `json:"reason"`
+
+	Rev store.Revision `json:"-"` // of the key
+}
+
+// Key returns the gap's key in the store.
+func (g *CopyGap) Key() string { return KeyCopyGap + g.Node + "/" + url.PathEscape(g.Path) }
+
+// CopyGaps returns the gaps that the leader has found. Some may have just ended.
+func CopyGaps(ctx context.Context, s store.Store, fresh bool) ([]*CopyGap, error) {
+	return list(ctx, s, KeyCopyGap, fresh, func(v *CopyGap, p store.Pair) { v.Rev = p.Rev })
+}
 
 // Schedule makes the leader take snapshots of a volume regularly. Several hosts can have a volume of that name. The schedule applies to
 // each one that a replica is bound to, and to the one for which a user has set it.

@@ -44,12 +44,17 @@ func (b *Backups) BackupStatus(ctx context.Context) (api.BackupStatus, error) {
 		Next:         next,
 		Checked:      s.Checks.Succeeded,
 		Running:      err == nil && b.isRunning(ctx, s),
-		Problems:     b.Findings(ctx),
+		Problems:     b.backupFindings(ctx),
 	}, err
 }
 
-// Findings returns the problems of the backups. It contacts other hosts only during a restore.
-func (b *Backups) Findings(ctx context.Context) (all []api.Finding) {
+// Findings returns the problems of the backups, and the bind mounts that cannot be copied. It contacts other hosts only during a restore.
+func (b *Backups) Findings(ctx context.Context) []api.Finding {
+	gaps, _ := b.cfg.Copies.BackupGaps(ctx) // the status reports a store that cannot be read
+	return withUncopiedMounts(b.backupFindings(ctx), gaps.Uncopied)
+}
+
+func (b *Backups) backupFindings(ctx context.Context) (all []api.Finding) {
 	s, err := b.loadSetting(ctx, store.ReadLocal)
 	isRestoring := s.Restore != nil && b.isRunning(ctx, s)
 	if err == nil && !isRestoring {

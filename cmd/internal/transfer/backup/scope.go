@@ -84,6 +84,25 @@ func pathFindings(gaps snapshot.Gaps, files []string) (findings []api.Finding) {
 	return findings
 }
 
+// withUncopiedMounts adds a warning for each mount that has none yet. It needs no backup to have run.
+func withUncopiedMounts(findings []api.Finding, mounts []snapshot.UncopiedMount) []api.Finding {
+	for _, m := range mounts {
+		name := m.Service.Spec.Name
+		finding := problem.MountUncopied.New(name+":"+m.Target, api.Finding{
+			Headline: fmt.Sprintf("%s on %s has no copies, and %s writes to it", m.Source, m.Host, name),
+			Cause:    "It cannot be copied: " + strings.TrimSuffix(m.Reason, ".") + ".",
+			Advice:   "Add :ro if the service only reads this path, or mount the directory that has the data. " + howToExclude(m.ServiceMount),
+			Service:  name,
+			Stack:    m.Service.Spec.Labels[api.LabelStack],
+		})
+		keys := []string{finding.Key(), problem.BackupLacksPath.New(name+":"+m.Target, api.Finding{}).Key()}
+		if !slices.ContainsFunc(findings, func(other api.Finding) bool { return slices.Contains(keys, other.Key()) }) {
+			findings = append(findings, finding)
+		}
+	}
+	return findings
+}
+
 func howToExclude(m snapshot.ServiceMount) string {
 	if m.Service.FromCompose() {
 		return untrusted.Line(fmt.Sprintf("To leave it out, write: {type: bind, source: %s, target: %s, x-copies: false}",

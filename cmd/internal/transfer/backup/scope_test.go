@@ -48,6 +48,22 @@ func TestPathFindings(t *testing.T) {
 	}
 }
 
+func TestUncopiedMountHasOneProblem(t *testing.T) {
+	web := &object.Service{}
+	web.Spec.Name = "web"
+	web.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{}
+	file := snapshot.ServiceMount{Service: web, Mount: mount.Mount{Source: "/srv/app.db", Target: "/app.db"}}
+	uncopied := []snapshot.UncopiedMount{{ServiceMount: file, Host: "a"}, {ServiceMount: file, Host: "b"}}
+
+	if got := withUncopiedMounts(nil, uncopied); len(got) != 1 || got[0].Key() != "mount-uncopied/web:/app.db" || !got[0].IsProblem() {
+		t.Errorf("without backups: %+v", got)
+	}
+	ofBackups := pathFindings(snapshot.Gaps{Paths: []snapshot.ServiceMount{file}}, []string{file.Source})
+	if got := withUncopiedMounts(ofBackups, uncopied); len(got) != 1 {
+		t.Errorf("after a backup: %+v", got)
+	}
+}
+
 func TestHostOfDirectoryIsGone(t *testing.T) {
 	for name, c := range map[string]struct {
 		isDirectory bool

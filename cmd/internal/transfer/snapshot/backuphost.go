@@ -76,7 +76,7 @@ func (h *Host) serveStore(ctx context.Context, req storeOrder) (io.ReadCloser, e
 	}), nil
 }
 
-func (h *Host) receiveSnapshot(ctx context.Context, req storeOrder, report progressFunc) (message, error) {
+func (h *Host) receiveSnapshot(ctx context.Context, req storeOrder, report progressFunc) (_ message, err error) {
 	in := &incomingSnapshot{storeOrder: req, bases: map[string]baseVersion{}, report: report}
 	for _, vol := range req.Volumes {
 		repo, err := h.snapshots.lockRepository(ctx, vol)
@@ -102,7 +102,13 @@ func (h *Host) receiveSnapshot(ctx context.Context, req storeOrder, report progr
 	}
 	h.incoming.Put(req.ID, in)
 
-	if err := h.snapshots.checkRoom(in.Reason, h.snapshots.growthOf(in)); err != nil {
+	growth := h.snapshots.growthOf(in)
+	defer func() {
+		if in.Reason == api.CopyDefault && errdefs.IsResourceExhausted(err) {
+			h.snapshots.noteRefusal(refusal{names: volumeNames(in.Volumes), growth: growth, size: in.Size})
+		}
+	}()
+	if err := h.snapshots.checkRoom(in.Reason, growth); err != nil {
 		return message{}, err
 	}
 

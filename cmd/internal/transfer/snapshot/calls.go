@@ -28,14 +28,16 @@ var (
 	callList = idempotentManagerCall[string, object.Storage]("has")
 	// callRemove tells a host to delete snapshots.
 	callRemove = idempotentManagerCall[removeRequest, struct{}]("remove")
-	// callYield tells a host of a newer snapshot on another, after which its own may yield to disk space.
-	callYield = idempotentManagerCall[[]object.Snapshot, struct{}]("yield")
+	// callYield tells a host which further snapshots may yield to disk space.
+	callYield = idempotentManagerCall[yieldRequest, struct{}]("yield")
 	// callSupersede tells a host to retire a volume that a restore elsewhere has replaced.
 	callSupersede = idempotentManagerCall[supersedeRequest, struct{}]("supersede")
 	// callCheckContainers fails if standalone containers run on the named volumes.
 	callCheckContainers = idempotentManagerCall[[]string, struct{}]("users")
 	// callAddDirectory tells a host to create the volume for a directory that services write to.
 	callAddDirectory = idempotentManagerCall[addDirectoryRequest, addDirectoryResult]("add-directory")
+	// callFindGaps asks a host for the sources with data that the volume for a directory cannot have. The result has the reasons.
+	callFindGaps = idempotentManagerCall[addDirectoryRequest, map[string]string]("find-gaps")
 	// callMeasure asks a host for the size of a volume or a directory.
 	callMeasure = idempotentManagerCall[measureRequest, measureResult]("measure")
 	// callSwap tells the target of a restore to put the fetched volumes into service.
@@ -79,6 +81,7 @@ func (h *Host) Handlers() rpc.Handlers {
 		callSupersede.Handle(h.serveSupersede),
 		callCheckContainers.Handle(h.serveCheckContainers),
 		callAddDirectory.Handle(h.serveAddDirectory),
+		callFindGaps.Handle(h.serveFindGaps),
 		callMeasure.Handle(h.serveMeasure),
 		callSwap.Handle(h.serveSwap),
 		streamArchive.Handle(h.serveArchive),
@@ -186,6 +189,12 @@ type removeRequest struct {
 	SnapshotIDs []string `json:"copies"`
 	// Leftovers are the volumes of those snapshots that have not been converted.
 	Leftovers []volume.Instance `json:"leftovers,omitempty"`
+}
+
+type yieldRequest struct {
+	Elsewhere []object.Snapshot `json:"elsewhere,omitempty"` // newer snapshots on other hosts
+	Abandoned []object.Snapshot `json:"abandoned,omitempty"` // one of each volume that a user has removed or excluded
+	Failing   []string          `json:"failing,omitempty"`   // the names of the volumes whose last default snapshot has failed
 }
 
 type supersedeRequest struct {

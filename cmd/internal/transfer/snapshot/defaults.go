@@ -180,16 +180,18 @@ func (l *leaderLoop) writeDefault(ctx context.Context, op store.Op, rev store.Re
 	defer cancel()
 
 	if _, err := l.cfg.Store.Txn(ctx, store.Txn{If: []store.Cond{{Key: op.Key, Rev: rev}}, Then: []store.Op{op}}); err != nil {
-		l.cfg.Log.Debug("cannot record a default schedule", "key", op.Key, "err", err)
+		l.cfg.Log.Debug("cannot record the state of default copies", "key", op.Key, "err", err)
 	}
 }
 
 // addDueDirectories has hosts create, in the background, the volumes through which their directories are copied. A path that is
-// missing, or no directory, is asked for again at intervals.
+// missing, or no directory, is asked for again at intervals. So is a directory with mounts inside, which may lead out of it.
 func (l *leaderLoop) addDueDirectories(ctx context.Context, v *view, now time.Time) {
 	dueAt := map[string]time.Time{}
 	for _, dir := range v.hostDirectories {
-		if _, exists := dir.host.Volume(dir.volume); exists || !v.isInUse(dir) || !v.hasOtherManager(dir.host) {
+		_, exists := dir.host.Volume(dir.volume)
+		isSettled := exists && len(dir.sources()) == 1 && len(v.copyGapsOf(dir)) == 0
+		if isSettled || !v.wantsCopies(dir) {
 			continue
 		}
 
@@ -202,11 +204,18 @@ func (l *leaderLoop) addDueDirectories(ctx context.Context, v *view, now time.Ti
 		dueAt[key] = now.Add(firstCopyDelay)
 		if isKnown && transfer.IsUp(dir.host) {
 			l.running.Go(func() {
-				if _, err := callHost(ctx, l.Coordinator, callAddDirectory, dir.host, dir.addRequest()); err != nil {
-					l.cfg.Log.Debug("cannot create the volume for a directory", "path", dir.path, "node", dir.host.ID, "err", err)
+				var addErr error
+				if !exists {
+					_, addErr = callHost(ctx, l.Coordinator, callAddDirectory, dir.host, dir.addRequest())
 				}
+				l.recordCopyGaps(ctx, v, dir, addErr)
 			})
 		}
 	}
 	l.directoriesDueAt = dueAt
+}
+
+// wantsCopies reports whether a directory should have copies, by a default schedule or by the user's.
+func (v *view) wantsCopies(dir *hostDirectory) bool {
+	return v.isInUse(dir) && v.hasOtherManager(dir.host)
 }

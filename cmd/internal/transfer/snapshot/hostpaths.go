@@ -69,6 +69,10 @@ func (c *Coordinator) loadViewWithStacks(ctx context.Context, fresh bool) (*view
 	if err != nil {
 		return nil, c.cfg.Explain("read the default schedules of copies", err)
 	}
+	v.copyGaps, err = object.CopyGaps(ctx, c.cfg.Store, fresh)
+	if err != nil {
+		return nil, c.cfg.Explain("read the mounts without copies", err)
+	}
 	v.hostDirectories = v.findHostDirectories()
 	v.defaults = v.findDefaults(v.storedDefaults, time.Now())
 	return v, nil

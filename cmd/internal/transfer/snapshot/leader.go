@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/minictl/minictl/cluster/store"
@@ -41,6 +42,8 @@ type leaderLoop struct {
 	running sync.WaitGroup
 	// directoriesDueAt says when addDueDirectories is to ask for each directory that has no volume yet.
 	directoriesDueAt map[string]time.Time
+	abandonedDueAt   time.Time   // for announceAbandoned
+	isAnnouncing     atomic.Bool // its calls are in flight
 
 	mu          sync.Mutex
 	busySources map[string]bool // by node ID: a host's containers are frozen for only one snapshot at a time
@@ -79,6 +82,8 @@ func (c *Coordinator) Lead(ctx context.Context) error {
 		}
 		l.addDueDirectories(ctx, v, time.Now())
 		l.recordDefaults(ctx, v)
+		l.deleteEndedCopyGaps(ctx, v)
+		l.announceAbandoned(ctx, v, time.Now())
 		l.startDueSnapshots(ctx, v)
 		hasSuperseded := l.retireSupersededVolumes(ctx, v)
 		if !hasSuperseded && len(v.schedules) == 0 {

@@ -14,7 +14,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/transfer/retention"
 	"github.com/minictl/minictl/runtime/diskspace"
 	"github.com/minictl/minictl/runtime/mirror"
-	"github.com/minictl/minictl/runtime/volume"
 )
 
 // This file deletes the snapshots that package retention lets go. Only room.go and removeReplacedSnapshots do that too.
@@ -25,7 +24,7 @@ const freeShare = 0.15
 // prune deletes the expired snapshots of some volumes, whose repositories must be locked. Then it deletes spare snapshots, the oldest
 // first, if that gives the disk the room that it lacks. reason is that of the new snapshot.
 func (s *snapshotStore) prune(ctx context.Context, repos []*repository, policy retention.Policy, reason api.CopyReason) error {
-	byNeed := s.recordsByNeed(repos, policy, nil)
+	byNeed := s.recordsByNeed(repos, policy, yieldRequest{})
 	if reason == api.CopyDefault {
 		// The policy is not the user's, who may have asked for more of the other snapshots.
 		for need, records := range byNeed {
@@ -55,8 +54,8 @@ func (s *snapshotStore) prune(ctx context.Context, repos []*repository, policy r
 }
 
 // recordsByNeed gives each snapshot the greatest need among its volumes. A volume outside repos is not judged, and counts as needed.
-// elsewhere are snapshots on other hosts that count too.
-func (s *snapshotStore) recordsByNeed(repos []*repository, policy retention.Policy, elsewhere []object.Snapshot) map[retention.Need][]*record {
+// The snapshots on other hosts count too, and an abandoned volume needs none.
+func (s *snapshotStore) recordsByNeed(repos []*repository, policy retention.Policy, known yieldRequest) map[retention.Need][]*record {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
@@ -67,9 +66,12 @@ func (s *snapshotStore) recordsByNeed(repos []*repository, policy retention.Poli
 			snapshots[path] = append(snapshots[path], rec.describe(vol))
 		}
 	}
-	for _, snap := range elsewhere {
-		path := s.repositoryOf(volume.Volume{Name: snap.Volume, ID: snap.InstanceID})
+	for _, snap := range known.Elsewhere {
+		path := s.repositoryOfSnapshot(snap)
 		snapshots[path] = append(snapshots[path], snap)
+	}
+	for _, snap := range known.Abandoned {
+		delete(snapshots, s.repositoryOfSnapshot(snap))
 	}
 	decisions := map[mirror.Repository]retention.Decision{}
 	for _, repo := range repos {
@@ -109,7 +111,7 @@ func (s *snapshotStore) measure(repos []*repository) (newest, others int64) {
 
 func (s *snapshotStore) newestSize(repo *repository) int64 {
 	for _, snap := range s.list("") {
-		if s.repositoryOf(volume.Volume{Name: snap.Volume, ID: snap.InstanceID}) == repo.Repository {
+		if s.repositoryOfSnapshot(snap) == repo.Repository {
 			return snap.Size
 		}
 	}

@@ -17,7 +17,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/cmd/internal/transfer/retention"
 	"github.com/minictl/minictl/runtime/diskspace"
-	"github.com/minictl/minictl/runtime/volume"
 	"github.com/minictl/minictl/runtime/wait"
 )
 
@@ -100,7 +99,7 @@ func (r *roomReader) Read(b []byte) (int, error) {
 // KeepRoom lets the snapshots of default schedules yield to other data, until ctx ends.
 func (h *Host) KeepRoom(ctx context.Context) error {
 	for wait.Sleep(ctx, yieldInterval) {
-		if err := h.snapshots.yield(ctx, nil); err != nil {
+		if err := h.snapshots.yield(ctx, yieldRequest{}); err != nil {
 			h.cfg.Log.Error("remove default copies to make room", "err", err)
 		}
 	}
@@ -108,37 +107,44 @@ func (h *Host) KeepRoom(ctx context.Context) error {
 }
 
 // yield deletes the snapshots of default schedules, the oldest first, until the margin is free. A volume's newest snapshot stays,
-// unless it has a successor among elsewhere, which other hosts store.
-func (s *snapshotStore) yield(ctx context.Context, elsewhere []object.Snapshot) error {
-	isShort := func() bool { return s.checkRoom(api.CopyDefault, 0) != nil }
+// unless it has a successor on another host. The snapshots of abandoned volumes go last.
+func (s *snapshotStore) yield(ctx context.Context, req yieldRequest) error {
+	size := s.roomForRefused(req)
+	isShort := func() bool { return s.checkRoom(api.CopyDefault, size) != nil }
 	if !isShort() {
 		return nil
 	}
 
-	var repos []*repository
-	for _, snap := range s.list("") {
-		if repo := s.repositoryAt(s.repositoryOf(volume.Volume{Name: snap.Volume, ID: snap.InstanceID})); !slices.Contains(repos, repo) {
-			repos = append(repos, repo)
-		}
-	}
-	byNeed := s.recordsByNeed(repos, retention.Policy{}, elsewhere)
-	unneeded := slices.Concat(byNeed[retention.Spare], byNeed[retention.Expired])
-	for _, rec := range slices.Backward(xslices.Filter(unneeded, isByDefault)) {
-		if ctx.Err() != nil || !isShort() {
-			break
-		}
-		s.log.Warn("removing a default copy to make room", "copy", rec.ID, "taken", rec.Time)
-		if err := s.remove(ctx, []string{rec.ID}); err != nil {
-			return err
+	repos := s.repositoriesOf(s.list(""))
+	for _, known := range []yieldRequest{{Elsewhere: req.Elsewhere}, req} {
+		byNeed := s.recordsByNeed(repos, retention.Policy{}, known)
+		unneeded := slices.Concat(byNeed[retention.Spare], byNeed[retention.Expired])
+		for _, rec := range slices.Backward(xslices.Filter(unneeded, isByDefault)) {
+			if ctx.Err() != nil || !isShort() {
+				return nil
+			}
+			s.log.Warn("removing a default copy to make room", "copy", rec.ID, "taken", rec.Time)
+			if err := s.remove(ctx, []string{rec.ID}); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
 }
 
+func (s *snapshotStore) repositoriesOf(snapshots []object.Snapshot) (repos []*repository) {
+	for _, snap := range snapshots {
+		if repo := s.repositoryAt(s.repositoryOfSnapshot(snap)); !slices.Contains(repos, repo) {
+			repos = append(repos, repo)
+		}
+	}
+	return repos
+}
+
 func isByDefault(rec *record) bool { return rec.Reason == api.CopyDefault }
 
-func (h *Host) serveYield(ctx context.Context, elsewhere []object.Snapshot) (struct{}, error) {
-	return struct{}{}, h.snapshots.yield(ctx, elsewhere)
+func (h *Host) serveYield(ctx context.Context, req yieldRequest) (struct{}, error) {
+	return struct{}{}, h.snapshots.yield(ctx, req)
 }
 
 // announceSuccessor tells the other managers with snapshots of some volumes that there is a newer one, so that theirs can yield.
@@ -155,7 +161,7 @@ func (c *Coordinator) announceSuccessor(ctx context.Context, v *view, taken snap
 	storage, _ := c.listStorage(ctx, taken.backupHost, "")
 	parts := xslices.Filter(storage.Snapshots, func(snap object.Snapshot) bool { return snap.ID == taken.id })
 	for _, host := range formerHosts {
-		if _, err := callHost(ctx, c, callYield, host, parts); err != nil {
+		if _, err := callHost(ctx, c, callYield, host, yieldRequest{Elsewhere: parts}); err != nil {
 			c.cfg.Log.Debug("cannot let older copies yield", "volume", taken.names[0], "node", host.ID, "err", err)
 		}
 	}

@@ -39,6 +39,13 @@ func Kinds() kinds.Table {
 		Takeover: kinds.Dropped,
 		Leave:    kinds.Discarded,
 		Events:   kinds.Silent,
+	}, {
+		Key:      object.KeyCopyGap,
+		Access:   authz.Rule{Manager: authz.Always, Worker: authz.Never, Read: authz.Hidden},
+		Backup:   kinds.Omitted,
+		Takeover: kinds.Dropped,
+		Leave:    kinds.Discarded,
+		Events:   kinds.Silent,
 	}}
 }
 

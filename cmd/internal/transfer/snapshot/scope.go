@@ -37,6 +37,8 @@ type Gaps struct {
 	Overlapping []ServiceMount
 	// Paths are the other bind mounts. They are in backups, provided that they are directories.
 	Paths []ServiceMount
+	// Uncopied are those of Paths that have turned out to have data, and to get no default copies.
+	Uncopied []UncopiedMount
 }
 
 // BackupGaps returns what backups lack. It reads only the local store, and asks no other host.
@@ -55,6 +57,11 @@ func (v *view) gaps() Gaps {
 			gaps.Overlapping = append(gaps.Overlapping, m)
 		} else {
 			gaps.Paths = append(gaps.Paths, m)
+		}
+	}
+	for _, gap := range v.copyGaps {
+		for _, m := range v.mountsOfCopyGap(gap) {
+			gaps.Uncopied = append(gaps.Uncopied, UncopiedMount{ServiceMount: m, Host: v.Node(gap.Node).Name(), Reason: gap.Reason})
 		}
 	}
 	return gaps

@@ -94,6 +94,7 @@ type snapshotStore struct {
 	records []*record       // the newest first
 	pins    map[*record]int // the number of readers of each snapshot
 	repos   map[mirror.Repository]*repository
+	refused []refusal // at most one for each set of volumes
 }
 
 // repository adds a lock to a mirror.Repository, which is only a path.
@@ -154,6 +155,10 @@ func readRecord(path string) (*record, error) {
 func (s *snapshotStore) repositoryOf(vol volume.Volume) mirror.Repository {
 	sum := sha256.Sum256([]byte(vol.Name + "/" + volume.Lineage(vol.ID)))
 	return mirror.Repository(filepath.Join(s.dir, fmt.Sprintf("%.200s@%x", vol.Name, sum[:12])))
+}
+
+func (s *snapshotStore) repositoryOfSnapshot(snap object.Snapshot) mirror.Repository {
+	return s.repositoryOf(volume.Volume{Name: snap.Volume, ID: snap.InstanceID})
 }
 
 func (s *snapshotStore) recordPath(rec *record) string { return filepath.Join(s.dir, rec.ID+recordExt) }

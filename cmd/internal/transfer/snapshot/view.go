@@ -30,6 +30,7 @@ type view struct {
 	hostDirectories []*hostDirectory
 	defaults        map[string]*object.Schedule // by their keys in the store; see defaults.go
 	storedDefaults  []*object.Schedule
+	copyGaps        []*object.CopyGap // see copygaps.go
 
 	// Only loadLiveView sets these fields.
 	unreachableHosts  []string          // the names of the hosts that have reported snapshots of the volume, but did not answer

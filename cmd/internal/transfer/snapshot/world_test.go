@@ -67,7 +67,8 @@ type world struct {
 	nodeEdits     sync.Map     // by host: a func(*swarm.Node) that changes its description
 	captureHangs  atomic.Bool  // the writers stay frozen until the snapshot is cancelled
 	frozen        atomic.Bool
-	otherVerdicts atomic.Pointer[verdict.Source] // if set, answers in place of the stored tasks
+	otherVerdicts atomic.Pointer[verdict.Source]      // if set, answers in place of the stored tasks
+	containers    atomic.Pointer[[]container.Summary] // of every host
 	endLeadership context.CancelFunc
 	// prepareOnA, if set, answers transfer.CallPrepare for the host a.
 	prepareOnA func(context.Context, transfer.Requirements) (transfer.PrepareResult, error)
@@ -391,7 +392,10 @@ func (w *world) NodeInspect(_ context.Context, id string) (swarm.Node, error) {
 	return n, nil
 }
 
-func (*world) ContainerList(context.Context, api.ListOptions) ([]container.Summary, error) {
+func (w *world) ContainerList(context.Context, api.ListOptions) ([]container.Summary, error) {
+	if containers := w.containers.Load(); containers != nil {
+		return *containers, nil
+	}
 	return nil, nil
 }
 func (*world) ContainerStop(context.Context, string, string, *int) error { return nil }

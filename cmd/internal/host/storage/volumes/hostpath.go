@@ -11,15 +11,24 @@ import (
 
 // PathMode returns the type of the file at a path of this host.
 func (s *Storage) PathMode(path string) (fs.FileMode, error) {
+	info, err := s.PathInfo(path)
+	if err != nil {
+		return 0, err
+	}
+	return info.Mode(), nil
+}
+
+// PathInfo is os.Stat for a path of this host.
+func (s *Storage) PathInfo(path string) (fs.FileInfo, error) {
 	var info fs.FileInfo
 	err := s.guard.Do(path, func() (err error) {
 		info, err = os.Stat(path)
 		return err
 	})
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
-	return info.Mode(), nil
+	return info, nil
 }
 
 // PathSize returns the disk space that the files in a directory of this host take.
