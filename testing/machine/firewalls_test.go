@@ -57,10 +57,10 @@ func TestFirewalls(t *testing.T) {
 	g.ssh(worker, "firewall-cmd --permanent --add-port=8080-8081/tcp && firewall-cmd --reload")
 	wantPorts(worker, true)
 
-	g.ssh(worker, "nft 'table inet own { chain in { type filter hook input priority 0; tcp dport 8080-8081 drop; }; }'")
+	g.ssh(worker, `nft "table inet own { chain input { type filter hook input priority 0; tcp dport 8080-8081 drop; }; }"`)
 	wantPorts(worker, false)
 	g.ssh(worker, "nft delete table inet own")
-	g.ssh(manager, "ufw prepend deny from 203.0.113.0/24 to any port 8080:8081 proto tcp")
+	g.ssh(manager, fmt.Sprintf("ufw prepend deny from %s to any port 8080:8081 proto tcp", g.laptop.Addr()))
 	wantPorts(manager, false)
 	wantPorts(worker, true)
 	g.await("minictl doctor")

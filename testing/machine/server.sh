@@ -16,6 +16,7 @@ echo "making a Debian $suite with sshd${variant:+, variant $variant}"
 case $variant in
   ubuntu) packages=sudo-rs,rust-coreutils,netplan.io,systemd-resolved,needrestart ;;
   oracle) packages=iptables-persistent ;;
+  firewalld) packages=firewalld,nftables ;;
   *) packages=$variant ;; # a firewall, or nothing
 esac
 [ "$suite" = bookworm ] || packages+=${packages:+,}linux-sysctl-defaults
