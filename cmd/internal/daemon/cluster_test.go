@@ -23,6 +23,7 @@ func TestWhatWorkersMayCall(t *testing.T) {
 		"needs",                       // answers only about the one volume or image that the caller names
 		"needs/names", "needs/origin", // likewise, of images and tags
 		"needs/bound",         // names the services of the one volume whose identity the caller knows
+		"needs/protecting",    // names the protected stacks of the one volume that the caller names
 		"overview/notice",     // only makes a manager ask sooner, at a pace that the manager sets
 		"stream/dns-withdraw", // takes only the caller out of DNS
 	}
