@@ -15,7 +15,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/minictl/minictl/cmd/internal/cli/console"
-	"github.com/minictl/minictl/cmd/internal/cli/requester"
 	"github.com/minictl/minictl/cmd/internal/cli/xcopies"
 	"github.com/minictl/minictl/runtime/wait"
 )
@@ -61,9 +60,8 @@ which stays. So do the stored variables, unless the stack is a preview.`,
 	fs.BoolVar(&o.orphans, "remove-orphans", false, "Also remove one-off containers, and services not in the compose files")
 	fs.StringVar(&o.images, "rmi", "", `Remove the services' images on all hosts: "all", or "local" for those without a name in the files`)
 	o.addDataFlags(fs)
-	requester.AddConfirmFlag(cmd)
 
-	return g.verb(cmd, func(ctx context.Context, p *project, names []string) error {
+	return g.guardedVerb(cmd, func(ctx context.Context, p *project, names []string) error {
 		if !slices.Contains([]string{"", "local", "all"}, o.images) {
 			return fmt.Errorf("invalid --rmi option %q: use local or all", o.images)
 		}
@@ -274,7 +272,6 @@ func (g *global) newRemoveCommand() *cobra.Command {
 	volumes := fs.BoolP("volumes", "v", false, "Remove their anonymous volumes")
 	fs.BoolP("all", "a", false, "") // docker compose ignores it too
 	_ = fs.MarkHidden("all")
-	requester.AddConfirmFlag(cmd)
 
 	return g.changing(cmd, func(ctx context.Context, p *project, chosen []service, order graph) error {
 		chosen = slices.DeleteFunc(chosen, func(s service) bool { return !*stop && !s.isIdle() })

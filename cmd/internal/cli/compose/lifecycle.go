@@ -24,7 +24,7 @@ type changeFunc func(ctx context.Context, p *project, chosen []service, order gr
 // changingWith is changing for a verb that may act on containers alone, and then needs no quorum.
 func (g *global) changingWith(cmd *cobra.Command, needsQuorum func() bool, do changeFunc) *cobra.Command {
 	g.addDryRun(cmd)
-	return g.verb(cmd, func(ctx context.Context, p *project, names []string) error {
+	return g.guardedVerb(cmd, func(ctx context.Context, p *project, names []string) error {
 		if err := p.awaitRollout(ctx, needsQuorum()); err != nil {
 			return err
 		}

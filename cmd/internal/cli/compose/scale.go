@@ -32,7 +32,7 @@ func (g *global) newScaleCommand() *cobra.Command {
 
 	g.addDryRun(cmd)
 	noDeps := cmd.Flags().Bool("no-deps", false, "Don't start the stopped services that these depend on")
-	return g.verb(cmd, func(ctx context.Context, p *project, args []string) error {
+	return g.guardedVerb(cmd, func(ctx context.Context, p *project, args []string) error {
 		if err := p.settle(ctx); err != nil {
 			return err
 		}

@@ -95,7 +95,7 @@ func (g *global) newUnpauseCommand() *cobra.Command {
 		Example: "  minictl compose unpause worker",
 	}
 	g.addDryRun(cmd)
-	return g.verb(cmd, func(ctx context.Context, p *project, names []string) error { // a deploy may be waiting for this
+	return g.guardedVerb(cmd, func(ctx context.Context, p *project, names []string) error { // a deploy may be waiting for this
 		chosen, err := p.chosen(names)
 		if err != nil {
 			return err

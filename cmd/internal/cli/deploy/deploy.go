@@ -14,7 +14,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
-	"github.com/minictl/minictl/cmd/internal/cli/requester"
 	"github.com/minictl/minictl/cmd/internal/cli/xcopies"
 	"github.com/minictl/minictl/cmd/internal/pkg/duration"
 )
@@ -194,7 +193,7 @@ func (a *deployAttempt) draftRequest(ctx context.Context) (err error) {
 		Home:            a.site.Home,
 		Folder:          a.site.Folder,
 		WritesHostPaths: a.app.WritesHostPaths,
-		Source:          requester.Machine() + ":" + a.project.Dir,
+		Source:          sourceOf(a.project),
 		Unstored:        a.project.UnstoredVariables(),
 		Mounts:          a.app.MountStates,
 	}

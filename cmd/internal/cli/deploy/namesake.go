@@ -10,6 +10,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/cli/composefile"
+	"github.com/minictl/minictl/cmd/internal/cli/requester"
 	"github.com/minictl/minictl/runtime/image"
 )
 
@@ -54,6 +56,26 @@ func (a *deployAttempt) isOtherProject(ctx context.Context) bool {
 	// With IgnoreOrphans, several projects share a stack on purpose.
 	return !a.project.IgnoreOrphans && ours.isNamesakeByChoice(theirs)
 }
+
+// IsCertainlyOtherProject reports whether git or this machine's folders show that a stack was deployed from another project. A deploy
+// of such a project is refused too.
+func IsCertainlyOtherProject(ctx context.Context, project *composefile.Project, site api.StackSite) bool {
+	theirs := projectTraits{source: site.Source, repository: site.Repository}
+	ours := projectTraits{source: sourceOf(project)}
+	if repo := repository(project.Dir); site.Repository != (api.Repository{}) && repo.exists() {
+		ours.repository = repo.identity(ctx)
+	}
+
+	if project.IsNamedAfterFolder() {
+		_, isKnown := ours.sharesRepository(theirs)
+		return ours.isBeside(theirs) || isKnown && ours.isNamesakeByChance(theirs)
+	}
+	// Without services to compare, only the repositories decide.
+	return !project.IgnoreOrphans && ours.isNamesakeByChoice(theirs)
+}
+
+// sourceOf returns a project's api.StackSite.Source.
+func sourceOf(project *composefile.Project) string { return requester.Machine() + ":" + project.Dir }
 
 func imageNameOf(spec swarm.ServiceSpec) string {
 	tag := image.TagOf(spec.TaskTemplate.ContainerSpec.Image)

@@ -59,7 +59,8 @@ func otherProject(d *deployment) []hazard {
 		return nil
 	}
 	text := fmt.Sprintf("%s is the project in %s, whose services and data this one would take over: "+
-		"give each project a name of its own, in its compose file or with -p", d.state.name, d.history.Source)
+		"give each project a name of its own, in its compose file or with -p. For a second checkout of the same project, add -p %[1]s",
+		d.state.name, d.history.Source)
 	return hazardsTo(d.state.name, []string{text})
 }
 
