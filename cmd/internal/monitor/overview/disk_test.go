@@ -53,7 +53,7 @@ func TestDiskUsersAreMeasuredInTheBackground(t *testing.T) {
 		var measurements atomic.Int64
 		reporter := &Reporter{ListDiskUsers: func(context.Context) []DiskUser {
 			measurements.Add(1)
-			time.Sleep(time.Second)
+			time.Sleep(time.Second) //nolint:forbidigo // virtual time
 			return []DiskUser{{Kind: DiskUserLog, Name: "shop", Size: 9}, {Kind: DiskUserVolume, Name: "hog", Size: 900}}
 		}}
 		want := func(free uint64, largest string, count int64) {
@@ -62,7 +62,7 @@ func TestDiskUsersAreMeasuredInTheBackground(t *testing.T) {
 			if got.Largest.Name != largest || measurements.Load() != count {
 				t.Errorf("with %d bytes free: %+v after %d measurements", free, got, measurements.Load())
 			}
-			time.Sleep(time.Minute)
+			time.Sleep(time.Minute) //nolint:forbidigo // virtual time
 		}
 
 		want(500, "", 0)
