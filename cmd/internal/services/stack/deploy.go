@@ -249,6 +249,9 @@ func (s *Stacks) planDeployment(ctx context.Context, name string, req api.StackD
 	if err := s.planPreview(ctx, d); err != nil {
 		return nil, err
 	}
+	if err := s.freeNameWithoutVolumes(ctx, d); err != nil {
+		return nil, err
+	}
 
 	if !req.DryRun {
 		d.tagTime = s.chooseTagTime(ctx, target.release, h.lastDeployedSpec())

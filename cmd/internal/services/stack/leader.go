@@ -117,9 +117,9 @@ func (l *leader) reconcile(ctx context.Context) error {
 			continue
 		}
 
-		// A removed stack may keep a record that only says where the stack has left data on hosts. Such a record stays.
+		// A removed stack may keep a record that only says where the stack has left data on hosts, or whose it is. Such a record stays.
 		onlyLocatesData := h.Rollout == nil && (h.WritesHostPaths || len(h.Left) > 0)
-		if !onlyLocatesData && !hasServiceOfStack(services, h.Name) {
+		if !onlyLocatesData && !h.onlyNamesProject() && !hasServiceOfStack(services, h.Name) {
 			// `docker stack rm` removes the services, but does not know that the stack has a history.
 			errs = append(errs, l.deleteHistory(ctx, h))
 		}

@@ -66,7 +66,8 @@ func checkMayExpire(d *deployment, present object.Policy) error {
 	if present.IsPreview() {
 		return nil
 	}
-	if present.Protected || d.history.Rev != 0 || len(d.state.ownServices()) > 0 {
+	hasHistory := d.history.Rev != 0 && !d.history.onlyNamesProject() // checkNewVolumes looks after the volumes of a removed stack
+	if present.Protected || hasHistory || len(d.state.ownServices()) > 0 {
 		return refuseExpiry(d.state.name, "it is a lasting stack")
 	}
 	return nil

@@ -136,16 +136,20 @@ func (h *history) saveTxn() (store.Txn, error) {
 }
 
 // removalTxn returns the transaction that deletes a stack's history. If forgetSite is set, the transaction also forgets
-// the hosts and folders in which the stack has left data.
+// the hosts and folders in which the stack has left data, and whose data that is.
 func (h *history) removalTxn(forgetSite bool) (store.Txn, error) {
 	recordOp := store.Op{Key: object.KeyStack + h.Name, Delete: true}
 
 	leftovers := leftoverSpecs(h.lastDeployedSpec(), h.Left)
 	leavesDataOnHosts := h.WritesHostPaths || len(leftovers) > 0
-	if leavesDataOnHosts && !forgetSite {
-		// Nothing else in the cluster knows of data in host directories, so keep a record that has only its location.
+	if (leavesDataOnHosts || h.leavesVolumes()) && !forgetSite {
+		site := api.StackSite{Source: h.Source, Repository: h.Repository}
+		if leavesDataOnHosts {
+			// Nothing else in the cluster knows of data in host directories, so keep its location.
+			site = h.StackSite
+		}
 		var err error
-		recordOp, err = object.Put(recordOp.Key, api.Stack{Name: h.Name, StackSite: h.StackSite, Left: leftovers})
+		recordOp, err = object.Put(recordOp.Key, api.Stack{Name: h.Name, StackSite: site, Left: leftovers})
 		if err != nil {
 			return store.Txn{}, err
 		}
