@@ -66,8 +66,8 @@ func TestBackupHasEverything(t *testing.T) {
 
 	t.Log("a project's directory is restored in place, and stays in the backups if it is replaced by hand")
 	const restoreUploads = "minictl backup restore --force $(minictl volume ls -q --filter name=uploads)"
-	wantMatch(t, "while it is in use", p.run(h, 1, "printf lost >uploads/f && "+restoreUploads), `stop it first`)
-	wantMatch(t, "the upload", p.run(h, 0, "minictl compose stop db && "+restoreUploads+" && cat uploads/f"), `\n4$`)
+	wantMatch(t, "the upload", p.run(h, 0, "printf lost >uploads/f && "+restoreUploads+" && cat uploads/f"), `\n4$`)
+	p.run(h, 0, "minictl compose stop db")
 	p.run(h, 0, "rm -r uploads && mkdir uploads && printf 44 >uploads/f && minictl compose start db && minictl backup now")
 
 	h.Halt()

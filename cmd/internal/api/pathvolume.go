@@ -28,6 +28,16 @@ func DirectoryVolumeName(project, dir string) string {
 	return project + "_" + strings.TrimLeft(Slug(path.Base(dir), 40)+"-"+ShortHash(dir), "-")
 }
 
+// IsVolumeOfPath reports whether name is a DirectoryVolumeName, in any project, of source or of a directory around it.
+func IsVolumeOfPath(name, source string) bool {
+	for dir := path.Clean(source); dir != path.Dir(dir); dir = path.Dir(dir) {
+		if strings.HasSuffix(name, DirectoryVolumeName("", dir)) {
+			return true
+		}
+	}
+	return false
+}
+
 // ShortHash returns six hexadecimal digits, which keep the names of different things apart.
 func ShortHash(text string) string {
 	sum := sha256.Sum256([]byte(text))

@@ -104,8 +104,18 @@ func writeBindings(out io.Writer, format string, all []api.Binding, copies []api
 	}
 	return console.WriteRows(formatter.Context{Output: out, Format: formatter.Format(format)}, header, all, func(b api.Binding) *bindingRow {
 		b.Volume = untrusted.Flat(b.Volume)
-		return &bindingRow{Binding: b, Copy: api.CopyStatusOf(copies, b.Volume, b.Node).Summary(time.Now())}
+		return &bindingRow{Binding: b, Copy: api.CopyStatusOf(copies, copiedVolume(b, copies), b.Node).Summary(time.Now())}
 	})
+}
+
+// copiedVolume returns the name of the volume through which a binding's data is copied.
+func copiedVolume(b api.Binding, copies []api.VolumeCopyStatus) string {
+	for _, s := range copies {
+		if b.IsDirectory() && s.Wanted() && (s.Host == b.Node || s.Host == "") && api.IsVolumeOfPath(s.Volume, b.Volume) {
+			return s.Volume
+		}
+	}
+	return b.Volume
 }
 
 type bindingRow struct {

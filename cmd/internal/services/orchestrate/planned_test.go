@@ -5,10 +5,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/runtime/volume"
 )
 
 func published(s *swarm.ServiceSpec) {
@@ -211,4 +213,20 @@ func TestDrainDropsAGlobalJobThatWaitsForItsHost(t *testing.T) {
 	w.evacuateNode(1)
 	w.run(time.Minute)
 	wantLive(t, w, "task", "")
+}
+
+func TestRestoreOfADirectoryRestartsItsReplicas(t *testing.T) {
+	w := newSim(t, 1)
+	w.create("db", 1, directory)
+	w.create("reader", 1, mounting(mount.Mount{Type: mount.TypeBind, Source: "/srv/db/public", ReadOnly: true}))
+	w.create("other", 1, mounting(mount.Mount{Type: mount.TypeBind, Source: "/srv/db2"}))
+	w.run(time.Minute)
+
+	for _, want := range []int{0, 1} {
+		w.node(1).Volumes = []volume.Instance{{Name: api.DirectoryVolumeName("db", "/srv/db"), ID: "1", HasDevice: true, Restoring: want == 0}}
+		w.run(time.Minute)
+		if w.running("db") != want || w.running("reader") != want || w.running("other") != 1 {
+			t.Fatalf("want %d of db and of reader\n%s", want, w)
+		}
+	}
 }

@@ -32,6 +32,24 @@ func directoryMounts(t *object.Task) []mount.Mount {
 	})
 }
 
+// bindsDirectoryOf reports whether a task on n has a bind mount, even a read-only one, of the directory for which a volume stands.
+func bindsDirectoryOf(t *object.Task, n object.Node, name string) bool {
+	return slices.ContainsFunc(t.Mounts(), func(m mount.Mount) bool {
+		return m.Type == mount.TypeBind && api.IsVolumeOfPath(name, expand(m, t, n))
+	})
+}
+
+// awaitDirectories is Where for a task that nothing binds. It may still read a directory that a restore is replacing.
+func (tb *Table) awaitDirectories(t *object.Task) Verdict {
+	for _, n := range tb.given.Nodes {
+		mayRunThere := n.Status.State == swarm.NodeStateReady && (t.For == "" || t.For == n.ID) && meets(t.Spec, n)
+		if why := tb.held(t, n); why != "" && mayRunThere {
+			return Verdict{Wait: why, Held: true}
+		}
+	}
+	return Verdict{}
+}
+
 // ExpectsFilesOfHome reports whether a compose service runs on one host, and mounts a path that its project has at its home. Such a service
 // starts there if its constraints allow it.
 func ExpectsFilesOfHome(s *object.Service, t *object.Task) bool {

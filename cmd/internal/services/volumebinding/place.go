@@ -36,7 +36,7 @@ type Verdict struct {
 // Where returns where a task may run. age is how long it has waited for that.
 func (tb *Table) Where(s *object.Service, t *object.Task, age time.Duration) Verdict {
 	if !mayBind(t) {
-		return Verdict{}
+		return tb.awaitDirectories(t)
 	}
 
 	v := Verdict{replica: ReplicaOf(s, t)}

@@ -259,6 +259,9 @@ func (tb *Table) held(t *object.Task, n object.Node) string {
 			}
 			return "volume " + c.Name + " is being restored from a copy"
 		}
+		if c.Restoring && !c.Converting && c.HasDevice && bindsDirectoryOf(t, n, c.Name) {
+			return "the directory of volume " + c.Name + " is being restored from a copy"
+		}
 	}
 	for _, h := range tb.given.Holds {
 		if h.Node == n.ID && slices.Contains(Local(t, n), h.Volume) {

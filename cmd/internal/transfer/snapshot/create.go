@@ -160,7 +160,6 @@ func (v *view) planSnapshot(inst instance, sched *object.Schedule) (job snapshot
 		maxPause: cmp.Or(sched.MaxPause, api.DefaultMaxPause),
 	}
 	if sched.Default {
-		job.names = v.defaultGroup(inst)
 		job.onlyNamed = v.hostDirectoryOf(inst.node.Name(), inst.Name) != nil // see planRefresh
 		job.reason = api.CopyDefault
 	}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 	"github.com/minictl/minictl/cmd/internal/transfer"
@@ -56,7 +55,7 @@ func (v *view) needsDefault(inst instance) bool {
 		return false
 	}
 	if dir := v.hostDirectoryOf(inst.node.Name(), inst.Name); dir != nil {
-		return v.isInUse(dir) && !v.hasScheduleAmong(inst.node, v.directoryGroup(dir))
+		return v.isInUse(dir) && !v.hasScheduleAmong(inst.node, v.volumeGroup(inst))
 	}
 	// Volumes that are written together are copied together, so a schedule for one of them decides for all.
 	return v.isBound(inst) && slices.ContainsFunc(v.mountsOfLineage(inst.lineage()), ServiceMount.writesData) &&
@@ -71,30 +70,17 @@ func (v *view) hasScheduleAmong(host object.Node, names []string) bool {
 	return slices.ContainsFunc(names, func(name string) bool { return v.scheduleOf(instanceOn(host, name)) != nil })
 }
 
-// defaultGroup returns the names of the volumes in a default schedule's snapshot. The first is that of inst.
-func (v *view) defaultGroup(inst instance) []string {
-	dir := v.hostDirectoryOf(inst.node.Name(), inst.Name)
-	if dir == nil {
-		return v.includedGroup(inst)
-	}
-	// A directory that has gone missing must not fail the snapshot of the others.
-	return xslices.Filter(v.directoryGroup(dir), func(name string) bool {
-		other := instanceOn(inst.node, name)
-		return name == inst.Name || (other.isInService() && !other.Unmounted)
-	})
-}
-
 // wouldPauseInVain reports whether the same snapshot has just exceeded its pause as that of another volume. Only that volume's schedule
 // tries again, so that a replica is not frozen once for each of its volumes. l.mu must be held.
 func (l *leaderLoop) wouldPauseInVain(v *view, inst instance, sched *object.Schedule) bool {
 	if !sched.Default || l.attempts[inst.lineage()].hasPausedInVain {
 		return false
 	}
-	names := slices.Sorted(slices.Values(v.defaultGroup(inst)))
+	names := slices.Sorted(slices.Values(v.includedGroup(inst)))
 	return slices.ContainsFunc(names, func(name string) bool {
 		other := instanceOn(inst.node, name)
 		past := l.attempts[other.lineage()]
-		return past != nil && past.hasPausedInVain && slices.Equal(names, slices.Sorted(slices.Values(v.defaultGroup(other))))
+		return past != nil && past.hasPausedInVain && slices.Equal(names, slices.Sorted(slices.Values(v.includedGroup(other))))
 	})
 }
 

@@ -252,7 +252,7 @@ func (c *Coordinator) openExport(ctx context.Context, v *view, group []object.Sn
 		}
 		exported := ExportedVolume{Volume: shared.Volumes[i], Size: snap.Size}
 		isNamesake := len(v.bindingsOf(lineageOf(snap))) == 0 && v.hostDirectoryOf(snap.Source, snap.Volume) == nil
-		if !isNamesake { // a mere namesake has no claim to the directory
+		if !isNamesake || v.isLostDirectory(lineageOf(snap)) { // a mere namesake has no claim to the directory
 			exported.BindSource = v.directoryOf(snap.Volume)
 		}
 		export.Volumes = append(export.Volumes, exported)

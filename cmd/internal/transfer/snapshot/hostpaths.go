@@ -52,6 +52,14 @@ func (d *hostDirectory) sources() (sources []string) {
 	return slices.Compact(sources)
 }
 
+// services returns the names of the services that write to the directory.
+func (d *hostDirectory) services() (names []string) {
+	for _, m := range d.mounts {
+		names = append(names, m.Service.Spec.Name)
+	}
+	return names
+}
+
 // loadViewWithStacks is loadView, and also sets the view's stacks, directories and default schedules.
 func (c *Coordinator) loadViewWithStacks(ctx context.Context, fresh bool) (*view, error) {
 	v, err := c.loadView(ctx, fresh)
@@ -198,21 +206,6 @@ func (v *view) hostDirectoryOf(hostname, name string) *hostDirectory {
 		}
 	}
 	return nil
-}
-
-// directoryGroup returns the name of a directory's volume, followed by those of the other directories that its services write to.
-func (v *view) directoryGroup(dir *hostDirectory) []string {
-	isWriter := func(m ServiceMount) bool {
-		return slices.ContainsFunc(dir.mounts, func(own ServiceMount) bool { return own.Service == m.Service })
-	}
-
-	names := []string{dir.volume}
-	for _, other := range v.hostDirectories {
-		if other != dir && other.host.ID == dir.host.ID && slices.ContainsFunc(other.mounts, isWriter) {
-			names = append(names, other.volume)
-		}
-	}
-	return names
 }
 
 func mayRunOn(service *object.Service, node object.Node) bool {

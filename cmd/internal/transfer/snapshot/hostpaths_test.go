@@ -107,3 +107,84 @@ func TestDeletedDirectoryCostsNoOther(t *testing.T) {
 		w.wantDirectories(cache, uploads)
 	})
 }
+
+// bindDirectoryToDB gives db a directory on a besides its volumes, and returns the directory and the name of its volume.
+func (w *world) bindDirectoryToDB() (dir, name string) {
+	dir = w.t.TempDir() + "/index"
+	must(w.t, os.Mkdir(dir, 0o700), os.WriteFile(dir+"/rows", []byte("1"), 0o600))
+	db := newDB()
+	db.Spec.TaskTemplate.ContainerSpec.Mounts = append(db.Mounts(), mount.Mount{Type: mount.TypeBind, Source: dir, Target: "/index"})
+	w.put(object.KeyService+"db", db)
+	binding := &object.Binding{Replica: object.Replica{Service: "db", Slot: 1}, Volume: dir, Node: "a", Host: "a", Used: true}
+	w.put(binding.Key(), binding)
+	return dir, api.DirectoryVolumeName("db", dir)
+}
+
+func TestVolumesAndDirectoriesAreCopiedTogether(t *testing.T) {
+	need.Root(t)
+	inWorld(t, func(t *testing.T, w *world) {
+		dir, name := w.bindDirectoryToDB()
+		w.pass(firstCopyDeadline)
+		if newest := w.copies()[0]; !slices.Equal(newest.With, []string{name, "wal"}) {
+			t.Errorf("the default copy is %+v", newest)
+		}
+		if exports := w.wantDirectories(dir); len(exports.Open) != 1 {
+			t.Errorf("the backup has %d snapshots", len(exports.Open))
+		}
+
+		w.write("a", "2")
+		must(t, os.WriteFile(dir+"/rows", []byte("2"), 0o600), w.restore(api.CopyRef{}, ""))
+		w.wantRowsAndDirectory("a", dir)
+
+		t.Log("an exclusion takes only the directory out of the backups")
+		w.pass(firstCopyDeadline)
+		w.wantDirectories(dir)
+		db := newDB()
+		db.Spec.TaskTemplate.ContainerSpec.Mounts = append(db.Mounts(), mount.Mount{Type: mount.TypeBind, Source: dir, Target: "/index"})
+		db.Spec.Labels = map[string]string{api.LabelBackupExclude: "/index"}
+		w.put(object.KeyService+"db", db)
+		if exports := w.wantDirectories(); len(exports.Open) != 1 || !slices.Equal(exports.Open[0].Names(), []string{"data", "wal"}) {
+			t.Errorf("the backup has %+v", exports.Open)
+		}
+	})
+}
+
+// wantRowsAndDirectory checks that all of db's data is bound to a host, and has its first rows.
+func (w *world) wantRowsAndDirectory(host, dir string) {
+	w.t.Helper()
+	bindings, err := object.Bindings(w.t.Context(), w.Store, store.ReadFromLeader)
+	must(w.t, err)
+	for _, b := range bindings {
+		place := dir
+		if !b.IsDirectory() {
+			place = w.volumes(host).Storage.Path(b.Volume)
+		}
+		if rows, _ := os.ReadFile(place + "/rows"); b.Node != host || string(rows) != "1" {
+			w.t.Errorf("%s is on %s, with %q", b.Volume, b.Node, rows)
+		}
+	}
+}
+
+func TestRestoreOfADirectoryBringsTheVolumesAlong(t *testing.T) {
+	need.Root(t)
+	for _, loss := range []string{"none", "down", "left"} {
+		inWorld(t, func(t *testing.T, w *world) {
+			dir, name := w.bindDirectoryToDB()
+			w.pass(firstCopyDeadline)
+			w.endLeadership()
+			switch loss {
+			case "none":
+				must(t, w.VolumeCopy(t.Context(), api.VolumeCopyRequest{Volume: name}, discardProgress{}))
+			case "down":
+				w.down.Store("a", true)
+			case "left":
+				w.down.Store("a", true)
+				w.left.Store("a", true)
+			}
+			must(t, os.RemoveAll(dir)) // the hosts share one file system
+			req := api.VolumeRestoreRequest{CopyRef: api.CopyRef{Volume: name}, To: "b", Detach: true}
+			must(t, w.VolumeRestore(t.Context(), req, discardProgress{}))
+			w.wantRowsAndDirectory("b", dir)
+		})
+	}
+}

@@ -53,7 +53,7 @@ func (c *Coordinator) refreshSnapshots(ctx context.Context) (results map[lineage
 
 // addDirectoryVolumes gives each directory a volume, and puts that into the view, because the host's report may lag.
 // It takes the volume of a missing or unreadable directory out of the view, where it would fail the snapshot that it shares with
-// other directories. It notes failures in results, and returns the paths for Exports.Files.
+// other volumes. It notes failures in results, and returns the paths for Exports.Files.
 func (c *Coordinator) addDirectoryVolumes(ctx context.Context, v *view, results map[lineage]refreshResult) (files []string) {
 	for _, dir := range v.hostDirectories {
 		req := dir.addRequest()
@@ -93,15 +93,13 @@ func (v *view) planRefresh(inst instance) snapshotJob {
 	job.reason = api.CopyBackup
 	job.keep = keepAll   // the user's own copies stay
 	job.onlyNamed = true // add no volumes beyond job.names, even if the same containers write to them
-	if dir := v.hostDirectoryOf(inst.node.Name(), inst.Name); dir != nil {
-		// Directories share no snapshot with mounted volumes, because a restore can stop only the replicas of the latter.
-		job.names = v.directoryGroup(dir)
-		job.reason = api.CopyProject
-	}
 	job.names = xslices.Filter(job.names, func(name string) bool {
 		other := instanceOn(inst.node, name)
 		return other.isInService() && v.isInBackups(other)
 	})
+	if !slices.ContainsFunc(job.names, func(name string) bool { return v.hostDirectoryOf(inst.node.Name(), name) == nil }) {
+		job.reason = api.CopyProject
+	}
 
 	// Keep to the host that has the copies, which the user may have chosen. But a copy on the volume's own host is only a fallback.
 	copies := v.trustedSnapshotsOf(inst.lineage())

@@ -16,7 +16,7 @@ import (
 // CopyBeforeRelease takes a snapshot of each volume that one of the schedules names, and that a replica is or was bound to. After an error
 // it returns the snapshots taken so far.
 func (c *Coordinator) CopyBeforeRelease(ctx context.Context, schedules []object.Schedule) ([]api.VolumeCopy, error) {
-	v, err := c.loadView(ctx, store.ReadFromLeader)
+	v, err := c.loadViewWithStacks(ctx, store.ReadFromLeader)
 	if err != nil {
 		return nil, err
 	}

@@ -124,7 +124,7 @@ func (s *session) stageRestore(v *view, plan restorePlan, restoreID string) ([]v
 		Volumes:     restored,
 		Size:        shared.Size,
 		Directories: directories,
-		GracePeriod: v.longestGracePeriod(v.affectedReplicas(plan)),
+		GracePeriod: v.longestGracePeriod(v.restartedReplicas(plan)),
 
 		FromArchives: plan.archives != nil,
 	})
@@ -256,10 +256,7 @@ func (v *view) restoredDirectories(plan restorePlan, directories []*object.Bindi
 	return xslices.Filter(directories, func(b *object.Binding) bool {
 		// No volume shows where the data was, once that host has left the cluster.
 		isFromThere := b.Node == plan.currentHost.ID || (!v.HasNode(b.Node) && b.Host == plan.snapshot.Source)
-		return isFromThere && b.Node != plan.target.ID && slices.ContainsFunc(plan.names, func(name string) bool {
-			dir := v.directoryOf(name)
-			return dir != "" && isWithin(b.Volume, dir)
-		})
+		return isFromThere && b.Node != plan.target.ID && v.restoresPath(plan, b.Volume)
 	})
 }
 

@@ -56,6 +56,26 @@ func (v *view) affectedReplicas(plan restorePlan) []object.Replica {
 	return replicas
 }
 
+// restartedReplicas is affectedReplicas, and those that only write to a restored directory by its path.
+func (v *view) restartedReplicas(plan restorePlan) []object.Replica {
+	replicas := v.affectedReplicas(plan)
+	for _, b := range v.Directories {
+		isRestored := b.Node == plan.currentHost.ID && v.restoresPath(plan, b.Volume)
+		if isRestored && v.Services[b.Service] != nil && !slices.Contains(replicas, b.Replica) {
+			replicas = append(replicas, b.Replica)
+		}
+	}
+	return replicas
+}
+
+// restoresPath reports whether a path is, or lies in, a directory that the plan restores.
+func (v *view) restoresPath(plan restorePlan, source string) bool {
+	return slices.ContainsFunc(plan.names, func(name string) bool {
+		dir := v.directoryOf(name)
+		return dir != "" && isWithin(source, dir)
+	})
+}
+
 // serviceSpecs returns the specs of the cluster's services.
 func (v *view) serviceSpecs() (specs []swarm.ServiceSpec) {
 	for _, service := range v.Services {
@@ -92,7 +112,7 @@ func (v *view) describePlan(plan restorePlan) api.VolumeRestorePlan {
 		Home:     plan.currentHost.Name(),
 		HomeDown: plan.currentHost.ID != "" && !transfer.IsUp(plan.currentHost),
 		Lost:     max(0, time.Since(plan.snapshot.Time)),
-		Replicas: transfer.ReplicaNames(xslices.Filter(v.affectedReplicas(plan), v.ShouldRun)),
+		Replicas: transfer.ReplicaNames(xslices.Filter(v.restartedReplicas(plan), v.ShouldRun)),
 	}
 }
 
@@ -147,6 +167,12 @@ func (c *Coordinator) completePlan(ctx context.Context, v *view, plan restorePla
 	}
 
 	plan.currentHost = v.findCurrentHost(plan.snapshot)
+	for _, name := range plan.snapshot.With {
+		// Once a directory's host has left the cluster, only the volumes that were copied with it show where the data was.
+		if bindings := v.bindingsOf(plan.lineages[name]); len(bindings) > 0 && plan.currentHost.ID == "" {
+			plan.currentHost = v.hostOfBinding(bindings[0])
+		}
+	}
 	if err := c.awaitOldServerGone(ctx, v, plan); err != nil {
 		return nil, plan, err
 	}

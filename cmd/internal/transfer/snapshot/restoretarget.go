@@ -153,7 +153,7 @@ func (c *Coordinator) checkTarget(ctx context.Context, v *view, plan restorePlan
 	if err := v.CheckPlacement(placement); err != nil {
 		return err
 	}
-	return c.checkRequirements(ctx, v, mustStart, plan.target)
+	return c.checkRequirements(ctx, v, mustStart, plan)
 }
 
 // checkDirectoriesTarget refuses a target on which the replicas of the restored directories could not run, if they could on another.
@@ -272,11 +272,13 @@ func (v *view) checkChangeOfHost(plan restorePlan) error {
 }
 
 // checkRequirements asks the target whether the replicas' bind sources exist there, and whether their ports are free.
-func (c *Coordinator) checkRequirements(ctx context.Context, v *view, replicas []object.Replica, target object.Node) error {
+func (c *Coordinator) checkRequirements(ctx context.Context, v *view, replicas []object.Replica, plan restorePlan) error {
+	target := plan.target
 	for _, replica := range replicas {
 		required := v.Requirements(replica, target.ID)
 		// The address may have been lost with its host. Only a deploy changes it, and that needs the data first.
 		required.Ports = slices.DeleteFunc(slices.Clone(required.Ports), object.HostPort.HasOwnAddress)
+		required.BindSources = slices.DeleteFunc(required.BindSources, func(source string) bool { return v.restoresPath(plan, source) })
 		if len(required.BindSources) == 0 && len(required.Ports) == 0 {
 			continue
 		}

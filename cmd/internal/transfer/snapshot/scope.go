@@ -111,8 +111,11 @@ func (v *view) isLostDirectory(l lineage) bool {
 
 // isOfHostDirectory reports whether a snapshot was taken of a volume that no service mounts, for the sake of a bind mount.
 func (v *view) isOfHostDirectory(snap object.Snapshot) bool {
-	isByDefault := snap.Reason == api.CopyDefault && snap.HasBind && len(v.bindingsOf(lineageOf(snap))) == 0
-	return isByDefault || snap.Reason == api.CopyProject
+	// HasBind does not say which volume of a snapshot is the directory.
+	own := instanceOn(v.nodeByName(snap.Source), snap.Volume)
+	isDirectory := snap.HasBind && (own.HasDevice || own.ID == "") && len(v.bindingsOf(lineageOf(snap))) == 0
+	isUnasked := snap.Reason == api.CopyDefault || (len(snap.With) > 0 && v.schedules[snap.Volume] == nil)
+	return (isDirectory && isUnasked) || snap.Reason == api.CopyProject
 }
 
 // isExcluded reports whether all services that write to a volume exclude it. If none writes to it, those that read it decide.

@@ -142,16 +142,36 @@ func (v *view) missingVolumeError(name string) error {
 	return apierror.NotFound("no such volume: %s; minictl volume copies lists them", name)
 }
 
-// volumeGroup returns an instance's name, followed by the names of the other volumes on that host that its writers write to.
+// volumeGroup returns an instance's name, followed by the names of the other volumes on that host that its writers write to. Those for
+// directories count too, if the view has them.
 func (v *view) volumeGroup(inst instance) []string {
+	var dirWriters []string // the services that write to inst by its path
+	if dir := v.hostDirectoryOf(inst.node.Name(), inst.Name); dir != nil {
+		dirWriters = dir.services()
+	}
+
 	names := []string{inst.Name}
 	ownBindings := xslices.Filter(v.bindingsOf(inst.lineage()), v.mayWrite)
 	for _, binding := range xslices.Filter(v.Bindings, v.mayWrite) {
 		other := instanceOn(inst.node, binding.Volume)
-		sharesReplica := slices.ContainsFunc(ownBindings, func(own *object.Binding) bool { return own.Replica == binding.Replica })
+		sharesReplica := slices.Contains(dirWriters, binding.Service) ||
+			slices.ContainsFunc(ownBindings, func(own *object.Binding) bool { return own.Replica == binding.Replica })
 		isOnSameHost := binding.Node == inst.node.ID && other.ID == binding.ID && other.isInService()
 		if sharesReplica && isOnSameHost && !slices.Contains(names, binding.Volume) {
 			names = append(names, binding.Volume)
+		}
+	}
+
+	isWriter := func(service string) bool {
+		return slices.Contains(dirWriters, service) ||
+			slices.ContainsFunc(ownBindings, func(own *object.Binding) bool { return own.Service == service })
+	}
+	for _, dir := range v.hostDirectories {
+		// A directory that has gone missing must not fail the snapshot of the others.
+		other := instanceOn(inst.node, dir.volume)
+		isThere := dir.host.ID == inst.node.ID && other.isInService() && !other.Unmounted
+		if isThere && slices.ContainsFunc(dir.services(), isWriter) && !slices.Contains(names, dir.volume) {
+			names = append(names, dir.volume)
 		}
 	}
 	return names

@@ -82,7 +82,7 @@ func (as *Arrivals) expect(
 	for _, r := range records {
 		err := a.add(r, why)
 		if err == nil {
-			err = cmp.Or(replaceable(r), as.installableAt(r))
+			err = cmp.Or(replaceable(r), as.installableAt(r, why == restoring))
 		}
 		if err != nil {
 			return nil, errors.Join(err, a.Close())
@@ -193,7 +193,7 @@ func (a *Arrival) Commit() error {
 	}
 
 	for _, r := range a.claimed {
-		if err := a.arrivals.installableAt(r); err != nil {
+		if err := a.arrivals.installableAt(r, false); err != nil {
 			return err
 		}
 	}

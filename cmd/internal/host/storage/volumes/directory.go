@@ -6,7 +6,11 @@ import (
 	"os"
 	"slices"
 
+	"github.com/moby/moby/api/types/mount"
+
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/storage/writers"
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/volume"
 )
@@ -16,8 +20,8 @@ import (
 // contentsOf returns where a volume's files are while it is not mounted.
 func (s *Storage) contentsOf(r *volume.Volume) string { return cmp.Or(r.Directory(), s.Path(r.Name)) }
 
-// installableAt is installable for a volume that may be a directory.
-func (as *Arrivals) installableAt(r volume.Volume) error {
+// installableAt is installable for a volume that may be a directory. willVacate lets the replicas pass that Vacate waits for.
+func (as *Arrivals) installableAt(r volume.Volume, willVacate bool) error {
 	dir := r.Directory()
 	if dir == "" {
 		return as.installable(r.Name)
@@ -36,13 +40,29 @@ func (as *Arrivals) installableAt(r volume.Volume) error {
 			users = append(users, id)
 		}
 	}
+	if willVacate && e != nil {
+		replicas := as.replicasAtPath(r)
+		users = slices.DeleteFunc(users, func(id string) bool { return slices.Contains(replicas, id) })
+	}
 	for _, id := range users {
 		if e == nil || !slices.Contains(as.table.usersOf(e), id) {
-			// Only the volume's own users are stopped for a restore. This one would be left with the replaced files.
+			// No restore stops this one, so it would be left with the replaced files.
 			return apierror.Conflict("container %.12s uses %s by another mount: stop it first", id, dir)
 		}
 	}
 	return nil
+}
+
+// replicasAtPath returns the running containers of services that have bind mounts of the directory for which a volume stands. The
+// leader stops them while that volume is restored.
+func (as *Arrivals) replicasAtPath(r volume.Volume) (ids []string) {
+	bindsIt := func(m container.Mount) bool { return m.Type == mount.TypeBind && api.IsVolumeOfPath(r.Name, m.Source) }
+	for id, run := range as.runs.running() {
+		if isDirectory(r) && slices.ContainsFunc(run.spec.Mounts, bindsIt) && writers.Replica(&run.spec) != "" {
+			ids = append(ids, id)
+		}
+	}
+	return ids
 }
 
 // CheckDirectory returns an error if a restore cannot put the named volume's files into dir.

@@ -67,7 +67,7 @@ func (a *Arrival) Vacate() (mounted string) {
 
 	for _, r := range a.claimed {
 		if e := a.arrivals.table.find(r.Name); e != nil {
-			if mounts, _ := a.arrivals.table.freeze(e); mounts > 0 {
+			if mounts, _ := a.arrivals.table.freeze(e); mounts > 0 || len(a.arrivals.replicasAtPath(r)) > 0 {
 				mounted = cmp.Or(mounted, r.Name)
 			}
 			if !a.vacated {

@@ -243,3 +243,33 @@ func TestRefusedStartTurnsNoOtherAway(t *testing.T) {
 		}
 	})
 }
+
+func TestRestoreWaitsForReplicasAtADirectory(t *testing.T) {
+	need.Root(t)
+	v, dir := open(t, t.TempDir()), t.TempDir()+"/db"
+	must(t, os.MkdirAll(dir+"/sub", 0o700))
+	name := api.DirectoryVolumeName("shop", dir)
+	createWith(t, v, name, "none", dir, "bind")
+	records := []volume.Volume{{Name: name}}
+
+	standalone := writer("standalone", dir, nil)
+	must(t, admit(v, standalone, volume.MountRequirements{}))
+	_, err := v.Arrivals.Revert("t1", records, 10, nil)
+	wantConflict(t, "under a container that nothing stops", err)
+	v.Runs.dismiss(standalone.ID)
+
+	db := replica("shop_db", "1", dir+"/sub")
+	must(t, admit(v, db, volume.MountRequirements{}))
+	arrival, err := v.Arrivals.Revert("t2", records, 10, nil)
+	must(t, err)
+	if mounted := arrival.Vacate(); mounted != name || !v.Inventory.Instances()[0].Restoring {
+		t.Errorf("while the replica runs, %q is in use: %+v", mounted, v.Inventory.Instances())
+	}
+	wantConflict(t, "a swap under the replica", arrival.Commit())
+
+	v.Runs.dismiss(db.ID)
+	if mounted := arrival.Vacate(); mounted != "" {
+		t.Errorf("%s is still in use", mounted)
+	}
+	must(t, errors.Join(arrival.Commit(), arrival.Close()))
+}
