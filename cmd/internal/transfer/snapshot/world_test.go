@@ -107,6 +107,7 @@ func inWorld(t *testing.T, test func(*testing.T, *world)) {
 		ctx, cancel := context.WithCancel(t.Context())
 		wg.Go(func() { w.report(ctx) })
 		w.lead()
+		defer synctest.Wait() // a host may still be cleaning up after a transfer, in a directory that is about to be removed
 		defer func() { w.endLeadership() }()
 		defer wg.Wait()
 		defer cancel()
