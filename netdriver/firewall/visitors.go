@@ -6,6 +6,7 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
+	"github.com/moby/sys/userns"
 	"golang.org/x/sys/unix"
 
 	"github.com/minictl/minictl/netdriver/nft"
@@ -103,7 +104,12 @@ func (l *layout) planVisitors(t *nftables.Table, sp spec, ifs interfaces) (after
 		return nil
 	}
 
-	l.regular(t, "from_visitor", append(rules, rule(lacksTag(tagReentered), verdict(expr.VerdictReturn)), allowFragments(), jump("to_ports"))...)
+	rules = append(rules, rule(lacksTag(tagReentered), verdict(expr.VerdictReturn)))
+	// Kernels refuse to rewrite headers in a user namespace. No container runs there, but the daemon must start so that doctor can say why.
+	if !userns.RunningInUserNS() {
+		rules = append(rules, allowFragments())
+	}
+	l.regular(t, "from_visitor", append(rules, jump("to_ports"))...)
 
 	var admitting [][]expr.Any
 	for _, f := range families {
