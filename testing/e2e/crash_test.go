@@ -67,7 +67,9 @@ func (m *matrix) steps(t *testing.T, d scenario) []string {
 	m.settled(t)
 	var out []string
 	for _, s := range lines(string(b)) {
-		if !slices.Contains(out, s) && (d.from == nil || d.from.MatchString(s)) {
+		// A new cluster's leader passes these in the background, whatever the command does. The upgrade's tests kill it there.
+		isOfMigration := strings.HasPrefix(s, "upgrade-") || strings.HasPrefix(s, "migrate-")
+		if !isOfMigration && !slices.Contains(out, s) && (d.from == nil || d.from.MatchString(s)) {
 			out = append(out, s)
 		}
 	}

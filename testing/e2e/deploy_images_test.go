@@ -126,7 +126,7 @@ services:
 	version("far")
 	p.write("other.yaml", `services: {app: {build: ., network_mode: none, restart: always, scale: 0,
   deploy: {placement: {constraints: [node.hostname==host2]}}}}`)
-	builds(h2, 0, "-p other -f other.yaml", 1)
+	builds(h2, 0, "-p other -f other.yaml --confirm other", 1)
 	h2.Halt()
 	p.run(h1, 0, "minictl service update -d --replicas 1 --constraint-rm node.hostname==host2 other_app")
 	l.Eventually(deployTime, func() error {
