@@ -53,7 +53,9 @@ func (w *upgrade) deployShop() {
 			t.Fatalf("%s: %v: run make test-deps\n%s", compiler, err, out)
 		}
 		for _, h := range w.hosts {
-			h.MustMinictl("run", "-d", "--name", library, "--network", "shop_default", "-v", program+":/lookup:ro", "busybox", "/lookup", "web")
+			// A look-up waits for the new daemon. On a busy machine, that takes longer than musl's default of five seconds.
+			h.MustMinictl("run", "-d", "--name", library, "--network", "shop_default", "--dns-option", "timeout:15",
+				"-v", program+":/lookup:ro", "busybox", "/lookup", "web")
 		}
 	}
 }
