@@ -24,24 +24,24 @@ func TestConstrainedServiceKeepsItsDirectory(t *testing.T) {
     deploy: {update_config: {monitor: 100ms}, placement: {constraints: [node.role==manager]}}
   web:
     <<: *app
-    volumes: [/run/files:/data]
+    volumes: [{type: bind, source: /run/media/files, target: /data, x-copies: false}]
     deploy: {update_config: {monitor: 100ms}, placement: {constraints: [node.role==manager]}}
   wiki:
     <<: *app
     volumes: [/run/media/wiki:/data]
     deploy: {update_config: {monitor: 100ms}, placement: {constraints: [node.role==manager]}}
 `)
-	sh(h2, "echo rows >/run/db/f && mkdir -p /run/media/wiki && echo pages >/run/media/wiki/f")
+	sh(h2, "echo rows >/run/db/f && mkdir -p /run/media/files /run/media/wiki && echo pages >/run/media/wiki/f")
 	p.run(h1, 0, "minictl deploy --home host2")
 	serviceSays(l, h1, "rows\n", "app_db", "cat /data/f")
 	awaitPrinted(l, h1, "volume copies", `app_db-\w+ +host2 +.* ago +host1`)
 	awaitPrinted(l, h1, "volume copies", `app_wiki-\w+ +host2 +.* ago +host1`)
-	wantMatch(t, "a live host", p.run(h1, 1, "minictl node evacuate --force host2 2>&1"), `/run/files cannot be moved while in use`)
+	wantMatch(t, "a live host", p.run(h1, 1, "minictl node evacuate --force host2 2>&1"), `/run/media/files cannot be moved while in use`)
 
 	h2.Halt()
-	awaitPrinted(l, h1, "service ps --no-trunc app_web", `/run/files is on host2, which is down`)
+	awaitPrinted(l, h1, "service ps --no-trunc app_web", `/run/media/files is on host2, which is down`)
 	awaitPrinted(l, h1, "cluster status", `minictl node evacuate host2`)
-	wantMatch(t, "the plan", p.run(h1, 0, "minictl node evacuate --force --empty host2"), `EMPTY +/run/files`)
+	wantMatch(t, "the plan", p.run(h1, 0, "minictl node evacuate --force --empty host2"), `EMPTY +/run/media/files`)
 	serviceSays(l, h1, "rows\n", "app_db", "cat /data/f")
 	serviceSays(l, h1, "pages\n", "app_wiki", "cat /data/f")
 	wantMatch(t, "the next deploy", p.run(h1, 0, "minictl deploy"), `up to date`)
