@@ -198,15 +198,15 @@ func imports(file string, f *ast.File) []string {
 			}
 		}
 
+		isFixture := under(dir, "testing") || strings.HasSuffix(dir, "test") // such as netdrivertest
 		for tree := range layers {
-			if under(ours, tree) && layerOf(tree, ours) > layerOf(tree, dir) && !isTest(file) {
+			if under(ours, tree) && layerOf(tree, ours) > layerOf(tree, dir) && !isFixture && !isTest(file) {
 				bad = append(bad, fmt.Sprintf("imports %s, which is not a layer below it; declare an interface", ours))
 			}
 		}
 		if under(ours, server) && !under(dir, server) && dir != "cmd/internal/daemon" && !isTest(file) {
 			bad = append(bad, "imports the HTTP server: the types are in package api")
 		}
-		isFixture := under(dir, "testing") || strings.HasSuffix(dir, "test") // such as netdrivertest
 		if under(ours, "testing") && !isFixture && !isTest(file) {
 			bad = append(bad, fmt.Sprintf("imports %s outside a test", ours))
 		}

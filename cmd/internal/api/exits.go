@@ -2,6 +2,7 @@ package api
 
 import (
 	"encoding/json"
+	"strconv"
 	"strings"
 	"time"
 
@@ -41,4 +42,40 @@ const TaskFailsHealthCheck = "its health check fails"
 // FailsHealthCheck reports whether a task's error says that.
 func FailsHealthCheck(taskError string) bool {
 	return strings.HasPrefix(taskError, TaskFailsHealthCheck)
+}
+
+// AtLastExit returns a task that keeps its container as it would be if it had ended with its last exit.
+func AtLastExit(task swarm.Task) swarm.Task {
+	exits := ExitsOf(task)
+	task.Status.State = swarm.TaskStateFailed
+	if exits.Err == "" {
+		task.Status.State = swarm.TaskStateComplete
+	}
+	task.Status.Err = exits.Err
+	task.Status.Timestamp = exits.Time
+	if container := task.Status.ContainerStatus; container != nil {
+		task.Status.ContainerStatus = &swarm.ContainerStatus{ContainerID: container.ContainerID, ExitCode: exits.Code}
+	}
+	return task
+}
+
+// EarlierTasks takes the tasks from before a change, and returns the entries of VerdictRequest.EarlierTasks.
+func EarlierTasks(tasks []swarm.Task) []string {
+	var entries []string
+	for _, task := range tasks {
+		exits := ExitsOf(task).Count
+		wasUnhealthy := TaskEnded(task) && FailsHealthCheck(task.Status.Err)
+		if exits > 0 || wasUnhealthy || TaskFailure(task, false) != "" {
+			entries = append(entries, EarlierTask(task.ID, exits))
+		}
+	}
+	return entries
+}
+
+// EarlierTask returns the entry of VerdictRequest.EarlierTasks for a task. exits is its TaskExits.Count before the change.
+func EarlierTask(id string, exits int) string {
+	if exits == 0 {
+		return id
+	}
+	return id + "/" + strconv.Itoa(exits)
 }

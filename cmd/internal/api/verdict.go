@@ -97,3 +97,14 @@ const (
 	VerdictPortClosed      VerdictCode = "port-closed"      // a new published port is open on no host
 	VerdictMissingReplicas VerdictCode = "missing-replicas" // replicas are missing, and no task is under way for them
 )
+
+// MeetsCondition reports whether a service with these replicas meets a condition of depends_on, so that its dependent may start.
+func MeetsCondition(replicas ReplicaCount, condition Condition) bool {
+	switch condition {
+	case ConditionCompleted:
+		return replicas.Completed >= replicas.Wanted
+	case ConditionHealthy:
+		return replicas.HasAllReplicas()
+	}
+	return replicas.Started >= replicas.Wanted
+}

@@ -78,7 +78,7 @@ func (d *daemon) convertLeftovers(ctx context.Context, nodeID string, names []st
 	return d.snapshotCoordinator.ConvertLeftovers(ctx, nodeID, names, progress)
 }
 
-// verdicts is a verdict.Source for the parts that are built before the services.
+// verdicts is a await.Source for the parts that are built before the services.
 func (d *daemon) verdicts(ctx context.Context, request api.VerdictRequest) (api.VerdictResponse, error) {
 	return d.reporter().Verdicts(ctx, request)
 }

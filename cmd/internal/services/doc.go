@@ -17,6 +17,7 @@
 //	stack          keeps applications and their releases, and rolls those out on the leader
 //	imagegc        moves this host's tags with the stacks' releases, and removes the images that they no longer need
 //	servicestatus  counts the replicas that serve, and says why others do not; pure
+//	verdict        decides whether a change to a service has succeeded or failed; pure
 //	files          mounts secrets and configs into a task's container
 //	template       expands placeholders such as {{.Task.Slot}}
 //	oneoff         creates containers like a service's replicas, for compose run

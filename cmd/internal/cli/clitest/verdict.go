@@ -11,7 +11,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/api/verdict"
+	"github.com/minictl/minictl/cmd/internal/services/verdict"
 )
 
 // serveVerdicts answers as a real daemon would, about the services, tasks and nodes that the test's handlers list.

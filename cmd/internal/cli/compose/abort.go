@@ -12,7 +12,6 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/api/verdict"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/runtime/wait"
 )
@@ -110,7 +109,7 @@ func (t *exitTracker) observe(tasks []swarm.Task) bool {
 func (t *exitTracker) newExits(task swarm.Task) (exits []swarm.Task) {
 	if count := api.ExitsOf(task).Count; count > t.counts[task.ID] {
 		t.counts[task.ID] = count
-		exits = append(exits, verdict.AtLastExit(task))
+		exits = append(exits, api.AtLastExit(task))
 	}
 	if api.TaskEnded(task) && !t.seen[runOf(task)] {
 		t.seen[runOf(task)] = true

@@ -9,7 +9,6 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/api/verdict"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/cmd/internal/cli/failure"
 	"github.com/minictl/minictl/cmd/internal/cli/servicewatch"
@@ -207,7 +206,7 @@ func (r *changeRunner) isOptional(st *step) (optional bool) {
 
 // isLeftToCaller reports whether a step's replicas have started, and change.abortsOn judges them from here on.
 func (r *changeRunner) isLeftToCaller(st *step) bool {
-	return r.change.abortsOn != nil && verdict.MeetsCondition(st.verdict.Replicas, api.ConditionStarted)
+	return r.change.abortsOn != nil && api.MeetsCondition(st.verdict.Replicas, api.ConditionStarted)
 }
 
 // verdictError words the step's verdict as the command's error. It returns nil if the command goes on.
@@ -279,7 +278,7 @@ func (r *changeRunner) mustWaitFor(st, other *step) bool {
 	if dependency.Condition != api.ConditionStarted && !other.done {
 		return true // the dependency's new replicas may be ready while its old ones still run
 	}
-	return !other.begun || !verdict.MeetsCondition(other.verdict.Replicas, dependency.Condition)
+	return !other.begun || !api.MeetsCondition(other.verdict.Replicas, dependency.Condition)
 }
 
 func (r *changeRunner) beginStep(ctx context.Context, st *step) error {

@@ -14,11 +14,11 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/api/verdict"
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/cmd/internal/cli/servicewatch"
+	"github.com/minictl/minictl/cmd/internal/services/verdict"
 )
 
 func named(name string, mounts ...mount.Mount) service {

@@ -18,7 +18,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/api/verdict"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/runtime/wait"
 )
@@ -151,7 +150,7 @@ func (p *project) wait(ctx context.Context, names []string) (code int, err error
 		left = slices.DeleteFunc(left, func(r replica) bool {
 			i := slices.IndexFunc(tasks, func(t swarm.Task) bool { return t.ID == r.task.ID })
 			if i >= 0 && api.ExitsOf(tasks[i]).Count > api.ExitsOf(r.task).Count { // as in compose, the restart does not matter
-				tasks[i] = verdict.AtLastExit(tasks[i])
+				tasks[i] = api.AtLastExit(tasks[i])
 			}
 			switch {
 			case i < 0 || endedWithoutExitCode(tasks[i]):

@@ -14,7 +14,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/api/verdict"
+	"github.com/minictl/minictl/cmd/internal/api/await"
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/dnsrecords"
 	"github.com/minictl/minictl/cmd/internal/cli/route"
@@ -151,8 +151,8 @@ func (e *evacuation) report(ctx context.Context, moved []string) error {
 	defer cancel()
 	awaited := e.servicesToAwait(services.Items, tasks.Items, moved)
 	// Wait until the services' state has been settled for StablePeriod, and ignore the tasks that have failed already.
-	unready := verdict.Source(poller.Verdicts).Await(waitCtx, awaited, verdict.EarlierTasks(tasks.Items), verdict.StablePeriod)
-	e.obstacles = append(e.obstacles, verdict.DescribeUnready(unready)...)
+	unready := await.Source(poller.Verdicts).Await(waitCtx, awaited, api.EarlierTasks(tasks.Items), await.Monitor)
+	e.obstacles = append(e.obstacles, await.DescribeUnready(unready)...)
 
 	if len(e.obstacles) == 0 {
 		e.checkResult(ctx)

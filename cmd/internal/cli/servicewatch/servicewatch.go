@@ -7,7 +7,6 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/api/verdict"
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 )
 
@@ -24,7 +23,7 @@ func NewPoller(cluster *clusterapi.Client) *Poller {
 
 // IgnoreFailures takes tasks that were listed before a change, and keeps the failures among them out of the verdicts.
 func (p *Poller) IgnoreFailures(tasks []swarm.Task) {
-	p.request.EarlierTasks = append(p.request.EarlierTasks, verdict.EarlierTasks(tasks)...)
+	p.request.EarlierTasks = append(p.request.EarlierTasks, api.EarlierTasks(tasks)...)
 }
 
 // Poll returns the present verdicts, by WatchedService.Service.

@@ -11,8 +11,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/api/verdict"
 	"github.com/minictl/minictl/cmd/internal/cli/clitest"
+	"github.com/minictl/minictl/cmd/internal/services/verdict"
 )
 
 // crashingDaemon has the service shop_web, whose five replicas all fail once more before each verdict. Like a daemon with a

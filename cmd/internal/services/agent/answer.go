@@ -9,9 +9,9 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/api/verdict"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/probe"
+	"github.com/minictl/minictl/cmd/internal/services/verdict"
 )
 
 // An open port does not show that a replica works: many servers listen before they load their application. So a routed replica

@@ -11,9 +11,9 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/api/verdict"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/probe"
+	"github.com/minictl/minictl/cmd/internal/services/verdict"
 )
 
 func (h *host) probe(_ context.Context, request probe.Request) (probe.Response, error) {

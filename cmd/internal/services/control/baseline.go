@@ -7,9 +7,9 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/api/verdict"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/probe"
+	"github.com/minictl/minictl/cmd/internal/services/verdict"
 )
 
 // baselineTimeout is how long a replica that hangs can delay the change that is to cure it.

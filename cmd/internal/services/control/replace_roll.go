@@ -11,10 +11,10 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster/store"
-	"github.com/minictl/minictl/cmd/internal/api/verdict"
 	"github.com/minictl/minictl/cmd/internal/services/leadership"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
+	"github.com/minictl/minictl/cmd/internal/services/verdict"
 )
 
 // replacementInterval is how often RollReplacements runs although no service has changed. It does not watch the tasks.

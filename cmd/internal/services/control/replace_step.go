@@ -8,8 +8,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/api/verdict"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/verdict"
 )
 
 // This file decides the next step of a replacement: the rollout of a secret's or config's new content to the services that use
@@ -46,7 +46,7 @@ func (t *replacementTracker) evaluate(
 		gotVersion := hasVersion || slices.Contains(record.Begun, service.ID)
 		if _, known := t.earlierTasks[service.ID]; !known || !gotVersion {
 			tasks := slices.DeleteFunc(slices.Clone(state.Tasks), func(task swarm.Task) bool { return task.ServiceID != service.ID })
-			t.earlierTasks[service.ID] = verdict.EarlierTasks(tasks)
+			t.earlierTasks[service.ID] = api.EarlierTasks(tasks)
 		}
 
 		// A job does not run for a replacement, so its tasks say nothing about the version.

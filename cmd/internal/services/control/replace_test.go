@@ -10,8 +10,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/api/verdict"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/verdict"
 )
 
 // rotation is a cluster in which the services web and api and the job migrate use key, a secret or a config. The test is its leader.

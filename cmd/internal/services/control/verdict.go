@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/api/verdict"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/verdict"
 )
 
 // Verdicts says of each service in the request whether it is converging, ready or failed.

@@ -4,7 +4,7 @@
 // The store alone cannot tell. A dead host never reports that its tasks have ended, and without a leader no host can. So a
 // stored status is checked against the hosts' liveness and against where connections are routed, which need no leader.
 //
-// Package api/verdict builds on these counts to decide whether a change to a service has succeeded or failed.
+// Package services/verdict builds on these counts to decide whether a change to a service has succeeded or failed.
 package servicestatus
 
 import (

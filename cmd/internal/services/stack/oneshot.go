@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/api/verdict"
+	"github.com/minictl/minictl/cmd/internal/services/verdict"
 )
 
 // A one-shot service runs once to completion, as a database migration does. Two rules apply to such services. A deploy

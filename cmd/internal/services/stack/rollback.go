@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/api/verdict"
+	"github.com/minictl/minictl/cmd/internal/services/verdict"
 )
 
 // A release is one numbered version of a stack's services, and a rollout is the work of the cluster's leader to apply a

@@ -10,7 +10,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/api/verdict"
+	"github.com/minictl/minictl/cmd/internal/services/verdict"
 )
 
 // slowAfter is how long a task may stay in one state before the progress names its host and a command that shows more.
@@ -89,7 +89,7 @@ func newRollout(steps plan, earlierTasks []string) *rollout {
 }
 
 // endedTasks returns the stack's tasks that have ended, and the exits of the others, as verdict.Change.EarlierTasks.
-func (s *clusterState) endedTasks() []string { return verdict.EarlierTasks(s.tasks) }
+func (s *clusterState) endedTasks() []string { return api.EarlierTasks(s.tasks) }
 
 // observe updates the progress of all steps from the cluster's state.
 func (r *rollout) observe(state *clusterState, now time.Time) {
@@ -229,7 +229,7 @@ func (r *rollout) blockingDependency(p *stepProgress) *api.Dependency {
 		if other == nil || other.isUnchangedMissingMember() || (other.failed != nil && !dependency.Required) {
 			continue
 		}
-		if !other.begun || other.failed != nil || !verdict.MeetsCondition(other.verdict.Replicas, dependency.Condition) {
+		if !other.begun || other.failed != nil || !api.MeetsCondition(other.verdict.Replicas, dependency.Condition) {
 			return &dependency
 		}
 		if other.isUnchanged() && other.blockedBy != nil {

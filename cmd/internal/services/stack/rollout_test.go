@@ -8,7 +8,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/api/verdict"
+	"github.com/minictl/minictl/cmd/internal/services/verdict"
 )
 
 // rehearsal drives a rollout against a stack that the test changes.

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/api/verdict"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
+	"github.com/minictl/minictl/cmd/internal/services/verdict"
 )
 
 // This file is the part of the rolloutRunner that applies a rollback's dataGuard, and tells the user what the rollback has kept.

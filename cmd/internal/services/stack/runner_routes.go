@@ -10,7 +10,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/routing"
-	"github.com/minictl/minictl/cmd/internal/api/verdict"
+	"github.com/minictl/minictl/cmd/internal/services/verdict"
 )
 
 // This file is the last check of a rollout: the routes that answered before it must still answer. Hosts check that for each new

@@ -6,8 +6,8 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
-	"github.com/minictl/minictl/cmd/internal/api/verdict"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/verdict"
 )
 
 // A release is one numbered version of a stack's services, and a rollout is the work of the cluster's leader to apply a

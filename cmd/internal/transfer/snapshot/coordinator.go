@@ -11,7 +11,7 @@ import (
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
-	"github.com/minictl/minictl/cmd/internal/api/verdict"
+	"github.com/minictl/minictl/cmd/internal/api/await"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer"
@@ -34,7 +34,7 @@ type Config struct {
 	Peers   rpc.Sender
 	Nodes   transfer.Nodes
 	// Verdicts judges services after a restore. A coordinator that only runs schedules needs none.
-	Verdicts verdict.Source
+	Verdicts await.Source
 	// PinToData makes the constraints that deploys have added follow the services' volumes. It may be nil.
 	PinToData func(ctx context.Context) error
 	// Explain turns an error of the store into an error for the user.

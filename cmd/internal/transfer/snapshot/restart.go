@@ -8,7 +8,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/api/verdict"
+	"github.com/minictl/minictl/cmd/internal/api/await"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer"
 )
@@ -49,9 +49,9 @@ func (s *session) judgeRestarts(ctx context.Context, v *view, replicas []object.
 	for _, task := range tasks {
 		switch {
 		case !isNew(task):
-			earlierTasks = append(earlierTasks, verdict.EarlierTask(task.ID, task.Status.ExitCount))
+			earlierTasks = append(earlierTasks, api.EarlierTask(task.ID, task.Status.ExitCount))
 		case task.Status.ExitCount > 0: // it has been revived on the restored data
-			earlierTasks = append(earlierTasks, verdict.EarlierTask(task.ID, task.Status.ExitCount-task.ExitsSinceRevival()))
+			earlierTasks = append(earlierTasks, api.EarlierTask(task.ID, task.Status.ExitCount-task.ExitsSinceRevival()))
 		}
 	}
 
@@ -65,7 +65,7 @@ func (s *session) judgeRestarts(ctx context.Context, v *view, replicas []object.
 		switch {
 		case judged.FailedTask != nil:
 			all[i].failure = api.TaskFailure(*judged.FailedTask, false) // false: a long-running task must not exit, even with 0
-		case verdict.IsUnknown(judged), isUnready && s.mayHaveFailed(ctx, all[i].Service, isNew):
+		case await.IsUnknown(judged), isUnready && s.mayHaveFailed(ctx, all[i].Service, isNew):
 			all[i].waiting = cmp.Or(all[i].waiting, "or the cluster could not confirm that it does")
 		}
 	}

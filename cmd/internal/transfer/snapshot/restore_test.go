@@ -15,7 +15,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/api/verdict"
+	"github.com/minictl/minictl/cmd/internal/api/await"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/volume"
@@ -153,15 +153,15 @@ type printedProgress struct {
 func (p *printedProgress) Stream(text string) { p.WriteString(text) }
 
 func TestRestoreSaysThatAReplicaRunsOnlyIfThatIsKnown(t *testing.T) {
-	var unavailable verdict.Source = func(context.Context, api.VerdictRequest) (api.VerdictResponse, error) {
+	var unavailable await.Source = func(context.Context, api.VerdictRequest) (api.VerdictResponse, error) {
 		return api.VerdictResponse{}, errdefs.ErrUnavailable
 	}
-	var lacksAHost verdict.Source = func(context.Context, api.VerdictRequest) (api.VerdictResponse, error) {
+	var lacksAHost await.Source = func(context.Context, api.VerdictRequest) (api.VerdictResponse, error) {
 		return api.VerdictResponse{Verdicts: map[string]api.Verdict{"db": {State: api.VerdictFailed, Code: api.VerdictUnschedulable}}}, nil
 	}
 
 	for name, c := range map[string]struct {
-		verdicts verdict.Source
+		verdicts await.Source
 		task     swarm.TaskState
 		want     string
 	}{

@@ -29,12 +29,13 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/memstore"
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/api/verdict"
+	"github.com/minictl/minictl/cmd/internal/api/await"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/state/eventlog"
 	"github.com/minictl/minictl/cmd/internal/host/storage/volumes"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/verdict"
 	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/cmd/internal/transfer/move"
 	"github.com/minictl/minictl/runtime/cgroup"
@@ -67,7 +68,7 @@ type world struct {
 	nodeEdits     sync.Map     // by host: a func(*swarm.Node) that changes its description
 	captureHangs  atomic.Bool  // the writers stay frozen until the snapshot is cancelled
 	frozen        atomic.Bool
-	otherVerdicts atomic.Pointer[verdict.Source]      // if set, answers in place of the stored tasks
+	otherVerdicts atomic.Pointer[await.Source]        // if set, answers in place of the stored tasks
 	containers    atomic.Pointer[[]container.Summary] // of every host
 	endLeadership context.CancelFunc
 	// prepareOnA, if set, answers transfer.CallPrepare for the host a.

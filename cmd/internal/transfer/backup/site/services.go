@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/api/verdict"
+	"github.com/minictl/minictl/cmd/internal/api/await"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -64,8 +64,8 @@ func (s *Site) restoreServices(ctx context.Context, p *Plan, progress api.Progre
 func (s *Site) AwaitServices(ctx context.Context, p *Plan) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	if unready := s.Verdicts.Await(ctx, p.meantToRun(p.services), nil, verdict.StablePeriod); len(unready) > 0 {
-		return fmt.Errorf("all is restored, but:\n  %s", strings.Join(verdict.DescribeUnready(unready), "\n  "))
+	if unready := s.Verdicts.Await(ctx, p.meantToRun(p.services), nil, await.Monitor); len(unready) > 0 {
+		return fmt.Errorf("all is restored, but:\n  %s", strings.Join(await.DescribeUnready(unready), "\n  "))
 	}
 	return nil
 }

@@ -21,7 +21,7 @@ import (
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/api/verdict"
+	"github.com/minictl/minictl/cmd/internal/api/await"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/cmd/internal/transfer/snapshot"
@@ -98,7 +98,7 @@ type Site struct {
 	Networks Networks
 	Services Services
 	Peers    rpc.Sender
-	Verdicts verdict.Source
+	Verdicts await.Source
 	// Synced returns when all live hosts have the store's latest changes.
 	Synced func(ctx context.Context) error
 }

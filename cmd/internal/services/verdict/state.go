@@ -78,27 +78,6 @@ func isWaiting(task swarm.Task) bool {
 	return false
 }
 
-// EarlierTasks takes the tasks from before a change, and returns the entries of Change.EarlierTasks.
-func EarlierTasks(tasks []swarm.Task) []string {
-	var entries []string
-	for _, task := range tasks {
-		exits := api.ExitsOf(task).Count
-		wasUnhealthy := api.TaskEnded(task) && api.FailsHealthCheck(task.Status.Err)
-		if exits > 0 || wasUnhealthy || api.TaskFailure(task, false) != "" {
-			entries = append(entries, EarlierTask(task.ID, exits))
-		}
-	}
-	return entries
-}
-
-// EarlierTask returns the entry of Change.EarlierTasks for a task. exits is its api.TaskExits.Count before the change.
-func EarlierTask(id string, exits int) string {
-	if exits == 0 {
-		return id
-	}
-	return id + "/" + strconv.Itoa(exits)
-}
-
 // parseEarlierTasks returns the number of exits by task ID.
 func parseEarlierTasks(entries []string) map[string]int {
 	exits := map[string]int{}

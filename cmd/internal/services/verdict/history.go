@@ -57,7 +57,7 @@ func (e *evaluation) recordFailures() {
 	for _, task := range e.tasks {
 		if exits := api.ExitsOf(task); exits.Count > 0 {
 			recordedExits[task.ID] = exits.Count
-			e.recordFailure(AtLastExit(task), e.countNewExits(task.ID, exits.Count))
+			e.recordFailure(api.AtLastExit(task), e.countNewExits(task.ID, exits.Count))
 			continue
 		}
 
@@ -97,21 +97,6 @@ func (e *evaluation) recordFailure(task swarm.Task, count int) {
 	if h.LastFailure == nil || task.Status.Timestamp.After(h.LastFailure.Status.Timestamp) {
 		h.LastFailure = &task
 	}
-}
-
-// AtLastExit returns a task that keeps its container as it would be if it had ended with its last exit.
-func AtLastExit(task swarm.Task) swarm.Task {
-	exits := api.ExitsOf(task)
-	task.Status.State = swarm.TaskStateFailed
-	if exits.Err == "" {
-		task.Status.State = swarm.TaskStateComplete
-	}
-	task.Status.Err = exits.Err
-	task.Status.Timestamp = exits.Time
-	if container := task.Status.ContainerStatus; container != nil {
-		task.Status.ContainerStatus = &swarm.ContainerStatus{ContainerID: container.ContainerID, ExitCode: exits.Code}
-	}
-	return task
 }
 
 // replicaKey identifies the replica that a task belongs to: by its host in a global service, and otherwise by its slot.

@@ -20,7 +20,7 @@ func TestThirdExitSinceTheChangeFailsTheService(t *testing.T) {
 	p := newPoller(t)
 	task := p.addTask(1, swarm.TaskStateStarting)
 	setExits(task, 40)
-	p.request.EarlierTasks = EarlierTasks(p.cluster.Tasks)
+	p.request.EarlierTasks = api.EarlierTasks(p.cluster.Tasks)
 	if v := p.expect(api.VerdictConverging, api.VerdictStarting); v.FailedTask != nil {
 		t.Errorf("an earlier exit counts: %+v", v)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/await"
 )
 
 // await returns the verdicts of the poller's services that have not become ready within a minute.
@@ -17,7 +18,7 @@ func (p *poller) await() map[string]api.Verdict {
 	ctx, cancel := context.WithTimeout(p.t.Context(), time.Minute)
 	defer cancel()
 
-	fetch := Source(func(_ context.Context, request api.VerdictRequest) (api.VerdictResponse, error) {
+	fetch := await.Source(func(_ context.Context, request api.VerdictRequest) (api.VerdictResponse, error) {
 		return Respond(request, p.cluster)
 	})
 	return fetch.Await(ctx, []string{"web", "db"}, nil, StablePeriod)
@@ -50,7 +51,7 @@ func TestAwaitDoesNotTrustAVerdictThatItCouldNotRenew(t *testing.T) {
 		defer cancel()
 
 		hasAnswered := false
-		answerOnce := Source(func(context.Context, api.VerdictRequest) (api.VerdictResponse, error) {
+		answerOnce := await.Source(func(context.Context, api.VerdictRequest) (api.VerdictResponse, error) {
 			if hasAnswered {
 				return api.VerdictResponse{}, errdefs.ErrUnavailable
 			}
@@ -62,7 +63,7 @@ func TestAwaitDoesNotTrustAVerdictThatItCouldNotRenew(t *testing.T) {
 		})
 
 		unready := answerOnce.Await(ctx, []string{"web", "db"}, nil, StablePeriod)
-		if v := unready["web"]; !IsUnknown(v) {
+		if v := unready["web"]; !await.IsUnknown(v) {
 			t.Errorf("web was seen only once, but its verdict is %+v", v)
 		}
 		if v := unready["db"]; v.Code != api.VerdictCrashLoop {

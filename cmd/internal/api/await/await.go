@@ -1,4 +1,5 @@
-package verdict
+// Package await asks a daemon for verdicts until services have settled.
+package await
 
 import (
 	"context"
@@ -14,6 +15,9 @@ import (
 )
 
 const (
+	// Monitor is the usual time for which services must have settled.
+	Monitor = 5 * time.Second
+
 	awaitInterval = 200 * time.Millisecond
 	// maxVerdictAge is how long Await believes a verdict without a failure, if it cannot fetch a newer one.
 	maxVerdictAge = 10 * time.Second
@@ -81,10 +85,11 @@ func IsUnknown(v api.Verdict) bool { return v.State == api.VerdictConverging && 
 // reason for the restore.
 func excuseAbortedUpdates(services []api.WatchedService, verdicts map[string]api.Verdict) (hasChanged bool) {
 	for i, service := range services {
-		update := &swarm.UpdateStatus{State: verdicts[service.Service].UpdateState}
-		isAborted := IsPaused(update) || IsRolledBack(update)
-		if isAborted && !wasAbortedEarlier(update, service.EarlierUpdate) {
-			services[i].EarlierUpdate = update
+		v := verdicts[service.Service]
+		isAborted := v.Code == api.VerdictPaused || v.Code == api.VerdictRolledBack
+		isExcused := service.EarlierUpdate != nil && service.EarlierUpdate.State == v.UpdateState
+		if isAborted && !isExcused {
+			services[i].EarlierUpdate = &swarm.UpdateStatus{State: v.UpdateState}
 			hasChanged = true
 		}
 	}

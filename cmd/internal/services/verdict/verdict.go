@@ -343,14 +343,3 @@ func (e *evaluation) addDetails(verdict *api.Verdict) {
 	}
 	verdict.HasSurplus = uint64(len(keptSlots)) > *replicated.Replicas
 }
-
-// MeetsCondition reports whether a service with these replicas meets a condition of depends_on, so that its dependent may start.
-func MeetsCondition(replicas api.ReplicaCount, condition api.Condition) bool {
-	switch condition {
-	case api.ConditionCompleted:
-		return replicas.Completed >= replicas.Wanted
-	case api.ConditionHealthy:
-		return replicas.HasAllReplicas()
-	}
-	return replicas.Started >= replicas.Wanted
-}
