@@ -10,7 +10,6 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -22,11 +21,6 @@ type Peer struct {
 	Addresses []netip.Addr
 	// Virtual are the virtual IPs of services, which load balancing in the sandbox may have translated to Addresses.
 	Virtual []netip.Addr
-	// Reused is when another container got the peer's address, or zero. Later connections belong to that container.
-	Reused time.Time
-	// Vacant is when the peer's address was last known to be free, or zero. A container may get the address while Abort
-	// runs, so connections that were acknowledged after this time are spared.
-	Vacant time.Time
 	// OnlyIncoming spares the connections that the sandbox has opened to the peer.
 	OnlyIncoming bool `json:"-"`
 }
@@ -34,8 +28,11 @@ type Peer struct {
 // Connection is a connection as it is on the wire, whatever addresses its socket shows.
 type Connection struct{ Local, Remote netip.AddrPort }
 
-// clockTick is a margin for the limited resolution of the times in nl.TCPSocket.
-const clockTick = 20 * time.Millisecond
+// connectedStates are the states in which a socket, past its handshake, may wait for its peer.
+var connectedStates = []nl.TCPState{nl.Established, nl.FinWait1, nl.FinWait2, nl.CloseWait}
+
+// ErrAddressTaken means that a container has the address of a peer whose connections were to be aborted.
+var ErrAddressTaken = errors.New("the address of a container that was gone is in use again")
 
 // Kernel works on the sandboxes of this host.
 type Kernel struct {
@@ -45,11 +42,17 @@ type Kernel struct {
 
 // Abort ends the connections that the sandbox at path has with some peers, in either direction, and returns them. Their programs get
 // an error, also if they are blocked in a read.
-func (k Kernel) Abort(path string, peers []Peer) (aborted []Connection, err error) {
+//
+// A container may get a peer's address at any moment. So Abort calls areVacant after it has listed the connections: if the addresses
+// are vacant even then, none of the connections is a successor's. Otherwise Abort ends none, and returns ErrAddressTaken.
+func (k Kernel) Abort(path string, peers []Peer, areVacant func() bool) (aborted []Connection, err error) {
 	err = nl.Enter(path, func() error {
 		stale, err := findStale(peers)
 		if err != nil || len(stale) == 0 {
 			return err
+		}
+		if !areVacant() {
+			return ErrAddressTaken
 		}
 
 		aborted = slices.Collect(maps.Values(stale))
@@ -95,14 +98,13 @@ func untrack(connections []Connection) error {
 
 // findStale returns the sockets of the calling thread's namespace that lead to one of the peers.
 func findStale(peers []Peer) (map[nl.TCPSocket]Connection, error) {
-	sockets, err := nl.TCPSockets(nl.Established, nl.SynSent, nl.FinWait1, nl.FinWait2, nl.CloseWait)
+	sockets, err := nl.TCPSockets(append(connectedStates, nl.SynSent)...)
 	if err != nil {
 		return nil, err
 	}
-	listed := time.Now()
 
 	sockets = slices.DeleteFunc(sockets, func(s nl.TCPSocket) bool {
-		return !slices.ContainsFunc(peers, func(p Peer) bool { return p.mayOwn(s, listed) })
+		return !slices.ContainsFunc(peers, func(p Peer) bool { return p.mayOwn(s) })
 	})
 	if len(sockets) == 0 {
 		return nil, nil // the usual case, which needs no conntrack dump
@@ -130,7 +132,7 @@ func findStale(peers []Peer) (map[nl.TCPSocket]Connection, error) {
 		// because its next SYN is translated anew.
 		isForgotten := !isTracked && s.State != nl.SynSent
 		isStale := func(p Peer) bool {
-			isPeers := p.mayOwn(s, listed) && (isForgotten || slices.Contains(p.Addresses, actual.Remote.Addr()))
+			isPeers := p.mayOwn(s) && (isForgotten || slices.Contains(p.Addresses, actual.Remote.Addr()))
 			return isPeers && (isIncoming || !p.OnlyIncoming)
 		}
 		if slices.ContainsFunc(peers, isStale) {
@@ -142,21 +144,25 @@ func findStale(peers []Peer) (map[nl.TCPSocket]Connection, error) {
 
 // mayOwn reports whether a socket may be a stale connection to the peer. The caller must still check that conntrack
 // does not translate the connection to another container.
-func (p Peer) mayOwn(s nl.TCPSocket, now time.Time) bool {
+func (p Peer) mayOwn(s nl.TCPSocket) bool {
 	isDirect := slices.Contains(p.Addresses, s.Remote.Addr())
 	switch {
 	case !isDirect && !slices.Contains(p.Virtual, s.Remote.Addr()):
 		return false
-	case s.State == nl.CloseWait && s.Unread > 1: // the peer's FIN counts as one unread byte
-		return false // the program has yet to read the peer's last data, and then gets EOF
+	case hasUnreadAnswer(s):
+		return false
 	case s.State == nl.SynSent:
 		// Spare an attempt that can still succeed, because a replacement may answer at the peer's address. Abort one
 		// that load balancing has sent to the vacant address, so that the client's next attempt gets another backend.
-		return !isDirect && p.Reused.IsZero()
+		return !isDirect
 	}
-	// A connection that was acknowledged after this time may belong to the address's new owner.
-	until := cmp.Or(p.Reused, p.Vacant)
-	return until.IsZero() || s.SinceAcked > now.Sub(until)+clockTick
+	return true
+}
+
+// hasUnreadAnswer reports whether the peer has closed the connection, and the program has yet to read its last data. The program
+// then gets EOF without any help.
+func hasUnreadAnswer(s nl.TCPSocket) bool {
+	return s.State == nl.CloseWait && s.Unread > 1 // the peer's FIN counts as one unread byte
 }
 
 // translations maps connections as their sockets show them to the same connections on the wire.

@@ -21,6 +21,7 @@ type pair struct {
 	t              *testing.T
 	client, server netdrivertest.Host
 	listener       net.Listener
+	balancer       *balance.Balancer
 }
 
 var serverVIP, clientVIP = netip.MustParseAddr("192.168.66.100"), netip.MustParseAddr("192.168.66.101")
@@ -35,10 +36,10 @@ func newPair(t *testing.T) *pair {
 	})
 	t.Cleanup(func() { _ = p.listener.Close() })
 
-	b := balance.New(netdrivertest.Quiet())
-	t.Cleanup(b.Close)
-	p.must(b.Set(t.Context(), p.client.Path, balance.Spec{Services: balance.Services{serverVIP: {p.server.Addr}}}))
-	p.must(b.Set(t.Context(), p.server.Path, balance.Spec{Sources: balance.Sources{p.client.Addr: clientVIP}}))
+	p.balancer = balance.New(netdrivertest.Quiet())
+	t.Cleanup(p.balancer.Close)
+	p.must(p.balancer.Set(t.Context(), p.client.Path, balance.Spec{Services: balance.Services{serverVIP: {p.server.Addr}}}))
+	p.must(p.balancer.Set(t.Context(), p.server.Path, balance.Spec{Sources: balance.Sources{p.client.Addr: clientVIP}}))
 	return p
 }
 
@@ -68,7 +69,7 @@ func (p *pair) connect(to netip.Addr) (client, server net.Conn) {
 
 func (p *pair) abort(k Kernel, h netdrivertest.Host, peer Peer, want int) []Connection {
 	p.t.Helper()
-	aborted, err := k.Abort(h.Path, []Peer{peer})
+	aborted, err := k.Abort(h.Path, []Peer{peer}, func() bool { return true })
 	if err != nil || len(aborted) != want {
 		p.t.Fatalf("aborted %v, %v; want %d", aborted, err, want)
 	}
@@ -84,7 +85,6 @@ func (p *pair) wantEnded(c net.Conn) {
 
 func TestAbortEndsOnlyThePeersConnections(t *testing.T) {
 	p := newPair(t)
-	began := time.Now()
 	var clients []net.Conn
 	for _, to := range []netip.Addr{serverVIP, p.server.Addr, p.server.Addr6} {
 		client, _ := p.connect(to)
@@ -93,9 +93,11 @@ func TestAbortEndsOnlyThePeersConnections(t *testing.T) {
 
 	own, virtual := []netip.Addr{p.server.Addr, p.server.Addr6}, []netip.Addr{serverVIP}
 	sibling := Peer{Addresses: []netip.Addr{p.server.Addr.Next()}, Virtual: virtual}
-	predecessor := Peer{Addresses: own, Virtual: virtual, Reused: began}
 	p.abort(Kernel{}, p.client, sibling, 0)
-	p.abort(Kernel{}, p.client, predecessor, 0)
+	_, err := Kernel{}.Abort(p.client.Path, []Peer{{Addresses: own, Virtual: virtual}}, func() bool { return false })
+	if !errors.Is(err, ErrAddressTaken) {
+		t.Errorf("with a successor at the address: %v", err)
+	}
 
 	p.abort(Kernel{}, p.client, Peer{Addresses: own, Virtual: virtual}, len(clients))
 	for _, client := range clients {
@@ -151,7 +153,7 @@ func TestNotifyReachesAnIdlePeer(t *testing.T) {
 func TestUnreadAnswerIsNotLost(t *testing.T) {
 	peer := Peer{Addresses: []netip.Addr{serverVIP}}
 	for unread, want := range map[uint32]bool{1: true, 100: false} {
-		if got := peer.mayOwn(nl.TCPSocket{State: nl.CloseWait, Remote: netip.AddrPortFrom(serverVIP, 80), Unread: unread}, time.Now()); got != want {
+		if got := peer.mayOwn(nl.TCPSocket{State: nl.CloseWait, Remote: netip.AddrPortFrom(serverVIP, 80), Unread: unread}); got != want {
 			t.Errorf("with %d unread bytes, aborted is %v", unread, got)
 		}
 	}

@@ -216,30 +216,35 @@ networks: {default: {name: shop, external: true}}
 	awaitPrinted(l, h1, "logs client", "again\n(ended\n)+hello\n$")
 }
 
-// TestSuccessorOnAHostWithAWrongClock restarts a server at its address during a partition. The server's FIN is lost, so only the
-// subscriber's host can end the connection. That host must not take the connection for one to the new server.
-func TestSuccessorOnAHostWithAWrongClock(t *testing.T) {
+// TestSuccessorAtTheSameAddress restarts a server at its address during a partition. The server's FIN is lost, so only the
+// subscriber's host can end the connection, whatever the hosts' clocks say.
+func TestSuccessorAtTheSameAddress(t *testing.T) {
 	tier.Release(t)
 	t.Parallel()
-	l := breakable(t)
-	h1, h2 := start(t, l, "host1"), start(t, l, "host2")
-	h1.MustMinictl("cluster", "init", "--advertise-addr", "eth0")
-	joinWorker(t, h1, h2)
-	h1.MustMinictl("cluster", "update", "--failover-delay", "1h")
-	h1.MustMinictl("network", "create", "-d", "overlay", "--attachable", "--subnet", "10.77.0.0/24", "shop")
+	for _, path := range []string{"plain", "fast", "encrypted"} {
+		t.Run(path, func(t *testing.T) {
+			t.Parallel()
+			l := breakable(t)
+			h1, h2 := start(t, l, "host1"), start(t, l, "host2")
+			h1.MustMinictl("cluster", "init", "--advertise-addr", "eth0", fmt.Sprint("--encrypt=", path == "encrypted"))
+			joinWorker(t, h1, h2)
+			h1.MustMinictl("cluster", "update", "--failover-delay", "1h", fmt.Sprint("--fast-path=", path == "fast"))
+			h1.MustMinictl("network", "create", "-d", "overlay", "--attachable", "--subnet", "10.77.0.0/24", "shop")
 
-	h1.MustMinictl("run", "-d", "--name", "server", "--network", "shop", "--ip", "10.77.0.100", "busybox",
-		"nc", "-ll", "-p", "80", "-e", "sh", "-c", "echo hello; cat")
-	awaitListener(t, l, h1, "server", 80)
-	h2.MustMinictl("run", "-d", "--init", "--name", "subscriber", "--network", "shop", "busybox", "sh", "-c",
-		"mkfifo /idle; while :; do nc server 80 <>/idle 2>/dev/null; sleep 1; done")
-	awaitPrinted(l, h2, "logs subscriber", "^hello\n$")
+			h1.MustMinictl("run", "-d", "--name", "server", "--network", "shop", "--ip", "10.77.0.100", "busybox",
+				"nc", "-ll", "-p", "80", "-e", "sh", "-c", "echo hello; cat")
+			awaitListener(t, l, h1, "server", 80)
+			h2.MustMinictl("run", "-d", "--init", "--name", "subscriber", "--network", "shop", "busybox", "sh", "-c",
+				"mkfifo /idle; while :; do nc server 80 <>/idle 2>/dev/null; sleep 1; done")
+			awaitPrinted(l, h2, "logs subscriber", "^hello\n$")
 
-	h1.SetClock(-time.Hour)
-	l.Partition(h1, h2)
-	h1.MustMinictl("restart", "-t", "0", "server")
-	l.HealAll()
-	awaitPrinted(l, h2, "logs subscriber", "^hello\nhello\n$")
+			h1.SetClock(-time.Hour)
+			l.Partition(h1, h2)
+			h1.MustMinictl("restart", "-t", "0", "server")
+			l.HealAll()
+			awaitPrinted(l, h2, "logs subscriber", "^hello\nhello\n$")
+		})
+	}
 }
 
 func TestDatabaseMembers(t *testing.T) {

@@ -24,8 +24,6 @@ type Record struct {
 	// Address6 is the IPv6 address; invalid on a network without it.
 	Address6   netip.Addr `json:"address6,omitzero"`
 	PrefixLen6 int        `json:"prefixLen6,omitempty"`
-	// Created is in Unix milliseconds by the owner's clock.
-	Created int64 `json:"created,omitempty"`
 	// ReplicaOf is the ID of the service whose task the container is, ready or not.
 	ReplicaOf string `json:"replicaOf,omitempty"`
 	// Service is set while the endpoint is a ready task of a service.
@@ -55,7 +53,7 @@ func (r Record) ServiceID() string {
 
 func (r Record) equal(o Record) bool {
 	return r.ID == o.ID && r.Network == o.Network && r.Container == o.Container && r.Name == o.Name && r.ReplicaOf == o.ReplicaOf &&
-		slices.Equal(r.Names, o.Names) && r.Address == o.Address && r.PrefixLen == o.PrefixLen && r.MAC == o.MAC && r.Created == o.Created &&
+		slices.Equal(r.Names, o.Names) && r.Address == o.Address && r.PrefixLen == o.PrefixLen && r.MAC == o.MAC &&
 		r.Address6 == o.Address6 && r.PrefixLen6 == o.PrefixLen6 && r.Service.equal(o.Service) && slices.Equal(r.Ports, o.Ports)
 }
 

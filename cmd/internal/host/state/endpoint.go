@@ -42,8 +42,6 @@ type Endpoint struct {
 	// OutboundIPv6 means that Address6 is only the container's way out. Its names and ports lead to Address, because a program that
 	// was given an IPv4 network may listen on nothing else.
 	OutboundIPv6 bool `json:"outboundIPv6,omitempty"`
-	// Created is in Unix milliseconds. It is 0 on a local network, or if it is unknown.
-	Created int64 `json:"created,omitempty"`
 	// Carrier is set on a gateway endpoint that the container does not see. It is the ID of the overlay network whose interface
 	// carries the endpoint's packets. Interface is then in that network's namespace.
 	Carrier string `json:"carrier,omitempty"`
@@ -141,7 +139,7 @@ func (e *Endpoint) ForDriver() netdriver.Endpoint {
 
 // Record returns the endpoint as other hosts need it. network is the key of its network in the records.
 func (e *Endpoint) Record(network, containerID, name string) cluster.Record {
-	r := cluster.Record{ID: e.ID, Network: network, Container: containerID, Name: name, Names: e.Names, MAC: e.MAC, Created: e.Created}
+	r := cluster.Record{ID: e.ID, Network: network, Container: containerID, Name: name, Names: e.Names, MAC: e.MAC}
 	if e.Address.IsValid() {
 		r.Address, r.PrefixLen = e.Address.Addr(), e.Address.Bits()
 	}

@@ -2,12 +2,13 @@
 // does so by aborting their TCP connections with the peer. A peer is gone once it has ended or been replaced, or its
 // host has been silent for the cluster's failover delay. Silence is not enough for a replica that nothing can replace. The
 // package goes by the endpoint records, which each host publishes about its own containers, so it needs no leader.
-// peers.go has the rules.
+// If another container has the peer's address by then, that container's kernel decides which connections end. peers.go has the rules.
 package departures
 
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"log/slog"
 	"maps"
 	"net/netip"
@@ -41,7 +42,8 @@ type Records interface {
 
 // Sockets aborts TCP connections in a sandbox, a container's network namespace. tcpabort.Kernel implements it.
 type Sockets interface {
-	Abort(sandbox string, peers []tcpabort.Peer) ([]tcpabort.Connection, error)
+	Abort(sandbox string, peers []tcpabort.Peer, areVacant func() bool) ([]tcpabort.Connection, error)
+	Probe(sandbox string, addresses []netip.Addr) error
 	Notify(sandbox string, aborted []tcpabort.Connection) error
 }
 
@@ -84,9 +86,6 @@ func New(cfg Config) *Watcher {
 }
 
 // Changed reports that the records of some networks have changed. It does not block.
-//
-// The time of the call separates the connections to an address's former owner from those to its new owner. So call it
-// before a new record takes effect on this host, or connections to the new container may be aborted.
 func (w *Watcher) Changed(networks []string) {
 	w.markChanged(networks)
 	w.wake.Send()
@@ -221,16 +220,23 @@ func (w *Watcher) act() (next time.Time) {
 	for networkID, all := range w.networks {
 		due := slices.DeleteFunc(slices.Collect(maps.Values(all)), func(p *peer) bool { return !isDue(p.AbortAt, now) })
 		if len(due) > 0 {
-			w.abort(sandboxes[networkID], due, w.irreplaceableOn(networkID), now)
+			w.abort(networkID, sandboxes[networkID], due, w.irreplaceableOn(networkID), now)
 		}
 		// Forget a peer once its connections are aborted and it has no record any more.
 		maps.DeleteFunc(all, func(_ string, p *peer) bool { return p.isFinished() && p.Deleted })
 
+		var inherited []netip.Addr
 		for _, p := range all {
 			if isDue(p.NotifyAt, now) {
+				if p.IsSuccessor {
+					inherited = append(inherited, p.Addresses...)
+				}
 				w.notify(p)
 			}
 			next = earliest(next, earliest(p.AbortAt, p.NotifyAt))
+		}
+		if len(inherited) > 0 {
+			w.probe(sandboxes[networkID], inherited)
 		}
 	}
 
@@ -244,14 +250,9 @@ func (w *Watcher) act() (next time.Time) {
 }
 
 // abort aborts the connections of the sandboxes with the peers in due, and records the outcome in each peer.
-func (w *Watcher) abort(sandboxes []sandbox, due []*peer, isIrreplaceable func(serviceID string) bool, now time.Time) {
+func (w *Watcher) abort(networkID string, sandboxes []sandbox, due []*peer, isIrreplaceable func(serviceID string) bool, now time.Time) {
 	var all, unheld []tcpabort.Peer
 	for _, p := range due {
-		if p.Deleted {
-			// The peer's address is free, and a new container may get it while Abort searches. Abort spares connections
-			// that were active after Vacant. For a peer that still has its address, Vacant stays zero.
-			p.Vacant = now
-		}
 		gone := p.Peer
 		gone.OnlyIncoming = p.Hold.Outgoing
 		all = append(all, gone)
@@ -260,6 +261,7 @@ func (w *Watcher) abort(sandboxes []sandbox, due []*peer, isIrreplaceable func(s
 		}
 	}
 
+	areVacant := func() bool { return w.areVacant(networkID, due) }
 	isComplete := true
 	for _, sb := range sandboxes {
 		gone := all
@@ -267,11 +269,14 @@ func (w *Watcher) abort(sandboxes []sandbox, due []*peer, isIrreplaceable func(s
 			gone = unheld
 		}
 
-		aborted, err := w.cfg.Sockets.Abort(sb.path, gone)
-		if err != nil && !errdefs.IsNotFound(err) { // the container may have just ended
+		aborted, err := w.cfg.Sockets.Abort(sb.path, gone, areVacant)
+		switch {
+		case errors.Is(err, tcpabort.ErrAddressTaken): // the next observation hands the address over, or finds that the peer has returned
+			isComplete = false
+		case err != nil && !errdefs.IsNotFound(err): // the container may have just ended
 			isComplete = false
 			w.cfg.Log.Warn("cannot end connections to containers that are gone", "sandbox", sb.path, "err", err)
-		} else if len(aborted) > 0 {
+		case len(aborted) > 0:
 			w.cfg.Log.Info("ended connections to containers that are gone", "sandbox", sb.path, "count", len(aborted))
 		}
 		for _, p := range due {
@@ -280,6 +285,28 @@ func (w *Watcher) abort(sandboxes []sandbox, due []*peer, isIrreplaceable func(s
 	}
 	for _, p := range due {
 		p.noteSearched(isComplete, now)
+	}
+}
+
+// areVacant reports whether, by the latest records, no confirmed endpoint on a network has an address of the peers.
+func (w *Watcher) areVacant(networkID string, gone []*peer) bool {
+	for _, r := range w.cfg.Records.Records(networkID) {
+		hasAddress := func(p *peer) bool {
+			return slices.Contains(p.Addresses, r.Address) || slices.Contains(p.Addresses, r.Address6)
+		}
+		if isConfirmed(r) && slices.ContainsFunc(gone, hasAddress) {
+			return false
+		}
+	}
+	return true
+}
+
+// probe ends the sandboxes' connections with the containers that had some addresses before their present owners.
+func (w *Watcher) probe(sandboxes []sandbox, addresses []netip.Addr) {
+	for _, sb := range sandboxes {
+		if err := w.cfg.Sockets.Probe(sb.path, addresses); err != nil && !errdefs.IsNotFound(err) { // the container may have just ended
+			w.cfg.Log.Warn("cannot probe connections to containers that have been replaced", "sandbox", sb.path, "err", err)
+		}
 	}
 }
 

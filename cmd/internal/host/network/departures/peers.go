@@ -20,8 +20,8 @@ const closeGrace = time.Second
 // retryPauses are the delays before repeating a search for connections that has failed in some sandbox.
 var retryPauses = []time.Duration{time.Second, 10 * time.Second, time.Minute}
 
-// notifyPauses are the delays before telling a peer that has returned about its aborted connections. The peer is told
-// several times, because its host may not forward packets yet.
+// notifyPauses are the delays before telling a peer that has returned about its aborted connections, and before probing the
+// connections with a successor. Both are done several times, because the peer's host may not forward packets yet.
 var notifyPauses = []time.Duration{time.Second, 3 * time.Second, 10 * time.Second, 30 * time.Second}
 
 // hold says which connections with a peer are kept although its host has been silent for the failover delay.
@@ -37,19 +37,19 @@ type peer struct {
 	tcpabort.Peer
 	Owner   cluster.NodeID
 	Replica string `json:",omitempty"` // see replicaOf
-	// Since is when this host learned of the peer, or last saw its host fall silent. A successor is younger than that.
-	Since time.Time `json:",omitzero"`
 
-	Awaited bool      `json:",omitempty"` // its host was seen down, within the failover delay
-	Deleted bool      `json:",omitempty"` // it has no record any more
-	AbortAt time.Time `json:",omitzero"`  // zero unless it seems to be gone
-	Retries int       `json:",omitempty"` // of the search for its connections
-	Gone    bool      `json:",omitempty"` // its connections have been aborted, except as Hold says
-	Hold    hold      `json:",omitzero"`
+	Awaited   bool      `json:",omitempty"` // its host was seen down, within the failover delay
+	Deleted   bool      `json:",omitempty"` // it has no record any more
+	Succeeded bool      `json:",omitempty"` // another endpoint has taken over an address, which is no longer among the peer's
+	AbortAt   time.Time `json:",omitzero"`  // zero unless it seems to be gone
+	Retries   int       `json:",omitempty"` // of the search for its connections
+	Gone      bool      `json:",omitempty"` // its connections have been aborted, except as Hold says
+	Hold      hold      `json:",omitzero"`
 
-	Aborted  map[string][]tcpabort.Connection `json:",omitempty"` // by sandbox; the peer may not know yet
-	NotifyAt time.Time                        `json:",omitzero"`
-	Notices  int                              `json:",omitempty"` // sent since its return
+	Aborted     map[string][]tcpabort.Connection `json:",omitempty"` // by sandbox; the peer may not know yet
+	IsSuccessor bool                             `json:",omitempty"` // connections to its addresses may be a predecessor's
+	NotifyAt    time.Time                        `json:",omitzero"`
+	Notices     int                              `json:",omitempty"` // sent since its return
 }
 
 // peers holds the peers on one network, by endpoint ID.
@@ -58,7 +58,7 @@ type peers map[string]*peer
 // observation is the state of a network.
 type observation struct {
 	records       []cluster.Owned
-	changed       time.Time // containers that are new in records started no earlier than this
+	changed       time.Time // when the records changed
 	failoverDelay time.Duration
 	isUp          map[cluster.NodeID]bool // by member: its daemon answers, and its records are thus complete
 	// mayBeCutOff is set if this host runs an irreplaceable replica, and at least half of the hosts seem to be down.
@@ -84,19 +84,25 @@ func (p *peer) serviceID() string {
 	return id
 }
 
+// isConfirmed reports whether an endpoint's host is up, and has confirmed the record.
+func isConfirmed(r cluster.Owned) bool { return r.Alive && !r.Awaited }
+
 // observe decides when each peer's connections are aborted. A record is Awaited while its host is down and the failover
 // delay, the time that a stalled host gets to come back, has not passed. After that it is no longer Alive. It is also
 // Awaited from its host's return until the host's daemon has confirmed it.
 func (ps peers) observe(o observation) {
 	records := map[string]cluster.Owned{}
-	holders := map[netip.Addr]cluster.Owned{}
-	isServed := map[string]bool{} // by replicaOf: an endpoint on a live host takes the replica's connections
+	holders := map[netip.Addr]cluster.Owned{} // a confirmed record goes before an awaited one
+	isServed := map[string]bool{}             // by replicaOf: an endpoint on a live host takes the replica's connections
 	for _, r := range o.records {
 		records[r.ID] = r
-		if r.Alive && !r.Awaited {
+		for _, address := range state.Addrs(r.Addresses()) {
+			if r.Alive && !isConfirmed(holders[address]) {
+				holders[address] = r
+			}
+		}
+		if isConfirmed(r) {
 			ps.add(r, o)
-			holders[r.Address] = r
-			holders[r.Address6] = r
 			// Service is set only while a replica is ready. Other containers never have it, so isServed[""] is false.
 			isServed[replicaOf(r.Record)] = isServed[replicaOf(r.Record)] || r.Service != nil
 		}
@@ -112,20 +118,22 @@ func (ps peers) observe(o observation) {
 	for id, p := range ps {
 		r, exists := records[id]
 		p.Deleted = !exists
-		if r.Alive && !r.Awaited || p.isFinished() {
+		if isConfirmed(r) || p.isFinished() {
 			continue
 		}
 
-		for _, address := range p.Addresses {
-			if successor, isReused := holders[address]; isReused {
-				p.noteSuccessor(successor, o.changed)
+		for _, address := range slices.Clone(p.Addresses) {
+			// An awaited record of another host may be older than the peer's.
+			holder := holders[address]
+			if isConfirmed(holder) || (p.Deleted && holder.Awaited && holder.Owner == p.Owner) {
+				p.handOver(address, ps[holder.ID], o.changed)
 			}
 		}
 		isUp, isMember := o.isUp[p.Owner]
 		switch {
 		case p.Deleted && isUp: // its host has removed the endpoint, or has rebooted
 			p.abortBy(o.changed.Add(closeGrace), hold{})
-		case !p.Reused.IsZero(), isServed[p.Replica]: // it has been replaced
+		case p.Succeeded, isServed[p.Replica]: // it has been replaced
 			p.abortBy(o.changed, hold{})
 		case r.Awaited: // its host may only have stalled
 		default:
@@ -156,15 +164,12 @@ func (p *peer) judgeSilence(o observation, isMember bool) {
 
 // add records an endpoint that is in effect, and cancels any pending abort of its connections.
 func (ps peers) add(r cluster.Owned, o observation) {
-	p := cmp.Or(ps[r.ID], &peer{Since: o.changed})
+	p := cmp.Or(ps[r.ID], &peer{})
 	ps[r.ID] = p
-	// The peer has returned after some of its connections were aborted here, and must be told about them.
-	if (p.Gone || p.Retries > 0 || p.NotifyAt.IsZero()) && len(p.Aborted) > 0 {
-		p.Notices = 0
-		p.NotifyAt = o.changed.Add(notifyPauses[0])
-	}
-	if r.Awaited && !p.Awaited {
-		p.Since = o.changed
+	hasReturned := p.Gone || p.Retries > 0 || (p.Awaited && !r.Awaited)
+	needsNotices := len(p.Aborted) > 0 || p.IsSuccessor
+	if needsNotices && (hasReturned || p.NotifyAt.IsZero()) {
+		p.startNotices(o.changed)
 	}
 
 	// The service may be removed before its replica, so virtual IPs are never dropped from the list.
@@ -175,28 +180,28 @@ func (ps peers) add(r cluster.Owned, o observation) {
 	p.Replica = cmp.Or(replicaOf(r.Record), p.Replica)
 	p.Awaited = r.Awaited
 	p.Hold = hold{}
+	p.Succeeded = false
 	p.Gone = false
 	p.Retries = 0
 	p.AbortAt = time.Time{}
 }
 
-// noteSuccessor records the earliest time at which another container may have had connections at the peer's address. A
-// successor on another host is unreachable until this daemon learns of it. A successor on the peer's host is reachable
-// from its creation, even while this daemon is down.
-//
-// The time is kept in p.Reused. Later connections belong to the successor, and are not aborted.
-func (p *peer) noteSuccessor(successor cluster.Owned, learned time.Time) {
-	p.Reused = earliest(p.Reused, learned)
-	if successor.Owner != p.Owner || successor.Created == 0 {
-		return
-	}
+// handOver leaves the connections with one of the peer's addresses to the endpoint that has the address now. Only that endpoint's
+// kernel can tell which of them are its own, so they are probed, and not aborted.
+func (p *peer) handOver(address netip.Addr, successor *peer, now time.Time) {
+	isAddress := func(a netip.Addr) bool { return a == address }
+	p.Addresses = slices.DeleteFunc(p.Addresses, isAddress)
+	p.Virtual = slices.DeleteFunc(p.Virtual, isAddress)
+	p.Succeeded = true
 
-	// Created is by the other host's clock. If that is behind, the peer's connections would pass for the successor's.
-	age := learned.Sub(time.UnixMilli(successor.Created))
-	created := learned.Add(-age) // on the monotonic clock, like the other times
-	if created.After(p.Since) {
-		p.Reused = earliest(p.Reused, created)
-	}
+	successor.IsSuccessor = true
+	successor.startNotices(now)
+}
+
+// startNotices starts the series of notices from its beginning.
+func (p *peer) startNotices(now time.Time) {
+	p.Notices = 0
+	p.NotifyAt = earliest(p.NotifyAt, now.Add(notifyPauses[0]))
 }
 
 // abortBy schedules the abort of the peer's connections other than the kept ones, unless that has been done.
@@ -247,8 +252,10 @@ func (p *peer) noteNotified(now time.Time) {
 	case p.Gone: // its next return starts over
 	case p.Notices < len(notifyPauses):
 		p.NotifyAt = now.Add(notifyPauses[p.Notices])
+	case p.Awaited || !p.AbortAt.IsZero(): // its host may have received nothing, so its return starts over too
 	default:
 		p.Aborted = nil
+		p.IsSuccessor = false
 	}
 }
 

@@ -66,26 +66,6 @@ func TestWhenConnectionsAreAborted(t *testing.T) {
 	}
 }
 
-func TestSuccessorThatStartedWhileTheDaemonWasDown(t *testing.T) {
-	started := time.Now().Add(-time.Minute).Truncate(time.Millisecond)
-	for owner, isReachable := range map[cluster.NodeID]bool{"same": true, "other": false} {
-		p := &peer{Owner: "same"}
-		p.noteSuccessor(cluster.Owned{Record: cluster.Record{Created: started.UnixMilli()}, Owner: owner}, time.Now())
-		if p.Reused.Equal(started) != isReachable {
-			t.Errorf("on the %s host, connections are spared since %v", owner, p.Reused)
-		}
-	}
-}
-
-func TestSuccessorOnAHostWhoseClockIsBehind(t *testing.T) {
-	learned := time.Now()
-	p := &peer{Owner: "same", Since: learned.Add(-time.Minute)}
-	p.noteSuccessor(cluster.Owned{Record: cluster.Record{Created: learned.Add(-time.Hour).UnixMilli()}, Owner: "same"}, learned)
-	if !p.Reused.Equal(learned) {
-		t.Errorf("connections are spared since %v, when the peer was still there", p.Reused)
-	}
-}
-
 // observer plays the observations of one peer, the replica of the service db.
 type observer struct {
 	observation
@@ -156,7 +136,7 @@ func TestIrreplaceablePeer(t *testing.T) {
 		if !p.Hold.Outgoing || !p.AbortAt.Equal(o.changed) {
 			t.Errorf("%s: the peer's own connections must end, and no others: %+v", name, p)
 		}
-		New(Config{Sockets: &searchedSockets{}}).abort(nil, []*peer{p}, nil, p.AbortAt)
+		New(Config{Sockets: &searchedSockets{}}).abort("", nil, []*peer{p}, nil, p.AbortAt)
 
 		if c.then(o); p.AbortAt.IsZero() == c.isAborted || c.isAborted && p.Hold.keepsAny() {
 			t.Errorf("%s: %+v", name, p)
@@ -170,7 +150,7 @@ type searchedSockets struct {
 	paths []string
 }
 
-func (s *searchedSockets) Abort(path string, peers []tcpabort.Peer) ([]tcpabort.Connection, error) {
+func (s *searchedSockets) Abort(path string, peers []tcpabort.Peer, _ func() bool) ([]tcpabort.Connection, error) {
 	if len(peers) > 0 {
 		s.paths = append(s.paths, path)
 	}
@@ -184,7 +164,7 @@ func TestClientOfALocalIrreplaceableReplica(t *testing.T) {
 		sockets := &searchedSockets{}
 		if p.AbortAt.Equal(o.changed.Add(after)) {
 			w := New(Config{Log: slog.New(slog.DiscardHandler), Sockets: sockets})
-			w.abort([]sandbox{{"web", "web"}, {"pg", "pg"}}, []*peer{p}, func(id string) bool { return id == "pg" }, p.AbortAt)
+			w.abort("", []sandbox{{"web", "web"}, {"pg", "pg"}}, []*peer{p}, func(id string) bool { return id == "pg" }, p.AbortAt)
 		}
 		if !slices.Equal(sockets.paths, want) {
 			t.Errorf("%s: aborted in %v, want %v; the peer is %+v", when, sockets.paths, want, p)
@@ -211,7 +191,7 @@ type failingSockets struct {
 	failures, searches int
 }
 
-func (s *failingSockets) Abort(string, []tcpabort.Peer) ([]tcpabort.Connection, error) {
+func (s *failingSockets) Abort(string, []tcpabort.Peer, func() bool) ([]tcpabort.Connection, error) {
 	s.searches++
 	if s.searches <= s.failures {
 		return nil, syscall.ENOBUFS
@@ -225,9 +205,9 @@ func TestFailedSearchIsRepeated(t *testing.T) {
 		w := New(Config{Log: slog.New(slog.DiscardHandler), Sockets: sockets})
 		p := &peer{Deleted: true, AbortAt: time.Now()}
 		for !p.AbortAt.IsZero() {
-			w.abort([]sandbox{{path: "sandbox"}}, []*peer{p}, nil, p.AbortAt)
+			w.abort("", []sandbox{{path: "sandbox"}}, []*peer{p}, nil, p.AbortAt)
 		}
-		if sockets.searches != want || !p.Gone || !p.Reused.IsZero() {
+		if sockets.searches != want || !p.Gone {
 			t.Errorf("with %d failures: %d searches, want %d; the peer is %+v", failures, sockets.searches, want, p)
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"time"
 
 	"github.com/moby/moby/api/types/events"
 
@@ -87,7 +86,6 @@ func (e *Endpoints) allocate(ctx context.Context, spec *container.Spec, p endpoi
 	}
 
 	if n.Global() {
-		ep.Created = time.Now().UnixMilli()
 		done := e.cfg.Announcer.ProbeIfSlow()
 		defer done()
 	}
