@@ -27,7 +27,7 @@ func (w *world) clone(ctx context.Context, a accident) error {
 	log := readLedger(c)
 	aloof := func() error { return w.checkAloof(ctx, c, log) }
 
-	c.Daemon("--debug")
+	c.Daemon(w.daemonFlags...)
 	w.play(ctx, a.rounds[2:])
 	for _, i := range w.roles.managers() {
 		if err := w.awaitFinding(ctx, i, "duplicate-node", true); err != nil {

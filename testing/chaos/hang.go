@@ -15,7 +15,7 @@ const nasPath, nasUser = "/run/nas", "on-the-nas"
 func (w *world) hang(ctx context.Context, a accident) error {
 	h, d := w.hosts[a.host], w.daemons[a.host]
 	nas := h.MountNAS(nasPath)
-	h.MustMinictl("run", "-d", "--name", nasUser, "--network", "none", "-v", nasPath+":/data", "busybox",
+	h.MustMinictl("run", "-d", "--name", nasUser, "--network", "none", "-v", nasPath+":/data", w.image,
 		"sh", "-c", "while :; do echo >>/data/log; sleep 0.3; done")
 
 	nas.Hang()

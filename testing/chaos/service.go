@@ -110,7 +110,7 @@ func (w *world) service(name string, replicas int) swarm.ServiceSpec {
 	file := &swarm.SecretReferenceFileTarget{Name: secretName, UID: "0", GID: "0", Mode: 0o400}
 	spec := swarm.ServiceSpec{Annotations: swarm.Annotations{Name: name}, TaskTemplate: swarm.TaskSpec{
 		ContainerSpec: &swarm.ContainerSpec{
-			Image: "busybox", Command: subscriber(name), StopSignal: "KILL",
+			Image: w.image, Command: subscriber(name), StopSignal: "KILL",
 			Secrets: []*swarm.SecretReference{{SecretID: w.secret, SecretName: secretName, File: file}},
 		},
 		Networks: []swarm.NetworkAttachmentConfig{{Target: serviceNet}}, RestartPolicy: &swarm.RestartPolicy{Delay: new(time.Second)},

@@ -96,7 +96,7 @@ func (w *world) run(ctx context.Context, s step) {
 	}
 
 	body := map[string]any{
-		"Image": "busybox", "Cmd": []string{"sleep", "3600"},
+		"Image": w.image, "Cmd": []string{"sleep", "3600"},
 		"HostConfig":       map[string]any{"NetworkMode": netName(s.net), "RestartPolicy": map[string]any{"Name": policy}},
 		"NetworkingConfig": map[string]any{"EndpointsConfig": map[string]any{netName(s.net): endpoint}},
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/testing/lab"
+	"github.com/minictl/minictl/testing/registry"
 	"github.com/minictl/minictl/testing/visitor"
 	"github.com/minictl/minictl/testing/visitor/outage"
 )
@@ -33,16 +34,18 @@ type world struct {
 	lab *lab.Lab
 	log func(string)
 	// patience is how long a healed cluster may take to converge.
-	patience  time.Duration
-	hosts     []*lab.Host
-	daemons   []*daemon
-	clones    []*lab.Host // switched off, but for the last during its accident
-	encrypted bool
-	roles     roles
-	before    []lab.Snapshot
-	history   *history
-	visitor   *visitor.Visitor
-	count     counts
+	patience    time.Duration
+	hosts       []*lab.Host
+	daemons     []*daemon
+	clones      []*lab.Host // switched off, but for the last during its accident
+	encrypted   bool
+	roles       roles
+	image       string // in the lab's registry, so that no daemon asks a public one
+	daemonFlags []string
+	before      []lab.Snapshot
+	history     *history
+	visitor     *visitor.Visitor
+	count       counts
 
 	ledgerHost int    // has the ledger's volume
 	ledgerLog  string // its content as last seen
@@ -138,10 +141,23 @@ func newWorld(ctx context.Context, tb lab.TB, o options, is roles, began time.Ti
 		w.lab.UseDaemon(bin)
 	}
 
+	outside := w.lab.Client("outside")
+	registryAddr, err := startRegistry(ctx, outside)
+	if err != nil {
+		return nil, err
+	}
+	w.image = registryAddr + "/busybox"
+	w.daemonFlags = []string{"--debug", "--insecure-registry", registryAddr}
+
 	for i := range is {
 		h := w.lab.Host(fmt.Sprint("host", i+1))
-		h.Daemon("--debug")
-		h.MustMinictl("load", "-q", "-i", filepath.Join(o.images, "busybox.tar"))
+		h.Daemon(w.daemonFlags...)
+		if i == 0 {
+			h.MustMinictl("load", "-q", "-i", filepath.Join(o.images, "busybox.tar"))
+			h.MustMinictl("tag", "busybox", w.image)
+			h.MustMinictl("push", w.image)
+		}
+		h.MustMinictl("pull", w.image)
 		w.hosts, w.daemons = append(w.hosts, h), append(w.daemons, newDaemon(h, log))
 	}
 
@@ -173,9 +189,19 @@ func newWorld(ctx context.Context, tb lab.TB, o options, is roles, began time.Ti
 		return nil, err
 	}
 
-	visitor.CreateSite(w.hosts[0], "busybox")
-	w.visitor = visitor.Start(ctx, tb, visitor.Config{Outside: w.lab.Client("outside"), Hosts: w.hosts, Limits: o.limits, Began: began, Log: log})
+	visitor.CreateSite(w.hosts[0], w.image)
+	w.visitor = visitor.Start(ctx, tb, visitor.Config{Outside: outside, Hosts: w.hosts, Limits: o.limits, Began: began, Log: log})
 	return w, w.setUpLedger(ctx)
+}
+
+// startRegistry runs a registry on a machine of the lab, and returns its address.
+func startRegistry(ctx context.Context, machine *lab.Host) (addr string, err error) {
+	r, err := registry.Prepare(ctx, machine.Dir(), registry.Options{Listen: machine.Addr().String() + ":5000", Dial: machine.Dial})
+	if err != nil {
+		return "", err
+	}
+	machine.Start(r.Args()...)
+	return r.Addr, r.Await(nil)
 }
 
 func (w *world) join(ctx context.Context, host, via int) error {
