@@ -153,9 +153,10 @@ type StackRollout struct {
 	Services []ServiceProgress `json:",omitempty"`
 	Undone   []ServiceProgress `json:",omitempty"` // the progress of the rollback
 	Copying  []string          `json:",omitempty"` // the volumes that have to be copied before the first step
-	// Ready is set once all replicas are ready. The rollout goes on while updates are verified,
-	// and may still be rolled back.
+	// Ready is set once all replicas are ready. The rollout goes on while updates are verified.
 	Ready bool `json:",omitempty"`
+	// CanRollBack is set if a failure would undo changes, even once the rollout is Ready.
+	CanRollBack bool `json:",omitempty"`
 
 	Warnings  []string `json:",omitempty"`
 	Error     string   `json:",omitempty"` // if the State is deployed, of services that the plan has not touched

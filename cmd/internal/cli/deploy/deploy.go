@@ -46,13 +46,13 @@ type options struct {
 	recreate       bool // --force-recreate
 	recreateDeps   bool // --always-recreate-deps
 
-	returnWhenReady bool // return once the replicas are ready, while the cluster still verifies the release
+	returnWhenReady bool // see hasOutcome
 	plainProgress   bool // print a line for each change, even on a terminal
 
 	// Only compose up sets these.
-	limits      api.DeployLimits
-	rerunExited bool
-	observer    Observer
+	limits   api.DeployLimits
+	attached bool
+	observer Observer
 
 	// Only adopt sets these.
 	takeover *Takeover

@@ -77,14 +77,14 @@ func (u *Up) Run(ctx context.Context, c *console.Console, files composefile.Opti
 	o.returnWhenReady = !u.Wait && !u.NoStart
 	o.timeout = time.Duration(u.WaitSeconds) * time.Second
 	o.plainProgress = u.PlainProgress
-	o.rerunExited = u.Attached
+	o.attached = u.Attached
 	o.observer = u.Observer
 	return runDeploy(ctx, c, files, o)
 }
 
 // servicesToRerun returns the services that have exited, and that an attached up runs again although they are unchanged.
 func (a *deployAttempt) servicesToRerun() (names []string) {
-	if !a.rerunExited {
+	if !a.attached {
 		return nil
 	}
 	for _, desired := range a.app.Services {

@@ -21,8 +21,7 @@ const (
 	unreachableTimeout = time.Minute
 )
 
-// watchRollout displays the progress of a rollout, in which the cluster applies a release. It returns when the rollout
-// has ended or, with returnWhenReady, when the replicas are ready. A failed rollout is an error.
+// watchRollout displays the progress of a rollout, in which the cluster applies a release. A failed rollout is an error.
 func (d *deployer) watchRollout(ctx context.Context, stack *stackState, initial *api.StackRollout) (*api.StackRollout, error) {
 	display := newProgress(d.console, d.plainProgress)
 	final, err := d.pollRollout(ctx, stack.name, initial, func(rollout *api.StackRollout) bool {
@@ -30,7 +29,7 @@ func (d *deployer) watchRollout(ctx context.Context, stack *stackState, initial 
 		if d.observer != nil {
 			d.observer.Progressed(ctx, rollout)
 		}
-		return rollout.State.Ended() || (rollout.Ready && d.returnWhenReady)
+		return d.hasOutcome(rollout)
 	})
 	if ctx.Err() != nil {
 		fmt.Fprintln(d.console.Err, describeInterrupt(stack, initial))
@@ -43,6 +42,13 @@ func (d *deployer) watchRollout(ctx context.Context, stack *stackState, initial 
 		err = fmt.Errorf("%w\nTo read the whole output of the failed release:\n  minictl stack logs --release %d %s", err, final.Release, stack.name)
 	}
 	return final, err
+}
+
+// hasOutcome reports whether the command has watched a rollout for long enough.
+func (o options) hasOutcome(rollout *api.StackRollout) bool {
+	// An attached command stays to show what becomes of the replicas. Any other must not succeed if its release may yet be undone.
+	mayReturnEarly := o.returnWhenReady && (o.attached || !rollout.CanRollBack)
+	return rollout.State.Ended() || (rollout.Ready && mayReturnEarly)
 }
 
 // describeInterrupt says what a user can do about a release's rollout. before is the stack from before the command.

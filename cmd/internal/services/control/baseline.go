@@ -89,7 +89,7 @@ func (c Contents) baselineForReplacement(ctx context.Context, noun, ref string) 
 
 // requiredRoutes returns the part of the change's baseline that the service's new replicas must answer.
 func (c change) requiredRoutes() (names []string) {
-	if c.rollback {
+	if c.rollback != "" {
 		return nil // there is nothing better to go back to
 	}
 	for _, route := range judgedRoutes(c.spec) {

@@ -176,8 +176,11 @@ func updateToCurrentVersion(service *object.Service, record *object.Replacement,
 
 	isRollback := record.State == swarm.UpdateStateRollbackStarted
 	update := change{
-		spec: spec, rollback: isRollback, baseline: record.Baseline, defersStart: service.StartDeferred,
+		spec: spec, baseline: record.Baseline, defersStart: service.StartDeferred,
 		options: service.Options, auth: service.Auth, resolved: service.Resolved, inferred: service.Inferred,
+	}
+	if isRollback {
+		update.rollback = "update of " + record.Noun + " " + record.Name + " rolled back"
 	}
 	next, _ := update.apply(service, now)
 	if isRollback {
@@ -185,7 +188,6 @@ func updateToCurrentVersion(service *object.Service, record *object.Replacement,
 		next.Previous = nil
 		next.PreviousAuth = ""
 		next.PreviousEndpoint = nil
-		next.Update.Message = "update of " + record.Noun + " " + record.Name + " rolled back"
 	}
 	return next
 }

@@ -148,11 +148,16 @@ func (c *Control) ServiceUpdate(
 		requested := change{spec: spec, options: options, auth: auth, resolved: pinned.resolved, inferred: pinned.inferred, baseline: baseline}
 		requested.startsStopped = o.StartStopped
 		requested.defersStart = o.DefersStart
+		// An update that has failed goes back at the pace of its RollbackConfig.
+		if o.UndoesRollout && verdict.IsPaused(was.Update) {
+			requested.rollback = "update rolled back with its stack"
+		}
 		if o.Rollback == "previous" {
 			if was.Previous == nil {
 				return store.Txn{}, rpcError(failedPrecondition, "service %s does not have a previous spec", was.ID)
 			}
-			requested = change{spec: *was.Previous, auth: was.PreviousAuth, resolved: was.Resolved, inferred: was.PreviousInferred, rollback: true}
+			requested = change{spec: *was.Previous, auth: was.PreviousAuth, resolved: was.Resolved, inferred: was.PreviousInferred}
+			requested.rollback = "manually requested rollback"
 			requested.options = object.ParseOptions(requested.spec.TaskTemplate)
 			if conds, err = c.Checker().networks(ctx, &requested.spec); err != nil {
 				return store.Txn{}, err
@@ -203,7 +208,7 @@ type change struct {
 	resolved string
 	inferred []swarm.Platform
 	baseline verdict.Baseline
-	rollback bool // spec is the previous spec
+	rollback string // the status message if spec is an earlier spec, or ""
 
 	startsStopped bool // see api.ServiceOptions.StartStopped
 	defersStart   bool // see api.ServiceOptions.DefersStart
@@ -217,7 +222,7 @@ func (c change) apply(was *object.Service, now time.Time) (next *object.Service,
 	s.Version, s.Updated = was.Version+1, now
 	s.StartDeferred = c.defersStart
 	onlyStopsOrStarts := stopsOrStarts(was.Spec, c.spec) || (c.startsStopped && was.Job == nil && sameJSON(was.Spec, c.spec))
-	if !c.rollback && onlyStopsOrStarts { // that is nothing to roll back, and no reason to run a job again
+	if c.rollback == "" && onlyStopsOrStarts { // that is nothing to roll back, and no reason to run a job again
 		return &s, false
 	}
 
@@ -234,8 +239,8 @@ func (c change) apply(was *object.Service, now time.Time) (next *object.Service,
 	switch {
 	case was.Job != nil: // its tasks are not replaced one by one, so nothing would ever complete this
 		s.Update = nil
-	case c.rollback:
-		s.Update = &swarm.UpdateStatus{State: swarm.UpdateStateRollbackStarted, StartedAt: &now, Message: "manually requested rollback"}
+	case c.rollback != "":
+		s.Update = &swarm.UpdateStatus{State: swarm.UpdateStateRollbackStarted, StartedAt: &now, Message: c.rollback}
 	case replaces || unfinished(was.Update):
 		s.Update = &swarm.UpdateStatus{State: swarm.UpdateStateUpdating, StartedAt: &now, Message: "update in progress"}
 	default:

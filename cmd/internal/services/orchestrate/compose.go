@@ -45,12 +45,8 @@ func (c *stackCache) isDeploying(s *object.Service) bool {
 
 // releaseOf returns the ID of the release that a service's new tasks belong to, or "".
 func (c *stackCache) releaseOf(s *object.Service) string {
-	// A service's own update can roll back before the stack's rollout has noticed.
-	isRollingBack := s.Update != nil && s.Update.State == swarm.UpdateStateRollbackStarted
-
 	for _, release := range slices.Backward(c.stackOf(s).Releases) {
-		isAttempt := release.State == api.ReleaseDeploying || release.State == api.ReleaseFailed
-		if release.State == api.ReleaseDeployed || isAttempt && !isRollingBack {
+		if release.State == api.ReleaseDeployed || release.State == api.ReleaseDeploying || release.State == api.ReleaseFailed {
 			return release.ID()
 		}
 	}

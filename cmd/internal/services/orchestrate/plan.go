@@ -109,7 +109,7 @@ func newPlan(s State) *plan {
 		draft: p.draft, stacks: p.stacks, reach: p.reach, evictions: p.evictions, gate: p.gate, placer: p.placer,
 		standby: p.standby, newID: s.NewID,
 	}
-	p.updater = &updater{draft: p.draft, reach: p.reach, standby: p.standby, slots: p.slots}
+	p.updater = &updater{draft: p.draft, stacks: p.stacks, reach: p.reach, standby: p.standby, slots: p.slots}
 	p.mover = &mover{draft: p.draft, joins: p.joins, placer: p.placer, slots: p.slots}
 	p.jobs = &jobPlanner{draft: p.draft, stacks: p.stacks, reach: p.reach, evictions: p.evictions}
 	p.scaler = &scaler{draft: p.draft, reach: p.reach, evictions: p.evictions, slots: p.slots}

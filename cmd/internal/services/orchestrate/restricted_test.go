@@ -15,7 +15,7 @@ func TestRollbackNamesALostPassword(t *testing.T) {
 	s.Previous.Labels = map[string]string{api.LabelRoutes: "a.com:80"}
 	s.Spec.Labels = map[string]string{api.LabelRoutes: "a.com:80,auth=team"}
 
-	(&updater{draft: &draft{}}).abortUpdate(s, swarm.UpdateFailureActionRollback, &object.Task{})
+	(&updater{draft: &draft{}}).rollBack(s, "")
 	if !strings.Contains(s.Update.Message, "https://a.com no longer asks for a password") {
 		t.Error(s.Update.Message)
 	}

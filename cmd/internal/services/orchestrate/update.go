@@ -29,6 +29,7 @@ type progress struct {
 // updater runs rolling updates and rollbacks.
 type updater struct {
 	draft   *draft
+	stacks  *stackCache
 	reach   *reachability
 	standby *routeSwitch
 	slots   *slotReconciler
@@ -105,8 +106,16 @@ func (up *updater) update(s *object.Service, slots []*slot) {
 	pr := up.progress(s, slots, c.Monitor)
 
 	if t := tooManyFailures(pr, c); t != nil && underway(s) {
-		up.abortUpdate(s, c.FailureAction, t)
+		up.abortUpdate(s, t)
 		return
+	}
+	if paused(s) && asksForRollback(s) {
+		// A stack's plan has had its turn first. It may leave the service as it is, as it does with an optional dependency.
+		if !up.stacks.isDeploying(s) {
+			up.rollBack(s, "")
+			return
+		}
+		up.draft.replanAfter(deployPoll)
 	}
 
 	hasFailedForGood := func(t *object.Task) bool { return !up.draft.serves(t) }
@@ -212,28 +221,40 @@ func tooManyFailures(pr progress, c swarm.UpdateConfig) *object.Task {
 	})
 }
 
-// abortUpdate pauses or rolls back a failed update. A failed rollback is only paused.
-func (up *updater) abortUpdate(s *object.Service, action swarm.FailureAction, t *object.Task) {
+// abortUpdate pauses or rolls back a failed update. A failed rollback is only paused. So is an update while a plan changes the
+// service's stack, because that plan decides what goes back.
+func (up *updater) abortUpdate(s *object.Service, t *object.Task) {
 	because := " due to failure or early termination of task " + t.ID
 	switch {
 	case s.Update.State == swarm.UpdateStateRollbackStarted:
 		up.status(s, swarm.UpdateStateRollbackPaused, "rollback paused"+because)
-	case action == swarm.UpdateFailureActionRollback && s.Previous != nil:
-		if lifted := up.liftedByRollback(s); len(lifted) > 0 {
-			because += "; " + strings.Join(lifted, "; ")
-		}
-		s.Endpoint, s.PreviousEndpoint = previousEndpoint(s), nil
-		failed := *s
-		s.SetSpec(*s.Previous)
-		up.draft.data.UndoAbandon(&failed, s)
-		s.Inferred, s.PreviousInferred = s.PreviousInferred, nil
-		s.Previous, s.Auth, s.PreviousAuth = nil, s.PreviousAuth, ""
-		s.Version++
-		s.Updated = up.draft.now
-		up.status(s, swarm.UpdateStateRollbackStarted, "update rolled back"+because)
+	case asksForRollback(s) && !up.stacks.isDeploying(s):
+		up.rollBack(s, because)
 	default:
 		up.status(s, swarm.UpdateStatePaused, "update paused"+because)
 	}
+}
+
+// asksForRollback reports whether a failure of the service's present update is to bring the previous spec back.
+func asksForRollback(s *object.Service) bool {
+	isRollback := s.Update.State == swarm.UpdateStateRollbackPaused
+	return !isRollback && s.Previous != nil && updateConfig(s).FailureAction == swarm.UpdateFailureActionRollback
+}
+
+// rollBack gives a service its previous spec. because ends the message of its status.
+func (up *updater) rollBack(s *object.Service, because string) {
+	if lifted := up.liftedByRollback(s); len(lifted) > 0 {
+		because += "; " + strings.Join(lifted, "; ")
+	}
+	s.Endpoint, s.PreviousEndpoint = previousEndpoint(s), nil
+	failed := *s
+	s.SetSpec(*s.Previous)
+	up.draft.data.UndoAbandon(&failed, s)
+	s.Inferred, s.PreviousInferred = s.PreviousInferred, nil
+	s.Previous, s.Auth, s.PreviousAuth = nil, s.PreviousAuth, ""
+	s.Version++
+	s.Updated = up.draft.now
+	up.status(s, swarm.UpdateStateRollbackStarted, "update rolled back"+because)
 }
 
 // liftedByRollback describes the routes that lose auth or allow if a service returns to its previous spec.

@@ -9,6 +9,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -105,6 +106,24 @@ func TestFailedRollback(t *testing.T) {
 	wantUpdate(t, w, "rollback_started", "update rolled back due to failure or early termination of task #")
 	w.run(time.Minute)
 	wantUpdate(t, w, "rollback_paused", "rollback paused due to failure or early termination of task #")
+}
+
+func TestStacksPlanRollsBackFirst(t *testing.T) {
+	w := newSim(t, 1)
+	w.create("web", 2, updating(swarm.UpdateConfig{Parallelism: 1, FailureAction: "rollback"}))
+	w.run(10 * time.Second)
+
+	w.stack.Rollout = &api.StackRollout{State: api.ReleaseDeploying}
+	w.breaks = func(t *object.Task) bool { return isImage("v2")(t) && running(t) }
+	w.update("web", image("v2"))
+	w.run(time.Minute)
+	wantUpdate(t, w, "paused", "update paused due to failure or early termination of task #")
+
+	// The plan ends without having undone the update.
+	w.stack.Rollout.State = api.ReleaseDeployed
+	w.run(time.Minute)
+	wantUpdate(t, w, "rollback_completed", "rollback completed")
+	wantLive(t, w, "web", "1:n1:v1:running 2:n1:v1:running")
 }
 
 func TestManualRollback(t *testing.T) {

@@ -87,3 +87,14 @@ func TestRollbackStartsAStoppedServiceWithARoute(t *testing.T) {
 		t.Errorf("the rollback applies %+v", toApply.Services)
 	}
 }
+
+func TestRollbackStartsAStoppedServiceThatHasNeverCompleted(t *testing.T) {
+	for ended, staysStopped := range map[swarm.TaskState]bool{swarm.TaskStateShutdown: false, swarm.TaskStateComplete: true} {
+		state := stackOf(ended, asStopped(want("worker", noRestart, imageOf("app:2"))))
+
+		_, notRun := withOneShotsStopped(state, releaseOf(want("worker", noRestart)))
+		if (len(notRun) > 0) != staysStopped {
+			t.Errorf("its task is %s, and the rollback does not run %v", ended, notRun)
+		}
+	}
+}

@@ -23,15 +23,14 @@ func (s *clusterState) isOneShot(service api.ReleaseService) bool {
 		return true
 	}
 
-	// The spec of any other service does not say so. Infer it from a completed task, or from the stopped label.
+	// The spec of any other service does not say so. Infer it from a completed task.
 	current := s.service(service.Spec.Name)
 	isServer := service.Spec.Labels[api.LabelRoutes] != ""
 	if current == nil || isServer || api.Periodic(service.Spec.TaskTemplate) {
 		return false
 	}
-	hasCompleted := s.replicaCounts[current.ID].Completed > 0
-	isStopped := current.Spec.Labels[api.LabelStopped] == "true"
-	return hasCompleted || (isStopped && verdict.MayComplete(service.Spec))
+	count := s.replicaCounts[current.ID]
+	return count.Completed > 0 || (count.HasFinished && verdict.MayComplete(service.Spec))
 }
 
 // rerunOneShots changes the plan to restart each one-shot service that a service with new containers waits for, as

@@ -184,15 +184,19 @@ func TestEarlierRunOfASpecDoesNotCount(t *testing.T) {
 	r.ends("")
 }
 
-func TestDaemonsRollbackIsAFailure(t *testing.T) {
+func TestPausedUpdateFailsTheRollout(t *testing.T) {
 	r := rehearse(t, stackOf(swarm.TaskStateRunning, want("web")), want("web", imageOf("app:2")))
+	back := newRollbackPlan(r.s, plan{r.services[0].step}, r.s.runningRelease())
 	r.begins("web")
 	r.s.addTask("web", swarm.TaskStateFailed)
-	r.s.store(want("web"))
+	r.s.service("web").UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused}
 	r.ends("web has failed: exit 1")
+
+	if p := back.steps(r.s, r.rollout); len(p) != 1 || p[0].Action != update || p[0].Image() != "app:1" {
+		t.Errorf("the way back is %+v", p.toAPI())
+	}
 }
 
-// compose up -d returns before the rollout has ended.
 func TestScalingUndoesNoRelease(t *testing.T) {
 	for replicas, fatal := range map[uint64]string{3: "", 0: "web has failed: it was changed meanwhile"} {
 		r := rehearse(t, stackOf(swarm.TaskStateRunning, want("web")), want("web", imageOf("app:2")))
@@ -201,14 +205,6 @@ func TestScalingUndoesNoRelease(t *testing.T) {
 		r.s.store(want("web", imageOf("app:2"), scaled(replicas)))
 		r.ends(fatal)
 	}
-}
-
-func TestDaemonsRollbackIsNoScaling(t *testing.T) {
-	r := rehearse(t, stackOf(swarm.TaskStateRunning, want("web")), want("web", scaled(2)))
-	r.begins("web")
-	r.s.store(want("web"))
-	r.s.service("web").UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateRollbackCompleted}
-	r.ends("web has failed: it was changed meanwhile")
 }
 
 func TestReplicaWithoutAHost(t *testing.T) {

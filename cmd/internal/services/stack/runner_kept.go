@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/moby/moby/api/types/swarm"
+
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/verdict"
@@ -91,8 +93,8 @@ func (r *rolloutRunner) reportKeptServices(state *clusterState, h *history) {
 	var notes []string
 	for _, kept := range guard.Kept {
 		current := state.service(kept.Name)
-		if current != nil && verdict.IsRolledBack(current.UpdateStatus) {
-			continue // it has crashed since, and its own update has gone back
+		if current != nil && verdict.IsPaused(current.UpdateStatus) && rollsBackOnFailure(current.Spec) {
+			continue // it has crashed since, and its own update goes back once the rollout has ended
 		}
 		h.Rollout.Kept = append(h.Rollout.Kept, kept.Name)
 		if !guard.isStartingOnData(state, kept.Name) {
@@ -110,6 +112,10 @@ func (r *rolloutRunner) reportKeptServices(state *clusterState, h *history) {
 
 	h.Rollout.Warnings = appendUnique(h.Rollout.Warnings, notes)
 	h.Rollout.DataWarnings = appendUnique(h.Rollout.DataWarnings, notes)
+}
+
+func rollsBackOnFailure(spec swarm.ServiceSpec) bool {
+	return spec.UpdateConfig != nil && spec.UpdateConfig.FailureAction == swarm.UpdateFailureActionRollback
 }
 
 // describeChoices says what a user can do about a service that is still starting on its data.

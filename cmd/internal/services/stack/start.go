@@ -75,7 +75,8 @@ func (s *Stacks) startRollout(d *deployment) (needsRollout bool, err error) {
 		Schedules:     d.target.release.Schedules,
 	}
 
-	if slices.ContainsFunc(d.steps, step.isResponsible) {
+	changesServices := slices.ContainsFunc(d.steps, step.isResponsible)
+	if changesServices {
 		storedPlan.Baseline = d.baseline
 		storedPlan.UpgradesDatabase = upgradesDatabase(d.state, d.steps)
 	}
@@ -93,6 +94,7 @@ func (s *Stacks) startRollout(d *deployment) (needsRollout bool, err error) {
 	progress := newRollout(d.steps, storedPlan.EndedTasks)
 	progress.observe(d.state, now)
 	h.Rollout = &api.StackRollout{ID: object.NewID(), Release: number, State: api.ReleaseDeploying, Services: progress.toAPI(nil)}
+	h.Rollout.CanRollBack = changesServices && storedPlan.Rollback != nil
 	h.Rollout.Upgraded = d.upgradedServices()
 	awaitCopies(h.Rollout, d.copyFirst.volumes())
 

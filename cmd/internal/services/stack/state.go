@@ -9,7 +9,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/cmd/internal/services/verdict"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
 
@@ -157,9 +156,8 @@ func (s *clusterState) hasSpec(spec swarm.ServiceSpec) bool {
 func (s *clusterState) hasApplied(st step) bool {
 	current := s.service(st.Spec.Name)
 
-	// A user may scale the service during the rollout, as long as one replica is left to show that the spec works. A
-	// rollback by the daemon does not count as scaling.
-	ignoreScale := modeOf(current.Spec) == modeOf(st.Spec) && replicasOf(current.Spec) > 0 && !verdict.IsRolledBack(current.UpdateStatus)
+	// A user may scale the service during the rollout, as long as one replica is left to show that the spec works.
+	ignoreScale := modeOf(current.Spec) == modeOf(st.Spec) && replicasOf(current.Spec) > 0
 	if ignoreScale {
 		st.Spec.Mode = current.Spec.Mode
 	}
