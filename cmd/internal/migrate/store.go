@@ -65,6 +65,7 @@ func storeMigrations() []storeMigration {
 		{"unknown labels", announceUnknownLabels},
 		{"bind replicas to their directories", bindDirectories},
 		{"default copies", announceDefaultCopies},
+		{"orders of tasks", codeTaskOrders},
 	}
 }
 

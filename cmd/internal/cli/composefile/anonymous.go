@@ -13,6 +13,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/updateorder"
 )
 
 // VolumeNamer assigns stable names to anonymous volumes, including the volumes that images declare with VOLUME. The data
@@ -21,8 +22,6 @@ import (
 // A name has the form BASE.SLOT or BASE.GENERATION.SLOT. BASE is derived from the service and the mount path, and SLOT
 // identifies the replica. --renew-anon-volumes starts a new GENERATION, and so gives the replicas empty volumes.
 type VolumeNamer struct {
-	// OrderGiven is that of the Application.
-	OrderGiven     []string
 	HasOneHost     bool
 	Running        map[string]swarm.ServiceSpec // the stack's deployed services, by name
 	VolumeBindings []VolumeBinding              // each ties a replica of the stack to one host's volume
@@ -105,7 +104,7 @@ func (n *VolumeNamer) addImageVolumes(spec *swarm.ServiceSpec, imagePaths []stri
 				"if nothing there must last, deploy once with %s", target, api.MountAt(*spec, target).Flag())
 		}
 
-		n.noteDrawbacks(*spec, target, wasTiedToHost) // reads the update order, which mountImageVolume changes
+		n.noteDrawbacks(*spec, target, wasTiedToHost) // before the new mount is an obstacle itself
 		n.mountImageVolume(spec, target)
 	}
 }
@@ -171,12 +170,6 @@ func (n *VolumeNamer) mountImageVolume(spec *swarm.ServiceSpec, target string) {
 		Target:        escape(target),
 		VolumeOptions: &mount.VolumeOptions{Labels: map[string]string{api.LabelStack: spec.Labels[api.LabelStack]}},
 	})
-
-	for _, config := range []*swarm.UpdateConfig{spec.UpdateConfig, spec.RollbackConfig} {
-		if config != nil && !slices.Contains(n.OrderGiven, spec.Name) {
-			config.Order = swarm.UpdateOrderStopFirst
-		}
-	}
 }
 
 // noteDrawbacks tells the user if a volume at target takes failover or start-first updates away from a service.
@@ -186,7 +179,7 @@ func (n *VolumeNamer) noteDrawbacks(spec swarm.ServiceSpec, target string, wasTi
 	if losesFailover {
 		drawbacks = append(drawbacks, "waits for its host if that fails")
 	}
-	if value(spec.UpdateConfig).Order == swarm.UpdateOrderStartFirst && !slices.Contains(n.OrderGiven, spec.Name) {
+	if spec.UpdateConfig != nil && spec.UpdateConfig.Order == "" && updateorder.Obstacle(spec) == "" {
 		drawbacks = append(drawbacks, "stops before its update starts")
 	}
 	if len(drawbacks) == 0 {

@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/updateorder"
 )
 
 // assignNames returns the specs of some services, all of whose images have the same volumes, and what each has mounted.
@@ -41,8 +42,8 @@ func TestImageVolumes(t *testing.T) {
 
 	namer := &VolumeNamer{}
 	specs, _ := assignNames(t, namer, "web: {image: a, restart: always}", "/tmp")
-	if spec := specs["shop_web"]; spec.UpdateConfig.Order != swarm.UpdateOrderStopFirst || spec.RollbackConfig.Order != swarm.UpdateOrderStopFirst {
-		t.Errorf("updates are %s", spec.UpdateConfig.Order)
+	if got := updateorder.Obstacle(specs["shop_web"]); got != updateorder.OneWriter {
+		t.Errorf("the obstacle to an overlap is %q", got)
 	}
 	wantText(t, "notes", namer.Notes, "web keeps /tmp", "waits for its host", "stops before its update", "tmpfs: [/tmp]")
 

@@ -32,8 +32,6 @@ type Application struct {
 	// Mounts are the relative mounts, and MountStates is what the stack stores of them.
 	Mounts      []Mount
 	MountStates string
-	// OrderGiven names the services whose files choose the order of an update.
-	OrderGiven []string
 	// Inactive are the services that the files define under a profile that is off. They are no orphans.
 	Inactive []string
 	// Notes tell the user what was decided for them, such as why a service stays on one host.

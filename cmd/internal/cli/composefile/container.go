@@ -78,7 +78,6 @@ func (tr *containerTranslator) setProcess() {
 	})
 
 	if tr.given.ContainerName != "" {
-		tr.needs.exclusive = true
 		if !rules.ValidName(tr.given.ContainerName) {
 			tr.report.refuse("container_name", "%q is not a valid name for a container: use letters, digits and _.-", tr.given.ContainerName)
 		}
@@ -185,7 +184,6 @@ func (tr *containerTranslator) setPrivileges() {
 	h, spec := &tr.run.host, containerSpec(tr.spec)
 	spec.CapabilityAdd, spec.CapabilityDrop, spec.Sysctls, spec.ReadOnly = tr.given.CapAdd, tr.given.CapDrop, tr.given.Sysctls, tr.given.ReadOnly
 	h.Privileged, h.DeviceCgroupRules = tr.given.Privileged, tr.given.DeviceCgroupRules
-	tr.needs.exclusive = tr.needs.exclusive || tr.given.Privileged
 
 	for _, option := range tr.given.SecurityOpt {
 		tr.run.set("security_opt", func() { tr.addSecurityOption(option) })
@@ -274,7 +272,6 @@ func (s *service) join(mode string) string {
 	if kind != "service" && kind != "container" {
 		return mode
 	}
-	s.needs.exclusive = true
 
 	other := s.t.named(kind, name)
 	if other == nil {
@@ -283,7 +280,7 @@ func (s *service) join(mode string) string {
 	}
 
 	shared := tie{kind: namespace, name: other.Name}
-	s.needs.ties, other.needs.ties, other.needs.exclusive = appendNew(s.needs.ties, shared), appendNew(other.needs.ties, shared), true
+	s.needs.ties, other.needs.ties = appendNew(s.needs.ties, shared), appendNew(other.needs.ties, shared)
 	return types.ServicePrefix + s.t.fullName(other.Name)
 }
 

@@ -40,9 +40,6 @@ func (tr *containerTranslator) setDevices() {
 		rules.ReplaceNVIDIARuntime(&tr.run.config, h)
 	})
 
-	// A device may admit one user, and a GPU's memory seldom holds a model twice.
-	tr.needs.exclusive = tr.needs.exclusive || len(h.Devices)+len(h.DeviceRequests) > 0
-
 	// A volume that is filled from the folder decides the host. With a constraint, the plan checks that host's devices first.
 	hasFilledVolume := slices.ContainsFunc(tr.needs.ties, func(t tie) bool { return t.kind == copied })
 	tr.needs.need(len(h.DeviceRequests) > 0 && hasFilledVolume, "the files of its relative mounts are there")

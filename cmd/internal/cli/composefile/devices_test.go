@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/updateorder"
 	rules "github.com/minictl/minictl/runtime/container"
 )
 
@@ -39,7 +40,7 @@ func TestDevices(t *testing.T) {
 			t.Errorf("%s: the GPUs %q, want %q", keys, got, want)
 		}
 		wantText(t, keys, at(s, "T.Placement.Constraints"), "null")
-		wantText(t, keys, at(s, "Spec.UpdateConfig.Order"), "stop-first")
+		wantText(t, keys, string(updateorder.Obstacle(s.Spec)), "device")
 	}
 
 	for keys, want := range map[string]string{

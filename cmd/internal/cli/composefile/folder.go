@@ -144,7 +144,7 @@ func (tr *mountTranslator) mountRelative(v types.ServiceVolumeConfig) {
 		return
 	}
 
-	tr.needs.usesFolder, tr.needs.exclusive = true, tr.needs.exclusive || !v.ReadOnly
+	tr.needs.usesFolder = true
 	if state == MountHost {
 		tr.addHomeMount(source, v)
 		tr.needs.usePath(v, path.Join(tr.site.Folder, v.Source), "it mounts "+f.written(source.root))

@@ -108,16 +108,13 @@ func (tr *lifecycleTranslator) setRestart() {
 	}
 }
 
-// setUpdates chooses how replicas are replaced. What the files say wins, key by key.
+// setUpdates chooses how replicas are replaced. What the files say wins, key by key. The leader fills in an order that they leave open.
 func (tr *lifecycleTranslator) setUpdates() {
 	if isJob(tr.spec) {
 		return
 	}
 
-	update := swarm.UpdateConfig{Parallelism: 1, Order: swarm.UpdateOrderStartFirst, FailureAction: swarm.UpdateFailureActionRollback}
-	if tr.needs.exclusive {
-		update.Order = swarm.UpdateOrderStopFirst
-	}
+	update := swarm.UpdateConfig{Parallelism: 1, FailureAction: swarm.UpdateFailureActionRollback}
 	if !tr.serves() && tr.spec.TaskTemplate.RestartPolicy.Condition != swarm.RestartPolicyConditionAny {
 		// It may be a one-shot, whose old version must not run again. A route rules that out, but must not change the containers.
 		containerSpec(tr.spec).Labels[api.LabelMayComplete] = "true"
@@ -126,9 +123,6 @@ func (tr *lifecycleTranslator) setUpdates() {
 		}
 	}
 	isOrderGiven := value(value(tr.given.Deploy).UpdateConfig).Order != ""
-	if isOrderGiven {
-		tr.app.OrderGiven = append(tr.app.OrderGiven, tr.spec.Name)
-	}
 	rollbacksMayOverlap := value(value(tr.given.Deploy).RollbackConfig).Order == string(swarm.UpdateOrderStartFirst)
 	tr.spec.Labels[api.LabelDefaultOrder] = strconv.FormatBool(!isOrderGiven && !rollbacksMayOverlap)
 	given := value(value(tr.given.Deploy).UpdateConfig)
@@ -137,7 +131,7 @@ func (tr *lifecycleTranslator) setUpdates() {
 	tr.spec.UpdateConfig = tr.override("deploy.update_config", update, value(tr.given.Deploy).UpdateConfig)
 
 	// A rollback that pauses would leave the bad version running.
-	rollback := swarm.UpdateConfig{Parallelism: 1, Order: tr.spec.UpdateConfig.Order, FailureAction: swarm.UpdateFailureActionContinue}
+	rollback := swarm.UpdateConfig{Parallelism: 1, FailureAction: swarm.UpdateFailureActionContinue}
 	tr.spec.RollbackConfig = tr.override("deploy.rollback_config", rollback, value(tr.given.Deploy).RollbackConfig)
 }
 
@@ -154,7 +148,7 @@ func (tr *lifecycleTranslator) override(key string, u swarm.UpdateConfig, given 
 
 	u.Parallelism = *cmp.Or(given.Parallelism, &u.Parallelism)
 	u.Delay, u.Monitor, u.MaxFailureRatio = time.Duration(given.Delay), time.Duration(given.Monitor), given.MaxFailureRatio
-	u.Order = cmp.Or(swarm.UpdateOrder(given.Order), u.Order)
+	u.Order = swarm.UpdateOrder(given.Order)
 	u.FailureAction = cmp.Or(swarm.FailureAction(given.FailureAction), u.FailureAction)
 
 	if !slices.Contains([]string{"", "pause", "continue", "rollback"}, given.FailureAction) {

@@ -115,7 +115,6 @@ func creates(v types.ServiceVolumeConfig) bool { return v.Bind == nil || bool(v.
 func (tr *mountTranslator) mountVolume(v types.ServiceVolumeConfig) {
 	given := value(v.Volume)
 	o := &mount.VolumeOptions{NoCopy: given.NoCopy, Subpath: given.Subpath, Labels: tr.project.labels(escapeValues(given.Labels))}
-	tr.needs.exclusive = tr.needs.exclusive || !v.ReadOnly
 	if v.Source == "" {
 		tr.mount(v, mount.Mount{Type: mount.TypeVolume, Source: anonymousVolumeName(tr.spec.Name, v.Target), VolumeOptions: o})
 		return

@@ -56,7 +56,6 @@ func (tr *networkTranslator) setNetworks() {
 
 	if onHostNetwork(tr.spec) {
 		tr.needs.need(true, "it uses the host's network")
-		tr.needs.exclusive = true
 	}
 	if len(tr.given.ExternalLinks) > 0 && len(tr.given.Networks) == 0 {
 		tr.report.refuse("external_links", "they need a network of the cluster's that both containers are on: replace network_mode with networks")
@@ -143,7 +142,6 @@ func (tr *networkTranslator) endpoint(key string, given types.ServiceNetworkConf
 	}
 
 	if e.IPAMConfig != nil || given.MacAddress != "" {
-		tr.needs.exclusive = true
 		if tr.given.GetScale() > 1 || isGlobal(tr.spec) {
 			tr.report.problems.refuse(at("")[:4], "several replicas cannot have one address: leave it out, and use the service's name")
 		}

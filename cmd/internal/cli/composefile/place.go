@@ -24,11 +24,10 @@ const (
 	namespace                // of the named service, or its volumes
 )
 
-// hostNeeds records what limits the choice of a service's host, and the overlap of its replicas.
+// hostNeeds records what limits the choice of a service's host.
 type hostNeeds struct {
 	reason     string // why it needs the one machine, such as "it mounts /srv"
 	ties       []tie  // what it shares with whoever is on its host
-	exclusive  bool   // it has something that its successor cannot have at the same time
 	usesFolder bool   // it has a relative mount that does not travel
 	paths      []hostPath
 
@@ -45,7 +44,7 @@ func (n *hostNeeds) need(applies bool, reason string) {
 // usePath keeps the service on the host that has a mount's files.
 func (n *hostNeeds) usePath(v types.ServiceVolumeConfig, source, reason string) {
 	n.need(true, reason)
-	n.paths, n.exclusive = append(n.paths, hostPath{source, !v.ReadOnly}), n.exclusive || !v.ReadOnly
+	n.paths = append(n.paths, hostPath{source, !v.ReadOnly})
 }
 
 func (n *hostNeeds) has(t tie) bool { return slices.Contains(n.ties, t) }

@@ -80,7 +80,6 @@ func (tr *networkTranslator) publish(p types.ServicePortConfig) {
 	switch {
 	case out.PublishMode == swarm.PortConfigPublishModeHost:
 		tr.needs.need(tr.given.GetScale() == 1, fmt.Sprintf("its port %d has mode: host", p.Target))
-		tr.needs.exclusive = true
 	case out.PublishMode != swarm.PortConfigPublishModeIngress:
 		tr.report.refuse("ports", "the mode %q is unknown: choose ingress or host", p.Mode)
 	case tr.spec.EndpointSpec.Mode == swarm.ResolutionModeDNSRR:
@@ -130,5 +129,4 @@ func (tr *networkTranslator) bind(target network.Port, address netip.Addr, publi
 
 	tr.run.expose(target)
 	tr.needs.need(true, "it has a port on "+address.String())
-	tr.needs.exclusive = true
 }

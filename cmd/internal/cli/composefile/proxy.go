@@ -6,6 +6,8 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/api/updateorder"
 )
 
 // The proxies that find containers through docker.sock.
@@ -60,10 +62,11 @@ func (s *service) noteLosses() {
 	}
 
 	why, update := "", value(s.spec.UpdateConfig)
+	stopsFirst := update.Order == swarm.UpdateOrderStopFirst || update.Order == "" && updateorder.Obstacle(s.spec) != ""
 	switch {
 	case proxyOf(&s.ServiceConfig) != traefik:
 		why = "it is not told when a replica is about to stop"
-	case update.Order == swarm.UpdateOrderStopFirst && (update.Parallelism == 0 || int(update.Parallelism) >= s.GetScale()):
+	case stopsFirst && (update.Parallelism == 0 || int(update.Parallelism) >= s.GetScale()):
 		why = "no replica runs meanwhile"
 	case redefines(was.TaskTemplate.ContainerSpec.Labels, s.Labels):
 		why = "it drops a router, service or middleware that old and new replicas define differently"

@@ -25,7 +25,7 @@ func TestKeys(t *testing.T) {
 		},
 		"restart: unless-stopped": {
 			"T.RestartPolicy.Condition": `"any"`, "Spec.UpdateConfig.FailureAction": `"rollback"`,
-			"Spec.UpdateConfig.Order": `"start-first"`, "Spec.RollbackConfig.Order": `"start-first"`,
+			"Spec.UpdateConfig.Order": `""`, "Spec.RollbackConfig.Order": `""`,
 		},
 		"ports: [80]":             {"Spec.UpdateConfig.FailureAction": `"rollback"`},
 		"restart: 'on-failure:3'": {"T.RestartPolicy": `{"Condition":"on-failure","Delay":1000000000,"MaxAttempts":3}`},
@@ -45,7 +45,7 @@ func TestKeys(t *testing.T) {
 		"logging: {options: {max-size: 1m}}":    {"T.LogDriver": `{"Options":{"max-size":"1m"}}`, "Run": "null"},
 		"container_name: front": {
 			"Run": `{"Name":"front"}`, "T.Networks": `[{"Target":"shop_default","Aliases":["web","front"]}]`,
-			"Spec.UpdateConfig.Order": `"stop-first"`, "T.Placement.Constraints": "null",
+			"T.Placement.Constraints": "null",
 		},
 
 		"mem_limit: 64m, memswap_limit: 96m, cpus: 0.5, pids_limit: 9, ulimits: {nofile: 64}": {
@@ -79,7 +79,7 @@ func TestKeys(t *testing.T) {
 				`{"Protocol":"tcp","TargetPort":27,"PublishedPort":27,"PublishMode":"ingress"}]`,
 		},
 		"ports: ['127.0.0.1:5432:5432', '[::1]::5432']": {
-			"Spec.EndpointSpec.Ports": "null", "T.Placement.Constraints": home, "Spec.UpdateConfig.Order": `"stop-first"`,
+			"Spec.EndpointSpec.Ports": "null", "T.Placement.Constraints": home,
 			"Run.HostConfig.PortBindings": `{"5432/tcp":[{"HostIp":"127.0.0.1","HostPort":"5432"},{"HostIp":"::1","HostPort":""}]}`,
 		},
 		"expose: [80, 53-54/udp]":                    {"Run": `{"Config":{"ExposedPorts":{"53/udp":{},"54/udp":{},"80/tcp":{}}}}`},
@@ -91,10 +91,10 @@ func TestKeys(t *testing.T) {
 		"extra_hosts: ['host:host-gateway']":         {"C.Hosts": `["host-gateway host"]`, "T.Placement.Constraints": home},
 		"labels: [traefik.enable=true]":              {"T.Placement.Constraints": home},
 		"labels: [traefik.enable=false]":             {"T.Placement.Constraints": "null"},
-		"volumes: ['/etc/localtime:/etc/localtime']": {"T.Placement.Constraints": "null", "Spec.UpdateConfig.Order": `"start-first"`},
+		"volumes: ['/etc/localtime:/etc/localtime']": {"T.Placement.Constraints": "null"},
 		"volumes: ['/srv/media:/media:ro']": {
 			"C.Mounts":                `[{"Type":"bind","Source":"/srv/media","Target":"/media","ReadOnly":true,"BindOptions":{"CreateMountpoint":true}}]`,
-			"T.Placement.Constraints": home, "Spec.UpdateConfig.Order": `"start-first"`,
+			"T.Placement.Constraints": home,
 		},
 		"volumes: ['/srv:/srv'], deploy: {placement: {constraints: [node.labels.a==b]}}": {"T.Placement.Constraints": `["node.labels.a==b"]`},
 	} {

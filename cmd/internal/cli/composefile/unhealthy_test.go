@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/updateorder"
 )
 
 func TestRestartUnhealthy(t *testing.T) {
@@ -42,6 +43,33 @@ func TestDefaultOrder(t *testing.T) {
 	} {
 		if got := mustTranslate(t, web(keys).write(t), afar).Services[0].Spec.Labels[api.LabelDefaultOrder]; got != want {
 			t.Errorf("%s: the label is %q, want %q", keys, got, want)
+		}
+	}
+}
+
+func TestObstaclesToAnOverlap(t *testing.T) {
+	for keys, want := range map[string]updateorder.Order{
+		"ports: ['80:80'], tmpfs: [/tmp], pid: host":           "",
+		"volumes: ['/etc/localtime:/etc/localtime']":           "",
+		"volumes: ['/var/run/docker.sock:/docker.sock']":       "",
+		"volumes: ['/srv/media:/media:ro']":                    "",
+		"volumes: ['/srv/media:/media']":                       updateorder.OneWriter,
+		"volumes: ['./data:/data']":                            updateorder.OneWriter,
+		"volumes: [/data]":                                     updateorder.OneWriter,
+		"container_name: front":                                updateorder.Exclusive,
+		"ports: ['127.0.0.1:5432:5432']":                       updateorder.Exclusive,
+		"ports: [{target: 80, mode: host}]":                    updateorder.Exclusive,
+		"network_mode: host":                                   updateorder.Exclusive,
+		"mac_address: '02:42:ac:11:00:02'":                     updateorder.Exclusive,
+		"networks: {default: {link_local_ips: [169.254.8.8]}}": updateorder.Exclusive,
+		"privileged: true":                                     updateorder.Device,
+		"devices: [/dev/fuse]":                                 updateorder.Device,
+		"network_mode: 'container:vpn'":                        updateorder.SharedNamespace,
+		"pid: 'container:vpn'":                                 updateorder.SharedNamespace,
+		"volumes_from: ['container:files:ro']":                 updateorder.SharedNamespace,
+	} {
+		if got := updateorder.Obstacle(mustTranslate(t, web(keys).write(t), afar).Services[0].Spec); got != want {
+			t.Errorf("%s: the obstacle is %q, want %q", keys, got, want)
 		}
 	}
 }

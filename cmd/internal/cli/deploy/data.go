@@ -115,7 +115,6 @@ func (d *deployer) nameAnonymousVolumes(
 	namer := &composefile.VolumeNamer{
 		Running:        map[string]swarm.ServiceSpec{},
 		VolumeBindings: d.volumeBindings,
-		OrderGiven:     d.orderGiven,
 		HasOneHost:     len(stack.nodes) == 1,
 		Consent:        d.consent,
 	}

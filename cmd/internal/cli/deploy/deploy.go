@@ -71,7 +71,6 @@ type deployer struct {
 	volumeBindings []composefile.VolumeBinding            // the records that tie the stack's replicas to hosts' volumes
 	remains        map[string]api.Remains                 // containers and volumes left by docker compose, by host name
 	mounts         []composefile.Mount                    // to be shown in the plan
-	orderGiven     []string                               // see composefile.Application
 
 	target      Target
 	shownTarget string
@@ -227,7 +226,6 @@ func (a *deployAttempt) draftRequest(ctx context.Context) (err error) {
 
 	a.volumeBindings = a.site.ExistingData.VolumeBindings
 	a.remains = a.request.Remains
-	a.orderGiven = a.app.OrderGiven
 
 	// No image has been inspected yet, so the images' VOLUME paths are unknown. pinImages names the volumes again.
 	namer := a.nameAnonymousVolumes(a.stack, release.Services, nil)

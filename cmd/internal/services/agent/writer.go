@@ -39,7 +39,7 @@ const sightingsOfDatabase = 20
 // storageTerms says beside which other writers a task may start.
 func (r *runner) storageTerms(ctx context.Context, t *object.Task) volume.MountRequirements {
 	overlaps := !t.SoleWriter
-	if t.StartsFirst {
+	if t.SharesStorage() {
 		overlaps = r.reported.StopsFirst == ""
 	}
 
@@ -49,7 +49,7 @@ func (r *runner) storageTerms(ctx context.Context, t *object.Task) volume.MountR
 		}
 		return r.a.leaving(ctx, w) && !r.a.sharesStorage(ctx, t, w)
 	}
-	return volume.MountRequirements{Identities: t.Volumes, Overlaps: overlaps, UnlessDatabase: t.StartsFirst, Leaving: isLeaving}
+	return volume.MountRequirements{Identities: t.Volumes, Overlaps: overlaps, UnlessDatabase: t.SharesStorage(), Leaving: isLeaving}
 }
 
 // startOnStorage starts the container as soon as the host's storage admits it and its addresses are free. Meanwhile it reports what

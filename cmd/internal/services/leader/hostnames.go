@@ -34,7 +34,7 @@ func (o *orchestrator) keepHostnames(ctx context.Context, plannedTasks []*object
 		case !keeps:
 		case !o.isAssignedNow(task):
 			task.Hostname = hostnameOf(task) // it may have to create its container again
-		case !task.StartsFirst: // a task that starts beside its predecessor needs another name, which the replica then keeps
+		case !task.SharesStorage(): // a task that starts beside its predecessor needs another name, which the replica then keeps
 			task.Hostname = cmp.Or(hostnameOf(lastTasks[replica]), recorded[replica], defaultHostname(task, replica))
 		}
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api/updateorder"
 )
 
 // Service is a set of identical containers in the cluster, with the names and ports that reach them.
@@ -176,9 +177,9 @@ type Task struct {
 	// SoleWriter is set if the task must not run beside another of its replica, and Gated until it has been told to start.
 	SoleWriter bool `json:"soleWriter,omitempty"`
 	Gated      bool `json:"gated,omitempty"`
-	// StartsFirst is set if the task is to start on its predecessor's storage before that stops, even as a SoleWriter. Its host
-	// has the last word: see Status.StopsFirst.
-	StartsFirst bool `json:"startsFirst,omitempty"`
+	// Order is the leader's decision whether the task starts before its predecessor stops. Only the successor of a task that was
+	// still meant to run has it.
+	Order updateorder.Order `json:"order,omitempty"`
 	// Failures counts by node how the slot's tasks have failed since one last ran well.
 	Failures map[string]int `json:"failures,omitempty"`
 	// ShortRuns counts the runs in a row before this task that ended within StableRun. Only a compose service's tasks have it.
@@ -203,6 +204,10 @@ type Task struct {
 	Rev    store.Revision `json:"-"` // of the key
 	Status Status         `json:"-"` // State is empty until the host reports
 }
+
+// SharesStorage reports whether the task is to start on its predecessor's storage before that stops, even as a SoleWriter. Its host
+// has the last word: see Status.StopsFirst.
+func (t *Task) SharesStorage() bool { return t.Order == updateorder.StartFirstUnlessDatabase }
 
 // Inheritance names the anonymous volumes that an earlier task of a replica has on one host.
 type Inheritance struct {
@@ -240,7 +245,7 @@ type Status struct {
 	SecondServer bool `json:"secondServer,omitempty"`
 	// AwaitsAddress is set while the task cannot start, because another host has yet to give up its address.
 	AwaitsAddress bool `json:"awaitsAddress,omitempty"`
-	// StopsFirst says why the host has refused Task.StartsFirst, as in "runs PostgreSQL". The predecessor must then stop.
+	// StopsFirst says why the host has vetoed Task.Order, as in "runs PostgreSQL". The predecessor must then stop.
 	StopsFirst string `json:"stopsFirst,omitempty"`
 	// Down is set while a task in the state running does not serve, and says why. It is being stopped, is paused or
 	// unhealthy, or its container has ended and there was no leader to tell.

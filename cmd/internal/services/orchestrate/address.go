@@ -45,7 +45,7 @@ func (g *startGate) isAddressHeld(s *object.Service, t *object.Task) bool {
 		if o == t || o.Slot != t.Slot || !released(o) || g.draft.nodes[o.Node].Status.State == swarm.NodeStateDown {
 			return false
 		}
-		if t.SoleWriter && !t.StartsFirst && g.writesBeside(s, t, o) {
+		if t.SoleWriter && !t.SharesStorage() && g.writesBeside(s, t, o) {
 			return false
 		}
 		startsBeside := o.Wanted() && !neverOverlaps(s)

@@ -103,7 +103,7 @@ func same(a, b *object.Task) bool {
 	return a.Node == b.Node && a.Waiting == b.Waiting && a.WaitsFor == b.WaitsFor && a.For == b.For && a.Desired == b.Desired &&
 		a.Why == b.Why && a.Lost == b.Lost && a.Displaced == b.Displaced && maps.Equal(a.Volumes, b.Volumes) && slices.Equal(a.Remote, b.Remote) &&
 		a.Routed.Equal(b.Routed) && a.Replaces == b.Replaces && a.Lasting == b.Lasting && a.Run == b.Run && a.DeployRun == b.DeployRun &&
-		a.Retired == b.Retired && a.SoleWriter == b.SoleWriter && a.StandbySince.Equal(b.StandbySince)
+		a.Retired == b.Retired && a.SoleWriter == b.SoleWriter && a.Order == b.Order && a.StandbySince.Equal(b.StandbySince)
 }
 
 func (d *draft) desire(t *object.Task, state swarm.TaskState) {

@@ -56,18 +56,6 @@ func (p *placer) inheritanceHost(s *object.Service, t *object.Task) string {
 	return n.ID
 }
 
-// settleInheritance finishes the assignment of a task that may inherit volumes. overlaps is set if it is to start beside its predecessor.
-func settleInheritance(t *object.Task, overlaps bool) {
-	if t.Inherits.Node != t.Node {
-		t.Inherits = object.Inheritance{}
-		return
-	}
-	if !t.SoleWriter {
-		t.SoleWriter = true
-		t.StartsFirst = overlaps // its host holds it back if the predecessor is a database
-	}
-}
-
 // hasVolumesToPassOn reports whether a task would lose files by a move to another host, although it is not bound.
 func hasVolumesToPassOn(s *object.Service, t *object.Task) bool {
 	return len(t.Status.Anonymous) > 0 && !volumebinding.HasDisposableData(&s.Spec)

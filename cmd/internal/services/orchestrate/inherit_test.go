@@ -66,8 +66,8 @@ func TestAnonymousVolumePassesOn(t *testing.T) {
 			if isKept := now.Status.Anonymous["/data"] == before; isKept != c.isKept || isKept && now.Node != "n1" {
 				t.Errorf("had volume %s, and has %v\n%s", before, now.Status.Anonymous, w)
 			}
-			if now.Inherits.Node != "" && (!now.SoleWriter || now.StartsFirst != (name == "start-first")) {
-				t.Errorf("sole writer %t, starts first %t", now.SoleWriter, now.StartsFirst)
+			if now.Inherits.Node != "" && (!now.SoleWriter || now.SharesStorage() != (name == "start-first")) {
+				t.Errorf("sole writer %t, starts first %t", now.SoleWriter, now.SharesStorage())
 			}
 		})
 	}

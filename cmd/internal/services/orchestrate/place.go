@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/api/updateorder"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
@@ -25,51 +26,83 @@ type placer struct {
 	rebalancing *object.Service // the one service being rebalanced
 }
 
-// place assigns t, which replaces before. With startFirst it looks for room for both. Otherwise, or if that fails, t
-// may reuse the resources of before, and waits for it to end.
-func (p *placer) place(s *object.Service, t, before *object.Task, startFirst bool) {
-	if volumebinding.HasDisposableData(&s.Spec) { // the label may be newer than the task
-		t.Inherits = object.Inheritance{}
-	}
-	if volumebinding.PinnedHost(s.Spec) != "" && t.Version == s.Version {
-		t.Spec.Placement = s.Spec.TaskTemplate.Placement // a pin changes without an update
-	}
-
-	node, code, waiting := "", object.Wait(""), ""
-	if startFirst || before == nil {
-		node, code, waiting = p.pick(s, t)
-	}
-
-	beside := before == nil || before.Ended() || node != "" && (node != before.Node || !sharesNetwork(t))
-	if node == "" && before != nil {
+// place assigns t in the place of before, which may be nil. t may reuse the resources of before, and waits for it to end.
+func (p *placer) place(s *object.Service, t, before *object.Task) {
+	followService(s, t)
+	if before != nil {
 		p.draft.hosts.Release(before)
-		node, code, waiting = p.pick(s, t)
+	}
+	node, code, waiting := p.pick(s, t)
+	if before != nil {
 		p.draft.hosts.Take(before)
 	}
 
 	p.draft.wait(t, code, waiting)
-	if node == "" || !startFirst && p.containers.awaitsOwnContainer(s, t, node) {
+	if node == "" || p.containers.awaitsOwnContainer(s, t, node) {
 		return
 	}
+	t.Node = node
+	p.assign(s, t, before)
+	if before != nil && !before.Ended() {
+		p.draft.desire(t, swarm.TaskStateReady)
+	}
+}
 
-	t.Node, t.For = node, ""
+// placeSuccessor decides the order of a replacement, and assigns its successor. A decision to stop first stands.
+func (p *placer) placeSuccessor(s *object.Service, sl *slot, isMove bool) {
+	t := sl.successor
+	r := replacement{service: s, old: sl.head, successor: t, nodes: p.draft.nodes, isMove: isMove}
+	followService(s, t)
+	if t.Order == "" || t.Order.StartsFirst() {
+		t.Order = r.order()
+	}
+	if t.Order.StartsFirst() {
+		t.Node, _, _ = p.pick(s, t)
+	}
+
+	if t.Node != "" {
+		t.Order = r.order()
+		p.draft.wait(t, "", "")
+		p.assign(s, t, r.old)
+	} else {
+		p.place(s, t, r.old)
+		if t.Node != "" && t.Order.StartsFirst() {
+			t.Order = updateorder.NoRoom
+		}
+	}
+	if !t.Order.StartsFirst() {
+		p.draft.desire(t, swarm.TaskStateReady)
+	}
+}
+
+// followService gives an unassigned task the settings of its service that change without an update.
+func followService(s *object.Service, t *object.Task) {
+	if volumebinding.HasDisposableData(&s.Spec) {
+		t.Inherits = object.Inheritance{}
+	}
+	if volumebinding.PinnedHost(s.Spec) != "" && t.Version == s.Version {
+		t.Spec.Placement = s.Spec.TaskTemplate.Placement
+	}
+}
+
+// assign finishes the assignment of t to t.Node. before is its predecessor, or nil.
+func (p *placer) assign(s *object.Service, t, before *object.Task) {
+	t.For = ""
 	t.Lasting = mayLast(t)
 	p.draft.changed = true
 	p.draft.hosts.Take(t)
 	p.draft.data.Bind(s, t)
 	p.joins.join(t)
 	p.draft.unended[t.Name] = append(p.draft.unended[t.Name], t)
-	t.SoleWriter = soleWriter(p.draft.nodes, s, t)
-	if startFirst && beside && before != nil && before.Node == node {
-		hasStorage := t.SoleWriter || len(volumebinding.Writable(t)) > 0
-		t.StartsFirst = hasStorage && volumebinding.AsksStartFirst(s)
+
+	if t.Inherits.Node != t.Node {
+		t.Inherits = object.Inheritance{}
 	}
-	if before != nil && before.Node != node && needsHostToJudgeOverlap(p.draft.nodes, s, t) {
-		t.SoleWriter = true
-	}
-	settleInheritance(t, startFirst && beside && before != nil && before.Node == node)
+	leavesWriterBehind := before != nil && before.Node != t.Node && needsHostToJudgeOverlap(p.draft.nodes, s, t)
+	t.SoleWriter = soleWriter(p.draft.nodes, s, t) || t.Inherits.Node != "" || leavesWriterBehind
 	t.TakesNamesAddress = wantsNamesAddress(p.draft.nodes, s, t) && !p.gate.isAddressHeld(s, t)
-	if t.Gated = t.SoleWriter || t.TakesNamesAddress; t.Gated || !beside {
+	t.Gated = t.SoleWriter || t.TakesNamesAddress
+	if t.Gated {
 		p.draft.desire(t, swarm.TaskStateReady)
 	}
 }

@@ -75,7 +75,7 @@ func (w *sim) starts(t *object.Task) {
 		w.data[key] = c.ID
 
 		for _, o := range w.tasks {
-			mayOverlap := t.StartsFirst && o.Service == t.Service && o.Node == t.Node
+			mayOverlap := t.SharesStorage() && o.Service == t.Service && o.Node == t.Node
 			if o.Name == t.Name && o.Place() == t.Place() && w.alive(o) && !o.Lost && !mayOverlap {
 				w.Fatalf("%s starts beside %s\n%s", t.ID, o.ID, w)
 			}

@@ -181,14 +181,14 @@ func (r *slotReconciler) handOver(s *object.Service, sl *slot) {
 		r.draft.end(successor, schedule.WhyFailedToTakeOver)
 		sl.successor = nil
 	case successor.Node == "":
-		r.placer.place(s, successor, head, (!stopFirst(s) || leaving) && !mustStopFirst(r.draft.nodes, s, head))
+		r.placer.placeSuccessor(s, sl, leaving)
 		if successor.Node == "" && leaving { // the head must leave even without a replacement
 			r.draft.end(head, why)
 		}
 	case running(successor) && r.standby.isStillNeeded(s, sl):
-	case running(successor), successor.StartsFirst && successor.Status.StopsFirst != "":
+	case running(successor), successor.SharesStorage() && successor.Status.StopsFirst != "":
 		r.draft.end(head, why)
-	case successor.StartsFirst && running(head):
+	case successor.SharesStorage() && running(head):
 		r.start(s, successor)
 	case successor.Desired == swarm.TaskStateReady && (prepared(successor) || !running(head)):
 		r.draft.end(head, why)
@@ -206,7 +206,7 @@ func (r *slotReconciler) start(s *object.Service, head *object.Task) {
 		if before != nil && (before.Ended() || r.reach.unreachable(before)) {
 			before = nil
 		}
-		r.placer.place(s, head, before, false)
+		r.placer.place(s, head, before)
 	}
 
 	if head.Desired != swarm.TaskStateReady {
@@ -236,7 +236,7 @@ func (r *slotReconciler) fill(s *object.Service, sl *slot) {
 	last := sl.newest()
 	t := r.create(s, sl)
 	if last == nil || last == sl.unreachable { // if last is still running, choose resolves the duplicate
-		r.placer.place(s, t, nil, true)
+		r.placer.place(s, t, nil)
 		return
 	}
 
@@ -248,18 +248,14 @@ func (r *slotReconciler) fill(s *object.Service, sl *slot) {
 	if t.Delay > 0 || !last.Ended() {
 		t.Desired = swarm.TaskStateReady
 	}
-	r.placer.place(s, t, last, false)
+	r.placer.place(s, t, last)
 }
 
 // addSuccessor creates a task to replace the slot's head.
-func (r *slotReconciler) addSuccessor(s *object.Service, sl *slot, startFirst bool) {
-	startFirst = startFirst && !mustStopFirst(r.draft.nodes, s, sl.head)
+func (r *slotReconciler) addSuccessor(s *object.Service, sl *slot, isMove bool) {
 	sl.successor = r.create(s, sl)
 	sl.successor.Replaces = sl.head.ID
-	if !startFirst {
-		sl.successor.Desired = swarm.TaskStateReady
-	}
-	r.placer.place(s, sl.successor, sl.head, startFirst)
+	r.placer.placeSuccessor(s, sl, isMove)
 }
 
 // failedToTakeOver reports whether a successor has failed, or has been stopped because it was failing.
@@ -364,15 +360,15 @@ func (r *slotReconciler) replace(s *object.Service, sl *slot) {
 		last := sl.newest()
 		t := r.create(s, sl)
 		t.Replaces = last.ID
-		r.placer.place(s, t, last, false)
+		r.placer.place(s, t, last)
 	case sl.head.Node == "":
 		last := sl.head
 		t := r.create(s, sl)
 		t.Replaces = cmp.Or(last.Replaces, last.ID)
 		r.draft.forget(last)
-		r.placer.place(s, t, r.draft.tasks[t.Replaces], false)
+		r.placer.place(s, t, r.draft.tasks[t.Replaces])
 	case r.mayRetry(s, sl):
-		r.addSuccessor(s, sl, !stopFirst(s))
+		r.addSuccessor(s, sl, false)
 	}
 }
 

@@ -146,7 +146,7 @@ func (rs *routeSwitch) startsAllAtOnce(s *object.Service, slots []*slot) bool {
 
 // startsBeside reports whether a successor, which may be nil, is certain to start without stopping its predecessor.
 func (rs *routeSwitch) startsBeside(t *object.Task) bool {
-	if t == nil || t.Node == "" || t.Desired != swarm.TaskStateRunning || t.StartsFirst {
+	if t == nil || t.Node == "" || t.Desired != swarm.TaskStateRunning || t.SharesStorage() {
 		return false
 	}
 	predecessor := rs.draft.tasks[t.Replaces]

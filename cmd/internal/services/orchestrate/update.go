@@ -358,5 +358,3 @@ func updateConfig(s *object.Service) swarm.UpdateConfig {
 	c.Monitor = cmp.Or(c.Monitor, object.DefaultMonitor)
 	return c
 }
-
-func stopFirst(s *object.Service) bool { return updateConfig(s).Order != swarm.UpdateOrderStartFirst }

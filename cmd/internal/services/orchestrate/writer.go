@@ -16,7 +16,7 @@ type startGate struct {
 	reach *reachability
 }
 
-// soleWriter reports whether a task must not run beside an earlier one of its replica, unless it StartsFirst. Such a task is always
+// soleWriter reports whether a task must not run beside an earlier one of its replica, unless it SharesStorage. Such a task is always
 // assigned as ready, so that only start lets it run.
 func soleWriter(nodes map[string]object.Node, s *object.Service, t *object.Task) bool {
 	o := t.Options
@@ -52,7 +52,7 @@ func (g *startGate) predecessor(s *object.Service, t *object.Task) *object.Task 
 		if o == t || sibling || o.Ended() || !released(o) {
 			continue
 		}
-		if t.StartsFirst && o.Node == t.Node && o.Service == t.Service {
+		if t.SharesStorage() && o.Node == t.Node && o.Service == t.Service {
 			continue // that host knows whether o runs a database, and then holds t back
 		}
 		if sole && g.writesBeside(s, t, o) && !g.outlived(t, o) || !sole && g.stopsBefore(s, t, o) {

@@ -236,6 +236,7 @@ func (s *Stacks) planDeployment(ctx context.Context, name string, req api.StackD
 		}
 	} else {
 		fillInLabels(state, req.Spec)
+		fillInOrders(state, req.Spec, req.Remove)
 		labelInheritingRoutes(state, req.Spec, req.Remove)
 	}
 	target, err := resolveTarget(state, h, req)

@@ -113,3 +113,28 @@ func TestPlanSaysWhichDataTwoReplicasCanShare(t *testing.T) {
 	reasons := newPlan(state, releaseOf(want("web", scaled(1), withData, imageOf("app:2"))), nil)[0].Reasons
 	wantParts(t, reasons[len(reasons)-1], "uploads, and none of a program's own state; order: start-first")
 }
+
+func TestLeaderFillsInTheOrderThatAFileLeavesOpen(t *testing.T) {
+	ordered := func(update swarm.UpdateOrder) func(*api.ReleaseService) {
+		return func(s *api.ReleaseService) {
+			fromCompose(s)
+			s.Spec.UpdateConfig, s.Spec.RollbackConfig = &swarm.UpdateConfig{Order: update}, &swarm.UpdateConfig{}
+		}
+	}
+	withData := func(s *api.ReleaseService) {
+		s.Spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: "data", Target: "/data"}}
+	}
+	joinsVPN := func(s *api.ReleaseService) {
+		s.Spec.TaskTemplate.ContainerSpec.Labels[api.LabelRunOptions] = `{"HostConfig":{"NetworkMode":"service:vpn"}}`
+	}
+	state := stackOf(swarm.TaskStateRunning, want("client", fromCompose, joinsVPN))
+	release := releaseOf(want("web", ordered("")), want("db", ordered(""), withData), want("vpn", ordered("")),
+		want("uploads", ordered(swarm.UpdateOrderStartFirst), withData))
+
+	fillInOrders(state, release, nil)
+	for name, order := range map[string]swarm.UpdateOrder{"web": "start-first", "db": "stop-first", "vpn": "stop-first", "uploads": "start-first"} {
+		if spec := release.Service(name).Spec; spec.UpdateConfig.Order != order || spec.RollbackConfig.Order != order {
+			t.Errorf("%s updates %s and rolls back %s, want %s", name, spec.UpdateConfig.Order, spec.RollbackConfig.Order, order)
+		}
+	}
+}

@@ -1,58 +1,83 @@
 package stack
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/pkg/mounts"
+	"github.com/minictl/minictl/cmd/internal/api/updateorder"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/orchestrate"
 )
+
+// fillInOrders gives the order of updates to the compose services whose files leave it open. They start first, unless something is in
+// the way. A rollback follows the order of the update.
+func fillInOrders(state *clusterState, release *api.ReleaseSpec, toRemove []string) {
+	isJoined := map[string]bool{}
+	for _, service := range withUntouchedServices(state, *release, toRemove, &api.ReleaseSpec{}).Services {
+		for _, join := range serviceFromSpec(service.Spec).Options.Joins {
+			isJoined[join.Service] = true
+		}
+	}
+
+	for _, service := range release.Services {
+		spec := service.Spec
+		if spec.UpdateConfig == nil || !object.IsFromCompose(spec.TaskTemplate.ContainerSpec.Labels) {
+			continue
+		}
+		order := swarm.UpdateOrderStartFirst
+		if updateorder.Obstacle(spec) != "" || isJoined[spec.Name] {
+			order = swarm.UpdateOrderStopFirst
+		}
+		spec.UpdateConfig.Order = cmp.Or(spec.UpdateConfig.Order, order)
+		if spec.RollbackConfig != nil {
+			spec.RollbackConfig.Order = cmp.Or(spec.RollbackConfig.Order, spec.UpdateConfig.Order)
+		}
+	}
+}
 
 // explainOrder says if a step leaves its service without a replica for a while, and what would change that.
 func (st *step) explainOrder(state *clusterState) {
 	replacesReplicas := st.Action != replace && st.replacesReplicas()
-	hasOneReplica := st.Spec.Mode.Replicated != nil && replicasOf(st.Spec) == 1
 	if !replacesReplicas || st.Spec.UpdateConfig == nil || !state.hasReadyReplica(st.Spec.Name) {
 		return
 	}
-	if !hasOneReplica {
-		st.explainSwitch()
-		return
-	}
-
-	resources := xslices.Filter(exclusiveResourcesOf(st.Spec), func(r exclusiveResource) bool {
-		isIngressPort := r.usage == usagePublished && r.clusterWide
-		return !r.isData() && !isIngressPort
-	})
-	const setOrder = "set deploy: {update_config: {order: start-first}}"
-	const override = "if two can run at once, " + setOrder
-	startsFirst := st.Spec.UpdateConfig.Order == swarm.UpdateOrderStartFirst && !serviceFromSpec(st.Spec).Options.Exclusive
-	isPortless := state.replicaCounts[state.service(st.Spec.Name).ID].Portless
-	switch {
-	case startsFirst && isPortless && st.Spec.Labels[api.LabelDefaultOrder] == "true":
-		st.Reasons = append(st.Reasons, "stops first, because it listens on no port; "+override)
-	case startsFirst:
-	case len(resources) > 0:
-		st.Reasons = append(st.Reasons, "stops first, because only one replica can have "+slices.MinFunc(resources, byName).name)
-	case len(mounts.Written(st.Spec)) > 0:
-		// No host can see that a program loads a file at its start, and saves it at its end.
-		const condition = "if its mounts hold only files such as uploads, and none of a program's own state, "
-		st.Reasons = append(st.Reasons, "stops first; "+condition+setOrder)
-	default:
-		st.Reasons = append(st.Reasons, "stops first; "+override)
-	}
-}
-
-// explainSwitch says if the switch of a service's routes costs more than one replica.
-func (st *step) explainSwitch() {
+	order := orchestrate.ForecastOrder(serviceFromSpec(st.Spec), state.replicaCounts[state.service(st.Spec.Name).ID].Portless)
+	hasOneReplica := st.Spec.Mode.Replicated != nil && replicasOf(st.Spec) == 1
 	switchesRoutes := st.Spec.Labels[api.LabelSwitchRoutes] == "true" && st.Spec.Labels[api.LabelRoutes] != ""
-	if switchesRoutes && st.Spec.UpdateConfig.Order != swarm.UpdateOrderStartFirst && replicasOf(st.Spec) > 1 {
+
+	switch {
+	case order.StartsFirst():
+	case hasOneReplica:
+		st.Reasons = append(st.Reasons, describeStopFirst(order, st.Spec))
+	case switchesRoutes && replicasOf(st.Spec) > 1:
 		st.Reasons = append(st.Reasons, "stops first, so for a while half of its replicas have all visitors; "+
 			"to let two releases serve instead, set deploy: {update_config: {parallelism: 1}}")
 	}
+}
+
+// describeStopFirst words the reason for which a service's only replica stops first.
+func describeStopFirst(reason updateorder.Order, spec swarm.ServiceSpec) string {
+	const setOrder = "set deploy: {update_config: {order: start-first}}"
+	resources := xslices.Filter(exclusiveResourcesOf(spec), func(r exclusiveResource) bool {
+		isIngressPort := r.usage == usagePublished && r.clusterWide
+		return !r.isData() && !isIngressPort
+	})
+
+	switch {
+	case reason == updateorder.NoPort:
+		return "stops first, because it listens on no port; if two can run at once, " + setOrder
+	case reason == updateorder.Exclusive && len(resources) > 0:
+		return "stops first, because only one replica can have " + slices.MinFunc(resources, byName).name
+	case reason == updateorder.OneWriter:
+		// No host can see that a program loads a file at its start, and saves it at its end.
+		return "stops first; if its mounts hold only files such as uploads, and none of a program's own state, " + setOrder
+	}
+	return "stops first; if two can run at once, " + setOrder
 }
 
 func byName(a, b exclusiveResource) int { return strings.Compare(a.name, b.name) }

@@ -98,7 +98,7 @@ func PerSlot(t *object.Task) bool {
 // KeepsAddresses reports whether a task of s has data of its own on n, and never runs beside its predecessor. Such data often holds
 // the addresses of a cluster's members.
 func KeepsAddresses(s *object.Service, t *object.Task, n object.Node) bool {
-	return writesLastingData(s, t) && !AsksStartFirst(s) && !t.StartsFirst && hasDataToItself(s, t, n)
+	return writesLastingData(s, t) && !AsksStartFirst(s) && !t.SharesStorage() && hasDataToItself(s, t, n)
 }
 
 // KeepsHostname reports whether a task of s belongs to a compose replica with data of its own on n, and nothing else decides its host

@@ -4,8 +4,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/api/updateorder"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
@@ -67,5 +69,43 @@ func TestPortlessReplicaNeverRunsTwice(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+func TestSuccessorHasTheOrderOfTheForecast(t *testing.T) {
+	data := []mount.Mount{{Type: mount.TypeVolume, Source: "data", Target: "/data"}}
+	for name, c := range map[string]struct {
+		isCompose, isPortless bool
+		given                 swarm.UpdateOrder
+		mounts                []mount.Mount
+		want                  updateorder.Order
+	}{
+		"server":            {isCompose: true, given: "start-first", want: updateorder.StartFirst},
+		"scheduler":         {isCompose: true, given: "start-first", isPortless: true, want: updateorder.NoPort},
+		"told to stop":      {isCompose: true, given: "stop-first", want: updateorder.Configured},
+		"database":          {isCompose: true, given: "stop-first", mounts: data, want: updateorder.OneWriter},
+		"uploads":           {isCompose: true, given: "start-first", mounts: data, want: updateorder.StartFirstUnlessDatabase},
+		"volume of Swarm's": {given: "start-first", mounts: data, want: updateorder.OneWriter},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := crowded(t, 1, func(s *swarm.ServiceSpec) {
+				if c.isCompose {
+					fromCompose(s)
+				}
+				s.Labels = map[string]string{api.LabelDefaultOrder: "true"}
+				s.UpdateConfig = &swarm.UpdateConfig{Order: c.given}
+				s.TaskTemplate.ContainerSpec.Mounts = c.mounts
+			})
+			first := w.newest()
+			first.Status.Portless = c.isPortless
+			w.hosts[first.ID] = first.Status
+
+			w.update("app", image("v2"))
+			forecast := ForecastOrder(w.services["app"], c.isPortless)
+			w.run(time.Minute)
+			if got := w.newest().Order; got != c.want || forecast != c.want {
+				t.Errorf("the order is %q and its forecast %q, want %q\n%s", got, forecast, c.want, w)
+			}
+		})
 	}
 }
