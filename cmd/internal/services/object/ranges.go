@@ -2,23 +2,32 @@ package object
 
 import (
 	"cmp"
-	"encoding/json"
 	"slices"
 
 	"github.com/moby/moby/api/types/swarm"
 )
 
 // Docker's API has no port ranges: -p 10000-20000:10000-20000/udp arrives as 10,001 ports. A service holds that list six times,
-// which no transaction has room for. So a long list is stored with each run of ports folded into its first.
-//
-// The number of ports that follow is kept in the unused upper half of TargetPort.
-const (
-	longList = 1800 // six lists of this length still fit as they are
-	portBits = 16
-	portMask = 1<<portBits - 1
-)
+// which no transaction has room for. So a long list is stored as ranges.
+const longList = 1800 // six lists of this length still fit as they are
 
-// SortRanges orders a long list of ports so that it folds well. Clients send a range in any order.
+// portRange is a run of consecutive ports.
+type portRange struct {
+	First swarm.PortConfig `json:"first"`
+	Count uint32           `json:"count"`
+}
+
+// port returns the range's port number i, from 0.
+func (r portRange) port(i uint32) swarm.PortConfig {
+	port := r.First
+	port.TargetPort += i
+	if port.PublishedPort != 0 {
+		port.PublishedPort += i
+	}
+	return port
+}
+
+// SortRanges orders a long list of ports so that it has few ranges. Clients send a range in any order.
 func SortRanges(ports []swarm.PortConfig) {
 	if len(ports) > longList {
 		slices.SortStableFunc(ports, func(a, b swarm.PortConfig) int {
@@ -27,97 +36,78 @@ func SortRanges(ports []swarm.PortConfig) {
 	}
 }
 
-// following returns the port that continues a range after p.
-func following(p swarm.PortConfig) swarm.PortConfig {
-	p.TargetPort++
-	if p.PublishedPort != 0 {
-		p.PublishedPort++
-	}
-	return p
-}
-
-func fold(ports []swarm.PortConfig) []swarm.PortConfig {
-	if len(ports) <= longList {
-		return ports
-	}
-
-	var out []swarm.PortConfig
-	for i, p := range ports {
-		if i > 0 && p == following(ports[i-1]) {
-			out[len(out)-1].TargetPort += 1 << portBits
-		} else {
-			out = append(out, p)
-		}
-	}
-	return out
-}
-
-func unfold(ports []swarm.PortConfig) (out []swarm.PortConfig) {
-	for _, p := range ports {
-		more := p.TargetPort >> portBits
-		p.TargetPort &= portMask
-		for range 1 + more {
-			out, p = append(out, p), following(p)
-		}
-	}
-	return out
-}
-
-// recoding is fold or unfold. Its methods return copies with every list of ports recoded.
-type recoding func([]swarm.PortConfig) []swarm.PortConfig
-
-func (recode recoding) endpoint(e swarm.Endpoint) swarm.Endpoint {
-	e.Ports, e.Spec.Ports = recode(e.Ports), recode(e.Spec.Ports)
-	return e
-}
-
-func (recode recoding) spec(s swarm.ServiceSpec) swarm.ServiceSpec {
-	if s.EndpointSpec != nil {
-		s.EndpointSpec = new(*s.EndpointSpec)
-		s.EndpointSpec.Ports = recode(s.EndpointSpec.Ports)
-	}
-	return s
-}
-
-func (recode recoding) service(s Service) Service {
-	s.Spec, s.Endpoint = recode.spec(s.Spec), recode.endpoint(s.Endpoint)
-	if s.Previous != nil {
-		s.Previous = new(recode.spec(*s.Previous))
-	}
-	if s.PreviousEndpoint != nil {
-		s.PreviousEndpoint = new(recode.endpoint(*s.PreviousEndpoint))
-	}
-	return s
-}
-
-// The objects without their JSON methods.
+// portLists points to each list of ports in a record, by a name that is stored. portRanges has the long lists by those names.
 type (
-	plainService Service
-	plainTask    Task
+	portLists  map[string]*[]swarm.PortConfig
+	portRanges map[string][]portRange
 )
 
-// MarshalJSON folds the service's port ranges.
-func (s Service) MarshalJSON() ([]byte, error) {
-	return json.Marshal(plainService(recoding(fold).service(s)))
+func portListsOf(e *swarm.Endpoint) portLists {
+	return portLists{"endpoint": &e.Ports, "endpointSpec": &e.Spec.Ports}
 }
 
-// UnmarshalJSON undoes what MarshalJSON does, and parses the service's options.
-func (s *Service) UnmarshalJSON(b []byte) error {
-	err := json.Unmarshal(b, (*plainService)(s))
-	*s = recoding(unfold).service(*s)
-	s.Options = ParseOptions(s.Spec.TaskTemplate)
-	return err
+// portLists first copies the structs that s points to, because other copies of the service share them.
+func (s *Service) portLists() portLists {
+	lists := portListsOf(&s.Endpoint)
+	addSpec := func(name string, spec *swarm.ServiceSpec) {
+		if spec.EndpointSpec != nil {
+			spec.EndpointSpec = new(*spec.EndpointSpec)
+			lists[name] = &spec.EndpointSpec.Ports
+		}
+	}
+
+	addSpec("spec", &s.Spec)
+	if s.Previous != nil {
+		s.Previous = new(*s.Previous)
+		addSpec("previous", s.Previous)
+	}
+	if s.PreviousEndpoint != nil {
+		s.PreviousEndpoint = new(*s.PreviousEndpoint)
+		lists["previousEndpoint"] = &s.PreviousEndpoint.Ports
+		lists["previousEndpointSpec"] = &s.PreviousEndpoint.Spec.Ports
+	}
+	return lists
 }
 
-// MarshalJSON folds the task's port ranges.
-func (t Task) MarshalJSON() ([]byte, error) {
-	t.Endpoint = recoding(fold).endpoint(t.Endpoint)
-	return json.Marshal(plainTask(t))
+// takeRanges empties the long lists, and returns them as ranges.
+func (lists portLists) takeRanges() portRanges {
+	taken := portRanges{}
+	for name, list := range lists {
+		if len(*list) <= longList {
+			continue
+		}
+
+		var ranges []portRange
+		for _, port := range *list {
+			if last := len(ranges) - 1; last >= 0 && port == ranges[last].port(ranges[last].Count) {
+				ranges[last].Count++
+			} else {
+				ranges = append(ranges, portRange{First: port, Count: 1})
+			}
+		}
+		taken[name] = ranges
+		*list = nil
+	}
+	return taken
 }
 
-// UnmarshalJSON unfolds the task's port ranges, and parses its options.
-func (t *Task) UnmarshalJSON(b []byte) error {
-	err := json.Unmarshal(b, (*plainTask)(t))
-	t.Endpoint, t.Options = recoding(unfold).endpoint(t.Endpoint), ParseOptions(t.Spec)
-	return err
+// putRanges undoes takeRanges.
+func (lists portLists) putRanges(taken portRanges) {
+	for name, list := range lists {
+		ranges := taken[name]
+		// Before protocol 8, a range was its first port, with the number of further ports in the upper half of TargetPort. No
+		// migration can convert that in time: hosts must keep the ports open while an upgrade may still go back.
+		for _, port := range *list {
+			count := 1 + port.TargetPort>>16
+			port.TargetPort &= 0xffff
+			ranges = append(ranges, portRange{First: port, Count: count})
+		}
+
+		*list = nil
+		for _, r := range ranges {
+			for i := range r.Count {
+				*list = append(*list, r.port(i))
+			}
+		}
+	}
 }

@@ -39,16 +39,30 @@ func through[T any](t *testing.T, v any) (out T) {
 	return out
 }
 
-// Any range fits the store, and survives being rewritten by a release that knows no ranges.
-func TestPortRanges(t *testing.T) {
+func TestAnyRangeOfPortsFitsTheStore(t *testing.T) {
 	for _, n := range []int{0, longList - 2, longList, 55536} {
 		s := publishing(n)
-		if got := through[Service](t, through[plainService](t, s)); !reflect.DeepEqual(got, s) {
+		if got := through[Service](t, s); !reflect.DeepEqual(got, s) || len(s.Previous.EndpointSpec.Ports) != n+2 {
 			t.Errorf("a service with %d ports has changed", n)
 		}
 		if got := through[Task](t, Task{Endpoint: s.Endpoint}); !reflect.DeepEqual(got.Endpoint, s.Endpoint) {
 			t.Errorf("a task with %d ports has changed", n)
 		}
+	}
+}
+
+func TestRangesOfEarlierReleasesAreRead(t *testing.T) {
+	// 655,370,000 is port 10000, with 10,000 in its upper half.
+	const old = `{"endpoint":{"Ports":[{"TargetPort":80},{"TargetPort":655370000,"PublishedPort":30000}]}}`
+	task := through[Task](t, json.RawMessage(old))
+	ports := task.Endpoint.Ports
+	if len(ports) != 10002 || ports[10001] != (swarm.PortConfig{TargetPort: 20000, PublishedPort: 40000}) {
+		t.Fatalf("there are %d ports, up to %+v", len(ports), ports[len(ports)-1])
+	}
+
+	const want = `"portRanges":{"endpoint":[{"first":{"TargetPort":80},"count":1},{"first":{"TargetPort":10000,"PublishedPort":30000},"count":10001}]}`
+	if stored := through[json.RawMessage](t, task); !bytes.Contains(stored, []byte(want)) {
+		t.Errorf("the task is stored as %s", stored)
 	}
 }
 
