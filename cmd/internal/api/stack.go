@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -72,11 +73,37 @@ type StackSite struct {
 	Source string `json:",omitempty"`
 	// Repository is the git repository that has Source. Only clients read it.
 	Repository Repository `json:",omitzero"`
-	// Unstored has the names of the variables that the client has read from an env_file, as a URL query by service. Only clients read it.
-	Unstored string `json:",omitempty"`
-	// Mounts has the state of each relative mount, as a URL query by path. Only clients read it.
-	Mounts string `json:",omitempty"`
+	// EnvFileVariables has the names of the variables that the client has read from an env_file, by the service's name in the compose
+	// file. Only clients read it.
+	EnvFileVariables map[string][]string `json:",omitempty"`
+	// RelativeMounts has the relative mounts by their paths, such as ./uploads.
+	RelativeMounts map[string]RelativeMount `json:",omitempty"`
 }
+
+// Equal reports whether two sites are the same in all fields.
+func (s StackSite) Equal(o StackSite) bool {
+	return s.Home == o.Home && s.Folder == o.Folder && s.WritesHostPaths == o.WritesHostPaths &&
+		s.Source == o.Source && s.Repository == o.Repository &&
+		maps.EqualFunc(s.EnvFileVariables, o.EnvFileVariables, slices.Equal) && maps.Equal(s.RelativeMounts, o.RelativeMounts)
+}
+
+// RelativeMount is what a stack stores of a relative bind mount.
+type RelativeMount struct {
+	State    MountState
+	ReadOnly bool // no service can write to the path
+}
+
+// MountState says how the hosts provide a relative mount. The first deploy chooses the state. It changes only if the compose files set
+// another, or the path becomes writable or read-only.
+type MountState string
+
+// The values of the key x-mount.
+const (
+	MountCopy MountState = "copy" // a read-only swarm config, which every deploy sends
+	MountSync MountState = "sync" // a volume that gets the user's local edits, until a container writes to it
+	MountData MountState = "data" // a volume that is filled once
+	MountHost MountState = "host" // a bind mount of the project's folder on the host that first deployed the stack
+)
 
 // Repository tells a project from another of the same name, whichever machine has a checkout of it.
 type Repository struct {

@@ -112,20 +112,20 @@ func volumesWithoutCopies(ctx context.Context, s store.Store, services []*object
 
 // writtenProjectPaths returns the paths in projects' folders that services write to through bind mounts, and do not exclude.
 func writtenProjectPaths(ctx context.Context, s store.Store, services []*object.Service) (paths []string, err error) {
-	stacks, err := object.Stacks(ctx, s, store.ReadFromLeader)
+	foldersOf := map[string][]string{}
+	err = editTrees(ctx, s, object.KeyStack, func(stack jsonTree) {
+		name, folder := stack.text("Name"), stack.text("Folder")
+		if folder == "" {
+			return
+		}
+		foldersOf[name] = []string{folder}
+		relativeMounts, _ := url.ParseQuery(stack.text("Mounts")) // a damaged part is left out
+		for relative := range relativeMounts {
+			foldersOf[name] = append(foldersOf[name], path.Join(folder, relative))
+		}
+	})
 	if err != nil {
 		return nil, err
-	}
-	foldersOf := map[string][]string{}
-	for _, stack := range stacks {
-		if stack.Folder == "" {
-			continue
-		}
-		foldersOf[stack.Name] = []string{stack.Folder}
-		relativeMounts, _ := url.ParseQuery(stack.Mounts) // a damaged part is left out
-		for relative := range relativeMounts {
-			foldersOf[stack.Name] = append(foldersOf[stack.Name], path.Join(stack.Folder, relative))
-		}
 	}
 
 	for _, service := range services {

@@ -49,8 +49,8 @@ func TestStackConfigsOf2bbf4e8(t *testing.T) {
 	var shop, gone api.Stack
 	_ = json.Unmarshal([]byte(got["stack/shop"]), &shop)
 	_ = json.Unmarshal([]byte(got["stack/gone"]), &gone)
-	if shop.StackSite != (api.StackSite{Home: "host2", Folder: "/srv/shop", WritesHostPaths: true}) ||
-		gone.StackSite != (api.StackSite{Home: "host3", Folder: "/srv/gone", WritesHostPaths: true}) {
+	if !shop.Equal(api.StackSite{Home: "host2", Folder: "/srv/shop", WritesHostPaths: true}) ||
+		!gone.Equal(api.StackSite{Home: "host3", Folder: "/srv/gone", WritesHostPaths: true}) {
 		t.Errorf("the sites are %+v and %+v", shop.StackSite, gone.StackSite)
 	}
 	var history string

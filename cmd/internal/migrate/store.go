@@ -66,6 +66,7 @@ func storeMigrations() []storeMigration {
 		{"bind replicas to their directories", bindDirectories},
 		{"default copies", announceDefaultCopies},
 		{"orders of tasks", codeTaskOrders},
+		{"sites in URL queries", decodeStackSites},
 	}
 }
 

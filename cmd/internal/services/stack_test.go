@@ -241,7 +241,7 @@ func TestStackGoesBackToItsSite(t *testing.T) {
 
 		a.ends(a.submit(api.StackDeploy{Spec: good}), api.ReleaseDeployed, "1")
 		a.ends(a.submit(api.StackDeploy{Spec: moved}), api.ReleaseRolledBack, "1")
-		if site := a.stack().StackSite; site != good.StackSite {
+		if site := a.stack().StackSite; !site.Equal(good.StackSite) {
 			t.Errorf("the next deploy looks for the data at %+v", site)
 		}
 
@@ -249,7 +249,7 @@ func TestStackGoesBackToItsSite(t *testing.T) {
 		superseded.StackSite = moved.StackSite
 		a.submit(api.StackDeploy{Spec: superseded})
 		a.ends(a.submit(api.StackDeploy{Spec: moved}), api.ReleaseRolledBack, "1")
-		if site := a.stack().StackSite; site != good.StackSite {
+		if site := a.stack().StackSite; !site.Equal(good.StackSite) {
 			t.Errorf("after a superseded release, the next deploy looks for the data at %+v", site)
 		}
 	})

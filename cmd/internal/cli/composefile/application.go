@@ -29,9 +29,9 @@ type Application struct {
 
 	// WritesHostPaths is set if a service writes to a path of the Site's Home. Unlike a volume, the cluster knows nothing of that data.
 	WritesHostPaths bool
-	// Mounts are the relative mounts, and MountStates is what the stack stores of them.
-	Mounts      []Mount
-	MountStates string
+	// Mounts are the relative mounts, and RelativeMounts is what the stack stores of them.
+	Mounts         []Mount
+	RelativeMounts map[string]api.RelativeMount
 	// Inactive are the services that the files define under a profile that is off. They are no orphans.
 	Inactive []string
 	// Notes tell the user what was decided for them, such as why a service stays on one host.
@@ -148,8 +148,8 @@ type ExistingData struct {
 	Configs  []swarm.Config
 	// KeepsAttributes makes files keep the owners and modes that Services have them with; see attributes.go.
 	KeepsAttributes bool
-	// MountStates is api.StackSite.Mounts.
-	MountStates string
+	// RelativeMounts is that of api.StackSite.
+	RelativeMounts map[string]api.RelativeMount
 	// HasOneHost drops the notes that concern only several hosts.
 	HasOneHost bool
 }

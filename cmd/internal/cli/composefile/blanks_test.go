@@ -45,7 +45,7 @@ func TestHarmfulBlanksAreRefused(t *testing.T) {
 		f["web.env"] = c.envFile
 		p, app := loadWithStored(t, f)
 
-		err := p.CheckUnset(t.Context(), app, nil, "")
+		err := p.CheckUnset(t.Context(), app, nil, nil)
 		if (err != nil) != (c.want != "") || !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("%+v: %v", c, err)
 		}

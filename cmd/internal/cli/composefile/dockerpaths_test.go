@@ -22,7 +22,7 @@ func TestAdoptedBindsStayOnTheServer(t *testing.T) {
 	site.KeepsBinds = true
 	first := mustTranslate(t, dir, site)
 
-	fromLaptop := Site{Home: onHome.Home, Folder: onHome.Folder, ExistingData: &ExistingData{MountStates: first.MountStates}}
+	fromLaptop := Site{Home: onHome.Home, Folder: onHome.Folder, ExistingData: &ExistingData{RelativeMounts: first.RelativeMounts}}
 	next := mustTranslate(t, dir, fromLaptop)
 	wantText(t, "the mounts", next.Mounts, "x-mount: host")
 	next.ReportHomeMount(t.Context(), serviceOf(t, next, "web").HomeMounts[0], HomeComparison{differing: map[string]time.Time{".": {}}})

@@ -26,7 +26,7 @@ import (
 type origin struct {
 	root      string
 	checkout  checkout.Checkout
-	isData    bool // its state is MountData
+	isData    bool // its state is api.MountData
 	isUnowned bool // see api.LabelUnowned
 	toConfig  func(content) swarm.ConfigSpec
 	pack      func() (packedFiles, error) // its errors are those of readContent

@@ -7,7 +7,6 @@ import (
 	"io"
 	"io/fs"
 	"maps"
-	"net/url"
 	"os"
 	"path"
 	"path/filepath"
@@ -34,8 +33,8 @@ type folder struct {
 
 	writable map[string][]writableMount // by topmost path
 
-	given          map[string]MountState // by topmost path
-	stored, states url.Values            // before and after this deploy; see api.StackSite.Mounts
+	given  map[string]api.MountState    // by topmost path
+	stored map[string]api.RelativeMount // before this deploy
 
 	stay      map[string]*use // the paths that do not travel, by reason
 	travel    use
@@ -71,9 +70,9 @@ func newFolder(t *translation) *folder {
 		return !slices.ContainsFunc(written, func(w string) bool { return within(p, w) || within(w, p) })
 	}))
 
-	f.stored, _ = url.ParseQuery(value(t.site.ExistingData).MountStates) // a damaged state is chosen anew
-	f.states = url.Values{}
-	f.given = map[string]MountState{}
+	f.stored = value(t.site.ExistingData).RelativeMounts
+	t.app.RelativeMounts = map[string]api.RelativeMount{}
+	f.given = map[string]api.MountState{}
 	f.readGivenStates()
 	return f
 }
@@ -129,7 +128,7 @@ func (tr *mountTranslator) mountRelative(v types.ServiceVolumeConfig) {
 	switch state {
 	case "":
 		state = tr.chooseFirstState(source, v)
-	case MountCopy:
+	case api.MountCopy:
 		if why := tr.tryTravel(source, v); why != "" {
 			tr.report.refuse("volumes", "%s is sent with each deploy, but now %s: mend that, or give the mount %s: data", f.written(source.root), why, keyMount)
 		}
@@ -140,12 +139,12 @@ func (tr *mountTranslator) mountRelative(v types.ServiceVolumeConfig) {
 	if !missing || slices.Contains(f.live, source.root) || f.knownState(source.root) != "" {
 		f.record(source.root, state)
 	}
-	if state == MountCopy {
+	if state == api.MountCopy {
 		return
 	}
 
 	tr.needs.usesFolder = true
-	if state == MountHost {
+	if state == api.MountHost {
 		tr.addHomeMount(source, v)
 		tr.needs.usePath(v, path.Join(tr.site.Folder, v.Source), "it mounts "+f.written(source.root))
 		tr.bindMount(v, path.Join(tr.site.Folder, v.Source))
@@ -163,10 +162,10 @@ func (tr *mountTranslator) mountRelative(v types.ServiceVolumeConfig) {
 }
 
 // chooseFirstState mounts a path as a copy if it can. Otherwise it notes why not.
-func (tr *mountTranslator) chooseFirstState(source fileTree, v types.ServiceVolumeConfig) MountState {
+func (tr *mountTranslator) chooseFirstState(source fileTree, v types.ServiceVolumeConfig) api.MountState {
 	f := tr.folder
 	if tr.site.KeepsBinds && tr.site.Folder != "" {
-		return MountHost
+		return api.MountHost
 	}
 
 	why := "it did when it was first mounted"
@@ -174,15 +173,15 @@ func (tr *mountTranslator) chooseFirstState(source fileTree, v types.ServiceVolu
 		why = tr.tryTravel(source, v)
 	}
 	if why == "" {
-		return MountCopy
+		return api.MountCopy
 	}
 
 	f.stay[why] = cmp.Or(f.stay[why], &use{})
 	f.stay[why].add(tr.given.Name, f.written(source.root))
 	if tr.site.Folder != "" {
-		return MountHost
+		return api.MountHost
 	}
-	return MountSync
+	return api.MountSync
 }
 
 // tryTravel mounts a path as a copy, or says why it cannot.
@@ -352,7 +351,7 @@ func (f *folder) volumes() (out []Volume) {
 		v := Volume{Name: name, Path: f.written(top), Host: f.hosts[name]}
 		v.source = &origin{
 			root:      top,
-			isData:    f.stateOf(top) == MountData,
+			isData:    f.t.app.RelativeMounts[f.written(top)].State == api.MountData,
 			isUnowned: f.t.checkout.IsDesktop,
 			checkout:  f.t.checkout,
 			mounts:    f.writable[top],

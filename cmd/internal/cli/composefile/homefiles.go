@@ -16,10 +16,11 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/checkout"
 )
 
-// A mount in the state MountHost is a path of the project's folder on the stack's home. A deploy from another folder does not change
+// A mount in the state api.MountHost is a path of the project's folder on the stack's home. A deploy from another folder does not change
 // it, so this file finds out whether the two differ.
 
 // maxCompared limits how much of a mount's archive a deploy reads. The mount may be a large directory of data.
@@ -28,7 +29,7 @@ const maxCompared = 16 << 20
 // maxDated limits how many of a mount's differing files git is asked about, since each takes two processes.
 const maxDated = 100
 
-// HomeMount is a mount in the state MountHost, whose path has files in a folder other than the home's.
+// HomeMount is a mount in the state api.MountHost, whose path has files in a folder other than the home's.
 type HomeMount struct {
 	Path, Target string
 
@@ -39,10 +40,10 @@ type HomeMount struct {
 	isNew      bool   // the stack runs without it, so nothing suggests that the home has these files
 }
 
-// addHomeMount records a mount in the state MountHost, unless the home has these very files, or the user has chosen that state.
+// addHomeMount records a mount in the state api.MountHost, unless the home has these very files, or the user has chosen that state.
 func (tr *mountTranslator) addHomeMount(source fileTree, v types.ServiceVolumeConfig) {
 	f := tr.folder
-	if f.isHomes() || f.given[f.top(source.root)] == MountHost {
+	if f.isHomes() || f.given[f.top(source.root)] == api.MountHost {
 		return
 	}
 

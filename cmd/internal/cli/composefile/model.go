@@ -9,6 +9,8 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/loader"
 	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/minictl/minictl/cmd/internal/api"
 )
 
 // Model returns the merged files. The caller must not change them.
@@ -91,7 +93,7 @@ func (p *Project) ShippedPaths(app *Application) (paths []string) {
 		}
 	}
 	for _, m := range app.Mounts {
-		if m.State == MountCopy || m.State == MountSync {
+		if m.State == api.MountCopy || m.State == api.MountSync {
 			paths = append(paths, filepath.Join(p.Dir, m.Path))
 		}
 	}

@@ -5,46 +5,32 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/minictl/minictl/cmd/internal/api"
 )
 
 // In the methods of folder, f.local makes a mount's source an absolute path on this client, and f.written turns that
 // back into the compose file's form, such as ./uploads. f.live lists the paths that some service can write to, or that
 // overlap those. Such paths share a volume if they are nested, and f.top returns the path at that volume's root.
 
-// MountState says how the hosts provide a relative bind mount, such as ./uploads. The first deploy chooses the state,
-// and the stack stores it. It changes only if the compose files set another, or the path becomes writable or read-only.
-type MountState string
-
-// The values of the key x-mount.
-const (
-	MountCopy MountState = "copy" // a read-only swarm config, which every deploy sends
-	MountSync MountState = "sync" // a volume that gets the user's local edits, until a container writes to it
-	MountData MountState = "data" // a volume that is filled once
-	MountHost MountState = "host" // a bind mount of the project's folder on the host that first deployed the stack
-)
-
 const keyMount = "x-mount"
-
-// readOnlyMark follows the stored state of a path that no service could write to.
-const readOnlyMark = ",ro"
 
 // Mount is a relative mount with its state.
 type Mount struct {
 	Path  string
-	State MountState
+	State api.MountState
 	IsNew bool // the stack has stored another state, or none
 }
 
 // String describes the mount for the plan that a deploy prints.
 func (m Mount) String() string {
-	meaning := map[MountState]string{
-		MountCopy: "is sent with each deploy",
-		MountSync: "is a volume that gets your edits until a container writes to it",
-		MountData: "is a volume that is filled once",
-		MountHost: "is in the project's folder on the server",
+	meaning := map[api.MountState]string{
+		api.MountCopy: "is sent with each deploy",
+		api.MountSync: "is a volume that gets your edits until a container writes to it",
+		api.MountData: "is a volume that is filled once",
+		api.MountHost: "is in the project's folder on the server",
 	}
 	return fmt.Sprintf("%s %s (%s: %s)", m.Path, meaning[m.State], keyMount, m.State)
 }
@@ -57,7 +43,7 @@ func (f *folder) readGivenStates() {
 			if !isGiven {
 				continue
 			}
-			if err := f.giveState(v, MountState(fmt.Sprint(text))); err != nil {
+			if err := f.giveState(v, api.MountState(fmt.Sprint(text))); err != nil {
 				f.t.problems.refuse([]string{"services", name, "volumes"}, "%s of %s: %v", keyMount, v.Target, err)
 			}
 		}
@@ -65,16 +51,16 @@ func (f *folder) readGivenStates() {
 }
 
 // giveState validates a mount's x-mount value, and records it in f.given.
-func (f *folder) giveState(v types.ServiceVolumeConfig, state MountState) error {
+func (f *folder) giveState(v types.ServiceVolumeConfig, state api.MountState) error {
 	top := f.top(f.local(v.Source))
 	switch {
-	case !slices.Contains([]MountState{MountCopy, MountSync, MountData, MountHost}, state):
+	case !slices.Contains([]api.MountState{api.MountCopy, api.MountSync, api.MountData, api.MountHost}, state):
 		return fmt.Errorf("%q is unknown: choose copy, sync, data or host", state)
 	case v.Type != types.VolumeTypeBind || absolute(v.Source):
 		return errors.New("it is only for a path of the project, such as ./uploads")
-	case state == MountCopy && slices.Contains(f.live, f.local(v.Source)):
+	case state == api.MountCopy && slices.Contains(f.live, f.local(v.Source)):
 		return errors.New("a copy cannot be written to: make every mount of the path read-only, or choose sync")
-	case state == MountHost && f.t.site.Folder == "":
+	case state == api.MountHost && f.t.site.Folder == "":
 		return errors.New("the project's folder is on no server: choose data, or mount an absolute path")
 	case f.given[top] != "" && f.given[top] != state:
 		return fmt.Errorf("another mount of %s has %s: keep one", f.written(top), f.given[top])
@@ -84,29 +70,20 @@ func (f *folder) giveState(v types.ServiceVolumeConfig, state MountState) error 
 }
 
 // knownState returns a path's state from x-mount, or else the state that the stack has stored if it still fits, or "".
-func (f *folder) knownState(local string) MountState {
-	text, wasReadOnly := strings.CutSuffix(f.stored.Get(f.written(f.top(local))), readOnlyMark)
-	stored := MountState(text)
+func (f *folder) knownState(local string) api.MountState {
+	stored := f.stored[f.written(f.top(local))]
 	isReadOnly := !slices.Contains(f.live, local)
-	lacksHostFolder := stored == MountHost && f.t.site.Folder == ""
-	if wasReadOnly != isReadOnly || lacksHostFolder {
-		stored = ""
+	lacksHostFolder := stored.State == api.MountHost && f.t.site.Folder == ""
+	if stored.ReadOnly != isReadOnly || lacksHostFolder {
+		stored.State = ""
 	}
-	return cmp.Or(f.given[f.top(local)], stored)
+	return cmp.Or(f.given[f.top(local)], stored.State)
 }
 
 // record notes a path's state, for the printed plan and for the stack to store. The next deploy gets it in f.stored.
-func (f *folder) record(local string, state MountState) {
-	name, text := f.written(f.top(local)), string(state)
-	if !slices.Contains(f.live, local) {
-		text += readOnlyMark
-	}
-	f.states.Set(name, text)
-	f.t.app.Mounts = appendNew(f.t.app.Mounts, Mount{Path: name, State: state, IsNew: f.stored.Get(name) != text})
-	f.t.app.MountStates = f.states.Encode()
-}
-
-// stateOf returns the recorded state of a topmost path.
-func (f *folder) stateOf(top string) MountState {
-	return MountState(strings.TrimSuffix(f.states.Get(f.written(top)), readOnlyMark))
+func (f *folder) record(local string, state api.MountState) {
+	name := f.written(f.top(local))
+	recorded := api.RelativeMount{State: state, ReadOnly: !slices.Contains(f.live, local)}
+	f.t.app.RelativeMounts[name] = recorded
+	f.t.app.Mounts = appendNew(f.t.app.Mounts, Mount{Path: name, State: state, IsNew: f.stored[name] != recorded})
 }

@@ -39,7 +39,7 @@ func (p *Project) Site(c Cluster, from Caller) Site {
 	had.KeepsAttributes = c.Stack.Current() != nil && !from.Recreates
 	had.HasOneHost = len(c.Hosts) == 1
 	if c.Stack.Current() != nil {
-		had.MountStates = c.Stack.Mounts
+		had.RelativeMounts = c.Stack.RelativeMounts
 	}
 	if from.Chosen != "" {
 		had.KeptOn = nil

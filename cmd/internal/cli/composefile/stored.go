@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -159,14 +158,8 @@ func (p *Project) LocalVariables() map[string][]string {
 	return byFullName
 }
 
-// UnstoredVariables returns api.StackSite.Unstored.
-func (p *Project) UnstoredVariables() string {
-	query := url.Values{}
-	for service, names := range p.variables.fromEnvFile {
-		query.Set(service, strings.Join(names, " "))
-	}
-	return query.Encode()
-}
+// EnvFileVariables returns api.StackSite.EnvFileVariables.
+func (p *Project) EnvFileVariables() map[string][]string { return p.variables.fromEnvFile }
 
 // VariableNotes says where this machine's variables differ from the stored ones.
 func (p *Project) VariableNotes() (notes []string) {

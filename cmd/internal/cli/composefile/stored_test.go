@@ -85,7 +85,7 @@ func TestUnsetVariableEmptiesNothing(t *testing.T) {
 		_, running := load(tc.before)
 		p, app := load(tc.after)
 
-		err := p.CheckUnset(t.Context(), app, map[string]swarm.ServiceSpec{"shop_web": running.Services[0].Spec}, "")
+		err := p.CheckUnset(t.Context(), app, map[string]swarm.ServiceSpec{"shop_web": running.Services[0].Spec}, nil)
 		if (err != nil) != (tc.refused != "") || err != nil && !strings.Contains(err.Error(), " "+tc.refused+" is not set here") {
 			t.Errorf("%s, from %q to %q: %v", tc.keys, tc.before, tc.after, err)
 		}
@@ -99,12 +99,13 @@ func TestSomeStoredVariablesDoNotReplaceADotEnv(t *testing.T) {
 	specs := map[string]swarm.ServiceSpec{"shop_web": running.Services[0].Spec}
 
 	for _, tc := range []struct {
-		stored            []string
-		unstored, refused string
+		stored   []string
+		unstored map[string][]string
+		refused  string
 	}{
-		{[]string{"LOG=info", "API_KEY=1"}, laptop.UnstoredVariables(), "THEME"},
-		{[]string{"LOG=info"}, "", "API_KEY"},
-		{[]string{"API_KEY=1", "THEME=dark"}, laptop.UnstoredVariables(), ""}, // after env rm LOG
+		{[]string{"LOG=info", "API_KEY=1"}, laptop.EnvFileVariables(), "THEME"},
+		{[]string{"LOG=info"}, nil, "API_KEY"},
+		{[]string{"API_KEY=1", "THEME=dark"}, laptop.EnvFileVariables(), ""}, // after env rm LOG
 	} {
 		clone, app := loadWithStored(t, web("env_file: .env"), tc.stored...)
 		err := clone.CheckUnset(t.Context(), app, specs, tc.unstored)

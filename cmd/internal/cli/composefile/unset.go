@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net/url"
 	"regexp"
 	"slices"
 	"strings"
@@ -20,15 +19,17 @@ import (
 // Compose takes an unset variable for an empty one. So a fresh clone, which lacks .env, would wipe the secrets of a running stack.
 
 // CheckUnset refuses an application in which a variable that is not set would empty a value of a running service, or is a harmful
-// blank. unstored is the running stack's api.StackSite.Unstored.
-func (p *Project) CheckUnset(ctx context.Context, app *Application, running map[string]swarm.ServiceSpec, unstored string) error {
-	if err := p.checkRunningValues(ctx, app, running, unstored); err != nil {
+// blank. fromEnvFile is the running stack's api.StackSite.EnvFileVariables.
+func (p *Project) CheckUnset(ctx context.Context, app *Application, running map[string]swarm.ServiceSpec, fromEnvFile map[string][]string) error {
+	if err := p.checkRunningValues(ctx, app, running, fromEnvFile); err != nil {
 		return err
 	}
 	return p.checkBlanks(ctx, app)
 }
 
-func (p *Project) checkRunningValues(ctx context.Context, app *Application, running map[string]swarm.ServiceSpec, unstored string) error {
+func (p *Project) checkRunningValues(
+	ctx context.Context, app *Application, running map[string]swarm.ServiceSpec, fromEnvFile map[string][]string,
+) error {
 	var changed []string
 	for name := range sorted(p.model.Services) {
 		before, runs := running[p.FullName(name)]
@@ -44,7 +45,7 @@ func (p *Project) checkRunningValues(ctx context.Context, app *Application, runn
 	var reasons, names []string
 	for service, written := range sorted(p.writtenServices(ctx, changed)) {
 		before := running[p.FullName(service)].TaskTemplate.ContainerSpec
-		lost := slices.Concat(p.emptiedBy(service, written, before), p.lostWithDotEnv(service, before, unstored))
+		lost := slices.Concat(p.emptiedBy(service, written, before), p.lostWithDotEnv(service, before, fromEnvFile))
 		for _, name := range slices.Compact(slices.Sorted(slices.Values(lost))) {
 			reasons = append(reasons, fmt.Sprintf("%s is not set here, and %s would lose its value", name, p.FullName(service)))
 			names = appendNew(names, name)
@@ -106,15 +107,15 @@ func (p *Project) emptiedBy(service string, written types.ServiceConfig, running
 }
 
 // lostWithDotEnv returns the variables that a running service has from the .env of another machine, and that are not stored.
-func (p *Project) lostWithDotEnv(service string, running *swarm.ContainerSpec, unstored string) (names []string) {
+func (p *Project) lostWithDotEnv(service string, running *swarm.ContainerSpec, fromEnvFile map[string][]string) (names []string) {
 	if !slices.Contains(p.variables.lacksDotEnv, service) {
 		return nil
 	}
 
-	recorded, _ := url.ParseQuery(unstored) // a damaged record is like none
+	recorded, isRecorded := fromEnvFile[service]
 	for key, before := range types.NewMapping(running.Env) {
-		wasInFile := slices.Contains(strings.Fields(recorded.Get(service)), key)
-		if !recorded.Has(service) { // as after stack deploy
+		wasInFile := slices.Contains(recorded, key)
+		if !isRecorded { // as after stack deploy
 			wasInFile = api.LooksSecret(key, before)
 		}
 		if wasInFile && before != "" && p.model.Services[service].Environment[key] == nil {

@@ -168,7 +168,7 @@ func (a *deployAttempt) translateProject(ctx context.Context) (err error) {
 	if len(a.services) > 0 {
 		a.app = a.project.Select(a.app, a.services, a.noDeps)
 	}
-	if err := a.project.CheckUnset(ctx, a.app, a.site.ExistingData.Running(), a.stack.Unstored); err != nil {
+	if err := a.project.CheckUnset(ctx, a.app, a.site.ExistingData.Running(), a.stack.EnvFileVariables); err != nil {
 		return err
 	}
 	if a.expires > 0 || a.stack.Policy.IsPreview() {
@@ -189,12 +189,12 @@ func (a *deployAttempt) translateProject(ctx context.Context) (err error) {
 func (a *deployAttempt) draftRequest(ctx context.Context) (err error) {
 	release := draftRelease(a.stack, a.app)
 	release.StackSite = api.StackSite{
-		Home:            a.site.Home,
-		Folder:          a.site.Folder,
-		WritesHostPaths: a.app.WritesHostPaths,
-		Source:          sourceOf(a.project),
-		Unstored:        a.project.UnstoredVariables(),
-		Mounts:          a.app.MountStates,
+		Home:             a.site.Home,
+		Folder:           a.site.Folder,
+		WritesHostPaths:  a.app.WritesHostPaths,
+		Source:           sourceOf(a.project),
+		EnvFileVariables: a.project.EnvFileVariables(),
+		RelativeMounts:   a.app.RelativeMounts,
 	}
 	a.request = api.StackDeploy{Spec: release, Recreate: a.servicesToRecreate(a.project, a.app), PruneNetworks: a.prune}
 	a.request.SkipCopy = a.skipCopy

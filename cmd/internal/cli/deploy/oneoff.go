@@ -56,7 +56,7 @@ func (d *deployer) prepareOneOff(
 	const withoutDependencies = true
 	app = project.Select(app, []string{service}, withoutDependencies)
 	app.Services = app.Services[len(app.Services)-1:] // as in compose, a one-off has no pre_start hooks
-	if err := cmp.Or(project.CheckOverridden(ctx), project.CheckUnset(ctx, app, nil, "")); err != nil {
+	if err := cmp.Or(project.CheckOverridden(ctx), project.CheckUnset(ctx, app, nil, nil)); err != nil {
 		return nil, err
 	}
 	chooseDockerSockets(stack, app)

@@ -56,7 +56,7 @@ func TestRemovedStackNamesTheProjectOfItsVolumes(t *testing.T) {
 				t.Errorf("%s: the leader does not leave the record alone: %v", name, err)
 			}
 		}
-		if left, err := s.loadRecord(t.Context(), "shop", store.ReadLocal); err != nil || left.StackSite != tc.want {
+		if left, err := s.loadRecord(t.Context(), "shop", store.ReadLocal); err != nil || !left.StackSite.Equal(tc.want) {
 			t.Errorf("%s leaves %+v: %v", name, left.StackSite, err)
 		}
 	}

@@ -139,7 +139,7 @@ func (d *deployment) recordSite() (changed bool) {
 
 	oldSite := d.history.StackSite
 	d.history.setSite(site)
-	return d.history.StackSite != oldSite
+	return !d.history.StackSite.Equal(oldSite)
 }
 
 // recordRelease adds the deployment's release to the history. It returns the release's number, and reports whether the

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io/fs"
 	"maps"
-	"net/url"
 	"path"
 	"slices"
 	"strings"
@@ -181,8 +180,7 @@ func relativePath(site api.StackSite, source string) string {
 		return "." + source[len(site.Folder):]
 	}
 
-	relativeMounts, _ := url.ParseQuery(site.Mounts) // a damaged part is left out
-	for _, relative := range slices.Sorted(maps.Keys(relativeMounts)) {
+	for _, relative := range slices.Sorted(maps.Keys(site.RelativeMounts)) {
 		if dir := path.Join(site.Folder, relative); isWithin(source, dir) {
 			return relative + source[len(dir):]
 		}

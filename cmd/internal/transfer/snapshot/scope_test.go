@@ -175,7 +175,7 @@ func TestBindMountsInBackups(t *testing.T) {
 		}
 		web.Spec.TaskTemplate.ContainerSpec.Mounts = c.mounts
 
-		site := api.StackSite{Home: "a", Folder: "/srv/shop", Mounts: "..%2Fshared=host"}
+		site := api.StackSite{Home: "a", Folder: "/srv/shop", RelativeMounts: map[string]api.RelativeMount{"../shared": {State: api.MountHost}}}
 		bindings := []*object.Binding{{Replica: object.Replica{Service: "db"}, Volume: "/srv/shop/data", Node: c.boundTo}}
 		v := &view{
 			View:   transfer.View{Services: map[string]*object.Service{"db": &web}, Directories: bindings},
