@@ -22,7 +22,7 @@ const (
 )
 
 // LabelRestore has the ID of the restore or import that has brought such a volume's files. These stay until a release asks for the
-// same files, or its archive names that ID; see filetree.WithTags.
+// same files, or has that ID in ProjectArchive.ReplacesRestores.
 const LabelRestore = "io.minictl.deploy.files.restore"
 
 // LabelUnowned marks a volume that was filled from a Mac or Windows, whose owners mean nothing to a container. Its files belong to root
@@ -37,6 +37,21 @@ const LabelFilledAccess = "io.minictl.deploy.files.access"
 type FileAccess struct {
 	UID, GID int
 	Mode     fs.FileMode
+}
+
+// LabelReplacesRestores is the form of ProjectArchive.ReplacesRestores on a config, separated by spaces.
+const LabelReplacesRestores = "io.minictl.deploy.files.replaces"
+
+// ProjectArchive is what a release asks such a volume to hold. The zero value asks for the original files.
+type ProjectArchive struct {
+	Data []byte // a gzipped tar archive
+	// ReplacesRestores has the IDs of the restores whose files the user has agreed to lose. A later restore is not among them.
+	ReplacesRestores []string
+}
+
+// ProjectArchiveOf reads a config with a volume's files.
+func ProjectArchiveOf(config swarm.ConfigSpec) ProjectArchive {
+	return ProjectArchive{Data: config.Data, ReplacesRestores: strings.Fields(config.Labels[LabelReplacesRestores])}
 }
 
 // projectFilesDir, followed by a volume's name, is the target of the reference. No container gets a file there.

@@ -67,6 +67,7 @@ func storeMigrations() []storeMigration {
 		{"default copies", announceDefaultCopies},
 		{"orders of tasks", codeTaskOrders},
 		{"sites in URL queries", decodeStackSites},
+		{"restores in gzip headers", labelReplacedRestores},
 	}
 }
 

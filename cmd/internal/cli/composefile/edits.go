@@ -7,6 +7,7 @@ import (
 	"compress/gzip"
 	"context"
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -183,23 +184,14 @@ func (a *Application) chooseFiles(ctx context.Context, v Volume, instances []Vol
 	}
 
 	if limits.MayRemove && len(restoreIDs) > 0 {
-		if packed.archive, err = replacingRestores(packed.archive, restoreIDs); err != nil {
-			a.refuse("%s cannot replace the restored files in volume %s: %v", v.Path, v.Name, err)
-			return deployed.Name
-		}
+		// The label is part of the config's name, so that the release changes even if its files do not.
+		packed.archive.labels = maps.Clone(packed.archive.labels)
+		packed.archive.labels[api.LabelReplacesRestores] = strings.Join(slices.Sorted(slices.Values(restoreIDs)), " ")
 	}
 	if !needsConfig || !a.addEdits(ctx, v, packed, removed, limits) {
 		return deployed.Name
 	}
 	return v.source.toConfig(packed.archive).Name
-}
-
-// replacingRestores returns an archive that hosts put in place of the files of these restores, and of no later ones.
-func replacingRestores(archive content, restoreIDs []string) (_ content, err error) {
-	slices.Sort(restoreIDs)
-	archive.sum = slices.Concat(archive.sum, marshal(restoreIDs))
-	archive.data, err = filetree.WithTags(archive.data, restoreIDs)
-	return archive, err
 }
 
 // addEdits adds the config with a volume's edited files, and reports whether the limits allow that. removed comes from a host.

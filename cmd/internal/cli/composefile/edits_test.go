@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"testing"
 
 	mobyvolume "github.com/moby/moby/api/types/volume"
@@ -132,7 +133,7 @@ func TestEditsReplaceRestoredFilesOnlyOnRequest(t *testing.T) {
 
 	app, config = plan("first", EditLimits{MayRemove: true})
 	wantUnapplied(t, "with the flag", app, "")
-	if sent := app.Configs[0]; sent.Name != config || !filetree.HasTag(sent.Data, "first") {
+	if sent := app.Configs[0]; sent.Name != config || !slices.Equal(api.ProjectArchiveOf(sent).ReplacesRestores, []string{"first"}) {
 		t.Errorf("the config %s does not name the restore", config)
 	}
 	if _, next := plan("second", EditLimits{MayRemove: true}); next == config {

@@ -10,8 +10,8 @@ import (
 
 // ProjectFiles updates the volumes that stand for paths of a compose project.
 type ProjectFiles interface {
-	// Update gives a volume the files of an archive, or with nil its original files, unless a container has written to the volume.
-	Update(ctx context.Context, volume string, archive []byte) error
+	// Update gives a volume the files of an archive, unless a container has written to the volume.
+	Update(ctx context.Context, volume string, archive api.ProjectArchive) error
 }
 
 // updateProjectFiles gives a task's volumes the files of the task's release.

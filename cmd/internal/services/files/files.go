@@ -91,15 +91,15 @@ func (s Source) Files(ctx context.Context, t *object.Task, c *template.Context) 
 	return out, nil
 }
 
-// ProjectFiles returns the archive with the files that a task asks for in a volume, or nil.
-func (s Source) ProjectFiles(ctx context.Context, t *object.Task, volume string) ([]byte, error) {
+// ProjectFiles returns the archive with the files that a task asks for in a volume.
+func (s Source) ProjectFiles(ctx context.Context, t *object.Task, volume string) (api.ProjectArchive, error) {
 	for _, r := range t.Spec.ContainerSpec.Configs {
 		if api.ProjectFilesVolume(r) == volume {
 			config, err := s.config(ctx, r)
-			return config.Data, err
+			return api.ProjectArchiveOf(config), err
 		}
 	}
-	return nil, nil
+	return api.ProjectArchive{}, nil
 }
 
 // file is the target of a secret or config reference.

@@ -136,7 +136,7 @@ func markRestored(r *volume.Volume, restoreID string) {
 }
 
 // unmarkRestored lets a restored volume follow its project again, if a release has the same files or is meant to replace them.
-func (u *FileUpdater) unmarkRestored(ctx context.Context, name string, files []byte) error {
+func (u *FileUpdater) unmarkRestored(ctx context.Context, name string, files api.ProjectArchive) error {
 	e := u.table.find(name)
 	if e == nil || e.record().Labels[api.LabelRestore] == "" {
 		return nil
@@ -147,14 +147,14 @@ func (u *FileUpdater) unmarkRestored(ctx context.Context, name string, files []b
 	}
 
 	wanted := state.Original
-	if files != nil {
-		tree, err := filetree.FromArchive(files)
+	if files.Data != nil {
+		tree, err := filetree.FromArchive(files.Data)
 		if err != nil {
 			return err
 		}
 		wanted = tree.Digest()
 	}
-	if wanted != state.Current && !filetree.HasTag(files, state.RestoreID) {
+	if wanted != state.Current && !slices.Contains(files.ReplacesRestores, state.RestoreID) {
 		return nil
 	}
 
@@ -194,12 +194,12 @@ type FileUpdater struct {
 	mu sync.Mutex // serializes the updates, which go on after the volume's lock is released
 }
 
-// Update gives a volume the files of a gzipped tar archive, or with nil its original files. It leaves a volume alone that was written to.
-func (u *FileUpdater) Update(ctx context.Context, name string, files []byte) error {
+// Update gives a volume the files that a release asks for. It leaves a volume alone that was written to.
+func (u *FileUpdater) Update(ctx context.Context, name string, files api.ProjectArchive) error {
 	if err := u.unmarkRestored(ctx, name, files); err != nil {
 		return err
 	}
-	wanted, err := u.wantedFiles(name, files)
+	wanted, err := u.wantedFiles(name, files.Data)
 	if err != nil || wanted == nil {
 		return err
 	}

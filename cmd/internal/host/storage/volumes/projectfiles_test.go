@@ -60,15 +60,15 @@ func (c *confVolume) must(err error) {
 	}
 }
 
-func (c *confVolume) archive(text string) []byte {
+func (c *confVolume) archive(text string) api.ProjectArchive {
 	var packed bytes.Buffer
 	zip := gzip.NewWriter(&packed)
 	archive := tar.NewWriter(zip)
 	c.must(errors.Join(archive.AddFS(fstest.MapFS{"app.conf": {Data: []byte(text), Mode: 0o644}}), archive.Close(), zip.Close()))
-	return packed.Bytes()
+	return api.ProjectArchive{Data: packed.Bytes()}
 }
 
-func (c *confVolume) update(archive []byte, want string) {
+func (c *confVolume) update(archive api.ProjectArchive, want string) {
 	c.t.Helper()
 	c.must(c.updater.Update(c.t.Context(), "conf", archive))
 	if got, _ := os.ReadFile(c.file); string(got) != want {
@@ -85,14 +85,14 @@ func TestProjectFilesFollowReleases(t *testing.T) {
 	c.update(c.archive("3"), "3")
 	var empty bytes.Buffer
 	c.must(gzip.NewWriter(&empty).Close())
-	c.update(empty.Bytes(), "3")
-	c.update(nil, "1")
+	c.update(api.ProjectArchive{Data: empty.Bytes()}, "3")
+	c.update(api.ProjectArchive{}, "1")
 	if after, err := os.Stat(c.file); err != nil || !os.SameFile(before, after) || after.Mode() != before.Mode() {
 		t.Errorf("the file has lost its inode or its mode (%v)", err)
 	}
 
 	c.beforeFreeze = func() { t.Error("containers are paused for nothing") }
-	c.update(nil, "1")
+	c.update(api.ProjectArchive{}, "1")
 }
 
 func TestProjectFilesKeepLastMomentWrites(t *testing.T) {
@@ -115,7 +115,7 @@ func TestProjectFilesKeepLastMomentWrites(t *testing.T) {
 			c.update(c.archive("2"), "2")
 			c.beforeFreeze = func() { c.must(tc.write(t, c.file)) }
 			c.update(c.archive("3"), tc.want)
-			c.update(nil, tc.want)
+			c.update(api.ProjectArchive{}, tc.want)
 		})
 	}
 }
@@ -129,7 +129,7 @@ func TestInterruptedUpdateIsUndone(t *testing.T) {
 	c.must(os.WriteFile(c.file, []byte("sec"), 0o600))
 
 	c.thawsEarly = false
-	c.update(nil, "1")
+	c.update(api.ProjectArchive{}, "1")
 }
 
 // takeCopy returns a function that restores the volume as it is now.
@@ -155,10 +155,10 @@ func TestRestoredFilesStayUntilAReleaseNamesTheRestore(t *testing.T) {
 	restore("first")
 	c.update(c.archive("4"), "2")
 	c.update(c.archive("5"), "2")
-	c.update(nil, "2")
+	c.update(api.ProjectArchive{}, "2")
 
-	replacing, err := filetree.WithTags(c.archive("5"), []string{"first", "other"})
-	c.must(err)
+	replacing := c.archive("5")
+	replacing.ReplacesRestores = []string{"first", "other"}
 	c.update(replacing, "5")
 	c.update(c.archive("6"), "6")
 
@@ -173,7 +173,7 @@ func TestRestoredFilesStayUntilAReleaseNamesTheRestore(t *testing.T) {
 func TestRestoredFilesOfTheSameReleaseFollowEdits(t *testing.T) {
 	c := newConfVolume(t)
 	c.takeCopy()("first")
-	c.update(nil, "1")
+	c.update(api.ProjectArchive{}, "1")
 	c.update(c.archive("2"), "2")
 
 	c.takeCopy()("second")
