@@ -6,11 +6,11 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 )
 
-// LabelDeploy marks the secrets and configs that minictl deploy has made. Its value is their role.
-const LabelDeploy = "io.minictl.deploy"
+// LabelDeploy, with the value RoleFile, marks the secrets and configs that minictl deploy has made from a project's files.
+const LabelDeploy, RoleFile = "io.minictl.deploy", "file"
 
-// RoleFile is the role of a secret or config that holds a project's file.
-const RoleFile = "file"
+// IsDeployedFile reports whether a secret or config has that mark.
+func IsDeployedFile(labels map[string]string) bool { return labels[LabelDeploy] == RoleFile }
 
 // LabelTagged on a service says when its image got its tag. Only a tag that was set later replaces the image: a host's tag does not
 // advance when another host deploys or pulls.

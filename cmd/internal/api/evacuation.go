@@ -4,6 +4,9 @@ package api
 // do in any drain: replicas move whatever their restart policy, and jobs finish. The label is dropped when the drain ends.
 const LabelEvacuated = "io.minictl.evacuated"
 
+// IsEvacuated reports whether a node has that label.
+func IsEvacuated(labels map[string]string) bool { return labels[LabelEvacuated] == "true" }
+
 // Evacuation says how far a host is from being ready for a reboot. An evacuation moves the replicas that can start on another host
 // before they stop. Unlike a drain, it leaves the others running, and ends by itself.
 type Evacuation struct {

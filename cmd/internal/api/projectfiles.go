@@ -1,7 +1,6 @@
 package api
 
 import (
-	"io/fs"
 	"slices"
 	"strings"
 
@@ -14,30 +13,6 @@ import (
 // a gzipped tar archive in a config, to which all services that mount the volume refer. So they are part of the release. A service
 // without such a reference asks for the original files, which the volume was filled with. Before a replica starts, its host
 // updates the volume. An empty archive leaves the volume as it is.
-
-// The labels of such a volume. Their values are digests of package filetree. As labels they go with moves, copies and backups.
-const (
-	LabelDeployedFiles = "io.minictl.deploy.files"          // what deploys have put into the volume
-	LabelOriginalFiles = "io.minictl.deploy.files.original" // set by the first update
-)
-
-// LabelRestore has the ID of the restore or import that has brought such a volume's files. These stay until a release asks for the
-// same files, or has that ID in ProjectArchive.ReplacesRestores.
-const LabelRestore = "io.minictl.deploy.files.restore"
-
-// LabelUnowned marks a volume that was filled from a Mac or Windows, whose owners mean nothing to a container. Its files belong to root
-// until a container of another user mounts it.
-const LabelUnowned = "io.minictl.deploy.files.unowned"
-
-// LabelFilledAccess has the FileAccess that each path with a writable mount had on the client that filled the volume. It is a JSON
-// object by the paths in the volume.
-const LabelFilledAccess = "io.minictl.deploy.files.access"
-
-// FileAccess is a file's owner and permissions.
-type FileAccess struct {
-	UID, GID int
-	Mode     fs.FileMode
-}
 
 // LabelReplacesRestores is the form of ProjectArchive.ReplacesRestores on a config, separated by spaces.
 const LabelReplacesRestores = "io.minictl.deploy.files.replaces"
@@ -61,13 +36,13 @@ const projectFilesDir = "/.minictl/volumes/"
 type ProjectFiles struct {
 	// Written is set if the volume holds something else than deploys have put there.
 	Written bool `json:",omitempty"`
-	// RestoreID is the value of LabelRestore, if that is the only reason for Written.
+	// RestoreID is that of the ProjectVolume, if that is the only reason for Written.
 	RestoreID string `json:",omitempty"`
-	// Current is the digest of what the volume holds, and the others are those of the labels. Each is empty if it is unknown.
+	// Current is the digest of what the volume holds, and the others are those of the ProjectVolume. Each is empty if it is unknown.
 	Current, Deployed, Original digest.Digest `json:",omitempty"`
 	// Names lists the volume's files and links, and Executables some of them.
 	Names, Executables []string `json:",omitempty"`
-	// Access has the present owner and permissions of ".", and of the paths in LabelFilledAccess.
+	// Access has the present owner and permissions of ".", and of the paths in ProjectVolume.Access.
 	Access map[string]FileAccess `json:",omitempty"`
 }
 

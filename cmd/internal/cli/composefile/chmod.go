@@ -1,7 +1,6 @@
 package composefile
 
 import (
-	"encoding/json"
 	"fmt"
 	"io/fs"
 	"os"
@@ -40,8 +39,8 @@ func localAccess(path string) (_ api.FileAccess, exists bool) {
 	return api.FileAccess{UID: h.Uid, GID: h.Gid, Mode: fs.FileMode(h.Mode).Perm()}, true
 }
 
-// accessLabel returns the value of api.LabelFilledAccess.
-func (o origin) accessLabel() string {
+// mountedAccess returns api.ProjectVolume.Access for a new volume.
+func (o origin) mountedAccess() map[string]api.FileAccess {
 	filled := map[string]api.FileAccess{}
 	for _, m := range o.mounts {
 		access, exists := localAccess(m.local)
@@ -50,7 +49,7 @@ func (o origin) accessLabel() string {
 		}
 		filled[m.subpath] = access
 	}
-	return string(marshal(filled))
+	return filled
 }
 
 // accessChange is a chmod or a chown that the user has made to a mounted path.
@@ -66,8 +65,7 @@ func (o origin) accessChanges(there mobyvolume.Volume) (changes []accessChange) 
 	if !o.checkout.HasModes {
 		return nil
 	}
-	var filled map[string]api.FileAccess
-	_ = json.Unmarshal([]byte(there.Labels[api.LabelFilledAccess]), &filled) // a volume may lack the record
+	filled := api.ProjectVolumeOf(there.Labels).Access
 
 	for _, m := range o.mounts {
 		local, exists := localAccess(m.local)

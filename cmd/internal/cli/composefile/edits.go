@@ -28,7 +28,7 @@ type origin struct {
 	root      string
 	checkout  checkout.Checkout
 	isData    bool // its state is api.MountData
-	isUnowned bool // see api.LabelUnowned
+	isUnowned bool // see api.ProjectVolume
 	toConfig  func(content) swarm.ConfigSpec
 	pack      func() (packedFiles, error) // its errors are those of readContent
 	deployed  swarm.ConfigSpec            // with the files that the running services ask for; zero for the original files
@@ -111,7 +111,7 @@ func (a *Application) PlanEdits(ctx context.Context, v Volume, instances []Volum
 
 	// After compose down, no config has the edits any more. The new services must not ask for the original files instead.
 	hasEdits := slices.ContainsFunc(instances, func(i VolumeInstance) bool {
-		return i.Labels[api.LabelOriginalFiles] != "" || value(i.Files).RestoreID != ""
+		return api.ProjectVolumeOf(i.Labels).Original != "" || value(i.Files).RestoreID != ""
 	})
 	if config == "" && hasEdits && v.source.noFiles.Name != "" {
 		a.Configs = append(a.Configs, v.source.noFiles)
@@ -227,14 +227,14 @@ func (o origin) addsExecutables(tree filetree.Tree, before []string) bool {
 
 // reportEdits refuses the files that differ from those which deploys have put into a volume, if there are any.
 func (a *Application) reportEdits(ctx context.Context, v Volume, instance VolumeInstance, reason string) {
-	deployed := instance.Labels[api.LabelDeployedFiles]
-	if packed, err := v.source.pack(); err == nil && packed.tree.Digest().String() == deployed {
+	recorded := api.ProjectVolumeOf(instance.Labels)
+	if packed, err := v.source.pack(); err == nil && packed.tree.Digest() == recorded.Deployed {
 		return
 	}
 
 	changed := []string{"."}
 	var unsure []string
-	if cmp.Or(instance.Labels[api.LabelOriginalFiles], deployed) == deployed {
+	if cmp.Or(recorded.Original, recorded.Deployed) == recorded.Deployed {
 		changed, unsure = changesSinceFilling(ctx, v.source, instance.Volume)
 	}
 	if len(changed) > 0 {

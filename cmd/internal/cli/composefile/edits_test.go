@@ -2,7 +2,6 @@ package composefile
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
@@ -68,8 +67,7 @@ func TestHostRecognizesAFilling(t *testing.T) {
 	f := web("volumes: [./conf:/conf, ./one:/one]")
 	f["conf/a/b"], f["conf/a.b"], f["one"] = "1", "2", "3"
 	for _, v := range mustTranslate(t, f.write(t), afar).Volumes {
-		var filling filetree.Filling
-		_ = json.Unmarshal([]byte(v.Labels(t.Context())[api.LabelFilling]), &filling)
+		filling := api.ProjectVolumeOf(v.Labels(t.Context())).Filling
 		packed, err := v.source.pack()
 		if err != nil || !filling.Matches(packed.tree) {
 			t.Fatalf("%s counts as written (%v)", v.Path, err)
@@ -104,7 +102,7 @@ func TestEditsRemoveOnlyWhatGitKnows(t *testing.T) {
 
 func TestEditsOutlastTheirStack(t *testing.T) {
 	app := mustTranslate(t, web("volumes: [./missing:/conf]").write(t), afar)
-	edited := VolumeInstance{Volume: mobyvolume.Volume{Labels: map[string]string{api.LabelOriginalFiles: "first"}}}
+	edited := VolumeInstance{Volume: mobyvolume.Volume{Labels: api.ProjectVolume{Original: "first"}.Labels(nil)}}
 	if app.PlanEdits(t.Context(), app.Volumes[0], []VolumeInstance{edited}, EditLimits{}) == "" {
 		t.Error("the new service asks for the first files")
 	}
@@ -179,7 +177,7 @@ func TestIgnoredFilesAreNoEdits(t *testing.T) {
 func TestAnIgnoredBuildIsAnEdit(t *testing.T) {
 	dir := files{".gitignore": "dist", "dist/app.js": "1"}.write(t)
 	git(t, dir, "init")
-	filling := mobyvolume.Volume{Labels: map[string]string{api.LabelFilling: "{}"}}
+	filling := mobyvolume.Volume{Labels: api.ProjectVolume{Filling: &filetree.Filling{}}.Labels(nil)}
 	if edited, _ := changesSinceFilling(t.Context(), &origin{root: dir + "/dist"}, filling); len(edited) == 0 {
 		t.Error("a new build of a read-only path is not refused")
 	}

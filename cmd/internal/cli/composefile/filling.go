@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
-	"encoding/json"
 	"fmt"
 	"io"
 	"io/fs"
@@ -47,14 +46,11 @@ func (v Volume) Labels(ctx context.Context) map[string]string {
 		}
 		f.Parts[name] = sums
 	}
-	labels := map[string]string{api.LabelFilling: string(marshal(f)), api.LabelFilledAccess: v.source.accessLabel()}
-	if v.source.isUnowned {
-		labels[api.LabelUnowned] = "true"
-	}
+	recorded := api.ProjectVolume{Filling: &f, Access: v.source.mountedAccess(), IsUnowned: v.source.isUnowned}
 	if packed, err := v.source.pack(); err == nil {
-		labels[api.LabelDeployedFiles] = packed.tree.Digest().String()
+		recorded.Deployed = packed.tree.Digest()
 	}
-	return labels
+	return recorded.Labels(nil)
 }
 
 // changesSinceFilling returns the files below root that have changed since they filled a volume. That shows the user's edits, and
@@ -66,10 +62,9 @@ func changesSinceFilling(ctx context.Context, source *origin, there mobyvolume.V
 	}
 	shared, ignored := splitIgnored(ctx, source.root, all)
 
-	var f filetree.Filling
-	if json.Unmarshal([]byte(there.Labels[api.LabelFilling]), &f) == nil {
+	if f := api.ProjectVolumeOf(there.Labels).Filling; f != nil {
 		sharedParts, ignoredParts := partsOf(shared, f.Depth), partsOf(ignored, f.Depth)
-		for _, name := range changedParts(f, all) {
+		for _, name := range changedParts(*f, all) {
 			was := f.Parts[name]
 			switch {
 			case isOfFileManager(name):

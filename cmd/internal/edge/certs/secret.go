@@ -96,8 +96,7 @@ func (r *reconciler) readSecrets(spec certSpec, secrets secretsByName) (*bundle,
 
 // invalidSecretError adds to err the secret's name, and the command that replaces the secret.
 func invalidSecretError(secret *object.Secret, err error) error {
-	isFromDeploy := secret.Spec.Labels[api.LabelDeploy] != ""
-	if isFromDeploy {
+	if api.IsDeployedFile(secret.Spec.Labels) {
 		return fmt.Errorf("secret %s: %w; change its file, and run `minictl deploy`", secret.Spec.Name, err)
 	}
 	return fmt.Errorf("secret %s: %w; `minictl secret update %[1]s FILE` replaces it", secret.Spec.Name, err)

@@ -181,7 +181,7 @@ func reasonToLeaveOut(h host, member node.Member, labels map[string]string, hasP
 		return "its label " + api.LabelPublicAddress + " gives no address"
 	case len(h.addrs) == 0 && member.DialOut:
 		return "it only dials out"
-	case labels[api.LabelEvacuated] != "":
+	case api.IsEvacuated(labels):
 		return "it is evacuated"
 	case h.isWithdrawn:
 		return "it is about to reboot or to leave"

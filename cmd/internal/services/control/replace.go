@@ -150,7 +150,7 @@ func resolveContentName(noun, ref string, versions []contentVersion) (string, er
 // undo a change to its content.
 func checkNotFromDeploy(noun, ref string, versions []contentVersion) error {
 	for _, version := range versions {
-		if version.spec.Labels[api.LabelDeploy] == "" {
+		if !api.IsDeployedFile(version.spec.Labels) {
 			continue
 		}
 

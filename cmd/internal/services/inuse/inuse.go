@@ -162,7 +162,7 @@ func isBoundTo(binding *object.Binding, nodeID string, instance volume.Instance)
 	return binding.Volume == instance.Name && (binding.Node == nodeID || binding.ID == instance.ID)
 }
 
-// isProjectPath reports whether a bound volume stands for a path of its project's folder. Such a volume lacks api.LabelFilling if an
+// isProjectPath reports whether a bound volume stands for a path of its project's folder. Such a volume lacks a Filling if an
 // early release or an import has made it.
 func isProjectPath(binding *object.Binding) bool {
 	project, _, _ := strings.Cut(binding.Service, "_")

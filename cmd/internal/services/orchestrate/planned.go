@@ -25,7 +25,7 @@ type evictions struct {
 // completion. Swarm's services get that only from an evacuation: Swarm's drain stops them like a crash.
 func leavesGently(nodes map[string]object.Node, t *object.Task) bool {
 	spec := nodes[t.Node].Spec
-	isEvacuated := spec.Availability == swarm.NodeAvailabilityDrain && spec.Labels[api.LabelEvacuated] == "true"
+	isEvacuated := spec.Availability == swarm.NodeAvailabilityDrain && api.IsEvacuated(spec.Labels)
 	return t.FromCompose() || isEvacuated
 }
 

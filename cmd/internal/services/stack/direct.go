@@ -179,7 +179,7 @@ func (d Direct) remove(ctx context.Context, noun string, named swarm.Annotations
 	}
 
 	// A deploy's files are details of its releases, and compose down removes them by the dozen.
-	if stack != "" && named.Labels[api.LabelDeploy] == "" {
+	if stack != "" && !api.IsDeployedFile(named.Labels) {
 		d.stacks.recordChange(ctx, stack, "remove "+noun+" "+named.Name)
 	}
 	return nil

@@ -24,7 +24,7 @@ func findGarbage(state *clusterState, h *history) garbage {
 		var ids []string
 		for _, candidate := range candidates {
 			// A secret or config that a user has created is never garbage, even if it has the stack's label.
-			createdByDeploy := state.owns(candidate.Labels) && candidate.Labels[api.LabelDeploy] == api.RoleFile
+			createdByDeploy := state.owns(candidate.Labels) && api.IsDeployedFile(candidate.Labels)
 			if createdByDeploy && !inUse[objectRef{kind, candidate.Name}] {
 				ids = append(ids, candidate.id)
 			}

@@ -87,7 +87,7 @@ func (c *Coordinator) runRestore(ctx context.Context, v *view, plan restorePlan,
 	}
 	s.printf("Restored %s to %s.", names, targetName)
 	for _, vol := range restored {
-		if vol.Labels[api.LabelDeployedFiles] != "" {
+		if api.ProjectVolumeOf(vol.Labels).Deployed != "" {
 			s.printf("Note: %s keeps the restored files, even if its project has others. "+
 				"To go back to the project's, unless a container has written to the volume:\n  minictl deploy %s",
 				vol.Name, api.FlagForVolume(v.serviceSpecs(), vol.Name))

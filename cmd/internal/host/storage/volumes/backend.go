@@ -234,7 +234,7 @@ func (c *Commands) needed(ctx context.Context, e *entry) (bool, error) {
 	if e.record().MovedTo != "" { // the last copy, if its new host is lost
 		return true, nil
 	}
-	if e.record().Labels[api.LabelFilling] != "" { // it stands for a folder of a project
+	if api.ProjectVolumeOf(e.record().Labels).Filling != nil { // it stands for a folder of a project
 		return true, nil
 	}
 	return c.needs.Volume(ctx, e.record().Instance())

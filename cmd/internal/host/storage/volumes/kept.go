@@ -8,7 +8,6 @@ import (
 
 	"github.com/docker/go-units"
 
-	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/volume"
@@ -23,6 +22,26 @@ const (
 	// keptBytes is how much kept volumes may hold before the host has a problem.
 	keptBytes = 1e9
 )
+
+// keptVolume says whose data a kept volume holds. It is stored in the volume's labels, by which users filter.
+type keptVolume struct {
+	service string
+	path    string // where it was mounted
+	size    int64  // in bytes
+	crashed bool   // the task ended at once, or never became healthy
+}
+
+const (
+	labelKeptService = "io.minictl.kept.service"
+	labelKeptPath    = "io.minictl.kept.path"
+	labelKeptSize    = "io.minictl.kept.size"
+	labelKeptCrashed = "io.minictl.kept.crashed"
+)
+
+func keptVolumeOf(labels map[string]string) keptVolume {
+	size, _ := strconv.ParseInt(labels[labelKeptSize], 10, 64)
+	return keptVolume{service: labels[labelKeptService], path: labels[labelKeptPath], size: size, crashed: labels[labelKeptCrashed] == "true"}
+}
 
 // serviceOf returns the name of a task's service, and "" for another container.
 func serviceOf(s *container.Spec) string {
@@ -44,8 +63,8 @@ func (l *Lifecycle) label(e *entry, service, target string, crashed bool) {
 	size, _ := l.storage.allocated(e.Name) // as far as it can be read
 
 	err := l.table.update(e, func(r *volume.Volume) {
-		labels := map[string]string{api.LabelKeptService: service, api.LabelKeptPath: target, api.LabelKeptSize: strconv.FormatInt(size, 10)}
-		labels[api.LabelKeptCrashed] = strconv.FormatBool(crashed)
+		labels := map[string]string{labelKeptService: service, labelKeptPath: target, labelKeptSize: strconv.FormatInt(size, 10)}
+		labels[labelKeptCrashed] = strconv.FormatBool(crashed)
 		maps.Copy(labels, r.Labels)
 		r.Labels, r.For = labels, ""
 	})
@@ -54,11 +73,11 @@ func (l *Lifecycle) label(e *entry, service, target string, crashed bool) {
 	}
 }
 
-// kept returns the labels of the kept volumes that nobody has taken into use.
-func (l *Lifecycle) kept() (out []map[string]string) {
+// kept returns the kept volumes that nobody has taken into use.
+func (l *Lifecycle) kept() (out []keptVolume) {
 	for _, e := range l.table.all() {
-		if labels := e.record().Labels; labels[api.LabelKeptService] != "" && len(l.table.usersOf(e)) == 0 {
-			out = append(out, labels)
+		if kept := keptVolumeOf(e.record().Labels); kept.service != "" && len(l.table.usersOf(e)) == 0 {
+			out = append(out, kept)
 		}
 	}
 	return out
@@ -74,8 +93,8 @@ func crashed(s *container.Spec, st container.Status) bool {
 
 // crashes counts the volumes that a service's crashed tasks have left of a path.
 func (l *Lifecycle) crashes(service, target string) (n int) {
-	for _, labels := range l.kept() {
-		if labels[api.LabelKeptService] == service && labels[api.LabelKeptPath] == target && labels[api.LabelKeptCrashed] == "true" {
+	for _, kept := range l.kept() {
+		if kept.service == service && kept.path == target && kept.crashed {
 			n++
 		}
 	}
@@ -85,16 +104,15 @@ func (l *Lifecycle) crashes(service, target string) (n int) {
 // keptWarnings says if kept volumes take much space.
 func (l *Lifecycle) keptWarnings() []string {
 	var total int64
-	for _, labels := range l.kept() {
-		size, _ := strconv.ParseInt(labels[api.LabelKeptSize], 10, 64)
-		total += size
+	for _, kept := range l.kept() {
+		total += kept.size
 	}
 	if total < keptBytes {
 		return nil
 	}
 
 	return []string{fmt.Sprintf("WARNING: ended tasks have left %s in anonymous volumes: see minictl volume ls --filter label=%s, "+
-		"and remove them with minictl volume prune", units.HumanSize(float64(total)), api.LabelKeptService)}
+		"and remove them with minictl volume prune", units.HumanSize(float64(total)), labelKeptService)}
 }
 
 // AnonymousData reports whether a volume is anonymous, and has files that do not come from an image.

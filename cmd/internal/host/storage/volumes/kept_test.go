@@ -10,7 +10,6 @@ import (
 
 	mobycontainer "github.com/moby/moby/api/types/container"
 
-	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/filters"
 	"github.com/minictl/minictl/cmd/internal/pkg/undo"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -54,7 +53,7 @@ func TestATasksDataOutlivesIt(t *testing.T) {
 	}
 
 	v = restart(t, v)
-	all, labelled := names(t, v, nil), names(t, v, filters.Set{"label": {api.LabelKeptService + "=db": true}})
+	all, labelled := names(t, v, nil), names(t, v, filters.Set{"label": {labelKeptService + "=db": true}})
 	if all != "added edited" || labelled != all {
 		t.Errorf("%q are left, and %q have the label", all, labelled)
 	}
@@ -62,7 +61,7 @@ func TestATasksDataOutlivesIt(t *testing.T) {
 	if got := v.Warnings(); got != nil {
 		t.Error(got)
 	}
-	must(t, v.table.amend(v.table.find("added"), func(r *volume.Volume) { r.Labels[api.LabelKeptSize] = "2000000000" }))
+	must(t, v.table.amend(v.table.find("added"), func(r *volume.Volume) { r.Labels[labelKeptSize] = "2000000000" }))
 	if got := v.Warnings(); len(got) != 1 {
 		t.Errorf("of 2 GB it says %q", got)
 	}

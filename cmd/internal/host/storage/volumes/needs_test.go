@@ -109,7 +109,7 @@ func TestPruneSparesWhatIsNeeded(t *testing.T) {
 func TestPruneSparesProjectFolders(t *testing.T) {
 	v := open(t, t.TempDir())
 	_, err := v.Commands.VolumeCreate(t.Context(),
-		mobyvolume.CreateRequest{Name: "folder", Labels: map[string]string{api.LabelFilling: "{}"}})
+		mobyvolume.CreateRequest{Name: "folder", Labels: map[string]string{"io.minictl.deploy.filling": "{}"}})
 	must(t, err)
 
 	if _, err := v.Commands.VolumePrune(t.Context(), filters.Set{"all": {"true": true}}); err != nil ||

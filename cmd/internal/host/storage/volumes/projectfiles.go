@@ -15,7 +15,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/opencontainers/go-digest"
 	"golang.org/x/sys/unix"
 
 	"github.com/minictl/minictl/cluster/store/atomicfile"
@@ -70,8 +69,7 @@ func (p *ProjectFiles) readAccess(r *volume.Volume) (map[string]api.FileAccess, 
 	}
 	defer root.Close()
 
-	var filled map[string]api.FileAccess
-	_ = json.Unmarshal([]byte(r.Labels[api.LabelFilledAccess]), &filled) // 0.3.0 has recorded nothing
+	filled := api.ProjectVolumeOf(r.Labels).Access
 	access := map[string]api.FileAccess{}
 	for _, name := range append(slices.Collect(maps.Keys(filled)), ".") {
 		if info, err := root.Stat(name); err == nil {
@@ -84,8 +82,8 @@ func (p *ProjectFiles) readAccess(r *volume.Volume) (map[string]api.FileAccess, 
 
 // readProjectFiles is the one place that decides whether a volume was written to.
 func (p *ProjectFiles) readProjectFiles(r *volume.Volume) (api.ProjectFiles, filetree.Tree, error) {
-	state := api.ProjectFiles{Written: true, Deployed: digest.Digest(r.Labels[api.LabelDeployedFiles])}
-	state.Original = cmp.Or(digest.Digest(r.Labels[api.LabelOriginalFiles]), state.Deployed)
+	recorded := api.ProjectVolumeOf(r.Labels)
+	state := api.ProjectFiles{Written: true, Deployed: recorded.Deployed, Original: cmp.Or(recorded.Original, recorded.Deployed)}
 	if len(r.Options) > 0 {
 		return state, nil, nil // no deploy has filled it
 	}
@@ -107,38 +105,36 @@ func (p *ProjectFiles) readProjectFiles(r *volume.Volume) (api.ProjectFiles, fil
 	state.Executables = tree.Executables()
 
 	// An earlier client has recorded only a Filling. Without that too, the volume began empty.
-	var filling filetree.Filling
-	_ = json.Unmarshal([]byte(r.Labels[api.LabelFilling]), &filling)
+	filling := cmp.Or(recorded.Filling, &filetree.Filling{})
 	if state.Deployed == "" && filling.Matches(tree) {
 		state.Deployed = state.Current
 		state.Original = state.Current
 	}
 
 	change, wasInterrupted := loadJSON[filetree.Change](p.storage.beside(r.Name, changeFile))
-	restoreID := r.Labels[api.LabelRestore]
-	isHalfUpdated := wasInterrupted && restoreID == "" && change.CanLeave(tree)
+	isHalfUpdated := wasInterrupted && recorded.RestoreID == "" && change.CanLeave(tree)
 	if state.Current == state.Deployed || isHalfUpdated {
 		state.Written = slices.ContainsFunc(tree.Files(), func(name string) bool { return isOpenForWriting(root, name) })
 	}
-	if restoreID != "" && !state.Written {
+	if recorded.RestoreID != "" && !state.Written {
 		state.Written = true
-		state.RestoreID = restoreID
+		state.RestoreID = recorded.RestoreID
 	}
 	return state, tree, nil
 }
 
 // markRestored protects a volume's files from updates. The labels of a copy match its files, which would thus pass for outdated ones.
 func markRestored(r *volume.Volume, restoreID string) {
-	if r.Labels[api.LabelDeployedFiles] != "" || r.Labels[api.LabelFilling] != "" {
-		r.Labels = maps.Clone(r.Labels)
-		r.Labels[api.LabelRestore] = restoreID
+	if recorded := api.ProjectVolumeOf(r.Labels); recorded.Deployed != "" || recorded.Filling != nil {
+		recorded.RestoreID = restoreID
+		r.Labels = recorded.Labels(r.Labels)
 	}
 }
 
 // unmarkRestored lets a restored volume follow its project again, if a release has the same files or is meant to replace them.
 func (u *FileUpdater) unmarkRestored(ctx context.Context, name string, files api.ProjectArchive) error {
 	e := u.table.find(name)
-	if e == nil || e.record().Labels[api.LabelRestore] == "" {
+	if e == nil || api.ProjectVolumeOf(e.record().Labels).RestoreID == "" {
 		return nil
 	}
 	state, err := u.projectFiles.VolumeProjectFiles(ctx, name)
@@ -159,9 +155,9 @@ func (u *FileUpdater) unmarkRestored(ctx context.Context, name string, files api
 	}
 
 	return u.table.amend(e, func(r *volume.Volume) {
-		if r.Labels[api.LabelRestore] == state.RestoreID {
-			r.Labels = maps.Clone(r.Labels)
-			delete(r.Labels, api.LabelRestore)
+		if recorded := api.ProjectVolumeOf(r.Labels); recorded.RestoreID == state.RestoreID {
+			recorded.RestoreID = ""
+			r.Labels = recorded.Labels(r.Labels)
 		}
 	})
 }
@@ -225,14 +221,14 @@ func (u *FileUpdater) wantedFiles(name string, files []byte) (filetree.Tree, err
 	}
 
 	e := u.table.find(name)
-	if e == nil || e.record().Labels[api.LabelOriginalFiles] == "" {
+	if e == nil || api.ProjectVolumeOf(e.record().Labels).Original == "" {
 		return nil, nil
 	}
 	if err := u.storage.reach(e); err != nil {
 		return nil, err
 	}
 	original, _ := loadJSON[filetree.Tree](u.storage.beside(name, originalFile))
-	if original.Digest().String() != e.record().Labels[api.LabelOriginalFiles] {
+	if original.Digest() != api.ProjectVolumeOf(e.record().Labels).Original {
 		return nil, nil // the volume has come from another host
 	}
 	return original, nil
@@ -300,11 +296,10 @@ func (u *FileUpdater) updateFiles(ctx context.Context, e *entry, wanted filetree
 		return err
 	}
 	err = u.table.update(e, func(r *volume.Volume) {
-		labels := map[string]string{}
-		maps.Copy(labels, r.Labels)
-		labels[api.LabelOriginalFiles] = state.Original.String()
-		labels[api.LabelDeployedFiles] = wanted.Digest().String()
-		r.Labels = labels
+		recorded := api.ProjectVolumeOf(r.Labels)
+		recorded.Original = state.Original
+		recorded.Deployed = wanted.Digest()
+		r.Labels = recorded.Labels(r.Labels)
 	})
 	if err != nil {
 		return err

@@ -37,7 +37,7 @@ func newConfVolume(t *testing.T) *confVolume {
 	c.volumes = v
 	c.updater = v.NewFileUpdater(c)
 
-	labels := map[string]string{api.LabelDeployedFiles: filetree.Tree{"app.conf": {Data: []byte("1")}}.Digest().String()}
+	labels := api.ProjectVolume{Deployed: filetree.Tree{"app.conf": {Data: []byte("1")}}.Digest()}.Labels(nil)
 	_, err := v.Commands.VolumeCreate(t.Context(), mobyvolume.CreateRequest{Name: "conf", Labels: labels})
 	c.must(errors.Join(err, os.WriteFile(c.file, []byte("1"), 0o600)))
 	return c
@@ -192,7 +192,7 @@ func TestImportedFilesStay(t *testing.T) {
 
 func TestProjectFilesHaveThePresentAccess(t *testing.T) {
 	v := open(t, t.TempDir())
-	labels := map[string]string{api.LabelFilledAccess: `{"uploads":{"Mode":493},"gone":{},"..":{}}`}
+	labels := api.ProjectVolume{Access: map[string]api.FileAccess{"uploads": {Mode: 0o755}, "gone": {}, "..": {}}}.Labels(nil)
 	_, err := v.Commands.VolumeCreate(t.Context(), mobyvolume.CreateRequest{Name: "site", Labels: labels})
 	uploads := filepath.Join(v.Storage.Path("site"), "uploads")
 	must(t, errors.Join(err, os.Mkdir(uploads, 0o700), os.Chmod(uploads, 0o777)))

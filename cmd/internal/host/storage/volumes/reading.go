@@ -171,7 +171,7 @@ func (r *Reading) check() error {
 	if now := r.e.record(); now.Identity() != r.was.Identity() || now.MovedTo != r.was.MovedTo {
 		return apierror.Conflict("volume %s was moved or replaced meanwhile", now.Name)
 	}
-	if r.e.record().Labels[api.LabelDeployedFiles] != r.was.Labels[api.LabelDeployedFiles] { // the copy's labels would not match its files
+	if api.ProjectVolumeOf(r.e.record().Labels).Deployed != api.ProjectVolumeOf(r.was.Labels).Deployed { // the copy's labels would be outdated
 		return apierror.Conflict("a deploy has updated the files in volume %s meanwhile: try again", r.was.Name)
 	}
 

@@ -11,13 +11,11 @@ import (
 	"github.com/minictl/minictl/runtime/container"
 )
 
-// GiveUnowned makes a container's user the owner of the writable volumes that have api.LabelUnowned. Such a volume was
-// filled from a Mac or Windows, whose file owners mean nothing to a container. Its files belong to root until the first
-// container of another user mounts it.
+// GiveUnowned makes a container's user the owner of its writable volumes that are unowned; see api.ProjectVolume.
 func (mt *Mounter) GiveUnowned(s *container.Spec, uid, gid int) error {
 	for _, m := range mountsOf(s) {
 		e := mt.table.find(m.Name)
-		if uid == 0 || m.ReadOnly || e == nil || e.record().Labels[api.LabelUnowned] == "" {
+		if uid == 0 || m.ReadOnly || e == nil || !api.ProjectVolumeOf(e.record().Labels).IsUnowned {
 			continue
 		}
 		if err := chownFromRoot(mt.storage.Path(m.Name), uid, gid); err != nil {
