@@ -32,6 +32,8 @@ func TestRulesCanFail(t *testing.T) {
 		{"netdriver/x/a_test.go", imp(Module + "/dnsd"), "imports dnsd: netdriver knows nothing"},
 		{"dnsd/a.go", imp(Module + "/cmd/internal/api"), "imports cmd/internal/api: dnsd knows nothing"},
 		{"runtime/x/a.go", imp(Module + "/runtime/y"), ""},
+		{"cmd/internal/services/x/a.go", doc + "func f() bool { return t.FromCompose() }", "use a field of replica.Rules"},
+		{"cmd/internal/services/x/a.go", doc + "func f() string { return labels[api.LabelOwnNames] }", "use a field of replica.Rules"},
 		{"runtime/x/a.go", doc + "func f() { add(api.Finding{Cause: c}) }", "without a declared problem"},
 		{"runtime/x/a.go", doc + "func f() { add([]api.Finding{{Cause: c}}) }", "without a declared problem"},
 		{"runtime/x/a.go", doc + "func f() { add(problem.Fork.New(s, api.Finding{Cause: c})) }", ""},

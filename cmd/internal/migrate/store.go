@@ -68,6 +68,7 @@ func storeMigrations() []storeMigration {
 		{"orders of tasks", codeTaskOrders},
 		{"sites in URL queries", decodeStackSites},
 		{"restores in gzip headers", labelReplacedRestores},
+		{"causes of ends and counts of attempts", addCausesAndAttempts},
 	}
 }
 

@@ -1,6 +1,7 @@
 // Package services documents the packages that implement replicated services. It has no code of its own, only tests
 // that run them together in simulated clusters.
 //
+//	replica        the life cycle of a replica: its runs, its state, and the rules for restarts; pure
 //	object         the stored objects (services, tasks, secrets, configs) and who may write them
 //	access         what a worker may know and change of them
 //	control        docker's API for those objects: validates requests and writes them to the store

@@ -110,7 +110,9 @@ func (w ReplicaWaiter) observe(ctx context.Context, replica *startingReplica) (i
 		return false
 	}
 
-	hasFailed := func(task *object.Task) bool { return task.HasCrashed() && w.UsesNewVolumes(task) }
+	hasFailed := func(task *object.Task) bool {
+		return len(task.Life().FailuresSince(task.Run)) > 0 && w.UsesNewVolumes(task)
+	}
 	if w.OnFailed != nil && slices.ContainsFunc(tasks, hasFailed) {
 		w.OnFailed(replica.Replica)
 		return true

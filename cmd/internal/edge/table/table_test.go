@@ -13,6 +13,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/edge/wire"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 )
 
 func service(name string, created int64, routes string) *object.Service {
@@ -112,7 +113,7 @@ func TestUpstreamPending(t *testing.T) {
 			"withdrawn ahead of the store": func(_ *object.Service, t *object.Task) { t.Status, t.Failures = running, looping },
 			"crashed just now":             func(_ *object.Service, t *object.Task) { t.Status.State = swarm.TaskStateFailed },
 			"after one crash": func(_ *object.Service, t *object.Task) {
-				t.Desired, t.Delay, t.Failures = swarm.TaskStateReady, object.DefaultDelay, map[string]int{"host1": 1}
+				t.Desired, t.Delay, t.Failures = swarm.TaskStateReady, replica.DefaultDelay, map[string]int{"host1": 1}
 			},
 			"its port was corrected just now": func(_ *object.Service, t *object.Task) {
 				t.Status, t.Status.Closed, t.Routed.Ports = running, []uint16{81}, map[string]uint16{"web.internal": 80}

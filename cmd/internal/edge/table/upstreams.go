@@ -135,15 +135,15 @@ func (index replicaIndex) mayServeSoon(task *object.Task) bool {
 	case task.State() == swarm.TaskStateRunning:
 		// If a running task is not an upstream, it is just being connected, or the withdrawal of its endpoint has
 		// arrived before its replacement task. Wait, unless the task is down or listens on none of the routes' ports.
-		return task.Status.Down == "" && !task.Deaf()
+		return task.Serves() && !task.Deaf()
 
 	case task.Desired == swarm.TaskStateReady && task.Delay >= longRestartDelay:
 		return false
 	}
 
-	if exit, hasExited := task.Status.ExitBeforeRun(); hasExited && task.Status.Run > task.Run {
+	if exit, hasExited := task.Life().ExitBeforeRun(); hasExited && task.Status.Run > task.Run {
 		// The task's host restarts the container.
-		return exit.Delay < longRestartDelay && task.Status.ShortRunsInARow() < crashLoopFailures
+		return exit.Delay < longRestartDelay && task.Life().ShortRunsInARow() < crashLoopFailures
 	}
 
 	// The task has not started yet. WaitHold does not count as blocked: it ends with the move or restore of a volume.

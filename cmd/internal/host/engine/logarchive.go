@@ -10,6 +10,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
 	"github.com/minictl/minictl/cmd/internal/services/logarchive"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 	"github.com/minictl/minictl/runtime/container"
 )
 
@@ -36,7 +37,7 @@ func (lg *Logs) archiveLog(ctx context.Context, c *inventory.Container) {
 // logOrigin returns the compose replica that a container belongs to, if any.
 func logOrigin(spec container.Spec) (logarchive.Origin, bool) {
 	labels := spec.Config.Labels
-	if !object.IsTaskContainer(spec.Name, labels) || !object.IsFromCompose(labels) {
+	if !object.IsTaskContainer(spec.Name, labels) || !replica.RulesOfContainer(labels).KeepsLogs {
 		return logarchive.Origin{}, false
 	}
 

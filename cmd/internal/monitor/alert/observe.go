@@ -174,7 +174,7 @@ func serviceGrace(v overview.View, s overview.Service, f api.Finding) time.Durat
 		return restartGrace
 	case problem.ReplicaMissing.Is(f) && !s.HasAllReplicas() && !hasSetback:
 		return startGrace + s.StopGrace
-	case problem.CrashLoop.Is(f) && s.HasAllReplicas() && !s.FromCompose: // it may have crashed only until its database was up
+	case problem.CrashLoop.Is(f) && s.HasAllReplicas() && !s.InProject: // it may have crashed only until its database was up
 		return calmGrace
 	case isDeploying:
 		return restartGrace

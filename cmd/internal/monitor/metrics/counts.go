@@ -9,6 +9,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 )
 
 // Counts holds the counters that are derived from the daemon's events. They start at zero with the daemon.
@@ -116,7 +117,7 @@ func (c *Counts) isRestart(ctx context.Context, from Source, started events.Acto
 	// A compose replica counts its restarts. The policy of Swarm's services creates a new container, unless there is no leader.
 	task := started.Attributes[object.LabelTaskID]
 	if c.exited[started.ID] {
-		return !object.IsFromCompose(started.Attributes)
+		return !replica.RulesOfContainer(started.Attributes).KeepsContainer
 	}
 	return task != "" && c.tasks.IsRestart(ctx, task)
 }

@@ -298,7 +298,7 @@ func TestServices(t *testing.T) {
 }
 
 func TestCureOfAPausedReplica(t *testing.T) {
-	paused := servicestatus.Replica{State: servicestatus.Down, Reason: object.DownPaused, UnpauseCommand: "minictl compose -p shop unpause db"}
+	paused := servicestatus.Replica{State: servicestatus.Down, Reason: "its container is paused", UnpauseCommand: "minictl compose -p shop unpause db"}
 	db := servicestatus.Service{Service: &object.Service{}, Count: servicestatus.Count{Wanted: 1, Replicas: []servicestatus.Replica{paused}}}
 	o := (&cluster{status: hosts("a"), services: []servicestatus.Service{db}}).overview()
 	if _, findings := o.Health(t.Context()); len(findings) != 1 || findings[0].Cure != paused.UnpauseCommand {

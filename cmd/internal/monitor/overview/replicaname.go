@@ -10,7 +10,7 @@ import (
 
 // hasReplica reports whether a host has the replica that compose calls name, such as shop-db-1.
 func (s Service) hasReplica(host, name string) bool {
-	if !s.FromCompose {
+	if !s.InProject {
 		return false
 	}
 

@@ -35,7 +35,7 @@ type Service struct {
 	Ports           []string // open on every host
 	HostPorts       []string // open only where a replica runs
 	Global          bool
-	FromCompose     bool
+	InProject       bool
 	Pinned          bool   // see servicestatus.Service
 	Stopped         bool   // by a user
 	Update          string // message of an unfinished update
@@ -115,7 +115,7 @@ func (s Service) fault() api.Finding {
 		if !s.HasAllReplicas() {
 			f = report(problem.CrashLoop, lack)
 		}
-		if s.FromCompose {
+		if s.InProject {
 			f.Advice = "It keeps its files through crashes. If one is in the way, such as a pid file, `minictl service restart " + s.Name + "` discards them."
 			// This log goes back to the first crash.
 			f.Cure = "minictl stack logs " + untrusted.Word(s.Stack) + " " + s.Name
@@ -227,7 +227,7 @@ func describeService(s servicestatus.Service) Service {
 	if c := s.Spec.TaskTemplate.ContainerSpec; c != nil {
 		row.Image = c.Image
 		row.StopGrace = (&object.Task{Spec: s.Spec.TaskTemplate}).Grace()
-		row.FromCompose = object.IsFromCompose(c.Labels)
+		row.InProject = s.Rules().InProject
 	}
 
 	for _, p := range s.Options.Ports {

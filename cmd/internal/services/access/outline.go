@@ -9,6 +9,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
 
@@ -68,7 +69,7 @@ func specOutline(s swarm.TaskSpec, o object.Options, withImage bool) swarm.TaskS
 	}
 
 	out.ContainerSpec.Labels = optionsOutline(o)
-	if c := s.ContainerSpec; c != nil && object.IsFromCompose(c.Labels) {
+	if c := s.ContainerSpec; c != nil && replica.RulesOfContainer(c.Labels).OwnNames {
 		out.ContainerSpec.Labels[api.LabelOwnNames] = c.Labels[api.LabelOwnNames]
 		out.ContainerSpec.Hostname = c.Hostname
 	}
@@ -118,7 +119,7 @@ func statusOutline(st *object.Status, _ bool) object.Status {
 
 	out.Run = st.Run
 	for _, exit := range st.Exits { // for the proxy's table
-		out.Exits = append(out.Exits, object.Exit{Run: exit.Run, Time: exit.Time, Ready: exit.Ready, Delay: exit.Delay})
+		out.Exits = append(out.Exits, replica.Run{Number: exit.Number, End: exit.End, Ready: exit.Ready, Delay: exit.Delay})
 	}
 	return out
 }

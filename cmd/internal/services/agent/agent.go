@@ -3,7 +3,7 @@
 // Each task has a runner: a goroutine that compares the desired state with the container, takes one action (see next),
 // and repeats when either changes. After a daemon restart, runners adopt the existing containers.
 //
-// A Swarm task ends with its container's first exit. A compose replica's task is Lasting: see lasting.go and unhealthy.go.
+// Package replica has the rules for a container's end. restart.go and unhealthy.go carry them out.
 package agent
 
 import (

@@ -26,6 +26,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/files"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
@@ -507,7 +508,7 @@ func TestNoLeader(t *testing.T) {
 		r.is(swarm.TaskStateRunning, "create "+it, "start "+it, "serve "+it)
 		r.led.Store(false)
 		r.exits(it, 1)
-		time.Sleep(object.DefaultDelay + time.Second) //nolint:forbidigo // virtual time
+		time.Sleep(replica.DefaultDelay + time.Second) //nolint:forbidigo // virtual time
 		r.is(swarm.TaskStateRunning, "start "+it, "serve "+it)
 
 		r.led.Store(true)
@@ -560,7 +561,7 @@ func TestJustCutOff(t *testing.T) {
 		r.exits(it, 1)
 		time.Sleep(answerTimeout + time.Second) //nolint:forbidigo // virtual time
 		r.led.Store(false)
-		time.Sleep(object.DefaultDelay) //nolint:forbidigo // virtual time
+		time.Sleep(replica.DefaultDelay) //nolint:forbidigo // virtual time
 		r.is(swarm.TaskStateRunning, "start "+it, "serve "+it)
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/probe"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 	"github.com/minictl/minictl/cmd/internal/services/verdict"
 )
 
@@ -52,7 +53,7 @@ func (r *runner) awaitAnswer(ctx context.Context, t *object.Task, o observed) (a
 		case v.State == api.VerdictReady:
 			return true
 		case v.State == api.VerdictFailed:
-			r.why = v.Reason
+			r.fault = fault{replica.NoAnswer, v.Reason}
 			return false
 		case time.Since(r.routeWait.firstProbe) >= quietStart:
 			r.reportWait(v.Reason)

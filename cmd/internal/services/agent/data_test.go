@@ -15,6 +15,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 	"github.com/minictl/minictl/runtime/volume"
 	"github.com/minictl/minictl/runtime/wait"
 )
@@ -249,7 +250,7 @@ func TestRemovedHostRestartsNoWriter(t *testing.T) {
 		r.is(swarm.TaskStateRunning)
 
 		r.refused.Store(false)
-		r.pass(object.DefaultDelay)
+		r.pass(replica.DefaultDelay)
 		r.is(swarm.TaskStateRunning, "start "+it, "serve "+it)
 	})
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 	runtime "github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/wait"
 )
@@ -51,7 +52,7 @@ func unrouted(t *object.Task) *object.Task {
 }
 
 // awaitRouted waits until the container listens on its routed ports. It returns false if the runner must look again first: the task
-// or the container has changed, or r.why says that the container is to be stopped.
+// or the container has changed, or r.fault.why says that the container is to be stopped.
 //
 // A container that opens only some of the ports serves in the end, so that one wrong route does not take the others down.
 func (r *runner) awaitRouted(ctx context.Context, t *object.Task, o observed) (listens bool) {
@@ -83,7 +84,7 @@ func (r *runner) awaitRouted(ctx context.Context, t *object.Task, o observed) (l
 		} else if r.routeWait.misboundSince.IsZero() {
 			r.routeWait.misboundSince = time.Now()
 		} else if time.Since(r.routeWait.misboundSince) >= misboundTimeout {
-			r.why = why
+			r.fault = fault{replica.NoAnswer, why}
 			return false
 		}
 
@@ -91,7 +92,7 @@ func (r *runner) awaitRouted(ctx context.Context, t *object.Task, o observed) (l
 		case len(closed) == 0, waited >= limit && len(closed) < len(ports):
 			return true
 		case waited >= limit && (hasFinishedStart || !r.isStartingOnData(t)):
-			r.why = why + "; update_config.monitor or --update-monitor gives a slow start more time"
+			r.fault = fault{replica.NoAnswer, why + "; update_config.monitor or --update-monitor gives a slow start more time"}
 			return false
 		case waited >= quietStart:
 			r.reportWait(why)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 )
 
 // ExitLog keeps the exits of this host's replicas that nobody has asked for.
@@ -34,8 +35,8 @@ func (r *runner) logExit(ctx context.Context, t *object.Task, o observed) {
 
 	exit := api.ReplicaExit{Stack: c.Config.Labels[api.LabelStack], Service: t.Name, Slot: t.Slot, Container: o.id, Code: o.exit}
 	exit.Time, _ = time.Parse(time.RFC3339Nano, c.State.FinishedAt) // the engine writes no other format
-	exit.Reason = api.PlainTaskError(o.why)
-	if o.why == "" && o.oom && o.exit != 0 {
+	exit.Reason = api.PlainTaskError(o.fault.why)
+	if o.run().Cause == replica.OutOfMemory {
 		exit.Reason = api.TaskOutOfMemory
 	}
 	if err := r.a.cfg.ExitLog.Add(ctx, exit); err != nil {
@@ -50,14 +51,15 @@ func isUnrequestedExit(t *object.Task, o observed) bool {
 		return false
 	case o.state != container.StateExited, o.interrupted, o.hostLeaves:
 		return false
-	case o.why != "":
+	case o.fault.exists():
 		return true
 	case o.stopped:
 		return false
 	}
 
 	// A program that ends with 0 has done its work, unless it is meant to run all the time.
-	isServer := t.Iteration == nil && !api.Periodic(t.Spec) && restarts(t.Spec.RestartPolicy, swarm.TaskStateComplete)
+	rules := t.Rules()
+	isServer := rules.IsFailure(o.run()) && rules.Condition == swarm.RestartPolicyConditionAny
 	return o.exit != 0 || isServer && t.Wanted()
 }
 

@@ -7,8 +7,8 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 )
 
 func TestWhichExitsAreUnrequested(t *testing.T) {
@@ -28,7 +28,7 @@ func TestWhichExitsAreUnrequested(t *testing.T) {
 		{"a crash", server, observed{exit: 1}, true},
 		{"a server that ends with 0", server, observed{}, true},
 		{"a failed job", job, observed{exit: 2}, true},
-		{"a stop for bad health", server, observed{stopped: true, why: api.TaskUnhealthy}, true},
+		{"a stop for bad health", server, observed{stopped: true, fault: fault{cause: replica.Unhealthy}}, true},
 		{"a stop or an update", server, observed{exit: 143, stopped: true}, false},
 		{"a reboot", server, observed{exit: 255, interrupted: true}, false},
 		{"a completed one-shot", oneShot, observed{}, false},

@@ -10,6 +10,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 )
 
 // runPostStart runs a task's post_start hooks once per start of its container, and reports whether it ran them. A
@@ -17,8 +18,8 @@ import (
 func (r *runner) runPostStart(ctx context.Context, t *object.Task, o observed) (hasRun bool) {
 	// An adopted container was already reported as running by an earlier daemon, so its hooks have finished.
 	isAdopted := r.startedAt.IsZero() && r.reported.State == swarm.TaskStateRunning
-	// r.why is the runner's reason for stopping the container, and empty while it has none.
-	keepsRunning := o.alive() && t.Wanted() && !t.Ended() && r.why == ""
+	// r.fault.why is the runner's reason for stopping the container, and empty while it has none.
+	keepsRunning := o.alive() && t.Wanted() && !t.Ended() && !r.fault.exists()
 	// r.hookedStart is the container's start time for which the hooks have last run.
 	isDue := keepsRunning && !isAdopted && !o.started.Equal(r.hookedStart)
 	if !isDue || t.Options.Run == nil || len(t.Options.Run.PostStart) == 0 {
@@ -33,7 +34,7 @@ func (r *runner) runPostStart(ctx context.Context, t *object.Task, o observed) (
 	// A failed hook is a reason to stop the container. If the container has exited meanwhile, the exit made the hook
 	// fail, and the container's exit code says more.
 	if now, err := r.observe(ctx); err == nil && now.alive() && ctx.Err() == nil && failure != "" {
-		r.why = failure
+		r.fault = fault{replica.Aborted, failure}
 	}
 	return true
 }

@@ -56,7 +56,7 @@ func (a *Agent) mountInherited(ctx context.Context, h *container.HostConfig, t *
 func (r *runner) updateAnonymous(t *object.Task, o observed, next object.Status) {
 	isReported := r.reported.State == swarm.TaskStateRunning
 	isReady := isReported || next.State == swarm.TaskStateRunning
-	if !isReady || r.reported.Anonymous != nil || t.FromCompose() || t.Iteration != nil {
+	if !isReady || r.reported.Anonymous != nil || t.Rules().NamesVolumes || t.Iteration != nil {
 		return
 	}
 

@@ -52,7 +52,7 @@ func (r *runner) reportOOMKills(o observed) {
 		return
 	}
 
-	if count > 0 { // a restart without a leader resets the count
+	if count > 0 { // a restart resets the count
 		r.reported.OOM = withKillNow(r.reported.OOM)
 	}
 	r.reported.OOM.Count = count

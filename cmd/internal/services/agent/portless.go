@@ -52,7 +52,7 @@ func (r *runner) updatePortless(t *object.Task, o observed, next object.Status) 
 // mayBePortless reports whether a task is a compose replica that declares no way to reach it, and whose sockets are its own.
 func mayBePortless(t *object.Task) bool {
 	isDeclaredServer := len(t.Endpoint.Ports) > 0 || len(t.Options.Ports) > 0 || t.Routed.Network != ""
-	return t.Lasting && isolated(t) && !isDeclaredServer
+	return t.Rules().KeepsContainer && isolated(t) && !isDeclaredServer
 }
 
 // listensOnNoPort looks at the container's sockets. Unless one is a server's, it has the runner woken for the next look.

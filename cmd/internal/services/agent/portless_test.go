@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -41,7 +42,7 @@ func TestPortless(t *testing.T) {
 		if r.is(swarm.TaskStateRunning, "create "+it, "start "+it, "serve "+it).Portless {
 			t.Error("a Swarm task is portless")
 		}
-		task.Lasting = true
+		task.Spec.ContainerSpec.Labels = map[string]string{api.LabelOwnNames: "true"}
 		r.put(object.KeyTask+"t", task)
 		if !r.is(swarm.TaskStateRunning).Portless {
 			t.Error("a replica without sockets is not portless")

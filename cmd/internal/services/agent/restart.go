@@ -5,77 +5,255 @@ import (
 	"context"
 	"time"
 
+	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 	"github.com/minictl/minictl/runtime/wait"
 )
+
+// A task does not end when its host restarts it. The runner records the exit, takes the task back to the state starting, and starts
+// the same container again. The leader goes on believing that the task may run, so no successor can write to its data.
 
 const (
 	// answerTimeout is how long a leader may take to answer before it counts as lost.
 	answerTimeout = 5 * time.Second
-	// leaderPause is the interval at which a local restart looks whether it is still needed.
+	// leaderPause is the interval at which a runner looks for a leader.
 	leaderPause = 250 * time.Millisecond
+	// commandPause is the interval at which a runner looks whether a user's restart or removal is over.
+	commandPause = 20 * time.Millisecond
+	// backoffPause is the interval at which a runner that backs off looks whether its service has been updated.
+	backoffPause = 2 * time.Second
 )
 
-// restartLocally restarts a container that has ended as end says, while there is no leader to replace its task. It returns
-// true if the end must not be reported.
-func (r *runner) restartLocally(ctx context.Context, t *object.Task, o observed, end object.Status) bool {
-	staysDown := !restarts(t.Spec.RestartPolicy, end.State) || end.StoppedByUser || end.Exhausted
-	if o.id == "" || !t.Wanted() || t.Iteration != nil || staysDown || r.leaderResponds(ctx) {
-		return false
-	}
-	r.reportDown(t, o, cmp.Or(end.Err, "its container has exited"))
+// pendingRestart is a runner's state while its container awaits a restart.
+type pendingRestart struct {
+	// due is when the back-off ends, and earliest when the restart policy's own delay does. Both are zero if this runner has not
+	// announced the restart.
+	due, earliest  time.Time
+	serviceVersion uint64 // at the exit
+}
 
-	pause := delay(t.Spec.RestartPolicy)
-	if t.FromCompose() {
-		pause = max(pause, r.nextBackoff(o))
+// adoptLaterRun takes over the stored status if that is about a later run than the runner knows: the leader has permitted one,
+// or an earlier daemon's last report has only now reached this host's copy of the store.
+func (r *runner) adoptLaterRun(t *object.Task) {
+	if t.Status.Run > r.reported.Run {
+		r.reported = t.Status
+		r.fault = fault{}
+		r.pending = pendingRestart{}
 	}
-	if o.interrupted { // not the program's doing; this is for finding a leader, which may have replaced the task
-		pause = object.DefaultDelay
+}
+
+// handleEnd handles the exit of a task's container, and a user's start. end is the status that the runner is about to report, which
+// it may change. It returns true if the runner must look again instead.
+func (r *runner) handleEnd(ctx context.Context, t *object.Task, o observed, end *object.Status) (again bool) {
+	hasExited := o.state == container.StateExited && t.Wanted() && api.IsFinalState(end.State)
+	hasLostReport := o.state == container.StateRestarting && t.Wanted() && !t.Ended() && t.Status.PID != 0
+	obeysUsers := t.Rules().KeepsContainer
+
+	switch {
+	case o.startRequested && t.Ended():
+		r.requestRun(ctx, t)
+		return false
+	case hasLostReport: // an earlier daemon has ended between the exit and its report
+		r.beginNextRun(o, t.RestartAfter(r.endedRun(o, end.Time)).Attempts)
+		return true
+	case !hasExited:
+		return false
+	case o.startRequested:
+		if r.announceRestart(false) {
+			r.beginNextRun(o, replica.Attempts{})
+		}
+		return true
+	case obeysUsers && o.inCommand:
+		r.rest(ctx, commandPause)
+		return true
+	case obeysUsers && o.stoppedByUser:
+		return r.endStopped(ctx, t, o, end)
 	}
-	// An election is waited out. A restart would hide the crash from the next leader, which may be judging a deploy.
-	until := time.Now().Add(max(pause, leaderPause))
-	for isElecting := false; isElecting || time.Now().Before(until); {
-		isElecting = r.a.cfg.IsElecting != nil && r.a.cfg.IsElecting()
-		if !wait.Sleep(ctx, leaderPause) {
+	return r.applyRestartPolicy(ctx, t, o, r.endedRun(o, end.Time))
+}
+
+// applyRestartPolicy restarts the container after a run, if that is up to this host. It returns false if the task ends.
+func (r *runner) applyRestartPolicy(ctx context.Context, t *object.Task, o observed, run replica.Run) (again bool) {
+	rules := t.Rules()
+	restart := t.RestartAfter(run)
+	needsNoLeader := rules.KeepsContainer && run.IsExit() && !r.a.isBarredByRemoval(t)
+
+	switch {
+	case !restart.IsAllowed || rules.IsJob:
+	case needsNoLeader:
+		if r.announceRestart(true) {
+			r.pending = pendingRestart{due: time.Now().Add(restart.Delay), earliest: time.Now().Add(rules.Delay)}
+			run.Delay = restart.Delay
+			r.recordExit(o, run)
+			r.beginNextRun(o, restart.Attempts)
+		}
+		return true
+	case !r.awaitLeader(ctx, t, o, run, restart.Delay):
+		if ctx.Err() == nil && r.a.mayStartWithoutLeader(t) && r.announceRestart(false) {
+			r.a.log.Info("no leader: restarting a task's container locally", "task", r.id, "service", t.Name)
+			r.recordExit(o, run)
+			r.beginNextRun(o, restart.Attempts)
+		}
+		return true
+	}
+	r.recordExit(o, run)
+	return false
+}
+
+// awaitLeader reports whether a leader is there to decide what follows a run, now or before the restart's delay is over.
+func (r *runner) awaitLeader(ctx context.Context, t *object.Task, o observed, run replica.Run, delay time.Duration) bool {
+	if r.leaderResponds(ctx) {
+		return true
+	}
+	r.reportDown(t, o, cmp.Or(run.Err(), "its container has exited"))
+
+	if !run.IsExit() { // after a boot it takes a moment to find the leader, which may have replaced the task
+		delay = replica.DefaultDelay
+	}
+	deadline := time.Now().Add(delay)
+	for wait.Sleep(ctx, leaderPause) {
+		isElecting := r.a.cfg.IsElecting != nil && r.a.cfg.IsElecting()
+		if r.leaderResponds(ctx) {
 			return true
 		}
-		if r.leaderResponds(ctx) {
-			return false
+		if !isElecting && !time.Now().Before(deadline) {
+			break
 		}
 	}
+	return false
+}
 
-	if !r.a.mayStartWithoutLeader(t) {
+// endStopped makes end the status of a task whose container a user has stopped. Without a leader it holds that status back, and
+// returns true: only a task that has not been reported as ended can start again without one.
+func (r *runner) endStopped(ctx context.Context, t *object.Task, o observed, end *object.Status) (again bool) {
+	stopped := endStatus(replica.Run{Cause: replica.StoppedByUser, End: end.Time})
+	if !r.leaderResponds(ctx) {
+		r.reportDown(t, o, stopped.Err)
+		r.rest(ctx, leaderPause)
 		return true
 	}
+	*end = stopped
+	return false
+}
 
-	r.a.log.Info("no leader: restarting a task's container locally", "task", r.id, "service", t.Name)
-	if t.Lasting {
-		r.restartInPlace(t, o, nil)
+// endedRun returns the run of a container that has exited.
+func (r *runner) endedRun(o observed, end time.Time) replica.Run {
+	run := o.run()
+	run.Number, run.End = r.reported.Run, end
+	if r.reported.State == swarm.TaskStateRunning {
+		run.Ready = r.reported.Time
+	}
+	return run
+}
+
+// recordExit adds a run to the status that the runner reports next, if nobody has asked for its end.
+func (r *runner) recordExit(o observed, run replica.Run) {
+	if run.IsExit() {
+		r.reported.OOM = withFinalKill(r.reported.OOM, o)
+		r.reported.Exits = replica.AppendExit(r.reported.Exits, run)
+		r.reported.ExitCount++
+	}
+}
+
+// beginNextRun takes the task back to the state starting. The start itself is a later step.
+func (r *runner) beginNextRun(o observed, attempts replica.Attempts) {
+	next := r.reported.NextRun()
+	next.State, next.Message, next.Time = swarm.TaskStateStarting, "restarting", time.Now().UTC()
+	next.Started, next.StopsFirst, next.ExitCode = r.reported.Started, r.reported.StopsFirst, o.exit
+	next.Attempts = attempts
+	r.reported = next
+	r.a.reporter.put(r.id, next)
+}
+
+// announceRestart shows the exited container as restarting. It returns false if a user's command has come first.
+func (r *runner) announceRestart(isAutomatic bool) bool {
+	err := r.a.cfg.Crashes.ContainerAwaitRestart(r.container, isAutomatic)
+	if err != nil {
+		r.a.log.Debug("a container does not await its restart", "task", r.id, "container", r.container, "err", err)
+		return false
+	}
+
+	r.served, r.fault = false, fault{}
+	r.pending = pendingRestart{due: time.Now(), earliest: time.Now()}
+	return true
+}
+
+// awaitRestartTime reports whether a container may start now. If not, it has waited for a while, and the runner must look again.
+func (r *runner) awaitRestartTime(ctx context.Context, t *object.Task, o observed) (mayStart bool) {
+	isJustPermitted := !t.AwaitsRestart() && !r.pending.due.IsZero()
+	if o.state != container.StateRestarting || isJustPermitted {
 		return true
 	}
-	if err := r.start(ctx, t, o); err != nil && ctx.Err() == nil {
-		r.a.log.Error("restart a task's container; will retry", "task", r.id, "service", t.Name, "err", err)
-		wait.Sleep(ctx, object.DefaultDelay)
+	if r.pending.due.IsZero() {
+		r.pending = r.resumedRestart(t, o)
+	}
+
+	if left := time.Until(r.restartTime(ctx, t)); left > 0 {
+		r.rest(ctx, min(left, backoffPause))
+		return false
+	}
+	if !r.isStillWanted(ctx, t) {
+		r.rest(ctx, leaderPause)
+		return false
 	}
 	return true
+}
+
+// resumedRestart returns the state for a restart that an earlier daemon has announced.
+func (r *runner) resumedRestart(t *object.Task, o observed) pendingRestart {
+	var left time.Duration
+	if exit, hasExited := t.Life().ExitBeforeRun(); hasExited {
+		left = min(exit.Delay, time.Until(o.finished.Add(exit.Delay)))
+	}
+	if !r.a.cfg.HasLeader() { // the host may have booted, and the leader that it has yet to find may have replaced the task
+		left = max(left, replica.DefaultDelay)
+	}
+	least := min(left, max(t.Rules().Delay, replica.DefaultDelay))
+	return pendingRestart{due: time.Now().Add(left), earliest: time.Now().Add(least)}
+}
+
+// restartTime returns when the pending restart is due. A deploy, or any update of the service, ends the back-off: the user may have
+// cured the cause, and waits for the outcome.
+func (r *runner) restartTime(ctx context.Context, t *object.Task) time.Time {
+	if !r.pending.due.After(r.pending.earliest) || t.DeployRun == t.Status.Run {
+		return r.pending.earliest
+	}
+
+	if service, err := r.a.service(ctx, t.Service); err == nil && service != nil {
+		if r.pending.serviceVersion != 0 && r.pending.serviceVersion != service.Version {
+			r.pending.due = r.pending.earliest
+			r.reported.Attempts.Backoff = 0
+		}
+		r.pending.serviceVersion = service.Version
+	}
+	return r.pending.due
+}
+
+// isStillWanted asks the leader whether a task is to run, because this host's copy of the store may be old. Without an answer, the
+// host decides by what it knows.
+func (r *runner) isStillWanted(ctx context.Context, t *object.Task) bool {
+	if r.a.cfg.HasLeader() {
+		limited, cancel := context.WithTimeout(ctx, answerTimeout)
+		defer cancel()
+
+		var current object.Task
+		stored, err := store.GetJSON(limited, r.a.cfg.Store, object.KeyTask+r.id, store.ReadFromLeader, &current)
+		if err == nil {
+			return stored.Rev != 0 && current.Wanted() && current.Node == t.Node
+		}
+	}
+	return ctx.Err() == nil && r.a.mayStartWithoutLeader(t)
 }
 
 // mayStartWithoutLeader reports whether this host knows of nothing that would have let a task's replica start elsewhere.
 func (a *Agent) mayStartWithoutLeader(t *object.Task) bool {
 	mayBeRemoved := t.SoleWriter && a.cfg.Refused != nil && a.cfg.Refused()
 	return !mayBeRemoved && !a.hostLeaves() && !a.isBarredByRemoval(t)
-}
-
-// nextBackoff counts the run that has just ended, and returns the least delay before the next.
-func (r *runner) nextBackoff(o observed) time.Duration {
-	if time.Since(cmp.Or(r.startedAt, o.started)) < object.StableRun {
-		r.shortRuns++
-	} else {
-		r.shortRuns = 0
-	}
-	return object.Backoff(r.shortRuns)
 }
 
 // leaderResponds reports whether a leader answers a read. A newly partitioned host still believes that it has one.
@@ -87,25 +265,4 @@ func (r *runner) leaderResponds(ctx context.Context) bool {
 	defer cancel()
 	_, _, err := r.a.cfg.Store.Range(ctx, object.KeyTask+r.id, true)
 	return err == nil
-}
-
-// restarts reports whether a policy restarts a task that has ended in the given state.
-func restarts(p *swarm.RestartPolicy, end swarm.TaskState) bool {
-	if p == nil {
-		return true
-	}
-	switch p.Condition {
-	case swarm.RestartPolicyConditionNone:
-		return false
-	case swarm.RestartPolicyConditionOnFailure:
-		return end != swarm.TaskStateComplete
-	}
-	return true
-}
-
-func delay(p *swarm.RestartPolicy) time.Duration {
-	if p == nil || p.Delay == nil {
-		return object.DefaultDelay
-	}
-	return *p.Delay
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/exitcode"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 	runtime "github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/wait"
@@ -42,7 +43,6 @@ type runner struct {
 
 	// Only run uses what follows.
 	startedAt time.Time // of the container, if this runner has started it
-	shortRuns int       // in a row, of this runner's restarts
 	attempts  startAttempts
 	deadline  jobDeadline
 	pending   pendingRestart
@@ -60,7 +60,7 @@ type runner struct {
 	routed     *object.Routed // what the serving container is known to have; nil: unknown
 	awaited    time.Time      // since when it has been waited for to open its routed ports
 	routeWait  routeWait
-	why        string // why the runner stopped the container
+	fault      fault // for which the runner has stopped the container
 }
 
 func newRunner(a *Agent, t *object.Task, container string) *runner {
@@ -136,7 +136,7 @@ func (r *runner) step(ctx context.Context, t *object.Task) (again bool) {
 	}
 
 	o.startRequested = isStartRequested
-	o.why = r.stopReason(ctx, &now, o)
+	o.fault = r.findFault(ctx, &now, o)
 	if r.runPostStart(ctx, &now, o) {
 		return true
 	}
@@ -144,10 +144,7 @@ func (r *runner) step(ctx context.Context, t *object.Task) (again bool) {
 	r.logExit(ctx, &now, o)
 	action, st := next(&now, o)
 	st.Time = time.Now().UTC() // before any wait for a leader: an update goes by how soon its task has failed
-	if t.Lasting && r.keepContainer(ctx, &now, o, &st) {
-		return true
-	}
-	if api.IsFinalState(st.State) && r.restartLocally(ctx, &now, o, st) {
+	if r.handleEnd(ctx, &now, o, &st) {
 		return true
 	}
 
@@ -200,25 +197,27 @@ func (r *runner) step(ctx context.Context, t *object.Task) (again bool) {
 	return true
 }
 
-// stopReason returns why the runner stops the container, or has stopped it, although the task may be wanted. It is "" if there is none.
-func (r *runner) stopReason(ctx context.Context, t *object.Task, o observed) string {
+// findFault returns the fault for which the runner stops the container, or has stopped it.
+func (r *runner) findFault(ctx context.Context, t *object.Task, o observed) fault {
 	if !o.alive() {
-		return r.why
+		return r.fault
 	}
 
 	isUnready := o.health == container.Starting || o.health == container.Unhealthy
 	switch {
 	case r.a.isBarredByRemoval(t):
-		r.why = "its host was removed from the cluster"
-	case r.why != "" && isUnready && r.isStartingOnData(t):
-		return "" // a hook has failed, and the stop waits until the work on the data is done
-	case r.why == "" && o.health == container.Unhealthy:
-		r.why = r.judgeUnhealthy(ctx, t, o)
+		r.fault = fault{replica.Aborted, "its host was removed from the cluster"}
+	case r.fault.exists() && isUnready && r.isStartingOnData(t):
+		return fault{} // a hook has failed, and the stop waits until the work on the data is done
+	case !r.fault.exists() && o.health == container.Unhealthy:
+		if why := r.judgeUnhealthy(ctx, t, o); why != "" {
+			r.fault = fault{replica.Unhealthy, why}
+		}
 	}
-	if r.why == "" {
-		r.why = r.checkTimeout(t, o)
+	if why := r.checkTimeout(t, o); why != "" && !r.fault.exists() {
+		r.fault = fault{replica.Aborted, why}
 	}
-	return r.why
+	return r.fault
 }
 
 // observe inspects the container.
@@ -244,7 +243,6 @@ func (r *runner) observe(ctx context.Context) (observed, error) {
 		// The engine records 128 for a start that was cancelled, as when the task is told to stop. No program has exited with it.
 		o.exit = 0
 	}
-	o.restartCount = c.RestartCount
 	o.mounts = c.Mounts
 	o.started, _ = time.Parse(time.RFC3339Nano, c.State.StartedAt) // the engine writes no other format
 	o.finished, _ = time.Parse(time.RFC3339Nano, c.State.FinishedAt)
@@ -267,8 +265,8 @@ func (r *runner) observe(ctx context.Context) (observed, error) {
 // It first waits for the routes to answer. Without a health check, it then waits until the container listens, or has run long enough to
 // assume that it never will. If the container exits meanwhile, serve returns false and the runner waits for the exit event.
 func (r *runner) serve(ctx context.Context, t *object.Task, o observed) (again bool) {
-	// A Lasting task is in the state running only if this very run of its container has been ready.
-	adopted := r.reported.State == swarm.TaskStateRunning && (r.reported.Down == "" || t.Lasting)
+	// A task is in the state running only if this very run of its container has been ready.
+	adopted := r.reported.State == swarm.TaskStateRunning
 	if !adopted && !(r.awaitRouted(ctx, t, o) && r.awaitAnswer(ctx, t, o)) {
 		return true
 	}
@@ -336,25 +334,29 @@ func (r *runner) confirmDeleted(ctx context.Context) bool {
 // fail reports a failed action. As in docker, a task that cannot be prepared is rejected, and one that cannot start has
 // failed.
 func (r *runner) fail(ctx context.Context, t *object.Task, o observed, during action, err error) {
-	st := failed(r.reported.Message, apierror.Sentence(err))
-	if during == prepare {
-		st.State = swarm.TaskStateRejected
-	}
 	if during == stop {
 		r.a.log.Error("stop a task", "task", r.id, "service", t.Name, "err", err)
 		r.reportWait(apierror.Sentence(err))
 		wait.Sleep(ctx, stopRetry)
 		return
 	}
-	if t.Lasting && o.state == container.StateRestarting && !r.leaderResponds(ctx) { // only a leader could revive an ended task
+	if o.state == container.StateRestarting && !r.leaderResponds(ctx) { // only a leader could let an ended task run again
 		r.a.log.Error("restart a task's container; will retry", "task", r.id, "service", t.Name, "err", err)
-		wait.Sleep(ctx, object.DefaultDelay)
+		wait.Sleep(ctx, replica.DefaultDelay)
 		return
 	}
-	if t.Lasting && r.container != "" {
-		st.Time = time.Now().UTC()
-		r.recordExit(st, exitcode.Of(err), 0)
+
+	run := replica.Run{
+		Number: r.reported.Run, End: time.Now().UTC(), ExitCode: exitcode.Of(err), Cause: replica.StartFailed, Detail: apierror.Sentence(err),
 	}
+	if during == prepare {
+		run.Cause = replica.Rejected
+	}
+	if r.container != "" {
+		r.recordExit(o, run)
+	}
+	st := endStatus(run)
+	st.Message = r.reported.Message
 	r.report(t, o, st)
 }
 
@@ -373,14 +375,15 @@ func (r *runner) report(t *object.Task, o observed, st object.Status) {
 	st.Anonymous = r.reported.Anonymous
 	st.StopsFirst = r.reported.StopsFirst
 	st.OOM = withFinalKill(r.reported.OOM, o)
-	st.Run, st.ExitCount, st.Exits = r.reported.Run, r.reported.ExitCount, r.reported.Exits
+	st.Run, st.Attempts = r.reported.Run, r.reported.Attempts
+	st.ExitCount, st.Exits = r.reported.ExitCount, r.reported.Exits
 	if st.State == swarm.TaskStateRunning {
 		st.Networks, st.Ports = r.a.endpoints(r.container, t)
 		st.Started = cmp.Or(st.Started, st.Time)
 		st.Portless = r.reported.Portless
 	}
-	if st.State == swarm.TaskStateShutdown && !t.Displaced && api.FailsHealthCheck(r.reported.Err) {
-		st.Err = cmp.Or(st.Err, api.TaskFailsHealthCheck) // it explains a rollback
+	if st.State == swarm.TaskStateShutdown && !t.Displaced && !r.reported.UnhealthySince.IsZero() && st.Err == "" {
+		st.Err, st.UnhealthySince = api.TaskFailsHealthCheck, r.reported.UnhealthySince // it explains a rollback
 	}
 	r.reported = st
 
@@ -395,11 +398,13 @@ func (r *runner) report(t *object.Task, o observed, st object.Status) {
 
 // reportDown reports why the task does not serve, or with "" that it does again. Its state stays.
 func (r *runner) reportDown(t *object.Task, o observed, why string) {
-	if why == r.reported.Down || r.reported.State != swarm.TaskStateRunning && r.reported.State != swarm.TaskStateStarting {
+	isSame := why == r.reported.Down && r.reported.Paused == (o.state == container.StatePaused)
+	if isSame || r.reported.State != swarm.TaskStateRunning && r.reported.State != swarm.TaskStateStarting {
 		return
 	}
 
 	r.reported.Down, r.reported.PID = why, o.pid
+	r.reported.Paused = o.state == container.StatePaused
 	if why == "" { // a restarted container may have other addresses
 		r.reported.Networks, r.reported.Ports = r.a.endpoints(r.container, t)
 	}

@@ -201,7 +201,7 @@ func networks(t *object.Task) *network.NetworkingConfig {
 func addReplicaNumber(c *container.Config, t *object.Task) {
 	const variable = "MINICTL_REPLICA="
 	isSet := slices.ContainsFunc(c.Env, func(kv string) bool { return strings.HasPrefix(kv, variable) })
-	if t.FromCompose() && t.Slot > 0 && t.Iteration == nil && !isSet {
+	if t.Rules().OwnNames && t.Slot > 0 && t.Iteration == nil && !isSet {
 		c.Env = append(c.Env, variable+t.Place())
 	}
 }

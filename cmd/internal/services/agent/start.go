@@ -12,7 +12,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// prepare pulls the image and creates the container. A revived task has both already.
+// prepare pulls the image and creates the container. A task that has run before has both already.
 func (r *runner) prepare(ctx context.Context, t *object.Task, o observed) error {
 	if o.id == "" {
 		if err := r.a.fetch(ctx, t); err != nil {
@@ -92,7 +92,7 @@ func (r *runner) start(ctx context.Context, t *object.Task, o observed) error {
 		return err
 	}
 
-	r.served, r.why, r.awaited = false, "", time.Time{}
+	r.served, r.fault, r.awaited = false, fault{}, time.Time{}
 	r.startedAt = time.Now()
 	r.attempts.deadline = time.Time{}
 	r.unhealthy = unhealthyState{}
@@ -102,7 +102,7 @@ func (r *runner) start(ctx context.Context, t *object.Task, o observed) error {
 	}
 
 	// In compose files, peers become healthy by reaching each other, and dependents connect without waiting for a health check.
-	if t.Spec.ContainerSpec.Labels[api.LabelOwnNames] == "true" {
+	if t.Rules().OwnNames {
 		if serves, _ := r.a.siblings(t); !serves {
 			_, _ = r.a.cfg.Balancer.Serve(ctx, r.container, unrouted(t)) // serve does it again, and reports what fails
 		}

@@ -2,7 +2,6 @@ package agent
 
 import (
 	"cmp"
-	"fmt"
 	"time"
 
 	"github.com/moby/moby/api/types/container"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 	runtime "github.com/minictl/minictl/runtime/container"
 )
 
@@ -26,6 +26,14 @@ const (
 	remove
 )
 
+// fault is a reason for which a runner stops a container, although its task may be wanted. It is zero if there is none.
+type fault struct {
+	cause replica.Cause
+	why   string
+}
+
+func (f fault) exists() bool { return f.cause != "" }
+
 // observed is the state of a task's container.
 type observed struct {
 	id     string // empty: there is none
@@ -33,11 +41,10 @@ type observed struct {
 	health container.HealthStatus
 	pid    int
 	exit   int
-	why    string // why the runner stopped the container
+	fault  fault // for which the runner stops the container
 	served bool
 
 	started, finished time.Time
-	restartCount      int
 	mounts            []container.MountPoint
 
 	// These are set while the container is unhealthy.
@@ -75,21 +82,21 @@ func next(t *object.Task, o observed) (action, object.Status) {
 	case !t.Wanted():
 		return end(o)
 	case o.id == "" && object.Rank(t.Status.State) > object.Rank(swarm.TaskStateReady): // one that never ran is made again
-		return idle, failed("", "the container was removed")
-	case o.id == "", o.state == container.StateExited && isRevived(t):
+		return idle, endStatus(replica.Run{Cause: replica.Removed})
+	case o.id == "", o.state == container.StateExited && isNewRun(t):
 		return prepare, newStatus(swarm.TaskStatePreparing, "preparing")
 	case o.alive():
-		return keep(o, t.Lasting)
+		return keep(o, t.Rules())
 	case o.state == container.StateExited:
-		return idle, exited(o)
+		return idle, endStatus(o.run())
 	case t.Desired == swarm.TaskStateReady:
 		return idle, newStatus(swarm.TaskStateReady, "prepared")
 	}
 	return start, newStatus(swarm.TaskStateStarting, "starting")
 }
 
-// isRevived reports whether the leader has revived a task, and its host has yet to prepare for that.
-func isRevived(t *object.Task) bool {
+// isNewRun reports whether the leader has permitted a task another run, and its host has yet to prepare for that.
+func isNewRun(t *object.Task) bool {
 	return t.Run > 0 && object.Rank(t.Status.State) < object.Rank(swarm.TaskStateReady)
 }
 
@@ -98,15 +105,15 @@ func end(o observed) (action, object.Status) {
 	if o.active() {
 		return stop, object.Status{}
 	}
-	return idle, newStatus(swarm.TaskStateShutdown, "shutdown")
+	return idle, endStatus(replica.Run{Cause: replica.Shutdown})
 }
 
 // keep handles a live container. The task is running once the container is healthy and load-balanced.
-func keep(o observed, isLasting bool) (action, object.Status) {
+func keep(o observed, rules replica.Rules) (action, object.Status) {
 	switch {
-	case o.why != "":
+	case o.fault.exists():
 		return stop, object.Status{}
-	case o.health == container.Unhealthy && isLasting:
+	case o.health == container.Unhealthy && rules.RunsOnWhenUnhealthy:
 		return balanceUnhealthy, newStatus(swarm.TaskStateStarting, "starting")
 	case o.health == container.Starting, o.health == container.Unhealthy:
 		return idle, newStatus(swarm.TaskStateStarting, "starting")
@@ -120,9 +127,9 @@ func keep(o observed, isLasting bool) (action, object.Status) {
 func down(next action, o observed, was string) string {
 	switch {
 	case next == stop:
-		return cmp.Or(o.why, "it is being stopped")
+		return cmp.Or(o.fault.why, "it is being stopped")
 	case o.state == container.StatePaused:
-		return object.DownPaused
+		return "its container is paused"
 	case next == balanceUnhealthy:
 		return api.TaskFailsHealthCheck
 	case o.alive() && o.served:
@@ -131,37 +138,41 @@ func down(next action, o observed, was string) string {
 	return was
 }
 
-// exited returns docker's status for an exited container. Only a program that ends by itself has completed, and one that
-// its host took down has not failed.
-func exited(o observed) object.Status {
-	why := o.why
+// run returns how an exited container has ended. Only a program that ends by itself has completed, and one that its host took
+// down has not failed.
+func (o observed) run() replica.Run {
+	run := replica.Run{Start: o.started, ExitCode: o.exit}
 	switch {
 	case o.interrupted:
-		return object.Status{State: swarm.TaskStateShutdown, Message: "shutdown", Err: "its host went down"}
+		run.Cause = replica.HostDown
 	case o.hostLeaves:
-		return object.Status{State: swarm.TaskStateShutdown, Message: "shutdown", Err: "its host is leaving the cluster"}
-	case why != "" && o.exit == 0: // it has obeyed the stop signal
-		return failed("started", why)
-	case why != "":
-	case o.oom && o.exit != 0:
-		why = api.TaskOutOfMemory
-	case o.exit == 0 && o.stopped:
-		return failed("started", "the container was stopped")
-	case o.exit == 0:
-		return newStatus(swarm.TaskStateComplete, "finished")
+		run.Cause = replica.HostLeft
+	case o.fault.exists():
+		run.Cause, run.Detail = o.fault.cause, o.fault.why
+	case o.exit != 0 && o.oom:
+		run.Cause = replica.OutOfMemory
+	case o.exit != 0:
+		run.Cause = replica.Crashed
+	case o.stopped:
+		run.Cause = replica.Signalled
+	default:
+		run.Cause = replica.Completed
 	}
+	return run
+}
 
-	text := fmt.Sprintf("task: non-zero exit (%d)", o.exit)
-	if why != "" {
-		text += ": " + why
+// endStatus returns docker's status for a task that ends with a run.
+func endStatus(run replica.Run) object.Status {
+	st := object.Status{State: run.TaskState(), Message: "started", Cause: run.Cause, Err: run.Err(), Time: run.End}
+	switch st.State {
+	case swarm.TaskStateComplete:
+		st.Message = "finished"
+	case swarm.TaskStateShutdown:
+		st.Message = "shutdown"
 	}
-	return failed("started", text)
+	return st
 }
 
 func newStatus(state swarm.TaskState, message string) object.Status {
 	return object.Status{State: state, Message: message}
-}
-
-func failed(message, why string) object.Status {
-	return object.Status{State: swarm.TaskStateFailed, Message: message, Err: why}
 }

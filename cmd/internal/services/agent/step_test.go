@@ -7,6 +7,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 )
 
 func TestNext(t *testing.T) {
@@ -30,9 +31,9 @@ func TestNext(t *testing.T) {
 		"not healthy yet":           {task(run, swarm.TaskStateStarting, "c"), observed{id: "c", state: running, health: container.Starting}, idle, swarm.TaskStateStarting, ""},
 		"healthy":                   {task(run, swarm.TaskStateStarting, "c"), observed{id: "c", state: running, health: container.Healthy}, serve, swarm.TaskStateStarting, ""},
 		"served":                    {task(run, swarm.TaskStateStarting, "c"), observed{id: "c", state: running, served: true}, idle, run, ""},
-		"unhealthy":                 {task(run, run, "c"), observed{id: "c", state: running, served: true, health: container.Unhealthy, why: "dockerexec: unhealthy container"}, stop, "", ""},
-		"ended well for its health": {task(run, run, "c"), observed{id: "c", state: exited, why: "dockerexec: unhealthy container"}, idle, swarm.TaskStateFailed, "dockerexec: unhealthy container"},
-		"ended for its health":      {task(run, run, "c"), observed{id: "c", state: exited, exit: 137, why: "dockerexec: unhealthy container"}, idle, swarm.TaskStateFailed, "task: non-zero exit (137): dockerexec: unhealthy container"},
+		"unhealthy":                 {task(run, run, "c"), observed{id: "c", state: running, served: true, health: container.Unhealthy, fault: fault{cause: replica.Unhealthy}}, stop, "", ""},
+		"ended well for its health": {task(run, run, "c"), observed{id: "c", state: exited, fault: fault{cause: replica.Unhealthy}}, idle, swarm.TaskStateFailed, "dockerexec: unhealthy container"},
+		"ended for its health":      {task(run, run, "c"), observed{id: "c", state: exited, exit: 137, fault: fault{cause: replica.Unhealthy}}, idle, swarm.TaskStateFailed, "task: non-zero exit (137): dockerexec: unhealthy container"},
 		"ended well":                {task(run, run, "c"), observed{id: "c", state: exited}, idle, swarm.TaskStateComplete, ""},
 		"ended badly":               {task(run, run, "c"), observed{id: "c", state: exited, exit: 1}, idle, swarm.TaskStateFailed, "task: non-zero exit (1)"},
 		"ended by a reboot":         {task(run, run, "c"), observed{id: "c", state: exited, interrupted: true}, idle, shut, "its host went down"},

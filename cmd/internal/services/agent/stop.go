@@ -36,15 +36,15 @@ func (r *runner) stop(ctx context.Context, t *object.Task, o observed) error {
 	if missing, err := r.withdraw(ctx, patience, t); err != nil || len(missing) > 0 {
 		r.a.log.Warn("stopping a task that some hosts may still route to", "task", r.id, "service", t.Name, "nodes", missing, "err", err)
 	}
-	if r.reported.State == swarm.TaskStateRunning && r.why == "" {
+	if r.reported.State == swarm.TaskStateRunning && !r.fault.exists() {
 		r.linger(patience, t)
 	}
 
 	began := time.Now()
-	if (r.served || r.unhealthy.isLastResort) && isolated(t) && r.a.serviceExists(ctx, t.Service) && r.why == "" {
+	if (r.served || r.unhealthy.isLastResort) && isolated(t) && r.a.serviceExists(ctx, t.Service) && !r.fault.exists() {
 		r.drainClients(patience, t, o.pid)
 	}
-	if r.why == "" {
+	if !r.fault.exists() {
 		routedPatience, cancelRouted := r.a.cancelWhen(ctx, lastRoutedCall, func() bool { return r.a.keepsVisitorsWaiting(t) })
 		r.drainEdge(routedPatience, o.pid, t.Grace()-time.Since(began))
 		cancelRouted()
@@ -91,7 +91,7 @@ func (a *Agent) cancelWhen(ctx context.Context, delay time.Duration, condition f
 
 // withdraw takes the container out of load balancing. Only the proxies' hosts are waited for beyond patience.
 func (r *runner) withdraw(ctx, patience context.Context, t *object.Task) (missing []string, err error) {
-	if r.why == "" && r.a.cfg.Edge.EdgeAddress(r.container).IsValid() {
+	if !r.fault.exists() && r.a.cfg.Edge.EdgeAddress(r.container).IsValid() {
 		return r.withdrawRouted(ctx, t)
 	}
 	return r.a.cfg.Balancer.Withdraw(patience, r.container)

@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
 
@@ -30,7 +30,7 @@ type unhealthyState struct {
 
 // judgeUnhealthy returns why an unhealthy container has to stop, or "" if it runs on.
 func (r *runner) judgeUnhealthy(ctx context.Context, t *object.Task, o observed) (why string) {
-	if !t.Lasting {
+	if !t.Rules().RunsOnWhenUnhealthy {
 		return r.judgeSlowStart(t, o.check)
 	}
 	if r.unhealthy.since.IsZero() {
@@ -41,11 +41,9 @@ func (r *runner) judgeUnhealthy(ctx context.Context, t *object.Task, o observed)
 	if err != nil || service == nil || r.isStartingOnData(t) {
 		return ""
 	}
-	setting := cmp.Or(service.Spec.Labels[api.LabelRestartUnhealthy], api.DefaultRestartUnhealthy.String())
-	after, isOn, _ := api.ParseRestartUnhealthy(setting) // the API refuses an invalid one
+	rules := replica.RulesOf(t.Spec, service.Spec.Labels, false) // the labels change without a new task
 	hasBeenHealthy := r.reported.State == swarm.TaskStateRunning
-	restartsAlways := restarts(t.Spec.RestartPolicy, swarm.TaskStateComplete)
-	if isOn && hasBeenHealthy && restartsAlways && time.Since(r.unhealthy.since) >= after {
+	if rules.RestartsUnhealthy && hasBeenHealthy && time.Since(r.unhealthy.since) >= rules.RestartUnhealthyAfter {
 		return api.TaskUnhealthy
 	}
 	return ""
@@ -68,14 +66,14 @@ func (r *runner) isStartingOnData(t *object.Task) bool {
 
 // reportHealth reports that a container which runs on has turned unhealthy, or healthy again.
 func (r *runner) reportHealth(t *object.Task, o observed) {
-	isUnhealthy := t.Lasting && o.alive() && o.health == container.Unhealthy
+	isUnhealthy := t.Rules().RunsOnWhenUnhealthy && o.alive() && o.health == container.Unhealthy
 	if !isUnhealthy {
 		r.unhealthy = unhealthyState{}
 	}
 
 	wasUnhealthy := !r.reported.UnhealthySince.IsZero()
 	switch {
-	case isUnhealthy && !wasUnhealthy && o.why == "":
+	case isUnhealthy && !wasUnhealthy && !o.fault.exists():
 		r.reported.UnhealthySince = time.Now().UTC()
 		r.reported.Down = api.TaskFailsHealthCheck
 		r.reported.Err = api.TaskFailsHealthCheck

@@ -19,7 +19,7 @@ import (
 // userStartTimeout is how long a user's start waits for the container's process.
 const userStartTimeout = time.Minute
 
-// StartContainer starts the container of a Lasting task for a user, and returns once it has a process. The task's runner does the work,
+// StartContainer starts the container of a task for a user, and returns once it has a process. The task's runner does the work,
 // so that the start is like any other: with the task's secrets, on its own volumes, and never beside a successor.
 func (a *Agent) StartContainer(ctx context.Context, containerID string) (isHandled bool, err error) {
 	before, err := a.cfg.Containers.ContainerInspect(ctx, containerID, false)
@@ -28,7 +28,7 @@ func (a *Agent) StartContainer(ctx context.Context, containerID string) (isHandl
 	}
 	taskID := before.Config.Labels[object.LabelTaskID]
 	r, t := a.runnerOf(taskID)
-	if r == nil || t == nil || !t.Lasting {
+	if r == nil || t == nil || !t.Rules().KeepsContainer {
 		return false, nil
 	}
 	if err := a.checkStart(ctx, r, t); err != nil {
@@ -47,8 +47,8 @@ func (a *Agent) StartContainer(ctx context.Context, containerID string) (isHandl
 			return true, apierror.Conflict("the replica cannot run in this container any more, and the cluster starts a new one for it: "+
 				"see minictl service ps %s", t.Name)
 		}
-		if exit, exists := now.Status.LastExit(); exists && exit.Run > t.Status.Run {
-			return true, apierror.Conflict("%s", cmp.Or(exit.Err, "the container has not started"))
+		if exit, exists := now.Life().LastExit(); exists && exit.Number > t.Status.Run {
+			return true, apierror.Conflict("%s", cmp.Or(exit.Err(), "the container has not started"))
 		}
 		if time.Now().After(deadline) {
 			return true, fmt.Errorf("the container has not started within %s, and starts as soon as it can: see minictl service ps --no-trunc %s: %w",
@@ -118,9 +118,9 @@ func (r *runner) takeStartRequest() (isRequested bool) {
 	return isRequested
 }
 
-// requestRevival asks the leader to let a task that has ended run again. The status carries the request, because a worker may write
+// requestRun asks the leader to let a task that has ended run again. The status carries the request, because a worker may write
 // nothing else.
-func (r *runner) requestRevival(ctx context.Context, t *object.Task) {
+func (r *runner) requestRun(ctx context.Context, t *object.Task) {
 	if service, err := r.a.service(ctx, t.Service); err == nil && service != nil {
 		r.reported.StartRequested = service.Version
 		r.a.reporter.put(r.id, r.reported)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
 )
 
@@ -141,7 +142,7 @@ func insertDefaults(s *swarm.ServiceSpec) {
 		r = *t.RestartPolicy
 	}
 	if r.Delay == nil {
-		r.Delay = new(object.DefaultDelay)
+		r.Delay = new(replica.DefaultDelay)
 	}
 	if r.MaxAttempts == nil {
 		r.MaxAttempts = new(uint64)

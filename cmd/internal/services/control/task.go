@@ -219,7 +219,8 @@ func (s taskDetails) view(t *object.Task) swarm.Task {
 		},
 	}
 
-	if t.Lasting {
+	life := t.Life()
+	if life.Rules.KeepsContainer {
 		v.Labels[api.LabelLasting] = "true"
 	}
 	if st.State == "" {
@@ -228,8 +229,8 @@ func (s taskDetails) view(t *object.Task) swarm.Task {
 			v.Status.Message = messagePending
 		}
 	}
-	if st.ExitCount > 0 {
-		v.Labels[api.LabelExits] = st.ExitsForAPI().Label()
+	if last, _ := life.LastExit(); st.ExitCount > 0 && life.Rules.KeepsContainer {
+		v.Labels[api.LabelExits] = api.TaskExits{Count: st.ExitCount, Time: last.End, Code: last.ExitCode, Err: last.Err()}.Label()
 	}
 	if st.Container != "" {
 		v.Status.ContainerStatus = &swarm.ContainerStatus{ContainerID: st.Container, PID: st.PID, ExitCode: st.ExitCode}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
 
@@ -73,7 +74,7 @@ func (w warner) warnings(ctx context.Context, was *swarm.ServiceSpec, now *objec
 
 // newPrivatePorts tells of the ports that a spec adds, and says whom those of databases answer. A deploy tells of its own.
 func newPrivatePorts(was, now *swarm.ServiceSpec) (out []string) {
-	if now.EndpointSpec == nil || object.IsFromCompose(now.TaskTemplate.ContainerSpec.Labels) {
+	if now.EndpointSpec == nil || replica.RulesOfContainer(now.TaskTemplate.ContainerSpec.Labels).InProject {
 		return nil
 	}
 	for _, port := range now.EndpointSpec.Ports {

@@ -118,7 +118,7 @@ func TestHostnameOfAnEarlierRelease(t *testing.T) {
 		putTask("2-running", swarm.TaskStateRunning, object.Status{State: swarm.TaskStateRunning, Container: container("b"), Started: now})
 		putTask("3-failed", swarm.TaskStateShutdown, object.Status{State: swarm.TaskStateFailed, Container: container("c")})
 		w.lead("a")
-		w.wantHostnames("bbbbbbbbbbbb")
+		w.wantHostnames("") // the running task is not written
 		w.wantRecordedHostnames("bbbbbbbbbbbb")
 
 		service.Version, service.Spec.TaskTemplate.ContainerSpec.Image = 2, "mq:2"
@@ -145,7 +145,7 @@ func TestRevivedTaskKeepsItsHostname(t *testing.T) {
 		w.put(object.KeyStatus+"t", object.Status{Node: "a", State: swarm.TaskStateShutdown, Container: strings.Repeat("a", 64)})
 		w.put(object.KeyTask+"t", object.Task{
 			ID: "t", Service: service.ID, Name: service.Spec.Name, Slot: 1, Node: "a", Spec: service.Spec.TaskTemplate, Version: 1,
-			Desired: swarm.TaskStateShutdown, Displaced: true, SoleWriter: true, Lasting: true, Hostname: "shop-mq-1",
+			Desired: swarm.TaskStateShutdown, Displaced: true, SoleWriter: true, Hostname: "shop-mq-1",
 		})
 		w.lead("a")
 		w.wantHostnames("shop-mq-1")

@@ -17,17 +17,15 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/minictl/minictl/cluster/network/rpc"
-	"github.com/minictl/minictl/runtime/wait"
-
 	"github.com/containerd/errdefs"
-
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // retryDelay is the pause before a follower asks again for a log that broke off before its task ended.
@@ -165,13 +163,13 @@ func (q *query) fetch(ctx context.Context, t *object.Task, tail, resume string, 
 	for exitsShown := t.Status.ExitCount; ; {
 		state := now.Load()
 		last := state == nil || state.Ended() || !q.o.Follow
-		if state != nil && state.Ended() && state.Lasting {
+		if state != nil && state.Ended() && state.Rules().KeepsContainer {
 			o.Follow = false // the container may already run again, and another fetch reads that
 		}
 		if !last && state.Status.ExitCount > exitsShown {
 			exitsShown = state.Status.ExitCount
-			exit, _ := state.Status.LastExit()
-			q.showExit(state, exit.Code)
+			exit, _ := state.Life().LastExit()
+			q.showExit(state, exit.ExitCode)
 		}
 
 		s, err := q.open(ctx, t, o)

@@ -77,7 +77,8 @@ func TestFollowAReplicaThroughAStop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := memstore.New()
 		defer s.Close()
-		task := object.Task{ID: "1", Name: "shop_db", Slot: 1, Node: "a", Lasting: true, Labels: map[string]string{api.LabelStack: "shop"}}
+		task := object.Task{ID: "1", Name: "shop_db", Slot: 1, Node: "a", Labels: map[string]string{api.LabelStack: "shop"}}
+		task.Spec.ContainerSpec = &swarm.ContainerSpec{Labels: map[string]string{api.LabelOwnNames: "true"}}
 		status := object.Status{Node: "a", State: swarm.TaskStateRunning, Container: "c1"}
 		put(t, s, object.KeyTask+"1", task)
 		put(t, s, object.KeyStatus+"1", status)

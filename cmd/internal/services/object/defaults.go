@@ -5,7 +5,6 @@ import "time"
 // Docker's defaults.
 const (
 	DefaultGrace   = 10 * time.Second // for a task to end
-	DefaultDelay   = 5 * time.Second  // between a task's end and its successor's start
 	DefaultMonitor = 5 * time.Second  // for an update to watch a new task
 )
 

@@ -3,10 +3,9 @@ package object
 import (
 	"time"
 
-	"github.com/moby/moby/api/types/swarm"
-
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/pkg/cron"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 )
 
 // Runs is the state of a scheduled job. It is part of the Service, so that one write uses up a time and begins its iteration.
@@ -41,26 +40,17 @@ func (s *Service) Paused() bool {
 // Scheduled reports whether the task belongs to a run of a scheduled job.
 func (t *Task) Scheduled() bool { return t.Iteration != nil && t.Labels[api.LabelSchedule] != "" }
 
-// Rests reports whether the task has done its work until its restart delay is over; see api.Periodic.
-func (t *Task) Rests() bool {
-	if exit, hasExited := t.Status.ExitBeforeRun(); hasExited && t.AwaitsRestart() {
-		return exit.Err == "" && api.Periodic(t.Spec)
-	}
-	return t.State() == swarm.TaskStateComplete && !t.Displaced && api.Periodic(t.Spec)
-}
-
 // HasTemporaryVolumes reports whether the anonymous volumes of the task's container go with it, even if they hold files.
 func (t *Task) HasTemporaryVolumes() bool {
-	return t.Iteration != nil && namesLastingVolumes(t.Spec, t.Options)
+	return hasTemporaryVolumes(t.Rules(), t.Options)
 }
 
 // HasTemporaryVolumes is Task.HasTemporaryVolumes for all of a service's tasks.
 func (s *Service) HasTemporaryVolumes() bool {
-	return api.IsJob(s.Spec) && namesLastingVolumes(s.Spec.TaskTemplate, s.Options)
+	return hasTemporaryVolumes(s.Rules(), s.Options)
 }
 
-// namesLastingVolumes reports whether a deploy has given a name to each volume that must last. It cannot with volumes_from.
-func namesLastingVolumes(spec swarm.TaskSpec, options Options) bool {
-	borrowsVolumes := options.Run != nil && len(options.Run.HostConfig.VolumesFrom) > 0
-	return spec.ContainerSpec != nil && IsFromCompose(spec.ContainerSpec.Labels) && !borrowsVolumes
+func hasTemporaryVolumes(rules replica.Rules, options Options) bool {
+	borrowsVolumes := options.Run != nil && len(options.Run.HostConfig.VolumesFrom) > 0 // a deploy cannot name those
+	return rules.IsJob && rules.NamesVolumes && !borrowsVolumes
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 	"github.com/minictl/minictl/runtime/container"
 )
 
@@ -36,7 +37,7 @@ func IsTaskContainer(name string, labels map[string]string) bool {
 
 // IsComposeReplica is IsTaskContainer for the tasks of compose services alone.
 func IsComposeReplica(name string, labels map[string]string) bool {
-	return IsFromCompose(labels) && IsTaskContainer(name, labels)
+	return replica.RulesOfContainer(labels).InProject && IsTaskContainer(name, labels)
 }
 
 // ServiceOf returns the service whose task a container is. Both results are empty for any other container.

@@ -7,7 +7,7 @@
 //     resets Update and Job in the same write. From then on the leader writes those two, and Spec on a rollback.
 //   - Only the leader writes a Task. The exception is the removal of a service, which sets Desired to remove in the
 //     same write, because a client that removes a stack removes its networks next. So is an update that starts stopped
-//     replicas, which sets Displaced. A task that has ended is replaced, unless it is Lasting.
+//     replicas, which sets Displaced. Another is a restart, which sets Restart.
 //   - Only a task's host writes its Status. Within one Run, the State only advances; see Rank.
 //   - Only a host writes its Storage. The leader writes a Binding, except when a user moves, chooses or removes a volume.
 //     Those writes are all conditional on its revision.
@@ -23,6 +23,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api/updateorder"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 )
 
 // Service is a set of identical containers in the cluster, with the names and ports that reach them.
@@ -109,7 +110,7 @@ func (s *Service) Addresses(networkID string) (out []netip.Addr) {
 	return out
 }
 
-// Task is one container of a service, as planned by the leader.
+// Task is a replica's place on one host with one spec, as planned by the leader. Package replica describes its life.
 type Task struct {
 	ID      string    `json:"id"`
 	Service string    `json:"service"` // ID
@@ -182,12 +183,14 @@ type Task struct {
 	Order updateorder.Order `json:"order,omitempty"`
 	// Failures counts by node how the slot's tasks have failed since one last ran well.
 	Failures map[string]int `json:"failures,omitempty"`
-	// ShortRuns counts the runs in a row before this task that ended within StableRun. Only a compose service's tasks have it.
-	ShortRuns int `json:"shortRuns,omitempty"`
+	// Attempts is the restart policy's count at the start of Run.
+	Attempts replica.Attempts `json:"attempts,omitzero"`
 
-	// Lasting is set if the task keeps its container until an update or a move, as a compose service's replica does. Its host
-	// restarts the container after a crash, and the leader revives the task after any other end.
-	Lasting bool `json:"lasting,omitempty"`
+	// Restart asks the leader to stop the task and to let it run again, whatever its restart policy. The leader clears it.
+	Restart bool `json:"restart,omitempty"`
+	// SingleRun is set if an earlier release has created the container without the addresses that its replica keeps. Only a new
+	// container would get them back after an exit.
+	SingleRun bool `json:"singleRun,omitempty"`
 	// Run is the Status.Run with which the leader has last revived the task, or 0. FirstRun is the first with the present Version.
 	Run      int `json:"run,omitempty"`
 	FirstRun int `json:"firstRun,omitempty"`
@@ -235,6 +238,8 @@ type Status struct {
 	Message string          `json:"message,omitempty"`
 	Err     string          `json:"err,omitempty"`
 	Time    time.Time       `json:"time"` // by the host's clock
+	// Cause says why a task in a final State has ended. Err has the words for that.
+	Cause replica.Cause `json:"cause,omitempty"`
 	// Started is when the task first reached the running state since it was made or revived, by the host's clock; or zero.
 	Started time.Time `json:"started,omitzero"`
 
@@ -250,6 +255,8 @@ type Status struct {
 	// Down is set while a task in the state running does not serve, and says why. It is being stopped, is paused or
 	// unhealthy, or its container has ended and there was no leader to tell.
 	Down string `json:"down,omitempty"`
+	// Paused is set if that is because a user has paused its container.
+	Paused bool `json:"paused,omitempty"`
 	// Closed are the routed ports on which a task that serves does not listen.
 	Closed []uint16 `json:"closed,omitempty"`
 	// Anonymous holds the names of the volumes that the task's successor inherits, by their targets. It is set once the task has run.
@@ -257,21 +264,16 @@ type Status struct {
 	// OOM tells of the container's processes that the kernel has killed for lack of memory.
 	OOM OOMKills `json:"oom,omitzero"`
 
-	// Only a Lasting task has the next fields.
-
-	// Run numbers the container's starts from 0. Each restart and each revival begins another, with an earlier State.
+	// Run numbers the container's starts from 0. Each restart begins another, with an earlier State.
 	Run int `json:"run,omitempty"`
-	// ExitCount counts the ends that nobody has asked for. Exits has the last few, oldest first.
-	ExitCount int    `json:"exitCount,omitempty"`
-	Exits     []Exit `json:"exits,omitempty"`
-	// Exhausted is set if the task has ended because its restart policy allows no further attempt.
-	Exhausted bool `json:"exhausted,omitempty"`
-	// UnhealthySince is set while the container runs on although its health check fails. It is by the host's clock.
-	UnhealthySince time.Time `json:"unhealthySince,omitzero"`
+	// Attempts is the restart policy's count at the start of a run that the host has begun.
+	Attempts replica.Attempts `json:"attempts,omitzero"`
+	// These three are as in replica.Life.
+	ExitCount      int           `json:"exitCount,omitempty"`
+	Exits          []replica.Run `json:"exits,omitempty"`
+	UnhealthySince time.Time     `json:"unhealthySince,omitzero"`
 	// Portless is set while the task runs, and its container listens on no port that another one could reach.
 	Portless bool `json:"portless,omitempty"`
-	// StoppedByUser is set if the task has ended because a user has stopped or killed its container. It gets no successor.
-	StoppedByUser bool `json:"stoppedByUser,omitempty"`
 	// StartRequested is set if a user wants to start the container of a task that has ended. It holds the Service.Version
 	// at that time.
 	StartRequested uint64 `json:"startRequested,omitempty"`
@@ -315,6 +317,3 @@ type Config struct {
 
 	Rev store.Revision `json:"-"`
 }
-
-// DownPaused is the Status.Down of a task whose container a user has paused.
-const DownPaused = "its container is paused"

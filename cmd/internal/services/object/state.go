@@ -64,13 +64,6 @@ func (t *Task) Called(name string) bool {
 	return name == t.ContainerName() || name != "" && name == t.Options.Name
 }
 
-// Finished reports whether the task has exited with code 0, as its service allows, and its restart policy leaves it at that.
-func (t *Task) Finished() bool {
-	p, c := t.Spec.RestartPolicy, t.Spec.ContainerSpec
-	return t.State() == swarm.TaskStateComplete && !t.Displaced && p != nil && c != nil && c.Labels[api.LabelMayComplete] == "true" &&
-		(p.Condition == swarm.RestartPolicyConditionNone || p.Condition == swarm.RestartPolicyConditionOnFailure)
-}
-
 // TaskOf returns the task ID in a ContainerName, or "" for a name of another form.
 func TaskOf(containerName string) string {
 	if parts := strings.Split(containerName, "."); len(parts) == 3 && len(parts[2]) == idLength {
@@ -87,18 +80,21 @@ func PlaceOf(containerName string) string {
 	return strings.Split(containerName, ".")[1]
 }
 
+// SameReplica reports whether two tasks belong to one replica, and in a job to one run.
+func (t *Task) SameReplica(other *Task) bool {
+	if t.Service != other.Service || t.Slot != other.Slot {
+		return false
+	}
+	sameRun := t.Iteration == nil || other.Iteration == nil || *t.Iteration == *other.Iteration
+	return sameRun && t.Place() == other.Place()
+}
+
 // Older orders tasks by creation time.
 func Older(a, b *Task) int { return cmp.Or(a.Created.Compare(b.Created), cmp.Compare(a.ID, b.ID)) }
 
 // Wanted reports whether the task is meant to run, or to have run to its end.
 func (t *Task) Wanted() bool {
 	return Rank(t.Desired) <= Rank(swarm.TaskStateRunning) || t.Desired == swarm.TaskStateComplete
-}
-
-// Serves reports whether the task is meant to go on, and was ready for connections when its host last reported.
-// The host may have died since.
-func (t *Task) Serves() bool {
-	return t.Wanted() && t.State() == swarm.TaskStateRunning && t.Status.Down == ""
 }
 
 // Unreplaced reports whether the task has ended by itself, and the leader has yet to decide on a successor.

@@ -31,7 +31,7 @@ func wantsNamesAddress(nodes map[string]object.Node, s *object.Service, t *objec
 func neverOverlaps(s *object.Service) bool {
 	startsFirst := func(c *swarm.UpdateConfig) bool { return c != nil && c.Order == swarm.UpdateOrderStartFirst }
 	mayOverlap := startsFirst(s.Spec.UpdateConfig) || startsFirst(s.Spec.RollbackConfig)
-	return s.FromCompose() && volumebinding.Single(&s.Spec) && (!mayOverlap || s.Options.Exclusive)
+	return s.Rules().KeepsAddresses && volumebinding.Single(&s.Spec) && (!mayOverlap || s.Options.Exclusive)
 }
 
 // isAddressHeld reports whether an earlier task may have the replica's addresses when t starts. A host that is down does not count,
@@ -55,7 +55,7 @@ func (g *startGate) isAddressHeld(s *object.Service, t *object.Task) bool {
 
 // giveUpAddresses stops a head that has waited long enough for its name's address. Its successor starts at another address.
 func (g *startGate) giveUpAddresses(s *object.Service, head *object.Task) {
-	canDoWithout := head.FromCompose() && !volumebinding.KeepsAddresses(s, head, g.draft.nodes[head.Node])
+	canDoWithout := head.Rules().KeepsAddresses && !volumebinding.KeepsAddresses(s, head, g.draft.nodes[head.Node])
 	if len(head.Addresses) == 0 || !head.Status.AwaitsAddress || !canDoWithout {
 		return
 	}

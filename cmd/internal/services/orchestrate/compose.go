@@ -10,9 +10,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// A compose service's tasks know their stack's release. If they keep failing, as jobs and starts can, the delay between them grows.
-// lasting.go has the rules for the tasks that keep their container.
-
 // deployPoll is how often a task that backs off looks whether a deploy has begun.
 const deployPoll = 2 * time.Second
 
@@ -53,23 +50,6 @@ func (c *stackCache) releaseOf(s *object.Service) string {
 	return ""
 }
 
-// backOff lengthens the delay of t, which follows last, if the replica keeps exiting. Any update of the service, even
-// one that changes nothing, lets the back-off start over.
-func backOff(s *object.Service, t, last *object.Task) {
-	if t.FromCompose() && last.RanShort() && last.Version == s.Version {
-		t.ShortRuns = last.ShortRuns + 1
-		t.Delay = max(t.Delay, object.Backoff(t.ShortRuns))
-	}
-}
-
-// policyDelay returns a task's delay without the back-off.
-func policyDelay(t *object.Task) time.Duration {
-	if t.ShortRuns > 0 {
-		return restartDelay(t.Spec)
-	}
-	return t.Delay
-}
-
 // dependenciesOn returns the entries of other services' depends_on that name s.
 func (c *stackCache) dependenciesOn(s *object.Service) []api.Dependency {
 	found, isKnown := c.dependents[s.ID]
@@ -108,7 +88,7 @@ func (c *stackCache) isRun(s *object.Service, t *object.Task) bool {
 		return true
 	}
 	awaitsCompletion := func(d api.Dependency) bool { return d.Condition == api.ConditionCompleted }
-	return condition(t.Spec) != swarm.RestartPolicyConditionAny && slices.ContainsFunc(c.dependenciesOn(s), awaitsCompletion)
+	return t.Rules().Condition != swarm.RestartPolicyConditionAny && slices.ContainsFunc(c.dependenciesOn(s), awaitsCompletion)
 }
 
 // getsRequests reports whether requests would fail or wait without a task.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 )
 
 func fromCompose(s *swarm.ServiceSpec) {
@@ -43,7 +44,7 @@ func TestComposeReplicaBacksOff(t *testing.T) {
 	}
 	wantLive(t, w, "web", "1:n1:v1:running")
 
-	w.run(object.StableRun)
+	w.run(replica.StableRun)
 	w.back(1, true)
 	w.step()
 	w.step()

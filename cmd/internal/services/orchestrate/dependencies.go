@@ -80,7 +80,7 @@ func (j *jobPlanner) isYetToServe(s *object.Service) bool {
 
 // isKnownToServe reports whether a task has been serving for trustAfter.
 func (j *jobPlanner) isKnownToServe(t *object.Task) bool {
-	if !live(t) || !running(t) || t.Status.Down != "" || !j.reach.responds(t) {
+	if !t.Serves() || !j.reach.responds(t) {
 		return false
 	}
 

@@ -102,7 +102,7 @@ func (d *draft) changes(initial State) Changes {
 func same(a, b *object.Task) bool {
 	return a.Node == b.Node && a.Waiting == b.Waiting && a.WaitsFor == b.WaitsFor && a.For == b.For && a.Desired == b.Desired &&
 		a.Why == b.Why && a.Lost == b.Lost && a.Displaced == b.Displaced && maps.Equal(a.Volumes, b.Volumes) && slices.Equal(a.Remote, b.Remote) &&
-		a.Routed.Equal(b.Routed) && a.Replaces == b.Replaces && a.Lasting == b.Lasting && a.Run == b.Run && a.DeployRun == b.DeployRun &&
+		a.Routed.Equal(b.Routed) && a.Replaces == b.Replaces && a.Restart == b.Restart && a.Run == b.Run && a.DeployRun == b.DeployRun &&
 		a.Retired == b.Retired && a.SoleWriter == b.SoleWriter && a.Order == b.Order && a.StandbySince.Equal(b.StandbySince)
 }
 
@@ -185,10 +185,4 @@ func live(t *object.Task) bool { return t.Wanted() && !t.Ended() }
 func running(t *object.Task) bool { return t.State() == swarm.TaskStateRunning }
 
 // failed reports whether the task ended without being told to, even with exit code 0.
-func failed(t *object.Task) bool {
-	switch t.State() {
-	case swarm.TaskStateComplete, swarm.TaskStateFailed, swarm.TaskStateRejected:
-		return true
-	}
-	return false
-}
+func failed(t *object.Task) bool { return t.Ended() && t.Life().Latest.IsExit() }

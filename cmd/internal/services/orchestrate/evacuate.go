@@ -46,9 +46,9 @@ func (p *placer) shouldEvacuate(s *object.Service, t *object.Task) bool {
 	hasData := p.draft.data.Bound(s, t) || hasVolumesToPassOn(s, t)
 	needsHost := hasData || volumebinding.MountsHostPath(t) || t.Options.OfHost || len(p.joins.joiners[s.Spec.Name]) > 0
 	// Swarm's services have no depends_on that would tell.
-	mayBeOneShot := !t.FromCompose() && condition(t.Spec) == swarm.RestartPolicyConditionNone && !isDeclaredServer(t)
+	mayBeOneShot := !t.Rules().InProject && t.Rules().Condition == swarm.RestartPolicyConditionNone && !isDeclaredServer(t)
 	// In a compose project stop-first is not the default, so it says that two must not run at once.
-	mustRunAlone := soleWriter(p.draft.nodes, s, t) || t.FromCompose() && stopFirst(s) && volumebinding.Single(&s.Spec)
+	mustRunAlone := soleWriter(p.draft.nodes, s, t) || t.Rules().AdaptsOrder && stopFirst(s) && volumebinding.Single(&s.Spec)
 	return !needsHost && !mayBeOneShot && !p.stacks.isRun(s, t) && !mustRunAlone && !p.draft.outdated(s, t)
 }
 
@@ -159,9 +159,9 @@ func (e *evacuationPreviewer) countHosted(s *object.Service, tasks []*object.Tas
 	hosted := api.HostedService{Name: s.Spec.Name}
 	for _, t := range tasks {
 		isHere := t.Node == s.Evacuate
-		isPausedHere := isHere && live(t) && t.Status.Down == object.DownPaused
+		isPausedHere := isHere && live(t) && t.Status.Paused
 		hosted.Paused = hosted.Paused || isPausedHere
-		serves := live(t) && running(t) && t.Status.Down == ""
+		serves := t.Serves()
 
 		switch {
 		case e.reach.unreachable(t), !serves && !isPausedHere:
@@ -172,7 +172,7 @@ func (e *evacuationPreviewer) countHosted(s *object.Service, tasks []*object.Tas
 		default:
 			hosted.Staying++
 			hosted.HasData = len(volumebinding.Writable(t)) > 0 || hasVolumesToPassOn(s, t)
-			hosted.NoRestart = condition(t.Spec) == swarm.RestartPolicyConditionNone
+			hosted.NoRestart = t.Rules().Condition == swarm.RestartPolicyConditionNone
 		}
 	}
 	return hosted

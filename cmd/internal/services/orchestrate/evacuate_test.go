@@ -111,7 +111,7 @@ func TestPreviewCountsPausedReplicasOnlyOnItsHost(t *testing.T) {
 	} {
 		state := crowded(t, 1, change).state()
 		for _, task := range state.Tasks {
-			task.Status.Down = object.DownPaused
+			task.Status.Down, task.Status.Paused = "its container is paused", true
 		}
 		if got := PreviewEvacuation(state, "n1").Services; !slices.Equal(got, []api.HostedService{want}) {
 			t.Errorf("got %+v, want %+v", got, want)

@@ -7,8 +7,8 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
 
@@ -25,16 +25,8 @@ type containerKeeper struct {
 	gate   *startGate
 }
 
-// mayLast reports whether a task is assigned, and of the kind that keeps its container.
-func mayLast(t *object.Task) bool { return t.Node != "" && t.FromCompose() && t.Iteration == nil }
-
-// updateLasting brings up to date what a task's host needs to know to restart its container.
-func (k *containerKeeper) updateLasting(s *object.Service, t *object.Task) {
-	runsAgain := !t.Ended() || (t.Displaced && !t.Retired)
-	if runsAgain && !t.Lasting && mayLast(t) && !lacksKeptAddresses(k.draft.nodes, s, t) {
-		t.Lasting = true
-		k.draft.changed = true
-	}
+// announceDeploy tells the host of a task that backs off of a deploy, which ends the back-off.
+func (k *containerKeeper) announceDeploy(s *object.Service, t *object.Task) {
 	if !t.AwaitsRestart() || t.DeployRun == t.Status.Run {
 		return
 	}
@@ -48,32 +40,26 @@ func (k *containerKeeper) updateLasting(s *object.Service, t *object.Task) {
 	}
 }
 
-// lacksKeptAddresses reports whether a task's container was created without the addresses that its replica keeps. Only a new
-// container would get them back after an exit.
-func lacksKeptAddresses(nodes map[string]object.Node, s *object.Service, t *object.Task) bool {
-	return !t.Lasting && len(t.Status.Networks) > 0 && len(t.Addresses) == 0 && volumebinding.KeepsAddresses(s, t, nodes[t.Node])
-}
+func isStartRequested(t *object.Task) bool { return t.Status.StartRequested != 0 }
 
-func isStartRequested(t *object.Task) bool { return t.Lasting && t.Status.StartRequested != 0 }
-
-// makeNewest sorts a Lasting task that is about to end behind the successors that have failed to replace it. The newest task says
+// makeNewest sorts a task that is about to end, and keeps its container, behind the successors that have failed to replace it. The newest task says
 // what becomes of a replica, such as that it stays stopped, and only its container can be started.
 func makeNewest(t *object.Task, tasks []*object.Task) {
 	later := slices.DeleteFunc(slices.Clone(tasks), func(other *object.Task) bool {
 		return !other.SameReplica(t) || object.Older(t, other) >= 0
 	})
-	if t.Lasting && t.Wanted() && len(later) > 0 && !slices.ContainsFunc(later, (*object.Task).Wanted) {
+	if t.Rules().KeepsContainer && t.Wanted() && len(later) > 0 && !slices.ContainsFunc(later, (*object.Task).Wanted) {
 		t.Created = slices.MaxFunc(later, object.Older).Created.Add(1)
 	}
 }
 
 // revivable returns the latest task whose container t could take over once that task has ended, or nil.
 func (k *containerKeeper) revivable(s *object.Service, t *object.Task) (latest *object.Task) {
-	if !t.FromCompose() || k.draft.outdated(s, t) {
+	if !t.Rules().KeepsContainer || k.draft.outdated(s, t) {
 		return nil
 	}
 	for _, other := range k.draft.tasks {
-		hasContainer := other.Lasting && other.Status.Container != "" && !other.Retired && !other.Lost
+		hasContainer := other.Rules().KeepsContainer && other.Status.Container != "" && !other.Retired && !other.Lost
 		isOver := other.Desired == swarm.TaskStateShutdown
 		if !hasContainer || !isOver || other == t || !other.SameReplica(t) || k.draft.outdated(s, other) {
 			continue
@@ -104,13 +90,13 @@ func (k *containerKeeper) awaitsOwnContainer(s *object.Service, t *object.Task, 
 // reviveAssigned revives tasks in place of the ones that the previous pass has assigned. Nobody has heard of those assignments yet.
 func (k *containerKeeper) reviveAssigned() {
 	for _, s := range k.draft.services {
-		if !s.FromCompose() {
+		if !s.Rules().KeepsContainer {
 			continue
 		}
 		for _, t := range slices.Collect(maps.Values(k.draft.tasks)) {
 			given := k.draft.given[t.ID]
 			isNewlyAssigned := t.Node != "" && (given == nil || given.Node == "")
-			if t.Service != s.ID || !isNewlyAssigned || !t.Lasting || !live(t) {
+			if t.Service != s.ID || !isNewlyAssigned || !t.Rules().KeepsContainer || !live(t) {
 				continue
 			}
 			if earlier := k.revivable(s, t); earlier != nil && k.canTakeOver(s, t, earlier) {
@@ -172,12 +158,12 @@ func (k *containerKeeper) revive(ended, t *object.Task) {
 	}
 }
 
-// cannotTakeOver reports whether a Lasting successor has failed before it was ready. Such a task does not end by itself. An update
+// cannotTakeOver reports whether a successor has failed before it was ready, and has not ended with that. An update
 // that is under way judges it first.
 func cannotTakeOver(unended tasksByName, s *object.Service, successor *object.Task) bool {
-	hasFailed := successor.ExitsSinceRevival() > 0 || failsHealthCheck(unended, successor)
+	hasFailed := len(successor.Life().ExitsSince(successor.Run)) > 0 || failsHealthCheck(unended, successor)
 	isJudged := underway(s) && successor.Version == s.Version
-	return successor.Lasting && hasFailed && !running(successor) && !isJudged
+	return hasFailed && !running(successor) && !isJudged
 }
 
 // retire has the containers of a slot's earlier tasks removed, once no rollback can return to them. The container of a task that
@@ -192,7 +178,7 @@ func (k *containerKeeper) retire(s *object.Service, sl *slot) {
 		if !t.Ended() || k.draft.tasks[t.ID] == nil {
 			continue
 		}
-		isSuperseded = isSuperseded || (t.Lasting && !hasEndedInFailure(k.draft.unended, t))
+		isSuperseded = isSuperseded || (t.Rules().KeepsContainer && !hasEndedInFailure(k.draft.unended, t))
 		if !isSuperseded || t.Retired || t.Status.Container == "" {
 			continue
 		}
@@ -207,9 +193,9 @@ func (k *containerKeeper) retire(s *object.Service, sl *slot) {
 
 // hasEndedInFailure reports whether a task that has ended was unhealthy, or had failed early and never recovered.
 func hasEndedInFailure(unended tasksByName, t *object.Task) bool {
-	exit, hasExited := t.Status.LastExit()
-	hasRecovered := hasExited && t.Status.Time.Sub(exit.Time) > exit.Delay+object.StableRun && !t.Status.Started.IsZero()
-	return api.FailsHealthCheck(t.Status.Err) || (hasFailedEarly(unended, t, object.StableRun) && !hasRecovered)
+	exit, hasExited := t.Life().LastExit()
+	hasRecovered := hasExited && t.Status.Time.Sub(exit.End) > exit.Delay+replica.StableRun && !t.Status.Started.IsZero()
+	return !t.Status.UnhealthySince.IsZero() || (hasFailedEarly(unended, t, replica.StableRun) && !hasRecovered)
 }
 
 // pruneHistory deletes the slot's oldest ended tasks beyond the limit.
@@ -218,8 +204,8 @@ func (k *containerKeeper) pruneHistory(s *object.Service, sl *slot) {
 	if u := s.Update; u != nil && (u.State == swarm.UpdateStateUpdating || u.State == swarm.UpdateStateRollbackStarted) {
 		limit = max(limit, object.DefaultHistory) // an update counts its failures from the history
 	}
-	if n := maxAttempts(s.Spec.TaskTemplate); n > 0 {
-		limit = n + 1 // exhausted counts attempts from the history
+	if n := s.Rules().MaxAttempts; n > 0 {
+		limit = n + 1 // as in Swarm
 	}
 
 	lastSuccess := finishedBeforeFailures(sl)

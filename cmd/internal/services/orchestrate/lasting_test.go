@@ -9,6 +9,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 )
 
 // deployed returns three hosts on which the only replica of a compose service has run for a minute, as the task t001 on n1.
@@ -42,7 +43,7 @@ func (w *sim) report(id string, change func(*status)) {
 
 func stoppedByUser(st *status) {
 	st.State = swarm.TaskStateShutdown
-	st.StoppedByUser = true
+	st.Cause = replica.StoppedByUser
 }
 
 func setStopped(value string) func(*swarm.ServiceSpec) {
@@ -75,6 +76,13 @@ func TestReplicaKeepsItsContainer(t *testing.T) {
 			w.run(time.Minute)
 			w.lasts = never
 		},
+		"a restart": func(w *sim) {
+			w.tasks["t001"].Restart = true
+			w.run(time.Minute)
+			if task := w.tasks["t001"]; task.Restart || task.Status.Run != 1 {
+				w.Errorf("it has not been restarted once:\n%s", w)
+			}
+		},
 		"a failed update": func(w *sim) {
 			w.breaks = func(task *object.Task) bool { return running(task) && isImage("v2")(task) }
 			w.update("web", image("v2"))
@@ -87,24 +95,6 @@ func TestReplicaKeepsItsContainer(t *testing.T) {
 				w.run(time.Minute)
 				wantFirstContainer(t, w)
 			})
-		}
-	}
-}
-
-func TestRunningReplicaIsKeptFromTheUpgradeOn(t *testing.T) {
-	w := newSim(t, 1)
-	w.create("web", 1, fromCompose)
-	w.create("swarm", 1)
-	w.create("migration", 1, fromCompose, job(1, 1))
-	w.run(time.Minute)
-
-	for _, task := range w.tasks {
-		task.Lasting = false
-	}
-	w.run(time.Minute)
-	for _, task := range w.tasks {
-		if task.Lasting != (task.Name == "web") || task.Status.Run != 0 {
-			t.Errorf("lasting is %v: %s", task.Lasting, line(task))
 		}
 	}
 }
@@ -293,7 +283,7 @@ func TestMoveEndsIfALastingSuccessorFails(t *testing.T) {
 func TestContainerThatHasRecoveredIsNoEvidence(t *testing.T) {
 	w := deployed(t)
 	w.report("t001", func(st *status) {
-		st.Exits = []object.Exit{{Time: st.Time, Code: 1, Err: "task: non-zero exit (1)"}}
+		st.Exits = []replica.Run{{End: st.Time, ExitCode: 1, Cause: replica.Crashed}}
 		st.ExitCount = 1
 	})
 	w.run(time.Hour)

@@ -32,7 +32,7 @@ func ForecastOrder(s *object.Service, isPortless bool) updateorder.Order {
 func (r replacement) order() updateorder.Order {
 	s := r.service
 	// A sole writer has rules of its own, which may let it share its storage.
-	isOnlyReplica := r.old.FromCompose() && volumebinding.Single(&s.Spec) && !soleWriter(r.nodes, s, r.old)
+	isOnlyReplica := r.old.Rules().AdaptsOrder && volumebinding.Single(&s.Spec) && !soleWriter(r.nodes, s, r.old)
 	competesForPorts := r.successor.Node != "" && r.successor.Node == r.old.Node && sharesNetwork(r.successor)
 
 	switch {

@@ -88,7 +88,6 @@ func followService(s *object.Service, t *object.Task) {
 // assign finishes the assignment of t to t.Node. before is its predecessor, or nil.
 func (p *placer) assign(s *object.Service, t, before *object.Task) {
 	t.For = ""
-	t.Lasting = mayLast(t)
 	p.draft.changed = true
 	p.draft.hosts.Take(t)
 	p.draft.data.Bind(s, t)
@@ -256,7 +255,7 @@ func (p *placer) placeWithContainer(s *object.Service, t *object.Task, limits sc
 func (p *placer) leaveFailingHost(s *object.Service, sl *slot) {
 	head := sl.head
 	isSettled := sl.successor == nil && !sl.duplicates && !p.draft.outdated(s, head)
-	mayMove := s.Spec.Mode.Global == nil && maxAttempts(head.Spec) == 0
+	mayMove := s.Spec.Mode.Global == nil && head.Rules().MaxAttempts == 0
 	if !isSettled || !mayMove || head.Rests() || !schedule.HasNeverWorked(head) {
 		return
 	}

@@ -162,7 +162,8 @@ func (p *plan) pass() bool {
 // service runs one reconciliation pass over a service.
 func (p *plan) service(s *object.Service, tasks []*object.Task) {
 	for _, t := range tasks {
-		p.containers.updateLasting(s, t)
+		p.containers.announceDeploy(s, t)
+		p.draft.obeyRestart(t, tasks)
 	}
 	p.draft.obeyStartRequest(s, tasks)
 	if s.Stopped() && !s.Scheduled() { // its schedule pauses instead

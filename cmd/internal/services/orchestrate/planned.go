@@ -26,7 +26,7 @@ type evictions struct {
 func leavesGently(nodes map[string]object.Node, t *object.Task) bool {
 	spec := nodes[t.Node].Spec
 	isEvacuated := spec.Availability == swarm.NodeAvailabilityDrain && api.IsEvacuated(spec.Labels)
-	return t.FromCompose() || isEvacuated
+	return t.Rules().MovesGently || isEvacuated
 }
 
 // mayFinish reports whether a task stays on a node that it would have to leave, until its run has ended.
@@ -57,7 +57,7 @@ func isDeclaredServer(t *object.Task) bool {
 // them as Displaced. A job is not among them, because its run may have had its effect.
 func Stranded(tasks []*object.Task, node string) (stranded []*object.Task) {
 	for _, t := range tasks {
-		wasRunning := t.Node == node && (t.Wanted() || t.Lost) && !api.IsFinalState(t.Status.State) && !t.Status.StoppedByUser
+		wasRunning := t.Node == node && (t.Wanted() || t.Lost) && !api.IsFinalState(t.Status.State) && !t.StoppedByUser()
 		isReplicated := t.Iteration == nil && t.For == ""
 		if wasRunning && isReplicated && Finished([]*object.Task{t}) {
 			stranded = append(stranded, t)

@@ -31,7 +31,8 @@ func (m *mover) rebalance(s *object.Service, slots []*slot) {
 	// Joiners would follow their lender, and make the other host look better again.
 	if s.Spec.Mode.Global == nil && len(m.joins.joiners[s.Spec.Name]) == 0 && !slices.ContainsFunc(slots, failedMove) {
 		for _, sl := range slots {
-			if serves(sl) && !m.draft.data.Bound(s, sl.head) && !hasVolumesToPassOn(s, sl.head) && m.placer.moveHelps(s, sl.head) {
+			isRunning := sl.head != nil && running(sl.head)
+			if isRunning && !m.draft.data.Bound(s, sl.head) && !hasVolumesToPassOn(s, sl.head) && m.placer.moveHelps(s, sl.head) {
 				m.slots.addSuccessor(s, sl, true)
 				return
 			}

@@ -9,28 +9,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// restartDelay returns the delay between a task's end and its successor's start.
-func restartDelay(spec swarm.TaskSpec) time.Duration {
-	if r := spec.RestartPolicy; r != nil && r.Delay != nil {
-		return *r.Delay
-	}
-	return object.DefaultDelay
-}
-
-func condition(spec swarm.TaskSpec) swarm.RestartPolicyCondition {
-	if r := spec.RestartPolicy; r != nil && r.Condition != "" {
-		return r.Condition
-	}
-	return swarm.RestartPolicyConditionAny
-}
-
-func maxAttempts(spec swarm.TaskSpec) int {
-	if r := spec.RestartPolicy; r != nil && r.MaxAttempts != nil {
-		return int(*r.MaxAttempts)
-	}
-	return 0
-}
-
 // Finished reports whether a replica gets no task after these, which are ordered oldest first.
 func Finished(tasks []*object.Task) bool { return finished(&slot{tasks: tasks}) }
 
@@ -41,19 +19,29 @@ func finished(sl *slot) bool {
 		return false
 	}
 
-	if slices.ContainsFunc(sl.tasks, done) || last.Status.StoppedByUser {
-		return true
-	}
+	return slices.ContainsFunc(sl.tasks, done) || !last.RestartAfter(last.Life().Latest).IsAllowed
+}
 
-	switch condition(last.Spec) {
-	case swarm.RestartPolicyConditionNone:
-		return true
-	case swarm.RestartPolicyConditionOnFailure:
-		if last.State() == swarm.TaskStateComplete {
-			return true
-		}
+// delayAfter gives t, which follows last, the delay and the count of the restart policy. Any update of the service, even one that
+// changes nothing, lets the count start over.
+func delayAfter(s *object.Service, t, last *object.Task) {
+	if isStartRequested(last) {
+		return
 	}
-	return failed(last) && exhausted(sl, last)
+	restart := last.RestartAfter(last.Life().Latest)
+	if last.Version == s.Version && !last.Displaced {
+		t.Delay, t.Attempts = restart.Delay, restart.Attempts
+	} else {
+		t.Delay = min(restart.Delay, last.Rules().Delay)
+	}
+}
+
+// policyDelay returns a task's delay without the back-off.
+func policyDelay(t *object.Task) time.Duration {
+	if t.Attempts.Backoff > 0 {
+		return t.Rules().Delay
+	}
+	return t.Delay
 }
 
 // tooSoon reports whether the slot's last task failed before its own delay ran out, for example on a missing image. The
@@ -68,38 +56,13 @@ func (r *slotReconciler) tooSoon(s *object.Service, sl *slot) bool {
 	return wait > 0
 }
 
-// exhausted reports whether the slot has used up MaxAttempts. Each earlier failure of the same version counts as one
-// restart.
-func exhausted(sl *slot, last *object.Task) bool {
-	limit := maxAttempts(last.Spec)
-	if limit == 0 {
-		return false
-	}
-	if last.Lasting { // its host counts the exits, and backOff the starts that have failed
-		return last.Status.Exhausted || last.ShortRuns >= limit
-	}
-
-	var window time.Duration
-	if w := last.Spec.RestartPolicy.Window; w != nil {
-		window = *w
-	}
-
-	starts := 0
-	for _, t := range sl.tasks {
-		if t != last && t.Version == last.Version && failed(t) && (window == 0 || last.Status.Time.Sub(t.Status.Time).Abs() < window) {
-			starts++
-		}
-	}
-	return starts >= limit
-}
-
 // finishedBeforeFailures returns the task that has done its work before the slot's later tasks failed, or nil. Only that task shows
 // that a service without dependents is a one-shot, which must not run after a rollback. So it stays beyond the history's limit.
 func finishedBeforeFailures(sl *slot) *object.Task {
 	hasFailure := false
 	for _, t := range slices.Backward(sl.tasks) {
 		switch {
-		case t.State() == swarm.TaskStateFailed || t.State() == swarm.TaskStateRejected:
+		case failed(t) && t.State() != swarm.TaskStateComplete:
 			hasFailure = true
 		case t.Finished() && hasFailure:
 			return t

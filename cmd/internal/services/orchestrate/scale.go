@@ -83,7 +83,7 @@ func slotsOf(tasks []*object.Task) []*slot {
 func (sc *scaler) scaleDown(s *object.Service, slots []*slot, want int, withData []int) (stay, over []*slot) {
 	// Compose's numbers are part of the replicas' names, so the highest go, unless only those serve.
 	serves := func(sl *slot) bool { return slices.ContainsFunc(sl.tasks, sc.draft.serves) }
-	if s.FromCompose() && len(withData) == 0 && slices.ContainsFunc(slots[:want], serves) {
+	if s.Rules().OwnNames && len(withData) == 0 && slices.ContainsFunc(slots[:want], serves) {
 		return slots[:want], slots[want:]
 	}
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 )
 
 // testingT is what *testing.T and *rapid.T have in common.
@@ -51,7 +52,7 @@ type sim struct {
 	exits   func(*object.Task) bool // whether a running one ends with exit code 0
 	lasts   func(*object.Task) bool // whether it goes on though it is told to stop
 	hangs   func(*object.Task) bool // whether a job's task has yet to complete
-	sickens func(*object.Task) bool // whether a Lasting task fails its health check
+	sickens func(*object.Task) bool // whether a task that keeps its container fails its health check
 	check   func()                  // after every step
 }
 
@@ -234,7 +235,7 @@ func (w *sim) step() {
 		}
 
 		next := w.next(t, st.State)
-		if t.Lasting {
+		if t.Rules().KeepsContainer {
 			st, next = w.keepContainer(t, st, next)
 		}
 		if next != st.State {
@@ -270,7 +271,7 @@ func (w *sim) step() {
 	w.check()
 }
 
-// keepContainer does for a Lasting task what its agent does about a crash and a failing health check. It returns the task's status,
+// keepContainer does what an agent does about a crash and a failing health check. It returns the task's status,
 // and the state that follows it.
 func (w *sim) keepContainer(t *object.Task, st status, next swarm.TaskState) (status, swarm.TaskState) {
 	hasProcess := w.alive(t) && st.PID != 0
@@ -283,16 +284,16 @@ func (w *sim) keepContainer(t *object.Task, st status, next swarm.TaskState) (st
 		st.PID = 100 + st.Run
 		return st, st.State
 	case hasExited:
-		exit := object.Exit{Run: st.Run, Time: w.now}
+		exit := replica.Run{Number: st.Run, End: w.now, Cause: replica.Completed}
 		if next == swarm.TaskStateFailed {
-			exit.Err = "task: non-zero exit (1)"
+			exit.Cause, exit.ExitCode = replica.Crashed, 1
 		}
 		if st.State == swarm.TaskStateRunning {
 			exit.Ready = st.Time
 		}
 		st.ExitCount++
-		st.Exits = append(slices.Clone(st.Exits[max(0, len(st.Exits)+1-object.ExitsKept):]), exit)
-		if condition(t.Spec) != swarm.RestartPolicyConditionNone {
+		st.Exits = replica.AppendExit(st.Exits, exit)
+		if t.Rules().Condition != swarm.RestartPolicyConditionNone {
 			started := st.Started
 			st = st.NextRun()
 			st.State, st.Started, st.Time = swarm.TaskStateStarting, started, w.now
@@ -350,7 +351,7 @@ func (w *sim) back(i int, rebooted bool) {
 	for id, st := range w.hosts {
 		if rebooted && st.Node == w.node(i).ID && object.Rank(st.State) <= object.Rank(swarm.TaskStateRunning) {
 			st.State, st.Time = swarm.TaskStateFailed, w.now
-			if t := w.tasks[id]; t != nil && t.Lasting {
+			if t := w.tasks[id]; t != nil && t.Rules().KeepsContainer {
 				st.State, st.Err = swarm.TaskStateShutdown, "its host went down"
 			}
 			w.hosts[id] = st

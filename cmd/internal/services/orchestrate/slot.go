@@ -241,10 +241,7 @@ func (r *slotReconciler) fill(s *object.Service, sl *slot) {
 	}
 
 	t.Replaces = last.ID
-	if failed(last) && !isStartRequested(last) {
-		t.Delay = restartDelay(last.Spec)
-		backOff(s, t, last)
-	}
+	delayAfter(s, t, last)
 	if t.Delay > 0 || !last.Ended() {
 		t.Desired = swarm.TaskStateReady
 	}
@@ -267,7 +264,7 @@ func (r *slotReconciler) mayRetry(s *object.Service, sl *slot) bool {
 	if last.Replaces != sl.head.ID || !failedToTakeOver(last) || r.draft.outdated(s, last) || r.secondChance(s, sl, last) {
 		return true
 	}
-	wait := restartDelay(last.Spec) - r.draft.since(last)
+	wait := last.Rules().Delay - r.draft.since(last)
 	r.draft.replanAfter(wait)
 	return wait <= 0
 }
@@ -280,7 +277,7 @@ func (r *slotReconciler) create(s *object.Service, sl *slot) *object.Task {
 	}
 
 	t.PreviousImage = previousImage(r.draft.tasks, s)
-	if t.FromCompose() {
+	if t.Rules().InProject {
 		t.Release = r.stacks.releaseOf(s)
 		t.DuringDeploy = r.stacks.isDeploying(s)
 	}
@@ -295,7 +292,7 @@ func (r *slotReconciler) create(s *object.Service, sl *slot) *object.Task {
 	}
 	if last := sl.newest(); last != nil {
 		t.Remote = last.Remote
-		isStartedByUser := last.Lasting && (last.Displaced || isStartRequested(last))
+		isStartedByUser := last.Rules().KeepsContainer && (last.Displaced || isStartRequested(last))
 		if !r.draft.outdated(s, last) && !isStartedByUser {
 			t.Failures = schedule.FailuresAfter(last)
 		}
@@ -315,7 +312,7 @@ func (r *slotReconciler) evict(s *object.Service, sl *slot) {
 	case !running(sl.head):
 		sl.head.Displaced = leavesGently(r.draft.nodes, sl.head)
 		r.draft.end(sl.head, why)
-	case condition(sl.head.Spec) == swarm.RestartPolicyConditionNone && !leavesGently(r.draft.nodes, sl.head):
+	case sl.head.Rules().Condition == swarm.RestartPolicyConditionNone && !leavesGently(r.draft.nodes, sl.head):
 		r.draft.end(sl.head, why)
 	case r.mayRetry(s, sl):
 		r.addSuccessor(s, sl, true)
@@ -342,7 +339,7 @@ func isFirstRejection(t *object.Task) bool {
 // isRepeated reports whether a rejected task gets another in its place, or has got one. That needs no restart policy as long as
 // its predecessor is still to be replaced.
 func isRepeated(sl *slot, rejected *object.Task) bool {
-	if condition(rejected.Spec) != swarm.RestartPolicyConditionNone {
+	if rejected.Rules().Condition != swarm.RestartPolicyConditionNone {
 		return true
 	}
 	return slices.ContainsFunc(sl.tasks, func(t *object.Task) bool {
@@ -374,7 +371,7 @@ func (r *slotReconciler) replace(s *object.Service, sl *slot) {
 
 // startWait returns how long to wait before asking again whether a task may start. It is 0 or less once the task may.
 func (r *slotReconciler) startWait(s *object.Service, t *object.Task) time.Duration {
-	if wait := policyDelay(t) - r.draft.age(t); wait > 0 || t.ShortRuns == 0 {
+	if wait := policyDelay(t) - r.draft.age(t); wait > 0 || t.Attempts.Backoff == 0 {
 		return wait
 	}
 	if t.Version != s.Version || r.stacks.isDeploying(s) {

@@ -71,7 +71,7 @@ func (c Comparisons) differences(s *object.Service, t *object.Task) differences 
 
 // staysStopped reports whether a user has stopped a task's container, and nobody has asked for its start since.
 func staysStopped(t *object.Task) bool {
-	return t.Status.StoppedByUser && !t.Displaced && !isStartRequested(t)
+	return t.StoppedByUser() && !t.Displaced && !isStartRequested(t)
 }
 
 func compare(s *object.Service, t *object.Task) differences {

@@ -30,9 +30,25 @@ func (d *draft) stop(s *object.Service, tasks []*object.Task) {
 	}
 }
 
+// obeyRestart stops a task that is to be restarted. It then runs again like one whose service was stopped and started.
+func (d *draft) obeyRestart(t *object.Task, tasks []*object.Task) {
+	if !t.Restart {
+		return
+	}
+	t.Restart = false
+	d.changed = true
+	if t.Desired != swarm.TaskStateRemove && !done(t) {
+		makeNewest(t, tasks)
+		t.Displaced = true
+		d.end(t, "")
+	}
+}
+
 // obeyStartRequest starts a stopped service whose only replica a user wants to start by its container.
 func (d *draft) obeyStartRequest(s *object.Service, tasks []*object.Task) {
-	isRequested := func(t *object.Task) bool { return t.Lasting && t.Ended() && t.Status.StartRequested == s.Version }
+	isRequested := func(t *object.Task) bool {
+		return t.Ended() && isStartRequested(t) && t.Status.StartRequested == s.Version
+	}
 	if !s.Stopped() || !volumebinding.Single(&s.Spec) || !slices.ContainsFunc(tasks, isRequested) {
 		return
 	}

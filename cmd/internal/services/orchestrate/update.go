@@ -9,11 +9,11 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/routing"
 	"github.com/minictl/minictl/cmd/internal/pkg/sparse"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
 
@@ -93,8 +93,7 @@ func (up *updater) firstTry(s *object.Service, sl *slot) int {
 		}
 		begun = begun || t.Replaces != ""
 
-		_, hasExited := t.FirstExit()
-		stopped := !t.Wanted() && !failed(t) && !hasExited && t.Status.Started.IsZero() // shut down before its outcome was known
+		stopped := !t.Wanted() && !hasExited(t) && t.Status.Started.IsZero() // shut down before its outcome was known
 		lost := !outcomeKnown(up.draft.unended, t) && up.reach.unreachable(t)
 		return begun && !stopped && !lost && !up.slots.secondChance(s, sl, t)
 	})
@@ -144,7 +143,7 @@ func (up *updater) update(s *object.Service, slots []*slot) {
 		free = len(pr.old)
 	}
 
-	isOutOfService := func(sl *slot) bool { return !serves(sl) || sl.head.Unhealthy() || sl.head.OnStandby() }
+	isOutOfService := func(sl *slot) bool { return sl.head == nil || !sl.head.Serves() || sl.head.OnStandby() }
 	slices.SortStableFunc(pr.old, func(a, b *slot) int { return first(isOutOfService(a), isOutOfService(b)) })
 	for _, sl := range pr.old {
 		if sl.head != nil && sl.head.Node == "" { // pending, so replacing it costs no capacity
@@ -157,8 +156,6 @@ func (up *updater) update(s *object.Service, slots []*slot) {
 		}
 	}
 }
-
-func serves(sl *slot) bool { return sl.head != nil && running(sl.head) }
 
 func hasReadySuccessor(sl *slot) bool { return sl.successor != nil && running(sl.successor) }
 
@@ -182,31 +179,23 @@ func (up *updater) busy(pr progress, delay time.Duration, allAtOnce bool) (n int
 
 // outcomeKnown reports whether the task has been ready, has exited or has failed its health check.
 func outcomeKnown(unended tasksByName, t *object.Task) bool {
-	_, hasExited := t.FirstExit()
 	hasBeenReady := !t.Status.Started.IsZero()
-	return object.Rank(t.State()) >= object.Rank(swarm.TaskStateRunning) || hasBeenReady || hasExited || failsHealthCheck(unended, t)
+	return object.Rank(t.State()) >= object.Rank(swarm.TaskStateRunning) || hasBeenReady || hasExited(t) || failsHealthCheck(unended, t)
 }
+
+// hasExited reports whether a task has had an exit with its present version.
+func hasExited(t *object.Task) bool { return len(t.Life().ExitsSince(t.FirstRun)) > 0 }
 
 // failsHealthCheck reports whether a task is unhealthy, without the excuse of working on its data.
 func failsHealthCheck(unended tasksByName, t *object.Task) bool {
 	return t.Unhealthy() && !volumebinding.IsStartingOnData(t, unended[t.Name])
 }
 
-// hasFailedEarly reports whether a task has failed before it was ready, or within the monitor period after that.
+// hasFailedEarly is replica.Life.FailedEarly for the task's present version. Bad health counts like the end of the run.
 func hasFailedEarly(unended tasksByName, t *object.Task, monitor time.Duration) bool {
-	isEarly := func(ready, failure time.Time) bool { return ready.IsZero() || failure.Sub(ready).Abs() <= monitor }
-	if t.Finished() || t.Status.StoppedByUser {
-		return false
-	}
-	if failsHealthCheck(unended, t) && isEarly(t.Status.Started, t.Status.UnhealthySince) {
-		return true
-	}
-
-	if exit, hasExited := t.FirstExit(); hasExited {
-		hasDoneItsWork := exit.Err == "" && api.Periodic(t.Spec)
-		return !hasDoneItsWork && isEarly(exit.Ready, exit.Time)
-	}
-	return failed(t) && !t.Rests() && isEarly(t.Status.Started, t.Status.Time)
+	life := t.Life()
+	untilUnhealthy := replica.Run{Ready: t.Status.Started, End: life.UnhealthySince}
+	return life.FailedEarly(t.FirstRun, monitor) || (failsHealthCheck(unended, t) && untilUnhealthy.EndedWithin(monitor))
 }
 
 // tooManyFailures returns the latest failed task if the failures exceed MaxFailureRatio, or nil.

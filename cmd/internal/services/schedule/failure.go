@@ -27,7 +27,7 @@ const (
 
 // HasNeverWorked reports whether a task's container awaits its restart after many runs, each of which has ended soon.
 func HasNeverWorked(t *object.Task) bool {
-	return t.AwaitsRestart() && t.Status.Run >= manyFailures && t.Status.ShortRunsInARow() == t.Status.Run
+	return t.AwaitsRestart() && t.Status.Run >= manyFailures && t.Life().ShortRunsInARow() == t.Status.Run
 }
 
 // FailuresAfter returns the Failures of the task that follows last. They are handed on from task to task, because a slot's

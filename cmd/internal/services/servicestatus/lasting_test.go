@@ -8,6 +8,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 )
 
 func TestLastingReplica(t *testing.T) {
@@ -15,7 +16,7 @@ func TestLastingReplica(t *testing.T) {
 	crashed := func(times int) func(*object.Task) {
 		return func(task *object.Task) {
 			for run := range times {
-				task.Status.Exits = append(task.Status.Exits, object.Exit{Run: run, Time: f.Now, Err: "oom"})
+				task.Status.Exits = append(task.Status.Exits, replica.Run{Number: run, End: f.Now, Cause: replica.Aborted, Detail: "oom"})
 			}
 			task.Status.Run, task.Status.ExitCount = times, times
 		}
@@ -39,9 +40,9 @@ func TestLastingReplica(t *testing.T) {
 		}, Replica{State: Serving}},
 		{"periodic", "1 up running starting", func(task *object.Task) {
 			task.Spec.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionAny, Delay: new(time.Hour)}
-			task.Status.Run, task.Status.Exits = 1, []object.Exit{{Time: f.Now}}
+			task.Status.Run, task.Status.Exits = 1, []replica.Run{{End: f.Now, Cause: replica.Completed}}
 		}, Replica{State: Completed}},
-		{"stopped", "1 up shutdown shutdown by-hand", func(task *object.Task) { task.Status.StoppedByUser = true },
+		{"stopped", "1 up shutdown shutdown by-hand", func(task *object.Task) { task.Status.Cause = replica.StoppedByUser },
 			Replica{State: Stopped, Reason: "by-hand", StartCommand: "minictl compose -p shop start db"}},
 		{"unhealthy", "1 up running running unhealthy", func(task *object.Task) { task.Status.UnhealthySince = f.Now },
 			Replica{State: Down, Reason: "unhealthy", Unhealthy: true}},
@@ -49,7 +50,7 @@ func TestLastingReplica(t *testing.T) {
 		spec := twoReplicas()
 		spec.Name, spec.Labels = "shop_db", map[string]string{api.LabelStack: "shop"}
 		tasks := parse(f, c.task)
-		tasks[0].Lasting = true
+		tasks[0].Spec.ContainerSpec = &swarm.ContainerSpec{Labels: map[string]string{api.LabelOwnNames: "true"}}
 		c.change(tasks[0])
 
 		got := f.Services([]*object.Service{{Spec: spec}}, tasks)[0].Replicas[0]

@@ -162,7 +162,7 @@ func keepsContainers(replicas []Replica) (hasEnded bool) {
 			continue
 		}
 		newest := r.tasks[0]
-		if r.State == Down && !r.Unhealthy && r.UnpauseCommand == "" || newest.Ended() && !newest.Lasting {
+		if r.State == Down && !r.Unhealthy && r.UnpauseCommand == "" || newest.Ended() && !newest.Rules().KeepsContainer {
 			return false
 		}
 		hasEnded = hasEnded || newest.Ended()

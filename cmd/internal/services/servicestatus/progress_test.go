@@ -64,7 +64,7 @@ func TestUnpauseCommand(t *testing.T) {
 		f := facts()
 		tasks := parse(f, tt.task)
 		tasks[0].Spec = spec.TaskTemplate
-		tasks[0].Status.Down = "its container is paused" // as released hosts report it
+		tasks[0].Status.Down, tasks[0].Status.Paused = "its container is paused", true
 		tasks[0].Status.Container = "0;reboot"
 		if got := f.Progress([]*object.Service{{Spec: spec}}, tasks)[0].UnpauseCommand; got != tt.want {
 			t.Errorf("%s: got %q, want %q", tt.task, got, tt.want)

@@ -7,9 +7,9 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/orchestrate"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 )
 
 // series is the rule by which failures count as repeated: count of them within window. The series is over after twice its
@@ -84,26 +84,20 @@ func (f Facts) addRepeatedFailures(r *Replica, tasks []*object.Task) {
 // crashes returns when a replica's latest runs have ended, up to the first that has not crashed, and the task of the latest crash.
 // A program that exits with 0 right after its start has crashed too, unless it is meant to run periodically.
 func crashes(tasks []*object.Task) (times []time.Time, latest *object.Task) {
-	add := func(task *object.Task, at time.Time) {
-		times = append(times, at)
-		latest = cmp.Or(latest, task)
-	}
-
 	for i, task := range tasks {
-		switch {
-		case task.Status.Run > 0 || task.Status.ExitCount > 0: // it has kept its container, and is the whole history
-			for _, exit := range task.Status.ExitsInARow() {
-				if exit.Err == "" && (!exit.WasShort() || api.Periodic(task.Spec)) {
-					break
-				}
-				add(task, exit.Time)
+		life := task.Life()
+		exits := life.ExitsInARow()
+		for _, exit := range exits {
+			if exit.Cause == replica.Rejected || exit.Cause == replica.Completed && (!exit.WasShort() || life.Rules.Periodic) {
+				return times, latest
 			}
-			return times, latest
-		case i == 0 && !task.Ended():
-		case task.State() == swarm.TaskStateFailed || task.RanShort() && !task.Rests():
-			add(task, task.Status.Time)
-		default:
-			return times, latest
+			times = append(times, exit.End)
+			latest = cmp.Or(latest, task)
+		}
+
+		isAboutToRun := i == 0 && !task.Ended()
+		if task.Status.Run > 0 || (len(exits) == 0 && !isAboutToRun) { // a task with several runs is the whole history
+			break
 		}
 	}
 	return times, latest

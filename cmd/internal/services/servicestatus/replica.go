@@ -29,7 +29,7 @@ const (
 )
 
 // Replica is one slot of a service, or one host of a global service. Each update gives it a new task, and so does each
-// restart unless its task is Lasting.
+// restart unless it keeps its container.
 type Replica struct {
 	Name, Host string
 	State      State
@@ -174,19 +174,18 @@ func (f Facts) describeAfterOutage(newest, lost *object.Task) Replica {
 	return f.newReplica(newest, Waiting, f.Outage(lost)+"; "+newest.Waiting)
 }
 
-// followsExit reports whether a Lasting task's present run is the restart after a crash.
+// followsExit reports whether a task's present run is the restart after a crash.
 func followsExit(task *object.Task) bool {
-	exit, hasExited := task.Status.ExitBeforeRun()
-	hasDoneItsWork := exit.Err == "" && api.Periodic(task.Spec)
+	exit, hasExited := task.Life().ExitBeforeRun()
 	isOnPurpose := task.Status.Run == task.Run && task.RevivedAfter == ""
-	return hasExited && !hasDoneItsWork && !isOnPurpose
+	return hasExited && task.Rules().IsFailure(exit) && !isOnPurpose
 }
 
-// describeExit describes a replica by a task that has exited, or by the last exit of a Lasting one.
+// describeExit describes a replica by a task that has exited, or by the last exit of one that runs again.
 func (f Facts) describeExit(task *object.Task, state State) Replica {
 	why := task.Status.Err
-	if exit, exists := task.Status.LastExit(); exists && !Exited(task) {
-		why = exit.Err
+	if exit, exists := task.Life().LastExit(); exists && !Exited(task) {
+		why = exit.Err()
 	}
 	r := f.newReplica(task, state, cmp.Or(why, "its program exited with code 0"))
 	r.Task = task.ID
@@ -199,12 +198,12 @@ func (f Facts) unpauseCommand(service *object.Service, r Replica) string {
 		return ""
 	}
 	task := r.tasks[0]
-	if task.Status.Down != object.DownPaused || !task.Wanted() || f.isHostDown(task) {
+	if !task.Status.Paused || !task.Wanted() || f.isHostDown(task) {
 		return ""
 	}
 
 	stack := service.Spec.Labels[api.LabelStack]
-	if stack != "" && task.FromCompose() {
+	if stack != "" && task.Rules().InProject {
 		return fmt.Sprintf("minictl compose -p %s unpause %s", untrusted.Word(stack), strings.TrimPrefix(service.Spec.Name, stack+"_"))
 	}
 	return fmt.Sprintf("minictl --node %s unpause %.12s", untrusted.Word(f.hostName(task.Node)), untrusted.Word(task.Status.Container))
@@ -212,7 +211,7 @@ func (f Facts) unpauseCommand(service *object.Service, r Replica) string {
 
 // startCommand returns the command that starts a replica whose container a user has stopped, or "" for any other replica.
 func startCommand(service *object.Service, r Replica) string {
-	if r.State != Stopped || len(r.tasks) == 0 || !r.tasks[0].Status.StoppedByUser {
+	if r.State != Stopped || len(r.tasks) == 0 || !r.tasks[0].StoppedByUser() {
 		return ""
 	}
 	stack := service.Spec.Labels[api.LabelStack]

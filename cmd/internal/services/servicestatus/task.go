@@ -48,7 +48,7 @@ func (f Facts) Serves(task *object.Task) bool {
 		return false
 	case f.Leaderless && f.Routed[containerOf(task)]: // the task may have started since its host could last report
 		return true
-	case task.State() != swarm.TaskStateRunning, task.Status.Down != "", f.isUnrouted(task):
+	case !task.Life().IsReady, f.isUnrouted(task):
 		return false
 	}
 	return task.Wanted() || f.isDaemonDown(task) // without a daemon, nothing stops an unwanted task
@@ -122,7 +122,4 @@ func (f Facts) hostName(id string) string {
 }
 
 // Exited reports whether a task ended without being told to, even with exit code 0.
-func Exited(task *object.Task) bool {
-	state := task.State()
-	return state == swarm.TaskStateComplete || state == swarm.TaskStateFailed || state == swarm.TaskStateRejected
-}
+func Exited(task *object.Task) bool { return task.Life().Latest.IsExit() }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/routing"
-	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 )
 
 // lifecycleLabels returns the service labels that say how unhealthy replicas are treated, and how replicas are updated.
@@ -28,7 +28,7 @@ func fillInLabels(state *clusterState, release *api.ReleaseSpec) {
 		if containerLabels != nil && len(api.DockerMounts(spec)) > 0 {
 			addMissingLabels(containerLabels, present.TaskTemplate.ContainerSpec.Labels, api.LabelDockerSocket)
 		}
-		if object.IsFromCompose(containerLabels) && !api.IsJob(spec) && spec.Labels[api.LabelRestartUnhealthy] == "" {
+		if replica.RulesOfContainer(containerLabels).RunsOnWhenUnhealthy && !api.IsJob(spec) && spec.Labels[api.LabelRestartUnhealthy] == "" {
 			addMissingLabels(spec.Labels, present.Labels, lifecycleLabels()...)
 			if spec.Labels[api.LabelRestartUnhealthy] == "" {
 				spec.Labels[api.LabelRestartUnhealthy] = api.DefaultRestartUnhealthy.String()

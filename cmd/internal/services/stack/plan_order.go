@@ -10,8 +10,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/updateorder"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
-	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/orchestrate"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 )
 
 // fillInOrders gives the order of updates to the compose services whose files leave it open. They start first, unless something is in
@@ -26,7 +26,7 @@ func fillInOrders(state *clusterState, release *api.ReleaseSpec, toRemove []stri
 
 	for _, service := range release.Services {
 		spec := service.Spec
-		if spec.UpdateConfig == nil || !object.IsFromCompose(spec.TaskTemplate.ContainerSpec.Labels) {
+		if spec.UpdateConfig == nil || !replica.RulesOfContainer(spec.TaskTemplate.ContainerSpec.Labels).AdaptsOrder {
 			continue
 		}
 		order := swarm.UpdateOrderStartFirst

@@ -21,13 +21,13 @@ import (
 // PassesOnVolumes reports whether a task's anonymous volumes are for its successor too. Each run of a job starts afresh.
 func PassesOnVolumes(t *object.Task) bool {
 	service := &swarm.ServiceSpec{Annotations: swarm.Annotations{Labels: t.Labels}}
-	return !t.FromCompose() && t.Iteration == nil && !HasDisposableData(service)
+	return !t.Rules().NamesVolumes && t.Iteration == nil && !HasDisposableData(service)
 }
 
 // AnonymousAdvice warns of each of a service's AnonymousTargets.
 func AnonymousAdvice(s *object.Service, declared []string) (out []string) {
 	lifetime := "which a replica keeps until it is removed or has to leave its host"
-	if s.FromCompose() || api.IsJob(s.Spec) {
+	if s.Rules().NamesVolumes || api.IsJob(s.Spec) {
 		lifetime = "so each task starts without its predecessor's files there"
 	}
 	for _, target := range AnonymousTargets(s, declared) {

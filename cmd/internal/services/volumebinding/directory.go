@@ -57,7 +57,7 @@ func ExpectsFilesOfHome(s *object.Service, t *object.Task) bool {
 		return m.VolumeOptions != nil && m.VolumeOptions.Labels[container.BindLabel] != ""
 	})
 	writesDirectory := hasCopiedBind || len(directoryMounts(t)) > 0
-	return s.FromCompose() && (writesDirectory && SharesOneCopy(s) || MountsHostPath(t) && Single(&s.Spec))
+	return s.Rules().InProject && (writesDirectory && SharesOneCopy(s) || MountsHostPath(t) && Single(&s.Spec))
 }
 
 // bindDirectories is Bind for the directories of a task on n.
@@ -210,7 +210,7 @@ func (tb *Table) directoryHint(s *object.Service, b *object.Binding) string {
 		return fmt.Sprintf("stop the service, and run `minictl volume copy %s` and `minictl volume restore %[1]s --to HOST`", copied)
 	case suitsOthers:
 		return fetch + ", and run " + bind
-	case s.FromCompose():
+	case s.Rules().InProject:
 		mounted, _ := api.MountOf(s.Spec, b.Volume)
 		return fmt.Sprintf("%s, change any constraint of your own, and run `minictl deploy --home HOST %s`", fetch, mounted.Flag())
 	}
@@ -219,7 +219,7 @@ func (tb *Table) directoryHint(s *object.Service, b *object.Binding) string {
 
 // moveHint says what to do if the host of a replica's directory is up, but does not take the replica.
 func (tb *Table) moveHint(s *object.Service, b *object.Binding) string {
-	if n := tb.node(b); s.FromCompose() && PinnedHost(s.Spec) != "" && PinnedHost(s.Spec) != n.Name() { // as after a restore
+	if n := tb.node(b); s.Rules().InProject && PinnedHost(s.Spec) != "" && PinnedHost(s.Spec) != n.Name() { // as after a restore
 		return "`minictl deploy --home " + n.Name() + "` runs it there"
 	}
 	return "to run it elsewhere, " + tb.directoryHint(s, b)

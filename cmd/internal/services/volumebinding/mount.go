@@ -45,7 +45,7 @@ func SharesOneCopy(s *object.Service) bool {
 		return p.PublishMode == swarm.PortConfigPublishModeHost && p.PublishedPort != 0
 	})
 	isSpread := len(placement.Preferences) > 0 || placement.MaxReplicas > 0 || takesHostPort
-	return s.FromCompose() && s.Spec.Mode.Replicated != nil && !isSpread
+	return s.Rules().SharesVolumes && s.Spec.Mode.Replicated != nil && !isSpread
 }
 
 func concurrency(j *swarm.ReplicatedJob) int {
@@ -105,7 +105,7 @@ func KeepsAddresses(s *object.Service, t *object.Task, n object.Node) bool {
 // name. Programs such as RabbitMQ find their data by that name. Replicas that share their data are left out, because the successor of
 // one whose host is cut off starts beside it.
 func KeepsHostname(s *object.Service, t *object.Task, n object.Node) bool {
-	if !t.FromCompose() || !writesLastingData(s, t) || t.IsHostnameGiven() {
+	if !t.Rules().OwnNames || !writesLastingData(s, t) || t.IsHostnameGiven() {
 		return false
 	}
 	return s.Spec.Mode.Global != nil || hasDataToItself(s, t, n)
@@ -123,7 +123,7 @@ func hasDataToItself(s *object.Service, t *object.Task, n object.Node) bool {
 // AsksStartFirst reports whether a compose file wants a replica to run beside its predecessor, and nothing but storage is in the way.
 func AsksStartFirst(s *object.Service) bool {
 	isStartFirst := s.Spec.UpdateConfig != nil && s.Spec.UpdateConfig.Order == swarm.UpdateOrderStartFirst
-	return isStartFirst && s.FromCompose() && !s.Options.Exclusive
+	return isStartFirst && s.Rules().AdaptsOrder && !s.Options.Exclusive
 }
 
 func nextSlot(t *object.Task) { t.Slot++ }

@@ -17,5 +17,5 @@ func IsStartingOnData(t *object.Task, tasks []*object.Task) bool {
 	isStarting := t.Wanted() && t.State() == swarm.TaskStateStarting && t.Status.PID > 0
 
 	servesInstead := func(other *object.Task) bool { return other.ID != t.ID && other.SameReplica(t) && other.Serves() }
-	return t.Lasting && hasData && isStarting && !slices.ContainsFunc(tasks, servesInstead)
+	return t.Rules().RunsOnWhenUnhealthy && hasData && isStarting && !slices.ContainsFunc(tasks, servesInstead)
 }

@@ -104,7 +104,7 @@ func withUncopiedMounts(findings []api.Finding, mounts []snapshot.UncopiedMount)
 }
 
 func howToExclude(m snapshot.ServiceMount) string {
-	if m.Service.FromCompose() {
+	if m.Service.Rules().InProject {
 		return untrusted.Line(fmt.Sprintf("To leave it out, write: {type: bind, source: %s, target: %s, x-copies: false}",
 			cmp.Or(m.Relative, m.Source), m.Target))
 	}

@@ -50,8 +50,8 @@ func (s *session) judgeRestarts(ctx context.Context, v *view, replicas []object.
 		switch {
 		case !isNew(task):
 			earlierTasks = append(earlierTasks, api.EarlierTask(task.ID, task.Status.ExitCount))
-		case task.Status.ExitCount > 0: // it has been revived on the restored data
-			earlierTasks = append(earlierTasks, api.EarlierTask(task.ID, task.Status.ExitCount-task.ExitsSinceRevival()))
+		case task.Status.ExitCount > 0 && task.Run > 0: // it has been revived on the restored data
+			earlierTasks = append(earlierTasks, api.EarlierTask(task.ID, task.Status.ExitCount-len(task.Life().ExitsSince(task.Run))))
 		}
 	}
 
@@ -77,7 +77,7 @@ func (s *session) judgeRestarts(ctx context.Context, v *view, replicas []object.
 func (s *session) mayHaveFailed(ctx context.Context, service string, isNew func(*object.Task) bool) bool {
 	tasks, err := object.Tasks(ctx, s.cfg.Store, store.ReadLocal)
 	hasFailed := func(task *object.Task) bool {
-		return task.Name == service && task.HasCrashed() && isNew(task)
+		return task.Name == service && len(task.Life().FailuresSince(task.Run)) > 0 && isNew(task)
 	}
 	return err != nil || slices.ContainsFunc(tasks, hasFailed)
 }

@@ -68,7 +68,7 @@ func (d *Directory) applyBatch(ctx context.Context, log *slog.Logger, st store.S
 		s := view.Services[id]
 		for _, attachment := range s.Spec.TaskTemplate.Networks {
 			target := attachment.Target
-			if _, known := networks[target]; !known && s.FromCompose() {
+			if _, known := networks[target]; !known && s.Rules().OwnNames {
 				networks[target] = readNetwork(ctx, st, target)
 			}
 			services[target] = append(services[target], newService(s, attachment, networks[target]))

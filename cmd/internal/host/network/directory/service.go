@@ -44,7 +44,7 @@ type Service struct {
 }
 
 func newService(s *object.Service, attachment swarm.NetworkAttachmentConfig, n network) Service {
-	out := Service{ID: s.ID, Stack: s.Spec.Labels[api.LabelStack], VIPs: s.Addresses(attachment.Target), Deployed: s.FromCompose()}
+	out := Service{ID: s.ID, Stack: s.Spec.Labels[api.LabelStack], VIPs: s.Addresses(attachment.Target), Deployed: s.Rules().OwnNames}
 	out.Addrs = out.VIPs
 	for _, name := range append([]string{s.Spec.Name}, attachment.Aliases...) {
 		out.Names = append(out.Names, strings.ToLower(name))

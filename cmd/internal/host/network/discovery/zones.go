@@ -13,6 +13,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	lifecycle "github.com/minictl/minictl/cmd/internal/services/replica"
 	"github.com/minictl/minictl/dnsd"
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/runtime/container"
@@ -135,7 +136,7 @@ func (nm *Names) view(spec container.Spec, status state.Status) dnsd.View {
 	v := dnsd.View{Internal: true}
 	named := userDefined(&spec) // the default bridge alone has no names, as with docker
 
-	if spec.Config.Labels[api.LabelOwnNames] == "true" {
+	if lifecycle.RulesOfContainer(spec.Config.Labels).OwnNames {
 		v.Zones = nm.ownZones(&spec, status.Endpoints)
 	}
 

@@ -109,7 +109,7 @@ func (l *Leases) ServiceAddresses(ctx context.Context, networkID string, s *obje
 // mayPassToReplicaOf reports whether the address is the virtual IP of a compose service with the name of s. That name resolves to the
 // replica's fixed address, so a user can fix the address that the name has. The service then gets another virtual IP.
 func (l lease) mayPassToReplicaOf(s *object.Service) bool {
-	return l.isVirtualIP() && l.Name == s.Spec.Name && s.FromCompose()
+	return l.isVirtualIP() && l.Name == s.Spec.Name && s.Rules().OwnNames
 }
 
 // passToReplica returns the writes that free a virtual IP. The replica keeps the address, so that the name has it after a rollback too.

@@ -14,11 +14,12 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 )
 
 // lastingTask returns the task of a compose service with restart: always.
 func lastingTask() *object.Task {
-	t := &object.Task{ID: "t", Service: "s", Name: "web", Node: "host1", Slot: 1, Desired: swarm.TaskStateRunning, Lasting: true}
+	t := &object.Task{ID: "t", Service: "s", Name: "web", Node: "host1", Slot: 1, Desired: swarm.TaskStateRunning}
 	t.Spec.ContainerSpec = &swarm.ContainerSpec{Image: "web:1", Labels: map[string]string{api.LabelOwnNames: "true"}}
 	t.Spec.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionAny, Delay: new(time.Second)}
 	return t
@@ -80,7 +81,7 @@ func TestCrashRestartsTheSameContainer(t *testing.T) {
 		r.exits(it, 3)
 		st := r.is(swarm.TaskStateStarting)
 		r.wantContainer(container.StateRestarting, 1)
-		if exit, _ := st.ExitBeforeRun(); st.ExitCount != 1 || exit.Code != 3 || exit.WasShort() || st.PID != 0 {
+		if exit := st.Exits[0]; st.ExitCount != 1 || exit.ExitCode != 3 || exit.Cause != replica.Crashed || exit.WasShort() || st.PID != 0 {
 			t.Errorf("the status is %+v", st)
 		}
 
@@ -95,7 +96,7 @@ func (r *rig) crashOften() {
 	for i := range 12 {
 		r.exits(it, 1)
 		if i < 11 {
-			r.pass(max(time.Second, object.Backoff(i)))
+			r.pass(max(time.Second, min(100*time.Millisecond<<i, time.Minute)))
 		}
 	}
 	r.pass(10 * time.Second)
@@ -130,7 +131,7 @@ func TestBackoffEnds(t *testing.T) {
 				r := startLasting(t, lastingTask(), nil)
 				r.crashOften()
 				happen(r)
-				if st := r.hasRestarted(); st.ExitCount != 12 || len(st.Exits) != object.ExitsKept {
+				if st := r.hasRestarted(); st.ExitCount != 12 || len(st.Exits) != replica.ExitsKept {
 					t.Errorf("the status is %+v", st)
 				}
 			})
@@ -169,7 +170,7 @@ func TestAttemptsRunOut(t *testing.T) {
 
 		r.exits(it, 1)
 		r.pass(time.Hour)
-		if st := r.is(swarm.TaskStateFailed); !st.Exhausted || st.ExitCount != 3 {
+		if st := r.is(swarm.TaskStateFailed); st.Attempts.Count != 2 || st.ExitCount != 3 {
 			t.Errorf("the status is %+v", st)
 		}
 	})
@@ -218,7 +219,7 @@ func TestUserStopLastsUntilTheLeaderRevivesTheTask(t *testing.T) {
 		r := startLasting(t, task, nil)
 		r.userStops()
 		r.pass(time.Hour)
-		if st := r.is(swarm.TaskStateShutdown); !st.StoppedByUser || st.ExitCount != 0 {
+		if st := r.is(swarm.TaskStateShutdown); st.Cause != replica.StoppedByUser || st.ExitCount != 0 {
 			t.Errorf("the status is %+v", st)
 		}
 

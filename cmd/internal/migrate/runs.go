@@ -1,0 +1,137 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/minictl/minictl/cluster/store"
+)
+
+// addCausesAndAttempts gives tasks and their statuses the codes and counts by which hosts and leaders now apply a restart policy.
+// Before protocol 8 an end had only a text, and the attempts were counted from a replica's history or from its container.
+func addCausesAndAttempts(ctx context.Context, c Cluster) error {
+	tasks, err := readTrees(ctx, c.Store, "task/")
+	if err != nil {
+		return err
+	}
+	statuses, err := readTrees(ctx, c.Store, "task-status/")
+	if err != nil {
+		return err
+	}
+
+	err = editTrees(ctx, c.Store, "task/", func(task jsonTree) {
+		status := statuses[task.text("id")]
+		if lacksKeptAddresses(task, status) {
+			task["singleRun"] = true
+		}
+		if ends := countedEnds(task, status, tasks, statuses); len(ends) > 0 && task["attempts"] == nil {
+			task["attempts"] = attemptsAfter(ends)
+		}
+	})
+	if err != nil {
+		return err
+	}
+	return editTrees(ctx, c.Store, "task-status/", addCauses)
+}
+
+// readTrees returns the records under a prefix, by the rest of their keys.
+func readTrees(ctx context.Context, s store.Store, prefix string) (map[string]jsonTree, error) {
+	pairs, _, err := s.Range(ctx, prefix, store.ReadFromLeader)
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w", prefix, err)
+	}
+	records := map[string]jsonTree{}
+	for _, pair := range pairs {
+		records[strings.TrimPrefix(pair.Key, prefix)], _ = decodeTree(pair.Value)
+	}
+	return records, nil
+}
+
+// lacksKeptAddresses reports whether a compose replica with data has a container from before such replicas kept their addresses.
+func lacksKeptAddresses(task, status jsonTree) bool {
+	isDeployed := task.at("spec", "ContainerSpec", "Labels").text("io.minictl.own-names") == "true" && task["iteration"] == nil
+	hasData := len(task.at("volumes")) > 0
+	return isDeployed && hasData && task["lasting"] == nil && len(status.list("networks")) > 0 && task["addresses"] == nil
+}
+
+// countedEnds returns the times of the ends that count against a task's MaxAttempts at its start.
+func countedEnds(task, status jsonTree, tasks, statuses map[string]jsonTree) (ends []string) {
+	limit := wholeNumber(task.at("spec", "RestartPolicy")["MaxAttempts"])
+	if limit == 0 {
+		return nil
+	}
+	if task["lasting"] != nil { // its host has counted all but the starts that have failed
+		count := wholeNumber(task["shortRuns"])
+		if status["exhausted"] != nil {
+			count = limit
+		}
+		return repeatedTime(status, count)
+	}
+
+	for id, other := range tasks {
+		isSameReplica := other["service"] == task["service"] && other["slot"] == task["slot"] && (task["slot"] != nil || other["node"] == task["node"])
+		state := statuses[id].text("state")
+		hasExited := state == "failed" || state == "complete" || state == "rejected"
+		if isSameReplica && other["version"] == task["version"] && hasExited && createdAt(other).Before(createdAt(task)) {
+			ends = append(ends, statuses[id].text("time"))
+		}
+	}
+	return ends
+}
+
+// addCauses converts one status.
+func addCauses(status jsonTree) {
+	for _, exit := range status.list("exits") {
+		if exit["cause"] == nil && exit.text("err") == "" {
+			exit["cause"] = "completed"
+		} else if exit["cause"] == nil {
+			exit["cause"] = "other"
+		}
+	}
+
+	if status["stoppedByUser"] != nil {
+		status["cause"] = "stopped-by-user"
+	}
+	if status["down"] == "its container is paused" {
+		status["paused"] = true
+	}
+	if status["state"] == "shutdown" && status["err"] == "its health check fails" && status["unhealthySince"] == nil {
+		status["unhealthySince"] = status["time"]
+	}
+
+	// The last exit of a task that has ended is no restart yet.
+	restarts := min(wholeNumber(status["exitCount"]), wholeNumber(status["run"]))
+	if _, isCounted := status["attempts"]; restarts > 0 && !isCounted && status["cause"] == nil {
+		status["attempts"] = map[string]any{"count": restarts}
+		if status["exhausted"] != nil {
+			status["attempts"] = attemptsAfter(repeatedTime(status, restarts))
+		}
+	}
+	delete(status, "stoppedByUser")
+	delete(status, "exhausted")
+}
+
+func attemptsAfter(ends []string) map[string]any {
+	return map[string]any{"count": len(ends), "recent": slices.Sorted(slices.Values(ends))}
+}
+
+// repeatedTime stands in for ends whose times were not stored.
+func repeatedTime(status jsonTree, count int) []string {
+	return slices.Repeat([]string{cmp.Or(status.text("time"), time.Time{}.Format(time.RFC3339))}, count)
+}
+
+func wholeNumber(value any) int {
+	text, _ := value.(json.Number)
+	number, _ := text.Int64() // 0 if it is missing
+	return int(max(number, 0))
+}
+
+func createdAt(task jsonTree) time.Time {
+	created, _ := time.Parse(time.RFC3339Nano, task.text("created")) // zero if it is missing
+	return created
+}

@@ -1,0 +1,59 @@
+package migrate
+
+import (
+	"cmp"
+	"testing"
+)
+
+func TestEndsGetCausesAndAttemptsAreCounted(t *testing.T) {
+	const (
+		at       = `"time":"2026-01-01T00:00:00Z"`
+		once     = `"attempts":{"count":1,"recent":["2026-01-01T00:00:00Z"]}`
+		limited  = `"service":"s","slot":1,"version":2,"spec":{"RestartPolicy":{"MaxAttempts":1}}`
+		deployed = `"spec":{"ContainerSpec":{"Labels":{"io.minictl.own-names":"true"}}},"volumes":{"data":"v"}`
+		attached = `{"networks":[{"network":"n"}]}`
+	)
+	type record struct{ before, after string } // after is empty if nothing changes
+
+	for name, records := range map[string]map[string]record{
+		"exits": {"task-status/1": {
+			`{"run":2,"exitCount":2,"exits":[{"code":1,"err":"task: non-zero exit (1)"},{"run":1}]}`,
+			`{"run":2,"exitCount":2,"attempts":{"count":2},` +
+				`"exits":[{"code":1,"err":"task: non-zero exit (1)","cause":"other"},{"run":1,"cause":"completed"}]}`,
+		}},
+		"stopped by a user": {"task-status/1": {`{"stoppedByUser":true}`, `{"cause":"stopped-by-user"}`}},
+		"paused":            {"task-status/1": {`{"down":"its container is paused"}`, `{"down":"its container is paused","paused":true}`}},
+		"stopped while unhealthy": {"task-status/1": {
+			`{"state":"shutdown","err":"its health check fails",` + at + `}`,
+			`{"state":"shutdown","err":"its health check fails","unhealthySince":"2026-01-01T00:00:00Z",` + at + `}`,
+		}},
+		"a host has used up the attempts": {
+			"task/1":        {`{"id":"1","lasting":true,` + limited + `}`, `{"id":"1","lasting":true,` + limited + `,` + once + `}`},
+			"task-status/1": {`{"run":1,"exitCount":2,"exhausted":true,` + at + `}`, `{"run":1,"exitCount":2,` + at + `,` + once + `}`},
+		},
+		"the leader has used up the attempts": {
+			"task/1":        {`{"id":"1","created":"2025-01-01T00:00:00Z",` + limited + `}`, ""},
+			"task-status/1": {`{"state":"failed",` + at + `}`, ""},
+			"task/2": {
+				`{"id":"2","created":"2026-01-01T00:00:00Z",` + limited + `}`,
+				`{"id":"2","created":"2026-01-01T00:00:00Z",` + limited + `,` + once + `}`,
+			},
+			"task-status/2": {`{"state":"failed",` + at + `}`, ""},
+		},
+		"a container without its replica's addresses": {
+			"task/1":        {`{"id":"1",` + deployed + `}`, `{"id":"1","singleRun":true,` + deployed + `}`},
+			"task-status/1": {attached, ""},
+			"task/2":        {`{"id":"2","lasting":true,` + deployed + `}`, ""},
+			"task-status/2": {attached, ""},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			before, want := map[string]string{}, map[string]string{}
+			for key, r := range records {
+				before[key], want[key] = r.before, cmp.Or(r.after, r.before)
+			}
+			got, _ := migrateRecords(t, addCausesAndAttempts, before)
+			wantTrees(t, got, want)
+		})
+	}
+}
