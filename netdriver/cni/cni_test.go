@@ -154,7 +154,7 @@ func TestRefused(t *testing.T) {
 		{"directory", "", map[string]string{optionConf: "/etc"}, "option conf: /etc is not a file"},
 		{"device", "", map[string]string{optionConf: "/dev/zero"}, "option conf: /dev/zero is not a file"},
 		{"config given", "", map[string]string{optionConf: "/x", optionConfig: "{}"}, "option config: minictl keeps here"},
-		{"no JSON", "{,}", nil, "it is not a CNI configuration: invalid JSON: line 1: one comma is too many"},
+		{"no JSON", "{,}", nil, "it is not a CNI configuration: invalid JSON: line 1: invalid character ','"},
 		{"no name", `{"cniVersion": "1.0.0", "plugins": [{"type": "ptp"}]}`, nil, "no name"},
 		{"bad name", `{"name": "../x", "cniVersion": "1.0.0", "plugins": [{"type": "ptp"}]}`, nil, `its name "../x"`},
 		{"no plugins", `{"name": "x", "cniVersion": "1.0.0", "plugins": []}`, nil, "no plugins in list"},

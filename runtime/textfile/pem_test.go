@@ -51,14 +51,14 @@ func TestCertificates(t *testing.T) {
 	if err := os.WriteFile(at("ca.cer"), block.Bytes, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := Authorities(at("ca.cer"), x509.NewCertPool()); err != nil {
+	if err := Authorities(at("ca.cer"), x509.NewCertPool()); err == nil || !strings.Contains(err.Error(), "in PEM") {
 		t.Errorf("binary: %v", err)
 	}
 
-	if _, err := KeyPair(at("key.pem"), at("cert.pem")); err == nil || !strings.Contains(err.Error(), "key.pem (a ") || !strings.Contains(err.Error(), "cert.pem (a CERTIFICATE)") {
+	if _, err := KeyPair(at("key.pem"), at("cert.pem")); err == nil || !strings.Contains(err.Error(), "may have been switched") {
 		t.Errorf("one for the other: %v", err)
 	}
-	if err := Authorities(at("key.pem"), x509.NewCertPool()); err == nil || !strings.Contains(err.Error(), "no certificate in PEM: it has a ") {
+	if err := Authorities(at("key.pem"), x509.NewCertPool()); err == nil || !strings.Contains(err.Error(), "key.pem: no certificate in PEM") {
 		t.Errorf("a key for an authority: %v", err)
 	}
 }

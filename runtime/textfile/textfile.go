@@ -4,19 +4,14 @@ package textfile
 
 import (
 	"bytes"
-	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
-	"unicode/utf16"
 	"unicode/utf8"
-)
 
-// Byte-order marks: U+FEFF in each encoding.
-const (
-	markUTF8  = "\xef\xbb\xbf"
-	markUTF16 = "\xff\xfe" // little-endian, as Windows writes it
-	markBig   = "\xfe\xff"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 // Read reads and decodes a file. Errors name the file.
@@ -31,48 +26,35 @@ func Read(path string) ([]byte, error) {
 	return b, nil
 }
 
-// Decode converts text to UTF-8 with LF line ends and no byte-order mark.
+// Decode converts text to UTF-8 with LF line ends and no byte-order mark. Text without a mark must be UTF-8.
 func Decode(b []byte) ([]byte, error) {
-	switch order := utf16Order(b); {
-	case order != nil && len(b)%2 != 0:
-		return nil, errors.New("the text is in UTF-16 and ends in half a character: save it again, as UTF-8")
-	case order != nil:
-		b = utf16ToUTF8(b, order)
-	}
-	b = bytes.TrimPrefix(b, []byte(markUTF8))
-
-	for rest, line := b, 1; len(rest) > 0; {
-		r, size := utf8.DecodeRune(rest)
-		switch {
-		case r == utf8.RuneError && size == 1:
-			return nil, fmt.Errorf("line %d: byte 0x%x is not UTF-8: save the file as UTF-8", line, rest[0])
-		case r == 0:
-			return nil, fmt.Errorf("line %d: a zero byte: this is not a text file", line)
-		case r == '\n':
-			line++
-		}
-		rest = rest[size:]
+	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), b)
+	if err != nil {
+		return nil, err
 	}
 
-	return bytes.ReplaceAll(b, []byte("\r\n"), []byte("\n")), nil
+	// RuneError matches invalid UTF-8, and the replacement for invalid UTF-16. A valid UTF-8 file may contain it.
+	if at := bytes.IndexRune(text, utf8.RuneError); at >= 0 && !utf8.Valid(b) {
+		return nil, fmt.Errorf("line %d: the text is not UTF-8: save the file as UTF-8", lineAt(text, at))
+	}
+	if at := bytes.IndexByte(text, 0); at >= 0 {
+		return nil, fmt.Errorf("line %d: a zero byte, as in UTF-16 without a byte-order mark: save the file as UTF-8", lineAt(text, at))
+	}
+	return bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")), nil
 }
 
-// utf16Order returns the byte order if b is UTF-16, or nil. Without a byte-order mark, it relies on the zero byte of
-// the first character.
-func utf16Order(b []byte) binary.ByteOrder {
-	switch {
-	case bytes.HasPrefix(b, []byte(markUTF16)), len(b) > 1 && b[0] != 0 && b[1] == 0:
-		return binary.LittleEndian
-	case bytes.HasPrefix(b, []byte(markBig)), len(b) > 1 && b[0] == 0 && b[1] != 0:
-		return binary.BigEndian
+// JSON is json.Unmarshal, with the line of a syntax error.
+func JSON(text []byte, into any) error {
+	err := json.Unmarshal(text, into)
+	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
+		return fmt.Errorf("invalid JSON: line %d: %w", lineAt(text, max(int(syntax.Offset)-1, 0)), err)
+	}
+	if err != nil {
+		return fmt.Errorf("invalid JSON: %w", err)
 	}
 	return nil
 }
 
-func utf16ToUTF8(b []byte, order binary.ByteOrder) []byte {
-	units := make([]uint16, len(b)/2)
-	for i := range units {
-		units[i] = order.Uint16(b[2*i:])
-	}
-	return []byte(string(utf16.Decode(units)))
+func lineAt(text []byte, offset int) int {
+	return bytes.Count(text[:offset], []byte("\n")) + 1
 }

@@ -26,8 +26,6 @@ func TestDecode(t *testing.T) {
 		"clean": text, "line ends": windows, "mark": "\ufeff" + windows,
 		"UTF-16":                  in16("\ufeff"+windows, binary.LittleEndian),
 		"UTF-16, big":             in16("\ufeff"+text, binary.BigEndian),
-		"UTF-16 without a mark":   in16(text, binary.LittleEndian),
-		"UTF-16, big, no mark":    in16(text, binary.BigEndian),
 		"a mark in front of none": "\ufeff" + text,
 	} {
 		if got, err := Decode([]byte(saved)); err != nil || string(got) != text {
@@ -36,8 +34,11 @@ func TestDecode(t *testing.T) {
 	}
 
 	for saved, want := range map[string]string{
-		"a=1\nb=gr\xf6\xdfe\n": "line 2: byte 0xf6 is not UTF-8: save the file as UTF-8", "a=1\nb\x00c": "line 2: a zero byte",
-		in16("\ufeffab", binary.LittleEndian)[:5]: "ends in half a character",
+		"a=1\nb=gr\xf6\xdfe\n":                    "line 2: the text is not UTF-8: save the file as UTF-8",
+		"\ufeffa=1\nb=gr\xf6\xdfe\n":              "line 2: the text is not UTF-8",
+		"a=1\nb\x00c":                             "line 2: a zero byte",
+		in16("ab", binary.LittleEndian):           "UTF-16 without a byte-order mark",
+		in16("\ufeffab", binary.LittleEndian)[:5]: "line 1: the text is not UTF-8",
 	} {
 		if _, err := Decode([]byte(saved)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %s", saved, err, want)
@@ -56,40 +57,20 @@ func TestDecode(t *testing.T) {
 // TestJSON writes what people get wrong in a file that they edit by hand.
 func TestJSON(t *testing.T) {
 	for text, want := range map[string]string{
-		"{\"a\": 1}\n ": "", "{\"a\": 1,\n}": "line 1: the comma before the closing bracket is one too many",
-		"{\n\"a\": [1, 2,\n],\n\"b\": 1}":     "line 2: the comma before",
-		"{\n// mine\n\"a\": 1}":               "line 2: JSON has no comments",
-		"{\n\"a\": 1 # mine\n}":               "line 2: JSON has no comments",
-		"{\n\"a\": true\n\"b\": 1}":           "line 2: a comma is missing at the end of the line",
-		"{\n\"a\": \"x\"\n\n\"b\": 1}":        "line 2: a comma is missing",
-		"{\n“a”: 1}":                          `line 2: “ is no quotation mark here: want "`,
-		"{'a': 1}":                            "line 1: ' is no quotation mark here",
-		"{\n\u00a0\"a\": 1}":                  "line 2: an invisible character (U+00A0)",
-		"{\"a\": 1,, \"b\": 2}":               "one comma is too many",
-		"{\n\"a\": \"x,\n\"b\": 1}":           "line 2: a quotation mark is missing",
-		"{\n\"a\": \"C:\\data\"}":             "line 2: invalid character 'd' in string escape code",
-		"{\n\"a\": {\"b\": 1}\n\n\n":          "line 2: the text ends in the middle",
-		"{}\n{}":                              "line 2: there is more after the end",
-		"{\"a\": 1}\n// the end":              "line 2: JSON has no comments",
-		"[]":                                  "invalid JSON: line 1: want an object, not a list",
-		"{\n\"a\": 1,\n\"b\": {\"x\": True}}": "line 3: invalid character 'T'",
+		"{\"a\": 1}\n ":             "",
+		"":                          "line 1: unexpected end",
+		"{\"a\": 1,\n}":             "line 2: invalid character '}'",
+		"{\n// mine\n\"a\": 1}":     "line 2: invalid character '/'",
+		"{\n\"a\": \"x,\n\"b\": 1}": `line 2: invalid character '\n' in string`,
+		"{\n\"a\": \"C:\\data\"}":   "line 2: invalid character 'd' in string escape code",
+		"{\n\"a\": {\"b\": 1}\n":    "line 2: unexpected end",
+		"{}\n{}":                    "line 2: invalid character '{' after top-level value",
+		"[]":                        "invalid JSON: json: cannot unmarshal array",
 	} {
 		var into map[string]any
 		err := JSON([]byte(text), &into)
 		if want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
 			t.Errorf("%s\n%v, want %s", text, err, want)
-		}
-	}
-}
-
-func TestTwice(t *testing.T) {
-	for text, want := range map[string]string{
-		`{"a": {"x": 1}, "b": {"x": "a"}, "c": ["a", "a", {"a": 1}]}`:       "",
-		"{\"a\": 1,\n\"b\": {\"a\": [1], \"c\": 2,\n\"c\": 1},\n\"a\": {}}": `line 3: "c" is set in line 2 already: the last value wins; line 4: "a" is set in line 1 already: the last value wins`,
-		`{"a": 1, "a"`: `line 1: "a" is set in line 1 already: the last value wins`,
-	} {
-		if got := strings.Join(DuplicateKeys([]byte(text)), "; "); got != want {
-			t.Errorf("%s\n%s, want %s", text, got, want)
 		}
 	}
 }
@@ -106,6 +87,5 @@ func FuzzJSON(f *testing.F) {
 		}
 		var v any
 		_ = JSON(text, &v)
-		DuplicateKeys(text)
 	})
 }

@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -56,10 +55,7 @@ func readPassword(name string, stdin io.Reader) (string, error) {
 	}
 
 	password := strings.TrimSpace(string(text))
-	hasUTF16Mark := bytes.HasPrefix(raw, []byte("\xff\xfe")) || bytes.HasPrefix(raw, []byte("\xfe\xff"))
 	switch {
-	case bytes.Contains(raw, []byte{0}) && !hasUTF16Mark:
-		return "", errors.New("it is in UTF-16 without a byte-order mark, so restic would read another password: save it as UTF-8")
 	case password == "":
 		return "", errors.New("it is empty")
 	case strings.ContainsAny(password, "\r\n"):

@@ -3,10 +3,7 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"crypto/x509"
-	"encoding/pem"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
@@ -41,7 +38,7 @@ func addEdgeFlags(cmd *cobra.Command) *edgeFlags {
 	f := &edgeFlags{set: fs, acme: addACMEFlags(fs)}
 	fs.StringVar(&f.email, "acme-email", "", "Email address for ordering the routes' certificates; accepts the CA's terms")
 	fs.StringVar(&f.directory, "acme-directory", "", "URL of the CA's ACME directory (default: Let's Encrypt's)")
-	fs.StringVar(&f.ca, "acme-ca", "", "File with the root certificate of a private ACME server")
+	fs.StringVar(&f.ca, "acme-ca", "", "File with the root certificate of a private ACME server, in PEM")
 	fs.StringSliceVar(&f.trust, "trusted-proxy-add", nil, "Trust X-Forwarded-For and the PROXY protocol from this address or prefix")
 	fs.StringSliceVar(&f.distrust, "trusted-proxy-rm", nil, "Stop trusting this address or prefix")
 	fs.BoolVar(&f.accessLog, "access-log", false, "Log the requests to routes, for minictl route logs")
@@ -179,20 +176,13 @@ func termsOf(s api.EdgeSettings) string {
 	return ": https://letsencrypt.org/repository/"
 }
 
-// readRoots returns a file as text. Windows exports certificates in DER.
+// readRoots returns a file as text. The daemon checks the certificates in it.
 func readRoots(file string) (string, error) {
 	if file == "" {
 		return "", nil
 	}
-	data, err := os.ReadFile(file)
-	if err != nil {
-		return "", err
-	}
-
-	if _, err := x509.ParseCertificate(data); err == nil {
-		return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: data})), nil
-	}
-	if data, err = textfile.Decode(data); err == nil && strings.TrimSpace(string(data)) == "" {
+	data, err := textfile.Read(file)
+	if err == nil && strings.TrimSpace(string(data)) == "" {
 		err = fmt.Errorf("%s is empty", file)
 	}
 	return string(data), err

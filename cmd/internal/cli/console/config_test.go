@@ -38,7 +38,7 @@ func TestCredentials(t *testing.T) {
 		"another registry's helper":         {`{"auths": {"reg:5000": ` + joe + `}, "credHelpers": {"gcr.io": "gcloud"}}`, "joe", ""},
 		"under a URL":                       {`{"auths": {"https://reg:5000/v1/": ` + joe + `}}`, "joe", ""},
 		"saved on Windows":                  {"\ufeff{\r\n\"auths\": {\"reg:5000\": " + joe + "}}\r\n", "joe", ""},
-		"a mistake":                         {"{\n\"auths\": {},\n}", "", "config.json: invalid JSON: line 2: the comma before the closing bracket is one too many"},
+		"a mistake":                         {"{\n\"auths\": {},\n}", "", "config.json: invalid JSON: line 3: invalid character '}'"},
 		"another spelling of the same word": {`{"AUTHS": {"reg:5000": ` + joe + `}}`, "joe", ""},
 	} {
 		c1, _, said := at(t, c.config)

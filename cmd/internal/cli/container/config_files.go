@@ -12,6 +12,7 @@ import (
 	"github.com/docker/cli/opts"
 	"github.com/docker/cli/pkg/kvfile"
 	"github.com/moby/moby/api/types/container"
+	strictjson "sigs.k8s.io/json"
 
 	"github.com/minictl/minictl/runtime/textfile"
 )
@@ -112,8 +113,9 @@ func parseSecurityOpt(opt string) (string, error) {
 	if err := textfile.JSON(profile, new(map[string]any)); err != nil {
 		return "", fmt.Errorf("seccomp profile (%s): %w", value, err)
 	}
-	if twice := textfile.DuplicateKeys(profile); len(twice) > 0 {
-		return "", fmt.Errorf("seccomp profile (%s): %s", value, strings.Join(twice, "; "))
+	duplicates, _ := strictjson.UnmarshalStrict(profile, new(any), strictjson.DisallowDuplicateFields) // the profile is valid JSON
+	if len(duplicates) > 0 {
+		return "", fmt.Errorf("seccomp profile (%s): %w", value, duplicates[0])
 	}
 
 	var compact bytes.Buffer

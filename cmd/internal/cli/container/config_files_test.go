@@ -29,7 +29,7 @@ func TestWrittenFiles(t *testing.T) {
 			t.Errorf("%q: %q, %v", text, got, err)
 		}
 	}
-	if _, err := readPairs([]string{write("A=1\nB=\xfc")}, nil, nil); err == nil || !strings.Contains(err.Error(), "file: line 2: byte 0xfc is not UTF-8") {
+	if _, err := readPairs([]string{write("A=1\nB=\xfc")}, nil, nil); err == nil || !strings.Contains(err.Error(), "file: line 2: the text is not UTF-8") {
 		t.Errorf("another encoding: %v", err)
 	}
 
@@ -40,8 +40,8 @@ func TestWrittenFiles(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]string{
-		"{\n\"defaultAction\": \"SCMP_ACT_ALLOW\",\n}":                                    "line 2: the comma before the closing bracket",
-		"{\"defaultAction\": \"SCMP_ACT_ERRNO\",\n\"defaultAction\": \"SCMP_ACT_ALLOW\"}": `line 2: "defaultAction" is set in line 1 already`,
+		"{\n\"defaultAction\": \"SCMP_ACT_ALLOW\",\n}":                                    "line 3: invalid character '}'",
+		"{\"defaultAction\": \"SCMP_ACT_ERRNO\",\n\"defaultAction\": \"SCMP_ACT_ALLOW\"}": `duplicate field "defaultAction"`,
 	} {
 		if _, err := parseSecurityOpt("seccomp=" + write(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %s", text, err, want)

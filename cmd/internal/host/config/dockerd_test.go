@@ -25,7 +25,7 @@ func TestForeignFiles(t *testing.T) {
 		{"empty values", `{"authorization-plugins": [], "bridge": "", "userns-remap": "", "selinux-enabled": false, "runtimes": {}, "cpu-rt-period": 0, "swarm-default-advertise-addr": ""}`, ""},
 		{"a registry with its scheme", `{"insecure-registries": ["http://reg.example.com:5000", "HTTPS://r2/", "10.0.0.0/8"]}`,
 			"insecure registry http://reg.example.com:5000 should not contain 'http://': reg.example.com:5000 is meant"},
-		{"a key twice", "{\"mtu\": 1400,\n\"mtu\": 1300}", `line 2: "mtu" is set in line 1 already: the last value wins`},
+		{"a key twice", "{\"mtu\": 1400,\n\"mtu\": 1300}", `duplicate field "mtu": the last value wins`},
 	} {
 		cfg, err := load(t, c.file)
 		if got := strings.Join(cfg.Notes, "\n"); err != nil || c.notes == "" && got != "" || !strings.Contains(got, c.notes) {
@@ -69,7 +69,7 @@ func TestSavedFiles(t *testing.T) {
 			t.Errorf("%s: %t, %q, %v", name, cfg.Debug, cfg.Labels, err)
 		}
 	}
-	if _, err := load(t, "{\n\"labels\": [\"place=B\xfcro\"]}"); err == nil || !strings.Contains(err.Error(), "daemon.json: line 2: byte 0xfc is not UTF-8") {
+	if _, err := load(t, "{\n\"labels\": [\"place=B\xfcro\"]}"); err == nil || !strings.Contains(err.Error(), "daemon.json: line 2: the text is not UTF-8") {
 		t.Errorf("another encoding: %v", err)
 	}
 }

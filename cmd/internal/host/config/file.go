@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/spf13/pflag"
+	strictjson "sigs.k8s.io/json"
 
 	"github.com/minictl/minictl/cmd/internal/pkg/typo"
 	"github.com/minictl/minictl/runtime/textfile"
@@ -41,7 +42,10 @@ func apply(text []byte, f *pflag.FlagSet) (notes []string, err error) {
 	if err := textfile.JSON(text, &keys); err != nil {
 		return nil, err
 	}
-	notes = textfile.DuplicateKeys(text)
+	duplicates, _ := strictjson.UnmarshalStrict(text, new(any), strictjson.DisallowDuplicateFields) // the text is valid JSON
+	for _, duplicate := range duplicates {
+		notes = append(notes, fmt.Sprintf("%v: the last value wins", duplicate))
+	}
 	if err := flatten(keys); err != nil {
 		return nil, err
 	}
