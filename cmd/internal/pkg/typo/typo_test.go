@@ -13,7 +13,7 @@ func TestNearest(t *testing.T) {
 	}
 }
 
-// TestSwapped checks that swapping adjacent letters counts as one edit.
+// TestSwapped checks that a name with swapped letters beats one with other letters.
 func TestSwapped(t *testing.T) {
 	names := []string{"dns", "rm", "rmi", "run"}
 	for word, want := range map[string]string{"rnu": "run", "urn": "run", "rmm": "rm", "dsn": "dns"} {
