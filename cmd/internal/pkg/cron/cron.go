@@ -5,8 +5,6 @@ package cron
 import (
 	"errors"
 	"fmt"
-	"regexp"
-	"strconv"
 	"strings"
 	"time"
 	_ "time/tzdata" // any manager may lead, also one without zone files
@@ -42,7 +40,7 @@ func Parse(text string) (Schedule, error) {
 }
 
 // DaysToHours rewrites "@every 1d" as "@every 24h", and leaves any other text as it is. Clients apply it to what users type,
-// because a stored schedule must be readable by a leader of any release.
+// because the library knows no days.
 func DaysToHours(text string) string {
 	words := strings.Fields(text)
 	last := len(words) - 1
@@ -58,29 +56,10 @@ func DaysToHours(text string) string {
 	return strings.Join(words, " ")
 }
 
-// findExtension returns the first use of Quartz's L, W and #, or of Jenkins's H. The library would refuse these by the names
-// of its own options.
-func findExtension(text string) string {
-	extension := regexp.MustCompile(`(?i)^(\d*[LW]|LW|L-\d+|\w+#\w+|H([(/].*)?)$`)
-	for item := range strings.FieldsSeq(strings.ReplaceAll(text, ",", " ")) {
-		if extension.MatchString(item) {
-			return item
-		}
-	}
-	return ""
-}
-
 func parse(text string) (Schedule, error) {
 	s := Schedule{text: text}
-	if strings.TrimSpace(text) == "@reboot" {
-		return s, errors.New("a cluster does not boot as a whole: a service with a restart policy starts after its host's boot")
-	}
-
 	parsed, err := gocron.MustNewParser(syntax).WithMaxSearchYears(searchYears).Parse(strings.Join(strings.Fields(text), " "))
 	if err != nil {
-		if extension := findExtension(text); extension != "" {
-			err = fmt.Errorf("%q is not supported", extension)
-		}
 		return s, err
 	}
 
@@ -105,24 +84,6 @@ func parse(text string) (Schedule, error) {
 		return s, errors.New("that time never comes")
 	}
 	return s, nil
-}
-
-// MisleadingStep returns a step that is wider than its whole field, or "". As in cron, "*/90" in the minutes means minute 0 of
-// every hour, and not every 90 minutes.
-func (s Schedule) MisleadingStep() string {
-	fieldSizes := []int{60, 24, 31, 12, 7}
-	fields := strings.Fields(s.text)
-	if len(fields) < len(fieldSizes) {
-		return ""
-	}
-
-	for i, field := range fields[len(fields)-len(fieldSizes):] {
-		_, stepText, _ := strings.Cut(field, "/")
-		if step, err := strconv.Atoi(stepText); err == nil && step > fieldSizes[i] {
-			return field
-		}
-	}
-	return ""
 }
 
 // Zone returns the schedule's time zone.

@@ -47,14 +47,9 @@ func checkJob(s *swarm.ServiceSpec) error {
 	return nil
 }
 
-// job adds the warnings about a job's schedule and timeout.
+// job adds the warning about a timeout that has no effect.
 func (n *notes) job(s *swarm.ServiceSpec) {
 	n.add(!isJob(s) && s.Labels[api.LabelTimeout] != "", "its timeout is ignored: only a job has one")
-
-	if schedule, err := cron.Parse(s.Labels[api.LabelSchedule]); err == nil {
-		step := schedule.MisleadingStep()
-		n.add(step != "", `as in cron, %s matches only the first value of its field: for an interval, use a schedule such as "@every 90m"`, step)
-	}
 }
 
 // scheduleStatus returns the update status of a scheduled job. Docker's clients wait for a job's run unless its update has completed,

@@ -71,7 +71,7 @@ func TestJobSettings(t *testing.T) {
 		refusal, warning  string
 	}{
 		{"*/60 * * * *", "1d", "", ""},
-		{"*/90 * * * *", "0", "", "*/90 matches only"},
+		{"*/90 * * * *", "0", "", ""},
 		{"@daily", "3600", "invalid timeout", ""},
 	} {
 		c := newControl(t)
