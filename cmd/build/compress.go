@@ -13,7 +13,8 @@ import (
 	"path/filepath"
 
 	"github.com/klauspost/compress/zstd"
-	"github.com/moby/sys/atomicwriter"
+
+	"github.com/minictl/minictl/runtime/atomicfile"
 )
 
 // compressHelper writes a program as gzip.
@@ -85,5 +86,5 @@ func compressDaemon(program, compressed string) error {
 
 // writeFile replaces a file in one step, because another build may be reading it.
 func writeFile(file string, content []byte) error {
-	return atomicwriter.WriteFile(file, content, 0o644)
+	return atomicfile.WriteMode(file, content, 0o644)
 }

@@ -11,8 +11,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/moby/sys/atomicwriter"
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
+
+	"github.com/minictl/minictl/runtime/atomicfile"
 )
 
 // silence is how long nothing may arrive from a peer before its WireGuard session counts as lost. Peers are pinged
@@ -129,7 +130,7 @@ func (m *memory) save() error {
 	if err := os.MkdirAll(filepath.Dir(m.file), 0o700); err != nil {
 		return err
 	}
-	return atomicwriter.WriteFile(m.file, text, 0o600)
+	return atomicfile.Write(m.file, text)
 }
 
 // forget empties the memory and removes its file.

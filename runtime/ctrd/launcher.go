@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/moby/sys/atomicwriter"
+	"github.com/minictl/minictl/runtime/atomicfile"
 )
 
 // launcherScript stands between the embedded containerd and the shim. containerd runs a shim's program with "start", which starts
@@ -49,7 +49,7 @@ func writeLauncher(ctx context.Context, dir, shim string) (string, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return "", err
 	}
-	return path, atomicwriter.WriteFile(path, []byte(script), 0o700)
+	return path, atomicfile.WriteMode(path, []byte(script), 0o700)
 }
 
 // hasSilentShell reports whether /bin/sh runs and prints nothing by itself. containerd takes all of the launcher's output for the

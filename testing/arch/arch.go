@@ -80,9 +80,9 @@ func placed(dir string) bool {
 // clients and back ends need only the types in package api.
 const server = "cmd/internal/api/server"
 
-// sharedPackages may be imported by all parts, to read files that users have saved, to time loops, to run programs and to tell
-// private addresses.
-var sharedPackages = []string{"runtime/textfile", "runtime/wait", "runtime/subprocess", "netdriver/private"}
+// sharedPackages may be imported by all parts, to read files that users have saved, to replace files, to time loops, to run
+// programs and to tell private addresses.
+var sharedPackages = []string{"runtime/textfile", "runtime/atomicfile", "runtime/wait", "runtime/subprocess", "netdriver/private"}
 
 // maxMethods is how many methods an interface may declare. The back ends of the server's routers follow
 // docker's routes and are exempt.

@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 
 	"github.com/minictl/minictl/cluster/data/identity"
-	"github.com/minictl/minictl/cluster/store/atomicfile"
+	"github.com/minictl/minictl/runtime/atomicfile"
 )
 
 // Dir is the path of the state directory.

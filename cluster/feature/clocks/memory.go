@@ -4,7 +4,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/minictl/minictl/cluster/store/atomicfile"
+	"github.com/minictl/minictl/runtime/atomicfile"
 )
 
 const (

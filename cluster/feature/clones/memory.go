@@ -16,7 +16,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/data/machine"
 	"github.com/minictl/minictl/cluster/data/node"
-	"github.com/minictl/minictl/cluster/store/atomicfile"
+	"github.com/minictl/minictl/runtime/atomicfile"
 )
 
 const (

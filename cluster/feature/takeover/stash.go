@@ -13,7 +13,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/keyspace"
 	"github.com/minictl/minictl/cluster/data/statedir"
 	"github.com/minictl/minictl/cluster/store"
-	"github.com/minictl/minictl/cluster/store/atomicfile"
+	"github.com/minictl/minictl/runtime/atomicfile"
 )
 
 // A host that rejoins after a `cluster recover` abandons the store of its part of the split cluster (its partition). It

@@ -11,10 +11,10 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 
 	"github.com/minictl/minictl/cluster/store"
-	"github.com/minictl/minictl/cluster/store/atomicfile"
 	"github.com/minictl/minictl/cluster/store/history"
 	"github.com/minictl/minictl/cluster/store/memstore"
 	"github.com/minictl/minictl/cluster/store/raft"
+	"github.com/minictl/minictl/runtime/atomicfile"
 )
 
 // A worker keeps its filtered copy of the cluster's store in a file, so that it can start its tasks after a reboot even

@@ -13,7 +13,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster/store"
-	"github.com/minictl/minictl/cluster/store/atomicfile"
+	"github.com/minictl/minictl/runtime/atomicfile"
 	"github.com/minictl/minictl/runtime/wait"
 )
 

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/minictl/minictl/cluster/store/atomicfile"
 	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/runtime/atomicfile"
 	"github.com/minictl/minictl/runtime/textfile"
 )
 

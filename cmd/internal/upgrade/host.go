@@ -11,9 +11,9 @@ import (
 
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/data/statedir"
-	"github.com/minictl/minictl/cluster/store/atomicfile"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/migrate"
+	"github.com/minictl/minictl/runtime/atomicfile"
 )
 
 // Host is a machine's data, as seen by the program that is installed there.

@@ -19,7 +19,8 @@ import (
 	"strings"
 
 	"github.com/containerd/errdefs"
-	"github.com/moby/sys/atomicwriter"
+
+	"github.com/minictl/minictl/runtime/atomicfile"
 )
 
 // The patterns also match the .txt placeholders, so that the package compiles without the .gz files that make adds.
@@ -129,17 +130,10 @@ func writeProgram(path string, program io.Reader, mode os.FileMode) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	w, err := atomicwriter.New(path, mode)
-	if err != nil {
+	return atomicfile.Stream(path, mode, func(w io.Writer) error {
+		_, err := io.Copy(w, program)
 		return err
-	}
-
-	if _, err := io.Copy(w, program); err != nil {
-		_ = w.Close()
-		_ = os.Remove(path) // after an error in reading, Close has put the part in place
-		return err
-	}
-	return w.Close()
+	})
 }
 
 // intact reports whether a file has the given CRC-32.

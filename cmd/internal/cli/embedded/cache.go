@@ -1,7 +1,6 @@
 package embedded
 
 import (
-	"errors"
 	"io"
 	"os"
 	"path/filepath"
@@ -9,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/runtime/atomicfile"
 )
 
 // commandCopy returns an unpacked copy for a short-lived command. Root needs none of its own where a daemon has left one.
@@ -104,17 +104,7 @@ func (p program) write(path string) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-
-	f, err := os.CreateTemp(filepath.Dir(path), ".new-")
-	if err != nil {
-		return err
-	}
-	defer os.Remove(f.Name()) // gone already when all went well
-
-	if err := errors.Join(p.unpack(f), f.Chmod(0o700), f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(f.Name(), path)
+	return atomicfile.Stream(path, 0o700, p.unpack)
 }
 
 // removeSiblings removes all else in path's directory, ignoring errors. Removing the file of a running program is harmless.

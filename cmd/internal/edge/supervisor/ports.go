@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
-	"github.com/moby/sys/atomicwriter"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/netdriver/portmap"
+	"github.com/minictl/minictl/runtime/atomicfile"
 )
 
 const (
@@ -224,7 +224,7 @@ func (p *webPorts) setLastHolder(holder portHolder) {
 	}
 
 	p.lastHolder = holder
-	if err := atomicwriter.WriteFile(p.lastHolderFile(), []byte(holder), 0o600); err != nil {
+	if err := atomicfile.Write(p.lastHolderFile(), []byte(holder)); err != nil {
 		p.cfg.Log.Warn("note who has ports 80 and 443", "err", err)
 	}
 }

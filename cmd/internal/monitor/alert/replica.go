@@ -11,8 +11,8 @@ import (
 
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/network/rpc"
-	"github.com/minictl/minictl/cluster/store/atomicfile"
 	"github.com/minictl/minictl/cmd/internal/monitor/alert/journal"
+	"github.com/minictl/minictl/runtime/atomicfile"
 	"github.com/minictl/minictl/runtime/wait"
 )
 

@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"slices"
 	"time"
+
+	"github.com/minictl/minictl/runtime/atomicfile"
 )
 
 // FileName is the record's name in minictl's data root.
@@ -206,23 +208,5 @@ func (r Record) Save(dataRoot string) error {
 	if err != nil {
 		return err
 	}
-
-	file := filepath.Join(dataRoot, FileName)
-	f, err := os.OpenFile(file+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(data)
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(f.Name(), file); err != nil {
-		return err
-	}
-
-	dir, err := os.Open(dataRoot)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return atomicfile.Write(filepath.Join(dataRoot, FileName), data)
 }

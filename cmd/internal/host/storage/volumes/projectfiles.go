@@ -17,10 +17,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/minictl/minictl/cluster/store/atomicfile"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/pkg/filetree"
 	"github.com/minictl/minictl/runtime/archive"
+	"github.com/minictl/minictl/runtime/atomicfile"
 	"github.com/minictl/minictl/runtime/volume"
 	"github.com/minictl/minictl/runtime/wait"
 )
