@@ -374,7 +374,7 @@ func writeStatus(c *console.Console, st api.ClusterStatus, o console.ListOptions
 	}
 
 	hosts := func() error {
-		return c.List(o, "", func(out io.Writer, _ string) error { return table(out, st) }, "ID", "VERSION", "DATA PATH", "ENDPOINTS")
+		return c.Table(nodeRows(st), o.NoTrunc, "ID", "VERSION", "DATA PATH", "ENDPOINTS")
 	}
 
 	if st.Verdict == "" { // a witness makes none

@@ -2,11 +2,7 @@ package cluster
 
 import (
 	"context"
-	"fmt"
-	"io"
 	"slices"
-
-	"github.com/docker/cli/cli/command/formatter/tabwriter"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/problem"
@@ -48,7 +44,7 @@ func runHistory(ctx context.Context, cl *clusterapi.Client, c *console.Console, 
 		c.Say("No problem was recorded in the last 7 days.")
 		return nil
 	}
-	if err := c.List(o, "", func(out io.Writer, _ string) error { return writeHistory(out, records) }, "SEVERITY"); err != nil {
+	if err := c.Table(historyRows(records), o.NoTrunc, "SEVERITY"); err != nil {
 		return err
 	}
 	if o.NoTrunc {
@@ -75,11 +71,10 @@ func mergeHistory(problems []api.ProblemRecord, exits []api.ReplicaExit) (entrie
 	return entries
 }
 
-func writeHistory(out io.Writer, records []historyEntry) error {
+func historyRows(records []historyEntry) [][]string {
 	const layout = "Jan 02 15:04:05"
 
-	w := tabwriter.NewWriter(out, 10, 1, 3, ' ', 0)
-	fmt.Fprintln(w, "START\tEND\tSEVERITY\tPROBLEM")
+	rows := [][]string{{"START", "END", "SEVERITY", "PROBLEM"}}
 	for _, record := range records {
 		end := "ongoing"
 		if !record.End.IsZero() {
@@ -89,7 +84,7 @@ func writeHistory(out io.Writer, records []historyEntry) error {
 		if record.SeenFrom != "" {
 			headline += " (seen from " + record.SeenFrom + ")"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", record.Start.Local().Format(layout), end, record.Severity, headline)
+		rows = append(rows, []string{record.Start.Local().Format(layout), end, string(record.Severity), headline})
 	}
-	return w.Flush()
+	return rows
 }

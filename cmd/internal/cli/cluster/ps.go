@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/docker/cli/cli/command/formatter/tabwriter"
 	"github.com/docker/go-units"
 	"github.com/spf13/cobra"
 
@@ -49,7 +48,7 @@ func newPsCommand(c *console.Console) *cobra.Command {
 			if format == "json" {
 				return writeLines(c.Out, list)
 			}
-			return c.List(o, "", func(out io.Writer, _ string) error { return writeContainers(out, list, time.Now()) }, "NETWORKS", "IMAGE")
+			return c.Table(containerRows(list, time.Now()), o.NoTrunc, "NETWORKS", "IMAGE")
 		}),
 	}
 
@@ -70,14 +69,13 @@ func writeLines(out io.Writer, list []api.ClusterContainer) error {
 	return nil
 }
 
-func writeContainers(out io.Writer, list []api.ClusterContainer, now time.Time) error {
-	w := tabwriter.NewWriter(out, 10, 1, 3, ' ', 0)
-	fmt.Fprintln(w, "NAME\tHOST\tSTATUS\tIMAGE\tPORTS\tNETWORKS")
+func containerRows(list []api.ClusterContainer, now time.Time) [][]string {
+	rows := [][]string{{"NAME", "HOST", "STATUS", "IMAGE", "PORTS", "NETWORKS"}}
 	for _, ctr := range list {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n",
-			ctr.Name, ctr.Host, state(ctr, now), ctr.Image, strings.Join(ctr.Ports, ", "), strings.Join(ctr.Networks, ", "))
+		ports, networks := strings.Join(ctr.Ports, ", "), strings.Join(ctr.Networks, ", ")
+		rows = append(rows, []string{ctr.Name, ctr.Host, state(ctr, now), ctr.Image, ports, networks})
 	}
-	return w.Flush()
+	return rows
 }
 
 // state formats a container's state as docker ps does.

@@ -1,18 +1,14 @@
 package cluster
 
 import (
-	"fmt"
-	"io"
-
-	"github.com/docker/cli/cli/command/formatter/tabwriter"
+	"strconv"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// table prints one row per node, and marks this host with a star.
-func table(out io.Writer, st api.ClusterStatus) error {
-	w := tabwriter.NewWriter(out, 10, 1, 3, ' ', 0)
-	fmt.Fprintln(w, "NODE\tID\tSTATUS\tROLE\tADDRESS\tDATA PATH\tENDPOINTS\tVERSION")
+// nodeRows returns the headings and one row per node, and marks this host with a star.
+func nodeRows(st api.ClusterStatus) [][]string {
+	rows := [][]string{{"NODE", "ID", "STATUS", "ROLE", "ADDRESS", "DATA PATH", "ENDPOINTS", "VERSION"}}
 	for _, n := range st.Nodes {
 		name := n.Name
 		if n.ID == st.Self {
@@ -25,10 +21,9 @@ func table(out io.Writer, st api.ClusterStatus) error {
 		if n.DialOut {
 			n.Addr += " (dials out)"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%d\t%s\n", name, n.ID, n.Status, role,
-			dash(n.Addr), dash(n.DataPathAddr), n.Endpoints, n.Version)
+		rows = append(rows, []string{name, n.ID, n.Status, role, dash(n.Addr), dash(n.DataPathAddr), strconv.Itoa(n.Endpoints), n.Version})
 	}
-	return w.Flush()
+	return rows
 }
 
 // dash replaces an empty value, such as the address of a single host, with "-".

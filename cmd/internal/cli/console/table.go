@@ -1,95 +1,32 @@
 package console
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
 	"io"
-	"os"
 	"path"
 	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/docker/cli/cli/command/formatter/tabwriter"
 	"github.com/mattn/go-runewidth"
 )
 
-// Colors of a terminal, as SGR parameters.
-const (
-	Red    = "31"
-	Green  = "32"
-	Yellow = "33"
-	Dim    = "2"
-)
-
-// colored reports whether to use color: only on a terminal that supports it, and not with NO_COLOR (no-color.org).
-func (c *Console) colored() bool {
-	return c.Out.IsTerminal() && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"
-}
-
-// Paint colors text if color is enabled.
-func (c *Console) Paint(color, text string) string {
-	if !c.colored() || text == "" {
-		return text
-	}
-	return "\x1b[" + color + "m" + text + "\x1b[0m"
-}
-
-// Say prints text, wrapping it between words on a terminal.
-func (c *Console) Say(text string) {
-	_, width := c.Out.GetTtySize()
-	for line := range strings.Lines(strings.TrimRight(text, "\n") + "\n") {
-		if width > 0 {
-			line = wrap(line, int(width)) //nolint:gosec // a terminal width
+// Table prints rows in docker's layout. The first row has the headings. Pipes and files get all of it, and so does a terminal
+// with noTrunc. Otherwise states are colored, digests are shortened and the table is narrowed to fit: first IDs and ports are
+// shortened, then the optional columns are dropped in order, then the widest cells are truncated.
+func (c *Console) Table(rows [][]string, noTrunc bool, optional ...string) error {
+	if noTrunc || !c.Out.IsTerminal() {
+		w := tabwriter.NewWriter(c.Out, minColumn, 1, gap, ' ', 0)
+		for _, row := range rows {
+			fmt.Fprintln(w, strings.Join(row, "\t"))
 		}
-		fmt.Fprint(c.Out, line)
-	}
-}
-
-// wrap breaks a line between words.
-func wrap(line string, width int) string {
-	var b strings.Builder
-	at := 0
-	for i, word := range strings.Fields(line) {
-		n := runewidth.StringWidth(escape.ReplaceAllString(word, ""))
-		switch {
-		case i == 0:
-		case at+1+n > width:
-			b.WriteByte('\n')
-			at = 0
-		default:
-			b.WriteByte(' ')
-			at++
-		}
-		b.WriteString(word)
-		at += n
-	}
-	return b.String() + "\n"
-}
-
-// escape matches the sequences that Paint adds.
-var escape = regexp.MustCompile("\x1b\\[[0-9]+m")
-
-// Table prints the table that list writes. Pipes and files get it unchanged. On a terminal, states are colored, digests
-// are shortened and the table is narrowed to fit: first IDs and ports are shortened, then the optional columns are dropped
-// in order, then the widest cells are truncated.
-func (c *Console) Table(list func(io.Writer) error, optional ...string) error {
-	if !c.Out.IsTerminal() {
-		return list(c.Out)
-	}
-
-	var b bytes.Buffer
-	if err := list(&b); err != nil {
-		return err
-	}
-
-	t, ok := parseTable(b.String())
-	if !ok {
-		_, err := c.Out.Write(b.Bytes())
-		return err
+		return w.Flush()
 	}
 
 	_, width := c.Out.GetTtySize()
+	t := newListing(rows)
 	t.shortenImages()
 	t.fit(int(cmp.Or(width, usualWidth)), optional) //nolint:gosec // a terminal width
 
@@ -109,31 +46,17 @@ const (
 // listing is a table as a list of columns. The first cell of each is its heading.
 type listing [][]string
 
-var heading = regexp.MustCompile(`\S+( \S+)*`)
-
-// parseTable splits tabwriter output into columns. It returns false if text is not a table.
-func parseTable(text string) (listing, bool) {
-	lines := strings.Split(strings.TrimRight(text, "\n"), "\n")
-	places := heading.FindAllStringIndex(lines[0], -1)
-	if len(places) < 2 || strings.ToUpper(lines[0]) != lines[0] {
-		return nil, false
-	}
-
-	t := make(listing, len(places))
-	for _, line := range lines {
-		at := 0 // terminal columns consumed so far
-		for i := range places {
-			end := len(lines[0]) + len(line) // the last column takes the rest
-			if i+1 < len(places) {
-				end = places[i+1][0]
+func newListing(rows [][]string) listing {
+	t := make(listing, len(rows[0]))
+	for i := range t {
+		t[i] = make([]string, len(rows))
+		for j, row := range rows {
+			if i < len(row) { // a cell with a line break splits its row
+				t[i][j] = row[i]
 			}
-			cell := runewidth.Truncate(line, end-at, "")
-			line = line[len(cell):]
-			at += runewidth.StringWidth(cell)
-			t[i] = append(t[i], strings.TrimSpace(cell))
 		}
 	}
-	return t, true
+	return t
 }
 
 func (t listing) width() int {

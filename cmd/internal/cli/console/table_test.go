@@ -1,27 +1,27 @@
 package console
 
 import (
-	"fmt"
+	"io"
 	"strings"
 	"testing"
 
-	"github.com/docker/cli/cli/command/formatter/tabwriter"
+	"github.com/docker/cli/cli/command/formatter"
+	"github.com/docker/cli/cli/streams"
 	"github.com/mattn/go-runewidth"
+	"github.com/moby/moby/api/types/container"
 )
 
-// ps is put together as docker does it.
-func ps(t *testing.T) string {
+var ps = [][]string{
+	{"CONTAINER ID", "IMAGE", "COMMAND", "CREATED", "STATUS", "PORTS", "NAMES"},
+	{"0d1f2e3c4b5a", "nginx:1.29", `"/docker-entrypoint.…"`, "2 hours ago", "Up 2 hours (unhealthy)", "0.0.0.0:8080->80/tcp, [::]:8080->80/tcp", "web"},
+	{"1d1f2e3c4b5a", "容器/映像:latest", `"sleep 6000"`, "2 hours ago", "Exited (0) 1 hour ago", "", "job"},
+}
+
+// piped returns the table that a pipe gets.
+func piped(t *testing.T, rows [][]string) string {
 	t.Helper()
 	var b strings.Builder
-	w := tabwriter.NewWriter(&b, 10, 1, 3, ' ', 0)
-	for _, row := range [][]string{
-		{"CONTAINER ID", "IMAGE", "COMMAND", "CREATED", "STATUS", "PORTS", "NAMES"},
-		{"0d1f2e3c4b5a", "nginx:1.29", `"/docker-entrypoint.…"`, "2 hours ago", "Up 2 hours (unhealthy)", "0.0.0.0:8080->80/tcp, [::]:8080->80/tcp", "web"},
-		{"1d1f2e3c4b5a", "容器/映像:latest", `"sleep 6000"`, "2 hours ago", "Exited (0) 1 hour ago", "", "job"},
-	} {
-		fmt.Fprintln(w, strings.Join(row, "\t"))
-	}
-	if err := w.Flush(); err != nil {
+	if err := (&Console{Out: streams.NewOut(&b)}).Table(rows, false); err != nil {
 		t.Fatal(err)
 	}
 	return b.String()
@@ -30,12 +30,9 @@ func ps(t *testing.T) string {
 // TestFit keeps what matters of a table on a terminal of any width, and all where there is room.
 func TestFit(t *testing.T) {
 	plain := func(_, text string) string { return text }
-	whole := ps(t)
+	whole := piped(t, ps)
 	fit := func(width int) string {
-		l, ok := parseTable(whole)
-		if !ok {
-			t.Fatal("no table")
-		}
+		l := newListing(ps)
 		l.fit(width, []string{"COMMAND", "CREATED"})
 		return l.render(plain)
 	}
@@ -61,18 +58,33 @@ func TestFit(t *testing.T) {
 	}
 }
 
-// TestColors marks states, and takes nothing for a table that is none.
+// TestColors marks states.
 func TestColors(t *testing.T) {
-	l, _ := parseTable(ps(t))
-	got := l.render(func(color, text string) string { return "<" + color + text + ">" })
+	got := newListing(ps).render(func(color, text string) string { return "<" + color + text + ">" })
 	for _, want := range []string{"<31Up 2 hours (unhealthy)>   0.0", "<33Exited (0) 1 hour ago>    "} {
 		if !strings.Contains(got, want) {
 			t.Errorf("no %q in\n%s", want, got)
 		}
 	}
-	for _, text := range []string{"", "web\ndb\n", "Some words and more\n"} {
-		if _, ok := parseTable(text); ok {
-			t.Errorf("%q is no table", text)
-		}
+}
+
+// TestListFitsATerminal has docker's formatter write a list with a size column, whose format has both spellings of a tab.
+func TestListFitsATerminal(t *testing.T) {
+	t.Setenv("NO_COLOR", "1")
+	var b strings.Builder
+	c := &Console{Out: streams.NewOut(&b)}
+	c.Out.SetIsTerminal(true)
+
+	all := []container.Summary{{ID: "0d1f2e3c4b5a", Image: "nginx", Status: "Up 2 hours", Names: []string{"/" + strings.Repeat("n", 60)}}}
+	err := c.List(ListOptions{}, "", func(out io.Writer, format string) error {
+		f := formatter.Context{Output: out, Format: formatter.NewContainerFormat(format, false, true)}
+		return formatter.ContainerWrite(ForList(f), all)
+	}, "COMMAND", "CREATED")
+
+	want := `CONTAINER ID   IMAGE     STATUS       PORTS     NAMES                                                          SIZE
+0d1f2e3c4b5a   nginx     Up 2 hours             nnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnn   0B
+`
+	if err != nil || b.String() != want {
+		t.Errorf("%v, got\n%swant\n%s", err, b.String(), want)
 	}
 }

@@ -45,13 +45,8 @@ func newPsCommand(c *console.Console) *cobra.Command {
 				return err
 			}
 
-			list := func(out io.Writer) error { return runPs(cmd.Context(), cl, out, o) }
-			if o.format != "" || o.noTrunc {
-				err = list(c.Out)
-			} else {
-				err = c.Table(list, "COMMAND", "CREATED")
-			}
-
+			list := func(out io.Writer, _ string) error { return runPs(cmd.Context(), cl, out, o) }
+			err = c.List(console.ListOptions{Quiet: o.quiet, NoTrunc: o.noTrunc, Format: o.format}, "", list, "COMMAND", "CREATED")
 			if err == nil && !o.quiet && !cmd.Flags().Changed("format") {
 				fmt.Fprint(c.Err, c.PartialNote(cmd.Context(), cl, "containers", "minictl cluster ps", runningElsewhere))
 			}
@@ -103,9 +98,8 @@ func runPs(ctx context.Context, cl listClient, out io.Writer, o psOptions) error
 		format = formatter.TableFormatKey
 	}
 
-	return formatter.ContainerWrite(formatter.Context{
-		Output: out, Trunc: !o.noTrunc, Format: formatter.NewContainerFormat(format, o.quiet, o.size),
-	}, res.Items)
+	f := formatter.Context{Output: out, Trunc: !o.noTrunc, Format: formatter.NewContainerFormat(format, o.quiet, o.size)}
+	return formatter.ContainerWrite(console.ForList(f), res.Items)
 }
 
 // checkPsFormat runs the template on an empty row, to report mistakes even if there are no containers.

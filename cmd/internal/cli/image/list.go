@@ -60,9 +60,6 @@ func runList(ctx context.Context, cl listClient, out io.Writer, format string, o
 		return err
 	}
 
-	return formatter.ImageWrite(formatter.ImageContext{
-		Context: formatter.Context{Output: out, Trunc: !o.NoTrunc,
-			Format: formatter.NewImageFormat(format, o.Quiet, o.digests)},
-		Digest: o.digests,
-	}, res.Items)
+	f := formatter.Context{Output: out, Trunc: !o.NoTrunc, Format: formatter.NewImageFormat(format, o.Quiet, o.digests)}
+	return formatter.ImageWrite(formatter.ImageContext{Context: console.ForList(f), Digest: o.digests}, res.Items)
 }

@@ -4,9 +4,7 @@ package jobs
 import (
 	"context"
 	"fmt"
-	"io"
 	"slices"
-	"text/tabwriter"
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -34,13 +32,11 @@ func Write(c *console.Console, all []api.ScheduledJob) error {
 	}
 
 	now := time.Now()
+	rows := [][]string{{"JOB", "SCHEDULE", "STATE", "LAST RUN", "NEXT RUN"}}
+	for _, j := range all {
+		rows = append(rows, []string{j.Service, j.Schedule, j.State(), j.LastRun(now), j.NextRun(now)})
+	}
+
 	fmt.Fprintln(c.Out)
-	return c.Table(func(out io.Writer) error {
-		w := tabwriter.NewWriter(out, 10, 1, 3, ' ', 0) // docker's layout
-		fmt.Fprintln(w, "JOB\tSCHEDULE\tSTATE\tLAST RUN\tNEXT RUN")
-		for _, j := range all {
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", j.Service, j.Schedule, j.State(), j.LastRun(now), j.NextRun(now))
-		}
-		return w.Flush()
-	})
+	return c.Table(rows, false)
 }

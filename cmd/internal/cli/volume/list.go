@@ -74,5 +74,6 @@ func runList(ctx context.Context, cl listClient, out io.Writer, format string, o
 		return err
 	}
 	slices.SortFunc(res.Items, func(a, b volume.Volume) int { return sortorder.NaturalCompare(a.Name, b.Name) })
-	return formatter.VolumeWrite(formatter.Context{Output: out, Format: formatter.NewVolumeFormat(format, o.Quiet)}, res.Items)
+	f := formatter.Context{Output: out, Format: formatter.NewVolumeFormat(format, o.Quiet)}
+	return formatter.VolumeWrite(console.ForList(f), res.Items)
 }
