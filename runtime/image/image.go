@@ -1,5 +1,5 @@
-// Package image implements docker's rules for images: parsing and resolving references, planning removals, applying
-// --change and validating archives. It depends on neither containerd nor the network.
+// Package image implements docker's rules for images: parsing and resolving references, planning removals and
+// validating archives. It depends on neither containerd nor the network.
 package image
 
 import (

@@ -16,6 +16,7 @@ import (
 	"github.com/opencontainers/image-spec/specs-go"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"github.com/minictl/minictl/runtime/ctrd/buildkit/imageconfig"
 	"github.com/minictl/minictl/runtime/image"
 )
 
@@ -43,7 +44,7 @@ func (s *Store) Import(
 	c := dockerspec.DockerOCIImage{
 		Image: ocispec.Image{Created: &now, Platform: plat, History: []ocispec.History{{Created: &now, Comment: message}}},
 	}
-	if err := image.Change(&c.Config, changes); err != nil {
+	if err := imageconfig.Change(&c.Config, changes); err != nil {
 		return "", fmt.Errorf("import image: %w", err)
 	}
 

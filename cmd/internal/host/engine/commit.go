@@ -18,8 +18,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/ctrd"
+	"github.com/minictl/minictl/runtime/ctrd/buildkit/imageconfig"
 	"github.com/minictl/minictl/runtime/ctrd/imagestore"
-	"github.com/minictl/minictl/runtime/image"
 	"github.com/minictl/minictl/runtime/oci"
 )
 
@@ -128,7 +128,7 @@ func commitConfig(own, given *mobycontainer.Config, changes []string) (dockerspe
 		base = filled
 	}
 
-	if err := image.Change(&base, changes); err != nil {
+	if err := imageconfig.Change(&base, changes); err != nil {
 		return base, err
 	}
 	return base, nil
