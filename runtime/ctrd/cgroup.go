@@ -12,9 +12,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/minictl/minictl/runtime/wait"
-
 	"github.com/minictl/minictl/runtime/cgroup"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // cgroupRoot is the mount point of cgroup v2, or the directory of the v1 hierarchies.
@@ -170,11 +169,6 @@ func parseOOMKills(b []byte) int {
 		}
 	}
 	return 0
-}
-
-// Stats returns the container's resource usage. The error wraps fs.ErrNotExist once its cgroup is gone.
-func (t *Task) Stats() (cgroup.Stats, error) {
-	return cgroup.Read(os.DirFS(cgroupRoot), t.cgroup)
 }
 
 // Freezer returns the directory of the task's cgroup for cgroup.Frozen, or "" if it has none.

@@ -11,7 +11,6 @@ import (
 	mobycontainer "github.com/moby/moby/api/types/container"
 
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
-	"github.com/minictl/minictl/runtime/cgroup"
 	"github.com/minictl/minictl/runtime/wait"
 )
 
@@ -81,7 +80,9 @@ func (in *Inspector) sample(c *inventory.Container) (mobycontainer.StatsResponse
 	}
 
 	s.Read = time.Now().UTC()
-	fillStats(&s, used, MemoryTotal())
+	s.CPUStats.CPUUsage, s.CPUStats.ThrottlingData = used.CPU, used.Throttling
+	s.MemoryStats, s.PidsStats, s.BlkioStats = used.Memory, used.Pids, used.IO
+	s.MemoryStats.Limit = min(used.Memory.Limit, uint64(MemoryTotal())) // without a limit, docker shows the machine's memory
 	s.CPUStats.SystemUsage, s.CPUStats.OnlineCPUs = systemCPU()
 	if !spec.HostConfig.NetworkMode.IsHost() {
 		s.Networks = interfaces(pid)
@@ -99,39 +100,6 @@ func (in *Inspector) countTranslated(counters map[string]mobycontainer.NetworkSt
 		stats.RxPackets = max(stats.RxPackets, received.Packets)
 		counters[name] = stats
 	}
-}
-
-// fillStats converts a cgroup's counters to docker's form. memory is the machine's, which is shown if there is no limit.
-func fillStats(s *mobycontainer.StatsResponse, used cgroup.Stats, memory int64) {
-	s.CPUStats.CPUUsage = mobycontainer.CPUUsage{
-		TotalUsage: used.CPU.Total, PercpuUsage: used.CPU.PerCPU, UsageInKernelmode: used.CPU.Kernel, UsageInUsermode: used.CPU.User,
-	}
-
-	s.CPUStats.ThrottlingData = mobycontainer.ThrottlingData{
-		Periods: used.CPU.Periods, ThrottledPeriods: used.CPU.Throttled, ThrottledTime: used.CPU.ThrottledTime,
-	}
-
-	s.MemoryStats = mobycontainer.MemoryStats{
-		Usage: used.Memory.Usage, Failcnt: used.Memory.Failures, Stats: used.Memory.Detail, Limit: min(used.Memory.Limit, uint64(memory)),
-	}
-
-	if !used.V2 {
-		s.MemoryStats.MaxUsage = used.Memory.Peak
-	}
-
-	s.PidsStats = mobycontainer.PidsStats{Current: used.Pids.Current, Limit: used.Pids.Limit}
-	s.BlkioStats = mobycontainer.BlkioStats{IoServiceBytesRecursive: blkio(used.IOBytes)}
-	if !used.V2 {
-		s.BlkioStats.IoServicedRecursive = blkio(used.IOCount)
-	}
-}
-
-func blkio(in []cgroup.IO) []mobycontainer.BlkioStatEntry {
-	var out []mobycontainer.BlkioStatEntry
-	for _, io := range in {
-		out = append(out, mobycontainer.BlkioStatEntry{Major: io.Major, Minor: io.Minor, Op: strings.ToLower(io.Op), Value: io.Value})
-	}
-	return out
 }
 
 // systemCPU returns the machine's total CPU time and its number of processors (proc_stat(5)).

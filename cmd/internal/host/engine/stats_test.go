@@ -8,8 +8,6 @@ import (
 	"time"
 
 	mobycontainer "github.com/moby/moby/api/types/container"
-
-	"github.com/minictl/minictl/runtime/cgroup"
 )
 
 // TestSampled: one sample at once for one-shot, one that knows the second before it otherwise, one a second for a stream.
@@ -70,13 +68,5 @@ func TestParseProc(t *testing.T) {
 	want := map[string]mobycontainer.NetworkStats{"eth0": {RxBytes: 1, RxPackets: 2, RxErrors: 3, RxDropped: 4, TxBytes: 5, TxPackets: 6, TxErrors: 7, TxDropped: 8}}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v", got)
-	}
-}
-
-func TestFillStatsV2(t *testing.T) {
-	var s mobycontainer.StatsResponse
-	fillStats(&s, cgroup.Stats{V2: true, Memory: cgroup.Memory{Limit: 1<<64 - 1, Peak: 5}, IOBytes: []cgroup.IO{{Major: 8, Op: "Read", Value: 3}}}, 1000)
-	if s.MemoryStats.Limit != 1000 || s.MemoryStats.MaxUsage != 0 || s.BlkioStats.IoServiceBytesRecursive[0].Op != "read" {
-		t.Errorf("%+v", s)
 	}
 }
