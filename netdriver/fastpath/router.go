@@ -1,10 +1,10 @@
 package fastpath
 
 import (
-	"os"
-	"slices"
-	"strings"
 	"time"
+
+	"github.com/prometheus/procfs"
+	"golang.org/x/sys/unix"
 
 	"github.com/minictl/minictl/netdriver/nl"
 )
@@ -35,14 +35,13 @@ func (h *Host) excludeRouters(nw *network) error {
 
 // hasForwarded reports whether a namespace has ever forwarded an IPv4 packet, or cannot be asked.
 func hasForwarded(namespace string) bool {
-	var counters []byte
-	_ = nl.Enter(namespace, func() (err error) {
-		counters, err = os.ReadFile("/proc/thread-self/net/snmp")
+	var counters procfs.ProcSnmp
+	err := nl.Enter(namespace, func() error {
+		thread, err := procfs.NewProc(unix.Gettid())
+		if err == nil {
+			counters, err = thread.Snmp()
+		}
 		return err
 	})
-
-	// The first line names the counters, and the second has their values.
-	names, rest, _ := strings.Cut(string(counters), "\n")
-	i, values := slices.Index(strings.Fields(names), "ForwDatagrams"), strings.Fields(rest)
-	return i < 0 || i >= len(values) || values[i] != "0"
+	return err != nil || counters.ForwDatagrams == nil || *counters.ForwDatagrams != 0
 }

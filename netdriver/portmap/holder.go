@@ -3,9 +3,9 @@ package portmap
 import (
 	"fmt"
 	"net/netip"
-	"os"
-	"path/filepath"
-	"strings"
+	"slices"
+
+	"github.com/prometheus/procfs"
 
 	"github.com/minictl/minictl/netdriver/sockets"
 )
@@ -21,7 +21,7 @@ func holder(proto string, ip netip.Addr, port uint16) string {
 		}
 
 		if s.Local.Port() == port && (proto != "tcp" || s.State == sockets.Listening) && overlap(at, ip) {
-			inodes["socket:["+s.Inode+"]"] = true
+			inodes[fmt.Sprintf("socket:[%d]", s.Inode)] = true
 		}
 	})
 
@@ -29,15 +29,14 @@ func holder(proto string, ip netip.Addr, port uint16) string {
 		return ""
 	}
 
-	fds, _ := filepath.Glob("/proc/[0-9]*/fd/*") // the pattern is well formed
-	for _, fd := range fds {
-		if to, err := os.Readlink(fd); err == nil && inodes[to] {
-			pid := strings.Split(fd, "/")[2]
-			name, err := os.ReadFile("/proc/" + pid + "/comm")
-			if err != nil {
-				continue
-			}
-			return fmt.Sprintf("%s (pid %s)", strings.TrimSpace(string(name)), pid)
+	processes, _ := procfs.AllProcs() // without them the holder is unknown
+	for _, process := range processes {
+		targets, _ := process.FileDescriptorTargets() // it may have exited
+		if !slices.ContainsFunc(targets, func(target string) bool { return inodes[target] }) {
+			continue
+		}
+		if name, err := process.Comm(); err == nil {
+			return fmt.Sprintf("%s (pid %d)", name, process.PID)
 		}
 	}
 	return ""

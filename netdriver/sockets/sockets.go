@@ -2,20 +2,17 @@
 package sockets
 
 import (
-	"bufio"
-	"encoding/binary"
-	"encoding/hex"
+	"errors"
 	"fmt"
-	"io"
-	"maps"
+	"io/fs"
+	"net"
 	"net/netip"
-	"os"
-	"strconv"
-	"strings"
+
+	"github.com/prometheus/procfs"
 )
 
 // State is one of linux/tcp_states.h, which UDP uses too.
-type State uint8
+type State uint64
 
 // The states that are of interest.
 const (
@@ -33,7 +30,7 @@ const (
 type Socket struct {
 	Local, Remote netip.AddrPort
 	State         State
-	Inode         string
+	Inode         uint64
 	Queued        uint64 // the bytes that the peer has not acknowledged; a FIN counts as one
 }
 
@@ -51,93 +48,76 @@ const Here = -1
 // Each calls visit for each socket of proto, "tcp" or "udp", in a process's network namespace. If there is no such process, the
 // error is os.ErrNotExist.
 func Each(pid int, proto string, visit func(Socket)) error {
-	for _, file := range []string{proto, proto + "6"} {
-		f, err := os.Open(netDir(pid) + file)
-		if os.IsNotExist(err) && file != proto {
-			continue // a kernel without IPv6
-		}
-		if err != nil {
-			return err
-		}
-
-		err = read(f, visit)
-		f.Close()
-		if err != nil {
-			return err
-		}
+	proc, err := open(pid)
+	if err != nil {
+		return err
 	}
-	return nil
+
+	var list4, list6 []Socket
+	var err4, err6 error
+	switch proto {
+	case "tcp":
+		list4, err4 = convert(proc.NetTCP())
+		list6, err6 = convert(proc.NetTCP6())
+	case "udp":
+		list4, err4 = convert(proc.NetUDP())
+		list6, err6 = convert(proc.NetUDP6())
+	default:
+		return fmt.Errorf("list the sockets of %s: %w", proto, errors.ErrUnsupported)
+	}
+	if errors.Is(err6, fs.ErrNotExist) {
+		err6 = nil // a kernel without IPv6
+	}
+
+	for _, s := range append(list4, list6...) {
+		visit(s)
+	}
+	return errors.Join(err4, err6)
+}
+
+func convert[List procfs.NetTCP | procfs.NetUDP](list List, err error) (all []Socket, _ error) {
+	for _, line := range list {
+		all = append(all, Socket{
+			Local:  addrPort(line.LocalAddr, line.LocalPort),
+			Remote: addrPort(line.RemAddr, line.RemPort),
+			State:  State(line.St),
+			Inode:  line.Inode,
+			Queued: line.TxQueue,
+		})
+	}
+	return all, err
+}
+
+func addrPort(ip net.IP, port uint64) netip.AddrPort {
+	addr, _ := netip.AddrFromSlice(ip)
+	return netip.AddrPortFrom(addr.Unmap(), uint16(port)) //nolint:gosec // a port has 16 bits
 }
 
 // Counts returns the numbers of sockets in a process's network namespace, by protocols such as "TCP" and "TCP6". Those in
 // TIME_WAIT do not count. Unlike Each, it does not search the sockets of the whole host. The result is empty if it cannot tell.
 func Counts(pid int) map[string]int {
-	counts := map[string]int{}
-	for _, file := range []string{"sockstat", "sockstat6"} {
-		text, _ := os.ReadFile(netDir(pid) + file) // a kernel without IPv6 lacks the second
-		maps.Copy(counts, parseCounts(string(text)))
+	proc, err := open(pid)
+	if err != nil {
+		return nil
 	}
-	return counts
-}
 
-// parseCounts returns the part of a sockstat file that is about one namespace. The other fields count the whole host.
-func parseCounts(sockstat string) map[string]int {
 	counts := map[string]int{}
-	for line := range strings.Lines(sockstat) {
-		if f := strings.Fields(line); len(f) > 2 && f[1] == "inuse" {
-			counts[strings.TrimSuffix(f[0], ":")], _ = strconv.Atoi(f[2]) // the kernel prints a number
+	for _, read := range []func() (*procfs.NetSockstat, error){proc.NetSockstat, proc.NetSockstat6} {
+		stat, err := read()
+		if err != nil {
+			continue // a kernel without IPv6 lacks the second
+		}
+		for _, protocol := range stat.Protocols {
+			counts[protocol.Protocol] = protocol.InUse // the other fields count the whole host
 		}
 	}
 	return counts
 }
 
-func netDir(pid int) string {
+// open returns a process's directory as if it were /proc, because procfs reads sockets only from the root's net directory.
+func open(pid int) (procfs.FS, error) {
 	if pid == Here {
-		return "/proc/thread-self/net/"
+		return procfs.NewFS("/proc/thread-self")
 	}
-	return fmt.Sprintf("/proc/%d/net/", pid)
-}
-
-func read(r io.Reader, visit func(Socket)) error {
-	lines := bufio.NewScanner(r)
-	for lines.Scan() {
-		if s, ok := parse(lines.Text()); ok { // not the heading
-			visit(s)
-		}
-	}
-	return lines.Err()
-}
-
-// parse parses "sl local_address rem_address st tx_queue:rx_queue … uid timeout inode".
-func parse(line string) (_ Socket, ok bool) {
-	f := strings.Fields(line)
-	const localAt, remoteAt, stateAt, queuesAt, inodeAt = 1, 2, 3, 4, 9
-	if len(f) <= inodeAt {
-		return Socket{}, false
-	}
-
-	s := Socket{Local: parseAddr(f[localAt]), Remote: parseAddr(f[remoteAt]), Inode: f[inodeAt]}
-	state, err := strconv.ParseUint(f[stateAt], 16, 8)
-	s.State = State(state)
-	queued, _, _ := strings.Cut(f[queuesAt], ":")
-	s.Queued, _ = strconv.ParseUint(queued, 16, 32) // 0 if it is no number
-
-	return s, err == nil && s.Local.IsValid() && s.Remote.IsValid()
-}
-
-// parseAddr parses 32-bit words in host byte order, a colon and a port. All are hexadecimal.
-func parseAddr(text string) netip.AddrPort {
-	words, number, _ := strings.Cut(text, ":")
-	b, err := hex.DecodeString(words)
-	port, err2 := strconv.ParseUint(number, 16, 16)
-	if err != nil || err2 != nil {
-		return netip.AddrPort{}
-	}
-
-	for i := 0; i+4 <= len(b); i += 4 {
-		binary.NativeEndian.PutUint32(b[i:], binary.BigEndian.Uint32(b[i:]))
-	}
-
-	addr, _ := netip.AddrFromSlice(b)
-	return netip.AddrPortFrom(addr.Unmap(), uint16(port))
+	return procfs.NewFS(fmt.Sprintf("/proc/%d", pid))
 }

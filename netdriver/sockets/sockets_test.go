@@ -3,10 +3,9 @@ package sockets
 import (
 	"errors"
 	"net"
-	"net/netip"
 	"os"
 	"slices"
-	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -45,57 +44,47 @@ func TestEachListsWhatTheKernelHas(t *testing.T) {
 	}
 }
 
-const listing = `  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode
-   0: 0100007F:1F90 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 12345 1 0 100 0 0 10 0
-   1: 0000000000000000FFFF00000300000A:0050 000080FE0000000000000000060000FE:C353 01 0:0 0:0 0 0 0 99 1 0
-   2: 0300000A:0050 6401A8C0:C3
-`
-
-func TestRead(t *testing.T) {
-	var got []Socket
-	err := read(strings.NewReader(listing), func(s Socket) { got = append(got, s) })
-
-	at := netip.MustParseAddrPort
-	want := []Socket{
-		{at("127.0.0.1:8080"), at("0.0.0.0:0"), Listening, "12345", 0},
-		{at("10.0.0.3:80"), at("[fe80::fe00:6]:50003"), Established, "99", 0},
+// A socket for both families is in the list for IPv6, where its IPv4 peer has a mapped address.
+func TestIPv4PeerOfIPv6Socket(t *testing.T) {
+	fd, err := syscall.Socket(syscall.AF_INET6, syscall.SOCK_DGRAM, 0)
+	if err != nil {
+		t.Skip("no IPv6:", err)
 	}
-	if err != nil || !slices.Equal(got, want) {
-		t.Errorf("%v, %v", got, err)
-	}
-}
+	defer syscall.Close(fd)
 
-func FuzzParse(f *testing.F) {
-	for line := range strings.Lines(listing) {
-		f.Add(line)
+	server, err := net.ListenUDP("udp4", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer server.Close()
+
+	peer := server.LocalAddr().(*net.UDPAddr).AddrPort()
+	if err := syscall.Connect(fd, &syscall.SockaddrInet6{Addr: peer.Addr().As16(), Port: int(peer.Port())}); err != nil {
+		t.Fatal(err)
 	}
 
-	f.Fuzz(func(t *testing.T, line string) {
-		if s, ok := parse(line); ok && (s.Inode == "" || !s.Local.IsValid() || s.Local.Addr().Is4In6()) {
-			t.Errorf("%q gives %+v", line, s)
-		}
-	})
-}
-
-func TestParseCounts(t *testing.T) {
-	const sockstat = "sockets: used 13\nTCP: inuse 1 orphan 4 tw 0 alloc 70 mem 0\nUDP: inuse 2 mem 250\n"
-	if got := parseCounts(sockstat); len(got) != 2 || got["TCP"] != 1 || got["UDP"] != 2 {
-		t.Errorf("got %v", got)
+	found := false
+	err = Each(Here, "udp", func(s Socket) { found = found || s.Remote == peer && s.Local.Addr().Is4() && s.Inode != 0 })
+	if err != nil || !found {
+		t.Errorf("found: %t, %v", found, err)
+	}
+	if counts := Counts(Here); counts["UDP"] == 0 || counts["UDP6"] == 0 {
+		t.Errorf("counts: %v", counts)
 	}
 }
 
 func TestIsSending(t *testing.T) {
-	for stateAndQueues, want := range map[string]bool{
-		"01 00000000:00000200": false,
-		"08 00000001:00000000": true,
-		"04 00000001:00000000": false,
-		"04 000A0000:00000000": true,
-		"09 00000001:00000000": false,
-		"09 00000002:00000000": true,
+	const closeWait = 8
+	for s, want := range map[Socket]bool{
+		{State: Established}:          false,
+		{State: closeWait, Queued: 1}: true,
+		{State: Flushing, Queued: 1}:  false,
+		{State: Flushing, Queued: 99}: true,
+		{State: lastAck, Queued: 1}:   false,
+		{State: lastAck, Queued: 2}:   true,
 	} {
-		s, ok := parse("0: 0300000A:0050 0400000A:C350 " + stateAndQueues + " 00:00000000 00000000 0 0 0")
-		if !ok || s.IsSending() != want {
-			t.Errorf("%s: %+v", stateAndQueues, s)
+		if s.IsSending() != want {
+			t.Errorf("%+v: want %t", s, want)
 		}
 	}
 }

@@ -1,7 +1,6 @@
 package ctrd
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -9,17 +8,16 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"syscall"
 	"time"
 
-	"github.com/minictl/minictl/runtime/wait"
-
 	"github.com/containerd/containerd/v2/pkg/shim"
+	"github.com/prometheus/procfs"
 
 	"github.com/minictl/minictl/runtime/cgroup"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // orphanTimeout bounds the wait for killed processes to exit.
@@ -129,21 +127,14 @@ func (r *Runtime) shimsOf(id string) []int {
 
 // shims maps the PIDs of this Runtime's shims to their container IDs. It recognizes them by their command line.
 func (r *Runtime) shims() map[int]string {
-	dir := []byte(filepath.Join(r.cfg.Root, "shims") + "/")
-	files, _ := filepath.Glob("/proc/[0-9]*/cmdline") // the pattern is well formed
+	dir := filepath.Join(r.cfg.Root, "shims") + "/"
+	processes, _ := procfs.AllProcs() // a daemon cannot run without /proc
 	out := map[int]string{}
-	for _, f := range files {
-		b, err := os.ReadFile(f)
-		if err != nil || !bytes.HasPrefix(b, dir) {
-			continue
-		}
-		args := strings.Split(string(b), "\x00")
+	for _, process := range processes {
+		args, _ := process.CmdLine() // it may have exited
 		i := slices.Index(args, "-id")
-		if i < 0 || i+1 >= len(args) {
-			continue
-		}
-		if pid, err := strconv.Atoi(filepath.Base(filepath.Dir(f))); err == nil {
-			out[pid] = args[i+1]
+		if i > 0 && i+1 < len(args) && strings.HasPrefix(args[0], dir) {
+			out[process.PID] = args[i+1]
 		}
 	}
 	return out

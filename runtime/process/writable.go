@@ -108,6 +108,7 @@ func addOpen(inodes map[uint64]bool, dir string) error {
 }
 
 // addMapped includes the shared mappings that are read-only now, because mprotect(2) may have made them so after a write.
+// It does not use procfs, whose ProcMaps returns a part of the list, and no error, if a read fails.
 func addMapped(inodes map[uint64]bool, dir string) error {
 	maps, err := os.ReadFile(dir + "/maps")
 	if err != nil {

@@ -5,10 +5,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/opencontainers/runtime-spec/specs-go"
+	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 
 	"github.com/minictl/minictl/runtime/ctrd"
@@ -151,18 +151,13 @@ func ignoresSoftLimit(hierarchy string) bool {
 
 // boundingSet returns the daemon's capability bounding set (capabilities(7)).
 func boundingSet() []string {
-	b, err := os.ReadFile("/proc/self/status")
+	self, err := procfs.Self()
 	if err != nil {
 		return nil
 	}
-	for line := range strings.Lines(string(b)) {
-		if v, ok := strings.CutPrefix(line, "CapBnd:"); ok {
-			bits, err := strconv.ParseUint(strings.TrimSpace(v), 16, 64)
-			if err != nil {
-				return nil
-			}
-			return oci.CapabilityNames(bits)
-		}
+	status, err := self.NewStatus()
+	if err != nil {
+		return nil
 	}
-	return nil
+	return oci.CapabilityNames(status.CapBnd)
 }

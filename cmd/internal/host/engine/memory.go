@@ -1,25 +1,18 @@
 package engine
 
-import (
-	"os"
-	"strconv"
-	"strings"
-)
+import "github.com/prometheus/procfs"
 
 // MemoryTotal returns the machine's memory in bytes.
 func MemoryTotal() int64 {
-	b, err := os.ReadFile("/proc/meminfo")
+	proc, err := procfs.NewDefaultFS()
 	if err != nil {
 		return 0
 	}
-	for line := range strings.Lines(string(b)) {
-		f := strings.Fields(line)
-		if len(f) >= 2 && f[0] == "MemTotal:" {
-			kib, _ := strconv.ParseInt(f[1], 10, 64)
-			return kib << 10
-		}
+	info, err := proc.Meminfo()
+	if err != nil || info.MemTotalBytes == nil {
+		return 0
 	}
-	return 0
+	return int64(*info.MemTotalBytes) //nolint:gosec // a machine's memory
 }
 
 // OOMKills returns how many processes of a running container the kernel has killed for lack of memory since its start.

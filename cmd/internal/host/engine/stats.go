@@ -2,13 +2,10 @@ package engine
 
 import (
 	"context"
-	"fmt"
-	"os"
-	"strconv"
-	"strings"
 	"time"
 
 	mobycontainer "github.com/moby/moby/api/types/container"
+	"github.com/prometheus/procfs"
 
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
 	"github.com/minictl/minictl/runtime/wait"
@@ -104,56 +101,37 @@ func (in *Inspector) countTranslated(counters map[string]mobycontainer.NetworkSt
 
 // systemCPU returns the machine's total CPU time and its number of processors (proc_stat(5)).
 func systemCPU() (nanoseconds uint64, cpus uint32) {
-	b, err := os.ReadFile("/proc/stat")
+	proc, err := procfs.NewDefaultFS()
 	if err != nil {
 		return 0, 0
 	}
-	return parseProcStat(string(b))
-}
-
-// parseProcStat adds the first line's times from user to steal; guest time is in user already. A tick is 1/100 s.
-func parseProcStat(text string) (nanoseconds uint64, cpus uint32) {
-	for line := range strings.Lines(text) {
-		f := strings.Fields(line)
-		if len(f) < 2 || !strings.HasPrefix(f[0], "cpu") {
-			continue
-		}
-		if f[0] != "cpu" {
-			cpus++
-			continue
-		}
-		for _, v := range f[1:min(len(f), 9)] {
-			n, _ := strconv.ParseUint(v, 10, 64) // the kernel's own number
-			nanoseconds += n * (1e9 / 100)
-		}
+	stat, err := proc.Stat()
+	if err != nil {
+		return 0, 0
 	}
-	return nanoseconds, cpus
+
+	t := stat.CPUTotal // User and Nice include the time of guests
+	seconds := t.User + t.Nice + t.System + t.Idle + t.Iowait + t.IRQ + t.SoftIRQ + t.Steal
+	return uint64(seconds * float64(time.Second)), uint32(len(stat.CPU)) //nolint:gosec // a number of processors
 }
 
 // interfaces counts the traffic of a process's network namespace, the loopback's left out.
 func interfaces(pid int) map[string]mobycontainer.NetworkStats {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/net/dev", pid))
+	process, err := procfs.NewProc(pid)
 	if err != nil {
 		return nil
 	}
-	return parseNetDev(string(b))
-}
+	devices, err := process.NetDev()
+	if err != nil {
+		return nil
+	}
 
-// parseNetDev reads lines "eth0: bytes packets errs drop fifo frame compressed multicast bytes packets errs drop …".
-func parseNetDev(text string) map[string]mobycontainer.NetworkStats {
+	delete(devices, "lo")
 	out := map[string]mobycontainer.NetworkStats{}
-	for line := range strings.Lines(text) {
-		name, rest, ok := strings.Cut(line, ":")
-		f := strings.Fields(rest)
-		if name = strings.TrimSpace(name); !ok || len(f) < 12 || name == "lo" {
-			continue
-		}
-		n := make([]uint64, 12)
-		for i := range n {
-			n[i], _ = strconv.ParseUint(f[i], 10, 64) // the kernel's own numbers
-		}
+	for name, d := range devices {
 		out[name] = mobycontainer.NetworkStats{
-			RxBytes: n[0], RxPackets: n[1], RxErrors: n[2], RxDropped: n[3], TxBytes: n[8], TxPackets: n[9], TxErrors: n[10], TxDropped: n[11],
+			RxBytes: d.RxBytes, RxPackets: d.RxPackets, RxErrors: d.RxErrors, RxDropped: d.RxDropped,
+			TxBytes: d.TxBytes, TxPackets: d.TxPackets, TxErrors: d.TxErrors, TxDropped: d.TxDropped,
 		}
 	}
 	return out

@@ -2,7 +2,8 @@ package engine
 
 import (
 	"errors"
-	"reflect"
+	"os"
+	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -59,14 +60,15 @@ func TestSampled(t *testing.T) {
 	}
 }
 
-func TestParseProc(t *testing.T) {
-	ns, cpus := parseProcStat("cpu  10 20 30 40 50 60 70 80 90 100\ncpu0 1 2\ncpu1 1 2\nintr 5\n")
-	if ns != 360*1e7 || cpus != 2 {
-		t.Errorf("%d ns, %d processors", ns, cpus)
+func TestMachineCounters(t *testing.T) {
+	if nanoseconds, cpus := systemCPU(); nanoseconds < uint64(time.Second) || int(cpus) < runtime.NumCPU() {
+		t.Errorf("%d ns, %d processors", nanoseconds, cpus)
 	}
-	got := parseNetDev("Inter-|   Receive\n face |bytes\n    lo: 1 1 1 1 0 0 0 0 1 1 1 1 0 0 0 0\n  eth0: 1 2 3 4 0 0 0 0 5 6 7 8 0 0 0 0\nbad: 1\n")
-	want := map[string]mobycontainer.NetworkStats{"eth0": {RxBytes: 1, RxPackets: 2, RxErrors: 3, RxDropped: 4, TxBytes: 5, TxPackets: 6, TxErrors: 7, TxDropped: 8}}
-	if !reflect.DeepEqual(got, want) {
-		t.Errorf("got %+v", got)
+	if total := MemoryTotal(); total < 64<<20 {
+		t.Errorf("%d bytes of memory", total)
+	}
+	counters := interfaces(os.Getpid())
+	if _, hasLoopback := counters["lo"]; counters == nil || hasLoopback {
+		t.Errorf("interfaces: %v", counters)
 	}
 }

@@ -1,10 +1,10 @@
 package overview
 
 import (
-	"os"
-	"strconv"
-	"strings"
+	"math"
 	"time"
+
+	"github.com/prometheus/procfs"
 )
 
 // CPU is how busy a host's processors were lately. A Count of 0 means unknown.
@@ -20,7 +20,7 @@ const cpuWindow = checkInterval - time.Second
 // cpuMeter averages the use of the processors between two readings. The first covers the time since boot.
 type cpuMeter struct {
 	at          time.Time
-	busy, total uint64 // in ticks
+	busy, total float64 // in seconds
 	last        CPU
 }
 
@@ -29,40 +29,26 @@ func (m *cpuMeter) read() CPU {
 		return m.last
 	}
 
-	if stat, err := os.ReadFile("/proc/stat"); err == nil {
+	proc, err := procfs.NewDefaultFS()
+	if err != nil {
+		return m.last
+	}
+	if stat, err := proc.Stat(); err == nil {
 		m.at = time.Now()
-		m.add(string(stat))
+		m.add(stat)
 	}
 	return m.last
 }
 
-// add takes a reading from the text of /proc/stat.
-func (m *cpuMeter) add(stat string) {
-	var busy, total uint64
-	m.last = CPU{}
-	for line := range strings.Lines(stat) {
-		if f := strings.Fields(line); len(f) > 8 && f[0] == "cpu" {
-			busy, total = ticks(f[1:9]) // the later fields, for guests, are part of the first two
-		} else if strings.HasPrefix(line, "cpu") {
-			m.last.Count++
-		}
-	}
+// add takes a reading.
+func (m *cpuMeter) add(stat procfs.Stat) {
+	t := stat.CPUTotal // User and Nice include the time of guests
+	busy := t.User + t.Nice + t.System + t.IRQ + t.SoftIRQ + t.Steal
+	total := busy + t.Idle + t.Iowait
 
-	if total > m.total && busy > m.busy { // the ticks of waiting for I/O can decrease
-		m.last.Used = int(min(100, (busy-m.busy)*100/(total-m.total))) //nolint:gosec // at most 100
+	m.last = CPU{Count: len(stat.CPU)}
+	if total > m.total && busy > m.busy { // the time of waiting for I/O can decrease
+		m.last.Used = int(min(100, math.Round((busy-m.busy)*100/(total-m.total))))
 	}
 	m.busy, m.total = busy, total
-}
-
-// ticks adds up the times in a line of /proc/stat.
-func ticks(fields []string) (busy, total uint64) {
-	const idle, ioWait = 3, 4
-	for i, field := range fields {
-		n, _ := strconv.ParseUint(field, 10, 64)
-		total += n
-		if i != idle && i != ioWait {
-			busy += n
-		}
-	}
-	return busy, total
 }

@@ -3,7 +3,6 @@ package overview
 import (
 	"context"
 	"net/netip"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
+	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 
 	"github.com/minictl/minictl/cluster/network/rpc"
@@ -260,20 +260,13 @@ func disk(path string) Capacity {
 }
 
 func memory() Capacity {
-	b, err := os.ReadFile("/proc/meminfo")
+	proc, err := procfs.NewDefaultFS()
 	if err != nil {
 		return Capacity{}
 	}
-	return Capacity{Free: meminfo(string(b), "MemAvailable:"), Size: meminfo(string(b), "MemTotal:")}
-}
-
-// meminfo returns a value from the text of /proc/meminfo, in bytes.
-func meminfo(text, key string) uint64 {
-	for line := range strings.Lines(text) {
-		if f := strings.Fields(line); len(f) > 1 && f[0] == key {
-			kib, _ := strconv.ParseUint(f[1], 10, 64)
-			return kib << 10
-		}
+	info, err := proc.Meminfo()
+	if err != nil || info.MemAvailableBytes == nil || info.MemTotalBytes == nil {
+		return Capacity{}
 	}
-	return 0
+	return Capacity{Free: *info.MemAvailableBytes, Size: *info.MemTotalBytes}
 }

@@ -8,12 +8,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/minictl/minictl/cluster/network/rpc"
-
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
+	"github.com/prometheus/procfs"
 
+	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
@@ -99,22 +99,16 @@ func TestReport(t *testing.T) {
 func TestCPU(t *testing.T) {
 	var m cpuMeter
 	for _, tt := range []struct {
-		times string
+		times procfs.CPUStat
 		used  int
-	}{{"5 0 5 80 10 0 0 0 5 0", 10}, {"55 0 30 100 15 0 0 0 9 0", 75}, {"55 0 30 100 14 0 0 0 9 0", 0}} {
-		if m.add("cpu  " + tt.times + "\ncpu0 1 2 3 4 5 6 7 8\ncpu1 1 2 3 4 5 6 7 8\nintr 5\n"); m.last != (CPU{Count: 2, Used: tt.used}) {
-			t.Errorf("%s: %+v, want %d", tt.times, m.last, tt.used)
+	}{
+		{procfs.CPUStat{User: 5, System: 5, Idle: 80, Iowait: 10, Guest: 5}, 10},
+		{procfs.CPUStat{User: 55, System: 30, Idle: 100, Iowait: 15, Guest: 9}, 75},
+		{procfs.CPUStat{User: 55, System: 30, Idle: 100, Iowait: 14, Guest: 9}, 0},
+	} {
+		m.add(procfs.Stat{CPUTotal: tt.times, CPU: map[int64]procfs.CPUStat{0: {}, 1: {}}})
+		if m.last != (CPU{Count: 2, Used: tt.used}) {
+			t.Errorf("%+v: %+v, want %d", tt.times, m.last, tt.used)
 		}
 	}
-}
-
-func FuzzCPU(f *testing.F) {
-	f.Add("cpu  5 0 5 80 10 0 0 0\ncpu0\n", "cpu  55 0 30 100 15 0 0 0\n")
-	f.Fuzz(func(t *testing.T, before, after string) {
-		var m cpuMeter
-		m.add(before)
-		if m.add(after); m.last.Used < 0 || m.last.Used > 100 {
-			t.Error(m.last)
-		}
-	})
 }

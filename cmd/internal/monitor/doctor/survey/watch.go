@@ -5,19 +5,19 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"os"
-	"strings"
+	"runtime"
 	"sync"
 	"time"
 
-	"github.com/minictl/minictl/cluster/network/rpc"
-	"github.com/minictl/minictl/runtime/wait"
-
 	"github.com/containerd/errdefs"
+	"github.com/prometheus/procfs"
+	"golang.org/x/sys/unix"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
 	"github.com/minictl/minictl/netdriver/probe"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 const (
@@ -174,21 +174,18 @@ func (s *Survey) leave(worker cluster.NodeID) {
 }
 
 // rpFilterDrops returns the number of packets that the kernel's reverse path filter has dropped.
-func rpFilterDrops() (n int) {
-	b, _ := os.ReadFile("/proc/thread-self/net/netstat")
-	var names []string
-	for line := range strings.Lines(string(b)) {
-		f := strings.Fields(line)
-		if names == nil || len(f) == 0 || f[0] != names[0] {
-			names = f
-			continue
-		}
-		for i, name := range names {
-			if name == "IPReversePathFilter" && i < len(f) {
-				_, _ = fmt.Sscan(f[i], &n)
-			}
-		}
-		names = nil
+func rpFilterDrops() int {
+	// Any other thread, even the main one, may be in a container's namespace.
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+
+	thread, err := procfs.NewProc(unix.Gettid())
+	if err != nil {
+		return 0
 	}
-	return n
+	counters, err := thread.Netstat()
+	if err != nil || counters.IPReversePathFilter == nil {
+		return 0
+	}
+	return int(*counters.IPReversePathFilter)
 }
