@@ -20,8 +20,7 @@ func AnswersSSH(ctx context.Context, address string) bool {
 		return false
 	}
 	// A shared connection may be from before the outage, and hang.
-	flags := []string{"-o", "BatchMode=yes", "-o", "ConnectTimeout=5", "-o", "ControlPath=none", "-o", "RemoteCommand=none", "-T"}
-	args, err := spec.Command(flags, "true")
+	args, err := sshArgs(spec, []string{"-o", "BatchMode=yes", "-o", "ConnectTimeout=5", "-o", "ControlPath=none"}, "true")
 	if err != nil {
 		return false
 	}

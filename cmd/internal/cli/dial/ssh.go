@@ -47,9 +47,7 @@ func newSSHDialer(address string, batch bool, flags ...string) (*sshDialer, erro
 		remote = []string{"minictl", "--host=unix://" + spec.Path, "system", "dial-stdio"}
 	}
 
-	// Keep-alives hold a quiet login open through routers, and end one whose network has gone after a minute.
-	flags = append(flags, "-o", "ServerAliveInterval=15", "-o", "ServerAliveCountMax=4")
-	args, err := spec.Command(append(flags, "-o", "ConnectTimeout=30", "-o", "RemoteCommand=none", "-T"), remote...)
+	args, err := sshArgs(spec, flags, remote...)
 	if err != nil {
 		return nil, err
 	}
@@ -57,8 +55,25 @@ func newSSHDialer(address string, batch bool, flags ...string) (*sshDialer, erro
 	return &sshDialer{ssh: func() (halfCloser, error) { return startSSH(batch, args) }}, nil
 }
 
-// StartSSH runs ssh, and returns its standard streams. It may ask the user until its first output. RemoteError says why it has ended.
-func StartSSH(args []string) (net.Conn, error) { return startSSH(false, args) }
+// sshArgs returns the arguments with which ssh runs a remote command. flags win over the usual options.
+func sshArgs(spec *ssh.Spec, flags []string, remote ...string) ([]string, error) {
+	// Keep-alives hold a quiet login open through routers, and end one whose network has gone after a minute.
+	usual := []string{
+		"-o", "ServerAliveInterval=15", "-o", "ServerAliveCountMax=4",
+		"-o", "ConnectTimeout=30", "-o", "RemoteCommand=none", "-T",
+	}
+	return spec.Command(slices.Concat(flags, usual), remote...)
+}
+
+// StartSSH runs a remote command, and returns its standard streams. ssh may ask the user until its first output. RemoteError
+// says why it has ended.
+func StartSSH(spec *ssh.Spec, remote ...string) (net.Conn, error) {
+	args, err := sshArgs(spec, nil, remote...)
+	if err != nil {
+		return nil, err
+	}
+	return startSSH(false, args)
+}
 
 func startSSH(batch bool, args []string) (halfCloser, error) {
 	if !batch && hasTerminal() {

@@ -92,12 +92,7 @@ func Open(ctx context.Context, address string, ask func(question string) (string
 
 // logIn adds a shell that runs as root. Before sudo it calls inspect, unless that is nil, with the words of the greeting.
 func (s *Session) logIn(ctx context.Context, inspect func(sh *shell, who []string) error) error {
-	flags := []string{"-T", "-o", "ConnectTimeout=30", "-o", "ServerAliveInterval=15", "-o", "RemoteCommand=none"}
-	args, err := s.spec.Command(flags, "sh", "-c", shellLoop)
-	if err != nil {
-		return err
-	}
-	conn, err := dial.StartSSH(args)
+	conn, err := dial.StartSSH(s.spec, "sh", "-c", shellLoop)
 	if err != nil {
 		return fmt.Errorf("log in: %w", err)
 	}
