@@ -130,7 +130,7 @@ func (f *filter) showTasks(v *authz.View) (out []store.Pair, n needs) {
 			}
 		case !now.Ended(), now.Unreplaced() && now.Routed.Network != "": // requests wait for its successor
 			others = append(others, t)
-			if st != nil && st.value.Run >= now.Run { // outlines have no Run, so a revived task would seem ended
+			if st != nil && st.value.Run >= now.Run { // outlines have no Run, so a task that runs again would seem ended
 				out = append(out, st.outlined(false, statusOutline))
 			}
 		}

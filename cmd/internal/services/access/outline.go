@@ -119,7 +119,7 @@ func statusOutline(st *object.Status, _ bool) object.Status {
 
 	out.Run = st.Run
 	for _, exit := range st.Exits { // for the proxy's table
-		out.Exits = append(out.Exits, replica.Run{Number: exit.Number, End: exit.End, Ready: exit.Ready, Delay: exit.Delay})
+		out.Exits = append(out.Exits, replica.Run{Number: exit.Number, End: exit.End, Ready: exit.Ready, Cause: exit.Cause, Delay: exit.Delay})
 	}
 	return out
 }

@@ -114,24 +114,24 @@ type query struct {
 	missing []string  // why lines are missing
 }
 
-// begin requests the logs of the tasks that have a container, once each. A follower requests a task's again after its revival.
+// begin requests the logs of the tasks that have a container, once each. A follower requests a task's again if it runs again.
 func (q *query) begin(ctx context.Context, tasks []*object.Task, tail string) {
 	for _, t := range tasks {
 		var before *object.Task
 		if known := q.begun[t.ID]; known != nil {
 			before = known.Load()
 		}
-		isRevived := before != nil && before.Ended() && t.Run > before.Run
+		runsAgain := before != nil && before.Ended() && t.Run > before.Run
 
 		switch {
-		case q.begun[t.ID] != nil && !isRevived:
+		case q.begun[t.ID] != nil && !runsAgain:
 		case q.o.Follow && object.Rank(t.State()) < object.Rank(swarm.TaskStateStarting):
 		case t.Status.Container != "":
 			now := new(atomic.Pointer[object.Task])
 			now.Store(t)
 			q.begun[t.ID] = now
 			resume := q.resume[t.ID]
-			if isRevived {
+			if runsAgain {
 				resume = before.Status.Time.Format(time.RFC3339Nano)
 			}
 			q.wg.Go(func() { q.fetch(ctx, t, tail, resume, now) })
@@ -144,7 +144,7 @@ func (q *query) begin(ctx context.Context, tasks []*object.Task, tail string) {
 // see tells the followers how their tasks are.
 func (q *query) see(v *object.View) {
 	for id, now := range q.begun {
-		if before := now.Load(); before == nil || !before.Ended() { // begin compares a revived task with its end
+		if before := now.Load(); before == nil || !before.Ended() { // begin compares a task's next run with its end
 			now.Store(v.Tasks[id])
 		}
 	}

@@ -143,7 +143,7 @@ type Task struct {
 	StandbySince time.Time `json:"standbySince,omitzero"`
 	// PreviousImage is the last other image that has served before this task's. Only a service with api.LabelAssets has it.
 	PreviousImage string `json:"previousImage,omitempty"`
-	// HasAssets is set if the task is revived in a container that has got that image's assets before.
+	// HasAssets is set if the task runs again in a container that has got that image's assets before.
 	HasAssets bool `json:"hasAssets,omitempty"`
 
 	// Desired is ready (created but not started), running, complete (for jobs), shutdown or remove.
@@ -191,14 +191,14 @@ type Task struct {
 	// SingleRun is set if an earlier release has created the container without the addresses that its replica keeps. Only a new
 	// container would get them back after an exit.
 	SingleRun bool `json:"singleRun,omitempty"`
-	// Run is the Status.Run with which the leader has last revived the task, or 0. FirstRun is the first with the present Version.
+	// Run is the Status.Run that the leader has last permitted the task after an end, or 0. FirstRun is the first with the present Version.
 	Run      int `json:"run,omitempty"`
 	FirstRun int `json:"firstRun,omitempty"`
 	// DeployRun is the latest Status.Run that has begun while the stack was being deployed. It does not wait for a back-off.
 	DeployRun int `json:"deployRun,omitempty"`
-	// RevivedAfter says why the task had ended before its last revival. It is empty if the task was stopped on purpose.
+	// RevivedAfter says why the task had ended before Run. It is empty if the task was stopped on purpose.
 	RevivedAfter string `json:"revivedAfter,omitempty"`
-	// Retired is set once a task that has ended will not be revived. Its host then removes the container.
+	// Retired is set once a task that has ended will not run again. Its host then removes the container.
 	Retired bool `json:"retired,omitempty"`
 
 	// Iteration is the run of a job that it belongs to.
@@ -240,7 +240,7 @@ type Status struct {
 	Time    time.Time       `json:"time"` // by the host's clock
 	// Cause says why a task in a final State has ended. Err has the words for that.
 	Cause replica.Cause `json:"cause,omitempty"`
-	// Started is when the task first reached the running state since it was made or revived, by the host's clock; or zero.
+	// Started is when the task first reached the running state since Task.Run began, by the host's clock; or zero.
 	Started time.Time `json:"started,omitzero"`
 
 	Container string `json:"container,omitempty"` // ID

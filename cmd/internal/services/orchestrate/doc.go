@@ -16,7 +16,7 @@
 //
 // Replicas with data are the exception: package volumebinding says where they may run, and writer.go when. inherit.go passes on
 // anonymous volumes. Tasks that share another service's container follow it; see join.go. runs.go has the jobs with a schedule,
-// and lasting.go the replicas of compose services, which keep their task and container until an update or a move. planned.go says
+// and container.go the tasks that may run again after they have ended. restart.go asks package replica whether a slot goes on. planned.go says
 // what a drain and the move of a volume leave running. standby.go has one release at a time serve a service's routes.
 //
 // # Why not swarmkit

@@ -155,7 +155,7 @@ func (d *draft) replanAfter(delay time.Duration) {
 	}
 }
 
-// since returns how long the task has been in its state; 0 if this plan created, assigned or revived it.
+// since returns how long the task has been in its state; 0 if this plan created, assigned it or permitted its run.
 func (d *draft) since(t *object.Task) time.Duration {
 	if given := d.given[t.ID]; given != nil && given.Node == t.Node && given.Run == t.Run {
 		return d.observedFor(t.ID)

@@ -27,7 +27,8 @@ type placer struct {
 }
 
 // place assigns t in the place of before, which may be nil. t may reuse the resources of before, and waits for it to end.
-func (p *placer) place(s *object.Service, t, before *object.Task) {
+// It returns the task that is to run, as assign does.
+func (p *placer) place(s *object.Service, t, before *object.Task) *object.Task {
 	followService(s, t)
 	if before != nil {
 		p.draft.hosts.Release(before)
@@ -39,13 +40,13 @@ func (p *placer) place(s *object.Service, t, before *object.Task) {
 
 	p.draft.wait(t, code, waiting)
 	if node == "" || p.containers.awaitsOwnContainer(s, t, node) {
-		return
+		return t
 	}
-	t.Node = node
-	p.assign(s, t, before)
 	if before != nil && !before.Ended() {
 		p.draft.desire(t, swarm.TaskStateReady)
 	}
+	t.Node = node
+	return p.assign(s, t, before)
 }
 
 // placeSuccessor decides the order of a replacement, and assigns its successor. A decision to stop first stands.
@@ -63,9 +64,9 @@ func (p *placer) placeSuccessor(s *object.Service, sl *slot, isMove bool) {
 	if t.Node != "" {
 		t.Order = r.order()
 		p.draft.wait(t, "", "")
-		p.assign(s, t, r.old)
+		t = p.assign(s, t, r.old)
 	} else {
-		p.place(s, t, r.old)
+		t = p.place(s, t, r.old)
 		if t.Node != "" && t.Order.StartsFirst() {
 			t.Order = updateorder.NoRoom
 		}
@@ -73,6 +74,7 @@ func (p *placer) placeSuccessor(s *object.Service, sl *slot, isMove bool) {
 	if !t.Order.StartsFirst() {
 		p.draft.desire(t, swarm.TaskStateReady)
 	}
+	sl.successor = t
 }
 
 // followService gives an unassigned task the settings of its service that change without an update.
@@ -85,25 +87,32 @@ func followService(s *object.Service, t *object.Task) {
 	}
 }
 
-// assign finishes the assignment of t to t.Node. before is its predecessor, or nil.
-func (p *placer) assign(s *object.Service, t, before *object.Task) {
+// assign finishes the assignment of t to t.Node. before is its predecessor, or nil. It returns the task that is to run: t, or an
+// earlier one that still has the replica's container there.
+func (p *placer) assign(s *object.Service, t, before *object.Task) *object.Task {
 	t.For = ""
-	p.draft.changed = true
-	p.draft.hosts.Take(t)
-	p.draft.data.Bind(s, t)
 	p.joins.join(t)
-	p.draft.unended[t.Name] = append(p.draft.unended[t.Name], t)
-
 	if t.Inherits.Node != t.Node {
 		t.Inherits = object.Inheritance{}
 	}
 	leavesWriterBehind := before != nil && before.Node != t.Node && needsHostToJudgeOverlap(p.draft.nodes, s, t)
 	t.SoleWriter = soleWriter(p.draft.nodes, s, t) || t.Inherits.Node != "" || leavesWriterBehind
+
+	if earlier := p.containers.runnableInstead(s, t); earlier != nil {
+		p.containers.permitRun(earlier, t)
+		t = earlier
+	}
+	p.draft.changed = true
+	p.draft.hosts.Take(t)
+	p.draft.data.Bind(s, t)
+	p.draft.unended[t.Name] = append(p.draft.unended[t.Name], t)
+
 	t.TakesNamesAddress = wantsNamesAddress(p.draft.nodes, s, t) && !p.gate.isAddressHeld(s, t)
 	t.Gated = t.SoleWriter || t.TakesNamesAddress
 	if t.Gated {
 		p.draft.desire(t, swarm.TaskStateReady)
 	}
+	return t
 }
 
 // sharesNetwork reports whether two such tasks on one host would compete for their ports.
@@ -243,7 +252,7 @@ func (p *placer) checkVolumes(s *object.Service, t *object.Task) {
 
 // placeWithContainer places t on the host that has its replica's container, if the limits allow that. It returns that node, or "".
 func (p *placer) placeWithContainer(s *object.Service, t *object.Task, limits schedule.Limits) string {
-	earlier := p.containers.revivable(s, t)
+	earlier := p.containers.earlierContainer(s, t)
 	if earlier == nil || s == p.rebalancing || schedule.HasFailedOften(t, earlier.Node) {
 		return ""
 	}

@@ -133,7 +133,6 @@ func (p *plan) beginPass() []*object.Task {
 
 // pass reconciles every service once, and reports whether anything changed.
 func (p *plan) pass() bool {
-	p.containers.reviveAssigned()
 	tasks := p.beginPass()
 
 	of := map[string][]*object.Task{}

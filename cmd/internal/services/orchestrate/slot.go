@@ -182,7 +182,7 @@ func (r *slotReconciler) handOver(s *object.Service, sl *slot) {
 		sl.successor = nil
 	case successor.Node == "":
 		r.placer.placeSuccessor(s, sl, leaving)
-		if successor.Node == "" && leaving { // the head must leave even without a replacement
+		if sl.successor.Node == "" && leaving { // the head must leave even without a replacement
 			r.draft.end(head, why)
 		}
 	case running(successor) && r.standby.isStillNeeded(s, sl):
@@ -206,7 +206,7 @@ func (r *slotReconciler) start(s *object.Service, head *object.Task) {
 		if before != nil && (before.Ended() || r.reach.unreachable(before)) {
 			before = nil
 		}
-		r.placer.place(s, head, before)
+		head = r.placer.place(s, head, before)
 	}
 
 	if head.Desired != swarm.TaskStateReady {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -12,12 +13,10 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
 
-// A replica of a compose service is one task with one container, until an update or a move. Its host restarts the container after
-// a crash. After any other end, such as a reboot or a stop, the slot gets a new task like any other, so all rules for data and
-// placement apply. If that task is assigned to the host of an ended task with the same spec, it then takes that task's ID and
-// container. That is called a revival.
+// A task whose rules keep its container can run again after it has ended, as by a reboot or a stop. The slot's next run is placed like
+// any other, so all rules for data and placement apply. If it belongs on the host of such a task, the leader permits that task the run.
 
-// containerKeeper revives the containers of ended tasks, and decides when those containers and tasks are removed.
+// containerKeeper permits ended tasks another run, and decides when their containers and records are removed.
 type containerKeeper struct {
 	draft  *draft
 	stacks *stackCache
@@ -53,8 +52,8 @@ func makeNewest(t *object.Task, tasks []*object.Task) {
 	}
 }
 
-// revivable returns the latest task whose container t could take over once that task has ended, or nil.
-func (k *containerKeeper) revivable(s *object.Service, t *object.Task) (latest *object.Task) {
+// earlierContainer returns the latest task that could run in place of t once it has ended, or nil.
+func (k *containerKeeper) earlierContainer(s *object.Service, t *object.Task) (latest *object.Task) {
 	if !t.Rules().KeepsContainer || k.draft.outdated(s, t) {
 		return nil
 	}
@@ -71,10 +70,10 @@ func (k *containerKeeper) revivable(s *object.Service, t *object.Task) (latest *
 	return latest
 }
 
-// awaitsOwnContainer reports whether t stays unassigned for now, because the container that it would take over on a node is still
+// awaitsOwnContainer reports whether t stays unassigned for now, because the task that could run in its place on a node is still
 // being stopped. It does not wait for a host that has not even acknowledged that order.
 func (k *containerKeeper) awaitsOwnContainer(s *object.Service, t *object.Task, node string) bool {
-	earlier := k.revivable(s, t)
+	earlier := k.earlierContainer(s, t)
 	if earlier == nil || earlier.Node != node || earlier.Ended() || k.reach.unreachable(earlier) {
 		return false
 	}
@@ -87,75 +86,60 @@ func (k *containerKeeper) awaitsOwnContainer(s *object.Service, t *object.Task, 
 	return wait > 0
 }
 
-// reviveAssigned revives tasks in place of the ones that the previous pass has assigned. Nobody has heard of those assignments yet.
-func (k *containerKeeper) reviveAssigned() {
-	for _, s := range k.draft.services {
-		if !s.Rules().KeepsContainer {
-			continue
-		}
-		for _, t := range slices.Collect(maps.Values(k.draft.tasks)) {
-			given := k.draft.given[t.ID]
-			isNewlyAssigned := t.Node != "" && (given == nil || given.Node == "")
-			if t.Service != s.ID || !isNewlyAssigned || !t.Rules().KeepsContainer || !live(t) {
-				continue
-			}
-			if earlier := k.revivable(s, t); earlier != nil && k.canTakeOver(s, t, earlier) {
-				k.revive(earlier, t)
-			}
-		}
+// runnableInstead returns the ended task that can run in place of t, for which a host has just been chosen, or nil.
+func (k *containerKeeper) runnableInstead(s *object.Service, t *object.Task) *object.Task {
+	earlier := k.earlierContainer(s, t)
+	if earlier == nil || !earlier.Ended() || earlier.Node != t.Node {
+		return nil
 	}
-}
 
-// canTakeOver reports whether an assigned task can run in the container of an earlier task of the same spec.
-func (k *containerKeeper) canTakeOver(s *object.Service, t, earlier *object.Task) bool {
 	// The container asks for the addresses with which it was created.
-	if len(earlier.Addresses) > 0 && !volumebinding.KeepsAddresses(s, t, k.draft.nodes[t.Node]) && k.gate.isAddressHeld(s, t) {
-		return false
-	}
-
+	lacksAddresses := len(earlier.Addresses) > 0 && !volumebinding.KeepsAddresses(s, t, k.draft.nodes[t.Node]) && k.gate.isAddressHeld(s, t)
 	joinsTheSame := maps.EqualFunc(t.Joined, earlier.Joined, func(a, b object.Joined) bool { return a.Container == b.Container })
-	return earlier.Ended() && earlier.Node == t.Node && joinsTheSame
+	if lacksAddresses || !joinsTheSame {
+		return nil
+	}
+	return earlier
 }
 
-// revive gives the ID and the container of an ended task to t, which takes its place.
-func (k *containerKeeper) revive(ended, t *object.Task) {
+// permitRun lets the ended task t run again, on the terms of a planned task that is then not needed.
+func (k *containerKeeper) permitRun(t, planned *object.Task) {
+	k.draft.forget(planned)
+	planned.Node = ""
 	for _, other := range k.draft.tasks {
-		switch {
-		case other == t:
-		case other.Replaces == ended.ID: // it has already taken over from the earlier run
+		if other.Replaces == t.ID { // it has already taken over from the earlier run
 			other.Replaces = ""
-		case other.Replaces == t.ID:
-			other.Replaces = ended.ID
 		}
 	}
-	delete(k.draft.tasks, t.ID)
-	k.draft.tasks[ended.ID] = t
 
-	t.ID = ended.ID
-	t.Rev = ended.Rev
-	t.Status = ended.Status.NextRun()
-	t.Run = t.Status.Run
-	if !ended.Displaced && !isStartRequested(ended) {
-		t.RevivedAfter = cmp.Or(ended.Status.Err, ended.Why)
+	t.RevivedAfter = ""
+	if !t.Displaced && !isStartRequested(t) {
+		t.RevivedAfter = cmp.Or(t.Status.Err, t.Why)
 	}
-
-	// The container was created with these.
-	t.Release = ended.Release
-	t.Addresses = ended.Addresses
-	t.Hostname = ended.Hostname
-	t.HasAssets = t.PreviousImage != "" && t.PreviousImage == ended.PreviousImage
+	t.Status = t.Status.NextRun()
+	t.Run = t.Status.Run
+	t.Why, t.Displaced = "", false
+	t.Volumes, t.StandbySince = nil, time.Time{}
 
 	// An update goes on judging a task that it has created, by all of that task's runs.
-	t.FirstRun = t.Run
-	if t.Version == ended.Version {
-		t.FirstRun = ended.FirstRun
+	if t.Version != planned.Version {
+		t.FirstRun, t.Replaces = t.Run, ""
 	}
-	if t.Replaces == t.ID {
-		t.Replaces = ""
-		if t.Version == ended.Version {
-			t.Replaces = ended.Replaces
-		}
+	if planned.Replaces != t.ID {
+		t.Replaces = planned.Replaces
 	}
+
+	// The spec is the same in all that the container has.
+	t.Spec, t.Version = planned.Spec, planned.Version
+	t.Labels, t.Endpoint = planned.Labels, planned.Endpoint
+	t.HasAssets = planned.PreviousImage != "" && planned.PreviousImage == t.PreviousImage
+	t.PreviousImage = planned.PreviousImage
+
+	t.Created, t.DuringDeploy = planned.Created, planned.DuringDeploy
+	t.Desired, t.Delay = planned.Desired, planned.Delay
+	t.Attempts, t.Failures = planned.Attempts, planned.Failures
+	t.Order, t.SoleWriter = planned.Order, planned.SoleWriter
+	t.Joined, t.Remote = planned.Joined, planned.Remote
 }
 
 // cannotTakeOver reports whether a successor has failed before it was ready, and has not ended with that. An update
@@ -220,7 +204,7 @@ func (k *containerKeeper) pruneHistory(s *object.Service, sl *slot) {
 		if t == lastSuccess {
 			continue
 		}
-		isSurplus := left > limit && t != k.revivable(s, sl.newest())
+		isSurplus := left > limit && t != k.earlierContainer(s, sl.newest())
 		if k.draft.tasks[t.ID] != nil && t.Ended() && t != sl.newest() && !done(t) && (isSurplus || k.draft.data.LeftBehind(s, t)) {
 			k.draft.forget(t)
 			left--
