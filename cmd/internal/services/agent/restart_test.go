@@ -286,3 +286,62 @@ func TestReplacedContainerIsNotStarted(t *testing.T) {
 		r.wantContainer(container.StateExited, 0)
 	})
 }
+
+func TestStartWaitsForTheContainerThatTakesItsPlace(t *testing.T) {
+	for name, c := range map[string]struct {
+		outcome object.Status
+		wantErr string
+	}{
+		"it starts":       {object.Status{State: swarm.TaskStateStarting, PID: 7}, ""},
+		"it is rejected":  {object.Status{State: swarm.TaskStateRejected, Cause: replica.Rejected, Err: "no such image"}, "no such image"},
+		"it never starts": {object.Status{State: swarm.TaskStatePreparing}, "has not started within"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				task := lastingTask()
+				r := startLasting(t, task, nil)
+				r.userStops()
+				r.pass(time.Second)
+				task.Desired = swarm.TaskStateShutdown
+				r.put(object.KeyTask+"t", task)
+				result := r.userStarts()
+
+				successor := lastingTask()
+				successor.ID, successor.Node, successor.Created = "u", "host2", time.Now()
+				r.put(object.KeyTask+"u", successor)
+				r.pass(time.Second)
+				if len(result) > 0 {
+					t.Fatalf("the start returns %v before the replica has started", <-result)
+				}
+
+				c.outcome.Node = "host2"
+				r.put(object.KeyStatus+"u", c.outcome)
+				if err := <-result; (err == nil) != (c.wantErr == "") || err != nil && !strings.Contains(err.Error(), c.wantErr) {
+					t.Errorf("the start returns %v, want %q", err, c.wantErr)
+				}
+			})
+		})
+	}
+}
+
+// The leader that returns must find the crash: it may be judging an update.
+func TestSwarmTaskHasRunsWithoutALeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		task := lastingTask()
+		task.Spec.ContainerSpec.Labels = nil
+		task.Spec.RestartPolicy.MaxAttempts = new(uint64(1))
+		r := startLasting(t, task, nil)
+		r.led.Store(false)
+		r.exits(it, 3)
+		r.pass(time.Minute)
+		if st := r.is(swarm.TaskStateRunning, "start "+it, "serve "+it); st.Run != 1 || len(st.Exits) != 1 || st.Exits[0].Cause != replica.Crashed {
+			t.Errorf("the status is %+v", st)
+		}
+
+		r.exits(it, 3)
+		r.pass(time.Minute)
+		if st := r.is(swarm.TaskStateFailed); st.Cause != replica.Crashed || st.ExitCount != 2 {
+			t.Errorf("after the last attempt, the status is %+v", st)
+		}
+	})
+}

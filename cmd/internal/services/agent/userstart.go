@@ -8,10 +8,13 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 	"github.com/minictl/minictl/runtime/wait"
 )
@@ -37,18 +40,8 @@ func (a *Agent) StartContainer(ctx context.Context, containerID string) (isHandl
 
 	r.requestStart()
 	for deadline := time.Now().Add(userStartTimeout); wait.Sleep(ctx, commandPause); {
-		c, err := a.cfg.Containers.ContainerInspect(ctx, containerID, false)
-		if err != nil || c.State.StartedAt != before.State.StartedAt {
+		if isOver, err := a.checkStarted(ctx, t, before); isOver {
 			return true, err
-		}
-
-		_, now := a.runnerOf(taskID)
-		if now == nil || a.checkNotReplaced(now) != nil { // as after a drain, or a move of its volume
-			return true, apierror.Conflict("the replica cannot run in this container any more, and the cluster starts a new one for it: "+
-				"see minictl service ps %s", t.Name)
-		}
-		if exit, exists := now.Life().LastExit(); exists && exit.Number > t.Status.Run {
-			return true, apierror.Conflict("%s", cmp.Or(exit.Err(), "the container has not started"))
 		}
 		if time.Now().After(deadline) {
 			return true, fmt.Errorf("the container has not started within %s, and starts as soon as it can: see minictl service ps --no-trunc %s: %w",
@@ -56,6 +49,40 @@ func (a *Agent) StartContainer(ctx context.Context, containerID string) (isHandl
 		}
 	}
 	return true, ctx.Err()
+}
+
+// checkStarted reports whether a replica has started, or has failed to, since its task and its container were as given. The replica
+// starts in a new container if its spec or its host has changed since the stop.
+func (a *Agent) checkStarted(ctx context.Context, t *object.Task, before container.InspectResponse) (isOver bool, err error) {
+	_, now := a.runnerOf(t.ID)
+	if successor := a.successorOf(cmp.Or(now, t)); successor != nil {
+		hasProcess := successor.Status.PID != 0 || successor.State() == swarm.TaskStateRunning
+		if hasProcess {
+			return true, nil
+		}
+		return checkExits(successor, successor.Run)
+	}
+
+	c, err := a.cfg.Containers.ContainerInspect(ctx, before.ID, false)
+	switch {
+	case err != nil || c.State.StartedAt != before.State.StartedAt:
+		return true, err
+	case now == nil:
+		return true, apierror.Conflict("the replica has been removed meanwhile: see minictl service ps %s", t.Name)
+	}
+	return checkExits(now, t.Status.Run+1)
+}
+
+// checkExits reports whether a task has had an exit since a run. It returns an error if the container has not even started.
+func checkExits(t *object.Task, since int) (hasExited bool, err error) {
+	exits := t.Life().ExitsSince(since)
+	if len(exits) == 0 {
+		return false, nil
+	}
+	if exit := exits[0]; exit.Cause == replica.StartFailed || exit.Cause == replica.Rejected {
+		return true, apierror.Conflict("%s", cmp.Or(exit.Err(), "the container has not started: see minictl service ps --no-trunc "+t.Name))
+	}
+	return true, nil
 }
 
 // runnerOf returns the runner and the stored record of a task. Either may be nil.
@@ -67,8 +94,8 @@ func (a *Agent) runnerOf(taskID string) (*runner, *object.Task) {
 
 // checkStart says why a task's container cannot be started.
 func (a *Agent) checkStart(ctx context.Context, r *runner, t *object.Task) error {
-	if err := a.checkNotReplaced(t); err != nil {
-		return err
+	if a.successorOf(t) != nil {
+		return apierror.Conflict("cannot start the container: a new one has taken its place in service %[1]s; see minictl service ps %[1]s", t.Name)
 	}
 	service, err := a.service(ctx, t.Service)
 	switch {
@@ -89,17 +116,18 @@ func (a *Agent) checkStart(ctx context.Context, r *runner, t *object.Task) error
 	return nil
 }
 
-// checkNotReplaced returns an error if a task has ended, and a later task of its replica has been given a host.
-func (a *Agent) checkNotReplaced(t *object.Task) error {
+// successorOf returns the latest task that has been given a host in place of t, which is no longer meant to run. It may be nil.
+func (a *Agent) successorOf(t *object.Task) (successor *object.Task) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
 	for _, other := range a.view.Tasks {
-		if !t.Wanted() && other.SameReplica(t) && other.Node != "" && object.Older(t, other) < 0 {
-			return apierror.Conflict("cannot start the container: a new one has taken its place in service %[1]s; see minictl service ps %[1]s", t.Name)
+		isLater := other.ID != t.ID && other.SameReplica(t) && object.Older(cmp.Or(successor, t), other) < 0
+		if !t.Wanted() && isLater && other.Node != "" {
+			successor = other
 		}
 	}
-	return nil
+	return successor
 }
 
 // requestStart asks the runner to start the container.
