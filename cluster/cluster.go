@@ -165,7 +165,7 @@ func (c *Cluster) startComponents() error {
 	c.ops.Go(c.addresses.WatchInterfaces)
 	c.ops.Go(c.addresses.WatchPublicAddress)
 	c.ops.Go(c.Recovery.FollowTakeovers)
-	c.ops.Go(c.LocalStore.CompareHistories)
+	c.ops.Go(c.LocalStore.Histories.Run)
 
 	err := c.resumeMembership()
 	// Start the clone guard last, because it may call resumeMembership itself, through applyStanding.
@@ -225,7 +225,7 @@ func (c *Cluster) Close() error {
 	}
 	defer c.ops.EndClose()
 
-	if group, ok := c.LocalStore.Voters(); ok {
+	if group, ok := c.LocalStore.Members.Voters(); ok {
 		group.HandOver(c.ops.Context()) // if this host leads, another voter becomes the leader
 	}
 	c.ops.CancelBackground()

@@ -324,7 +324,7 @@ func TestHostsThatCanBeDialledVoteAndLead(t *testing.T) {
 		x, y := newHostAt(t, "x", newHome(), 10).dialOut(t, Manager, a), newHostAt(t, "y", newHome(), 10).dialOut(t, Manager, a)
 		eventually(t, "three vote", func() bool { return a.voters() == "axy" })
 
-		g, _ := a.LocalStore.Voters()
+		g, _ := a.LocalStore.Members.Voters()
 		g.HandOver(t.Context())
 		eventually(t, "a dial-out host leads", func() bool { return x.LocalStore.Leads() || y.LocalStore.Leads() })
 		converse(t, a, x, y)
@@ -350,7 +350,7 @@ func TestDialOutHostFindsANewLeader(t *testing.T) {
 		b.join(t, a)
 		c.join(t, a)
 		eventually(t, "three vote", func() bool { return a.voters() == "abc" })
-		g, _ := a.LocalStore.Voters()
+		g, _ := a.LocalStore.Members.Voters()
 		g.HandOver(t.Context())
 		eventually(t, "another leads", func() bool { return b.LocalStore.Leads() || c.LocalStore.Leads() })
 

@@ -35,7 +35,7 @@ func (c *Cluster) callHandlers() map[transport.Protocol]rpc.Handlers {
 	feeds := feed.Server{
 		Policy: c.LocalStore.Kinds().Policy(),
 		Source: c.LocalStore.FeedSource,
-		Admit:  c.LocalStore.AdmitWorker,
+		Admit:  c.LocalStore.Histories.AdmitWorker,
 		Sealer: func(key keyring.Key) authz.Sealer { return c.sealer.ForWorker(key) },
 	}
 

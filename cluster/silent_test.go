@@ -17,7 +17,7 @@ import (
 
 // successors returns the members to which c would hand its leadership, in order.
 func successors(c *Cluster) []raft.Peer {
-	g, _ := c.LocalStore.Voters()
+	g, _ := c.LocalStore.Members.Voters()
 	return g.Successors(0)
 }
 

@@ -52,7 +52,7 @@ func (m *Membership) Leave(ctx context.Context, force bool) error {
 	}
 
 	// The background loop that chooses raft's voters would undo this host's departure from raft.
-	resumeVoters := m.env.LocalStore.PauseVoters()
+	resumeVoters := m.env.LocalStore.Members.PauseVoters()
 	defer resumeVoters()
 
 	err := m.saveLeaving(true)
@@ -98,7 +98,7 @@ func (m *Membership) deregister(ctx context.Context) error {
 	}
 
 	// Hand leadership over first: if that fails, nothing has changed.
-	if group, ok := m.env.LocalStore.Voters(); ok && group.Quorum.IsLeader() {
+	if group, ok := m.env.LocalStore.Members.Voters(); ok && group.Quorum.IsLeader() {
 		ctx, cancel := m.env.Ops.WithTimeout(ctx, leaveTimeout)
 		defer cancel()
 		if err := group.StepDown(ctx); err != nil {

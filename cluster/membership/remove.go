@@ -47,7 +47,7 @@ func (m *Membership) removeNode(ctx context.Context, nameOrID string, force bool
 	if err := m.checkRemovable(target, members, force); err != nil {
 		return err
 	}
-	if err := m.env.LocalStore.RemoveNode(ctx, target.ID); err != nil {
+	if err := m.env.LocalStore.Members.RemoveNode(ctx, target.ID); err != nil {
 		return err
 	}
 	if err := m.revokeCredentials(ctx, target.Node); err != nil {

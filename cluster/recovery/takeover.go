@@ -60,7 +60,7 @@ func (r *Recovery) Recover(ctx context.Context) error {
 
 // Recoverable returns the consequences of Recover, or the error with which Recover would be refused. It changes nothing.
 func (r *Recovery) Recoverable(ctx context.Context) (Plan, error) {
-	fork := r.env.LocalStore.Fork()
+	fork := r.env.LocalStore.Histories.Fork()
 	canResolveFork := fork != nil && r.hasManagerStore() && r.env.LocalStore.Backend().AppliedIndex() > 0
 	if canResolveFork {
 		differences, silent, err := r.env.LocalStore.Differences(ctx)

@@ -47,7 +47,7 @@ func (rep *LocalStore) askLive(ctx context.Context, wait time.Duration) map[node
 // last applied transaction. The leader also uses this call to detect and announce a fork: members have applied
 // transactions that the leader lacks, because its state was rolled back.
 func (rep *LocalStore) serveApplied(ctx context.Context, r appliedBody) (appliedBody, error) {
-	c := rep.comparison()
+	c := rep.Histories.comparison()
 	if r.Fork != nil && rep.local.IsManager(rpc.Peer(ctx)) {
 		c.hear(r.Fork) // remembers the announced fork
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -93,6 +94,10 @@ func peersOf(b Backend) []raft.Peer {
 		return q.Configuration()
 	}
 	return nil
+}
+
+func isVoter(b Backend, id node.ID) bool {
+	return slices.Contains(peersOf(b), raft.Peer{ID: string(id), Voter: true})
 }
 
 // streams connects raft to other hosts. It exists in a cluster of one too, so that Init need not reopen the local store.

@@ -57,13 +57,13 @@ func (rep *LocalStore) Handlers() rpc.Handlers {
 		callYield.Handle(rep.serveYield),
 		callApplied.Handle(rep.serveApplied),
 		callObjects.Handle(rep.serveObjects),
-		callForget.Handle(rep.serveForget),
+		callForget.Handle(rep.Members.serveForget),
 		callMembers.Handle(rep.serveNodes),
 		callLearner.Handle(func(ctx context.Context, r memberRequest) (appliedBody, error) {
-			return rep.onLeader(ctx, callLearner, r, rep.addLearner)
+			return rep.Members.onLeader(ctx, callLearner, r, rep.Members.addLearner)
 		}),
 		callRemove.Handle(func(ctx context.Context, r memberRequest) (appliedBody, error) {
-			return rep.onLeader(ctx, callRemove, r, rep.removePeer)
+			return rep.Members.onLeader(ctx, callRemove, r, rep.Members.removePeer)
 		}),
 	}
 }

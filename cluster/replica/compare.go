@@ -4,14 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster/data/keyspace"
+	"github.com/minictl/minictl/cluster/data/local"
 	"github.com/minictl/minictl/cluster/data/node"
+	"github.com/minictl/minictl/cluster/network/peers"
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/replica/feed"
 	"github.com/minictl/minictl/cluster/store"
@@ -34,8 +38,33 @@ const (
 	askPause     = 20 * time.Millisecond
 )
 
-// History returns how this manager's local store has come to its state. A worker's is empty.
-func (rep *LocalStore) History() history.History { return historyOf(rep.Backend()) }
+// Histories compares the members' histories with this host's, and halts the cluster at a fork.
+type Histories struct {
+	log        *slog.Logger
+	local      *local.Host
+	peers      *peers.Peers
+	isExternal bool
+
+	current   atomic.Pointer[comparison] // nil until Open has a backend
+	contacted chan struct{}              // closed once the members' state has been checked after the start; writes wait for it
+	reopened  wait.Wakeup
+}
+
+// reset forgets all results, and compares with b from now on.
+func (hs *Histories) reset(b Backend) {
+	hs.current.Store(&comparison{backend: b, agreed: map[node.ID]agreement{}, apart: map[node.ID]parting{}})
+}
+
+func (hs *Histories) comparison() *comparison { return hs.current.Load() }
+
+func (hs *Histories) awaitFirstContact(ctx context.Context) error {
+	select {
+	case <-hs.contacted:
+		return nil
+	case <-ctx.Done():
+		return fmt.Errorf("the members have not been heard yet: %w (%w)", errdefs.ErrUnavailable, context.Cause(ctx))
+	}
+}
 
 func historyOf(b Backend) history.History {
 	if h, ok := b.(interface{ History() history.History }); ok {
@@ -64,44 +93,22 @@ func report(b Backend) (r appliedBody) {
 	return r
 }
 
-// prepare is a history.PrepareFunc: the last step before this host writes to raft's log or an external store. It waits
-// for the first comparison with the members, and fails while a fork halts the cluster. tenure names this host's current
-// period as a writer. h.Begin adds that name to the period's first transaction, so that histories can be told apart
-// even if a rollback has reused their revision numbers.
-func (rep *LocalStore) prepare(ctx context.Context, t store.Txn, h history.History, tenure string) (store.Txn, error) {
-	select {
-	case <-rep.contacted:
-	case <-ctx.Done():
-		return t, fmt.Errorf("the members have not been heard yet: %w (%w)", errdefs.ErrUnavailable, context.Cause(ctx))
-	}
-
-	if err := errors.Join(checkFormat(rep.Backend()), rep.CheckMayJoin(ctx)); err != nil {
-		return t, err
-	}
-
-	epoch := rep.local.State().Epoch // the generation of the store, which each `cluster recover` starts anew
-	if rep.IsExternal() {
-		epoch = "" // a host writes there before it knows the cluster's epoch
-	}
-	return h.Begin(t, epoch, tenure), rep.halted()
-}
-
-// CompareHistories keeps comparing the members' histories with this host's while it leads, and tells them of a fork, until ctx
+// Run keeps comparing the members' histories with this host's while it leads, and tells them of a fork, until ctx
 // ends. No transaction is written before it runs.
-func (rep *LocalStore) CompareHistories(ctx context.Context) {
-	for closed(rep.Backend()) { // the store stays closed until this machine knows that it is not a clone
+func (hs *Histories) Run(ctx context.Context) {
+	for closed(hs.comparison().backend) { // the store stays closed until this machine knows that it is not a clone
 		select {
-		case <-rep.reopened:
+		case <-hs.reopened:
 		case <-ctx.Done():
 			return
 		}
 	}
 
-	rep.contactMembers(ctx)
-	close(rep.contacted)
+	hs.contactMembers(ctx)
+	close(hs.contacted)
 
 	for {
-		rep.compareDue(ctx)
+		hs.compareDue(ctx)
 		if !wait.Sleep(ctx, time.Second) {
 			return
 		}
@@ -111,7 +118,7 @@ func (rep *LocalStore) CompareHistories(ctx context.Context) {
 // leadsFirst waits for the first leader since this voter's start, and reports whether that is this host. An election
 // does not prove the leader's history, because the voters may have been rolled back too. So another leader counts only
 // after firstContact, when it has had time to compare with the members.
-func (rep *LocalStore) leadsFirst(ctx context.Context, b Backend) bool {
+func leadsFirst(ctx context.Context, b Backend) bool {
 	for leaderless := time.Now(); !leads(b); {
 		if _, led := leaderOf(b); !led {
 			leaderless = time.Now()
@@ -124,9 +131,10 @@ func (rep *LocalStore) leadsFirst(ctx context.Context, b Backend) bool {
 }
 
 // contactMembers compares with every member once, unless another leader does.
-func (rep *LocalStore) contactMembers(ctx context.Context) {
-	c, self := rep.comparison(), rep.local.Self().ID
-	if !rep.IsExternal() && !rep.IsVoter(self) || !rep.leadsFirst(ctx, c.backend) {
+func (hs *Histories) contactMembers(ctx context.Context) {
+	c, self := hs.comparison(), hs.local.Self().ID
+	mayLead := hs.isExternal || isVoter(c.backend, self)
+	if !mayLead || !leadsFirst(ctx, c.backend) {
 		return
 	}
 
@@ -134,11 +142,11 @@ func (rep *LocalStore) contactMembers(ctx context.Context) {
 	defer cancel()
 
 	var wg sync.WaitGroup
-	for id, n := range rep.local.Known() {
+	for id, n := range hs.local.Known() {
 		wg.Go(func() {
 			for id != self { // skips this host, and otherwise loops until a return
-				if leads(c.backend) && rep.peers.Listening() {
-					err := rep.compare(ctx, c, id)
+				if leads(c.backend) && hs.peers.Listening() {
+					err := hs.compare(ctx, c, id)
 					// Retry only a dial-out member, which may not have connected to this host yet.
 					if err == nil || errors.As(err, new(apartError)) || !n.DialOut {
 						return
@@ -155,72 +163,72 @@ func (rep *LocalStore) contactMembers(ctx context.Context) {
 
 // compareDue has the leader compare histories with each live member that has not matched recently. During a fork it
 // calls all live members, because the call also tells them of the fork.
-func (rep *LocalStore) compareDue(ctx context.Context) {
-	c := rep.comparison()
+func (hs *Histories) compareDue(ctx context.Context) {
+	c := hs.comparison()
 	if !leads(c.backend) {
 		return
 	}
 
 	var wg sync.WaitGroup
-	forked, live := rep.foundFork(c) != nil, rep.peers.Live()
+	forked, live := hs.foundFork(c) != nil, hs.peers.Live()
 	for _, n := range live {
 		if forked || !c.agrees(n.ID, wait.Stretch(compareEvery, len(live))) {
-			wg.Go(func() { _ = rep.compare(ctx, c, n.ID) }) // the next round asks again
+			wg.Go(func() { _ = hs.compare(ctx, c, n.ID) }) // the next round asks again
 		}
 	}
 	wg.Wait()
 }
 
 // vet returns nil if a member is known to be on this host's history, and compares if need be.
-func (rep *LocalStore) vet(ctx context.Context, id string) error {
+func (hs *Histories) vet(ctx context.Context, id string) error {
 	// MaxInt64 accepts a match of any age, as long as it is from the current raft term.
-	if c := rep.comparison(); c == nil || !c.agrees(node.ID(id), math.MaxInt64) {
-		return rep.Agrees(ctx, node.ID(id))
+	if c := hs.comparison(); c == nil || !c.agrees(node.ID(id), math.MaxInt64) {
+		return hs.Agrees(ctx, node.ID(id))
 	}
 	return nil
 }
 
 // Agrees asks a member for its position, and returns nil unless it is known to be of another history or does not answer.
-func (rep *LocalStore) Agrees(ctx context.Context, id node.ID) error {
-	c := rep.comparison()
+func (hs *Histories) Agrees(ctx context.Context, id node.ID) error {
+	c := hs.comparison()
 	if c == nil { // raft has started before Open has returned
 		return store.ErrClosed
 	}
-	return rep.compare(ctx, c, id)
+	return hs.compare(ctx, c, id)
 }
 
-func (rep *LocalStore) compare(ctx context.Context, c *comparison, id node.ID) error {
+func (hs *Histories) compare(ctx context.Context, c *comparison, id node.ID) error {
 	if err := c.backend.Usable(); errors.Is(err, store.ErrClosed) {
 		return err
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, rep.peers.ScaleTimeoutFor(id, callTimeout))
+	ctx, cancel := context.WithTimeout(ctx, hs.peers.ScaleTimeoutFor(id, callTimeout))
 	defer cancel()
 
 	term := termOf(c.backend)
-	theirs, err := callApplied.Do(ctx, rep.peers, id, appliedBody{At: report(c.backend).At, Fork: rep.foundFork(c)})
+	theirs, err := callApplied.Do(ctx, hs.peers, id, appliedBody{At: report(c.backend).At, Fork: hs.foundFork(c)})
 	if err != nil {
 		return err
 	}
 
-	if err := rep.judge(ctx, c, id, term, theirs); err != nil || !theirs.Apart {
+	if err := hs.judge(ctx, c, id, term, theirs); err != nil || !theirs.Apart {
 		return err
 	}
-	return apartError{rep.local.NameOf(id)}
+	return apartError{hs.local.NameOf(id)}
 }
 
 // AdmitWorker returns an error unless the calling worker, which has that index and position, may be fed from this local store.
-func (rep *LocalStore) AdmitWorker(ctx context.Context, index uint64, at history.Position) error {
-	c := rep.comparison()
-	return rep.judge(ctx, c, rpc.Peer(ctx), termOf(c.backend), appliedBody{Index: index, At: at})
+func (hs *Histories) AdmitWorker(ctx context.Context, index uint64, at history.Position) error {
+	c := hs.comparison()
+	return hs.judge(ctx, c, rpc.Peer(ctx), termOf(c.backend), appliedBody{Index: index, At: at})
 }
 
 // judge compares the position that a member reported during term with this host's history, and returns an apartError if
 // they have diverged. Only a leader records the result.
-func (rep *LocalStore) judge(ctx context.Context, c *comparison, id node.ID, term uint64, theirs appliedBody) error {
+func (hs *Histories) judge(ctx context.Context, c *comparison, id node.ID, term uint64, theirs appliedBody) error {
 	// ahead means that the member has an entry which this leader lacks. For a manager, raft's log shows that. For other
 	// members, this host first applies all that is committed, and then compares the indexes.
-	b, manager, ahead := c.backend, rep.local.IsManager(id), false
+	b, manager, ahead := c.backend, hs.local.IsManager(id), false
 	leading := leads(b)
 
 	if q, ok := b.(*raft.Backend); ok && manager {
@@ -249,17 +257,17 @@ func (rep *LocalStore) judge(ctx context.Context, c *comparison, id node.ID, ter
 	// has signed (sealed) it, and the position itself, not just the unsigned index, shows the fork.
 	proven := manager || h.Sealed(theirs.At) && (differs || theirs.At.Rev > h.Rev)
 	if leading && c.noteApart(id, parting{proven, h.Rev}) {
-		rep.log.Error("the cluster's state has gone back in time: a member has applied changes that it lacks; see `minictl cluster status`",
-			"node", id, "name", rep.local.NameOf(id))
+		hs.log.Error("the cluster's state has gone back in time: a member has applied changes that it lacks; see `minictl cluster status`",
+			"node", id, "name", hs.local.NameOf(id))
 	}
-	return apartError{rep.local.NameOf(id)}
+	return apartError{hs.local.NameOf(id)}
 }
 
 // checkCaller refuses a manager of another history, which would take this leader's answers for its own cluster's. A worker asks only
 // the leader that feeds it.
-func (rep *LocalStore) checkCaller(ctx context.Context) error {
-	if id := rpc.Peer(ctx); rep.local.IsManager(id) && leads(rep.Backend()) {
-		if err := rep.vet(ctx, string(id)); errors.As(err, new(apartError)) {
+func (hs *Histories) checkCaller(ctx context.Context) error {
+	if id := rpc.Peer(ctx); hs.local.IsManager(id) && leads(hs.comparison().backend) {
+		if err := hs.vet(ctx, string(id)); errors.As(err, new(apartError)) {
 			return err
 		}
 	}

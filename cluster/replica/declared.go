@@ -21,7 +21,7 @@ func (d declared) Txn(ctx context.Context, t store.Txn) (store.Revision, error) 
 	if err := d.rep.cfg.Kinds.CheckWrite(t); err != nil {
 		return 0, err
 	}
-	if err := d.rep.halted(); err != nil { // the leader would refuse it, and be asked again until ctx ends
+	if err := d.rep.Histories.halted(); err != nil { // the leader would refuse it, and be asked again until ctx ends
 		return 0, err
 	}
 	return d.Store.Txn(ctx, t)
@@ -30,7 +30,7 @@ func (d declared) Txn(ctx context.Context, t store.Txn) (store.Revision, error) 
 // Range implements store.Store. While the cluster is halted, no state is the current one.
 func (d declared) Range(ctx context.Context, prefix string, fresh bool) ([]store.Pair, store.Revision, error) {
 	if fresh {
-		if err := d.rep.halted(); err != nil {
+		if err := d.rep.Histories.halted(); err != nil {
 			return nil, 0, err
 		}
 	}

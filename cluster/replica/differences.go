@@ -68,7 +68,7 @@ func (rep *LocalStore) Differences(ctx context.Context) (found []Difference, sil
 			continue
 		}
 
-		for _, d := range rep.differences(own, theirs, rep.local.IsManager(id)) {
+		for _, d := range differences(rep.cfg.Kinds, own, theirs, rep.local.IsManager(id)) {
 			i := slices.IndexFunc(found, func(o Difference) bool { return compareDifferences(o, d) == 0 })
 			if i < 0 {
 				i, found = len(found), append(found, d)
@@ -86,9 +86,9 @@ func compareDifferences(a, b Difference) int {
 }
 
 // differences compares two local stores. whole is false for a worker's filtered store, where missing keys are normal.
-func (rep *LocalStore) differences(own, theirs map[string]object, whole bool) (out []Difference) {
+func differences(table kinds.Table, own, theirs map[string]object, whole bool) (out []Difference) {
 	add := func(c Change, key string, o object) {
-		if noun := rep.nounOf(key); noun != "" {
+		if noun := nounOf(table, key); noun != "" {
 			out = append(out, Difference{Change: c, Noun: noun, Name: fmt.Sprintf("%.100s", sanitize.Line(o.Name))})
 		}
 	}
@@ -111,11 +111,11 @@ func (rep *LocalStore) differences(own, theirs map[string]object, whole bool) (o
 }
 
 // nounOf returns what users call the object at key, or "" if they know of none.
-func (rep *LocalStore) nounOf(key string) string {
+func nounOf(table kinds.Table, key string) string {
 	if strings.HasPrefix(key, keyspace.NodePrefix) {
 		return "node"
 	}
-	if k := rep.cfg.Kinds.Of(key); k.Leave == kinds.Kept { // users' objects, which a host may not silently discard
+	if k := table.Of(key); k.Leave == kinds.Kept { // users' objects, which a host may not silently discard
 		return k.Noun
 	}
 	return ""
@@ -125,7 +125,7 @@ func (rep *LocalStore) serveObjects(ctx context.Context, _ struct{}) (map[string
 	pairs, _, err := rep.Backend().Range(ctx, "", false)
 	out := map[string]object{}
 	for _, p := range pairs {
-		if rep.nounOf(p.Key) == "" {
+		if nounOf(rep.cfg.Kinds, p.Key) == "" {
 			continue
 		}
 
@@ -153,9 +153,6 @@ func (rep *LocalStore) ReplaceStore(ctx context.Context) error {
 	if err := e.Replace(ctx); err != nil {
 		return err
 	}
-
-	rep.mu.Lock()
-	defer rep.mu.Unlock()
-	rep.compared = newComparison(e) // forgets which members had diverged from the old content
+	rep.Histories.reset(e) // forgets which members had diverged from the old content
 	return nil
 }

@@ -32,9 +32,9 @@ var errHalted = errdefs.ErrUnavailable.WithMessage(
 	"the cluster's state has gone back in time, and is not changed until you choose a history: see `minictl cluster status`")
 
 // Fork returns the fork that this host has found or been told of, or nil.
-func (rep *LocalStore) Fork() *Fork {
-	c := rep.comparison()
-	if f := rep.foundFork(c); f != nil {
+func (hs *Histories) Fork() *Fork {
+	c := hs.comparison()
+	if f := hs.foundFork(c); f != nil {
 		return f
 	}
 
@@ -47,7 +47,7 @@ func (rep *LocalStore) Fork() *Fork {
 }
 
 // foundFork returns the fork that this host has detected itself, or nil.
-func (rep *LocalStore) foundFork(c *comparison) *Fork {
+func (hs *Histories) foundFork(c *comparison) *Fork {
 	c.mu.Lock()
 	apart := maps.Clone(c.apart)
 	c.mu.Unlock()
@@ -65,11 +65,11 @@ func (rep *LocalStore) foundFork(c *comparison) *Fork {
 		return nil
 	}
 
-	f := &Fork{By: rep.local.Self().ID, Store: external}
+	f := &Fork{By: hs.local.Self().ID, Store: external}
 	if setBack { // list only this host: the members that differ from it were rolled back with the store
 		apart = map[node.ID]parting{f.By: {proven: true}}
 	}
-	if f.Members = rep.local.StillMembers(slices.Sorted(maps.Keys(apart))); len(f.Members) == 0 {
+	if f.Members = hs.local.StillMembers(slices.Sorted(maps.Keys(apart))); len(f.Members) == 0 {
 		return nil
 	}
 
@@ -78,8 +78,8 @@ func (rep *LocalStore) foundFork(c *comparison) *Fork {
 }
 
 // halted returns errHalted or nil.
-func (rep *LocalStore) halted() error {
-	if f := rep.Fork(); f != nil && f.Halted {
+func (hs *Histories) halted() error {
+	if f := hs.Fork(); f != nil && f.Halted {
 		return errHalted
 	}
 	return nil
@@ -112,16 +112,6 @@ type parting struct {
 	at     store.Revision // this host's revision at the time
 }
 
-func newComparison(b Backend) *comparison {
-	return &comparison{backend: b, agreed: map[node.ID]agreement{}, apart: map[node.ID]parting{}}
-}
-
-func (rep *LocalStore) comparison() *comparison {
-	rep.mu.Lock()
-	defer rep.mu.Unlock()
-	return rep.compared
-}
-
 // agrees reports whether a member was found on this history in the present term, and less than maxAge ago.
 func (c *comparison) agrees(id node.ID, maxAge time.Duration) bool {
 	term := termOf(c.backend)
@@ -133,8 +123,8 @@ func (c *comparison) agrees(id node.ID, maxAge time.Duration) bool {
 }
 
 // doubt forces a new comparison with a member, which may have restarted from another disk.
-func (rep *LocalStore) doubt(id node.ID) {
-	c := rep.comparison()
+func (hs *Histories) doubt(id node.ID) {
+	c := hs.comparison()
 	if c == nil { // raft has started before Open has returned
 		return
 	}

@@ -60,7 +60,7 @@ func (f forwarder) Range(ctx context.Context, leader, prefix string) ([]store.Pa
 // (asLeader), and refuses a manager whose copy of the store has diverged from this host's (checkCaller).
 func (rep *LocalStore) serveTxn(ctx context.Context, t store.Txn) (txnReply, error) {
 	leader, err := asLeader(rep.Backend())
-	if err = cmp.Or(err, rep.checkCaller(ctx)); err != nil {
+	if err = cmp.Or(err, rep.Histories.checkCaller(ctx)); err != nil {
 		return txnReply{}, err
 	}
 
@@ -73,7 +73,7 @@ func (rep *LocalStore) serveTxn(ctx context.Context, t store.Txn) (txnReply, err
 
 func (rep *LocalStore) serveRange(ctx context.Context, r rangeRequest) (rangeReply, error) {
 	leader, err := asLeader(rep.Backend())
-	if err = cmp.Or(err, rep.checkCaller(ctx)); err != nil {
+	if err = cmp.Or(err, rep.Histories.checkCaller(ctx)); err != nil {
 		return rangeReply{}, err
 	}
 	pairs, rev, err := leader.LocalRange(ctx, r.Prefix)

@@ -18,18 +18,18 @@ import (
 // back, so it refuses writes until an operator steps in; see Fork.
 func (rep *LocalStore) Leader() (node.ID, bool) {
 	id, ok := leaderOf(rep.Backend())
-	if rep.halted() != nil {
+	if rep.Histories.halted() != nil {
 		return "", false
 	}
 	return node.ID(id), ok
 }
 
 // Leads reports whether this host performs the leader's duties. With an external store every host does.
-func (rep *LocalStore) Leads() bool { return leads(rep.Backend()) && rep.halted() == nil }
+func (rep *LocalStore) Leads() bool { return leads(rep.Backend()) && rep.Histories.halted() == nil }
 
 // HasLeader reports whether store requests can be expected to succeed.
 func (rep *LocalStore) HasLeader() bool {
-	return leaderState(rep.Backend()) == raft.LeaderReachable && rep.halted() == nil
+	return leaderState(rep.Backend()) == raft.LeaderReachable && rep.Histories.halted() == nil
 }
 
 // ScaleTimeout lengthens the timeout of a store request if some members are far away.
@@ -69,7 +69,7 @@ func (rep *LocalStore) WithLeader(ctx context.Context, patience time.Duration) (
 // outlook is the leader's state, corrected by what is known of the voters. Raft takes seconds to give a leader up, and more to elect
 // the next. That is worth waiting for only while a majority is alive.
 func (rep *LocalStore) outlook() raft.LeaderState {
-	if rep.halted() != nil {
+	if rep.Histories.halted() != nil {
 		return raft.LeaderNone
 	}
 
@@ -135,3 +135,20 @@ func (rep *LocalStore) LeaderElsewhere(ctx context.Context) (who, how string, ok
 	}
 	return "", "", false
 }
+
+// Configuration returns raft's peers: the voters, and the learners, which replicate without a vote. An external store
+// has none.
+func (rep *LocalStore) Configuration() []raft.Peer { return peersOf(rep.Backend()) }
+
+// IsPeer reports whether a node is a voter or a learner.
+func (rep *LocalStore) IsPeer(id node.ID) bool {
+	for _, p := range peersOf(rep.Backend()) {
+		if p.ID == string(id) {
+			return true
+		}
+	}
+	return false
+}
+
+// IsVoter reports whether a node votes.
+func (rep *LocalStore) IsVoter(id node.ID) bool { return isVoter(rep.Backend(), id) }

@@ -19,6 +19,7 @@ import (
 	"github.com/minictl/minictl/cluster/network/connqueue"
 	"github.com/minictl/minictl/cluster/network/peers"
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cluster/store/history"
 	"github.com/minictl/minictl/cluster/store/raft"
 	"github.com/minictl/minictl/cluster/store/stable"
 	"github.com/minictl/minictl/runtime/wait"
@@ -39,6 +40,9 @@ type Config struct {
 // new epoch begins when `cluster recover` makes one manager the only voter, and the other hosts then rejoin it.
 // LocalStore is safe for concurrent use, but callers must serialize ExpectRefill, Reopen, CloseBackend and Close.
 type LocalStore struct {
+	Histories *Histories
+	Members   *Members
+
 	cfg    Config
 	policy authz.Policy // of cfg.Kinds
 	log    *slog.Logger
@@ -47,27 +51,22 @@ type LocalStore struct {
 	store  *stable.Store // passes requests to whichever backend is current
 	steady steady        // the same, but shows the old state until a new backend has caught up
 
-	contacted chan struct{} // closed once the members' state has been checked after the start; writes wait for it
-	reopened  wait.Wakeup
+	mu      sync.Mutex
+	backend Backend
+	streams *streams // raft's connections
+	opened  time.Time
 
-	mu       sync.Mutex
-	backend  Backend
-	compared *comparison // which members have applied the same transactions as backend
-	streams  *streams    // raft's connections
-	opened   time.Time
-
-	yield        atomic.Pointer[YieldFunc] // hands this host's IP addresses over to others; nil until ServeYield
-	skipLearner  wait.Period               // while it lasts, commits do not wait for a second host; see awaitLearner
-	keepLead     wait.Period               // while it lasts, ReconcileVoters does not hand leadership over
-	commits      commitTimes
-	votersPaused atomic.Bool
-	workersLeft  atomic.Uint64
+	yield       atomic.Pointer[YieldFunc] // hands this host's IP addresses over to others; nil until ServeYield
+	skipLearner wait.Period               // while it lasts, commits do not wait for a second host; see awaitLearner
+	commits     commitTimes
 }
 
 // Open finishes any interrupted epoch change and opens the store that cfg names.
 func Open(ctx context.Context, host *local.Host, others *peers.Peers, cfg Config) (rep *LocalStore, err error) {
 	rep = &LocalStore{cfg: cfg, policy: cfg.Kinds.Policy(), log: cfg.Log.With("component", "cluster"), local: host, peers: others}
-	rep.contacted, rep.reopened = make(chan struct{}), wait.NewWakeup()
+	rep.Histories = &Histories{
+		log: rep.log, local: host, peers: others, isExternal: rep.IsExternal(), contacted: make(chan struct{}), reopened: wait.NewWakeup(),
+	}
 	if err := rep.finishEpoch(ctx); err != nil {
 		return nil, err
 	}
@@ -89,6 +88,7 @@ func Open(ctx context.Context, host *local.Host, others *peers.Peers, cfg Config
 	rep.setBackend(b, s)
 	rep.store = stable.New(rep.backend, rep.awaitLearner)
 	rep.steady.store = stable.New(rep.backend, nil)
+	rep.Members = &Members{log: rep.log, local: host, peers: others, store: rep.store, backend: rep.Backend, leads: rep.Leads}
 	return rep, nil
 }
 
@@ -109,7 +109,7 @@ func (rep *LocalStore) openBackend(ctx context.Context, worker, bootstrap bool) 
 	id := rep.local.Self().ID
 	// A member that raft dials anew may have restarted from another disk. doubt forgets that its transactions matched
 	// this host's, so that vet compares them again before raft sends it entries.
-	s := &streams{local: rep.local, peers: rep.peers, redial: rep.doubt, incoming: connqueue.New(&net.TCPAddr{})}
+	s := &streams{local: rep.local, peers: rep.peers, redial: rep.Histories.doubt, incoming: connqueue.New(&net.TCPAddr{})}
 
 	if worker {
 		s.incoming.Close() // raft's connections are turned away
@@ -124,7 +124,7 @@ func (rep *LocalStore) openBackend(ctx context.Context, worker, bootstrap bool) 
 
 	b, err := raft.Open(ctx, raft.Config{
 		Dir: rep.local.Dir().Raft(), NodeID: string(id), Log: rep.cfg.Log,
-		Stream: s, Bootstrap: bootstrap, Forward: forwarder{rep.peers}, Prepare: rep.prepare, CheckFollower: rep.vet,
+		Stream: s, Bootstrap: bootstrap, Forward: forwarder{rep.peers}, Prepare: rep.prepare, CheckFollower: rep.Histories.vet,
 		MajorityAlive: rep.majorityAlive, ObserveCommit: rep.commits.observe, LogReserve: logReserve,
 	})
 	if err != nil {
@@ -138,7 +138,8 @@ func (rep *LocalStore) openBackend(ctx context.Context, worker, bootstrap bool) 
 func (rep *LocalStore) setBackend(b Backend, s *streams) {
 	rep.mu.Lock()
 	defer rep.mu.Unlock()
-	rep.backend, rep.compared, rep.streams = b, newComparison(b), s
+	rep.backend, rep.streams = b, s
+	rep.Histories.reset(b)
 }
 
 func (rep *LocalStore) setOpened() {
@@ -165,7 +166,7 @@ func (rep *LocalStore) Reopen(ctx context.Context, bootstrap bool) error {
 	rep.setBackend(b, s)
 	rep.store.Replace(b)
 	rep.steady.replace(b, bootstrap)
-	rep.reopened.Send()
+	rep.Histories.reopened.Send()
 	return nil
 }
 
@@ -211,4 +212,26 @@ func (rep *LocalStore) recoverRaft(ctx context.Context) error {
 		return err
 	}
 	return rep.local.ChangeState(func(st *statedir.State) { st.Recovering = false })
+}
+
+// History returns how this manager's local store has come to its state. A worker's is empty.
+func (rep *LocalStore) History() history.History { return historyOf(rep.Backend()) }
+
+// prepare is a history.PrepareFunc: the last step before this host writes to raft's log or an external store. It waits
+// for the first comparison with the members, and fails while a fork halts the cluster. tenure names this host's current
+// period as a writer. h.Begin adds that name to the period's first transaction, so that histories can be told apart
+// even if a rollback has reused their revision numbers.
+func (rep *LocalStore) prepare(ctx context.Context, t store.Txn, h history.History, tenure string) (store.Txn, error) {
+	if err := rep.Histories.awaitFirstContact(ctx); err != nil {
+		return t, err
+	}
+	if err := errors.Join(checkFormat(rep.Backend()), rep.CheckMayJoin(ctx)); err != nil {
+		return t, err
+	}
+
+	epoch := rep.local.State().Epoch // the generation of the store, which each `cluster recover` starts anew
+	if rep.IsExternal() {
+		epoch = "" // a host writes there before it knows the cluster's epoch
+	}
+	return h.Begin(t, epoch, tenure), rep.Histories.halted()
 }

@@ -110,7 +110,8 @@ func (rep *LocalStore) Switch(ctx context.Context, toFeed bool, catchUp func(Bac
 
 	rep.mu.Lock()
 	if err == nil {
-		rep.backend, rep.compared = next, newComparison(next)
+		rep.backend = next
+		rep.Histories.reset(next)
 	} else {
 		rep.streams = oldStreams
 	}

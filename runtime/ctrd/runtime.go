@@ -68,6 +68,7 @@ type Runtime struct {
 	launcher    string    // the program that the embedded containerd runs to start a shim; see launcherScript
 	server      *embedded // nil with an external containerd
 	images      *imagestore.Store
+	transfers   *imagestore.Transfers
 	version     string
 
 	cgroups   cgroups     // removes empty parent cgroups
@@ -159,10 +160,10 @@ func (r *Runtime) open(ctx context.Context) (err error) {
 		Namespace:   Namespace,
 		Snapshotter: r.snapshotter,
 		Dir:         r.cfg.Root,
-		Registries:  r.cfg.Registries,
 		Released:    r.scheduleNudge,
 		Log:         r.log,
 	})
+	r.transfers = imagestore.NewTransfers(r.images, r.cfg.Registries)
 
 	if err := r.inherit(ctx); err != nil {
 		return fmt.Errorf("list containers: %w", err)
@@ -223,6 +224,9 @@ func (r *Runtime) pickSnapshotter(ctx context.Context) string {
 
 // ImageStore returns the images of this containerd. The store is usable until Close.
 func (r *Runtime) ImageStore() *imagestore.Store { return r.images }
+
+// ImageTransfers returns what pulls and pushes the images of ImageStore.
+func (r *Runtime) ImageTransfers() *imagestore.Transfers { return r.transfers }
 
 // Address returns the socket at which other processes reach this containerd.
 func (r *Runtime) Address() string { return cmp.Or(r.cfg.External, apiSocket(r.cfg)) }

@@ -82,7 +82,7 @@ func (t *Trust) RunRotations(ctx context.Context) {
 	for range wait.Every(ctx, time.Second) {
 		// A worker that has left through this host still knows the gossip key. Removing a node rotates the key, but nobody can
 		// remove that worker any more, so rotate the key here.
-		if departures := t.env.LocalStore.WorkersLeft(); departures > handledDepartures {
+		if departures := t.env.LocalStore.Members.WorkersLeft(); departures > handledDepartures {
 			if err := t.rotateGossipKey(ctx); err != nil {
 				t.env.Log.Debug("cannot replace the gossip key yet", "err", err)
 			} else {

@@ -169,18 +169,18 @@ func (c *Changer) commit(ctx context.Context, target node.Node, role node.Role) 
 
 	if role == node.Worker {
 		// Keep the periodic choice of raft's voters from undoing the steps below.
-		resumeVoters := c.env.LocalStore.PauseVoters()
+		resumeVoters := c.env.LocalStore.Members.PauseVoters()
 		defer resumeVoters()
 
 		if err := c.checkRemainingManagers(target); err != nil {
 			return err
 		}
-		if group, ok := c.env.LocalStore.Voters(); ok && target.ID == c.env.Local.Self().ID {
+		if group, ok := c.env.LocalStore.Members.Voters(); ok && target.ID == c.env.Local.Self().ID {
 			return group.StepDown(ctx)
 		}
 
 		// Remove the node from raft first: that fails without a quorum of the others, and the node gets no later entries.
-		if err := c.env.LocalStore.RemovePeer(ctx, target.ID); err != nil {
+		if err := c.env.LocalStore.Members.RemovePeer(ctx, target.ID); err != nil {
 			return err
 		}
 		if err := trust.Revoke(ctx, c.env.Store, target.Name, &txn); err != nil {

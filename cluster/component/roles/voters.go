@@ -10,6 +10,6 @@ import (
 // RunVoterReconciler keeps raft's voters in line with the nodes' roles whenever this host leads, until ctx ends.
 func (c *Changer) RunVoterReconciler(ctx context.Context) {
 	for range wait.Every(ctx, time.Second) {
-		c.env.LocalStore.ReconcileVoters(ctx)
+		c.env.LocalStore.Members.ReconcileVoters(ctx)
 	}
 }

@@ -158,7 +158,7 @@ func (r *Roster) Refresh(ctx context.Context, isSufficient func(map[node.ID]node
 			if err != nil || table.Rev <= state.NodesRev {
 				return
 			}
-			if err := r.env.LocalStore.Agrees(ctx, manager); err != nil {
+			if err := r.env.LocalStore.Histories.Agrees(ctx, manager); err != nil {
 				return // the manager's history of the store may differ from this host's
 			}
 			if r.env.Peers.Session() != session {

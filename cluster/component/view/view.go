@@ -139,7 +139,7 @@ func (v *View) Status() Status {
 		OtherEpochs: v.env.Peers.OtherEpochs(),
 		Refused:     v.env.Peers.Refused(),
 		Clocks:      v.env.Clocks.Faults(),
-		Fork:        v.env.LocalStore.Fork(),
+		Fork:        v.env.LocalStore.Histories.Fork(),
 		Standing:    v.Standing(),
 		Copies:      v.env.Clones.Copies(),
 	}

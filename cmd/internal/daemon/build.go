@@ -89,7 +89,7 @@ func (d *daemon) build(ctx context.Context) error {
 	if err := serveHost(d.cfg.HostDNS, d.resolver, d.host.Names.HostView); err != nil {
 		return err
 	}
-	d.imageGC = d.newImageGC(rt.ImageStore())
+	d.imageGC = d.newImageGC(rt.ImageStore(), rt.ImageTransfers())
 	d.mover = d.newMover()
 	if err := d.buildSnapshots(); err != nil {
 		return err
@@ -315,8 +315,8 @@ func (d *daemon) buildImages(rt *ctrd.Runtime) {
 		Dir:        d.cfg.DataRoot,
 		Store:      local,
 		Archives:   local,
-		Registries: local,
-		Exchange:   local,
+		Registries: rt.ImageTransfers(),
+		Exchange:   rt.ImageTransfers(),
 		Builder:    d.newBuilder(rt),
 		Members:    d.cluster.View,
 		Peers:      d.cluster.Peers,

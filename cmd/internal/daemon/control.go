@@ -24,7 +24,7 @@ func (d *daemon) newServices() *control.Control {
 		Log:       d.log.With("component", "services"),
 		Store:     d.cluster.LocalStore.Store(),
 		Cluster:   viewOf(d.host),
-		Addresses: d.host.Leases,
+		Addresses: d.host.ServiceLeases,
 		Sealer:    d.cluster.Secrets,
 		Images:    d.images,
 		Workers:   func() []string { return workers(d.cluster) },

@@ -17,7 +17,7 @@ import (
 )
 
 // newImageGC returns the collector of this host's images and build cache.
-func (d *daemon) newImageGC(local *imagestore.Store) *imagegc.Collector {
+func (d *daemon) newImageGC(local *imagestore.Store, transfers *imagestore.Transfers) *imagegc.Collector {
 	disk := imagegc.Disk{
 		Usage:     d.diskUsage,
 		Threshold: d.cfg.DiskThreshold,
@@ -35,7 +35,7 @@ func (d *daemon) newImageGC(local *imagestore.Store) *imagegc.Collector {
 		Images: local, Events: d.host.Events, Evaluate: d.inUse.Evaluate, Users: d.host.Containers.ImageUsers, Disk: disk,
 	})
 	// The image store calls this function when the pull of a service's image runs out of disk space.
-	local.ReclaimWith(func(ctx context.Context) bool { return collector.ReclaimSpace(ctx).Deleted != "" })
+	transfers.ReclaimWith(func(ctx context.Context) bool { return collector.ReclaimSpace(ctx).Deleted != "" })
 	return collector
 }
 

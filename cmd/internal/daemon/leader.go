@@ -45,7 +45,7 @@ func runLeaderLoops(
 		NodesChanged: nodesChanged,
 		Workers:      func() []string { return workers(cl) },
 		OffIngress:   h.Networks.Routes.OffIngress,
-		Addresses:    h.Leases,
+		Addresses:    h.ServiceLeases,
 		Edge:         h.Networks.Global,
 	}
 	services := control.New(control.Config{Log: runner.Log, Store: cl.LocalStore.Store(), Cluster: viewOf(h)})

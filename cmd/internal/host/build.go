@@ -241,6 +241,7 @@ type repairNetworks struct {
 func (h *Host) buildUpkeep() {
 	cfg := &h.cfg
 	h.Reconciler = leases.NewReconciler(h.Leases, leaseHost{h})
+	h.ServiceLeases = leases.NewServiceLeases(h.Leases)
 
 	h.DataPath = datapath.New(datapath.Config{
 		Log:         h.log("datapath"),

@@ -61,6 +61,8 @@ type Host struct {
 	Members    *members.Members
 	System     *sysinfo.System
 
+	ServiceLeases *leases.ServiceLeases // for the leader
+
 	// Edge is built from the above, and so may be set between New and Restore.
 	Edge Edge
 	// WithdrawFromDNS is members.Config.WithdrawFromDNS. It may be set likewise.

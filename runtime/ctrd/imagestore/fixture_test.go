@@ -34,6 +34,7 @@ func newHost(t testing.TB) host {
 // fixture is a Store on an embedded containerd.
 type fixture struct {
 	*imagestore.Store
+	*imagestore.Transfers
 	runtime *ctrd.Runtime
 	root    string
 }
@@ -52,7 +53,7 @@ func (h host) start(t testing.TB) *fixture {
 		t.Fatalf("start: %v", err)
 	}
 	t.Cleanup(func() { rt.Close() })
-	return &fixture{rt.ImageStore(), rt, root}
+	return &fixture{rt.ImageStore(), rt.ImageTransfers(), rt, root}
 }
 
 // eventually polls a condition.

@@ -27,13 +27,13 @@ const labelIndex = "containerd.io/gc.ref.content.index."
 
 // Offer describes the local image with a name or digest to another host, which may then download it. For a missing
 // image it returns docker's error.
-func (s *Store) Offer(ctx context.Context, ref string) (image.Offer, error) {
-	ctx = s.ctx(ctx)
+func (t *Transfers) Offer(ctx context.Context, ref string) (image.Offer, error) {
+	ctx = t.store.ctx(ctx)
 	name, err := image.ParseName(ref)
 	if err != nil {
 		return image.Offer{}, err
 	}
-	recs, _, err := s.records(ctx)
+	recs, _, err := t.store.records(ctx)
 	if err != nil {
 		return image.Offer{}, err
 	}
@@ -43,7 +43,7 @@ func (s *Store) Offer(ctx context.Context, ref string) (image.Offer, error) {
 		if !byDigest && rec.Name != name.String() {
 			continue
 		}
-		root := s.rootOf(ctx, rec)
+		root := t.rootOf(ctx, rec)
 		// A digest may name either the index or the platform's manifest.
 		if byDigest && root.Digest != digested.Digest() {
 			if root = bare(rec.Target); root.Digest != digested.Digest() {
@@ -51,10 +51,10 @@ func (s *Store) Offer(ctx context.Context, ref string) (image.Offer, error) {
 			}
 		}
 
-		o, err := s.offerOf(ctx, root)
+		o, err := t.offerOf(ctx, root)
 		// An image that was tagged with a date ahead of this host's clock reports that later date, so that hosts agree
 		// on which image is newer.
-		if kept := s.keptDate(ctx, rec.Target.Digest); kept.After(o.Stored) {
+		if kept := t.store.keptDate(ctx, rec.Target.Digest); kept.After(o.Stored) {
 			o.Stored = kept
 		}
 		if !byDigest {
@@ -67,19 +67,19 @@ func (s *Store) Offer(ctx context.Context, ref string) (image.Offer, error) {
 }
 
 // Parts returns the digests of the blobs that another host may ask for after Offer.
-func (s *Store) Parts(ctx context.Context, ref string) (parts []digest.Digest, err error) {
-	o, err := s.Offer(ctx, ref)
+func (t *Transfers) Parts(ctx context.Context, ref string) (parts []digest.Digest, err error) {
+	o, err := t.Offer(ctx, ref)
 	if err != nil {
 		return nil, err
 	}
 
-	ctx = s.ctx(ctx)
+	ctx = t.store.ctx(ctx)
 	for queue := []ocispec.Descriptor{o.Root}; len(queue) > 0; queue = queue[1:] {
 		if slices.Contains(parts, queue[0].Digest) {
 			continue
 		}
 
-		below, err := images.Children(ctx, s.client.ContentStore(), queue[0])
+		below, err := images.Children(ctx, t.store.client.ContentStore(), queue[0])
 		if err != nil && !errdefs.IsNotFound(err) { // other platforms' manifests are not stored
 			return nil, fmt.Errorf("read manifest %s: %w", queue[0].Digest, err)
 		}
@@ -89,22 +89,22 @@ func (s *Store) Parts(ctx context.Context, ref string) (parts []digest.Digest, e
 }
 
 // offerOf describes a stored manifest or index.
-func (s *Store) offerOf(ctx context.Context, root ocispec.Descriptor) (image.Offer, error) {
-	info, err := s.client.ContentStore().Info(ctx, root.Digest)
+func (t *Transfers) offerOf(ctx context.Context, root ocispec.Descriptor) (image.Offer, error) {
+	info, err := t.store.client.ContentStore().Info(ctx, root.Digest)
 	if err != nil {
 		return image.Offer{}, fmt.Errorf("read manifest %s: %w", root.Digest, err)
 	}
 
-	stored := remotes.FetcherFunc(s.fetchStored)
+	stored := remotes.FetcherFunc(t.fetchStored)
 	platforms, err := platformsOf(ctx, stored, root)
 	volumes := volumesOf(ctx, stored, root)
 	return image.Offer{Root: root, Stored: info.CreatedAt, Platforms: platforms, Volumes: volumes}, err
 }
 
 // rootOf returns the index that the image was pulled through if it is stored, or else the manifest.
-func (s *Store) rootOf(ctx context.Context, rec record) ocispec.Descriptor {
+func (t *Transfers) rootOf(ctx context.Context, rec record) ocispec.Descriptor {
 	_, d, _ := strings.Cut(rec.Labels[labelRepoDigest], "@")
-	cs := s.client.ContentStore()
+	cs := t.store.client.ContentStore()
 	info, err := cs.Info(ctx, digest.Digest(d))
 	if d == "" || d == rec.Target.Digest.String() || err != nil {
 		return bare(rec.Target)
@@ -133,8 +133,8 @@ func (s *Store) keepIndex(ctx context.Context, index, manifest ocispec.Descripto
 }
 
 // Blob opens a blob at offset.
-func (s *Store) Blob(ctx context.Context, d digest.Digest, offset int64) (io.ReadCloser, error) {
-	ra, err := s.client.ContentStore().ReaderAt(s.ctx(ctx), ocispec.Descriptor{Digest: d})
+func (t *Transfers) Blob(ctx context.Context, d digest.Digest, offset int64) (io.ReadCloser, error) {
+	ra, err := t.store.client.ContentStore().ReaderAt(t.store.ctx(ctx), ocispec.Descriptor{Digest: d})
 	if err != nil {
 		return nil, fmt.Errorf("read blob %s: %w", d, err)
 	}
@@ -152,8 +152,8 @@ type section struct {
 
 // PullFrom is like Pull, but fetches from another host. It skips stored blobs, verifies digests and resumes interrupted
 // transfers. If ref has a digest, the source must match it.
-func (s *Store) PullFrom(ctx context.Context, ref string, from image.Source, p image.Progress) error {
-	return s.pull(ctx, ref, from.Platform, p, func(ctx context.Context, pl *pull) error {
+func (t *Transfers) PullFrom(ctx context.Context, ref string, from image.Source, p image.Progress) error {
+	return t.pull(ctx, ref, from.Platform, p, func(ctx context.Context, pl *pull) error {
 		if d, ok := pl.name.(reference.Digested); ok && d.Digest() != from.Root.Digest {
 			return fmt.Errorf("%s offers %s: %w", from.Name, from.Root.Digest, errdefs.ErrFailedPrecondition)
 		}

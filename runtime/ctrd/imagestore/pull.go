@@ -21,17 +21,17 @@ import (
 
 // Pull fetches an image from its registry and unpacks it, reporting progress as docker does. An empty platform means
 // this host's, and auth may be nil. An interrupted pull resumes where it stopped.
-func (s *Store) Pull(ctx context.Context, ref, platform string, auth *image.Auth, p image.Progress) error {
-	err := s.pull(ctx, ref, platform, p, func(ctx context.Context, pl *pull) error { return pl.run(ctx, auth) })
+func (t *Transfers) Pull(ctx context.Context, ref, platform string, auth *image.Auth, p image.Progress) error {
+	err := t.pull(ctx, ref, platform, p, func(ctx context.Context, pl *pull) error { return pl.run(ctx, auth) })
 	if err == nil {
 		return nil
 	}
 
 	// Repair the local image even though the pull failed. A repair needs only the stored blobs, and an image that was
 	// built in the cluster has no registry.
-	if img, missing := s.Image(ctx, ref); missing == nil {
-		if failed := s.Unpack(ctx, img.Target, p); failed != nil {
-			s.log.Warn("cannot check an image's layers", "image", ref, "err", failed)
+	if img, missing := t.store.Image(ctx, ref); missing == nil {
+		if failed := t.store.Unpack(ctx, img.Target, p); failed != nil {
+			t.store.log.Warn("cannot check an image's layers", "image", ref, "err", failed)
 		}
 	}
 	return err
@@ -39,17 +39,17 @@ func (s *Store) Pull(ctx context.Context, ref, platform string, auth *image.Auth
 
 // pull is pullOnce, with a second attempt for a service's image that did not fit on the disk. IsManaged tells that the
 // pull is for a service, and reclaim reports whether it has freed disk space.
-func (s *Store) pull(ctx context.Context, ref, platform string, p image.Progress, fetchImage func(context.Context, *pull) error) error {
-	err := s.pullOnce(ctx, ref, platform, p, fetchImage)
-	if image.IsNoSpace(err) && image.IsManaged(ctx) && s.reclaim != nil && s.reclaim(ctx) {
-		return s.pullOnce(ctx, ref, platform, p, fetchImage)
+func (t *Transfers) pull(ctx context.Context, ref, platform string, p image.Progress, fetchImage func(context.Context, *pull) error) error {
+	err := t.pullOnce(ctx, ref, platform, p, fetchImage)
+	if image.IsNoSpace(err) && image.IsManaged(ctx) && t.reclaim != nil && t.reclaim(ctx) {
+		return t.pullOnce(ctx, ref, platform, p, fetchImage)
 	}
 	return err
 }
 
 // pullOnce calls fetchImage, and cancels it before the disk is full. A containerd lease protects the downloads from
 // garbage collection. After a failure, the lease keeps any fetched layers for the next attempt.
-func (s *Store) pullOnce(ctx context.Context, ref, platform string, p image.Progress, fetchImage func(context.Context, *pull) error) error {
+func (t *Transfers) pullOnce(ctx context.Context, ref, platform string, p image.Progress, fetchImage func(context.Context, *pull) error) error {
 	name, err := image.ParseName(ref)
 	if err != nil {
 		return err
@@ -64,13 +64,16 @@ func (s *Store) pullOnce(ctx context.Context, ref, platform string, p image.Prog
 		match = platforms.Only(want)
 	}
 
-	ctx, done, err := s.leasePull(s.ctx(ctx), name.String())
+	ctx, done, err := t.leasePull(t.store.ctx(ctx), name.String())
 	if err != nil {
 		return fmt.Errorf("pull image: %w", err)
 	}
 
-	pl := &pull{store: s, cs: s.client.ContentStore(), name: name, out: &lockedProgress{p: p}, match: match, want: want}
-	err = s.withSpaceGuard(ctx, func(ctx context.Context) error { return fetchImage(ctx, pl) })
+	pl := &pull{
+		store: t.store, registries: t.registries, cs: t.store.client.ContentStore(),
+		name: name, out: &lockedProgress{p: p}, match: match, want: want,
+	}
+	err = t.store.withSpaceGuard(ctx, func(ctx context.Context) error { return fetchImage(ctx, pl) })
 	done(err == nil, pl.fetched)
 	if err != nil {
 		return pullError(name, err)
@@ -80,21 +83,22 @@ func (s *Store) pullOnce(ctx context.Context, ref, platform string, p image.Prog
 
 // pull is the state of one image download.
 type pull struct {
-	store   *Store
-	cs      content.Store
-	name    reference.Named
-	out     image.Progress
-	match   platforms.MatchComparer
-	want    ocispec.Platform
-	fetcher remotes.Fetcher
-	local   bool      // the tag comes from another host of the cluster, and no registry knows it
-	tagged  time.Time // when that host set the tag; zero in a pull from a registry
-	fetched bool      // whether there may be layers worth keeping
+	store      *Store
+	registries registries
+	cs         content.Store
+	name       reference.Named
+	out        image.Progress
+	match      platforms.MatchComparer
+	want       ocispec.Platform
+	fetcher    remotes.Fetcher
+	local      bool      // the tag comes from another host of the cluster, and no registry knows it
+	tagged     time.Time // when that host set the tag; zero in a pull from a registry
+	fetched    bool      // whether there may be layers worth keeping
 }
 
 // run resolves the name at its registry, and fetches the image from there.
 func (p *pull) run(ctx context.Context, auth *image.Auth) error {
-	resolver := p.store.resolver(p.name, auth)
+	resolver := p.registries.resolver(p.name, auth)
 	resolved, root, err := resolver.Resolve(ctx, p.name.String())
 	if err != nil {
 		return err
@@ -217,7 +221,7 @@ func (p *pull) layers(ctx context.Context, target ocispec.Descriptor) (string, e
 
 	p.fetched = true
 	g, gctx := errgroup.WithContext(ctx)
-	g.SetLimit(cmp.Or(p.store.registries().Downloads, image.Downloads) + 1) // one more: the goroutine that starts them
+	g.SetLimit(cmp.Or(p.registries.settings().Downloads, image.Downloads) + 1) // one more: the goroutine that starts them
 	downloaded := make([]chan struct{}, len(m.Layers))
 	had := make([]bool, len(m.Layers)) // each is written before its channel is closed
 

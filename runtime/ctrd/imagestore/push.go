@@ -21,7 +21,7 @@ import (
 
 // Push sends an image to its registry, reporting progress as docker does. If all is set, it pushes every tag of the
 // repository. auth may be nil.
-func (s *Store) Push(ctx context.Context, ref string, all bool, auth *image.Auth, p image.Progress) error {
+func (t *Transfers) Push(ctx context.Context, ref string, all bool, auth *image.Auth, p image.Progress) error {
 	name, err := reference.ParseNormalizedNamed(ref)
 	if err != nil {
 		return fmt.Errorf("push: %w: %w", err, errdefs.ErrInvalidArgument)
@@ -31,13 +31,13 @@ func (s *Store) Push(ctx context.Context, ref string, all bool, auth *image.Auth
 		return fmt.Errorf("cannot push a digest reference: %w", errdefs.ErrInvalidArgument)
 	}
 
-	ctx, release, err := s.lease(ctx)
+	ctx, release, err := t.store.lease(ctx)
 	if err != nil {
 		return fmt.Errorf("push %s: %w", ref, err)
 	}
 	defer release()
 
-	recs, byID, err := s.records(ctx)
+	recs, byID, err := t.store.records(ctx)
 	if err != nil {
 		return err
 	}
@@ -57,7 +57,7 @@ func (s *Store) Push(ctx context.Context, ref string, all bool, auth *image.Auth
 	}
 
 	for _, rec := range recs {
-		if err := s.leaseImage(ctx, rec.Target); err != nil {
+		if err := t.store.leaseImage(ctx, rec.Target); err != nil {
 			return fmt.Errorf("push %s: %w", image.Familiar(rec.Name), err)
 		}
 	}
@@ -65,7 +65,7 @@ func (s *Store) Push(ctx context.Context, ref string, all bool, auth *image.Auth
 	out := &lockedProgress{p: p}
 	out.Status("The push refers to repository ["+reference.TrimNamed(name).String()+"]", "", 0, 0)
 	for _, rec := range recs {
-		if err := s.pushOne(ctx, rec, auth, out); err != nil {
+		if err := t.pushOne(ctx, rec, auth, out); err != nil {
 			return err
 		}
 	}
@@ -73,18 +73,18 @@ func (s *Store) Push(ctx context.Context, ref string, all bool, auth *image.Auth
 }
 
 // pushOne pushes one tag.
-func (s *Store) pushOne(ctx context.Context, rec record, auth *image.Auth, out image.Progress) error {
+func (t *Transfers) pushOne(ctx context.Context, rec record, auth *image.Auth, out image.Progress) error {
 	name, err := image.ParseName(rec.Name)
 	if err != nil {
 		return err
 	}
 
-	pusher, err := s.resolver(name, auth).Pusher(ctx, rec.Name)
+	pusher, err := t.registries.resolver(name, auth).Pusher(ctx, rec.Name)
 	if err != nil {
 		return pushError(name, err)
 	}
 
-	p := &push{cs: s.client.ContentStore(), to: pusher, out: out, concurrency: cmp.Or(s.registries().Uploads, image.Uploads)}
+	p := &push{cs: t.store.client.ContentStore(), to: pusher, out: out, concurrency: cmp.Or(t.registries.settings().Uploads, image.Uploads)}
 	target := bare(rec.Target)
 	if err := p.image(ctx, target); err != nil {
 		return pushError(name, err)
@@ -93,7 +93,7 @@ func (s *Store) pushOne(ctx context.Context, rec record, auth *image.Auth, out i
 	out.Status(fmt.Sprintf("%s: digest: %s size: %d", tagOf(name), target.Digest, target.Size), "", 0, 0)
 	// Record the digest by which the registry now knows the image. It is shown in RepoDigests.
 	known := reference.TrimNamed(name).String() + "@" + target.Digest.String()
-	_, err = s.client.ImageService().Update(ctx,
+	_, err = t.store.client.ImageService().Update(ctx,
 		images.Image{Name: rec.Name, Target: rec.Target, Labels: map[string]string{labelRepoDigest: known}}, "labels."+labelRepoDigest)
 	if err != nil && !errdefs.IsNotFound(err) { // untagged concurrently
 		return fmt.Errorf("keep digest of %s: %w", image.Familiar(rec.Name), err)

@@ -22,9 +22,9 @@ import (
 
 // Login checks credentials against a registry. It returns errdefs.ErrUnauthenticated if they are rejected. The returned
 // token is always empty at present. A non-empty token would replace the password in later requests.
-func (s *Store) Login(ctx context.Context, auth image.Auth) (token string, err error) {
+func (t *Transfers) Login(ctx context.Context, auth image.Auth) (token string, err error) {
 	host := image.RegistryHost(auth.ServerAddress)
-	h, err := s.registryHost(host, &auth)
+	h, err := t.registries.registryHost(host, &auth)
 	if err != nil {
 		return "", err
 	}
@@ -106,13 +106,13 @@ func getBuffered(ctx context.Context, h docker.RegistryHost, url string) (*http.
 
 // Distribution resolves ref at its registry without storing anything. It returns the manifest or index, and its
 // platforms.
-func (s *Store) Distribution(ctx context.Context, ref string, auth *image.Auth) (ocispec.Descriptor, []ocispec.Platform, error) {
+func (t *Transfers) Distribution(ctx context.Context, ref string, auth *image.Auth) (ocispec.Descriptor, []ocispec.Platform, error) {
 	name, err := image.ParseName(ref)
 	if err != nil {
 		return ocispec.Descriptor{}, nil, err
 	}
 
-	resolver := s.resolver(name, auth)
+	resolver := t.registries.resolver(name, auth)
 	resolved, root, err := resolver.Resolve(ctx, name.String())
 	if err != nil {
 		return root, nil, distributionError(name, err)
@@ -123,7 +123,7 @@ func (s *Store) Distribution(ctx context.Context, ref string, auth *image.Auth) 
 		return root, nil, distributionError(name, err)
 	}
 
-	found, err := platformsOf(ctx, s.storedFirst(f), root)
+	found, err := platformsOf(ctx, t.storedFirst(f), root)
 	if err != nil {
 		return root, nil, distributionError(name, err)
 	}
@@ -132,17 +132,17 @@ func (s *Store) Distribution(ctx context.Context, ref string, auth *image.Auth) 
 
 // storedFirst returns a fetcher of manifests and configurations that asks the registry only for those that this host lacks.
 // Docker Hub counts each download of a manifest as a pull, but not the HEAD request that resolves a tag.
-func (s *Store) storedFirst(registry remotes.Fetcher) remotes.Fetcher {
+func (t *Transfers) storedFirst(registry remotes.Fetcher) remotes.Fetcher {
 	return remotes.FetcherFunc(func(ctx context.Context, d ocispec.Descriptor) (io.ReadCloser, error) {
-		if stored, err := fetchDocument(ctx, remotes.FetcherFunc(s.fetchStored), d); err == nil {
+		if stored, err := fetchDocument(ctx, remotes.FetcherFunc(t.fetchStored), d); err == nil {
 			return io.NopCloser(bytes.NewReader(stored)), nil
 		}
 		return registry.Fetch(ctx, d)
 	})
 }
 
-func (s *Store) fetchStored(ctx context.Context, d ocispec.Descriptor) (io.ReadCloser, error) {
-	return s.Blob(ctx, d.Digest, 0)
+func (t *Transfers) fetchStored(ctx context.Context, d ocispec.Descriptor) (io.ReadCloser, error) {
+	return t.Blob(ctx, d.Digest, 0)
 }
 
 // distributionError is pullError, except that refused access is reported as unauthenticated instead of not found.

@@ -32,44 +32,47 @@ import (
 // with X.key is a client certificate.
 var certsDirs = []string{"/etc/minictl/certs.d", "/etc/docker/certs.d"}
 
+// registries connects to image registries by the current settings.
+type registries struct{ settings func() image.Registries }
+
 // resolver returns a resolver for the registry of name.
-func (s *Store) resolver(name reference.Named, auth *image.Auth) remotes.Resolver {
+func (r registries) resolver(name reference.Named, auth *image.Auth) remotes.Resolver {
 	return docker.NewResolver(docker.ResolverOptions{
 		Headers: userAgent(),
-		Hosts:   func(host string) ([]docker.RegistryHost, error) { return s.hosts(host, auth) },
+		Hosts:   func(host string) ([]docker.RegistryHost, error) { return r.hosts(host, auth) },
 	})
 }
 
 // hosts returns a registry's mirrors, and then itself.
-func (s *Store) hosts(host string, auth *image.Auth) ([]docker.RegistryHost, error) {
-	h, err := s.registryHost(host, auth)
+func (r registries) hosts(host string, auth *image.Auth) ([]docker.RegistryHost, error) {
+	h, err := r.registryHost(host, auth)
 	if err != nil {
 		return nil, err
 	}
-	all, err := s.mirrors(host)
+	all, err := r.mirrors(host)
 	return append(all, h), err
 }
 
-// RegistryHosts returns how a Store with these settings would reach a registry, without credentials.
+// RegistryHosts returns how Transfers with these settings would reach a registry, without credentials.
 func RegistryHosts(settings image.Registries, host string) ([]docker.RegistryHost, error) {
-	return New(Config{Registries: func() image.Registries { return settings }}).hosts(host, nil)
+	return registries{func() image.Registries { return settings }}.hosts(host, nil)
 }
 
 func userAgent() http.Header { return http.Header{"User-Agent": []string{"minictl"}} }
 
 // mirrors returns the hosts to try before a registry. Only docker.io has mirrors, and they never get its credentials.
-func (s *Store) mirrors(host string) ([]docker.RegistryHost, error) {
+func (r registries) mirrors(host string) ([]docker.RegistryHost, error) {
 	if host != "docker.io" {
 		return nil, nil
 	}
 
 	var out []docker.RegistryHost
-	for _, m := range s.registries().Mirrors {
+	for _, m := range r.settings().Mirrors {
 		u, err := image.Mirror(m)
 		if err != nil {
 			return nil, err
 		}
-		h, err := s.registryHost(u.Host, nil)
+		h, err := r.registryHost(u.Host, nil)
 		if err != nil {
 			return nil, err
 		}
@@ -81,12 +84,12 @@ func (s *Store) mirrors(host string) ([]docker.RegistryHost, error) {
 }
 
 // insecure reports whether to skip certificate verification: for loopback, as in docker, and for --insecure-registry.
-func (s *Store) insecure(host string) (bool, error) {
+func (r registries) insecure(host string) (bool, error) {
 	local, err := docker.MatchLocalhost(host)
 	if err != nil {
 		return false, fmt.Errorf("registry %q: %w: %w", host, err, errdefs.ErrInvalidArgument)
 	}
-	return local || s.registries().IsInsecure(host, lookup), nil
+	return local || r.settings().IsInsecure(host, lookup), nil
 }
 
 // lookup returns a registry's addresses, or nil on failure: the request itself will report the error.
@@ -102,8 +105,8 @@ func lookup(name string) []netip.Addr {
 
 // registryHost returns the connection settings of a registry. An insecure registry may use any certificate, or plain
 // HTTP.
-func (s *Store) registryHost(host string, auth *image.Auth) (docker.RegistryHost, error) {
-	insecure, err := s.insecure(host)
+func (r registries) registryHost(host string, auth *image.Auth) (docker.RegistryHost, error) {
+	insecure, err := r.insecure(host)
 	if err != nil {
 		return docker.RegistryHost{}, err
 	}

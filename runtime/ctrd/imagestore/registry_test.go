@@ -43,7 +43,7 @@ func TestHangupFallback(t *testing.T) {
 		}
 	}()
 
-	host, err := New(Config{}).registryHost(l.Addr().String(), nil)
+	host, err := NewTransfers(nil, nil).registries.registryHost(l.Addr().String(), nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -58,41 +58,41 @@ func (u *activePulls) has(id string) bool {
 
 // leasePull creates a lease for a pull, and returns a function to call with the outcome. A failed pull that fetched
 // layers keeps its lease for the next attempt, as does a crash. A successful pull drops the leases of earlier attempts.
-func (s *Store) leasePull(ctx context.Context, name string) (context.Context, func(succeeded, fetched bool), error) {
+func (t *Transfers) leasePull(ctx context.Context, name string) (context.Context, func(succeeded, fetched bool), error) {
 	// The lease counts as active before it exists. Otherwise a prune, or another pull of the image that ends just now, could
 	// take the new lease for that of a failed pull and delete it.
 	id := rand.Text()
-	s.pulls.begin(id)
+	t.pulls.begin(id)
 
-	ls := s.client.LeasesService()
+	ls := t.store.client.LeasesService()
 	l, err := ls.Create(ctx, leases.WithID(id), leases.WithExpiration(pullRetention),
 		leases.WithLabels(map[string]string{labelPull: name}))
 	if err != nil {
-		s.pulls.end(id)
+		t.pulls.end(id)
 		return ctx, nil, err
 	}
 
 	return leases.WithLease(ctx, l.ID), func(succeeded, fetched bool) {
 		ctx := context.WithoutCancel(ctx)
-		s.pulls.end(id)
-		defer s.released() // reports that there may be garbage to collect
+		t.pulls.end(id)
+		defer t.store.released() // reports that there may be garbage to collect
 
 		var err error
 		switch {
 		case succeeded:
-			err = s.dropPulls(ctx, func(of string) bool { return of == name })
+			err = t.dropPulls(ctx, func(of string) bool { return of == name })
 		case !fetched:
 			err = ls.Delete(ctx, l)
 		}
 		if err != nil && !errdefs.IsNotFound(err) {
-			s.log.Warn("cannot release the lease of a pull; it expires in a day", "image", name, "err", err)
+			t.store.log.Warn("cannot release the lease of a pull; it expires in a day", "image", name, "err", err)
 		}
 	}, nil
 }
 
 // dropPulls deletes the inactive pull leases of the selected images.
-func (s *Store) dropPulls(ctx context.Context, of func(name string) bool, opts ...leases.DeleteOpt) error {
-	ls := s.client.LeasesService()
+func (t *Transfers) dropPulls(ctx context.Context, of func(name string) bool, opts ...leases.DeleteOpt) error {
+	ls := t.store.client.LeasesService()
 	all, err := ls.List(ctx)
 	if err != nil {
 		return err
@@ -100,7 +100,7 @@ func (s *Store) dropPulls(ctx context.Context, of func(name string) bool, opts .
 
 	all = slices.DeleteFunc(all, func(l leases.Lease) bool {
 		name, ours := l.Labels[labelPull]
-		return !ours || s.pulls.has(l.ID) || !of(name)
+		return !ours || t.pulls.has(l.ID) || !of(name)
 	})
 
 	for i, l := range all {
@@ -117,8 +117,8 @@ func (s *Store) dropPulls(ctx context.Context, of func(name string) bool, opts .
 }
 
 // DropUnfinishedPulls deletes the layers that failed pulls kept for the next attempt.
-func (s *Store) DropUnfinishedPulls(ctx context.Context) error {
-	if err := s.dropPulls(s.ctx(ctx), func(string) bool { return true }, leases.SynchronousDelete); err != nil {
+func (t *Transfers) DropUnfinishedPulls(ctx context.Context) error {
+	if err := t.dropPulls(t.store.ctx(ctx), func(string) bool { return true }, leases.SynchronousDelete); err != nil {
 		return fmt.Errorf("drop unfinished pulls: %w", err)
 	}
 	return nil

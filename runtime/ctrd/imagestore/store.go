@@ -12,7 +12,6 @@ import (
 	"github.com/containerd/containerd/v2/pkg/namespaces"
 
 	"github.com/minictl/minictl/runtime/diskspace"
-	"github.com/minictl/minictl/runtime/image"
 )
 
 // Config holds the dependencies of a Store.
@@ -21,8 +20,6 @@ type Config struct {
 	Namespace   string             // containerd namespace of the images
 	Snapshotter string             // unpacks the layers
 	Dir         string             // on the file system whose free space limits pulls, loads and imports
-	// Registries returns the current registry settings. It may be nil.
-	Registries func() image.Registries
 	// Released is called after a containerd lease has ended. The blobs and layers that the lease protected may then
 	// need a garbage collection.
 	Released func()
@@ -35,13 +32,10 @@ type Store struct {
 	namespace   string
 	snapshotter string
 	disk        diskspace.FileSystem
-	registries  func() image.Registries
 	released    func()
 	log         *slog.Logger
-	elsewhere   Elsewhere                  // tells when a tag was last set in the rest of the cluster; may be nil
-	reclaim     func(context.Context) bool // see ReclaimWith; may be nil
+	elsewhere   Elsewhere // tells when a tag was last set in the rest of the cluster; may be nil
 
-	pulls     activePulls
 	repairing sync.Mutex // lets one repair of a damaged layer run at a time
 	// A managed name is an image name that the host creates for a service, and removes with Drop once it is unused.
 	naming sync.Mutex // held from checking whether a name is managed until changing the name
@@ -52,15 +46,11 @@ type Store struct {
 
 // New returns a Store.
 func New(cfg Config) *Store {
-	if cfg.Registries == nil {
-		cfg.Registries = func() image.Registries { return image.Registries{} }
-	}
 	return &Store{
 		client:      cfg.Client,
 		namespace:   cfg.Namespace,
 		snapshotter: cfg.Snapshotter,
 		disk:        diskspace.At(cfg.Dir),
-		registries:  cfg.Registries,
 		released:    cfg.Released,
 		log:         cfg.Log,
 	}
@@ -70,7 +60,3 @@ func New(cfg Config) *Store {
 func (s *Store) ctx(ctx context.Context) context.Context {
 	return namespaces.WithNamespace(ctx, s.namespace)
 }
-
-// ReclaimWith sets the function that frees disk space for a service's image, and reports whether it has freed any. It must be called
-// before the first such pull.
-func (s *Store) ReclaimWith(reclaim func(context.Context) bool) { s.reclaim = reclaim }

@@ -21,24 +21,24 @@ import (
 const maxTags = 10000
 
 // PullAll is Pull for every tag of a repository.
-func (s *Store) PullAll(ctx context.Context, repository, platform string, auth *image.Auth, p image.Progress) error {
+func (t *Transfers) PullAll(ctx context.Context, repository, platform string, auth *image.Auth, p image.Progress) error {
 	name, err := reference.ParseNormalizedNamed(repository)
 	if err != nil {
 		return fmt.Errorf("pull image: %w: %w", err, errdefs.ErrInvalidArgument)
 	}
 
 	name = reference.TrimNamed(name)
-	tags, err := s.tags(ctx, name, auth)
+	tags, err := t.registries.tags(ctx, name, auth)
 	if err != nil {
 		return pullError(name, err)
 	}
 
-	for _, t := range tags {
-		tagged, err := reference.WithTag(name, t)
+	for _, tag := range tags {
+		tagged, err := reference.WithTag(name, tag)
 		if err != nil {
-			return fmt.Errorf("pull %s: the registry names a tag %q: %w", reference.FamiliarName(name), t, err)
+			return fmt.Errorf("pull %s: the registry names a tag %q: %w", reference.FamiliarName(name), tag, err)
 		}
-		if err := s.Pull(ctx, tagged.String(), platform, auth, p); err != nil {
+		if err := t.Pull(ctx, tagged.String(), platform, auth, p); err != nil {
 			return err
 		}
 	}
@@ -46,8 +46,8 @@ func (s *Store) PullAll(ctx context.Context, repository, platform string, auth *
 }
 
 // tags lists a repository's tags at the first mirror that can, or else at its registry.
-func (s *Store) tags(ctx context.Context, name reference.Named, auth *image.Auth) (tags []string, err error) {
-	hosts, err := s.hosts(reference.Domain(name), auth)
+func (r registries) tags(ctx context.Context, name reference.Named, auth *image.Auth) (tags []string, err error) {
+	hosts, err := r.hosts(reference.Domain(name), auth)
 	if err != nil {
 		return nil, err
 	}

@@ -13,13 +13,13 @@ import (
 )
 
 // DeclaredVolumes returns the paths that an image at its registry declares with VOLUME, or none if the registry does not tell.
-func (s *Store) DeclaredVolumes(ctx context.Context, ref string, auth *image.Auth) []string {
+func (t *Transfers) DeclaredVolumes(ctx context.Context, ref string, auth *image.Auth) []string {
 	name, err := image.ParseName(ref)
 	if err != nil {
 		return nil
 	}
 
-	resolver := s.resolver(name, auth)
+	resolver := t.registries.resolver(name, auth)
 	resolved, root, err := resolver.Resolve(ctx, name.String())
 	if err != nil {
 		return nil
@@ -28,7 +28,7 @@ func (s *Store) DeclaredVolumes(ctx context.Context, ref string, auth *image.Aut
 	if err != nil {
 		return nil
 	}
-	return volumesOf(ctx, s.storedFirst(f), root)
+	return volumesOf(ctx, t.storedFirst(f), root)
 }
 
 // volumesOf returns the sorted VOLUME paths of an image. Of an index, the first platform that can be read stands for all.

@@ -27,7 +27,7 @@ func (e *Endpoints) Restore(ctx context.Context, c *inventory.Container, task *c
 		n := e.cfg.Networks.Reader.NetworkOf(ctx, *ep)
 		byPlugin = byPlugin || n.CNI() || e.cfg.Networks.Drivers.IsPlugin(n.Driver)
 		if !n.Global() && !n.CNI() {
-			e.cfg.Leases.Hold(n, *ep)
+			e.cfg.Leases.Local.Hold(n, *ep)
 		}
 		errs = append(errs, e.cfg.Ports.Restore(spec.Name, ep))
 		if changing {

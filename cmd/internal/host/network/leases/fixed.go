@@ -39,7 +39,7 @@ func (l *Leases) fixed(ctx context.Context, n *catalog.Network) map[netip.Addr]b
 func (l *Leases) excludedAddresses(ctx context.Context, n *catalog.Network, addressHistory history) map[netip.Addr]bool {
 	out := l.fixed(ctx, n)
 	maps.Copy(out, addressHistory.binding)
-	maps.Copy(out, l.requested(n))
+	maps.Copy(out, requestedOn(n, l.cfg.Containers))
 
 	// Skip the addresses in other hosts' records too. The store and the reserve already account for them, unless a disk
 	// was restored to an older state.
@@ -57,13 +57,13 @@ func (l *Leases) excludedAddresses(ctx context.Context, n *catalog.Network, addr
 // CheckFixed refuses a fixed address that a service's replica could not take on a network. own reports whether a
 // container name belongs to the service. Another container's static address is accepted, since that container may be
 // the replica of a service that was just removed.
-func (l *Leases) CheckFixed(ctx context.Context, s *object.Service, network string, a netip.Addr, own func(name string) bool) error {
-	ctx, cancel := l.cfg.LocalStore.WithLeader(ctx, cluster.LongLeaderWait)
+func (sl *ServiceLeases) CheckFixed(ctx context.Context, s *object.Service, network string, a netip.Addr, own func(name string) bool) error {
+	ctx, cancel := sl.leases.cfg.LocalStore.WithLeader(ctx, cluster.LongLeaderWait)
 	defer cancel()
 
-	all, _, err := l.cfg.Networks.Global(ctx, true)
+	all, _, err := sl.leases.cfg.Networks.Global(ctx, true)
 	if err != nil {
-		return l.cfg.Explain("look up the address "+a.String(), err)
+		return sl.leases.cfg.Explain("look up the address "+a.String(), err)
 	}
 
 	i := slices.IndexFunc(all, func(n *catalog.Network) bool { return n.Name == network && n.IPAM == "" })
@@ -74,9 +74,9 @@ func (l *Leases) CheckFixed(ctx context.Context, s *object.Service, network stri
 		return err
 	}
 
-	held, err := l.readLeasesFromLeader(ctx, all[i].ID)
+	held, err := sl.leases.readLeasesFromLeader(ctx, all[i].ID)
 	if err != nil {
-		return l.cfg.Explain("look up the address "+a.String(), err)
+		return sl.leases.cfg.Explain("look up the address "+a.String(), err)
 	}
 	h := held[a]
 	if h.mayPassToReplicaOf(s) {
@@ -84,9 +84,9 @@ func (l *Leases) CheckFixed(ctx context.Context, s *object.Service, network stri
 	}
 	isAutoAssigned := h.Endpoint != "" && !h.Static
 	if h.isVirtualIP() || h.damaged || isAutoAssigned && !own(h.Name) {
-		return l.heldElsewhere(all[i], a, h)
+		return sl.leases.heldElsewhere(all[i], a, h)
 	}
-	return l.readHistory(ctx, all[i]).checkNotKept(all[i], a, s.Spec.Name)
+	return sl.leases.readHistory(ctx, all[i]).checkNotKept(all[i], a, s.Spec.Name)
 }
 
 // refusal is heldElsewhere for a container that wants to start. If that is a replica, and Reassign would give it the address once the
@@ -103,16 +103,16 @@ func (l *Leases) refusal(n *catalog.Network, a netip.Addr, held, want lease) err
 // Reassign moves the leases of a starting task's fixed and kept addresses away from an earlier replica's host that is
 // down. A live host gives the addresses up itself. A host that was only partitioned detects the conflict on its return,
 // and hides its endpoint.
-func (l *Leases) Reassign(ctx context.Context, t *object.Task, earlier func(container, name string) bool) error {
-	all, _, err := l.cfg.Networks.Global(ctx, false)
+func (sl *ServiceLeases) Reassign(ctx context.Context, t *object.Task, earlier func(container, name string) bool) error {
+	all, _, err := sl.leases.cfg.Networks.Global(ctx, false)
 	if err != nil {
 		return err
 	}
 
 	for _, n := range all {
 		for _, a := range slices.Concat(t.Options.Addresses[n.Name], t.Addresses[n.ID]) {
-			h, held := l.knownAt(ctx, n.ID, a)
-			if !held || h.isVirtualIP() || h.Node == t.Node || l.alive(h.Node) {
+			h, held := sl.leases.knownAt(ctx, n.ID, a)
+			if !held || h.isVirtualIP() || h.Node == t.Node || sl.leases.alive(h.Node) {
 				continue
 			}
 			if !h.reserved() && !earlier(h.Container, h.Name) { // no host assigns such an address from its reserve
@@ -126,8 +126,8 @@ func (l *Leases) Reassign(ctx context.Context, t *object.Task, earlier func(cont
 
 			key := addressKey(n.ID, a)
 			txn := store.Txn{If: []store.Cond{{Key: key, Rev: h.rev}}, Then: []store.Op{{Key: key, Value: value}}}
-			if _, err := l.cfg.LocalStore.Store().Txn(ctx, txn); err != nil {
-				return fmt.Errorf("take the address %s on network %s from %s: %w", a, n.Name, l.nodeName(h.Node), err)
+			if _, err := sl.leases.cfg.LocalStore.Store().Txn(ctx, txn); err != nil {
+				return fmt.Errorf("take the address %s on network %s from %s: %w", a, n.Name, sl.leases.nodeName(h.Node), err)
 			}
 		}
 	}

@@ -159,6 +159,7 @@ func (b *fakeContainer) has() (out []netip.Addr) {
 type host struct {
 	*Leases
 	*Reconciler
+	*ServiceLeases
 	fake *fakeCluster
 
 	mu         sync.Mutex
@@ -250,6 +251,7 @@ func newHost(t *testing.T, l *link, name string) *host {
 		t.Fatal(err)
 	}
 	h.Reconciler = NewReconciler(h.Leases, h)
+	h.ServiceLeases = NewServiceLeases(h.Leases)
 	return h
 }
 

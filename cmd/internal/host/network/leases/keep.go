@@ -20,8 +20,8 @@ import (
 
 // Keep returns the addresses that a replica keeps on its task's overlays, by network ID. The first call chooses the
 // addresses, and prefers the task's current ones. The replica's containers then request them like fixed addresses.
-func (l *Leases) Keep(ctx context.Context, replica object.Replica, t *object.Task) (map[string][]netip.Addr, error) {
-	networks, _, err := l.cfg.Networks.Global(ctx, store.ReadLocal)
+func (sl *ServiceLeases) Keep(ctx context.Context, replica object.Replica, t *object.Task) (map[string][]netip.Addr, error) {
+	networks, _, err := sl.leases.cfg.Networks.Global(ctx, store.ReadLocal)
 	if err != nil {
 		return nil, err
 	}
@@ -40,7 +40,7 @@ func (l *Leases) Keep(ctx context.Context, replica object.Replica, t *object.Tas
 			}
 
 			kept := object.KeptAddress{Replica: replica, Network: n.Name, NetworkID: n.ID, ServiceID: t.Service}
-			_, err := store.Update(ctx, l.cfg.LocalStore.Store(), func() (store.Txn, error) { return l.planKeep(ctx, n, pool, t, &kept) })
+			_, err := store.Update(ctx, sl.leases.cfg.LocalStore.Store(), func() (store.Txn, error) { return sl.planKeep(ctx, n, pool, t, &kept) })
 			if err != nil {
 				return addresses, err
 			}
@@ -51,13 +51,13 @@ func (l *Leases) Keep(ctx context.Context, replica object.Replica, t *object.Tas
 }
 
 // planKeep fills in kept.Address, and returns the transaction that makes it binding, unless it is so already.
-func (l *Leases) planKeep(ctx context.Context, n *catalog.Network, pool ipam.Pool, t *object.Task, kept *object.KeptAddress) (store.Txn, error) {
-	leases, err := l.readLeasesFromLeader(ctx, n.ID)
+func (sl *ServiceLeases) planKeep(ctx context.Context, n *catalog.Network, pool ipam.Pool, t *object.Task, kept *object.KeptAddress) (store.Txn, error) {
+	leases, err := sl.leases.readLeasesFromLeader(ctx, n.ID)
 	if err != nil {
 		return store.Txn{}, err
 	}
-	addressHistory := l.readHistory(ctx, n)
-	fixed := l.fixed(ctx, n)
+	addressHistory := sl.leases.readHistory(ctx, n)
+	fixed := sl.leases.fixed(ctx, n)
 
 	keptBefore, _ := addressHistory.addressOf(kept.Replica, pool)
 	// The candidates are the replica's own addresses, so a container of its service may well be using one: usually the
@@ -72,8 +72,8 @@ func (l *Leases) planKeep(ctx context.Context, n *catalog.Network, pool ipam.Poo
 	candidates := append([]netip.Addr{keptBefore}, reportedAddresses(t, n.ID)...)
 	if i := slices.IndexFunc(candidates, isAvailable); i >= 0 {
 		kept.Address = candidates[i]
-	} else if kept.Address, err = l.chooseFreeAddress(n, pool, leases, l.excludedAddresses(ctx, n, addressHistory), addressHistory); err != nil {
-		return store.Txn{}, exhausted(n, pool, l.describeHolders(pool, leases))
+	} else if kept.Address, err = sl.leases.chooseFreeAddress(n, pool, leases, sl.leases.excludedAddresses(ctx, n, addressHistory), addressHistory); err != nil {
+		return store.Txn{}, exhausted(n, pool, sl.leases.describeHolders(pool, leases))
 	}
 
 	a := kept.Address

@@ -21,7 +21,6 @@ import (
 	"log/slog"
 	"net/netip"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/minictl/minictl/cluster"
@@ -92,13 +91,12 @@ type Config struct {
 
 // Leases gives addresses to this host's endpoints, and takes them back.
 type Leases struct {
+	Local *LocalTable
+
 	cfg       Config
 	reserve   *reserve
 	conflicts conflicts
 	wake      wait.Wakeup
-
-	mu    sync.Mutex
-	local map[string]map[netip.Addr]string // this host's own networks: address -> endpoint ID
 }
 
 // New reads this host's reserves.
@@ -107,7 +105,8 @@ func New(cfg Config) (*Leases, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Leases{cfg: cfg, reserve: r, wake: wait.NewWakeup(), local: map[string]map[netip.Addr]string{}}, nil
+	local := &LocalTable{nodeName: cfg.NodeName, containers: cfg.Containers, holders: map[string]map[netip.Addr]string{}}
+	return &Leases{Local: local, cfg: cfg, reserve: r, wake: wait.NewWakeup()}, nil
 }
 
 // User identifies the container that an address is for.
@@ -162,7 +161,7 @@ func (l *Leases) take(ctx context.Context, n *catalog.Network, pool ipam.Pool, a
 	if n.Global() {
 		return l.takeGlobal(ctx, n, pool, asked, want)
 	}
-	return l.takeLocal(n, pool, asked, want.Endpoint)
+	return l.Local.take(n, pool, asked, want.Endpoint)
 }
 
 // Release frees an endpoint's address. Without a leader, Run does it later.
@@ -172,7 +171,7 @@ func (l *Leases) Release(ctx context.Context, n *catalog.Network, a netip.Addr, 
 	case n.Global():
 		l.giveBack(ctx, n.ID, a, ending{endpoint: endpoint})
 	default:
-		l.releaseLocal(n, a, endpoint)
+		l.Local.release(n, a, endpoint)
 	}
 }
 
@@ -180,7 +179,7 @@ func (l *Leases) Release(ctx context.Context, n *catalog.Network, a netip.Addr, 
 // shown are the addresses in endpoint records, which include those assigned without a leader.
 func (l *Leases) Used(ctx context.Context, n *catalog.Network, shown []netip.Addr) (used []netip.Addr, reserves map[string][]netip.Addr, err error) {
 	if !n.Global() {
-		return l.usedLocal(n), nil, nil
+		return l.Local.used(n), nil, nil
 	}
 
 	held, err := l.known(ctx, n.ID)
@@ -201,11 +200,11 @@ func (l *Leases) Used(ctx context.Context, n *catalog.Network, shown []netip.Add
 	return used, inReserve(held, l.nodeName), nil
 }
 
-// requested returns the static addresses of this host's containers on a network, running or not. They are never chosen
+// requestedOn returns the static addresses of this host's containers on a network, running or not. They are never chosen
 // automatically.
-func (l *Leases) requested(n *catalog.Network) map[netip.Addr]bool {
+func requestedOn(n *catalog.Network, containers Containers) map[netip.Addr]bool {
 	out := map[netip.Addr]bool{}
-	for _, c := range l.cfg.Containers.Records() {
+	for _, c := range containers.Records() {
 		for key, set := range c.Spec.Networks {
 			if !n.CalledBy(key) {
 				continue

@@ -4,60 +4,70 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"sync"
 
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/netdriver/ipam"
 )
 
+// LocalTable holds the leases of this host's own networks, in memory.
+type LocalTable struct {
+	nodeName   string
+	containers Containers
+
+	mu      sync.Mutex
+	holders map[string]map[netip.Addr]string // by network ID and address, the endpoint's ID
+}
+
 // Hold restores an endpoint's leases on a local network after a restart.
-func (l *Leases) Hold(n *catalog.Network, ep state.Endpoint) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+func (t *LocalTable) Hold(n *catalog.Network, ep state.Endpoint) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	for _, p := range ep.Addresses() {
-		l.holdersOf(n)[p.Addr()] = ep.ID
+		t.holdersOf(n)[p.Addr()] = ep.ID
 	}
 }
 
 // Forget drops the leases of a removed local network.
-func (l *Leases) Forget(n *catalog.Network) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	delete(l.local, n.ID)
+func (t *LocalTable) Forget(n *catalog.Network) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.holders, n.ID)
 }
 
-// holdersOf returns the endpoints that have a network's addresses. l.mu must be held.
-func (l *Leases) holdersOf(n *catalog.Network) map[netip.Addr]string {
-	if l.local[n.ID] == nil {
-		l.local[n.ID] = map[netip.Addr]string{}
+// holdersOf returns the endpoints that have a network's addresses. t.mu must be held.
+func (t *LocalTable) holdersOf(n *catalog.Network) map[netip.Addr]string {
+	if t.holders[n.ID] == nil {
+		t.holders[n.ID] = map[netip.Addr]string{}
 	}
-	return l.local[n.ID]
+	return t.holders[n.ID]
 }
 
-func (l *Leases) takeLocal(n *catalog.Network, pool ipam.Pool, asked netip.Addr, endpoint string) (netip.Addr, error) {
+func (t *LocalTable) take(n *catalog.Network, pool ipam.Pool, asked netip.Addr, endpoint string) (netip.Addr, error) {
 	var requested map[netip.Addr]bool
 	if !asked.IsValid() {
-		requested = l.requested(n)
+		requested = requestedOn(n, t.containers)
 	}
-	a, holder, err := l.chooseLocal(n, pool, asked, endpoint, requested)
+	a, holder, err := t.choose(n, pool, asked, endpoint, requested)
 	switch {
 	case err != nil:
 		return a, exhausted(n, pool, "this host's containers hold them")
 	case holder != "":
-		return a, inUse(a, n, l.localHolder(holder), l.cfg.NodeName)
+		return a, inUse(a, n, t.holderName(holder), t.nodeName)
 	}
 	return a, nil
 }
 
-// chooseLocal assigns an address to an endpoint: asked if that is valid, or else the lowest address that is free and
-// not requested. If another endpoint has asked's lease, chooseLocal assigns nothing and returns that endpoint as
+// choose assigns an address to an endpoint: asked if that is valid, or else the lowest address that is free and
+// not requested. If another endpoint has asked's lease, choose assigns nothing and returns that endpoint as
 // holder.
-func (l *Leases) chooseLocal(
+func (t *LocalTable) choose(
 	n *catalog.Network, pool ipam.Pool, asked netip.Addr, endpoint string, requested map[netip.Addr]bool,
 ) (a netip.Addr, holder string, err error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	held := l.holdersOf(n)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	held := t.holdersOf(n)
 	if a = asked; !a.IsValid() {
 		a, err = pool.Lowest(func(a netip.Addr) bool { _, ok := held[a]; return ok || requested[a] })
 	}
@@ -68,17 +78,17 @@ func (l *Leases) chooseLocal(
 	return a, "", nil
 }
 
-func (l *Leases) releaseLocal(n *catalog.Network, a netip.Addr, endpoint string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if held := l.local[n.ID]; held[a] == endpoint {
+func (t *LocalTable) release(n *catalog.Network, a netip.Addr, endpoint string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if held := t.holders[n.ID]; held[a] == endpoint {
 		delete(held, a)
 	}
 }
 
-// localHolder names the container whose endpoint has an address of this host's own network.
-func (l *Leases) localHolder(endpoint string) string {
-	for _, c := range l.cfg.Containers.Records() {
+// holderName names the container whose endpoint has an address of this host's own network.
+func (t *LocalTable) holderName(endpoint string) string {
+	for _, c := range t.containers.Records() {
 		for _, ep := range c.Status.Endpoints {
 			if ep.ID == endpoint {
 				return c.Spec.Name
@@ -88,11 +98,11 @@ func (l *Leases) localHolder(endpoint string) string {
 	return "that starts or stops just now"
 }
 
-func (l *Leases) usedLocal(n *catalog.Network) []netip.Addr {
-	all := l.requested(n)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for a := range l.local[n.ID] {
+func (t *LocalTable) used(n *catalog.Network) []netip.Addr {
+	all := requestedOn(n, t.containers)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for a := range t.holders[n.ID] {
 		all[a] = true
 	}
 	return slices.Collect(maps.Keys(all))

@@ -23,7 +23,7 @@ func TestAddressesAreTakenUpBesideAnEnd(t *testing.T) {
 			t.Fatal(err)
 		}
 		ep := state.Endpoint{ID: state.NewID(), NetworkID: n.ID, Driver: netdriver.TypeBridge, Address: netip.PrefixFrom(a, 24)}
-		wg.Go(func() { h.Hold(n, ep) })
+		wg.Go(func() { h.Local.Hold(n, ep) })
 		wg.Go(func() { h.Release(t.Context(), n, a, ep.ID) })
 	}
 	wg.Wait()

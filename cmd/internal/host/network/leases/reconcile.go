@@ -81,18 +81,18 @@ func (r *Reconciler) MembersChanged(ctx context.Context) {
 
 	// A host that is cut off may lose addresses meanwhile. Run keeps trying until it is back.
 	hasLeader := slices.ContainsFunc(members, func(m cluster.Member) bool { return m.Leader && m.Alive() })
-	if !hasLeader || r.seen.self != was.self || l.Partition() != "" || len(l.conflicts.all()) > 0 || l.resized(ctx, was.hosts, r.seen.hosts) {
+	if !hasLeader || r.seen.self != was.self || l.Partition() != "" || len(l.conflicts.all()) > 0 || r.resized(ctx, was.hosts, r.seen.hosts) {
 		l.Wake()
 	}
 }
 
 // resized reports whether a change in the number of hosts changes the desired size of any reserve.
-func (l *Leases) resized(ctx context.Context, was, now int) bool {
+func (r *Reconciler) resized(ctx context.Context, was, now int) bool {
 	if was == now {
 		return false
 	}
 
-	all, _, err := l.cfg.Networks.Global(ctx, false)
+	all, _, err := r.leases.cfg.Networks.Global(ctx, false)
 	return err != nil || slices.ContainsFunc(all, func(n *catalog.Network) bool {
 		differs := func(p ipam.Pool) bool { return p.ReserveSize(was) != p.ReserveSize(now) }
 		return n.HasReserves() && slices.ContainsFunc(ipam.Pools(n.Subnets), differs)
@@ -127,7 +127,7 @@ func (r *Reconciler) Run(ctx context.Context) {
 			if !open {
 				addresses = nil
 			}
-			if !slices.ContainsFunc(batch, r.leases.concernsRequest) {
+			if !slices.ContainsFunc(batch, r.concernsRequest) {
 				continue
 			}
 		case <-ctx.Done():
@@ -159,16 +159,16 @@ func (r *Reconciler) Run(ctx context.Context) {
 
 // concernsRequest reports whether a change of a lease needs a Reconcile: the lease is damaged, or an address that a
 // local container requests was released or has passed to that container.
-func (l *Leases) concernsRequest(ev store.Event) bool {
+func (r *Reconciler) concernsRequest(ev store.Event) bool {
 	_, a, err := parseAddressKey(ev.Pair.Key)
 	if err != nil {
 		return false
 	}
 	if !ev.Deleted {
 		h := readLease(ev.Pair)
-		return h.damaged || h.Node == l.self() && h.Static && h.Endpoint == ""
+		return h.damaged || h.Node == r.leases.self() && h.Static && h.Endpoint == ""
 	}
-	return slices.ContainsFunc(l.cfg.Containers.Records(), func(c state.Container) bool { return requests(c, a) })
+	return slices.ContainsFunc(r.leases.cfg.Containers.Records(), func(c state.Container) bool { return requests(c, a) })
 }
 
 // Reconcile makes the cluster's leases match this host's containers, and brings its reserves to size.
@@ -244,7 +244,7 @@ func (r *Reconciler) reconcileAll(ctx context.Context, all []*catalog.Network, h
 	var found []networkConflict
 	uses, changing := r.uses(all)
 	for _, n := range all {
-		more, err := r.leases.reconcileNetwork(ctx, n, held[n.ID], uses[n.ID], lists[n.ID], changing)
+		more, err := r.reconcileNetwork(ctx, n, held[n.ID], uses[n.ID], lists[n.ID], changing)
 		if errdefs.IsResourceExhausted(err) {
 			full, err = err, nil
 		}
@@ -275,27 +275,27 @@ func (r *Reconciler) reconcileAll(ctx context.Context, all []*catalog.Network, h
 	return full, len(changing) > 0, nil
 }
 
-func (l *Leases) reconcileNetwork(
+func (r *Reconciler) reconcileNetwork(
 	ctx context.Context, n *catalog.Network, held, uses, list map[netip.Addr]lease, busy map[string]bool,
 ) ([]networkConflict, error) {
 	v := view{
-		self: l.self(), held: held, uses: uses, reserve: list, busy: func(container string) bool { return busy[container] },
+		self: r.leases.self(), held: held, uses: uses, reserve: list, busy: func(container string) bool { return busy[container] },
 		pools: ipam.Pools(n.Subnets), size: func(p ipam.Pool) int {
 			if !n.HasReserves() {
 				return 0
 			}
-			return p.ReserveSize(len(cluster.Hosts(l.cfg.Cluster.Members())))
+			return p.ReserveSize(len(cluster.Hosts(r.leases.cfg.Cluster.Members())))
 		},
-		partition: l.Partition(), fixed: l.fixed(ctx, n),
+		partition: r.leases.Partition(), fixed: r.leases.fixed(ctx, n),
 	}
-	for a := range l.readHistory(ctx, n).kept {
+	for a := range r.leases.readHistory(ctx, n).kept {
 		v.fixed[a] = true
 	}
 	steps, found := plan(v)
 
 	var full error // other steps go on, since they may free space
 	for _, batch := range batches(steps) {
-		switch err := l.apply(ctx, n, batch, v); {
+		switch err := r.apply(ctx, n, batch, v); {
 		case errdefs.IsResourceExhausted(err):
 			full = err
 		case err != nil:
@@ -310,25 +310,25 @@ func (l *Leases) reconcileNetwork(
 }
 
 // apply executes some steps in one transaction. If a key has changed meanwhile, they are left to the next round.
-func (l *Leases) apply(ctx context.Context, n *catalog.Network, batch []step, v view) error {
+func (r *Reconciler) apply(ctx context.Context, n *catalog.Network, batch []step, v view) error {
 	for _, s := range batch {
-		if s.strike && !l.reserve.strike(v.self, n.ID, s.addr, v.reserve[s.addr]) {
+		if s.strike && !r.leases.reserve.strike(v.self, n.ID, s.addr, v.reserve[s.addr]) {
 			return nil
 		}
 	}
 
-	switch err := l.commit(ctx, n, slices.DeleteFunc(slices.Clone(batch), func(s step) bool { return s.listOnly }), v); {
+	switch err := r.commit(ctx, n, slices.DeleteFunc(slices.Clone(batch), func(s step) bool { return s.listOnly }), v); {
 	case errdefs.IsConflict(err):
-		l.Wake()
+		r.leases.Wake()
 		return nil
 	case err != nil:
 		return err
 	}
 
-	return l.reserve.change(v.self, n.ID, func(addrs map[netip.Addr]lease) {
+	return r.leases.reserve.change(v.self, n.ID, func(addrs map[netip.Addr]lease) {
 		for _, s := range batch {
 			switch now, listed := addrs[s.addr]; {
-			case s.list && (listed && now == v.reserve[s.addr] || !listed && l.holds(ctx, n.ID, s.addr, *s.put)):
+			case s.list && (listed && now == v.reserve[s.addr] || !listed && r.leases.holds(ctx, n.ID, s.addr, *s.put)):
 				addrs[s.addr] = s.put.listed()
 			case s.unlist && (now.Endpoint == v.uses[s.addr].Endpoint || now == v.reserve[s.addr] && now.Endpoint == ""):
 				delete(addrs, s.addr)
@@ -338,7 +338,7 @@ func (l *Leases) apply(ctx context.Context, n *catalog.Network, batch []step, v 
 }
 
 // commit writes the keys of some steps, unless one has changed since v.
-func (l *Leases) commit(ctx context.Context, n *catalog.Network, steps []step, v view) error {
+func (r *Reconciler) commit(ctx context.Context, n *catalog.Network, steps []step, v view) error {
 	if len(steps) == 0 {
 		return nil
 	}
@@ -351,18 +351,18 @@ func (l *Leases) commit(ctx context.Context, n *catalog.Network, steps []step, v
 		}
 		t.If, t.Then = append(t.If, store.Cond{Key: op.Key, Rev: v.held[s.addr].rev}), append(t.Then, op)
 		if op.Delete {
-			t.Then = append(t.Then, l.remember(ctx, n.ID, s.addr, v.held[s.addr])...)
+			t.Then = append(t.Then, r.leases.remember(ctx, n.ID, s.addr, v.held[s.addr])...)
 		}
 	}
 	if put := steps[0].put; put != nil {
 		t.Then = append(t.Then, store.Op{Key: keyUse + n.ID, Value: []byte(put.Endpoint)})
 	}
 
-	if _, err := l.cfg.LocalStore.Store().Txn(ctx, t); err != nil {
+	if _, err := r.leases.cfg.LocalStore.Store().Txn(ctx, t); err != nil {
 		return err
 	}
 	for _, s := range steps {
-		l.cfg.Log.Info("brought a lease up to date", "network", n.Name, "address", s.addr, "was", v.held[s.addr].Container, "is", holderWord(s.put))
+		r.leases.cfg.Log.Info("brought a lease up to date", "network", n.Name, "address", s.addr, "was", v.held[s.addr].Container, "is", holderWord(s.put))
 	}
 	return nil
 }

@@ -17,6 +17,12 @@ import (
 	"github.com/minictl/minictl/netdriver/ipam"
 )
 
+// ServiceLeases is the leader's part: it gives services their virtual IPs, and replicas their fixed and kept addresses.
+type ServiceLeases struct{ leases *Leases }
+
+// NewServiceLeases returns a ServiceLeases.
+func NewServiceLeases(l *Leases) *ServiceLeases { return &ServiceLeases{leases: l} }
+
 // serviceLease returns a service's lease. It names no host, so no host frees or yields the address.
 func serviceLease(serviceID, name string) lease {
 	return lease{Endpoint: serviceID, Container: serviceID, Name: name}
@@ -30,18 +36,18 @@ func (l lease) isVirtualIP() bool { return l.Node == "" && l.Endpoint != "" }
 //
 // The caller commits take together with the service, so a failed create leaks no address. Current leases are rewritten,
 // so that a concurrent attempt to free them fails.
-func (l *Leases) ServiceAddresses(ctx context.Context, networkID string, s *object.Service) (out []netip.Prefix, take store.Txn, err error) {
+func (sl *ServiceLeases) ServiceAddresses(ctx context.Context, networkID string, s *object.Service) (out []netip.Prefix, take store.Txn, err error) {
 	serviceID, name := s.ID, s.Spec.Name
 	if serviceID == "" {
 		return nil, take, apierror.Invalid("an address for no service")
 	}
 
-	ctx, cancel := l.cfg.LocalStore.WithLeader(ctx, cluster.LongLeaderWait)
+	ctx, cancel := sl.leases.cfg.LocalStore.WithLeader(ctx, cluster.LongLeaderWait)
 	defer cancel()
 
-	all, _, err := l.cfg.Networks.Global(ctx, true)
+	all, _, err := sl.leases.cfg.Networks.Global(ctx, true)
 	if err != nil {
-		return nil, take, l.cfg.Explain("take an address for service "+name, err)
+		return nil, take, sl.leases.cfg.Explain("take an address for service "+name, err)
 	}
 
 	i := slices.IndexFunc(all, func(n *catalog.Network) bool { return n.ID == networkID })
@@ -55,9 +61,9 @@ func (l *Leases) ServiceAddresses(ctx context.Context, networkID string, s *obje
 			"which has none for services: use --endpoint-mode dnsrr", n.Name, n.IPAM)
 	}
 
-	held, err := l.readLeasesFromLeader(ctx, n.ID)
+	held, err := sl.leases.readLeasesFromLeader(ctx, n.ID)
 	if err != nil {
-		return nil, take, l.cfg.Explain("take an address for service "+name, err)
+		return nil, take, sl.leases.cfg.Explain("take an address for service "+name, err)
 	}
 
 	for _, a := range s.Addresses(n.ID) {
@@ -66,15 +72,15 @@ func (l *Leases) ServiceAddresses(ctx context.Context, networkID string, s *obje
 		}
 	}
 
-	addressHistory := l.readHistory(ctx, n)
-	excluded := l.excludedAddresses(ctx, n, addressHistory)
+	addressHistory := sl.leases.readHistory(ctx, n)
+	excluded := sl.leases.excludedAddresses(ctx, n, addressHistory)
 	take.If = []store.Cond{n.Unchanged()}
 	fixed := s.Options.Addresses[n.Name]
 	for _, a := range fixed {
 		excluded[a] = true // the store does not have this spec yet
 		if held[a].mayPassToReplicaOf(s) {
 			take.If = append(take.If, store.Cond{Key: addressKey(n.ID, a), Rev: held[a].rev})
-			take.Then = append(take.Then, l.passToReplica(n, a, s, addressHistory)...)
+			take.Then = append(take.Then, passToReplica(n, a, s, addressHistory)...)
 		}
 	}
 
@@ -82,14 +88,14 @@ func (l *Leases) ServiceAddresses(ctx context.Context, networkID string, s *obje
 		a, has := addressOf(held, pool, serviceID)
 		has = has && !slices.Contains(fixed, a)
 		if !has {
-			a, has = l.formerAddress(ctx, held, addressHistory, pool, name)
+			a, has = sl.formerAddress(ctx, held, addressHistory, pool, name)
 			has = has && !excluded[a]
 		}
 		if !has {
-			a, err = l.chooseFreeAddress(n, pool, held, excluded, addressHistory)
+			a, err = sl.leases.chooseFreeAddress(n, pool, held, excluded, addressHistory)
 		}
 		if err != nil {
-			if a, err = l.fromReserves(ctx, n, pool, held, addressHistory, serviceLease(serviceID, name)); err != nil {
+			if a, err = sl.fromReserves(ctx, n, pool, held, addressHistory, serviceLease(serviceID, name)); err != nil {
 				return nil, take, err
 			}
 		}
@@ -113,7 +119,7 @@ func (l lease) mayPassToReplicaOf(s *object.Service) bool {
 }
 
 // passToReplica returns the writes that free a virtual IP. The replica keeps the address, so that the name has it after a rollback too.
-func (l *Leases) passToReplica(n *catalog.Network, a netip.Addr, s *object.Service, addressHistory history) []store.Op {
+func passToReplica(n *catalog.Network, a netip.Addr, s *object.Service, addressHistory history) []store.Op {
 	ops := []store.Op{{Key: addressKey(n.ID, a), Delete: true}}
 	replica := object.Replica{Service: s.Spec.Name, Slot: 1}
 	return append(ops, addressHistory.keep(object.KeptAddress{Replica: replica, Network: n.Name, NetworkID: n.ID, ServiceID: s.ID, Address: a})...)
@@ -122,13 +128,13 @@ func (l *Leases) passToReplica(n *catalog.Network, a netip.Addr, s *object.Servi
 // fromReserves takes an address for a service from a live host's reserve, largest reserve first, and updates held. Only
 // the reserve's host can commit that change, so the lease is written before the service. The leader frees the lease if
 // the service is never created.
-func (l *Leases) fromReserves(
+func (sl *ServiceLeases) fromReserves(
 	ctx context.Context, n *catalog.Network, pool ipam.Pool, held map[netip.Addr]lease, addressHistory history, want lease,
 ) (netip.Addr, error) {
 	var spare []netip.Addr
 	size := map[string]int{}
 	for a, h := range held {
-		if _, in := pool.Holding(a); in && h.reserved() && l.alive(h.Node) && !addressHistory.binding[a] {
+		if _, in := pool.Holding(a); in && h.reserved() && sl.leases.alive(h.Node) && !addressHistory.binding[a] {
 			spare = append(spare, a)
 			size[h.Node]++
 		}
@@ -136,15 +142,15 @@ func (l *Leases) fromReserves(
 	slices.SortFunc(spare, func(a, b netip.Addr) int { return cmp.Or(size[held[b].Node]-size[held[a].Node], a.Compare(b)) })
 
 	for _, a := range spare {
-		if l.claim(ctx, n, a, want, held[a], addressHistory) != nil {
+		if sl.leases.claim(ctx, n, a, want, held[a], addressHistory) != nil {
 			continue // its host has just used it
 		}
-		if now, ok := l.knownAt(ctx, n.ID, a); ok && now.same(want) {
+		if now, ok := sl.leases.knownAt(ctx, n.ID, a); ok && now.same(want) {
 			held[a] = now
 			return a, nil
 		}
 	}
-	return netip.Addr{}, exhausted(n, pool, l.describeHolders(pool, held))
+	return netip.Addr{}, exhausted(n, pool, sl.leases.describeHolders(pool, held))
 }
 
 // addressOf finds a service's address in a pool.
@@ -158,14 +164,14 @@ func addressOf(held map[netip.Addr]lease, pool ipam.Pool, serviceID string) (net
 }
 
 // formerAddress finds the address that a removed service of the same name has had in a pool, unless somebody else has it now.
-func (l *Leases) formerAddress(
+func (sl *ServiceLeases) formerAddress(
 	ctx context.Context, held map[netip.Addr]lease, addressHistory history, pool ipam.Pool, name string,
 ) (netip.Addr, bool) {
 	for a, h := range held {
 		if !h.isVirtualIP() || h.Name != name || !pool.Assigns(a) {
 			continue
 		}
-		if _, exists, err := store.Get(ctx, l.cfg.LocalStore.Store(), object.KeyService+h.Endpoint, store.ReadFromLeader); err == nil && !exists {
+		if _, exists, err := store.Get(ctx, sl.leases.cfg.LocalStore.Store(), object.KeyService+h.Endpoint, store.ReadFromLeader); err == nil && !exists {
 			return a, true // the leader has yet to free it
 		}
 	}
@@ -177,11 +183,11 @@ func (l *Leases) formerAddress(
 
 // FreeServiceAddresses frees the virtual IPs that services no longer use.
 // uses is called after the leases are read, so its answer is the newer one.
-func (l *Leases) FreeServiceAddresses(ctx context.Context, uses func(networkID, serviceID string) bool) error {
-	ctx, cancel := l.cfg.LocalStore.WithLeader(ctx, cluster.LongLeaderWait)
+func (sl *ServiceLeases) FreeServiceAddresses(ctx context.Context, uses func(networkID, serviceID string) bool) error {
+	ctx, cancel := sl.leases.cfg.LocalStore.WithLeader(ctx, cluster.LongLeaderWait)
 	defer cancel()
 
-	pairs, _, err := l.cfg.LocalStore.Store().Range(ctx, keyAddress, false)
+	pairs, _, err := sl.leases.cfg.LocalStore.Store().Range(ctx, keyAddress, false)
 	if err != nil {
 		return err
 	}
@@ -198,8 +204,8 @@ func (l *Leases) FreeServiceAddresses(ctx context.Context, uses func(networkID, 
 			now.Endpoint = ""
 			return now, same
 		}
-		if err := l.change(ctx, networkID, a, ends); err != nil {
-			return l.cfg.Explain("free the address "+a.String()+" of service "+h.Name, err)
+		if err := sl.leases.change(ctx, networkID, a, ends); err != nil {
+			return sl.leases.cfg.Explain("free the address "+a.String()+" of service "+h.Name, err)
 		}
 	}
 	return nil

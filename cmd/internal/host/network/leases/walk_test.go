@@ -91,7 +91,7 @@ func (w walk) check(t *testing.T) {
 			"run": func(h *host) {
 				serial++
 				a, err := h.run(ctx, ov, fmt.Sprint("c", serial))
-				if n, nerr := h.network(ctx, ov); err == nil && nerr == nil && h.requested(n)[a] {
+				if n, nerr := h.network(ctx, ov); err == nil && nerr == nil && requestedOn(n, h)[a] {
 					rt.Fatalf("%s is given to a container that has not asked for it", a)
 				}
 			},
@@ -212,7 +212,7 @@ func (w walk) check(t *testing.T) {
 				rt.Fatal(err)
 			}
 
-			requested := h.requested(n)
+			requested := requestedOn(n, h)
 			for a := range requested {
 				if _, ok := held[a]; !ok {
 					rt.Errorf("%s: %s is requested and anybody's", h.cfg.NodeName, a)

@@ -112,7 +112,7 @@ func (l *Local) forget(n *catalog.Network) error {
 	if err := l.catalog.Forget(n); err != nil {
 		return err
 	}
-	l.leases.Forget(n)
+	l.leases.Local.Forget(n)
 	return nil
 }
 

@@ -3,75 +3,72 @@ package replica
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"maps"
-	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster/data/keyspace"
+	"github.com/minictl/minictl/cluster/data/local"
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/network/peers"
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/replica/voters"
 	"github.com/minictl/minictl/cluster/store"
-	"github.com/minictl/minictl/cluster/store/raft"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
-// Configuration returns raft's peers: the voters, and the learners, which replicate without a vote. An external store
-// has none.
-func (rep *LocalStore) Configuration() []raft.Peer { return peersOf(rep.Backend()) }
+// Members adds hosts to raft, removes them, and chooses which of them vote.
+type Members struct {
+	log     *slog.Logger
+	local   *local.Host
+	peers   *peers.Peers
+	store   store.Store
+	backend func() Backend // the current one
+	leads   func() bool
 
-// IsPeer reports whether a node is a voter or a learner.
-func (rep *LocalStore) IsPeer(id node.ID) bool {
-	for _, p := range peersOf(rep.Backend()) {
-		if p.ID == string(id) {
-			return true
-		}
-	}
-	return false
-}
-
-// IsVoter reports whether a node votes.
-func (rep *LocalStore) IsVoter(id node.ID) bool {
-	return slices.Contains(peersOf(rep.Backend()), raft.Peer{ID: string(id), Voter: true})
+	keepLead     wait.Period // while it lasts, ReconcileVoters does not hand leadership over
+	votersPaused atomic.Bool
+	workersLeft  atomic.Uint64
 }
 
 // Voters returns the Group that changes the current backend's voters. ok is false for an external store.
-func (rep *LocalStore) Voters() (g voters.Group, ok bool) {
-	return rep.voterGroup(rep.Backend(), rep.peers.Session())
+func (m *Members) Voters() (g voters.Group, ok bool) {
+	return m.voterGroup(m.backend(), m.peers.Session())
 }
 
 // voterGroup returns the Group that changes b's voters. s holds the connections to the other members, and tells which
 // are alive. s may be nil. ok is false for an external store.
-func (rep *LocalStore) voterGroup(b Backend, s *peers.Session) (g voters.Group, ok bool) {
+func (m *Members) voterGroup(b Backend, s *peers.Session) (g voters.Group, ok bool) {
 	q, ok := b.(voters.Quorum)
 	alive := func(id string) bool { return s != nil && s.Alive(id) }
-	dialsOut := func(id string) bool { n, _ := rep.local.Node(node.ID(id)); return n.DialOut }
-	return voters.Group{Quorum: q, Self: string(rep.local.Self().ID), Alive: alive, DialsOut: dialsOut, Log: rep.log}, ok
+	dialsOut := func(id string) bool { n, _ := m.local.Node(node.ID(id)); return n.DialOut }
+	return voters.Group{Quorum: q, Self: string(m.local.Self().ID), Alive: alive, DialsOut: dialsOut, Log: m.log}, ok
 }
 
 // ReconcileVoters takes one step toward the configuration that the members call for, if this host leads.
-func (rep *LocalStore) ReconcileVoters(ctx context.Context) {
-	b, s := rep.Backend(), rep.peers.Session()
-	g, ok := rep.voterGroup(b, s)
-	if !ok || s == nil || rep.votersPaused.Load() || !rep.Leads() {
-		rep.keepLead.Begin(settleTime) // restarted on every call, so it runs from when this host begins to lead
+func (m *Members) ReconcileVoters(ctx context.Context) {
+	b, s := m.backend(), m.peers.Session()
+	g, ok := m.voterGroup(b, s)
+	if !ok || s == nil || m.votersPaused.Load() || !m.leads() {
+		m.keepLead.Begin(settleTime) // restarted on every call, so it runs from when this host begins to lead
 		return
 	}
 
 	pairs, _, err := b.Range(ctx, keyspace.NodePrefix, false)
 	if err != nil {
-		rep.log.Warn("cannot read the node table", "err", err)
+		m.log.Warn("cannot read the node table", "err", err)
 		return
 	}
-	managers := node.DecodeAll(pairs, rep.log)
+	managers := node.DecodeAll(pairs, m.log)
 	maps.DeleteFunc(managers, func(_ node.ID, n node.Node) bool { return n.IsWorker() })
 	g.Reconcile(ctx, managers)
 
 	// If other hosts cannot dial this leader, as behind NAT, LeadNearby hands over to a voter that they can dial.
-	if !rep.keepLead.Lasts() && g.LeadNearby(ctx) {
-		rep.keepLead.Begin(handOverPause)
+	if !m.keepLead.Lasts() && g.LeadNearby(ctx) {
+		m.keepLead.Begin(handOverPause)
 	}
 }
 
@@ -81,43 +78,43 @@ const (
 )
 
 // PauseVoters keeps ReconcileVoters from undoing what a leaving host does, until resume is called.
-func (rep *LocalStore) PauseVoters() (resume func()) {
-	rep.votersPaused.Store(true)
-	return func() { rep.votersPaused.Store(false) }
+func (m *Members) PauseVoters() (resume func()) {
+	m.votersPaused.Store(true)
+	return func() { m.votersPaused.Store(false) }
 }
 
 // RemovePeer drops a node from raft.
-func (rep *LocalStore) RemovePeer(ctx context.Context, id node.ID) error {
-	_, err := rep.onLeader(ctx, callRemove, memberRequest{ID: id}, rep.removePeer)
+func (m *Members) RemovePeer(ctx context.Context, id node.ID) error {
+	_, err := m.onLeader(ctx, callRemove, memberRequest{ID: id}, m.removePeer)
 	return err
 }
 
 // RemoveNode drops a node from raft, and then from the store.
-func (rep *LocalStore) RemoveNode(ctx context.Context, id node.ID) error {
+func (m *Members) RemoveNode(ctx context.Context, id node.ID) error {
 	// A worker is not in raft, and RemovePeer would needlessly demote the voters that are slow to answer.
-	if !rep.local.IsWorker(id) {
-		if err := rep.RemovePeer(ctx, id); err != nil {
+	if !m.local.IsWorker(id) {
+		if err := m.RemovePeer(ctx, id); err != nil {
 			return err
 		}
 	}
-	return node.Remove(ctx, rep.store, id)
+	return node.Remove(ctx, m.store, id)
 }
 
 // serveForget drops a node that is leaving or failed to join. A host may ask only for itself.
-func (rep *LocalStore) serveForget(ctx context.Context, r memberRequest) (appliedBody, error) {
+func (m *Members) serveForget(ctx context.Context, r memberRequest) (appliedBody, error) {
 	if peer := rpc.Peer(ctx); peer != r.ID {
 		return appliedBody{}, fmt.Errorf("node %s may not remove node %s: %w", peer, r.ID, errdefs.ErrPermissionDenied)
 	}
 
-	if rep.local.IsWorker(r.ID) {
+	if m.local.IsWorker(r.ID) {
 		// Detach from the caller, so that hanging up cannot raise workersLeft before the removal commits. Count even
 		// after an error, because the removal may have committed anyway.
 		detached, cancel := context.WithTimeout(context.WithoutCancel(ctx), forgetTimeout)
 		defer cancel()
-		defer rep.workersLeft.Add(1)
+		defer m.workersLeft.Add(1)
 		ctx = detached
 	}
-	return appliedBody{}, rep.RemoveNode(ctx, r.ID)
+	return appliedBody{}, m.RemoveNode(ctx, r.ID)
 }
 
 // forgetTimeout bounds the removal of a worker that has asked for it.
@@ -125,14 +122,14 @@ const forgetTimeout = 10 * time.Second
 
 // WorkersLeft returns a number that grows whenever a worker may have left through this host. Such a worker still knows
 // the gossip key, so the caller then rotates that key.
-func (rep *LocalStore) WorkersLeft() uint64 { return rep.workersLeft.Load() }
+func (m *Members) WorkersLeft() uint64 { return m.workersLeft.Load() }
 
 // onLeader runs do if this host leads, and otherwise forwards the call to the leader.
-func (rep *LocalStore) onLeader(
+func (m *Members) onLeader(
 	ctx context.Context, call rpc.Call[memberRequest, appliedBody], r memberRequest,
 	do func(context.Context, node.ID) (appliedBody, error),
 ) (appliedBody, error) {
-	b := rep.Backend()
+	b := m.backend()
 	if leads(b) {
 		reply, err := do(ctx, r.ID)
 		if err != nil && !leads(b) { // not wrapped: only one class reaches the caller, who must retry
@@ -142,16 +139,16 @@ func (rep *LocalStore) onLeader(
 	}
 
 	leader, ok := leaderOf(b)
-	s := rep.peers.Session()
-	if !ok || s == nil || r.Forwarded || node.ID(leader) == rep.local.Self().ID {
+	s := m.peers.Session()
+	if !ok || s == nil || r.Forwarded || node.ID(leader) == m.local.Self().ID {
 		return appliedBody{}, fmt.Errorf("change the cluster's members: no leader answers: %w", errdefs.ErrUnavailable)
 	}
 	return call.Do(ctx, s, node.ID(leader), memberRequest{ID: r.ID, Forwarded: true})
 }
 
 // addLearner adds an admitted node to raft and returns the index it must reach to be up to date.
-func (rep *LocalStore) addLearner(ctx context.Context, id node.ID) (appliedBody, error) {
-	b := rep.Backend()
+func (m *Members) addLearner(ctx context.Context, id node.ID) (appliedBody, error) {
+	b := m.backend()
 	var n node.Node
 	if _, err := store.GetJSON(ctx, b, node.Key(id), true, &n); err != nil { // fresh: a new leader may not have applied it yet
 		return appliedBody{}, err
@@ -161,7 +158,7 @@ func (rep *LocalStore) addLearner(ctx context.Context, id node.ID) (appliedBody,
 	}
 
 	// Raft dials the node at once, so its address must be in the node table.
-	if err := rep.local.AwaitMember(ctx, id); err != nil {
+	if err := m.local.AwaitMember(ctx, id); err != nil {
 		return appliedBody{}, err
 	}
 	if q, ok := b.(voters.Quorum); ok {
@@ -173,12 +170,12 @@ func (rep *LocalStore) addLearner(ctx context.Context, id node.ID) (appliedBody,
 }
 
 // removePeer drops a node from raft. It pings the other voters, because gossip may not have noticed a failure yet.
-func (rep *LocalStore) removePeer(ctx context.Context, id node.ID) (appliedBody, error) {
-	b, s := rep.Backend(), rep.peers.Session()
+func (m *Members) removePeer(ctx context.Context, id node.ID) (appliedBody, error) {
+	b, s := m.backend(), m.peers.Session()
 	var err error
-	if g, ok := rep.voterGroup(b, s); ok {
+	if g, ok := m.voterGroup(b, s); ok {
 		err = g.Remove(ctx, string(id), func(voter string) bool {
-			return s == nil || s.Alive(voter) && rep.ping(ctx, s, voter)
+			return s == nil || s.Alive(voter) && m.ping(ctx, s, voter)
 		})
 	}
 	return appliedBody{Index: b.AppliedIndex()}, err
@@ -189,8 +186,8 @@ func (rep *LocalStore) removePeer(ctx context.Context, id node.ID) (appliedBody,
 const pingTimeout = time.Second
 
 // ping reports whether a member responds within pingTimeout.
-func (rep *LocalStore) ping(ctx context.Context, client rpc.Sender, id string) bool {
-	ctx, cancel := context.WithTimeout(ctx, rep.peers.ScaleTimeoutFor(node.ID(id), pingTimeout))
+func (m *Members) ping(ctx context.Context, client rpc.Sender, id string) bool {
+	ctx, cancel := context.WithTimeout(ctx, m.peers.ScaleTimeoutFor(node.ID(id), pingTimeout))
 	defer cancel()
 	_, err := callApplied.Do(ctx, client, node.ID(id), appliedBody{}) // asks for its applied index; any answer will do
 	return err == nil
