@@ -131,6 +131,7 @@ func Read(root string) ([]File, error) {
 func Check(files []File) []string {
 	var bad []string
 	documented := map[string]bool{} // by directory; present for each directory that holds more than tests
+	methods := methodCounts{}
 	for _, f := range files {
 		fset := token.NewFileSet()
 		parsed, err := parser.ParseFile(fset, f.Path, f.Text, parser.ParseComments|parser.SkipObjectResolution)
@@ -146,6 +147,7 @@ func Check(files []File) []string {
 		for _, w := range violations {
 			bad = append(bad, f.Path+": "+w)
 		}
+		methods.add(f.Path, parsed)
 		if !isTest(f.Path) {
 			dir := path.Dir(f.Path)
 			documented[dir] = documented[dir] || hasDoc(dir, parsed)
@@ -161,6 +163,7 @@ func Check(files []File) []string {
 		}
 	}
 
+	bad = append(bad, methods.violations()...)
 	slices.Sort(bad)
 	return slices.Compact(bad)
 }
