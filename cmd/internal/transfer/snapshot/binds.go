@@ -22,7 +22,7 @@ func (c *Coordinator) UncopiedPaths(ctx context.Context) ([]string, error) {
 	}
 
 	var paths []string
-	for _, m := range v.writtenHostPaths(v.existingServices()) {
+	for _, m := range v.bindMounts().written() {
 		isCopied := slices.ContainsFunc(v.hostDirectories, func(dir *hostDirectory) bool {
 			return isWithin(m.Source, dir.path) && len(v.trustedSnapshotsOf(instanceOn(dir.host, dir.volume).lineage())) > 0
 		})
@@ -51,13 +51,13 @@ func (s *session) directoriesFor(v *view, target object.Node, restored []volume.
 }
 
 // checkBindHasDirectory foresees the refusal of directoriesFor, for a plan of which one volume is a bind mount's directory.
-func (v *view) checkBindHasDirectory(plan restorePlan) error {
-	for _, name := range plan.names {
-		if _, exists := plan.target.Volume(name); exists || v.directoryOf(name) != "" {
+func (p restorePlan) checkBindHasDirectory() error {
+	for _, name := range p.names {
+		if _, exists := p.target.Volume(name); exists || p.view.directoryOf(name) != "" {
 			return nil
 		}
 	}
-	return errUnknownDirectory(strings.Join(plan.names, " or "))
+	return errUnknownDirectory(strings.Join(p.names, " or "))
 }
 
 func errUnknownDirectory(name string) error {
@@ -70,29 +70,10 @@ func (v *view) directoryOf(name string) string {
 		return storage.Device
 	}
 	// Not v.hostDirectories, because the directory's host may have left the cluster.
-	for _, m := range v.copyableHostPaths() {
+	for _, m := range v.bindMounts().copyable() {
 		if m.directoryVolume() == name {
 			return m.Source
 		}
 	}
 	return ""
-}
-
-// outsideBackups names the storage that no backup brings back as it was, each with the reason. saved are the backup's volumes, and files
-// are as in Exports.
-func (v *view) outsideBackups(saved []ExportedVolume, files []string) (all []string) {
-	for _, storage := range v.Inventory() {
-		switch storage.Kind {
-		case volumebinding.HostPath:
-			covers := func(vol ExportedVolume) bool { return vol.BindSource != "" && isWithin(storage.Source, vol.BindSource) }
-			if !slices.ContainsFunc(saved, covers) || slices.Contains(files, storage.Source) {
-				all = append(all, "bind mount "+storage.Source+": it has no copies")
-			}
-		case volumebinding.FileServer:
-			all = append(all, describeVolume(storage.Source, "it is on a file server, which needs a backup of its own"))
-		case volumebinding.Disk:
-			all = append(all, "the place of "+storage.Source+" on "+storage.Device+": a restore makes it a plain volume")
-		}
-	}
-	return slices.Compact(all)
 }

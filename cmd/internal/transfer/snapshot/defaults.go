@@ -108,7 +108,7 @@ func DefaultData(ctx context.Context, s store.Store, shared transfer.View) (copi
 	for _, sched := range schedules {
 		v.schedules[sched.Volume] = sched
 	}
-	v.hostDirectories = v.findHostDirectories()
+	v.hostDirectories = v.bindMounts().directories()
 
 	for _, inst := range v.instances() {
 		if v.hostDirectoryOf(inst.node.Name(), inst.Name) == nil && v.needsDefault(inst) {

@@ -17,6 +17,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/runtime/volume"
 )
@@ -90,7 +91,8 @@ func (c *Coordinator) OpenNewest(ctx context.Context) (Exports, error) {
 	}
 
 	var saved []ExportedVolume
-	for _, group := range v.selectExports(&exports, refreshed, time.Now()) {
+	selector := exportSelector{view: v, refreshed: refreshed, now: time.Now()}
+	for _, group := range selector.selectExports(&exports) {
 		export, err := c.openExport(ctx, v, group)
 		if err == nil {
 			exports.Open = append(exports.Open, export)
@@ -103,57 +105,66 @@ func (c *Coordinator) OpenNewest(ctx context.Context) (Exports, error) {
 	}
 
 	c.removeReplacedSnapshots(ctx, v, refreshed)
-	exports.LeftOut = append(exports.LeftOut, v.outsideBackups(saved, files)...)
+	exports.LeftOut = append(exports.LeftOut, selector.outsideBackups(saved, files)...)
 	return exports, nil
 }
 
+// exportSelector decides which snapshots a backup gets, and says what it lacks.
+type exportSelector struct {
+	view      *view
+	refreshed map[lineage]refreshResult // the snapshots that were just taken for the backup
+	now       time.Time
+}
+
 // selectExports returns each volume's newest usable snapshot, grouped by ID. It notes in exports what that does not cover.
-func (v *view) selectExports(exports *Exports, refreshed map[lineage]refreshResult, now time.Time) (groups [][]object.Snapshot) {
-	for _, l := range v.currentLineages(slices.Collect(maps.Keys(refreshed))) {
-		sched := v.scheduleOfLineage(l)
-		all := v.trustedSnapshotsOf(l)
-		usable := xslices.Filter(all, func(snap object.Snapshot) bool { return transfer.IsUp(v.nodeByName(snap.Host)) && !snap.Incomplete })
-		if fresh := xslices.Filter(usable, func(snap object.Snapshot) bool { return snap.ID == refreshed[l].id }); len(fresh) > 0 {
+func (es exportSelector) selectExports(exports *Exports) (groups [][]object.Snapshot) {
+	for _, l := range es.currentLineages() {
+		sched := es.view.scheduleOfLineage(l)
+		all := es.view.trustedSnapshotsOf(l)
+		usable := xslices.Filter(all, func(snap object.Snapshot) bool {
+			return transfer.IsUp(es.view.nodeByName(snap.Host)) && !snap.Incomplete
+		})
+		if fresh := xslices.Filter(usable, func(snap object.Snapshot) bool { return snap.ID == es.refreshed[l].id }); len(fresh) > 0 {
 			usable = fresh
-		} else if safer := xslices.Filter(usable, v.isOnChosenHost); len(safer) > 0 {
+		} else if safer := xslices.Filter(usable, es.view.isOnChosenHost); len(safer) > 0 {
 			usable = safer
 		}
 
 		snap := newestOf(usable)
-		_, wasRefreshed := refreshed[l]
+		_, wasRefreshed := es.refreshed[l]
 		isInScope := wasRefreshed || sched != nil
 		switch {
-		case !wasRefreshed && v.isGone(l):
+		case !wasRefreshed && es.isGone(l):
 			// Otherwise every backup would have its last copy, and retention would never drop the data.
-			if len(all) > 0 && !v.HasNode(v.nodeByName(all[0].Source).ID) {
+			if len(all) > 0 && !es.view.HasNode(es.view.nodeByName(all[0].Source).ID) {
 				exports.LeftOut = append(exports.LeftOut, describeVolume(l.name, "its host has left the cluster, and no service uses it"))
 			}
 			continue
-		case v.isExcluded(l):
+		case es.view.isExcluded(l):
 			exports.LeftOut = append(exports.LeftOut, describeVolume(l.name, "its services exclude it"))
 			continue
 		case !isInScope && len(all) == 0:
-			exports.LeftOut = append(exports.LeftOut, describeVolume(l.name, v.describeNoCopies(l)))
+			exports.LeftOut = append(exports.LeftOut, describeVolume(l.name, es.describeNoCopies(l)))
 			continue
-		case !isInScope && v.isOfHostDirectory(all[0]) && v.isAbandonedDirectory(l):
+		case !isInScope && es.view.isOfHostDirectory(all[0]) && es.isAbandonedDirectory(l):
 			exports.LeftOut = append(exports.LeftOut, describeVolume(l.name, "its directory is excluded, or no service writes to it any more"))
 			continue
-		case !isInScope && isTakenForBackup(all[0]) && len(v.mountsOfLineage(l)) == 0:
+		case !isInScope && isTakenForBackup(all[0]) && len(es.view.mountsOfLineage(l)) == 0:
 			// The volume has been given up. The backup that took this copy has its last state.
 			continue
 		case len(usable) == 0:
-			exports.Missing = append(exports.Missing, describeVolume(l.name, cmp.Or(refreshed[l].failure, "no host that is up has a whole copy")))
+			exports.Missing = append(exports.Missing, describeVolume(l.name, cmp.Or(es.refreshed[l].failure, "no host that is up has a whole copy")))
 			continue
-		case !isInScope && !v.isOnChosenHost(snap) && len(v.bindingsOf(l)) == 0:
+		case !isInScope && !es.view.isOnChosenHost(snap) && len(es.view.bindingsOf(l)) == 0:
 			// The worker may have made both the volume and the snapshot up.
 			exports.LeftOut = append(exports.LeftOut, describeVolume(l.name, "only its own worker has a copy, and no schedule asks for one"))
 			continue
-		case refreshed[l].failure != "":
-			exports.Outdated = append(exports.Outdated, describeVolume(l.name, "its newest copy is from "+snap.Age(now)+": "+refreshed[l].failure))
-		case refreshed[l].id != "":
-		case sched != nil && isLate(snap, sched, now):
-			exports.Outdated = append(exports.Outdated, describeVolume(l.name, "its newest copy is from "+snap.Age(now)))
-		case sched == nil && !slices.ContainsFunc(snap.With, func(name string) bool { return v.schedules[name] != nil }):
+		case es.refreshed[l].failure != "":
+			exports.Outdated = append(exports.Outdated, describeVolume(l.name, "its newest copy is from "+snap.Age(es.now)+": "+es.refreshed[l].failure))
+		case es.refreshed[l].id != "":
+		case sched != nil && isLate(snap, sched, es.now):
+			exports.Outdated = append(exports.Outdated, describeVolume(l.name, "its newest copy is from "+snap.Age(es.now)))
+		case sched == nil && !slices.ContainsFunc(snap.With, func(name string) bool { return es.view.schedules[name] != nil }):
 			reason := "what was written after " + snap.Time.UTC().Format(time.RFC3339) + ", because only its copies are left"
 			exports.LeftOut = append(exports.LeftOut, describeVolume(l.name, reason))
 		}
@@ -170,10 +181,10 @@ func (v *view) selectExports(exports *Exports, refreshed map[lineage]refreshResu
 }
 
 // describeNoCopies says that a volume has no copies. It names the host if another has a volume of that name, which may be in the backup.
-func (v *view) describeNoCopies(l lineage) string {
+func (es exportSelector) describeNoCopies(l lineage) string {
 	var hosts []string
 	hasNamesake := false
-	for _, inst := range v.instances() {
+	for _, inst := range es.view.instances() {
 		if inst.lineage() == l {
 			hosts = append(hosts, inst.node.Name())
 		} else if inst.Name == l.name {
@@ -187,9 +198,9 @@ func (v *view) describeNoCopies(l lineage) string {
 }
 
 // isAbandonedDirectory reports whether the volume for a bind mount's directory still exists, although no mount asks for it.
-func (v *view) isAbandonedDirectory(l lineage) bool {
-	exists := slices.ContainsFunc(v.instances(), func(inst instance) bool { return inst.lineage() == l })
-	return exists && v.directoryOf(l.name) == ""
+func (es exportSelector) isAbandonedDirectory(l lineage) bool {
+	exists := slices.ContainsFunc(es.view.instances(), func(inst instance) bool { return inst.lineage() == l })
+	return exists && es.view.directoryOf(l.name) == ""
 }
 
 func isTakenForBackup(snap object.Snapshot) bool {
@@ -200,20 +211,20 @@ func describeVolume(name, reason string) string {
 	return "volume " + untrusted.Word(name) + ": " + untrusted.Line(reason)
 }
 
-// currentLineages returns the volumes that exist or that a replica waits for, with the given ones, sorted by name. It adds a volume of
+// currentLineages returns the volumes that exist or that a replica waits for, with the refreshed ones, sorted by name. It adds a volume of
 // which only snapshots are left, unless a later one of that name has snapshots too.
-func (v *view) currentLineages(given []lineage) []lineage {
-	all := slices.Clone(given)
-	for _, inst := range v.instances() {
+func (es exportSelector) currentLineages() []lineage {
+	all := slices.Collect(maps.Keys(es.refreshed))
+	for _, inst := range es.view.instances() {
 		all = append(all, inst.lineage())
 	}
-	for _, binding := range v.Bindings {
-		if binding.ID != "" && len(v.MountsOf(binding)) > 0 {
+	for _, binding := range es.view.Bindings {
+		if binding.ID != "" && len(es.view.MountsOf(binding)) > 0 {
 			all = append(all, newLineage(binding.Volume, binding.ID))
 		}
 	}
-	for _, snap := range v.snapshotsWhere(v.isTrustedSnapshot) {
-		if !slices.ContainsFunc(all, func(l lineage) bool { return l.name == snap.Volume && len(v.trustedSnapshotsOf(l)) > 0 }) {
+	for _, snap := range es.view.snapshotsWhere(es.view.isTrustedSnapshot) {
+		if !slices.ContainsFunc(all, func(l lineage) bool { return l.name == snap.Volume && len(es.view.trustedSnapshotsOf(l)) > 0 }) {
 			all = append(all, lineageOf(snap))
 		}
 	}
@@ -276,4 +287,29 @@ func (e Export) WriteArchive(ctx context.Context, name string, w io.Writer) erro
 		return e.session.explainError(e.backupHost, err)
 	}
 	return nil
+}
+
+// isGone reports whether no host has a volume any more, and no service waits for it. Its copies may be left.
+func (es exportSelector) isGone(l lineage) bool {
+	exists := slices.ContainsFunc(es.view.instances(), func(inst instance) bool { return inst.lineage() == l })
+	return !exists && len(es.view.mountsOfLineage(l)) == 0 && !es.view.isLostDirectory(l)
+}
+
+// outsideBackups names the storage that no backup brings back as it was, each with the reason. saved are the backup's volumes, and files
+// are as in Exports.
+func (es exportSelector) outsideBackups(saved []ExportedVolume, files []string) (all []string) {
+	for _, storage := range es.view.Inventory() {
+		switch storage.Kind {
+		case volumebinding.HostPath:
+			covers := func(vol ExportedVolume) bool { return vol.BindSource != "" && isWithin(storage.Source, vol.BindSource) }
+			if !slices.ContainsFunc(saved, covers) || slices.Contains(files, storage.Source) {
+				all = append(all, "bind mount "+storage.Source+": it has no copies")
+			}
+		case volumebinding.FileServer:
+			all = append(all, describeVolume(storage.Source, "it is on a file server, which needs a backup of its own"))
+		case volumebinding.Disk:
+			all = append(all, "the place of "+storage.Source+" on "+storage.Device+": a restore makes it a plain volume")
+		}
+	}
+	return slices.Compact(all)
 }

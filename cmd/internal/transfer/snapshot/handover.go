@@ -27,7 +27,8 @@ func (c *Coordinator) CopyHandoverPlan(ctx context.Context, req api.CopyHandover
 	}
 
 	var described []api.CopyHandover
-	for _, plan := range v.planHandovers(from, req.Destinations) {
+	planner := handoverPlanner{view: v, from: from, destinations: req.Destinations}
+	for _, plan := range planner.plans() {
 		described = append(described, plan.CopyHandover)
 	}
 	return described, nil
@@ -90,7 +91,8 @@ func (c *Coordinator) handOverAll(
 	ctx context.Context, v *view, from object.Node, destinations map[string]string, progress api.Progress,
 ) error {
 	var errs []error
-	for _, plan := range v.planHandovers(from, destinations) {
+	planner := handoverPlanner{view: v, from: from, destinations: destinations}
+	for _, plan := range planner.plans() {
 		if plan.Obstacle != "" {
 			continue
 		}

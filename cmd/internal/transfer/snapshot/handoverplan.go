@@ -27,8 +27,15 @@ type handover struct {
 	snapshots []object.Snapshot // the oldest first; one entry for each, of the volume with the lineage
 }
 
-// planHandovers returns a plan for each volume that has snapshots on a host, or whose next snapshots would go there.
-func (v *view) planHandovers(from object.Node, destinations map[string]string) []*handover {
+// handoverPlanner decides where the snapshots of one host go.
+type handoverPlanner struct {
+	view         *view
+	from         object.Node
+	destinations map[string]string // by volume name, the host to which the volume is about to move
+}
+
+// plans returns a plan for each volume that has snapshots on the host, or whose next snapshots would go there.
+func (h handoverPlanner) plans() []*handover {
 	var plans []*handover
 	planFor := func(l lineage, obstacle string) *handover {
 		i := slices.IndexFunc(plans, func(p *handover) bool { return p.lineage == l && (p.target.ID == "") == (obstacle != "") })
@@ -40,17 +47,17 @@ func (v *view) planHandovers(from object.Node, destinations map[string]string) [
 		return plan
 	}
 
-	for _, parts := range slices.Backward(v.wholeSnapshotsOn(from)) {
-		snap := v.leadingPart(parts)
-		isTrusted := v.mayLeave(from, parts)
-		if !isTrusted && snap.Source == from.Name() && !retention.StaysUntilRemoved(snap) {
+	for _, parts := range slices.Backward(h.view.wholeSnapshotsOn(h.from)) {
+		snap := h.leadingPart(parts)
+		isTrusted := h.mayLeave(parts)
+		if !isTrusted && snap.Source == h.from.Name() && !retention.StaysUntilRemoved(snap) {
 			// These are by-products of the worker's own volumes, which an evacuation moves.
 			continue
 		}
 
-		target, obstacle := v.handoverTarget(from, lineageOf(snap), destinations[snap.Volume], parts)
+		target, obstacle := h.handoverTarget(lineageOf(snap), h.destinations[snap.Volume], parts)
 		if !isTrusted {
-			obstacle = from.Name() + " is a worker that no schedule names or that constraints exclude, so other hosts do not take its word for them"
+			obstacle = h.from.Name() + " is a worker that no schedule names or that constraints exclude, so other hosts do not take its word for them"
 		} else if snap.Incomplete && obstacle == "" {
 			obstacle = "they are damaged"
 		}
@@ -61,22 +68,22 @@ func (v *view) planHandovers(from object.Node, destinations map[string]string) [
 		plan.add(snap)
 	}
 
-	for _, name := range slices.Sorted(maps.Keys(v.schedules)) {
+	for _, name := range slices.Sorted(maps.Keys(h.view.schedules)) {
 		isPlanned := slices.ContainsFunc(plans, func(p *handover) bool { return p.lineage.name == name && p.target.ID != "" })
 		if isPlanned {
 			continue
 		}
-		inst, _ := v.findInstance(name, "") // the volume need not exist yet
+		inst, _ := h.view.findInstance(name, "") // the volume need not exist yet
 		l := newLineage(name, inst.ID)
-		target, obstacle := v.handoverTarget(from, l, destinations[name], nil)
-		hasNoOtherChoice := v.schedules[name].BackupHost == "" && !from.Worker && v.isOwnHostForLackOfAnother(l, destinations[name], target)
-		if v.schedules[name].BackupHost == from.ID || hasNoOtherChoice {
+		target, obstacle := h.handoverTarget(l, h.destinations[name], nil)
+		hasNoOtherChoice := h.view.schedules[name].BackupHost == "" && !h.from.Worker && h.isOwnHostForLackOfAnother(l, h.destinations[name], target)
+		if h.view.schedules[name].BackupHost == h.from.ID || hasNoOtherChoice {
 			planFor(l, obstacle).target = target
 		}
 	}
 
 	for _, plan := range plans {
-		v.completeHandover(plan, from, destinations[plan.lineage.name])
+		h.completeHandover(plan, h.destinations[plan.lineage.name])
 	}
 	return plans
 }
@@ -99,29 +106,29 @@ func (p *handover) add(snap object.Snapshot) {
 }
 
 // completeHandover fills in what a plan says to the user.
-func (v *view) completeHandover(plan *handover, from object.Node, destination string) {
+func (h handoverPlanner) completeHandover(plan *handover, destination string) {
 	name := plan.lineage.name
 	if plan.Obstacle != "" {
 		if plan.Count > 0 {
-			plan.Obstacle += fmt.Sprintf(". Export what you need, and remove them: minictl volume copies rm %s --from %s", name, from.Name())
+			plan.Obstacle += fmt.Sprintf(". Export what you need, and remove them: minictl volume copies rm %s --from %s", name, h.from.Name())
 		}
 		return
 	}
 
 	plan.To = plan.target.Name()
-	plan.IsOwnHost = v.isOwnHostForLackOfAnother(plan.lineage, destination, plan.target)
-	if sched := v.schedules[name]; sched != nil {
-		plan.EndsNaming = sched.BackupHost == from.ID
+	plan.IsOwnHost = h.isOwnHostForLackOfAnother(plan.lineage, destination, plan.target)
+	if sched := h.view.schedules[name]; sched != nil {
+		plan.EndsNaming = sched.BackupHost == h.from.ID
 		plan.Scheduled = plan.EndsNaming || !sched.Local
 		plan.Stack = sched.Stack
 	} else {
-		plan.Scheduled = v.scheduleOrDefault(v.futureInstance(plan.lineage, "")) != nil
+		plan.Scheduled = h.view.scheduleOrDefault(h.futureInstance(plan.lineage, "")) != nil
 	}
 }
 
 // isOwnHostForLackOfAnother reports whether target is the volume's own host, which gets snapshots only if no other host can.
-func (v *view) isOwnHostForLackOfAnother(l lineage, destination string, target object.Node) bool {
-	return target.ID != "" && target.ID == v.futureInstance(l, destination).node.ID
+func (h handoverPlanner) isOwnHostForLackOfAnother(l lineage, destination string, target object.Node) bool {
+	return target.ID != "" && target.ID == h.futureInstance(l, destination).node.ID
 }
 
 // wholeSnapshotsOn returns a host's snapshots, the newest first. Each has one part for each of its volumes.
@@ -140,25 +147,25 @@ func (v *view) wholeSnapshotsOn(host object.Node) (all [][]object.Snapshot) {
 }
 
 // leadingPart returns the part of a snapshot whose volume decides where the snapshot goes: the first with a schedule, if any.
-func (v *view) leadingPart(parts []object.Snapshot) object.Snapshot {
-	i := slices.IndexFunc(parts, func(part object.Snapshot) bool { return v.schedules[part.Volume] != nil })
+func (h handoverPlanner) leadingPart(parts []object.Snapshot) object.Snapshot {
+	i := slices.IndexFunc(parts, func(part object.Snapshot) bool { return h.view.schedules[part.Volume] != nil })
 	return parts[max(i, 0)]
 }
 
 // mayLeave reports whether to believe a host about a snapshot as far as a manager would be believed, once that stores it. A worker
 // must have been chosen for each volume in the snapshot, or for one that is copied together with it. A restore would
 // refuse the snapshot of a worker that the services' constraints exclude, so that one stays too.
-func (v *view) mayLeave(from object.Node, parts []object.Snapshot) bool {
+func (h handoverPlanner) mayLeave(parts []object.Snapshot) bool {
 	var chosen []string
 	for _, part := range parts {
-		sched := v.schedules[part.Volume]
+		sched := h.view.schedules[part.Volume]
 		hadTheVolume := sched != nil && sched.Local // its services may be pinned to their new host by now
-		if from.Worker && !hadTheVolume && v.serviceForbiddingCopies(from, v.bindingsOf(lineageOf(part))) != nil {
+		if h.from.Worker && !hadTheVolume && h.view.serviceForbiddingCopies(h.from, h.view.bindingsOf(lineageOf(part))) != nil {
 			return false
 		}
-		if v.isChosenBackupHost(from, part.Volume) {
+		if h.view.isChosenBackupHost(h.from, part.Volume) {
 			chosen = append(chosen, part.Volume)
-			chosen = append(chosen, v.volumeGroup(v.futureInstance(lineageOf(part), ""))...)
+			chosen = append(chosen, h.view.volumeGroup(h.futureInstance(lineageOf(part), ""))...)
 		}
 	}
 	return !slices.ContainsFunc(parts, func(part object.Snapshot) bool { return !slices.Contains(chosen, part.Volume) })
@@ -166,37 +173,37 @@ func (v *view) mayLeave(from object.Node, parts []object.Snapshot) bool {
 
 // futureInstance returns the volume of a lineage, as it will be after its move to destination, if that is set. It has no node if only
 // snapshots are left of it.
-func (v *view) futureInstance(l lineage, destination string) instance {
+func (h handoverPlanner) futureInstance(l lineage, destination string) instance {
 	var inst instance
 	inst.Name = l.name
 	inst.ID = l.id
-	for _, candidate := range v.instances() {
-		if candidate.lineage() == l && (inst.node.ID == "" || v.isBound(candidate)) {
+	for _, candidate := range h.view.instances() {
+		if candidate.lineage() == l && (inst.node.ID == "" || h.view.isBound(candidate)) {
 			inst = candidate
 		}
 	}
 	if destination != "" {
-		inst.node = v.nodeByName(destination)
+		inst.node = h.view.nodeByName(destination)
 	}
 	return inst
 }
 
 // handoverTarget returns the host that would store a volume's next snapshot if from were gone, or else why there is none.
-func (v *view) handoverTarget(from object.Node, l lineage, destination string, parts []object.Snapshot) (_ object.Node, obstacle string) {
-	inst := v.futureInstance(l, destination)
-	remaining := *v
-	remaining.Nodes = xslices.Filter(v.Nodes, func(host object.Node) bool {
-		return host.ID != from.ID && host.Spec.Availability != swarm.NodeAvailabilityDrain
+func (h handoverPlanner) handoverTarget(l lineage, destination string, parts []object.Snapshot) (_ object.Node, obstacle string) {
+	inst := h.futureInstance(l, destination)
+	remaining := *h.view
+	remaining.Nodes = xslices.Filter(h.view.Nodes, func(host object.Node) bool {
+		return host.ID != h.from.ID && host.Spec.Availability != swarm.NodeAvailabilityDrain
 	})
 
 	// A local schedule is no reason to bring the snapshots that another host has kept to the volume's own.
-	sched := v.scheduleOfLineage(l)
+	sched := h.view.scheduleOfLineage(l)
 	if sched == nil || sched.Local || !remaining.HasNode(sched.BackupHost) {
 		sched = &object.Schedule{}
 	}
 	target, err := remaining.backupHostFor(inst, sched)
 	for _, part := range parts {
-		err = cmp.Or(err, v.checkBackupHost(target, v.futureInstance(lineageOf(part), destination)))
+		err = cmp.Or(err, h.view.checkBackupHost(target, h.futureInstance(lineageOf(part), destination)))
 	}
 
 	switch {

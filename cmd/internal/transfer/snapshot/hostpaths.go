@@ -80,14 +80,25 @@ func (c *Coordinator) loadViewWithStacks(ctx context.Context, fresh bool) (*view
 	if err != nil {
 		return nil, c.cfg.Explain("read the mounts without copies", err)
 	}
-	v.hostDirectories = v.findHostDirectories()
+	v.hostDirectories = v.bindMounts().directories()
 	v.defaults = v.findDefaults(v.storedDefaults, time.Now())
 	return v, nil
 }
 
-func (v *view) findHostDirectories() (dirs []*hostDirectory) {
-	for _, m := range v.copyableHostPaths() {
-		for _, host := range v.hostsOfPath(m) {
+// bindMounts finds the hosts' directories to which services write.
+type bindMounts struct {
+	cluster *transfer.View
+	stacks  []*object.Stack
+}
+
+func (v *view) bindMounts() bindMounts { return bindMounts{cluster: &v.View, stacks: v.stacks} }
+
+// written is writtenBy for the services that exist.
+func (bm bindMounts) written() []ServiceMount { return bm.writtenBy(bm.existingServices()) }
+
+func (bm bindMounts) directories() (dirs []*hostDirectory) {
+	for _, m := range bm.copyable() {
+		for _, host := range bm.hostsOfPath(m) {
 			outer := slices.IndexFunc(dirs, func(dir *hostDirectory) bool { return dir.host.ID == host.ID && isWithin(m.Source, dir.path) })
 			if outer >= 0 {
 				dirs[outer].mounts = append(dirs[outer].mounts, m)
@@ -101,10 +112,10 @@ func (v *view) findHostDirectories() (dirs []*hostDirectory) {
 	return dirs
 }
 
-// copyableHostPaths returns the bind mounts for which a volume can stand.
-func (v *view) copyableHostPaths() []ServiceMount {
-	written := v.writtenHostPaths(append(v.existingServices(), v.servicesOfRemovedStacks()...))
-	return slices.DeleteFunc(written, func(m ServiceMount) bool { return v.overlapsDirectoryVolume(m.Source) })
+// copyable returns the bind mounts for which a volume can stand.
+func (bm bindMounts) copyable() []ServiceMount {
+	written := bm.writtenBy(append(bm.existingServices(), bm.servicesOfRemovedStacks()...))
+	return slices.DeleteFunc(written, func(m ServiceMount) bool { return bm.overlapsDirectoryVolume(m.Source) })
 }
 
 // directoryVolume returns the name of the volume for a bind mount's source.
@@ -113,10 +124,10 @@ func (m ServiceMount) directoryVolume() string {
 }
 
 // hostsOfPath returns the hosts on which a service writes, or has written, to a bind mount's source.
-func (v *view) hostsOfPath(m ServiceMount) []object.Node {
-	home := v.stackOf(m.Service).Home
-	return xslices.Filter(v.Nodes, func(host object.Node) bool {
-		hasReplica := slices.ContainsFunc(v.Directories, func(b *object.Binding) bool {
+func (bm bindMounts) hostsOfPath(m ServiceMount) []object.Node {
+	home := bm.stackOf(m.Service).Home
+	return xslices.Filter(bm.cluster.Nodes, func(host object.Node) bool {
+		hasReplica := slices.ContainsFunc(bm.cluster.Directories, func(b *object.Binding) bool {
 			return b.Service == m.Service.Spec.Name && b.Volume == m.Source && b.Node == host.ID
 		})
 		isOnlyHost := volumebinding.PinnedHost(m.Service.Spec) == host.Name()
@@ -125,14 +136,16 @@ func (v *view) hostsOfPath(m ServiceMount) []object.Node {
 	})
 }
 
-func (v *view) existingServices() []*object.Service { return slices.Collect(maps.Values(v.Services)) }
+func (bm bindMounts) existingServices() []*object.Service {
+	return slices.Collect(maps.Values(bm.cluster.Services))
+}
 
 // servicesOfRemovedStacks returns what the stacks' records have kept of their services after compose down. The directories of these
 // services stay in backups, as their volumes do.
-func (v *view) servicesOfRemovedStacks() (services []*object.Service) {
-	for _, stack := range v.stacks {
+func (bm bindMounts) servicesOfRemovedStacks() (services []*object.Service) {
+	for _, stack := range bm.stacks {
 		for _, spec := range stack.Left {
-			if stack.Current() == nil && v.Services[spec.Name] == nil {
+			if stack.Current() == nil && bm.cluster.Services[spec.Name] == nil {
 				services = append(services, &object.Service{Spec: spec})
 			}
 		}
@@ -140,16 +153,16 @@ func (v *view) servicesOfRemovedStacks() (services []*object.Service) {
 	return services
 }
 
-// writtenHostPaths returns the services' bind mounts that have data, and are not excluded. They are sorted by source, so a directory
+// writtenBy returns the services' bind mounts that have data, and are not excluded. They are sorted by source, so a directory
 // comes before the paths in it.
-func (v *view) writtenHostPaths(services []*object.Service) (all []ServiceMount) {
+func (bm bindMounts) writtenBy(services []*object.Service) (all []ServiceMount) {
 	for _, service := range services {
 		for _, given := range service.Mounts() {
 			m := ServiceMount{Mount: given, Service: service}
 			m.Source = path.Clean(m.Source)
 			isData := m.Type == mount.TypeBind && !m.ReadOnly && !container.IsSystemPath(m.Source)
 			if isData && !m.isExcluded() && !volumebinding.HasDisposableData(&service.Spec) {
-				m.Relative = relativePath(v.stackOf(service).StackSite, m.Source)
+				m.Relative = relativePath(bm.stackOf(service).StackSite, m.Source)
 				all = append(all, m)
 			}
 		}
@@ -161,8 +174,8 @@ func (v *view) writtenHostPaths(services []*object.Service) (all []ServiceMount)
 }
 
 // stackOf returns the zero Stack for a service that no deploy has created.
-func (v *view) stackOf(service *object.Service) api.Stack {
-	for _, stack := range v.stacks {
+func (bm bindMounts) stackOf(service *object.Service) api.Stack {
+	for _, stack := range bm.stacks {
 		if stack.Name == service.Spec.Labels[api.LabelStack] {
 			return stack.Stack
 		}
@@ -190,8 +203,8 @@ func relativePath(site api.StackSite, source string) string {
 
 // overlapsDirectoryVolume reports whether a path contains, or lies in, the directory of a service's volume. A restore could not
 // bring back both.
-func (v *view) overlapsDirectoryVolume(source string) bool {
-	return slices.ContainsFunc(v.Inventory(), func(storage volumebinding.Storage) bool {
+func (bm bindMounts) overlapsDirectoryVolume(source string) bool {
+	return slices.ContainsFunc(bm.cluster.Inventory(), func(storage volumebinding.Storage) bool {
 		return storage.Kind == volumebinding.Directory && (isWithin(source, storage.Device) || isWithin(storage.Device, source))
 	})
 }

@@ -60,9 +60,9 @@ func (c *Coordinator) serveFetchArchive(ctx context.Context, req stepRequest) (i
 }
 
 // shareSnapshot lets the plan's target fetch the data until the session ends. The result describes the volumes.
-func (s *session) shareSnapshot(v *view, plan restorePlan, restoreID string) (message, error) {
+func (s *session) shareSnapshot(plan restorePlan, restoreID string) (message, error) {
 	if plan.archives == nil {
-		leftovers, err := s.convertIfReplaced(v, plan)
+		leftovers, err := s.convertIfReplaced(plan)
 		if err != nil {
 			return message{}, err
 		}
@@ -79,26 +79,26 @@ func (s *session) shareSnapshot(v *view, plan restorePlan, restoreID string) (me
 
 // PlanImport is VolumeRestorePlan for archives, which must have req.Volume.
 func (c *Coordinator) PlanImport(ctx context.Context, from Archives, req api.VolumeRestoreRequest) (api.VolumeRestorePlan, error) {
-	v, plan, err := c.planImport(ctx, from, req)
+	plan, err := c.planImport(ctx, from, req)
 	if err != nil {
 		return api.VolumeRestorePlan{}, err
 	}
-	return v.describePlan(plan), nil
+	return plan.describe(), nil
 }
 
 // Import is VolumeRestore for archives, which must have req.Volume.
 func (c *Coordinator) Import(ctx context.Context, from Archives, req api.VolumeRestoreRequest, progress api.Progress) error {
-	v, plan, err := c.planImport(ctx, from, req)
+	plan, err := c.planImport(ctx, from, req)
 	if err != nil {
 		return err
 	}
-	return c.runRestore(ctx, v, plan, req, progress)
+	return c.runRestore(ctx, plan, req, progress)
 }
 
-func (c *Coordinator) planImport(ctx context.Context, from Archives, req api.VolumeRestoreRequest) (*view, restorePlan, error) {
+func (c *Coordinator) planImport(ctx context.Context, from Archives, req api.VolumeRestoreRequest) (restorePlan, error) {
 	v, err := c.loadLiveView(ctx, req.Volume, store.ReadFromLeader)
 	if err != nil {
-		return nil, restorePlan{}, err
+		return restorePlan{}, err
 	}
 	if req.Only {
 		from.Volumes = xslices.Filter(from.Volumes, func(vol ExportedVolume) bool { return vol.Name == req.Volume })
@@ -107,17 +107,17 @@ func (c *Coordinator) planImport(ctx context.Context, from Archives, req api.Vol
 		exists := slices.ContainsFunc(v.instances(), func(inst instance) bool { return inst.Name == vol.Name })
 		lacksDirectory := vol.ReplacesBind() && !exists && v.directoryOf(vol.Name) == ""
 		if lacksDirectory && req.As == "" {
-			return nil, restorePlan{}, apierror.Conflict("%s is the directory of a bind mount, and no service says where that is. "+
+			return restorePlan{}, apierror.Conflict("%s is the directory of a bind mount, and no service says where that is. "+
 				"Deploy its stack first, or get the files in a new volume:\n    minictl backup restore %[1]s --at %s --as NAME", vol.Name, from.ID)
 		}
 	}
-	return c.completePlan(ctx, v, c.newImportPlan(v, from, req.Volume), req)
+	return c.completePlan(ctx, c.newImportPlan(v, from, req.Volume), req)
 }
 
 // newImportPlan presents archives as a snapshot of the named volume that this host stores.
 func (c *Coordinator) newImportPlan(v *view, from Archives, name string) restorePlan {
 	self := v.Node(string(c.cfg.Cluster.Self().ID))
-	plan := restorePlan{archives: &from, backupHost: self, names: from.Names(), lineages: map[string]lineage{}}
+	plan := restorePlan{view: v, archives: &from, backupHost: self, names: from.Names(), lineages: map[string]lineage{}}
 	snap := &plan.snapshot
 	snap.VolumeCopy = api.VolumeCopy{ID: from.ID, Volume: name, Time: from.Time, Source: from.Host, Host: self.Name()}
 	snap.TotalSize = from.Size()
@@ -151,7 +151,7 @@ func (c *Coordinator) Install(ctx context.Context, from Archives, nodeID string,
 	s := c.newSession(ctx, progress)
 	defer s.close()
 	restoreID := state.NewID()
-	shared, err := s.shareSnapshot(v, plan, restoreID)
+	shared, err := s.shareSnapshot(plan, restoreID)
 	if err != nil {
 		return err
 	}
@@ -169,7 +169,7 @@ func (c *Coordinator) Install(ctx context.Context, from Archives, nodeID string,
 	if err != nil {
 		return err
 	}
-	if err := s.saveReplacedVolumes(v, plan, restoreID); err != nil {
+	if err := s.saveReplacedVolumes(plan, restoreID); err != nil {
 		return err
 	}
 	_, err = callHost(ctx, c, callSwap, plan.target, stepRequest{ID: restoreID})

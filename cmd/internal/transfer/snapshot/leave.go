@@ -21,17 +21,18 @@ import (
 // This file asks the question of risk.go in advance: could the data still come back if a host left, or were removed or demoted?
 
 // reliance returns ReliesOn and Substitute of api.VolumeCopyStatus. inst has no node if only snapshots are left of the volume.
-func (v *view) reliance(inst instance, sched *object.Schedule, now time.Time) (reliesOn, substitute string) {
-	elsewhere := xslices.Filter(v.trustedSnapshotsOf(inst.lineage()), func(snap object.Snapshot) bool { return snap.Host != inst.node.Name() })
-	usable := xslices.Filter(elsewhere, func(snap object.Snapshot) bool { return v.riskOf(snap, inst) == "" && !isLate(snap, sched, now) })
+func (r statusReporter) reliance(inst instance, sched *object.Schedule) (reliesOn, substitute string) {
+	trusted := r.view.trustedSnapshotsOf(inst.lineage())
+	elsewhere := xslices.Filter(trusted, func(snap object.Snapshot) bool { return snap.Host != inst.node.Name() })
+	usable := xslices.Filter(elsewhere, func(snap object.Snapshot) bool { return r.view.riskOf(snap, inst) == "" && !isLate(snap, sched, r.now) })
 	if len(elsewhere) == 0 || len(usable) > 1 {
 		return "", ""
 	}
 	// Without a usable snapshot, the newest is the best that there is.
 	reliesOn = slices.Concat(usable, elsewhere)[0].Host
 
-	without := *v
-	without.Nodes = xslices.Filter(v.Nodes, func(host object.Node) bool { return host.Name() != reliesOn })
+	without := *r.view
+	without.Nodes = xslices.Filter(r.view.Nodes, func(host object.Node) bool { return host.Name() != reliesOn })
 	next, err := without.chooseBackupHost(inst)
 	if err != nil || next.ID == inst.node.ID {
 		return reliesOn, ""
@@ -51,7 +52,8 @@ func (c *Coordinator) CheckLeave(ctx context.Context, local *Host) error {
 		return err
 	}
 	var names, commands []string
-	for _, status := range v.statusRows(time.Now()) {
+	reporter := statusReporter{view: v, now: time.Now()}
+	for _, status := range reporter.rows() {
 		// A default schedule ends, or turns to another manager. It needs the volume for that.
 		isReplaceable := status.HasDefaultSchedule() && transfer.IsUp(v.nodeByName(status.Host))
 		if status.ReliesOn == self.Name && !isReplaceable {

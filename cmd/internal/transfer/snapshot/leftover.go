@@ -187,8 +187,8 @@ func (v *view) numberOfLeftover(leftover object.Snapshot) (number int) {
 }
 
 // unlistedLeftoverError returns an error if a host has a leftover that is not among the snapshots. Nobody must think that data lost.
-func (v *view) unlistedLeftoverError(matches func(instance) bool) error {
-	for _, host := range v.Nodes {
+func unlistedLeftoverError(hosts []object.Node, matches func(instance) bool) error {
+	for _, host := range hosts {
 		for _, reported := range host.Volumes {
 			if reported.MovedTo != "" && !reported.IsCopy() && matches(instance{node: host, Instance: reported}) {
 				return apierror.Conflict("%s has an old copy of %s, but cannot restore it yet. Try again in a minute, or save the data:\n"+
@@ -200,8 +200,8 @@ func (v *view) unlistedLeftoverError(matches func(instance) bool) error {
 }
 
 // convertIfReplaced converts the leftovers that a restore would both read and replace. It returns the leftovers that remain to be read.
-func (s *session) convertIfReplaced(v *view, plan restorePlan) (leftoverGroup, error) {
-	group := v.leftoversOf(plan.snapshot)
+func (s *session) convertIfReplaced(plan restorePlan) (leftoverGroup, error) {
+	group := plan.view.leftoversOf(plan.snapshot)
 	if group == nil || plan.target.ID != plan.backupHost.ID || plan.newName != "" {
 		return group, nil
 	}
@@ -211,14 +211,14 @@ func (s *session) convertIfReplaced(v *view, plan restorePlan) (leftoverGroup, e
 
 // convertIfSplit converts the leftovers on a restore's target, if the restore would replace only some of a group. The others would
 // then form a snapshot with another ID than the one that a plan has named.
-func (s *session) convertIfSplit(v *view, plan restorePlan) {
-	isRead := v.leftoversOf(plan.snapshot) != nil && plan.target.ID == plan.backupHost.ID
+func (s *session) convertIfSplit(plan restorePlan) {
+	isRead := plan.view.leftoversOf(plan.snapshot) != nil && plan.target.ID == plan.backupHost.ID
 	for _, name := range plan.names {
 		inst := instanceOn(plan.target, name)
 		if isRead || !inst.IsRemovableCopy() {
 			continue
 		}
-		group := v.leftoverGroupOf(inst)
+		group := plan.view.leftoverGroupOf(inst)
 		if slices.ContainsFunc(group.names(), func(other string) bool { return !slices.Contains(plan.names, other) }) {
 			// A full disk must not prevent the restore, which can save the data that it replaces on another host.
 			if err := s.ConvertLeftovers(s.ctx, plan.target.ID, []string{name}, s.progress); err != nil {

@@ -40,58 +40,63 @@ func toAPI(snapshots []object.Snapshot) []api.VolumeCopy {
 	return out
 }
 
-// loadViewForRef returns a view with all snapshots of ref.Volume and no others. It replaces a hostname in ref.From by the node's ID.
-func (c *Coordinator) loadViewForRef(ctx context.Context, ref *api.CopyRef, fresh bool) (*view, error) {
+// snapshotChooser finds the snapshots that a user means.
+type snapshotChooser struct {
+	view *view       // has all snapshots of ref.Volume, and no others
+	ref  api.CopyRef // with a node's ID in From
+}
+
+func (c *Coordinator) loadChooser(ctx context.Context, ref api.CopyRef, fresh bool) (snapshotChooser, error) {
 	v, err := c.loadCopiesView(ctx, ref.Volume, fresh)
 	if err != nil || ref.From == "" {
-		return v, err
+		return snapshotChooser{view: v, ref: ref}, err
 	}
 
 	backupHost, err := c.resolveNode(ctx, v, ref.From)
 	if err != nil {
-		return nil, err
+		return snapshotChooser{}, err
 	}
 	if slices.Contains(v.unreachableHosts, backupHost.Name()) {
-		return nil, apierror.Unavailable("%s keeps copies of %s, but does not answer", backupHost.Name(), ref.Volume)
+		return snapshotChooser{}, apierror.Unavailable("%s keeps copies of %s, but does not answer", backupHost.Name(), ref.Volume)
 	}
 	ref.From = backupHost.ID
-	return v, nil
+	return snapshotChooser{view: v, ref: ref}, nil
 }
 
-// matchingSnapshots returns the snapshots that ref selects, the newest first. The view and ref must come from loadViewForRef.
-func (v *view) matchingSnapshots(ref api.CopyRef) []object.Snapshot {
-	return v.snapshotsWhere(func(backupHost object.Node, snap object.Snapshot) bool {
-		matchesHost := ref.From == "" || ref.From == backupHost.ID
-		matchesTime := ref.At.IsZero() || snap.Time.Unix() <= ref.At.Unix()
-		return matchesHost && matchesTime && strings.HasPrefix(snap.ID, ref.ID)
+// matchingSnapshots returns the snapshots that ref selects, the newest first.
+func (sc snapshotChooser) matchingSnapshots() []object.Snapshot {
+	return sc.view.snapshotsWhere(func(backupHost object.Node, snap object.Snapshot) bool {
+		matchesHost := sc.ref.From == "" || sc.ref.From == backupHost.ID
+		matchesTime := sc.ref.At.IsZero() || snap.Time.Unix() <= sc.ref.At.Unix()
+		return matchesHost && matchesTime && strings.HasPrefix(snap.ID, sc.ref.ID)
 	})
 }
 
 // chooseSnapshot returns the one snapshot that a user means by ref.
-func (v *view) chooseSnapshot(ref api.CopyRef) (object.Snapshot, error) {
-	candidates := v.matchingSnapshots(ref)
-	hasID := ref.ID != ""
+func (sc snapshotChooser) chooseSnapshot() (object.Snapshot, error) {
+	candidates := sc.matchingSnapshots()
+	hasID := sc.ref.ID != ""
 	if !hasID {
-		candidates = v.preferredSnapshots(candidates, ref.At)
+		candidates = sc.preferredSnapshots(candidates, sc.ref.At)
 	}
 	// A source knows the IDs of its snapshots, and chooses the numbers and times that it reports.
-	if safer := xslices.Filter(candidates, v.isOnChosenHost); len(safer) > 0 {
+	if safer := xslices.Filter(candidates, sc.view.isOnChosenHost); len(safer) > 0 {
 		candidates = safer
 	}
 
 	isFoundByID := hasID && len(candidates) > 0
-	if ref.From == "" && !isFoundByID && v.mayMissBetterSnapshot(ref, candidates) {
+	if sc.ref.From == "" && !isFoundByID && sc.mayMissBetterSnapshot(candidates) {
 		// The right snapshot may be on the host that does not answer.
-		return object.Snapshot{}, v.unreachableCopiesError(ref, candidates)
+		return object.Snapshot{}, sc.unreachableCopiesError(candidates)
 	}
 	if len(candidates) == 0 {
-		unlisted := v.unlistedLeftoverError(func(inst instance) bool { return inst.Name == ref.Volume && !hasID })
-		notFound := apierror.NotFound("there is no such copy of volume %s: minictl volume copies %[1]s lists them", ref.Volume)
+		unlisted := unlistedLeftoverError(sc.view.Nodes, func(inst instance) bool { return inst.Name == sc.ref.Volume && !hasID })
+		notFound := apierror.NotFound("there is no such copy of volume %s: minictl volume copies %[1]s lists them", sc.ref.Volume)
 		return object.Snapshot{}, cmp.Or(unlisted, notFound)
 	}
 
 	newest := newestOf(candidates)
-	if newest.Time.Unix() != ref.At.Unix() && candidates[0].Time.Unix() == ref.At.Unix() {
+	if newest.Time.Unix() != sc.ref.At.Unix() && candidates[0].Time.Unix() == sc.ref.At.Unix() {
 		// The user has given a snapshot's exact time.
 		newest = candidates[0]
 	}
@@ -100,32 +105,32 @@ func (v *view) chooseSnapshot(ref api.CopyRef) (object.Snapshot, error) {
 		isAmbiguousID := hasID && other.ID != newest.ID
 		if isOtherVolume || isAmbiguousID {
 			return object.Snapshot{}, apierror.Conflict("that fits copies of different data: "+
-				"choose one with --at ID, from minictl volume copies %s", ref.Volume)
+				"choose one with --at ID, from minictl volume copies %s", sc.ref.Volume)
 		}
 	}
 
-	hasSaferSnapshot := slices.ContainsFunc(v.knownSnapshots(), func(snap object.Snapshot) bool {
-		return snap.Volume == ref.Volume && v.isOnChosenHost(snap)
+	hasSaferSnapshot := slices.ContainsFunc(sc.view.knownSnapshots(), func(snap object.Snapshot) bool {
+		return snap.Volume == sc.ref.Volume && sc.view.isOnChosenHost(snap)
 	})
-	if ref.From == "" && !v.isOnChosenHost(newest) && hasSaferSnapshot {
+	if sc.ref.From == "" && !sc.view.isOnChosenHost(newest) && hasSaferSnapshot {
 		return object.Snapshot{}, apierror.Conflict("only the worker %s has such a copy of %s: if you trust it, add --from %[1]s",
-			newest.Host, ref.Volume)
+			newest.Host, sc.ref.Volume)
 	}
 	return newest, nil
 }
 
 // newestOfLost serves api.VolumeRestoreRequest.LostID. Its error is "not found" only if no other host has a snapshot, up or down.
-func (v *view) newestOfLost(l lineage) (object.Snapshot, error) {
-	if whole := xslices.Filter(v.trustedSnapshotsOf(l), func(snap object.Snapshot) bool { return !snap.Incomplete }); len(whole) > 0 {
+func (sc snapshotChooser) newestOfLost(l lineage) (object.Snapshot, error) {
+	if whole := xslices.Filter(sc.view.trustedSnapshotsOf(l), func(snap object.Snapshot) bool { return !snap.Incomplete }); len(whole) > 0 {
 		return newestOf(whole), nil
 	}
-	if len(v.unreachableSnapshotsOf(l)) > 0 {
-		return object.Snapshot{}, v.unreachableCopiesError(api.CopyRef{Volume: l.name}, nil)
+	if len(sc.view.unreachableSnapshotsOf(l)) > 0 {
+		return object.Snapshot{}, sc.unreachableCopiesError(nil)
 	}
-	if slices.ContainsFunc(v.allSnapshots(), func(snap object.Snapshot) bool { return lineageOf(snap) == l }) {
+	if slices.ContainsFunc(sc.view.allSnapshots(), func(snap object.Snapshot) bool { return lineageOf(snap) == l }) {
 		return object.Snapshot{}, apierror.Conflict("the copies of %s are damaged, or on a worker: choose from minictl volume copies %[1]s", l.name)
 	}
-	unlisted := v.unlistedLeftoverError(func(inst instance) bool { return inst.lineage() == l })
+	unlisted := unlistedLeftoverError(sc.view.Nodes, func(inst instance) bool { return inst.lineage() == l })
 	return object.Snapshot{}, cmp.Or(unlisted, apierror.NotFound("no other host has a copy of %s", l.name))
 }
 
@@ -137,16 +142,16 @@ func (v *view) unreachableSnapshotsOf(l lineage) []object.Snapshot {
 }
 
 // unreachableCopiesError names the hosts that do not answer, and the best snapshot on the others.
-func (v *view) unreachableCopiesError(ref api.CopyRef, candidates []object.Snapshot) error {
-	cause := fmt.Sprintf("%s keeps copies of %s, and does not answer", commaList(v.unreachableHosts), ref.Volume)
+func (sc snapshotChooser) unreachableCopiesError(candidates []object.Snapshot) error {
+	cause := fmt.Sprintf("%s keeps copies of %s, and does not answer", commaList(sc.view.unreachableHosts), sc.ref.Volume)
 	if len(candidates) == 0 {
 		return apierror.Unavailable("%s. No other host has such a copy: bring it back, or choose one from:\n  minictl volume copies %s",
-			cause, ref.Volume)
+			cause, sc.ref.Volume)
 	}
 
 	best := newestOf(candidates)
 	host := best.Host
-	if !v.isOnChosenHost(best) {
+	if !sc.view.isOnChosenHost(best) {
 		host = "the worker " + host + ", if you trust it"
 	}
 	return apierror.Unavailable("%s. Bring it back, or take the copy of %s on %s: add --from %s",
@@ -155,38 +160,38 @@ func (v *view) unreachableCopiesError(ref api.CopyRef, candidates []object.Snaps
 
 // mayMissBetterSnapshot reports whether a host that does not answer may store a snapshot that suits ref better than the candidates. A
 // lost host often has old snapshots of its own volume, from before that moved there. They must not hold up the restore.
-func (v *view) mayMissBetterSnapshot(ref api.CopyRef, candidates []object.Snapshot) bool {
-	if ref.NamesOne() || len(candidates) == 0 {
+func (sc snapshotChooser) mayMissBetterSnapshot(candidates []object.Snapshot) bool {
+	if sc.ref.NamesOne() || len(candidates) == 0 {
 		// A host's report has only its newest snapshot.
-		return len(v.unreachableHosts) > 0
+		return len(sc.view.unreachableHosts) > 0
 	}
 
 	best := newestOf(candidates)
-	return slices.ContainsFunc(v.reportedSnapshots, func(snap object.Snapshot) bool {
-		if snap.Volume != ref.Volume || !slices.Contains(v.unreachableHosts, snap.Host) {
+	return slices.ContainsFunc(sc.view.reportedSnapshots, func(snap object.Snapshot) bool {
+		if snap.Volume != sc.ref.Volume || !slices.Contains(sc.view.unreachableHosts, snap.Host) {
 			return false
 		}
-		rivals := v.preferredSnapshots([]object.Snapshot{snap, best}, time.Time{})
+		rivals := sc.preferredSnapshots([]object.Snapshot{snap, best}, time.Time{})
 		isAmbiguous := len(rivals) > 1 && lineageOf(snap) != lineageOf(best)
 		return isAmbiguous || newestOf(rivals).Host == snap.Host
 	})
 }
 
 // preferredSnapshots narrows the candidates by one preference after the other. A preference that no candidate meets is skipped.
-func (v *view) preferredSnapshots(candidates []object.Snapshot, requestedTime time.Time) []object.Snapshot {
+func (sc snapshotChooser) preferredSnapshots(candidates []object.Snapshot, requestedTime time.Time) []object.Snapshot {
 	prefer := func(isBetter func(object.Snapshot) bool) {
 		if better := xslices.Filter(candidates, isBetter); len(better) > 0 {
 			candidates = better
 		}
 	}
 
-	prefer(func(snap object.Snapshot) bool { return v.isTrustedSnapshot(v.nodeByName(snap.Host), snap) })
+	prefer(func(snap object.Snapshot) bool { return sc.view.isTrustedSnapshot(sc.view.nodeByName(snap.Host), snap) })
 	// The user means the data that a restore has replaced only if they give its exact time.
 	prefer(func(snap object.Snapshot) bool { return !snap.Replaced || snap.Time.Unix() == requestedTime.Unix() })
 	// Among unrelated volumes of one name, prefer the volume that has replicas, and then a volume that still exists.
-	prefer(func(snap object.Snapshot) bool { return len(v.bindingsOf(lineageOf(snap))) > 0 })
+	prefer(func(snap object.Snapshot) bool { return len(sc.view.bindingsOf(lineageOf(snap))) > 0 })
 	prefer(func(snap object.Snapshot) bool {
-		return slices.ContainsFunc(v.instances(), func(inst instance) bool { return inst.lineage() == lineageOf(snap) })
+		return slices.ContainsFunc(sc.view.instances(), func(inst instance) bool { return inst.lineage() == lineageOf(snap) })
 	})
 	return candidates
 }
@@ -194,15 +199,15 @@ func (v *view) preferredSnapshots(candidates []object.Snapshot, requestedTime ti
 // VolumeCopyRemove deletes one snapshot if ref has a time or an ID, and otherwise all that ref selects. A snapshot is deleted as a
 // whole, with the other volumes in it.
 func (c *Coordinator) VolumeCopyRemove(ctx context.Context, ref api.CopyRef) ([]api.VolumeCopy, error) {
-	v, err := c.loadViewForRef(ctx, &ref, store.ReadLocal)
+	chooser, err := c.loadChooser(ctx, ref, store.ReadLocal)
 	if err != nil {
 		return nil, err
 	}
 
-	selected := v.matchingSnapshots(ref)
+	selected := chooser.matchingSnapshots()
 	if ref.NamesOne() || len(selected) == 0 {
 		// If nothing matches, chooseSnapshot returns the error that says why.
-		snap, err := v.chooseSnapshot(ref)
+		snap, err := chooser.chooseSnapshot()
 		if err != nil {
 			return nil, err
 		}
@@ -212,12 +217,12 @@ func (c *Coordinator) VolumeCopyRemove(ctx context.Context, ref api.CopyRef) ([]
 		return nil, err
 	}
 
-	for _, backupHost := range v.Nodes {
+	for _, backupHost := range chooser.view.Nodes {
 		var req removeRequest
 		for _, snap := range selected {
 			if snap.Host == backupHost.Name() {
 				req.SnapshotIDs = append(req.SnapshotIDs, snap.ID)
-				req.Leftovers = append(req.Leftovers, v.leftoversOf(snap)...)
+				req.Leftovers = append(req.Leftovers, chooser.view.leftoversOf(snap)...)
 			}
 		}
 		if len(req.SnapshotIDs) == 0 {
@@ -262,25 +267,25 @@ func (c *Coordinator) removeSnapshots(ctx context.Context, backupHost object.Nod
 
 // VolumeCopyExport writes one volume of a snapshot as a tar archive.
 func (c *Coordinator) VolumeCopyExport(ctx context.Context, ref api.CopyRef, w io.Writer) error {
-	v, err := c.loadViewForRef(ctx, &ref, store.ReadLocal)
+	chooser, err := c.loadChooser(ctx, ref, store.ReadLocal)
 	if err != nil {
 		return err
 	}
-	snap, err := v.chooseSnapshot(ref)
+	snap, err := chooser.chooseSnapshot()
 	if err != nil {
 		return err
 	}
-	if err := v.checkExport(ref, snap, time.Now()); err != nil {
+	if err := chooser.checkExport(snap, time.Now()); err != nil {
 		return err
 	}
 
 	// The session only serves to cancel the stream if the host that stores the snapshot goes down.
 	s := c.newSession(ctx, discardProgress{})
 	defer s.close()
-	backupHost := v.nodeByName(snap.Host)
+	backupHost := chooser.view.nodeByName(snap.Host)
 	go s.watchHost(backupHost)
 
-	req := stepRequest{ID: snap.ID, Volume: snap.Volume, SkipDamaged: ref.SkipDamaged, Leftovers: v.leftoversOf(snap)}
+	req := stepRequest{ID: snap.ID, Volume: snap.Volume, SkipDamaged: ref.SkipDamaged, Leftovers: chooser.view.leftoversOf(snap)}
 	archive, err := streamArchive.Open(s.ctx, c.cfg.Peers, cluster.NodeID(backupHost.ID), req)
 	if err == nil {
 		defer archive.Close()
@@ -293,22 +298,22 @@ func (c *Coordinator) VolumeCopyExport(ctx context.Context, ref api.CopyRef, w i
 }
 
 // checkExport refuses an archive that would pass for a good backup, but is old or lacks data.
-func (v *view) checkExport(ref api.CopyRef, snap object.Snapshot, now time.Time) error {
-	if sched := v.schedules[snap.Volume]; sched != nil && !ref.NamesOne() && isLate(snap, sched, now) {
+func (sc snapshotChooser) checkExport(snap object.Snapshot, now time.Time) error {
+	if sched := sc.view.schedules[snap.Volume]; sched != nil && !sc.ref.NamesOne() && isLate(snap, sched, now) {
 		return apierror.Conflict("the newest copy of %s is from %s, although it is to be copied every %s. "+
 			"Add --at %.12s to export it all the same, or take a new one:\n  minictl volume copy %[1]s",
 			snap.Volume, snap.Age(now), sched.Interval(), snap.ID)
 	}
-	if len(snap.Damaged) > 0 && !ref.SkipDamaged {
+	if len(snap.Damaged) > 0 && !sc.ref.SkipDamaged {
 		return apierror.Conflict("the copy of %s on %s is damaged in %s: %s",
 			snap.Volume, snap.Host, commaList(snap.Damaged), damageAdvice(snap.Volume, snap.ID))
 	}
 
 	nested := snap.Nested
 	if isOfEarlierRelease := snap.Reason == ""; isOfEarlierRelease {
-		nested = xslices.Filter(v.nestedVolumes(lineageOf(snap)), func(name string) bool { return slices.Contains(snap.With, name) })
+		nested = xslices.Filter(sc.view.nestedVolumes(lineageOf(snap)), func(name string) bool { return slices.Contains(snap.With, name) })
 	}
-	if len(nested) > 0 && !ref.Only {
+	if len(nested) > 0 && !sc.ref.Only {
 		var commands strings.Builder
 		for _, name := range append([]string{snap.Volume}, nested...) {
 			fmt.Fprintf(&commands, "\n  minictl volume export --copy --only --at %.12s -o %s.tar %[2]s", snap.ID, untrusted.Word(name))

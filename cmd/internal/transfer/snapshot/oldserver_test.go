@@ -28,7 +28,8 @@ func TestNoRestoreBesideAServerThatCannotBeStopped(t *testing.T) {
 		var v view
 		v.Tasks = []*object.Task{{Node: "a", Volumes: map[string]string{c.volume: "1"}, Status: object.Status{State: c.task}}}
 
-		if err := v.checkOldServerCanStop(plan); errdefs.IsConflict(err) != c.refused {
+		plan.view = &v
+		if err := plan.checkOldServerCanStop(); errdefs.IsConflict(err) != c.refused {
 			t.Errorf("%+v: %v", c, err)
 		}
 	}

@@ -65,7 +65,7 @@ func (c *Coordinator) convert(ctx context.Context, v *view, inst instance, enabl
 
 	s := c.newSession(ctx, progress)
 	result, err := sendOrder(s, streamConvert, inst.node, convertOrder{
-		Volume: inst.Name, Enable: enable, GracePeriod: v.longestGracePeriod(replicas),
+		Volume: inst.Name, Enable: enable, GracePeriod: longestGracePeriod(v.Services, replicas),
 	})
 	s.close()
 	if err != nil {

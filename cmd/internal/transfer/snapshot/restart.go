@@ -59,7 +59,7 @@ func (s *session) judgeRestarts(ctx context.Context, v *view, replicas []object.
 	defer cancel()
 	// Await ignores the failures of earlierTasks. longestMonitor is how long the replicas must keep running to count as
 	// ready.
-	unready := s.cfg.Verdicts.Await(awaitCtx, services, earlierTasks, v.longestMonitor(replicas))
+	unready := s.cfg.Verdicts.Await(awaitCtx, services, earlierTasks, longestMonitor(v.Services, replicas))
 	for i := range all {
 		judged, isUnready := unready[all[i].Service]
 		switch {

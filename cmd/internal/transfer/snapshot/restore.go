@@ -34,18 +34,18 @@ const defaultMonitor = 5 * time.Second
 
 // VolumeRestore puts a snapshot into service. If ctx ends before the target swaps the volumes, nothing changes.
 func (c *Coordinator) VolumeRestore(ctx context.Context, req api.VolumeRestoreRequest, progress api.Progress) error {
-	v, plan, err := c.planRestore(ctx, req)
+	plan, err := c.planRestore(ctx, req)
 	if err != nil {
 		return err
 	}
 	progress.Stream(fmt.Sprintf("Restoring %s to %s, from the copy of %s on %s\n",
 		commaList(plan.names), plan.target.Name(), plan.snapshot.Time.Format(time.RFC3339), plan.backupHost.Name()))
-	return c.runRestore(ctx, v, plan, req, progress)
+	return c.runRestore(ctx, plan, req, progress)
 }
 
-func (c *Coordinator) runRestore(ctx context.Context, v *view, plan restorePlan, req api.VolumeRestoreRequest, progress api.Progress) error {
+func (c *Coordinator) runRestore(ctx context.Context, plan restorePlan, req api.VolumeRestoreRequest, progress api.Progress) error {
 	if plan.newName != "" {
-		return c.runRestoreAs(ctx, v, plan, progress)
+		return c.runRestoreAs(ctx, plan, progress)
 	}
 	names := commaList(plan.names)
 	targetName := plan.target.Name()
@@ -53,14 +53,14 @@ func (c *Coordinator) runRestore(ctx context.Context, v *view, plan restorePlan,
 	s := c.newSession(ctx, progress)
 	defer s.close()
 
-	s.convertIfSplit(v, plan)
+	s.convertIfSplit(plan)
 	restoreID := state.NewID()
-	restored, err := s.stageRestore(v, plan, restoreID)
+	restored, err := s.stageRestore(plan, restoreID)
 	if err != nil {
 		return apierror.WithNote(fmt.Errorf("cannot restore %s to %s: %w", names, targetName, err), "nothing has changed")
 	}
 
-	if err := c.commitRestore(ctx, v, plan, restoreID, restored); err != nil {
+	if err := c.commitRestore(ctx, plan, restoreID, restored); err != nil {
 		options := fmt.Sprintf("--at %.12s", plan.snapshot.ID)
 		if req.Only {
 			options += " --only"
@@ -78,11 +78,11 @@ func (c *Coordinator) runRestore(ctx context.Context, v *view, plan restorePlan,
 		return !slices.ContainsFunc(restored, isMissing)
 	})
 
-	replicas := s.withoutExcluded(v, v.affectedReplicas(plan), plan.target)
+	replicas := s.withoutExcluded(plan.view, plan.affectedReplicas(), plan.target)
 	if req.Detach {
 		replicas = nil
 	}
-	if err := s.awaitReplicas(ctx, v, replicas, restored); err != nil {
+	if err := s.awaitReplicas(ctx, plan.view, replicas, restored); err != nil {
 		return fmt.Errorf("restored %s to %s, but %w", names, targetName, err)
 	}
 	s.printf("Restored %s to %s.", names, targetName)
@@ -90,7 +90,7 @@ func (c *Coordinator) runRestore(ctx context.Context, v *view, plan restorePlan,
 		if api.ProjectVolumeOf(vol.Labels).Deployed != "" {
 			s.printf("Note: %s keeps the restored files, even if its project has others. "+
 				"To go back to the project's, unless a container has written to the volume:\n  minictl deploy %s",
-				vol.Name, api.FlagForVolume(v.serviceSpecs(), vol.Name))
+				vol.Name, api.FlagForVolume(serviceSpecs(plan.view.Services), vol.Name))
 		}
 	}
 	return nil
@@ -98,8 +98,8 @@ func (c *Coordinator) runRestore(ctx context.Context, v *view, plan restorePlan,
 
 // stageRestore does everything before the swap: the target fetches the snapshot, the replicas on its present volumes stop, and these
 // volumes are saved. It returns the records that the restored volumes will have.
-func (s *session) stageRestore(v *view, plan restorePlan, restoreID string) ([]volume.Volume, error) {
-	shared, err := s.shareSnapshot(v, plan, restoreID)
+func (s *session) stageRestore(plan restorePlan, restoreID string) ([]volume.Volume, error) {
+	shared, err := s.shareSnapshot(plan, restoreID)
 	if err != nil {
 		return nil, err
 	}
@@ -112,10 +112,10 @@ func (s *session) stageRestore(v *view, plan restorePlan, restoreID string) ([]v
 		shared.Size = plan.snapshot.Size
 	}
 	for i := range restored {
-		restored[i].ID = v.nextGenerationID(restored[i])
+		restored[i].ID = plan.view.nextGenerationID(restored[i])
 		restored[i].RevertedFrom = ""
 	}
-	directories, err := s.directoriesFor(v, plan.target, restored)
+	directories, err := s.directoriesFor(plan.view, plan.target, restored)
 	if err != nil {
 		return nil, err
 	}
@@ -124,7 +124,7 @@ func (s *session) stageRestore(v *view, plan restorePlan, restoreID string) ([]v
 		Volumes:     restored,
 		Size:        shared.Size,
 		Directories: directories,
-		GracePeriod: v.longestGracePeriod(v.restartedReplicas(plan)),
+		GracePeriod: longestGracePeriod(plan.view.Services, plan.restartedReplicas()),
 
 		FromArchives: plan.archives != nil,
 	})
@@ -132,7 +132,7 @@ func (s *session) stageRestore(v *view, plan restorePlan, restoreID string) ([]v
 		return nil, err
 	}
 
-	if err := s.saveReplacedVolumes(v, plan, restoreID); err != nil {
+	if err := s.saveReplacedVolumes(plan, restoreID); err != nil {
 		return nil, err
 	}
 	for _, warning := range staged.LostReflinks.Warnings(plan.names, plan.target.Name()) {
@@ -142,15 +142,15 @@ func (s *session) stageRestore(v *view, plan restorePlan, restoreID string) ([]v
 }
 
 // saveReplacedVolumes takes a snapshot of the data that the restore replaces on the target, so that the user can undo the restore.
-func (s *session) saveReplacedVolumes(v *view, plan restorePlan, restoreID string) error {
+func (s *session) saveReplacedVolumes(plan restorePlan, restoreID string) error {
 	job := snapshotJob{source: plan.target, names: plan.names, restoreID: restoreID, reason: api.CopyRestore, maxPause: api.LongestPause}
 
 	var firstErr error
-	for _, host := range v.hostsForReplacedData(plan) {
+	for _, host := range plan.hostsForReplacedData() {
 		job.backupHost = host
 		// A failure ends its session, which must not be that of the restore.
 		attempt := s.newSession(s.ctx, s.progress)
-		saved, err := attempt.takeSnapshot(v, job)
+		saved, err := attempt.takeSnapshot(plan.view, job)
 		attempt.close()
 
 		if err == nil {
@@ -169,10 +169,10 @@ func (s *session) saveReplacedVolumes(v *view, plan restorePlan, restoreID strin
 
 // hostsForReplacedData returns the hosts to try, because any may be full. The backup host comes first: it needs only the changes. If
 // that is a worker, it was given the old snapshot, but must not get the data that was written since.
-func (v *view) hostsForReplacedData(plan restorePlan) []object.Node {
+func (p restorePlan) hostsForReplacedData() []object.Node {
 	var hosts []object.Node
-	for _, host := range append([]object.Node{plan.backupHost, plan.target}, v.Nodes...) {
-		isAllowed := !host.Worker || host.ID == plan.target.ID
+	for _, host := range append([]object.Node{p.backupHost, p.target}, p.view.Nodes...) {
+		isAllowed := !host.Worker || host.ID == p.target.ID
 		isListed := slices.ContainsFunc(hosts, func(other object.Node) bool { return other.ID == host.ID })
 		if isAllowed && !isListed && transfer.IsUp(host) {
 			hosts = append(hosts, host)
@@ -197,27 +197,27 @@ func (v *view) nextGenerationID(vol volume.Volume) string {
 	return volume.NextGeneration(vol.ID, knownIDs...)
 }
 
-func (v *view) longestGracePeriod(replicas []object.Replica) time.Duration {
+func longestGracePeriod(services map[string]*object.Service, replicas []object.Replica) time.Duration {
 	var longest time.Duration
 	for _, replica := range replicas {
-		task := object.Task{Spec: v.Services[replica.Service].Spec.TaskTemplate}
+		task := object.Task{Spec: services[replica.Service].Spec.TaskTemplate}
 		longest = max(longest, task.Grace())
 	}
 	return longest
 }
 
 // longestMonitor returns how long the replicas must run before a restore says that they do. Services can shorten that as for an update.
-func (v *view) longestMonitor(replicas []object.Replica) time.Duration {
+func longestMonitor(services map[string]*object.Service, replicas []object.Replica) time.Duration {
 	var longest time.Duration
 	for _, replica := range replicas {
-		config := cmp.Or(v.Services[replica.Service].Spec.UpdateConfig, &swarm.UpdateConfig{})
+		config := cmp.Or(services[replica.Service].Spec.UpdateConfig, &swarm.UpdateConfig{})
 		longest = max(longest, cmp.Or(config.Monitor, defaultMonitor))
 	}
 	return min(longest, defaultMonitor)
 }
 
 // commitRestore tells the target to swap the volumes, and binds the replicas to the restored ones.
-func (c *Coordinator) commitRestore(ctx context.Context, v *view, plan restorePlan, restoreID string, restored []volume.Volume) error {
+func (c *Coordinator) commitRestore(ctx context.Context, plan restorePlan, restoreID string, restored []volume.Volume) error {
 	// A client that goes away must not stop the restore between these two steps.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*transfer.CallTimeout)
 	defer cancel()
@@ -241,7 +241,7 @@ func (c *Coordinator) commitRestore(ctx context.Context, v *view, plan restorePl
 				return store.Txn{}, err
 			}
 		}
-		for _, binding := range v.restoredDirectories(plan, directories) {
+		for _, binding := range plan.restoredDirectories(directories) {
 			if err := transfer.Rebind(&txn, *binding, plan.target, ""); err != nil {
 				return store.Txn{}, err
 			}
@@ -252,11 +252,11 @@ func (c *Coordinator) commitRestore(ctx context.Context, v *view, plan restorePl
 }
 
 // restoredDirectories returns those of the bindings to directories whose files a restore brings to another host.
-func (v *view) restoredDirectories(plan restorePlan, directories []*object.Binding) []*object.Binding {
+func (p restorePlan) restoredDirectories(directories []*object.Binding) []*object.Binding {
 	return xslices.Filter(directories, func(b *object.Binding) bool {
 		// No volume shows where the data was, once that host has left the cluster.
-		isFromThere := b.Node == plan.currentHost.ID || (!v.HasNode(b.Node) && b.Host == plan.snapshot.Source)
-		return isFromThere && b.Node != plan.target.ID && v.restoresPath(plan, b.Volume)
+		isFromThere := b.Node == p.currentHost.ID || (!p.view.HasNode(b.Node) && b.Host == p.snapshot.Source)
+		return isFromThere && b.Node != p.target.ID && p.restoresPath(b.Volume)
 	})
 }
 

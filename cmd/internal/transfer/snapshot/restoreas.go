@@ -23,11 +23,11 @@ import (
 // and none of the labels that would make it part of a stack. No replica stops, and no binding changes.
 
 // completePlanAs is completePlan for a request with a new name.
-func (c *Coordinator) completePlanAs(ctx context.Context, v *view, plan restorePlan, req api.VolumeRestoreRequest) (restorePlan, error) {
-	if err := v.checkNewName(req.As); err != nil {
+func (c *Coordinator) completePlanAs(ctx context.Context, plan restorePlan, req api.VolumeRestoreRequest) (restorePlan, error) {
+	if err := checkNewName(plan.view.Nodes, req.As); err != nil {
 		return plan, err
 	}
-	namedTarget, err := c.resolveNode(ctx, v, req.To)
+	namedTarget, err := c.resolveNode(ctx, plan.view, req.To)
 	if err != nil {
 		return plan, err
 	}
@@ -43,10 +43,10 @@ func (c *Coordinator) completePlanAs(ctx context.Context, v *view, plan restoreP
 	plan.snapshot.HasBind = false
 
 	// The original's host comes first, because it has the image that can read the data.
-	original := v.findCurrentHost(plan.snapshot)
+	original := plan.view.findCurrentHost(plan.snapshot)
 	candidates := []object.Node{namedTarget}
 	if req.To == "" {
-		candidates = v.targetCandidates(plan)
+		candidates = plan.targetCandidates()
 		if transfer.IsUp(original) {
 			candidates = slices.Insert(candidates, 0, original)
 		}
@@ -55,7 +55,7 @@ func (c *Coordinator) completePlanAs(ctx context.Context, v *view, plan restoreP
 	var firstRefusal error
 	for _, candidate := range candidates {
 		plan.target = candidate
-		err := v.checkTargetAs(plan, original)
+		err := plan.checkTargetAs(original)
 		if err == nil {
 			return plan, nil
 		}
@@ -69,11 +69,11 @@ func (p restorePlan) refusalAs(cause error) error {
 }
 
 // checkNewName refuses a name that any host uses. Commands and first placements could not tell two such volumes apart.
-func (v *view) checkNewName(name string) error {
+func checkNewName(hosts []object.Node, name string) error {
 	if err := volume.CheckName(name); err != nil {
 		return err
 	}
-	for _, host := range v.Nodes {
+	for _, host := range hosts {
 		if _, exists := host.Volume(name); exists {
 			return apierror.Conflict("%s has a volume %s already: choose another name for --as", host.Name(), name)
 		}
@@ -82,28 +82,28 @@ func (v *view) checkNewName(name string) error {
 }
 
 // checkTargetAs returns an error unless the plan's target can take the new volume. original is the host of the copied volume.
-func (v *view) checkTargetAs(plan restorePlan, original object.Node) error {
-	target := plan.target
+func (p restorePlan) checkTargetAs(original object.Node) error {
+	target := p.target
 	if !transfer.IsUp(target) {
 		return apierror.Unavailable("it is down: choose another host with --to")
 	}
-	if !hasRoom(target, plan.snapshot) {
+	if !hasRoom(target, p.snapshot) {
 		return apierror.Conflict("it has %s free, and the copy has %s: make room there, or choose another host with --to",
-			units.HumanSize(float64(*target.Room)), units.HumanSize(float64(plan.snapshot.Size)))
+			units.HumanSize(float64(*target.Room)), units.HumanSize(float64(p.snapshot.Size)))
 	}
-	if target.ID == plan.backupHost.ID {
+	if target.ID == p.backupHost.ID {
 		return nil
 	}
-	return v.checkBackupHost(target, instance{node: original, Instance: volume.Instance{Name: plan.snapshot.Volume, ID: plan.snapshot.InstanceID}})
+	return p.view.checkBackupHost(target, instance{node: original, Instance: volume.Instance{Name: p.snapshot.Volume, ID: p.snapshot.InstanceID}})
 }
 
 // runRestoreAs has the target fetch the snapshot into a new volume.
-func (c *Coordinator) runRestoreAs(ctx context.Context, v *view, plan restorePlan, progress api.Progress) error {
+func (c *Coordinator) runRestoreAs(ctx context.Context, plan restorePlan, progress api.Progress) error {
 	s := c.newSession(ctx, progress)
 	defer s.close()
 
 	restoreID := state.NewID()
-	_, err := s.shareSnapshot(v, plan, restoreID)
+	_, err := s.shareSnapshot(plan, restoreID)
 	if err == nil {
 		_, err = sendOrder(s, streamRestore, plan.target, restoreOrder{
 			order:        order{ID: restoreID, PeerID: plan.backupHost.ID},
@@ -126,7 +126,7 @@ func (c *Coordinator) runRestoreAs(ctx context.Context, v *view, plan restorePla
 	})
 	s.printf("Restored %s as the new volume %s on %s. To start a container on it:\n"+
 		"    minictl --node %[3]s run -d --name %[2]s %[4]s",
-		plan.snapshot.Volume, plan.newName, plan.target.Name(), v.exampleArguments(plan.snapshot.Volume, plan.newName))
+		plan.snapshot.Volume, plan.newName, plan.target.Name(), plan.view.exampleArguments(plan.snapshot.Volume, plan.newName))
 	return nil
 }
 

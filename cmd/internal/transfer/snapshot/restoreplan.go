@@ -26,6 +26,8 @@ import (
 
 // restorePlan says which snapshot is restored on which host.
 type restorePlan struct {
+	view *view // the cluster as it was when the plan was made
+
 	snapshot   object.Snapshot
 	names      []string           // of the volumes to be restored, sorted
 	lineages   map[string]lineage // by name
@@ -46,10 +48,10 @@ func (p restorePlan) affectedBindings(all []*object.Binding) []*object.Binding {
 }
 
 // affectedReplicas returns the replicas of existing services that a restore rebinds.
-func (v *view) affectedReplicas(plan restorePlan) []object.Replica {
+func (p restorePlan) affectedReplicas() []object.Replica {
 	var replicas []object.Replica
-	for _, binding := range plan.affectedBindings(v.Bindings) {
-		if v.Services[binding.Service] != nil && !slices.Contains(replicas, binding.Replica) {
+	for _, binding := range p.affectedBindings(p.view.Bindings) {
+		if p.view.Services[binding.Service] != nil && !slices.Contains(replicas, binding.Replica) {
 			replicas = append(replicas, binding.Replica)
 		}
 	}
@@ -57,11 +59,11 @@ func (v *view) affectedReplicas(plan restorePlan) []object.Replica {
 }
 
 // restartedReplicas is affectedReplicas, and those that only write to a restored directory by its path.
-func (v *view) restartedReplicas(plan restorePlan) []object.Replica {
-	replicas := v.affectedReplicas(plan)
-	for _, b := range v.Directories {
-		isRestored := b.Node == plan.currentHost.ID && v.restoresPath(plan, b.Volume)
-		if isRestored && v.Services[b.Service] != nil && !slices.Contains(replicas, b.Replica) {
+func (p restorePlan) restartedReplicas() []object.Replica {
+	replicas := p.affectedReplicas()
+	for _, b := range p.view.Directories {
+		isRestored := b.Node == p.currentHost.ID && p.restoresPath(b.Volume)
+		if isRestored && p.view.Services[b.Service] != nil && !slices.Contains(replicas, b.Replica) {
 			replicas = append(replicas, b.Replica)
 		}
 	}
@@ -69,16 +71,16 @@ func (v *view) restartedReplicas(plan restorePlan) []object.Replica {
 }
 
 // restoresPath reports whether a path is, or lies in, a directory that the plan restores.
-func (v *view) restoresPath(plan restorePlan, source string) bool {
-	return slices.ContainsFunc(plan.names, func(name string) bool {
-		dir := v.directoryOf(name)
+func (p restorePlan) restoresPath(source string) bool {
+	return slices.ContainsFunc(p.names, func(name string) bool {
+		dir := p.view.directoryOf(name)
 		return dir != "" && isWithin(source, dir)
 	})
 }
 
 // serviceSpecs returns the specs of the cluster's services.
-func (v *view) serviceSpecs() (specs []swarm.ServiceSpec) {
-	for _, service := range v.Services {
+func serviceSpecs(services map[string]*object.Service) (specs []swarm.ServiceSpec) {
+	for _, service := range services {
 		specs = append(specs, service.Spec)
 	}
 	return specs
@@ -86,16 +88,16 @@ func (v *view) serviceSpecs() (specs []swarm.ServiceSpec) {
 
 // VolumeRestorePlan says what a restore would do, so that the user can confirm it. It changes nothing.
 func (c *Coordinator) VolumeRestorePlan(ctx context.Context, req api.VolumeRestoreRequest) (api.VolumeRestorePlan, error) {
-	v, plan, err := c.planRestore(ctx, req)
+	plan, err := c.planRestore(ctx, req)
 	if err != nil {
 		return api.VolumeRestorePlan{}, err
 	}
 
-	result := v.describePlan(plan)
+	result := plan.describe()
 	if !req.NamesOne() {
-		result.Alternative = v.alternativeTo(plan.snapshot)
+		result.Alternative = plan.view.alternativeTo(plan.snapshot)
 	}
-	for _, snap := range v.unreachableSnapshotsOf(lineageOf(plan.snapshot)) {
+	for _, snap := range plan.view.unreachableSnapshotsOf(lineageOf(plan.snapshot)) {
 		if req.LostID != "" && snap.Number > plan.snapshot.Number {
 			result.Notes = append(result.Notes, snap.Host+" has a newer copy, but does not answer.")
 		}
@@ -103,34 +105,34 @@ func (c *Coordinator) VolumeRestorePlan(ctx context.Context, req api.VolumeResto
 	return result, nil
 }
 
-func (v *view) describePlan(plan restorePlan) api.VolumeRestorePlan {
+func (p restorePlan) describe() api.VolumeRestorePlan {
 	return api.VolumeRestorePlan{
-		Copy:     plan.snapshot.VolumeCopy,
-		To:       plan.target.Name(),
-		As:       plan.newName,
-		Notes:    plan.notes,
-		Home:     plan.currentHost.Name(),
-		HomeDown: plan.currentHost.ID != "" && !transfer.IsUp(plan.currentHost),
-		Lost:     max(0, time.Since(plan.snapshot.Time)),
-		Replicas: transfer.ReplicaNames(xslices.Filter(v.restartedReplicas(plan), v.ShouldRun)),
+		Copy:     p.snapshot.VolumeCopy,
+		To:       p.target.Name(),
+		As:       p.newName,
+		Notes:    p.notes,
+		Home:     p.currentHost.Name(),
+		HomeDown: p.currentHost.ID != "" && !transfer.IsUp(p.currentHost),
+		Lost:     max(0, time.Since(p.snapshot.Time)),
+		Replicas: transfer.ReplicaNames(xslices.Filter(p.restartedReplicas(), p.view.ShouldRun)),
 	}
 }
 
 // planRestore chooses the snapshot and the target, and returns an error if the restore must not begin.
-func (c *Coordinator) planRestore(ctx context.Context, req api.VolumeRestoreRequest) (*view, restorePlan, error) {
-	var plan restorePlan
-	v, err := c.loadViewForRef(ctx, &req.CopyRef, store.ReadFromLeader)
+func (c *Coordinator) planRestore(ctx context.Context, req api.VolumeRestoreRequest) (restorePlan, error) {
+	chooser, err := c.loadChooser(ctx, req.CopyRef, store.ReadFromLeader)
 	if err != nil {
-		return nil, plan, err
+		return restorePlan{}, err
 	}
 
+	plan := restorePlan{view: chooser.view}
 	if req.LostID != "" {
-		plan.snapshot, err = v.newestOfLost(newLineage(req.Volume, req.LostID))
+		plan.snapshot, err = chooser.newestOfLost(newLineage(req.Volume, req.LostID))
 	} else {
-		plan.snapshot, err = v.chooseSnapshot(req.CopyRef)
+		plan.snapshot, err = chooser.chooseSnapshot()
 	}
 	if err != nil {
-		return nil, plan, err
+		return plan, err
 	}
 	// HasBind does not say which volume of a snapshot is the directory.
 	restoresBind := plan.snapshot.HasBind && (!req.Only || len(plan.snapshot.With) == 0)
@@ -140,70 +142,69 @@ func (c *Coordinator) planRestore(ctx context.Context, req api.VolumeRestoreRequ
 	}
 	plan.names = append([]string{plan.snapshot.Volume}, plan.snapshot.With...)
 	slices.Sort(plan.names)
-	plan.backupHost = v.nodeByName(plan.snapshot.Host)
-	plan.lineages, err = c.loadLineages(ctx, v, plan)
+	plan.backupHost = chooser.view.nodeByName(plan.snapshot.Host)
+	plan.lineages, err = c.loadLineages(ctx, plan)
 	if err != nil {
-		return nil, plan, err
+		return plan, err
 	}
-	v, plan, err = c.completePlan(ctx, v, plan, req)
+	plan, err = c.completePlan(ctx, plan, req)
 	if err == nil && restoresBind && req.As == "" {
-		err = v.checkBindHasDirectory(plan)
+		err = plan.checkBindHasDirectory()
 	}
-	return v, plan, err
+	return plan, err
 }
 
 // completePlan chooses the target for a plan that has its snapshot.
-func (c *Coordinator) completePlan(ctx context.Context, v *view, plan restorePlan, req api.VolumeRestoreRequest) (*view, restorePlan, error) {
+func (c *Coordinator) completePlan(ctx context.Context, plan restorePlan, req api.VolumeRestoreRequest) (restorePlan, error) {
 	if req.As != "" {
-		plan, err := c.completePlanAs(ctx, v, plan, req)
-		return v, plan, err
+		return c.completePlanAs(ctx, plan, req)
 	}
-	if err := c.views.LoadTasks(ctx, &v.View); err != nil {
-		return nil, plan, c.cfg.Explain("find the replicas that use volumes", err)
+	if err := c.views.LoadTasks(ctx, &plan.view.View); err != nil {
+		return plan, c.cfg.Explain("find the replicas that use volumes", err)
 	}
-	namedTarget, err := c.resolveNode(ctx, v, req.To)
+	namedTarget, err := c.resolveNode(ctx, plan.view, req.To)
 	if err != nil {
-		return nil, plan, err
+		return plan, err
 	}
 
-	plan.currentHost = v.findCurrentHost(plan.snapshot)
+	plan.currentHost = plan.view.findCurrentHost(plan.snapshot)
 	for _, name := range plan.snapshot.With {
 		// Once a directory's host has left the cluster, only the volumes that were copied with it show where the data was.
-		if bindings := v.bindingsOf(plan.lineages[name]); len(bindings) > 0 && plan.currentHost.ID == "" {
-			plan.currentHost = v.hostOfBinding(bindings[0])
+		if bindings := plan.view.bindingsOf(plan.lineages[name]); len(bindings) > 0 && plan.currentHost.ID == "" {
+			plan.currentHost = plan.view.hostOfBinding(bindings[0])
 		}
 	}
-	if err := c.awaitOldServerGone(ctx, v, plan); err != nil {
-		return nil, plan, err
+	if err := c.awaitOldServerGone(ctx, plan); err != nil {
+		return plan, err
 	}
-	if err := v.checkOtherVolumes(plan); err != nil {
-		return nil, plan, err
+	if err := plan.checkOtherVolumes(); err != nil {
+		return plan, err
 	}
 
 	candidates := []object.Node{namedTarget}
 	if req.To == "" {
-		candidates = v.targetCandidates(plan)
+		candidates = plan.targetCandidates()
 	}
-	plan, err = c.chooseTarget(ctx, v, plan, candidates)
+	plan, err = c.chooseTarget(ctx, plan, candidates)
 	if err != nil {
-		return nil, plan, err
+		return plan, err
 	}
 
 	if req.With != nil && !slices.Equal(req.With, plan.snapshot.With) {
-		return nil, plan, apierror.Conflict("the copy on %s now has other volumes than those that were confirmed", plan.backupHost.Name())
+		return plan, apierror.Conflict("the copy on %s now has other volumes than those that were confirmed", plan.backupHost.Name())
 	}
 	if transfer.IsUp(plan.currentHost) {
 		if _, err := callHost(ctx, c, callCheckContainers, plan.currentHost, plan.names); err != nil {
-			return nil, plan, fmt.Errorf("cannot replace %s on %s: %w", commaList(plan.names), plan.currentHost.Name(), err)
+			return plan, fmt.Errorf("cannot replace %s on %s: %w", commaList(plan.names), plan.currentHost.Name(), err)
 		}
 	}
-	return v, plan, nil
+	return plan, nil
 }
 
 // loadLineages asks the backup host which volumes were copied together with the requested one.
-func (c *Coordinator) loadLineages(ctx context.Context, v *view, plan restorePlan) (map[string]lineage, error) {
+func (c *Coordinator) loadLineages(ctx context.Context, plan restorePlan) (map[string]lineage, error) {
 	lineages := map[string]lineage{plan.snapshot.Volume: lineageOf(plan.snapshot)}
-	for _, leftover := range v.leftoversOf(plan.snapshot) {
+	for _, leftover := range plan.view.leftoversOf(plan.snapshot) {
 		if slices.Contains(plan.names, leftover.Name) {
 			lineages[leftover.Name] = newLineage(leftover.Name, leftover.ID)
 		}
@@ -224,18 +225,18 @@ func (c *Coordinator) loadLineages(ctx context.Context, v *view, plan restorePla
 
 // checkOtherVolumes refuses to take a volume out of service that only shares its name with one in the snapshot. The source, which may
 // be a worker, has chosen those names.
-func (v *view) checkOtherVolumes(plan restorePlan) error {
-	host := plan.currentHost
-	group := v.volumeGroup(instanceOn(host, plan.snapshot.Volume))
-	isSourceKnown := !plan.backupHost.Worker || plan.backupHost.ID == host.ID
-	wasTakenThere := isSourceKnown && plan.snapshot.Source == host.Name()
+func (p restorePlan) checkOtherVolumes() error {
+	host := p.currentHost
+	group := p.view.volumeGroup(instanceOn(host, p.snapshot.Volume))
+	isSourceKnown := !p.backupHost.Worker || p.backupHost.ID == host.ID
+	wasTakenThere := isSourceKnown && p.snapshot.Source == host.Name()
 
-	for _, name := range plan.snapshot.With {
+	for _, name := range p.snapshot.With {
 		// A volume that was removed and created again has another lineage, but the same replica or host.
 		isSuccessor := slices.Contains(group, name) || wasTakenThere
-		if plan.hasUnrelatedVolume(host, name) && !isSuccessor {
+		if p.hasUnrelatedVolume(host, name) && !isSuccessor {
 			return apierror.Conflict("cannot restore %s: %s has another volume named %s; add --only to restore %s alone",
-				commaList(plan.names), host.Name(), name, plan.snapshot.Volume)
+				commaList(p.names), host.Name(), name, p.snapshot.Volume)
 		}
 	}
 	return nil

@@ -16,22 +16,22 @@ import (
 const lateMargin = time.Minute
 
 // assess returns why a volume's data might not come back, or "". isExpected is api.VolumeCopyStatus.RiskExpected.
-func (v *view) assess(inst instance, sched *object.Schedule, now time.Time) (risk api.CopyRisk, isExpected bool) {
-	staysLocal := v.staysLocal(inst, sched)
+func (r statusReporter) assess(inst instance, sched *object.Schedule) (risk api.CopyRisk, isExpected bool) {
+	staysLocal := r.view.staysLocal(inst, sched)
 	// A schedule that has made copies to another host before names the volume's own only because the volume has moved there.
 	namesOwnHost := sched.BackupHost == inst.node.ID && (sched.Local || sched.Copied == "")
-	isLocalOnPurpose := len(v.Nodes) == 1 || namesOwnHost
-	snap, risk := v.usableSnapshot(inst, sched)
+	isLocalOnPurpose := len(r.view.Nodes) == 1 || namesOwnHost
+	snap, risk := r.view.usableSnapshot(inst, sched)
 
 	switch {
 	case staysLocal && !isLocalOnPurpose:
 		return api.RiskSameHost, false
 	case risk != "":
 		isFirstUnderWay := sched.Copied != inst.placement() && sched.Failure == "" && transfer.IsUp(inst.node)
-		return risk, isFirstUnderWay && !isLate(snap, sched, now)
-	case isLate(snap, sched, now):
+		return risk, isFirstUnderWay && !isLate(snap, sched, r.now)
+	case isLate(snap, sched, r.now):
 		return api.RiskLate, false
-	case !v.hasRoomToRestore(inst, snap):
+	case !r.hasRoomToRestore(inst, snap):
 		return api.RiskNoRoom, false
 	case snap.Host == inst.node.Name():
 		return api.RiskSameHost, true
@@ -100,16 +100,16 @@ func isLate(snap object.Snapshot, sched *object.Schedule, now time.Time) bool {
 }
 
 // hasRoomToRestore reports whether a restore would find room, both now and after the loss of the volume's host.
-func (v *view) hasRoomToRestore(inst instance, snap object.Snapshot) bool {
+func (r statusReporter) hasRoomToRestore(inst instance, snap object.Snapshot) bool {
 	var fitsNow, fitsElsewhere bool
-	for _, host := range v.Nodes {
+	for _, host := range r.view.Nodes {
 		isOwn := host.ID == inst.node.ID
 		isCandidate := isOwn || !host.Worker || host.Name() == snap.Host
 		if !isCandidate || !hasRoom(host, snap) {
 			continue
 		}
 		// Once the volume's host is lost, a restore ignores the constraints that tie the replicas to that host.
-		fitsNow = fitsNow || isOwn || v.serviceExcludedFrom(host, v.bindingsOf(inst.lineage())) == nil
+		fitsNow = fitsNow || isOwn || r.view.serviceExcludedFrom(host, r.view.bindingsOf(inst.lineage())) == nil
 		fitsElsewhere = fitsElsewhere || (!isOwn && transfer.IsUp(host))
 	}
 	return fitsNow && (fitsElsewhere || snap.Host == inst.node.Name())

@@ -52,8 +52,8 @@ func (c *Coordinator) BackupGaps(ctx context.Context) (Gaps, error) {
 
 func (v *view) gaps() Gaps {
 	var gaps Gaps
-	for _, m := range v.writtenHostPaths(v.existingServices()) {
-		if v.overlapsDirectoryVolume(m.Source) {
+	for _, m := range v.bindMounts().written() {
+		if v.bindMounts().overlapsDirectoryVolume(m.Source) {
 			gaps.Overlapping = append(gaps.Overlapping, m)
 		} else {
 			gaps.Paths = append(gaps.Paths, m)
@@ -96,16 +96,10 @@ func (v *view) isInBackups(inst instance) bool {
 	return v.findCurrentHost(newest).ID == inst.node.ID
 }
 
-// isGone reports whether no host has a volume any more, and no service waits for it. Its copies may be left.
-func (v *view) isGone(l lineage) bool {
-	exists := slices.ContainsFunc(v.instances(), func(inst instance) bool { return inst.lineage() == l })
-	return !exists && len(v.mountsOfLineage(l)) == 0 && !v.isLostDirectory(l)
-}
-
 // isLostDirectory reports whether a volume stands for a directory that a service still mounts, and whose host has left the cluster.
 func (v *view) isLostDirectory(l lineage) bool {
 	source := newestOf(v.trustedSnapshotsOf(l)).Source
-	isMounted := slices.ContainsFunc(v.writtenHostPaths(v.existingServices()), func(m ServiceMount) bool { return m.directoryVolume() == l.name })
+	isMounted := slices.ContainsFunc(v.bindMounts().written(), func(m ServiceMount) bool { return m.directoryVolume() == l.name })
 	return isMounted && !v.HasNode(v.nodeByName(source).ID)
 }
 

@@ -184,7 +184,7 @@ func TestBindMountsInBackups(t *testing.T) {
 		for _, host := range []string{"a", "b"} {
 			v.Nodes = append(v.Nodes, object.Node{Node: swarm.Node{ID: host, Description: swarm.NodeDescription{Hostname: host}}})
 		}
-		v.hostDirectories = v.findHostDirectories()
+		v.hostDirectories = v.bindMounts().directories()
 
 		var saved, undecided []string
 		for _, dir := range v.hostDirectories {

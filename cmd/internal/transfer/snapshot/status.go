@@ -22,16 +22,22 @@ func (c *Coordinator) VolumeCopyStatus(ctx context.Context) ([]api.VolumeCopySta
 	if err != nil {
 		return nil, err
 	}
-	return v.statusRows(time.Now()), nil
+	return statusReporter{view: v, now: time.Now()}.rows(), nil
 }
 
-// statusRows returns a row for each lineage, that is, for each volume as opposed to unrelated volumes of the same name.
-func (v *view) statusRows(now time.Time) []api.VolumeCopyStatus {
+// statusReporter describes how well snapshots protect each volume.
+type statusReporter struct {
+	view *view
+	now  time.Time
+}
+
+// rows returns a row for each lineage, that is, for each volume as opposed to unrelated volumes of the same name.
+func (r statusReporter) rows() []api.VolumeCopyStatus {
 	rows := []api.VolumeCopyStatus{}
 	listedLineages := map[lineage]bool{}
 	listedSchedules := map[string]bool{} // by volume name
 	addRow := func(l lineage, hostname string, sched *object.Schedule) *api.VolumeCopyStatus {
-		rows = append(rows, v.statusRow(l, hostname, sched, now))
+		rows = append(rows, r.row(l, hostname, sched))
 		listedLineages[l] = true
 		if sched != nil && !sched.Default {
 			listedSchedules[l.name] = true
@@ -40,34 +46,34 @@ func (v *view) statusRows(now time.Time) []api.VolumeCopyStatus {
 	}
 
 	// The volumes that exist.
-	for _, inst := range v.instances() {
-		sched := v.scheduleOrDefault(inst)
+	for _, inst := range r.view.instances() {
+		sched := r.view.scheduleOrDefault(inst)
 		row := addRow(inst.lineage(), inst.node.Name(), sched)
 		row.RevertedFrom = untrusted.Word(inst.RevertedFrom)
 		if sched != nil {
-			row.Risk, row.RiskExpected = v.assess(inst, sched, now)
-			row.ReliesOn, row.Substitute = v.reliance(inst, sched, now)
+			row.Risk, row.RiskExpected = r.assess(inst, sched)
+			row.ReliesOn, row.Substitute = r.reliance(inst, sched)
 		}
 	}
 
 	// The volumes of which only snapshots are left.
-	for _, snap := range v.allSnapshots() {
+	for _, snap := range r.view.allSnapshots() {
 		if listedLineages[lineageOf(snap)] {
 			continue
 		}
 		var sched *object.Schedule
 		if !listedSchedules[snap.Volume] {
-			sched = v.schedules[snap.Volume]
+			sched = r.view.schedules[snap.Volume]
 		}
 		row := addRow(lineageOf(snap), "", sched)
 		if sched != nil {
 			lost := instance{Instance: volume.Instance{Name: snap.Volume, ID: snap.InstanceID}}
-			row.ReliesOn, row.Substitute = v.reliance(lost, sched, now)
+			row.ReliesOn, row.Substitute = r.reliance(lost, sched)
 		}
 	}
 
 	// The schedules that apply to no volume yet.
-	for name, sched := range v.schedules {
+	for name, sched := range r.view.schedules {
 		if listedSchedules[name] {
 			continue
 		}
@@ -85,12 +91,12 @@ func (v *view) statusRows(now time.Time) []api.VolumeCopyStatus {
 	return rows
 }
 
-// statusRow describes one volume. sched is nil if the volume has no schedule.
-func (v *view) statusRow(l lineage, hostname string, sched *object.Schedule, now time.Time) api.VolumeCopyStatus {
-	snapshots := v.trustedSnapshotsOf(l)
+// row describes one volume. sched is nil if the volume has no schedule.
+func (r statusReporter) row(l lineage, hostname string, sched *object.Schedule) api.VolumeCopyStatus {
+	snapshots := r.view.trustedSnapshotsOf(l)
 	if len(snapshots) == 0 && sched == nil {
 		// Fall back on the snapshots that workers claim to have. With a schedule, such a claim could hide that it is late.
-		snapshots = v.snapshotsWhere(func(_ object.Node, snap object.Snapshot) bool { return lineageOf(snap) == l })
+		snapshots = r.view.snapshotsWhere(func(_ object.Node, snap object.Snapshot) bool { return lineageOf(snap) == l })
 	}
 
 	row := api.VolumeCopyStatus{Volume: l.name, Host: hostname}
@@ -102,12 +108,12 @@ func (v *view) statusRow(l lineage, hostname string, sched *object.Schedule, now
 		row.DamagedCount = newest.DamagedCount
 	}
 
-	for _, host := range v.Nodes {
+	for _, host := range r.view.Nodes {
 		if !slices.ContainsFunc(host.Snapshots, func(snap object.Snapshot) bool { return lineageOf(snap) == l }) {
 			continue
 		}
 		row.KeptOn = append(row.KeptOn, host.Name())
-		if host.Worker && host.Name() != hostname && v.serviceForbiddingCopies(host, v.bindingsOf(l)) != nil {
+		if host.Worker && host.Name() != hostname && r.view.serviceForbiddingCopies(host, r.view.bindingsOf(l)) != nil {
 			row.ExposedOn = append(row.ExposedOn, host.Name())
 		}
 	}
@@ -115,7 +121,7 @@ func (v *view) statusRow(l lineage, hostname string, sched *object.Schedule, now
 	if sched != nil {
 		row.Schedule = &sched.CopySchedule
 		row.Failure = sched.Failure
-		row.Late = isLate(newest, sched, now)
+		row.Late = isLate(newest, sched, r.now)
 	}
 	return row
 }

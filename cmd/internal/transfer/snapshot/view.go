@@ -21,6 +21,7 @@ import (
 // that host.
 
 // view adds schedules, and the questions that snapshots raise, to the shared view of the cluster. Its methods do no I/O.
+// The questions of a single job belong to that job's type: restorePlan, handoverPlanner, snapshotChooser, exportSelector or statusReporter.
 type view struct {
 	transfer.View
 	schedules map[string]*object.Schedule // by volume name

@@ -51,7 +51,9 @@ func (sl *ServiceLeases) Keep(ctx context.Context, replica object.Replica, t *ob
 }
 
 // planKeep fills in kept.Address, and returns the transaction that makes it binding, unless it is so already.
-func (sl *ServiceLeases) planKeep(ctx context.Context, n *catalog.Network, pool ipam.Pool, t *object.Task, kept *object.KeptAddress) (store.Txn, error) {
+func (sl *ServiceLeases) planKeep(
+	ctx context.Context, n *catalog.Network, pool ipam.Pool, t *object.Task, kept *object.KeptAddress,
+) (store.Txn, error) {
 	leases, err := sl.leases.readLeasesFromLeader(ctx, n.ID)
 	if err != nil {
 		return store.Txn{}, err
@@ -72,8 +74,11 @@ func (sl *ServiceLeases) planKeep(ctx context.Context, n *catalog.Network, pool 
 	candidates := append([]netip.Addr{keptBefore}, reportedAddresses(t, n.ID)...)
 	if i := slices.IndexFunc(candidates, isAvailable); i >= 0 {
 		kept.Address = candidates[i]
-	} else if kept.Address, err = sl.leases.chooseFreeAddress(n, pool, leases, sl.leases.excludedAddresses(ctx, n, addressHistory), addressHistory); err != nil {
-		return store.Txn{}, exhausted(n, pool, sl.leases.describeHolders(pool, leases))
+	} else {
+		excluded := sl.leases.excludedAddresses(ctx, n, addressHistory)
+		if kept.Address, err = sl.leases.chooseFreeAddress(n, pool, leases, excluded, addressHistory); err != nil {
+			return store.Txn{}, exhausted(n, pool, sl.leases.describeHolders(pool, leases))
+		}
 	}
 
 	a := kept.Address
