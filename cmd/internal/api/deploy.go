@@ -1,20 +1,12 @@
 package api
 
-import (
-	"time"
-
-	"github.com/moby/moby/api/types/swarm"
-)
+import "time"
 
 // LabelDeploy, with the value RoleFile, marks the secrets and configs that minictl deploy has made from a project's files.
 const LabelDeploy, RoleFile = "io.minictl.deploy", "file"
 
 // IsDeployedFile reports whether a secret or config has that mark.
 func IsDeployedFile(labels map[string]string) bool { return labels[LabelDeploy] == RoleFile }
-
-// LabelTagged on a service says when its image got its tag. Only a tag that was set later replaces the image: a host's tag does not
-// advance when another host deploys or pulls.
-const LabelTagged = "io.minictl.deploy.tagged"
 
 // LabelPreStartOf marks the one-shot service that stands for a pre_start hook. It names the hook's service as the compose file does.
 const LabelPreStartOf = "io.minictl.deploy.pre-start-of"
@@ -35,15 +27,6 @@ type JoinedImage struct {
 type BaseImage struct {
 	// IsCached is set if the host has the tag only because a build has fetched it from a registry.
 	IsCached bool
-}
-
-// TaggedAt returns the date in a service's LabelTagged. A service made by stack deploy lacks the label, so the time
-// of its last update counts.
-func TaggedAt(spec swarm.ServiceSpec, updated time.Time) time.Time {
-	if t, err := time.Parse(time.RFC3339Nano, spec.Labels[LabelTagged]); err == nil {
-		return t
-	}
-	return updated
 }
 
 // MaxRelease bounds a release's size when it is unpacked, in bytes.

@@ -22,10 +22,6 @@ const MaxStackName = 48
 // LabelRestarts is a container label that counts up to get new replicas. A forced update would also move the image with its tag.
 const LabelRestarts = "io.minictl.deploy.restarts"
 
-// LabelGivenAttributes is a service label that records for which secrets and configs the compose file sets uid, gid or mode.
-// Its value is a URL query, with the files' targets as keys.
-const LabelGivenAttributes = "io.minictl.deploy.given-attributes"
-
 // Stack is an application that minictl deploy has deployed. It is the response of GET /cluster/stacks/NAME.
 type Stack struct {
 	Name string
@@ -60,7 +56,7 @@ func (s Stack) Current() *Release {
 	return nil
 }
 
-// StackSite says which host is a stack's home, and from where the stack was deployed.
+// StackSite says which host is a stack's home and from where the stack was deployed, and has what the next deploy needs to know.
 type StackSite struct {
 	// Home is the host that stands in for compose's one machine, and Folder the project's folder there,
 	// if relative mounts are its files.
@@ -78,14 +74,34 @@ type StackSite struct {
 	EnvFileVariables map[string][]string `json:",omitempty"`
 	// RelativeMounts has the relative mounts by their paths, such as ./uploads.
 	RelativeMounts map[string]RelativeMount `json:",omitempty"`
+	// TagTimes says when the services' images got their tags, by NAME:TAG@DIGEST. Only a tag that was set later replaces an image: a
+	// host's tag does not advance when another host deploys or pulls.
+	TagTimes map[string]time.Time `json:",omitempty"`
+	// GivenAttributes has an entry for each service whose compose file sets attributes of files. Only clients read it.
+	GivenAttributes map[string]GivenAttributes `json:",omitempty"`
+}
+
+// TaggedAt returns the entry of TagTimes for a service's image. If no deploy has chosen the image, the service's last update counts.
+func (s StackSite) TaggedAt(spec swarm.ServiceSpec, updated time.Time) time.Time {
+	if tagged, isKnown := s.TagTimes[spec.TaskTemplate.ContainerSpec.Image]; isKnown {
+		return tagged
+	}
+	return updated
 }
 
 // Equal reports whether two sites are the same in all fields.
 func (s StackSite) Equal(o StackSite) bool {
 	return s.Home == o.Home && s.Folder == o.Folder && s.WritesHostPaths == o.WritesHostPaths &&
 		s.Source == o.Source && s.Repository == o.Repository &&
-		maps.EqualFunc(s.EnvFileVariables, o.EnvFileVariables, slices.Equal) && maps.Equal(s.RelativeMounts, o.RelativeMounts)
+		maps.EqualFunc(s.EnvFileVariables, o.EnvFileVariables, slices.Equal) && maps.Equal(s.RelativeMounts, o.RelativeMounts) &&
+		maps.EqualFunc(s.TagTimes, o.TagTimes, time.Time.Equal) && maps.EqualFunc(s.GivenAttributes, o.GivenAttributes, maps.Equal)
 }
+
+// GivenAttributes says which attributes a compose file sets for a service's secrets and configs, by their targets.
+type GivenAttributes map[string]AttributeSet
+
+// AttributeSet is a choice among the attributes of a file.
+type AttributeSet struct{ UID, GID, Mode bool }
 
 // RelativeMount is what a stack stores of a relative bind mount.
 type RelativeMount struct {

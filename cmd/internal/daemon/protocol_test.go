@@ -116,7 +116,7 @@ var messageTypes = map[string]string{
 // unshared has the folders and types whose JSON needs no entry.
 var unshared = []string{
 	// For clients, proxies and other services.
-	"api", "daemon", "edge/dnsprovider", "edge/wire", "monitor/webui",
+	"api", "daemon", "edge/dnsprovider", "edge/wire", "monitor/webui", "services/verdict.history",
 	// A host's own files.
 	"cluster/data/keyring.content", "cluster/data/statedir.State", "cluster/feature/clones.file", "cluster/feature/takeover.Leftover",
 	"cluster/replica/feed.file", "edge/supervisor.tableSource", "host/network/departures.peer", "monitor/alert.journalFile",

@@ -69,6 +69,7 @@ func storeMigrations() []storeMigration {
 		{"sites in URL queries", decodeStackSites},
 		{"restores in gzip headers", labelReplacedRestores},
 		{"causes of ends and counts of attempts", addCausesAndAttempts},
+		{"tag times and given attributes", moveDeployLabelsToSites},
 	}
 }
 

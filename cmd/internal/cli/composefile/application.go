@@ -32,6 +32,8 @@ type Application struct {
 	// Mounts are the relative mounts, and RelativeMounts is what the stack stores of them.
 	Mounts         []Mount
 	RelativeMounts map[string]api.RelativeMount
+	// GivenAttributes is that of api.StackSite.
+	GivenAttributes map[string]api.GivenAttributes
 	// Inactive are the services that the files define under a profile that is off. They are no orphans.
 	Inactive []string
 	// Notes tell the user what was decided for them, such as why a service stays on one host.
@@ -148,8 +150,9 @@ type ExistingData struct {
 	Configs  []swarm.Config
 	// KeepsAttributes makes files keep the owners and modes that Services have them with; see attributes.go.
 	KeepsAttributes bool
-	// RelativeMounts is that of api.StackSite.
-	RelativeMounts map[string]api.RelativeMount
+	// RelativeMounts and GivenAttributes are those of api.StackSite.
+	RelativeMounts  map[string]api.RelativeMount
+	GivenAttributes map[string]api.GivenAttributes
 	// HasOneHost drops the notes that concern only several hosts.
 	HasOneHost bool
 }

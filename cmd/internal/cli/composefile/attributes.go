@@ -6,9 +6,7 @@ import (
 	"compress/gzip"
 	"fmt"
 	"io/fs"
-	"net/url"
 	"path"
-	"slices"
 	"strconv"
 
 	"github.com/compose-spec/compose-go/v2/types"
@@ -118,42 +116,29 @@ func (tr *fileTranslator) keepAttributes(target string, givenMode *types.FileMod
 	}
 }
 
-// givenAttributes returns which of uid, gid and mode the compose file sets, by the targets of the secrets and configs from files.
-func (tr *fileTranslator) givenAttributes() url.Values {
-	given := url.Values{}
-	for _, r := range fileReferences(tr.project, tr.given) {
-		for key, isSet := range sorted(map[string]bool{"uid": r.UID != "", "gid": r.GID != "", "mode": r.Mode != nil}) {
-			if isSet && r.declared.File != "" {
-				given.Add(r.Target, key)
-			}
-		}
-	}
-	return given
-}
-
 // recordGivenAttributes lets the next deploy tell the compose file's attributes from the checkout's.
 func (tr *fileTranslator) recordGivenAttributes() {
-	if given := tr.givenAttributes(); len(given) > 0 {
-		tr.spec.Labels[api.LabelGivenAttributes] = given.Encode()
+	given := api.GivenAttributes{}
+	for _, r := range fileReferences(tr.project, tr.given) {
+		set := api.AttributeSet{UID: r.UID != "", GID: r.GID != "", Mode: r.Mode != nil}
+		if set != (api.AttributeSet{}) && r.declared.File != "" {
+			given[r.Target] = set
+			tr.app.GivenAttributes[tr.spec.Name] = given
+		}
 	}
 }
 
 // resetDeletedAttributes returns chosen with the local value of each attribute that the compose file has stopped setting.
 func (tr *fileTranslator) resetDeletedAttributes(target string, chosen, local attributes) attributes {
-	label := tr.site.ExistingData.Running()[tr.spec.Name].Labels[api.LabelGivenAttributes]
-	before, _ := url.ParseQuery(label) // a damaged label resets nothing
-	now := tr.givenAttributes()
-	isDeleted := func(key string) bool {
-		return slices.Contains(before[target], key) && !slices.Contains(now[target], key)
-	}
-
-	if isDeleted("uid") {
+	before := tr.site.ExistingData.GivenAttributes[tr.spec.Name][target]
+	now := tr.app.GivenAttributes[tr.spec.Name][target]
+	if before.UID && !now.UID {
 		chosen.uid = local.uid
 	}
-	if isDeleted("gid") {
+	if before.GID && !now.GID {
 		chosen.gid = local.gid
 	}
-	if isDeleted("mode") {
+	if before.Mode && !now.Mode {
 		chosen.mode = local.mode
 	}
 	return chosen

@@ -40,6 +40,7 @@ func (p *Project) Site(c Cluster, from Caller) Site {
 	had.HasOneHost = len(c.Hosts) == 1
 	if c.Stack.Current() != nil {
 		had.RelativeMounts = c.Stack.RelativeMounts
+		had.GivenAttributes = c.Stack.GivenAttributes
 	}
 	if from.Chosen != "" {
 		had.KeptOn = nil

@@ -31,6 +31,7 @@ func (p *Project) Application(site Site) (*Application, error) {
 func (p *Project) applicationFrom(from checkout.Checkout, site Site) (*Application, error) {
 	t := &translation{Project: p, site: site, checkout: from, app: Application{Name: p.Name}, problems: slices.Clone(p.problems)}
 	t.app.deployed = value(site.ExistingData).Services
+	t.app.GivenAttributes = map[string]api.GivenAttributes{}
 	t.folder = newFolder(t)
 	t.readBindCopies()
 	t.services = map[string]*service{}

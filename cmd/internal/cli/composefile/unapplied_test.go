@@ -34,7 +34,7 @@ func wantRefused(t *testing.T, what string, app *Application, want string) {
 
 // running returns a site on which an application runs.
 func running(site Site, app *Application) Site {
-	site.ExistingData = &ExistingData{KeepsAttributes: true}
+	site.ExistingData = &ExistingData{KeepsAttributes: true, GivenAttributes: app.GivenAttributes}
 	for _, spec := range app.Configs {
 		site.ExistingData.Configs = append(site.ExistingData.Configs, swarm.Config{Spec: spec})
 	}

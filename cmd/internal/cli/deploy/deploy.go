@@ -195,6 +195,7 @@ func (a *deployAttempt) draftRequest(ctx context.Context) (err error) {
 		Source:           sourceOf(a.project),
 		EnvFileVariables: a.project.EnvFileVariables(),
 		RelativeMounts:   a.app.RelativeMounts,
+		GivenAttributes:  a.app.GivenAttributes,
 	}
 	a.request = api.StackDeploy{Spec: release, Recreate: a.servicesToRecreate(a.project, a.app), PruneNetworks: a.prune}
 	a.request.SkipCopy = a.skipCopy

@@ -44,6 +44,7 @@ type imageResolver struct {
 	// The results of pinAll.
 	skipped      []string                 // the work that a dry run has skipped, such as "pull image nginx"
 	imageVolumes map[string][]string      // the VOLUME paths of each service whose image is available
+	tagTimes     map[string]time.Time     // see api.StackSite
 	volumeNamer  *composefile.VolumeNamer // has assigned stable names to the anonymous volumes
 }
 
@@ -59,6 +60,7 @@ func newImageResolver(d *deployer, stack *stackState) *imageResolver {
 		joined:          map[string]api.JoinedImage{},
 		joinCache:       map[joinKey]api.JoinedImage{},
 		imageVolumes:    map[string][]string{},
+		tagTimes:        map[string]time.Time{},
 	}
 }
 
@@ -96,6 +98,7 @@ func (r *imageResolver) pinAll(ctx context.Context, app *composefile.Application
 		release.Services = append(release.Services, service.Released(spec))
 	}
 
+	release.TagTimes = r.tagTimes
 	r.volumeNamer = r.nameAnonymousVolumes(r.stack, release.Services, r.imageVolumes)
 
 	for _, tag := range slices.Sorted(maps.Keys(r.resolved)) {
@@ -120,7 +123,7 @@ func (r *imageResolver) pin(ctx context.Context, service composefile.Service) (s
 		return spec, err // err is nil if a dry run has skipped the build or pull
 	}
 
-	spec.Labels[api.LabelTagged] = r.tagTime(spec, img).UTC().Format(time.RFC3339Nano)
+	r.recordTagTime(spec, img)
 	r.recordImageConfig(spec, img)
 	return spec, nil
 }
@@ -157,7 +160,7 @@ func (r *imageResolver) selectImage(
 
 	// The local tag is out of date if the last deploy went through another host. So the service keeps its image, unless
 	// the local tag was set later.
-	if img != nil && img.Metadata.LastTagTime.After(taggedAt(existing)) {
+	if img != nil && img.Metadata.LastTagTime.After(r.stack.taggedAt(existing)) {
 		return ref, img, err
 	}
 	ref = imageOf(existing.Spec)
@@ -167,16 +170,15 @@ func (r *imageResolver) selectImage(
 	return ref, img, err
 }
 
-// tagTime returns when the pinned image in spec got its tag. The next deploy compares that time in selectImage.
-func (r *imageResolver) tagTime(spec swarm.ServiceSpec, img *mobyimage.InspectResponse) time.Time {
-	if joined := r.joined[spec.Name]; joined.Ref == imageOf(spec) {
-		return joined.Tagged
+// recordTagTime records when the pinned image in spec got its tag. The next deploy compares that time in selectImage. The daemon keeps
+// the time of an image that stays, and sets the final time of one that this deploy has built or pulled.
+func (r *imageResolver) recordTagTime(spec swarm.ServiceSpec, img *mobyimage.InspectResponse) {
+	ref := imageOf(spec)
+	if joined := r.joined[spec.Name]; joined.Ref == ref {
+		r.tagTimes[ref] = joined.Tagged
+	} else if existing := r.stack.service(spec.Name); existing == nil || imageOf(existing.Spec) != ref {
+		r.tagTimes[ref] = img.Metadata.LastTagTime
 	}
-	if existing := r.stack.service(spec.Name); existing != nil && imageOf(existing.Spec) == imageOf(spec) {
-		return taggedAt(existing)
-	}
-	// For an image that this deploy has built or pulled, the daemon sets the final time.
-	return img.Metadata.LastTagTime
 }
 
 // recordImageConfig records the VOLUME paths of a service's image.

@@ -7,7 +7,6 @@ import (
 	mobyimage "github.com/moby/moby/api/types/image"
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/runtime/image"
 )
 
@@ -43,7 +42,9 @@ func isPinnedFromTag(service *swarm.Service, tag string) bool {
 }
 
 // taggedAt returns when the image that a service runs got its tag.
-func taggedAt(s *swarm.Service) time.Time { return api.TaggedAt(s.Spec, s.UpdatedAt) }
+func (s *stackState) taggedAt(service *swarm.Service) time.Time {
+	return s.TaggedAt(service.Spec, service.UpdatedAt)
+}
 
 // digestOf returns the digest to pin img to. It prefers the digest in ref's registry repository, which covers all
 // platforms, to the digest of the local image.

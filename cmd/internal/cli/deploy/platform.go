@@ -111,9 +111,9 @@ func (r *imageResolver) joinPlatforms(ctx context.Context, service composefile.S
 	}
 
 	// As with any tag, a service keeps its current image unless the tag was set later.
-	keepsCurrent := key.current != "" && !joined.Tagged.After(taggedAt(existing))
+	keepsCurrent := key.current != "" && !joined.Tagged.After(r.stack.taggedAt(existing))
 	if joined.Ref != "" && keepsCurrent {
-		joined = api.JoinedImage{Ref: key.current, Tagged: taggedAt(existing)}
+		joined = api.JoinedImage{Ref: key.current, Tagged: r.stack.taggedAt(existing)}
 	}
 	r.joined[service.Spec.Name] = joined
 	return joined, nil

@@ -25,7 +25,7 @@ func (r *imageResolver) findPrebuilt(ctx context.Context, job *buildJob, inputs 
 	ref := pinnedRef(job.Image, img)
 	existing := r.stack.service(job.Service)
 	isRunning := existing != nil && imageOf(existing.Spec) == ref
-	isNew := !isRunning && (existing == nil || img.Metadata.LastTagTime.After(taggedAt(existing)))
+	isNew := !isRunning && (existing == nil || img.Metadata.LastTagTime.After(r.stack.taggedAt(existing)))
 	previous := find(r.previousBuilds, func(b *api.ReleaseImage) bool { return b.Ref == ref })
 
 	isOfTheseFiles := sourcesOf(img) == inputs.Sources

@@ -9,6 +9,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/image"
@@ -24,6 +25,7 @@ type pinning struct {
 // ImagePinner resolves a service's image, and finds the hosts that can run it.
 type ImagePinner struct {
 	credentials    Credentials
+	store          store.Store
 	cluster        Cluster
 	images         Images
 	log            *slog.Logger
@@ -36,7 +38,7 @@ type ImagePinner struct {
 func (c *Control) Pinner() ImagePinner {
 	return ImagePinner{
 		credentials: c.Credentials(), cluster: c.Cluster, images: c.Images, log: c.Log, imagePlatforms: c.ImagePlatforms,
-		within: c.within, undoing: c.undoing,
+		store: c.Store, within: c.within, undoing: c.undoing,
 	}
 }
 
@@ -86,7 +88,8 @@ func (pn ImagePinner) chooseImage(
 		return r, bare || r.Local
 	}
 
-	if !bare && spec.Labels[api.LabelTagged] != "" { // a stack's release has chosen it, and the tag may be ahead or behind
+	_, isOfRelease := object.LocalStack(ctx, pn.store, spec.Labels[api.LabelStack]).TagTimes[current]
+	if !bare && isOfRelease { // the tag may be ahead of the release, or behind
 		return image.Resolution{Ref: current}, false
 	}
 

@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/image"
@@ -36,6 +38,13 @@ func TestWhenTheImageChanges(t *testing.T) {
 	v := func(n int) string { return "app:latest@" + digest.FromString(fmt.Sprint(n)).String() }
 	force := func(s *swarm.ServiceSpec) { s.TaskTemplate.ForceUpdate++ }
 	scale := func(s *swarm.ServiceSpec) { *s.Mode.Replicated.Replicas++ }
+	deployed := func(s *swarm.ServiceSpec) {
+		s.Labels[api.LabelStack] = "shop"
+		site := api.StackSite{TagTimes: map[string]time.Time{s.TaskTemplate.ContainerSpec.Image: {}}}
+		if err := store.PutJSON(t.Context(), c.Store, nil, map[string]any{object.KeyStack + "shop": api.Stack{StackSite: site}}); err != nil {
+			t.Fatal(err)
+		}
+	}
 	set := func(ref string) func(*swarm.ServiceSpec) {
 		return func(s *swarm.ServiceSpec) { s.TaskTemplate.ContainerSpec.Image = ref }
 	}
@@ -58,7 +67,7 @@ func TestWhenTheImageChanges(t *testing.T) {
 		10: {change: force, want: v(9), warning: "--image app:latest web"},
 		11: {change: set(v(11)), local: true, want: v(11)},
 		12: {change: force, local: true, want: v(12)},
-		13: {change: func(s *swarm.ServiceSpec) { s.Labels[api.LabelTagged] = "by a deploy"; force(s) }, local: true, want: v(12)},
+		13: {change: func(s *swarm.ServiceSpec) { deployed(s); force(s) }, local: true, want: v(12)},
 	} {
 		c.Images = tags{"app:latest": {Ref: v(n), Local: step.local}}
 		now := inspect(t, c, "web")

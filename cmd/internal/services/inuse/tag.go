@@ -27,8 +27,8 @@ func (c *Checker) Tag(ctx context.Context, tag string) (latest time.Time, pinned
 		}
 
 		pinned = append(pinned, container.Image)
-		if service.Spec.Labels[api.LabelStack] != "" {
-			dates = append(dates, api.TaggedAt(service.Spec, service.Updated))
+		if stack := service.Spec.Labels[api.LabelStack]; stack != "" {
+			dates = append(dates, object.LocalStack(ctx, c.Store, stack).TaggedAt(service.Spec, service.Updated))
 		}
 	}
 

@@ -257,8 +257,7 @@ func (s *Stacks) planDeployment(ctx context.Context, name string, req api.StackD
 	if !req.DryRun {
 		d.tagTime = s.chooseTagTime(ctx, target.release, h.lastDeployedSpec())
 		if !isRollbackRequest(req) {
-			// This also labels the services in target, which share their label maps with the request.
-			setTagTimeLabels(state, req.Spec, d.tagTime)
+			setTagTimes(state, target.release, d.tagTime)
 		}
 	}
 

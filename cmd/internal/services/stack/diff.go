@@ -40,10 +40,6 @@ func diff(oldSpec, newSpec swarm.ServiceSpec) []string {
 		case name == "service label "+api.LabelStopped && !inOld:
 			// A rollback adds this label to a service that must not run again, such as a migration; see asStopped.
 			lines = append(lines, "it is a one-shot service, and is not run")
-		case name == "service label "+api.LabelGivenAttributes && !inOld:
-			// The label alone is not worth an update, which would run a job again. It comes with the service's next change.
-		case name == "service label "+api.LabelGivenAttributes:
-			lines = append(lines, "~ uid, gid or mode of secrets and configs")
 		case name == "service label "+api.LabelRestartUnhealthy && inOld && inNew:
 			lines = append(lines, fmt.Sprintf("~ %s: %s → %s", api.KeyRestartUnhealthy, oldValue, newValue))
 		case name == "service label "+api.LabelDefaultOrder:
@@ -91,7 +87,6 @@ func settingsOf(spec swarm.ServiceSpec) settings {
 	s.addContainerSpec(spec.TaskTemplate.ContainerSpec)
 	s.addTaskSpec(spec.TaskTemplate)
 
-	delete(spec.Labels, api.LabelTagged) // This label is a timestamp that the deploy adds.
 	delete(spec.Labels, api.LabelRoutes) // diffRoutes compares the routes.
 	for key, value := range spec.Labels {
 		s["service label "+key] = value

@@ -75,6 +75,7 @@ func TestFailuresCrowdOutNoRelease(t *testing.T) {
 // A deploy without a profile leaves its service running, so going back to that deploy must too.
 func TestReleaseHasWhatItLeavesRunning(t *testing.T) {
 	with := releaseOf(want("debug", after("web", "service_started")), want("web"))
+	with.Services[0].HasGivenConstraints = true
 	s := stackOf(swarm.TaskStateRunning, want("debug"), want("old"), want("web"))
 
 	if without := withUntouchedServices(s, *releaseOf(want("web")), []string{"old"}, with); !sameRelease(with, without) {

@@ -115,14 +115,14 @@ func (s *Stacks) chooseTagTime(ctx context.Context, release, previous *api.Relea
 	return image.After(time.Now(), knownTimes...).UTC()
 }
 
-// setTagTimeLabels sets api.LabelTagged on each service of release that changes to an image which this deploy has built
-// or pulled. The label keeps a host's older image with the same tag from replacing the service's image later.
-func setTagTimeLabels(state *clusterState, release *api.ReleaseSpec, tagTime time.Time) {
+// setTagTimes gives tagTime to each image that this deploy has built or pulled, and that a service changes to. That keeps a host's
+// older image with the same tag from replacing the service's image later.
+func setTagTimes(state *clusterState, release *api.ReleaseSpec, tagTime time.Time) {
 	for _, service := range release.Services {
 		current := state.service(service.Spec.Name)
 		imageChanges := current == nil || current.Spec.TaskTemplate.ContainerSpec.Image != service.Image()
 		if imageChanges && release.Image(service.Image()) != nil {
-			service.Spec.Labels[api.LabelTagged] = tagTime.Format(time.RFC3339Nano)
+			release.TagTimes[service.Image()] = tagTime
 		}
 	}
 }

@@ -38,3 +38,27 @@ func TestImageTagsCarryOver(t *testing.T) {
 		t.Errorf("with a clock that went back, the new image has its tag since %v", since)
 	}
 }
+
+func TestSiteDescribesTheServicesThatRunAfterADeploy(t *testing.T) {
+	early, late := time.Unix(1, 0), time.Unix(2, 0)
+	before, now := api.GivenAttributes{"/key": {UID: true}}, api.GivenAttributes{"/key": {Mode: true}}
+	state := stackOf(swarm.TaskStateRunning, want("web"), want("untouched", imageOf("db:1")), want("old", imageOf("old:1")))
+	h := newHistory("shop")
+	h.TagTimes = map[string]time.Time{"app:1": early, "db:1": late, "old:1": early}
+	h.GivenAttributes = map[string]api.GivenAttributes{"web": before, "untouched": before, "old": before}
+
+	for noRecreate, ofWeb := range map[bool]api.GivenAttributes{false: now, true: before} {
+		sent := releaseOf(want("web", imageOf("app:2")), want("new", imageOf("db:1")))
+		sent.TagTimes = map[string]time.Time{"app:2": late, "db:1": early}
+		sent.GivenAttributes = map[string]api.GivenAttributes{"web": now, "untouched": now, "new": now}
+
+		target, err := resolveTarget(state, h, api.StackDeploy{Spec: sent, Remove: []string{"old"}, Limits: api.DeployLimits{NoRecreate: noRecreate}})
+		wanted := api.StackSite{
+			TagTimes:        map[string]time.Time{"app:2": late, "db:1": late},
+			GivenAttributes: map[string]api.GivenAttributes{"web": ofWeb, "untouched": before, "new": now},
+		}
+		if err != nil || !target.release.StackSite.Equal(wanted) {
+			t.Errorf("with NoRecreate %v, the site is %+v (%v)", noRecreate, target.release.StackSite, err)
+		}
+	}
+}

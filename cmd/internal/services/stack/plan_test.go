@@ -20,7 +20,6 @@ func TestDiffIgnoresWhatTheDaemonAdds(t *testing.T) {
 	}).Spec
 
 	stored := api.CloneSpec(sent)
-	stored.Labels[api.LabelTagged] = "2026-01-01T00:00:00Z"
 	stored.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(1))}
 	stored.UpdateConfig.FailureAction, stored.UpdateConfig.Order = "pause", "stop-first"
 	stored.EndpointSpec = &swarm.EndpointSpec{Mode: "vip", Ports: []swarm.PortConfig{{TargetPort: 80, PublishedPort: 80, Protocol: "tcp", PublishMode: "ingress"}}}
@@ -209,13 +208,5 @@ func TestConflictsComeAllAtOnce(t *testing.T) {
 	begin := []string{"port 80/tcp of web", "the container name front of web is still used by old", "service db"}
 	if !slices.EqualFunc(got, begin, strings.HasPrefix) {
 		t.Errorf("conflicts:\n%s", strings.Join(got, "\n"))
-	}
-}
-
-func TestRecordingGivenAttributesUpdatesNoService(t *testing.T) {
-	labelled := want("migrate", job)
-	labelled.Spec.Labels[api.LabelGivenAttributes] = "key=uid"
-	if p := newPlan(stackOf(swarm.TaskStateComplete, want("migrate", job)), releaseOf(labelled), nil); p.hasChanges() {
-		t.Errorf("the plan is %+v", p.toAPI())
 	}
 }

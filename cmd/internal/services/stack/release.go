@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"slices"
+	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 )
@@ -49,8 +50,9 @@ func withUntouchedServices(state *clusterState, release api.ReleaseSpec, toRemov
 		delete(service.Spec.Labels, api.LabelStopped)
 
 		if recorded := previous.Service(name); recorded != nil {
-			// Only releases record depends_on. The service itself does not.
+			// Only releases record these. The service itself does not.
 			service.DependsOn = recorded.DependsOn
+			service.HasGivenConstraints = recorded.HasGivenConstraints
 			if len(diff(service.Spec, recorded.Spec)) == 0 {
 				// The recorded spec lacks the defaults that the daemon has added, which sameRelease would take for changes.
 				service.Spec = recorded.Spec
@@ -61,6 +63,31 @@ func withUntouchedServices(state *clusterState, release api.ReleaseSpec, toRemov
 
 	release.Services = inDependencyOrder(&release)
 	return &release
+}
+
+// completeSite makes a release's site describe exactly the release's services. The stack's present site supplies the times of the images
+// that stay, and the attributes of the services that keep their specs.
+func completeSite(release *api.ReleaseSpec, present api.StackSite, keepsSpec func(service string) bool) {
+	sent := release.StackSite
+	release.TagTimes = map[string]time.Time{}
+	release.GivenAttributes = map[string]api.GivenAttributes{}
+	for _, service := range release.Services {
+		for _, site := range []api.StackSite{present, sent} {
+			tagged, isKnown := site.TagTimes[service.Image()]
+			if isKnown && !tagged.Before(release.TagTimes[service.Image()]) {
+				release.TagTimes[service.Image()] = tagged
+			}
+		}
+
+		name := service.Spec.Name
+		given := sent.GivenAttributes[name]
+		if keepsSpec(name) {
+			given = present.GivenAttributes[name]
+		}
+		if len(given) > 0 {
+			release.GivenAttributes[name] = given
+		}
+	}
 }
 
 // inDependencyOrder returns a release's services, each after the services that it depends on.

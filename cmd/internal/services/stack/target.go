@@ -36,6 +36,9 @@ func resolveTarget(state *clusterState, h *history, req api.StackDeploy) (deploy
 	}
 
 	release := withUntouchedServices(state, *req.Spec, req.Remove, h.lastDeployedSpec())
+	completeSite(release, h.StackSite, func(name string) bool {
+		return req.Spec.Service(name) == nil || req.Limits.NoRecreate && state.service(name) != nil
+	})
 	return deployTarget{release: release, toApply: req.Spec, toRemove: req.Remove}, nil
 }
 
