@@ -24,8 +24,6 @@ const (
 	ElsewhereHeader = "Minictl-Elsewhere"
 	// SilenceHeader of a request lists the codes of the warnings that its client does not want, separated by spaces.
 	SilenceHeader = "Minictl-Silence"
-	// StartStoppedHeader of a service's update sets ServiceOptions.StartStopped, if it is "true".
-	StartStoppedHeader = "Minictl-Start-Stopped"
 	// SwitchStorageHeader of a service's update sets ServiceOptions.SwitchStorage, if it is "true".
 	SwitchStorageHeader = "Minictl-Switch-Storage"
 	// ManagedHeader on a pull or a tag marks the request as a deploy's. The tag is removed once no release needs it.

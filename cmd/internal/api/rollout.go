@@ -21,6 +21,8 @@ type StackClaim struct {
 // StackClaimResponse is the response to a StackClaim.
 type StackClaimResponse struct {
 	Holder string `json:",omitempty"` // the other client that holds the claim; empty if the claim was granted
+	// WaitsFor is set beside Holder if an operation comes first. It is as in OperationResponse.
+	WaitsFor string `json:",omitempty"`
 }
 
 // ClaimLasts is how long a claim outlives a client that was killed.
@@ -142,13 +144,25 @@ const (
 	ActionRestart Action = "restart" // the same spec, with new replicas, or with the stopped ones started
 	ActionReplace Action = "replace" // removed and created, because a service's mode cannot change
 	ActionRemove  Action = "remove"
+
+	// The remaining actions are those of a StackOperation.
+	ActionStart Action = "start" // also for a restart, and for scaling
+	ActionStop  Action = "stop"
+	ActionDown  Action = "down" // remove the service, and wait until its replicas have ended
+	ActionSkip  Action = "skip" // neither run nor wait for a one-shot service
 )
 
-// StackRollout is the progress of a rollout, in which the leader changes a stack's services to match a release.
+// StackRollout is the progress of a rollout, in which the leader changes a stack's services: either to match a release, or for a
+// StackOperation. The State of an operation that has succeeded is ReleaseDeployed.
 type StackRollout struct {
 	ID      string
 	Release int // the release's number
 	State   ReleaseState
+
+	// Verb, Stacks and Report are set only for an operation. No other change of the Stacks begins before its end.
+	Verb   Verb         `json:",omitempty"`
+	Stacks []string     `json:",omitempty"`
+	Report []ReportLine `json:",omitempty"`
 
 	Services []ServiceProgress `json:",omitempty"`
 	Undone   []ServiceProgress `json:",omitempty"` // the progress of the rollback

@@ -68,6 +68,7 @@ func (d *daemon) handlers() cluster.Handlers {
 		d.dnsRecordHandlers(),
 		d.oneOffs.host.Handlers(),
 		rpc.Handlers{stack.ServePreviewRemoval(d.volumes.Commands, containersOf(d.host))},
+		stack.Host{Volumes: d.volumes.Commands, Containers: containersOf(d.host), Images: d.images}.Handlers(),
 		d.alertHandlers(),
 		d.backups.Handlers(),
 		d.snapshotCoordinator.Handlers(),

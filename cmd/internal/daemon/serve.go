@@ -168,6 +168,7 @@ func (d *daemon) newAPI(o *overview.Overview, webPage http.Handler, partitionMer
 	services := d.stacks.Direct()
 	backends.Service, backends.Secret, backends.Configs, backends.Logs = services, services, services, taskLogs(d.cluster)
 	backends.Contents, backends.OneOff, backends.Edge = services, d.oneOffs.manager, d.edgeStatus()
+	backends.AwaitServiceTurn = services.AwaitTurn
 	backends.DNS = d.dnsRecords()
 	backends.Alerts = d.alerts
 	backends.Backups = d.backups

@@ -59,6 +59,7 @@ type host struct {
 	stacks  *stack.Stacks
 	met     bool // it has heard all others since it began
 	end     func()
+	disk    disk
 }
 
 // simPID is above the kernel's limit, so that /proc has no such process.
@@ -100,7 +101,7 @@ func (h *host) boot() {
 	if err != nil {
 		h.sim.t.Fatal(err)
 	}
-	c.Start(cluster.Handlers{OnMembers: wake})
+	c.Start(cluster.Handlers{OnMembers: wake, Calls: h.removalHandlers()})
 
 	h.mu.Lock()
 	h.off, h.cluster, h.met = false, c, false

@@ -514,7 +514,9 @@ func (h *host) newStacks() *stack.Stacks {
 		}
 		return f, err
 	}
-	return &stack.Stacks{Log: h.cfg.Log, Services: control.Reporter{Control: h.control, Observe: observe}, Logs: noLogs{}, Copier: copier{h.sim}}
+	return &stack.Stacks{
+		Log: h.cfg.Log, Services: control.Reporter{Control: h.control, Observe: observe}, Logs: noLogs{}, Copier: copier{h.sim}, Peers: h.cluster.Peers,
+	}
 }
 
 func (h *host) leads() bool {

@@ -18,6 +18,10 @@ import (
 // copier names each copy after the version that runs meanwhile. A pause of one nanosecond is too short for it.
 type copier struct{ s *simulation }
 
+func (copier) VolumeCopy(context.Context, api.VolumeCopyRequest, api.Progress) error { return nil }
+
+func (copier) VolumeCopyStatus(context.Context) ([]api.VolumeCopyStatus, error) { return nil, nil }
+
 func (c copier) CopyBeforeRelease(ctx context.Context, schedules []object.Schedule) ([]api.VolumeCopy, error) {
 	if schedules[0].MaxPause == time.Nanosecond {
 		return nil, errors.New("the pause is too short")

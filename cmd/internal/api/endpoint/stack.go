@@ -87,6 +87,21 @@ var (
 		Detached: true,
 	}
 
+	StackOperate = api.Endpoint[api.StackOperation, api.OperationResponse]{
+		Method:   http.MethodPost,
+		Path:     "/cluster/operations",
+		Summary:  "Have the leader stop, start, restart, scale or remove services of a stack, or return which change comes first.",
+		Access:   api.AllowWitness | api.RequireCluster,
+		Detached: true,
+	}
+
+	OperationInspect = api.Endpoint[api.None, api.StackRollout]{
+		Method:  http.MethodGet,
+		Path:    "/cluster/operations/{id}",
+		Summary: "Return the progress of such an operation, until two minutes after its end.",
+		Access:  api.AllowWitness | api.RequireCluster,
+	}
+
 	StackVariables = api.Endpoint[api.VariablesQuery, api.StackVariables]{
 		Method:  http.MethodGet,
 		Path:    "/cluster/stacks/{id}/variables",

@@ -82,6 +82,8 @@ type Config struct {
 	// AwaitChanges is called before the handler of each request that endpoint.IsChange, from any client. It returns once changes may be
 	// made. The commands that lead out of a lost quorum do not wait. An error refuses the request. Optional.
 	AwaitChanges func(ctx context.Context) error
+	// AwaitServiceTurn is servicerouter.Router.AwaitTurn.
+	AwaitServiceTurn func(ctx context.Context, ref string) error
 }
 
 // ClusterBackend is this host's membership in a cluster, which both minictl's and Docker's routes change.
@@ -119,7 +121,7 @@ func (cfg Config) routes(membership router.Membership) []router.Route {
 			Doctor: cfg.Doctor, Overview: cfg.Overview, Copies: cfg.Copies, Jobs: cfg.Service, Edge: cfg.Edge, DNS: cfg.DNS,
 		},
 		&swarmrouter.Router{Backend: cfg.Cluster, System: cfg.System, Membership: membership, Log: cfg.Log},
-		&servicerouter.Router{Backend: cfg.Service, TaskLogs: cfg.Logs, OneOff: cfg.OneOff, Log: cfg.Log},
+		&servicerouter.Router{Backend: cfg.Service, TaskLogs: cfg.Logs, OneOff: cfg.OneOff, AwaitTurn: cfg.AwaitServiceTurn, Log: cfg.Log},
 		&secretrouter.Router{Secrets: cfg.Secret, Configs: cfg.Configs, Contents: cfg.Contents},
 		&stackrouter.Router{Backend: cfg.Stacks, Images: cfg.DeployImages},
 		&edgerouter.Router{Backend: cfg.Edge},

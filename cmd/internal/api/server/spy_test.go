@@ -921,6 +921,16 @@ func (s *spyBackend) StackDeploy(ctx context.Context, name string, req api.Stack
 	return api.StackPlan{}, nil
 }
 
+func (s *spyBackend) StackOperate(ctx context.Context, req api.StackOperation) (api.OperationResponse, error) {
+	s.record(ctx, "StackOperate", req)
+	return api.OperationResponse{}, nil
+}
+
+func (s *spyBackend) OperationInspect(ctx context.Context, id string) (api.StackRollout, error) {
+	s.record(ctx, "OperationInspect", id)
+	return api.StackRollout{}, nil
+}
+
 func (s *spyBackend) ImageJoin(ctx context.Context, ref, current string, dryRun bool) (api.JoinedImage, error) {
 	s.record(ctx, "ImageJoin", ref, current, dryRun)
 	return api.JoinedImage{}, nil

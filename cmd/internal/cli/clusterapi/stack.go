@@ -66,6 +66,16 @@ func (c *Client) StackDeploy(ctx context.Context, name string, req api.StackDepl
 	return call(ctx, c, endpoint.StackDeploy, name, req)
 }
 
+// StackOperate has the leader change a stack's services without a release, or returns which change comes first.
+func (c *Client) StackOperate(ctx context.Context, req api.StackOperation) (api.OperationResponse, error) {
+	return call(ctx, c, endpoint.StackOperate, noName, req)
+}
+
+// Operation returns the progress of an operation.
+func (c *Client) Operation(ctx context.Context, id string) (api.StackRollout, error) {
+	return call(ctx, c, endpoint.OperationInspect, id, api.None{})
+}
+
 // StackSecretNames returns the names that a deploy's secrets get, by the proposed names.
 func (c *Client) StackSecretNames(ctx context.Context, name string, req api.StackSecrets) (map[string]string, error) {
 	return call(ctx, c, endpoint.StackSecretNames, name, req)

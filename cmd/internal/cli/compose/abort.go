@@ -165,7 +165,9 @@ func (r *upRun) runUntilAbort(ctx context.Context) error {
 			fmt.Fprintf(p.c.Err, "Aborting on container exit: %s: %s\n", exits.trigger.service.name, console.Printable(reason))
 		}
 
-		stopErr := p.applyChange(lasting, p.deployed(r.scope.stopped), order, p.stopping(r.timeout))
+		stop := newOperation(api.VerbStop, p.deployed(r.scope.stopped), order)
+		stop.timeout = r.timeout
+		stopErr := stop.run(lasting, p)
 		tasks, err := p.tasks(lasting)
 		if err := errors.Join(runErr, stopErr, err); err != nil {
 			return err
@@ -178,8 +180,8 @@ func (r *upRun) runUntilAbort(ctx context.Context) error {
 // startAndWatch returns when an exit has triggered the abort rule, or all watched services have ended.
 func (r *upRun) startAndWatch(ctx context.Context, order graph, exits *exitTracker) error {
 	p := r.project
-	start := p.starting()
-	start.named = p.deployed(r.scope.started) // this start is part of the deploy
+	start := newOperation(api.VerbResume, p.deployed(r.scope.started), order)
+	start.Named = start.Services // this start is part of the deploy
 	start.timeout = r.timeout
 	start.abortsOn = exits.observe
 
@@ -189,7 +191,7 @@ func (r *upRun) startAndWatch(ctx context.Context, order graph, exits *exitTrack
 		startCtx, cancel = context.WithTimeout(ctx, time.Duration(r.WaitSeconds)*time.Second)
 		defer cancel()
 	}
-	err := p.applyChange(startCtx, start.named, order, start)
+	err := start.run(startCtx, p)
 	if errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("the services have not started after %d seconds", r.WaitSeconds)
 	}

@@ -2,28 +2,17 @@ package compose
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/moby/moby/api/types/container"
-	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
-	"github.com/minictl/minictl/cmd/internal/cli/xcopies"
-	"github.com/minictl/minictl/runtime/wait"
 )
-
-// releaseTime is how long hosts get to remove the containers of replicas that have ended.
-const releaseTime = 30 * time.Second
-
-// labelServiceID is docker's label on the container of a replica.
-const labelServiceID = "com.docker.swarm.service.id"
 
 type downOptions struct {
 	volumes, orphans bool
@@ -104,72 +93,25 @@ func (p *project) down(ctx context.Context, names []string, o downOptions) error
 			"minictl compose -p %s down", strings.Join(namesOf(staying), " and "), p.name)})
 	}
 
-	r := removal{downOptions: o, services: going, all: len(staying) == 0}
-	if ctx, err = p.approve(ctx, r); err != nil {
-		return err
-	}
-	if err := p.removeServices(ctx, going, r.all, order, o.timeout); err != nil {
-		return err
-	}
-	if err := p.takeLastCopies(ctx, r); err != nil {
-		return err
-	}
-	if r.all {
-		err = errors.Join(p.removeOneOffs(ctx, o.orphans), p.removeShared(ctx))
-	}
-	return errors.Join(err, p.removeImages(ctx, going, staying, o.images), p.removeData(ctx, r))
-}
-
-// removeServices returns once their containers are gone. If they are all, a deploy that is under way ends first.
-func (p *project) removeServices(ctx context.Context, services []service, all bool, order graph, timeout *int) error {
-	err := checkTimeout(services, timeout)
-	switch {
-	case err != nil:
-	case all:
-		err = p.forget(ctx, false)
-	default:
-		err = p.settle(ctx)
-	}
-	if err != nil {
+	if err := checkTimeout(going, o.timeout); err != nil {
 		return err
 	}
 
-	c := change{startStatus: "Removing", doneStatus: "Removed", stopsReplicas: true, timeout: timeout, begin: func(ctx context.Context, s service) error {
-		_, err := p.cl.ServiceRemove(ctx, s.Service.ID, client.ServiceRemoveOptions{})
-		return unlessGone(err)
-	}}
-	if err := p.applyChange(ctx, services, order, c); err != nil {
+	down := newOperation(api.VerbDown, going, order)
+	down.timeout = o.timeout
+	down.Removal = &api.Removal{All: len(staying) == 0, OneOffs: o.orphans, SkipCopy: o.skipCopy}
+	if o.images != "" {
+		down.Removal.Images = p.imagesOf(going, staying, o.images == "local")
+	}
+	if o.volumes {
+		if down.Removal.Volumes, err = p.volumesToRemove(ctx, going, down.Removal.All); err != nil {
+			return err
+		}
+	}
+	if ctx, err = p.approve(ctx, going, *down.Removal, o.yes); err != nil {
 		return err
 	}
-
-	hosts, err := p.hosts(ctx)
-	if err != nil {
-		return err
-	}
-	return p.onHosts(hosts, func(_ host, cl *client.Client) error { return p.awaitContainers(ctx, cl) })
-}
-
-// removeData removes the volumes if that is asked for. With all of them, the cluster forgets where the project was.
-func (p *project) removeData(ctx context.Context, r removal) error {
-	if !r.volumes {
-		return nil
-	}
-	c, err := p.claimToRemove(ctx, r)
-	if err != nil {
-		return err
-	}
-	if err := p.removeVolumes(ctx, c); err != nil || !r.all {
-		return err
-	}
-	return p.forget(ctx, true)
-}
-
-func (p *project) claimToRemove(ctx context.Context, r removal) (c claim, err error) {
-	c = p.claimOf(r.services, r.all)
-	if p.model != nil {
-		c.only, err = p.inFiles(ctx, r.services)
-	}
-	return c, err
+	return down.run(ctx, p)
 }
 
 // orphans returns the services that the files no longer have.
@@ -177,85 +119,11 @@ func (p *project) orphans() []service {
 	return slices.DeleteFunc(slices.Clone(p.services), func(s service) bool { return p.model == nil || p.declares(s.name) })
 }
 
-// forget ends the project's rollout and history.
-func (p *project) forget(ctx context.Context, site bool) error {
-	if p.dryRun {
-		return nil
-	}
-	return p.cluster.StackRemove(ctx, p.name, site)
-}
-
-// removeShared removes what the services had in common.
-func (p *project) removeShared(ctx context.Context) error {
-	secrets, err := p.cl.SecretList(ctx, client.SecretListOptions{Filters: p.filter()})
-	errs := []error{err}
-	for _, s := range secrets.Items {
-		errs = append(errs, p.remove("Secret "+s.Spec.Name, func() error {
-			_, err := p.cl.SecretRemove(ctx, s.ID, client.SecretRemoveOptions{})
-			return err
-		}))
-	}
-
-	configs, err := p.cl.ConfigList(ctx, client.ConfigListOptions{Filters: p.filter()})
-	errs = append(errs, err)
-	for _, c := range configs.Items {
-		errs = append(errs, p.remove("Config "+c.Spec.Name, func() error {
-			_, err := p.cl.ConfigRemove(ctx, c.ID, client.ConfigRemoveOptions{})
-			return err
-		}))
-	}
-
-	networks, err := p.cl.NetworkList(ctx, client.NetworkListOptions{Filters: p.filter()})
-	errs = append(errs, err)
-	for _, n := range networks.Items {
-		errs = append(errs, p.remove("Network "+n.Name, func() error {
-			_, err := p.cl.NetworkRemove(ctx, n.ID, client.NetworkRemoveOptions{})
-			return err
-		}))
-	}
-
-	schedules, err := xcopies.Plan(ctx, p.cluster, p.name, nil, nil)
-	for _, c := range schedules {
-		errs = append(errs, p.remove("Schedule of copies for "+c.Volume, func() error { return c.Apply(ctx, p.cluster) }))
-	}
-	return errors.Join(append(errs, err)...)
-}
-
-// remove removes one thing, unless this is a dry run, and says so.
-func (p *project) remove(what string, do func() error) error {
-	if !p.dryRun {
-		if err := unlessGone(do()); err != nil {
-			return fmt.Errorf("%s stays: %w", what, err)
-		}
-	}
-
-	p.report(what, "Removed")
-	return nil
-}
-
 func unlessGone(err error) error {
 	if errdefs.IsNotFound(err) {
 		return nil
 	}
 	return err
-}
-
-// awaitContainers returns once a host has removed the containers of the services that are gone. They hold their volumes and images.
-func (p *project) awaitContainers(ctx context.Context, cl *client.Client) error {
-	remains := func(id string) bool {
-		return id != "" && !slices.ContainsFunc(p.services, func(s service) bool { return s.Service.ID == id })
-	}
-
-	for began := time.Now(); !p.dryRun && time.Since(began) < releaseTime; {
-		list, err := cl.ContainerList(ctx, client.ContainerListOptions{All: true, Filters: p.filter()})
-		if err != nil || !slices.ContainsFunc(list.Items, func(c container.Summary) bool { return remains(c.Labels[labelServiceID]) }) {
-			return err
-		}
-		if !wait.Sleep(ctx, lookEvery) {
-			return ctx.Err()
-		}
-	}
-	return nil // what they hold says so when it is removed
 }
 
 func (g *global) newRemoveCommand() *cobra.Command {
@@ -283,12 +151,14 @@ func (g *global) newRemoveCommand() *cobra.Command {
 		if ok, err := p.c.Confirm(ctx, force, "Going to remove "+strings.Join(namesOf(chosen), ", ")); !ok {
 			return err
 		}
-		if err := p.removeServices(ctx, chosen, false, order, nil); err != nil || !*volumes {
-			return err
-		}
 
-		c := p.claimOf(chosen, false)
-		c.names = nil
-		return p.removeVolumes(ctx, c)
+		down := newOperation(api.VerbDown, chosen, order)
+		down.Removal = &api.Removal{SkipCopy: true}
+		if *volumes {
+			anonymous := p.volumesOf(chosen, false)
+			anonymous.Names = nil
+			down.Removal.Volumes = &anonymous
+		}
+		return down.run(ctx, p)
 	})
 }

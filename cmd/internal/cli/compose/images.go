@@ -3,10 +3,8 @@ package compose
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/containerd/platforms"
@@ -15,7 +13,6 @@ import (
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 
-	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 	"github.com/minictl/minictl/runtime/image"
 )
@@ -98,42 +95,6 @@ func (r imageRow) cells() []string {
 		r.ContainerName, cmp.Or(r.Repository, "<none>"), cmp.Or(r.Tag, "<none>"), r.Platform, formatter.TruncateID(r.ID),
 		units.HumanSizeWithPrecision(float64(r.Size), 3), units.HumanDuration(time.Since(r.LastTagTime)) + " ago",
 	}
-}
-
-// removeImages is down's --rmi. An image that something else uses stays, with a warning.
-func (p *project) removeImages(ctx context.Context, gone, staying []service, which string) error {
-	if which == "" {
-		return nil
-	}
-	hosts, err := p.hosts(ctx)
-	if err != nil {
-		return err
-	}
-
-	var mu sync.Mutex
-	refs := p.imagesOf(gone, staying, which == "local")
-	p.warnOfDown(hosts, "it keeps its images")
-	return p.onHosts(hosts, func(h host, cl *client.Client) error {
-		for _, ref := range refs {
-			if _, err := cl.ImageInspect(ctx, ref); err != nil {
-				continue
-			}
-
-			var err error
-			if !p.dryRun {
-				_, err = cl.ImageRemove(ctx, ref, client.ImageRemoveOptions{PruneChildren: true})
-			}
-
-			mu.Lock()
-			if what := "Image " + api.ShortImage(ref) + " on " + h.name; unlessGone(err) != nil {
-				p.c.Warn([]string{fmt.Sprintf("%s stays: %v", what, err)})
-			} else {
-				p.report(what, "Removed")
-			}
-			mu.Unlock()
-		}
-		return ctx.Err()
-	})
 }
 
 // imagesOf returns the tags and digests of the services that are gone. With local, only those of images that are named after them.

@@ -2,16 +2,13 @@ package compose
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"maps"
 	"slices"
-	"strconv"
 
-	"github.com/moby/moby/api/types/swarm"
 	"github.com/spf13/cobra"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
 // changing makes cmd a verb that changes the services that it names, or all. These are as no deploy is changing them.
@@ -61,17 +58,10 @@ deploy them.`,
 		if err := checkTimeout(chosen, timeout()); err != nil {
 			return err
 		}
-		return p.applyChange(ctx, chosen, order, p.stopping(timeout()))
+		stop := newOperation(api.VerbStop, chosen, order)
+		stop.timeout = timeout()
+		return stop.run(ctx, p)
 	})
-}
-
-func (p *project) stopping(timeout *int) change {
-	return change{startStatus: "Stopping", doneStatus: "Stopped", stopsReplicas: true, timeout: timeout, begin: func(ctx context.Context, s service) error {
-		if s.isStopped() {
-			return nil
-		}
-		return p.update(ctx, s, func(spec *swarm.ServiceSpec) { spec.Labels[api.LabelStopped] = "true" })
-	}}
 }
 
 func (g *global) newStartCommand() *cobra.Command {
@@ -95,56 +85,22 @@ service, such as a migration, runs again only if you name it.`,
 		}
 
 		all := closure(chosen, p.services, func(in, other service) bool { return order.edge(in, other) != nil })
-		start := p.starting()
+		start := newOperation(api.VerbStart, all, order)
 		if cmd.Flags().NArg() > 0 {
-			start.named = chosen
+			start.Named = fullNamesOf(chosen)
 		}
-		start.begin = func(ctx context.Context, s service) error {
-			again := s.Stopped || s.among(start.named) && s.Completed > 0 && s.Running == 0
-			if again && s.KeepsContainers {
-				ctx = console.WithHeader(ctx, api.StartStoppedHeader, "true")
-				return p.update(ctx, s, func(spec *swarm.ServiceSpec) { delete(spec.Labels, api.LabelStopped) })
-			}
-			return p.start(ctx, s, again)
-		}
-		return p.applyChange(ctx, all, order, start)
-	})
-}
-
-// starting returns the change that lets stopped services run.
-func (p *project) starting() change {
-	begin := func(ctx context.Context, s service) error { return p.start(ctx, s, false) }
-	return change{startStatus: "Starting", doneStatus: "Started", begin: begin}
-}
-
-// start lets a stopped service run. With renew, it gets new replicas of the very image that it has.
-func (p *project) start(ctx context.Context, s service, renew bool) error {
-	// An update that changes nothing ends the back-off. But it would make a job start over.
-	awaitsRestart := len(s.Restarts) > 0 && !api.IsJob(s.Service.Spec)
-	if !renew && !s.isStopped() && !awaitsRestart {
-		return nil
-	}
-
-	return p.update(ctx, s, func(spec *swarm.ServiceSpec) {
-		delete(spec.Labels, api.LabelStopped)
-		if !renew {
-			return
-		}
-
-		c, labels := spec.TaskTemplate.ContainerSpec, map[string]string{}
-		n, _ := strconv.Atoi(c.Labels[api.LabelRestarts]) // most have none
-		maps.Copy(labels, c.Labels)
-		labels[api.LabelRestarts], c.Labels = strconv.Itoa(n+1), labels
+		return start.run(ctx, p)
 	})
 }
 
 func (g *global) newRestartCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restart [OPTIONS] [SERVICE...]",
-		Short: "Replace the replicas of services, one by one",
-		Long: `Replace the replicas of services in a rolling update, with the same image and
-settings. To apply changes to the compose files, use minictl deploy. A one-shot
-service runs again only if you name it.`,
+		Short: "Restart the containers of services, one replica at a time",
+		Long: `Restart the containers of services, one replica at a time. They keep their files
+and their settings. To apply changes to the compose files, use minictl deploy.
+For new containers, use minictl service restart. A one-shot service runs again
+only if you name it.`,
 		Example: "  minictl compose restart web",
 	}
 
@@ -160,31 +116,29 @@ service runs again only if you name it.`,
 			d := order.edge(other, in)
 			return !*noDeps && d != nil && d.Restart && !other.isStopped()
 		})
-		return p.restart(ctx, all, named, order, timeout())
+		all = slices.DeleteFunc(all, func(s service) bool {
+			isLeftOut := s.IsOneShot() && !s.among(named) && !s.isStopped()
+			if isLeftOut && !api.Scheduled(&s.Service.Spec) {
+				fmt.Fprintf(p.c.Err, "%s is a one-shot service, and is left out. To run it again:\n  %s restart %[1]s\n", s.name, p.command())
+			}
+			return isLeftOut
+		})
+		if err := errors.Join(checkNotScheduled(named), checkTimeout(all, timeout())); err != nil {
+			return err
+		}
+
+		restart := newOperation(api.VerbRestart, all, order)
+		restart.Named, restart.timeout = fullNamesOf(named), timeout()
+		return restart.run(ctx, p)
 	})
 }
 
-// restart renews some services. Of the one-shots among them, only the named run again.
-func (p *project) restart(ctx context.Context, all, named []service, order graph, timeout *int) error {
-	for _, s := range named {
+// checkNotScheduled refuses the restart of a scheduled job.
+func checkNotScheduled(services []service) error {
+	for _, s := range services {
 		if api.Scheduled(&s.Service.Spec) {
 			return fmt.Errorf("%s runs by its schedule. To run it now: minictl service trigger %s", s.name, s.Service.Spec.Name)
 		}
 	}
-
-	renews := func(s service) bool { return !s.isOneShot() || s.among(named) }
-	for _, s := range all {
-		if !renews(s) && !s.isStopped() && !api.Scheduled(&s.Service.Spec) {
-			fmt.Fprintf(p.c.Err, "%s is a one-shot service, and is left out. To run it again:\n  %s restart %[1]s\n", s.name, p.command())
-		}
-	}
-	all = slices.DeleteFunc(slices.Clone(all), func(s service) bool { return !renews(s) && !s.isStopped() })
-	if err := checkTimeout(all, timeout); err != nil {
-		return err
-	}
-	p.noteNewContainers(ctx, all)
-	return p.applyChange(ctx, all, order, change{
-		startStatus: "Restarting", doneStatus: "Started", timeout: timeout, named: named,
-		begin: func(ctx context.Context, s service) error { return p.start(ctx, s, renews(s)) },
-	})
+	return nil
 }

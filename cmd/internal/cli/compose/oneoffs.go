@@ -2,7 +2,6 @@ package compose
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -51,42 +50,20 @@ func asReplica(c container.Summary, h host) replica {
 	return r
 }
 
-// removeOneOffs removes the containers of compose run if that is asked for. As in compose they stay otherwise, and may keep networks and
-// volumes from being removed.
-func (p *project) removeOneOffs(ctx context.Context, asked bool) error {
-	rows, err := p.oneOffs(ctx)
-	for _, row := range rows {
-		if asked {
-			err = errors.Join(err, p.removeOneOff(ctx, row))
-		} else {
-			p.c.Warn([]string{describeOneOff(row) + " is from compose run, and stays: --remove-orphans removes it"})
-		}
-	}
-	return err
-}
-
 // removeExitedOneOffs is part of --remove-orphans in up and run. A container that stays does not fail those commands.
 func (p *project) removeExitedOneOffs(ctx context.Context) {
 	for _, row := range p.oneOffsOf(ctx, nil, []string{string(container.StateExited)}) {
-		if err := p.removeOneOff(ctx, row); err != nil {
-			p.c.Warn([]string{err.Error()})
-		}
-	}
-}
-
-func (p *project) removeOneOff(ctx context.Context, row *psRow) error {
-	return p.remove(describeOneOff(row), func() error {
+		subject := fmt.Sprintf("Container %s on %s", row.Name(), row.Host())
 		cl, err := p.c.ClientOn(row.r.host.id)
 		if err == nil {
-			_, _ = cl.ContainerStop(ctx, row.c.ID, client.ContainerStopOptions{}) // the removal reports what is wrong
 			_, err = cl.ContainerRemove(ctx, row.c.ID, client.ContainerRemoveOptions{Force: true})
 		}
-		return err
-	})
-}
-
-func describeOneOff(row *psRow) string {
-	return fmt.Sprintf("Container %s on %s", row.Name(), row.Host())
+		if unlessGone(err) != nil {
+			p.c.Warn([]string{fmt.Sprintf("%s stays: %v", subject, err)})
+		} else {
+			p.report(subject, "Removed")
+		}
+	}
 }
 
 // execTarget returns a running replica or, as in compose, a container of run -d if the service is not deployed or is stopped.

@@ -4,14 +4,10 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/runtime/wait"
 )
-
-// lookEvery is how often a verb that waits asks how things stand.
-const lookEvery = 100 * time.Millisecond
 
 // graph has depends_on by the services' full names.
 type graph map[string][]api.Dependency
@@ -35,7 +31,7 @@ func (p *project) graph(ctx context.Context) (graph, error) {
 	return g, nil
 }
 
-// settle waits until the cluster has rolled a release out, which would otherwise take a verb's changes for failures of its own.
+// settle waits until the cluster has rolled a release out, so that a verb chooses among that release's services.
 func (p *project) settle(ctx context.Context) error { return p.awaitRollout(ctx, true) }
 
 // awaitRollout is settle, with the choice to trust a manager that has no quorum.

@@ -70,7 +70,12 @@ func (p *project) removeOrphans(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return p.removeServices(ctx, p.orphans(), false, order, nil)
+	down := newOperation(api.VerbDown, p.orphans(), order)
+	down.Removal = &api.Removal{}
+	if err := down.run(ctx, p); err != nil {
+		return err
+	}
+	return p.refresh(ctx)
 }
 
 // aside returns the project with standard error for its output, or none. Standard output is the one-off's.
@@ -162,7 +167,7 @@ func (p *project) startDependencies(ctx context.Context, name string) error {
 		return s.name == name || s.Service.Spec.Labels[api.LabelPreStartOf] == name || !s.isStopped()
 	}
 	if stopped := slices.DeleteFunc(needed, needsNoStart); len(stopped) > 0 {
-		if err := p.applyChange(ctx, stopped, order, p.starting()); err != nil {
+		if err := newOperation(api.VerbResume, stopped, order).run(ctx, p); err != nil {
 			return err
 		}
 	}
@@ -174,6 +179,13 @@ func (p *project) startDependencies(ctx context.Context, name string) error {
 	files := p.model.Options()
 	files.Profiles = p.model.Model().Profiles // with those of the service
 	return deploy.Only(ctx, p.c, files, missing)
+}
+
+// isAwaitedByDeployed reports whether the files make a deployed service wait for the completion of the named one.
+func (p *project) isAwaitedByDeployed(name string) bool {
+	return slices.ContainsFunc(p.services, func(s service) bool {
+		return p.model.Model().AllServices()[s.name].DependsOn[name].Condition == types.ServiceConditionCompletedSuccessfully
+	})
 }
 
 // runOneOff starts the container, and stays with it.

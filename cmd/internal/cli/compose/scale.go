@@ -48,22 +48,16 @@ func (g *global) newScaleCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			counts[s.name] = n
+			counts[s.Service.Spec.Name] = n
 			if !s.among(chosen) {
 				chosen = append(chosen, s)
 			}
 		}
 
 		all := closure(chosen, p.services, func(in, other service) bool { return !*noDeps && other.isStopped() && order.edge(in, other) != nil })
-		scale := func(ctx context.Context, s service) error {
-			return p.update(ctx, s, func(spec *swarm.ServiceSpec) {
-				delete(spec.Labels, api.LabelStopped)
-				if n, given := counts[s.name]; given {
-					spec.Mode.Replicated.Replicas = &n
-				}
-			})
-		}
-		return p.applyChange(ctx, all, order, change{startStatus: "Scaling", doneStatus: "Scaled", named: chosen, begin: scale})
+		scale := newOperation(api.VerbScale, all, order)
+		scale.Named, scale.Replicas = fullNamesOf(chosen), counts
+		return scale.run(ctx, p)
 	})
 }
 

@@ -39,9 +39,9 @@ func (g *global) newKillCommand() *cobra.Command {
 
 		if stopsServices() {
 			p.killLasting(ctx, chosen, kill)
-			c := p.stopping(new(0)) // any other replica would be replaced if it were killed
-			c.startStatus, c.doneStatus = "Killing", "Killed"
-			return errors.Join(p.applyToContainers(oneOffs, "Killed", kill), p.applyChange(ctx, chosen, nil, c))
+			stop := newOperation(api.VerbStop, chosen, nil) // any other replica would be replaced if it were killed
+			stop.startStatus, stop.doneStatus, stop.timeout = "Killing", "Killed", new(0)
+			return errors.Join(p.applyToContainers(oneOffs, "Killed", kill), stop.run(ctx, p))
 		}
 
 		running, err := p.runningContainers(ctx, chosen, oneOffs)

@@ -56,6 +56,9 @@ func ExtendStackRemove(c *console.Console, rm *cobra.Command) {
 			if err != nil {
 				return err
 			}
+			if err := endDeploys(ctx, c, names); err != nil {
+				return err
+			}
 			cmd.SetContext(ctx)
 			if cmd.Flags().Changed("detach") {
 				return plain(cmd, names)
@@ -91,6 +94,24 @@ func confirmStackRemoval(ctx context.Context, c *console.Console, names []string
 	return c.ConfirmRemoval(ctx, protected)
 }
 
+// endDeploys ends the stacks' deploys that are under way. Otherwise the removal of each service would wait for them.
+func endDeploys(ctx context.Context, c *console.Console, names []string) error {
+	cl, err := c.Client()
+	if err != nil {
+		return err
+	}
+	cluster := clusterapi.New(cl)
+	for _, name := range names {
+		if stack, _ := cluster.Stack(ctx, name); stack.Rollout != nil && !stack.Rollout.State.Ended() {
+			const forgetSite = false
+			if err := cluster.StackRemove(ctx, name, forgetSite); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
 // NewServiceRestartCommand returns minictl service restart.
 func NewServiceRestartCommand(c *console.Console) *cobra.Command {
 	return &cobra.Command{
@@ -114,12 +135,17 @@ func restartService(ctx context.Context, c *console.Console, cl *client.Client, 
 
 	stack := found.Service.Spec.Labels[api.LabelStack]
 	p := &project{global: &global{c: c, progress: "quiet"}, name: stack, cl: cl, cluster: clusterapi.NewPoller(cl)}
-	if err := p.settle(ctx); err != nil {
+	if err := p.refresh(ctx); err != nil {
 		return err
 	}
 	named, err := p.named([]string{found.Service.Spec.Name})
 	if err != nil {
 		return err
 	}
-	return p.restart(ctx, named, named, nil, nil)
+	if err := checkNotScheduled(named); err != nil {
+		return err
+	}
+	renew := newOperation(api.VerbRenew, named, nil)
+	renew.Named = renew.Services
+	return renew.run(ctx, p)
 }

@@ -7,9 +7,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
@@ -59,15 +61,19 @@ func newContainerStopper(c *console.Console) *containerStopper {
 	return &containerStopper{console: c, requested: map[string]bool{}}
 }
 
-// stop sends each replica's host one request, in the background, to stop the container within the timeout.
-func (s *containerStopper) stop(ctx context.Context, replicas []replica, timeoutSeconds int) {
-	for _, r := range replicas {
-		if !r.host.up || s.requested[r.task.ID] {
+// stopEndingReplicas has the hosts stop the replicas that are in their grace period within the timeout. It sends one request for each
+// of the chosen tasks, in the background. Errors are ignored: the host still stops the container, only later.
+func (s *containerStopper) stopEndingReplicas(ctx context.Context, p *project, timeoutSeconds int, isChosen func(swarm.Task) bool) {
+	hosts, _ := p.hosts(ctx)
+	tasks, _ := p.tasks(ctx)
+	for _, task := range tasks {
+		r := replica{task: task, host: hostOf(hosts, task)}
+		isToldToStop := !api.TaskWanted(task) && api.TaskHasProcess(task)
+		if !isToldToStop || !isChosen(task) || !r.host.up || s.requested[task.ID] {
 			continue
 		}
-		s.requested[r.task.ID] = true
+		s.requested[task.ID] = true
 
-		// Errors are ignored: the host still stops the container, only later.
 		if cl, err := s.console.ClientOn(r.host.id); err == nil {
 			s.requests.Go(func() { _, _ = cl.ContainerStop(ctx, r.id(), client.ContainerStopOptions{Timeout: &timeoutSeconds}) })
 		}

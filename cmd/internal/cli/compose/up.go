@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/compose-spec/compose-go/v2/types"
+	"github.com/moby/moby/api/types/swarm"
 	"github.com/spf13/cobra"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -157,17 +158,8 @@ func (r *upRun) Loaded(ctx context.Context, files *composefile.Project) (err err
 // Progressed implements deploy.Observer. It applies --timeout to the replicas that the rollout replaces.
 func (r *upRun) Progressed(ctx context.Context, rollout *api.StackRollout) {
 	r.rolloutID = rollout.ID
-	if r.timeout == nil {
-		return
-	}
-
-	// After an error the hosts still stop the replicas, only later.
-	hosts, _ := r.project.hosts(ctx)
-	tasks, _ := r.project.tasks(ctx)
-	for _, task := range tasks {
-		if isToldToStop(task) {
-			r.stopper.stop(ctx, []replica{{task: task, host: hostOf(hosts, task)}}, *r.timeout)
-		}
+	if r.timeout != nil {
+		r.stopper.stopEndingReplicas(ctx, r.project, *r.timeout, func(swarm.Task) bool { return true })
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"slices"
 	"strings"
@@ -21,29 +20,18 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
-// claim says which volumes are those of some of a project's services.
-type claim struct {
-	stack    string
-	names    []string // mounted or declared as the project's own
-	perSlot  []string // anonymous ones, without their slot
-	labelled bool     // whatever has the stack's label counts too, as it does once the services are gone
-	external []string
-
-	only *claim // if set, the others are to stay
-}
-
-// claimOf returns the claim of some services, or if they are all, of the project.
-func (p *project) claimOf(services []service, all bool) claim {
-	c := claim{stack: p.name, labelled: all}
+// volumesOf selects the volumes of some services, or if they are all, of the project.
+func (p *project) volumesOf(services []service, all bool) api.VolumeSelection {
+	c := api.VolumeSelection{Stack: p.name, Labelled: all}
 	for _, s := range services {
 		for _, m := range volumeMounts(s.Service.Spec) {
 			switch base, anonymous := strings.CutSuffix(m.Source, api.AnonymousVolumeSuffix); {
 			case m.VolumeOptions == nil || m.VolumeOptions.Labels[api.LabelStack] != p.name:
-				c.external = append(c.external, m.Source)
+				c.External = append(c.External, m.Source)
 			case anonymous:
-				c.perSlot = append(c.perSlot, base)
+				c.PerSlot = append(c.PerSlot, base)
 			default:
-				c.names = append(c.names, m.Source)
+				c.Names = append(c.Names, m.Source)
 			}
 		}
 	}
@@ -52,32 +40,42 @@ func (p *project) claimOf(services []service, all bool) claim {
 	}
 
 	for _, v := range p.model.Model().Volumes {
+		c.Declared = append(c.Declared, v.Name)
 		if v.External {
-			c.external = append(c.external, v.Name)
+			c.External = append(c.External, v.Name)
 		} else if all {
-			c.names = append(c.names, v.Name)
+			c.Names = append(c.Names, v.Name)
 		}
 	}
 	return c
 }
 
-// inFiles returns the claim that docker compose down -v removes: the volumes that the files declare and use, and the anonymous ones
+// volumesToRemove selects the volumes that down -v removes with some services.
+func (p *project) volumesToRemove(ctx context.Context, going []service, all bool) (_ *api.VolumeSelection, err error) {
+	selection := p.volumesOf(going, all)
+	if p.model != nil {
+		selection.Only, err = p.inFiles(ctx, going)
+	}
+	return &selection, err
+}
+
+// inFiles selects what docker compose down -v removes: the volumes that the files declare and use, and the anonymous ones
 // of their services.
-func (p *project) inFiles(ctx context.Context, going []service) (*claim, error) {
+func (p *project) inFiles(ctx context.Context, going []service) (*api.VolumeSelection, error) {
 	model, all := p.model.Model(), p.model.ServiceNames()
 	if !p.allResources {
 		model = model.WithoutUnnecessaryResources()
 	}
 
 	going = slices.DeleteFunc(slices.Clone(going), func(s service) bool { return !p.declares(s.name) })
-	c := &claim{stack: p.name, perSlot: p.claimOf(going, false).perSlot}
+	c := &api.VolumeSelection{Stack: p.name, PerSlot: p.volumesOf(going, false).PerSlot}
 	for _, v := range model.Volumes {
-		c.names = append(c.names, v.Name)
+		c.Names = append(c.Names, v.Name)
 	}
 	for _, s := range going { // its profile may be off
 		for _, m := range p.model.Model().AllServices()[s.name].Volumes {
 			if v, declared := p.model.Model().Volumes[m.Source]; declared {
-				c.names = append(c.names, v.Name)
+				c.Names = append(c.Names, v.Name)
 			}
 		}
 	}
@@ -85,33 +83,16 @@ func (p *project) inFiles(ctx context.Context, going []service) (*claim, error) 
 	bindings, err := p.cluster.Bindings(ctx, nil) // an earlier down may have removed the services
 	for _, b := range bindings {
 		if slices.ContainsFunc(all, func(name string) bool { return p.model.FullName(name) == b.Service }) && api.IsAnonymousVolumeOf(b.Service, b.Volume) {
-			c.names = append(c.names, b.Volume)
+			c.Names = append(c.Names, b.Volume)
 		}
 	}
 	return c, err
 }
 
-// spares reports whether a volume that the claim covers is to stay.
-func (c claim) spares(v volume.Volume) bool { return c.only != nil && !c.only.covers(v) }
-
 func volumeMounts(spec swarm.ServiceSpec) []mount.Mount {
 	return slices.DeleteFunc(slices.Clone(spec.TaskTemplate.ContainerSpec.Mounts), func(m mount.Mount) bool {
 		return m.Type != mount.TypeVolume || m.Source == ""
 	})
-}
-
-// covers reports whether a volume is one of those.
-func (c claim) covers(v volume.Volume) bool {
-	base, slotted := strings.CutSuffix(strings.TrimRight(v.Name, "0123456789"), ".")
-	perReplica := slotted && slices.Contains(c.perSlot, base)
-	switch stack := v.Labels[api.LabelStack]; {
-	case slices.Contains(c.external, v.Name):
-		return false
-	case stack == "": // docker compose or an import has made it
-		return slices.Contains(c.names, v.Name) || c.labelled && api.StandsForPath(c.stack, v.Name)
-	default:
-		return stack == c.stack && (c.labelled || perReplica || slices.Contains(c.names, v.Name))
-	}
 }
 
 // located is a volume on one host.
@@ -120,8 +101,8 @@ type located struct {
 	host host
 }
 
-// volumes returns those of a claim on the hosts that are up, by name.
-func (p *project) volumes(ctx context.Context, hosts []host, c claim) (out []located, err error) {
+// volumes returns the selected volumes on the hosts that are up, by name.
+func (p *project) volumes(ctx context.Context, hosts []host, c api.VolumeSelection) (out []located, err error) {
 	var mu sync.Mutex
 	err = p.onHosts(hosts, func(h host, cl *client.Client) error {
 		list, err := cl.VolumeList(ctx, client.VolumeListOptions{})
@@ -129,7 +110,7 @@ func (p *project) volumes(ctx context.Context, hosts []host, c claim) (out []loc
 		mu.Lock()
 		defer mu.Unlock()
 		for _, v := range list.Items {
-			if c.covers(v) {
+			if c.Covers(v) {
 				out = append(out, located{v, h})
 			}
 		}
@@ -140,127 +121,6 @@ func (p *project) volumes(ctx context.Context, hosts []host, c claim) (out []loc
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.host.name, b.host.name))
 	})
 	return out, err
-}
-
-// removeVolumes removes those of a claim on all hosts. It keeps what another service mounts, and what stands for a path of the
-// project's folder, which docker compose never removes.
-func (p *project) removeVolumes(ctx context.Context, c claim) error {
-	hosts, err := p.hosts(ctx)
-	if err != nil {
-		return err
-	}
-	users, err := p.usersOfVolumes(ctx, c)
-	if err != nil {
-		return err
-	}
-
-	var removed []located
-	found, err := p.volumes(ctx, hosts, c)
-	for _, v := range found {
-		what := "Volume " + v.Name + " on " + v.host.name
-		switch {
-		case users[v.Name] != "":
-			p.c.Warn([]string{fmt.Sprintf("volume %s stays on %s, because service %s mounts it", v.Name, v.host.name, users[v.Name])})
-		case p.standsForFolder(v):
-			p.leave(v, "it stands for a path of the project's folder")
-		case c.spares(v.Volume):
-			p.leave(v, "no active service of the files has it")
-		default:
-			removeErr := p.remove(what, func() error {
-				cl, err := p.c.ClientOn(v.host.id)
-				if err == nil {
-					_, err = cl.VolumeRemove(ctx, v.Name, client.VolumeRemoveOptions{})
-				}
-				return err
-			})
-			if removeErr == nil {
-				removed = append(removed, v)
-			}
-			err = errors.Join(err, removeErr)
-		}
-	}
-	p.reportRemainingCopies(ctx, removed)
-	return errors.Join(err, p.checkUnreached(ctx, hosts, c))
-}
-
-// reportRemainingCopies says where the data of removed volumes still is, and how to delete it.
-func (p *project) reportRemainingCopies(ctx context.Context, removed []located) {
-	if len(removed) == 0 {
-		return
-	}
-	statuses, err := p.cluster.VolumeCopyStatus(ctx)
-	if err != nil {
-		p.c.Warn([]string{"the volumes' copies stay, but cannot be listed: " + p.c.Explain(err)})
-		return
-	}
-
-	for _, s := range statuses {
-		// A status has no host once that host has reported the removal.
-		isRemoved := slices.ContainsFunc(removed, func(v located) bool { return v.Name == s.Volume && (s.Host == "" || s.Host == v.host.name) })
-		if isRemoved && s.Count > 0 {
-			fmt.Fprintf(p.c.Err, "The copies of %s stay on %s, but enter no new backup. To delete them: minictl volume copies rm %[1]s\n",
-				console.Printable(s.Volume), console.Printable(strings.Join(s.KeptOn, ", ")))
-		}
-	}
-}
-
-func (p *project) standsForFolder(v located) bool {
-	return api.StandsForPath(p.name, v.Name) && !p.declaresVolume(v.Name)
-}
-
-func (p *project) leave(v located, why string) {
-	p.c.Warn([]string{fmt.Sprintf("volume %s stays, because %s. To remove it: minictl --node %s volume rm %[1]s", v.Name, why, v.host.name)})
-}
-
-// usersOfVolumes returns a service that mounts each volume, in any stack. A dry run has removed none, and leaves out the project's.
-func (p *project) usersOfVolumes(ctx context.Context, c claim) (map[string]string, error) {
-	users := map[string]string{}
-	list, err := p.cl.ServiceList(ctx, client.ServiceListOptions{})
-	for _, s := range list.Items {
-		for _, m := range volumeMounts(s.Spec) {
-			if !p.dryRun || s.Spec.Labels[api.LabelStack] != c.stack {
-				users[m.Source] = s.Spec.Name
-			}
-		}
-	}
-	return users, err
-}
-
-func (p *project) declaresVolume(name string) bool {
-	if p.model != nil {
-		for _, v := range p.model.Model().Volumes {
-			if v.Name == name {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// checkUnreached names the volumes that hosts had when they went down. Only their names are known.
-func (p *project) checkUnreached(ctx context.Context, hosts []host, c claim) (err error) {
-	for _, h := range hosts {
-		if h.up {
-			continue
-		}
-
-		all, listErr := p.cluster.VolumeCopyStatus(ctx)
-		var left []string
-		for _, s := range all {
-			v := volume.Volume{Name: s.Volume}
-			if strings.HasPrefix(v.Name, c.stack+"_") {
-				v.Labels = map[string]string{api.LabelStack: c.stack}
-			}
-			if s.Host == h.name && c.covers(v) && !c.spares(v) {
-				left = append(left, v.Name)
-			}
-		}
-		if len(left) > 0 || listErr != nil {
-			err = errors.Join(err, fmt.Errorf("%s is down, and keeps %s: repeat the command when it is back",
-				h.name, cmp.Or(strings.Join(left, ", "), "its volumes")))
-		}
-	}
-	return err
 }
 
 func (g *global) newVolumesCommand() *cobra.Command {
@@ -285,7 +145,7 @@ func (g *global) newVolumesCommand() *cobra.Command {
 		}
 
 		p.warnOfDown(hosts, "its volumes are left out")
-		found, err := p.volumes(ctx, hosts, p.claimOf(services, len(names) == 0))
+		found, err := p.volumes(ctx, hosts, p.volumesOf(services, len(names) == 0))
 		if o.Quiet {
 			o.Format, found = "{{.Name}}", slices.CompactFunc(found, func(a, b located) bool { return a.Name == b.Name })
 		}

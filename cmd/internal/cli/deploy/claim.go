@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -112,7 +113,7 @@ func (c *claim) acquire(ctx context.Context) (waited bool, err error) {
 
 		if resp.Holder != otherHolder {
 			otherHolder = resp.Holder
-			fmt.Fprintf(c.console.Err, "Waiting for the deploy of %s by %s\n", c.stackName, oneLine(otherHolder))
+			fmt.Fprintf(c.console.Err, "Waiting for %s\n", oneLine(cmp.Or(resp.WaitsFor, "the deploy of "+c.stackName+" by "+otherHolder)))
 		}
 		if !wait.Sleep(ctx, claimPollInterval) {
 			return true, ctx.Err()

@@ -94,6 +94,7 @@ type Config struct {
 type Control struct {
 	Config
 	within    Guard // optional
+	isForUser bool  // see WithUserGuard
 	undoing   bool
 	takesFrom []string
 	succeeds  bool
@@ -108,6 +109,11 @@ type Guard func(ctx context.Context, fresh bool) (store.Txn, error)
 
 // WithGuard returns a Control whose writes are each one transaction with a guard's.
 func (c *Control) WithGuard(g Guard) *Control { return &Control{Config: c.Config, within: g} }
+
+// WithUserGuard is WithGuard for a user's own request, which unlike a rollout's write needs all notes on the image.
+func (c *Control) WithUserGuard(g Guard) *Control {
+	return &Control{Config: c.Config, within: g, isForUser: true}
+}
 
 // WithoutPreviousSpec returns a Control whose updates leave no previous spec, because they replace one that must not run again.
 func (c *Control) WithoutPreviousSpec() *Control {

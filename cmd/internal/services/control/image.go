@@ -30,7 +30,7 @@ type ImagePinner struct {
 	images         Images
 	log            *slog.Logger
 	imagePlatforms func(ctx context.Context, ref, registryAuth string) []ocispec.Platform // optional
-	within         Guard                                                                  // optional
+	isPlanned      bool                                                                   // a rollout writes the service
 	undoing        bool
 }
 
@@ -38,7 +38,7 @@ type ImagePinner struct {
 func (c *Control) Pinner() ImagePinner {
 	return ImagePinner{
 		credentials: c.Credentials(), cluster: c.Cluster, images: c.Images, log: c.Log, imagePlatforms: c.ImagePlatforms,
-		store: c.Store, within: c.within, undoing: c.undoing,
+		store: c.Store, isPlanned: c.within != nil && !c.isForUser, undoing: c.undoing,
 	}
 }
 
@@ -66,7 +66,7 @@ func (pn ImagePinner) pin(ctx context.Context, spec *swarm.ServiceSpec, was *obj
 		// docker's stack deploy does not print the warnings for a new service.
 		pn.log.Warn("a service may not run the intended image", "service", spec.Name, "err", r.Warning)
 	}
-	if r.Parts != "" && pn.within == nil { // a deploy has said it
+	if r.Parts != "" && !pn.isPlanned { // a deploy has said it
 		out.warnings = append(out.warnings, r.Parts)
 	}
 

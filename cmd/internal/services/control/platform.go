@@ -153,7 +153,7 @@ func (pn ImagePinner) checkReach(ctx context.Context, spec *swarm.ServiceSpec, w
 	switch r := reachOf(spec, was, nodes); {
 	case r.Refusal != "":
 		return nil, apierror.Conflict("%s", r.Refusal)
-	case r.Note != "" && pn.within == nil: // a deploy's plan has said it
+	case r.Note != "" && !pn.isPlanned: // a deploy's plan has said it
 		return []string{r.Note}, nil
 	}
 	return nil, nil

@@ -75,3 +75,19 @@ func markDisplaced(txn *store.Txn, t *object.Task) error {
 	txn.Then = append(txn.Then, op)
 	return nil
 }
+
+// TaskRestart has the leader stop a task gracefully, and start it again in its container. It does nothing if the task has changed.
+func (c *Control) TaskRestart(ctx context.Context, t *object.Task) error {
+	_, err := c.records().commit(ctx, "restart a replica of "+t.Name, func(ctx context.Context, fresh bool) (store.Txn, error) {
+		pair, _, err := store.Get(ctx, c.Store, object.KeyTask+t.ID, fresh)
+		if err != nil || pair.Rev != t.Rev {
+			return store.Txn{}, err
+		}
+
+		marked := *t
+		marked.Restart = true
+		op, err := object.Put(pair.Key, marked)
+		return store.Txn{If: []store.Cond{{Key: op.Key, Rev: t.Rev}}, Then: []store.Op{op}}, err
+	})
+	return err
+}

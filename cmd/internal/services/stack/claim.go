@@ -43,6 +43,16 @@ func (s *Stacks) StackClaim(ctx context.Context, name string, req api.StackClaim
 				response.Holder = current.Holder
 				return store.Txn{}, nil
 			}
+
+			// A removal would take away the networks and secrets that the client is about to create.
+			t, err := s.loadTurn(ctx, name, store.ReadLocal)
+			if err != nil {
+				return store.Txn{}, err
+			}
+			if t.hasOperation() {
+				response = api.StackClaimResponse{Holder: "the cluster", WaitsFor: t.describe()}
+				return store.Txn{}, nil
+			}
 		}
 		// Writing an existing claim again gives its key a new revision, which the leader takes as the renewal.
 		return store.JSONTxn([]store.Cond{unchanged}, map[string]any{unchanged.Key: req})

@@ -24,6 +24,8 @@ import (
 type Copier interface {
 	// CopyBeforeRelease copies the volumes of some schedules, as far as they exist.
 	CopyBeforeRelease(ctx context.Context, schedules []object.Schedule) ([]api.VolumeCopy, error)
+	VolumeCopy(ctx context.Context, req api.VolumeCopyRequest, progress api.Progress) error
+	VolumeCopyStatus(ctx context.Context) ([]api.VolumeCopyStatus, error)
 }
 
 // copyPlan is the part of a rolloutPlan that comes before the first step.

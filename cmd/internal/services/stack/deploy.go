@@ -38,6 +38,9 @@ func (s *Stacks) StackDeploy(ctx context.Context, name string, req api.StackDepl
 		return response, err
 	}
 
+	if err := s.awaitTurn(ctx, name, turn.hasOperation); err != nil {
+		return api.StackPlan{}, err
+	}
 	baseline := s.takeBaseline(ctx, name, req)
 
 	var response api.StackPlan
@@ -49,6 +52,14 @@ func (s *Stacks) StackDeploy(ctx context.Context, name string, req api.StackDepl
 		}
 		if req.Token == "" || claim.Token != req.Token {
 			return store.Txn{}, refusal{errClaimLost}
+		}
+
+		t, err := s.loadTurn(ctx, name, store.ReadLocal)
+		if err != nil {
+			return store.Txn{}, err
+		}
+		if t.hasOperation() {
+			return store.Txn{}, refusal{t.errTaken()}
 		}
 
 		var toSave *history
@@ -65,7 +76,7 @@ func (s *Stacks) StackDeploy(ctx context.Context, name string, req api.StackDepl
 			txn, err = withHostnames(txn, req.Hostnames)
 		}
 		if len(txn.Then) > 0 {
-			txn.If = append(txn.If, claimUnchanged)
+			txn.If = append(txn.If, claimUnchanged, store.Cond{Key: keyTurn + name})
 		}
 		return txn, err
 	})

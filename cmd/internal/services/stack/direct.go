@@ -64,7 +64,7 @@ func (d Direct) ServiceUpdate(
 		return swarm.ServiceUpdateResponse{}, err
 	}
 
-	response, err := d.Reporter.ServiceUpdate(ctx, ref, version, spec, o)
+	response, err := d.inTurn(stack).ServiceUpdate(ctx, ref, version, spec, o)
 	if err != nil || stack == "" {
 		return response, err
 	}
@@ -139,7 +139,8 @@ func (d Direct) ServiceRemove(ctx context.Context, ref string) error {
 	if err := d.checkNoRouteOpens(ctx, service.Spec); err != nil {
 		return err
 	}
-	return d.remove(ctx, "service", service.Spec.Annotations, func() error { return d.Reporter.ServiceRemove(ctx, ref) })
+	writer := d.inTurn(service.Spec.Labels[api.LabelStack])
+	return d.remove(ctx, "service", service.Spec.Annotations, func() error { return writer.ServiceRemove(ctx, ref) })
 }
 
 // checkNoRouteOpens refuses the removal of a service from which another stack's route inherits auth or allow.

@@ -16,6 +16,9 @@
 // service specs and watches the result. The orchestrator replaces the replicas, as in any service update. If the rollout
 // fails, the leader executes a second plan, which restores the earlier specs.
 //
+// An operation is a rollout without a release, such as compose stop or down (operation*.go, cleanup*.go). A stack has one rollout at
+// a time (turn.go).
+//
 // A claim is a lease on a stack that lets one client at a time prepare a release. It expires unless the client renews it.
 //
 // A stack's home is the host that stands in for compose's single machine. Services that need that machine's files run

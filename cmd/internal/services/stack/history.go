@@ -52,6 +52,25 @@ func (h *history) lastDeployedSpec() *api.ReleaseSpec {
 // hasActiveRollout reports whether a rollout is in progress.
 func (h *history) hasActiveRollout() bool { return h.Rollout != nil && !h.Rollout.State.Ended() }
 
+// isOperation reports whether h is the record of an operation, and not of a stack.
+func (h *history) isOperation() bool { return h.Rollout != nil && h.Rollout.Verb != "" }
+
+// key returns the record's key in the store.
+func (h *history) key() string {
+	if h.isOperation() {
+		return keyOperation + h.Rollout.ID
+	}
+	return object.KeyStack + h.Name
+}
+
+// planKey returns the key of the active rollout's plan.
+func (h *history) planKey() string {
+	if h.isOperation() {
+		return keyOperationPlan + h.Rollout.ID
+	}
+	return keyRolloutPlan + h.Name
+}
+
 // isSettled reports whether the stack's services are free of changes from unfinished or failed releases.
 func (h *history) isSettled() bool {
 	// Only the latest release matters: rolling it back also undoes the changes of unfinished releases before it.
@@ -125,7 +144,7 @@ func (h *history) setSpec(number int, spec *api.ReleaseSpec) {
 
 // setRolloutPlan sets the plan that the leader is to execute.
 func (h *history) setRolloutPlan(p *rolloutPlan) error {
-	put, err := object.Pack(keyRolloutPlan+h.Name, p)
+	put, err := object.Pack(h.planKey(), p)
 	if err != nil {
 		return err
 	}
@@ -150,7 +169,10 @@ func (h *history) setRolloutState(state api.ReleaseState) {
 	}
 
 	if state.Ended() {
-		h.pendingOps = append(h.pendingOps, store.Op{Key: keyRolloutPlan + h.Name, Delete: true})
+		h.pendingOps = append(h.pendingOps, store.Op{Key: h.planKey(), Delete: true})
+		for _, name := range h.Rollout.Stacks {
+			h.pendingOps = append(h.pendingOps, store.Op{Key: keyTurn + name, Delete: true})
+		}
 	}
 	h.pruneReleases()
 }

@@ -2,6 +2,7 @@ package stack
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -21,6 +22,9 @@ import (
 // pollInterval is how often the leader checks timeouts and retries failed work while the store does not change.
 const pollInterval = 500 * time.Millisecond
 
+// operationKept is how long the record of an operation stays after its end, for a client that has lost its connection for a while.
+const operationKept = 2 * time.Minute
+
 // leader does the background work for all stacks, during one term of this host as the cluster's leader.
 type leader struct {
 	*Stacks
@@ -29,9 +33,9 @@ type leader struct {
 
 	// runners holds the function that stops the goroutine of each active rollout, by rollout ID.
 	runners map[string]context.CancelFunc
-	// claimsSeenAt holds the time at which this leader first saw each claim, by the claim's key and revision. Renewing a
+	// seenAt holds the time at which this leader first saw each record that expires, by its key and revision. Renewing a
 	// claim gives it a new revision. Only the local clock is used, so a new leader starts all timeouts over.
-	claimsSeenAt map[store.Cond]time.Time
+	seenAt map[store.Cond]time.Time
 }
 
 // Lead executes the stacks' rollouts and expires claims (the leases that deploying clients hold on stacks) until ctx
@@ -42,7 +46,7 @@ func (s *Stacks) Lead(ctx context.Context) error {
 	defer l.goroutines.Wait()
 	defer cancel()
 
-	changed, err := l.watchPrefixes(ctx, &l.goroutines, object.KeyStack, object.KeyClaim, object.KeyService)
+	changed, err := l.watchPrefixes(ctx, &l.goroutines, object.KeyStack, object.KeyClaim, keyOperation, object.KeyService)
 	if err != nil {
 		return err
 	}
@@ -55,8 +59,8 @@ func (s *Stacks) Lead(ctx context.Context) error {
 		select {
 		case <-changed:
 		case <-ticker.C:
-			if lastErr == nil && len(l.claimsSeenAt) == 0 {
-				// There is nothing to retry, and no claim can expire.
+			if lastErr == nil && len(l.seenAt) == 0 {
+				// There is nothing to retry, and nothing can expire.
 				continue
 			}
 		case <-ctx.Done():
@@ -67,7 +71,7 @@ func (s *Stacks) Lead(ctx context.Context) error {
 			return nil
 		}
 		reconcileErr := l.reconcile(ctx)
-		expireErr := l.expireClaims(ctx)
+		expireErr := l.expireRecords(ctx)
 		lastErr = errors.Join(reconcileErr, expireErr)
 		if lastErr != nil {
 			l.Log.Debug("cannot reconcile the stacks; will retry", "err", lastErr)
@@ -99,7 +103,11 @@ func (l *leader) reconcile(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if len(records) == 0 && len(l.runners) == 0 {
+	operations, err := l.loadOperations(ctx)
+	if err != nil {
+		return err
+	}
+	if len(records)+len(operations)+len(l.runners) == 0 {
 		return nil
 	}
 	services, err := l.serviceCache.Services(ctx, l.store(), store.ReadLocal)
@@ -109,11 +117,17 @@ func (l *leader) reconcile(ctx context.Context) error {
 
 	var errs []error
 	activeRollouts := map[string]bool{}
+	for _, h := range operations {
+		if h.hasActiveRollout() {
+			activeRollouts[h.Rollout.ID] = true
+			l.ensureRunner(ctx, h)
+		}
+	}
 	for _, record := range records {
 		h := &history{Stack: *record}
 		if h.hasActiveRollout() {
 			activeRollouts[h.Rollout.ID] = true
-			l.ensureRunner(ctx, h.Name, h.Rollout.ID)
+			l.ensureRunner(ctx, h)
 			continue
 		}
 
@@ -142,14 +156,14 @@ func hasServiceOfStack(services []*object.Service, stackName string) bool {
 }
 
 // ensureRunner starts the goroutine that executes a rollout, unless it is already running.
-func (l *leader) ensureRunner(ctx context.Context, stackName, rolloutID string) {
-	if l.runners[rolloutID] != nil {
+func (l *leader) ensureRunner(ctx context.Context, h *history) {
+	if l.runners[h.Rollout.ID] != nil {
 		return
 	}
 
 	ctx, cancel := context.WithCancel(ctx)
-	l.runners[rolloutID] = cancel
-	l.goroutines.Go(func() { l.runRollout(ctx, stackName, rolloutID) })
+	l.runners[h.Rollout.ID] = cancel
+	l.goroutines.Go(func() { l.runRollout(ctx, h) })
 }
 
 // deleteHistory deletes a stack's history, unless a client has claimed the stack.
@@ -180,28 +194,55 @@ func (l *leader) deleteHistory(ctx context.Context, h *history) error {
 	return err
 }
 
-// expireClaims deletes the claims that have not been renewed for api.ClaimLasts.
-func (l *leader) expireClaims(ctx context.Context) error {
+// loadOperations reads the records of all operations.
+func (l *leader) loadOperations(ctx context.Context) ([]*history, error) {
+	pairs, _, err := l.store().Range(ctx, keyOperation, store.ReadLocal)
+	var operations []*history
+	for _, pair := range pairs {
+		h := &history{}
+		if json.Unmarshal(pair.Value, &h.Stack) == nil && h.isOperation() { // a damaged record must not hold up the others
+			h.Rev = pair.Rev
+			operations = append(operations, h)
+		}
+	}
+	return operations, err
+}
+
+// expireRecords deletes the claims that have not been renewed for api.ClaimLasts, and the operations that have long ended.
+func (l *leader) expireRecords(ctx context.Context) error {
 	claims, _, err := l.store().Range(ctx, object.KeyClaim, store.ReadLocal)
 	if err != nil {
 		return err
 	}
+	operations, err := l.loadOperations(ctx)
+	if err != nil {
+		return err
+	}
+
+	lifetimes := map[store.Cond]time.Duration{}
+	for _, claim := range claims {
+		lifetimes[store.Cond{Key: claim.Key, Rev: claim.Rev}] = api.ClaimLasts
+	}
+	for _, h := range operations {
+		if !h.hasActiveRollout() {
+			lifetimes[h.ifUnchanged()] = operationKept
+		}
+	}
 
 	// Build the map anew, so that it drops the claims that were renewed or released.
-	previous := l.claimsSeenAt
-	l.claimsSeenAt = map[store.Cond]time.Time{}
+	previous := l.seenAt
+	l.seenAt = map[store.Cond]time.Time{}
 
 	var errs []error
-	for _, claim := range claims {
-		notRenewed := store.Cond{Key: claim.Key, Rev: claim.Rev}
-		seenAt, known := previous[notRenewed]
+	for unchanged, lifetime := range lifetimes {
+		seenAt, known := previous[unchanged]
 		if !known {
 			seenAt = time.Now()
 		}
-		l.claimsSeenAt[notRenewed] = seenAt
+		l.seenAt[unchanged] = seenAt
 
-		if time.Since(seenAt) >= api.ClaimLasts {
-			_, err := l.store().Txn(ctx, store.Txn{If: []store.Cond{notRenewed}, Then: []store.Op{{Key: claim.Key, Delete: true}}})
+		if time.Since(seenAt) >= lifetime {
+			_, err := l.store().Txn(ctx, store.Txn{If: []store.Cond{unchanged}, Then: []store.Op{{Key: unchanged.Key, Delete: true}}})
 			errs = append(errs, err)
 		}
 	}

@@ -56,6 +56,8 @@ type step struct {
 	TakesTurnsWith []string `json:",omitempty"`
 	// IsMissingMember is set if the service is a member of a database that was serving without it when the plan was made.
 	IsMissingMember bool `json:",omitempty"`
+	// Edit is for the step of an operation.
+	Edit serviceEdit `json:",omitzero"`
 }
 
 // isResponsible reports whether the plan is responsible for the step's service. If so, a failure of the service is a

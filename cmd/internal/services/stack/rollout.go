@@ -45,6 +45,8 @@ type stepProgress struct {
 	done      bool            // the latest verdict is "ready"
 	failed    *serviceError   // from the first verdict that was "failed"; it stays even if the service recovers
 	blockedBy *api.Dependency // the dependency that holds the step up, or would if the step had yet to begin
+	// isRestarting is set until the last of the step's Edit.Restarts is back.
+	isRestarting bool
 
 	// These fields serve only the status text.
 	scheduleSummary string      // the last and the next run of a scheduled job
@@ -75,7 +77,7 @@ func newRollout(steps plan, earlierTasks []string) *rollout {
 	r := &rollout{earlierTasks: earlierTasks, mustStopFirst: map[string]string{}}
 	for _, st := range steps {
 		if st.Action != remove {
-			r.services = append(r.services, &stepProgress{step: st, begun: st.Action == keep})
+			r.services = append(r.services, &stepProgress{step: st, begun: st.Action == keep, isRestarting: len(st.Edit.Restarts) > 0})
 		} else if !st.RemoveFirst {
 			r.orphans = append(r.orphans, st.Spec.Name)
 		}
@@ -95,7 +97,9 @@ func (s *clusterState) endedTasks() []string { return api.EarlierTasks(s.tasks) 
 func (r *rollout) observe(state *clusterState, now time.Time) {
 	verdicts := r.evaluate(state, now)
 	for _, p := range r.services {
-		if v, evaluated := verdicts[p.Spec.Name]; evaluated {
+		if p.isOperationStep() {
+			r.recordOperationStep(p, verdicts[p.Spec.Name], state)
+		} else if v, evaluated := verdicts[p.Spec.Name]; evaluated {
 			p.recordVerdict(v)
 			p.updateStatusDetails(state, now)
 		}
@@ -124,7 +128,7 @@ func (r *rollout) evaluate(state *clusterState, now time.Time) map[string]api.Ve
 		service := state.service(p.Spec.Name)
 		// A step also fails before it begins if a user removes its service. A "replace" step removes the service itself.
 		removedByUser := service == nil && p.ID != "" && p.Action != replace
-		if !p.begun && !removedByUser {
+		if !p.begun && !removedByUser || p.isOperationStep() && p.Action != start {
 			continue
 		}
 
@@ -133,6 +137,9 @@ func (r *rollout) evaluate(state *clusterState, now time.Time) map[string]api.Ve
 			target.SpecLost = !state.hasApplied(p.step)
 			target.NewPorts = r.newPorts(p.step, service)
 			cluster.Services = append(cluster.Services, api.Rollout{Service: *service, ReplicaCount: state.replicaCounts[service.ID]})
+		}
+		if p.isOperationStep() {
+			target = p.operationTarget(service)
 		}
 		change.Targets = append(change.Targets, target)
 	}
@@ -226,7 +233,10 @@ func (r *rollout) readySteps() (ready []*stepProgress) {
 func (r *rollout) blockingDependency(p *stepProgress) *api.Dependency {
 	for _, dependency := range p.DependsOn {
 		other := r.progressOf(dependency.Service)
-		if other == nil || other.isUnchangedMissingMember() || (other.failed != nil && !dependency.Required) {
+		if p.isOperationStep() && !other.meets(dependency) {
+			return &dependency
+		}
+		if p.isOperationStep() || other == nil || other.isUnchangedMissingMember() || (other.failed != nil && !dependency.Required) {
 			continue
 		}
 		if !other.begun || other.failed != nil || !api.MeetsCondition(other.verdict.Replicas, dependency.Condition) {
@@ -329,6 +339,9 @@ func (r *rollout) status(p *stepProgress) string {
 		return "waits for " + r.memberToWaitFor(p, nil).Spec.Name
 	case !p.begun:
 		return ""
+
+	case p.isOperationStep():
+		return "" // the client words the progress by the verb
 
 	case p.done && api.Scheduled(&p.Spec):
 		return "scheduled, " + p.scheduleSummary

@@ -47,6 +47,8 @@ type rolloutRunner struct {
 	*Stacks
 	stackName string
 	rolloutID string
+	// isOperation is set if the rollout is of no release.
+	isOperation bool
 
 	// The remaining fields belong to the current phase. loadPhase resets them.
 	phase        api.ReleaseState // ReleaseDeploying or ReleaseRollingBack
@@ -64,17 +66,18 @@ type rolloutRunner struct {
 }
 
 // runRollout executes a rollout until ctx ends. The caller cancels ctx once the rollout is no longer active.
-func (s *Stacks) runRollout(ctx context.Context, stackName, rolloutID string) {
+func (s *Stacks) runRollout(ctx context.Context, h *history) {
+	stackName := h.Name
 	var watchers sync.WaitGroup
 	defer watchers.Wait()
 
-	changed, err := s.watchPrefixes(ctx, &watchers, object.KeyStack+stackName, object.KeyService, object.KeyTask, object.KeyStatus)
+	changed, err := s.watchPrefixes(ctx, &watchers, h.key(), object.KeyService, object.KeyTask, object.KeyStatus)
 	if err != nil {
 		// Without the watch, the loop below still polls.
 		s.Log.Warn("a rollout goes on slowly", "stack", stackName, "err", err)
 	}
 
-	runner := &rolloutRunner{Stacks: s, stackName: stackName, rolloutID: rolloutID}
+	runner := &rolloutRunner{Stacks: s, stackName: stackName, rolloutID: h.Rollout.ID, isOperation: h.isOperation()}
 	for {
 		if err := runner.reconcile(ctx); err != nil && ctx.Err() == nil {
 			s.Log.Debug("cannot advance a rollout; will retry", "stack", stackName, "err", err)
@@ -95,7 +98,7 @@ func (s *Stacks) runRollout(ctx context.Context, stackName, rolloutID string) {
 // reconcile makes one pass over the rollout. It reads the cluster's state, and then either applies the next steps or
 // stores the progress, which may end the phase.
 func (r *rolloutRunner) reconcile(ctx context.Context) error {
-	h, err := r.loadRecord(ctx, r.stackName, store.ReadLocal)
+	h, err := r.loadOwnRecord(ctx, store.ReadLocal)
 	if err != nil {
 		return err
 	}
@@ -125,6 +128,9 @@ func (r *rolloutRunner) reconcile(ctx context.Context) error {
 	if planChanged, err := r.keepMoreServices(ctx, state, h); planChanged {
 		return err
 	}
+	if err := r.restartReplicas(ctx); err != nil {
+		return err
+	}
 	r.rollout.observe(state, time.Now())
 
 	failure := cmp.Or(r.delayedFailure, r.phaseFailure())
@@ -148,6 +154,14 @@ func (r *rolloutRunner) reconcile(ctx context.Context) error {
 	return r.saveProgress(ctx, state, h, failure)
 }
 
+// loadOwnRecord reads the record that has the runner's rollout.
+func (r *rolloutRunner) loadOwnRecord(ctx context.Context, fresh bool) (*history, error) {
+	if r.isOperation {
+		return r.loadOperation(ctx, r.rolloutID, fresh)
+	}
+	return r.loadRecord(ctx, r.stackName, fresh)
+}
+
 // isActiveIn reports whether the runner's rollout is still in progress according to a stack's record.
 func (r *rolloutRunner) isActiveIn(h *history) bool {
 	return h.hasActiveRollout() && h.Rollout.ID == r.rolloutID
@@ -155,13 +169,13 @@ func (r *rolloutRunner) isActiveIn(h *history) bool {
 
 // loadPhase reads the plan for the phase that the record h is in, and resets the runner for that phase.
 func (r *rolloutRunner) loadPhase(ctx context.Context, h *history) error {
-	key := keyRolloutPlan + r.stackName
+	key := h.planKey()
 	pair, _, err := store.Get(ctx, r.store(), key, store.ReadLocal)
 	if err != nil {
 		return err
 	}
 
-	latest, err := r.loadRecord(ctx, r.stackName, store.ReadLocal)
+	latest, err := r.loadOwnRecord(ctx, store.ReadLocal)
 	if err != nil {
 		return err
 	}
@@ -176,13 +190,14 @@ func (r *rolloutRunner) loadPhase(ctx context.Context, h *history) error {
 	}
 
 	*r = rolloutRunner{
-		Stacks:    r.Stacks,
-		stackName: r.stackName,
-		rolloutID: r.rolloutID,
-		phase:     h.Rollout.State,
-		plan:      storedPlan,
-		rollout:   newRollout(storedPlan.Steps, storedPlan.EndedTasks),
-		startedAt: time.Now(),
+		Stacks:      r.Stacks,
+		stackName:   r.stackName,
+		rolloutID:   r.rolloutID,
+		isOperation: r.isOperation,
+		phase:       h.Rollout.State,
+		plan:        storedPlan,
+		rollout:     newRollout(storedPlan.Steps, storedPlan.EndedTasks),
+		startedAt:   time.Now(),
 	}
 	r.rollout.isUndo = r.phase == api.ReleaseRollingBack
 	if rollback := storedPlan.Rollback; rollback != nil {
@@ -276,6 +291,9 @@ func (r *rolloutRunner) saveProgress(ctx context.Context, state *clusterState, h
 // finishPhase records the end of the current phase in h. A failed deploy goes on to its rollback, if it has one. In any
 // other case the rollout ends. failure is the result of phaseFailure.
 func (r *rolloutRunner) finishPhase(ctx context.Context, state *clusterState, h *history, failure error) error {
+	if r.isOperation && r.plan.Rollback == nil && r.phase == api.ReleaseDeploying {
+		return r.finishOperation(ctx, h, failure)
+	}
 	if err := r.loadSpecs(ctx, h); err != nil {
 		return err
 	}
@@ -317,6 +335,9 @@ func (r *rolloutRunner) finishPhase(ctx context.Context, state *clusterState, h 
 		return r.startRollback(state, h)
 	}
 
+	if r.isOperation {
+		return nil
+	}
 	if err := r.applySchedules(ctx, state, h); err != nil {
 		return err
 	}

@@ -74,7 +74,10 @@ func (r *rolloutRunner) updateProgress(ctx context.Context, state *clusterState,
 		if progress.isUnchangedMissingMember() {
 			r.warnings = append(r.warnings, progress.Spec.Name+" was down before this deploy, and its database goes on without it: see minictl cluster status")
 		}
-		if why := progress.verdict.Replicas.StopsFirst; why != "" && !progress.isUnchanged() {
+		if progress.isOperationStep() && progress.done {
+			r.warnings = append(r.warnings, progress.warningsOfDownHosts(state)...)
+		}
+		if why := progress.verdict.Replicas.StopsFirst; why != "" && !progress.isUnchanged() && !progress.isOperationStep() {
 			r.warnings = append(r.warnings, fmt.Sprintf("%s stops first despite order: start-first, because it %s. "+
 				"Two databases on the same files would damage them. If it is no database, set the container label %s=true",
 				progress.Spec.Name, why, api.LabelSharedData))

@@ -80,6 +80,10 @@ func (r *rolloutRunner) applySteps(ctx context.Context, state *clusterState, ste
 
 // applyStep creates, updates or removes a step's service. It does not wait for the replicas.
 func (r *rolloutRunner) applyStep(ctx context.Context, state *clusterState, st step, markBegun bool) error {
+	if st.isOperationStep() {
+		return r.applyOperationStep(ctx, state, st)
+	}
+
 	current := state.service(st.Spec.Name)
 	if current != nil && st.Action == create && !state.owns(current.Spec.Labels) {
 		return apierror.Conflict("a service of that name has been created meanwhile, and is not of this stack")
@@ -197,7 +201,7 @@ func (r *rolloutRunner) beginStepGuard(service string) control.Guard {
 // loadRecordInPhase reads the stack's record. It returns errStackChanged if the stack has left this runner's rollout or
 // its phase (deploying or rolling back).
 func (r *rolloutRunner) loadRecordInPhase(ctx context.Context, fresh bool) (*history, error) {
-	h, err := r.loadRecord(ctx, r.stackName, fresh)
+	h, err := r.loadOwnRecord(ctx, fresh)
 	if err != nil {
 		return nil, err
 	}

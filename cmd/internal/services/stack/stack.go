@@ -102,6 +102,10 @@ func Kinds(s *Stacks) kinds.Table {
 		newKind(object.KeyRelease, kinds.Saved),
 		newKind(keyRolloutPlan, kinds.SameCluster),
 		newKind(object.KeyClaim, kinds.Omitted),
+		// A restored cluster must not go on with a removal.
+		newKind(keyOperation, kinds.Omitted),
+		newKind(keyOperationPlan, kinds.Omitted),
+		newKind(keyTurn, kinds.Omitted),
 	}
 }
 
@@ -193,31 +197,37 @@ func (s *Stacks) StackDependencies(ctx context.Context, name string) (map[string
 // a preview also loses its variables, and its name is free for any stack.
 func (s *Stacks) StackRemove(ctx context.Context, name string, forgetSite bool) error {
 	return s.updateStore(ctx, "remove stack "+name, func(ctx context.Context) (store.Txn, error) {
-		h, err := s.loadRecord(ctx, name, store.ReadFromLeader)
-		if err != nil {
-			return store.Txn{}, err
-		}
-		if err := s.checkRemoval(ctx, name, "the stack would be removed"); err != nil {
-			return store.Txn{}, err
-		}
-		_ = s.loadSpecs(ctx, h) // A damaged release must not prevent the stack's removal.
-
-		txn, err := h.removalTxn(forgetSite)
-		if err != nil {
-			return store.Txn{}, err
-		}
-		txn.Then = append(txn.Then, store.Op{Key: object.KeyClaim + name, Delete: true})
-		if txn, err = s.withProtectedVolumes(ctx, txn, name); err != nil {
-			return store.Txn{}, err
-		}
-
-		if !forgetSite {
-			return s.withJournal(ctx, txn, name, append(h.endedReleases(), newChange(ctx, "remove the stack"))...)
-		}
-
-		if txn, err = s.withoutPreview(ctx, txn, name); err != nil {
-			return store.Txn{}, err
-		}
-		return s.withJournal(ctx, txn, name, append(h.endedReleases(), newChange(ctx, "remove the volumes"))...)
+		return s.withStackRemoval(ctx, store.Txn{}, name, forgetSite)
 	})
+}
+
+// withStackRemoval adds the writes of StackRemove to a transaction.
+func (s *Stacks) withStackRemoval(ctx context.Context, txn store.Txn, name string, forgetSite bool) (store.Txn, error) {
+	h, err := s.loadRecord(ctx, name, store.ReadFromLeader)
+	if err != nil {
+		return store.Txn{}, err
+	}
+	if err := s.checkRemoval(ctx, name, "the stack would be removed"); err != nil {
+		return store.Txn{}, err
+	}
+	_ = s.loadSpecs(ctx, h) // A damaged release must not prevent the stack's removal.
+
+	removal, err := h.removalTxn(forgetSite)
+	if err != nil {
+		return store.Txn{}, err
+	}
+	txn = joinTxns(txn, removal)
+	txn.Then = append(txn.Then, store.Op{Key: object.KeyClaim + name, Delete: true})
+	if txn, err = s.withProtectedVolumes(ctx, txn, name); err != nil {
+		return store.Txn{}, err
+	}
+
+	if !forgetSite {
+		return s.withJournal(ctx, txn, name, append(h.endedReleases(), newChange(ctx, "remove the stack"))...)
+	}
+
+	if txn, err = s.withoutPreview(ctx, txn, name); err != nil {
+		return store.Txn{}, err
+	}
+	return s.withJournal(ctx, txn, name, append(h.endedReleases(), newChange(ctx, "remove the volumes"))...)
 }

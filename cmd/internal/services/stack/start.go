@@ -16,7 +16,7 @@ import (
 // This file turns a deployment into the records from which the leader works. A deployment is one request to deploy or roll
 // back a stack, with the services that run now (state), the ones that should run (target), and the steps between the two.
 
-// rolloutPlan is everything that the cluster's leader needs to roll out a release. The manager that accepts a deploy
+// rolloutPlan is everything that the cluster's leader needs for a rollout. The manager that accepts a request
 // stores the rolloutPlan, so its JSON keys change only with a migration.
 type rolloutPlan struct {
 	Steps plan `json:"Plan"`
@@ -44,7 +44,14 @@ type rolloutPlan struct {
 	CopyFirst copyPlan `json:",omitzero"`
 	// Schedules become the stack's schedules of copies when the rollout ends, unless the field is nil.
 	Schedules []api.CopySchedule `json:",omitzero"`
+
+	// Requester has asked for an operation. Removal is what the operation removes after its steps.
+	Requester api.Requester `json:",omitzero"`
+	Removal   *api.Removal  `json:",omitempty"`
 }
+
+// removesStack reports whether the plan removes a whole stack.
+func (p *rolloutPlan) removesStack() bool { return p.Removal != nil && p.Removal.All }
 
 // startRollout adds the deployment's release, rollout and plan to d.history, in memory. The leader begins its work once
 // the caller has stored that history. needsRollout is false if the stack is up to date and there is nothing to store.

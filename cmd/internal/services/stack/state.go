@@ -1,6 +1,7 @@
 package stack
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -17,7 +18,7 @@ import (
 
 // clusterState is what the cluster holds at one moment, as far as it matters for planning or rolling out one stack.
 type clusterState struct {
-	name string // the stack's name
+	name string // the stack's name; empty in an operation that is not of one stack, which gets all tasks
 	// services holds the services of all stacks, because service names and ports are shared by the whole cluster.
 	services      []swarm.Service
 	replicaCounts map[string]api.ReplicaCount // by service ID
@@ -59,7 +60,11 @@ func (s *Stacks) loadState(ctx context.Context, name string) (*clusterState, err
 	}
 
 	// Read the tasks after the services. If a service shows a failure, the task that caused it is then in the list.
-	state.tasks, err = s.Services.TaskList(ctx, api.Filters{"label": {api.LabelStack + "=" + name: true}})
+	var ofStack api.Filters
+	if name != "" {
+		ofStack = api.Filters{"label": {api.LabelStack + "=" + name: true}}
+	}
+	state.tasks, err = s.Services.TaskList(ctx, ofStack)
 	if err != nil {
 		return nil, err
 	}
@@ -139,6 +144,16 @@ func (s *clusterState) node(nameOrID string) swarm.Node {
 func (s *clusterState) isOnDownHost(task swarm.Task) bool {
 	state := s.node(task.NodeID).Status.State
 	return state != "" && state != swarm.NodeStateReady
+}
+
+// isUp reports whether a host is a member, and its daemon answers.
+func (s *clusterState) isUp(nodeID string) bool {
+	return s.node(nodeID).Status.State == swarm.NodeStateReady
+}
+
+// hostname returns a host's name. Of one that has left the cluster only the ID is known.
+func (s *clusterState) hostname(nodeID string) string {
+	return cmp.Or(s.node(nodeID).Description.Hostname, nodeID)
 }
 
 // tasksOf returns a service's tasks.

@@ -88,8 +88,8 @@ func (s *Stacks) loadHistory(ctx context.Context, name string) (*history, error)
 
 // loadSpecs reads the specs of a stack's releases into h.
 func (s *Stacks) loadSpecs(ctx context.Context, h *history) error {
-	if h.Rev == 0 {
-		return nil // the stack is new
+	if h.Rev == 0 || h.isOperation() {
+		return nil // there are no releases
 	}
 
 	pairs, _, err := s.store().Range(ctx, object.KeyRelease+h.Name+"/", store.ReadLocal)
@@ -106,7 +106,7 @@ func (s *Stacks) loadSpecs(ctx context.Context, h *history) error {
 
 // ifUnchanged returns the condition that nobody has written the stack's record since h was read.
 func (h *history) ifUnchanged() store.Cond {
-	return store.Cond{Key: object.KeyStack + h.Name, Rev: h.Rev}
+	return store.Cond{Key: h.key(), Rev: h.Rev}
 }
 
 // saveTxn returns the transaction that stores h with all its pending changes. The transaction fails if the record has
@@ -128,7 +128,7 @@ func (h *history) saveTxn() (store.Txn, error) {
 		ops = append(ops, putRelease)
 	}
 
-	putRecord, err := object.Put(object.KeyStack+h.Name, h.Stack)
+	putRecord, err := object.Put(h.key(), h.Stack)
 	if err != nil {
 		return store.Txn{}, err
 	}

@@ -18,6 +18,8 @@ type Router struct {
 	TaskLogs LogBackend
 	OneOff   OneOffBackend // optional
 	Log      *slog.Logger
+	// AwaitTurn returns once no other change of a service's stack is under way. It is optional.
+	AwaitTurn func(ctx context.Context, ref string) error
 }
 
 // Routes returns the routes with their handlers.

@@ -113,6 +113,9 @@ func (rt *Router) serviceUpdate(w http.ResponseWriter, r *router.Request) error 
 		return err
 	}
 
+	if err := rt.awaitTurn(r); err != nil {
+		return err
+	}
 	ctx, cancel := r.DetachedContext()
 	defer cancel()
 
@@ -121,7 +124,6 @@ func (rt *Router) serviceUpdate(w http.ResponseWriter, r *router.Request) error 
 		RegistryAuthFrom: r.Query.Get("registryAuthFrom"),
 		Rollback:         r.Query.Get("rollback"),
 		Silence:          silencedWarnings(r),
-		StartStopped:     r.Header.Get(api.StartStoppedHeader) == "true",
 		SwitchStorage:    r.Header.Get(api.SwitchStorageHeader) == "true",
 	})
 	if err != nil {
@@ -132,9 +134,20 @@ func (rt *Router) serviceUpdate(w http.ResponseWriter, r *router.Request) error 
 
 // serviceRemove answers 200 without a body.
 func (rt *Router) serviceRemove(w http.ResponseWriter, r *router.Request) error {
+	if err := rt.awaitTurn(r); err != nil {
+		return err
+	}
 	return r.RunDetached(w, http.StatusOK, func(ctx context.Context) error {
 		return rt.Backend.ServiceRemove(ctx, r.Name)
 	})
+}
+
+// awaitTurn is not detached from the client: a change that a user has given up must not happen later.
+func (rt *Router) awaitTurn(r *router.Request) error {
+	if rt.AwaitTurn == nil {
+		return nil
+	}
+	return rt.AwaitTurn(r.Context(), r.Name)
 }
 
 func (rt *Router) taskList(w http.ResponseWriter, r *router.Request) error {

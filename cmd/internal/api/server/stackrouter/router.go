@@ -29,6 +29,8 @@ func (rt *Router) Routes() []router.Route {
 		router.Handle(endpoint.StackClaim, rt.stackClaim),
 		router.HandleNoResult(endpoint.StackUnclaim, rt.stackUnclaim),
 		router.Handle(endpoint.StackDeploy, rt.stackDeploy),
+		router.Handle(endpoint.StackOperate, rt.stackOperate),
+		router.Handle(endpoint.OperationInspect, rt.operationInspect),
 		router.Handle(endpoint.StackVariables, rt.stackVariables),
 		router.Handle(endpoint.StackVariablesUpdate, rt.stackVariablesUpdate),
 		router.HandleNoResult(endpoint.StackProtect, rt.stackProtect),
@@ -56,6 +58,8 @@ type Backend interface {
 	StackClaim(ctx context.Context, name string, c api.StackClaim) (api.StackClaimResponse, error)
 	StackUnclaim(ctx context.Context, name, token string) error
 	StackDeploy(ctx context.Context, name string, req api.StackDeploy) (api.StackPlan, error)
+	StackOperate(ctx context.Context, req api.StackOperation) (api.OperationResponse, error)
+	OperationInspect(ctx context.Context, id string) (api.StackRollout, error)
 	StackVariables(ctx context.Context, name string, withValues bool) (api.StackVariables, error)
 	StackVariablesUpdate(ctx context.Context, name string, update api.VariablesUpdate) (api.VariablesResult, error)
 	StackProtect(ctx context.Context, name string, protected bool) error
@@ -110,6 +114,14 @@ func (rt *Router) stackUnclaim(r *router.Request, token string) error {
 
 func (rt *Router) stackDeploy(r *router.Request, req api.StackDeploy) (api.StackPlan, error) {
 	return rt.Backend.StackDeploy(r.Context(), r.Name, req)
+}
+
+func (rt *Router) stackOperate(r *router.Request, req api.StackOperation) (api.OperationResponse, error) {
+	return rt.Backend.StackOperate(r.Context(), req)
+}
+
+func (rt *Router) operationInspect(r *router.Request, _ api.None) (api.StackRollout, error) {
+	return rt.Backend.OperationInspect(r.Context(), r.Name)
 }
 
 func (rt *Router) stackVariables(r *router.Request, query api.VariablesQuery) (api.StackVariables, error) {

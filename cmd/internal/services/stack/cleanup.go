@@ -1,0 +1,232 @@
+package stack
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/network/rpc"
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/runtime/wait"
+)
+
+// containerRemovalTimeout is how long hosts get to remove the containers of replicas that have ended.
+const containerRemovalTimeout = 30 * time.Second
+
+// cleanup removes what an api.Removal names, once the services are gone. It can be repeated from any point.
+type cleanup struct {
+	stacks   *Stacks
+	name     string
+	plan     *rolloutPlan
+	isDryRun bool
+	// rollout gets the report. save stores it, and is nil in a dry run.
+	rollout *api.StackRollout
+	save    func(context.Context) error
+	// interruption is set once save has failed. The stack may have another leader then, so nothing more is removed.
+	interruption error
+
+	state *clusterState
+	hosts []swarm.Node // those that run containers and are up, by name
+}
+
+// run goes on after most errors, so that one thing that stays does not keep the others.
+func (c *cleanup) run(ctx context.Context) error {
+	if c.interruption = c.load(ctx); c.interruption != nil {
+		return c.interruption
+	}
+	c.saveReport(ctx)
+
+	oneOffs, err := c.awaitContainers(ctx)
+	if err != nil {
+		return err
+	}
+	if err := c.takeLastCopies(ctx); err != nil {
+		return err
+	}
+	if c.plan.Removal.All {
+		err = errors.Join(c.removeOneOffs(ctx, oneOffs), c.removeSharedObjects(ctx))
+	}
+	c.removeImages(ctx)
+	return errors.Join(err, c.removeData(ctx))
+}
+
+func (c *cleanup) load(ctx context.Context) (err error) {
+	if c.state, err = c.stacks.loadState(ctx, c.name); err != nil {
+		return err
+	}
+	slices.SortFunc(c.state.nodes, func(a, b swarm.Node) int { return cmp.Compare(a.Description.Hostname, b.Description.Hostname) })
+	for _, node := range c.state.nodes {
+		if c.state.isUp(node.ID) && !slices.Contains(c.state.witnesses, node.ID) {
+			c.hosts = append(c.hosts, node)
+		}
+	}
+	return c.stacks.loadSecretsAndConfigs(ctx, c.state)
+}
+
+// downHosts returns the names of the hosts that run containers, and cannot be reached.
+func (c *cleanup) downHosts() (names []string) {
+	for _, node := range c.state.nodes {
+		if !c.state.isUp(node.ID) && !slices.Contains(c.state.witnesses, node.ID) {
+			names = append(names, node.Description.Hostname)
+		}
+	}
+	return names
+}
+
+func (c *cleanup) saveReport(ctx context.Context) {
+	if !c.isDryRun && c.interruption == nil {
+		c.interruption = c.save(ctx)
+	}
+}
+
+func (c *cleanup) report(ctx context.Context, subject, text string) {
+	c.rollout.Report = append(c.rollout.Report, api.ReportLine{Subject: subject, Text: text})
+	c.saveReport(ctx)
+}
+
+func (c *cleanup) warn(format string, args ...any) {
+	c.rollout.Warnings = appendUnique(c.rollout.Warnings, []string{fmt.Sprintf(format, args...)})
+}
+
+// remove removes one thing, unless this is a dry run, and reports that.
+func (c *cleanup) remove(ctx context.Context, subject string, do func() error) error {
+	if c.interruption != nil {
+		return c.interruption
+	}
+	if !c.isDryRun {
+		if err := do(); err != nil && !errdefs.IsNotFound(err) {
+			return fmt.Errorf("%s stays: %w", subject, err)
+		}
+	}
+	c.report(ctx, subject, "Removed")
+	return nil
+}
+
+func (c *cleanup) removeOn(ctx context.Context, host swarm.Node, removal hostRemoval) error {
+	removal.Confirmed = c.plan.Requester.Confirmed
+	_, err := callRemove.Do(ctx, c.stacks.Peers, cluster.NodeID(host.ID), removal)
+	return err
+}
+
+// askHosts makes a call on all hosts that are up, at once. The responses are in the order of c.hosts.
+func askHosts[Req, Resp any](ctx context.Context, c *cleanup, call rpc.Call[Req, Resp], req Req) ([]Resp, error) {
+	responses, errs := make([]Resp, len(c.hosts)), make([]error, len(c.hosts))
+	var calls sync.WaitGroup
+	for i, host := range c.hosts {
+		calls.Go(func() {
+			if responses[i], errs[i] = call.Do(ctx, c.stacks.Peers, cluster.NodeID(host.ID), req); errs[i] != nil {
+				errs[i] = fmt.Errorf("on %s: %w", host.Description.Hostname, errs[i])
+			}
+		})
+	}
+	calls.Wait()
+	return responses, errors.Join(errs...)
+}
+
+// awaitContainers waits until the hosts have removed the containers of the services that are gone, which hold their volumes and images.
+// It returns the containers that stay, in the order of c.hosts.
+func (c *cleanup) awaitContainers(ctx context.Context) ([][]hostContainer, error) {
+	isLeftOver := func(container hostContainer) bool {
+		hasService := slices.ContainsFunc(c.state.services, func(service swarm.Service) bool { return service.ID == container.Service })
+		return container.Service != "" && !hasService
+	}
+
+	for began := time.Now(); ; {
+		byHost, err := askHosts(ctx, c, callContainers, c.name)
+		areGone := err == nil && !slices.ContainsFunc(slices.Concat(byHost...), isLeftOver)
+		// After the timeout, whatever they hold says so when it is removed.
+		if areGone || c.isDryRun || time.Since(began) > containerRemovalTimeout {
+			return byHost, err
+		}
+		if !wait.Sleep(ctx, turnPollInterval) {
+			return nil, ctx.Err()
+		}
+		if err != nil { // a host may have gone down, as the leader that began this removal
+			c.hosts = nil
+			if c.interruption = c.load(ctx); c.interruption != nil {
+				return nil, c.interruption
+			}
+		}
+	}
+}
+
+// removeOneOffs removes the containers of compose run if that is asked for. As in compose they stay otherwise, and may keep networks and
+// volumes from being removed.
+func (c *cleanup) removeOneOffs(ctx context.Context, byHost [][]hostContainer) error {
+	var errs []error
+	for i, host := range c.hosts {
+		for _, container := range byHost[i] {
+			subject := "Container " + container.Name + " on " + host.Description.Hostname
+			switch {
+			case !container.OneOff:
+			case c.plan.Removal.OneOffs:
+				errs = append(errs, c.remove(ctx, subject, func() error { return c.removeOn(ctx, host, hostRemoval{Container: container.ID}) }))
+			default:
+				c.warn("%s is from compose run, and stays: --remove-orphans removes it", subject)
+			}
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// removeSharedObjects removes the stack's secrets, configs, networks and schedules of copies.
+func (c *cleanup) removeSharedObjects(ctx context.Context) error {
+	var errs []error
+	direct := c.stacks.Direct() // it keeps the journal
+	for _, secret := range c.state.secrets {
+		if c.state.owns(secret.Labels) {
+			errs = append(errs, c.remove(ctx, "Secret "+secret.Name, func() error { return direct.SecretRemove(ctx, secret.id) }))
+		}
+	}
+	for _, config := range c.state.configs {
+		if c.state.owns(config.Labels) {
+			errs = append(errs, c.remove(ctx, "Config "+config.Name, func() error { return direct.ConfigRemove(ctx, config.id) }))
+		}
+	}
+	for _, network := range c.state.networks {
+		if c.state.owns(network.Spec.Labels) {
+			errs = append(errs, c.remove(ctx, "Network "+network.Spec.Name, func() error { return c.stacks.Networks.NetworkRemove(ctx, network.ID) }))
+		}
+	}
+
+	schedules, err := c.stacks.loadSchedules(ctx)
+	for _, sched := range schedules.ofStack(c.name) {
+		errs = append(errs, c.remove(ctx, "Schedule of copies for "+sched.Volume, func() error {
+			_, err := c.stacks.store().Txn(ctx, store.Txn{Then: []store.Op{{Key: object.KeySchedule + sched.Volume, Delete: true}}})
+			return err
+		}))
+	}
+	return errors.Join(append(errs, err)...)
+}
+
+// removeImages is --rmi. An image that something else uses stays, with a warning.
+func (c *cleanup) removeImages(ctx context.Context) {
+	if len(c.plan.Removal.Images) == 0 {
+		return
+	}
+	for _, name := range c.downHosts() {
+		c.warn("%s is down: it keeps its images", name)
+	}
+
+	for _, host := range c.hosts {
+		for _, ref := range c.plan.Removal.Images {
+			if c.removeOn(ctx, host, hostRemoval{Image: ref, DryRun: true}) != nil {
+				continue // the host lacks the image
+			}
+			subject := "Image " + api.ShortImage(ref) + " on " + host.Description.Hostname
+			if err := c.remove(ctx, subject, func() error { return c.removeOn(ctx, host, hostRemoval{Image: ref}) }); err != nil {
+				c.warn("%v", err)
+			}
+		}
+	}
+}

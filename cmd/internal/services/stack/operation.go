@@ -1,0 +1,254 @@
+package stack
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/routing"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+)
+
+// This file accepts and stores operations. An operation's record is a history without releases. It has a key of its own, because it
+// may concern several stacks or none, and because its client must be able to read how the removal of a stack has ended.
+
+// The prefixes of the store keys for operations.
+const (
+	keyOperation     = "stack-operation/"      // and the rollout's ID
+	keyOperationPlan = "stack-operation-plan/" // and the rollout's ID
+	keyTurn          = "stack-turn/"           // and a stack's name; it holds the ID of the stack's active operation
+)
+
+// StackOperate stores the plan for an operation, unless another change comes first. It does not wait for the leader to execute it.
+func (s *Stacks) StackOperate(ctx context.Context, req api.StackOperation) (api.OperationResponse, error) {
+	if err := validateOperation(req); err != nil {
+		return api.OperationResponse{}, err
+	}
+	what := string(req.Verb) + " " + req.Stack
+	if err := s.CatchUp(ctx, what); err != nil {
+		return api.OperationResponse{}, err
+	}
+	if req.DryRun {
+		return s.dryRunOperation(ctx, req)
+	}
+
+	var response api.OperationResponse
+	err := s.updateStore(ctx, what, func(ctx context.Context) (store.Txn, error) {
+		op, err := s.planOperation(ctx, req)
+		if err != nil {
+			return store.Txn{}, refusal{err}
+		}
+		txn, waitsFor, err := s.operationTxn(ctx, op)
+		if err != nil || waitsFor != "" {
+			response = api.OperationResponse{WaitsFor: waitsFor}
+			return store.Txn{}, err
+		}
+
+		response = api.OperationResponse{Rollout: op.record.Rollout}
+		if op.plan.removesStack() {
+			const forgetSite = false
+			return s.withStackRemoval(ctx, txn, req.Stack, forgetSite)
+		}
+		return txn, nil
+	})
+	return response, err
+}
+
+func validateOperation(req api.StackOperation) error {
+	verbs := []api.Verb{api.VerbStop, api.VerbDown, api.VerbResume, api.VerbStart, api.VerbRestart, api.VerbRenew, api.VerbScale}
+	switch {
+	case !slices.Contains(verbs, req.Verb):
+		return apierror.Invalid("invalid verb %.80q: use one of %v", req.Verb, verbs)
+	case (req.Verb == api.VerbDown) != (req.Removal != nil):
+		return apierror.Invalid("invalid operation: the verb down needs a removal, and no other verb takes one")
+	case req.Removal != nil && req.Stack == "":
+		return apierror.Invalid("invalid operation: the verb down needs a stack")
+	case req.Removal != nil && req.Removal.Volumes != nil && req.Removal.Volumes.Stack != req.Stack:
+		return apierror.Invalid("invalid operation: it can remove only the volumes of stack %.80q", req.Stack)
+	}
+	return nil
+}
+
+// operation is a rollout without a release, before it is stored.
+type operation struct {
+	record *history
+	plan   *rolloutPlan
+}
+
+// newOperation returns the operation that executes a plan, while no other change of the given stacks is under way.
+func newOperation(verb api.Verb, stacks []string, p *rolloutPlan) operation {
+	record := newHistory("")
+	if len(stacks) == 1 {
+		record.Name = stacks[0]
+	}
+	record.Rollout = &api.StackRollout{
+		ID:       object.NewID(),
+		Verb:     verb,
+		Stacks:   stacks,
+		State:    api.ReleaseDeploying,
+		Services: newRollout(p.Steps, nil).toAPI(nil),
+	}
+	return operation{record: record, plan: p}
+}
+
+func (s *Stacks) planOperation(ctx context.Context, req api.StackOperation) (operation, error) {
+	state, err := s.loadState(ctx, req.Stack)
+	if err != nil {
+		return operation{}, err
+	}
+	tasks, err := object.Tasks(ctx, s.store(), store.ReadLocal)
+	if err != nil {
+		return operation{}, err
+	}
+	steps, err := newOperationPlan(state, tasks, req)
+	if err != nil {
+		return operation{}, err
+	}
+	if req.Verb == api.VerbDown {
+		if err := s.checkDown(ctx, state, steps, req); err != nil {
+			return operation{}, err
+		}
+	}
+
+	var stacks []string
+	if req.Stack != "" {
+		stacks = []string{req.Stack}
+	}
+	p := &rolloutPlan{Steps: steps, EndedTasks: state.endedTasks(), Removal: req.Removal, Requester: api.RequesterOf(ctx)}
+	return newOperation(req.Verb, stacks, p), nil
+}
+
+// checkDown refuses a removal as a whole, before any service is gone.
+func (s *Stacks) checkDown(ctx context.Context, state *clusterState, steps plan, req api.StackOperation) error {
+	isRemoved := func(service swarm.Service) bool { return steps.step(service.Spec.Name) != nil }
+	if err := routing.CheckRemoval(state.services, isRemoved); err != nil {
+		return apierror.Conflict("%v", err)
+	}
+	if req.DryRun {
+		return nil
+	}
+	if req.Removal.All {
+		return s.checkRemoval(ctx, req.Stack, "the stack would be removed")
+	}
+
+	var removals []string
+	for _, st := range steps {
+		removals = append(removals, "service "+st.Spec.Name+" would be removed")
+	}
+	if len(removals) == 0 && req.Removal.Volumes != nil {
+		removals = []string{"its volumes would be removed"}
+	}
+	return s.checkRemoval(ctx, req.Stack, removals...)
+}
+
+// dryRunOperation returns the progress of an operation that has succeeded, and changes nothing.
+func (s *Stacks) dryRunOperation(ctx context.Context, req api.StackOperation) (api.OperationResponse, error) {
+	op, err := s.planOperation(ctx, req)
+	if err != nil {
+		return api.OperationResponse{}, err
+	}
+
+	rollout := op.record.Rollout
+	rollout.State = api.ReleaseDeployed
+	for i := range rollout.Services {
+		rollout.Services[i].Begun = true
+		rollout.Services[i].Done = true
+	}
+	if req.Removal != nil {
+		c := &cleanup{stacks: s, name: req.Stack, plan: op.plan, rollout: rollout, isDryRun: true}
+		if err := c.run(ctx); err != nil {
+			rollout.State = api.ReleaseFailed
+			rollout.Error = err.Error()
+		}
+	}
+	return api.OperationResponse{Rollout: rollout}, nil
+}
+
+// operationTxn returns the transaction that stores an operation, and gives it the turn on its stacks. If another change comes first,
+// waitsFor names that change instead.
+func (s *Stacks) operationTxn(ctx context.Context, op operation) (txn store.Txn, waitsFor string, err error) {
+	for _, name := range op.record.Rollout.Stacks {
+		t, err := s.loadTurn(ctx, name, store.ReadFromLeader)
+		if err != nil {
+			return store.Txn{}, "", err
+		}
+		if t.active != nil && !op.supersedes(t.active.Rollout) {
+			return store.Txn{}, t.describe(), nil
+		}
+
+		if t.active != nil && t.active.isOperation() {
+			t.active.Rollout.Error = "a later " + string(op.record.Rollout.Verb) + " of " + name + " has ended this command"
+			t.active.setRolloutState(api.ReleaseSuperseded)
+			ending, err := t.active.saveTxn()
+			if err != nil {
+				return store.Txn{}, "", err
+			}
+			txn = joinTxns(txn, ending)
+		}
+		takeTurn, err := store.JSONTxn(t.unchanged, map[string]any{keyTurn + name: op.record.Rollout.ID})
+		if err != nil {
+			return store.Txn{}, "", err
+		}
+		txn = joinTxns(txn, takeTurn)
+	}
+
+	if err := op.record.setRolloutPlan(op.plan); err != nil {
+		return store.Txn{}, "", err
+	}
+	save, err := op.record.saveTxn()
+	return joinTxns(txn, save), "", err
+}
+
+// supersedes reports whether an operation ends an active rollout instead of waiting for it. A start may wait for a job without end, and
+// a user must be able to stop that job.
+func (op operation) supersedes(active *api.StackRollout) bool {
+	if active.Verb == "" {
+		return op.plan.removesStack()
+	}
+
+	starts := slices.Contains([]api.Verb{api.VerbResume, api.VerbStart, api.VerbRestart, api.VerbRenew, api.VerbScale}, active.Verb)
+	isStoppedNow := func(entry api.ServiceProgress) bool { return !entry.Done && op.plan.Steps.step(entry.Service) != nil }
+	return starts && op.record.Rollout.Verb.EndsReplicas() && slices.ContainsFunc(active.Services, isStoppedNow)
+}
+
+// joinTxns returns a transaction with the conditions and writes of both. If both write a key, the second wins.
+func joinTxns(first, second store.Txn) store.Txn {
+	isOverwritten := func(op store.Op) bool {
+		return slices.ContainsFunc(second.Then, func(later store.Op) bool { return later.Key == op.Key })
+	}
+	kept := slices.DeleteFunc(slices.Clone(first.Then), isOverwritten)
+	return store.Txn{If: slices.Concat(first.If, second.If), Then: append(kept, second.Then...)}
+}
+
+// OperationInspect returns the progress of an operation, until operationKept after its end.
+func (s *Stacks) OperationInspect(ctx context.Context, id string) (api.StackRollout, error) {
+	if err := s.Services.CheckFollows("read operation " + id); err != nil {
+		return api.StackRollout{}, err
+	}
+
+	h, err := s.loadOperation(ctx, id, store.ReadLocal)
+	if errors.Is(err, errdefs.ErrNotFound) {
+		h, err = s.loadOperation(ctx, id, store.ReadFromLeader)
+	}
+	if err != nil {
+		return api.StackRollout{}, err
+	}
+	s.openLogs(h.Rollout)
+	return *h.Rollout, nil
+}
+
+func (s *Stacks) loadOperation(ctx context.Context, id string, fresh bool) (*history, error) {
+	h := &history{}
+	unchanged, err := store.GetJSON(ctx, s.store(), keyOperation+id, fresh, &h.Stack)
+	if err == nil && h.Rollout == nil {
+		err = errdefs.ErrNotFound.WithMessage("the cluster no longer knows how the command has ended: see minictl compose ps -a")
+	}
+	h.Rev = unchanged.Rev
+	return h, err
+}

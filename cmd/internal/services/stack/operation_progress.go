@@ -1,0 +1,114 @@
+package stack
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/verdict"
+)
+
+// This file says when the step of an operation is done. An operation has no rollback, so unlike a deploy it does not wait for an
+// update's monitor period, and it forgets a service once that is done.
+
+// recordOperationStep updates the progress of an operation's step. v is zero unless the step has begun, and starts its service.
+func (r *rollout) recordOperationStep(p *stepProgress, v api.Verdict, state *clusterState) {
+	p.verdict = v
+	if !p.begun {
+		return
+	}
+
+	isLeftToClient := p.Edit.IgnoresExits && v.Code != api.VerdictRemoved && api.MeetsCondition(v.Replicas, api.ConditionStarted)
+	// The update's monitor period is left to the cluster.
+	isReady := (v.State == api.VerdictReady || v.Code == api.VerdictMonitoring) && !v.HasSurplus && !p.isRestarting
+	isWaitedFor := func(task swarm.Task) bool { return task.NodeID == "" || state.isUp(task.NodeID) } // a host that is down reports no end
+	hasStopped := !slices.ContainsFunc(p.tasksYetToStop(state), isWaitedFor)
+	if p.Action == skip || hasStopped && (p.endsReplicas() || isLeftToClient || isReady) {
+		p.done = true
+	}
+
+	// As in compose, a service that exits after it has started does not keep the others from starting.
+	isAwaited := !p.done && !isLeftToClient || r.holdsUpAnother(p)
+	// A blocked service has not failed. But unlike a deploy, a command has no progress that would explain a long wait.
+	hasFailed := v.State == api.VerdictFailed || v.Code == api.VerdictBlocked
+	if isAwaited && hasFailed && p.failed == nil {
+		p.failed = &serviceError{service: p.Spec.Name, code: v.Code, reason: v.Reason, task: v.FailedTask}
+	}
+}
+
+// tasksYetToStop returns the tasks that must end before an operation's step is done.
+func (p *stepProgress) tasksYetToStop(state *clusterState) (tasks []swarm.Task) {
+	for _, task := range state.tasks {
+		isToldToStop := !api.TaskWanted(task) && api.TaskHasProcess(task)
+		if task.ServiceID == p.ID && !api.TaskEnded(task) && (p.endsReplicas() || isToldToStop) {
+			tasks = append(tasks, task)
+		}
+	}
+	return tasks
+}
+
+// holdsUpAnother reports whether a step that has yet to begin waits for p.
+func (r *rollout) holdsUpAnother(p *stepProgress) bool {
+	isUnmet := func(dependency api.Dependency) bool { return dependency.Service == p.Spec.Name && !p.meets(dependency) }
+	return slices.ContainsFunc(r.services, func(other *stepProgress) bool {
+		return !other.begun && slices.ContainsFunc(other.DependsOn, isUnmet)
+	})
+}
+
+// meets reports whether an operation's step has come far enough for a step that depends on it.
+func (p *stepProgress) meets(dependency api.Dependency) bool {
+	switch {
+	case p.failed != nil:
+		return !dependency.Required
+	case p.Action != start:
+		return p.done
+	case !p.begun || p.isRestarting:
+		return false
+	case dependency.Condition != api.ConditionStarted && !p.done:
+		return false // the new replicas may be ready while the old ones still run
+	}
+	return api.MeetsCondition(p.verdict.Replicas, dependency.Condition)
+}
+
+// operationTarget returns what the verdict on an operation's step is about. service is nil if it has been removed.
+func (p *stepProgress) operationTarget(service *swarm.Service) verdict.Target {
+	return verdict.Target{
+		WatchedService: api.WatchedService{Service: p.Spec.Name, EarlierUpdate: p.Edit.EarlierUpdate, Unchanged: !p.Edit.Writes && p.Edit.Restarts == nil},
+		SpecLost:       service != nil && p.Edit.Renews && verdict.IsRolledBack(service.UpdateStatus),
+	}
+}
+
+// operationFailure words the failure of an operation's step.
+func (p *stepProgress) operationFailure() string {
+	name, failure := p.shortName(), p.failed
+	switch {
+	case failure.code == api.VerdictUnschedulable || failure.code == api.VerdictBlocked:
+		return fmt.Sprintf("a replica of %s waits, and starts as soon as it can: %s", name, failure.reason)
+	case failure.code == api.VerdictRemoved:
+		return fmt.Sprintf("service %s has been removed meanwhile", name)
+	case failure.code == api.VerdictRolledBack:
+		return fmt.Sprintf("%s has failed, and its update is rolled back: %s", name, failure.reason)
+	case failure.code == api.VerdictStopped && failure.task == nil:
+		return fmt.Sprintf("%s has a replica that will not start again: see minictl service ps %s", name, p.Spec.Name)
+	}
+	return fmt.Sprintf("%s has failed: %s", name, failure.reason)
+}
+
+// warningsOfDownHosts names the hosts on which an operation's step, which is done, has had no effect yet.
+func (p *stepProgress) warningsOfDownHosts(state *clusterState) (warnings []string) {
+	for _, task := range p.tasksYetToStop(state) {
+		if task.NodeID != "" && !state.isUp(task.NodeID) {
+			warnings = append(warnings, state.hostname(task.NodeID)+" is down: "+p.shortName()+" may still run there, and stops when that host is back")
+		}
+	}
+	for _, task := range state.tasks {
+		// The leader does not replace a replica that still serves without its host's daemon.
+		stays := p.Action == start && task.ServiceID == p.ID && api.TaskWanted(task) && api.TaskHasProcess(task)
+		if stays && !state.isUp(task.NodeID) {
+			warnings = append(warnings, state.hostname(task.NodeID)+" is down: the replicas of "+p.shortName()+" there do not change until its daemon is back")
+		}
+	}
+	return warnings
+}

@@ -1,0 +1,128 @@
+package stack
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+)
+
+// This file is the part of the rolloutRunner that only operations need.
+
+// applyOperationStep edits or removes a step's service, and records that in the stack's journal.
+func (r *rolloutRunner) applyOperationStep(ctx context.Context, state *clusterState, st step) error {
+	ctx = api.WithRequester(ctx, r.plan.Requester)
+	markBegun := r.beginStepGuard(st.Spec.Name)
+	current := state.service(st.Spec.Name)
+
+	var summary string
+	var err error
+	switch {
+	case current == nil || current.ID != st.ID || st.Action != takeDown && !st.Edit.Writes:
+		_, err = store.Update(ctx, r.store(), func() (store.Txn, error) { return markBegun(ctx, store.ReadFromLeader) })
+	case st.Action == takeDown:
+		summary = "remove service " + st.Spec.Name
+		err = r.Services.WithGuard(markBegun).ServiceRemove(ctx, st.ID)
+	default:
+		spec := st.edited(current.Spec)
+		summary = describeUpdate(current.Spec, spec)
+		options := api.ServiceOptions{Silence: []api.Code{api.CodeDowntime, api.CodeLocalImage}, StartStopped: st.StartsStopped}
+		response, updateErr := r.Services.WithGuard(markBegun).ServiceUpdate(ctx, st.ID, current.Version.Index, spec, options)
+		r.warnings = append(r.warnings, response.Warnings...)
+		err = updateErr
+	}
+	if errdefs.IsNotFound(err) && st.Action == takeDown {
+		return errStackChanged // the next pass finds the service gone
+	}
+
+	if summary == "" && len(st.Edit.Restarts) > 0 {
+		summary = "restart " + st.Spec.Name
+	}
+	if err == nil && summary != "" && r.stackName != "" {
+		r.recordChange(ctx, r.stackName, summary)
+	}
+	return err
+}
+
+// restartReplicas asks for the next restart of each step that restarts its replicas in their containers.
+func (r *rolloutRunner) restartReplicas(ctx context.Context) error {
+	for _, p := range r.rollout.services {
+		if !p.begun || p.done || p.failed != nil || len(p.Edit.Restarts) == 0 {
+			continue
+		}
+		tasks, err := object.Tasks(ctx, r.store(), store.ReadLocal)
+		if err != nil {
+			return err
+		}
+
+		var next *object.Task
+		next, p.isRestarting = nextRestart(p.step, tasks)
+		if next != nil {
+			if err := r.Services.WithGuard(r.phaseGuard).TaskRestart(ctx, next); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// nextRestart returns the task to restart now, if any. It is derived from the tasks alone, so that a new leader restarts none twice.
+func nextRestart(st step, tasks []*object.Task) (next *object.Task, isRestarting bool) {
+	for _, run := range st.Edit.Restarts {
+		ofReplica := slices.DeleteFunc(slices.Clone(tasks), func(t *object.Task) bool { return t.Service != st.ID || t.Place() != run.Place })
+		isBack := false
+		for _, t := range ofReplica {
+			isOldRun := t.ID == run.Task && t.Status.Run == run.Run
+			if isOldRun && t.Wanted() && !t.Ended() && !t.Restart {
+				return t, true
+			}
+			isBack = isBack || !isOldRun && t.Serves() || t.Finished() && !t.Restart
+		}
+		if !isBack && len(ofReplica) > 0 {
+			return nil, true
+		}
+	}
+	return nil, false
+}
+
+// finishOperation records the end of an operation in h. After the services of a removal, it removes the rest.
+func (r *rolloutRunner) finishOperation(ctx context.Context, h *history, failure error) error {
+	if failure == nil && r.plan.Removal != nil {
+		save := func(ctx context.Context) error { return r.saveReport(ctx, h) }
+		c := &cleanup{stacks: r.Stacks, name: r.stackName, plan: r.plan, rollout: h.Rollout, save: save}
+		failure = c.run(api.WithRequester(ctx, r.plan.Requester))
+		if c.interruption != nil || ctx.Err() != nil {
+			return errors.Join(c.interruption, ctx.Err()) // the next pass, or the next leader, begins the cleanup again
+		}
+	}
+
+	if failure == nil {
+		h.setRolloutState(api.ReleaseDeployed)
+		return nil
+	}
+	h.Rollout.Error = apierror.Sentence(failure)
+	if cause, isOfService := errors.AsType[*serviceError](failure); isOfService {
+		h.Rollout.Error = r.rollout.progressOf(cause.service).operationFailure()
+	}
+	h.setRolloutState(api.ReleaseFailed)
+	return nil
+}
+
+// saveReport stores h in the middle of a pass. It fails if somebody else has written the record, such as a new leader.
+func (r *rolloutRunner) saveReport(ctx context.Context, h *history) error {
+	txn, err := h.saveTxn()
+	if err != nil {
+		return err
+	}
+	rev, err := r.store().Txn(ctx, txn)
+	if err == nil {
+		h.Rev = rev
+	}
+	return err
+}
