@@ -61,14 +61,14 @@ func TestFinding(t *testing.T) {
 
 func TestLoadErrors(t *testing.T) {
 	for want, f := range map[string]files{
-		"no compose.yaml or docker-compose.yml in":  {"README": ""},
-		"empty compose file":                        {"compose.yaml": ""},
-		"compose.yaml: line 2: byte 0xe9 is not":    {"compose.yaml": "services:\n # caf\xe9"},
-		"Line 2 has a tab":                          {"compose.yaml": "services:\n\tweb: {}"},
-		"Line 3 has a tab or a no-break space":      {"compose.yaml": "services:\n  web:\n    image:\u00a0a\n    user: b"},
-		"required variable PW is missing":           web("user: '${PW:?}'"),
-		"from git or a registry are not supported":  {"compose.yaml": "include: ['oci://registry.invalid/app']"},
-		"compose.yaml: a key has the wrong kind of": {"compose.yaml": "services: {a: {extends: {service: b, file: 7}}}"},
+		"no compose.yaml or docker-compose.yml in":    {"README": ""},
+		"empty compose file":                          {"compose.yaml": ""},
+		"compose.yaml: line 2: the text is not UTF-8": {"compose.yaml": "services:\n # caf\xe9"},
+		"Line 2 has a tab":                            {"compose.yaml": "services:\n\tweb: {}"},
+		"Line 3 has a tab or a no-break space":        {"compose.yaml": "services:\n  web:\n    image:\u00a0a\n    user: b"},
+		"required variable PW is missing":             web("user: '${PW:?}'"),
+		"from git or a registry are not supported":    {"compose.yaml": "include: ['oci://registry.invalid/app']"},
+		"compose.yaml: a key has the wrong kind of":   {"compose.yaml": "services: {a: {extends: {service: b, file: 7}}}"},
 	} {
 		_, err := Load(t.Context(), Options{Dir: f.write(t)})
 		wantText(t, "the error", err, want)
