@@ -141,7 +141,7 @@ func Check(files []File) []string {
 		}
 		violations := slices.Concat(
 			imports(f.Path, parsed), code(f, parsed), textLogic(f.Path, parsed), hiddenStatements(fset, f.Path, parsed), mentions(f.Text),
-			lifeCycleSwitches(f.Path, parsed),
+			lifeCycleSwitches(f.Path, parsed), shownTaskReaders(f.Path, parsed),
 			undeclaredFindings(f.Path, parsed),
 		)
 		for _, w := range violations {

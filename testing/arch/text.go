@@ -3,6 +3,7 @@ package arch
 import (
 	"go/ast"
 	"go/token"
+	"regexp"
 	"slices"
 )
 
@@ -20,6 +21,9 @@ var readsText = []string{
 	"cmd/internal/cli/dial/node.go", "cmd/internal/cli/system/inspect.go", "cmd/internal/cli/service/client.go",
 	"cmd/internal/cli/container/exit.go", "cmd/internal/cli/container/replica.go",
 
+	// Docker's Node has no other field for what a host that is down waits for.
+	"cmd/internal/services/object/node.go",
+
 	// Only the layout of a message depends on its text.
 	"cmd/internal/api/apierror/note.go",
 	// Only the wording of a message depends on its text.
@@ -31,7 +35,12 @@ var readsText = []string{
 
 var (
 	// messageNames are the fields, variables and parameters that hold words for people.
-	messageNames = []string{"Err", "Message", "Waiting", "Why", "Warning", "Warnings", "message", "why", "warning", "warnings"}
+	messageNames = []string{
+		"Err", "Message", "Waiting", "Why", "Down", "Detail", "RevivedAfter", "Warning", "Warnings",
+		"message", "why", "taskError", "warning", "warnings",
+	}
+	// namedWords matches the names of constants that hold such words.
+	namedWords = regexp.MustCompile(`^([wW]hy|[mM]essage|Down|Task)[A-Z]`)
 	// searches are the functions of the packages strings, slices and regexp that look into a text.
 	searches = []string{
 		"Contains", "HasPrefix", "HasSuffix", "Cut", "CutPrefix", "CutSuffix", "Index", "LastIndex", "EqualFold",
@@ -39,7 +48,7 @@ var (
 	}
 )
 
-// textLogic finds code that searches a message or compares it with a literal. It goes by names, and follows a message through
+// textLogic finds code that searches a message or compares it with a constant. It goes by names, and follows a message through
 // the variables of one declaration.
 func textLogic(file string, f *ast.File) (bad []string) {
 	if isTest(file) || under(file, "testing") || under(file, readsText...) || slices.ContainsFunc(f.Imports, isTesting) {
@@ -72,7 +81,7 @@ func (m messages) is(e ast.Expr) bool {
 		return slices.Contains(messageNames, e.Sel.Name)
 	case *ast.CallExpr:
 		name := calledName(e)
-		return name == "Error" && len(e.Args) == 0 || slices.Contains([]string{"Sentence", "Message", "message"}, name) ||
+		return (name == "Error" || name == "Err") && len(e.Args) == 0 || slices.Contains([]string{"Sentence", "Message", "message"}, name) ||
 			slices.Contains([]string{"ToLower", "TrimSpace", "TrimPrefix", "TrimSuffix"}, name) && slices.ContainsFunc(e.Args, m.is)
 	}
 	return false
@@ -118,6 +127,13 @@ func calledName(call *ast.CallExpr) string {
 }
 
 func isWords(e ast.Expr) bool {
-	literal, ok := e.(*ast.BasicLit)
-	return ok && literal.Kind == token.STRING && literal.Value != `""`
+	switch e := e.(type) {
+	case *ast.BasicLit:
+		return e.Kind == token.STRING && e.Value != `""`
+	case *ast.Ident:
+		return namedWords.MatchString(e.Name)
+	case *ast.SelectorExpr:
+		return namedWords.MatchString(e.Sel.Name)
+	}
+	return false
 }

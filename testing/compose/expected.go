@@ -58,6 +58,11 @@ var documented = map[string][]pattern{
 		after(daemonRestart, `(api|worker) in ps`, `0`, `1`),
 		after(daemonRestart, `(api|worker) answers .*`, `false`, `true`),
 	},
+	"Ports or routes without `restart`, after a reboot": {
+		after(boot, `api-\d (state|state in compose ps)`, `exited.*`, `running.*`),
+		after(boot, `api (starts|in ps)`, `0`, `[1-9]`),
+		after(boot, `api answers .*`, `false`, `true`),
+	},
 	"`on-failure` after a reboot": {
 		after(`reboot|power-cut`, `worker-\d (state|state in compose ps)`, `exited.*`, `running.*`),
 		after(`reboot|power-cut`, `worker (starts|in ps)`, `0`, `[1-9]`),

@@ -3,14 +3,13 @@ package api
 import (
 	"encoding/json"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 )
 
 // LabelExits on a task holds its TaskExits as JSON. Docker's tasks have no field for them, because a Swarm task ends with its
-// container's first exit.
+// container's first exit. The label is for clients, and the daemon reads the task's stored runs instead.
 const LabelExits = "io.minictl.exits"
 
 // TaskExits tells of the exits that nobody has asked for, if a task keeps its container through them, as a compose service's does.
@@ -20,6 +19,8 @@ type TaskExits struct {
 	Time time.Time `json:",omitzero"`
 	Code int       `json:",omitempty"`
 	Err  string    `json:",omitempty"` // as a task's Status.Err; empty if the program has completed
+	// OutOfMemory is set if the kernel has killed the program.
+	OutOfMemory bool `json:",omitempty"`
 }
 
 // Label returns the value of LabelExits.
@@ -38,11 +39,6 @@ func ExitsOf(task swarm.Task) (exits TaskExits) {
 
 // TaskFailsHealthCheck begins the error of a task whose container runs on although it is unhealthy, or was so when it was stopped.
 const TaskFailsHealthCheck = "its health check fails"
-
-// FailsHealthCheck reports whether a task's error says that.
-func FailsHealthCheck(taskError string) bool {
-	return strings.HasPrefix(taskError, TaskFailsHealthCheck)
-}
 
 // AtLastExit returns a task that keeps its container as it would be if it had ended with its last exit.
 func AtLastExit(task swarm.Task) swarm.Task {
@@ -64,8 +60,8 @@ func EarlierTasks(tasks []swarm.Task) []string {
 	var entries []string
 	for _, task := range tasks {
 		exits := ExitsOf(task).Count
-		wasUnhealthy := TaskEnded(task) && FailsHealthCheck(task.Status.Err)
-		if exits > 0 || wasUnhealthy || TaskFailure(task, false) != "" {
+		hasEndedBadly := TaskEnded(task) && task.Status.Err != ""
+		if exits > 0 || hasEndedBadly || TaskFailure(task, false) != "" {
 			entries = append(entries, EarlierTask(task.ID, exits))
 		}
 	}

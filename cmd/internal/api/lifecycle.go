@@ -12,6 +12,10 @@ import (
 // DefaultRestartUnhealthy applies.
 const LabelRestartUnhealthy = "io.minictl.restart-unhealthy"
 
+// LabelStaysDown is "true" on a compose service with ports or routes whose file forbids restarts. Without the label, such a service
+// comes back after its host's reboot or loss, although it has no restart policy.
+const LabelStaysDown = "io.minictl.stays-down"
+
 // KeyRestartUnhealthy on a service in a compose file stands for LabelRestartUnhealthy.
 const KeyRestartUnhealthy = "x-restart-unhealthy"
 

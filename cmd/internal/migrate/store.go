@@ -70,6 +70,8 @@ func storeMigrations() []storeMigration {
 		{"restores in gzip headers", labelReplacedRestores},
 		{"causes of ends and counts of attempts", addCausesAndAttempts},
 		{"tag times and given attributes", moveDeployLabelsToSites},
+		{"codes of stopped tasks", addStopReasons},
+		{"servers without a restart policy", announceReturningServers},
 	}
 }
 

@@ -108,6 +108,22 @@ func (tr *lifecycleTranslator) setRestart() {
 	}
 }
 
+// markStayingDown tells a restart policy of "no" from none at all, where that matters. The routes must be set.
+func (tr *lifecycleTranslator) markStayingDown() {
+	isGiven := tr.given.Restart != "" || value(tr.given.Deploy).RestartPolicy != nil
+	if isGiven && tr.neverRestarts() && tr.hasPortsOrRoutes() {
+		tr.spec.Labels[api.LabelStaysDown] = "true"
+	}
+}
+
+func (tr *lifecycleTranslator) neverRestarts() bool {
+	return !isJob(tr.spec) && tr.spec.TaskTemplate.RestartPolicy.Condition == swarm.RestartPolicyConditionNone
+}
+
+func (tr *lifecycleTranslator) hasPortsOrRoutes() bool {
+	return len(tr.given.Ports) > 0 || tr.spec.Labels[api.LabelRoutes] != ""
+}
+
 // setUpdates chooses how replicas are replaced. What the files say wins, key by key. The leader fills in an order that they leave open.
 func (tr *lifecycleTranslator) setUpdates() {
 	if isJob(tr.spec) {

@@ -6,7 +6,8 @@ import (
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
-	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/api"
 )
 
 // NotesOn returns the notes that are worth saying when the services with these full names change. The others were said before.
@@ -51,6 +52,7 @@ func (t *translation) noteTraps(all []*service) {
 		text string
 	}{
 		{(*service).staysDown, "%s will not come back after an exit, a reboot or the loss of a host: to keep a service running, set restart: unless-stopped"},
+		{(*service).outlastsOnlyItsHost, "%s will not come back after an exit: to keep a service running, set restart: unless-stopped"},
 		{(*service).splitsVolume, "the replicas of %s share a volume only within a host: each host has its own, with other data"},
 		{(*service).nameless, "the names of %s do not resolve on a macvlan or ipvlan network: use addresses, or add a network without a driver"},
 		{(*service).ownsSecretFile, "uid, gid and mode apply to the secrets and configs of %s, where compose ignores them for a file"},
@@ -77,8 +79,10 @@ func having(all []*service, has func(*service) bool) (names []string, list strin
 	return names, strings.Join(slices.Sorted(slices.Values(names)), ", ")
 }
 
-func (s *service) staysDown() bool {
-	return !isJob(&s.spec) && s.spec.TaskTemplate.RestartPolicy.Condition == swarm.RestartPolicyConditionNone
+func (s *service) staysDown() bool { return s.lifecycle().neverRestarts() && !s.outlastsOnlyItsHost() }
+
+func (s *service) outlastsOnlyItsHost() bool {
+	return s.lifecycle().neverRestarts() && s.lifecycle().hasPortsOrRoutes() && s.spec.Labels[api.LabelStaysDown] != "true"
 }
 
 // hasHealthCheck reports whether the files give the service a health check.

@@ -9,7 +9,9 @@ import (
 func TestTrapsAreSaidOnce(t *testing.T) {
 	const top = "\nvolumes: {db: {}}\nsecrets: {s: {file: compose.yaml}}\nnetworks: {lan: {driver: macvlan}}"
 	for keys, want := range map[string]string{
-		"restart: 'no'": "a, b will not come back",
+		"restart: 'no'":              "a, b will not come back",
+		"restart: 'no', ports: [80]": "a, b will not come back after an exit, a reboot",
+		"ports: [80]":                "a, b will not come back after an exit:",
 		"restart: always, volumes: ['db:/v'], deploy: {mode: global}":     "the replicas of a, b share a volume only within a host",
 		"restart: always, networks: [lan]":                                "the names of a, b do not resolve",
 		"restart: always, secrets: [{source: s, uid: '7'}]":               "apply to the secrets and configs of a, b",

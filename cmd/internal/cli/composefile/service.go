@@ -72,6 +72,7 @@ func (s *service) translate() {
 // finish returns the translated service.
 func (s *service) finish() Service {
 	s.inheritFiles()
+	s.lifecycle().markStayingDown()
 	s.lifecycle().setUpdates()
 	s.lower()
 

@@ -85,10 +85,11 @@ func (c serviceClient) TaskList(ctx context.Context, o client.TaskListOptions) (
 // errorWithExits adds the exits that a task has run on after to its error. Under Swarm, each would have a row of its own.
 func errorWithExits(task swarm.Task) string {
 	exits := failure.ExitsToShow(task)
+	hasEndedByItself := task.Status.State == swarm.TaskStateFailed || task.Status.State == swarm.TaskStateComplete
 	switch {
-	case exits.Count == 0, exits.Count == 1 && api.TaskEnded(task) && exits.Err == task.Status.Err:
+	case exits.Count == 0, exits.Count == 1 && hasEndedByItself:
 		return task.Status.Err
-	case task.Status.Err == "" && strings.HasSuffix(exits.Err, api.TaskOutOfMemory): // the column has room only for the reason
+	case task.Status.Err == "" && exits.OutOfMemory: // the column has room only for the reason
 		if exits.Count == 1 {
 			return exits.Err
 		}

@@ -22,13 +22,17 @@ func crashingDaemon(t *testing.T) *clitest.Daemon {
 	var round atomic.Int32
 	var updated atomic.Bool
 
-	state := func() verdict.ClusterState {
+	type listing struct {
+		Services []api.Rollout
+		Tasks    []swarm.Task
+	}
+	state := func() listing {
 		web := swarm.Service{ID: "w", Spec: swarm.ServiceSpec{
 			Annotations:  swarm.Annotations{Name: "shop_web", Labels: map[string]string{api.LabelStack: "shop"}},
 			Mode:         swarm.ServiceMode{Replicated: &swarm.ReplicatedService{Replicas: new(uint64(5))}},
 			TaskTemplate: swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Image: "web"}},
 		}}
-		s := verdict.ClusterState{Services: []api.Rollout{{Service: web, ReplicaCount: api.ReplicaCount{Wanted: 5}}}}
+		s := listing{Services: []api.Rollout{{Service: web, ReplicaCount: api.ReplicaCount{Wanted: 5}}}}
 		n := round.Load()
 		for slot := 1; slot <= 5; slot++ {
 			status := swarm.TaskStatus{State: swarm.TaskStateFailed, Err: fmt.Sprint("exit ", n)}
@@ -64,7 +68,7 @@ func crashingDaemon(t *testing.T) *clitest.Daemon {
 			t.Error(err)
 		}
 		round.Add(1)
-		response, err := verdict.Respond(request, state())
+		response, err := clitest.Verdicts(request, state().Services, state().Tasks, nil)
 		if err != nil {
 			t.Error(err)
 		}

@@ -88,19 +88,20 @@ func (r Capacity) String() string { return bytes(r.Size) }
 
 // Container is one container of a host.
 type Container struct {
-	ID       string     `json:"id"`
-	Name     string     `json:"name"`
-	Image    string     `json:"image"`
-	State    string     `json:"state"`            // as in the Docker API
-	Health   string     `json:"health,omitempty"` // as in the Docker API; empty without a health check
-	Since    time.Time  `json:"since,omitzero"`   // when it entered State, or became unhealthy
-	Restarts int        `json:"restarts,omitempty"`
-	ExitCode int        `json:"exitCode,omitempty"`
-	Why      string     `json:"why,omitempty"` // the runtime's error or the health check's output
-	Ports    []string   `json:"ports,omitempty"`
-	Networks []Endpoint `json:"networks,omitempty"`
-	Volumes  []string   `json:"volumes,omitempty"` // names
-	Task     string     `json:"task,omitempty"`    // a replica's full name, as in web.1.TASK
+	ID        string     `json:"id"`
+	Name      string     `json:"name"`
+	Image     string     `json:"image"`
+	State     string     `json:"state"`            // as in the Docker API
+	Health    string     `json:"health,omitempty"` // as in the Docker API; empty without a health check
+	Since     time.Time  `json:"since,omitzero"`   // when it entered State, or became unhealthy
+	Restarts  int        `json:"restarts,omitempty"`
+	ExitCode  int        `json:"exitCode,omitempty"`
+	Why       string     `json:"why,omitempty"` // the runtime's error or the health check's output
+	OOMKilled bool       `json:"oomKilled,omitempty"`
+	Ports     []string   `json:"ports,omitempty"`
+	Networks  []Endpoint `json:"networks,omitempty"`
+	Volumes   []string   `json:"volumes,omitempty"` // names
+	Task      string     `json:"task,omitempty"`    // a replica's full name, as in web.1.TASK
 }
 
 // Replica returns the service that the container belongs to, and its slot there: a number, or a node ID. Both are empty for a

@@ -157,9 +157,6 @@ func (t *Reporter) report(ctx context.Context) (Report, error) {
 	return f, nil
 }
 
-// WhyOutOfMemory is Container.Why after a kill by the kernel.
-const WhyOutOfMemory = "out of memory"
-
 func describe(s container.Summary, c container.InspectResponse) Container {
 	out := Container{ID: s.ID, Name: strings.TrimPrefix(c.Name, "/"), Image: s.Image, State: string(s.State), Restarts: c.RestartCount}
 	out.Task = s.Labels[object.LabelTaskName]
@@ -176,7 +173,7 @@ func describe(s container.Summary, c container.InspectResponse) Container {
 			out.Since = parseTime(st.FinishedAt)
 		}
 		if st.OOMKilled {
-			out.Why = WhyOutOfMemory
+			out.OOMKilled, out.Why = true, api.TaskOutOfMemory
 		}
 		hasProcess := st.Running && !st.Restarting // the engine calls every container unhealthy once it has exited
 		if h := st.Health; h != nil && h.Status != container.NoHealthcheck && hasProcess {

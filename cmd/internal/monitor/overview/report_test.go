@@ -87,7 +87,7 @@ func TestReport(t *testing.T) {
 			Networks: []Endpoint{{"n2", "six", netip.MustParseAddr("fd00::2")}, {"n1", "web", netip.MustParseAddr("10.0.0.2")}},
 		},
 		{
-			ID: "2", Name: "job", Image: "job", State: "exited", Since: start.Add(time.Hour), ExitCode: 137, Why: "out of memory",
+			ID: "2", Name: "job", Image: "job", State: "exited", Since: start.Add(time.Hour), ExitCode: 137, Why: "out of memory", OOMKilled: true,
 			Task: "job.1.task", Volumes: []string{"data"},
 		},
 	}

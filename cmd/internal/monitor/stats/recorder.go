@@ -103,7 +103,7 @@ func (r *Recorder) recordOOMKills(reading Reading) {
 
 		before := r.oomKills[c.ID]
 		counts[c.ID] = max(before, reading.OOMKills(c.ID))
-		if c.Why == overview.WhyOutOfMemory {
+		if c.OOMKilled {
 			// The container has exited, and its counter is gone. MaxInt makes this kill count only once.
 			counts[c.ID] = math.MaxInt
 		}

@@ -65,10 +65,10 @@ func (r *runner) awaitAnswer(ctx context.Context, t *object.Task, o observed) (a
 }
 
 // probeRoutes sends one round of requests, and decides whether the container may serve.
-func (r *runner) probeRoutes(ctx context.Context, t *object.Task, o observed) api.Verdict {
+func (r *runner) probeRoutes(ctx context.Context, t *object.Task, o observed) verdict.Verdict {
 	service, err := r.a.service(ctx, t.Service)
 	if err != nil || service == nil {
-		return api.Verdict{State: api.VerdictReady}
+		return verdict.Verdict{State: api.VerdictReady}
 	}
 	siblingServes, _ := r.a.siblings(t)
 	baseline := baselineFor(t, service, siblingServes)
@@ -81,7 +81,7 @@ func (r *runner) probeRoutes(ctx context.Context, t *object.Task, o observed) ap
 	response, err := r.a.cfg.Probe(ctx, probe.Request{Container: r.container, Routes: routes, Timeout: probeTimeout})
 	mayHoldBack := time.Since(r.routeWait.firstProbe) < holdBackTimeout
 	if err != nil && mayHoldBack { // the container has probably exited
-		return api.Verdict{State: api.VerdictConverging}
+		return verdict.Verdict{State: api.VerdictConverging}
 	}
 	probes := response.Probes(t.ID, routes)
 
@@ -90,7 +90,7 @@ func (r *runner) probeRoutes(ctx context.Context, t *object.Task, o observed) ap
 	}
 	v, cause := r.routeWait.tracker.Evaluate(baseline, probes, r.a.monitor(ctx, t.Service), time.Now())
 	if v.State == api.VerdictFailed && verdict.MayBeStarting(cause.Result) && r.isStartingOnData(t) {
-		return api.Verdict{State: api.VerdictConverging, Reason: verdict.DescribeProbe(cause)}
+		return verdict.Verdict{State: api.VerdictConverging, Reason: verdict.DescribeProbe(cause)}
 	}
 	if v.State != api.VerdictReady || hasHealthCheck || !mayHoldBack {
 		return v
@@ -98,7 +98,7 @@ func (r *runner) probeRoutes(ctx context.Context, t *object.Task, o observed) ap
 
 	for _, p := range probes {
 		if r.routeWait.holdsBack(p.Result, siblingServes) {
-			return api.Verdict{State: api.VerdictConverging, Reason: verdict.DescribeProbe(p)}
+			return verdict.Verdict{State: api.VerdictConverging, Reason: verdict.DescribeProbe(p)}
 		}
 	}
 	return v

@@ -41,7 +41,7 @@ func (c Reporter) RolloutList(ctx context.Context, f api.Filters) (out []api.Rol
 	}
 
 	for i, p := range details.facts.Progress(services, tasks) {
-		out = append(out, api.Rollout{Service: serviceView(services[i]), ReplicaCount: p})
+		out = append(out, api.Rollout{Service: ServiceView(services[i]), ReplicaCount: p})
 	}
 	return out, nil
 }
@@ -55,7 +55,7 @@ func (c Reporter) ServiceList(ctx context.Context, f api.Filters, status bool) (
 
 	out := make([]swarm.Service, len(services))
 	for i, s := range services {
-		out[i] = serviceView(s)
+		out[i] = ServiceView(s)
 	}
 	if !status {
 		return out, nil
@@ -85,15 +85,15 @@ func (c *Control) ServiceInspect(ctx context.Context, ref string, defaults bool)
 	if err != nil {
 		return swarm.Service{}, err
 	}
-	v := serviceView(s)
+	v := ServiceView(s)
 	if defaults {
 		insertDefaults(&v.Spec)
 	}
 	return v, nil
 }
 
-// serviceView converts a service to its API form.
-func serviceView(s *object.Service) swarm.Service {
+// ServiceView converts a service to its API form.
+func ServiceView(s *object.Service) swarm.Service {
 	v := swarm.Service{
 		ID: s.ID, Meta: swarm.Meta{Version: swarm.Version{Index: uint64(s.Rev)}, CreatedAt: s.Created, UpdatedAt: s.Updated},
 		Spec: *shownSpec(new(asSent(s))), PreviousSpec: shownSpec(s.Previous),

@@ -147,7 +147,7 @@ func (rr ReplacementRoller) loadStoredState(ctx context.Context, services []*obj
 	for _, node := range nodes {
 		facts.Nodes[node.ID] = node
 	}
-	return clusterState(services, tasks, taskDetails{facts: facts}), nil
+	return clusterState(services, tasks, facts), nil
 }
 
 // deleteUnusedVersionsTxn returns the writes that delete the old versions of a secret or config. A version stays while a replica

@@ -9,6 +9,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 	"github.com/minictl/minictl/cmd/internal/services/verdict"
 )
 
@@ -39,14 +40,14 @@ func (trackers replacementTrackers) trackerFor(record *object.Replacement) *repl
 // evaluate returns the verdicts on the services that have got the current version, by service ID.
 func (t *replacementTracker) evaluate(
 	record *object.Replacement, users []*object.Service, state verdict.ClusterState,
-) map[string]api.Verdict {
+) map[string]verdict.Verdict {
 	var change verdict.Change
 	for _, service := range users {
 		hasVersion := hasCurrentVersion(service, record)
 		gotVersion := hasVersion || slices.Contains(record.Begun, service.ID)
 		if _, known := t.earlierTasks[service.ID]; !known || !gotVersion {
-			tasks := slices.DeleteFunc(slices.Clone(state.Tasks), func(task swarm.Task) bool { return task.ServiceID != service.ID })
-			t.earlierTasks[service.ID] = api.EarlierTasks(tasks)
+			tasks := slices.DeleteFunc(slices.Clone(state.Tasks), func(task *object.Task) bool { return task.Service != service.ID })
+			t.earlierTasks[service.ID] = verdict.EarlierTasks(tasks)
 		}
 
 		// A job does not run for a replacement, so its tasks say nothing about the version.
@@ -65,7 +66,7 @@ func (t *replacementTracker) evaluate(
 // A step updates only one service, to keep its transaction small. But the next step does not wait for that update: the services
 // update side by side, since a password may have to change at both ends.
 func advanceReplacement(
-	record object.Replacement, users []*object.Service, verdicts map[string]api.Verdict, state verdict.ClusterState, now time.Time,
+	record object.Replacement, users []*object.Service, verdicts map[string]verdict.Verdict, state verdict.ClusterState, now time.Time,
 ) (next *object.Replacement, updated *object.Service) {
 	isRollback := record.State == swarm.UpdateStateRollbackStarted
 	record.Services = serviceNames(users)
@@ -124,23 +125,23 @@ func advanceReplacement(
 // isStartingOnData reports whether a service has a replica that a rollback must not interrupt. A paused update has had a crash,
 // which goes back.
 func isStartingOnData(service *object.Service, state verdict.ClusterState) bool {
-	return slices.ContainsFunc(state.Services, func(rollout api.Rollout) bool {
-		return rollout.Service.ID == service.ID && rollout.StartingOnData && !verdict.IsPaused(service.Update)
+	return slices.ContainsFunc(state.Services, func(other verdict.Service) bool {
+		return other.ID == service.ID && other.Replicas.StartingOnData && !verdict.IsPaused(service.Update)
 	})
 }
 
 // mayBeCausedByContent reports whether a verdict shows a fault for which a secret's or config's content may be to blame: the
 // service's update was aborted, a replica does not become healthy, or a task has failed other than by exiting with 0.
-func mayBeCausedByContent(v api.Verdict) bool {
+func mayBeCausedByContent(v verdict.Verdict) bool {
 	switch v.Code {
 	case api.VerdictPaused, api.VerdictRolledBack, api.VerdictSuperseded, api.VerdictUnhealthy, api.VerdictStillStarting:
 		return true
 	}
-	return v.FailedTask != nil && v.FailedTask.Status.State != swarm.TaskStateComplete
+	return v.Failure != nil && v.Failure.Run.Cause != replica.Completed
 }
 
 // describeServiceFailure words a failed verdict for the replacement's record.
-func describeServiceFailure(service *object.Service, v api.Verdict) string {
+func describeServiceFailure(service *object.Service, v verdict.Verdict) string {
 	reason := v.Reason
 	switch v.Code {
 	case api.VerdictPaused, api.VerdictRolledBack:

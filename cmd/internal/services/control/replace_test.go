@@ -11,6 +11,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 	"github.com/minictl/minictl/cmd/internal/services/verdict"
 )
 
@@ -238,10 +239,10 @@ func TestReplaceWithFiveCrashingReplicas(t *testing.T) {
 }
 
 func TestReplaceIsNotRolledBackForUnrelatedFaults(t *testing.T) {
-	for _, v := range []api.Verdict{
+	for _, v := range []verdict.Verdict{
 		{State: api.VerdictFailed, Code: api.VerdictMissingReplicas},
 		{State: api.VerdictFailed, Code: api.VerdictUnschedulable},
-		{State: api.VerdictFailed, Code: api.VerdictStopped, FailedTask: &swarm.Task{Status: swarm.TaskStatus{State: swarm.TaskStateComplete}}},
+		{State: api.VerdictFailed, Code: api.VerdictStopped, Failure: &verdict.Failure{Run: replica.Run{Cause: replica.Completed}}},
 		{State: api.VerdictConverging, Code: api.VerdictBlocked},
 	} {
 		for _, state := range []swarm.UpdateState{swarm.UpdateStateUpdating, swarm.UpdateStateCompleted} {
@@ -249,7 +250,7 @@ func TestReplaceIsNotRolledBackForUnrelatedFaults(t *testing.T) {
 			record.State = swarm.UpdateStateUpdating
 			users := []*object.Service{{ID: "web", Spec: web(), Update: &swarm.UpdateStatus{State: state}}}
 
-			next, _ := advanceReplacement(record, users, map[string]api.Verdict{"web": v}, verdict.ClusterState{}, time.Time{})
+			next, _ := advanceReplacement(record, users, map[string]verdict.Verdict{"web": v}, verdict.ClusterState{}, time.Time{})
 			if next.State != state {
 				t.Errorf("%s, and the service's update is %s: the replacement is %s", v.Code, state, next.State)
 			}
@@ -321,8 +322,8 @@ func TestRollbackOfAReplaceLeavesAStartingReplica(t *testing.T) {
 		record.State, record.Begun = swarm.UpdateStateRollbackStarted, nil
 
 		db := r.service("api")
-		starting := api.Rollout{Service: swarm.Service{ID: db.ID}, ReplicaCount: api.ReplicaCount{StartingOnData: true}}
-		state := verdict.ClusterState{Services: []api.Rollout{starting}}
+		starting := verdict.Service{Service: db, Replicas: api.ReplicaCount{StartingOnData: true}}
+		state := verdict.ClusterState{Services: []verdict.Service{starting}}
 		next, updated := advanceReplacement(*record, []*object.Service{db}, nil, state, time.Now())
 		if updated != nil || next.State != swarm.UpdateStateRollbackCompleted || !slices.Equal(next.Kept, []string{"api"}) {
 			r.Errorf("the record is %+v, and the service is updated: %t", next, updated != nil)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
 )
 
@@ -230,7 +231,9 @@ func (s taskDetails) view(t *object.Task) swarm.Task {
 		}
 	}
 	if last, _ := life.LastExit(); st.ExitCount > 0 && life.Rules.KeepsContainer {
-		v.Labels[api.LabelExits] = api.TaskExits{Count: st.ExitCount, Time: last.End, Code: last.ExitCode, Err: last.Err()}.Label()
+		exits := api.TaskExits{Count: st.ExitCount, Time: last.End, Code: last.ExitCode, Err: last.Err()}
+		exits.OutOfMemory = last.Cause == replica.OutOfMemory
+		v.Labels[api.LabelExits] = exits.Label()
 	}
 	if st.Container != "" {
 		v.Status.ContainerStatus = &swarm.ContainerStatus{ContainerID: st.Container, PID: st.PID, ExitCode: st.ExitCode}

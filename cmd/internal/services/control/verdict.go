@@ -6,8 +6,12 @@ import (
 	"slices"
 	"time"
 
+	"github.com/moby/moby/api/types/swarm"
+
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
 	"github.com/minictl/minictl/cmd/internal/services/verdict"
 )
 
@@ -23,21 +27,34 @@ func (c Reporter) Verdicts(ctx context.Context, request api.VerdictRequest) (api
 	if err != nil {
 		return api.VerdictResponse{}, err
 	}
-	return verdict.Respond(request, clusterState(services, tasks, details))
+	show := func(task *object.Task) swarm.Task { return details.view(details.observed(task)) }
+	return verdict.Respond(request, clusterState(services, tasks, details.facts), show)
 }
 
-// clusterState converts the given services and their tasks to the input of a verdict. Other services' tasks are left out.
-func clusterState(services []*object.Service, tasks []*object.Task, details taskDetails) verdict.ClusterState {
-	state := verdict.ClusterState{Now: time.Now(), Nodes: slices.Collect(maps.Values(details.facts.Nodes))}
+// State returns the hosts, and all services with their tasks.
+func (c Reporter) State(ctx context.Context) (verdict.ClusterState, error) {
+	services, err := c.records().matching(ctx, nil)
+	if err != nil {
+		return verdict.ClusterState{}, err
+	}
+	tasks, details, err := c.currentTasks(ctx)
+	if err != nil {
+		return verdict.ClusterState{}, err
+	}
+
+	state := clusterState(services, tasks, details.facts)
+	state.Tasks = tasks // those of a removed service may still be stopping
+	return state, nil
+}
+
+// clusterState returns the input of a verdict on the given services. Other services' tasks are left out.
+func clusterState(services []*object.Service, tasks []*object.Task, facts servicestatus.Facts) verdict.ClusterState {
+	state := verdict.ClusterState{Now: time.Now(), Nodes: slices.Collect(maps.Values(facts.Nodes))}
 	serviceIDs := map[string]bool{}
-	for i, replicas := range details.facts.Progress(services, tasks) {
-		state.Services = append(state.Services, api.Rollout{Service: serviceView(services[i]), ReplicaCount: replicas})
+	for i, replicas := range facts.Progress(services, tasks) {
+		state.Services = append(state.Services, verdict.Service{Service: services[i], Replicas: replicas})
 		serviceIDs[services[i].ID] = true
 	}
-	for _, task := range tasks {
-		if serviceIDs[task.Service] {
-			state.Tasks = append(state.Tasks, details.view(details.observed(task)))
-		}
-	}
+	state.Tasks = xslices.Filter(tasks, func(task *object.Task) bool { return serviceIDs[task.Service] })
 	return state
 }

@@ -13,12 +13,15 @@ import (
 
 // Rules returns the rules for the service's next tasks.
 func (s *Service) Rules() replica.Rules {
-	return replica.RulesOf(s.Spec.TaskTemplate, s.Spec.Labels, api.IsJob(s.Spec))
+	publishes := len(s.Options.Ports) > 0 || (s.Spec.EndpointSpec != nil && len(s.Spec.EndpointSpec.Ports) > 0)
+	rules := replica.RulesOf(s.Spec.TaskTemplate, s.Spec.Labels, api.IsJob(s.Spec))
+	return rules.WithEndpoint(publishes || s.Spec.Labels[api.LabelRoutes] != "", s.Spec.Labels)
 }
 
 // Rules returns the rules of the task's own spec.
 func (t *Task) Rules() replica.Rules {
 	rules := replica.RulesOf(t.Spec, t.Labels, t.Iteration != nil)
+	rules.OutlastsHost = t.OutlastsHost
 	if t.SingleRun {
 		return rules.WithSingleRun()
 	}

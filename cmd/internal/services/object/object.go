@@ -156,6 +156,8 @@ type Task struct {
 	// stayed down, so that no final status will come.
 	Why  string `json:"why,omitempty"`
 	Lost bool   `json:"lost,omitempty"`
+	// StopsFor is the code of Why, if later plans depend on it.
+	StopsFor StopReason `json:"stopsFor,omitempty"`
 
 	// Displaced is set if the task was stopped with its service, to get it off a volume or a host, or to keep it with a container
 	// that it shares. It is replaced whatever its restart policy says.
@@ -188,6 +190,8 @@ type Task struct {
 
 	// Restart asks the leader to stop the task and to let it run again, whatever its restart policy. The leader clears it.
 	Restart bool `json:"restart,omitempty"`
+	// OutlastsHost is the service's replica.Rules.OutlastsHost, which can change without a new task.
+	OutlastsHost bool `json:"outlastsHost,omitempty"`
 	// SingleRun is set if an earlier release has created the container without the addresses that its replica keeps. Only a new
 	// container would get them back after an exit.
 	SingleRun bool `json:"singleRun,omitempty"`
@@ -230,6 +234,29 @@ const (
 	WaitPredecessor Wait = "predecessor" // to end
 	WaitAnswer      Wait = "answer"      // of the host that it is assigned to
 )
+
+// StopReason is the code of why the leader has stopped a task.
+type StopReason string
+
+// The reasons that later plans depend on. A failing task that keeps its container does not end by itself.
+const (
+	StopNeverWorked      StopReason = "never-worked"
+	StopFailedToTakeOver StopReason = "failed-to-take-over"
+	StopAddressHeld      StopReason = "address-held"
+)
+
+// Text returns the reason as Task.Why has it.
+func (r StopReason) Text() string {
+	switch r {
+	case StopNeverWorked:
+		return "it keeps failing on this host, so another is tried"
+	case StopFailedToTakeOver:
+		return "it failed before it could take over"
+	case StopAddressHeld:
+		return "another host does not give up its address"
+	}
+	return string(r)
+}
 
 // Status is a task's state as reported by its host.
 type Status struct {

@@ -17,8 +17,6 @@ import (
 // addressPatience is how long a replica without data waits for a host that neither gives up its address nor counts as down.
 const addressPatience = 10 * time.Second
 
-const whyAddressHeld = "another host does not give up its address"
-
 // wantsNamesAddress reports whether an assigned task belongs to such a replica.
 func wantsNamesAddress(nodes map[string]object.Node, s *object.Service, t *object.Task) bool {
 	isOnlyReplica := s.Spec.Mode.Replicated != nil && t.Slot == 1
@@ -37,7 +35,7 @@ func neverOverlaps(s *object.Service) bool {
 // isAddressHeld reports whether an earlier task may have the replica's addresses when t starts. A host that is down does not count,
 // because the leader takes the addresses from it.
 func (g *startGate) isAddressHeld(s *object.Service, t *object.Task) bool {
-	if before := g.draft.tasks[t.Replaces]; before != nil && before.Why == whyAddressHeld {
+	if before := g.draft.tasks[t.Replaces]; before != nil && before.StopsFor == object.StopAddressHeld {
 		return true
 	}
 
@@ -65,5 +63,5 @@ func (g *startGate) giveUpAddresses(s *object.Service, head *object.Task) {
 	}
 
 	head.Displaced = true
-	g.draft.end(head, whyAddressHeld)
+	g.draft.endFor(head, object.StopAddressHeld)
 }

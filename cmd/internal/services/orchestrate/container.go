@@ -118,7 +118,7 @@ func (k *containerKeeper) permitRun(t, planned *object.Task) {
 	}
 	t.Status = t.Status.NextRun()
 	t.Run = t.Status.Run
-	t.Why, t.Displaced = "", false
+	t.Why, t.StopsFor, t.Displaced = "", "", false
 	t.Volumes, t.StandbySince = nil, time.Time{}
 
 	// An update goes on judging a task that it has created, by all of that task's runs.

@@ -101,7 +101,8 @@ func (d *draft) changes(initial State) Changes {
 // same compares the fields that Plan may change in an existing task.
 func same(a, b *object.Task) bool {
 	return a.Node == b.Node && a.Waiting == b.Waiting && a.WaitsFor == b.WaitsFor && a.For == b.For && a.Desired == b.Desired &&
-		a.Why == b.Why && a.Lost == b.Lost && a.Displaced == b.Displaced && maps.Equal(a.Volumes, b.Volumes) && slices.Equal(a.Remote, b.Remote) &&
+		a.Why == b.Why && a.StopsFor == b.StopsFor && a.OutlastsHost == b.OutlastsHost &&
+		a.Lost == b.Lost && a.Displaced == b.Displaced && maps.Equal(a.Volumes, b.Volumes) && slices.Equal(a.Remote, b.Remote) &&
 		a.Routed.Equal(b.Routed) && a.Replaces == b.Replaces && a.Restart == b.Restart && a.Run == b.Run && a.DeployRun == b.DeployRun &&
 		a.Retired == b.Retired && a.SoleWriter == b.SoleWriter && a.Order == b.Order && a.StandbySince.Equal(b.StandbySince)
 }
@@ -131,9 +132,15 @@ func (d *draft) end(t *object.Task, why string) {
 		return
 	}
 	if why != "" {
-		t.Why = why
+		t.Why, t.StopsFor = why, ""
 	}
 	d.desire(t, swarm.TaskStateShutdown)
+}
+
+// endFor is end with a reason that later plans depend on.
+func (d *draft) endFor(t *object.Task, reason object.StopReason) {
+	d.end(t, reason.Text())
+	t.StopsFor = reason
 }
 
 // remove marks a task to be stopped and then deleted.

@@ -172,7 +172,7 @@ func (e *evacuationPreviewer) countHosted(s *object.Service, tasks []*object.Tas
 		default:
 			hosted.Staying++
 			hosted.HasData = len(volumebinding.Writable(t)) > 0 || hasVolumesToPassOn(s, t)
-			hosted.NoRestart = t.Rules().Condition == swarm.RestartPolicyConditionNone
+			hosted.NoRestart = !t.Rules().ReturnsAfterHostDown()
 		}
 	}
 	return hosted

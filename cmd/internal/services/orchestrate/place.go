@@ -271,7 +271,7 @@ func (p *placer) leaveFailingHost(s *object.Service, sl *slot) {
 
 	trial := *head
 	trial.Replaces = head.ID
-	trial.Why = schedule.WhyNeverWorked
+	trial.StopsFor = object.StopNeverWorked
 	trial.Failures = schedule.FailuresAfter(&trial)
 	p.draft.hosts.Release(head)
 	trial.Node, _, _ = p.pick(s, &trial)
@@ -279,6 +279,6 @@ func (p *placer) leaveFailingHost(s *object.Service, sl *slot) {
 	p.draft.hosts.Take(head)
 
 	if trial.Node != "" && !schedule.HasFailedOften(&trial, trial.Node) {
-		p.draft.end(head, schedule.WhyNeverWorked)
+		p.draft.endFor(head, object.StopNeverWorked)
 	}
 }

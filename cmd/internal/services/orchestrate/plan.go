@@ -141,6 +141,7 @@ func (p *plan) pass() bool {
 	}
 	for _, s := range p.draft.services {
 		p.router.route(s, of[s.ID])
+		p.draft.passOnRules(s, of[s.ID])
 		p.service(s, of[s.ID])
 		delete(of, s.ID)
 	}

@@ -22,6 +22,17 @@ func finished(sl *slot) bool {
 	return slices.ContainsFunc(sl.tasks, done) || !last.RestartAfter(last.Life().Latest).IsAllowed
 }
 
+// passOnRules gives a service's live tasks the rules that follow from its labels. A task that has ended keeps those that it had.
+func (d *draft) passOnRules(s *object.Service, tasks []*object.Task) {
+	outlastsHost := s.Rules().OutlastsHost
+	for _, t := range tasks {
+		if live(t) && t.OutlastsHost != outlastsHost {
+			t.OutlastsHost = outlastsHost
+			d.changed = true
+		}
+	}
+}
+
 // delayAfter gives t, which follows last, the delay and the count of the restart policy. Any update of the service, even one that
 // changes nothing, lets the count start over.
 func delayAfter(s *object.Service, t, last *object.Task) {

@@ -352,7 +352,7 @@ func (w *sim) back(i int, rebooted bool) {
 		if rebooted && st.Node == w.node(i).ID && object.Rank(st.State) <= object.Rank(swarm.TaskStateRunning) {
 			st.State, st.Time = swarm.TaskStateFailed, w.now
 			if t := w.tasks[id]; t != nil && t.Rules().KeepsContainer {
-				st.State, st.Err = swarm.TaskStateShutdown, "its host went down"
+				st.State, st.Cause, st.Err = swarm.TaskStateShutdown, replica.HostDown, "its host went down"
 			}
 			w.hosts[id] = st
 		}

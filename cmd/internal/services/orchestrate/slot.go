@@ -178,7 +178,7 @@ func (r *slotReconciler) handOver(s *object.Service, sl *slot) {
 		r.draft.end(successor, "")
 		sl.successor = nil
 	case cannotTakeOver(r.draft.unended, s, successor), paused(s) && running(successor) && !head.OnStandby() && r.standby.isStillNeeded(s, sl):
-		r.draft.end(successor, schedule.WhyFailedToTakeOver)
+		r.draft.endFor(successor, object.StopFailedToTakeOver)
 		sl.successor = nil
 	case successor.Node == "":
 		r.placer.placeSuccessor(s, sl, leaving)
@@ -256,7 +256,9 @@ func (r *slotReconciler) addSuccessor(s *object.Service, sl *slot, isMove bool) 
 }
 
 // failedToTakeOver reports whether a successor has failed, or has been stopped because it was failing.
-func failedToTakeOver(t *object.Task) bool { return failed(t) || t.Why == schedule.WhyFailedToTakeOver }
+func failedToTakeOver(t *object.Task) bool {
+	return failed(t) || t.StopsFor == object.StopFailedToTakeOver
+}
 
 // mayRetry reports whether the head may get a successor now. After a failed successor it waits for the restart delay.
 func (r *slotReconciler) mayRetry(s *object.Service, sl *slot) bool {

@@ -51,10 +51,15 @@ func (r Rules) Restart(run Run, before Attempts) Restart {
 	return Restart{IsAllowed: r.restartsAfter(run.Cause) && hasAttemptsLeft, Delay: max(r.Delay, next.Backoff), Attempts: next}
 }
 
+// ReturnsAfterHostDown reports whether a replica runs again after its host's reboot or loss.
+func (r Rules) ReturnsAfterHostDown() bool { return r.restartsAfter(HostDown) }
+
 func (r Rules) restartsAfter(cause Cause) bool {
 	switch {
-	case cause == StoppedByUser, r.Condition == swarm.RestartPolicyConditionNone:
+	case cause == StoppedByUser:
 		return false
+	case r.Condition == swarm.RestartPolicyConditionNone:
+		return r.OutlastsHost && (cause == "" || cause == HostDown || cause == HostLeft)
 	case r.Condition == swarm.RestartPolicyConditionOnFailure:
 		return cause != Completed
 	}

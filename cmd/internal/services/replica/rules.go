@@ -19,6 +19,8 @@ type Rules struct {
 	Delay       time.Duration
 	MaxAttempts int
 	Window      time.Duration
+	// OutlastsHost is set if the replica comes back after its host's reboot or loss, although the Condition restarts nothing.
+	OutlastsHost bool
 
 	// With any of these three, the exit code 0 is no failure.
 	IsJob       bool
@@ -98,6 +100,14 @@ func RulesOfContainer(labels map[string]string) Rules {
 		AdaptsOrder:         true,
 		MovesGently:         true,
 	}
+}
+
+// WithEndpoint returns the rules for a service that has ports or routes, or has neither. Visitors expect a compose service that has
+// some to be there after a reboot, unless its file says otherwise.
+func (r Rules) WithEndpoint(hasPortsOrRoutes bool, serviceLabels map[string]string) Rules {
+	lacksPolicy := r.Condition == swarm.RestartPolicyConditionNone && serviceLabels[api.LabelStaysDown] != "true"
+	r.OutlastsHost = hasPortsOrRoutes && lacksPolicy && r.InProject && !r.IsJob
+	return r
 }
 
 // WithSingleRun returns the rules for a task that ends with its container's first exit.

@@ -19,12 +19,6 @@ const (
 // HasFailedOften reports whether a task's predecessors have failed so often on a node that others should be tried.
 func HasFailedOften(t *object.Task, node string) bool { return t.Failures[node] >= manyFailures }
 
-// The values of Task.Why for a failing task that does not end by itself, because its host restarts its container.
-const (
-	WhyNeverWorked      = "it keeps failing on this host, so another is tried" // see HasNeverWorked
-	WhyFailedToTakeOver = "it failed before it could take over"
-)
-
 // HasNeverWorked reports whether a task's container awaits its restart after many runs, each of which has ended soon.
 func HasNeverWorked(t *object.Task) bool {
 	return t.AwaitsRestart() && t.Status.Run >= manyFailures && t.Life().ShortRunsInARow() == t.Status.Run
@@ -35,9 +29,9 @@ func HasNeverWorked(t *object.Task) bool {
 func FailuresAfter(last *object.Task) map[string]int {
 	weight := 1
 	switch st := last.Status; {
-	case st.State == swarm.TaskStateRejected, last.Why == WhyNeverWorked:
+	case st.State == swarm.TaskStateRejected, last.StopsFor == object.StopNeverWorked:
 		weight = manyFailures
-	case last.Why == WhyFailedToTakeOver:
+	case last.StopsFor == object.StopFailedToTakeOver:
 	case st.State != swarm.TaskStateFailed, !st.Started.IsZero() && st.Time.Sub(st.Started) >= provenAfter:
 		return nil
 	}

@@ -1,8 +1,6 @@
 package servicestatus
 
 import (
-	"github.com/moby/moby/api/types/swarm"
-
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
 )
@@ -30,9 +28,7 @@ func (f Facts) isPinned(service *object.Service, count Count) bool {
 		return false
 	}
 
-	template := service.Spec.TaskTemplate
-	neverRestarts := template.RestartPolicy != nil && template.RestartPolicy.Condition == swarm.RestartPolicyConditionNone
-	if neverRestarts || service.Spec.Mode.Global != nil {
+	if !service.Rules().ReturnsAfterHostDown() || service.Spec.Mode.Global != nil {
 		return true
 	}
 	for id, node := range f.Nodes {

@@ -80,18 +80,15 @@ func (s *Stacks) findMovedVolumes(ctx context.Context, inv dataInventory, p plan
 func (s *clusterState) lastHosts() map[string][]string {
 	hosts := map[string][]string{}
 	for _, service := range s.ownServices() {
-		newestFirst := s.tasksOf(&service)
-		slices.SortFunc(newestFirst, func(a, b swarm.Task) int { return b.CreatedAt.Compare(a.CreatedAt) })
-
 		seenSlots := map[int]bool{}
-		for _, task := range newestFirst {
+		for _, task := range s.tasksOf(&service) {
 			// A slot is a replica's number. The tasks of a global service have no slots, so all of them count.
 			hasNewerTask := seenSlots[task.Slot] && !isGlobal(service.Spec)
-			if task.Status.ContainerStatus == nil || hasNewerTask {
+			if task.Status.Container == "" || hasNewerTask {
 				continue
 			}
 			seenSlots[task.Slot] = true
-			hosts[service.Spec.Name] = append(hosts[service.Spec.Name], task.NodeID)
+			hosts[service.Spec.Name] = append(hosts[service.Spec.Name], task.Node)
 		}
 	}
 	return hosts

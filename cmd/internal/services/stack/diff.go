@@ -44,6 +44,8 @@ func diff(oldSpec, newSpec swarm.ServiceSpec) []string {
 			lines = append(lines, fmt.Sprintf("~ %s: %s → %s", api.KeyRestartUnhealthy, oldValue, newValue))
 		case name == "service label "+api.LabelDefaultOrder:
 			lines = append(lines, "~ order of updates")
+		case name == "service label "+api.LabelStaysDown:
+			lines = append(lines, "~ restart after a reboot")
 		case name == "service label "+api.LabelSwitchRoutes:
 			lines = append(lines, "~ pace of updates")
 		case name == "service label "+api.LabelInherits:

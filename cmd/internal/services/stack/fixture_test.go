@@ -2,6 +2,7 @@ package stack
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/moby/moby/api/types/mount"
@@ -102,63 +103,53 @@ func (s *clusterState) count() {
 		facts.Nodes[n.ID] = n
 	}
 
-	var tasks []*object.Task
-	for i, t := range s.tasks {
-		stored := &object.Task{
-			ID: t.ID, Service: t.ServiceID, Created: t.CreatedAt, Slot: t.Slot, Spec: t.Spec, Version: uint64(i + 1), Desired: t.DesiredState,
-			Node: t.NodeID, Status: object.Status{State: t.Status.State, Err: t.Status.Err, Container: t.ID, PID: 1},
-		}
-		if t.Status.State == swarm.TaskStatePending {
-			stored.Node, stored.Waiting, stored.Status = "", t.Status.Err, object.Status{}
-		}
-		tasks = append(tasks, stored)
-	}
-
+	s.stored = map[string]*object.Service{}
 	s.replicaCounts = map[string]api.ReplicaCount{}
 	for _, v := range s.services {
-		stored := &object.Service{ID: v.ID, Spec: v.Spec}
+		stored := &object.Service{ID: v.ID, Spec: v.Spec, Update: v.UpdateStatus}
+		s.stored[v.ID] = stored
 		switch mode, one := &stored.Spec.Mode, new(uint64(1)); {
 		case mode.ReplicatedJob != nil:
 			mode.ReplicatedJob = &swarm.ReplicatedJob{MaxConcurrent: one}
 		case *mode == swarm.ServiceMode{}:
 			mode.Replicated = &swarm.ReplicatedService{Replicas: one}
 		}
-		s.replicaCounts[v.ID] = facts.Progress([]*object.Service{stored}, tasks)[0]
+		s.replicaCounts[v.ID] = facts.Progress([]*object.Service{stored}, slices.Clone(s.tasks))[0]
 	}
 }
 
 // addTask gives a service's one replica a new task, and ends the one before.
-func (s *clusterState) addTask(name string, state swarm.TaskState) *swarm.Task {
-	for i, t := range s.tasks {
-		if t.ServiceID == name {
-			if s.tasks[i].DesiredState = swarm.TaskStateShutdown; !api.TaskEnded(t) {
-				s.tasks[i].Status.State = swarm.TaskStateShutdown
-			}
+func (s *clusterState) addTask(name string, state swarm.TaskState) *object.Task {
+	for _, t := range s.tasks {
+		if t.Service != name {
+			continue
+		}
+		t.Desired = swarm.TaskStateShutdown
+		if !t.Ended() {
+			t.Status.State = swarm.TaskStateShutdown
 		}
 	}
 
 	n := len(s.tasks)
-	t := swarm.Task{
-		ID: fmt.Sprint("task", n), Meta: swarm.Meta{CreatedAt: time.Unix(int64(n), 0)}, ServiceID: name, Slot: 1, NodeID: "host1",
-		Spec: api.CloneSpec(s.service(name).Spec).TaskTemplate, DesiredState: swarm.TaskStateRunning,
-		Status: swarm.TaskStatus{State: state, Timestamp: time.Unix(int64(n), 0)},
+	spec := api.CloneSpec(s.service(name).Spec)
+	t := &object.Task{
+		ID: fmt.Sprint("task", n), Created: time.Unix(int64(n), 0), Service: name, Slot: 1, Node: "host1", Version: uint64(n + 1),
+		Spec: spec.TaskTemplate, Desired: swarm.TaskStateRunning,
 	}
-	if isGlobal(s.service(name).Spec) {
+	t.Status = object.Status{State: state, Time: t.Created, Container: t.ID, PID: 1}
+	if isGlobal(spec) {
 		t.Slot = 0
 	}
 	switch state {
 	case swarm.TaskStatePending:
-		t.Status.Err = "no suitable node"
+		t.Node, t.Waiting, t.Status = "", "no suitable node", object.Status{}
 	case swarm.TaskStateFailed:
 		t.Status.Err = fmt.Sprint("exit ", n)
-		fallthrough
-	default:
-		t.Status.ContainerStatus = &swarm.ContainerStatus{ContainerID: t.ID, PID: 1}
 	}
 
 	s.tasks = append(s.tasks, t)
 	s.count()
-	return &s.tasks[n]
+	return t
 }
 
 func mounting(m mount.Mount) func(*api.ReleaseService) {

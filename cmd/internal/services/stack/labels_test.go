@@ -48,7 +48,7 @@ func TestOrderOfUpdatesChangesNoContainer(t *testing.T) {
 	if got := web.Spec.TaskTemplate.ContainerSpec.Env; got[0] != "B=2" {
 		t.Errorf("the orchestrator would replace the replicas for %q", got)
 	}
-	if p.step("seed").Action != keep || !state.hasApplied(*p.step("seed")) {
+	if p.step("seed").Action != keep || !state.hasSpec(p.step("seed").Spec) {
 		t.Errorf("a one-shot service is touched: %+v", p.toAPI())
 	}
 

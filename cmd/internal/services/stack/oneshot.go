@@ -3,8 +3,10 @@ package stack
 import (
 	"slices"
 
+	"github.com/moby/moby/api/types/swarm"
+
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/services/verdict"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 )
 
 // A one-shot service runs once to completion, as a database migration does. Two rules apply to such services. A deploy
@@ -30,7 +32,13 @@ func (s *clusterState) isOneShot(service api.ReleaseService) bool {
 		return false
 	}
 	count := s.replicaCounts[current.ID]
-	return count.Completed > 0 || (count.HasFinished && verdict.MayComplete(service.Spec))
+	return count.Completed > 0 || (count.HasFinished && mayComplete(service.Spec))
+}
+
+// mayComplete reports whether a replica that exits with 0 has done its work for good.
+func mayComplete(spec swarm.ServiceSpec) bool {
+	rules := replica.RulesOf(spec.TaskTemplate, spec.Labels, api.IsJob(spec))
+	return rules.IsJob || rules.MayComplete
 }
 
 // rerunOneShots changes the plan to restart each one-shot service that a service with new containers waits for, as

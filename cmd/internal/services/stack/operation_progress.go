@@ -7,6 +7,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/verdict"
 )
 
@@ -14,7 +15,7 @@ import (
 // update's monitor period, and it forgets a service once that is done.
 
 // recordOperationStep updates the progress of an operation's step. v is zero unless the step has begun, and starts its service.
-func (r *rollout) recordOperationStep(p *stepProgress, v api.Verdict, state *clusterState) {
+func (r *rollout) recordOperationStep(p *stepProgress, v verdict.Verdict, state *clusterState) {
 	p.verdict = v
 	if !p.begun {
 		return
@@ -23,7 +24,7 @@ func (r *rollout) recordOperationStep(p *stepProgress, v api.Verdict, state *clu
 	isLeftToClient := p.Edit.IgnoresExits && v.Code != api.VerdictRemoved && api.MeetsCondition(v.Replicas, api.ConditionStarted)
 	// The update's monitor period is left to the cluster.
 	isReady := (v.State == api.VerdictReady || v.Code == api.VerdictMonitoring) && !v.HasSurplus && !p.isRestarting
-	isWaitedFor := func(task swarm.Task) bool { return task.NodeID == "" || state.isUp(task.NodeID) } // a host that is down reports no end
+	isWaitedFor := func(task *object.Task) bool { return task.Host() == "" || state.isUp(task.Host()) } // a host that is down reports no end
 	hasStopped := !slices.ContainsFunc(p.tasksYetToStop(state), isWaitedFor)
 	if p.Action == skip || hasStopped && (p.endsReplicas() || isLeftToClient || isReady) {
 		p.done = true
@@ -34,19 +35,24 @@ func (r *rollout) recordOperationStep(p *stepProgress, v api.Verdict, state *clu
 	// A blocked service has not failed. But unlike a deploy, a command has no progress that would explain a long wait.
 	hasFailed := v.State == api.VerdictFailed || v.Code == api.VerdictBlocked
 	if isAwaited && hasFailed && p.failed == nil {
-		p.failed = &serviceError{service: p.Spec.Name, code: v.Code, reason: v.Reason, task: v.FailedTask}
+		p.failed = &serviceError{service: p.Spec.Name, code: v.Code, reason: v.Reason, replica: v.Failure}
 	}
 }
 
 // tasksYetToStop returns the tasks that must end before an operation's step is done.
-func (p *stepProgress) tasksYetToStop(state *clusterState) (tasks []swarm.Task) {
+func (p *stepProgress) tasksYetToStop(state *clusterState) (tasks []*object.Task) {
 	for _, task := range state.tasks {
-		isToldToStop := !api.TaskWanted(task) && api.TaskHasProcess(task)
-		if task.ServiceID == p.ID && !api.TaskEnded(task) && (p.endsReplicas() || isToldToStop) {
+		isToldToStop := !task.Wanted() && hasProcess(task)
+		if task.Service == p.ID && !task.Ended() && (p.endsReplicas() || isToldToStop) {
 			tasks = append(tasks, task)
 		}
 	}
 	return tasks
+}
+
+// hasProcess reports whether a task's container runs, whether or not it is ready.
+func hasProcess(task *object.Task) bool {
+	return task.Status.Container != "" && (task.State() == swarm.TaskStateStarting || task.State() == swarm.TaskStateRunning)
 }
 
 // holdsUpAnother reports whether a step that has yet to begin waits for p.
@@ -90,7 +96,7 @@ func (p *stepProgress) operationFailure() string {
 		return fmt.Sprintf("service %s has been removed meanwhile", name)
 	case failure.code == api.VerdictRolledBack:
 		return fmt.Sprintf("%s has failed, and its update is rolled back: %s", name, failure.reason)
-	case failure.code == api.VerdictStopped && failure.task == nil:
+	case failure.code == api.VerdictStopped && failure.replica == nil:
 		return fmt.Sprintf("%s has a replica that will not start again: see minictl service ps %s", name, p.Spec.Name)
 	}
 	return fmt.Sprintf("%s has failed: %s", name, failure.reason)
@@ -99,15 +105,15 @@ func (p *stepProgress) operationFailure() string {
 // warningsOfDownHosts names the hosts on which an operation's step, which is done, has had no effect yet.
 func (p *stepProgress) warningsOfDownHosts(state *clusterState) (warnings []string) {
 	for _, task := range p.tasksYetToStop(state) {
-		if task.NodeID != "" && !state.isUp(task.NodeID) {
-			warnings = append(warnings, state.hostname(task.NodeID)+" is down: "+p.shortName()+" may still run there, and stops when that host is back")
+		if task.Host() != "" && !state.isUp(task.Host()) {
+			warnings = append(warnings, state.hostname(task.Host())+" is down: "+p.shortName()+" may still run there, and stops when that host is back")
 		}
 	}
 	for _, task := range state.tasks {
 		// The leader does not replace a replica that still serves without its host's daemon.
-		stays := p.Action == start && task.ServiceID == p.ID && api.TaskWanted(task) && api.TaskHasProcess(task)
-		if stays && !state.isUp(task.NodeID) {
-			warnings = append(warnings, state.hostname(task.NodeID)+" is down: the replicas of "+p.shortName()+" there do not change until its daemon is back")
+		stays := p.Action == start && task.Service == p.ID && task.Wanted() && hasProcess(task)
+		if stays && !state.isUp(task.Host()) {
+			warnings = append(warnings, state.hostname(task.Host())+" is down: the replicas of "+p.shortName()+" there do not change until its daemon is back")
 		}
 	}
 	return warnings

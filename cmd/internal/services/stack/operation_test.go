@@ -9,6 +9,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/verdict"
 )
 
 // operationOn returns an operation on some services, in the order of their depends_on.
@@ -94,7 +95,7 @@ func TestDependentWaitsForOldReplicasAndForCompletion(t *testing.T) {
 		{api.ConditionCompleted, running, true, false},
 		{api.ConditionCompleted, api.ReplicaCount{Wanted: 1, Started: 1, Completed: 1}, true, true},
 	} {
-		p := &stepProgress{step: step{Action: start}, begun: true, done: tc.done, verdict: api.Verdict{Replicas: tc.replicas}}
+		p := &stepProgress{step: step{Action: start}, begun: true, done: tc.done, verdict: verdict.Verdict{Replicas: tc.replicas}}
 		if got := p.meets(api.Dependency{Condition: tc.condition}); got != tc.meets {
 			t.Errorf("%+v: got %v", tc, got)
 		}

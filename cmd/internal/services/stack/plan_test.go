@@ -88,7 +88,7 @@ func TestPlan(t *testing.T) {
 	rekeyed.secrets = []secretOrConfig{{"new", swarm.Annotations{Name: "key"}}}
 
 	lost := stackOf(running, want("web", noRestart))
-	lost.nodes[0].Status.State, lost.tasks[0].DesiredState = swarm.NodeStateDown, swarm.TaskStateShutdown
+	lost.nodes[0].Status.State, lost.tasks[0].Desired = swarm.NodeStateDown, swarm.TaskStateShutdown
 	lost.count()
 
 	for name, c := range map[string]struct {
@@ -189,13 +189,13 @@ func TestRollbackRepeatsNothingThatHadFailed(t *testing.T) {
 func TestRestartIsNoForcedUpdate(t *testing.T) {
 	s := stackOf(swarm.TaskStateFailed, want("web", noRestart))
 	again := newPlan(s, releaseOf(want("web", noRestart)), nil)[0]
-	if again.Spec.TaskTemplate.ForceUpdate != 0 || s.hasApplied(again) {
+	if again.Spec.TaskTemplate.ForceUpdate != 0 || !s.forcesRestart(&again) {
 		t.Fatalf("the restart is %+v", again.Spec.TaskTemplate)
 	}
 
 	s.store(again.ReleaseService)
 	s.addTask("web", swarm.TaskStateRunning)
-	if next := newPlan(s, releaseOf(want("web", noRestart)), nil)[0]; next.Action != keep || !s.hasApplied(next) {
+	if next := newPlan(s, releaseOf(want("web", noRestart)), nil)[0]; next.Action != keep || s.forcesRestart(&next) {
 		t.Errorf("the next deploy would %s the service", next.Action)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/services/verdict"
 )
 
 // A release is one numbered version of a stack's services, and a rollout is the work of the cluster's leader to apply a
@@ -40,7 +39,7 @@ func newRollbackPlan(state *clusterState, p plan, baseline *api.ReleaseSpec) rol
 		// A one-shot service that has never completed cannot be recognized as one. So if a service had already failed with
 		// its baseline spec and might be a one-shot service, do not run it: it would only fail again.
 		hadFailed := current != nil && !st.Inherited && state.replicaCounts[current.ID].Stopped
-		mayBeFailedOneShot := hadFailed && (st.Action == restart || verdict.MayComplete(service.Spec))
+		mayBeFailedOneShot := hadFailed && (st.Action == restart || mayComplete(service.Spec))
 		if state.isOneShot(service) || mayBeFailedOneShot {
 			rollback.OneShots = append(rollback.OneShots, service)
 		} else {

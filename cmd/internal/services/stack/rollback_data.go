@@ -7,6 +7,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
 
@@ -151,8 +152,8 @@ func (s *clusterState) isStartingOnData(name string) bool {
 // isReadyOnData reports whether a service has data, and a replica that has become ready with the service's present image. That
 // replica may have turned unhealthy since.
 func (s *clusterState) isReadyOnData(service *swarm.Service) bool {
-	return hasData(service.Spec) && slices.ContainsFunc(s.tasksOf(service), func(task swarm.Task) bool {
-		return task.Status.State == swarm.TaskStateRunning && task.Spec.ContainerSpec.Image == imageOfSpec(service.Spec)
+	return hasData(service.Spec) && slices.ContainsFunc(s.tasksOf(service), func(task *object.Task) bool {
+		return task.State() == swarm.TaskStateRunning && task.Spec.ContainerSpec.Image == imageOfSpec(service.Spec)
 	})
 }
 

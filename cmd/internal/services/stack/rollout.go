@@ -10,6 +10,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 	"github.com/minictl/minictl/cmd/internal/services/verdict"
 )
 
@@ -41,7 +43,7 @@ type rollout struct {
 type stepProgress struct {
 	step
 	begun     bool            // the step's spec has been written to the store
-	verdict   api.Verdict     // the latest; zero until the step has begun
+	verdict   verdict.Verdict // the latest; zero until the step has begun
 	done      bool            // the latest verdict is "ready"
 	failed    *serviceError   // from the first verdict that was "failed"; it stays even if the service recovers
 	blockedBy *api.Dependency // the dependency that holds the step up, or would if the step had yet to begin
@@ -49,11 +51,11 @@ type stepProgress struct {
 	isRestarting bool
 
 	// These fields serve only the status text.
-	scheduleSummary string      // the last and the next run of a scheduled job
-	awaitedTask     *swarm.Task // the task that the service is chiefly waiting for
-	awaitedStage    taskStage   // of the last awaited task that had a host
-	stageSince      time.Time   // when awaitedStage last changed
-	slowHint        string      // set once the stage has lasted for slowAfter
+	scheduleSummary string       // the last and the next run of a scheduled job
+	awaitedTask     *object.Task // the task that the service is chiefly waiting for
+	awaitedStage    taskStage    // of the last awaited task that had a host
+	stageSince      time.Time    // when awaitedStage last changed
+	slowHint        string       // set once the stage has lasted for slowAfter
 }
 
 // taskStage is one task in one state.
@@ -67,7 +69,7 @@ type serviceError struct {
 	service string
 	code    api.VerdictCode
 	reason  string
-	task    *swarm.Task // the failed task, if any; its log may tell more
+	replica *verdict.Failure // nil if no task's log can tell more
 }
 
 func (e *serviceError) Error() string { return e.service + " has failed: " + e.reason }
@@ -91,7 +93,7 @@ func newRollout(steps plan, earlierTasks []string) *rollout {
 }
 
 // endedTasks returns the stack's tasks that have ended, and the exits of the others, as verdict.Change.EarlierTasks.
-func (s *clusterState) endedTasks() []string { return api.EarlierTasks(s.tasks) }
+func (s *clusterState) endedTasks() []string { return verdict.EarlierTasks(s.tasks) }
 
 // observe updates the progress of all steps from the cluster's state.
 func (r *rollout) observe(state *clusterState, now time.Time) {
@@ -110,8 +112,8 @@ func (r *rollout) observe(state *clusterState, now time.Time) {
 
 	r.stopping = ""
 	for _, task := range state.tasks {
-		name, mustStop := r.mustStopFirst[task.ServiceID]
-		if mustStop && !api.TaskEnded(task) && !state.isOnDownHost(task) {
+		name, mustStop := r.mustStopFirst[task.Service]
+		if mustStop && !task.Ended() && !state.isOnDownHost(task) {
 			r.stopping = name
 			break
 		}
@@ -119,7 +121,7 @@ func (r *rollout) observe(state *clusterState, now time.Time) {
 }
 
 // evaluate returns the verdicts on the steps that have begun, by service name.
-func (r *rollout) evaluate(state *clusterState, now time.Time) map[string]api.Verdict {
+func (r *rollout) evaluate(state *clusterState, now time.Time) map[string]verdict.Verdict {
 	change := verdict.Change{EarlierTasks: r.earlierTasks, Resumed: !r.hasObserved}
 	r.hasObserved = true
 	cluster := verdict.ClusterState{Now: now, Nodes: state.nodes, Tasks: state.tasks, ClosedPorts: state.closedPorts, Witnesses: state.witnesses}
@@ -134,9 +136,10 @@ func (r *rollout) evaluate(state *clusterState, now time.Time) map[string]api.Ve
 
 		target := verdict.Target{WatchedService: api.WatchedService{Service: p.Spec.Name, Unchanged: !p.isResponsible()}}
 		if service != nil {
-			target.SpecLost = !state.hasApplied(p.step)
+			// Other updates wait for the rollout, but a user may remove a service and create another of its name.
+			target.SpecLost = p.ID != "" && p.Action != replace && service.ID != p.ID
 			target.NewPorts = r.newPorts(p.step, service)
-			cluster.Services = append(cluster.Services, api.Rollout{Service: *service, ReplicaCount: state.replicaCounts[service.ID]})
+			cluster.Services = append(cluster.Services, verdict.Service{Service: state.stored[service.ID], Replicas: state.replicaCounts[service.ID]})
 		}
 		if p.isOperationStep() {
 			target = p.operationTarget(service)
@@ -146,20 +149,20 @@ func (r *rollout) evaluate(state *clusterState, now time.Time) map[string]api.Ve
 	return r.tracker.Evaluate(change, cluster)
 }
 
-func (p *stepProgress) recordVerdict(v api.Verdict) {
+func (p *stepProgress) recordVerdict(v verdict.Verdict) {
 	p.verdict = v
 	p.done = v.State == api.VerdictReady
 	if v.State == api.VerdictFailed && p.failed == nil {
-		p.failed = &serviceError{service: p.Spec.Name, code: v.Code, reason: v.Reason + adviseOnExit(p.Spec, v.FailedTask), task: v.FailedTask}
+		p.failed = &serviceError{service: p.Spec.Name, code: v.Code, reason: v.Reason + adviseOnExit(p.Spec, v.Failure), replica: v.Failure}
 	}
 }
 
 // adviseOnExit names the way out for a program that exits with 0 in order to be restarted. To a deploy, that looks like a server
 // which does not stay up. failed may be nil.
-func adviseOnExit(spec swarm.ServiceSpec, failed *swarm.Task) string {
+func adviseOnExit(spec swarm.ServiceSpec, failed *verdict.Failure) string {
 	policy := spec.TaskTemplate.RestartPolicy
 	alwaysRestarts := policy != nil && policy.Condition == swarm.RestartPolicyConditionAny
-	if failed == nil || failed.Status.State != swarm.TaskStateComplete || !alwaysRestarts {
+	if failed == nil || failed.Run.Cause != replica.Completed || !alwaysRestarts {
 		return ""
 	}
 	return "; if it is meant to run again and again, set deploy: {restart_policy: {delay: 1m}}, " +
@@ -172,14 +175,14 @@ func (p *stepProgress) updateStatusDetails(state *clusterState, now time.Time) {
 		p.scheduleSummary = service.UpdateStatus.Message // the API describes a scheduled job's runs in this field
 	}
 
-	task := find(state.tasks, func(t *swarm.Task) bool { return t.ID == p.verdict.Replicas.Awaited })
+	task := state.task(p.verdict.Replicas.Awaited)
 	p.awaitedTask = task
 	p.slowHint = ""
-	if task == nil || task.NodeID == "" {
+	if task == nil || task.Host() == "" {
 		return
 	}
 
-	stage := taskStage{taskID: task.ID, state: task.Status.State}
+	stage := taskStage{taskID: task.ID, state: task.State()}
 	if stage != p.awaitedStage {
 		p.awaitedStage = stage
 		p.stageSince = now
@@ -190,13 +193,13 @@ func (p *stepProgress) updateStatusDetails(state *clusterState, now time.Time) {
 }
 
 // describeSlowTask says what a task is doing, and which command shows more.
-func describeSlowTask(state *clusterState, task *swarm.Task, service string) string {
-	host := state.node(task.NodeID).Description.Hostname
-	if state.isOnDownHost(*task) { // the task's state is then only the last one that was reported
+func describeSlowTask(state *clusterState, task *object.Task, service string) string {
+	host := state.node(task.Host()).Description.Hostname
+	if state.isOnDownHost(task) { // the task's state is then only the last one that was reported
 		return fmt.Sprintf("the daemon of %s does not respond: see minictl cluster status", host)
 	}
 
-	switch task.Status.State {
+	switch task.State() {
 	case swarm.TaskStatePreparing:
 		image := task.Spec.ContainerSpec.Image
 		return fmt.Sprintf("%s is still getting the image: minictl --node %s pull %s shows how that goes", host, host, image)
@@ -356,20 +359,19 @@ func (r *rollout) status(p *stepProgress) string {
 		return "waits: " + p.verdict.Reason
 	case replicas.HasAllReplicas():
 		return "verifying the update"
-	case p.awaitedTask != nil && p.awaitedTask.Status.Err != "":
-		return "waits: " + p.awaitedTask.Status.Err
+	case p.awaitedTask != nil && verdict.WaitReason(p.awaitedTask) != "":
+		return "waits: " + verdict.WaitReason(p.awaitedTask)
 	case p.slowHint != "":
 		return p.slowHint
-	case p.verdict.FailedTask != nil:
-		const mayComplete = false
-		return "restarting after: " + api.TaskFailure(*p.verdict.FailedTask, mayComplete)
+	case p.verdict.Failure != nil:
+		return "restarting after: " + p.verdict.Failure.Reason()
 	}
 	return p.startingStatus()
 }
 
 // startingStatus is the status of a step that is under way, and meets no obstacle.
 func (p *stepProgress) startingStatus() string {
-	if api.IsJob(p.Spec) && p.awaitedTask != nil && p.awaitedTask.Status.State == swarm.TaskStateRunning {
+	if api.IsJob(p.Spec) && p.awaitedTask != nil && p.awaitedTask.State() == swarm.TaskStateRunning {
 		return "at work: minictl service logs -f " + p.Spec.Name + " shows its output"
 	}
 	replicas := p.verdict.Replicas

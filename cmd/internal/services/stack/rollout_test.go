@@ -112,7 +112,7 @@ func TestDeployWithFiveCrashingReplicas(t *testing.T) {
 		r.ends("")
 		r.s.addTask("web", swarm.TaskStateFailed).Slot = i%5 + 1
 		for j := range r.s.tasks {
-			r.s.tasks[j].DesiredState = swarm.TaskStateRunning // the leader has given up on none
+			r.s.tasks[j].Desired = swarm.TaskStateRunning // the leader has given up on none
 		}
 	}
 	r.ends("web has failed: exit 10")
@@ -197,14 +197,11 @@ func TestPausedUpdateFailsTheRollout(t *testing.T) {
 	}
 }
 
-func TestScalingUndoesNoRelease(t *testing.T) {
-	for replicas, fatal := range map[uint64]string{3: "", 0: "web has failed: it was changed meanwhile"} {
-		r := rehearse(t, stackOf(swarm.TaskStateRunning, want("web")), want("web", imageOf("app:2")))
-		r.begins("web")
-		r.s.addTask("web", swarm.TaskStateRunning)
-		r.s.store(want("web", imageOf("app:2"), scaled(replicas)))
-		r.ends(fatal)
-	}
+func TestAnotherServiceOfTheSameNameEndsARollout(t *testing.T) {
+	r := rehearse(t, stackOf(swarm.TaskStateRunning, want("web")), want("web", imageOf("app:2")))
+	r.begins("web")
+	r.s.service("web").ID = "another"
+	r.ends("web has failed: it was changed meanwhile")
 }
 
 func TestReplicaWithoutAHost(t *testing.T) {
@@ -245,24 +242,13 @@ func TestConstraintThatNoHostMeets(t *testing.T) {
 	}))
 	r.begins("web")
 	r.s.service("web").UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateUpdating}
-	old := r.s.tasks[0]
+	old := *r.s.tasks[0]
 	r.s.addTask("web", swarm.TaskStatePending)
-	r.s.tasks[0] = old // it serves until its successor has a host
+	r.s.tasks[0] = &old // it serves until its successor has a host
 
 	r.ends("")
 	r.now = r.now.Add(verdict.StuckTimeout)
 	r.ends("web has failed: no suitable node")
-}
-
-func TestRestartThatIsRolledBackHasFailed(t *testing.T) {
-	web := want("web", func(s *api.ReleaseService) { s.DependsOn = []api.Dependency{{Service: "db", Restart: true}} })
-	r := rehearse(t, stackOf(swarm.TaskStateRunning, want("db"), web), want("db", imageOf("db:2")), web)
-	r.begins("db")
-	r.s.addTask("db", swarm.TaskStateRunning)
-	r.begins("web")
-	r.s.addTask("web", swarm.TaskStateFailed)
-	r.s.store(web)
-	r.ends("web has failed: exit 3")
 }
 
 func TestScalingAStoppedServiceStartsIt(t *testing.T) {
@@ -282,9 +268,9 @@ func TestEmptyFieldKeepsAReplica(t *testing.T) {
 func TestGlobalServiceThatFailsOnOneHost(t *testing.T) {
 	for _, away := range []bool{false, true} {
 		s := stackOf(swarm.TaskStateRunning, want("agent", global))
-		other := s.tasks[0]
-		other.NodeID, other.Status.State = "host2", swarm.TaskStateRejected
-		if s.tasks = append(s.tasks, other); away {
+		other := *s.tasks[0]
+		other.Node, other.Status.State = "host2", swarm.TaskStateRejected
+		if s.tasks = append(s.tasks, &other); away {
 			s.nodes[1].Status.State = swarm.NodeStateDown
 		}
 
@@ -312,13 +298,13 @@ func TestOrderHoldsThroughAnUnchangedService(t *testing.T) {
 
 func TestGlobalDependencyIsAwaitedOnEveryHost(t *testing.T) {
 	s := stackOf(swarm.TaskStateRunning, want("agent", global))
-	old := s.tasks[0]
-	old.ID, old.NodeID = "old", "host2"
+	old := *s.tasks[0]
+	old.ID, old.Node = "old", "host2"
 
 	r := rehearse(t, s, want("agent", global, imageOf("app:2")), want("web", after("agent", "service_healthy")))
 	r.begins("agent")
 	s.addTask("agent", swarm.TaskStateRunning)
-	s.tasks = append(s.tasks, old)
+	s.tasks = append(s.tasks, &old)
 	r.begins("")
 
 	s.nodes[1].Spec.Availability = swarm.NodeAvailabilityPause // no update comes there
@@ -329,7 +315,7 @@ func TestPredecessorOnADeadHost(t *testing.T) {
 	r := rehearse(t, stackOf(swarm.TaskStateRunning, want("db")), want("db", imageOf("db:2")))
 	r.begins("db")
 	next := r.s.addTask("db", swarm.TaskStateReady)
-	next.NodeID, next.DesiredState, next.Status.Err = "host2", swarm.TaskStateReady, "host1 may still write"
+	next.Node, next.Desired, next.Status.Err = "host2", swarm.TaskStateReady, "host1 may still write"
 	r.s.tasks[0].Status.State = swarm.TaskStateRunning
 
 	for _, state := range []swarm.NodeState{swarm.NodeStateReady, swarm.NodeStateDown} {

@@ -112,9 +112,9 @@ func (r *rolloutRunner) updateProgress(ctx context.Context, state *clusterState,
 // describeFailure returns the reason for a service's failure, with the host and the log of the failed task, if any.
 func (s *Stacks) describeFailure(ctx context.Context, state *clusterState, cause *serviceError) *api.ServiceFailure {
 	failure := &api.ServiceFailure{Why: cause.reason}
-	if cause.task != nil {
-		failure.Host = state.node(cause.task.NodeID).Description.Hostname
-		failure.SealedLog = s.sealLog(s.readLogTail(ctx, cause.task.ID))
+	if cause.replica != nil {
+		failure.Host = state.node(cause.replica.Node).Description.Hostname
+		failure.SealedLog = s.sealLog(s.readLogTail(ctx, cause.replica.Task))
 	}
 	return failure
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/routing"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/verdict"
 )
 
@@ -49,7 +50,7 @@ func (r *rolloutRunner) verifyRoutes(ctx context.Context, state *clusterState) e
 	r.rollout.orphans = nil
 
 	for _, progress := range r.rollout.services {
-		hasCrashed := progress.failed != nil && progress.failed.task != nil
+		hasCrashed := progress.failed != nil && progress.failed.replica != nil
 		if hasCrashed && !progress.done && slices.ContainsFunc(routing.Of(progress.Spec), r.plan.Baseline.Has) {
 			return progress.failed // the service may have no replica left to probe
 		}
@@ -82,7 +83,7 @@ func (r *rolloutRunner) verifyRoutes(ctx context.Context, state *clusterState) e
 		progress = &stepProgress{step: step{Action: keep, ReleaseService: *running}, begun: true}
 		r.rollout.services = append(r.rollout.services, progress)
 	}
-	v.FailedTask = task
+	v.Failure = verdict.FailureAt(task)
 	v.Replicas = progress.verdict.Replicas
 	progress.recordVerdict(v)
 	if v.State == api.VerdictFailed {
@@ -92,12 +93,12 @@ func (r *rolloutRunner) verifyRoutes(ctx context.Context, state *clusterState) e
 }
 
 // taskWithService returns a task of the stack and its service. The service is nil if either is unknown.
-func (s *clusterState) taskWithService(taskID string) (*swarm.Task, *swarm.Service) {
-	task := find(s.tasks, func(task *swarm.Task) bool { return task.ID == taskID })
+func (s *clusterState) taskWithService(taskID string) (*object.Task, *swarm.Service) {
+	task := s.task(taskID)
 	if task == nil {
 		return nil, nil
 	}
-	return task, find(s.ownServices(), func(service *swarm.Service) bool { return service.ID == task.ServiceID })
+	return task, find(s.ownServices(), func(service *swarm.Service) bool { return service.ID == task.Service })
 }
 
 func longestMonitor(specs []swarm.ServiceSpec) (longest time.Duration) {

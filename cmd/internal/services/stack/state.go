@@ -9,6 +9,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
+	"github.com/minictl/minictl/cmd/internal/services/control"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
@@ -22,7 +23,8 @@ type clusterState struct {
 	// services holds the services of all stacks, because service names and ports are shared by the whole cluster.
 	services      []swarm.Service
 	replicaCounts map[string]api.ReplicaCount // by service ID
-	tasks         []swarm.Task                // only this stack's tasks
+	stored        map[string]*object.Service  // by ID
+	tasks         []*object.Task              // only this stack's tasks
 	nodes         []swarm.Node
 	networks      []object.Network
 	closedPorts   []api.ClosedPort
@@ -48,26 +50,18 @@ func (s *Stacks) loadState(ctx context.Context, name string) (*clusterState, err
 	if err != nil {
 		return nil, err
 	}
-	state := &clusterState{name: name, nodes: nodes, replicaCounts: map[string]api.ReplicaCount{}}
+	state := &clusterState{name: name, nodes: nodes, stored: map[string]*object.Service{}, replicaCounts: map[string]api.ReplicaCount{}}
 
-	statuses, err := s.Services.RolloutList(ctx, nil)
+	cluster, err := s.Services.State(ctx)
 	if err != nil {
 		return nil, err
 	}
-	for _, status := range statuses {
-		state.services = append(state.services, status.Service)
-		state.replicaCounts[status.Service.ID] = status.ReplicaCount
+	for _, service := range cluster.Services {
+		state.services = append(state.services, control.ServiceView(service.Service))
+		state.stored[service.ID] = service.Service
+		state.replicaCounts[service.ID] = service.Replicas
 	}
-
-	// Read the tasks after the services. If a service shows a failure, the task that caused it is then in the list.
-	var ofStack api.Filters
-	if name != "" {
-		ofStack = api.Filters{"label": {api.LabelStack + "=" + name: true}}
-	}
-	state.tasks, err = s.Services.TaskList(ctx, ofStack)
-	if err != nil {
-		return nil, err
-	}
+	state.tasks = xslices.Filter(cluster.Tasks, func(task *object.Task) bool { return name == "" || state.owns(task.Labels) })
 
 	state.closedPorts = s.closedPorts(ctx)
 	if s.Witnesses != nil {
@@ -141,8 +135,8 @@ func (s *clusterState) node(nameOrID string) swarm.Node {
 }
 
 // isOnDownHost reports whether a task's host, or the daemon on that host, is down.
-func (s *clusterState) isOnDownHost(task swarm.Task) bool {
-	state := s.node(task.NodeID).Status.State
+func (s *clusterState) isOnDownHost(task *object.Task) bool {
+	state := s.node(task.Host()).Status.State
 	return state != "" && state != swarm.NodeStateReady
 }
 
@@ -156,27 +150,25 @@ func (s *clusterState) hostname(nodeID string) string {
 	return cmp.Or(s.node(nodeID).Description.Hostname, nodeID)
 }
 
-// tasksOf returns a service's tasks.
-func (s *clusterState) tasksOf(service *swarm.Service) []swarm.Task {
-	return xslices.Filter(s.tasks, func(task swarm.Task) bool { return task.ServiceID == service.ID })
+// tasksOf returns a service's tasks, newest first.
+func (s *clusterState) tasksOf(service *swarm.Service) []*object.Task {
+	tasks := xslices.Filter(s.tasks, func(task *object.Task) bool { return task.Service == service.ID })
+	slices.SortFunc(tasks, func(a, b *object.Task) int { return object.Older(b, a) })
+	return tasks
+}
+
+// task returns the stack's task with the given ID, or nil.
+func (s *clusterState) task(id string) *object.Task {
+	if i := slices.IndexFunc(s.tasks, func(task *object.Task) bool { return task.ID == id }); i >= 0 {
+		return s.tasks[i]
+	}
+	return nil
 }
 
 // hasSpec reports whether the service that spec names exists, and has an equivalent spec.
 func (s *clusterState) hasSpec(spec swarm.ServiceSpec) bool {
 	current := s.service(spec.Name)
 	return current != nil && len(s.changesTo(current, spec)) == 0
-}
-
-// hasApplied reports whether a step's service, which must exist, has the spec that the step asks for.
-func (s *clusterState) hasApplied(st step) bool {
-	current := s.service(st.Spec.Name)
-
-	// A user may scale the service during the rollout, as long as one replica is left to show that the spec works.
-	ignoreScale := modeOf(current.Spec) == modeOf(st.Spec) && replicasOf(current.Spec) > 0
-	if ignoreScale {
-		st.Spec.Mode = current.Spec.Mode
-	}
-	return s.hasSpec(st.Spec) && restartCount(current.Spec) == restartCount(st.Spec)
 }
 
 // withNetworkNames returns a copy of spec that refers to its networks by name, as a release does, instead of by ID.

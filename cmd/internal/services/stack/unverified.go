@@ -8,6 +8,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 )
 
 // compose create, up --no-start and up --exit-code-from deploy services without starting them, so their rollout succeeds even if
@@ -63,32 +64,27 @@ func (s *clusterState) hasWorked(spec swarm.ServiceSpec, deployedAt time.Time) b
 		return false
 	}
 
-	tasks := s.tasksOf(service)
-	slices.SortFunc(tasks, func(a, b swarm.Task) int { return b.CreatedAt.Compare(a.CreatedAt) })
+	isStopped := s.stored[service.ID].Stopped()
 	wasStopped := false
-	for _, task := range tasks {
-		if api.FailsHealthCheck(task.Status.Err) && !task.CreatedAt.Before(deployedAt) {
-			return false
-		}
-		if task.Status.State == swarm.TaskStateRunning && service.Spec.Labels[api.LabelStopped] == "" {
-			return true
-		}
-		if task.CreatedAt.Before(deployedAt) {
-			break
-		}
-		if exits := api.ExitsOf(task); exits.Err != "" && task.Status.State != swarm.TaskStateComplete {
-			return false
+	for _, task := range s.tasksOf(service) {
+		life := task.Life()
+		if task.Created.Before(deployedAt) {
+			return wasStopped || (task.State() == swarm.TaskStateRunning && !isStopped)
 		}
 
-		switch task.Status.State {
-		case swarm.TaskStateFailed, swarm.TaskStateRejected:
+		exit, hasExited := life.LastExit()
+		switch {
+		case !life.UnhealthySince.IsZero():
 			return false
-		case swarm.TaskStateRunning, swarm.TaskStateComplete:
+		case life.Latest.Cause == replica.Completed, task.State() == swarm.TaskStateRunning && !isStopped:
 			return true
-		case swarm.TaskStateShutdown:
+		case hasExited && exit.Cause != replica.Completed:
+			return false
+		case task.State() == swarm.TaskStateRunning:
+			return true
+		case task.State() == swarm.TaskStateShutdown:
 			// A stop also shuts down a task that only waits to replace a crashed one, so an earlier failure still counts.
-			wasStopped = wasStopped || task.Status.ContainerStatus != nil
-		default: // the task has no result yet
+			wasStopped = wasStopped || task.Status.Container != ""
 		}
 	}
 	return wasStopped

@@ -19,7 +19,7 @@ func (p *poller) await() map[string]api.Verdict {
 	defer cancel()
 
 	fetch := await.Source(func(_ context.Context, request api.VerdictRequest) (api.VerdictResponse, error) {
-		return Respond(request, p.cluster)
+		return Respond(request, p.cluster, show)
 	})
 	return fetch.Await(ctx, []string{"web", "db"}, nil, StablePeriod)
 }
@@ -28,8 +28,8 @@ func TestAwaitJudgesReplicasAfterAnAbortedUpdate(t *testing.T) {
 	for _, state := range []swarm.UpdateState{swarm.UpdateStatePaused, swarm.UpdateStateRollbackCompleted} {
 		synctest.Test(t, func(t *testing.T) {
 			p := newPoller(t)
-			p.web.Service.UpdateStatus = &swarm.UpdateStatus{State: state}
-			p.db.Service.UpdateStatus = &swarm.UpdateStatus{State: state}
+			p.web.Update = &swarm.UpdateStatus{State: state}
+			p.db.Update = &swarm.UpdateStatus{State: state}
 			for range 3 {
 				p.addTask(1, swarm.TaskStateFailed)
 			}

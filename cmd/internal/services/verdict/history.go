@@ -2,25 +2,23 @@ package verdict
 
 import (
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 )
 
 // history is what a Tracker remembers of one service between evaluations. Clients carry it as JSON from one request to the next.
 type history struct {
-	// RecordedTasks holds the IDs of the failed tasks that have been recorded, so that none counts twice.
-	RecordedTasks map[string]bool `json:",omitempty"`
-	// RecordedExits does the same for the tasks that keep their container: it holds their api.TaskExits.Count.
+	// RecordedExits holds how many exits of each task have been recorded, so that none counts twice.
 	RecordedExits map[string]int `json:",omitempty"`
-	// FailureCounts counts the failures that were not excused, by replicaKey. Counting the stored tasks would not do, because
+	// FailureCounts counts the failures that were not excused, by object.Task.Place. Counting the stored tasks would not do, because
 	// the cluster keeps only a few for each replica.
 	FailureCounts map[string]int `json:",omitempty"`
-	// LastFailure is the task that has failed last, whether excused or not.
-	LastFailure *swarm.Task `json:",omitempty"`
+	// LastFailure is the latest failure, whether excused or not.
+	LastFailure *Failure `json:",omitempty"`
 	// LastUnstable is when a replica last failed, or could have failed unnoticed.
 	LastUnstable time.Time `json:",omitzero"`
 
@@ -51,60 +49,44 @@ func (e *evaluation) recordFailures() {
 		h.FailureCounts = map[string]int{}
 	}
 
-	// The records are built anew, so that they do not grow for as long as a replica keeps crashing.
-	recordedTasks := map[string]bool{}
-	recordedExits := map[string]int{}
+	// The record is built anew, so that it does not grow for as long as a replica keeps crashing.
+	recorded := map[string]int{}
 	for _, task := range e.tasks {
-		if exits := api.ExitsOf(task); exits.Count > 0 {
-			recordedExits[task.ID] = exits.Count
-			e.recordFailure(api.AtLastExit(task), e.countNewExits(task.ID, exits.Count))
+		life := task.Life()
+		exit, hasExited := life.LastExit()
+		if !hasExited {
 			continue
 		}
+		recorded[task.ID] = life.ExitCount
 
-		if _, isEarlier := e.earlier[task.ID]; isEarlier || api.TaskFailure(task, MayComplete(e.service.Spec)) == "" {
+		count := e.countNewExits(task, life)
+		if count <= 0 || !life.Rules.IsFailure(exit) {
 			continue
 		}
-		recordedTasks[task.ID] = true
-		if !h.RecordedTasks[task.ID] {
-			e.recordFailure(task, 1)
+		failure := Failure{Task: task.ID, Node: task.Host(), Run: exit}
+		e.newFailures = append(e.newFailures, failure)
+		h.FailureCounts[task.Place()] += count
+		h.LastUnstable = e.cluster.Now
+		if h.LastFailure == nil || exit.End.After(h.LastFailure.Run.End) {
+			h.LastFailure = &failure
 		}
 	}
-	h.RecordedTasks = recordedTasks
-	h.RecordedExits = recordedExits
+	h.RecordedExits = recorded
 }
 
 // countNewExits returns how many of a task's exits have happened since the previous evaluation, or else since the change.
-func (e *evaluation) countNewExits(taskID string, count int) int {
-	if recorded, isKnown := e.history.RecordedExits[taskID]; isKnown {
-		return count - recorded
+func (e *evaluation) countNewExits(task *object.Task, life replica.Life) int {
+	if recorded, isKnown := e.history.RecordedExits[task.ID]; isKnown {
+		return life.ExitCount - recorded
 	}
-	if before, isEarlier := e.earlier[taskID]; isEarlier {
-		return count - before
+	before, isEarlier := e.earlier[task.ID]
+	switch {
+	case !isEarlier:
+		return 1 // the request does not say which exits preceded the change
+	case life.Rules.KeepsContainer:
+		return task.Status.ExitCount - before
 	}
-	return 1 // the request does not say which exits preceded the change
-}
-
-// recordFailure counts a number of failures of which task shows the last, unless its end is no failure.
-func (e *evaluation) recordFailure(task swarm.Task, count int) {
-	if count <= 0 || api.TaskFailure(task, MayComplete(e.service.Spec)) == "" {
-		return
-	}
-
-	h := e.history
-	e.newFailures = append(e.newFailures, task)
-	h.FailureCounts[replicaKey(e.service.Spec.Mode, task)] += count
-	h.LastUnstable = e.cluster.Now
-	if h.LastFailure == nil || task.Status.Timestamp.After(h.LastFailure.Status.Timestamp) {
-		h.LastFailure = &task
-	}
-}
-
-// replicaKey identifies the replica that a task belongs to: by its host in a global service, and otherwise by its slot.
-func replicaKey(mode swarm.ServiceMode, task swarm.Task) string {
-	if mode.Global != nil || mode.GlobalJob != nil {
-		return task.NodeID
-	}
-	return strconv.Itoa(task.Slot)
+	return 0 // the task has ended with its earlier exit
 }
 
 // updateTimers starts and resets the timers in the service's history.
@@ -117,8 +99,8 @@ func (e *evaluation) updateTimers() {
 	e.updateTimer(&h.HostDownSince, e.replicas.StopUnconfirmed)
 	e.updateTimer(&h.PortClosedSince, len(e.closedNewPorts()) > 0)
 
-	daemonDown := slices.ContainsFunc(e.tasks, func(task swarm.Task) bool {
-		return !api.TaskEnded(task) && e.cluster.nodeState(task.NodeID) == swarm.NodeStateUnknown
+	daemonDown := slices.ContainsFunc(e.tasks, func(task *object.Task) bool {
+		return !task.Ended() && e.cluster.nodeState(task.Host()) == swarm.NodeStateUnknown
 	})
 	e.updateTimer(&h.DaemonDownSince, daemonDown)
 	if daemonDown && !e.hasTimedOut(h.DaemonDownSince) {

@@ -8,11 +8,14 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 )
 
-func setExits(task *swarm.Task, count int) {
-	exits := api.TaskExits{Count: count, Code: 1, Err: "task: non-zero exit (1)", Time: time.Unix(int64(count), 0)}
-	task.Labels = map[string]string{api.LabelExits: exits.Label()}
+func setExits(task *object.Task, count int) {
+	task.Spec.ContainerSpec = &swarm.ContainerSpec{Labels: map[string]string{api.LabelOwnNames: "true"}}
+	task.Status.Run, task.Status.ExitCount = count, count
+	task.Status.Exits = []replica.Run{{Number: count - 1, Cause: replica.Crashed, ExitCode: 1, End: time.Unix(int64(count), 0)}}
 	task.Status.Err = ""
 }
 
@@ -20,7 +23,7 @@ func TestThirdExitSinceTheChangeFailsTheService(t *testing.T) {
 	p := newPoller(t)
 	task := p.addTask(1, swarm.TaskStateStarting)
 	setExits(task, 40)
-	p.request.EarlierTasks = api.EarlierTasks(p.cluster.Tasks)
+	p.request.EarlierTasks = EarlierTasks(p.cluster.Tasks)
 	if v := p.expect(api.VerdictConverging, api.VerdictStarting); v.FailedTask != nil {
 		t.Errorf("an earlier exit counts: %+v", v)
 	}
@@ -40,20 +43,21 @@ func withUnhealthyReplica(t *testing.T) *poller {
 	p := newPoller(t)
 	task := p.addTask(1, swarm.TaskStateStarting)
 	task.Status.Err = api.TaskFailsHealthCheck
-	p.web.Unhealthy = api.TaskFailsHealthCheck
-	p.web.Awaited = task.ID
-	p.web.Service.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Healthcheck: &container.HealthConfig{Interval: time.Second}}
+	task.Status.UnhealthySince = p.cluster.Now
+	p.web.Replicas.Unhealthy = api.TaskFailsHealthCheck
+	p.web.Replicas.Awaited = task.ID
+	p.web.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Healthcheck: &container.HealthConfig{Interval: time.Second}}
 	return p
 }
 
 func TestUnhealthyReplicaFailsOnceNoOtherServiceIsStarting(t *testing.T) {
 	p := withUnhealthyReplica(t)
-	p.db.Running = 0
+	p.db.Replicas.Running = 0
 	p.expect(api.VerdictConverging, api.VerdictStarting)
 	p.cluster.Now = p.cluster.Now.Add(time.Hour)
 	p.expect(api.VerdictConverging, api.VerdictBlocked)
 
-	p.db.Running = 1
+	p.db.Replicas.Running = 1
 	p.expect(api.VerdictConverging, api.VerdictBlocked)
 	p.cluster.Now = p.cluster.Now.Add(time.Second + StablePeriod)
 	if v := p.expect(api.VerdictFailed, api.VerdictUnhealthy); api.TaskFailure(*v.FailedTask, false) != api.TaskFailsHealthCheck {
@@ -63,7 +67,7 @@ func TestUnhealthyReplicaFailsOnceNoOtherServiceIsStarting(t *testing.T) {
 
 func TestReplicaThatStartsOnDataIsWaitedFor(t *testing.T) {
 	p := withUnhealthyReplica(t)
-	p.web.StartingOnData = true
+	p.web.Replicas.StartingOnData = true
 	p.expect(api.VerdictConverging, api.VerdictStarting)
 	p.cluster.Now = p.cluster.Now.Add(DataStartTimeout - time.Second)
 	p.expect(api.VerdictConverging, api.VerdictBlocked)

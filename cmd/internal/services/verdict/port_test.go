@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
 func TestNewPortThatOpensNowhere(t *testing.T) {
@@ -21,8 +22,8 @@ func TestNewPortThatOpensNowhere(t *testing.T) {
 		"open on one":              {"80/tcp", []string{"a", "dead"}, api.VerdictConverging, api.VerdictReady},
 		"not new":                  {"81/tcp", []string{"a", "b"}, api.VerdictReady, api.VerdictReady},
 	} {
-		service := swarm.Service{ID: "s1", Spec: swarm.ServiceSpec{Annotations: swarm.Annotations{Name: "web"}}}
-		cluster := ClusterState{Now: time.Unix(1, 0), Services: []api.Rollout{{Service: service, ReplicaCount: api.ReplicaCount{Wanted: 1, Running: 1}}}}
+		service := &object.Service{ID: "s1", Spec: swarm.ServiceSpec{Annotations: swarm.Annotations{Name: "web"}}}
+		cluster := ClusterState{Now: time.Unix(1, 0), Services: []Service{{Service: service, Replicas: api.ReplicaCount{Wanted: 1, Running: 1}}}}
 		for id, state := range map[string]swarm.NodeState{"a": swarm.NodeStateReady, "b": swarm.NodeStateReady, "dead": swarm.NodeStateDown} {
 			cluster.Nodes = append(cluster.Nodes, swarm.Node{ID: id, Status: swarm.NodeStatus{State: state}})
 		}

@@ -4,13 +4,16 @@ import (
 	"encoding/json"
 	"slices"
 
+	"github.com/moby/moby/api/types/swarm"
+
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
 // Respond answers a client's request for verdicts. It restores a Tracker from the request's history, evaluates the cluster's
-// state, and returns the new history with the verdicts.
-func Respond(request api.VerdictRequest, cluster ClusterState) (api.VerdictResponse, error) {
+// state, and returns the new history with the verdicts. show returns a task's form in the API.
+func Respond(request api.VerdictRequest, cluster ClusterState, show func(*object.Task) swarm.Task) (api.VerdictResponse, error) {
 	var tracker Tracker
 	if len(request.History) > 0 {
 		if err := json.Unmarshal(request.History, &tracker.histories); err != nil {
@@ -27,17 +30,69 @@ func Respond(request api.VerdictRequest, cluster ClusterState) (api.VerdictRespo
 		listed[watched.Service] = true
 
 		target := Target{WatchedService: watched}
-		if rollout := cluster.findService(watched.Service); rollout != nil {
+		if service := cluster.findService(watched.Service); service != nil {
 			// A client does not send the spec that it has written, so only a rollback shows that the spec is lost.
-			update := rollout.Service.UpdateStatus
-			target.SpecLost = IsRolledBack(update) && !wasAbortedEarlier(update, watched.EarlierUpdate)
+			target.SpecLost = IsRolledBack(service.Update) && !wasAbortedEarlier(service.Update, watched.EarlierUpdate)
 		}
 		change.Targets = append(change.Targets, target)
 	}
 
-	verdicts := tracker.Evaluate(change, cluster)
+	verdicts := map[string]api.Verdict{}
+	for name, v := range tracker.Evaluate(change, cluster) {
+		verdicts[name] = v.toAPI(cluster, cluster.findService(name), show)
+	}
 	histories, err := json.Marshal(tracker.histories)
 	return api.VerdictResponse{Verdicts: verdicts, History: histories}, err
+}
+
+// toAPI converts a verdict on a service, which is nil if it was removed, and adds what only clients show.
+func (v Verdict) toAPI(cluster ClusterState, service *Service, show func(*object.Task) swarm.Task) api.Verdict {
+	out := api.Verdict{State: v.State, Code: v.Code, Reason: v.Reason, Replicas: v.Replicas, HasSurplus: v.HasSurplus}
+	if service == nil {
+		return out
+	}
+	out.UpdateState = updateState(service.Update)
+
+	tasks := cluster.tasksOf(service.ID)
+	if v.Failure != nil {
+		out.FailedTask = new(v.Failure.toAPI(tasks, show))
+	}
+	for _, failure := range v.NewFailures {
+		out.NewFailures = append(out.NewFailures, failure.toAPI(tasks, show))
+	}
+	for _, task := range tasks {
+		switch task.State() {
+		case swarm.TaskStatePending, swarm.TaskStatePreparing, swarm.TaskStateStarting:
+			if shown := show(task); shown.Status.Err != "" {
+				out.Waiting = append(out.Waiting, shown)
+			}
+		}
+
+		if service.Spec.Mode.Replicated != nil && task.Desired == swarm.TaskStateRemove && isStarted(task) {
+			out.Removing = append(out.Removing, show(task))
+			if cluster.nodeState(task.Node) == swarm.NodeStateUnknown && !slices.Contains(out.NodesWithoutDaemon, task.Node) {
+				out.NodesWithoutDaemon = append(out.NodesWithoutDaemon, task.Node)
+			}
+		}
+	}
+	return out
+}
+
+// toAPI returns the task as it would be if it had ended with the failure.
+func (f Failure) toAPI(tasks []*object.Task, show func(*object.Task) swarm.Task) swarm.Task {
+	task := swarm.Task{ID: f.Task, NodeID: f.Node} // the cluster keeps only a few tasks of each replica
+	if i := slices.IndexFunc(tasks, func(t *object.Task) bool { return t.ID == f.Task }); i >= 0 {
+		task = show(tasks[i])
+	}
+	if f.Run.Cause == "" {
+		return task
+	}
+
+	task.Status.State, task.Status.Err, task.Status.Timestamp = f.Run.TaskState(), f.Run.Err(), f.Run.End
+	if container := task.Status.ContainerStatus; container != nil {
+		task.Status.ContainerStatus = &swarm.ContainerStatus{ContainerID: container.ContainerID, ExitCode: f.Run.ExitCode}
+	}
+	return task
 }
 
 // IsRequested reports whether a request asks about the service with this ID and name.

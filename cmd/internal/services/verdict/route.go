@@ -30,7 +30,7 @@ type RouteTracker struct {
 // any of its probes does. monitor is the update's monitor period, which can only extend the timeouts.
 func (t *RouteTracker) Evaluate(
 	baseline Baseline, probes []api.ReplicaProbe, monitor time.Duration, now time.Time,
-) (api.Verdict, api.ReplicaProbe) {
+) (Verdict, api.ReplicaProbe) {
 	current := NewBaseline(probes)
 	i := slices.IndexFunc(probes, func(probe api.ReplicaProbe) bool {
 		inMaintenance := probe.Healthy && probe.Result.Status == http.StatusServiceUnavailable
@@ -38,7 +38,7 @@ func (t *RouteTracker) Evaluate(
 		return (baseline.isWorse(current, probe.Route) || failsVisitors) && !inMaintenance
 	})
 	if i < 0 {
-		return api.Verdict{State: api.VerdictReady}, api.ReplicaProbe{}
+		return Verdict{State: api.VerdictReady}, api.ReplicaProbe{}
 	}
 
 	probe := probes[i]
@@ -56,7 +56,7 @@ func (t *RouteTracker) Evaluate(
 		reason = DescribeProbe(probe)
 	}
 	if now.Sub(t.failingSince[timeout]) < max(timeout, monitor) {
-		return api.Verdict{State: api.VerdictConverging, Code: api.VerdictStarting, Reason: reason}, probe
+		return Verdict{State: api.VerdictConverging, Code: api.VerdictStarting, Reason: reason}, probe
 	}
 
 	if !failsCheck {

@@ -1,38 +1,44 @@
 package verdict
 
 import (
+	"cmp"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// ClusterState is the cluster at one moment, as the API shows it.
+// ClusterState is the cluster at one moment.
 type ClusterState struct {
 	Now      time.Time
 	Nodes    []swarm.Node
-	Services []api.Rollout
+	Services []Service
 	// Tasks are the tasks of the services that the change concerns. Read them after Services, so that they include the task
 	// that has caused a service's update to be paused or rolled back.
-	Tasks []swarm.Task
+	Tasks []*object.Task
 	// ClosedPorts matter only for Target.NewPorts. Read them after Services: a host reports its ports before its replica is ready.
 	ClosedPorts []api.ClosedPort
 	// Witnesses are the IDs of the Nodes that only vote, and so open no ports.
 	Witnesses []string
 }
 
+// Service is a stored service, with the count of the replicas that have its present spec.
+type Service struct {
+	*object.Service
+	Replicas api.ReplicaCount
+}
+
 // findService returns the service with the given ID or name, or nil.
-func (c ClusterState) findService(idOrName string) *api.Rollout {
-	var named *api.Rollout
-	for i := range c.Services {
+func (c ClusterState) findService(idOrName string) (named *Service) {
+	for i, service := range c.Services {
 		switch idOrName {
-		case c.Services[i].Service.ID:
+		case service.ID:
 			return &c.Services[i]
-		case c.Services[i].Service.Spec.Name:
+		case service.Spec.Name:
 			named = &c.Services[i]
 		}
 	}
@@ -40,14 +46,9 @@ func (c ClusterState) findService(idOrName string) *api.Rollout {
 }
 
 // tasksOf returns a service's tasks, newest first.
-func (c ClusterState) tasksOf(serviceID string) []swarm.Task {
-	var tasks []swarm.Task
-	for _, task := range c.Tasks {
-		if task.ServiceID == serviceID {
-			tasks = append(tasks, task)
-		}
-	}
-	slices.SortStableFunc(tasks, func(a, b swarm.Task) int { return b.CreatedAt.Compare(a.CreatedAt) })
+func (c ClusterState) tasksOf(serviceID string) []*object.Task {
+	tasks := xslices.Filter(c.Tasks, func(task *object.Task) bool { return task.Service == serviceID })
+	slices.SortFunc(tasks, func(a, b *object.Task) int { return object.Older(b, a) })
 	return tasks
 }
 
@@ -63,37 +64,14 @@ func (c ClusterState) nodeState(id string) swarm.NodeState {
 
 // hasUnreachableTask reports whether some task may still run on a host that is down, or whose daemon is down.
 func (c ClusterState) hasUnreachableTask() bool {
-	return slices.ContainsFunc(c.Tasks, func(task swarm.Task) bool {
-		state := c.nodeState(task.NodeID)
-		return !api.TaskEnded(task) && state != "" && state != swarm.NodeStateReady
+	return slices.ContainsFunc(c.Tasks, func(task *object.Task) bool {
+		state := c.nodeState(task.Host())
+		return !task.Ended() && state != "" && state != swarm.NodeStateReady
 	})
 }
 
-// isWaiting reports whether a task has not started yet, and its error says what it waits for.
-func isWaiting(task swarm.Task) bool {
-	switch task.Status.State {
-	case swarm.TaskStatePending, swarm.TaskStatePreparing, swarm.TaskStateStarting:
-		return task.Status.Err != ""
-	}
-	return false
-}
-
-// parseEarlierTasks returns the number of exits by task ID.
-func parseEarlierTasks(entries []string) map[string]int {
-	exits := map[string]int{}
-	for _, entry := range entries {
-		id, text, _ := strings.Cut(entry, "/")
-		count, _ := strconv.Atoi(text) // most entries have none
-		exits[id] = max(exits[id], count)
-	}
-	return exits
-}
-
-// MayComplete reports whether a replica that exits with 0 has done its work. Otherwise that exit is a failure.
-func MayComplete(spec swarm.ServiceSpec) bool {
-	container := spec.TaskTemplate.ContainerSpec
-	return api.IsJob(spec) || (container != nil && container.Labels[api.LabelMayComplete] == "true")
-}
+// WaitReason returns the reason why a task that has not started yet cannot start, or "".
+func WaitReason(task *object.Task) string { return cmp.Or(task.Status.Err, task.Waiting) }
 
 func updateState(update *swarm.UpdateStatus) swarm.UpdateState {
 	if update == nil {

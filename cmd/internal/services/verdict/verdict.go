@@ -2,8 +2,8 @@
 // of depends_on. A change is one operation on one or more services: a deploy, `compose start`, `service update` or
 // `secret update`.
 //
-// The package is pure. The leader uses a Tracker for deploys and for updates of secrets, and the daemon answers clients with
-// Respond.
+// The package is pure, and reads the stored services and tasks. Package replica says which of their runs have failed. The leader
+// uses a Tracker for its plans, and the daemon answers clients with Respond.
 package verdict
 
 import (
@@ -14,6 +14,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 )
 
 const (
@@ -51,6 +53,20 @@ type Target struct {
 	NewPorts []string
 }
 
+// Verdict says whether a service is converging, ready or failed after a change. The first four fields are as in api.Verdict.
+type Verdict struct {
+	State    api.VerdictState
+	Code     api.VerdictCode
+	Reason   string
+	Replicas api.ReplicaCount
+	// Failure is the latest since the change. It is nil if the service has failed for a reason that no task's log can explain.
+	Failure *Failure
+	// NewFailures are those since the previous verdict, newest first.
+	NewFailures []Failure
+	// HasSurplus is set after scaling down, until the leader has chosen the replicas to remove.
+	HasSurplus bool
+}
+
 // Tracker follows one change. It remembers what a single ClusterState cannot show: how often replicas have failed, and how
 // long they have waited. The zero value is ready for use.
 type Tracker struct {
@@ -59,23 +75,23 @@ type Tracker struct {
 
 // Evaluate records the cluster's present state, and returns the verdict on each target, by Target.Service. A failure is not
 // final: if a service recovers, a later verdict says so.
-func (t *Tracker) Evaluate(change Change, cluster ClusterState) map[string]api.Verdict {
+func (t *Tracker) Evaluate(change Change, cluster ClusterState) map[string]Verdict {
 	earlier := parseEarlierTasks(change.EarlierTasks)
 
-	verdicts := map[string]api.Verdict{}
+	verdicts := map[string]Verdict{}
 	var services []*evaluation
 	for _, target := range change.Targets {
-		rollout := cluster.findService(target.Service)
-		if rollout == nil {
+		service := cluster.findService(target.Service)
+		if service == nil {
 			verdicts[target.Service] = failed(api.VerdictRemoved, "it was removed meanwhile")
 			continue
 		}
 
 		e := &evaluation{
 			target:   target,
-			service:  &rollout.Service,
-			replicas: rollout.ReplicaCount,
-			tasks:    cluster.tasksOf(rollout.Service.ID),
+			service:  service.Service,
+			replicas: service.Replicas,
+			tasks:    cluster.tasksOf(service.ID),
 			earlier:  earlier,
 			cluster:  cluster,
 			history:  t.historyOf(target.Service),
@@ -95,7 +111,9 @@ func (t *Tracker) Evaluate(change Change, cluster ClusterState) map[string]api.V
 			e.history.UnhealthySince = time.Time{}
 		}
 		verdict := e.decide()
-		e.addDetails(&verdict)
+		verdict.Replicas = e.replicas
+		verdict.NewFailures = e.newFailures
+		verdict.HasSurplus = e.hasSurplus()
 		verdicts[e.target.Service] = verdict
 	}
 	return verdicts
@@ -114,18 +132,18 @@ func (t *Tracker) historyOf(service string) *history {
 // evaluation holds the inputs for one verdict on one service.
 type evaluation struct {
 	target      Target
-	service     *swarm.Service
+	service     *object.Service
 	replicas    api.ReplicaCount
-	tasks       []swarm.Task   // of the service, newest first
-	newFailures []swarm.Task   // the tasks that have failed since the previous evaluation
+	tasks       []*object.Task // of the service, newest first
+	newFailures []Failure      // since the previous evaluation
 	earlier     map[string]int // see parseEarlierTasks
 	cluster     ClusterState
 	history     *history
 }
 
 // decide is the rule. The first case that applies wins.
-func (e *evaluation) decide() api.Verdict {
-	update := e.service.UpdateStatus
+func (e *evaluation) decide() Verdict {
+	update := e.service.Update
 	allReady := e.replicas.HasAllReplicas()
 
 	portFailure := e.portFailure()
@@ -142,7 +160,7 @@ func (e *evaluation) decide() api.Verdict {
 		return failed(api.VerdictPortClosed, portFailure)
 
 	case allReady && e.isStable() && !IsUpdating(update) && !e.awaitsPortReports():
-		return api.Verdict{State: api.VerdictReady}
+		return Verdict{State: api.VerdictReady}
 
 	case e.replicas.Refusal != "" && e.cluster.Now.Sub(e.history.RefusedSince) >= refusalTimeout:
 		return failed(api.VerdictUnschedulable, e.replicas.Refusal)
@@ -152,7 +170,9 @@ func (e *evaluation) decide() api.Verdict {
 		return e.failedWithUnhealthyTask(api.VerdictUnhealthy)
 	case e.isStillStarting():
 		verdict := failed(api.VerdictStillStarting, e.waitReason())
-		verdict.FailedTask = e.awaitedTask()
+		if task := e.awaitedTask(); task != nil {
+			verdict.Failure = FailureAt(task)
+		}
 		return verdict
 	case e.hasTimedOut(e.history.StuckSince) && e.isUnschedulable():
 		return failed(api.VerdictUnschedulable, e.waitReason())
@@ -169,37 +189,37 @@ func (e *evaluation) decide() api.Verdict {
 	return e.converging(api.VerdictStarting, cmp.Or(e.pauseReason(), e.unhealthyReason()))
 }
 
-func failed(code api.VerdictCode, reason string) api.Verdict {
-	return api.Verdict{State: api.VerdictFailed, Code: code, Reason: reason}
+func failed(code api.VerdictCode, reason string) Verdict {
+	return Verdict{State: api.VerdictFailed, Code: code, Reason: reason}
 }
 
 // failedWithLastTask returns a failure whose reason is the error of the last failed task, or defaultReason if no task has failed.
-func (e *evaluation) failedWithLastTask(code api.VerdictCode, defaultReason string) api.Verdict {
+func (e *evaluation) failedWithLastTask(code api.VerdictCode, defaultReason string) Verdict {
 	verdict := failed(code, defaultReason)
-	if task := e.history.LastFailure; task != nil {
-		verdict.FailedTask = task
-		verdict.Reason = api.TaskFailure(*task, false)
-	} else if e.unhealthyTask() != nil {
+	if failure := e.history.LastFailure; failure != nil {
+		verdict.Failure = failure
+		verdict.Reason = failure.Reason()
+	} else if e.healthFailure() != nil {
 		return e.failedWithUnhealthyTask(code)
 	}
 	return verdict
 }
 
 // failedWithUnhealthyTask returns a failure that a health check has caused.
-func (e *evaluation) failedWithUnhealthyTask(code api.VerdictCode) api.Verdict {
+func (e *evaluation) failedWithUnhealthyTask(code api.VerdictCode) Verdict {
 	verdict := failed(code, api.TaskFailsHealthCheck)
-	verdict.FailedTask = e.unhealthyTask()
+	verdict.Failure = e.healthFailure()
 	return verdict
 }
 
-// unhealthyTask returns the newest task that fails its health check, or did so until the change's rollback stopped it, or nil.
-// Like every FailedTask, it has the state failed.
-func (e *evaluation) unhealthyTask() *swarm.Task {
+// healthFailure returns the failure of the newest task that fails its health check, or did so until it was stopped, or nil.
+func (e *evaluation) healthFailure() *Failure {
 	for _, task := range e.tasks {
 		_, isEarlier := e.earlier[task.ID]
-		if api.FailsHealthCheck(task.Status.Err) && !(isEarlier && api.TaskEnded(task)) {
-			task.Status.State = swarm.TaskStateFailed
-			return &task
+		if since := task.Life().UnhealthySince; !since.IsZero() && !(isEarlier && task.Ended()) {
+			failure := FailureAt(task)
+			failure.Run = replica.Run{End: since, Cause: replica.Unhealthy, Detail: cmp.Or(task.Status.Err, api.TaskFailsHealthCheck)}
+			return failure
 		}
 	}
 	return nil
@@ -230,8 +250,8 @@ func (e *evaluation) isStillStarting() bool {
 	return e.replicas.StartingOnData && !since.IsZero() && e.cluster.Now.Sub(since) >= timeout
 }
 
-func (e *evaluation) converging(code api.VerdictCode, reason string) api.Verdict {
-	return api.Verdict{State: api.VerdictConverging, Code: code, Reason: reason, FailedTask: e.history.LastFailure}
+func (e *evaluation) converging(code api.VerdictCode, reason string) Verdict {
+	return Verdict{State: api.VerdictConverging, Code: code, Reason: reason, Failure: e.history.LastFailure}
 }
 
 // awaitsSilentHost reports whether a replica may only seem to have stopped, because its host has just gone silent. A migration
@@ -255,10 +275,10 @@ func (e *evaluation) isStable() bool {
 }
 
 // awaitedTask returns the task that the service is chiefly waiting for, or nil if no task is under way.
-func (e *evaluation) awaitedTask() *swarm.Task {
-	for i := range e.tasks {
-		if e.tasks[i].ID == e.replicas.Awaited {
-			return &e.tasks[i]
+func (e *evaluation) awaitedTask() *object.Task {
+	for _, task := range e.tasks {
+		if task.ID == e.replicas.Awaited {
+			return task
 		}
 	}
 	return nil
@@ -267,7 +287,7 @@ func (e *evaluation) awaitedTask() *swarm.Task {
 // waitReason returns the reason why the awaited task cannot start, or "".
 func (e *evaluation) waitReason() string {
 	if task := e.awaitedTask(); task != nil {
-		return task.Status.Err
+		return WaitReason(task)
 	}
 	return ""
 }
@@ -291,55 +311,39 @@ func (e *evaluation) unhealthyReason() string {
 // isUnschedulable reports whether the awaited task cannot start on the hosts as they are.
 func (e *evaluation) isUnschedulable() bool {
 	task := e.awaitedTask()
-	if task == nil || task.Status.Err == "" {
+	if task == nil || WaitReason(task) == "" {
 		return false
 	}
-	if task.Status.State == swarm.TaskStatePending {
+	if task.State() == swarm.TaskStatePending {
 		return true
 	}
 	// The leader holds a task at "ready" until its predecessor has stopped, which an unreachable host cannot confirm.
-	return task.DesiredState == swarm.TaskStateReady && e.cluster.hasUnreachableTask()
+	return task.Desired == swarm.TaskStateReady && e.cluster.hasUnreachableTask()
 }
 
 // lacksTasks reports whether replicas are missing although no task, update or health check may bring them.
 func (e *evaluation) lacksTasks() bool {
-	isUnderWay := e.awaitedTask() != nil || IsUpdating(e.service.UpdateStatus) || e.replicas.Unhealthy != ""
+	isUnderWay := e.awaitedTask() != nil || IsUpdating(e.service.Update) || e.replicas.Unhealthy != ""
 	return !e.replicas.HasAllReplicas() && !isUnderWay
 }
 
-// addDetails fills in the fields that a verdict has whatever its state.
-func (e *evaluation) addDetails(verdict *api.Verdict) {
-	verdict.Replicas = e.replicas
-	verdict.UpdateState = updateState(e.service.UpdateStatus)
-	verdict.NewFailures = e.newFailures
-	for _, task := range e.tasks {
-		if isWaiting(task) {
-			verdict.Waiting = append(verdict.Waiting, task)
-		}
-	}
-
+// hasSurplus reports whether more replicas are meant to go on than a replicated service wants.
+func (e *evaluation) hasSurplus() bool {
 	replicated := e.service.Spec.Mode.Replicated
 	if replicated == nil || replicated.Replicas == nil {
-		return // only a replicated service can be scaled down
+		return false
 	}
+
 	keptSlots := map[int]bool{}
 	for _, task := range e.tasks {
-		if task.Status.State != swarm.TaskStateStarting && task.Status.State != swarm.TaskStateRunning {
-			continue
-		}
-
-		nodeState := e.cluster.nodeState(task.NodeID)
-		switch {
-		case task.DesiredState == swarm.TaskStateRemove:
-			verdict.Removing = append(verdict.Removing, task)
-			if nodeState == swarm.NodeStateUnknown && !slices.Contains(verdict.NodesWithoutDaemon, task.NodeID) {
-				verdict.NodesWithoutDaemon = append(verdict.NodesWithoutDaemon, task.NodeID)
-			}
-		case task.DesiredState == swarm.TaskStateShutdown && nodeState == swarm.NodeStateDown:
-			// The task only seems to run, because a dead host cannot report its end.
-		default:
+		// A task on a dead host only seems to run, because that host cannot report its end.
+		if isStarted(task) && task.Desired != swarm.TaskStateRemove && e.cluster.nodeState(task.Node) != swarm.NodeStateDown {
 			keptSlots[task.Slot] = true
 		}
 	}
-	verdict.HasSurplus = uint64(len(keptSlots)) > *replicated.Replicas
+	return uint64(len(keptSlots)) > *replicated.Replicas
+}
+
+func isStarted(task *object.Task) bool {
+	return task.State() == swarm.TaskStateStarting || task.State() == swarm.TaskStateRunning
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
 // poller asks for verdicts on web, which wants five replicas, and on db, which is ready.
@@ -16,14 +17,14 @@ type poller struct {
 	t       *testing.T
 	request api.VerdictRequest
 	cluster ClusterState
-	web, db *api.Rollout
+	web, db *Service
 }
 
 func newPoller(t *testing.T) *poller {
 	t.Helper()
-	services := []api.Rollout{
-		{Service: swarm.Service{ID: "web"}, ReplicaCount: api.ReplicaCount{Wanted: 5}},
-		{Service: swarm.Service{ID: "db"}, ReplicaCount: api.ReplicaCount{Wanted: 1, Running: 1}},
+	services := []Service{
+		{Service: &object.Service{ID: "web"}, Replicas: api.ReplicaCount{Wanted: 5}},
+		{Service: &object.Service{ID: "db"}, Replicas: api.ReplicaCount{Wanted: 1, Running: 1}},
 	}
 	return &poller{
 		t: t, web: &services[0], db: &services[1],
@@ -32,19 +33,24 @@ func newPoller(t *testing.T) *poller {
 	}
 }
 
-func (p *poller) addTask(slot int, state swarm.TaskState) *swarm.Task {
+func (p *poller) addTask(slot int, state swarm.TaskState) *object.Task {
 	n := len(p.cluster.Tasks)
-	p.cluster.Tasks = append(p.cluster.Tasks, swarm.Task{
-		ID: fmt.Sprint(n), ServiceID: "web", Slot: slot,
-		Status: swarm.TaskStatus{State: state, Err: fmt.Sprint("error ", n), Timestamp: time.Unix(int64(n), 0)},
-	})
-	return &p.cluster.Tasks[n]
+	task := &object.Task{
+		ID: fmt.Sprint(n), Service: "web", Slot: slot, Desired: swarm.TaskStateRunning,
+		Status: object.Status{State: state, Err: fmt.Sprint("error ", n), Time: time.Unix(int64(n), 0)},
+	}
+	p.cluster.Tasks = append(p.cluster.Tasks, task)
+	return task
+}
+
+func show(task *object.Task) swarm.Task {
+	return swarm.Task{ID: task.ID, Status: swarm.TaskStatus{State: task.State(), Err: task.Status.Err}}
 }
 
 // expect checks the verdict on web.
 func (p *poller) expect(state api.VerdictState, code api.VerdictCode) api.Verdict {
 	p.t.Helper()
-	response, err := Respond(p.request, p.cluster)
+	response, err := Respond(p.request, p.cluster, show)
 	v := response.Verdicts["web"]
 	if err != nil || v.State != state || v.Code != code {
 		p.t.Fatalf("with %d tasks: %s, %s, %v; want %s, %s", len(p.cluster.Tasks), v.State, v.Code, err, state, code)
@@ -59,8 +65,8 @@ func TestThirdFailureOfOneReplicaFailsTheService(t *testing.T) {
 		for i := range 11 {
 			p.expect(api.VerdictConverging, api.VerdictStarting)
 			if isGlobal {
-				p.web.Service.Spec.Mode.Global = &swarm.GlobalService{}
-				p.addTask(0, swarm.TaskStateFailed).NodeID = fmt.Sprint("host", i%5)
+				p.web.Spec.Mode.Global = &swarm.GlobalService{}
+				p.addTask(0, swarm.TaskStateFailed).Node = fmt.Sprint("host", i%5)
 			} else {
 				p.addTask(i%5+1, swarm.TaskStateFailed)
 			}
@@ -73,13 +79,13 @@ func TestThirdFailureOfOneReplicaFailsTheService(t *testing.T) {
 
 func TestFirstStartOfAnotherServiceExcusesFailures(t *testing.T) {
 	for name, endFirstStart := range map[string]func(*poller){
-		"db is ready":    func(p *poller) { p.db.Running = 1 },
-		"db has crashed": func(p *poller) { p.addTask(1, swarm.TaskStateFailed).ServiceID = "db" },
-		"db has failed":  func(p *poller) { p.db.Stopped = true },
+		"db is ready":    func(p *poller) { p.db.Replicas.Running = 1 },
+		"db has crashed": func(p *poller) { p.addTask(1, swarm.TaskStateFailed).Service = "db" },
+		"db has failed":  func(p *poller) { p.db.Replicas.Stopped = true },
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := newPoller(t)
-			p.db.Running = 0
+			p.db.Replicas.Running = 0
 			for i := range 20 {
 				p.addTask(i%5+1, swarm.TaskStateFailed)
 				p.expect(api.VerdictConverging, api.VerdictStarting)
@@ -95,11 +101,10 @@ func TestFirstStartOfAnotherServiceExcusesFailures(t *testing.T) {
 	}
 }
 
-// Only the counts can tell of the outage: the API shows a task on a silent host as shut down.
 func TestJobOnASilentHostFailsOnlyAfterTheTimeout(t *testing.T) {
 	p := newPoller(t)
-	p.web.Stopped = true
-	p.web.StopUnconfirmed = true
+	p.web.Replicas.Stopped = true
+	p.web.Replicas.StopUnconfirmed = true
 	p.expect(api.VerdictConverging, api.VerdictStarting)
 
 	p.cluster.Now = p.cluster.Now.Add(StuckTimeout - time.Second)
@@ -111,13 +116,13 @@ func TestJobOnASilentHostFailsOnlyAfterTheTimeout(t *testing.T) {
 
 func TestWayToReady(t *testing.T) {
 	p := newPoller(t)
-	p.web.Service.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateUpdating}
+	p.web.Update = &swarm.UpdateStatus{State: swarm.UpdateStateUpdating}
 	p.addTask(1, swarm.TaskStateFailed)
-	p.web.Running = 5
+	p.web.Replicas.Running = 5
 	p.expect(api.VerdictConverging, api.VerdictUnstable)
 	p.cluster.Now = p.cluster.Now.Add(StablePeriod)
 	p.expect(api.VerdictConverging, api.VerdictMonitoring)
-	p.web.Service.UpdateStatus.State = swarm.UpdateStateCompleted
+	p.web.Update.State = swarm.UpdateStateCompleted
 	p.expect(api.VerdictReady, "")
 }
 
@@ -129,7 +134,7 @@ func TestLongWaits(t *testing.T) {
 	} {
 		p := newPoller(t)
 		if taskState != "" {
-			p.web.Awaited = p.addTask(1, taskState).ID
+			p.web.Replicas.Awaited = p.addTask(1, taskState).ID
 		}
 		p.expect(api.VerdictConverging, api.VerdictStarting)
 		p.cluster.Now = p.cluster.Now.Add(StuckTimeout)
@@ -142,25 +147,25 @@ func TestLongWaits(t *testing.T) {
 func TestUpdateThatWasAbortedEarlierIsNoFailure(t *testing.T) {
 	for state, code := range map[swarm.UpdateState]api.VerdictCode{"paused": api.VerdictPaused, "rollback_completed": api.VerdictRolledBack} {
 		p := newPoller(t)
-		p.web.Running = 5
-		p.web.Service.UpdateStatus = &swarm.UpdateStatus{State: state, StartedAt: new(time.Unix(1, 0))}
-		p.request.Services[0].EarlierUpdate = p.web.Service.UpdateStatus
+		p.web.Replicas.Running = 5
+		p.web.Update = &swarm.UpdateStatus{State: state, StartedAt: new(time.Unix(1, 0))}
+		p.request.Services[0].EarlierUpdate = p.web.Update
 		p.expect(api.VerdictReady, "")
 
-		p.web.Service.UpdateStatus = &swarm.UpdateStatus{State: state, StartedAt: new(time.Unix(2, 0))}
+		p.web.Update = &swarm.UpdateStatus{State: state, StartedAt: new(time.Unix(2, 0))}
 		p.expect(api.VerdictFailed, code)
 	}
 }
 
 func TestScalingDown(t *testing.T) {
 	p := newPoller(t)
-	p.web.Service.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(0))}
-	p.web.Wanted = 0
+	p.web.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(0))}
+	p.web.Replicas.Wanted = 0
 	task := p.addTask(1, swarm.TaskStateRunning)
 	if v := p.expect(api.VerdictReady, ""); !v.HasSurplus || len(v.Removing) != 0 {
 		t.Errorf("before the leader has acted: %+v", v)
 	}
-	task.DesiredState = swarm.TaskStateRemove
+	task.Desired = swarm.TaskStateRemove
 	if v := p.expect(api.VerdictReady, ""); v.HasSurplus || len(v.Removing) != 1 {
 		t.Errorf("while the replica stops: %+v", v)
 	}
@@ -168,17 +173,17 @@ func TestScalingDown(t *testing.T) {
 
 func TestScalingDownOnUnreachableHost(t *testing.T) {
 	p := newPoller(t)
-	p.web.Service.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(0))}
-	p.web.Wanted = 0
+	p.web.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(0))}
+	p.web.Replicas.Wanted = 0
 	p.cluster.Nodes = []swarm.Node{{ID: "node1", Status: swarm.NodeStatus{State: swarm.NodeStateDown}}}
 	task := p.addTask(1, swarm.TaskStateRunning)
-	task.NodeID = "node1"
-	task.DesiredState = swarm.TaskStateShutdown
+	task.Node = "node1"
+	task.Desired = swarm.TaskStateShutdown
 	if v := p.expect(api.VerdictReady, ""); v.HasSurplus {
 		t.Error("a task on a dead host is waited for")
 	}
 
-	task.DesiredState = swarm.TaskStateRemove
+	task.Desired = swarm.TaskStateRemove
 	for state, want := range map[swarm.NodeState]int{swarm.NodeStateDown: 0, swarm.NodeStateUnknown: 1} {
 		p.cluster.Nodes[0].Status.State = state
 		if v := p.expect(api.VerdictReady, ""); len(v.NodesWithoutDaemon) != want {
@@ -192,7 +197,7 @@ func TestOddHistory(t *testing.T) {
 	p.addTask(1, swarm.TaskStateFailed)
 	for history, valid := range map[string]bool{`null`: true, `{"web": null}`: true, `{"web": {"LastFailure": {}}}`: true, `[1]`: false} {
 		p.request.History = []byte(history)
-		if _, err := Respond(p.request, p.cluster); errdefs.IsInvalidArgument(err) == valid {
+		if _, err := Respond(p.request, p.cluster, show); errdefs.IsInvalidArgument(err) == valid {
 			t.Errorf("%s: %v", history, err)
 		}
 	}

@@ -498,16 +498,15 @@ func (w *world) verdicts(ctx context.Context, request api.VerdictRequest) (api.V
 		return (*other)(ctx, request)
 	}
 
-	db := api.Rollout{Service: swarm.Service{ID: "db"}, ReplicaCount: api.ReplicaCount{Wanted: 1}}
-	state := verdict.ClusterState{Now: time.Now()}
+	db := verdict.Service{Service: &object.Service{ID: "db"}, Replicas: api.ReplicaCount{Wanted: 1}}
 	tasks, err := object.Tasks(ctx, w.Store, store.ReadLocal)
 	must(w.t, err)
 	for _, task := range tasks {
-		state.Tasks = append(state.Tasks, swarm.Task{ID: task.ID, ServiceID: "db", Status: swarm.TaskStatus{State: task.State(), Err: task.Status.Err}})
+		task.Service = db.ID
 		if task.State() == swarm.TaskStateRunning {
-			db.Running++
+			db.Replicas.Running++
 		}
 	}
-	state.Services = []api.Rollout{db}
-	return verdict.Respond(request, state)
+	state := verdict.ClusterState{Now: time.Now(), Services: []verdict.Service{db}, Tasks: tasks}
+	return verdict.Respond(request, state, func(task *object.Task) swarm.Task { return swarm.Task{ID: task.ID} })
 }
