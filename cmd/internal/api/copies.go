@@ -1,6 +1,9 @@
 package api
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // In the API and the commands, a copy is a dated snapshot of a volume, stored on one of the cluster's hosts.
 
@@ -33,6 +36,12 @@ type CopyOptions struct {
 	To       string        `json:",omitempty"` // the host that keeps the copies; by default minictl chooses one
 	Keep     int           `json:",omitempty"` // 0 keeps DefaultCopiesKept, and hourly and daily copies
 	MaxPause time.Duration `json:",omitempty"` // how long the containers that write to the volume may be paused
+}
+
+// KeepsFewerCopies reports whether a CopyOptions.Keep may delete a copy that the earlier value would have kept.
+func KeepsFewerCopies(keep, earlier int) bool {
+	losesDailyCopies := earlier == 0 && keep != 0
+	return losesDailyCopies || cmp.Or(keep, DefaultCopiesKept) < earlier
 }
 
 // VolumeCopyRequest asks for a copy of a volume, and of the other volumes of the containers that write to it.

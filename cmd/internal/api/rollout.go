@@ -67,6 +67,13 @@ type StackDeploy struct {
 	Auth map[string]string `json:",omitempty"`
 }
 
+// StackCheck is what stack deploy is about to write, one object after another. A spec needs only its labels, image, variables, secrets,
+// mounts and constraints.
+type StackCheck struct {
+	Services  []swarm.ServiceSpec
+	Schedules []ScheduleChange `json:",omitempty"`
+}
+
 // StackPlan is the response to a StackDeploy.
 type StackPlan struct {
 	Steps []PlanStep

@@ -153,6 +153,8 @@ type Revision struct {
 	Subject string `json:",omitempty"` // the first line of the commit's message
 	// Committed is the commit's time, in seconds since 1970. A shallow clone has nothing else to compare.
 	Committed int64 `json:",omitempty"`
+	// IsUnpushed is set if no remote was known to have the commit. A shallow clone then cannot assume that it builds on the commit.
+	IsUnpushed bool `json:",omitempty"`
 }
 
 // DirtySuffix follows the ID of a commit from which the deployed files differ.

@@ -16,6 +16,8 @@ type StackData struct {
 
 	// IsOtherProject is set if the stack's Source is another project of the same name. That is a hazard.
 	IsOtherProject bool `json:"Namesake,omitempty"`
+	// IsNamedAfterFolder is set if neither the files nor the user have named the project.
+	IsNamedAfterFolder bool `json:",omitempty"`
 	// EphemeralVolumePaths are the paths, by service, where the running replicas have a volume that is removed together with them.
 	EphemeralVolumePaths map[string][]string `json:"Unkept,omitempty"`
 	// Replaced are the writable directories and written files of hosts, by service, that were replaced under the running replicas.

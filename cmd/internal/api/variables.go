@@ -79,7 +79,9 @@ func ChoosesProject(name string) bool {
 // LooksSecret guesses whether a variable holds a credential: by its name, or because it is a URL with a password.
 func LooksSecret(name, value string) bool {
 	name = strings.ToUpper(name)
-	if strings.HasSuffix(name, "_FILE") || strings.HasSuffix(name, "_PATH") {
+	// These say where a credential is, or what it is like. A switch such as PASSWORD_REQUIRED opens as much as the password.
+	const describesSecret = `_(FILE|PATH|DIR|LENGTH|LEN|SIZE|PREFIX|SUFFIX|TTL|TIMEOUT|EXPIRY|EXPIRATION|LIFETIME|DAYS|ROUNDS|ALGORITHM)$`
+	if regexp.MustCompile(describesSecret).MatchString(name) {
 		return false
 	}
 	if regexp.MustCompile(`SECRET|PASSWORD|PASSWD|PASSPHRASE|CREDENTIAL|(KEYS?|TOKEN|PASS|PWD|SALT|DSN)$|_KEY_`).MatchString(name) {

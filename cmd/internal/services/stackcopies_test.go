@@ -126,5 +126,11 @@ func TestReleaseTakesACopyFirst(t *testing.T) {
 		wantText([]string{a.stack().Rollout.Error}, "--skip-copy")
 		a.ends(a.submit(api.StackDeploy{Spec: uncopied, SkipCopy: true}), api.ReleaseDeployed, "4")
 		wantText(plan(nil).Notes, "has written to volume data is not rolled back")
+
+		uncopiedNumber := a.stack().Current().Number
+		a.ends(a.submit(api.StackDeploy{Spec: releaseWithData("5", time.Hour)}), api.ReleaseDeployed, "5")
+		a.ends(a.submit(api.StackDeploy{To: uncopiedNumber}), api.ReleaseRolledBack, "5")
+		wantText([]string{a.stack().Rollout.Error}, "--skip-copy")
+		a.ends(a.submit(api.StackDeploy{To: uncopiedNumber, SkipCopy: true}), api.ReleaseDeployed, "4")
 	})
 }

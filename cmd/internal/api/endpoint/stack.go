@@ -62,6 +62,14 @@ var (
 		Access:  api.RequireCluster,
 	}
 
+	StackCheck = api.Endpoint[api.StackCheck, api.None]{
+		Method:  http.MethodPost,
+		Path:    "/cluster/stacks/{id}/check",
+		Summary: "Fail if writing some services and schedules of a stack would need a confirmation that the request lacks.",
+		Access:  api.RequireCluster,
+		Status:  http.StatusNoContent,
+	}
+
 	StackClaim = api.Endpoint[api.StackClaim, api.StackClaimResponse]{
 		Method:  http.MethodPut,
 		Path:    "/cluster/stacks/{id}/claim",

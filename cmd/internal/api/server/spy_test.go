@@ -886,6 +886,11 @@ func (s *spyBackend) StackBuilds(ctx context.Context, name string) ([]api.Releas
 	return nil, nil
 }
 
+func (s *spyBackend) StackCheck(ctx context.Context, name string, req api.StackCheck) error {
+	s.record(ctx, "StackCheck", name, req)
+	return nil
+}
+
 func (s *spyBackend) StackSecretNames(ctx context.Context, name string, req api.StackSecrets) (map[string]string, error) {
 	s.record(ctx, "StackSecretNames", name, req)
 	return nil, nil

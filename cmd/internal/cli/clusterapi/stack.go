@@ -81,6 +81,12 @@ func (c *Client) StackSecretNames(ctx context.Context, name string, req api.Stac
 	return call(ctx, c, endpoint.StackSecretNames, name, req)
 }
 
+// StackCheck fails if the user has yet to confirm what stack deploy is about to write.
+func (c *Client) StackCheck(ctx context.Context, name string, req api.StackCheck) error {
+	_, err := call(ctx, c, endpoint.StackCheck, name, req)
+	return err
+}
+
 // StackRelocate gives another host to the services and stacks for which deploys have chosen one.
 func (c *Client) StackRelocate(ctx context.Context, req api.RelocationRequest) (api.Relocation, error) {
 	return call(ctx, c, endpoint.StackRelocate, noName, req)

@@ -93,7 +93,7 @@ func (g *global) newExecCommand() *cobra.Command {
 	interactive, tty := fs.BoolP("interactive", "i", true, ""), fs.BoolP("tty", "t", true, "")
 	_, _ = fs.MarkHidden("interactive"), fs.MarkHidden("tty")
 
-	return g.quickVerb(cmd, func(ctx context.Context, p *project, args []string) error {
+	return g.quickVerb(cmd, guarded(cmd, func(ctx context.Context, p *project, args []string) error {
 		r, err := p.execTarget(ctx, args[0], *index)
 		if err != nil {
 			return err
@@ -111,7 +111,7 @@ func (g *global) newExecCommand() *cobra.Command {
 			flags = append(flags, "--env="+v)
 		}
 		return p.delegate(ctx, r, "exec", slices.Concat(flags, []string{r.id()}, args[1:])...)
-	})
+	}))
 }
 
 func (g *global) newAttachCommand() *cobra.Command {
@@ -124,7 +124,7 @@ func (g *global) newAttachCommand() *cobra.Command {
 
 	index, fs := addIndex(cmd), cmd.Flags()
 	fs.AddFlagSet(containerCommand(g.c, "attach").Flags())
-	return g.verb(cmd, func(ctx context.Context, p *project, args []string) error {
+	return g.guardedVerb(cmd, func(ctx context.Context, p *project, args []string) error {
 		r, err := p.runningReplica(ctx, args[0], *index)
 		if err != nil {
 			return err
@@ -177,7 +177,7 @@ func (g *global) newCopyCommand() *cobra.Command {
 	fs.Bool("all", false, "")
 	refuseFlag(cmd, "all", "give the container of compose run to minictl cp")
 
-	return g.verb(cmd, func(ctx context.Context, p *project, args []string) error {
+	return g.guardedVerb(cmd, func(ctx context.Context, p *project, args []string) error {
 		return p.copy(ctx, args[0], args[1], *index, append(given(fs, "archive", "follow-link"), "--quiet", "--"))
 	})
 }

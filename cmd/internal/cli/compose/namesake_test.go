@@ -36,6 +36,7 @@ func TestOtherProjectNeedsTheStacksName(t *testing.T) {
 	}
 	for _, line := range []string{
 		"down -v", "rm -sf", "stop", "kill", "start", "restart", "pause", "unpause", "scale db=0", "-p shop -f compose.yaml stop",
+		"exec db true", "attach db", "cp compose.yaml db:/", "run db",
 	} {
 		wantRefused("a1", line, true)
 	}

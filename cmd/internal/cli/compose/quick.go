@@ -39,6 +39,7 @@ type earlyAnswers struct {
 	rollouts answer[[]api.Rollout]
 	nodes    answer[[]swarm.Node]
 	tasks    answer[[]swarm.Task]
+	stack    answer[api.Stack]
 }
 
 // quickVerb is verb for one that looks at the cluster only once.
@@ -49,10 +50,11 @@ func (g *global) quickVerb(cmd *cobra.Command, do func(ctx context.Context, p *p
 		cmd.SetContext(ctx)
 		g.c.APIVersion = commonAPIVersion
 
-		g.askEarly(ctx, g.files.Name)
+		isGuarded := cmd.Flags().Lookup("confirm") != nil
+		g.askEarly(ctx, g.files.Name, isGuarded)
 		stored := g.storedVariables(ctx)
 		g.files.Stored = func(name string) (api.StackVariables, error) {
-			g.askEarly(ctx, name)
+			g.askEarly(ctx, name, isGuarded)
 			return stored(name)
 		}
 		return run(cmd, args)
@@ -61,7 +63,7 @@ func (g *global) quickVerb(cmd *cobra.Command, do func(ctx context.Context, p *p
 }
 
 // askEarly starts the requests for a project's replicas, as soon as its name is known.
-func (g *global) askEarly(ctx context.Context, name string) {
+func (g *global) askEarly(ctx context.Context, name string, isGuarded bool) {
 	p, err := (&global{c: g.c}).newProject(name, nil)
 	if err != nil || g.early.rollouts != nil { // open reports the error
 		return
@@ -70,5 +72,8 @@ func (g *global) askEarly(ctx context.Context, name string) {
 		rollouts: ask(func() ([]api.Rollout, error) { return p.cluster.Rollouts(ctx, p.filter()) }),
 		nodes:    ask(func() ([]swarm.Node, error) { return p.nodes(ctx) }),
 		tasks:    ask(func() ([]swarm.Task, error) { return p.tasks(ctx) }),
+	}
+	if isGuarded {
+		g.early.stack = ask(func() (api.Stack, error) { return p.cluster.Stack(ctx, p.name) })
 	}
 }

@@ -75,6 +75,7 @@ func TestDailyVerbsWaitForFewRoundTrips(t *testing.T) {
 		t.Errorf("%+v after %q", r, d.Requests())
 	}
 
+	first["/cluster/stacks/shop"] = `{}`
 	d = waves(t, first, map[string]string{"/containers/c/exec": `{"Id": "e"}`}, map[string]string{"/exec/e/json": `{"ExitCode": 7}`})
 	d.Handle("/exec/e/start", clitest.Hijack(func(net.Conn, io.Reader) {}))
 	if r := clitest.Run(t, d, "compose", "exec", "web", "true"); r.Code != 7 || len(d.Requests()) != len(first)+2*3 {

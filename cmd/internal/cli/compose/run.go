@@ -16,7 +16,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/cmd/internal/cli/container"
 	"github.com/minictl/minictl/cmd/internal/cli/deploy"
-	"github.com/minictl/minictl/cmd/internal/cli/requester"
 )
 
 func (g *global) newRunCommand() *cobra.Command {
@@ -38,8 +37,7 @@ loses its connection.`,
 	}
 
 	o.addFlags(cmd)
-	requester.AddConfirmFlag(cmd) // it may deploy the dependencies
-	return g.verb(cmd, func(ctx context.Context, p *project, args []string) error {
+	return g.guardedVerb(cmd, func(ctx context.Context, p *project, args []string) error {
 		req, err := o.request(cmd.Flags(), p, args[1:])
 		if err != nil {
 			return err

@@ -25,12 +25,13 @@ import (
 // would separate a service from its data.
 func (a *deployAttempt) describeData(ctx context.Context) (api.StackData, error) {
 	data := api.StackData{
-		StorageConsent:   a.consent,
-		RenewAnonymous:   a.renewAnonymous,
-		IsOtherProject:   a.isOtherProject(ctx),
-		SingleFileMounts: a.app.SingleFileMounts(),
-		Seeds:            map[string]string{},
-		Remains:          map[string]api.Remains{},
+		StorageConsent:     a.consent,
+		RenewAnonymous:     a.renewAnonymous,
+		IsOtherProject:     a.isOtherProject(ctx),
+		IsNamedAfterFolder: a.project.IsNamedAfterFolder(),
+		SingleFileMounts:   a.app.SingleFileMounts(),
+		Seeds:              map[string]string{},
+		Remains:            map[string]api.Remains{},
 	}
 	for _, v := range a.app.Volumes {
 		if v.Seed != nil && !a.volumeExists[v.Name] { // the client will fill this volume from the project's files

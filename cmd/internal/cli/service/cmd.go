@@ -83,7 +83,7 @@ func keep(cmd *cobra.Command, names ...string) {
 }
 
 // guarded are docker's commands that the daemon may refuse until the user confirms.
-var guarded = []string{"stack rm", "stack deploy", "service rm", "service update", "service rollback", "secret rm", "config rm"}
+var guarded = []string{"stack rm", "stack deploy", "service create", "service rm", "service update", "service rollback", "secret rm", "config rm"}
 
 // adapt adds examples and minictl's error handling to cmd and its subcommands.
 func (s *dockerCLI) adapt(cmd *cobra.Command, path string) {

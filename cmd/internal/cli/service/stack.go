@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/containerd/errdefs"
 	"github.com/docker/cli/cli/compose/loader"
 	"github.com/docker/cli/cli/streams"
 	"github.com/moby/moby/api/types/swarm"
@@ -21,6 +22,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/routing"
+	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/stackfile"
 	"github.com/minictl/minictl/cmd/internal/pkg/mounts"
 	"github.com/minictl/minictl/runtime/image"
@@ -80,8 +82,10 @@ func (s *dockerCLI) checkStack(cmd *cobra.Command, args []string) error {
 			return err
 		}
 		s.excluded = stack.Exclusions(args[0])
-		s.copies, err = s.planCopies(cmd.Context(), args[0], stack)
-		return err
+		if s.copies, err = s.planCopies(cmd.Context(), args[0], stack); err != nil {
+			return err
+		}
+		return s.checkHazards(cmd.Context(), args[0], stack)
 	}
 
 	if schedules, _ := stack.Schedules(""); len(schedules) > 0 {
@@ -114,6 +118,25 @@ func (s *dockerCLI) refuseUnapplied(cmd *cobra.Command, name string, files *stac
 		return nil
 	}
 	return s.checkRenames(cmd.Context(), name, files)
+}
+
+// checkHazards anticipates the daemon's refusal of one of a stack's services, which would come after others have changed.
+func (s *dockerCLI) checkHazards(ctx context.Context, name string, files *stackfile.Stack) error {
+	var check api.StackCheck
+	for _, spec := range files.Outlines(name, os.Environ()) {
+		if routes, isInFiles := s.routes.ofFiles[spec.Name]; isInFiles {
+			spec = routing.With(spec, routes)
+		}
+		check.Services = append(check.Services, spec)
+	}
+	for _, change := range s.copies {
+		check.Schedules = append(check.Schedules, api.ScheduleChange(change))
+	}
+
+	if err := clusterapi.New(s.Client()).StackCheck(ctx, name, check); errdefs.IsConflict(err) {
+		return err
+	}
+	return nil // Docker's daemon has no such check, and the deploy reports any other error
 }
 
 // checkNoRouteOpens anticipates the daemon's refusal to remove one of the stacks' services, which would come after others are gone.

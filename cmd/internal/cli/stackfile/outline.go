@@ -1,7 +1,9 @@
 package stackfile
 
 import (
+	"cmp"
 	"maps"
+	"slices"
 	"strings"
 
 	"github.com/docker/cli/cli/compose/convert"
@@ -11,7 +13,9 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 )
 
-// Outlines returns the names, images and mounts of the services, or nothing if the files cannot be loaded.
+var outlinedKeys = []string{"image", "volumes", "environment", "env_file", "secrets", "deploy"}
+
+// Outlines returns as much of the services as an api.StackCheck has, or nothing if the files cannot be loaded.
 func (s *Stack) Outlines(stack string, environ []string) (out []swarm.ServiceSpec) {
 	details := types.ConfigDetails{WorkingDir: s.Dir, Environment: map[string]string{}}
 	for _, entry := range environ {
@@ -23,7 +27,7 @@ func (s *Stack) Outlines(stack string, environ []string) (out []swarm.ServiceSpe
 		// The loader would warn of other keys a second time.
 		for _, n := range (node{value: written}).find("services.*") {
 			keys, _ := n.value.(map[string]any)
-			maps.DeleteFunc(keys, func(key string, _ any) bool { return key != "image" && key != "volumes" })
+			maps.DeleteFunc(keys, func(key string, _ any) bool { return !slices.Contains(outlinedKeys, key) })
 		}
 		details.ConfigFiles = append(details.ConfigFiles, types.ConfigFile{Filename: f.name, Config: written})
 	}
@@ -37,9 +41,21 @@ func (s *Stack) Outlines(stack string, environ []string) (out []swarm.ServiceSpe
 	namespace := convert.NewNamespace(stack)
 	for _, service := range config.Services {
 		mounts, _ := convert.Volumes(service.Volumes, config.Volumes, namespace) // the deploy says what is wrong with them
+		container := &swarm.ContainerSpec{Image: service.Image, Mounts: mounts}
+		for name, value := range service.Environment {
+			if value != nil {
+				container.Env = append(container.Env, name+"="+*value)
+			}
+		}
+		for _, secret := range service.Secrets {
+			container.Secrets = append(container.Secrets, &swarm.SecretReference{
+				SecretName: cmp.Or(config.Secrets[secret.Source].Name, namespace.Scope(secret.Source)),
+				File:       &swarm.SecretReferenceFileTarget{Name: cmp.Or(secret.Target, secret.Source)},
+			})
+		}
 		out = append(out, swarm.ServiceSpec{
-			Annotations:  swarm.Annotations{Name: namespace.Scope(service.Name)},
-			TaskTemplate: swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Image: service.Image, Mounts: mounts}},
+			Annotations:  swarm.Annotations{Name: namespace.Scope(service.Name), Labels: convert.AddStackLabel(namespace, service.Deploy.Labels)},
+			TaskTemplate: swarm.TaskSpec{ContainerSpec: container, Placement: &swarm.Placement{Constraints: service.Deploy.Placement.Constraints}},
 		})
 	}
 	return out

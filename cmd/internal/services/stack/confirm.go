@@ -27,7 +27,12 @@ func (s *Stacks) checkHazards(ctx context.Context, d *deployment, response *api.
 	hazards = append(hazards, findHazards(d)...)
 	dropped := droppedRoutes(specsOf(d.state.runningRelease()), specsOf(d.target.release))
 	if p.Protected {
-		hazards = append(hazards, removalsFrom(d.state.name, append(dropped, prunedServices(d)...))...)
+		schedules, err := s.loadSchedules(ctx)
+		if err != nil {
+			return err
+		}
+		removals := slices.Concat(dropped, prunedServices(d), lostCopies(schedules, d.scheduleChanges, d.state.ownSpecs()))
+		hazards = append(hazards, removalsFrom(d.state.name, removals)...)
 	} else {
 		response.Warnings = dropped
 	}

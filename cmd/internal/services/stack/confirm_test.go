@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster/store"
@@ -111,6 +112,81 @@ func TestWhichUpdatesNeedAName(t *testing.T) {
 		}
 		if err := direct.checkUpdate(confirming(t, tc.needs), tc.before.Spec, tc.after.Spec); err != nil {
 			t.Errorf("%s, confirmed: %v", name, err)
+		}
+	}
+}
+
+func TestSharedDataOfServicesWithoutARelease(t *testing.T) {
+	bind := func(source string) func(*api.ReleaseService) {
+		return mounting(mount.Mount{Type: mount.TypeBind, Source: source, Target: "/data"})
+	}
+	outsideStacks := func(s *api.ReleaseService) { delete(s.Spec.Labels, api.LabelStack) }
+	for name, tc := range map[string]struct {
+		service api.ReleaseService
+		needs   string
+	}{
+		"the same path":       {want("web", bind("/srv/live")), "shop"},
+		"a path inside":       {want("web", bind("/srv/live/uploads")), "shop"},
+		"a path around":       {want("web", bind("/srv")), "shop"},
+		"outside of stacks":   {want("web", outsideStacks, bind("/srv/live")), "web"},
+		"a path beside":       {want("web", bind("/srv/live2")), ""},
+		"the system's folder": {want("web", bind("/")), ""},
+	} {
+		s := newEmptyStacks()
+		live := object.Service{ID: "live", Spec: want("live_db", bind("/srv/live")).Spec}
+		live.Spec.Labels[api.LabelStack] = "live"
+		if err := store.PutJSON(t.Context(), s.store(), nil, map[string]any{object.KeyService + live.ID: live}); err != nil {
+			t.Fatal(err)
+		}
+
+		spec := tc.service.Spec
+		check := func(ctx context.Context) error {
+			return s.StackCheck(ctx, spec.Labels[api.LabelStack], api.StackCheck{Services: []swarm.ServiceSpec{spec}})
+		}
+		if err := check(confirming(t, tc.needs)); err != nil {
+			t.Errorf("%s, confirmed: %v", name, err)
+		}
+		if tc.needs == "" {
+			continue
+		}
+		_, createErr := s.Direct().ServiceCreate(t.Context(), spec, api.ServiceOptions{})
+		before := want("web")
+		before.Spec.Labels = spec.Labels
+		for _, err := range []error{check(t.Context()), createErr, s.Direct().checkUpdate(t.Context(), before.Spec, spec)} {
+			if err == nil || !strings.HasSuffix(err.Error(), "--confirm "+tc.needs) {
+				t.Errorf("%s: %v", name, err)
+			}
+		}
+	}
+}
+
+func TestKeepingFewerCopiesOfAProtectedStackNeedsItsName(t *testing.T) {
+	db := want("db", withData)
+	volume := writtenVolumes(db.Spec)[0]
+	for _, tc := range []struct {
+		before, after int
+		isRefused     bool
+	}{{30, 2, true}, {0, 50, true}, {30, 0, true}, {2, 30, false}, {1, 0, false}, {0, 0, false}} {
+		s := stacksWithPolicy(t, "shop", api.StackPolicy{Protected: true})
+		schedule := api.CopySchedule{Volume: volume, CopyOptions: api.CopyOptions{Keep: tc.before}}
+		if err := store.PutJSON(t.Context(), s.store(), nil, map[string]any{object.KeySchedule + volume: schedule}); err != nil {
+			t.Fatal(err)
+		}
+
+		d := deploymentOf(stackOf(swarm.TaskStateRunning, db), api.StackDeploy{Spec: releaseOf(db)})
+		schedule.Keep = tc.after
+		d.scheduleChanges = []api.ScheduleChange{{CopySchedule: schedule}}
+		if err := s.checkHazards(t.Context(), d, &api.StackPlan{}); (err != nil) != tc.isRefused {
+			t.Errorf("%+v: %v", tc, err)
+		}
+	}
+}
+
+func TestOnlyAnUnnamedProjectIsAdvisedToAddItsName(t *testing.T) {
+	for _, isUnnamed := range []bool{true, false} {
+		req := api.StackDeploy{Spec: releaseOf(want("web")), StackData: api.StackData{IsOtherProject: true, IsNamedAfterFolder: isUnnamed}}
+		if text := otherProject(deploymentOf(stackOf(swarm.TaskStateRunning), req))[0].text; strings.Contains(text, "add -p shop") != isUnnamed {
+			t.Error(text)
 		}
 	}
 }

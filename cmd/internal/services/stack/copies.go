@@ -12,7 +12,6 @@ import (
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
@@ -32,8 +31,6 @@ type Copier interface {
 type copyPlan struct {
 	Schedules []api.CopySchedule `json:",omitempty"` // of the volumes to copy
 	Services  []string           `json:",omitempty"` // whose steps may change the data
-	// Required makes the rollout fail if a copy does. Nothing must block a rollback, or a client that lacks --skip-copy.
-	Required bool `json:",omitempty"`
 }
 
 func (p copyPlan) volumes() (names []string) {
@@ -85,7 +82,7 @@ func (s *Stacks) planCopies(ctx context.Context, d *deployment) error {
 }
 
 func (d *deployment) newCopyPlan(schedules scheduleTable) copyPlan {
-	p := copyPlan{Required: !isRollbackRequest(d.req) && d.req.Spec.Schedules != nil}
+	var p copyPlan
 	for _, name := range slices.Sorted(maps.Keys(schedules)) {
 		steps := xslices.Filter(d.steps, func(st step) bool { return d.mayChangeData(st, name) })
 		if len(steps) > 0 {
@@ -147,10 +144,8 @@ func (r *rolloutRunner) takeCopies(ctx context.Context, state *clusterState) err
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
-	case err != nil && r.plan.CopyFirst.Required:
-		return fmt.Errorf("%w; to go on without a copy, add --skip-copy", err)
 	case err != nil:
-		r.warnings = append(r.warnings, "going on without a copy: "+apierror.Sentence(err))
+		return fmt.Errorf("%w; to go on without a copy, add --skip-copy", err)
 	}
 	r.startedAt = time.Now() // the timeout is for the services
 

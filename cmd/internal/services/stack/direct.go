@@ -37,6 +37,11 @@ func (d Direct) ServiceCreate(ctx context.Context, spec swarm.ServiceSpec, o api
 	if err := labelcheck.InService(spec).Err(); err != nil {
 		return swarm.ServiceCreateResponse{}, err
 	}
+	if spec.TaskTemplate.ContainerSpec != nil { // otherwise the spec is invalid
+		if err := d.stacks.checkSpecs(ctx, spec.Labels[api.LabelStack], nil, []swarm.ServiceSpec{spec}); err != nil {
+			return swarm.ServiceCreateResponse{}, err
+		}
+	}
 
 	response, err := d.Reporter.ServiceCreate(ctx, spec, o)
 	if stack := spec.Labels[api.LabelStack]; err == nil && stack != "" {
@@ -78,28 +83,12 @@ func (d Direct) ServiceUpdate(
 }
 
 // checkUpdate refuses an update that has a hazard, or that takes something from a protected stack, unless the user has confirmed it.
-// For a service outside of stacks only the routes count, and the service's own name confirms.
 func (d Direct) checkUpdate(ctx context.Context, before, after swarm.ServiceSpec) error {
 	if before.TaskTemplate.ContainerSpec == nil || after.TaskTemplate.ContainerSpec == nil {
 		return nil // the service is missing, or the update is invalid
 	}
 	stack := before.Labels[api.LabelStack]
-
-	var hazards []string
-	if hasRoutes(before) || hasRoutes(after) {
-		all, err := d.ServiceList(ctx, nil, false)
-		if err != nil {
-			return err
-		}
-		hazards = liftedRestrictions([]swarm.ServiceSpec{before}, []swarm.ServiceSpec{after}, all)
-	}
-	if stack != "" {
-		hazards = slices.Concat(hazards, lostSecrets(before, after), changedDatabasePasswords(before, after))
-		if h, err := d.stacks.loadHistory(ctx, stack); err == nil {
-			hazards = append(hazards, revivedSecrets(h, before, after)...)
-		}
-	}
-	if err := errUnconfirmed(api.RequesterOf(ctx).Lacking([]string{cmp.Or(stack, before.Name)}), hazards); err != nil {
+	if err := d.stacks.checkSpecs(ctx, stack, []swarm.ServiceSpec{before}, []swarm.ServiceSpec{after}); err != nil {
 		return err
 	}
 

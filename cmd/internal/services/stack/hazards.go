@@ -58,9 +58,12 @@ func otherProject(d *deployment) []hazard {
 	if !d.req.IsOtherProject || oldMachine != newMachine && !d.hasChanges() {
 		return nil
 	}
-	text := fmt.Sprintf("%s is the project in %s, whose services and data this one would take over: "+
-		"give each project a name of its own, in its compose file or with -p. For a second checkout of the same project, add -p %[1]s",
-		d.state.name, d.history.Source)
+	advice := "give one of the projects another name"
+	if d.req.IsNamedAfterFolder {
+		advice = "give each project a name of its own, in its compose file or with -p. " +
+			"For a second checkout of the same project, add -p " + d.state.name
+	}
+	text := fmt.Sprintf("%s is the project in %s, whose services and data this one would take over: %s", d.state.name, d.history.Source, advice)
 	return hazardsTo(d.state.name, []string{text})
 }
 
@@ -72,6 +75,17 @@ func prunedServices(d *deployment) (texts []string) {
 	for _, name := range d.target.toRemove {
 		if service := d.state.service(name); service != nil && service.Spec.Labels[api.LabelPreStartOf] == "" {
 			texts = append(texts, "service "+name+" would be removed")
+		}
+	}
+	return texts
+}
+
+// lostCopies describes the changes of schedules after which a volume of the services keeps fewer copies.
+func lostCopies(existing scheduleTable, changes []api.ScheduleChange, services []swarm.ServiceSpec) (texts []string) {
+	for _, change := range changes {
+		isInUse := slices.ContainsFunc(services, func(spec swarm.ServiceSpec) bool { return slices.Contains(writtenVolumes(spec), change.Volume) })
+		if isInUse && api.KeepsFewerCopies(change.Keep, existing[change.Volume].Keep) {
+			texts = append(texts, "volume "+change.Volume+" would keep fewer copies")
 		}
 	}
 	return texts

@@ -31,15 +31,15 @@ func (s *clusterState) servicesOfOtherStacks() (specs []swarm.ServiceSpec) {
 func sharedData(state *clusterState, wanted swarm.ServiceSpec) (hazards []hazard) {
 	for _, m := range wanted.TaskTemplate.ContainerSpec.Mounts {
 		data := storage{Mount: m}
-		writesAlready := slices.ContainsFunc(state.ownServices(), func(own swarm.Service) bool { return writesToStorage(own.Spec, data) })
-		isData := data.isPersistent() && !container.IsSystemPath(m.Source)
-		if m.ReadOnly || !isData || writesAlready {
+		writesAlready := slices.ContainsFunc(state.ownServices(), func(own swarm.Service) bool { return writesToAllOf(own.Spec, data) })
+		isNamedAfterService := strings.Contains(m.Source, ".Service.") // in a template
+		if !writesData(m) || writesAlready || isNamedAfterService {
 			continue
 		}
 
 		var stacks []string
 		for _, other := range state.servicesOfOtherStacks() {
-			if writesToStorage(other, data) && !(data.isHostLocal() && areOnDifferentHosts(wanted, other)) {
+			if writesToPartOf(other, data) && !(data.isHostLocal() && areOnDifferentHosts(wanted, other)) {
 				stacks = append(stacks, other.Labels[api.LabelStack])
 			}
 		}
@@ -52,10 +52,19 @@ func sharedData(state *clusterState, wanted swarm.ServiceSpec) (hazards []hazard
 	return hazards
 }
 
-func writesToStorage(spec swarm.ServiceSpec, data storage) bool {
+func writesToAllOf(spec swarm.ServiceSpec, data storage) bool {
 	return slices.ContainsFunc(spec.TaskTemplate.ContainerSpec.Mounts, func(m mount.Mount) bool {
-		return !m.ReadOnly && m.Source != "" && data.location() == storage{Mount: m}.location()
+		_, isWithin := cutDir(data.location(), storage{Mount: m}.location())
+		return writesData(m) && isWithin
 	})
+}
+
+func writesToPartOf(spec swarm.ServiceSpec, data storage) bool {
+	return slices.ContainsFunc(spec.TaskTemplate.ContainerSpec.Mounts, func(m mount.Mount) bool { return writesData(m) && data.overlapsMount(m) })
+}
+
+func writesData(m mount.Mount) bool {
+	return !m.ReadOnly && storage{Mount: m}.isPersistent() && !container.IsSystemPath(m.Source)
 }
 
 func areOnDifferentHosts(a, b swarm.ServiceSpec) bool {

@@ -114,8 +114,7 @@ func (c *Coordinator) VolumeCopy(ctx context.Context, req api.VolumeCopyRequest,
 
 // checkRetention refuses a keep that may delete a protected stack's snapshots sooner than the volume's present schedule would.
 func (c *Coordinator) checkRetention(ctx context.Context, v *view, inst instance, keep int) error {
-	policy := retention.PolicyFor(keep)
-	if old := v.scheduleOf(inst); old != nil && policy.Union(retention.PolicyFor(old.Keep)) == policy {
+	if old := v.scheduleOf(inst); old != nil && !api.KeepsFewerCopies(keep, old.Keep) {
 		return nil
 	}
 

@@ -23,6 +23,9 @@ func TestKeepingFewerCopiesOfAProtectedStackNeedsItsName(t *testing.T) {
 			wantError(t, w.VolumeCopy(t.Context(), req, discardProgress{}), "--confirm shop")
 		}
 
+		fromFile := api.CopySchedule{Volume: "data", Every: time.Hour, Stack: "shop", CopyOptions: api.CopyOptions{Keep: 1}}
+		wantError(t, w.VolumeSchedule(t.Context(), fromFile), "--confirm shop")
+
 		confirmed := api.WithRequester(t.Context(), api.Requester{Confirmed: []string{"shop"}})
 		must(t, w.VolumeCopy(confirmed, api.VolumeCopyRequest{Volume: "data", CopyOptions: api.CopyOptions{Keep: 1}}, discardProgress{}))
 	})

@@ -59,6 +59,15 @@ func (c *Coordinator) VolumeSchedule(ctx context.Context, req api.CopySchedule) 
 		return err
 	}
 
+	for _, inst := range v.instances() {
+		if inst.Name != req.Volume || req.Every == 0 {
+			continue
+		}
+		if err := c.checkRetention(ctx, v, inst, req.Keep); err != nil {
+			return err
+		}
+	}
+
 	if req.Every == 0 {
 		_, err := c.cfg.Store.Txn(ctx, store.Txn{Then: []store.Op{{Key: object.KeySchedule + req.Volume, Delete: true}}})
 		return c.explainStoreError("end the schedule of volume "+req.Volume, err)

@@ -26,6 +26,7 @@ func (rt *Router) Routes() []router.Route {
 		router.Handle(endpoint.StackDependencies, rt.stackDependencies),
 		router.Handle(endpoint.StackRelocate, rt.stackRelocate),
 		router.Handle(endpoint.StackSecretNames, rt.stackSecretNames),
+		router.HandleNoResult(endpoint.StackCheck, rt.stackCheck),
 		router.Handle(endpoint.StackClaim, rt.stackClaim),
 		router.HandleNoResult(endpoint.StackUnclaim, rt.stackUnclaim),
 		router.Handle(endpoint.StackDeploy, rt.stackDeploy),
@@ -54,6 +55,7 @@ type Backend interface {
 	StackDependencies(ctx context.Context, name string) (map[string][]api.Dependency, error)
 	StackRelocate(ctx context.Context, req api.RelocationRequest) (api.Relocation, error)
 	StackSecretNames(ctx context.Context, name string, req api.StackSecrets) (map[string]string, error)
+	StackCheck(ctx context.Context, name string, req api.StackCheck) error
 	StackRemove(ctx context.Context, name string, forgetSite bool) error
 	StackClaim(ctx context.Context, name string, c api.StackClaim) (api.StackClaimResponse, error)
 	StackUnclaim(ctx context.Context, name, token string) error
@@ -102,6 +104,10 @@ func (rt *Router) stackDependencies(r *router.Request, _ api.None) (map[string][
 
 func (rt *Router) stackSecretNames(r *router.Request, req api.StackSecrets) (map[string]string, error) {
 	return rt.Backend.StackSecretNames(r.Context(), r.Name, req)
+}
+
+func (rt *Router) stackCheck(r *router.Request, req api.StackCheck) error {
+	return rt.Backend.StackCheck(r.Context(), r.Name, req)
 }
 
 func (rt *Router) stackClaim(r *router.Request, claim api.StackClaim) (api.StackClaimResponse, error) {

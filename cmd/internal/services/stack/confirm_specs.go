@@ -1,0 +1,86 @@
+package stack
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
+)
+
+// This file finds the hazards of services that are written without a release, as by service create, service update and stack deploy.
+
+// StackCheck returns the refusal that stack deploy would meet after it has written some of its services.
+func (s *Stacks) StackCheck(ctx context.Context, name string, req api.StackCheck) error {
+	if slices.ContainsFunc(req.Services, func(spec swarm.ServiceSpec) bool { return spec.TaskTemplate.ContainerSpec == nil }) {
+		return apierror.Invalid("each service needs a container")
+	}
+	all, err := s.Services.ServiceList(ctx, nil, false)
+	if err != nil {
+		return err
+	}
+	schedules, err := s.loadSchedules(ctx)
+	if err != nil {
+		return err
+	}
+
+	state := &clusterState{name: name, services: all}
+	before := xslices.Filter(state.ownSpecs(), func(own swarm.ServiceSpec) bool { return specNamed(req.Services, own.Name) != nil })
+	if err := s.checkSpecs(ctx, name, before, req.Services); err != nil {
+		return err
+	}
+	return s.checkRemoval(ctx, name, append(droppedRoutes(before, req.Services), lostCopies(schedules, req.Schedules, state.ownSpecs())...)...)
+}
+
+// checkSpecs refuses specs for a stack's services that have a hazard, unless the user has confirmed it. before has the present specs of
+// those services that exist.
+//
+// For a service outside of stacks, stack is empty. Then only its routes and the data of stacks count, and its own name confirms.
+func (s *Stacks) checkSpecs(ctx context.Context, stack string, before, after []swarm.ServiceSpec) error {
+	if len(after) == 0 {
+		return nil
+	}
+	state := &clusterState{name: stack}
+	mayConcernOthers := func(spec swarm.ServiceSpec) bool {
+		return hasRoutes(spec) || len(spec.TaskTemplate.ContainerSpec.Mounts) > 0
+	}
+	if slices.ContainsFunc(slices.Concat(before, after), mayConcernOthers) {
+		var err error
+		if state.services, err = s.Services.ServiceList(ctx, nil, false); err != nil {
+			return err
+		}
+	}
+
+	var texts []string
+	if len(before) > 0 {
+		texts = liftedRestrictions(before, after, state.services)
+	}
+	var shared []hazard
+	for _, wanted := range after {
+		shared = append(shared, sharedData(state, wanted)...)
+		running := specNamed(before, wanted.Name)
+		if running == nil || stack == "" {
+			continue
+		}
+		texts = slices.Concat(texts, lostSecrets(*running, wanted), changedDatabasePasswords(*running, wanted))
+		if h, err := s.loadHistory(ctx, stack); err == nil {
+			texts = append(texts, revivedSecrets(h, *running, wanted)...)
+		}
+	}
+
+	changing := cmp.Or(stack, after[0].Name)
+	hazards := append(hazardsTo(changing, texts), shared...)
+	unconfirmed, err := s.unconfirmedStacks(ctx, changing, hazards)
+	if err != nil {
+		return err
+	}
+	return errUnconfirmed(unconfirmed, textsOf(hazards))
+}
+
+func specNamed(specs []swarm.ServiceSpec, name string) *swarm.ServiceSpec {
+	return find(specs, func(spec *swarm.ServiceSpec) bool { return spec.Name == name })
+}
