@@ -23,7 +23,7 @@ func TestChmodOfAMountedFolder(t *testing.T) {
 	p.run(h, 0, "chmod 755 uploads && minictl deploy")
 	p.run(h, 1, upload)
 
-	out := p.run(h, 0, "chmod 777 uploads && minictl deploy")
+	out := p.run(h, 1, "chmod 777 uploads && minictl deploy 2>&1")
 	advice := regexp.MustCompile(`minictl compose run .*chmod.*`).FindString(out)
 	if advice == "" {
 		t.Fatalf("the deploy names no command:\n%s", out)

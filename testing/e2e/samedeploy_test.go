@@ -123,7 +123,8 @@ func TestEditsArriveUntilAContainerWrites(t *testing.T) {
 
 	p.minictl(0, "service exec shop_peer sh -c 'printf own > /conf/a'")
 	wantMatch(t, "after a write", p.minictl(1, "deploy"), `\./conf/b do not arrive, because a container has written`)
-	wantMatch(t, "a rollback after a write", p.minictl(0, "stack rollback --to 2 shop"),
+	wantMatch(t, "a rollback after a write", p.minictl(1, "stack rollback --to 2 shop"), `(?s)keeps its files.*--confirm shop`)
+	wantMatch(t, "a confirmed rollback", p.minictl(0, "stack rollback --to 2 --confirm shop shop"),
 		`WARNING: volume shop_conf-.* keeps its files, because a container has written`)
 	p.wantFiles("own!")
 }

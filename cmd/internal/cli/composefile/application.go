@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
@@ -42,6 +43,8 @@ type Application struct {
 	Refusals []string
 	// Unapplied is like Refusals, for what is harmless, uncertain, or the user's choice. Every deploy must say all of it.
 	Unapplied []string
+	// LastDeployed is the time of the running release, or zero. The caller sets it for ReportHomeMount.
+	LastDeployed time.Time
 
 	subjects map[string][]string // the services that a note is about
 	deployed []swarm.ServiceSpec // the stack's services before this deploy

@@ -55,7 +55,7 @@ func (o origin) mountedAccess() map[string]api.FileAccess {
 // accessChange is a chmod or a chown that the user has made to a mounted path.
 type accessChange struct {
 	writableMount
-	local            api.FileAccess
+	local, filled    api.FileAccess
 	isChmod, isChown bool
 	isRecorded       bool // the volume has a record of how the path was when it was filled
 }
@@ -79,7 +79,7 @@ func (o origin) accessChanges(there mobyvolume.Volume) (changes []accessChange) 
 		hasChosenMode := !o.checkout.IsDefault(local.Mode) && !isAccident
 		hasChosenUser := !o.checkout.Owns(local.UID) && local.UID != before.UID
 		hasChosenGroup := hasChosenMode && local.UID == before.UID && local.GID != before.GID
-		change := accessChange{writableMount: m, local: local, isRecorded: isRecorded}
+		change := accessChange{writableMount: m, local: local, filled: before, isRecorded: isRecorded}
 		change.isChmod = hasChosenMode && local.Mode != before.Mode
 		change.isChown = !o.checkout.IsDesktop && (hasChosenUser || hasChosenGroup)
 		if change.isChmod || change.isChown {
@@ -94,11 +94,16 @@ func (v Volume) HasAccessChanges(there mobyvolume.Volume) bool {
 	return v.source != nil && len(v.source.accessChanges(there)) > 0
 }
 
-// reportAccessChanges adds each chmod and chown that a host's volume lacks to Unapplied.
+// reportAccessChanges refuses each chmod and chown that a host's volume lacks. It only warns if a container has set an owner or a mode
+// of its own there, or may have: the container might undo the command, and no deploy would pass again.
 func (a *Application) reportAccessChanges(v Volume, instance VolumeInstance) {
 	for _, change := range v.source.accessChanges(instance.Volume) {
-		report := func(program, argument string) {
-			a.AddUnapplied("the %s of %s does not arrive, because its volume keeps its owners and modes. To do the same there:\n"+
+		report := func(isAsFilled bool, program, argument string) {
+			add := a.AddUnapplied
+			if isAsFilled {
+				add = a.refuse
+			}
+			add("the %s of %s does not arrive, because its volume keeps its owners and modes. To do the same there:\n"+
 				"  minictl compose run --rm --no-deps -u 0 --entrypoint %[1]s %[3]s %[4]s %[5]s",
 				program, change.written, change.service, argument, shellword.Quote(change.target))
 		}
@@ -108,11 +113,12 @@ func (a *Application) reportAccessChanges(v Volume, instance VolumeInstance) {
 		if !isKnown && !change.isRecorded {
 			continue // nothing shows that the path differs from the volume, or ever has
 		}
+		canCompare := isKnown && change.isRecorded
 		if change.isChmod && (!isKnown || current.Mode != local.Mode) {
-			report("chmod", fmt.Sprintf("%o", local.Mode))
+			report(canCompare && current.Mode == change.filled.Mode, "chmod", fmt.Sprintf("%o", local.Mode))
 		}
 		if change.isChown && (!isKnown || current.UID != local.UID || current.GID != local.GID) {
-			report("chown", fmt.Sprintf("%d:%d", local.UID, local.GID))
+			report(canCompare && current.UID == change.filled.UID && current.GID == change.filled.GID, "chown", fmt.Sprintf("%d:%d", local.UID, local.GID))
 		}
 	}
 }

@@ -22,6 +22,7 @@ func TestChmodOfAWritableMountIsNamed(t *testing.T) {
 		warning                 string
 	}{
 		"chmod":                         {0o755, 0o777, 0o755, false, command},
+		"chmod, and the service's own":  {0o755, 0o777, 0o700, false, command},
 		"the command was run":           {0o755, 0o777, 0o777, false, ""},
 		"another checkout":              {0o777, 0o755, 0o777, true, ""},
 		"the service has set its own":   {0o777, 0o777, 0o700, true, ""},
@@ -47,7 +48,11 @@ func TestChmodOfAWritableMountIsNamed(t *testing.T) {
 			clear(instance.Files.Access)
 		}
 		app.PlanEdits(t.Context(), app.Volumes[0], []VolumeInstance{instance}, EditLimits{})
-		wantUnapplied(t, name, app, c.warning)
+		if c.filled != 0 && c.inVolume == c.filled {
+			wantRefused(t, name, app, c.warning)
+		} else {
+			wantUnapplied(t, name, app, c.warning)
+		}
 	}
 }
 

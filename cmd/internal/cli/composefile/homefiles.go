@@ -178,7 +178,7 @@ func (a *Application) ReportHomeMount(ctx context.Context, m HomeMount, comparis
 		switch {
 		case !isShared, m.isWritable && len(edited)+len(unsure) >= maxDated:
 			unsure = append(unsure, name)
-		case m.isWritable && mayBeRewritten(ctx, local, changedOnHome):
+		case m.isWritable && a.mayBeRewritten(ctx, local, changedOnHome):
 			unsure = append(unsure, name)
 		default:
 			edited = append(edited, name)
@@ -202,6 +202,11 @@ func (a *Application) ReportHomeMount(ctx context.Context, m HomeMount, comparis
 }
 
 // mayBeRewritten reports whether the home's file has changed since the last edit of this folder's, so that a service may have done it.
-func mayBeRewritten(ctx context.Context, local file, changedOnHome time.Time) bool {
-	return changedOnHome.After(checkout.EditedAt(ctx, local.at, local).Add(time.Second)) // an archive has whole seconds
+// An edit since the running release is one that the user wants deployed, whatever the home's file has become.
+func (a *Application) mayBeRewritten(ctx context.Context, local file, changedOnHome time.Time) bool {
+	edited := checkout.EditedAt(ctx, local.at, local)
+	if !a.LastDeployed.IsZero() && edited.After(a.LastDeployed) {
+		return false
+	}
+	return changedOnHome.After(edited.Add(time.Second)) // an archive has whole seconds
 }

@@ -54,7 +54,7 @@ func TestNewMountFromAnotherFolder(t *testing.T) {
 }
 
 // compareWithHome reports a mount whose files on the home were all changed at one time.
-func compareWithHome(t *testing.T, m HomeMount, onHome files, changed time.Time) *Application {
+func compareWithHome(t *testing.T, m HomeMount, onHome files, changed, deployed time.Time) *Application {
 	t.Helper()
 	var archive bytes.Buffer
 	w := tar.NewWriter(&archive)
@@ -67,7 +67,7 @@ func compareWithHome(t *testing.T, m HomeMount, onHome files, changed time.Time)
 	}
 	_ = w.Close()
 
-	app := &Application{}
+	app := &Application{LastDeployed: deployed}
 	app.ReportHomeMount(t.Context(), m, m.Compare(t.Context(), &archive))
 	return app
 }
@@ -103,13 +103,14 @@ func TestOnlyEditsOfAHomeMountAreRefused(t *testing.T) {
 		"removed on the home":            {data, files{}, 4, "", stays},
 		"a shallow clone":                {mountsIn(shallowClone(t, dir))[0], files{"conf": "other"}, 2, "", stays},
 	} {
-		app := compareWithHome(t, c.mount, c.onHome, day(c.day))
+		app := compareWithHome(t, c.mount, c.onHome, day(c.day), day(4))
 		if c.refusal != "" {
 			wantRefused(t, name, app, c.refusal)
 		} else {
 			wantUnapplied(t, name, app, c.warning)
 		}
 	}
+	wantRefused(t, "edited since the deploy, and rewritten", compareWithHome(t, data, files{"conf": "other"}, day(4), day(2)), "./data/conf do not")
 }
 
 func TestReadOnlyHomeMountMustBeCompared(t *testing.T) {

@@ -56,6 +56,15 @@ func (a *Application) CompareVolume(host string, there mobyvolume.Volume) {
 	}
 }
 
+// CompareUnseenVolume is CompareVolume for a host that does not answer. It goes by the options with which the services are deployed.
+func (a *Application) CompareUnseenVolume(host, name string) {
+	options, labels := volumeSettings(a.Specs(), name)
+	deployedOptions, deployedLabels := volumeSettings(a.deployed, name)
+	if labels != nil && deployedLabels != nil && labels[rules.BindLabel] == "" && !maps.Equal(options, deployedOptions) {
+		a.refuse("volume %s on %s cannot get other driver_opts: change the files back, or give it another name and add --switch-storage", name, host)
+	}
+}
+
 // volumeSettings returns what services would create a volume with. labels is nil if none mounts it, or if it is external.
 func volumeSettings(specs []swarm.ServiceSpec, name string) (options, labels map[string]string) {
 	for _, spec := range specs {

@@ -250,3 +250,17 @@ func TestOneShotsThatInheritKeys(t *testing.T) {
 		}
 	}
 }
+
+func TestOptionsOfAVolumeOnAHostThatDoesNotAnswer(t *testing.T) {
+	withDevice := func(device string, site Site) *Application {
+		f := web("volumes: [db:/db]")
+		f["compose.yaml"] += "volumes: {db: {name: db, driver_opts: {type: xfs, device: " + device + "}}}"
+		return mustTranslate(t, f.write(t), site)
+	}
+	site := running(afar, withDevice("/dev/a", afar))
+	for device, refusal := range map[string]string{"/dev/a": "", "/dev/b": "cannot get other driver_opts"} {
+		app := withDevice(device, site)
+		app.CompareUnseenVolume("host1", "db")
+		wantRefused(t, device, app, refusal)
+	}
+}

@@ -98,6 +98,7 @@ type deployAttempt struct {
 	site         composefile.Site
 	app          *composefile.Application // the project, translated into specs of services and other objects
 	orphans      []string                 // the stack's services that the files no longer have, unless they are being pruned
+	unchecked    []string                 // see uncheckedData
 	volumeExists map[string]bool
 	request      api.StackDeploy
 
@@ -141,6 +142,10 @@ func (d *deployer) deploy(ctx context.Context, project *composefile.Project, sta
 	a.addProjectFiles(ctx, inspections)
 	restartReasons := a.addRestarts(inspections)
 	reportUnapplied(ctx, stack, a.app, inspections)
+	a.checkExclusions()
+	if !a.consent.SwitchStorage && !a.limits.NoRecreate {
+		a.unchecked = uncheckedData(a.app, inspections)
+	}
 	if err := a.checkRefusals(ctx); err != nil {
 		return err
 	}
@@ -291,7 +296,11 @@ func (a *deployAttempt) execute(ctx context.Context, plan api.StackPlan, images 
 		a.console.Warn(a.app.Unapplied)
 	}
 	a.unappliedCount = len(a.app.Unapplied)
-	ctx, err := a.confirmHazards(ctx, a.request, plan)
+	ctx, err := a.confirmUnapplied(ctx, a.stack.name, a.unchecked)
+	if err != nil {
+		return err
+	}
+	ctx, err = a.confirmHazards(ctx, a.request, plan)
 	if err != nil || a.dryRun {
 		return err
 	}

@@ -89,15 +89,20 @@ func (r repository) pullRequestHead(ctx context.Context, head string) string {
 	if !isTrialMerge || !strings.HasPrefix(os.Getenv("GITHUB_SHA"), head) {
 		return ""
 	}
+	if parents := r.parents(ctx); len(parents) == 2 {
+		return parents[1]
+	}
+	return ""
+}
 
-	// A clone of depth 1 cannot resolve HEAD^2, but the commit's own text names its parents.
+// parents returns those of HEAD. A clone of depth 1 cannot resolve HEAD^, but the commit's own text names them.
+func (r repository) parents(ctx context.Context) (commits []string) {
 	text, _ := r.git(ctx, "cat-file", "commit", "HEAD")
 	header, _, _ := strings.Cut(text, "\n\n")
-	parents := regexp.MustCompile(`(?m)^parent (\w{12})`).FindAllStringSubmatch(header, -1)
-	if len(parents) != 2 {
-		return ""
+	for _, match := range regexp.MustCompile(`(?m)^parent (\w{12})`).FindAllStringSubmatch(header, -1) {
+		commits = append(commits, match[1])
 	}
-	return parents[1][1]
+	return commits
 }
 
 // revision returns what is checked out. It is zero outside a repository. shipped is called only if there are untracked files.
@@ -131,6 +136,10 @@ func (r repository) revision(ctx context.Context, shipped func() []string) (revi
 	seconds, subject, _ := strings.Cut(last, " ")
 	revision.Subject = subject
 	revision.Committed, _ = strconv.ParseInt(seconds, 10, 64) // zero is unknown
+	if !r.isShallow(ctx) {                                    // a CI job's clone may have no branch of the remote
+		pushedTo, _ := r.git(ctx, "for-each-ref", "--count=1", "--contains", revision.Commit, "refs/remotes")
+		revision.IsUnpushed = pushedTo == ""
+	}
 	if isModified || r.shipsUntracked(ctx, shipped) {
 		revision.Commit += api.DirtySuffix
 	}
@@ -209,7 +218,7 @@ func (r repository) compareHistory(ctx context.Context, running *api.Release, ne
 		described += ", which " + running.Author + " has deployed"
 	}
 	if next.Commit == "" {
-		return "", "this is no git checkout, so it may be older than " + described
+		return "this is no git checkout, or git is missing, so the files may be older than " + described + ": deploy from a clone", ""
 	}
 
 	hasBranches := r.isBranch(ctx, running.Branch) && r.isBranch(ctx, next.Branch)
@@ -226,12 +235,14 @@ func (r repository) compareHistory(ctx context.Context, running *api.Release, ne
 		commits = "1 commit"
 	}
 	switch {
-	case missing == "0":
+	case missing == "0", slices.Contains(r.parents(ctx), commit):
 		return "", ""
 	case isBehind:
 		return fmt.Sprintf("this checkout goes %s back from %s: run git pull", commits, described), ""
 	case hasOnlyTimes && next.Committed < running.Committed:
 		return "this checkout is older than " + described + ": deploy the branch's latest commit", ""
+	case isShallow && running.IsUnpushed:
+		return "this shallow clone may lack " + described + ", and that commit was not pushed then: fetch the whole history", ""
 	case isShallow:
 		return "", "this clone is shallow, so it may lack " + described + ": fetch the whole history"
 	case !hasBranches:

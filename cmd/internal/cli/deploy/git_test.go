@@ -68,6 +68,7 @@ func TestWhatACheckoutKnowsOfTheRunningCommit(t *testing.T) {
 		git clone -q . ../stale && git clone -q --depth 1 "file://$PWD" ../old-job && commit 2 Two
 		for name in running behind forked amended branch detached detached-fork; do git clone -q . ../$name; done
 		commit 3 Three && git clone -q --depth 1 "file://$PWD" ../shallow && mkdir src && touch src/new notes
+		git clone -q . ../later && (cd ../later && commit 4 Four) && git clone -q --depth 1 "file://$PWD/../later" ../later-job
 		git clone -q ../stale ../newer && (cd ../newer && commit 4 Other)
 		git clone -q . ../merge && cd ../merge && git checkout -q HEAD~2 && commit 4 Base
 		for job in main^:first-push main:second-push; do
@@ -92,13 +93,18 @@ func TestWhatACheckoutKnowsOfTheRunningCommit(t *testing.T) {
 	for checkout, want := range map[string]string{
 		"ahead": "^/$", "behind": "goes 1 commit back.*/$", "forked": "lacks 1 commit.*/$", "stale": "does not have.*/$",
 		"amended": "^/$", "branch": "^/$", "detached": "goes 1 commit back.*/$", "detached-fork": "^/.*does not build on",
-		"old-job": "is older than.*/$", "shallow": "^/this clone is shallow", ".": "^/this is no git checkout",
+		"old-job": "is older than.*/$", "shallow": "^/$", "later-job": "^/this clone is shallow", ".": "^this is no git checkout.*/$",
 	} {
 		repo := repository(filepath.Join(dir, checkout))
 		hazard, doubt := repo.compareHistory(t.Context(), running, revisionOf(t, string(repo)))
 		if !regexp.MustCompile(want).MatchString(hazard + "/" + doubt) {
 			t.Errorf("%s: the hazard is %q, and the doubt %q", checkout, hazard, doubt)
 		}
+	}
+
+	unpushed := &api.Release{Revision: revisionOf(t, dir+"/forked")}
+	if hazard, _ := repository(dir+"/later-job").compareHistory(t.Context(), unpushed, revisionOf(t, dir+"/later-job")); hazard == "" {
+		t.Errorf("a shallow clone may replace %+v", unpushed.Revision)
 	}
 
 	for shipped, isDirty := range map[string]bool{"src": true, "src/new": true, "src/old": false} {

@@ -39,6 +39,7 @@ type hostInspection struct {
 	volumes      []volume.Volume
 	projectFiles map[string]*api.ProjectFiles          // by volume
 	homeMounts   map[string]composefile.HomeComparison // by path
+	isDown       bool
 	err          error
 }
 
@@ -66,6 +67,7 @@ func (d *deployer) inspectHosts(ctx context.Context, stack *stackState, app *com
 		hostClient, err := d.clientOn(stack, inspection.host)
 		switch {
 		case stack.node(inspection.host).Status.State != swarm.NodeStateReady:
+			inspection.isDown = true
 			inspection.err = fmt.Errorf("%s is down", inspection.host)
 		case err != nil:
 			inspection.err = err

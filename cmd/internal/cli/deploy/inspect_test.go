@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"context"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
@@ -32,6 +33,18 @@ func TestAHostThatIsDownIsNotTakenForUpToDate(t *testing.T) {
 	reportUnapplied(t.Context(), s, app, d.inspectHosts(t.Context(), s, app))
 	if want := "cannot tell whether the volumes and mounts on host2 are as in the files: host2 is down"; !slices.Equal(app.Unapplied, []string{want}) {
 		t.Errorf("not applied: %q", app.Unapplied)
+	}
+}
+
+func TestASilentHostWithWrittenPathsNeedsAConfirmation(t *testing.T) {
+	for name, c := range map[string]struct{ isDown, isReadOnly, want bool }{
+		"silent": {want: true}, "down, so nothing runs there": {isDown: true}, "read-only": {isReadOnly: true},
+	} {
+		replica := replicaMounts{mounts: []mount.Mount{{Type: mount.TypeBind, Source: "/srv/db", ReadOnly: c.isReadOnly}}}
+		host := &hostInspection{host: "host2", replicas: []replicaMounts{replica}, isDown: c.isDown, err: context.DeadlineExceeded}
+		if got := uncheckedData(&composefile.Application{}, []*hostInspection{host}); (len(got) > 0) != c.want {
+			t.Errorf("%s: %q", name, got)
+		}
 	}
 }
 

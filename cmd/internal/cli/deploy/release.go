@@ -37,8 +37,9 @@ func (d *deployer) rollback(ctx context.Context, stack *stackState, number int) 
 
 	d.target = rollbackTarget(stack, plan.RollbackTo)
 	d.showPlan(stack.name, plan, nil, nil, nil)
-	d.console.Warn(warnings)
-	d.unappliedCount += len(warnings)
+	if ctx, err = d.confirmUnapplied(ctx, stack.name, warnings); err != nil {
+		return err
+	}
 	ctx, err = d.confirmHazards(ctx, req, plan)
 	if err != nil || d.dryRun {
 		return err

@@ -3,16 +3,20 @@ package deploy
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/labelcheck"
 	"github.com/minictl/minictl/cmd/internal/cli/composefile"
+	"github.com/minictl/minictl/runtime/container"
 )
 
 // A deploy cannot apply everything in the compose files. For example, it cannot change an existing volume's options,
@@ -25,10 +29,17 @@ func reportUnapplied(ctx context.Context, stack *stackState, app *composefile.Ap
 		app.CompareNetwork(n.Network)
 	}
 
+	if running := stack.Running(); running != nil {
+		app.LastDeployed = running.Time
+	}
+
 	comparisons := map[string]composefile.HomeComparison{} // by path
 	for _, h := range inspections {
 		if h.err != nil {
 			app.AddUnapplied("cannot tell whether the volumes and mounts on %s are as in the files: %s", h.host, apierror.Sentence(h.err))
+			for _, name := range h.volumeNames {
+				app.CompareUnseenVolume(h.host, name)
+			}
 		}
 		for _, existing := range h.volumes {
 			app.CompareVolume(h.host, existing)
@@ -39,6 +50,59 @@ func reportUnapplied(ctx context.Context, stack *stackState, app *composefile.Ap
 	for _, service := range app.Services {
 		for _, m := range service.HomeMounts {
 			app.ReportHomeMount(ctx, m, comparisons[m.Path])
+		}
+	}
+}
+
+// uncheckedData describes what a deploy may miss or lose on the hosts that it could not ask.
+func uncheckedData(app *composefile.Application, inspections []*hostInspection) (reasons []string) {
+	isWrittenPath := func(m mount.Mount) bool {
+		return m.Type == mount.TypeBind && !m.ReadOnly && !container.IsSystemPath(m.Source)
+	}
+	for _, h := range inspections {
+		if h.err == nil {
+			continue
+		}
+		for _, v := range app.Volumes {
+			if v.CanSendEdits() && slices.Contains(h.volumeNames, v.Name) {
+				reasons = append(reasons, fmt.Sprintf("edits of %s do not arrive while %s does not answer", v.Path, h.host))
+			}
+		}
+		for _, replica := range h.replicas {
+			if !h.isDown && slices.ContainsFunc(replica.mounts, isWrittenPath) {
+				reasons = append(reasons, fmt.Sprintf("%s does not say whether a new replica of %s would find its data", h.host, replica.service.Spec.Name))
+			}
+		}
+	}
+	return slices.Compact(reasons)
+}
+
+// confirmUnapplied has the user confirm that a command goes on without a part of its job. Unlike a hazard, that is also necessary if
+// the command changes nothing. It returns the context that carries the answer.
+func (d *deployer) confirmUnapplied(ctx context.Context, stackName string, reasons []string) (_ context.Context, err error) {
+	if len(reasons) > 0 && !d.dryRun {
+		if ctx, err = d.console.ConfirmStacks(ctx, []string{stackName}, reasons); err != nil {
+			return ctx, err
+		}
+	}
+	d.console.Warn(reasons)
+	d.unappliedCount += len(reasons)
+	return ctx, nil
+}
+
+// checkExclusions refuses a path in a service's label api.LabelBackupExclude at which it has no mount.
+func (a *deployAttempt) checkExclusions() {
+	for name, config := range a.project.Model().Services {
+		service := a.request.Spec.Service(a.project.FullName(name))
+		if service == nil || slices.Contains(a.request.UnknownImageServices, service.Spec.Name) {
+			continue
+		}
+		var targets []string // a small read-only mount has become a config
+		for _, v := range config.Volumes {
+			targets = append(targets, v.Target)
+		}
+		for _, m := range labelcheck.InExclusions(service.Spec, targets) {
+			a.app.Refusals = append(a.app.Refusals, "service "+service.Spec.Name+": "+m.Text)
 		}
 	}
 }

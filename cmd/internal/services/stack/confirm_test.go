@@ -191,6 +191,21 @@ func TestOnlyAnUnnamedProjectIsAdvisedToAddItsName(t *testing.T) {
 	}
 }
 
+func TestExclusionMustMatchAMount(t *testing.T) {
+	s := newEmptyStacks()
+	s.Services.DeclaredVolumes = func(context.Context, string, string) []string { return []string{"/declared"} }
+	excluding := func(paths string) swarm.ServiceSpec {
+		spec := want("web", mounting(mount.Mount{Type: mount.TypeVolume, Source: "cache", Target: "/cache"})).Spec
+		spec.Labels[api.LabelBackupExclude] = paths
+		return spec
+	}
+	for paths, isRefused := range map[string]bool{"": false, "/cache/, /declared": false, "/gone": false, "/cache,/cahce": true, "cache": true} {
+		if err := s.Direct().checkExclusions(t.Context(), excluding("/gone"), excluding(paths), api.ServiceOptions{}); (err != nil) != isRefused {
+			t.Errorf("%q: %v", paths, err)
+		}
+	}
+}
+
 func TestShallowCloneKeepsTheFirstCommit(t *testing.T) {
 	for origin, want := range map[string]string{"alice/shop": "a1", "bob/shop": ""} {
 		var h history

@@ -37,6 +37,9 @@ func (d Direct) ServiceCreate(ctx context.Context, spec swarm.ServiceSpec, o api
 	if err := labelcheck.InService(spec).Err(); err != nil {
 		return swarm.ServiceCreateResponse{}, err
 	}
+	if err := d.checkExclusions(ctx, swarm.ServiceSpec{}, spec, o); err != nil {
+		return swarm.ServiceCreateResponse{}, err
+	}
 	if spec.TaskTemplate.ContainerSpec != nil { // otherwise the spec is invalid
 		if err := d.stacks.checkSpecs(ctx, spec.Labels[api.LabelStack], nil, []swarm.ServiceSpec{spec}); err != nil {
 			return swarm.ServiceCreateResponse{}, err
@@ -56,6 +59,9 @@ func (d Direct) ServiceUpdate(
 ) (swarm.ServiceUpdateResponse, error) {
 	before, _ := d.ServiceInspect(ctx, ref, false)
 	if err := labelcheck.InService(spec).Without(labelcheck.InService(before.Spec)).Err(); err != nil {
+		return swarm.ServiceUpdateResponse{}, err
+	}
+	if err := d.checkExclusions(ctx, before.Spec, spec, o); err != nil {
 		return swarm.ServiceUpdateResponse{}, err
 	}
 
@@ -80,6 +86,16 @@ func (d Direct) ServiceUpdate(
 		}
 	}
 	return response, nil
+}
+
+// checkExclusions refuses a new path in api.LabelBackupExclude that is neither a mount's nor a VOLUME of the image.
+func (d Direct) checkExclusions(ctx context.Context, before, after swarm.ServiceSpec, o api.ServiceOptions) error {
+	known := strings.Split(strings.ReplaceAll(before.Labels[api.LabelBackupExclude], ", ", ","), ",")
+	container := after.TaskTemplate.ContainerSpec
+	if declared := d.stacks.Services.DeclaredVolumes; declared != nil && container != nil && labelcheck.InExclusions(after, known) != nil {
+		known = append(known, declared(ctx, container.Image, o.RegistryAuth)...)
+	}
+	return labelcheck.InExclusions(after, known).Err()
 }
 
 // checkUpdate refuses an update that has a hazard, or that takes something from a protected stack, unless the user has confirmed it.
