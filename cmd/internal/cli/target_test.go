@@ -22,6 +22,14 @@ func TestDockersVariablesNameAnotherMachine(t *testing.T) {
 	production := hello(t, "web")
 	production.Handle("DELETE /volumes/data", clitest.Empty(204))
 	production.Handle("GET /containers/web/json", clitest.JSON(200, `{"Id":"`+id+`","State":{"Running":true},"Config":{}}`))
+	for _, path := range []string{"/cluster/stacks/shop", "/cluster/status", "/info"} {
+		production.Handle("GET "+path, clitest.JSON(200, `{}`))
+	}
+	for _, path := range []string{
+		"/nodes", "/services", "/tasks", "/networks", "/secrets", "/configs", "/cluster/rollouts", "/cluster/stacks/shop/builds",
+	} {
+		production.Handle("GET "+path, clitest.JSON(200, `[]`))
+	}
 	plain(t, dir, "context", "create", "staging", "--docker", "host=ssh://staging.invalid")
 	plain(t, dir, "context", "create", "prod", "--docker", "host="+production.Host)
 	plain(t, dir, "context", "use", "prod")
@@ -50,6 +58,9 @@ func TestDockersVariablesNameAnotherMachine(t *testing.T) {
 				t.Errorf("production got %q", requests)
 			}
 
+			if _, stderr := run("stack rollback --dry-run shop"); !slices.Contains(production.Requests(), "POST /cluster/stacks/shop/releases") {
+				t.Errorf("a dry run has asked for no plan after %q: %s", production.Requests(), stderr)
+			}
 			for _, command := range []string{"ps", "--context prod volume rm data", "--host " + production.Host + " volume rm data"} {
 				if code, stderr := run(command); code != 0 {
 					t.Errorf("%s: %s", command, stderr)

@@ -13,6 +13,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/cli/protocolguard"
 	"github.com/minictl/minictl/cmd/internal/cli/requester"
 	"github.com/minictl/minictl/runtime/wait"
 )
@@ -42,6 +43,10 @@ var errStaleState = errors.New("the stack has changed")
 // attempt must call d.claim.hold before its first change to the cluster. The claim is taken that late so that a deploy
 // with nothing to do writes nothing.
 func (d *deployer) withStack(ctx context.Context, name string, attempt func(context.Context, *stackState) error) error {
+	if guard := protocolguard.GuardOf(ctx); d.dryRun && guard != nil && guard.TargetErr != nil {
+		d.console.Warn([]string{"a real run would be refused: " + guard.TargetErr.Error()})
+		ctx = protocolguard.DryRun(ctx)
+	}
 	d.claim = &claim{deployer: d, stackName: name, request: api.StackClaim{Token: rand.Text(), Holder: requester.Author()}}
 	defer func() {
 		// showRoutes may wait for a certificate authority. Release the claim first, so that the next deploy need not wait too.

@@ -67,6 +67,13 @@ func Unchecked(ctx context.Context) context.Context {
 	return context.WithValue(ctx, uncheckedKey{}, true)
 }
 
+type dryRunKey struct{}
+
+// DryRun returns a context whose requests Admit lets pass despite TargetErr. The caller must only ask for plans.
+func DryRun(ctx context.Context) context.Context {
+	return context.WithValue(ctx, dryRunKey{}, true)
+}
+
 // ClientOpts returns the options that put moby's client under the guard.
 func (g *Guard) ClientOpts(dial DialFunc) []client.Opt {
 	return []client.Opt{
@@ -90,7 +97,8 @@ func (g *Guard) LacksQuorum() bool { return g.lacksQuorum.Load() }
 // protocol to any other change.
 func (g *Guard) Admit(r *http.Request, dial DialFunc) error {
 	isChange := endpoint.IsChange(r.Method, r.URL.Path)
-	if g.TargetErr != nil && (isChange || endpoint.ReachesProcess(r.Method, r.URL.Path)) {
+	isDryRun := r.Context().Value(dryRunKey{}) != nil
+	if g.TargetErr != nil && (isChange && !isDryRun || endpoint.ReachesProcess(r.Method, r.URL.Path)) {
 		return g.TargetErr
 	}
 	if !isChange {
