@@ -110,6 +110,9 @@ func (p *Project) blanksBelow(key []string, value any, unset []string, dotEnv ty
 			}
 		}
 	case []any:
+		if blankvar.IsCommand(key) {
+			return p.blanksBelow(key, fmt.Sprintln(value...), unset, dotEnv)
+		}
 		for _, item := range value {
 			blanks = append(blanks, p.blanksBelow(key, item, unset, dotEnv)...)
 		}

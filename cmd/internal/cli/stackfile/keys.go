@@ -25,10 +25,8 @@ var drops = []drop{
 	{"services.*.depends_on", always, "services start in any order, so each must retry until the others answer"},
 	{"services.*.tmpfs", always, "the files go to disk; use an entry under volumes with type: tmpfs"},
 	{"services.*.networks.*.ipv4_address|ipv6_address", always, "replicas get any free address; use the service's name"},
-	{"services.*.restart", runsOnce, "the service is restarted whenever it exits; set deploy.restart_policy.condition: none"},
 	{"services.*.dns", notAddresses, "name servers must be IP addresses"},
 	{"services.*.extra_hosts.*", notHostEntry, "write NAME:ADDRESS"},
-	{"services.*.secrets|configs.*.*", except("source", "target", "uid", "gid", "mode"), "stacks know source, target, uid, gid and mode here"},
 	{"services.*.volumes.*.bind.*", except("propagation"), "stacks know only propagation here"},
 	{"services.*.volumes.*.volume.*", except("nocopy", "subpath"), "stacks know only nocopy here"},
 	{"services.*.volumes.*.tmpfs.*", except("size"), "stacks know only size here"},
@@ -43,8 +41,12 @@ var drops = []drop{
 	{"services|volumes.*.*", otherWordFor(xcopies.Key), xcopies.Misplaced},
 }
 
-// harmfulDrops would copy data at other times, run a job at once, leave a site dark, or let a service write to what it should only read.
+// harmfulDrops would copy data at other times, run a job at once or again, leave a site dark, or open a file or a network that should
+// be closed.
 var harmfulDrops = []drop{
+	{"services.*.restart", runsOnce, "the service is restarted whenever it exits; set deploy.restart_policy.condition: none"},
+	{"services.*.secrets|configs.*.*", except("source", "target", "uid", "gid", "mode"), "stacks know source, target, uid, gid and mode here"},
+	{"services.*.network_mode", confinesTraffic, "the service would reach the outside directly; remove it, or use minictl deploy"},
 	{"volumes.*.*", misspeltCopies, xcopies.Misplaced},
 	{"services.*.*", likeCopies, xcopies.Misplaced},
 	{"services.*.volumes.*.*", likeCopiesButNotOff, xcopies.Misplaced},
@@ -120,8 +122,12 @@ func without(sibling string) func(node) bool {
 }
 
 func runsOnce(n node) bool {
-	return n.text() == "no" && !n.parent.has("deploy.restart_policy.condition") && !n.parent.has(api.KeySchedule)
+	isJob := n.parent.has(api.KeySchedule) || strings.HasSuffix(n.parent.textAt("deploy.mode"), "-job")
+	return n.text() == "no" && !n.parent.has("deploy.restart_policy.condition") && !isJob
 }
+
+// confinesTraffic reports whether a network_mode gives a service no network, or only that of another, such as a VPN's.
+func confinesTraffic(n node) bool { return n.text() == "none" || strings.Contains(n.text(), ":") }
 
 func besideExternal(n node) bool { return n.parent.has("external") && except("external", "name")(n) }
 

@@ -32,21 +32,18 @@ func wantOne(t *testing.T, input string, got []string, want string) {
 }
 
 var samples = map[string]string{
-	web(`depends_on: [db]`):                          "services.web.depends_on",
-	web(`tmpfs: /run`):                               "services.web.tmpfs",
-	web(`networks: {a.b: {ipv4_address: 10.0.0.9}}`): "services.web.networks.a.b.ipv4_address",
-	web(`restart: "no"`):                             "restart_policy.condition: none",
-	web(`restart: "no", deploy: {restart_policy: {condition: none}}`): "",
-	web(`ports: [80, "0.0.0.0:81:80", {target: 80}]`):                 "",
-	web(`dns: [192.0.2.1, resolver]`):                                 "services.web.dns",
-	web(`dns: $SET, extra_hosts: {db: 10.0.0.1}`):                     "",
-	web(`extra_hosts: ["db 10.0.0.1"]`):                               "services.web.extra_hosts.0",
-	web(`secrets: [a, {source: b, traget: c, x-note: d}]`):            "services.web.secrets.1.traget: ",
-	web(`volumes: ["/a:/b:ro,rslave", "data:/c", /d]`):                "",
-	web(`volumes: ["/a:/b:readonly"]`):                                "services.web.volumes.0",
-	web(`volumes: [{type: tmpfs, tmpfs: {size: 1, mode: 1}}]`):        "volumes.0.tmpfs.mode",
-	web(`volumes: [{type: bind, bind: {create_host_path: true}}]`):    "bind.create_host_path",
-	web(`volumes: [{type: volume, volume: {nocopy: true}}]`):          "only a named volume",
+	web(`depends_on: [db]`):                                        "services.web.depends_on",
+	web(`tmpfs: /run`):                                             "services.web.tmpfs",
+	web(`networks: {a.b: {ipv4_address: 10.0.0.9}}`):               "services.web.networks.a.b.ipv4_address",
+	web(`ports: [80, "0.0.0.0:81:80", {target: 80}]`):              "",
+	web(`dns: [192.0.2.1, resolver]`):                              "services.web.dns",
+	web(`dns: $SET, extra_hosts: {db: 10.0.0.1}`):                  "",
+	web(`extra_hosts: ["db 10.0.0.1"]`):                            "services.web.extra_hosts.0",
+	web(`volumes: ["/a:/b:ro,rslave", "data:/c", /d]`):             "",
+	web(`volumes: ["/a:/b:readonly"]`):                             "services.web.volumes.0",
+	web(`volumes: [{type: tmpfs, tmpfs: {size: 1, mode: 1}}]`):     "volumes.0.tmpfs.mode",
+	web(`volumes: [{type: bind, bind: {create_host_path: true}}]`): "bind.create_host_path",
+	web(`volumes: [{type: volume, volume: {nocopy: true}}]`):       "only a named volume",
 
 	`networks: {proxy: {}}`: "networks.proxy",
 	`networks: {proxy: {external: true, name: p, internal: true}}`: "networks.proxy.internal: ",
@@ -85,6 +82,13 @@ func TestRefusals(t *testing.T) {
 		web(`command: "${DB_PASSWORD:-dev}"`):                 "DB_PASSWORD is only in .env",
 		web(`deploy: {labels: [io.minictl.shedule=@daily]}`):  "services.web: unknown label io.minictl.shedule",
 		`networks: {a: {labels: {io.minictl.worker: false}}}`: "networks.a: unknown label",
+
+		web(`restart: "no"`): "restart_policy.condition: none",
+		web(`restart: "no", deploy: {restart_policy: {condition: none}}`): "",
+		web(`secrets: [a, {source: b, traget: c, x-note: d}]`):            "services.web.secrets.1.traget: ",
+		web(`network_mode: "service:vpn"`):                                "would reach the outside",
+		web(`network_mode: host`):                                         "",
+		web(`command: [redis-server, --requirepass, $X]`):                 "X is not set, so a secret",
 
 		web(`volumes: ["/a:/b:z,ro"], ports: ["${PORT:-80}:80"], command: "$X ${API_KEY:-}", labels: {io.minictl.shared-data: true}`): "",
 	} {
@@ -194,5 +198,15 @@ func TestSchedules(t *testing.T) {
 
 	for _, keys := range []string{"x-shedule: daily", "deploy: {x-schedule: daily}"} {
 		wantOne(t, keys, stack("", web(keys)).Refusals(), "would run at once")
+	}
+}
+
+func TestOutlinesHaveWhatHazardsNeed(t *testing.T) {
+	text := web(`environment: [A=1], secrets: [key], deploy: {placement: {constraints: [node.role==manager]}}`) + "secrets: {key: {external: true}}"
+	spec := stack("", text).Outlines("shop", nil)[0]
+	container := spec.TaskTemplate.ContainerSpec
+	got := fmt.Sprint(spec.Labels, container.Env, container.Secrets[0].SecretName, spec.TaskTemplate.Placement.Constraints)
+	if want := "map[com.docker.stack.namespace:shop] [A=1]key[node.role==manager]"; got != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }

@@ -60,9 +60,14 @@ func (s *Stack) harmfulBlanks() (out []string) {
 			continue
 		}
 
-		harm := blankvar.Harm(key, u.at.text(), u.name, u.written)
+		text := u.at.text()
+		if u.at.listed() && blankvar.IsCommand(key) {
+			words, _ := u.at.parent.value.([]any)
+			text = fmt.Sprintln(words...)
+		}
+		harm := blankvar.Harm(key, text, u.name, u.written)
 		switch {
-		case defined[u.name] && harm != "" && (!u.optional || blankvar.IsSecret(key, u.at.text(), u.name, u.written)):
+		case defined[u.name] && harm != "" && (!u.optional || blankvar.IsSecret(key, text, u.name, u.written)):
 			out = append(out, fmt.Sprintf("%s: %s is only in .env, which stacks do not read. Export it first: set -a; . %q; set +a",
 				u.at.path, u.name, dotEnv))
 		case harm != "" && !u.optional:
