@@ -2,6 +2,7 @@ package verdict
 
 import (
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 
@@ -56,17 +57,21 @@ func (b Baseline) grade(route api.Route) (best api.Grade) {
 	return best
 }
 
-// isWorse reports whether a route fails its check now, and did better in b. Only broken, slow and rejected can fail.
-func (b Baseline) isWorse(now Baseline, route api.Route) bool {
-	return now.grade(route) < b.grade(route) && now.grade(route).FailsAfter(b.grade(route))
+// isWorse reports whether a probe's route fails its check now, and did better in b. Broken, slow and rejected can fail, and so can a
+// page that has gone missing.
+func (b Baseline) isWorse(now Baseline, probe api.ReplicaProbe) bool {
+	before, after := b.grade(probe.Route), now.grade(probe.Route)
+	isDenied := slices.Contains([]int{http.StatusUnauthorized, http.StatusForbidden, http.StatusTooManyRequests}, probe.Result.Status)
+	isMissing := before == api.GradeGood && after == api.GradeAnswered && !isDenied
+	return isMissing || after < before && after.FailsAfter(before)
 }
 
 func (b Baseline) wasServed(route api.Route) bool {
 	return slices.Contains(b, servedPrefix+route.Name())
 }
 
-// Warnings names the routes that have gone from a success to a 4xx. That does not fail a change, because a newly added
-// login has the same effect.
+// Warnings names the routes that have gone from a success to 401, 403 or 429. That does not fail a change, because a newly added
+// login or limit has the same effect.
 func (b Baseline) Warnings(probes []api.ReplicaProbe) (warnings []string) {
 	for _, probe := range probes {
 		if b.grade(probe.Route) == api.GradeGood && probe.Result.Grade(probe.Route) == api.GradeAnswered {

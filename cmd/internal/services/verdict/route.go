@@ -35,7 +35,7 @@ func (t *RouteTracker) Evaluate(
 	i := slices.IndexFunc(probes, func(probe api.ReplicaProbe) bool {
 		inMaintenance := probe.Healthy && probe.Result.Status == http.StatusServiceUnavailable
 		failsVisitors := probe.VisitorsFail && baseline.wasServed(probe.Route)
-		return (baseline.isWorse(current, probe.Route) || failsVisitors) && !inMaintenance
+		return (baseline.isWorse(current, probe) || failsVisitors) && !inMaintenance
 	})
 	if i < 0 {
 		return Verdict{State: api.VerdictReady}, api.ReplicaProbe{}
@@ -50,7 +50,7 @@ func (t *RouteTracker) Evaluate(
 		t.failingSince[timeout] = now
 	}
 
-	failsCheck := baseline.isWorse(current, probe.Route)
+	failsCheck := baseline.isWorse(current, probe)
 	reason := "many visitors of " + probe.Route.URL() + " get errors"
 	if failsCheck {
 		reason = DescribeProbe(probe)

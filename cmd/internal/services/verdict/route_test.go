@@ -48,6 +48,8 @@ func TestWhatFailsARelease(t *testing.T) {
 		"an API fails its visitors": {"", answer{404, false}, answer{404, true}, "check=off", false},
 		"visitors failed before":    {"", answer{200, true}, answer{200, true}, "", false},
 		"a new login":               {"", answer{200, false}, answer{401, false}, "", true},
+		"the page is gone":          {"", answer{200, false}, answer{404, false}, "now gives 404", true},
+		"an API never had a page":   {"", answer{404, false}, answer{404, false}, "", false},
 		"a named path is gone":      {"/healthz", answer{200, false}, answer{404, false}, "shop.test/healthz", false},
 		"a maintenance page":        {"", answer{200, false}, answer{503, false}, "route maintenance", false},
 		"a slow start":              {"", answer{200, false}, answer{502, false}, "update_config.monitor", false},
