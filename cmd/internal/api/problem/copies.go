@@ -17,8 +17,8 @@ var (
 	MountUncopied = declare(Data, Problem{
 		Code:     "mount-uncopied",
 		Severity: api.SeverityWarning,
-		Headline: "The bind mount {mount} cannot be copied",
-		Remedy:   "Mount the directory that has the data, add `:ro`, or write `x-copies: false`.",
+		Headline: "The mount {mount} cannot be copied",
+		Remedy:   "Mount a named volume or the directory that has the data, add `:ro`, or write `x-copies: false`.",
 		One:      "1 mount without copies",
 		Many:     "%d mounts without copies",
 	})

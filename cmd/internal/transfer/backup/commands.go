@@ -48,7 +48,7 @@ func (b *Backups) BackupStatus(ctx context.Context) (api.BackupStatus, error) {
 	}, err
 }
 
-// Findings returns the problems of the backups, and the bind mounts that cannot be copied. It contacts other hosts only during a restore.
+// Findings returns the problems of the backups, and the mounts that cannot be copied. It contacts other hosts only during a restore.
 func (b *Backups) Findings(ctx context.Context) []api.Finding {
 	gaps, _ := b.cfg.Copies.BackupGaps(ctx) // the status reports a store that cannot be read
 	return withUncopiedMounts(b.backupFindings(ctx), gaps.Uncopied)

@@ -88,10 +88,14 @@ func pathFindings(gaps snapshot.Gaps, files []string) (findings []api.Finding) {
 func withUncopiedMounts(findings []api.Finding, mounts []snapshot.UncopiedMount) []api.Finding {
 	for _, m := range mounts {
 		name := m.Service.Spec.Name
+		what, advice := m.Source, "Add :ro if the service only reads this path, or mount the directory that has the data. "
+		if m.Source == "" {
+			what, advice = "The anonymous volume at "+m.Target, "Save its files with minictl cp, and mount a named volume there. "
+		}
 		finding := problem.MountUncopied.New(name+":"+m.Target, api.Finding{
-			Headline: fmt.Sprintf("%s on %s has no copies, and %s writes to it", m.Source, m.Host, name),
+			Headline: fmt.Sprintf("%s on %s has no copies, and %s writes to it", what, m.Host, name),
 			Cause:    "It cannot be copied: " + strings.TrimSuffix(m.Reason, ".") + ".",
-			Advice:   "Add :ro if the service only reads this path, or mount the directory that has the data. " + howToExclude(m.ServiceMount),
+			Advice:   advice + howToExclude(m.ServiceMount),
 			Service:  name,
 			Stack:    m.Service.Spec.Labels[api.LabelStack],
 		})

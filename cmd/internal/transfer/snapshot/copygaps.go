@@ -2,11 +2,13 @@ package snapshot
 
 import (
 	"context"
+	"maps"
 	"path"
 	"slices"
 	"time"
 
 	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -14,6 +16,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 	"github.com/minictl/minictl/cmd/internal/transfer"
 )
 
@@ -24,14 +27,34 @@ import (
 // for as long as it is mounted writable, because a new container may not write to it at once.
 
 const (
-	reasonFile    = "it is a single file"
-	reasonOutside = "a symbolic link leads to it"
+	reasonFile      = "it is a single file"
+	reasonOutside   = "a symbolic link leads to it"
+	reasonOverlap   = "it overlaps the directory of a volume"
+	reasonAnonymous = "it has no name under which a restore could bring it back"
 )
 
-// UncopiedMount is a bind mount with a gap.
+// UncopiedMount is a mount whose data gets no default copies. It is a bind mount, or an anonymous volume.
 type UncopiedMount struct {
 	ServiceMount
 	Host, Reason string
+}
+
+// uncopiedAnonymousVolumes returns those of Swarm's services. Only their tasks show the ones that an image declares.
+func (c *Coordinator) uncopiedAnonymousVolumes(ctx context.Context, v *view) (uncopied []UncopiedMount, _ error) {
+	tasks, err := object.Tasks(ctx, c.cfg.Store, store.ReadLocal)
+	for _, task := range tasks {
+		service, host := v.Services[task.Name], v.Node(task.Node)
+		if service == nil || !task.Wanted() || !v.hasOtherManager(host) {
+			continue
+		}
+		for _, target := range volumebinding.AnonymousTargets(service, slices.Collect(maps.Keys(task.Status.Anonymous))) {
+			m := ServiceMount{Mount: mount.Mount{Type: mount.TypeVolume, Target: untrusted.Line(target)}, Service: service}
+			if task.Status.Anonymous[target] != "" && !m.isExcluded() {
+				uncopied = append(uncopied, UncopiedMount{ServiceMount: m, Host: host.Name(), Reason: reasonAnonymous})
+			}
+		}
+	}
+	return uncopied, err
 }
 
 // recordCopyGaps asks a directory's host for gaps, and stores the changes. addErr is the error of creating the directory's volume.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -94,5 +95,33 @@ func TestLinkOutOfADirectoryIsAGap(t *testing.T) {
 
 		must(t, os.Remove(dir+"/media"), os.Mkdir(dir+"/media", 0o700))
 		w.wantUncopied("with a directory", "")
+	})
+}
+
+func TestAnonymousVolumesAndOverlapsAreUncopied(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		db := w.mountPaths("/srv/media")
+		onDevice := &mount.VolumeOptions{DriverConfig: &mount.Driver{Options: map[string]string{"type": "none", "o": "bind", "device": "/srv/media/a"}}}
+		db.Spec.TaskTemplate.ContainerSpec.Mounts = append(db.Mounts(),
+			mount.Mount{Type: mount.TypeVolume, Source: "a", Target: "/a", VolumeOptions: onDevice})
+		w.put(object.KeyService+"db", db)
+		w.put(object.KeyTask+"t", object.Task{ID: "t", Name: "db", Slot: 1, Node: "a", Desired: swarm.TaskStateRunning})
+		w.put(object.KeyStatus+"t", object.Status{Node: "a", State: swarm.TaskStateRunning, Anonymous: map[string]string{"/declared": "f00"}})
+		want := func(when string, count int) {
+			t.Helper()
+			if gaps, err := w.BackupGaps(t.Context()); len(gaps.Uncopied) != count || err != nil {
+				t.Errorf("%s: got %+v, %v", when, gaps.Uncopied, err)
+			}
+		}
+		want("with other managers", 2)
+
+		w.demoted.Store("b", true)
+		w.demoted.Store("c", true)
+		want("with one manager", 0)
+
+		w.demoted.Clear()
+		db.Spec.Labels = map[string]string{api.LabelBackupExclude: "/media,/declared"}
+		w.put(object.KeyService+"db", db)
+		want("excluded", 0)
 	})
 }

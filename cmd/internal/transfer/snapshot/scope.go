@@ -37,7 +37,7 @@ type Gaps struct {
 	Overlapping []ServiceMount
 	// Paths are the other bind mounts. They are in backups, provided that they are directories.
 	Paths []ServiceMount
-	// Uncopied are those of Paths that have turned out to have data, and to get no default copies.
+	// Uncopied are the mounts with data that get no default copies, although another manager could keep them.
 	Uncopied []UncopiedMount
 }
 
@@ -47,7 +47,10 @@ func (c *Coordinator) BackupGaps(ctx context.Context) (Gaps, error) {
 	if err != nil {
 		return Gaps{}, err
 	}
-	return v.gaps(), nil
+	gaps := v.gaps()
+	anonymous, err := c.uncopiedAnonymousVolumes(ctx, v)
+	gaps.Uncopied = append(gaps.Uncopied, anonymous...)
+	return gaps, err
 }
 
 func (v *view) gaps() Gaps {
@@ -55,6 +58,9 @@ func (v *view) gaps() Gaps {
 	for _, m := range v.bindMounts().written() {
 		if v.bindMounts().overlapsDirectoryVolume(m.Source) {
 			gaps.Overlapping = append(gaps.Overlapping, m)
+			for _, host := range xslices.Filter(v.hostsOfPath(m), v.hasOtherManager) {
+				gaps.Uncopied = append(gaps.Uncopied, UncopiedMount{ServiceMount: m, Host: host.Name(), Reason: reasonOverlap})
+			}
 		} else {
 			gaps.Paths = append(gaps.Paths, m)
 		}
