@@ -26,7 +26,8 @@ func newExportCommand(c *console.Console) *cobra.Command {
 		Long: `Write a volume's contents as a tar archive, as they were at one instant.
 
 If containers write to the volume, its host needs room for a temporary copy,
-and pauses them for a moment.`,
+and pauses them for a moment. On a file server that needs --force, because
+other hosts' writers go on.`,
 		Example: `  minictl volume export pgdata > pg.tar
   minictl volume export --copy -o pg.tar pgdata`,
 		Args: console.Exactly(1),

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -30,6 +31,7 @@ func newCopiesCommand(c *console.Console) *cobra.Command {
 		Short: "List each volume's newest copy, or all copies of one",
 		Example: `  minictl volume copies
   minictl volume copies pgdata
+  minictl volume copies /srv/uploads
   minictl volume copies pgdata --format '{{.ID}} {{.Time}}'`,
 		Args:                  console.Between(0, 1),
 		Annotations:           map[string]string{console.TakesArguments: ""},
@@ -40,7 +42,11 @@ func newCopiesCommand(c *console.Console) *cobra.Command {
 				defer noteUncopiedPaths(ctx, c, clusterapi.New(cl), o)
 				return listNewest(ctx, c, clusterapi.New(cl), o)
 			}
-			return listCopies(ctx, c, clusterapi.New(cl), o, args[0])
+			volume, err := volumeNamedBy(ctx, clusterapi.New(cl), args[0])
+			if err != nil {
+				return err
+			}
+			return listCopies(ctx, c, clusterapi.New(cl), o, volume)
 		}),
 	}
 
@@ -126,6 +132,31 @@ func listCopies(ctx context.Context, c *console.Console, cl *clusterapi.Client, 
 
 	warnOfSilent(c, list)
 	return writeCopies(c, o, list.Copies)
+}
+
+// volumeNamedBy returns arg, unless that is a host's path. Then it returns the volume through which the path is copied.
+func volumeNamedBy(ctx context.Context, cl *clusterapi.Client, arg string) (string, error) {
+	if !path.IsAbs(arg) {
+		return arg, nil
+	}
+	all, err := cl.VolumeCopyStatus(ctx)
+	if err != nil {
+		return "", err
+	}
+
+	var names []string
+	for _, s := range all {
+		if api.IsVolumeOfPath(s.Volume, arg) && !slices.Contains(names, s.Volume) {
+			names = append(names, s.Volume)
+		}
+	}
+	switch len(names) {
+	case 0:
+		return "", fmt.Errorf("no copies of %s are known: minictl volume copies lists what has copies", arg)
+	case 1:
+		return names[0], nil
+	}
+	return "", fmt.Errorf("several volumes stand for %s: name one of %s", arg, strings.Join(names, ", "))
 }
 
 // statusOf returns the status of the volumes of one name. It fails if there is none, or a misspelt name would seem to work.

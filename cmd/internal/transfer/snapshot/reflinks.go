@@ -85,12 +85,7 @@ func (c *Coordinator) convert(ctx context.Context, v *view, inst instance, enabl
 
 // awaitRestart waits until the replicas have been started again since the view.
 func (s *session) awaitRestart(ctx context.Context, v *view, replicas []object.Replica) (err error) {
-	isNew := func(task *object.Task) bool {
-		return !slices.ContainsFunc(v.Tasks, func(old *object.Task) bool {
-			return old.ID == task.ID && old.Status.Run == task.Status.Run && old.State() == task.State()
-		})
-	}
-	for _, r := range s.judgeRestarts(ctx, v, replicas, isNew) {
+	for _, r := range s.judgeRestarts(ctx, v, replicas, v.hasChangedSince) {
 		if status := cmp.Or(r.failure, r.waiting); status != "" {
 			err = cmp.Or(err, apierror.Conflict("%s does not run yet (%s). See:\n  minictl service ps %s", r.Replica, status, r.Service))
 		} else {

@@ -24,6 +24,13 @@ type restart struct {
 	failure string
 }
 
+// hasChangedSince reports whether a task is new, or has stopped or started since the view.
+func (v *view) hasChangedSince(task *object.Task) bool {
+	return !slices.ContainsFunc(v.Tasks, func(old *object.Task) bool {
+		return old.ID == task.ID && old.Status.Run == task.Status.Run && old.State() == task.State()
+	})
+}
+
 // judgeRestarts waits until each replica that is meant to run has a new task, and then until the replicas' services are
 // ready or have failed. isNew identifies the tasks that use the changed volumes.
 func (s *session) judgeRestarts(ctx context.Context, v *view, replicas []object.Replica, isNew func(*object.Task) bool) (all []restart) {

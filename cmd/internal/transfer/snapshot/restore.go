@@ -78,7 +78,7 @@ func (c *Coordinator) runRestore(ctx context.Context, plan restorePlan, req api.
 		return !slices.ContainsFunc(restored, isMissing)
 	})
 
-	replicas := s.withoutExcluded(plan.view, plan.affectedReplicas(), plan.target)
+	replicas := s.withoutExcluded(plan.view, plan.restartedReplicas(), plan.target)
 	if req.Detach {
 		replicas = nil
 	}
@@ -287,6 +287,9 @@ func (s *session) warnOfConstraints(service *object.Service, target object.Node)
 // awaitReplicas waits for the replicas to start on the restored volumes, and tells the user about each. It fails if one keeps crashing.
 func (s *session) awaitReplicas(ctx context.Context, v *view, replicas []object.Replica, restored []volume.Volume) (err error) {
 	usesNewVolumes := func(task *object.Task) bool {
+		if !slices.ContainsFunc(restored, func(vol volume.Volume) bool { return task.Volumes[vol.Name] != "" }) {
+			return v.hasChangedSince(task) // it mounts a restored directory by its path, which has no ID
+		}
 		return slices.ContainsFunc(restored, func(vol volume.Volume) bool { return task.Volumes[vol.Name] == vol.ID })
 	}
 	for _, r := range s.judgeRestarts(ctx, v, replicas, usesNewVolumes) {

@@ -120,6 +120,9 @@ func (c *Coordinator) checkTarget(ctx context.Context, plan restorePlan) error {
 	if err := plan.checkSnapshotOrigin(); err != nil {
 		return err
 	}
+	if err := plan.checkDirectoriesAreFree(); err != nil {
+		return err
+	}
 	hasDirectory := slices.ContainsFunc(plan.names, func(name string) bool { return plan.view.directoryOf(name) != "" })
 	if !hasDirectory && !hasRoom(plan.target, plan.snapshot) {
 		return apierror.Conflict("it has %s free, and the copy has %s: make room there, or choose another host with --to",
@@ -154,6 +157,25 @@ func (c *Coordinator) checkTarget(ctx context.Context, plan restorePlan) error {
 		return err
 	}
 	return c.checkRequirements(ctx, mustStart, plan)
+}
+
+// checkDirectoriesAreFree refuses a target on which another service has its data in a restored directory.
+func (p restorePlan) checkDirectoriesAreFree() error {
+	for _, name := range p.names {
+		dir := p.view.directoryOf(name)
+		if _, exists := p.target.Volume(name); exists || dir == "" || p.isInPlace() {
+			continue
+		}
+		for _, b := range p.view.Directories {
+			service := p.view.Services[b.Service]
+			isInTheWay := service != nil && b.Node == p.target.ID && isWithin(b.Volume, dir)
+			if isInTheWay && service.DirectoryVolume(dir) != name {
+				return apierror.Conflict("service %s has its own data in %s there: choose another host, or give one of them another path",
+					b.Service, b.Volume)
+			}
+		}
+	}
+	return nil
 }
 
 // checkDirectoriesTarget refuses a target on which the replicas of the restored directories could not run, if they could on another.

@@ -32,8 +32,10 @@ func (h *Host) VolumeExport(ctx context.Context, name string, force bool, warn f
 		return reader.Pack(ctx, w, force)
 	}
 
-	if reader.IsShared() {
-		warn(fmt.Sprintf("volume %s is on a file server, and only this host's containers are paused for the export", name))
+	if reader.IsShared() && !force {
+		reader.Close()
+		return apierror.Conflict("volume %s is on a file server, and only this host's containers can be paused for the export: "+
+			"stop all that write to it, or add --force if no other host writes to it", name)
 	}
 	return h.exportSnapshot(ctx, reader, w)
 }
