@@ -61,6 +61,7 @@ type world struct {
 	freeBytes  sync.Map // by host; half of diskSize by default
 	demoted    sync.Map
 	requests   atomic.Int64
+	passes     atomic.Int64 // the calls of pass, before which a test may have changed a host
 	failAt     atomic.Int64 // the request from which on all fail, if not 0
 	freezeHook atomic.Pointer[func()]
 
@@ -268,6 +269,7 @@ func untar(t *testing.T, archive io.Reader) map[string]string {
 }
 
 func (w *world) pass(d time.Duration) {
+	w.passes.Add(1)
 	<-time.After(d)
 	synctest.Wait()
 }
@@ -352,9 +354,20 @@ func (w *world) status() api.VolumeCopyStatus {
 	return all[0]
 }
 
-// report plays the agents.
+// report plays the agents. While nothing happens they report rarely, so that hours of virtual time are cheap.
 func (w *world) report(ctx context.Context) {
+	const busyPeriod, idleInterval = 30 * time.Second, time.Minute
+	var events int64
+	lastEvent, lastReport := time.Now(), time.Now()
 	for wait.Sleep(ctx, 500*time.Millisecond) {
+		if count := w.requests.Load() + w.passes.Load(); count != events {
+			events, lastEvent = count, time.Now()
+		}
+		if time.Since(lastEvent) > busyPeriod && time.Since(lastReport) < idleInterval {
+			continue
+		}
+
+		lastReport = time.Now()
 		for _, id := range w.memberIDs() {
 			if h := w.host(id); w.up(id) {
 				report := object.Storage{
