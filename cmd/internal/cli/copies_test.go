@@ -130,6 +130,20 @@ func TestAtTakesWhatIsPrinted(t *testing.T) {
 	}
 }
 
+func TestCopiesOfAHostsPath(t *testing.T) {
+	name := api.DirectoryVolumeName("shop", "/srv/media")
+	d := clitest.Start(t)
+	d.Handle("GET /copies/status", clitest.JSON(200, `[{"Volume": "pg"}, {"Volume": "`+name+`"}]`))
+	d.Handle("GET /copies", clitest.JSON(200, `{}`))
+
+	if r := clitest.Run(t, d, "volume", "copies", "/srv/media/photos/"); r.Code != 0 {
+		t.Errorf("%+v after %q", r, d.Requests())
+	}
+	if r := clitest.Run(t, d, "volume", "copies", "/srv/other"); r.Code != 1 {
+		t.Errorf("a path without copies: %+v", r)
+	}
+}
+
 func TestExportOfACopyThatBreaksOff(t *testing.T) {
 	d := clitest.Start(t)
 	d.Handle("GET /copies/export", func(w http.ResponseWriter, _ *http.Request) {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/minictl/minictl/cmd/internal/api/endpoint"
 	"github.com/minictl/minictl/cmd/internal/cli"
 	"github.com/minictl/minictl/cmd/internal/cli/clitest"
 	"github.com/minictl/minictl/cmd/internal/cli/service"
@@ -26,7 +27,7 @@ func TestDockersVariablesNameAnotherMachine(t *testing.T) {
 		production.Handle("GET "+path, clitest.JSON(200, `{}`))
 	}
 	for _, path := range []string{
-		"/nodes", "/services", "/tasks", "/networks", "/secrets", "/configs", "/cluster/rollouts", "/cluster/stacks/shop/builds",
+		"/nodes", "/services", "/tasks", "/networks", "/secrets", "/configs", "/cluster/rollouts", "/cluster/stacks/shop/builds", endpoint.BindingList.Path,
 	} {
 		production.Handle("GET "+path, clitest.JSON(200, `[]`))
 	}
