@@ -27,7 +27,8 @@ func TestDockersVariablesNameAnotherMachine(t *testing.T) {
 		production.Handle("GET "+path, clitest.JSON(200, `{}`))
 	}
 	for _, path := range []string{
-		"/nodes", "/services", "/tasks", "/networks", "/secrets", "/configs", "/cluster/rollouts", "/cluster/stacks/shop/builds", endpoint.BindingList.Path,
+		"/nodes", "/services", "/tasks", "/networks", "/secrets", "/configs", "/cluster/rollouts",
+		"/cluster/stacks/shop/builds", endpoint.BindingList.Path,
 	} {
 		production.Handle("GET "+path, clitest.JSON(200, `[]`))
 	}

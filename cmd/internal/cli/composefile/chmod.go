@@ -118,7 +118,8 @@ func (a *Application) reportAccessChanges(v Volume, instance VolumeInstance) {
 			report(canCompare && current.Mode == change.filled.Mode, "chmod", fmt.Sprintf("%o", local.Mode))
 		}
 		if change.isChown && (!isKnown || current.UID != local.UID || current.GID != local.GID) {
-			report(canCompare && current.UID == change.filled.UID && current.GID == change.filled.GID, "chown", fmt.Sprintf("%d:%d", local.UID, local.GID))
+			hasFirstOwner := canCompare && current.UID == change.filled.UID && current.GID == change.filled.GID
+			report(hasFirstOwner, "chown", fmt.Sprintf("%d:%d", local.UID, local.GID))
 		}
 	}
 }

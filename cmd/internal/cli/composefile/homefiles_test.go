@@ -29,7 +29,7 @@ func TestMountsOfAnotherFolder(t *testing.T) {
 		t.Fatalf("another folder compares %v", mounts)
 	}
 
-	compare := func(onHome files) *Application { return compareWithHome(t, mounts[0], onHome, time.Time{}) }
+	compare := func(onHome files) *Application { return compareWithHome(t, mounts[0], onHome, time.Time{}, time.Time{}) }
 	wantRefused(t, "the same files", compare(files{"page": "new", "sub/b": "b", "upload": "1"}), "")
 	wantRefused(t, "edits", compare(files{"page": "old"}), "to ./src/page, ./src/sub/b do not arrive, because the mounted ./src is that of "+r1)
 	wantUnapplied(t, "too much to read", compare(files{"a": strings.Repeat("x", maxCompared), "page": "new"}), "cannot tell whether ./src")

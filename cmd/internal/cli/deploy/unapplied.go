@@ -70,7 +70,8 @@ func uncheckedData(app *composefile.Application, inspections []*hostInspection) 
 		}
 		for _, replica := range h.replicas {
 			if !h.isDown && slices.ContainsFunc(replica.mounts, isWrittenPath) {
-				reasons = append(reasons, fmt.Sprintf("%s does not say whether a new replica of %s would find its data", h.host, replica.service.Spec.Name))
+				name := replica.service.Spec.Name
+				reasons = append(reasons, fmt.Sprintf("%s does not say whether a new replica of %s would find its data", h.host, name))
 			}
 		}
 	}
