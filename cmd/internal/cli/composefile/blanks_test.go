@@ -13,7 +13,7 @@ func TestHarmfulBlanksAreRefused(t *testing.T) {
 		{keys: `environment: ["API_KEY=$X"]`, want: "X" + secret},
 		{keys: `environment: {URL: "pg://u:${X}@db"}`, want: "X" + secret},
 		{keys: `command: [serve, "--password=${X}"]`, want: "X" + secret},
-		{keys: `command: redis-server --requirepass ${X}`, want: "X" + secret},
+		{keys: `command: "redis-server --requirepass ${X}"`, want: "X" + secret},
 		{keys: `command: [redis-server, --requirepass, "${X}"]`, want: "X" + secret},
 		{keys: `user: "${APP_UID}"`, want: "APP_UID is not set, so the service could run as root"},
 		{keys: `x-routes: ["shop${STAGE}.example.com:80"]`, want: "STAGE is not set, so the route"},

@@ -113,13 +113,8 @@ func TestAnonymousVolumesAndOverlapsAreUncopied(t *testing.T) {
 				t.Errorf("%s: got %+v, %v", when, gaps.Uncopied, err)
 			}
 		}
-		want("with other managers", 2)
+		want("undecided", 2)
 
-		w.demoted.Store("b", true)
-		w.demoted.Store("c", true)
-		want("with one manager", 0)
-
-		w.demoted.Clear()
 		db.Spec.Labels = map[string]string{api.LabelBackupExclude: "/media,/declared"}
 		w.put(object.KeyService+"db", db)
 		want("excluded", 0)
