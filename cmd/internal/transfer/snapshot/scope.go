@@ -58,7 +58,7 @@ func (v *view) gaps() Gaps {
 	for _, m := range v.bindMounts().written() {
 		if v.bindMounts().overlapsDirectoryVolume(m.Source) {
 			gaps.Overlapping = append(gaps.Overlapping, m)
-			for _, host := range xslices.Filter(v.hostsOfPath(m), v.hasOtherManager) {
+			for _, host := range xslices.Filter(v.bindMounts().hostsOfPath(m), v.hasOtherManager) {
 				gaps.Uncopied = append(gaps.Uncopied, UncopiedMount{ServiceMount: m, Host: host.Name(), Reason: reasonOverlap})
 			}
 		} else {
