@@ -14,7 +14,7 @@ const maxTypeMethods = 80
 const apiClient = "cmd/internal/cli/clusterapi.Client"
 
 // oversized are the types that have yet to be split. An entry fails the check once its type is small enough.
-var oversized = []string{"cmd/internal/cli/compose.project", "cmd/internal/services/stack.Stacks"}
+var oversized = []string{"cmd/internal/services/stack.Stacks"}
 
 // methodCounts holds the number of methods of each type of the product, by "directory.Type".
 type methodCounts map[string]int

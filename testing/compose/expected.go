@@ -2,10 +2,9 @@ package compose
 
 // Events that several patterns name.
 const (
-	boot           = `(reboot|power-cut)(, then .*)?`
-	daemonRestart  = `restart-daemon(, then .*)?`
-	composeRestart = `compose restart.*`
-	forcedRemoval  = `docker rm -f \S+`
+	boot          = `(reboot|power-cut)(, then .*)?`
+	daemonRestart = `restart-daemon(, then .*)?`
+	forcedRemoval = `docker rm -f \S+`
 )
 
 // documented says how each row of the manual shows in the facts. A pattern counts only while its row is there.
@@ -29,9 +28,6 @@ var documented = map[string][]pattern{
 	"A network from `network connect`": {
 		always(`web-1 routes`, `default:eth0,subnet:eth0,subnet:eth1`, `default:eth1,subnet:eth0,subnet:eth1`),
 		always(`web-1 source`, `hostname`, `other`),
-	},
-	"`compose restart`": {
-		after(composeRestart, `\S+ (ID|hostname|files|log)`, `kept`, `new`),
 	},
 	"`rm -f` of a replica": {
 		after(forcedRemoval, `\S+ (state|state in compose ps)`, `absent`, `running.*`),

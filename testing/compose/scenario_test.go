@@ -64,15 +64,18 @@ func TestManualAndPatternsHaveTheSameRows(t *testing.T) {
 
 func TestRowAllowsOnlyItsOwnDifference(t *testing.T) {
 	table := manualRows(t)
-	replaced := difference{key: "db-1 ID", docker: "kept", ours: "new"}
-	if _, listed := explain(table, "compose restart db", replaced); !listed {
-		t.Error("compose restart may make a new container")
+	replaced := difference{key: "db-1 state", docker: "absent", ours: "running"}
+	if _, listed := explain(table, "docker rm -f db-1", replaced); !listed {
+		t.Error("a replica may come back after rm -f")
 	}
-	if _, listed := explain(nil, "compose restart db", replaced); listed {
+	if _, listed := explain(nil, "docker rm -f db-1", replaced); listed {
 		t.Error("a pattern counts without its row")
 	}
 	if name, listed := explain(table, "crash db", replaced); listed {
 		t.Errorf("the row %q lets a crash make a new container", name)
+	}
+	if name, listed := explain(table, "compose restart db", difference{key: "db-1 ID", docker: "kept", ours: "new"}); listed {
+		t.Errorf("the row %q lets compose restart make a new container", name)
 	}
 }
 

@@ -129,7 +129,7 @@ func TestSchedulerNeverRunsTwice(t *testing.T) {
 
 	plan := p.run(h, 0, "VERSION=2 minictl deploy")
 	wantMatch(t, "the plan", plan, `service shop_beat\n.*VERSION\n +stops first, because it listens on no port`)
-	p.run(h, 0, "minictl compose restart")
+	p.run(h, 0, "minictl service restart shop_beat shop_api")
 
 	for service, want := range map[string]string{"beat": "start stop start stop start", "api": "start start stop start stop"} {
 		l.Eventually(patient, func() error {

@@ -144,11 +144,13 @@ func (w *verbWalk) restart() {
 	before := w.compose(0, "ps -q", "")
 	w.compose(0, "-p shop restart", `(?s)shop_db  Restarting.*shop_web  Restarting`)
 	for _, id := range lines(w.compose(0, "ps -q", `^(\w{64}\n){5}$`)) {
-		if strings.Contains(before, id) {
-			w.t.Errorf("container %s has outlasted a restart", id)
+		if !strings.Contains(before, id) {
+			w.t.Errorf("a restart has made the new container %s", id)
 		}
 	}
 
+	w.compose(0, "logs db", `^(db-1  \| started\n){2}$`)
+	w.compose(0, "exec web ls /tmp/copy", `^/tmp/copy\n$`)
 	w.compose(0, "exec db cat /data/log", `^migrated\n$`)
 	w.compose(0, "up -d", `up to date`)
 	w.compose(0, "build -q --no-cache", `shop-agent  Built`)

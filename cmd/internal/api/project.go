@@ -1,6 +1,6 @@
 package api
 
-// LabelStopped is a service's label. While it is "true", no replica runs, and all else about the service stays.
+// LabelStopped is the API's form of a service's stop. While it is "true", no replica runs, and all else about the service stays.
 const LabelStopped = "io.minictl.stopped"
 
 // StackLogsOptions are the parameters of GET /cluster/logs. Tail counts each replica's lines across its containers.

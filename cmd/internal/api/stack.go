@@ -19,9 +19,6 @@ const MaxShownNotes = 200
 // MaxStackName leaves room for the names of a stack's services, networks and secrets.
 const MaxStackName = 48
 
-// LabelRestarts is a container label that counts up to get new replicas. A forced update would also move the image with its tag.
-const LabelRestarts = "io.minictl.deploy.restarts"
-
 // Stack is an application that minictl deploy has deployed. It is the response of GET /cluster/stacks/NAME.
 type Stack struct {
 	Name string

@@ -72,6 +72,8 @@ func storeMigrations() []storeMigration {
 		{"tag times and given attributes", moveDeployLabelsToSites},
 		{"codes of stopped tasks", addStopReasons},
 		{"servers without a restart policy", announceReturningServers},
+		{"stops of services", moveStopsOutOfSpecs},
+		{"counters of restarts", mergeRestartCounters},
 	}
 }
 

@@ -87,8 +87,8 @@ func isSetByMinictl(key string) bool {
 		"bind", "bind.create-subpath", "build.sources", "cluster", "container-name", "default-order", "edge-proxy", "evacuated", "exits",
 		"hostname", "inherits", "lasting", "oneoff", "release", "temporary",
 		"kept.crashed", "kept.path", "kept.service", "kept.size",
-		"deploy", "deploy.filling", "deploy.pre-start-of", "deploy.restarts",
+		"deploy", "deploy.filling", "deploy.pre-start-of",
 		"deploy.files", "deploy.files.access", "deploy.files.original", "deploy.files.replaces", "deploy.files.restore", "deploy.files.unowned",
-		"deploy.given-attributes", "deploy.tagged", // of earlier releases, whose labels an upgrade checks before it converts them
+		"deploy.given-attributes", "deploy.restarts", "deploy.tagged", // of earlier releases, whose labels an upgrade checks before it converts them
 	}, name)
 }

@@ -124,7 +124,7 @@ func TestUpstreamPending(t *testing.T) {
 			"scaled to 0": func(s *object.Service, _ *object.Task) {
 				s.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64)}
 			},
-			"stopped":       func(s *object.Service, _ *object.Task) { s.Spec.Labels[api.LabelStopped] = "true" },
+			"stopped":       func(s *object.Service, _ *object.Task) { s.Stopped = true },
 			"not restarted": func(_ *object.Service, t *object.Task) { t.Desired = swarm.TaskStateShutdown },
 			"unplaceable":   func(_ *object.Service, t *object.Task) { t.Node, t.WaitsFor = "", object.WaitHost },
 			"crash loop":    func(_ *object.Service, t *object.Task) { t.Failures = looping },

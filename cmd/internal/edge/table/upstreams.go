@@ -116,7 +116,7 @@ func portOverrides(task *object.Task, current routePorts) routePorts {
 func (index replicaIndex) isUpstreamPending(service *object.Service) bool {
 	replicated := service.Spec.Mode.Replicated
 	isScaledToZero := replicated != nil && replicated.Replicas != nil && *replicated.Replicas == 0
-	if service.Stopped() || isScaledToZero {
+	if service.Stopped || isScaledToZero {
 		return false
 	}
 	return slices.ContainsFunc(index.tasks[service.ID], index.mayServeSoon)

@@ -245,7 +245,7 @@ func describeService(s servicestatus.Service) Service {
 	}
 
 	row.Pinned = s.Pinned
-	row.Stopped = s.Stopped()
+	row.Stopped = s.Stopped
 	row.Updated = s.Updated
 	row.RolledBack = s.Update != nil && s.Update.State == swarm.UpdateStateRollbackCompleted
 	if u := s.Update; u != nil && u.State != swarm.UpdateStateCompleted && u.State != swarm.UpdateStateRollbackCompleted {

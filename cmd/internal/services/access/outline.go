@@ -17,6 +17,7 @@ import (
 
 func serviceOutline(s *object.Service, withImage bool) object.Service {
 	out := object.Service{ID: s.ID, Serial: s.Serial, Created: s.Created, Updated: s.Updated, Version: s.Version, Endpoint: s.Endpoint}
+	out.Stopped = s.Stopped
 	out.Spec = swarm.ServiceSpec{
 		Annotations:  swarm.Annotations{Name: s.Spec.Name, Labels: map[string]string{}},
 		TaskTemplate: specOutline(s.Spec.TaskTemplate, s.Options, withImage),
@@ -41,7 +42,7 @@ func serviceOutline(s *object.Service, withImage bool) object.Service {
 
 	// Labels hold such things as a proxy's passwords.
 	for _, label := range []string{
-		api.LabelStack, api.LabelRoutes, api.LabelInherits, api.LabelStopped, api.LabelRestartUnhealthy, api.LabelDefaultOrder,
+		api.LabelStack, api.LabelRoutes, api.LabelInherits, api.LabelRestartUnhealthy, api.LabelDefaultOrder,
 	} {
 		if value, ok := s.Spec.Labels[label]; ok {
 			out.Spec.Labels[label] = value

@@ -103,7 +103,7 @@ func (a *Agent) checkStart(ctx context.Context, r *runner, t *object.Task) error
 		return err
 	case service == nil:
 		return apierror.Conflict("cannot start the container: service %s has been removed", t.Name)
-	case service.Stopped() && !volumebinding.Single(&service.Spec):
+	case service.Stopped && !volumebinding.Single(&service.Spec):
 		stack := service.Spec.Labels[api.LabelStack]
 		return apierror.Conflict("cannot start one replica of the stopped service %s: start all with minictl compose -p %s start %s",
 			t.Name, stack, strings.TrimPrefix(t.Name, stack+"_"))

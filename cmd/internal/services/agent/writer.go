@@ -182,7 +182,7 @@ func (a *Agent) sharesStorage(ctx context.Context, t *object.Task, w volume.Writ
 	}
 
 	s, err := a.service(ctx, other.Service)
-	isReplaced := err == nil && s != nil && !s.Stopped() && other.Desired != swarm.TaskStateRemove
+	isReplaced := err == nil && s != nil && !s.Stopped && other.Desired != swarm.TaskStateRemove
 	return isReplaced && writesTo(volumebinding.Example(s, other.Slot), w.Source)
 }
 

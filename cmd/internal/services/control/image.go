@@ -94,7 +94,8 @@ func (pn ImagePinner) chooseImage(
 	}
 
 	r, follows = image.Resolution{Ref: current}, bare || was.Resolved == current
-	switch forced := spec.TaskTemplate.ForceUpdate != was.Spec.TaskTemplate.ForceUpdate; {
+	// A rollout forces an update only to get new containers of the same image.
+	switch forced := spec.TaskTemplate.ForceUpdate != was.Spec.TaskTemplate.ForceUpdate && !pn.isPlanned; {
 	case forced && follows:
 		r = pn.images.Resolve(ctx, tag, current, pn.credentials.openAuth(auth))
 	case forced:

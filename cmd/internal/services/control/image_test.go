@@ -173,3 +173,24 @@ func TestSilencedWarnings(t *testing.T) {
 		}
 	}
 }
+
+func TestRolloutsRestartKeepsTheImage(t *testing.T) {
+	noConditions := func(context.Context, bool) (store.Txn, error) { return store.Txn{}, nil }
+	v := func(n int) string { return "app:latest@" + digest.FromString(fmt.Sprint(n)).String() }
+
+	c, s := newControl(t), web()
+	s.TaskTemplate.ContainerSpec.Image = "app"
+	c.Images = tags{"app:latest": {Ref: v(1)}}
+	if _, err := c.ServiceCreate(t.Context(), s, api.ServiceOptions{}); err != nil {
+		t.Fatal(err)
+	}
+
+	c.Images = tags{"app:latest": {Ref: v(2)}}
+	for i, writer := range []*Control{c.WithGuard(noConditions), c.WithUserGuard(noConditions)} {
+		_, err := resend(t, writer, "web", func(s *swarm.ServiceSpec) { s.TaskTemplate.ForceUpdate++ })
+		now, _ := c.ServiceInspect(t.Context(), "web", false)
+		if got := now.Spec.TaskTemplate.ContainerSpec.Image; err != nil || got != v(i+1) {
+			t.Errorf("update %d has the image %s: %v", i, got, err)
+		}
+	}
+}

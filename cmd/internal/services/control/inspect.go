@@ -21,7 +21,7 @@ func (r records) matching(ctx context.Context, f api.Filters) ([]*object.Service
 
 	services, err := serviceKind.all(ctx, r, false)
 	services = slices.DeleteFunc(services, func(s *object.Service) bool {
-		return !f.Begins("name", s.Spec.Name) || !f.Begins("id", s.ID) || !labelled(f, s.Spec.Labels) || !f.Is("mode", mode(&s.Spec)) ||
+		return !f.Begins("name", s.Spec.Name) || !f.Begins("id", s.ID) || !labelled(f, shownLabels(s)) || !f.Is("mode", mode(&s.Spec)) ||
 			!f.Is("runtime", string(swarm.RuntimeContainer))
 	})
 	slices.SortFunc(services, func(a, b *object.Service) int { return strings.Compare(a.ID, b.ID) })
@@ -99,6 +99,7 @@ func ServiceView(s *object.Service) swarm.Service {
 		Spec: *shownSpec(new(asSent(s))), PreviousSpec: shownSpec(s.Previous),
 		Endpoint: s.Endpoint, UpdateStatus: s.Update, JobStatus: s.Job,
 	}
+	v.Spec.Labels = shownLabels(s)
 	if s.Scheduled() {
 		v.UpdateStatus = scheduleStatus(s)
 	}

@@ -90,7 +90,7 @@ func (c *Control) ServiceTrigger(ctx context.Context, ref string) (res api.JobTr
 			return store.Txn{}, err
 		case !now.Scheduled():
 			return store.Txn{}, invalid("service %s has no schedule: `minictl service update --force %[1]s` starts it anew", name)
-		case now.Stopped():
+		case now.Stopped:
 			return store.Txn{}, invalid("service %s is stopped: start it first, with `minictl compose start`", name)
 		case now.Paused():
 			return store.Txn{}, invalid("service %s is scaled to 0: run `minictl service scale %[1]s=1` first", name)

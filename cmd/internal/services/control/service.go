@@ -22,6 +22,7 @@ import (
 // ServiceCreate stores a new service. The leader creates its tasks asynchronously.
 func (c *Control) ServiceCreate(ctx context.Context, spec swarm.ServiceSpec, o api.ServiceOptions) (swarm.ServiceCreateResponse, error) {
 	c = c.takingAsAsked(&spec)
+	isStopped := takeStopLabel(&spec)
 	options := object.ParseOptions(spec.TaskTemplate)
 	conds, err := c.Checker().prepare(ctx, &spec)
 	if err == nil {
@@ -42,7 +43,7 @@ func (c *Control) ServiceCreate(ctx context.Context, spec swarm.ServiceSpec, o a
 	now := time.Now().UTC()
 	s := &object.Service{
 		ID: object.NewID(), Created: now, Updated: now, Spec: spec, Options: options, Version: 1, Auth: o.RegistryAuth,
-		Resolved: pinned.resolved, Inferred: pinned.inferred, StartDeferred: o.DefersStart,
+		Resolved: pinned.resolved, Inferred: pinned.inferred, Stopped: isStopped, StartDeferred: o.DefersStart,
 	}
 	if s.Scheduled() {
 		s.Job = &swarm.JobStatus{}
@@ -92,6 +93,7 @@ func (c *Control) ServiceUpdate(
 	ctx context.Context, ref string, version uint64, spec swarm.ServiceSpec, o api.ServiceOptions,
 ) (swarm.ServiceUpdateResponse, error) {
 	c = c.takingAsAsked(&spec)
+	isStopped := takeStopLabel(&spec)
 	options := object.ParseOptions(spec.TaskTemplate)
 	conds, err := c.Checker().prepare(ctx, &spec)
 	if err != nil {
@@ -147,6 +149,7 @@ func (c *Control) ServiceUpdate(
 
 		requested := change{spec: spec, options: options, auth: auth, resolved: pinned.resolved, inferred: pinned.inferred, baseline: baseline}
 		requested.startsStopped = o.StartStopped
+		requested.stopsOrStarts = isStopped != was.Stopped
 		requested.defersStart = o.DefersStart
 		// An update that has failed goes back at the pace of its RollbackConfig.
 		if o.UndoesRollout && verdict.IsPaused(was.Update) {
@@ -197,7 +200,7 @@ func (c *Control) ServiceUpdate(
 		return swarm.ServiceUpdateResponse{}, err
 	}
 
-	return swarm.ServiceUpdateResponse{Warnings: append(pinned.warnings, c.warner().warnings(ctx, &was.Spec, next, replaces, o.Silence)...)}, nil
+	return swarm.ServiceUpdateResponse{Warnings: append(pinned.warnings, c.warner().warnings(ctx, was, next, replaces, o.Silence)...)}, nil
 }
 
 // change is a requested update or rollback.
@@ -210,6 +213,7 @@ type change struct {
 	baseline verdict.Baseline
 	rollback string // the status message if spec is an earlier spec, or ""
 
+	stopsOrStarts bool // Stopped changes
 	startsStopped bool // see api.ServiceOptions.StartStopped
 	defersStart   bool // see api.ServiceOptions.DefersStart
 }
@@ -221,7 +225,10 @@ func (c change) apply(was *object.Service, now time.Time) (next *object.Service,
 	s.Spec, s.Options, s.Auth, s.Resolved, s.Inferred = c.spec, c.options, c.auth, c.resolved, c.inferred
 	s.Version, s.Updated = was.Version+1, now
 	s.StartDeferred = c.defersStart
-	onlyStopsOrStarts := stopsOrStarts(was.Spec, c.spec) || (c.startsStopped && was.Job == nil && sameJSON(was.Spec, c.spec))
+	if c.stopsOrStarts {
+		s.Stopped = !was.Stopped
+	}
+	onlyStopsOrStarts := (c.stopsOrStarts || c.startsStopped && was.Job == nil) && sameJSON(was.Spec, c.spec)
 	if c.rollback == "" && onlyStopsOrStarts { // that is nothing to roll back, and no reason to run a job again
 		return &s, false
 	}

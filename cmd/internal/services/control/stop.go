@@ -13,21 +13,30 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// stopsOrStarts reports whether that is all that tells two specs apart.
-func stopsOrStarts(was, now swarm.ServiceSpec) bool {
-	if was.Labels[api.LabelStopped] == now.Labels[api.LabelStopped] {
+// takeStopLabel removes api.LabelStopped from a requested spec, and reports whether it asks for the service to be stopped.
+func takeStopLabel(spec *swarm.ServiceSpec) (isStopped bool) {
+	if spec.Labels[api.LabelStopped] != "true" {
 		return false
 	}
+	spec.Labels = maps.Clone(spec.Labels)
+	delete(spec.Labels, api.LabelStopped)
+	return true
+}
 
-	was.Labels, now.Labels = maps.Clone(was.Labels), maps.Clone(now.Labels)
-	delete(was.Labels, api.LabelStopped)
-	delete(now.Labels, api.LabelStopped)
-	return sameJSON(was, now)
+// shownLabels returns a service's labels as the API has them.
+func shownLabels(s *object.Service) map[string]string {
+	if !s.Stopped {
+		return s.Spec.Labels
+	}
+	labels := map[string]string{}
+	maps.Copy(labels, s.Spec.Labels)
+	labels[api.LabelStopped] = "true"
+	return labels
 }
 
 // stillStopped tells who updates a stopped service why nothing comes of that.
-func stillStopped(was *swarm.ServiceSpec, now *object.Service) []string {
-	if !now.Stopped() || was != nil && was.Labels[api.LabelStopped] != "true" {
+func stillStopped(was, now *object.Service) []string {
+	if !now.Stopped || was != nil && !was.Stopped {
 		return nil
 	}
 

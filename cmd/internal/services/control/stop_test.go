@@ -44,3 +44,29 @@ func TestUpdateOfAStoppedServiceWarns(t *testing.T) {
 		t.Errorf("an update says %q, %v", r.Warnings, err)
 	}
 }
+
+func TestRollbackNeitherStopsNorStarts(t *testing.T) {
+	for _, isStopped := range []bool{false, true} {
+		c, spec := newControl(t), web()
+		if !isStopped {
+			spec.Labels = map[string]string{api.LabelStopped: "true"}
+		}
+		if _, err := c.ServiceCreate(t.Context(), spec, api.ServiceOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		_, err := resend(t, c, "web", func(s *swarm.ServiceSpec) {
+			s.Labels["version"] = "2"
+			if delete(s.Labels, api.LabelStopped); isStopped {
+				stopped(s)
+			}
+		})
+		saysOrPasses(t, "update", err, "")
+
+		s, _ := c.ServiceInspect(t.Context(), "web", false)
+		_, err = c.ServiceUpdate(t.Context(), "web", s.Version.Index, s.Spec, api.ServiceOptions{Rollback: "previous"})
+		s, _ = c.ServiceInspect(t.Context(), "web", false)
+		if err != nil || s.Spec.Labels["version"] != "" || (s.Spec.Labels[api.LabelStopped] == "true") != isStopped {
+			t.Errorf("stopped %v: the labels are %v: %v", isStopped, s.Spec.Labels, err)
+		}
+	}
+}

@@ -31,11 +31,16 @@ func (c *Control) warner() warner {
 }
 
 // warnings returns advice on a service that was just written. was is nil for a new one.
-func (w warner) warnings(ctx context.Context, was *swarm.ServiceSpec, now *object.Service, replaces bool, silence []api.Code) (out []string) {
+func (w warner) warnings(ctx context.Context, before, now *object.Service, replaces bool, silence []api.Code) (out []string) {
+	var was *swarm.ServiceSpec
+	if before != nil {
+		was = &before.Spec
+	}
+
 	out = slices.Concat(w.inert(ctx, &now.Spec), w.contestedPorts(ctx, now), w.restrictionWarnings(ctx, was, &now.Spec))
 	out = append(out, newPrivatePorts(was, &now.Spec)...)
 	if !slices.Contains(silence, api.CodeStopped) {
-		out = append(out, stillStopped(was, now)...)
+		out = append(out, stillStopped(before, now)...)
 	}
 	if replaces && !slices.Contains(silence, api.CodeDowntime) {
 		out = append(out, downtime(now)...)

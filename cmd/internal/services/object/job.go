@@ -34,7 +34,7 @@ func (s *Service) Scheduled() bool {
 // Paused reports whether the service is a job that is stopped or scaled to 0.
 func (s *Service) Paused() bool {
 	job := s.Spec.Mode.ReplicatedJob
-	return s.Stopped() || job != nil && job.TotalCompletions != nil && *job.TotalCompletions == 0
+	return s.Stopped || job != nil && job.TotalCompletions != nil && *job.TotalCompletions == 0
 }
 
 // Scheduled reports whether the task belongs to a run of a scheduled job.

@@ -52,6 +52,9 @@ type Service struct {
 	Job    *swarm.JobStatus    `json:"job,omitempty"`
 	Runs   Runs                `json:"runs,omitzero"` // of a scheduled job
 
+	// Stopped is set while no replica is to run. It is no part of the spec, so a rollback leaves it alone. The API shows it as
+	// api.LabelStopped.
+	Stopped bool `json:"stopped,omitempty"`
 	// StartDeferred is set if the last update came with api.ServiceOptions.DefersStart.
 	StartDeferred bool `json:"startDeferred,omitempty"`
 	// RestoredAsFinished is set if the service comes from a backup, and had done its work. A backup has no tasks that would show that.

@@ -16,9 +16,6 @@ func CompareByCreation(a, b *Service) int {
 	return cmp.Or(cmp.Compare(a.Serial, b.Serial), a.Created.Compare(b.Created), cmp.Compare(a.ID, b.ID))
 }
 
-// Stopped reports whether a user has stopped the service.
-func (s *Service) Stopped() bool { return s.Spec.Labels[api.LabelStopped] == "true" }
-
 // states lists the task states in life cycle order.
 var states = []swarm.TaskState{
 	swarm.TaskStateNew, swarm.TaskStatePending, swarm.TaskStateAssigned, swarm.TaskStateAccepted, swarm.TaskStatePreparing,

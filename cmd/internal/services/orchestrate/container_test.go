@@ -46,10 +46,6 @@ func stoppedByUser(st *status) {
 	st.Cause = replica.StoppedByUser
 }
 
-func setStopped(value string) func(*swarm.ServiceSpec) {
-	return func(s *swarm.ServiceSpec) { s.Labels = map[string]string{api.LabelStopped: value} }
-}
-
 var (
 	neverRestarted = policy(swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionNone})
 	rolledBack     = updating(swarm.UpdateConfig{Parallelism: 1, FailureAction: swarm.UpdateFailureActionRollback})
@@ -64,15 +60,15 @@ func TestReplicaKeepsItsContainer(t *testing.T) {
 		},
 		"a reboot": func(w *sim) { w.back(1, true) },
 		"compose stop and start": func(w *sim) {
-			w.update("web", setStopped("true"))
+			w.setStopped("web", "true")
 			w.run(time.Minute)
-			w.update("web", setStopped(""))
+			w.setStopped("web", "")
 		},
 		"a start before the stop is over": func(w *sim) {
 			w.lasts = always
-			w.update("web", setStopped("true"))
+			w.setStopped("web", "true")
 			w.run(2 * time.Second)
-			w.update("web", setStopped(""))
+			w.setStopped("web", "")
 			w.run(time.Minute)
 			w.lasts = never
 		},
@@ -121,7 +117,7 @@ func TestStoppedContainerStaysStoppedUntilItIsStarted(t *testing.T) {
 
 func TestContainerStartsItsStoppedService(t *testing.T) {
 	w := deployed(t)
-	w.update("web", setStopped("true"))
+	w.setStopped("web", "true")
 	w.run(time.Minute)
 
 	w.report("t001", func(st *status) { st.StartRequested = w.services["web"].Version - 1 })

@@ -70,7 +70,7 @@ func earliestStart(runs object.Runs) time.Time {
 
 // isYetToServe reports whether a service is meant to run all the time, and has no replica that is known to serve.
 func (j *jobPlanner) isYetToServe(s *object.Service) bool {
-	if isJob(s) || s.Stopped() || api.Periodic(s.Spec.TaskTemplate) {
+	if isJob(s) || s.Stopped || api.Periodic(s.Spec.TaskTemplate) {
 		return false
 	}
 

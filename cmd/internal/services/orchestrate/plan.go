@@ -166,7 +166,7 @@ func (p *plan) service(s *object.Service, tasks []*object.Task) {
 		p.draft.obeyRestart(t, tasks)
 	}
 	p.draft.obeyStartRequest(s, tasks)
-	if s.Stopped() && !s.Scheduled() { // its schedule pauses instead
+	if s.Stopped && !s.Scheduled() { // its schedule pauses instead
 		p.draft.stop(s, tasks)
 		return
 	}

@@ -1,12 +1,10 @@
 package orchestrate
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
@@ -49,12 +47,11 @@ func (d *draft) obeyStartRequest(s *object.Service, tasks []*object.Task) {
 	isRequested := func(t *object.Task) bool {
 		return t.Ended() && isStartRequested(t) && t.Status.StartRequested == s.Version
 	}
-	if !s.Stopped() || !volumebinding.Single(&s.Spec) || !slices.ContainsFunc(tasks, isRequested) {
+	if !s.Stopped || !volumebinding.Single(&s.Spec) || !slices.ContainsFunc(tasks, isRequested) {
 		return
 	}
 
-	s.Spec.Labels = maps.Clone(s.Spec.Labels)
-	delete(s.Spec.Labels, api.LabelStopped)
+	s.Stopped = false
 	s.Version++
 	s.Updated = d.now
 	d.changed = true

@@ -6,14 +6,13 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
 // setStopped stops or starts a service as the API does.
 func (w *sim) setStopped(name, value string) {
 	s := *w.services[name]
-	s.Spec.Labels = map[string]string{api.LabelStopped: value}
+	s.Stopped = value == "true"
 	s.Version++
 	w.services[name] = &s
 }

@@ -49,7 +49,7 @@ func (f Facts) Progress(services []*object.Service, tasks []*object.Task) []api.
 		})
 		counts[i] = f.serviceProgress(service, upToDate)
 		counts[i].StartingOnData = isStartingOnData
-		if service.Stopped() {
+		if service.Stopped {
 			counts[i].StartDeferred = service.StartDeferred
 			counts[i].HasFinished = hasFinished(service, tasksByService[service.ID])
 		}
@@ -130,7 +130,7 @@ func (f Facts) serviceProgress(service *object.Service, tasks []*object.Task) (p
 
 	// So far, Wanted counts only the replicas that exist.
 	switch {
-	case service.Stopped(): // it wants no others
+	case service.Stopped: // it wants no others
 	case isGlobal:
 		progress.Wanted = max(progress.Wanted, 1) // a service that no host can take must not be ready with 0 of 0
 	case isJob:

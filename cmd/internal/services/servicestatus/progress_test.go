@@ -109,7 +109,7 @@ func TestStoppedServiceHasFinished(t *testing.T) {
 		{},
 	} {
 		service := &object.Service{Spec: twoReplicas(), RestoredAsFinished: tt.isRestored}
-		service.Spec.Labels = map[string]string{api.LabelStopped: "true"}
+		service.Stopped = true
 		f := facts()
 		if got := f.Progress([]*object.Service{service}, parse(f, tt.tasks))[0].HasFinished; got != tt.wanted {
 			t.Errorf("%+v: got %t", tt, got)

@@ -79,7 +79,7 @@ func (f Facts) count(service *object.Service, tasks []*object.Task) (count Count
 	}
 
 	switch {
-	case service.Stopped(): // the user has stopped the service, so no replica is missing
+	case service.Stopped: // the user has stopped the service, so no replica is missing
 		count.Wanted = count.Serving + count.Completed
 		count.Replicas = slices.DeleteFunc(count.Replicas, Replica.Missing)
 	case mode.Replicated != nil:

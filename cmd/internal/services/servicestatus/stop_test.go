@@ -5,14 +5,12 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
 func TestStoppedLacksNothing(t *testing.T) {
 	for _, spec := range []swarm.ServiceSpec{twoReplicas(), {Mode: swarm.ServiceMode{Global: &swarm.GlobalService{}}}} {
-		spec.Labels = map[string]string{api.LabelStopped: "true"}
-		f, services := facts(), []*object.Service{{Spec: spec}}
+		f, services := facts(), []*object.Service{{Spec: spec, Stopped: true}}
 		tasks := parse(f, "1 up shutdown shutdown, 2 dead shutdown running")
 
 		if c, p := f.Services(services, tasks)[0], f.Progress(services, tasks)[0]; !c.HasAllReplicas() || len(c.Replicas) > 0 || !p.HasAllReplicas() || p.Stopped {

@@ -183,7 +183,6 @@ func (s settings) addContainerLabels(labels map[string]string) {
 		}
 	}
 
-	delete(labels, api.LabelRestarts) // This label is a counter that forces a restart, not a setting.
 	for key, value := range labels {
 		s["label "+key] = value
 	}

@@ -124,7 +124,7 @@ func describeUpdate(before, after swarm.ServiceSpec) string {
 
 	verb := "update"
 	differences := strings.Join(diff(before, after), ", ")
-	isRestarted := restartCount(before) != restartCount(after) || before.TaskTemplate.ForceUpdate != after.TaskTemplate.ForceUpdate
+	isRestarted := before.TaskTemplate.ForceUpdate != after.TaskTemplate.ForceUpdate
 	switch {
 	case isStopped && !wasStopped:
 		verb = "stop"

@@ -106,7 +106,7 @@ func (s *clusterState) count() {
 	s.stored = map[string]*object.Service{}
 	s.replicaCounts = map[string]api.ReplicaCount{}
 	for _, v := range s.services {
-		stored := &object.Service{ID: v.ID, Spec: v.Spec, Update: v.UpdateStatus}
+		stored := &object.Service{ID: v.ID, Spec: v.Spec, Update: v.UpdateStatus, Stopped: v.Spec.Labels[api.LabelStopped] == "true"}
 		s.stored[v.ID] = stored
 		switch mode, one := &stored.Spec.Mode, new(uint64(1)); {
 		case mode.ReplicatedJob != nil:

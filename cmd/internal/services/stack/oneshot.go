@@ -71,7 +71,7 @@ func (p plan) rerunOneShots(state *clusterState) {
 			}
 			oneShot.Action = restart
 			const forceRestart = true
-			oneShot.Spec = withRestartCounters(current.Spec, oneShot.Spec, forceRestart)
+			oneShot.Spec = withRestartCounter(current.Spec, oneShot.Spec, forceRestart)
 			oneShot.Reasons = []string{dependent.Spec.Name + " waits for it"}
 		}
 	}

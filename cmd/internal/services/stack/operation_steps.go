@@ -199,8 +199,7 @@ func checkDeferredStart(state *clusterState, steps plan) error {
 func (st step) edited(current swarm.ServiceSpec) swarm.ServiceSpec {
 	spec := api.CloneSpec(current)
 	if st.Edit.Renews {
-		const forceRestart = true
-		spec = withRestartCounters(current, spec, forceRestart)
+		spec.TaskTemplate.ForceUpdate++
 	}
 	if st.Edit.Replicas != nil {
 		spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: st.Edit.Replicas}

@@ -1,9 +1,7 @@
 package stack
 
 import (
-	"maps"
 	"slices"
-	"strconv"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -123,7 +121,7 @@ func (p plan) stepFor(state *clusterState, desired api.ReleaseService, recreate 
 	if recreate {
 		restartReason = "the command asks for it"
 	}
-	desired.Spec = withRestartCounters(current.Spec, desired.Spec, restartReason != "")
+	desired.Spec = withRestartCounter(current.Spec, desired.Spec, restartReason != "")
 
 	changes := state.changesTo(current, desired.Spec)
 	count := state.replicaCounts[current.ID]
@@ -193,32 +191,15 @@ func (p plan) restartReason(state *clusterState, current *swarm.Service, desired
 	return ""
 }
 
-// withRestartCounters returns a copy of desired with the two counters of the current spec: ForceUpdate and the label
-// api.LabelRestarts. Any change of a counter replaces the replicas, so the label counts up only if forceRestart is set.
-func withRestartCounters(current, desired swarm.ServiceSpec, forceRestart bool) swarm.ServiceSpec {
-	count := restartCount(current)
-	if forceRestart {
-		count++
-	}
-
-	labels := map[string]string{}
-	maps.Copy(labels, desired.TaskTemplate.ContainerSpec.Labels)
-	if count == 0 {
-		delete(labels, api.LabelRestarts)
-	} else {
-		labels[api.LabelRestarts] = strconv.Itoa(count)
-	}
-
+// withRestartCounter returns a copy of desired with the current spec's ForceUpdate. Any change of that counter replaces the replicas,
+// so it counts up only if forceRestart is set.
+func withRestartCounter(current, desired swarm.ServiceSpec, forceRestart bool) swarm.ServiceSpec {
 	desired = api.CloneSpec(desired)
-	desired.TaskTemplate.ContainerSpec.Labels = labels
 	desired.TaskTemplate.ForceUpdate = current.TaskTemplate.ForceUpdate
+	if forceRestart {
+		desired.TaskTemplate.ForceUpdate++
+	}
 	return desired
-}
-
-// restartCount returns the value of the label api.LabelRestarts.
-func restartCount(spec swarm.ServiceSpec) int {
-	count, _ := strconv.Atoi(spec.TaskTemplate.ContainerSpec.Labels[api.LabelRestarts]) // Most services lack the label.
-	return count
 }
 
 // withInheritedServices makes the plan responsible for the services that a failed or superseded release has changed.

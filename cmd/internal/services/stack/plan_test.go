@@ -185,11 +185,10 @@ func TestRollbackRepeatsNothingThatHadFailed(t *testing.T) {
 	}
 }
 
-// The daemon would answer a forced update with the image that the tag has now.
-func TestRestartIsNoForcedUpdate(t *testing.T) {
+func TestRestartIsForcedOnce(t *testing.T) {
 	s := stackOf(swarm.TaskStateFailed, want("web", noRestart))
 	again := newPlan(s, releaseOf(want("web", noRestart)), nil)[0]
-	if again.Spec.TaskTemplate.ForceUpdate != 0 || !s.forcesRestart(&again) {
+	if !s.forcesRestart(&again) {
 		t.Fatalf("the restart is %+v", again.Spec.TaskTemplate)
 	}
 

@@ -64,7 +64,7 @@ func (s *clusterState) hasWorked(spec swarm.ServiceSpec, deployedAt time.Time) b
 		return false
 	}
 
-	isStopped := s.stored[service.ID].Stopped()
+	isStopped := s.stored[service.ID].Stopped
 	wasStopped := false
 	for _, task := range s.tasksOf(service) {
 		life := task.Life()

@@ -53,7 +53,7 @@ func (s *clusterState) startsService(st *step) bool {
 	return st.Action != keep && st.Action != remove
 }
 
-// forcesRestart reports whether the step for an existing service counts api.LabelRestarts up.
+// forcesRestart reports whether the step for an existing service counts ForceUpdate up.
 func (s *clusterState) forcesRestart(st *step) bool {
-	return restartCount(st.Spec) != restartCount(s.service(st.Spec.Name).Spec)
+	return st.Spec.TaskTemplate.ForceUpdate != s.service(st.Spec.Name).Spec.TaskTemplate.ForceUpdate
 }

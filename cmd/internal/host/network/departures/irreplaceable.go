@@ -9,7 +9,7 @@ import (
 // database. all holds the services on its network.
 func isIrreplaceable(s *object.Service, all []*object.Service) bool {
 	replicated := s.Spec.Mode.Replicated
-	if replicated == nil || s.Stopped() || volumebinding.HasDisposableData(&s.Spec) {
+	if replicated == nil || s.Stopped || volumebinding.HasDisposableData(&s.Spec) {
 		return false
 	}
 

@@ -54,7 +54,7 @@ func (s *Site) checkRequirements(ctx context.Context, p *Plan, service *object.S
 		}
 	}
 	// p.present has the services that exist in the cluster already.
-	if service.Stopped() || p.present.Services[service.Spec.Name] != nil || len(required.BindSources)+len(required.Ports) == 0 {
+	if service.Stopped || p.present.Services[service.Spec.Name] != nil || len(required.BindSources)+len(required.Ports) == 0 {
 		return nil
 	}
 

@@ -372,9 +372,9 @@ func (p *Plan) planService(saved *object.Service) {
 	service.RestoredAsFinished = slices.Contains(p.manifest.Finished, name)
 	lostPaths, _ := p.lostPaths(&service)
 	switch {
-	case service.Stopped():
+	case service.Stopped:
 	case service.RestoredAsFinished:
-		markStopped(&service)
+		service.Stopped = true
 		p.notef("%s runs only once, so it is restored as stopped.", name)
 	case len(lostPaths) > 0:
 		p.keepStopped(&service, "the backup lacks "+strings.Join(lostPaths, ", ")+". Put the files there")
@@ -409,14 +409,7 @@ func (p *Plan) lostPaths(service *object.Service) (written, read []string) {
 
 // keepStopped marks a service as stopped, and adds a note. reason must end with an instruction for the user.
 func (p *Plan) keepStopped(service *object.Service, reason string) {
-	markStopped(service)
+	service.Stopped = true
 	p.notef("%s is restored as stopped, because %s, and start it:\n    minictl service update --label-rm %s %[1]s",
 		service.Spec.Name, reason, api.LabelStopped)
-}
-
-func markStopped(service *object.Service) {
-	if service.Spec.Labels == nil {
-		service.Spec.Labels = map[string]string{}
-	}
-	service.Spec.Labels[api.LabelStopped] = "true"
 }

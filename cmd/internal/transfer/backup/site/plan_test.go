@@ -160,7 +160,7 @@ func TestMigrationDoesNotRunAgain(t *testing.T) {
 		t.Error("want a service to count as finished only while none of its tasks runs")
 	}
 	m.Finished = []string{"db"}
-	if !mustPlan(t, m, hostsNamed("x"), Choices{}).services[0].Stopped() {
+	if !mustPlan(t, m, hostsNamed("x"), Choices{}).services[0].Stopped {
 		t.Error("it would run again")
 	}
 }
@@ -219,7 +219,7 @@ func TestExternalShareDoesNotComeBackEmpty(t *testing.T) {
 	m := lostSite()
 	m.Copies, m.Bindings = nil, nil
 	m.Hosts[1].Volumes = []volume.Instance{{Name: "data", Portable: true}}
-	if p := mustPlan(t, m, hostsNamed("x"), Choices{}); !p.services[0].Stopped() {
+	if p := mustPlan(t, m, hostsNamed("x"), Choices{}); !p.services[0].Stopped {
 		t.Errorf("db would start on a new local volume, with the notes %q", p.Summary.Notes)
 	}
 }

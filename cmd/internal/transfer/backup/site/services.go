@@ -72,7 +72,7 @@ func (s *Site) AwaitServices(ctx context.Context, p *Plan) error {
 
 func (p *Plan) meantToRun(services []*object.Service) (names []string) {
 	for _, service := range services {
-		if !service.Stopped() && !service.Scheduled() && !p.blocked[service.Spec.Name] {
+		if !service.Stopped && !service.Scheduled() && !p.blocked[service.Spec.Name] {
 			names = append(names, service.Spec.Name)
 		}
 	}
