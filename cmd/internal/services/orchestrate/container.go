@@ -41,8 +41,8 @@ func (k *containerKeeper) announceDeploy(s *object.Service, t *object.Task) {
 
 func isStartRequested(t *object.Task) bool { return t.Status.StartRequested != 0 }
 
-// makeNewest sorts a task that is about to end, and keeps its container, behind the successors that have failed to replace it. The newest task says
-// what becomes of a replica, such as that it stays stopped, and only its container can be started.
+// makeNewest sorts a task that is about to end, and keeps its container, behind the successors that have failed to replace it.
+// The newest task says what becomes of a replica, such as that it stays stopped, and only its container can be started.
 func makeNewest(t *object.Task, tasks []*object.Task) {
 	later := slices.DeleteFunc(slices.Clone(tasks), func(other *object.Task) bool {
 		return !other.SameReplica(t) || object.Older(t, other) >= 0

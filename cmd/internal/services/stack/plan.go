@@ -164,8 +164,16 @@ func withContainersOf(current, desired swarm.ServiceSpec) swarm.ServiceSpec {
 // restartReason says why a service needs new replicas even if its spec stays the same. It returns "" if it needs none.
 func (p plan) restartReason(state *clusterState, current *swarm.Service, desired api.ReleaseService) string {
 	count := state.replicaCounts[current.ID]
-	if (count.Stopped && !count.KeepsContainers) || verdict.IsPaused(current.UpdateStatus) {
+	if count.Stopped && !count.KeepsContainers {
 		return reasonStopped
+	}
+
+	// A paused update is tried again. Another spec needs no such help, and a rollback must find the earlier containers up to date.
+	if verdict.IsPaused(current.UpdateStatus) {
+		unforced := withRestartCounters(current.Spec, desired.Spec, false)
+		if len(diff(state.containerSettings(current.Spec), state.containerSettings(unforced))) == 0 {
+			return reasonStopped
+		}
 	}
 
 	// diff compares secrets and configs by name, but `secret update` gives a name new content under a new ID.
