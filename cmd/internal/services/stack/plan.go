@@ -170,7 +170,7 @@ func (p plan) restartReason(state *clusterState, current *swarm.Service, desired
 
 	// A paused update is tried again. Another spec needs no such help, and a rollback must find the earlier containers up to date.
 	if verdict.IsPaused(current.UpdateStatus) {
-		unforced := withRestartCounters(current.Spec, desired.Spec, false)
+		unforced := withRestartCounter(current.Spec, desired.Spec, false)
 		if len(diff(state.containerSettings(current.Spec), state.containerSettings(unforced))) == 0 {
 			return reasonStopped
 		}

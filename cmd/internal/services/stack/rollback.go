@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/verdict"
 )
 
 // A release is one numbered version of a stack's services, and a rollout is the work of the cluster's leader to apply a
@@ -80,8 +81,22 @@ func (p rollbackPlan) steps(state *clusterState, failed *rollout) plan {
 	}
 
 	steps := newPlan(state, target, p.Remove, toRestart...)
+	for i, st := range steps {
+		if !slices.Contains(toRestart, st.Spec.Name) {
+			steps[i].restoreRestartCounter(state)
+		}
+	}
 	steps.waitForMembersStoppedBy(failed)
 	return steps
+}
+
+// restoreRestartCounter has the step that undoes a paused update return to the ForceUpdate from before that update. With any other,
+// the earlier containers would count as outdated, and be replaced.
+func (st *step) restoreRestartCounter(state *clusterState) {
+	current := state.service(st.Spec.Name)
+	if current != nil && current.PreviousSpec != nil && verdict.IsPaused(current.UpdateStatus) {
+		st.Spec.TaskTemplate.ForceUpdate = current.PreviousSpec.TaskTemplate.ForceUpdate
+	}
 }
 
 // shouldRestore reports whether the named service gets its earlier spec back after a failed rollout. A service that the

@@ -197,6 +197,24 @@ func TestPausedUpdateFailsTheRollout(t *testing.T) {
 	}
 }
 
+func TestRollbackOfAPausedUpdateKeepsTheEarlierContainers(t *testing.T) {
+	for _, image := range []string{"app:1", "app:2"} {
+		s := stackOf(swarm.TaskStateRunning, want("web"))
+		before := s.service("web").Spec
+		steps := newPlan(s, releaseOf(want("web", imageOf(image))), nil, "web")
+		back := newRollbackPlan(s, steps, s.runningRelease())
+
+		r := &rehearsal{rollout: newRollout(steps, nil), t: t, s: s}
+		r.begins("web")
+		s.service("web").PreviousSpec = &before
+		s.service("web").UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused}
+
+		if st := back.steps(s, r.rollout)[0]; st.Action == keep || st.Spec.TaskTemplate.ForceUpdate != before.TaskTemplate.ForceUpdate {
+			t.Errorf("from %s: the way back is to %s with ForceUpdate %d", image, st.Action, st.Spec.TaskTemplate.ForceUpdate)
+		}
+	}
+}
+
 func TestAnotherServiceOfTheSameNameEndsARollout(t *testing.T) {
 	r := rehearse(t, stackOf(swarm.TaskStateRunning, want("web")), want("web", imageOf("app:2")))
 	r.begins("web")
