@@ -13,7 +13,7 @@ func TestOnlyTheSameSpecIsForcedOnAPausedUpdate(t *testing.T) {
 
 		desired := want("web", imageOf(image))
 		got := newPlan(state, releaseOf(desired), nil).step("web").Spec
-		if hasCounter := got.TaskTemplate.ForceUpdate > 0 || len(got.TaskTemplate.ContainerSpec.Labels) > 0; hasCounter != isForced {
+		if hasCounter := got.TaskTemplate.ForceUpdate > 0; hasCounter != isForced {
 			t.Errorf("to %s: the replicas are restarted by a counter: %v, want %v", image, hasCounter, isForced)
 		}
 	}
