@@ -11,10 +11,54 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// Exposures warns of each restricted route of a service whose pages an open route or a published port serves too. That is no
-// conflict, because a firewall may close the port, and an application may tell its names apart. others are the cluster's other services.
+// Exposures warns of a service's passwords that are asked for without TLS, and of its bypasses. others are the cluster's other services.
 func Exposures(spec swarm.ServiceSpec, others ...swarm.ServiceSpec) (warnings []string) {
 	sites := SitesOf(append(slices.Clip(others), spec)...)
+	for _, route := range withInheritedAccess(spec, sites) {
+		if route.Plain && route.Auth != "" && route.Port != 0 {
+			warnings = append(warnings, route.URL()+" asks for its password unencrypted: leave out http://, unless a proxy in front adds TLS")
+		}
+	}
+	return append(warnings, bypasses(spec, sites)...)
+}
+
+// NewBypasses describes the bypasses that arise when the cluster's services change.
+func NewBypasses(before, after []swarm.ServiceSpec) (texts []string) {
+	oldSites, newSites := SitesOf(before...), SitesOf(after...)
+	var known []string
+	for _, spec := range before {
+		known = append(known, bypasses(spec, oldSites)...)
+	}
+	for _, spec := range after {
+		texts = append(texts, bypasses(spec, newSites)...)
+	}
+	return slices.DeleteFunc(texts, func(text string) bool { return slices.Contains(known, text) })
+}
+
+// bypasses describes each restricted route of a service whose pages an open route or a published port serves too. A user may want
+// that, because a firewall may close the port, and an application may tell its names apart.
+func bypasses(spec swarm.ServiceSpec, sites Sites) (texts []string) {
+	routes := withInheritedAccess(spec, sites)
+	for _, restricted := range routes {
+		if !isRestricted(restricted) || restricted.Port == 0 {
+			continue
+		}
+		if isPublished(spec, restricted.Port) {
+			texts = append(texts, fmt.Sprintf("%s is restricted, but its port %d is also published, without auth or allow: "+
+				"remove it from the service's ports", restricted.URL(), restricted.Port))
+		}
+		for _, open := range routes {
+			if exposes(open, restricted, routes) {
+				texts = append(texts, fmt.Sprintf("%s is restricted, but %s leads to the same pages without auth or allow: "+
+					"restrict that route too, or make it a redirect", restricted.URL(), open.URL()))
+			}
+		}
+	}
+	return texts
+}
+
+// withInheritedAccess returns a service's routes with the auth and allow that apply to them.
+func withInheritedAccess(spec swarm.ServiceSpec, sites Sites) []api.Route {
 	routes := Of(spec)
 	for i, route := range routes {
 		access := sites.Access(route)
@@ -23,24 +67,7 @@ func Exposures(spec swarm.ServiceSpec, others ...swarm.ServiceSpec) (warnings []
 			routes[i].Allow = access.Allow
 		}
 	}
-
-	for _, restricted := range routes {
-		if !isRestricted(restricted) || restricted.Port == 0 {
-			continue
-		}
-		if restricted.Plain && restricted.Auth != "" {
-			warnings = append(warnings, restricted.URL()+" asks for its password unencrypted: leave out http://, unless a proxy in front adds TLS")
-		}
-		if isPublished(spec, restricted.Port) {
-			warnings = append(warnings, fmt.Sprintf("%s is restricted, but its port %d is also published, without auth or allow: "+
-				"remove it from the service's ports", restricted.URL(), restricted.Port))
-		}
-		if i := slices.IndexFunc(routes, func(open api.Route) bool { return exposes(open, restricted, routes) }); i >= 0 {
-			warnings = append(warnings, fmt.Sprintf("%s is restricted, but %s leads to the same pages without auth or allow: "+
-				"restrict that route too, or make it a redirect", restricted.URL(), routes[i].URL()))
-		}
-	}
-	return warnings
+	return routes
 }
 
 func isRestricted(r api.Route) bool { return r.Auth != "" || r.Allow != "" }

@@ -55,10 +55,7 @@ func (s *Stacks) checkSpecs(ctx context.Context, stack string, before, after []s
 		}
 	}
 
-	var texts []string
-	if len(before) > 0 {
-		texts = liftedRestrictions(before, after, state.services)
-	}
+	texts := liftedRestrictions(before, after, state.services)
 	var shared []hazard
 	for _, wanted := range after {
 		shared = append(shared, sharedData(state, wanted)...)

@@ -160,6 +160,67 @@ func TestSharedDataOfServicesWithoutARelease(t *testing.T) {
 	}
 }
 
+func TestOnlyANewBypassOfARestrictionNeedsAName(t *testing.T) {
+	closed := api.Route{Host: "shop.example.com", Port: 80, RouteOptions: api.RouteOptions{Auth: "team"}}
+	open := func(host string) api.Route { return api.Route{Host: host, Port: 80} }
+	published := func(s *api.ReleaseService) {
+		s.Spec.EndpointSpec = &swarm.EndpointSpec{Ports: []swarm.PortConfig{{TargetPort: 80, PublishedPort: 8080}}}
+	}
+	safe := want("web", withRouteList(closed))
+	byPort := want("web", withRouteList(closed), published)
+	byName := want("web", withRouteList(closed, open("a.example.com")))
+
+	for name, tc := range map[string]struct {
+		before, after api.ReleaseService
+		refusal       string
+	}{
+		"a port is published":    {safe, byPort, "also published"},
+		"a password is added":    {want("web", published), byPort, "also published"},
+		"a new service":          {want("idle"), byPort, "also published"},
+		"an open name is added":  {safe, byName, "a.example.com leads to the same pages"},
+		"a second one":           {byName, want("web", withRouteList(closed, open("a.example.com"), open("b.example.com"))), "b.example.com leads"},
+		"the port was published": {byPort, want("web", withRouteList(closed), published, imageOf("app:2")), ""},
+		"the port goes":          {byPort, safe, ""},
+	} {
+		s := newEmptyStacks()
+		running := object.Service{ID: "running", Spec: tc.before.Spec}
+		if err := store.PutJSON(t.Context(), s.store(), nil, map[string]any{object.KeyService + running.ID: running}); err != nil {
+			t.Fatal(err)
+		}
+		d := deploymentOf(stackOf(swarm.TaskStateRunning, tc.before), api.StackDeploy{Spec: releaseOf(tc.after)})
+		for _, check := range []func(context.Context) error{
+			func(ctx context.Context) error { return s.checkHazards(ctx, d, &api.StackPlan{}) },
+			func(ctx context.Context) error { return s.Direct().checkUpdate(ctx, tc.before.Spec, tc.after.Spec) },
+		} {
+			if err := check(t.Context()); (err != nil) != (tc.refusal != "") || err != nil && !strings.Contains(err.Error(), tc.refusal) {
+				t.Errorf("%s: %v", name, err)
+			}
+			if err := check(confirming(t, "shop")); err != nil {
+				t.Errorf("%s, confirmed: %v", name, err)
+			}
+		}
+	}
+}
+
+func TestDataOfAServiceOutsideOfStacks(t *testing.T) {
+	outsideStacks := func(s *api.ReleaseService) { delete(s.Spec.Labels, api.LabelStack) }
+	legacy := swarm.Service{Spec: want("legacy", withData, outsideStacks).Spec}
+	db := want("db", withData).Spec
+
+	state := &clusterState{name: "shop", services: []swarm.Service{legacy}}
+	if hazards := sharedData(state, db); len(hazards) != 1 || !strings.Contains(hazards[0].text, "as service legacy does") {
+		t.Errorf("a stack begins to share: %+v", hazards)
+	}
+	state.services = append(state.services, swarm.Service{Spec: db})
+	if hazards := sharedData(state, db); len(hazards) > 0 {
+		t.Errorf("a stack shares already: %+v", hazards)
+	}
+	state = &clusterState{services: []swarm.Service{legacy}}
+	if hazards := sharedData(state, want("tool", withData, outsideStacks).Spec); len(hazards) > 0 {
+		t.Errorf("both are outside of stacks: %+v", hazards)
+	}
+}
+
 func TestKeepingFewerCopiesOfAProtectedStackNeedsItsName(t *testing.T) {
 	db := want("db", withData)
 	volume := writtenVolumes(db.Spec)[0]

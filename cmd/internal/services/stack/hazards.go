@@ -109,8 +109,8 @@ func droppedRoutes(before, after []swarm.ServiceSpec) (texts []string) {
 	return texts
 }
 
-// liftedRestrictions describes the URLs that lose their password or their list of addresses when some services change. all are the
-// cluster's services, whose routes inherit from each other.
+// liftedRestrictions describes the URLs that lose their password or their list of addresses when some services change, or whose
+// pages can newly be reached without those. all are the cluster's services, whose routes inherit from each other.
 func liftedRestrictions(before, after []swarm.ServiceSpec, all []swarm.Service) []string {
 	changed := slices.Concat(before, after)
 	var others []swarm.ServiceSpec
@@ -119,7 +119,8 @@ func liftedRestrictions(before, after []swarm.ServiceSpec, all []swarm.Service) 
 			others = append(others, service.Spec)
 		}
 	}
-	return routing.Lifted(slices.Concat(before, others), slices.Concat(after, others))
+	before, after = slices.Concat(before, others), slices.Concat(after, others)
+	return append(routing.Lifted(before, after), routing.NewBypasses(before, after)...)
 }
 
 // environmentOf returns a service's variables by name.

@@ -27,7 +27,8 @@ func (s *clusterState) servicesOfOtherStacks() (specs []swarm.ServiceSpec) {
 	return specs
 }
 
-// sharedData describes the volumes and paths to which both a service and another stack would write.
+// sharedData describes the volumes and paths to which a service would write, and another stack or a service outside of stacks does.
+// Two services outside of stacks may share what they like, as in a Swarm.
 func sharedData(state *clusterState, wanted swarm.ServiceSpec) (hazards []hazard) {
 	for _, m := range wanted.TaskTemplate.ContainerSpec.Mounts {
 		data := storage{Mount: m}
@@ -38,10 +39,19 @@ func sharedData(state *clusterState, wanted swarm.ServiceSpec) (hazards []hazard
 		}
 
 		var stacks []string
-		for _, other := range state.servicesOfOtherStacks() {
-			if writesToPartOf(other, data) && !(data.isHostLocal() && areOnDifferentHosts(wanted, other)) {
-				stacks = append(stacks, other.Labels[api.LabelStack])
+		for _, service := range state.services {
+			other := service.Spec
+			isElsewhere := data.isHostLocal() && areOnDifferentHosts(wanted, other)
+			if state.owns(other.Labels) || other.Name == wanted.Name || isElsewhere || !writesToPartOf(other, data) {
+				continue
 			}
+			if stack := other.Labels[api.LabelStack]; stack != "" {
+				stacks = append(stacks, stack)
+				continue
+			}
+			text := fmt.Sprintf("%s would write to %s, as service %s does: for separate data, use another name or path. "+
+				"If the stack replaces that service, first remove it", wanted.Name, data, other.Name)
+			hazards = append(hazards, hazard{text: text, stacks: []string{state.name}})
 		}
 		if stacks = sortedUnique(stacks); len(stacks) > 0 {
 			text := fmt.Sprintf("%s would write to %s, as stack %s does: for separate data, take its name or path from a variable. "+
