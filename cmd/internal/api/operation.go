@@ -33,6 +33,9 @@ const (
 	VerbScale   Verb = "scale"
 )
 
+// VerbUpdateContent is the verb of the operations that the leader begins for `secret update` and `config update`.
+const VerbUpdateContent Verb = "secret or config update"
+
 // EndsReplicas reports whether the verb leaves no replica running.
 func (v Verb) EndsReplicas() bool { return v == VerbStop || v == VerbDown }
 

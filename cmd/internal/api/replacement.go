@@ -11,7 +11,8 @@ type ReplaceRequest struct {
 type Replacement struct {
 	// ID is that of the secret or config with the new content. It is empty if there was nothing to change.
 	ID string
-	// State is updating, completed, rollback_started, rollback_completed, or rollback_paused if going back has failed too.
+	// State is updating, completed, rollback_started, rollback_completed, or rollback_paused if going back has failed too. It is paused
+	// if the new content stays, but a service cannot finish its update for another reason.
 	State swarm.UpdateState
 
 	Services []string `json:",omitempty"` // the names of the services that use the secret or config

@@ -15,6 +15,8 @@ type VolumeSelection struct {
 	Labelled bool     `json:",omitempty"` // whatever has the stack's label counts too, as it does once the services are gone
 	External []string `json:",omitempty"`
 	Declared []string `json:",omitempty"` // all volumes of the compose files
+	// SparesCompose leaves out the volumes that docker compose has made.
+	SparesCompose bool `json:",omitempty"`
 
 	// Only limits a removal. The other volumes stay, with a warning.
 	Only *VolumeSelection `json:",omitempty"`
@@ -25,7 +27,7 @@ func (s VolumeSelection) Covers(v volume.Volume) bool {
 	base, hasSlot := strings.CutSuffix(strings.TrimRight(v.Name, "0123456789"), ".")
 	isPerReplica := hasSlot && slices.Contains(s.PerSlot, base)
 	switch stack := v.Labels[LabelStack]; {
-	case slices.Contains(s.External, v.Name):
+	case slices.Contains(s.External, v.Name), s.SparesCompose && stack == "" && v.Labels[LabelComposeProject] != "":
 		return false
 	case stack == "": // docker compose or an import has made it
 		return slices.Contains(s.Names, v.Name) || s.Labelled && StandsForPath(s.Stack, v.Name)

@@ -67,7 +67,6 @@ func (d *daemon) handlers() cluster.Handlers {
 		rpc.Handlers{d.edge.Handler(), d.edge.TrafficHandler()},
 		d.dnsRecordHandlers(),
 		d.oneOffs.host.Handlers(),
-		rpc.Handlers{stack.ServePreviewRemoval(d.volumes.Commands, containersOf(d.host))},
 		stack.Host{Volumes: d.volumes.Commands, Containers: containersOf(d.host), Images: d.images}.Handlers(),
 		d.alertHandlers(),
 		d.backups.Handlers(),

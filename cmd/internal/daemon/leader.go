@@ -14,7 +14,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/edge/certs"
 	"github.com/minictl/minictl/cmd/internal/edge/records"
 	"github.com/minictl/minictl/cmd/internal/host"
-	"github.com/minictl/minictl/cmd/internal/services/control"
 	"github.com/minictl/minictl/cmd/internal/services/leader"
 	"github.com/minictl/minictl/cmd/internal/services/leadership"
 	"github.com/minictl/minictl/cmd/internal/transfer/snapshot"
@@ -48,12 +47,10 @@ func runLeaderLoops(
 		Addresses:    h.ServiceLeases,
 		Edge:         h.Networks.Global,
 	}
-	services := control.New(control.Config{Log: runner.Log, Store: cl.LocalStore.Store(), Cluster: viewOf(h)})
 
 	g.Go(func() error {
 		runner.Run(ctx,
 			leader.Loop(orchestrator),
-			leadership.Loop{Name: "secret updates", Run: services.Roller().RollReplacements},
 			leadership.Loop{Name: "scheduled copies", Run: snapshot.NewCoordinator(snapshotConfig(cl, h, runner.Log)).Lead},
 		)
 		return nil
@@ -81,6 +78,7 @@ func (d *daemon) runApplicationLoops(ctx context.Context, isLeader func() bool) 
 	runner.Run(ctx,
 		leadership.Loop{Name: "rollouts", Run: d.stacks.Lead},
 		leadership.Loop{Name: "constraints", Run: d.stacks.FollowData},
+		leadership.Loop{Name: "secret updates", Run: d.stacks.UpdateContents},
 		leadership.Loop{Name: "previews", Run: d.stacks.ExpirePreviews},
 		leadership.Loop{Name: "backups", Run: d.backups.Lead},
 		leadership.Loop{Name: "certificates", Run: issuer.Run},

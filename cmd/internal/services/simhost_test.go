@@ -128,7 +128,10 @@ func (h *host) boot() {
 	orchestrator := leader.Loop(leader.Config{
 		Log: h.cfg.Log, Store: c.LocalStore.Store(), Node: self, Nodes: h.nodes, NodesChanged: members, Addresses: h, Now: h.now,
 	})
-	wg.Go(func() { runner.Run(ctx, orchestrator, leadership.Loop{Name: "rollouts", Run: h.stacks.Lead}) })
+	wg.Go(func() {
+		runner.Run(ctx, orchestrator, leadership.Loop{Name: "rollouts", Run: h.stacks.Lead},
+			leadership.Loop{Name: "secret updates", Run: h.stacks.UpdateContents}, leadership.Loop{Name: "previews", Run: h.stacks.ExpirePreviews})
+	})
 
 	run(agent.New(agent.Config{
 		Log: h.cfg.Log, Store: c.LocalStore.Store(), Node: self, Containers: h, Crashes: h, Images: h, Volumes: h, Balancer: h, Edge: h, Ports: h,

@@ -516,6 +516,7 @@ func (h *host) newStacks() *stack.Stacks {
 	}
 	return &stack.Stacks{
 		Log: h.cfg.Log, Services: control.Reporter{Control: h.control, Observe: observe}, Logs: noLogs{}, Copier: copier{h.sim}, Peers: h.cluster.Peers,
+		IsClockAhead: func() bool { return false },
 	}
 }
 

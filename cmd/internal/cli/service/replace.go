@@ -141,7 +141,7 @@ func (r *replacer) await(ctx context.Context, last api.Replacement) (api.Replace
 
 // printProgress prints what has happened between two answers of the daemon.
 func (r *replacer) printProgress(ctx context.Context, previous, current api.Replacement) {
-	isRollback := current.State != swarm.UpdateStateUpdating && current.State != swarm.UpdateStateCompleted
+	isRollback := current.Error != "" && current.State != swarm.UpdateStatePaused
 	rollbackBegins := isRollback && previous.State == swarm.UpdateStateUpdating
 	r.watcher.reportProgress(ctx, rollbackBegins) // the cause belongs above "Rolling back"
 	if rollbackBegins {
@@ -162,6 +162,9 @@ func (r *replacer) reportResult(end api.Replacement) error {
 	case swarm.UpdateStateCompleted:
 		fmt.Fprintf(r.c.Out, "%s is updated.\n", r.name)
 		return nil
+	case swarm.UpdateStatePaused:
+		return fmt.Errorf("%s %s has its new content, but its update waits in %s\nThat service gets it as soon as it can: see `minictl service ps`",
+			r.noun, r.name, end.Error)
 	case swarm.UpdateStateRollbackCompleted:
 		return errors.New(failed + "\nThe " + r.noun + " and its services have the old content again" + r.describeKept(end.Kept))
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 func TestSecretsOfRoutes(t *testing.T) {
-	r := rotation{t, newControl(t), nounSecret, replacementTrackers{}}
+	r := rotation{t, newControl(t), nounSecret}
 	r.c.Certifies = func(_ string, files ...[]byte) error {
 		if !bytes.Equal(files[0], files[1]) {
 			return errors.New("they differ")

@@ -16,8 +16,8 @@ import (
 )
 
 // Replace begins a `secret update` or `config update`; noun is "secret" or "config". It stores the new content as another
-// version under the same name, together with a record of the replacement. The leader's RollReplacements then updates the
-// services. A replacement that is still under way is superseded.
+// version under the same name, together with a record of the replacement. The leader then updates the services; see
+// stack.UpdateContents. A replacement that is still under way is superseded.
 func (c Contents) Replace(ctx context.Context, noun, ref string, data []byte) (api.Replacement, error) {
 	var (
 		result   api.Replacement
@@ -45,12 +45,16 @@ func (c Contents) Replace(ctx context.Context, noun, ref string, data []byte) (a
 		txn := store.Txn{If: []store.Cond{{Key: record.Key(), Rev: record.Rev}}}
 		users := servicesUsing(record, services)
 		sameContent := c.hasContent(noun, current, data)
-		someUserIsBehind := slices.ContainsFunc(users, func(s *object.Service) bool { return !hasCurrentVersion(s, record) })
+		someUserIsBehind := slices.ContainsFunc(users, func(s *object.Service) bool { return !record.IsCurrentIn(s.Spec) })
 		switch {
 		case sameContent && record.State == swarm.UpdateStateUpdating:
 			// The user repeats the command to wait for the replacement that is under way.
-			result = record.Replacement
+			result = withProgress(record, users)
 			return txn, nil
+		case sameContent && record.State == swarm.UpdateStatePaused:
+			record.State, record.Error = swarm.UpdateStateUpdating, ""
+			result = withProgress(record, users)
+			return record.SaveTxn()
 		case sameContent && !someUserIsBehind:
 			// There is nothing to do, which the empty ID tells the client.
 			result = api.Replacement{State: swarm.UpdateStateCompleted}
@@ -74,7 +78,8 @@ func (c Contents) Replace(ctx context.Context, noun, ref string, data []byte) (a
 
 		result = api.Replacement{ID: id, State: swarm.UpdateStateUpdating, Services: serviceNames(users), Pending: serviceNames(users)}
 		record.Replacement = result
-		record.Begun = nil
+		record.Pending = nil // see withProgress
+		record.Operation = ""
 		record.Baseline = baseline
 		op, err := object.Put(record.Key(), record)
 		txn.Then = append(ops, op)
@@ -94,7 +99,21 @@ func (c Contents) Replacement(ctx context.Context, noun, ref string) (api.Replac
 	if err != nil {
 		return api.Replacement{}, err
 	}
-	return record.Replacement, nil
+	services, err := serviceKind.all(ctx, c.records, false)
+	return withProgress(record, servicesUsing(record, services)), err
+}
+
+// withProgress returns a replacement with the names of its users that have yet to finish their updates.
+func withProgress(record *object.Replacement, users []*object.Service) api.Replacement {
+	result := record.Replacement
+	result.Pending = nil
+	for _, s := range users {
+		isDone := record.IsCurrentIn(s.Spec) && !unfinished(s.Update)
+		if !isDone && record.State != swarm.UpdateStateCompleted {
+			result.Pending = append(result.Pending, s.Spec.Name)
+		}
+	}
+	return result
 }
 
 // loadCurrentVersion returns the version that a secret's or config's name stands for, and the record of its latest
@@ -169,17 +188,9 @@ func checkNotFromDeploy(noun, ref string, versions []contentVersion) error {
 
 // servicesUsing returns the services that use any version of the record's secret or config, sorted by name.
 func servicesUsing(record *object.Replacement, all []*object.Service) []*object.Service {
-	users := slices.DeleteFunc(slices.Clone(all), func(s *object.Service) bool {
-		return len(referencedIDs(record.Noun, s.Spec.TaskTemplate.ContainerSpec)[record.Name]) == 0
-	})
+	users := slices.DeleteFunc(slices.Clone(all), func(s *object.Service) bool { return !record.IsUsedBy(s.Spec) })
 	slices.SortFunc(users, func(a, b *object.Service) int { return cmp.Compare(a.Spec.Name, b.Spec.Name) })
 	return users
-}
-
-// hasCurrentVersion reports whether a service's spec uses only the current version of the record's secret or config.
-func hasCurrentVersion(s *object.Service, record *object.Replacement) bool {
-	ids := referencedIDs(record.Noun, s.Spec.TaskTemplate.ContainerSpec)[record.Name]
-	return !slices.ContainsFunc(ids, func(id *string) bool { return *id != record.Current() })
 }
 
 func serviceNames(services []*object.Service) (names []string) {

@@ -1,32 +1,27 @@
 package control
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/cmd/internal/services/replica"
-	"github.com/minictl/minictl/cmd/internal/services/verdict"
 )
 
 // rotation is a cluster in which the services web and api and the job migrate use key, a secret or a config. The test is its leader.
 type rotation struct {
 	*testing.T
-	c        *Control
-	noun     string
-	trackers replacementTrackers
+	c    *Control
+	noun string
 }
 
 func eachNoun(t *testing.T, test func(r rotation)) {
 	for _, noun := range []string{nounSecret, nounConfig} {
 		t.Run(noun, func(t *testing.T) {
-			r := rotation{t, newControl(t), noun, replacementTrackers{}}
+			r := rotation{t, newControl(t), noun}
 			id := r.create(swarm.Annotations{Name: "key"})
 
 			for _, name := range []string{"web", "api", "migrate"} {
@@ -88,17 +83,7 @@ func (r rotation) end(state swarm.UpdateState, names ...string) {
 		s := r.service(name)
 		s.Update = &swarm.UpdateStatus{State: state, Message: string(state)}
 		put(r.T, r.c, object.KeyService+s.ID, s)
-		r.putTask(s, name, 1, object.Status{State: swarm.TaskStateRunning})
 	}
-}
-
-// putTask stores a task of a service's present spec.
-func (r rotation) putTask(s *object.Service, id string, slot int, status object.Status) {
-	status.Node = "node1"
-	put(r.T, r.c, object.KeyTask+id, object.Task{
-		ID: id, Service: s.ID, Slot: slot, Node: status.Node, Version: s.Version, Spec: s.Spec.TaskTemplate, Desired: swarm.TaskStateRunning,
-	})
-	put(r.T, r.c, object.KeyStatus+id, status)
 }
 
 func (r rotation) update(name string, o api.ServiceOptions) {
@@ -109,11 +94,23 @@ func (r rotation) update(name string, o api.ServiceOptions) {
 	r.must(err)
 }
 
-// expect lets the leader work, and compares the state with what the name, web, api and migrate have, and with all stored content.
+// expect does the leader's writes for a state of the replacement. It then compares what the name, web, api and migrate have, and all
+// stored content.
 func (r rotation) expect(state swarm.UpdateState, want string) api.Replacement {
 	r.Helper()
-	for range 10 {
-		r.must(r.c.Roller().reconcileReplacements(r.Context(), r.trackers))
+	_, record, err := r.c.Contents().loadCurrentVersion(r.Context(), r.noun, "key", false)
+	r.must(err)
+	record.State = state
+	save, err := record.SaveTxn()
+	r.must(err)
+	record.Rev, err = r.c.Store.Txn(r.Context(), save)
+	r.must(err)
+	if record.Ended() {
+		r.must(r.c.Contents().DeleteUnusedVersions(r.Context(), record))
+	} else {
+		for _, name := range record.Services {
+			r.must(r.c.Contents().GiveCurrentVersion(r.Context(), record, r.service(name).ID))
+		}
 	}
 
 	all, err := r.c.records().loadVersions(r.Context(), r.noun, false)
@@ -138,7 +135,7 @@ func (r rotation) expect(state swarm.UpdateState, want string) api.Replacement {
 		got = append(got, content[v.ID]+":")
 	}
 	for _, name := range []string{"web", "api", "migrate"} {
-		got = append(got, content[*referencedIDs(r.noun, r.service(name).Spec.TaskTemplate.ContainerSpec)["key"][0]])
+		got = append(got, content[*object.ReferencedIDs(r.noun, r.service(name).Spec.TaskTemplate.ContainerSpec)["key"][0]])
 	}
 
 	now, err := r.c.Contents().Replacement(r.Context(), r.noun, "key")
@@ -164,7 +161,16 @@ func TestReplace(t *testing.T) {
 			r.Error("the job runs again")
 		}
 
-		r.end("completed", "web", "api")
+		r.end("completed", "api")
+		if now := r.expect("updating", "new: new new new | new old"); !slices.Equal(now.Pending, []string{"web"}) {
+			r.Errorf("%v are pending", now.Pending)
+		}
+		r.expect("paused", "new: new new new | new old")
+		if again := r.replace("new"); again.ID != begun.ID || again.Ended() {
+			r.Errorf("a repeated command does not wait again: %+v", again)
+		}
+
+		r.end("completed", "web")
 		r.expect("completed", "new: new new new | new old")
 
 		r.update("web", api.ServiceOptions{Rollback: "previous"})
@@ -200,72 +206,7 @@ func TestFailedReplaceGoesBackEverywhere(t *testing.T) {
 		r.expect("rollback_started", "old: old old old | new newer old")
 
 		r.end("rollback_completed", "web", "api")
-		if end := r.expect("rollback_completed", "old: old old old | old"); end.Error != "service web: paused" {
-			r.Error(end.Error)
-		}
-
-		r.replace("new")
-		r.expect("updating", "new: new new new | new old")
-		r.update("web", api.ServiceOptions{Rollback: "previous"})
-		r.expect("rollback_started", "old: old old old | new old")
-
-		r.end("rollback_completed", "web")
-		r.end("rollback_paused", "api")
-		if end := r.expect("rollback_paused", "old: old old old | new old"); end.UndoError != "service api: rollback_paused" {
-			r.Error(end.UndoError)
-		}
-	})
-}
-
-// The update itself never pauses here, as with --update-failure-action continue.
-func TestReplaceWithFiveCrashingReplicas(t *testing.T) {
-	eachNoun(t, func(r rotation) {
-		s := r.service("web")
-		s.Spec.Mode.Replicated.Replicas = new(uint64(5))
-		put(r.T, r.c, object.KeyService+s.ID, s)
-		r.replace("new")
-
-		for i := range 15 + 11 { // 15 failures are excused; then each replica fails twice, and the first one again
-			r.expect("updating", "new: new new new | new old")
-			if i == 15 {
-				r.end("completed", "api")
-			}
-			r.putTask(r.service("web"), fmt.Sprint("crash", i), i%5+1, object.Status{State: swarm.TaskStateFailed, Err: "exit 3"})
-		}
-		if end := r.expect("rollback_started", "old: old old old | new old"); end.Error != "service web: exit 3" {
-			r.Error(end.Error)
-		}
-	})
-}
-
-func TestReplaceIsNotRolledBackForUnrelatedFaults(t *testing.T) {
-	for _, v := range []verdict.Verdict{
-		{State: api.VerdictFailed, Code: api.VerdictMissingReplicas},
-		{State: api.VerdictFailed, Code: api.VerdictUnschedulable},
-		{State: api.VerdictFailed, Code: api.VerdictStopped, Failure: &verdict.Failure{Run: replica.Run{Cause: replica.Completed}}},
-		{State: api.VerdictConverging, Code: api.VerdictBlocked},
-	} {
-		for _, state := range []swarm.UpdateState{swarm.UpdateStateUpdating, swarm.UpdateStateCompleted} {
-			record := object.Replacement{Begun: []string{"web"}}
-			record.State = swarm.UpdateStateUpdating
-			users := []*object.Service{{ID: "web", Spec: web(), Update: &swarm.UpdateStatus{State: state}}}
-
-			next, _ := advanceReplacement(record, users, map[string]verdict.Verdict{"web": v}, verdict.ClusterState{}, time.Time{})
-			if next.State != state {
-				t.Errorf("%s, and the service's update is %s: the replacement is %s", v.Code, state, next.State)
-			}
-		}
-	}
-}
-
-func TestReplaceWaitsForAnotherUpdate(t *testing.T) {
-	eachNoun(t, func(r rotation) {
-		r.update("web", api.ServiceOptions{})
-		r.replace("new")
-		r.expect("updating", "new: old new new | new old")
-
-		r.end("completed", "web")
-		r.expect("updating", "new: new new new | new old")
+		r.expect("rollback_completed", "old: old old old | old")
 	})
 }
 
@@ -310,23 +251,5 @@ func TestReplaceRefuses(t *testing.T) {
 		refuses("no_such", "new", "not found")
 		refuses("key", "", "larger than 0")
 		refuses("key", strings.Repeat("x", api.MaxConfig), "less than")
-	})
-}
-
-func TestRollbackOfAReplaceLeavesAStartingReplica(t *testing.T) {
-	eachNoun(t, func(r rotation) {
-		r.replace("new")
-		r.expect("updating", "new: new new new | new old")
-		_, record, err := r.c.Contents().loadCurrentVersion(r.Context(), r.noun, "key", false)
-		r.must(err)
-		record.State, record.Begun = swarm.UpdateStateRollbackStarted, nil
-
-		db := r.service("api")
-		starting := verdict.Service{Service: db, Replicas: api.ReplicaCount{StartingOnData: true}}
-		state := verdict.ClusterState{Services: []verdict.Service{starting}}
-		next, updated := advanceReplacement(*record, []*object.Service{db}, nil, state, time.Now())
-		if updated != nil || next.State != swarm.UpdateStateRollbackCompleted || !slices.Equal(next.Kept, []string{"api"}) {
-			r.Errorf("the record is %+v, and the service is updated: %t", next, updated != nil)
-		}
 	})
 }

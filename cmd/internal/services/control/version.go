@@ -89,50 +89,10 @@ func deleteVersionOps(noun, id string) []store.Op {
 	return []store.Op{{Key: object.KeySecret + id, Delete: true}}
 }
 
-// referencedIDs returns the version IDs that a spec refers to, by the secret's or config's name. The pointers lead into
-// the spec, so that the caller can change the IDs.
-func referencedIDs(noun string, spec *swarm.ContainerSpec) map[string][]*string {
-	out := map[string][]*string{}
-	switch {
-	case spec == nil:
-	case noun == nounConfig:
-		for _, ref := range spec.Configs {
-			out[ref.ConfigName] = append(out[ref.ConfigName], &ref.ConfigID)
-		}
-	default:
-		for _, ref := range spec.Secrets {
-			out[ref.SecretName] = append(out[ref.SecretName], &ref.SecretID)
-		}
-	}
-	return out
-}
-
 // refersTo reports whether a spec uses the version with the given ID.
 func refersTo(noun, id string, spec *swarm.ContainerSpec) bool {
-	all := slices.Concat(slices.Collect(maps.Values(referencedIDs(noun, spec)))...)
+	all := slices.Concat(slices.Collect(maps.Values(object.ReferencedIDs(noun, spec)))...)
 	return slices.ContainsFunc(all, func(ref *string) bool { return *ref == id })
-}
-
-// withCurrentVersion returns a copy of a spec that uses the current version of the record's secret or config.
-func withCurrentVersion(spec swarm.ServiceSpec, record *object.Replacement) swarm.ServiceSpec {
-	container := *spec.TaskTemplate.ContainerSpec
-	container.Secrets = cloneEach(container.Secrets)
-	container.Configs = cloneEach(container.Configs)
-	for _, id := range referencedIDs(record.Noun, &container)[record.Name] {
-		*id = record.Current()
-	}
-
-	spec.TaskTemplate.ContainerSpec = &container
-	return spec
-}
-
-// cloneEach copies a slice and the values that it points to.
-func cloneEach[T any](all []*T) []*T {
-	all = slices.Clone(all)
-	for i, v := range all {
-		all[i] = new(*v)
-	}
-	return all
 }
 
 // checkReferences rejects references to missing secrets and configs.

@@ -26,9 +26,9 @@ type Replacement struct {
 	Name string
 	// Former is the ID of the version that a rollback restores.
 	Former string
-	// Begun holds the IDs of the services that were given the Current version.
-	Begun []string `json:",omitempty"`
-	// Baseline names the routes of those services that answered before the replacement.
+	// Operation is the ID of the latest operation that gives the Current version to services, until that has reported its outcome.
+	Operation string `json:",omitempty"`
+	// Baseline names the routes of the services that answered before the replacement.
 	Baseline []string `json:",omitempty"`
 
 	Rev store.Revision `json:"-"` // of the key
@@ -39,10 +39,57 @@ func (r *Replacement) Key() string { return KeyReplacement + r.Noun + "/" + r.Na
 
 // Current returns the ID of the version that the name stands for: the new version, unless a rollback has begun.
 func (r *Replacement) Current() string {
-	if r.State == swarm.UpdateStateUpdating || r.State == swarm.UpdateStateCompleted {
+	if r.State == swarm.UpdateStateUpdating || r.State == swarm.UpdateStatePaused || r.State == swarm.UpdateStateCompleted {
 		return r.ID
 	}
 	return r.Former
+}
+
+// IsRollingBack reports whether the services are getting the Former version again.
+func (r *Replacement) IsRollingBack() bool { return r.State == swarm.UpdateStateRollbackStarted }
+
+// SaveTxn returns the transaction that stores the record, unless that has changed since it was read.
+func (r *Replacement) SaveTxn() (store.Txn, error) {
+	put, err := Put(r.Key(), r)
+	return store.Txn{If: []store.Cond{{Key: r.Key(), Rev: r.Rev}}, Then: []store.Op{put}}, err
+}
+
+// IsUsedBy reports whether a spec uses any version of the secret or config.
+func (r *Replacement) IsUsedBy(spec swarm.ServiceSpec) bool {
+	return len(ReferencedIDs(r.Noun, spec.TaskTemplate.ContainerSpec)[r.Name]) > 0
+}
+
+// IsCurrentIn reports whether a spec uses no other version than the current one.
+func (r *Replacement) IsCurrentIn(spec swarm.ServiceSpec) bool {
+	ids := ReferencedIDs(r.Noun, spec.TaskTemplate.ContainerSpec)[r.Name]
+	return !slices.ContainsFunc(ids, func(id *string) bool { return *id != r.Current() })
+}
+
+// AppliedTo returns a copy of a spec that uses the current version.
+func (r *Replacement) AppliedTo(spec swarm.ServiceSpec) swarm.ServiceSpec {
+	spec = api.CloneSpec(spec)
+	for _, id := range ReferencedIDs(r.Noun, spec.TaskTemplate.ContainerSpec)[r.Name] {
+		*id = r.Current()
+	}
+	return spec
+}
+
+// ReferencedIDs returns the version IDs that a spec refers to, by the secret's or config's name. The pointers lead into
+// the spec, so that the caller can change the IDs.
+func ReferencedIDs(noun string, spec *swarm.ContainerSpec) map[string][]*string {
+	out := map[string][]*string{}
+	switch {
+	case spec == nil:
+	case noun == "config":
+		for _, ref := range spec.Configs {
+			out[ref.ConfigName] = append(out[ref.ConfigName], &ref.ConfigID)
+		}
+	default:
+		for _, ref := range spec.Secrets {
+			out[ref.SecretName] = append(out[ref.SecretName], &ref.SecretID)
+		}
+	}
+	return out
 }
 
 // CurrentVersion returns the ID that the name of a secret or config stands for, given the IDs of the name's versions. record is

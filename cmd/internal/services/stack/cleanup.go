@@ -57,6 +57,10 @@ func (c *cleanup) run(ctx context.Context) error {
 		err = errors.Join(c.removeOneOffs(ctx, oneOffs), c.removeSharedObjects(ctx))
 	}
 	c.removeImages(ctx)
+	if c.plan.IsExpiry && (err != nil || len(c.downHosts()) > 0) {
+		// The preview's policy stays, so that the leader repeats the removal.
+		return errors.Join(err, c.removeVolumes(ctx), errors.New("the preview may have left something behind"))
+	}
 	return errors.Join(err, c.removeData(ctx))
 }
 

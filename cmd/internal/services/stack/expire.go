@@ -1,6 +1,7 @@
 package stack
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -15,13 +16,14 @@ import (
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/leadership"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/wait"
 )
 
-// The leader removes a preview that has expired, in attempts that can be repeated from any point. Each attempt holds the stack's
-// claim, as a deploy does. So a deploy comes either before an attempt, and renews the preview, or after it.
+// The leader removes a preview that has expired by the operation of compose down -v, and repeats that until the policy has gone with it.
+// A deploy comes either before the operation, and renews the preview, or after it.
 
 // expiryRecheck bounds the wait for an expiry, since a timer does not follow a clock that is set.
 const expiryRecheck = 10 * time.Minute
@@ -56,7 +58,7 @@ func (s *Stacks) ExpirePreviews(ctx context.Context) error {
 		if err != nil {
 			retry := backoff.Next()
 			pause = min(pause, retry)
-			if retry > time.Minute { // the first attempts often fail, while containers stop
+			if retry > time.Minute { // the first attempts only find that the removal is under way
 				s.Log.Warn("cannot finish removing a preview; will retry", "err", err)
 			}
 		} else {
@@ -84,116 +86,71 @@ func (s *Stacks) removeExpired(ctx context.Context) (pause time.Duration, err er
 	return pause, err
 }
 
-// removePreview is one attempt. It fails while a host is down, or while containers that are stopping still hold volumes.
+// removePreview begins the removal of a preview. It returns an error for as long as the preview may need another attempt.
 func (s *Stacks) removePreview(ctx context.Context, name string) error {
 	if s.IsClockAhead() {
 		return fmt.Errorf("remove %s: this host's clock may be wrong, see minictl cluster status: %w", name, errdefs.ErrFailedPrecondition)
 	}
-
-	claim := api.StackClaim{Token: object.NewID(), Holder: "the cluster, which is removing that expired preview"}
-	response, err := s.StackClaim(ctx, name, claim)
-	if err != nil {
-		return err
-	}
-	if response.Holder != "" {
-		return fmt.Errorf("remove %s: %s is deploying it: %w", name, response.Holder, errdefs.ErrConflict)
-	}
-	defer s.StackUnclaim(ctx, name, claim.Token) //nolint:errcheck // a claim also expires by itself
-
-	// The claim is not renewed, so the attempt has to end well before the claim does.
-	attemptCtx, cancel := context.WithTimeout(ctx, api.ClaimLasts*3/4)
-	defer cancel()
-	return s.removeClaimedPreview(attemptCtx, name)
+	err := s.updateStore(ctx, "remove stack "+name, func(ctx context.Context) (store.Txn, error) { return s.expiryTxn(ctx, name) })
+	return cmp.Or(err, fmt.Errorf("remove %s: that has not ended, perhaps because a host is down: %w", name, errdefs.ErrUnavailable))
 }
 
-func (s *Stacks) removeClaimedPreview(ctx context.Context, name string) error {
-	p, unchanged, err := s.loadPolicy(ctx, name, store.ReadFromLeader)
+// expiryTxn returns the transaction that begins the removal of an expired preview. It is empty if that is not due, or under way.
+func (s *Stacks) expiryTxn(ctx context.Context, name string) (store.Txn, error) {
+	p, notRenewed, err := s.loadPolicy(ctx, name, store.ReadFromLeader)
 	if err != nil || !p.IsPreview() || time.Now().Before(p.Expires) {
-		return err
+		return store.Txn{}, err
+	}
+	if _, isClaimed, err := store.Get(ctx, s.store(), object.KeyClaim+name, store.ReadLocal); err != nil || isClaimed {
+		return store.Txn{}, err
 	}
 	state, err := s.loadState(ctx, name)
 	if err != nil {
-		return err
+		return store.Txn{}, err
 	}
 
 	isLasting := func(service swarm.Service) bool { return !api.IsTemporary(service.Spec.Labels) }
 	if slices.ContainsFunc(state.ownServices(), isLasting) {
 		// As after docker stack deploy under the same name. Deleting somebody's data is worse than keeping a preview.
 		if temporary := slices.DeleteFunc(state.ownServices(), isLasting); len(temporary) > 0 {
-			return fmt.Errorf("remove %s: it has a service that no deploy of the preview has made: %w", name, errdefs.ErrConflict)
+			return store.Txn{}, refusal{apierror.Conflict("remove %s: it has a service that no deploy of the preview has made", name)}
 		}
 		s.Log.Warn("an expired preview stays, because lasting services have replaced its own", "stack", name)
-		_, err := s.store().Txn(ctx, store.Txn{If: []store.Cond{unchanged}, Then: []store.Op{{Key: unchanged.Key, Delete: true}}})
-		return err
+		return store.Txn{If: []store.Cond{notRenewed}, Then: []store.Op{{Key: notRenewed.Key, Delete: true}}}, nil
 	}
 
-	if err := s.removeHistoryAndServices(ctx, state); err != nil {
-		return err
+	removal := &api.Removal{All: true, OneOffs: true, SkipCopy: true, Volumes: previewVolumes(name, p.Volumes)}
+	op, err := s.planOperation(ctx, api.StackOperation{Stack: name, Verb: api.VerbDown, Removal: removal})
+	if err != nil {
+		return store.Txn{}, refusal{err}
 	}
-	if err := errors.Join(s.removeFromHosts(ctx, state, p), s.removeUnusedObjects(ctx, name)); err != nil {
-		return err
+	op.plan.IsExpiry = true
+	txn, waitsFor, err := s.operationTxn(ctx, op)
+	if err != nil || waitsFor != "" {
+		return store.Txn{}, err
 	}
+	txn.If = append(txn.If, notRenewed, store.Cond{Key: object.KeyClaim + name})
 
-	err = s.updateStore(ctx, "remove stack "+name, func(ctx context.Context) (store.Txn, error) {
-		txn, err := s.withoutPreview(ctx, store.Txn{}, name)
-		if err != nil {
-			return txn, err
-		}
-		return s.withJournal(ctx, txn, name)
-	})
-	if err == nil {
-		s.Log.Info("removed a preview that has expired", "stack", name)
+	h, err := s.loadRecord(ctx, name, store.ReadLocal)
+	if err != nil {
+		return store.Txn{}, err
 	}
-	return err
+	const forgetSite = true
+	removeHistory, err := h.removalTxn(forgetSite)
+	return joinTxns(txn, removeHistory), err
 }
 
-// removeHistoryAndServices removes the history first, which ends a rollout that would create the services again.
-func (s *Stacks) removeHistoryAndServices(ctx context.Context, state *clusterState) error {
-	err := s.updateStore(ctx, "remove stack "+state.name, func(ctx context.Context) (store.Txn, error) {
-		h, err := s.loadRecord(ctx, state.name, store.ReadFromLeader)
-		if err != nil || h.Rev == 0 {
-			return store.Txn{}, err
-		}
-		const forgetSite = true
-		return h.removalTxn(forgetSite)
-	})
-	if err != nil {
-		return err
-	}
-
-	for _, service := range state.ownServices() {
-		if err := s.Services.ServiceRemove(ctx, service.ID); err != nil && !errdefs.IsNotFound(err) {
-			return err
+// previewVolumes selects the volumes that go with a preview. sources are those of its policy.
+func previewVolumes(stack string, sources object.VolumeSources) *api.VolumeSelection {
+	selection := &api.VolumeSelection{Stack: stack, Declared: sources, SparesCompose: true}
+	for _, source := range sources {
+		if base, isAnonymous := strings.CutSuffix(source, api.AnonymousVolumeSuffix); isAnonymous {
+			selection.PerSlot = append(selection.PerSlot, base)
+		} else {
+			selection.Names = append(selection.Names, source)
 		}
 	}
-	return nil
-}
-
-// removeUnusedObjects removes a stack's secrets, configs and networks, except those that another stack's services use.
-func (s *Stacks) removeUnusedObjects(ctx context.Context, name string) error {
-	state, err := s.loadState(ctx, name)
-	if err != nil {
-		return err
-	}
-	if len(state.ownServices()) > 0 {
-		return errStackChanged
-	}
-	if err := s.loadSecretsAndConfigs(ctx, state); err != nil {
-		return err
-	}
-
-	var errs []error
-	unused := findGarbage(state, newHistory(name))
-	for _, id := range unused.secrets {
-		errs = append(errs, s.Services.Contents().SecretRemove(ctx, id))
-	}
-	for _, id := range unused.configs {
-		errs = append(errs, s.Services.Contents().ConfigRemove(ctx, id))
-	}
-	for _, id := range unused.networks {
-		errs = append(errs, s.Networks.NetworkRemove(ctx, id))
-	}
-	return errors.Join(errs...)
+	return selection
 }
 
 // withoutPreview adds to a transaction the deletion of a preview's policy and variables. It does nothing to a lasting stack.

@@ -13,12 +13,12 @@ func TestWhichVolumesGoWithAPreview(t *testing.T) {
 	own := map[string]string{api.LabelStack: "pr"}
 	release := &api.ReleaseSpec{}
 	for source, labels := range map[string]map[string]string{
-		"pr_data": own, "pr_shared": own, "uploads": own, "pr_external": nil, "pr_db_var-0a1b2c" + api.AnonymousVolumeSuffix: own,
+		"pr_data": own, "uploads": own, "pr_external": nil, "pr_db_var-0a1b2c" + api.AnonymousVolumeSuffix: own,
 	} {
 		m := mount.Mount{Type: mount.TypeVolume, Source: source, VolumeOptions: &mount.VolumeOptions{Labels: labels}}
 		release.Services = append(release.Services, want("web", mounting(m)))
 	}
-	removal := previewRemoval{Stack: "pr", Volumes: ownVolumes(release, "pr"), Spared: []string{"pr_shared"}}
+	selection := previewVolumes("pr", ownVolumes(release, "pr"))
 
 	for _, tc := range []struct {
 		what, name string
@@ -29,12 +29,11 @@ func TestWhichVolumesGoWithAPreview(t *testing.T) {
 		{"an imported one", "pr_data", nil, true},
 		{"an anonymous one", "pr_db_var-0a1b2c.2", own, true},
 		{"one of docker compose", "pr_data", map[string]string{api.LabelComposeProject: "pr"}, false},
-		{"one that another service mounts", "pr_shared", own, false},
 		{"one with a name of its own", "uploads", own, false},
 		{"an external one", "pr_external", nil, false},
 		{"one that a lasting stack has left", "pr_old", own, false},
 	} {
-		if got := removal.covers(volume.Volume{Name: tc.name, Labels: tc.labels}); got != tc.goes {
+		if got := selection.Covers(volume.Volume{Name: tc.name, Labels: tc.labels}); got != tc.goes {
 			t.Errorf("%s goes: %v", tc.what, got)
 		}
 	}

@@ -21,6 +21,8 @@ type history struct {
 
 	unsavedSpecs []int      // numbers of the releases whose specs saveTxn must write
 	pendingOps   []store.Op // further operations that saveTxn must include
+	// pendingConds must hold for pendingOps.
+	pendingConds []store.Cond
 }
 
 // newHistory returns the history of a stack that was never deployed.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/filters"
 )
 
 // This file has the calls through which a removal finds and removes what a stack has on each host.
@@ -47,9 +48,13 @@ type hostRemoval struct {
 
 // Host is what a removal needs of one host.
 type Host struct {
-	Volumes    HostVolumes
+	Volumes interface {
+		VolumeList(ctx context.Context, f filters.Set) ([]volume.Volume, error)
+		VolumeRemove(ctx context.Context, name string, force bool) error
+	}
 	Containers interface {
-		HostContainers
+		ContainerList(ctx context.Context, o api.ListOptions) ([]container.Summary, error)
+		ContainerRemove(ctx context.Context, ref string, force, volumes bool) error
 		ContainerStop(ctx context.Context, ref, signal string, timeout *int) error
 	}
 	Images interface {

@@ -212,7 +212,7 @@ func (op operation) supersedes(active *api.StackRollout) bool {
 		return op.plan.removesStack()
 	}
 
-	starts := slices.Contains([]api.Verb{api.VerbResume, api.VerbStart, api.VerbRestart, api.VerbRenew, api.VerbScale}, active.Verb)
+	starts := !active.Verb.EndsReplicas()
 	isStoppedNow := func(entry api.ServiceProgress) bool { return !entry.Done && op.plan.Steps.step(entry.Service) != nil }
 	return starts && op.record.Rollout.Verb.EndsReplicas() && slices.ContainsFunc(active.Services, isStoppedNow)
 }

@@ -80,6 +80,9 @@ func (p *stepProgress) meets(dependency api.Dependency) bool {
 
 // operationTarget returns what the verdict on an operation's step is about. service is nil if it has been removed.
 func (p *stepProgress) operationTarget(service *swarm.Service) verdict.Target {
+	if content := p.Edit.Content; content != nil {
+		return verdict.Target{WatchedService: api.WatchedService{Service: p.Spec.Name}, SpecLost: service != nil && !content.IsCurrentIn(service.Spec)}
+	}
 	return verdict.Target{
 		WatchedService: api.WatchedService{Service: p.Spec.Name, EarlierUpdate: p.Edit.EarlierUpdate, Unchanged: !p.Edit.Writes && p.Edit.Restarts == nil},
 		SpecLost:       service != nil && p.Edit.Renews && verdict.IsRolledBack(service.UpdateStatus),

@@ -30,6 +30,8 @@ type serviceEdit struct {
 	Renews   bool    `json:",omitempty"` // the replicas get new containers
 	// Restarts are the replicas to restart in their containers, one after the other.
 	Restarts []replicaRun `json:",omitempty"`
+	// Content is set if the step gives the service the current version of a secret or config.
+	Content *object.Replacement `json:",omitempty"`
 
 	IgnoresExits  bool                `json:",omitempty"` // see api.StackOperation
 	EarlierUpdate *swarm.UpdateStatus `json:",omitempty"` // see api.WatchedService
@@ -42,9 +44,9 @@ type replicaRun struct {
 	Run   int
 }
 
-// isOperationStep reports whether the step has one of the actions of this file.
+// isOperationStep reports whether the step edits its service as that is.
 func (st step) isOperationStep() bool {
-	return st.Action == start || st.Action == skip || st.endsReplicas()
+	return st.Action == start || st.Action == skip || st.endsReplicas() || st.Edit.Content != nil
 }
 
 // endsReplicas reports whether an operation's step leaves no replica running.

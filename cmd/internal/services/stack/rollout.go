@@ -99,7 +99,9 @@ func (s *clusterState) endedTasks() []string { return verdict.EarlierTasks(s.tas
 func (r *rollout) observe(state *clusterState, now time.Time) {
 	verdicts := r.evaluate(state, now)
 	for _, p := range r.services {
-		if p.isOperationStep() {
+		if p.Edit.Content != nil {
+			p.recordContentStep(verdicts[p.Spec.Name], state.service(p.Spec.Name))
+		} else if p.isOperationStep() {
 			r.recordOperationStep(p, verdicts[p.Spec.Name], state)
 		} else if v, evaluated := verdicts[p.Spec.Name]; evaluated {
 			p.recordVerdict(v)
@@ -130,7 +132,7 @@ func (r *rollout) evaluate(state *clusterState, now time.Time) map[string]verdic
 		service := state.service(p.Spec.Name)
 		// A step also fails before it begins if a user removes its service. A "replace" step removes the service itself.
 		removedByUser := service == nil && p.ID != "" && p.Action != replace
-		if !p.begun && !removedByUser || p.isOperationStep() && p.Action != start {
+		if !p.begun && !removedByUser || p.Action == skip || p.endsReplicas() {
 			continue
 		}
 

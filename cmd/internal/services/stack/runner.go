@@ -133,7 +133,7 @@ func (r *rolloutRunner) reconcile(ctx context.Context) error {
 	}
 	r.rollout.observe(state, time.Now())
 
-	failure := cmp.Or(r.delayedFailure, r.phaseFailure())
+	failure := cmp.Or(r.delayedFailure, r.phaseFailure(), r.checkReplacement(ctx))
 	if failure == nil && len(h.Rollout.Copying) > 0 {
 		err := r.takeCopies(ctx, state)
 		r.recordStepError(err)
@@ -292,7 +292,7 @@ func (r *rolloutRunner) saveProgress(ctx context.Context, state *clusterState, h
 // other case the rollout ends. failure is the result of phaseFailure.
 func (r *rolloutRunner) finishPhase(ctx context.Context, state *clusterState, h *history, failure error) error {
 	if r.isOperation && r.plan.Rollback == nil && r.phase == api.ReleaseDeploying {
-		return r.finishOperation(ctx, h, failure)
+		return r.finishOperation(ctx, state, h, failure)
 	}
 	if err := r.loadSpecs(ctx, h); err != nil {
 		return err

@@ -26,6 +26,8 @@ func (r *rolloutRunner) applyOperationStep(ctx context.Context, state *clusterSt
 	switch {
 	case current == nil || current.ID != st.ID || st.Action != takeDown && !st.Edit.Writes:
 		_, err = store.Update(ctx, r.store(), func() (store.Txn, error) { return markBegun(ctx, store.ReadFromLeader) })
+	case st.Edit.Content != nil:
+		err = r.Services.WithGuard(markBegun).Contents().GiveCurrentVersion(ctx, st.Edit.Content, st.ID)
 	case st.Action == takeDown:
 		summary = "remove service " + st.Spec.Name
 		err = r.Services.WithGuard(markBegun).ServiceRemove(ctx, st.ID)
@@ -92,7 +94,12 @@ func nextRestart(st step, tasks []*object.Task) (next *object.Task, isRestarting
 }
 
 // finishOperation records the end of an operation in h. After the services of a removal, it removes the rest.
-func (r *rolloutRunner) finishOperation(ctx context.Context, h *history, failure error) error {
+func (r *rolloutRunner) finishOperation(ctx context.Context, state *clusterState, h *history, failure error) error {
+	if r.plan.content() != nil {
+		if err := r.finishContent(ctx, state, h, failure); err != nil {
+			return err
+		}
+	}
 	if failure == nil && r.plan.Removal != nil {
 		save := func(ctx context.Context) error { return r.saveReport(ctx, h) }
 		c := &cleanup{stacks: r.Stacks, name: r.stackName, plan: r.plan, rollout: h.Rollout, save: save}
@@ -110,6 +117,7 @@ func (r *rolloutRunner) finishOperation(ctx context.Context, h *history, failure
 	if cause, isOfService := errors.AsType[*serviceError](failure); isOfService {
 		h.Rollout.Error = r.rollout.progressOf(cause.service).operationFailure()
 	}
+	r.Log.Info("an operation has failed", "stack", r.stackName, "verb", h.Rollout.Verb, "err", h.Rollout.Error)
 	h.setRolloutState(api.ReleaseFailed)
 	return nil
 }

@@ -48,6 +48,8 @@ type rolloutPlan struct {
 	// Requester has asked for an operation. Removal is what the operation removes after its steps.
 	Requester api.Requester `json:",omitzero"`
 	Removal   *api.Removal  `json:",omitempty"`
+	// IsExpiry is set if no user has asked for the Removal, and so none would repeat it.
+	IsExpiry bool `json:",omitempty"`
 }
 
 // removesStack reports whether the plan removes a whole stack.

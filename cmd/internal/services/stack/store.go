@@ -132,7 +132,7 @@ func (h *history) saveTxn() (store.Txn, error) {
 	if err != nil {
 		return store.Txn{}, err
 	}
-	return store.Txn{If: []store.Cond{h.ifUnchanged()}, Then: append(ops, putRecord)}, nil
+	return store.Txn{If: append(slices.Clip(h.pendingConds), h.ifUnchanged()), Then: append(ops, putRecord)}, nil
 }
 
 // removalTxn returns the transaction that deletes a stack's history. If forgetSite is set, the transaction also forgets

@@ -1,0 +1,152 @@
+package stack
+
+import (
+	"context"
+	"errors"
+	"reflect"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/leadership"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/verdict"
+)
+
+// `secret update` and `config update` only store the new content and an object.Replacement, which says what version the name stands
+// for. The leader begins an operation that gives this version to the services, as soon as all of their stacks have their turn. If that
+// operation fails, the name stands for the former version again, and the next operation gives the services that one.
+
+// contentRecheck is how often UpdateContents looks at the tasks, which hold old versions. It does not watch them.
+const contentRecheck = 2 * time.Second
+
+// UpdateContents begins the operations for `secret update` and `config update`, and deletes the versions that nothing needs any more,
+// until ctx ends. It is the Run function of a leadership.Loop.
+func (s *Stacks) UpdateContents(ctx context.Context) error {
+	var watchers sync.WaitGroup
+	ctx, cancel := context.WithCancel(ctx)
+	defer watchers.Wait()
+	defer cancel()
+
+	changed, err := s.watchPrefixes(ctx, &watchers, object.KeyReplacement)
+	if err != nil {
+		return err
+	}
+	for {
+		select {
+		case <-changed:
+		case <-time.After(contentRecheck):
+		case <-ctx.Done():
+			return nil
+		}
+		if !leadership.Confirm(ctx) {
+			return nil
+		}
+
+		records, err := object.Replacements(ctx, s.store(), store.ReadLocal)
+		for _, record := range records {
+			if record.Ended() {
+				err = errors.Join(err, s.Services.Contents().DeleteUnusedVersions(ctx, record))
+			} else {
+				err = errors.Join(err, s.advanceReplacement(ctx, record))
+			}
+		}
+		if err != nil && ctx.Err() == nil {
+			s.Log.Debug("cannot go on with the update of a secret or config; will retry", "err", err)
+		}
+	}
+}
+
+// advanceReplacement begins the next operation of a replacement, or ends the replacement. It does nothing while it has to wait.
+func (s *Stacks) advanceReplacement(ctx context.Context, record *object.Replacement) error {
+	if record.Operation != "" {
+		h, err := s.loadOperation(ctx, record.Operation, store.ReadLocal)
+		if err != nil && !errdefs.IsNotFound(err) || err == nil && h.hasActiveRollout() {
+			return err
+		}
+	}
+	state, err := s.loadState(ctx, "")
+	if err != nil {
+		return err
+	}
+
+	var txn store.Txn
+	steps, isWaiting := contentSteps(state, record)
+	switch {
+	case len(steps) > 0:
+		op := newContentOperation(state, record, steps)
+		var waitsFor string
+		if txn, waitsFor, err = s.operationTxn(ctx, op); err != nil || waitsFor != "" {
+			return err
+		}
+		record.Operation = op.record.Rollout.ID
+	case isWaiting:
+		return nil
+	case record.IsRollingBack():
+		record.State = swarm.UpdateStateRollbackCompleted
+	default:
+		record.State = swarm.UpdateStateCompleted
+	}
+
+	save, err := record.SaveTxn()
+	if err == nil {
+		_, err = s.store().Txn(ctx, joinTxns(txn, save))
+	}
+	return err
+}
+
+// contentSteps returns a step for each service that lacks the current version, or is on its way to it. The steps do not wait for each
+// other, since a password may have to change at both ends. isWaiting is set if a service is left for a later operation. The services that a
+// rollback must leave alone are added to record.Kept.
+func contentSteps(state *clusterState, record *object.Replacement) (steps plan, isWaiting bool) {
+	for _, service := range state.services {
+		status := service.UpdateStatus
+		st := step{Action: update, ID: service.ID, ReleaseService: api.ReleaseService{Spec: service.Spec}}
+
+		switch {
+		case !record.IsUsedBy(service.Spec), slices.Contains(record.Kept, service.Spec.Name):
+		case record.IsCurrentIn(service.Spec):
+			// The service's own rollback, a deploy or an interrupted operation has given it the version.
+			if verdict.IsUpdating(status) || verdict.IsPaused(status) && !record.IsRollingBack() {
+				steps = append(steps, st)
+			}
+		case record.IsRollingBack() && state.replicaCounts[service.ID].StartingOnData && !verdict.IsPaused(status):
+			record.Kept = append(record.Kept, service.Spec.Name)
+		case isInUnrelatedUpdate(state.stored[service.ID], record):
+			isWaiting = true // an update on top of that would take away the spec that the service may have to roll back to
+		default:
+			st.Edit.Writes = true
+			steps = append(steps, st)
+		}
+	}
+
+	for i := range steps {
+		steps[i].Edit.Content = record
+	}
+	return steps, isWaiting
+}
+
+// isInUnrelatedUpdate reports whether a service is in an update that changes more than the version of this secret or config.
+func isInUnrelatedUpdate(service *object.Service, record *object.Replacement) bool {
+	if !verdict.IsUpdating(service.Update) {
+		return false
+	}
+	return service.Previous == nil || !reflect.DeepEqual(record.AppliedTo(*service.Previous), record.AppliedTo(service.Spec))
+}
+
+func newContentOperation(state *clusterState, record *object.Replacement, steps plan) operation {
+	var stacks []string
+	for _, st := range steps {
+		if name := st.Spec.Labels[api.LabelStack]; name != "" {
+			stacks = append(stacks, name)
+		}
+	}
+	op := newOperation(api.VerbUpdateContent, sortedUnique(stacks), &rolloutPlan{Steps: steps, EndedTasks: state.endedTasks()})
+	op.record.Name = "" // the runner needs the tasks of services outside of any stack too
+	return op
+}

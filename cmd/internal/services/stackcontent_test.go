@@ -1,0 +1,254 @@
+package services_test
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+)
+
+func TestSecretUpdateNeedsNoClient(t *testing.T) {
+	t.Parallel()
+	simulateApplication(t, func(t *testing.T, a *application) {
+		a.shareSecret()
+		for i, after := range []time.Duration{0, 30 * time.Millisecond, 2 * time.Second} {
+			id := a.replaceSecret(strings.Repeat("new", i+1))
+			a.pass(after)
+			leader := a.leader()
+			leader.kill()
+			leader.boot()
+			a.replacementEnds(swarm.UpdateStateCompleted, id)
+		}
+
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		if len(a.migrations["1"]) != 1 {
+			t.Errorf("the migration has run in %v", a.migrations["1"])
+		}
+	})
+}
+
+func TestFailedSecretUpdateGoesBackEverywhere(t *testing.T) {
+	t.Parallel()
+	simulateApplication(t, func(t *testing.T, a *application) {
+		a.shareSecret()
+		for _, victim := range []string{"app_web", "loose", "other_api"} {
+			a.replaceSecret("new")
+			a.pass(time.Second)
+			bad := a.replaceSecret("bad")
+			a.until("rollback", func() bool {
+				a.crashReplicas(victim, bad)
+				return a.replacement().State != swarm.UpdateStateUpdating
+			})
+
+			end := a.replacementEnds(swarm.UpdateStateRollbackCompleted, a.s.secret)
+			if !strings.HasPrefix(end.Error, "service "+victim+": ") {
+				t.Errorf("the error is %q", end.Error)
+			}
+		}
+
+		a.until("deletion of the failed versions", func() bool {
+			versions, err := object.SecretVersions(t.Context(), a.s.hosts[0].cluster.LocalStore.Store(), store.ReadLocal)
+			return err == nil && len(versions) == 1
+		})
+	})
+}
+
+func TestSecretUpdateSaysIfItsRollbackFails(t *testing.T) {
+	t.Parallel()
+	simulateApplication(t, func(t *testing.T, a *application) {
+		a.shareSecret()
+		id := a.replaceSecret("new")
+		a.until("update", func() bool { return a.versionsInUse()["loose"] == id })
+
+		services := a.s.hosts[0].control // it has seen that update
+		loose, err := services.ServiceInspect(t.Context(), "loose", false)
+		if err == nil {
+			_, err = services.ServiceUpdate(t.Context(), loose.ID, loose.Version.Index, loose.Spec, api.ServiceOptions{Rollback: "previous"})
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		a.until("end of the update", func() bool {
+			a.crashReplicas("app_web", a.s.secret)
+			return a.replacement().Ended()
+		})
+		end := a.replacement()
+		if end.State != swarm.UpdateStateRollbackPaused || !strings.HasPrefix(end.Error, "service loose: ") ||
+			!strings.HasPrefix(end.UndoError, "service app_web: ") {
+			t.Errorf("the update is %+v", end)
+		}
+	})
+}
+
+func TestSecretUpdateTakesItsTurn(t *testing.T) {
+	t.Parallel()
+	simulateApplication(t, func(t *testing.T, a *application) {
+		a.shareSecret()
+		number := a.submit(api.StackDeploy{Spec: a.releaseWithSecret("2")})
+		id := a.replaceSecret("new")
+		a.until("end of the deploy", func() bool {
+			hasVersion, hasEnded := a.versionsInUse()["loose"] == id, a.stack().Rollout.State.Ended()
+			if hasVersion && !hasEnded {
+				t.Fatal("the update has not waited for the deploy")
+			}
+			return hasEnded
+		})
+		if r := a.stack().Rollout; r.Release != number || r.State != api.ReleaseDeployed {
+			t.Fatalf("the rollout is %+v", r)
+		}
+		a.replacementEnds(swarm.UpdateStateCompleted, id)
+
+		// A stop does not wait, and the update goes on after it.
+		id = a.replaceSecret("newer")
+		a.until("update", func() bool { return a.versionsInUse()["loose"] == id })
+		a.succeeds(a.operate(appOperation(api.VerbStop)))
+		a.until("end of the update", func() bool { return a.replacement().Ended() })
+		if end := a.replacement(); end.State != swarm.UpdateStateCompleted || len(a.servers()) > 0 {
+			t.Errorf("the update is %+v, and the servers are %v", end, a.servers())
+		}
+	})
+}
+
+func TestPreviewExpiresWhenItsHostsAreUp(t *testing.T) {
+	t.Parallel()
+	simulateApplication(t, func(t *testing.T, a *application) {
+		a.ends(a.submit(api.StackDeploy{Spec: appRelease("1"), Expires: 5 * time.Minute}), api.ReleaseDeployed, "1")
+		leader := a.leader()
+		absent := a.s.hosts[(leader.index+1)%len(a.s.hosts)]
+		absent.cutPower()
+		remains := func() (services, policies int) {
+			all, _ := object.Services(t.Context(), leader.cluster.LocalStore.Store(), store.ReadLocal)
+			byStack, _ := object.Policies(t.Context(), leader.cluster.LocalStore.Store())
+			return len(all), len(byStack)
+		}
+
+		a.pass(4 * time.Minute)
+		if services, _ := remains(); services != 2 {
+			t.Fatalf("before its time, the preview has %d services", services)
+		}
+		a.pass(2 * time.Minute)
+		if services, policies := remains(); services != 0 || policies != 1 {
+			t.Fatalf("while a host is down, there are %d services and %d policies", services, policies)
+		}
+		absent.boot()
+		a.pass(2 * time.Minute)
+		if _, policies := remains(); policies != 0 {
+			t.Errorf("the policy stays\n%s", a.s)
+		}
+	})
+}
+
+func (a *application) releaseWithSecret(version string) *api.ReleaseSpec {
+	release := appRelease(version)
+	for _, service := range release.Services {
+		file := &swarm.SecretReferenceFileTarget{Name: "key", UID: "0", GID: "0", Mode: 0o400}
+		service.Spec.TaskTemplate.ContainerSpec.Secrets = []*swarm.SecretReference{{SecretID: a.s.secret, SecretName: "key", File: file}}
+	}
+	return release
+}
+
+// shareSecret gives the secret key to the stack app, to a service outside of any stack, and to two of another stack, of which one is
+// stopped.
+func (a *application) shareSecret() {
+	for _, h := range a.s.hosts {
+		mounted := h.files()
+		a.s.t.Cleanup(func() { // of the tasks that still run
+			for _, task := range mounted.List() {
+				_ = mounted.Remove(task)
+			}
+		})
+	}
+
+	a.ends(a.submit(api.StackDeploy{Spec: a.releaseWithSecret("1")}), api.ReleaseDeployed, "1")
+	other := map[string]string{api.LabelStack: "other"}
+	for name, labels := range map[string]map[string]string{"loose": nil, "other_api": other, "other_idle": other} {
+		spec := a.releaseWithSecret("1").Services[1].Spec
+		spec.Name, spec.Labels, spec.TaskTemplate.ContainerSpec.Image = name, labels, name+":1"
+		if name == "other_api" { // its own update never pauses
+			spec.UpdateConfig.FailureAction = swarm.UpdateFailureActionContinue
+			spec.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionAny, Delay: new(time.Second)}
+		}
+		if _, err := a.manager().control.ServiceCreate(a.s.t.Context(), spec, api.ServiceOptions{}); err != nil {
+			a.s.t.Fatal(err)
+		}
+	}
+	a.succeeds(a.operate(api.StackOperation{Stack: "other", Verb: api.VerbStop, Services: []string{"other_idle"}}))
+	a.pass(10 * time.Second)
+}
+
+// replaceSecret returns the ID of the new version.
+func (a *application) replaceSecret(content string) string {
+	begun, err := a.manager().control.Contents().Replace(a.s.t.Context(), "secret", "key", []byte(content))
+	if err != nil {
+		a.s.t.Fatal(err)
+	}
+	return begun.ID
+}
+
+func (a *application) replacement() api.Replacement {
+	progress, err := a.manager().control.Contents().Replacement(a.s.t.Context(), "secret", "key")
+	if err != nil {
+		a.s.t.Fatal(err)
+	}
+	return progress
+}
+
+// versionsInUse returns the secret's ID in each service's spec, by service name.
+func (a *application) versionsInUse() map[string]string {
+	services, _ := object.Services(a.s.t.Context(), a.s.hosts[0].cluster.LocalStore.Store(), store.ReadLocal)
+	versions := map[string]string{}
+	for _, s := range services {
+		versions[s.Spec.Name] = s.Spec.TaskTemplate.ContainerSpec.Secrets[0].SecretID
+	}
+	return versions
+}
+
+// eachReplica calls visit for each running container, with its task.
+func (a *application) eachReplica(visit func(h *host, container string, task *object.Task)) {
+	for _, h := range a.s.hosts {
+		tasks, _ := object.Tasks(a.s.t.Context(), h.cluster.LocalStore.Store(), store.ReadLocal)
+		for _, c := range h.running() {
+			if i := slices.IndexFunc(tasks, func(t *object.Task) bool { return t.ID == c.Config.Labels[object.LabelTaskID] }); i >= 0 {
+				visit(h, c.ID, tasks[i])
+			}
+		}
+	}
+}
+
+func (a *application) crashReplicas(service, version string) {
+	a.eachReplica(func(h *host, container string, task *object.Task) {
+		if task.Name == service && task.Spec.ContainerSpec.Secrets[0].SecretID == version {
+			_ = h.set(container, "exited", 1)
+		}
+	})
+}
+
+// replacementEnds wants the update of the secret to end in a state, and all services and their replicas to have a version then.
+func (a *application) replacementEnds(state swarm.UpdateState, version string) (end api.Replacement) {
+	a.until("end of the update", func() bool { end = a.replacement(); return end.Ended() })
+	if end.State != state {
+		a.s.t.Fatalf("the update is %+v, want %s\n%s", end, state, a.s)
+	}
+	for name, id := range a.versionsInUse() {
+		if id != version {
+			a.s.t.Errorf("after %s, %s has another version", state, name)
+		}
+	}
+
+	a.until("two replicas of each running service, all with the version", func() bool {
+		replicas := map[string]int{}
+		a.eachReplica(func(_ *host, _ string, task *object.Task) {
+			replicas[task.Name+" "+task.Spec.ContainerSpec.Secrets[0].SecretID]++
+		})
+		return maps.Equal(replicas, map[string]int{"app_web " + version: 2, "loose " + version: 2, "other_api " + version: 2})
+	})
+	return end
+}
