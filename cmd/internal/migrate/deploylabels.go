@@ -2,7 +2,6 @@ package migrate
 
 import (
 	"context"
-	"encoding/json"
 	"net/url"
 	"slices"
 	"time"
@@ -14,25 +13,33 @@ const (
 	labelGivenAttributes = "io.minictl.deploy.given-attributes" // a URL query by target
 )
 
-// moveDeployLabelsToSites puts them into the site of each release and rollback. A stack's record gets those of its last stored release.
+// moveDeployLabelsToSites puts them into the site of each release and rollback. A stack's record gets those of its services, because its
+// last release may have been rolled back.
 func moveDeployLabelsToSites(ctx context.Context, c Cluster) error {
-	lastServices, lastNumbers := map[string][]jsonTree{}, map[string]int64{}
-	err := editTrees(ctx, c.Store, "stack-release/", func(release jsonTree) {
-		addToSite(release, release.list("Services"))
+	err := editTrees(ctx, c.Store, "stack-release/", func(release jsonTree) { addToSite(release, release.list("Services")) })
+	if err != nil {
+		return err
+	}
 
-		stack := release.text("Stack")
-		text, _ := release["Number"].(json.Number)
-		if number, _ := text.Int64(); number > lastNumbers[stack] {
-			lastServices[stack], lastNumbers[stack] = release.list("Services"), number
+	services, err := readTrees(ctx, c.Store, "service/")
+	if err != nil {
+		return err
+	}
+	servicesByStack := map[string][]jsonTree{}
+	for _, service := range services {
+		stack := service.at("spec", "Labels").text("com.docker.stack.namespace")
+		servicesByStack[stack] = append(servicesByStack[stack], jsonTree{"Spec": service["spec"]})
+	}
+	err = editTrees(ctx, c.Store, "stack/", func(stack jsonTree) {
+		// In a repeated run, some of the services have lost their labels.
+		if stack["TagTimes"] == nil && stack["GivenAttributes"] == nil {
+			addToSite(stack, servicesByStack[stack.text("Name")])
 		}
 	})
 	if err != nil {
 		return err
 	}
-	err = editTrees(ctx, c.Store, "stack/", func(stack jsonTree) { addToSite(stack, lastServices[stack.text("Name")]) })
-	if err != nil {
-		return err
-	}
+
 	err = editTrees(ctx, c.Store, "stack-course/", func(plan jsonTree) {
 		if wayBack := plan.at("Back"); wayBack.at("Site") != nil {
 			addToSite(wayBack.at("Site"), slices.Concat(plan.list("Plan"), wayBack.list("Restore"), wayBack.list("OneShots")))

@@ -10,9 +10,9 @@ func TestDeployLabelsMoveToSites(t *testing.T) {
 	records := func(isOld bool) map[string]string {
 		labels := func(number int) string {
 			if !isOld {
-				return `{"team":"shop"}`
+				return `{"com.docker.stack.namespace":"shop"}`
 			}
-			return fmt.Sprintf(`{"team":"shop","io.minictl.deploy.tagged":"20%02d-01-01T00:00:00.5Z",`+
+			return fmt.Sprintf(`{"com.docker.stack.namespace":"shop","io.minictl.deploy.tagged":"20%02d-01-01T00:00:00.5Z",`+
 				`"io.minictl.deploy.given-attributes":"%%2Fkey=mode&%%2Fkey=uid"}`, number)
 		}
 		spec := func(number int) string {
@@ -34,6 +34,7 @@ func TestDeployLabelsMoveToSites(t *testing.T) {
 			"stack/removed":         `{"Name":"removed"}`,
 			"stack-release/shop/9":  release(9),
 			"stack-release/shop/10": release(10),
+			"stack-release/shop/11": release(11), // rolled back
 			"stack-course/shop":     gzippedJSON(`{"Back":{"Site":{` + site(9) + `},"Restore":[{"Spec":` + spec(9) + `}]}}`),
 			"service/1":             `{"version":2,"spec":` + spec(10) + `,"previous":` + spec(9) + `}`,
 			"task/1":                `{"labels":` + labels(10) + `}`,

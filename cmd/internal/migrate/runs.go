@@ -36,7 +36,14 @@ func addCausesAndAttempts(ctx context.Context, c Cluster) error {
 	if err != nil {
 		return err
 	}
-	return editTrees(ctx, c.Store, "task-status/", addCauses)
+
+	permittedRuns := map[string]int{} // by container
+	for id, task := range tasks {
+		if container := statuses[id].text("container"); container != "" {
+			permittedRuns[container] = wholeNumber(task["run"])
+		}
+	}
+	return editTrees(ctx, c.Store, "task-status/", func(status jsonTree) { addCauses(status, permittedRuns[status.text("container")]) })
 }
 
 // readTrees returns the records under a prefix, by the rest of their keys.
@@ -77,15 +84,16 @@ func countedEnds(task, status jsonTree, tasks, statuses map[string]jsonTree) (en
 		isSameReplica := other["service"] == task["service"] && other["slot"] == task["slot"] && (task["slot"] != nil || other["node"] == task["node"])
 		state := statuses[id].text("state")
 		hasExited := state == "failed" || state == "complete" || state == "rejected"
-		if isSameReplica && other["version"] == task["version"] && hasExited && createdAt(other).Before(createdAt(task)) {
+		isSameIteration := other.at("iteration")["Index"] == task.at("iteration")["Index"]
+		if isSameReplica && isSameIteration && other["version"] == task["version"] && hasExited && createdAt(other).Before(createdAt(task)) {
 			ends = append(ends, statuses[id].text("time"))
 		}
 	}
 	return ends
 }
 
-// addCauses converts one status.
-func addCauses(status jsonTree) {
+// addCauses converts one status. permittedRun is the last run that the leader has begun, with which the container's count started over.
+func addCauses(status jsonTree, permittedRun int) {
 	for _, exit := range status.list("exits") {
 		if exit["cause"] == nil && exit.text("err") == "" {
 			exit["cause"] = "completed"
@@ -105,7 +113,7 @@ func addCauses(status jsonTree) {
 	}
 
 	// The last exit of a task that has ended is no restart yet.
-	restarts := min(wholeNumber(status["exitCount"]), wholeNumber(status["run"]))
+	restarts := min(wholeNumber(status["exitCount"]), wholeNumber(status["run"])-permittedRun)
 	if _, isCounted := status["attempts"]; restarts > 0 && !isCounted && status["cause"] == nil {
 		status["attempts"] = map[string]any{"count": restarts}
 		if status["exhausted"] != nil {

@@ -21,6 +21,17 @@ func TestEndsGetCausesAndAttemptsAreCounted(t *testing.T) {
 			`{"run":2,"exitCount":2,"attempts":{"count":2},` +
 				`"exits":[{"code":1,"err":"task: non-zero exit (1)","cause":"other"},{"run":1,"cause":"completed"}]}`,
 		}},
+		"a reboot has reset the count": {
+			"task/1": {`{"id":"1","run":3}`, ""},
+			"task-status/1": {
+				`{"container":"c","run":4,"exitCount":3}`, `{"container":"c","run":4,"exitCount":3,"attempts":{"count":1}}`,
+			},
+		},
+		"an earlier run of a job": {
+			"task/1":        {`{"id":"1","iteration":{"Index":1},"created":"2025-01-01T00:00:00Z",` + limited + `}`, ""},
+			"task-status/1": {`{"state":"complete",` + at + `}`, ""},
+			"task/2":        {`{"id":"2","iteration":{"Index":2},"created":"2026-01-01T00:00:00Z",` + limited + `}`, ""},
+		},
 		"stopped by a user": {"task-status/1": {`{"stoppedByUser":true}`, `{"cause":"stopped-by-user"}`}},
 		"paused":            {"task-status/1": {`{"down":"its container is paused"}`, `{"down":"its container is paused","paused":true}`}},
 		"stopped while unhealthy": {"task-status/1": {

@@ -230,7 +230,7 @@ func (s taskDetails) view(t *object.Task) swarm.Task {
 			v.Status.Message = messagePending
 		}
 	}
-	if last, _ := life.LastExit(); st.ExitCount > 0 && life.Rules.KeepsContainer {
+	if last, _ := life.LastExit(); st.ExitCount > 0 && t.OutlivesExits() {
 		exits := api.TaskExits{Count: st.ExitCount, Time: last.End, Code: last.ExitCode, Err: last.Err()}
 		exits.OutOfMemory = last.Cause == replica.OutOfMemory
 		v.Labels[api.LabelExits] = exits.Label()

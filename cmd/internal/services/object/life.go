@@ -88,6 +88,9 @@ func (t *Task) RestartAfter(latest replica.Run) replica.Restart {
 // isRestartedByHost reports whether the task's host has begun its latest run, rather than the leader.
 func (t *Task) isRestartedByHost() bool { return t.Status.Run > t.Run }
 
+// OutlivesExits reports whether the task may have exits that have not ended it. Without a leader, hosts restart Swarm's tasks too.
+func (t *Task) OutlivesExits() bool { return t.Rules().KeepsContainer || t.Status.Run > 0 }
+
 // AwaitsRestart reports whether the task's container has exited, and its host is going to start it again.
 func (t *Task) AwaitsRestart() bool {
 	return t.isRestartedByHost() && t.Wanted() && t.State() == swarm.TaskStateStarting && t.Status.PID == 0
@@ -141,6 +144,7 @@ func (s Status) NextRun() Status {
 	return Status{
 		Node:      s.Node,
 		Container: s.Container,
+		Anonymous: s.Anonymous,
 		Run:       s.Run + 1,
 		ExitCount: s.ExitCount,
 		Exits:     s.Exits,

@@ -39,7 +39,11 @@ func (k *containerKeeper) announceDeploy(s *object.Service, t *object.Task) {
 	}
 }
 
-func isStartRequested(t *object.Task) bool { return t.Status.StartRequested != 0 }
+// isStartRequested reports whether a user wants to start a task's container. A worker can write that into any status of its own, and
+// must not get a failed job or a Swarm task repeated that way.
+func isStartRequested(t *object.Task) bool {
+	return t.Status.StartRequested != 0 && t.Rules().KeepsContainer
+}
 
 // makeNewest sorts a task that is about to end, and keeps its container, behind the successors that have failed to replace it.
 // The newest task says what becomes of a replica, such as that it stays stopped, and only its container can be started.

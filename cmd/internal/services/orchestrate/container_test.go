@@ -115,6 +115,16 @@ func TestStoppedContainerStaysStoppedUntilItIsStarted(t *testing.T) {
 	}
 }
 
+func TestHostCannotHaveASwarmTaskRepeated(t *testing.T) {
+	w := newSim(t, 3)
+	w.create("web", 1, neverRestarted)
+	w.run(time.Minute)
+
+	w.report("t001", func(st *status) { st.State, st.StartRequested = swarm.TaskStateFailed, w.services["web"].Version })
+	w.run(time.Minute)
+	wantLive(t, w, "web", "")
+}
+
 func TestContainerStartsItsStoppedService(t *testing.T) {
 	w := deployed(t)
 	w.setStopped("web", "true")

@@ -83,7 +83,7 @@ func (e *evaluation) countNewExits(task *object.Task, life replica.Life) int {
 	switch {
 	case !isEarlier:
 		return 1 // the request does not say which exits preceded the change
-	case life.Rules.KeepsContainer:
+	case task.OutlivesExits():
 		return task.Status.ExitCount - before
 	}
 	return 0 // the task has ended with its earlier exit

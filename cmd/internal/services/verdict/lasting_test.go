@@ -37,6 +37,17 @@ func TestThirdExitSinceTheChangeFailsTheService(t *testing.T) {
 	}
 }
 
+func TestSwarmTaskThatItsHostHasRestartedCountsOnlyNewExits(t *testing.T) {
+	p := newPoller(t)
+	task := p.addTask(1, swarm.TaskStateStarting)
+	setExits(task, 1)
+	p.request.EarlierTasks = EarlierTasks(p.cluster.Tasks)
+
+	setExits(task, 1+MaxFailures)
+	task.Spec.ContainerSpec.Labels = nil
+	p.expect(api.VerdictFailed, api.VerdictCrashLoop)
+}
+
 // withUnhealthyReplica returns a poller whose service web has a replica that has just turned unhealthy, and is checked every second.
 func withUnhealthyReplica(t *testing.T) *poller {
 	t.Helper()
