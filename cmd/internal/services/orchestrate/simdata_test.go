@@ -75,7 +75,8 @@ func (w *sim) starts(t *object.Task) {
 		w.data[key] = c.ID
 
 		for _, o := range w.tasks {
-			mayOverlap := t.SharesStorage() && o.Service == t.Service && o.Node == t.Node
+			restartsBesideSuccessor := o.SharesStorage() && o.Replaces == t.ID // after a crash during the overlap that the user has asked for
+			mayOverlap := (t.SharesStorage() || restartsBesideSuccessor) && o.Service == t.Service && o.Node == t.Node
 			if o.Name == t.Name && o.Place() == t.Place() && w.alive(o) && !o.Lost && !mayOverlap {
 				w.Fatalf("%s starts beside %s\n%s", t.ID, o.ID, w)
 			}
