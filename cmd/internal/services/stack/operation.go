@@ -40,6 +40,11 @@ func (s *Stacks) StackOperate(ctx context.Context, req api.StackOperation) (api.
 
 	var response api.OperationResponse
 	err := s.updateStore(ctx, what, func(ctx context.Context) (store.Txn, error) {
+		// The record changes with each step of a deploy, so the plan cannot miss a service that one creates meanwhile.
+		before, err := s.loadRecord(ctx, req.Stack, store.ReadLocal)
+		if err != nil {
+			return store.Txn{}, err
+		}
 		op, err := s.planOperation(ctx, req)
 		if err != nil {
 			return store.Txn{}, refusal{err}
@@ -51,6 +56,7 @@ func (s *Stacks) StackOperate(ctx context.Context, req api.StackOperation) (api.
 		}
 
 		response = api.OperationResponse{Rollout: op.record.Rollout}
+		txn.If = append(txn.If, before.ifUnchanged())
 		if op.plan.removesStack() {
 			const forgetSite = false
 			return s.withStackRemoval(ctx, txn, req.Stack, forgetSite)
@@ -210,6 +216,12 @@ func (s *Stacks) operationTxn(ctx context.Context, op operation) (txn store.Txn,
 func (op operation) supersedes(active *api.StackRollout) bool {
 	if active.Verb == "" {
 		return op.plan.removesStack()
+	}
+
+	if active.Verb == api.VerbStop {
+		// A stop may take long, and compose kill must not wait for it. But none of its services may be left running.
+		isLeftOut := func(entry api.ServiceProgress) bool { return !entry.Done && op.plan.Steps.step(entry.Service) == nil }
+		return op.record.Rollout.Verb.EndsReplicas() && !slices.ContainsFunc(active.Services, isLeftOut)
 	}
 
 	starts := !active.Verb.EndsReplicas()

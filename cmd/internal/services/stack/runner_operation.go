@@ -84,7 +84,9 @@ func nextRestart(st step, tasks []*object.Task) (next *object.Task, isRestarting
 			if isOldRun && t.Wanted() && !t.Ended() && !t.Restart {
 				return t, true
 			}
-			isBack = isBack || !isOldRun && t.Serves() || t.Finished() && !t.Restart
+			// A periodic program's run may be too short to be seen.
+			hasStarted := !isOldRun && t.Wanted() && (t.Serves() || t.Rules().Periodic)
+			isBack = isBack || hasStarted || t.Finished() && !t.Restart
 		}
 		if !isBack && len(ofReplica) > 0 {
 			return nil, true
