@@ -7,10 +7,10 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/updateorder"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/replica"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
@@ -98,10 +98,10 @@ func newPrivatePorts(was, now *swarm.ServiceSpec) (out []string) {
 // downtime returns advice if updating with docker's defaults would drop requests. It skips services whose tasks
 // cannot run side by side, or could corrupt data if they did.
 func downtime(service *object.Service) []string {
-	s, o := &service.Spec, service.Options
+	s := &service.Spec
 	r := s.Mode.Replicated
 	startFirst := s.UpdateConfig != nil && s.UpdateConfig.Order == swarm.UpdateOrderStartFirst
-	if r == nil || *r.Replicas != 1 || startFirst || o.Exclusive || o.SharesData || len(o.Ports) > 0 || !loadBalanced(s) || writes(service) {
+	if r == nil || *r.Replicas != 1 || startFirst || !loadBalanced(s) || updateorder.Obstacle(*s) != "" {
 		return nil
 	}
 	return []string{fmt.Sprintf("service %s has one replica, and an update stops it before the next one runs: requests fail meanwhile. "+
@@ -113,19 +113,5 @@ func loadBalanced(s *swarm.ServiceSpec) bool {
 	if s.EndpointSpec == nil {
 		return len(networksOf(s)) > 0
 	}
-	for _, p := range s.EndpointSpec.Ports {
-		if p.PublishMode == swarm.PortConfigPublishModeHost {
-			return false // the old task holds the port until it stops
-		}
-	}
 	return len(s.EndpointSpec.Ports) > 0 || len(networksOf(s)) > 0 && s.EndpointSpec.Mode == swarm.ResolutionModeVIP
-}
-
-func writes(s *object.Service) bool {
-	for _, m := range s.Mounts() {
-		if !m.ReadOnly && m.Type != mount.TypeTmpfs {
-			return true
-		}
-	}
-	return false
 }

@@ -39,7 +39,7 @@
 // # What a team shares
 //
 // Apart from its releases, a stack has stored variables (variables.go), a journal of all changes (changes.go), and a policy. The policy
-// either protects the stack from removals (policy.go), or makes it a preview that expires (preview.go, expire*.go). A change that looks
+// either protects the stack from removals (policy.go), or makes it a preview that expires (preview.go, expire.go). A change that looks
 // like an accident (hazards*.go) needs the stack's name (confirm.go). Changes that bypass a release pass through direct.go.
 //
 // # Changes of leader
