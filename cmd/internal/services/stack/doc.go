@@ -41,6 +41,7 @@
 // Apart from its releases, a stack has stored variables (variables.go), a journal of all changes (changes.go), and a policy. The policy
 // either protects the stack from removals (policy.go), or makes it a preview that expires (preview.go, expire.go). A change that looks
 // like an accident (hazards*.go) needs the stack's name (confirm.go). Changes that bypass a release pass through direct.go.
+// The leader begins the operations for secret update and config update (content.go), which may concern several stacks.
 //
 // # Changes of leader
 //
