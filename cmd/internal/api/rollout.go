@@ -67,11 +67,14 @@ type StackDeploy struct {
 	Auth map[string]string `json:",omitempty"`
 }
 
-// StackCheck is what stack deploy is about to write, one object after another. A spec needs only its labels, image, variables, secrets,
-// mounts and constraints.
+// StackCheck is what stack deploy is about to write, one object after another. Its networks and secrets may not exist yet.
 type StackCheck struct {
-	Services  []swarm.ServiceSpec
-	Schedules []ScheduleChange `json:",omitempty"`
+	Services      []swarm.ServiceSpec
+	Schedules     []ScheduleChange `json:",omitempty"`
+	SwitchStorage bool             `json:",omitempty"`
+
+	// Auth holds the X-Registry-Auth values, by service.
+	Auth map[string]string `json:",omitempty"`
 }
 
 // StackPlan is the response to a StackDeploy.

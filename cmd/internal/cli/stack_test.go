@@ -18,7 +18,7 @@ func TestStackFileMessages(t *testing.T) {
 		command, keys, want string
 		code                int
 	}{
-		{"config", `tmpfs: /run`, "WARNING: services.db.tmpfs: ", 0},
+		{"config", `depends_on: [a]`, "WARNING: services.db.depends_on: ", 0},
 		{"config", `mem_limit: 1g`, "mem_limit: Set resource limits using deploy.resources", 1},
 		{"config", `[`, "stack.yml: yaml: ", 1},
 		{"config", `ports: ["127.0.0.1:5432:5432"]`, "cannot be on one address", 1},
@@ -193,6 +193,46 @@ func TestStackRefusesARenameBeforeAnyChange(t *testing.T) {
 		changed := strings.Contains(fmt.Sprint(d.Requests()), "POST")
 		if (r.Code != 0) != refused || changed == refused || strings.Contains(r.Err, "--prune to remove shop_web") != refused {
 			t.Errorf("%s: %+v; %q", image, r, d.Requests())
+		}
+	}
+}
+
+func TestStackDeployAppliesConfinement(t *testing.T) {
+	for keys, want := range map[string]string{
+		`tmpfs: /run`:                                     `"Mounts":[{"Type":"tmpfs","Target":"/run",`,
+		`tmpfs: ["/a:size=1k,mode=700,exec"]`:             `"TmpfsOptions":{"SizeBytes":1024,"Mode":448,"Options":[["exec"]]}`,
+		`tmpfs: /a, volumes: [{type: tmpfs, target: /a}]`: `"Mounts":[{"Type":"tmpfs","Target":"/a"}]`,
+		`security_opt: ["no-new-privileges:true"]`:        `"NoNewPrivileges":true`,
+		`tmpfs: "/a:uid=1"`:                               "",
+		`security_opt: ["seccomp=strict.json"]`:           "",
+	} {
+		d := stackDaemon(t, `[]`)
+		file := "services: {web: {image: shop, " + keys + "}}"
+		r := clitest.RunInput(t, d, file, strings.Fields("stack deploy --resolve-image never -c - shop")...)
+		if want == "" {
+			if r.Code == 0 || !strings.Contains(r.Err, "use minictl deploy") || strings.Contains(fmt.Sprint(d.Requests()), "POST") {
+				t.Errorf("%s: %+v; %q", keys, r, d.Requests())
+			}
+		} else if body := string(d.Find(t, "POST", "/services/create").Body); !strings.Contains(body, want) {
+			t.Errorf("%s: %+v; sent %s", keys, r, body)
+		}
+	}
+}
+
+func TestStackDeployAsksBeforeItsFirstWrite(t *testing.T) {
+	d := stackDaemon(t, `[{"Spec": {"Name": "shop_db", "Labels": {"com.docker.stack.image": "postgres"},
+		"TaskTemplate": {"ContainerSpec": {"Image": "postgres@sha256:1"}}}}]`)
+	d.Handle("POST /cluster/stacks/shop/check", clitest.JSON(409, `{"message": "shop_db would write to /srv/live"}`))
+
+	const file = "services: {db: {image: postgres, volumes: ['/srv/live:/data'], ports: ['0.0.0.0:81:80']}}"
+	r := clitest.RunInput(t, d, file, strings.Fields("stack deploy --resolve-image changed --switch-storage -c - shop")...)
+	if r.Code == 0 || !strings.Contains(r.Err, "would write to /srv/live") || strings.Count(fmt.Sprint(d.Requests()), "POST") != 1 {
+		t.Errorf("%+v; %q", r, d.Requests())
+	}
+	body := string(d.Find(t, "POST", "/cluster/stacks/shop/check").Body)
+	for _, want := range []string{`"Source":"/srv/live"`, `"Name":"@0.0.0.0"`, `"Image":"postgres@sha256:1"`, `"SwitchStorage":true`} {
+		if !strings.Contains(body, want) {
+			t.Errorf("the check lacks %s: %s", want, body)
 		}
 	}
 }

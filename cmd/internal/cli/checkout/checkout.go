@@ -159,3 +159,17 @@ func EditedAt(ctx context.Context, file string, info fs.FileInfo) time.Time {
 	}
 	return time.Unix(seconds, 0)
 }
+
+// HidesEdits reports whether a file is in a shallow clone that cannot show that the file is the same as in a commit, which may be empty.
+func HidesEdits(ctx context.Context, file, commit string) bool {
+	git := exec.CommandContext(ctx, "git", "rev-parse", "--is-shallow-repository")
+	git.Dir = filepath.Dir(file)
+	if answer, _ := git.Output(); strings.TrimSpace(string(answer)) != "true" {
+		return false
+	}
+
+	git = exec.CommandContext(ctx, "git", "--literal-pathspecs", "diff-tree", "--quiet", "-r", "--end-of-options", commit, "HEAD",
+		"--", filepath.Base(file))
+	git.Dir = filepath.Dir(file)
+	return git.Run() != nil
+}

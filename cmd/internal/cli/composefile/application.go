@@ -43,8 +43,11 @@ type Application struct {
 	Refusals []string
 	// Unapplied is like Refusals, for what is harmless, uncertain, or the user's choice. Every deploy must say all of it.
 	Unapplied []string
-	// LastDeployed is the time of the running release, or zero. The caller sets it for ReportHomeMount.
+	// Doubts is like Refusals, for what only the user can tell from a harmless difference, and has to confirm.
+	Doubts []string
+	// LastDeployed and LastCommit are those of the running release, or zero. The caller sets them for ReportHomeMount.
 	LastDeployed time.Time
+	LastCommit   string
 
 	subjects map[string][]string // the services that a note is about
 	deployed []swarm.ServiceSpec // the stack's services before this deploy

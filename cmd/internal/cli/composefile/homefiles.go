@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"maps"
 	"os"
@@ -172,7 +173,7 @@ func hasContent(local file, h *tar.Header, content io.Reader) (bool, error) {
 // is not complete, it refuses a mount that is new or read-only.
 func (a *Application) ReportHomeMount(ctx context.Context, m HomeMount, comparison HomeComparison) {
 	shared, ignored := m.filesToCompare(ctx)
-	var edited, unsure []string
+	var edited, unsure, undated []string
 	for name, changedOnHome := range sorted(comparison.differing) {
 		local, isShared := shared[name]
 		switch {
@@ -180,6 +181,9 @@ func (a *Application) ReportHomeMount(ctx context.Context, m HomeMount, comparis
 			unsure = append(unsure, name)
 		case m.isWritable && a.mayBeRewritten(ctx, local, changedOnHome):
 			unsure = append(unsure, name)
+			if checkout.EditedAt(ctx, local.at, local).IsZero() && checkout.HidesEdits(ctx, local.at, a.LastCommit) {
+				undated = append(undated, name)
+			}
 		default:
 			edited = append(edited, name)
 		}
@@ -194,6 +198,9 @@ func (a *Application) ReportHomeMount(ctx context.Context, m HomeMount, comparis
 	case mayMissEdits && !m.isWritable && len(a.deployed) > 0: // a stack without services cannot have a replica to ask
 		a.refuse("changes to %s would go unnoticed, because it is too large to compare or no replica shows it. The mounted one %s",
 			m.Path, m.advice)
+	case len(undated) > 0:
+		a.Doubts = append(a.Doubts, fmt.Sprintf("the server has another version of %s, and this shallow clone cannot tell whether you have "+
+			"edited it: fetch the whole history. The mounted %s %s", someBelow(m.Path, undated), m.Path, m.advice))
 	case len(unsure) > 0:
 		a.AddUnapplied("the server has another version of %s, which stays. The mounted %s %s", someBelow(m.Path, unsure), m.Path, m.advice)
 	case !comparison.isComplete && len(shared)+len(ignored) > 0:

@@ -29,7 +29,9 @@ func TestMountsOfAnotherFolder(t *testing.T) {
 		t.Fatalf("another folder compares %v", mounts)
 	}
 
-	compare := func(onHome files) *Application { return compareWithHome(t, mounts[0], onHome, time.Time{}, time.Time{}) }
+	compare := func(onHome files) *Application {
+		return compareWithHome(t, mounts[0], onHome, time.Time{}, time.Time{}, "")
+	}
 	wantRefused(t, "the same files", compare(files{"page": "new", "sub/b": "b", "upload": "1"}), "")
 	wantRefused(t, "edits", compare(files{"page": "old"}), "to ./src/page, ./src/sub/b do not arrive, because the mounted ./src is that of "+r1)
 	wantUnapplied(t, "too much to read", compare(files{"a": strings.Repeat("x", maxCompared), "page": "new"}), "cannot tell whether ./src")
@@ -54,7 +56,7 @@ func TestNewMountFromAnotherFolder(t *testing.T) {
 }
 
 // compareWithHome reports a mount whose files on the home were all changed at one time.
-func compareWithHome(t *testing.T, m HomeMount, onHome files, changed, deployed time.Time) *Application {
+func compareWithHome(t *testing.T, m HomeMount, onHome files, changed, deployed time.Time, commit string) *Application {
 	t.Helper()
 	var archive bytes.Buffer
 	w := tar.NewWriter(&archive)
@@ -67,7 +69,7 @@ func compareWithHome(t *testing.T, m HomeMount, onHome files, changed, deployed 
 	}
 	_ = w.Close()
 
-	app := &Application{LastDeployed: deployed}
+	app := &Application{LastDeployed: deployed, LastCommit: commit}
 	app.ReportHomeMount(t.Context(), m, m.Compare(t.Context(), &archive))
 	return app
 }
@@ -101,16 +103,24 @@ func TestOnlyEditsOfAHomeMountAreRefused(t *testing.T) {
 		"edited after the home's":        {data, files{"conf": "first"}, 2, "the changes to ./data/conf do not", ""},
 		"rewritten on the home":          {data, files{"conf": "other"}, 4, "", stays},
 		"removed on the home":            {data, files{}, 4, "", stays},
-		"a shallow clone":                {mountsIn(shallowClone(t, dir))[0], files{"conf": "other"}, 2, "", stays},
 	} {
-		app := compareWithHome(t, c.mount, c.onHome, day(c.day), day(4))
+		app := compareWithHome(t, c.mount, c.onHome, day(c.day), day(4), "")
 		if c.refusal != "" {
 			wantRefused(t, name, app, c.refusal)
 		} else {
 			wantUnapplied(t, name, app, c.warning)
 		}
 	}
-	wantRefused(t, "edited since the deploy, and rewritten", compareWithHome(t, data, files{"conf": "other"}, day(4), day(2)), "./data/conf do not")
+	rewritten := files{"conf": "other"}
+	wantRefused(t, "edited since the deploy, and rewritten", compareWithHome(t, data, rewritten, day(4), day(2), ""), "./data/conf do not")
+
+	inClone := mountsIn(shallowClone(t, dir))[0]
+	for _, running := range []string{"", "0123456789abcdef"} {
+		if app := compareWithHome(t, inClone, rewritten, day(4), day(2), running); len(app.Doubts) != 1 {
+			t.Errorf("a shallow clone without the commit %q has the doubts %q", running, app.Doubts)
+		}
+	}
+	wantUnapplied(t, "a shallow clone of the running commit", compareWithHome(t, inClone, rewritten, day(4), day(4), "HEAD"), stays)
 }
 
 func TestReadOnlyHomeMountMustBeCompared(t *testing.T) {

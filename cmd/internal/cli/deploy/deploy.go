@@ -98,7 +98,7 @@ type deployAttempt struct {
 	site         composefile.Site
 	app          *composefile.Application // the project, translated into specs of services and other objects
 	orphans      []string                 // the stack's services that the files no longer have, unless they are being pruned
-	unchecked    []string                 // see uncheckedData
+	unchecked    []string                 // see uncheckedData and Application.Doubts
 	volumeExists map[string]bool
 	request      api.StackDeploy
 
@@ -146,6 +146,7 @@ func (d *deployer) deploy(ctx context.Context, project *composefile.Project, sta
 	if !a.consent.SwitchStorage && !a.limits.NoRecreate {
 		a.unchecked = uncheckedData(a.app, inspections)
 	}
+	a.unchecked = append(a.unchecked, a.app.Doubts...)
 	if err := a.checkRefusals(ctx); err != nil {
 		return err
 	}

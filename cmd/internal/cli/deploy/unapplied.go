@@ -31,6 +31,7 @@ func reportUnapplied(ctx context.Context, stack *stackState, app *composefile.Ap
 
 	if running := stack.Running(); running != nil {
 		app.LastDeployed = running.Time
+		app.LastCommit = strings.TrimSuffix(running.Commit, api.DirtySuffix)
 	}
 
 	comparisons := map[string]composefile.HomeComparison{} // by path

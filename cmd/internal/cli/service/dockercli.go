@@ -31,6 +31,8 @@ type dockerCLI struct {
 	found     []swarm.Service     // by the command so far
 	listed    []string            // the scheduled jobs that the command has listed
 
+	confinements map[string]stackfile.Confinement // of a stack's files, by service
+
 	routes routed
 	// portAddresses returns what the flags or a stack's files say of a service's ports. It is nil for a command that has neither.
 	portAddresses func(service string) stackfile.PortAddresses

@@ -44,6 +44,7 @@ type scheduleClient struct {
 func (c scheduleClient) ServiceCreate(ctx context.Context, o client.ServiceCreateOptions) (r client.ServiceCreateResult, err error) {
 	c.setTimeout(&o.Spec)
 	c.s.setExclusions(&o.Spec)
+	c.s.confinements[o.Spec.Name].Apply(&o.Spec)
 	if err = c.schedule(ctx, &o.Spec); err == nil {
 		r, err = c.APIClient.ServiceCreate(ctx, o)
 	}
@@ -59,6 +60,7 @@ func (c scheduleClient) ServiceUpdate(
 ) (r client.ServiceUpdateResult, err error) {
 	c.setTimeout(&o.Spec)
 	c.s.setExclusions(&o.Spec)
+	c.s.confinements[o.Spec.Name].Apply(&o.Spec)
 	if err = c.schedule(ctx, &o.Spec); err == nil {
 		r, err = c.APIClient.ServiceUpdate(ctx, id, o)
 	}

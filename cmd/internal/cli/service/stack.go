@@ -13,6 +13,8 @@ import (
 	"strings"
 
 	"github.com/containerd/errdefs"
+	"github.com/docker/cli/cli/command"
+	"github.com/docker/cli/cli/compose/convert"
 	"github.com/docker/cli/cli/compose/loader"
 	"github.com/docker/cli/cli/streams"
 	"github.com/moby/moby/api/types/swarm"
@@ -81,11 +83,14 @@ func (s *dockerCLI) checkStack(cmd *cobra.Command, args []string) error {
 		if err := s.planRoutes(cmd, args[0], stack); err != nil {
 			return err
 		}
+		if s.confinements, err = stack.Confinements(args[0]); err != nil {
+			return err
+		}
 		s.excluded = stack.Exclusions(args[0])
 		if s.copies, err = s.planCopies(cmd.Context(), args[0], stack); err != nil {
 			return err
 		}
-		return s.checkHazards(cmd.Context(), args[0], stack)
+		return s.checkServices(cmd, args[0], stack)
 	}
 
 	if schedules, _ := stack.Schedules(""); len(schedules) > 0 {
@@ -120,14 +125,31 @@ func (s *dockerCLI) refuseUnapplied(cmd *cobra.Command, name string, files *stac
 	return s.checkRenames(cmd.Context(), name, files)
 }
 
-// checkHazards anticipates the daemon's refusal of one of a stack's services, which would come after others have changed.
-func (s *dockerCLI) checkHazards(ctx context.Context, name string, files *stackfile.Stack) error {
-	var check api.StackCheck
+// checkServices anticipates the daemon's refusal of one of a stack's services, which would come after others have changed.
+func (s *dockerCLI) checkServices(cmd *cobra.Command, name string, files *stackfile.Stack) error {
+	ctx := cmd.Context()
+	sendsAuth, _ := cmd.Flags().GetBool("with-registry-auth")
+	maySwitch, _ := cmd.Flags().GetBool("switch-storage")
+	var keepImages client.ServiceListResult // the services that keep their digest while the files name the same image
+	if resolve, _ := cmd.Flags().GetString("resolve-image"); resolve != "always" {
+		keepImages, _ = s.Client().ServiceList(ctx, client.ServiceListOptions{}) // else the deploy says why
+	}
+
+	check := api.StackCheck{SwitchStorage: maySwitch, Auth: map[string]string{}}
 	for _, spec := range files.Outlines(name, os.Environ()) {
-		if routes, isInFiles := s.routes.ofFiles[spec.Name]; isInFiles {
-			spec = routing.With(spec, routes)
+		container := spec.TaskTemplate.ContainerSpec
+		if sendsAuth {
+			check.Auth[spec.Name], _ = command.RetrieveAuthTokenFromImage(s.ConfigFile(), container.Image) // else the deploy says why
 		}
-		check.Services = append(check.Services, spec)
+		for _, running := range keepImages.Items {
+			if running.Spec.Name == spec.Name && running.Spec.Labels[convert.LabelImage] == container.Image {
+				container.Image = running.Spec.TaskTemplate.ContainerSpec.Image
+			}
+		}
+		check.Services = append(check.Services, s.withExtensions(spec))
+	}
+	if len(check.Services) == 0 { // docker's command says what is wrong with the files
+		return nil
 	}
 	for _, change := range s.copies {
 		check.Schedules = append(check.Schedules, api.ScheduleChange(change))
@@ -137,6 +159,20 @@ func (s *dockerCLI) checkHazards(ctx context.Context, name string, files *stackf
 		return err
 	}
 	return nil // Docker's daemon has no such check, and the deploy reports any other error
+}
+
+// withExtensions adds to a spec of a stack's files what docker's command drops, as the clients in dockerCLI.Client do for each write.
+func (s *dockerCLI) withExtensions(spec swarm.ServiceSpec) swarm.ServiceSpec {
+	if routes, isInFiles := s.routes.ofFiles[spec.Name]; isInFiles {
+		spec = routing.With(spec, routes)
+	}
+	if schedule := s.schedules[spec.Name]; schedule != "" {
+		spec.Labels[api.LabelSchedule] = schedule
+	}
+	s.setExclusions(&spec)
+	s.portAddresses(spec.Name).Apply(&spec)
+	s.confinements[spec.Name].Apply(&spec)
+	return spec
 }
 
 // checkNoRouteOpens anticipates the daemon's refusal to remove one of the stacks' services, which would come after others are gone.

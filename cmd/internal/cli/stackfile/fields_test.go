@@ -15,12 +15,12 @@ import (
 	"github.com/minictl/minictl/testing/fields"
 )
 
-// Every key of a service reaches its spec, or is named by a warning of ours or of docker's.
+// Every key of a service reaches its spec, or is named by a warning or a refusal.
 func TestEveryKey(t *testing.T) {
 	const deployed = "cmd/internal/services/control:"
 	rules := fields.Rules{
 		"DependsOn":             {Warned: "depends_on"},
-		"Tmpfs":                 {Warned: "tmpfs"},
+		"Tmpfs":                 {Tested: "cmd/internal/cli:TestStackDeployAppliesConfinement"},
 		"DNS":                   {Warned: "dns"},
 		"ExtraHosts":            {Warned: "extra_hosts"},
 		"Networks":              {Value: `{"default": {"ipv6_address": "fd00::1"}}`, Warned: "ipv6_address"},
@@ -53,6 +53,7 @@ func TestEveryKey(t *testing.T) {
 
 		dockers := slices.AppendSeq(loader.GetUnsupportedProperties(file), maps.Keys(loader.GetDeprecatedProperties(file)))
 		spec, err := convert.Service(convert.NewNamespace("shop"), *service, nil, nil, nil, nil)
-		return fields.Outcome{Err: err, Warnings: append(dockers, stack("", string(text)).Warnings()...), Effect: spec}
+		files := stack("", string(text))
+		return fields.Outcome{Err: err, Warnings: slices.Concat(dockers, files.Warnings(), files.Refusals()), Effect: spec}
 	})
 }

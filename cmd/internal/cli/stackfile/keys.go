@@ -23,7 +23,6 @@ type drop struct {
 // drops leaves out what docker names itself ("Ignoring unsupported options"), unless the consequence is a surprise.
 var drops = []drop{
 	{"services.*.depends_on", always, "services start in any order, so each must retry until the others answer"},
-	{"services.*.tmpfs", always, "the files go to disk; use an entry under volumes with type: tmpfs"},
 	{"services.*.networks.*.ipv4_address|ipv6_address", always, "replicas get any free address; use the service's name"},
 	{"services.*.dns", notAddresses, "name servers must be IP addresses"},
 	{"services.*.extra_hosts.*", notHostEntry, "write NAME:ADDRESS"},
@@ -41,12 +40,15 @@ var drops = []drop{
 	{"services|volumes.*.*", otherWordFor(xcopies.Key), xcopies.Misplaced},
 }
 
-// harmfulDrops would copy data at other times, run a job at once or again, leave a site dark, or open a file or a network that should
-// be closed.
+// harmfulDrops would copy data at other times, run a job at once or again, leave a site dark, open a file or a network that should be
+// closed, or confine a container less.
 var harmfulDrops = []drop{
 	{"services.*.restart", runsOnce, "the service is restarted whenever it exits; set deploy.restart_policy.condition: none"},
 	{"services.*.secrets|configs.*.*", except("source", "target", "uid", "gid", "mode"), "stacks know source, target, uid, gid and mode here"},
 	{"services.*.network_mode", confinesTraffic, "the service would reach the outside directly; remove it, or use minictl deploy"},
+	{"services.*.security_opt.*", namesProfile, "the service would run without that profile; remove it, or use minictl deploy"},
+	{"services.*.userns_mode", isNotHost, "the service would run without that namespace; remove it, or use minictl deploy"},
+	{"services.*.cgroup_parent", always, "the service would run without that group's limits; remove it, or use minictl deploy"},
 	{"volumes.*.*", misspeltCopies, xcopies.Misplaced},
 	{"services.*.*", likeCopies, xcopies.Misplaced},
 	{"services.*.volumes.*.*", likeCopiesButNotOff, xcopies.Misplaced},

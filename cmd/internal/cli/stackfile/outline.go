@@ -2,8 +2,6 @@ package stackfile
 
 import (
 	"cmp"
-	"maps"
-	"slices"
 	"strings"
 
 	"github.com/docker/cli/cli/compose/convert"
@@ -11,11 +9,11 @@ import (
 	"github.com/docker/cli/cli/compose/schema"
 	"github.com/docker/cli/cli/compose/types"
 	"github.com/moby/moby/api/types/swarm"
+	"github.com/sirupsen/logrus"
 )
 
-var outlinedKeys = []string{"image", "volumes", "environment", "env_file", "secrets", "deploy"}
-
-// Outlines returns as much of the services as an api.StackCheck has, or nothing if the files cannot be loaded.
+// Outlines returns the services' specs without their configs and the IDs of their secrets. It leaves out what cannot be loaded, for which
+// docker's command fails before it writes a service.
 func (s *Stack) Outlines(stack string, environ []string) (out []swarm.ServiceSpec) {
 	details := types.ConfigDetails{WorkingDir: s.Dir, Environment: map[string]string{}}
 	for _, entry := range environ {
@@ -24,15 +22,12 @@ func (s *Stack) Outlines(stack string, environ []string) (out []swarm.ServiceSpe
 	}
 	for _, f := range s.files {
 		written, _ := loader.ParseYAML(f.text) // again, because the loader changes it
-		// The loader would warn of other keys a second time.
-		for _, n := range (node{value: written}).find("services.*") {
-			keys, _ := n.value.(map[string]any)
-			maps.DeleteFunc(keys, func(key string, _ any) bool { return !slices.Contains(outlinedKeys, key) })
-		}
 		details.ConfigFiles = append(details.ConfigFiles, types.ConfigFile{Filename: f.name, Config: written})
 	}
 	details.Version = schema.Version(details.ConfigFiles[0].Config)
 
+	defer logrus.SetLevel(logrus.GetLevel())
+	logrus.SetLevel(logrus.ErrorLevel) // the loader would give its warnings a second time
 	config, err := loader.Load(details)
 	if err != nil {
 		return nil
@@ -40,23 +35,17 @@ func (s *Stack) Outlines(stack string, environ []string) (out []swarm.ServiceSpe
 
 	namespace := convert.NewNamespace(stack)
 	for _, service := range config.Services {
-		mounts, _ := convert.Volumes(service.Volumes, config.Volumes, namespace) // the deploy says what is wrong with them
-		container := &swarm.ContainerSpec{Image: service.Image, Mounts: mounts}
-		for name, value := range service.Environment {
-			if value != nil {
-				container.Env = append(container.Env, name+"="+*value)
-			}
-		}
+		var secrets []*swarm.SecretReference
 		for _, secret := range service.Secrets {
-			container.Secrets = append(container.Secrets, &swarm.SecretReference{
+			secrets = append(secrets, &swarm.SecretReference{
 				SecretName: cmp.Or(config.Secrets[secret.Source].Name, namespace.Scope(secret.Source)),
 				File:       &swarm.SecretReferenceFileTarget{Name: cmp.Or(secret.Target, secret.Source)},
 			})
 		}
-		out = append(out, swarm.ServiceSpec{
-			Annotations:  swarm.Annotations{Name: namespace.Scope(service.Name), Labels: convert.AddStackLabel(namespace, service.Deploy.Labels)},
-			TaskTemplate: swarm.TaskSpec{ContainerSpec: container, Placement: &swarm.Placement{Constraints: service.Deploy.Placement.Constraints}},
-		})
+		service.CredentialSpec = types.CredentialSpecConfig{} // it may name a config
+		if spec, err := convert.Service(namespace, service, config.Networks, config.Volumes, secrets, nil); err == nil {
+			out = append(out, spec)
+		}
 	}
 	return out
 }

@@ -1,5 +1,5 @@
 // Package stackfile finds where docker's loader changes the meaning of a stack file without saying so, and reads x-copies,
-// x-routes, x-schedule and the addresses of ports.
+// x-routes, x-schedule, tmpfs, no-new-privileges and the addresses of ports.
 //
 // Apart from these it only warns or refuses. The loader still decides what is deployed, so a file means the same from every client.
 // Invalid keys are passed over here, because the loader refuses them with its own messages.

@@ -33,7 +33,6 @@ func wantOne(t *testing.T, input string, got []string, want string) {
 
 var samples = map[string]string{
 	web(`depends_on: [db]`):                                        "services.web.depends_on",
-	web(`tmpfs: /run`):                                             "services.web.tmpfs",
 	web(`networks: {a.b: {ipv4_address: 10.0.0.9}}`):               "services.web.networks.a.b.ipv4_address",
 	web(`ports: [80, "0.0.0.0:81:80", {target: 80}]`):              "",
 	web(`dns: [192.0.2.1, resolver]`):                              "services.web.dns",
@@ -84,11 +83,16 @@ func TestRefusals(t *testing.T) {
 		`networks: {a: {labels: {io.minictl.worker: false}}}`: "networks.a: unknown label",
 
 		web(`restart: "no"`): "restart_policy.condition: none",
-		web(`restart: "no", deploy: {restart_policy: {condition: none}}`): "",
-		web(`secrets: [a, {source: b, traget: c, x-note: d}]`):            "services.web.secrets.1.traget: ",
-		web(`network_mode: "service:vpn"`):                                "would reach the outside",
-		web(`network_mode: host`):                                         "",
-		web(`command: [redis-server, --requirepass, $X]`):                 "X is not set, so a secret",
+		web(`restart: "no", deploy: {restart_policy: {condition: none}}`):      "",
+		web(`secrets: [a, {source: b, traget: c, x-note: d}]`):                 "services.web.secrets.1.traget: ",
+		web(`network_mode: "service:vpn"`):                                     "would reach the outside",
+		web(`security_opt: [no-new-privileges, "seccomp=strict.json"]`):        "security_opt.1: ",
+		web(`security_opt: ["apparmor:unconfined", "label=disable"]`):          "",
+		web(`userns_mode: auto`):                                               "without that namespace",
+		web(`cgroup_parent: small.slice`):                                      "without that group's limits",
+		web(`build: ., container_name: a, restart: always, userns_mode: host`): "",
+		web(`network_mode: host`):                                              "",
+		web(`command: [redis-server, --requirepass, $X]`):                      "X is not set, so a secret",
 
 		web(`volumes: ["/a:/b:z,ro"], ports: ["${PORT:-80}:80"], command: "$X ${API_KEY:-}", labels: {io.minictl.shared-data: true}`): "",
 	} {
@@ -206,7 +210,7 @@ func TestOutlinesHaveWhatHazardsNeed(t *testing.T) {
 	spec := stack("", text).Outlines("shop", nil)[0]
 	container := spec.TaskTemplate.ContainerSpec
 	got := fmt.Sprint(spec.Labels, container.Env, container.Secrets[0].SecretName, spec.TaskTemplate.Placement.Constraints)
-	if want := "map[com.docker.stack.namespace:shop] [A=1]key[node.role==manager]"; got != want {
+	if want := "map[com.docker.stack.image:shop com.docker.stack.namespace:shop] [A=1]key[node.role==manager]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -30,10 +31,30 @@ func (s *Stacks) StackCheck(ctx context.Context, name string, req api.StackCheck
 
 	state := &clusterState{name: name, services: all}
 	before := xslices.Filter(state.ownSpecs(), func(own swarm.ServiceSpec) bool { return specNamed(req.Services, own.Name) != nil })
+	for _, spec := range req.Services {
+		o := api.ServiceOptions{RegistryAuth: req.Auth[spec.Name], SwitchStorage: req.SwitchStorage}
+		if err := s.checkDraft(ctx, before, spec, o); errdefs.IsUnavailable(err) {
+			return err
+		} else if err != nil {
+			return apierror.Conflict("%s", api.Refused(name, []string{spec.Name + ": " + apierror.Sentence(err)}))
+		}
+	}
 	if err := s.checkSpecs(ctx, name, before, req.Services); err != nil {
 		return err
 	}
 	return s.checkRemoval(ctx, name, append(droppedRoutes(before, req.Services), lostCopies(schedules, req.Schedules, state.ownSpecs())...)...)
+}
+
+// checkDraft refuses a spec that is invalid, moves a VOLUME with data, or excludes a path without a mount.
+func (s *Stacks) checkDraft(ctx context.Context, before []swarm.ServiceSpec, spec swarm.ServiceSpec, o api.ServiceOptions) error {
+	imageRef, err := s.Services.CheckDraft(ctx, spec, o)
+	if err != nil {
+		return err
+	}
+	spec = api.CloneSpec(spec)
+	spec.TaskTemplate.ContainerSpec.Image = imageRef
+	running := cmp.Or(specNamed(before, spec.Name), &swarm.ServiceSpec{})
+	return s.Direct().checkExclusions(ctx, *running, spec, o)
 }
 
 // checkSpecs refuses specs for a stack's services that have a hazard, unless the user has confirmed it. before has the present specs of

@@ -12,7 +12,9 @@ import (
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/control"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/runtime/image"
 )
 
 func stacksWithPolicy(t *testing.T, name string, policy api.StackPolicy) *Stacks {
@@ -263,6 +265,28 @@ func TestExclusionMustMatchAMount(t *testing.T) {
 	for paths, isRefused := range map[string]bool{"": false, "/cache/, /declared": false, "/gone": false, "/cache,/cahce": true, "cache": true} {
 		if err := s.Direct().checkExclusions(t.Context(), excluding("/gone"), excluding(paths), api.ServiceOptions{}); (err != nil) != isRefused {
 			t.Errorf("%q: %v", paths, err)
+		}
+	}
+}
+
+// unresolvedImages leaves each image as it is.
+type unresolvedImages struct{ control.Images }
+
+func (unresolvedImages) Resolve(_ context.Context, ref, _, _ string) image.Resolution {
+	return image.Resolution{Ref: ref}
+}
+
+func TestStackCheckLooksAtEveryService(t *testing.T) {
+	for refusal, change := range map[string]func(*api.ReleaseService){
+		"nothing is mounted": func(s *api.ReleaseService) { s.Spec.Labels[api.LabelBackupExclude] = "/cahce" },
+		"invalid resolution": func(s *api.ReleaseService) { s.Spec.EndpointSpec = &swarm.EndpointSpec{Mode: "vpi"} },
+	} {
+		s := newEmptyStacks()
+		s.Services.Images = unresolvedImages{}
+		s.Services.Sealer = plainSealer{}
+		err := s.StackCheck(t.Context(), "shop", api.StackCheck{Services: []swarm.ServiceSpec{want("db").Spec, want("web", change).Spec}})
+		if !errdefs.IsConflict(err) || !strings.Contains(err.Error(), refusal) {
+			t.Errorf("want %q, got %v", refusal, err)
 		}
 	}
 }
