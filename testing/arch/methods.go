@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"go/ast"
 	"path"
-	"slices"
 )
 
 // maxTypeMethods is how many methods a type of the product may have.
@@ -12,9 +11,6 @@ const maxTypeMethods = 80
 
 // apiClient has one method for each request, and so may have any number.
 const apiClient = "cmd/internal/cli/clusterapi.Client"
-
-// oversized are the types that have yet to be split. An entry fails the check once its type is small enough.
-var oversized = []string{"cmd/internal/services/stack.Stacks"}
 
 // methodCounts holds the number of methods of each type of the product, by "directory.Type".
 type methodCounts map[string]int
@@ -44,12 +40,8 @@ func receiverName(method *ast.FuncDecl) string {
 
 func (counts methodCounts) violations() (bad []string) {
 	for name, count := range counts {
-		isListed := slices.Contains(oversized, name)
-		switch {
-		case count > maxTypeMethods && !isListed && name != apiClient:
+		if count > maxTypeMethods && name != apiClient {
 			bad = append(bad, fmt.Sprintf("%s: has %d methods, more than %d; split it by job", name, count, maxTypeMethods))
-		case count <= maxTypeMethods && isListed:
-			bad = append(bad, name+": is no longer oversized; remove it from that list in testing/arch/methods.go")
 		}
 	}
 	return bad

@@ -102,7 +102,7 @@ func TestRestartKeepsTheContainers(t *testing.T) {
 
 		id := a.operate(appOperation(api.VerbRestart))
 		a.until("end", func() bool {
-			if len(a.servers()) == 0 {
+			if len(runs()) == 0 {
 				t.Fatal("both replicas are down at once")
 			}
 			r, err := a.s.hosts[0].stacks.OperationInspect(t.Context(), id)

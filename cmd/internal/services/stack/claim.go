@@ -8,7 +8,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
-	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/stack/records"
 )
 
 // A claim is a lease on a stack that lets one client at a time prepare a deploy. The client identifies its claim by a
@@ -28,8 +28,8 @@ func (s *Stacks) StackClaim(ctx context.Context, name string, req api.StackClaim
 		return response, apierror.Invalid("a claim needs a token and a holder")
 	}
 
-	err := s.updateStore(ctx, "deploy "+name, func(ctx context.Context) (store.Txn, error) {
-		current, unchanged, err := s.loadClaim(ctx, name)
+	err := s.records().Update(ctx, "deploy "+name, func(ctx context.Context) (store.Txn, error) {
+		current, unchanged, err := s.records().LoadClaim(ctx, name)
 		if err != nil {
 			return store.Txn{}, err
 		}
@@ -37,7 +37,7 @@ func (s *Stacks) StackClaim(ctx context.Context, name string, req api.StackClaim
 		if current.Token != req.Token {
 			if req.Renew {
 				// Even if the stack is free now, another deploy may have run since this client's claim ended.
-				return store.Txn{}, refusal{errClaimLost}
+				return store.Txn{}, records.Refusal{Err: errClaimLost}
 			}
 			if current.Holder != "" {
 				response.Holder = current.Holder
@@ -45,12 +45,12 @@ func (s *Stacks) StackClaim(ctx context.Context, name string, req api.StackClaim
 			}
 
 			// A removal would take away the networks and secrets that the client is about to create.
-			t, err := s.loadTurn(ctx, name, store.ReadLocal)
+			t, err := s.records().LoadTurn(ctx, name, store.ReadLocal)
 			if err != nil {
 				return store.Txn{}, err
 			}
-			if t.hasOperation() {
-				response = api.StackClaimResponse{Holder: "the cluster", WaitsFor: t.describe()}
+			if t.HasOperation() {
+				response = api.StackClaimResponse{Holder: "the cluster", WaitsFor: t.Describe()}
 				return store.Txn{}, nil
 			}
 		}
@@ -62,18 +62,11 @@ func (s *Stacks) StackClaim(ctx context.Context, name string, req api.StackClaim
 
 // StackUnclaim deletes the claim on a stack, if the claim still has the given token.
 func (s *Stacks) StackUnclaim(ctx context.Context, name, token string) error {
-	return s.updateStore(ctx, "deploy "+name, func(ctx context.Context) (store.Txn, error) {
-		current, unchanged, err := s.loadClaim(ctx, name)
+	return s.records().Update(ctx, "deploy "+name, func(ctx context.Context) (store.Txn, error) {
+		current, unchanged, err := s.records().LoadClaim(ctx, name)
 		if err != nil || current.Token != token {
 			return store.Txn{}, err
 		}
 		return store.Txn{If: []store.Cond{unchanged}, Then: []store.Op{{Key: unchanged.Key, Delete: true}}}, nil
 	})
-}
-
-// loadClaim reads the claim on a stack, which is empty if there is none. The returned condition holds for as long as
-// nobody takes, renews or deletes the claim.
-func (s *Stacks) loadClaim(ctx context.Context, name string) (claim api.StackClaim, unchanged store.Cond, err error) {
-	unchanged, err = store.GetJSON(ctx, s.store(), object.KeyClaim+name, store.ReadFromLeader, &claim)
-	return claim, unchanged, err
 }

@@ -16,7 +16,10 @@ import (
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
+	"github.com/minictl/minictl/cmd/internal/services/stack/records"
 	"github.com/minictl/minictl/runtime/wait"
 )
 
@@ -27,7 +30,7 @@ const containerRemovalTimeout = 30 * time.Second
 type cleanup struct {
 	stacks   *Stacks
 	name     string
-	plan     *rolloutPlan
+	plan     *planning.RolloutPlan
 	isDryRun bool
 	// rollout gets the report. save stores it, and is nil in a dry run.
 	rollout *api.StackRollout
@@ -35,7 +38,7 @@ type cleanup struct {
 	// interruption is set once save has failed. The stack may have another leader then, so nothing more is removed.
 	interruption error
 
-	state *clusterState
+	state *planning.State
 	hosts []swarm.Node // those that run containers and are up, by name
 }
 
@@ -68,9 +71,9 @@ func (c *cleanup) load(ctx context.Context) (err error) {
 	if c.state, err = c.stacks.loadState(ctx, c.name); err != nil {
 		return err
 	}
-	slices.SortFunc(c.state.nodes, func(a, b swarm.Node) int { return cmp.Compare(a.Description.Hostname, b.Description.Hostname) })
-	for _, node := range c.state.nodes {
-		if c.state.isUp(node.ID) && !slices.Contains(c.state.witnesses, node.ID) {
+	slices.SortFunc(c.state.Nodes, func(a, b swarm.Node) int { return cmp.Compare(a.Description.Hostname, b.Description.Hostname) })
+	for _, node := range c.state.Nodes {
+		if c.state.IsUp(node.ID) && !slices.Contains(c.state.Witnesses, node.ID) {
 			c.hosts = append(c.hosts, node)
 		}
 	}
@@ -79,8 +82,8 @@ func (c *cleanup) load(ctx context.Context) (err error) {
 
 // downHosts returns the names of the hosts that run containers, and cannot be reached.
 func (c *cleanup) downHosts() (names []string) {
-	for _, node := range c.state.nodes {
-		if !c.state.isUp(node.ID) && !slices.Contains(c.state.witnesses, node.ID) {
+	for _, node := range c.state.Nodes {
+		if !c.state.IsUp(node.ID) && !slices.Contains(c.state.Witnesses, node.ID) {
 			names = append(names, node.Description.Hostname)
 		}
 	}
@@ -99,7 +102,7 @@ func (c *cleanup) report(ctx context.Context, subject, text string) {
 }
 
 func (c *cleanup) warn(format string, args ...any) {
-	c.rollout.Warnings = appendUnique(c.rollout.Warnings, []string{fmt.Sprintf(format, args...)})
+	c.rollout.Warnings = xslices.AppendUnique(c.rollout.Warnings, []string{fmt.Sprintf(format, args...)})
 }
 
 // remove removes one thing, unless this is a dry run, and reports that.
@@ -141,7 +144,7 @@ func askHosts[Req, Resp any](ctx context.Context, c *cleanup, call rpc.Call[Req,
 // It returns the containers that stay, in the order of c.hosts.
 func (c *cleanup) awaitContainers(ctx context.Context) ([][]hostContainer, error) {
 	isLeftOver := func(container hostContainer) bool {
-		hasService := slices.ContainsFunc(c.state.services, func(service swarm.Service) bool { return service.ID == container.Service })
+		hasService := slices.ContainsFunc(c.state.Services, func(service swarm.Service) bool { return service.ID == container.Service })
 		return container.Service != "" && !hasService
 	}
 
@@ -152,7 +155,7 @@ func (c *cleanup) awaitContainers(ctx context.Context) ([][]hostContainer, error
 		if areGone || c.isDryRun || time.Since(began) > containerRemovalTimeout {
 			return byHost, err
 		}
-		if !wait.Sleep(ctx, turnPollInterval) {
+		if !wait.Sleep(ctx, records.TurnPollInterval) {
 			return nil, ctx.Err()
 		}
 		if err != nil { // a host may have gone down, as the leader that began this removal
@@ -187,24 +190,24 @@ func (c *cleanup) removeOneOffs(ctx context.Context, byHost [][]hostContainer) e
 func (c *cleanup) removeSharedObjects(ctx context.Context) error {
 	var errs []error
 	direct := c.stacks.Direct() // it keeps the journal
-	for _, secret := range c.state.secrets {
-		if c.state.owns(secret.Labels) {
-			errs = append(errs, c.remove(ctx, "Secret "+secret.Name, func() error { return direct.SecretRemove(ctx, secret.id) }))
+	for _, secret := range c.state.Secrets {
+		if c.state.Owns(secret.Labels) {
+			errs = append(errs, c.remove(ctx, "Secret "+secret.Name, func() error { return direct.SecretRemove(ctx, secret.ID) }))
 		}
 	}
-	for _, config := range c.state.configs {
-		if c.state.owns(config.Labels) {
-			errs = append(errs, c.remove(ctx, "Config "+config.Name, func() error { return direct.ConfigRemove(ctx, config.id) }))
+	for _, config := range c.state.Configs {
+		if c.state.Owns(config.Labels) {
+			errs = append(errs, c.remove(ctx, "Config "+config.Name, func() error { return direct.ConfigRemove(ctx, config.ID) }))
 		}
 	}
-	for _, network := range c.state.networks {
-		if c.state.owns(network.Spec.Labels) {
+	for _, network := range c.state.Networks {
+		if c.state.Owns(network.Spec.Labels) {
 			errs = append(errs, c.remove(ctx, "Network "+network.Spec.Name, func() error { return c.stacks.Networks.NetworkRemove(ctx, network.ID) }))
 		}
 	}
 
 	schedules, err := c.stacks.loadSchedules(ctx)
-	for _, sched := range schedules.ofStack(c.name) {
+	for _, sched := range schedules.OfStack(c.name) {
 		errs = append(errs, c.remove(ctx, "Schedule of copies for "+sched.Volume, func() error {
 			_, err := c.stacks.store().Txn(ctx, store.Txn{Then: []store.Op{{Key: object.KeySchedule + sched.Volume, Delete: true}}})
 			return err

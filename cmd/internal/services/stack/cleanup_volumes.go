@@ -12,6 +12,7 @@ import (
 	"github.com/moby/moby/api/types/volume"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
 )
 
 // This file is the -v of compose down.
@@ -135,9 +136,9 @@ func (c *cleanup) removeVolumes(ctx context.Context) error {
 
 // serviceThatMounts returns a service of any stack that stays, and mounts a volume. Otherwise it returns "".
 func (c *cleanup) serviceThatMounts(name string) string {
-	for _, service := range c.state.services {
+	for _, service := range c.state.Services {
 		for _, m := range service.Spec.TaskTemplate.ContainerSpec.Mounts {
-			if isVolumeMount(m) && m.Source == name && c.plan.Steps.step(service.Spec.Name) == nil {
+			if planning.IsVolumeMount(m) && m.Source == name && c.plan.Steps.Step(service.Spec.Name) == nil {
 				return service.Spec.Name
 			}
 		}

@@ -7,6 +7,9 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
+	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
+	"github.com/minictl/minictl/cmd/internal/services/stack/records"
 )
 
 // A user has to confirm two kinds of changes with a stack's name: one with a hazard, and a removal from a protected stack.
@@ -14,52 +17,52 @@ import (
 // That applies only to users' requests. The leader writes services directly, so nothing holds up a rollout or its rollback.
 
 // checkHazards completes a plan with what the deployment would undo, and with the confirmations that it lacks for that.
-func (s *Stacks) checkHazards(ctx context.Context, d *deployment, response *api.StackPlan) error {
-	hazards := otherProject(d)
-	if len(hazards) == 0 && !d.hasChanges() {
+func (dp deployPlanner) checkHazards(ctx context.Context, d *planning.Deployment, response *api.StackPlan) error {
+	hazards := planning.OtherProject(d)
+	if len(hazards) == 0 && !d.HasChanges() {
 		return nil
 	}
 
-	p, _, err := s.loadPolicy(ctx, d.state.name, store.ReadLocal)
+	p, _, err := dp.records().LoadPolicy(ctx, d.State.Name, store.ReadLocal)
 	if err != nil {
 		return err
 	}
-	hazards = append(hazards, findHazards(d)...)
-	dropped := droppedRoutes(specsOf(d.state.runningRelease()), specsOf(d.target.release))
+	hazards = append(hazards, planning.FindHazards(d)...)
+	dropped := planning.DroppedRoutes(planning.SpecsOf(d.State.RunningRelease()), planning.SpecsOf(d.Target.Release))
 	if p.Protected {
-		schedules, err := s.loadSchedules(ctx)
+		schedules, err := dp.loadSchedules(ctx)
 		if err != nil {
 			return err
 		}
-		removals := slices.Concat(dropped, prunedServices(d), lostCopies(schedules, d.scheduleChanges, d.state.ownSpecs()))
-		hazards = append(hazards, removalsFrom(d.state.name, removals)...)
+		removals := slices.Concat(dropped, planning.PrunedServices(d), planning.LostCopies(schedules, d.ScheduleChanges, d.State.OwnSpecs()))
+		hazards = append(hazards, removalsFrom(d.State.Name, removals)...)
 	} else {
 		response.Warnings = dropped
 	}
-	response.Hazards = textsOf(hazards)
+	response.Hazards = planning.TextsOf(hazards)
 
-	hazards = slices.Concat(hazardsTo(d.state.name, d.req.Hazards), hazards)
-	response.Unconfirmed, err = s.unconfirmedStacks(ctx, d.state.name, hazards)
-	if err != nil || d.req.DryRun {
+	hazards = slices.Concat(planning.HazardsTo(d.State.Name, d.Req.Hazards), hazards)
+	response.Unconfirmed, err = dp.unconfirmedStacks(ctx, d.State.Name, hazards)
+	if err != nil || d.Req.DryRun {
 		return err
 	}
-	return errUnconfirmed(response.Unconfirmed, textsOf(hazards))
+	return errUnconfirmed(response.Unconfirmed, planning.TextsOf(hazards))
 }
 
 // withOtherProject puts the likely cause before a plan's refusals, whose own advice would help another project to take the stack over.
-func withOtherProject(ctx context.Context, d *deployment, refusals []string) []string {
-	if len(refusals) == 0 || api.RequesterOf(ctx).HasConfirmed(d.state.name) {
+func withOtherProject(ctx context.Context, d *planning.Deployment, refusals []string) []string {
+	if len(refusals) == 0 || api.RequesterOf(ctx).HasConfirmed(d.State.Name) {
 		return refusals
 	}
-	return append(textsOf(otherProject(d)), refusals...)
+	return append(planning.TextsOf(planning.OtherProject(d)), refusals...)
 }
 
 // unconfirmedStacks returns the names that the user of ctx has yet to give for the hazards of a change to a stack. A hazard needs the
 // names of the protected stacks that it concerns. If there is none, it needs the name of the stack that changes.
-func (s *Stacks) unconfirmedStacks(ctx context.Context, changing string, hazards []hazard) ([]string, error) {
+func (s *Stacks) unconfirmedStacks(ctx context.Context, changing string, hazards []planning.Hazard) ([]string, error) {
 	var needed []string
 	for _, h := range hazards {
-		protected, err := s.protectedAmong(ctx, h.stacks...)
+		protected, err := s.records().ProtectedAmong(ctx, h.Stacks...)
 		if err != nil {
 			return nil, err
 		}
@@ -68,20 +71,7 @@ func (s *Stacks) unconfirmedStacks(ctx context.Context, changing string, hazards
 		}
 		needed = append(needed, protected...)
 	}
-	return api.RequesterOf(ctx).Lacking(sortedUnique(needed)), nil
-}
-
-func (s *Stacks) protectedAmong(ctx context.Context, names ...string) (protected []string, err error) {
-	for _, name := range names {
-		p, _, err := s.loadPolicy(ctx, name, store.ReadLocal)
-		if err != nil {
-			return nil, err
-		}
-		if p.Protected {
-			protected = append(protected, name)
-		}
-	}
-	return protected, nil
+	return api.RequesterOf(ctx).Lacking(xslices.SortedUnique(needed)), nil
 }
 
 // checkRemoval refuses to remove something from a protected stack, unless the user has confirmed that. name may be empty.
@@ -89,20 +79,20 @@ func (s *Stacks) checkRemoval(ctx context.Context, name string, removals ...stri
 	if name == "" {
 		return nil
 	}
-	protected, err := s.protectedAmong(ctx, name)
+	protected, err := s.records().ProtectedAmong(ctx, name)
 	if err != nil {
 		return err
 	}
-	if err := errUnconfirmed(api.RequesterOf(ctx).Lacking(protected), textsOf(removalsFrom(name, removals))); err != nil {
-		return refusal{err}
+	if err := errUnconfirmed(api.RequesterOf(ctx).Lacking(protected), planning.TextsOf(removalsFrom(name, removals))); err != nil {
+		return records.Refusal{Err: err}
 	}
 	return nil
 }
 
 // removalsFrom returns the hazards that some removals are to a protected stack.
-func removalsFrom(stack string, removals []string) (hazards []hazard) {
+func removalsFrom(stack string, removals []string) (hazards []planning.Hazard) {
 	for _, removal := range removals {
-		hazards = append(hazards, hazard{text: api.Protected(stack, removal), stacks: []string{stack}})
+		hazards = append(hazards, planning.Hazard{Text: api.Protected(stack, removal), Stacks: []string{stack}})
 	}
 	return hazards
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
+	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
 )
 
 // This file finds the hazards of services that are written without a release, as by service create, service update and stack deploy.
@@ -29,8 +30,8 @@ func (s *Stacks) StackCheck(ctx context.Context, name string, req api.StackCheck
 		return err
 	}
 
-	state := &clusterState{name: name, services: all}
-	before := xslices.Filter(state.ownSpecs(), func(own swarm.ServiceSpec) bool { return specNamed(req.Services, own.Name) != nil })
+	state := &planning.State{Name: name, Services: all}
+	before := xslices.Filter(state.OwnSpecs(), func(own swarm.ServiceSpec) bool { return specNamed(req.Services, own.Name) != nil })
 	for _, spec := range req.Services {
 		o := api.ServiceOptions{RegistryAuth: req.Auth[spec.Name], SwitchStorage: req.SwitchStorage}
 		if err := s.checkDraft(ctx, before, spec, o); errdefs.IsUnavailable(err) {
@@ -42,7 +43,7 @@ func (s *Stacks) StackCheck(ctx context.Context, name string, req api.StackCheck
 	if err := s.checkSpecs(ctx, name, before, req.Services); err != nil {
 		return err
 	}
-	return s.checkRemoval(ctx, name, append(droppedRoutes(before, req.Services), lostCopies(schedules, req.Schedules, state.ownSpecs())...)...)
+	return s.checkRemoval(ctx, name, append(planning.DroppedRoutes(before, req.Services), planning.LostCopies(schedules, req.Schedules, state.OwnSpecs())...)...)
 }
 
 // checkDraft refuses a spec that is invalid, moves a VOLUME with data, or excludes a path without a mount.
@@ -65,40 +66,40 @@ func (s *Stacks) checkSpecs(ctx context.Context, stack string, before, after []s
 	if len(after) == 0 {
 		return nil
 	}
-	state := &clusterState{name: stack}
+	state := &planning.State{Name: stack}
 	mayConcernOthers := func(spec swarm.ServiceSpec) bool {
-		return hasRoutes(spec) || len(spec.TaskTemplate.ContainerSpec.Mounts) > 0
+		return planning.HasRoutes(spec) || len(spec.TaskTemplate.ContainerSpec.Mounts) > 0
 	}
 	if slices.ContainsFunc(slices.Concat(before, after), mayConcernOthers) {
 		var err error
-		if state.services, err = s.Services.ServiceList(ctx, nil, false); err != nil {
+		if state.Services, err = s.Services.ServiceList(ctx, nil, false); err != nil {
 			return err
 		}
 	}
 
-	texts := liftedRestrictions(before, after, state.services)
-	var shared []hazard
+	texts := planning.LiftedRestrictions(before, after, state.Services)
+	var shared []planning.Hazard
 	for _, wanted := range after {
-		shared = append(shared, sharedData(state, wanted)...)
+		shared = append(shared, planning.SharedData(state, wanted)...)
 		running := specNamed(before, wanted.Name)
 		if running == nil || stack == "" {
 			continue
 		}
-		texts = slices.Concat(texts, lostSecrets(*running, wanted), changedDatabasePasswords(*running, wanted))
-		if h, err := s.loadHistory(ctx, stack); err == nil {
-			texts = append(texts, revivedSecrets(h, *running, wanted)...)
+		texts = slices.Concat(texts, planning.LostSecrets(*running, wanted), planning.ChangedDatabasePasswords(*running, wanted))
+		if h, err := s.records().LoadHistory(ctx, stack); err == nil {
+			texts = append(texts, planning.RevivedSecrets(h, *running, wanted)...)
 		}
 	}
 
 	changing := cmp.Or(stack, after[0].Name)
-	hazards := append(hazardsTo(changing, texts), shared...)
+	hazards := append(planning.HazardsTo(changing, texts), shared...)
 	unconfirmed, err := s.unconfirmedStacks(ctx, changing, hazards)
 	if err != nil {
 		return err
 	}
-	return errUnconfirmed(unconfirmed, textsOf(hazards))
+	return errUnconfirmed(unconfirmed, planning.TextsOf(hazards))
 }
 
 func specNamed(specs []swarm.ServiceSpec, name string) *swarm.ServiceSpec {
-	return find(specs, func(spec *swarm.ServiceSpec) bool { return spec.Name == name })
+	return xslices.Find(specs, func(spec *swarm.ServiceSpec) bool { return spec.Name == name })
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/control"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
 	"github.com/minictl/minictl/runtime/image"
 )
 
@@ -24,13 +25,6 @@ func stacksWithPolicy(t *testing.T, name string, policy api.StackPolicy) *Stacks
 		t.Fatal(err)
 	}
 	return s
-}
-
-func deploymentOf(state *clusterState, req api.StackDeploy) *deployment {
-	d := &deployment{req: req, history: newHistory(state.name), state: state}
-	d.target, _ = resolveTarget(state, d.history, req)
-	d.steps = newPlan(state, req.Spec, req.Remove)
-	return d
 }
 
 func confirming(t *testing.T, stacks ...string) context.Context {
@@ -73,17 +67,17 @@ func TestWhichDeploysNeedAName(t *testing.T) {
 		"the same release from another copy": {namesake("laptop:/staging/shop", running), "", "shop"},
 	} {
 		state := stackOf(swarm.TaskStateRunning, running, want("idle"), want("live_db", withData))
-		state.service("live_db").Spec.Labels[api.LabelStack] = "live"
+		state.Service("live_db").Spec.Labels[api.LabelStack] = "live"
 		d := deploymentOf(state, tc.req)
-		d.history.Source = "laptop:/shop"
+		d.History.Source = "laptop:/shop"
 		s := stacksWithPolicy(t, tc.protected, api.StackPolicy{Protected: true})
 
 		var plan api.StackPlan
-		err := s.checkHazards(confirming(t, "other"), d, &plan)
+		err := s.deployPlanner().checkHazards(confirming(t, "other"), d, &plan)
 		if strings.Join(plan.Unconfirmed, ",") != tc.needs || errdefs.IsConflict(err) != (tc.needs != "") {
 			t.Errorf("%s needs %q: %v", name, plan.Unconfirmed, err)
 		}
-		if err := s.checkHazards(confirming(t, tc.needs), d, &plan); err != nil {
+		if err := s.deployPlanner().checkHazards(confirming(t, tc.needs), d, &plan); err != nil {
 			t.Errorf("%s, confirmed: %v", name, err)
 		}
 		if name == "a dropped route" && !slices.Equal(plan.Warnings, []string{"the route https://shop.example.com is dropped"}) {
@@ -191,7 +185,7 @@ func TestOnlyANewBypassOfARestrictionNeedsAName(t *testing.T) {
 		}
 		d := deploymentOf(stackOf(swarm.TaskStateRunning, tc.before), api.StackDeploy{Spec: releaseOf(tc.after)})
 		for _, check := range []func(context.Context) error{
-			func(ctx context.Context) error { return s.checkHazards(ctx, d, &api.StackPlan{}) },
+			func(ctx context.Context) error { return s.deployPlanner().checkHazards(ctx, d, &api.StackPlan{}) },
 			func(ctx context.Context) error { return s.Direct().checkUpdate(ctx, tc.before.Spec, tc.after.Spec) },
 		} {
 			if err := check(t.Context()); (err != nil) != (tc.refusal != "") || err != nil && !strings.Contains(err.Error(), tc.refusal) {
@@ -204,28 +198,9 @@ func TestOnlyANewBypassOfARestrictionNeedsAName(t *testing.T) {
 	}
 }
 
-func TestDataOfAServiceOutsideOfStacks(t *testing.T) {
-	outsideStacks := func(s *api.ReleaseService) { delete(s.Spec.Labels, api.LabelStack) }
-	legacy := swarm.Service{Spec: want("legacy", withData, outsideStacks).Spec}
-	db := want("db", withData).Spec
-
-	state := &clusterState{name: "shop", services: []swarm.Service{legacy}}
-	if hazards := sharedData(state, db); len(hazards) != 1 || !strings.Contains(hazards[0].text, "as service legacy does") {
-		t.Errorf("a stack begins to share: %+v", hazards)
-	}
-	state.services = append(state.services, swarm.Service{Spec: db})
-	if hazards := sharedData(state, db); len(hazards) > 0 {
-		t.Errorf("a stack shares already: %+v", hazards)
-	}
-	state = &clusterState{services: []swarm.Service{legacy}}
-	if hazards := sharedData(state, want("tool", withData, outsideStacks).Spec); len(hazards) > 0 {
-		t.Errorf("both are outside of stacks: %+v", hazards)
-	}
-}
-
 func TestKeepingFewerCopiesOfAProtectedStackNeedsItsName(t *testing.T) {
 	db := want("db", withData)
-	volume := writtenVolumes(db.Spec)[0]
+	volume := planning.WrittenVolumes(db.Spec)[0]
 	for _, tc := range []struct {
 		before, after int
 		isRefused     bool
@@ -238,18 +213,9 @@ func TestKeepingFewerCopiesOfAProtectedStackNeedsItsName(t *testing.T) {
 
 		d := deploymentOf(stackOf(swarm.TaskStateRunning, db), api.StackDeploy{Spec: releaseOf(db)})
 		schedule.Keep = tc.after
-		d.scheduleChanges = []api.ScheduleChange{{CopySchedule: schedule}}
-		if err := s.checkHazards(t.Context(), d, &api.StackPlan{}); (err != nil) != tc.isRefused {
+		d.ScheduleChanges = []api.ScheduleChange{{CopySchedule: schedule}}
+		if err := s.deployPlanner().checkHazards(t.Context(), d, &api.StackPlan{}); (err != nil) != tc.isRefused {
 			t.Errorf("%+v: %v", tc, err)
-		}
-	}
-}
-
-func TestOnlyAnUnnamedProjectIsAdvisedToAddItsName(t *testing.T) {
-	for _, isUnnamed := range []bool{true, false} {
-		req := api.StackDeploy{Spec: releaseOf(want("web")), StackData: api.StackData{IsOtherProject: true, IsNamedAfterFolder: isUnnamed}}
-		if text := otherProject(deploymentOf(stackOf(swarm.TaskStateRunning), req))[0].text; strings.Contains(text, "add -p shop") != isUnnamed {
-			t.Error(text)
 		}
 	}
 }
@@ -287,27 +253,6 @@ func TestStackCheckLooksAtEveryService(t *testing.T) {
 		err := s.StackCheck(t.Context(), "shop", api.StackCheck{Services: []swarm.ServiceSpec{want("db").Spec, want("web", change).Spec}})
 		if !errdefs.IsConflict(err) || !strings.Contains(err.Error(), refusal) {
 			t.Errorf("want %q, got %v", refusal, err)
-		}
-	}
-}
-
-func TestShallowCloneKeepsTheFirstCommit(t *testing.T) {
-	for origin, want := range map[string]string{"alice/shop": "a1", "bob/shop": ""} {
-		var h history
-		h.Repository = api.Repository{FirstCommit: "a1", Origin: "alice/shop"}
-		if h.setSite(api.StackSite{Repository: api.Repository{Origin: origin}}); h.Repository.FirstCommit != want {
-			t.Errorf("after a deploy from %s, the repository is %+v", origin, h.Repository)
-		}
-	}
-}
-
-func TestOtherSourceIsNotedWithoutARepository(t *testing.T) {
-	for repository, count := range map[api.Repository]int{{}: 1, {FirstCommit: "a1"}: 0} {
-		c := dataCheck{newSite: api.StackSite{Source: "desk:/shop"}}
-		c.site = api.StackSite{Source: "laptop:/shop", Repository: repository}
-		d := deploymentOf(stackOf(swarm.TaskStateRunning, want("web")), api.StackDeploy{Spec: releaseOf(want("web", withEnv("A=1")))})
-		if c.noteOtherSource(d.steps); len(c.notes) != count {
-			t.Errorf("with %+v, the notes are %q", repository, c.notes)
 		}
 	}
 }

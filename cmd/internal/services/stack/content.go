@@ -13,8 +13,11 @@ import (
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/leadership"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
+	"github.com/minictl/minictl/cmd/internal/services/stack/records"
 	"github.com/minictl/minictl/cmd/internal/services/verdict"
 )
 
@@ -48,8 +51,8 @@ func (s *Stacks) UpdateContents(ctx context.Context) error {
 			return nil
 		}
 
-		records, err := object.Replacements(ctx, s.store(), store.ReadLocal)
-		for _, record := range records {
+		replacements, err := object.Replacements(ctx, s.store(), store.ReadLocal)
+		for _, record := range replacements {
 			if record.Ended() {
 				err = errors.Join(err, s.Services.Contents().DeleteUnusedVersions(ctx, record))
 			} else {
@@ -65,8 +68,8 @@ func (s *Stacks) UpdateContents(ctx context.Context) error {
 // advanceReplacement begins the next operation of a replacement, or ends the replacement. It does nothing while it has to wait.
 func (s *Stacks) advanceReplacement(ctx context.Context, record *object.Replacement) error {
 	if record.Operation != "" {
-		h, err := s.loadOperation(ctx, record.Operation, store.ReadLocal)
-		if err != nil && !errdefs.IsNotFound(err) || err == nil && h.hasActiveRollout() {
+		h, err := s.records().LoadOperation(ctx, record.Operation, store.ReadLocal)
+		if err != nil && !errdefs.IsNotFound(err) || err == nil && h.HasActiveRollout() {
 			return err
 		}
 	}
@@ -95,7 +98,7 @@ func (s *Stacks) advanceReplacement(ctx context.Context, record *object.Replacem
 
 	save, err := record.SaveTxn()
 	if err == nil {
-		_, err = s.store().Txn(ctx, joinTxns(txn, save))
+		_, err = s.store().Txn(ctx, records.JoinTxns(txn, save))
 	}
 	return err
 }
@@ -103,10 +106,10 @@ func (s *Stacks) advanceReplacement(ctx context.Context, record *object.Replacem
 // contentSteps returns a step for each service that lacks the current version, or is on its way to it. The steps do not wait for each
 // other, since a password may have to change at both ends. isWaiting is set if a service is left for a later operation. The services that a
 // rollback must leave alone are added to record.Kept.
-func contentSteps(state *clusterState, record *object.Replacement) (steps plan, isWaiting bool) {
-	for _, service := range state.services {
+func contentSteps(state *planning.State, record *object.Replacement) (steps planning.Plan, isWaiting bool) {
+	for _, service := range state.Services {
 		status := service.UpdateStatus
-		st := step{Action: update, ID: service.ID, ReleaseService: api.ReleaseService{Spec: service.Spec}}
+		st := planning.Step{Action: api.ActionUpdate, ID: service.ID, ReleaseService: api.ReleaseService{Spec: service.Spec}}
 
 		switch {
 		case !record.IsUsedBy(service.Spec), slices.Contains(record.Kept, service.Spec.Name):
@@ -115,9 +118,9 @@ func contentSteps(state *clusterState, record *object.Replacement) (steps plan, 
 			if verdict.IsUpdating(status) || verdict.IsPaused(status) && !record.IsRollingBack() {
 				steps = append(steps, st)
 			}
-		case record.IsRollingBack() && state.replicaCounts[service.ID].StartingOnData && !verdict.IsPaused(status):
+		case record.IsRollingBack() && state.ReplicaCounts[service.ID].StartingOnData && !verdict.IsPaused(status):
 			record.Kept = append(record.Kept, service.Spec.Name)
-		case isInUnrelatedUpdate(state.stored[service.ID], record):
+		case isInUnrelatedUpdate(state.Stored[service.ID], record):
 			isWaiting = true // an update on top of that would take away the spec that the service may have to roll back to
 		default:
 			st.Edit.Writes = true
@@ -139,14 +142,14 @@ func isInUnrelatedUpdate(service *object.Service, record *object.Replacement) bo
 	return service.Previous == nil || !reflect.DeepEqual(record.AppliedTo(*service.Previous), record.AppliedTo(service.Spec))
 }
 
-func newContentOperation(state *clusterState, record *object.Replacement, steps plan) operation {
+func newContentOperation(state *planning.State, record *object.Replacement, steps planning.Plan) operation {
 	var stacks []string
 	for _, st := range steps {
 		if name := st.Spec.Labels[api.LabelStack]; name != "" {
 			stacks = append(stacks, name)
 		}
 	}
-	op := newOperation(api.VerbUpdateContent, sortedUnique(stacks), &rolloutPlan{Steps: steps, EndedTasks: state.endedTasks()})
+	op := newOperation(api.VerbUpdateContent, xslices.SortedUnique(stacks), &planning.RolloutPlan{Steps: steps, EndedTasks: state.EndedTasks()})
 	op.record.Name = "" // the runner needs the tasks of services outside of any stack too
 	return op
 }

@@ -8,15 +8,8 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/cmd/internal/services/replica"
-	"github.com/minictl/minictl/cmd/internal/services/verdict"
+	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
 )
-
-func specWithSecret(version string, changes ...func(*api.ReleaseService)) swarm.ServiceSpec {
-	spec := want("web", changes...).Spec
-	spec.TaskTemplate.ContainerSpec.Secrets = []*swarm.SecretReference{{SecretID: version, SecretName: "key"}}
-	return spec
-}
 
 func TestWhichServicesGetAVersion(t *testing.T) {
 	const forwards, backwards = swarm.UpdateStateUpdating, swarm.UpdateStateRollbackStarted
@@ -38,9 +31,9 @@ func TestWhichServicesGetAVersion(t *testing.T) {
 	} {
 		record := &object.Replacement{Replacement: api.Replacement{ID: "new", State: c.direction}, Noun: "secret", Name: "key", Former: "old"}
 		service := swarm.Service{ID: "web", Spec: specWithSecret(c.version), UpdateStatus: &swarm.UpdateStatus{State: c.status}}
-		state := &clusterState{services: []swarm.Service{service, {Spec: want("bystander").Spec}}}
-		state.stored = map[string]*object.Service{"web": {Spec: service.Spec, Previous: &c.previous, Update: service.UpdateStatus}}
-		state.replicaCounts = map[string]api.ReplicaCount{"web": {StartingOnData: c.isStartingOnData}}
+		state := &planning.State{Services: []swarm.Service{service, {Spec: want("bystander").Spec}}}
+		state.Stored = map[string]*object.Service{"web": {Spec: service.Spec, Previous: &c.previous, Update: service.UpdateStatus}}
+		state.ReplicaCounts = map[string]api.ReplicaCount{"web": {StartingOnData: c.isStartingOnData}}
 
 		steps, isWaiting := contentSteps(state, record)
 		var got string
@@ -56,32 +49,6 @@ func TestWhichServicesGetAVersion(t *testing.T) {
 		}
 		if got != c.want {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
-		}
-	}
-}
-
-func TestOnlyFaultsOfTheContentRollItBack(t *testing.T) {
-	exit := func(cause replica.Cause) *verdict.Failure { return &verdict.Failure{Run: replica.Run{Cause: cause}} }
-	for _, c := range []struct {
-		verdict       verdict.Verdict
-		isDone, fails bool
-	}{
-		{verdict.Verdict{State: api.VerdictFailed, Code: api.VerdictMissingReplicas}, true, false},
-		{verdict.Verdict{State: api.VerdictFailed, Code: api.VerdictUnschedulable}, true, false},
-		{verdict.Verdict{State: api.VerdictConverging, Code: api.VerdictBlocked}, true, false},
-		{verdict.Verdict{State: api.VerdictFailed, Code: api.VerdictStopped, Failure: exit(replica.Completed)}, false, false},
-		{verdict.Verdict{State: api.VerdictConverging, Code: api.VerdictStarting}, false, false},
-		{verdict.Verdict{State: api.VerdictFailed, Code: api.VerdictCrashLoop, Failure: exit(replica.Crashed)}, false, true},
-		{verdict.Verdict{State: api.VerdictFailed, Code: api.VerdictSuperseded}, false, true},
-	} {
-		service := swarm.Service{ID: "web", Spec: specWithSecret("new"), UpdateStatus: &swarm.UpdateStatus{State: swarm.UpdateStateUpdating}}
-		p := &stepProgress{step: step{ID: "web", ReleaseService: api.ReleaseService{Spec: service.Spec}}, begun: true}
-		p.recordContentStep(c.verdict, &service)
-		if p.done != c.isDone || (p.failed != nil) != c.fails {
-			t.Errorf("%s: done is %t, and the failure %v", c.verdict.Code, p.done, p.failed)
-		}
-		if r := (&rollout{services: []*stepProgress{p}}); r.stuckUpdate(&clusterState{services: []swarm.Service{service}}) == "" {
-			t.Errorf("%s: an unfinished update counts as a success", c.verdict.Code)
 		}
 	}
 }

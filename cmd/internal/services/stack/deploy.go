@@ -12,8 +12,12 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/labelcheck"
+	"github.com/minictl/minictl/cmd/internal/api/untrusted"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/control"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
+	"github.com/minictl/minictl/cmd/internal/services/stack/records"
 	"github.com/minictl/minictl/cmd/internal/services/verdict"
 	"github.com/minictl/minictl/runtime/image"
 )
@@ -34,38 +38,38 @@ func (s *Stacks) StackDeploy(ctx context.Context, name string, req api.StackDepl
 		if err := s.CatchUp(ctx, "deploy "+name); err != nil {
 			return api.StackPlan{}, err
 		}
-		response, _, err := s.prepareDeploy(ctx, name, req, nil)
+		response, _, err := s.deployPlanner().prepareDeploy(ctx, name, req, nil)
 		return response, err
 	}
 
-	if err := s.awaitTurn(ctx, name, turn.hasOperation); err != nil {
+	if err := s.records().AwaitTurn(ctx, name, records.Turn.HasOperation); err != nil {
 		return api.StackPlan{}, err
 	}
 	baseline := s.takeBaseline(ctx, name, req)
 
 	var response api.StackPlan
-	err := s.updateStore(ctx, "deploy "+name, func(ctx context.Context) (store.Txn, error) {
+	err := s.records().Update(ctx, "deploy "+name, func(ctx context.Context) (store.Txn, error) {
 		// The client must hold the stack's claim, the lease that keeps other deploys out, until the transaction commits.
-		claim, claimUnchanged, err := s.loadClaim(ctx, name)
+		claim, claimUnchanged, err := s.records().LoadClaim(ctx, name)
 		if err != nil {
 			return store.Txn{}, err
 		}
 		if req.Token == "" || claim.Token != req.Token {
-			return store.Txn{}, refusal{errClaimLost}
+			return store.Txn{}, records.Refusal{Err: errClaimLost}
 		}
 
-		t, err := s.loadTurn(ctx, name, store.ReadLocal)
+		t, err := s.records().LoadTurn(ctx, name, store.ReadLocal)
 		if err != nil {
 			return store.Txn{}, err
 		}
-		if t.hasOperation() {
-			return store.Txn{}, refusal{t.errTaken()}
+		if t.HasOperation() {
+			return store.Txn{}, records.Refusal{Err: t.ErrTaken()}
 		}
 
-		var toSave *history
-		response, toSave, err = s.prepareDeploy(ctx, name, req, baseline)
+		var toSave *records.History
+		response, toSave, err = s.deployPlanner().prepareDeploy(ctx, name, req, baseline)
 		if err != nil {
-			return store.Txn{}, refusal{err}
+			return store.Txn{}, records.Refusal{Err: err}
 		}
 
 		txn, err := s.releaseTxn(ctx, toSave)
@@ -76,7 +80,7 @@ func (s *Stacks) StackDeploy(ctx context.Context, name string, req api.StackDepl
 			txn, err = withHostnames(txn, req.Hostnames)
 		}
 		if len(txn.Then) > 0 {
-			txn.If = append(txn.If, claimUnchanged, store.Cond{Key: keyTurn + name})
+			txn.If = append(txn.If, claimUnchanged, store.Cond{Key: records.KeyTurn + name})
 		}
 		return txn, err
 	})
@@ -84,16 +88,16 @@ func (s *Stacks) StackDeploy(ctx context.Context, name string, req api.StackDepl
 }
 
 // releaseTxn returns the transaction that stores a history with a new rollout. It is empty if h is nil.
-func (s *Stacks) releaseTxn(ctx context.Context, h *history) (store.Txn, error) {
+func (s *Stacks) releaseTxn(ctx context.Context, h *records.History) (store.Txn, error) {
 	if h == nil {
 		return store.Txn{}, nil
 	}
-	txn, err := h.saveTxn()
+	txn, err := h.SaveTxn()
 	if err != nil {
 		return txn, err
 	}
 	// The journal gets the earlier releases now, long before the history drops them.
-	return s.withJournal(ctx, txn, h.Name, h.endedReleases()...)
+	return s.records().WithJournal(ctx, txn, h.Name, h.EndedReleases()...)
 }
 
 var validStackName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]*$`)
@@ -106,13 +110,13 @@ func validateStackName(name string) error {
 }
 
 func validateDeployRequest(name string, req api.StackDeploy) error {
-	if isRollbackRequest(req) {
+	if planning.IsRollbackRequest(req) {
 		return validateStackName(name)
 	}
 
 	seen := map[string]bool{}
 	for _, service := range req.Spec.Services {
-		if isMalformed(service) || service.Spec.Labels[api.LabelStack] != name || seen[service.Spec.Name] {
+		if planning.IsMalformed(service) || service.Spec.Labels[api.LabelStack] != name || seen[service.Spec.Name] {
 			return apierror.Invalid("invalid service %.80q in the release: it needs a name of its own, a container and the label %s=%s",
 				service.Spec.Name, api.LabelStack, name)
 		}
@@ -139,43 +143,29 @@ func validateDeployRequest(name string, req api.StackDeploy) error {
 	return validateStackName(name)
 }
 
-// deployment is a request to deploy or roll back a stack, with everything that was read and planned for the request.
-type deployment struct {
-	req     api.StackDeploy
-	history *history
-	state   *clusterState
-	target  deployTarget
-	steps   plan // from state to target
-	// superseded is how the active rollout would be undone, or nil.
-	superseded *rollbackPlan
-	// tagTime is the time from which image tags point to the release's new images. It is zero in a dry run.
-	tagTime time.Time
-	// baseline holds the routes that answer before the deployment.
-	baseline verdict.Baseline
+// deployPlanner reads what a deploy's plan and its checks need. It writes nothing.
+type deployPlanner struct{ *Stacks }
 
-	scheduleChanges []api.ScheduleChange
-	copyFirst       copyPlan
-	lifetime        time.Duration // of a preview
-}
+func (s *Stacks) deployPlanner() deployPlanner { return deployPlanner{s} }
 
 // prepareDeploy computes the response to a request, and writes nothing. toSave is the stack's history with the new
 // rollout added, or nil if there is nothing to store.
-func (s *Stacks) prepareDeploy(
+func (dp deployPlanner) prepareDeploy(
 	ctx context.Context, name string, req api.StackDeploy, baseline verdict.Baseline,
-) (_ api.StackPlan, toSave *history, _ error) {
-	d, err := s.planDeployment(ctx, name, req)
+) (_ api.StackPlan, toSave *records.History, _ error) {
+	d, err := dp.planDeployment(ctx, name, req)
 	if err != nil {
 		return api.StackPlan{}, nil, err
 	}
 	if req.Limits.NoStart {
 		// The copies stay as planned, because a later start takes none. Stopped services answer on no route.
-		d.steps.leaveStopped(d.state)
+		d.Steps.LeaveStopped(d.State)
 		baseline = nil
 	}
-	d.baseline = baseline
-	d.explainRisksToData()
+	d.Baseline = baseline
+	d.ExplainRisksToData()
 
-	response, err := s.checkDeployment(ctx, d)
+	response, err := dp.checkDeployment(ctx, d)
 	if err != nil {
 		return response, nil, err
 	}
@@ -183,13 +173,13 @@ func (s *Stacks) prepareDeploy(
 	if len(response.Refusals) > 0 && !req.DryRun {
 		return response, nil, apierror.Conflict("%s", api.Refused(name, response.Refusals))
 	}
-	if err := s.checkHazards(ctx, d, &response); err != nil {
+	if err := dp.checkHazards(ctx, d, &response); err != nil {
 		return response, nil, err
 	}
 
-	h := d.history
-	if d.canJoinActiveRollout() {
-		s.openLogs(h.Rollout)
+	h := d.History
+	if d.CanJoinActiveRollout() {
+		dp.openLogs(h.Rollout)
 		response.Rollout = h.Rollout
 		response.Notes = append(response.Notes, fmt.Sprintf("release %d is being rolled out already", h.Rollout.Release))
 		return response, nil, nil
@@ -197,7 +187,7 @@ func (s *Stacks) prepareDeploy(
 
 	// The new rollout will supersede an active one. That is not worth mentioning if the history is settled, because the
 	// active rollout then only repeats a release that has already succeeded.
-	if h.hasActiveRollout() && !h.isSettled() {
+	if h.HasActiveRollout() && !h.IsSettled() {
 		if h.Rollout.Ready {
 			// All replicas are ready and are only being verified. The client can wait for the result.
 			response.Behind = h.Rollout
@@ -207,11 +197,11 @@ func (s *Stacks) prepareDeploy(
 	}
 
 	// A dry run goes further only if the plan changes nothing, to find out whether the stack is entirely up to date.
-	if req.DryRun && d.steps.hasChanges() {
+	if req.DryRun && d.Steps.HasChanges() {
 		return response, nil, nil
 	}
 
-	needsRollout, err := s.startRollout(d)
+	needsRollout, err := dp.startRollout(d)
 	switch {
 	case err != nil:
 		return response, nil, err
@@ -228,119 +218,119 @@ func (s *Stacks) prepareDeploy(
 }
 
 // planDeployment reads the stack's history and the cluster's state, and computes the steps for a request.
-func (s *Stacks) planDeployment(ctx context.Context, name string, req api.StackDeploy) (*deployment, error) {
-	h, err := s.loadHistory(ctx, name)
+func (dp deployPlanner) planDeployment(ctx context.Context, name string, req api.StackDeploy) (*planning.Deployment, error) {
+	h, err := dp.records().LoadHistory(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	state, err := s.loadState(ctx, name)
+	state, err := dp.loadState(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	h.updateUnverified(state)
-	if req.Limits.NoRecreate && !isRollbackRequest(req) {
-		req.Spec = withExistingSpecs(state, *req.Spec, h.lastDeployedSpec())
+	planning.UpdateUnverified(h, state)
+	if req.Limits.NoRecreate && !planning.IsRollbackRequest(req) {
+		req.Spec = planning.WithExistingSpecs(state, *req.Spec, h.LastDeployedSpec())
 	}
-	if isRollbackRequest(req) {
-		if state.bindState, err = s.Services.Bindings().BindState(ctx, store.ReadLocal); err != nil {
+	if planning.IsRollbackRequest(req) {
+		if state.BindState, err = dp.Services.Bindings().BindState(ctx, store.ReadLocal); err != nil {
 			return nil, err
 		}
 	} else {
-		fillInLabels(state, req.Spec)
-		fillInOrders(state, req.Spec, req.Remove)
-		labelInheritingRoutes(state, req.Spec, req.Remove)
+		planning.FillInLabels(state, req.Spec)
+		planning.FillInOrders(state, req.Spec, req.Remove)
+		planning.LabelInheritingRoutes(state, req.Spec, req.Remove)
 	}
-	target, err := resolveTarget(state, h, req)
+	target, err := planning.ResolveTarget(state, h, req)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.checkImagesExist(ctx, state, target); err != nil {
+	if err := dp.checkImagesExist(ctx, state, target); err != nil {
 		return nil, err
 	}
-	d := &deployment{req: req, history: h, state: state, target: target}
-	if err := s.planPreview(ctx, d); err != nil {
+	d := &planning.Deployment{Req: req, History: h, State: state, Target: target}
+	if err := dp.planPreview(ctx, d); err != nil {
 		return nil, err
 	}
-	if err := s.freeNameWithoutVolumes(ctx, d); err != nil {
+	if err := dp.freeNameWithoutVolumes(ctx, d); err != nil {
 		return nil, err
 	}
 
 	if !req.DryRun {
-		d.tagTime = s.chooseTagTime(ctx, target.release, h.lastDeployedSpec())
-		if !isRollbackRequest(req) {
-			setTagTimes(state, target.release, d.tagTime)
+		d.TagTime = dp.chooseTagTime(ctx, target.Release, h.LastDeployedSpec())
+		if !planning.IsRollbackRequest(req) {
+			planning.SetTagTimes(state, target.Release, d.TagTime)
 		}
 	}
 
-	if err := s.loadSecretsAndConfigs(ctx, state); err != nil {
+	if err := dp.loadSecretsAndConfigs(ctx, state); err != nil {
 		return nil, err
 	}
-	d.steps = newPlan(state, target.toApply, target.toRemove, req.Recreate...)
-	if !h.isSettled() {
+	d.Steps = planning.NewPlan(state, target.ToApply, target.ToRemove, req.Recreate...)
+	if !h.IsSettled() {
 		// An earlier release was applied in part. This rollout has to verify or undo those changes too.
-		d.steps = d.steps.withInheritedServices(state, h.lastDeployedSpec())
-		d.superseded = s.loadRollbackPlan(ctx, name)
+		d.Steps = d.Steps.WithInheritedServices(state, h.LastDeployedSpec())
+		d.Superseded = dp.loadRollbackPlan(ctx, name)
 	}
-	return d, s.planCopies(ctx, d)
+	return d, dp.planCopies(ctx, d)
 }
 
 // checkDeployment returns the plan as the client shows it, with notes and with all reasons to refuse the plan.
-func (s *Stacks) checkDeployment(ctx context.Context, d *deployment) (api.StackPlan, error) {
-	refusals, err := s.variablesRefusals(ctx, d.state.name, d.req)
+func (dp deployPlanner) checkDeployment(ctx context.Context, d *planning.Deployment) (api.StackPlan, error) {
+	refusals, err := dp.variablesRefusals(ctx, d.State.Name, d.Req)
 	if err != nil {
 		return api.StackPlan{}, err
 	}
-	refusals = append(refusals, conflicts(d.state, d.target.toApply, d.target.toRemove)...)
-	refusals = append(refusals, checkHostnames(d.req)...)
-	for _, service := range d.target.toApply.Services {
-		if err := s.Services.RouteClaims().CheckRouteOptions(ctx, service.Spec); err != nil {
+	refusals = append(refusals, planning.Conflicts(d.State, d.Target.ToApply, d.Target.ToRemove)...)
+	refusals = append(refusals, checkHostnames(d.Req)...)
+	for _, service := range d.Target.ToApply.Services {
+		if err := dp.Services.RouteClaims().CheckRouteOptions(ctx, service.Spec); err != nil {
 			refusals = append(refusals, err.Error())
 		}
 	}
 
 	// A client that deploys creates the networks, secrets and configs only after its dry run.
-	objectsMustExist := !d.req.DryRun || isRollbackRequest(d.req)
+	objectsMustExist := !d.Req.DryRun || planning.IsRollbackRequest(d.Req)
 	if objectsMustExist {
-		refusals = append(refusals, danglingReferences(d.state, d.target.toApply)...)
+		refusals = append(refusals, planning.DanglingReferences(d.State, d.Target.ToApply)...)
 	}
 
-	data, err := s.checkPlatformsAndData(ctx, d)
+	data, err := dp.checkPlatformsAndData(ctx, d)
 	if err != nil {
 		return api.StackPlan{}, err
 	}
 	return api.StackPlan{
-		Lifetime:      d.lifetime,
-		RollbackTo:    d.target.rollbackTo,
-		Steps:         d.steps.toAPI(),
-		Ports:         d.steps.openPorts(d.state, sync.OnceValue(interfaceAddresses)),
-		EditedVolumes: d.steps.editedVolumes(d.state),
-		Empty:         data.emptyVolumes,
-		CopyFirst:     d.copyFirst.volumes(),
-		Schedules:     d.scheduleChanges,
-		Notes:         slices.Concat(d.target.notes, data.notes),
-		Refusals:      append(sortedUnique(refusals), data.refusals...),
+		Lifetime:      d.Lifetime,
+		RollbackTo:    d.Target.RollbackTo,
+		Steps:         d.Steps.ToAPI(),
+		Ports:         d.Steps.OpenPorts(d.State, sync.OnceValue(planning.InterfaceAddresses)),
+		EditedVolumes: d.Steps.EditedVolumes(d.State),
+		Empty:         data.EmptyVolumes,
+		CopyFirst:     d.CopyFirst.Volumes(),
+		Schedules:     d.ScheduleChanges,
+		Notes:         slices.Concat(d.Target.Notes, data.Notes),
+		Refusals:      append(xslices.SortedUnique(refusals), data.Refusals...),
 	}, nil
 }
 
 // checkPlatformsAndData checks that some host has each service's architecture and devices, and that no service loses its data.
-func (s *Stacks) checkPlatformsAndData(ctx context.Context, d *deployment) (dataCheckResult, error) {
-	inventory, err := s.loadDataInventory(ctx, d.state, d.history)
+func (dp deployPlanner) checkPlatformsAndData(ctx context.Context, d *planning.Deployment) (planning.DataCheckResult, error) {
+	inventory, err := dp.loadDataInventory(ctx, d.State, d.History)
 	if err != nil {
-		return dataCheckResult{}, err
+		return planning.DataCheckResult{}, err
 	}
 
 	// The platforms come first: they limit the hosts on which a service can run, and so the data that it can reach.
 	var notes, refusals []string
-	steps := slices.Clone(d.steps)
+	steps := slices.Clone(d.Steps)
 	for i, st := range steps {
-		if st.Action == remove {
+		if st.Action == api.ActionRemove {
 			continue
 		}
 
 		// PredictPlatforms writes the image's platforms into the spec.
-		was := serviceNamed(inventory.services, st.Spec.Name)
-		platforms := s.Services.Pinner().PredictPlatforms(ctx, &steps[i].Spec, was, d.state.nodes)
-		devices := control.PredictDevices(&steps[i].Spec, was, d.state.nodes)
+		was := planning.ServiceNamed(inventory.Services, st.Spec.Name)
+		platforms := dp.Services.Pinner().PredictPlatforms(ctx, &steps[i].Spec, was, d.State.Nodes)
+		devices := control.PredictDevices(&steps[i].Spec, was, d.State.Nodes)
 		for _, reach := range []control.Reach{platforms, devices} {
 			if reach.Refusal != "" {
 				refusals = append(refusals, reach.Refusal)
@@ -350,28 +340,75 @@ func (s *Stacks) checkPlatformsAndData(ctx context.Context, d *deployment) (data
 		}
 	}
 	if len(refusals) > 0 {
-		return dataCheckResult{refusals: refusals}, nil
+		return planning.DataCheckResult{Refusals: refusals}, nil
 	}
 
-	inventory.movedVolumes = s.findMovedVolumes(ctx, inventory, steps, d.req)
-	result := checkData(d.state.name, inventory, d.target.release.StackSite, steps, d.req.StackData)
-	result.notes = append(notes, result.notes...)
+	inventory.MovedVolumes = dp.findMovedVolumes(ctx, inventory, steps, d.Req)
+	result := planning.CheckData(d.State.Name, inventory, d.Target.Release.StackSite, steps, d.Req.StackData)
+	result.Notes = append(notes, result.Notes...)
 	return result, nil
 }
 
-// canJoinActiveRollout reports whether the rollout in progress already does all that the request asks for, as when a
-// user repeats an interrupted deploy.
-func (d *deployment) canJoinActiveRollout() bool {
-	h := d.history
-	if !h.hasActiveRollout() || h.Rollout.State != api.ReleaseDeploying {
-		return false
+// startRollout adds the deployment's release, rollout and plan to d.history, in memory. The leader begins its work once
+// the caller has stored that history. needsRollout is false if the stack is up to date and there is nothing to store.
+func (dp deployPlanner) startRollout(d *planning.Deployment) (needsRollout bool, err error) {
+	auth, err := dp.sealRegistryAuth(d.Req.Auth)
+	if err != nil {
+		return false, err
 	}
-	if d.req.Timeout != 0 || d.req.Limits.NoStart {
-		// The active rollout would not observe this request's timeout, and would start the services.
-		return false
+
+	h := d.History
+	now := time.Now().UTC()
+	if len(h.Releases) == 0 && len(d.State.OwnServices()) > 0 && d.Steps.HasChanges() {
+		// The stack was created by `stack deploy`, which records no releases. Record its services as the first release, so
+		// that there is a release to roll back to.
+		h.AddRelease(api.Release{State: api.ReleaseDeployed, Time: now}, d.State.RunningRelease())
 	}
-	if d.req.SkipCopy && len(h.Rollout.Copying) > 0 {
-		return false
+
+	// Plan the rollback now, while the history still describes the stack as it was before this deploy.
+	storedPlan := &planning.RolloutPlan{
+		Steps:         d.Steps,
+		EndedTasks:    d.State.EndedTasks(),
+		Rollback:      d.PlanRollback(),
+		ClaimToken:    d.Req.Token,
+		Auth:          auth,
+		Timeout:       d.Req.Timeout,
+		PruneNetworks: d.Req.PruneNetworks,
+		CopyFirst:     d.CopyFirst,
+		Schedules:     d.Target.Release.Schedules,
 	}
-	return d.steps.isCoveredBy(h.Rollout) && sameRelease(d.target.release, h.specs[h.Rollout.Release])
+
+	changesServices := slices.ContainsFunc(d.Steps, planning.Step.IsResponsible)
+	if changesServices {
+		storedPlan.Baseline = d.Baseline
+		storedPlan.UpgradesDatabase = upgradesDatabase(d.State, d.Steps)
+	}
+
+	supersedes := h.HasActiveRollout()
+	if supersedes {
+		h.SetRolloutState(api.ReleaseSuperseded)
+	}
+	if len(d.Req.ShownNotes) > 0 {
+		h.ShownNotes = untrusted.First(d.Req.ShownNotes, api.MaxShownNotes)
+	}
+	siteChanged := d.RecordSite()
+	number, releaseChanged := d.RecordRelease(now)
+
+	progress := planning.NewRollout(d.Steps, storedPlan.EndedTasks)
+	progress.Observe(d.State, now)
+	h.Rollout = &api.StackRollout{ID: object.NewID(), Release: number, State: api.ReleaseDeploying, Services: progress.ToAPI(nil)}
+	h.Rollout.CanRollBack = changesServices && storedPlan.Rollback != nil
+	h.Rollout.Upgraded = d.UpgradedServices()
+	planning.AwaitCopies(h.Rollout, d.CopyFirst.Volumes())
+
+	isNewRecord := h.Rev == 0
+	recordChanged := isNewRecord || supersedes || siteChanged || releaseChanged
+	hasWork := d.Steps.HasChanges() || d.Req.PruneNetworks || len(d.ScheduleChanges) > 0
+	allServicesReady := len(progress.Pending()) == 0 && progress.Failures() == nil
+	if !recordChanged && !hasWork && allServicesReady {
+		h.Rollout.State = api.ReleaseDeployed
+		h.Rollout.Ready = true
+		return false, nil
+	}
+	return true, planning.SetRolloutPlan(h, storedPlan)
 }

@@ -13,8 +13,11 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/labelcheck"
 	"github.com/minictl/minictl/cmd/internal/api/routing"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/control"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
+	"github.com/minictl/minictl/cmd/internal/services/stack/records"
 )
 
 // Direct is the API's back end for services, secrets and configs, through which users change a stack without a release. It has the user
@@ -48,7 +51,7 @@ func (d Direct) ServiceCreate(ctx context.Context, spec swarm.ServiceSpec, o api
 
 	response, err := d.Reporter.ServiceCreate(ctx, spec, o)
 	if stack := spec.Labels[api.LabelStack]; err == nil && stack != "" {
-		d.stacks.recordChange(ctx, stack, "create "+spec.Name)
+		d.stacks.records().RecordChange(ctx, stack, "create "+spec.Name)
 	}
 	return response, err
 }
@@ -82,7 +85,7 @@ func (d Direct) ServiceUpdate(
 	// The stored spec has the pinned image and the networks' IDs, which the request may lack.
 	if after, err := d.ServiceInspect(ctx, before.ID, false); err == nil {
 		if summary := describeUpdate(before.Spec, after.Spec); summary != "" {
-			d.stacks.recordChange(ctx, stack, summary)
+			d.stacks.records().RecordChange(ctx, stack, summary)
 		}
 	}
 	return response, nil
@@ -108,7 +111,7 @@ func (d Direct) checkUpdate(ctx context.Context, before, after swarm.ServiceSpec
 		return err
 	}
 
-	removals := droppedRoutes([]swarm.ServiceSpec{before}, []swarm.ServiceSpec{after})
+	removals := planning.DroppedRoutes([]swarm.ServiceSpec{before}, []swarm.ServiceSpec{after})
 	if after.Labels[api.LabelStack] != stack {
 		removals = append(removals, "service "+before.Name+" would leave the stack")
 	}
@@ -123,7 +126,7 @@ func describeUpdate(before, after swarm.ServiceSpec) string {
 	delete(after.Labels, api.LabelStopped)
 
 	verb := "update"
-	differences := strings.Join(diff(before, after), ", ")
+	differences := strings.Join(planning.Diff(before, after), ", ")
 	isRestarted := before.TaskTemplate.ForceUpdate != after.TaskTemplate.ForceUpdate
 	switch {
 	case isStopped && !wasStopped:
@@ -150,7 +153,7 @@ func (d Direct) ServiceRemove(ctx context.Context, ref string) error {
 
 // checkNoRouteOpens refuses the removal of a service from which another stack's route inherits auth or allow.
 func (d Direct) checkNoRouteOpens(ctx context.Context, spec swarm.ServiceSpec) error {
-	if !hasRoutes(spec) {
+	if !planning.HasRoutes(spec) {
 		return nil
 	}
 	services, err := d.ServiceList(ctx, nil, false)
@@ -186,7 +189,7 @@ func (d Direct) remove(ctx context.Context, noun string, named swarm.Annotations
 
 	// A deploy's files are details of its releases, and compose down removes them by the dozen.
 	if stack != "" && !api.IsDeployedFile(named.Labels) {
-		d.stacks.recordChange(ctx, stack, "remove "+noun+" "+named.Name)
+		d.stacks.records().RecordChange(ctx, stack, "remove "+noun+" "+named.Name)
 	}
 	return nil
 }
@@ -198,26 +201,54 @@ func (d Direct) Replace(ctx context.Context, noun, ref string, data []byte) (api
 		return result, err
 	}
 
-	replaced := objectRef{objectKind(noun), d.nameOf(ctx, objectKind(noun), result.ID)}
+	replaced := planning.ObjectRef{planning.ObjectKind(noun), d.nameOf(ctx, planning.ObjectKind(noun), result.ID)}
 	services, _ := object.Services(ctx, d.Store, store.ReadLocal) // the change has been made anyway
 	var stacks []string
 	for _, service := range services {
-		if stack := service.Spec.Labels[api.LabelStack]; stack != "" && slices.Contains(referencesOf(service.Spec), replaced) {
+		if stack := service.Spec.Labels[api.LabelStack]; stack != "" && slices.Contains(planning.ReferencesOf(service.Spec), replaced) {
 			stacks = append(stacks, stack)
 		}
 	}
-	for _, stack := range sortedUnique(stacks) {
-		d.stacks.recordChange(ctx, stack, "update "+noun+" "+replaced.name)
+	for _, stack := range xslices.SortedUnique(stacks) {
+		d.stacks.records().RecordChange(ctx, stack, "update "+noun+" "+replaced.Name)
 	}
 	return result, nil
 }
 
 // nameOf returns the name of a secret or config, or "".
-func (d Direct) nameOf(ctx context.Context, kind objectKind, id string) string {
-	if kind == kindSecret {
+func (d Direct) nameOf(ctx context.Context, kind planning.ObjectKind, id string) string {
+	if kind == planning.KindSecret {
 		secret, _ := d.SecretInspect(ctx, id)
 		return secret.Spec.Name
 	}
 	config, _ := d.ConfigInspect(ctx, id)
 	return config.Spec.Name
+}
+
+// AwaitTurn returns once the stack of a service, if it has one, has no rollout under way. The rollout would take a change for a failure
+// of its own, and its rollback would undo the change.
+func (d Direct) AwaitTurn(ctx context.Context, ref string) error {
+	service, _ := d.ServiceInspect(ctx, ref, false)
+	name := service.Spec.Labels[api.LabelStack]
+	if name == "" {
+		return nil
+	}
+	return d.stacks.records().AwaitTurn(ctx, name, func(t records.Turn) bool { return t.Active != nil })
+}
+
+// inTurn returns a service API that writes only while a stack has no rollout under way. name may be empty.
+func (d Direct) inTurn(name string) *control.Control {
+	if name == "" {
+		return d.Control
+	}
+	return d.WithUserGuard(func(ctx context.Context, fresh bool) (store.Txn, error) {
+		t, err := d.stacks.records().LoadTurn(ctx, name, fresh)
+		if err != nil {
+			return store.Txn{}, d.Cluster.Explain("change "+name, err)
+		}
+		if t.Active != nil {
+			return store.Txn{}, t.ErrTaken()
+		}
+		return store.Txn{If: t.Unchanged}, nil
+	})
 }

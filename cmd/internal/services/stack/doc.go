@@ -17,7 +17,7 @@
 // fails, the leader executes a second plan, which restores the earlier specs.
 //
 // An operation is a rollout without a release, such as compose stop or down (operation*.go, cleanup*.go). A stack has one rollout at
-// a time (turn.go).
+// a time (records.Turn).
 //
 // A claim is a lease on a stack that lets one client at a time prepare a release. It expires unless the client renews it.
 //
@@ -26,21 +26,21 @@
 //
 // # A deploy, step by step
 //
-//  1. The client claims the stack (claim.go) and sends a release to any manager (deploy.go, target.go).
-//  2. The manager reads the cluster (state.go) and computes the plan (plan*.go, diff*.go).
-//  3. The manager refuses the plan if it clashes with other services (conflicts.go), or if a service would lose access
-//     to its data (data*.go).
-//  4. The manager stores the release and the plan in one transaction (start.go, history.go). From here on, the rollout
-//     does not need the client.
-//  5. The leader notices the rollout (leader.go) and executes it (runner*.go). rollout.go decides which steps may begin
-//     and whether the rollout has failed. rollback.go decides which services to restore after a failure.
-//  6. The leader removes the secrets, configs and networks that no kept release needs (gc.go).
+// Package records has the stored records, and package planning the pure rules. This package has the API and the leader's work.
+//
+//  1. The client claims the stack (claim.go) and sends a release to any manager (deploy.go).
+//  2. The manager reads the cluster (state.go), and has package planning compute the plan.
+//  3. The manager refuses the plan if it clashes with other services, or if a service would lose access to its data.
+//  4. The manager stores the release and the plan in one transaction. From here on, the rollout does not need the client.
+//  5. The leader notices the rollout (leader.go) and executes it (runner*.go). planning.Rollout decides which steps may begin
+//     and whether the rollout has failed. planning.RollbackPlan decides which services to restore after a failure.
+//  6. The leader removes the secrets, configs and networks that no kept release needs.
 //
 // # What a team shares
 //
-// Apart from its releases, a stack has stored variables (variables.go), a journal of all changes (changes.go), and a policy. The policy
+// Apart from its releases, a stack has stored variables (variables.go), a journal of all changes, and a policy. The policy
 // either protects the stack from removals (policy.go), or makes it a preview that expires (preview.go, expire.go). A change that looks
-// like an accident (hazards*.go) needs the stack's name (confirm.go). Changes that bypass a release pass through direct.go.
+// like an accident needs the stack's name (confirm.go). Changes that bypass a release pass through direct.go.
 // The leader begins the operations for secret update and config update (content.go), which may concern several stacks.
 //
 // # Changes of leader

@@ -19,6 +19,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/leadership"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
+	"github.com/minictl/minictl/cmd/internal/services/stack/records"
 	"github.com/minictl/minictl/runtime/wait"
 )
 
@@ -91,13 +93,13 @@ func (s *Stacks) removePreview(ctx context.Context, name string) error {
 	if s.IsClockAhead() {
 		return fmt.Errorf("remove %s: this host's clock may be wrong, see minictl cluster status: %w", name, errdefs.ErrFailedPrecondition)
 	}
-	err := s.updateStore(ctx, "remove stack "+name, func(ctx context.Context) (store.Txn, error) { return s.expiryTxn(ctx, name) })
+	err := s.records().Update(ctx, "remove stack "+name, func(ctx context.Context) (store.Txn, error) { return s.expiryTxn(ctx, name) })
 	return cmp.Or(err, fmt.Errorf("remove %s: that has not ended, perhaps because a host is down: %w", name, errdefs.ErrUnavailable))
 }
 
 // expiryTxn returns the transaction that begins the removal of an expired preview. It is empty if that is not due, or under way.
 func (s *Stacks) expiryTxn(ctx context.Context, name string) (store.Txn, error) {
-	p, notRenewed, err := s.loadPolicy(ctx, name, store.ReadFromLeader)
+	p, notRenewed, err := s.records().LoadPolicy(ctx, name, store.ReadFromLeader)
 	if err != nil || !p.IsPreview() || time.Now().Before(p.Expires) {
 		return store.Txn{}, err
 	}
@@ -110,10 +112,10 @@ func (s *Stacks) expiryTxn(ctx context.Context, name string) (store.Txn, error) 
 	}
 
 	isLasting := func(service swarm.Service) bool { return !api.IsTemporary(service.Spec.Labels) }
-	if slices.ContainsFunc(state.ownServices(), isLasting) {
+	if slices.ContainsFunc(state.OwnServices(), isLasting) {
 		// As after docker stack deploy under the same name. Deleting somebody's data is worse than keeping a preview.
-		if temporary := slices.DeleteFunc(state.ownServices(), isLasting); len(temporary) > 0 {
-			return store.Txn{}, refusal{apierror.Conflict("remove %s: it has a service that no deploy of the preview has made", name)}
+		if temporary := slices.DeleteFunc(state.OwnServices(), isLasting); len(temporary) > 0 {
+			return store.Txn{}, records.Refusal{Err: apierror.Conflict("remove %s: it has a service that no deploy of the preview has made", name)}
 		}
 		s.Log.Warn("an expired preview stays, because lasting services have replaced its own", "stack", name)
 		return store.Txn{If: []store.Cond{notRenewed}, Then: []store.Op{{Key: notRenewed.Key, Delete: true}}}, nil
@@ -122,7 +124,7 @@ func (s *Stacks) expiryTxn(ctx context.Context, name string) (store.Txn, error) 
 	removal := &api.Removal{All: true, OneOffs: true, SkipCopy: true, Volumes: previewVolumes(name, p.Volumes)}
 	op, err := s.planOperation(ctx, api.StackOperation{Stack: name, Verb: api.VerbDown, Removal: removal})
 	if err != nil {
-		return store.Txn{}, refusal{err}
+		return store.Txn{}, records.Refusal{Err: err}
 	}
 	op.plan.IsExpiry = true
 	txn, waitsFor, err := s.operationTxn(ctx, op)
@@ -131,13 +133,13 @@ func (s *Stacks) expiryTxn(ctx context.Context, name string) (store.Txn, error) 
 	}
 	txn.If = append(txn.If, notRenewed, store.Cond{Key: object.KeyClaim + name})
 
-	h, err := s.loadRecord(ctx, name, store.ReadLocal)
+	h, err := s.records().LoadRecord(ctx, name, store.ReadLocal)
 	if err != nil {
 		return store.Txn{}, err
 	}
 	const forgetSite = true
-	removeHistory, err := h.removalTxn(forgetSite)
-	return joinTxns(txn, removeHistory), err
+	removeHistory, err := planning.RemovalTxn(h, forgetSite)
+	return records.JoinTxns(txn, removeHistory), err
 }
 
 // previewVolumes selects the volumes that go with a preview. sources are those of its policy.
@@ -151,21 +153,4 @@ func previewVolumes(stack string, sources object.VolumeSources) *api.VolumeSelec
 		}
 	}
 	return selection
-}
-
-// withoutPreview adds to a transaction the deletion of a preview's policy and variables. It does nothing to a lasting stack.
-func (s *Stacks) withoutPreview(ctx context.Context, txn store.Txn, name string) (store.Txn, error) {
-	p, unchanged, err := s.loadPolicy(ctx, name, store.ReadFromLeader)
-	if err != nil || !p.IsPreview() {
-		return txn, err
-	}
-	record, variablesUnchanged, err := s.loadVariables(ctx, name, store.ReadLocal)
-
-	txn.If = append(txn.If, unchanged, variablesUnchanged)
-	txn.Then = append(txn.Then, store.Op{Key: unchanged.Key, Delete: true})
-	// Variables that were stored after the expiry are meant for the next preview of that name.
-	if !slices.ContainsFunc(record.Variables, func(v api.Variable) bool { return v.Updated.After(p.Expires) }) {
-		txn.Then = append(txn.Then, store.Op{Key: variablesUnchanged.Key, Delete: true})
-	}
-	return txn, err
 }

@@ -3,15 +3,42 @@ package stack
 import (
 	"fmt"
 	"slices"
+	"strings"
+	"testing"
 	"time"
 
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/routing"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
+	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
+	"github.com/minictl/minictl/cmd/internal/services/stack/records"
 )
+
+func deploymentOf(state *planning.State, req api.StackDeploy) *planning.Deployment {
+	d := &planning.Deployment{Req: req, History: records.NewHistory(state.Name), State: state}
+	d.Target, _ = planning.ResolveTarget(state, d.History, req)
+	d.Steps = planning.NewPlan(state, req.Spec, req.Remove)
+	return d
+}
+
+func specWithSecret(version string, changes ...func(*api.ReleaseService)) swarm.ServiceSpec {
+	spec := want("web", changes...).Spec
+	spec.TaskTemplate.ContainerSpec.Secrets = []*swarm.SecretReference{{SecretID: version, SecretName: "key"}}
+	return spec
+}
+
+func wantParts(t *testing.T, got, want string) {
+	t.Helper()
+	for part := range strings.SplitSeq(want, "; ") {
+		if !strings.Contains(got, part) {
+			t.Errorf("no %q in\n%s", part, got)
+		}
+	}
+}
 
 // want returns a service of the stack shop, with changes.
 func want(name string, changes ...func(*api.ReleaseService)) api.ReleaseService {
@@ -29,35 +56,6 @@ func imageOf(ref string) func(*api.ReleaseService) {
 	return func(s *api.ReleaseService) { s.Spec.TaskTemplate.ContainerSpec.Image = ref }
 }
 
-func after(name string, condition api.Condition) func(*api.ReleaseService) {
-	return func(s *api.ReleaseService) {
-		s.DependsOn = append(s.DependsOn, api.Dependency{Service: name, Condition: condition, Required: true})
-	}
-}
-
-func publishes(port uint32) func(*api.ReleaseService) {
-	return func(s *api.ReleaseService) {
-		s.Spec.EndpointSpec = &swarm.EndpointSpec{Ports: []swarm.PortConfig{{TargetPort: 80, PublishedPort: port}}}
-	}
-}
-
-func noRestart(s *api.ReleaseService) {
-	s.Spec.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionNone}
-	s.Spec.TaskTemplate.ContainerSpec.Labels = map[string]string{api.LabelMayComplete: "true"}
-}
-
-func global(s *api.ReleaseService) { s.Spec.Mode.Global = &swarm.GlobalService{} }
-
-func scaled(n uint64) func(*api.ReleaseService) {
-	return func(s *api.ReleaseService) { s.Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: &n} }
-}
-
-func runOptions(label string) func(*api.ReleaseService) {
-	return func(s *api.ReleaseService) {
-		s.Spec.TaskTemplate.ContainerSpec.Labels = map[string]string{api.LabelRunOptions: label}
-	}
-}
-
 func withData(s *api.ReleaseService) {
 	s.Spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: "data", Target: "/data"}}
 }
@@ -68,59 +66,54 @@ func host(name string, state swarm.NodeState) swarm.Node {
 	return n
 }
 
-func job(s *api.ReleaseService) {
-	noRestart(s)
-	s.Spec.Mode.ReplicatedJob = &swarm.ReplicatedJob{}
-}
-
 func releaseOf(services ...api.ReleaseService) *api.ReleaseSpec {
 	return &api.ReleaseSpec{Services: services}
 }
 
 // stackOf returns the stack shop, where each of the services has one task in the given state.
-func stackOf(state swarm.TaskState, services ...api.ReleaseService) *clusterState {
-	s := &clusterState{name: "shop", nodes: []swarm.Node{host("host1", swarm.NodeStateReady), host("host2", swarm.NodeStateReady)}}
+func stackOf(state swarm.TaskState, services ...api.ReleaseService) *planning.State {
+	s := &planning.State{Name: "shop", Nodes: []swarm.Node{host("host1", swarm.NodeStateReady), host("host2", swarm.NodeStateReady)}}
 	for _, v := range services {
-		s.store(v)
-		s.addTask(v.Spec.Name, state)
+		storeService(s, v)
+		addTask(s, v.Spec.Name, state)
 	}
 	return s
 }
 
 // store does what the daemon does with a spec.
-func (s *clusterState) store(v api.ReleaseService) {
-	if s.service(v.Spec.Name) == nil {
-		s.services = append(s.services, swarm.Service{ID: v.Spec.Name, Spec: v.Spec})
+func storeService(s *planning.State, v api.ReleaseService) {
+	if s.Service(v.Spec.Name) == nil {
+		s.Services = append(s.Services, swarm.Service{ID: v.Spec.Name, Spec: v.Spec})
 	}
-	s.service(v.Spec.Name).Spec = api.CloneSpec(v.Spec)
-	s.count()
+	s.Service(v.Spec.Name).Spec = api.CloneSpec(v.Spec)
+	countReplicas(s)
 }
 
 // count does what the daemon does with the services and tasks that it has.
-func (s *clusterState) count() {
+func countReplicas(s *planning.State) {
 	facts := servicestatus.Facts{Self: "elsewhere", Nodes: map[string]swarm.Node{}}
-	for _, n := range s.nodes {
+	for _, n := range s.Nodes {
 		facts.Nodes[n.ID] = n
 	}
 
-	s.stored = map[string]*object.Service{}
-	s.replicaCounts = map[string]api.ReplicaCount{}
-	for _, v := range s.services {
+	s.Stored = map[string]*object.Service{}
+	s.ReplicaCounts = map[string]api.ReplicaCount{}
+	for _, v := range s.Services {
 		stored := &object.Service{ID: v.ID, Spec: v.Spec, Update: v.UpdateStatus, Stopped: v.Spec.Labels[api.LabelStopped] == "true"}
-		s.stored[v.ID] = stored
+		s.Stored[v.ID] = stored
 		switch mode, one := &stored.Spec.Mode, new(uint64(1)); {
 		case mode.ReplicatedJob != nil:
 			mode.ReplicatedJob = &swarm.ReplicatedJob{MaxConcurrent: one}
 		case *mode == swarm.ServiceMode{}:
 			mode.Replicated = &swarm.ReplicatedService{Replicas: one}
 		}
-		s.replicaCounts[v.ID] = facts.Progress([]*object.Service{stored}, slices.Clone(s.tasks))[0]
+		s.ReplicaCounts[v.ID] = facts.Progress([]*object.Service{stored}, slices.Clone(s.Tasks))[0]
 	}
 }
 
 // addTask gives a service's one replica a new task, and ends the one before.
-func (s *clusterState) addTask(name string, state swarm.TaskState) *object.Task {
-	for _, t := range s.tasks {
+func addTask(s *planning.State, name string, state swarm.TaskState) *object.Task {
+	for _, t := range s.Tasks {
 		if t.Service != name {
 			continue
 		}
@@ -130,14 +123,14 @@ func (s *clusterState) addTask(name string, state swarm.TaskState) *object.Task 
 		}
 	}
 
-	n := len(s.tasks)
-	spec := api.CloneSpec(s.service(name).Spec)
+	n := len(s.Tasks)
+	spec := api.CloneSpec(s.Service(name).Spec)
 	t := &object.Task{
 		ID: fmt.Sprint("task", n), Created: time.Unix(int64(n), 0), Service: name, Slot: 1, Node: "host1", Version: uint64(n + 1),
 		Spec: spec.TaskTemplate, Desired: swarm.TaskStateRunning,
 	}
 	t.Status = object.Status{State: state, Time: t.Created, Container: t.ID, PID: 1}
-	if isGlobal(spec) {
+	if planning.IsGlobal(spec) {
 		t.Slot = 0
 	}
 	switch state {
@@ -147,11 +140,79 @@ func (s *clusterState) addTask(name string, state swarm.TaskState) *object.Task 
 		t.Status.Err = fmt.Sprint("exit ", n)
 	}
 
-	s.tasks = append(s.tasks, t)
-	s.count()
+	s.Tasks = append(s.Tasks, t)
+	countReplicas(s)
 	return t
 }
 
 func mounting(m mount.Mount) func(*api.ReleaseService) {
 	return func(s *api.ReleaseService) { s.Spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{m} }
+}
+
+func withEnv(pairs ...string) func(*api.ReleaseService) {
+	return func(s *api.ReleaseService) { s.Spec.TaskTemplate.ContainerSpec.Env = pairs }
+}
+
+func withRouteList(routes ...api.Route) func(*api.ReleaseService) {
+	return func(s *api.ReleaseService) { s.Spec = routing.With(s.Spec, routes) }
+}
+
+// markStarting does what the daemon does for a replica that is still starting on its data.
+func markStarting(s *planning.State, name string) {
+	count := s.ReplicaCounts[name]
+	count.StartingOnData = true
+	s.ReplicaCounts[name] = count
+}
+
+// deployedHistory returns the history of the stack shop whose first release has succeeded, and whose second is in a state.
+func deployedHistory(first *api.ReleaseSpec, second api.ReleaseState) *records.History {
+	h := records.NewHistory("shop")
+	h.AddRelease(api.Release{State: api.ReleaseDeployed}, first)
+	h.Rollout = &api.StackRollout{ID: "rollout", Release: h.AddRelease(api.Release{State: second}, &api.ReleaseSpec{}), State: second}
+	return h
+}
+
+// rehearsal drives a rollout against a stack that the test changes.
+type rehearsal struct {
+	*planning.Rollout
+	t   *testing.T
+	s   *planning.State
+	now time.Time
+}
+
+func rehearse(t *testing.T, s *planning.State, services ...api.ReleaseService) *rehearsal {
+	t.Helper()
+	return &rehearsal{Rollout: planning.NewRollout(planning.NewPlan(s, releaseOf(services...), nil), s.EndedTasks()), t: t, s: s, now: time.Unix(1, 0)}
+}
+
+// begins begins what is due, and fails unless that is the named services.
+func (r *rehearsal) begins(names string) {
+	r.t.Helper()
+	countReplicas(r.s)
+	r.Observe(r.s, r.now)
+
+	var got []string
+	for _, p := range r.ReadySteps() {
+		p.Begun = true
+		storeService(r.s, p.ReleaseService)
+		got = append(got, p.Spec.Name)
+	}
+	if strings.Join(got, " ") != names {
+		r.t.Fatalf("%v begin, want %q", got, names)
+	}
+}
+
+// ends fails unless the rollout has that fatal error, or none for "".
+func (r *rehearsal) ends(text string) {
+	r.t.Helper()
+	countReplicas(r.s)
+	r.Observe(r.s, r.now)
+
+	got := ""
+	if err := r.FatalError(); err != nil {
+		got = err.Error()
+	}
+	if got != text {
+		r.t.Fatalf("the rollout ends with %q, want %q", got, text)
+	}
 }

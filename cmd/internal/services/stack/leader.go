@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -13,6 +12,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/leadership"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
+	"github.com/minictl/minictl/cmd/internal/services/stack/records"
 	"github.com/minictl/minictl/runtime/wait"
 )
 
@@ -46,7 +47,7 @@ func (s *Stacks) Lead(ctx context.Context) error {
 	defer l.goroutines.Wait()
 	defer cancel()
 
-	changed, err := l.watchPrefixes(ctx, &l.goroutines, object.KeyStack, object.KeyClaim, keyOperation, object.KeyService)
+	changed, err := l.watchPrefixes(ctx, &l.goroutines, object.KeyStack, object.KeyClaim, records.KeyOperation, object.KeyService)
 	if err != nil {
 		return err
 	}
@@ -99,7 +100,7 @@ func (s *Stacks) watchPrefixes(ctx context.Context, goroutines *sync.WaitGroup, 
 
 // reconcile keeps one goroutine running for each active rollout, and deletes the history of stacks without services.
 func (l *leader) reconcile(ctx context.Context) error {
-	records, err := object.Stacks(ctx, l.store(), store.ReadLocal)
+	stacks, err := object.Stacks(ctx, l.store(), store.ReadLocal)
 	if err != nil {
 		return err
 	}
@@ -107,7 +108,7 @@ func (l *leader) reconcile(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if len(records)+len(operations)+len(l.runners) == 0 {
+	if len(stacks)+len(operations)+len(l.runners) == 0 {
 		return nil
 	}
 	services, err := l.serviceCache.Services(ctx, l.store(), store.ReadLocal)
@@ -118,14 +119,14 @@ func (l *leader) reconcile(ctx context.Context) error {
 	var errs []error
 	activeRollouts := map[string]bool{}
 	for _, h := range operations {
-		if h.hasActiveRollout() {
+		if h.HasActiveRollout() {
 			activeRollouts[h.Rollout.ID] = true
 			l.ensureRunner(ctx, h)
 		}
 	}
-	for _, record := range records {
-		h := &history{Stack: *record}
-		if h.hasActiveRollout() {
+	for _, record := range stacks {
+		h := &records.History{Stack: *record}
+		if h.HasActiveRollout() {
 			activeRollouts[h.Rollout.ID] = true
 			l.ensureRunner(ctx, h)
 			continue
@@ -133,7 +134,7 @@ func (l *leader) reconcile(ctx context.Context) error {
 
 		// A removed stack may keep a record that only says where the stack has left data on hosts, or whose it is. Such a record stays.
 		onlyLocatesData := h.Rollout == nil && (h.WritesHostPaths || len(h.Left) > 0)
-		if !onlyLocatesData && !h.onlyNamesProject() && !hasServiceOfStack(services, h.Name) {
+		if !onlyLocatesData && !h.OnlyNamesProject() && !planning.HasServiceOfStack(services, h.Name) {
 			// `docker stack rm` removes the services, but does not know that the stack has a history.
 			errs = append(errs, l.deleteHistory(ctx, h))
 		}
@@ -148,15 +149,8 @@ func (l *leader) reconcile(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// hasServiceOfStack reports whether one of the services belongs to the named stack.
-func hasServiceOfStack(services []*object.Service, stackName string) bool {
-	return slices.ContainsFunc(services, func(service *object.Service) bool {
-		return service.Spec.Labels[api.LabelStack] == stackName
-	})
-}
-
 // ensureRunner starts the goroutine that executes a rollout, unless it is already running.
-func (l *leader) ensureRunner(ctx context.Context, h *history) {
+func (l *leader) ensureRunner(ctx context.Context, h *records.History) {
 	if l.runners[h.Rollout.ID] != nil {
 		return
 	}
@@ -167,7 +161,7 @@ func (l *leader) ensureRunner(ctx context.Context, h *history) {
 }
 
 // deleteHistory deletes a stack's history, unless a client has claimed the stack.
-func (l *leader) deleteHistory(ctx context.Context, h *history) error {
+func (l *leader) deleteHistory(ctx context.Context, h *records.History) error {
 	claimKey := object.KeyClaim + h.Name
 	_, claimed, err := store.Get(ctx, l.store(), claimKey, store.ReadLocal)
 	if err != nil {
@@ -178,11 +172,11 @@ func (l *leader) deleteHistory(ctx context.Context, h *history) error {
 		return nil
 	}
 
-	_ = l.loadSpecs(ctx, h) // A damaged release must not prevent the deletion.
+	_ = l.records().LoadSpecs(ctx, h) // A damaged release must not prevent the deletion.
 	const forgetSite = false
-	txn, err := h.removalTxn(forgetSite)
+	txn, err := planning.RemovalTxn(h, forgetSite)
 	if err == nil {
-		txn, err = l.withJournal(ctx, txn, h.Name, h.endedReleases()...)
+		txn, err = l.records().WithJournal(ctx, txn, h.Name, h.EndedReleases()...)
 	}
 	if err != nil {
 		return err
@@ -195,12 +189,12 @@ func (l *leader) deleteHistory(ctx context.Context, h *history) error {
 }
 
 // loadOperations reads the records of all operations.
-func (l *leader) loadOperations(ctx context.Context) ([]*history, error) {
-	pairs, _, err := l.store().Range(ctx, keyOperation, store.ReadLocal)
-	var operations []*history
+func (l *leader) loadOperations(ctx context.Context) ([]*records.History, error) {
+	pairs, _, err := l.store().Range(ctx, records.KeyOperation, store.ReadLocal)
+	var operations []*records.History
 	for _, pair := range pairs {
-		h := &history{}
-		if json.Unmarshal(pair.Value, &h.Stack) == nil && h.isOperation() { // a damaged record must not hold up the others
+		h := &records.History{}
+		if json.Unmarshal(pair.Value, &h.Stack) == nil && h.IsOperation() { // a damaged record must not hold up the others
 			h.Rev = pair.Rev
 			operations = append(operations, h)
 		}
@@ -224,8 +218,8 @@ func (l *leader) expireRecords(ctx context.Context) error {
 		lifetimes[store.Cond{Key: claim.Key, Rev: claim.Rev}] = api.ClaimLasts
 	}
 	for _, h := range operations {
-		if !h.hasActiveRollout() {
-			lifetimes[h.ifUnchanged()] = operationKept
+		if !h.HasActiveRollout() {
+			lifetimes[h.IfUnchanged()] = operationKept
 		}
 	}
 

@@ -13,17 +13,12 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/routing"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
+	"github.com/minictl/minictl/cmd/internal/services/stack/records"
 )
 
 // This file accepts and stores operations. An operation's record is a history without releases. It has a key of its own, because it
 // may concern several stacks or none, and because its client must be able to read how the removal of a stack has ended.
-
-// The prefixes of the store keys for operations.
-const (
-	keyOperation     = "stack-operation/"      // and the rollout's ID
-	keyOperationPlan = "stack-operation-plan/" // and the rollout's ID
-	keyTurn          = "stack-turn/"           // and a stack's name; it holds the ID of the stack's active operation
-)
 
 // StackOperate stores the plan for an operation, unless another change comes first. It does not wait for the leader to execute it.
 func (s *Stacks) StackOperate(ctx context.Context, req api.StackOperation) (api.OperationResponse, error) {
@@ -39,15 +34,15 @@ func (s *Stacks) StackOperate(ctx context.Context, req api.StackOperation) (api.
 	}
 
 	var response api.OperationResponse
-	err := s.updateStore(ctx, what, func(ctx context.Context) (store.Txn, error) {
+	err := s.records().Update(ctx, what, func(ctx context.Context) (store.Txn, error) {
 		// The record changes with each step of a deploy, so the plan cannot miss a service that one creates meanwhile.
-		before, err := s.loadRecord(ctx, req.Stack, store.ReadLocal)
+		before, err := s.records().LoadRecord(ctx, req.Stack, store.ReadLocal)
 		if err != nil {
 			return store.Txn{}, err
 		}
 		op, err := s.planOperation(ctx, req)
 		if err != nil {
-			return store.Txn{}, refusal{err}
+			return store.Txn{}, records.Refusal{Err: err}
 		}
 		txn, waitsFor, err := s.operationTxn(ctx, op)
 		if err != nil || waitsFor != "" {
@@ -56,8 +51,8 @@ func (s *Stacks) StackOperate(ctx context.Context, req api.StackOperation) (api.
 		}
 
 		response = api.OperationResponse{Rollout: op.record.Rollout}
-		txn.If = append(txn.If, before.ifUnchanged())
-		if op.plan.removesStack() {
+		txn.If = append(txn.If, before.IfUnchanged())
+		if op.plan.RemovesStack() {
 			const forgetSite = false
 			return s.withStackRemoval(ctx, txn, req.Stack, forgetSite)
 		}
@@ -83,13 +78,13 @@ func validateOperation(req api.StackOperation) error {
 
 // operation is a rollout without a release, before it is stored.
 type operation struct {
-	record *history
-	plan   *rolloutPlan
+	record *records.History
+	plan   *planning.RolloutPlan
 }
 
 // newOperation returns the operation that executes a plan, while no other change of the given stacks is under way.
-func newOperation(verb api.Verb, stacks []string, p *rolloutPlan) operation {
-	record := newHistory("")
+func newOperation(verb api.Verb, stacks []string, p *planning.RolloutPlan) operation {
+	record := records.NewHistory("")
 	if len(stacks) == 1 {
 		record.Name = stacks[0]
 	}
@@ -98,7 +93,7 @@ func newOperation(verb api.Verb, stacks []string, p *rolloutPlan) operation {
 		Verb:     verb,
 		Stacks:   stacks,
 		State:    api.ReleaseDeploying,
-		Services: newRollout(p.Steps, nil).toAPI(nil),
+		Services: planning.NewRollout(p.Steps, nil).ToAPI(nil),
 	}
 	return operation{record: record, plan: p}
 }
@@ -112,7 +107,7 @@ func (s *Stacks) planOperation(ctx context.Context, req api.StackOperation) (ope
 	if err != nil {
 		return operation{}, err
 	}
-	steps, err := newOperationPlan(state, tasks, req)
+	steps, err := planning.NewOperationPlan(state, tasks, req)
 	if err != nil {
 		return operation{}, err
 	}
@@ -126,14 +121,14 @@ func (s *Stacks) planOperation(ctx context.Context, req api.StackOperation) (ope
 	if req.Stack != "" {
 		stacks = []string{req.Stack}
 	}
-	p := &rolloutPlan{Steps: steps, EndedTasks: state.endedTasks(), Removal: req.Removal, Requester: api.RequesterOf(ctx)}
+	p := &planning.RolloutPlan{Steps: steps, EndedTasks: state.EndedTasks(), Removal: req.Removal, Requester: api.RequesterOf(ctx)}
 	return newOperation(req.Verb, stacks, p), nil
 }
 
 // checkDown refuses a removal as a whole, before any service is gone.
-func (s *Stacks) checkDown(ctx context.Context, state *clusterState, steps plan, req api.StackOperation) error {
-	isRemoved := func(service swarm.Service) bool { return steps.step(service.Spec.Name) != nil }
-	if err := routing.CheckRemoval(state.services, isRemoved); err != nil {
+func (s *Stacks) checkDown(ctx context.Context, state *planning.State, steps planning.Plan, req api.StackOperation) error {
+	isRemoved := func(service swarm.Service) bool { return steps.Step(service.Spec.Name) != nil }
+	if err := routing.CheckRemoval(state.Services, isRemoved); err != nil {
 		return apierror.Conflict("%v", err)
 	}
 	if req.DryRun {
@@ -180,62 +175,53 @@ func (s *Stacks) dryRunOperation(ctx context.Context, req api.StackOperation) (a
 // waitsFor names that change instead.
 func (s *Stacks) operationTxn(ctx context.Context, op operation) (txn store.Txn, waitsFor string, err error) {
 	for _, name := range op.record.Rollout.Stacks {
-		t, err := s.loadTurn(ctx, name, store.ReadFromLeader)
+		t, err := s.records().LoadTurn(ctx, name, store.ReadFromLeader)
 		if err != nil {
 			return store.Txn{}, "", err
 		}
-		if t.active != nil && !op.supersedes(t.active.Rollout) {
-			return store.Txn{}, t.describe(), nil
+		if t.Active != nil && !op.supersedes(t.Active.Rollout) {
+			return store.Txn{}, t.Describe(), nil
 		}
 
-		if t.active != nil && t.active.isOperation() {
-			t.active.Rollout.Error = "a later " + string(op.record.Rollout.Verb) + " of " + name + " has ended this command"
-			t.active.setRolloutState(api.ReleaseSuperseded)
-			ending, err := t.active.saveTxn()
+		if t.Active != nil && t.Active.IsOperation() {
+			t.Active.Rollout.Error = "a later " + string(op.record.Rollout.Verb) + " of " + name + " has ended this command"
+			t.Active.SetRolloutState(api.ReleaseSuperseded)
+			ending, err := t.Active.SaveTxn()
 			if err != nil {
 				return store.Txn{}, "", err
 			}
-			txn = joinTxns(txn, ending)
+			txn = records.JoinTxns(txn, ending)
 		}
-		takeTurn, err := store.JSONTxn(t.unchanged, map[string]any{keyTurn + name: op.record.Rollout.ID})
+		takeTurn, err := store.JSONTxn(t.Unchanged, map[string]any{records.KeyTurn + name: op.record.Rollout.ID})
 		if err != nil {
 			return store.Txn{}, "", err
 		}
-		txn = joinTxns(txn, takeTurn)
+		txn = records.JoinTxns(txn, takeTurn)
 	}
 
-	if err := op.record.setRolloutPlan(op.plan); err != nil {
+	if err := planning.SetRolloutPlan(op.record, op.plan); err != nil {
 		return store.Txn{}, "", err
 	}
-	save, err := op.record.saveTxn()
-	return joinTxns(txn, save), "", err
+	save, err := op.record.SaveTxn()
+	return records.JoinTxns(txn, save), "", err
 }
 
 // supersedes reports whether an operation ends an active rollout instead of waiting for it. A start may wait for a job without end, and
 // a user must be able to stop that job.
 func (op operation) supersedes(active *api.StackRollout) bool {
 	if active.Verb == "" {
-		return op.plan.removesStack()
+		return op.plan.RemovesStack()
 	}
 
 	if active.Verb == api.VerbStop {
 		// A stop may take long, and compose kill must not wait for it. But none of its services may be left running.
-		isLeftOut := func(entry api.ServiceProgress) bool { return !entry.Done && op.plan.Steps.step(entry.Service) == nil }
+		isLeftOut := func(entry api.ServiceProgress) bool { return !entry.Done && op.plan.Steps.Step(entry.Service) == nil }
 		return op.record.Rollout.Verb.EndsReplicas() && !slices.ContainsFunc(active.Services, isLeftOut)
 	}
 
 	starts := !active.Verb.EndsReplicas()
-	isStoppedNow := func(entry api.ServiceProgress) bool { return !entry.Done && op.plan.Steps.step(entry.Service) != nil }
+	isStoppedNow := func(entry api.ServiceProgress) bool { return !entry.Done && op.plan.Steps.Step(entry.Service) != nil }
 	return starts && op.record.Rollout.Verb.EndsReplicas() && slices.ContainsFunc(active.Services, isStoppedNow)
-}
-
-// joinTxns returns a transaction with the conditions and writes of both. If both write a key, the second wins.
-func joinTxns(first, second store.Txn) store.Txn {
-	isOverwritten := func(op store.Op) bool {
-		return slices.ContainsFunc(second.Then, func(later store.Op) bool { return later.Key == op.Key })
-	}
-	kept := slices.DeleteFunc(slices.Clone(first.Then), isOverwritten)
-	return store.Txn{If: slices.Concat(first.If, second.If), Then: append(kept, second.Then...)}
 }
 
 // OperationInspect returns the progress of an operation, until operationKept after its end.
@@ -244,23 +230,13 @@ func (s *Stacks) OperationInspect(ctx context.Context, id string) (api.StackRoll
 		return api.StackRollout{}, err
 	}
 
-	h, err := s.loadOperation(ctx, id, store.ReadLocal)
+	h, err := s.records().LoadOperation(ctx, id, store.ReadLocal)
 	if errors.Is(err, errdefs.ErrNotFound) {
-		h, err = s.loadOperation(ctx, id, store.ReadFromLeader)
+		h, err = s.records().LoadOperation(ctx, id, store.ReadFromLeader)
 	}
 	if err != nil {
 		return api.StackRollout{}, err
 	}
 	s.openLogs(h.Rollout)
 	return *h.Rollout, nil
-}
-
-func (s *Stacks) loadOperation(ctx context.Context, id string, fresh bool) (*history, error) {
-	h := &history{}
-	unchanged, err := store.GetJSON(ctx, s.store(), keyOperation+id, fresh, &h.Stack)
-	if err == nil && h.Rollout == nil {
-		err = errdefs.ErrNotFound.WithMessage("the cluster no longer knows how the command has ended: see minictl compose ps -a")
-	}
-	h.Rev = unchanged.Rev
-	return h, err
 }

@@ -10,6 +10,8 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
+	"github.com/minictl/minictl/cmd/internal/services/stack/records"
 	"github.com/minictl/minictl/runtime/volume"
 )
 
@@ -29,9 +31,9 @@ func TestRemovedStackNamesTheProjectOfItsVolumes(t *testing.T) {
 		"down -v":            {want("db", withDeclaredVolume), true, api.StackSite{}},
 		"an external volume": {want("db", withData), false, api.StackSite{}},
 	} {
-		s, h := newEmptyStacks(), newHistory("shop")
+		s, h := newEmptyStacks(), records.NewHistory("shop")
 		h.StackSite, h.Home = owner, "node1"
-		h.addRelease(api.Release{State: api.ReleaseDeployed}, releaseOf(tc.service))
+		h.AddRelease(api.Release{State: api.ReleaseDeployed}, releaseOf(tc.service))
 		commit := func(txn store.Txn, err error) {
 			t.Helper()
 			if err == nil {
@@ -41,22 +43,22 @@ func TestRemovedStackNamesTheProjectOfItsVolumes(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		commit(h.saveTxn())
+		commit(h.SaveTxn())
 
 		for _, forgetSite := range []bool{false, tc.forgetSite} {
-			stored, err := s.loadHistory(t.Context(), "shop")
+			stored, err := s.records().LoadHistory(t.Context(), "shop")
 			if err != nil {
 				t.Fatal(err)
 			}
-			commit(stored.removalTxn(forgetSite))
+			commit(planning.RemovalTxn(stored, forgetSite))
 
-			before, _ := s.loadRecord(t.Context(), "shop", store.ReadLocal)
+			before, _ := s.records().LoadRecord(t.Context(), "shop", store.ReadLocal)
 			err = (&leader{Stacks: s}).reconcile(t.Context())
-			if after, _ := s.loadRecord(t.Context(), "shop", store.ReadLocal); err != nil || after.Rev != before.Rev {
+			if after, _ := s.records().LoadRecord(t.Context(), "shop", store.ReadLocal); err != nil || after.Rev != before.Rev {
 				t.Errorf("%s: the leader does not leave the record alone: %v", name, err)
 			}
 		}
-		if left, err := s.loadRecord(t.Context(), "shop", store.ReadLocal); err != nil || !left.StackSite.Equal(tc.want) {
+		if left, err := s.records().LoadRecord(t.Context(), "shop", store.ReadLocal); err != nil || !left.StackSite.Equal(tc.want) {
 			t.Errorf("%s leaves %+v: %v", name, left.StackSite, err)
 		}
 	}
@@ -66,24 +68,24 @@ func TestNameIsTakenWhileVolumesRemain(t *testing.T) {
 	req := api.StackDeploy{Spec: releaseOf(want("db", withDeclaredVolume))}
 	req.IsOtherProject = true
 	s, d := newEmptyStacks(), deploymentOf(stackOf(swarm.TaskStateRunning), req)
-	d.history.Rev, d.history.Source = 1, "desk:/acme/shop"
+	d.History.Rev, d.History.Source = 1, "desk:/acme/shop"
 
 	for name, isFound := range map[string]bool{"shop_uploads": true, "data": true, "shopping_data": false} {
-		if d.findsVolumesOn([]object.Node{{Volumes: []volume.Instance{{Name: name}}}}) != isFound {
+		if d.FindsVolumesOn([]object.Node{{Volumes: []volume.Instance{{Name: name}}}}) != isFound {
 			t.Errorf("volume %s counts: %t", name, !isFound)
 		}
 	}
-	if err := s.checkHazards(t.Context(), d, &api.StackPlan{}); err == nil || !strings.Contains(err.Error(), "desk:/acme/shop") {
+	if err := s.deployPlanner().checkHazards(t.Context(), d, &api.StackPlan{}); err == nil || !strings.Contains(err.Error(), "desk:/acme/shop") {
 		t.Errorf("another project's deploy: %v", err)
 	}
 	if err := checkMayExpire(d, object.Policy{}); err != nil {
 		t.Errorf("the record alone refuses a preview: %v", err)
 	}
 
-	if err := s.freeNameWithoutVolumes(t.Context(), d); err != nil {
+	if err := s.deployPlanner().freeNameWithoutVolumes(t.Context(), d); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.checkHazards(t.Context(), d, &api.StackPlan{}); err != nil {
+	if err := s.deployPlanner().checkHazards(t.Context(), d, &api.StackPlan{}); err != nil {
 		t.Errorf("without volumes: %v", err)
 	}
 }

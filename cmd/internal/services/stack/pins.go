@@ -14,6 +14,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
+	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
+	"github.com/minictl/minictl/cmd/internal/services/stack/records"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 	"github.com/minictl/minictl/runtime/wait"
 )
@@ -73,40 +75,6 @@ func (s *Stacks) pinToData(ctx context.Context, fresh bool) error {
 	return errors.Join(errs...)
 }
 
-// pinnedToData returns an earlier release with each movable pin on the host that now has the service's volumes. PinToData cannot
-// keep such a pin current while the running release has none, as when it has fewer replicas.
-func pinnedToData(earlier *api.ReleaseSpec, now volumebinding.State) *api.ReleaseSpec {
-	now.Services = nil
-	for _, recorded := range earlier.Services {
-		now.Services = append(now.Services, serviceFromSpec(recorded.Spec))
-	}
-	bindings := volumebinding.New(now)
-
-	moved := *earlier
-	moved.Services = slices.Clone(earlier.Services)
-	for i, service := range now.Services {
-		hosts := bindings.DataHosts(service.Spec.Name)
-		isMovable := volumebinding.WhyPinStays(service, &object.Release{ReleaseSpec: *earlier}, now.Nodes) == ""
-		if len(hosts) == 1 && isMovable && !canReturnToPin(service, bindings, now.Nodes) {
-			moved.Services[i].Spec = api.CloneSpec(service.Spec)
-			moved.Services[i].Spec.TaskTemplate.Placement.Constraints = volumebinding.PinTo(hosts[0])
-		}
-	}
-	return &moved
-}
-
-// canReturnToPin reports whether the host of a service's earlier pin is up, and still has all of the service's data. A volume may have
-// moved away, but a directory stays behind when its replica leaves.
-func canReturnToPin(service *object.Service, bindings *volumebinding.Table, nodes []object.Node) bool {
-	isHostUp := slices.ContainsFunc(nodes, func(n object.Node) bool {
-		return isKeptOn(service.Spec, n.Name()) && n.Status.State == swarm.NodeStateReady
-	})
-	hasVolume := slices.ContainsFunc(bindings.All(), func(b *object.Binding) bool {
-		return b.Service == service.Spec.Name && !b.IsDirectory() && bindings.IsNeeded(b)
-	})
-	return isHostUp && !hasVolume
-}
-
 // whyPinStays returns why a service cannot leave its host, or "" if its pin may be changed. A service without a pin,
 // which only the user's own constraints or its image tie to a host, always stays.
 func (s *Stacks) whyPinStays(ctx context.Context, service *object.Service, nodes []object.Node) string {
@@ -128,17 +96,17 @@ func (s *Stacks) changePin(ctx context.Context, service *object.Service, to stri
 func (s *Stacks) relocateHistory(ctx context.Context, stack, service string, move api.RelocationRequest) error {
 	for _, release := range object.LocalStack(ctx, s.store(), stack).Releases {
 		// Together, the releases might not fit into a transaction.
-		err := s.updateStore(ctx, "relocate stack "+stack, func(ctx context.Context) (store.Txn, error) {
-			h, err := s.loadHistory(ctx, stack)
+		err := s.records().Update(ctx, "relocate stack "+stack, func(ctx context.Context) (store.Txn, error) {
+			h, err := s.records().LoadHistory(ctx, stack)
 			switch {
 			case err != nil:
 				return store.Txn{}, err
-			case h.hasActiveRollout():
+			case h.HasActiveRollout():
 				return store.Txn{}, apierror.Unavailable("%s is being deployed: repeat the command when that has ended", stack)
-			case !h.relocate(release.Number, service, move):
+			case !relocate(h, release.Number, service, move):
 				return store.Txn{}, nil
 			}
-			return h.saveTxn()
+			return h.SaveTxn()
 		})
 		if err != nil {
 			return err
@@ -148,25 +116,25 @@ func (s *Stacks) relocateHistory(ctx context.Context, stack, service string, mov
 }
 
 // relocate changes a service's pin in one release. The release's home moves too, once no service is pinned to it.
-func (h *history) relocate(number int, service string, move api.RelocationRequest) (hasChanged bool) {
-	release := h.specs[number]
+func relocate(h *records.History, number int, service string, move api.RelocationRequest) (hasChanged bool) {
+	release := h.Specs[number]
 	if release == nil {
 		return false
 	}
-	if recorded := release.Service(service); recorded != nil && isKeptOn(recorded.Spec, move.From) {
+	if recorded := release.Service(service); recorded != nil && planning.IsKeptOn(recorded.Spec, move.From) {
 		recorded.Spec.TaskTemplate.Placement.Constraints = volumebinding.PinTo(move.To)
 		hasChanged = true
 	}
 
-	isHomeInUse := slices.ContainsFunc(release.Services, func(s api.ReleaseService) bool { return isKeptOn(s.Spec, move.From) })
+	isHomeInUse := slices.ContainsFunc(release.Services, func(s api.ReleaseService) bool { return planning.IsKeptOn(s.Spec, move.From) })
 	if release.Home == move.From && !isHomeInUse {
 		release.Home = move.To
-		if release == h.lastDeployedSpec() {
+		if release == h.LastDeployedSpec() {
 			h.Home = move.To
 		}
 		hasChanged = true
 	}
-	h.unsavedSpecs = append(h.unsavedSpecs, number)
+	h.UnsavedSpecs = append(h.UnsavedSpecs, number)
 	return hasChanged
 }
 
@@ -186,8 +154,8 @@ func (s *Stacks) StackRelocate(ctx context.Context, req api.RelocationRequest) (
 	bindings := volumebinding.New(state)
 	for _, service := range state.Services {
 		allowed := xslices.Filter(state.Nodes, func(n object.Node) bool { return schedule.Allows(service, n) })
-		hasNoOtherHost := len(allowed) == 1 && allowed[0].Name() == req.From && !isGlobal(service.Spec)
-		if !isKeptOn(service.Spec, req.From) && !hasNoOtherHost {
+		hasNoOtherHost := len(allowed) == 1 && allowed[0].Name() == req.From && !planning.IsGlobal(service.Spec)
+		if !planning.IsKeptOn(service.Spec, req.From) && !hasNoOtherHost {
 			continue
 		}
 

@@ -10,46 +10,43 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
 )
 
 // A preview is a stack that expires. Its policy has the time, and its services have api.LabelTemporary, by which backups, alerts and
 // the collector of images know them. This file makes and renews previews, and expire.go removes them.
 
 // planPreview sets the lifetime of a deployment whose stack is a preview, or is to become one, and marks the release.
-func (s *Stacks) planPreview(ctx context.Context, d *deployment) error {
-	present, _, err := s.loadPolicy(ctx, d.state.name, store.ReadLocal)
+func (dp deployPlanner) planPreview(ctx context.Context, d *planning.Deployment) error {
+	present, _, err := dp.records().LoadPolicy(ctx, d.State.Name, store.ReadLocal)
 	if err != nil {
 		return err
 	}
-	d.lifetime = present.Lifetime
-	if isRollbackRequest(d.req) {
+	d.Lifetime = present.Lifetime
+	if planning.IsRollbackRequest(d.Req) {
 		return nil
 	}
 
-	if d.req.Expires > 0 {
-		d.lifetime = d.req.Expires
+	if d.Req.Expires > 0 {
+		d.Lifetime = d.Req.Expires
 		if err := checkMayExpire(d, present); err != nil {
 			return err
 		}
 	}
-	if d.lifetime == 0 {
+	if d.Lifetime == 0 {
 		return nil
 	}
-	if d.req.Expires == 0 && !d.continuesStack() {
-		return refuseFormerPreview(d.state.name)
+	if d.Req.Expires == 0 && !d.ContinuesStack() {
+		return refuseFormerPreview(d.State.Name)
 	}
 
-	d.target.release.Schedules = []api.CopySchedule{}
-	for _, service := range d.target.toApply.Services { // which share their labels with the release
+	d.Target.Release.Schedules = []api.CopySchedule{}
+	for _, service := range d.Target.ToApply.Services { // which share their labels with the release
 		service.Spec.Labels[api.LabelTemporary] = "true"
 	}
-	return s.checkNewVolumes(ctx, d, present)
-}
-
-// continuesStack reports whether the deployment changes a stack that runs, as opposed to one that is new or was removed.
-func (d *deployment) continuesStack() bool {
-	return len(d.history.Releases) > 0 && (len(d.state.ownServices()) > 0 || d.history.hasActiveRollout())
+	return dp.checkNewVolumes(ctx, d, present)
 }
 
 // refuseFormerPreview answers a deploy without --expires, under a name whose preview has gone except for its policy. That stays for as
@@ -62,25 +59,25 @@ func refuseFormerPreview(stack string) error {
 }
 
 // checkMayExpire refuses to make a preview of a lasting stack.
-func checkMayExpire(d *deployment, present object.Policy) error {
+func checkMayExpire(d *planning.Deployment, present object.Policy) error {
 	if present.IsPreview() {
 		return nil
 	}
-	hasHistory := d.history.Rev != 0 && !d.history.onlyNamesProject() // checkNewVolumes looks after the volumes of a removed stack
-	if present.Protected || hasHistory || len(d.state.ownServices()) > 0 {
-		return refuseExpiry(d.state.name, "it is a lasting stack")
+	hasHistory := d.History.Rev != 0 && !d.History.OnlyNamesProject() // checkNewVolumes looks after the volumes of a removed stack
+	if present.Protected || hasHistory || len(d.State.OwnServices()) > 0 {
+		return refuseExpiry(d.State.Name, "it is a lasting stack")
 	}
 	return nil
 }
 
 // checkNewVolumes refuses to give a preview a volume in which another service has left data.
-func (s *Stacks) checkNewVolumes(ctx context.Context, d *deployment, present object.Policy) error {
-	bindState, err := s.Services.Bindings().BindState(ctx, store.ReadLocal)
+func (dp deployPlanner) checkNewVolumes(ctx context.Context, d *planning.Deployment, present object.Policy) error {
+	bindState, err := dp.Services.Bindings().BindState(ctx, store.ReadLocal)
 	if err != nil {
 		return err
 	}
 
-	wanted := ownVolumes(d.target.release, d.state.name)
+	wanted := ownVolumes(d.Target.Release, d.State.Name)
 	for _, binding := range bindState.Bindings {
 		isNew := wanted.Has(binding.Volume) && !present.Volumes.Has(binding.Volume)
 		exists := slices.ContainsFunc(bindState.Nodes, func(host object.Node) bool {
@@ -88,7 +85,7 @@ func (s *Stacks) checkNewVolumes(ctx context.Context, d *deployment, present obj
 			return host.ID == binding.Node && hasVolume
 		})
 		if isNew && exists {
-			return refuseExpiry(d.state.name, fmt.Sprintf("a lasting stack has left volume %s on %s", binding.Volume, binding.Host))
+			return refuseExpiry(d.State.Name, fmt.Sprintf("a lasting stack has left volume %s on %s", binding.Volume, binding.Host))
 		}
 	}
 	return nil
@@ -106,12 +103,12 @@ func ownVolumes(release *api.ReleaseSpec, stack string) object.VolumeSources {
 	for _, service := range release.Services {
 		for _, m := range service.Spec.TaskTemplate.ContainerSpec.Mounts {
 			isDeclared := m.VolumeOptions != nil && m.VolumeOptions.Labels[api.LabelStack] == stack
-			if isVolumeMount(m) && isDeclared && strings.HasPrefix(m.Source, stack+"_") {
+			if planning.IsVolumeMount(m) && isDeclared && strings.HasPrefix(m.Source, stack+"_") {
 				names = append(names, m.Source)
 			}
 		}
 	}
-	return sortedUnique(names)
+	return xslices.SortedUnique(names)
 }
 
 // withRenewal adds the write to a deploy's transaction that gives a preview its lifetime from now on. release is nil in a rollback.
@@ -119,7 +116,7 @@ func (s *Stacks) withRenewal(ctx context.Context, txn store.Txn, name string, li
 	if lifetime == 0 {
 		return txn, nil
 	}
-	renewed, unchanged, err := s.loadPolicy(ctx, name, store.ReadLocal)
+	renewed, unchanged, err := s.records().LoadPolicy(ctx, name, store.ReadLocal)
 	if err != nil {
 		return txn, err
 	}
@@ -127,7 +124,7 @@ func (s *Stacks) withRenewal(ctx context.Context, txn store.Txn, name string, li
 	renewed.Lifetime = lifetime
 	renewed.Expires = time.Now().UTC().Add(lifetime)
 	if release != nil {
-		renewed.Volumes = sortedUnique(append(renewed.Volumes, ownVolumes(release, name)...))
+		renewed.Volumes = xslices.SortedUnique(append(renewed.Volumes, ownVolumes(release, name)...))
 	}
 	put, err := object.Put(unchanged.Key, renewed)
 	txn.If = append(txn.If, unchanged)

@@ -25,13 +25,13 @@ func TestOnlyExpiresCreatesAPreview(t *testing.T) {
 	} {
 		state := stackOf(swarm.TaskStateRunning)
 		if tc.hasServices {
-			state.store(want("web"))
+			storeService(state, want("web"))
 		}
 		d := deploymentOf(state, api.StackDeploy{Spec: releaseOf(want("web")), Expires: tc.expires})
 		if tc.hasReleases {
-			d.history.addRelease(api.Release{State: api.ReleaseDeployed}, d.target.release)
+			d.History.AddRelease(api.Release{State: api.ReleaseDeployed}, d.Target.Release)
 		}
-		if err := s.planPreview(t.Context(), d); errdefs.IsConflict(err) != tc.isRefused || err != nil && !tc.isRefused {
+		if err := s.deployPlanner().planPreview(t.Context(), d); errdefs.IsConflict(err) != tc.isRefused || err != nil && !tc.isRefused {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -15,7 +15,10 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
+	"github.com/minictl/minictl/cmd/internal/services/stack/records"
 	"github.com/minictl/minictl/cmd/internal/services/verdict"
 	"github.com/minictl/minictl/runtime/wait"
 )
@@ -52,12 +55,12 @@ type rolloutRunner struct {
 
 	// The remaining fields belong to the current phase. loadPhase resets them.
 	phase        api.ReleaseState // ReleaseDeploying or ReleaseRollingBack
-	plan         *rolloutPlan
-	rollout      *rollout  // tracks each step, and decides which steps may begin
-	startedAt    time.Time // when this runner took up the phase
-	failingSince time.Time // when the current series of failed writes began; zero if there is none
-	fatalErr     error     // the error of a step that will not be retried
-	warnings     []string  // for the client
+	plan         *planning.RolloutPlan
+	rollout      *planning.Rollout // tracks each step, and decides which steps may begin
+	startedAt    time.Time         // when this runner took up the phase
+	failingSince time.Time         // when the current series of failed writes began; zero if there is none
+	fatalErr     error             // the error of a step that will not be retried
+	warnings     []string          // for the client
 
 	delayedFailure error // see delaysRollback
 	delayedSince   time.Time
@@ -66,18 +69,18 @@ type rolloutRunner struct {
 }
 
 // runRollout executes a rollout until ctx ends. The caller cancels ctx once the rollout is no longer active.
-func (s *Stacks) runRollout(ctx context.Context, h *history) {
+func (s *Stacks) runRollout(ctx context.Context, h *records.History) {
 	stackName := h.Name
 	var watchers sync.WaitGroup
 	defer watchers.Wait()
 
-	changed, err := s.watchPrefixes(ctx, &watchers, h.key(), object.KeyService, object.KeyTask, object.KeyStatus)
+	changed, err := s.watchPrefixes(ctx, &watchers, h.Key(), object.KeyService, object.KeyTask, object.KeyStatus)
 	if err != nil {
 		// Without the watch, the loop below still polls.
 		s.Log.Warn("a rollout goes on slowly", "stack", stackName, "err", err)
 	}
 
-	runner := &rolloutRunner{Stacks: s, stackName: stackName, rolloutID: h.Rollout.ID, isOperation: h.isOperation()}
+	runner := &rolloutRunner{Stacks: s, stackName: stackName, rolloutID: h.Rollout.ID, isOperation: h.IsOperation()}
 	for {
 		if err := runner.reconcile(ctx); err != nil && ctx.Err() == nil {
 			s.Log.Debug("cannot advance a rollout; will retry", "stack", stackName, "err", err)
@@ -121,8 +124,8 @@ func (r *rolloutRunner) reconcile(ctx context.Context) error {
 		return err
 	}
 	for _, recorded := range phaseProgress(h.Rollout) {
-		if progress := r.rollout.progressOf(recorded.Service); progress != nil {
-			progress.begun = recorded.Begun
+		if progress := r.rollout.ProgressOf(recorded.Service); progress != nil {
+			progress.Begun = recorded.Begun
 		}
 	}
 	if planChanged, err := r.keepMoreServices(ctx, state, h); planChanged {
@@ -131,7 +134,7 @@ func (r *rolloutRunner) reconcile(ctx context.Context) error {
 	if err := r.restartReplicas(ctx); err != nil {
 		return err
 	}
-	r.rollout.observe(state, time.Now())
+	r.rollout.Observe(state, time.Now())
 
 	failure := cmp.Or(r.delayedFailure, r.phaseFailure(), r.checkReplacement(ctx))
 	if failure == nil && len(h.Rollout.Copying) > 0 {
@@ -155,21 +158,21 @@ func (r *rolloutRunner) reconcile(ctx context.Context) error {
 }
 
 // loadOwnRecord reads the record that has the runner's rollout.
-func (r *rolloutRunner) loadOwnRecord(ctx context.Context, fresh bool) (*history, error) {
+func (r *rolloutRunner) loadOwnRecord(ctx context.Context, fresh bool) (*records.History, error) {
 	if r.isOperation {
-		return r.loadOperation(ctx, r.rolloutID, fresh)
+		return r.records().LoadOperation(ctx, r.rolloutID, fresh)
 	}
-	return r.loadRecord(ctx, r.stackName, fresh)
+	return r.records().LoadRecord(ctx, r.stackName, fresh)
 }
 
 // isActiveIn reports whether the runner's rollout is still in progress according to a stack's record.
-func (r *rolloutRunner) isActiveIn(h *history) bool {
-	return h.hasActiveRollout() && h.Rollout.ID == r.rolloutID
+func (r *rolloutRunner) isActiveIn(h *records.History) bool {
+	return h.HasActiveRollout() && h.Rollout.ID == r.rolloutID
 }
 
 // loadPhase reads the plan for the phase that the record h is in, and resets the runner for that phase.
-func (r *rolloutRunner) loadPhase(ctx context.Context, h *history) error {
-	key := h.planKey()
+func (r *rolloutRunner) loadPhase(ctx context.Context, h *records.History) error {
+	key := h.PlanKey()
 	pair, _, err := store.Get(ctx, r.store(), key, store.ReadLocal)
 	if err != nil {
 		return err
@@ -184,7 +187,7 @@ func (r *rolloutRunner) loadPhase(ctx context.Context, h *history) error {
 		return errStackChanged
 	}
 
-	storedPlan, err := object.Unpack[rolloutPlan](pair.Value)
+	storedPlan, err := object.Unpack[planning.RolloutPlan](pair.Value)
 	if err != nil {
 		return fmt.Errorf("%w: read %s: %w", errPlanUnreadable, key, err)
 	}
@@ -196,28 +199,28 @@ func (r *rolloutRunner) loadPhase(ctx context.Context, h *history) error {
 		isOperation: r.isOperation,
 		phase:       h.Rollout.State,
 		plan:        storedPlan,
-		rollout:     newRollout(storedPlan.Steps, storedPlan.EndedTasks),
+		rollout:     planning.NewRollout(storedPlan.Steps, storedPlan.EndedTasks),
 		startedAt:   time.Now(),
 	}
-	r.rollout.isUndo = r.phase == api.ReleaseRollingBack
+	r.rollout.IsUndo = r.phase == api.ReleaseRollingBack
 	if rollback := storedPlan.Rollback; rollback != nil {
-		r.rollout.earlierSpecs = slices.Concat(rollback.Restore, rollback.OneShots)
+		r.rollout.EarlierSpecs = slices.Concat(rollback.Restore, rollback.OneShots)
 	}
 	return nil
 }
 
 // failWithoutPlan ends the rollout as failed. The services stay as they are, because the rollback was part of the lost plan.
-func (r *rolloutRunner) failWithoutPlan(ctx context.Context, h *history, cause error) error {
+func (r *rolloutRunner) failWithoutPlan(ctx context.Context, h *records.History, cause error) error {
 	if h.Rollout.State == api.ReleaseRollingBack {
 		h.Rollout.UndoError = errPlanUnreadable.Error()
 	} else {
 		h.Rollout.Error = errPlanUnreadable.Error()
 	}
 	h.Rollout.Ready = false
-	_ = r.loadSpecs(ctx, h) // The specs are needed only for pruning. A damaged release must not keep the rollout active.
-	h.setRolloutState(api.ReleaseFailed)
+	_ = r.records().LoadSpecs(ctx, h) // The specs are needed only for pruning. A damaged release must not keep the rollout active.
+	h.SetRolloutState(api.ReleaseFailed)
 
-	txn, err := h.saveTxn()
+	txn, err := h.SaveTxn()
 	if err != nil {
 		return err
 	}
@@ -230,13 +233,13 @@ func (r *rolloutRunner) failWithoutPlan(ctx context.Context, h *history, cause e
 
 // phaseFailure returns the error that fails the current phase, or nil: a failed service, a timeout or a refused step.
 func (r *rolloutRunner) phaseFailure() error {
-	if err := r.rollout.fatalError(); err != nil {
+	if err := r.rollout.FatalError(); err != nil {
 		return err
 	}
 
 	timedOut := r.plan.Timeout > 0 && time.Since(r.startedAt) > r.plan.Timeout
-	if pending := r.rollout.pending(); timedOut && len(pending) > 0 {
-		return fmt.Errorf("%s is not ready after %s: %s", pending[0].Spec.Name, r.plan.Timeout, r.rollout.status(pending[0]))
+	if pending := r.rollout.Pending(); timedOut && len(pending) > 0 {
+		return fmt.Errorf("%s is not ready after %s: %s", pending[0].Spec.Name, r.plan.Timeout, r.rollout.Status(pending[0]))
 	}
 	return r.fatalErr
 }
@@ -266,11 +269,11 @@ func isTransient(err error) bool {
 
 // saveProgress stores the services' progress in the stack's record. It ends the phase if failure is set, or if no
 // service is pending any more.
-func (r *rolloutRunner) saveProgress(ctx context.Context, state *clusterState, h *history, failure error) error {
+func (r *rolloutRunner) saveProgress(ctx context.Context, state *planning.State, h *records.History, failure error) error {
 	stored := *h.Rollout
 	r.updateProgress(ctx, state, h.Rollout)
 
-	hasEnded := failure != nil || len(r.rollout.pending()) == 0
+	hasEnded := failure != nil || len(r.rollout.Pending()) == 0
 	if hasEnded && !r.delaysRollback(state, failure, time.Now()) {
 		if err := r.finishPhase(ctx, state, h, failure); err != nil {
 			return err
@@ -280,7 +283,7 @@ func (r *rolloutRunner) saveProgress(ctx context.Context, state *clusterState, h
 		return nil
 	}
 
-	txn, err := h.saveTxn()
+	txn, err := h.SaveTxn()
 	if err != nil {
 		return err
 	}
@@ -290,25 +293,25 @@ func (r *rolloutRunner) saveProgress(ctx context.Context, state *clusterState, h
 
 // finishPhase records the end of the current phase in h. A failed deploy goes on to its rollback, if it has one. In any
 // other case the rollout ends. failure is the result of phaseFailure.
-func (r *rolloutRunner) finishPhase(ctx context.Context, state *clusterState, h *history, failure error) error {
+func (r *rolloutRunner) finishPhase(ctx context.Context, state *planning.State, h *records.History, failure error) error {
 	if r.isOperation && r.plan.Rollback == nil && r.phase == api.ReleaseDeploying {
 		return r.finishOperation(ctx, state, h, failure)
 	}
-	if err := r.loadSpecs(ctx, h); err != nil {
+	if err := r.records().LoadSpecs(ctx, h); err != nil {
 		return err
 	}
 
 	var message string
 	if failure != nil {
 		message = apierror.Sentence(failure)
-	} else if err := r.rollout.failures(); err != nil {
+	} else if err := r.rollout.Failures(); err != nil {
 		// Services that the plan has not touched have failed. That does not fail a deploy, but the user is told.
 		message = apierror.Sentence(err)
 	}
 
 	if message != "" && r.excusesFailure(state, failure) {
 		h.Rollout.DataWarnings = append(h.Rollout.DataWarnings, "after the rollback, "+message)
-		h.Rollout.Warnings = appendUnique(h.Rollout.Warnings, h.Rollout.DataWarnings)
+		h.Rollout.Warnings = xslices.AppendUnique(h.Rollout.Warnings, h.Rollout.DataWarnings)
 		message = ""
 	}
 	if r.phase == api.ReleaseRollingBack || (failure != nil && r.plan.Rollback == nil) {
@@ -318,18 +321,18 @@ func (r *rolloutRunner) finishPhase(ctx context.Context, state *clusterState, h 
 	switch {
 	case r.phase == api.ReleaseRollingBack && message != "":
 		h.Rollout.UndoError = message
-		h.setRolloutState(api.ReleaseFailed)
+		h.SetRolloutState(api.ReleaseFailed)
 	case r.phase == api.ReleaseRollingBack:
-		h.setRolloutState(api.ReleaseRolledBack)
+		h.SetRolloutState(api.ReleaseRolledBack)
 	case failure == nil:
 		h.Rollout.Error = message
-		h.setRolloutState(api.ReleaseDeployed)
-		h.updateUnverified(state)
+		h.SetRolloutState(api.ReleaseDeployed)
+		planning.UpdateUnverified(h, state)
 	case r.plan.Rollback == nil:
 		// The stack has no successful release to return to.
-		h.warnOfDataWithoutRollback()
+		planning.WarnOfDataWithoutRollback(h)
 		h.Rollout.Error = message
-		h.setRolloutState(api.ReleaseFailed)
+		h.SetRolloutState(api.ReleaseFailed)
 	default:
 		h.Rollout.Error = message
 		return r.startRollback(state, h)
@@ -346,26 +349,63 @@ func (r *rolloutRunner) finishPhase(ctx context.Context, state *clusterState, h 
 }
 
 // startRollback switches h to the phase of rolling back, and replaces the failed plan with the plan that undoes it.
-func (r *rolloutRunner) startRollback(state *clusterState, h *history) error {
-	guard := newDataGuard(state, h, r.rollout)
+func (r *rolloutRunner) startRollback(state *planning.State, h *records.History) error {
+	guard := planning.NewDataGuard(state, h, r.rollout)
 	noneHasBegun := func(string) bool { return false }
-	steps := guard.apply(state, r.plan.Rollback.steps(state, r.rollout), noneHasBegun)
+	steps := guard.Apply(state, r.plan.Rollback.Steps(state, r.rollout), noneHasBegun)
 	r.warnOfData(state, h, steps, guard.Kept)
 
 	h.Rollout.Ready = false
-	h.Rollout.Undone = newRollout(steps, nil).toAPI(nil)
+	h.Rollout.Undone = planning.NewRollout(steps, nil).ToAPI(nil)
 	if site := r.plan.Rollback.Site; site.Home != "" {
 		// The failed release may have moved the project's files to another host or folder.
-		h.setSite(site)
+		h.SetSite(site)
 	}
-	h.setRolloutState(api.ReleaseRollingBack)
+	h.SetRolloutState(api.ReleaseRollingBack)
 
-	return h.setRolloutPlan(&rolloutPlan{
+	return planning.SetRolloutPlan(h, &planning.RolloutPlan{
 		Steps:      steps,
 		DataGuard:  guard,
-		EndedTasks: state.endedTasks(),
+		EndedTasks: state.EndedTasks(),
 		ClaimToken: r.plan.ClaimToken,
-		Auth:       r.plan.authForRollback(steps),
+		Auth:       r.plan.AuthForRollback(steps),
 		Timeout:    r.plan.Timeout,
 	})
+}
+
+// collectGarbage removes the stack's unused secrets, configs and networks at the end of a rollout.
+func (r *rolloutRunner) collectGarbage(ctx context.Context, state *planning.State, h *records.History) error {
+	if err := r.loadSecretsAndConfigs(ctx, state); err != nil {
+		return err
+	}
+	unused := planning.FindGarbage(state, h)
+
+	// Remove nothing once another client has claimed (locked) the stack for the next deploy. The objects which that
+	// client creates are in no release yet, so they look like garbage.
+	requireNoOtherDeploy := func(ctx context.Context, _ bool) (store.Txn, error) {
+		claim, claimUnchanged, err := r.records().LoadClaim(ctx, r.stackName)
+		if err == nil && claim.Token != "" && claim.Token != r.plan.ClaimToken {
+			err = errStackChanged
+		}
+		return store.Txn{If: []store.Cond{claimUnchanged, h.IfUnchanged()}}, err
+	}
+
+	// Errors are ignored. The daemon refuses to remove an object that a replica still uses, and the next rollout tries again.
+	guarded := r.Services.WithGuard(requireNoOtherDeploy).Contents()
+	for _, id := range unused.Secrets {
+		_ = guarded.SecretRemove(ctx, id)
+	}
+	for _, id := range unused.Configs {
+		_ = guarded.ConfigRemove(ctx, id)
+	}
+
+	if r.plan.PruneNetworks && h.Rollout.State == api.ReleaseDeployed {
+		for _, id := range unused.Networks {
+			// NetworkRemove takes no conditions, so check the claim just before each call.
+			if _, err := requireNoOtherDeploy(ctx, store.ReadFromLeader); err == nil {
+				_ = r.Networks.NetworkRemove(ctx, id)
+			}
+		}
+	}
+	return nil
 }

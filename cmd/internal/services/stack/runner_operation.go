@@ -11,35 +11,37 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
+	"github.com/minictl/minictl/cmd/internal/services/stack/records"
 )
 
 // This file is the part of the rolloutRunner that only operations need.
 
 // applyOperationStep edits or removes a step's service, and records that in the stack's journal.
-func (r *rolloutRunner) applyOperationStep(ctx context.Context, state *clusterState, st step) error {
+func (r *rolloutRunner) applyOperationStep(ctx context.Context, state *planning.State, st planning.Step) error {
 	ctx = api.WithRequester(ctx, r.plan.Requester)
 	markBegun := r.beginStepGuard(st.Spec.Name)
-	current := state.service(st.Spec.Name)
+	current := state.Service(st.Spec.Name)
 
 	var summary string
 	var err error
 	switch {
-	case current == nil || current.ID != st.ID || st.Action != takeDown && !st.Edit.Writes:
+	case current == nil || current.ID != st.ID || st.Action != api.ActionDown && !st.Edit.Writes:
 		_, err = store.Update(ctx, r.store(), func() (store.Txn, error) { return markBegun(ctx, store.ReadFromLeader) })
 	case st.Edit.Content != nil:
 		err = r.Services.WithGuard(markBegun).Contents().GiveCurrentVersion(ctx, st.Edit.Content, st.ID)
-	case st.Action == takeDown:
+	case st.Action == api.ActionDown:
 		summary = "remove service " + st.Spec.Name
 		err = r.Services.WithGuard(markBegun).ServiceRemove(ctx, st.ID)
 	default:
-		spec := st.edited(current.Spec)
+		spec := st.Edited(current.Spec)
 		summary = describeUpdate(current.Spec, spec)
 		options := api.ServiceOptions{Silence: []api.Code{api.CodeDowntime, api.CodeLocalImage}, StartStopped: st.StartsStopped}
 		response, updateErr := r.Services.WithGuard(markBegun).ServiceUpdate(ctx, st.ID, current.Version.Index, spec, options)
 		r.warnings = append(r.warnings, response.Warnings...)
 		err = updateErr
 	}
-	if errdefs.IsNotFound(err) && st.Action == takeDown {
+	if errdefs.IsNotFound(err) && st.Action == api.ActionDown {
 		return errStackChanged // the next pass finds the service gone
 	}
 
@@ -47,15 +49,15 @@ func (r *rolloutRunner) applyOperationStep(ctx context.Context, state *clusterSt
 		summary = "restart " + st.Spec.Name
 	}
 	if err == nil && summary != "" && r.stackName != "" {
-		r.recordChange(ctx, r.stackName, summary)
+		r.records().RecordChange(ctx, r.stackName, summary)
 	}
 	return err
 }
 
 // restartReplicas asks for the next restart of each step that restarts its replicas in their containers.
 func (r *rolloutRunner) restartReplicas(ctx context.Context) error {
-	for _, p := range r.rollout.services {
-		if !p.begun || p.done || p.failed != nil || len(p.Edit.Restarts) == 0 {
+	for _, p := range r.rollout.Services {
+		if !p.Begun || p.Done || p.Failed != nil || len(p.Edit.Restarts) == 0 {
 			continue
 		}
 		tasks, err := object.Tasks(ctx, r.store(), store.ReadLocal)
@@ -64,7 +66,7 @@ func (r *rolloutRunner) restartReplicas(ctx context.Context) error {
 		}
 
 		var next *object.Task
-		next, p.isRestarting = nextRestart(p.step, tasks)
+		next, p.IsRestarting = nextRestart(p.Step, tasks)
 		if next != nil {
 			if err := r.Services.WithGuard(r.phaseGuard).TaskRestart(ctx, next); err != nil {
 				return err
@@ -75,7 +77,7 @@ func (r *rolloutRunner) restartReplicas(ctx context.Context) error {
 }
 
 // nextRestart returns the task to restart now, if any. It is derived from the tasks alone, so that a new leader restarts none twice.
-func nextRestart(st step, tasks []*object.Task) (next *object.Task, isRestarting bool) {
+func nextRestart(st planning.Step, tasks []*object.Task) (next *object.Task, isRestarting bool) {
 	for _, run := range st.Edit.Restarts {
 		ofReplica := slices.DeleteFunc(slices.Clone(tasks), func(t *object.Task) bool { return t.Service != st.ID || t.Place() != run.Place })
 		isBack := false
@@ -96,8 +98,8 @@ func nextRestart(st step, tasks []*object.Task) (next *object.Task, isRestarting
 }
 
 // finishOperation records the end of an operation in h. After the services of a removal, it removes the rest.
-func (r *rolloutRunner) finishOperation(ctx context.Context, state *clusterState, h *history, failure error) error {
-	if r.plan.content() != nil {
+func (r *rolloutRunner) finishOperation(ctx context.Context, state *planning.State, h *records.History, failure error) error {
+	if r.plan.Content() != nil {
 		if err := r.finishContent(ctx, state, h, failure); err != nil {
 			return err
 		}
@@ -112,21 +114,21 @@ func (r *rolloutRunner) finishOperation(ctx context.Context, state *clusterState
 	}
 
 	if failure == nil {
-		h.setRolloutState(api.ReleaseDeployed)
+		h.SetRolloutState(api.ReleaseDeployed)
 		return nil
 	}
 	h.Rollout.Error = apierror.Sentence(failure)
-	if cause, isOfService := errors.AsType[*serviceError](failure); isOfService {
-		h.Rollout.Error = r.rollout.progressOf(cause.service).operationFailure()
+	if cause, isOfService := errors.AsType[*planning.ServiceError](failure); isOfService {
+		h.Rollout.Error = r.rollout.ProgressOf(cause.Service).OperationFailure()
 	}
 	r.Log.Info("an operation has failed", "stack", r.stackName, "verb", h.Rollout.Verb, "err", h.Rollout.Error)
-	h.setRolloutState(api.ReleaseFailed)
+	h.SetRolloutState(api.ReleaseFailed)
 	return nil
 }
 
 // saveReport stores h in the middle of a pass. It fails if somebody else has written the record, such as a new leader.
-func (r *rolloutRunner) saveReport(ctx context.Context, h *history) error {
-	txn, err := h.saveTxn()
+func (r *rolloutRunner) saveReport(ctx context.Context, h *records.History) error {
+	txn, err := h.SaveTxn()
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
+	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
 )
 
 // This file turns the leader's view of a rollout into the api.StackRollout in the stack's record. Clients read that
@@ -41,92 +43,66 @@ func setPhaseProgress(record *api.StackRollout, entries []api.ServiceProgress) {
 	}
 }
 
-// findProgress returns the entry for the named service, or nil.
-func findProgress(entries []api.ServiceProgress, service string) *api.ServiceProgress {
-	return find(entries, func(entry *api.ServiceProgress) bool { return entry.Service == service })
-}
-
-// toAPI returns one entry for each element of r.services, in the same order. recorded holds the entries stored so far.
-func (r *rollout) toAPI(recorded []api.ServiceProgress) []api.ServiceProgress {
-	var entries []api.ServiceProgress
-	for _, progress := range r.services {
-		entry := api.ServiceProgress{
-			Service: progress.Spec.Name,
-			Action:  progress.Action,
-			Status:  r.status(progress),
-			Begun:   progress.begun,
-			Done:    progress.done,
-		}
-		entry.Routine = !progress.begun || entry.Status == progress.startingStatus()
-		if oldEntry := findProgress(recorded, entry.Service); oldEntry != nil && progress.failed != nil {
-			// Keep the description of the failure, so that the replica's log is fetched only once.
-			entry.Failure = oldEntry.Failure
-		}
-		entries = append(entries, entry)
-	}
-	return entries
-}
-
 // updateProgress brings the progress, the warnings and the readiness in record up to date. It does not store the record.
-func (r *rolloutRunner) updateProgress(ctx context.Context, state *clusterState, record *api.StackRollout) {
-	entries := r.rollout.toAPI(phaseProgress(record))
-	for i, progress := range r.rollout.services {
-		if progress.isUnchangedMissingMember() {
+func (r *rolloutRunner) updateProgress(ctx context.Context, state *planning.State, record *api.StackRollout) {
+	entries := r.rollout.ToAPI(phaseProgress(record))
+	for i, progress := range r.rollout.Services {
+		if progress.IsUnchangedMissingMember() {
 			r.warnings = append(r.warnings, progress.Spec.Name+" was down before this deploy, and its database goes on without it: see minictl cluster status")
 		}
-		if progress.isOperationStep() && progress.done {
-			r.warnings = append(r.warnings, progress.warningsOfDownHosts(state)...)
+		if progress.IsOperationStep() && progress.Done {
+			r.warnings = append(r.warnings, progress.WarningsOfDownHosts(state)...)
 		}
-		if why := progress.verdict.Replicas.StopsFirst; why != "" && !progress.isUnchanged() && !progress.isOperationStep() {
+		if why := progress.Verdict.Replicas.StopsFirst; why != "" && !progress.IsUnchanged() && !progress.IsOperationStep() {
 			r.warnings = append(r.warnings, fmt.Sprintf("%s stops first despite order: start-first, because it %s. "+
 				"Two databases on the same files would damage them. If it is no database, set the container label %s=true",
 				progress.Spec.Name, why, api.LabelSharedData))
 		}
-		if progress.failed == nil {
+		if progress.Failed == nil {
 			continue
 		}
-		if r.rollout.isOptional(progress) {
+		if r.rollout.IsOptional(progress) {
 			// The failure of a dependency with `required: false` does not fail the rollout.
-			r.warnings = append(r.warnings, progress.failed.Error())
+			r.warnings = append(r.warnings, progress.Failed.Error())
 		}
 		if entries[i].Failure == nil {
-			entries[i].Failure = r.describeFailure(ctx, state, progress.failed)
+			entries[i].Failure = r.describeFailure(ctx, state, progress.Failed)
 		}
 	}
 
 	// r.rollout does not track removals. A service that the plan removes is listed once it is gone.
 	var removed []api.ServiceProgress
 	for _, st := range r.plan.Steps {
-		if st.Action == remove && state.service(st.Spec.Name) == nil {
-			entry := api.ServiceProgress{Service: st.Spec.Name, Action: remove, Status: "removed", Begun: true, Done: true}
+		if st.Action == api.ActionRemove && state.Service(st.Spec.Name) == nil {
+			entry := api.ServiceProgress{Service: st.Spec.Name, Action: api.ActionRemove, Status: "removed", Begun: true, Done: true}
 			removed = append(removed, entry)
 		}
 	}
 	setPhaseProgress(record, slices.Concat(removed, entries))
 
-	r.warnings = appendUnique(nil, r.warnings) // Every pass adds the same warnings again.
-	record.Warnings = appendUnique(record.Warnings, r.warnings)
-	record.Ready = record.State == api.ReleaseDeploying && r.rollout.isReady()
+	r.warnings = xslices.AppendUnique(nil, r.warnings) // Every pass adds the same warnings again.
+	record.Warnings = xslices.AppendUnique(record.Warnings, r.warnings)
+	record.Ready = record.State == api.ReleaseDeploying && r.rollout.IsReady()
 }
 
 // describeFailure returns the reason for a service's failure, with the host and the log of the failed task, if any.
-func (s *Stacks) describeFailure(ctx context.Context, state *clusterState, cause *serviceError) *api.ServiceFailure {
-	failure := &api.ServiceFailure{Why: cause.reason}
-	if cause.replica != nil {
-		failure.Host = state.node(cause.replica.Node).Description.Hostname
-		failure.SealedLog = s.sealLog(s.readLogTail(ctx, cause.replica.Task))
+func (r *rolloutRunner) describeFailure(ctx context.Context, state *planning.State, cause *planning.ServiceError) *api.ServiceFailure {
+	failure := &api.ServiceFailure{Why: cause.Reason}
+	if cause.Replica != nil {
+		failure.Host = state.Node(cause.Replica.Node).Description.Hostname
+		failure.SealedLog = r.sealLog(r.readLogTail(ctx, cause.Replica.Task))
 	}
 	return failure
 }
 
 // sealLog encrypts a failed replica's log for the stack's record. It returns nil rather than hold up the rollback.
-func (s *Stacks) sealLog(log string) []byte {
+func (r *rolloutRunner) sealLog(log string) []byte {
 	if log == "" {
 		return nil
 	}
-	sealed, err := s.Services.Sealer.Seal([]byte(log))
+	sealed, err := r.Services.Sealer.Seal([]byte(log))
 	if err != nil {
-		s.Log.Warn("cannot seal the log of a failed replica", "err", err)
+		r.Log.Warn("cannot seal the log of a failed replica", "err", err)
 		return nil
 	}
 	return sealed
@@ -147,14 +123,14 @@ func (s *Stacks) openLogs(rollout *api.StackRollout) {
 }
 
 // readLogTail returns the end of a task's log, as far as the log can be read.
-func (s *Stacks) readLogTail(ctx context.Context, taskID string) string {
+func (r *rolloutRunner) readLogTail(ctx context.Context, taskID string) string {
 	ctx, cancel := context.WithTimeout(ctx, logTimeout)
 	defer cancel()
 
 	var tail tailBuffer
 	options := api.LogsOptions{Stdout: true, Stderr: true, Tail: logTailLines}
 	const raw = true
-	_ = s.Logs.Write(ctx, "", taskID, options, raw, &tail) // A task that never started has no log.
+	_ = r.Logs.Write(ctx, "", taskID, options, raw, &tail) // A task that never started has no log.
 	return strings.ToValidUTF8(string(tail.data), "\uFFFD")
 }
 

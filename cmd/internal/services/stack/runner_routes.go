@@ -10,7 +10,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/routing"
-	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
 	"github.com/minictl/minictl/cmd/internal/services/verdict"
 )
 
@@ -22,48 +22,41 @@ const routeProbeTimeout = 10 * time.Second
 
 // takeBaseline returns the routes that must still answer after a deploy. A rollback has none.
 func (s *Stacks) takeBaseline(ctx context.Context, stackName string, req api.StackDeploy) verdict.Baseline {
-	if isRollbackRequest(req) {
+	if planning.IsRollbackRequest(req) {
 		return nil
 	}
 	state, err := s.loadState(ctx, stackName)
 	if err != nil {
 		return nil // planning reads the state again, and reports the error
 	}
-	return s.Services.Prober().TakeBaseline(ctx, state.ownSpecs()...)
-}
-
-func (s *clusterState) ownSpecs() (specs []swarm.ServiceSpec) {
-	for _, service := range s.ownServices() {
-		specs = append(specs, service.Spec)
-	}
-	return specs
+	return s.Services.Prober().TakeBaseline(ctx, state.OwnSpecs()...)
 }
 
 // verifyRoutes probes the stack's routes once no step is pending. While a route of the baseline fails, its service is pending
 // again. The error is set when the route has failed for too long.
-func (r *rolloutRunner) verifyRoutes(ctx context.Context, state *clusterState) error {
-	if len(r.plan.Baseline) == 0 || len(r.rollout.pending()) > 0 {
+func (r *rolloutRunner) verifyRoutes(ctx context.Context, state *planning.State) error {
+	if len(r.plan.Baseline) == 0 || len(r.rollout.Pending()) > 0 {
 		return nil
 	}
 
 	// From here on the rollout can fail after it has removed the orphans, so a rollback must restore any that is missing.
-	r.rollout.orphans = nil
+	r.rollout.Orphans = nil
 
-	for _, progress := range r.rollout.services {
-		hasCrashed := progress.failed != nil && progress.failed.replica != nil
-		if hasCrashed && !progress.done && slices.ContainsFunc(routing.Of(progress.Spec), r.plan.Baseline.Has) {
-			return progress.failed // the service may have no replica left to probe
+	for _, progress := range r.rollout.Services {
+		hasCrashed := progress.Failed != nil && progress.Failed.Replica != nil
+		if hasCrashed && !progress.Done && slices.ContainsFunc(routing.Of(progress.Spec), r.plan.Baseline.Has) {
+			return progress.Failed // the service may have no replica left to probe
 		}
 	}
 
 	// A renamed service's predecessor must not answer for it.
-	specs := slices.DeleteFunc(state.ownSpecs(), func(spec swarm.ServiceSpec) bool {
-		st := r.plan.Steps.step(spec.Name)
-		return st != nil && st.Action == remove
+	specs := slices.DeleteFunc(state.OwnSpecs(), func(spec swarm.ServiceSpec) bool {
+		st := r.plan.Steps.Step(spec.Name)
+		return st != nil && st.Action == api.ActionRemove
 	})
 	probes := r.Services.Prober().ProbeRoutes(ctx, specs, routeProbeTimeout)
 	probes = slices.DeleteFunc(probes, func(probe api.ReplicaProbe) bool {
-		_, service := state.taskWithService(probe.Task)
+		_, service := state.TaskWithService(probe.Task)
 		return service == nil // the task is newer than state
 	})
 	monitor := longestMonitor(specs)
@@ -76,29 +69,20 @@ func (r *rolloutRunner) verifyRoutes(ctx context.Context, state *clusterState) e
 		return nil
 	}
 
-	task, service := state.taskWithService(probe.Task)
-	progress := r.rollout.progressOf(service.Spec.Name)
+	task, service := state.TaskWithService(probe.Task)
+	progress := r.rollout.ProgressOf(service.Spec.Name)
 	if progress == nil { // the deploy names only other services
-		running := state.runningRelease().Service(service.Spec.Name)
-		progress = &stepProgress{step: step{Action: keep, ReleaseService: *running}, begun: true}
-		r.rollout.services = append(r.rollout.services, progress)
+		running := state.RunningRelease().Service(service.Spec.Name)
+		progress = &planning.StepProgress{Step: planning.Step{Action: api.ActionKeep, ReleaseService: *running}, Begun: true}
+		r.rollout.Services = append(r.rollout.Services, progress)
 	}
 	v.Failure = verdict.FailureAt(task)
-	v.Replicas = progress.verdict.Replicas
-	progress.recordVerdict(v)
+	v.Replicas = progress.Verdict.Replicas
+	progress.RecordVerdict(v)
 	if v.State == api.VerdictFailed {
-		return progress.failed
+		return progress.Failed
 	}
 	return nil
-}
-
-// taskWithService returns a task of the stack and its service. The service is nil if either is unknown.
-func (s *clusterState) taskWithService(taskID string) (*object.Task, *swarm.Service) {
-	task := s.task(taskID)
-	if task == nil {
-		return nil, nil
-	}
-	return task, find(s.ownServices(), func(service *swarm.Service) bool { return service.ID == task.Service })
 }
 
 func longestMonitor(specs []swarm.ServiceSpec) (longest time.Duration) {
@@ -112,7 +96,7 @@ func longestMonitor(specs []swarm.ServiceSpec) (longest time.Duration) {
 
 // upgradesDatabase reports whether a plan gives a new image to a service that writes data, and that image is no routed service's.
 // A database may count as ready while it still converts its files, and its clients give errors until then.
-func upgradesDatabase(state *clusterState, steps plan) bool {
+func upgradesDatabase(state *planning.State, steps planning.Plan) bool {
 	routedImages := map[string]bool{}
 	for _, st := range steps {
 		if len(routing.Of(st.Spec)) > 0 {
@@ -120,9 +104,9 @@ func upgradesDatabase(state *clusterState, steps plan) bool {
 		}
 	}
 
-	return slices.ContainsFunc(steps, func(st step) bool {
-		current := state.service(st.Spec.Name)
-		if current == nil || st.Action == remove {
+	return slices.ContainsFunc(steps, func(st planning.Step) bool {
+		current := state.Service(st.Spec.Name)
+		if current == nil || st.Action == api.ActionRemove {
 			return false
 		}
 		container := st.Spec.TaskTemplate.ContainerSpec

@@ -12,6 +12,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/control"
+	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
+	"github.com/minictl/minictl/cmd/internal/services/stack/records"
 )
 
 // This file is the part of the rolloutRunner that creates, updates and removes services. A step of the plan has "begun"
@@ -21,33 +23,33 @@ import (
 // release.
 
 // nextSteps returns the steps to apply now. markBegun is set if they are steps that give services their new specs.
-func (r *rolloutRunner) nextSteps(state *clusterState) (steps []step, markBegun bool) {
+func (r *rolloutRunner) nextSteps(state *planning.State) (steps []planning.Step, markBegun bool) {
 	// Free ports, routes and data first. In the order of depends_on, the service that takes them over might come before
 	// the service that gives them up.
 	if freeing := r.freeingSteps(state); len(freeing) > 0 {
 		return freeing, false
 	}
 
-	for _, progress := range r.rollout.readySteps() {
-		steps = append(steps, progress.step)
+	for _, progress := range r.rollout.ReadySteps() {
+		steps = append(steps, progress.Step)
 	}
 	return steps, true
 }
 
 // freeingSteps returns the removals that are due, and extra updates that only take ports or routes away from a service.
-func (r *rolloutRunner) freeingSteps(state *clusterState) []step {
-	var steps []step
+func (r *rolloutRunner) freeingSteps(state *planning.State) []planning.Step {
+	var steps []planning.Step
 	for _, st := range r.plan.Steps {
-		current := state.service(st.Spec.Name)
+		current := state.Service(st.Spec.Name)
 		if current == nil {
 			continue
 		}
 
-		if st.Action != remove {
-			hasPortsToFree := slices.ContainsFunc(portsOf(current.Spec), st.freesPort)
-			if hasPortsToFree && !r.rollout.progressOf(st.Spec.Name).begun {
-				spec := withoutPorts(state.withNetworkNames(current.Spec), st.FreedPorts)
-				steps = append(steps, step{Action: update, ReleaseService: api.ReleaseService{Spec: spec}})
+		if st.Action != api.ActionRemove {
+			hasPortsToFree := slices.ContainsFunc(planning.PortsOf(current.Spec), st.FreesPort)
+			if hasPortsToFree && !r.rollout.ProgressOf(st.Spec.Name).Begun {
+				spec := planning.WithoutPorts(state.WithNetworkNames(current.Spec), st.FreedPorts)
+				steps = append(steps, planning.Step{Action: api.ActionUpdate, ReleaseService: api.ReleaseService{Spec: spec}})
 			}
 			continue
 		}
@@ -55,18 +57,18 @@ func (r *rolloutRunner) freeingSteps(state *clusterState) []step {
 		switch {
 		case current.ID != st.ID:
 			// This is a new service with the same name, not the service that the plan removes.
-		case st.RemoveFirst || len(r.rollout.pending()) == 0:
+		case st.RemoveFirst || len(r.rollout.Pending()) == 0:
 			// A removal that frees nothing comes last, when no other step can fail any more.
 			steps = append(steps, st)
 		case st.HandsOverRoutes:
-			steps = append(steps, r.rollout.routeHandoverSteps(state.withNetworkNames(current.Spec))...)
+			steps = append(steps, r.rollout.RouteHandoverSteps(state.WithNetworkNames(current.Spec))...)
 		}
 	}
 	return steps
 }
 
 // applySteps applies steps in order, and stops at the first error.
-func (r *rolloutRunner) applySteps(ctx context.Context, state *clusterState, steps []step, markBegun bool) error {
+func (r *rolloutRunner) applySteps(ctx context.Context, state *planning.State, steps []planning.Step, markBegun bool) error {
 	if err := r.loadSecretsAndConfigs(ctx, state); err != nil {
 		return err
 	}
@@ -79,22 +81,22 @@ func (r *rolloutRunner) applySteps(ctx context.Context, state *clusterState, ste
 }
 
 // applyStep creates, updates or removes a step's service. It does not wait for the replicas.
-func (r *rolloutRunner) applyStep(ctx context.Context, state *clusterState, st step, markBegun bool) error {
-	if st.isOperationStep() {
+func (r *rolloutRunner) applyStep(ctx context.Context, state *planning.State, st planning.Step, markBegun bool) error {
+	if st.IsOperationStep() {
 		return r.applyOperationStep(ctx, state, st)
 	}
 
-	current := state.service(st.Spec.Name)
-	if current != nil && st.Action == create && !state.owns(current.Spec.Labels) {
+	current := state.Service(st.Spec.Name)
+	if current != nil && st.Action == api.ActionCreate && !state.Owns(current.Spec.Labels) {
 		return apierror.Conflict("a service of that name has been created meanwhile, and is not of this stack")
 	}
 
-	if current != nil && (st.Action == remove || st.Action == replace) {
+	if current != nil && (st.Action == api.ActionRemove || st.Action == api.ActionReplace) {
 		err := r.Services.WithGuard(r.phaseGuard).ServiceRemove(ctx, current.ID)
 		if err != nil && !errdefs.IsNotFound(err) {
 			return err
 		}
-		if st.Action == remove {
+		if st.Action == api.ActionRemove {
 			return nil
 		}
 		current = nil // A replaced service is created again below.
@@ -105,7 +107,7 @@ func (r *rolloutRunner) applyStep(ctx context.Context, state *clusterState, st s
 		return err
 	}
 	writer := r.serviceWriter(st, markBegun)
-	spec := state.withSecretAndConfigIDs(st.Spec)
+	spec := state.WithSecretAndConfigIDs(st.Spec)
 
 	if current == nil {
 		response, err := writer.ServiceCreate(ctx, spec, options)
@@ -118,14 +120,14 @@ func (r *rolloutRunner) applyStep(ctx context.Context, state *clusterState, st s
 }
 
 // serviceOptions returns the options for writing a step's spec. current is nil if the service is to be created.
-func (r *rolloutRunner) serviceOptions(st step, current *swarm.Service) (api.ServiceOptions, error) {
+func (r *rolloutRunner) serviceOptions(st planning.Step, current *swarm.Service) (api.ServiceOptions, error) {
 	// These warnings are meant for an update of a single service. The deploy has chosen the update order, the image's
 	// digest and the routes with knowledge of the whole stack.
 	options := api.ServiceOptions{Silence: []api.Code{api.CodeDowntime, api.CodeLocalImage, api.CodeRoutesLost, api.CodeStopped}}
 	options.StartStopped = st.StartsStopped
 	options.DefersStart = st.DefersStart
 	options.UndoesRollout = r.phase == api.ReleaseRollingBack
-	options.SwitchStorage = true // checkData has passed the plan
+	options.SwitchStorage = true // CheckData has passed the plan
 
 	if sealed := r.plan.Auth[st.Spec.Name]; sealed != nil {
 		plaintext, err := r.Services.Sealer.Open(sealed)
@@ -136,7 +138,7 @@ func (r *rolloutRunner) serviceOptions(st step, current *swarm.Service) (api.Ser
 	}
 
 	if r.phase == api.ReleaseRollingBack && current != nil && current.PreviousSpec != nil {
-		returnsToPreviousRegistry := sameRegistry(*current.PreviousSpec, st.Spec) && !sameRegistry(current.Spec, st.Spec)
+		returnsToPreviousRegistry := planning.SameRegistry(*current.PreviousSpec, st.Spec) && !planning.SameRegistry(current.Spec, st.Spec)
 		if returnsToPreviousRegistry {
 			// The service's current credentials are for the failed release's registry.
 			options.RegistryAuthFrom = string(swarm.RegistryAuthFromPreviousSpec)
@@ -147,7 +149,7 @@ func (r *rolloutRunner) serviceOptions(st step, current *swarm.Service) (api.Ser
 
 // serviceWriter returns the service API through which a step's spec is written. Each write through it commits in one
 // transaction with the conditions and changes of a guard.
-func (r *rolloutRunner) serviceWriter(st step, markBegun bool) *control.Control {
+func (r *rolloutRunner) serviceWriter(st planning.Step, markBegun bool) *control.Control {
 	guard := control.Guard(r.phaseGuard)
 	if markBegun {
 		guard = r.beginStepGuard(st.Spec.Name)
@@ -161,7 +163,7 @@ func (r *rolloutRunner) serviceWriter(st step, markBegun bool) *control.Control 
 	}
 	if markBegun {
 		// Allow the service to take over routes from the services that the plan takes them from.
-		writer = writer.WithRouteHandoverFrom(r.plan.Steps.routeDonors())
+		writer = writer.WithRouteHandoverFrom(r.plan.Steps.RouteDonors())
 	}
 	if r.plan.UpgradesDatabase {
 		return writer.WithBaseline(nil) // the hosts would give up too early, so only verifyRoutes judges
@@ -176,7 +178,7 @@ func (r *rolloutRunner) phaseGuard(ctx context.Context, fresh bool) (store.Txn, 
 	if err != nil {
 		return store.Txn{}, err
 	}
-	return store.Txn{If: []store.Cond{h.ifUnchanged()}}, nil
+	return store.Txn{If: []store.Cond{h.IfUnchanged()}}, nil
 }
 
 // beginStepGuard returns a guard like phaseGuard that also marks the named service's step as begun.
@@ -187,20 +189,20 @@ func (r *rolloutRunner) beginStepGuard(service string) control.Guard {
 			return store.Txn{}, err
 		}
 
-		progress := findProgress(phaseProgress(h.Rollout), service)
+		progress := planning.FindProgress(phaseProgress(h.Rollout), service)
 		if progress == nil || progress.Begun {
 			// This pass has read an outdated record. A step must not be applied twice.
 			return store.Txn{}, errStackChanged
 		}
 		progress.Begun = true
 		progress.Status = ""
-		return h.saveTxn()
+		return h.SaveTxn()
 	}
 }
 
 // loadRecordInPhase reads the stack's record. It returns errStackChanged if the stack has left this runner's rollout or
 // its phase (deploying or rolling back).
-func (r *rolloutRunner) loadRecordInPhase(ctx context.Context, fresh bool) (*history, error) {
+func (r *rolloutRunner) loadRecordInPhase(ctx context.Context, fresh bool) (*records.History, error) {
 	h, err := r.loadOwnRecord(ctx, fresh)
 	if err != nil {
 		return nil, err

@@ -13,6 +13,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/control"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
+	"github.com/minictl/minictl/cmd/internal/services/stack/records"
 )
 
 // daemonDownCluster has one host, which is up without its daemon.
@@ -43,20 +44,20 @@ func TestStateTellsStoppedDaemonFromDeadHost(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := state.node("node1").Status.State; got != swarm.NodeStateUnknown {
+	if got := state.Node("node1").Status.State; got != swarm.NodeStateUnknown {
 		t.Errorf("the host is %s", got)
 	}
 }
 
 func TestRolloutFailsWithoutItsPlan(t *testing.T) {
-	for name, planOps := range map[string][]store.Op{"missing": nil, "damaged": {{Key: keyRolloutPlan + "shop", Value: []byte("?")}}} {
+	for name, planOps := range map[string][]store.Op{"missing": nil, "damaged": {{Key: records.KeyRolloutPlan + "shop", Value: []byte("?")}}} {
 		for _, phase := range []api.ReleaseState{api.ReleaseDeploying, api.ReleaseRollingBack} {
 			stacks := newEmptyStacks()
-			h := newHistory("shop")
-			number := h.addRelease(api.Release{State: phase}, &api.ReleaseSpec{})
+			h := records.NewHistory("shop")
+			number := h.AddRelease(api.Release{State: phase}, &api.ReleaseSpec{})
 			h.Rollout = &api.StackRollout{ID: "rollout1", Release: number, State: phase}
-			h.pendingOps = planOps
-			txn, err := h.saveTxn()
+			h.PendingOps = planOps
+			txn, err := h.SaveTxn()
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -69,7 +70,7 @@ func TestRolloutFailsWithoutItsPlan(t *testing.T) {
 				t.Fatal(err)
 			}
 
-			h, err = stacks.loadRecord(t.Context(), "shop", true)
+			h, err = stacks.records().LoadRecord(t.Context(), "shop", true)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -77,7 +78,7 @@ func TestRolloutFailsWithoutItsPlan(t *testing.T) {
 			if phase == api.ReleaseRollingBack {
 				message = h.Rollout.UndoError
 			}
-			if h.hasActiveRollout() || h.latestRelease().State != api.ReleaseFailed || message != errPlanUnreadable.Error() {
+			if h.HasActiveRollout() || h.LatestRelease().State != api.ReleaseFailed || message != errPlanUnreadable.Error() {
 				t.Errorf("%s while %s: %+v", name, phase, h.Rollout)
 			}
 		}

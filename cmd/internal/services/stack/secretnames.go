@@ -17,6 +17,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
 )
 
 // StackSecretNames returns the names that a deploy's secrets get, by the names that the client proposes.
@@ -37,7 +38,7 @@ func (s *Stacks) StackSecretNames(ctx context.Context, name string, req api.Stac
 	secrets = xslices.Filter(secrets, func(secret *object.Secret) bool { return secret.Spec.Labels[api.LabelStack] == name })
 	inUse := xslices.Filter(secrets, func(secret *object.Secret) bool {
 		return slices.ContainsFunc(services, func(service *object.Service) bool {
-			return slices.Contains(referencesOf(service.Spec), objectRef{kindSecret, secret.Spec.Name})
+			return slices.Contains(planning.ReferencesOf(service.Spec), planning.ObjectRef{planning.KindSecret, secret.Spec.Name})
 		})
 	})
 

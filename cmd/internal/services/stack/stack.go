@@ -3,13 +3,11 @@ package stack
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"io"
 	"log/slog"
+	"maps"
 	"slices"
 	"time"
-
-	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster/data/authz"
 	"github.com/minictl/minictl/cluster/data/kinds"
@@ -18,15 +16,14 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/control"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/stack/journal"
+	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
+	"github.com/minictl/minictl/cmd/internal/services/stack/records"
 )
 
 // A release is one numbered version of a stack's services, and a rollout is the work of the cluster's leader to apply a
 // release. A stack's home is the host that stands in for compose's single machine. Its site is the home and the project's
 // folder there.
-
-// keyRolloutPlan, followed by a stack's name, is the store key of the stack's rolloutPlan. The key exists only while a
-// rollout is in progress.
-const keyRolloutPlan = "stack-course/"
 
 // Logs gives access to the logs of tasks.
 type Logs interface {
@@ -75,21 +72,21 @@ func Kinds(s *Stacks) kinds.Table {
 		}
 	}
 
-	records := newKind(object.KeyStack, kinds.Saved)
-	records.Takeover = kinds.Merged
-	records.Merge = s.mergeRecord
+	histories := newKind(object.KeyStack, kinds.Saved)
+	histories.Takeover = kinds.Merged
+	histories.Merge = s.records().MergeRecord
 
 	storedVariables := newKind(object.KeyVariables, kinds.Saved)
 	storedVariables.Noun = "variable set"
 	storedVariables.Takeover = kinds.Merged
-	storedVariables.Merge = s.mergeVariables
+	storedVariables.Merge = s.records().MergeVariables
 	storedVariables.Leave = kinds.Kept
 	storedVariables.Removal = "minictl env rm --all -p %s"
 
 	policies := newKind(object.KeyPolicy, kinds.Saved)
 	policies.Noun = "stack setting"
 	policies.Takeover = kinds.Merged
-	policies.Merge = s.mergePolicy
+	policies.Merge = s.records().MergePolicy
 
 	changes := newKind(object.KeyChange, kinds.Saved)
 	changes.Noun = "stack journal"
@@ -98,43 +95,24 @@ func Kinds(s *Stacks) kinds.Table {
 		storedVariables,
 		policies,
 		changes,
-		records,
+		histories,
 		newKind(object.KeyRelease, kinds.Saved),
-		newKind(keyRolloutPlan, kinds.SameCluster),
+		newKind(records.KeyRolloutPlan, kinds.SameCluster),
 		newKind(object.KeyClaim, kinds.Omitted),
 		// A restored cluster must not go on with a removal.
-		newKind(keyOperation, kinds.Omitted),
-		newKind(keyOperationPlan, kinds.Omitted),
-		newKind(keyTurn, kinds.Omitted),
+		newKind(records.KeyOperation, kinds.Omitted),
+		newKind(records.KeyOperationPlan, kinds.Omitted),
+		newKind(records.KeyTurn, kinds.Omitted),
 	}
-}
-
-// mergeRecord imports a stack's record from the store of an abandoned partition: hosts that went on separately after
-// `cluster recover`, and now rejoin the cluster. It returns a name for the record, for use in messages.
-func (s *Stacks) mergeRecord(ctx context.Context, key string, abandoned map[string][]byte) (string, error) {
-	var record api.Stack
-	if err := json.Unmarshal(abandoned[key], &record); err != nil {
-		return key, err
-	}
-
-	// Import only the location of the stack's data. The partition's releases could clash with the cluster's.
-	imported := api.Stack{Name: record.Name, StackSite: record.StackSite, Left: record.Left}
-	ifAbsent := []store.Cond{{Key: key}}
-	err := store.PutJSON(ctx, s.store(), ifAbsent, map[string]any{key: imported})
-	if errdefs.IsConflict(err) {
-		// The cluster has its own record of this stack, which wins.
-		err = nil
-	}
-	return "stack " + record.Name, err
 }
 
 // StackList returns the stacks that minictl deploy has made, sorted by name. A preview is listed until all of it is removed.
 func (s *Stacks) StackList(ctx context.Context) ([]api.Stack, error) {
-	records, err := object.Stacks(ctx, s.store(), store.ReadLocal)
+	stored, err := object.Stacks(ctx, s.store(), store.ReadLocal)
 	policies, _ := object.Policies(ctx, s.store()) // a damaged policy must not hide all stacks
 
 	stacks := []api.Stack{}
-	for _, record := range records {
+	for _, record := range stored {
 		stack := record.Stack
 		s.openLogs(stack.Rollout)
 		stack.Policy = policies[stack.Name].StackPolicy
@@ -156,12 +134,12 @@ func (s *Stacks) StackInspect(ctx context.Context, name string) (api.Stack, erro
 		return api.Stack{}, err
 	}
 
-	h, err := s.loadRecord(ctx, name, store.ReadLocal)
+	h, err := s.records().LoadRecord(ctx, name, store.ReadLocal)
 	if err != nil {
 		return api.Stack{}, err
 	}
 
-	if s.WaitForTags != nil && h.Current() != nil && !h.hasActiveRollout() {
+	if s.WaitForTags != nil && h.Current() != nil && !h.HasActiveRollout() {
 		// A client that sees a release succeed may go on to run one of the release's images by its tag.
 		s.WaitForTags(ctx, h.Rev)
 	}
@@ -169,7 +147,7 @@ func (s *Stacks) StackInspect(ctx context.Context, name string) (api.Stack, erro
 	stack := h.Stack.Stack
 	s.openLogs(stack.Rollout)
 	stack.ClosedPorts = s.closedPorts(ctx)
-	p, _, err := s.loadPolicy(ctx, name, store.ReadLocal)
+	p, _, err := s.records().LoadPolicy(ctx, name, store.ReadLocal)
 	stack.Policy = p.StackPolicy
 	return stack, err
 }
@@ -177,13 +155,13 @@ func (s *Stacks) StackInspect(ctx context.Context, name string) (api.Stack, erro
 // StackDependencies returns each service's depends_on, by service name. It reads the release that is being rolled out,
 // or else the last successful release.
 func (s *Stacks) StackDependencies(ctx context.Context, name string) (map[string][]api.Dependency, error) {
-	h, err := s.loadHistory(ctx, name)
+	h, err := s.records().LoadHistory(ctx, name)
 	if err != nil {
 		return nil, err
 	}
 
 	// The latest release has no spec if it has failed.
-	release := cmp.Or(h.specs[h.latestRelease().Number], h.lastDeployedSpec(), &api.ReleaseSpec{})
+	release := cmp.Or(h.Specs[h.LatestRelease().Number], h.LastDeployedSpec(), &api.ReleaseSpec{})
 
 	dependencies := map[string][]api.Dependency{}
 	for _, service := range release.Services {
@@ -196,38 +174,99 @@ func (s *Stacks) StackDependencies(ctx context.Context, name string) (map[string
 // the cluster remembers where the stack wrote to host directories, so that a later deploy finds that data. With forgetSite,
 // a preview also loses its variables, and its name is free for any stack.
 func (s *Stacks) StackRemove(ctx context.Context, name string, forgetSite bool) error {
-	return s.updateStore(ctx, "remove stack "+name, func(ctx context.Context) (store.Txn, error) {
+	return s.records().Update(ctx, "remove stack "+name, func(ctx context.Context) (store.Txn, error) {
 		return s.withStackRemoval(ctx, store.Txn{}, name, forgetSite)
 	})
 }
 
 // withStackRemoval adds the writes of StackRemove to a transaction.
 func (s *Stacks) withStackRemoval(ctx context.Context, txn store.Txn, name string, forgetSite bool) (store.Txn, error) {
-	h, err := s.loadRecord(ctx, name, store.ReadFromLeader)
+	h, err := s.records().LoadRecord(ctx, name, store.ReadFromLeader)
 	if err != nil {
 		return store.Txn{}, err
 	}
 	if err := s.checkRemoval(ctx, name, "the stack would be removed"); err != nil {
 		return store.Txn{}, err
 	}
-	_ = s.loadSpecs(ctx, h) // A damaged release must not prevent the stack's removal.
+	_ = s.records().LoadSpecs(ctx, h) // A damaged release must not prevent the stack's removal.
 
-	removal, err := h.removalTxn(forgetSite)
+	removal, err := planning.RemovalTxn(h, forgetSite)
 	if err != nil {
 		return store.Txn{}, err
 	}
-	txn = joinTxns(txn, removal)
+	txn = records.JoinTxns(txn, removal)
 	txn.Then = append(txn.Then, store.Op{Key: object.KeyClaim + name, Delete: true})
-	if txn, err = s.withProtectedVolumes(ctx, txn, name); err != nil {
+	if txn, err = s.records().WithProtectedVolumes(ctx, txn, name); err != nil {
 		return store.Txn{}, err
 	}
 
 	if !forgetSite {
-		return s.withJournal(ctx, txn, name, append(h.endedReleases(), newChange(ctx, "remove the stack"))...)
+		return s.records().WithJournal(ctx, txn, name, append(h.EndedReleases(), records.NewChange(ctx, "remove the stack"))...)
 	}
 
-	if txn, err = s.withoutPreview(ctx, txn, name); err != nil {
+	if txn, err = s.records().WithoutPreview(ctx, txn, name); err != nil {
 		return store.Txn{}, err
 	}
-	return s.withJournal(ctx, txn, name, append(h.endedReleases(), newChange(ctx, "remove the volumes"))...)
+	return s.records().WithJournal(ctx, txn, name, append(h.EndedReleases(), records.NewChange(ctx, "remove the volumes"))...)
+}
+
+// StackChanges returns a stack's journal, oldest first. The stack's latest release is not in it yet.
+func (s *Stacks) StackChanges(ctx context.Context, name string) ([]api.StackChange, error) {
+	j, err := journal.Load(ctx, s.store(), name)
+	return j.Changes(), err
+}
+
+// Copier takes copies of volumes.
+type Copier interface {
+	// CopyBeforeRelease copies the volumes of some schedules, as far as they exist.
+	CopyBeforeRelease(ctx context.Context, schedules []object.Schedule) ([]api.VolumeCopy, error)
+	VolumeCopy(ctx context.Context, req api.VolumeCopyRequest, progress api.Progress) error
+	VolumeCopyStatus(ctx context.Context) ([]api.VolumeCopyStatus, error)
+}
+
+// StackBuilds returns the images that were built for a stack's stored releases, including a release that is being rolled
+// out. The images of the newest release come first.
+func (s *Stacks) StackBuilds(ctx context.Context, name string) ([]api.ReleaseImage, error) {
+	h, err := s.records().LoadRecord(ctx, name, store.ReadLocal)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.records().LoadSpecs(ctx, h); err != nil {
+		return nil, err
+	}
+
+	builds := []api.ReleaseImage{}
+	numbers := slices.Sorted(maps.Keys(h.Specs))
+	for _, number := range slices.Backward(numbers) {
+		for _, img := range h.Specs[number].Images {
+			if img.IsBuilt() && !slices.ContainsFunc(builds, img.Equal) {
+				builds = append(builds, img)
+			}
+		}
+	}
+	return builds, nil
+}
+
+func (s *Stacks) records() *records.Store {
+	return &records.Store{Log: s.Log, Services: s.Services.Control}
+}
+
+func (s *Stacks) store() store.Store { return s.Services.Store }
+
+// CatchUp returns once this host's copy of the store has every change so far. It precedes the answers that a user acts on, and that write
+// nothing: a manager that is cut off would give them from its outdated copy. operation is as for Update.
+func (s *Stacks) CatchUp(ctx context.Context, operation string) error {
+	if err := s.Services.CheckFollows(operation); err != nil {
+		return err
+	}
+
+	cluster := s.Services.Cluster
+	ctx, cancel := cluster.WithLeader(ctx)
+	defer cancel()
+
+	// Any read from the leader waits for the local copy.
+	if _, _, err := store.Get(ctx, s.store(), object.KeyNames, store.ReadFromLeader); err != nil {
+		return cluster.Explain(operation, err)
+	}
+	return nil
 }

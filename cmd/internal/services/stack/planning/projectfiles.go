@@ -1,0 +1,65 @@
+package planning
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
+)
+
+// A release says which files belong in the volumes that stand for relative mounts; see api/projectfiles.go.
+
+// EditedVolumes returns the volumes for which the plan asks for other files.
+func (p Plan) EditedVolumes(state *State) (volumes []string) {
+	for _, st := range p {
+		var before map[string]string
+		if current := state.Service(st.Spec.Name); current != nil {
+			before = api.ProjectFilesConfigs(current.Spec.TaskTemplate.ContainerSpec)
+		}
+		for volume, config := range api.ProjectFilesConfigs(st.Spec.TaskTemplate.ContainerSpec) {
+			if config != before[volume] {
+				volumes = append(volumes, volume)
+			}
+		}
+	}
+	return xslices.SortedUnique(volumes)
+}
+
+// hasEditedFilesOf reports whether a step that has begun asks for other files in one of a service's volumes.
+func (r *Rollout) hasEditedFilesOf(service api.ReleaseService) bool {
+	own := api.ProjectFilesConfigs(service.Spec.TaskTemplate.ContainerSpec)
+	return slices.ContainsFunc(r.Services, func(progress *StepProgress) bool {
+		for volume, config := range api.ProjectFilesConfigs(progress.Spec.TaskTemplate.ContainerSpec) {
+			if ownConfig, isShared := own[volume]; isShared && progress.Begun && config != ownConfig {
+				return true
+			}
+		}
+		return false
+	})
+}
+
+// withPresentFiles returns a copy of a release that asks for the same files in some volumes as the stack's services do now.
+func withPresentFiles(state *State, release api.ReleaseSpec, volumes []string) *api.ReleaseSpec {
+	release.Services = slices.Clone(release.Services)
+	for volume, config := range presentFiles(state) {
+		if !slices.Contains(volumes, volume) {
+			continue
+		}
+		for i := range release.Services {
+			spec := api.CloneSpec(release.Services[i].Spec)
+			api.SetProjectFilesConfig(spec.TaskTemplate.ContainerSpec, volume, config)
+			release.Services[i].Spec = spec
+		}
+	}
+	return &release
+}
+
+// presentFiles is api.ProjectFilesConfigs for all of the stack's services.
+func presentFiles(state *State) map[string]string {
+	configs := map[string]string{}
+	for _, current := range state.OwnServices() {
+		maps.Copy(configs, api.ProjectFilesConfigs(current.Spec.TaskTemplate.ContainerSpec))
+	}
+	return configs
+}

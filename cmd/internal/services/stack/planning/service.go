@@ -1,0 +1,69 @@
+package planning
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
+)
+
+// This file has accessors for Docker's service and task types.
+
+// modeOf returns the name of a service's mode.
+func modeOf(spec swarm.ServiceSpec) string {
+	switch {
+	case spec.Mode.Global != nil:
+		return "global"
+	case spec.Mode.GlobalJob != nil:
+		return "global-job"
+	case spec.Mode.ReplicatedJob != nil:
+		return "replicated-job"
+	}
+	return "replicated"
+}
+
+// IsGlobal reports whether a service has one replica on each eligible host.
+func IsGlobal(spec swarm.ServiceSpec) bool {
+	return spec.Mode.Global != nil || spec.Mode.GlobalJob != nil
+}
+
+// replicasOf returns how many replicas must run or complete. It does not apply to the global modes.
+func replicasOf(spec swarm.ServiceSpec) int {
+	count := new(uint64(1))
+	if replicated := spec.Mode.Replicated; replicated != nil {
+		count = cmp.Or(replicated.Replicas, count)
+	}
+	if job := spec.Mode.ReplicatedJob; job != nil {
+		count = cmp.Or(job.TotalCompletions, job.MaxConcurrent, count)
+	}
+	return int(*count)
+}
+
+// PortsOf returns a sorted copy of a service's ports, with the defaults filled in.
+func PortsOf(spec swarm.ServiceSpec) []swarm.PortConfig {
+	if spec.EndpointSpec == nil {
+		return nil
+	}
+
+	var ports []swarm.PortConfig
+	for _, port := range spec.EndpointSpec.Ports {
+		port.Protocol = cmp.Or(port.Protocol, network.TCP)
+		port.PublishMode = cmp.Or(port.PublishMode, swarm.PortConfigPublishModeIngress)
+		ports = append(ports, port)
+	}
+	slices.SortFunc(ports, swarm.PortConfig.Compare)
+	return ports
+}
+
+// WithoutPorts returns a copy of spec that lacks the given ports.
+func WithoutPorts(spec swarm.ServiceSpec, ports []swarm.PortConfig) swarm.ServiceSpec {
+	spec = api.CloneSpec(spec)
+	if spec.EndpointSpec != nil {
+		spec.EndpointSpec.Ports = xslices.Filter(PortsOf(spec), func(port swarm.PortConfig) bool { return !slices.Contains(ports, port) })
+	}
+	return spec
+}

@@ -1,0 +1,136 @@
+package planning
+
+import (
+	"slices"
+	"time"
+
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/untrusted"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/stack/records"
+	"github.com/minictl/minictl/cmd/internal/services/verdict"
+)
+
+// A release is one numbered version of a stack's services, and a rollout is the work of the cluster's leader to apply a
+// release. A stack's history is its record in the store, with its releases and its latest rollout.
+
+// This file turns a deployment into the records from which the leader works. A deployment is one request to deploy or roll
+// back a stack, with the services that run now (state), the ones that should run (target), and the steps between the two.
+
+// RolloutPlan is everything that the cluster's leader needs for a rollout. The manager that accepts a request
+// stores the RolloutPlan, so its JSON keys change only with a migration.
+type RolloutPlan struct {
+	Steps Plan `json:"Plan"`
+	// EndedTasks holds the IDs of the tasks that had ended before the rollout. Their failures do not count against it.
+	EndedTasks []string `json:"Earlier"`
+	// Rollback says how to undo the steps if they fail. It is nil if the steps already undo a failed rollout. It is also
+	// nil in a stack's first deploy, where failed services stay so that the user can read their logs.
+	Rollback *RollbackPlan `json:"Back"`
+	// DataGuard is set if the steps undo a failed rollout.
+	DataGuard *DataGuard `json:",omitempty"`
+	// Baseline holds the routes that answered before the rollout, and must answer after it.
+	Baseline verdict.Baseline `json:",omitempty"`
+	// UpgradesDatabase gives those routes more time: see upgradesDatabase.
+	UpgradesDatabase bool `json:",omitempty"`
+
+	// ClaimToken identifies the claim (the lease on the stack) of the client that has requested the rollout.
+	ClaimToken string `json:"Token"`
+	// Auth holds encrypted registry credentials, by service name.
+	Auth map[string][]byte
+	// Timeout is how long the services may take to become ready. Zero means no limit.
+	Timeout time.Duration
+	// PruneNetworks asks for the stack's unused networks to be removed after a successful rollout.
+	PruneNetworks bool
+
+	CopyFirst CopyPlan `json:",omitzero"`
+	// Schedules become the stack's schedules of copies when the rollout ends, unless the field is nil.
+	Schedules []api.CopySchedule `json:",omitzero"`
+
+	// Requester has asked for an operation. Removal is what the operation removes after its steps.
+	Requester api.Requester `json:",omitzero"`
+	Removal   *api.Removal  `json:",omitempty"`
+	// IsExpiry is set if no user has asked for the Removal, and so none would repeat it.
+	IsExpiry bool `json:",omitempty"`
+}
+
+// RemovesStack reports whether the plan removes a whole stack.
+func (p *RolloutPlan) RemovesStack() bool { return p.Removal != nil && p.Removal.All }
+
+// PlanRollback returns how to undo the deployment, or nil if no release of the stack has succeeded yet.
+func (d *Deployment) PlanRollback() *RollbackPlan {
+	baseline := d.History.LastDeployedSpec()
+	if baseline == nil {
+		return nil
+	}
+	if d.History.IsSettled() {
+		// No release is half applied. Return to the services as they are now, including changes that users have made.
+		baseline = d.State.RunningRelease()
+	} else {
+		baseline = withUpgradedServices(d.History, d.State, d.Superseded.appliedTo(*baseline))
+	}
+
+	rollback := newRollbackPlan(d.State, d.Steps, withVerifiedServices(d.History, *baseline))
+	rollback.Site = d.History.LastDeployedSite()
+	return &rollback
+}
+
+// RecordSite copies the release's site (the host and folder with the project's files) to the stack's record, and
+// reports whether the record has changed.
+func (d *Deployment) RecordSite() (changed bool) {
+	site := d.Target.Release.StackSite
+	if IsRollbackRequest(d.Req) && site.Home == "" {
+		// The earlier release has recorded no site, so the stack keeps its current one.
+		return false
+	}
+
+	oldSite := d.History.StackSite
+	d.History.SetSite(site)
+	return !d.History.StackSite.Equal(oldSite)
+}
+
+// RecordRelease adds the deployment's release to the history. It returns the release's number, and reports whether the
+// history has changed.
+func (d *Deployment) RecordRelease(now time.Time) (number int, changed bool) {
+	h := d.History
+	previous := h.LastDeployedSpec()
+	spec := WithImageTags(*d.Target.Release, previous, d.TagTime)
+
+	if h.IsSettled() && sameRelease(spec, previous) {
+		// Deploying the same services again repeats the current release instead of adding one.
+		changed = updateCurrentImages(h, spec.Images)
+		return h.Current().Number, changed
+	}
+
+	revision := d.Req.Revision
+	revision.Branch = untrusted.Line(revision.Branch)
+	revision.Subject = untrusted.Line(revision.Subject)
+	release := api.Release{
+		State:    api.ReleaseDeploying,
+		Time:     now,
+		Author:   d.Req.Author,
+		Revision: revision,
+		From:     d.Target.RollbackTo,
+		Routes:   summarizeRouteChanges(previous, spec),
+
+		Unverified: d.unverifiedServices(),
+	}
+	if d.Target.RollbackTo != 0 {
+		// A rollback runs the code of the earlier release, so it shows that release's git commit.
+		release.Revision = h.Release(d.Target.RollbackTo).Revision
+	}
+	return h.AddRelease(release, spec), true
+}
+
+// SetRolloutPlan sets the plan that the leader is to execute.
+func SetRolloutPlan(h *records.History, p *RolloutPlan) error {
+	put, err := object.Pack(h.PlanKey(), p)
+	if err != nil {
+		return err
+	}
+
+	// If this rollout supersedes another, setRolloutState has queued a deletion of the same key.
+	h.PendingOps = slices.DeleteFunc(h.PendingOps, func(op store.Op) bool { return op.Key == put.Key })
+	h.PendingOps = append(h.PendingOps, put)
+	return nil
+}
