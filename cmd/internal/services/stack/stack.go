@@ -72,21 +72,29 @@ func Kinds(s *Stacks) kinds.Table {
 		}
 	}
 
+	// s is not used before a merge.
+	type merge = func(ctx context.Context, key string, abandoned map[string][]byte) (string, error)
+	merging := func(method func(*records.Store, context.Context, string, map[string][]byte) (string, error)) merge {
+		return func(ctx context.Context, key string, abandoned map[string][]byte) (string, error) {
+			return method(s.records(), ctx, key, abandoned)
+		}
+	}
+
 	histories := newKind(object.KeyStack, kinds.Saved)
 	histories.Takeover = kinds.Merged
-	histories.Merge = s.records().MergeRecord
+	histories.Merge = merging((*records.Store).MergeRecord)
 
 	storedVariables := newKind(object.KeyVariables, kinds.Saved)
 	storedVariables.Noun = "variable set"
 	storedVariables.Takeover = kinds.Merged
-	storedVariables.Merge = s.records().MergeVariables
+	storedVariables.Merge = merging((*records.Store).MergeVariables)
 	storedVariables.Leave = kinds.Kept
 	storedVariables.Removal = "minictl env rm --all -p %s"
 
 	policies := newKind(object.KeyPolicy, kinds.Saved)
 	policies.Noun = "stack setting"
 	policies.Takeover = kinds.Merged
-	policies.Merge = s.records().MergePolicy
+	policies.Merge = merging((*records.Store).MergePolicy)
 
 	changes := newKind(object.KeyChange, kinds.Saved)
 	changes.Noun = "stack journal"
