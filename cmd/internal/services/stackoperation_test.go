@@ -31,6 +31,14 @@ func TestDownNeedsNoClient(t *testing.T) {
 
 			down := appOperation(api.VerbDown)
 			down.Removal = &api.Removal{All: true, Volumes: &api.VolumeSelection{Stack: "app", Labelled: true}}
+			dryRun := down
+			dryRun.DryRun = true
+			response, err := a.manager().stacks.StackOperate(t.Context(), dryRun)
+			a.pass(5 * time.Second)
+			if err != nil || len(response.Rollout.Report) != len(a.s.hosts) || len(a.servers()) != 2 || len(a.s.hosts[0].disk.names()) != 2 {
+				t.Fatalf("a dry run leaves the servers %v, and says %+v: %v", a.servers(), response.Rollout, err)
+			}
+
 			id := a.operate(down)
 			a.pass(after * time.Millisecond)
 			leader := a.leader()

@@ -1,12 +1,17 @@
 package compose_test
 
 import (
+	"encoding/json"
+	"fmt"
 	"io"
+	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/clitest"
 	"github.com/minictl/minictl/cmd/internal/cli/compose"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
@@ -119,8 +124,17 @@ func TestRefusals(t *testing.T) {
 func TestDryRunChangesNothing(t *testing.T) {
 	for _, line := range []string{"--dry-run stop", "restart --dry-run", "--dry-run kill", "--dry-run rm -sf", "--dry-run down -v --rmi all"} {
 		d := shop(t)
+		d.Handle("POST /cluster/operations", func(w http.ResponseWriter, r *http.Request) {
+			var req api.StackOperation
+			if err := json.NewDecoder(r.Body).Decode(&req); err != nil || !req.DryRun || !slices.Contains(req.Services, "shop_db") {
+				t.Errorf("%s asks for %+v: %v", line, req, err)
+			}
+			fmt.Fprint(w, `{"Rollout": {"State": "deployed", "Services": [{"Service": "shop_db", "Begun": true, "Done": true}]}}`)
+		})
+
 		r := clitest.Run(t, d, strings.Fields("compose -p shop "+line)...)
-		if !strings.Contains(r.Err, "DRY-RUN MODE -  Service shop_db") || strings.Count(strings.Join(d.Requests(), ""), "GET ") != len(d.Requests()) {
+		others := slices.DeleteFunc(d.Requests(), func(request string) bool { return strings.HasPrefix(request, "GET ") })
+		if !strings.Contains(r.Err, "DRY-RUN MODE -  Service shop_db") || !slices.Equal(others, []string{"POST /cluster/operations"}) {
 			t.Errorf("%s: %+v after %q", line, r, d.Requests())
 		}
 	}

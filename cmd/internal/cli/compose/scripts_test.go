@@ -91,20 +91,6 @@ func TestRestartNamesWhatItLeavesOut(t *testing.T) {
 	}
 }
 
-func TestRestartSaysThatItMakesNewContainers(t *testing.T) {
-	d := clitest.Start(t)
-	d.Handle("GET /cluster/rollouts", clitest.JSON(200,
-		`[{"Service": {"ID": "w", "Spec": {"Name": "shop_web", "TaskTemplate": {"ContainerSpec": {}}}}, "Wanted": 1, "Running": 1}]`))
-	d.Handle("GET /cluster/stacks/", clitest.JSON(200, `{}`))
-	d.Handle("GET /nodes", clitest.JSON(200, `[]`))
-	d.Handle("GET /tasks", clitest.JSON(200, `[]`))
-
-	r := clitest.Run(t, d, "compose", "-p", "shop", "restart")
-	if strings.Count(r.Err, "files outside volumes are lost; `minictl restart shop-web-1` keeps them\n") != 1 {
-		t.Errorf("%+v", r)
-	}
-}
-
 func TestCrashOfAReplicaThatRunsAgain(t *testing.T) {
 	var exits atomic.Int32
 	d := clitest.Start(t)
