@@ -20,7 +20,14 @@ type copier struct{ s *simulation }
 
 func (copier) VolumeCopy(context.Context, api.VolumeCopyRequest, api.Progress) error { return nil }
 
-func (copier) VolumeCopyStatus(context.Context) ([]api.VolumeCopyStatus, error) { return nil, nil }
+func (c copier) VolumeCopyStatus(context.Context) (all []api.VolumeCopyStatus, _ error) {
+	for _, h := range c.s.hosts {
+		for _, name := range h.disk.names() {
+			all = append(all, api.VolumeCopyStatus{Volume: name, Host: h.cfg.Name})
+		}
+	}
+	return all, nil
+}
 
 func (c copier) CopyBeforeRelease(ctx context.Context, schedules []object.Schedule) ([]api.VolumeCopy, error) {
 	if schedules[0].MaxPause == time.Nanosecond {

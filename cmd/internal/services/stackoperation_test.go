@@ -45,6 +45,11 @@ func TestDownNeedsNoClient(t *testing.T) {
 			leader.kill()
 			leader.boot()
 
+			// The next leader may still take that host for down. It must then say what is left, and a second down removes that.
+			if r := a.awaitOperation(id); r.Error == leader.cfg.Name+" is down, and keeps app_data: repeat the command when it is back" {
+				t.Logf("after %dms: %s", after, r.Error)
+				id = a.operate(down)
+			}
 			a.succeeds(id)
 			services, err := a.manager().stacks.Services.ServiceList(t.Context(), nil, false)
 			if err != nil || len(services) > 0 || len(a.servers()) > 0 || len(a.stack().Releases) > 0 {
@@ -227,14 +232,17 @@ func (a *application) operate(req api.StackOperation) string {
 	return response.Rollout.ID
 }
 
-func (a *application) succeeds(id string) {
-	var r api.StackRollout
+func (a *application) awaitOperation(id string) (r api.StackRollout) {
 	a.until("end of the operation", func() bool {
 		var err error
 		r, err = a.manager().stacks.OperationInspect(a.s.t.Context(), id)
 		return err == nil && r.State.Ended()
 	})
-	if r.State != api.ReleaseDeployed {
+	return r
+}
+
+func (a *application) succeeds(id string) {
+	if r := a.awaitOperation(id); r.State != api.ReleaseDeployed {
 		a.s.t.Fatalf("%s is %s: %+v\n%s", r.Verb, r.State, r, a.s)
 	}
 }
