@@ -99,6 +99,11 @@ func (e *evaluation) updateTimers() {
 	e.updateTimer(&h.HostDownSince, e.replicas.StopUnconfirmed)
 	e.updateTimer(&h.PortClosedSince, len(e.closedNewPorts()) > 0)
 
+	if h.LastFailure != nil && !e.replicas.HasAllReplicas() {
+		// The stable period begins with the restart. Otherwise a long restart delay would pass for a time without failures.
+		h.LastUnstable = e.cluster.Now
+	}
+
 	daemonDown := slices.ContainsFunc(e.tasks, func(task *object.Task) bool {
 		return !task.Ended() && e.cluster.nodeState(task.Host()) == swarm.NodeStateUnknown
 	})

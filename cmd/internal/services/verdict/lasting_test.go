@@ -48,6 +48,19 @@ func TestSwarmTaskThatItsHostHasRestartedCountsOnlyNewExits(t *testing.T) {
 	p.expect(api.VerdictFailed, api.VerdictCrashLoop)
 }
 
+func TestRestartDelayIsNoStablePeriod(t *testing.T) {
+	p := newPoller(t)
+	setExits(p.addTask(1, swarm.TaskStateStarting), 1)
+	p.expect(api.VerdictConverging, api.VerdictStarting)
+	p.cluster.Now = p.cluster.Now.Add(StablePeriod)
+	p.expect(api.VerdictConverging, api.VerdictStarting)
+
+	p.web.Replicas.Running = p.web.Replicas.Wanted
+	p.expect(api.VerdictConverging, api.VerdictUnstable)
+	p.cluster.Now = p.cluster.Now.Add(StablePeriod)
+	p.expect(api.VerdictReady, "")
+}
+
 // withUnhealthyReplica returns a poller whose service web has a replica that has just turned unhealthy, and is checked every second.
 func withUnhealthyReplica(t *testing.T) *poller {
 	t.Helper()

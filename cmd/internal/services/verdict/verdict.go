@@ -25,7 +25,7 @@ const (
 	StuckTimeout = 30 * time.Second
 	// refusalTimeout is how long a host may refuse a replica as a second server. It may not know yet that the first is being removed.
 	refusalTimeout = 5 * time.Second
-	// StablePeriod is how long after a replica's failure its service is not ready. In a crash loop, all replicas run now and then.
+	// StablePeriod is how long after a failed replica's return its service is not ready. In a crash loop, all replicas run now and then.
 	StablePeriod = 5 * time.Second
 	// DataStartTimeout is how long a replica that is starting on its data may fail its checks before the wait for it is given up.
 	DataStartTimeout = 10 * time.Minute
