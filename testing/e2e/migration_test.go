@@ -72,5 +72,5 @@ func TestOnlyADeployRunsAMigration(t *testing.T) {
 
 	p.run(h, 0, "minictl compose down -t 0 && V=bad minictl compose create")
 	p.run(h, 1, startAll)
-	wantMatch(t, "a second start", p.run(h, 1, startAll+" 2>&1"), `web waits for migrate, .*\n +minictl compose start migrate`)
+	wantMatch(t, "a second start", p.run(h, 1, startAll+" 2>&1"), `web waits for migrate, .*\n +minictl compose -p shop start migrate`)
 }

@@ -116,7 +116,7 @@ func TestNotesAreShownOnce(t *testing.T) {
 	for _, c := range []struct{ service, old, now, want string }{
 		{"a", "image: one", "image: two", ""},
 		{"a", "A=1", "A=2", ""},
-		{"a", "expose: [80]", "ports: ['80']", ""},
+		{"a", "expose: [80]", "ports: ['80']", "a will not come back after an exit:"}, // it now outlasts a reboot
 		{"a", "expose: [80]", "x-restart-unhealthy: 1m", "x-restart-unhealthy of a has no effect"},
 		{"b", "", "", "b is built without its cache"},
 	} {

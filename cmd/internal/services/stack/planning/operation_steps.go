@@ -183,7 +183,7 @@ func (s *State) runsOf(serviceID string, tasks []*object.Task) []replicaRun {
 // checkDeferredStart refuses to finish a compose create without a one-shot service that an earlier start has begun, and that has not
 // completed. Skipping it would start its dependents on data that is not migrated.
 func checkDeferredStart(state *State, steps Plan) error {
-	for _, dependent := range steps {
+	for _, dependent := range slices.Backward(steps) { // names a service rather than its pre_start hook
 		for _, dependency := range dependent.DependsOn {
 			oneShot := steps.Step(dependency.Service)
 			awaitsCompletion := dependency.Required && dependency.Condition == api.ConditionCompleted
