@@ -12,6 +12,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/stack/records"
 )
 
 func TestSecretUpdateNeedsNoClient(t *testing.T) {
@@ -66,16 +67,14 @@ func TestSecretUpdateSaysIfItsRollbackFails(t *testing.T) {
 	simulateApplication(t, func(t *testing.T, a *application) {
 		a.shareSecret()
 		id := a.replaceSecret("new")
-		a.until("update", func() bool { return a.versionsInUse()["loose"] == id })
+		a.until("update", func() bool { return a.versionsInUse()["loose"] == id && a.versionsInUse()["other_api"] == id })
 
-		services := a.s.hosts[0].control // it has seen that update
-		loose, err := services.ServiceInspect(t.Context(), "loose", false)
-		if err == nil {
-			_, err = services.ServiceUpdate(t.Context(), loose.ID, loose.Version.Index, loose.Spec, api.ServiceOptions{Rollback: "previous"})
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		// The rollback has to leave other_api for later, and fails before that.
+		a.updateService("other_api", api.ServiceOptions{}, func(spec *swarm.ServiceSpec) {
+			spec.TaskTemplate.ContainerSpec.Env = []string{"X=1"}
+			spec.UpdateConfig.Delay = 30 * time.Second
+		})
+		a.updateService("loose", api.ServiceOptions{Rollback: "previous"}, func(*swarm.ServiceSpec) {})
 		a.until("end of the update", func() bool {
 			a.crashReplicas("app_web", a.s.secret)
 			return a.replacement().Ended()
@@ -85,6 +84,36 @@ func TestSecretUpdateSaysIfItsRollbackFails(t *testing.T) {
 			!strings.HasPrefix(end.UndoError, "service app_web: ") {
 			t.Errorf("the update is %+v", end)
 		}
+		for name, version := range a.versionsInUse() {
+			if version != a.s.secret {
+				t.Errorf("%s keeps the new content", name)
+			}
+		}
+	})
+}
+
+func TestSecretUpdateKeepsItsTurnForTheRollback(t *testing.T) {
+	t.Parallel()
+	simulateApplication(t, func(t *testing.T, a *application) {
+		a.shareSecret()
+		bad := a.replaceSecret("bad")
+		a.until("update", func() bool { return a.versionsInUse()["app_web"] == bad })
+		turns, err := a.leader().cluster.LocalStore.Store().Watch(t.Context(), records.KeyTurn+"app")
+		if err != nil {
+			t.Fatal(err)
+		}
+		<-turns // the update's own
+
+		next := make(chan store.Event, 1)
+		go func() { next <- (<-turns)[0] }()
+		a.until("rollback", func() bool {
+			a.crashReplicas("other_api", bad)
+			return a.replacement().State != swarm.UpdateStateUpdating
+		})
+		if (<-next).Deleted {
+			t.Error("a deploy can come between the failure and its rollback")
+		}
+		a.replacementEnds(swarm.UpdateStateRollbackCompleted, a.s.secret)
 	})
 }
 
@@ -144,6 +173,64 @@ func TestPreviewExpiresWhenItsHostsAreUp(t *testing.T) {
 			t.Errorf("the policy stays\n%s", a.s)
 		}
 	})
+}
+
+func TestPreviewTakesOnlyItsOwnAlong(t *testing.T) {
+	t.Parallel()
+	simulateApplication(t, func(t *testing.T, a *application) {
+		a.ends(a.submit(api.StackDeploy{Spec: appRelease("1"), Expires: 5 * time.Minute}), api.ReleaseDeployed, "1")
+		ctx, leader := t.Context(), a.leader()
+		leader.disk.set(oneOff)
+
+		references := map[string][]*swarm.SecretReference{}
+		for _, name := range []string{"by-hand", "current", "previous", "unused"} {
+			labels := map[string]string{api.LabelStack: "app"}
+			if name != "by-hand" {
+				labels[api.LabelDeploy] = api.RoleFile
+			}
+			spec := swarm.SecretSpec{Annotations: swarm.Annotations{Name: name, Labels: labels}, Data: []byte("x")}
+			id, err := leader.control.Contents().SecretCreate(ctx, spec)
+			if err != nil {
+				t.Fatal(err)
+			}
+			file := &swarm.SecretReferenceFileTarget{Name: "key", UID: "0", GID: "0"}
+			references[name] = []*swarm.SecretReference{{SecretID: id, SecretName: name, File: file}}
+		}
+		other := idle("1")
+		other.Name, other.Labels, other.TaskTemplate.ContainerSpec.Secrets = "other", nil, references["previous"]
+		if _, err := leader.control.ServiceCreate(ctx, other, api.ServiceOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		a.pass(time.Second)
+		a.updateService("other", api.ServiceOptions{}, func(spec *swarm.ServiceSpec) { spec.TaskTemplate.ContainerSpec.Secrets = references["current"] })
+
+		a.pass(7 * time.Minute)
+		if policies, _ := object.Policies(ctx, leader.cluster.LocalStore.Store()); len(policies) > 0 {
+			t.Error("the removal does not end")
+		}
+		for name := range references {
+			if _, err := leader.control.Contents().SecretInspect(ctx, name); (err != nil) != (name == "unused") {
+				t.Errorf("secret %s: %v", name, err)
+			}
+		}
+		if left := leader.disk.names(); len(left) > 0 {
+			t.Errorf("the volumes %v stay", left)
+		}
+	})
+}
+
+// updateService does not wait for its turn. It asks the host that versionsInUse reads.
+func (a *application) updateService(name string, options api.ServiceOptions, change func(*swarm.ServiceSpec)) {
+	ctx, services := a.s.t.Context(), a.s.hosts[0].control
+	service, err := services.ServiceInspect(ctx, name, false)
+	if err == nil {
+		spec := api.CloneSpec(service.Spec)
+		change(&spec)
+		_, err = services.ServiceUpdate(ctx, service.ID, service.Version.Index, spec, options)
+	}
+	if err != nil {
+		a.s.t.Fatal(err)
+	}
 }
 
 func (a *application) releaseWithSecret(version string) *api.ReleaseSpec {

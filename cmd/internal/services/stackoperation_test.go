@@ -6,17 +6,24 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/api/types/volume"
 
+	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/network/rpc"
+	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/filters"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/stack"
+	"github.com/minictl/minictl/cmd/internal/services/stack/records"
 )
 
 // TestDownNeedsNoClient asks for down -v, and kills the leader at any moment afterwards.
@@ -61,6 +68,101 @@ func TestDownNeedsNoClient(t *testing.T) {
 				}
 			}
 		}
+	})
+}
+
+// TestDownSparesWhatANewServiceNeeds creates a service with the name of a removed one, while down -v looks for the volumes.
+func TestDownSparesWhatANewServiceNeeds(t *testing.T) {
+	t.Parallel()
+	for name, tc := range map[string]struct {
+		all   bool
+		stack string // of the new service
+		state api.ReleaseState
+		left  []string
+	}{
+		"some services":  {false, "app", api.ReleaseDeployed, []string{"app_data"}},
+		"another stack":  {true, "other", api.ReleaseDeployed, []string{"app_data"}},
+		"the same stack": {true, "app", api.ReleaseFailed, []string{"app_data", "app_logs"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulateApplication(t, func(t *testing.T, a *application) {
+				a.ends(a.submit(api.StackDeploy{Spec: appRelease("1")}), api.ReleaseDeployed, "1")
+				leader := a.leader()
+				leader.disk.set("app_data", "app_logs")
+				leader.disk.beforeNextList.Store(new(func() {
+					spec := idle("1")
+					spec.Name, spec.Labels = "app_web", map[string]string{api.LabelStack: tc.stack}
+					spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: "app_data", Target: "/data"}}
+					if _, err := leader.control.ServiceCreate(t.Context(), spec, api.ServiceOptions{}); err != nil {
+						t.Error(err)
+					}
+				}))
+
+				down := appOperation(api.VerbDown)
+				down.Removal = &api.Removal{All: tc.all, Volumes: &api.VolumeSelection{Stack: "app", Labelled: true}}
+				if r := a.awaitOperation(a.operate(down)); r.State != tc.state || !slices.Equal(leader.disk.names(), tc.left) {
+					t.Errorf("%v are left after %+v", leader.disk.names(), r)
+				}
+			})
+		})
+	}
+}
+
+func TestOperationWithoutItsRecordGivesUpItsTurn(t *testing.T) {
+	t.Parallel()
+	simulateApplication(t, func(t *testing.T, a *application) {
+		a.ends(a.submit(api.StackDeploy{Spec: appRelease("1")}), api.ReleaseDeployed, "1")
+		for _, record := range []store.Op{{Key: records.KeyOperation + "lost", Delete: true}, {Key: records.KeyOperation + "lost", Value: []byte("{")}} {
+			plan := store.Op{Key: records.KeyOperationPlan + "lost", Value: []byte("{}")}
+			ops := []store.Op{record, plan, {Key: records.KeyTurn + "app", Value: []byte(`"lost"`)}}
+			kv := a.leader().cluster.LocalStore.Store()
+			if _, err := kv.Txn(t.Context(), store.Txn{Then: ops}); err != nil {
+				t.Fatal(err)
+			}
+			a.pass(time.Second)
+
+			a.succeeds(a.operate(appOperation(api.VerbStop)))
+			for _, op := range ops {
+				if _, exists, _ := store.Get(t.Context(), kv, op.Key, store.ReadFromLeader); exists {
+					t.Errorf("%s stays", op.Key)
+				}
+			}
+		}
+	})
+}
+
+func TestRestartPassesOverReplicasThatCannotComeBack(t *testing.T) {
+	t.Parallel()
+	simulateApplication(t, func(t *testing.T, a *application) {
+		release := appRelease("1")
+		release.Services[1].Spec.Mode = swarm.ServiceMode{Global: &swarm.GlobalService{}}
+		release.Services[1].Spec.TaskTemplate.ContainerSpec.Labels = map[string]string{api.LabelOwnNames: "true"}
+		a.submit(api.StackDeploy{Spec: release})
+		a.until("end of the deploy", func() bool { r := a.stack().Rollout; return r != nil && r.State == api.ReleaseDeployed })
+
+		leader := a.leader()
+		paused, dying := a.s.hosts[(leader.index+1)%3], a.s.hosts[(leader.index+2)%3]
+		pause := node.Spec{Availability: string(swarm.NodeAvailabilityPause)}
+		if err := node.PutSpec(t.Context(), leader.cluster.LocalStore.Store(), paused.cluster.View.Self().ID, pause); err != nil {
+			t.Fatal(err)
+		}
+		a.pass(time.Second)
+		check := func(id string, passedOver *host) {
+			var r api.StackRollout
+			a.until("end of the restart", func() bool { // awaitOperation needs all hosts
+				r, _ = leader.stacks.OperationInspect(t.Context(), id)
+				return r.ID == id && r.State.Ended()
+			})
+			namesHost := func(warning string) bool { return strings.HasPrefix(warning, passedOver.cfg.Name+" ") }
+			if r.State != api.ReleaseDeployed || !slices.ContainsFunc(r.Warnings, namesHost) || len(paused.running()) != 1 {
+				t.Fatalf("the restart is %+v\n%s", r, a.s)
+			}
+		}
+		check(a.operate(appOperation(api.VerbRestart)), paused)
+
+		id := a.operate(appOperation(api.VerbRestart))
+		dying.cutPower()
+		check(id, dying)
 	})
 }
 
@@ -251,6 +353,8 @@ func (a *application) succeeds(id string) {
 type disk struct {
 	mu      sync.Mutex
 	volumes []string
+
+	beforeNextList atomic.Pointer[func()]
 }
 
 func (d *disk) set(names ...string) {
@@ -266,6 +370,9 @@ func (d *disk) names() []string {
 }
 
 func (d *disk) VolumeList(context.Context, filters.Set) (all []volume.Volume, _ error) {
+	if before := d.beforeNextList.Swap(nil); before != nil {
+		(*before)()
+	}
 	for _, name := range d.names() {
 		owner, _, _ := strings.Cut(name, "_")
 		all = append(all, volume.Volume{Name: name, Labels: map[string]string{api.LabelStack: owner}})
@@ -278,6 +385,29 @@ func (d *disk) VolumeRemove(_ context.Context, name string, _ bool) error {
 	return nil
 }
 
+// oneOff names a container of compose run, and its anonymous volume. A host has the container for as long as its disk has the volume.
+const oneOff = "one-off"
+
+// withOneOff is a host's containers, including oneOff.
+type withOneOff struct{ *host }
+
+func (h withOneOff) ContainerList(ctx context.Context, o api.ListOptions) ([]container.Summary, error) {
+	all, err := h.host.ContainerList(ctx, o)
+	if slices.Contains(h.disk.names(), oneOff) {
+		all = append(all, container.Summary{ID: oneOff, Labels: map[string]string{api.LabelComposeOneOff: "True"}})
+	}
+	return all, err
+}
+
+func (withOneOff) ContainerStop(context.Context, string, string, *int) error { return nil }
+
+func (h withOneOff) ContainerRemove(ctx context.Context, ref string, force, withVolumes bool) error {
+	if !withVolumes {
+		return nil
+	}
+	return h.disk.VolumeRemove(ctx, ref, force)
+}
+
 func (h *host) removalHandlers() rpc.Handlers {
-	return stack.Host{Volumes: &h.disk, Containers: h}.Handlers()
+	return stack.Host{Volumes: &h.disk, Containers: withOneOff{h}}.Handlers()
 }

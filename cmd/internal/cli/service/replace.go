@@ -141,7 +141,7 @@ func (r *replacer) await(ctx context.Context, last api.Replacement) (api.Replace
 
 // printProgress prints what has happened between two answers of the daemon.
 func (r *replacer) printProgress(ctx context.Context, previous, current api.Replacement) {
-	isRollback := current.Error != "" && current.State != swarm.UpdateStatePaused
+	isRollback := current.Error != "" && current.State != swarm.UpdateStatePaused && current.State != swarm.UpdateStateUpdating
 	rollbackBegins := isRollback && previous.State == swarm.UpdateStateUpdating
 	r.watcher.reportProgress(ctx, rollbackBegins) // the cause belongs above "Rolling back"
 	if rollbackBegins {

@@ -16,6 +16,7 @@ import (
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
@@ -57,6 +58,9 @@ func (c *cleanup) run(ctx context.Context) error {
 		return err
 	}
 	if c.plan.Removal.All {
+		if err := c.reloadServices(ctx); err != nil {
+			return err
+		}
 		err = errors.Join(c.removeOneOffs(ctx, oneOffs), c.removeSharedObjects(ctx))
 	}
 	c.removeImages(ctx)
@@ -78,6 +82,29 @@ func (c *cleanup) load(ctx context.Context) (err error) {
 		}
 	}
 	return c.stacks.loadSecretsAndConfigs(ctx, c.state)
+}
+
+// reloadServices comes right before a deletion, because creating a service does not wait for its stack's turn. It fails if the whole stack
+// is being removed, and has a service again.
+func (c *cleanup) reloadServices(ctx context.Context) error {
+	state, err := c.stacks.loadState(ctx, c.name)
+	if err != nil {
+		return err
+	}
+	c.state.Services = state.Services
+
+	for _, service := range state.OwnServices() {
+		if c.plan.Removal.All && !c.removesService(service) {
+			return apierror.Conflict("service %s has been created meanwhile, so the rest of %s stays: to remove both, repeat the command",
+				service.Spec.Name, c.name)
+		}
+	}
+	return nil
+}
+
+// removesService reports whether a service is one of the plan's, which still exist in a dry run.
+func (c *cleanup) removesService(service swarm.Service) bool {
+	return slices.ContainsFunc(c.plan.Steps, func(st planning.Step) bool { return st.ID == service.ID })
 }
 
 // downHosts returns the names of the hosts that run containers, and cannot be reached.
@@ -177,7 +204,9 @@ func (c *cleanup) removeOneOffs(ctx context.Context, byHost [][]hostContainer) e
 			switch {
 			case !container.OneOff:
 			case c.plan.Removal.OneOffs:
-				errs = append(errs, c.remove(ctx, subject, func() error { return c.removeOn(ctx, host, hostRemoval{Container: container.ID}) }))
+				// compose down -v deletes only the volumes that it has named to the user.
+				removal := hostRemoval{Container: container.ID, WithVolumes: c.plan.IsExpiry}
+				errs = append(errs, c.remove(ctx, subject, func() error { return c.removeOn(ctx, host, removal) }))
 			default:
 				c.warn("%s is from compose run, and stays: --remove-orphans removes it", subject)
 			}
@@ -188,20 +217,27 @@ func (c *cleanup) removeOneOffs(ctx context.Context, byHost [][]hostContainer) e
 
 // removeSharedObjects removes the stack's secrets, configs, networks and schedules of copies.
 func (c *cleanup) removeSharedObjects(ctx context.Context) error {
+	// Nobody watches an expiry, so it spares what a user has created, and what another stack's service uses or can roll back to.
+	garbage := planning.FindGarbage(c.state, records.NewHistory(c.name))
+	unused := slices.Concat(garbage.Secrets, garbage.Configs, garbage.Networks)
+	isRemoved := func(id string, labels map[string]string) bool {
+		return c.state.Owns(labels) && (!c.plan.IsExpiry || slices.Contains(unused, id))
+	}
+
 	var errs []error
 	direct := c.stacks.Direct() // it keeps the journal
 	for _, secret := range c.state.Secrets {
-		if c.state.Owns(secret.Labels) {
+		if isRemoved(secret.ID, secret.Labels) {
 			errs = append(errs, c.remove(ctx, "Secret "+secret.Name, func() error { return direct.SecretRemove(ctx, secret.ID) }))
 		}
 	}
 	for _, config := range c.state.Configs {
-		if c.state.Owns(config.Labels) {
+		if isRemoved(config.ID, config.Labels) {
 			errs = append(errs, c.remove(ctx, "Config "+config.Name, func() error { return direct.ConfigRemove(ctx, config.ID) }))
 		}
 	}
 	for _, network := range c.state.Networks {
-		if c.state.Owns(network.Spec.Labels) {
+		if isRemoved(network.ID, network.Spec.Labels) {
 			errs = append(errs, c.remove(ctx, "Network "+network.Spec.Name, func() error { return c.stacks.Networks.NetworkRemove(ctx, network.ID) }))
 		}
 	}

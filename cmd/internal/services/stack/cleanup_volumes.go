@@ -108,6 +108,9 @@ func (c *cleanup) removeData(ctx context.Context) error {
 func (c *cleanup) removeVolumes(ctx context.Context) error {
 	found, err := c.findVolumes(ctx)
 	errs := []error{err}
+	if err := c.reloadServices(ctx); err != nil {
+		return err
+	}
 
 	var removed []locatedVolume
 	for _, v := range found {
@@ -138,7 +141,7 @@ func (c *cleanup) removeVolumes(ctx context.Context) error {
 func (c *cleanup) serviceThatMounts(name string) string {
 	for _, service := range c.state.Services {
 		for _, m := range service.Spec.TaskTemplate.ContainerSpec.Mounts {
-			if planning.IsVolumeMount(m) && m.Source == name && c.plan.Steps.Step(service.Spec.Name) == nil {
+			if planning.IsVolumeMount(m) && m.Source == name && !c.removesService(service) {
 				return service.Spec.Name
 			}
 		}

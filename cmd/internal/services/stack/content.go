@@ -24,6 +24,7 @@ import (
 // `secret update` and `config update` only store the new content and an object.Replacement, which says what version the name stands
 // for. The leader begins an operation that gives this version to the services, as soon as all of their stacks have their turn. If that
 // operation fails, the name stands for the former version again, and the next operation gives the services that one.
+// It takes over the turns of the failed operation. A replacement ends only once no service is left to get the version.
 
 // contentRecheck is how often UpdateContents looks at the tasks, which hold old versions. It does not watch them.
 const contentRecheck = 2 * time.Second
@@ -90,10 +91,8 @@ func (s *Stacks) advanceReplacement(ctx context.Context, record *object.Replacem
 		record.Operation = op.record.Rollout.ID
 	case isWaiting:
 		return nil
-	case record.IsRollingBack():
-		record.State = swarm.UpdateStateRollbackCompleted
 	default:
-		record.State = swarm.UpdateStateCompleted
+		record.State = finalState(record)
 	}
 
 	save, err := record.SaveTxn()
@@ -101,6 +100,27 @@ func (s *Stacks) advanceReplacement(ctx context.Context, record *object.Replacem
 		_, err = s.store().Txn(ctx, records.JoinTxns(txn, save))
 	}
 	return err
+}
+
+// finalState returns the state in which a replacement ends.
+func finalState(record *object.Replacement) swarm.UpdateState {
+	switch {
+	case record.IsRollingBack() && isStuck(record):
+		return swarm.UpdateStateRollbackPaused
+	case record.IsRollingBack():
+		return swarm.UpdateStateRollbackCompleted
+	case isStuck(record):
+		return swarm.UpdateStatePaused
+	}
+	return swarm.UpdateStateCompleted
+}
+
+// isStuck reports whether a service has not managed its update to the current version. The other services get that version all the same.
+func isStuck(record *object.Replacement) bool {
+	if record.IsRollingBack() {
+		return record.UndoError != ""
+	}
+	return record.Error != ""
 }
 
 // contentSteps returns a step for each service that lacks the current version, or is on its way to it. The steps do not wait for each
@@ -113,6 +133,7 @@ func contentSteps(state *planning.State, record *object.Replacement) (steps plan
 
 		switch {
 		case !record.IsUsedBy(service.Spec), slices.Contains(record.Kept, service.Spec.Name):
+		case record.IsCurrentIn(service.Spec) && isStuck(record): // waiting for it again would never end
 		case record.IsCurrentIn(service.Spec):
 			// The service's own rollback, a deploy or an interrupted operation has given it the version.
 			if verdict.IsUpdating(status) || verdict.IsPaused(status) && !record.IsRollingBack() {

@@ -52,3 +52,19 @@ func TestWhichServicesGetAVersion(t *testing.T) {
 		}
 	}
 }
+
+func TestStuckServiceDoesNotEndTheOthersUpdates(t *testing.T) {
+	for end, progress := range map[swarm.UpdateState]api.Replacement{
+		swarm.UpdateStatePaused:         {ID: "wanted", State: swarm.UpdateStateUpdating, Error: "stuck"},
+		swarm.UpdateStateRollbackPaused: {ID: "other", State: swarm.UpdateStateRollbackStarted, Error: "failed", UndoError: "stuck"},
+	} {
+		record := &object.Replacement{Replacement: progress, Noun: "secret", Name: "key", Former: "wanted"}
+		stuck := swarm.Service{ID: "stuck", Spec: specWithSecret("wanted"), UpdateStatus: &swarm.UpdateStatus{State: swarm.UpdateStateUpdating}}
+		state := &planning.State{Services: []swarm.Service{stuck, {ID: "late", Spec: specWithSecret("other")}}}
+		state.Stored = map[string]*object.Service{"late": {}}
+
+		if steps, _ := contentSteps(state, record); len(steps) != 1 || steps[0].ID != "late" || finalState(record) != end {
+			t.Errorf("%s: it ends as %s, after the steps %+v", end, finalState(record), steps)
+		}
+	}
+}

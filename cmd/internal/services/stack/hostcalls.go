@@ -40,6 +40,8 @@ type hostRemoval struct {
 	Container string `json:"container,omitempty"`
 	Volume    string `json:"volume,omitempty"`
 	Image     string `json:"image,omitempty"`
+	// WithVolumes also removes the container's anonymous volumes.
+	WithVolumes bool `json:"withVolumes,omitempty"`
 	// DryRun only reports whether the image exists.
 	DryRun bool `json:"dryRun,omitempty"`
 	// Confirmed has the stacks whose protection the user has lifted for this removal.
@@ -109,8 +111,8 @@ func (h Host) remove(ctx context.Context, req hostRemoval) (_ struct{}, err erro
 	switch {
 	case req.Container != "":
 		_ = h.Containers.ContainerStop(ctx, req.Container, "", nil) // the removal reports what is wrong
-		const force, withVolumes = true, false
-		err = h.Containers.ContainerRemove(ctx, req.Container, force, withVolumes)
+		const force = true
+		err = h.Containers.ContainerRemove(ctx, req.Container, force, req.WithVolumes)
 	case req.Volume != "":
 		const mayBeMissing = true
 		err = h.Volumes.VolumeRemove(ctx, req.Volume, mayBeMissing)

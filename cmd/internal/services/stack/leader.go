@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -47,7 +49,7 @@ func (s *Stacks) Lead(ctx context.Context) error {
 	defer l.goroutines.Wait()
 	defer cancel()
 
-	changed, err := l.watchPrefixes(ctx, &l.goroutines, object.KeyStack, object.KeyClaim, records.KeyOperation, object.KeyService)
+	changed, err := l.watchPrefixes(ctx, &l.goroutines, object.KeyStack, object.KeyClaim, records.KeyOperation, records.KeyTurn, object.KeyService)
 	if err != nil {
 		return err
 	}
@@ -202,7 +204,37 @@ func (l *leader) loadOperations(ctx context.Context) ([]*records.History, error)
 	return operations, err
 }
 
-// expireRecords deletes the claims that have not been renewed for api.ClaimLasts, and the operations that have long ended.
+// findOrphans returns the keys of the operations whose records are damaged or missing. Nothing else would end their turns.
+func (l *leader) findOrphans(ctx context.Context) (orphans []store.Cond, err error) {
+	operationOf := map[store.Cond]string{}
+	for _, prefix := range []string{records.KeyTurn, records.KeyOperationPlan, records.KeyOperation} {
+		pairs, _, err := l.store().Range(ctx, prefix, store.ReadLocal)
+		if err != nil {
+			return nil, err
+		}
+		for _, pair := range pairs {
+			id := strings.TrimPrefix(pair.Key, prefix)
+			if prefix == records.KeyTurn {
+				_ = json.Unmarshal(pair.Value, &id) // a damaged turn is an orphan too
+			}
+			operationOf[store.Cond{Key: pair.Key, Rev: pair.Rev}] = id
+		}
+	}
+
+	// Read the records last, so that they include an operation that has just begun.
+	operations, err := l.loadOperations(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for unchanged, id := range operationOf {
+		if !slices.ContainsFunc(operations, func(h *records.History) bool { return h.Rollout.ID == id }) {
+			orphans = append(orphans, unchanged)
+		}
+	}
+	return orphans, nil
+}
+
+// expireRecords deletes the claims that have not been renewed for api.ClaimLasts, the operations that have long ended, and the orphans.
 func (l *leader) expireRecords(ctx context.Context) error {
 	claims, _, err := l.store().Range(ctx, object.KeyClaim, store.ReadLocal)
 	if err != nil {
@@ -212,8 +244,15 @@ func (l *leader) expireRecords(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	orphans, err := l.findOrphans(ctx)
+	if err != nil {
+		return err
+	}
 
 	lifetimes := map[store.Cond]time.Duration{}
+	for _, orphan := range orphans {
+		lifetimes[orphan] = 0
+	}
 	for _, claim := range claims {
 		lifetimes[store.Cond{Key: claim.Key, Rev: claim.Rev}] = api.ClaimLasts
 	}

@@ -80,6 +80,8 @@ func validateOperation(req api.StackOperation) error {
 type operation struct {
 	record *records.History
 	plan   *planning.RolloutPlan
+	// follows is the ID of an operation that ends in the transaction which stores this one, if there is any.
+	follows string
 }
 
 // newOperation returns the operation that executes a plan, while no other change of the given stacks is under way.
@@ -178,6 +180,9 @@ func (s *Stacks) operationTxn(ctx context.Context, op operation) (txn store.Txn,
 		t, err := s.records().LoadTurn(ctx, name, store.ReadFromLeader)
 		if err != nil {
 			return store.Txn{}, "", err
+		}
+		if t.HasOperation() && t.Active.Rollout.ID == op.follows {
+			t.Active = nil
 		}
 		if t.Active != nil && !op.supersedes(t.Active.Rollout) {
 			return store.Txn{}, t.Describe(), nil

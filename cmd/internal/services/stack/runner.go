@@ -123,15 +123,11 @@ func (r *rolloutRunner) reconcile(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, recorded := range phaseProgress(h.Rollout) {
-		if progress := r.rollout.ProgressOf(recorded.Service); progress != nil {
-			progress.Begun = recorded.Begun
-		}
-	}
+	r.rollout.Restore(phaseProgress(h.Rollout))
 	if planChanged, err := r.keepMoreServices(ctx, state, h); planChanged {
 		return err
 	}
-	if err := r.restartReplicas(ctx); err != nil {
+	if err := r.restartReplicas(ctx, state); err != nil {
 		return err
 	}
 	r.rollout.Observe(state, time.Now())

@@ -1,6 +1,7 @@
 package stack
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -38,7 +39,8 @@ func (r *rolloutRunner) checkReplacement(ctx context.Context) error {
 	return nil
 }
 
-// finishContent has h store the outcome of an operation in its replacement. After a success, advanceReplacement sees what is left to do.
+// finishContent has h, whose operation has ended, store the outcome in its replacement. If the new content has failed, the rollback begins
+// in the same transaction. Otherwise advanceReplacement sees what is left to do.
 func (r *rolloutRunner) finishContent(ctx context.Context, state *planning.State, h *records.History, failure error) error {
 	record, err := r.loadReplacement(ctx)
 	if record == nil {
@@ -47,23 +49,48 @@ func (r *rolloutRunner) finishContent(ctx context.Context, state *planning.State
 
 	record.Operation = ""
 	why := r.rollout.StuckUpdate(state)
-	if cause, isOfService := errors.AsType[*planning.ServiceError](failure); isOfService {
+	cause, isOfService := errors.AsType[*planning.ServiceError](failure)
+	if isOfService {
 		why = "service " + cause.Service + ": " + cause.Reason
 	} else if failure != nil {
 		why = apierror.Sentence(failure)
 	}
+
+	var rollback store.Txn
 	switch {
 	case why == "":
 	case record.IsRollingBack():
-		record.State, record.UndoError = swarm.UpdateStateRollbackPaused, why
+		record.UndoError = cmp.Or(record.UndoError, why)
+		if failure != nil && !isOfService {
+			record.State = swarm.UpdateStateRollbackPaused // another operation would have its step refused too
+		}
 	case failure != nil:
 		record.State, record.Error = swarm.UpdateStateRollbackStarted, why
+		if rollback, err = r.rollbackTxn(ctx, state, record); err != nil {
+			return err
+		}
 	default:
-		record.State, record.Error = swarm.UpdateStatePaused, why
+		record.Error = cmp.Or(record.Error, why)
 	}
 
 	save, err := record.SaveTxn()
-	h.PendingConds = append(h.PendingConds, save.If...)
-	h.PendingOps = append(h.PendingOps, save.Then...)
+	pending := records.JoinTxns(store.Txn{If: h.PendingConds, Then: h.PendingOps}, records.JoinTxns(rollback, save))
+	h.PendingConds, h.PendingOps = pending.If, pending.Then
 	return err
+}
+
+// rollbackTxn returns the transaction that hands the runner's turns over to the first operation of a rollback. It is empty if that needs
+// another stack, which is not free.
+func (r *rolloutRunner) rollbackTxn(ctx context.Context, state *planning.State, record *object.Replacement) (store.Txn, error) {
+	steps, _ := contentSteps(state, record)
+	if len(steps) == 0 {
+		return store.Txn{}, nil
+	}
+	op := newContentOperation(state, record, steps)
+	op.follows = r.rolloutID
+	txn, waitsFor, err := r.operationTxn(ctx, op)
+	if waitsFor == "" {
+		record.Operation = op.record.Rollout.ID
+	}
+	return txn, err
 }

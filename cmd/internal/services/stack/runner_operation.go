@@ -3,7 +3,6 @@ package stack
 import (
 	"context"
 	"errors"
-	"slices"
 
 	"github.com/containerd/errdefs"
 
@@ -26,7 +25,7 @@ func (r *rolloutRunner) applyOperationStep(ctx context.Context, state *planning.
 	var summary string
 	var err error
 	switch {
-	case current == nil || current.ID != st.ID || st.Action != api.ActionDown && !st.Edit.Writes:
+	case current == nil || current.ID != st.ID || st.Action != api.ActionDown && !st.WritesTo(current.Spec):
 		_, err = store.Update(ctx, r.store(), func() (store.Txn, error) { return markBegun(ctx, store.ReadFromLeader) })
 	case st.Edit.Content != nil:
 		err = r.Services.WithGuard(markBegun).Contents().GiveCurrentVersion(ctx, st.Edit.Content, st.ID)
@@ -55,7 +54,7 @@ func (r *rolloutRunner) applyOperationStep(ctx context.Context, state *planning.
 }
 
 // restartReplicas asks for the next restart of each step that restarts its replicas in their containers.
-func (r *rolloutRunner) restartReplicas(ctx context.Context) error {
+func (r *rolloutRunner) restartReplicas(ctx context.Context, state *planning.State) error {
 	for _, p := range r.rollout.Services {
 		if !p.Begun || p.Done || p.Failed != nil || len(p.Edit.Restarts) == 0 {
 			continue
@@ -65,8 +64,8 @@ func (r *rolloutRunner) restartReplicas(ctx context.Context) error {
 			return err
 		}
 
-		var next *object.Task
-		next, p.IsRestarting = nextRestart(p.Step, tasks)
+		next, warnings := p.NextRestart(state, tasks)
+		r.warnings = append(r.warnings, warnings...)
 		if next != nil {
 			if err := r.Services.WithGuard(r.phaseGuard).TaskRestart(ctx, next); err != nil {
 				return err
@@ -76,34 +75,8 @@ func (r *rolloutRunner) restartReplicas(ctx context.Context) error {
 	return nil
 }
 
-// nextRestart returns the task to restart now, if any. It is derived from the tasks alone, so that a new leader restarts none twice.
-func nextRestart(st planning.Step, tasks []*object.Task) (next *object.Task, isRestarting bool) {
-	for _, run := range st.Edit.Restarts {
-		ofReplica := slices.DeleteFunc(slices.Clone(tasks), func(t *object.Task) bool { return t.Service != st.ID || t.Place() != run.Place })
-		isBack := false
-		for _, t := range ofReplica {
-			isOldRun := t.ID == run.Task && t.Status.Run == run.Run
-			if isOldRun && t.Wanted() && !t.Ended() && !t.Restart {
-				return t, true
-			}
-			// A periodic program's run may be too short to be seen.
-			hasStarted := !isOldRun && t.Wanted() && (t.Serves() || t.Rules().Periodic)
-			isBack = isBack || hasStarted || t.Finished() && !t.Restart
-		}
-		if !isBack && len(ofReplica) > 0 {
-			return nil, true
-		}
-	}
-	return nil, false
-}
-
 // finishOperation records the end of an operation in h. After the services of a removal, it removes the rest.
 func (r *rolloutRunner) finishOperation(ctx context.Context, state *planning.State, h *records.History, failure error) error {
-	if r.plan.Content() != nil {
-		if err := r.finishContent(ctx, state, h, failure); err != nil {
-			return err
-		}
-	}
 	if failure == nil && r.plan.Removal != nil {
 		save := func(ctx context.Context) error { return r.saveReport(ctx, h) }
 		c := &cleanup{stacks: r.Stacks, name: r.stackName, plan: r.plan, rollout: h.Rollout, save: save}
@@ -115,14 +88,18 @@ func (r *rolloutRunner) finishOperation(ctx context.Context, state *planning.Sta
 
 	if failure == nil {
 		h.SetRolloutState(api.ReleaseDeployed)
-		return nil
+	} else {
+		h.Rollout.Error = apierror.Sentence(failure)
+		if cause, isOfService := errors.AsType[*planning.ServiceError](failure); isOfService {
+			h.Rollout.Error = r.rollout.ProgressOf(cause.Service).OperationFailure()
+		}
+		r.Log.Info("an operation has failed", "stack", r.stackName, "verb", h.Rollout.Verb, "err", h.Rollout.Error)
+		h.SetRolloutState(api.ReleaseFailed)
 	}
-	h.Rollout.Error = apierror.Sentence(failure)
-	if cause, isOfService := errors.AsType[*planning.ServiceError](failure); isOfService {
-		h.Rollout.Error = r.rollout.ProgressOf(cause.Service).OperationFailure()
+
+	if r.plan.Content() != nil {
+		return r.finishContent(ctx, state, h, failure)
 	}
-	r.Log.Info("an operation has failed", "stack", r.stackName, "verb", h.Rollout.Verb, "err", h.Rollout.Error)
-	h.SetRolloutState(api.ReleaseFailed)
 	return nil
 }
 

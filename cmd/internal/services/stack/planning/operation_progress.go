@@ -30,6 +30,12 @@ func (r *Rollout) recordOperationStep(p *StepProgress, v verdict.Verdict, state 
 		p.Done = true
 	}
 
+	service := state.Service(p.Spec.Name)
+	isStartedAgain := p.Action == stop && service != nil && service.ID == p.ID && p.WritesTo(service.Spec)
+	if isStartedAgain && !p.Done {
+		p.Failed = &ServiceError{Service: p.Spec.Name, Reason: "it has been started again meanwhile; to stop it, repeat the command"}
+	}
+
 	// As in compose, a service that exits after it has started does not keep the others from starting.
 	isAwaited := !p.Done && !isLeftToClient || r.holdsUpAnother(p)
 	// A blocked service has not failed. But unlike a deploy, a command has no progress that would explain a long wait.

@@ -24,7 +24,7 @@ const (
 
 // serviceEdit is what the step of an operation does to its service, apart from starting it.
 type serviceEdit struct {
-	// Writes is set if the step updates the service. Without it, the step only waits for the service.
+	// Writes is set if the step updates the service. Without it, the step only waits for the service. For a stop, see WritesTo.
 	Writes   bool    `json:",omitempty"`
 	Replicas *uint64 `json:",omitempty"`
 	Renews   bool    `json:",omitempty"` // the replicas get new containers
@@ -125,7 +125,7 @@ func operationStep(current api.Rollout, req api.StackOperation) Step {
 	case req.Verb == api.VerbDown:
 		return Step{Action: takeDown}
 	case req.Verb == api.VerbStop:
-		return Step{Action: stop, Edit: serviceEdit{Writes: !isStopped}}
+		return Step{Action: stop}
 	case isSkipped:
 		// No replica is left to run. If the service stayed stopped, the next deploy would take that for a change.
 		return Step{Action: skip, Edit: serviceEdit{Writes: isStopped && current.HasCompleted()}}
@@ -195,6 +195,14 @@ func checkDeferredStart(state *State, steps Plan) error {
 		}
 	}
 	return nil
+}
+
+// WritesTo reports whether an operation's step updates its service. A user may have started that by its container since the plan was made.
+func (st Step) WritesTo(current swarm.ServiceSpec) bool {
+	if st.Action == stop {
+		return current.Labels[api.LabelStopped] != "true"
+	}
+	return st.Edit.Writes
 }
 
 // Edited returns the spec that an operation's step gives its service.

@@ -37,6 +37,9 @@ func beginReadySteps(r *Rollout, state *State) string {
 	var names []string
 	for _, p := range r.ReadySteps() {
 		p.Begun = true
+		if service := state.Service(p.Spec.Name); p.WritesTo(service.Spec) {
+			state.storeService(api.ReleaseService{Spec: p.Edited(service.Spec)})
+		}
 		names = append(names, p.Spec.Name)
 	}
 	return strings.Join(names, " ")
@@ -64,6 +67,39 @@ func TestOperationsFollowDependsOn(t *testing.T) {
 		if beginReadySteps(r, state); len(r.Pending()) > 0 {
 			t.Errorf("%s does not end", tc.verb)
 		}
+	}
+}
+
+func TestStopMeetsAStartByTheUser(t *testing.T) {
+	web := want("web")
+	state := stackOf(swarm.TaskStateShutdown, asStopped(web))
+	r := trackOperation(t, state, operationOn(api.VerbStop, web))
+
+	state.storeService(web)
+	state.addTask("web", swarm.TaskStateRunning)
+	if beginReadySteps(r, state); !state.Stored["web"].Stopped {
+		t.Error("a service that has started before its step runs on")
+	}
+
+	state.storeService(web)
+	if beginReadySteps(r, state); r.FatalError() == nil {
+		t.Error("the stop waits for a service that has started after its step")
+	}
+}
+
+func TestNewLeaderKnowsWhatIsDone(t *testing.T) {
+	seed, web := want("seed", noRestart), want("web", after("seed", api.ConditionStarted))
+	state := stackOf(swarm.TaskStateFailed, seed, web)
+	steps, err := NewOperationPlan(state, nil, operationOn(api.VerbResume, seed, web))
+	if err != nil {
+		t.Fatal(err)
+	}
+	steps.Step("seed").Edit.Restarts = []replicaRun{{}}
+
+	r := NewRollout(steps, nil)
+	r.Restore([]api.ServiceProgress{{Service: "seed", Begun: true, Done: true}, {Service: "web"}})
+	if begun := beginReadySteps(r, state); begun != "web" || r.FatalError() != nil {
+		t.Errorf("%q begins, and the failure is %v", begun, r.FatalError())
 	}
 }
 

@@ -93,6 +93,22 @@ func NewRollout(steps Plan, earlierTasks []string) *Rollout {
 	return r
 }
 
+// Restore takes over the stored progress, which is all that a new leader knows.
+func (r *Rollout) Restore(recorded []api.ServiceProgress) {
+	for _, entry := range recorded {
+		p := r.ProgressOf(entry.Service)
+		if p == nil {
+			continue
+		}
+		p.Begun = entry.Begun
+		// The other steps can still fail after they were done, so their verdicts decide anew.
+		if entry.Done && p.IsOperationStep() && p.Edit.Content == nil {
+			p.Done = true
+			p.IsRestarting = false
+		}
+	}
+}
+
 // EndedTasks returns the stack's tasks that have ended, and the exits of the others, as verdict.Change.EarlierTasks.
 func (s *State) EndedTasks() []string { return verdict.EarlierTasks(s.Tasks) }
 
