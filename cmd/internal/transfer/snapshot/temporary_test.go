@@ -5,6 +5,13 @@ import (
 	"io"
 	"os"
 	"testing"
+
+	mobycontainer "github.com/moby/moby/api/types/container"
+	mobyvolume "github.com/moby/moby/api/types/volume"
+
+	"github.com/minictl/minictl/runtime/container"
+	"github.com/minictl/minictl/runtime/volume"
+	"github.com/minictl/minictl/testing/need"
 )
 
 func (w *world) exportSnapshot(to io.Writer) error {
@@ -33,5 +40,30 @@ func TestExportOfAVolumeInUse(t *testing.T) {
 			t.Errorf("the exports have left %v, %v", left, err)
 		}
 		must(t, w.volumes("a").Commands.VolumeRemove(t.Context(), "data", false))
+	})
+}
+
+func TestExportOfAFileServersVolumeInUse(t *testing.T) {
+	need.Root(t)
+	inWorld(t, func(t *testing.T, w *world) {
+		w.endLeadership()
+		volumes := w.volumes("a")
+		options := map[string]string{"type": "tmpfs", "device": "files:/shop"} // named like a server's, and mounted without one
+		_, err := volumes.Commands.VolumeCreate(t.Context(), mobyvolume.CreateRequest{Name: "shared", DriverOpts: options})
+		must(t, err)
+		export := func(force bool) error {
+			return w.host("a").VolumeExport(t.Context(), "shared", force, func(string) {}, io.Discard)
+		}
+		must(t, export(false))
+
+		writer := &container.Spec{
+			ID: "writer", Config: &mobycontainer.Config{}, Mounts: []container.Mount{{Type: "volume", Name: "shared", Target: "/data"}},
+		}
+		_, err = volumes.Runs.Admit(t.Context(), writer, volume.MountRequirements{})
+		must(t, err)
+		wantError(t, export(false), "add --force if no other host writes to it")
+
+		volumes.Mounter.Unmount(writer)
+		must(t, volumes.Commands.VolumeRemove(t.Context(), "shared", false)) // the refusal has released the volume
 	})
 }

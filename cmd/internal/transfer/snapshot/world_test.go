@@ -150,8 +150,9 @@ func (w *world) boot(id, root string) {
 // unbound lets a test remove a volume in service.
 type unbound struct{ volumes.Needs }
 
-func (unbound) CheckUnbound(context.Context, volume.Instance) error    { return nil }
-func (unbound) CheckUnprotected(context.Context, string, string) error { return nil }
+func (unbound) CheckUnbound(context.Context, volume.Instance) error        { return nil }
+func (unbound) CheckUnprotected(context.Context, string, string) error     { return nil }
+func (unbound) Successor(context.Context, volume.Instance) (string, error) { return "", nil }
 
 // diskOf keeps the machine's own free space out of the tests. The disk has no reserve.
 func (w *world) diskOf(id string) diskspace.FileSystem {
