@@ -196,6 +196,14 @@ func (r *rolloutRunner) beginStepGuard(service string) control.Guard {
 		}
 		progress.Begun = true
 		progress.Status = ""
+
+		// A client must not see a step begin before those that it has waited for are done.
+		entries := phaseProgress(h.Rollout)
+		for i, entry := range entries {
+			if other := r.rollout.ProgressOf(entry.Service); other != nil && other.IsOperationStep() && other.Done {
+				entries[i].Done = true
+			}
+		}
 		return h.SaveTxn()
 	}
 }
