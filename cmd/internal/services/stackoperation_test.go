@@ -194,6 +194,30 @@ func TestStopAndStartNeedNoClient(t *testing.T) {
 	})
 }
 
+// Clients print what they read, so no state of the record may show the steps out of order.
+func TestProgressOfAStopIsInOrder(t *testing.T) {
+	t.Parallel()
+	simulateApplication(t, func(t *testing.T, a *application) {
+		a.ends(a.submit(api.StackDeploy{Spec: appRelease("1")}), api.ReleaseDeployed, "1")
+
+		id := a.operate(appOperation(api.VerbStop))
+		for range 5000 {
+			r, err := a.s.hosts[0].stacks.OperationInspect(t.Context(), id)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if web, migrate := r.Services[0], r.Services[1]; migrate.Begun && !web.Done {
+				t.Fatalf("the progress is %+v", r.Services)
+			}
+			if r.State.Ended() {
+				break
+			}
+			a.pass(time.Millisecond)
+		}
+		a.succeeds(id)
+	})
+}
+
 func TestRestartKeepsTheContainers(t *testing.T) {
 	t.Parallel()
 	simulateApplication(t, func(t *testing.T, a *application) {
