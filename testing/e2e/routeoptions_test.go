@@ -84,7 +84,7 @@ func TestRouteOptions(t *testing.T) {
 	s.await(worker.Addr(), url+"/admin/hook", http.StatusOK)
 	wantMatch(t, "the list", s.typed(manager, "route ls"), `(?s)/hook .* auth=off\n.*/reports .* auth\(inherited\)\n`)
 	fails(t, manager, 1, `/admin/reports no longer asks for a password: first remove`, "service", "rm", "shop_web")
-	fails(t, manager, 1, `no longer asks for a password`, "compose", "-p", "shop", "down")
+	fails(t, manager, 1, `no longer asks for a password`, "compose", "--progress", "quiet", "-p", "shop", "down")
 	fails(t, manager, 1, `no longer asks for a password`, "stack", "rm", "shop")
 	manager.MustMinictl("service", "inspect", "shop_api") // neither has removed anything
 	s.typed(manager, "service rm reports")
