@@ -33,6 +33,8 @@ type Stack struct {
 	ClosedPorts []ClosedPort `json:",omitempty"`
 	// Policy is not part of the stored record either.
 	Policy StackPolicy `json:",omitzero"`
+	// Operation is the verb of the operation that is under way, if there is one. It is not stored here either.
+	Operation Verb `json:",omitempty"`
 }
 
 // Running returns the release that runs or is on its way, or nil.

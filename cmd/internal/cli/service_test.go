@@ -105,6 +105,33 @@ func TestServiceUpdateFails(t *testing.T) {
 	}
 }
 
+func TestServiceUpdateWaitsForAnOperation(t *testing.T) {
+	d := clitest.Start(t)
+	var polls atomic.Int32
+	d.Handle("GET /cluster/stacks/shop", func(w http.ResponseWriter, r *http.Request) {
+		stack := `{}`
+		if polls.Add(1) == 1 {
+			stack = `{"Operation":"scale"}`
+		}
+		clitest.JSON(200, stack)(w, r)
+	})
+	d.Handle("GET /services/web", func(w http.ResponseWriter, r *http.Request) {
+		version := "1"
+		if polls.Load() > 1 {
+			version = "2"
+		}
+		clitest.JSON(200, `{"ID":"s1","Version":{"Index":`+version+`},`+
+			`"Spec":{"Labels":{"com.docker.stack.namespace":"shop"},"TaskTemplate":{"ContainerSpec":{"Image":"shop:1"}}}}`)(w, r)
+	})
+	d.Handle("POST /services/s1/update", clitest.JSON(200, `{}`))
+
+	r := clitest.Run(t, d, "service", "update", "-d", "--env-add=A=1", "web")
+	version := d.Find(t, "POST", "/services/s1/update").Query.Get("version")
+	if version != "2" || !strings.Contains(r.Err, "Waiting for the scale of shop to end") {
+		t.Errorf("the update is based on version %s: %+v", version, r)
+	}
+}
+
 // A command that waits says once for each reason why replicas fail or have no host, and does not wait for its own end.
 func TestServiceCreateSaysWhy(t *testing.T) {
 	d := clitest.Start(t)

@@ -299,6 +299,9 @@ func TestChangesOfAStackTakeTurns(t *testing.T) {
 		if claim, err := stacks.StackClaim(ctx, "app", api.StackClaim{Token: "next", Holder: "a client"}); err != nil || claim.WaitsFor == "" {
 			t.Errorf("a deploy during an operation: %+v, %v", claim, err)
 		}
+		if inspected, err := stacks.StackInspect(ctx, "app"); err != nil || inspected.Operation != api.VerbRenew {
+			t.Errorf("a client sees the operation %q: %v", inspected.Operation, err)
+		}
 		a.succeeds(a.operate(appOperation(api.VerbStop)))
 		if r, err := stacks.OperationInspect(ctx, id); err != nil || r.State != api.ReleaseSuperseded {
 			t.Errorf("a stop has not ended the run: %+v, %v", r, err)

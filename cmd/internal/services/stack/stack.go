@@ -155,6 +155,9 @@ func (s *Stacks) StackInspect(ctx context.Context, name string) (api.Stack, erro
 	stack := h.Stack.Stack
 	s.openLogs(stack.Rollout)
 	stack.ClosedPorts = s.closedPorts(ctx)
+	if t, err := s.records().LoadTurn(ctx, name, store.ReadLocal); err == nil && t.HasOperation() { // a damaged turn must not hide the stack
+		stack.Operation = t.Active.Rollout.Verb
+	}
 	p, _, err := s.records().LoadPolicy(ctx, name, store.ReadLocal)
 	stack.Policy = p.StackPolicy
 	return stack, err
