@@ -152,7 +152,7 @@ func TestServiceCreateSaysWhy(t *testing.T) {
 		{"ID":"t1","ServiceID":"s1","NodeID":"n1","Status":{"State":"failed","Err":"out of memory"}},
 		{"ID":"t2","ServiceID":"s1","NodeID":"n1","Status":{"State":"failed","Err":"out of memory"}},
 		{"ID":"t3","ServiceID":"s1","Status":{"State":"pending","Err":"no suitable node"}}]`))
-	d.Handle("GET /tasks/t1/logs", func(http.ResponseWriter, *http.Request) { reported.Store(true) })
+	d.Handle("GET /tasks/{id}/logs", func(http.ResponseWriter, *http.Request) { reported.Store(true) })
 
 	r := clitest.Run(t, d, "service", "create", "--no-resolve-image", "--name", "web", "shop:1")
 	want := "A replica of web failed on host1: out of memory\nA replica of web waits: no suitable node\nminictl: "

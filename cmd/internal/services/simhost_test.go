@@ -45,6 +45,8 @@ type host struct {
 	cfg   cluster.Config
 	skew  atomic.Int64 // of the clock that it leads by, as a time.Duration
 
+	failsStarts atomic.Bool
+
 	mu         sync.Mutex
 	off        bool // without power
 	containers map[string]*box
@@ -275,6 +277,9 @@ func (h *host) ContainerCreate(_ context.Context, name string, _ api.CreateOptio
 }
 
 func (h *host) ContainerStartOn(ctx context.Context, ref string, terms volume.MountRequirements) error {
+	if h.failsStarts.Load() {
+		return errdefs.ErrNotFound.WithMessage("no such program")
+	}
 	for name, id := range terms.Identities {
 		c, _ := object.Node{Volumes: h.Instances()}.Volume(name)
 		if err := c.Check(id); err != nil {

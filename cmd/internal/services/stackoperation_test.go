@@ -71,6 +71,22 @@ func TestDownNeedsNoClient(t *testing.T) {
 	})
 }
 
+func TestStartFailsIfTheReplicasKeepFailing(t *testing.T) {
+	t.Parallel()
+	simulateApplication(t, func(t *testing.T, a *application) {
+		a.ends(a.submit(api.StackDeploy{Spec: appRelease("1")}), api.ReleaseDeployed, "1")
+		a.succeeds(a.operate(appOperation(api.VerbStop)))
+
+		for _, h := range a.s.hosts {
+			h.failsStarts.Store(true)
+		}
+		r := a.awaitOperation(a.operate(appOperation(api.VerbStart)))
+		if r.State != api.ReleaseFailed || !strings.Contains(r.Error, "web has failed: no such program") {
+			t.Errorf("%+v", r)
+		}
+	})
+}
+
 // TestDownSparesWhatANewServiceNeeds creates a service with the name of a removed one, while down -v looks for the volumes.
 func TestDownSparesWhatANewServiceNeeds(t *testing.T) {
 	t.Parallel()

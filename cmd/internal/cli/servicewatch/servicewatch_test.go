@@ -77,9 +77,14 @@ func crashingDaemon(t *testing.T) *clitest.Daemon {
 	return d
 }
 
-func TestComposeWithFiveCrashingReplicas(t *testing.T) {
+func TestComposeSaysWhyItsOperationHasFailed(t *testing.T) {
 	for _, command := range []string{"start", "restart", "scale web=5"} {
-		r := clitest.Run(t, crashingDaemon(t), strings.Fields("compose -p shop "+command)...)
+		d := crashingDaemon(t)
+		d.Handle("POST /cluster/operations", clitest.JSON(200, `{"Rollout": {"ID": "o1", "State": "deploying"}}`))
+		d.Handle("GET /cluster/operations/o1", clitest.JSON(200, `{"ID": "o1", "State": "failed", "Error": "web has failed: exit 3",
+			"Services": [{"Service": "shop_web", "Begun": true, "Failure": {"Why": "exit 3", "Host": "h1"}}]}`))
+
+		r := clitest.Run(t, d, strings.Fields("compose -p shop "+command)...)
 		if r.Code != 1 || !strings.Contains(r.Err, "shop_web failed on h1: exit 3\n") || !strings.Contains(r.Err, "web has failed: exit 3\n") {
 			t.Errorf("%s: %+v", command, r)
 		}
