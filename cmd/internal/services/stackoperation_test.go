@@ -81,7 +81,7 @@ func TestStartFailsIfTheReplicasKeepFailing(t *testing.T) {
 			h.failsStarts.Store(true)
 		}
 		r := a.awaitOperation(a.operate(appOperation(api.VerbStart)))
-		if r.State != api.ReleaseFailed || !strings.Contains(r.Error, "web has failed: no such program") {
+		if r.State != api.ReleaseFailed || !strings.Contains(r.Error, "web has failed: starting container failed: no such program") {
 			t.Errorf("%+v", r)
 		}
 	})
