@@ -3,6 +3,7 @@ package agent
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -31,7 +32,7 @@ func awaitServer(ctx context.Context, pid int, ports []swarm.PortConfig, limit t
 	l := listing{pid: pid}
 	for began := time.Now(); ; {
 		open, err := l.servers()
-		if os.IsNotExist(err) {
+		if errors.Is(err, os.ErrNotExist) {
 			return false
 		}
 		if err != nil || ctx.Err() != nil || ready(open, ports, time.Since(began), limit) {

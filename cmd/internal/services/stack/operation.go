@@ -224,7 +224,8 @@ func (op operation) supersedes(active *api.StackRollout) bool {
 		return op.record.Rollout.Verb.EndsReplicas() && !slices.ContainsFunc(active.Services, isLeftOut)
 	}
 
-	starts := !active.Verb.EndsReplicas()
+	// An update of a secret ends by itself, and must get to roll back content that has failed.
+	starts := !active.Verb.EndsReplicas() && active.Verb != api.VerbUpdateContent
 	isStoppedNow := func(entry api.ServiceProgress) bool { return !entry.Done && op.plan.Steps.Step(entry.Service) != nil }
 	return starts && op.record.Rollout.Verb.EndsReplicas() && slices.ContainsFunc(active.Services, isStoppedNow)
 }

@@ -39,6 +39,7 @@ func TestWhichOperationEndsAnother(t *testing.T) {
 		{api.VerbStop, api.VerbStop, []string{"web"}, false},
 		{api.VerbStop, api.VerbStart, []string{"web", "db"}, false},
 		{api.VerbDown, api.VerbStop, []string{"web", "db"}, false},
+		{api.VerbUpdateContent, api.VerbStop, []string{"web"}, false},
 		{"", api.VerbStop, []string{"web", "db"}, false},
 	} {
 		p := &planning.RolloutPlan{}
