@@ -43,6 +43,12 @@ var documented = map[string][]pattern{
 		where(`container\.HostConfig\.NetworkMode`, `default|.*-lan|.*-bridges`, `bridge|ID of .*`),
 		where(`container\.Config\.StopTimeout`, nothing, `\d+`),
 	},
+	"An image's `VOLUME`": {
+		where(`container\.HostConfig\.Mounts\.Source`, nothing, `ID`),
+	},
+	"Logs without options": {
+		where(`container\.HostConfig\.LogConfig\.Config\.max-(file|size)`, nothing, `5|10m`),
+	},
 	"OOM scores": {
 		where(`container\.HostConfig\.OomScoreAdj`, nothing, `-?800`),
 	},
