@@ -201,7 +201,7 @@ func (d Direct) Replace(ctx context.Context, noun, ref string, data []byte) (api
 		return result, err
 	}
 
-	replaced := planning.ObjectRef{planning.ObjectKind(noun), d.nameOf(ctx, planning.ObjectKind(noun), result.ID)}
+	replaced := planning.ObjectRef{Kind: planning.ObjectKind(noun), Name: d.nameOf(ctx, planning.ObjectKind(noun), result.ID)}
 	services, _ := object.Services(ctx, d.Store, store.ReadLocal) // the change has been made anyway
 	var stacks []string
 	for _, service := range services {

@@ -38,7 +38,7 @@ func (s *Stacks) StackSecretNames(ctx context.Context, name string, req api.Stac
 	secrets = xslices.Filter(secrets, func(secret *object.Secret) bool { return secret.Spec.Labels[api.LabelStack] == name })
 	inUse := xslices.Filter(secrets, func(secret *object.Secret) bool {
 		return slices.ContainsFunc(services, func(service *object.Service) bool {
-			return slices.Contains(planning.ReferencesOf(service.Spec), planning.ObjectRef{planning.KindSecret, secret.Spec.Name})
+			return slices.Contains(planning.ReferencesOf(service.Spec), planning.ObjectRef{Kind: planning.KindSecret, Name: secret.Spec.Name})
 		})
 	})
 

@@ -76,11 +76,11 @@ func (s *Stacks) loadSecretsAndConfigs(ctx context.Context, state *planning.Stat
 
 	state.Secrets = nil
 	for _, secret := range secrets {
-		state.Secrets = append(state.Secrets, planning.SecretOrConfig{secret.ID, secret.Spec.Annotations})
+		state.Secrets = append(state.Secrets, planning.SecretOrConfig{ID: secret.ID, Annotations: secret.Spec.Annotations})
 	}
 	state.Configs = nil
 	for _, config := range configs {
-		state.Configs = append(state.Configs, planning.SecretOrConfig{config.ID, config.Spec.Annotations})
+		state.Configs = append(state.Configs, planning.SecretOrConfig{ID: config.ID, Annotations: config.Spec.Annotations})
 	}
 	return nil
 }
