@@ -57,8 +57,8 @@ func Each(pid int, proto string, visit func(Socket)) error {
 	var err4, err6 error
 	switch proto {
 	case "tcp":
-		list4, err4 = convert(proc.NetTCP())
-		list6, err6 = convert(proc.NetTCP6())
+		list4, err4 = convert(proc.NetTCP())  //nolint:staticcheck // netlink would have to enter the namespace
+		list6, err6 = convert(proc.NetTCP6()) //nolint:staticcheck // likewise
 	case "udp":
 		list4, err4 = convert(proc.NetUDP())
 		list6, err6 = convert(proc.NetUDP6())

@@ -201,18 +201,3 @@ func (r *rehearsal) begins(names string) {
 		r.t.Fatalf("%v begin, want %q", got, names)
 	}
 }
-
-// ends fails unless the rollout has that fatal error, or none for "".
-func (r *rehearsal) ends(text string) {
-	r.t.Helper()
-	countReplicas(r.s)
-	r.Observe(r.s, r.now)
-
-	got := ""
-	if err := r.FatalError(); err != nil {
-		got = err.Error()
-	}
-	if got != text {
-		r.t.Fatalf("the rollout ends with %q, want %q", got, text)
-	}
-}
