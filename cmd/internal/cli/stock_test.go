@@ -111,6 +111,10 @@ func requests(t *testing.T, run func(host string), dir string) string {
 			}
 		}
 
+		if strings.HasPrefix(r.Path, "/cluster/stacks/") && strings.HasSuffix(r.Path, "/check") {
+			continue // it only asks, and Docker's daemon ignores it
+		}
+
 		// docker looks at some objects twice; what it looks at is no promise, except for the listings' queries.
 		if r.Method == "GET" && len(r.Query) == 0 {
 			continue
