@@ -135,11 +135,14 @@ func TestSecretUpdateTakesItsTurn(t *testing.T) {
 		}
 		a.replacementEnds(swarm.UpdateStateCompleted, id)
 
-		// A stop does not wait, and the update goes on after it.
+		// A stop waits too. Stopped replicas could not show that the content is bad.
 		id = a.replaceSecret("newer")
 		a.until("update", func() bool { return a.versionsInUse()["loose"] == id })
-		a.succeeds(a.operate(appOperation(api.VerbStop)))
+		if response, err := a.manager().stacks.StackOperate(t.Context(), appOperation(api.VerbStop)); err != nil || response.WaitsFor == "" {
+			t.Fatalf("the stop has not waited: %+v, %v", response, err)
+		}
 		a.until("end of the update", func() bool { return a.replacement().Ended() })
+		a.succeeds(a.operate(appOperation(api.VerbStop)))
 		if end := a.replacement(); end.State != swarm.UpdateStateCompleted || len(a.servers()) > 0 {
 			t.Errorf("the update is %+v, and the servers are %v", end, a.servers())
 		}
