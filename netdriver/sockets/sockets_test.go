@@ -7,6 +7,8 @@ import (
 	"slices"
 	"syscall"
 	"testing"
+
+	"github.com/minictl/minictl/testing/need"
 )
 
 func TestEachListsWhatTheKernelHas(t *testing.T) {
@@ -48,7 +50,7 @@ func TestEachListsWhatTheKernelHas(t *testing.T) {
 func TestIPv4PeerOfIPv6Socket(t *testing.T) {
 	fd, err := syscall.Socket(syscall.AF_INET6, syscall.SOCK_DGRAM, 0)
 	if err != nil {
-		t.Skip("no IPv6:", err)
+		need.Missing(t, "a kernel with IPv6: "+err.Error())
 	}
 	defer syscall.Close(fd)
 
