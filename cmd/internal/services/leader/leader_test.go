@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster/store"
@@ -135,18 +136,20 @@ func (w *world) obey(ctx context.Context) {
 			up := w.up[t.Node]
 			w.mu.Unlock()
 			if up && object.Rank(st.State) > object.Rank(t.Status.State) {
-				w.put(object.KeyStatus+t.ID, st)
+				// Statuses are read before tasks, so the test may have written one of its own meanwhile.
+				w.put(object.KeyStatus+t.ID, st, store.Cond{Key: object.KeyStatus + t.ID, Rev: t.Status.Rev})
 			}
 		}
 	}
 }
 
-func (w *world) put(key string, v any) {
+// put stores v, unless one of the conditions fails.
+func (w *world) put(key string, v any, conds ...store.Cond) {
 	op, err := object.Put(key, v)
 	if err == nil {
-		_, err = w.store.Txn(context.Background(), store.Txn{Then: []store.Op{op}})
+		_, err = w.store.Txn(context.Background(), store.Txn{If: conds, Then: []store.Op{op}})
 	}
-	if err != nil {
+	if err != nil && !errdefs.IsConflict(err) {
 		w.t.Error(err)
 	}
 }
