@@ -179,6 +179,15 @@ func (k *containerKeeper) retire(s *object.Service, sl *slot) {
 	}
 }
 
+// retireLeftBehind has an ended task's container removed once its replica's data is on another host. It cannot run again, and would
+// keep a user from removing the old volume.
+func (k *containerKeeper) retireLeftBehind(s *object.Service, t *object.Task) {
+	if t.Ended() && !t.Retired && k.draft.data.LeftBehind(s, t) {
+		t.Retired = true
+		k.draft.changed = true
+	}
+}
+
 // hasEndedInFailure reports whether a task that has ended was unhealthy, or had failed early and never recovered.
 func hasEndedInFailure(unended tasksByName, t *object.Task) bool {
 	exit, hasExited := t.Life().LastExit()
@@ -209,7 +218,7 @@ func (k *containerKeeper) pruneHistory(s *object.Service, sl *slot) {
 			continue
 		}
 		isSurplus := left > limit && t != k.earlierContainer(s, sl.newest())
-		if k.draft.tasks[t.ID] != nil && t.Ended() && t != sl.newest() && !done(t) && (isSurplus || k.draft.data.LeftBehind(s, t)) {
+		if k.draft.tasks[t.ID] != nil && t.Ended() && t != sl.newest() && !done(t) && isSurplus {
 			k.draft.forget(t)
 			left--
 		}

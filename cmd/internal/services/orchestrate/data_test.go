@@ -125,16 +125,38 @@ func TestWaitsForItsData(t *testing.T) {
 	}
 }
 
+// wantNoContainer checks that a node has been told to remove the containers of a service, which would keep its volumes in use.
+func wantNoContainer(t *testing.T, w *sim, service, node string) {
+	t.Helper()
+	for _, task := range w.tasks {
+		if task.Name == service && task.Node == node && !task.Retired {
+			t.Errorf("keeps the source in use: %s", line(task))
+		}
+	}
+}
+
+func TestEndedReplicasReleaseTheirOldVolume(t *testing.T) {
+	jobs := newJobSim(t, 2, volumes("data"))
+	jobs.run(150 * time.Second)
+	jobs.want(2, "")
+	jobs.move("data", jobs.node(1), jobs.node(2))
+	jobs.run(5 * time.Second)
+	wantNoContainer(t, jobs.sim, "dump", "n1")
+
+	w := database(t)
+	w.services["db"].Stopped = true
+	w.run(10 * time.Second)
+	w.move("data", w.node(2), w.node(3))
+	w.run(5 * time.Second)
+	wantNoContainer(t, w, "db", "n2")
+}
+
 func TestFollowsItsData(t *testing.T) {
 	w := database(t, policy(swarm.RestartPolicy{Condition: "none"}))
 	w.move("data", w.node(2), w.node(3))
 	w.run(5 * time.Second)
 	wantLive(t, w, "db", "1:n3:v1:running")
-	for _, task := range w.tasks {
-		if task.Name == "db" && task.Node == "n2" {
-			t.Errorf("keeps the source in use: %s", line(task))
-		}
-	}
+	wantNoContainer(t, w, "db", "n2")
 
 	w = database(t)
 	w.node(2).ID = "n9" // it has left and joined again

@@ -163,6 +163,7 @@ func (p *plan) pass() bool {
 func (p *plan) service(s *object.Service, tasks []*object.Task) {
 	for _, t := range tasks {
 		p.containers.announceDeploy(s, t)
+		p.containers.retireLeftBehind(s, t)
 		p.draft.obeyRestart(t, tasks)
 	}
 	p.draft.obeyStartRequest(s, tasks)
