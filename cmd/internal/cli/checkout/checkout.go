@@ -12,6 +12,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
 )
@@ -140,36 +141,71 @@ func Ignored(ctx context.Context, root string, paths []string) map[string]bool {
 	return ignored
 }
 
-// EditedAt returns when somebody last changed a file. The time of a committed file is only that of the checkout, so its commit counts.
-// It returns the zero time for a commit without a parent, because all files of a shallow clone seem to come from such a commit.
-func EditedAt(ctx context.Context, file string, info fs.FileInfo) time.Time {
-	if !IsCommitted(ctx, file) {
-		return info.ModTime()
+// CommitTimes returns the time of the last commit of each file below root that git has as it is, by its path. The path "." is root
+// itself, which may be a file. The time is zero for a commit without a parent, because all files of a shallow clone seem to come from one.
+func CommitTimes(ctx context.Context, root string) map[string]time.Time {
+	isCommitted := map[string]bool{}
+	for _, path := range listBelow(ctx, root, "ls-tree", "-r", "HEAD") {
+		isCommitted[path] = true
+	}
+	for _, path := range listBelow(ctx, root, "diff", "--relative", "--no-renames", "HEAD") {
+		delete(isCommitted, path)
 	}
 
-	git := exec.CommandContext(ctx, "git", "--literal-pathspecs", "rev-list", "-1", "--first-parent", "--timestamp", "--parents", "HEAD",
-		"--", filepath.Base(file))
-	git.Dir = filepath.Dir(file)
-	out, _ := git.Output()
-
-	var seconds int64
-	var commit, parent string
-	if _, err := fmt.Sscan(string(out), &seconds, &commit, &parent); err != nil {
-		return time.Time{}
+	// The log has a heading for each commit, the latest first, and then its paths. No path begins with a slash.
+	times := map[string]time.Time{}
+	var committed time.Time
+	for _, entry := range listBelow(ctx, root, "log", "--relative", "--no-renames", "--first-parent", "-m", "--root",
+		"--no-show-signature", "--format=/%ct %P", "HEAD") {
+		if heading, isHeading := strings.CutPrefix(entry, "/"); isHeading {
+			var seconds int64
+			var parent string
+			committed = time.Time{}
+			if _, err := fmt.Sscan(heading, &seconds, &parent); err == nil {
+				committed = time.Unix(seconds, 0)
+			}
+		} else if _, isDated := times[entry]; isCommitted[entry] && !isDated {
+			times[entry] = committed
+		}
 	}
-	return time.Unix(seconds, 0)
+	return times
 }
 
-// HidesEdits reports whether a file is in a shallow clone that cannot show that the file is the same as in a commit, which may be empty.
-func HidesEdits(ctx context.Context, file, commit string) bool {
+// listBelow returns the paths below root that a command of git lists. It returns none outside a repository.
+func listBelow(ctx context.Context, root, command string, options ...string) (paths []string) {
+	dir, below := pathspec(root)
+	args := slices.Concat([]string{"--no-optional-locks", "--literal-pathspecs", command, "--name-only", "-z"}, options, []string{"--", below})
+	git := exec.CommandContext(ctx, "git", args...)
+	git.Dir = dir
+	out, _ := git.Output()
+
+	for path := range strings.FieldsFuncSeq(string(out), func(r rune) bool { return r == 0 }) {
+		if path = strings.TrimPrefix(path, "\n"); path == below {
+			path = "."
+		}
+		paths = append(paths, path)
+	}
+	return paths
+}
+
+// HidesEdits reports whether a path is in a shallow clone that cannot show that it is the same as in a commit, which may be empty.
+func HidesEdits(ctx context.Context, root, commit string) bool {
+	dir, below := pathspec(root)
 	git := exec.CommandContext(ctx, "git", "rev-parse", "--is-shallow-repository")
-	git.Dir = filepath.Dir(file)
+	git.Dir = dir
 	if answer, _ := git.Output(); strings.TrimSpace(string(answer)) != "true" {
 		return false
 	}
 
-	git = exec.CommandContext(ctx, "git", "--literal-pathspecs", "diff-tree", "--quiet", "-r", "--end-of-options", commit, "HEAD",
-		"--", filepath.Base(file))
-	git.Dir = filepath.Dir(file)
+	git = exec.CommandContext(ctx, "git", "--literal-pathspecs", "diff-tree", "--quiet", "-r", "--end-of-options", commit, "HEAD", "--", below)
+	git.Dir = dir
 	return git.Run() != nil
+}
+
+// pathspec returns the directory in which to ask git about a file or directory, and its name there.
+func pathspec(root string) (dir, name string) {
+	if info, err := os.Stat(root); err == nil && info.IsDir() {
+		return root, "."
+	}
+	return filepath.Split(root)
 }

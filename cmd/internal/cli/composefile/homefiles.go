@@ -27,9 +27,6 @@ import (
 // maxCompared limits how much of a mount's archive a deploy reads. The mount may be a large directory of data.
 const maxCompared = 16 << 20
 
-// maxDated limits how many of a mount's differing files git is asked about, since each takes two processes.
-const maxDated = 100
-
 // HomeMount is a mount in the state api.MountHost, whose path has files in a folder other than the home's.
 type HomeMount struct {
 	Path, Target string
@@ -170,18 +167,23 @@ func hasContent(local file, h *tar.Header, content io.Reader) (bool, error) {
 }
 
 // ReportHomeMount refuses the edits that a comparison has found, and warns of the differences that may be no edits. If the comparison
-// is not complete, it refuses a mount that is new or read-only.
+// is not complete, it refuses a mount that is new, read-only, or has been edited since the last deploy.
 func (a *Application) ReportHomeMount(ctx context.Context, m HomeMount, comparison HomeComparison) {
+	if comparison.isComplete && len(comparison.differing) == 0 {
+		return
+	}
 	shared, ignored := m.filesToCompare(ctx)
+	editedAt := m.editTimes(ctx, shared)
+
 	var edited, unsure, undated []string
 	for name, changedOnHome := range sorted(comparison.differing) {
-		local, isShared := shared[name]
+		_, isShared := shared[name]
 		switch {
-		case !isShared, m.isWritable && len(edited)+len(unsure) >= maxDated:
+		case !isShared:
 			unsure = append(unsure, name)
-		case m.isWritable && a.mayBeRewritten(ctx, local, changedOnHome):
+		case m.isWritable && a.mayBeRewritten(editedAt[name], changedOnHome):
 			unsure = append(unsure, name)
-			if checkout.EditedAt(ctx, local.at, local).IsZero() && checkout.HidesEdits(ctx, local.at, a.LastCommit) {
+			if editedAt[name].IsZero() {
 				undated = append(undated, name)
 			}
 		default:
@@ -190,15 +192,16 @@ func (a *Application) ReportHomeMount(ctx context.Context, m HomeMount, comparis
 	}
 
 	mayMissEdits := !comparison.isComplete && len(shared) > 0
+	mustArrive := !m.isWritable || slices.ContainsFunc(slices.Collect(maps.Values(editedAt)), a.isSinceDeploy)
 	switch {
 	case len(edited) > 0:
 		a.refuse("the changes to %s do not arrive, because the mounted %s %s", someBelow(m.Path, edited), m.Path, m.advice)
 	case mayMissEdits && m.isNew:
 		a.refuse("the files in %s do not arrive, because the new mount %s", m.Path, m.advice)
-	case mayMissEdits && !m.isWritable && len(a.deployed) > 0: // a stack without services cannot have a replica to ask
+	case mayMissEdits && mustArrive && len(a.deployed) > 0: // a stack without services cannot have a replica to ask
 		a.refuse("changes to %s would go unnoticed, because it is too large to compare or no replica shows it. The mounted one %s",
 			m.Path, m.advice)
-	case len(undated) > 0:
+	case len(undated) > 0 && checkout.HidesEdits(ctx, m.root, a.LastCommit):
 		a.Doubts = append(a.Doubts, fmt.Sprintf("the server has another version of %s, and this shallow clone cannot tell whether you have "+
 			"edited it: fetch the whole history. The mounted %s %s", someBelow(m.Path, undated), m.Path, m.advice))
 	case len(unsure) > 0:
@@ -208,12 +211,25 @@ func (a *Application) ReportHomeMount(ctx context.Context, m HomeMount, comparis
 	}
 }
 
+// editTimes returns when somebody last changed each of the files. A committed file has only the time of its checkout, so its commit counts.
+func (m HomeMount) editTimes(ctx context.Context, files map[string]file) map[string]time.Time {
+	committed := checkout.CommitTimes(ctx, m.root)
+	times := map[string]time.Time{}
+	for name, f := range files {
+		times[name] = f.ModTime()
+		if at, isCommitted := committed[name]; isCommitted {
+			times[name] = at
+		}
+	}
+	return times
+}
+
 // mayBeRewritten reports whether the home's file has changed since the last edit of this folder's, so that a service may have done it.
 // An edit since the running release is one that the user wants deployed, whatever the home's file has become.
-func (a *Application) mayBeRewritten(ctx context.Context, local file, changedOnHome time.Time) bool {
-	edited := checkout.EditedAt(ctx, local.at, local)
-	if !a.LastDeployed.IsZero() && edited.After(a.LastDeployed) {
-		return false
-	}
-	return changedOnHome.After(edited.Add(time.Second)) // an archive has whole seconds
+func (a *Application) mayBeRewritten(edited, changedOnHome time.Time) bool {
+	return !a.isSinceDeploy(edited) && changedOnHome.After(edited.Add(time.Second)) // an archive has whole seconds
+}
+
+func (a *Application) isSinceDeploy(edited time.Time) bool {
+	return !a.LastDeployed.IsZero() && edited.After(a.LastDeployed)
 }

@@ -3,6 +3,7 @@ package composefile
 import (
 	"archive/tar"
 	"bytes"
+	"fmt"
 	"os"
 	"path"
 	"strings"
@@ -138,4 +139,38 @@ func TestReadOnlyHomeMountMustBeCompared(t *testing.T) {
 	first := withoutComparison(site)
 	wantUnapplied(t, "a first deploy", first, "cannot tell whether ./migrations")
 	wantRefused(t, "a later deploy", withoutComparison(running(site, first)), "changes to ./migrations would go unnoticed")
+}
+
+func TestEditAmongManyRewrittenFiles(t *testing.T) {
+	day := func(n int) time.Time { return time.Date(2020, 1, n, 0, 0, 0, 0, time.UTC) }
+	f := web("volumes: [./site:/www]")
+	onHomeFiles := files{"z/last page": "first"}
+	for i := range 300 {
+		name := fmt.Sprint("page", i)
+		f["site/"+name], onHomeFiles[name] = "first", "rewritten"
+	}
+	f["site/z/last page"] = "first"
+	dir := f.write(t)
+	commitAll(t, dir, day(1))
+	save(t, dir+"/site/z/last page", "second")
+	commitAll(t, dir, day(3))
+
+	site := onHome
+	site.KeepsBinds = true
+	mount := serviceOf(t, mustTranslate(t, dir, site), "web").HomeMounts[0]
+	wantRefused(t, "an edit", compareWithHome(t, mount, onHomeFiles, day(4), day(2), ""), "the changes to ./site/z/last page do not")
+	wantUnapplied(t, "no edit", compareWithHome(t, mount, onHomeFiles, day(5), day(4), ""), "another version of ./site/page0")
+
+	deployed := running(site, mustTranslate(t, dir, site))
+	withoutComparison := func(lastDeployed time.Time) *Application {
+		app := mustTranslate(t, dir, deployed)
+		app.LastDeployed = lastDeployed
+		app.ReportHomeMount(t.Context(), serviceOf(t, app, "web").HomeMounts[0], HomeComparison{})
+		return app
+	}
+	wantRefused(t, "an edit that cannot be compared", withoutComparison(day(2)), "changes to ./site would go unnoticed")
+	wantUnapplied(t, "no edit, and no comparison", withoutComparison(day(4)), "cannot tell whether ./site")
+
+	save(t, dir+"/site/page7", "not committed")
+	wantRefused(t, "an uncommitted edit", compareWithHome(t, mount, onHomeFiles, day(5), day(4), ""), "the changes to ./site/page7 do not")
 }
