@@ -72,6 +72,7 @@ type StackCheck struct {
 	Services      []swarm.ServiceSpec
 	Schedules     []ScheduleChange `json:",omitempty"`
 	SwitchStorage bool             `json:",omitempty"`
+	Prune         bool             `json:",omitempty"` // the stack's other services are removed first
 
 	// Auth holds the X-Registry-Auth values, by service.
 	Auth map[string]string `json:",omitempty"`

@@ -236,3 +236,23 @@ func TestStackDeployAsksBeforeItsFirstWrite(t *testing.T) {
 		}
 	}
 }
+
+func TestStackDeployPrunesNothingIfItMustFail(t *testing.T) {
+	const web = "services: {web: {image: nginx, "
+	for refusal, file := range map[string]string{
+		"network proxy does not exist": web + "networks: [proxy]}}\nnetworks: {proxy: {external: true}}",
+		"secret key2 does not exist":   web + "secrets: [key]}}\nsecrets: {key: {external: true, name: key2}}",
+		"config site does not exist":   web + "configs: [site]}}\nconfigs: {site: {external: true}}",
+		"missing.txt":                  web + "secrets: [key]}}\nsecrets: {key: {file: missing.txt}}",
+	} {
+		d := stackDaemon(t, `[{"ID": "old", "Spec": {"Name": "shop_old", "Labels": {"com.docker.stack.namespace": "shop"}}}]`)
+		for _, path := range []string{"/networks/proxy", "/secrets/key2", "/configs/site"} {
+			d.Handle("GET "+path, clitest.JSON(404, `{"message": "not found"}`))
+		}
+
+		r := clitest.RunInput(t, d, file, strings.Fields("stack deploy --prune -c - shop")...)
+		if r.Code == 0 || !strings.Contains(r.Err, refusal) || strings.Contains(fmt.Sprint(d.Requests()), "DELETE") {
+			t.Errorf("want %q: %+v; %q", refusal, r, d.Requests())
+		}
+	}
+}

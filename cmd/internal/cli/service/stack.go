@@ -120,9 +120,41 @@ func (s *dockerCLI) refuseUnapplied(cmd *cobra.Command, name string, files *stac
 	}
 
 	if prune, _ := cmd.Flags().GetBool("prune"); prune {
-		return nil
+		return s.checkNeeds(cmd.Context(), name, files)
 	}
 	return s.checkRenames(cmd.Context(), name, files)
+}
+
+// checkNeeds refuses files that refer to something that is missing. Docker's command notices that before it writes a service, but only
+// after it has pruned the others.
+func (s *dockerCLI) checkNeeds(ctx context.Context, name string, files *stackfile.Stack) error {
+	needs, err := files.Needs(name, os.Environ())
+	if err != nil {
+		return errors.New(api.Refused(name, []string{err.Error()}))
+	}
+
+	var refusals []string
+	note := func(kind, name string, err error) {
+		if errdefs.IsNotFound(err) { // the deploy reports any other error
+			refusals = append(refusals, fmt.Sprintf("the external %s %s does not exist: create it with minictl %[1]s create", kind, name))
+		}
+	}
+	for _, network := range needs.Networks {
+		_, err := s.Client().NetworkInspect(ctx, network, client.NetworkInspectOptions{})
+		note("network", network, err)
+	}
+	for _, secret := range needs.Secrets {
+		_, err := s.Client().SecretInspect(ctx, secret, client.SecretInspectOptions{})
+		note("secret", secret, err)
+	}
+	for _, config := range needs.Configs {
+		_, err := s.Client().ConfigInspect(ctx, config, client.ConfigInspectOptions{})
+		note("config", config, err)
+	}
+	if len(refusals) > 0 {
+		return errors.New(api.Refused(name, refusals))
+	}
+	return nil
 }
 
 // checkServices anticipates the daemon's refusal of one of a stack's services, which would come after others have changed.
@@ -135,7 +167,8 @@ func (s *dockerCLI) checkServices(cmd *cobra.Command, name string, files *stackf
 		keepImages, _ = s.Client().ServiceList(ctx, client.ServiceListOptions{}) // else the deploy says why
 	}
 
-	check := api.StackCheck{SwitchStorage: maySwitch, Auth: map[string]string{}}
+	prunes, _ := cmd.Flags().GetBool("prune")
+	check := api.StackCheck{SwitchStorage: maySwitch, Prune: prunes, Auth: map[string]string{}}
 	for _, spec := range files.Outlines(name, os.Environ()) {
 		container := spec.TaskTemplate.ContainerSpec
 		if sendsAuth {

@@ -2,6 +2,7 @@ package stackfile
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/docker/cli/cli/compose/convert"
@@ -12,27 +13,10 @@ import (
 	"github.com/sirupsen/logrus"
 )
 
-// Outlines returns the services' specs without their configs and the IDs of their secrets. It leaves out what cannot be loaded, for which
-// docker's command fails before it writes a service.
+// Outlines returns the services' specs without their configs and the IDs of their secrets. It leaves out what cannot be converted,
+// for which docker's command fails before it writes a service.
 func (s *Stack) Outlines(stack string, environ []string) (out []swarm.ServiceSpec) {
-	details := types.ConfigDetails{WorkingDir: s.Dir, Environment: map[string]string{}}
-	for _, entry := range environ {
-		name, value, _ := strings.Cut(entry, "=")
-		details.Environment[name] = value
-	}
-	for _, f := range s.files {
-		written, _ := loader.ParseYAML(f.text) // again, because the loader changes it
-		details.ConfigFiles = append(details.ConfigFiles, types.ConfigFile{Filename: f.name, Config: written})
-	}
-	details.Version = schema.Version(details.ConfigFiles[0].Config)
-
-	defer logrus.SetLevel(logrus.GetLevel())
-	logrus.SetLevel(logrus.ErrorLevel) // the loader would give its warnings a second time
-	config, err := loader.Load(details)
-	if err != nil {
-		return nil
-	}
-
+	config := s.load(environ)
 	namespace := convert.NewNamespace(stack)
 	for _, service := range config.Services {
 		var secrets []*swarm.SecretReference
@@ -48,4 +32,62 @@ func (s *Stack) Outlines(stack string, environ []string) (out []swarm.ServiceSpe
 		}
 	}
 	return out
+}
+
+// Needs are the names of the external objects that a stack's services use.
+type Needs struct{ Networks, Secrets, Configs []string }
+
+// Needs returns what must exist before a deploy. It fails if the file of a secret or config cannot be read.
+func (s *Stack) Needs(stack string, environ []string) (needs Needs, err error) {
+	config := s.load(environ)
+	for _, service := range config.Services {
+		for key := range service.Networks {
+			if network := config.Networks[key]; network.External.External {
+				needs.Networks = append(needs.Networks, network.Name)
+			}
+		}
+		for _, used := range service.Secrets {
+			if secret := config.Secrets[used.Source]; secret.External.External {
+				needs.Secrets = append(needs.Secrets, secret.Name)
+			}
+		}
+		for _, used := range service.Configs {
+			if file := config.Configs[used.Source]; file.External.External {
+				needs.Configs = append(needs.Configs, file.Name)
+			}
+		}
+	}
+	for _, names := range []*[]string{&needs.Networks, &needs.Secrets, &needs.Configs} {
+		slices.Sort(*names)
+		*names = slices.Compact(*names)
+	}
+
+	namespace := convert.NewNamespace(stack)
+	if _, err := convert.Secrets(namespace, config.Secrets); err != nil {
+		return needs, err
+	}
+	_, err = convert.Configs(namespace, config.Configs)
+	return needs, err
+}
+
+// load returns the files as docker's command reads them. The result is empty if that fails, which the command does before any change.
+func (s *Stack) load(environ []string) *types.Config {
+	details := types.ConfigDetails{WorkingDir: s.Dir, Environment: map[string]string{}}
+	for _, entry := range environ {
+		name, value, _ := strings.Cut(entry, "=")
+		details.Environment[name] = value
+	}
+	for _, f := range s.files {
+		written, _ := loader.ParseYAML(f.text) // again, because the loader changes it
+		details.ConfigFiles = append(details.ConfigFiles, types.ConfigFile{Filename: f.name, Config: written})
+	}
+	details.Version = schema.Version(details.ConfigFiles[0].Config)
+
+	defer logrus.SetLevel(logrus.GetLevel())
+	logrus.SetLevel(logrus.ErrorLevel) // the loader would give its warnings a second time
+	config, err := loader.Load(details)
+	if err != nil {
+		return &types.Config{}
+	}
+	return config
 }

@@ -1,11 +1,14 @@
 package control
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -62,4 +65,24 @@ func (c *Control) CheckDraft(ctx context.Context, spec swarm.ServiceSpec, o api.
 	resolved, _ := c.Pinner().chooseImage(ctx, &spec, was, auth)
 	container.Image = resolved.Ref
 	return resolved.Ref, c.checkImageVolumes(ctx, was, spec, o)
+}
+
+// CheckDraftPorts returns the conflict of ports that writing some specs may meet, in whichever order that is done. It leaves out the
+// services that are removed first.
+func (c *Control) CheckDraftPorts(ctx context.Context, specs []swarm.ServiceSpec, isRemoved func(swarm.ServiceSpec) bool) error {
+	stored, err := serviceKind.all(ctx, c.records(), false)
+	if err != nil {
+		return err
+	}
+	holders := xslices.Filter(stored, func(s *object.Service) bool { return !isRemoved(s.Spec) })
+
+	for _, spec := range specs {
+		draft := &object.Service{ID: "in the same files", Spec: api.CloneSpec(spec), Options: object.ParseOptions(spec.TaskTemplate)}
+		others := xslices.Filter(holders, func(s *object.Service) bool { return s.Spec.Name != spec.Name })
+		if err := cmp.Or(normaliseEndpoint(&draft.Spec), portsFree(held(draft), others)); err != nil {
+			return fmt.Errorf("%s: %w", spec.Name, err)
+		}
+		holders = append(holders, draft)
+	}
+	return nil
 }

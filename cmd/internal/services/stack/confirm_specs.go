@@ -40,6 +40,14 @@ func (s *Stacks) StackCheck(ctx context.Context, name string, req api.StackCheck
 			return apierror.Conflict("%s", api.Refused(name, []string{spec.Name + ": " + apierror.Sentence(err)}))
 		}
 	}
+	isPruned := func(spec swarm.ServiceSpec) bool {
+		return req.Prune && spec.Labels[api.LabelStack] == name && specNamed(req.Services, spec.Name) == nil
+	}
+	if err := s.Services.CheckDraftPorts(ctx, req.Services, isPruned); errdefs.IsUnavailable(err) {
+		return err
+	} else if err != nil {
+		return apierror.Conflict("%s", api.Refused(name, []string{apierror.Sentence(err)}))
+	}
 	if err := s.checkSpecs(ctx, name, before, req.Services); err != nil {
 		return err
 	}

@@ -256,3 +256,37 @@ func TestStackCheckLooksAtEveryService(t *testing.T) {
 		}
 	}
 }
+
+func TestStackCheckFindsConflictsOfPorts(t *testing.T) {
+	onPort := func(name string, port uint32) swarm.ServiceSpec {
+		spec := want(name).Spec
+		spec.EndpointSpec = &swarm.EndpointSpec{Ports: []swarm.PortConfig{
+			{Protocol: "tcp", PublishMode: swarm.PortConfigPublishModeIngress, TargetPort: 80, PublishedPort: port},
+		}}
+		return spec
+	}
+	old := onPort("old", 81)
+
+	for name, tc := range map[string]struct {
+		services       []swarm.ServiceSpec
+		prunes, isFree bool
+	}{
+		"its own port":         {services: []swarm.ServiceSpec{old}, isFree: true},
+		"another's port":       {services: []swarm.ServiceSpec{onPort("web", 81)}},
+		"a pruned service's":   {services: []swarm.ServiceSpec{onPort("web", 81)}, prunes: true, isFree: true},
+		"twice in the files":   {services: []swarm.ServiceSpec{onPort("web", 82), onPort("api", 82)}},
+		"one that is given up": {services: []swarm.ServiceSpec{onPort("old", 82), onPort("web", 81)}, prunes: true},
+	} {
+		s := newEmptyStacks()
+		s.Services.Images, s.Services.Sealer = unresolvedImages{}, plainSealer{}
+		stored := map[string]any{object.KeyService + "old": object.Service{ID: "old", Spec: old}}
+		if err := store.PutJSON(t.Context(), s.store(), nil, stored); err != nil {
+			t.Fatal(err)
+		}
+
+		err := s.StackCheck(t.Context(), old.Labels[api.LabelStack], api.StackCheck{Services: tc.services, Prune: tc.prunes})
+		if (err == nil) != tc.isFree || err != nil && !strings.Contains(err.Error(), "already in use") {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
