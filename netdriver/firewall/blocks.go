@@ -50,31 +50,52 @@ func (b Block) Cause() string {
 // Help returns the command that makes the chain's owner accept the traffic. A rule in our own table would not help,
 // because a packet must be accepted by every table. Docker reserves the chain DOCKER-USER for such rules.
 func (b Block) Help() string {
-	chain, tables := b.Chain, "iptables"
-	if b.Family == "ip6" {
-		tables = "ip6tables"
-	}
 	if b.Port != 0 {
-		return b.helpPort(tables)
+		return b.helpPort()
 	}
+	help, _ := b.bridgeCommands()
+	return help
+}
 
+// Undo returns the command that undoes the Help for a bridge.
+func (b Block) Undo() string {
+	_, undo := b.bridgeCommands()
+	return undo
+}
+
+func (b Block) bridgeCommands() (help, undo string) {
+	chain := b.Chain
 	switch b.Owner {
 	case "firewalld":
-		return fmt.Sprintf("firewall-cmd --permanent --zone=trusted --add-interface=%s && firewall-cmd --reload", b.Bridge)
+		const command = "firewall-cmd --permanent --zone=trusted --%s-interface=%s && firewall-cmd --reload"
+		return fmt.Sprintf(command, "add", b.Bridge), fmt.Sprintf(command, "remove", b.Bridge)
 	case "ufw":
-		return fmt.Sprintf("ufw route allow in on %[1]s && ufw route allow out on %[1]s", b.Bridge)
+		const command = "ufw route %[1]s in on %[2]s && ufw route %[1]s out on %[2]s"
+		return fmt.Sprintf(command, "allow", b.Bridge), fmt.Sprintf(command, "delete allow", b.Bridge)
 	case "nft":
-		rule := fmt.Sprintf("nft insert rule %s %s %s", b.Family, b.Table, b.Chain)
-		return fmt.Sprintf("%[1]s iifname %[2]s accept && %[1]s oifname %[2]s accept", rule, b.Bridge)
+		chain = b.Family + " " + b.Table + " " + b.Chain
+		const insert = "nft insert rule %[1]s iifname %[2]s accept && nft insert rule %[1]s oifname %[2]s accept"
+		const remove = `nft delete rule %[1]s handle $(nft -a list chain %[1]s | sed -n 's/.*%[2]s %[3]q accept # handle //p' | head -n 1)`
+		undo = fmt.Sprintf(remove, chain, "iifname", b.Bridge) + " && " + fmt.Sprintf(remove, chain, "oifname", b.Bridge)
+		return fmt.Sprintf(insert, chain, b.Bridge), undo
 	case "docker":
 		chain = dockerUser
 	}
-	return fmt.Sprintf("%[1]s -I %[3]s -i %[2]s -j ACCEPT && %[1]s -I %[3]s -o %[2]s -j ACCEPT", tables, b.Bridge, chain)
+	const command = "%[1]s %[2]s %[3]s -i %[4]s -j ACCEPT && %[1]s %[2]s %[3]s -o %[4]s -j ACCEPT"
+	return fmt.Sprintf(command, b.iptables(), "-I", chain, b.Bridge), fmt.Sprintf(command, b.iptables(), "-D", chain, b.Bridge)
+}
+
+// iptables returns the program for the block's family.
+func (b Block) iptables() string {
+	if b.Family == "ip6" {
+		return "ip6tables"
+	}
+	return "iptables"
 }
 
 // helpPort returns a command that opens the port to all sources. Our own rules restrict the VXLAN port to the cluster's
 // hosts.
-func (b Block) helpPort(tables string) string {
+func (b Block) helpPort() string {
 	proto := "udp"
 	if b.Web {
 		proto = "tcp"
@@ -88,7 +109,7 @@ func (b Block) helpPort(tables string) string {
 	case "nft":
 		return fmt.Sprintf("nft insert rule %s %s %s %s dport %d accept", b.Family, b.Table, b.Chain, proto, b.Port)
 	}
-	return fmt.Sprintf("%s -I %s -p %s --dport %d -j ACCEPT", tables, b.Chain, proto, b.Port)
+	return fmt.Sprintf("%s -I %s -p %s --dport %d -j ACCEPT", b.iptables(), b.Chain, proto, b.Port)
 }
 
 // tableFamily is an nftables table family and the IP versions that its tables see.

@@ -2,6 +2,7 @@ package firewall
 
 import (
 	"context"
+	"fmt"
 	"os/exec"
 	"slices"
 	"strings"
@@ -262,5 +263,22 @@ func TestBlocks(t *testing.T) {
 			}
 			expect(nil)
 		})
+	}
+}
+
+func TestUndo(t *testing.T) {
+	const nft = `nft delete rule ip6 own through handle $(nft -a list chain ip6 own through | ` +
+		`sed -n 's/.*%s "mini0" accept # handle //p' | head -n 1)`
+	for owner, want := range map[string]string{
+		"iptables":  "ip6tables -D through -i mini0 -j ACCEPT && ip6tables -D through -o mini0 -j ACCEPT",
+		"docker":    "ip6tables -D DOCKER-USER -i mini0 -j ACCEPT && ip6tables -D DOCKER-USER -o mini0 -j ACCEPT",
+		"ufw":       "ufw route delete allow in on mini0 && ufw route delete allow out on mini0",
+		"firewalld": "firewall-cmd --permanent --zone=trusted --remove-interface=mini0 && firewall-cmd --reload",
+		"nft":       fmt.Sprintf(nft, "iifname") + " && " + fmt.Sprintf(nft, "oifname"),
+	} {
+		block := Block{Family: "ip6", Table: "own", Chain: "through", Bridge: "mini0", Owner: owner}
+		if got := block.Undo(); got != want {
+			t.Errorf("%s: got %q, want %q", owner, got, want)
+		}
 	}
 }

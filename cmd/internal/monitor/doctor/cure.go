@@ -65,26 +65,6 @@ func deleteRule(chain, rule string) string {
 	return fmt.Sprintf(`nft delete rule %s handle $(nft -a list chain %[1]s | sed -n 's/.*%s # handle //p' | head -n 1)`, chain, rule)
 }
 
-// undo returns the inverse of a command that lets a bridge's packets through a firewall, or "" if it has no simple inverse.
-func undo(cure string) string {
-	var out []string
-	for _, c := range strings.Split(cure, " && ") {
-		switch words := strings.Fields(c); {
-		case strings.HasPrefix(c, "firewall-cmd "):
-			out = append(out, strings.Replace(c, " --add-", " --remove-", 1))
-		case strings.HasPrefix(c, "nft insert rule ") && len(words) == 9: // FAMILY TABLE CHAIN iifname BRIDGE accept
-			out = append(out, deleteRule(strings.Join(words[3:6], " "), fmt.Sprintf("%s %q accept", words[6], words[7])))
-		case strings.HasPrefix(c, "iptables -I "), strings.HasPrefix(c, "ip6tables -I "):
-			out = append(out, strings.Replace(c, " -I ", " -D ", 1))
-		case strings.HasPrefix(c, "ufw route allow "):
-			out = append(out, strings.Replace(c, "ufw route ", "ufw route delete ", 1))
-		default:
-			return ""
-		}
-	}
-	return strings.Join(out, " && ")
-}
-
 // disableFeatures returns the commands that turn features of a network card off and on again.
 func disableFeatures(device string, features ...string) (cure, undo string) {
 	set := func(state string) string {

@@ -89,6 +89,7 @@ type Port struct {
 type Obstacle struct {
 	Cause string `json:"cause"`
 	Cure  string `json:"cure"`
+	Undo  string `json:"undo,omitempty"`
 }
 
 // Overlap is a network whose subnet covers one of the host's routes.

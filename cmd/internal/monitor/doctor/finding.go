@@ -215,7 +215,7 @@ func (h Host) findings(reportLeader bool) []api.Finding {
 	}
 
 	for _, o := range h.Obstacles {
-		add(problem.Firewall.New(h.Name, api.Finding{Cause: sentence(o.Cause), Cure: o.Cure, Undo: undo(o.Cure)}))
+		add(problem.Firewall.New(h.Name, api.Finding{Cause: sentence(o.Cause), Cure: o.Cure, Undo: o.Undo}))
 	}
 
 	for _, o := range h.Overlaps {

@@ -233,7 +233,7 @@ func (tr Trace) explainLoss(f *api.Finding, dst Endpoint) {
 		*f = problem.BridgeNetfilter.New(dst.Network, *f)
 		f.Cause = fmt.Sprintf("On %s, br_netfilter sends traffic within network %s through the firewall, where %s drops it.",
 			tr.To.Host, dst.Network, a.Bridged.Cause)
-		f.Cure, f.Undo = a.Bridged.Cure, undo(a.Bridged.Cure)
+		f.Cure, f.Undo = a.Bridged.Cure, a.Bridged.Undo
 	case dst.Plugin != "":
 		tr.explainPluginLoss(f, dst)
 	case dst.LAN.IsValid() && tr.From.Host != tr.To.Host:

@@ -63,7 +63,7 @@ func TestWorkersSurvey(t *testing.T) {
 	self.Device, self.NoTunnel, self.NoForward = bad, bad, true
 	for range 1000 {
 		self.Refusals = append(self.Refusals, Refusal{Firewall: "nft", Family: bad, Table: bad, Chain: bad, Out: true, Port: Port{bad, 4789}})
-		self.Obstacles = append(self.Obstacles, Obstacle{bad, bad})
+		self.Obstacles = append(self.Obstacles, Obstacle{bad, bad, bad})
 		self.Overlaps = append(self.Overlaps, Overlap{Network: bad})
 	}
 
@@ -94,7 +94,7 @@ func TestWorkersSurvey(t *testing.T) {
 	}
 
 	c := Container{Name: bad, Host: "host1", Endpoints: []Endpoint{{Network: bad, Addr: zoned}}, Nameserver: zoned}.FromWorker("host3")
-	a := Attempt{Found: []netip.Addr{zoned}, Row: "\x1b[2J\n", Bridged: Obstacle{bad, bad}}.FromWorker()
+	a := Attempt{Found: []netip.Addr{zoned}, Row: "\x1b[2J\n", Bridged: Obstacle{bad, bad, bad}}.FromWorker()
 	if text := fmt.Sprint(Steps(facts), c, a); c.Host != "host3" || strings.ContainsAny(text, "\x1b\n$") {
 		t.Errorf("%q", text)
 	}

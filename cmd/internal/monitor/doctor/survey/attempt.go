@@ -67,7 +67,7 @@ func (s *Survey) bridgedObstacle(ctx context.Context, addr netip.Addr) doctor.Ob
 
 	b := blocks[0]
 	chain := doctor.Refusal{Firewall: b.Owner, Family: b.Family, Table: b.Table, Chain: b.Chain}
-	return doctor.Obstacle{Cause: chain.String(), Cure: b.Help()}
+	return doctor.Obstacle{Cause: chain.String(), Cure: b.Help(), Undo: b.Undo()}
 }
 
 // covers reports whether an address of a host's container is on n, the network of from. A plugin need not tell its subnets: then a

@@ -72,7 +72,7 @@ func (s *Survey) hostAmong(ctx context.Context, self cluster.Node, others []neti
 	}
 	for _, b := range blocks {
 		if b.Port == 0 { // blocked ports are in Refusals
-			h.Obstacles = append(h.Obstacles, doctor.Obstacle{Cause: b.Cause(), Cure: b.Help()})
+			h.Obstacles = append(h.Obstacles, doctor.Obstacle{Cause: b.Cause(), Cure: b.Help(), Undo: b.Undo()})
 		}
 	}
 
