@@ -47,6 +47,7 @@ func (d *daemon) handlers() cluster.Handlers {
 		Engine: containersWithInfo{d.host.Engine.Inspector, d.host.System},
 		Stats:  d.host.Engine.Inspector.ContainerStats,
 		Paths:  d.host.Members.Paths, Proxy: d.proxyReport, Recheck: d.host.Repairer.FindBlocks,
+		ProxyWarnings: d.edge.Warnings,
 		Dropped:       d.dropped.Dropped,
 		ListDiskUsers: d.listDiskUsers,
 		DiskHealth:    d.diskHealth,

@@ -88,7 +88,7 @@ func (sys *System) Info(ctx context.Context) (system.Info, error) {
 		return i, err
 	}
 
-	i.Warnings = append(i.Warnings, sys.cfg.Networks.Plugins.PluginWarnings(ctx)...)
+	i.Warnings = slices.Concat(i.Warnings, sys.cfg.ProxyWarnings(), sys.cfg.Networks.Plugins.PluginWarnings(ctx))
 	sys.addDevices(&i)
 	for _, w := range slices.Backward(oci.MissingControllers(sys.cfg.Host)) {
 		i.Warnings = slices.Insert(i.Warnings, 0, "WARNING: "+w)
@@ -123,7 +123,7 @@ func (sys *System) addDevices(i *system.Info) {
 // pluginGlance is how long Problems waits for plugins. One that hangs must not cost the cluster's status this host's whole report.
 const pluginGlance = 100 * time.Millisecond
 
-// Problems returns the warnings of Info without the notices.
+// Problems returns the warnings of Info without the notices, and without the proxy's.
 func (sys *System) Problems(ctx context.Context) ([]string, error) {
 	i, err := sys.describe(ctx)
 	if err != nil || sys.cfg.Witness {
@@ -166,7 +166,7 @@ func (sys *System) describe(ctx context.Context) (system.Info, error) {
 	drivers := cfg.Networks.Reader.DriverTypes(ctx)
 	i.Plugins = system.PluginsInfo{Volume: []string{"local"}, Network: drivers, Log: container.LogDrivers()}
 	i.Warnings = slices.Concat(
-		cfg.Repairer.Warnings(), cfg.Ingress.Warnings(), cfg.ProxyWarnings(),
+		cfg.Repairer.Warnings(), cfg.Ingress.Warnings(),
 		cfg.Networks.Plugins.PendingWarnings(), cfg.Volumes.Warnings(),
 		cfg.Networks.Routes.OverlapWarnings(ctx), cfg.Members.Warnings(ctx),
 	)

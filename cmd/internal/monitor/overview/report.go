@@ -39,7 +39,9 @@ type Reporter struct {
 	Stats  Stats
 	Root   string // the data root
 	Paths  func() map[string]api.Path
-	Proxy  func() Proxy // may be nil
+
+	Proxy         func() Proxy    // may be nil
+	ProxyWarnings func() []string // may be nil
 
 	DiskHealth func() DiskHealth                // may be nil
 	UnsafeRunc func(ctx context.Context) string // see Report; may be nil
@@ -134,8 +136,8 @@ func (t *Reporter) report(ctx context.Context) (Report, error) {
 	if t.Proxy != nil {
 		f.Proxy = t.Proxy()
 	}
-	if why := f.Proxy.Error; why != "" { // it has a finding of its own
-		f.Warnings = slices.DeleteFunc(f.Warnings, func(w string) bool { return strings.HasSuffix(w, why) })
+	if f.Proxy.Running && t.ProxyWarnings != nil { // a proxy that does not run has a finding of its own
+		f.Warnings = append(f.Warnings, t.ProxyWarnings()...)
 	}
 
 	list, err := t.Engine.ContainerList(ctx, api.ListOptions{All: true})

@@ -112,3 +112,16 @@ func TestCPU(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyARunningProxyAddsItsWarnings(t *testing.T) {
+	for isRunning, want := range map[bool]int{false: 1, true: 2} {
+		reporter := &Reporter{
+			Engine: engine{}, Root: t.TempDir(), Paths: func() map[string]api.Path { return nil },
+			Proxy:         func() Proxy { return Proxy{Wanted: true, Running: isRunning} },
+			ProxyWarnings: func() []string { return []string{"WARNING: the proxy has trouble"} },
+		}
+		if report, err := reporter.report(t.Context()); err != nil || len(report.Warnings) != want {
+			t.Errorf("running is %t: %q, %v", isRunning, report.Warnings, err)
+		}
+	}
+}
