@@ -43,8 +43,7 @@ func loadConfig(ctx context.Context, s store.Store) (config, error) {
 func (c config) acmeSpec(name string) certSpec {
 	spec := certSpec{issuer: api.IssuerACME, profile: c.options.Profile}
 	_, spec.usesDNS = c.options.DNSDomainOf(name)
-	spec.missingSetting = routing.MissingSetting(name, c.settings, c.options)
-	if spec.missingSetting == "" {
+	if routing.MissingSetting(name, c.settings, c.options) == "" {
 		spec.source = Directory(c.settings)
 	}
 	return spec

@@ -19,6 +19,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/data/keyring"
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -54,7 +55,8 @@ func TestOneOrder(t *testing.T) {
 	deposed := &stalling{Store: w.store, w: w, stalled: make(chan struct{}), resume: make(chan struct{}), result: make(chan error, 1)}
 	w.leadOn(deposed)
 
-	if w.fails(shop, "minictl cluster update --acme-email"); w.lookups.Load() != 0 {
+	w.await(shop, "a record", func(r record) bool { return r.Issuer == api.IssuerACME })
+	if w.lookups.Load() != 0 {
 		t.Error("a name was looked up before a CA was set")
 	}
 

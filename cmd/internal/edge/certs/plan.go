@@ -112,7 +112,7 @@ func planACME(rec record, spec certSpec, in planInput) step {
 	}
 
 	if !isConfigured {
-		rec.Error = spec.missingSetting
+		rec.Error = "" // the status names the missing setting, because a stored text would outlast its cause
 		return step{action: actionNone, record: rec}
 	}
 	return planAttempt(rec, in)

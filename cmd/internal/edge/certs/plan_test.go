@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/cmd/internal/api/routing"
 )
 
 var (
@@ -141,10 +140,11 @@ func TestRecoveredProbeBringsTheRetryForward(t *testing.T) {
 func TestWhatIsDue(t *testing.T) {
 	other, unset := ordered, ordered
 	other.source, other.id, unset.source, unset.id = "https://other.test/dir", "b", "", "c"
-	unset.missingSetting = routing.NoAccount
 	secret := certSpec{issuer: api.IssuerSecret, certSecret: "tls", source: "secret 1", id: "secret 1"}
 
 	good := recordWithCertificate(ordered, start, 90*day)
+	refused := record{Attempts: attemptState{SpecID: unset.id}}
+	refused.Error = "an error that the status would show once the address is set"
 	own := recordWithCertificate(private, start, leafLifetime)
 	copied := recordWithCertificate(secret, start, 90*day)
 	for name, c := range map[string]struct {
@@ -154,9 +154,10 @@ func TestWhatIsDue(t *testing.T) {
 		do    action
 		error string
 	}{
-		"no address":               {record{}, unset, start, actionNone, routing.NoAccount},
+		"no address":               {record{}, unset, start, actionNone, ""},
+		"no address, earlier text": {refused, unset, start, actionNone, ""},
 		"address removed":          {good, unset, start, actionNone, ""},
-		"address removed, and due": {good, unset, start.Add(61 * day), actionNone, routing.NoAccount},
+		"address removed, and due": {good, unset, start.Add(61 * day), actionNone, ""},
 		"another directory":        {good, other, start, actionOrder, ""},
 		"another issuer":           {good, private, start, actionSignLeaf, ""},
 		"no route":                 {good, certSpec{}, start.Add(89 * day), actionNone, ""},

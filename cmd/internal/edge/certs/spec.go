@@ -17,9 +17,8 @@ type certSpec struct {
 	keySecret  string // the name of the secret with the private key, if the key is not in certSecret
 
 	// These fields are for api.IssuerACME.
-	usesDNS        bool   // the name gets DNS challenges instead of HTTP challenges
-	profile        string // the CA's profile, or "" for its default
-	missingSetting string // tells the user what to set, if no certificate can be ordered
+	usesDNS bool   // the name gets DNS challenges instead of HTTP challenges
+	profile string // the CA's profile, or "" for its default
 
 	// source identifies where the certificate must come from. A stored certificate with another source is replaced.
 	// For ACME it is the server's directory URL, or "" if a setting is missing. Otherwise it is the issuer, followed by

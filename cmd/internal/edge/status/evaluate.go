@@ -139,10 +139,6 @@ func (e evaluator) evaluateCertificate(route api.Route) (status *api.Certificate
 			return status, false
 		}
 	}
-	if status.Error == routing.NoAccount || status.Error == routing.NoDNSProvider(route.Host) {
-		// The stored error is out of date: the leader has not seen the changed settings or route yet.
-		status.Error = ""
-	}
 
 	needsCertificate := status.Serial == "" || stored.Issuer != route.Issuer || status.NotAfter.Before(e.now)
 	retriesSoon := usesACME && status.Next.Before(e.now.Add(pendingRetryWindow))
