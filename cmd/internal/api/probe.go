@@ -28,7 +28,7 @@ const (
 // Grade ranks the answers to a route's check. The deploy, the status and doctor all judge by it.
 type Grade int
 
-// The grades, worst first.
+// The grades, worst first. Their numbers are stored.
 const (
 	GradeBroken   Grade = iota // 5xx, endless redirects, or no HTTP
 	GradeSlow                  // no answer in time

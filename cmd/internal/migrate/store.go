@@ -74,6 +74,7 @@ func storeMigrations() []storeMigration {
 		{"servers without a restart policy", announceReturningServers},
 		{"stops of services", moveStopsOutOfSpecs},
 		{"counters of restarts", mergeRestartCounters},
+		{"grades of routes", decodeBaselines},
 	}
 }
 

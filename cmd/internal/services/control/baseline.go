@@ -88,12 +88,15 @@ func (c Contents) baselineForReplacement(ctx context.Context, noun, ref string) 
 }
 
 // requiredRoutes returns the part of the change's baseline that the service's new replicas must answer.
-func (c change) requiredRoutes() (names []string) {
+func (c change) requiredRoutes() verdict.Baseline {
 	if c.rollback != "" {
 		return nil // there is nothing better to go back to
 	}
+	required := verdict.Baseline{}
 	for _, route := range judgedRoutes(c.spec) {
-		names = append(names, c.baseline.For(route)...)
+		if c.baseline.Has(route) {
+			required[route.Name()] = c.baseline[route.Name()]
+		}
 	}
-	return names
+	return required
 }

@@ -63,6 +63,13 @@ func OtherSpecs(services []*Service, except string) (specs []swarm.ServiceSpec) 
 	return specs
 }
 
+// RouteAnswer is how well a route has responded.
+type RouteAnswer struct {
+	Grade api.Grade // the best that any replica has reached
+	// Served is set if a replica has answered its probe, and the proxies did not see many real requests fail.
+	Served bool `json:",omitempty"`
+}
+
 // Certificate is a name's chain and key, whoever has issued them. The leader writes it. A worker sees it only if it has a proxy.
 type Certificate struct {
 	Name   string

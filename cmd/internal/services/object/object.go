@@ -60,8 +60,8 @@ type Service struct {
 	// RestoredAsFinished is set if the service comes from a backup, and had done its work. A backup has no tasks that would show that.
 	RestoredAsFinished bool `json:"restoredAsFinished,omitempty"`
 
-	// Baseline names the routes that answered before the last update. While that update lasts, new replicas must answer them.
-	Baseline []string `json:"baseline,omitempty"`
+	// Baseline has the routes that answered before the last update. While that update lasts, new replicas must answer them.
+	Baseline map[string]RouteAnswer `json:"routeAnswers,omitempty"`
 
 	// Rebalance requests that the replicas be spread evenly. The API sets it, and the leader clears it when done.
 	Rebalance bool `json:"rebalance,omitempty"`

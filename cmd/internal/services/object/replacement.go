@@ -28,8 +28,8 @@ type Replacement struct {
 	Former string
 	// Operation is the ID of the latest operation that gives the Current version to services, until that has reported its outcome.
 	Operation string `json:",omitempty"`
-	// Baseline names the routes of the services that answered before the replacement.
-	Baseline []string `json:",omitempty"`
+	// Baseline has the routes of the services that answered before the replacement.
+	Baseline map[string]RouteAnswer `json:"RouteAnswers,omitempty"`
 
 	Rev store.Revision `json:"-"` // of the key
 }

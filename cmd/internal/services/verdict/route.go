@@ -34,7 +34,7 @@ func (t *RouteTracker) Evaluate(
 	current := NewBaseline(probes)
 	i := slices.IndexFunc(probes, func(probe api.ReplicaProbe) bool {
 		inMaintenance := probe.Healthy && probe.Result.Status == http.StatusServiceUnavailable
-		failsVisitors := probe.VisitorsFail && baseline.wasServed(probe.Route)
+		failsVisitors := probe.VisitorsFail && baseline[probe.Route.Name()].Served
 		return (baseline.isWorse(current, probe) || failsVisitors) && !inMaintenance
 	})
 	if i < 0 {

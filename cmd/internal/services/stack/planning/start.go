@@ -30,7 +30,7 @@ type RolloutPlan struct {
 	// DataGuard is set if the steps undo a failed rollout.
 	DataGuard *DataGuard `json:",omitempty"`
 	// Baseline holds the routes that answered before the rollout, and must answer after it.
-	Baseline verdict.Baseline `json:",omitempty"`
+	Baseline verdict.Baseline `json:"RouteAnswers,omitempty"`
 	// UpgradesDatabase gives those routes more time: see upgradesDatabase.
 	UpgradesDatabase bool `json:",omitempty"`
 
