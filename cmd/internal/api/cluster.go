@@ -41,7 +41,7 @@ type ClusterUpdateRequest struct {
 // MaxFailoverDelay bounds ClusterUpdateRequest.FailoverDelay.
 const MaxFailoverDelay = 24 * time.Hour
 
-// MissedHeartbeats is the failover delay in periods of docker's --dispatcher-heartbeat, as in Swarm. That period is what is stored.
+// MissedHeartbeats is the failover delay in periods of docker's --dispatcher-heartbeat, as in Swarm.
 const MissedHeartbeats = 3
 
 // ClusterUpdateProgress is the body of GET /cluster/update.

@@ -75,6 +75,7 @@ func storeMigrations() []storeMigration {
 		{"stops of services", moveStopsOutOfSpecs},
 		{"counters of restarts", mergeRestartCounters},
 		{"grades of routes", decodeBaselines},
+		{"the failover delay", moveFailoverDelay},
 	}
 }
 

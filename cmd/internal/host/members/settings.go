@@ -47,7 +47,7 @@ func (ms *Members) SwarmUpdate(ctx context.Context, version uint64, spec swarm.S
 		}
 	}
 
-	err = ms.putSettings(ctx, was, spec)
+	err = ms.putSettings(ctx, withSpec(was, spec))
 	if errdefs.IsConflict(err) {
 		return errSettingsChanged()
 	}
@@ -70,7 +70,7 @@ func (ms *Members) setFailoverDelay(ctx context.Context, delay time.Duration) er
 	if err != nil {
 		return ms.cfg.Quorum.Explain("set the failover delay", err)
 	}
-	settings.SetFailoverDelay(delay)
+	settings.Spec.Dispatcher.HeartbeatPeriod = delay / api.MissedHeartbeats
 	return ms.SwarmUpdate(ctx, ms.metaOf(settings).Version.Index, settings.Spec)
 }
 
@@ -85,7 +85,7 @@ func (ms *Members) setFastPath(ctx context.Context, on bool) error {
 	settings, err := object.ReadSettings(ctx, ms.cfg.LocalStore.Store(), store.ReadFromLeader)
 	if err == nil {
 		settings.FastPath = on
-		err = ms.putSettings(ctx, settings, settings.Spec)
+		err = ms.putSettings(ctx, settings)
 	}
 	if err != nil {
 		return ms.cfg.Quorum.Explain("set the fast path", err)
@@ -101,7 +101,7 @@ func errSettingsChanged() error {
 func (ms *Members) initSettings(ctx context.Context, spec swarm.Spec) error {
 	was, err := object.ReadSettings(ctx, ms.cfg.LocalStore.Store(), true)
 	if err == nil {
-		err = ms.putSettings(ctx, was, spec)
+		err = ms.putSettings(ctx, withSpec(was, spec))
 	}
 	if err != nil {
 		return fmt.Errorf("the cluster is open, but has the default settings; docker swarm update changes them: %w", err)
@@ -109,13 +109,21 @@ func (ms *Members) initSettings(ctx context.Context, spec swarm.Spec) error {
 	return nil
 }
 
-func (ms *Members) putSettings(ctx context.Context, was object.Settings, spec swarm.Spec) error {
-	now := was
-	now.Spec = spec
-	now.Created = ms.metaOf(was).CreatedAt
-	now.Updated = time.Now().UTC()
-	unchanged := []store.Cond{{Key: object.KeySettings, Rev: was.Rev}}
-	return store.PutJSON(ctx, ms.cfg.LocalStore.Store(), unchanged, map[string]any{object.KeySettings: now})
+// withSpec returns the settings with what a request in Docker's form has chosen.
+func withSpec(s object.Settings, spec swarm.Spec) object.Settings {
+	period := min(max(spec.Dispatcher.HeartbeatPeriod, 0), api.MaxFailoverDelay/api.MissedHeartbeats)
+	s.ChosenFailoverDelay = (api.MissedHeartbeats * period).Round(time.Millisecond)
+	s.Spec = spec
+	s.Spec.Dispatcher.HeartbeatPeriod = 0
+	return s
+}
+
+// putSettings stores the settings, unless they have changed since they were read.
+func (ms *Members) putSettings(ctx context.Context, s object.Settings) error {
+	s.Created = ms.metaOf(s).CreatedAt
+	s.Updated = time.Now().UTC()
+	unchanged := []store.Cond{{Key: object.KeySettings, Rev: s.Rev}}
+	return store.PutJSON(ctx, ms.cfg.LocalStore.Store(), unchanged, map[string]any{object.KeySettings: s})
 }
 
 // metaOf returns the version and dates of the settings. If they were never written, they are as old as the oldest member.
@@ -141,6 +149,7 @@ func (ms *Members) showSettings(ctx context.Context, info *swarm.Info) {
 		info.Error = err.Error()
 	}
 	info.Cluster.Meta, info.Cluster.Spec = ms.metaOf(s), withDefaults(s.Spec)
+	info.Cluster.Spec.Dispatcher.HeartbeatPeriod = s.FailoverDelay() / api.MissedHeartbeats
 
 	if names := inert(info.Cluster.Spec); len(names) > 0 {
 		info.Warnings = append(info.Warnings, "WARNING: these swarm settings have no effect, "+
@@ -174,7 +183,6 @@ func withDefaults(s swarm.Spec) swarm.Spec {
 	}
 
 	s.Orchestration.TaskHistoryRetentionLimit = cmp.Or(s.Orchestration.TaskHistoryRetentionLimit, new(int64(object.DefaultHistory)))
-	s.Dispatcher.HeartbeatPeriod = cmp.Or(s.Dispatcher.HeartbeatPeriod, 5*time.Second)
 	s.CAConfig.NodeCertExpiry = certExpiry
 	s.Raft = swarm.RaftConfig{
 		SnapshotInterval:           cmp.Or(s.Raft.SnapshotInterval, 10000),

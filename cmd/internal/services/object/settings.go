@@ -1,6 +1,7 @@
 package object
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -12,7 +13,6 @@ import (
 
 	"github.com/minictl/minictl/cluster/data/keyspace"
 	"github.com/minictl/minictl/cluster/store"
-	"github.com/minictl/minictl/cmd/internal/api"
 )
 
 // KeySettings holds the Settings.
@@ -26,6 +26,8 @@ type Settings struct {
 	Spec    swarm.Spec `json:"spec"`
 	Created time.Time  `json:"created"`
 	Updated time.Time  `json:"updated"`
+	// ChosenFailoverDelay is 0 for the default. In the API it is the heartbeat period, which Spec lacks.
+	ChosenFailoverDelay time.Duration `json:"failoverDelay,omitempty"`
 	// FastPath lets overlay packets skip the hosts' firewalls.
 	FastPath bool `json:"fastPath,omitempty"`
 	// Rehearsal is set in a trial copy of a cluster that may still run. It must leave that cluster's jobs, alerts, certificates, file
@@ -75,14 +77,5 @@ const DefaultFailoverDelay = 15 * time.Second
 
 // FailoverDelay returns how long a host may be silent before its replicas are replaced.
 func (s *Settings) FailoverDelay() time.Duration {
-	period := s.Spec.Dispatcher.HeartbeatPeriod
-	if period <= 0 {
-		return DefaultFailoverDelay
-	}
-	return (api.MissedHeartbeats * min(period, api.MaxFailoverDelay/api.MissedHeartbeats)).Round(time.Millisecond)
-}
-
-// SetFailoverDelay changes the result of FailoverDelay.
-func (s *Settings) SetFailoverDelay(delay time.Duration) {
-	s.Spec.Dispatcher.HeartbeatPeriod = delay / api.MissedHeartbeats
+	return cmp.Or(s.ChosenFailoverDelay, DefaultFailoverDelay)
 }
