@@ -113,19 +113,20 @@ func volumesWithoutCopies(ctx context.Context, s store.Store, services []*object
 // writtenProjectPaths returns the paths in projects' folders that services write to through bind mounts, and do not exclude.
 func writtenProjectPaths(ctx context.Context, s store.Store, services []*object.Service) (paths []string, err error) {
 	foldersOf := map[string][]string{}
-	err = editTrees(ctx, s, object.KeyStack, func(stack jsonTree) {
+	stacks, err := readTrees(ctx, s, object.KeyStack)
+	if err != nil {
+		return nil, err
+	}
+	for _, stack := range stacks {
 		name, folder := stack.text("Name"), stack.text("Folder")
 		if folder == "" {
-			return
+			continue
 		}
 		foldersOf[name] = []string{folder}
 		relativeMounts, _ := url.ParseQuery(stack.text("Mounts")) // a damaged part is left out
 		for relative := range relativeMounts {
 			foldersOf[name] = append(foldersOf[name], path.Join(folder, relative))
 		}
-	})
-	if err != nil {
-		return nil, err
 	}
 
 	for _, service := range services {

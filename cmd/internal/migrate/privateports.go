@@ -77,10 +77,11 @@ func markMappings(record rawFields, requests []portmap.Request) (isChanged bool)
 // announcePortAddresses changes nothing. It names the services' ports that become private, and the stacks whose files may have addresses.
 func announcePortAddresses(ctx context.Context, c Cluster) error {
 	var private, stacks []string
-	err := editTrees(ctx, c.Store, "service/", func(record jsonTree) {
+	records, err := readTrees(ctx, c.Store, "service/")
+	for _, record := range records {
 		var service object.Service
 		if json.Unmarshal(record.encode(), &service) != nil {
-			return
+			continue
 		}
 
 		for _, port := range service.Endpoint.Spec.Ports {
@@ -93,7 +94,7 @@ func announcePortAddresses(ctx context.Context, c Cluster) error {
 		if stack := service.Spec.Labels[api.LabelStack]; stack != "" && len(published) > 0 && !slices.ContainsFunc(published, hasAddress) {
 			stacks = append(stacks, stack)
 		}
-	})
+	}
 
 	if len(private) > 0 {
 		c.Notify("These services' database ports will answer only private addresses, even if their files say 0.0.0.0, which was not stored. " +

@@ -10,7 +10,8 @@ import (
 // stored spec does not say whether its file has restart: "no" or no restart at all, so only the next deploy can tell.
 func announceReturningServers(ctx context.Context, c Cluster) error {
 	var names []string
-	err := editTrees(ctx, c.Store, "service/", func(service jsonTree) {
+	services, err := readTrees(ctx, c.Store, "service/")
+	for _, service := range services {
 		spec := service.at("spec")
 		ports, _ := spec.at("EndpointSpec")["Ports"].([]any)
 		runOptions := spec.at("TaskTemplate", "ContainerSpec", "Labels").text("io.minictl.run-options")
@@ -20,7 +21,7 @@ func announceReturningServers(ctx context.Context, c Cluster) error {
 		if isLastingComposeSpec(spec) && isServer && lacksPolicy {
 			names = append(names, spec.text("Name"))
 		}
-	})
+	}
 	if len(names) > 0 {
 		c.Notify(fmt.Sprintf(`The replicas of %s come back after their host's reboot or loss. If the file says restart: "no", deploy it again.`,
 			commaList(names)))

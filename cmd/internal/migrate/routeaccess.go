@@ -3,6 +3,8 @@ package migrate
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -50,9 +52,11 @@ func announceRouteAccess(ctx context.Context, c Cluster) error {
 
 // readRoutes returns the valid routes of all services.
 func readRoutes(ctx context.Context, s store.Store) (routes []api.Route, err error) {
-	err = editTrees(ctx, s, "service/", func(service jsonTree) {
+	services, err := readTrees(ctx, s, "service/")
+	for _, id := range slices.Sorted(maps.Keys(services)) {
+		service := services[id]
 		valid, _ := api.Routes(map[string]string{api.LabelRoutes: service.at("spec", "Labels").text("io.minictl.routes")})
 		routes = append(routes, valid...)
-	})
+	}
 	return routes, err
 }

@@ -4,12 +4,8 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"fmt"
 	"slices"
-	"strings"
 	"time"
-
-	"github.com/minictl/minictl/cluster/store"
 )
 
 // addCausesAndAttempts gives tasks and their statuses the codes and counts by which hosts and leaders now apply a restart policy.
@@ -44,19 +40,6 @@ func addCausesAndAttempts(ctx context.Context, c Cluster) error {
 		}
 	}
 	return editTrees(ctx, c.Store, "task-status/", func(status jsonTree) { addCauses(status, permittedRuns[status.text("container")]) })
-}
-
-// readTrees returns the records under a prefix, by the rest of their keys.
-func readTrees(ctx context.Context, s store.Store, prefix string) (map[string]jsonTree, error) {
-	pairs, _, err := s.Range(ctx, prefix, store.ReadFromLeader)
-	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", prefix, err)
-	}
-	records := map[string]jsonTree{}
-	for _, pair := range pairs {
-		records[strings.TrimPrefix(pair.Key, prefix)], _ = decodeTree(pair.Value)
-	}
-	return records, nil
 }
 
 // lacksKeptAddresses reports whether a compose replica with data has a container from before such replicas kept their addresses.

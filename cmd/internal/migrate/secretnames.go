@@ -64,17 +64,19 @@ func renameHashedSecrets(ctx context.Context, c Cluster) error {
 func findHashedSecrets(ctx context.Context, c Cluster) (map[string]secretRenaming, error) {
 	renamings := map[string]secretRenaming{}
 	isNewName := map[string]bool{}
-	err := editTrees(ctx, c.Store, "secret/", func(secret jsonTree) {
+	secrets, err := readTrees(ctx, c.Store, "secret/")
+	for _, id := range slices.Sorted(maps.Keys(secrets)) { // a repeated run must choose the same version of a name
+		secret := secrets[id]
 		name := secret.at("spec").text("Name")
 		if _, isFound := renamings[name]; isFound || !mayEndInHash(secret, c.Sealer) {
-			return
+			continue
 		}
 
 		sum := sha256.Sum256([]byte(secret.text("id")))
 		newName := fmt.Sprintf("%s.%x", strings.TrimSuffix(name, path.Ext(name)), sum[:4])
 		renamings[name] = secretRenaming{name: newName, sourceID: secret.text("id")}
 		isNewName[newName] = true
-	})
+	}
 	maps.DeleteFunc(renamings, func(name string, _ secretRenaming) bool { return isNewName[name] })
 	return renamings, err
 }

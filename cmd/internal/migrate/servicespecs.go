@@ -74,6 +74,19 @@ func (t jsonTree) gzipped() []byte {
 	return compressed.Bytes()
 }
 
+// readTrees returns the records under a prefix, by the rest of their keys.
+func readTrees(ctx context.Context, s store.Store, prefix string) (map[string]jsonTree, error) {
+	pairs, _, err := s.Range(ctx, prefix, store.ReadFromLeader)
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w", prefix, err)
+	}
+	records := map[string]jsonTree{}
+	for _, pair := range pairs {
+		records[strings.TrimPrefix(pair.Key, prefix)], _ = decodeTree(pair.Value)
+	}
+	return records, nil
+}
+
 // editTrees calls edit for each record under a prefix, and stores those that it has changed. A damaged record stays as it is.
 func editTrees(ctx context.Context, s store.Store, prefix string, edit func(record jsonTree)) error {
 	pairs, _, err := s.Range(ctx, prefix, store.ReadFromLeader)

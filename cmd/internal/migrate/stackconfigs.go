@@ -27,7 +27,12 @@ type stackConfig struct {
 // convertStackConfigs turns each such stack into a record with releases, and deletes its configs.
 func convertStackConfigs(ctx context.Context, c Cluster) error {
 	stacks := map[string][]stackConfig{}
-	err := editTrees(ctx, c.Store, "config/", func(record jsonTree) {
+	records, err := readTrees(ctx, c.Store, "config/")
+	if err != nil {
+		return err
+	}
+	for _, id := range slices.Sorted(maps.Keys(records)) {
+		record := records[id]
 		labels := record.at("spec", "Labels")
 		config := stackConfig{id: record.text("id"), role: labels.text("io.minictl.deploy"), created: record.text("created"), labels: labels}
 		config.number, _ = strconv.Atoi(labels.text("io.minictl.deploy.release"))
@@ -39,9 +44,6 @@ func convertStackConfigs(ctx context.Context, c Cluster) error {
 		if name != "" && slices.Contains([]string{"release", "home", "lock"}, config.role) {
 			stacks[name] = append(stacks[name], config)
 		}
-	})
-	if err != nil {
-		return err
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(stacks)) {

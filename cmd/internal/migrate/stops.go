@@ -21,14 +21,15 @@ func moveStopsOutOfSpecs(ctx context.Context, c Cluster) error {
 	})
 }
 
-// mergeRestartCounters adds the container label io.minictl.deploy.restarts, which counted up to get new containers, to Docker's own
-// counter for that. A task that had its service's spec still has it.
+// labelRestarts was a container label, which counted up to get new containers.
+const labelRestarts = "io.minictl.deploy.restarts"
+
+// mergeRestartCounters adds labelRestarts to Docker's own counter. A task that had its service's spec still has it.
 func mergeRestartCounters(ctx context.Context, c Cluster) error {
-	const label = "io.minictl.deploy.restarts"
 	return editSpecsAndTasks(ctx, c.Store, func(spec jsonTree) {
 		task := spec.at("TaskTemplate")
 		labels := task.at("ContainerSpec", "Labels")
-		restarts, err := strconv.ParseUint(labels.text(label), 10, 64)
+		restarts, err := strconv.ParseUint(labels.text(labelRestarts), 10, 64)
 		if err != nil {
 			return
 		}
@@ -36,6 +37,6 @@ func mergeRestartCounters(ctx context.Context, c Cluster) error {
 		stored, _ := task["ForceUpdate"].(json.Number)
 		forced, _ := strconv.ParseUint(stored.String(), 10, 64) // it may be missing
 		task["ForceUpdate"] = forced + restarts
-		delete(labels, label)
+		delete(labels, labelRestarts)
 	})
 }

@@ -3,6 +3,8 @@ package migrate
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/minictl/minictl/cluster/data/keyspace"
@@ -22,8 +24,12 @@ func announceUnknownLabels(ctx context.Context, c Cluster) error {
 		{"secret", keyspace.SecretPrefix},
 		{"config", keyspace.ConfigPrefix},
 	} {
-		if err := editTrees(ctx, c.Store, kind.prefix, func(record jsonTree) { announceLabelsOf(c.Notify, kind.noun, record) }); err != nil {
+		records, err := readTrees(ctx, c.Store, kind.prefix)
+		if err != nil {
 			return err
+		}
+		for _, id := range slices.Sorted(maps.Keys(records)) {
+			announceLabelsOf(c.Notify, kind.noun, records[id])
 		}
 	}
 
@@ -38,7 +44,7 @@ func announceUnknownLabels(ctx context.Context, c Cluster) error {
 		}
 		node, _ := decodeTree(pair.Value)
 		spec, _ := decodeTree(stored.Value)
-		announceMistakes(c.Notify, "node "+node.text("name"), labelcheck.In(labelcheck.Node, textsOf(spec.at("labels"))))
+		announceMistakes(c.Notify, "node "+node.text("name"), labelcheck.In(labelcheck.Node, labelsOf(spec.at("labels"))))
 	}
 	return nil
 }
@@ -68,20 +74,20 @@ func announceLabelsOf(notify func(string), noun string, record jsonTree) {
 	var mistakes labelcheck.Mistakes
 	switch noun {
 	case "service":
-		mistakes = labelcheck.InServiceLabels(textsOf(spec.at("Labels")), textsOf(spec.at("TaskTemplate", "ContainerSpec", "Labels")))
+		mistakes = labelcheck.InServiceLabels(labelsOf(spec.at("Labels")), labelsOf(spec.at("TaskTemplate", "ContainerSpec", "Labels")))
 	case "container":
-		labels := textsOf(spec.at("config", "Labels"))
+		labels := labelsOf(spec.at("config", "Labels"))
 		if labels["com.docker.swarm.service.name"] == "" { // a replica's service is named instead
 			mistakes = labelcheck.In(labelcheck.Container, labels)
 		}
 	case "network":
-		mistakes = labelcheck.InNetwork(textsOf(record.at("labels")), textsOf(record.at("options")))
+		mistakes = labelcheck.InNetwork(labelsOf(record.at("labels")), labelsOf(record.at("options")))
 	case "volume":
-		mistakes = labelcheck.In(labelcheck.Volume, textsOf(record.at("labels")))
+		mistakes = labelcheck.In(labelcheck.Volume, labelsOf(record.at("labels")))
 	case "secret":
-		mistakes = labelcheck.In(labelcheck.Secret, textsOf(spec.at("Labels")))
+		mistakes = labelcheck.In(labelcheck.Secret, labelsOf(spec.at("Labels")))
 	case "config":
-		mistakes = labelcheck.In(labelcheck.Config, textsOf(spec.at("Labels")))
+		mistakes = labelcheck.In(labelcheck.Config, labelsOf(spec.at("Labels")))
 	}
 	announceMistakes(notify, noun+" "+strings.TrimPrefix(name, "/"), mistakes)
 }
@@ -92,11 +98,13 @@ func announceMistakes(notify func(string), object string, mistakes labelcheck.Mi
 	}
 }
 
-// textsOf returns an object whose values are strings.
-func textsOf(object jsonTree) map[string]string {
+// labelsOf returns an object whose values are strings, without the labels that minictl has set itself and later migrations convert.
+func labelsOf(object jsonTree) map[string]string {
 	texts := map[string]string{}
 	for key := range object {
-		texts[key] = object.text(key)
+		if !slices.Contains([]string{labelTagged, labelGivenAttributes, labelRestarts}, key) {
+			texts[key] = object.text(key)
+		}
 	}
 	return texts
 }

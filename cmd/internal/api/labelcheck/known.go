@@ -89,6 +89,5 @@ func isSetByMinictl(key string) bool {
 		"kept.crashed", "kept.path", "kept.service", "kept.size",
 		"deploy", "deploy.filling", "deploy.pre-start-of",
 		"deploy.files", "deploy.files.access", "deploy.files.original", "deploy.files.replaces", "deploy.files.restore", "deploy.files.unowned",
-		"deploy.given-attributes", "deploy.restarts", "deploy.tagged", // of earlier releases, whose labels an upgrade checks before it converts them
 	}, name)
 }
