@@ -27,7 +27,6 @@ func (d *daemon) newServices() *control.Control {
 		Addresses: d.host.ServiceLeases,
 		Sealer:    d.cluster.Secrets,
 		Images:    d.images,
-		Workers:   func() []string { return workers(d.cluster) },
 
 		StoreError:    d.storeError,
 		ProbeReplicas: clusterProber(d.cluster).Probe,

@@ -42,7 +42,6 @@ func runLeaderLoops(
 		Node:         func() string { return string(cl.View.Self().ID) },
 		Nodes:        h.Members.ServiceNodes,
 		NodesChanged: nodesChanged,
-		Workers:      func() []string { return workers(cl) },
 		OffIngress:   h.Networks.Routes.OffIngress,
 		Addresses:    h.ServiceLeases,
 		Edge:         h.Networks.Global,

@@ -23,7 +23,6 @@ func (d *daemon) newOneOffs() oneOffs {
 			Service: d.services.OneOffService,
 			Self:    self,
 			Nodes:   h.Members.ServiceNodes,
-			Workers: func() []string { return workers(cl) },
 		},
 		host: &oneoff.Host{
 			Translator: agent.Translator{Images: d.images, NetworkName: d.networkName},

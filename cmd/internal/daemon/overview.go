@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/moby/moby/api/types/network"
-	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/data/node"
@@ -75,7 +74,7 @@ func (d *daemon) observe(ctx context.Context, networks map[string]bool) (service
 	}
 
 	f := servicestatus.Facts{
-		Now: time.Now(), Self: string(d.cluster.View.Self().ID), Nodes: map[string]swarm.Node{}, Leaderless: !d.cluster.LocalStore.HasLeader(),
+		Now: time.Now(), Self: string(d.cluster.View.Self().ID), Nodes: map[string]object.Node{}, Leaderless: !d.cluster.LocalStore.HasLeader(),
 		Routed: d.host.Backends.Routed(maps.Keys(networks)), Networks: networks, Announced: d.host.Backends.Announced,
 	}
 	for _, n := range nodes {

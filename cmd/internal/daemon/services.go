@@ -13,16 +13,6 @@ import (
 	"github.com/minictl/minictl/runtime/oomscore"
 )
 
-// workers returns the IDs of the cluster's workers.
-func workers(cl *cluster.Cluster) (ids []string) {
-	for _, m := range cl.View.Members() {
-		if m.IsWorker() {
-			ids = append(ids, string(m.ID))
-		}
-	}
-	return ids
-}
-
 // runTasks runs the tasks that are assigned to this host.
 func (d *daemon) runTasks(ctx context.Context, g *errgroup.Group) {
 	cl, h := d.cluster, d.host

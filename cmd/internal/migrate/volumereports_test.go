@@ -32,9 +32,10 @@ func TestReplicaStaysWithAConvertedReport(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	nodes := view.Nodes([]swarm.Node{
-		{ID: "a", Status: swarm.NodeStatus{State: swarm.NodeStateDown}}, {ID: "b", Status: swarm.NodeStatus{State: swarm.NodeStateReady}},
-	}, nil)
+	nodes := view.Nodes([]object.Node{
+		{Node: swarm.Node{ID: "a", Status: swarm.NodeStatus{State: swarm.NodeStateDown}}},
+		{Node: swarm.Node{ID: "b", Status: swarm.NodeStatus{State: swarm.NodeStateReady}}},
+	})
 
 	service := &object.Service{ID: "1"}
 	service.Spec.Name = "db"

@@ -444,15 +444,15 @@ func (h *host) Instances() []volume.Instance {
 // What services have to know of the cluster.
 
 // nodes are the hosts as the scheduler is told of them.
-func (h *host) nodes(ctx context.Context) ([]swarm.Node, error) {
+func (h *host) nodes(ctx context.Context) ([]object.Node, error) {
 	specs, err := node.Specs(ctx, h.cluster.LocalStore.Store())
 	if err != nil {
 		return nil, err
 	}
 
-	var out []swarm.Node
+	var out []object.Node
 	for _, m := range h.cluster.View.Members() {
-		n := swarm.Node{ID: string(m.ID)}
+		n := object.Node{Node: swarm.Node{ID: string(m.ID)}}
 		n.Description.Hostname = m.Name
 		n.Spec.Availability = swarm.NodeAvailability(specs[m.ID].Availability)
 		if n.Spec.Availability == "" {
@@ -483,10 +483,11 @@ func (h *host) ServiceNetworks(ctx context.Context, look func([]object.Network) 
 }
 
 func (h *host) NodeList(ctx context.Context, _ api.Filters) ([]swarm.Node, error) {
-	return h.nodes(ctx)
+	nodes, err := h.nodes(ctx)
+	return object.SwarmNodes(nodes), err
 }
 
-func (h *host) ServiceNodes(ctx context.Context) ([]swarm.Node, error) { return h.nodes(ctx) }
+func (h *host) ServiceNodes(ctx context.Context) ([]object.Node, error) { return h.nodes(ctx) }
 
 func (h *host) NodeInspect(context.Context, string) (swarm.Node, error) {
 	return swarm.Node{}, errdefs.ErrNotFound

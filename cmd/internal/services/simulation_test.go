@@ -459,7 +459,7 @@ func (s *simulation) replicas(view *host, on []*host) error {
 	}
 
 	takes := func(h *host) bool {
-		return slices.ContainsFunc(nodes, func(n swarm.Node) bool {
+		return slices.ContainsFunc(nodes, func(n object.Node) bool {
 			return n.Description.Hostname == h.cfg.Name && n.Spec.Availability != swarm.NodeAvailabilityDrain
 		})
 	}

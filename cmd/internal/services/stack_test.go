@@ -76,7 +76,7 @@ func TestStackWaitsForASilentMigration(t *testing.T) {
 		a.s.cut(func(from, to *host) bool { return from == silent || to == silent })
 		a.until("host that is down", func() bool {
 			nodes, err := other.nodes(t.Context())
-			return err == nil && slices.ContainsFunc(nodes, func(n swarm.Node) bool { return n.Status.State == swarm.NodeStateDown })
+			return err == nil && slices.ContainsFunc(nodes, func(n object.Node) bool { return n.Status.State == swarm.NodeStateDown })
 		})
 		a.pass(10 * time.Second)
 		a.s.cut(nil)
@@ -507,7 +507,7 @@ func (a *application) ends(number int, state api.ReleaseState, version string) {
 
 func (h *host) newStacks() *stack.Stacks {
 	observe := func(ctx context.Context, _ map[string]bool) (servicestatus.Facts, error) {
-		f := servicestatus.Facts{Now: time.Now(), Nodes: map[string]swarm.Node{}}
+		f := servicestatus.Facts{Now: time.Now(), Nodes: map[string]object.Node{}}
 		nodes, err := h.nodes(ctx)
 		for _, n := range nodes {
 			f.Nodes[n.ID] = n

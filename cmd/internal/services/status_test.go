@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/moby/moby/api/types/swarm"
-
 	"github.com/minictl/minictl/cmd/internal/services/control"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
@@ -33,7 +31,7 @@ func (h *host) counts() error {
 // observe collects the facts that a daemon would, while it has a leader.
 func (h *host) observe(ctx context.Context, networks map[string]bool) (servicestatus.Facts, error) {
 	f := servicestatus.Facts{
-		Now: time.Now(), Self: string(h.cluster.View.Self().ID), Nodes: map[string]swarm.Node{}, Networks: networks,
+		Now: time.Now(), Self: string(h.cluster.View.Self().ID), Nodes: map[string]object.Node{}, Networks: networks,
 		Routed: map[servicestatus.Container]bool{},
 	}
 	for _, r := range h.cluster.Endpoints.Records(shop) {

@@ -179,7 +179,7 @@ func (c *simCluster) boot(h *host) {
 		Fetch: func(context.Context, string, string) error { return nil }, ConvertLeftovers: d.copies.ConvertLeftovers, PinToData: pinToData,
 	})
 	d.control = control.New(control.Config{
-		Log: log, Store: st, Cluster: d, Images: d, Sealer: d, Workers: c.workers, PinToData: pinToData,
+		Log: log, Store: st, Cluster: d, Images: d, Sealer: d, PinToData: pinToData,
 		ConvertLeftovers: func(ctx context.Context, nodeID string, names []string) error {
 			return d.copies.ConvertLeftovers(ctx, nodeID, names, d)
 		},
@@ -203,7 +203,7 @@ func (c *simCluster) boot(h *host) {
 
 	runner := leadership.Runner{Log: log, IsLeader: func() bool { return c.leader() == d }}
 	orchestrator := leader.Loop(leader.Config{
-		Log: log, Store: st, Node: self, Nodes: c.ServiceNodes, NodesChanged: d.nodesChanged, Workers: c.workers, Addresses: d,
+		Log: log, Store: st, Node: self, Nodes: c.ServiceNodes, NodesChanged: d.nodesChanged, Addresses: d,
 	})
 	d.loops.Go(func() {
 		runner.Run(d.ctx, orchestrator, leadership.Loop{Run: d.stacks.Lead}, leadership.Loop{Run: d.copies.Lead})
@@ -219,15 +219,8 @@ func (c *simCluster) leader() *daemon {
 	return nil
 }
 
-func (c *simCluster) workers() (ids []string) {
-	for _, h := range c.hostsWhere(func(h *host) bool { return h.isWorker }) {
-		ids = append(ids, h.name)
-	}
-	return ids
-}
-
 func (c *simCluster) observe(ctx context.Context, _ map[string]bool) (servicestatus.Facts, error) {
-	facts := servicestatus.Facts{Now: time.Now(), Nodes: map[string]swarm.Node{}}
+	facts := servicestatus.Facts{Now: time.Now(), Nodes: map[string]object.Node{}}
 	nodes, err := c.ServiceNodes(ctx)
 	for _, n := range nodes {
 		facts.Nodes[n.ID] = n
@@ -235,7 +228,7 @@ func (c *simCluster) observe(ctx context.Context, _ map[string]bool) (servicesta
 	return facts, err
 }
 
-func (c *simCluster) ServiceNodes(context.Context) (nodes []swarm.Node, _ error) {
+func (c *simCluster) ServiceNodes(context.Context) (nodes []object.Node, _ error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, h := range c.hosts {
@@ -244,17 +237,21 @@ func (c *simCluster) ServiceNodes(context.Context) (nodes []swarm.Node, _ error)
 		if h.isDrained {
 			n.Spec.Availability = swarm.NodeAvailabilityDrain
 		}
-		nodes = append(nodes, n)
+		if h.isWorker {
+			n.Spec.Role = swarm.NodeRoleWorker
+		}
+		nodes = append(nodes, object.NodeOf(n))
 	}
 	return nodes, nil
 }
 
 func (c *simCluster) NodeList(ctx context.Context, _ api.Filters) ([]swarm.Node, error) {
-	return c.ServiceNodes(ctx)
+	nodes, err := c.ServiceNodes(ctx)
+	return object.SwarmNodes(nodes), err
 }
 
 func (c *simCluster) NodeInspect(ctx context.Context, ref string) (swarm.Node, error) {
-	nodes, _ := c.ServiceNodes(ctx)
+	nodes, _ := c.NodeList(ctx, nil)
 	if i := slices.IndexFunc(nodes, func(n swarm.Node) bool { return n.ID == ref }); i >= 0 {
 		return nodes[i], nil
 	}

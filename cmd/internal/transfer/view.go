@@ -29,7 +29,7 @@ type Cluster interface {
 // Nodes describes the cluster's hosts.
 type Nodes interface {
 	// ServiceNodes lists the hosts as the scheduler sees them: a host that is leaving the cluster is paused.
-	ServiceNodes(ctx context.Context) ([]swarm.Node, error)
+	ServiceNodes(ctx context.Context) ([]object.Node, error)
 	NodeInspect(ctx context.Context, ref string) (swarm.Node, error)
 }
 
@@ -102,12 +102,12 @@ func (l *ViewLoader) loadNodes(ctx context.Context, fresh bool) ([]object.Node, 
 
 	var nodes []object.Node
 	for _, member := range l.Cluster.Members() {
-		i := slices.IndexFunc(hosts, func(host swarm.Node) bool { return host.ID == string(member.ID) })
+		i := slices.IndexFunc(hosts, func(host object.Node) bool { return host.ID == string(member.ID) })
 		if i < 0 || member.Witness {
 			continue
 		}
 
-		node := object.Node{Node: hosts[i], Worker: member.IsWorker()}
+		node := object.Node{Node: hosts[i].Node, Worker: member.IsWorker()}
 		for _, report := range reports {
 			if report.Node == node.ID {
 				node.Volumes = report.Instances

@@ -36,26 +36,25 @@ func (ms *Members) NodeList(ctx context.Context, f api.Filters) ([]swarm.Node, e
 
 // ServiceNodes lists the nodes for the services. One that lacks only its daemon is unknown rather than down: its containers still run.
 // One that is leaving is paused.
-func (ms *Members) ServiceNodes(ctx context.Context) ([]swarm.Node, error) {
+func (ms *Members) ServiceNodes(ctx context.Context) ([]object.Node, error) {
 	members := ms.cfg.Cluster.Members()
-	nodes, err := ms.swarmNodes(ctx, members, swarm.TLSInfo{})
+	hosts, err := ms.swarmNodes(ctx, members, swarm.TLSInfo{})
 	if err != nil {
 		return nil, ms.cfg.Quorum.Explain("list nodes", err)
 	}
 
-	for i, n := range nodes {
+	var nodes []object.Node
+	for i, m := range members {
+		n := object.NodeOf(hosts[i])
+		n.Awaited = m.Awaited
+		n.OtherProtocol = m.OtherProtocol
 		if cluster.StateOf(members, n.ID) == cluster.DaemonDown {
-			nodes[i].Status.State = swarm.NodeStateUnknown
-		}
-		if slices.ContainsFunc(members, func(m cluster.Member) bool { return m.Awaited && string(m.ID) == n.ID }) {
-			nodes[i].Status.Message = object.MessageAwaited
-		}
-		if slices.ContainsFunc(members, func(m cluster.Member) bool { return m.OtherProtocol && string(m.ID) == n.ID }) {
-			nodes[i].Status.Message = object.MessageOtherProtocol
+			n.Status.State = swarm.NodeStateUnknown
 		}
 		if n.Spec.Availability == swarm.NodeAvailabilityActive && ms.stored(ctx, n.ID).Leaving {
-			nodes[i].Spec.Availability = swarm.NodeAvailabilityPause
+			n.Spec.Availability = swarm.NodeAvailabilityPause
 		}
+		nodes = append(nodes, n)
 	}
 	return nodes, nil
 }
@@ -160,7 +159,7 @@ func (ms *Members) checkProxyRemains(ctx context.Context, now swarm.Node, spec s
 	}
 
 	hosts, err := ms.ServiceNodes(ctx)
-	if err != nil || slices.ContainsFunc(hosts, func(n swarm.Node) bool { return n.ID != now.ID && hasProxy(n.Spec) }) {
+	if err != nil || slices.ContainsFunc(hosts, func(n object.Node) bool { return n.ID != now.ID && hasProxy(n.Spec) }) {
 		return err
 	}
 	return object.RefuseIfRouted(ctx, st)
@@ -203,7 +202,7 @@ func (ms *Members) checkNodeSpec(now swarm.Node, spec swarm.NodeSpec) error {
 	return nil
 }
 
-// swarmNodes returns members in docker's form.
+// swarmNodes returns members in docker's form, in the same order.
 func (ms *Members) swarmNodes(ctx context.Context, members []cluster.Member, tls swarm.TLSInfo) ([]swarm.Node, error) {
 	specs, err := node.Specs(ctx, ms.cfg.LocalStore.Store())
 	if err != nil {

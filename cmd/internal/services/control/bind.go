@@ -19,16 +19,13 @@ import (
 // Bindings lists and changes the bindings of replicas to volumes.
 type Bindings struct {
 	records          records
-	workers          func() []string                                                // optional
 	convertLeftovers func(ctx context.Context, nodeID string, names []string) error // optional
 	pinToData        func(ctx context.Context) error                                // optional
 }
 
 // Bindings returns the Bindings with the settings of c.
 func (c *Control) Bindings() Bindings {
-	return Bindings{
-		records: c.records(), workers: c.Workers, convertLeftovers: c.ConvertLeftovers, pinToData: c.PinToData,
-	}
+	return Bindings{records: c.records(), convertLeftovers: c.ConvertLeftovers, pinToData: c.PinToData}
 }
 
 // BindState reads what placing replicas with volumes depends on.
@@ -38,8 +35,12 @@ func (bs Bindings) BindState(ctx context.Context, fresh bool) (volumebinding.Sta
 		return volumebinding.State{}, bs.records.cluster.Explain("read services' volumes", err)
 	}
 	hosts, err := bs.records.cluster.NodeList(ctx, nil)
+	var nodes []object.Node
+	for _, host := range hosts {
+		nodes = append(nodes, object.NodeOf(host))
+	}
 	return volumebinding.State{
-		Services: slices.Collect(maps.Values(v.Services)), Nodes: v.Nodes(hosts, bs.workers), Now: time.Now().UTC(),
+		Services: slices.Collect(maps.Values(v.Services)), Nodes: v.Nodes(nodes), Now: time.Now().UTC(),
 		Bindings: slices.Collect(maps.Values(v.Bindings)), Holds: slices.Collect(maps.Values(v.Holds)),
 	}, err
 }

@@ -25,7 +25,7 @@ type Cluster interface {
 	ServiceNetworks(ctx context.Context, look func(all []object.Network) error) error
 	NodeList(ctx context.Context, f api.Filters) ([]swarm.Node, error)
 	// ServiceNodes lists the nodes as the scheduler sees them: a host that lacks only its daemon is unknown rather than down.
-	ServiceNodes(ctx context.Context) ([]swarm.Node, error)
+	ServiceNodes(ctx context.Context) ([]object.Node, error)
 	// NodeInspect finds a host by ID, name or start of its ID.
 	NodeInspect(ctx context.Context, ref string) (swarm.Node, error)
 	// WithLeader returns a context that is cancelled once the cluster is known to have no leader.
@@ -75,8 +75,6 @@ type Config struct {
 	DeclaredVolumes func(ctx context.Context, ref, registryAuth string) []string
 	// ImagePlatforms returns those of an image with a digest, as far as they are known. Optional.
 	ImagePlatforms func(ctx context.Context, ref, registryAuth string) []ocispec.Platform
-	// Workers returns the IDs of the cluster's workers. Optional.
-	Workers func() []string
 	// Certifies returns why the contents of a route's secrets give its name no certificate. Optional.
 	Certifies func(name string, files ...[]byte) error
 	// TryACMESecret returns why DNS challenges fail with a secret's new content. Optional.

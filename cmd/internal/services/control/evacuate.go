@@ -32,7 +32,7 @@ func (c *Control) NodeEvacuation(ctx context.Context, ref string) (api.Evacuatio
 		Tasks:    slices.Collect(maps.Values(view.Tasks)),
 		Bindings: slices.Collect(maps.Values(view.Bindings)),
 		Holds:    slices.Collect(maps.Values(view.Holds)),
-		Nodes:    view.Nodes(hosts, c.Workers),
+		Nodes:    view.Nodes(hosts),
 		Now:      time.Now().UTC(),
 		Stack:    func(name string) api.Stack { return object.LocalStack(ctx, c.Store, name) },
 

@@ -35,7 +35,10 @@ func (h *hosts) NodeList(ctx context.Context, _ api.Filters) ([]swarm.Node, erro
 	return []swarm.Node{n}, err
 }
 
-func (h *hosts) ServiceNodes(ctx context.Context) ([]swarm.Node, error) { return h.NodeList(ctx, nil) }
+func (h *hosts) ServiceNodes(ctx context.Context) ([]object.Node, error) {
+	n, err := h.NodeInspect(ctx, "node1")
+	return []object.Node{object.NodeOf(n)}, err
+}
 
 func (h *hosts) WithLeader(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithCancel(ctx)

@@ -49,7 +49,7 @@ func (c Reporter) State(ctx context.Context) (verdict.ClusterState, error) {
 
 // clusterState returns the input of a verdict on the given services. Other services' tasks are left out.
 func clusterState(services []*object.Service, tasks []*object.Task, facts servicestatus.Facts) verdict.ClusterState {
-	state := verdict.ClusterState{Now: time.Now(), Nodes: slices.Collect(maps.Values(facts.Nodes))}
+	state := verdict.ClusterState{Now: time.Now(), Nodes: object.SwarmNodes(slices.Collect(maps.Values(facts.Nodes)))}
 	serviceIDs := map[string]bool{}
 	for i, replicas := range facts.Progress(services, tasks) {
 		state.Services = append(state.Services, verdict.Service{Service: services[i], Replicas: replicas})

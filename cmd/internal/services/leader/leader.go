@@ -43,11 +43,9 @@ type Config struct {
 	// Node returns this host's ID.
 	Node func() string
 	// Nodes lists the cluster's hosts.
-	Nodes func(ctx context.Context) ([]swarm.Node, error)
+	Nodes func(ctx context.Context) ([]object.Node, error)
 	// NodesChanged receives whenever the list of hosts changes.
 	NodesChanged <-chan struct{}
-	// Workers returns the IDs of the hosts that are workers rather than managers. It may be nil.
-	Workers func() []string
 	// OffIngress returns the IDs of the hosts to which other hosts cannot forward published ports. It may be nil.
 	OffIngress func(context.Context) []string
 	// Addresses manages the IP addresses of services and replicas.
@@ -289,7 +287,7 @@ func (o *orchestrator) loadNodes(ctx context.Context) ([]object.Node, error) {
 		return nil, err
 	}
 
-	nodes := o.view.Nodes(hosts, o.cfg.Workers)
+	nodes := o.view.Nodes(hosts)
 	if o.cfg.OffIngress != nil {
 		offIngress := o.cfg.OffIngress(ctx)
 		for i, node := range nodes {
@@ -305,7 +303,7 @@ func (o *orchestrator) updateObservations(nodes []object.Node, now time.Time) {
 	isReady, hasOtherProtocol := map[string]bool{}, map[string]bool{}
 	for _, node := range nodes {
 		isReady[node.ID] = node.Status.State == swarm.NodeStateReady
-		hasOtherProtocol[node.ID] = object.HasOtherProtocol(node.Node)
+		hasOtherProtocol[node.ID] = node.OtherProtocol
 	}
 
 	// Build the map anew, so that it drops the tasks that were deleted.

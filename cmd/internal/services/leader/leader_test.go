@@ -68,17 +68,17 @@ func newWorldOn(t *testing.T, s closingStore, hosts ...string) *world {
 	return w
 }
 
-func (w *world) nodes(context.Context) ([]swarm.Node, error) {
+func (w *world) nodes(context.Context) ([]object.Node, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	var out []swarm.Node
+	var out []object.Node
 	for id, up := range w.up {
 		n := swarm.Node{ID: id, Spec: swarm.NodeSpec{Availability: swarm.NodeAvailabilityActive, Role: swarm.NodeRoleManager}}
 		n.Description.Hostname, n.Status.State = id, swarm.NodeStateDown
 		if up {
 			n.Status.State = swarm.NodeStateReady
 		}
-		out = append(out, n)
+		out = append(out, object.NodeOf(n))
 	}
 	return out, nil
 }

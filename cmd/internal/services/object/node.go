@@ -12,6 +12,11 @@ import (
 // Node is a host as the scheduler sees it.
 type Node struct {
 	swarm.Node
+	// Awaited is set if the host is down, but not yet for the cluster's failover delay. It may only have stalled.
+	Awaited bool
+	// OtherProtocol is set if the host's daemon runs, but has missed the cluster's switch to this release. It looks after the host's
+	// replicas, but takes no orders.
+	OtherProtocol bool
 	// Volumes are the host's named volumes.
 	Volumes []volume.Instance
 	// Snapshots has the newest snapshot that the host stores of each volume.
@@ -28,6 +33,19 @@ type Node struct {
 	OffIngress bool
 }
 
+// NodeOf returns a host with the facts that Docker's form has.
+func NodeOf(host swarm.Node) Node {
+	return Node{Node: host, Worker: host.Spec.Role == swarm.NodeRoleWorker}
+}
+
+// SwarmNodes returns hosts in Docker's form.
+func SwarmNodes(nodes []Node) (hosts []swarm.Node) {
+	for _, n := range nodes {
+		hosts = append(hosts, n.Node)
+	}
+	return hosts
+}
+
 // Name returns the name that users know the node by.
 func (n Node) Name() string { return cmp.Or(n.Description.Hostname, n.ID) }
 
@@ -41,16 +59,10 @@ func (n Node) Volume(name string) (volume.Instance, bool) {
 	return volume.Instance{}, false
 }
 
-// Nodes adds to each host the volumes that it has reported. workers returns their IDs, and may be nil.
-func (v *View) Nodes(hosts []swarm.Node, workers func() []string) []Node {
-	var ids []string
-	if workers != nil {
-		ids = workers()
-	}
-
-	out := make([]Node, len(hosts))
+// Nodes adds to each host the volumes that it has reported.
+func (v *View) Nodes(hosts []Node) []Node {
+	out := slices.Clone(hosts)
 	for i, h := range hosts {
-		out[i].Node, out[i].Worker = h, slices.Contains(ids, h.ID)
 		if s := v.Storages[h.ID]; s != nil {
 			out[i].Volumes, out[i].Snapshots, out[i].DiskFull = s.Instances, s.Snapshots, s.DiskFull
 			out[i].Identifies = !slices.ContainsFunc(s.Instances, func(c volume.Instance) bool { return c.ID == "" && !c.Importing })
@@ -69,15 +81,3 @@ func Machine(arch string) string {
 	}
 	return arch
 }
-
-// MessageAwaited is the status message of a host that is down, but not yet for the cluster's failover delay.
-const MessageAwaited = "heartbeat failure; waiting for the host to return"
-
-// IsAwaited reports whether a host that is down may only have stalled.
-func IsAwaited(n swarm.Node) bool { return n.Status.Message == MessageAwaited }
-
-// MessageOtherProtocol is the status message of a host whose daemon runs, but has missed the cluster's switch to this release.
-const MessageOtherProtocol = "the daemon has another protocol"
-
-// HasOtherProtocol reports whether a host has such a daemon. It looks after the host's replicas, but takes no orders.
-func HasOtherProtocol(n swarm.Node) bool { return n.Status.Message == MessageOtherProtocol }

@@ -55,8 +55,7 @@ type Manager struct {
 	// Service returns what a one-off is modelled on, with the IDs of all that it refers to and its credentials open.
 	Service func(ctx context.Context, o api.OneOff) (*object.Service, error)
 	Self    func() string // this host's ID
-	Nodes   func(ctx context.Context) ([]swarm.Node, error)
-	Workers func() []string
+	Nodes   func(ctx context.Context) ([]object.Node, error)
 
 	pending sync.Map // the *object.Task of each Create under way
 }
@@ -80,7 +79,7 @@ func (m *Manager) Create(ctx context.Context, o api.OneOff) (api.OneOffCreated, 
 		return api.OneOffCreated{}, err
 	}
 
-	t, n, err := place(s, o, view, view.Nodes(hosts, m.Workers), m.Self())
+	t, n, err := place(s, o, view, view.Nodes(hosts), m.Self())
 	if err != nil {
 		return api.OneOffCreated{}, err
 	}

@@ -8,11 +8,10 @@ import (
 
 // findAwaited finds the tasks that are not replaced yet, because their host may only have stalled. A
 // replacement would run beside the original, which harms an application such as a job scheduler, and the replacement's
-// host may lack the resources. object.IsAwaited holds for such a host: it is down, but not yet for as long as the
-// cluster's failover delay.
+// host may lack the resources.
 func (r *reachability) findAwaited(tasks []*object.Task) {
 	r.awaited = map[string]bool{}
-	if !slices.ContainsFunc(r.draft.nodeList, func(n object.Node) bool { return object.IsAwaited(n.Node) }) {
+	if !slices.ContainsFunc(r.draft.nodeList, func(n object.Node) bool { return n.Awaited }) {
 		return
 	}
 
@@ -27,7 +26,7 @@ func (r *reachability) findAwaited(tasks []*object.Task) {
 			continue // an outage costs more than a needless replica
 		}
 		for _, t := range siblings {
-			r.awaited[t.ID] = object.IsAwaited(r.draft.nodes[t.Node].Node) && !isReplaced(s, t, siblings)
+			r.awaited[t.ID] = r.draft.nodes[t.Node].Awaited && !isReplaced(s, t, siblings)
 		}
 	}
 }

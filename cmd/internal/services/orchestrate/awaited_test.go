@@ -5,13 +5,12 @@ import (
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
-
-	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
 // stall takes a host down, but not yet for the failover delay.
 func (w *sim) stall(i int) {
-	w.node(i).Status = swarm.NodeStatus{State: swarm.NodeStateDown, Message: object.MessageAwaited}
+	w.node(i).Status.State = swarm.NodeStateDown
+	w.node(i).Awaited = true
 }
 
 func TestReplicasWaitForAStalledHost(t *testing.T) {
@@ -36,7 +35,7 @@ func TestReplicasWaitForAStalledHost(t *testing.T) {
 			w.run(time.Minute)
 			wantLive(t, w, "web", c.want)
 
-			w.node(1).Status.Message = "" // the delay has passed
+			w.node(1).Awaited = false // the delay has passed
 			w.run(10 * time.Second)
 			if got := w.running("web"); got != int(c.replicas) {
 				t.Errorf("%d replicas run on the other host\n%s", got, w)

@@ -59,7 +59,8 @@ func TestHostOfAnotherProtocolKeepsItsReplicas(t *testing.T) {
 	w := newSim(t, 2)
 	w.create("web", 2)
 	w.run(10 * time.Second)
-	w.node(2).Status = swarm.NodeStatus{State: swarm.NodeStateUnknown, Message: object.MessageOtherProtocol}
+	w.node(2).Status.State = swarm.NodeStateUnknown
+	w.node(2).OtherProtocol = true
 	w.run(10 * time.Minute)
 	wantLive(t, w, "web", "1:n1:v1:running 2:n2:v1:running")
 }

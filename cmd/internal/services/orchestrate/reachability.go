@@ -29,7 +29,7 @@ func (r *reachability) unreachable(t *object.Task) bool {
 		if r.hasReplacement(t) {
 			return true
 		}
-		if t.Wanted() && t.Serves() && object.HasOtherProtocol(r.draft.nodes[t.Node].Node) {
+		if t.Wanted() && t.Serves() && r.draft.nodes[t.Node].OtherProtocol {
 			return false
 		}
 		wait := max(daemonGrace, r.draft.settings.FailoverDelay()) - r.draft.since(t)

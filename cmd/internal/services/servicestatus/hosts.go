@@ -32,7 +32,7 @@ func (f Facts) isPinned(service *object.Service, count Count) bool {
 		return true
 	}
 	for id, node := range f.Nodes {
-		if !serving[f.hostName(id)] && schedule.Suits(object.Node{Node: node}, service) {
+		if !serving[f.hostName(id)] && schedule.Suits(node, service) {
 			return false
 		}
 	}

@@ -9,9 +9,9 @@ import (
 )
 
 func TestPinned(t *testing.T) {
-	facts := Facts{Nodes: map[string]swarm.Node{}}
+	facts := Facts{Nodes: map[string]object.Node{}}
 	for name, state := range map[string]swarm.NodeState{"a": "ready", "b": "ready", "c": "down"} {
-		facts.Nodes[name] = swarm.Node{Description: swarm.NodeDescription{Hostname: name}, Status: swarm.NodeStatus{State: state}}
+		facts.Nodes[name] = object.NodeOf(swarm.Node{Description: swarm.NodeDescription{Hostname: name}, Status: swarm.NodeStatus{State: state}})
 	}
 	notOn := func(host string) swarm.TaskSpec {
 		return swarm.TaskSpec{Placement: &swarm.Placement{Constraints: []string{"node.hostname!=" + host}}}

@@ -19,11 +19,6 @@ import (
 // Progress counts, for each service, the replicas that already have the service's present spec. Package verdict decides from
 // these counts whether a change to the service has succeeded.
 func (f Facts) Progress(services []*object.Service, tasks []*object.Task) []api.ReplicaCount {
-	nodes := map[string]object.Node{}
-	for id, node := range f.Nodes {
-		nodes[id] = object.Node{Node: node}
-	}
-
 	tasksByService := groupByService(tasks)
 	comparisons := orchestrate.Comparisons{}
 	counts := make([]api.ReplicaCount, len(services))
@@ -36,7 +31,7 @@ func (f Facts) Progress(services []*object.Service, tasks []*object.Task) []api.
 			case service.Job != nil:
 				// A job's tasks go by their iteration alone. `secret update` and `volume move` change the spec without starting one.
 				upToDate = append(upToDate, task)
-			case comparisons.Outdated(service, task, nodes):
+			case comparisons.Outdated(service, task, f.Nodes):
 				hasNewerOutdatedTask[task.Place()] = true
 			case hasNewerOutdatedTask[task.Place()] && task.Ended():
 				// The service has returned to an earlier spec. This task is from the first time with that spec.
@@ -86,7 +81,7 @@ func (f Facts) serviceProgress(service *object.Service, tasks []*object.Task) (p
 	var unfinished []*object.Task
 	stopConfirmed := false
 	for _, r := range count.Replicas {
-		if isGlobal && r.Missing() && !schedule.Available(object.Node{Node: f.Nodes[r.nodeID]}) {
+		if isGlobal && r.Missing() && !schedule.Available(f.Nodes[r.nodeID]) {
 			continue // the host takes no new tasks, so there is nothing to wait for
 		}
 
@@ -198,7 +193,7 @@ func (f Facts) hasStoppedForGood(tasks []*object.Task) bool {
 	if len(tasks) == 0 {
 		return false
 	}
-	isLost := f.isHostDown(tasks[0]) && !object.IsAwaited(f.Nodes[tasks[0].Node])
+	isLost := f.isHostDown(tasks[0]) && !f.Nodes[tasks[0].Node].Awaited
 	isGone := tasks[0].Ended() || isLost
 	return isGone && orchestrate.Finished(slices.SortedFunc(slices.Values(tasks), object.Older))
 }

@@ -136,8 +136,8 @@ func (f Facts) replicasByHost(service *object.Service, tasks []*object.Task) (ou
 
 // belongsOn reports whether a global service should have a replica on a node, where it has the given tasks. A host that is
 // down counts: otherwise a service whose only host died would be whole, with 0 of 0.
-func belongsOn(service *object.Service, node swarm.Node, tasks []*object.Task) bool {
-	if !schedule.AllowsGlobal(service, object.Node{Node: node}, tasks) {
+func belongsOn(service *object.Service, node object.Node, tasks []*object.Task) bool {
+	if !schedule.AllowsGlobal(service, node, tasks) {
 		return false
 	}
 

@@ -16,12 +16,12 @@ import (
 // facts returns a cluster whose hosts are named after their state.
 func facts() Facts {
 	f := Facts{
-		Now: time.Unix(1e6, 0), Self: "self", Nodes: map[string]swarm.Node{}, Routed: map[Container]bool{}, Networks: map[string]bool{"n": true},
+		Now: time.Unix(1e6, 0), Self: "self", Nodes: map[string]object.Node{}, Routed: map[Container]bool{}, Networks: map[string]bool{"n": true},
 	}
 	add := func(name string, state swarm.NodeState, availability swarm.NodeAvailability) {
 		n := swarm.Node{ID: name}
 		n.Description.Hostname, n.Status.State, n.Spec.Availability = name, state, availability
-		f.Nodes[name] = n
+		f.Nodes[name] = object.NodeOf(n)
 	}
 
 	add("self", "ready", "active")

@@ -22,7 +22,7 @@ type Facts struct {
 	Now  time.Time
 	Self string // this host's node ID
 	// Nodes are the members, by ID. A host that is up without its daemon has the state unknown.
-	Nodes map[string]swarm.Node
+	Nodes map[string]object.Node
 	// Leaderless is set while this host has no leader, so that its copy of the store may be stale.
 	Leaderless bool
 

@@ -91,9 +91,9 @@ func storeService(s *planning.State, v api.ReleaseService) {
 
 // count does what the daemon does with the services and tasks that it has.
 func countReplicas(s *planning.State) {
-	facts := servicestatus.Facts{Self: "elsewhere", Nodes: map[string]swarm.Node{}}
+	facts := servicestatus.Facts{Self: "elsewhere", Nodes: map[string]object.Node{}}
 	for _, n := range s.Nodes {
-		facts.Nodes[n.ID] = n
+		facts.Nodes[n.ID] = object.NodeOf(n)
 	}
 
 	s.Stored = map[string]*object.Service{}

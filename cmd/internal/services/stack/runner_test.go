@@ -23,8 +23,8 @@ func (daemonDownCluster) NodeList(context.Context, api.Filters) ([]swarm.Node, e
 	return []swarm.Node{{ID: "node1", Status: swarm.NodeStatus{State: swarm.NodeStateDown}}}, nil
 }
 
-func (daemonDownCluster) ServiceNodes(context.Context) ([]swarm.Node, error) {
-	return []swarm.Node{{ID: "node1", Status: swarm.NodeStatus{State: swarm.NodeStateUnknown}}}, nil
+func (daemonDownCluster) ServiceNodes(context.Context) ([]object.Node, error) {
+	return []object.Node{{Node: swarm.Node{ID: "node1", Status: swarm.NodeStatus{State: swarm.NodeStateUnknown}}}}, nil
 }
 
 func (daemonDownCluster) ServiceNetworks(_ context.Context, use func([]object.Network) error) error {

@@ -38,7 +38,9 @@ func (s *Stacks) loadState(ctx context.Context, name string) (*planning.State, e
 	if err != nil {
 		return nil, err
 	}
-	state := &planning.State{Name: name, Nodes: nodes, Stored: map[string]*object.Service{}, ReplicaCounts: map[string]api.ReplicaCount{}}
+	state := &planning.State{
+		Name: name, Nodes: object.SwarmNodes(nodes), Stored: map[string]*object.Service{}, ReplicaCounts: map[string]api.ReplicaCount{},
+	}
 
 	cluster, err := s.Services.State(ctx)
 	if err != nil {

@@ -106,8 +106,8 @@ func (h host) Send(ctx context.Context, to cluster.NodeID, r rpc.Request) (strea
 	return stream, nil
 }
 
-func (w *world) ServiceNodes(context.Context) ([]swarm.Node, error) {
-	return []swarm.Node{node("a"), node("b"), node("c")}, nil
+func (w *world) ServiceNodes(context.Context) ([]object.Node, error) {
+	return []object.Node{{Node: node("a")}, {Node: node("b")}, {Node: node("c")}}, nil
 }
 
 func (w *world) NodeInspect(_ context.Context, id string) (swarm.Node, error) {

@@ -387,10 +387,10 @@ func (w *world) up(id string) bool {
 	return !down
 }
 
-func (w *world) ServiceNodes(ctx context.Context) (all []swarm.Node, _ error) {
+func (w *world) ServiceNodes(ctx context.Context) (all []object.Node, _ error) {
 	for _, id := range w.memberIDs() {
 		n, _ := w.NodeInspect(ctx, id)
-		all = append(all, n)
+		all = append(all, object.NodeOf(n))
 	}
 	return all, nil
 }

@@ -98,9 +98,9 @@ func (s *State) storeService(v api.ReleaseService) {
 
 // countReplicas does what the daemon does with the services and tasks that it has.
 func (s *State) countReplicas() {
-	facts := servicestatus.Facts{Self: "elsewhere", Nodes: map[string]swarm.Node{}}
+	facts := servicestatus.Facts{Self: "elsewhere", Nodes: map[string]object.Node{}}
 	for _, n := range s.Nodes {
-		facts.Nodes[n.ID] = n
+		facts.Nodes[n.ID] = object.NodeOf(n)
 	}
 
 	s.Stored = map[string]*object.Service{}
