@@ -81,7 +81,7 @@ func TestNamesOutsideTheDomain(t *testing.T) {
 	w.route("ba.test:80", "*.ba.test:80")
 	w.lead()
 	w.certified("ba.test", record{})
-	w.fails("*.ba.test", "--acme-dns-add ba.test,")
+	w.await("*.ba.test", "a record without a certificate", func(r record) bool { return r.Issuer == api.IssuerACME && r.leaf == nil })
 	ca.ordered(1)
 }
 
