@@ -37,6 +37,9 @@ type Stack struct {
 	Operation Verb `json:",omitempty"`
 }
 
+// HasActiveRollout reports whether the record's rollout is in progress.
+func (s Stack) HasActiveRollout() bool { return s.Rollout != nil && !s.Rollout.State.Ended() }
+
 // Running returns the release that runs or is on its way, or nil.
 func (s Stack) Running() *Release {
 	if n := len(s.Releases); n > 0 && s.Releases[n-1].State == ReleaseDeploying {

@@ -74,7 +74,7 @@ var storedTypes = map[string]string{
 	"stack-course/":         "services/stack/planning.RolloutPlan",
 	"stack-operation/":      "services/object.Stack",
 	"stack-operation-plan/": "services/stack/planning.RolloutPlan",
-	"stack-turn/":           "string",
+	"stack-last-operation":  "string",
 	"stack-env/":            "services/stack/variables.Record",
 	"stack-policy/":         "services/object.Policy",
 	"stack-release/":        "services/object.Release",

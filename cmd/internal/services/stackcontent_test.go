@@ -12,7 +12,6 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/cmd/internal/services/stack/records"
 )
 
 func TestSecretUpdateNeedsNoClient(t *testing.T) {
@@ -92,28 +91,31 @@ func TestSecretUpdateSaysIfItsRollbackFails(t *testing.T) {
 	})
 }
 
-func TestSecretUpdateKeepsItsTurnForTheRollback(t *testing.T) {
+// The services ask for a rollback of their own. Neither that nor a deploy may come between the failure and the operation's rollback.
+func TestSecretUpdateHasTheOnlyRollback(t *testing.T) {
 	t.Parallel()
 	simulateApplication(t, func(t *testing.T, a *application) {
 		a.shareSecret()
-		bad := a.replaceSecret("bad")
-		a.until("update", func() bool { return a.versionsInUse()["app_web"] == bad })
-		turns, err := a.leader().cluster.LocalStore.Store().Watch(t.Context(), records.KeyTurn+"app")
-		if err != nil {
-			t.Fatal(err)
-		}
-		<-turns // the update's own
+		kv := a.leader().cluster.LocalStore.Store()
+		for _, victim := range []string{"app_web", "loose"} {
+			a.updateService(victim, api.ServiceOptions{}, func(spec *swarm.ServiceSpec) {
+				spec.UpdateConfig.FailureAction = swarm.UpdateFailureActionRollback
+			})
+			a.pass(3 * time.Minute) // until the earlier operations' records are gone
 
-		next := make(chan store.Event, 1)
-		go func() { next <- (<-turns)[0] }()
-		a.until("rollback", func() bool {
-			a.crashReplicas("other_api", bad)
-			return a.replacement().State != swarm.UpdateStateUpdating
-		})
-		if (<-next).Deleted {
-			t.Error("a deploy can come between the failure and its rollback")
+			bad := a.replaceSecret("bad")
+			a.until("rollback", func() bool {
+				a.crashReplicas(victim, bad)
+				return a.replacement().State != swarm.UpdateStateUpdating
+			})
+			end := a.replacementEnds(swarm.UpdateStateRollbackCompleted, a.s.secret)
+			if !strings.HasPrefix(end.Error, "service "+victim+": update paused ") {
+				t.Errorf("the service has not waited for the operation: %s", end.Error)
+			}
+			if operations, _, err := kv.Range(t.Context(), object.KeyOperation, store.ReadFromLeader); err != nil || len(operations) != 1 {
+				t.Errorf("there have been %d operations: %v", len(operations), err)
+			}
 		}
-		a.replacementEnds(swarm.UpdateStateRollbackCompleted, a.s.secret)
 	})
 }
 

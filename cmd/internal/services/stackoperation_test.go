@@ -124,24 +124,24 @@ func TestDownSparesWhatANewServiceNeeds(t *testing.T) {
 	}
 }
 
-func TestOperationWithoutItsRecordGivesUpItsTurn(t *testing.T) {
+func TestDamagedOperationGivesUpItsTurn(t *testing.T) {
 	t.Parallel()
 	simulateApplication(t, func(t *testing.T, a *application) {
 		a.ends(a.submit(api.StackDeploy{Spec: appRelease("1")}), api.ReleaseDeployed, "1")
-		for _, record := range []store.Op{{Key: records.KeyOperation + "lost", Delete: true}, {Key: records.KeyOperation + "lost", Value: []byte("{")}} {
-			plan := store.Op{Key: records.KeyOperationPlan + "lost", Value: []byte("{}")}
-			ops := []store.Op{record, plan, {Key: records.KeyTurn + "app", Value: []byte(`"lost"`)}}
-			kv := a.leader().cluster.LocalStore.Store()
-			if _, err := kv.Txn(t.Context(), store.Txn{Then: ops}); err != nil {
-				t.Fatal(err)
-			}
-			a.pass(time.Second)
+		ops := []store.Op{
+			{Key: object.KeyOperation + "lost", Value: []byte(`{"Rollout":{"ID":"lost","Stacks":["app"],"State":"deploying"`)},
+			{Key: records.KeyOperationPlan + "lost", Value: []byte("{}")},
+		}
+		kv := a.leader().cluster.LocalStore.Store()
+		if _, err := kv.Txn(t.Context(), store.Txn{Then: ops}); err != nil {
+			t.Fatal(err)
+		}
+		a.succeeds(a.operate(appOperation(api.VerbStop)))
 
-			a.succeeds(a.operate(appOperation(api.VerbStop)))
-			for _, op := range ops {
-				if _, exists, _ := store.Get(t.Context(), kv, op.Key, store.ReadFromLeader); exists {
-					t.Errorf("%s stays", op.Key)
-				}
+		a.pass(3 * time.Minute)
+		for _, op := range ops {
+			if _, exists, _ := store.Get(t.Context(), kv, op.Key, store.ReadFromLeader); exists {
+				t.Errorf("%s stays", op.Key)
 			}
 		}
 	})

@@ -27,6 +27,7 @@ func (c *Control) NodeEvacuation(ctx context.Context, ref string) (api.Evacuatio
 		return api.Evacuation{}, c.Cluster.Explain("read services", err)
 	}
 
+	operations, err := object.ActiveOperations(ctx, c.Store)
 	return orchestrate.PreviewEvacuation(orchestrate.State{
 		Services: slices.Collect(maps.Values(view.Services)),
 		Tasks:    slices.Collect(maps.Values(view.Tasks)),
@@ -36,8 +37,9 @@ func (c *Control) NodeEvacuation(ctx context.Context, ref string) (api.Evacuatio
 		Now:      time.Now().UTC(),
 		Stack:    func(name string) api.Stack { return object.LocalStack(ctx, c.Store, name) },
 
-		DependsOn: func(s *object.Service) []api.Dependency { return object.LocalDependencies(ctx, c.Store, s) },
-	}, host.ID), nil
+		Operations: operations,
+		DependsOn:  func(s *object.Service) []api.Dependency { return object.LocalDependencies(ctx, c.Store, s) },
+	}, host.ID), err
 }
 
 // NodeEvacuate asks the leader to move those replicas off a host that can start elsewhere before they stop.

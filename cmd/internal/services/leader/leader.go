@@ -221,6 +221,11 @@ func (o *orchestrator) planAndCommit(ctx context.Context) (time.Duration, error)
 	if err != nil {
 		return 0, err
 	}
+	// The view is older, so these include each operation that has written one of its services.
+	operations, err := object.ActiveOperations(ctx, o.cfg.Store)
+	if err != nil {
+		return 0, err
+	}
 	now := time.Now()
 	o.updateObservations(nodes, now)
 
@@ -235,6 +240,7 @@ func (o *orchestrator) planAndCommit(ctx context.Context) (time.Duration, error)
 		Since:       func(id string) time.Duration { return now.Sub(o.observations[id].since) },
 		NewID:       object.NewID,
 		Stack:       func(name string) api.Stack { return object.LocalStack(ctx, o.cfg.Store, name) },
+		Operations:  operations,
 		DependsOn:   func(s *object.Service) []api.Dependency { return object.LocalDependencies(ctx, o.cfg.Store, s) },
 		EdgeNetwork: o.ensureEdgeNetwork(ctx),
 	}

@@ -33,6 +33,9 @@ const (
 	KeyChange = "stack-change/"
 )
 
+// KeyOperation, followed by a rollout's ID, holds the record of an operation: a Stack that has nothing but that rollout.
+const KeyOperation = "stack-operation/"
+
 // Stack is the stored record of an application: the list of its releases, and the progress of its latest rollout. The
 // manager that accepts a deploy writes the record to start a rollout. From then on, the cluster's leader updates it.
 type Stack struct {
@@ -72,6 +75,19 @@ func ReleaseKey(stack string, number int) string {
 // Stacks reads the records of all stacks. Unless fresh is set, the result may lag behind the latest write.
 func Stacks(ctx context.Context, s store.Store, fresh bool) ([]*Stack, error) {
 	return list(ctx, s, KeyStack, fresh, func(stack *Stack, pair store.Pair) { stack.Rev = pair.Rev })
+}
+
+// ActiveOperations reads the records of the operations that are under way, from this host's copy of the store. It leaves out a damaged
+// record, which nothing could execute, and which must not hold up its stacks.
+func ActiveOperations(ctx context.Context, s store.Store) (active []*Stack, err error) {
+	pairs, _, err := s.Range(ctx, KeyOperation, store.ReadLocal)
+	for _, pair := range pairs {
+		record := &Stack{Rev: pair.Rev}
+		if json.Unmarshal(pair.Value, record) == nil && record.HasActiveRollout() {
+			active = append(active, record)
+		}
+	}
+	return active, err
 }
 
 // LocalStack returns a stack's record from this host's copy of the store. It is empty if the record is missing or unreadable.

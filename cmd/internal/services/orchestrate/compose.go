@@ -18,6 +18,8 @@ type stackCache struct {
 	services  []*object.Service
 	readStack func(name string) api.Stack            // may be nil
 	dependsOn func(*object.Service) []api.Dependency // may be nil
+	// operations are the records of those that are under way.
+	operations []*object.Stack
 
 	records    map[string]api.Stack        // the results of readStack
 	dependents map[string][]api.Dependency // the results of dependenciesOn, by service ID
@@ -34,11 +36,22 @@ func (c *stackCache) stackOf(s *object.Service) api.Stack {
 	return stack
 }
 
-// isDeploying reports whether a rollout of the service's stack is under way.
-func (c *stackCache) isDeploying(s *object.Service) bool {
-	rollout := c.stackOf(s).Rollout
-	return rollout != nil && !rollout.State.Ended()
+// rolloutOf returns the rollout that is changing a service, or nil: a deploy of its stack, or an operation that has a step for it.
+func (c *stackCache) rolloutOf(s *object.Service) *api.StackRollout {
+	isOfService := func(step api.ServiceProgress) bool { return step.Service == s.Spec.Name }
+	for _, record := range c.operations {
+		if slices.ContainsFunc(record.Rollout.Services, isOfService) || slices.ContainsFunc(record.Rollout.Undone, isOfService) {
+			return record.Rollout
+		}
+	}
+	if stack := c.stackOf(s); stack.HasActiveRollout() {
+		return stack.Rollout
+	}
+	return nil
 }
+
+// isDeploying reports whether a rollout of any kind is changing a service. That rollout judges the replicas, and decides what goes back.
+func (c *stackCache) isDeploying(s *object.Service) bool { return c.rolloutOf(s) != nil }
 
 // releaseOf returns the ID of the release that a service's new tasks belong to, or "".
 func (c *stackCache) releaseOf(s *object.Service) string {

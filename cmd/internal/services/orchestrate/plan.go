@@ -25,6 +25,8 @@ type State struct {
 	EdgeNetwork string
 	// Stack returns a stack's record, which is empty if there is none. It may be nil.
 	Stack func(name string) api.Stack
+	// Operations are the records of those that are under way.
+	Operations []*object.Stack
 	// DependsOn returns a service's depends_on. It may be nil.
 	DependsOn func(*object.Service) []api.Dependency
 
@@ -95,7 +97,7 @@ func newPlan(s State) *plan {
 	p := &plan{draft: newDraft(s)}
 	p.stacks = &stackCache{
 		services: p.draft.services, readStack: s.Stack, dependsOn: s.DependsOn, records: map[string]api.Stack{},
-		dependents: map[string][]api.Dependency{},
+		dependents: map[string][]api.Dependency{}, operations: s.Operations,
 	}
 	p.router = &router{draft: p.draft, edgeNetwork: s.EdgeNetwork, ports: map[string]map[string]uint16{}}
 	p.reach = &reachability{draft: p.draft, router: p.router}

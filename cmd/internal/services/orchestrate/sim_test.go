@@ -26,9 +26,10 @@ type testingT interface {
 // sim is a cluster in virtual time: a store, a leader that plans after every change, and hosts that do what tasks' Desired
 // says, one step a second.
 type sim struct {
-	settings  object.Settings
-	stack     api.Stack
-	dependsOn []api.Dependency // of every service
+	settings   object.Settings
+	stack      api.Stack
+	operations []*object.Stack
+	dependsOn  []api.Dependency // of every service
 
 	testingT
 	now      time.Time
@@ -152,7 +153,7 @@ func (w *sim) state() State {
 	return State{
 		Services: slices.SortedFunc(maps.Values(w.services), func(a, b *object.Service) int { return cmp.Compare(a.ID, b.ID) }),
 		Tasks:    w.sorted(), Nodes: w.nodes, Now: w.now, Bindings: slices.Collect(maps.Values(w.bindings)), Holds: w.holds,
-		Settings: w.settings, EdgeNetwork: "edge", Stack: func(string) api.Stack { return w.stack },
+		Settings: w.settings, EdgeNetwork: "edge", Stack: func(string) api.Stack { return w.stack }, Operations: w.operations,
 		DependsOn: func(*object.Service) []api.Dependency { return w.dependsOn },
 		Since:     func(id string) time.Duration { return w.now.Sub(w.seen[id].since) },
 		NewID:     func() string { w.ids++; return fmt.Sprintf("t%03d", w.ids) },

@@ -126,6 +126,27 @@ func TestStacksPlanRollsBackFirst(t *testing.T) {
 	wantLive(t, w, "web", "1:n1:v1:running 2:n1:v1:running")
 }
 
+func TestOperationRollsBackFirst(t *testing.T) {
+	w := newSim(t, 1)
+	for _, name := range []string{"web", "bystander"} {
+		w.create(name, 2, updating(swarm.UpdateConfig{Parallelism: 1, FailureAction: "rollback"}))
+	}
+	w.run(10 * time.Second)
+
+	rollout := &api.StackRollout{Verb: api.VerbUpdateContent, Services: []api.ServiceProgress{{Service: "web"}}}
+	w.operations = []*object.Stack{{Stack: api.Stack{Rollout: rollout}}}
+	w.breaks = func(t *object.Task) bool { return isImage("v2")(t) && running(t) }
+	w.update("web", image("v2"))
+	w.update("bystander", image("v2"))
+	w.run(time.Minute)
+	wantUpdate(t, w, "paused", "update paused due to failure or early termination of task #")
+	wantLive(t, w, "bystander", "1:n1:v1:running 2:n1:v1:running")
+
+	w.operations = nil
+	w.run(time.Minute)
+	wantUpdate(t, w, "rollback_completed", "rollback completed")
+}
+
 func TestManualRollback(t *testing.T) {
 	w := newSim(t, 1)
 	w.create("web", 2)

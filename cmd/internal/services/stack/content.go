@@ -5,10 +5,8 @@ import (
 	"errors"
 	"reflect"
 	"slices"
-	"sync"
 	"time"
 
-	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster/store"
@@ -23,8 +21,8 @@ import (
 
 // `secret update` and `config update` only store the new content and an object.Replacement, which says what version the name stands
 // for. The leader begins an operation that gives this version to the services, as soon as all of their stacks have their turn. If that
-// operation fails, the name stands for the former version again, and the next operation gives the services that one.
-// It takes over the turns of the failed operation. A replacement ends only once no service is left to get the version.
+// operation fails, the name stands for the former version again, and the operation rolls back. A replacement ends only once no service is
+// left to get the version, so a further operation follows for a service that had to wait, or has begun to use the name meanwhile.
 
 // contentRecheck is how often UpdateContents looks at the tasks, which hold old versions. It does not watch them.
 const contentRecheck = 2 * time.Second
@@ -32,26 +30,7 @@ const contentRecheck = 2 * time.Second
 // UpdateContents begins the operations for `secret update` and `config update`, and deletes the versions that nothing needs any more,
 // until ctx ends. It is the Run function of a leadership.Loop.
 func (s *Stacks) UpdateContents(ctx context.Context) error {
-	var watchers sync.WaitGroup
-	ctx, cancel := context.WithCancel(ctx)
-	defer watchers.Wait()
-	defer cancel()
-
-	changed, err := s.watchPrefixes(ctx, &watchers, object.KeyReplacement)
-	if err != nil {
-		return err
-	}
-	for {
-		select {
-		case <-changed:
-		case <-time.After(contentRecheck):
-		case <-ctx.Done():
-			return nil
-		}
-		if !leadership.Confirm(ctx) {
-			return nil
-		}
-
+	return leadership.Follow(ctx, s.store(), []string{object.KeyReplacement}, func() time.Duration {
 		replacements, err := object.Replacements(ctx, s.store(), store.ReadLocal)
 		for _, record := range replacements {
 			if record.Ended() {
@@ -63,16 +42,15 @@ func (s *Stacks) UpdateContents(ctx context.Context) error {
 		if err != nil && ctx.Err() == nil {
 			s.Log.Debug("cannot go on with the update of a secret or config; will retry", "err", err)
 		}
-	}
+		return contentRecheck
+	})
 }
 
 // advanceReplacement begins the next operation of a replacement, or ends the replacement. It does nothing while it has to wait.
 func (s *Stacks) advanceReplacement(ctx context.Context, record *object.Replacement) error {
-	if record.Operation != "" {
-		h, err := s.records().LoadOperation(ctx, record.Operation, store.ReadLocal)
-		if err != nil && !errdefs.IsNotFound(err) || err == nil && h.HasActiveRollout() {
-			return err
-		}
+	active, err := object.ActiveOperations(ctx, s.store())
+	if err != nil || slices.ContainsFunc(active, func(op *object.Stack) bool { return op.Rollout.ID == record.Operation }) {
+		return err
 	}
 	state, err := s.loadState(ctx, "")
 	if err != nil {

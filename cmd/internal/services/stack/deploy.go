@@ -80,7 +80,7 @@ func (s *Stacks) StackDeploy(ctx context.Context, name string, req api.StackDepl
 			txn, err = withHostnames(txn, req.Hostnames)
 		}
 		if len(txn.Then) > 0 {
-			txn.If = append(txn.If, claimUnchanged, store.Cond{Key: records.KeyTurn + name})
+			txn.If = append(txn.If, claimUnchanged, t.NoNewOperation)
 		}
 		return txn, err
 	})

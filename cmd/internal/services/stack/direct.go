@@ -249,6 +249,6 @@ func (d Direct) inTurn(name string) *control.Control {
 		if t.Active != nil {
 			return store.Txn{}, t.ErrTaken()
 		}
-		return store.Txn{If: t.Unchanged}, nil
+		return store.Txn{If: []store.Cond{t.NoNewDeploy, t.NoNewOperation}}, nil
 	})
 }

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -32,42 +31,19 @@ const expiryRecheck = 10 * time.Minute
 
 // ExpirePreviews removes the previews whose time is up, until ctx ends. It is the Run function of a leadership.Loop.
 func (s *Stacks) ExpirePreviews(ctx context.Context) error {
-	var watchers sync.WaitGroup
-	ctx, cancel := context.WithCancel(ctx)
-	defer watchers.Wait()
-	defer cancel()
-
-	changed, err := s.watchPrefixes(ctx, &watchers, object.KeyPolicy)
-	if err != nil {
-		return err
-	}
-
 	backoff := wait.Backoff{Min: 500 * time.Millisecond, Max: expiryRecheck}
-	var due <-chan time.Time
-	for {
-		select {
-		case <-changed:
-			backoff.Reset()
-		case <-due:
-		case <-ctx.Done():
-			return nil
-		}
-		if !leadership.Confirm(ctx) {
-			return nil
-		}
-
+	return leadership.Follow(ctx, s.store(), []string{object.KeyPolicy}, func() time.Duration {
 		pause, err := s.removeExpired(ctx)
-		if err != nil {
-			retry := backoff.Next()
-			pause = min(pause, retry)
-			if retry > time.Minute { // the first attempts only find that the removal is under way
-				s.Log.Warn("cannot finish removing a preview; will retry", "err", err)
-			}
-		} else {
+		if err == nil {
 			backoff.Reset()
+			return pause
 		}
-		due = time.After(pause)
-	}
+		retry := backoff.Next()
+		if retry > time.Minute { // the first attempts only find that the removal is under way
+			s.Log.Warn("cannot finish removing a preview; will retry", "err", err)
+		}
+		return min(pause, retry)
+	})
 }
 
 // removeExpired makes one attempt at each preview that has expired, and returns the time until the next one expires.

@@ -2,9 +2,7 @@ package stack
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -16,11 +14,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
 	"github.com/minictl/minictl/cmd/internal/services/stack/records"
-	"github.com/minictl/minictl/runtime/wait"
 )
-
-// A release is one numbered version of a stack's services, and a rollout is the work of the cluster's leader to apply a
-// release. A stack's history is its record in the store, with its releases and its latest rollout.
 
 // pollInterval is how often the leader checks timeouts and retries failed work while the store does not change.
 const pollInterval = 500 * time.Millisecond
@@ -49,55 +43,16 @@ func (s *Stacks) Lead(ctx context.Context) error {
 	defer l.goroutines.Wait()
 	defer cancel()
 
-	changed, err := l.watchPrefixes(ctx, &l.goroutines, object.KeyStack, object.KeyClaim, records.KeyOperation, records.KeyTurn, object.KeyService)
-	if err != nil {
-		return err
-	}
-
-	ticker := time.NewTicker(pollInterval)
-	defer ticker.Stop()
-
-	var lastErr error
-	for {
-		select {
-		case <-changed:
-		case <-ticker.C:
-			if lastErr == nil && len(l.seenAt) == 0 {
-				// There is nothing to retry, and nothing can expire.
-				continue
-			}
-		case <-ctx.Done():
-			return nil
-		}
-
-		if !leadership.Confirm(ctx) {
-			return nil
-		}
-		reconcileErr := l.reconcile(ctx)
-		expireErr := l.expireRecords(ctx)
-		lastErr = errors.Join(reconcileErr, expireErr)
-		if lastErr != nil {
-			l.Log.Debug("cannot reconcile the stacks; will retry", "err", lastErr)
-		}
-	}
-}
-
-// watchPrefixes returns a channel that receives once at the start, and then whenever a store key with one of the
-// prefixes changes. The goroutines that it starts end with ctx.
-func (s *Stacks) watchPrefixes(ctx context.Context, goroutines *sync.WaitGroup, prefixes ...string) (wait.Wakeup, error) {
-	changed := wait.NewWakeup()
-	for _, prefix := range prefixes {
-		events, err := s.store().Watch(ctx, prefix)
+	prefixes := []string{object.KeyStack, object.KeyClaim, object.KeyOperation, object.KeyService}
+	return leadership.Follow(ctx, s.store(), prefixes, func() time.Duration {
+		err := errors.Join(l.reconcile(ctx), l.expireRecords(ctx))
 		if err != nil {
-			return nil, fmt.Errorf("follow %s: %w", prefix, err)
+			l.Log.Debug("cannot reconcile the stacks; will retry", "err", err)
+		} else if len(l.seenAt) == 0 {
+			return 0 // there is nothing to retry, and nothing can expire
 		}
-		goroutines.Go(func() {
-			for range events {
-				changed.Send()
-			}
-		})
-	}
-	return changed, nil
+		return pollInterval
+	})
 }
 
 // reconcile keeps one goroutine running for each active rollout, and deletes the history of stacks without services.
@@ -106,7 +61,7 @@ func (l *leader) reconcile(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	operations, err := l.loadOperations(ctx)
+	operations, err := object.ActiveOperations(ctx, l.store())
 	if err != nil {
 		return err
 	}
@@ -120,13 +75,7 @@ func (l *leader) reconcile(ctx context.Context) error {
 
 	var errs []error
 	activeRollouts := map[string]bool{}
-	for _, h := range operations {
-		if h.HasActiveRollout() {
-			activeRollouts[h.Rollout.ID] = true
-			l.ensureRunner(ctx, h)
-		}
-	}
-	for _, record := range stacks {
+	for _, record := range slices.Concat(operations, stacks) {
 		h := &records.History{Stack: *record}
 		if h.HasActiveRollout() {
 			activeRollouts[h.Rollout.ID] = true
@@ -190,76 +139,24 @@ func (l *leader) deleteHistory(ctx context.Context, h *records.History) error {
 	return err
 }
 
-// loadOperations reads the records of all operations.
-func (l *leader) loadOperations(ctx context.Context) ([]*records.History, error) {
-	pairs, _, err := l.store().Range(ctx, records.KeyOperation, store.ReadLocal)
-	var operations []*records.History
-	for _, pair := range pairs {
-		h := &records.History{}
-		if json.Unmarshal(pair.Value, &h.Stack) == nil && h.IsOperation() { // a damaged record must not hold up the others
-			h.Rev = pair.Rev
-			operations = append(operations, h)
-		}
-	}
-	return operations, err
-}
-
-// findOrphans returns the keys of the operations whose records are damaged or missing. Nothing else would end their turns.
-func (l *leader) findOrphans(ctx context.Context) (orphans []store.Cond, err error) {
-	operationOf := map[store.Cond]string{}
-	for _, prefix := range []string{records.KeyTurn, records.KeyOperationPlan, records.KeyOperation} {
+// expireRecords deletes the claims that have not been renewed for api.ClaimLasts, and the operations that have long ended or are damaged.
+func (l *leader) expireRecords(ctx context.Context) error {
+	lifetimes := map[store.Cond]time.Duration{}
+	for prefix, lifetime := range map[string]time.Duration{object.KeyClaim: api.ClaimLasts, object.KeyOperation: operationKept} {
 		pairs, _, err := l.store().Range(ctx, prefix, store.ReadLocal)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		for _, pair := range pairs {
-			id := strings.TrimPrefix(pair.Key, prefix)
-			if prefix == records.KeyTurn {
-				_ = json.Unmarshal(pair.Value, &id) // a damaged turn is an orphan too
-			}
-			operationOf[store.Cond{Key: pair.Key, Rev: pair.Rev}] = id
+			lifetimes[store.Cond{Key: pair.Key, Rev: pair.Rev}] = lifetime
 		}
 	}
-
-	// Read the records last, so that they include an operation that has just begun.
-	operations, err := l.loadOperations(ctx)
-	if err != nil {
-		return nil, err
-	}
-	for unchanged, id := range operationOf {
-		if !slices.ContainsFunc(operations, func(h *records.History) bool { return h.Rollout.ID == id }) {
-			orphans = append(orphans, unchanged)
-		}
-	}
-	return orphans, nil
-}
-
-// expireRecords deletes the claims that have not been renewed for api.ClaimLasts, the operations that have long ended, and the orphans.
-func (l *leader) expireRecords(ctx context.Context) error {
-	claims, _, err := l.store().Range(ctx, object.KeyClaim, store.ReadLocal)
+	active, err := object.ActiveOperations(ctx, l.store())
 	if err != nil {
 		return err
 	}
-	operations, err := l.loadOperations(ctx)
-	if err != nil {
-		return err
-	}
-	orphans, err := l.findOrphans(ctx)
-	if err != nil {
-		return err
-	}
-
-	lifetimes := map[store.Cond]time.Duration{}
-	for _, orphan := range orphans {
-		lifetimes[orphan] = 0
-	}
-	for _, claim := range claims {
-		lifetimes[store.Cond{Key: claim.Key, Rev: claim.Rev}] = api.ClaimLasts
-	}
-	for _, h := range operations {
-		if !h.HasActiveRollout() {
-			lifetimes[h.IfUnchanged()] = operationKept
-		}
+	for _, record := range active {
+		delete(lifetimes, store.Cond{Key: object.KeyOperation + record.Rollout.ID, Rev: record.Rev})
 	}
 
 	// Build the map anew, so that it drops the claims that were renewed or released.
@@ -275,7 +172,11 @@ func (l *leader) expireRecords(ctx context.Context) error {
 		l.seenAt[unchanged] = seenAt
 
 		if time.Since(seenAt) >= lifetime {
-			_, err := l.store().Txn(ctx, store.Txn{If: []store.Cond{unchanged}, Then: []store.Op{{Key: unchanged.Key, Delete: true}}})
+			deletions := []store.Op{{Key: unchanged.Key, Delete: true}}
+			if id, isOperation := strings.CutPrefix(unchanged.Key, object.KeyOperation); isOperation {
+				deletions = append(deletions, store.Op{Key: records.KeyOperationPlan + id, Delete: true}) // a damaged one still has its plan
+			}
+			_, err := l.store().Txn(ctx, store.Txn{If: []store.Cond{unchanged}, Then: deletions})
 			errs = append(errs, err)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strconv"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
@@ -80,8 +81,6 @@ func validateOperation(req api.StackOperation) error {
 type operation struct {
 	record *records.History
 	plan   *planning.RolloutPlan
-	// follows is the ID of an operation that ends in the transaction which stores this one, if there is any.
-	follows string
 }
 
 // newOperation returns the operation that executes a plan, while no other change of the given stacks is under way.
@@ -181,14 +180,11 @@ func (s *Stacks) operationTxn(ctx context.Context, op operation) (txn store.Txn,
 		if err != nil {
 			return store.Txn{}, "", err
 		}
-		if t.HasOperation() && t.Active.Rollout.ID == op.follows {
-			t.Active = nil
-		}
 		if t.Active != nil && !op.supersedes(t.Active.Rollout) {
 			return store.Txn{}, t.Describe(), nil
 		}
 
-		if t.Active != nil && t.Active.IsOperation() {
+		if t.HasOperation() {
 			t.Active.Rollout.Error = "a later " + string(op.record.Rollout.Verb) + " of " + name + " has ended this command"
 			t.Active.SetRolloutState(api.ReleaseSuperseded)
 			ending, err := t.Active.SaveTxn()
@@ -197,16 +193,13 @@ func (s *Stacks) operationTxn(ctx context.Context, op operation) (txn store.Txn,
 			}
 			txn = records.JoinTxns(txn, ending)
 		}
-		takeTurn, err := store.JSONTxn(t.Unchanged, map[string]any{records.KeyTurn + name: op.record.Rollout.ID})
-		if err != nil {
-			return store.Txn{}, "", err
-		}
-		txn = records.JoinTxns(txn, takeTurn)
+		txn.If = append(txn.If, t.NoNewDeploy, t.NoNewOperation)
 	}
 
 	if err := planning.SetRolloutPlan(op.record, op.plan); err != nil {
 		return store.Txn{}, "", err
 	}
+	txn.Then = append(txn.Then, store.Op{Key: records.KeyLastOperation, Value: []byte(strconv.Quote(op.record.Rollout.ID))})
 	save, err := op.record.SaveTxn()
 	return records.JoinTxns(txn, save), "", err
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
+	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -12,12 +12,12 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
+	"github.com/minictl/minictl/cmd/internal/services/leadership"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
 	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
 	"github.com/minictl/minictl/cmd/internal/services/stack/records"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
-	"github.com/minictl/minictl/runtime/wait"
 )
 
 // This file changes pins. A pin is the constraint that a deploy adds to keep a service on one host; see
@@ -27,27 +27,14 @@ import (
 // FollowData calls PinToData after each change of a binding, since the command that has made the change may have been interrupted.
 // It is the Run function of a leadership.Loop.
 func (s *Stacks) FollowData(ctx context.Context) error {
-	var watchers sync.WaitGroup
-	ctx, cancel := context.WithCancel(ctx)
-	defer watchers.Wait()
-	defer cancel()
-
 	// A binding is the store's record of which host has a replica's volume. A move or a restore changes it.
-	changed, err := s.watchPrefixes(ctx, &watchers, object.KeyBinding)
-	if err != nil {
-		return err
-	}
-	for {
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return nil
-		}
-		if err := s.pinToData(ctx, store.ReadLocal); err != nil && wait.Sleep(ctx, pollInterval) {
+	return leadership.Follow(ctx, s.store(), []string{object.KeyBinding}, func() time.Duration {
+		if err := s.pinToData(ctx, store.ReadLocal); err != nil {
 			s.Log.Debug("cannot make constraints follow the data; will retry", "err", err)
-			changed.Send()
+			return pollInterval
 		}
-	}
+		return 0
+	})
 }
 
 // PinToData changes each movable pin to the host that has all of the service's volumes. A move, a restore or a bind calls it before

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -16,6 +15,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
+	"github.com/minictl/minictl/cmd/internal/services/leadership"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
 	"github.com/minictl/minictl/cmd/internal/services/stack/records"
@@ -70,31 +70,21 @@ type rolloutRunner struct {
 
 // runRollout executes a rollout until ctx ends. The caller cancels ctx once the rollout is no longer active.
 func (s *Stacks) runRollout(ctx context.Context, h *records.History) {
-	stackName := h.Name
-	var watchers sync.WaitGroup
-	defer watchers.Wait()
-
-	changed, err := s.watchPrefixes(ctx, &watchers, h.Key(), object.KeyService, object.KeyTask, object.KeyStatus)
-	if err != nil {
-		// Without the watch, the loop below still polls.
-		s.Log.Warn("a rollout goes on slowly", "stack", stackName, "err", err)
+	runner := &rolloutRunner{Stacks: s, stackName: h.Name, rolloutID: h.Rollout.ID, isOperation: h.IsOperation()}
+	advance := func() time.Duration {
+		if err := runner.reconcile(ctx); err != nil && ctx.Err() == nil {
+			s.Log.Debug("cannot advance a rollout; will retry", "stack", h.Name, "err", err)
+		}
+		wait.Sleep(ctx, minReconcileInterval)
+		return pollInterval
 	}
 
-	runner := &rolloutRunner{Stacks: s, stackName: stackName, rolloutID: h.Rollout.ID, isOperation: h.IsOperation()}
 	for {
-		if err := runner.reconcile(ctx); err != nil && ctx.Err() == nil {
-			s.Log.Debug("cannot advance a rollout; will retry", "stack", stackName, "err", err)
-		}
-		if !wait.Sleep(ctx, minReconcileInterval) {
+		err := leadership.Follow(ctx, s.store(), []string{h.Key(), object.KeyService, object.KeyTask, object.KeyStatus}, advance)
+		if !wait.Sleep(ctx, pollInterval) {
 			return
 		}
-
-		select {
-		case <-changed:
-		case <-time.After(pollInterval):
-		case <-ctx.Done():
-			return
-		}
+		s.Log.Warn("a rollout is held up", "stack", h.Name, "err", err)
 	}
 }
 
@@ -290,7 +280,7 @@ func (r *rolloutRunner) saveProgress(ctx context.Context, state *planning.State,
 // finishPhase records the end of the current phase in h. A failed deploy goes on to its rollback, if it has one. In any
 // other case the rollout ends. failure is the result of phaseFailure.
 func (r *rolloutRunner) finishPhase(ctx context.Context, state *planning.State, h *records.History, failure error) error {
-	if r.isOperation && r.plan.Rollback == nil && r.phase == api.ReleaseDeploying {
+	if r.isOperation {
 		return r.finishOperation(ctx, state, h, failure)
 	}
 	if err := r.records().LoadSpecs(ctx, h); err != nil {
@@ -331,12 +321,9 @@ func (r *rolloutRunner) finishPhase(ctx context.Context, state *planning.State, 
 		h.SetRolloutState(api.ReleaseFailed)
 	default:
 		h.Rollout.Error = message
-		return r.startRollback(state, h)
+		return r.undoRelease(state, h)
 	}
 
-	if r.isOperation {
-		return nil
-	}
 	if err := r.applySchedules(ctx, state, h); err != nil {
 		return err
 	}
@@ -344,19 +331,24 @@ func (r *rolloutRunner) finishPhase(ctx context.Context, state *planning.State, 
 	return r.collectGarbage(ctx, state, h)
 }
 
-// startRollback switches h to the phase of rolling back, and replaces the failed plan with the plan that undoes it.
-func (r *rolloutRunner) startRollback(state *planning.State, h *records.History) error {
+// undoRelease starts the rollback of a deploy that has failed.
+func (r *rolloutRunner) undoRelease(state *planning.State, h *records.History) error {
 	guard := planning.NewDataGuard(state, h, r.rollout)
 	noneHasBegun := func(string) bool { return false }
 	steps := guard.Apply(state, r.plan.Rollback.Steps(state, r.rollout), noneHasBegun)
 	r.warnOfData(state, h, steps, guard.Kept)
 
-	h.Rollout.Ready = false
-	h.Rollout.Undone = planning.NewRollout(steps, nil).ToAPI(nil)
 	if site := r.plan.Rollback.Site; site.Home != "" {
 		// The failed release may have moved the project's files to another host or folder.
 		h.SetSite(site)
 	}
+	return r.startRollback(state, h, steps, guard)
+}
+
+// startRollback switches h to the phase of rolling back, and replaces the failed plan with the steps that undo it. guard may be nil.
+func (r *rolloutRunner) startRollback(state *planning.State, h *records.History, steps planning.Plan, guard *planning.DataGuard) error {
+	h.Rollout.Ready = false
+	h.Rollout.Undone = planning.NewRollout(steps, nil).ToAPI(nil)
 	h.SetRolloutState(api.ReleaseRollingBack)
 
 	return planning.SetRolloutPlan(h, &planning.RolloutPlan{

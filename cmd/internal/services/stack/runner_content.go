@@ -4,11 +4,14 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
 	"github.com/minictl/minictl/cmd/internal/services/stack/records"
@@ -39,15 +42,16 @@ func (r *rolloutRunner) checkReplacement(ctx context.Context) error {
 	return nil
 }
 
-// finishContent has h, whose operation has ended, store the outcome in its replacement. If the new content has failed, the rollback begins
-// in the same transaction. Otherwise advanceReplacement sees what is left to do.
-func (r *rolloutRunner) finishContent(ctx context.Context, state *planning.State, h *records.History, failure error) error {
+// finishContent has h store the outcome of a phase in its replacement. If the new content has failed, it returns the steps of the rollback.
+// advanceReplacement sees to whatever is left after the operation.
+func (r *rolloutRunner) finishContent(
+	ctx context.Context, state *planning.State, h *records.History, failure error,
+) (planning.Plan, error) {
 	record, err := r.loadReplacement(ctx)
 	if record == nil {
-		return err
+		return nil, err
 	}
 
-	record.Operation = ""
 	why := r.rollout.StuckUpdate(state)
 	cause, isOfService := errors.AsType[*planning.ServiceError](failure)
 	if isOfService {
@@ -56,7 +60,7 @@ func (r *rolloutRunner) finishContent(ctx context.Context, state *planning.State
 		why = apierror.Sentence(failure)
 	}
 
-	var rollback store.Txn
+	var rollback planning.Plan
 	switch {
 	case why == "":
 	case record.IsRollingBack():
@@ -66,31 +70,20 @@ func (r *rolloutRunner) finishContent(ctx context.Context, state *planning.State
 		}
 	case failure != nil:
 		record.State, record.Error = swarm.UpdateStateRollbackStarted, why
-		if rollback, err = r.rollbackTxn(ctx, state, record); err != nil {
-			return err
-		}
+		steps, _ := contentSteps(state, record)
+		rollback = xslices.Filter(steps, func(st planning.Step) bool {
+			stack := st.Spec.Labels[api.LabelStack]
+			return stack == "" || slices.Contains(h.Rollout.Stacks, stack) // the operation has no turn on another stack
+		})
 	default:
 		record.Error = cmp.Or(record.Error, why)
 	}
+	if len(rollback) == 0 {
+		record.Operation = ""
+	}
 
 	save, err := record.SaveTxn()
-	pending := records.JoinTxns(store.Txn{If: h.PendingConds, Then: h.PendingOps}, records.JoinTxns(rollback, save))
-	h.PendingConds, h.PendingOps = pending.If, pending.Then
-	return err
-}
-
-// rollbackTxn returns the transaction that hands the runner's turns over to the first operation of a rollback. It is empty if that needs
-// another stack, which is not free.
-func (r *rolloutRunner) rollbackTxn(ctx context.Context, state *planning.State, record *object.Replacement) (store.Txn, error) {
-	steps, _ := contentSteps(state, record)
-	if len(steps) == 0 {
-		return store.Txn{}, nil
-	}
-	op := newContentOperation(state, record, steps)
-	op.follows = r.rolloutID
-	txn, waitsFor, err := r.operationTxn(ctx, op)
-	if waitsFor == "" {
-		record.Operation = op.record.Rollout.ID
-	}
-	return txn, err
+	h.PendingConds = append(h.PendingConds, save.If...)
+	h.PendingOps = append(h.PendingOps, save.Then...)
+	return rollback, err
 }

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/moby/moby/api/types/swarm"
-
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
@@ -93,7 +91,7 @@ func (r *rolloutRunner) reportKeptServices(state *planning.State, h *records.His
 	var notes []string
 	for _, kept := range guard.Kept {
 		current := state.Service(kept.Name)
-		if current != nil && verdict.IsPaused(current.UpdateStatus) && rollsBackOnFailure(current.Spec) {
+		if current != nil && verdict.IsPaused(current.UpdateStatus) && planning.RollsBackOnFailure(current.Spec) {
 			continue // it has crashed since, and its own update goes back once the rollout has ended
 		}
 		h.Rollout.Kept = append(h.Rollout.Kept, kept.Name)
@@ -112,8 +110,4 @@ func (r *rolloutRunner) reportKeptServices(state *planning.State, h *records.His
 
 	h.Rollout.Warnings = xslices.AppendUnique(h.Rollout.Warnings, notes)
 	h.Rollout.DataWarnings = xslices.AppendUnique(h.Rollout.DataWarnings, notes)
-}
-
-func rollsBackOnFailure(spec swarm.ServiceSpec) bool {
-	return spec.UpdateConfig != nil && spec.UpdateConfig.FailureAction == swarm.UpdateFailureActionRollback
 }

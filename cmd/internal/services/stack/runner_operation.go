@@ -75,7 +75,7 @@ func (r *rolloutRunner) restartReplicas(ctx context.Context, state *planning.Sta
 	return nil
 }
 
-// finishOperation records the end of an operation in h. After the services of a removal, it removes the rest.
+// finishOperation records the end of an operation's phase in h. After the services of a removal, it removes the rest.
 func (r *rolloutRunner) finishOperation(ctx context.Context, state *planning.State, h *records.History, failure error) error {
 	if failure == nil && r.plan.Removal != nil {
 		save := func(ctx context.Context) error { return r.saveReport(ctx, h) }
@@ -86,20 +86,26 @@ func (r *rolloutRunner) finishOperation(ctx context.Context, state *planning.Sta
 		}
 	}
 
-	if failure == nil {
-		h.SetRolloutState(api.ReleaseDeployed)
-	} else {
-		h.Rollout.Error = apierror.Sentence(failure)
-		if cause, isOfService := errors.AsType[*planning.ServiceError](failure); isOfService {
-			h.Rollout.Error = r.rollout.ProgressOf(cause.Service).OperationFailure()
+	if r.plan.Content() != nil {
+		rollback, err := r.finishContent(ctx, state, h, failure)
+		if err != nil {
+			return err
 		}
-		r.Log.Info("an operation has failed", "stack", r.stackName, "verb", h.Rollout.Verb, "err", h.Rollout.Error)
-		h.SetRolloutState(api.ReleaseFailed)
+		if len(rollback) > 0 {
+			return r.startRollback(state, h, rollback, nil)
+		}
 	}
 
-	if r.plan.Content() != nil {
-		return r.finishContent(ctx, state, h, failure)
+	if failure == nil {
+		h.SetRolloutState(api.ReleaseDeployed)
+		return nil
 	}
+	h.Rollout.Error = apierror.Sentence(failure)
+	if cause, isOfService := errors.AsType[*planning.ServiceError](failure); isOfService {
+		h.Rollout.Error = r.rollout.ProgressOf(cause.Service).OperationFailure()
+	}
+	r.Log.Info("an operation has failed", "stack", r.stackName, "verb", h.Rollout.Verb, "err", h.Rollout.Error)
+	h.SetRolloutState(api.ReleaseFailed)
 	return nil
 }
 

@@ -108,9 +108,9 @@ func Kinds(s *Stacks) kinds.Table {
 		newKind(records.KeyRolloutPlan, kinds.SameCluster),
 		newKind(object.KeyClaim, kinds.Omitted),
 		// A restored cluster must not go on with a removal.
-		newKind(records.KeyOperation, kinds.Omitted),
+		newKind(object.KeyOperation, kinds.Omitted),
 		newKind(records.KeyOperationPlan, kinds.Omitted),
-		newKind(records.KeyTurn, kinds.Omitted),
+		newKind(records.KeyLastOperation, kinds.Omitted),
 	}
 }
 
@@ -155,7 +155,7 @@ func (s *Stacks) StackInspect(ctx context.Context, name string) (api.Stack, erro
 	stack := h.Stack.Stack
 	s.openLogs(stack.Rollout)
 	stack.ClosedPorts = s.closedPorts(ctx)
-	if t, err := s.records().LoadTurn(ctx, name, store.ReadLocal); err == nil && t.HasOperation() { // a damaged turn must not hide the stack
+	if t, err := s.records().LoadTurn(ctx, name, store.ReadLocal); err == nil && t.HasOperation() {
 		stack.Operation = t.Active.Rollout.Verb
 	}
 	p, _, err := s.records().LoadPolicy(ctx, name, store.ReadLocal)

@@ -69,21 +69,6 @@ func (r *Rollout) holdsUpAnother(p *StepProgress) bool {
 	})
 }
 
-// meets reports whether an operation's step has come far enough for a step that depends on it.
-func (p *StepProgress) meets(dependency api.Dependency) bool {
-	switch {
-	case p.Failed != nil:
-		return !dependency.Required
-	case p.Action != start:
-		return p.Done
-	case !p.Begun || p.IsRestarting:
-		return false
-	case dependency.Condition != api.ConditionStarted && !p.Done:
-		return false // the new replicas may be ready while the old ones still run
-	}
-	return api.MeetsCondition(p.Verdict.Replicas, dependency.Condition)
-}
-
 // operationTarget returns what the verdict on an operation's step is about. service is nil if it has been removed.
 func (p *StepProgress) operationTarget(service *swarm.Service) verdict.Target {
 	if content := p.Edit.Content; content != nil {
@@ -103,7 +88,7 @@ func (p *StepProgress) OperationFailure() string {
 		return fmt.Sprintf("a replica of %s waits, and starts as soon as it can: %s", name, failure.Reason)
 	case failure.Code == api.VerdictRemoved:
 		return fmt.Sprintf("service %s has been removed meanwhile", name)
-	case failure.Code == api.VerdictRolledBack:
+	case failure.Code == api.VerdictRolledBack, failure.Code == api.VerdictPaused && RollsBackOnFailure(p.Spec):
 		return fmt.Sprintf("%s has failed, and its update is rolled back: %s", name, failure.Reason)
 	case failure.Code == api.VerdictStopped && failure.Replica == nil:
 		return fmt.Sprintf("%s has a replica that will not start again: see minictl service ps %s", name, p.Spec.Name)

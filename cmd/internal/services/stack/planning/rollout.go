@@ -256,21 +256,31 @@ func (r *Rollout) ReadySteps() (ready []*StepProgress) {
 func (r *Rollout) blockingDependency(p *StepProgress) *api.Dependency {
 	for _, dependency := range p.DependsOn {
 		other := r.ProgressOf(dependency.Service)
-		if p.IsOperationStep() && !other.meets(dependency) {
+		switch {
+		case other == nil || other.IsUnchangedMissingMember():
+		case !other.meets(dependency):
 			return &dependency
-		}
-		if p.IsOperationStep() || other == nil || other.IsUnchangedMissingMember() || (other.Failed != nil && !dependency.Required) {
-			continue
-		}
-		if !other.Begun || other.Failed != nil || !api.MeetsCondition(other.Verdict.Replicas, dependency.Condition) {
-			return &dependency
-		}
-		if other.IsUnchanged() && other.blockedBy != nil {
+		case other.IsUnchanged() && other.Failed == nil && other.blockedBy != nil:
 			// As in compose, the order holds through an unchanged service: its dependents wait for its dependencies.
 			return other.blockedBy
 		}
 	}
 	return nil
+}
+
+// meets reports whether a step has come far enough for a step that depends on it.
+func (p *StepProgress) meets(dependency api.Dependency) bool {
+	switch {
+	case p.Failed != nil:
+		return !dependency.Required
+	case p.Action == skip || p.endsReplicas():
+		return p.Done
+	case !p.Begun || p.IsRestarting:
+		return false
+	case p.Action == start && dependency.Condition != api.ConditionStarted && !p.Done:
+		return false // the new replicas may be ready while the old ones still run
+	}
+	return api.MeetsCondition(p.Verdict.Replicas, dependency.Condition)
 }
 
 // ProgressOf returns the progress of the named service, or nil if the plan lacks or removes the service.

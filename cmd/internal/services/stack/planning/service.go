@@ -67,3 +67,8 @@ func WithoutPorts(spec swarm.ServiceSpec, ports []swarm.PortConfig) swarm.Servic
 	}
 	return spec
 }
+
+// RollsBackOnFailure reports whether a service's failed update goes back by itself, once no rollout is changing the service.
+func RollsBackOnFailure(spec swarm.ServiceSpec) bool {
+	return spec.UpdateConfig != nil && spec.UpdateConfig.FailureAction == swarm.UpdateFailureActionRollback
+}

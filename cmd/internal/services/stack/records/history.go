@@ -52,16 +52,13 @@ func (h *History) LastDeployedSpec() *api.ReleaseSpec {
 	return nil
 }
 
-// HasActiveRollout reports whether a rollout is in progress.
-func (h *History) HasActiveRollout() bool { return h.Rollout != nil && !h.Rollout.State.Ended() }
-
 // IsOperation reports whether h is the record of an operation, and not of a stack.
 func (h *History) IsOperation() bool { return h.Rollout != nil && h.Rollout.Verb != "" }
 
 // Key returns the record's key in the store.
 func (h *History) Key() string {
 	if h.IsOperation() {
-		return KeyOperation + h.Rollout.ID
+		return object.KeyOperation + h.Rollout.ID
 	}
 	return object.KeyStack + h.Name
 }
@@ -160,9 +157,6 @@ func (h *History) SetRolloutState(state api.ReleaseState) {
 
 	if state.Ended() {
 		h.PendingOps = append(h.PendingOps, store.Op{Key: h.PlanKey(), Delete: true})
-		for _, name := range h.Rollout.Stacks {
-			h.PendingOps = append(h.PendingOps, store.Op{Key: KeyTurn + name, Delete: true})
-		}
 	}
 	h.pruneReleases()
 }

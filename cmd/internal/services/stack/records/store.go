@@ -137,12 +137,8 @@ func (s *Store) LoadClaim(ctx context.Context, name string) (claim api.StackClai
 	return claim, unchanged, err
 }
 
-// The prefixes of the store keys for operations.
-const (
-	KeyOperation     = "stack-operation/"      // and the rollout's ID
-	KeyOperationPlan = "stack-operation-plan/" // and the rollout's ID
-	KeyTurn          = "stack-turn/"           // and a stack's name; it holds the ID of the stack's active operation
-)
+// KeyOperationPlan, followed by a rollout's ID, is the store key of the RolloutPlan of an operation that is under way.
+const KeyOperationPlan = "stack-operation-plan/"
 
 // JoinTxns returns a transaction with the conditions and writes of both. If both write a key, the second wins.
 func JoinTxns(first, second store.Txn) store.Txn {
@@ -156,7 +152,7 @@ func JoinTxns(first, second store.Txn) store.Txn {
 // LoadOperation reads an operation's record.
 func (s *Store) LoadOperation(ctx context.Context, id string, fresh bool) (*History, error) {
 	h := &History{}
-	unchanged, err := store.GetJSON(ctx, s.store(), KeyOperation+id, fresh, &h.Stack)
+	unchanged, err := store.GetJSON(ctx, s.store(), object.KeyOperation+id, fresh, &h.Stack)
 	if err == nil && h.Rollout == nil {
 		err = errdefs.ErrNotFound.WithMessage("the cluster no longer knows how the command has ended: see minictl compose ps -a")
 	}

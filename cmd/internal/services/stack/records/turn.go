@@ -2,10 +2,12 @@ package records
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/wait"
 )
 
@@ -14,32 +16,39 @@ import (
 // TurnPollInterval is how often a request that waits looks at the local copy of the store.
 const TurnPollInterval = 100 * time.Millisecond
 
+// KeyLastOperation holds the ID of the operation that has begun last. Only the key's revision matters: it lets a transaction require
+// that no operation has begun since the operations' records were read.
+const KeyLastOperation = "stack-last-operation"
+
 // Turn says who is changing a stack.
 type Turn struct {
 	stack string
 	// Active is the record with the rollout that is under way, or nil.
 	Active *History
-	// Unchanged holds until another rollout begins.
-	Unchanged []store.Cond
+	// NoNewDeploy and NoNewOperation hold until such a rollout begins.
+	NoNewDeploy, NoNewOperation store.Cond
 }
 
 // LoadTurn reads which rollout a stack has under way.
 func (s *Store) LoadTurn(ctx context.Context, name string, fresh bool) (Turn, error) {
-	h, err := s.LoadRecord(ctx, name, fresh)
+	last, _, err := store.Get(ctx, s.store(), KeyLastOperation, fresh)
 	if err != nil {
 		return Turn{}, err
 	}
-	var operationID string
-	sameOperation, err := store.GetJSON(ctx, s.store(), KeyTurn+name, store.ReadLocal, &operationID)
+	h, err := s.LoadRecord(ctx, name, store.ReadLocal)
 	if err != nil {
 		return Turn{}, err
 	}
+	operations, err := object.ActiveOperations(ctx, s.store())
 
-	t := Turn{stack: name, Unchanged: []store.Cond{h.IfUnchanged(), sameOperation}}
-	if operationID != "" {
-		t.Active, err = s.LoadOperation(ctx, operationID, store.ReadLocal)
-	} else if h.HasActiveRollout() {
+	t := Turn{stack: name, NoNewDeploy: h.IfUnchanged(), NoNewOperation: store.Cond{Key: KeyLastOperation, Rev: last.Rev}}
+	if h.HasActiveRollout() {
 		t.Active = h
+	}
+	for _, record := range operations {
+		if slices.Contains(record.Rollout.Stacks, name) {
+			t.Active = &History{Stack: *record}
+		}
 	}
 	return t, err
 }
@@ -48,12 +57,7 @@ func (s *Store) LoadTurn(ctx context.Context, name string, fresh bool) (Turn, er
 func (t Turn) HasOperation() bool { return t.Active != nil && t.Active.IsOperation() }
 
 // Describe names the rollout that is under way.
-func (t Turn) Describe() string {
-	if t.HasOperation() {
-		return "the " + string(t.Active.Rollout.Verb) + " of " + t.stack
-	}
-	return "the deploy of " + t.stack
-}
+func (t Turn) Describe() string { return t.Active.Rollout.Describe(t.stack) }
 
 // ErrTaken is the answer to a request that has waited for its turn, and that another change has overtaken since.
 func (t Turn) ErrTaken() error {
