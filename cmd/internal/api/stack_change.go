@@ -1,6 +1,9 @@
 package api
 
-import "time"
+import (
+	"context"
+	"time"
+)
 
 // ChangesKept is how many entries a stack's journal has at most.
 const ChangesKept = 500
@@ -13,4 +16,9 @@ type StackChange struct {
 	Summary string `json:",omitempty"`
 	// Release is set instead of Summary for a release that has ended. It stays after the stack has dropped that release.
 	Release *Release `json:",omitempty"`
+}
+
+// NewStackChange returns the entry for what the user of ctx does now.
+func NewStackChange(ctx context.Context, summary string) StackChange {
+	return StackChange{Time: time.Now().UTC(), Author: RequesterOf(ctx).Author, Summary: summary}
 }

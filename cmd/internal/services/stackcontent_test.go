@@ -61,6 +61,34 @@ func TestFailedSecretUpdateGoesBackEverywhere(t *testing.T) {
 	})
 }
 
+func TestHistoryListsOnlyTheSecretUpdatesThatStay(t *testing.T) {
+	t.Parallel()
+	simulateApplication(t, func(t *testing.T, a *application) {
+		a.shareSecret()
+		update := func(author string) string {
+			ctx := api.WithRequester(t.Context(), api.Requester{Author: author})
+			begun, err := a.manager().stacks.Direct().Replace(ctx, "secret", "key", []byte(author))
+			if err != nil {
+				t.Fatal(err)
+			}
+			return begun.ID
+		}
+
+		bad := update("ann")
+		a.until("rollback", func() bool {
+			a.crashReplicas("app_web", bad)
+			return a.replacement().State != swarm.UpdateStateUpdating
+		})
+		a.replacementEnds(swarm.UpdateStateRollbackCompleted, a.s.secret)
+		a.replacementEnds(swarm.UpdateStateCompleted, update("bob"))
+
+		changes, err := a.leader().stacks.StackChanges(t.Context(), "app")
+		if err != nil || len(changes) != 1 || changes[0].Author != "bob" || changes[0].Summary != "update secret key" {
+			t.Errorf("the journal has %+v: %v", changes, err)
+		}
+	})
+}
+
 func TestSecretUpdateSaysIfItsRollbackFails(t *testing.T) {
 	t.Parallel()
 	simulateApplication(t, func(t *testing.T, a *application) {

@@ -81,6 +81,7 @@ func (c Contents) Replace(ctx context.Context, noun, ref string, data []byte) (a
 		record.Pending = nil // see withProgress
 		record.Operation = ""
 		record.Baseline = baseline
+		record.Change = new(api.NewStackChange(ctx, "update "+noun+" "+record.Name))
 		op, err := object.Put(record.Key(), record)
 		txn.Then = append(ops, op)
 		return txn, err

@@ -30,6 +30,8 @@ type Replacement struct {
 	Operation string `json:",omitempty"`
 	// Baseline has the routes of the services that answered before the replacement.
 	Baseline map[string]RouteAnswer `json:"RouteAnswers,omitempty"`
+	// Change goes into the journals of the stacks that are left with the new content at the end. It may be nil.
+	Change *api.StackChange `json:",omitempty"`
 
 	Rev store.Revision `json:"-"` // of the key
 }

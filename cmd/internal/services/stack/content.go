@@ -71,6 +71,9 @@ func (s *Stacks) advanceReplacement(ctx context.Context, record *object.Replacem
 		return nil
 	default:
 		record.State = finalState(record)
+		if txn, err = s.journalTxn(ctx, state, record); err != nil {
+			return err
+		}
 	}
 
 	save, err := record.SaveTxn()
@@ -78,6 +81,28 @@ func (s *Stacks) advanceReplacement(ctx context.Context, record *object.Replacem
 		_, err = s.store().Txn(ctx, records.JoinTxns(txn, save))
 	}
 	return err
+}
+
+// journalTxn returns the transaction that records a replacement, which has ended, in the stacks that it has left with the new content.
+func (s *Stacks) journalTxn(ctx context.Context, state *planning.State, record *object.Replacement) (txn store.Txn, err error) {
+	if record.Change == nil {
+		return txn, nil
+	}
+	replaced := planning.ObjectRef{Kind: planning.ObjectKind(record.Noun), Name: record.Name}
+	var stacks []string
+	for _, service := range state.Services {
+		hasNewContent := record.Current() == record.ID || slices.Contains(record.Kept, service.Spec.Name)
+		stack := service.Spec.Labels[api.LabelStack]
+		if hasNewContent && stack != "" && slices.Contains(planning.ReferencesOf(service.Spec), replaced) {
+			stacks = append(stacks, stack)
+		}
+	}
+	for _, stack := range xslices.SortedUnique(stacks) {
+		if txn, err = s.records().WithJournal(ctx, txn, stack, *record.Change); err != nil {
+			return txn, err
+		}
+	}
+	return txn, nil
 }
 
 // finalState returns the state in which a replacement ends.

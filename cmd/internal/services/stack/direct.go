@@ -3,7 +3,6 @@ package stack
 import (
 	"cmp"
 	"context"
-	"slices"
 	"strings"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -13,9 +12,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/labelcheck"
 	"github.com/minictl/minictl/cmd/internal/api/routing"
-	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/control"
-	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
 	"github.com/minictl/minictl/cmd/internal/services/stack/records"
 )
@@ -192,37 +189,6 @@ func (d Direct) remove(ctx context.Context, noun string, named swarm.Annotations
 		d.stacks.records().RecordChange(ctx, stack, "remove "+noun+" "+named.Name)
 	}
 	return nil
-}
-
-// Replace implements secretrouter.ReplaceBackend. The change goes into the journal of each stack that uses the secret or config.
-func (d Direct) Replace(ctx context.Context, noun, ref string, data []byte) (api.Replacement, error) {
-	result, err := d.Contents.Replace(ctx, noun, ref, data)
-	if err != nil || result.ID == "" {
-		return result, err
-	}
-
-	replaced := planning.ObjectRef{Kind: planning.ObjectKind(noun), Name: d.nameOf(ctx, planning.ObjectKind(noun), result.ID)}
-	services, _ := object.Services(ctx, d.Store, store.ReadLocal) // the change has been made anyway
-	var stacks []string
-	for _, service := range services {
-		if stack := service.Spec.Labels[api.LabelStack]; stack != "" && slices.Contains(planning.ReferencesOf(service.Spec), replaced) {
-			stacks = append(stacks, stack)
-		}
-	}
-	for _, stack := range xslices.SortedUnique(stacks) {
-		d.stacks.records().RecordChange(ctx, stack, "update "+noun+" "+replaced.Name)
-	}
-	return result, nil
-}
-
-// nameOf returns the name of a secret or config, or "".
-func (d Direct) nameOf(ctx context.Context, kind planning.ObjectKind, id string) string {
-	if kind == planning.KindSecret {
-		secret, _ := d.SecretInspect(ctx, id)
-		return secret.Spec.Name
-	}
-	config, _ := d.ConfigInspect(ctx, id)
-	return config.Spec.Name
 }
 
 // AwaitTurn returns once the stack of a service, if it has one, has no rollout under way. The rollout would take a change for a failure

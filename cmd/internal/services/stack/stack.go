@@ -212,13 +212,13 @@ func (s *Stacks) withStackRemoval(ctx context.Context, txn store.Txn, name strin
 	}
 
 	if !forgetSite {
-		return s.records().WithJournal(ctx, txn, name, append(h.EndedReleases(), records.NewChange(ctx, "remove the stack"))...)
+		return s.records().WithJournal(ctx, txn, name, append(h.EndedReleases(), api.NewStackChange(ctx, "remove the stack"))...)
 	}
 
 	if txn, err = s.records().WithoutPreview(ctx, txn, name); err != nil {
 		return store.Txn{}, err
 	}
-	return s.records().WithJournal(ctx, txn, name, append(h.EndedReleases(), records.NewChange(ctx, "remove the volumes"))...)
+	return s.records().WithJournal(ctx, txn, name, append(h.EndedReleases(), api.NewStackChange(ctx, "remove the volumes"))...)
 }
 
 // StackChanges returns a stack's journal, oldest first. The stack's latest release is not in it yet.

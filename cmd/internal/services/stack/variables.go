@@ -63,7 +63,7 @@ func (s *Stacks) StackVariablesUpdate(ctx context.Context, name string, update a
 			return store.Txn{}, err
 		}
 		txn := store.Txn{If: []store.Cond{unchanged}, Then: []store.Op{op}}
-		return s.records().WithJournal(ctx, txn, name, records.NewChange(ctx, "variables "+strings.Join(result.Signed(), " ")))
+		return s.records().WithJournal(ctx, txn, name, api.NewStackChange(ctx, "variables "+strings.Join(result.Signed(), " ")))
 	})
 	return result, err
 }

@@ -3,7 +3,6 @@ package records
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -13,11 +12,6 @@ import (
 
 // A stack's journal lists who has changed what. It lasts for as long as the cluster has releases, variables or a policy of the stack. So
 // that of a protected stack also says who has removed the stack.
-
-// NewChange returns the entry for what the user of ctx does now.
-func NewChange(ctx context.Context, summary string) api.StackChange {
-	return api.StackChange{Time: time.Now().UTC(), Author: api.RequesterOf(ctx).Author, Summary: summary}
-}
 
 // EndedReleases returns the entries for the releases whose state is final.
 func (h *History) EndedReleases() (changes []api.StackChange) {
@@ -66,7 +60,7 @@ func (s *Store) isKnownAfter(ctx context.Context, txn store.Txn, name string) (b
 
 // RecordChange notes a change that has been made already, so a failure is only logged.
 func (s *Store) RecordChange(ctx context.Context, name, summary string) {
-	change := NewChange(ctx, summary)
+	change := api.NewStackChange(ctx, summary)
 	s.Log.Info("a stack was changed", "stack", name, "author", change.Author, "change", summary)
 
 	ctx, cancel := s.Services.Cluster.WithLeader(ctx)
