@@ -255,6 +255,35 @@ func TestStackGoesBackToItsSite(t *testing.T) {
 	})
 }
 
+// The next deploy resets a file's mode only if the site says that the service's present spec has a given one.
+func TestGivenAttributesChangeWithTheirService(t *testing.T) {
+	t.Parallel()
+	simulateApplication(t, func(t *testing.T, a *application) {
+		wantGiven := func(when string, want bool) {
+			if got := a.stack().GivenAttributes["app_web"]["/key"].Mode; got != want {
+				t.Errorf("%s, the mode is given: %v", when, got)
+			}
+		}
+		atHome := func(version string) *api.ReleaseSpec {
+			release := appRelease(version)
+			release.Home = "host1"
+			return release
+		}
+		first := atHome("1")
+		first.GivenAttributes = map[string]api.GivenAttributes{"app_web": {"/key": {Mode: true}}}
+		a.ends(a.submit(api.StackDeploy{Spec: first}), api.ReleaseDeployed, "1")
+
+		second := a.submit(api.StackDeploy{Spec: atHome("2")})
+		a.until("release", func() bool { return a.stack().Rollout.Release == second })
+		wantGiven("while the server waits for its migration", true)
+		a.until("new server", func() bool { return slices.Contains(a.servers(), "2") })
+		wantGiven("once the server has its new spec", false)
+
+		a.ends(a.submit(api.StackDeploy{Spec: atHome("3-unmigrated")}), api.ReleaseRolledBack, "1")
+		wantGiven("after a rollback past the superseded release", true)
+	})
+}
+
 // TestStackGoesBackToItsCredentials has a release that changes the registry fail. The former one must not get the other's password.
 func TestStackGoesBackToItsCredentials(t *testing.T) {
 	t.Parallel()

@@ -340,7 +340,7 @@ func (r *rolloutRunner) undoRelease(state *planning.State, h *records.History) e
 
 	if site := r.plan.Rollback.Site; site.Home != "" {
 		// The failed release may have moved the project's files to another host or folder.
-		h.SetSite(site)
+		steps.SetSite(h, site)
 	}
 	return r.startRollback(state, h, steps, guard)
 }

@@ -196,6 +196,9 @@ func (r *rolloutRunner) beginStepGuard(service string) control.Guard {
 		}
 		progress.Begun = true
 		progress.Status = ""
+		if given := r.plan.Steps.Step(service).GivenAttributes; given != nil {
+			h.SetGivenAttributes(service, given)
+		}
 
 		// A client must not see a step begin before those that it has waited for are done.
 		entries := phaseProgress(h.Rollout)

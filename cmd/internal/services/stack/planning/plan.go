@@ -55,6 +55,8 @@ type Step struct {
 	TakesTurnsWith []string `json:",omitempty"`
 	// IsMissingMember is set if the service is a member of a database that was serving without it when the plan was made.
 	IsMissingMember bool `json:",omitempty"`
+	// GivenAttributes goes into the stack's site when the step begins, unless it is nil.
+	GivenAttributes api.GivenAttributes `json:",omitzero"`
 	// Edit is for the step of an operation.
 	Edit serviceEdit `json:",omitzero"`
 }

@@ -1,6 +1,7 @@
 package planning
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -85,8 +86,23 @@ func (d *Deployment) RecordSite() (changed bool) {
 	}
 
 	oldSite := d.History.StackSite
-	d.History.SetSite(site)
+	d.Steps.SetSite(d.History, site)
 	return !d.History.StackSite.Equal(oldSite)
+}
+
+// SetSite gives a stack the site that the plan leads to. The given attributes describe a service's present spec, so they change only with
+// its step. Otherwise a plan that is superseded would hide from the next deploy that the compose file has deleted an attribute.
+func (p Plan) SetSite(h *records.History, site api.StackSite) {
+	present := h.GivenAttributes
+	h.SetSite(site)
+	for i, st := range p {
+		name := st.Spec.Name
+		if st.Action != keep && st.Action != remove && !maps.Equal(present[name], site.GivenAttributes[name]) {
+			p[i].GivenAttributes = api.GivenAttributes{}
+			maps.Copy(p[i].GivenAttributes, site.GivenAttributes[name])
+			h.SetGivenAttributes(name, present[name])
+		}
+	}
 }
 
 // RecordRelease adds the deployment's release to the history. It returns the release's number, and reports whether the

@@ -1,6 +1,7 @@
 package records
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/minictl/minictl/cluster/store"
@@ -87,7 +88,11 @@ func (h *History) LastDeployedSite() api.StackSite {
 		return deployed.StackSite
 	}
 	// The record knows more than the release's spec does, such as whether earlier releases wrote to the site.
-	return h.StackSite
+	site := h.StackSite
+	if !h.IsSettled() && deployed != nil {
+		site.GivenAttributes = deployed.GivenAttributes // the record's may be those of a later release
+	}
+	return site
 }
 
 // SetSite changes the stack's site.
@@ -101,6 +106,17 @@ func (h *History) SetSite(site api.StackSite) {
 		site.Repository.FirstCommit = h.Repository.FirstCommit
 	}
 	h.StackSite = site
+}
+
+// SetGivenAttributes changes one service's entry in the stack's site.
+func (h *History) SetGivenAttributes(service string, given api.GivenAttributes) {
+	all := map[string]api.GivenAttributes{}
+	maps.Copy(all, h.GivenAttributes) // a release may share that map
+	all[service] = given
+	if len(given) == 0 {
+		delete(all, service)
+	}
+	h.GivenAttributes = all
 }
 
 // isAtSite reports whether the stack has the same host and folder as site.
