@@ -1,5 +1,9 @@
 package api
 
+import (
+	"cmp"
+)
+
 // StackOperation is the body of POST /cluster/operations. An operation is a change of a stack's services that is no new release,
 // such as compose stop. The cluster's leader executes it as a StackRollout, so it goes on without its client.
 type StackOperation struct {
@@ -38,6 +42,11 @@ const VerbUpdateContent Verb = "secret or config update"
 
 // EndsReplicas reports whether the verb leaves no replica running.
 func (v Verb) EndsReplicas() bool { return v == VerbStop || v == VerbDown }
+
+// Describe names the change of a stack or a service, as in "the stop of shop". A rollout without a verb is a deploy.
+func (v Verb) Describe(name string) string {
+	return "the " + string(cmp.Or(v, "deploy")) + " of " + name
+}
 
 // Removal says what VerbDown removes after the services.
 type Removal struct {

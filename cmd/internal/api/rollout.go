@@ -1,7 +1,6 @@
 package api
 
 import (
-	"cmp"
 	"net/netip"
 	"strings"
 	"time"
@@ -193,11 +192,6 @@ type StackRollout struct {
 	Upgraded []string `json:",omitempty"`
 	// Kept names the services that the rollback has left alone for the sake of their data. The DataWarnings say why.
 	Kept []string `json:",omitempty"`
-}
-
-// Describe names the rollout for a user who waits to change a stack or a service, as in "the deploy of shop".
-func (r *StackRollout) Describe(name string) string {
-	return "the " + string(cmp.Or(r.Verb, "deploy")) + " of " + name
 }
 
 // ServiceProgress is how far a rollout has come with one service.

@@ -184,7 +184,7 @@ func (p *project) awaitExit(ctx context.Context, names []string, isOver func(ser
 func (p *project) haveExited(ctx context.Context, names []string, isOver func(service) bool) (bool, error) {
 	// The stack is read first. A rollout that has ended by then has made all its changes to the services.
 	stack, err := p.cluster.Stack(ctx, p.name)
-	if err != nil || stack.Rollout != nil && !stack.Rollout.State.Ended() {
+	if err != nil || stack.HasActiveRollout() {
 		return false, err
 	}
 	if err := p.refresh(ctx); err != nil {

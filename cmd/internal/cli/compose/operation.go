@@ -7,21 +7,15 @@ import (
 	"slices"
 	"time"
 
-	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/cmd/internal/cli/failure"
-	"github.com/minictl/minictl/runtime/wait"
 )
 
-const (
-	// lookEvery is how often a verb that waits asks how things stand.
-	lookEvery = 100 * time.Millisecond
-	// unreachableTimeout is how long a verb goes on asking without a response, for example while the daemon restarts.
-	unreachableTimeout = time.Minute
-)
+// lookEvery is how often a verb that waits asks how things stand.
+const lookEvery = 100 * time.Millisecond
 
 // operation is a command such as start, stop or down. The cluster's leader executes it, and the client only prints its progress.
 type operation struct {
@@ -64,28 +58,26 @@ func (op operation) run(ctx context.Context, p *project) error {
 		return nil
 	}
 
-	for waitedFor := ""; ; {
-		response, err := p.cluster.StackOperate(ctx, op.StackOperation)
-		if err != nil {
-			return err
-		}
+	var response api.OperationResponse
+	_, err := console.AwaitTurn(ctx, p.c.Err, func() (waitsFor string, err error) {
+		response, err = p.cluster.StackOperate(ctx, op.StackOperation)
 		if response.Rollout != nil {
-			err := op.watch(ctx, p, *response.Rollout)
-			if errors.Is(err, context.Canceled) && op.abortsOn == nil {
-				fmt.Fprintln(p.c.Err, "Interrupted. The cluster goes on with the command: see minictl compose ps -a")
-			}
-			return err
+			return "", err
 		}
-
-		if response.WaitsFor != waitedFor {
-			waitedFor = response.WaitsFor
-			fmt.Fprintf(p.c.Err, "Waiting for %s to end\n", console.Printable(waitedFor))
-		}
-		if !wait.Sleep(ctx, lookEvery) {
-			return ctx.Err()
-		}
+		return response.WaitsFor + " to end", err
+	})
+	if err != nil {
+		return err
 	}
+
+	err = op.watch(ctx, p, *response.Rollout)
+	if errors.Is(err, context.Canceled) && op.abortsOn == nil {
+		fmt.Fprintln(p.c.Err, "Interrupted. "+goesOn)
+	}
+	return err
 }
+
+const goesOn = "The cluster goes on with the command: see minictl compose ps -a"
 
 // watch prints an operation's progress until its end.
 func (op operation) watch(ctx context.Context, p *project, rollout api.StackRollout) error {
@@ -95,39 +87,31 @@ func (op operation) watch(ctx context.Context, p *project, rollout api.StackRoll
 	defer cancel()
 
 	var printed api.StackRollout
-	for lastResponse := time.Now(); ; {
+	handle := func(latest api.StackRollout) (isDone bool, err error) {
 		if op.abortsOn != nil {
 			if tasks, err := p.tasks(ctx); err == nil && op.abortsOn(tasks) {
-				return nil
+				return true, nil
 			}
 		}
-		op.print(p.global, printed, rollout)
-		printed = rollout
-		if rollout.State.Ended() {
-			break
-		}
+		op.print(p.global, printed, latest)
+		printed = latest
 
-		if op.timeout != nil {
-			stopper.stopEndingReplicas(ctx, p, *op.timeout, func(task swarm.Task) bool { return hasBegun(p, rollout, task.ServiceID) })
-		}
-		if !wait.Sleep(ctx, lookEvery/2) {
-			return ctx.Err()
-		}
-		latest, err := p.cluster.Operation(ctx, rollout.ID)
 		switch {
-		case err == nil:
-			rollout, lastResponse = latest, time.Now()
-		case errdefs.IsNotFound(err):
-			return err
-		case time.Since(lastResponse) > unreachableTimeout:
-			return fmt.Errorf("%w\nThe cluster goes on with the command: see minictl compose ps -a", err)
+		case latest.State == api.ReleaseDeployed:
+			return true, nil
+		case latest.State.Ended():
+			return true, errors.New(latest.Error)
+		case op.timeout != nil:
+			stopper.stopEndingReplicas(ctx, p, *op.timeout, func(task swarm.Task) bool { return hasBegun(p, latest, task.ServiceID) })
 		}
+		return false, nil
 	}
 
-	if rollout.State != api.ReleaseDeployed {
-		return errors.New(rollout.Error)
+	if isDone, err := handle(rollout); isDone {
+		return err
 	}
-	return nil
+	read := func(ctx context.Context) (api.StackRollout, error) { return p.cluster.Operation(ctx, rollout.ID) }
+	return console.Follow(ctx, p.c, lookEvery/2, goesOn, read, handle)
 }
 
 // hasBegun reports whether an operation has begun to change a service, which the project knew before the operation.

@@ -2,11 +2,10 @@ package compose
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/runtime/wait"
+	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
 // graph has depends_on by the services' full names.
@@ -31,30 +30,24 @@ func (p *project) graph(ctx context.Context) (graph, error) {
 	return g, nil
 }
 
-// settle waits until the cluster has rolled a release out, so that a verb chooses among that release's services.
-func (p *project) settle(ctx context.Context) error { return p.awaitRollout(ctx, true) }
-
-// awaitRollout is settle, with the choice to trust a manager that has no quorum.
+// awaitRollout waits until the cluster has rolled a release out, so that a verb chooses among that release's services. Without
+// needsQuorum, it trusts a manager that has none.
 func (p *project) awaitRollout(ctx context.Context, needsQuorum bool) error {
+	if p.name == "" {
+		return p.refresh(ctx)
+	}
 	readStack := p.cluster.Stack
 	if needsQuorum {
 		readStack = p.cluster.CurrentStack
 	}
-	for said := false; p.name != ""; said = true {
-		s, err := readStack(ctx, p.name)
-		if err != nil {
-			return err
+	_, err := console.AwaitTurn(ctx, p.c.Err, func() (string, error) {
+		if stack, err := readStack(ctx, p.name); !stack.HasActiveRollout() {
+			return "", err
 		}
-		if s.Rollout == nil || s.Rollout.State.Ended() {
-			break
-		}
-
-		if !said {
-			fmt.Fprintf(p.c.Err, "Waiting for the deploy of %s to end\n", p.name)
-		}
-		if !wait.Sleep(ctx, lookEvery) {
-			return ctx.Err()
-		}
+		return "the deploy of " + p.name + " to end", nil
+	})
+	if err != nil {
+		return err
 	}
 	return p.refresh(ctx)
 }

@@ -33,7 +33,8 @@ func (g *global) newScaleCommand() *cobra.Command {
 	g.addDryRun(cmd)
 	noDeps := cmd.Flags().Bool("no-deps", false, "Don't start the stopped services that these depend on")
 	return g.guardedVerb(cmd, func(ctx context.Context, p *project, args []string) error {
-		if err := p.settle(ctx); err != nil {
+		const needsQuorum = true
+		if err := p.awaitRollout(ctx, needsQuorum); err != nil {
 			return err
 		}
 		order, err := p.graph(ctx)

@@ -102,7 +102,7 @@ func endDeploys(ctx context.Context, c *console.Console, names []string) error {
 	}
 	cluster := clusterapi.New(cl)
 	for _, name := range names {
-		if stack, _ := cluster.Stack(ctx, name); stack.Rollout != nil && !stack.Rollout.State.Ended() {
+		if stack, _ := cluster.Stack(ctx, name); stack.HasActiveRollout() {
 			const forgetSite = false
 			if err := cluster.StackRemove(ctx, name, forgetSite); err != nil {
 				return err

@@ -5,23 +5,19 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/cmd/internal/cli/protocolguard"
 	"github.com/minictl/minictl/cmd/internal/cli/requester"
 	"github.com/minictl/minictl/runtime/wait"
 )
 
-const (
-	claimRenewInterval = api.ClaimLasts / 5
-	claimPollInterval  = 250 * time.Millisecond
-)
+const claimRenewInterval = api.ClaimLasts / 5
 
 // claim is a lease on a stack, which the daemon grants to one deploy at a time. It also protects the images and volumes
 // that the deploy is about to use from being pruned. A deploy that has lost its claim cannot submit its release,
@@ -108,22 +104,14 @@ func (c *claim) hold(ctx context.Context, stack *stackState, needs api.DeployNee
 
 // acquire polls until the daemon grants the claim. It reports whether it had to wait for another deploy.
 func (c *claim) acquire(ctx context.Context) (waited bool, err error) {
-	var otherHolder string
-	for {
+	return console.AwaitTurn(ctx, c.console.Err, func() (string, error) {
 		resp, err := c.cluster.StackClaim(ctx, c.stackName, c.request)
 		if err != nil || resp.Holder == "" {
 			c.request.Renew = true // from now on, a request fails if the claim was lost
-			return otherHolder != "", err
+			return "", err
 		}
-
-		if resp.Holder != otherHolder {
-			otherHolder = resp.Holder
-			fmt.Fprintf(c.console.Err, "Waiting for %s\n", oneLine(cmp.Or(resp.WaitsFor, "the deploy of "+c.stackName+" by "+otherHolder)))
-		}
-		if !wait.Sleep(ctx, claimPollInterval) {
-			return true, ctx.Err()
-		}
-	}
+		return cmp.Or(resp.WaitsFor, "the deploy of "+c.stackName+" by "+resp.Holder), nil
+	})
 }
 
 // renewLoop renews the claim until ctx ends or the claim is lost.

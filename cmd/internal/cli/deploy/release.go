@@ -108,8 +108,7 @@ func (d *deployer) submitRelease(ctx context.Context, stack *stackState, req api
 		return fmt.Errorf("%w\nthe rest of the release runs, and nothing was rolled back", filesErr)
 	}
 
-	wasRollingOut := stack.Rollout != nil && !stack.Rollout.State.Ended()
-	changed := hasChanges(plan) || len(preview.Schedules) > 0 || wasRollingOut
+	changed := hasChanges(plan) || len(preview.Schedules) > 0 || stack.HasActiveRollout()
 	d.showResult(ctx, stack, rollout, changed)
 	d.warnOfRisks(ctx, req.Spec)
 	d.warnOfClosedPorts(ctx, preview.Ports)

@@ -9,17 +9,13 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/runtime/wait"
+	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
 // A release is one numbered version of a stack's services, and a rollout is the work of the cluster's leader to apply a
 // release. The client only watches: the rollout goes on without it.
 
-const (
-	rolloutPollInterval = 50 * time.Millisecond
-	// unreachableTimeout is how long polling continues without a response, for example while the daemon restarts.
-	unreachableTimeout = time.Minute
-)
+const rolloutPollInterval = 50 * time.Millisecond
 
 // watchRollout displays the progress of a rollout, in which the cluster applies a release. A failed rollout is an error.
 func (d *deployer) watchRollout(ctx context.Context, stack *stackState, initial *api.StackRollout) (*api.StackRollout, error) {
@@ -72,31 +68,23 @@ func hasFailedReplica(service api.ServiceProgress) bool {
 func (d *deployer) pollRollout(
 	ctx context.Context, stackName string, rollout *api.StackRollout, isDone func(*api.StackRollout) bool,
 ) (*api.StackRollout, error) {
-	lastResponse := time.Now()
-	for !isDone(rollout) {
-		if !wait.Sleep(ctx, rolloutPollInterval) {
-			return nil, ctx.Err()
-		}
-
-		requestCtx, cancel := context.WithTimeout(ctx, unreachableTimeout)
-		stack, err := d.cluster.Stack(requestCtx, stackName)
-		cancel()
-
+	if isDone(rollout) {
+		return rollout, nil
+	}
+	advice := fmt.Sprintf("The cluster goes on with release %d: minictl stack history %s says how that has ended",
+		rollout.Release, stackName)
+	read := func(ctx context.Context) (api.Stack, error) { return d.cluster.Stack(ctx, stackName) }
+	err := console.Follow(ctx, d.console, rolloutPollInterval, advice, read, func(stack api.Stack) (bool, error) {
 		switch {
-		case err != nil && time.Since(lastResponse) > unreachableTimeout:
-			return nil, fmt.Errorf("%w\nThe cluster goes on with release %d: minictl stack history %s says how that has ended",
-				err, rollout.Release, stackName)
-		case err != nil:
-			continue
 		case stack.Rollout == nil:
-			return nil, fmt.Errorf("%s was removed meanwhile", stackName)
+			return false, fmt.Errorf("%s was removed meanwhile", stackName)
 		case stack.Rollout.ID != rollout.ID:
-			return nil, fmt.Errorf("another deploy of %s has begun meanwhile: see minictl stack history %[1]s", stackName)
+			return false, fmt.Errorf("another deploy of %s has begun meanwhile: see minictl stack history %[1]s", stackName)
 		}
 		rollout = stack.Rollout
-		lastResponse = time.Now()
-	}
-	return rollout, nil
+		return isDone(rollout), nil
+	})
+	return rollout, err
 }
 
 // RolloutError returns nil unless a rollout has failed. The error says in which state the stack was left.

@@ -17,7 +17,6 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
-	"github.com/minictl/minictl/runtime/wait"
 )
 
 // replace returns minictl secret update or minictl config update. rm is the sibling whose completion it borrows.
@@ -104,39 +103,29 @@ func (r *replacer) run(ctx context.Context, data []byte, detach bool) error {
 	return r.reportResult(end)
 }
 
-const (
-	replacePollInterval = 200 * time.Millisecond
-	// daemonTimeout is how long the command keeps asking a daemon that does not answer.
-	daemonTimeout = time.Minute
-)
+const replacePollInterval = 200 * time.Millisecond
 
 // await polls the replacement, which the leader carries out, until it has completed or been rolled back.
 func (r *replacer) await(ctx context.Context, last api.Replacement) (api.Replacement, error) {
+	if last.Ended() {
+		return last, nil
+	}
 	resumeHint := fmt.Sprintf("The cluster goes on with the update of %s. Repeat the command to wait for it.", r.name)
-	lastAnswer := time.Now()
-	for !last.Ended() {
-		if !wait.Sleep(ctx, replacePollInterval) {
-			fmt.Fprintln(r.c.Err, resumeHint)
-			return last, ctx.Err()
+	read := func(ctx context.Context) (api.Replacement, error) {
+		return r.watcher.cluster.Replacement(ctx, r.noun, r.name)
+	}
+	err := console.Follow(ctx, r.c, replacePollInterval, resumeHint, read, func(current api.Replacement) (bool, error) {
+		if current.ID != last.ID {
+			return false, fmt.Errorf("another update of %s has taken over", r.name)
 		}
-
-		current, err := r.watcher.cluster.Replacement(ctx, r.noun, r.name)
-		switch {
-		case errdefs.IsNotFound(err):
-			return last, err
-		case err != nil && time.Since(lastAnswer) > daemonTimeout:
-			return last, fmt.Errorf("%s\n%s", r.c.Explain(err), resumeHint)
-		case err != nil:
-			continue
-		case current.ID != last.ID:
-			return last, fmt.Errorf("another update of %s has taken over", r.name)
-		}
-
 		r.printProgress(ctx, last, current)
 		last = current
-		lastAnswer = time.Now()
+		return last.Ended(), nil
+	})
+	if ctx.Err() != nil {
+		fmt.Fprintln(r.c.Err, resumeHint)
 	}
-	return last, nil
+	return last, err
 }
 
 // printProgress prints what has happened between two answers of the daemon.

@@ -184,7 +184,7 @@ func (e *evacuationPreviewer) workUnderWay(s *object.Service, tasks []*object.Ta
 	isHere := func(t *object.Task) bool { return t.Node == node && !t.Ended() }
 	switch {
 	case e.stacks.isDeploying(s):
-		return e.stacks.rolloutOf(s).Describe(cmp.Or(s.Spec.Labels[api.LabelStack], s.Spec.Name))
+		return e.stacks.rolloutOf(s).Verb.Describe(cmp.Or(s.Spec.Labels[api.LabelStack], s.Spec.Name))
 	case isJob(s) && slices.ContainsFunc(tasks, isHere):
 		return "the run of job " + s.Spec.Name
 	case slices.ContainsFunc(tasks, func(t *object.Task) bool { return isHere(t) && e.stacks.isRun(s, t) }):

@@ -39,6 +39,7 @@ func (s *Stacks) StackProtect(ctx context.Context, name string, protected bool) 
 				return store.Txn{}, err
 			}
 		}
-		return s.records().WithJournal(ctx, store.Txn{If: []store.Cond{unchanged}, Then: []store.Op{op}}, name, api.NewStackChange(ctx, summary))
+		txn := store.Txn{If: []store.Cond{unchanged}, Then: []store.Op{op}}
+		return s.records().WithJournal(ctx, txn, name, api.NewStackChange(ctx, summary))
 	})
 }

@@ -57,7 +57,7 @@ func (s *Store) LoadTurn(ctx context.Context, name string, fresh bool) (Turn, er
 func (t Turn) HasOperation() bool { return t.Active != nil && t.Active.IsOperation() }
 
 // Describe names the rollout that is under way.
-func (t Turn) Describe() string { return t.Active.Rollout.Describe(t.stack) }
+func (t Turn) Describe() string { return t.Active.Rollout.Verb.Describe(t.stack) }
 
 // ErrTaken is the answer to a request that has waited for its turn, and that another change has overtaken since.
 func (t Turn) ErrTaken() error {

@@ -106,7 +106,7 @@ func (h hostMap) rewriteStack(stack *api.Stack) {
 			release.Error = interrupted
 		}
 	}
-	if stack.Rollout != nil && !stack.Rollout.State.Ended() {
+	if stack.HasActiveRollout() {
 		stack.Rollout.State = api.ReleaseFailed
 		stack.Rollout.Error = interrupted
 	}
