@@ -76,6 +76,7 @@ func storeMigrations() []storeMigration {
 		{"counters of restarts", mergeRestartCounters},
 		{"grades of routes", decodeBaselines},
 		{"the failover delay", moveFailoverDelay},
+		{"steps that a service has undone", repeatUndoneSteps},
 	}
 }
 
