@@ -5,10 +5,9 @@ import (
 	"os"
 	"slices"
 
-	"github.com/minictl/minictl/cluster/network/rpc"
-
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/data/machine"
+	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cmd/internal/edge/certs"
 	"github.com/minictl/minictl/cmd/internal/host"
 	"github.com/minictl/minictl/cmd/internal/host/remote"
@@ -18,7 +17,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/monitor/stats"
 	"github.com/minictl/minictl/cmd/internal/pkg/adoption"
 	"github.com/minictl/minictl/cmd/internal/services/logs"
-	"github.com/minictl/minictl/cmd/internal/services/stack"
+	"github.com/minictl/minictl/cmd/internal/services/stack/removal"
 )
 
 // withCluster adds the cluster's objects to cfg.
@@ -68,7 +67,7 @@ func (d *daemon) handlers() cluster.Handlers {
 		rpc.Handlers{d.edge.Handler(), d.edge.TrafficHandler()},
 		d.dnsRecordHandlers(),
 		d.oneOffs.host.Handlers(),
-		stack.Host{Volumes: d.volumes.Commands, Containers: containersOf(d.host), Images: d.images}.Handlers(),
+		removal.Host{Volumes: d.volumes.Commands, Containers: containersOf(d.host), Images: d.images}.Handlers(),
 		d.alertHandlers(),
 		d.backups.Handlers(),
 		d.snapshotCoordinator.Handlers(),

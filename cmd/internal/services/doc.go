@@ -15,9 +15,7 @@
 //	prefetch       copies each service's image to a second host ahead of need
 //	inuse          says who needs a volume or an image, before a host prunes it
 //	rejoin         says which replicas a rejoin stops, before and afterwards
-//	stack          keeps applications and their releases, and rolls those out on the leader
-//	stack/records  a stack's stored history, journal, policy and variables
-//	stack/planning makes and checks the plan for a change of a stack, and judges its progress; pure
+//	stack          keeps applications and their releases; its subpackages plan, check and execute each change of one
 //	imagegc        moves this host's tags with the stacks' releases, and removes the images that they no longer need
 //	servicestatus  counts the replicas that serve, and says why others do not; pure
 //	verdict        decides whether a change to a service has succeeded or failed; pure

@@ -22,8 +22,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/filters"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/cmd/internal/services/stack"
 	"github.com/minictl/minictl/cmd/internal/services/stack/records"
+	"github.com/minictl/minictl/cmd/internal/services/stack/removal"
 )
 
 // TestDownNeedsNoClient asks for down -v, and kills the leader at any moment afterwards.
@@ -452,5 +452,5 @@ func (h withOneOff) ContainerRemove(ctx context.Context, ref string, force, with
 }
 
 func (h *host) removalHandlers() rpc.Handlers {
-	return stack.Host{Volumes: &h.disk, Containers: withOneOff{h}}.Handlers()
+	return removal.Host{Volumes: &h.disk, Containers: withOneOff{h}}.Handlers()
 }

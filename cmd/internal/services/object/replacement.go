@@ -158,3 +158,11 @@ func listCurrentVersions[T any](
 	}
 	return versions, err
 }
+
+// IsStuck reports whether a service has not managed its update to the current version. The others get that version all the same.
+func (r *Replacement) IsStuck() bool {
+	if r.IsRollingBack() {
+		return r.UndoError != ""
+	}
+	return r.Error != ""
+}

@@ -8,6 +8,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
+	"github.com/minictl/minictl/cmd/internal/services/stack/checks"
 	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
 	"github.com/minictl/minictl/cmd/internal/services/stack/records"
 )
@@ -17,36 +18,36 @@ import (
 // That applies only to users' requests. The leader writes services directly, so nothing holds up a rollout or its rollback.
 
 // checkHazards completes a plan with what the deployment would undo, and with the confirmations that it lacks for that.
-func (dp deployPlanner) checkHazards(ctx context.Context, d *planning.Deployment, response *api.StackPlan) error {
-	hazards := planning.OtherProject(d)
+func (s *Stacks) checkHazards(ctx context.Context, d *planning.Deployment, response *api.StackPlan) error {
+	hazards := checks.OtherProject(d)
 	if len(hazards) == 0 && !d.HasChanges() {
 		return nil
 	}
 
-	p, _, err := dp.records().LoadPolicy(ctx, d.State.Name, store.ReadLocal)
+	p, _, err := s.records().LoadPolicy(ctx, d.State.Name, store.ReadLocal)
 	if err != nil {
 		return err
 	}
-	hazards = append(hazards, planning.FindHazards(d)...)
-	dropped := planning.DroppedRoutes(planning.SpecsOf(d.State.RunningRelease()), planning.SpecsOf(d.Target.Release))
+	hazards = append(hazards, checks.FindHazards(d)...)
+	dropped := checks.DroppedRoutes(planning.SpecsOf(d.State.RunningRelease()), planning.SpecsOf(d.Target.Release))
 	if p.Protected {
-		schedules, err := dp.loadSchedules(ctx)
+		schedules, err := s.cluster().Schedules(ctx)
 		if err != nil {
 			return err
 		}
-		removals := slices.Concat(dropped, planning.PrunedServices(d), planning.LostCopies(schedules, d.ScheduleChanges, d.State.OwnSpecs()))
+		removals := slices.Concat(dropped, checks.PrunedServices(d), checks.LostCopies(schedules, d.ScheduleChanges, d.State.OwnSpecs()))
 		hazards = append(hazards, removalsFrom(d.State.Name, removals)...)
 	} else {
 		response.Warnings = dropped
 	}
-	response.Hazards = planning.TextsOf(hazards)
+	response.Hazards = checks.TextsOf(hazards)
 
-	hazards = slices.Concat(planning.HazardsTo(d.State.Name, d.Req.Hazards), hazards)
-	response.Unconfirmed, err = dp.unconfirmedStacks(ctx, d.State.Name, hazards)
+	hazards = slices.Concat(checks.HazardsTo(d.State.Name, d.Req.Hazards), hazards)
+	response.Unconfirmed, err = s.unconfirmedStacks(ctx, d.State.Name, hazards)
 	if err != nil || d.Req.DryRun {
 		return err
 	}
-	return errUnconfirmed(response.Unconfirmed, planning.TextsOf(hazards))
+	return errUnconfirmed(response.Unconfirmed, checks.TextsOf(hazards))
 }
 
 // withOtherProject puts the likely cause before a plan's refusals, whose own advice would help another project to take the stack over.
@@ -54,12 +55,12 @@ func withOtherProject(ctx context.Context, d *planning.Deployment, refusals []st
 	if len(refusals) == 0 || api.RequesterOf(ctx).HasConfirmed(d.State.Name) {
 		return refusals
 	}
-	return append(planning.TextsOf(planning.OtherProject(d)), refusals...)
+	return append(checks.TextsOf(checks.OtherProject(d)), refusals...)
 }
 
 // unconfirmedStacks returns the names that the user of ctx has yet to give for the hazards of a change to a stack. A hazard needs the
 // names of the protected stacks that it concerns. If there is none, it needs the name of the stack that changes.
-func (s *Stacks) unconfirmedStacks(ctx context.Context, changing string, hazards []planning.Hazard) ([]string, error) {
+func (s *Stacks) unconfirmedStacks(ctx context.Context, changing string, hazards []checks.Hazard) ([]string, error) {
 	var needed []string
 	for _, h := range hazards {
 		protected, err := s.records().ProtectedAmong(ctx, h.Stacks...)
@@ -83,16 +84,16 @@ func (s *Stacks) checkRemoval(ctx context.Context, name string, removals ...stri
 	if err != nil {
 		return err
 	}
-	if err := errUnconfirmed(api.RequesterOf(ctx).Lacking(protected), planning.TextsOf(removalsFrom(name, removals))); err != nil {
+	if err := errUnconfirmed(api.RequesterOf(ctx).Lacking(protected), checks.TextsOf(removalsFrom(name, removals))); err != nil {
 		return records.Refusal{Err: err}
 	}
 	return nil
 }
 
 // removalsFrom returns the hazards that some removals are to a protected stack.
-func removalsFrom(stack string, removals []string) (hazards []planning.Hazard) {
+func removalsFrom(stack string, removals []string) (hazards []checks.Hazard) {
 	for _, removal := range removals {
-		hazards = append(hazards, planning.Hazard{Text: api.Protected(stack, removal), Stacks: []string{stack}})
+		hazards = append(hazards, checks.Hazard{Text: api.Protected(stack, removal), Stacks: []string{stack}})
 	}
 	return hazards
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
+	"github.com/minictl/minictl/cmd/internal/services/stack/checks"
 	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
 )
 
@@ -25,7 +26,7 @@ func (s *Stacks) StackCheck(ctx context.Context, name string, req api.StackCheck
 	if err != nil {
 		return err
 	}
-	schedules, err := s.loadSchedules(ctx)
+	schedules, err := s.cluster().Schedules(ctx)
 	if err != nil {
 		return err
 	}
@@ -51,7 +52,8 @@ func (s *Stacks) StackCheck(ctx context.Context, name string, req api.StackCheck
 	if err := s.checkSpecs(ctx, name, before, req.Services); err != nil {
 		return err
 	}
-	return s.checkRemoval(ctx, name, append(planning.DroppedRoutes(before, req.Services), planning.LostCopies(schedules, req.Schedules, state.OwnSpecs())...)...)
+	removals := append(checks.DroppedRoutes(before, req.Services), checks.LostCopies(schedules, req.Schedules, state.OwnSpecs())...)
+	return s.checkRemoval(ctx, name, removals...)
 }
 
 // checkDraft refuses a spec that is invalid, moves a VOLUME with data, or excludes a path without a mount.
@@ -85,27 +87,27 @@ func (s *Stacks) checkSpecs(ctx context.Context, stack string, before, after []s
 		}
 	}
 
-	texts := planning.LiftedRestrictions(before, after, state.Services)
-	var shared []planning.Hazard
+	texts := checks.LiftedRestrictions(before, after, state.Services)
+	var shared []checks.Hazard
 	for _, wanted := range after {
-		shared = append(shared, planning.SharedData(state, wanted)...)
+		shared = append(shared, checks.SharedData(state, wanted)...)
 		running := specNamed(before, wanted.Name)
 		if running == nil || stack == "" {
 			continue
 		}
-		texts = slices.Concat(texts, planning.LostSecrets(*running, wanted), planning.ChangedDatabasePasswords(*running, wanted))
+		texts = slices.Concat(texts, checks.LostSecrets(*running, wanted), checks.ChangedDatabasePasswords(*running, wanted))
 		if h, err := s.records().LoadHistory(ctx, stack); err == nil {
-			texts = append(texts, planning.RevivedSecrets(h, *running, wanted)...)
+			texts = append(texts, checks.RevivedSecrets(h, *running, wanted)...)
 		}
 	}
 
 	changing := cmp.Or(stack, after[0].Name)
-	hazards := append(planning.HazardsTo(changing, texts), shared...)
+	hazards := append(checks.HazardsTo(changing, texts), shared...)
 	unconfirmed, err := s.unconfirmedStacks(ctx, changing, hazards)
 	if err != nil {
 		return err
 	}
-	return errUnconfirmed(unconfirmed, planning.TextsOf(hazards))
+	return errUnconfirmed(unconfirmed, checks.TextsOf(hazards))
 }
 
 func specNamed(specs []swarm.ServiceSpec, name string) *swarm.ServiceSpec {

@@ -73,11 +73,11 @@ func TestWhichDeploysNeedAName(t *testing.T) {
 		s := stacksWithPolicy(t, tc.protected, api.StackPolicy{Protected: true})
 
 		var plan api.StackPlan
-		err := s.deployPlanner().checkHazards(confirming(t, "other"), d, &plan)
+		err := s.checkHazards(confirming(t, "other"), d, &plan)
 		if strings.Join(plan.Unconfirmed, ",") != tc.needs || errdefs.IsConflict(err) != (tc.needs != "") {
 			t.Errorf("%s needs %q: %v", name, plan.Unconfirmed, err)
 		}
-		if err := s.deployPlanner().checkHazards(confirming(t, tc.needs), d, &plan); err != nil {
+		if err := s.checkHazards(confirming(t, tc.needs), d, &plan); err != nil {
 			t.Errorf("%s, confirmed: %v", name, err)
 		}
 		if name == "a dropped route" && !slices.Equal(plan.Warnings, []string{"the route https://shop.example.com is dropped"}) {
@@ -185,7 +185,7 @@ func TestOnlyANewBypassOfARestrictionNeedsAName(t *testing.T) {
 		}
 		d := deploymentOf(stackOf(swarm.TaskStateRunning, tc.before), api.StackDeploy{Spec: releaseOf(tc.after)})
 		for _, check := range []func(context.Context) error{
-			func(ctx context.Context) error { return s.deployPlanner().checkHazards(ctx, d, &api.StackPlan{}) },
+			func(ctx context.Context) error { return s.checkHazards(ctx, d, &api.StackPlan{}) },
 			func(ctx context.Context) error { return s.Direct().checkUpdate(ctx, tc.before.Spec, tc.after.Spec) },
 		} {
 			if err := check(t.Context()); (err != nil) != (tc.refusal != "") || err != nil && !strings.Contains(err.Error(), tc.refusal) {
@@ -214,7 +214,7 @@ func TestKeepingFewerCopiesOfAProtectedStackNeedsItsName(t *testing.T) {
 		d := deploymentOf(stackOf(swarm.TaskStateRunning, db), api.StackDeploy{Spec: releaseOf(db)})
 		schedule.Keep = tc.after
 		d.ScheduleChanges = []api.ScheduleChange{{CopySchedule: schedule}}
-		if err := s.deployPlanner().checkHazards(t.Context(), d, &api.StackPlan{}); (err != nil) != tc.isRefused {
+		if err := s.checkHazards(t.Context(), d, &api.StackPlan{}); (err != nil) != tc.isRefused {
 			t.Errorf("%+v: %v", tc, err)
 		}
 	}

@@ -3,7 +3,6 @@ package stack
 import (
 	"context"
 	"errors"
-	"reflect"
 	"slices"
 	"time"
 
@@ -16,7 +15,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
 	"github.com/minictl/minictl/cmd/internal/services/stack/records"
-	"github.com/minictl/minictl/cmd/internal/services/verdict"
 )
 
 // `secret update` and `config update` only store the new content and an object.Replacement, which says what version the name stands
@@ -52,13 +50,13 @@ func (s *Stacks) advanceReplacement(ctx context.Context, record *object.Replacem
 	if err != nil || slices.ContainsFunc(active, func(op *object.Stack) bool { return op.Rollout.ID == record.Operation }) {
 		return err
 	}
-	state, err := s.loadState(ctx, "")
+	state, err := s.cluster().Load(ctx, "")
 	if err != nil {
 		return err
 	}
 
 	var txn store.Txn
-	steps, isWaiting := contentSteps(state, record)
+	steps, isWaiting := planning.ContentSteps(state, record)
 	switch {
 	case len(steps) > 0:
 		op := newContentOperation(state, record, steps)
@@ -108,62 +106,14 @@ func (s *Stacks) journalTxn(ctx context.Context, state *planning.State, record *
 // finalState returns the state in which a replacement ends.
 func finalState(record *object.Replacement) swarm.UpdateState {
 	switch {
-	case record.IsRollingBack() && isStuck(record):
+	case record.IsRollingBack() && record.IsStuck():
 		return swarm.UpdateStateRollbackPaused
 	case record.IsRollingBack():
 		return swarm.UpdateStateRollbackCompleted
-	case isStuck(record):
+	case record.IsStuck():
 		return swarm.UpdateStatePaused
 	}
 	return swarm.UpdateStateCompleted
-}
-
-// isStuck reports whether a service has not managed its update to the current version. The other services get that version all the same.
-func isStuck(record *object.Replacement) bool {
-	if record.IsRollingBack() {
-		return record.UndoError != ""
-	}
-	return record.Error != ""
-}
-
-// contentSteps returns a step for each service that lacks the current version, or is on its way to it. The steps do not wait for each
-// other, since a password may have to change at both ends. isWaiting is set if a service is left for a later operation. The services that a
-// rollback must leave alone are added to record.Kept.
-func contentSteps(state *planning.State, record *object.Replacement) (steps planning.Plan, isWaiting bool) {
-	for _, service := range state.Services {
-		status := service.UpdateStatus
-		st := planning.Step{Action: api.ActionUpdate, ID: service.ID, ReleaseService: api.ReleaseService{Spec: service.Spec}}
-
-		switch {
-		case !record.IsUsedBy(service.Spec), slices.Contains(record.Kept, service.Spec.Name):
-		case record.IsCurrentIn(service.Spec) && isStuck(record): // waiting for it again would never end
-		case record.IsCurrentIn(service.Spec):
-			// The service's own rollback, a deploy or an interrupted operation has given it the version.
-			if verdict.IsUpdating(status) || verdict.IsPaused(status) && !record.IsRollingBack() {
-				steps = append(steps, st)
-			}
-		case record.IsRollingBack() && state.ReplicaCounts[service.ID].StartingOnData && !verdict.IsPaused(status):
-			record.Kept = append(record.Kept, service.Spec.Name)
-		case isInUnrelatedUpdate(state.Stored[service.ID], record):
-			isWaiting = true // an update on top of that would take away the spec that the service may have to roll back to
-		default:
-			st.Edit.Writes = true
-			steps = append(steps, st)
-		}
-	}
-
-	for i := range steps {
-		steps[i].Edit.Content = record
-	}
-	return steps, isWaiting
-}
-
-// isInUnrelatedUpdate reports whether a service is in an update that changes more than the version of this secret or config.
-func isInUnrelatedUpdate(service *object.Service, record *object.Replacement) bool {
-	if !verdict.IsUpdating(service.Update) {
-		return false
-	}
-	return service.Previous == nil || !reflect.DeepEqual(record.AppliedTo(*service.Previous), record.AppliedTo(service.Spec))
 }
 
 func newContentOperation(state *planning.State, record *object.Replacement, steps planning.Plan) operation {

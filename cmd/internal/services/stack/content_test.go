@@ -35,7 +35,7 @@ func TestWhichServicesGetAVersion(t *testing.T) {
 		state.Stored = map[string]*object.Service{"web": {Spec: service.Spec, Previous: &c.previous, Update: service.UpdateStatus}}
 		state.ReplicaCounts = map[string]api.ReplicaCount{"web": {StartingOnData: c.isStartingOnData}}
 
-		steps, isWaiting := contentSteps(state, record)
+		steps, isWaiting := planning.ContentSteps(state, record)
 		var got string
 		switch {
 		case len(steps) == 1 && steps[0].Edit.Writes:
@@ -63,7 +63,7 @@ func TestStuckServiceDoesNotEndTheOthersUpdates(t *testing.T) {
 		state := &planning.State{Services: []swarm.Service{stuck, {ID: "late", Spec: specWithSecret("other")}}}
 		state.Stored = map[string]*object.Service{"late": {}}
 
-		if steps, _ := contentSteps(state, record); len(steps) != 1 || steps[0].ID != "late" || finalState(record) != end {
+		if steps, _ := planning.ContentSteps(state, record); len(steps) != 1 || steps[0].ID != "late" || finalState(record) != end {
 			t.Errorf("%s: it ends as %s, after the steps %+v", end, finalState(record), steps)
 		}
 	}

@@ -16,14 +16,13 @@ import (
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/control"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/stack/checks"
 	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
 	"github.com/minictl/minictl/cmd/internal/services/stack/records"
+	"github.com/minictl/minictl/cmd/internal/services/stack/storage"
 	"github.com/minictl/minictl/cmd/internal/services/verdict"
 	"github.com/minictl/minictl/runtime/image"
 )
-
-// A release is one numbered version of a stack's services, and a rollout is the work of the cluster's leader to apply a
-// release. A stack's history lists its releases. The history is settled if no release is half applied.
 
 // StackDeploy serves both deploys and rollbacks. It computes the plan that takes a stack to the requested release (a
 // version of the stack's services). Unless the request is a dry run, it stores the release and the plan. It does not
@@ -38,7 +37,7 @@ func (s *Stacks) StackDeploy(ctx context.Context, name string, req api.StackDepl
 		if err := s.CatchUp(ctx, "deploy "+name); err != nil {
 			return api.StackPlan{}, err
 		}
-		response, _, err := s.deployPlanner().prepareDeploy(ctx, name, req, nil)
+		response, _, err := s.prepareDeploy(ctx, name, req, nil)
 		return response, err
 	}
 
@@ -67,7 +66,7 @@ func (s *Stacks) StackDeploy(ctx context.Context, name string, req api.StackDepl
 		}
 
 		var toSave *records.History
-		response, toSave, err = s.deployPlanner().prepareDeploy(ctx, name, req, baseline)
+		response, toSave, err = s.prepareDeploy(ctx, name, req, baseline)
 		if err != nil {
 			return store.Txn{}, records.Refusal{Err: err}
 		}
@@ -143,17 +142,12 @@ func validateDeployRequest(name string, req api.StackDeploy) error {
 	return validateStackName(name)
 }
 
-// deployPlanner reads what a deploy's plan and its checks need. It writes nothing.
-type deployPlanner struct{ *Stacks }
-
-func (s *Stacks) deployPlanner() deployPlanner { return deployPlanner{s} }
-
 // prepareDeploy computes the response to a request, and writes nothing. toSave is the stack's history with the new
 // rollout added, or nil if there is nothing to store.
-func (dp deployPlanner) prepareDeploy(
+func (s *Stacks) prepareDeploy(
 	ctx context.Context, name string, req api.StackDeploy, baseline verdict.Baseline,
 ) (_ api.StackPlan, toSave *records.History, _ error) {
-	d, err := dp.planDeployment(ctx, name, req)
+	d, err := s.planDeployment(ctx, name, req)
 	if err != nil {
 		return api.StackPlan{}, nil, err
 	}
@@ -165,7 +159,7 @@ func (dp deployPlanner) prepareDeploy(
 	d.Baseline = baseline
 	d.ExplainRisksToData()
 
-	response, err := dp.checkDeployment(ctx, d)
+	response, err := s.checkDeployment(ctx, d)
 	if err != nil {
 		return response, nil, err
 	}
@@ -173,13 +167,13 @@ func (dp deployPlanner) prepareDeploy(
 	if len(response.Refusals) > 0 && !req.DryRun {
 		return response, nil, apierror.Conflict("%s", api.Refused(name, response.Refusals))
 	}
-	if err := dp.checkHazards(ctx, d, &response); err != nil {
+	if err := s.checkHazards(ctx, d, &response); err != nil {
 		return response, nil, err
 	}
 
 	h := d.History
 	if d.CanJoinActiveRollout() {
-		dp.openLogs(h.Rollout)
+		s.openLogs(h.Rollout)
 		response.Rollout = h.Rollout
 		response.Notes = append(response.Notes, fmt.Sprintf("release %d is being rolled out already", h.Rollout.Release))
 		return response, nil, nil
@@ -201,7 +195,7 @@ func (dp deployPlanner) prepareDeploy(
 		return response, nil, nil
 	}
 
-	needsRollout, err := dp.startRollout(d)
+	needsRollout, err := s.startRollout(d)
 	switch {
 	case err != nil:
 		return response, nil, err
@@ -218,12 +212,12 @@ func (dp deployPlanner) prepareDeploy(
 }
 
 // planDeployment reads the stack's history and the cluster's state, and computes the steps for a request.
-func (dp deployPlanner) planDeployment(ctx context.Context, name string, req api.StackDeploy) (*planning.Deployment, error) {
-	h, err := dp.records().LoadHistory(ctx, name)
+func (s *Stacks) planDeployment(ctx context.Context, name string, req api.StackDeploy) (*planning.Deployment, error) {
+	h, err := s.records().LoadHistory(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	state, err := dp.loadState(ctx, name)
+	state, err := s.cluster().Load(ctx, name)
 	if err != nil {
 		return nil, err
 	}
@@ -232,7 +226,7 @@ func (dp deployPlanner) planDeployment(ctx context.Context, name string, req api
 		req.Spec = planning.WithExistingSpecs(state, *req.Spec, h.LastDeployedSpec())
 	}
 	if planning.IsRollbackRequest(req) {
-		if state.BindState, err = dp.Services.Bindings().BindState(ctx, store.ReadLocal); err != nil {
+		if state.BindState, err = s.Services.Bindings().BindState(ctx, store.ReadLocal); err != nil {
 			return nil, err
 		}
 	} else {
@@ -244,46 +238,46 @@ func (dp deployPlanner) planDeployment(ctx context.Context, name string, req api
 	if err != nil {
 		return nil, err
 	}
-	if err := dp.checkImagesExist(ctx, state, target); err != nil {
+	if err := s.checkImagesExist(ctx, state, target); err != nil {
 		return nil, err
 	}
 	d := &planning.Deployment{Req: req, History: h, State: state, Target: target}
-	if err := dp.planPreview(ctx, d); err != nil {
+	if err := s.planPreview(ctx, d); err != nil {
 		return nil, err
 	}
-	if err := dp.freeNameWithoutVolumes(ctx, d); err != nil {
+	if err := s.freeNameWithoutVolumes(ctx, d); err != nil {
 		return nil, err
 	}
 
 	if !req.DryRun {
-		d.TagTime = dp.chooseTagTime(ctx, target.Release, h.LastDeployedSpec())
+		d.TagTime = s.chooseTagTime(ctx, target.Release, h.LastDeployedSpec())
 		if !planning.IsRollbackRequest(req) {
 			planning.SetTagTimes(state, target.Release, d.TagTime)
 		}
 	}
 
-	if err := dp.loadSecretsAndConfigs(ctx, state); err != nil {
+	if err := s.cluster().LoadSecretsAndConfigs(ctx, state); err != nil {
 		return nil, err
 	}
 	d.Steps = planning.NewPlan(state, target.ToApply, target.ToRemove, req.Recreate...)
 	if !h.IsSettled() {
 		// An earlier release was applied in part. This rollout has to verify or undo those changes too.
 		d.Steps = d.Steps.WithInheritedServices(state, h.LastDeployedSpec())
-		d.Superseded = dp.loadRollbackPlan(ctx, name)
+		d.Superseded = s.loadRollbackPlan(ctx, name)
 	}
-	return d, dp.planCopies(ctx, d)
+	return d, s.planCopies(ctx, d)
 }
 
 // checkDeployment returns the plan as the client shows it, with notes and with all reasons to refuse the plan.
-func (dp deployPlanner) checkDeployment(ctx context.Context, d *planning.Deployment) (api.StackPlan, error) {
-	refusals, err := dp.variablesRefusals(ctx, d.State.Name, d.Req)
+func (s *Stacks) checkDeployment(ctx context.Context, d *planning.Deployment) (api.StackPlan, error) {
+	refusals, err := s.variablesRefusals(ctx, d.State.Name, d.Req)
 	if err != nil {
 		return api.StackPlan{}, err
 	}
 	refusals = append(refusals, planning.Conflicts(d.State, d.Target.ToApply, d.Target.ToRemove)...)
 	refusals = append(refusals, checkHostnames(d.Req)...)
 	for _, service := range d.Target.ToApply.Services {
-		if err := dp.Services.RouteClaims().CheckRouteOptions(ctx, service.Spec); err != nil {
+		if err := s.Services.RouteClaims().CheckRouteOptions(ctx, service.Spec); err != nil {
 			refusals = append(refusals, err.Error())
 		}
 	}
@@ -294,7 +288,7 @@ func (dp deployPlanner) checkDeployment(ctx context.Context, d *planning.Deploym
 		refusals = append(refusals, planning.DanglingReferences(d.State, d.Target.ToApply)...)
 	}
 
-	data, err := dp.checkPlatformsAndData(ctx, d)
+	data, err := s.checkPlatformsAndData(ctx, d)
 	if err != nil {
 		return api.StackPlan{}, err
 	}
@@ -313,10 +307,10 @@ func (dp deployPlanner) checkDeployment(ctx context.Context, d *planning.Deploym
 }
 
 // checkPlatformsAndData checks that some host has each service's architecture and devices, and that no service loses its data.
-func (dp deployPlanner) checkPlatformsAndData(ctx context.Context, d *planning.Deployment) (planning.DataCheckResult, error) {
-	inventory, err := dp.loadDataInventory(ctx, d.State, d.History)
+func (s *Stacks) checkPlatformsAndData(ctx context.Context, d *planning.Deployment) (checks.DataCheckResult, error) {
+	inventory, err := s.loadDataInventory(ctx, d.State, d.History)
 	if err != nil {
-		return planning.DataCheckResult{}, err
+		return checks.DataCheckResult{}, err
 	}
 
 	// The platforms come first: they limit the hosts on which a service can run, and so the data that it can reach.
@@ -328,8 +322,8 @@ func (dp deployPlanner) checkPlatformsAndData(ctx context.Context, d *planning.D
 		}
 
 		// PredictPlatforms writes the image's platforms into the spec.
-		was := planning.ServiceNamed(inventory.Services, st.Spec.Name)
-		platforms := dp.Services.Pinner().PredictPlatforms(ctx, &steps[i].Spec, was, d.State.Nodes)
+		was := storage.ServiceNamed(inventory.Services, st.Spec.Name)
+		platforms := s.Services.Pinner().PredictPlatforms(ctx, &steps[i].Spec, was, d.State.Nodes)
 		devices := control.PredictDevices(&steps[i].Spec, was, d.State.Nodes)
 		for _, reach := range []control.Reach{platforms, devices} {
 			if reach.Refusal != "" {
@@ -340,19 +334,19 @@ func (dp deployPlanner) checkPlatformsAndData(ctx context.Context, d *planning.D
 		}
 	}
 	if len(refusals) > 0 {
-		return planning.DataCheckResult{Refusals: refusals}, nil
+		return checks.DataCheckResult{Refusals: refusals}, nil
 	}
 
-	inventory.MovedVolumes = dp.findMovedVolumes(ctx, inventory, steps, d.Req)
-	result := planning.CheckData(d.State.Name, inventory, d.Target.Release.StackSite, steps, d.Req.StackData)
+	inventory.MovedVolumes = s.findMovedVolumes(ctx, inventory, steps, d.Req)
+	result := checks.CheckData(d.State.Name, inventory, d.Target.Release.StackSite, steps, d.Req.StackData)
 	result.Notes = append(notes, result.Notes...)
 	return result, nil
 }
 
 // startRollout adds the deployment's release, rollout and plan to d.history, in memory. The leader begins its work once
 // the caller has stored that history. needsRollout is false if the stack is up to date and there is nothing to store.
-func (dp deployPlanner) startRollout(d *planning.Deployment) (needsRollout bool, err error) {
-	auth, err := dp.sealRegistryAuth(d.Req.Auth)
+func (s *Stacks) startRollout(d *planning.Deployment) (needsRollout bool, err error) {
+	auth, err := s.sealRegistryAuth(d.Req.Auth)
 	if err != nil {
 		return false, err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/labelcheck"
 	"github.com/minictl/minictl/cmd/internal/api/routing"
 	"github.com/minictl/minictl/cmd/internal/services/control"
+	"github.com/minictl/minictl/cmd/internal/services/stack/checks"
 	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
 	"github.com/minictl/minictl/cmd/internal/services/stack/records"
 )
@@ -81,7 +82,7 @@ func (d Direct) ServiceUpdate(
 	}
 	// The stored spec has the pinned image and the networks' IDs, which the request may lack.
 	if after, err := d.ServiceInspect(ctx, before.ID, false); err == nil {
-		if summary := describeUpdate(before.Spec, after.Spec); summary != "" {
+		if summary := planning.DescribeUpdate(before.Spec, after.Spec); summary != "" {
 			d.stacks.records().RecordChange(ctx, stack, summary)
 		}
 	}
@@ -108,34 +109,11 @@ func (d Direct) checkUpdate(ctx context.Context, before, after swarm.ServiceSpec
 		return err
 	}
 
-	removals := planning.DroppedRoutes([]swarm.ServiceSpec{before}, []swarm.ServiceSpec{after})
+	removals := checks.DroppedRoutes([]swarm.ServiceSpec{before}, []swarm.ServiceSpec{after})
 	if after.Labels[api.LabelStack] != stack {
 		removals = append(removals, "service "+before.Name+" would leave the stack")
 	}
 	return d.stacks.checkRemoval(ctx, stack, removals...)
-}
-
-// describeUpdate returns the journal's entry for an update of a service, or "" if nothing has changed.
-func describeUpdate(before, after swarm.ServiceSpec) string {
-	wasStopped, isStopped := before.Labels[api.LabelStopped] != "", after.Labels[api.LabelStopped] != ""
-	before, after = api.CloneSpec(before), api.CloneSpec(after)
-	delete(before.Labels, api.LabelStopped)
-	delete(after.Labels, api.LabelStopped)
-
-	verb := "update"
-	differences := strings.Join(planning.Diff(before, after), ", ")
-	isRestarted := before.TaskTemplate.ForceUpdate != after.TaskTemplate.ForceUpdate
-	switch {
-	case isStopped && !wasStopped:
-		verb = "stop"
-	case wasStopped && !isStopped:
-		verb = "start"
-	case differences == "" && isRestarted:
-		verb = "restart"
-	case differences == "":
-		return ""
-	}
-	return strings.TrimSuffix(verb+" "+after.Name+": "+differences, ": ")
 }
 
 // ServiceRemove implements servicerouter.Backend.

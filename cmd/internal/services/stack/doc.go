@@ -1,5 +1,5 @@
-// Package stack is the daemon's half of minictl deploy. It stores the releases of applications, rolls them out, and
-// rolls them back if they fail.
+// Package stack is the daemon's half of minictl deploy. It accepts the changes of applications, and stores them as plans for the
+// cluster's leader.
 //
 // # Terms
 //
@@ -16,8 +16,8 @@
 // service specs and watches the result. The orchestrator replaces the replicas, as in any service update. If the rollout
 // fails, the leader executes a second plan, which restores the earlier specs.
 //
-// An operation is a rollout without a release, such as compose stop or down (operation*.go, cleanup*.go). A stack has one rollout at
-// a time (records.Turn).
+// An operation is a rollout without a release, such as compose stop or down (operation.go). A stack has one rollout at a time
+// (records.Turn). While a rollout changes a service, the service does not roll back by itself.
 //
 // A claim is a lease on a stack that lets one client at a time prepare a release. It expires unless the client renews it.
 //
@@ -26,14 +26,13 @@
 //
 // # A deploy, step by step
 //
-// Package records has the stored records, and package planning the pure rules. This package has the API and the leader's work.
+// Package records reads and writes what the store has of a stack.
 //
 //  1. The client claims the stack (claim.go) and sends a release to any manager (deploy.go).
-//  2. The manager reads the cluster (state.go), and has package planning compute the plan.
-//  3. The manager refuses the plan if it clashes with other services, or if a service would lose access to its data.
+//  2. The manager reads the cluster (package clusterstate), and has package planning compute the plan.
+//  3. The manager refuses the plan if it clashes with other services, or if a service would lose its data (package checks).
 //  4. The manager stores the release and the plan in one transaction. From here on, the rollout does not need the client.
-//  5. The leader notices the rollout (leader.go) and executes it (runner*.go). planning.Rollout decides which steps may begin
-//     and whether the rollout has failed. planning.RollbackPlan decides which services to restore after a failure.
+//  5. The leader notices the rollout and executes it (package execution). Package removal ends a compose down.
 //  6. The leader removes the secrets, configs and networks that no kept release needs.
 //
 // # What a team shares
@@ -42,10 +41,4 @@
 // either protects the stack from removals (policy.go), or makes it a preview that expires (preview.go, expire.go). A change that looks
 // like an accident needs the stack's name (confirm.go). Changes that bypass a release pass through direct.go.
 // The leader begins the operations for secret update and config update (content.go), which may concern several stacks.
-//
-// # Changes of leader
-//
-// A service is written in the same transaction that marks its step as begun, and only while the stack's record still
-// names that rollout. So a new leader can continue where the last one stopped, and a former leader can neither repeat a
-// step nor continue a rollout that has ended.
 package stack

@@ -18,7 +18,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/leadership"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
 	"github.com/minictl/minictl/cmd/internal/services/stack/records"
 	"github.com/minictl/minictl/runtime/wait"
 )
@@ -82,7 +81,7 @@ func (s *Stacks) expiryTxn(ctx context.Context, name string) (store.Txn, error) 
 	if _, isClaimed, err := store.Get(ctx, s.store(), object.KeyClaim+name, store.ReadLocal); err != nil || isClaimed {
 		return store.Txn{}, err
 	}
-	state, err := s.loadState(ctx, name)
+	state, err := s.cluster().Load(ctx, name)
 	if err != nil {
 		return store.Txn{}, err
 	}
@@ -97,8 +96,8 @@ func (s *Stacks) expiryTxn(ctx context.Context, name string) (store.Txn, error) 
 		return store.Txn{If: []store.Cond{notRenewed}, Then: []store.Op{{Key: notRenewed.Key, Delete: true}}}, nil
 	}
 
-	removal := &api.Removal{All: true, OneOffs: true, SkipCopy: true, Volumes: previewVolumes(name, p.Volumes)}
-	op, err := s.planOperation(ctx, api.StackOperation{Stack: name, Verb: api.VerbDown, Removal: removal})
+	all := &api.Removal{All: true, OneOffs: true, SkipCopy: true, Volumes: previewVolumes(name, p.Volumes)}
+	op, err := s.planOperation(ctx, api.StackOperation{Stack: name, Verb: api.VerbDown, Removal: all})
 	if err != nil {
 		return store.Txn{}, records.Refusal{Err: err}
 	}
@@ -114,7 +113,7 @@ func (s *Stacks) expiryTxn(ctx context.Context, name string) (store.Txn, error) 
 		return store.Txn{}, err
 	}
 	const forgetSite = true
-	removeHistory, err := planning.RemovalTxn(h, forgetSite)
+	removeHistory, err := h.RemovalTxn(forgetSite)
 	return records.JoinTxns(txn, removeHistory), err
 }
 

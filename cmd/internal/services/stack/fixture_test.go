@@ -1,7 +1,9 @@
 package stack
 
 import (
+	"context"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -10,8 +12,10 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cluster/store/memstore"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/routing"
+	"github.com/minictl/minictl/cmd/internal/services/control"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
 	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
@@ -157,47 +161,25 @@ func withRouteList(routes ...api.Route) func(*api.ReleaseService) {
 	return func(s *api.ReleaseService) { s.Spec = routing.With(s.Spec, routes) }
 }
 
-// markStarting does what the daemon does for a replica that is still starting on its data.
-func markStarting(s *planning.State, name string) {
-	count := s.ReplicaCounts[name]
-	count.StartingOnData = true
-	s.ReplicaCounts[name] = count
+// daemonDownCluster has one host, which is up without its daemon.
+type daemonDownCluster struct{ control.Cluster }
+
+func (daemonDownCluster) NodeList(context.Context, api.Filters) ([]swarm.Node, error) {
+	return []swarm.Node{{ID: "node1", Status: swarm.NodeStatus{State: swarm.NodeStateDown}}}, nil
 }
 
-// deployedHistory returns the history of the stack shop whose first release has succeeded, and whose second is in a state.
-func deployedHistory(first *api.ReleaseSpec, second api.ReleaseState) *records.History {
-	h := records.NewHistory("shop")
-	h.AddRelease(api.Release{State: api.ReleaseDeployed}, first)
-	h.Rollout = &api.StackRollout{ID: "rollout", Release: h.AddRelease(api.Release{State: second}, &api.ReleaseSpec{}), State: second}
-	return h
+func (daemonDownCluster) ServiceNodes(context.Context) ([]object.Node, error) {
+	return []object.Node{{Node: swarm.Node{ID: "node1", Status: swarm.NodeStatus{State: swarm.NodeStateUnknown}}}}, nil
 }
 
-// rehearsal drives a rollout against a stack that the test changes.
-type rehearsal struct {
-	*planning.Rollout
-	t   *testing.T
-	s   *planning.State
-	now time.Time
+func (daemonDownCluster) ServiceNetworks(_ context.Context, use func([]object.Network) error) error {
+	return use(nil)
 }
 
-func rehearse(t *testing.T, s *planning.State, services ...api.ReleaseService) *rehearsal {
-	t.Helper()
-	return &rehearsal{Rollout: planning.NewRollout(planning.NewPlan(s, releaseOf(services...), nil), s.EndedTasks()), t: t, s: s, now: time.Unix(1, 0)}
-}
-
-// begins begins what is due, and fails unless that is the named services.
-func (r *rehearsal) begins(names string) {
-	r.t.Helper()
-	countReplicas(r.s)
-	r.Observe(r.s, r.now)
-
-	var got []string
-	for _, p := range r.ReadySteps() {
-		p.Begun = true
-		storeService(r.s, p.ReleaseService)
-		got = append(got, p.Spec.Name)
-	}
-	if strings.Join(got, " ") != names {
-		r.t.Fatalf("%v begin, want %q", got, names)
-	}
+func newEmptyStacks() *Stacks {
+	log := slog.New(slog.DiscardHandler)
+	return &Stacks{Log: log, Services: control.Reporter{
+		Control: control.New(control.Config{Store: memstore.New(), Cluster: daemonDownCluster{}, Log: log}),
+		Observe: func(context.Context, map[string]bool) (servicestatus.Facts, error) { return servicestatus.Facts{}, nil },
+	}}
 }

@@ -100,7 +100,7 @@ func newOperation(verb api.Verb, stacks []string, p *planning.RolloutPlan) opera
 }
 
 func (s *Stacks) planOperation(ctx context.Context, req api.StackOperation) (operation, error) {
-	state, err := s.loadState(ctx, req.Stack)
+	state, err := s.cluster().Load(ctx, req.Stack)
 	if err != nil {
 		return operation{}, err
 	}
@@ -163,8 +163,7 @@ func (s *Stacks) dryRunOperation(ctx context.Context, req api.StackOperation) (a
 		rollout.Services[i].Done = true
 	}
 	if req.Removal != nil {
-		c := &cleanup{stacks: s, name: req.Stack, plan: op.plan, rollout: rollout, isDryRun: true}
-		if err := c.run(ctx); err != nil {
+		if err, _ := s.remover().Remove(ctx, req.Stack, op.plan, rollout, nil); err != nil {
 			rollout.State = api.ReleaseFailed
 			rollout.Error = err.Error()
 		}
@@ -223,7 +222,7 @@ func (op operation) supersedes(active *api.StackRollout) bool {
 	return starts && op.record.Rollout.Verb.EndsReplicas() && slices.ContainsFunc(active.Services, isStoppedNow)
 }
 
-// OperationInspect returns the progress of an operation, until operationKept after its end.
+// OperationInspect returns the progress of an operation, until some minutes after its end.
 func (s *Stacks) OperationInspect(ctx context.Context, id string) (api.StackRollout, error) {
 	if err := s.Services.CheckFollows("read operation " + id); err != nil {
 		return api.StackRollout{}, err

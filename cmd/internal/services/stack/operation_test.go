@@ -7,24 +7,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
 )
 
-func TestDefaultCopiesNeedNoLastCopy(t *testing.T) {
-	byDefault := &api.CopySchedule{Default: true}
-	for name, c := range map[string]struct {
-		status api.VolumeCopyStatus
-		want   bool
-	}{
-		"no copies":                  {api.VolumeCopyStatus{}, false},
-		"default copies":             {api.VolumeCopyStatus{Count: 2, DefaultCount: 2, Schedule: byDefault}, false},
-		"after their schedule's end": {api.VolumeCopyStatus{Count: 2, DefaultCount: 2}, false},
-		"also a copy by hand":        {api.VolumeCopyStatus{Count: 2, DefaultCount: 1, Schedule: byDefault}, true},
-		"the user's schedule":        {api.VolumeCopyStatus{Schedule: &api.CopySchedule{}}, true},
-	} {
-		if got := needsLastCopy(c.status); got != c.want {
-			t.Errorf("%s: got %t", name, got)
-		}
-	}
-}
-
 func TestWhichOperationEndsAnother(t *testing.T) {
 	unfinished := []api.ServiceProgress{{Service: "proxy", Done: true}, {Service: "web"}, {Service: "db"}}
 	for _, tc := range []struct {

@@ -24,6 +24,8 @@ import (
 // volumebinding/pin.go. A stack's home is the host that stands in for compose's single machine. It runs the services
 // that need a device, a bind mount of an absolute path, or a port on a particular host address.
 
+const pinRetryInterval = 500 * time.Millisecond
+
 // FollowData calls PinToData after each change of a binding, since the command that has made the change may have been interrupted.
 // It is the Run function of a leadership.Loop.
 func (s *Stacks) FollowData(ctx context.Context) error {
@@ -31,7 +33,7 @@ func (s *Stacks) FollowData(ctx context.Context) error {
 	return leadership.Follow(ctx, s.store(), []string{object.KeyBinding}, func() time.Duration {
 		if err := s.pinToData(ctx, store.ReadLocal); err != nil {
 			s.Log.Debug("cannot make constraints follow the data; will retry", "err", err)
-			return pollInterval
+			return pinRetryInterval
 		}
 		return 0
 	})

@@ -19,8 +19,8 @@ import (
 // the collector of images know them. This file makes and renews previews, and expire.go removes them.
 
 // planPreview sets the lifetime of a deployment whose stack is a preview, or is to become one, and marks the release.
-func (dp deployPlanner) planPreview(ctx context.Context, d *planning.Deployment) error {
-	present, _, err := dp.records().LoadPolicy(ctx, d.State.Name, store.ReadLocal)
+func (s *Stacks) planPreview(ctx context.Context, d *planning.Deployment) error {
+	present, _, err := s.records().LoadPolicy(ctx, d.State.Name, store.ReadLocal)
 	if err != nil {
 		return err
 	}
@@ -46,7 +46,7 @@ func (dp deployPlanner) planPreview(ctx context.Context, d *planning.Deployment)
 	for _, service := range d.Target.ToApply.Services { // which share their labels with the release
 		service.Spec.Labels[api.LabelTemporary] = "true"
 	}
-	return dp.checkNewVolumes(ctx, d, present)
+	return s.checkNewVolumes(ctx, d, present)
 }
 
 // refuseFormerPreview answers a deploy without --expires, under a name whose preview has gone except for its policy. That stays for as
@@ -71,8 +71,8 @@ func checkMayExpire(d *planning.Deployment, present object.Policy) error {
 }
 
 // checkNewVolumes refuses to give a preview a volume in which another service has left data.
-func (dp deployPlanner) checkNewVolumes(ctx context.Context, d *planning.Deployment, present object.Policy) error {
-	bindState, err := dp.Services.Bindings().BindState(ctx, store.ReadLocal)
+func (s *Stacks) checkNewVolumes(ctx context.Context, d *planning.Deployment, present object.Policy) error {
+	bindState, err := s.Services.Bindings().BindState(ctx, store.ReadLocal)
 	if err != nil {
 		return err
 	}

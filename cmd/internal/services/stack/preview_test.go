@@ -31,7 +31,7 @@ func TestOnlyExpiresCreatesAPreview(t *testing.T) {
 		if tc.hasReleases {
 			d.History.AddRelease(api.Release{State: api.ReleaseDeployed}, d.Target.Release)
 		}
-		if err := s.deployPlanner().planPreview(t.Context(), d); errdefs.IsConflict(err) != tc.isRefused || err != nil && !tc.isRefused {
+		if err := s.planPreview(t.Context(), d); errdefs.IsConflict(err) != tc.isRefused || err != nil && !tc.isRefused {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -3,7 +3,6 @@ package stack
 import (
 	"cmp"
 	"context"
-	"io"
 	"log/slog"
 	"maps"
 	"slices"
@@ -16,33 +15,19 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/control"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/stack/clusterstate"
+	"github.com/minictl/minictl/cmd/internal/services/stack/execution"
 	"github.com/minictl/minictl/cmd/internal/services/stack/journal"
-	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
 	"github.com/minictl/minictl/cmd/internal/services/stack/records"
+	"github.com/minictl/minictl/cmd/internal/services/stack/removal"
 )
-
-// A release is one numbered version of a stack's services, and a rollout is the work of the cluster's leader to apply a
-// release. A stack's home is the host that stands in for compose's single machine. Its site is the home and the project's
-// folder there.
-
-// Logs gives access to the logs of tasks.
-type Logs interface {
-	// Write copies the log of a service or of a task to w.
-	Write(ctx context.Context, service, task string, o api.LogsOptions, raw bool, w io.Writer) error
-}
-
-// Networks removes the networks that a stack no longer needs.
-type Networks interface {
-	// NetworkRemove removes a network, unless the network is in use.
-	NetworkRemove(ctx context.Context, ref string) error
-}
 
 // Stacks serves the API for stacks on every manager. On the cluster's leader, it also executes the rollouts; see Lead.
 type Stacks struct {
 	Log      *slog.Logger
 	Services control.Reporter
-	Logs     Logs
-	Networks Networks
+	Logs     execution.Logs
+	Networks removal.Networks
 	Copier   Copier
 	Peers    rpc.Sender
 	// IsClockAhead reports whether this host's clock is suspected of showing a time that has yet to come. ExpirePreviews needs it.
@@ -154,7 +139,7 @@ func (s *Stacks) StackInspect(ctx context.Context, name string) (api.Stack, erro
 
 	stack := h.Stack.Stack
 	s.openLogs(stack.Rollout)
-	stack.ClosedPorts = s.closedPorts(ctx)
+	stack.ClosedPorts = s.cluster().ClosedPorts(ctx)
 	if t, err := s.records().LoadTurn(ctx, name, store.ReadLocal); err == nil && t.HasOperation() {
 		stack.Operation = t.Active.Rollout.Verb
 	}
@@ -201,11 +186,11 @@ func (s *Stacks) withStackRemoval(ctx context.Context, txn store.Txn, name strin
 	}
 	_ = s.records().LoadSpecs(ctx, h) // A damaged release must not prevent the stack's removal.
 
-	removal, err := planning.RemovalTxn(h, forgetSite)
+	deletion, err := h.RemovalTxn(forgetSite)
 	if err != nil {
 		return store.Txn{}, err
 	}
-	txn = records.JoinTxns(txn, removal)
+	txn = records.JoinTxns(txn, deletion)
 	txn.Then = append(txn.Then, store.Op{Key: object.KeyClaim + name, Delete: true})
 	if txn, err = s.records().WithProtectedVolumes(ctx, txn, name); err != nil {
 		return store.Txn{}, err
@@ -229,10 +214,8 @@ func (s *Stacks) StackChanges(ctx context.Context, name string) ([]api.StackChan
 
 // Copier takes copies of volumes.
 type Copier interface {
-	// CopyBeforeRelease copies the volumes of some schedules, as far as they exist.
-	CopyBeforeRelease(ctx context.Context, schedules []object.Schedule) ([]api.VolumeCopy, error)
-	VolumeCopy(ctx context.Context, req api.VolumeCopyRequest, progress api.Progress) error
-	VolumeCopyStatus(ctx context.Context) ([]api.VolumeCopyStatus, error)
+	execution.Copier
+	removal.Copier
 }
 
 // StackBuilds returns the images that were built for a stack's stored releases, including a release that is being rolled
@@ -258,6 +241,25 @@ func (s *Stacks) StackBuilds(ctx context.Context, name string) ([]api.ReleaseIma
 	return builds, nil
 }
 
+// Lead executes the stacks' rollouts until ctx ends. It is the Run function of a leadership.Loop.
+func (s *Stacks) Lead(ctx context.Context) error {
+	executor := &execution.Executor{
+		Log: s.Log, Services: s.Services, Cluster: s.cluster(), Logs: s.Logs, Networks: s.Networks, Copier: s.Copier, Remover: s.remover(),
+	}
+	return executor.Lead(ctx)
+}
+
+func (s *Stacks) remover() removal.Remover {
+	return removal.Remover{
+		Store: s.store(), Cluster: s.cluster(), Networks: s.Networks, Copier: s.Copier, Contents: s.Direct(), Peers: s.Peers,
+		RemoveStack: s.StackRemove,
+	}
+}
+
+func (s *Stacks) cluster() clusterstate.Reader {
+	return clusterstate.Reader{Services: s.Services, Witnesses: s.Witnesses}
+}
+
 func (s *Stacks) records() *records.Store {
 	return &records.Store{Log: s.Log, Services: s.Services.Control}
 }
@@ -280,4 +282,18 @@ func (s *Stacks) CatchUp(ctx context.Context, operation string) error {
 		return cluster.Explain(operation, err)
 	}
 	return nil
+}
+
+// openLogs decrypts the logs of a rollout's failed replicas. rollout may be nil.
+func (s *Stacks) openLogs(rollout *api.StackRollout) {
+	if rollout == nil {
+		return
+	}
+	for _, entry := range slices.Concat(rollout.Services, rollout.Undone) {
+		if failure := entry.Failure; failure != nil && failure.SealedLog != nil {
+			log, _ := s.Services.Sealer.Open(failure.SealedLog) // without the key, the reason has to do
+			failure.Log = string(log)
+			failure.SealedLog = nil
+		}
+	}
 }

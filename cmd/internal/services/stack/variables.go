@@ -69,8 +69,8 @@ func (s *Stacks) StackVariablesUpdate(ctx context.Context, name string, update a
 }
 
 // variablesRefusals refuses a release that was not made from the stack's present variables. It would undo a colleague's change of them.
-func (dp deployPlanner) variablesRefusals(ctx context.Context, name string, req api.StackDeploy) ([]string, error) {
-	_, unchanged, err := dp.records().LoadVariables(ctx, name, store.ReadLocal)
+func (s *Stacks) variablesRefusals(ctx context.Context, name string, req api.StackDeploy) ([]string, error) {
+	_, unchanged, err := s.records().LoadVariables(ctx, name, store.ReadLocal)
 	version := uint64(unchanged.Rev)
 	switch {
 	case err != nil || planning.IsRollbackRequest(req):

@@ -14,7 +14,7 @@ func TestReleaseNeedsThePresentVariables(t *testing.T) {
 	s := newEmptyStacks()
 	refusal := func(req api.StackDeploy) string {
 		t.Helper()
-		refusals, err := s.deployPlanner().variablesRefusals(t.Context(), "shop", req)
+		refusals, err := s.variablesRefusals(t.Context(), "shop", req)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -1,10 +1,14 @@
 package planning
 
 import (
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/stack/records"
+	"github.com/minictl/minictl/cmd/internal/services/stack/storage"
 	"github.com/minictl/minictl/cmd/internal/services/verdict"
 )
 
@@ -47,4 +51,20 @@ func (d *Deployment) CanJoinActiveRollout() bool {
 // ContinuesStack reports whether the deployment changes a stack that runs, as opposed to one that is new or was removed.
 func (d *Deployment) ContinuesStack() bool {
 	return len(d.History.Releases) > 0 && (len(d.State.OwnServices()) > 0 || d.History.HasActiveRollout())
+}
+
+// HasChanges reports whether the deployment changes a service or a schedule of copies.
+func (d *Deployment) HasChanges() bool { return d.Steps.HasChanges() || len(d.ScheduleChanges) > 0 }
+
+// FindsVolumesOn reports whether a host has a volume under the stack's name, or another that the deployment declares.
+func (d *Deployment) FindsVolumesOn(hosts []object.Node) bool {
+	declared := storage.DeclaredVolumes(d.Target.Release, d.State.Name)
+	for _, host := range hosts {
+		for _, v := range host.Volumes {
+			if strings.HasPrefix(v.Name, d.State.Name+"_") || slices.Contains(declared, v.Name) {
+				return true
+			}
+		}
+	}
+	return false
 }

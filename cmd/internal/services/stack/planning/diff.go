@@ -99,7 +99,7 @@ func settingsOf(spec swarm.ServiceSpec) settings {
 
 	s["mode"] = modeOf(spec)
 	if !IsGlobal(spec) {
-		s["replicas"] = fmt.Sprint(replicasOf(spec))
+		s["replicas"] = fmt.Sprint(ReplicasOf(spec))
 	}
 	if job := spec.Mode.ReplicatedJob; job != nil {
 		s.add("max concurrent", cmp.Or(job.MaxConcurrent, new(uint64(1))))
@@ -272,4 +272,27 @@ func zeroIfDefault[T comparable](value, defaultValue T) T {
 func sortedKeysOfBoth(a, b map[string]string) []string {
 	keys := slices.Collect(maps.Keys(a))
 	return xslices.SortedUnique(slices.AppendSeq(keys, maps.Keys(b)))
+}
+
+// DescribeUpdate returns the journal's entry for an update of a service, or "" if nothing has changed.
+func DescribeUpdate(before, after swarm.ServiceSpec) string {
+	wasStopped, isStopped := before.Labels[api.LabelStopped] != "", after.Labels[api.LabelStopped] != ""
+	before, after = api.CloneSpec(before), api.CloneSpec(after)
+	delete(before.Labels, api.LabelStopped)
+	delete(after.Labels, api.LabelStopped)
+
+	verb := "update"
+	differences := strings.Join(Diff(before, after), ", ")
+	isRestarted := before.TaskTemplate.ForceUpdate != after.TaskTemplate.ForceUpdate
+	switch {
+	case isStopped && !wasStopped:
+		verb = "stop"
+	case wasStopped && !isStopped:
+		verb = "start"
+	case differences == "" && isRestarted:
+		verb = "restart"
+	case differences == "":
+		return ""
+	}
+	return strings.TrimSuffix(verb+" "+after.Name+": "+differences, ": ")
 }

@@ -3,6 +3,8 @@ package planning
 import (
 	"fmt"
 	"slices"
+	"strings"
+	"testing"
 	"time"
 
 	"github.com/moby/moby/api/types/mount"
@@ -154,4 +156,13 @@ func (s *State) addTask(name string, state swarm.TaskState) *object.Task {
 
 func mounting(m mount.Mount) func(*api.ReleaseService) {
 	return func(s *api.ReleaseService) { s.Spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{m} }
+}
+
+func wantParts(t *testing.T, got, want string) {
+	t.Helper()
+	for part := range strings.SplitSeq(want, "; ") {
+		if !strings.Contains(got, part) {
+			t.Errorf("no %q in\n%s", part, got)
+		}
+	}
 }

@@ -7,9 +7,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/stack/records"
 )
 
-// A release is one numbered version of a stack's services, and a rollout is the work of the cluster's leader to apply a
-// release. The stack's history keeps earlier releases for rollbacks, so their objects must stay.
-
 // garbage holds the IDs of the secrets, configs and networks that a stack no longer needs.
 type garbage struct{ Secrets, Configs, Networks []string }
 

@@ -18,10 +18,10 @@ import (
 func (p Plan) markDatabaseMembers(state *State) {
 	services := map[string]*object.Service{}
 	for _, current := range state.OwnServices() {
-		services[current.Spec.Name] = serviceFromSpec(current.Spec)
+		services[current.Spec.Name] = ServiceFromSpec(current.Spec)
 	}
 	for _, st := range p {
-		services[st.Spec.Name] = serviceFromSpec(st.Spec)
+		services[st.Spec.Name] = ServiceFromSpec(st.Spec)
 		if st.Action == remove {
 			delete(services, st.Spec.Name)
 		}

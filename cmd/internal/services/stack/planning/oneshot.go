@@ -12,9 +12,6 @@ import (
 // A one-shot service runs once to completion, as a database migration does. Two rules apply to such services. A deploy
 // runs them again when a service that waits for them gets new containers. A rollback never runs them, because an old
 // migration must not be repeated.
-//
-// A deploy's plan has one step for each service, such as to create, update or remove it. A release is one numbered version
-// of a stack's services.
 
 // IsOneShot reports whether a service runs once to completion.
 func (s *State) IsOneShot(service api.ReleaseService) bool {

@@ -15,7 +15,7 @@ import (
 func pinnedToData(earlier *api.ReleaseSpec, now volumebinding.State) *api.ReleaseSpec {
 	now.Services = nil
 	for _, recorded := range earlier.Services {
-		now.Services = append(now.Services, serviceFromSpec(recorded.Spec))
+		now.Services = append(now.Services, ServiceFromSpec(recorded.Spec))
 	}
 	bindings := volumebinding.New(now)
 

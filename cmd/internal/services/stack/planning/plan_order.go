@@ -19,7 +19,7 @@ import (
 func FillInOrders(state *State, release *api.ReleaseSpec, toRemove []string) {
 	isJoined := map[string]bool{}
 	for _, service := range withUntouchedServices(state, *release, toRemove, &api.ReleaseSpec{}).Services {
-		for _, join := range serviceFromSpec(service.Spec).Options.Joins {
+		for _, join := range ServiceFromSpec(service.Spec).Options.Joins {
 			isJoined[join.Service] = true
 		}
 	}
@@ -46,15 +46,15 @@ func (st *Step) explainOrder(state *State) {
 	if !replacesReplicas || st.Spec.UpdateConfig == nil || !state.hasReadyReplica(st.Spec.Name) {
 		return
 	}
-	order := orchestrate.ForecastOrder(serviceFromSpec(st.Spec), state.ReplicaCounts[state.Service(st.Spec.Name).ID].Portless)
-	hasOneReplica := st.Spec.Mode.Replicated != nil && replicasOf(st.Spec) == 1
+	order := orchestrate.ForecastOrder(ServiceFromSpec(st.Spec), state.ReplicaCounts[state.Service(st.Spec.Name).ID].Portless)
+	hasOneReplica := st.Spec.Mode.Replicated != nil && ReplicasOf(st.Spec) == 1
 	switchesRoutes := st.Spec.Labels[api.LabelSwitchRoutes] == "true" && st.Spec.Labels[api.LabelRoutes] != ""
 
 	switch {
 	case order.StartsFirst():
 	case hasOneReplica:
 		st.Reasons = append(st.Reasons, describeStopFirst(order, st.Spec))
-	case switchesRoutes && replicasOf(st.Spec) > 1:
+	case switchesRoutes && ReplicasOf(st.Spec) > 1:
 		st.Reasons = append(st.Reasons, "stops first, so for a while half of its replicas have all visitors; "+
 			"to let two releases serve instead, set deploy: {update_config: {parallelism: 1}}")
 	}

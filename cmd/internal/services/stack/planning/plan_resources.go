@@ -11,8 +11,6 @@ import (
 // A deploy can move a port, an address or data from one service to another, for example when a service is renamed. Two
 // services cannot have such a resource at once, so this file plans for the old service to give it up first. Throughout,
 // acquired lists the resources that the deploy's services need and do not have yet.
-//
-// A deploy's plan has one step for each service, such as to create, update or remove it.
 
 // planFreedPorts records which of its current ports the step's service must close first, for another service to open.
 func (st *Step) planFreedPorts(current swarm.ServiceSpec, acquired []exclusiveResource) {

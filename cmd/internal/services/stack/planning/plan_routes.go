@@ -13,9 +13,6 @@ import (
 // A route is a host name and path that the cluster's HTTP proxy forwards to a service. A deploy can move a route from
 // one service, the donor, to another, the recipient. This file plans that handover, so that the donor keeps serving the
 // route until the recipient is ready wherever that is possible.
-//
-// A deploy's plan has one step for each service, such as to create, update or remove it. The release is the version of the
-// stack's services that the deploy wants.
 
 // HasRoutes reports whether a service declares routes.
 func HasRoutes(spec swarm.ServiceSpec) bool { return spec.Labels[api.LabelRoutes] != "" }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/moby/moby/api/types/swarm"
+
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
@@ -130,4 +132,12 @@ func missingServices(oldRelease, newRelease *api.ReleaseSpec) []string {
 func IsMalformed(service api.ReleaseService) bool {
 	containerSpec := service.Spec.TaskTemplate.ContainerSpec
 	return containerSpec == nil || slices.Contains(containerSpec.Secrets, nil) || slices.Contains(containerSpec.Configs, nil)
+}
+
+// SpecsOf returns the specs of a release's services.
+func SpecsOf(release *api.ReleaseSpec) (specs []swarm.ServiceSpec) {
+	for _, service := range release.Services {
+		specs = append(specs, service.Spec)
+	}
+	return specs
 }

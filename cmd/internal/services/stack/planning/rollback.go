@@ -7,10 +7,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/verdict"
 )
 
-// A release is one numbered version of a stack's services, and a rollout is the work of the cluster's leader to apply a
-// release. The rollout's plan has one step for each service. A step is Inherited if its service has a spec from an earlier
-// release that did not succeed. The plan is responsible for those services, and for the services that it changes.
-
 // RollbackPlan records how to undo a rollout. It is computed and stored before the rollout changes any service. If the
 // rollout fails, the method steps selects the entries that are needed, which depends on how far the rollout has come.
 type RollbackPlan struct {

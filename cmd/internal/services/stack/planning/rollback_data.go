@@ -171,7 +171,7 @@ func (s *State) stopsReplicas(st Step) bool {
 	}
 
 	changesContainers := len(Diff(s.containerSettings(current), s.containerSettings(st.Spec))) > 0
-	scalesDown := replicasOf(st.Spec) < replicasOf(current) || st.Spec.Labels[api.LabelStopped] != ""
+	scalesDown := ReplicasOf(st.Spec) < ReplicasOf(current) || st.Spec.Labels[api.LabelStopped] != ""
 	return changesContainers || scalesDown || s.forcesRestart(&st)
 }
 
@@ -193,7 +193,7 @@ func sharesData(a, b swarm.ServiceSpec) bool {
 
 // hasData reports whether a service's replicas write to storage that outlasts them. A job has rules of its own: see oneshot.go.
 func hasData(spec swarm.ServiceSpec) bool {
-	service := serviceFromSpec(spec)
+	service := ServiceFromSpec(spec)
 	writes := len(volumebinding.Writable(volumebinding.Example(service, 1))) > 0 || service.Options.SharesData
 	return writes && !api.IsJob(spec) && !volumebinding.HasDisposableData(&spec)
 }

@@ -146,7 +146,7 @@ func TestSecondRolloutReturnsToTheScaleBeforeTheFirst(t *testing.T) {
 		Superseded: &RollbackPlan{Restore: services(want("web", scaled(5)))},
 	}
 
-	if restored := d.PlanRollback().Restore; len(restored) != 1 || replicasOf(restored[0].Spec) != 5 {
+	if restored := d.PlanRollback().Restore; len(restored) != 1 || ReplicasOf(restored[0].Spec) != 5 {
 		t.Errorf("the rollback restores %+v", restored)
 	}
 }

@@ -19,7 +19,7 @@ import (
 // slowAfter is how long a task may stay in one state before the progress names its host and a command that shows more.
 const slowAfter = 30 * time.Second
 
-// Rollout tracks a deploy's plan while the leader applies it. A plan has one step for each service. Package verdict says whether
+// Rollout tracks a plan while the leader applies it. A plan has one step for each service. Package verdict says whether
 // a service is ready or has failed. From that, the rollout decides which steps may begin, and which failure ends the deploy.
 type Rollout struct {
 	Services []*StepProgress // all steps but removals

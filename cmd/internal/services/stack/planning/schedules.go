@@ -9,6 +9,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/stack/storage"
 )
 
 // A release includes the schedules by which its volumes are copied. They take effect in the transaction that ends its rollout. So they
@@ -83,9 +84,9 @@ func writesTo(release *api.ReleaseSpec, name string) bool {
 // WrittenVolumes returns the named volumes on hosts' disks that a service mounts writable.
 func WrittenVolumes(spec swarm.ServiceSpec) (names []string) {
 	for _, m := range spec.TaskTemplate.ContainerSpec.Mounts {
-		s := storage{Mount: m}
-		isNamed := s.isVolume() && m.Source != "" && !s.isAnonymous()
-		if isNamed && s.isHostLocal() && !m.ReadOnly {
+		s := storage.Place{Mount: m}
+		isNamed := s.IsVolume() && m.Source != "" && !s.IsAnonymous()
+		if isNamed && s.IsHostLocal() && !m.ReadOnly {
 			names = append(names, m.Source)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
 // This file has accessors for Docker's service and task types.
@@ -31,8 +32,8 @@ func IsGlobal(spec swarm.ServiceSpec) bool {
 	return spec.Mode.Global != nil || spec.Mode.GlobalJob != nil
 }
 
-// replicasOf returns how many replicas must run or complete. It does not apply to the global modes.
-func replicasOf(spec swarm.ServiceSpec) int {
+// ReplicasOf returns how many replicas must run or complete. It does not apply to the global modes.
+func ReplicasOf(spec swarm.ServiceSpec) int {
 	count := new(uint64(1))
 	if replicated := spec.Mode.Replicated; replicated != nil {
 		count = cmp.Or(replicated.Replicas, count)
@@ -71,4 +72,18 @@ func WithoutPorts(spec swarm.ServiceSpec, ports []swarm.PortConfig) swarm.Servic
 // RollsBackOnFailure reports whether a service's failed update goes back by itself, once no rollout is changing the service.
 func RollsBackOnFailure(spec swarm.ServiceSpec) bool {
 	return spec.UpdateConfig != nil && spec.UpdateConfig.FailureAction == swarm.UpdateFailureActionRollback
+}
+
+// ServiceFromSpec returns a stand-in for a service that is not stored. Its name serves as its ID.
+func ServiceFromSpec(spec swarm.ServiceSpec) *object.Service {
+	service := &object.Service{ID: spec.Name}
+	service.SetSpec(spec)
+	return service
+}
+
+// HasServiceOfStack reports whether one of the services belongs to the named stack.
+func HasServiceOfStack(services []*object.Service, stackName string) bool {
+	return slices.ContainsFunc(services, func(service *object.Service) bool {
+		return service.Spec.Labels[api.LabelStack] == stackName
+	})
 }

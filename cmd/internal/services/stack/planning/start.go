@@ -13,9 +13,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/verdict"
 )
 
-// A release is one numbered version of a stack's services, and a rollout is the work of the cluster's leader to apply a
-// release. A stack's history is its record in the store, with its releases and its latest rollout.
-
 // This file turns a deployment into the records from which the leader works. A deployment is one request to deploy or roll
 // back a stack, with the services that run now (state), the ones that should run (target), and the steps between the two.
 

@@ -28,7 +28,7 @@ type State struct {
 	// BindState is loaded only for a request to roll back.
 	BindState volumebinding.State
 
-	// Secrets and Configs are empty until loadSecretsAndConfigs is called.
+	// Secrets and Configs are empty until LoadSecretsAndConfigs is called.
 	Secrets, Configs []SecretOrConfig
 }
 
@@ -161,4 +161,22 @@ func (s *State) TaskWithService(taskID string) (*object.Task, *swarm.Service) {
 		return nil, nil
 	}
 	return task, xslices.Find(s.OwnServices(), func(service *swarm.Service) bool { return service.ID == task.Service })
+}
+
+// LastHosts returns the IDs of the hosts on which the stack's replicas last had a container, by service name.
+func (s *State) LastHosts() map[string][]string {
+	hosts := map[string][]string{}
+	for _, service := range s.OwnServices() {
+		seenSlots := map[int]bool{}
+		for _, task := range s.tasksOf(&service) {
+			// A slot is a replica's number. The tasks of a global service have no slots, so all of them count.
+			hasNewerTask := seenSlots[task.Slot] && !IsGlobal(service.Spec)
+			if task.Status.Container == "" || hasNewerTask {
+				continue
+			}
+			seenSlots[task.Slot] = true
+			hosts[service.Spec.Name] = append(hosts[service.Spec.Name], task.Node)
+		}
+	}
+	return hosts
 }

@@ -8,8 +8,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/stack/records"
 )
 
-// A release is one numbered version of a stack's services. A stack's history lists its releases.
-
 // Target is the state that a request to deploy or roll back wants a stack to reach.
 type Target struct {
 	// Release has all of the stack's services. It is recorded in the stack's history.

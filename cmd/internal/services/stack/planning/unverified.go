@@ -22,7 +22,7 @@ func (d *Deployment) unverifiedServices() []string {
 	var names []string
 	for _, service := range d.Target.Release.Services {
 		name := service.Spec.Name
-		if api.Scheduled(&service.Spec) || !IsGlobal(service.Spec) && replicasOf(service.Spec) == 0 {
+		if api.Scheduled(&service.Spec) || !IsGlobal(service.Spec) && ReplicasOf(service.Spec) == 0 {
 			continue // no deploy starts this service
 		}
 

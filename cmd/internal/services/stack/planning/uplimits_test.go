@@ -46,7 +46,7 @@ func TestNoRecreateOnlyCreatesStartsAndScales(t *testing.T) {
 	p := NewPlan(state, WithExistingSpecs(state, *release, nil), nil)
 
 	const expected = "keep changed app:1, update more app:1, update off app:1, create new app:2"
-	if got := describeStarts(p); got != expected || replicasOf(p.Step("more").Spec) != 3 {
+	if got := describeStarts(p); got != expected || ReplicasOf(p.Step("more").Spec) != 3 {
 		t.Errorf("got %s\nwant %s", got, expected)
 	}
 }

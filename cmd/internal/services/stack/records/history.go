@@ -8,10 +8,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/stack/storage"
 )
-
-// A release is one numbered version of a stack's services, and a rollout is the work of the cluster's leader to apply a
-// release. A release's spec holds the specs of its services. The current release is the last that has succeeded.
 
 // History is an in-memory copy of a stack's record: its releases (the numbered versions of the stack, oldest first) and
 // its latest rollout. The methods change only the copy. SaveTxn turns the changes into a transaction.
@@ -228,4 +226,17 @@ func HasUnverified(release api.Release) bool { return len(release.Unverified) > 
 func (h *History) lastVerifiedBefore(number int) *api.Release {
 	older := xslices.Filter(h.Releases, func(release api.Release) bool { return release.Number < number && isVerified(release) })
 	return api.Stack{Releases: older}.Current()
+}
+
+// leavesVolumes reports whether a known project has given the stack volumes. It needs the releases' specs.
+//
+// A removed stack's volumes still belong to the project that has deployed it. So its record goes on naming that project, and another
+// of the same name is refused as it was while the stack ran.
+func (h *History) leavesVolumes() bool {
+	for _, release := range h.Specs {
+		if len(storage.DeclaredVolumes(release, h.Name)) > 0 {
+			return h.Source != ""
+		}
+	}
+	return h.OnlyNamesProject()
 }

@@ -14,13 +14,11 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/control"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/stack/storage"
 )
 
 // This file reads and writes a stack's history in the cluster's store. The history consists of the stack's record,
 // which lists the releases, and of one more key for the spec of each release.
-//
-// A release is one numbered version of a stack's services. A stack's home is the host that stands in for compose's single
-// machine. Its site is the home and the project's folder there.
 
 // Store reads and writes the stacks' records.
 type Store struct {
@@ -181,4 +179,31 @@ func (s *Store) MergeRecord(ctx context.Context, key string, abandoned map[strin
 		err = nil
 	}
 	return "stack " + record.Name, err
+}
+
+// RemovalTxn returns the transaction that deletes a stack's history. If forgetSite is set, the transaction also forgets
+// the hosts and folders in which the stack has left data, and whose data that is.
+func (h *History) RemovalTxn(forgetSite bool) (store.Txn, error) {
+	recordOp := store.Op{Key: object.KeyStack + h.Name, Delete: true}
+
+	leftovers := storage.LeftoverSpecs(h.LastDeployedSpec(), h.Left)
+	leavesDataOnHosts := h.WritesHostPaths || len(leftovers) > 0
+	if (leavesDataOnHosts || h.leavesVolumes()) && !forgetSite {
+		site := api.StackSite{Source: h.Source, Repository: h.Repository}
+		if leavesDataOnHosts {
+			// Nothing else in the cluster knows of data in host directories, so keep its location.
+			site = h.StackSite
+		}
+		var err error
+		recordOp, err = object.Put(recordOp.Key, api.Stack{Name: h.Name, StackSite: site, Left: leftovers})
+		if err != nil {
+			return store.Txn{}, err
+		}
+	}
+
+	ops := []store.Op{recordOp, {Key: KeyRolloutPlan + h.Name, Delete: true}}
+	for _, release := range h.Releases {
+		ops = append(ops, store.Op{Key: object.ReleaseKey(h.Name, release.Number), Delete: true})
+	}
+	return store.Txn{If: []store.Cond{h.IfUnchanged()}, Then: ops}, nil
 }
