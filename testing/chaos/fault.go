@@ -201,6 +201,9 @@ func (w *world) replace(ctx context.Context, s step) error {
 	if s.op == opLeave {
 		// A host with data leaves only by force. The ledger must find its volume again, under the host's new ID.
 		err = d.call(ctx, "POST", fmt.Sprint("/cluster/leave?force=", s.host == w.ledgerHost), nil, nil)
+		if err != nil && strings.Contains(err.Error(), "minictl volume cop") { // so does one with the ledger's copies, which no restore needs
+			err = d.call(ctx, "POST", "/cluster/leave?force=1", nil, nil)
+		}
 	} else {
 		w.cut(s.host)
 		err = w.eventually(ctx, w.patience, func() error { // it must be known to be down
