@@ -11,7 +11,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"maps"
 	"net/netip"
 	"os"
@@ -44,15 +43,13 @@ func (w Spec) isEmpty() bool { return len(w.Services)+len(w.Sources) == 0 }
 
 // Balancer manages the tables of this host's sandboxes. A sandbox is identified by the path of its namespace.
 type Balancer struct {
-	log *slog.Logger
-
 	mu        sync.Mutex
 	sandboxes map[string]*sandbox
 }
 
 // New returns a Balancer without sandboxes.
-func New(log *slog.Logger) *Balancer {
-	return &Balancer{log: log.With("component", "balance"), sandboxes: map[string]*sandbox{}}
+func New() *Balancer {
+	return &Balancer{sandboxes: map[string]*sandbox{}}
 }
 
 // sandbox is the state of a namespace that has or had a table.

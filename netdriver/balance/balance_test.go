@@ -90,7 +90,7 @@ func parseServices(lines ...string) Services {
 
 func newBalancer(t testing.TB) *Balancer {
 	t.Helper()
-	b := New(netdrivertest.Quiet())
+	b := New()
 	t.Cleanup(b.Close)
 	return b
 }

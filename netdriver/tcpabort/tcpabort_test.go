@@ -36,7 +36,7 @@ func newPair(t *testing.T) *pair {
 	})
 	t.Cleanup(func() { _ = p.listener.Close() })
 
-	p.balancer = balance.New(netdrivertest.Quiet())
+	p.balancer = balance.New()
 	t.Cleanup(p.balancer.Close)
 	p.must(p.balancer.Set(t.Context(), p.client.Path, balance.Spec{Services: balance.Services{serverVIP: {p.server.Addr}}}))
 	p.must(p.balancer.Set(t.Context(), p.server.Path, balance.Spec{Sources: balance.Sources{p.client.Addr: clientVIP}}))

@@ -60,7 +60,6 @@ type Task struct {
 	rt     *Runtime
 	task   containerd.Task
 	socket string // where the shim serves the container's stdio
-	tty    bool
 	cgroup string // the cgroup's path, as in the spec
 	exit   exit
 }
@@ -95,7 +94,6 @@ func (r *Runtime) NewTask(ctx context.Context, id string, o TaskOptions) (*Task,
 
 	t := r.newTask(id, spec)
 	stdio := wire.Stdio{Socket: t.socket, Log: o.Log, TTY: o.TTY, Stdin: o.OpenStdin, StdinOnce: o.StdinOnce}
-	t.tty = o.TTY
 	// minictl's shim handles stdio and logs itself. Its settings travel as a URI in place of the stdout path.
 	streams := cio.Config{Terminal: o.TTY, Stdout: stdio.URI()}
 	// Without this, an older crun would make the container's user the owner of the host's /dev/null.
@@ -228,9 +226,6 @@ func (r *Runtime) LoadTask(ctx context.Context, id string) (*Task, error) {
 
 func (r *Runtime) newTask(id string, spec *specs.Spec) *Task {
 	t := &Task{id: id, rt: r, socket: r.socket(id), exit: newExit()}
-	if spec.Process != nil {
-		t.tty = spec.Process.Terminal
-	}
 	if spec.Linux != nil {
 		t.cgroup = spec.Linux.CgroupsPath
 	}

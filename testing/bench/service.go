@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -61,7 +60,7 @@ func (b *bench) serviceAddress() error {
 	address := replica.As4()
 	address[3] = 200 // unused
 	vip := netip.AddrFrom4(address)
-	balancer := balance.New(slog.New(slog.DiscardHandler))
+	balancer := balance.New()
 	defer balancer.Close()
 
 	if err := balancer.Set(context.Background(), b.h1.Path(strings.TrimSpace(from.out)), balance.Spec{Services: balance.Services{vip: {replica}}}); err != nil {
@@ -80,7 +79,7 @@ func (b *bench) serviceChange() (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	balancer := balance.New(slog.New(slog.DiscardHandler))
+	balancer := balance.New()
 	defer balancer.Close()
 
 	spec := balance.Spec{Services: balance.Services{}}

@@ -262,7 +262,7 @@ func (d *daemon) hostFirewall() hostfirewall.Checker {
 func (d *daemon) addNetworking(cfg *host.Config, fw *firewall.Firewall) {
 	d.resolver = dnsd.NewServer(d.log)
 	d.onClose(func() error { d.resolver.Close(); return nil })
-	balancer := balance.New(d.log)
+	balancer := balance.New()
 	d.onClose(func() error { balancer.Close(); return nil })
 
 	cfg.Resolver, cfg.Balancer = d.resolver, balancer

@@ -12,9 +12,9 @@ import (
 // counter reports the progress of a transfer, at most ten times a second.
 type counter struct {
 	io.ReadCloser
-	n, total int64
-	last     time.Time
-	report   func(n int64)
+	n      int64
+	last   time.Time
+	report func(n int64)
 }
 
 // Read implements io.Reader.

@@ -279,7 +279,7 @@ func (p *pull) layer(ctx context.Context, l ocispec.Descriptor) (had bool, err e
 		if err != nil {
 			return nil, err
 		}
-		return &counter{ReadCloser: rc, total: d.Size, report: func(n int64) { p.out.Status("Downloading", short, n, d.Size) }}, nil
+		return &counter{ReadCloser: rc, report: func(n int64) { p.out.Status("Downloading", short, n, d.Size) }}, nil
 	})
 
 	err = retry(ctx, func(text string) { p.out.Status(text, short, 0, 0) }, func() error {

@@ -173,5 +173,5 @@ func (p *push) blob(ctx context.Context, d ocispec.Descriptor, report func(int64
 		*io.SectionReader
 		io.Closer
 	}{io.NewSectionReader(ra, 0, d.Size), ra}
-	return content.Copy(ctx, w, &counter{ReadCloser: whole, total: d.Size, report: report}, d.Size, d.Digest)
+	return content.Copy(ctx, w, &counter{ReadCloser: whole, report: report}, d.Size, d.Digest)
 }

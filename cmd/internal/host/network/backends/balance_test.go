@@ -1,7 +1,6 @@
 package backends_test
 
 import (
-	"log/slog"
 	"path/filepath"
 	"testing"
 
@@ -15,7 +14,7 @@ import (
 // After a power cut, containers are recorded as running until each one's turn comes, but their sandboxes are gone.
 func TestUpdateSkipsLostSandboxes(t *testing.T) {
 	h := hosttest.New(t, memstore.New(), "a")
-	h.Reconfigure(t, func(cfg *host.Config) { cfg.Balancer = balance.New(slog.New(slog.DiscardHandler)) })
+	h.Reconfigure(t, func(cfg *host.Config) { cfg.Balancer = balance.New() })
 
 	ctr := h.AddContainer(t, "web.1")
 	runs(ctr, "10.0.0.5")
