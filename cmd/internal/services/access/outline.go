@@ -126,5 +126,7 @@ func statusOutline(st *object.Status, _ bool) object.Status {
 }
 
 func settingsOutline(s object.Settings) object.Settings {
-	return object.Settings{Spec: swarm.Spec{TaskDefaults: s.Spec.TaskDefaults}, ChosenFailoverDelay: s.ChosenFailoverDelay, FastPath: s.FastPath}
+	return object.Settings{
+		Spec: swarm.Spec{TaskDefaults: s.Spec.TaskDefaults}, ChosenFailoverDelay: s.ChosenFailoverDelay, FastPath: s.FastPath,
+	}
 }

@@ -25,7 +25,8 @@ func (h *host) probe(_ context.Context, request probe.Request) (probe.Response, 
 
 // startAnswering starts a replica that gives one answer to all requests. Its route has answered before the update.
 func (r *rig) startAnswering(answer api.ProbeResult, update swarm.UpdateState, healthy bool) {
-	service := object.Service{ID: "s", Baseline: map[string]object.RouteAnswer{"w": {Grade: api.GradeRejected}}, Update: &swarm.UpdateStatus{State: update}}
+	baseline := map[string]object.RouteAnswer{"w": {Grade: api.GradeRejected}}
+	service := object.Service{ID: "s", Baseline: baseline, Update: &swarm.UpdateStatus{State: update}}
 	service.Spec.Labels = map[string]string{api.LabelRoutes: "w:80", api.LabelStack: "shop"}
 	r.put(object.KeyService+"s", service)
 	r.routed(swarm.TaskStateRunning, 80)

@@ -14,7 +14,8 @@ import (
 // reporter observes two live hosts and a dead one.
 func reporter(c *Control) Reporter {
 	return Reporter{c, func(_ context.Context, networks map[string]bool) (servicestatus.Facts, error) {
-		nodes := map[string]object.Node{"node1": {}, "other": {}, "dead": {Node: swarm.Node{Status: swarm.NodeStatus{State: swarm.NodeStateDown}}}}
+		dead := swarm.Node{Status: swarm.NodeStatus{State: swarm.NodeStateDown}}
+		nodes := map[string]object.Node{"node1": {}, "other": {}, "dead": {Node: dead}}
 		return servicestatus.Facts{Self: "self", Nodes: nodes, Networks: networks, Routed: map[servicestatus.Container]bool{{Node: "node1", ID: "c1"}: true}}, nil
 	}}
 }
