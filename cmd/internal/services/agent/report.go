@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -59,13 +60,21 @@ func (r *reporter) putLater(task string, st object.Status) {
 }
 
 func (r *reporter) enqueue(task string, st object.Status) {
-	st.Err, st.Down = advice.OnHost(r.hostname, st.Err), advice.OnHost(r.hostname, st.Down)
-	st.Message, st.Err, st.Down = sanitize.Text(st.Message), sanitize.Text(st.Err), sanitize.Text(st.Down) // they quote the container
+	st.Message, st.Err, st.Down = sanitize.Text(st.Message), r.forOtherHosts(st.Err), r.forOtherHosts(st.Down)
+	st.Exits = slices.Clone(st.Exits)
+	for i, exit := range st.Exits {
+		st.Exits[i].Detail = r.forOtherHosts(exit.Detail)
+	}
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.pending[task] = st
 	r.reported[task] = st
+}
+
+// forOtherHosts names this host in an error's advice, and removes the control characters that a container may have put there.
+func (r *reporter) forOtherHosts(why string) string {
+	return sanitize.Text(advice.OnHost(r.hostname, why))
 }
 
 // adopt takes note of a status that an earlier daemon has written, so that compare can send it again.
