@@ -36,7 +36,7 @@ var readsText = []string{
 var (
 	// messageNames are the fields, variables and parameters that hold words for people.
 	messageNames = []string{
-		"Err", "Message", "Waiting", "Why", "Down", "Detail", "RevivedAfter", "Warning", "Warnings",
+		"Err", "Message", "Waiting", "Why", "Down", "Detail", "Warning", "Warnings",
 		"message", "why", "taskError", "warning", "warnings",
 	}
 	// namedWords matches the names of constants that hold such words.

@@ -61,7 +61,7 @@ func EarlierTasks(tasks []swarm.Task) []string {
 	for _, task := range tasks {
 		exits := ExitsOf(task).Count
 		hasEndedBadly := TaskEnded(task) && task.Status.Err != ""
-		if exits > 0 || hasEndedBadly || TaskFailure(task, false) != "" {
+		if exits > 0 || hasEndedBadly || TaskFailure(task) != "" {
 			entries = append(entries, EarlierTask(task.ID, exits))
 		}
 	}

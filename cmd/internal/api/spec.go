@@ -29,12 +29,12 @@ func ShortImage(ref string) string {
 	return ref
 }
 
-// TaskFailure returns why a task has failed, or "". Exiting with 0 is a failure unless the task may complete, as a job's always may.
-func TaskFailure(t swarm.Task, mayComplete bool) string {
+// TaskFailure returns why a task has failed, or "". Exiting with 0 is a failure unless the task is a job's or periodic.
+func TaskFailure(t swarm.Task) string {
 	switch state := t.Status.State; {
 	case state == swarm.TaskStateFailed, state == swarm.TaskStateRejected:
 		return cmp.Or(PlainTaskError(t.Status.Err), string(state))
-	case state == swarm.TaskStateComplete && t.JobIteration == nil && !mayComplete && !Periodic(t.Spec):
+	case state == swarm.TaskStateComplete && t.JobIteration == nil && !Periodic(t.Spec):
 		return "its program exited with code 0"
 	}
 	return ""

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"slices"
 	"time"
 )
@@ -20,10 +21,13 @@ func addCausesAndAttempts(ctx context.Context, c Cluster) error {
 		return err
 	}
 
+	announceChangingAddresses(c, tasks, statuses)
+
 	err = editTrees(ctx, c.Store, "task/", func(task jsonTree) {
 		status := statuses[task.text("id")]
-		if lacksKeptAddresses(task, status) {
-			task["singleRun"] = true
+		if why := task.text("revivedAfter"); why != "" {
+			task["restartCause"] = causeOfRestart(why, status, wholeNumber(task["run"]))
+			delete(task, "revivedAfter")
 		}
 		if ends := countedEnds(task, status, tasks, statuses); len(ends) > 0 && task["attempts"] == nil {
 			task["attempts"] = attemptsAfter(ends)
@@ -39,14 +43,29 @@ func addCausesAndAttempts(ctx context.Context, c Cluster) error {
 			permittedRuns[container] = wholeNumber(task["run"])
 		}
 	}
-	return editTrees(ctx, c.Store, "task-status/", func(status jsonTree) { addCauses(status, permittedRuns[status.text("container")]) })
+	return editTrees(ctx, c.Store, "task-status/", func(status jsonTree) {
+		countRestarts(status, permittedRuns[status.text("container")])
+		addCauses(status)
+	})
 }
 
-// lacksKeptAddresses reports whether a compose replica with data has a container from before such replicas kept their addresses.
-func lacksKeptAddresses(task, status jsonTree) bool {
-	isDeployed := task.at("spec", "ContainerSpec", "Labels").text("io.minictl.own-names") == "true" && task["iteration"] == nil
-	hasData := len(task.at("volumes")) > 0
-	return isDeployed && hasData && task["lasting"] == nil && len(status.list("networks")) > 0 && task["addresses"] == nil
+// announceChangingAddresses names the compose replicas with data whose container is from before such replicas kept their addresses.
+// Only a new container can ask for an address, and an upgrade must not restart a database.
+func announceChangingAddresses(c Cluster, tasks, statuses map[string]jsonTree) {
+	var names []string
+	for id, task := range tasks {
+		isDeployed := task.at("spec", "ContainerSpec", "Labels").text("io.minictl.own-names") == "true" && task["iteration"] == nil
+		runsOnData := task["desired"] == "running" && len(task.at("volumes")) > 0
+		lacksAddresses := task["lasting"] == nil && len(statuses[id].list("networks")) > 0 && task["addresses"] == nil
+		if isDeployed && runsOnData && lacksAddresses {
+			names = append(names, task.text("name"))
+		}
+	}
+	if len(names) > 0 {
+		slices.Sort(names)
+		c.Notify(fmt.Sprintf("The containers of %s may get other addresses when they restart. A replica with data of its own keeps its "+
+			"address once its container is replaced, as by minictl compose up -d --force-recreate.", commaList(slices.Compact(names))))
+	}
 }
 
 // countedEnds returns the times of the ends that count against a task's MaxAttempts at its start.
@@ -75,35 +94,17 @@ func countedEnds(task, status jsonTree, tasks, statuses map[string]jsonTree) (en
 	return ends
 }
 
-// addCauses converts one status. permittedRun is the last run that the leader has begun, with which the container's count started over.
-func addCauses(status jsonTree, permittedRun int) {
-	for _, exit := range status.list("exits") {
-		if exit["cause"] == nil && exit.text("err") == "" {
-			exit["cause"] = "completed"
-		} else if exit["cause"] == nil {
-			exit["cause"] = "other"
-		}
-	}
-
-	if status["stoppedByUser"] != nil {
-		status["cause"] = "stopped-by-user"
-	}
-	if status["down"] == "its container is paused" {
-		status["paused"] = true
-	}
-	if status["state"] == "shutdown" && status["err"] == "its health check fails" && status["unhealthySince"] == nil {
-		status["unhealthySince"] = status["time"]
-	}
-
+// countRestarts gives a status its attempts. permittedRun is the last run that the leader has begun, with which the container's count
+// started over.
+func countRestarts(status jsonTree, permittedRun int) {
 	// The last exit of a task that has ended is no restart yet.
 	restarts := min(wholeNumber(status["exitCount"]), wholeNumber(status["run"])-permittedRun)
-	if _, isCounted := status["attempts"]; restarts > 0 && !isCounted && status["cause"] == nil {
+	if restarts > 0 && status["attempts"] == nil && status["cause"] == nil && status["stoppedByUser"] == nil {
 		status["attempts"] = map[string]any{"count": restarts}
 		if status["exhausted"] != nil {
 			status["attempts"] = attemptsAfter(repeatedTime(status, restarts))
 		}
 	}
-	delete(status, "stoppedByUser")
 	delete(status, "exhausted")
 }
 

@@ -62,6 +62,8 @@ type host struct {
 	met     bool // it has heard all others since it began
 	end     func()
 	disk    disk
+
+	announced sync.Map // the run of ContainerAwaitRestart, by container
 }
 
 // simPID is above the kernel's limit, so that /proc has no such process.
@@ -583,7 +585,7 @@ func (h *host) EdgeAddress(string) netip.Addr                       { return net
 
 func (h *host) ContainerCommands(string) (stoppedByUser, inProgress bool) { return false, false }
 
-func (h *host) ContainerAwaitRestart(ref string, isAutomatic bool) error {
+func (h *host) ContainerAwaitRestart(ref string, run object.Status, isAutomatic bool) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	c := h.containers[ref]
@@ -591,11 +593,18 @@ func (h *host) ContainerAwaitRestart(ref string, isAutomatic bool) error {
 		return errdefs.ErrConflict
 	}
 	c.State.Status = container.StateRestarting
+	h.announced.Store(ref, &run)
 	c.RestartCount++
 	if !isAutomatic {
 		c.RestartCount = 0
 	}
 	return nil
+}
+
+func (h *host) ContainerAnnouncedRun(ref string) *object.Status {
+	stored, _ := h.announced.Load(ref)
+	run, _ := stored.(*object.Status)
+	return run
 }
 
 func (h *host) ContainerRestartOn(ctx context.Context, ref string, terms volume.MountRequirements) error {

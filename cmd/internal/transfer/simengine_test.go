@@ -33,6 +33,7 @@ type simContainer struct {
 	spec runtime.Spec
 	runtime.Status
 	wasStopped, wasInterrupted bool
+	announcedRun               *object.Status
 }
 
 // serves reports whether the container runs a server on the volume. The others are clients and web servers.
@@ -161,9 +162,14 @@ func (d *daemon) ContainerRestartOn(ctx context.Context, id string, terms volume
 	return d.ContainerStartOn(ctx, id, terms)
 }
 
-func (d *daemon) ContainerAwaitRestart(id string, _ bool) error {
-	_, err := d.update(id, func(c *simContainer) { c.State = container.StateRestarting })
+func (d *daemon) ContainerAwaitRestart(id string, run object.Status, _ bool) error {
+	_, err := d.update(id, func(c *simContainer) { c.State, c.announcedRun = container.StateRestarting, &run })
 	return err
+}
+
+func (d *daemon) ContainerAnnouncedRun(id string) *object.Status {
+	c, _ := d.find(id)
+	return c.announcedRun
 }
 
 func (*daemon) ContainerCommands(string) (stoppedByUser, inProgress bool) { return false, false }

@@ -102,7 +102,7 @@ func DescribeUnready(unready map[string]api.Verdict) (lines []string) {
 		v := unready[name]
 		switch {
 		case v.FailedTask != nil: // false below: even an exit with code 0 is a failure
-			lines = append(lines, fmt.Sprintf("%s keeps failing (%s): see minictl service logs %[1]s", name, api.TaskFailure(*v.FailedTask, false)))
+			lines = append(lines, fmt.Sprintf("%s keeps failing (%s): see minictl service logs %[1]s", name, api.TaskFailure(*v.FailedTask)))
 		case v.Reason != "":
 			lines = append(lines, name+" does not run: "+v.Reason)
 		default:

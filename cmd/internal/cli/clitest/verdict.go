@@ -12,6 +12,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/object/objecttest"
 	"github.com/minictl/minictl/cmd/internal/services/verdict"
 )
 
@@ -61,7 +62,8 @@ func Verdicts(request api.VerdictRequest, rollouts []api.Rollout, tasks []swarm.
 	for _, t := range tasks {
 		stored := &object.Task{
 			ID: t.ID, Service: t.ServiceID, Created: t.CreatedAt, Slot: t.Slot, Node: t.NodeID, Spec: t.Spec, Desired: t.DesiredState,
-			Iteration: t.JobIteration, Status: object.Status{State: t.Status.State, Err: t.Status.Err, Time: t.Status.Timestamp},
+			Iteration: t.JobIteration,
+			Status:    objecttest.WithEnd(object.Status{State: t.Status.State, Err: t.Status.Err, Time: t.Status.Timestamp}),
 		}
 		state.Tasks = append(state.Tasks, stored)
 		shown[stored] = t

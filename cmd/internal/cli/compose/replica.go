@@ -93,7 +93,7 @@ func (p *project) replica(ctx context.Context, name string, index int) (replica,
 	}
 
 	rank := func(r replica) int {
-		return slices.Index([]bool{r.runs() && r.serves(), r.runs(), r.host.up && r.id() != "", true}, true)
+		return slices.Index([]bool{r.runs() && api.TaskServes(r.task), r.runs(), r.host.up && r.id() != "", true}, true)
 	}
 	r := slices.MinFunc(all, func(a, b replica) int { return cmp.Compare(rank(a), rank(b)) })
 	return r, r.checkContainer()
@@ -172,10 +172,6 @@ func (r replica) exitCode() int {
 }
 
 func (r replica) runs() bool { return r.host.up && api.TaskHasProcess(r.task) }
-
-func (r replica) serves() bool {
-	return api.TaskServes(r.task)
-}
 
 // state is the replica's in docker's words, as far as its task tells.
 func (r replica) state() container.ContainerState {

@@ -38,7 +38,7 @@ func Report(ctx context.Context, cl Client, out io.Writer, service string, t swa
 	if r, err := cl.NodeInspect(ctx, t.NodeID, client.NodeInspectOptions{}); err == nil {
 		host = r.Node.Description.Hostname
 	}
-	fmt.Fprintf(out, "A replica of %s failed on %s: %s\n", service, host, console.Printable(api.TaskFailure(t, false)))
+	fmt.Fprintf(out, "A replica of %s failed on %s: %s\n", service, host, console.Printable(api.TaskFailure(t)))
 
 	lines, err := cl.TaskLogs(ctx, t.ID, client.TaskLogsOptions{ShowStdout: true, ShowStderr: true, Tail: lastLines})
 	if err != nil {

@@ -148,14 +148,5 @@ func (index replicaIndex) mayServeSoon(task *object.Task) bool {
 
 	// The task has not started yet. WaitHold does not count as blocked: it ends with the move or restore of a volume.
 	isBlocked := task.WaitsFor != "" && task.WaitsFor != object.WaitHold
-	return !isBlocked && countFailures(task) < crashLoopFailures
-}
-
-// countFailures returns how often the task's predecessors have failed in a row, on all hosts together.
-func countFailures(task *object.Task) int {
-	total := 0
-	for _, onHost := range task.Failures {
-		total += onHost
-	}
-	return total
+	return !isBlocked && task.CountFailures() < crashLoopFailures
 }

@@ -43,7 +43,7 @@ func (lc *Lifecycle) ContainerCommands(id string) (stoppedByUser, inProgress boo
 
 // ContainerAwaitRestart puts an exited container into the state restarting, until [Lifecycle.ContainerRestartOn] or a stop.
 // An automatic restart counts in RestartCount, and is a conflict if a user has stopped the container. Any other resets both.
-func (lc *Lifecycle) ContainerAwaitRestart(id string, isAutomatic bool) error {
+func (lc *Lifecycle) ContainerAwaitRestart(id string, run object.Status, isAutomatic bool) error {
 	c, err := lc.containers.Find(id)
 	if err != nil {
 		return err
@@ -61,6 +61,7 @@ func (lc *Lifecycle) ContainerAwaitRestart(id string, isAutomatic bool) error {
 
 	c.Update(func(s *state.Status) {
 		s.State = mobycontainer.StateRestarting
+		s.AnnouncedRun = &run
 		s.StoppedByUser = false
 		s.RestartCount++
 		if !isAutomatic {
@@ -68,6 +69,15 @@ func (lc *Lifecycle) ContainerAwaitRestart(id string, isAutomatic bool) error {
 		}
 	})
 	return nil
+}
+
+// ContainerAnnouncedRun returns the run that [Lifecycle.ContainerAwaitRestart] was last given for a container, or nil.
+func (lc *Lifecycle) ContainerAnnouncedRun(id string) *object.Status {
+	c, err := lc.containers.Find(id)
+	if err != nil {
+		return nil
+	}
+	return c.Status().AnnouncedRun
 }
 
 // ContainerRestartOn is [Lifecycle.ContainerStartOn] after [Lifecycle.ContainerAwaitRestart]. It does nothing if a stop has

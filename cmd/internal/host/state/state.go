@@ -23,6 +23,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/store/boltfile"
 	"github.com/minictl/minictl/cmd/internal/pkg/shellword"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/container"
 )
 
@@ -79,6 +80,8 @@ type Status struct {
 	Listed map[string][]string `json:"listed,omitempty"`
 	// Devices is what CDI devices gave the last run. Their files may have changed since.
 	Devices container.DeviceAccess `json:"devices,omitzero"`
+	// AnnouncedRun is its task's status at a replica's last restart. Without a leader, nothing else remembers the count of attempts.
+	AnnouncedRun *object.Status `json:"announcedRun,omitempty"`
 }
 
 // DB is an open state.db.

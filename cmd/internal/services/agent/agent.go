@@ -57,7 +57,9 @@ type Crashes interface {
 	ContainerCommands(id string) (stoppedByUser, inProgress bool)
 	// ContainerAwaitRestart puts an exited container into the state restarting. An automatic restart counts in RestartCount, and
 	// is a conflict if a user has stopped the container.
-	ContainerAwaitRestart(id string, isAutomatic bool) error
+	ContainerAwaitRestart(id string, run object.Status, isAutomatic bool) error
+	// ContainerAnnouncedRun returns the run of the last such call, even by an earlier daemon, or nil.
+	ContainerAnnouncedRun(id string) *object.Status
 	// ContainerRestartOn is ContainerStartOn for a container in that state. It does nothing if a stop has ended the state.
 	ContainerRestartOn(ctx context.Context, id string, terms volume.MountRequirements) error
 	// AppendToLog adds a line to the log of a stopped container.

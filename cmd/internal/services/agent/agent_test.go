@@ -46,10 +46,11 @@ type host struct {
 	volumes     []volume.Instance
 	closed      []object.ClosedPort
 	oomKills    int
-	stopped     bool // what ContainerEnd says
-	rebooted    bool // likewise
-	userStopped bool // what ContainerCommands says
-	inCommand   bool // likewise
+	stopped     bool                      // what ContainerEnd says
+	rebooted    bool                      // likewise
+	userStopped bool                      // what ContainerCommands says
+	inCommand   bool                      // likewise
+	announced   map[string]*object.Status // by container
 	edge
 }
 
@@ -234,7 +235,7 @@ func (h *host) ContainerCommands(string) (stoppedByUser, inProgress bool) {
 	return h.userStopped, h.inCommand
 }
 
-func (h *host) ContainerAwaitRestart(id string, isAutomatic bool) error {
+func (h *host) ContainerAwaitRestart(id string, run object.Status, isAutomatic bool) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	c := h.containers[id]
@@ -242,12 +243,19 @@ func (h *host) ContainerAwaitRestart(id string, isAutomatic bool) error {
 		return errdefs.ErrConflict
 	}
 	c.State.Status = container.StateRestarting
+	h.announced[id] = &run
 	c.RestartCount++
 	if !isAutomatic {
 		c.RestartCount = 0
 	}
 	h.stopped, h.rebooted, h.userStopped = false, false, false
 	return nil
+}
+
+func (h *host) ContainerAnnouncedRun(id string) *object.Status {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.announced[id]
 }
 
 func (h *host) ContainerRestartOn(ctx context.Context, id string, terms volume.MountRequirements) error {
@@ -309,6 +317,7 @@ func newRig(t *testing.T) *rig {
 	s := memstore.New()
 	r := &rig{t: t, store: s, host: &host{containers: map[string]*container.InspectResponse{}}}
 	r.volumes = []volume.Instance{{Name: "data", ID: "one"}, {Name: "nfs", Portable: true}}
+	r.announced = map[string]*object.Status{}
 	r.led.Store(true)
 	t.Cleanup(func() { r.end(); _ = s.Close() })
 	r.begin()
@@ -481,9 +490,10 @@ func TestDoesNotStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
 		r.broken = fmt.Errorf("no such\x1bprogram: %w", errdefs.ErrInvalidArgument) // a manager would refuse the escape from a worker
+		const want = "starting container failed: no such program"
 		r.task(swarm.TaskStateRunning)
-		if st := r.is(swarm.TaskStateFailed, "create "+it, "start "+it); st.Err != "starting container failed: no such program" {
-			t.Errorf("failed: %q", st.Err)
+		if st := r.is(swarm.TaskStateFailed, "create "+it, "start "+it); st.Err != want || st.Exits[0].Err() != want {
+			t.Errorf("the status is %+v", st)
 		}
 	})
 }

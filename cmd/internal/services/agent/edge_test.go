@@ -78,8 +78,9 @@ func (r *rig) listen(addrs ...string) {
 // routed writes the task with a route to each port. As in a compose file, it serves its peers before it is ready.
 func (r *rig) routed(desired swarm.TaskState, ports ...uint16) {
 	r.t.Helper()
-	t := object.Task{ID: "t", Service: "s", Name: "web", Node: "host1", Slot: 1, Desired: desired, SingleRun: true}
+	t := object.Task{ID: "t", Service: "s", Name: "web", Node: "host1", Slot: 1, Desired: desired}
 	t.Spec.ContainerSpec = &swarm.ContainerSpec{Image: "web:1", Labels: map[string]string{api.LabelOwnNames: "true"}}
+	t.Spec.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionNone}
 	if len(ports) > 0 {
 		t.Routed = object.Routed{Network: "edge", Ports: map[string]uint16{}}
 	}

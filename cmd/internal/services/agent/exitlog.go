@@ -46,21 +46,18 @@ func (r *runner) logExit(ctx context.Context, t *object.Task, o observed) {
 
 // isUnrequestedExit reports whether a task's container has crashed, or was stopped by its runner for a fault.
 func isUnrequestedExit(t *object.Task, o observed) bool {
+	run := o.run()
 	switch {
 	case t.Status.State != swarm.TaskStateStarting && t.Status.State != swarm.TaskStateRunning: // the exit is that of an earlier run
 		return false
-	case o.state != container.StateExited, o.interrupted, o.hostLeaves:
-		return false
-	case o.fault.exists():
-		return true
-	case o.stopped:
+	case o.state != container.StateExited, o.stopped && !o.fault.exists():
 		return false
 	}
 
 	// A program that ends with 0 has done its work, unless it is meant to run all the time.
 	rules := t.Rules()
-	isServer := rules.IsFailure(o.run()) && rules.Condition == swarm.RestartPolicyConditionAny
-	return o.exit != 0 || isServer && t.Wanted()
+	isServer := rules.IsFailure(run) && rules.Condition == swarm.RestartPolicyConditionAny
+	return run.IsError() || isServer && t.Wanted()
 }
 
 // pruneExits removes old records, and those of removed stacks, whose logs are gone too.

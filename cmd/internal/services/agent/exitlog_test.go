@@ -13,9 +13,9 @@ import (
 
 func TestWhichExitsAreUnrequested(t *testing.T) {
 	server := object.Task{Desired: swarm.TaskStateRunning, Status: object.Status{State: swarm.TaskStateRunning}}
-	oneShot, job, periodic, revived := server, server, server, server
+	oneShot, job, periodic, restarted := server, server, server, server
 	periodic.Spec.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionAny, Delay: new(time.Hour)}
-	revived.Status.State = swarm.TaskStatePreparing
+	restarted.Status.State = swarm.TaskStatePreparing
 	oneShot.Spec.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionOnFailure}
 	job.Iteration = &swarm.Version{}
 
@@ -33,10 +33,10 @@ func TestWhichExitsAreUnrequested(t *testing.T) {
 		{"a reboot", server, observed{exit: 255, interrupted: true}, false},
 		{"a completed one-shot", oneShot, observed{}, false},
 		{"a completed turn", periodic, observed{}, false},
-		{"an earlier run's crash", revived, observed{exit: 1}, false},
+		{"an earlier run's crash", restarted, observed{exit: 1}, false},
 		{"a completed job", job, observed{}, false},
 	} {
-		c.end.state = container.StateExited
+		c.end.id, c.end.state = it, container.StateExited
 		if got := isUnrequestedExit(&c.task, c.end); got != c.want {
 			t.Errorf("%s: got %v", c.name, got)
 		}

@@ -37,8 +37,7 @@ type pendingRestart struct {
 	serviceVersion uint64 // at the exit
 }
 
-// adoptLaterRun takes over the stored status if that is about a later run than the runner knows: the leader has permitted one,
-// or an earlier daemon's last report has only now reached this host's copy of the store.
+// adoptLaterRun takes over the stored status if that is about a later run than the runner knows: the leader has permitted one.
 func (r *runner) adoptLaterRun(t *object.Task) {
 	if t.Status.Run > r.reported.Run {
 		r.reported = t.Status
@@ -47,62 +46,67 @@ func (r *runner) adoptLaterRun(t *object.Task) {
 	}
 }
 
-// handleEnd handles the exit of a task's container, and a user's start. end is the status that the runner is about to report, which
+// adoptAnnouncedRun takes over the run that an earlier daemon has begun and could not report, as when there was no leader.
+func (r *runner) adoptAnnouncedRun(ctx context.Context) {
+	announced := r.a.cfg.Crashes.ContainerAnnouncedRun(r.container)
+	if announced == nil || announced.Run <= r.reported.Run {
+		return
+	}
+	r.reported = *announced
+	r.a.reporter.put(r.id, r.reported)
+	if o, err := r.observe(ctx); err == nil && o.alive() {
+		r.hookedStart = o.started // that daemon has run post_start
+	}
+}
+
+// handleEnd handles the end of a task's run, and a user's start. end is the status that the runner is about to report, which
 // it may change. It returns true if the runner must look again instead.
 func (r *runner) handleEnd(ctx context.Context, t *object.Task, o observed, end *object.Status) (again bool) {
-	hasExited := o.state == container.StateExited && t.Wanted() && api.IsFinalState(end.State)
-	hasLostReport := o.state == container.StateRestarting && t.Wanted() && !t.Ended() && t.Status.PID != 0
-	obeysUsers := t.Rules().KeepsContainer
-
-	switch {
-	case o.startRequested && t.Ended():
+	if o.startRequested && t.Ended() {
 		r.requestRun(ctx, t)
+	}
+	if !t.Wanted() || !api.IsFinalState(end.State) {
 		return false
-	case hasLostReport: // an earlier daemon has ended between the exit and its report
-		r.beginNextRun(o, t.RestartAfter(r.endedRun(o, end.Time)).Attempts)
-		return true
-	case !hasExited:
-		return false
+	}
+
+	run := r.endedRun(o, end.Time)
+	obeysUsers := t.Rules().KeepsContainer
+	switch {
+	case run.Cause == replica.Removed: // there is no container to start again
 	case o.startRequested:
-		if r.announceRestart(false) {
-			r.beginNextRun(o, replica.Attempts{})
-		}
+		r.beginNextRun(t, o, replica.Run{Cause: replica.StoppedByUser}, replica.Attempts{})
 		return true
 	case obeysUsers && o.inCommand:
 		r.rest(ctx, commandPause)
 		return true
 	case obeysUsers && o.stoppedByUser:
 		return r.endStopped(ctx, t, o, end)
+	case r.applyRestartPolicy(ctx, t, o, run):
+		return true
 	}
-	return r.applyRestartPolicy(ctx, t, o, r.endedRun(o, end.Time))
+	r.reported = withExit(r.reported, o, run)
+	return false
 }
 
 // applyRestartPolicy restarts the container after a run, if that is up to this host. It returns false if the task ends.
 func (r *runner) applyRestartPolicy(ctx context.Context, t *object.Task, o observed, run replica.Run) (again bool) {
 	rules := t.Rules()
 	restart := t.RestartAfter(run)
-	needsNoLeader := rules.KeepsContainer && run.IsExit() && !r.a.isBarredByRemoval(t)
 
 	switch {
 	case !restart.IsAllowed || rules.IsJob:
-	case needsNoLeader:
-		if r.announceRestart(true) {
-			r.pending = pendingRestart{due: time.Now().Add(restart.Delay), earliest: time.Now().Add(rules.Delay)}
-			run.Delay = restart.Delay
-			r.recordExit(o, run)
-			r.beginNextRun(o, restart.Attempts)
-		}
+		return false
+	case rules.HostRestartsAfter(run) && !r.a.isBarredByRemoval(t):
+		run.Delay = restart.Delay
+	case r.awaitLeader(ctx, t, o, run, restart.Delay):
+		return false
+	case ctx.Err() != nil || !r.a.mayStartWithoutLeader(t):
 		return true
-	case !r.awaitLeader(ctx, t, o, run, restart.Delay):
-		if ctx.Err() == nil && r.a.mayStartWithoutLeader(t) && r.announceRestart(false) {
-			r.a.log.Info("no leader: restarting a task's container locally", "task", r.id, "service", t.Name)
-			r.recordExit(o, run)
-			r.beginNextRun(o, restart.Attempts)
-		}
-		return true
+	default: // the delay has passed meanwhile
+		r.a.log.Info("no leader: restarting a task's container locally", "task", r.id, "service", t.Name)
 	}
-	r.recordExit(o, run)
-	return false
+	r.beginNextRun(t, o, run, restart.Attempts)
+	return true
 }
 
 // awaitLeader reports whether a leader is there to decide what follows a run, now or before the restart's delay is over.
@@ -141,7 +145,7 @@ func (r *runner) endStopped(ctx context.Context, t *object.Task, o observed, end
 	return false
 }
 
-// endedRun returns the run of a container that has exited.
+// endedRun returns the run of a container that has exited or is gone.
 func (r *runner) endedRun(o observed, end time.Time) replica.Run {
 	run := o.run()
 	run.Number, run.End = r.reported.Run, end
@@ -151,28 +155,34 @@ func (r *runner) endedRun(o observed, end time.Time) replica.Run {
 	return run
 }
 
-// recordExit adds a run to the status that the runner reports next, if nobody has asked for its end.
-func (r *runner) recordExit(o observed, run replica.Run) {
+// withExit adds a run to a status, if nobody has asked for the run's end.
+func withExit(st object.Status, o observed, run replica.Run) object.Status {
 	if run.IsExit() {
-		r.reported.OOM = withFinalKill(r.reported.OOM, o)
-		r.reported.Exits = replica.AppendExit(r.reported.Exits, run)
-		r.reported.ExitCount++
+		st.OOM = withFinalKill(st.OOM, o)
+		st.Exits = replica.AppendExit(st.Exits, run)
+		st.ExitCount++
 	}
+	return st
 }
 
-// beginNextRun takes the task back to the state starting. The start itself is a later step.
-func (r *runner) beginNextRun(o observed, attempts replica.Attempts) {
-	next := r.reported.NextRun()
+// beginNextRun takes the task back to the state starting, unless a user's command has come first. The start itself is a later step.
+func (r *runner) beginNextRun(t *object.Task, o observed, ended replica.Run, attempts replica.Attempts) {
+	next := withExit(r.reported, o, ended).NextRun()
 	next.State, next.Message, next.Time = swarm.TaskStateStarting, "restarting", time.Now().UTC()
 	next.Started, next.StopsFirst, next.ExitCode = r.reported.Started, r.reported.StopsFirst, o.exit
 	next.Attempts = attempts
-	r.reported = next
-	r.a.reporter.put(r.id, next)
+
+	rules := t.Rules()
+	if r.announceRestart(next, rules.HostRestartsAfter(ended)) {
+		r.pending = pendingRestart{due: time.Now().Add(ended.Delay), earliest: time.Now().Add(min(ended.Delay, rules.Delay))}
+		r.reported = next
+		r.a.reporter.put(r.id, next)
+	}
 }
 
 // announceRestart shows the exited container as restarting. It returns false if a user's command has come first.
-func (r *runner) announceRestart(isAutomatic bool) bool {
-	err := r.a.cfg.Crashes.ContainerAwaitRestart(r.container, isAutomatic)
+func (r *runner) announceRestart(run object.Status, isAutomatic bool) bool {
+	err := r.a.cfg.Crashes.ContainerAwaitRestart(r.container, run, isAutomatic)
 	if err != nil {
 		r.a.log.Debug("a container does not await its restart", "task", r.id, "container", r.container, "err", err)
 		return false

@@ -14,6 +14,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/object/objecttest"
 	"github.com/minictl/minictl/cmd/internal/services/replica"
 )
 
@@ -176,6 +177,52 @@ func TestAttemptsRunOut(t *testing.T) {
 	})
 }
 
+func TestAttemptsOutlastADaemonWithoutALeader(t *testing.T) {
+	for name, change := range map[string]func(*object.Task){
+		"compose":       func(*object.Task) {},
+		"Swarm":         func(task *object.Task) { task.Spec.ContainerSpec.Labels = nil },
+		"with a window": func(task *object.Task) { task.Spec.RestartPolicy.Window = new(time.Hour) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				task := lastingTask()
+				task.Spec.RestartPolicy.MaxAttempts = new(uint64(2))
+				change(task)
+				r := startLasting(t, task, nil)
+				lastStored := r.is(swarm.TaskStateRunning)
+
+				r.led.Store(false)
+				for range 3 {
+					r.end()
+					r.put(object.KeyStatus+"t", lastStored) // no report has arrived
+					r.begin()
+					r.pass(time.Minute)
+					r.exits(it, 1)
+					r.pass(time.Minute)
+				}
+
+				r.with(func() { r.deeds = nil })
+				if st := r.is(swarm.TaskStateFailed); st.Run != 2 || st.ExitCount != 3 {
+					t.Errorf("the status is %+v", st)
+				}
+			})
+		})
+	}
+}
+
+func TestRemovedContainerIsAnExit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := startLasting(t, lastingTask(), nil)
+		r.with(func() {
+			r.report(r.containers[it])
+			delete(r.containers, it)
+		})
+		if st := r.is(swarm.TaskStateFailed); len(st.Exits) != 1 || st.Exits[0].Cause != replica.Removed {
+			t.Errorf("the status is %+v", st)
+		}
+	})
+}
+
 func TestRebootLeavesTheStartToTheLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		task := lastingTask()
@@ -213,7 +260,7 @@ func TestFailedStartIsRepeatedWithoutALeader(t *testing.T) {
 	})
 }
 
-func TestUserStopLastsUntilTheLeaderRevivesTheTask(t *testing.T) {
+func TestUserStopLastsUntilTheLeaderPermitsARun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		task := lastingTask()
 		r := startLasting(t, task, nil)
@@ -293,7 +340,7 @@ func TestStartWaitsForTheContainerThatTakesItsPlace(t *testing.T) {
 		wantErr string
 	}{
 		"it starts":       {object.Status{State: swarm.TaskStateStarting, PID: 7}, ""},
-		"it is rejected":  {object.Status{State: swarm.TaskStateRejected, Cause: replica.Rejected, Err: "no such image"}, "no such image"},
+		"it is rejected":  {object.Status{State: swarm.TaskStateRejected, Err: "no such image"}, "no such image"},
 		"it never starts": {object.Status{State: swarm.TaskStatePreparing}, "has not started within"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -315,7 +362,7 @@ func TestStartWaitsForTheContainerThatTakesItsPlace(t *testing.T) {
 				}
 
 				c.outcome.Node = "host2"
-				r.put(object.KeyStatus+"u", c.outcome)
+				r.put(object.KeyStatus+"u", objecttest.WithEnd(c.outcome))
 				if err := <-result; (err == nil) != (c.wantErr == "") || err != nil && !strings.Contains(err.Error(), c.wantErr) {
 					t.Errorf("the start returns %v, want %q", err, c.wantErr)
 				}

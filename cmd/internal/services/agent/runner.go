@@ -43,14 +43,14 @@ type runner struct {
 
 	// Only run uses what follows.
 	startedAt time.Time // of the container, if this runner has started it
-	attempts  startAttempts
 	deadline  jobDeadline
 	pending   pendingRestart
 	unhealthy unhealthyState
 	ports     portWatch
 
-	hookedStart time.Time // the container's start for which post_start has run
-	epilogue    []string  // lines for the container's log, once it has stopped
+	healthDeadline time.Time // see judgeSlowStart; zero until the container is found unhealthy
+	hookedStart    time.Time // the container's start for which post_start has run
+	epilogue       []string  // lines for the container's log, once it has stopped
 
 	container  string        // ID
 	reported   object.Status // the last status passed to the reporter
@@ -98,6 +98,7 @@ func (r *runner) begin(ctx context.Context) (*object.Task, context.Context, cont
 // run reconciles until the task is deleted and its container removed.
 func (r *runner) run(ctx context.Context) {
 	defer r.deadline.stop()
+	r.adoptAnnouncedRun(ctx)
 	for ctx.Err() == nil {
 		t, work, cancel := r.begin(ctx)
 		if t == nil {
@@ -352,9 +353,7 @@ func (r *runner) fail(ctx context.Context, t *object.Task, o observed, during ac
 	if during == prepare {
 		run.Cause = replica.Rejected
 	}
-	if r.container != "" {
-		r.recordExit(o, run)
-	}
+	r.reported = withExit(r.reported, o, run)
 	st := endStatus(run)
 	st.Message = r.reported.Message
 	r.report(t, o, st)

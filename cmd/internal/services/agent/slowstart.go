@@ -15,12 +15,6 @@ import (
 // maxExtraStartTime ends the doubling.
 const maxExtraStartTime = 6 * time.Hour
 
-// startAttempts is a runner's state for that rule.
-type startAttempts struct {
-	deadline time.Time // of the present attempt; zero until the container is found unhealthy
-	expired  int       // attempts of this task, which has several if there is no leader to replace it
-}
-
 // judgeSlowStart returns why an unhealthy container has to stop, or "" while it may still be recovering its data.
 func (r *runner) judgeSlowStart(t *object.Task, check *container.Check) (why string) {
 	hasServed := r.served || (!r.reported.Started.IsZero() && r.startedAt.IsZero()) // perhaps under an earlier daemon
@@ -28,24 +22,15 @@ func (r *runner) judgeSlowStart(t *object.Task, check *container.Check) (why str
 		return api.TaskUnhealthy
 	}
 
-	if r.attempts.deadline.IsZero() {
-		extra := extraStartTime(check, failedAttempts(t)+r.attempts.expired)
-		r.attempts.deadline = time.Now().Add(extra)
+	if r.healthDeadline.IsZero() {
+		extra := extraStartTime(check, t.CountFailures()+t.Status.ExitCount) // it has exits if there is no leader to replace it
+		r.healthDeadline = time.Now().Add(extra)
 		time.AfterFunc(extra, r.wake)
 	}
-	if time.Now().Before(r.attempts.deadline) {
+	if time.Now().Before(r.healthDeadline) {
 		return ""
 	}
-
-	r.attempts.expired++
 	return api.TaskUnhealthy + " (it was never healthy: a slow start needs a longer start_period)"
-}
-
-func failedAttempts(t *object.Task) (n int) {
-	for _, onHost := range t.Failures {
-		n += onHost
-	}
-	return n
 }
 
 // extraStartTime returns how much longer than its health check allows a replica may take, after some failed attempts.

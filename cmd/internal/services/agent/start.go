@@ -27,7 +27,7 @@ func (r *runner) prepare(ctx context.Context, t *object.Task, o observed) error 
 	}
 	if o.id != "" {
 		r.addAssets(ctx, t)
-		r.announceRestart(false)
+		r.announceRestart(r.reported, false)
 		return nil
 	}
 
@@ -94,7 +94,7 @@ func (r *runner) start(ctx context.Context, t *object.Task, o observed) error {
 
 	r.served, r.fault, r.awaited = false, fault{}, time.Time{}
 	r.startedAt = time.Now()
-	r.attempts.deadline = time.Time{}
+	r.healthDeadline = time.Time{}
 	r.unhealthy = unhealthyState{}
 	r.a.cfg.Balancer.List(r.container, t)
 	if err := r.startOnStorage(ctx, t, o); err != nil {

@@ -82,7 +82,7 @@ func next(t *object.Task, o observed) (action, object.Status) {
 	case !t.Wanted():
 		return end(o)
 	case o.id == "" && object.Rank(t.Status.State) > object.Rank(swarm.TaskStateReady): // one that never ran is made again
-		return idle, endStatus(replica.Run{Cause: replica.Removed})
+		return idle, endStatus(o.run())
 	case o.id == "", o.state == container.StateExited && isNewRun(t):
 		return prepare, newStatus(swarm.TaskStatePreparing, "preparing")
 	case o.alive():
@@ -138,11 +138,13 @@ func down(next action, o observed, was string) string {
 	return was
 }
 
-// run returns how an exited container has ended. Only a program that ends by itself has completed, and one that its host took
+// run returns how a container has ended. Only a program that ends by itself has completed, and one that its host took
 // down has not failed.
 func (o observed) run() replica.Run {
 	run := replica.Run{Start: o.started, ExitCode: o.exit}
 	switch {
+	case o.id == "":
+		run.Cause = replica.Removed
 	case o.interrupted:
 		run.Cause = replica.HostDown
 	case o.hostLeaves:

@@ -67,5 +67,5 @@ func (c Reporter) IsRestart(ctx context.Context, taskID string) bool {
 	}
 
 	_, err := store.GetJSON(ctx, c.Store, object.KeyStatus+t.Replaces, false, &before.Status)
-	return err == nil && servicestatus.Exited(&before)
+	return err == nil && before.Exited()
 }

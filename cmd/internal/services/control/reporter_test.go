@@ -8,6 +8,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/object/objecttest"
 	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
 )
 
@@ -53,7 +54,7 @@ func TestIsRestart(t *testing.T) {
 	put(t, c, object.KeyTask+"new", object.Task{ID: "new", Replaces: "old"})
 
 	for state, want := range map[swarm.TaskState]bool{"failed": true, "complete": true, "shutdown": false, "running": false} {
-		put(t, c, object.KeyStatus+"old", object.Status{State: state})
+		put(t, c, object.KeyStatus+"old", objecttest.WithEnd(object.Status{State: state}))
 		if got := reporter(c).IsRestart(t.Context(), "new"); got != want {
 			t.Errorf("after a task that is %s: %v", state, got)
 		}

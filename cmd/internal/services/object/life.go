@@ -22,9 +22,6 @@ func (s *Service) Rules() replica.Rules {
 func (t *Task) Rules() replica.Rules {
 	rules := replica.RulesOf(t.Spec, t.Labels, t.Iteration != nil)
 	rules.OutlastsHost = t.OutlastsHost
-	if t.SingleRun {
-		return rules.WithSingleRun()
-	}
 	return rules
 }
 
@@ -38,40 +35,30 @@ func (t *Task) Life() replica.Life {
 		ExitCount:      st.ExitCount,
 		IsWanted:       t.Wanted(),
 		IsReady:        t.State() == swarm.TaskStateRunning && st.Down == "",
-		IsPaused:       st.Paused,
-		AwaitsRestart:  t.AwaitsRestart() || (t.Desired == swarm.TaskStateReady && t.Delay > 0),
 		UnhealthySince: st.UnhealthySince,
 	}
-	if !t.Ended() {
-		return life
-	}
 
-	if exit, exists := life.LastExit(); exists && exit.Number == st.Run && exit.TaskState() == st.State {
+	switch exit, hasExited := life.LastExit(); {
+	case !t.Ended():
+	case t.State() == swarm.TaskStateOrphaned: // its host will never report
+		life.Latest.Cause = replica.HostDown
+	case hasExited && exit.Number == st.Run:
 		life.Latest = exit
-		return life
-	}
-	life.Latest.End, life.Latest.ExitCode = st.Time, st.ExitCode
-	life.Latest.Cause, life.Latest.Detail = cmp.Or(st.Cause, causeOfState(t.State())), st.Err
-	if life.Latest.IsExit() { // of a task without a container, or from an earlier release
-		life.Exits = replica.AppendExit(life.Exits, life.Latest)
-		life.ExitCount++
+	default:
+		life.Latest.End, life.Latest.Cause = st.Time, st.Cause
 	}
 	return life
 }
 
-// causeOfState returns the cause of an end for which no host has reported one.
-func causeOfState(state swarm.TaskState) replica.Cause {
-	switch state {
-	case swarm.TaskStateComplete:
-		return replica.Completed
-	case swarm.TaskStateFailed:
-		return replica.OtherFault
-	case swarm.TaskStateRejected:
-		return replica.Rejected
-	case swarm.TaskStateOrphaned:
-		return replica.HostDown
+// Exited reports whether the task has ended without being told to, even with the exit code 0.
+func (t *Task) Exited() bool { return t.Ended() && t.Life().Latest.IsExit() }
+
+// CountFailures returns how often the task's predecessors have failed in a row, on all hosts together.
+func (t *Task) CountFailures() (count int) {
+	for _, onHost := range t.Failures {
+		count += onHost
 	}
-	return replica.Shutdown
+	return count
 }
 
 // Serves is replica.Life.Serves.
@@ -89,7 +76,12 @@ func (t *Task) RestartAfter(latest replica.Run) replica.Restart {
 func (t *Task) isRestartedByHost() bool { return t.Status.Run > t.Run }
 
 // OutlivesExits reports whether the task may have exits that have not ended it. Without a leader, hosts restart Swarm's tasks too.
-func (t *Task) OutlivesExits() bool { return t.Rules().KeepsContainer || t.Status.Run > 0 }
+func (t *Task) OutlivesExits() bool {
+	return t.Status.Run > 0 || (t.Rules().KeepsContainer && t.Status.Container != "")
+}
+
+// Resumes reports whether the task's latest run follows a stop that was meant to pass, as for a move or by a user's command.
+func (t *Task) Resumes() bool { return t.Run > 0 && !t.isRestartedByHost() && t.RestartCause == "" }
 
 // AwaitsRestart reports whether the task's container has exited, and its host is going to start it again.
 func (t *Task) AwaitsRestart() bool {

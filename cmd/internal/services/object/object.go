@@ -195,16 +195,13 @@ type Task struct {
 	Restart bool `json:"restart,omitempty"`
 	// OutlastsHost is the service's replica.Rules.OutlastsHost, which can change without a new task.
 	OutlastsHost bool `json:"outlastsHost,omitempty"`
-	// SingleRun is set if an earlier release has created the container without the addresses that its replica keeps. Only a new
-	// container would get them back after an exit.
-	SingleRun bool `json:"singleRun,omitempty"`
 	// Run is the Status.Run that the leader has last permitted the task after an end, or 0. FirstRun is the first with the present Version.
 	Run      int `json:"run,omitempty"`
 	FirstRun int `json:"firstRun,omitempty"`
 	// DeployRun is the latest Status.Run that has begun while the stack was being deployed. It does not wait for a back-off.
 	DeployRun int `json:"deployRun,omitempty"`
-	// RevivedAfter says why the task had ended before Run. It is empty if the task was stopped on purpose.
-	RevivedAfter string `json:"revivedAfter,omitempty"`
+	// RestartCause says why the task had ended before Run. It is empty if the task was Displaced, or a user has started it.
+	RestartCause replica.Cause `json:"restartCause,omitempty"`
 	// Retired is set once a task that has ended will not run again. Its host then removes the container.
 	Retired bool `json:"retired,omitempty"`
 
@@ -268,7 +265,7 @@ type Status struct {
 	Message string          `json:"message,omitempty"`
 	Err     string          `json:"err,omitempty"`
 	Time    time.Time       `json:"time"` // by the host's clock
-	// Cause says why a task in a final State has ended. Err has the words for that.
+	// Cause says why a task in a final State has ended. Err has the words for that. If that is an exit, Exits has the run.
 	Cause replica.Cause `json:"cause,omitempty"`
 	// Started is when the task first reached the running state since Task.Run began, by the host's clock; or zero.
 	Started time.Time `json:"started,omitzero"`

@@ -1,7 +1,6 @@
 package orchestrate
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -116,9 +115,9 @@ func (k *containerKeeper) permitRun(t, planned *object.Task) {
 		}
 	}
 
-	t.RevivedAfter = ""
+	t.RestartCause = ""
 	if !t.Displaced && !isStartRequested(t) {
-		t.RevivedAfter = cmp.Or(t.Status.Err, t.Why)
+		t.RestartCause = t.Status.Cause
 	}
 	t.Status = t.Status.NextRun()
 	t.Run = t.Status.Run

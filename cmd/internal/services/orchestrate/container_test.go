@@ -9,6 +9,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/object/objecttest"
 	"github.com/minictl/minictl/cmd/internal/services/replica"
 )
 
@@ -35,6 +36,7 @@ func wantFirstContainer(t *testing.T, w *sim) {
 func (w *sim) report(id string, change func(*status)) {
 	st := w.hosts[id]
 	change(&st)
+	st = objecttest.WithEnd(st)
 	w.hosts[id] = st
 	changed := *w.tasks[id]
 	changed.Status = st

@@ -190,6 +190,3 @@ func (d *draft) countServing(tasks []*object.Task) (n int) {
 func live(t *object.Task) bool { return t.Wanted() && !t.Ended() }
 
 func running(t *object.Task) bool { return t.State() == swarm.TaskStateRunning }
-
-// failed reports whether the task ended without being told to, even with exit code 0.
-func failed(t *object.Task) bool { return t.Ended() && t.Life().Latest.IsExit() }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/object/objecttest"
 )
 
 // A migration runs once for each change of its template, and for nothing else.
@@ -69,7 +70,7 @@ func TestSuccessorFinishesAtOnce(t *testing.T) {
 	w.plan()
 
 	done := *w.sorted()[1]
-	done.Status = object.Status{Node: done.Node, State: swarm.TaskStateComplete, Time: w.now}
+	done.Status = objecttest.WithEnd(object.Status{Node: done.Node, State: swarm.TaskStateComplete, Time: w.now})
 	w.tasks[done.ID], w.hosts[done.ID] = &done, done.Status
 	w.run(time.Minute)
 

@@ -4,8 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/moby/moby/api/types/swarm"
-
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -59,7 +57,7 @@ func policyDelay(t *object.Task) time.Duration {
 // next task must wait for the rest of it: tasks are prepared immediately, and would otherwise fail in a tight loop.
 func (r *slotReconciler) tooSoon(s *object.Service, sl *slot) bool {
 	last := sl.newest()
-	if last == nil || !failed(last) || r.draft.outdated(s, last) {
+	if last == nil || !last.Exited() || r.draft.outdated(s, last) {
 		return false
 	}
 	wait := policyDelay(last) - r.draft.age(last)
@@ -73,7 +71,7 @@ func finishedBeforeFailures(sl *slot) *object.Task {
 	hasFailure := false
 	for _, t := range slices.Backward(sl.tasks) {
 		switch {
-		case failed(t) && t.State() != swarm.TaskStateComplete:
+		case t.Life().Latest.IsError():
 			hasFailure = true
 		case t.Finished() && hasFailure:
 			return t

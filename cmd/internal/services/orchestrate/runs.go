@@ -108,7 +108,7 @@ func mayRun(t *object.Task) bool { return released(t) && !t.Ended() }
 // stalled reports whether a slot waits for a host, or for another attempt.
 func (j *jobPlanner) stalled(sl *slot) bool {
 	t := sl.newest()
-	return t != nil && (failed(t) || live(t) && (t.Waiting != "" || t.Delay > 0 || j.reach.unreachable(t)))
+	return t != nil && (t.Exited() || live(t) && (t.Waiting != "" || t.Delay > 0 || j.reach.unreachable(t)))
 }
 
 // endRun records the result of the run that has these tasks, and calls off those that have yet to start.
@@ -135,7 +135,7 @@ func failure(s *object.Service, tasks []*object.Task) (why, task string) {
 	for _, t := range slices.Backward(tasks) {
 		switch {
 		case slices.ContainsFunc(tasks, func(o *object.Task) bool { return done(o) && sameSlot(s, t, o) }):
-		case failed(t):
+		case t.Exited():
 			return cmp.Or(api.PlainTaskError(t.Status.Err), t.Why, string(t.State())), t.ID
 		case t.Lost:
 			why = cmp.Or(why, "its host was removed")

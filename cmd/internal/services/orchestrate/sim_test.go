@@ -13,6 +13,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/object/objecttest"
 	"github.com/minictl/minictl/cmd/internal/services/replica"
 )
 
@@ -241,6 +242,7 @@ func (w *sim) step() {
 		}
 		if next != st.State {
 			st.State, st.Time = next, w.now
+			st = objecttest.WithEnd(st)
 			switch next {
 			case swarm.TaskStateReady:
 				st.Container = t.ID
@@ -300,6 +302,7 @@ func (w *sim) keepContainer(t *object.Task, st status, next swarm.TaskState) (st
 			st.State, st.Started, st.Time = swarm.TaskStateStarting, started, w.now
 			return st, st.State
 		}
+		st.Cause = exit.Cause
 	case w.sickens(t):
 		st.UnhealthySince, st.Down = cmp.Or(st.UnhealthySince, w.now), api.TaskFailsHealthCheck
 		return st, st.State
@@ -355,7 +358,7 @@ func (w *sim) back(i int, rebooted bool) {
 			if t := w.tasks[id]; t != nil && t.Rules().KeepsContainer {
 				st.State, st.Cause, st.Err = swarm.TaskStateShutdown, replica.HostDown, "its host went down"
 			}
-			w.hosts[id] = st
+			w.hosts[id] = objecttest.WithEnd(st)
 		}
 	}
 }

@@ -257,7 +257,7 @@ func (r *slotReconciler) addSuccessor(s *object.Service, sl *slot, isMove bool) 
 
 // failedToTakeOver reports whether a successor has failed, or has been stopped because it was failing.
 func failedToTakeOver(t *object.Task) bool {
-	return failed(t) || t.StopsFor == object.StopFailedToTakeOver
+	return t.Exited() || t.StopsFor == object.StopFailedToTakeOver
 }
 
 // mayRetry reports whether the head may get a successor now. After a failed successor it waits for the restart delay.

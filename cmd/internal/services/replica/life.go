@@ -8,20 +8,6 @@ import (
 // ExitsKept is how many exits a task remembers.
 const ExitsKept = 5
 
-// State is what a task does.
-type State string
-
-// The states of a task.
-const (
-	StateStarting   State = "starting" // it is meant to serve, but is not ready
-	StateServing    State = "serving"
-	StateUnhealthy  State = "unhealthy"   // it runs on, although its health check fails
-	StateBackingOff State = "backing off" // it waits for its restart
-	StateStopped    State = "stopped"     // it was told to stop, is paused, or has gone down with its host
-	StateCompleted  State = "completed"   // it has done its work
-	StateFailed     State = "failed"
-)
-
 // Life is what is known of one task's runs, by its host's last report. The host may have died since.
 type Life struct {
 	Rules Rules
@@ -31,35 +17,14 @@ type Life struct {
 	Exits     []Run
 	ExitCount int
 
-	IsWanted      bool // the leader has not told it to stop
-	IsReady       bool // for connections
-	IsPaused      bool
-	AwaitsRestart bool
+	IsWanted bool // the leader has not told it to stop
+	IsReady  bool // for connections
 	// UnhealthySince is set while the container fails its health check and runs on. It stays set if the leader stops the task then.
 	UnhealthySince time.Time
 }
 
-// State returns the task's state.
-func (l Life) State() State {
-	switch {
-	case l.Rules.IsFailure(l.Latest):
-		return StateFailed
-	case l.Latest.Cause == Completed:
-		return StateCompleted
-	case l.Latest.Cause != "", !l.IsWanted, l.IsPaused:
-		return StateStopped
-	case l.IsReady:
-		return StateServing
-	case !l.UnhealthySince.IsZero():
-		return StateUnhealthy
-	case l.AwaitsRestart:
-		return StateBackingOff
-	}
-	return StateStarting
-}
-
 // Serves reports whether the task is ready for connections, and meant to go on.
-func (l Life) Serves() bool { return l.State() == StateServing }
+func (l Life) Serves() bool { return l.IsReady && l.IsWanted }
 
 // ExitsSince returns the kept exits from the run with that number on, oldest first.
 func (l Life) ExitsSince(number int) []Run {
@@ -79,7 +44,7 @@ func (l Life) FailuresSince(number int) []Run {
 // that. A task that has gone on to do its work has made up for it, and one that a user has stopped is not judged.
 func (l Life) FailedEarly(number int, monitor time.Duration) bool {
 	exits := l.ExitsSince(number)
-	if len(exits) == 0 || l.State() == StateCompleted || l.Latest.Cause == StoppedByUser {
+	if len(exits) == 0 || l.Rules.hasDoneItsWork(l.Latest) || l.Latest.Cause == StoppedByUser {
 		return false
 	}
 	return l.Rules.IsFailure(exits[0]) && exits[0].EndedWithin(monitor)

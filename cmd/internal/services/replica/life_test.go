@@ -5,25 +5,35 @@ import (
 	"time"
 )
 
-func TestState(t *testing.T) {
-	since := time.Unix(1, 0)
+func TestServes(t *testing.T) {
 	for name, c := range map[string]struct {
 		life Life
-		want State
+		want bool
 	}{
-		"not ready":             {Life{IsWanted: true}, StateStarting},
-		"ready":                 {Life{IsWanted: true, IsReady: true}, StateServing},
-		"ready, but told to go": {Life{IsReady: true}, StateStopped},
-		"paused":                {Life{IsWanted: true, IsPaused: true}, StateStopped},
-		"unhealthy":             {Life{IsWanted: true, UnhealthySince: since}, StateUnhealthy},
-		"between two runs":      {Life{IsWanted: true, AwaitsRestart: true}, StateBackingOff},
-		"crashed":               {Life{IsWanted: true, Latest: Run{Cause: Crashed}}, StateFailed},
-		"rebooted":              {Life{IsWanted: true, Latest: Run{Cause: HostDown}}, StateStopped},
-		"a server exits with 0": {Life{Latest: Run{Cause: Completed}}, StateFailed},
-		"a job exits with 0":    {Life{Rules: Rules{IsJob: true}, Latest: Run{Cause: Completed}}, StateCompleted},
+		"not ready":             {Life{IsWanted: true}, false},
+		"ready":                 {Life{IsWanted: true, IsReady: true}, true},
+		"ready, but told to go": {Life{IsReady: true}, false},
 	} {
-		if got := c.life.State(); got != c.want {
-			t.Errorf("%s: got %s, want %s", name, got, c.want)
+		if got := c.life.Serves(); got != c.want {
+			t.Errorf("%s: got %v", name, got)
+		}
+	}
+}
+
+func TestIsFailure(t *testing.T) {
+	for name, c := range map[string]struct {
+		rules Rules
+		cause Cause
+		want  bool
+	}{
+		"it runs":               {Rules{}, "", false},
+		"crashed":               {Rules{IsJob: true}, Crashed, true},
+		"rebooted":              {Rules{}, HostDown, false},
+		"a server exits with 0": {Rules{}, Completed, true},
+		"a job exits with 0":    {Rules{IsJob: true}, Completed, false},
+	} {
+		if got := c.rules.IsFailure(Run{Cause: c.cause}); got != c.want {
+			t.Errorf("%s: got %v", name, got)
 		}
 	}
 }

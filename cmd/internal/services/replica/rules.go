@@ -69,7 +69,7 @@ func RulesOf(spec swarm.TaskSpec, serviceLabels map[string]string, isJob bool) R
 	rules.MayComplete = labels[api.LabelMayComplete] == "true" && !restartsAlways
 	rules.Periodic = api.Periodic(spec)
 	if isJob {
-		rules = rules.WithSingleRun()
+		rules.KeepsContainer, rules.RunsOnWhenUnhealthy = false, false
 	}
 
 	if rules.RunsOnWhenUnhealthy && restartsAlways {
@@ -110,14 +110,6 @@ func (r Rules) WithEndpoint(hasPortsOrRoutes bool, serviceLabels map[string]stri
 	return r
 }
 
-// WithSingleRun returns the rules for a task that ends with its container's first exit.
-func (r Rules) WithSingleRun() Rules {
-	r.KeepsContainer = false
-	r.RunsOnWhenUnhealthy = false
-	r.RestartsUnhealthy = false
-	return r
-}
-
 func (r *Rules) setPolicy(policy *swarm.RestartPolicy) {
 	policy = cmp.Or(policy, &swarm.RestartPolicy{})
 	r.Condition = cmp.Or(policy.Condition, swarm.RestartPolicyConditionAny)
@@ -134,7 +126,8 @@ func (r *Rules) setPolicy(policy *swarm.RestartPolicy) {
 }
 
 // IsFailure reports whether a run has ended in a way that its replica must not. A server must not exit, even with the code 0.
-func (r Rules) IsFailure(run Run) bool {
-	hasDoneItsWork := run.Cause == Completed && (r.IsJob || r.MayComplete || r.Periodic)
-	return run.IsExit() && !hasDoneItsWork
+func (r Rules) IsFailure(run Run) bool { return run.IsExit() && !r.hasDoneItsWork(run) }
+
+func (r Rules) hasDoneItsWork(run Run) bool {
+	return run.Cause == Completed && (r.IsJob || r.MayComplete || r.Periodic)
 }

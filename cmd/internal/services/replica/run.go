@@ -28,7 +28,6 @@ const (
 	Removed     Cause = "removed"   // its container is gone
 	StartFailed Cause = "start-failed"
 	Rejected    Cause = "rejected" // its host could not prepare the container
-	OtherFault  Cause = "other"    // it was reported without a cause, by an earlier release
 )
 
 // The causes of all other ends.
@@ -61,6 +60,9 @@ func (r Run) IsExit() bool {
 	}
 	return true
 }
+
+// IsError reports whether the run is an exit, and its program has not completed.
+func (r Run) IsError() bool { return r.IsExit() && r.Cause != Completed }
 
 // EndedWithin reports whether the run has ended within some time of being ready, or before it was.
 func (r Run) EndedWithin(period time.Duration) bool {

@@ -27,7 +27,7 @@ func (r Replica) IsResuming() bool {
 	}
 	wasDisplaced := len(r.tasks) > 1 && r.tasks[1].Displaced && !r.tasks[1].Status.Started.IsZero()
 	if newest := r.tasks[0]; newest.Status.Run > 0 {
-		wasDisplaced = newest.Status.Run == newest.Run && newest.RevivedAfter == ""
+		wasDisplaced = newest.Resumes()
 	}
 	return r.tasks[0].WaitsFor == object.WaitHold || (wasDisplaced && r.State == Starting)
 }

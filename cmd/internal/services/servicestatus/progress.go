@@ -61,7 +61,7 @@ func hasFinished(service *object.Service, tasks []*object.Task) bool {
 
 	isFinished := map[string]bool{} // by replica
 	for _, task := range slices.Backward(tasks) {
-		hasFailed := task.State() == swarm.TaskStateFailed || task.State() == swarm.TaskStateRejected
+		hasFailed := task.Life().Latest.IsError()
 		isFinished[task.Place()] = task.Finished() || (hasFailed && isFinished[task.Place()])
 	}
 	return !slices.Contains(slices.Collect(maps.Values(isFinished)), false)
@@ -149,7 +149,7 @@ func (f Facts) serviceProgress(service *object.Service, tasks []*object.Task) (p
 	return progress
 }
 
-// keepsContainers reports whether some replicas have ended, and the leader could revive each one's task. A replica whose host is
+// keepsContainers reports whether some replicas have ended, and the leader could let each one's task run again. A replica whose host is
 // down needs an update instead.
 func keepsContainers(replicas []Replica) (hasEnded bool) {
 	for _, r := range replicas {

@@ -59,7 +59,7 @@ func (f Facts) addRepeatedFailures(r *Replica, tasks []*object.Task) {
 		r.HostOutOfMemory = f.hostOutOfMemory(tasks, kills[0])
 	}
 
-	awaitsSuccessor := r.State == Stopped && Exited(current) && !orchestrate.Finished(slices.SortedFunc(slices.Values(tasks), object.Older))
+	awaitsSuccessor := r.State == Stopped && current.Exited() && !orchestrate.Finished(slices.SortedFunc(slices.Values(tasks), object.Older))
 	isStartingAgain := r.State == Waiting && current.State() == swarm.TaskStateStarting
 	isBetweenRuns := r.State == Failing || awaitsSuccessor || isStartingAgain || r.State == Down && !f.isHostDown(current)
 	if r.State != Serving && !isBetweenRuns {

@@ -12,6 +12,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 )
 
 // State is what a replica does, in a word for users.
@@ -106,7 +107,7 @@ func (f Facts) describeServing(newer []*object.Task, serving *object.Task) Repli
 	r := f.newReplica(serving, Serving, "")
 	r.ClosedPorts = serving.Status.Closed
 
-	hasFailed := func(t *object.Task) bool { return Exited(t) || followsExit(t) || t.Unhealthy() }
+	hasFailed := func(t *object.Task) bool { return t.Exited() || followsExit(t) || t.Unhealthy() }
 	successorIsStuck := len(newer) > 0 && (newer[0].Node == "" || slices.ContainsFunc(newer, hasFailed))
 	switch {
 	case successorIsStuck:
@@ -122,9 +123,9 @@ func (f Facts) describeServing(newer []*object.Task, serving *object.Task) Repli
 
 // describeMissing describes a replica that has no serving task.
 func (f Facts) describeMissing(newest *object.Task, older []*object.Task) Replica {
-	followsCrash := len(older) > 0 && Exited(older[0]) && !older[0].Rests()
+	followsCrash := len(older) > 0 && older[0].Exited() && !older[0].Rests()
 	switch {
-	case Exited(newest):
+	case newest.Exited():
 		return f.describeExit(newest, Stopped)
 	case f.Outage(newest) != "":
 		r := f.newReplica(newest, Down, f.Outage(newest))
@@ -150,7 +151,7 @@ func (f Facts) describeMissing(newest *object.Task, older []*object.Task) Replic
 
 	r := f.newReplica(newest, Starting, newest.Status.Down)
 	if newest.Status.Run == newest.Run {
-		r.Reason = cmp.Or(r.Reason, newest.RevivedAfter)
+		r.Reason = cmp.Or(r.Reason, replica.Run{Cause: newest.RestartCause}.Err())
 	}
 	if len(older) > 0 && newest.Status.Run == 0 { // a reboot may have ended the previous task
 		r.Reason = cmp.Or(r.Reason, older[0].Status.Err)
@@ -177,14 +178,13 @@ func (f Facts) describeAfterOutage(newest, lost *object.Task) Replica {
 // followsExit reports whether a task's present run is the restart after a crash.
 func followsExit(task *object.Task) bool {
 	exit, hasExited := task.Life().ExitBeforeRun()
-	isOnPurpose := task.Status.Run == task.Run && task.RevivedAfter == ""
-	return hasExited && task.Rules().IsFailure(exit) && !isOnPurpose
+	return hasExited && task.Rules().IsFailure(exit) && !task.Resumes()
 }
 
 // describeExit describes a replica by a task that has exited, or by the last exit of one that runs again.
 func (f Facts) describeExit(task *object.Task, state State) Replica {
 	why := task.Status.Err
-	if exit, exists := task.Life().LastExit(); exists && !Exited(task) {
+	if exit, exists := task.Life().LastExit(); exists && !task.Exited() {
 		why = exit.Err()
 	}
 	r := f.newReplica(task, state, cmp.Or(why, "its program exited with code 0"))

@@ -145,7 +145,7 @@ func belongsOn(service *object.Service, node object.Node, tasks []*object.Task) 
 	case swarm.NodeAvailabilityDrain:
 		return false
 	case swarm.NodeAvailabilityPause: // the host keeps its replica, but gets no new one
-		return len(tasks) > 0 && (tasks[0].Wanted() || Exited(tasks[0]) || tasks[0].StoppedByUser())
+		return len(tasks) > 0 && (tasks[0].Wanted() || tasks[0].Exited() || tasks[0].StoppedByUser())
 	}
 	return true
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/object/objecttest"
 )
 
 // facts returns a cluster whose hosts are named after their state.
@@ -72,6 +73,7 @@ func parse(f Facts, text string) (tasks []*object.Task) {
 				t.Status.Err = trait
 			}
 		}
+		t.Status = objecttest.WithEnd(t.Status)
 		tasks = append(tasks, t)
 	}
 	return tasks

@@ -120,6 +120,3 @@ func (f Facts) isUnrouted(task *object.Task) bool {
 func (f Facts) hostName(id string) string {
 	return cmp.Or(f.Nodes[id].Description.Hostname, id[:min(len(id), 12)])
 }
-
-// Exited reports whether a task ended without being told to, even with exit code 0.
-func Exited(task *object.Task) bool { return task.Life().Latest.IsExit() }

@@ -17,6 +17,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/routing"
 	"github.com/minictl/minictl/cmd/internal/services/control"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/object/objecttest"
 	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
 	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
 	"github.com/minictl/minictl/cmd/internal/services/stack/records"
@@ -143,6 +144,7 @@ func addTask(s *planning.State, name string, state swarm.TaskState) *object.Task
 	case swarm.TaskStateFailed:
 		t.Status.Err = fmt.Sprint("exit ", n)
 	}
+	t.Status = objecttest.WithEnd(t.Status)
 
 	s.Tasks = append(s.Tasks, t)
 	countReplicas(s)

@@ -84,7 +84,7 @@ func TestUnhealthyReplicaFailsOnceNoOtherServiceIsStarting(t *testing.T) {
 	p.db.Replicas.Running = 1
 	p.expect(api.VerdictConverging, api.VerdictBlocked)
 	p.cluster.Now = p.cluster.Now.Add(time.Second + StablePeriod)
-	if v := p.expect(api.VerdictFailed, api.VerdictUnhealthy); api.TaskFailure(*v.FailedTask, false) != api.TaskFailsHealthCheck {
+	if v := p.expect(api.VerdictFailed, api.VerdictUnhealthy); api.TaskFailure(*v.FailedTask) != api.TaskFailsHealthCheck {
 		t.Errorf("%+v", v)
 	}
 }

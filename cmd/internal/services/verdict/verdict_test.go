@@ -10,6 +10,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/object/objecttest"
 )
 
 // poller asks for verdicts on web, which wants five replicas, and on db, which is ready.
@@ -37,7 +38,7 @@ func (p *poller) addTask(slot int, state swarm.TaskState) *object.Task {
 	n := len(p.cluster.Tasks)
 	task := &object.Task{
 		ID: fmt.Sprint(n), Service: "web", Slot: slot, Desired: swarm.TaskStateRunning,
-		Status: object.Status{State: state, Err: fmt.Sprint("error ", n), Time: time.Unix(int64(n), 0)},
+		Status: objecttest.WithEnd(object.Status{State: state, Err: fmt.Sprint("error ", n), Time: time.Unix(int64(n), 0)}),
 	}
 	p.cluster.Tasks = append(p.cluster.Tasks, task)
 	return task

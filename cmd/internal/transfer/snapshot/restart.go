@@ -57,7 +57,7 @@ func (s *session) judgeRestarts(ctx context.Context, v *view, replicas []object.
 		switch {
 		case !isNew(task):
 			earlierTasks = append(earlierTasks, api.EarlierTask(task.ID, task.Status.ExitCount))
-		case task.Status.ExitCount > 0 && task.Run > 0: // it has been revived on the restored data
+		case task.Status.ExitCount > 0 && task.Run > 0: // it has run again on the restored data
 			earlierTasks = append(earlierTasks, api.EarlierTask(task.ID, task.Status.ExitCount-len(task.Life().ExitsSince(task.Run))))
 		}
 	}
@@ -71,7 +71,7 @@ func (s *session) judgeRestarts(ctx context.Context, v *view, replicas []object.
 		judged, isUnready := unready[all[i].Service]
 		switch {
 		case judged.FailedTask != nil:
-			all[i].failure = api.TaskFailure(*judged.FailedTask, false) // false: a long-running task must not exit, even with 0
+			all[i].failure = api.TaskFailure(*judged.FailedTask)
 		case await.IsUnknown(judged), isUnready && s.mayHaveFailed(ctx, all[i].Service, isNew):
 			all[i].waiting = cmp.Or(all[i].waiting, "or the cluster could not confirm that it does")
 		}

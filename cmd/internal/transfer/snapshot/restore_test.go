@@ -17,6 +17,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/await"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/object/objecttest"
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/volume"
 	"github.com/minictl/minictl/testing/disk"
@@ -124,7 +125,7 @@ func (w *world) setTask(id string, state swarm.TaskState) {
 	w.put(object.KeyTask+id, object.Task{
 		ID: id, Name: "db", Slot: 1, Node: "a", Desired: swarm.TaskStateRunning, Volumes: map[string]string{"data": data.ID},
 	})
-	w.put(object.KeyStatus+id, object.Status{Node: "a", State: state, Err: "exit 1"})
+	w.put(object.KeyStatus+id, objecttest.WithEnd(object.Status{Node: "a", State: state, Err: "exit 1"}))
 }
 
 func TestReplicaCrashesOnTheRestoredData(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/object/objecttest"
 	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
 )
 
@@ -148,6 +149,7 @@ func (s *State) addTask(name string, state swarm.TaskState) *object.Task {
 	case swarm.TaskStateFailed:
 		t.Status.Err = fmt.Sprint("exit ", n)
 	}
+	t.Status = objecttest.WithEnd(t.Status)
 
 	s.Tasks = append(s.Tasks, t)
 	s.countReplicas()

@@ -72,7 +72,7 @@ func (s *State) hasWorked(spec swarm.ServiceSpec, deployedAt time.Time) bool {
 			return false
 		case life.Latest.Cause == replica.Completed, task.State() == swarm.TaskStateRunning && !isStopped:
 			return true
-		case hasExited && exit.Cause != replica.Completed:
+		case hasExited && exit.IsError():
 			return false
 		case task.State() == swarm.TaskStateRunning:
 			return true
