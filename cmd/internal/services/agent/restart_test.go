@@ -18,8 +18,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/replica"
 )
 
-// lastingTask returns the task of a compose service with restart: always.
-func lastingTask() *object.Task {
+// composeTask returns the task of a compose service with restart: always.
+func composeTask() *object.Task {
 	t := &object.Task{ID: "t", Service: "s", Name: "web", Node: "host1", Slot: 1, Desired: swarm.TaskStateRunning}
 	t.Spec.ContainerSpec = &swarm.ContainerSpec{Image: "web:1", Labels: map[string]string{api.LabelOwnNames: "true"}}
 	t.Spec.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionAny, Delay: new(time.Second)}
@@ -33,8 +33,8 @@ func composeService(labels map[string]string) *object.Service {
 	return s
 }
 
-// startLasting returns a host on which a task has run for a minute.
-func startLasting(t *testing.T, task *object.Task, serviceLabels map[string]string) *rig {
+// startServing returns a host on which a task has run for a minute.
+func startServing(t *testing.T, task *object.Task, serviceLabels map[string]string) *rig {
 	t.Helper()
 	r := newRig(t)
 	r.pid = 1 << 23 // no such process
@@ -78,7 +78,7 @@ func (r *rig) userStarts() <-chan error {
 
 func TestCrashRestartsTheSameContainer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := startLasting(t, lastingTask(), nil)
+		r := startServing(t, composeTask(), nil)
 		r.exits(it, 3)
 		st := r.is(swarm.TaskStateStarting)
 		r.wantContainer(container.StateRestarting, 1)
@@ -122,14 +122,14 @@ func TestBackoffEnds(t *testing.T) {
 			r.pass(backoffPause)
 		},
 		"with a deploy": func(r *rig) {
-			task := lastingTask()
+			task := composeTask()
 			task.DeployRun = 12
 			r.put(object.KeyTask+"t", task)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := startLasting(t, lastingTask(), nil)
+				r := startServing(t, composeTask(), nil)
 				r.crashOften()
 				happen(r)
 				if st := r.hasRestarted(); st.ExitCount != 12 || len(st.Exits) != replica.ExitsKept {
@@ -142,8 +142,8 @@ func TestBackoffEnds(t *testing.T) {
 
 func TestShutdownCancelsARestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		task := lastingTask()
-		r := startLasting(t, task, nil)
+		task := composeTask()
+		r := startServing(t, task, nil)
 		r.exits(it, 1)
 		r.wantContainer(container.StateRestarting, 1)
 		task.Desired = swarm.TaskStateShutdown
@@ -159,10 +159,10 @@ func TestShutdownCancelsARestart(t *testing.T) {
 
 func TestAttemptsRunOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		task := lastingTask()
+		task := composeTask()
 		task.Spec.RestartPolicy.Condition = swarm.RestartPolicyConditionOnFailure
 		task.Spec.RestartPolicy.MaxAttempts = new(uint64(2))
-		r := startLasting(t, task, nil)
+		r := startServing(t, task, nil)
 		for range 2 {
 			r.exits(it, 1)
 			r.pass(time.Hour)
@@ -185,10 +185,10 @@ func TestAttemptsOutlastADaemonWithoutALeader(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				task := lastingTask()
+				task := composeTask()
 				task.Spec.RestartPolicy.MaxAttempts = new(uint64(2))
 				change(task)
-				r := startLasting(t, task, nil)
+				r := startServing(t, task, nil)
 				lastStored := r.is(swarm.TaskStateRunning)
 
 				r.led.Store(false)
@@ -212,7 +212,7 @@ func TestAttemptsOutlastADaemonWithoutALeader(t *testing.T) {
 
 func TestRemovedContainerIsAnExit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := startLasting(t, lastingTask(), nil)
+		r := startServing(t, composeTask(), nil)
 		r.with(func() {
 			r.report(r.containers[it])
 			delete(r.containers, it)
@@ -225,8 +225,8 @@ func TestRemovedContainerIsAnExit(t *testing.T) {
 
 func TestRebootLeavesTheStartToTheLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		task := lastingTask()
-		r := startLasting(t, task, nil)
+		task := composeTask()
+		r := startServing(t, task, nil)
 		r.end()
 		r.with(func() { r.rebooted = true })
 		r.exits(it, 255)
@@ -248,7 +248,7 @@ func TestRebootLeavesTheStartToTheLeader(t *testing.T) {
 
 func TestFailedStartIsRepeatedWithoutALeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := startLasting(t, lastingTask(), nil)
+		r := startServing(t, composeTask(), nil)
 		r.led.Store(false)
 		r.with(func() { r.broken = errors.New("the file server does not answer") })
 		r.exits(it, 1)
@@ -262,8 +262,8 @@ func TestFailedStartIsRepeatedWithoutALeader(t *testing.T) {
 
 func TestUserStopLastsUntilTheLeaderPermitsARun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		task := lastingTask()
-		r := startLasting(t, task, nil)
+		task := composeTask()
+		r := startServing(t, task, nil)
 		r.userStops()
 		r.pass(time.Hour)
 		if st := r.is(swarm.TaskStateShutdown); st.Cause != replica.StoppedByUser || st.ExitCount != 0 {
@@ -285,7 +285,7 @@ func TestUserStopLastsUntilTheLeaderPermitsARun(t *testing.T) {
 
 func TestUserStopsAndStartsWithoutALeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := startLasting(t, lastingTask(), nil)
+		r := startServing(t, composeTask(), nil)
 		r.led.Store(false)
 		r.userStops()
 		r.pass(time.Hour)
@@ -301,9 +301,9 @@ func TestUserStopsAndStartsWithoutALeader(t *testing.T) {
 
 func TestUserRestartIsNoCrash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		task := lastingTask()
+		task := composeTask()
 		task.Spec.RestartPolicy.Condition = swarm.RestartPolicyConditionNone
-		r := startLasting(t, task, nil)
+		r := startServing(t, task, nil)
 		r.with(func() { r.stopped, r.inCommand = true, true })
 		r.exits(it, 143)
 		r.pass(time.Second)
@@ -318,12 +318,12 @@ func TestUserRestartIsNoCrash(t *testing.T) {
 
 func TestReplacedContainerIsNotStarted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		task := lastingTask()
-		r := startLasting(t, task, nil)
+		task := composeTask()
+		r := startServing(t, task, nil)
 		task.Desired = swarm.TaskStateShutdown
 		r.put(object.KeyTask+"t", task)
 
-		successor := lastingTask()
+		successor := composeTask()
 		successor.ID, successor.Node, successor.Created = "u", "host2", time.Now()
 		r.put(object.KeyTask+"u", successor)
 		r.pass(time.Minute)
@@ -345,15 +345,15 @@ func TestStartWaitsForTheContainerThatTakesItsPlace(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				task := lastingTask()
-				r := startLasting(t, task, nil)
+				task := composeTask()
+				r := startServing(t, task, nil)
 				r.userStops()
 				r.pass(time.Second)
 				task.Desired = swarm.TaskStateShutdown
 				r.put(object.KeyTask+"t", task)
 				result := r.userStarts()
 
-				successor := lastingTask()
+				successor := composeTask()
 				successor.ID, successor.Node, successor.Created = "u", "host2", time.Now()
 				r.put(object.KeyTask+"u", successor)
 				r.pass(time.Second)
@@ -374,10 +374,10 @@ func TestStartWaitsForTheContainerThatTakesItsPlace(t *testing.T) {
 // The leader that returns must find the crash: it may be judging an update.
 func TestSwarmTaskHasRunsWithoutALeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		task := lastingTask()
+		task := composeTask()
 		task.Spec.ContainerSpec.Labels = nil
 		task.Spec.RestartPolicy.MaxAttempts = new(uint64(1))
-		r := startLasting(t, task, nil)
+		r := startServing(t, task, nil)
 		r.led.Store(false)
 		r.exits(it, 3)
 		r.pass(time.Minute)

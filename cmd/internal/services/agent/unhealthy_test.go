@@ -14,7 +14,7 @@ import (
 )
 
 func checkedTask() *object.Task {
-	task := lastingTask()
+	task := composeTask()
 	task.Spec.ContainerSpec.Healthcheck = &container.HealthConfig{Test: []string{"CMD", "ready"}}
 	return task
 }
@@ -25,7 +25,7 @@ func restartUnhealthy(after string) map[string]string {
 
 // sibling reports a second replica on another host, which serves unless it is down.
 func (r *rig) sibling(down string) {
-	task := lastingTask()
+	task := composeTask()
 	task.ID, task.Slot, task.Node = "u", 2, "host2"
 	r.put(object.KeyTask+"u", task)
 	r.put(object.KeyStatus+"u", object.Status{Node: "host2", State: swarm.TaskStateRunning, Down: down})
@@ -61,7 +61,7 @@ func TestWhenAnUnhealthyReplicaIsStopped(t *testing.T) {
 				if c.change != nil {
 					c.change(task)
 				}
-				r := startLasting(t, task, c.labels)
+				r := startServing(t, task, c.labels)
 				if c.wasHealthy {
 					r.reportHealth(container.Healthy)
 					synctest.Wait()
@@ -84,7 +84,7 @@ func TestWhenAnUnhealthyReplicaIsStopped(t *testing.T) {
 
 func TestLastReplicaKeepsItsTraffic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := startLasting(t, checkedTask(), restartUnhealthy("5m"))
+		r := startServing(t, checkedTask(), restartUnhealthy("5m"))
 		r.sibling("")
 		r.reportHealth(container.Healthy)
 		r.is(swarm.TaskStateRunning, "serve "+it)
@@ -109,10 +109,10 @@ func TestLastReplicaKeepsItsTraffic(t *testing.T) {
 
 func TestMigrationOutlastsTheWaitForARoutedPort(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		task := lastingTask()
+		task := composeTask()
 		task.Spec.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: "data"}}
 		task.Routed = object.Routed{Network: "edge", Ports: map[string]uint16{"w": 3000}}
-		r := startLasting(t, task, restartUnhealthy("5m"))
+		r := startServing(t, task, restartUnhealthy("5m"))
 		r.listen("0.0.0.0:22")
 		r.pass(2 * slowStart)
 		r.shows(swarm.TaskStateStarting, "routed port 3000", false)
