@@ -4,6 +4,7 @@
 // All three packages use these terms:
 //
 //   - An instance is a live volume on one host. Several hosts can each have an instance of the same name, with different data.
+//   - A volume is live unless it is a leftover: the outdated, read-only one that a move or a restore has left behind.
 //   - A replica is one slot of a service, such as db.1. It outlives the tasks that run in the slot.
 //   - A binding is a record in the cluster's store that ties a replica to an instance. The replica runs on that host, or waits.
 //   - A storage report is a host's list of its instances and snapshots in the store. It lags behind the host's disk.

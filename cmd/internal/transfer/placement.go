@@ -16,9 +16,6 @@ import (
 	"github.com/minictl/minictl/runtime/volume"
 )
 
-// A binding is the cluster's record that ties a replica to one host's volume. The replica is then "bound", and runs only
-// on that host. A transfer is a move of volumes to another host, or a restore of volumes from a snapshot.
-
 // Placement proposes to put volumes on a target host, and to restart there the replicas that are bound to them.
 type Placement struct {
 	Volumes []string

@@ -14,9 +14,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// A binding is the cluster's record that ties a replica to one host's volume. The replica is then "bound", and runs only
-// on that host. A move or a restore of a volume stops the bound replicas, points their bindings at the new volume, and
-// waits for them to start.
+// A move or a restore of a volume stops the bound replicas, points their bindings at the new volume, and waits for them to start.
 
 const (
 	// DowntimePollInterval is the interval of the checks that run while replicas are stopped, and so add to their downtime.

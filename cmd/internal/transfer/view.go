@@ -17,8 +17,7 @@ import (
 	"github.com/minictl/minictl/runtime/volume"
 )
 
-// A binding is the cluster's record that ties a replica to one host's volume. The replica is then "bound", and runs only
-// on that host. A binding's Global is set if the replica belongs to a global service.
+// A binding's Global is set if the replica belongs to a global service.
 
 // Cluster knows this host and the other members.
 type Cluster interface {

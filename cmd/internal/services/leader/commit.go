@@ -51,7 +51,6 @@ func (o *orchestrator) addChanges(batch *txnBatch, changes orchestrate.Changes) 
 		}
 	}
 
-	// A binding is the record that ties a replica to one host's volume.
 	for _, binding := range changes.Bind {
 		if err := batch.put(binding.Key(), binding.Rev, binding); err != nil {
 			return err

@@ -17,9 +17,6 @@ import (
 	"github.com/minictl/minictl/runtime/volume"
 )
 
-// A move takes volumes from one host, the source, to another, the target. An instance is a volume on one particular host.
-// Hosts can have unrelated instances of the same name.
-
 const (
 	// callPrefix begins the names of all rpc calls of a move.
 	callPrefix = "volume-move/"

@@ -15,12 +15,6 @@ import (
 	"github.com/minictl/minictl/runtime/volume"
 )
 
-// A move takes volumes from one host, the source, to another, the target. The move is committed once the target has taken
-// the volumes over.
-//
-// A binding is the cluster's record that ties a replica to one host's volume. The replica is then "bound", and runs only
-// on that host. A volume is live unless it is the outdated, read-only one that a move or a restore has left behind.
-
 // hold is a record in the cluster's store that makes the leader stop the replicas on one volume of the source, and keep them stopped.
 // The leader reads only the object.Hold. The other fields let either host end the hold after an interruption.
 type hold struct {

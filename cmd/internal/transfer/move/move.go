@@ -40,9 +40,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/transfer"
 )
 
-// A binding is the cluster's record that ties a replica to one host's volume. The replica is then "bound", and runs only
-// on that host. An instance is a volume on one particular host. Hosts can have unrelated instances of the same name. The
-// handover is steps 4 and 5 of a move.
+// The handover is steps 4 and 5 of a move.
 
 // Images knows which hosts have an image.
 type Images interface {

@@ -17,10 +17,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/transfer"
 )
 
-// A move takes volumes from one host, the source, to another, the target. A binding is the cluster's record that ties a
-// replica to one host's volume. The replica is then "bound", and runs only on that host. Bindings have nothing to do with
-// bind mounts.
-
 // plan says how a move affects the services and containers that use the volumes.
 type plan struct {
 	Replicas    []object.Replica `json:"replicas,omitempty"` // to stop on the source, and to start on the target

@@ -21,9 +21,8 @@ import (
 //     the target has committed.
 //   - Holds, in the cluster's store. They keep the volumes' replicas stopped.
 //
-// A move takes volumes from one host, the source, to another, the target. The handover is the end of a move, in which the
-// source gives its volumes up and the target takes them over. The target's part of that is its commit. A binding is the
-// cluster's record that ties a replica to one host's volume. The replica is then "bound", and runs only on that host.
+// The handover is the end of a move, in which the source gives its volumes up and the target takes them over. The target's part of that
+// is its commit.
 
 // recoveryInterval is how often a host checks for interrupted moves. The check itself needs no request to another host.
 const recoveryInterval = time.Second

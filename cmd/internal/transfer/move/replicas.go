@@ -15,8 +15,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/transfer"
 )
 
-// A move takes volumes from one host, the source, to another, the target. This file runs on the source. A hold is a record
-// in the store that keeps a volume's replicas stopped, and a departure is the source's handle on a volume that is moving.
+// This file runs on the source. A hold is a record in the store that keeps a volume's replicas stopped, and a departure is the source's
+// handle on a volume that is moving.
 
 // jobPollInterval is how often a move looks whether a job has ended.
 const jobPollInterval = 200 * time.Millisecond

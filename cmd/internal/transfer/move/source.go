@@ -19,11 +19,6 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
-// A move takes volumes from one host, the source, to another, the target. The source copies them in passes, each with the
-// changes since the pass before. For the last pass it stops the replicas, through records in the store that are called
-// holds. Then comes the handover: the source retires its volumes (marks them as moved and read-only), and the target
-// commits (takes them over).
-
 // messageBacklog is how many messages can wait for a slow client.
 const messageBacklog = 256
 

@@ -10,8 +10,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
 )
 
-// A move takes volumes from one host, the source, to another, the target. A source that is a worker needs a grant: a
-// manager's permission to send these volumes.
+// A source that is a worker needs a grant: a manager's permission to send these volumes.
 
 // incomingMove is the state of a move on its target, the host that receives the volumes.
 type incomingMove struct {

@@ -15,13 +15,9 @@ import (
 	"github.com/minictl/minictl/runtime/volume"
 )
 
-// A move takes volumes from one host, the source, to another, the target. This file finds the source, the volumes that
-// must move together, and the possible targets.
+// This file finds the source, the volumes that must move together, and the possible targets.
 //
-// A binding is the cluster's record that ties a replica to one host's volume. The replica is then "bound", and runs only
-// on that host. An instance is a volume on one particular host. Hosts can have unrelated instances of the same name. An
-// instance's ID identifies its data, and stays the same in a move. A volume is live unless it is the outdated, read-only
-// one that a move or a restore has left behind.
+// An instance's ID identifies its data, and stays the same in a move.
 
 // view adds the questions that a move asks to the shared view of the cluster. Its methods do no I/O.
 type view struct {

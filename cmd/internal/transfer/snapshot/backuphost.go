@@ -26,9 +26,6 @@ import (
 
 // This file is the side of the backup host, which stores snapshots. It fetches each volume from the source in passes. A pass has the
 // blocks that changed since the pass before, and becomes a new version in the volume's repository. The snapshot refers to the last one.
-//
-// A snapshot is a dated copy of volumes, and its source is the host that has those volumes. An order is a request by which
-// the coordinator, the manager that runs the command or the schedule, gives a host its role.
 
 const (
 	// longPassDuration is how long a pass must have taken for another one to be worthwhile before the containers are frozen.

@@ -12,8 +12,7 @@ import (
 	"github.com/minictl/minictl/runtime/volume"
 )
 
-// A snapshot, which the API calls a copy, is a dated copy of a volume. The backup host is the host that stores it. The
-// source is the host that has the volume, and the target is the host on which a snapshot is restored.
+// The source is the host that has the volume, and the target is the host on which a snapshot is restored.
 
 const (
 	// callPrefix begins the names of all rpc calls of this package.

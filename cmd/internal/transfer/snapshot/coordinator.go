@@ -17,8 +17,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/transfer"
 )
 
-// A snapshot, which the API calls a copy, is a dated copy of a volume. A view is the cluster's hosts, volumes, snapshots
-// and schedules at one moment.
+// A view is the cluster's hosts, volumes, snapshots and schedules at one moment.
 
 const (
 	// reportTimeout is how long a command waits for a host's storage report to show a change.

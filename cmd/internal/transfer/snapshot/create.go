@@ -23,10 +23,6 @@ import (
 	"github.com/minictl/minictl/runtime/volume"
 )
 
-// A snapshot, which the API calls a copy, is a dated copy of a volume. The backup host is the host that stores it. An
-// instance is a volume on one particular host. Hosts can have unrelated instances of the same name. A lineage identifies a
-// volume through all its moves and restores.
-
 // maxSnapshotNumber is more snapshots than a cluster ever takes.
 const maxSnapshotNumber = 1 << 30
 

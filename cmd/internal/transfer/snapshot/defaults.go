@@ -19,8 +19,6 @@ import (
 //
 // Default schedules follow from the services, so no deploy sets one, takes a snapshot for one, or can fail because of one. The store
 // has only how each has gone. room.go has the way in which their snapshots yield to disk space.
-//
-// An instance is a volume on one particular host. A binding ties a replica to an instance.
 
 // firstCopyDelay lets a deploy end, and a new database create its files, before the first pause.
 const firstCopyDelay = time.Minute

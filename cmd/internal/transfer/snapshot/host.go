@@ -21,9 +21,6 @@ import (
 	"github.com/minictl/minictl/runtime/volume"
 )
 
-// A snapshot is a dated copy of a volume, and an instance is the volume itself on one host. An order is a request by which
-// the coordinator, the manager that runs the command or the schedule, gives a host its role.
-
 // Containers are this host's containers.
 type Containers interface {
 	transfer.ContainerLister

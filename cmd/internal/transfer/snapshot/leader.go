@@ -20,13 +20,6 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
-// A snapshot is a dated copy of a volume. An instance is a volume on one particular host. Hosts can have unrelated
-// instances of the same name. A lineage identifies a volume through all its moves and restores. Each restore makes a new
-// generation of the lineage, which supersedes the earlier ones.
-//
-// A binding is the cluster's record that ties a replica to one host's volume. The replica is then "bound", and runs only
-// on that host.
-
 const (
 	// reconcileInterval is how often the leader checks for work.
 	reconcileInterval = 2 * time.Second

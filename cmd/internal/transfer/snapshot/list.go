@@ -19,10 +19,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// A snapshot, which the API calls a copy, is a dated copy of a volume. The backup host is the host that stores it. A
-// lineage identifies a volume through all its moves and restores. A binding is the cluster's record that ties a replica to
-// one host's volume.
-
 // VolumeCopyList returns all snapshots of the volumes of one name, from all hosts.
 func (c *Coordinator) VolumeCopyList(ctx context.Context, name string) (api.VolumeCopyList, error) {
 	v, err := c.loadCopiesView(ctx, name, store.ReadLocal)

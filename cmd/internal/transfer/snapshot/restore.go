@@ -22,13 +22,6 @@ import (
 	"github.com/minictl/minictl/runtime/volume"
 )
 
-// A snapshot, which the API calls a copy, is a dated copy of a volume. The backup host is the host that stores it. In a
-// restore, the target host fetches a snapshot, and swaps it in for the present volumes. An order is a request by which the
-// coordinator, the manager that runs the command or the schedule, gives a host its role.
-//
-// A binding is the cluster's record that ties a replica to one host's volume. The replica is then "bound", and runs only
-// on that host.
-
 // defaultMonitor is that of --update-monitor.
 const defaultMonitor = 5 * time.Second
 

@@ -19,9 +19,7 @@ import (
 
 // This file chooses and checks the target of a restore: the host that gets the restored volumes, and then runs their replicas.
 //
-// The backup host stores the snapshot, and the current host has the data that the restore replaces. A binding is the
-// cluster's record that ties a replica to one host's volume. The replica is then "bound", and runs only on that host. A
-// bind source is unrelated: it is the host path of a bind mount.
+// The backup host stores the snapshot, and the current host has the data that the restore replaces.
 
 // targetCandidates returns the hosts to try if the user has named no target, the best first.
 func (p restorePlan) targetCandidates() []object.Node {

@@ -14,13 +14,6 @@ import (
 	"github.com/minictl/minictl/runtime/volume"
 )
 
-// A snapshot, which the API calls a copy, is a dated copy of a volume. The backup host is the host that stores it. An
-// instance is a volume on one particular host. Hosts can have unrelated instances of the same name. A lineage identifies a
-// volume through all its moves and restores.
-//
-// A binding is the cluster's record that ties a replica to one host's volume. The replica is then "bound", and runs only
-// on that host.
-
 // Kinds declares how the cluster's store treats the keys of snapshot schedules.
 func Kinds() kinds.Table {
 	return kinds.Table{{

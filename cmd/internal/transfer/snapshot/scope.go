@@ -14,8 +14,7 @@ import (
 
 // This file decides which volumes belong in an off-site backup. hostpaths.go does the same for bind mounts.
 //
-// Users know a snapshot as a copy. An instance is a volume on one particular host, and a lineage identifies a volume through all its
-// moves and restores. A snapshot is trusted if the host that reports it can be believed, since a worker may lie.
+// A snapshot is trusted if the host that reports it can be believed, since a worker may lie.
 
 // ServiceMount is one mount of a service.
 type ServiceMount struct {

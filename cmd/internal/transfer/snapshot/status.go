@@ -13,9 +13,6 @@ import (
 	"github.com/minictl/minictl/runtime/volume"
 )
 
-// A snapshot, which the API calls a copy, is a dated copy of a volume. An instance is a volume on one particular host.
-// Hosts can have unrelated instances of the same name. A lineage identifies a volume through all its moves and restores.
-
 // VolumeCopyStatus returns each volume's newest snapshot and its schedule. It reads only the local store, and asks no other host.
 func (c *Coordinator) VolumeCopyStatus(ctx context.Context) ([]api.VolumeCopyStatus, error) {
 	v, err := c.loadViewWithStacks(ctx, store.ReadLocal)

@@ -18,9 +18,7 @@ import (
 	"github.com/minictl/minictl/runtime/wait"
 )
 
-// A restore replaces volumes with a snapshot, a dated copy of them. An order is a request by which the coordinator, the
-// manager that runs the command or the schedule, gives a host its role. An arrival holds the fetched data, which
-// containers cannot see until the arrival is committed.
+// An arrival holds the fetched data, which containers cannot see until the arrival is committed.
 
 // serveRestore runs on the target, the host that gets the restored volumes. It fetches a snapshot into a staging directory, and waits
 // until the volumes to be replaced are unmounted. Its result tells the coordinator that it may call serveSwap. If the stream is closed

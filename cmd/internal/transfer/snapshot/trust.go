@@ -15,11 +15,6 @@ import (
 
 // Managers are trusted, but workers are not. A worker may lie about the volumes and snapshots that it has, and must not get data
 // that it could not get by running a replica. This file has the rules that follow from that.
-//
-// A volume is live unless it is the outdated, read-only one that a move or a restore has left behind. It has MovedTo set.
-//
-// A binding is the cluster's record that ties a replica to one host's volume. The replica is then "bound", and runs only
-// on that host.
 
 // isTrustedInstance reports whether to believe a host's claim that it has a volume. A worker knows the ID of each volume that it once
 // had. It could offer other data under that ID, whose snapshots would then push out the good ones.

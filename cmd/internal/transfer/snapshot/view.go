@@ -16,10 +16,6 @@ import (
 	"github.com/minictl/minictl/runtime/volume"
 )
 
-// A snapshot, which the API calls a copy, is a dated copy of a volume. The backup host is the host that stores it. A
-// binding is the cluster's record that ties a replica to one host's volume. The replica is then "bound", and runs only on
-// that host.
-
 // view adds schedules, and the questions that snapshots raise, to the shared view of the cluster. Its methods do no I/O.
 // The questions of a single job belong to that job's type: restorePlan, handoverPlanner, snapshotChooser, exportSelector or statusReporter.
 type view struct {
