@@ -21,6 +21,8 @@ type TaskExits struct {
 	Err  string    `json:",omitempty"` // as a task's Status.Err; empty if the program has completed
 	// OutOfMemory is set if the kernel has killed the program.
 	OutOfMemory bool `json:",omitempty"`
+	// Removed is set if the container is gone. The task may have got another.
+	Removed bool `json:",omitempty"`
 }
 
 // Label returns the value of LabelExits.

@@ -19,12 +19,13 @@ import (
 // latestPerService covers a crash loop, which has one record for its first exit and one for the others.
 const latestPerService = 2
 
-// ExitsToShow returns a task's exits, unless the last one is that of a program which has done its work.
+// ExitsToShow returns a task's exits, unless the last one is that of a program which has done its work, or their container is gone.
 func ExitsToShow(task swarm.Task) api.TaskExits {
 	exits := api.ExitsOf(task)
 	policy := cmp.Or(task.Spec.RestartPolicy, &swarm.RestartPolicy{})
 	isOneShot := policy.Condition == swarm.RestartPolicyConditionNone || policy.Condition == swarm.RestartPolicyConditionOnFailure
-	if exits.Err == "" && (isOneShot || api.Periodic(task.Spec)) {
+	hasDoneItsWork := exits.Err == "" && (isOneShot || api.Periodic(task.Spec))
+	if hasDoneItsWork || exits.Removed {
 		return api.TaskExits{}
 	}
 	return exits

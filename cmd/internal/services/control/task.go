@@ -233,6 +233,7 @@ func (s taskDetails) view(t *object.Task) swarm.Task {
 	if last, _ := life.LastExit(); st.ExitCount > 0 && t.OutlivesExits() {
 		exits := api.TaskExits{Count: st.ExitCount, Time: last.End, Code: last.ExitCode, Err: last.Err()}
 		exits.OutOfMemory = last.Cause == replica.OutOfMemory
+		exits.Removed = last.Cause == replica.Removed
 		v.Labels[api.LabelExits] = exits.Label()
 	}
 	if st.Container != "" {
