@@ -31,6 +31,8 @@ type Mount struct {
 	NoCopy bool `json:"noCopy,omitempty"` // do not populate an empty volume from the image
 	// Subpath is the file or directory of the volume that is mounted in place of all of it.
 	Subpath string `json:"subpath,omitempty"`
+	// CreateSubpath is Create for a Subpath, in a volume that takes the place of a bind mount.
+	CreateSubpath bool `json:"createSubpath,omitempty"`
 	// Anonymous marks a volume with a generated name. Removing its last container with --volumes removes it.
 	Anonymous bool `json:"anonymous,omitempty"`
 
@@ -147,6 +149,7 @@ func fromMount(w mount.Mount) Mount {
 	m.Name, m.Mode, m.Anonymous = w.Source, volumeMode, w.Source == ""
 	if o := w.VolumeOptions; o != nil {
 		m.NoCopy, m.Subpath, m.Labels = o.NoCopy || o.Subpath != "", o.Subpath, o.Labels
+		m.CreateSubpath = o.Labels[CreateSubpathLabel] != ""
 		if _, isTakenOver := o.Labels[AnonymousLabel]; isTakenOver {
 			m.Anonymous = true
 		}

@@ -12,8 +12,6 @@ import (
 
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
-
-	"github.com/minictl/minictl/runtime/container"
 )
 
 // A volume's options can bind a directory of the host. A transfer is an operation that brings a volume's data to this
@@ -35,7 +33,7 @@ func (v *Volume) Directory() string {
 
 // ReplacesBind reports whether a deploy has put the volume in place of a bind mount, so that the directory can be
 // copied.
-func (v *Volume) ReplacesBind() bool { return v.Labels[container.BindLabel] != "" }
+func (v *Volume) ReplacesBind() bool { return v.Manifest.Bind != "" }
 
 // Replaceable reports whether a rename can replace a directory: it is missing, or is no symlink and involves no mount.
 func Replaceable(dir string) bool {

@@ -18,6 +18,7 @@ import (
 	"github.com/moby/sys/mountinfo"
 
 	"github.com/minictl/minictl/runtime/container"
+	"github.com/minictl/minictl/runtime/volume/manifest"
 )
 
 // Driver is the one driver's name.
@@ -40,8 +41,10 @@ const (
 type Volume struct {
 	Name    string            `json:"name"`
 	Created time.Time         `json:"created"`
-	Labels  map[string]string `json:"labels,omitempty"`
+	Labels  map[string]string `json:"labels,omitempty"`  // see APILabels
 	Options map[string]string `json:"options,omitempty"` // docker's type, device and o; none: a plain directory
+	// Manifest is set if the volume stands for a directory of a host, or for a path of a project.
+	Manifest manifest.Manifest `json:"manifest,omitzero"`
 	// ID is the data's identity. If it is empty, the identity is derived from Created.
 	ID string `json:"id,omitempty"`
 	// Reflinks is set if the volume has a file system of its own: an XFS in a file, on which files can be cloned
@@ -93,6 +96,15 @@ type Handover struct {
 	Move string `json:"move"`
 	Node string `json:"node"`
 }
+
+// New returns the record of a volume that is created now. labels has the form of docker's API.
+func New(name string, labels, options map[string]string) Volume {
+	withoutManifest := manifest.Manifest{}.Labels(labels)
+	return Volume{Name: name, Created: time.Now().UTC(), Labels: withoutManifest, Manifest: manifest.FromLabels(labels), Options: options}
+}
+
+// APILabels returns the labels that docker's API shows, which include the manifest.
+func (v *Volume) APILabels() map[string]string { return v.Manifest.Labels(v.Labels) }
 
 // Anonymous reports whether the volume's name was generated.
 func (v *Volume) Anonymous() bool {

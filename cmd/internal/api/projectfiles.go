@@ -1,12 +1,15 @@
 package api
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/opencontainers/go-digest"
+
+	"github.com/minictl/minictl/runtime/volume/manifest"
 )
 
 // A volume that stands for a path of a project follows the edits of that path, until a container writes to it. The edited files are
@@ -36,14 +39,14 @@ const projectFilesDir = "/.minictl/volumes/"
 type ProjectFiles struct {
 	// Written is set if the volume holds something else than deploys have put there.
 	Written bool `json:",omitempty"`
-	// RestoreID is that of the ProjectVolume, if that is the only reason for Written.
+	// RestoreID is that of the volume's manifest, if that is the only reason for Written.
 	RestoreID string `json:",omitempty"`
-	// Current is the digest of what the volume holds, and the others are those of the ProjectVolume. Each is empty if it is unknown.
+	// Current is the digest of what the volume holds, and the others are those of its manifest. Each is empty if it is unknown.
 	Current, Deployed, Original digest.Digest `json:",omitempty"`
 	// Names lists the volume's files and links, and Executables some of them.
 	Names, Executables []string `json:",omitempty"`
-	// Access has the present owner and permissions of ".", and of the paths in ProjectVolume.Access.
-	Access map[string]FileAccess `json:",omitempty"`
+	// Access has the present owner and permissions of ".", and of the paths in the manifest's Access.
+	Access map[string]manifest.FileAccess `json:",omitempty"`
 }
 
 // ProjectFilesVolume returns the volume whose files a config holds, or "" if the reference is an ordinary one.
@@ -67,6 +70,15 @@ func ProjectFilesConfigs(spec *swarm.ContainerSpec) map[string]string {
 		if _, isMounted := configs[ProjectFilesVolume(ref)]; isMounted {
 			configs[ProjectFilesVolume(ref)] = ref.ConfigName
 		}
+	}
+	return configs
+}
+
+// ProjectFilesConfigsOf is ProjectFilesConfigs for all of a stack's services.
+func ProjectFilesConfigsOf(services []swarm.Service) map[string]string {
+	configs := map[string]string{}
+	for _, service := range services {
+		maps.Copy(configs, ProjectFilesConfigs(service.Spec.TaskTemplate.ContainerSpec))
 	}
 	return configs
 }

@@ -26,6 +26,7 @@ func (d *daemon) newBackups() *backup.Backups {
 		Migrate: func(ctx context.Context, pairs []store.Pair, sealer backup.Sealer, notify func(string)) ([]store.Pair, error) {
 			return migrate.Pairs(ctx, pairs, sealer, notify)
 		},
+		MigrateVolume: migrate.Volume,
 		Site: &site.Site{
 			Store:    st,
 			Kinds:    storedKinds(nil, nil),

@@ -11,19 +11,15 @@ import (
 func markGlobalEndpoints(_ context.Context, h Host) error {
 	return editRecords(h.State, state.Containers, func(record rawFields) (isChanged bool) {
 		var status rawFields
-		var endpoints []rawFields
-		if json.Unmarshal(record["status"], &status) != nil || json.Unmarshal(status["endpoints"], &endpoints) != nil {
-			return false // the container has no endpoints
-		}
-
-		for _, endpoint := range endpoints {
-			if string(endpoint["driver"]) == `"overlay"` && endpoint["global"] == nil {
+		_ = json.Unmarshal(record["status"], &status) // without it, the container has no endpoints
+		isChanged = status.editList("endpoints", func(endpoint rawFields) bool {
+			lacksMark := string(endpoint["driver"]) == `"overlay"` && endpoint["global"] == nil
+			if lacksMark {
 				endpoint["global"] = json.RawMessage("true")
-				isChanged = true
 			}
-		}
-		status["endpoints"], _ = json.Marshal(endpoints) // both have just been decoded
-		record["status"], _ = json.Marshal(status)
+			return lacksMark
+		})
+		record["status"], _ = json.Marshal(status) // it has just been decoded
 		return isChanged
 	})
 }

@@ -44,6 +44,8 @@ func hostMigrations() []hostMigration {
 		{"have published ports obey the firewall", findClosingPorts},
 		{"unknown labels", announceUnknownLocalLabels},
 		{"sizes of default copies", measureData},
+		{"manifests of volumes", addManifests},
+		{"subpaths that are created", markCreatedSubpaths},
 	}
 }
 

@@ -16,6 +16,21 @@ import (
 // rawFields is a JSON object whose fields stay as they are, unless a migration replaces them.
 type rawFields map[string]json.RawMessage
 
+// editList calls edit for each object in an array, and reports whether edit has changed one.
+func (f rawFields) editList(field string, edit func(element rawFields) (isChanged bool)) (isChanged bool) {
+	var elements []rawFields
+	if json.Unmarshal(f[field], &elements) != nil {
+		return false
+	}
+	for _, element := range elements {
+		if edit(element) {
+			isChanged = true
+		}
+	}
+	f[field], _ = json.Marshal(elements) // they have just been decoded
+	return isChanged
+}
+
 // editRecords calls edit for each record in a bucket of state.db, and stores those that edit reports as changed.
 func editRecords(db *state.DB, bucket state.Bucket, edit func(record rawFields) (isChanged bool)) error {
 	changed := map[string]rawFields{}

@@ -12,6 +12,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/xcopies"
 	rules "github.com/minictl/minictl/runtime/container"
+	"github.com/minictl/minictl/runtime/volume/manifest"
 )
 
 // A bind mount can have x-copies too. The cluster copies only volumes, so all of the project's mounts of that directory go through a
@@ -91,10 +92,11 @@ func (tr *mountTranslator) mountCopiedDir(v types.ServiceVolumeConfig, source st
 		tr.report.refuse("volumes", "%s has %s, so its mounts can have neither propagation nor recursive", dir, xcopies.Key)
 	}
 
-	labels := map[string]string{rules.BindLabel: rules.BindCreate}
+	bind := manifest.BindCreate
 	if slices.Contains(tr.mustExist, api.DirectoryVolumeName(tr.project.Name, dir)) {
-		labels[rules.BindLabel] = rules.BindExisting
+		bind = manifest.BindExisting
 	}
+	labels := manifest.Manifest{Bind: bind}.Labels(nil)
 	if source != dir && creates(v) {
 		labels[rules.CreateSubpathLabel] = "true"
 	}

@@ -9,9 +9,9 @@ import (
 
 	mobyvolume "github.com/moby/moby/api/types/volume"
 
-	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/checkout"
 	"github.com/minictl/minictl/cmd/internal/pkg/shellword"
+	"github.com/minictl/minictl/runtime/volume/manifest"
 )
 
 // A volume keeps the owners and modes that it was filled with, since its services may have changed them. This file finds a later
@@ -27,25 +27,25 @@ type writableMount struct {
 }
 
 // localAccess returns the owner and the mode of a path on this client.
-func localAccess(path string) (_ api.FileAccess, exists bool) {
+func localAccess(path string) (_ manifest.FileAccess, exists bool) {
 	info, err := os.Stat(path)
 	if err != nil {
-		return api.FileAccess{}, false
+		return manifest.FileAccess{}, false
 	}
 	h, err := tarHeader(info, "")
 	if err != nil {
-		return api.FileAccess{}, false
+		return manifest.FileAccess{}, false
 	}
-	return api.FileAccess{UID: h.Uid, GID: h.Gid, Mode: fs.FileMode(h.Mode).Perm()}, true
+	return manifest.FileAccess{UID: h.Uid, GID: h.Gid, Mode: fs.FileMode(h.Mode).Perm()}, true
 }
 
-// mountedAccess returns api.ProjectVolume.Access for a new volume.
-func (o origin) mountedAccess() map[string]api.FileAccess {
-	filled := map[string]api.FileAccess{}
+// mountedAccess returns manifest.Manifest.Access for a new volume.
+func (o origin) mountedAccess() map[string]manifest.FileAccess {
+	filled := map[string]manifest.FileAccess{}
 	for _, m := range o.mounts {
 		access, exists := localAccess(m.local)
 		if !exists {
-			access = api.FileAccess{Mode: 0o755} // the volume gets a directory of root's
+			access = manifest.FileAccess{Mode: 0o755} // the volume gets a directory of root's
 		}
 		filled[m.subpath] = access
 	}
@@ -55,7 +55,7 @@ func (o origin) mountedAccess() map[string]api.FileAccess {
 // accessChange is a chmod or a chown that the user has made to a mounted path.
 type accessChange struct {
 	writableMount
-	local, filled    api.FileAccess
+	local, filled    manifest.FileAccess
 	isChmod, isChown bool
 	isRecorded       bool // the volume has a record of how the path was when it was filled
 }
@@ -65,7 +65,7 @@ func (o origin) accessChanges(there mobyvolume.Volume) (changes []accessChange) 
 	if !o.checkout.HasModes {
 		return nil
 	}
-	filled := api.ProjectVolumeOf(there.Labels).Access
+	filled := manifest.FromLabels(there.Labels).Access
 
 	for _, m := range o.mounts {
 		local, exists := localAccess(m.local)

@@ -8,6 +8,7 @@ import (
 	mobyvolume "github.com/moby/moby/api/types/volume"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/runtime/volume/manifest"
 	"github.com/minictl/minictl/testing/need"
 )
 
@@ -43,7 +44,7 @@ func TestChmodOfAWritableMountIsNamed(t *testing.T) {
 		site := running(afar, mustTranslate(t, dir, afar))
 		site.ExistingData.KeepsAttributes = !c.recreates
 		app := mustTranslate(t, dir, site)
-		instance := VolumeInstance{Volume: there, Files: &api.ProjectFiles{Access: map[string]api.FileAccess{".": current}}}
+		instance := VolumeInstance{Volume: there, Files: &api.ProjectFiles{Access: map[string]manifest.FileAccess{".": current}}}
 		if c.inVolume == 0 {
 			clear(instance.Files.Access)
 		}

@@ -19,6 +19,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/checkout"
 	"github.com/minictl/minictl/cmd/internal/pkg/filetree"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
+	"github.com/minictl/minictl/runtime/volume/manifest"
 )
 
 // This file plans how the edits of a relative mount get into the volume that stands for it; see api/projectfiles.go.
@@ -28,7 +29,7 @@ type origin struct {
 	root      string
 	checkout  checkout.Checkout
 	isData    bool // its state is api.MountData
-	isUnowned bool // see api.ProjectVolume
+	isUnowned bool // see manifest.Manifest
 	toConfig  func(content) swarm.ConfigSpec
 	pack      func() (packedFiles, error) // its errors are those of readContent
 	deployed  swarm.ConfigSpec            // with the files that the running services ask for; zero for the original files
@@ -111,7 +112,7 @@ func (a *Application) PlanEdits(ctx context.Context, v Volume, instances []Volum
 
 	// After compose down, no config has the edits any more. The new services must not ask for the original files instead.
 	hasEdits := slices.ContainsFunc(instances, func(i VolumeInstance) bool {
-		return api.ProjectVolumeOf(i.Labels).Original != "" || value(i.Files).RestoreID != ""
+		return manifest.FromLabels(i.Labels).Original != "" || value(i.Files).RestoreID != ""
 	})
 	if config == "" && hasEdits && v.source.noFiles.Name != "" {
 		a.Configs = append(a.Configs, v.source.noFiles)
@@ -227,7 +228,7 @@ func (o origin) addsExecutables(tree filetree.Tree, before []string) bool {
 
 // reportEdits refuses the files that differ from those which deploys have put into a volume, if there are any.
 func (a *Application) reportEdits(ctx context.Context, v Volume, instance VolumeInstance, reason string) {
-	recorded := api.ProjectVolumeOf(instance.Labels)
+	recorded := manifest.FromLabels(instance.Labels)
 	if packed, err := v.source.pack(); err == nil && packed.tree.Digest() == recorded.Deployed {
 		return
 	}

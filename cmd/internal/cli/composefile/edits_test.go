@@ -12,6 +12,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/pkg/filetree"
+	"github.com/minictl/minictl/runtime/volume/manifest"
 )
 
 // planEditsOfWritten plans the edits for a volume that a container has written to.
@@ -62,18 +63,18 @@ func TestPlanEdits(t *testing.T) {
 	}
 }
 
-// A volume may have no other record of its files.
+// A path that is too large for a release leaves no other record of its files.
 func TestHostRecognizesAFilling(t *testing.T) {
 	f := web("volumes: [./conf:/conf, ./one:/one]")
 	f["conf/a/b"], f["conf/a.b"], f["one"] = "1", "2", "3"
 	for _, v := range mustTranslate(t, f.write(t), afar).Volumes {
-		filling := api.ProjectVolumeOf(v.Labels(t.Context())).Filling
+		filling := manifest.FromLabels(v.Labels(t.Context())).Filling
 		packed, err := v.source.pack()
-		if err != nil || !filling.Matches(packed.tree) {
+		if err != nil || !packed.tree.Matches(*filling) {
 			t.Fatalf("%s counts as written (%v)", v.Path, err)
 		}
 		packed.tree[packed.tree.Files()[0]] = filetree.Entry{Data: []byte("x")}
-		if filling.Matches(packed.tree) {
+		if packed.tree.Matches(*filling) {
 			t.Errorf("a write to %s goes unnoticed", v.Path)
 		}
 	}
@@ -102,7 +103,7 @@ func TestEditsRemoveOnlyWhatGitKnows(t *testing.T) {
 
 func TestEditsOutlastTheirStack(t *testing.T) {
 	app := mustTranslate(t, web("volumes: [./missing:/conf]").write(t), afar)
-	edited := VolumeInstance{Volume: mobyvolume.Volume{Labels: api.ProjectVolume{Original: "first"}.Labels(nil)}}
+	edited := VolumeInstance{Volume: mobyvolume.Volume{Labels: manifest.Manifest{Original: "first"}.Labels(nil)}}
 	if app.PlanEdits(t.Context(), app.Volumes[0], []VolumeInstance{edited}, EditLimits{}) == "" {
 		t.Error("the new service asks for the first files")
 	}
@@ -177,7 +178,7 @@ func TestIgnoredFilesAreNoEdits(t *testing.T) {
 func TestAnIgnoredBuildIsAnEdit(t *testing.T) {
 	dir := files{".gitignore": "dist", "dist/app.js": "1"}.write(t)
 	git(t, dir, "init")
-	filling := mobyvolume.Volume{Labels: api.ProjectVolume{Filling: &filetree.Filling{}}.Labels(nil)}
+	filling := mobyvolume.Volume{Labels: manifest.Manifest{Filling: &manifest.Filling{}}.Labels(nil)}
 	if edited, _ := changesSinceFilling(t.Context(), &origin{root: dir + "/dist"}, filling); len(edited) == 0 {
 		t.Error("a new build of a read-only path is not refused")
 	}

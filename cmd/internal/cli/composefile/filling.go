@@ -16,8 +16,8 @@ import (
 
 	mobyvolume "github.com/moby/moby/api/types/volume"
 
-	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/pkg/filetree"
+	"github.com/minictl/minictl/runtime/volume/manifest"
 )
 
 const (
@@ -29,7 +29,7 @@ const (
 // Labels returns the labels that a volume must get when Seed fills it.
 func (v Volume) Labels(ctx context.Context) map[string]string {
 	all := filesIn(v.source.root)
-	f := filetree.Filling{Parts: map[string]filetree.Sums{}}
+	f := manifest.Filling{Parts: map[string]manifest.Sums{}}
 	for _, file := range all {
 		f.Depth = max(f.Depth, strings.Count(file.name, "/")+1)
 	}
@@ -40,13 +40,13 @@ func (v Volume) Labels(ctx context.Context) map[string]string {
 	shared, _ := splitIgnored(ctx, v.source.root, all)
 	sharedParts := partsOf(shared, f.Depth)
 	for name, part := range partsOf(all, f.Depth) {
-		sums := filetree.Sums{Quick: sum(part, true), Full: sum(part, false)}
+		sums := manifest.Sums{Quick: sum(part, true), Full: sum(part, false)}
 		if len(sharedParts[name]) < len(part) {
 			sums.Shared = sum(sharedParts[name], false)
 		}
 		f.Parts[name] = sums
 	}
-	recorded := api.ProjectVolume{Filling: &f, Access: v.source.mountedAccess(), IsUnowned: v.source.isUnowned}
+	recorded := manifest.Manifest{Filling: &f, Access: v.source.mountedAccess(), IsUnowned: v.source.isUnowned}
 	if packed, err := v.source.pack(); err == nil {
 		recorded.Deployed = packed.tree.Digest()
 	}
@@ -62,7 +62,7 @@ func changesSinceFilling(ctx context.Context, source *origin, there mobyvolume.V
 	}
 	shared, ignored := splitIgnored(ctx, source.root, all)
 
-	if f := api.ProjectVolumeOf(there.Labels).Filling; f != nil {
+	if f := manifest.FromLabels(there.Labels).Filling; f != nil {
 		sharedParts, ignoredParts := partsOf(shared, f.Depth), partsOf(ignored, f.Depth)
 		for _, name := range changedParts(*f, all) {
 			was := f.Parts[name]
@@ -74,7 +74,7 @@ func changesSinceFilling(ctx context.Context, source *origin, there mobyvolume.V
 				unsure = append(unsure, name)
 			}
 		}
-	} else if created, err := time.Parse(time.RFC3339, there.CreatedAt); err == nil { // a volume may lack the record
+	} else if created, err := time.Parse(time.RFC3339, there.CreatedAt); err == nil { // no deploy has filled it
 		created = created.Add(time.Second) // it has whole seconds
 		edited, unsure = newer(shared, created), newer(ignored, created)
 	}
@@ -106,7 +106,7 @@ func someBelow(root string, names []string) string {
 }
 
 // changedParts returns the parts that were edited, added or removed.
-func changedParts(f filetree.Filling, all []file) (names []string) {
+func changedParts(f manifest.Filling, all []file) (names []string) {
 	now := partsOf(all, f.Depth)
 	for name, part := range now {
 		if was := f.Parts[name]; was.Quick != sum(part, true) && was.Full != sum(part, false) {

@@ -14,7 +14,7 @@ import (
 )
 
 // disown prepares a file from a Mac or Windows, whose owner means nothing in a container, for a volume (see
-// api.ProjectVolume). It makes root the owner and lets everyone write, because many images start as root and then switch
+// manifest.Manifest). It makes root the owner and lets everyone write, because many images start as root and then switch
 // to a user that is not known in advance.
 func disown(_ string, h *tar.Header) {
 	h.Uid = 0

@@ -16,6 +16,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	rules "github.com/minictl/minictl/runtime/container"
+	"github.com/minictl/minictl/runtime/volume/manifest"
 )
 
 const optionPortSecurity = "io.minictl.port_security"
@@ -42,7 +43,7 @@ func (a *Application) CompareVolume(host string, there mobyvolume.Volume) {
 
 	// A volume that was created by hand, moved or restored may differ from files that have not changed. Those ask for nothing new.
 	deployedOptions, _ := volumeSettings(a.deployed, there.Name)
-	asksForOtherStorage := !maps.Equal(options, deployedOptions) && labels[rules.BindLabel] == ""
+	asksForOtherStorage := !maps.Equal(options, deployedOptions) && manifest.FromLabels(labels).Bind == ""
 
 	const differs = "volume %s on %s differs from the files in %s, and cannot change: "
 	keys := differing("driver_opts", escapeValues(there.Options), options)
@@ -60,7 +61,7 @@ func (a *Application) CompareVolume(host string, there mobyvolume.Volume) {
 func (a *Application) CompareUnseenVolume(host, name string) {
 	options, labels := volumeSettings(a.Specs(), name)
 	deployedOptions, deployedLabels := volumeSettings(a.deployed, name)
-	if labels != nil && deployedLabels != nil && labels[rules.BindLabel] == "" && !maps.Equal(options, deployedOptions) {
+	if labels != nil && deployedLabels != nil && manifest.FromLabels(labels).Bind == "" && !maps.Equal(options, deployedOptions) {
 		a.refuse("volume %s on %s cannot get other driver_opts: change the files back, or give it another name and add --switch-storage", name, host)
 	}
 }

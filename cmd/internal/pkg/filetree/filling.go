@@ -9,21 +9,11 @@ import (
 	"maps"
 	"path"
 	"strings"
+
+	"github.com/minictl/minictl/runtime/volume/manifest"
 )
 
-// Filling summarizes what a path of any size held when it filled a volume. It is stored in the volume's labels.
-type Filling struct {
-	Depth int             // a part is a file or a directory this many levels below the path, or a file above those
-	Parts map[string]Sums // by path
-}
-
-// Sums are hashes of some files. Quick takes the size and the time of a large one for its content, so that a deploy
-// reads large files only if they were touched.
-type Sums struct {
-	Quick, Full string
-	// Shared is Full without the files that other checkouts lack, such as those that git ignores. It is empty if there were none.
-	Shared string `json:",omitempty"`
-}
+// This file has what clients and hosts must agree on to compute a manifest.Filling.
 
 // PartOf returns the part that a file belongs to.
 func PartOf(name string, depth int) string {
@@ -31,13 +21,13 @@ func PartOf(name string, depth int) string {
 	return cmp.Or(path.Join(levels[:min(max(depth, 0), len(levels))]...), ".")
 }
 
-// WriteSumHeader writes what precedes a file's content in the hashes of Sums.
+// WriteSumHeader writes what precedes a file's content in the hashes of manifest.Sums.
 func WriteSumHeader(w io.Writer, name string, size int64, mode fs.FileMode) {
 	fmt.Fprintf(w, "%q %d %o\n", name, size, mode&(fs.ModeSymlink|0o100))
 }
 
 // Matches reports whether a volume that holds t is as it was filled.
-func (f Filling) Matches(t Tree) bool {
+func (t Tree) Matches(f manifest.Filling) bool {
 	_, wasOneFile := f.Parts["."]
 	if files := t.Files(); wasOneFile && len(files) == 1 {
 		t = Tree{".": t[files[0]]}
@@ -48,7 +38,7 @@ func (f Filling) Matches(t Tree) bool {
 		part := PartOf(name, f.Depth)
 		parts[part] = append(parts[part], name)
 	}
-	return maps.EqualFunc(f.Parts, parts, func(sums Sums, names []string) bool {
+	return maps.EqualFunc(f.Parts, parts, func(sums manifest.Sums, names []string) bool {
 		// Windows sums up no file as executable, and sends every file so.
 		return sums.Full == t.sum(names, 0) || sums.Full == t.sum(names, fs.ModePerm)
 	})

@@ -10,7 +10,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
-	"github.com/minictl/minictl/runtime/container"
+	"github.com/minictl/minictl/runtime/volume/manifest"
 )
 
 func binding(source string) func(*swarm.ServiceSpec) {
@@ -174,7 +174,7 @@ func TestFirstPlacementWithinConstraints(t *testing.T) {
 }
 
 func TestStartsWithTheFilesOfItsHome(t *testing.T) {
-	copied := &mount.VolumeOptions{Labels: map[string]string{container.BindLabel: container.BindCreate}}
+	copied := &mount.VolumeOptions{Labels: manifest.Manifest{Bind: manifest.BindCreate}.Labels(nil)}
 	for name, mounts := range map[string]func(*swarm.ServiceSpec){
 		"a directory":             directory,
 		"a directory with copies": mounting(mount.Mount{Type: mount.TypeVolume, Source: "db-1234", VolumeOptions: copied}),

@@ -20,6 +20,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/transfer/backup/site"
 	"github.com/minictl/minictl/cmd/internal/transfer/snapshot"
 	"github.com/minictl/minictl/runtime/image/bundle"
+	"github.com/minictl/minictl/runtime/volume"
 )
 
 // Cluster knows this cluster and its members.
@@ -55,6 +56,8 @@ type Config struct {
 	Site    *site.Site
 	// Migrate returns a backup's records in today's form. notify gets a sentence for each change that users will notice.
 	Migrate func(ctx context.Context, pairs []store.Pair, sealer Sealer, notify func(change string)) ([]store.Pair, error)
+	// MigrateVolume does the same to the record of a volume.
+	MigrateVolume func(*volume.Volume)
 	// Explain turns an error of the store into an error for the user.
 	Explain func(action string, err error) error
 }

@@ -74,7 +74,7 @@ func (r *restorer) readManifest(ctx context.Context) (err error) {
 	if err := r.dump(ctx, history.ManifestFile, &encoded); err != nil {
 		return err
 	}
-	r.saved, err = site.Decode(encoded.Bytes())
+	r.saved, err = site.Decode(encoded.Bytes(), r.cfg.MigrateVolume)
 	return err
 }
 

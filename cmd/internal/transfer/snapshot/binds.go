@@ -12,7 +12,7 @@ import (
 	"github.com/minictl/minictl/runtime/volume"
 )
 
-// Only volumes are copied. For a bind mount with x-copies, a deploy mounts a volume that is the same directory; see container.BindLabel.
+// Only volumes are copied. For a bind mount with x-copies, a deploy mounts a volume that is the same directory; see manifest.Bind.
 
 // UncopiedPaths returns the sources of the bind mounts with data that have no copies, sorted.
 func (c *Coordinator) UncopiedPaths(ctx context.Context) ([]string, error) {

@@ -11,11 +11,12 @@ import (
 	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/volume"
+	"github.com/minictl/minictl/runtime/volume/manifest"
 )
 
 func TestWorkerMayKeepCopiesOfABindMountAtHome(t *testing.T) {
 	bind := &mount.VolumeOptions{
-		Labels:       map[string]string{container.BindLabel: container.BindCreate},
+		Labels:       manifest.Manifest{Bind: manifest.BindCreate}.Labels(nil),
 		DriverConfig: &mount.Driver{Options: container.DirectoryOptions("/srv/shop/data")},
 	}
 	for _, tt := range []struct {
@@ -46,7 +47,7 @@ func TestWorkerMayKeepCopiesOfABindMountAtHome(t *testing.T) {
 // A dry run must not pass where the restore is refused.
 func TestPlanRefusesABindMountWithoutItsDirectory(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		w.editRecords("a", func(vol *volume.Volume) { vol.Labels = map[string]string{container.BindLabel: container.BindCreate} })
+		w.editRecords("a", func(vol *volume.Volume) { vol.Manifest.Bind = manifest.BindCreate })
 		w.pass(2 * reconcileInterval)
 		must(t, w.copy(api.CopyOptions{}))
 

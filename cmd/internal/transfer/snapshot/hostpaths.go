@@ -22,6 +22,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/volume"
+	"github.com/minictl/minictl/runtime/volume/manifest"
 )
 
 // This file decides which bind mounts have default copies, and belong in an off-site backup.
@@ -239,7 +240,7 @@ func (h *Host) serveAddDirectory(ctx context.Context, req addDirectoryRequest) (
 		return result, apierror.Conflict("%s contains minictl's own data, and cannot be copied: give its mount x-copies: false", req.Path)
 	}
 
-	labels := map[string]string{container.BindLabel: container.BindExisting}
+	labels := manifest.Manifest{Bind: manifest.BindExisting}.Labels(nil)
 	if req.Stack != "" {
 		labels[api.LabelStack] = req.Stack
 	}

@@ -80,7 +80,7 @@ func (c *Coordinator) runRestore(ctx context.Context, plan restorePlan, req api.
 	}
 	s.printf("Restored %s to %s.", names, targetName)
 	for _, vol := range restored {
-		if api.ProjectVolumeOf(vol.Labels).Deployed != "" {
+		if vol.Manifest.Deployed != "" {
 			s.printf("Note: %s keeps the restored files, even if its project has others. "+
 				"To go back to the project's, unless a container has written to the volume:\n  minictl deploy %s",
 				vol.Name, api.FlagForVolume(serviceSpecs(plan.view.Services), vol.Name))

@@ -3,14 +3,11 @@ package snapshot
 import (
 	"slices"
 
-	"github.com/moby/moby/api/types/mount"
-
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 	"github.com/minictl/minictl/cmd/internal/transfer"
-	"github.com/minictl/minictl/runtime/container"
 )
 
 // Managers are trusted, but workers are not. A worker may lie about the volumes and snapshots that it has, and must not get data
@@ -86,10 +83,7 @@ func (v *view) serviceForbiddingCopies(worker object.Node, bindings []*object.Bi
 // says where the directory is, and not whom the user trusts.
 func (v *view) isKeptAtDirectory(name string) bool {
 	service := v.Services[name]
-	replacesBind := func(m mount.Mount) bool {
-		return m.VolumeOptions != nil && m.VolumeOptions.Labels[container.BindLabel] != ""
-	}
-	return service != nil && volumebinding.PinnedHost(service.Spec) != "" && slices.ContainsFunc(service.Mounts(), replacesBind)
+	return service != nil && volumebinding.PinnedHost(service.Spec) != "" && slices.ContainsFunc(service.Mounts(), volumebinding.ReplacesBind)
 }
 
 // serviceExcludedFrom returns the first of the bindings' services whose placement constraints exclude a node, or nil.

@@ -10,7 +10,6 @@ import (
 	"io"
 	"io/fs"
 	"path/filepath"
-	"time"
 
 	"github.com/moby/moby/api/types/events"
 
@@ -109,7 +108,7 @@ func (c *Commands) VolumeImport(
 	a := &Arrival{arrivals: c.arrivals, id: state.NewID()}
 	defer func() { err = errors.Join(err, a.Close()) }()
 
-	if err := a.add(volume.Volume{Name: name, Created: time.Now().UTC(), Labels: labels}, importing); err != nil {
+	if err := a.add(volume.New(name, labels, nil), importing); err != nil {
 		return err
 	}
 	c.table.publish(name, events.ActionImport, nil)

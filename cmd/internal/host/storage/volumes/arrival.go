@@ -142,7 +142,7 @@ func (a *Arrival) add(r volume.Volume, why string) error {
 		return err
 	}
 	a.claimed = append(a.claimed, volume.Volume{
-		Name: r.Name, Created: r.Created, Labels: r.Labels, Options: r.Options, ID: r.ID,
+		Name: r.Name, Created: r.Created, Labels: r.Labels, Manifest: r.Manifest, Options: r.Options, ID: r.ID,
 		History: r.History, RevertedFrom: untrusted.Word(r.RevertedFrom), Arrived: time.Now().UTC(), Reflinks: r.Reflinks,
 	})
 

@@ -40,9 +40,9 @@ func (c *Commands) VolumeCreate(_ context.Context, req mobyvolume.CreateRequest)
 		return mobyvolume.Volume{}, apierror.Unsupported("minictl does not support cluster volumes; a volume belongs to one host")
 	}
 
-	want := volume.Volume{Name: req.Name, Created: time.Now().UTC(), Labels: req.Labels, Options: req.DriverOpts}
+	want := volume.New(req.Name, req.Labels, req.DriverOpts)
 	if want.Name == "" {
-		want.Name, want.Labels = state.NewID(), anonymousLabels(req.Labels)
+		want.Name, want.Labels = state.NewID(), anonymousLabels(want.Labels)
 	}
 	if req.Driver != "" && req.Driver != volume.Driver {
 		return mobyvolume.Volume{}, apierror.NotFound("create %s: error looking up volume plugin %s: plugin %q not found",
@@ -81,7 +81,7 @@ func (c *Commands) view(e *entry) mobyvolume.Volume {
 	r := e.record()
 	view := mobyvolume.Volume{
 		Name: e.Name, Driver: volume.Driver, Mountpoint: c.local.Path(e.Name),
-		CreatedAt: r.Created.Format(time.RFC3339), Labels: r.Labels, Options: r.Options, Scope: "local",
+		CreatedAt: r.Created.Format(time.RFC3339), Labels: r.APILabels(), Options: r.Options, Scope: "local",
 	}
 	if r.MovedTo != "" {
 		view.Status = map[string]any{api.VolumeMovedTo: r.MovedTo}
@@ -118,7 +118,7 @@ func (c *Commands) VolumeList(_ context.Context, f filters.Set) ([]mobyvolume.Vo
 
 	out := []mobyvolume.Volume{}
 	for _, e := range c.table.all() {
-		if f.Labels("label", e.record().Labels) &&
+		if f.Labels("label", e.record().APILabels()) &&
 			f.Is("driver", volume.Driver) &&
 			f.Named("name", e.Name) &&
 			(dangling == nil || *dangling == (len(c.table.usersOf(e)) == 0)) {
@@ -200,7 +200,7 @@ func (c *Commands) VolumePrune(ctx context.Context, f filters.Set) (mobyvolume.P
 		if ctx.Err() != nil {
 			return r, ctx.Err()
 		}
-		if !all && !e.record().Anonymous() || !f.Prunes(e.record().Labels) || len(c.table.usersOf(e)) > 0 {
+		if !all && !e.record().Anonymous() || !f.Prunes(e.record().APILabels()) || len(c.table.usersOf(e)) > 0 {
 			continue
 		}
 
@@ -234,7 +234,7 @@ func (c *Commands) needed(ctx context.Context, e *entry) (bool, error) {
 	if e.record().MovedTo != "" { // the last copy, if its new host is lost
 		return true, nil
 	}
-	if api.ProjectVolumeOf(e.record().Labels).Filling != nil { // it stands for a folder of a project
+	if e.record().Manifest.Filling != nil { // it stands for a folder of a project
 		return true, nil
 	}
 	return c.needs.Volume(ctx, e.record().Instance())

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/mount"
@@ -22,9 +21,9 @@ func mountsOf(s *container.Spec) []container.Mount {
 // Take registers a new container as a user of its volumes, creating those that do not exist.
 func (l *Lifecycle) Take(s *container.Spec, u *undo.Steps) error {
 	for _, m := range mountsOf(s) {
-		want := volume.Volume{Name: m.Name, Created: time.Now().UTC(), Labels: m.Labels, Options: m.Options}
+		want := volume.New(m.Name, m.Labels, m.Options)
 		if m.Anonymous {
-			want.Labels = anonymousLabels(m.Labels)
+			want.Labels = anonymousLabels(want.Labels)
 		}
 		want.For = s.ID
 

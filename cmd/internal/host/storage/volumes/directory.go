@@ -13,6 +13,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/storage/writers"
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/volume"
+	"github.com/minictl/minictl/runtime/volume/manifest"
 )
 
 // This file has what a restore does differently for a volume that is a directory of the host.
@@ -116,7 +117,7 @@ func (as *Arrivals) installContents(transfer string, r volume.Volume) error {
 // createDirectory creates the missing source of a bind mount that a volume replaces. Once that has been used, a missing one is lost data.
 func (s *Storage) createDirectory(r *volume.Volume) error {
 	dir := r.Directory()
-	if dir == "" || r.Labels[container.BindLabel] != container.BindCreate || !r.Unused {
+	if dir == "" || r.Manifest.Bind != manifest.BindCreate || !r.Unused {
 		return nil
 	}
 	return s.guard.Do(dir, func() error { return os.MkdirAll(dir, 0o755) })
@@ -124,7 +125,7 @@ func (s *Storage) createDirectory(r *volume.Volume) error {
 
 // createSubpath is createDirectory for a bind mount of a path inside a mounted volume. If it fails, the container's start says why.
 func (s *Storage) createSubpath(m container.Mount) {
-	if m.Subpath == "" || m.Labels[container.CreateSubpathLabel] == "" {
+	if m.Subpath == "" || !m.CreateSubpath {
 		return
 	}
 	if root, err := os.OpenRoot(s.Path(m.Name)); err == nil {

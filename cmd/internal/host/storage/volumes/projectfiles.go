@@ -22,6 +22,7 @@ import (
 	"github.com/minictl/minictl/runtime/archive"
 	"github.com/minictl/minictl/runtime/atomicfile"
 	"github.com/minictl/minictl/runtime/volume"
+	"github.com/minictl/minictl/runtime/volume/manifest"
 	"github.com/minictl/minictl/runtime/wait"
 )
 
@@ -62,19 +63,18 @@ func (p *ProjectFiles) VolumeProjectFiles(_ context.Context, name string) (api.P
 }
 
 // readAccess returns api.ProjectFiles.Access. It leaves out the paths that a container has removed.
-func (p *ProjectFiles) readAccess(r *volume.Volume) (map[string]api.FileAccess, error) {
+func (p *ProjectFiles) readAccess(r *volume.Volume) (map[string]manifest.FileAccess, error) {
 	root, err := os.OpenRoot(p.storage.Path(r.Name))
 	if err != nil {
 		return nil, err
 	}
 	defer root.Close()
 
-	filled := api.ProjectVolumeOf(r.Labels).Access
-	access := map[string]api.FileAccess{}
-	for _, name := range append(slices.Collect(maps.Keys(filled)), ".") {
+	access := map[string]manifest.FileAccess{}
+	for _, name := range append(slices.Collect(maps.Keys(r.Manifest.Access)), ".") {
 		if info, err := root.Stat(name); err == nil {
 			stat := info.Sys().(*syscall.Stat_t)
-			access[name] = api.FileAccess{UID: int(stat.Uid), GID: int(stat.Gid), Mode: info.Mode().Perm()}
+			access[name] = manifest.FileAccess{UID: int(stat.Uid), GID: int(stat.Gid), Mode: info.Mode().Perm()}
 		}
 	}
 	return access, nil
@@ -82,7 +82,7 @@ func (p *ProjectFiles) readAccess(r *volume.Volume) (map[string]api.FileAccess, 
 
 // readProjectFiles is the one place that decides whether a volume was written to.
 func (p *ProjectFiles) readProjectFiles(r *volume.Volume) (api.ProjectFiles, filetree.Tree, error) {
-	recorded := api.ProjectVolumeOf(r.Labels)
+	recorded := r.Manifest
 	state := api.ProjectFiles{Written: true, Deployed: recorded.Deployed, Original: cmp.Or(recorded.Original, recorded.Deployed)}
 	if len(r.Options) > 0 {
 		return state, nil, nil // no deploy has filled it
@@ -104,9 +104,9 @@ func (p *ProjectFiles) readProjectFiles(r *volume.Volume) (api.ProjectFiles, fil
 	state.Names = tree.Files()
 	state.Executables = tree.Executables()
 
-	// An earlier client has recorded only a Filling. Without that too, the volume began empty.
-	filling := cmp.Or(recorded.Filling, &filetree.Filling{})
-	if state.Deployed == "" && filling.Matches(tree) {
+	// A path that was missing or too large for a release has left only a Filling. Without that too, the volume began empty.
+	filling := cmp.Or(recorded.Filling, &manifest.Filling{})
+	if state.Deployed == "" && tree.Matches(*filling) {
 		state.Deployed = state.Current
 		state.Original = state.Current
 	}
@@ -123,18 +123,17 @@ func (p *ProjectFiles) readProjectFiles(r *volume.Volume) (api.ProjectFiles, fil
 	return state, tree, nil
 }
 
-// markRestored protects a volume's files from updates. The labels of a copy match its files, which would thus pass for outdated ones.
+// markRestored protects a volume's files from updates. The manifest of a copy matches its files, which would thus pass for outdated ones.
 func markRestored(r *volume.Volume, restoreID string) {
-	if recorded := api.ProjectVolumeOf(r.Labels); recorded.Deployed != "" || recorded.Filling != nil {
-		recorded.RestoreID = restoreID
-		r.Labels = recorded.Labels(r.Labels)
+	if r.Manifest.Deployed != "" || r.Manifest.Filling != nil {
+		r.Manifest.RestoreID = restoreID
 	}
 }
 
 // unmarkRestored lets a restored volume follow its project again, if a release has the same files or is meant to replace them.
 func (u *FileUpdater) unmarkRestored(ctx context.Context, name string, files api.ProjectArchive) error {
 	e := u.table.find(name)
-	if e == nil || api.ProjectVolumeOf(e.record().Labels).RestoreID == "" {
+	if e == nil || e.record().Manifest.RestoreID == "" {
 		return nil
 	}
 	state, err := u.projectFiles.VolumeProjectFiles(ctx, name)
@@ -155,9 +154,8 @@ func (u *FileUpdater) unmarkRestored(ctx context.Context, name string, files api
 	}
 
 	return u.table.amend(e, func(r *volume.Volume) {
-		if recorded := api.ProjectVolumeOf(r.Labels); recorded.RestoreID == state.RestoreID {
-			recorded.RestoreID = ""
-			r.Labels = recorded.Labels(r.Labels)
+		if r.Manifest.RestoreID == state.RestoreID {
+			r.Manifest.RestoreID = ""
 		}
 	})
 }
@@ -221,14 +219,14 @@ func (u *FileUpdater) wantedFiles(name string, files []byte) (filetree.Tree, err
 	}
 
 	e := u.table.find(name)
-	if e == nil || api.ProjectVolumeOf(e.record().Labels).Original == "" {
+	if e == nil || e.record().Manifest.Original == "" {
 		return nil, nil
 	}
 	if err := u.storage.reach(e); err != nil {
 		return nil, err
 	}
 	original, _ := loadJSON[filetree.Tree](u.storage.beside(name, originalFile))
-	if original.Digest() != api.ProjectVolumeOf(e.record().Labels).Original {
+	if original.Digest() != e.record().Manifest.Original {
 		return nil, nil // the volume has come from another host
 	}
 	return original, nil
@@ -296,10 +294,8 @@ func (u *FileUpdater) updateFiles(ctx context.Context, e *entry, wanted filetree
 		return err
 	}
 	err = u.table.update(e, func(r *volume.Volume) {
-		recorded := api.ProjectVolumeOf(r.Labels)
-		recorded.Original = state.Original
-		recorded.Deployed = wanted.Digest()
-		r.Labels = recorded.Labels(r.Labels)
+		r.Manifest.Original = state.Original
+		r.Manifest.Deployed = wanted.Digest()
 	})
 	if err != nil {
 		return err

@@ -17,6 +17,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/pkg/filetree"
 	"github.com/minictl/minictl/runtime/volume"
+	"github.com/minictl/minictl/runtime/volume/manifest"
 )
 
 // confVolume is a volume whose file app.conf a deploy has filled with "1".
@@ -37,7 +38,7 @@ func newConfVolume(t *testing.T) *confVolume {
 	c.volumes = v
 	c.updater = v.NewFileUpdater(c)
 
-	labels := api.ProjectVolume{Deployed: filetree.Tree{"app.conf": {Data: []byte("1")}}.Digest()}.Labels(nil)
+	labels := manifest.Manifest{Deployed: filetree.Tree{"app.conf": {Data: []byte("1")}}.Digest()}.Labels(nil)
 	_, err := v.Commands.VolumeCreate(t.Context(), mobyvolume.CreateRequest{Name: "conf", Labels: labels})
 	c.must(errors.Join(err, os.WriteFile(c.file, []byte("1"), 0o600)))
 	return c
@@ -192,13 +193,13 @@ func TestImportedFilesStay(t *testing.T) {
 
 func TestProjectFilesHaveThePresentAccess(t *testing.T) {
 	v := open(t, t.TempDir())
-	labels := api.ProjectVolume{Access: map[string]api.FileAccess{"uploads": {Mode: 0o755}, "gone": {}, "..": {}}}.Labels(nil)
+	labels := manifest.Manifest{Access: map[string]manifest.FileAccess{"uploads": {Mode: 0o755}, "gone": {}, "..": {}}}.Labels(nil)
 	_, err := v.Commands.VolumeCreate(t.Context(), mobyvolume.CreateRequest{Name: "site", Labels: labels})
 	uploads := filepath.Join(v.Storage.Path("site"), "uploads")
 	must(t, errors.Join(err, os.Mkdir(uploads, 0o700), os.Chmod(uploads, 0o777)))
 
 	state, err := v.ProjectFiles.VolumeProjectFiles(t.Context(), "site")
-	want := api.FileAccess{UID: os.Getuid(), GID: os.Getgid(), Mode: 0o777}
+	want := manifest.FileAccess{UID: os.Getuid(), GID: os.Getgid(), Mode: 0o777}
 	if err != nil || len(state.Access) != 2 || state.Access["uploads"] != want {
 		t.Errorf("got %v, want . and uploads as %v: %v", state.Access, want, err)
 	}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/moby/moby/api/types/events"
 
-	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/diskspace"
@@ -75,7 +74,9 @@ func (s *Storage) Disk() diskspace.FileSystem { return diskspace.At(s.dir) }
 
 // Record returns the part of the volume's record that goes with its data.
 func (r *Reading) Record() volume.Volume {
-	return volume.Volume{Name: r.was.Name, Created: r.was.Created, Labels: r.was.Labels, ID: r.was.Identity(), Reflinks: r.was.Reflinks}
+	return volume.Volume{
+		Name: r.was.Name, Created: r.was.Created, Labels: r.was.Labels, Manifest: r.was.Manifest, ID: r.was.Identity(), Reflinks: r.was.Reflinks,
+	}
 }
 
 // Size returns the disk space that the volume takes, in bytes.
@@ -171,7 +172,7 @@ func (r *Reading) check() error {
 	if now := r.e.record(); now.Identity() != r.was.Identity() || now.MovedTo != r.was.MovedTo {
 		return apierror.Conflict("volume %s was moved or replaced meanwhile", now.Name)
 	}
-	if api.ProjectVolumeOf(r.e.record().Labels).Deployed != api.ProjectVolumeOf(r.was.Labels).Deployed { // the copy's labels would be outdated
+	if r.e.record().Manifest.Deployed != r.was.Manifest.Deployed { // the copy's manifest would be outdated
 		return apierror.Conflict("a deploy has updated the files in volume %s meanwhile: try again", r.was.Name)
 	}
 

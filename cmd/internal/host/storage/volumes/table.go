@@ -59,7 +59,7 @@ func (e *entry) record() *volume.Volume { return e.stored.Load() }
 func (e *entry) essence() volume.Volume {
 	r := e.record()
 	return volume.Volume{
-		Name: r.Name, Created: r.Created, Labels: r.Labels, ID: r.Identity(),
+		Name: r.Name, Created: r.Created, Labels: r.Labels, Manifest: r.Manifest, ID: r.Identity(),
 		History: r.History, RevertedFrom: r.RevertedFrom, Reflinks: r.Reflinks,
 	}
 }

@@ -7,15 +7,14 @@ import (
 	"os"
 	"syscall"
 
-	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/runtime/container"
 )
 
-// GiveUnowned makes a container's user the owner of its writable volumes that are unowned; see api.ProjectVolume.
+// GiveUnowned makes a container's user the owner of its writable volumes that are unowned; see manifest.Manifest.
 func (mt *Mounter) GiveUnowned(s *container.Spec, uid, gid int) error {
 	for _, m := range mountsOf(s) {
 		e := mt.table.find(m.Name)
-		if uid == 0 || m.ReadOnly || e == nil || !api.ProjectVolumeOf(e.record().Labels).IsUnowned {
+		if uid == 0 || m.ReadOnly || e == nil || !e.record().Manifest.IsUnowned {
 			continue
 		}
 		if err := chownFromRoot(mt.storage.Path(m.Name), uid, gid); err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/runtime/volume"
 )
 
 // Saved is a manifest as a backup has it. Its services, bindings and records have the form of the release that took the backup.
@@ -22,12 +23,17 @@ type Saved struct {
 	Bindings []json.RawMessage `json:"bindings"`
 }
 
-// Decode reads a backup's manifest. It refuses one of a later release.
-func Decode(encoded []byte) (*Saved, error) {
+// Decode reads a backup's manifest, and gives its volumes today's form. It refuses one of a later release.
+func Decode(encoded []byte, migrate func(*volume.Volume)) (*Saved, error) {
 	saved := &Saved{}
 	err := json.Unmarshal(encoded, saved)
 	if saved.Format > Format || saved.StoreFormat.Protocol > node.Protocol {
 		return nil, errors.New("a later release has written it: upgrade minictl")
+	}
+	for _, copied := range saved.Copies {
+		for i := range copied.Volumes {
+			migrate(&copied.Volumes[i].Volume)
+		}
 	}
 	return saved, err
 }

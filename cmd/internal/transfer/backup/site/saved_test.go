@@ -16,6 +16,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/node"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/runtime/volume"
 )
 
 func TestLaterBackupsAreRefused(t *testing.T) {
@@ -25,9 +26,17 @@ func TestLaterBackupsAreRefused(t *testing.T) {
 		fmt.Sprintf(`{"format":%d,"storeFormat":{"protocol":%d}}`, Format, node.Protocol+1): true,
 		fmt.Sprintf(`{"format":%d,"hosts":"of another type"}`, Format+1):                    true,
 	} {
-		if _, err := Decode([]byte(encoded)); (err != nil) != isRefused || (isRefused && !strings.Contains(err.Error(), "upgrade minictl")) {
+		if _, err := Decode([]byte(encoded), nil); (err != nil) != isRefused || (isRefused && !strings.Contains(err.Error(), "upgrade minictl")) {
 			t.Errorf("%s: %v", encoded, err)
 		}
+	}
+}
+
+func TestVolumesOfABackupAreMigrated(t *testing.T) {
+	rename := func(v *volume.Volume) { v.Name += "-migrated" }
+	saved, err := Decode([]byte(`{"copies":[{"volumes":[{"name":"a"},{"name":"b"}]}]}`), rename)
+	if err != nil || !slices.Equal(saved.Copies[0].Names(), []string{"a-migrated", "b-migrated"}) {
+		t.Errorf("got %+v: %v", saved.Copies, err)
 	}
 }
 
@@ -35,7 +44,7 @@ func TestMigrationsSeeTheBackupAsAStore(t *testing.T) {
 	saved, err := Decode([]byte(`{"format":1,"storeFormat":{"protocol":8,"migrations":3},"finished":["db"],
 		"services":[{"id":"b","serial":1,"retiredName":"db"},{"id":"a","serial":2}],
 		"bindings":[{"service":"db","slot":1,"volume":"data"}],
-		"records":[{"key":"config/old","value":"e30="},{"key":"network/n","value":"e30="}]}`))
+		"records":[{"key":"config/old","value":"e30="},{"key":"network/n","value":"e30="}]}`), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
