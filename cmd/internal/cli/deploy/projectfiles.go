@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -64,15 +63,6 @@ func (a *deployAttempt) untouchedUsersOf(volume string) (names []string) {
 	return names
 }
 
-// projectFilesConfigs is api.ProjectFilesConfigs for all of the stack's services.
-func (s *stackState) projectFilesConfigs() map[string]string {
-	configs := map[string]string{}
-	for _, service := range s.ownServices() {
-		maps.Copy(configs, api.ProjectFilesConfigs(service.Spec.TaskTemplate.ContainerSpec))
-	}
-	return configs
-}
-
 // writtenVolumes returns those of the volumes that no host would update, and a warning for each.
 func (d *deployer) writtenVolumes(ctx context.Context, stack *stackState, volumes []string) (written, warnings []string) {
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
@@ -123,7 +113,7 @@ func (d *deployer) verifyProjectFiles(ctx context.Context, stackName string, vol
 	}
 
 	var failures []string
-	configs := stack.projectFilesConfigs()
+	configs := api.ProjectFilesConfigsOf(stack.ownServices())
 	for _, binding := range stack.bindings {
 		config, isMounted := configs[binding.Volume]
 		if !isMounted || binding.Status != api.Bound || !slices.Contains(volumes, binding.Volume) {

@@ -1,7 +1,6 @@
 package planning
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -42,7 +41,7 @@ func (r *Rollout) hasEditedFilesOf(service api.ReleaseService) bool {
 // withPresentFiles returns a copy of a release that asks for the same files in some volumes as the stack's services do now.
 func withPresentFiles(state *State, release api.ReleaseSpec, volumes []string) *api.ReleaseSpec {
 	release.Services = slices.Clone(release.Services)
-	for volume, config := range presentFiles(state) {
+	for volume, config := range api.ProjectFilesConfigsOf(state.OwnServices()) {
 		if !slices.Contains(volumes, volume) {
 			continue
 		}
@@ -53,13 +52,4 @@ func withPresentFiles(state *State, release api.ReleaseSpec, volumes []string) *
 		}
 	}
 	return &release
-}
-
-// presentFiles is api.ProjectFilesConfigs for all of the stack's services.
-func presentFiles(state *State) map[string]string {
-	configs := map[string]string{}
-	for _, current := range state.OwnServices() {
-		maps.Copy(configs, api.ProjectFilesConfigs(current.Spec.TaskTemplate.ContainerSpec))
-	}
-	return configs
 }
