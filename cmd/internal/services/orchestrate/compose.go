@@ -38,8 +38,11 @@ func (c *stackCache) stackOf(s *object.Service) api.Stack {
 
 // rolloutOf returns the rollout that is changing a service, or nil: a deploy of its stack, or an operation that has a step for it.
 func (c *stackCache) rolloutOf(s *object.Service) *api.StackRollout {
-	isOfService := func(step api.ServiceProgress) bool { return step.Service == s.Spec.Name }
 	for _, record := range c.operations {
+		// Only the update of a secret or config goes on judging a service whose step is done.
+		isOfService := func(step api.ServiceProgress) bool {
+			return step.Service == s.Spec.Name && (!step.Done || record.Rollout.Verb == api.VerbUpdateContent)
+		}
 		if slices.ContainsFunc(record.Rollout.Services, isOfService) || slices.ContainsFunc(record.Rollout.Undone, isOfService) {
 			return record.Rollout
 		}

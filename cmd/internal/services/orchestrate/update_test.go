@@ -142,7 +142,8 @@ func TestOperationRollsBackFirst(t *testing.T) {
 	wantUpdate(t, w, "paused", "update paused due to failure or early termination of task #")
 	wantLive(t, w, "bystander", "1:n1:v1:running 2:n1:v1:running")
 
-	w.operations = nil
+	// Any other operation leaves a service to itself once its step is done.
+	rollout.Verb, rollout.Services[0].Done = api.VerbStart, true
 	w.run(time.Minute)
 	wantUpdate(t, w, "rollback_completed", "rollback completed")
 }
