@@ -144,6 +144,27 @@ func Ignored(ctx context.Context, root string, paths []string) map[string]bool {
 // CommitTimes returns the time of the last commit of each file below root that git has as it is, by its path. The path "." is root
 // itself, which may be a file. The time is zero for a commit without a parent, because all files of a shallow clone seem to come from one.
 func CommitTimes(ctx context.Context, root string) map[string]time.Time {
+	times := commitTimesInRepository(ctx, root)
+
+	// Git lists no files of a submodule or another nested repository.
+	_ = fs.WalkDir(os.DirFS(root), ".", func(name string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.Name() != ".git" {
+			return nil
+		}
+		if nested := filepath.Dir(name); nested != "." {
+			for path, committed := range commitTimesInRepository(ctx, filepath.Join(root, nested)) {
+				times[filepath.ToSlash(filepath.Join(nested, path))] = committed
+			}
+		}
+		if entry.IsDir() {
+			return fs.SkipDir
+		}
+		return nil
+	})
+	return times
+}
+
+func commitTimesInRepository(ctx context.Context, root string) map[string]time.Time {
 	isCommitted := map[string]bool{}
 	for _, path := range listBelow(ctx, root, "ls-tree", "-r", "HEAD") {
 		isCommitted[path] = true
@@ -202,8 +223,11 @@ func HidesEdits(ctx context.Context, root, commit string) bool {
 	return git.Run() != nil
 }
 
-// pathspec returns the directory in which to ask git about a file or directory, and its name there.
+// pathspec returns the directory in which to ask git about a file or directory, and its name there. A link stands for its target.
 func pathspec(root string) (dir, name string) {
+	if target, err := filepath.EvalSymlinks(root); err == nil {
+		root = target
+	}
 	if info, err := os.Stat(root); err == nil && info.IsDir() {
 		return root, "."
 	}

@@ -34,7 +34,8 @@ type HomeMount struct {
 	root       string // Path on this client
 	files      []file
 	isWritable bool
-	advice     string // continues "Path ... "
+	origin     string // continues "Path ... "
+	cures      string // the changes of the compose file that end a refusal
 	isNew      bool   // the stack runs without it, so nothing suggests that the home has these files
 }
 
@@ -59,8 +60,8 @@ func (tr *mountTranslator) addHomeMount(source fileTree, v types.ServiceVolumeCo
 	if !m.isWritable {
 		upload = "give the mount " + keyMount + ": copy"
 	}
-	m.advice = "is that of " + tr.site.Folder + " on " + tr.site.Home + ", which gets nothing from this folder: change it there, or " +
-		upload + " to upload it with each deploy; if this folder's does not matter, give the mount " + keyMount + ": host"
+	m.origin = "is that of " + tr.site.Folder + " on " + tr.site.Home + ", which gets nothing from this folder"
+	m.cures = upload + " to upload it with each deploy; if this folder's does not matter, give the mount " + keyMount + ": host"
 	if len(m.files) > 0 {
 		tr.needs.homeMounts = append(tr.needs.homeMounts, m)
 	}
@@ -193,21 +194,22 @@ func (a *Application) ReportHomeMount(ctx context.Context, m HomeMount, comparis
 
 	mayMissEdits := !comparison.isComplete && len(shared) > 0
 	mustArrive := !m.isWritable || slices.ContainsFunc(slices.Collect(maps.Values(editedAt)), a.isSinceDeploy)
+	advice := m.origin + ": change it there, or " + m.cures
 	switch {
 	case len(edited) > 0:
-		a.refuse("the changes to %s do not arrive, because the mounted %s %s", someBelow(m.Path, edited), m.Path, m.advice)
+		a.refuse("the changes to %s do not arrive, because the mounted %s %s", someBelow(m.Path, edited), m.Path, advice)
 	case mayMissEdits && m.isNew:
-		a.refuse("the files in %s do not arrive, because the new mount %s", m.Path, m.advice)
+		a.refuse("the files in %s do not arrive, because the new mount %s", m.Path, advice)
 	case mayMissEdits && mustArrive && len(a.deployed) > 0: // a stack without services cannot have a replica to ask
-		a.refuse("changes to %s would go unnoticed, because it is too large to compare or no replica shows it. The mounted one %s",
-			m.Path, m.advice)
+		a.refuse("changes to %s would go unnoticed, because it is too large to compare or no replica shows it. The mounted one %s: %s",
+			m.Path, m.origin, m.cures)
 	case len(undated) > 0 && checkout.HidesEdits(ctx, m.root, a.LastCommit):
 		a.Doubts = append(a.Doubts, fmt.Sprintf("the server has another version of %s, and this shallow clone cannot tell whether you have "+
-			"edited it: fetch the whole history. The mounted %s %s", someBelow(m.Path, undated), m.Path, m.advice))
+			"edited it: fetch the whole history. The mounted %s %s", someBelow(m.Path, undated), m.Path, advice))
 	case len(unsure) > 0:
-		a.AddUnapplied("the server has another version of %s, which stays. The mounted %s %s", someBelow(m.Path, unsure), m.Path, m.advice)
+		a.AddUnapplied("the server has another version of %s, which stays. The mounted %s %s", someBelow(m.Path, unsure), m.Path, advice)
 	case !comparison.isComplete && len(shared)+len(ignored) > 0:
-		a.AddUnapplied("cannot tell whether %s is as on the server. The mounted one %s", m.Path, m.advice)
+		a.AddUnapplied("cannot tell whether %s is as on the server. The mounted one %s", m.Path, advice)
 	}
 }
 
