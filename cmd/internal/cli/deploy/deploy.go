@@ -20,10 +20,6 @@ import (
 
 // This file has the main steps of a deploy. The client translates the compose files into a release, asks the daemon for a
 // plan (what would happen to each service), prints the plan, and submits the release.
-//
-// A release is one numbered version of a stack's services, and a rollout is the work of the cluster's leader to apply a
-// release. A stack's home is the host that stands in for compose's single machine. Its site is the home and the project's
-// folder there.
 
 // options are the command-line options, except for the options that select the compose files.
 type options struct {

@@ -16,8 +16,7 @@ import (
 	"github.com/minictl/minictl/runtime/image"
 )
 
-// A release is one numbered version of a stack's services. This file fills in the images of the release that a deploy is
-// about to submit.
+// This file fills in the images of the release that a deploy is about to submit.
 
 // imageResolver decides which image each service of a deploy runs, and pins the image: it adds a digest to the tag.
 //

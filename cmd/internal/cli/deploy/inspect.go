@@ -80,7 +80,6 @@ func (d *deployer) inspectHosts(ctx context.Context, stack *stackState, app *com
 }
 
 // planInspections decides which volumes and containers to ask each host about. The result is sorted by host name.
-// A binding is the cluster's record that ties a replica to one host's volume. It has nothing to do with a bind mount.
 func planInspections(stack *stackState, app *composefile.Application, bindings []composefile.VolumeBinding) []*hostInspection {
 	appVolumes := namedVolumes(app)
 	byHost := map[string]*hostInspection{}

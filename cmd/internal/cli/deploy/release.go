@@ -12,9 +12,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/requester"
 )
 
-// A release is one numbered version of a stack's services, and a rollout is the work of the cluster's leader to apply a
-// release. The claim is a lease that lets one client at a time deploy a stack.
-
 // rollback returns a stack to an earlier release. The number 0 selects the last successful release before the latest.
 func (d *deployer) rollback(ctx context.Context, stack *stackState, number int) error {
 	if err := d.claim.hold(ctx, stack, api.DeployNeeds{}); err != nil {

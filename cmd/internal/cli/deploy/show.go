@@ -17,8 +17,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/xcopies"
 )
 
-// This file prints a deploy's plan and its result. A release is one numbered version of a stack's services, and a rollout
-// is the work of the cluster's leader to apply a release.
+// This file prints a deploy's plan and its result.
 
 // showPlan prints the changes that a deploy will make. skipped lists the builds and pulls that a dry run has skipped.
 func (d *deployer) showPlan(stackName string, plan api.StackPlan, skipped []string, resources []resource, notes []string) {

@@ -12,8 +12,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
-// A release is one numbered version of a stack's services, and a rollout is the work of the cluster's leader to apply a
-// release. The client only watches: the rollout goes on without it.
+// The client only watches: the rollout goes on without it.
 
 const rolloutPollInterval = 50 * time.Millisecond
 

@@ -68,7 +68,6 @@ func CheckData(stackName string, inventory DataInventory, newSite api.StackSite,
 		newSite:         newSite,
 		plannedServices: servicesAfter(inventory.Services, p),
 	}
-	// A binding is the cluster's record that ties a replica to one host's volume.
 	oldBindings := c.bindingTable(c.Services)
 	c.checkAbandonedDirectories(p, oldBindings)
 	newBindings := c.plannedBindingTable()

@@ -13,9 +13,6 @@ import (
 	"github.com/minictl/minictl/runtime/volume"
 )
 
-// A binding is the cluster's record that ties a replica to one host's volume. The replica is then "bound", and runs only
-// on that host.
-
 // DataInventory is what the cluster knows about the location of data before a deploy. It is the input of CheckData,
 // which refuses a deploy that would separate a service from its data.
 type DataInventory struct {

@@ -24,9 +24,6 @@ import (
 // Most data is on one host, so a service can lose its data without any change to its mounts: by running on another host.
 // The checks in this file predict where the scheduler could place a service's replicas after a deploy, and compare those
 // hosts with the hosts that have the data. A mismatch is a storage switch, which needs the flag --switch-storage.
-//
-// A binding is the cluster's record that ties a replica to one host's volume. The scheduler keeps the replica there.
-// An instance is a volume on one particular host. Hosts can have unrelated instances of the same name.
 
 // maxReplicasChecked bounds the work for one service. Further replicas are assumed to be placed like the last one checked.
 const maxReplicasChecked = 100

@@ -15,9 +15,7 @@ import (
 // deployed again. If it would start without that data, they report a storage switch (addSwitch): a path that had
 // data would show other files. That refuses the deploy unless the user passes --switch-storage.
 //
-// An instance is a volume on one particular host. Hosts can have unrelated instances of the same name. A binding is the
-// cluster's record that ties a replica to one host's volume. Bindings outlive their service, so an instance's boundService
-// tells which removed service has used it.
+// Bindings outlive their service, so an instance's boundService tells which removed service has used it.
 
 // checkLeftoverVolumes reports the volumes that a removed service has left, and that the new service of the same name
 // seems to replace with other volumes. newVolumes names the new service's volumes that do not exist yet.
