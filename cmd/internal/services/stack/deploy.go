@@ -343,7 +343,7 @@ func (s *Stacks) checkPlatformsAndData(ctx context.Context, d *planning.Deployme
 	return result, nil
 }
 
-// startRollout adds the deployment's release, rollout and plan to d.history, in memory. The leader begins its work once
+// startRollout adds the deployment's release, rollout and plan to d.History, in memory. The leader begins its work once
 // the caller has stored that history. needsRollout is false if the stack is up to date and there is nothing to store.
 func (s *Stacks) startRollout(d *planning.Deployment) (needsRollout bool, err error) {
 	auth, err := s.sealRegistryAuth(d.Req.Auth)

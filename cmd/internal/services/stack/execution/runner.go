@@ -147,6 +147,19 @@ func (r *rolloutRunner) loadOwnRecord(ctx context.Context, fresh bool) (*records
 	return r.records().LoadRecord(ctx, r.stackName, fresh)
 }
 
+// save stores h. It fails if somebody else has written the record, such as a new leader.
+func (r *rolloutRunner) save(ctx context.Context, h *records.History) error {
+	txn, err := h.SaveTxn()
+	if err != nil {
+		return err
+	}
+	rev, err := r.store().Txn(ctx, txn)
+	if err == nil {
+		h.Rev = rev
+	}
+	return err
+}
+
 // isActiveIn reports whether the runner's rollout is still in progress according to a stack's record.
 func (r *rolloutRunner) isActiveIn(h *records.History) bool {
 	return h.HasActiveRollout() && h.Rollout.ID == r.rolloutID
@@ -202,11 +215,7 @@ func (r *rolloutRunner) failWithoutPlan(ctx context.Context, h *records.History,
 	_ = r.records().LoadSpecs(ctx, h) // The specs are needed only for pruning. A damaged release must not keep the rollout active.
 	h.SetRolloutState(api.ReleaseFailed)
 
-	txn, err := h.SaveTxn()
-	if err != nil {
-		return err
-	}
-	if _, err := r.store().Txn(ctx, txn); err != nil {
+	if err := r.save(ctx, h); err != nil {
 		return err
 	}
 	r.Log.Warn("a rollout has failed", "stack", r.stackName, "release", h.Rollout.Release, "err", cause)
@@ -264,13 +273,7 @@ func (r *rolloutRunner) saveProgress(ctx context.Context, state *planning.State,
 		// The record is up to date.
 		return nil
 	}
-
-	txn, err := h.SaveTxn()
-	if err != nil {
-		return err
-	}
-	_, err = r.store().Txn(ctx, txn)
-	return err
+	return r.save(ctx, h)
 }
 
 // finishPhase records the end of the current phase in h. A failed deploy goes on to its rollback, if it has one. In any

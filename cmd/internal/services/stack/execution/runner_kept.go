@@ -56,13 +56,8 @@ func (r *rolloutRunner) keepMoreServices(ctx context.Context, state *planning.St
 	if err := planning.SetRolloutPlan(h, &shorter); err != nil {
 		return true, err
 	}
-	txn, err := h.SaveTxn()
-	if err != nil {
-		return true, err
-	}
 	r.phase = "" // the next pass loads the plan that the store has, whatever becomes of this write
-	_, err = r.store().Txn(ctx, txn)
-	return true, err
+	return true, r.save(ctx, h)
 }
 
 // excusesFailure reports whether a rollback has written all of its specs, and its failure may only be that of a replica which is

@@ -78,7 +78,7 @@ func (r *rolloutRunner) restartReplicas(ctx context.Context, state *planning.Sta
 // finishOperation records the end of an operation's phase in h. After the services of a removal, it removes the rest.
 func (r *rolloutRunner) finishOperation(ctx context.Context, state *planning.State, h *records.History, failure error) error {
 	if failure == nil && r.plan.Removal != nil {
-		save := func(ctx context.Context) error { return r.saveReport(ctx, h) }
+		save := func(ctx context.Context) error { return r.save(ctx, h) }
 		var interruption error
 		failure, interruption = r.Remover.Remove(api.WithRequester(ctx, r.plan.Requester), r.stackName, r.plan, h.Rollout, save)
 		if interruption != nil {
@@ -107,17 +107,4 @@ func (r *rolloutRunner) finishOperation(ctx context.Context, state *planning.Sta
 	r.Log.Info("an operation has failed", "stack", r.stackName, "verb", h.Rollout.Verb, "err", h.Rollout.Error)
 	h.SetRolloutState(api.ReleaseFailed)
 	return nil
-}
-
-// saveReport stores h in the middle of a pass. It fails if somebody else has written the record, such as a new leader.
-func (r *rolloutRunner) saveReport(ctx context.Context, h *records.History) error {
-	txn, err := h.SaveTxn()
-	if err != nil {
-		return err
-	}
-	rev, err := r.store().Txn(ctx, txn)
-	if err == nil {
-		h.Rev = rev
-	}
-	return err
 }

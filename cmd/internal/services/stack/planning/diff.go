@@ -20,10 +20,10 @@ import (
 // reasonStarts is the plan's line for a stopped service that a deploy starts.
 const reasonStarts = "it is stopped, and starts"
 
-// Diff compares two specs of a service, and returns one line for each setting that is added (+), changed (~) or removed
+// diff compares two specs of a service, and returns one line for each setting that is added (+), changed (~) or removed
 // (-). No lines mean that the specs are equivalent. The lines show values only for the image, the number of replicas
 // and the HTTP routes, because any other value may be a secret.
-func Diff(oldSpec, newSpec swarm.ServiceSpec) []string {
+func diff(oldSpec, newSpec swarm.ServiceSpec) []string {
 	oldSettings := settingsOf(oldSpec)
 	newSettings := settingsOf(newSpec)
 
@@ -282,7 +282,7 @@ func DescribeUpdate(before, after swarm.ServiceSpec) string {
 	delete(after.Labels, api.LabelStopped)
 
 	verb := "update"
-	differences := strings.Join(Diff(before, after), ", ")
+	differences := strings.Join(diff(before, after), ", ")
 	isRestarted := before.TaskTemplate.ForceUpdate != after.TaskTemplate.ForceUpdate
 	switch {
 	case isStopped && !wasStopped:

@@ -68,5 +68,5 @@ func (s *State) changesTo(current *swarm.Service, desired swarm.ServiceSpec) []s
 			delete(desired.Labels, key)
 		}
 	}
-	return Diff(present, desired)
+	return diff(present, desired)
 }

@@ -82,7 +82,7 @@ func TestMissingLabelsAreFilledIn(t *testing.T) {
 }
 
 func TestDiffNamesRestartUnhealthy(t *testing.T) {
-	got := Diff(want("web", rules("5m0s")).Spec, want("web", rules("never")).Spec)
+	got := diff(want("web", rules("5m0s")).Spec, want("web", rules("never")).Spec)
 	if !slices.Equal(got, []string{"~ x-restart-unhealthy: 5m0s → never"}) {
 		t.Errorf("got %q", got)
 	}

@@ -134,7 +134,7 @@ func (p Plan) stepFor(state *State, desired api.ReleaseService, recreate bool) S
 		// An update cannot change a service's mode.
 		return Step{Action: replace, ReleaseService: desired, Reasons: changes, ReplacesContainers: true}
 	case len(changes) > 0:
-		containerChanges := Diff(state.containerSettings(current.Spec), state.containerSettings(desired.Spec))
+		containerChanges := diff(state.containerSettings(current.Spec), state.containerSettings(desired.Spec))
 		st := Step{Action: update, ReleaseService: desired, Reasons: changes, ReplacesContainers: len(containerChanges) > 0}
 		st.StartsStopped = startsStopped && !st.ReplacesContainers
 		if !st.ReplacesContainers && restartReason == "" {
@@ -174,7 +174,7 @@ func (p Plan) restartReason(state *State, current *swarm.Service, desired api.Re
 	// A paused update is tried again. Another spec needs no such help, and a rollback must find the earlier containers up to date.
 	if verdict.IsPaused(current.UpdateStatus) {
 		unforced := withRestartCounter(current.Spec, desired.Spec, false)
-		if len(Diff(state.containerSettings(current.Spec), state.containerSettings(unforced))) == 0 {
+		if len(diff(state.containerSettings(current.Spec), state.containerSettings(unforced))) == 0 {
 			return reasonStopped
 		}
 	}

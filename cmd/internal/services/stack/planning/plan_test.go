@@ -28,7 +28,7 @@ func TestDiffIgnoresWhatTheDaemonAdds(t *testing.T) {
 	task.RestartPolicy = &swarm.RestartPolicy{Condition: "any", MaxAttempts: new(uint64)}
 	task.Placement = &swarm.Placement{Platforms: []swarm.Platform{{OS: "linux"}}}
 
-	if changes := Diff(stored, sent); len(changes) > 0 {
+	if changes := diff(stored, sent); len(changes) > 0 {
 		t.Errorf("changes: %q", changes)
 	}
 }
@@ -51,7 +51,7 @@ func TestDiffNamesChangesWithoutTheirValues(t *testing.T) {
 		"~ command", "~ environment PASSWORD", "~ image: app:1 → app:2@0123456789ab", "~ label auth", "- mount /old", "+ read_only",
 		"~ replicas: 1 → 0", "~ shm_size",
 	}
-	if got := Diff(was, now); !slices.Equal(got, expected) {
+	if got := diff(was, now); !slices.Equal(got, expected) {
 		t.Errorf("got  %q\nwant %q", got, expected)
 	}
 }

@@ -55,7 +55,7 @@ func withUntouchedServices(state *State, release api.ReleaseSpec, toRemove []str
 			// Only releases record these. The service itself does not.
 			service.DependsOn = recorded.DependsOn
 			service.HasGivenConstraints = recorded.HasGivenConstraints
-			if len(Diff(service.Spec, recorded.Spec)) == 0 {
+			if len(diff(service.Spec, recorded.Spec)) == 0 {
 				// The recorded spec lacks the defaults that the daemon has added, which sameRelease would take for changes.
 				service.Spec = recorded.Spec
 			}

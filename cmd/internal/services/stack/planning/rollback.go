@@ -8,7 +8,7 @@ import (
 )
 
 // RollbackPlan records how to undo a rollout. It is computed and stored before the rollout changes any service. If the
-// rollout fails, the method steps selects the entries that are needed, which depends on how far the rollout has come.
+// rollout fails, the method Steps selects the entries that are needed, which depends on how far the rollout has come.
 type RollbackPlan struct {
 	// Site is the host and the folder that held the project's files before the rollout.
 	Site api.StackSite `json:",omitzero"`

@@ -170,7 +170,7 @@ func (s *State) stopsReplicas(st Step) bool {
 		return st.Action != keep
 	}
 
-	changesContainers := len(Diff(s.containerSettings(current), s.containerSettings(st.Spec))) > 0
+	changesContainers := len(diff(s.containerSettings(current), s.containerSettings(st.Spec))) > 0
 	scalesDown := ReplicasOf(st.Spec) < ReplicasOf(current) || st.Spec.Labels[api.LabelStopped] != ""
 	return changesContainers || scalesDown || s.forcesRestart(&st)
 }

@@ -29,7 +29,7 @@ type Rollout struct {
 	tracker      verdict.Tracker
 	earlierTasks []string // IDs of the tasks that had ended when the plan was made
 	hasObserved  bool     // observe has run on this leader
-	// EarlierSpecs are the services of the last successful release that the rollout changes. isUndo is set if it returns to them.
+	// EarlierSpecs are the services of the last successful release that the rollout changes. IsUndo is set if it returns to them.
 	EarlierSpecs []api.ReleaseService
 	IsUndo       bool
 
@@ -424,7 +424,7 @@ func FindProgress(entries []api.ServiceProgress, service string) *api.ServicePro
 	return xslices.Find(entries, func(entry *api.ServiceProgress) bool { return entry.Service == service })
 }
 
-// ToAPI returns one entry for each element of r.services, in the same order. recorded holds the entries stored so far.
+// ToAPI returns one entry for each element of r.Services, in the same order. recorded holds the entries stored so far.
 func (r *Rollout) ToAPI(recorded []api.ServiceProgress) []api.ServiceProgress {
 	var entries []api.ServiceProgress
 	for _, progress := range r.Services {

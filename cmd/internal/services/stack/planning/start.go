@@ -29,7 +29,7 @@ type RolloutPlan struct {
 	DataGuard *DataGuard `json:",omitempty"`
 	// Baseline holds the routes that answered before the rollout, and must answer after it.
 	Baseline verdict.Baseline `json:"RouteAnswers,omitempty"`
-	// UpgradesDatabase gives those routes more time: see upgradesDatabase.
+	// UpgradesDatabase gives those routes more time, because a database may count as ready while it converts its files.
 	UpgradesDatabase bool `json:",omitempty"`
 
 	// ClaimToken identifies the claim (the lease on the stack) of the client that has requested the rollout.
@@ -142,7 +142,7 @@ func SetRolloutPlan(h *records.History, p *RolloutPlan) error {
 		return err
 	}
 
-	// If this rollout supersedes another, setRolloutState has queued a deletion of the same key.
+	// If this rollout supersedes another, SetRolloutState has queued a deletion of the same key.
 	h.PendingOps = slices.DeleteFunc(h.PendingOps, func(op store.Op) bool { return op.Key == put.Key })
 	h.PendingOps = append(h.PendingOps, put)
 	return nil

@@ -91,7 +91,7 @@ func sameVersion(a, b swarm.ServiceSpec) bool {
 	delete(a.Labels, api.LabelStopped)
 	delete(b.Labels, api.LabelStopped)
 	a.Mode = b.Mode
-	return len(Diff(a, b)) == 0
+	return len(diff(a, b)) == 0
 }
 
 // withVerifiedServices returns a copy of a rollback's baseline in which each unverified service has its last verified spec, if any.

@@ -21,7 +21,7 @@ type History struct {
 
 	UnsavedSpecs []int      // numbers of the releases whose specs SaveTxn must write
 	PendingOps   []store.Op // further operations that SaveTxn must include
-	// PendingConds must hold for pendingOps.
+	// PendingConds must hold for PendingOps.
 	PendingConds []store.Cond
 }
 

@@ -138,13 +138,9 @@ func (s *Store) LoadClaim(ctx context.Context, name string) (claim api.StackClai
 // KeyOperationPlan, followed by a rollout's ID, is the store key of the RolloutPlan of an operation that is under way.
 const KeyOperationPlan = "stack-operation-plan/"
 
-// JoinTxns returns a transaction with the conditions and writes of both. If both write a key, the second wins.
+// JoinTxns returns a transaction with the conditions and writes of both.
 func JoinTxns(first, second store.Txn) store.Txn {
-	isOverwritten := func(op store.Op) bool {
-		return slices.ContainsFunc(second.Then, func(later store.Op) bool { return later.Key == op.Key })
-	}
-	kept := slices.DeleteFunc(slices.Clone(first.Then), isOverwritten)
-	return store.Txn{If: slices.Concat(first.If, second.If), Then: append(kept, second.Then...)}
+	return store.Txn{If: slices.Concat(first.If, second.If), Then: slices.Concat(first.Then, second.Then)}
 }
 
 // LoadOperation reads an operation's record.
