@@ -271,6 +271,30 @@ func TestRestartKeepsTheContainers(t *testing.T) {
 	})
 }
 
+func TestRestartFindsTheReplicasOfAServiceThatHasJoinedTheStack(t *testing.T) {
+	t.Parallel()
+	simulateApplication(t, func(t *testing.T, a *application) {
+		a.ends(a.submit(api.StackDeploy{Spec: appRelease("1")}), api.ReleaseDeployed, "1")
+		spec := idle("1")
+		spec.Labels, spec.Mode = nil, swarm.ServiceMode{}
+		spec.TaskTemplate.ContainerSpec.Labels = map[string]string{api.LabelOwnNames: "true"}
+		if _, err := a.manager().control.ServiceCreate(t.Context(), spec, api.ServiceOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		a.pass(10 * time.Second)
+		a.updateService(spec.Name, api.ServiceOptions{}, func(spec *swarm.ServiceSpec) {
+			spec.Labels = map[string]string{api.LabelStack: "app"}
+		})
+		a.pass(time.Second)
+
+		a.succeeds(a.operate(api.StackOperation{Stack: "app", Verb: api.VerbRestart, Services: []string{spec.Name}}))
+		tasks, err := object.Tasks(t.Context(), a.leader().cluster.LocalStore.Store(), store.ReadFromLeader)
+		if !slices.ContainsFunc(tasks, func(task *object.Task) bool { return task.Name == spec.Name && task.Status.Run > 0 }) {
+			t.Errorf("the replica has not restarted: %v\n%s", err, a.s)
+		}
+	})
+}
+
 func TestChangesOfAStackTakeTurns(t *testing.T) {
 	t.Parallel()
 	simulateApplication(t, func(t *testing.T, a *application) {

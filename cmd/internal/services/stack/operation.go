@@ -104,11 +104,7 @@ func (s *Stacks) planOperation(ctx context.Context, req api.StackOperation) (ope
 	if err != nil {
 		return operation{}, err
 	}
-	tasks, err := object.Tasks(ctx, s.store(), store.ReadLocal)
-	if err != nil {
-		return operation{}, err
-	}
-	steps, err := planning.NewOperationPlan(state, tasks, req)
+	steps, err := planning.NewOperationPlan(state, req)
 	if err != nil {
 		return operation{}, err
 	}

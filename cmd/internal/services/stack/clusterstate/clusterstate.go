@@ -59,7 +59,10 @@ func (r Reader) Load(ctx context.Context, name string) (*planning.State, error) 
 		state.Stored[service.ID] = service.Service
 		state.ReplicaCounts[service.ID] = service.Replicas
 	}
-	state.Tasks = xslices.Filter(cluster.Tasks, func(task *object.Task) bool { return name == "" || state.Owns(task.Labels) })
+	state.Tasks = xslices.Filter(cluster.Tasks, func(task *object.Task) bool {
+		service := state.Stored[task.Service] // a task keeps its labels if its service joins the stack
+		return name == "" || state.Owns(task.Labels) || service != nil && state.Owns(service.Spec.Labels)
+	})
 
 	state.ClosedPorts = r.ClosedPorts(ctx)
 	if r.Witnesses != nil {

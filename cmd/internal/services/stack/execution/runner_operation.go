@@ -9,7 +9,6 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
-	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
 	"github.com/minictl/minictl/cmd/internal/services/stack/records"
 )
@@ -59,12 +58,7 @@ func (r *rolloutRunner) restartReplicas(ctx context.Context, state *planning.Sta
 		if !p.Begun || p.Done || p.Failed != nil || len(p.Edit.Restarts) == 0 {
 			continue
 		}
-		tasks, err := object.Tasks(ctx, r.store(), store.ReadLocal)
-		if err != nil {
-			return err
-		}
-
-		next, warnings := p.NextRestart(state, tasks)
+		next, warnings := p.NextRestart(state)
 		r.warnings = append(r.warnings, warnings...)
 		if next != nil {
 			if err := r.Services.WithGuard(r.phaseGuard).TaskRestart(ctx, next); err != nil {

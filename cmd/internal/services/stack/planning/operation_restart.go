@@ -14,10 +14,10 @@ import (
 
 // NextRestart returns the task to restart now, if any, and updates IsRestarting. It is derived from the stored tasks alone, so that a new
 // leader restarts none twice. A replica that cannot come back is neither ended nor waited for, and gets a warning.
-func (p *StepProgress) NextRestart(state *State, tasks []*object.Task) (next *object.Task, warnings []string) {
+func (p *StepProgress) NextRestart(state *State) (next *object.Task, warnings []string) {
 	p.IsRestarting = true
 	for _, run := range p.Edit.Restarts {
-		ofReplica := xslices.Filter(tasks, func(t *object.Task) bool { return t.Service == p.ID && t.Place() == run.Place })
+		ofReplica := xslices.Filter(state.Tasks, func(t *object.Task) bool { return t.Service == p.ID && t.Place() == run.Place })
 		oldRun := slices.IndexFunc(ofReplica, run.awaitsRestart)
 		if len(ofReplica) == 0 || oldRun < 0 && slices.ContainsFunc(ofReplica, run.isSucceededBy) {
 			continue

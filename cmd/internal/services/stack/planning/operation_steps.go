@@ -60,8 +60,8 @@ func (st Step) shortName() string {
 	return strings.TrimPrefix(st.Spec.Name, st.Spec.Labels[api.LabelStack]+"_")
 }
 
-// NewOperationPlan returns the steps of an operation, each after those that it waits for. tasks are the stored tasks.
-func NewOperationPlan(state *State, tasks []*object.Task, req api.StackOperation) (Plan, error) {
+// NewOperationPlan returns the steps of an operation, each after those that it waits for.
+func NewOperationPlan(state *State, req api.StackOperation) (Plan, error) {
 	chosen := &api.ReleaseSpec{}
 	for _, service := range state.OwnServices() {
 		if slices.Contains(req.Services, service.Spec.Name) || req.Removal != nil && req.Removal.All {
@@ -87,7 +87,7 @@ func NewOperationPlan(state *State, tasks []*object.Task, req api.StackOperation
 		st.ReleaseService = service
 		st.ID = current.Service.ID
 		if st.Action == start && req.Verb == api.VerbRestart && !st.Edit.Renews {
-			st.Edit.Restarts = state.runsOf(st.ID, tasks)
+			st.Edit.Restarts = state.runsOf(st.ID)
 		}
 		steps = append(steps, st)
 	}
@@ -164,9 +164,9 @@ func (s *State) rolloutOf(name string) api.Rollout {
 
 // runsOf returns the present runs of a service's replicas on the hosts that are up. Those that do not serve come first, so that a
 // restart does not begin with the only one that does.
-func (s *State) runsOf(serviceID string, tasks []*object.Task) []replicaRun {
+func (s *State) runsOf(serviceID string) []replicaRun {
 	var idle, serving []replicaRun
-	for _, t := range slices.SortedFunc(slices.Values(tasks), object.Older) {
+	for _, t := range slices.SortedFunc(slices.Values(s.Tasks), object.Older) {
 		if t.Service != serviceID || !t.Wanted() || t.Ended() || !s.IsUp(t.Node) {
 			continue
 		}

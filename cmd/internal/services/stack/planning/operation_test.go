@@ -24,7 +24,7 @@ func operationOn(verb api.Verb, services ...api.ReleaseService) api.StackOperati
 
 func trackOperation(t *testing.T, state *State, req api.StackOperation) *Rollout {
 	t.Helper()
-	steps, err := NewOperationPlan(state, nil, req)
+	steps, err := NewOperationPlan(state, req)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -90,7 +90,7 @@ func TestStopMeetsAStartByTheUser(t *testing.T) {
 func TestNewLeaderKnowsWhatIsDone(t *testing.T) {
 	seed, web := want("seed", noRestart), want("web", after("seed", api.ConditionStarted))
 	state := stackOf(swarm.TaskStateFailed, seed, web)
-	steps, err := NewOperationPlan(state, nil, operationOn(api.VerbResume, seed, web))
+	steps, err := NewOperationPlan(state, operationOn(api.VerbResume, seed, web))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -178,7 +178,7 @@ func TestStartAfterCreateDoesNotPassOverAMigration(t *testing.T) {
 		req := operationOn(api.VerbStart, migrate, web)
 		req.Named = tc.named
 
-		steps, err := NewOperationPlan(state, nil, req)
+		steps, err := NewOperationPlan(state, req)
 		got := fmt.Sprint(err)
 		if err == nil {
 			got = string(steps.Step("migrate").Action)
@@ -191,7 +191,7 @@ func TestStartAfterCreateDoesNotPassOverAMigration(t *testing.T) {
 
 func TestOperationRefusesACycle(t *testing.T) {
 	a, b := want("a", after("b", api.ConditionStarted)), want("b", after("a", api.ConditionStarted))
-	if _, err := NewOperationPlan(stackOf(swarm.TaskStateRunning, a, b), nil, operationOn(api.VerbStop, a, b)); err == nil {
+	if _, err := NewOperationPlan(stackOf(swarm.TaskStateRunning, a, b), operationOn(api.VerbStop, a, b)); err == nil {
 		t.Error("the operation would never end")
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/filters"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
 // This file has the calls through which a removal finds and removes what a stack has on each host.
@@ -76,14 +77,11 @@ func (h Host) listContainers(ctx context.Context, stack string) ([]hostContainer
 	var found []hostContainer
 	for _, c := range all {
 		found = append(found, hostContainer{
-			ID: c.ID, Name: containerName(c), Service: c.Labels[labelServiceID], OneOff: c.Labels[api.LabelComposeOneOff] == "True",
+			ID: c.ID, Name: containerName(c), Service: c.Labels[object.LabelService], OneOff: c.Labels[api.LabelComposeOneOff] == "True",
 		})
 	}
 	return found, err
 }
-
-// labelServiceID is docker's label on the container of a replica.
-const labelServiceID = "com.docker.swarm.service.id"
 
 func containerName(c container.Summary) string {
 	if len(c.Names) == 0 {
