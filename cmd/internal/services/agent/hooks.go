@@ -18,7 +18,6 @@ import (
 func (r *runner) runPostStart(ctx context.Context, t *object.Task, o observed) (hasRun bool) {
 	// An adopted container was already reported as running by an earlier daemon, so its hooks have finished.
 	isAdopted := r.startedAt.IsZero() && r.reported.State == swarm.TaskStateRunning
-	// r.fault.why is the runner's reason for stopping the container, and empty while it has none.
 	keepsRunning := o.alive() && t.Wanted() && !t.Ended() && !r.fault.exists()
 	// r.hookedStart is the container's start time for which the hooks have last run.
 	isDue := keepsRunning && !isAdopted && !o.started.Equal(r.hookedStart)

@@ -47,16 +47,13 @@ func (r *runner) adoptLaterRun(t *object.Task) {
 }
 
 // adoptAnnouncedRun takes over the run that an earlier daemon has begun and could not report, as when there was no leader.
-func (r *runner) adoptAnnouncedRun(ctx context.Context) {
+func (r *runner) adoptAnnouncedRun() {
 	announced := r.a.cfg.Crashes.ContainerAnnouncedRun(r.container)
 	if announced == nil || announced.Run <= r.reported.Run {
 		return
 	}
 	r.reported = *announced
 	r.a.reporter.put(r.id, r.reported)
-	if o, err := r.observe(ctx); err == nil && o.alive() {
-		r.hookedStart = o.started // that daemon has run post_start
-	}
 }
 
 // handleEnd handles the end of a task's run, and a user's start. end is the status that the runner is about to report, which

@@ -98,7 +98,7 @@ func (r *runner) begin(ctx context.Context) (*object.Task, context.Context, cont
 // run reconciles until the task is deleted and its container removed.
 func (r *runner) run(ctx context.Context) {
 	defer r.deadline.stop()
-	r.adoptAnnouncedRun(ctx)
+	r.adoptAnnouncedRun()
 	for ctx.Err() == nil {
 		t, work, cancel := r.begin(ctx)
 		if t == nil {
