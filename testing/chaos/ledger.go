@@ -28,6 +28,9 @@ func (w *world) setUpLedger(ctx context.Context) error {
 	c := spec.TaskTemplate.ContainerSpec
 	c.Command, c.Mounts = []string{"sh", "-c", ledgerScript}, []mount.Mount{{Type: mount.TypeVolume, Source: ledger, Target: "/data"}}
 	c.StopSignal, c.StopGracePeriod = "TERM", new(2*time.Second) // it writes until it is killed
+
+	// The backlog of nc is 2. With SYN cookies, a client that overflows it can be left with a connection that the ledger has never had.
+	c.Sysctls = map[string]string{"net.ipv4.tcp_syncookies": "0"}
 	if err := w.daemons[0].call(ctx, "POST", "/services/create", spec, nil); err != nil {
 		return err
 	}
