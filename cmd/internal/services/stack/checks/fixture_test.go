@@ -26,12 +26,6 @@ func want(name string, changes ...func(*api.ReleaseService)) api.ReleaseService 
 	return s
 }
 
-func after(name string, condition api.Condition) func(*api.ReleaseService) {
-	return func(s *api.ReleaseService) {
-		s.DependsOn = append(s.DependsOn, api.Dependency{Service: name, Condition: condition, Required: true})
-	}
-}
-
 func withData(s *api.ReleaseService) {
 	s.Spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: "data", Target: "/data"}}
 }
