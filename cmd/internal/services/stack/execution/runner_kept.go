@@ -22,7 +22,9 @@ const ordinaryStart = 15 * time.Second
 // delaysRollback reports whether a rollout that has failed must wait before its rollback begins. It begins no step meanwhile.
 func (r *rolloutRunner) delaysRollback(state *planning.State, failure error, now time.Time) bool {
 	cause, isOfService := errors.AsType[*planning.ServiceError](failure)
-	if r.plan.Rollback == nil || !isOfService || cause.Code == api.VerdictStillStarting {
+	content := r.plan.Content()
+	rollsBack := r.plan.Rollback != nil || content != nil && !content.IsRollingBack()
+	if !rollsBack || !isOfService || cause.Code == api.VerdictStillStarting {
 		return false // after a timeout, the replicas have had their time
 	}
 	if r.delayedFailure == nil {
