@@ -59,8 +59,8 @@ func (ms *Members) SwarmUpdate(ctx context.Context, version uint64, spec swarm.S
 
 // setFailoverDelay changes that setting alone.
 func (ms *Members) setFailoverDelay(ctx context.Context, delay time.Duration) error {
-	if delay < time.Second || delay > api.MaxFailoverDelay {
-		return apierror.Invalid("invalid failover delay %s (three dispatcher heartbeats): use a duration from 1s to 24h, such as 30s or 2m", delay)
+	if err := checkFailoverDelay(delay); err != nil {
+		return err
 	}
 
 	ctx, cancel := ms.cfg.Quorum.WithLeader(ctx)
@@ -72,6 +72,18 @@ func (ms *Members) setFailoverDelay(ctx context.Context, delay time.Duration) er
 	}
 	settings.Spec.Dispatcher.HeartbeatPeriod = delay / api.MissedHeartbeats
 	return ms.SwarmUpdate(ctx, ms.metaOf(settings).Version.Index, settings.Spec)
+}
+
+func checkFailoverDelay(delay time.Duration) error {
+	if delay < time.Second || delay > api.MaxFailoverDelay {
+		return apierror.Invalid("invalid failover delay %s (three dispatcher heartbeats): use a duration from 1s to 24h, such as 30s or 2m", delay)
+	}
+	return nil
+}
+
+// failoverDelayOf returns the delay that Docker's form of the settings asks for, or 0 for the default.
+func failoverDelayOf(spec swarm.Spec) time.Duration {
+	return (api.MissedHeartbeats * spec.Dispatcher.HeartbeatPeriod).Round(time.Millisecond)
 }
 
 // setFastPath changes that setting alone.
@@ -111,8 +123,7 @@ func (ms *Members) initSettings(ctx context.Context, spec swarm.Spec) error {
 
 // withSpec returns the settings with what a request in Docker's form has chosen.
 func withSpec(s object.Settings, spec swarm.Spec) object.Settings {
-	period := min(max(spec.Dispatcher.HeartbeatPeriod, 0), api.MaxFailoverDelay/api.MissedHeartbeats)
-	s.ChosenFailoverDelay = (api.MissedHeartbeats * period).Round(time.Millisecond)
+	s.ChosenFailoverDelay = failoverDelayOf(spec)
 	s.Spec = spec
 	s.Spec.Dispatcher.HeartbeatPeriod = 0
 	return s
@@ -169,6 +180,11 @@ func checkSettings(s swarm.Spec) error {
 		return apierror.Unsupported("--autolock is not supported; keep the daemon's data directory on an encrypted disk instead")
 	}
 
+	if s.Dispatcher.HeartbeatPeriod != 0 {
+		if err := checkFailoverDelay(failoverDelayOf(s)); err != nil {
+			return err
+		}
+	}
 	if d := s.TaskDefaults.LogDriver; d != nil {
 		return container.CheckLog(mobycontainer.LogConfig{Type: d.Name, Config: d.Options})
 	}
