@@ -75,7 +75,9 @@ func upgradeStack(t *testing.T) {
 		wantMatch(t, "an unchanged deploy", p.run(h, 0, "minictl deploy"), `no changes`)
 	}
 	wantMatch(t, "a build", p.run(h1, 0, "minictl deploy --build"), `no changes`)
-	wantMatch(t, "another checkout", p.run(h1, 0, "cp -r . ../ci && cd ../ci && chmod -R g-w . && chown -R 1001 . && minictl deploy -p shop"), `no changes`)
+	// No running replica shows ./gate. Without git, new times of its files would count as edits that do not arrive.
+	const checkOut = "cp -r . ../ci && cp -a gate ../ci && cd ../ci && chmod -R g-w . && chown -R 1001 ."
+	wantMatch(t, "another checkout", p.run(h1, 0, checkOut+" && minictl deploy -p shop"), `no changes`)
 	wantMatch(t, "the history after deploys", p.run(h2, 0, history), `(?m)^2 deployed\n1 deployed\n\z`)
 	wantSameTasks("after deploys")
 
