@@ -32,6 +32,7 @@ func upgradeStack(t *testing.T) {
 	remote.run(h1, 0, w.old+" --node host2 deploy")
 
 	p.run(h1, 0, "chmod -R g+w . && VERSION=1 "+w.old+" deploy && "+w.old+" deploy")
+	p.run(h1, 0, "touch -r gate/1 gate/log") // the lab's hosts share the folder, so on h2 the migration's log would pass for an edit
 
 	tasks := func(service string) []string {
 		return slices.Sorted(slices.Values(lines(h1.MustMinictl("service", "ps", "-q", service))))
