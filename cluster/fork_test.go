@@ -441,7 +441,11 @@ func TestVotersGoBackAndOnlyElect(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		all := managers(t, 3)
 		a, b, c := all[1], all[2], all[0]
-		revertA, revertB := a.snapshotDisk(t), b.snapshotDisk(t)
+
+		// One at a time, so that c stays the leader. Otherwise its own election would be what a and b lack first.
+		revertA := a.snapshotDisk(t)
+		agree(t, all...)
+		revertB := b.snapshotDisk(t)
 		agree(t, all...)
 		c.create(t, "service/1", "service/2", "service/3")
 
