@@ -2,7 +2,6 @@ package stackfile
 
 import (
 	"cmp"
-	"slices"
 	"strings"
 
 	"github.com/docker/cli/cli/compose/convert"
@@ -11,6 +10,8 @@ import (
 	"github.com/docker/cli/cli/compose/types"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/sirupsen/logrus"
+
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 )
 
 // Outlines returns the services' specs without their configs and the IDs of their secrets. It leaves out what cannot be converted,
@@ -57,10 +58,9 @@ func (s *Stack) Needs(stack string, environ []string) (needs Needs, err error) {
 			}
 		}
 	}
-	for _, names := range []*[]string{&needs.Networks, &needs.Secrets, &needs.Configs} {
-		slices.Sort(*names)
-		*names = slices.Compact(*names)
-	}
+	needs.Networks = xslices.SortedUnique(needs.Networks)
+	needs.Secrets = xslices.SortedUnique(needs.Secrets)
+	needs.Configs = xslices.SortedUnique(needs.Configs)
 
 	namespace := convert.NewNamespace(stack)
 	if _, err := convert.Secrets(namespace, config.Secrets); err != nil {
