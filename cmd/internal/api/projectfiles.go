@@ -1,6 +1,7 @@
 package api
 
 import (
+	"encoding/json"
 	"maps"
 	"slices"
 	"strings"
@@ -13,27 +14,27 @@ import (
 )
 
 // A volume that stands for a path of a project follows the edits of that path, until a container writes to it. The edited files are
-// a gzipped tar archive in a config, to which all services that mount the volume refer. So they are part of the release. A service
-// without such a reference asks for the original files, which the volume was filled with. Before a replica starts, its host
-// updates the volume. An empty archive leaves the volume as it is.
+// a gzipped tar archive in a config, which all services that mount the volume name in their RunOptions. So they are part of the
+// release. Before a replica starts, its host updates the volume. An empty archive leaves the volume as it is.
 
-// LabelReplacesRestores is the form of ProjectArchive.ReplacesRestores on a config, separated by spaces.
-const LabelReplacesRestores = "io.minictl.deploy.files.replaces"
-
-// ProjectArchive is what a release asks such a volume to hold. The zero value asks for the original files.
-type ProjectArchive struct {
-	Data []byte // a gzipped tar archive
+// VolumeFiles is what a service asks such a volume to hold. The zero value asks for the original files, which it was filled with.
+type VolumeFiles struct {
+	// Config is the name of the config with the archive. The service refers to it too, but its containers do not get it as a file.
+	Config string `json:",omitempty"`
 	// ReplacesRestores has the IDs of the restores whose files the user has agreed to lose. A later restore is not among them.
+	ReplacesRestores []string `json:",omitempty"`
+}
+
+// Equal reports whether both ask for the same.
+func (f VolumeFiles) Equal(o VolumeFiles) bool {
+	return f.Config == o.Config && slices.Equal(f.ReplacesRestores, o.ReplacesRestores)
+}
+
+// ProjectArchive is VolumeFiles with the config's data in place of its name.
+type ProjectArchive struct {
+	Data             []byte
 	ReplacesRestores []string
 }
-
-// ProjectArchiveOf reads a config with a volume's files.
-func ProjectArchiveOf(config swarm.ConfigSpec) ProjectArchive {
-	return ProjectArchive{Data: config.Data, ReplacesRestores: strings.Fields(config.Labels[LabelReplacesRestores])}
-}
-
-// projectFilesDir, followed by a volume's name, is the target of the reference. No container gets a file there.
-const projectFilesDir = "/.minictl/volumes/"
 
 // ProjectFiles is the response of GET /volumes/NAME/project-files.
 type ProjectFiles struct {
@@ -49,53 +50,69 @@ type ProjectFiles struct {
 	Access map[string]manifest.FileAccess `json:",omitempty"`
 }
 
-// ProjectFilesVolume returns the volume whose files a config holds, or "" if the reference is an ordinary one.
-func ProjectFilesVolume(ref *swarm.ConfigReference) string {
-	if ref.File == nil || !strings.HasPrefix(ref.File.Name, projectFilesDir) {
-		return ""
-	}
-	return strings.TrimPrefix(ref.File.Name, projectFilesDir)
+// VolumeFilesOf has an entry for each volume of a container that stands for a path of its project.
+func VolumeFilesOf(spec *swarm.ContainerSpec) map[string]VolumeFiles {
+	options, _ := RunOptionsOf(swarm.TaskSpec{ContainerSpec: spec}) // invalid ones mean nothing
+	maps.DeleteFunc(options.VolumeFiles, func(volume string, _ VolumeFiles) bool { return !mountsVolume(spec, volume) })
+	return options.VolumeFiles
 }
 
-// ProjectFilesConfigs has an entry for each volume of a container that stands for a path of its project. The value is the name of the
-// config with the volume's files, or "" for the original files.
-func ProjectFilesConfigs(spec *swarm.ContainerSpec) map[string]string {
-	configs := map[string]string{}
-	for _, m := range spec.Mounts {
-		if m.Type == mount.TypeVolume && StandsForPath(spec.Labels[LabelStack], m.Source) {
-			configs[m.Source] = ""
-		}
-	}
-	for _, ref := range spec.Configs {
-		if _, isMounted := configs[ProjectFilesVolume(ref)]; isMounted {
-			configs[ProjectFilesVolume(ref)] = ref.ConfigName
-		}
-	}
-	return configs
+func mountsVolume(spec *swarm.ContainerSpec, volume string) bool {
+	return slices.ContainsFunc(spec.Mounts, func(m mount.Mount) bool { return m.Type == mount.TypeVolume && m.Source == volume })
 }
 
-// ProjectFilesConfigsOf is ProjectFilesConfigs for all of a stack's services.
-func ProjectFilesConfigsOf(services []swarm.Service) map[string]string {
-	configs := map[string]string{}
+// VolumeFilesOfAll is VolumeFilesOf for all of a stack's services.
+func VolumeFilesOfAll(services []swarm.Service) map[string]VolumeFiles {
+	all := map[string]VolumeFiles{}
 	for _, service := range services {
-		maps.Copy(configs, ProjectFilesConfigs(service.Spec.TaskTemplate.ContainerSpec))
+		maps.Copy(all, VolumeFilesOf(service.Spec.TaskTemplate.ContainerSpec))
 	}
-	return configs
+	return all
 }
 
-// SetProjectFilesConfig sets an entry of ProjectFilesConfigs, if the container mounts the volume.
-func SetProjectFilesConfig(spec *swarm.ContainerSpec, volume, config string) {
-	if current, isMounted := ProjectFilesConfigs(spec)[volume]; !isMounted || current == config {
+// VolumeOfConfig returns the volume whose files a config holds, or "" if containers get the config as a file.
+func (o RunOptions) VolumeOfConfig(name string) string {
+	for volume, files := range o.VolumeFiles {
+		if files.Config == name {
+			return volume
+		}
+	}
+	return ""
+}
+
+// SetVolumeFiles sets an entry of VolumeFilesOf and the reference to its config, if the container mounts the volume.
+func SetVolumeFiles(spec *swarm.ContainerSpec, volume string, files VolumeFiles) {
+	options, err := RunOptionsOf(swarm.TaskSpec{ContainerSpec: spec})
+	if err != nil || !mountsVolume(spec, volume) {
 		return
 	}
 
-	spec.Configs = slices.DeleteFunc(spec.Configs, func(ref *swarm.ConfigReference) bool { return ProjectFilesVolume(ref) == volume })
-	if config != "" {
-		file := &swarm.ConfigReferenceFileTarget{Name: projectFilesDir + volume, UID: "0", GID: "0", Mode: 0o400}
-		spec.Configs = append(spec.Configs, &swarm.ConfigReference{ConfigName: config, File: file})
+	before := options.VolumeFiles[volume]
+	if files.Config != before.Config {
+		spec.Configs = slices.DeleteFunc(spec.Configs, func(ref *swarm.ConfigReference) bool { return ref.ConfigName == before.Config })
 	}
+	if files.Config != before.Config && files.Config != "" {
+		// Docker's clients drop a reference without a target when they update a service.
+		file := &swarm.ConfigReferenceFileTarget{Name: files.Config, UID: "0", GID: "0", Mode: 0o400}
+		spec.Configs = append(spec.Configs, &swarm.ConfigReference{ConfigName: files.Config, File: file})
+	}
+
+	if options.VolumeFiles == nil {
+		options.VolumeFiles = map[string]VolumeFiles{}
+	}
+	options.VolumeFiles[volume] = files
 	// Another order would replace the replicas at the next update of the service, even if that only scales it.
 	slices.SortStableFunc(spec.Configs, func(a, b *swarm.ConfigReference) int {
-		return strings.Compare(ProjectFilesVolume(a), ProjectFilesVolume(b))
+		return strings.Compare(options.VolumeOfConfig(a.ConfigName), options.VolumeOfConfig(b.ConfigName))
 	})
+
+	// The other fields keep their text, because Docker's types would spell out a hundred zero values.
+	fields := map[string]json.RawMessage{}
+	_ = json.Unmarshal([]byte(spec.Labels[LabelRunOptions]), &fields) // the label may be missing
+	fields["VolumeFiles"], _ = json.Marshal(options.VolumeFiles)      // it holds only strings
+	label, _ := json.Marshal(fields)
+	if spec.Labels == nil {
+		spec.Labels = map[string]string{}
+	}
+	spec.Labels[LabelRunOptions] = string(label)
 }

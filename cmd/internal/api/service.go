@@ -159,6 +159,8 @@ type RunOptions struct {
 	PostStart []Hook `json:",omitempty"`
 	// PreStop has those that run before it gets its stop signal.
 	PreStop []Hook `json:",omitempty"`
+	// VolumeFiles lists the volumes that stand for relative mounts, each with the files that it must have. Deploys set it.
+	VolumeFiles map[string]VolumeFiles `json:",omitempty"`
 }
 
 // Hook is a command that runs in a replica's container, like an exec.

@@ -46,6 +46,7 @@ func hostMigrations() []hostMigration {
 		{"sizes of default copies", measureData},
 		{"manifests of volumes", addManifests},
 		{"subpaths that are created", markCreatedSubpaths},
+		{"stacks of relative mounts' volumes", labelVolumesOfPaths},
 	}
 }
 

@@ -67,7 +67,7 @@ func storeMigrations() []storeMigration {
 		{"default copies", announceDefaultCopies},
 		{"orders of tasks", codeTaskOrders},
 		{"sites in URL queries", decodeStackSites},
-		{"restores in gzip headers", labelReplacedRestores},
+		{"files of relative mounts' volumes", listVolumeFiles},
 		{"causes of ends and counts of attempts", addCausesAndAttempts},
 		{"tag times and given attributes", moveDeployLabelsToSites},
 		{"codes of stopped tasks", addStopReasons},

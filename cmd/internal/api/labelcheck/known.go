@@ -88,6 +88,6 @@ func isSetByMinictl(key string) bool {
 		"hostname", "inherits", "lasting", "oneoff", "release", "temporary",
 		"kept.crashed", "kept.path", "kept.service", "kept.size",
 		"deploy", "deploy.filling", "deploy.pre-start-of",
-		"deploy.files", "deploy.files.access", "deploy.files.original", "deploy.files.replaces", "deploy.files.restore", "deploy.files.unowned",
+		"deploy.files", "deploy.files.access", "deploy.files.original", "deploy.files.restore", "deploy.files.unowned",
 	}, name)
 }

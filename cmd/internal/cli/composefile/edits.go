@@ -7,7 +7,6 @@ import (
 	"compress/gzip"
 	"context"
 	"fmt"
-	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -32,9 +31,12 @@ type origin struct {
 	isUnowned bool // see manifest.Manifest
 	toConfig  func(content) swarm.ConfigSpec
 	pack      func() (packedFiles, error) // its errors are those of readContent
-	deployed  swarm.ConfigSpec            // with the files that the running services ask for; zero for the original files
 	noFiles   swarm.ConfigSpec            // an empty archive; set only if no service mounts the volume yet
 
+	deployed        api.VolumeFiles // what the running services ask for
+	deployedArchive []byte          // the data of that config
+
+	labels          map[string]string // of a new volume, besides its manifest
 	mounts          []writableMount
 	keepsAttributes bool // see ExistingData.KeepsAttributes
 }
@@ -66,13 +68,14 @@ func (t *translation) packEdits(source fileTree) (packedFiles, error) {
 	return packedFiles{archive: c, tree: tree}, err
 }
 
-// deployedFiles returns the config with the files that the running services ask for in a volume.
-func (h ExistingData) deployedFiles(volume string) swarm.ConfigSpec {
-	var name string
+// deployedFiles returns what the running services ask a volume to hold.
+func (h ExistingData) deployedFiles(volume string) api.VolumeFiles {
 	for _, spec := range sorted(h.Running()) {
-		name = cmp.Or(name, api.ProjectFilesConfigs(spec.TaskTemplate.ContainerSpec)[volume])
+		if files := api.VolumeFilesOf(spec.TaskTemplate.ContainerSpec)[volume]; files.Config != "" {
+			return files
+		}
 	}
-	return h.config(name)
+	return api.VolumeFiles{}
 }
 
 // CanSendEdits reports whether the volume stands for a path whose files a release can carry.
@@ -102,10 +105,10 @@ type EditLimits struct {
 	MayRemove bool     // files may go although only this checkout may lack them, or a restore has brought them
 }
 
-// PlanEdits returns the config with the files that an existing volume is to have, or "" for its original files. It adds a new config
-// to the application, and the edits that cannot arrive to Refusals.
-func (a *Application) PlanEdits(ctx context.Context, v Volume, instances []VolumeInstance, limits EditLimits) (config string) {
-	config = a.chooseFiles(ctx, v, instances, limits)
+// PlanEdits returns the files that an existing volume is to have. It adds a new config to the application, and the edits that cannot
+// arrive to Refusals.
+func (a *Application) PlanEdits(ctx context.Context, v Volume, instances []VolumeInstance, limits EditLimits) api.VolumeFiles {
+	files := a.chooseFiles(ctx, v, instances, limits)
 	for _, instance := range instances {
 		a.reportAccessChanges(v, instance)
 	}
@@ -114,11 +117,11 @@ func (a *Application) PlanEdits(ctx context.Context, v Volume, instances []Volum
 	hasEdits := slices.ContainsFunc(instances, func(i VolumeInstance) bool {
 		return manifest.FromLabels(i.Labels).Original != "" || value(i.Files).RestoreID != ""
 	})
-	if config == "" && hasEdits && v.source.noFiles.Name != "" {
+	if files.Config == "" && hasEdits && v.source.noFiles.Name != "" {
 		a.Configs = append(a.Configs, v.source.noFiles)
-		return v.source.noFiles.Name
+		return api.VolumeFiles{Config: v.source.noFiles.Name}
 	}
-	return config
+	return files
 }
 
 func emptyArchive() content {
@@ -130,23 +133,23 @@ func emptyArchive() content {
 // ifData ends the refusal of an edit that cannot arrive.
 const ifData = "; if it is data, or you copy it with minictl compose cp, give the mount " + keyMount + ": data"
 
-func (a *Application) chooseFiles(ctx context.Context, v Volume, instances []VolumeInstance, limits EditLimits) (config string) {
+func (a *Application) chooseFiles(ctx context.Context, v Volume, instances []VolumeInstance, limits EditLimits) api.VolumeFiles {
 	deployed := v.source.deployed
 	if v.source.isData {
-		return deployed.Name
+		return deployed
 	}
 	packed, err := v.source.pack()
 	if err != nil {
 		for _, instance := range instances {
 			a.reportEdits(ctx, v, instance, fmt.Sprintf("%s cannot travel (%v): put it into the image"+ifData, v.Path, err))
 		}
-		return deployed.Name
+		return deployed
 	}
 	if isPlaceholder(packed.tree) {
-		return deployed.Name
+		return deployed
 	}
 
-	deployedTree, _ := filetree.FromArchive(deployed.Data) // nil for the original files
+	deployedTree, _ := filetree.FromArchive(v.source.deployedArchive) // nil for the original files
 	var needsConfig bool
 	var removed, restoreIDs []string
 	for _, instance := range instances {
@@ -184,15 +187,14 @@ func (a *Application) chooseFiles(ctx context.Context, v Volume, instances []Vol
 		}
 	}
 
-	if limits.MayRemove && len(restoreIDs) > 0 {
-		// The label is part of the config's name, so that the release changes even if its files do not.
-		packed.archive.labels = maps.Clone(packed.archive.labels)
-		packed.archive.labels[api.LabelReplacesRestores] = strings.Join(slices.Sorted(slices.Values(restoreIDs)), " ")
-	}
 	if !needsConfig || !a.addEdits(ctx, v, packed, removed, limits) {
-		return deployed.Name
+		return deployed
 	}
-	return v.source.toConfig(packed.archive).Name
+	files := api.VolumeFiles{Config: v.source.toConfig(packed.archive).Name}
+	if limits.MayRemove {
+		files.ReplacesRestores = slices.Sorted(slices.Values(restoreIDs))
+	}
+	return files
 }
 
 // addEdits adds the config with a volume's edited files, and reports whether the limits allow that. removed comes from a host.

@@ -56,10 +56,24 @@ func TestPlanEdits(t *testing.T) {
 		dir := f.write(t)
 		chmod(t, dir+"/conf/a", c.mode)
 		app := mustTranslate(t, dir, afar)
-		if config := app.PlanEdits(t.Context(), app.Volumes[0], c.instances, EditLimits{LeftOut: c.leftOut}); (config != "") != c.isSent {
+		if config := app.PlanEdits(t.Context(), app.Volumes[0], c.instances, EditLimits{LeftOut: c.leftOut}); (config.Config != "") != c.isSent {
 			t.Errorf("%s: the config is %q", name, config)
 		}
 		wantRefused(t, name, app, c.refusal)
+	}
+}
+
+func TestOnlyVolumesOfPathsFollowTheProject(t *testing.T) {
+	f := web("volumes: [./conf:/conf, facade:/data]") // six hexadecimal digits, like the end of the other's name
+	f["compose.yaml"] += "volumes: {facade: {}}"
+	app := mustTranslate(t, f.write(t), afar)
+
+	listed := api.VolumeFilesOf(containerOf(t, app, "web"))
+	if _, isListed := listed[app.Volumes[0].Name]; !isListed || len(listed) != 1 {
+		t.Errorf("web lists %v", listed)
+	}
+	if labels := app.Volumes[0].Labels(t.Context()); labels[api.LabelStack] != "shop" {
+		t.Errorf("the volume gets the labels %v", labels)
 	}
 }
 
@@ -87,7 +101,7 @@ func TestEditsRemoveOnlyWhatGitKnows(t *testing.T) {
 	removes := func(name string, limits EditLimits) bool {
 		app := mustTranslate(t, dir, afar)
 		instance := VolumeInstance{Files: &api.ProjectFiles{Names: []string{"README", name}}}
-		return app.PlanEdits(t.Context(), app.Volumes[0], []VolumeInstance{instance}, limits) != ""
+		return app.PlanEdits(t.Context(), app.Volumes[0], []VolumeInstance{instance}, limits).Config != ""
 	}
 
 	if removes("old.conf", EditLimits{}) || !removes("old.conf", EditLimits{MayRemove: true}) {
@@ -104,7 +118,7 @@ func TestEditsRemoveOnlyWhatGitKnows(t *testing.T) {
 func TestEditsOutlastTheirStack(t *testing.T) {
 	app := mustTranslate(t, web("volumes: [./missing:/conf]").write(t), afar)
 	edited := VolumeInstance{Volume: mobyvolume.Volume{Labels: manifest.Manifest{Original: "first"}.Labels(nil)}}
-	if app.PlanEdits(t.Context(), app.Volumes[0], []VolumeInstance{edited}, EditLimits{}) == "" {
+	if app.PlanEdits(t.Context(), app.Volumes[0], []VolumeInstance{edited}, EditLimits{}).Config == "" {
 		t.Error("the new service asks for the first files")
 	}
 }
@@ -113,7 +127,7 @@ func TestEditsReplaceRestoredFilesOnlyOnRequest(t *testing.T) {
 	f := web("volumes: [./conf:/conf]")
 	f["conf/a"] = "4"
 	dir := f.write(t)
-	plan := func(restoreID string, limits EditLimits) (*Application, string) {
+	plan := func(restoreID string, limits EditLimits) (*Application, api.VolumeFiles) {
 		app := mustTranslate(t, dir, afar)
 		restored := VolumeInstance{Files: &api.ProjectFiles{Written: true, RestoreID: restoreID}}
 		return app, app.PlanEdits(t.Context(), app.Volumes[0], []VolumeInstance{restored}, limits)
@@ -121,7 +135,7 @@ func TestEditsReplaceRestoredFilesOnlyOnRequest(t *testing.T) {
 
 	app, config := plan("first", EditLimits{})
 	wantRefused(t, "without the flag", app, "minictl deploy --switch-storage=web:/conf")
-	if config != app.Volumes[0].source.noFiles.Name {
+	if config.Config != app.Volumes[0].source.noFiles.Name {
 		t.Errorf("a new service asks for the files %q", config)
 	}
 
@@ -132,10 +146,10 @@ func TestEditsReplaceRestoredFilesOnlyOnRequest(t *testing.T) {
 
 	app, config = plan("first", EditLimits{MayRemove: true})
 	wantUnapplied(t, "with the flag", app, "")
-	if sent := app.Configs[0]; sent.Name != config || !slices.Equal(api.ProjectArchiveOf(sent).ReplacesRestores, []string{"first"}) {
+	if sent := app.Configs[0]; sent.Name != config.Config || !slices.Equal(config.ReplacesRestores, []string{"first"}) {
 		t.Errorf("the config %s does not name the restore", config)
 	}
-	if _, next := plan("second", EditLimits{MayRemove: true}); next == config {
+	if _, next := plan("second", EditLimits{MayRemove: true}); next.Equal(config) {
 		t.Error("after another restore, the release does not change")
 	}
 }

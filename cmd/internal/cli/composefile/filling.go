@@ -50,7 +50,7 @@ func (v Volume) Labels(ctx context.Context) map[string]string {
 	if packed, err := v.source.pack(); err == nil {
 		recorded.Deployed = packed.tree.Digest()
 	}
-	return recorded.Labels(nil)
+	return recorded.Labels(v.source.labels)
 }
 
 // changesSinceFilling returns the files below root that have changed since they filled a volume. That shows the user's edits, and

@@ -358,7 +358,9 @@ func (f *folder) volumes() (out []Volume) {
 			pack:      sync.OnceValues(func() (packedFiles, error) { return f.t.packEdits(*f.seeds[top]) }),
 			toConfig:  func(c content) swarm.ConfigSpec { return f.t.spec(name, c) },
 			deployed:  value(f.t.site.ExistingData).deployedFiles(name),
+			labels:    f.t.labels(nil),
 		}
+		v.source.deployedArchive = value(f.t.site.ExistingData).config(v.source.deployed.Config).Data
 		v.source.keepsAttributes = value(f.t.site.ExistingData).KeepsAttributes
 		if !slices.Contains(value(f.t.site.ExistingData).Mounted, name) {
 			v.source.noFiles = v.source.toConfig(emptyArchive())

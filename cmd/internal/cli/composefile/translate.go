@@ -63,7 +63,7 @@ func (p *Project) applicationFrom(from checkout.Checkout, site Site) (*Applicati
 	for _, v := range t.folder.volumes() {
 		t.app.Volumes = append(t.app.Volumes, v)
 		for _, s := range t.app.Services { // only PlanEdits gives a volume other files
-			api.SetProjectFilesConfig(s.Spec.TaskTemplate.ContainerSpec, v.Name, v.source.deployed.Name)
+			api.SetVolumeFiles(s.Spec.TaskTemplate.ContainerSpec, v.Name, v.source.deployed)
 		}
 	}
 	t.noteTraps(ordered)

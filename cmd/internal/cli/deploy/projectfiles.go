@@ -26,14 +26,14 @@ func (a *deployAttempt) addProjectFiles(ctx context.Context, inspections []*host
 			continue
 		}
 
-		config := "" // a new volume is filled with the present files
+		var files api.VolumeFiles // a new volume is filled with the present files
 		if a.volumeExists[v.Name] {
 			mayRemove := a.consent.SwitchStorage || slices.ContainsFunc(api.MountsOf(a.app.Specs(), v.Name), a.consent.Allows)
 			limits := composefile.EditLimits{LeftOut: a.untouchedUsersOf(v.Name), MayRemove: mayRemove}
-			config = a.app.PlanEdits(ctx, v, instancesOf(v.Name, inspections), limits)
+			files = a.app.PlanEdits(ctx, v, instancesOf(v.Name, inspections), limits)
 		}
 		for _, service := range a.request.Spec.Services {
-			api.SetProjectFilesConfig(service.Spec.TaskTemplate.ContainerSpec, v.Name, config)
+			api.SetVolumeFiles(service.Spec.TaskTemplate.ContainerSpec, v.Name, files)
 		}
 	}
 }
@@ -53,7 +53,7 @@ func instancesOf(name string, inspections []*hostInspection) (instances []compos
 func (a *deployAttempt) untouchedUsersOf(volume string) (names []string) {
 	for _, service := range a.stack.ownServices() {
 		name := service.Spec.Name
-		_, mounts := api.ProjectFilesConfigs(service.Spec.TaskTemplate.ContainerSpec)[volume]
+		_, mounts := api.VolumeFilesOf(service.Spec.TaskTemplate.ContainerSpec)[volume]
 		keepsSpec := a.request.Spec.Service(name) == nil || a.limits.NoRecreate
 		if mounts && keepsSpec && !slices.Contains(a.request.Remove, name) {
 			names = append(names, name)
@@ -113,14 +113,14 @@ func (d *deployer) verifyProjectFiles(ctx context.Context, stackName string, vol
 	}
 
 	var failures []string
-	configs := api.ProjectFilesConfigsOf(stack.ownServices())
+	wanted := api.VolumeFilesOfAll(stack.ownServices())
 	for _, binding := range stack.bindings {
-		config, isMounted := configs[binding.Volume]
+		files, isMounted := wanted[binding.Volume]
 		if !isMounted || binding.Status != api.Bound || !slices.Contains(volumes, binding.Volume) {
 			continue
 		}
 
-		reason, err := d.whyOtherFiles(ctx, stack, binding, config)
+		reason, err := d.whyOtherFiles(ctx, stack, binding, files.Config)
 		text := fmt.Sprintf("volume %s on %s has the files of another release, %s", binding.Volume, binding.Node, reason)
 		switch {
 		case err != nil:

@@ -19,7 +19,7 @@ func (a *Agent) updateProjectFiles(ctx context.Context, t *object.Task) error {
 	if a.cfg.ProjectFiles == nil {
 		return nil
 	}
-	for volume := range api.ProjectFilesConfigs(t.Spec.ContainerSpec) {
+	for volume := range api.VolumeFilesOf(t.Spec.ContainerSpec) {
 		archive, err := a.cfg.Files.ProjectFiles(ctx, t, volume)
 		if err == nil {
 			err = a.cfg.ProjectFiles.Update(ctx, volume, archive)

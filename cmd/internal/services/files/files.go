@@ -76,7 +76,7 @@ func (s Source) Files(ctx context.Context, t *object.Task, c *template.Context) 
 		if r.File == nil {
 			continue // a runtime target, which only Windows uses
 		}
-		if api.ProjectFilesVolume(r) != "" {
+		if t.Options.Run != nil && t.Options.Run.VolumeOfConfig(r.ConfigName) != "" {
 			continue
 		}
 		config, err := s.config(ctx, r)
@@ -93,13 +93,17 @@ func (s Source) Files(ctx context.Context, t *object.Task, c *template.Context) 
 
 // ProjectFiles returns the archive with the files that a task asks for in a volume.
 func (s Source) ProjectFiles(ctx context.Context, t *object.Task, volume string) (api.ProjectArchive, error) {
+	files := t.Options.VolumeFiles()[volume]
+	if files.Config == "" {
+		return api.ProjectArchive{}, nil
+	}
 	for _, r := range t.Spec.ContainerSpec.Configs {
-		if api.ProjectFilesVolume(r) == volume {
+		if r.ConfigName == files.Config {
 			config, err := s.config(ctx, r)
-			return api.ProjectArchiveOf(config), err
+			return api.ProjectArchive{Data: config.Data, ReplacesRestores: files.ReplacesRestores}, err
 		}
 	}
-	return api.ProjectArchive{}, nil
+	return api.ProjectArchive{}, fmt.Errorf("the service has lost the config %s: deploy it again: %w", files.Config, errdefs.ErrNotFound)
 }
 
 // file is the target of a secret or config reference.

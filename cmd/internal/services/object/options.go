@@ -81,6 +81,14 @@ func ParseOptions(spec swarm.TaskSpec) Options {
 // IsSet reports whether the spec has options, be they valid or not.
 func (o Options) IsSet() bool { return o.Run != nil || o.Err != nil }
 
+// VolumeFiles returns those of the run options, which may be nil.
+func (o Options) VolumeFiles() map[string]api.VolumeFiles {
+	if o.Run == nil {
+		return nil
+	}
+	return o.Run.VolumeFiles
+}
+
 // SetSpec gives the service a spec, with the options in it.
 func (s *Service) SetSpec(spec swarm.ServiceSpec) {
 	s.Spec, s.Options = spec, ParseOptions(spec.TaskTemplate)

@@ -6,7 +6,6 @@ import (
 
 	"github.com/moby/moby/api/types/mount"
 
-	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/container"
@@ -77,6 +76,7 @@ func StorageOfKind(kind StorageKind, services ...*object.Service) []Storage {
 func storageOf(s *object.Service, m mount.Mount) (storage Storage, isLasting bool) {
 	record := volume.Volume{Options: options(m)}
 	storage = Storage{Source: m.Source, Device: record.Options["device"], ReadOnly: m.ReadOnly}
+	_, standsForPath := s.Options.VolumeFiles()[m.Source]
 
 	switch {
 	case m.Type == mount.TypeBind:
@@ -93,7 +93,7 @@ func storageOf(s *object.Service, m mount.Mount) (storage Storage, isLasting boo
 		storage.Kind = Directory
 	case storage.Device != "":
 		storage.Kind = Disk
-	case api.StandsForPath(s.Spec.Labels[api.LabelStack], m.Source):
+	case standsForPath:
 		storage.Kind = ProjectFiles
 	}
 	return storage, true

@@ -135,8 +135,9 @@ func (s settings) addContainerSpec(spec *swarm.ContainerSpec) {
 	}
 	spec.Env = nil
 
-	for volume, config := range api.ProjectFilesConfigs(spec) {
-		s[filesInVolume+volume] = config
+	options, _ := api.RunOptionsOf(swarm.TaskSpec{ContainerSpec: spec}) // invalid ones are compared as a label
+	for volume, files := range api.VolumeFilesOf(spec) {
+		s[filesInVolume+volume] = strings.Join(append([]string{files.Config}, files.ReplacesRestores...), " ")
 	}
 
 	s.addContainerLabels(spec.Labels)
@@ -157,7 +158,7 @@ func (s settings) addContainerSpec(spec *swarm.ContainerSpec) {
 	spec.Secrets = nil
 
 	for _, ref := range spec.Configs {
-		if ref.File != nil && api.ProjectFilesVolume(ref) == "" {
+		if ref.File != nil && options.VolumeOfConfig(ref.ConfigName) == "" {
 			s.addFile("file", ref.ConfigName, *ref.File)
 		}
 	}
@@ -177,6 +178,7 @@ func (s settings) addContainerLabels(labels map[string]string) {
 	var runOptions map[string]json.RawMessage
 	if err := json.Unmarshal([]byte(labels[api.LabelRunOptions]), &runOptions); err == nil {
 		delete(labels, api.LabelRunOptions)
+		delete(runOptions, "VolumeFiles") // see addContainerSpec
 		for field, value := range runOptions {
 			if field == "Config" || field == "HostConfig" {
 				s.addFields(value)

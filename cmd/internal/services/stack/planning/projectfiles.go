@@ -12,12 +12,12 @@ import (
 // EditedVolumes returns the volumes for which the plan asks for other files.
 func (p Plan) EditedVolumes(state *State) (volumes []string) {
 	for _, st := range p {
-		var before map[string]string
+		var before map[string]api.VolumeFiles
 		if current := state.Service(st.Spec.Name); current != nil {
-			before = api.ProjectFilesConfigs(current.Spec.TaskTemplate.ContainerSpec)
+			before = api.VolumeFilesOf(current.Spec.TaskTemplate.ContainerSpec)
 		}
-		for volume, config := range api.ProjectFilesConfigs(st.Spec.TaskTemplate.ContainerSpec) {
-			if config != before[volume] {
+		for volume, files := range api.VolumeFilesOf(st.Spec.TaskTemplate.ContainerSpec) {
+			if !files.Equal(before[volume]) {
 				volumes = append(volumes, volume)
 			}
 		}
@@ -27,10 +27,10 @@ func (p Plan) EditedVolumes(state *State) (volumes []string) {
 
 // hasEditedFilesOf reports whether a step that has begun asks for other files in one of a service's volumes.
 func (r *Rollout) hasEditedFilesOf(service api.ReleaseService) bool {
-	own := api.ProjectFilesConfigs(service.Spec.TaskTemplate.ContainerSpec)
+	own := api.VolumeFilesOf(service.Spec.TaskTemplate.ContainerSpec)
 	return slices.ContainsFunc(r.Services, func(progress *StepProgress) bool {
-		for volume, config := range api.ProjectFilesConfigs(progress.Spec.TaskTemplate.ContainerSpec) {
-			if ownConfig, isShared := own[volume]; isShared && progress.Begun && config != ownConfig {
+		for volume, files := range api.VolumeFilesOf(progress.Spec.TaskTemplate.ContainerSpec) {
+			if ownFiles, isShared := own[volume]; isShared && progress.Begun && !files.Equal(ownFiles) {
 				return true
 			}
 		}
@@ -41,13 +41,13 @@ func (r *Rollout) hasEditedFilesOf(service api.ReleaseService) bool {
 // withPresentFiles returns a copy of a release that asks for the same files in some volumes as the stack's services do now.
 func withPresentFiles(state *State, release api.ReleaseSpec, volumes []string) *api.ReleaseSpec {
 	release.Services = slices.Clone(release.Services)
-	for volume, config := range api.ProjectFilesConfigsOf(state.OwnServices()) {
+	for volume, files := range api.VolumeFilesOfAll(state.OwnServices()) {
 		if !slices.Contains(volumes, volume) {
 			continue
 		}
 		for i := range release.Services {
 			spec := api.CloneSpec(release.Services[i].Spec)
-			api.SetProjectFilesConfig(spec.TaskTemplate.ContainerSpec, volume, config)
+			api.SetVolumeFiles(spec.TaskTemplate.ContainerSpec, volume, files)
 			release.Services[i].Spec = spec
 		}
 	}

@@ -19,7 +19,7 @@ func withFiles(config string) func(*api.ReleaseService) {
 		container := s.Spec.TaskTemplate.ContainerSpec
 		container.Labels = map[string]string{api.LabelStack: "shop"}
 		container.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: confVolume, Target: "/conf"}}
-		api.SetProjectFilesConfig(container, confVolume, config)
+		api.SetVolumeFiles(container, confVolume, api.VolumeFiles{Config: config})
 	}
 }
 
