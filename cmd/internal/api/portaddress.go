@@ -53,11 +53,24 @@ func (w PortWildcards) HostIPs() (addresses []netip.Addr) {
 	return addresses
 }
 
-// PortWildcardsOf returns the addresses of a service's port.
-func PortWildcardsOf(port swarm.PortConfig) PortWildcards {
-	_, wildcards, _ := parsePortName(port.Name) // the daemon has refused any other address
-	return wildcards
+// ServicePort is a service's port whose addresses have been taken out of its Name.
+type ServicePort struct {
+	swarm.PortConfig
+	Wildcards PortWildcards `json:",omitzero"`
 }
+
+// ServicePortOf reads a port from its form in Docker's API.
+func ServicePortOf(config swarm.PortConfig) ServicePort {
+	port := ServicePort{PortConfig: config}
+	port.Name, port.Wildcards, _ = parsePortName(config.Name) // the daemon has refused any other address
+	return port
+}
+
+// APIForm undoes ServicePortOf.
+func (p ServicePort) APIForm() swarm.PortConfig { return WithPortWildcards(p.PortConfig, p.Wildcards) }
+
+// PortWildcardsOf returns the addresses of a port in Docker's form.
+func PortWildcardsOf(port swarm.PortConfig) PortWildcards { return ServicePortOf(port).Wildcards }
 
 // WithPortWildcards returns the port with these addresses in the place of its own.
 func WithPortWildcards(port swarm.PortConfig, w PortWildcards) swarm.PortConfig {

@@ -27,10 +27,15 @@ func DatabaseOf(port swarm.PortConfig) string {
 	return cmp.Or(databaseOn(port.TargetPort), databaseOn(port.PublishedPort))
 }
 
-// IsPrivateOnly decides whether a published port answers only private addresses. A database's does, unless the user has written an
-// address before it. hostIP is that of a container's binding. A service's port has its addresses in PortWildcards instead.
+// IsPrivateOnly decides whether the port answers only private addresses. A database's does, unless the user has written an address
+// before it.
+func (p ServicePort) IsPrivateOnly() bool {
+	return DatabaseOf(p.PortConfig) != "" && p.Wildcards.IsZero()
+}
+
+// IsPrivateOnly is ServicePort.IsPrivateOnly for a port in Docker's form. hostIP is the address of a container's binding.
 func IsPrivateOnly(port swarm.PortConfig, hostIP netip.Addr) bool {
-	return DatabaseOf(port) != "" && !hostIP.IsValid() && PortWildcardsOf(port).IsZero()
+	return !hostIP.IsValid() && ServicePortOf(port).IsPrivateOnly()
 }
 
 // PublicForm returns a private port as a user writes it to open it to all, in ports or for --publish.

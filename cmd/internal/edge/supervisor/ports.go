@@ -140,13 +140,13 @@ func (p *webPorts) acquire(ctx context.Context, state *clusterState) error {
 // checkNotPublished returns an error if a service or a restarting container is configured to publish port on this
 // host, whether or not it has bound the port at this moment.
 func (p *webPorts) checkNotPublished(state *clusterState, port uint16) error {
-	isThisPort := func(config swarm.PortConfig) bool {
+	isThisPort := func(config api.ServicePort) bool {
 		return config.PublishedPort == uint32(port) && (config.Protocol == "" || config.Protocol == "tcp")
 	}
-	inIngressMode := func(config swarm.PortConfig) bool {
+	inIngressMode := func(config api.ServicePort) bool {
 		return isThisPort(config) && config.PublishMode != swarm.PortConfigPublishModeHost
 	}
-	inHostMode := func(config swarm.PortConfig) bool {
+	inHostMode := func(config api.ServicePort) bool {
 		return isThisPort(config) && config.PublishMode == swarm.PortConfigPublishModeHost
 	}
 

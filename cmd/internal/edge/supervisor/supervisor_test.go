@@ -365,7 +365,7 @@ func TestTakenPortsAreNamedAndLeftAlone(t *testing.T) {
 
 	// A replica that publishes a port on its host has it only while it runs.
 	task := object.Task{ID: "1", Name: "traefik", Node: "self", Desired: swarm.TaskStateRunning}
-	task.Endpoint.Ports = []swarm.PortConfig{{PublishedPort: 443, PublishMode: swarm.PortConfigPublishModeHost}}
+	task.Endpoint.Ports = []api.ServicePort{{PortConfig: swarm.PortConfig{PublishedPort: 443, PublishMode: swarm.PortConfigPublishModeHost}}}
 	h.put(object.KeyTask+"1", task)
 	says("port 443 is taken: service traefik publishes it")
 	h.Release("nginx (pid 7)")

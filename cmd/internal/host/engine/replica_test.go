@@ -165,7 +165,7 @@ func TestEventsAreFilteredByComposeName(t *testing.T) {
 func TestComposeReplicaShowsPortsOfService(t *testing.T) {
 	h := newReplicaHost(t)
 	web := object.Service{ID: "shop_web"}
-	web.Endpoint.Ports = []swarm.PortConfig{{TargetPort: 80, PublishedPort: 8080}}
+	web.Endpoint.Ports = []api.ServicePort{{PortConfig: swarm.PortConfig{TargetPort: 80, PublishedPort: 8080}}}
 	h.put(object.KeyService+web.ID, web)
 
 	running := h.addReplica("shop_web.1.task", mobycontainer.StateRunning)

@@ -36,7 +36,7 @@ func (in *Inspector) servicePorts(s *container.Spec, st *state.Status) []state.S
 		return st.Serves.Ports
 	}
 	if service := in.directory.Record(s.Config.Labels[object.LabelService]); service != nil {
-		return state.ServicePorts(service.Endpoint)
+		return state.ServicePorts(service.Endpoint.Ports)
 	}
 	return nil
 }

@@ -52,20 +52,20 @@ type ServicePort struct {
 }
 
 // FamilyOf returns the IP family in which a service's port is open.
-func FamilyOf(port swarm.PortConfig) netdriver.Family {
-	switch wildcards := api.PortWildcardsOf(port); {
-	case !wildcards.OpensIPv6():
+func FamilyOf(port api.ServicePort) netdriver.Family {
+	switch {
+	case !port.Wildcards.OpensIPv6():
 		return netdriver.IPv4
-	case !wildcards.OpensIPv4():
+	case !port.Wildcards.OpensIPv4():
 		return netdriver.IPv6
 	}
 	return 0
 }
 
 // ServicePorts returns the ports of a service that every host has.
-func ServicePorts(endpoint swarm.Endpoint) []ServicePort {
+func ServicePorts(ports []api.ServicePort) []ServicePort {
 	var out []ServicePort
-	for _, p := range endpoint.Ports {
+	for _, p := range ports {
 		if p.PublishMode != swarm.PortConfigPublishModeHost && p.PublishedPort != 0 {
 			out = append(out, ServicePort{
 				Proto:     strings.ToLower(cmp.Or(string(p.Protocol), "tcp")),

@@ -327,8 +327,8 @@ func TestElsewhere(t *testing.T) {
 // TestPorts checks that only ingress ports count as open on every host.
 func TestPorts(t *testing.T) {
 	s := &object.Service{}
-	s.Endpoint.Ports = []swarm.PortConfig{
-		{Protocol: "tcp", PublishedPort: 8080, TargetPort: 80}, {Protocol: "udp", TargetPort: 53, PublishMode: "host"},
+	s.Endpoint.Ports = []api.ServicePort{
+		{PortConfig: swarm.PortConfig{Protocol: "tcp", PublishedPort: 8080, TargetPort: 80}}, {PortConfig: swarm.PortConfig{Protocol: "udp", TargetPort: 53, PublishMode: "host"}},
 	}
 	s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Labels: map[string]string{api.LabelRunOptions: `{"HostConfig": {"PortBindings": {
 		"5432/tcp": [{"HostIp": "127.0.0.1", "HostPort": "5432"}], "81/tcp": [{"HostIp": "0.0.0.0"}, {"HostIp": "::"}]}}}`}}

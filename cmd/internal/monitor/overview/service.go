@@ -236,7 +236,7 @@ func describeService(s servicestatus.Service) Service {
 	row.HostPorts = slices.Compact(row.HostPorts) // 0.0.0.0 and :: read the same
 
 	for _, p := range s.Endpoint.Ports {
-		text := published(object.HostPort{PortConfig: p})
+		text := published(object.HostPort{PortConfig: p.PortConfig})
 		if p.PublishMode == swarm.PortConfigPublishModeHost {
 			row.HostPorts = append(row.HostPorts, text)
 		} else {

@@ -196,7 +196,7 @@ func bindPorts(s *servicestatus.Service, bindings string) {
 }
 
 func publish(s *servicestatus.Service, from, to uint32) {
-	s.Endpoint.Ports = append(s.Endpoint.Ports, swarm.PortConfig{Protocol: "tcp", PublishedPort: from, TargetPort: to})
+	s.Endpoint.Ports = append(s.Endpoint.Ports, api.ServicePortOf(swarm.PortConfig{Protocol: "tcp", PublishedPort: from, TargetPort: to}))
 }
 
 // at returns an endpoint on the named network.

@@ -55,7 +55,7 @@ func TestOptionsAddToTheSpec(t *testing.T) {
 	task.Spec.ContainerSpec.Privileges = &swarm.Privileges{NoNewPrivileges: true}
 	task.Spec.Resources = &swarm.ResourceRequirements{Limits: &swarm.Limit{MemoryBytes: 8 << 20}}
 	task.Spec.Networks = []swarm.NetworkAttachmentConfig{{Target: "shop-id", DriverOpts: map[string]string{"a": "b"}}}
-	task.Endpoint.Ports = []swarm.PortConfig{{TargetPort: 80, PublishedPort: 81, PublishMode: swarm.PortConfigPublishModeHost}}
+	task.Endpoint.Ports = []api.ServicePort{{PortConfig: swarm.PortConfig{TargetPort: 80, PublishedPort: 81, PublishMode: swarm.PortConfigPublishModeHost}}}
 	task.Joined = map[string]object.Joined{"db": {Container: "c1"}}
 
 	req := requestOf(t, task)

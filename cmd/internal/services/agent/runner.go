@@ -315,8 +315,13 @@ func awaited(t *object.Task) []swarm.PortConfig {
 }
 
 // ingress returns the ports that are published on all hosts.
-func ingress(ports []swarm.PortConfig) []swarm.PortConfig {
-	return slices.DeleteFunc(slices.Clone(ports), func(p swarm.PortConfig) bool { return p.PublishMode == swarm.PortConfigPublishModeHost })
+func ingress(ports []api.ServicePort) (configs []swarm.PortConfig) {
+	for _, p := range ports {
+		if p.PublishMode != swarm.PortConfigPublishModeHost {
+			configs = append(configs, p.PortConfig)
+		}
+	}
+	return configs
 }
 
 // confirmDeleted reports whether the leader agrees that the task is no longer assigned to this host. The local replica

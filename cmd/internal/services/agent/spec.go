@@ -155,7 +155,7 @@ func securityOpts(p *swarm.Privileges) []string {
 }
 
 // hostPorts returns the bindings of host-mode ports. The Balancer handles ingress ports.
-func hostPorts(ports []swarm.PortConfig) network.PortMap {
+func hostPorts(ports []api.ServicePort) network.PortMap {
 	out := network.PortMap{}
 	for _, p := range ports {
 		if p.PublishMode != swarm.PortConfigPublishModeHost {
@@ -169,7 +169,7 @@ func hostPorts(ports []swarm.PortConfig) network.PortMap {
 		if p.PublishedPort != 0 {
 			b.HostPort = strconv.Itoa(int(p.PublishedPort))
 		}
-		for _, ip := range api.PortWildcardsOf(p).HostIPs() {
+		for _, ip := range p.Wildcards.HostIPs() {
 			b.HostIP = ip
 			out[port] = append(out[port], b)
 		}

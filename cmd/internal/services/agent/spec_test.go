@@ -12,6 +12,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -21,10 +22,10 @@ var update = flag.Bool("update", false, "write the golden files")
 func fullTask() *object.Task {
 	return &object.Task{
 		ID: "task1", Service: "svc1", Name: "web", Node: "node1", Slot: 2, Desired: swarm.TaskStateRunning,
-		Endpoint: swarm.Endpoint{Ports: []swarm.PortConfig{
-			{Protocol: "tcp", TargetPort: 80, PublishedPort: 8080, PublishMode: swarm.PortConfigPublishModeIngress},
-			{Protocol: "udp", TargetPort: 53, PublishedPort: 5353, PublishMode: swarm.PortConfigPublishModeHost},
-			{Protocol: "tcp", TargetPort: 443, PublishMode: swarm.PortConfigPublishModeHost},
+		Endpoint: object.Endpoint{Ports: []api.ServicePort{
+			{PortConfig: swarm.PortConfig{Protocol: "tcp", TargetPort: 80, PublishedPort: 8080, PublishMode: swarm.PortConfigPublishModeIngress}},
+			{PortConfig: swarm.PortConfig{Protocol: "udp", TargetPort: 53, PublishedPort: 5353, PublishMode: swarm.PortConfigPublishModeHost}},
+			{PortConfig: swarm.PortConfig{Protocol: "tcp", TargetPort: 443, PublishMode: swarm.PortConfigPublishModeHost}},
 		}},
 		Spec: swarm.TaskSpec{
 			Networks:  []swarm.NetworkAttachmentConfig{{Target: "net1", Aliases: []string{"www"}}, {Target: "net2"}},

@@ -97,7 +97,7 @@ func ServiceView(s *object.Service) swarm.Service {
 	v := swarm.Service{
 		ID: s.ID, Meta: swarm.Meta{Version: swarm.Version{Index: uint64(s.Rev)}, CreatedAt: s.Created, UpdatedAt: s.Updated},
 		Spec: *shownSpec(new(asSent(s))), PreviousSpec: shownSpec(s.Previous),
-		Endpoint: s.Endpoint, UpdateStatus: s.Update, JobStatus: s.Job,
+		Endpoint: shownEndpoint(s.Endpoint), UpdateStatus: s.Update, JobStatus: s.Job,
 	}
 	v.Spec.Labels = shownLabels(s)
 	if s.Scheduled() {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -17,9 +18,18 @@ const (
 	lastPort  = 32767
 )
 
+// shownEndpoint converts an endpoint to its API form.
+func shownEndpoint(e object.Endpoint) swarm.Endpoint {
+	shown := swarm.Endpoint{Spec: e.Spec, VirtualIPs: e.VirtualIPs}
+	for _, p := range e.Ports {
+		shown.Ports = append(shown.Ports, p.APIForm())
+	}
+	return shown
+}
+
 // held returns a service's published ports, both requested and assigned.
 func held(s *object.Service) []swarm.PortConfig {
-	ports := append(boundPorts(s), s.Endpoint.Ports...)
+	ports := append(boundPorts(s), shownEndpoint(s.Endpoint).Ports...)
 	if s.Spec.EndpointSpec != nil {
 		ports = append(ports, s.Spec.EndpointSpec.Ports...)
 	}
@@ -55,7 +65,7 @@ func portsFree(ports []swarm.PortConfig, others []*object.Service) error {
 
 // choosePorts assigns numbers to the ingress ports that have none, reusing earlier assignments. The service's options
 // have the bound ones.
-func choosePorts(ports, before, bound []swarm.PortConfig, others []*object.Service) ([]swarm.PortConfig, error) {
+func choosePorts(ports []swarm.PortConfig, before []api.ServicePort, bound []swarm.PortConfig, others []*object.Service) ([]api.ServicePort, error) {
 	taken := map[port]bool{}
 	for _, o := range others {
 		for _, p := range held(o) {
@@ -66,24 +76,26 @@ func choosePorts(ports, before, bound []swarm.PortConfig, others []*object.Servi
 		taken[portOf(p)] = true
 	}
 
-	out := append([]swarm.PortConfig(nil), ports...)
-	for i := range out {
-		if p := &out[i]; p.PublishedPort == 0 && p.PublishMode == swarm.PortConfigPublishModeIngress {
-			if p.PublishedPort = openPort(*p, before, taken); p.PublishedPort == 0 {
+	var out []api.ServicePort
+	for _, requested := range ports {
+		p := api.ServicePortOf(requested)
+		if p.PublishedPort == 0 && p.PublishMode == swarm.PortConfigPublishModeIngress {
+			if p.PublishedPort = openPort(p.PortConfig, before, taken); p.PublishedPort == 0 {
 				return nil, rpcError(invalidArgument, "all ports from %d to %d are in use", firstPort, lastPort)
 			}
-			taken[portOf(*p)] = true
+			taken[portOf(p.PortConfig)] = true
 		}
+		out = append(out, p)
 	}
 	return out, nil
 }
 
 // openPort returns the port's previous number, or else the first free one, or 0 if none is left.
-func openPort(p swarm.PortConfig, before []swarm.PortConfig, taken map[port]bool) uint32 {
+func openPort(p swarm.PortConfig, before []api.ServicePort, taken map[port]bool) uint32 {
 	for _, b := range before {
-		same := b
-		same.PublishedPort, same.Name = 0, p.Name // a port keeps its number when it gets an address
-		if same == p && b.PublishedPort >= firstPort && b.PublishedPort <= lastPort && !taken[portOf(b)] {
+		same := b.PortConfig
+		same.PublishedPort, same.Name = 0, p.Name // a port keeps its number when it gets another name
+		if same == p && b.PublishedPort >= firstPort && b.PublishedPort <= lastPort && !taken[portOf(b.PortConfig)] {
 			return b.PublishedPort
 		}
 	}

@@ -414,12 +414,12 @@ func (c *Control) write(
 		return store.Txn{}, err
 	}
 
-	var ports []swarm.PortConfig
+	var ports []api.ServicePort
 	if was != nil {
 		ports = was.Endpoint.Ports
 	}
 
-	e := swarm.Endpoint{Spec: swarm.EndpointSpec{Mode: swarm.ResolutionModeVIP}}
+	e := object.Endpoint{Spec: swarm.EndpointSpec{Mode: swarm.ResolutionModeVIP}}
 	if spec := s.Spec.EndpointSpec; spec != nil {
 		e.Spec = *spec
 		if e.Ports, err = choosePorts(spec.Ports, ports, boundPorts(s), others); err != nil {
@@ -455,7 +455,7 @@ func (c *Control) write(
 
 // withReplacedVIPs returns previous, with the virtual IPs that current has on the same networks. The two differ if a virtual IP has
 // become the replica's fixed address, and a rollback must not return to that. previous may be nil.
-func withReplacedVIPs(previous *swarm.Endpoint, current swarm.Endpoint) *swarm.Endpoint {
+func withReplacedVIPs(previous *object.Endpoint, current object.Endpoint) *object.Endpoint {
 	if previous == nil {
 		return nil
 	}

@@ -31,7 +31,7 @@ func TestAddressesOfServicesThatGo(t *testing.T) {
 			}
 		}
 
-		at := func(networks ...string) (e swarm.Endpoint) {
+		at := func(networks ...string) (e object.Endpoint) {
 			for _, n := range networks {
 				e.VirtualIPs = append(e.VirtualIPs, swarm.EndpointVirtualIP{NetworkID: n})
 			}

@@ -22,6 +22,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/updateorder"
 	"github.com/minictl/minictl/cmd/internal/services/replica"
 )
@@ -44,9 +45,9 @@ type Service struct {
 	Abandoned []Binding `json:"abandoned,omitempty"`
 
 	// Endpoint holds the assigned virtual IPs and published ports.
-	Endpoint swarm.Endpoint `json:"endpoint"`
+	Endpoint Endpoint `json:"endpoint"`
 	// PreviousEndpoint is the endpoint that went with Previous.
-	PreviousEndpoint *swarm.Endpoint `json:"previousEndpoint,omitempty"`
+	PreviousEndpoint *Endpoint `json:"previousEndpoint,omitempty"`
 
 	Update *swarm.UpdateStatus `json:"update,omitempty"`
 	Job    *swarm.JobStatus    `json:"job,omitempty"`
@@ -84,6 +85,13 @@ type Service struct {
 	Rev store.Revision `json:"-"` // of the key: docker's Version.Index
 	// Since is where the current spec first appeared. Readers fill it in, and writes that keep the spec carry it on.
 	Since SpecRevision `json:"since,omitzero"`
+}
+
+// Endpoint has the virtual IPs and the ports that a service was assigned for Spec.
+type Endpoint struct {
+	Spec       swarm.EndpointSpec
+	Ports      []api.ServicePort         `json:",omitempty"`
+	VirtualIPs []swarm.EndpointVirtualIP `json:",omitempty"`
 }
 
 // SpecRevision is the first revision known to hold a version of a service's spec.
@@ -140,8 +148,8 @@ type Task struct {
 	// Labels are the service's, for clients that ask for a stack's tasks after its services have gone.
 	Labels map[string]string `json:"labels,omitempty"`
 	// Endpoint is a copy of the service's.
-	Endpoint swarm.Endpoint `json:"endpoint"`
-	Routed   Routed         `json:"routed,omitzero"`
+	Endpoint Endpoint `json:"endpoint"`
+	Routed   Routed   `json:"routed,omitzero"`
 	// StandbySince is set while another release serves the routes. It is by the leader's clock.
 	StandbySince time.Time `json:"standbySince,omitzero"`
 	// PreviousImage is the last other image that has served before this task's. Only a service with api.LabelAssets has it.

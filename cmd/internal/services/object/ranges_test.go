@@ -10,18 +10,22 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
 )
 
 // publishing returns an updated service with a range of n ports, sent in any order, and two others.
-func publishing(n int) Service {
+func publishing(n int, name string) Service {
 	ports := []swarm.PortConfig{{Protocol: "tcp", TargetPort: 65535}, {Protocol: "tcp", TargetPort: 80, PublishedPort: 10001}}
 	for _, i := range rand.Perm(n) {
 		port := uint32(10000 + i)
-		ports = append(ports, swarm.PortConfig{Protocol: "udp", TargetPort: port, PublishedPort: port, PublishMode: "ingress"})
+		ports = append(ports, swarm.PortConfig{Protocol: "udp", TargetPort: port, PublishedPort: port, PublishMode: "ingress", Name: name})
 	}
 	SortRanges(ports)
 
-	e := swarm.Endpoint{Ports: ports, Spec: swarm.EndpointSpec{Ports: ports}}
+	e := Endpoint{Spec: swarm.EndpointSpec{Ports: ports}}
+	for _, port := range ports {
+		e.Ports = append(e.Ports, api.ServicePortOf(port))
+	}
 	spec := swarm.ServiceSpec{EndpointSpec: &e.Spec}
 	return Service{Spec: spec, Previous: &spec, Endpoint: e, PreviousEndpoint: &e}
 }
@@ -40,8 +44,9 @@ func through[T any](t *testing.T, v any) (out T) {
 }
 
 func TestAnyRangeOfPortsFitsTheStore(t *testing.T) {
-	for _, n := range []int{0, longList - 2, longList, 55536} {
-		s := publishing(n)
+	const addresses = "@0.0.0.0,[::]"
+	for n, name := range map[int]string{0: "", longList/2 - 2: addresses, longList - 3: addresses, longList - 2: "", longList: "", 55536: addresses} {
+		s := publishing(n, name)
 		if got := through[Service](t, s); !reflect.DeepEqual(got, s) || len(s.Previous.EndpointSpec.Ports) != n+2 {
 			t.Errorf("a service with %d ports has changed", n)
 		}
@@ -56,7 +61,7 @@ func TestRangesOfEarlierReleasesAreRead(t *testing.T) {
 	const old = `{"endpoint":{"Ports":[{"TargetPort":80},{"TargetPort":655370000,"PublishedPort":30000}]}}`
 	task := through[Task](t, json.RawMessage(old))
 	ports := task.Endpoint.Ports
-	if len(ports) != 10002 || ports[10001] != (swarm.PortConfig{TargetPort: 20000, PublishedPort: 40000}) {
+	if len(ports) != 10002 || ports[10001].PortConfig != (swarm.PortConfig{TargetPort: 20000, PublishedPort: 40000}) {
 		t.Fatalf("there are %d ports, up to %+v", len(ports), ports[len(ports)-1])
 	}
 
@@ -67,8 +72,8 @@ func TestRangesOfEarlierReleasesAreRead(t *testing.T) {
 }
 
 func TestShortListsKeepTheirFormat(t *testing.T) {
-	s := publishing(2000)
-	s = Service{Endpoint: swarm.Endpoint{Ports: s.Endpoint.Ports[:longList]}}
+	s := publishing(2000, "")
+	s = Service{Endpoint: Endpoint{Ports: s.Endpoint.Ports[:longList]}}
 	if !bytes.Equal(through[json.RawMessage](t, s), through[json.RawMessage](t, plainService(s))) {
 		t.Error("a short list of ports is folded")
 	}

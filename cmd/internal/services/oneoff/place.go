@@ -75,7 +75,7 @@ func (p *placing) example(o api.OneOff) *object.Task {
 	if e := s.Spec.EndpointSpec; o.ServicePorts && e != nil {
 		for _, port := range e.Ports {
 			port.PublishMode = swarm.PortConfigPublishModeHost
-			t.Endpoint.Ports = append(t.Endpoint.Ports, port)
+			t.Endpoint.Ports = append(t.Endpoint.Ports, api.ServicePortOf(port))
 		}
 	}
 	return t

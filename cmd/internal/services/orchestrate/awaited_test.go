@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/api"
 )
 
 // stall takes a host down, but not yet for the failover delay.
@@ -27,7 +29,7 @@ func TestReplicasWaitForAStalledHost(t *testing.T) {
 			w := newSim(t, 2)
 			w.create("web", c.replicas)
 			if c.published {
-				w.services["web"].Endpoint.Ports = []swarm.PortConfig{{PublishedPort: 80, PublishMode: swarm.PortConfigPublishModeIngress}}
+				w.services["web"].Endpoint.Ports = []api.ServicePort{{PortConfig: swarm.PortConfig{PublishedPort: 80, PublishMode: swarm.PortConfigPublishModeIngress}}}
 			}
 			w.run(10 * time.Second)
 

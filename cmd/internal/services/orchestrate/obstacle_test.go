@@ -144,8 +144,8 @@ func TestHostNetworkStopsFirst(t *testing.T) {
 }
 
 func TestRollbackRestoresAddresses(t *testing.T) {
-	on := func(network string) swarm.Endpoint {
-		return swarm.Endpoint{VirtualIPs: []swarm.EndpointVirtualIP{{NetworkID: network, Addr: netip.MustParsePrefix("10.0.0.2/24")}}}
+	on := func(network string) object.Endpoint {
+		return object.Endpoint{VirtualIPs: []swarm.EndpointVirtualIP{{NetworkID: network, Addr: netip.MustParsePrefix("10.0.0.2/24")}}}
 	}
 	w := newSim(t, 1)
 	w.create("web", 1, func(s *swarm.ServiceSpec) { s.UpdateConfig = &swarm.UpdateConfig{FailureAction: "rollback"} }).Endpoint = on("old")

@@ -73,6 +73,6 @@ func (rt *router) routedPorts(s *object.Service) map[string]uint16 {
 
 // hasVisitors reports whether the service has an HTTP route or an ingress port.
 func (rt *router) hasVisitors(s *object.Service) bool {
-	isOnAllHosts := func(port swarm.PortConfig) bool { return port.PublishMode != swarm.PortConfigPublishModeHost }
+	isOnAllHosts := func(port api.ServicePort) bool { return port.PublishMode != swarm.PortConfigPublishModeHost }
 	return len(rt.routedPorts(s)) > 0 || slices.ContainsFunc(s.Endpoint.Ports, isOnAllHosts)
 }

@@ -97,7 +97,10 @@ func (w *sim) create(name string, replicas uint64, changes ...func(*swarm.Servic
 	}
 	s.SetSpec(s.Spec)
 	if s.Spec.EndpointSpec != nil {
-		s.Endpoint = swarm.Endpoint{Spec: *s.Spec.EndpointSpec, Ports: s.Spec.EndpointSpec.Ports}
+		s.Endpoint = object.Endpoint{Spec: *s.Spec.EndpointSpec}
+		for _, port := range s.Spec.EndpointSpec.Ports {
+			s.Endpoint.Ports = append(s.Endpoint.Ports, api.ServicePortOf(port))
+		}
 	}
 	w.services[name] = s
 	return s

@@ -102,7 +102,7 @@ func withoutContentIDs(spec swarm.TaskSpec) swarm.TaskSpec {
 }
 
 // endpointSpec returns an endpoint's spec with docker's defaults filled in.
-func endpointSpec(e swarm.Endpoint) swarm.EndpointSpec {
+func endpointSpec(e object.Endpoint) swarm.EndpointSpec {
 	spec := swarm.EndpointSpec{Mode: cmp.Or(e.Spec.Mode, swarm.ResolutionModeVIP), Ports: slices.Clone(e.Spec.Ports)}
 	for i, port := range spec.Ports {
 		spec.Ports[i].Protocol = cmp.Or(port.Protocol, network.TCP)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/routing"
 	"github.com/minictl/minictl/cmd/internal/pkg/sparse"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
@@ -252,7 +253,7 @@ func (up *updater) liftedByRollback(s *object.Service) []string {
 }
 
 // previousEndpoint returns the endpoint for the service's previous spec, keeping automatically assigned ports.
-func previousEndpoint(s *object.Service) swarm.Endpoint {
+func previousEndpoint(s *object.Service) object.Endpoint {
 	e := s.Endpoint
 	if s.PreviousEndpoint != nil {
 		e.VirtualIPs = s.PreviousEndpoint.VirtualIPs
@@ -262,7 +263,7 @@ func previousEndpoint(s *object.Service) swarm.Endpoint {
 	if s.Previous.EndpointSpec != nil {
 		spec = *s.Previous.EndpointSpec
 	}
-	if sparse.Equal(endpointSpec(e), endpointSpec(swarm.Endpoint{Spec: spec})) {
+	if sparse.Equal(endpointSpec(e), endpointSpec(object.Endpoint{Spec: spec})) {
 		return e
 	}
 
@@ -275,7 +276,7 @@ func previousEndpoint(s *object.Service) swarm.Endpoint {
 				}
 			}
 		}
-		e.Ports = append(e.Ports, port)
+		e.Ports = append(e.Ports, api.ServicePortOf(port))
 	}
 	return e
 }

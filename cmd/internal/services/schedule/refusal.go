@@ -150,7 +150,7 @@ func HostPorts(t *object.Task) []object.HostPort {
 	out := slices.Clip(t.Options.Ports)
 	for _, p := range t.Endpoint.Ports {
 		if p.PublishMode == swarm.PortConfigPublishModeHost && p.PublishedPort != 0 {
-			out = append(out, object.HostPort{PortConfig: p})
+			out = append(out, object.HostPort{PortConfig: p.PortConfig})
 		}
 	}
 	return out

@@ -11,6 +11,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -63,7 +64,7 @@ func placed(p swarm.Placement) func(*object.Task) {
 
 func onPort(n uint32) func(*object.Task) {
 	return func(t *object.Task) {
-		t.Endpoint.Ports = []swarm.PortConfig{{PublishedPort: n, PublishMode: swarm.PortConfigPublishModeHost}}
+		t.Endpoint.Ports = []api.ServicePort{{PortConfig: swarm.PortConfig{PublishedPort: n, PublishMode: swarm.PortConfigPublishModeHost}}}
 	}
 }
 

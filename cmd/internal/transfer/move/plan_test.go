@@ -59,7 +59,7 @@ func TestRefusals(t *testing.T) {
 			db.Resources = &swarm.ResourceRequirements{Reservations: &swarm.Resources{MemoryBytes: 1}}
 		},
 		"host-mode port already in use": func(v *view, _ *swarm.TaskSpec) {
-			v.Services["db"].Endpoint.Ports = []swarm.PortConfig{{PublishMode: swarm.PortConfigPublishModeHost, PublishedPort: 5432}}
+			v.Services["db"].Endpoint.Ports = []api.ServicePort{{PortConfig: swarm.PortConfig{PublishMode: swarm.PortConfigPublishModeHost, PublishedPort: 5432}}}
 			v.Tasks = []*object.Task{{Name: "other", Node: "b", Desired: swarm.TaskStateRunning, Endpoint: v.Services["db"].Endpoint}}
 		},
 		"minictl deploy --home b": func(v *view, db *swarm.TaskSpec) {
@@ -89,7 +89,7 @@ func TestRefusals(t *testing.T) {
 
 func TestReplicaThatWasScaledAwayTakesNoPort(t *testing.T) {
 	v := three()
-	v.Services["db"].Endpoint.Ports = []swarm.PortConfig{{PublishMode: swarm.PortConfigPublishModeHost, PublishedPort: 5432}}
+	v.Services["db"].Endpoint.Ports = []api.ServicePort{{PortConfig: swarm.PortConfig{PublishMode: swarm.PortConfigPublishModeHost, PublishedPort: 5432}}}
 	v.Bindings = append(v.Bindings, &object.Binding{Replica: object.Replica{Service: "db", Slot: 2}, Volume: "data", Node: "a"})
 	v.Tasks = []*object.Task{{Name: "db", Slot: 1, Node: "a", Desired: swarm.TaskStateRunning}}
 

@@ -88,7 +88,7 @@ func newWorld() world {
 		task.Spec.Networks = on[t.service]
 		if t.service == "web" {
 			task.Endpoint.VirtualIPs = []swarm.EndpointVirtualIP{{NetworkID: "open", Addr: netip.MustParsePrefix("10.0.0.2/16")}}
-			task.Endpoint.Ports = []swarm.PortConfig{{PublishedPort: 80}, {PublishedPort: 81, PublishMode: swarm.PortConfigPublishModeHost}}
+			task.Endpoint.Ports = []api.ServicePort{{PortConfig: swarm.PortConfig{PublishedPort: 80}}, {PortConfig: swarm.PortConfig{PublishedPort: 81, PublishMode: swarm.PortConfigPublishModeHost}}}
 		}
 		put(w, object.KeyTask+id, task)
 		put(w, object.KeyStatus+id, object.Status{Node: t.node, State: t.state})
@@ -257,7 +257,7 @@ func TestReplicaWithAChosenName(t *testing.T) {
 		ContainerSpec: &swarm.ContainerSpec{Labels: map[string]string{api.LabelRunOptions: `{"Name": "front"}`}},
 		Networks:      []swarm.NetworkAttachmentConfig{{Target: "open", Aliases: []string{"www"}}},
 	}
-	vips := swarm.Endpoint{VirtualIPs: []swarm.EndpointVirtualIP{{NetworkID: "open", Addr: netip.MustParsePrefix("10.0.0.2/16")}}}
+	vips := object.Endpoint{VirtualIPs: []swarm.EndpointVirtualIP{{NetworkID: "open", Addr: netip.MustParsePrefix("10.0.0.2/16")}}}
 	put(w, object.KeyService+"web-id", object.Service{Spec: swarm.ServiceSpec{Annotations: swarm.Annotations{Name: "web"}, TaskTemplate: spec}})
 	put(w, object.KeyTask+"runs", object.Task{ID: "runs", Service: "web-id", Name: "web", Node: "w1", Desired: "running", Spec: spec, Endpoint: vips})
 	put(w, object.KeyStatus+"runs", object.Status{Node: "w1", State: "running", Container: "c10.0.0.10"})

@@ -147,7 +147,7 @@ func (bs *Backends) Withdraw(ctx context.Context, containerID string) (missing [
 
 // served returns the service names, virtual IPs and ports that a task's container serves through its endpoints.
 func served(t *object.Task, endpoints []state.Endpoint) *state.Service {
-	s := &state.Service{ID: t.Service, Name: t.Name, Ports: state.ServicePorts(t.Endpoint)}
+	s := &state.Service{ID: t.Service, Name: t.Name, Ports: state.ServicePorts(t.Endpoint.Ports)}
 	for _, ep := range endpoints {
 		if ep.Routed() && ep.NetworkID == t.Routed.Network {
 			s.Networks = append(s.Networks, state.ServiceNetwork{ID: ep.NetworkID}) // without names

@@ -29,7 +29,7 @@ func webTask() *object.Task {
 	return &object.Task{
 		ID: "t1", Service: "s1", Name: "web",
 		Spec:     swarm.TaskSpec{Networks: []swarm.NetworkAttachmentConfig{{Target: "shop", Aliases: []string{"www"}}, {Target: "other", Aliases: []string{"x"}}}},
-		Endpoint: swarm.Endpoint{VirtualIPs: []swarm.EndpointVirtualIP{vip("10.0.0.9/24"), vip("fd00::9/64"), {NetworkID: "n2", Addr: netip.MustParsePrefix("10.0.1.9/24")}}},
+		Endpoint: object.Endpoint{VirtualIPs: []swarm.EndpointVirtualIP{vip("10.0.0.9/24"), vip("fd00::9/64"), {NetworkID: "n2", Addr: netip.MustParsePrefix("10.0.1.9/24")}}},
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/keyspace"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/memstore"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/host/hosttest"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/host/state"
@@ -34,7 +35,7 @@ func publishService(t *testing.T, st store.Store, name string, ports ...uint32) 
 	t.Helper()
 	s := object.Service{ID: name, Spec: swarm.ServiceSpec{Annotations: swarm.Annotations{Name: name}}}
 	for _, p := range ports {
-		s.Endpoint.Ports = append(s.Endpoint.Ports, swarm.PortConfig{PublishedPort: p, TargetPort: 8080, Protocol: network.TCP, PublishMode: swarm.PortConfigPublishModeIngress})
+		s.Endpoint.Ports = append(s.Endpoint.Ports, api.ServicePortOf(swarm.PortConfig{PublishedPort: p, TargetPort: 8080, Protocol: network.TCP, PublishMode: swarm.PortConfigPublishModeIngress}))
 	}
 
 	op, err := object.Put(object.KeyService+name, s)
@@ -194,9 +195,9 @@ func TestSpreadPorts(t *testing.T) {
 			{Driver: netdriver.TypeBridge, Default: true, Address: netip.MustParsePrefix("172.18.0.2/16")},
 		}
 	})
-	task := &object.Task{Endpoint: swarm.Endpoint{Ports: []swarm.PortConfig{
-		{Protocol: network.TCP, PublishedPort: 80, TargetPort: 8080},
-		{PublishedPort: 9, TargetPort: 9, PublishMode: swarm.PortConfigPublishModeHost},
+	task := &object.Task{Endpoint: object.Endpoint{Ports: []api.ServicePort{
+		{PortConfig: swarm.PortConfig{Protocol: network.TCP, PublishedPort: 80, TargetPort: 8080}},
+		{PortConfig: swarm.PortConfig{PublishedPort: 9, TargetPort: 9, PublishMode: swarm.PortConfigPublishModeHost}},
 	}}}
 	if _, err := h.Backends.Serve(t.Context(), ctr.ID, task); err != nil {
 		t.Fatal(err)

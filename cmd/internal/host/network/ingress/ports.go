@@ -12,7 +12,6 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -67,7 +66,7 @@ func (in *Ingress) servicePorts(ctx context.Context) (map[openPort]wantedPort, e
 		for _, p := range s.Endpoint.Ports {
 			if p.PublishMode != swarm.PortConfigPublishModeHost && p.PublishedPort != 0 {
 				key := openPort{cmp.Or(string(p.Protocol), "tcp"), uint16(p.PublishedPort)}
-				out[key] = wantedPort{service: s.Spec.Name, family: state.FamilyOf(p), privateOnly: api.IsPrivateOnly(p, netip.Addr{})}
+				out[key] = wantedPort{service: s.Spec.Name, family: state.FamilyOf(p), privateOnly: p.IsPrivateOnly()}
 			}
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -55,7 +56,7 @@ func (g *Global) checkNoPorts(ctx context.Context) error {
 		return g.quorum.Explain("remove network "+catalog.IngressName, err)
 	}
 
-	everywhere := func(p swarm.PortConfig) bool { return p.PublishMode != swarm.PortConfigPublishModeHost }
+	everywhere := func(p api.ServicePort) bool { return p.PublishMode != swarm.PortConfigPublishModeHost }
 	for _, s := range services {
 		if slices.ContainsFunc(s.Endpoint.Ports, everywhere) {
 			return apierror.Forbidden("ingress network cannot be removed because service %s depends on it: "+
