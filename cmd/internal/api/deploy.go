@@ -8,7 +8,7 @@ const LabelDeploy, RoleFile = "io.minictl.deploy", "file"
 // IsDeployedFile reports whether a secret or config has that mark.
 func IsDeployedFile(labels map[string]string) bool { return labels[LabelDeploy] == RoleFile }
 
-// LabelPreStartOf marks the one-shot service that stands for a pre_start hook. It names the hook's service as the compose file does.
+// LabelPreStartOf marks, in the API, the one-shot service of a pre_start hook. It names the hook's service as the compose file does.
 const LabelPreStartOf = "io.minictl.deploy.pre-start-of"
 
 // LabelPlatform on a service is the platform that its compose file names. The service runs only on that

@@ -77,6 +77,7 @@ func storeMigrations() []storeMigration {
 		{"grades of routes", decodeBaselines},
 		{"the failover delay", moveFailoverDelay},
 		{"steps that a service has undone", repeatUndoneSteps},
+		{"services of hooks", moveHooksOutOfSpecs},
 	}
 }
 

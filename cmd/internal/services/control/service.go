@@ -22,7 +22,7 @@ import (
 // ServiceCreate stores a new service. The leader creates its tasks asynchronously.
 func (c *Control) ServiceCreate(ctx context.Context, spec swarm.ServiceSpec, o api.ServiceOptions) (swarm.ServiceCreateResponse, error) {
 	c = c.takingAsAsked(&spec)
-	isStopped := takeStopLabel(&spec)
+	fields := takeLabelFields(&spec)
 	options := object.ParseOptions(spec.TaskTemplate)
 	conds, err := c.Checker().prepare(ctx, &spec)
 	if err == nil {
@@ -43,7 +43,7 @@ func (c *Control) ServiceCreate(ctx context.Context, spec swarm.ServiceSpec, o a
 	now := time.Now().UTC()
 	s := &object.Service{
 		ID: object.NewID(), Created: now, Updated: now, Spec: spec, Options: options, Version: 1, Auth: o.RegistryAuth,
-		Resolved: pinned.resolved, Inferred: pinned.inferred, Stopped: isStopped, StartDeferred: o.DefersStart,
+		Resolved: pinned.resolved, Inferred: pinned.inferred, Stopped: fields.stopped, PreStartOf: fields.preStartOf, StartDeferred: o.DefersStart,
 	}
 	if s.Scheduled() {
 		s.Job = &swarm.JobStatus{}
@@ -93,7 +93,7 @@ func (c *Control) ServiceUpdate(
 	ctx context.Context, ref string, version uint64, spec swarm.ServiceSpec, o api.ServiceOptions,
 ) (swarm.ServiceUpdateResponse, error) {
 	c = c.takingAsAsked(&spec)
-	isStopped := takeStopLabel(&spec)
+	fields := takeLabelFields(&spec)
 	options := object.ParseOptions(spec.TaskTemplate)
 	conds, err := c.Checker().prepare(ctx, &spec)
 	if err != nil {
@@ -149,8 +149,9 @@ func (c *Control) ServiceUpdate(
 
 		requested := change{spec: spec, options: options, auth: auth, resolved: pinned.resolved, inferred: pinned.inferred, baseline: baseline}
 		requested.startsStopped = o.StartStopped
-		requested.stopsOrStarts = isStopped != was.Stopped
+		requested.stopsOrStarts = fields.stopped != was.Stopped
 		requested.defersStart = o.DefersStart
+		requested.preStartOf = fields.preStartOf
 		// An update that has failed goes back at the pace of its RollbackConfig.
 		if o.UndoesRollout && verdict.IsPaused(was.Update) {
 			requested.rollback = "update rolled back with its stack"
@@ -161,6 +162,7 @@ func (c *Control) ServiceUpdate(
 			}
 			requested = change{spec: *was.Previous, auth: was.PreviousAuth, resolved: was.Resolved, inferred: was.PreviousInferred}
 			requested.rollback = "manually requested rollback"
+			requested.preStartOf = was.PreStartOf
 			requested.options = object.ParseOptions(requested.spec.TaskTemplate)
 			if conds, err = c.Checker().networks(ctx, &requested.spec); err != nil {
 				return store.Txn{}, err
@@ -213,6 +215,8 @@ type change struct {
 	baseline verdict.Baseline
 	rollback string // the status message if spec is an earlier spec, or ""
 
+	preStartOf string
+
 	stopsOrStarts bool // Stopped changes
 	startsStopped bool // see api.ServiceOptions.StartStopped
 	defersStart   bool // see api.ServiceOptions.DefersStart
@@ -224,7 +228,7 @@ func (c change) apply(was *object.Service, now time.Time) (next *object.Service,
 	s := *was
 	s.Spec, s.Options, s.Auth, s.Resolved, s.Inferred = c.spec, c.options, c.auth, c.resolved, c.inferred
 	s.Version, s.Updated = was.Version+1, now
-	s.StartDeferred = c.defersStart
+	s.StartDeferred, s.PreStartOf = c.defersStart, c.preStartOf
 	if c.stopsOrStarts {
 		s.Stopped = !was.Stopped
 	}

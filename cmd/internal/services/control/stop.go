@@ -3,7 +3,6 @@ package control
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -12,27 +11,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
-
-// takeStopLabel removes api.LabelStopped from a requested spec, and reports whether it asks for the service to be stopped.
-func takeStopLabel(spec *swarm.ServiceSpec) (isStopped bool) {
-	if spec.Labels[api.LabelStopped] != "true" {
-		return false
-	}
-	spec.Labels = maps.Clone(spec.Labels)
-	delete(spec.Labels, api.LabelStopped)
-	return true
-}
-
-// shownLabels returns a service's labels as the API has them.
-func shownLabels(s *object.Service) map[string]string {
-	if !s.Stopped {
-		return s.Spec.Labels
-	}
-	labels := map[string]string{}
-	maps.Copy(labels, s.Spec.Labels)
-	labels[api.LabelStopped] = "true"
-	return labels
-}
 
 // stillStopped tells who updates a stopped service why nothing comes of that.
 func stillStopped(was, now *object.Service) []string {

@@ -56,6 +56,9 @@ type Service struct {
 	// Stopped is set while no replica is to run. It is no part of the spec, so a rollback leaves it alone. The API shows it as
 	// api.LabelStopped.
 	Stopped bool `json:"stopped,omitempty"`
+	// PreStartOf is set if the service stands for a pre_start hook. It names the hook's service as the compose file does. The API shows it
+	// as api.LabelPreStartOf.
+	PreStartOf string `json:"preStartOf,omitempty"`
 	// StartDeferred is set if the last update came with api.ServiceOptions.DefersStart.
 	StartDeferred bool `json:"startDeferred,omitempty"`
 	// RestoredAsFinished is set if the service comes from a backup, and had done its work. A backup has no tasks that would show that.

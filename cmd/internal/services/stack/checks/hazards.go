@@ -75,7 +75,7 @@ func OtherProject(d *planning.Deployment) []Hazard {
 // PrunedServices describes the services that a deployment removes.
 func PrunedServices(d *planning.Deployment) (texts []string) {
 	for _, name := range d.Target.ToRemove {
-		if service := d.State.Service(name); service != nil && service.Spec.Labels[api.LabelPreStartOf] == "" {
+		if service := d.State.Service(name); service != nil && d.State.Stored[service.ID].PreStartOf == "" {
 			texts = append(texts, "service "+name+" would be removed")
 		}
 	}
