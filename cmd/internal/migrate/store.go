@@ -78,6 +78,7 @@ func storeMigrations() []storeMigration {
 		{"the failover delay", moveFailoverDelay},
 		{"steps that a service has undone", repeatUndoneSteps},
 		{"services of hooks", moveHooksOutOfSpecs},
+		{"services in leases", addServicesToLeases},
 	}
 }
 

@@ -85,7 +85,6 @@ func TestReassign(t *testing.T) {
 	}
 }
 
-// A replica that an earlier release has started keeps its address, although that lease names no service.
 func TestRunningReplicaKeepsItsAddress(t *testing.T) {
 	hosts, ov := newHosts(t, 1)
 	h := hosts[0]
@@ -94,7 +93,7 @@ func TestRunningReplicaKeepsItsAddress(t *testing.T) {
 	running := object.Task{ID: "t1", Service: "s1", Name: "db", Slot: 1, Spec: swarm.TaskSpec{Networks: []swarm.NetworkAttachmentConfig{{Target: ov}}}}
 	successor := running
 	successor.ID = "t2"
-	a, err := h.run(t.Context(), ov, running.ContainerName())
+	a, err := h.runReplica(t.Context(), ov, running.ContainerName(), "db")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -339,6 +339,11 @@ func (h *host) network(ctx context.Context, id string) (*catalog.Network, error)
 
 // run starts a container that has an address of a network.
 func (h *host) run(ctx context.Context, network, name string) (netip.Addr, error) {
+	return h.runReplica(ctx, network, name, "")
+}
+
+// runReplica is run for a container of a service.
+func (h *host) runReplica(ctx context.Context, network, name, service string) (netip.Addr, error) {
 	n, err := h.network(ctx, network)
 	if err != nil {
 		return netip.Addr{}, err
@@ -350,7 +355,7 @@ func (h *host) run(ctx context.Context, network, name string) (netip.Addr, error
 
 	h.put(b)
 	ep := state.Endpoint{ID: state.NewID(), NetworkID: network, Driver: netdriver.TypeOverlay, Global: true}
-	p, err := h.Take(ctx, n, ipam.Pools(n.Subnets)[0], netip.Addr{}, User{Container: b.id(), Name: name, Endpoint: ep.ID})
+	p, err := h.Take(ctx, n, ipam.Pools(n.Subnets)[0], netip.Addr{}, User{Container: b.id(), Name: name, Service: service, Endpoint: ep.ID})
 	if err != nil {
 		h.forget(b)
 		return p.Addr(), err

@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -67,7 +66,8 @@ func (sl *ServiceLeases) planKeep(
 	isAvailable := func(a netip.Addr) bool {
 		isUnused := leases[a].reserved() // no container has it, although a host may hold it in its reserve of spare addresses
 		isKeptForAnother := addressHistory.binding[a] && a != keptBefore
-		return pool.Assigns(a) && !fixed[a] && !isKeptForAnother && (isUnused || isOfSameService(leases[a], t))
+		isOfSameService := !leases[a].isVirtualIP() && leases[a].Service == t.Name
+		return pool.Assigns(a) && !fixed[a] && !isKeptForAnother && (isUnused || isOfSameService)
 	}
 
 	// Prefer the address that was kept before, then the task's current one, and only then choose a free one.
@@ -113,11 +113,4 @@ func (h history) checkNotKept(n *catalog.Network, a netip.Addr, service string) 
 		return keptError{apierror.Forbidden("Address already in use: %s on network %s is kept for the replica %s; choose another", a, n.Name, kept.Replica)}
 	}
 	return nil
-}
-
-// isOfSameService reports whether a lease belongs to a container of t's service, whose name is t.Name. The container's
-// name counts as proof too, because the leases of minictl 0.2.0 name no service.
-func isOfSameService(held lease, t *object.Task) bool {
-	hasReplicaName := strings.HasPrefix(held.Name, t.Name+".") || t.Called(held.Name) // Called covers container_name
-	return !held.isVirtualIP() && (held.Service == t.Name || hasReplicaName)
 }
