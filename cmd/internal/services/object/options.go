@@ -14,14 +14,16 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/runtime/container"
+	"github.com/minictl/minictl/runtime/volume/manifest"
 )
 
-// Options are a spec's run options, and what they mean to the cluster. Its slices and maps are shared, and must not be changed.
+// Options are the settings in a spec that Swarm has no field for, and what they mean to the cluster. Its slices and maps are shared, and
+// must not be changed.
 //
-// In the API and in the store they are the label api.LabelRunOptions, which stays in the spec byte for byte: clients get back what
-// they sent, and every release sees the same spec. It is parsed where a request arrives and where a record is decoded.
+// In the API and in the store they are api.LabelRunOptions and the mounts' labels, which stay in the spec byte for byte: clients get back
+// what they sent, and every release sees the same spec. They are parsed where a request arrives and where a record is decoded.
 type Options struct {
-	// Run is nil if the spec has no options, or invalid ones.
+	// Run is nil if the spec has no run options, or invalid ones.
 	Run *api.RunOptions
 	// Err says why they are invalid. The API refuses such options, and hosts reject their tasks.
 	Err error
@@ -40,6 +42,9 @@ type Options struct {
 	OfHost bool
 	// SharesNetwork is set if the container has another one's network namespace, and SharesData if it writes to its volumes.
 	SharesNetwork, SharesData bool
+
+	// HasBindVolume is set if a deploy has put a volume in the place of a bind mount; see manifest.Bind.
+	HasBindVolume bool
 }
 
 // HostPort is a port that is open only on its replica's host.
@@ -65,9 +70,21 @@ func CutService[S ~string](mode S) (rest string, ok bool) {
 	return strings.CutPrefix(string(mode), "service:")
 }
 
-// ParseOptions reads a spec's label.
+// ParseOptions reads a spec's labels.
 func ParseOptions(spec swarm.TaskSpec) Options {
-	if spec.ContainerSpec == nil || spec.ContainerSpec.Labels[api.LabelRunOptions] == "" {
+	if spec.ContainerSpec == nil {
+		return Options{}
+	}
+
+	o := parseRunOptions(spec)
+	o.HasBindVolume = slices.ContainsFunc(spec.ContainerSpec.Mounts, func(m mount.Mount) bool {
+		return m.VolumeOptions != nil && manifest.FromLabels(m.VolumeOptions.Labels).Bind != ""
+	})
+	return o
+}
+
+func parseRunOptions(spec swarm.TaskSpec) Options {
+	if spec.ContainerSpec.Labels[api.LabelRunOptions] == "" {
 		return Options{}
 	}
 
@@ -78,7 +95,7 @@ func ParseOptions(spec swarm.TaskSpec) Options {
 	return digest(run)
 }
 
-// IsSet reports whether the spec has options, be they valid or not.
+// IsSet reports whether the spec has run options, be they valid or not.
 func (o Options) IsSet() bool { return o.Run != nil || o.Err != nil }
 
 // VolumeFiles returns those of the run options, which may be nil.

@@ -12,7 +12,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/container"
-	"github.com/minictl/minictl/runtime/volume/manifest"
 )
 
 // A writable bind mount ties a replica to its host as a volume does. But no host reports its directories, so such a binding has no
@@ -51,15 +50,10 @@ func (tb *Table) awaitDirectories(t *object.Task) Verdict {
 	return Verdict{}
 }
 
-// ReplacesBind reports whether a deploy has put a mount in the place of a bind mount; see manifest.Bind.
-func ReplacesBind(m mount.Mount) bool {
-	return m.VolumeOptions != nil && manifest.FromLabels(m.VolumeOptions.Labels).Bind != ""
-}
-
 // ExpectsFilesOfHome reports whether a compose service runs on one host, and mounts a path that its project has at its home. Such a service
 // starts there if its constraints allow it.
 func ExpectsFilesOfHome(s *object.Service, t *object.Task) bool {
-	writesDirectory := slices.ContainsFunc(t.Mounts(), ReplacesBind) || len(directoryMounts(t)) > 0
+	writesDirectory := t.Options.HasBindVolume || len(directoryMounts(t)) > 0
 	return s.Rules().InProject && (writesDirectory && SharesOneCopy(s) || MountsHostPath(t) && Single(&s.Spec))
 }
 

@@ -83,7 +83,7 @@ func (v *view) serviceForbiddingCopies(worker object.Node, bindings []*object.Bi
 // says where the directory is, and not whom the user trusts.
 func (v *view) isKeptAtDirectory(name string) bool {
 	service := v.Services[name]
-	return service != nil && volumebinding.PinnedHost(service.Spec) != "" && slices.ContainsFunc(service.Mounts(), volumebinding.ReplacesBind)
+	return service != nil && volumebinding.PinnedHost(service.Spec) != "" && service.Options.HasBindVolume
 }
 
 // serviceExcludedFrom returns the first of the bindings' services whose placement constraints exclude a node, or nil.
