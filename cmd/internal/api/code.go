@@ -5,8 +5,11 @@ import "github.com/minictl/minictl/cmd/internal/api/apierror"
 // Code tells programs what an error or a warning means.
 type Code = apierror.Code
 
-// CodeOutOfSequence is the error for an update of a service, secret or config that has changed since the client read it.
-const CodeOutOfSequence Code = "out-of-sequence"
+// Codes of errors, for CodeHeader.
+const (
+	CodeOutOfSequence   Code = "out-of-sequence"   // a service, secret or config has changed since the client read it
+	CodeNoSuchContainer Code = "no-such-container" // the host lacks the container that the request's path names
+)
 
 // Codes of warnings about a service, for SilenceHeader.
 const (

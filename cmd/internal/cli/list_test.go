@@ -224,6 +224,10 @@ func TestInspect(t *testing.T) {
 	d.Handle("GET /networks/ov_net1", clitest.JSON(200, `{"Id":"n1","Name":"ov_net1","Scope":"global"}`))
 	d.Handle("GET /cluster/status", clitest.JSON(200, `{"Self":"node1"}`))
 	d.Handle("GET /nodes/node1", clitest.JSON(200, `{"ID":"node1"}`))
+	d.Handle("GET /images/MyNet/json", clitest.Fail(400, "upper case"))
+	d.Handle("GET /networks/MyNet", clitest.JSON(200, `{"Id":"n2"}`))
+	d.Handle("GET /containers/ab/json", clitest.Fail(400, "several IDs"))
+	d.Handle("GET /networks/ab", clitest.JSON(200, `{"Id":"n3"}`))
 
 	for _, c := range []struct {
 		args, out string
@@ -235,6 +239,8 @@ func TestInspect(t *testing.T) {
 		{"inspect -f json ov_net1 busybox", `[{"Id":"n1","Name":"ov_net1","Scope":"global"},{"Id":"sha256:1"}]` + "\n", 0},
 		{"inspect --type network -f {{.Scope}} ov_net1", "global\n", 0},
 		{"inspect --type container ov_net1", "[]\n", 1},
+		{"inspect -f {{.Id}} MyNet", "n2\n", 0},
+		{"inspect ab", "[]\n", 1},
 		{"inspect nosuch", "[]\n", 1},
 		{"inspect -f {{.Id}} nosuch bbox1", "", 1},
 		{"network inspect -f {{.Name}} ov_net1", "ov_net1\n", 0},

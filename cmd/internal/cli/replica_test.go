@@ -23,7 +23,7 @@ func TestReplicasAreFoundOnTheirHosts(t *testing.T) {
 	d.Handle("GET /containers/shop-db-2/json", clitest.JSON(200, `{"Name": "local"}`))
 	d.Handle("GET /services", clitest.JSON(200, `[{"Spec": {"Name": "shop_db", "Labels": {"com.docker.stack.namespace": "shop"}}}]`))
 	d.Handle("GET /containers/{ref}/json", func(w http.ResponseWriter, r *http.Request) {
-		clitest.JSON(404, `{"message": "No such container: `+r.PathValue("ref")+`"}`)(w, r)
+		noSuchContainer(r.PathValue("ref"))(w, r)
 	})
 	d.Handle("GET /nodes", clitest.JSON(200, `[{"ID": "h2", "Description": {"Hostname": "west"}}, {"ID": "h3", "Description": {"Hostname": "east"}}]`))
 	d.Handle("GET /tasks", clitest.JSON(200, `[
@@ -56,7 +56,7 @@ func TestOnlyLastingReplicasAreStoppedOnTheirHosts(t *testing.T) {
 
 		d := manager(t, map[string]*clitest.Daemon{"h2": far})
 		d.Handle("POST /containers/{ref}/"+verb, func(w http.ResponseWriter, r *http.Request) {
-			clitest.Fail(404, "No such container: "+r.PathValue("ref"))(w, r)
+			noSuchContainer(r.PathValue("ref"))(w, r)
 		})
 		d.Handle("GET /nodes", clitest.JSON(200, `[]`))
 		d.Handle("GET /tasks", clitest.JSON(200, `[
@@ -79,11 +79,11 @@ func TestOnlyLastingReplicasAreStoppedOnTheirHosts(t *testing.T) {
 
 func TestStartOfAPrunedReplicaNamesTheWayOut(t *testing.T) {
 	far := clitest.Start(t)
-	far.Handle("POST /containers/db1/start", clitest.Fail(404, "No such container: db1"))
+	far.Handle("POST /containers/db1/start", noSuchContainer("db1"))
 
 	d := manager(t, map[string]*clitest.Daemon{"h2": far})
-	d.Handle("POST /containers/shop-db-1/start", clitest.Fail(404, "No such container: shop-db-1"))
-	d.Handle("GET /containers/shop-db-1/json", clitest.Fail(404, "No such container: shop-db-1"))
+	d.Handle("POST /containers/shop-db-1/start", noSuchContainer("shop-db-1"))
+	d.Handle("GET /containers/shop-db-1/json", noSuchContainer("shop-db-1"))
 	d.Handle("GET /services", clitest.JSON(200, `[]`))
 	d.Handle("GET /nodes", clitest.JSON(200, `[]`))
 	d.Handle("GET /tasks", clitest.JSON(200, `[{"NodeID": "h2", "Slot": 1, "Status": {"ContainerStatus": {"ContainerID": "db1"}},
@@ -101,7 +101,7 @@ func TestForcedRemovalFollowsAReplica(t *testing.T) {
 	far.Handle("DELETE /containers/db1", clitest.Empty(204))
 
 	d := manager(t, map[string]*clitest.Daemon{"h2": far})
-	d.Handle("DELETE /containers/shop-db-1", clitest.Fail(404, "No such container: shop-db-1"))
+	d.Handle("DELETE /containers/shop-db-1", noSuchContainer("shop-db-1"))
 	d.Handle("GET /nodes", clitest.JSON(200, `[]`))
 	d.Handle("GET /tasks", clitest.JSON(200, `[{"NodeID": "h2", "Slot": 1, "Status": {"ContainerStatus": {"ContainerID": "db1"}},
 		"Spec": {"ContainerSpec": {"Labels": {"com.docker.compose.project": "shop", "com.docker.compose.service": "db"}}}}]`))
@@ -131,5 +131,24 @@ func TestComposeKillIncludesOneOffs(t *testing.T) {
 		if r.Code != 0 || strings.Count(strings.Join(far.Requests(), " "), "/kill") != want {
 			t.Errorf("%s: %+v after %q", line, r, far.Requests())
 		}
+	}
+}
+
+// The words are those of a missing container, but the daemon means another one, such as the one whose network is shared.
+func TestOnlyAMissingContainerIsFollowed(t *testing.T) {
+	d := manager(t, nil)
+	d.Handle("POST /containers/db/start", clitest.Fail(404, "No such container: db-proxy"))
+	d.Handle("GET /services", clitest.JSON(200, `[]`))
+	d.Handle("GET /tasks", func(http.ResponseWriter, *http.Request) { t.Error("the client looks for a replica") })
+
+	if r := clitest.Run(t, d, "start", "db"); r.Code != 1 || !strings.Contains(r.Err, "db-proxy") {
+		t.Errorf("%+v", r)
+	}
+}
+
+func noSuchContainer(ref string) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set(api.CodeHeader, string(api.CodeNoSuchContainer))
+		clitest.Fail(404, "No such container: "+ref)(w, r)
 	}
 }

@@ -90,7 +90,14 @@ func (s *server) dispatch(w http.ResponseWriter, r *http.Request) error {
 		w.Header().Set(api.QuorumHeader, strconv.FormatBool(s.hasQuorum()))
 	}
 	explain := func(err error) string { return s.explainError(r, err) }
-	return route.Handler(w, &router.Request{Request: r, Name: name, Version: version, Query: query, ExplainError: explain})
+	err = route.Handler(w, &router.Request{Request: r, Name: name, Version: version, Query: query, ExplainError: explain})
+
+	// Another container may be missing instead, such as one whose network this one shares.
+	if detail := apierror.DetailOf(err); name != "" && detail.Missing == name {
+		detail.Code = api.CodeNoSuchContainer
+		return apierror.With(err, detail)
+	}
+	return err
 }
 
 // parseQuery rejects a malformed query, whose bad parameters http.Request would silently drop, and NUL characters.

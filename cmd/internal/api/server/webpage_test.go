@@ -96,3 +96,16 @@ func TestOverview(t *testing.T) {
 		t.Errorf("programs are told %q", hosts)
 	}
 }
+
+func TestOnlyTheRequestedContainerIsCodedAsMissing(t *testing.T) {
+	f := &fakes{}
+	f.c.inspect = func(string) (container.InspectResponse, error) {
+		return container.InspectResponse{}, apierror.NoSuchContainer("db")
+	}
+	h := New(f.config(t))
+	for name, want := range map[string]string{"db": "no-such-container", "web": ""} {
+		if code := record(h, newRequest("GET", "/containers/"+name+"/json", "")).Header().Get(api.CodeHeader); code != want {
+			t.Errorf("the code for %s is %q", name, code)
+		}
+	}
+}

@@ -23,6 +23,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/minictl/minictl/cmd/internal/api/advice"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/cli/dial"
 	"github.com/minictl/minictl/cmd/internal/cli/protocolguard"
 	"github.com/minictl/minictl/cmd/internal/cli/requester"
@@ -49,17 +50,17 @@ type Console struct {
 	target        *dial.Target              // of the daemon, once it has a client
 	clients       map[string]*client.Client // by node
 	config        *configfile.ConfigFile
-	broken        error                     // why config could not be read
-	warnedHelpers map[string]bool           // missing credential helpers already reported
-	lines         *bufio.Reader             // buffers In for Ask
-	foundOn       *atomic.Pointer[[]string] // see noteElsewhere
+	broken        error                            // why config could not be read
+	warnedHelpers map[string]bool                  // missing credential helpers already reported
+	lines         *bufio.Reader                    // buffers In for Ask
+	lastRefusal   *atomic.Pointer[apierror.Detail] // see noteRefusal
 }
 
 // New returns a Console on the given streams, and detects whether they are terminals.
 func New(in io.ReadCloser, out, err io.Writer) *Console {
 	c := &Console{
 		In: streams.NewIn(in), Out: streams.NewOut(out), Err: streams.NewOut(err),
-		clients: map[string]*client.Client{}, foundOn: new(atomic.Pointer[[]string]), Guard: new(protocolguard.Guard),
+		clients: map[string]*client.Client{}, lastRefusal: new(atomic.Pointer[apierror.Detail]), Guard: new(protocolguard.Guard),
 	}
 	c.Daemon.Warn = func(text string) { c.Warn([]string{text}) }
 	return c
@@ -120,7 +121,7 @@ func (c *Console) ClientOn(node string) (*client.Client, error) {
 	}
 
 	o := append(t.Opts, client.WithUserAgent("minictl/"+c.Version), client.WithAPIVersion(c.APIVersion), client.WithHTTPRequestHook(addHeaders),
-		client.WithHTTPResponseHook(keepHeaders), client.WithHTTPResponseHook(c.noteElsewhere))
+		client.WithHTTPResponseHook(keepHeaders), client.WithHTTPResponseHook(c.noteRefusal))
 	var cl *client.Client
 	o = append(o, c.Guard.ClientOpts(func(ctx context.Context) (net.Conn, error) { return cl.Dialer()(ctx) })...)
 	if c.Debug {

@@ -16,19 +16,25 @@ import (
 	"github.com/minictl/minictl/cmd/internal/pkg/shellword"
 )
 
-// noteElsewhere remembers the hosts that the daemon's latest 404 or 409 names. The errors of docker's client have no headers.
-func (c *Console) noteElsewhere(r *http.Response) {
+// noteRefusal remembers the detail of a daemon's latest 404 or 409. The errors of docker's client have no headers.
+func (c *Console) noteRefusal(r *http.Response) {
 	if r.StatusCode == http.StatusNotFound || r.StatusCode == http.StatusConflict {
-		c.foundOn.Store(new(r.Header.Values(api.ElsewhereHeader)))
+		c.lastRefusal.Store(&apierror.Detail{Code: api.Code(r.Header.Get(api.CodeHeader)), Hosts: r.Header.Values(api.ElsewhereHeader)})
 	}
+}
+
+// IsMissingContainer reports whether the latest request has failed with err because the host lacks the container that it named.
+func (c *Console) IsMissingContainer(err error) bool {
+	noted := c.lastRefusal.Load()
+	return errdefs.IsNotFound(err) && noted != nil && noted.Code == api.CodeNoSuchContainer
 }
 
 // elsewhere returns the command to type if an error is about a container or a volume on another host, or "". It leaves out the
 // arguments in others, because the containers of those names on that host are not meant.
 func (c *Console) elsewhere(err error, others []string) string {
 	hosts := apierror.DetailOf(err).Hosts // as in the errors of minictl's own routes
-	if noted := c.foundOn.Swap(nil); len(hosts) == 0 && noted != nil {
-		hosts = *noted
+	if noted := c.lastRefusal.Swap(nil); len(hosts) == 0 && noted != nil {
+		hosts = noted.Hosts
 	}
 	if len(hosts) == 0 || !errdefs.IsNotFound(err) && !errdefs.IsConflict(err) {
 		return ""

@@ -65,8 +65,8 @@ func (c *Console) isContainer(ctx context.Context, name string) bool {
 		_, err = cl.ContainerInspect(ctx, name, client.ContainerInspectOptions{})
 	}
 
-	hosts := c.foundOn.Swap(nil)
-	return !errdefs.IsNotFound(err) || hosts != nil && len(*hosts) > 0
+	noted := c.lastRefusal.Swap(nil)
+	return !errdefs.IsNotFound(err) || noted != nil && len(noted.Hosts) > 0
 }
 
 // maxAlternatives is how many commands a hint offers.

@@ -68,7 +68,7 @@ func onCheckedHost(
 	}
 
 	err = do(cl, ref)
-	if !isMissingContainer(err, ref) || c.Daemon.Node != "" {
+	if !c.IsMissingContainer(err) || c.Daemon.Node != "" { // if anything else is missing, an exec may have run already
 		return err
 	}
 	tasks := findTasks(ctx, cl, ref)
@@ -88,19 +88,13 @@ func onCheckedHost(
 	if err != nil {
 		return err
 	}
-	id := task.Status.ContainerStatus.ContainerID
-	err = do(cl, id)
+	err = do(cl, task.Status.ContainerStatus.ContainerID)
 	labels := task.Spec.ContainerSpec.Labels
-	if isMissingContainer(err, id) && task.Labels[api.LabelLasting] == "true" { // as after a prune
+	if c.IsMissingContainer(err) && task.Labels[api.LabelLasting] == "true" { // as after a prune
 		return apierror.New(errdefs.ErrNotFound, "the container of %s has been removed: for a new one, run `minictl compose -p %s start %s`",
 			ref, labels[api.LabelComposeProject], labels[api.LabelComposeService])
 	}
 	return err
-}
-
-// isMissingContainer reports whether a host has no container ref. If anything else is missing, an exec may have run already.
-func isMissingContainer(err error, ref string) bool {
-	return errdefs.IsNotFound(err) && strings.Contains(err.Error(), "No such container: "+ref)
 }
 
 // findTasks returns the tasks whose containers ref stands for. A worker finds none, nor does a host outside a cluster.

@@ -95,7 +95,7 @@ func first(kinds []kind, exact bool) inspect.Getter {
 	return func(ref string) (any, []byte, error) {
 		for _, k := range kinds {
 			v, raw, err := k.get(ref)
-			if err == nil || exact || !skippable(err) {
+			if err == nil || exact || !k.skippable(err) {
 				return v, raw, err
 			}
 		}
@@ -104,7 +104,8 @@ func first(kinds []kind, exact bool) inspect.Getter {
 }
 
 // skippable reports whether err means that the lookup should go on to the next kind.
-func skippable(err error) bool {
-	return errdefs.IsNotFound(err) || errdefs.IsNotImplemented(err) || errdefs.IsUnavailable(err) ||
-		strings.Contains(err.Error(), "not supported") || strings.Contains(err.Error(), "invalid reference format")
+func (k kind) skippable(err error) bool {
+	// A name such as MyNet can be no image's. For the other kinds, an invalid argument is a prefix that several IDs have.
+	isNoImageName := k.name == "image" && errdefs.IsInvalidArgument(err)
+	return errdefs.IsNotFound(err) || errdefs.IsNotImplemented(err) || errdefs.IsUnavailable(err) || isNoImageName
 }
