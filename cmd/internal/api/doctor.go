@@ -38,6 +38,8 @@ type Finding struct {
 	Stack     string   `json:"Stack,omitempty"`
 	DownHosts []string `json:"-"` // names of the hosts whose absence alone accounts for the finding
 
+	Warning HostWarning `json:"-"` // that the finding was made from, if any
+
 	Task string   `json:"Task,omitempty"` // ID of the task behind a service's problem
 	Log  []string `json:"Log,omitempty"`  // that task's last output
 
@@ -74,6 +76,27 @@ func (f Finding) Key() string { return f.Code + "/" + f.Subject }
 
 // IsProblem reports whether the finding is more than a note.
 func (f Finding) IsProblem() bool { return f.Severity != SeverityNote }
+
+// CureSeeStatus is the Cure of a finding about which the status's text says more.
+const CureSeeStatus = "minictl cluster status"
+
+// HostWarning is a warning in a host's info that stands for a problem.
+type HostWarning struct {
+	Text string `json:"text"`
+	// Cure is the command that Text recommends, if doctor's probes may find the same fault.
+	Cure string `json:"cure,omitempty"`
+}
+
+// HostWarningsOf returns the warnings of faults that the probes do not find.
+func HostWarningsOf(texts []string) (warnings []HostWarning) {
+	for _, text := range texts {
+		warnings = append(warnings, HostWarning{Text: text})
+	}
+	return warnings
+}
+
+// IsSameFault reports whether a finding is about the warning's fault, because one command ends both.
+func (w HostWarning) IsSameFault(f Finding) bool { return w.Cure != "" && w.Cure == f.Cure }
 
 // DoctorRequest is the body of POST /cluster/doctor. An empty request checks all hosts and the paths between them.
 type DoctorRequest struct {

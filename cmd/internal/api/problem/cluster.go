@@ -103,7 +103,7 @@ var (
 		Severity:    api.SeverityError,
 		Headline:    "The cluster has no leader",
 		Meaning:     "Containers keep running, but nothing is deployed, replaced or scheduled.",
-		Cure:        "minictl cluster status",
+		Cure:        api.CureSeeStatus,
 		Remedy:      "Bring a majority of the managers back.",
 		One:         "no leader",
 		ExplainedBy: []Cause{{HostDown, DownHost}, {MissedSwitch, DownHost}},

@@ -16,7 +16,7 @@ var (
 		Severity: api.SeverityError,
 		Headline: "The check {name} has failed",
 		Meaning:  "Doctor has not found the cause.",
-		Cure:     "minictl cluster status",
+		Cure:     api.CureSeeStatus,
 	})
 
 	Elsewhere = declare(Other, Problem{

@@ -201,7 +201,7 @@ type fakeSystem struct {
 	events func(ctx context.Context, since, until string, f api.Filters) (<-chan events.Message, error)
 }
 
-func (f *fakeSystem) Info(context.Context) (system.Info, error) { return f.info, nil }
+func (f *fakeSystem) Info(context.Context, []api.Finding) (system.Info, error) { return f.info, nil }
 func (f *fakeSystem) Version(context.Context) (system.VersionResponse, error) {
 	return system.VersionResponse{
 		Platform: system.PlatformInfo{Name: "minictl"}, Version: "0.1", Os: "linux", Arch: "amd64",

@@ -24,7 +24,7 @@ func (s *spyBackend) LogUsage(ctx context.Context) []api.LogUsage {
 	return nil
 }
 
-func (s *spyBackend) Info(ctx context.Context) (system.Info, error) {
+func (s *spyBackend) Info(ctx context.Context, _ []api.Finding) (system.Info, error) {
 	s.record(ctx, "Info")
 	return system.Info{}, nil
 }

@@ -66,7 +66,7 @@ func writeFinding(c *console.Console, indent string, f api.Finding, now time.Tim
 	case f.Cure == "":
 	case f.On != "":
 		fmt.Fprintf(c.Out, "%s    %s# %s\n", indent, f.On, f.Cure)
-	case f.Cure == "minictl cluster status": // meant for readers of the web page
+	case f.Cure == api.CureSeeStatus: // meant for readers of the web page
 		c.SayIndented(indent+"  ", "The text below the table says why, and what to do.")
 	default:
 		fmt.Fprintf(c.Out, "%s    %s\n", indent, f.Cure)

@@ -81,14 +81,22 @@ func securityOptions(h oci.Host) []string {
 	return out
 }
 
-// Info implements docker info. Its warnings begin with notices, which are no problems.
-func (sys *System) Info(ctx context.Context) (system.Info, error) {
+// Info implements docker info. Its warnings begin with notices, which are no problems, and end with the findings, because Docker's
+// clients show only warnings.
+func (sys *System) Info(ctx context.Context, findings []api.Finding) (system.Info, error) {
 	i, err := sys.describe(ctx)
-	if err != nil || sys.cfg.Witness {
+	if err != nil {
 		return i, err
 	}
 
-	i.Warnings = slices.Concat(i.Warnings, sys.cfg.ProxyWarnings(), sys.cfg.Networks.Plugins.PluginWarnings(ctx))
+	warnings := sys.warnings(ctx)
+	if sys.cfg.Witness {
+		i.Warnings = warningTexts(warnings, findings)
+		return i, nil
+	}
+
+	warnings = slices.Concat(warnings, api.HostWarningsOf(sys.cfg.ProxyWarnings()), api.HostWarningsOf(sys.cfg.Networks.Plugins.PluginWarnings(ctx)))
+	i.Warnings = warningTexts(warnings, findings)
 	sys.addDevices(&i)
 	for _, w := range slices.Backward(oci.MissingControllers(sys.cfg.Host)) {
 		i.Warnings = slices.Insert(i.Warnings, 0, "WARNING: "+w)
@@ -124,15 +132,45 @@ func (sys *System) addDevices(i *system.Info) {
 const pluginGlance = 100 * time.Millisecond
 
 // Problems returns the warnings of Info without the notices, and without the proxy's.
-func (sys *System) Problems(ctx context.Context) ([]string, error) {
-	i, err := sys.describe(ctx)
-	if err != nil || sys.cfg.Witness {
-		return i.Warnings, err
+func (sys *System) Problems(ctx context.Context) ([]api.HostWarning, error) {
+	warnings := sys.warnings(ctx)
+	if sys.cfg.Witness {
+		return warnings, nil
+	}
+	if _, err := sys.cfg.Images.Images(ctx); err != nil { // a host whose containerd does not answer must not pass for healthy
+		return nil, err
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, pluginGlance)
 	defer cancel()
-	return append(i.Warnings, sys.cfg.Networks.Plugins.PluginWarnings(ctx)...), nil
+	return append(warnings, api.HostWarningsOf(sys.cfg.Networks.Plugins.PluginWarnings(ctx))...), nil
+}
+
+// warnings returns those that need no answer from a plugin or the proxy.
+func (sys *System) warnings(ctx context.Context) []api.HostWarning {
+	cfg := &sys.cfg
+	if cfg.Witness {
+		return []api.HostWarning{{Text: cfg.Members.WitnessNotice()}}
+	}
+	return slices.Concat(
+		cfg.Repairer.Warnings(),
+		api.HostWarningsOf(slices.Concat(cfg.Ingress.Warnings(), cfg.Networks.Plugins.PendingWarnings(), cfg.Volumes.Warnings())),
+		cfg.Networks.Routes.OverlapWarnings(ctx),
+		api.HostWarningsOf(cfg.Members.Warnings(ctx)),
+	)
+}
+
+// warningTexts returns the warnings, and then the problems among the findings. It tells of each fault once.
+func warningTexts(warnings []api.HostWarning, findings []api.Finding) (texts []string) {
+	for _, f := range findings {
+		if f.IsProblem() && !slices.ContainsFunc(warnings, func(w api.HostWarning) bool { return w.IsSameFault(f) }) {
+			warnings = append(warnings, api.HostWarning{Text: "WARNING: " + f.String(), Cure: f.Cure})
+		}
+	}
+	for _, w := range warnings {
+		texts = append(texts, w.Text)
+	}
+	return texts
 }
 
 func (sys *System) describe(ctx context.Context) (system.Info, error) {
@@ -154,7 +192,6 @@ func (sys *System) describe(ctx context.Context) (system.Info, error) {
 		Swarm:           cfg.Members.SwarmInfo(ctx),
 	}
 	if cfg.Witness {
-		i.Warnings = []string{cfg.Members.WitnessNotice()}
 		return i, nil
 	}
 
@@ -165,11 +202,6 @@ func (sys *System) describe(ctx context.Context) (system.Info, error) {
 	i.Images = len(images)
 	drivers := cfg.Networks.Reader.DriverTypes(ctx)
 	i.Plugins = system.PluginsInfo{Volume: []string{"local"}, Network: drivers, Log: container.LogDrivers()}
-	i.Warnings = slices.Concat(
-		cfg.Repairer.Warnings(), cfg.Ingress.Warnings(),
-		cfg.Networks.Plugins.PendingWarnings(), cfg.Volumes.Warnings(),
-		cfg.Networks.Routes.OverlapWarnings(ctx), cfg.Members.Warnings(ctx),
-	)
 
 	addKernel(&i, cfg.Host)
 	sys.addSettings(&i)

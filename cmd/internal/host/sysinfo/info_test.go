@@ -4,8 +4,20 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/runtime/oci"
 )
+
+func TestEachFaultIsOneWarning(t *testing.T) {
+	warnings := []api.HostWarning{{Text: "rules drop", Cure: "ufw allow 80"}, {Text: "a mount hangs"}}
+	got := warningTexts(warnings, []api.Finding{
+		{Cause: "The same.", Cure: "ufw allow 80"}, {Cause: "Another.", Cure: "ufw allow 8"}, {Cause: "No cure."},
+		{Cause: "By the way.", Severity: api.SeverityNote},
+	})
+	if want := []string{"rules drop", "a mount hangs", "WARNING: Another. Type: ufw allow 8", "WARNING: No cure."}; !slices.Equal(got, want) {
+		t.Errorf("got %q", got)
+	}
+}
 
 // TestSecurityOptions has a host's guards listed as docker lists them.
 func TestSecurityOptions(t *testing.T) {

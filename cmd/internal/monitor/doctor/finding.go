@@ -52,7 +52,7 @@ func (x fault) finding(hosts map[string]Host) api.Finding {
 		f.Cause = fmt.Sprintf("The host at %s has the same node key as the running member %s: "+
 			"it was cloned from that machine or restored from its backup.", at.Addr.Addr(), x.at)
 		f.Advice = "If its address has just changed, this passes within seconds. Otherwise its status says what to do."
-		f.Cure = "minictl cluster status"
+		f.Cure = api.CureSeeStatus
 	case problem.ControlPort, problem.GossipPort, problem.TunnelPort:
 		if x.between {
 			x.explainNetworkBlock(&f, hosts)

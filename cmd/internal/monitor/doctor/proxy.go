@@ -76,7 +76,7 @@ func (p Proxy) Check() (out []api.Finding) {
 // CheckTable returns a finding if a proxy that runs lacks the route, or the certificate that is stored for it.
 func (p Proxy) CheckTable(r api.RouteStatus) []api.Finding {
 	f := problem.ProxyStale.New(p.Host, api.Finding{
-		Hosts: []string{p.Host}, On: p.Host, Cure: "minictl cluster status",
+		Hosts: []string{p.Host}, On: p.Host, Cure: api.CureSeeStatus,
 		Advice: "A change takes a moment to arrive. If it stays so, the host has lost contact with the leader.",
 	})
 

@@ -165,7 +165,10 @@ func ClosedNetwork(network string, c Container, manager string) []api.Finding {
 
 // OnWorker adapts a finding to a reader on a worker, which refuses the managers' commands, and whose state ages without a leader.
 func OnWorker(f api.Finding, manager string, hasLeader bool) api.Finding {
-	if strings.HasPrefix(f.Cure, "minictl service ") || strings.HasPrefix(f.Cure, "minictl cluster update ") {
+	// Of what a worker can find, these are cured on a service or in the cluster's settings, unless the cure names its host.
+	needsManager := problem.IsAny(f,
+		problem.NoService, problem.NoReplica, problem.NotPublished, problem.PlainTextRefused, problem.Unencrypted, problem.PathMTU)
+	if needsManager && f.Cure != "" && f.On == "" {
 		f.On = manager
 	}
 

@@ -5,6 +5,9 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 )
 
 func known(name string) Host {
@@ -97,5 +100,23 @@ func TestWorkersSurvey(t *testing.T) {
 	a := Attempt{Found: []netip.Addr{zoned}, Row: "\x1b[2J\n", Bridged: Obstacle{bad, bad, bad}}.FromWorker()
 	if text := fmt.Sprint(Steps(facts), c, a); c.Host != "host3" || strings.ContainsAny(text, "\x1b\n$") {
 		t.Errorf("%q", text)
+	}
+}
+
+func TestAWorkerSendsToTheManagerWhatItRefuses(t *testing.T) {
+	for _, tc := range []struct {
+		finding api.Finding
+		on      string
+	}{
+		{Service{Name: "web"}.CheckReplicas()[0], "m1"},
+		{Service{Name: "web", Stopped: "shop"}.CheckReplicas()[0], "m1"},
+		{Service{Name: "web"}.CheckPublished(80)[0], "m1"},
+		{problem.PathMTU.New("w1", api.Finding{Cure: "minictl cluster update --data-path-mtu 1400"}), "m1"},
+		{problem.PathMTU.New("w1", api.Finding{On: "w1", Cure: "ip link set dev eth0 mtu 1400"}), "w1"},
+		{problem.WrongClock.New("w1", api.Finding{}), ""},
+	} {
+		if got := OnWorker(tc.finding, "m1", true); got.On != tc.on {
+			t.Errorf("%q is to be typed on %q", got.Cure, got.On)
+		}
 	}
 }

@@ -228,25 +228,25 @@ func (v View) reportsAsUnhealthyReplica(c Container) bool {
 
 // findWarnings adds the warnings from each host's info, and merges equal ones.
 func findWarnings(hosts []Host, add func(api.Finding)) {
-	var texts []string
-	by := map[string][]string{}
+	var warnings []api.HostWarning
+	by := map[api.HostWarning][]string{}
 	for _, h := range hosts {
 		if !h.Up() || h.Report == nil {
 			continue
 		}
 		for _, w := range h.Report.Warnings {
-			w = strings.TrimPrefix(w, "WARNING: ")
+			w.Text = strings.TrimPrefix(w.Text, "WARNING: ")
 			if by[w] == nil {
-				texts = append(texts, w)
+				warnings = append(warnings, w)
 			}
 			by[w] = append(by[w], h.Name)
 		}
 	}
 
-	for _, w := range texts {
-		cause := fmt.Sprintf("On %s: %s", strings.Join(by[w], ", "), ended(w))
-		headline := fmt.Sprintf("On %s: %s", list(by[w]), w)
-		add(problem.HostWarning.New(warningSubject(w), api.Finding{Hosts: by[w], Headline: headline, Cause: cause}))
+	for _, w := range warnings {
+		cause := fmt.Sprintf("On %s: %s", strings.Join(by[w], ", "), ended(w.Text))
+		headline := fmt.Sprintf("On %s: %s", list(by[w]), w.Text)
+		add(problem.HostWarning.New(warningSubject(w.Text), api.Finding{Hosts: by[w], Headline: headline, Cause: cause, Warning: w}))
 	}
 }
 

@@ -33,13 +33,13 @@ import (
 
 // Report is a host's description of itself.
 type Report struct {
-	Disk       Capacity    `json:"disk"` // of the data root
-	Memory     Capacity    `json:"memory"`
-	CPU        CPU         `json:"cpu,omitzero"`
-	Warnings   []string    `json:"warnings,omitempty"`   // from info
-	UnsafeRunc string      `json:"unsafeRunc,omitempty"` // the version of runc, if that has known escapes
-	Containers []Container `json:"containers,omitempty"`
-	Proxy      Proxy       `json:"proxy,omitzero"`
+	Disk       Capacity          `json:"disk"` // of the data root
+	Memory     Capacity          `json:"memory"`
+	CPU        CPU               `json:"cpu,omitzero"`
+	Warnings   []api.HostWarning `json:"warnings,omitempty"`   // from info
+	UnsafeRunc string            `json:"unsafeRunc,omitempty"` // the version of runc, if that has known escapes
+	Containers []Container       `json:"containers,omitempty"`
+	Proxy      Proxy             `json:"proxy,omitzero"`
 
 	DiskHealth DiskHealth `json:"diskHealth,omitzero"`
 	DiskUsers  DiskUsers  `json:"diskUsers,omitzero"` // only while the disk is nearly full

@@ -111,7 +111,7 @@ func TestVerdict(t *testing.T) {
 				[]string{"The daemon on b does not answer; its containers are taken to keep running.", "Host c is down."}},
 			{cluster{status: hosts("a", "b!"), found: []api.Finding{{Severity: api.SeverityError, Code: "daemon-stopped", Subject: "b", Hosts: []string{"b"}, Cause: "Nobody started minictl on b."}}},
 				"1 of 2 hosts down", []string{"Nobody started minictl on b."}},
-			{cluster{status: hosts("a"), report: map[string]Report{"a": {Warnings: []string{"WARNING: FORWARD drops: iptables -I FORWARD -j ACCEPT"}}},
+			{cluster{status: hosts("a"), report: map[string]Report{"a": {Warnings: []api.HostWarning{{Text: "WARNING: FORWARD drops", Cure: "iptables -I FORWARD -j ACCEPT"}}}},
 				found: []api.Finding{{Severity: api.SeverityError, Code: "firewall", Hosts: []string{"a"}, Cause: "Rules drop.", Cure: "iptables -I FORWARD -j ACCEPT"}}}, "1 problem", []string{"Rules drop."}},
 			{cluster{status: noStore}, "The external store is unavailable", []string{"The external store cannot be used: it does not answer."}},
 			{cluster{status: noLeader}, "No leader", []string{"No leader: containers keep running, but " + api.NeedsLeader + "."}},
@@ -119,8 +119,8 @@ func TestVerdict(t *testing.T) {
 				"Container loop keeps restarting: 4 restarts, last exit code 3.", "Container sick is unhealthy.",
 			}},
 			{cluster{status: hosts("a", "b"), report: map[string]Report{
-				"a": Report{Warnings: []string{"WARNING: a port is taken"}}.withDisk(1<<30, 100<<30),
-				"b": Report{Warnings: []string{"WARNING: a port is taken"}, Memory: Capacity{Free: 1 << 20, Size: 1 << 30}}.withDisk(1, 100<<30),
+				"a": Report{Warnings: []api.HostWarning{{Text: "WARNING: a port is taken"}}}.withDisk(1<<30, 100<<30),
+				"b": Report{Warnings: []api.HostWarning{{Text: "WARNING: a port is taken"}}, Memory: Capacity{Free: 1 << 20, Size: 1 << 30}}.withDisk(1, 100<<30),
 			}, found: []api.Finding{{Severity: api.SeverityWarning, Cause: "From elsewhere."}, {Severity: api.SeverityNote, Cause: "By the way."}}},
 				"2 disks nearly full, 1 host short of memory, 2 other problems", []string{
 					"The disk of b is nearly full: 1B of 100GiB are free.", "The disk of a is nearly full: 1GiB of 100GiB are free.",

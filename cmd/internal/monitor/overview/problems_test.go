@@ -28,7 +28,7 @@ func TestProblems(t *testing.T) {
 		"a replica that waits":   {cluster{status: hosts("a"), services: lacks(servicestatus.Replica{State: servicestatus.Waiting, Reason: "no room"})}, []string{"replica-missing"}},
 		"one whose host is down": {cluster{status: hosts("a", "b!"), services: lacks(servicestatus.Replica{State: servicestatus.Down, Host: "b"})}, []string{"host-down"}},
 		"an old runc":            {cluster{status: hosts("a"), report: map[string]Report{"a": {UnsafeRunc: "1.1.5"}}}, nil},
-		"a warning and a disk": {cluster{status: hosts("a"), report: map[string]Report{"a": Report{Warnings: []string{"WARNING: a port"}}.withDisk(1, 1<<40)}},
+		"a warning and a disk": {cluster{status: hosts("a"), report: map[string]Report{"a": Report{Warnings: []api.HostWarning{{Text: "WARNING: a port"}}}.withDisk(1, 1<<40)}},
 			[]string{"disk-full", "host-warning"}},
 	} {
 		synctest.Test(t, func(t *testing.T) {

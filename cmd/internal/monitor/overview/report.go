@@ -30,7 +30,7 @@ type Engine interface {
 	ContainerList(ctx context.Context, opts api.ListOptions) ([]container.Summary, error)
 	ContainerInspect(ctx context.Context, ref string, size bool) (container.InspectResponse, error)
 	// Problems returns the warnings of info that call for action.
-	Problems(ctx context.Context) ([]string, error)
+	Problems(ctx context.Context) ([]api.HostWarning, error)
 }
 
 // Reporter serves this host's Report.
@@ -137,7 +137,7 @@ func (t *Reporter) report(ctx context.Context) (Report, error) {
 		f.Proxy = t.Proxy()
 	}
 	if f.Proxy.Running && t.ProxyWarnings != nil { // a proxy that does not run has a finding of its own
-		f.Warnings = append(f.Warnings, t.ProxyWarnings()...)
+		f.Warnings = append(f.Warnings, api.HostWarningsOf(t.ProxyWarnings())...)
 	}
 
 	list, err := t.Engine.ContainerList(ctx, api.ListOptions{All: true})

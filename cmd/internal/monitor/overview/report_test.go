@@ -23,8 +23,8 @@ type engine struct {
 	inspect map[string]container.InspectResponse
 }
 
-func (e engine) Problems(context.Context) ([]string, error) {
-	return []string{"WARNING: no swap limit"}, nil
+func (e engine) Problems(context.Context) ([]api.HostWarning, error) {
+	return []api.HostWarning{{Text: "WARNING: no swap limit"}}, nil
 }
 
 func (e engine) ContainerList(_ context.Context, o api.ListOptions) ([]container.Summary, error) {

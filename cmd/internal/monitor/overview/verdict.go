@@ -48,8 +48,8 @@ func mergeProbed(own, probed []api.Finding) []api.Finding {
 // isSameFault reports whether a finding of the probes describes a symptom that the status has seen too.
 func isSameFault(symptom, probed api.Finding) bool {
 	switch {
-	case problem.HostWarning.Is(symptom): // info's warnings have no codes, but they quote the same cure
-		return probed.Cure != "" && strings.Contains(symptom.Cause, probed.Cure)
+	case problem.HostWarning.Is(symptom):
+		return symptom.Warning.IsSameFault(probed)
 	case problem.HostDown.Is(symptom): // the probes' last results may be older than the host's death
 		return problem.DaemonStopped.Is(probed) && probed.Subject == symptom.Subject
 	}

@@ -53,7 +53,8 @@ func (f Report) fromWorker(nodes []api.ClusterNodeStatus) Report {
 	}
 	out.UnsafeRunc = releaseOf(f.UnsafeRunc)
 	for _, w := range untrusted.First(f.Warnings, maxWarnings) {
-		out.Warnings = append(out.Warnings, "the worker reports "+untrusted.Quote(strings.TrimPrefix(w, "WARNING: ")))
+		w.Text = "the worker reports " + untrusted.Quote(strings.TrimPrefix(w.Text, "WARNING: "))
+		out.Warnings = append(out.Warnings, w) // its Cure is only compared
 	}
 
 	word := untrusted.Word

@@ -51,7 +51,7 @@ func TestWorkersReport(t *testing.T) {
 	var said Report
 	for range 100 {
 		said.Containers = append(said.Containers, Container{ID: bad, Name: bad, Image: bad, State: bad, Health: "unhealthy", Why: bad, Ports: []string{bad}})
-		said.Warnings = append(said.Warnings, bad)
+		said.Warnings = append(said.Warnings, api.HostWarning{Text: bad, Cure: bad})
 	}
 
 	c := cluster{status: hosts("a", "b"), report: map[string]Report{"b": said}, found: []api.Finding{{Cause: "On the worker b.", Task: "task"}}}

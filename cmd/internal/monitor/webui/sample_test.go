@@ -404,7 +404,7 @@ func nasty(now time.Time) *cluster {
 	bad := running(evil, evil, now, at(evil, "10.0.1.2"), at(long, "10.0.2.2"))
 	bad.Health, bad.Why = "unhealthy", evil
 
-	c.host(strings.Repeat("h", 63), overview.Report{Warnings: []string{evil}, Containers: []overview.Container{
+	c.host(strings.Repeat("h", 63), overview.Report{Warnings: []api.HostWarning{{Text: evil}}, Containers: []overview.Container{
 		bad, running(long, "registry.example.org/"+long+"/"+long+":latest", now, at(long, "fd00::1234:5678:9abc:def0")),
 		running("容器容器容器容器容器容器容器容器容器容器容器", "x", now, at("网络网络网络网络网络网络网络网络网络网络", "10.0.4.2")),
 	}})

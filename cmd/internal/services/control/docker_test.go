@@ -48,7 +48,7 @@ func (nets) NetworkInspect(_ context.Context, ref, _ string, _ bool) (api.Networ
 func (nets) NetworkList(context.Context, api.Filters) ([]network.Summary, error) { return nil, nil }
 
 func (host) SwarmState(context.Context) string { return "active/manager" }
-func (host) Info(context.Context) (system.Info, error) {
+func (host) Info(context.Context, []api.Finding) (system.Info, error) {
 	return system.Info{Name: "host1", Swarm: swarm.Info{NodeID: "node1", LocalNodeState: "active", ControlAvailable: true}}, nil
 }
 

@@ -59,7 +59,7 @@ type Backend interface {
 
 // InfoBackend supplies docker info, which includes the cluster's settings.
 type InfoBackend interface {
-	Info(ctx context.Context) (system.Info, error)
+	Info(ctx context.Context, findings []api.Finding) (system.Info, error)
 }
 
 // swarmError maps wrong-state errors to 503 instead of 409, as docker does on the swarm routes.

@@ -210,7 +210,7 @@ func (rt *Router) swarmUpdate(w http.ResponseWriter, r *router.Request) error {
 
 // swarmInspect is where docker swarm init and join-token read the tokens.
 func (rt *Router) swarmInspect(w http.ResponseWriter, r *router.Request) error {
-	info, err := rt.System.Info(r.Context())
+	info, err := rt.System.Info(r.Context(), nil)
 	if err != nil {
 		return err
 	}

@@ -49,7 +49,8 @@ func (rt *Router) Routes() []router.Route {
 
 // Backend is what the system routes need.
 type Backend interface {
-	Info(ctx context.Context) (system.Info, error)
+	// Info adds the problems among findings to the warnings.
+	Info(ctx context.Context, findings []api.Finding) (system.Info, error)
 	Version(ctx context.Context) (system.VersionResponse, error)
 	// SwarmState returns the Swarm header of /_ping: inactive, active/worker or active/manager.
 	SwarmState(ctx context.Context) string

@@ -3,8 +3,6 @@ package systemrouter
 import (
 	"encoding/json"
 	"net/http"
-	"slices"
-	"strings"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/build"
@@ -67,28 +65,16 @@ func (rt *Router) plugins(w http.ResponseWriter, _ *router.Request) error {
 
 // info is docker info; its Swarm part makes docker node ls work.
 func (rt *Router) info(w http.ResponseWriter, r *router.Request) error {
-	info, err := rt.Backend.Info(r.Context())
+	var findings []api.Finding
+	if rt.Doctor != nil {
+		findings = rt.Doctor.Findings(r.Context())
+	}
+	info, err := rt.Backend.Info(r.Context(), findings)
 	if err != nil {
 		return err
 	}
-	if rt.Doctor != nil {
-		info.Warnings = appendFindings(info.Warnings, rt.Doctor.Findings(r.Context()))
-	}
 	info.Warnings = append(info.Warnings, info.Swarm.Warnings...)
 	return router.WriteJSON(w, http.StatusOK, r.Version.Info(info))
-}
-
-// appendFindings adds findings, the problems that background checks have found, to warnings. Docker's clients show only
-// warnings.
-func appendFindings(warnings []string, findings []api.Finding) []string {
-	for _, finding := range findings {
-		// A warning that recommends the same fix is about the same problem.
-		isDuplicate := func(w string) bool { return finding.Cure != "" && strings.Contains(w, finding.Cure) }
-		if finding.Severity != api.SeverityNote && !slices.ContainsFunc(warnings, isDuplicate) {
-			warnings = append(warnings, "WARNING: "+finding.String())
-		}
-	}
-	return warnings
 }
 
 // events streams until the back end closes its channel or the client disconnects. The back end must stop sending when

@@ -1,6 +1,7 @@
 package ingress_test
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
@@ -42,7 +43,7 @@ func TestKeepApart(t *testing.T) {
 		}
 
 		h.Mesh.Port(t, 80)
-		apart, said := c.hidden != "", strings.Join(h.Networks.Routes.OverlapWarnings(t.Context()), "")
+		apart, said := c.hidden != "", fmt.Sprint(h.Networks.Routes.OverlapWarnings(t.Context()))
 		if apart != (h.Ingress.Endpoint() == nil) || apart != (len(h.Mesh.Desired.Self.Addresses) == 0) ||
 			apart != strings.Contains(said, "network ingress (10.0.0.0/24) overlaps "+c.hidden) {
 			t.Errorf("%s: endpoint %v, and info says %q", c.what, h.Ingress.Endpoint(), said)

@@ -133,14 +133,18 @@ func (rt *Routes) surroundings() (routes []netip.Prefix, links map[string][]neti
 
 // OverlapWarnings returns overlap warnings for docker info. It checks the local networks and the ingress network, on
 // which the host itself has an address.
-func (rt *Routes) OverlapWarnings(ctx context.Context) (out []string) {
+func (rt *Routes) OverlapWarnings(ctx context.Context) (out []api.HostWarning) {
 	// The error is ignored, because docker info must not fail over a warning.
 	found, _ := rt.Overlaps(ctx, func(n *catalog.Network) bool { return n.Ingress || !n.Global() && !n.Template() })
 	for _, o := range found {
-		out = append(out, "WARNING: "+o.String())
+		warning := api.HostWarning{Text: "WARNING: " + o.String()}
+		if o.Network.Ingress {
+			warning.Cure = api.MoveIngress
+		}
+		out = append(out, warning)
 	}
 	if s := rt.TransitOverlap(ctx); s != "" {
-		out = append(out, "WARNING: "+s)
+		out = append(out, api.HostWarning{Text: "WARNING: " + s})
 	}
 	return out
 }

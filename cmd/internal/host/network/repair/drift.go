@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/netdriver/firewall"
 )
 
@@ -71,12 +72,11 @@ func (d *drift) summary() string {
 }
 
 // warnings returns the lines for docker info.
-func (d *drift) warnings() []string {
-	out := []string{}
+func (d *drift) warnings() (out []api.HostWarning) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, b := range d.blocks {
-		out = append(out, "WARNING: "+b.String())
+		out = append(out, api.HostWarning{Text: "WARNING: " + b.String(), Cure: b.Help()})
 	}
 	return out
 }

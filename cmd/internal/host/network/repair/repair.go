@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/host/network/ingress"
 	"github.com/minictl/minictl/cmd/internal/host/state"
@@ -80,7 +81,9 @@ func (rp *Repairer) Count(kind string, n int, found string) { rp.drift.add(kind,
 func (rp *Repairer) Summary() string { return rp.drift.summary() }
 
 // Warnings returns the lines for docker info.
-func (rp *Repairer) Warnings() []string { return append(rp.drift.warnings(), rp.shareWarnings()...) }
+func (rp *Repairer) Warnings() []api.HostWarning {
+	return append(rp.drift.warnings(), api.HostWarningsOf(rp.shareWarnings())...)
+}
 
 // Run repairs periodically, and soon after another program has made a change, until ctx ends.
 func (rp *Repairer) Run(ctx context.Context) {

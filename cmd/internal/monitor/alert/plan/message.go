@@ -129,7 +129,7 @@ func cure(record api.ProblemRecord) (lines []string) {
 	if record.Cure != "" && record.On != "" {
 		lines = append(lines, "  On "+record.On+":")
 	}
-	return append(lines, "    "+cmp.Or(record.Cure, "minictl cluster status"))
+	return append(lines, "    "+cmp.Or(record.Cure, api.CureSeeStatus))
 }
 
 func signature(m api.AlertMessage) string {
