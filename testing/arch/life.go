@@ -49,7 +49,7 @@ func shownTaskReaders(file string, f *ast.File) (bad []string) {
 			return true
 		}
 		owner, _ := selector.X.(*ast.Ident)
-		readers := []string{"LabelExits", "ExitsOf", "AtLastExit", "EarlierTasks", "TaskServes"}
+		readers := []string{"LabelExits", "ExitsOf", "AtLastExit", "TaskServes"}
 		if owner != nil && owner.Name == "api" && slices.Contains(readers, selector.Sel.Name) {
 			bad = append(bad, "reads a task through api."+selector.Sel.Name+": use object.Task.Life")
 		}

@@ -2,7 +2,6 @@ package api
 
 import (
 	"encoding/json"
-	"strconv"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -55,25 +54,4 @@ func AtLastExit(task swarm.Task) swarm.Task {
 		task.Status.ContainerStatus = &swarm.ContainerStatus{ContainerID: container.ContainerID, ExitCode: exits.Code}
 	}
 	return task
-}
-
-// EarlierTasks takes the tasks from before a change, and returns the entries of VerdictRequest.EarlierTasks.
-func EarlierTasks(tasks []swarm.Task) []string {
-	var entries []string
-	for _, task := range tasks {
-		exits := ExitsOf(task).Count
-		hasEndedBadly := TaskEnded(task) && task.Status.Err != ""
-		if exits > 0 || hasEndedBadly || TaskFailure(task) != "" {
-			entries = append(entries, EarlierTask(task.ID, exits))
-		}
-	}
-	return entries
-}
-
-// EarlierTask returns the entry of VerdictRequest.EarlierTasks for a task. exits is its TaskExits.Count before the change.
-func EarlierTask(id string, exits int) string {
-	if exits == 0 {
-		return id
-	}
-	return id + "/" + strconv.Itoa(exits)
 }

@@ -11,12 +11,16 @@ import (
 type VerdictRequest struct {
 	// Services are the services that the client has changed so far.
 	Services []WatchedService
-	// EarlierTasks holds the IDs of the tasks that had failed before the change. They are ignored. Of a task with TaskExits, it
-	// holds ID/COUNT, and only that many exits are ignored.
-	EarlierTasks []string `json:",omitempty"`
+	// CountExits asks for VerdictResponse.Exits instead of verdicts, before a change. Without Services it asks about all.
+	CountExits bool `json:",omitempty"`
+	// EarlierExits is the answer to that. These exits are ignored.
+	EarlierExits ExitCounts `json:",omitempty"`
 	// History is copied from the previous response. The first request has none.
 	History json.RawMessage `json:",omitempty"`
 }
+
+// ExitCounts says how often tasks have ended although nobody has asked for that, by the IDs under which the cluster stores them.
+type ExitCounts map[string]int
 
 // WatchedService is a service that somebody waits for.
 type WatchedService struct {
@@ -34,6 +38,8 @@ type VerdictResponse struct {
 	Verdicts map[string]Verdict // by WatchedService.Service
 	// History holds the failure counts and timers, so that the daemon keeps no state for a client. Its format is private.
 	History json.RawMessage
+	// Exits answers VerdictRequest.CountExits.
+	Exits ExitCounts `json:",omitempty"`
 }
 
 // Verdict says whether a service is converging, ready or failed after a change. Package verdict has the rule.

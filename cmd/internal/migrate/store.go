@@ -56,6 +56,7 @@ func storeMigrations() []storeMigration {
 		{"serials of services", numberServices},
 		{"platforms of previous specs", recordPreviousPlatforms},
 		{"codes of waiting tasks", addWaitCodes},
+		{"counts of earlier exits", countEarlierExits},
 		{"make trusted workers managers", recordManagers},
 		{"no plain text on public addresses", encryptPublicClusters},
 		{"close deployed networks to workers", closeDeployedNetworks},

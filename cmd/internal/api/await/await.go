@@ -26,12 +26,21 @@ const (
 // Source fetches verdicts: a daemon's judgments of whether services are ready, still converging, or have failed.
 type Source func(context.Context, api.VerdictRequest) (api.VerdictResponse, error)
 
+// CountExits returns the exits that some services have had so far. Without any, it returns those of all.
+func (fetch Source) CountExits(ctx context.Context, services ...string) (api.ExitCounts, error) {
+	request := api.VerdictRequest{CountExits: true}
+	for _, name := range services {
+		request.Services = append(request.Services, api.WatchedService{Service: name})
+	}
+	response, err := fetch(ctx, request)
+	return response.Exits, err
+}
+
 // Await waits for services that start without a rolling update, as after a restore from a backup, so that no update
 // watches them for failures. It returns once all services have stayed ready or failed for the duration monitor, or when
-// ctx ends. The result has the verdicts of the services that are not ready. earlierTasks holds the IDs of tasks that had
-// failed before, which are ignored.
-func (fetch Source) Await(ctx context.Context, services, earlierTasks []string, monitor time.Duration) map[string]api.Verdict {
-	request := api.VerdictRequest{EarlierTasks: earlierTasks}
+// ctx ends. The result has the verdicts of the services that are not ready. The earlier exits are ignored.
+func (fetch Source) Await(ctx context.Context, services []string, earlier api.ExitCounts, monitor time.Duration) map[string]api.Verdict {
+	request := api.VerdictRequest{EarlierExits: earlier}
 	unready := map[string]api.Verdict{}
 	for _, name := range services {
 		request.Services = append(request.Services, api.WatchedService{Service: name})

@@ -147,11 +147,16 @@ func (e *evacuation) report(ctx context.Context, moved []string) error {
 
 	fmt.Fprintln(e.console.Out, "Waiting for the services to run")
 	poller := clusterapi.NewPoller(e.docker)
+	verdicts := await.Source(poller.Verdicts)
+	earlier, err := verdicts.CountExits(ctx)
+	if err != nil {
+		return err
+	}
 	waitCtx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	awaited := e.servicesToAwait(services.Items, tasks.Items, moved)
 	// Wait until the services' state has been settled for StablePeriod, and ignore the tasks that have failed already.
-	unready := await.Source(poller.Verdicts).Await(waitCtx, awaited, api.EarlierTasks(tasks.Items), await.Monitor)
+	unready := verdicts.Await(waitCtx, awaited, earlier, await.Monitor)
 	e.obstacles = append(e.obstacles, await.DescribeUnready(unready)...)
 
 	if len(e.obstacles) == 0 {

@@ -72,7 +72,7 @@ type replacer struct {
 }
 
 func (r *replacer) run(ctx context.Context, data []byte, detach bool) error {
-	if err := r.watcher.ignorePastFailures(ctx, nil); err != nil {
+	if err := r.watcher.ignorePastFailures(ctx); err != nil {
 		return err
 	}
 

@@ -14,6 +14,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/await"
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/failure"
 	"github.com/minictl/minictl/cmd/internal/cli/servicewatch"
@@ -76,7 +77,7 @@ func (w *watcher) ServiceCreate(ctx context.Context, options client.ServiceCreat
 func (w *watcher) ServiceUpdate(ctx context.Context, id string, options client.ServiceUpdateOptions) (client.ServiceUpdateResult, error) {
 	listCtx, cancel := context.WithTimeout(ctx, failure.Timeout)
 	defer cancel()
-	_ = w.ignorePastFailures(listCtx, client.Filters{}.Add("service", id)) // the update reports what is wrong with the daemon
+	_ = w.ignorePastFailures(listCtx, id) // the update reports what is wrong with the daemon
 
 	result, err := w.APIClient.ServiceUpdate(ctx, id, options)
 	if err == nil {
@@ -85,16 +86,16 @@ func (w *watcher) ServiceUpdate(ctx context.Context, id string, options client.S
 	return result, err
 }
 
-// ignorePastFailures keeps the matching tasks that have already failed out of all reports.
-func (w *watcher) ignorePastFailures(ctx context.Context, filters client.Filters) error {
-	tasks, err := w.APIClient.TaskList(ctx, client.TaskListOptions{Filters: filters})
+// ignorePastFailures keeps the exits that some services have already had out of all reports. Without any, it does so for all.
+func (w *watcher) ignorePastFailures(ctx context.Context, services ...string) error {
+	earlier, err := await.Source(w.cluster.Verdicts).CountExits(ctx, services...)
 	if err != nil {
 		return err
 	}
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.poller.IgnoreFailures(tasks.Items)
+	w.poller.IgnoreFailures(earlier)
 	return nil
 }
 

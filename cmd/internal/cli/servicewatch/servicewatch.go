@@ -3,8 +3,7 @@ package servicewatch
 
 import (
 	"context"
-
-	"github.com/moby/moby/api/types/swarm"
+	"maps"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
@@ -13,17 +12,17 @@ import (
 // Poller fetches the verdicts for one command. It is not safe for concurrent use.
 type Poller struct {
 	cluster *clusterapi.Client
-	request api.VerdictRequest // carries the earlier tasks and the history from one poll to the next
+	request api.VerdictRequest // carries the earlier exits and the history from one poll to the next
 }
 
 // NewPoller returns a Poller.
 func NewPoller(cluster *clusterapi.Client) *Poller {
-	return &Poller{cluster: cluster}
+	return &Poller{cluster: cluster, request: api.VerdictRequest{EarlierExits: api.ExitCounts{}}}
 }
 
-// IgnoreFailures takes tasks that were listed before a change, and keeps the failures among them out of the verdicts.
-func (p *Poller) IgnoreFailures(tasks []swarm.Task) {
-	p.request.EarlierTasks = append(p.request.EarlierTasks, api.EarlierTasks(tasks)...)
+// IgnoreFailures keeps the exits from before a change out of the verdicts.
+func (p *Poller) IgnoreFailures(earlier api.ExitCounts) {
+	maps.Copy(p.request.EarlierExits, earlier)
 }
 
 // Poll returns the present verdicts, by WatchedService.Service.

@@ -67,7 +67,9 @@ func crashingDaemon(t *testing.T) *clitest.Daemon {
 		if err := json.NewDecoder(r.Body).Decode(&request); err != nil {
 			t.Error(err)
 		}
-		round.Add(1)
+		if !request.CountExits {
+			round.Add(1)
+		}
 		response, err := clitest.Verdicts(request, state().Services, state().Tasks, nil)
 		if err != nil {
 			t.Error(err)

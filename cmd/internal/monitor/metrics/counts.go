@@ -24,7 +24,7 @@ type Counts struct {
 
 // Tasks knows why tasks were created.
 type Tasks interface {
-	IsRestart(ctx context.Context, taskID string) bool
+	IsRestart(ctx context.Context, dockerID string) bool
 }
 
 // NewCounts returns counters at zero.

@@ -118,7 +118,7 @@ func statusOutline(st *object.Status, _ bool) object.Status {
 		out.Down = "it does not serve"
 	}
 
-	out.Run, out.Cause = st.Run, st.Cause
+	out.Run, out.Cause, out.Renewal = st.Run, st.Cause, st.Renewal
 	for _, exit := range st.Exits { // for the proxy's table
 		out.Exits = append(out.Exits, replica.Run{Number: exit.Number, End: exit.End, Ready: exit.Ready, Cause: exit.Cause, Delay: exit.Delay})
 	}

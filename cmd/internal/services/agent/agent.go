@@ -226,7 +226,7 @@ func (a *Agent) Run(ctx context.Context) error {
 
 func (a *Agent) hostLeaves() bool { return a.cfg.Leaving != nil && a.cfg.Leaving() }
 
-// containers returns this host's task containers, by task ID.
+// containers returns this host's task containers, by their tasks' DockerIDs.
 func (a *Agent) containers(ctx context.Context) (map[string]container.Summary, error) {
 	list, err := a.cfg.Containers.ContainerList(ctx, api.ListOptions{All: true, Filters: filters.Set{"label": {object.LabelTaskID: true}}})
 	if err != nil {
@@ -261,7 +261,7 @@ func (a *Agent) assign(ctx context.Context, batch []store.Event, found map[strin
 		case r != nil: // the task was deleted, or this host has a new node ID
 			r.set(nil)
 		case mine:
-			r = newRunner(a, t, cmp.Or(found[id].ID, t.Status.Container)) // the latter if a user has renamed it
+			r = newRunner(a, t, cmp.Or(found[t.DockerID()].ID, t.Status.Container)) // the latter if a user has renamed it
 			a.runners[id] = r
 			a.reporter.adopt(id, t.Status)
 			a.wg.Go(func() { a.run(ctx, r) })
@@ -280,11 +280,16 @@ func (a *Agent) run(ctx context.Context, r *runner) {
 	a.reporter.forget(r.id)
 }
 
-func (a *Agent) wake(task string) {
+// wake wakes the runner of the task with a DockerID. That of any other container is empty.
+func (a *Agent) wake(dockerID string) {
+	if dockerID == "" {
+		return
+	}
+
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if r := a.runners[task]; r != nil {
-		r.wake()
+	if t := a.view.DockerTask(dockerID); t != nil && a.runners[t.ID] != nil {
+		a.runners[t.ID].wake()
 	}
 }
 
@@ -306,14 +311,16 @@ func (a *Agent) readFresh(ctx context.Context, prefix string) ([]store.Pair, err
 // leader, because the local replica may merely be behind.
 func (a *Agent) sweep(ctx context.Context, found map[string]container.Summary) {
 	withFiles := a.cfg.Files.List()
-	pairs, err := a.readFresh(ctx, object.KeyTask)
-	if err != nil {
-		return
+	tasks, err := object.Tasks(ctx, a.cfg.Store, store.ReadFromLeader)
+	for ; err != nil; tasks, err = object.Tasks(ctx, a.cfg.Store, store.ReadFromLeader) {
+		if !wait.Sleep(ctx, readRetry) {
+			return
+		}
 	}
 
-	known := map[string]bool{}
-	for _, p := range pairs {
-		known[p.Key[len(object.KeyTask):]] = true
+	known := map[string]bool{} // files go by a task's ID, and containers by its DockerID
+	for _, t := range object.DockerTasks(tasks...) {
+		known[t.ID], known[t.DockerID()] = true, true
 	}
 
 	maps.DeleteFunc(found, func(task string, _ container.Summary) bool { return known[task] })

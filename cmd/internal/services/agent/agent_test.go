@@ -510,7 +510,7 @@ func TestCancelledStartHasNoExitCode(t *testing.T) {
 	})
 }
 
-// Without a leader the agent restarts an exited task in place. With one it leaves that to the leader.
+// Without a leader the agent restarts an exited task in place. With one, the task of a service that is gone ends.
 func TestNoLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)

@@ -99,7 +99,7 @@ func TestWaitsForAWriterThatIsLeaving(t *testing.T) {
 	for name, leave := range map[string]func(*rig){
 		"its service is removed":       func(r *rig) { r.put(object.KeyTask+"old", removed) },
 		"deleted while no daemon ran":  func(r *rig) { r.end(); r.drop(object.KeyTask + "old"); r.begin() },
-		"its service drops the volume": func(r *rig) { r.put(object.KeyService+"db", object.Service{ID: "db"}) },
+		"its service drops the volume": func(r *rig) { r.put(object.KeyService+"db", object.Service{ID: "db", Version: 1}) },
 		"it shares on purpose":         nil,
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -15,11 +15,16 @@ import (
 	"github.com/minictl/minictl/runtime/volume"
 )
 
-// A task reports its anonymous volumes, and the leader tells its successor on the same host to mount them again.
+// A task reports its anonymous volumes, and the leader tells its successor on the same host to mount them again. A task's
+// renewed container mounts those that the task has reported.
 
 // mountInherited has a container use its predecessor's volumes wherever it would get new anonymous ones.
 func (a *Agent) mountInherited(ctx context.Context, h *container.HostConfig, t *object.Task) error {
-	if len(t.Inherits.Volumes) == 0 {
+	inherited := t.Inherits.Volumes
+	if t.Status.Anonymous != nil {
+		inherited = t.Status.Anonymous
+	}
+	if len(inherited) == 0 {
 		return nil
 	}
 	img, err := a.cfg.Images.ImageInspect(ctx, t.Spec.ContainerSpec.Image)
@@ -32,7 +37,7 @@ func (a *Agent) mountInherited(ctx context.Context, h *container.HostConfig, t *
 	}
 
 	for _, target := range volumebinding.AnonymousTargetsOf(t, declared) {
-		name := t.Inherits.Volumes[target]
+		name := inherited[target]
 		if name == "" {
 			continue
 		}

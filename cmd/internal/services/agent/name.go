@@ -63,11 +63,11 @@ func (r *runner) takeName(ctx context.Context, t *object.Task) error {
 	return nil
 }
 
-// wanted reports whether a task exists and is meant to run.
-func (a *Agent) wanted(task string) bool {
+// wanted reports whether the task with a DockerID exists and is meant to run.
+func (a *Agent) wanted(dockerID string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	t := a.view.Tasks[task]
+	t := a.view.DockerTask(dockerID)
 	return t != nil && t.Wanted()
 }

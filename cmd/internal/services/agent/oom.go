@@ -24,7 +24,7 @@ func (a *Agent) watchOOMKills(ctx context.Context) {
 	for wait.Sleep(ctx, oomPoll) {
 		for _, t := range a.ownTasks() {
 			if !t.Ended() && t.Status.Container != "" && a.cfg.Crashes.OOMKills(t.Status.Container) != t.Status.OOM.Count {
-				a.wake(t.ID)
+				a.wake(t.DockerID())
 			}
 		}
 	}

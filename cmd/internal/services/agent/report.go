@@ -65,6 +65,10 @@ func (r *reporter) enqueue(task string, st object.Status) {
 	for i, exit := range st.Exits {
 		st.Exits[i].Detail = r.forOtherHosts(exit.Detail)
 	}
+	st.Earlier = slices.Clone(st.Earlier)
+	for i, earlier := range st.Earlier {
+		st.Earlier[i].Exit.Detail = r.forOtherHosts(earlier.Exit.Detail)
+	}
 
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -16,7 +16,7 @@ import (
 )
 
 // A task does not end when its host restarts it. The runner records the exit, takes the task back to the state starting, and starts
-// the same container again. The leader goes on believing that the task may run, so no successor can write to its data.
+// the same container or a new one. The leader goes on believing that the task may run, so no successor can write to its data.
 
 const (
 	// answerTimeout is how long a leader may take to answer before it counts as lost.
@@ -85,18 +85,23 @@ func (r *runner) handleEnd(ctx context.Context, t *object.Task, o observed, end 
 	return false
 }
 
-// applyRestartPolicy restarts the container after a run, if that is up to this host. It returns false if the task ends.
+// applyRestartPolicy begins the run after one that has ended, if that is up to this host. It returns false if the task ends.
 func (r *runner) applyRestartPolicy(ctx context.Context, t *object.Task, o observed, run replica.Run) (again bool) {
-	rules := t.Rules()
 	restart := t.RestartAfter(run)
+	isUpToHost := run.IsExit() && !r.a.isBarredByRemoval(t)
 
 	switch {
-	case !restart.IsAllowed || rules.IsJob:
+	case !restart.IsAllowed || t.Rules().IsJob:
 		return false
-	case rules.HostRestartsAfter(run) && !r.a.isBarredByRemoval(t):
+	case isUpToHost && t.Rules().KeepsContainer:
 		run.Delay = restart.Delay
 	case r.awaitLeader(ctx, t, o, run, restart.Delay):
-		return false
+		if !isUpToHost || !r.mayRenew(ctx, t, o, run) {
+			return false
+		}
+		run.Delay = restart.Delay
+		r.renew(t, o, run, restart.Attempts)
+		return true
 	case ctx.Err() != nil || !r.a.mayStartWithoutLeader(t):
 		return true
 	default: // the delay has passed meanwhile
@@ -106,7 +111,7 @@ func (r *runner) applyRestartPolicy(ctx context.Context, t *object.Task, o obser
 	return true
 }
 
-// awaitLeader reports whether a leader is there to decide what follows a run, now or before the restart's delay is over.
+// awaitLeader reports whether there is a leader, now or before the restart's delay is over.
 func (r *runner) awaitLeader(ctx context.Context, t *object.Task, o observed, run replica.Run, delay time.Duration) bool {
 	if r.leaderResponds(ctx) {
 		return true
@@ -132,7 +137,7 @@ func (r *runner) awaitLeader(ctx context.Context, t *object.Task, o observed, ru
 // endStopped makes end the status of a task whose container a user has stopped. Without a leader it holds that status back, and
 // returns true: only a task that has not been reported as ended can start again without one.
 func (r *runner) endStopped(ctx context.Context, t *object.Task, o observed, end *object.Status) (again bool) {
-	stopped := endStatus(replica.Run{Cause: replica.StoppedByUser, End: end.Time})
+	stopped := object.EndStatus(replica.Run{Cause: replica.StoppedByUser, End: end.Time})
 	if !r.leaderResponds(ctx) {
 		r.reportDown(t, o, stopped.Err)
 		r.rest(ctx, leaderPause)
@@ -164,17 +169,21 @@ func withExit(st object.Status, o observed, run replica.Run) object.Status {
 
 // beginNextRun takes the task back to the state starting, unless a user's command has come first. The start itself is a later step.
 func (r *runner) beginNextRun(t *object.Task, o observed, ended replica.Run, attempts replica.Attempts) {
-	next := withExit(r.reported, o, ended).NextRun()
-	next.State, next.Message, next.Time = swarm.TaskStateStarting, "restarting", time.Now().UTC()
-	next.Started, next.StopsFirst, next.ExitCode = r.reported.Started, r.reported.StopsFirst, o.exit
-	next.Attempts = attempts
-
-	rules := t.Rules()
-	if r.announceRestart(next, rules.HostRestartsAfter(ended)) {
+	next, rules := r.nextRun(o, ended, attempts), t.Rules()
+	if r.announceRestart(next, rules.KeepsContainer && ended.IsExit()) {
 		r.pending = pendingRestart{due: time.Now().Add(ended.Delay), earliest: time.Now().Add(min(ended.Delay, rules.Delay))}
 		r.reported = next
 		r.a.reporter.put(r.id, next)
 	}
+}
+
+// nextRun returns the status with which the run after one that has ended begins.
+func (r *runner) nextRun(o observed, ended replica.Run, attempts replica.Attempts) object.Status {
+	next := withExit(r.reported, o, ended).NextRun()
+	next.State, next.Message, next.Time = swarm.TaskStateStarting, "restarting", time.Now().UTC()
+	next.Started, next.StopsFirst, next.ExitCode = r.reported.Started, r.reported.StopsFirst, o.exit
+	next.Attempts = attempts
+	return next
 }
 
 // announceRestart shows the exited container as restarting. It returns false if a user's command has come first.
@@ -193,11 +202,12 @@ func (r *runner) announceRestart(run object.Status, isAutomatic bool) bool {
 // awaitRestartTime reports whether a container may start now. If not, it has waited for a while, and the runner must look again.
 func (r *runner) awaitRestartTime(ctx context.Context, t *object.Task, o observed) (mayStart bool) {
 	isJustPermitted := !t.AwaitsRestart() && !r.pending.due.IsZero()
-	if o.state != container.StateRestarting || isJustPermitted {
+	isRestart := o.state == container.StateRestarting || t.AwaitsRestart()
+	if !isRestart || isJustPermitted {
 		return true
 	}
 	if r.pending.due.IsZero() {
-		r.pending = r.resumedRestart(t, o)
+		r.pending = r.resumedRestart(t)
 	}
 
 	if left := time.Until(r.restartTime(ctx, t)); left > 0 {
@@ -212,10 +222,10 @@ func (r *runner) awaitRestartTime(ctx context.Context, t *object.Task, o observe
 }
 
 // resumedRestart returns the state for a restart that an earlier daemon has announced.
-func (r *runner) resumedRestart(t *object.Task, o observed) pendingRestart {
+func (r *runner) resumedRestart(t *object.Task) pendingRestart {
 	var left time.Duration
 	if exit, hasExited := t.Life().ExitBeforeRun(); hasExited {
-		left = min(exit.Delay, time.Until(o.finished.Add(exit.Delay)))
+		left = min(exit.Delay, time.Until(exit.End.Add(exit.Delay)))
 	}
 	if !r.a.cfg.HasLeader() { // the host may have booted, and the leader that it has yet to find may have replaced the task
 		left = max(left, replica.DefaultDelay)

@@ -127,6 +127,7 @@ func (r *runner) run(ctx context.Context) {
 func (r *runner) step(ctx context.Context, t *object.Task) (again bool) {
 	r.disposable = hasDisposableVolumes(t)
 	r.adoptLaterRun(t)
+	r.tendEarlierContainers(ctx, t)
 	now := *t
 	now.Status = r.reported
 	isStartRequested := r.takeStartRequest() // first, so that the container is not seen as it was before the request
@@ -153,6 +154,12 @@ func (r *runner) step(ctx context.Context, t *object.Task) (again bool) {
 	// elsewhere too.
 	if action == prepare && r.reported.State == "" && !r.a.cfg.HasLeader() {
 		wait.Sleep(ctx, leaderPause)
+		return true
+	}
+
+	// The next daemon finds a container by the stored Renewal. It would leave one that it does not know running beside another.
+	if action == prepare && t.Status.Renewal.Run != r.reported.Renewal.Run {
+		r.rest(ctx, leaderPause)
 		return true
 	}
 
@@ -346,7 +353,8 @@ func (r *runner) fail(ctx context.Context, t *object.Task, o observed, during ac
 		wait.Sleep(ctx, stopRetry)
 		return
 	}
-	if o.state == container.StateRestarting && !r.leaderResponds(ctx) { // only a leader could let an ended task run again
+	isRestart := o.state == container.StateRestarting || r.reported.Renewal.Run > 0
+	if isRestart && !r.leaderResponds(ctx) { // only a leader could let an ended task run again
 		r.a.log.Error("restart a task's container; will retry", "task", r.id, "service", t.Name, "err", err)
 		wait.Sleep(ctx, replica.DefaultDelay)
 		return
@@ -359,7 +367,7 @@ func (r *runner) fail(ctx context.Context, t *object.Task, o observed, during ac
 		run.Cause = replica.Rejected
 	}
 	r.reported = withExit(r.reported, o, run)
-	st := endStatus(run)
+	st := object.EndStatus(run)
 	st.Message = r.reported.Message
 	r.report(t, o, st)
 }
@@ -380,6 +388,7 @@ func (r *runner) report(t *object.Task, o observed, st object.Status) {
 	st.StopsFirst = r.reported.StopsFirst
 	st.OOM = withFinalKill(r.reported.OOM, o)
 	st.Run, st.Attempts = r.reported.Run, r.reported.Attempts
+	st.Renewal, st.Earlier = r.reported.Renewal, r.reported.Earlier
 	st.ExitCount, st.Exits = r.reported.ExitCount, r.reported.Exits
 	if st.State == swarm.TaskStateRunning {
 		st.Networks, st.Ports = r.a.endpoints(r.container, t)
@@ -415,8 +424,11 @@ func (r *runner) reportDown(t *object.Task, o observed, why string) {
 	r.a.reporter.put(t.ID, r.reported)
 }
 
-// remove removes the container of a deleted or retired task. Unless it is disposable, the host keeps its anonymous volumes that hold data.
+// remove removes the containers of a deleted or retired task. Unless it is disposable, the host keeps its anonymous volumes that hold data.
 func (r *runner) remove(ctx context.Context) {
+	for _, earlier := range r.reported.Earlier {
+		r.a.removeContainer(ctx, earlier.ID, r.disposable)
+	}
 	if r.container != "" {
 		r.a.remove(ctx, r.id, r.container, r.disposable)
 	}

@@ -23,7 +23,7 @@ func (r *runner) judgeSlowStart(t *object.Task, check *container.Check) (why str
 	}
 
 	if r.healthDeadline.IsZero() {
-		extra := extraStartTime(check, t.CountFailures()+t.Status.ExitCount) // it has exits if there is no leader to replace it
+		extra := extraStartTime(check, t.CountFailures()+t.Life().ErrorsInARow())
 		r.healthDeadline = time.Now().Add(extra)
 		time.AfterFunc(extra, r.wake)
 	}

@@ -45,7 +45,7 @@ func config(t *object.Task, spec *swarm.ContainerSpec) *container.Config {
 		c.Labels = map[string]string{}
 	}
 	maps.Copy(c.Labels, map[string]string{
-		object.LabelTask: "", object.LabelTaskID: t.ID, object.LabelTaskName: t.ContainerName(),
+		object.LabelTask: "", object.LabelTaskID: t.DockerID(), object.LabelTaskName: t.ContainerName(),
 		object.LabelNode: t.Node, object.LabelService: t.Service, object.LabelServiceName: t.Name,
 	})
 	if t.Release != "" {

@@ -81,14 +81,16 @@ func next(t *object.Task, o observed) (action, object.Status) {
 		return idle, object.Status{}
 	case !t.Wanted():
 		return end(o)
+	case o.id == "" && t.AwaitsRestart() && !t.Rules().KeepsContainer:
+		return prepare, object.Status{}
 	case o.id == "" && object.Rank(t.Status.State) > object.Rank(swarm.TaskStateReady): // one that never ran is made again
-		return idle, endStatus(o.run())
+		return idle, object.EndStatus(o.run())
 	case o.id == "", o.state == container.StateExited && isNewRun(t):
 		return prepare, newStatus(swarm.TaskStatePreparing, "preparing")
 	case o.alive():
 		return keep(o, t.Rules())
 	case o.state == container.StateExited:
-		return idle, endStatus(o.run())
+		return idle, object.EndStatus(o.run())
 	case t.Desired == swarm.TaskStateReady:
 		return idle, newStatus(swarm.TaskStateReady, "prepared")
 	}
@@ -105,7 +107,7 @@ func end(o observed) (action, object.Status) {
 	if o.active() {
 		return stop, object.Status{}
 	}
-	return idle, endStatus(replica.Run{Cause: replica.Shutdown})
+	return idle, object.EndStatus(replica.Run{Cause: replica.Shutdown})
 }
 
 // keep handles a live container. The task is running once the container is healthy and load-balanced.
@@ -161,18 +163,6 @@ func (o observed) run() replica.Run {
 		run.Cause = replica.Completed
 	}
 	return run
-}
-
-// endStatus returns docker's status for a task that ends with a run.
-func endStatus(run replica.Run) object.Status {
-	st := object.Status{State: run.TaskState(), Message: "started", Cause: run.Cause, Err: run.Err(), Time: run.End}
-	switch st.State {
-	case swarm.TaskStateComplete:
-		st.Message = "finished"
-	case swarm.TaskStateShutdown:
-		st.Message = "shutdown"
-	}
-	return st
 }
 
 func newStatus(state swarm.TaskState, message string) object.Status {

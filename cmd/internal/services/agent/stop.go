@@ -163,11 +163,15 @@ func (a *Agent) stopContainer(ctx context.Context, id string) error {
 
 // remove stops and removes the container of a deleted task. What a daemon's end interrupts, the next one's sweep does.
 func (a *Agent) remove(ctx context.Context, task, id string, anonymousVolumes bool) {
-	c, err := a.cfg.Containers.ContainerInspect(ctx, id, false)
-	if err == nil && (observed{state: c.State.Status}).active() {
-		_, _ = a.cfg.Balancer.Withdraw(ctx, id) // best effort
-		err = a.stopContainer(ctx, id)
+	a.removeContainer(ctx, id, anonymousVolumes)
+	if ctx.Err() == nil {
+		a.removeFiles(task)
+		a.logsChanged.Send()
 	}
+}
+
+func (a *Agent) removeContainer(ctx context.Context, id string, anonymousVolumes bool) {
+	err := a.stopIfActive(ctx, id)
 	if ctx.Err() != nil {
 		return
 	}
@@ -176,8 +180,15 @@ func (a *Agent) remove(ctx context.Context, task, id string, anonymousVolumes bo
 		err = a.cfg.Containers.ContainerRemove(context.WithoutCancel(ctx), id, true, anonymousVolumes)
 	}
 	if err != nil && !errdefs.IsNotFound(err) {
-		a.log.Error("remove a task's container", "task", task, "container", id, "err", err)
+		a.log.Error("remove a task's container", "container", id, "err", err)
 	}
-	a.removeFiles(task)
-	a.logsChanged.Send()
+}
+
+func (a *Agent) stopIfActive(ctx context.Context, id string) error {
+	c, err := a.cfg.Containers.ContainerInspect(ctx, id, false)
+	if err != nil || !(observed{state: c.State.Status}).active() {
+		return err
+	}
+	_, _ = a.cfg.Balancer.Withdraw(ctx, id) // best effort
+	return a.stopContainer(ctx, id)
 }

@@ -145,7 +145,7 @@ func (a *Agent) leaving(ctx context.Context, w volume.Writer) bool {
 	}
 
 	a.mu.Lock()
-	t := a.view.Tasks[w.Labels[object.LabelTaskID]]
+	t := a.view.DockerTask(w.Labels[object.LabelTaskID])
 	a.mu.Unlock()
 
 	switch {
@@ -171,7 +171,7 @@ func writesTo(t *object.Task, source string) bool {
 // A web server must not wait for the last job of a queue worker, only because both mount the uploads.
 func (a *Agent) sharesStorage(ctx context.Context, t *object.Task, w volume.Writer) bool {
 	a.mu.Lock()
-	other := a.view.Tasks[w.Labels[object.LabelTaskID]]
+	other := a.view.DockerTask(w.Labels[object.LabelTaskID])
 	predecessor := a.view.Tasks[t.Replaces]
 	a.mu.Unlock()
 	if other == nil {

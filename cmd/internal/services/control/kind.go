@@ -25,7 +25,7 @@ var (
 		"service", object.Services, func(s *object.Service) string { return s.ID }, func(s *object.Service) string { return s.Spec.Name },
 	}
 	taskKind = kind[object.Task]{
-		"task", object.Tasks, func(t *object.Task) string { return t.ID }, (*object.Task).ContainerName,
+		"task", object.Tasks, (*object.Task).DockerID, (*object.Task).ContainerName,
 	}
 	secretKind = kind[object.Secret]{
 		"secret", object.Secrets, func(s *object.Secret) string { return s.ID }, func(s *object.Secret) string { return s.Spec.Name },

@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"slices"
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -59,13 +60,18 @@ func (c Reporter) facts(ctx context.Context) (servicestatus.Facts, error) {
 	return c.Observe(ctx, global)
 }
 
-// IsRestart reports whether a task replaces one that exited by itself.
-func (c Reporter) IsRestart(ctx context.Context, taskID string) bool {
+// IsRestart reports whether the task with a DockerID follows one that exited by itself.
+func (c Reporter) IsRestart(ctx context.Context, dockerID string) bool {
 	var t, before object.Task
-	if _, err := store.GetJSON(ctx, c.Store, object.KeyTask+taskID, false, &t); err != nil || t.Replaces == "" {
+	stored, err := store.GetJSON(ctx, c.Store, object.KeyTask+dockerID, store.ReadLocal, &t)
+	if err == nil && stored.Rev == 0 { // only the ID of a task's first container is a key
+		tasks, _ := object.Tasks(ctx, c.Store, store.ReadLocal)
+		return slices.ContainsFunc(object.DockerTasks(tasks...), func(t *object.Task) bool { return t.DockerID() == dockerID })
+	}
+	if err != nil || t.Replaces == "" {
 		return false
 	}
 
-	_, err := store.GetJSON(ctx, c.Store, object.KeyStatus+t.Replaces, false, &before.Status)
+	_, err = store.GetJSON(ctx, c.Store, object.KeyStatus+t.Replaces, store.ReadLocal, &before.Status)
 	return err == nil && before.Exited()
 }

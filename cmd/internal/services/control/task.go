@@ -41,7 +41,7 @@ func (c Reporter) TaskList(ctx context.Context, f api.Filters) ([]swarm.Task, er
 	}
 
 	out := []swarm.Task{}
-	for _, t := range tasks {
+	for _, t := range object.DockerTasks(tasks...) {
 		if t := details.observed(t); filter.fits(t) {
 			out = append(out, details.view(t))
 		}
@@ -82,7 +82,7 @@ func (c Reporter) TaskInspect(ctx context.Context, ref string) (swarm.Task, erro
 	if err != nil {
 		return swarm.Task{}, err
 	}
-	t, err := taskKind.among(tasks, ref)
+	t, err := taskKind.among(object.DockerTasks(tasks...), ref)
 	if err != nil {
 		return swarm.Task{}, err
 	}
@@ -131,7 +131,7 @@ func newTaskFilter(ctx context.Context, cluster Cluster, f api.Filters, services
 }
 
 func (w taskFilter) fits(t *object.Task) bool {
-	return w.Begins("name", t.ContainerName()) && w.Begins("id", t.ID) && labelled(w.Filters, t.Labels) &&
+	return w.Begins("name", t.ContainerName()) && w.Begins("id", t.DockerID()) && labelled(w.Filters, t.Labels) &&
 		w.Any("runtime", func(v string) bool { return v == "" || v == string(swarm.RuntimeContainer) }) &&
 		w.Any("desired-state", func(v string) bool { return strings.EqualFold(v, string(t.Desired)) }) &&
 		(w.services == nil || slices.Contains(w.services, t.Service)) &&
@@ -200,11 +200,11 @@ func (s taskDetails) observed(stored *object.Task) *object.Task {
 	return &t
 }
 
-// view converts a task to its API form.
+// view converts one of object.DockerTasks to its API form.
 func (s taskDetails) view(t *object.Task) swarm.Task {
 	st := t.Status
 	v := swarm.Task{
-		ID: t.ID, Annotations: swarm.Annotations{Labels: map[string]string{}},
+		ID: t.DockerID(), Annotations: swarm.Annotations{Labels: map[string]string{}},
 		Meta: swarm.Meta{
 			Version:   swarm.Version{Index: uint64(max(t.Rev, st.Rev))},
 			CreatedAt: t.Created,
@@ -230,7 +230,8 @@ func (s taskDetails) view(t *object.Task) swarm.Task {
 			v.Status.Message = messagePending
 		}
 	}
-	if last, _ := life.LastExit(); st.ExitCount > 0 && t.OutlivesExits() {
+	outlivesExits := st.Run > st.Renewal.Run || (life.Rules.KeepsContainer && st.Container != "")
+	if last, _ := life.LastExit(); st.ExitCount > 0 && outlivesExits {
 		exits := api.TaskExits{Count: st.ExitCount, Time: last.End, Code: last.ExitCode, Err: last.Err()}
 		exits.OutOfMemory = last.Cause == replica.OutOfMemory
 		exits.Removed = last.Cause == replica.Removed

@@ -76,15 +76,18 @@ func (l *Logs) Write(ctx context.Context, service, task string, o api.LogsOption
 	return q.finish()
 }
 
-// selected returns the requested tasks, oldest first.
+// selected returns the requested tasks, oldest first. Like all in this package, they are object.DockerTasks.
 func selected(v *object.View, service, task string) []*object.Task {
 	var out []*object.Task
+	if t := v.DockerTask(task); t != nil {
+		out = append(out, t)
+	}
 	for _, t := range v.Tasks {
-		if t.ID == task || service != "" && t.Service == service {
-			out = append(out, t)
+		if service != "" && t.Service == service {
+			out = append(out, object.DockerTasks(t)...)
 		}
 	}
-	slices.SortFunc(out, func(a, b *object.Task) int { return cmp.Or(a.Created.Compare(b.Created), cmp.Compare(a.ID, b.ID)) })
+	slices.SortFunc(out, object.Older)
 	return out
 }
 
@@ -105,7 +108,7 @@ type query struct {
 	*Logs
 	o      api.LogsOptions
 	out    *clientWriter
-	begun  map[string]*atomic.Pointer[object.Task] // the tasks whose logs have been requested, as they are now; nil if deleted
+	begun  map[string]*atomic.Pointer[object.Task] // by DockerID: the tasks whose logs have been requested, as they are now; nil if deleted
 	resume map[string]string                       // by task: the time of the last line that the client has already
 	wg     sync.WaitGroup
 
@@ -118,25 +121,25 @@ type query struct {
 func (q *query) begin(ctx context.Context, tasks []*object.Task, tail string) {
 	for _, t := range tasks {
 		var before *object.Task
-		if known := q.begun[t.ID]; known != nil {
+		if known := q.begun[t.DockerID()]; known != nil {
 			before = known.Load()
 		}
 		runsAgain := before != nil && before.Ended() && t.Run > before.Run
 
 		switch {
-		case q.begun[t.ID] != nil && !runsAgain:
+		case q.begun[t.DockerID()] != nil && !runsAgain:
 		case q.o.Follow && object.Rank(t.State()) < object.Rank(swarm.TaskStateStarting):
 		case t.Status.Container != "":
 			now := new(atomic.Pointer[object.Task])
 			now.Store(t)
-			q.begun[t.ID] = now
-			resume := q.resume[t.ID]
+			q.begun[t.DockerID()] = now
+			resume := q.resume[t.DockerID()]
 			if runsAgain {
 				resume = before.Status.Time.Format(time.RFC3339Nano)
 			}
 			q.wg.Go(func() { q.fetch(ctx, t, tail, resume, now) })
 		case !q.o.Follow && t.Node == "":
-			q.miss(fmt.Sprintf("task %s has not been scheduled", t.ID))
+			q.miss(fmt.Sprintf("task %s has not been scheduled", t.DockerID()))
 		}
 	}
 }
@@ -145,7 +148,7 @@ func (q *query) begin(ctx context.Context, tasks []*object.Task, tail string) {
 func (q *query) see(v *object.View) {
 	for id, now := range q.begun {
 		if before := now.Load(); before == nil || !before.Ended() { // begin compares a task's next run with its end
-			now.Store(v.Tasks[id])
+			now.Store(v.DockerTask(id))
 		}
 	}
 }
@@ -252,7 +255,7 @@ func (q *query) merge() {
 	}
 
 	left := slices.DeleteFunc(q.sources, func(s *source) bool { return ended(s, s.next()) })
-	slices.SortFunc(left, func(a, b *source) int { return cmp.Compare(a.task.ID, b.task.ID) })
+	slices.SortFunc(left, func(a, b *source) int { return cmp.Compare(a.task.DockerID(), b.task.DockerID()) })
 	out := bufio.NewWriterSize(q.out, buffer)
 	for len(left) > 0 {
 		first := slices.MinFunc(left, func(a, b *source) int { return strings.Compare(a.last, b.last) })

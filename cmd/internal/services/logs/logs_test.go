@@ -97,6 +97,25 @@ func run(t *testing.T, s store.Store, id, node string) {
 	}
 }
 
+func TestLinesOfEarlierContainers(t *testing.T) {
+	t.Parallel()
+	s := memstore.New()
+	task := object.Task{ID: "1", Service: "web", Node: "a", Desired: swarm.TaskStateRunning, Status: object.Status{
+		Node: "a", State: swarm.TaskStateRunning, Container: "second", Run: 1, Renewal: object.Renewal{Run: 1},
+		Earlier: []object.EarlierContainer{{ID: "first"}},
+	}}
+	put(t, s, object.KeyTask+"1", task)
+	put(t, s, object.KeyStatus+"1", task.Status)
+
+	l := &Logs{Store: s, Members: hosts{"a": lines{"first": {"1 crash"}, "second": {"2 again"}}}}
+	for _, c := range []struct{ service, task, want string }{{"web", "", "crash\nagain\n"}, {"", "1", "crash\n"}, {"", task.DockerID(), "again\n"}} {
+		var out strings.Builder
+		if err := l.Write(t.Context(), c.service, c.task, api.LogsOptions{}, true, &out); err != nil || out.String() != c.want {
+			t.Errorf("%+v: %q, %v", c, out.String(), err)
+		}
+	}
+}
+
 func TestLinesOfAllHostsInOrder(t *testing.T) {
 	t.Parallel()
 	s := memstore.New()

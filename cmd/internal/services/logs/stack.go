@@ -60,10 +60,11 @@ func (l *Logs) WriteStack(ctx context.Context, o api.StackLogsOptions, w io.Writ
 // ofStack returns the requested tasks that have a container, oldest first.
 func ofStack(v *object.View, o api.StackLogsOptions) (out []*object.Task) {
 	for _, t := range v.Tasks {
-		if t.Status.Container != "" && isRequested(t, o) {
-			out = append(out, t)
+		if isRequested(t, o) {
+			out = append(out, object.DockerTasks(t)...)
 		}
 	}
+	out = slices.DeleteFunc(out, func(t *object.Task) bool { return t.Status.Container == "" })
 	slices.SortFunc(out, object.Older)
 	return out
 }
@@ -106,12 +107,12 @@ func (q *query) writePast(ctx context.Context, tasks []*object.Task) {
 
 	q.missing, q.resume = past.missing, map[string]string{}
 	for _, s := range sources {
-		q.resume[s.task.ID] = s.last
+		q.resume[s.task.DockerID()] = s.last
 	}
 	for _, t := range tasks {
 		if t.Ended() {
-			q.begun[t.ID] = new(atomic.Pointer[object.Task])
-			q.begun[t.ID].Store(t)
+			q.begun[t.DockerID()] = new(atomic.Pointer[object.Task])
+			q.begun[t.DockerID()].Store(t)
 		}
 	}
 }

@@ -13,6 +13,10 @@ const idLength = 25
 func NewID() string {
 	var b [16]byte
 	rand.Read(b[:]) // never fails (crypto/rand)
+	return formatID(b)
+}
+
+func formatID(b [16]byte) string {
 	s := new(big.Int).SetBytes(b[:]).Text(36)
 	return strings.Repeat("0", idLength-len(s)) + s
 }

@@ -75,15 +75,10 @@ func (t *Task) RestartAfter(latest replica.Run) replica.Restart {
 // isRestartedByHost reports whether the task's host has begun its latest run, rather than the leader.
 func (t *Task) isRestartedByHost() bool { return t.Status.Run > t.Run }
 
-// OutlivesExits reports whether the task may have exits that have not ended it. Without a leader, hosts restart Swarm's tasks too.
-func (t *Task) OutlivesExits() bool {
-	return t.Status.Run > 0 || (t.Rules().KeepsContainer && t.Status.Container != "")
-}
-
 // Resumes reports whether the task's latest run follows a stop that was meant to pass, as for a move or by a user's command.
 func (t *Task) Resumes() bool { return t.Run > 0 && !t.isRestartedByHost() && t.RestartCause == "" }
 
-// AwaitsRestart reports whether the task's container has exited, and its host is going to start it again.
+// AwaitsRestart reports whether the task's container has exited, and its host is going to start the next run.
 func (t *Task) AwaitsRestart() bool {
 	return t.isRestartedByHost() && t.Wanted() && t.State() == swarm.TaskStateStarting && t.Status.PID == 0
 }
@@ -136,6 +131,8 @@ func (s Status) NextRun() Status {
 	return Status{
 		Node:      s.Node,
 		Container: s.Container,
+		Renewal:   s.Renewal,
+		Earlier:   s.Earlier,
 		Anonymous: s.Anonymous,
 		Run:       s.Run + 1,
 		ExitCount: s.ExitCount,

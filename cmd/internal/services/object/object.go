@@ -215,6 +215,8 @@ type Task struct {
 	RestartCause replica.Cause `json:"restartCause,omitempty"`
 	// Retired is set once a task that has ended will not run again. Its host then removes the container.
 	Retired bool `json:"retired,omitempty"`
+	// HistoryFrom is the oldest Renewal.Run whose container stays in the history. The task's host removes the containers before it.
+	HistoryFrom int `json:"historyFrom,omitempty"`
 
 	// Iteration is the run of a job that it belongs to.
 	Iteration *swarm.Version `json:"iteration,omitempty"`
@@ -302,8 +304,11 @@ type Status struct {
 	// OOM tells of the container's processes that the kernel has killed for lack of memory.
 	OOM OOMKills `json:"oom,omitzero"`
 
-	// Run numbers the container's starts from 0. Each restart begins another, with an earlier State.
+	// Run numbers the task's starts from 0. Each restart begins another, with an earlier State.
 	Run int `json:"run,omitempty"`
+	// Renewal has brought Container, and Earlier are the containers before it, oldest first. Only Swarm's rules renew containers.
+	Renewal Renewal            `json:"renewal,omitzero"`
+	Earlier []EarlierContainer `json:"earlier,omitempty"`
 	// Attempts is the restart policy's count at the start of a run that the host has begun.
 	Attempts replica.Attempts `json:"attempts,omitzero"`
 	// These three are as in replica.Life.

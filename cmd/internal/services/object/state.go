@@ -53,15 +53,15 @@ func (t *Task) Place() string {
 	return t.Host()
 }
 
-// ContainerName returns web.1.TASK, or web.NODE.TASK for a global service.
-func (t *Task) ContainerName() string { return t.Name + "." + t.Place() + "." + t.ID }
+// ContainerName returns web.1.TASK, or web.NODE.TASK for a global service. TASK is the DockerID.
+func (t *Task) ContainerName() string { return t.Name + "." + t.Place() + "." + t.DockerID() }
 
 // Called reports whether the task's container goes by a name: its ContainerName, or the one that its service has chosen.
 func (t *Task) Called(name string) bool {
 	return name == t.ContainerName() || name != "" && name == t.Options.Name
 }
 
-// TaskOf returns the task ID in a ContainerName, or "" for a name of another form.
+// TaskOf returns the DockerID in a ContainerName, or "" for a name of another form.
 func TaskOf(containerName string) string {
 	if parts := strings.Split(containerName, "."); len(parts) == 3 && len(parts[2]) == idLength {
 		return parts[2]

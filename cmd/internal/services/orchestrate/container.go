@@ -25,7 +25,7 @@ type containerKeeper struct {
 
 // announceDeploy tells the host of a task that backs off of a deploy, which ends the back-off.
 func (k *containerKeeper) announceDeploy(s *object.Service, t *object.Task) {
-	if !t.AwaitsRestart() || t.DeployRun == t.Status.Run {
+	if !t.AwaitsRestart() || !t.Rules().BacksOff || t.DeployRun == t.Status.Run {
 		return
 	}
 
@@ -194,7 +194,7 @@ func hasEndedInFailure(unended tasksByName, t *object.Task) bool {
 	return !t.Status.UnhealthySince.IsZero() || (hasFailedEarly(unended, t, replica.StableRun) && !hasRecovered)
 }
 
-// pruneHistory deletes the slot's oldest ended tasks beyond the limit.
+// pruneHistory deletes the slot's oldest ended tasks beyond the limit. As in Swarm, each earlier container counts as a task.
 func (k *containerKeeper) pruneHistory(s *object.Service, sl *slot) {
 	limit := k.draft.settings.History()
 	if u := s.Update; u != nil && (u.State == swarm.UpdateStateUpdating || u.State == swarm.UpdateStateRollbackStarted) {
@@ -208,13 +208,19 @@ func (k *containerKeeper) pruneHistory(s *object.Service, sl *slot) {
 	left := 0
 	for _, t := range sl.tasks {
 		if k.draft.tasks[t.ID] != nil && t != lastSuccess {
-			left++
+			left += 1 + len(t.History())
 		}
 	}
 
 	for _, t := range sl.tasks {
 		if t == lastSuccess {
 			continue
+		}
+		for _, earlier := range t.History() {
+			if left > limit && k.draft.tasks[t.ID] != nil {
+				t.HistoryFrom, k.draft.changed = earlier.Renewal.Run+1, true
+				left--
+			}
 		}
 		isSurplus := left > limit && t != k.earlierContainer(s, sl.newest())
 		if k.draft.tasks[t.ID] != nil && t.Ended() && t != sl.newest() && !done(t) && isSurplus {

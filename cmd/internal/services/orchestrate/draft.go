@@ -104,7 +104,8 @@ func same(a, b *object.Task) bool {
 		a.Why == b.Why && a.StopsFor == b.StopsFor && a.OutlastsHost == b.OutlastsHost &&
 		a.Lost == b.Lost && a.Displaced == b.Displaced && maps.Equal(a.Volumes, b.Volumes) && slices.Equal(a.Remote, b.Remote) &&
 		a.Routed.Equal(b.Routed) && a.Replaces == b.Replaces && a.Restart == b.Restart && a.Run == b.Run && a.DeployRun == b.DeployRun &&
-		a.Retired == b.Retired && a.SoleWriter == b.SoleWriter && a.Order == b.Order && a.StandbySince.Equal(b.StandbySince)
+		a.Retired == b.Retired && a.HistoryFrom == b.HistoryFrom && a.SoleWriter == b.SoleWriter && a.Order == b.Order &&
+		a.StandbySince.Equal(b.StandbySince)
 }
 
 func (d *draft) desire(t *object.Task, state swarm.TaskState) {

@@ -95,7 +95,9 @@ func TestRestart(t *testing.T) {
 	w.run(time.Second)
 	w.breaks = func(*object.Task) bool { return false }
 	w.run(4 * time.Second)
-	wantLive(t, w, "web", "1:n1:v1:ready") // for 5 s since the end
+	if shown := object.DockerTasks(w.sorted()...); len(shown) != 2 || shown[1].State() != swarm.TaskStateReady { // for 5 s since the end
+		t.Fatalf("no second task is ready\n%s", w)
+	}
 	w.run(3 * time.Second)
 	wantLive(t, w, "web", "1:n1:v1:running")
 }

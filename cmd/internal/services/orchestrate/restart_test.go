@@ -16,6 +16,15 @@ func policy(r swarm.RestartPolicy) func(*swarm.ServiceSpec) {
 	return func(s *swarm.ServiceSpec) { s.TaskTemplate.RestartPolicy = &r }
 }
 
+// countMade returns how many tasks Swarm's clients have seen, if none has left the history.
+func (w *sim) countMade() int {
+	count := w.ids
+	for _, t := range w.tasks {
+		count += t.Status.Run
+	}
+	return count
+}
+
 func TestRestartPolicy(t *testing.T) {
 	second, minute, three := time.Second, time.Minute, uint64(3)
 	for _, c := range []struct {
@@ -41,8 +50,8 @@ func TestRestartPolicy(t *testing.T) {
 		}
 
 		w.run(10 * time.Minute)
-		if c.tasks == 0 && w.ids < 6 || c.tasks != 0 && w.ids != c.tasks {
-			t.Errorf("%s: %d tasks, want %d\n%s", c.name, w.ids, c.tasks, w)
+		if c.tasks == 0 && w.countMade() < 6 || c.tasks != 0 && w.countMade() != c.tasks {
+			t.Errorf("%s: %d tasks, want %d\n%s", c.name, w.countMade(), c.tasks, w)
 		}
 
 		for _, task := range w.tasks {
@@ -66,8 +75,8 @@ func TestHistory(t *testing.T) {
 		w.create("web", 1, policy(c.policy))
 		w.breaks = running
 		w.run(5 * time.Minute)
-		if len(w.tasks) != c.want {
-			t.Errorf("%d tasks are remembered, want %d", len(w.tasks), c.want)
+		if len(object.DockerTasks(w.sorted()...)) != c.want {
+			t.Errorf("%d tasks are remembered, want %d", len(object.DockerTasks(w.sorted()...)), c.want)
 		}
 	}
 }
@@ -92,8 +101,8 @@ func TestRejectedAgain(t *testing.T) {
 	w.create("web", 1)
 	w.breaks = always
 	w.run(time.Minute)
-	if w.ids < 10 || w.ids > 14 {
-		t.Errorf("%d tasks in a minute, want one in 5 s\n%s", w.ids, w)
+	if w.countMade() < 10 || w.countMade() > 14 {
+		t.Errorf("%d tasks in a minute, want one in 5 s\n%s", w.countMade(), w)
 	}
 }
 
@@ -104,8 +113,8 @@ func TestHistoryLimit(t *testing.T) {
 		w.create("web", 1)
 		w.breaks = running
 		w.run(5 * time.Minute)
-		if len(w.tasks) != want {
-			t.Errorf("limit %d: %d tasks are remembered, want %d", limit, len(w.tasks), want)
+		if len(object.DockerTasks(w.sorted()...)) != want {
+			t.Errorf("limit %d: %d tasks are remembered, want %d", limit, len(object.DockerTasks(w.sorted()...)), want)
 		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/object/objecttest"
 	"github.com/minictl/minictl/cmd/internal/services/replica"
+	"github.com/minictl/minictl/cmd/internal/services/schedule"
 )
 
 // testingT is what *testing.T and *rapid.T have in common.
@@ -242,6 +243,8 @@ func (w *sim) step() {
 		next := w.next(t, st.State)
 		if t.Rules().KeepsContainer {
 			st, next = w.keepContainer(t, st, next)
+		} else if !t.Rules().IsJob {
+			st, next = w.renewContainer(t, st, next)
 		}
 		if next != st.State {
 			st.State, st.Time = next, w.now
@@ -290,13 +293,7 @@ func (w *sim) keepContainer(t *object.Task, st status, next swarm.TaskState) (st
 		st.PID = 100 + st.Run
 		return st, st.State
 	case hasExited:
-		exit := replica.Run{Number: st.Run, End: w.now, Cause: replica.Completed}
-		if next == swarm.TaskStateFailed {
-			exit.Cause, exit.ExitCode = replica.Crashed, 1
-		}
-		if st.State == swarm.TaskStateRunning {
-			exit.Ready = st.Time
-		}
+		exit := w.exit(st, next)
 		st.ExitCount++
 		st.Exits = replica.AppendExit(st.Exits, exit)
 		if t.Rules().Condition != swarm.RestartPolicyConditionNone {
@@ -313,6 +310,54 @@ func (w *sim) keepContainer(t *object.Task, st status, next swarm.TaskState) (st
 		st.UnhealthySince, st.Down = time.Time{}, ""
 	}
 	return st, next
+}
+
+// renewContainer does what an agent does about an exit under Swarm's rules. Its results are those of keepContainer.
+func (w *sim) renewContainer(t *object.Task, st status, next swarm.TaskState) (status, swarm.TaskState) {
+	st.Earlier = slices.DeleteFunc(slices.Clone(st.Earlier), t.HasForgotten)
+	hasExited := next == swarm.TaskStateFailed || next == swarm.TaskStateComplete
+	switch {
+	case !w.alive(t) || !t.Wanted():
+	case st.PID == 0 && w.now.Sub(st.Time) < t.Rules().Delay:
+		return st, st.State
+	case st.PID == 0:
+		w.hosts[t.ID] = status{} // it is no rival of its own
+		w.starts(t)
+		st.PID = 100 + st.Run
+		return st, st.State
+	case hasExited:
+		exit := w.exit(st, next)
+		restart := t.RestartAfter(exit)
+		ended := *t
+		ended.Status.State, ended.Status.Time = next, w.now
+		ended.Status.Exits, ended.Status.ExitCount = replica.AppendExit(st.Exits, exit), st.ExitCount+1
+		if s := w.services[t.Name]; !restart.IsAllowed || s == nil || s.Version != t.Version || schedule.ShouldTryOtherHosts(&ended) {
+			break
+		}
+		exit.Delay = restart.Delay
+		st.ExitCount++
+		st.Exits = replica.AppendExit(st.Exits, exit)
+		st.Earlier = append(st.Earlier, object.EarlierContainer{ID: st.Container, Renewal: st.Renewal, Exit: exit})
+		started := st.Started
+		st = st.NextRun()
+		st.State, st.Started, st.Time, st.Attempts = swarm.TaskStateStarting, started, w.now, restart.Attempts
+		st.Renewal = object.Renewal{Run: st.Run, Time: w.now}
+		st.Container = fmt.Sprintf("%s-%d", t.ID, st.Run)
+		return st, st.State
+	}
+	return st, next
+}
+
+// exit returns the run that takes a task from a status to a final state.
+func (w *sim) exit(st status, final swarm.TaskState) replica.Run {
+	exit := replica.Run{Number: st.Run, End: w.now, Cause: replica.Completed}
+	if final == swarm.TaskStateFailed {
+		exit.Cause, exit.ExitCode = replica.Crashed, 1
+	}
+	if st.State == swarm.TaskStateRunning {
+		exit.Ready = st.Time
+	}
+	return exit
 }
 
 func (w *sim) next(t *object.Task, now swarm.TaskState) swarm.TaskState {

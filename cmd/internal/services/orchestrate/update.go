@@ -214,7 +214,7 @@ func tooManyFailures(pr progress, c swarm.UpdateConfig) *object.Task {
 // abortUpdate pauses or rolls back a failed update. A failed rollback is only paused. So is an update while a plan changes the
 // service, because that plan decides what goes back.
 func (up *updater) abortUpdate(s *object.Service, t *object.Task) {
-	because := " due to failure or early termination of task " + t.ID
+	because := " due to failure or early termination of task " + t.DockerIDOfRun(t.FirstRun)
 	switch {
 	case s.Update.State == swarm.UpdateStateRollbackStarted:
 		up.status(s, swarm.UpdateStateRollbackPaused, "rollback paused"+because)

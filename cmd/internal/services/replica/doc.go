@@ -3,7 +3,9 @@
 //
 // A task is a replica's place on one host with one spec. It has numbered runs, and each run ends with a Cause.
 //
-// The host begins the next run after an exit, if the Rules keep the container (Rules.HostRestartsAfter). It reports any other end to
-// the leader, who knows whether the replica has started elsewhere meanwhile. The leader then permits the task another run, or replaces
-// the task. While there is no leader, the host begins every run. Both ask Rules.Restart, so they agree.
+// The host restarts, and the leader places and replaces. After a container's exit, its host begins the next run, in the same container
+// or a new one (Rules.KeepsContainer). It reports any other end to the leader, such as a reboot or a container that cannot be started,
+// because the replica may belong elsewhere by then. So it does with a job, whose runs the leader counts, and if a new container would
+// need another spec or host. The leader then permits the task another run, or replaces the task. While there is no leader, the host begins
+// every run but a job's. Both ask Rules.Restart, so they agree.
 package replica

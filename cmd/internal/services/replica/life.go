@@ -86,6 +86,19 @@ func (l Life) ShortRunsInARow() int {
 	return len(exits)
 }
 
+// ErrorsInARow counts the latest runs that have ended in an error before they were proven. If that goes for all the kept exits, it
+// is taken to go for the earlier ones too.
+func (l Life) ErrorsInARow() int {
+	exits := l.ExitsInARow()
+	if i := slices.IndexFunc(exits, func(exit Run) bool { return !exit.IsError() || !exit.EndedWithin(ProvenRun) }); i >= 0 {
+		return i
+	}
+	if len(exits) == ExitsKept {
+		return l.ExitCount
+	}
+	return len(exits)
+}
+
 // AppendExit returns a copy of a task's exits with one more, and without those that are no longer kept.
 func AppendExit(exits []Run, exit Run) []Run {
 	kept := exits[max(0, len(exits)+1-ExitsKept):]

@@ -51,9 +51,6 @@ func (r Rules) Restart(run Run, before Attempts) Restart {
 	return Restart{IsAllowed: r.restartsAfter(run.Cause) && hasAttemptsLeft, Delay: max(r.Delay, next.Backoff), Attempts: next}
 }
 
-// HostRestartsAfter reports whether a run's host begins the next one by itself. Otherwise that is up to the leader, if there is one.
-func (r Rules) HostRestartsAfter(run Run) bool { return r.KeepsContainer && run.IsExit() }
-
 // ReturnsAfterHostDown reports whether a replica runs again after its host's reboot or loss.
 func (r Rules) ReturnsAfterHostDown() bool { return r.restartsAfter(HostDown) }
 

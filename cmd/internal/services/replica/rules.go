@@ -27,7 +27,8 @@ type Rules struct {
 	MayComplete bool // the replica has then done its work, and is not restarted
 	Periodic    bool // its long Delay stands in for a schedule
 
-	// KeepsContainer is set if all runs are in one container, until an update or a move. Otherwise each restart takes a new task.
+	// KeepsContainer is set if all runs are in one container, until an update or a move. Otherwise each restart takes a new one,
+	// which Docker's API shows as a new task.
 	KeepsContainer bool
 	// BacksOff is set if the pause before a restart grows while the runs are short.
 	BacksOff bool

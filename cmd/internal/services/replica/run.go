@@ -13,6 +13,9 @@ import (
 // StableRun is how long a replica must be ready for its run to count as having worked.
 const StableRun = 10 * time.Second
 
+// ProvenRun is how long it must be ready for the failures before that run to be forgotten.
+const ProvenRun = 5 * time.Minute
+
 // Cause is the code of why a run has ended.
 type Cause string
 

@@ -2,22 +2,23 @@ package schedule
 
 import (
 	"maps"
-	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 )
 
-const (
-	// manyFailures of a replica on one host rank that host behind the others. A rejection counts as that many at once.
-	manyFailures = 3
-	// provenAfter is how long a task must run for the failures before it to be forgotten.
-	provenAfter = 5 * time.Minute
-)
+// manyFailures of a replica on one host rank that host behind the others. A rejection counts as that many at once.
+const manyFailures = 3
 
 // HasFailedOften reports whether a task's predecessors have failed so often on a node that others should be tried.
 func HasFailedOften(t *object.Task, node string) bool { return t.Failures[node] >= manyFailures }
+
+// ShouldTryOtherHosts reports whether a task that has ended has failed so often on its host that others come first.
+func ShouldTryOtherHosts(ended *object.Task) bool {
+	return FailuresAfter(ended)[ended.Node] >= manyFailures
+}
 
 // HasNeverWorked reports whether a task's container awaits its restart after many runs, each of which has ended soon.
 func HasNeverWorked(t *object.Task) bool {
@@ -27,17 +28,27 @@ func HasNeverWorked(t *object.Task) bool {
 // FailuresAfter returns the Failures of the task that follows last. They are handed on from task to task, because a slot's
 // history is too short to remember every host of a cluster.
 func FailuresAfter(last *object.Task) map[string]int {
-	weight := 1
-	switch st := last.Status; {
+	weight, earlier := 1, last.Failures
+	switch st, life := last.Status, last.Life(); {
 	case st.State == swarm.TaskStateRejected, last.StopsFor == object.StopNeverWorked:
 		weight = manyFailures
 	case last.StopsFor == object.StopFailedToTakeOver:
-	case st.State != swarm.TaskStateFailed, !st.Started.IsZero() && st.Time.Sub(st.Started) >= provenAfter:
+	case st.State != swarm.TaskStateFailed:
+		return nil
+	case st.Renewal.Run > 0: // each of its containers counts
+		weight = life.ErrorsInARow()
+		if weight < life.ExitCount { // one of them has worked
+			earlier = nil
+		}
+	case !st.Started.IsZero() && st.Time.Sub(st.Started) >= replica.ProvenRun:
+		return nil
+	}
+	if weight == 0 {
 		return nil
 	}
 
 	out := map[string]int{}
-	maps.Copy(out, last.Failures)
+	maps.Copy(out, earlier)
 	out[last.Node] += weight
 	return out
 }

@@ -110,13 +110,13 @@ func (f Facts) serviceProgress(service *object.Service, tasks []*object.Task) (p
 			if progress.OOMKills == nil {
 				progress.OOMKills = map[string]time.Time{}
 			}
-			progress.OOMKills[r.tasks[0].ID] = r.LastOOMKill
+			progress.OOMKills[r.tasks[0].DockerID()] = r.LastOOMKill
 		}
 		if r.State == Failing {
 			if progress.Restarts == nil {
 				progress.Restarts = map[string]string{}
 			}
-			progress.Restarts[r.tasks[0].ID] = r.Reason
+			progress.Restarts[r.tasks[0].DockerID()] = r.Reason
 		}
 	}
 

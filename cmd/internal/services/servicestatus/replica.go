@@ -29,15 +29,14 @@ const (
 	Down      State = "down"    // its host is gone, or could not report its end
 )
 
-// Replica is one slot of a service, or one host of a global service. Each update gives it a new task, and so does each
-// restart unless it keeps its container.
+// Replica is one slot of a service, or one host of a global service. Each update gives it a new task.
 type Replica struct {
 	Name, Host string
 	State      State
 	// Reason says why the replica is missing. For a serving replica, it explains CrashLooping or NotListening, or else why
 	// the replica's next task does not take over.
 	Reason       string
-	Task         string // ID of the task whose output may explain Reason
+	Task         string // DockerID of the task whose output may explain Reason
 	CrashLooping bool   // the replica keeps failing, whether or not it serves at the moment
 	OutOfMemory  bool   // the kernel keeps killing its processes
 	NotListening bool   // the replica serves, but not all of the service's HTTP routes
@@ -130,7 +129,7 @@ func (f Facts) describeMissing(newest *object.Task, older []*object.Task) Replic
 	case f.Outage(newest) != "":
 		r := f.newReplica(newest, Down, f.Outage(newest))
 		if !f.isHostDown(newest) { // otherwise the task's output is out of reach
-			r.Task = newest.ID
+			r.Task = newest.DockerID()
 		}
 		return r
 	case newest.Ended() || !newest.Wanted():
@@ -158,7 +157,7 @@ func (f Facts) describeMissing(newest *object.Task, older []*object.Task) Replic
 	}
 	if newest.State() == swarm.TaskStateStarting {
 		r.Reason = cmp.Or(r.Reason, "its container has started, but is not ready yet")
-		r.Task = newest.ID
+		r.Task = newest.DockerID()
 	}
 	return r
 }
@@ -183,12 +182,12 @@ func followsExit(task *object.Task) bool {
 
 // describeExit describes a replica by a task that has exited, or by the last exit of one that runs again.
 func (f Facts) describeExit(task *object.Task, state State) Replica {
-	why := task.Status.Err
+	why, dockerID := task.Status.Err, task.DockerID()
 	if exit, exists := task.Life().LastExit(); exists && !task.Exited() {
-		why = exit.Err()
+		why, dockerID = exit.Err(), task.DockerIDOfRun(exit.Number)
 	}
 	r := f.newReplica(task, state, cmp.Or(why, "its program exited with code 0"))
-	r.Task = task.ID
+	r.Task = dockerID
 	return r
 }
 

@@ -123,7 +123,7 @@ func newContentOperation(state *planning.State, record *object.Replacement, step
 			stacks = append(stacks, name)
 		}
 	}
-	op := newOperation(api.VerbUpdateContent, xslices.SortedUnique(stacks), &planning.RolloutPlan{Steps: steps, EndedTasks: state.EndedTasks()})
+	op := newOperation(api.VerbUpdateContent, xslices.SortedUnique(stacks), &planning.RolloutPlan{Steps: steps, EarlierExits: state.CountExits()})
 	op.record.Name = "" // the runner needs the tasks of services outside of any stack too
 	return op
 }

@@ -362,7 +362,7 @@ func (s *Stacks) startRollout(d *planning.Deployment) (needsRollout bool, err er
 	// Plan the rollback now, while the history still describes the stack as it was before this deploy.
 	storedPlan := &planning.RolloutPlan{
 		Steps:         d.Steps,
-		EndedTasks:    d.State.EndedTasks(),
+		EarlierExits:  d.State.CountExits(),
 		Rollback:      d.PlanRollback(),
 		ClaimToken:    d.Req.Token,
 		Auth:          auth,
@@ -388,7 +388,7 @@ func (s *Stacks) startRollout(d *planning.Deployment) (needsRollout bool, err er
 	siteChanged := d.RecordSite()
 	number, releaseChanged := d.RecordRelease(now)
 
-	progress := planning.NewRollout(d.Steps, storedPlan.EndedTasks)
+	progress := planning.NewRollout(d.Steps, storedPlan.EarlierExits)
 	progress.Observe(d.State, now)
 	h.Rollout = &api.StackRollout{ID: object.NewID(), Release: number, State: api.ReleaseDeploying, Services: progress.ToAPI(nil)}
 	h.Rollout.CanRollBack = changesServices && storedPlan.Rollback != nil

@@ -118,7 +118,7 @@ func (s *Stacks) planOperation(ctx context.Context, req api.StackOperation) (ope
 	if req.Stack != "" {
 		stacks = []string{req.Stack}
 	}
-	p := &planning.RolloutPlan{Steps: steps, EndedTasks: state.EndedTasks(), Removal: req.Removal, Requester: api.RequesterOf(ctx)}
+	p := &planning.RolloutPlan{Steps: steps, EarlierExits: state.CountExits(), Removal: req.Removal, Requester: api.RequesterOf(ctx)}
 	return newOperation(req.Verb, stacks, p), nil
 }
 

@@ -53,7 +53,7 @@ func New(t *object.Task, hostname string, p Platform) *Context {
 	c := &Context{}
 	c.Service.ID, c.Service.Name, c.Service.Labels = t.Service, t.Name, t.Labels
 	c.Node.ID, c.Node.Hostname, c.Node.Platform = t.Node, hostname, p
-	c.Task.ID, c.Task.Name, c.Task.Slot = t.ID, t.ContainerName(), t.Place()
+	c.Task.ID, c.Task.Name, c.Task.Slot = t.DockerID(), t.ContainerName(), t.Place()
 	return c
 }
 

@@ -63,7 +63,7 @@ func (e *evaluation) recordFailures() {
 		if count <= 0 || !life.Rules.IsFailure(exit) {
 			continue
 		}
-		failure := Failure{Task: task.ID, Node: task.Host(), Run: exit}
+		failure := Failure{Task: task.DockerIDOfRun(exit.Number), Node: task.Host(), Run: exit}
 		e.newFailures = append(e.newFailures, failure)
 		h.FailureCounts[task.Place()] += count
 		h.LastUnstable = e.cluster.Now
@@ -79,14 +79,10 @@ func (e *evaluation) countNewExits(task *object.Task, life replica.Life) int {
 	if recorded, isKnown := e.history.RecordedExits[task.ID]; isKnown {
 		return life.ExitCount - recorded
 	}
-	before, isEarlier := e.earlier[task.ID]
-	switch {
-	case !isEarlier:
-		return 1 // the request does not say which exits preceded the change
-	case task.OutlivesExits():
-		return task.Status.ExitCount - before
+	if before, isEarlier := e.earlier[task.ID]; isEarlier {
+		return life.ExitCount - before
 	}
-	return 0 // the task has ended with its earlier exit
+	return 1 // the request does not say which exits preceded the change
 }
 
 // updateTimers starts and resets the timers in the service's history.

@@ -14,6 +14,10 @@ import (
 // Respond answers a client's request for verdicts. It restores a Tracker from the request's history, evaluates the cluster's
 // state, and returns the new history with the verdicts. show returns a task's form in the API.
 func Respond(request api.VerdictRequest, cluster ClusterState, show func(*object.Task) swarm.Task) (api.VerdictResponse, error) {
+	if request.CountExits {
+		return api.VerdictResponse{Exits: CountExits(cluster.Tasks)}, nil
+	}
+
 	var tracker Tracker
 	if len(request.History) > 0 {
 		if err := json.Unmarshal(request.History, &tracker.histories); err != nil {
@@ -21,7 +25,7 @@ func Respond(request api.VerdictRequest, cluster ClusterState, show func(*object
 		}
 	}
 
-	change := Change{EarlierTasks: request.EarlierTasks}
+	change := Change{EarlierExits: request.EarlierExits}
 	listed := map[string]bool{}
 	for _, watched := range request.Services {
 		if listed[watched.Service] {
@@ -53,7 +57,7 @@ func (v Verdict) toAPI(cluster ClusterState, service *Service, show func(*object
 	}
 	out.UpdateState = updateState(service.Update)
 
-	tasks := cluster.tasksOf(service.ID)
+	tasks := object.DockerTasks(cluster.tasksOf(service.ID)...)
 	if v.Failure != nil {
 		out.FailedTask = new(v.Failure.toAPI(tasks, show))
 	}
@@ -81,7 +85,7 @@ func (v Verdict) toAPI(cluster ClusterState, service *Service, show func(*object
 // toAPI returns the task as it would be if it had ended with the failure.
 func (f Failure) toAPI(tasks []*object.Task, show func(*object.Task) swarm.Task) swarm.Task {
 	task := swarm.Task{ID: f.Task, NodeID: f.Node} // the cluster keeps only a few tasks of each replica
-	if i := slices.IndexFunc(tasks, func(t *object.Task) bool { return t.ID == f.Task }); i >= 0 {
+	if i := slices.IndexFunc(tasks, func(t *object.Task) bool { return t.DockerID() == f.Task }); i >= 0 {
 		task = show(tasks[i])
 	}
 	if f.Run.Cause == "" {
@@ -97,6 +101,9 @@ func (f Failure) toAPI(tasks []*object.Task, show func(*object.Task) swarm.Task)
 
 // IsRequested reports whether a request asks about the service with this ID and name.
 func IsRequested(request api.VerdictRequest, id, name string) bool {
+	if request.CountExits && len(request.Services) == 0 {
+		return true
+	}
 	return slices.ContainsFunc(request.Services, func(watched api.WatchedService) bool {
 		return watched.Service == id || watched.Service == name
 	})

@@ -23,7 +23,7 @@ func TestThirdExitSinceTheChangeFailsTheService(t *testing.T) {
 	p := newPoller(t)
 	task := p.addTask(1, swarm.TaskStateStarting)
 	setExits(task, 40)
-	p.request.EarlierTasks = EarlierTasks(p.cluster.Tasks)
+	p.request.EarlierExits = CountExits(p.cluster.Tasks)
 	if v := p.expect(api.VerdictConverging, api.VerdictStarting); v.FailedTask != nil {
 		t.Errorf("an earlier exit counts: %+v", v)
 	}
@@ -41,7 +41,7 @@ func TestSwarmTaskThatItsHostHasRestartedCountsOnlyNewExits(t *testing.T) {
 	p := newPoller(t)
 	task := p.addTask(1, swarm.TaskStateStarting)
 	setExits(task, 1)
-	p.request.EarlierTasks = EarlierTasks(p.cluster.Tasks)
+	p.request.EarlierExits = CountExits(p.cluster.Tasks)
 
 	setExits(task, 1+MaxFailures)
 	task.Spec.ContainerSpec.Labels = nil

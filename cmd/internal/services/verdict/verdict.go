@@ -37,8 +37,8 @@ const (
 type Change struct {
 	// Targets are the services on which the operation has begun.
 	Targets []Target
-	// EarlierTasks names the failures from before the operation, which are ignored; see the function of that name.
-	EarlierTasks []string
+	// EarlierExits are those from before the operation, which are ignored; see CountExits.
+	EarlierExits api.ExitCounts
 	// Resumed is set in the first evaluation of a leader that may have taken the operation over. That leader cannot tell
 	// which of the existing failures were excused, so it excuses them all.
 	Resumed bool
@@ -76,8 +76,6 @@ type Tracker struct {
 // Evaluate records the cluster's present state, and returns the verdict on each target, by Target.Service. A failure is not
 // final: if a service recovers, a later verdict says so.
 func (t *Tracker) Evaluate(change Change, cluster ClusterState) map[string]Verdict {
-	earlier := parseEarlierTasks(change.EarlierTasks)
-
 	verdicts := map[string]Verdict{}
 	var services []*evaluation
 	for _, target := range change.Targets {
@@ -92,7 +90,7 @@ func (t *Tracker) Evaluate(change Change, cluster ClusterState) map[string]Verdi
 			service:  service.Service,
 			replicas: service.Replicas,
 			tasks:    cluster.tasksOf(service.ID),
-			earlier:  earlier,
+			earlier:  change.EarlierExits,
 			cluster:  cluster,
 			history:  t.historyOf(target.Service),
 		}
@@ -136,7 +134,7 @@ type evaluation struct {
 	replicas    api.ReplicaCount
 	tasks       []*object.Task // of the service, newest first
 	newFailures []Failure      // since the previous evaluation
-	earlier     map[string]int // see parseEarlierTasks
+	earlier     api.ExitCounts
 	cluster     ClusterState
 	history     *history
 }

@@ -51,22 +51,22 @@ func (s *session) judgeRestarts(ctx context.Context, v *view, replicas []object.
 	}
 	waiter.Wait(ctx, replicas)
 
-	var earlierTasks []string
+	earlier := api.ExitCounts{}
 	tasks, _ := object.Tasks(ctx, s.cfg.Store, store.ReadLocal) // without them, earlier failures count too
 	for _, task := range tasks {
 		switch {
 		case !isNew(task):
-			earlierTasks = append(earlierTasks, api.EarlierTask(task.ID, task.Status.ExitCount))
+			earlier[task.ID] = task.Status.ExitCount
 		case task.Status.ExitCount > 0 && task.Run > 0: // it has run again on the restored data
-			earlierTasks = append(earlierTasks, api.EarlierTask(task.ID, task.Status.ExitCount-len(task.Life().ExitsSince(task.Run))))
+			earlier[task.ID] = task.Status.ExitCount - len(task.Life().ExitsSince(task.Run))
 		}
 	}
 
 	awaitCtx, cancel := context.WithTimeout(ctx, verdictTimeout)
 	defer cancel()
-	// Await ignores the failures of earlierTasks. longestMonitor is how long the replicas must keep running to count as
+	// longestMonitor is how long the replicas must keep running to count as
 	// ready.
-	unready := s.cfg.Verdicts.Await(awaitCtx, services, earlierTasks, longestMonitor(v.Services, replicas))
+	unready := s.cfg.Verdicts.Await(awaitCtx, services, earlier, longestMonitor(v.Services, replicas))
 	for i := range all {
 		judged, isUnready := unready[all[i].Service]
 		switch {

@@ -134,7 +134,7 @@ func usersOf(ctx context.Context, s store.Store, network string, fresh bool) (en
 		switch {
 		case !attached(&t.Spec, network) || t.Ended():
 		case t.Wanted() && there[t.Service]:
-			return nil, keptBy(network, "task", t.ID)
+			return nil, keptBy(network, "task", t.DockerID())
 		default:
 			ending = append(ending, t)
 		}

@@ -152,7 +152,7 @@ type rehearsal struct {
 
 func rehearse(t *testing.T, s *planning.State, services ...api.ReleaseService) *rehearsal {
 	t.Helper()
-	return &rehearsal{Rollout: planning.NewRollout(planning.NewPlan(s, releaseOf(services...), nil), s.EndedTasks()), t: t, s: s, now: time.Unix(1, 0)}
+	return &rehearsal{Rollout: planning.NewRollout(planning.NewPlan(s, releaseOf(services...), nil), s.CountExits()), t: t, s: s, now: time.Unix(1, 0)}
 }
 
 // begins begins what is due, and fails unless that is the named services.

@@ -194,7 +194,7 @@ func (r *rolloutRunner) loadPhase(ctx context.Context, h *records.History) error
 		isOperation: r.isOperation,
 		phase:       h.Rollout.State,
 		plan:        storedPlan,
-		rollout:     planning.NewRollout(storedPlan.Steps, storedPlan.EndedTasks),
+		rollout:     planning.NewRollout(storedPlan.Steps, storedPlan.EarlierExits),
 		startedAt:   time.Now(),
 	}
 	r.rollout.IsUndo = r.phase == api.ReleaseRollingBack
@@ -351,12 +351,12 @@ func (r *rolloutRunner) startRollback(state *planning.State, h *records.History,
 	h.SetRolloutState(api.ReleaseRollingBack)
 
 	return planning.SetRolloutPlan(h, &planning.RolloutPlan{
-		Steps:      steps,
-		DataGuard:  guard,
-		EndedTasks: state.EndedTasks(),
-		ClaimToken: r.plan.ClaimToken,
-		Auth:       r.plan.AuthForRollback(steps),
-		Timeout:    r.plan.Timeout,
+		Steps:        steps,
+		DataGuard:    guard,
+		EarlierExits: state.CountExits(),
+		ClaimToken:   r.plan.ClaimToken,
+		Auth:         r.plan.AuthForRollback(steps),
+		Timeout:      r.plan.Timeout,
 	})
 }
 

@@ -42,7 +42,7 @@ func TestRollbackStopsFailedMigration(t *testing.T) {
 	s.addTask("web", swarm.TaskStateRunning)
 
 	p := NewPlan(s, app("app:2"), nil)
-	back, r := newRollbackPlan(s, p, s.RunningRelease()), NewRollout(p, s.EndedTasks())
+	back, r := newRollbackPlan(s, p, s.RunningRelease()), NewRollout(p, s.CountExits())
 	r.ProgressOf("migrate").Begun = true
 	s.storeService(p[0].ReleaseService)
 

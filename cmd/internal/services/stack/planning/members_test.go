@@ -47,7 +47,7 @@ func TestRollbackWaitsForAMemberThatTheReleaseHasStopped(t *testing.T) {
 			state.storeService(good[0])
 			state.addTask("db1", swarm.TaskStateStarting)
 
-			rollback := NewRollout(RollbackPlan{Restore: good}.Steps(state, failed.Rollout), state.EndedTasks())
+			rollback := NewRollout(RollbackPlan{Restore: good}.Steps(state, failed.Rollout), state.CountExits())
 			rollback.Observe(state, failed.now)
 			if got := len(rollback.Pending()); got != test.wantPending {
 				t.Errorf("the rollback waits for %d services, want %d", got, test.wantPending)

@@ -27,8 +27,8 @@ type Rollout struct {
 	Orphans []string
 
 	tracker      verdict.Tracker
-	earlierTasks []string // IDs of the tasks that had ended when the plan was made
-	hasObserved  bool     // observe has run on this leader
+	earlierExits api.ExitCounts // from before the plan was made
+	hasObserved  bool           // observe has run on this leader
 	// EarlierSpecs are the services of the last successful release that the rollout changes. IsUndo is set if it returns to them.
 	EarlierSpecs []api.ReleaseService
 	IsUndo       bool
@@ -75,9 +75,9 @@ type ServiceError struct {
 
 func (e *ServiceError) Error() string { return e.Service + " has failed: " + e.Reason }
 
-// NewRollout starts tracking a plan. earlierTasks are the IDs of the tasks that had ended when the plan was made.
-func NewRollout(steps Plan, earlierTasks []string) *Rollout {
-	r := &Rollout{earlierTasks: earlierTasks, mustStopFirst: map[string]string{}}
+// NewRollout starts tracking a plan. earlierExits are those from before the plan was made.
+func NewRollout(steps Plan, earlierExits api.ExitCounts) *Rollout {
+	r := &Rollout{earlierExits: earlierExits, mustStopFirst: map[string]string{}}
 	for _, st := range steps {
 		if st.Action != remove {
 			r.Services = append(r.Services, &StepProgress{Step: st, Begun: st.Action == keep, IsRestarting: len(st.Edit.Restarts) > 0})
@@ -109,8 +109,8 @@ func (r *Rollout) Restore(recorded []api.ServiceProgress) {
 	}
 }
 
-// EndedTasks returns the stack's tasks that have ended, and the exits of the others, as verdict.Change.EarlierTasks.
-func (s *State) EndedTasks() []string { return verdict.EarlierTasks(s.Tasks) }
+// CountExits returns the exits that the stack's tasks have had so far.
+func (s *State) CountExits() api.ExitCounts { return verdict.CountExits(s.Tasks) }
 
 // Observe updates the progress of all steps from the cluster's state.
 func (r *Rollout) Observe(state *State, now time.Time) {
@@ -141,7 +141,7 @@ func (r *Rollout) Observe(state *State, now time.Time) {
 
 // evaluate returns the verdicts on the steps that have begun, by service name.
 func (r *Rollout) evaluate(state *State, now time.Time) map[string]verdict.Verdict {
-	change := verdict.Change{EarlierTasks: r.earlierTasks, Resumed: !r.hasObserved}
+	change := verdict.Change{EarlierExits: r.earlierExits, Resumed: !r.hasObserved}
 	r.hasObserved = true
 	cluster := verdict.ClusterState{Now: now, Nodes: state.Nodes, Tasks: state.Tasks, ClosedPorts: state.ClosedPorts, Witnesses: state.Witnesses}
 

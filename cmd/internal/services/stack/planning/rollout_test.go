@@ -21,7 +21,7 @@ type rehearsal struct {
 
 func rehearse(t *testing.T, s *State, services ...api.ReleaseService) *rehearsal {
 	t.Helper()
-	return &rehearsal{Rollout: NewRollout(NewPlan(s, releaseOf(services...), nil), s.EndedTasks()), t: t, s: s, now: time.Unix(1, 0)}
+	return &rehearsal{Rollout: NewRollout(NewPlan(s, releaseOf(services...), nil), s.CountExits()), t: t, s: s, now: time.Unix(1, 0)}
 }
 
 // begins begins what is due, and fails unless that is the named services.

@@ -20,8 +20,8 @@ import (
 // stores the RolloutPlan, so its JSON keys change only with a migration.
 type RolloutPlan struct {
 	Steps Plan `json:"Plan"`
-	// EndedTasks holds the IDs of the tasks that had ended before the rollout. Their failures do not count against it.
-	EndedTasks []string `json:"Earlier"`
+	// EarlierExits are those from before the rollout. They do not count against it.
+	EarlierExits api.ExitCounts `json:",omitempty"`
 	// Rollback says how to undo the steps if they fail. It is nil if the steps already undo a failed rollout. It is also
 	// nil in a stack's first deploy, where failed services stay so that the user can read their logs.
 	Rollback *RollbackPlan `json:"Back"`

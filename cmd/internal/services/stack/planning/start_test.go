@@ -36,7 +36,7 @@ func TestRolloutPlanKeepsItsJSONKeys(t *testing.T) {
 		return fields
 	}
 
-	fields := checkKeys(encoded, "Auth Back Earlier Plan PruneNetworks Timeout Token")
+	fields := checkKeys(encoded, "Auth Back Plan PruneNetworks Timeout Token")
 	checkKeys(fields["Back"], "OneShots Remove Restore Site")
 	checkKeys(bytes.Trim(fields["Plan"], "[]"), "Action Cedes Early ID Spec Unproven Yields")
 }
