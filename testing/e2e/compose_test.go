@@ -30,6 +30,7 @@ func TestDeployMeansWhatComposeMeans(t *testing.T) {
 
 	p := newAppFolder(t, "shop")
 	p.write("compose.yaml", `
+x-spread: true
 x-all: &all {image: busybox, init: true, restart: always, stop_grace_period: 1s}
 services:
   db:

@@ -54,7 +54,7 @@ func TestNamesOutlastUpdates(t *testing.T) {
 	p := newAppFolder(t, "p")
 	p.write("compose.yaml", identityServer+`
 services:
-  web: {<<: *server, hostname: www, links: ["named:linked"]}
+  web: {<<: *server, hostname: www, links: ["named:linked"], deploy: {update_config: {monitor: 100ms}, placement: {constraints: [node.hostname==host1]}}}
   named: {<<: *server, container_name: chosen}
   db: {<<: *server, volumes: ["data:/data"], deploy: {update_config: {monitor: 100ms}, placement: {constraints: [node.hostname==host2]}}}
   n: {<<: *server, environment: [], deploy: {replicas: 2}}

@@ -37,6 +37,7 @@ func TestOneInterface(t *testing.T) {
 
 	p := newAppFolder(t, "p")
 	p.write("compose.yaml", ownAddressServer+`
+x-spread: true
 services:
   web: {<<: *server, ports: ["8080:80"], extra_hosts: ["host.docker.internal:host-gateway"]}
   both: {<<: *server, networks: {a: {}, b: {gw_priority: 1}, closed: {}}}

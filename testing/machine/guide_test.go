@@ -64,7 +64,7 @@ func (g *guide) deploy() {
 	// The lab's resolver knows no name servers, for which the cluster would wait two minutes if it had to create the name.
 	g.dns.Add(cloudflare.Record{Name: site, Type: "A", Content: g.servers[0].addr.String(), TTL: 60})
 
-	// The page has the database on host2. A replica goes to its volume, where the scheduler might choose any host.
+	// The page has the database on host2. A project goes to its volume, and otherwise to the host with the most room.
 	g.run("minictl --node host2 volume create shop_data")
 
 	g.section("Deploy the application")

@@ -15,6 +15,9 @@ const LabelPreStartOf = "io.minictl.deploy.pre-start-of"
 // platform, even if its image has several.
 const LabelPlatform = "io.minictl.platform"
 
+// LabelSpread, with the value true, places a compose service as Swarm would, without regard to the rest of its project.
+const LabelSpread = "io.minictl.spread"
+
 // JoinedImage is the response of POST /cluster/images/join. It describes an index of the images that hosts of several
 // architectures have built or loaded under one tag. It is empty for any other tag.
 type JoinedImage struct {

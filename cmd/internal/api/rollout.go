@@ -16,6 +16,21 @@ type StackClaim struct {
 	Holder string // describes the client to other clients that wait for the claim
 	Renew  bool   `json:",omitempty"` // fail unless the claim still holds
 	DeployNeeds
+	// Host is the one that a new project has been given. The daemon sets it; see StackHostRequest.
+	Host string `json:",omitempty"`
+}
+
+// StackHostRequest is the body of POST /cluster/stacks/NAME/host. It describes a project that is about to be deployed.
+type StackHostRequest struct {
+	// Token is that of the stack's claim. Without it, other new projects do not count this one.
+	Token    string `json:",omitempty"`
+	Services []swarm.ServiceSpec
+	Builder  string // the ID of the host that builds and pulls the images
+}
+
+// StackHost is the response to a StackHostRequest.
+type StackHost struct {
+	Host string `json:",omitempty"` // a host name; empty if no host takes replicas
 }
 
 // StackClaimResponse is the response to a StackClaim.

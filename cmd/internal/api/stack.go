@@ -64,6 +64,10 @@ type StackSite struct {
 	// if relative mounts are its files.
 	Home   string `json:",omitempty"`
 	Folder string `json:",omitempty"`
+	// HomeIsChosen is set if the user has named Home. All services then prefer that host.
+	HomeIsChosen bool `json:",omitempty"`
+	// FirstHost is the host that the services prefer until a release has succeeded. From then on they stay with each other.
+	FirstHost string `json:",omitempty"`
 	// WritesHostPaths is set if a service writes to a path of Home. The cluster knows nothing else of that data,
 	// so the site outlasts the stack.
 	WritesHostPaths bool `json:"WritesHome,omitempty"`
@@ -94,7 +98,7 @@ func (s StackSite) TaggedAt(spec swarm.ServiceSpec, updated time.Time) time.Time
 // Equal reports whether two sites are the same in all fields.
 func (s StackSite) Equal(o StackSite) bool {
 	return s.Home == o.Home && s.Folder == o.Folder && s.WritesHostPaths == o.WritesHostPaths &&
-		s.Source == o.Source && s.Repository == o.Repository &&
+		s.HomeIsChosen == o.HomeIsChosen && s.FirstHost == o.FirstHost && s.Source == o.Source && s.Repository == o.Repository &&
 		maps.EqualFunc(s.EnvFileVariables, o.EnvFileVariables, slices.Equal) && maps.Equal(s.RelativeMounts, o.RelativeMounts) &&
 		maps.EqualFunc(s.TagTimes, o.TagTimes, time.Time.Equal) && maps.EqualFunc(s.GivenAttributes, o.GivenAttributes, maps.Equal)
 }

@@ -75,6 +75,7 @@ var storedTypes = map[string]string{
 	"stack-operation/":      "services/object.Stack",
 	"stack-operation-plan/": "services/stack/planning.RolloutPlan",
 	"stack-last-operation":  "string",
+	"stack-last-placed":     "string",
 	"stack-env/":            "services/stack/variables.Record",
 	"stack-policy/":         "services/object.Policy",
 	"stack-release/":        "services/object.Release",

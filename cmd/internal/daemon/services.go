@@ -8,6 +8,7 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/host/storage/images"
+	"github.com/minictl/minictl/cmd/internal/monitor/overview"
 	"github.com/minictl/minictl/cmd/internal/services/agent"
 	"github.com/minictl/minictl/cmd/internal/services/inuse"
 	"github.com/minictl/minictl/runtime/oomscore"
@@ -26,6 +27,7 @@ func (d *daemon) runTasks(ctx context.Context, g *errgroup.Group) {
 		Snapshots:  d.snapshotHost.NewestSnapshots,
 		Room:       d.snapshotHost.Room,
 		DiskFull:   func() bool { return d.diskUsage().IsFull() },
+		Memory:     memoryInUse,
 		OOMScores:  oomscore.OfHost(),
 		Balancer:   h.Backends,
 		Edge:       h.Endpoints,
@@ -83,4 +85,9 @@ func (d *daemon) newInUse() *inuse.Checker {
 		Node:      func(ctx context.Context, id string) (swarm.Node, error) { return d.host.Members.NodeInspect(ctx, id) },
 		Explain:   func(what string, err error) error { return d.host.Quorum.Explain(what, err) },
 	}
+}
+
+func memoryInUse() (inUse, total int64) {
+	memory := overview.HostMemory()
+	return int64(memory.Size - memory.Free), int64(memory.Size) //nolint:gosec // no host has that much
 }

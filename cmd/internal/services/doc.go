@@ -7,6 +7,7 @@
 //	control        docker's API for those objects: validates requests and writes them to the store
 //	schedule       chooses a task's host; pure
 //	volumebinding  ties replicas to their local volumes; pure
+//	projecthost    says on which host a compose project runs; pure
 //	orchestrate    plans the tasks: replicas, updates, restarts, jobs; pure
 //	leadership     runs the leader's loops, on a context that ends with the leadership
 //	leader         runs the planner on the cluster's leader and commits its changes

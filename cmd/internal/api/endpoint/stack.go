@@ -77,6 +77,13 @@ var (
 		Access:  api.AllowWitness | api.RequireCluster,
 	}
 
+	StackHost = api.Endpoint[api.StackHostRequest, api.StackHost]{
+		Method:  http.MethodPost,
+		Path:    "/cluster/stacks/{id}/host",
+		Summary: "Return the host that a project runs on, or choose one for a new project.",
+		Access:  api.AllowWitness | api.RequireCluster,
+	}
+
 	StackUnclaim = api.Endpoint[string, api.None]{
 		Method:   http.MethodDelete,
 		Path:     StackClaim.Path,

@@ -54,6 +54,7 @@ var rules = map[string]rule{
 	prefix + "schedule":              on(Service),
 	prefix + "schedule.concurrency":  on(Service, "forbid", "queue"),
 	prefix + "schedule.missed-fires": on(Service, "skip", "one"),
+	prefix + "spread":                on(Service, "true", "false"),
 	prefix + "stays-down":            on(Service, "true", "false"),
 	prefix + "stop-delay":            on(Service),
 	prefix + "stopped":               on(Service, "true", "false"),

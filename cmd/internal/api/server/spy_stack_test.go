@@ -51,6 +51,11 @@ func (s *spyBackend) StackUnclaim(ctx context.Context, name, token string) error
 	return nil
 }
 
+func (s *spyBackend) StackHost(ctx context.Context, name string, req api.StackHostRequest) (api.StackHost, error) {
+	s.record(ctx, "StackHost", name, req)
+	return api.StackHost{}, nil
+}
+
 func (s *spyBackend) StackDeploy(ctx context.Context, name string, req api.StackDeploy) (api.StackPlan, error) {
 	s.record(ctx, "StackDeploy", name, req)
 	return api.StackPlan{}, nil

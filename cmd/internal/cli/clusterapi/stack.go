@@ -61,6 +61,11 @@ func (c *Client) StackUnclaim(ctx context.Context, name, token string) error {
 	return callNoResult(ctx, c, endpoint.StackUnclaim, name, token)
 }
 
+// StackHost returns the host that a project runs on, or chooses one for a new project.
+func (c *Client) StackHost(ctx context.Context, name string, req api.StackHostRequest) (api.StackHost, error) {
+	return call(ctx, c, endpoint.StackHost, name, req)
+}
+
 // StackDeploy plans a release, a new version of the stack's services, and rolls it out unless req is a dry run.
 func (c *Client) StackDeploy(ctx context.Context, name string, req api.StackDeploy) (api.StackPlan, error) {
 	return call(ctx, c, endpoint.StackDeploy, name, req)

@@ -28,6 +28,12 @@ type Application struct {
 	Secrets []swarm.SecretSpec
 	Configs []swarm.ConfigSpec
 
+	// NeedsHome is set if a service needs something of the Site's Home, such as a path, a device or its network.
+	NeedsHome bool
+	// IsSpread is set if the files ask that the services do not stay together.
+	IsSpread bool
+	// AssumesHost is set if Home has stood in for the Site's Host in a constraint or a volume, because Host was empty.
+	AssumesHost bool
 	// WritesHostPaths is set if a service writes to a path of the Site's Home. Unlike a volume, the cluster knows nothing of that data.
 	WritesHostPaths bool
 	// Mounts are the relative mounts, and RelativeMounts is what the stack stores of them.
@@ -81,7 +87,7 @@ type Service struct {
 	DependsOn []api.Dependency
 	Pull      string // compose's pull_policy; empty means missing. It is build if the files name no image.
 	Platform  string
-	AtHome    bool // it is kept on one host: the Site's Home, unless its data is on another
+	AtHome    bool // it is kept on one host: that of its data, or else the Site's Home or Host
 
 	HomeMounts []HomeMount
 	// MissingDockerfile is set if the service has a build section, and runs its image instead.
@@ -133,6 +139,9 @@ type Site struct {
 	// Home is the host that stands in for compose's one machine. What belongs to a machine stays there: devices, absolute
 	// paths, ports on one address. It is the host that the stack was first deployed to.
 	Home string
+	// Host is where the project runs. It gets the new volumes and the services that need one host, but nothing of Home. It is empty
+	// until the cluster has been asked.
+	Host string
 	// Folder is the project's folder on Home, if the stack was first deployed from there. Writable relative mounts are then
 	// that folder's files, and otherwise volumes.
 	Folder string

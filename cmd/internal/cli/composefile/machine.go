@@ -17,20 +17,39 @@ type hostPath struct {
 func (p hostPath) overlaps(o hostPath) bool { return within(p.path, o.path) || within(o.path, p.path) }
 
 // machines returns the host for each service that the files do not place, should it need one. Placement follows the data: services
-// that belong together stay where they are. They get Home if they are new, need something of it, or are on several hosts.
+// that belong together stay where they are. Others get Home if they need something of a machine, and otherwise "" for the project's host.
 func (t *translation) machines(all []*service) map[*service]string {
 	free := slices.DeleteFunc(slices.Clone(all), (*service).placed)
 	out := map[*service]string{}
 	for _, group := range groups(free, func(a, b *service) bool { return a.tiedTo(b) || a.meets(b) }) {
-		host := t.site.Home
-		if hosts := value(t.site.ExistingData).hostsOf(group); len(hosts) == 1 && !needsHome(group) {
+		var host string
+		switch hosts := value(t.site.ExistingData).hostsOf(group); {
+		case needsHome(group):
+			host = t.site.Home
+		case len(hosts) == 1:
 			host = hosts[0]
+		case slices.ContainsFunc(group, (*service).needsMachine):
+			host = t.site.Home
 		}
 		for _, s := range group {
 			out[s] = host
 		}
 	}
 	return out
+}
+
+// needsMachine reports whether it matters to a service which machine it runs on, other than for its volumes.
+func (s *service) needsMachine() bool {
+	return s.needs.reason != "" || s.needs.usesFolder && s.t.site.Folder != ""
+}
+
+// projectHost returns the host for what needs one host, and no particular one.
+func (t *translation) projectHost() string {
+	if t.site.Host == "" {
+		t.app.AssumesHost = true
+		return t.site.Home
+	}
+	return t.site.Host
 }
 
 // meets reports whether two services may reach each other through their host: by a path, or by its network.

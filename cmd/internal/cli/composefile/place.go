@@ -2,11 +2,15 @@ package composefile
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/api"
 )
 
 // tie is something that services can share only on one host.
@@ -60,6 +64,7 @@ func (s *service) placed() bool { return isPlaced(&s.ServiceConfig, &s.spec) }
 
 // place gives each service its placement: the files' own, or one host where one machine is needed.
 func (t *translation) place(all []*service) {
+	t.spread(all)
 	machines := t.machines(all)
 	for _, group := range groups(all, (*service).tiedTo) {
 		why, inherited := together(group), constraintsOf(group)
@@ -77,16 +82,41 @@ func (t *translation) place(all []*service) {
 				*constraints = inherited
 				s.noteForCluster("%s gets the constraints %s, because it shares a volume or a namespace", s.Name, strings.Join(inherited, ", "))
 			}
-			s.seedOn(cmp.Or(HostOf(*constraints), machines[s], t.site.Home))
+			s.seedOn(cmp.Or(HostOf(*constraints), machines[s]))
+			t.app.NeedsHome = t.app.NeedsHome || s.needsMachine() && !isGlobal(&s.spec)
 		}
 	}
 }
 
-// keepOn constrains the service to a host.
+// keySpread at the top of the files gives api.LabelSpread to each service that does not set it.
+const keySpread = "x-spread"
+
+func (t *translation) spread(all []*service) {
+	switch given := t.model.Extensions[keySpread]; given.(type) {
+	case nil, map[string]any, []any: // the user's own block of that name
+	default:
+		var err error
+		if t.app.IsSpread, err = strconv.ParseBool(fmt.Sprint(given)); err != nil {
+			t.problems.refuse([]string{keySpread}, "want true or false, not %v", given)
+		}
+	}
+
+	for _, s := range all {
+		if t.app.IsSpread && s.spec.Labels[api.LabelSpread] == "" {
+			s.spec.Labels[api.LabelSpread] = "true"
+		}
+	}
+}
+
+// keepOn constrains the service to a host, or to the project's if host is empty.
 func (s *service) keepOn(host, reason string) {
 	t := s.t
+	isElsewhere := host != "" && host != t.site.Home
+	if host == "" {
+		host = t.projectHost()
+	}
 	s.spec.TaskTemplate.Placement.Constraints, s.atHome = []string{onHost + host}, true
-	if host != t.site.Home {
+	if isElsewhere {
 		s.noteForCluster("%s stays with its data on %s, because %s", s.Name, host, reason)
 		return
 	}
@@ -95,12 +125,16 @@ func (s *service) keepOn(host, reason string) {
 	s.noteForCluster("%s runs on %s, because %s", s.Name, host, reason)
 }
 
-// seedOn has the volumes of the service's relative mounts filled on the host where it will run.
+// seedOn has the volumes of the service's relative mounts filled on the host where it will run, or on the project's if host is empty.
 func (s *service) seedOn(host string) {
 	for _, tie := range s.needs.ties {
-		if tie.kind == copied && s.t.folder.hosts[tie.name] == "" {
-			s.t.folder.hosts[tie.name] = host
+		if tie.kind != copied || s.t.folder.hosts[tie.name] != "" {
+			continue
 		}
+		if host == "" {
+			host = s.t.projectHost()
+		}
+		s.t.folder.hosts[tie.name] = host
 	}
 }
 

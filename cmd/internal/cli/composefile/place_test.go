@@ -3,6 +3,8 @@ package composefile
 import (
 	"strings"
 	"testing"
+
+	"github.com/minictl/minictl/cmd/internal/api"
 )
 
 func TestPlacement(t *testing.T) {
@@ -90,4 +92,52 @@ networks:
 			t.Errorf("%s is %s, want %s", path, got, want)
 		}
 	}
+}
+
+func TestWhatNeedsTheHome(t *testing.T) {
+	const dump = "labels: {ofelia.job-exec.dump.schedule: '@daily'}"
+	for name, c := range map[string]struct {
+		a, b      string
+		needsHome bool
+		want      string // the host of a's constraint or volume, if the project's is host2
+	}{
+		"nothing":                 {"volumes: [db:/v]", "ports: ['80:80']", false, ""},
+		"replicas on one volume":  {"volumes: [db:/v], scale: 2", "", false, "host2"},
+		"a filled volume":         {"volumes: [./data:/data]", "", false, "host2"},
+		"a global service's path": {"volumes: [/:/host], deploy: {mode: global}", "", false, ""},
+		"a path":                  {"volumes: [/srv:/srv]", "", true, "host1"},
+		"a path and constraints":  {"volumes: [/srv:/srv], deploy: {placement: {constraints: [node.role==manager]}}", "", true, ""},
+		"a scheduler's socket":    {"volumes: [/var/run/docker.sock:/var/run/docker.sock]", dump, true, "host1"},
+		"the host's network":      {"network_mode: host", "extra_hosts: ['a:172.17.0.1']", true, "host1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := files{"compose.yaml": "services: {a: {image: a, " + c.a + "}, b: {image: a, " + c.b + "}}\nvolumes: {db: }"}.write(t)
+			if app := mustTranslate(t, dir, afar); app.NeedsHome != c.needsHome || app.AssumesHost != (c.want == "host2") {
+				t.Errorf("it needs its home: %t; it assumes its host: %t", app.NeedsHome, app.AssumesHost)
+			}
+
+			app := mustTranslate(t, dir, Site{Home: "host1", Host: "host2"})
+			got := HostOf(serviceOf(t, app, "a").Spec.TaskTemplate.Placement.Constraints)
+			for _, v := range app.Volumes {
+				got += v.Host
+			}
+			if got != c.want {
+				t.Errorf("got %q, want %q", got, c.want)
+			}
+		})
+	}
+}
+
+func TestSpread(t *testing.T) {
+	const services = "services: {a: {image: a}, b: {image: a, deploy: {labels: {io.minictl.spread: 'false'}}}}\n"
+	for top, want := range map[string]string{"": " false", "x-spread: true": "true false", "x-spread: {my: block}": " false"} {
+		app := mustTranslate(t, files{"compose.yaml": services + top}.write(t), afar)
+		got := serviceOf(t, app, "a").Spec.Labels[api.LabelSpread] + " " + serviceOf(t, app, "b").Spec.Labels[api.LabelSpread]
+		if got != want {
+			t.Errorf("%q: the labels are %q", top, got)
+		}
+	}
+
+	_, err := translate(t, Options{Dir: files{"compose.yaml": services + "x-spread: hosts"}.write(t)}, afar)
+	wantText(t, "a mistake", err, "x-spread", "want true or false")
 }

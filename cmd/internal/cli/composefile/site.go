@@ -46,10 +46,16 @@ func (p *Project) Site(c Cluster, from Caller) Site {
 		had.KeptOn = nil
 	}
 
+	var site Site
 	if was := c.Stack; len(was.Releases) > 0 && was.Home != "" {
-		return p.nextSite(Site{Home: was.Home, Folder: was.Folder, ExistingData: had}, from)
+		site = p.nextSite(Site{Home: was.Home, Folder: was.Folder, ExistingData: had}, from)
+	} else {
+		site = p.firstSite(c, had, from)
 	}
-	return p.firstSite(c, had, from)
+	if from.Chosen != "" || had.HasOneHost {
+		site.Host = site.Home
+	}
+	return site
 }
 
 // had returns the volumes in which the stack has data, and where.

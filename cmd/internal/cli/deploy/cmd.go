@@ -96,7 +96,7 @@ func addProjectFlags(fs *pflag.FlagSet, o *options) {
 	fs.BoolVar(&o.forceBuild, "build", false, "Build images even if nothing has changed, or pull_policy prefers another image")
 	fs.BoolVar(&o.noBuild, "no-build", false, "Use existing images instead of building")
 	fs.StringVar(&o.pull, "pull", "", `Pull images and the bases of builds before running ("always", "missing", "never")`)
-	fs.StringVar(&o.home, "home", "", "Host for services that use a host's paths, devices or network (default: the first deploy's)")
+	fs.StringVar(&o.home, "home", "", "Host to run the project on (default: the one with the most room, or this one if it needs its paths or devices)")
 	fs.BoolVar(&o.noDeps, "no-deps", false, "Leave out the services that the named ones depend on")
 	fs.BoolVar(&o.recreate, "force-recreate", false, "Replace the replicas even if nothing has changed")
 	fs.BoolVar(&o.recreateDeps, "always-recreate-deps", false, "Replace the replicas of the named services' dependencies")

@@ -67,6 +67,7 @@ type deployer struct {
 	volumeBindings []composefile.VolumeBinding            // the records that tie the stack's replicas to hosts' volumes
 	remains        map[string]api.Remains                 // containers and volumes left by docker compose, by host name
 	mounts         []composefile.Mount                    // to be shown in the plan
+	firstHost      string                                 // likewise
 
 	target      Target
 	shownTarget string
@@ -159,11 +160,7 @@ func (d *deployer) deploy(ctx context.Context, project *composefile.Project, sta
 
 // translateProject sets a.site and a.app, limited to the services that the command selects.
 func (a *deployAttempt) translateProject(ctx context.Context) (err error) {
-	a.site, err = a.resolveSite(a.project, a.stack)
-	if err != nil {
-		return err
-	}
-	a.app, err = a.project.Application(a.site)
+	a.site, a.app, err = a.translate(ctx, a.project, a.stack)
 	if err != nil {
 		return err
 	}
@@ -193,16 +190,21 @@ func (a *deployAttempt) draftRequest(ctx context.Context) (err error) {
 	release.StackSite = api.StackSite{
 		Home:             a.site.Home,
 		Folder:           a.site.Folder,
+		HomeIsChosen:     a.home != "" || a.stack.HomeIsChosen,
+		FirstHost:        a.stack.FirstHost,
 		WritesHostPaths:  a.app.WritesHostPaths,
 		Source:           sourceOf(a.project),
 		EnvFileVariables: a.project.EnvFileVariables(),
 		RelativeMounts:   a.app.RelativeMounts,
 		GivenAttributes:  a.app.GivenAttributes,
 	}
+	if a.stack.Current() == nil {
+		release.FirstHost = a.site.Host
+	}
 	a.request = api.StackDeploy{Spec: release, Recreate: a.servicesToRecreate(a.project, a.app), PruneNetworks: a.prune}
 	a.request.SkipCopy = a.skipCopy
 	a.request.Limits = a.limits
-	a.request.Recreate = append(a.request.Recreate, a.servicesToRerun()...)
+	a.request.Recreate = slices.Concat(a.request.Recreate, a.servicesToRerun(), a.servicesToBringHome())
 	a.describeSource(ctx)
 
 	for _, orphan := range orphanedServices(a.stack, a.app) {
@@ -286,6 +288,9 @@ func (a *deployAttempt) execute(ctx context.Context, plan api.StackPlan, images 
 		a.console.Warn(renameConflicts(a.stack, a.app, a.orphans))
 	}
 	a.mounts = slices.DeleteFunc(a.app.Mounts, func(m composefile.Mount) bool { return !m.IsNew && !a.dryRun })
+	if a.stack.Current() == nil && len(a.stack.nodes) > 1 && !a.app.IsSpread {
+		a.firstHost = a.site.Host
+	}
 	plan.Notes = slices.Concat(plan.Notes, xcopies.NotesOnEmpty(a.stack.copies.all, plan.Empty, time.Now()), a.project.VariableNotes())
 	notes := a.selectNotes(plan)
 	if !a.hidePlan {

@@ -6,6 +6,7 @@
 //
 //	state.go      loads the cluster's current state
 //	site.go       finds the stack's home: the host that has the project's data
+//	host.go       finds the host that the project runs on
 //	conflicts.go  lists the reasons why the cluster cannot run the project
 //	target.go     says what is deployed where, and has hazards confirmed, such as those of git.go and namesake.go
 //	claim.go      locks the stack against other deploys, before the first change

@@ -44,12 +44,7 @@ func (o OneOff) Prepare(ctx context.Context, c *console.Console, use func(*api.O
 func (d *deployer) prepareOneOff(
 	ctx context.Context, project *composefile.Project, stack *stackState, service string,
 ) (*api.OneOffFiles, error) {
-	// The site is the host that stands in for compose's single machine, and the project's folder on that host.
-	site, err := d.resolveSite(project, stack)
-	if err != nil {
-		return nil, err
-	}
-	app, err := project.Application(site)
+	_, app, err := d.translate(ctx, project, stack)
 	if err != nil {
 		return nil, err
 	}

@@ -107,7 +107,7 @@ func (t *Reporter) report(ctx context.Context) (Report, error) {
 		return Report{}, err
 	}
 
-	f := Report{Disk: disk(t.Root), Memory: memory(), CPU: t.cpu.read(), Warnings: warnings, Paths: t.Paths()}
+	f := Report{Disk: disk(t.Root), Memory: HostMemory(), CPU: t.cpu.read(), Warnings: warnings, Paths: t.Paths()}
 	if t.DiskHealth != nil {
 		f.DiskHealth = t.DiskHealth()
 	}
@@ -258,7 +258,8 @@ func disk(path string) Capacity {
 	return Capacity{Free: st.Bavail * size, Size: st.Blocks * size}
 }
 
-func memory() Capacity {
+// HostMemory returns this host's memory, or the zero Capacity if it is unknown.
+func HostMemory() Capacity {
 	proc, err := procfs.NewDefaultFS()
 	if err != nil {
 		return Capacity{}

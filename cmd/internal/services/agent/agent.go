@@ -94,9 +94,10 @@ type Config struct {
 	Crashes    Crashes
 	Images     Images
 	Volumes    Volumes
-	Snapshots  func() []object.Snapshot // the dated copies on this host; optional
-	Room       func() *int64            // see object.Storage; optional
-	DiskFull   func() bool              // likewise
+	Snapshots  func() []object.Snapshot    // the dated copies on this host; optional
+	Room       func() *int64               // see object.Storage; optional
+	DiskFull   func() bool                 // likewise
+	Memory     func() (inUse, total int64) // in bytes; optional
 	OOMScores  oomscore.Scores
 	Balancer   Balancer
 	Edge       Edge

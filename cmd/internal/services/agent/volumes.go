@@ -53,10 +53,12 @@ func (a *Agent) followVolumes(ctx context.Context) {
 	defer tick.Stop()
 
 	r := removals{known: map[string][]volume.Instance{}}
+	var memoryInUse int64
 	for last := (events.Message{}); ; {
 		here := a.cfg.Volumes.Instances()
 		r.see(here, last)
-		if err := a.reportVolumes(ctx, here, r.gone); err != nil {
+		memoryInUse = a.memoryToReport(memoryInUse)
+		if err := a.reportVolumes(ctx, here, r.gone, memoryInUse); err != nil {
 			a.log.Debug("cannot report volumes; will retry", "err", err)
 		}
 
@@ -101,14 +103,14 @@ func (r *removals) see(here []volume.Instance, last events.Message) {
 }
 
 // reportVolumes writes this host's volumes if the store has others, and ends the bindings to those that were removed.
-func (a *Agent) reportVolumes(ctx context.Context, here, removed []volume.Instance) error {
+func (a *Agent) reportVolumes(ctx context.Context, here, removed []volume.Instance, memoryInUse int64) error {
 	self := a.cfg.Node()
 	txn, err := a.unbind(ctx, self, removed)
 	if err != nil {
 		return err
 	}
 
-	storage := object.Storage{Instances: here}
+	storage := object.Storage{Instances: here, MemoryInUse: memoryInUse}
 	if a.cfg.Snapshots != nil {
 		storage.Snapshots = a.cfg.Snapshots()
 	}

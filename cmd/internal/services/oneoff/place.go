@@ -15,6 +15,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/projecthost"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 	"github.com/minictl/minictl/runtime/container"
@@ -111,7 +112,8 @@ func covers(mounts []container.Mount, target string) bool {
 	return slices.ContainsFunc(mounts, func(m container.Mount) bool { return path.Clean(m.Target) == path.Clean(target) })
 }
 
-// byPreference puts the hosts of replicas first if the service mounts their files, and then those that need fetch no image.
+// byPreference puts the hosts of replicas first if the service mounts their files, and then its project's host and those that
+// need fetch no image.
 func (p *placing) byPreference(self string) func(a, b object.Node) int {
 	had := map[string]bool{}
 	for _, t := range p.view.Tasks {
@@ -119,8 +121,9 @@ func (p *placing) byPreference(self string) func(a, b object.Node) int {
 	}
 
 	ofHost := volumebinding.MountsHostPath(volumebinding.Example(p.service, 1)) || p.service.Options.OfHost
+	beside := p.projectHost()
 	rank := func(n object.Node) (r int) {
-		for _, worse := range []bool{!schedule.Available(n), ofHost && !had[n.ID], n.Worker, !had[n.ID], n.ID != self} {
+		for _, worse := range []bool{!schedule.Available(n), ofHost && !had[n.ID], n.Worker, n.ID != beside, !had[n.ID], n.ID != self} {
 			r *= 2
 			if worse {
 				r++
@@ -131,6 +134,24 @@ func (p *placing) byPreference(self string) func(a, b object.Node) int {
 	return func(a, b object.Node) int {
 		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.Name(), b.Name()))
 	}
+}
+
+// projectHost returns the ID of the host on which the service's project runs, or "" if none of it does.
+func (p *placing) projectHost() string {
+	project := projecthost.ProjectOf(p.service)
+	if project == "" {
+		return ""
+	}
+
+	cluster := projecthost.Cluster{
+		Nodes: p.nodes, Services: slices.Collect(maps.Values(p.view.Services)), Tasks: maps.Values(p.view.Tasks), Data: p.table,
+		Stack: func(string) api.Stack { return api.Stack{} }, // the replicas tell enough
+	}
+	host, _ := cluster.HostOf(project)
+	if cluster.Affinities(project)[host.ID] == (projecthost.Affinity{}) {
+		return ""
+	}
+	return host.ID
 }
 
 // assign puts t on a node, or says what speaks against that.

@@ -27,7 +27,10 @@ type stackCache struct {
 
 // stackOf returns the record of a service's stack, which is empty if there is none.
 func (c *stackCache) stackOf(s *object.Service) api.Stack {
-	name := s.Spec.Labels[api.LabelStack]
+	return c.stackNamed(s.Spec.Labels[api.LabelStack])
+}
+
+func (c *stackCache) stackNamed(name string) api.Stack {
 	stack, known := c.records[name]
 	if !known && c.readStack != nil {
 		stack = c.readStack(name)

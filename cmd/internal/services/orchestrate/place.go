@@ -152,6 +152,7 @@ func (p *placer) pick(s *object.Service, t *object.Task) (node string, code obje
 	}
 
 	v.Avoid = volumebinding.OtherMembers(s, p.draft.services)
+	v.Choose = p.withProject(s)
 	if p.shouldEvacuate(s, p.draft.tasks[t.Replaces]) {
 		v.Limits = excluding(v.Limits, s.Evacuate)
 	}
@@ -266,6 +267,9 @@ func (p *placer) leaveFailingHost(s *object.Service, sl *slot) {
 	isSettled := sl.successor == nil && !sl.duplicates && !p.draft.outdated(s, head)
 	mayMove := s.Spec.Mode.Global == nil && head.Rules().MaxAttempts == 0
 	if !isSettled || !mayMove || head.Rests() || !schedule.HasNeverWorked(head) {
+		return
+	}
+	if p.isLastBesideProject(s, head) { // it more likely waits for one of the other services, and would split the project for good
 		return
 	}
 

@@ -66,11 +66,7 @@ func Plan(s State) Changes {
 		return Changes{}
 	}
 	p := newPlan(s)
-	for range maxPasses {
-		if !p.pass() {
-			break
-		}
-	}
+	p.settle()
 	return p.draft.changes(s)
 }
 
@@ -116,6 +112,15 @@ func newPlan(s State) *plan {
 	p.jobs = &jobPlanner{draft: p.draft, stacks: p.stacks, reach: p.reach, evictions: p.evictions}
 	p.scaler = &scaler{draft: p.draft, reach: p.reach, evictions: p.evictions, slots: p.slots}
 	return p
+}
+
+// settle runs passes until one changes nothing.
+func (p *plan) settle() {
+	for range maxPasses {
+		if !p.pass() {
+			return
+		}
+	}
 }
 
 // beginPass gathers what a pass needs to know of all services, and returns the tasks, the oldest first.

@@ -7,6 +7,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/projecthost"
 )
 
 // rebalanceGrace is how long a request waits for a host that is away. Whoever made it may have seen that host return before the
@@ -65,8 +66,8 @@ func failedMove(sl *slot) bool {
 	return sl.head != nil && last.Replaces == sl.head.ID && failedToTakeOver(last)
 }
 
-// moveHelps reports whether moving the task would even out the task counts of its service, or else the totals. Each
-// move is a strict improvement, so rebalancing terminates.
+// moveHelps reports whether moving the task would even out the task counts of its service, or else bring its project together
+// or even out the totals. Each move is a strict improvement, so rebalancing terminates.
 func (p *placer) moveHelps(s *object.Service, t *object.Task) bool {
 	same, all := p.draft.hosts.Count(t.Node, t.Service)
 
@@ -78,5 +79,13 @@ func (p *placer) moveHelps(s *object.Service, t *object.Task) bool {
 	there, allThere := p.draft.hosts.Count(moved.Node, t.Service)
 	p.draft.hosts.Take(t)
 
-	return moved.Node != "" && moved.Node != t.Node && (there+1 < same || there+1 == same && allThere+1 < all)
+	switch project := projecthost.ProjectOf(s); {
+	case moved.Node == "" || moved.Node == t.Node:
+		return false
+	case there+1 != same:
+		return there+1 < same
+	case project != "":
+		return p.bringsCloser(project, t.Node, moved.Node, there == 0)
+	}
+	return allThere+1 < all
 }

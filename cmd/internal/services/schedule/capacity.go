@@ -39,6 +39,9 @@ func reserved(t *object.Task) capacity {
 	return capacityOf(t.Spec.Resources.Reservations)
 }
 
+// ReservedMemory returns the bytes of memory that a task reserves.
+func ReservedMemory(t *object.Task) int64 { return reserved(t).memory }
+
 func (r capacity) empty() bool { return r.cpus == 0 && r.memory == 0 && len(r.generic) == 0 }
 
 // holds reports whether r covers want. Resources that want does not use may be overcommitted.

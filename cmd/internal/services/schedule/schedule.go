@@ -1,5 +1,6 @@
 // Package schedule assigns tasks to hosts as Swarm does. It filters out unsuitable hosts, then prefers the fewest tasks
-// of the same service, then the fewest tasks in total. Package volumebinding adds the limits that volumes set.
+// of the same service, then the fewest tasks in total. Package volumebinding adds the limits that volumes set, and package
+// projecthost takes the place of the last step for a compose project.
 //
 // It is pure and deterministic: ties go to the lowest node ID.
 package schedule
@@ -67,6 +68,8 @@ type Limits struct {
 	Rank  func(object.Node) int // the lowest wins, however busy it is
 	// Avoid names the services whose hosts are taken only if there are no others.
 	Avoid []string
+	// Choose picks one of the hosts that are equally good for the service. Without it, the host with the fewest tasks wins.
+	Choose func(equals []object.Node) object.Node
 }
 
 // Place chooses a node for the task and accounts for it there. If none fits, it returns the reason.
@@ -80,8 +83,23 @@ func (s *Scheduler) Place(t *object.Task, l Limits) (node, waiting string) {
 	}
 
 	replaced := s.replacedWith(t)
-	best := slices.MinFunc(fit, func(a, b *host) int { return slices.Compare(s.load(a, t, l, replaced), s.load(b, t, l, replaced)) })
-	best.tasks[t.ID] = t
+	var equals []object.Node
+	var lowest []int
+	for _, h := range fit {
+		load := s.load(h, t, l, replaced)
+		switch order := slices.Compare(load, lowest); {
+		case lowest == nil || order < 0:
+			equals, lowest = []object.Node{h.Node}, load
+		case order == 0:
+			equals = append(equals, h.Node)
+		}
+	}
+
+	best := equals[0]
+	if l.Choose != nil && len(equals) > 1 {
+		best = l.Choose(equals)
+	}
+	s.host(best.ID).tasks[t.ID] = t
 	return best.ID, ""
 }
 
@@ -149,7 +167,11 @@ func (s *Scheduler) load(h *host, t *object.Task, l Limits, replaced map[string]
 	}
 
 	same, all := h.count(t.Service, replaced)
-	return append(load, same+h.countNamed(l.Avoid), all)
+	load = append(load, same+h.countNamed(l.Avoid))
+	if l.Choose == nil {
+		load = append(load, all)
+	}
+	return load
 }
 
 // countNamed returns how many of the named services have a task on the host that is meant to run.

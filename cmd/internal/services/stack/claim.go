@@ -54,6 +54,7 @@ func (s *Stacks) StackClaim(ctx context.Context, name string, req api.StackClaim
 				return store.Txn{}, nil
 			}
 		}
+		req.Host = current.Host
 		// Writing an existing claim again gives its key a new revision, which the leader takes as the renewal.
 		return store.JSONTxn([]store.Cond{unchanged}, map[string]any{unchanged.Key: req})
 	})

@@ -340,7 +340,13 @@ func (s *Stacks) checkPlatformsAndData(ctx context.Context, d *planning.Deployme
 	inventory.MovedVolumes = s.findMovedVolumes(ctx, inventory, steps, d.Req)
 	result := checks.CheckData(d.State.Name, inventory, d.Target.Release.StackSite, steps, d.Req.StackData)
 	result.Notes = append(notes, result.Notes...)
-	return result, nil
+	if !d.Req.DryRun { // a client shows only the plan of its dry run
+		return result, nil
+	}
+
+	split, err := s.forecastSplit(ctx, d, steps)
+	result.Notes = append(result.Notes, split...)
+	return result, err
 }
 
 // startRollout adds the deployment's release, rollout and plan to d.History, in memory. The leader begins its work once

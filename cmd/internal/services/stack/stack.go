@@ -92,6 +92,7 @@ func Kinds(s *Stacks) kinds.Table {
 		newKind(object.KeyRelease, kinds.Saved),
 		newKind(records.KeyRolloutPlan, kinds.SameCluster),
 		newKind(object.KeyClaim, kinds.Omitted),
+		newKind(keyLastPlaced, kinds.Omitted),
 		// A restored cluster must not go on with a removal.
 		newKind(object.KeyOperation, kinds.Omitted),
 		newKind(records.KeyOperationPlan, kinds.Omitted),

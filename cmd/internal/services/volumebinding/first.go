@@ -223,10 +223,11 @@ func (tb *Table) companions(s *object.Service) []*object.Service {
 	return group[1:]
 }
 
-// stackPause returns how long to wait for more services of the stack that s is in.
+// stackPause returns how long to wait for more services of the stack that s is in. A compose project has got a host that suits all
+// of its services.
 func (tb *Table) stackPause(s *object.Service) (wait time.Duration) {
 	stack := s.Spec.Labels[api.LabelStack]
-	if stack == "" || len(xslices.Filter(tb.given.Nodes, func(n object.Node) bool { return meets(s.Spec.TaskTemplate, n) })) < 2 {
+	if stack == "" || s.Rules().InProject || len(xslices.Filter(tb.given.Nodes, func(n object.Node) bool { return meets(s.Spec.TaskTemplate, n) })) < 2 {
 		return 0
 	}
 	for _, o := range tb.given.Services {

@@ -3,10 +3,12 @@ package volumebinding
 import (
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/moby/moby/api/types/mount"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -14,20 +16,60 @@ import (
 const LabelGroup, NoGroup = "io.minictl.group", "none"
 
 // OtherMembers returns the names of the services that form one replicated database with s. Without LabelGroup, services
-// count as members if they share a stack and an image, and each has a volume of its own.
+// count as members if they share a stack and an image, and each has a volume of its own; see also likelyMembers.
 func OtherMembers(s *object.Service, all []*object.Service) (names []string) {
 	group := groupOf(s, all)
 	if group == "" {
 		return nil
 	}
 
-	for _, other := range all {
-		if isNeighbour(s, other) && groupOf(other, all) == group {
-			names = append(names, other.Spec.Name)
-		}
+	members := xslices.Filter(all, func(other *object.Service) bool { return isNeighbour(s, other) && groupOf(other, all) == group })
+	if s.Spec.Labels[LabelGroup] == "" && s.Rules().InProject {
+		members = likelyMembers(s, members)
+	}
+	for _, member := range members {
+		names = append(names, member.Spec.Name)
 	}
 	slices.Sort(names)
 	return names
+}
+
+// likelyMembers narrows the guess for a compose project, which a wrong one would split. A backup job with the database's image has only
+// that image's volume. Two applications often have a database each.
+func likelyMembers(s *object.Service, others []*object.Service) []*object.Service {
+	others = xslices.Filter(others, func(other *object.Service) bool { return hasDeclaredVolume(other) == hasDeclaredVolume(s) })
+	if len(others) != 1 {
+		return others
+	}
+
+	other := others[0]
+	differOnlyInNumber := strings.TrimRight(s.Spec.Name, "0123456789") == strings.TrimRight(other.Spec.Name, "0123456789")
+	if differOnlyInNumber || mentions(s, other) || mentions(other, s) {
+		return others
+	}
+	return nil
+}
+
+// hasDeclaredVolume reports whether a service writes to a volume that is not anonymous.
+func hasDeclaredVolume(s *object.Service) bool {
+	return slices.ContainsFunc(volumeNames(s), func(name string) bool {
+		return !api.IsAnonymousVolumeOf(s.Spec.Name, strings.Replace(name, api.AnonymousVolumeSuffix, ".1", 1))
+	})
+}
+
+// mentions reports whether a service's command or the values of its environment have the name that another has in the compose file.
+func mentions(s, other *object.Service) bool {
+	container := s.Spec.TaskTemplate.ContainerSpec
+	texts := slices.Concat(container.Command, container.Args)
+	for _, variable := range container.Env {
+		_, value, _ := strings.Cut(variable, "=")
+		texts = append(texts, value)
+	}
+
+	words := strings.FieldsFunc(strings.Join(texts, " "), func(r rune) bool {
+		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && r != '-' && r != '_'
+	})
+	return slices.Contains(words, strings.TrimPrefix(other.Spec.Name, other.Spec.Labels[api.LabelStack]+"_"))
 }
 
 // isNeighbour reports whether two different services belong to one stack.

@@ -32,3 +32,29 @@ func TestOtherMembers(t *testing.T) {
 		}
 	}
 }
+
+func TestMembersOfAProject(t *testing.T) {
+	for services, want := range map[string]string{ // name, volume, variable
+		"db1,v1, db2,v2,":                    "shop_db2",
+		"main,v1, standby,v2,PRIMARY=main:1": "shop_standby",
+		"a,v1, b,v2, c,v3,":                  "shop_b shop_c",
+		"db,v1, auth-db,v2,USER=auth-db":     "",
+		"db,v1, backup,shop_backup_data_0a1b2c" + api.AnonymousVolumeSuffix + ",PGHOST=db": "",
+	} {
+		var all []*object.Service
+		for line := range strings.FieldsSeq(services) {
+			f := strings.Split(line, ",")
+			s := &object.Service{}
+			s.Spec.Annotations = swarm.Annotations{Name: "shop_" + f[0], Labels: map[string]string{api.LabelStack: "shop"}}
+			s.Spec.Mode.Replicated = &swarm.ReplicatedService{}
+			s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{
+				Image: "pg", Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: f[1]}}, Env: []string{f[2]},
+				Labels: map[string]string{api.LabelOwnNames: "true"},
+			}
+			all = append(all, s)
+		}
+		if got := strings.Join(OtherMembers(all[0], all), " "); got != want {
+			t.Errorf("%s: got %q", services, got)
+		}
+	}
+}

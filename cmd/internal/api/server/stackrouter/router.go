@@ -29,6 +29,7 @@ func (rt *Router) Routes() []router.Route {
 		router.HandleNoResult(endpoint.StackCheck, rt.stackCheck),
 		router.Handle(endpoint.StackClaim, rt.stackClaim),
 		router.HandleNoResult(endpoint.StackUnclaim, rt.stackUnclaim),
+		router.Handle(endpoint.StackHost, rt.stackHost),
 		router.Handle(endpoint.StackDeploy, rt.stackDeploy),
 		router.Handle(endpoint.StackOperate, rt.stackOperate),
 		router.Handle(endpoint.OperationInspect, rt.operationInspect),
@@ -59,6 +60,7 @@ type Backend interface {
 	StackRemove(ctx context.Context, name string, forgetSite bool) error
 	StackClaim(ctx context.Context, name string, c api.StackClaim) (api.StackClaimResponse, error)
 	StackUnclaim(ctx context.Context, name, token string) error
+	StackHost(ctx context.Context, name string, req api.StackHostRequest) (api.StackHost, error)
 	StackDeploy(ctx context.Context, name string, req api.StackDeploy) (api.StackPlan, error)
 	StackOperate(ctx context.Context, req api.StackOperation) (api.OperationResponse, error)
 	OperationInspect(ctx context.Context, id string) (api.StackRollout, error)
@@ -116,6 +118,10 @@ func (rt *Router) stackClaim(r *router.Request, claim api.StackClaim) (api.Stack
 
 func (rt *Router) stackUnclaim(r *router.Request, token string) error {
 	return rt.Backend.StackUnclaim(r.Context(), r.Name, token)
+}
+
+func (rt *Router) stackHost(r *router.Request, req api.StackHostRequest) (api.StackHost, error) {
+	return rt.Backend.StackHost(r.Context(), r.Name, req)
 }
 
 func (rt *Router) stackDeploy(r *router.Request, req api.StackDeploy) (api.StackPlan, error) {

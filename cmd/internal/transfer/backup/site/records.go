@@ -95,6 +95,7 @@ func (h hostMap) rewriteStack(stack *api.Stack) {
 	const interrupted = "the cluster was restored from a backup that was taken during this rollout"
 
 	stack.Home = h.rename(stack.Home)
+	stack.FirstHost = h.rename(stack.FirstHost)
 	for i := range stack.Left {
 		h.rewriteConstraints(&stack.Left[i])
 	}

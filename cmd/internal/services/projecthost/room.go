@@ -1,0 +1,96 @@
+package projecthost
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/schedule"
+)
+
+// Allowance is the memory that each project is taken to need beyond what its host reports. A project that has just started uses next
+// to none.
+const Allowance = 256 << 20
+
+// Load says how full a host is.
+type Load struct {
+	// Memory is the host's, in bytes. Room is that less the memory in use, the reservations and the allowances. It may be negative.
+	Memory, Room int64
+	// Projects counts those that have more of their services here than on any other host.
+	Projects int
+	Replicas int
+}
+
+// HasMoreRoom reports whether l has more room than other for certain. The reports of both hosts may be off by object.MemoryStep.
+func (l Load) HasMoreRoom(other Load) bool { return l.Room-other.Room > 2*object.MemoryStep(l.Memory) }
+
+// Loads returns the load of each host, by node ID.
+func (c Cluster) Loads() map[string]Load { return c.loadsWithout("") }
+
+// loadsWithout does not count the project for which a host is being chosen.
+func (c Cluster) loadsWithout(excluded string) map[string]Load {
+	projects := map[string]int{}
+	for project, node := range c.mainHosts() {
+		if project != excluded {
+			projects[node]++
+		}
+	}
+
+	reserved, replicas := map[string]int64{}, map[string]int{}
+	for t := range c.Tasks {
+		if isLive(t) {
+			reserved[t.Node] += schedule.ReservedMemory(t)
+			replicas[t.Node]++
+		}
+	}
+
+	loads := map[string]Load{}
+	for _, n := range c.Nodes {
+		memory := n.Description.Resources.MemoryBytes
+		room := memory - n.MemoryInUse - reserved[n.ID] - Allowance*int64(projects[n.ID])
+		loads[n.ID] = Load{Memory: memory, Room: room, Projects: projects[n.ID], Replicas: replicas[n.ID]}
+	}
+	return loads
+}
+
+// mainHosts returns the ID of the host that has most of each project's services, among the hosts that take tasks.
+func (c Cluster) mainHosts() map[string]string {
+	hosts := map[string]string{}
+	available := xslices.Filter(c.Nodes, schedule.Available)
+	if len(available) == 0 {
+		return hosts
+	}
+
+	for project, affinities := range c.affinitiesByTasks(c.Services) {
+		main := slices.MaxFunc(available, func(a, b object.Node) int {
+			return cmp.Or(affinities[a.ID].Compare(affinities[b.ID]), cmp.Compare(b.ID, a.ID))
+		})
+		if affinities[main.ID] != (Affinity{}) {
+			hosts[project] = main.ID
+		}
+	}
+	for project, name := range c.Starting {
+		if i := slices.IndexFunc(available, func(n object.Node) bool { return n.Name() == name }); i >= 0 {
+			hosts[project] = available[i].ID
+		}
+	}
+	return hosts
+}
+
+// Roomiest returns the candidate with the most room, and among equals the one with the fewest replicas. There must be a candidate.
+func Roomiest(candidates []object.Node, loads map[string]Load) object.Node {
+	return slices.MinFunc(emptiest(candidates, loads), func(a, b object.Node) int {
+		return cmp.Or(cmp.Compare(loads[a.ID].Replicas, loads[b.ID].Replicas), cmp.Compare(a.Name(), b.Name()), cmp.Compare(a.ID, b.ID))
+	})
+}
+
+// emptiest returns the candidates with about the most room, and of those the ones with the fewest projects. So small projects are shared
+// out evenly, and the loss of a host hurts few of them.
+func emptiest(candidates []object.Node, loads map[string]Load) []object.Node {
+	most := loads[slices.MaxFunc(candidates, func(a, b object.Node) int {
+		return cmp.Or(cmp.Compare(loads[a.ID].Room, loads[b.ID].Room), cmp.Compare(loads[a.ID].Memory, loads[b.ID].Memory))
+	}).ID]
+	roomy := xslices.Filter(candidates, func(n object.Node) bool { return !most.HasMoreRoom(loads[n.ID]) })
+	return allGreatest(roomy, func(a, b object.Node) int { return cmp.Compare(loads[b.ID].Projects, loads[a.ID].Projects) })
+}
