@@ -24,7 +24,7 @@ const (
 // database measures for how long an update keeps new clients from a single PostgreSQL that has idle ones.
 func (t *trio) database() ([]report.Figure, error) {
 	ctx := context.Background()
-	if _, err := t.run("load", "-q", "-i", "bin/images/servers/postgres.tar"); err != nil {
+	if _, err := t.run("load", "-q", "-i", postgresImage); err != nil {
 		return nil, err
 	}
 	if _, errOut, code := t.host.RunInput(ctx, postgres.Password, t.bin, "secret", "create", "password", "-"); code != 0 {

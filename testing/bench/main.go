@@ -173,6 +173,8 @@ func (b *bench) parts() []part {
 		{"services-database", func() error { return b.onTrios((*trio).database) }},
 		{"services-idle", func() error { return b.onTrios((*trio).idleServices) }},
 		{"deploy", b.deploys},
+		{"projects-queries", b.projectQueries},
+		{"projects-loss", b.projectLoss},
 		{"move", func() error { return b.onTrio(b.moves) }},
 		{"volume-copy-ext4", func() error { return b.copyDatabase("ext4", false, targetPauseMs) }},
 		{"volume-copy-xfs", func() error { return b.copyDatabase("XFS", true, targetClonedPauseMs) }},
