@@ -9,7 +9,7 @@ EARLIER_RELEASES := $(filter-out $(LAST_RELEASE),$(RELEASES))
 # The stages of each tier. A test chooses its tier with the package testing/tier. Fuzzing is last, since a finding adds a source file.
 STAGES_ci      := vet check manual packages end-to-end clients race-sample test-ci test-upgrade test-stock-sample
 STAGES_release := long-packages long-end-to-end upgrade-faults $(EARLIER_RELEASES:%=data-of-%) test-distance test-swarm
-STAGES_release += test-compose test-adopt test-apps test-archives test-guide test-switch
+STAGES_release += test-compose test-compose-cluster test-adopt test-apps test-archives test-guide test-switch
 STAGES_soak    := test-soak walks swarm-walk race virtual-time test-kernel test-crun test-fast-path test-rpm test-databases test-https
 STAGES_soak    += long-distance proof-daily chaos test-quiet test-systems test-stock-12 test-stock fuzz
 
@@ -141,7 +141,7 @@ test-stock-sample: #: ci: the demo and the tests of limits, on an emulated stock
 # Parts of release-check
 
 .PHONY: test-long long-packages long-end-to-end race upgrade-faults test-distance test-swarm test-compose test-adopt test-apps test-archives test-guide
-.PHONY: test-switch
+.PHONY: test-switch test-compose-cluster
 
 test-long: #: long-packages, long-end-to-end and race
 	$(MAKE) -j1 --keep-going long-packages long-end-to-end race
@@ -176,6 +176,9 @@ test-swarm: test-deps build images #: release-check: the same steps on a real Sw
 test-compose: test-deps build bin/cli-plugins/docker-compose #: release-check: the same events on docker compose and on minictl, compared: SEED=1,2 STEPS=50
 	@testing/bench/peer.sh trixie
 	$(verbosetest) -timeout 0 -parallel 2 ./testing/compose -run '/$(RUN)' $(if $(SEED),-seeds $(SEED)) $(if $(STEPS),-steps $(STEPS)) $(WITH)
+
+test-compose-cluster: #: release-check: test-compose with minictl on three hosts
+	$(MAKE) test-compose WITH='-hosts 3 $(WITH)'
 
 test-adopt: test-deps apps-deps build images server-images bin/cli-plugins/docker-compose #: release-check: a server moves from real Docker and back: WITH='-gb 5'
 	@testing/bench/peer.sh trixie

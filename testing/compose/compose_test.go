@@ -17,6 +17,7 @@ import (
 var (
 	seeds     = flag.String("seeds", "1", "play a random scenario for each of these `numbers`, separated by commas")
 	steps     = flag.Int("steps", 15, "the number of events in a random scenario")
+	hosts     = flag.Int("hosts", 1, "the `number` of hosts in minictl's cluster")
 	patience  = flag.Duration("patience", 30*time.Second, "how long engines that stand still may disagree")
 	showFacts = flag.Bool("facts", false, "print the facts that each step has changed on Docker")
 )
@@ -41,7 +42,7 @@ func TestCompose(t *testing.T) {
 	for _, sc := range scenarios {
 		t.Run(sc.name, func(t *testing.T) {
 			t.Parallel()
-			g := &game{docker: newPlayer(t, startDocker(t), image), ours: newPlayer(t, startMinictl(t), image), table: table}
+			g := &game{docker: newPlayer(t, startDocker(t), image), ours: newPlayer(t, startMinictl(t, *hosts), image), table: table}
 			for _, s := range sc.steps {
 				total.add(sc, g.play(t, sc, s))
 			}

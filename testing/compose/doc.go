@@ -22,6 +22,9 @@
 //	!      the command fails on Docker
 //	show   the command's standard output is compared too
 //
+// With -hosts, minictl runs on a cluster. A restart, a reboot or a power cut then hits all hosts. The socket of the first host must
+// show the first replica of every service, and further replicas may be on any host.
+//
 // A power cut keeps the page cache here, since Docker would otherwise lose different files in each run. No container may be paused
 // at a power cut, because with cgroup v1 the lab cannot kill a frozen process.
 package compose

@@ -10,7 +10,11 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
+	"strings"
 	"testing"
+
+	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/testing/dockerd"
 	"github.com/minictl/minictl/testing/lab"
@@ -19,11 +23,12 @@ import (
 // apiVersion is the newest that the Docker under comparison serves.
 const apiVersion = "/v1.45"
 
-// engine is Docker or minictl on one host. Each has its own lab, so that the addresses are the same in both.
+// engine is Docker on one host, or a cluster of minictl. Each has its own lab, so that the addresses are the same in both.
 type engine struct {
 	name    string
-	host    *lab.Host
-	visitor *lab.Host // another machine, which has the backend and visits the published ports
+	host    *lab.Host   // where the commands are typed
+	others  []*lab.Host // the cluster's further hosts
+	visitor *lab.Host   // another machine, which has the backend and visits the published ports
 	socket  string
 
 	docker, compose, up []string // command lines
@@ -42,9 +47,12 @@ func (undumped) Failed() bool { return false }
 const logDir = "../../bin/compose-logs"
 
 // newEngine makes the machines, and puts the project into the host's directory.
-func newEngine(t *testing.T, name, socket string) *engine {
+func newEngine(t *testing.T, name, socket string, hosts int) *engine {
 	l := lab.New(undumped{t})
 	e := &engine{name: name, host: l.Host("host1"), visitor: l.Client("visitor"), socket: socket}
+	for i := 2; i <= hosts; i++ {
+		e.others = append(e.others, l.Host("host"+strconv.Itoa(i)))
+	}
 	t.Cleanup(func() {
 		if t.Failed() {
 			e.keepLogs(t)
@@ -58,17 +66,22 @@ func newEngine(t *testing.T, name, socket string) *engine {
 	return e
 }
 
+func (e *engine) hosts() []*lab.Host { return append([]*lab.Host{e.host}, e.others...) }
+
 func (e *engine) projectDir() string { return filepath.Join(e.host.Dir(), "shop") }
 
 func (e *engine) keepLogs(t *testing.T) {
 	check(t, os.MkdirAll(logDir, 0o755))
-	logs, err := filepath.Glob(filepath.Join(e.host.Dir(), "*.log"))
-	check(t, err)
-
-	for _, file := range logs {
-		text, err := os.ReadFile(file)
+	for _, h := range e.hosts() {
+		logs, err := filepath.Glob(filepath.Join(h.Dir(), "*.log"))
 		check(t, err)
-		check(t, os.WriteFile(filepath.Join(logDir, filepath.Base(t.Name())+"-"+e.name+"-"+filepath.Base(file)), text, 0o644))
+
+		for _, file := range logs {
+			text, err := os.ReadFile(file)
+			check(t, err)
+			name := strings.Join([]string{filepath.Base(t.Name()), e.name, h.Name(), filepath.Base(file)}, "-")
+			check(t, os.WriteFile(filepath.Join(logDir, name), text, 0o644))
+		}
 	}
 }
 
@@ -76,7 +89,7 @@ func startDocker(t *testing.T) *engine {
 	plugin, err := lab.Unpacked("cli-plugins/docker-compose")
 	check(t, err)
 
-	e := newEngine(t, "Docker", dockerd.Socket)
+	e := newEngine(t, "Docker", dockerd.Socket, 1)
 	e.compose = []string{"env", "DOCKER_HOST=unix://" + e.socket, plugin}
 	e.up = slices.Concat(e.compose, []string{"up", "--wait"})
 
@@ -92,45 +105,86 @@ func startDocker(t *testing.T) *engine {
 	return e
 }
 
-func startMinictl(t *testing.T) *engine {
+// startMinictl forms a cluster of managers. What happens to Docker's one machine happens to all of them.
+func startMinictl(t *testing.T, hosts int) *engine {
 	minictl, err := lab.Binary()
 	check(t, err)
 
-	e := newEngine(t, "minictl", lab.Socket)
+	e := newEngine(t, "minictl", lab.Socket, hosts)
 	e.compose, e.up = []string{minictl, "compose"}, []string{minictl, "deploy"}
 
+	// The project's host is up whenever the cluster has a quorum. Otherwise the project would fail over, as on Docker it cannot.
+	lastFirst := e.hosts()
+	slices.Reverse(lastFirst)
 	e.start = func() error {
-		e.host.Daemon()
-		return nil
+		for _, h := range e.hosts() {
+			h.Daemon()
+		}
+		return e.awaitCluster(t.Context())
 	}
 	e.stopDaemon = func() error {
-		e.host.StopDaemon()
+		for _, h := range lastFirst {
+			h.StopDaemon()
+		}
 		return nil
 	}
 	e.shutDown = func() error {
-		e.host.MustMinictl("daemon", "--halt")
+		for _, h := range lastFirst {
+			h.MustMinictl("daemon", "--halt")
+		}
 		return nil
 	}
 
-	check(t, e.start())
+	e.host.Daemon()
 	e.host.MustMinictl("cluster", "init", "--advertise-addr", e.host.Addr().String())
+	token := strings.TrimSpace(e.host.MustMinictl("cluster", "token", "-q"))
+	for _, h := range e.others {
+		h.Daemon()
+		h.MustMinictl("cluster", "join", "--token", token, e.host.Addr().String())
+	}
+	check(t, e.awaitCluster(t.Context()))
 	return e
+}
+
+// awaitCluster waits until several hosts have found each other and a leader.
+func (e *engine) awaitCluster(ctx context.Context) error {
+	if len(e.others) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, stepLimit)
+	defer cancel()
+
+	return await(ctx, func() bool {
+		var nodes []swarm.Node
+		err := getJSON(ctx, e, e.host, "/nodes", &nodes)
+		isAway := func(n swarm.Node) bool { return n.Status.State != swarm.NodeStateReady }
+		leads := func(n swarm.Node) bool { return n.ManagerStatus != nil && n.ManagerStatus.Leader }
+		return err == nil && len(nodes) == len(e.hosts()) && !slices.ContainsFunc(nodes, isAway) && slices.ContainsFunc(nodes, leads)
+	})
 }
 
 // run runs a command in the project's directory.
 func (e *engine) run(ctx context.Context, command []string, args ...string) (stdout, stderr string, code int) {
-	return e.host.Run(ctx, slices.Concat([]string{"env", "-C", e.projectDir()}, command, args)...)
+	return e.runOn(ctx, e.host, command, args...)
 }
 
-// get returns the answer of the engine's API.
-func (e *engine) get(ctx context.Context, path string) ([]byte, error) {
+// runOn is run on any host. Only the first has the project's directory.
+func (e *engine) runOn(ctx context.Context, h *lab.Host, command []string, args ...string) (stdout, stderr string, code int) {
+	if h == e.host {
+		command = slices.Concat([]string{"env", "-C", e.projectDir()}, command)
+	}
+	return h.Run(ctx, slices.Concat(command, args)...)
+}
+
+// get returns the answer of the engine's API on one host.
+func (e *engine) get(ctx context.Context, h *lab.Host, path string) ([]byte, error) {
 	return fetch(ctx, apiVersion+path, func() (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "unix", e.host.Path(e.socket))
+		return new(net.Dialer).DialContext(ctx, "unix", h.Path(e.socket))
 	})
 }
 
-func getJSON[T any](ctx context.Context, e *engine, path string, into *T) error {
-	answer, err := e.get(ctx, path)
+func getJSON[T any](ctx context.Context, e *engine, h *lab.Host, path string, into *T) error {
+	answer, err := e.get(ctx, h, path)
 	if err != nil {
 		return err
 	}

@@ -23,11 +23,12 @@ const visitLimit = 4 * time.Second
 
 // look observes the host once. It runs no program there but the peer's.
 func (p *player) look(ctx context.Context) error {
-	var running, all []container.Summary
-	if err := getJSON(ctx, p.engine, "/containers/json", &running); err != nil {
+	running, err := p.list(ctx, "")
+	if err != nil {
 		return err
 	}
-	if err := getJSON(ctx, p.engine, "/containers/json?all=1", &all); err != nil {
+	all, err := p.list(ctx, "?all=1")
+	if err != nil {
 		return err
 	}
 	replicas, err := p.readReplicas(ctx, all)
@@ -40,7 +41,7 @@ func (p *player) look(ctx context.Context) error {
 	p.observeCommand(f)
 	p.observeAnswers(ctx, f)
 	for _, s := range services {
-		isOther := func(c container.Summary) bool { return serviceOf(c) != s.name }
+		isOther := func(c listedContainer) bool { return serviceOf(c.Summary) != s.name }
 		f.set(s.name, "in ps", len(slices.DeleteFunc(slices.Clone(running), isOther)))
 		f.set(s.name, "in ps -a", len(slices.DeleteFunc(slices.Clone(all), isOther)))
 		p.observeProgram(f, s)
@@ -137,7 +138,7 @@ func (p *player) observeReplica(ctx context.Context, f facts, s service, name st
 	f.set(name, "networks", slices.Sorted(maps.Keys(r.NetworkSettings.Networks)))
 	f.set(name, "PortBindings", boundPorts(r.HostConfig.PortBindings))
 
-	named, err := p.inspect(ctx, s.composeName(name))
+	named, err := p.inspect(ctx, r.listed.host, s.composeName(name))
 	f.set(name, "found by compose's name", err == nil && named.ID == r.ID)
 
 	for _, key := range []string{"version", "dockerenv", "interfaces", "routes", "source"} {

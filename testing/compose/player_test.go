@@ -6,11 +6,14 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/moby/moby/api/types/container"
+
+	"github.com/minictl/minictl/testing/lab"
 )
 
 const (
@@ -61,7 +64,7 @@ func (p *player) take(ctx context.Context, s step) error {
 	case "compose":
 		p.command(ctx, p.compose, s.args...)
 	case "docker":
-		p.command(ctx, p.docker, p.withIDs(s.args)...)
+		p.stdout, p.stderr, p.code = p.runOn(ctx, p.hostOfArguments(s.args), p.docker, p.withIDs(s.args)...)
 	case "crash", "finish", "oom":
 		return p.endProgram(ctx, s.args[0])
 	case "crash-loop":
@@ -84,8 +87,12 @@ func (p *player) take(ctx context.Context, s step) error {
 		}
 		fallthrough
 	case "power-cut":
-		p.host.Halt()
-		p.host.Boot()
+		for _, h := range slices.Backward(p.hosts()) {
+			h.Halt()
+		}
+		for _, h := range p.hosts() {
+			h.Boot()
+		}
 		return p.start()
 	}
 	return nil
@@ -106,6 +113,16 @@ func (p *player) raiseVersions(services []string) error {
 		fmt.Fprintf(&env, "VERSION_%s=%d\n", name, version)
 	}
 	return os.WriteFile(filepath.Join(p.projectDir(), ".env"), []byte(env.String()), 0o644)
+}
+
+// hostOfArguments returns the host of the replica that docker's arguments name, because that client reaches only one host's containers.
+func (p *player) hostOfArguments(args []string) *lab.Host {
+	for name, r := range p.replicas {
+		if slices.Contains(args, "shop-"+name) || slices.Contains(args, "ID:"+name) {
+			return r.listed.host
+		}
+	}
+	return p.host
 }
 
 // withIDs replaces arguments such as ID:web-1 and ID:web-1:/file.
@@ -137,7 +154,7 @@ func (p *player) endProgram(ctx context.Context, service string) error {
 	}
 
 	return await(ctx, func() bool {
-		now, err := p.inspect(ctx, r.ID)
+		now, err := p.inspect(ctx, r.listed.host, r.ID)
 		return err != nil || now.State.Pid != r.State.Pid
 	})
 }
@@ -156,7 +173,7 @@ func (p *player) crashLoop(ctx context.Context, service string) error {
 
 	// On minictl a container is exited for a moment before it is restarting.
 	return await(ctx, func() bool {
-		now, err := p.inspect(ctx, r.ID)
+		now, err := p.inspect(ctx, r.listed.host, r.ID)
 		if err != nil || (mayStayDown(service) && now.State.Status == container.StateExited) {
 			return true
 		}

@@ -10,6 +10,8 @@ import (
 
 	"github.com/moby/moby/api/pkg/stdcopy"
 	"github.com/moby/moby/api/types/container"
+
+	"github.com/minictl/minictl/testing/lab"
 )
 
 const composeLabel = "com.docker.compose."
@@ -23,7 +25,7 @@ var (
 // replica is the current container of a replica, as the socket shows it.
 type replica struct {
 	container.InspectResponse
-	listed container.Summary
+	listed listedContainer
 	log    string
 	inside map[string]string // what the program has printed at its latest start
 }
@@ -44,18 +46,40 @@ func replicaName(service, containerName string) string {
 	return service + "-1"
 }
 
+// listedContainer is an entry of a host's list of containers.
+type listedContainer struct {
+	container.Summary
+	host *lab.Host
+}
+
+// list returns the project's containers. Other hosts contribute only further replicas, so a first replica there counts as absent.
+func (e *engine) list(ctx context.Context, query string) (all []listedContainer, err error) {
+	for _, h := range e.hosts() {
+		var containers []container.Summary
+		if err := getJSON(ctx, e, h, "/containers/json"+query, &containers); err != nil {
+			return nil, err
+		}
+		for _, c := range containers {
+			if h == e.host || !strings.HasSuffix(replicaOf(c), "-1") {
+				all = append(all, listedContainer{c, h})
+			}
+		}
+	}
+	return all, nil
+}
+
 // readReplicas chooses each replica's container: one that runs, or else the newest.
-func (e *engine) readReplicas(ctx context.Context, containers []container.Summary) (map[string]replica, error) {
-	rank := func(c container.Summary) int {
+func (e *engine) readReplicas(ctx context.Context, containers []listedContainer) (map[string]replica, error) {
+	rank := func(c listedContainer) int {
 		return slices.Index([]container.ContainerState{container.StatePaused, container.StateRunning}, c.State)
 	}
-	bestFirst := func(a, b container.Summary) int {
+	bestFirst := func(a, b listedContainer) int {
 		return cmp.Or(cmp.Compare(rank(b), rank(a)), cmp.Compare(b.Created, a.Created))
 	}
 
 	replicas := map[string]replica{}
 	for _, c := range slices.SortedStableFunc(slices.Values(containers), bestFirst) {
-		if _, chosen := replicas[replicaOf(c)]; chosen {
+		if _, chosen := replicas[replicaOf(c.Summary)]; chosen {
 			continue
 		}
 
@@ -63,18 +87,18 @@ func (e *engine) readReplicas(ctx context.Context, containers []container.Summar
 		if err != nil {
 			return nil, err
 		}
-		replicas[replicaOf(c)] = r
+		replicas[replicaOf(c.Summary)] = r
 	}
 	return replicas, nil
 }
 
-func (e *engine) readReplica(ctx context.Context, c container.Summary) (replica, error) {
-	inspected, err := e.inspect(ctx, c.ID)
+func (e *engine) readReplica(ctx context.Context, c listedContainer) (replica, error) {
+	inspected, err := e.inspect(ctx, c.host, c.ID)
 	if err != nil {
 		return replica{}, err
 	}
 
-	stream, err := e.get(ctx, "/containers/"+c.ID+"/logs?stdout=1")
+	stream, err := e.get(ctx, c.host, "/containers/"+c.ID+"/logs?stdout=1")
 	if err != nil {
 		return replica{}, err
 	}
@@ -91,8 +115,8 @@ func (e *engine) readReplica(ctx context.Context, c container.Summary) (replica,
 	return r, nil
 }
 
-func (e *engine) inspect(ctx context.Context, nameOrID string) (container.InspectResponse, error) {
+func (e *engine) inspect(ctx context.Context, h *lab.Host, nameOrID string) (container.InspectResponse, error) {
 	var c container.InspectResponse
-	err := getJSON(ctx, e, "/containers/"+nameOrID+"/json", &c)
+	err := getJSON(ctx, e, h, "/containers/"+nameOrID+"/json", &c)
 	return c, err
 }
