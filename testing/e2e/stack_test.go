@@ -74,13 +74,13 @@ func TestFirstService(t *testing.T) {
 	h3.MustDocker("service", "rollback", "web")
 	wantMatch(t, "service ls", h3.MustDocker("service", "ls"), ` \d/3 `) // stopping replicas still count
 
-	const stack = "services: {idle: {image: busybox, tmpfs: /run, networks: [shop], deploy: {replicas: 0}}}\nnetworks: {shop: {external: true}}"
+	const stack = "services: {idle: {image: busybox, shm_size: 1m, networks: [shop], deploy: {replicas: 0}}}\nnetworks: {shop: {external: true}}"
 	bin, err := lab.Binary()
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, said, code = h2.RunInput(t.Context(), stack, bin, "stack", "deploy", "-d", "--resolve-image", "never", "-c", "-", "more")
-	if code != 0 || !strings.Contains(said, "WARNING: services.idle.tmpfs") {
+	if code != 0 || !strings.Contains(said, "WARNING: services.idle.shm_size") {
 		t.Errorf("a stack on an external network: code %d: %s", code, said)
 	}
 }
