@@ -79,7 +79,7 @@ func IsNoSpace(err error) bool {
 // NoMatchingManifest begins the error of a pull whose index lacks the wanted platform. The words are docker's.
 const NoMatchingManifest = "no matching manifest"
 
-// LacksPlatform reports whether a pull has failed in that way. A client gets only the text of the error.
+// LacksPlatform reports whether a pull has failed in that way. Docker's progress stream has only the text of the error.
 func LacksPlatform(err error) bool {
 	return err != nil && strings.Contains(err.Error(), NoMatchingManifest)
 }

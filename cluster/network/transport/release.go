@@ -72,6 +72,7 @@ func (t *Transport) protocolOf(name string) Protocol {
 }
 
 // isUnknownProtocol reports whether a server has ended the handshake because it lacks the ALPN name (RFC 7301, alert 120).
+// crypto/tls does not export the type of a received alert.
 func isUnknownProtocol(err error) bool {
 	return strings.Contains(err.Error(), "no application protocol")
 }

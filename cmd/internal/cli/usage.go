@@ -84,8 +84,8 @@ func flagError(cmd *cobra.Command, err error) error {
 	}
 
 	instead := fmt.Sprintf("see '%s --help'", cmd.CommandPath())
-	if name, ok := strings.CutPrefix(err.Error(), "unknown flag: --"); ok {
-		if near := nearestFlag(cmd, name); near != "" {
+	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok && unknown.GetSpecifiedShortnames() == "" {
+		if near := nearestFlag(cmd, unknown.GetSpecifiedName()); near != "" {
 			instead = fmt.Sprintf("did you mean '--%s'? %s", near, instead)
 		}
 	}

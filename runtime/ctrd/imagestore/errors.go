@@ -95,7 +95,13 @@ func denied(verb string, name reference.Named, err, class error) error {
 		verb, reference.FamiliarName(name), text, class)
 }
 
-// pullError translates a registry error to docker's text. The error class determines the HTTP status.
+// platformError says that an image exists, but not for the wanted platform. It has docker's text already.
+type platformError struct{ error }
+
+func (e platformError) Unwrap() error { return e.error }
+
+// pullError translates a registry error to docker's text. The error class determines the HTTP status. containerd and net/http tell some
+// of their errors apart only by words.
 func pullError(name reference.Named, err error) error {
 	familiar := reference.FamiliarString(name)
 	switch {
@@ -104,9 +110,7 @@ func pullError(name reference.Named, err error) error {
 		return fmt.Errorf("pull %s: no basic auth credentials", familiar)
 	case isAuthError(err):
 		return denied("pull", name, err, errdefs.ErrNotFound)
-	// The image exists, but not for the wanted platform. These errors have docker's text already.
-	case errdefs.IsNotFound(err) && strings.Contains(err.Error(), "matching manifest"),
-		errdefs.IsNotFound(err) && strings.Contains(err.Error(), "does not match the specified platform"):
+	case errors.As(err, new(platformError)):
 		return err
 	case errdefs.IsNotFound(err):
 		return manifestUnknown(familiar)

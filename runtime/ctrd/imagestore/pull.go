@@ -174,8 +174,8 @@ func (p *pull) manifest(ctx context.Context, d ocispec.Descriptor) (ocispec.Desc
 
 		next, err := bestManifest(ctx, p.cs, d, p.match)
 		if errdefs.IsNotFound(err) {
-			return d, fmt.Errorf("%s for %s in the manifest list entries: %w",
-				image.NoMatchingManifest, platforms.Format(p.want), errdefs.ErrNotFound)
+			return d, platformError{fmt.Errorf("%s for %s in the manifest list entries: %w",
+				image.NoMatchingManifest, platforms.Format(p.want), errdefs.ErrNotFound)}
 		}
 		if err != nil {
 			return d, err
@@ -201,8 +201,8 @@ func (p *pull) checkPlatform(ctx context.Context, d ocispec.Descriptor) error {
 		return fmt.Errorf("read image configuration: %w", err)
 	}
 	if c.Architecture != "" && !p.match.Match(platforms.Normalize(c.Platform)) {
-		return fmt.Errorf("image with reference %s was found but its platform (%s) does not match the specified platform (%s): %w",
-			reference.FamiliarString(p.name), platforms.Format(c.Platform), platforms.Format(p.want), errdefs.ErrNotFound)
+		return platformError{fmt.Errorf("image with reference %s was found but its platform (%s) does not match the specified platform (%s): %w",
+			reference.FamiliarString(p.name), platforms.Format(c.Platform), platforms.Format(p.want), errdefs.ErrNotFound)}
 	}
 	return nil
 }

@@ -69,7 +69,7 @@ func loginRefused(url, status string) error {
 
 // loginError classifies a rejection by the registry or its token server as unauthenticated.
 func loginError(url string, err error) error {
-	if isAuthError(err) || strings.Contains(err.Error(), "401 Unauthorized") {
+	if isAuthError(err) || strings.Contains(err.Error(), "401 Unauthorized") { // containerd may pass on only the status line
 		text, custom := registryMessage(err)
 		if !custom {
 			text = "unauthorized: incorrect username or password"

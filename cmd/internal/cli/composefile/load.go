@@ -322,7 +322,7 @@ func parse(ctx context.Context, details types.ConfigDetails, origin *origins, ch
 // unseen finds the white space that YAML does not take for indentation or after a key, and that an editor does not show.
 var unseen = regexp.MustCompile(`^ *\t|^[ -]*(?:[\w.-]+:)? *\x{a0}`)
 
-// explain adds the likely cause to a syntax error.
+// explain adds the likely cause to a syntax error. compose's loader names the file only in its text.
 func explain(err error, files []types.ConfigFile) error {
 	for _, f := range files {
 		if !strings.HasPrefix(err.Error(), "failed to parse "+f.Filename) {

@@ -258,7 +258,7 @@ func (c *Console) explain(err error, others []string) string {
 	host := c.Host()
 	head := "cannot reach the minictl daemon at " + host + ": "
 	if remote { // do not probe: ssh may prompt for a password
-		if strings.Contains(remoteText, "not found") {
+		if strings.Contains(remoteText, "not found") { // the remote shell's words
 			remoteText += ": minictl has to be installed there"
 		}
 		return head + remoteText
@@ -266,7 +266,7 @@ func (c *Console) explain(err error, others []string) string {
 
 	switch cause := c.probe(); {
 	case errors.Is(cause, os.ErrPermission):
-		return head + "permission denied: use sudo, or join the group minictl"
+		return head + dial.SocketDenied + ", or join the group minictl"
 	case strings.HasPrefix(host, "tcp://") && cause != nil:
 		return head + cause.Error()
 	case strings.HasPrefix(host, "tcp://"):

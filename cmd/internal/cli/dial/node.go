@@ -148,7 +148,7 @@ func (d *nodeDialer) refuse(res *http.Response) error {
 	_ = json.NewDecoder(io.LimitReader(res.Body, 1<<20)).Decode(&answer) // else the status has to do
 
 	text := "Error response from daemon: " + cmp.Or(answer.Message, res.Status)
-	if res.StatusCode < http.StatusBadRequest || answer.Message == "page not found" {
+	if res.StatusCode < http.StatusBadRequest || answer.Message == "page not found" { // dockerd's 404 for a route, and not for a node
 		text = fmt.Sprintf("cannot reach node %s: this daemon passes no commands on: it is not minictl's, or of another release", d.node)
 	}
 

@@ -308,13 +308,16 @@ func brokenIfEnded(err error) error {
 	return err
 }
 
+// SocketDenied is what minictl prints if the user may not open the daemon's socket. Through ssh, a client gets only those words.
+const SocketDenied = "permission denied: use sudo"
+
 // isDenied reports whether a host has answered, and does not let this user in. Only ssh's words tell that from an outage.
 func isDenied(err error) bool {
 	if err == nil {
 		return false
 	}
 	said, _ := RemoteError(err)
-	denials := []string{"Permission denied (", "Too many authentication failures", "permission denied: use sudo"}
+	denials := []string{"Permission denied (", "Too many authentication failures", SocketDenied}
 	return slices.ContainsFunc(denials, func(denial string) bool { return strings.Contains(said, denial) })
 }
 

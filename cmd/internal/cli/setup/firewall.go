@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/cmd/internal/cli/doctor"
 )
@@ -98,7 +99,7 @@ func (a *addition) offer(ctx context.Context, why, command string) (ran bool, er
 func (a *addition) cure(ctx context.Context, report api.DoctorReport) (cured bool) {
 	var offered []string
 	for _, f := range report.Findings {
-		blocked := slices.Contains([]string{"firewall", "proxy-firewall", "control-port", "gossip-port", "tunnel-port"}, f.Code)
+		blocked := problem.IsAny(f, problem.Firewall, problem.ProxyFirewall, problem.ControlPort, problem.GossipPort, problem.TunnelPort)
 		if !blocked || f.On != a.plan.Name || f.Undo == "" || slices.Contains(offered, f.Cure) {
 			continue
 		}
