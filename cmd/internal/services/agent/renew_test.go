@@ -11,6 +11,9 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cluster/data/keyspace"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/replica"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
@@ -90,12 +93,34 @@ func TestEarlierContainerDoesNotRunBesideItsSuccessor(t *testing.T) {
 	})
 }
 
-func TestLeaderReplacesTheTaskOfAChangedService(t *testing.T) {
+func TestLeaderReplacesATaskOfAChangedServiceOrOnAPausedHost(t *testing.T) {
+	for key, value := range map[string]any{
+		object.KeyService + "s":       object.Service{ID: "s", Version: 2},
+		keyspace.SpecPrefix + "host1": cluster.NodeSpec{Availability: "pause"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r, _ := startSwarmTask(t)
+			r.put(key, value)
+			r.exits(it, 3)
+			r.is(swarm.TaskStateFailed)
+		})
+	}
+}
+
+// A daemon may begin with a copy of the store that lacks its predecessor's last renewal.
+func TestRenewalAdoptsItsContainer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, _ := startSwarmTask(t)
-		r.put(object.KeyService+"s", object.Service{ID: "s", Version: 2})
+		r, task := startSwarmTask(t)
+		task.Status.Renewal.Run = 1
+		second := task.ContainerName()
+		if _, err := r.ContainerCreate(t.Context(), second, api.CreateOptions{}, request(&task)); err != nil {
+			t.Fatal(err)
+		}
+		r.is(swarm.TaskStateRunning, "create "+second)
+
 		r.exits(it, 3)
-		r.is(swarm.TaskStateFailed)
+		r.pass(replica.DefaultDelay)
+		r.is(swarm.TaskStateRunning, "start "+second, "serve "+second)
 	})
 }
 

@@ -37,9 +37,13 @@ type pendingRestart struct {
 	serviceVersion uint64 // at the exit
 }
 
-// adoptLaterRun takes over the stored status if that is about a later run than the runner knows: the leader has permitted one.
+// adoptLaterRun takes over the stored status if that is about a later run than the runner knows: the leader has permitted one, or
+// this host's copy of the store was behind.
 func (r *runner) adoptLaterRun(t *object.Task) {
 	if t.Status.Run > r.reported.Run {
+		if t.Status.Renewal.Run != r.reported.Renewal.Run {
+			r.container, r.served, r.filled = t.Status.Container, false, false
+		}
 		r.reported = t.Status
 		r.fault = fault{}
 		r.pending = pendingRestart{}

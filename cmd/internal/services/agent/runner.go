@@ -131,8 +131,9 @@ func (r *runner) step(ctx context.Context, t *object.Task) (again bool) {
 	now := *t
 	now.Status = r.reported
 	isStartRequested := r.takeStartRequest() // first, so that the container is not seen as it was before the request
+	findErr := r.findRenewed(ctx, &now)
 	o, err := r.observe(ctx)
-	if err != nil {
+	if err := cmp.Or(findErr, err); err != nil {
 		r.a.log.Error("inspect a task's container", "task", r.id, "container", r.container, "err", err)
 		return false
 	}
@@ -157,7 +158,7 @@ func (r *runner) step(ctx context.Context, t *object.Task) (again bool) {
 		return true
 	}
 
-	// The next daemon finds a container by the stored Renewal. It would leave one that it does not know running beside another.
+	// Other hosts admit a container by its name, and the next daemon finds it by its label. Both follow from the stored Renewal.
 	if action == prepare && t.Status.Renewal.Run != r.reported.Renewal.Run {
 		r.rest(ctx, leaderPause)
 		return true

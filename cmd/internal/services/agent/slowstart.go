@@ -3,6 +3,8 @@ package agent
 import (
 	"time"
 
+	"github.com/moby/moby/api/types/swarm"
+
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
@@ -17,7 +19,7 @@ const maxExtraStartTime = 6 * time.Hour
 
 // judgeSlowStart returns why an unhealthy container has to stop, or "" while it may still be recovering its data.
 func (r *runner) judgeSlowStart(t *object.Task, check *container.Check) (why string) {
-	hasServed := r.served || (!r.reported.Started.IsZero() && r.startedAt.IsZero()) // perhaps under an earlier daemon
+	hasServed := r.served || (r.reported.State == swarm.TaskStateRunning && r.startedAt.IsZero()) // perhaps under an earlier daemon
 	if check == nil || hasServed || len(volumebinding.Writable(t)) == 0 {
 		return api.TaskUnhealthy
 	}

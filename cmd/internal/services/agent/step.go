@@ -75,7 +75,7 @@ func next(t *object.Task, o observed) (action, object.Status) {
 	switch {
 	case t.Ended() && o.active(): // given up while this host was away, or started by hand: it may have a successor
 		return stop, object.Status{}
-	case t.Ended() && t.Retired && o.id != "":
+	case t.Ended() && t.Retired && (o.id != "" || len(t.Status.Earlier) > 0):
 		return remove, object.Status{}
 	case t.Ended():
 		return idle, object.Status{}

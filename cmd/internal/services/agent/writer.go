@@ -86,6 +86,8 @@ func (r *runner) startOnStorage(ctx context.Context, t *object.Task, o observed)
 			return err
 		}
 
+		r.tendEarlierContainers(ctx, t) // the writer may be one of those, which nobody else stops
+
 		if busy.Kind == volume.Database {
 			databaseSightings++
 		} else {

@@ -118,3 +118,16 @@ func TestHistoryLimit(t *testing.T) {
 		}
 	}
 }
+
+// Workers often end themselves after a while, to be restarted.
+func TestUpdateDelayOutlastsRestarts(t *testing.T) {
+	w := newSim(t, 1)
+	w.create("queue", 2, updating(swarm.UpdateConfig{Parallelism: 1, Delay: time.Minute}))
+	w.exits = func(task *object.Task) bool { return w.now.Sub(task.Status.Time) >= 30*time.Second }
+	w.run(10 * time.Second)
+	w.update("queue", image("v2"))
+	w.run(4 * time.Minute)
+	if u := w.services["queue"].Update; u.State != swarm.UpdateStateCompleted {
+		t.Errorf("the update is %s\n%s", u.State, w)
+	}
+}

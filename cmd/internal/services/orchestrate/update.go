@@ -167,7 +167,7 @@ func (up *updater) busy(pr progress, delay time.Duration, allAtOnce bool) (n int
 	for _, t := range pr.tried {
 		if !outcomeKnown(up.draft.unended, t) {
 			starting = append(starting, t)
-		} else if wait := delay - up.draft.since(t); wait > 0 {
+		} else if wait := delay - up.sinceOutcome(t); wait > 0 {
 			n++
 			up.draft.replanAfter(wait)
 		}
@@ -176,6 +176,15 @@ func (up *updater) busy(pr progress, delay time.Duration, allAtOnce bool) (n int
 		starting = slices.DeleteFunc(starting, up.standby.startsBeside)
 	}
 	return n + len(starting)
+}
+
+// sinceOutcome returns how long ago a new task has been ready or has failed. A task that has exited counts from its creation, because
+// each of its runs would start the time over.
+func (up *updater) sinceOutcome(t *object.Task) time.Duration {
+	if hasExited(t) && !t.Ended() {
+		return up.draft.age(t)
+	}
+	return up.draft.since(t)
 }
 
 // outcomeKnown reports whether the task has been ready, has exited or has failed its health check.
@@ -294,7 +303,7 @@ func (up *updater) complete(s *object.Service, pr progress, c swarm.UpdateConfig
 		if !outcomeKnown(up.draft.unended, t) {
 			return
 		}
-		if wait := c.Monitor - up.draft.since(t); wait > 0 && !t.Finished() {
+		if wait := c.Monitor - up.sinceOutcome(t); wait > 0 && !t.Finished() {
 			up.draft.replanAfter(wait)
 			return
 		}

@@ -151,11 +151,11 @@ func (g *startGate) stopsBefore(s *object.Service, t, o *object.Task) bool {
 // explainWait says why a task waits for its predecessor, unless that is simply being stopped.
 func (g *startGate) explainWait(t, before *object.Task) string {
 	n := g.draft.nodes[before.Node]
-	text := fmt.Sprintf("task %s may still write to the same data on %s", before.ID, n.Name())
+	text := fmt.Sprintf("task %s may still write to the same data on %s", before.DockerID(), n.Name())
 	if t.Scheduled() {
-		text = fmt.Sprintf("task %s may still run on %s", before.ID, n.Name())
+		text = fmt.Sprintf("task %s may still run on %s", before.DockerID(), n.Name())
 	} else if t.Options.Exclusive && len(volumebinding.Writable(t)) == 0 {
-		text = fmt.Sprintf("task %s may still have the same name or address on %s", before.ID, n.Name())
+		text = fmt.Sprintf("task %s may still have the same name or address on %s", before.DockerID(), n.Name())
 	}
 
 	switch {

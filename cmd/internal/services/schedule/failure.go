@@ -20,9 +20,9 @@ func ShouldTryOtherHosts(ended *object.Task) bool {
 	return FailuresAfter(ended)[ended.Node] >= manyFailures
 }
 
-// HasNeverWorked reports whether a task's container awaits its restart after many runs, each of which has ended soon.
+// HasNeverWorked reports whether a task's kept container awaits its restart after many runs, each of which has ended soon.
 func HasNeverWorked(t *object.Task) bool {
-	return t.AwaitsRestart() && t.Status.Run >= manyFailures && t.Life().ShortRunsInARow() == t.Status.Run
+	return t.Rules().KeepsContainer && t.AwaitsRestart() && t.Status.Run >= manyFailures && t.Life().ShortRunsInARow() == t.Status.Run
 }
 
 // FailuresAfter returns the Failures of the task that follows last. They are handed on from task to task, because a slot's

@@ -96,7 +96,8 @@ func crashes(tasks []*object.Task) (times []time.Time, latest *object.Task) {
 		}
 
 		isAboutToRun := i == 0 && !task.Ended()
-		if task.Status.Run > 0 || (len(exits) == 0 && !isAboutToRun) { // a task with several runs is the whole history
+		isWholeHistory := task.Status.Run > 0 && (life.Rules.KeepsContainer || len(exits) < life.ExitCount)
+		if isWholeHistory || (len(exits) == 0 && !isAboutToRun) {
 			break
 		}
 	}

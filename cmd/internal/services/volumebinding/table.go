@@ -339,7 +339,7 @@ func (tb *Table) awaitRestore(s *object.Service, b *object.Binding) {
 // LeftBehind reports whether an ended task's container keeps a user from removing a copy that its replica has left.
 func (tb *Table) LeftBehind(s *object.Service, t *object.Task) bool {
 	return slices.ContainsFunc(tb.of(s, t), func(b *object.Binding) bool {
-		return !b.IsDirectory() && b.Node != t.Node && t.Status.Container != ""
+		return !b.IsDirectory() && b.Node != t.Node && (t.Status.Container != "" || len(t.Status.Earlier) > 0)
 	})
 }
 
