@@ -123,7 +123,7 @@ func TestHistoryLimit(t *testing.T) {
 func TestUpdateDelayOutlastsRestarts(t *testing.T) {
 	w := newSim(t, 1)
 	w.create("queue", 2, updating(swarm.UpdateConfig{Parallelism: 1, Delay: time.Minute}))
-	w.exits = func(task *object.Task) bool { return w.now.Sub(task.Status.Time) >= 30*time.Second }
+	w.exits = func(task *object.Task) bool { return task.Version > 1 && w.now.Sub(task.Status.Time) >= 30*time.Second }
 	w.run(10 * time.Second)
 	w.update("queue", image("v2"))
 	w.run(4 * time.Minute)
