@@ -17,8 +17,15 @@ import (
 // sameRules reports whether the kernel has exactly the wanted rules, in order.
 func sameRules(want [][]expr.Any, have []*nftables.Rule) bool {
 	return slices.EqualFunc(want, have, func(w []expr.Any, h *nftables.Rule) bool {
+		w = slices.DeleteFunc(slices.Clone(w), isUnlisted)
 		return slices.EqualFunc(w, h.Exprs, func(a, b expr.Any) bool { return reflect.DeepEqual(normal(a), normal(b)) })
 	})
+}
+
+// isUnlisted reports whether the library leaves the expression out of the rules that it lists.
+func isUnlisted(e expr.Any) bool {
+	_, isSocket := e.(*expr.Socket)
+	return isSocket
 }
 
 // normal returns the canonical form of e. Expression types that need none are returned unchanged.

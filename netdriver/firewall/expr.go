@@ -144,8 +144,12 @@ func (f fam) dnatKeepPort(s *nftables.Set) []expr.Any {
 
 // snat rewrites the source address as s maps it. A missing key ends the rule.
 func (f fam) snat(s *nftables.Set) []expr.Any {
+	return append([]expr.Any{f.Load(f.Src, reg1)}, f.snatTo(s)...)
+}
+
+// snatTo rewrites the source to the address that s maps register 1 to.
+func (f fam) snatTo(s *nftables.Set) []expr.Any {
 	return []expr.Any{
-		f.Load(f.Src, reg1),
 		nft.MapLookup(s),
 		&expr.NAT{Type: expr.NATTypeSourceNAT, Family: uint32(f.NFProto), RegAddrMin: reg1},
 	}

@@ -45,6 +45,7 @@ type Firewall struct {
 	bypassesDockerUser bool
 	forwardingRecord   ForwardingRecord // nil: transit is never dropped
 	wroteWhileHeld     bool             // see EnableForwarding
+	lacksSocketMatch   bool             // see canMatchSockets
 }
 
 // New returns a Firewall with an empty spec. It binds to the network namespace in which it is first used. Rules left by

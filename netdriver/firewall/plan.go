@@ -42,7 +42,7 @@ func plan(sp spec) *layout {
 	l := &layout{}
 	table := &nftables.Table{Name: tableName, Family: nftables.TableFamilyINet}
 	var ifs interfaces
-	if len(sp.bridges) > 0 {
+	if sp.hasNetworks() {
 		ifs = l.interfaceSets(table, sp.sortedBridges())
 	}
 
@@ -54,7 +54,7 @@ func plan(sp spec) *layout {
 	if len(sp.bridges) > 0 && sp.outsideBlocked {
 		l.planOutsideBlock(table, ifs.bridges)
 	}
-	if len(sp.bridges) > 0 {
+	if sp.hasNetworks() {
 		l.planBridges(table, sp, ifs)
 	}
 	if sp.guardsMetadata() {
@@ -120,6 +120,7 @@ func (l *layout) planBridges(t *nftables.Table, sp spec, ifs interfaces) {
 
 	l.regular(t, "to_ports", append(portRules(nats), mesh.published...)...)
 	toPorts := rule(local(), jump("to_ports"))
+	host := l.planHostNetworks(t, sp, ifs, nats)
 	admit := l.planVisitors(t, sp, ifs)
 
 	// A link-local client cannot be routed to a bridge. Its packets go to the socket that the daemon holds to reserve
@@ -127,16 +128,16 @@ func (l *layout) planBridges(t *nftables.Table, sp spec, ifs interfaces) {
 	linkLocal := rule(nats[1].onLinkOnly(), accept())
 	fromContainer := rule(iifIn(ifs.bridges), local(), goTo("to_ports"))
 	l.base(t, "publish", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, *nftables.ChainPriorityNATDest,
-		slices.Concat(quotaFromBridge, mesh.arriving, [][]expr.Any{fromContainer, linkLocal, rule(local(), jump("from_visitor"))})...)
+		slices.Concat(quotaFromBridge, mesh.arriving, host.publish, [][]expr.Any{fromContainer, linkLocal, rule(local(), jump("from_visitor"))})...)
 
 	// ::1 cannot be translated: IPv6 has no route_localnet, so the kernel drops replies to ::1 from a bridge. Such
 	// packets go to that socket too.
 	l.base(t, "publish_local", nftables.ChainTypeNAT, nftables.ChainHookOutput, *nftables.ChainPriorityNATDest,
-		rule(nats[1].toLoopback6(), accept()), rule(nats[1].onLinkOnly(), accept()), toPorts)
+		append([][]expr.Any{rule(nats[1].toLoopback6(), accept()), linkLocal, toPorts}, host.publishLocal...)...)
 
 	l.regular(t, "to_bridge", slices.Concat(quotaToBridge, toBridgeRules(ifs, nats))...)
 	l.forward(t, slices.Concat(mesh.forward, forwardRules(ifs, nats))...)
-	l.regular(t, "from_bridge", slices.Concat(mesh.toHost, hostRules(ifs, nats))...)
+	l.regular(t, "from_bridge", slices.Concat(mesh.toHost, host.toHost, hostRules(ifs, nats))...)
 
 	// Accept replies first: the host may have connected from any of its addresses.
 	l.input(t, rule(established(), accept()), rule(iifIn(ifs.bridges), jump("from_bridge")))
@@ -145,7 +146,7 @@ func (l *layout) planBridges(t *nftables.Table, sp spec, ifs interfaces) {
 	l.base(t, "after_firewall", nftables.ChainTypeFilter, nftables.ChainHookInput, afterFirewallPriority, append(strayRules(), admit...)...)
 
 	l.base(t, "leave", nftables.ChainTypeNAT, nftables.ChainHookPostrouting, *nftables.ChainPriorityNATSource,
-		slices.Concat(relaySourceRules(ifs), mesh.leave, leaveRules(ifs, nats))...)
+		slices.Concat(relaySourceRules(ifs), mesh.leave, host.leave, leaveRules(ifs, nats))...)
 }
 
 // portRules translates connections to published ports. A port bound to one address takes precedence over the same port on all.

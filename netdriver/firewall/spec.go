@@ -72,6 +72,9 @@ type spec struct {
 	transit  transit  // what the host does not forward
 	metadata metadata // who may reach the cloud's metadata service
 
+	hostNetworks   []HostNetwork // their interfaces are in bridges too
+	matchesSockets bool          // the kernel takes rules that look at a packet's socket
+
 	outsideBlocked bool // see SetOutsideBlocked
 	obeysHost      bool // see ObeyHostFirewall
 }
@@ -95,14 +98,17 @@ func (sp spec) clone() spec {
 	return next
 }
 
+func (sp spec) hasNetworks() bool { return len(sp.bridges)+len(sp.hostNetworks) > 0 }
+
 func (sp spec) empty() bool {
-	return len(sp.bridges) == 0 && sp.guard.port == 0 && !sp.transit.isDropped() && !sp.guardsMetadata()
+	return !sp.hasNetworks() && sp.guard.port == 0 && !sp.transit.isDropped() && !sp.guardsMetadata()
 }
 
 func (sp spec) equal(o spec) bool {
 	return maps.EqualFunc(sp.bridges, o.bridges, Bridge.equal) &&
 		maps.EqualFunc(sp.ports, o.ports, slices.Equal[[]Port]) &&
 		slices.Equal(sp.barred, o.barred) && sp.outsideBlocked == o.outsideBlocked &&
+		slices.EqualFunc(sp.hostNetworks, o.hostNetworks, HostNetwork.equal) &&
 		sp.transit.equal(o.transit) && sp.metadata.equal(o.metadata) &&
 		sp.guard.port == o.guard.port && slices.Equal(sp.guard.members, o.guard.members) && sp.mesh.equal(o.mesh) && sp.quota.equal(o.quota)
 }

@@ -124,8 +124,11 @@ func diff(want, have []netip.Prefix) (missing, extra []netip.Prefix) {
 }
 
 // SetRoute adds or replaces a route in the main table.
-func (c *Conn) SetRoute(route Route) error {
-	r := &netlink.Route{LinkIndex: route.Index, Dst: toIPNet(route.To.Masked()), MTU: route.MTU}
+func (c *Conn) SetRoute(route Route) error { return c.SetRouteFrom(route, netip.Addr{}) }
+
+// SetRouteFrom is SetRoute with the source address that the route's packets get.
+func (c *Conn) SetRouteFrom(route Route, source netip.Addr) error {
+	r := &netlink.Route{LinkIndex: route.Index, Dst: toIPNet(route.To.Masked()), MTU: route.MTU, Src: source.AsSlice()}
 	// Some kernels forward IPv6 packets without regard to an MTU that is not locked.
 	r.MTULock = route.MTU > 0 && route.To.Addr().Is6() && !route.Via.IsValid()
 	if route.Via.IsValid() {
@@ -153,13 +156,28 @@ func (c *Conn) MainRoutes() ([]Route, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list routes: %w", err)
 	}
+	return readRoutes(routes), nil
+}
 
+// AllRoutes lists the routes of all tables that lead to a device or to an address of the host.
+func (c *Conn) AllRoutes() ([]Route, error) {
+	anyTable := &netlink.Route{Table: unix.RT_TABLE_UNSPEC}
+	routes, err := dump(func() ([]netlink.Route, error) {
+		return c.h.RouteListFiltered(netlink.FAMILY_ALL, anyTable, netlink.RT_FILTER_TABLE)
+	})
+	if err != nil {
+		return nil, fmt.Errorf("list routes: %w", err)
+	}
+	return readRoutes(slices.DeleteFunc(routes, func(r netlink.Route) bool { return r.Type != unix.RTN_UNICAST && r.Type != unix.RTN_LOCAL })), nil
+}
+
+func readRoutes(routes []netlink.Route) []Route {
 	list := make([]Route, len(routes))
 	for i, r := range routes {
 		via, _ := netip.AddrFromSlice(r.Gw)
 		list[i] = Route{Index: r.LinkIndex, To: fromIPNet(r.Dst), Via: via.Unmap(), MTU: r.MTU}
 	}
-	return list, nil
+	return list
 }
 
 // DefaultRoute returns the device and gateway of one family's default route in the main table. The index is 0 if there

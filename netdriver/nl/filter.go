@@ -19,6 +19,7 @@ const (
 	GuardFilter    Filter = iota + 1 // drops packets with a spoofed source
 	FastPathFilter                   // the fast path: forwards overlay packets past the bridge and the VXLAN device
 	NATFilter                        // translates between a container's address and that of its hidden gateway endpoint
+	HostFilter                       // passes packets between a container and the host's link into its overlay
 )
 
 // The fast path's filters on the host's own interface. They run after the administrator's filters.

@@ -205,7 +205,7 @@ func TestAddressesAndRoutes(t *testing.T) {
 	if out := netdrivertest.MustRun(t, "", "ip route"); !strings.Contains(out, "10.7.0.0/16 dev left scope link") {
 		t.Errorf("routes:\n%s", out)
 	}
-	if got, err := c.Routes(); err != nil || fmt.Sprint(got) != "[10.0.0.254/32 10.0.0.0/24 10.7.0.0/16]" {
+	if got, err := c.Routes(nil); err != nil || fmt.Sprint(got) != "[10.0.0.254/32 10.0.0.0/24 10.7.0.0/16]" {
 		t.Errorf("routes and gateways: %v, %v", got, err)
 	}
 

@@ -14,20 +14,22 @@ import (
 )
 
 // Routes returns the destinations and gateways in the main table, which address pools must avoid. It omits default
-// routes, IPv6 link-local, multicast and loopback prefixes, and the routes of the named links.
-func (c *Conn) Routes(except ...string) ([]netip.Prefix, error) {
+// routes, IPv6 link-local, multicast and loopback prefixes, and the routes of the links whose names except accepts. It may be nil.
+func (c *Conn) Routes(except func(link string) bool) ([]netip.Prefix, error) {
 	routes, err := dump(func() ([]netlink.Route, error) { return c.h.RouteList(nil, netlink.FAMILY_ALL) })
 	if err != nil {
 		return nil, err
 	}
 
-	for _, name := range except {
-		link, err := c.Link(name)
-		if err == nil {
-			routes = slices.DeleteFunc(routes, func(r netlink.Route) bool { return r.LinkIndex == link.Index })
-		} else if !errdefs.IsNotFound(err) {
-			return nil, err
-		}
+	if except != nil {
+		isExcepted := map[int]bool{}
+		routes = slices.DeleteFunc(routes, func(r netlink.Route) bool {
+			if _, isKnown := isExcepted[r.LinkIndex]; !isKnown && r.LinkIndex != 0 {
+				link, err := c.LinkAt(r.LinkIndex)
+				isExcepted[r.LinkIndex] = errdefs.IsNotFound(err) || except(link.Name) // a deleted link's routes are gone too
+			}
+			return isExcepted[r.LinkIndex]
+		})
 	}
 
 	var out []netip.Prefix

@@ -357,6 +357,9 @@ const (
 	fileDigits = 10 // of the network's ID
 )
 
+// Namespace returns the path of a network's namespace, which exists while the network has an endpoint on this host.
+func (d *Driver) Namespace(id netdriver.NetworkID) string { return d.file(id) }
+
 // file returns the path of the network's namespace. The name is the same on every host.
 func (d *Driver) file(id netdriver.NetworkID) string {
 	return filepath.Join(d.dir, filePrefix+string(id[:min(fileDigits, len(id))]))

@@ -96,7 +96,7 @@ func setSysctls(spec Spec) error {
 
 // isRouted reports whether the addresses have their connected routes.
 func isRouted(in *nl.Conn, addresses []netip.Prefix) (bool, error) {
-	routes, err := in.Routes()
+	routes, err := in.Routes(nil)
 	lost := func(p netip.Prefix) bool { return !p.IsSingleIP() && !slices.Contains(routes, p.Masked()) }
 	return !slices.ContainsFunc(addresses, lost), err
 }

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -172,4 +173,88 @@ volumes: {data: {}}
 		}
 		return nil
 	})
+}
+
+// TestHostOnDeployedNetwork has what BigBlueButton and Pelican need of their host.
+func TestHostOnDeployedNetwork(t *testing.T) {
+	t.Parallel()
+	l := lab.New(t)
+	h1, h2 := pair(t, l)
+	h1.MustMinictl("cluster", "update", "--encrypt")
+	h1.MustMinictl("network", "create", "-d", "overlay", "--attachable", "--subnet", "10.7.9.0/24", "plain")
+	h1.MustMinictl("run", "-d", "--name", "stranger", "--network", "plain", "--ip", "10.7.9.2", "httpd")
+	h2.MustRun("ip", "route", "add", "10.7.0.0/16", "via", h1.Addr().String())
+
+	p := newAppFolder(t, "p")
+	p.write("compose.yaml", ownAddressServer+`
+services:
+  front:
+    <<: *server
+    network_mode: host
+    healthcheck: {test: "wget -qO /dev/null http://10.7.7.1:81/hostname", interval: 100ms, retries: 600}
+    command: httpd -f -p 10.7.7.1:81 -h /etc
+  app:
+    <<: *server
+    depends_on: {front: {condition: service_healthy}}
+    networks: {default: {ipv4_address: 10.7.7.2}}
+    ports: ["10.7.7.1:80:80"]
+  db: {<<: *server, networks: {closed: {ipv4_address: 10.7.8.2}}}
+networks:
+  default: {ipam: {config: [subnet: 10.7.7.0/24]}}
+  closed: {internal: true, ipam: {config: [subnet: 10.7.8.0/24]}}
+`)
+	p.run(h1, 0, "minictl deploy")
+	in := func(service, script string) string { return inReplica(p, h1, service, script) }
+
+	wantReached := func() {
+		t.Helper()
+		wantMatch(t, "the host", fetch(t, h1, "http://10.7.7.2/cgi-bin/who"), `^10\.7\.7\.1\n$`)
+		wantMatch(t, "an internal network", fetch(t, h1, "http://10.7.8.2/cgi-bin/who"), `^10\.7\.8\.1\n$`)
+		for _, address := range []string{"10.7.7.2", "10.7.8.2", "10.7.7.1"} {
+			wantMatch(t, "the host's network", in("front", "timeout 60 wget -qO - http://"+address+"/large | wc -c"), `^3000000$`)
+		}
+		in("app", "timeout 60 wget -qO /dev/null http://10.7.7.1/large http://10.7.7.1:81/hostname")
+	}
+	wantReached()
+
+	const tryAll = `for a in 10.7.7.1:80 10.7.7.1:81 10.7.7.2:80 10.7.8.2:80; do (timeout 2 wget -SO /dev/null http://$a/ 2>&1 | grep HTTP/) & done; wait`
+	wantMatch(t, "another network", h1.MustMinictl("exec", "stranger", "sh", "-c", tryAll), `^$`)
+	wantMatch(t, "another machine", h2.MustMinictl("run", "--rm", "--network", "host", "busybox", "sh", "-c", tryAll), `^$`)
+	h2.MustRun("ip", "route", "delete", "10.7.0.0/16")
+	if out := h1.MustRun("ip", "route", "show", "table", "all"); strings.Contains(out, "10.7.9.") {
+		t.Errorf("the host is on a plain overlay:\n%s", out)
+	}
+	doctor := func() string {
+		out, _, _ := h1.Minictl("doctor") // the machine's own disk may be nearly full
+		return out
+	}
+	if out := doctor(); strings.Contains(out, "10.7.") || strings.Contains(out, "mh-") {
+		t.Errorf("doctor objects to the host's own routes:\n%s", out)
+	}
+
+	// A daemon finds running containers without the host's devices, as after an upgrade.
+	h1.KillDaemon()
+	wantMatch(t, "without a daemon", fetch(t, h1, "http://10.7.8.2/cgi-bin/who"), `^10\.7\.8\.1\n$`)
+	h1.MustRun("ip", "link", "delete", "mini_host")
+	h1.Daemon()
+	wantReached()
+
+	awaitGateways := func(want string) {
+		t.Helper()
+		l.Eventually(soon, func() error {
+			got := regexp.MustCompile(`10\.7\.\d+\.1\b`).FindAllString(h1.MustRun("ip", "-br", "address"), -1)
+			if slices.Sort(got); strings.Join(got, " ") != want {
+				return errf("the host has the gateways %q, want %q", got, want)
+			}
+			return nil
+		})
+	}
+	h1.MustRun("ip", "route", "add", "10.7.8.0/22", "via", h2.Addr().String())
+	awaitGateways("10.7.7.1")
+	wantMatch(t, "doctor", doctor(), `(?s)p_closed.*10\.7\.8\.0/22`)
+	h1.MustRun("ip", "route", "delete", "10.7.8.0/22")
+	awaitGateways("10.7.7.1 10.7.8.1")
+
+	p.run(h1, 0, "minictl compose down")
+	awaitGateways("")
 }

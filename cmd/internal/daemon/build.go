@@ -36,6 +36,7 @@ import (
 	"github.com/minictl/minictl/netdriver/bridge"
 	"github.com/minictl/minictl/netdriver/cni"
 	"github.com/minictl/minictl/netdriver/firewall"
+	"github.com/minictl/minictl/netdriver/hostlink"
 	"github.com/minictl/minictl/netdriver/ipvlan"
 	"github.com/minictl/minictl/netdriver/macvlan"
 	"github.com/minictl/minictl/netdriver/mesh"
@@ -101,6 +102,7 @@ func (d *daemon) build(ctx context.Context) error {
 		doctorHost{d.host.Engine.Inspector, d.host.Networks.Reader, d.host.Networks.Plugins, d.host.Networks.Attachments, d.cluster.Endpoints},
 		d.reporter())
 	d.survey.SetHostFirewall(d.hostFirewall())
+	d.survey.SetOffNetworks(d.host.HostAccess.Conflicts)
 	d.survey.SetTrial(d.newTrial(rt))
 	d.survey.SetEdge(doctorEdge{d.edge, d.edgeStatus()})
 
@@ -288,6 +290,7 @@ func (d *daemon) addNetworking(cfg *host.Config, fw *firewall.Firewall) {
 	}
 	d.overlay = overlay.New(overlay.Config{Log: d.log, NetnsDir: netnsDir})
 	cfg.Overlay = d.overlay
+	cfg.HostLink = hostlink.New(hostlink.Config{Firewall: fw, Namespace: d.overlay.Namespace})
 	cfg.WireGuard = wireGuard(d.cfg, d.log)
 	cfg.Plugins = remote.New(remote.Config{Log: d.log, Sockets: remote.SocketDir, Specs: remote.SpecDirs(), Sandboxes: dir, Barred: d.barPlugins})
 

@@ -22,6 +22,7 @@ import (
 	"github.com/minictl/minictl/netdriver/bridge"
 	"github.com/minictl/minictl/netdriver/fastpath"
 	"github.com/minictl/minictl/netdriver/firewall"
+	"github.com/minictl/minictl/netdriver/hostlink"
 	"github.com/minictl/minictl/netdriver/macvlan"
 	"github.com/minictl/minictl/netdriver/mesh"
 	"github.com/minictl/minictl/netdriver/nl"
@@ -152,6 +153,7 @@ func removeNetwork(ctx context.Context, cfg config.Config, log *slog.Logger) err
 		bridge.New(bridge.Config{Log: log, Firewall: fw}).Prune(ctx, nil),
 		macvlan.New(parentlink.Config{Log: log, Sandboxes: dir}).Prune(ctx, nil),
 		mesh.Prune(),
+		hostlink.Prune(),
 		fastpath.Prune(ctx),
 		fw.Sync(ctx), // with nothing desired, this deletes the table
 		fw.Close(),

@@ -1,11 +1,13 @@
 package daemon
 
 import (
+	"maps"
 	"net/netip"
 	"os"
 
 	"github.com/minictl/minictl/cmd/internal/host/network/ingress"
 	"github.com/minictl/minictl/dnsd"
+	"github.com/minictl/minictl/netdriver/hostlink"
 	"github.com/minictl/minictl/netdriver/nl"
 )
 
@@ -18,8 +20,8 @@ func routedPrefixes() ([]netip.Prefix, error) {
 	}
 	defer conn.Close()
 
-	// Leave out the ingress network's routes by their link, not by their prefix: the host's LAN may have the same prefix.
-	prefixes, err := conn.Routes(ingress.Link)
+	// Leave out the overlays' routes by their link, not by their prefix: the host's LAN may have the same prefix.
+	prefixes, err := conn.Routes(leadsToOverlay)
 	if err != nil {
 		return nil, err
 	}
@@ -45,12 +47,14 @@ func nameServerPrefixes() []netip.Prefix {
 	return prefixes
 }
 
-// interfaceAddresses returns this host's routable addresses by interface name, except for the ingress network's interface.
+// interfaceAddresses returns this host's routable addresses by interface name, except for those on overlays.
 func interfaceAddresses() (addrs map[string][]netip.Prefix, err error) {
 	err = nl.With(func(conn *nl.Conn) error {
 		addrs, err = conn.RoutableAddresses()
 		return err
 	})
-	delete(addrs, ingress.Link)
+	maps.DeleteFunc(addrs, func(link string, _ []netip.Prefix) bool { return leadsToOverlay(link) })
 	return addrs, err
 }
+
+func leadsToOverlay(link string) bool { return link == ingress.Link || hostlink.IsDevice(link) }

@@ -17,6 +17,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/network/directory"
 	"github.com/minictl/minictl/cmd/internal/host/network/discovery"
 	"github.com/minictl/minictl/cmd/internal/host/network/endpoints"
+	"github.com/minictl/minictl/cmd/internal/host/network/hostaccess"
 	"github.com/minictl/minictl/cmd/internal/host/network/ingress"
 	"github.com/minictl/minictl/cmd/internal/host/network/leases"
 	"github.com/minictl/minictl/cmd/internal/host/network/networks"
@@ -209,6 +210,14 @@ func (h *Host) buildEndpoints() {
 		UpdateProxy:    func(ctx context.Context, networks []string) error { return h.Edge.RecordsChanged(ctx, networks) },
 	})
 
+	h.HostAccess = hostaccess.New(hostaccess.Config{
+		Log:     h.log("hostaccess"),
+		Store:   cfg.LocalStore.Steady(),
+		Cluster: cfg.View,
+		Kernel:  cfg.HostLink,
+		Routes:  cfg.Routes,
+	})
+
 	h.Endpoints = endpoints.New(endpoints.Config{
 		Log:        h.log("endpoints"),
 		SandboxDir: filepath.Join(cfg.ExecRoot, "netns"),
@@ -227,6 +236,7 @@ func (h *Host) buildEndpoints() {
 		Sockets:    cfg.TCP,
 		Balancer:   cfg.Balancer,
 		Outside:    h.Outside,
+		HostAccess: h.HostAccess,
 		Admit:      h.Admission.Admit,
 	})
 }
@@ -260,6 +270,8 @@ func (h *Host) buildUpkeep() {
 		Routes:      cfg.Routes,
 		WatchRoutes: cfg.WatchRoutes,
 		WatchLinks:  cfg.WatchLinks.With(func(netdriver.EndpointID) {}),
+
+		RoutesChanged: h.HostAccess.Recheck,
 	})
 
 	h.Repairer = repair.New(repair.Config{
@@ -273,6 +285,7 @@ func (h *Host) buildUpkeep() {
 		Ingress:           h.Ingress,
 		UnlessTearingDown: h.Endpoints.UnlessTearingDown,
 		RetryPorts:        h.Ingress.Wake,
+		RecheckHostAccess: h.HostAccess.Recheck,
 		WatchRules:        cfg.WatchRules,
 		WatchLinks:        cfg.WatchLinks,
 		WatchPolicy:       cfg.WatchPolicy,

@@ -19,6 +19,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/network/departures"
 	"github.com/minictl/minictl/cmd/internal/host/network/discovery"
 	"github.com/minictl/minictl/cmd/internal/host/network/endpoints"
+	"github.com/minictl/minictl/cmd/internal/host/network/hostaccess"
 	"github.com/minictl/minictl/cmd/internal/host/network/hostfirewall"
 	"github.com/minictl/minictl/cmd/internal/host/network/ingress"
 	"github.com/minictl/minictl/cmd/internal/host/network/leases"
@@ -95,6 +96,7 @@ type Config struct {
 	Plugins   *remote.Plugins
 	Firewall  *firewall.Firewall
 	Mesh      ingress.Mesh
+	HostLink  hostaccess.Kernel
 	Balancer  Balancer
 	TCP       Sockets
 	Ports     *portmap.Allocator

@@ -21,6 +21,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/network/directory"
 	"github.com/minictl/minictl/cmd/internal/host/network/discovery"
 	"github.com/minictl/minictl/cmd/internal/host/network/endpoints"
+	"github.com/minictl/minictl/cmd/internal/host/network/hostaccess"
 	"github.com/minictl/minictl/cmd/internal/host/network/ingress"
 	"github.com/minictl/minictl/cmd/internal/host/network/leases"
 	"github.com/minictl/minictl/cmd/internal/host/network/networks"
@@ -57,6 +58,7 @@ type Host struct {
 	Reconciler *leases.Reconciler
 	DataPath   *datapath.DataPath
 	Repairer   *repair.Repairer
+	HostAccess *hostaccess.Access
 	Engine     *engine.Engine
 	Members    *members.Members
 	System     *sysinfo.System
@@ -117,6 +119,7 @@ func (h *Host) Restore(ctx context.Context) error {
 	h.background.Loop(h.DataPath.FollowTunnel)
 	h.background.Loop(h.Repairer.Run)
 	h.background.Loop(h.Repairer.ShareConnections)
+	h.background.Loop(h.HostAccess.Run)
 	h.background.Loop(h.Outside.Follow)
 	h.background.Loop(h.Names.Run)
 	h.background.Loop(h.Departures.Run)
@@ -172,6 +175,7 @@ func (h *Host) sweep(ctx context.Context) error {
 	h.Engine.Restorer.Sweep(ctx)
 	h.Endpoints.SweepSandboxes()
 	h.Networks.Attachments.Sweep(ctx)
+	h.HostAccess.Restored(ctx)
 	if err := h.cfg.Firewall.Sync(ctx); err != nil {
 		return fmt.Errorf("write the firewall's rules: %w", err)
 	}

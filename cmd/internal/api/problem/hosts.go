@@ -121,6 +121,14 @@ var (
 		Remedy:   "Recreate the network with another `--subnet`.",
 	})
 
+	HostOffNetwork = declare(Hosts, Problem{
+		Code:     "host-off-network",
+		Severity: api.SeverityNote,
+		Headline: "A host's programs do not reach its containers on {network}",
+		Meaning:  "The network's subnet overlaps a route that the host needs.",
+		Remedy:   "Recreate the network with another subnet, if they have to.",
+	})
+
 	HostWarning = declare(Hosts, Problem{
 		Code:     "host-warning",
 		Severity: api.SeverityWarning,

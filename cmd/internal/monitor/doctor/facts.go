@@ -25,6 +25,7 @@ func (f Facts) Between(a, b string) Facts {
 	for _, h := range f.Hosts {
 		if h.Name == a || h.Name == b {
 			h.ClockOffset, h.NoForward, h.Obstacles, h.NoLeader, h.Overlaps, h.Plugins = 0, false, nil, false, nil, nil
+			h.OffNetworks = nil
 			h.Transit, h.MetadataRefusals = nil, nil
 			out.Hosts = append(out.Hosts, h)
 		}
@@ -55,12 +56,13 @@ type Host struct {
 
 	// ClockOffset is how far the host's clock is ahead of the asking host's.
 	ClockOffset time.Duration `json:"ahead,omitempty"`
-	NoForward   bool          `json:"noForward,omitempty"` // net.ipv4.ip_forward is off
-	Refusals    []Refusal     `json:"refusals,omitempty"`  // cluster ports that its firewall blocks
-	Obstacles   []Obstacle    `json:"obstacles,omitempty"` // container traffic that its firewall blocks
-	NoLeader    bool          `json:"undecided,omitempty"` // it has no contact with a leader
-	Overlaps    []Overlap     `json:"overlaps,omitempty"`  // networks that hide one of its routes
-	NoTunnel    string        `json:"noTunnel,omitempty"`  // on the wire, the Code of problem.KernelModule or TunnelPortInUse
+	NoForward   bool          `json:"noForward,omitempty"`   // net.ipv4.ip_forward is off
+	Refusals    []Refusal     `json:"refusals,omitempty"`    // cluster ports that its firewall blocks
+	Obstacles   []Obstacle    `json:"obstacles,omitempty"`   // container traffic that its firewall blocks
+	NoLeader    bool          `json:"undecided,omitempty"`   // it has no contact with a leader
+	Overlaps    []Overlap     `json:"overlaps,omitempty"`    // networks that hide one of its routes
+	OffNetworks []Overlap     `json:"offNetworks,omitempty"` // networks with one interface that the host itself stays off
+	NoTunnel    string        `json:"noTunnel,omitempty"`    // on the wire, the Code of problem.KernelModule or TunnelPortInUse
 
 	Transit          []Transit         `json:"transit,omitempty"`          // other machines' packets that it has dropped in the last minutes
 	MetadataRefusals []MetadataRefusal `json:"metadataRefusals,omitempty"` // in the last minutes

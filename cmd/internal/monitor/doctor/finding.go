@@ -221,6 +221,9 @@ func (h Host) findings(reportLeader bool) []api.Finding {
 	for _, o := range h.Overlaps {
 		out = append(out, o.finding(h.Name))
 	}
+	for _, o := range h.OffNetworks {
+		out = append(out, o.hostOffFinding(h.Name))
+	}
 	for _, network := range slices.Sorted(maps.Keys(h.Plugins)) {
 		out = append(out, h.pluginDown(network))
 	}

@@ -24,3 +24,12 @@ func (o Overlap) finding(host string) api.Finding {
 	f.Cause = fmt.Sprintf("Network %s (%s) overlaps the route to %s on %s: %s.", o.Network, o.Subnet, o.Route, host, effect)
 	return f
 }
+
+func (o Overlap) hostOffFinding(host string) api.Finding {
+	return problem.HostOffNetwork.New(o.Network+" on "+host, api.Finding{
+		Hosts: []string{host},
+		Cause: fmt.Sprintf("Programs on %s do not reach the containers on %s (%s), and that host lacks the gateway's address, because it needs %s elsewhere.",
+			host, o.Network, o.Subnet, o.Route),
+		Advice: fmt.Sprintf("If they have to, recreate the network %s with another subnet.", o.Network),
+	})
+}

@@ -45,6 +45,9 @@ func (h Host) FromWorker(known Host) Host {
 	for _, o := range untrusted.First(h.Overlaps, maxProblems) {
 		out.Overlaps = append(out.Overlaps, Overlap{word(o.Network), o.Subnet, o.Route})
 	}
+	for _, o := range untrusted.First(h.OffNetworks, maxProblems) {
+		out.OffNetworks = append(out.OffNetworks, Overlap{word(o.Network), o.Subnet, o.Route})
+	}
 	for _, t := range untrusted.First(h.Transit, maxProblems) {
 		out.Transit = append(out.Transit, Transit{word(t.From), word(t.To), t.IPv6})
 	}

@@ -108,7 +108,7 @@ func onlyAddress(all []net.Interface, _ error) string {
 	return found
 }
 
-var containersBridge = regexp.MustCompile(`^(mini0|mini_gwbridge|docker0|docker_gwbridge|br-[0-9a-f]{12})$`)
+var containersBridge = regexp.MustCompile(`^(mini0|mini_gwbridge|mini_host|docker0|docker_gwbridge|br-[0-9a-f]{12})$`)
 
 func interfaceNames() string {
 	all, err := net.Interfaces()

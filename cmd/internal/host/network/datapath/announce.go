@@ -13,6 +13,7 @@ func (dp *DataPath) FollowRoutes(ctx context.Context) {
 	dp.cfg.WatchRoutes.Follow(ctx, dp.cfg.Log, "routes", func() {
 		dp.AnnounceRoutes()
 		dp.cfg.Ingress.RoutesChanged()
+		dp.cfg.RoutesChanged()
 	})
 }
 

@@ -60,7 +60,10 @@ type Config struct {
 	Tunnel     *Tunnel
 
 	// Routes returns the prefixes that this host routes elsewhere.
-	Routes      func() ([]netip.Prefix, error)
+	Routes func() ([]netip.Prefix, error)
+	// RoutesChanged is told when the host's routes have changed. It does not block.
+	RoutesChanged func()
+
 	WatchRoutes background.Watch
 	WatchLinks  background.Watch
 }

@@ -95,6 +95,9 @@ func (ch *change) save() {
 		ch.e.cfg.Log.Error("write a container's rules for services", "container", ch.c.ID, "err", err)
 	}
 	ch.e.cfg.Backends.UpdateNeighbours(ch.e.cfg.Background.Context(), ch.c, slices.Concat(ch.created, ch.obsolete))
+	if err := ch.e.cfg.HostAccess.Update(ch.e.cfg.Background.Context(), &ch.spec, ch.current); err != nil {
+		ch.e.cfg.Log.Error("let the host reach a container", "container", ch.c.ID, "err", err)
+	}
 }
 
 func (ch *change) index(p *endpointPlan) int {

@@ -15,6 +15,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/network/backends"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/host/network/discovery"
+	"github.com/minictl/minictl/cmd/internal/host/network/hostaccess"
 	"github.com/minictl/minictl/cmd/internal/host/network/leases"
 	"github.com/minictl/minictl/cmd/internal/host/network/networks"
 	"github.com/minictl/minictl/cmd/internal/host/network/outside"
@@ -61,6 +62,7 @@ type Config struct {
 	Sockets    Sockets
 	Balancer   Balancer
 	Outside    *outside.Block
+	HostAccess *hostaccess.Access
 
 	// Admit refuses a container, by its name, on a network that is closed to it.
 	Admit func(ctx context.Context, n *catalog.Network, container string) error

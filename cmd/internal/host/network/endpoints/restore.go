@@ -16,7 +16,7 @@ import (
 func (e *Endpoints) Restore(ctx context.Context, c *inventory.Container, task *ctrd.Task) error {
 	spec, st := c.Spec(), c.Status()
 	if spec.HostConfig.NetworkMode.IsContainer() {
-		return nil
+		return e.cfg.HostAccess.Update(ctx, &spec, nil)
 	}
 
 	sb := netdriver.Sandbox{ID: c.ID, Path: st.SandboxPath}
@@ -47,6 +47,8 @@ func (e *Endpoints) Restore(ctx context.Context, c *inventory.Container, task *c
 	if e.cfg.Names.NeedsResolver(&spec, now) && task != nil {
 		errs = append(errs, e.cfg.Names.Resume(ctx, c, task, st.SandboxPath))
 	}
+
+	errs = append(errs, e.cfg.HostAccess.Update(ctx, &spec, now))
 
 	e.cfg.Announcer.Publish(ctx, e.cfg.Announcer.Records(&spec, now, st.Serves), nil)
 	return errors.Join(errs...)

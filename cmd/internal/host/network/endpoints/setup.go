@@ -44,7 +44,24 @@ func (e *Endpoints) Prepare(ctx context.Context, c *inventory.Container, u *undo
 			return nil, err
 		}
 	}
+	s.prepareHostAccess(ctx, u)
 	return s, e.cfg.Names.WriteFiles(&s.spec, nil)
+}
+
+// prepareHostAccess only logs a failure. Commit tries again, and warns.
+func (s *Setup) prepareHostAccess(ctx context.Context, u *undo.Steps) {
+	var networkIDs []string
+	for _, p := range s.plans {
+		if p.network.Global() {
+			networkIDs = append(networkIDs, p.network.ID)
+		}
+	}
+
+	cfg := &s.e.cfg
+	u.Add(func(ctx context.Context) { cfg.HostAccess.Remove(ctx, s.spec.ID) })
+	if err := cfg.HostAccess.Prepare(ctx, &s.spec, networkIDs); err != nil {
+		cfg.Log.Warn("give the host its gateway addresses", "container", s.spec.ID, "err", err)
+	}
 }
 
 // Netns returns the path of the container's network namespace, or "" for the host's.
@@ -155,6 +172,12 @@ func (s *Setup) Commit(ctx context.Context, u *undo.Steps) (warnings []string) {
 		warnings = append(warnings, "the container does not reach services by their addresses: "+err.Error())
 	}
 	cfg.Backends.UpdateNeighbours(ctx, c, s.endpoints)
+
+	u.Add(func(ctx context.Context) { cfg.HostAccess.Remove(ctx, c.ID) }) // before its addresses are free again
+	if err := cfg.HostAccess.Update(ctx, &s.spec, s.endpoints); err != nil {
+		cfg.Log.Error("let the host reach a container", "container", c.ID, "err", err)
+		warnings = append(warnings, "the host does not reach the container by its addresses: "+err.Error())
+	}
 
 	for _, ep := range s.endpoints {
 		if ep.PortsUnconfirmed {

@@ -22,6 +22,7 @@ func (e *Endpoints) Teardown(ctx context.Context, c *inventory.Container) (left 
 	e.cfg.Names.Stop(c)
 	failpoint.Reach("leave")
 	e.cfg.Backends.Exited(ctx, c)
+	e.cfg.HostAccess.Remove(ctx, c.ID)
 	failpoint.Reach("leave-told")
 
 	// Deleting all interfaces at once is faster than leaving each to its driver. But CNI plugins expect their

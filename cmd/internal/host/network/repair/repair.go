@@ -47,6 +47,8 @@ type Config struct {
 	UnlessTearingDown func(fn func())
 	// RetryPorts triggers another attempt to open the services' ports that were in use. It does not block.
 	RetryPorts func()
+	// RecheckHostAccess triggers the repair of the host's addresses and links on overlays. It does not block.
+	RecheckHostAccess func()
 
 	WatchRules  background.Watch // the host's packet rules, whoever writes them
 	WatchPolicy background.Watch // its routing rules
@@ -186,6 +188,7 @@ func (rp *Repairer) repair(ctx context.Context) {
 	rp.repairFailed(ctx, "rules for forwarding", rp.cfg.Firewall.UpdateTransit(ctx))
 	rp.cfg.UnlessTearingDown(func() { rp.repairOverlays(ctx) }) // else the next round does it
 	rp.repairBridges(ctx)
+	rp.cfg.RecheckHostAccess()
 	rp.repairServices(ctx)
 	rp.repairPorts(ctx)
 	rp.FindBlocks(ctx)

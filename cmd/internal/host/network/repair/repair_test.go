@@ -53,6 +53,7 @@ func TestRepairTick(t *testing.T) {
 		log, tearingDown := slog.New(slog.DiscardHandler), new(atomic.Bool)
 		e := New(Config{
 			Log: log, Catalog: catalog.New(catalog.Config{}), Overlay: o, Firewall: firewall.New(log), Balancer: intact{}, Ingress: intact{},
+			RecheckHostAccess: func() {},
 			UnlessTearingDown: func(fn func()) {
 				if !tearingDown.Load() {
 					fn()

@@ -56,6 +56,11 @@ func (s *Survey) hostAmong(ctx context.Context, self cluster.Node, others []neti
 		h.Fault = err.Error()
 	}
 	h.Overlaps = s.overlaps(ctx, self.Routes)
+	if s.offNetworks != nil {
+		for _, c := range s.offNetworks() {
+			h.OffNetworks = append(h.OffNetworks, doctor.Overlap{Network: c.Network, Subnet: c.Subnet, Route: c.Route})
+		}
+	}
 	h.MetadataRefusals = s.metadataRefusals()
 
 	dropped, err := s.rules.DroppedTransit()

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cluster/network/rpc"
+	"github.com/minictl/minictl/netdriver/hostlink"
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/network/transport"
@@ -63,7 +64,8 @@ type Survey struct {
 	trial      TrialFunc              // nil on a witness
 	status     atomic.Pointer[Status] // set after the members may have begun to call
 
-	hostFirewall HostFirewall // nil on a witness
+	hostFirewall HostFirewall               // nil on a witness
+	offNetworks  func() []hostlink.Conflict // nil on a witness
 
 	port, tunnelPort probe.Port // in the host's namespace, and in the tunnel's
 
@@ -87,6 +89,9 @@ func New(log *slog.Logger, rules Rules, c Cluster, peers Peers, tunnels Tunnels,
 		now: time.Now, watches: map[cluster.NodeID]int{}, known: map[string]doctor.Host{},
 	}
 }
+
+// SetOffNetworks says how to list the networks that this host stays off. It must be called before the first survey.
+func (s *Survey) SetOffNetworks(list func() []hostlink.Conflict) { s.offNetworks = list }
 
 // surveyTime bounds one host's survey.
 const surveyTime = 15 * time.Second
