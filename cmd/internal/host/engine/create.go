@@ -16,6 +16,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/host/network/discovery"
 	"github.com/minictl/minictl/cmd/internal/host/network/endpoints"
 	"github.com/minictl/minictl/cmd/internal/host/network/leases"
@@ -41,6 +42,7 @@ type Creator struct {
 	state      *state.DB
 	containers *inventory.Inventory
 	volumes    *volumes.Volumes
+	catalog    *catalog.Catalog
 	leases     *leases.Leases
 	ports      *ports.Ports
 	names      *discovery.Names
@@ -61,6 +63,7 @@ func newCreator(cfg Config, mounter *mounter) *Creator {
 		state:      cfg.State,
 		containers: cfg.Containers,
 		volumes:    cfg.Volumes,
+		catalog:    cfg.Catalog,
 		leases:     cfg.Leases,
 		ports:      cfg.Ports,
 		names:      cfg.Names,
@@ -90,6 +93,9 @@ func (cr *Creator) ContainerCreate(
 	}
 
 	if err := pickOCI(spec.HostConfig, cr.runtime.OCIRuntimes(ctx)); err != nil {
+		return resp, err
+	}
+	if err := cr.catalog.Pin(ctx, spec); err != nil {
 		return resp, err
 	}
 	if o.FlatReadOnly {

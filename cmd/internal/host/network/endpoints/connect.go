@@ -38,10 +38,8 @@ func (e *Endpoints) NetworkConnect(ctx context.Context, ref string, req network.
 		return err
 	}
 
-	set := req.EndpointConfig
-	if set == nil {
-		set = &network.EndpointSettings{}
-	}
+	set := cmp.Or(req.EndpointConfig, &network.EndpointSettings{}).Copy()
+	set.NetworkID = n.ID
 
 	if err := checkEndpointSettings(n.Name, set); err != nil {
 		return err
@@ -74,6 +72,9 @@ func (e *Endpoints) NetworkConnect(ctx context.Context, ref string, req network.
 
 	next := old
 	key = cmp.Or(key, n.Name)
+	if !connected && old.Networks[key] != nil { // another network of the same name
+		key = n.ID
+	}
 	next.Networks, next.NetworkOrder = maps.Clone(old.Networks), slices.Clone(old.NetworkOrder)
 	if next.Networks == nil {
 		next.Networks = map[string]*network.EndpointSettings{}
@@ -121,7 +122,7 @@ func (e *Endpoints) keyOf(ctx context.Context, s *container.Spec, n *catalog.Net
 		return "", false
 	}
 	for key := range s.Networks {
-		if o, err := catalog.Pick(all, key); err == nil && o.ID == n.ID {
+		if o, err := catalog.PickFor(all, s, key); err == nil && o.ID == n.ID {
 			return key, true
 		}
 	}
@@ -160,7 +161,7 @@ func (e *Endpoints) changeNetworks(
 			if slices.Contains(container.StaticAddresses(next.Networks[key]), a) {
 				continue
 			}
-			if n, err := e.cfg.Catalog.Find(ctx, key); err == nil {
+			if n, err := e.cfg.Catalog.FindFor(ctx, old, key); err == nil {
 				e.cfg.Leases.DropRequest(ctx, n, a, c.ID)
 			}
 		}
@@ -177,19 +178,15 @@ func (e *Endpoints) saveNetworks(c *inventory.Container, s *container.Spec) erro
 	return nil
 }
 
-// NetworkDisconnect removes an endpoint. With force it also removes one whose container or network is gone.
+// NetworkDisconnect removes an endpoint, also from a network that is gone. With force it also removes one whose container is gone.
 func (e *Endpoints) NetworkDisconnect(ctx context.Context, ref string, req network.DisconnectRequest) error {
-	n, nerr := e.cfg.Catalog.Find(ctx, ref)
-	if nerr != nil && (!req.Force || !errdefs.IsNotFound(nerr)) {
-		return nerr
-	}
-
 	c, err := e.cfg.Containers.Find(req.Container)
-	if errdefs.IsNotFound(err) && req.Force && nerr == nil {
-		return e.disconnectGone(ctx, n, req.Container)
-	}
 	if err != nil {
-		return err
+		n, networkErr := e.cfg.Catalog.Find(ctx, ref)
+		if errdefs.IsNotFound(err) && req.Force && networkErr == nil {
+			return e.disconnectGone(ctx, n, req.Container)
+		}
+		return cmp.Or(networkErr, err)
 	}
 
 	c.Op.Lock()
@@ -200,19 +197,9 @@ func (e *Endpoints) NetworkDisconnect(ctx context.Context, ref string, req netwo
 	}
 
 	old := c.Spec()
-	key, ok := ref, old.Networks[ref] != nil
-	if nerr == nil {
-		if old.HostConfig.NetworkMode.IsHost() && n.Driver == netdriver.TypeHost {
-			return apierror.Invalid("container cannot be disconnected from host network or connected to host network")
-		}
-		key, ok = e.keyOf(ctx, &old, n)
-	}
-	if !ok && nerr != nil {
-		return nerr
-	}
-
-	if !ok {
-		return apierror.Conflict("container %s is not connected to the network %s", c.ID, n.Name)
+	key, n, err := e.findConnected(ctx, &old, ref)
+	if err != nil {
+		return err
 	}
 
 	next := old
@@ -223,10 +210,36 @@ func (e *Endpoints) NetworkDisconnect(ctx context.Context, ref string, req netwo
 	if err := e.changeNetworks(ctx, c, &old, &next, running, func(*undo.Steps) error { return nil }); err != nil {
 		return err
 	}
-	if !running && nerr == nil {
+	if !running && n != nil {
 		e.cfg.Networks.Events.PublishEndpoint(n, events.ActionDisconnect, c.ID)
 	}
 	return nil
+}
+
+// findConnected returns the key of one of a container's networks, and the network, which is nil if it has been removed.
+func (e *Endpoints) findConnected(ctx context.Context, s *container.Spec, ref string) (key string, n *catalog.Network, err error) {
+	i := slices.IndexFunc(s.NetworkOrder, func(key string) bool {
+		return key == ref || s.Networks[key] != nil && s.Networks[key].NetworkID == ref
+	})
+	if i >= 0 {
+		n, err = e.cfg.Catalog.FindFor(ctx, s, s.NetworkOrder[i])
+		if errdefs.IsNotFound(err) {
+			return s.NetworkOrder[i], nil, nil
+		}
+		return s.NetworkOrder[i], n, err
+	}
+
+	if n, err = e.cfg.Catalog.Find(ctx, ref); err != nil {
+		return "", nil, err
+	}
+	if s.HostConfig.NetworkMode.IsHost() && n.Driver == netdriver.TypeHost {
+		return "", nil, apierror.Invalid("container cannot be disconnected from host network or connected to host network")
+	}
+	key, isConnected := e.keyOf(ctx, s, n)
+	if !isConnected {
+		return "", nil, apierror.Conflict("container %s is not connected to the network %s", s.ID, n.Name)
+	}
+	return key, n, nil
 }
 
 // disconnectGone removes the lease and the record that a vanished container left on a network.

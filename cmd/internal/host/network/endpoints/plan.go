@@ -57,7 +57,7 @@ func (e *Endpoints) plan(ctx context.Context, spec *container.Spec, have []state
 	var all []*catalog.Network
 	err := e.cfg.Catalog.Look(ctx, func(known []*catalog.Network) error {
 		for _, key := range spec.NetworkOrder {
-			if _, err := catalog.Pick(known, key); err != nil {
+			if _, err := catalog.PickFor(known, spec, key); err != nil {
 				return err
 			}
 		}
@@ -138,7 +138,7 @@ func (e *Endpoints) requested(
 ) ([]endpointPlan, error) {
 	var out []endpointPlan
 	for _, key := range spec.NetworkOrder {
-		n, err := catalog.Pick(all, key)
+		n, err := catalog.PickFor(all, spec, key)
 		if err != nil {
 			return nil, err
 		}

@@ -424,7 +424,7 @@ func (l *Leases) usesOf(c state.Container, all []*catalog.Network) map[string]ma
 	}
 
 	for key, set := range c.Spec.Networks {
-		n, err := catalog.Pick(all, key)
+		n, err := catalog.PickFor(all, &c.Spec, key)
 		if err != nil || n.IPAM != "" {
 			continue
 		}

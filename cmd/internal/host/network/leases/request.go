@@ -26,7 +26,7 @@ func (l *Leases) Request(ctx context.Context, spec *container.Spec, key string, 
 	if len(asked) == 0 {
 		return nil
 	}
-	n, err := l.cfg.Networks.Find(ctx, key)
+	n, err := l.cfg.Networks.FindFor(ctx, spec, key)
 	if errdefs.IsNotFound(err) {
 		return nil // docker reports an unknown network at the start
 	}
@@ -65,7 +65,7 @@ func (l *Leases) Request(ctx context.Context, spec *container.Spec, key string, 
 func (l *Leases) DropRequests(ctx context.Context, spec *container.Spec) {
 	for key, set := range spec.Networks {
 		for _, a := range container.StaticAddresses(set) {
-			if n, err := l.cfg.Networks.Find(ctx, key); err == nil {
+			if n, err := l.cfg.Networks.FindFor(ctx, spec, key); err == nil {
 				l.DropRequest(ctx, n, a, spec.ID)
 			}
 		}
