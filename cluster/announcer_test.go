@@ -23,7 +23,7 @@ func routesOf(h *host, id NodeID) string {
 func TestRoutesReachEveryHost(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		alone := newHost(t, "alone")
-		alone.Announcer.SetRoutes([]netip.Prefix{netip.MustParsePrefix("10.9.0.0/16")})
+		alone.Announcer.SetRoutes([]netip.Prefix{netip.MustParsePrefix("10.9.0.0/16")}, nil)
 		if got := routesOf(alone, alone.View.Self().ID); got != `["10.9.0.0/16"]` {
 			t.Errorf("alone: %s", got)
 		}
@@ -36,7 +36,7 @@ func TestRoutesReachEveryHost(t *testing.T) {
 
 		for i, want := range []string{`["10.1.0.0/16","10.2.0.0/16"]`, `["10.3.0.0/16"]`, `null`} {
 			kept := slices.Clone(lists[i])
-			b.Announcer.SetRoutes(lists[i])
+			b.Announcer.SetRoutes(lists[i], nil)
 			if !slices.Equal(kept, lists[i]) {
 				t.Error("the caller's list was changed")
 			}
@@ -51,7 +51,7 @@ func TestRoutesReachEveryHost(t *testing.T) {
 			return rev
 		}
 		before := rev()
-		b.Announcer.SetRoutes(nil)
+		b.Announcer.SetRoutes(nil, nil)
 		if after := rev(); after != before {
 			t.Errorf("the same routes cost %d revisions", after-before)
 		}

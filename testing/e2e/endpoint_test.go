@@ -463,3 +463,41 @@ func TestRoutesOfEveryHost(t *testing.T) {
 		wantMatch(t, "the gateway bridge of "+h.Name(), h.MustMinictl("network", "inspect", "-f", "{{(index .IPAM.Config 0).Subnet}}", "mini_gwbridge"), `^172\.`)
 	}
 }
+
+// TestBridgeOfAnotherHost creates overlays on host1 that have the subnet or the name of a bridge on host2.
+func TestBridgeOfAnotherHost(t *testing.T) {
+	t.Parallel()
+	l := lab.New(t)
+	h1, h2 := pair(t, l)
+	h2.MustMinictl("network", "create", "--subnet", "10.0.0.0/22", "proxy")
+	h2.MustMinictl("run", "-d", "--name", "site", "--network", "proxy", "--ip", "10.0.0.9", "httpd")
+
+	l.Eventually(soon, func() error { // until host1 has heard of the bridge
+		h1.MustMinictl("network", "create", "-d", "overlay", "chosen")
+		got := h1.MustMinictl("network", "inspect", "-f", "{{(index .IPAM.Config 0).Subnet}}", "chosen")
+		h1.MustMinictl("network", "rm", "chosen")
+		if got != "10.0.4.0/24\n" {
+			return errf("a new overlay has %s", got)
+		}
+		return nil
+	})
+	h1.MustMinictl("network", "create", "-d", "overlay", "--subnet", "10.0.0.0/24", "given")
+	fails(t, h2, 1, `both proxy and given, because their subnets overlap`, "network", "connect", "given", "site")
+
+	id := strings.TrimSpace(h1.MustMinictl("network", "create", "-d", "overlay", "--subnet", "10.7.7.0/24", "proxy"))
+	h2.MustMinictl("run", "-d", "--name", "late", "--network", id, "httpd")
+	fails(t, h2, 1, `network proxy is ambiguous`, "create", "--network", "proxy", "httpd")
+	h2.MustMinictl("run", "-d", "--name", "connected", "httpd")
+	h2.MustMinictl("network", "connect", id, "connected")
+	h2.MustMinictl("restart", "-t", "0", "site", "connected")
+	wantMatch(t, "the bridge's container", h2.MustMinictl("exec", "site", "ip", "address"), `inet 10\.0\.0\.9/22`)
+	wantMatch(t, "the overlay's container", h2.MustMinictl("exec", "connected", "ip", "address"), `inet 10\.7\.7\.`)
+	h2.MustMinictl("network", "disconnect", "proxy", "connected")
+
+	h2.MustMinictl("network", "create", "gone")
+	h2.MustMinictl("create", "--name", "stopped", "--network", "gone", "httpd")
+	h2.MustMinictl("network", "rm", "gone")
+	h2.MustMinictl("network", "disconnect", "gone", "stopped")
+	fails(t, h2, 1, `network gone not found`, "network", "disconnect", "gone", "stopped")
+	h2.MustMinictl("start", "stopped")
+}

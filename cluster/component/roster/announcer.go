@@ -80,10 +80,10 @@ func (a *Announcer) SetDevices(names []string) {
 	}
 }
 
-// SetRoutes announces the prefixes that this host routes elsewhere. It does not wait for the store.
-func (a *Announcer) SetRoutes(routes []netip.Prefix) {
-	routes = node.MergeRoutes(routes)
-	changed := a.env.Local.SetSelf(func(self *node.Node) { self.Routes = routes })
+// SetRoutes announces the prefixes that this host routes elsewhere, and the subnets of its own networks. It does not wait for the store.
+func (a *Announcer) SetRoutes(routes, subnets []netip.Prefix) {
+	routes, subnets = node.MergeRoutes(routes), node.MergeRoutes(subnets)
+	changed := a.env.Local.SetSelf(func(self *node.Node) { self.Routes, self.Subnets = routes, subnets })
 	if changed {
 		a.Announce()
 	}

@@ -59,6 +59,8 @@ type Node struct {
 	Devices []string `json:"devices,omitempty"`
 	// Routes are the prefixes that the host routes elsewhere, condensed by MergeRoutes. No network may use them.
 	Routes []netip.Prefix `json:"routes,omitempty"`
+	// Subnets are those of the host's own networks, condensed likewise. The cluster's networks avoid them, but other hosts' need not.
+	Subnets []netip.Prefix `json:"subnets,omitempty"`
 }
 
 // Member is a node and its current status as seen from this host.
@@ -75,10 +77,10 @@ type Member struct {
 
 // Equal reports whether two records are the same.
 func (n Node) Equal(o Node) bool {
-	// Routes are compared separately, because DeepEqual tells an empty slice from a nil one.
-	routes := slices.Equal(n.Routes, o.Routes)
-	n.Routes, o.Routes = nil, nil
-	return routes && reflect.DeepEqual(n, o)
+	// These are compared separately, because DeepEqual tells an empty slice from a nil one.
+	samePrefixes := slices.Equal(n.Routes, o.Routes) && slices.Equal(n.Subnets, o.Subnets)
+	n.Routes, o.Routes, n.Subnets, o.Subnets = nil, nil, nil, nil
+	return samePrefixes && reflect.DeepEqual(n, o)
 }
 
 // LocalAddr returns the address that the host listens on.

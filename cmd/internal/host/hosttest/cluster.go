@@ -56,7 +56,7 @@ func (c *Cluster) SetMTU(int)                            {}
 func (c *Cluster) CaughtUp(context.Context) error        { return nil }
 func (c *Cluster) Records(string) []cluster.Owned        { return slices.Clone(c.Remote) }
 func (c *Cluster) Own() []cluster.Record                 { return slices.Clone(c.Published) }
-func (c *Cluster) SetRoutes([]netip.Prefix)              {}
+func (c *Cluster) SetRoutes(_, _ []netip.Prefix)         {}
 func (c *Cluster) Synced(context.Context) error          { return nil }
 func (c *Cluster) Settled(context.Context, string) error { return nil }
 

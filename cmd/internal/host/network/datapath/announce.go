@@ -18,7 +18,7 @@ func (dp *DataPath) FollowRoutes(ctx context.Context) {
 }
 
 // AnnounceRoutes tells the cluster the prefixes that this host has routes to, so that new subnets avoid them. Subnets
-// of local networks are omitted, since every host has the same ones. A prefix that overlaps the ingress network, and so
+// of local networks are told apart, since hosts may have the same ones. A prefix that overlaps the ingress network, and so
 // keeps this host off that network, is always announced.
 func (dp *DataPath) AnnounceRoutes() {
 	routes, err := dp.cfg.Routes()
@@ -26,18 +26,20 @@ func (dp *DataPath) AnnounceRoutes() {
 		dp.cfg.Log.Warn("list this host's routes", "err", err)
 		return
 	}
-	own := map[netip.Prefix]bool{}
+	var own []netip.Prefix
 	for _, n := range dp.cfg.Catalog.Local() {
 		for _, s := range n.Subnets {
-			own[s.Prefix.Masked()] = true
+			if s.Prefix.Bits() > 0 { // a plugin's network may have no subnet
+				own = append(own, s.Prefix.Masked())
+			}
 		}
 	}
 
-	routes = slices.DeleteFunc(routes, func(p netip.Prefix) bool { return own[p.Masked()] })
+	routes = slices.DeleteFunc(routes, func(p netip.Prefix) bool { return slices.Contains(own, p.Masked()) })
 	if hidden := dp.cfg.Ingress.Hidden(); hidden.IsValid() {
 		routes = append(routes, hidden)
 	}
-	dp.cfg.Announcer.SetRoutes(routes)
+	dp.cfg.Announcer.SetRoutes(routes, own)
 }
 
 // FollowMTU announces the data path's MTU whenever links change, until ctx ends.

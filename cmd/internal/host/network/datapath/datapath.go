@@ -33,7 +33,7 @@ type Cluster interface {
 
 // Announcer tells the other members about this host.
 type Announcer interface {
-	SetRoutes(routes []netip.Prefix)
+	SetRoutes(routes, subnets []netip.Prefix)
 	SetMTU(mtu int)
 }
 

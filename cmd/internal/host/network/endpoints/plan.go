@@ -180,7 +180,26 @@ func (e *Endpoints) requested(
 		}
 		out = append(out, p)
 	}
-	return out, nil
+	return out, checkOverlap(out)
+}
+
+// checkOverlap refuses a new endpoint whose subnet overlaps that of another, since the container would reach only one of the networks.
+// An overlay may have been created on a host that did not know this host's bridges.
+func checkOverlap(plans []endpointPlan) error {
+	for i, a := range plans {
+		for _, b := range plans[:i] {
+			if a.have != nil && b.have != nil || a.network.Global() == b.network.Global() {
+				continue
+			}
+			for _, s := range a.network.Subnets {
+				if slices.ContainsFunc(b.network.Subnets, func(other netdriver.Subnet) bool { return other.Overlaps(s.Prefix) }) {
+					return apierror.Conflict("a container cannot be on both %s and %s, because their subnets overlap in %s: "+
+						"create one of them again with another --subnet", b.network.Name, a.network.Name, s.Prefix)
+				}
+			}
+		}
+	}
+	return nil
 }
 
 // disablesIPv6 reports whether an endpoint's sysctls, or else its container's, switch IPv6 off. set may be nil.

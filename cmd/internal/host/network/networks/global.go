@@ -165,6 +165,9 @@ func (g *Global) fillGlobal(ctx context.Context, n *catalog.Network, others []*c
 		kept, _ := object.KeptAddresses(ctx, g.store, object.KeyKeptAddress, store.ReadLocal)
 		blocks, avoid := considerKept(n, blocks, kept)
 		ula, avoid6 := considerKept(n, ula, kept)
+		for _, m := range g.cluster.Members() {
+			avoid = append(avoid, m.Subnets...)
+		}
 		if err := g.subnets.choose(n, append(others, local...), blocks, ula, append(avoid, avoid6...)...); err != nil {
 			return err
 		}
