@@ -42,6 +42,21 @@ func RedirectDNS(ctx context.Context, nsPath string, udp, tcp uint16) error {
 	return nil
 }
 
+// RepairDNS is RedirectDNS if the rules are gone, as after `nft flush ruleset` in the container. It reports whether they were.
+func RepairDNS(ctx context.Context, nsPath string, udp, tcp uint16) (wasMissing bool, err error) {
+	c, err := nft.DialAt(nsPath)
+	if err != nil {
+		return false, fmt.Errorf("look for the rules for DNS in %s: %w", nsPath, err)
+	}
+	defer c.CloseInBackground()
+
+	t := &nftables.Table{Name: dnsTable, Family: nftables.TableFamilyIPv4}
+	if rules, err := c.GetRules(t, &nftables.Chain{Name: "queries"}); err == nil && len(rules) > 0 {
+		return false, nil
+	}
+	return true, RedirectDNS(ctx, nsPath, udp, tcp)
+}
+
 func queueRedirect(c *nftables.Conn, udp, tcp uint16) {
 	t := &nftables.Table{Name: dnsTable, Family: nftables.TableFamilyIPv4}
 	c.AddTable(t)

@@ -52,6 +52,17 @@ func TestRedirectDNS(t *testing.T) {
 		}
 	}
 
+	for _, step := range []struct {
+		command    string
+		wasMissing bool
+	}{{"nft flush ruleset", true}, {"nft flush table ip minictl_dns", true}, {"nft add table ip other", false}} {
+		netdrivertest.MustRun(t, s.Path, step.command)
+		if got, err := RepairDNS(ctx, s.Path, portOf(udp.LocalAddr()), portOf(tcp.Addr())); err != nil || got != step.wasMissing {
+			t.Errorf("after %s, the rules were missing: %v, %v", step.command, got, err)
+		}
+		l.expect(t, "resolver saw 127.0.0.1", func() string { return l.ask("c1", "udp", "127.0.0.11:53") })
+	}
+
 	// A container with rules of its own that track connections sees one connection each, both ends of it at port 53.
 	enter(t, s.Path, func() error {
 		out, err := exec.Command("nft", "add table ip own; add chain ip own input { type filter hook input priority 0; };"+

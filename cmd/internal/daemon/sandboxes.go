@@ -72,4 +72,9 @@ func (sandboxes) OpenResolver(ctx context.Context, path string) (*discovery.Sock
 	return &r, nil
 }
 
+// RepairResolver restores the redirection to the resolver's sockets, and reports whether it was gone.
+func (sandboxes) RepairResolver(ctx context.Context, path string, r *discovery.Sockets) (bool, error) {
+	return firewall.RepairDNS(ctx, path, portOf(r.UDP.LocalAddr()), portOf(r.TCP.Addr()))
+}
+
 func portOf(a net.Addr) uint16 { return netip.MustParseAddrPort(a.String()).Port() }

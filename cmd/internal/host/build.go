@@ -282,6 +282,7 @@ func (h *Host) buildUpkeep() {
 		Firewall:          cfg.Firewall,
 		Overlay:           cfg.Overlay,
 		Balancer:          cfg.Balancer,
+		Resolvers:         h.Names,
 		Ingress:           h.Ingress,
 		UnlessTearingDown: h.Endpoints.UnlessTearingDown,
 		RetryPorts:        h.Ingress.Wake,

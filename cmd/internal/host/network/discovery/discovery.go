@@ -48,6 +48,8 @@ type Sandboxes interface {
 	Dial(ctx context.Context, path, network, address string) (net.Conn, error)
 	// OpenResolver opens the resolver's sockets there, and redirects 127.0.0.11:53 to them.
 	OpenResolver(ctx context.Context, path string) (*Sockets, error)
+	// RepairResolver restores that redirection, and reports whether it was gone.
+	RepairResolver(ctx context.Context, path string, sockets *Sockets) (bool, error)
 }
 
 // Balancer keeps the rules for services in each sandbox.
@@ -84,6 +86,8 @@ type Names struct {
 
 	mu    sync.Mutex
 	zones map[string]cachedZone // by network ID, until the network changes
+
+	sockets sync.Map // *Sockets by container ID, while they are served
 }
 
 // New returns the Names of a host.

@@ -81,7 +81,7 @@ func (nm *Names) Resume(ctx context.Context, c *inventory.Container, task *ctrd.
 			return err
 		}
 	}
-	nm.cfg.Resolver.Add(c.ID, sockets.UDP, sockets.TCP, nm.viewer(c))
+	nm.serve(c, sockets)
 	return nil
 }
 
@@ -126,7 +126,7 @@ func (nm *Names) Serve(ctx context.Context, c *inventory.Container, task *ctrd.T
 	}
 	failpoint.Reach("resolver-kept")
 
-	nm.cfg.Resolver.Add(c.ID, sockets.UDP, sockets.TCP, nm.viewer(c))
+	nm.serve(c, sockets)
 	return nil
 }
 
@@ -145,7 +145,33 @@ func (nm *Names) ForBuild(ctx context.Context, spec *container.Spec, status stat
 }
 
 // Stop stops answering a container's queries.
-func (nm *Names) Stop(c *inventory.Container) { nm.cfg.Resolver.Remove(c.ID) }
+func (nm *Names) Stop(c *inventory.Container) {
+	nm.sockets.Delete(c.ID)
+	nm.cfg.Resolver.Remove(c.ID)
+}
+
+func (nm *Names) serve(c *inventory.Container, sockets *Sockets) {
+	nm.sockets.Store(c.ID, sockets)
+	nm.cfg.Resolver.Add(c.ID, sockets.UDP, sockets.TCP, nm.viewer(c))
+}
+
+// Repair restores the rules that lead to the resolver in the containers whose programs have removed them, and returns their number.
+func (nm *Names) Repair(ctx context.Context) (repaired int, err error) {
+	for _, c := range nm.cfg.Containers.All() {
+		if !c.Op.TryLock() {
+			continue // in the middle of a life-cycle step: the next round checks it
+		}
+		if sockets, isServed := nm.sockets.Load(c.ID); isServed {
+			wasMissing, repairErr := nm.cfg.Sandboxes.RepairResolver(ctx, c.Status().SandboxPath, sockets.(*Sockets))
+			if wasMissing {
+				repaired++
+			}
+			err = errors.Join(err, repairErr)
+		}
+		c.Op.Unlock()
+	}
+	return repaired, err
+}
 
 // startResolver is Listen and Serve for a container that is already running.
 func (nm *Names) startResolver(ctx context.Context, c *inventory.Container) error {

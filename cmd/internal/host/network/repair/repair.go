@@ -41,6 +41,7 @@ type Config struct {
 	Firewall   *firewall.Firewall
 	Overlay    netdriver.Driver
 	Balancer   Part
+	Resolvers  Part
 	Ingress    Part
 
 	// UnlessTearingDown calls fn unless a container's links are being removed.
@@ -189,7 +190,8 @@ func (rp *Repairer) repair(ctx context.Context) {
 	rp.cfg.UnlessTearingDown(func() { rp.repairOverlays(ctx) }) // else the next round does it
 	rp.repairBridges(ctx)
 	rp.cfg.RecheckHostAccess()
-	rp.repairServices(ctx)
+	rp.repairInContainers(ctx, rp.cfg.Balancer, "services")
+	rp.repairInContainers(ctx, rp.cfg.Resolvers, "the resolver")
 	rp.repairPorts(ctx)
 	rp.FindBlocks(ctx)
 }
@@ -233,14 +235,14 @@ func (rp *Repairer) FindBlocks(ctx context.Context) {
 	}
 }
 
-// repairServices restores the balancing rules that programs in containers have changed.
-func (rp *Repairer) repairServices(ctx context.Context) {
-	n, err := rp.cfg.Balancer.Repair(ctx)
+// repairInContainers restores the rules that programs in containers have changed. target is what the rules lead to.
+func (rp *Repairer) repairInContainers(ctx context.Context, rules Part, target string) {
+	n, err := rules.Repair(ctx)
 	if n > 0 {
-		rp.drift.add("nft", n, fmt.Sprintf("the rules that lead to services, in %d containers", n))
-		rp.cfg.Log.Warn("repaired the rules that lead to services: programs in containers have changed them", "count", n)
+		rp.drift.add("nft", n, fmt.Sprintf("the rules that lead to %s, in %d containers", target, n))
+		rp.cfg.Log.Warn("repaired rules in containers: their programs have changed them", "target", target, "count", n)
 	}
-	rp.repairFailed(ctx, "services' rules", err)
+	rp.repairFailed(ctx, "the rules that lead to "+target, err)
 }
 
 func (rp *Repairer) repairFailed(ctx context.Context, what string, err error) {

@@ -52,7 +52,7 @@ func TestRepairTick(t *testing.T) {
 		// This firewall has written nothing, so there is nothing of it to compare.
 		log, tearingDown := slog.New(slog.DiscardHandler), new(atomic.Bool)
 		e := New(Config{
-			Log: log, Catalog: catalog.New(catalog.Config{}), Overlay: o, Firewall: firewall.New(log), Balancer: intact{}, Ingress: intact{},
+			Log: log, Catalog: catalog.New(catalog.Config{}), Overlay: o, Firewall: firewall.New(log), Balancer: intact{}, Resolvers: intact{}, Ingress: intact{},
 			RecheckHostAccess: func() {},
 			UnlessTearingDown: func(fn func()) {
 				if !tearingDown.Load() {
