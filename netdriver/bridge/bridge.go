@@ -350,26 +350,30 @@ func ports(bridge string, e netdriver.Endpoint) []firewall.Port {
 	return list
 }
 
-// relayed returns the ports that need a proxy for IPv6 clients. NAT cannot serve connections to ::1, to a link-local
+// relayed returns the ports that need a proxy. NAT cannot serve IPv4 broadcasts, nor IPv6 connections to ::1, to a link-local
 // address, or to a container without an IPv6 address.
 func relayed(o options, e netdriver.Endpoint) []portmap.Target {
 	to := e.Address6.Addr()
 	if !to.IsValid() {
 		to = e.Address.Addr()
 	}
-
-	// Has(true) asks whether IPv6 clients reach the ports through this endpoint. In routed mode, clients connect to the
-	// container's own address.
-	if !e.PortFamily.Has(true) || o.mode(to) == firewall.Routed {
+	if !to.IsValid() || o.mode(to) == firewall.Routed { // in routed mode, clients connect to the container's own address
 		return nil
 	}
 
 	var list []portmap.Target
 	for _, p := range e.Ports {
+		any4 := p.HostIP == netip.IPv4Unspecified()
 		any6 := !p.HostIP.IsValid() || p.HostIP == netip.IPv6Unspecified() || p.HostIP == netip.IPv6Loopback()
 		other6 := p.HostIP.Is6() && !e.Address6.IsValid()
-		if to.IsValid() && p.HostPort != 0 && p.Proto != "sctp" && (any6 || other6) {
-			list = append(list, portmap.Target{Proto: p.Proto, HostIP: p.HostIP, HostPort: p.HostPort, To: netip.AddrPortFrom(to, p.ContainerPort)})
+		broadcasts := p.Proto == "udp" && (any4 || !p.HostIP.IsValid())
+
+		// If each family has its own endpoint, a socket of both families belongs to the one for IPv6.
+		needsProxy := e.PortFamily.Has(true) && (any6 || other6) || e.PortFamily.Has(false) && any4 && broadcasts
+		if needsProxy && p.HostPort != 0 && p.Proto != "sctp" {
+			list = append(list, portmap.Target{
+				Proto: p.Proto, HostIP: p.HostIP, HostPort: p.HostPort, To: netip.AddrPortFrom(to, p.ContainerPort), Broadcasts: broadcasts,
+			})
 		}
 	}
 	return list

@@ -102,11 +102,5 @@ func listensAt(fd int) netip.AddrPort {
 	}
 
 	name, _ := unix.Getsockname(fd)
-	switch sa := name.(type) {
-	case *unix.SockaddrInet4:
-		return netip.AddrPortFrom(netip.AddrFrom4(sa.Addr), uint16(sa.Port))
-	case *unix.SockaddrInet6:
-		return netip.AddrPortFrom(netip.AddrFrom16(sa.Addr), uint16(sa.Port))
-	}
-	return netip.AddrPort{}
+	return addrPortOf(name)
 }

@@ -23,6 +23,8 @@ type Target struct {
 	HostIP   netip.Addr
 	HostPort uint16 // with HostIP, as reserved
 	To       netip.AddrPort
+	// Broadcasts passes IPv4 broadcasts to a UDP port on to the NAT rules; see broadcast.go.
+	Broadcasts bool
 }
 
 const (
@@ -49,6 +51,9 @@ type listener struct {
 	to    netip.AddrPort
 	open  map[net.Conn]bool // the active connections
 	udp   map[udpClient]*udpFlow
+
+	port       uint16 // the host's
+	broadcasts bool
 
 	clientOf map[net.Conn]net.Conn // by TCP connection to the container
 }
@@ -85,7 +90,8 @@ func (a *Allocator) Relay(owner string, targets []Target) error {
 
 	var errs []error
 	for s, t := range want {
-		if r.listeners[s] != nil {
+		if l := r.listeners[s]; l != nil {
+			l.broadcasts = t.Broadcasts
 			continue
 		}
 		if err := r.listen(s, owner, t); err != nil {
@@ -100,10 +106,11 @@ func (r *relay) listen(s socket, owner string, t Target) error {
 	if err := r.start(); err != nil {
 		return err
 	}
-	if err := activate(s, t.Proto); err != nil {
+	if err := activate(s, t); err != nil {
 		return err
 	}
 	l := &listener{sock: s, proto: t.Proto, owner: owner, to: t.To, open: map[net.Conn]bool{}, clientOf: map[net.Conn]net.Conn{}}
+	l.port, l.broadcasts = t.HostPort, t.Broadcasts
 	if err := r.control(unix.EPOLL_CTL_ADD, s); err != nil {
 		return err
 	}
@@ -113,12 +120,12 @@ func (r *relay) listen(s socket, owner string, t Target) error {
 
 // activate makes a reserved socket receive traffic. A socket that only reserves a port does not listen (TCP), or has a
 // filter that drops all datagrams (UDP).
-func activate(s socket, proto string) error {
+func activate(s socket, t Target) error {
 	if err := unix.SetNonblock(int(s), true); err != nil {
 		return err
 	}
 
-	if proto == "tcp" {
+	if t.Proto == "tcp" {
 		// As in bind, ignore connections in TIME_WAIT. A listening port cannot be shared.
 		if err := unix.SetsockoptInt(int(s), unix.SOL_SOCKET, unix.SO_REUSEADDR, 1); err != nil {
 			return err
@@ -126,8 +133,11 @@ func activate(s socket, proto string) error {
 		return unix.Listen(int(s), backlog)
 	}
 
-	// Replies must come from the address that the client used.
-	if err := unix.SetsockoptInt(int(s), unix.IPPROTO_IPV6, unix.IPV6_RECVPKTINFO, 1); err != nil {
+	// Replies must come from the address that the client used. A socket for IPv4 alone lacks the second option.
+	if err := unix.SetsockoptInt(int(s), unix.IPPROTO_IP, unix.IP_PKTINFO, 1); err != nil {
+		return err
+	}
+	if err := unix.SetsockoptInt(int(s), unix.IPPROTO_IPV6, unix.IPV6_RECVPKTINFO, 1); err != nil && !errors.Is(err, unix.ENOPROTOOPT) {
 		return err
 	}
 	return unix.SetsockoptInt(int(s), unix.SOL_SOCKET, unix.SO_DETACH_FILTER, 0)

@@ -78,7 +78,7 @@ func reserveOne(t *testing.T, a *Allocator, ip string) uint16 {
 }
 
 func targets(ip netip.Addr, port uint16, to netip.AddrPort) []Target {
-	return []Target{{"tcp", ip, port, to}, {"udp", ip, port, to}}
+	return []Target{{Proto: "tcp", HostIP: ip, HostPort: port, To: to}, {Proto: "udp", HostIP: ip, HostPort: port, To: to}}
 }
 
 // say sends a message and returns the reply.

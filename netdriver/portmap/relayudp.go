@@ -38,7 +38,12 @@ func (r *relay) forwardDatagrams(l *listener) {
 
 		a, ok := from.(*unix.SockaddrInet6)
 		if !ok || netip.AddrFrom16(a.Addr).Is4In6() {
-			continue // IPv4 clients may reach the container only through the firewall's NAT rules
+			// IPv4 clients may reach the container only through the firewall's NAT rules. One without an address cannot be answered.
+			client, host := addrPortOf(from), broadcastReceiver(oob[:noob])
+			if l.broadcasts && host.IsValid() && !client.Addr().IsUnspecified() {
+				_ = sendAs(client, netip.AddrPortFrom(host, l.port), buf[:n]) // a datagram may be lost
+			}
+			continue
 		}
 
 		client := udpClient{addr: netip.AddrPortFrom(netip.AddrFrom16(a.Addr), uint16(a.Port)), zone: a.ZoneId, at: destinationOf(oob[:noob])}

@@ -110,7 +110,7 @@ func sourcesOf(members []cluster.Member) map[cluster.NodeID][]netip.Addr {
 	return sources
 }
 
-// relayPorts proxies the connections that no rule can forward: from ::1, and over IPv6 to containers without it.
+// relayPorts proxies the connections that no rule can forward: from ::1, over IPv6 to containers without it, and broadcasts.
 func (in *Ingress) relayPorts(ports []mesh.Port) error {
 	if !in.cfg.Relayed {
 		return nil
@@ -119,15 +119,16 @@ func (in *Ingress) relayPorts(ports []mesh.Port) error {
 	var targets []portmap.Target
 	for _, p := range ports {
 		hasTargets := len(p.Here)+len(p.Others) > 0
-		if !hasTargets || p.Taken || p.Proto == "sctp" || !p.Family.Has(true) {
+		// All hosts on a LAN hear a broadcast, and a replica should get it only once.
+		broadcasts := p.Proto == "udp" && p.Family.Has(false) && len(p.Here) > 0
+		if !hasTargets || p.Taken || p.Proto == "sctp" || !p.Family.Has(true) && !broadcasts {
 			continue
 		}
 		// The firewall forwards from the entrance.
-		target := portmap.Target{Proto: p.Proto, HostPort: p.Port, To: netip.AddrPortFrom(firewall.RelayEntrance, p.Port)}
-		if p.Family == netdriver.IPv6 {
-			target.HostIP = netip.IPv6Unspecified()
-		}
-		targets = append(targets, target)
+		targets = append(targets, portmap.Target{
+			Proto: p.Proto, HostIP: wantedPort{family: p.Family}.hostIPs()[0], HostPort: p.Port,
+			To: netip.AddrPortFrom(firewall.RelayEntrance, p.Port), Broadcasts: broadcasts,
+		})
 	}
 	return in.cfg.Allocator.Relay("all services", targets)
 }
