@@ -30,6 +30,7 @@ func TestDrift(t *testing.T) {
 		`(?s)minictl_firewall_drops_total\{reason="non_member"\} \d.*minictl_records_age_seconds\{host="host2"\} \d`)
 	ns := "1-" + strings.TrimSpace(h1.MustMinictl("network", "inspect", "-f", "{{.Id}}", "ov_net1"))[:10]
 	nsOne := "1-" + strings.TrimSpace(h1.MustMinictl("network", "inspect", "-f", "{{.Id}}", "one"))[:10]
+	sandbox := strings.TrimSpace(h1.MustMinictl("inspect", "-f", "{{.NetworkSettings.SandboxKey}}", "web1"))
 	inOne := func(script string) [][]string {
 		return [][]string{{"ip", "netns", "exec", nsOne, "sh", "-ec", script}, {"nft", "flush", "ruleset"}}
 	}
@@ -69,6 +70,7 @@ func TestDrift(t *testing.T) {
 		do         [][]string
 	}{
 		{"rules flushed", "nft", [][]string{{"nft", "flush", "ruleset"}}},
+		{"a container's rules flushed", "nft", [][]string{{"nsenter", "--net=" + sandbox, "nft", "flush", "ruleset"}, {"nft", "flush", "ruleset"}}},
 		{"a bridge deleted", "link", [][]string{{"ip", "link", "del", "mini0"}}},
 		{"a container's link deleted", "link", [][]string{{"ip", "link", "del", links(h1, "mini_gwbridge")}}},
 		{"a hidden endpoint deleted", "link", inOne("ip link del $(ls /sys/class/net | grep ^gw)")},

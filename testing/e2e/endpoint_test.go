@@ -466,6 +466,7 @@ func TestRoutesOfEveryHost(t *testing.T) {
 
 // TestBridgeOfAnotherHost creates overlays on host1 that have the subnet or the name of a bridge on host2.
 func TestBridgeOfAnotherHost(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	l := lab.New(t)
 	h1, h2 := pair(t, l)

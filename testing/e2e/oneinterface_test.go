@@ -177,6 +177,7 @@ volumes: {data: {}}
 
 // TestHostOnDeployedNetwork has what BigBlueButton and Pelican need of their host.
 func TestHostOnDeployedNetwork(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	l := lab.New(t)
 	h1, h2 := pair(t, l)
