@@ -212,7 +212,7 @@ type passCheck struct {
 func (f *Firewall) passChecks(uplinkNames [2]string) []passCheck {
 	var out []passCheck
 	for _, b := range f.spec.sortedBridges() {
-		if !f.spec.isHostLink(b.Interface) { // it carries nothing for the outside
+		if !f.spec.isOfHostNetwork(b.Interface) { // it carries nothing for the outside
 			out = append(out, passCheck{nftables.ChainHookForward, packetsOf(b, uplinkNames), Block{Bridge: b.Interface}})
 		}
 	}

@@ -18,6 +18,7 @@ import (
 // HostNetwork is an overlay whose gateway addresses the host has.
 type HostNetwork struct {
 	Gateways   []netip.Addr
+	Device     string // holds the Gateways
 	Interface  string // the host's link into the overlay; empty if no container needs one
 	Internal   bool
 	Containers []HostPeer
@@ -35,9 +36,11 @@ type HostPeer struct {
 func (f *Firewall) SetHostNetworks(ctx context.Context, networks []HostNetwork) error {
 	return f.change(ctx, "put the host on its containers' networks", func(sp *spec) error {
 		for _, n := range sp.hostNetworks {
+			delete(sp.bridges, n.Device)
 			delete(sp.bridges, n.Interface)
 		}
 		for _, n := range networks {
+			sp.bridges[n.Device] = Bridge{Interface: n.Device}
 			if n.Interface != "" {
 				sp.bridges[n.Interface] = Bridge{Interface: n.Interface, Gateways: n.Gateways, Internal: n.Internal}
 			}
@@ -52,8 +55,13 @@ func (f *Firewall) SetHostNetworks(ctx context.Context, networks []HostNetwork) 
 }
 
 func (n HostNetwork) equal(o HostNetwork) bool {
-	return n.Interface == o.Interface && n.Internal == o.Internal &&
+	return n.Device == o.Device && n.Interface == o.Interface && n.Internal == o.Internal &&
 		slices.Equal(n.Gateways, o.Gateways) && slices.Equal(n.Containers, o.Containers)
+}
+
+// isOfHostNetwork reports whether a link is a HostNetwork's Device or Interface.
+func (sp spec) isOfHostNetwork(name string) bool {
+	return slices.ContainsFunc(sp.hostNetworks, func(n HostNetwork) bool { return n.Device == name || n.Interface == name })
 }
 
 func (sp spec) isHostLink(name string) bool {

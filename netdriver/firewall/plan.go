@@ -42,7 +42,7 @@ func plan(sp spec) *layout {
 	l := &layout{}
 	table := &nftables.Table{Name: tableName, Family: nftables.TableFamilyINet}
 	var ifs interfaces
-	if sp.hasNetworks() {
+	if len(sp.bridges) > 0 {
 		ifs = l.interfaceSets(table, sp.sortedBridges())
 	}
 
@@ -54,7 +54,7 @@ func plan(sp spec) *layout {
 	if len(sp.bridges) > 0 && sp.outsideBlocked {
 		l.planOutsideBlock(table, ifs.bridges)
 	}
-	if sp.hasNetworks() {
+	if len(sp.bridges) > 0 {
 		l.planBridges(table, sp, ifs)
 	}
 	if sp.guardsMetadata() {

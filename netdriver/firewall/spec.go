@@ -72,7 +72,7 @@ type spec struct {
 	transit  transit  // what the host does not forward
 	metadata metadata // who may reach the cloud's metadata service
 
-	hostNetworks   []HostNetwork // their interfaces are in bridges too
+	hostNetworks   []HostNetwork // their devices are in bridges too
 	matchesSockets bool          // the kernel takes rules that look at a packet's socket
 
 	outsideBlocked bool // see SetOutsideBlocked
@@ -98,10 +98,8 @@ func (sp spec) clone() spec {
 	return next
 }
 
-func (sp spec) hasNetworks() bool { return len(sp.bridges)+len(sp.hostNetworks) > 0 }
-
 func (sp spec) empty() bool {
-	return !sp.hasNetworks() && sp.guard.port == 0 && !sp.transit.isDropped() && !sp.guardsMetadata()
+	return len(sp.bridges) == 0 && sp.guard.port == 0 && !sp.transit.isDropped() && !sp.guardsMetadata()
 }
 
 func (sp spec) equal(o spec) bool {

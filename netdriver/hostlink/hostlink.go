@@ -111,6 +111,14 @@ func (h *Host) Set(ctx context.Context, spec Spec) (conflicts []Conflict, err er
 	return conflicts, err
 }
 
+// IsOnNetworks reports whether the host is on any network, even if an earlier daemon has put it there.
+func (h *Host) IsOnNetworks() bool {
+	return nl.With(func(c *nl.Conn) error {
+		_, err := c.Link(gatewayDevice)
+		return err
+	}) == nil
+}
+
 // apply removes, writes the rules, and then adds. So no address and no veth exists without the rules that guard it.
 func (h *Host) apply(ctx context.Context, c *nl.Conn, devices []nl.Link, networks []Network) error {
 	var rules []firewall.HostNetwork
@@ -163,7 +171,7 @@ func (h *Host) apply(ctx context.Context, c *nl.Conn, devices []nl.Link, network
 
 // rules returns the network as the firewall needs it.
 func (n Network) rules() firewall.HostNetwork {
-	r := firewall.HostNetwork{Internal: n.Internal}
+	r := firewall.HostNetwork{Device: gatewayDevice, Internal: n.Internal}
 	for _, s := range n.Subnets {
 		if s.Gateway.IsValid() {
 			r.Gateways = append(r.Gateways, s.Gateway)

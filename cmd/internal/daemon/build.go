@@ -251,6 +251,7 @@ func (d *daemon) hostConfig() host.Config {
 		Live:       func() config.Live { return *d.live.Load() },
 		Sockets:    socketPaths(d.api),
 		Halting:    d.halting,
+		IsSettled:  func() bool { return d.halting || d.upgrade.IsSettled() },
 		Events:     eventlog.New(),
 		Init:       embedded.UnpackInit,
 	})

@@ -128,6 +128,7 @@ func (d *daemon) serve(ctx context.Context) error {
 
 // runSettled starts the work that acts on the store's records or changes this host's data, which must wait during an upgrade.
 func (d *daemon) runSettled(ctx context.Context, g *errgroup.Group, o *overview.Overview, partitionMerger *control.PartitionMerger) {
+	d.host.HostAccess.Recheck()
 	d.runTasks(ctx, g)
 	d.runAlerts(ctx, g, o)
 	g.Go(func() error {

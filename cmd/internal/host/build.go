@@ -211,11 +211,12 @@ func (h *Host) buildEndpoints() {
 	})
 
 	h.HostAccess = hostaccess.New(hostaccess.Config{
-		Log:     h.log("hostaccess"),
-		Store:   cfg.LocalStore.Steady(),
-		Cluster: cfg.View,
-		Kernel:  cfg.HostLink,
-		Routes:  cfg.Routes,
+		Log:       h.log("hostaccess"),
+		Store:     cfg.LocalStore.Steady(),
+		Cluster:   cfg.View,
+		Kernel:    cfg.HostLink,
+		IsSettled: cfg.IsSettled,
+		Routes:    cfg.Routes,
 	})
 
 	h.Endpoints = endpoints.New(endpoints.Config{

@@ -77,6 +77,9 @@ type Config struct {
 	// Witness is a host that only votes. It needs none of the fields below.
 	Witness bool
 
+	// IsSettled is false while an upgrade may still go back.
+	IsSettled func() bool
+
 	Dropped *rejoin.Record
 	// CheckCopies is that of members.Config.
 	CheckCopies func(context.Context) error

@@ -26,6 +26,7 @@ import (
 type Kernel interface {
 	Set(ctx context.Context, spec hostlink.Spec) ([]hostlink.Conflict, error)
 	EndStaleFlows(ctx context.Context) error
+	IsOnNetworks() bool
 }
 
 // Cluster lists the hosts.
@@ -41,6 +42,8 @@ type Config struct {
 	Kernel  Kernel // nil on a host that runs no containers
 	// Routes returns this host's routed prefixes, gateways and name servers.
 	Routes func() ([]netip.Prefix, error)
+	// IsSettled is false while an upgrade may still go back. Recheck must be called when that ends.
+	IsSettled func() bool
 }
 
 // Access keeps the host on its containers' networks.
@@ -151,6 +154,10 @@ func (a *Access) Conflicts() []hostlink.Conflict {
 // apply gives the kernel the desired state if that has changed, or with recheck. a.mu must be held.
 func (a *Access) apply(ctx context.Context, recheck bool) error {
 	if !a.isRestored || a.cfg.Kernel == nil {
+		return nil
+	}
+
+	if !a.cfg.IsSettled() && !a.cfg.Kernel.IsOnNetworks() { // the previous release might neither guard nor remove the devices
 		return nil
 	}
 
