@@ -1,7 +1,6 @@
 package composefile
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -21,15 +20,15 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// folder decides what becomes of relative mounts: read-only ones travel with their service, and all others stay on one host.
-// Its paths are this client's, and absolute.
+// folder turns relative mounts into what their states say; see mountstate.go. Its paths are this client's, and absolute.
 type folder struct {
 	t *translation
 	// live are the paths that some service writes, or that overlap those. Inactive services count, so that a profile does not
 	// change which volume a path is in.
-	live  []string
-	seeds map[string]*fileTree // by topmost path
-	hosts map[string]string    // where each is filled, by its volume's name
+	live    []string
+	writers []writer
+	seeds   map[string]*fileTree // by topmost path
+	hosts   map[string]string    // where each is filled, by its volume's name
 
 	writable map[string][]writableMount // by topmost path
 
@@ -45,7 +44,11 @@ func newFolder(t *translation) *folder {
 	f := &folder{t: t, seeds: map[string]*fileTree{}, hosts: map[string]string{}, stay: map[string]*use{}}
 	f.writable = map[string][]writableMount{}
 	var written, read []string
-	for _, s := range t.model.AllServices() {
+	addWritten := func(service, local string) {
+		written = append(written, local)
+		f.writers = append(f.writers, writer{service: service, path: local})
+	}
+	for name, s := range sorted(t.model.AllServices()) {
 		for _, v := range s.Volumes {
 			device := t.model.Volumes[v.Source].DriverOpts
 			if v.Type == types.VolumeTypeVolume && binds(device["o"]) {
@@ -56,12 +59,15 @@ func newFolder(t *translation) *folder {
 			case v.Type != types.VolumeTypeBind:
 			case absolute(v.Source):
 				if !v.ReadOnly && t.site.Folder != "" && f.reaches(path.Clean(v.Source)) {
-					written = append(written, f.local(below(t.site.Folder, v.Source)))
+					addWritten(name, f.local(below(t.site.Folder, v.Source)))
+				}
+				if !v.ReadOnly && !within(t.Dir, path.Clean(v.Source)) {
+					f.writers = append(f.writers, writer{service: name, path: path.Clean(v.Source), isOnHost: true})
 				}
 			case v.ReadOnly:
 				read = append(read, f.local(v.Source))
 			default:
-				written = append(written, f.local(v.Source))
+				addWritten(name, f.local(v.Source))
 			}
 		}
 	}
@@ -80,25 +86,6 @@ func newFolder(t *translation) *folder {
 // reaches reports whether a path of Home may be one that a relative mount means. A mount of / or /home is for other purposes.
 func (f *folder) reaches(p string) bool {
 	return path.IsAbs(p) && (p == f.t.site.Folder || !within(f.t.site.Folder, p))
-}
-
-// stayed reports whether the services that run have a directory of the folder on Home, and none of them to write to. It was missing
-// or too large then. A copy in its place would miss what is put there.
-func (f *folder) stayed(source string) (stayed bool) {
-	if f.t.site.Folder == "" {
-		return false
-	}
-
-	source = escape(path.Join(f.t.site.Folder, source))
-	for _, deployed := range value(f.t.site.ExistingData).Services {
-		for _, m := range deployed.TaskTemplate.ContainerSpec.Mounts {
-			if m.Type == mount.TypeBind && !m.ReadOnly && f.reaches(m.Source) && (within(m.Source, source) || within(source, m.Source)) {
-				return false
-			}
-			stayed = stayed || m.Source == source
-		}
-	}
-	return stayed
 }
 
 func (f *folder) local(source string) string { return filepath.Join(f.t.Dir, source) }
@@ -145,6 +132,7 @@ func (tr *mountTranslator) mountRelative(v types.ServiceVolumeConfig) {
 
 	tr.needs.usesFolder = true
 	if state == api.MountHost {
+		tr.checkHomeIsReached(source.root)
 		tr.addHomeMount(source, v)
 		tr.needs.usePath(v, path.Join(tr.site.Folder, v.Source), "it mounts "+f.written(source.root))
 		tr.bindMount(v, path.Join(tr.site.Folder, v.Source))
@@ -159,29 +147,6 @@ func (tr *mountTranslator) mountRelative(v types.ServiceVolumeConfig) {
 	}
 	tr.noteUnwritable(v, info)
 	tr.mountCopy(source, v)
-}
-
-// chooseFirstState mounts a path as a copy if it can. Otherwise it notes why not.
-func (tr *mountTranslator) chooseFirstState(source fileTree, v types.ServiceVolumeConfig) api.MountState {
-	f := tr.folder
-	if tr.site.KeepsBinds && tr.site.Folder != "" {
-		return api.MountHost
-	}
-
-	why := "it did when it was first mounted"
-	if info, err := os.Stat(source.root); err != nil || !info.IsDir() || slices.Contains(f.live, source.root) || !f.stayed(v.Source) {
-		why = tr.tryTravel(source, v)
-	}
-	if why == "" {
-		return api.MountCopy
-	}
-
-	f.stay[why] = cmp.Or(f.stay[why], &use{})
-	f.stay[why].add(tr.given.Name, f.written(source.root))
-	if tr.site.Folder != "" {
-		return api.MountHost
-	}
-	return api.MountSync
 }
 
 // tryTravel mounts a path as a copy, or says why it cannot.
@@ -239,10 +204,15 @@ func (tr *mountTranslator) travel(source fileTree, v types.ServiceVolumeConfig) 
 		return err
 	}
 
-	name := tr.contents.addConfig(tr.project.Name+"_"+api.Slug(v.Source, api.MaxObjectName), c)
+	name := tr.contents.addConfig(tr.folder.copyName(v.Source), c)
 	tr.files.addConfigReference(name, c.target(v.Target))
 	tr.folder.travels(tr.given.Name, source.root)
 	return nil
+}
+
+// copyName returns the name of a path's config, without its hash.
+func (f *folder) copyName(source string) string {
+	return f.t.Name + "_" + api.Slug(source, api.MaxObjectName)
 }
 
 // mountCopy mounts a path from the volume that it is in. What is below it in other volumes is mounted on top.

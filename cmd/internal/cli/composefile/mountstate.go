@@ -4,9 +4,13 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"os"
+	"path"
 	"slices"
+	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
+	"github.com/moby/moby/api/types/mount"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 )
@@ -86,4 +90,111 @@ func (f *folder) record(local string, state api.MountState) {
 	recorded := api.RelativeMount{State: state, ReadOnly: !slices.Contains(f.live, local)}
 	f.t.app.RelativeMounts[name] = recorded
 	f.t.app.Mounts = appendNew(f.t.app.Mounts, Mount{Path: name, State: state, IsNew: f.stored[name] != recorded})
+}
+
+// chooseFirstState returns the state for a path that has none. If that is api.MountCopy, it has mounted the path.
+func (tr *mountTranslator) chooseFirstState(source fileTree, v types.ServiceVolumeConfig) api.MountState {
+	f := tr.folder
+	if tr.site.KeepsBinds && tr.site.Folder != "" {
+		return api.MountHost
+	}
+
+	// A directory that is only read may get new files at any time, as a music library does. A single file is a configuration, whose
+	// edit should update the service.
+	if info, err := os.Stat(source.root); err == nil && info.IsDir() && !slices.Contains(f.live, source.root) {
+		running := f.runningState(v.Source)
+		if running == api.MountHost || running == "" && f.isHomes() && !f.isReadElsewhere(source.root) {
+			return api.MountHost
+		}
+	}
+
+	why := tr.tryTravel(source, v)
+	if why == "" {
+		return api.MountCopy
+	}
+
+	f.stay[why] = cmp.Or(f.stay[why], &use{})
+	f.stay[why].add(tr.given.Name, f.written(source.root))
+	if tr.site.Folder != "" {
+		return api.MountHost
+	}
+	return api.MountSync
+}
+
+// runningState returns how the running services have a read-only directory for which the stack has stored no state, or "".
+func (f *folder) runningState(source string) api.MountState {
+	if _, isStored := f.stored[f.written(f.local(source))]; isStored {
+		return ""
+	}
+
+	withoutHash := func(name string) string { return strings.TrimSuffix(name, path.Ext(name)) }
+	config := withoutHash(f.t.spec(f.copyName(source), content{}).Name)
+	for _, deployed := range f.t.app.deployed {
+		container := deployed.TaskTemplate.ContainerSpec
+		for _, m := range container.Mounts {
+			if m.Type == mount.TypeBind && m.ReadOnly && m.Source == escape(path.Join(f.t.site.Folder, source)) {
+				return api.MountHost
+			}
+		}
+		for _, ref := range container.Configs {
+			if withoutHash(ref.ConfigName) == config {
+				return api.MountCopy
+			}
+		}
+	}
+	return ""
+}
+
+// isReadElsewhere reports whether a service that mounts a path may run on another host than the home.
+func (f *folder) isReadElsewhere(local string) bool {
+	isOfPath := func(v types.ServiceVolumeConfig) bool {
+		return v.Type == types.VolumeTypeBind && !absolute(v.Source) && f.local(v.Source) == local
+	}
+	for _, s := range f.t.model.AllServices() {
+		if slices.ContainsFunc(s.Volumes, isOfPath) && f.mayLeaveHome(s) {
+			return true
+		}
+	}
+	return false
+}
+
+// mayLeaveHome reports whether a service's replicas are spread, or its constraints or its data may take it to another host.
+func (f *folder) mayLeaveHome(s types.ServiceConfig) bool {
+	constraints := value(s.Deploy).Placement.Constraints
+	if len(constraints) > 0 {
+		return HostOf(constraints) != f.t.site.Home
+	}
+
+	sharesData := slices.ContainsFunc(s.Volumes, func(v types.ServiceVolumeConfig) bool {
+		return v.Type == types.VolumeTypeVolume && v.Source != "" || v.Type == types.VolumeTypeBind && !v.ReadOnly
+	})
+	hasDataElsewhere := slices.ContainsFunc(value(f.t.site.ExistingData).VolumeBindings, func(b VolumeBinding) bool {
+		return b.Service == f.t.fullName(s.Name) && b.Host != f.t.site.Home
+	})
+	return f.mustLeaveHome(s) || hasDataElsewhere || s.GetScale() > 1 && !sharesData
+}
+
+// mustLeaveHome reports whether the files put replicas of a service on other hosts than the home.
+func (f *folder) mustLeaveHome(s types.ServiceConfig) bool {
+	if host := HostOf(value(s.Deploy).Placement.Constraints); host != "" {
+		return host != f.t.site.Home
+	}
+	return isSpread(s)
+}
+
+// isSpread reports whether the files ask for replicas on several hosts, whatever data they have.
+func isSpread(s types.ServiceConfig) bool {
+	deploy := value(s.Deploy)
+	isGlobal := strings.HasPrefix(deploy.Mode, "global")
+	return isGlobal || s.GetScale() > 1 && (len(deploy.Placement.Preferences) > 0 || deploy.Placement.MaxReplicas > 0)
+}
+
+// checkHomeIsReached refuses a service that would find an empty directory on its host, in place of a read-only one of the home.
+func (tr *mountTranslator) checkHomeIsReached(local string) {
+	f := tr.folder
+	isChosen := f.given[f.top(local)] != "" || value(tr.site.ExistingData).HasOneHost
+	if f.mustLeaveHome(*tr.given) && !isChosen && !slices.Contains(f.live, local) && len(filesIn(local)) > 0 {
+		tr.report.refuse("volumes", "%s is only on %s, and %s runs on other hosts: give the mount %s: copy, or %[4]s: host if they have it too",
+			f.written(local), tr.site.Home, tr.given.Name, keyMount)
+	}
 }

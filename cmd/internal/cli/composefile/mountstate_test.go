@@ -40,3 +40,45 @@ func TestUnwritableFolderIsNamed(t *testing.T) {
 	app := mustTranslate(t, web("user: '54321', volumes: ['./up:/up']").write(t), afar)
 	wantText(t, "the notes", app.Notes, "chown web -R 54321 /up")
 }
+
+func TestReadOnlyDirectoryIsLiveOnTheServer(t *testing.T) {
+	const music = "volumes: [./music:/music:ro]"
+	stored := func(state api.MountState) ExistingData {
+		return ExistingData{RelativeMounts: map[string]api.RelativeMount{"./music": {State: state, ReadOnly: true}}}
+	}
+	runningCopy := mustTranslate(t, files{"music/song": "", "compose.yaml": web(music)["compose.yaml"]}.write(t), afar).Specs()
+
+	for name, c := range map[string]struct {
+		keys     string
+		existing ExistingData
+		isLaptop bool
+		want     string
+	}{
+		"a directory":             {keys: music, want: "x-mount: host"},
+		"a single file":           {keys: "volumes: [./music/song:/song:ro]", want: "x-mount: copy"},
+		"several replicas":        {keys: music + ", scale: 2", want: "x-mount: copy"},
+		"replicas that share":     {keys: "volumes: [./music:/music:ro, /srv:/srv], scale: 2", want: "x-mount: host"},
+		"on every host":           {keys: music + ", deploy: {mode: global}", want: "x-mount: copy"},
+		"on another host":         {keys: music + ", deploy: {placement: {constraints: [node.hostname==host2]}}", want: "x-mount: copy"},
+		"constrained to the home": {keys: music + ", deploy: {placement: {constraints: [node.hostname==host1]}}", want: "x-mount: host"},
+		"its data has moved": {
+			keys: music, existing: ExistingData{VolumeBindings: []VolumeBinding{{Service: "shop_web", Host: "host2"}}}, want: "x-mount: copy",
+		},
+		"a stored copy":       {keys: music, existing: stored(api.MountCopy), want: "x-mount: copy"},
+		"a running copy":      {keys: music, existing: ExistingData{Services: runningCopy}, want: "x-mount: copy"},
+		"new, from a laptop":  {keys: music, isLaptop: true, want: "x-mount: copy"},
+		"live, from a laptop": {keys: music, isLaptop: true, existing: stored(api.MountHost), want: "x-mount: host"},
+		"live, and spread later": {
+			keys: music + ", deploy: {mode: global}", existing: stored(api.MountHost), want: "give the mount x-mount: copy, or",
+		},
+	} {
+		project := web(c.keys)
+		project["music/song"] = "text"
+		dir := project.write(t)
+		app, err := translate(t, Options{Dir: dir}, Site{Home: "host1", Folder: dir, Here: !c.isLaptop, ExistingData: &c.existing})
+		wantText(t, name, fmt.Sprint(value(app).Mounts, err), c.want)
+		if c.want == "x-mount: host" {
+			wantText(t, name, sources(t, app, "web"), "/music="+dir+"/music")
+		}
+	}
+}

@@ -59,6 +59,7 @@ func (s *service) translate() {
 	process.setLimits()
 	process.setPrivileges()
 	mounts.setMounts()
+	mounts.mountGeneratedFiles()
 	mounts.excludeFromBackups()
 	mounts.setAssets()
 	process.setDevices()
