@@ -259,6 +259,7 @@ func (r *Runtime) sweep(ctx context.Context) error {
 	}
 
 	_ = os.RemoveAll(r.execDir())
+	err = errors.Join(err, r.images.SweepMounts(ctx))
 
 	// An external containerd may serve another daemon, so its leases are left to expire.
 	if r.cfg.External == "" {

@@ -24,7 +24,8 @@ func TestDeployFromCI(t *testing.T) {
 	p.write("compose.yaml", `
 name: shop
 services:
-  app: {build: ., user: "1000", volumes: ["./conf:/conf:ro"], secrets: [key], `+quickService+`}
+  app: {build: ., user: "1000", secrets: [key], `+quickService+`,
+    volumes: [{type: bind, source: ./conf, target: /conf, read_only: true, x-mount: copy}]}
   db: {image: busybox, command: httpd -f -p 5432, ports: ["5432:5432", "127.0.0.1:6379:6379"], secrets: [key], `+quickService+`}
 secrets: {key: {file: key}}
 `)

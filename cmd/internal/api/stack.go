@@ -121,7 +121,7 @@ type MountState string
 
 // The values of the key x-mount.
 const (
-	MountCopy MountState = "copy" // a read-only swarm config, which every deploy sends
+	MountCopy MountState = "copy" // a read-only config or upload, which every deploy brings up to date
 	MountSync MountState = "sync" // a volume that gets the user's local edits, until a container writes to it
 	MountData MountState = "data" // a volume that is filled once
 	MountHost MountState = "host" // a bind mount of the project's folder on the host that first deployed the stack

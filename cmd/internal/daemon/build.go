@@ -319,6 +319,7 @@ func (d *daemon) buildImages(rt *ctrd.Runtime) {
 		Dir:        d.cfg.DataRoot,
 		Store:      local,
 		Archives:   local,
+		Uploads:    local,
 		Registries: rt.ImageTransfers(),
 		Exchange:   rt.ImageTransfers(),
 		Builder:    d.newBuilder(rt),
@@ -333,6 +334,7 @@ func (d *daemon) buildImages(rt *ctrd.Runtime) {
 		Hosts: d.host.Names.BuildHosts,
 	})
 	local.DateAfter(d.images.LastDate)
+	d.imageMounts = imageMounts{Store: local, images: images.ForServices{Images: d.images}}
 }
 
 // relay returns the proxy for connections that no rule can forward, or nil if it is disabled.

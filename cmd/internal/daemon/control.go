@@ -11,10 +11,12 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/edge/certs"
 	"github.com/minictl/minictl/cmd/internal/host/members"
+	"github.com/minictl/minictl/cmd/internal/services/agent"
 	"github.com/minictl/minictl/cmd/internal/services/control"
 	"github.com/minictl/minictl/cmd/internal/services/files"
 	"github.com/minictl/minictl/cmd/internal/services/logs"
 	"github.com/minictl/minictl/cmd/internal/services/template"
+	"github.com/minictl/minictl/runtime/ctrd/imagestore"
 	"github.com/minictl/minictl/runtime/image"
 )
 
@@ -71,12 +73,28 @@ func taskLogs(cl *cluster.Cluster) *logs.Logs {
 }
 
 // taskFiles provides this host's tasks with their secrets and configs, in memory below execRoot.
-func taskFiles(cl *cluster.Cluster, execRoot string) files.Tasks {
+func (d *daemon) taskFiles() files.Tasks {
+	cl := d.cluster
 	var u unix.Utsname
 	_ = unix.Uname(&u) // fails for a bad address only
 	return files.Tasks{
-		Source: files.Source{Store: cl.LocalStore.Store(), Open: cl.Secrets.Open}, Dir: filepath.Join(execRoot, "tasks"),
+		Source: files.Source{Store: cl.LocalStore.Store(), Open: cl.Secrets.Open}, Dir: filepath.Join(d.cfg.ExecRoot, "tasks"),
+		Images:   d.imageMounts,
 		Hostname: cl.View.Self().Name,
 		Platform: template.Platform{Architecture: unix.ByteSliceToString(u.Machine[:]), OS: "linux"},
 	}
+}
+
+// imageMounts implements files.Images.
+type imageMounts struct {
+	*imagestore.Store
+	images agent.Images
+}
+
+// Mount implements files.Images. A service's credentials are for the image that it runs.
+func (m imageMounts) Mount(ctx context.Context, ref, dir string) error {
+	if err := agent.Fetch(ctx, m.images, ref, func() (string, error) { return "", nil }); err != nil {
+		return err
+	}
+	return m.Store.Mount(ctx, ref, dir)
 }

@@ -142,6 +142,7 @@ type daemon struct {
 	cluster             *cluster.Cluster
 	host                *host.Host
 	images              *images.Images
+	imageMounts         imageMounts
 	builder             *buildkit.Builtin // nil with --buildkit
 	devices             cdi.Registry
 	appArmor            string // the profile of containers, if the kernel has AppArmor

@@ -19,7 +19,7 @@ func (d *daemon) newOneOffs() oneOffs {
 	self := func() string { return string(cl.View.Self().ID) }
 	return oneOffs{
 		manager: &oneoff.Manager{
-			Files: taskFiles(cl, d.cfg.ExecRoot).Source, Images: d.images, Peers: cl.Peers,
+			Files: d.taskFiles().Source, Images: d.images, Peers: cl.Peers,
 			Service: d.services.OneOffService,
 			Self:    self,
 			Nodes:   h.Members.ServiceNodes,
@@ -29,7 +29,7 @@ func (d *daemon) newOneOffs() oneOffs {
 			Log:        d.log.With("component", "oneoff"),
 			Containers: containersOf(h),
 			Volumes:    d.volumes.Inventory,
-			Files:      files.Tasks{Dir: filepath.Join(d.cfg.ExecRoot, "oneoffs")},
+			Files:      files.Tasks{Dir: filepath.Join(d.cfg.ExecRoot, "oneoffs"), Images: d.imageMounts},
 			Store:      cl.LocalStore.Store(),
 			Self:       self,
 		},

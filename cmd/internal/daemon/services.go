@@ -38,7 +38,7 @@ func (d *daemon) runTasks(ctx context.Context, g *errgroup.Group) {
 		Crashes:    crashedContainers{h.Engine.Lifecycle, h.Engine.Logs, h.Engine.Inspector},
 		LogArchive: h.Engine.Logs,
 		ExitLog:    d.exits,
-		Files:      taskFiles(cl, d.cfg.ExecRoot),
+		Files:      d.taskFiles(),
 		HasLeader:  func() bool { return cl.View.Status().HasLeader },
 		Leaving:    func() bool { return cl.View.Self().Leaving },
 		Refused:    func() bool { return cl.Peers.Refused() != "" },

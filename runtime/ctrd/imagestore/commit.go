@@ -85,7 +85,7 @@ func (s *Store) parent(ctx context.Context, target ocispec.Descriptor) (m ocispe
 }
 
 // createImage writes the configuration and manifest, unpacks the new layers and names the image. base is the digest of
-// the parent image's manifest.
+// the parent image's manifest, if there is one.
 func (s *Store) createImage(
 	ctx context.Context, name string, base digest.Digest, layers []ocispec.Descriptor, c dockerspec.DockerOCIImage,
 ) (string, error) {
@@ -98,10 +98,11 @@ func (s *Store) createImage(
 		layers[i] = ocispec.Descriptor{MediaType: ociLayer(layers[i].MediaType), Digest: layers[i].Digest, Size: layers[i].Size}
 	}
 
-	m, err := s.writeJSON(ctx, ocispec.MediaTypeImageManifest, ocispec.Manifest{
-		Versioned: specs.Versioned{SchemaVersion: 2}, MediaType: ocispec.MediaTypeImageManifest, Config: config, Layers: layers,
-		Annotations: map[string]string{ocispec.AnnotationBaseImageDigest: base.String()},
-	})
+	manifest := ocispec.Manifest{Versioned: specs.Versioned{SchemaVersion: 2}, MediaType: ocispec.MediaTypeImageManifest, Config: config, Layers: layers}
+	if base != "" {
+		manifest.Annotations = map[string]string{ocispec.AnnotationBaseImageDigest: base.String()}
+	}
+	m, err := s.writeJSON(ctx, ocispec.MediaTypeImageManifest, manifest)
 	if err != nil {
 		return "", err
 	}

@@ -165,6 +165,26 @@ var (
 		Access:  api.RequireCluster,
 		Query:   baseImageQuery,
 	}
+
+	UploadListing = api.StreamEndpoint[string]{
+		Method:      http.MethodGet,
+		Path:        "/cluster/images/upload",
+		Summary:     "Return the listing in an image that holds a path of a project.",
+		Access:      api.RequireCluster,
+		Query:       func(ref *string) []api.Param { return []api.Param{stringParam("image", ref)} },
+		ContentType: "application/gzip",
+	}
+	Upload = api.Endpoint[api.UploadRequest, api.None]{
+		Method:  http.MethodPost,
+		Path:    "/cluster/images/upload",
+		Summary: "Make such an image of an earlier one and a layer with the changed files.",
+		Access:  api.RequireCluster,
+		Query: func(req *api.UploadRequest) []api.Param {
+			return []api.Param{stringParam("tag", &req.Tag), stringParam("base", &req.Base), boolParam("flatten", &req.Flatten)}
+		},
+		Upload: "a tar archive",
+		Status: http.StatusNoContent,
+	}
 )
 
 // BaseImageRequest is the request of BaseImage.

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"io"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 )
@@ -79,6 +80,16 @@ func (s *spyBackend) ImageJoin(ctx context.Context, ref, current string, dryRun 
 func (s *spyBackend) IsCachedBase(ctx context.Context, ref string) bool {
 	s.record(ctx, "IsCachedBase", ref)
 	return false
+}
+
+func (s *spyBackend) UploadListing(ctx context.Context, ref string, _ io.Writer) error {
+	s.record(ctx, "UploadListing", ref)
+	return nil
+}
+
+func (s *spyBackend) Upload(ctx context.Context, req api.UploadRequest, _ io.Reader) error {
+	s.record(ctx, "Upload", req)
+	return nil
 }
 
 func (s *spyBackend) DockerRemains(ctx context.Context, project string) (api.Remains, error) {

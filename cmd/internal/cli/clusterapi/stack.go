@@ -2,6 +2,7 @@ package clusterapi
 
 import (
 	"context"
+	"io"
 
 	"github.com/containerd/errdefs"
 
@@ -33,6 +34,17 @@ func (c *Client) StackBuilds(ctx context.Context, name string) ([]api.ReleaseIma
 // service runs now, if any.
 func (c *Client) ImageJoin(ctx context.Context, tag, current string, dryRun bool) (api.JoinedImage, error) {
 	return call(ctx, c, endpoint.ImageJoin, noName, endpoint.ImageJoinRequest{Tag: tag, Current: current, DryRun: dryRun})
+}
+
+// UploadListing returns the file api.UploadListing of an image. The caller must close it.
+func (c *Client) UploadListing(ctx context.Context, ref string) (io.ReadCloser, error) {
+	return openStream(ctx, c, endpoint.UploadListing, noName, ref)
+}
+
+// Upload makes an image of a layer.
+func (c *Client) Upload(ctx context.Context, req api.UploadRequest, layer io.Reader) error {
+	_, err := callWithUpload(ctx, c, endpoint.Upload, noName, req, layer)
+	return err
 }
 
 // BaseImage describes one of the host's tags as the base of builds.

@@ -21,6 +21,7 @@ type Application struct {
 	Name     string
 	Services []Service // each after those that it depends on
 	Builds   []Build   // each after those whose image it uses
+	Uploads  []Upload
 	Networks []Network
 	Volumes  []Volume
 	Copies   []xcopies.Wish // of volumes and of bind mounts

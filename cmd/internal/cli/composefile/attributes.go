@@ -83,10 +83,8 @@ func attributesOfNew(c checkout.Checkout, local, dir attributes) attributes {
 
 // keepAttributes returns the fileTree.adjust for the files that the service gets at a target, or nil if it has none there yet.
 // givenMode is the mode that the compose file sets there, if any.
-func (tr *fileTranslator) keepAttributes(target string, givenMode *types.FileMode) func(string, *tar.Header) {
-	existing := value(tr.site.ExistingData)
-	deployed := existing.headersAt(tr.spec.Name, target)
-	if !existing.KeepsAttributes || deployed["."] == nil {
+func (tr *fileTranslator) keepAttributes(target string, deployed map[string]*tar.Header, givenMode *types.FileMode) func(string, *tar.Header) {
+	if !value(tr.site.ExistingData).KeepsAttributes || deployed["."] == nil {
 		return nil
 	}
 
@@ -142,6 +140,10 @@ func (tr *fileTranslator) resetDeletedAttributes(target string, chosen, local at
 		chosen.mode = local.mode
 	}
 	return chosen
+}
+
+func (tr *fileTranslator) deployedAt(target string) map[string]*tar.Header {
+	return value(tr.site.ExistingData).headersAt(tr.spec.Name, target)
 }
 
 // headersAt describes the files that a running service has at a target, by their paths relative to it.

@@ -31,6 +31,11 @@ func textContent(data []byte) content {
 	return content{data: data, sum: sum[:], labels: map[string]string{}, mode: 0o444}
 }
 
+// tooLargeError means that a path does not fit into a secret or a config.
+type tooLargeError struct{ error }
+
+func tooLarge(format string, limit int) error { return tooLargeError{fmt.Errorf(format, limit)} }
+
 // readContent reads a file, or packs a directory. Its errors complete the sentence "it cannot travel, because".
 func readContent(source fileTree, limit int) (content, error) {
 	info, err := os.Stat(source.root)
@@ -45,7 +50,7 @@ func readContent(source fileTree, limit int) (content, error) {
 	case !info.Mode().IsRegular():
 		err = errors.New("it is neither a file nor a directory")
 	case info.Size() >= int64(limit):
-		err = fmt.Errorf("it is larger than %d KiB", limit>>10)
+		err = tooLarge("it is larger than %d KiB", limit>>10)
 	default:
 		var data []byte
 		data, err = os.ReadFile(source.root)
@@ -55,12 +60,9 @@ func readContent(source fileTree, limit int) (content, error) {
 		return content{}, err
 	}
 
-	h, err := tarHeader(info, "")
+	h, err := source.rootHeader(info)
 	if err != nil {
 		return content{}, err
-	}
-	if source.adjust != nil {
-		source.adjust(".", h)
 	}
 	c.uid, c.gid, c.mode = h.Uid, h.Gid, fs.FileMode(h.Mode).Perm()
 	return c, nil
@@ -69,8 +71,8 @@ func readContent(source fileTree, limit int) (content, error) {
 func packContent(source fileTree, limit int) (content, error) {
 	var packed bytes.Buffer
 	sum := sha256.New()
-	zip := gzip.NewWriter(&bounded{&packed, limit, fmt.Errorf("it is larger than %d KiB when compressed", limit>>10)})
-	plain := &bounded{io.MultiWriter(zip, sum), api.MaxArchiveSize, fmt.Errorf("it is larger than %d MiB", api.MaxArchiveSize>>20)}
+	zip := gzip.NewWriter(&bounded{&packed, limit, tooLarge("it is larger than %d KiB when compressed", limit>>10)})
+	plain := &bounded{io.MultiWriter(zip, sum), api.MaxArchiveSize, tooLarge("it is larger than %d MiB", api.MaxArchiveSize>>20)}
 
 	if err := source.pack(plain, packReproducible); err != nil {
 		return content{}, err

@@ -140,8 +140,12 @@ func (a *Application) chooseFiles(ctx context.Context, v Volume, instances []Vol
 	}
 	packed, err := v.source.pack()
 	if err != nil {
+		cure := "give the mount " + keyMount + ": copy"
+		if len(v.source.mounts) > 0 {
+			cure = "add :ro to every mount of it"
+		}
 		for _, instance := range instances {
-			a.reportEdits(ctx, v, instance, fmt.Sprintf("%s cannot travel (%v): put it into the image"+ifData, v.Path, err))
+			a.reportEdits(ctx, v, instance, fmt.Sprintf("%s cannot travel to its volume (%v): %s"+ifData, v.Path, err, cure))
 		}
 		return deployed
 	}

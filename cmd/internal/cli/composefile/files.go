@@ -11,6 +11,7 @@ import (
 	"strconv"
 
 	"github.com/compose-spec/compose-go/v2/types"
+	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -73,7 +74,7 @@ func (tr *fileTranslator) setFiles() {
 
 		name, c := r.declared.Name, textContent(nil)
 		if !r.declared.External {
-			c = tr.contents.read(r, tr.adjustAttributes(r.Target, r.Mode, r.UID))
+			c = tr.contents.read(r, tr.adjustAttributes(r.Target, tr.deployedAt(r.Target), r.Mode, r.UID))
 		}
 		file := tr.file(r, c)
 
@@ -105,6 +106,11 @@ func (s *service) inheritFiles() {
 		for _, r := range containerSpec(&lender.spec).Configs {
 			if !mounted(own, s.run.host.Tmpfs, r.File.Name) {
 				own.Configs = append(own.Configs, r)
+			}
+		}
+		for _, m := range containerSpec(&lender.spec).Mounts {
+			if m.Type == mount.TypeImage && !mounted(own, s.run.host.Tmpfs, m.Target) {
+				own.Mounts = append(own.Mounts, m)
 			}
 		}
 	}

@@ -127,6 +127,7 @@ func (tr *mountTranslator) mountRelative(v types.ServiceVolumeConfig) {
 		f.record(source.root, state)
 	}
 	if state == api.MountCopy {
+		tr.noteFrozenDirectory(source.root, info)
 		return
 	}
 
@@ -196,10 +197,14 @@ func (tr *mountTranslator) mountPoints(dir string) map[string]bool {
 	return points
 }
 
-// travel mounts a file or a directory as a config. Its error says why it cannot.
+// travel mounts a file or a directory as a config, or uploads it if it is too large for that. Its error says why it cannot.
 func (tr *mountTranslator) travel(source fileTree, v types.ServiceVolumeConfig) error {
-	source.adjust = tr.files.adjustAttributes(v.Target, nil, "")
+	source.adjust = tr.files.adjustAttributes(v.Target, tr.files.deployedAt(v.Target), nil, "")
 	c, err := readContent(source, api.MaxConfig)
+	if _, isTooLarge := errors.AsType[tooLargeError](err); isTooLarge {
+		tr.upload(source, v)
+		return nil
+	}
 	if err != nil {
 		return err
 	}

@@ -30,6 +30,9 @@ func sources(t *testing.T, app *Application, service string) string {
 		if i := slices.IndexFunc(app.Volumes, func(v Volume) bool { return v.Name == m.Source }); i >= 0 {
 			source = fmt.Sprintf("copy(%s)%s", app.Volumes[i].Path, m.VolumeOptions.Subpath)
 		}
+		if slices.ContainsFunc(app.Uploads, func(u Upload) bool { return u.Tag == m.Source }) {
+			source = "upload"
+		}
 		out = append(out, m.Target+"="+source)
 	}
 	return strings.Join(out, " ")
@@ -47,8 +50,8 @@ func TestRelativeMounts(t *testing.T) {
 		{"outside", "../data:/d", "/d=copy(../data)", "/d=/srv/data", "../data stays"},
 		{"all of it", ".:/src", "/src=copy(.)", "/src=/srv/shop", ". stays"},
 		{"missing", "./gone:/g:ro", "/g=copy(./gone)", "/g=/srv/shop/gone", "does not exist here"},
-		{"large file", "./big/noise:/n:ro", "/n=copy(./big/noise)noise", "/n=/srv/shop/big/noise", "larger than 1000 KiB"},
-		{"large directory", "./big:/b:ro", "/b=copy(./big)", "/b=/srv/shop/big", "larger than 1000 KiB when compressed"},
+		{"large file", "./big/noise:/n:ro", "/n=upload", "/n=upload", ""},
+		{"large directory", "./big:/b:ro", "/b=upload", "/b=upload", ""},
 		{"written by an inactive service", "./certs:/c:ro", "/c=copy(./certs)", "/c=/srv/shop/certs", "a service can write there"},
 		{
 			"written below", "./conf:/c:ro, ./conf/new:/n, ./conf/sub:/s:ro",

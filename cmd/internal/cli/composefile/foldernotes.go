@@ -1,6 +1,7 @@
 package composefile
 
 import (
+	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -84,5 +85,13 @@ func (tr *mountTranslator) noteSubpath(volume, subpath, local string) {
 	if filled && !known && subpath != "" {
 		tr.report.note("%s is a path in the volume %s: %s starts only if the path exists there, or arrives as an edit",
 			tr.folder.written(local), volume, tr.given.Name)
+	}
+}
+
+// noteFrozenDirectory names the key for a directory on the server that could be the live one, but keeps its stored state.
+func (tr *mountTranslator) noteFrozenDirectory(local string, info fs.FileInfo) {
+	f := tr.folder
+	if info != nil && info.IsDir() && f.given[local] == "" && f.isHomes() && !f.isReadElsewhere(local) {
+		tr.report.note("%s sees changes to %s only after a deploy: %s: host mounts the directory itself", tr.given.Name, f.written(local), keyMount)
 	}
 }

@@ -88,7 +88,7 @@ func (tr *mountTranslator) cureForMount(r fileReference) string {
 		return "leave out uid, gid and mode"
 	case r.declared.TemplateDriver != "":
 		return "leave out template_driver"
-	case isSpread(*tr.given) || tr.site.Folder != "" && tr.folder.mustLeaveHome(*tr.given):
+	case hasSpreadReplicas(*tr.given) || tr.site.Folder != "" && tr.folder.mustLeaveHome(*tr.given):
 		return "leave out the deploy section that puts " + tr.given.Name + " on other hosts"
 	}
 	return ""

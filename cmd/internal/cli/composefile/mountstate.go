@@ -179,11 +179,11 @@ func (f *folder) mustLeaveHome(s types.ServiceConfig) bool {
 	if host := HostOf(value(s.Deploy).Placement.Constraints); host != "" {
 		return host != f.t.site.Home
 	}
-	return isSpread(s)
+	return hasSpreadReplicas(s)
 }
 
-// isSpread reports whether the files ask for replicas on several hosts, whatever data they have.
-func isSpread(s types.ServiceConfig) bool {
+// hasSpreadReplicas reports whether the files ask for replicas on several hosts, whatever data they have.
+func hasSpreadReplicas(s types.ServiceConfig) bool {
 	deploy := value(s.Deploy)
 	isGlobal := strings.HasPrefix(deploy.Mode, "global")
 	return isGlobal || s.GetScale() > 1 && (len(deploy.Placement.Preferences) > 0 || deploy.Placement.MaxReplicas > 0)

@@ -37,9 +37,11 @@ func isConfiguration(name string) bool {
 
 // adjustAttributes returns the function that sets each file's owner and mode in the archive of a secret, a config or a
 // read-only mount, or nil if nothing needs changing. givenMode and givenUID are those from the compose file, if any.
-func (tr *fileTranslator) adjustAttributes(target string, givenMode *types.FileMode, givenUID string) func(string, *tar.Header) {
+func (tr *fileTranslator) adjustAttributes(
+	target string, deployed map[string]*tar.Header, givenMode *types.FileMode, givenUID string,
+) func(string, *tar.Header) {
 	// keep, which may be nil, carries over owners and modes from the deployed files. A desktop is a Mac or Windows.
-	keep := tr.keepAttributes(target, givenMode)
+	keep := tr.keepAttributes(target, deployed, givenMode)
 	if !tr.checkout.IsDesktop {
 		return keep
 	}

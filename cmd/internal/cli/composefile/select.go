@@ -86,6 +86,7 @@ func (p *Project) Select(app *Application, names []string, alone bool) *Applicat
 	out.Volumes = xslices.Filter(app.Volumes, func(v Volume) bool { return used["volume "+v.Name] })
 	out.Secrets = xslices.Filter(app.Secrets, func(s swarm.SecretSpec) bool { return used["secret "+s.Name] })
 	out.Configs = xslices.Filter(app.Configs, func(c swarm.ConfigSpec) bool { return used["config "+c.Name] })
+	out.Uploads = xslices.Filter(app.Uploads, func(u Upload) bool { return used["image "+u.Tag] })
 	out.Builds = neededBuilds(app.Builds, used)
 
 	for _, s := range app.Services {
@@ -112,8 +113,9 @@ func neededBuilds(all []Build, used map[string]bool) (out []Build) {
 // uses notes what a spec refers to, as "KIND NAME".
 func uses(spec swarm.ServiceSpec, used map[string]bool) {
 	c := spec.TaskTemplate.ContainerSpec
-	used["image "+strings.TrimSuffix(c.Image, ":latest")] = true
-
+	for _, ref := range api.ImagesOf(c) {
+		used["image "+strings.TrimSuffix(ref, ":latest")] = true
+	}
 	for _, n := range spec.TaskTemplate.Networks {
 		used["network "+n.Target] = true
 	}

@@ -40,7 +40,41 @@ const (
 
 // pack writes the tree as a tar archive. A file is the archive's only entry.
 func (t fileTree) pack(w io.Writer, mode packMode) error {
-	p := packer{tar.NewWriter(w), mode, t.adjust, map[string]bool{}}
+	archive := tar.NewWriter(w)
+	err := t.walk(mode, func(localPath string, h *tar.Header) error {
+		if err := archive.WriteHeader(h); err != nil || h.Typeflag != tar.TypeReg || localPath == "" {
+			return err
+		}
+		f, err := os.Open(localPath)
+		if err != nil {
+			return err
+		}
+		defer f.Close()
+		_, err = io.CopyN(archive, f, h.Size)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return archive.Close()
+}
+
+// rootHeader describes the tree's root, as ".".
+func (t fileTree) rootHeader(info fs.FileInfo) (*tar.Header, error) {
+	h, err := tarHeader(info, "")
+	if err != nil {
+		return nil, err
+	}
+	if t.adjust != nil {
+		t.adjust(".", h)
+	}
+	h.Name = "."
+	return h, nil
+}
+
+// walk calls visit for each entry of the tree's archive. localPath is empty for a mount point that the tree lacks.
+func (t fileTree) walk(mode packMode, visit func(localPath string, h *tar.Header) error) error {
+	p := packer{visit, mode, t.adjust, map[string]bool{}}
 	root, err := filepath.EvalSymlinks(t.root)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -69,11 +103,11 @@ func (t fileTree) pack(w io.Writer, mode packMode) error {
 			return err
 		}
 	}
-	return p.Close()
+	return nil
 }
 
 type packer struct {
-	*tar.Writer
+	visit   func(localPath string, h *tar.Header) error
 	mode    packMode
 	adjust  func(name string, h *tar.Header)
 	written map[string]bool // the names in the archive, with true for directories
@@ -108,17 +142,7 @@ func (p packer) add(localPath, name string, d fs.DirEntry) error {
 	if p.mode == packReproducible {
 		h.ModTime = time.Time{}
 	}
-	if err := p.addHeader(name, h); err != nil || h.Typeflag != tar.TypeReg {
-		return err
-	}
-
-	f, err := os.Open(localPath)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	_, err = io.CopyN(p, f, h.Size)
-	return err
+	return p.addHeader(localPath, name, h)
 }
 
 // addMountPoint adds an empty directory or file and its parents, unless the archive has the path or leaves it through a link.
@@ -133,14 +157,14 @@ func (p packer) addMountPoint(name string, isDir bool) error {
 	}
 
 	if isDir {
-		return p.addHeader(name, &tar.Header{Typeflag: tar.TypeDir, Mode: 0o755})
+		return p.addHeader("", name, &tar.Header{Typeflag: tar.TypeDir, Mode: 0o755})
 	}
-	return p.addHeader(name, &tar.Header{Typeflag: tar.TypeReg, Mode: 0o644})
+	return p.addHeader("", name, &tar.Header{Typeflag: tar.TypeReg, Mode: 0o644})
 }
 
-func (p packer) addHeader(name string, h *tar.Header) error {
+func (p packer) addHeader(localPath, name string, h *tar.Header) error {
 	if p.mode == packReproducible && len(p.written) == api.MaxArchiveEntries {
-		return fmt.Errorf("it has more than %d files", api.MaxArchiveEntries)
+		return tooLarge("it has more than %d files", api.MaxArchiveEntries)
 	}
 
 	h.Name = name
@@ -148,7 +172,7 @@ func (p packer) addHeader(name string, h *tar.Header) error {
 	if p.written[name] {
 		h.Name = strings.TrimSuffix(name, "/") + "/"
 	}
-	return p.WriteHeader(h)
+	return p.visit(localPath, h)
 }
 
 // tarHeader describes a file as a bind mount would show it to a container.

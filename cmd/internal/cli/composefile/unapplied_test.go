@@ -79,7 +79,7 @@ func TestEditsThatDoNotArrive(t *testing.T) {
 		"too large":      {func(t *testing.T, dir string) { save(t, dir+"/geo", string(noise)) }, "./geo cannot travel"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := web("volumes: [./app.conf:/app.conf, ./data:/data, ./many:/many, ./gone:/gone, './geo:/geo:ro']")
+			f := web("volumes: [./app.conf:/app.conf, ./data:/data, ./many:/many, ./gone:/gone, ./geo:/geo]")
 			f["app.conf"], f["data/sub/a"], f["data/large"], f["geo"], f["many/a"] = "a", "a", large, large, ""
 			for i := range maxParts {
 				f[fmt.Sprint("many/b/", i)] = ""

@@ -80,6 +80,10 @@ func (r *imageResolver) pinAll(ctx context.Context, app *composefile.Application
 		return err
 	}
 
+	if err := r.uploadAll(ctx, app); err != nil {
+		return err
+	}
+
 	r.inspectAll(ctx, needsOf(app).Images, r.stack.images)
 	for _, service := range app.Services {
 		if err := r.pullIfDue(ctx, service); err != nil {
@@ -112,6 +116,7 @@ func (r *imageResolver) pinAll(ctx context.Context, app *composefile.Application
 func (r *imageResolver) pin(ctx context.Context, service composefile.Service) (swarm.ServiceSpec, error) {
 	spec := api.CloneSpec(service.Spec)
 	r.stack.dropUnneededPlatform(&spec)
+	r.pinUploads(spec.TaskTemplate.ContainerSpec)
 
 	ref, img, err := r.selectImage(ctx, service)
 	if err == nil && (img == nil || !r.matchesPlatform(img, ref, service.Platform)) {

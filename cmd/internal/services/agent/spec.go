@@ -73,6 +73,8 @@ func hostConfig(t *object.Task, spec *swarm.ContainerSpec) *container.HostConfig
 		h.LogConfig = container.LogConfig{Type: d.Name, Config: maps.Clone(d.Options)}
 	}
 
+	// Package files adds a bind mount for each of these.
+	h.Mounts = slices.DeleteFunc(h.Mounts, func(m mount.Mount) bool { return m.Type == mount.TypeImage })
 	for i, m := range h.Mounts {
 		if m.Type == mount.TypeVolume && m.Source == "" && m.VolumeOptions == nil {
 			h.Mounts[i].VolumeOptions = &mount.VolumeOptions{}

@@ -190,6 +190,9 @@ func checkContainer(c *swarm.ContainerSpec) error {
 		if m.Type == mount.TypeCluster || m.Type == mount.TypeNamedPipe {
 			return unsupported("mounts of type %s are not supported", m.Type)
 		}
+		if _, err := reference.ParseNormalizedNamed(m.Source); m.Type == mount.TypeImage && (err != nil || !m.ReadOnly) {
+			return invalid("the mount at %s must be read-only, and have an image's name as its source", m.Target)
+		}
 	}
 	return checkHealth(c.Healthcheck)
 }

@@ -146,7 +146,7 @@ func normaliseUpdate(u *swarm.UpdateConfig) error {
 
 // The mount types and propagation modes that swarm accepts.
 var (
-	mountTypes   = []mount.Type{mount.TypeBind, mount.TypeVolume, mount.TypeTmpfs, mount.TypeNamedPipe, mount.TypeCluster}
+	mountTypes   = []mount.Type{mount.TypeBind, mount.TypeVolume, mount.TypeTmpfs, mount.TypeImage, mount.TypeNamedPipe, mount.TypeCluster}
 	propagations = []mount.Propagation{"", mount.PropagationRPrivate, mount.PropagationPrivate, mount.PropagationRShared,
 		mount.PropagationShared, mount.PropagationRSlave, mount.PropagationSlave}
 )

@@ -1,4 +1,5 @@
-// Package files provides a task's secrets and configs to its container as read-only files and directories in memory.
+// Package files provides a task's secrets and configs to its container as read-only files and directories in memory. It also
+// mounts the images that a task has as mounts.
 //
 // A Source reads them from the store, and decrypts secrets on the host that runs the task. Place writes the files and
 // returns their mounts, and Remove deletes them. Tasks combines these steps for the agent.

@@ -2,12 +2,15 @@ package files
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/containerd/errdefs"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/template"
 )
@@ -15,6 +18,7 @@ import (
 // Tasks manages the files of one host's tasks.
 type Tasks struct {
 	Source
+	Images   Images
 	Dir      string // holds one directory per task
 	Hostname string
 	Platform template.Platform
@@ -44,9 +48,9 @@ func (f Tasks) Expand(ctx context.Context, t *object.Task) (*object.Task, []File
 	return &expanded, all, err
 }
 
-// Mount is the half of Fill that writes the files. It adds their mounts to t.
+// Mount is the half of Fill that writes the files and mounts the images. It adds their mounts to t.
 func (f Tasks) Mount(ctx context.Context, t *object.Task, all []File) error {
-	if len(all) == 0 {
+	if len(all) == 0 && len(api.MountedImages(t.Spec.ContainerSpec)) == 0 {
 		return nil
 	}
 	dir, err := f.dir(t.ID)
@@ -54,9 +58,18 @@ func (f Tasks) Mount(ctx context.Context, t *object.Task, all []File) error {
 		return err
 	}
 
-	mounts, err := Place(ctx, dir, all)
-	t.Spec.ContainerSpec.Mounts = append(t.Spec.ContainerSpec.Mounts, mounts...)
-	return err
+	// Place may put a file system over dir, so it comes first.
+	placed, err := Place(ctx, dir, all)
+	if err != nil {
+		return err
+	}
+	spec := t.Spec.ContainerSpec
+	images, err := mountImages(ctx, f.Images, dir, spec.Mounts)
+	if err != nil {
+		return errors.Join(err, f.Remove(t.ID))
+	}
+	spec.Mounts = slices.Concat(spec.Mounts, placed, images)
+	return nil
 }
 
 // Remove deletes the files that Fill wrote for a task.
@@ -66,6 +79,9 @@ func (f Tasks) Remove(task string) error {
 	}
 	dir, err := f.dir(task)
 	if err != nil {
+		return err
+	}
+	if err := unmountImages(f.Images, dir); err != nil {
 		return err
 	}
 	return Remove(dir)

@@ -240,8 +240,8 @@ func (s *state) lastingImages() map[string]string {
 }
 
 func addImage(needed map[string]string, service string, spec swarm.TaskSpec) {
-	if container := spec.ContainerSpec; container != nil && container.Image != "" {
-		needed[container.Image] = "service " + service
+	for _, ref := range api.ImagesOf(spec.ContainerSpec) {
+		needed[ref] = "service " + service
 	}
 }
 

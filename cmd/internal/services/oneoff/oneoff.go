@@ -120,8 +120,10 @@ func (m *Manager) send(ctx context.Context, to object.Node, o order) (container.
 	defer m.pending.Delete(o.Task)
 
 	// No other host knows that the worker may have the image. If this one cannot get it, the worker may yet pull it.
-	if ref := o.Task.Spec.ContainerSpec.Image; to.Worker && !slices.Contains(m.Images.Holders(ctx, ref), to.ID) {
-		_ = agent.Fetch(ctx, m.Images, ref, func() (string, error) { return o.Auth, nil })
+	for _, ref := range api.ImagesOf(o.Task.Spec.ContainerSpec) {
+		if to.Worker && !slices.Contains(m.Images.Holders(ctx, ref), to.ID) {
+			_ = agent.Fetch(ctx, m.Images, ref, func() (string, error) { return o.Auth, nil })
+		}
 	}
 
 	if o.HasGrant = to.Worker && len(o.Task.Spec.Networks) > 0; o.HasGrant {
@@ -141,7 +143,7 @@ func (m *Manager) send(ctx context.Context, to object.Node, o order) (container.
 func (m *Manager) ImagesFor(node string) (refs []string) {
 	for key := range m.pending.Range {
 		if t := key.(*object.Task); t.Node == node {
-			refs = append(refs, t.Spec.ContainerSpec.Image)
+			refs = append(refs, api.ImagesOf(t.Spec.ContainerSpec)...)
 		}
 	}
 	return refs

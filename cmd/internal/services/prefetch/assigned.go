@@ -7,6 +7,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -15,7 +16,7 @@ import (
 func Assigned(ctx context.Context, st store.Store, node string, fresh bool) (refs []string, err error) {
 	tasks, err := unended(ctx, st, fresh)
 	for _, t := range tasks {
-		for _, ref := range []string{imageOf(t.Spec), t.PreviousImage} {
+		for _, ref := range append(api.ImagesOf(t.Spec.ContainerSpec), t.PreviousImage) {
 			if t.Node == node && ref != "" && !slices.Contains(refs, ref) {
 				refs = append(refs, ref)
 			}

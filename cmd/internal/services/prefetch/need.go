@@ -56,8 +56,9 @@ func (h hosts) member(id string) cluster.Member {
 	return cluster.Member{}
 }
 
-func (h hosts) needOf(s *object.Service) *need {
-	n := &need{ref: imageOf(s.Spec.TaskTemplate)}
+// needOf returns the need for one of a service's images. Workers pass on only the image that they run, and none that they mount.
+func (h hosts) needOf(s *object.Service, ref string) *need {
+	n := &need{ref: ref}
 
 	var others []string
 	var forWorkers bool // some worker is eligible

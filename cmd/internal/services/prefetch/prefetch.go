@@ -9,6 +9,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"iter"
 	"log/slog"
 	"reflect"
 	"slices"
@@ -117,8 +118,8 @@ func (c *Copier) attend(ctx context.Context) error {
 	}
 
 	var needs []*need
-	for _, s := range services {
-		n := h.needOf(s)
+	for s, ref := range imagesOf(services) {
+		n := h.needOf(s, ref)
 		if !n.concerns(c.Node()) || slices.ContainsFunc(needs, n.same) {
 			continue
 		}
@@ -146,6 +147,19 @@ func (c *Copier) attend(ctx context.Context) error {
 	return nil
 }
 
+// imagesOf iterates over the images that each service runs or mounts.
+func imagesOf(services []*object.Service) iter.Seq2[*object.Service, string] {
+	return func(yield func(*object.Service, string) bool) {
+		for _, s := range services {
+			for _, ref := range api.ImagesOf(s.Spec.TaskTemplate.ContainerSpec) {
+				if !yield(s, ref) {
+					return
+				}
+			}
+		}
+	}
+}
+
 // wanted returns the services, and those of recent releases whose image no registry has.
 func (c *Copier) wanted(ctx context.Context) ([]*object.Service, error) {
 	services, err := c.stored.Services(ctx, c.Store, false)
@@ -164,7 +178,8 @@ func (c *Copier) wanted(ctx context.Context) ([]*object.Service, error) {
 			continue // a host that is short of space deletes its images, and must not fetch them again
 		}
 		for _, v := range r.Services {
-			if img := r.Image(v.Image()); img != nil && img.IsBuilt() {
+			isBuilt := func(ref string) bool { return r.Image(ref) != nil && r.Image(ref).IsBuilt() }
+			if slices.ContainsFunc(api.ImagesOf(v.Spec.TaskTemplate.ContainerSpec), isBuilt) {
 				services = append(services, &object.Service{Spec: v.Spec, Options: object.ParseOptions(v.Spec.TaskTemplate)})
 			}
 		}

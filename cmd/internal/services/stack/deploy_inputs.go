@@ -148,10 +148,16 @@ func (s *Stacks) checkImagesExist(ctx context.Context, state *planning.State, ta
 		return nil
 	}
 
+	var inUse, needed []string
+	for _, service := range state.OwnServices() {
+		inUse = append(inUse, api.ImagesOf(service.Spec.TaskTemplate.ContainerSpec)...)
+	}
 	for _, service := range target.ToApply.Services {
-		ref := service.Image()
-		isInUse := slices.ContainsFunc(state.OwnServices(), func(present swarm.Service) bool { return present.Spec.TaskTemplate.ContainerSpec.Image == ref })
-		if img := target.Release.Image(ref); img != nil && img.IsBuilt() && !isInUse && s.IsImageLost(ctx, ref) {
+		needed = append(needed, api.ImagesOf(service.Spec.TaskTemplate.ContainerSpec)...)
+	}
+
+	for _, ref := range needed {
+		if img := target.Release.Image(ref); img != nil && img.IsBuilt() && !slices.Contains(inUse, ref) && s.IsImageLost(ctx, ref) {
 			return apierror.Conflict("no host has the image %s of release %d any more, perhaps for lack of disk space: "+
 				"choose a later release from minictl stack history %s, or deploy that version's files again", api.ShortImage(ref), target.RollbackTo, state.Name)
 		}

@@ -43,7 +43,9 @@ func (b *Backups) collectImages(ctx context.Context, manifest *site.Manifest) co
 	}
 
 	for _, service := range manifest.Services {
-		add(service.Spec.TaskTemplate.ContainerSpec.Image, &images.missing)
+		for _, ref := range api.ImagesOf(service.Spec.TaskTemplate.ContainerSpec) {
+			add(ref, &images.missing)
+		}
 	}
 	for _, release := range manifest.Releases() {
 		for _, img := range release.Images {
@@ -86,8 +88,10 @@ func (s *saver) saveImages(ctx context.Context) error {
 // noteUnreadable records the images that the archive lacks. As in collectImages, only a service's image makes the backup partial.
 func (s *saver) noteUnreadable(causes map[string]error) {
 	for _, ref := range slices.Sorted(maps.Keys(causes)) {
-		runsImage := func(service *object.Service) bool { return service.Spec.TaskTemplate.ContainerSpec.Image == ref }
-		if slices.ContainsFunc(s.manifest.Services, runsImage) {
+		needsImage := func(service *object.Service) bool {
+			return slices.Contains(api.ImagesOf(service.Spec.TaskTemplate.ContainerSpec), ref)
+		}
+		if slices.ContainsFunc(s.manifest.Services, needsImage) {
 			s.missing = append(s.missing, describeImage(ref, causes[ref]))
 		} else {
 			s.manifest.LeftOut = append(s.manifest.LeftOut, describeImage(ref, causes[ref]))

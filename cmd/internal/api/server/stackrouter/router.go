@@ -4,6 +4,8 @@ package stackrouter
 
 import (
 	"context"
+	"io"
+	"net/http"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/endpoint"
@@ -38,6 +40,8 @@ func (rt *Router) Routes() []router.Route {
 		router.HandleNoResult(endpoint.StackProtect, rt.stackProtect),
 		router.Handle(endpoint.StackChanges, rt.stackChanges),
 		router.Handle(endpoint.ImageJoin, rt.imageJoin),
+		router.HandleStream(endpoint.UploadListing, rt.uploadListing),
+		router.HandleNoResult(endpoint.Upload, rt.upload),
 		router.Handle(endpoint.BaseImage, rt.baseImage),
 	}
 	if rt.Backend == nil {
@@ -76,6 +80,8 @@ type ImageBackend interface {
 	ImageJoin(ctx context.Context, ref, current string, dryRun bool) (api.JoinedImage, error)
 	// IsCachedBase reports whether this host has a tag only because a build has fetched it.
 	IsCachedBase(ctx context.Context, ref string) bool
+	UploadListing(ctx context.Context, ref string, w io.Writer) error
+	Upload(ctx context.Context, req api.UploadRequest, layer io.Reader) error
 }
 
 func (rt *Router) stackList(r *router.Request, _ api.None) ([]api.Stack, error) {
@@ -168,4 +174,12 @@ func (rt *Router) imageJoin(r *router.Request, req endpoint.ImageJoinRequest) (a
 
 func (rt *Router) stackRelocate(r *router.Request, req api.RelocationRequest) (api.Relocation, error) {
 	return rt.Backend.StackRelocate(r.Context(), req)
+}
+
+func (rt *Router) uploadListing(w http.ResponseWriter, r *router.Request, ref string) error {
+	return rt.Images.UploadListing(r.Context(), ref, w)
+}
+
+func (rt *Router) upload(r *router.Request, req api.UploadRequest) error {
+	return rt.Images.Upload(r.Context(), req, r.Body)
 }

@@ -89,6 +89,7 @@ type Config struct {
 
 	Store      Store
 	Archives   Archives
+	Uploads    Uploads
 	Registries Registries
 	Exchange   Exchange
 	Builder    Builder

@@ -57,8 +57,10 @@ func WithImageTags(release api.ReleaseSpec, previous *api.ReleaseSpec, tagTime t
 // pinnedImageWithTag returns the first of the services' image references that has the given tag and a digest, or "".
 func pinnedImageWithTag(services []api.ReleaseService, tag string) string {
 	for _, service := range services {
-		if ref := service.Image(); image.TagOf(ref) == tag && image.DigestOf(ref) != "" {
-			return ref
+		for _, ref := range api.ImagesOf(service.Spec.TaskTemplate.ContainerSpec) {
+			if image.TagOf(ref) == tag && image.DigestOf(ref) != "" {
+				return ref
+			}
 		}
 	}
 	return ""

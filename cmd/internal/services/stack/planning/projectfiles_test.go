@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
@@ -58,5 +59,19 @@ func TestRollbackRestartsNothingForFilesThatStay(t *testing.T) {
 		if p := NewPlan(state, target.ToApply, nil); p.HasChanges() != (kept == "other") {
 			t.Errorf("with the files of %s kept, the plan is %+v", kept, p.ToAPI())
 		}
+	}
+}
+
+// Without its entry, no host would keep a spare copy of an upload, and no backup would have it.
+func TestUploadsStayInTheImagesOfReleases(t *testing.T) {
+	const ref = "shop-public:upload@sha256:1111111111111111111111111111111111111111111111111111111111111111"
+	mounts := func(s *api.ReleaseService) {
+		s.Spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeImage, Source: ref, Target: "/w", ReadOnly: true}}
+	}
+	previous := releaseOf(want("web", mounts))
+	previous.Images = []api.ReleaseImage{{Ref: ref, Built: time.Unix(1, 0)}}
+
+	if next := WithImageTags(*releaseOf(want("web", mounts)), previous, time.Unix(2, 0)); next.Image(ref) == nil {
+		t.Errorf("a deploy of other services leaves the images %v", next.Images)
 	}
 }

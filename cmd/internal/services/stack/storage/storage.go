@@ -126,7 +126,7 @@ func (s Place) IsHostLocal() bool { return !volume.Portable(s.DriverOptions()) }
 // IsPersistent reports whether the storage holds data that outlives the container.
 func (s Place) IsPersistent() bool {
 	isSystemPath := container.Plumbing(s.Source) || strings.HasPrefix(s.Source, "/dev/")
-	if s.Source == "" || isSystemPath {
+	if s.Source == "" || isSystemPath || s.Type == mount.TypeImage {
 		return false
 	}
 	isOnFileServer := volume.Shared(s.DriverOptions())
@@ -180,7 +180,7 @@ func (s Place) String() string {
 	subpath := strings.TrimSuffix(s.PathInSource(), "/")
 
 	switch {
-	case s.Source == "" && s.ReadOnly: // a config or a secret
+	case s.Source == "" && s.ReadOnly, s.Type == mount.TypeImage: // a config, a secret or an upload
 		return "a copy of your files"
 	case !s.IsPersistent():
 		return "nothing that lasts"
