@@ -43,7 +43,7 @@ func (c Comparisons) Outdated(s *object.Service, t *object.Task, nodes map[strin
 	if d.content && t.Finished() {
 		return false // the placement may differ too, because `volume move` changes it without an update
 	}
-	if d.content && !staysStopped(t) {
+	if d.content && !StaysStopped(t) {
 		return true
 	}
 
@@ -69,8 +69,8 @@ func (c Comparisons) differences(s *object.Service, t *object.Task) differences 
 	return d
 }
 
-// staysStopped reports whether a user has stopped a task's container, and nobody has asked for its start since.
-func staysStopped(t *object.Task) bool {
+// StaysStopped reports whether a user has stopped a task's container, and nobody has asked for its start since.
+func StaysStopped(t *object.Task) bool {
 	return t.StoppedByUser() && !t.Displaced && !isStartRequested(t)
 }
 

@@ -3,7 +3,10 @@ package planning
 import (
 	"slices"
 
+	"github.com/moby/moby/api/types/swarm"
+
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/orchestrate"
 	"github.com/minictl/minictl/cmd/internal/services/verdict"
 )
 
@@ -33,9 +36,15 @@ func newRollbackPlan(state *State, p Plan, baseline *api.ReleaseSpec) RollbackPl
 			continue
 		}
 
+		// The deploy starts the containers that a user has stopped. Its rollback stops their service, as after compose stop.
+		stoppedByUser, replicas := state.countStoppedByUser(current)
+		if stoppedByUser > 0 && stoppedByUser == replicas {
+			service.Spec = asStopped(service).Spec
+		}
+
 		// A one-shot service that has never completed cannot be recognized as one. So if a service had already failed with
 		// its baseline spec and might be a one-shot service, do not run it: it would only fail again.
-		hadFailed := current != nil && !st.Inherited && state.ReplicaCounts[current.ID].Stopped
+		hadFailed := current != nil && !st.Inherited && state.ReplicaCounts[current.ID].Stopped && stoppedByUser == 0
 		mayBeFailedOneShot := hadFailed && (st.Action == restart || mayComplete(service.Spec))
 		if state.IsOneShot(service) || mayBeFailedOneShot {
 			rollback.OneShots = append(rollback.OneShots, service)
@@ -50,6 +59,25 @@ func newRollbackPlan(state *State, p Plan, baseline *api.ReleaseSpec) RollbackPl
 		}
 	}
 	return rollback
+}
+
+// countStoppedByUser returns how many of a service's replicas a user has stopped by their containers, and how many there are.
+// service may be nil.
+func (s *State) countStoppedByUser(service *swarm.Service) (stopped, replicas int) {
+	if service == nil {
+		return 0, 0
+	}
+	isCounted := map[string]bool{}
+	for _, task := range s.tasksOf(service) {
+		if task.Desired == swarm.TaskStateRemove || isCounted[task.Place()] {
+			continue
+		}
+		isCounted[task.Place()] = true
+		if orchestrate.StaysStopped(task) {
+			stopped++
+		}
+	}
+	return stopped, len(isCounted)
 }
 
 // Steps returns the steps that undo a failed rollout.

@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/replica"
 	"github.com/minictl/minictl/cmd/internal/services/verdict"
 )
 
@@ -211,6 +212,42 @@ func TestRollbackOfAPausedUpdateKeepsTheEarlierContainers(t *testing.T) {
 
 		if st := back.Steps(s, r.Rollout)[0]; st.Action == keep || st.Spec.TaskTemplate.ForceUpdate != before.TaskTemplate.ForceUpdate {
 			t.Errorf("from %s: the way back is to %s with ForceUpdate %d", image, st.Action, st.Spec.TaskTemplate.ForceUpdate)
+		}
+	}
+}
+
+func TestRollbackKeepsAStopByContainer(t *testing.T) {
+	for _, tc := range []struct {
+		name         string
+		image        string
+		policy       func(*api.ReleaseService)
+		stoppedSlots []int
+		wantStopped  bool
+	}{
+		{"started", "app:1", scaled(2), []int{1, 2}, true},
+		{"updated", "app:2", scaled(2), []int{1, 2}, true},
+		{"without a restart policy", "app:2", noRestart, []int{1, 2}, true},
+		{"one replica serves", "app:2", noRestart, []int{2}, false},
+	} {
+		s := stackOf(swarm.TaskStateRunning, want("db", tc.policy, scaled(2)))
+		second := *s.Tasks[0]
+		second.ID, second.Slot = "second", 2
+		s.Tasks = append(s.Tasks, &second)
+		for _, slot := range tc.stoppedSlots {
+			task := s.Tasks[slot-1]
+			task.Status.State, task.Status.Cause = swarm.TaskStateShutdown, replica.StoppedByUser
+		}
+		s.countReplicas()
+
+		steps := NewPlan(s, releaseOf(want("db", tc.policy, scaled(2), imageOf(tc.image))), nil)
+		back := newRollbackPlan(s, steps, s.RunningRelease())
+		r := &rehearsal{Rollout: NewRollout(steps, s.EndedTasks()), t: t, s: s}
+		r.begins("db")
+		s.addTask("db", swarm.TaskStateRunning)
+
+		st := back.Steps(s, r.Rollout).Step("db")
+		if st == nil || st.Image() != "app:1" || (st.Spec.Labels[api.LabelStopped] == "true") != tc.wantStopped {
+			t.Errorf("%s: the way back is %+v", tc.name, st)
 		}
 	}
 }
