@@ -39,6 +39,7 @@ func TestFailedSecretUpdateGoesBackEverywhere(t *testing.T) {
 	t.Parallel()
 	simulateApplication(t, func(t *testing.T, a *application) {
 		a.shareSecret()
+		a.updateService("loose", api.ServiceOptions{}, func(spec *swarm.ServiceSpec) { spec.Labels = map[string]string{"updated": "yes"} })
 		for _, victim := range []string{"app_web", "loose", "other_api"} {
 			a.replaceSecret("new")
 			a.pass(time.Second)
@@ -58,6 +59,12 @@ func TestFailedSecretUpdateGoesBackEverywhere(t *testing.T) {
 			versions, err := object.SecretVersions(t.Context(), a.s.hosts[0].cluster.LocalStore.Store(), store.ReadLocal)
 			return err == nil && len(versions) == 1
 		})
+
+		a.updateService("loose", api.ServiceOptions{Rollback: "previous"}, func(*swarm.ServiceSpec) {})
+		loose, err := a.s.hosts[0].control.ServiceInspect(t.Context(), "loose", false)
+		if err != nil || loose.Spec.Labels["updated"] != "" || a.versionsInUse()["loose"] != a.s.secret {
+			t.Errorf("service rollback has not undone the update before those that failed: %+v, %v", loose.Spec, err)
+		}
 	})
 }
 

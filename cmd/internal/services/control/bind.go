@@ -166,6 +166,7 @@ func (c *Control) ChangePin(ctx context.Context, ref, from, to string) error {
 		if s.Previous != nil {
 			s.Previous = new(changed(*s.Previous))
 		}
+		s.BeforeContent = nil // it has the old pin
 	})
 }
 

@@ -128,6 +128,7 @@ func (c *Control) keep(ctx context.Context, was *object.Service) error {
 
 	s := *was
 	s.Rev, s.Since, s.Update, s.PreviousEndpoint = 0, object.SpecRevision{}, nil, nil
+	s.BeforeContent = nil
 	for _, auth := range []*string{&s.Auth, &s.PreviousAuth} { // to be sealed anew, as in keepSecret
 		if plain, err := object.OpenAuth(*auth, c.Sealer.Open); err == nil {
 			*auth = plain

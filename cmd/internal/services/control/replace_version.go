@@ -51,12 +51,24 @@ func withCurrentVersion(service *object.Service, record *object.Replacement, now
 	}
 	next, _ := update.apply(service, now)
 	if isRollback {
-		// As after a service's own rollback, `service rollback` must not lead to the spec that has failed.
-		next.Previous = nil
-		next.PreviousAuth = ""
-		next.PreviousEndpoint = nil
+		next.SetRollbackTarget(targetBeforeReplacement(service, record))
+	} else {
+		next.BeforeContent = new(targetBeforeReplacement(service, record))
 	}
 	return next
+}
+
+// targetBeforeReplacement returns what `service rollback` is to lead to if a replacement fails. That never has the content which has failed.
+func targetBeforeReplacement(service *object.Service, record *object.Replacement) object.RollbackTarget {
+	target := service.RollbackTarget()
+	switch hasFormer := refersTo(record.Noun, record.Former, service.Spec.TaskTemplate.ContainerSpec); {
+	case hasFormer: // the replacement has not changed the service
+	case service.BeforeContent != nil:
+		return *service.BeforeContent
+	case target.Spec != nil && record.IsRollingBack(): // a user has updated the service meanwhile
+		target.Spec = new(record.AppliedTo(*target.Spec))
+	}
+	return target
 }
 
 // DeleteUnusedVersions deletes the old versions of a secret or config. A version stays while a replica has it, or while

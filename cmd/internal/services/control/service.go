@@ -239,7 +239,7 @@ func (c change) apply(was *object.Service, now time.Time) (next *object.Service,
 
 	s.Baseline = c.requiredRoutes()
 	s.Previous, s.PreviousAuth, s.PreviousEndpoint = &was.Spec, was.Auth, &was.Endpoint
-	s.Abandoned = nil
+	s.Abandoned, s.BeforeContent = nil, nil
 	s.PreviousInferred = append([]swarm.Platform{}, was.Inferred...)
 	if was.Job != nil && !s.Scheduled() {
 		s.Runs = object.Runs{}

@@ -70,6 +70,9 @@ func loadState(ctx context.Context, st store.Store, fresh bool) (*state, error) 
 		if service.Previous != nil {
 			s.addSpec(service.ID, *service.Previous)
 		}
+		if target := service.BeforeContent; target != nil && target.Spec != nil {
+			s.addSpec(service.ID, *target.Spec)
+		}
 	}
 	for _, task := range view.Tasks {
 		if !task.Ended() {

@@ -41,6 +41,8 @@ type Service struct {
 	Version uint64 `json:"version"`
 	// Previous is the spec before the last update, for a rollback; nil: none.
 	Previous *swarm.ServiceSpec `json:"previous,omitempty"`
+	// BeforeContent is what a rollback led to before the last update, if that was a `secret update` or `config update`.
+	BeforeContent *RollbackTarget `json:"beforeContent,omitempty"`
 	// Abandoned holds the bindings to directories that the last update has ended. They apply again if that update fails and is rolled back.
 	Abandoned []Binding `json:"abandoned,omitempty"`
 

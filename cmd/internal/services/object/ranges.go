@@ -75,6 +75,11 @@ func (s *Service) portLists() portLists {
 		s.Previous = new(*s.Previous)
 		addSpec("previous", s.Previous)
 	}
+	if s.BeforeContent != nil && s.BeforeContent.Spec != nil {
+		s.BeforeContent = new(*s.BeforeContent)
+		s.BeforeContent.Spec = new(*s.BeforeContent.Spec)
+		addSpec("beforeContent", s.BeforeContent.Spec)
+	}
 	if s.PreviousEndpoint != nil {
 		s.PreviousEndpoint = new(*s.PreviousEndpoint)
 		lists.assigned["previousEndpoint"] = &s.PreviousEndpoint.Ports

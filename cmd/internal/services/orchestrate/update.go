@@ -251,6 +251,7 @@ func (up *updater) rollBack(s *object.Service, because string) {
 	up.draft.data.UndoAbandon(&failed, s)
 	s.Inferred, s.PreviousInferred = s.PreviousInferred, nil
 	s.Previous, s.Auth, s.PreviousAuth = nil, s.PreviousAuth, ""
+	s.BeforeContent = nil
 	s.Version++
 	s.Updated = up.draft.now
 	up.status(s, swarm.UpdateStateRollbackStarted, "update rolled back"+because)

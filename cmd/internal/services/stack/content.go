@@ -30,11 +30,14 @@ const contentRecheck = 2 * time.Second
 func (s *Stacks) UpdateContents(ctx context.Context) error {
 	return leadership.Follow(ctx, s.store(), []string{object.KeyReplacement}, func() time.Duration {
 		replacements, err := object.Replacements(ctx, s.store(), store.ReadLocal)
+		// A replacement that fails brings the services' earlier previous specs back, which may need old versions of any name.
+		mayYetFail := slices.ContainsFunc(replacements, func(record *object.Replacement) bool { return !record.Ended() })
 		for _, record := range replacements {
-			if record.Ended() {
-				err = errors.Join(err, s.Services.Contents().DeleteUnusedVersions(ctx, record))
-			} else {
+			switch {
+			case !record.Ended():
 				err = errors.Join(err, s.advanceReplacement(ctx, record))
+			case !mayYetFail:
+				err = errors.Join(err, s.Services.Contents().DeleteUnusedVersions(ctx, record))
 			}
 		}
 		if err != nil && ctx.Err() == nil {
