@@ -85,9 +85,11 @@ type StackDeploy struct {
 // StackCheck is what stack deploy is about to write, one object after another. Its networks and secrets may not exist yet.
 type StackCheck struct {
 	Services      []swarm.ServiceSpec
-	Schedules     []ScheduleChange `json:",omitempty"`
-	SwitchStorage bool             `json:",omitempty"`
-	Prune         bool             `json:",omitempty"` // the stack's other services are removed first
+	Secret        *swarm.SecretSpec `json:",omitempty"` // one at a time, because all together may be too large for a request
+	Config        *swarm.ConfigSpec `json:",omitempty"` // likewise
+	Schedules     []ScheduleChange  `json:",omitempty"`
+	SwitchStorage bool              `json:",omitempty"`
+	Prune         bool              `json:",omitempty"` // the stack's other services are removed first
 
 	// Auth holds the X-Registry-Auth values, by service.
 	Auth map[string]string `json:",omitempty"`

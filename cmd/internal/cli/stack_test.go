@@ -3,6 +3,7 @@ package cli_test
 import (
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -239,16 +240,32 @@ func TestStackDeployAsksBeforeItsFirstWrite(t *testing.T) {
 
 func TestStackDeployPrunesNothingIfItMustFail(t *testing.T) {
 	const web = "services: {web: {image: nginx, "
+	t.Chdir(t.TempDir())
+	if err := os.WriteFile("edited.txt", []byte("new"), 0o600); err != nil {
+		t.Fatal(err)
+	}
 	for refusal, file := range map[string]string{
 		"network proxy does not exist": web + "networks: [proxy]}}\nnetworks: {proxy: {external: true}}",
 		"secret key2 does not exist":   web + "secrets: [key]}}\nsecrets: {key: {external: true, name: key2}}",
 		"config site does not exist":   web + "configs: [site]}}\nconfigs: {site: {external: true}}",
 		"missing.txt":                  web + "secrets: [key]}}\nsecrets: {key: {file: missing.txt}}",
+		"secret shop_key has changed":  web + "secrets: [key]}}\nsecrets: {key: {file: edited.txt}}",
+		"config shop_site has changed": web + "configs: [site]}}\nconfigs: {site: {file: edited.txt}}",
 	} {
 		d := stackDaemon(t, `[{"ID": "old", "Spec": {"Name": "shop_old", "Labels": {"com.docker.stack.namespace": "shop"}}}]`)
 		for _, path := range []string{"/networks/proxy", "/secrets/key2", "/configs/site"} {
 			d.Handle("GET "+path, clitest.JSON(404, `{"message": "not found"}`))
 		}
+		d.Handle("POST /cluster/stacks/shop/check", func(w http.ResponseWriter, r *http.Request) {
+			var check api.StackCheck
+			_ = json.NewDecoder(r.Body).Decode(&check)
+			switch {
+			case check.Secret != nil && string(check.Secret.Data) == "new":
+				clitest.Fail(409, "secret "+check.Secret.Name+" has changed")(w, r)
+			case check.Config != nil && string(check.Config.Data) == "new":
+				clitest.Fail(409, "config "+check.Config.Name+" has changed")(w, r)
+			}
+		})
 
 		r := clitest.RunInput(t, d, file, strings.Fields("stack deploy --prune -c - shop")...)
 		if r.Code == 0 || !strings.Contains(r.Err, refusal) || strings.Contains(fmt.Sprint(d.Requests()), "DELETE") {

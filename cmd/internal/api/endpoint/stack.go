@@ -65,7 +65,7 @@ var (
 	StackCheck = api.Endpoint[api.StackCheck, api.None]{
 		Method:  http.MethodPost,
 		Path:    "/cluster/stacks/{id}/check",
-		Summary: "Fail if writing some services and schedules of a stack would be refused, or need a confirmation that the request lacks.",
+		Summary: "Fail if writing some parts of a stack would be refused, or need a confirmation that the request lacks.",
 		Access:  api.RequireCluster,
 		Status:  http.StatusNoContent,
 	}

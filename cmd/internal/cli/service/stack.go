@@ -118,6 +118,9 @@ func (s *dockerCLI) refuseUnapplied(cmd *cobra.Command, name string, files *stac
 	if refusals = append(refusals, files.Refusals()...); len(refusals) > 0 {
 		return errors.New(api.Refused(name, refusals))
 	}
+	if err := s.checkContents(cmd.Context(), name, files); err != nil {
+		return err
+	}
 
 	if prune, _ := cmd.Flags().GetBool("prune"); prune {
 		return s.checkNeeds(cmd.Context(), name, files)
@@ -125,14 +128,32 @@ func (s *dockerCLI) refuseUnapplied(cmd *cobra.Command, name string, files *stac
 	return s.checkRenames(cmd.Context(), name, files)
 }
 
-// checkNeeds refuses files that refer to something that is missing. Docker's command notices that before it writes a service, but only
-// after it has pruned the others.
-func (s *dockerCLI) checkNeeds(ctx context.Context, name string, files *stackfile.Stack) error {
-	needs, err := files.Needs(name, os.Environ())
+// checkContents anticipates the daemon's refusal of a secret or config, which would come after services are pruned and networks created.
+func (s *dockerCLI) checkContents(ctx context.Context, name string, files *stackfile.Stack) error {
+	secrets, configs, err := files.Contents(name, os.Environ())
 	if err != nil {
 		return errors.New(api.Refused(name, []string{err.Error()}))
 	}
 
+	var checks []api.StackCheck
+	for _, secret := range secrets {
+		checks = append(checks, api.StackCheck{Secret: &secret})
+	}
+	for _, config := range configs {
+		checks = append(checks, api.StackCheck{Config: &config})
+	}
+	for _, check := range checks {
+		if err := s.askDaemon(ctx, name, check); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkNeeds refuses files that refer to something that is missing. Docker's command notices that before it writes a service, but only
+// after it has pruned the others.
+func (s *dockerCLI) checkNeeds(ctx context.Context, name string, files *stackfile.Stack) error {
+	needs := files.Needs(os.Environ())
 	var refusals []string
 	note := func(kind, name string, err error) {
 		if errdefs.IsNotFound(err) { // the deploy reports any other error
@@ -187,7 +208,11 @@ func (s *dockerCLI) checkServices(cmd *cobra.Command, name string, files *stackf
 	for _, change := range s.copies {
 		check.Schedules = append(check.Schedules, api.ScheduleChange(change))
 	}
+	return s.askDaemon(ctx, name, check)
+}
 
+// askDaemon returns the daemon's refusal of a part of a stack.
+func (s *dockerCLI) askDaemon(ctx context.Context, name string, check api.StackCheck) error {
 	if err := clusterapi.New(s.Client()).StackCheck(ctx, name, check); errdefs.IsConflict(err) {
 		return err
 	}

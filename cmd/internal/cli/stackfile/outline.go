@@ -38,8 +38,8 @@ func (s *Stack) Outlines(stack string, environ []string) (out []swarm.ServiceSpe
 // Needs are the names of the external objects that a stack's services use.
 type Needs struct{ Networks, Secrets, Configs []string }
 
-// Needs returns what must exist before a deploy. It fails if the file of a secret or config cannot be read.
-func (s *Stack) Needs(stack string, environ []string) (needs Needs, err error) {
+// Needs returns what must exist before a deploy.
+func (s *Stack) Needs(environ []string) (needs Needs) {
 	config := s.load(environ)
 	for _, service := range config.Services {
 		for key := range service.Networks {
@@ -61,13 +61,18 @@ func (s *Stack) Needs(stack string, environ []string) (needs Needs, err error) {
 	needs.Networks = xslices.SortedUnique(needs.Networks)
 	needs.Secrets = xslices.SortedUnique(needs.Secrets)
 	needs.Configs = xslices.SortedUnique(needs.Configs)
+	return needs
+}
 
-	namespace := convert.NewNamespace(stack)
-	if _, err := convert.Secrets(namespace, config.Secrets); err != nil {
-		return needs, err
+// Contents returns the secrets and configs that a deploy writes. It fails if one's file cannot be read.
+func (s *Stack) Contents(stack string, environ []string) ([]swarm.SecretSpec, []swarm.ConfigSpec, error) {
+	config, namespace := s.load(environ), convert.NewNamespace(stack)
+	secrets, err := convert.Secrets(namespace, config.Secrets)
+	if err != nil {
+		return nil, nil, err
 	}
-	_, err = convert.Configs(namespace, config.Configs)
-	return needs, err
+	configs, err := convert.Configs(namespace, config.Configs)
+	return secrets, configs, err
 }
 
 // load returns the files as docker's command reads them. The result is empty if that fails, which the command does before any change.

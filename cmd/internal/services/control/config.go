@@ -50,10 +50,14 @@ func (c Contents) ConfigInspect(ctx context.Context, ref string) (swarm.Config, 
 
 // ConfigCreate stores a new config.
 func (c Contents) ConfigCreate(ctx context.Context, spec swarm.ConfigSpec) (id string, err error) {
-	if err := cmp.Or(checkObject(spec.Annotations, spec.Templating), labelcheck.In(labelcheck.Config, spec.Labels).Err()); err != nil {
+	if err := checkNewConfig(spec); err != nil {
 		return "", err
 	}
 	return configKind.create(ctx, c, spec)
+}
+
+func checkNewConfig(spec swarm.ConfigSpec) error {
+	return cmp.Or(checkObject(spec.Annotations, spec.Templating), labelcheck.In(labelcheck.Config, spec.Labels).Err())
 }
 
 func checkConfig(spec swarm.ConfigSpec) error {
@@ -83,17 +87,21 @@ func (c Contents) ConfigUpdate(ctx context.Context, ref string, version uint64, 
 	if err != nil {
 		return err
 	}
-	if s.Spec.Name != spec.Name || retemplated(s.Spec.Templating, spec.Templating) || remarked(s.Spec.Annotations, spec.Annotations) ||
-		spec.Data != nil && !bytes.Equal(spec.Data, s.Spec.Data) {
-		return immutable("config", s.Spec.Name)
-	}
-	if err := labelcheck.In(labelcheck.Config, spec.Labels).Without(labelcheck.In(labelcheck.Config, s.Spec.Labels)).Err(); err != nil {
+	if err := checkConfigUpdate(s, spec); err != nil {
 		return err
 	}
 
 	s.Spec.Labels, s.Updated = spec.Labels, time.Now().UTC()
 	s.Spec.Data = nil // stored under its own key
 	return c.records.relabel(ctx, "update config "+s.Spec.Name, object.KeyConfig+s.ID, version, s)
+}
+
+func checkConfigUpdate(s *object.Config, spec swarm.ConfigSpec) error {
+	if s.Spec.Name != spec.Name || retemplated(s.Spec.Templating, spec.Templating) || remarked(s.Spec.Annotations, spec.Annotations) ||
+		spec.Data != nil && !bytes.Equal(spec.Data, s.Spec.Data) {
+		return immutable("config", s.Spec.Name)
+	}
+	return labelcheck.In(labelcheck.Config, spec.Labels).Without(labelcheck.In(labelcheck.Config, s.Spec.Labels)).Err()
 }
 
 // ConfigRemove removes a config that no service refers to.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -85,4 +86,28 @@ func (c *Control) CheckDraftPorts(ctx context.Context, specs []swarm.ServiceSpec
 		holders = append(holders, draft)
 	}
 	return nil
+}
+
+// CheckSecretDraft returns why SecretUpdate would refuse a spec, or SecretCreate if no secret has its name. It stores nothing.
+func (c Contents) CheckSecretDraft(ctx context.Context, spec swarm.SecretSpec) error {
+	stored, err := secretKind.one(ctx, c.records, spec.Name)
+	switch {
+	case errdefs.IsNotFound(err):
+		return cmp.Or(checkNewSecret(spec), checkSecret(spec.Annotations, spec.Data))
+	case err != nil:
+		return err
+	}
+	return c.checkSecretUpdate(stored, spec)
+}
+
+// CheckConfigDraft is CheckSecretDraft for a config.
+func (c Contents) CheckConfigDraft(ctx context.Context, spec swarm.ConfigSpec) error {
+	stored, err := configKind.one(ctx, c.records, spec.Name)
+	switch {
+	case errdefs.IsNotFound(err):
+		return cmp.Or(checkNewConfig(spec), checkConfig(spec))
+	case err != nil:
+		return err
+	}
+	return checkConfigUpdate(stored, spec)
 }

@@ -86,13 +86,20 @@ func (c Contents) SecretInspect(ctx context.Context, ref string) (swarm.Secret, 
 
 // SecretCreate encrypts and stores a new secret.
 func (c Contents) SecretCreate(ctx context.Context, spec swarm.SecretSpec) (id string, err error) {
-	if err := cmp.Or(checkObject(spec.Annotations, spec.Templating), labelcheck.In(labelcheck.Secret, spec.Labels).Err()); err != nil {
+	if err := checkNewSecret(spec); err != nil {
 		return "", err
 	}
-	if spec.Driver != nil {
-		return "", unsupported("secret drivers are not supported; give the secret its data")
-	}
 	return secretKind.create(ctx, c, swarm.ConfigSpec{Annotations: spec.Annotations, Templating: spec.Templating, Data: spec.Data})
+}
+
+func checkNewSecret(spec swarm.SecretSpec) error {
+	if err := cmp.Or(checkObject(spec.Annotations, spec.Templating), labelcheck.In(labelcheck.Secret, spec.Labels).Err()); err != nil {
+		return err
+	}
+	if spec.Driver != nil {
+		return unsupported("secret drivers are not supported; give the secret its data")
+	}
+	return nil
 }
 
 func checkSecret(a swarm.Annotations, data []byte) error {
@@ -108,7 +115,15 @@ func (c Contents) SecretUpdate(ctx context.Context, ref string, version uint64, 
 	if err != nil {
 		return err
 	}
+	if err := c.checkSecretUpdate(s, spec); err != nil {
+		return err
+	}
 
+	s.Spec.Labels, s.Updated = spec.Labels, time.Now().UTC()
+	return c.records.relabel(ctx, "update secret "+s.Spec.Name, object.KeySecret+s.ID, version, s)
+}
+
+func (c Contents) checkSecretUpdate(s *object.Secret, spec swarm.SecretSpec) error {
 	same := s.Spec.Name == spec.Name && !retemplated(s.Spec.Templating, spec.Templating) && !remarked(s.Spec.Annotations, spec.Annotations)
 	if same && spec.Data != nil {
 		data, err := c.sealer.Open(s.Sealed)
@@ -121,13 +136,7 @@ func (c Contents) SecretUpdate(ctx context.Context, ref string, version uint64, 
 	if !same {
 		return immutable("secret", s.Spec.Name)
 	}
-
-	if err := labelcheck.In(labelcheck.Secret, spec.Labels).Without(labelcheck.In(labelcheck.Secret, s.Spec.Labels)).Err(); err != nil {
-		return err
-	}
-
-	s.Spec.Labels, s.Updated = spec.Labels, time.Now().UTC()
-	return c.records.relabel(ctx, "update secret "+s.Spec.Name, object.KeySecret+s.ID, version, s)
+	return labelcheck.In(labelcheck.Secret, spec.Labels).Without(labelcheck.In(labelcheck.Secret, s.Spec.Labels)).Err()
 }
 
 // relabel writes an object with new labels, if version is still current.

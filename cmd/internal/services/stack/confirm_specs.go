@@ -3,6 +3,7 @@ package stack
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/containerd/errdefs"
@@ -22,6 +23,9 @@ func (s *Stacks) StackCheck(ctx context.Context, name string, req api.StackCheck
 	if slices.ContainsFunc(req.Services, func(spec swarm.ServiceSpec) bool { return spec.TaskTemplate.ContainerSpec == nil }) {
 		return apierror.Invalid("each service needs a container")
 	}
+	if err := s.checkContents(ctx, req); err != nil {
+		return asRefusal(name, "", err)
+	}
 	all, err := s.Services.ServiceList(ctx, nil, false)
 	if err != nil {
 		return err
@@ -35,25 +39,44 @@ func (s *Stacks) StackCheck(ctx context.Context, name string, req api.StackCheck
 	before := xslices.Filter(state.OwnSpecs(), func(own swarm.ServiceSpec) bool { return specNamed(req.Services, own.Name) != nil })
 	for _, spec := range req.Services {
 		o := api.ServiceOptions{RegistryAuth: req.Auth[spec.Name], SwitchStorage: req.SwitchStorage}
-		if err := s.checkDraft(ctx, before, spec, o); errdefs.IsUnavailable(err) {
-			return err
-		} else if err != nil {
-			return apierror.Conflict("%s", api.Refused(name, []string{spec.Name + ": " + apierror.Sentence(err)}))
+		if err := s.checkDraft(ctx, before, spec, o); err != nil {
+			return asRefusal(name, spec.Name+": ", err)
 		}
 	}
 	isPruned := func(spec swarm.ServiceSpec) bool {
 		return req.Prune && spec.Labels[api.LabelStack] == name && specNamed(req.Services, spec.Name) == nil
 	}
-	if err := s.Services.CheckDraftPorts(ctx, req.Services, isPruned); errdefs.IsUnavailable(err) {
-		return err
-	} else if err != nil {
-		return apierror.Conflict("%s", api.Refused(name, []string{apierror.Sentence(err)}))
+	if err := s.Services.CheckDraftPorts(ctx, req.Services, isPruned); err != nil {
+		return asRefusal(name, "", err)
 	}
 	if err := s.checkSpecs(ctx, name, before, req.Services); err != nil {
 		return err
 	}
 	removals := append(checks.DroppedRoutes(before, req.Services), checks.LostCopies(schedules, req.Schedules, state.OwnSpecs())...)
 	return s.checkRemoval(ctx, name, removals...)
+}
+
+// asRefusal turns the error of a check into the refusal of a stack's deploy, unless the check could not be made.
+func asRefusal(stack, prefix string, err error) error {
+	if errdefs.IsUnavailable(err) {
+		return err
+	}
+	return apierror.Conflict("%s", api.Refused(stack, []string{prefix + apierror.Sentence(err)}))
+}
+
+// checkContents refuses a secret or config that is invalid, or exists with other content.
+func (s *Stacks) checkContents(ctx context.Context, req api.StackCheck) error {
+	if secret := req.Secret; secret != nil {
+		if err := s.Services.Contents().CheckSecretDraft(ctx, *secret); err != nil {
+			return fmt.Errorf("secret %.80s: %w", secret.Name, err)
+		}
+	}
+	if config := req.Config; config != nil {
+		if err := s.Services.Contents().CheckConfigDraft(ctx, *config); err != nil {
+			return fmt.Errorf("config %.80s: %w", config.Name, err)
+		}
+	}
+	return nil
 }
 
 // checkDraft refuses a spec that is invalid, moves a VOLUME with data, or excludes a path without a mount.

@@ -257,6 +257,41 @@ func TestStackCheckLooksAtEveryService(t *testing.T) {
 	}
 }
 
+func TestStackCheckRefusesChangedContent(t *testing.T) {
+	s := newEmptyStacks()
+	s.Services.Sealer = plainSealer{}
+	secret := func(name, data string) *swarm.SecretSpec {
+		return &swarm.SecretSpec{Annotations: swarm.Annotations{Name: name}, Data: []byte(data)}
+	}
+	config := func(name, data string) *swarm.ConfigSpec {
+		return &swarm.ConfigSpec{Annotations: swarm.Annotations{Name: name}, Data: []byte(data)}
+	}
+	puts, _ := object.PutConfig(&object.Config{ID: "1", Spec: *config("site", "old")})
+	put, _ := object.Put(object.KeySecret+"2", object.Secret{ID: "2", Spec: *secret("key", ""), Sealed: []byte("old")})
+	if _, err := s.store().Txn(t.Context(), store.Txn{Then: append(puts, put)}); err != nil {
+		t.Fatal(err)
+	}
+
+	for refusal, check := range map[string]api.StackCheck{
+		"secret key cannot change":  {Secret: secret("key", "new")},
+		"config site cannot change": {Config: config("site", "new")},
+		"secret data must be":       {Secret: secret("empty", "")},
+		"config data must be":       {Config: config("empty", "")},
+	} {
+		if err := s.StackCheck(t.Context(), "shop", check); !errdefs.IsConflict(err) || !strings.Contains(err.Error(), refusal) {
+			t.Errorf("want %q, got %v", refusal, err)
+		}
+	}
+	for _, check := range []api.StackCheck{
+		{Secret: secret("key", "old"), Config: config("site", "old")},
+		{Secret: secret("other", "new"), Config: config("other", "new")},
+	} {
+		if err := s.StackCheck(t.Context(), "shop", check); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
 func TestStackCheckFindsConflictsOfPorts(t *testing.T) {
 	onPort := func(name string, port uint32) swarm.ServiceSpec {
 		spec := want(name).Spec
