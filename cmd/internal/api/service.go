@@ -123,6 +123,9 @@ const (
 // LabelStack is docker's label on all that belongs to a stack.
 const LabelStack = "com.docker.stack.namespace"
 
+// LabelServiceID is docker's label on the container of a replica.
+const LabelServiceID = "com.docker.swarm.service.id"
+
 // LabelStackImage is docker's label for a service's image as the stack's files name it.
 const LabelStackImage = "com.docker.stack.image"
 

@@ -124,7 +124,7 @@ const labelConfigHash = "com.docker.compose.config-hash"
 func composeProjects(ctx context.Context, cl *client.Client) (names []string) {
 	list, _ := cl.ContainerList(ctx, client.ContainerListOptions{All: true, Filters: client.Filters{}.Add("label", labelConfigHash)})
 	for _, c := range list.Items {
-		if c.Labels[labelServiceID] == "" {
+		if c.Labels[api.LabelServiceID] == "" {
 			names = append(names, c.Labels[api.LabelComposeProject])
 		}
 	}

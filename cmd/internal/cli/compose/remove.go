@@ -2,19 +2,10 @@ package compose
 
 import (
 	"context"
-	"time"
 
-	"github.com/moby/moby/client"
-
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
-	"github.com/minictl/minictl/runtime/wait"
 )
-
-// containerRemovalTimeout is how long hosts get to remove the containers of replicas that have ended.
-const containerRemovalTimeout = 30 * time.Second
-
-// labelServiceID is docker's label on the container of a replica.
-const labelServiceID = "com.docker.swarm.service.id"
 
 // Down does what compose down --remove-orphans does to a stack, without printing each step. The cluster also forgets the stack's home.
 func Down(ctx context.Context, c *console.Console, name string) error {
@@ -47,26 +38,11 @@ func removeAndWait(ctx context.Context, c *console.Console, names []string, remo
 		return err
 	}
 	for _, p := range writers {
-		hosts, err := p.hosts(ctx)
-		if err != nil {
+		// Every removal waits for the containers of the services that are gone. This one has nothing else to do.
+		down := newOperation(api.VerbDown, nil, nil)
+		down.Removal = &api.Removal{}
+		if err := down.run(ctx, p); err != nil {
 			return err
-		}
-		if err := p.onHosts(hosts, func(_ host, cl *client.Client) error { return awaitReplicasRemoved(ctx, cl, p.filter()) }); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// awaitReplicasRemoved returns once a host has no replica that matches a filter, or after containerRemovalTimeout.
-func awaitReplicasRemoved(ctx context.Context, cl *client.Client, filter client.Filters) error {
-	options := client.ContainerListOptions{All: true, Filters: filter.Add("label", labelServiceID)}
-	for began := time.Now(); time.Since(began) < containerRemovalTimeout; {
-		if list, err := cl.ContainerList(ctx, options); err != nil || len(list.Items) == 0 {
-			return err
-		}
-		if !wait.Sleep(ctx, lookEvery) {
-			return ctx.Err()
 		}
 	}
 	return nil

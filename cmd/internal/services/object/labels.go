@@ -5,6 +5,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/replica"
 	"github.com/minictl/minictl/runtime/container"
 )
@@ -15,7 +16,7 @@ const (
 	LabelTaskID      = "com.docker.swarm.task.id"
 	LabelTaskName    = "com.docker.swarm.task.name"
 	LabelNode        = "com.docker.swarm.node.id"
-	LabelService     = "com.docker.swarm.service.id"
+	LabelService     = api.LabelServiceID
 	LabelServiceName = "com.docker.swarm.service.name"
 )
 

@@ -70,7 +70,7 @@ func Outsiders(inv *docker.Inventory, moving []string) (notes []string) {
 		}
 
 		switch {
-		case c.Details.Config.Labels["com.docker.swarm.service.id"] != "":
+		case c.Details.Config.Labels[api.LabelServiceID] != "":
 			ofSwarm = append(ofSwarm, c.Name)
 		case c.Project == "":
 			plain = append(plain, c.Name)
