@@ -84,13 +84,13 @@ func TestStartOfAPrunedReplicaNamesTheWayOut(t *testing.T) {
 	d := manager(t, map[string]*clitest.Daemon{"h2": far})
 	d.Handle("POST /containers/shop-db-1/start", noSuchContainer("shop-db-1"))
 	d.Handle("GET /containers/shop-db-1/json", noSuchContainer("shop-db-1"))
-	d.Handle("GET /services", clitest.JSON(200, `[]`))
+	d.Handle("GET /services", clitest.JSON(200, `[{"Spec": {"Name": "shop_db", "Labels": {"com.docker.stack.namespace": "shop"}}}]`))
 	d.Handle("GET /nodes", clitest.JSON(200, `[]`))
 	d.Handle("GET /tasks", clitest.JSON(200, `[{"NodeID": "h2", "Slot": 1, "Status": {"ContainerStatus": {"ContainerID": "db1"}},
 		"Labels": {"`+api.LabelLasting+`": "true"},
 		"Spec": {"ContainerSpec": {"Labels": {"com.docker.compose.project": "shop", "com.docker.compose.service": "db"}}}}]`))
 
-	if r := clitest.Run(t, d, "start", "shop-db-1"); r.Code != 1 || !strings.Contains(r.Err, "compose -p shop start db") {
+	if r := clitest.Run(t, d, "start", "shop-db-1"); r.Code != 1 || strings.Count(r.Err, "compose -p shop start db") != 1 {
 		t.Errorf("%+v", r)
 	}
 }

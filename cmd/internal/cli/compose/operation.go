@@ -21,6 +21,8 @@ const lookEvery = 100 * time.Millisecond
 type operation struct {
 	api.StackOperation
 	startStatus, doneStatus string // for the progress lines, such as "Starting" and "Started"
+	// scaledToZero are the services of which a start finds no replica, by their full names.
+	scaledToZero []string
 	// timeout is --timeout: a shorter grace period for the replicas that stop, in seconds. It may be nil.
 	timeout *int
 	// abortsOn may be nil. Otherwise it gets the project's tasks, and ends the wait for the operation by returning true.
@@ -40,6 +42,14 @@ func newOperation(verb api.Verb, services []service, order graph) operation {
 		op.startStatus, op.doneStatus = "Restarting", "Started"
 	default:
 		op.startStatus, op.doneStatus = "Starting", "Started"
+	}
+
+	for _, s := range services {
+		replicated := s.Service.Spec.Mode.Replicated
+		hasNoReplicas := replicated != nil && replicated.Replicas != nil && *replicated.Replicas == 0
+		if hasNoReplicas && verb != api.VerbScale && !verb.EndsReplicas() {
+			op.scaledToZero = append(op.scaledToZero, s.Service.Spec.Name)
+		}
 	}
 	return op
 }
@@ -131,9 +141,9 @@ func (op operation) print(g *global, before, now api.StackRollout) {
 		}
 
 		subject := "Service " + entry.Service
-		if entry.Action == api.ActionSkip {
+		if why := op.whySkipped(entry); why != "" {
 			if entry.Done && !was.Done {
-				g.report(subject, "Skipped: a one-shot service runs only if you name it")
+				g.report(subject, "Skipped: "+why)
 			}
 			continue
 		}
@@ -156,6 +166,17 @@ func (op operation) print(g *global, before, now api.StackRollout) {
 		}
 	}
 	g.c.Warn(now.Warnings[min(len(before.Warnings), len(now.Warnings)):])
+}
+
+// whySkipped says why an operation starts nothing of a service, or returns "".
+func (op operation) whySkipped(entry api.ServiceProgress) string {
+	switch {
+	case slices.Contains(op.scaledToZero, entry.Service):
+		return "it is scaled to 0"
+	case entry.Action == api.ActionSkip:
+		return "a one-shot service runs only if you name it"
+	}
+	return ""
 }
 
 // report prints a line of progress, as docker compose does when it is piped.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/docker/cli/cli/command/formatter"
@@ -18,6 +19,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/cmd/internal/cli/jobs"
 	"github.com/minictl/minictl/cmd/internal/cli/route"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 )
 
 type psOptions struct {
@@ -126,6 +128,34 @@ func (p *project) scheduledJobs(ctx context.Context, services []service, o psOpt
 	}), nil
 }
 
+// followVolumes puts each replica that has ended on the host of its volumes, where it would start. They may have moved since.
+func (p *project) followVolumes(ctx context.Context, replicas []replica) error {
+	mayHaveMoved := func(r replica) bool {
+		container := r.task.Spec.ContainerSpec
+		return api.TaskEnded(r.task) && !r.service.isGlobal() && container != nil && len(container.Mounts) > 0
+	}
+	if !slices.ContainsFunc(replicas, mayHaveMoved) {
+		return nil
+	}
+	bindings, err := p.cluster.Bindings(ctx, nil)
+	if err != nil {
+		return err
+	}
+	nodes, err := p.nodes(ctx)
+	if err != nil {
+		return err
+	}
+
+	for i, r := range replicas {
+		name := r.service.Service.Spec.Name + "." + strconv.Itoa(r.index)
+		binding := xslices.Find(bindings, func(b *api.Binding) bool { return b.Replica == name && b.Status == api.Bound && !b.IsDirectory() })
+		if binding != nil && mayHaveMoved(r) {
+			replicas[i].host = hostOf(asHosts(nodes), swarm.Task{NodeID: binding.NodeID})
+		}
+	}
+	return nil
+}
+
 // rows returns the replicas that the options ask for, each with what its host knows of its container.
 func (p *project) rows(ctx context.Context, services []service, o psOptions) ([]*psRow, error) {
 	replicas, err := p.replicas(ctx, services)
@@ -134,6 +164,9 @@ func (p *project) rows(ctx context.Context, services []service, o psOptions) ([]
 	}
 	if !o.all && len(o.statuses) == 0 {
 		replicas = slices.DeleteFunc(replicas, func(r replica) bool { return api.TaskEnded(r.task) })
+	}
+	if err := p.followVolumes(ctx, replicas); err != nil {
+		return nil, err
 	}
 
 	var rows []*psRow

@@ -91,6 +91,49 @@ func TestRestartNamesWhatItLeavesOut(t *testing.T) {
 	}
 }
 
+func TestStartSaysThatAServiceHasNoReplicas(t *testing.T) {
+	d := withoutStacks(t)
+	d.Handle("GET /cluster/rollouts", clitest.JSON(200, `[
+		{"Service": {"ID": "d", "Spec": {"Name": "shop_db", "Mode": {"Replicated": {"Replicas": 1}}}}},
+		{"Service": {"ID": "w", "Spec": {"Name": "shop_web", "Mode": {"Replicated": {"Replicas": 0}}}}}]`))
+	d.Handle("POST /cluster/operations", clitest.JSON(200, `{"Rollout": {"State": "deployed", "Services": [
+		{"Service": "shop_db", "Begun": true, "Done": true}, {"Service": "shop_web", "Begun": true, "Done": true}]}}`))
+
+	const want = " Service shop_db  Starting\n Service shop_db  Started\n Service shop_web  Skipped: it is scaled to 0\n"
+	if r := clitest.Run(t, d, "compose", "-p", "shop", "start"); r.Code != 0 || r.Err != want {
+		t.Errorf("%+v", r)
+	}
+}
+
+func TestStoppedReplicaIsListedWithItsVolume(t *testing.T) {
+	d := withoutStacks(t)
+	d.Handle("GET /cluster/rollouts", clitest.JSON(200, `[{"Service": {"ID": "d", "Spec": {"Name": "shop_db"}}}]`))
+	d.Handle("GET /nodes", clitest.JSON(200, `[{"ID": "old", "Description": {"Hostname": "h1"}}, {"ID": "new", "Description": {"Hostname": "h2"}}]`))
+	d.Handle("GET /tasks", clitest.JSON(200, `[{"ID": "t", "ServiceID": "d", "Slot": 1, "NodeID": "old", "Status": {"State": "shutdown"},
+		"Spec": {"ContainerSpec": {"Mounts": [{"Type": "volume", "Source": "shop_data"}]}}}]`))
+	d.Handle("GET /cluster/bindings", clitest.JSON(200, `[{"Replica": "shop_db.1", "Volume": "shop_data", "NodeID": "new", "Status": "bound"}]`))
+
+	if r := clitest.Run(t, d, "compose", "-p", "shop", "ps", "-a", "--format", "{{.State}} {{.Host}}"); r.Out != "exited h2\n" {
+		t.Errorf("%+v", r)
+	}
+}
+
+func TestStackRemoveLeavesTheWaitToTheLeader(t *testing.T) {
+	d := withoutStacks(t)
+	d.Handle("GET /cluster/stacks/shop", clitest.JSON(200, `{"WritesHome": true}`))
+	for _, path := range []string{"/services", "/networks", "/secrets", "/configs"} {
+		d.Handle("GET "+path, clitest.JSON(200, `[]`))
+	}
+	d.Handle("POST /cluster/operations", clitest.JSON(200, `{"Rollout": {"State": "failed", "Error": "on h2: no answer"}}`))
+
+	if r := clitest.Run(t, d, "stack", "rm", "blog"); r.Code != 0 {
+		t.Errorf("a stack without a host's paths has waited: %+v", r)
+	}
+	if r := clitest.Run(t, d, "stack", "rm", "shop"); r.Code != 1 || !strings.Contains(r.Err, "on h2: no answer") {
+		t.Errorf("%+v", r)
+	}
+}
+
 func TestCrashOfAReplicaThatRunsAgain(t *testing.T) {
 	var exits atomic.Int32
 	d := clitest.Start(t)

@@ -2,6 +2,8 @@ package console
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,6 +18,9 @@ import (
 	"github.com/minictl/minictl/cmd/internal/pkg/shellword"
 )
 
+// ErrContainerRemoved is the class of the error for a replica that was named correctly, and has no container any more.
+var ErrContainerRemoved = fmt.Errorf("the replica's container is %w", errdefs.ErrNotFound)
+
 // Misnamed returns the command to type if cmd has failed on a service's name: where it takes a container's, or without the
 // stack's name in front. Otherwise it returns "".
 func (c *Console) Misnamed(ctx context.Context, cmd *cobra.Command, err error) string {
@@ -27,7 +32,7 @@ func (c *Console) Misnamed(ctx context.Context, cmd *cobra.Command, err error) s
 	ofContainer := operands[0] == "CONTAINER" || operands[0] == "[CONTAINER...]"
 	ofService := cmd.Parent().Name() == "service" && strings.Contains(operands[0], "SERVICE")
 	ofService = ofService || cmd.Name() == "port-forward" && errdefs.IsNotFound(err)
-	if ofContainer && !errdefs.IsNotFound(err) || !ofContainer && !ofService || cutOff(err) {
+	if ofContainer && !errdefs.IsNotFound(err) || !ofContainer && !ofService || cutOff(err) || errors.Is(err, ErrContainerRemoved) {
 		return ""
 	}
 

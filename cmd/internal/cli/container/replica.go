@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
@@ -91,7 +90,7 @@ func onCheckedHost(
 	err = do(cl, task.Status.ContainerStatus.ContainerID)
 	labels := task.Spec.ContainerSpec.Labels
 	if c.IsMissingContainer(err) && task.Labels[api.LabelLasting] == "true" { // as after a prune
-		return apierror.New(errdefs.ErrNotFound, "the container of %s has been removed: for a new one, run `minictl compose -p %s start %s`",
+		return apierror.New(console.ErrContainerRemoved, "the container of %s has been removed: for a new one, run `minictl compose -p %s start %s`",
 			ref, labels[api.LabelComposeProject], labels[api.LabelComposeService])
 	}
 	return err
