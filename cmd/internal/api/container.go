@@ -61,6 +61,8 @@ type CreateOptions struct {
 	HostCgroupns bool
 	// NetworkOrder lists the body's networks in the user's order. It is empty unless the client sent NetworkOrderHeader.
 	NetworkOrder []string
+	// ShownImage becomes Config.Image, unless it is empty. The container is made from the image in the request all the same.
+	ShownImage string
 }
 
 // NetworkOrderHeader lists a new container's networks in the order of its interfaces, query-escaped and separated by

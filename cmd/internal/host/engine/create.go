@@ -194,6 +194,7 @@ func (cr *Creator) newSpec(
 		ID: state.NewID(), Name: strings.TrimPrefix(name, "/"), Created: time.Now().UTC(), Image: c.Image, ImageID: img.ID,
 		Platform: "linux", Config: c, HostConfig: h,
 	}
+	c.Image = cmp.Or(o.ShownImage, c.Image)
 	endpoints.InferMode(h, req.NetworkingConfig)
 	if err := cr.resolveNamespaces(s); err != nil {
 		return nil, nil, err

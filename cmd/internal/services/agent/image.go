@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -13,6 +14,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/image"
 )
@@ -57,6 +59,20 @@ func pull(ctx context.Context, images Images, ref string, credentials func() (st
 		return errors.Join(err, locked, missed)
 	}
 	return nil
+}
+
+// ShownImage returns the image that a task's container shows in its Config. As under compose, that lacks the digest which a deploy has
+// added: some programs inspect their own container, and refuse one. Swarm shows the digest.
+func ShownImage(t *object.Task) string {
+	pinned, written := t.Spec.ContainerSpec.Image, t.Labels[api.LabelStackImage]
+	tag, writtenDigest := image.TagOf(pinned), image.DigestOf(written)
+	switch {
+	case !t.Rules().InProject:
+		return pinned
+	case writtenDigest != "" && writtenDigest == image.DigestOf(pinned), writtenDigest == "" && tag != "" && image.TagOf(written) == tag:
+		return written
+	}
+	return cmp.Or(tag, pinned) // a service update has changed the image, and left the label as it was
 }
 
 // credentials returns a service's X-Registry-Auth value, if it has one.

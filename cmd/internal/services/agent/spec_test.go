@@ -5,6 +5,8 @@ import (
 	"flag"
 	"net/netip"
 	"os"
+	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -77,5 +79,27 @@ func TestRequest(t *testing.T) {
 	global.Slot = 0
 	if got := global.ContainerName(); got != "web.node1.task1" {
 		t.Errorf("a global service's task is called %s", got)
+	}
+}
+
+func TestShownImage(t *testing.T) {
+	digest := "@sha256:" + strings.Repeat("a", 64)
+	for _, tc := range []struct {
+		isDeployed            bool
+		written, pinned, want string
+	}{
+		{true, "app:1", "app:1" + digest, "app:1"},
+		{true, "docker.io/library/app", "app:latest" + digest, "docker.io/library/app"},
+		{true, "app:1" + digest, "app:1" + digest, "app:1" + digest},
+		{true, "app" + digest, "app" + digest, "app" + digest},
+		{true, "app:1", "app:2" + digest, "app:2"},
+		{true, "app:1", "app" + digest, "app" + digest},
+		{false, "app:1", "app:1" + digest, "app:1" + digest},
+	} {
+		task := &object.Task{Labels: map[string]string{api.LabelStackImage: tc.written}}
+		task.Spec.ContainerSpec = &swarm.ContainerSpec{Image: tc.pinned, Labels: map[string]string{api.LabelOwnNames: strconv.FormatBool(tc.isDeployed)}}
+		if got := ShownImage(task); got != tc.want {
+			t.Errorf("%+v: got %s", tc, got)
+		}
 	}
 }

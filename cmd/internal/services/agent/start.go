@@ -48,7 +48,7 @@ func (r *runner) create(ctx context.Context, t *object.Task) error {
 	var c container.CreateResponse
 	req, err := r.a.request(ctx, filled)
 	if err == nil {
-		c, err = r.a.cfg.Containers.ContainerCreate(ctx, t.ContainerName(), api.CreateOptions{}, req)
+		c, err = r.a.cfg.Containers.ContainerCreate(ctx, t.ContainerName(), api.CreateOptions{ShownImage: ShownImage(t)}, req)
 	}
 	if err != nil {
 		r.a.removeFiles(t.ID)

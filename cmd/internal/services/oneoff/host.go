@@ -89,7 +89,7 @@ func (h *Host) create(ctx context.Context, o order) (created container.CreateRes
 	if err := override(req, o.Run); err != nil {
 		return created, err
 	}
-	return h.Containers.ContainerCreate(ctx, name(o.Run, t.ID), api.CreateOptions{}, req)
+	return h.Containers.ContainerCreate(ctx, name(o.Run, t.ID), api.CreateOptions{ShownImage: agent.ShownImage(t)}, req)
 }
 
 func (h *Host) end(ctx context.Context, id string) (struct{}, error) {
