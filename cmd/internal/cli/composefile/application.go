@@ -164,6 +164,8 @@ type ExistingData struct {
 
 	Services []swarm.ServiceSpec
 	Configs  []swarm.Config
+	// OtherServices are those outside of the stack.
+	OtherServices []swarm.ServiceSpec
 	// KeepsAttributes makes files keep the owners and modes that Services have them with; see attributes.go.
 	KeepsAttributes bool
 	// RelativeMounts and GivenAttributes are those of api.StackSite.

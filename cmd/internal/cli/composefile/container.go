@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	rules "github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/textfile"
@@ -241,9 +243,9 @@ func (s *service) setNamespaces() {
 	}
 
 	if h.NetworkMode != "" {
-		h.NetworkMode = container.NetworkMode(s.join(s.NetworkMode))
+		h.NetworkMode = container.NetworkMode(s.joinNamespace(s.NetworkMode))
 	}
-	h.PidMode, h.IpcMode = container.PidMode(s.join(s.Pid)), container.IpcMode(s.join(s.Ipc))
+	h.PidMode, h.IpcMode = container.PidMode(s.joinNamespace(s.Pid)), container.IpcMode(s.joinNamespace(s.Ipc))
 
 	for _, from := range s.VolumesFrom {
 		if !strings.HasPrefix(from, types.ContainerPrefix) {
@@ -264,6 +266,32 @@ func asContainer(mode string) string {
 		return types.ContainerPrefix + name
 	}
 	return mode
+}
+
+// joinNamespace is join for a container that may also be another stack's. The cluster then runs the service beside that container, and
+// restarts the service whenever the container gets new namespaces.
+func (s *service) joinNamespace(mode string) string {
+	name, isContainer := strings.CutPrefix(mode, types.ContainerPrefix)
+	if isContainer && s.t.named("container", name) == nil {
+		for _, other := range value(s.t.site.ExistingData).OtherServices {
+			if slices.Contains(soleContainerNames(other), name) {
+				return types.ServicePrefix + other.Name
+			}
+		}
+	}
+	return s.join(mode)
+}
+
+// soleContainerNames returns the names of a deployed service's container, or none if it has several.
+func soleContainerNames(spec swarm.ServiceSpec) []string {
+	if options, _ := api.RunOptionsOf(spec.TaskTemplate); options.Name != "" { // the daemon has checked them
+		return []string{options.Name}
+	}
+	labels := value(spec.TaskTemplate.ContainerSpec).Labels
+	if spec.Mode.Replicated == nil || value(spec.Mode.Replicated.Replicas) > 1 || labels[api.LabelComposeService] == "" {
+		return nil
+	}
+	return api.ReplicaPlace{Slot: 1}.Names(labels[api.LabelComposeProject], labels[api.LabelComposeService])
 }
 
 // join ties the service to the one that service:NAME or container:NAME means, and returns the cluster's way to say it.

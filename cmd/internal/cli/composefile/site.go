@@ -22,6 +22,8 @@ type Cluster struct {
 	Services []swarm.ServiceSpec // the stack's
 	Bindings []api.Binding       // of all stacks
 	Configs  []swarm.Config
+
+	OtherServices []swarm.ServiceSpec
 }
 
 // Caller is where a deploy is run from.
@@ -61,6 +63,7 @@ func (p *Project) Site(c Cluster, from Caller) Site {
 // had returns the volumes in which the stack has data, and where.
 func (c Cluster) had() *ExistingData {
 	had := &ExistingData{Left: map[string][]string{}, KeptOn: map[string]string{}, Services: c.Services, Configs: c.Configs}
+	had.OtherServices = c.OtherServices
 	running := had.Running()
 	for _, spec := range running {
 		for _, m := range spec.TaskTemplate.ContainerSpec.Mounts {

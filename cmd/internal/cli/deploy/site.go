@@ -3,6 +3,7 @@ package deploy
 import (
 	"fmt"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 )
 
@@ -27,6 +28,11 @@ func (d *deployer) resolveSite(project *composefile.Project, stack *stackState) 
 	}
 	for _, service := range stack.ownServices() {
 		cluster.Services = append(cluster.Services, service.Spec)
+	}
+	for _, service := range stack.services {
+		if service.Spec.Labels[api.LabelStack] != stack.name {
+			cluster.OtherServices = append(cluster.OtherServices, service.Spec)
+		}
 	}
 	site := project.Site(cluster, caller)
 	site.KeepsBinds = d.takeover != nil
