@@ -241,7 +241,7 @@ func TestRollbackKeepsAStopByContainer(t *testing.T) {
 
 		steps := NewPlan(s, releaseOf(want("db", tc.policy, scaled(2), imageOf(tc.image))), nil)
 		back := newRollbackPlan(s, steps, s.RunningRelease())
-		r := &rehearsal{Rollout: NewRollout(steps, s.EndedTasks()), t: t, s: s}
+		r := &rehearsal{Rollout: NewRollout(steps, nil), t: t, s: s}
 		r.begins("db")
 		s.addTask("db", swarm.TaskStateRunning)
 
