@@ -23,12 +23,10 @@ func TestDeployOnAnotherHost(t *testing.T) {
 	for name, mount := range map[string]string{
 		"absolute": "{type: bind, source: /var/lib/absolute/data, target: /data, x-copies: {every: 1h}}",
 		"relative": "{type: bind, source: ./data, target: /data, x-copies: {every: 1h}}",
-		"declared": "declared:/data",
 	} {
 		t.Run("the advice of volume move for a directory that is "+name, func(t *testing.T) {
 			p := newAppFolder(t, name)
-			p.write("compose.yaml", "services: {web: {"+server+", command: httpd -f, volumes: ["+mount+"]}}\n"+
-				"volumes: {declared: {driver_opts: {type: none, o: bind, device: /var/lib/declared/data}}}")
+			p.write("compose.yaml", "services: {web: {"+server+", command: httpd -f, volumes: ["+mount+"]}}")
 			enter := "cd /var/lib/" + name + " && "
 			p.run(h1, 0, "cp -r . /var/lib/"+name+" && "+enter+"mkdir data && minictl deploy")
 			p.run(h1, 0, enter+"minictl compose exec -T web sh -c 'echo row >/data/rows'")
@@ -41,7 +39,7 @@ func TestDeployOnAnotherHost(t *testing.T) {
 			p.run(h1, 0, enter+"minictl compose stop && "+commands[0]+" && "+commands[1]+" --force")
 			if name == "relative" {
 				p.run(h2, 0, "cp -r . /var/lib/"+name)
-				p.run(h1, 0, enter+commands[2])
+				p.run(h1, 0, enter+"sed -i 's/x-copies/x-mount: host, &/' compose.yaml && "+commands[2])
 			}
 			p.run(h1, 0, enter+"minictl compose start && minictl deploy")
 			got := p.run(h1, 0, enter+"minictl compose ps --format '{{.Host}}' && minictl compose exec -T web cat /data/rows")

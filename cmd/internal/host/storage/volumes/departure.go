@@ -52,13 +52,13 @@ func movable(name string, e *entry, target string) error {
 	case volume.Portable(r.Options):
 		return apierror.Invalid("volume %s is of type %s and keeps nothing on a host's disks: create it on the other host with the same options",
 			name, r.Options["type"])
-	case r.Directory() != "":
+	case r.ReplacesBind():
 		// Without --from, the restore would prefer a manager's older copy to a worker's.
 		return apierror.Invalid("volume %s is the directory %s. Stop the services that use it, run these commands, and start them again:\n"+
 			"    minictl volume copy %[1]s %[3]s\n"+
 			"    minictl volume restore %[1]s --from %[3]s --to %[3]s\n"+
 			"If it is a relative mount, its whole project has to move. Then stop all of its services, also copy its folder to the same "+
-			"path on %[3]s, and start them with:\n"+
+			"path on %[3]s, give its writable relative mounts x-mount: host, and start it with:\n"+
 			"    minictl deploy --home %[3]s --switch-storage", name, r.Directory(), target)
 	case len(r.Options) > 0:
 		return apierror.Invalid("volume %s only refers to %s on its host: copy that with minictl volume export and import, "+
