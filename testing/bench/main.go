@@ -133,7 +133,7 @@ func (p part) is(name string) bool {
 }
 
 // usualParts are measured without -only, in under ten minutes.
-const usualParts = "sizes,start,memory,run,exec,runtimes,net,dns,routes,services-address,services-power,services-plain,services-updates"
+const usualParts = "sizes,start,memory,run,exec,runtimes,net,dns,routes,services-address,services-power,services-plain,services-updates,projects"
 
 // parts returns the parts in running order. Those that need fresh daemons come first.
 func (b *bench) parts() []part {
