@@ -598,8 +598,8 @@ func (h *host) told() error {
 		runs[c.Config.Labels[object.LabelTaskID]] = true
 	}
 	for _, t := range tasks {
-		if t.Node == string(h.cluster.View.Self().ID) && runs[t.ID] != (t.State() == swarm.TaskStateRunning) {
-			return fmt.Errorf("%s is told to be %s, and runs on %s: %v", t.ContainerName(), t.State(), h.cfg.Name, runs[t.ID])
+		if t.Node == string(h.cluster.View.Self().ID) && runs[t.DockerID()] != (t.State() == swarm.TaskStateRunning) {
+			return fmt.Errorf("%s is told to be %s, and runs on %s: %v", t.ContainerName(), t.State(), h.cfg.Name, runs[t.DockerID()])
 		}
 	}
 	return nil
@@ -607,9 +607,19 @@ func (h *host) told() error {
 
 // secrets wants a host to have those of the tasks that run there, and no other.
 func (h *host) secrets() error {
+	tasks, err := object.Tasks(h.sim.t.Context(), h.cluster.LocalStore.Store(), store.ReadLocal)
+	if err != nil {
+		return err
+	}
+	storedIDs := map[string]string{}
+	for _, t := range tasks {
+		storedIDs[t.DockerID()] = t.ID
+	}
+
 	var need []string
 	for _, c := range h.running() {
-		need = append(need, c.Config.Labels[object.LabelTaskID])
+		dockerID := c.Config.Labels[object.LabelTaskID]
+		need = append(need, dockerID, storedIDs[dockerID])
 	}
 	for _, task := range h.files().List() {
 		if !slices.Contains(need, task) {

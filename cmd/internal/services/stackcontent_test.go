@@ -343,7 +343,7 @@ func (a *application) eachReplica(visit func(h *host, container string, task *ob
 	for _, h := range a.s.hosts {
 		tasks, _ := object.Tasks(a.s.t.Context(), h.cluster.LocalStore.Store(), store.ReadLocal)
 		for _, c := range h.running() {
-			if i := slices.IndexFunc(tasks, func(t *object.Task) bool { return t.ID == c.Config.Labels[object.LabelTaskID] }); i >= 0 {
+			if i := slices.IndexFunc(tasks, func(t *object.Task) bool { return t.DockerID() == c.Config.Labels[object.LabelTaskID] }); i >= 0 {
 				visit(h, c.ID, tasks[i])
 			}
 		}
