@@ -17,6 +17,7 @@ type StackOperation struct {
 	DependsOn map[string][]Dependency `json:",omitempty"`
 
 	Replicas map[string]uint64 `json:",omitempty"` // for VerbScale, by service
+	Host     string            `json:",omitempty"` // for VerbMove
 	// IgnoresExits lets a service count as done once its replicas have started. The client judges their exits.
 	IgnoresExits bool     `json:",omitempty"`
 	Removal      *Removal `json:",omitempty"` // for VerbDown
@@ -36,6 +37,9 @@ const (
 	VerbRenew   Verb = "renew"   // give the replicas new containers of the same image, in a rolling update
 	VerbScale   Verb = "scale"
 )
+
+// VerbMove brings one replica of each service that runs to a host. Its volumes must be there already.
+const VerbMove Verb = "move"
 
 // VerbUpdateContent is the verb of the operations that the leader begins for `secret update` and `config update`.
 const VerbUpdateContent Verb = "secret or config update"

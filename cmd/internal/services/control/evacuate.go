@@ -68,6 +68,11 @@ func (c *Control) NodeEvacuate(ctx context.Context, ref string) error {
 	return nil
 }
 
+// ServiceMove asks the leader to bring one of a service's replicas to a node.
+func (c *Control) ServiceMove(ctx context.Context, ref, nodeID string) error {
+	return c.records().requestOfLeader(ctx, "move service "+ref, ref, func(s *object.Service) { s.MoveTo = nodeID })
+}
+
 // ReplaceStranded has the leader replace the replicas of a dead node, whatever their restart policy.
 func (c *Control) ReplaceStranded(ctx context.Context, nodeID string) error {
 	_, err := c.records().commit(ctx, "replace the replicas of a dead host", func(ctx context.Context, _ bool) (txn store.Txn, _ error) {

@@ -330,7 +330,7 @@ func (o *orchestrator) updateObservations(nodes []object.Node, now time.Time) {
 		})
 	}
 	for id, service := range o.view.Services {
-		if service.Rebalance || service.Evacuate != "" {
+		if service.HasMoveRequest() {
 			record(id, observation{})
 		}
 	}

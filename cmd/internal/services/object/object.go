@@ -73,6 +73,8 @@ type Service struct {
 	Rebalance bool `json:"rebalance,omitempty"`
 	// Evacuate is the ID of a node that the replicas should leave if they can. It is set and cleared in the same way.
 	Evacuate string `json:"evacuate,omitempty"`
+	// MoveTo is the ID of a node that should get one of the replicas. It is set and cleared in the same way.
+	MoveTo string `json:"moveTo,omitempty"`
 
 	// Resolved is the last image reference that the daemon pinned from a tag. While the spec has it, a forced update
 	// resolves the tag again.
@@ -112,6 +114,9 @@ func (s *Service) setRev(rev store.Revision) {
 		s.Since = SpecRevision{Version: s.Version, Rev: rev}
 	}
 }
+
+// HasMoveRequest reports whether the leader has yet to finish a request to move replicas.
+func (s *Service) HasMoveRequest() bool { return s.Rebalance || s.Evacuate != "" || s.MoveTo != "" }
 
 // SameSpecAt reports whether a client that read the service at rev saw its current spec.
 func (s *Service) SameSpecAt(rev store.Revision) bool { return s.Since.Rev <= rev && rev <= s.Rev }

@@ -23,9 +23,7 @@ func (m *mover) evacuate(s *object.Service, slots []*slot) {
 	}
 
 	for _, sl := range slots {
-		// A move that failed before this request gets another attempt.
-		hasFailed := failedMove(sl) && m.draft.since(sl.newest()) <= m.draft.observedFor(s.ID)
-		if sl.head == nil || hasFailed {
+		if sl.head == nil || m.hasFailedSinceRequest(s, sl) {
 			continue
 		}
 		if trial := m.placer.reserveElsewhere(s, sl.head); trial != nil {
@@ -48,9 +46,7 @@ func (p *placer) shouldEvacuate(s *object.Service, t *object.Task) bool {
 	needsHost := hasData || volumebinding.MountsHostPath(t) || t.Options.OfHost || len(p.joins.joiners[s.Spec.Name]) > 0
 	// Swarm's services have no depends_on that would tell.
 	mayBeOneShot := !t.Rules().InProject && t.Rules().Condition == swarm.RestartPolicyConditionNone && !isDeclaredServer(t)
-	// In a compose project stop-first is not the default, so it says that two must not run at once.
-	mustRunAlone := soleWriter(p.draft.nodes, s, t) || t.Rules().AdaptsOrder && stopFirst(s) && volumebinding.Single(&s.Spec)
-	return !needsHost && !mayBeOneShot && !p.stacks.isRun(s, t) && !mustRunAlone && !p.draft.outdated(s, t)
+	return !needsHost && !mayBeOneShot && !p.stacks.isRun(s, t) && !mustRunAlone(p.draft.nodes, s, t) && !p.draft.outdated(s, t)
 }
 
 // reserveElsewhere places a copy of t as an evacuation would place its successor. It returns the copy, or nil if t stays.
@@ -98,7 +94,7 @@ func PreviewEvacuation(state State, node string) api.Evacuation {
 				preview.Runs = append(preview.Runs, api.HostedRun{Service: s.Spec.Name, Task: t.ID})
 			}
 		}
-		if s.Evacuate != "" || s.Rebalance || slices.ContainsFunc(byService[s.ID], isStopping) {
+		if s.HasMoveRequest() || slices.ContainsFunc(byService[s.ID], isStopping) {
 			preview.Moving = append(preview.Moving, s.Spec.Name)
 		}
 

@@ -163,6 +163,9 @@ func (p *placer) pick(s *object.Service, t *object.Task) (node string, code obje
 		}
 		v.Limits = within(v.Limits, []string{host.ID})
 	}
+	if s.MoveTo != "" {
+		v.Rank = func(n object.Node) int { return first(n.ID == s.MoveTo, true) }
+	}
 	if v.Rank == nil {
 		if node = p.placeWithContainer(s, t, within(v.Limits, tied)); node != "" {
 			return node, "", ""

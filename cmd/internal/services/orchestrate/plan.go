@@ -32,7 +32,7 @@ type State struct {
 
 	// Since returns how long this leader has seen a task in its current state. It restarts at 0 for a new leader, and
 	// when the task's host goes down or returns, because the status may then be stale.
-	// For a service it returns how long this leader has seen the request to rebalance or evacuate it.
+	// For a service it returns how long this leader has seen the request to move its replicas.
 	Since func(id string) time.Duration
 	NewID func() string
 }
@@ -205,6 +205,7 @@ func (p *plan) service(s *object.Service, tasks []*object.Task) {
 	if !p.draft.changed && !isJob(s) { // these count slots, so the slots must have settled
 		p.updater.update(s, slots)
 		p.mover.evacuate(s, slots)
+		p.mover.move(s, slots)
 		p.mover.rebalance(s, slots)
 	}
 	for _, sl := range slots {

@@ -14,7 +14,7 @@ import (
 // leader does.
 const rebalanceGrace = 5 * time.Second
 
-// mover moves running replicas on request, to rebalance a service or to evacuate a node.
+// mover moves running replicas on request, to rebalance a service, to evacuate a node, or to take a project to another.
 type mover struct {
 	draft  *draft
 	joins  *joinTracker

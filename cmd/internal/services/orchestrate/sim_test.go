@@ -149,7 +149,7 @@ func (w *sim) state() State {
 		}
 	}
 	for _, s := range w.services {
-		if !s.Rebalance && s.Evacuate == "" {
+		if !s.HasMoveRequest() {
 			delete(w.seen, s.ID)
 		} else if _, seen := w.seen[s.ID]; !seen {
 			w.seen[s.ID] = sight{since: w.now}

@@ -12,9 +12,9 @@ import (
 // stop ends the tasks of a stopped service. They stay in their slots with their logs. Once the service is started, each that has
 // not done its work runs again or gets a successor, whatever its restart policy.
 func (d *draft) stop(s *object.Service, tasks []*object.Task) {
-	if s.Update != nil || s.Rebalance || s.Evacuate != "" { // there is nothing left to replace or to move
+	if s.Update != nil || s.HasMoveRequest() { // there is nothing left to replace or to move
 		s.Update, s.Rebalance = nil, false
-		s.Evacuate = ""
+		s.Evacuate, s.MoveTo = "", ""
 		d.changed = true
 	}
 

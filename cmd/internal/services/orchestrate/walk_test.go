@@ -114,7 +114,7 @@ func event(t *rapid.T, w *sim) {
 	i := rapid.IntRange(1, len(w.nodes)).Draw(t, "node")
 	switch rapid.SampledFrom([]string{
 		"image", "force", "scale", "rollback", "down", "daemon", "back", "reboot", "availability", "leader", "rebalance",
-		"redeploy", "decoy", "move", "disk",
+		"redeploy", "decoy", "move", "disk", "move to",
 	}).Draw(t, "event") {
 	case "image":
 		w.update(name, image(fmt.Sprint("v", rapid.IntRange(1, 3).Draw(t, "image"))))
@@ -156,6 +156,11 @@ func event(t *rapid.T, w *sim) {
 		s := *w.services[name]
 		s.Rebalance = true
 		w.services[name] = &s
+	case "move to":
+		if s := *w.services[name]; s.Spec.Mode.Replicated != nil {
+			s.MoveTo = w.node(i).ID
+			w.services[name] = &s
+		}
 	}
 }
 
@@ -189,8 +194,8 @@ func whole(t testingT, w *sim) {
 		if len(slots) != want {
 			t.Errorf("%s has %d tasks, wants %d", name, len(slots), want)
 		}
-		if underway(s) || paused(s) || s.Rebalance {
-			t.Errorf("%s is not at rest: %+v, rebalance %v", name, s.Update, s.Rebalance)
+		if underway(s) || paused(s) || s.HasMoveRequest() {
+			t.Errorf("%s is not at rest: %+v, rebalance %v, move to %q", name, s.Update, s.Rebalance, s.MoveTo)
 		}
 	}
 

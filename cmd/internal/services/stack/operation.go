@@ -63,7 +63,7 @@ func (s *Stacks) StackOperate(ctx context.Context, req api.StackOperation) (api.
 }
 
 func validateOperation(req api.StackOperation) error {
-	verbs := []api.Verb{api.VerbStop, api.VerbDown, api.VerbResume, api.VerbStart, api.VerbRestart, api.VerbRenew, api.VerbScale}
+	verbs := []api.Verb{api.VerbStop, api.VerbDown, api.VerbResume, api.VerbStart, api.VerbRestart, api.VerbRenew, api.VerbScale, api.VerbMove}
 	switch {
 	case !slices.Contains(verbs, req.Verb):
 		return apierror.Invalid("invalid verb %.80q: use one of %v", req.Verb, verbs)

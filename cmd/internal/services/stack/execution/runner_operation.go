@@ -24,6 +24,9 @@ func (r *rolloutRunner) applyOperationStep(ctx context.Context, state *planning.
 	var summary string
 	var err error
 	switch {
+	case current != nil && current.ID == st.ID && st.Edit.MoveTo != "":
+		summary = "move " + st.Spec.Name + " to " + state.Node(st.Edit.MoveTo).Description.Hostname
+		err = r.Services.WithGuard(markBegun).ServiceMove(ctx, st.ID, st.Edit.MoveTo)
 	case current == nil || current.ID != st.ID || st.Action != api.ActionDown && !st.WritesTo(current.Spec):
 		_, err = store.Update(ctx, r.store(), func() (store.Txn, error) { return markBegun(ctx, store.ReadFromLeader) })
 	case st.Edit.Content != nil:

@@ -20,10 +20,11 @@ func (r *Rollout) recordOperationStep(p *StepProgress, v verdict.Verdict, state 
 	if !p.Begun {
 		return
 	}
+	p.observeMove(state)
 
 	isLeftToClient := p.Edit.IgnoresExits && v.Code != api.VerdictRemoved && api.MeetsCondition(v.Replicas, api.ConditionStarted)
 	// The update's monitor period is left to the cluster.
-	isReady := (v.State == api.VerdictReady || v.Code == api.VerdictMonitoring) && !v.HasSurplus && !p.IsRestarting
+	isReady := (v.State == api.VerdictReady || v.Code == api.VerdictMonitoring) && !v.HasSurplus && !p.IsRestarting && !p.IsMoving
 	isWaitedFor := func(task *object.Task) bool { return task.Host() == "" || state.IsUp(task.Host()) } // a host that is down reports no end
 	hasStopped := !slices.ContainsFunc(p.tasksYetToStop(state), isWaitedFor)
 	if p.Action == skip || hasStopped && (p.endsReplicas() || isLeftToClient || isReady) {
@@ -74,8 +75,9 @@ func (p *StepProgress) operationTarget(service *swarm.Service) verdict.Target {
 	if content := p.Edit.Content; content != nil {
 		return verdict.Target{WatchedService: api.WatchedService{Service: p.Spec.Name}, SpecLost: service != nil && !content.IsCurrentIn(service.Spec)}
 	}
+	isUnchanged := !p.Edit.Writes && p.Edit.Restarts == nil && p.Edit.MoveTo == ""
 	return verdict.Target{
-		WatchedService: api.WatchedService{Service: p.Spec.Name, EarlierUpdate: p.Edit.EarlierUpdate, Unchanged: !p.Edit.Writes && p.Edit.Restarts == nil},
+		WatchedService: api.WatchedService{Service: p.Spec.Name, EarlierUpdate: p.Edit.EarlierUpdate, Unchanged: isUnchanged},
 		SpecLost:       service != nil && p.Edit.Renews && verdict.IsRolledBack(service.UpdateStatus),
 	}
 }

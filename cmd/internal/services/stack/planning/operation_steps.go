@@ -30,6 +30,8 @@ type serviceEdit struct {
 	Renews   bool    `json:",omitempty"` // the replicas get new containers
 	// Restarts are the replicas to restart in their containers, one after the other.
 	Restarts []replicaRun `json:",omitempty"`
+	// MoveTo is the ID of the node that is to get one of the replicas.
+	MoveTo string `json:",omitempty"`
 	// Content is set if the step gives the service the current version of a secret or config.
 	Content *object.Replacement `json:",omitempty"`
 
@@ -70,6 +72,10 @@ func NewOperationPlan(state *State, req api.StackOperation) (Plan, error) {
 	}
 	slices.SortFunc(chosen.Services, func(a, b api.ReleaseService) int { return strings.Compare(a.Spec.Name, b.Spec.Name) })
 	addDependencies(chosen, req)
+	moveTo, err := state.moveTarget(req)
+	if err != nil {
+		return nil, err
+	}
 
 	var steps Plan
 	for _, service := range inDependencyOrder(chosen) {
@@ -84,6 +90,9 @@ func NewOperationPlan(state *State, req api.StackOperation) (Plan, error) {
 			return nil, apierror.Invalid("service %s is %s, and has no number of replicas to change", service.Spec.Name, modeOf(service.Spec))
 		}
 		st := operationStep(current, req)
+		if moveTo != "" {
+			st = moveStep(current, moveTo)
+		}
 		st.ReleaseService = service
 		st.ID = current.Service.ID
 		if st.Action == start && req.Verb == api.VerbRestart && !st.Edit.Renews {

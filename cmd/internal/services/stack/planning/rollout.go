@@ -50,6 +50,8 @@ type StepProgress struct {
 	blockedBy *api.Dependency // the dependency that holds the step up, or would if the step had yet to begin
 	// IsRestarting is set until the last of the step's Edit.Restarts is back.
 	IsRestarting bool
+	// IsMoving is set until a replica serves on the step's Edit.MoveTo.
+	IsMoving bool
 
 	// These fields serve only the status text.
 	scheduleSummary string       // the last and the next run of a scheduled job
@@ -275,7 +277,7 @@ func (p *StepProgress) meets(dependency api.Dependency) bool {
 		return !dependency.Required
 	case p.Action == skip || p.endsReplicas():
 		return p.Done
-	case !p.Begun || p.IsRestarting:
+	case !p.Begun || p.IsRestarting || p.IsMoving:
 		return false
 	case p.Action == start && dependency.Condition != api.ConditionStarted && !p.Done:
 		return false // the new replicas may be ready while the old ones still run
