@@ -43,6 +43,7 @@ func serviceRoutes() []apiRoute {
 		{"GET", "/cluster/stacks/ID", false, nil, ""},
 		{"GET", "/cluster/stacks/ID/builds", false, nil, "shop"},
 		{"POST", "/cluster/relocation", true, nil, ""},
+		{"POST", "/cluster/rebalance-plan", true, nil, ""},
 		{"GET", "/cluster/stacks/ID/dependencies", false, nil, "shop"},
 		{"POST", "/cluster/stacks/ID/secret-names", true, nil, "shop"},
 		{"POST", "/cluster/stacks/ID/check", true, nil, "shop"},

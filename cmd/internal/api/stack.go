@@ -245,6 +245,8 @@ type ReleaseService struct {
 	DependsOn []Dependency `json:",omitempty"`
 	// HasGivenConstraints is set if the constraints are the files' own. Otherwise the deploy has added them, and they follow the data.
 	HasGivenConstraints bool `json:",omitempty"`
+	// PinFollowsData is set if the constraint that the deploy has added only keeps the replicas with others. Any host will do for that.
+	PinFollowsData bool `json:",omitempty"`
 }
 
 // Image returns the reference that a service runs.

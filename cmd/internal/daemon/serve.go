@@ -164,7 +164,7 @@ func (d *daemon) newAPI(o *overview.Overview, webPage http.Handler, partitionMer
 	if d.builder != nil {
 		backends.Builder = d.builder
 	}
-	backends.Transfer = transferAPI{d.volumes.Commands, d.volumes.ProjectFiles, d.mover, d.snapshotHost}
+	backends.Transfer = transferAPI{d.volumes.Commands, d.volumes.ProjectFiles, d.mover, d.snapshotHost, d.newRebalancePlanner(o)}
 	backends.Copies, backends.Stacks, backends.DeployImages = d.snapshotCoordinator, d.stacks, d.images
 	services := d.stacks.Direct()
 	backends.Service, backends.Secret, backends.Configs, backends.Logs = services, services, services, taskLogs(d.cluster)

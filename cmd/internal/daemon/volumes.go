@@ -14,6 +14,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/cmd/internal/transfer/move"
+	"github.com/minictl/minictl/cmd/internal/transfer/rebalance"
 	"github.com/minictl/minictl/cmd/internal/transfer/snapshot"
 )
 
@@ -89,4 +90,5 @@ type transferAPI struct {
 	*volumes.ProjectFiles
 	*move.Mover
 	*snapshot.Host
+	*rebalance.Planner
 }

@@ -49,6 +49,13 @@ var (
 		Access:  api.ManagersOnly,
 	}
 
+	RebalancePlan = api.Endpoint[api.RebalanceRequest, api.RebalancePlan]{
+		Method:  http.MethodPost,
+		Path:    "/cluster/rebalance-plan",
+		Summary: "Say which projects should move to emptier hosts. It changes nothing.",
+		Access:  api.ManagersOnly,
+	}
+
 	DockerRemains = api.Endpoint[api.None, api.Remains]{
 		Method:  http.MethodGet,
 		Path:    "/system/docker/{name}",

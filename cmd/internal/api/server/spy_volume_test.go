@@ -64,6 +64,11 @@ func (s *spyBackend) VolumeMove(ctx context.Context, req api.VolumeMoveRequest, 
 	return nil
 }
 
+func (s *spyBackend) RebalancePlan(ctx context.Context, req api.RebalanceRequest) (api.RebalancePlan, error) {
+	s.record(ctx, "RebalancePlan", req)
+	return api.RebalancePlan{}, nil
+}
+
 func (s *spyBackend) NodeVolumes(ctx context.Context, node string) ([]api.BoundVolumes, error) {
 	s.record(ctx, "NodeVolumes", node)
 	return nil, nil

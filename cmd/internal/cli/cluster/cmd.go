@@ -23,6 +23,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/cmd/internal/cli/inspect"
 	"github.com/minictl/minictl/cmd/internal/cli/jobs"
+	"github.com/minictl/minictl/cmd/internal/cli/rebalance"
 	"github.com/minictl/minictl/cmd/internal/cli/xcopies"
 	"github.com/minictl/minictl/cmd/internal/pkg/plural"
 )
@@ -33,7 +34,8 @@ func NewCommand(c *console.Console) *cobra.Command {
 		Example: "  minictl cluster init --advertise-addr eth0\n  minictl cluster status"}
 	cmd.AddCommand(newInitCommand(c), newJoinCommand(c), newTokenCommand(c), newLeaveCommand(c), newStatusCommand(c),
 		newPsCommand(c), newClaimCommand(c), newFindCommand(c), newAdvertiseCommand(c), newRecoverCommand(c), newRejoinCommand(c),
-		newBackupCommand(c), newRestoreCommand(c), newAcceptCommand(c), newCACommand(c), newUpdateCommand(c), newStatsCommand(c))
+		newBackupCommand(c), newRestoreCommand(c), newAcceptCommand(c), newCACommand(c), newUpdateCommand(c), newStatsCommand(c),
+		rebalance.NewCommand(c))
 	return cmd
 }
 

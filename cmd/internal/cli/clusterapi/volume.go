@@ -32,6 +32,11 @@ func (c *Client) NodeVolumes(ctx context.Context, node string) ([]api.BoundVolum
 	return call(ctx, c, endpoint.NodeVolumes, node, api.None{})
 }
 
+// RebalancePlan says which projects should move to emptier hosts.
+func (c *Client) RebalancePlan(ctx context.Context, req api.RebalanceRequest) (api.RebalancePlan, error) {
+	return call(ctx, c, endpoint.RebalancePlan, noName, req)
+}
+
 // DockerRemains returns what Docker's own engine has of a compose project on the host.
 func (c *Client) DockerRemains(ctx context.Context, project string) (api.Remains, error) {
 	return call(ctx, c, endpoint.DockerRemains, project, api.None{})

@@ -89,6 +89,8 @@ type Service struct {
 	Pull      string // compose's pull_policy; empty means missing. It is build if the files name no image.
 	Platform  string
 	AtHome    bool // it is kept on one host: that of its data, or else the Site's Home or Host
+	// NeedsMachine is set if it needs something of that host. Otherwise it is only kept with others.
+	NeedsMachine bool
 
 	HomeMounts []HomeMount
 	// MissingDockerfile is set if the service has a build section, and runs its image instead.
@@ -184,5 +186,7 @@ type VolumeBinding struct {
 // Released returns the service as a release has it, with its final spec.
 func (s Service) Released(spec swarm.ServiceSpec) api.ReleaseService {
 	hasConstraints := len(value(spec.TaskTemplate.Placement).Constraints) > 0
-	return api.ReleaseService{Spec: spec, DependsOn: s.DependsOn, HasGivenConstraints: hasConstraints && !s.AtHome}
+	return api.ReleaseService{
+		Spec: spec, DependsOn: s.DependsOn, HasGivenConstraints: hasConstraints && !s.AtHome, PinFollowsData: s.AtHome && !s.NeedsMachine,
+	}
 }

@@ -78,6 +78,7 @@ func (s *service) finish() Service {
 	s.lower()
 
 	out := Service{Spec: s.spec, Pull: s.PullPolicy, Platform: platformOf(s.t.Project, &s.ServiceConfig), AtHome: s.atHome, inputs: s.inputs()}
+	out.NeedsMachine = s.needsMachine()
 	out.HomeMounts = s.needs.homeMounts
 	out.MissingDockerfile = s.t.missingDockerfiles[s.Name]
 	switch {

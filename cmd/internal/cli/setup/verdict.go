@@ -61,7 +61,19 @@ func (a *addition) judge(ctx context.Context) error {
 	if len(plan.Errors(st, report.Findings, a.plan.Name)) > 0 || plan.ProxyIsStarting(report, a.plan.Name) {
 		return fmt.Errorf("%s is a member, but does not work yet: do what doctor says above", a.plan.Name)
 	}
+	a.mentionRebalance(ctx)
 	return nil
+}
+
+// mentionRebalance tells a user whose cluster has projects that they do not move to a new host by themselves.
+func (a *addition) mentionRebalance(ctx context.Context) {
+	if a.cluster == nil || a.plan.Entry == plan.Stay || a.host.Witness {
+		return
+	}
+	stacks, _ := clusterapi.New(a.manager).Stacks(ctx) // only for this hint
+	if slices.ContainsFunc(stacks, func(stack api.Stack) bool { return stack.Current() != nil }) {
+		say(a.c, "Your projects stay where they are. To move some to %s, run:\n    minictl cluster rebalance", a.plan.Name)
+	}
 }
 
 // examine runs doctor, and again while the cluster settles or has something that time may cure.

@@ -25,6 +25,9 @@ import (
 func slowManager(t *testing.T, reports [][]api.Finding) *client.Client {
 	mux := http.NewServeMux()
 	mux.HandleFunc("/cluster/status", func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "{}") })
+	mux.HandleFunc("/cluster/stacks", func(w http.ResponseWriter, _ *http.Request) {
+		json.NewEncoder(w).Encode([]api.Stack{{Name: "shop", Releases: []api.Release{{State: api.ReleaseDeployed}}}})
+	})
 	mux.HandleFunc("/cluster/doctor", func(w http.ResponseWriter, _ *http.Request) {
 		<-time.After(settleLimit + time.Second) // synctest's virtual time
 		json.NewEncoder(w).Encode(api.DoctorReport{Findings: reports[0]})
@@ -89,6 +92,24 @@ func TestVerdictOnASlowHost(t *testing.T) {
 					t.Errorf("the host works: %t, want %t", works, c.works)
 				}
 			})
+		})
+	}
+}
+
+func TestOnlyANewMemberIsToldToRebalance(t *testing.T) {
+	for entry, want := range map[plan.Entry]bool{plan.Join: true, plan.Stay: false} {
+		synctest.Test(t, func(t *testing.T) {
+			var out strings.Builder
+			a := &addition{
+				c:       console.New(io.NopCloser(strings.NewReader("")), &out, io.Discard),
+				host:    &host{},
+				cluster: &plan.Cluster{},
+				plan:    plan.Addition{Name: "new", Entry: entry},
+				manager: slowManager(t, [][]api.Finding{nil}),
+			}
+			if err := a.judge(t.Context()); err != nil || strings.Contains(out.String(), "minictl cluster rebalance") != want {
+				t.Errorf("entry %d: got %v after\n%s", entry, err, &out)
+			}
 		})
 	}
 }

@@ -136,5 +136,5 @@ func (p *placer) whyApart(s *object.Service, host object.Node, givenData *volume
 	case p.draft.hosts.Fits(t, host.ID) != "":
 		return "it does not fit on " + host.Name()
 	}
-	return "it has not moved yet. It does at its next update, or with minictl service rebalance " + s.Spec.Name
+	return "it has not moved yet. It does at its next update, or with minictl cluster rebalance"
 }

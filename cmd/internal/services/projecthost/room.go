@@ -22,8 +22,11 @@ type Load struct {
 	Replicas int
 }
 
-// HasMoreRoom reports whether l has more room than other for certain. The reports of both hosts may be off by object.MemoryStep.
-func (l Load) HasMoreRoom(other Load) bool { return l.Room-other.Room > 2*object.MemoryStep(l.Memory) }
+// HasMoreRoom reports whether l has more room than other for certain.
+func (l Load) HasMoreRoom(other Load) bool { return l.Room-other.Room > l.Margin() }
+
+// Margin is the lead in room that counts as none. The reports of both hosts may be off by object.MemoryStep.
+func (l Load) Margin() int64 { return 2 * object.MemoryStep(l.Memory) }
 
 // Loads returns the load of each host, by node ID.
 func (c Cluster) Loads() map[string]Load { return c.loadsWithout("") }
@@ -31,7 +34,7 @@ func (c Cluster) Loads() map[string]Load { return c.loadsWithout("") }
 // loadsWithout does not count the project for which a host is being chosen.
 func (c Cluster) loadsWithout(excluded string) map[string]Load {
 	projects := map[string]int{}
-	for project, node := range c.mainHosts() {
+	for project, node := range c.MainHosts() {
 		if project != excluded {
 			projects[node]++
 		}
@@ -54,8 +57,8 @@ func (c Cluster) loadsWithout(excluded string) map[string]Load {
 	return loads
 }
 
-// mainHosts returns the ID of the host that has most of each project's services, among the hosts that take tasks.
-func (c Cluster) mainHosts() map[string]string {
+// MainHosts returns the ID of the host that has most of each project's services, among the hosts that take tasks.
+func (c Cluster) MainHosts() map[string]string {
 	hosts := map[string]string{}
 	available := xslices.Filter(c.Nodes, schedule.Available)
 	if len(available) == 0 {

@@ -63,6 +63,21 @@ func (c *Coordinator) BackupSizes(ctx context.Context) (sizes BackupSizes, err e
 	return sizes, nil
 }
 
+// VolumesSize returns the bytes in some of a host's volumes, or api.UnknownSize.
+func (c *Coordinator) VolumesSize(ctx context.Context, host object.Node, names []string) (total int64) {
+	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
+	defer cancel()
+
+	for _, name := range names {
+		size := c.measure(ctx, host, measureRequest{Volume: name}).Size
+		if size < 0 {
+			return api.UnknownSize
+		}
+		total += size
+	}
+	return total
+}
+
 // measure returns an unknown size if the host is down or slow.
 func (c *Coordinator) measure(ctx context.Context, host object.Node, req measureRequest) measureResult {
 	if !transfer.IsUp(host) {

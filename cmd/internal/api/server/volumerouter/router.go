@@ -32,6 +32,7 @@ func (rt *Router) Routes() []router.Route {
 		router.HandleNoResult(endpoint.VolumeImport, rt.volumeImport),
 		router.Handle(endpoint.VolumeProjectFiles, rt.volumeProjectFiles),
 		router.Handle(endpoint.NodeVolumes, rt.nodeVolumes),
+		router.Handle(endpoint.RebalancePlan, rt.rebalancePlan),
 		router.Handle(endpoint.DockerRemains, rt.dockerRemains),
 	}
 }

@@ -17,6 +17,7 @@ type TransferBackend interface {
 	VolumeProjectFiles(ctx context.Context, name string) (api.ProjectFiles, error)
 	VolumeMove(ctx context.Context, req api.VolumeMoveRequest, p api.Progress) error
 	NodeVolumes(ctx context.Context, node string) ([]api.BoundVolumes, error)
+	RebalancePlan(ctx context.Context, req api.RebalanceRequest) (api.RebalancePlan, error)
 	// DockerRemains returns what Docker's own engine has of a compose project on this host.
 	DockerRemains(ctx context.Context, project string) (api.Remains, error)
 }
@@ -39,6 +40,10 @@ func (rt *Router) volumeImport(r *router.Request, labels map[string]string) erro
 func (rt *Router) nodeVolumes(r *router.Request, _ api.None) ([]api.BoundVolumes, error) {
 	volumes, err := rt.Transfer.NodeVolumes(r.Context(), r.Name)
 	return router.OrEmpty(volumes), err
+}
+
+func (rt *Router) rebalancePlan(r *router.Request, req api.RebalanceRequest) (api.RebalancePlan, error) {
+	return rt.Transfer.RebalancePlan(r.Context(), req)
 }
 
 func (rt *Router) dockerRemains(r *router.Request, _ api.None) (api.Remains, error) {

@@ -31,6 +31,9 @@ func canonicalJSON(release api.ReleaseSpec) string {
 	release.Services = slices.SortedFunc(slices.Values(release.Services), func(a, b api.ReleaseService) int {
 		return cmp.Compare(a.Spec.Name, b.Spec.Name)
 	})
+	for i := range release.Services {
+		release.Services[i].PinFollowsData = false // It follows from the specs.
+	}
 
 	encoded, _ := json.Marshal(release) // API types always encode.
 	return string(encoded)
@@ -55,6 +58,7 @@ func withUntouchedServices(state *State, release api.ReleaseSpec, toRemove []str
 			// Only releases record these. The service itself does not.
 			service.DependsOn = recorded.DependsOn
 			service.HasGivenConstraints = recorded.HasGivenConstraints
+			service.PinFollowsData = recorded.PinFollowsData
 			if len(diff(service.Spec, recorded.Spec)) == 0 {
 				// The recorded spec lacks the defaults that the daemon has added, which sameRelease would take for changes.
 				service.Spec = recorded.Spec
