@@ -6,6 +6,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -30,8 +31,10 @@ func TestMoveKeepsTheOrderThatAServiceNeeds(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := deployed(t, updating(swarm.UpdateConfig{Order: c.order}))
 			w.check = func() {
-				if n := w.running("web"); n < c.fewest || n > c.most {
-					t.Fatalf("%d replicas run\n%s", n, w)
+				// A task that has been told to stop counts until its container has.
+				containers := xslices.Filter(w.sorted(), func(task *object.Task) bool { return task.State() == swarm.TaskStateRunning })
+				if w.running("web") < c.fewest || len(containers) > c.most {
+					t.Fatalf("too few or too many replicas run\n%s", w)
 				}
 			}
 			w.moveTo("web", "n3")
