@@ -7,6 +7,7 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
 )
 
 // A deploy reads the files of secrets and configs before any service runs. Docker mounts them, so there a job can generate a password for
@@ -50,17 +51,35 @@ func (tr *mountTranslator) mountGeneratedFiles() {
 }
 
 // generatorOf returns the service that may fill a file. Many services mount the whole project and write no secret, so a file with
-// content counts only if a job that this service waits for mounts a part of the project with it, or if it is mounted already.
+// content counts only if a job that this service waits for mounts a part of the project with it.
+//
+// A deployed service keeps the file as it has it, because a volume may hold an older text than this folder. Only a secret that has
+// arrived empty, although the service waits for its writer, becomes a mount.
 func (tr *mountTranslator) generatorOf(r fileReference, isEmpty bool) (_ writer, isGenerated bool) {
 	existing := value(tr.site.ExistingData)
 	running := value(existing.Running()[tr.spec.Name].TaskTemplate.ContainerSpec)
 	isMounted := slices.ContainsFunc(running.Mounts, func(m mount.Mount) bool { return m.Target == escape(r.Target) })
+	isSent := slices.ContainsFunc(running.Secrets, func(ref *swarm.SecretReference) bool { return value(ref.File).Name == r.Target }) ||
+		slices.ContainsFunc(running.Configs, func(ref *swarm.ConfigReference) bool { return value(ref.File).Name == r.Target })
 
 	for _, w := range tr.folder.writers {
-		if !within(r.declared.File, w.path) {
-			continue
+		_, isActive := tr.project.model.Services[w.service]
+		isAwaited := tr.waitsForJob(w.service)
+		mountsPart := !within(tr.project.Dir, w.path)
+
+		switch {
+		case !within(r.declared.File, w.path):
+		case isMounted:
+			isGenerated = true
+		case !isActive:
+		case isSent:
+			isGenerated = isEmpty && isAwaited
+		case isEmpty: // a mount of the whole project is too little evidence for a refusal
+			isGenerated = isAwaited || mountsPart || tr.cureForMount(r) == ""
+		default:
+			isGenerated = isAwaited && mountsPart
 		}
-		if isEmpty || isMounted || !within(tr.project.Dir, w.path) && tr.waitsForJob(w.service) {
+		if isGenerated {
 			return w, true
 		}
 	}

@@ -52,3 +52,39 @@ func TestGeneratedSecrets(t *testing.T) {
 		wantText(t, keys, fmt.Sprint(err), "password is empty", cure)
 	}
 }
+
+func TestSecretStaysASecret(t *testing.T) {
+	const waits = "depends_on: {init: {condition: service_completed_successfully}}"
+	const data = "volumes: [{type: bind, source: ./secrets, target: /out, x-mount: data}]"
+	for name, c := range map[string]struct {
+		text, keys, init string
+		isNew, isMounted bool
+	}{
+		"rotated since its volume was filled": {text: "second", keys: "secrets: [password], " + waits, init: data},
+		"a config":                            {text: "second", keys: "configs: [password], " + waits, init: data},
+		"optional":                            {keys: "secrets: [password]", init: "volumes: [.:/app]"},
+		"optional, on every host":             {keys: "secrets: [password], deploy: {mode: global}", init: "volumes: [./secrets:/out]"},
+		"optional and new, with a mode":       {keys: "secrets: [{source: password, mode: 0400}]", init: "volumes: [.:/app]", isNew: true},
+		"the writer's profile is off":         {keys: "secrets: [password]", init: "volumes: [./secrets:/out], profiles: [x]", isNew: true},
+		"it has arrived empty":                {keys: "secrets: [password], " + waits, init: data, isMounted: true},
+	} {
+		translateWith := func(init string, site Site) (*Application, error) {
+			f := web(c.keys)
+			f["compose.yaml"] += "  init: {image: a, " + init + "}\n"
+			f["compose.yaml"] += "secrets: {password: {file: secrets/password}}\nconfigs: {password: {file: secrets/password}}"
+			f["secrets/password"] = c.text
+			return translate(t, Options{Dir: f.write(t)}, site)
+		}
+
+		site := afar
+		if before, _ := translateWith("", afar); !c.isNew {
+			site = running(afar, before)
+		}
+		app, err := translateWith(c.init, site)
+		if err != nil {
+			t.Errorf("%s: %v", name, err)
+		} else if got := sources(t, app, "web"); (len(containerOf(t, app, "web").Mounts) > 0) != c.isMounted {
+			t.Errorf("%s: web has the mounts %q", name, got)
+		}
+	}
+}
