@@ -6,6 +6,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/runtime/container"
 )
 
@@ -55,11 +56,18 @@ func PickFor(all []*Network, spec *container.Spec, key string) (*Network, error)
 		return n, nil
 	}
 
-	// A host refuses a name that the cluster has. So of two networks with one name, the local one had it first.
-	if i := slices.IndexFunc(all, func(n *Network) bool { return n.Name == key && n.Scope == ScopeLocal }); i >= 0 {
-		return all[i], nil
+	n, err := Pick(all, key)
+	local := slices.IndexFunc(all, func(n *Network) bool { return n.Name == key && n.Scope == ScopeLocal })
+	if err == nil || local < 0 {
+		return n, err
 	}
-	return Pick(all, key)
+
+	if set := spec.Networks[key]; set != nil && set.NetworkID != "" {
+		return nil, apierror.NotFound("network %s not found: it was removed, and several networks have its name now; "+
+			"disconnect the container from %[1]s, and connect it to one of them by the ID from `minictl network ls`", key)
+	}
+	// A host refuses a name that the cluster has. So of two networks with one name, the local one had it first.
+	return all[local], nil
 }
 
 // pinned returns the network with the ID that the spec has for a key, or nil.

@@ -3,6 +3,7 @@ package catalog
 import (
 	"testing"
 
+	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/network"
 
 	"github.com/minictl/minictl/runtime/container"
@@ -26,5 +27,11 @@ func TestPickFor(t *testing.T) {
 		if n, err := PickFor(all, spec, c.key); err != nil || n.ID != c.want {
 			t.Errorf("%s: %v, %v, want %s", c.what, n, err, c.want)
 		}
+	}
+
+	// Either of the two may be the one that was created again. A disconnect accepts only a network that is not found.
+	spec := &container.Spec{Networks: map[string]*network.EndpointSettings{"proxy": {NetworkID: "d4"}}}
+	if n, err := PickFor(all, spec, "proxy"); !errdefs.IsNotFound(err) {
+		t.Errorf("created again beside another of its name: %v, %v", n, err)
 	}
 }
