@@ -114,3 +114,17 @@ func TestGatewaysOfBothFamilies(t *testing.T) {
 		t.Errorf("IPv6 through a network without it: %d", v6)
 	}
 }
+
+func TestCheckOverlap(t *testing.T) {
+	for subnet, isRefused := range map[string]bool{"10.0.0.0/16": true, "10.1.0.0/16": false, "0.0.0.0/0": false} { // the last is Calico's
+		on := func(scope, subnet string) endpointPlan {
+			return endpointPlan{network: &catalog.Network{Scope: scope, Subnets: []netdriver.Subnet{{Prefix: netip.MustParsePrefix(subnet)}}}}
+		}
+		local, overlay := on(catalog.ScopeLocal, subnet), on(catalog.ScopeGlobal, "10.0.1.0/24")
+		for _, plans := range [][]endpointPlan{{local, overlay}, {overlay, local}} {
+			if err := checkOverlap(plans); (err != nil) != isRefused {
+				t.Errorf("%s beside 10.0.1.0/24: %v", subnet, err)
+			}
+		}
+	}
+}
