@@ -217,6 +217,8 @@ func (h *Host) buildEndpoints() {
 		Kernel:    cfg.HostLink,
 		IsSettled: cfg.IsSettled,
 		Routes:    cfg.Routes,
+
+		ProviderNetworks: h.Networks.Routes.OwnProviderNetworks,
 	})
 
 	h.Endpoints = endpoints.New(endpoints.Config{

@@ -175,10 +175,11 @@ func (h *Host) sweep(ctx context.Context) error {
 	h.Engine.Restorer.Sweep(ctx)
 	h.Endpoints.SweepSandboxes()
 	h.Networks.Attachments.Sweep(ctx)
-	h.HostAccess.Restored(ctx)
+	h.HostAccess.Restored(ctx) // before Sync, which would otherwise drop the rules for the devices that exist
 	if err := h.cfg.Firewall.Sync(ctx); err != nil {
 		return fmt.Errorf("write the firewall's rules: %w", err)
 	}
+	h.HostAccess.Repair(ctx) // adds the missing devices, now that their rules are in force
 
 	h.cfg.Volumes.Sweep(h.Containers.Exists)
 	h.Announcer.WithdrawStale(ctx, h.Ingress.Endpoint())

@@ -42,14 +42,17 @@ type Config struct {
 	Kernel  Kernel // nil on a host that runs no containers
 	// Routes returns this host's routed prefixes, gateways and name servers.
 	Routes func() ([]netip.Prefix, error)
+	// ProviderNetworks returns the private networks that this host is probably in. Its default route may lead to most of one.
+	ProviderNetworks func() []netip.Prefix
 	// IsSettled is false while an upgrade may still go back. Recheck must be called when that ends.
 	IsSettled func() bool
 }
 
 // Access keeps the host on its containers' networks.
 type Access struct {
-	cfg  Config
-	wake wait.Wakeup
+	cfg      Config
+	recheck  wait.Wakeup
+	endFlows wait.Wakeup
 
 	mu         sync.Mutex
 	containers map[string]user // by ID: those that run or are starting
@@ -68,7 +71,7 @@ type user struct {
 
 // New returns an Access that changes nothing until Restored.
 func New(cfg Config) *Access {
-	return &Access{cfg: cfg, wake: wait.NewWakeup(), containers: map[string]user{}}
+	return &Access{cfg: cfg, recheck: wait.NewWakeup(), endFlows: wait.NewWakeup(), containers: map[string]user{}}
 }
 
 // Prepare gives the host the gateway addresses that a starting container may listen on or publish ports on. That includes its
@@ -124,23 +127,27 @@ func (a *Access) Restored(ctx context.Context) {
 	a.logError(ctx, a.apply(ctx, true))
 }
 
-// Recheck has Run compare the kernel with the desired state, and the networks with the host's routes. It does not block.
-func (a *Access) Recheck() { a.wake.Send() }
+// Repair compares the kernel with the desired state, and the networks with the host's routes.
+func (a *Access) Repair(ctx context.Context) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.logError(ctx, a.apply(ctx, true))
+}
 
-// Run serves Recheck until ctx ends.
+// Recheck has Run call Repair. It does not block.
+func (a *Access) Recheck() { a.recheck.Send() }
+
+// Run serves Recheck, and ends the flows that a change has outdated, until ctx ends.
 func (a *Access) Run(ctx context.Context) {
 	for a.cfg.Kernel != nil {
 		select {
-		case <-a.wake:
+		case <-a.recheck:
+			a.Repair(ctx)
+		case <-a.endFlows:
+			a.logError(ctx, a.cfg.Kernel.EndStaleFlows(ctx))
 		case <-ctx.Done():
 			return
 		}
-
-		a.mu.Lock()
-		err := a.apply(ctx, true)
-		a.mu.Unlock()
-		a.logError(ctx, err)
-		a.logError(ctx, a.cfg.Kernel.EndStaleFlows(ctx))
 	}
 }
 
@@ -181,9 +188,7 @@ func (a *Access) apply(ctx context.Context, recheck bool) error {
 		}
 	}
 	a.applied, a.hasFailed, a.conflicts = networks, err != nil, conflicts
-	if !recheck {
-		a.Recheck() // to end the stale flows
-	}
+	a.endFlows.Send()
 	return err
 }
 
@@ -234,7 +239,7 @@ func endpointOn(networkID string, endpoints []state.Endpoint) (e hostlink.Endpoi
 	return e, exists
 }
 
-// reserved returns the addresses that the host needs: its name servers, its next hops and the other hosts.
+// reserved returns the addresses that the host needs: its name servers, its next hops, the other hosts and its private networks.
 func (a *Access) reserved() ([]netip.Prefix, error) {
 	routes, err := a.cfg.Routes()
 	reserved := slices.DeleteFunc(routes, func(p netip.Prefix) bool { return !p.IsSingleIP() })
@@ -245,7 +250,7 @@ func (a *Access) reserved() ([]netip.Prefix, error) {
 			}
 		}
 	}
-	return reserved, err
+	return append(reserved, a.cfg.ProviderNetworks()...), err
 }
 
 func (a *Access) logError(ctx context.Context, err error) {

@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	mobycontainer "github.com/moby/moby/api/types/container"
 
@@ -22,7 +24,11 @@ import (
 )
 
 // fakeHost keeps the last spec as text.
-type fakeHost struct{ networks string }
+type fakeHost struct {
+	networks           string
+	reserved           []netip.Prefix
+	sets, flowSearches int
+}
 
 func (h *fakeHost) Set(_ context.Context, spec hostlink.Spec) ([]hostlink.Conflict, error) {
 	var words []string
@@ -32,15 +38,22 @@ func (h *fakeHost) Set(_ context.Context, spec hostlink.Spec) ([]hostlink.Confli
 			words = append(words, fmt.Sprintf("%s/%s", e.ID, e.Hidden.ID))
 		}
 	}
-	h.networks = strings.Join(words, " ")
+	h.networks, h.reserved = strings.Join(words, " "), spec.Reserved
+	h.sets++
 	return nil, nil
 }
 
-func (*fakeHost) EndStaleFlows(context.Context) error { return nil }
-func (h *fakeHost) IsOnNetworks() bool                { return h.networks != "" }
-func (*fakeHost) Members() []cluster.Member           { return nil }
+func (h *fakeHost) EndStaleFlows(context.Context) error {
+	h.flowSearches++
+	return nil
+}
 
-func TestNetworksOfTheHost(t *testing.T) {
+func (h *fakeHost) IsOnNetworks() bool      { return h.networks != "" }
+func (*fakeHost) Members() []cluster.Member { return nil }
+
+func TestNetworksOfTheHost(t *testing.T) { synctest.Test(t, testNetworksOfTheHost) }
+
+func testNetworksOfTheHost(t *testing.T) {
 	ctx, st := t.Context(), memstore.New()
 	for name, labels := range map[string]map[string]string{
 		"blog":  {api.LabelOneInterface: "true", api.LabelStack: "blog"},
@@ -54,10 +67,13 @@ func TestNetworksOfTheHost(t *testing.T) {
 	}
 
 	host, isSettled := &fakeHost{}, false
+	vpc := []netip.Prefix{netip.MustParsePrefix("10.0.0.0/16")}
 	a := New(Config{
 		Log: slog.New(slog.DiscardHandler), Store: st, Cluster: host, Kernel: host,
 		Routes: func() ([]netip.Prefix, error) { return nil, nil }, IsSettled: func() bool { return isSettled },
+		ProviderNetworks: func() []netip.Prefix { return vpc },
 	})
+	go a.Run(ctx)
 	want := func(when, networks string, err error) {
 		t.Helper()
 		if err != nil || host.networks != networks {
@@ -77,6 +93,13 @@ func TestNetworksOfTheHost(t *testing.T) {
 	isSettled = true
 	front := &container.Spec{ID: "front", Config: &mobycontainer.Config{Labels: map[string]string{api.LabelStack: "shop"}}}
 	want("with a project's service on the host's network", "blog own/hidden shop", a.Prepare(ctx, front, nil))
+	synctest.Wait()
+	if host.sets != 1 || host.flowSearches != 1 {
+		t.Errorf("one start took %d calls of Set and %d of EndStaleFlows", host.sets, host.flowSearches)
+	}
+	if !slices.Equal(host.reserved, vpc) {
+		t.Errorf("reserved: %v, want the host's private network", host.reserved)
+	}
 
 	a.Remove(ctx, visitor.ID)
 	want("after a container has ended", "shop", nil)

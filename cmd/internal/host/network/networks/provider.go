@@ -31,8 +31,8 @@ func providerNetworks(host cluster.Node) (out []netip.Prefix) {
 	return out
 }
 
-// ownProviderNetworks returns providerNetworks for this host, using its current routes.
-func (rt *Routes) ownProviderNetworks() []netip.Prefix {
+// OwnProviderNetworks returns providerNetworks for this host, using its current routes.
+func (rt *Routes) OwnProviderNetworks() []netip.Prefix {
 	if rt.ownRoutes == nil { // a witness runs no containers
 		return nil
 	}
@@ -46,7 +46,7 @@ func (rt *Routes) ownProviderNetworks() []netip.Prefix {
 
 // allProviderNetworks returns providerNetworks for all hosts.
 func (rt *Routes) allProviderNetworks() []netip.Prefix {
-	out := rt.ownProviderNetworks()
+	out := rt.OwnProviderNetworks()
 	for _, m := range rt.cluster.Members() {
 		out = append(out, providerNetworks(m.Node)...)
 	}
@@ -64,7 +64,7 @@ func (rt *Routes) ProviderWarnings(ctx context.Context) (out []string) {
 		return reported || n.Driver != netdriver.TypeOverlay
 	})
 
-	for _, provider := range rt.ownProviderNetworks() {
+	for _, provider := range rt.OwnProviderNetworks() {
 		if warning := providerWarning(provider, all); warning != "" {
 			out = append(out, warning)
 		}
@@ -106,7 +106,7 @@ func (sn *Subnets) exhaustionWarning(n *catalog.Network) string {
 	if n.Driver != netdriver.TypeBridge || len(sn.chosenBlocks(false)) > 0 {
 		return ""
 	}
-	for _, provider := range sn.routes.ownProviderNetworks() {
+	for _, provider := range sn.routes.OwnProviderNetworks() {
 		if warning := providerWarning(provider, []*catalog.Network{n}); warning != "" {
 			return "no other subnet was free, and " + warning
 		}
