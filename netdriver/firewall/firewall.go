@@ -70,6 +70,13 @@ func (f *Firewall) Hold() {
 	f.held = true
 }
 
+// IsHeld reports whether changes are waiting for Sync.
+func (f *Firewall) IsHeld() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.held
+}
+
 // Sync ends Hold and writes the table, unless it already matches the spec.
 func (f *Firewall) Sync(ctx context.Context) error {
 	f.mu.Lock()

@@ -9,6 +9,7 @@ import (
 	"github.com/google/nftables"
 	"github.com/google/nftables/binaryutil"
 	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
 
 	"github.com/minictl/minictl/netdriver/nft"
 )
@@ -68,6 +69,10 @@ func (sp spec) isHostLink(name string) bool {
 	return slices.ContainsFunc(sp.hostNetworks, func(n HostNetwork) bool { return n.Interface == name })
 }
 
+// afterOtherPorts is added to the priority dstnat for the chain that translates all remaining connections to a gateway. The first
+// translation wins, so that chain must follow those with other programs' ports: iptables' at dstnat, and firewalld's 10 later.
+const afterOtherPorts = 50
+
 // hostNetworkRules are the rules that belong in the bridges' chains.
 type hostNetworkRules struct {
 	publish, publishLocal, toHost, leave [][]expr.Any
@@ -84,7 +89,10 @@ func (l *layout) planHostNetworks(t *nftables.Table, sp spec, ifs interfaces, na
 	// The target of a published port may be on the same overlay, and would answer its client directly.
 	rules.leave = append(rules.leave, rule(iifIn(links), ctDNAT(), masquerade()))
 
-	var toPorts, toPrograms, shown [][]expr.Any
+	l.regular(t, "from_internal", fromInternalRules(nats, sp.matchesSockets)...)
+	rules.toHost = append(rules.toHost, rule(iifIn(links), iifIn(ifs.internal), jump("from_internal")))
+
+	var toPrograms, shown [][]expr.Any
 	for _, n := range nats {
 		s := l.hostNetworkSets(t, n.fam, sp)
 		source, destination := []expr.Any{n.Load(n.Src, reg1)}, []expr.Any{n.Load(n.Dst, reg1)}
@@ -102,21 +110,37 @@ func (l *layout) planHostNetworks(t *nftables.Table, sp spec, ifs interfaces, na
 
 		// From such a container to its gateway. The packet arrives with the bridge's addresses, and gets the overlay's back.
 		addresses := []expr.Any{n.Load(n.Src, reg1), n.Load(n.Dst, word0+n.AddrLen/4)}
-		rules.publish = append(rules.publish, rule(n.Match(), iifIn(ifs.bridges), addresses, []expr.Any{in(s.hidden)}, goTo("to_gateway")))
+		fromHidden := rule(n.Match(), iifIn(ifs.bridges), addresses, []expr.Any{in(s.hidden)})
 		portKey := []expr.Any{meta(expr.MetaKeyL4PROTO, reg1), n.Load(n.Src, word0+1), loadPort(word0 + 1 + n.AddrLen/4)}
-		toPorts = append(toPorts, rule(n.Match(), portKey, n.dnat(s.ports)))
-		toPrograms = append(toPrograms, rule(n.Match(), source, n.dnatKeepPort(s.gatewayOf)))
+		rules.publish = append(rules.publish, rule(fromHidden, portKey, n.dnat(s.ports)))
+		if sp.matchesSockets { // a program that listens on the bridge's own address gets the packet as it is
+			toPrograms = append(toPrograms, rule(fromHidden, toBoundSocket(), accept()))
+		}
+		toPrograms = append(toPrograms, rule(fromHidden, source, n.dnatKeepPort(s.gatewayOf)))
 		rules.toHost = append(rules.toHost, rule(toGateway, ctDNAT(), accept()))
 		shown = append(shown, rule(toGateway, ctDNAT(), n.snat(s.addressOf)))
 	}
 
-	toPorts = append(toPorts, jump("to_ports"))
-	if sp.matchesSockets { // a program that listens on the bridge's own address gets the packet as it is
-		toPorts = append(toPorts, rule(toBoundSocket(), accept()))
-	}
-	l.regular(t, "to_gateway", append(toPorts, toPrograms...)...)
+	l.base(t, "to_gateway", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, *nftables.ChainPriorityNATDest+afterOtherPorts, toPrograms...)
 	l.base(t, "from_hidden", nftables.ChainTypeNAT, nftables.ChainHookInput, *nftables.ChainPriorityNATSource, shown...)
 	return rules
+}
+
+// fromInternalRules lets an internal overlay reach only the programs that listen on its gateway's address. Those that listen on all
+// addresses include the cluster's ports, and the proxy with other projects' private routes.
+func fromInternalRules(nats []nat, matchesSockets bool) (rules [][]expr.Any) {
+	pass := verdict(expr.VerdictReturn)
+	if matchesSockets {
+		// Without a listener, the client is refused at once.
+		rules = append(rules, rule(toWildcardSocket(), dropFor(dropIsolation)))
+		for _, proto := range []byte{unix.IPPROTO_TCP, unix.IPPROTO_UDP} { // the socket match knows no others
+			rules = append(rules, rule([]expr.Any{meta(expr.MetaKeyL4PROTO, reg1), equals(proto)}, pass))
+		}
+	}
+	for _, n := range nats {
+		rules = append(rules, rule(n.icmp(), pass))
+	}
+	return append(rules, dropFor(dropIsolation))
 }
 
 // hostNetworkSets holds the sets and maps of one IP family.
@@ -191,6 +215,11 @@ func toBoundSocket() []expr.Any {
 	return []expr.Any{&expr.Socket{Key: expr.SocketKeyWildcard, Register: reg1}, equals(0)}
 }
 
+// toWildcardSocket matches a packet for a socket that is bound to all addresses.
+func toWildcardSocket() []expr.Any {
+	return []expr.Any{&expr.Socket{Key: expr.SocketKeyWildcard, Register: reg1}, equals(1)}
+}
+
 // canMatchSockets reports whether the kernel takes toBoundSocket, which needs the module nft_socket. Callers hold mu.
 func (f *Firewall) canMatchSockets() bool {
 	if f.spec.matchesSockets || f.lacksSocketMatch {
@@ -207,7 +236,8 @@ func (f *Firewall) canMatchSockets() bool {
 	}
 	if err != nil {
 		f.lacksSocketMatch = true
-		f.log.Warn("without the module nft_socket, deployed containers miss programs that listen only on the gateway bridge's address", "err", err)
+		f.log.Warn("without the module nft_socket, deployed containers miss programs that listen only on the gateway bridge's address, "+
+			"and internal networks reach no program of the host", "err", err)
 	}
 	return err == nil
 }

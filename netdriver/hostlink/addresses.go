@@ -27,6 +27,10 @@ func addGateways(c *nl.Conn, gateways []netip.Addr) (device nl.Link, hasNewAddre
 		}
 		device, err = c.Link(gatewayDevice)
 	}
+	if err == nil && !device.Up {
+		// A stale flow's packets come here until EndStaleFlows. An unanswered ARP request would fail its connection.
+		err = c.DisableARP(device.Index)
+	}
 	if err != nil {
 		return device, false, err
 	}

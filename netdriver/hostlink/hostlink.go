@@ -63,6 +63,7 @@ type Conflict struct {
 // Firewall writes the packet rules.
 type Firewall interface {
 	SetHostNetworks(ctx context.Context, networks []firewall.HostNetwork) error
+	IsHeld() bool
 }
 
 // Config configures a Host.
@@ -77,14 +78,15 @@ type Host struct {
 	cfg Config
 
 	mu      sync.Mutex
-	arrival map[netip.Addr]netip.Addr // by a container's address: the source of its packets when they reach the host
-	changed map[netip.Addr]bool       // the keys of arrival that have changed since EndStaleFlows
+	peers   map[netip.Addr]firewall.HostPeer // by Address
+	changed map[netip.Addr]bool              // the keys of peers that have changed since EndStaleFlows
 }
 
 // New returns a Host. It does not touch the kernel.
 func New(cfg Config) *Host { return &Host{cfg: cfg, changed: map[netip.Addr]bool{}} }
 
-// Set makes the kernel match the spec, and returns the networks that it has left out.
+// Set makes the kernel match the spec, and returns the networks that it has left out. While the firewall is held, Set adds nothing, and
+// must be called again afterwards.
 func (h *Host) Set(ctx context.Context, spec Spec) (conflicts []Conflict, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -146,8 +148,8 @@ func (h *Host) apply(ctx context.Context, c *nl.Conn, devices []nl.Link, network
 	if err := h.cfg.Firewall.SetHostNetworks(ctx, rules); err != nil {
 		return err
 	}
-	h.recordArrivals(rules)
-	if len(gateways) == 0 {
+	h.recordPeers(rules)
+	if len(gateways) == 0 || h.cfg.Firewall.IsHeld() {
 		return nil
 	}
 

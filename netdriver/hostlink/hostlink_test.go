@@ -7,16 +7,22 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/cilium/ebpf/features"
+	"golang.org/x/sys/unix"
+
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/bridge"
+	"github.com/minictl/minictl/netdriver/fastpath"
 	"github.com/minictl/minictl/netdriver/firewall"
 	"github.com/minictl/minictl/netdriver/ipam"
 	"github.com/minictl/minictl/netdriver/netdrivertest"
 	"github.com/minictl/minictl/netdriver/nl"
 	"github.com/minictl/minictl/netdriver/overlay"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // lab is a host with the real drivers and firewall, and another machine on its LAN.
@@ -210,11 +216,17 @@ func (l *lab) wantSeenAs(what, from string, to []netip.Addr, port uint16, want [
 
 func (l *lab) wantClosed(what, from string, to []netip.Addr, port uint16) {
 	l.t.Helper()
+	var wg sync.WaitGroup
 	for _, address := range to {
-		if got, err := ask(from, "tcp", address, port, silence); err == nil {
-			l.t.Errorf("%s reaches %s port %d, as %s", what, address, port, got)
+		for _, protocol := range []string{"tcp", "udp"} {
+			wg.Go(func() {
+				if got, err := ask(from, protocol, address, port, silence); err == nil {
+					l.t.Errorf("%s reaches %s %s port %d, as %s", what, address, protocol, port, got)
+				}
+			})
 		}
 	}
+	wg.Wait()
 }
 
 // portsOn publishes port 80 as 8080 on some addresses.
@@ -249,7 +261,11 @@ func TestHostIsOnTheNetwork(t *testing.T) {
 		}
 
 		l.wantSeenAs("the host on "+c.name, l.host.Path, own, 80, gateway)
-		l.wantSeenAs("a program on all addresses, from "+c.name, c.path, gateway, 5000, own)
+		if l.network(c.network).Internal { // such as the cluster's ports and the proxy
+			l.wantClosed(c.name, c.path, gateway, 5000)
+		} else {
+			l.wantSeenAs("a program on all addresses, from "+c.name, c.path, gateway, 5000, own)
+		}
 		l.wantSeenAs("a program on the gateway, from "+c.name, c.path, gateway, port, own)
 		for name, path := range map[string]string{"another network": stranger, "another machine": l.outside.Path} {
 			l.wantClosed(name, path, own, 80)
@@ -266,6 +282,9 @@ func TestHostIsOnTheNetwork(t *testing.T) {
 	l.wantSeenAs("the outside's way to the host", l.outside.Path, []netip.Addr{l.host.Addr}, 5000, []netip.Addr{l.outside.Addr})
 
 	// A container of an internal network gets no further than the gateway, even with a route.
+	if !netdrivertest.Ping(inside, addresses(3, 1)[0]) {
+		t.Error("an internal network cannot ping its gateway")
+	}
 	l.serve(l.outside.Path, netip.Addr{}, 80)
 	netdrivertest.MustRun(t, inside, "ip route add default via 10.7.3.1")
 	l.wantClosed("an internal network", inside, []netip.Addr{l.outside.Addr, addresses(1, 2)[0]}, 80)
@@ -282,6 +301,43 @@ func TestHostIsOnTheNetwork(t *testing.T) {
 		return err
 	})
 	netdrivertest.MustRun(t, l.host.Path, "nft list ruleset")
+}
+
+// The fast path's classifier sees a container's packets before the ones that lead to the host.
+func TestWithTheFastPath(t *testing.T) {
+	t.Parallel()
+	if version, err := features.LinuxVersionCode(); err == nil && version < fastpath.OldestLinux {
+		t.Skip("this kernel is too old for the fast path")
+	}
+	l := newLab(t)
+	l.host.Do(t, func() error {
+		return l.overlay.SetDataPath(t.Context(), netdriver.DataPath{Addr: l.host.Addr, Port: 4789, MTU: 1500})
+	})
+	c := l.container(2, nil, 1, 2)
+	l.serve(c, netip.Addr{}, 80)
+	l.serve(l.host.Path, netip.Addr{}, 5000)
+	l.set(1, 2)
+
+	reported := wait.NewWakeup()
+	var running sync.WaitGroup
+	t.Cleanup(running.Wait)
+	running.Go(func() {
+		defer reported.Send() // in case the namespace cannot be entered
+		_ = nl.Enter(l.host.Path, func() error {
+			l.overlay.RunFastPath(t.Context(), func(fastpath.State) { reported.Send() })
+			return nil
+		})
+	})
+	<-reported
+
+	for n, network := range l.networks {
+		filters := netdrivertest.MustRun(t, l.overlay.Namespace(network.ID), fmt.Sprintf("tc filter show dev veth%[1]d002%[1]d00 ingress", n))
+		if !strings.Contains(filters, "fast path") {
+			t.Fatalf("network %d lacks the fast path:\n%s", n, filters)
+		}
+		l.wantSeenAs("the host", l.host.Path, addresses(n, 2), 80, addresses(n, 1))
+		l.wantSeenAs("the container", c, addresses(n, 1), 5000, addresses(n, 2))
+	}
 }
 
 func TestRepairAndRemoval(t *testing.T) {
@@ -359,6 +415,80 @@ func TestFlowFollowsTheAddress(t *testing.T) {
 	l.set(1)
 	if got, err := exchange(flow, silence); err == nil {
 		t.Errorf("the flow still reaches the container, as %s", got)
+	}
+}
+
+// A client's first SYN leaves by the default route. Its next one must reach the container, which has started meanwhile.
+func TestConnectionBegunBeforeTheContainer(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	l.serve(l.container(2, nil, 1, 2), netip.Addr{}, 80)
+	netdrivertest.MustRun(t, l.host.Path, "ip route add default via "+l.outside.Addr.String())
+	netdrivertest.MustRun(t, l.outside.Path, "sysctl -w net.ipv4.ip_forward=0") // so it drops the SYN without an answer
+
+	var sockets []unix.PollFd
+	for _, network := range []int{1, 2} {
+		l.host.Do(t, func() error {
+			fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
+			if err != nil {
+				return err
+			}
+			t.Cleanup(func() { _ = unix.Close(fd) })
+			sockets = append(sockets, unix.PollFd{Fd: int32(fd), Events: unix.POLLIN})
+			if err := unix.Connect(fd, &unix.SockaddrInet4{Addr: addresses(network, 2)[0].As4(), Port: 80}); !errors.Is(err, unix.EINPROGRESS) {
+				return fmt.Errorf("connect: %w", err)
+			}
+			return nil
+		})
+	}
+
+	l.set(1, 2)
+	for i, s := range sockets {
+		var err error = unix.EINTR
+		for errors.Is(err, unix.EINTR) {
+			_, err = unix.Poll([]unix.PollFd{s}, int(patience.Milliseconds()))
+		}
+		if _, err := unix.Read(int(s.Fd), make([]byte, 64)); err != nil {
+			t.Errorf("the connection to network %d: %v", i+1, err)
+		}
+	}
+}
+
+// CNI's portmap, Podman and Docker translate their ports at the priority dstnat, and firewalld 10 later.
+func TestPortsOfOtherPrograms(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	c := l.container(2, nil, 1)
+	l.set(1)
+	l.serve(l.host.Path, netip.Addr{}, 5000)
+
+	netdrivertest.MustRun(t, l.host.Path, "nft add table ip other")
+	for port, priority := range map[uint16]string{6000: "dstnat", 6010: "dstnat + 10"} {
+		netdrivertest.MustRun(t, l.host.Path, fmt.Sprintf("nft add chain ip other c%d { type nat hook prerouting priority %s ; }", port, priority))
+		netdrivertest.MustRun(t, l.host.Path, fmt.Sprintf("nft add rule ip other c%[1]d meta l4proto { tcp, udp } th dport %[1]d redirect to 5000", port))
+		l.wantSeenAs("a port translated at "+priority, c, addresses(1, 1)[:1], port, []netip.Addr{netip.MustParseAddr("172.18.0.2")})
+	}
+}
+
+func TestNoDeviceBeforeItsRules(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	l.serve(l.container(2, nil, 1, 2), netip.Addr{}, 80)
+
+	l.firewall.Hold()
+	l.set(1, 2)
+	if links := netdrivertest.MustRun(t, l.host.Path, "ip -br link"); strings.Contains(links, gatewayDevice) || strings.Contains(links, vethPrefix) {
+		t.Errorf("a device exists while the firewall is held:\n%s", links)
+	}
+	l.host.Do(t, func() error { return l.firewall.Sync(t.Context()) })
+	l.set(1, 2)
+
+	// A restarted daemon keeps what the earlier one has set up.
+	l.firewall.Hold()
+	l.set(1, 2)
+	l.host.Do(t, func() error { return l.firewall.Sync(t.Context()) })
+	for n := range l.networks {
+		l.wantSeenAs("after a restart", l.host.Path, addresses(n, 2), 80, addresses(n, 1))
 	}
 }
 

@@ -369,6 +369,11 @@ func (c *Conn) DeleteMatching(match func(Link) bool) error {
 // SetUp brings a device up.
 func (c *Conn) SetUp(index int) error { return wrap(c.h.LinkSetUp(ref(index)), "set up link", index) }
 
+// DisableARP makes a device send its packets without asking for the neighbour's MAC.
+func (c *Conn) DisableARP(index int) error {
+	return wrap(c.h.LinkSetARPOff(ref(index)), "disable ARP on link", index)
+}
+
 // SetMTU sets a device's MTU.
 func (c *Conn) SetMTU(index, mtu int) error {
 	return wrap(c.h.LinkSetMTU(ref(index), mtu), fmt.Sprintf("set MTU %d of link", mtu), index)
