@@ -14,8 +14,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/constraint"
 	"github.com/minictl/minictl/cmd/internal/services/object"
-	"github.com/minictl/minictl/cmd/internal/services/schedule"
 	"github.com/minictl/minictl/cmd/internal/services/template"
 	"github.com/minictl/minictl/runtime/volume"
 )
@@ -99,7 +99,7 @@ func checkTask(s *swarm.ServiceSpec) error {
 	}
 
 	if t.Placement != nil {
-		if _, err := schedule.ParseConstraints(t.Placement.Constraints); err != nil {
+		if _, err := constraint.Parse(t.Placement.Constraints); err != nil {
 			return rpcError(unknown, "%v", err) // docker's managers give it no class
 		}
 	}

@@ -22,7 +22,7 @@ const (
 	stalled
 	resources
 	plugin
-	constraint
+	unmetConstraint
 	platform
 	device
 	hostPort
@@ -65,7 +65,7 @@ func (r refusal) text(t *object.Task, hosts int) string {
 		return "insufficient resources on " + n
 	case plugin:
 		return "missing plugin on " + n
-	case constraint:
+	case unmetConstraint:
 		return "scheduling constraints not satisfied on " + n
 	case platform:
 		return "unsupported platform on " + n
@@ -97,7 +97,7 @@ func (h *host) refuses(t *object.Task) refusal {
 	case !hasPlugins(h.Node, t.Spec):
 		return plugin
 	case !Meets(p.Constraints, h.Node):
-		return constraint
+		return unmetConstraint
 	case !runs(h.Description.Platform, p.Platforms):
 		return platform
 	case !h.HasDevices(t.Options.Devices):

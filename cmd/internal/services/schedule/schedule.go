@@ -8,10 +8,10 @@ package schedule
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/api/constraint"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -205,12 +205,12 @@ func (s *Scheduler) spread(h *host, t *object.Task, prefs []swarm.PlacementPrefe
 		if p.Spread == nil {
 			continue
 		}
-		label := labelOf(p.Spread.SpreadDescriptor)
+		label := constraint.LabelOf(p.Spread.SpreadDescriptor)
 		if label == nil {
 			continue
 		}
 
-		like = slices.DeleteFunc(like, func(o *host) bool { return label(o.Node) != label(h.Node) })
+		like = slices.DeleteFunc(like, func(o *host) bool { return label(o.Node.Node) != label(h.Node.Node) })
 		n := 0
 		for _, o := range like {
 			same, _ := o.count(t.Service, replaced)
@@ -242,25 +242,6 @@ func Unsuitable(why string) string {
 		return "no suitable node"
 	}
 	return "no suitable node (" + why + ")"
-}
-
-// labelOf returns a function that reads the label named by key, or nil if key is not a label. Only the prefix is
-// case-insensitive.
-func labelOf(key string) func(object.Node) string {
-	if name, ok := cutPrefixFold(key, nodeLabels); ok {
-		return func(n object.Node) string { return n.Spec.Labels[name] }
-	}
-	if name, ok := cutPrefixFold(key, engineLabels); ok {
-		return func(n object.Node) string { return n.Description.Engine.Labels[name] }
-	}
-	return nil
-}
-
-func cutPrefixFold(s, prefix string) (rest string, ok bool) {
-	if len(s) <= len(prefix) || !strings.EqualFold(s[:len(prefix)], prefix) {
-		return "", false
-	}
-	return s[len(prefix):], true
 }
 
 // diskFull is 1 for a host on which a new container would probably fail. That host is still tried if no other will do.
