@@ -139,10 +139,11 @@ func releaseTags(release *object.Release) []image.ReleaseTag {
 
 	// release.Images has only the images that a deploy has built or pulled. The services' other tags get no date.
 	for _, service := range release.Services {
-		ref := service.Image()
-		isPinnedTag := image.TagOf(ref) != "" && image.DigestOf(ref) != ""
-		if isPinnedTag && release.Image(ref) == nil {
-			tags = append(tags, image.ReleaseTag{Ref: ref, Stack: ownerOf(release)})
+		for _, ref := range api.ImagesOf(service.Spec.TaskTemplate.ContainerSpec) {
+			isPinnedTag := image.TagOf(ref) != "" && image.DigestOf(ref) != ""
+			if isPinnedTag && release.Image(ref) == nil {
+				tags = append(tags, image.ReleaseTag{Ref: ref, Stack: ownerOf(release)})
+			}
 		}
 	}
 	return tags
@@ -184,8 +185,8 @@ func loadOrigin(ctx context.Context, st store.Store, ref string, fresh bool) (im
 			}
 		}
 		for _, service := range release.Services {
-			if strings.HasSuffix(service.Image(), digestSuffix) {
-				origin.Released = true
+			for _, used := range api.ImagesOf(service.Spec.TaskTemplate.ContainerSpec) {
+				origin.Released = origin.Released || strings.HasSuffix(used, digestSuffix)
 			}
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/moby/moby/api/types/mount"
 	"github.com/opencontainers/go-digest"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -58,5 +59,23 @@ func TestPreviewMovesOnlyItsOwnTags(t *testing.T) {
 
 	if tags := releaseTags(preview); tags[0].Since.IsZero() || !tags[1].Since.IsZero() {
 		t.Errorf("the tags are %+v", tags)
+	}
+}
+
+// After "deploy web", the release's Images have only web's new upload, while worker still mounts the one before.
+func TestReleaseNeedsTheUploadsThatItDoesNotList(t *testing.T) {
+	sum := digest.FromString("before")
+	ref := "public:upload@" + sum.String()
+	worker := spec("worker", "app")
+	worker.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeImage, Source: ref}}
+	release := &object.Release{Stack: "shop", ReleaseSpec: api.ReleaseSpec{Services: []api.ReleaseService{{Spec: worker}}}}
+
+	s := &state{releases: []*object.Release{release}}
+	v := s.evaluate([]image.Name{{Ref: "public@" + sum.String(), ID: "before", Digests: []digest.Digest{sum}, Stack: "shop"}})
+	if got := fmt.Sprint(v.Images); got != "map[before:lasting]" {
+		t.Errorf("the needs are %s", got)
+	}
+	if tags := releaseTags(release); len(tags) != 1 || tags[0].Ref != ref {
+		t.Errorf("the release has the tags %v", tags)
 	}
 }

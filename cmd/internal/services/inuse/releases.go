@@ -3,6 +3,7 @@ package inuse
 import (
 	"slices"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/image"
 )
@@ -14,15 +15,13 @@ type OldRelease struct {
 	Number int    `json:"number"`
 }
 
-// imagesOf returns the references of the images that a release has built, pulled or run.
+// imagesOf returns the references of the images that a release has built, pulled, run or mounted.
 func imagesOf(release *object.Release) (refs []string) {
 	for _, img := range release.Images {
 		refs = append(refs, img.Ref)
 	}
 	for _, service := range release.Services {
-		if ref := service.Image(); ref != "" {
-			refs = append(refs, ref)
-		}
+		refs = append(refs, api.ImagesOf(service.Spec.TaskTemplate.ContainerSpec)...)
 	}
 	return refs
 }

@@ -142,7 +142,7 @@ func (s *Stacks) freeNameWithoutVolumes(ctx context.Context, d *planning.Deploym
 	return err
 }
 
-// checkImagesExist refuses a rollback to a release whose built images are gone, as when the hosts were short of disk space.
+// checkImagesExist refuses a rollback to a release whose built or uploaded images are gone, as when the hosts were short of disk space.
 func (s *Stacks) checkImagesExist(ctx context.Context, state *planning.State, target planning.Target) error {
 	if target.RollbackTo == 0 || s.IsImageLost == nil {
 		return nil
@@ -153,11 +153,15 @@ func (s *Stacks) checkImagesExist(ctx context.Context, state *planning.State, ta
 		inUse = append(inUse, api.ImagesOf(service.Spec.TaskTemplate.ContainerSpec)...)
 	}
 	for _, service := range target.ToApply.Services {
-		needed = append(needed, api.ImagesOf(service.Spec.TaskTemplate.ContainerSpec)...)
+		if img := target.Release.Image(service.Image()); img != nil && img.IsBuilt() {
+			needed = append(needed, img.Ref)
+		}
+		// A release lists one image for a tag, but after a deploy of only some services, they mount different uploads.
+		needed = append(needed, api.MountedImages(service.Spec.TaskTemplate.ContainerSpec)...)
 	}
 
 	for _, ref := range needed {
-		if img := target.Release.Image(ref); img != nil && img.IsBuilt() && !slices.Contains(inUse, ref) && s.IsImageLost(ctx, ref) {
+		if !slices.Contains(inUse, ref) && s.IsImageLost(ctx, ref) {
 			return apierror.Conflict("no host has the image %s of release %d any more, perhaps for lack of disk space: "+
 				"choose a later release from minictl stack history %s, or deploy that version's files again", api.ShortImage(ref), target.RollbackTo, state.Name)
 		}
