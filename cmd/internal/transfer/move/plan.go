@@ -11,6 +11,7 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/advice"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -103,35 +104,45 @@ func (p *plan) warnf(format string, args ...any) {
 // prepareTarget asks the target to check the ports and bind sources of the plan's replicas, and to pull their images while the
 // replicas still run. It returns an error if a replica could not start there, and may add warnings to the plan.
 func (m *Mover) prepareTarget(ctx context.Context, v *view, p *plan, target object.Node) error {
-	isWorker := !m.isManager(target.ID)
 	for _, replica := range p.Replicas {
 		service := v.Services[replica.Service]
+		container := service.Spec.TaskTemplate.ContainerSpec
 		required := v.Requirements(replica, target.ID)
-		required.Image = service.Spec.TaskTemplate.ContainerSpec.Image
-		if !isWorker {
+		required.Image = container.Image
+		if m.isManager(target.ID) {
 			// A worker gets no registry credentials before it has a task of the service.
 			required.Auth = service.Auth
 		}
-
-		result, err := transfer.CallPrepare.Do(ctx, m, cluster.NodeID(target.ID), required)
-		if err != nil {
+		if err := m.prepare(ctx, p, target, replica, required); err != nil {
 			return err
 		}
-		if err := result.RefusalError(replica); err != nil {
-			return err
-		}
-		if result.PullError == "" {
-			continue
-		}
 
-		// The source has not given the worker the image. But once the worker has the task, any host that has the image will.
-		canPullLater := isWorker && len(m.cfg.Images.Holders(ctx, required.Image)) > 0
-		if !canPullLater {
-			return apierror.Conflict("it cannot get the image of %s: %s; pull or load it: minictl --node %s pull %s",
-				replica, advice.OnHost(target.Name(), result.PullError), target.Name(), required.Image)
+		for _, ref := range api.MountedImages(container) {
+			if err := m.prepare(ctx, p, target, replica, transfer.Requirements{Replica: required.Replica, Image: ref}); err != nil {
+				return err
+			}
 		}
-		p.warnf("%s gets the image of %s only once that has stopped", target.Name(), replica)
 	}
+	return nil
+}
+
+// prepare makes one call for prepareTarget.
+func (m *Mover) prepare(ctx context.Context, p *plan, target object.Node, replica object.Replica, required transfer.Requirements) error {
+	result, err := transfer.CallPrepare.Do(ctx, m, cluster.NodeID(target.ID), required)
+	if err != nil {
+		return err
+	}
+	if err := result.RefusalError(replica); err != nil || result.PullError == "" {
+		return err
+	}
+
+	// The source has not given the worker the image. But once the worker has the task, any host that has the image will.
+	canPullLater := !m.isManager(target.ID) && len(m.cfg.Images.Holders(ctx, required.Image)) > 0
+	if !canPullLater {
+		return apierror.Conflict("it cannot get the image of %s: %s; pull or load it: minictl --node %s pull %s",
+			replica, advice.OnHost(target.Name(), result.PullError), target.Name(), required.Image)
+	}
+	p.warnf("%s gets the image of %s only once that has stopped", target.Name(), replica)
 	return nil
 }
 
@@ -148,7 +159,7 @@ func (m *Mover) ImagesFor(ctx context.Context, nodeID string) []string {
 		for _, task := range tasks {
 			usesVolumes := slices.ContainsFunc(move.names, func(name string) bool { return task.Volumes[name] != "" })
 			if task.Node == m.selfID() && usesVolumes {
-				refs = append(refs, task.Spec.ContainerSpec.Image)
+				refs = append(refs, api.ImagesOf(task.Spec.ContainerSpec)...)
 			}
 		}
 	}

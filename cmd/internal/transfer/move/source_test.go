@@ -23,6 +23,12 @@ func TestTheSourceKeepsWhatTheTargetCannotTake(t *testing.T) {
 		"cannot get the image of db.1: no registry": func(w *world, _ *swarm.ContainerSpec) {
 			w.movers["b"].cfg.Fetch = func(context.Context, string, string) error { return errors.New("no registry") }
 		},
+		"cannot get the image of db.1: no upload": func(w *world, c *swarm.ContainerSpec) {
+			c.Mounts = append(c.Mounts, mount.Mount{Type: mount.TypeImage, Source: "files:upload"})
+			w.movers["b"].cfg.Fetch = func(_ context.Context, ref, _ string) error {
+				return map[string]error{"files:upload": errors.New("no upload")}[ref]
+			}
+		},
 		"it mounts /no/such/path": func(_ *world, c *swarm.ContainerSpec) {
 			c.Mounts = append(c.Mounts, mount.Mount{Type: mount.TypeBind, Source: "/no/such/path"})
 		},
