@@ -34,6 +34,7 @@ type hostInspection struct {
 	host        string
 	volumeNames []string        // the volumes to ask for
 	replicas    []replicaMounts // the containers to ask about
+	ended       []replicaMounts // such as jobs, which can still show their home mounts
 
 	// The results of load.
 	volumes      []volume.Volume
@@ -43,7 +44,7 @@ type hostInspection struct {
 	err          error
 }
 
-// replicaMounts describes a running container that bind-mounts paths of its host.
+// replicaMounts describes a container that bind-mounts paths of its host.
 type replicaMounts struct {
 	service   composefile.Service
 	container string
@@ -116,19 +117,25 @@ func planInspections(stack *stackState, app *composefile.Application, bindings [
 		}
 
 		for _, task := range stack.tasksOf(existing) {
+			replica := replicaMounts{service: service, mounts: task.Spec.ContainerSpec.Mounts}
+			if task.Status.ContainerStatus != nil {
+				replica.container = task.Status.ContainerStatus.ContainerID
+			}
+			hasEnded := task.Status.State == swarm.TaskStateComplete || task.Status.State == swarm.TaskStateFailed
+			if hasEnded && len(service.HomeMounts) > 0 && replica.container != "" && stack.node(task.NodeID).Status.State != swarm.NodeStateDown {
+				inspection := inspectionOf(task.NodeID)
+				inspection.ended = append(inspection.endedJobs, replica)
+			}
 			if !api.TaskServes(task) {
 				continue
 			}
+
 			for _, m := range task.Spec.ContainerSpec.Mounts {
 				addVolume(task.NodeID, m.Source)
 			}
 			if (service.MountsPaths() || len(service.HomeMounts) > 0) && task.Status.ContainerStatus != nil {
 				inspection := inspectionOf(task.NodeID)
-				inspection.replicas = append(inspection.replicas, replicaMounts{
-					service:   service,
-					container: task.Status.ContainerStatus.ContainerID,
-					mounts:    task.Spec.ContainerSpec.Mounts,
-				})
+				inspection.replicas = append(inspection.replicas, replica)
 			}
 		}
 	}
@@ -191,7 +198,7 @@ func (h *hostInspection) load(ctx context.Context, hostClient *client.Client, ap
 // mount that it cannot read, which then counts as not compared.
 func (h *hostInspection) compareHomeMounts(ctx context.Context, hostClient *client.Client) {
 	h.homeMounts = map[string]composefile.HomeComparison{}
-	for _, replica := range h.replicas {
+	for _, replica := range slices.Concat(h.replicas, h.ended) {
 		for _, m := range replica.service.HomeMounts {
 			// A replica with a replaced mount does not show what the host has.
 			if _, isDone := h.homeMounts[m.Path]; isDone || len(replica.replaced) > 0 || !replica.hasMountAt(m.Target) {

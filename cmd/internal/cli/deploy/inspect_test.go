@@ -10,6 +10,7 @@ import (
 	"net/http/httptest"
 	"path"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -85,5 +86,37 @@ func TestAReplacedFileIsDataIfItWasWritten(t *testing.T) {
 		if err != nil || len(replica.replaced) != 1 || (len(replica.replacedData) > 0) != c.want {
 			t.Errorf("%s: of %q, the data is %q (%v)", name, replica.replaced, replica.replacedData, err)
 		}
+	}
+}
+
+func TestAFinishedJobShowsItsHomeMount(t *testing.T) {
+	job := serviceOf("shop_migrate", mounting(mount.Mount{Type: mount.TypeBind, Source: "/srv/shop/migrations", Target: "/sql", ReadOnly: true}))
+	s := stackOf(job)
+	s.tasks = []swarm.Task{{
+		ServiceID: "shop_migrate", NodeID: "host1", Spec: job.Spec.TaskTemplate,
+		Status: swarm.TaskStatus{State: swarm.TaskStateComplete, ContainerStatus: &swarm.ContainerStatus{ContainerID: "c1"}},
+	}}
+	homeMounts := []composefile.HomeMount{{Path: "./migrations", Target: "/sql"}}
+	app := &composefile.Application{Services: []composefile.Service{{Spec: job.Spec, HomeMounts: homeMounts}}}
+
+	host := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !strings.HasSuffix(r.URL.Path, "/containers/c1/archive") && r.URL.Path != "/_ping" {
+			t.Errorf("a container that has ended is asked for %s", r.URL.Path)
+		}
+		w.Header().Set("X-Docker-Container-Path-Stat", base64.StdEncoding.EncodeToString([]byte("{}")))
+	}))
+	t.Cleanup(host.Close)
+	hostClient, err := client.New(client.WithHost("tcp://" + host.Listener.Addr().String()))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	inspections := planInspections(s, app, nil)
+	if len(inspections) != 1 {
+		t.Fatalf("%d hosts are asked", len(inspections))
+	}
+	err = inspections[0].load(t.Context(), hostClient, app)
+	if _, isCompared := inspections[0].homeMounts["./migrations"]; err != nil || !isCompared {
+		t.Errorf("the mount is not compared (%v)", err)
 	}
 }

@@ -37,7 +37,7 @@ type Host struct {
 	Log        *slog.Logger
 	Containers Containers
 	Volumes    agent.Volumes
-	Files      files.Tasks // only its Dir, which is not the agent's
+	Files      files.Tasks // only its Images, and a Dir that is not the agent's
 	Store      store.Store
 	Self       func() string // this host's ID
 
