@@ -18,7 +18,7 @@ const (
 type UploadRequest struct {
 	Tag     string
 	Base    string // the image below the layer, if any
-	Flatten bool   // first merge the layers of Base into one
+	Flatten bool   // merge all layers, with the new one, so that no hidden file stays
 }
 
 // MountedImages returns the sources of a container's mounts of images.

@@ -113,10 +113,14 @@ func (s *Store) withFiles(ctx context.Context, ref string, fn func(dir string) e
 	if err != nil {
 		return fmt.Errorf("read image %s: %w", ref, err)
 	}
+	return s.withLayers(ctx, diffs, fn)
+}
 
+// withLayers calls fn with a directory that has the files of some unpacked layers. ctx must have a lease.
+func (s *Store) withLayers(ctx context.Context, diffs []digest.Digest, fn func(dir string) error) error {
 	mounts, err := s.client.SnapshotService(s.snapshotter).View(ctx, "read-"+rand.Text(), chainID(diffs))
 	if err != nil {
-		return fmt.Errorf("read image %s: %w", ref, err)
+		return fmt.Errorf("read an image's layers: %w", err)
 	}
 	return mount.WithReadonlyTempMount(ctx, mounts, fn)
 }
@@ -138,7 +142,7 @@ func (s *Store) CopyFile(ctx context.Context, ref, name string, w io.Writer) err
 }
 
 // AddLayer makes an image of base, which may be empty, and a layer's tar archive. The image has no platform, so every host takes it.
-// With flatten, the layers of base become one, without the files that are hidden in them.
+// With flatten, all layers become one, without the files that are hidden in them.
 func (s *Store) AddLayer(ctx context.Context, in io.Reader, ref, base string, flatten bool) error {
 	name, err := image.NewName(ref)
 	if err != nil {
@@ -151,7 +155,7 @@ func (s *Store) AddLayer(ctx context.Context, in io.Reader, ref, base string, fl
 	defer release()
 
 	return s.withSpaceGuard(ctx, func(ctx context.Context) error {
-		layers, diffs, err := s.baseLayers(ctx, base, flatten)
+		layers, diffs, err := s.baseLayers(ctx, base)
 		if err != nil {
 			return err
 		}
@@ -165,23 +169,27 @@ func (s *Store) AddLayer(ctx context.Context, in io.Reader, ref, base string, fl
 			return err
 		}
 
+		layers, diffs = append(layers, layer), append(diffs, layer.Digest)
+		if flatten {
+			if layer, err = s.flatten(ctx, layers, diffs); err != nil {
+				return err
+			}
+			layers, diffs = []ocispec.Descriptor{layer}, []digest.Digest{layer.Digest}
+		}
+
 		config := dockerspec.DockerOCIImage{Image: ocispec.Image{
 			Created: new(time.Now().UTC()),
-			RootFS:  ocispec.RootFS{Type: "layers", DiffIDs: append(diffs, layer.Digest)},
+			RootFS:  ocispec.RootFS{Type: "layers", DiffIDs: diffs},
 		}}
-		_, err = s.createImage(ctx, name, "", append(layers, layer), config)
+		_, err = s.createImage(ctx, name, "", layers, config)
 		return err
 	})
 }
 
 // baseLayers returns the layers for AddLayer, and the digests of their plain contents. ctx must have a lease.
-func (s *Store) baseLayers(ctx context.Context, base string, flatten bool) ([]ocispec.Descriptor, []digest.Digest, error) {
+func (s *Store) baseLayers(ctx context.Context, base string) ([]ocispec.Descriptor, []digest.Digest, error) {
 	if base == "" {
 		return nil, nil, nil
-	}
-	if flatten {
-		layer, err := s.flatten(ctx, base)
-		return []ocispec.Descriptor{layer}, []digest.Digest{layer.Digest}, err
 	}
 
 	img, err := s.Resolve(ctx, base)
@@ -195,9 +203,14 @@ func (s *Store) baseLayers(ctx context.Context, base string, flatten bool) ([]oc
 	return manifest.Layers, config.RootFS.DiffIDs, err
 }
 
-// flatten stores an image's files as one plain layer.
-func (s *Store) flatten(ctx context.Context, ref string) (layer ocispec.Descriptor, err error) {
-	err = s.withFiles(ctx, ref, func(dir string) error {
+// flatten stores the files of some layers as one plain layer. ctx must have a lease.
+func (s *Store) flatten(ctx context.Context, layers []ocispec.Descriptor, diffs []digest.Digest) (layer ocispec.Descriptor, err error) {
+	for i, l := range layers {
+		if _, err := s.apply(ctx, l, diffs[:i+1]); err != nil {
+			return layer, fmt.Errorf("unpack layer %s: %w", l.Digest, err)
+		}
+	}
+	err = s.withLayers(ctx, diffs, func(dir string) error {
 		root, err := archive.Open(dir)
 		if err != nil {
 			return err

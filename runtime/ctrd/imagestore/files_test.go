@@ -58,7 +58,7 @@ func TestMountedImages(t *testing.T) {
 		check(f.Mount(ctx, ref, dir))
 		wantFiles(want)
 	}
-	if img, err := f.Image(ctx, "three"); err != nil || len(img.Config.RootFS.DiffIDs) != 2 {
+	if img, err := f.Image(ctx, "three"); err != nil || len(img.Config.RootFS.DiffIDs) != 1 {
 		t.Errorf("the flattened image has the layers %v (%v)", img.Config.RootFS.DiffIDs, err)
 	}
 

@@ -142,6 +142,8 @@ type Site struct {
 	// Home is the host that stands in for compose's one machine. What belongs to a machine stays there: devices, absolute
 	// paths, ports on one address. It is the host that the stack was first deployed to.
 	Home string
+	// HomeNode is the cluster's record of Home, which tells whether it meets a service's constraints. Optional.
+	HomeNode *swarm.Node
 	// Host is where the project runs. It gets the new volumes and the services that need one host, but nothing of Home. It is empty
 	// until the cluster has been asked.
 	Host string
@@ -173,7 +175,7 @@ type ExistingData struct {
 	// RelativeMounts and GivenAttributes are those of api.StackSite.
 	RelativeMounts  map[string]api.RelativeMount
 	GivenAttributes map[string]api.GivenAttributes
-	// HasOneHost drops the notes that concern only several hosts.
+	// HasOneHost is set if the cluster has no other host that a service could run on.
 	HasOneHost bool
 }
 

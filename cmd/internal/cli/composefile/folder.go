@@ -36,8 +36,8 @@ type folder struct {
 	stored map[string]api.RelativeMount // before this deploy
 
 	stay      map[string]*use // the paths that do not travel, by reason
-	travel    use
-	sensitive use // the files among those that travel which seem to hold secrets
+	inConfigs sentPaths
+	inImages  sentPaths
 }
 
 func newFolder(t *translation) *folder {
@@ -78,6 +78,7 @@ func newFolder(t *translation) *folder {
 
 	f.stored = value(t.site.ExistingData).RelativeMounts
 	t.app.RelativeMounts = map[string]api.RelativeMount{}
+	maps.Copy(t.app.RelativeMounts, f.stored) // services that this deploy leaves out may still mount those paths
 	f.given = map[string]api.MountState{}
 	f.readGivenStates()
 	return f
@@ -133,7 +134,7 @@ func (tr *mountTranslator) mountRelative(v types.ServiceVolumeConfig) {
 
 	tr.needs.usesFolder = true
 	if state == api.MountHost {
-		tr.checkHomeIsReached(source.root)
+		tr.keepWithPath(source.root)
 		tr.addHomeMount(source, v)
 		tr.needs.usePath(v, path.Join(tr.site.Folder, v.Source), "it mounts "+f.written(source.root))
 		tr.bindMount(v, path.Join(tr.site.Folder, v.Source))
@@ -203,6 +204,7 @@ func (tr *mountTranslator) travel(source fileTree, v types.ServiceVolumeConfig) 
 	c, err := readContent(source, api.MaxConfig)
 	if _, isTooLarge := errors.AsType[tooLargeError](err); isTooLarge {
 		tr.upload(source, v)
+		tr.folder.travels(&tr.folder.inImages, tr.given.Name, source.root)
 		return nil
 	}
 	if err != nil {
@@ -211,7 +213,7 @@ func (tr *mountTranslator) travel(source fileTree, v types.ServiceVolumeConfig) 
 
 	name := tr.contents.addConfig(tr.folder.copyName(v.Source), c)
 	tr.files.addConfigReference(name, c.target(v.Target))
-	tr.folder.travels(tr.given.Name, source.root)
+	tr.folder.travels(&tr.folder.inConfigs, tr.given.Name, source.root)
 	return nil
 }
 

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/minictl/minictl/cmd/internal/pkg/filetree"
 )
 
 // use is some paths, as written, and the services that mount them.
@@ -23,26 +25,44 @@ func (u *use) add(service, path string) {
 // sensitive matches the usual names of files with passwords and private keys.
 var sensitive = regexp.MustCompile(`(?i)\.env(\.(local|prod\w*))?$|\.(key|p12|pfx)$|key.*\.pem$|^id_[a-z\d]+$|^\.?(ht|pg)pass(wd)?$`)
 
-const showsSecrets = "minictl config inspect shows %s: put keys and passwords under secrets, and mount only what is needed"
+const (
+	secretsAdvice = ": put keys and passwords under secrets, and mount only what is needed"
+	showsSecrets  = "minictl config inspect shows %s" + secretsAdvice
+)
+
+// IsSensitive reports whether a file's name, without its directory, suggests passwords or keys. A repository may have any in its history.
+func IsSensitive(name string) bool { return sensitive.MatchString(name) || name == filetree.GitDir }
+
+// sentPaths are the paths that travel in one form.
+type sentPaths struct {
+	use
+	sensitive use // the files in them that seem to hold secrets
+}
 
 // travels records that a service gets a copy of a path.
-func (f *folder) travels(service, root string) {
-	f.travel.add(service, f.written(root))
+func (f *folder) travels(sent *sentPaths, service, root string) {
+	sent.add(service, f.written(root))
 	for _, file := range filesIn(root) {
-		if at := filepath.Join(root, file.name); sensitive.MatchString(filepath.Base(at)) {
-			f.sensitive.add(service, f.written(at))
+		if at := filepath.Join(root, file.name); IsSensitive(filepath.Base(at)) {
+			sent.sensitive.add(service, f.written(at))
 		}
+	}
+}
+
+// explainSent names the paths that travel in some form. exposure is a format for the sensitive files among them.
+func (f *folder) explainSent(sent sentPaths, form, exposure string) {
+	if len(sent.paths) > 0 {
+		f.t.noteOn(sent.by, "a copy of %s travels with each deploy, as %s, which is not encrypted", strings.Join(sent.paths, ", "), form)
+	}
+	if paths := sent.sensitive.paths; len(paths) > 0 {
+		f.t.noteOn(sent.sensitive.by, exposure, some(paths))
 	}
 }
 
 // explain says what travels, and what stays, why, and where.
 func (f *folder) explain() {
-	if paths := f.travel.paths; len(paths) > 0 {
-		f.t.noteOn(f.travel.by, "a copy of %s travels with each deploy, as a config, which is not encrypted", strings.Join(paths, ", "))
-	}
-	if paths := f.sensitive.paths; len(paths) > 0 {
-		f.t.noteOn(f.sensitive.by, showsSecrets, some(paths))
-	}
+	f.explainSent(f.inConfigs, "a config", showsSecrets)
+	f.explainSent(f.inImages, "an image", "whoever can read images sees %s"+secretsAdvice)
 
 	site := f.t.site
 	where := "in a volume, which gets your edits until a container writes to it"

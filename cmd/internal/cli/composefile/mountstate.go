@@ -99,13 +99,8 @@ func (tr *mountTranslator) chooseFirstState(source fileTree, v types.ServiceVolu
 		return api.MountHost
 	}
 
-	// A directory that is only read may get new files at any time, as a music library does. A single file is a configuration, whose
-	// edit should update the service.
-	if info, err := os.Stat(source.root); err == nil && info.IsDir() && !slices.Contains(f.live, source.root) {
-		running := f.runningState(v.Source)
-		if running == api.MountHost || running == "" && f.isHomes() && !f.isReadElsewhere(source.root) {
-			return api.MountHost
-		}
+	if f.staysLive(source, v.Source) {
+		return api.MountHost
 	}
 
 	why := tr.tryTravel(source, v)
@@ -119,6 +114,34 @@ func (tr *mountTranslator) chooseFirstState(source fileTree, v types.ServiceVolu
 		return api.MountHost
 	}
 	return api.MountSync
+}
+
+// staysLive reports whether a read-only path without a state is the home's own, although a deploy could send it.
+func (f *folder) staysLive(source fileTree, written string) bool {
+	info, err := os.Stat(source.root)
+	if err != nil || slices.Contains(f.live, source.root) {
+		return false
+	}
+	if running := f.runningState(written); running != "" && info.IsDir() {
+		return running == api.MountHost
+	}
+	if !f.isHomes() || f.isReadElsewhere(source.root) {
+		return false
+	}
+
+	// A directory may get new files at any time, as a music library does. A single file is a configuration, whose edit should update
+	// the service.
+	wantsCopy := func(s types.ServiceConfig) bool {
+		return hasSpreadReplicas(s) && !namesHost(s) || hasFreeReplicas(s) && !f.t.hasOneHost()
+	}
+	if info.IsDir() && !slices.ContainsFunc(f.readers(source.root), wantsCopy) {
+		return true
+	}
+
+	// A large path may be a library of any size, which would fill the disk as an upload.
+	_, err = readContent(source, api.MaxConfig)
+	_, isTooLarge := errors.AsType[tooLargeError](err)
+	return isTooLarge
 }
 
 // runningState returns how the running services have a read-only directory for which the stack has stored no state, or "".
@@ -143,58 +166,4 @@ func (f *folder) runningState(source string) api.MountState {
 		}
 	}
 	return ""
-}
-
-// isReadElsewhere reports whether a service that mounts a path may run on another host than the home.
-func (f *folder) isReadElsewhere(local string) bool {
-	isOfPath := func(v types.ServiceVolumeConfig) bool {
-		return v.Type == types.VolumeTypeBind && !absolute(v.Source) && f.local(v.Source) == local
-	}
-	for _, s := range f.t.model.AllServices() {
-		if slices.ContainsFunc(s.Volumes, isOfPath) && f.mayLeaveHome(s) {
-			return true
-		}
-	}
-	return false
-}
-
-// mayLeaveHome reports whether a service's replicas are spread, or its constraints or its data may take it to another host.
-func (f *folder) mayLeaveHome(s types.ServiceConfig) bool {
-	constraints := value(s.Deploy).Placement.Constraints
-	if len(constraints) > 0 {
-		return HostOf(constraints) != f.t.site.Home
-	}
-
-	sharesData := slices.ContainsFunc(s.Volumes, func(v types.ServiceVolumeConfig) bool {
-		return v.Type == types.VolumeTypeVolume && v.Source != "" || v.Type == types.VolumeTypeBind && !v.ReadOnly
-	})
-	hasDataElsewhere := slices.ContainsFunc(value(f.t.site.ExistingData).VolumeBindings, func(b VolumeBinding) bool {
-		return b.Service == f.t.fullName(s.Name) && b.Host != f.t.site.Home
-	})
-	return f.mustLeaveHome(s) || hasDataElsewhere || s.GetScale() > 1 && !sharesData
-}
-
-// mustLeaveHome reports whether the files put replicas of a service on other hosts than the home.
-func (f *folder) mustLeaveHome(s types.ServiceConfig) bool {
-	if host := HostOf(value(s.Deploy).Placement.Constraints); host != "" {
-		return host != f.t.site.Home
-	}
-	return hasSpreadReplicas(s)
-}
-
-// hasSpreadReplicas reports whether the files ask for replicas on several hosts, whatever data they have.
-func hasSpreadReplicas(s types.ServiceConfig) bool {
-	deploy := value(s.Deploy)
-	isGlobal := strings.HasPrefix(deploy.Mode, "global")
-	return isGlobal || s.GetScale() > 1 && (len(deploy.Placement.Preferences) > 0 || deploy.Placement.MaxReplicas > 0)
-}
-
-// checkHomeIsReached refuses a service that would find an empty directory on its host, in place of a read-only one of the home.
-func (tr *mountTranslator) checkHomeIsReached(local string) {
-	f := tr.folder
-	isChosen := f.given[f.top(local)] != "" || value(tr.site.ExistingData).HasOneHost
-	if f.mustLeaveHome(*tr.given) && !isChosen && !slices.Contains(f.live, local) && len(filesIn(local)) > 0 {
-		tr.report.refuse("volumes", "%s is only on %s, and %s runs on other hosts: give the mount %s: copy, or %[4]s: host if they have it too",
-			f.written(local), tr.site.Home, tr.given.Name, keyMount)
-	}
 }

@@ -1,8 +1,12 @@
 package composefile
 
 import (
+	"crypto/rand"
 	"fmt"
+	"strings"
 	"testing"
+
+	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 )
@@ -80,5 +84,95 @@ func TestReadOnlyDirectoryIsLiveOnTheServer(t *testing.T) {
 		if c.want == "x-mount: host" {
 			wantText(t, name, sources(t, app, "web"), "/music="+dir+"/music")
 		}
+	}
+}
+
+// onServer returns the site of a deploy from dir on the manager host1.
+func onServer(dir string, existing ExistingData) Site {
+	manager := &swarm.Node{Spec: swarm.NodeSpec{Role: swarm.NodeRoleManager}}
+	return Site{Home: "host1", HomeNode: manager, Folder: dir, Here: true, ExistingData: &existing}
+}
+
+func TestLiveDirectoryAndItsServiceAreOnOneHost(t *testing.T) {
+	const (
+		music    = "volumes: [./music:/music:ro]"
+		library  = "volumes: [./library:/music:ro]"
+		managers = ", deploy: {placement: {constraints: [node.role==manager]}}"
+		workers  = ", deploy: {placement: {constraints: [node.role==worker]}}"
+		global   = ", deploy: {mode: global}"
+		scripts  = "volumes: [./music:/music:ro, data:/data]"
+
+		atHome = "x-mount: host)] [node.hostname==host1]"
+		pinned = "x-mount: host)] [node.role==manager node.hostname==host1]"
+		isCopy = "x-mount: copy)]"
+	)
+	live := ExistingData{RelativeMounts: map[string]api.RelativeMount{
+		"./music": {State: api.MountHost, ReadOnly: true}, "./ignored": {State: api.MountHost, ReadOnly: true},
+	}, KeptOn: map[string]string{"shop_web": "host1"}}
+	oneHost := ExistingData{HasOneHost: true}
+	dbMoved := ExistingData{VolumeBindings: []VolumeBinding{{Service: "shop_db", Volume: "shop_data", Host: "host2"}}}
+	noise := make([]byte, api.MaxConfig)
+	rand.Read(noise)
+
+	for name, c := range map[string]struct {
+		keys, db string
+		existing ExistingData
+		want     string
+	}{
+		"the home meets the constraints": {keys: music + managers, want: pinned},
+		"the home does not":              {keys: music + workers, want: isCopy},
+		"constrained later":              {keys: music + managers, existing: live, want: pinned},
+		"sent away later":                {keys: music + workers, existing: live, want: "./music is only on host1"},
+		"this checkout lacks the files":  {keys: "volumes: [./ignored:/x:ro]" + workers, existing: live, want: "./ignored is only on host1"},
+		"all hosts have it": {
+			keys: "volumes: [{type: bind, source: ./music, target: /x, read_only: true, x-mount: host}]" + managers,
+			want: "x-mount: host)] [node.role==manager]",
+		},
+		"replicas on the only host":    {keys: music + ", scale: 2", existing: oneHost, want: atHome},
+		"global, and one host so far":  {keys: music + global, existing: oneHost, want: isCopy},
+		"large, with replicas":         {keys: library + ", scale: 2", want: atHome},
+		"a large file":                 {keys: "volumes: [./library/film:/film:ro]", want: atHome},
+		"large and global":             {keys: library + global, want: isCopy},
+		"large, global, and one host":  {keys: library + global, existing: oneHost, want: atHome},
+		"a shared volume has moved":    {keys: scripts, existing: dbMoved, want: isCopy},
+		"a shared volume is elsewhere": {keys: scripts, db: workers, want: isCopy},
+		"a shared network has moved":   {keys: music + ", network_mode: 'service:db'", existing: dbMoved, want: isCopy},
+		"an unrelated volume":          {keys: music, existing: dbMoved, want: atHome},
+		"its directory has moved":      {keys: music + managers, existing: ExistingData{KeptOn: map[string]string{"shop_web": "host2"}}, want: isCopy},
+	} {
+		project := web(c.keys)
+		project["compose.yaml"] += "  db: {image: a, volumes: [data:/data]" + c.db + "}\nvolumes: {data: }"
+		project["music/song"] = "text"
+		if strings.Contains(c.keys, "./library") {
+			project["library/film"] = string(noise)
+		}
+		dir := project.write(t)
+
+		app, err := translate(t, Options{Dir: dir}, onServer(dir, c.existing))
+		if err != nil {
+			wantText(t, name, err, c.want)
+			continue
+		}
+		wantText(t, name, fmt.Sprint(app.Mounts, serviceOf(t, app, "web").Spec.TaskTemplate.Placement.Constraints), c.want)
+	}
+}
+
+func TestFrozenDirectoryOfReplicasIsNamed(t *testing.T) {
+	project := web("volumes: [./music:/music:ro], scale: 2")
+	project["music/song"] = "text"
+	dir := project.write(t)
+	wantText(t, "the notes", mustTranslate(t, dir, onServer(dir, ExistingData{})).Notes, "x-mount: host mounts the directory itself")
+}
+
+func TestStateOutlastsADeployWithoutItsProfile(t *testing.T) {
+	project := web("volumes: [./music:/music:ro], profiles: [extra]")
+	project["compose.yaml"] += "  db: {image: a}"
+	project["music/song"] = "text"
+	dir := project.write(t)
+
+	stored := map[string]api.RelativeMount{"./music": {State: api.MountCopy, ReadOnly: true}}
+	app := mustTranslate(t, dir, onServer(dir, ExistingData{RelativeMounts: stored}))
+	if app.RelativeMounts["./music"] != stored["./music"] || len(app.Mounts) > 0 {
+		t.Errorf("the stack stores %v, and the plan shows %v", app.RelativeMounts, app.Mounts)
 	}
 }

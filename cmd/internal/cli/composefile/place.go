@@ -34,6 +34,8 @@ type hostNeeds struct {
 	ties       []tie  // what it shares with whoever is on its host
 	usesFolder bool   // it has a relative mount that does not travel
 	paths      []hostPath
+	// readsHomePath is set if it must run on the home even where its constraints allow other hosts.
+	readsHomePath bool
 
 	homeMounts []HomeMount
 }
@@ -73,6 +75,8 @@ func (t *translation) place(all []*service) {
 			constraints := &s.spec.TaskTemplate.Placement.Constraints
 
 			switch reason := s.reason(group, why, len(inherited) > 0); {
+			case s.placed() && s.needs.readsHomePath:
+				s.noteForCluster("%s runs on %s, because %s", s.Name, t.site.Home, s.needs.reason)
 			case s.placed() && s.needs.usesFolder && (t.site.Folder != "" || HostOf(*constraints) == ""):
 				s.noteForCluster("%s places itself, but only %s has the relative mounts that stay: other hosts lack their files", s.Name, t.site.Home)
 			case s.placed():
@@ -209,15 +213,24 @@ func together(group []*service) string {
 func constraintsOf(group []*service) (all []string) {
 	for _, s := range group {
 		if !isGlobal(&s.spec) && s.GetScale() <= 1 {
-			all = appendNew(all, s.deploy().Placement.Constraints...)
+			all = appendNew(all, s.constraints()...)
 		}
 	}
 	return all
 }
 
+// constraints returns those of the files, narrowed to the home if only that has a path which the service reads.
+func (s *service) constraints() []string {
+	given := s.deploy().Placement.Constraints
+	if s.placed() && s.needs.readsHomePath && HostOf(given) == "" {
+		return append(slices.Clip(given), onHost+s.t.site.Home)
+	}
+	return given
+}
+
 func (s *service) placement() *swarm.Placement {
 	given := s.deploy().Placement
-	out := &swarm.Placement{Constraints: given.Constraints, MaxReplicas: given.MaxReplicas}
+	out := &swarm.Placement{Constraints: s.constraints(), MaxReplicas: given.MaxReplicas}
 	for _, p := range given.Preferences {
 		out.Preferences = append(out.Preferences, swarm.PlacementPreference{Spread: &swarm.SpreadOver{SpreadDescriptor: p.Spread}})
 	}

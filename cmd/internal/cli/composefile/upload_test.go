@@ -59,3 +59,11 @@ func TestLargeDirectoryKeepsItsVolume(t *testing.T) {
 	app.PlanEdits(t.Context(), app.Volumes[0], []VolumeInstance{instance}, EditLimits{})
 	wantRefused(t, "an edit", app, "give the mount x-mount: copy")
 }
+
+func TestKeysInAnUploadAreNamed(t *testing.T) {
+	noise := make([]byte, api.MaxConfig)
+	rand.Read(noise)
+	f := web("volumes: ['.:/app:ro']")
+	f["noise"], f[".env"], f["tls/site.key"] = string(noise), "PW=a", ""
+	wantText(t, "the notes", mustTranslate(t, f.write(t), afar).Notes, "as an image, which is not encrypted", "./.env, ./tls/site.key: put keys")
+}

@@ -35,6 +35,7 @@ func (d *deployer) resolveSite(project *composefile.Project, stack *stackState) 
 		}
 	}
 	site := project.Site(cluster, caller)
+	site.HomeNode = new(stack.node(site.Home))
 	site.KeepsBinds = d.takeover != nil
 	return site, nil
 }

@@ -44,7 +44,8 @@ func (r *imageResolver) upload(ctx context.Context, u composefile.Upload) (resol
 		return resolvedImage{}, err
 	}
 
-	change, err := upload.Compare(listing, func(visit func(string, *tar.Header) error) error { return u.Walk(listing.Headers(), visit) })
+	walk := func(visit func(string, *tar.Header) error) error { return u.Walk(listing.Headers(), visit) }
+	change, err := upload.Compare(listing, walk, composefile.IsSensitive)
 	if err != nil {
 		return resolvedImage{}, err
 	}

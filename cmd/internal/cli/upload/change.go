@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"path"
-	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 )
@@ -21,7 +20,7 @@ const maxLayers = 40
 type Change struct {
 	// Bytes is the size of the files that must be sent.
 	Bytes int64
-	// Flatten is set if the image has too many layers, or more outdated content than present one.
+	// Flatten is set if the image would have too many layers, more outdated content than present one, or an outdated sensitive file.
 	Flatten bool
 
 	result  Listing
@@ -29,40 +28,44 @@ type Change struct {
 	removed []string        // without what was below those
 }
 
-// Compare compares a tree with the listing of an image.
-func Compare(base Listing, walk Walk) (*Change, error) {
+// Compare compares a tree with the listing of an image. isSensitive tells the names of the files that must not stay in a lower layer.
+func Compare(base Listing, walk Walk, isSensitive func(name string) bool) (*Change, error) {
 	before := base.byName()
-	files, err := list(walk, before)
+	files, err := list(walk)
 	if err != nil {
 		return nil, err
 	}
 
 	c := &Change{result: Listing{Files: files}, changed: map[string]bool{}}
+	var presentBytes int64
 	for _, f := range files {
+		presentBytes += f.Size
 		if !f.equal(before[string(f.Name)]) {
 			c.markChanged(string(f.Name))
 			c.Bytes += f.Size
 		}
 	}
 
-	var baseBytes int64
+	hidesSensitive := false
 	after := c.result.byName()
 	for _, f := range base.Files {
-		baseBytes += f.Size
 		name := string(f.Name)
-		if _, stays := after[name]; !stays && after[path.Dir(name)].Type == tar.TypeDir {
+		now, stays := after[name]
+		if !stays && after[path.Dir(name)].Type == tar.TypeDir {
 			c.removed = append(c.removed, name)
 			c.markChanged(path.Dir(name))
 		}
+		isOutdated := !stays || now.Digest != f.Digest
+		hidesSensitive = hidesSensitive || isOutdated && isSensitive(path.Base(name))
 	}
 
-	c.Flatten = base.Layers >= maxLayers || base.Bytes > 2*baseBytes
-	if c.Flatten {
-		base.Layers = 1
-		base.Bytes = baseBytes
-	}
 	c.result.Layers = base.Layers + 1
 	c.result.Bytes = base.Bytes + c.Bytes
+	c.Flatten = c.result.Layers > maxLayers || c.result.Bytes > 2*presentBytes || hidesSensitive
+	if c.Flatten {
+		c.result.Layers = 1
+		c.result.Bytes = presentBytes
+	}
 	return c, nil
 }
 
@@ -110,7 +113,7 @@ func (c *Change) WriteLayer(w io.Writer) error {
 func (f File) header() *tar.Header {
 	return &tar.Header{
 		Name: path.Join(api.UploadFiles, string(f.Name)), Linkname: string(f.Link), Typeflag: f.Type,
-		Mode: f.Mode, Uid: f.UID, Gid: f.GID, Size: f.Size, ModTime: time.Unix(0, f.ModTime),
+		Mode: f.Mode, Uid: f.UID, Gid: f.GID, Size: f.Size, ModTime: f.modTime,
 	}
 }
 

@@ -41,6 +41,8 @@ func walkOf(root string) Walk {
 	}
 }
 
+func isEnvFile(name string) bool { return name == ".env" }
+
 // contents returns the mode and the content of each file.
 func contents(t *testing.T, root string) map[string]string {
 	all := map[string]string{}
@@ -63,7 +65,7 @@ type image struct {
 
 func (img *image) upload(t *testing.T, root string) *Change {
 	t.Helper()
-	change, err := Compare(img.listing, walkOf(root))
+	change, err := Compare(img.listing, walkOf(root), isEnvFile)
 	must(t, err)
 	if change.IsEmpty() {
 		return change
@@ -144,7 +146,7 @@ func TestOnlyChangesAreSent(t *testing.T) {
 	write := func(name string, text byte, size int) {
 		must(t, os.WriteFile(filepath.Join(root, name), bytes.Repeat([]byte{text}, size), 0o644))
 	}
-	write("song", 0, largeFile)
+	write("song", 0, 1000)
 	write("page", 0, 5)
 	img.upload(t, root)
 
@@ -159,11 +161,10 @@ func TestOnlyChangesAreSent(t *testing.T) {
 
 	var flattens []bool
 	for text := range byte(3) {
-		write("song", text+1, largeFile)
-		must(t, os.Chtimes(filepath.Join(root, "song"), time.Time{}, time.Unix(int64(text)+2, 0)))
+		write("song", text+1, 1000)
 		flattens = append(flattens, img.upload(t, root).Flatten)
 	}
-	if fmt.Sprint(flattens) != "[false false true]" {
+	if fmt.Sprint(flattens) != "[false true false]" {
 		t.Errorf("as outdated songs pile up, the uploads flatten: %v", flattens)
 	}
 }
@@ -171,11 +172,42 @@ func TestOnlyChangesAreSent(t *testing.T) {
 func TestEditDuringTheUploadFailsIt(t *testing.T) {
 	root := t.TempDir()
 	must(t, os.WriteFile(root+"/page", []byte("1"), 0o644))
-	change, err := Compare(Listing{}, walkOf(root))
+	change, err := Compare(Listing{}, walkOf(root), isEnvFile)
 	must(t, err)
 
 	must(t, os.WriteFile(root+"/page", []byte("2"), 0o644))
 	if err := change.WriteLayer(io.Discard); err == nil || !strings.Contains(err.Error(), "has changed meanwhile") {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestEditWithTheSameSizeAndTimeIsSent(t *testing.T) {
+	root, img := t.TempDir(), &image{dir: t.TempDir()}
+	for text := range byte(2) {
+		must(t, os.WriteFile(root+"/bundle", bytes.Repeat([]byte{text}, 1<<20), 0o644))
+		must(t, os.Chtimes(root+"/bundle", time.Time{}, time.Unix(1, 0)))
+		if img.upload(t, root).IsEmpty() {
+			t.Errorf("version %d is not sent", text)
+		}
+	}
+}
+
+func TestOutdatedSensitiveFileFlattens(t *testing.T) {
+	root, img := t.TempDir(), &image{dir: t.TempDir()}
+	must(t, os.WriteFile(root+"/song", make([]byte, 1000), 0o644))
+	must(t, os.Mkdir(root+"/app", 0o755))
+
+	var flattens []bool
+	for _, edit := range []func() error{
+		func() error { return os.WriteFile(root+"/app/.env", []byte("1"), 0o644) },
+		func() error { return os.WriteFile(root+"/app/page", []byte("1"), 0o644) },
+		func() error { return os.WriteFile(root+"/app/.env", []byte("2"), 0o644) },
+		func() error { return os.RemoveAll(root + "/app") },
+	} {
+		must(t, edit())
+		flattens = append(flattens, img.upload(t, root).Flatten)
+	}
+	if fmt.Sprint(flattens) != "[false false true true]" {
+		t.Errorf("the uploads flatten: %v", flattens)
 	}
 }

@@ -12,12 +12,10 @@ import (
 	"os"
 	"path"
 	"strings"
+	"time"
 
 	"github.com/opencontainers/go-digest"
 )
-
-// largeFile is the size from which a file is read only if its size or time has changed.
-const largeFile = 1 << 20
 
 // Listing describes the files in an image. It is stored there, so its JSON must stay readable. The zero value stands for no image.
 type Listing struct {
@@ -34,10 +32,10 @@ type File struct {
 	Mode       int64
 	UID, GID   int
 	Size       int64
-	ModTime    int64         // in nanoseconds; it is no reason to send a file
 	Digest     digest.Digest `json:",omitempty"`
 
-	localPath string // empty for a mount point that is only in the image
+	localPath string    // empty for a mount point that is only in the image
+	modTime   time.Time // no reason to send a file
 }
 
 func (f File) equal(o File) bool {
@@ -81,8 +79,8 @@ func (l Listing) Headers() map[string]*tar.Header {
 // Walk calls visit for the root of a tree, as ".", and for each file after its directory.
 type Walk func(visit func(localPath string, h *tar.Header) error) error
 
-// list describes a tree. known has the files that were there before.
-func list(walk Walk, known map[string]File) (files []File, _ error) {
+// list describes a tree. It reads every file, because a build may give each version of a file the same size and time.
+func list(walk Walk) (files []File, _ error) {
 	err := walk(func(localPath string, h *tar.Header) error {
 		name := path.Clean(h.Name)
 		if strings.HasPrefix(path.Base(name), whiteoutPrefix) {
@@ -91,14 +89,10 @@ func list(walk Walk, known map[string]File) (files []File, _ error) {
 
 		f := File{Name: []byte(name), Link: []byte(h.Linkname), Type: h.Typeflag, Mode: h.Mode, UID: h.Uid, GID: h.Gid, Size: h.Size}
 		f.localPath = localPath
-		if localPath != "" {
-			f.ModTime = h.ModTime.UnixNano()
-		}
+		f.modTime = h.ModTime
 
 		var err error
-		if before := known[name]; f.Size >= largeFile && f.Size == before.Size && f.ModTime == before.ModTime {
-			f.Digest = before.Digest
-		} else if f.Size > 0 {
+		if f.Size > 0 {
 			f.Digest, err = f.copyTo(io.Discard)
 		}
 		files = append(files, f)
