@@ -34,27 +34,49 @@ func OtherMembers(s *object.Service, all []*object.Service) (names []string) {
 	return names
 }
 
-// likelyMembers narrows the guess for a compose project, which a wrong one would split. A backup job with the database's image has only
-// that image's volume. Two applications often have a database each.
+// likelyMembers narrows the guess for a compose project, which a wrong one would split. A backup job with the database's image keeps
+// its files at another path, or has only that image's volume. Two applications often have a database each.
 func likelyMembers(s *object.Service, others []*object.Service) []*object.Service {
-	others = xslices.Filter(others, func(other *object.Service) bool { return hasDeclaredVolume(other) == hasDeclaredVolume(s) })
+	others = xslices.Filter(others, func(other *object.Service) bool {
+		return hasDeclaredVolume(other) == hasDeclaredVolume(s) && (differOnlyInNumber(s, other) || storeAtOnePath(s, other))
+	})
 	if len(others) != 1 {
 		return others
 	}
 
 	other := others[0]
-	differOnlyInNumber := strings.TrimRight(s.Spec.Name, "0123456789") == strings.TrimRight(other.Spec.Name, "0123456789")
-	if differOnlyInNumber || mentions(s, other) || mentions(other, s) {
+	if differOnlyInNumber(s, other) || mentions(s, other) || mentions(other, s) {
 		return others
 	}
 	return nil
 }
 
+func differOnlyInNumber(a, b *object.Service) bool {
+	return strings.TrimRight(a.Spec.Name, "0123456789") == strings.TrimRight(b.Spec.Name, "0123456789")
+}
+
+// storeAtOnePath reports whether two services mount different volumes at the same target. Anonymous volumes count only for services
+// that have no others.
+func storeAtOnePath(a, b *object.Service) bool {
+	volumes := func(s *object.Service) []mount.Mount {
+		declared := hasDeclaredVolume(s)
+		return xslices.Filter(Writable(Example(s, 1)), func(m mount.Mount) bool {
+			return m.Type == mount.TypeVolume && isDeclared(s, m.Source) == declared
+		})
+	}
+	theirs := volumes(b)
+	return slices.ContainsFunc(volumes(a), func(m mount.Mount) bool {
+		return slices.ContainsFunc(theirs, func(o mount.Mount) bool { return o.Target == m.Target && o.Source != m.Source })
+	})
+}
+
 // hasDeclaredVolume reports whether a service writes to a volume that is not anonymous.
 func hasDeclaredVolume(s *object.Service) bool {
-	return slices.ContainsFunc(volumeNames(s), func(name string) bool {
-		return !api.IsAnonymousVolumeOf(s.Spec.Name, strings.Replace(name, api.AnonymousVolumeSuffix, ".1", 1))
-	})
+	return slices.ContainsFunc(volumeNames(s), func(name string) bool { return isDeclared(s, name) })
+}
+
+func isDeclared(s *object.Service, volume string) bool {
+	return !api.IsAnonymousVolumeOf(s.Spec.Name, strings.Replace(volume, api.AnonymousVolumeSuffix, ".1", 1))
 }
 
 // mentions reports whether a service's command or the values of its environment have the name that another has in the compose file.

@@ -34,21 +34,25 @@ func TestOtherMembers(t *testing.T) {
 }
 
 func TestMembersOfAProject(t *testing.T) {
-	for services, want := range map[string]string{ // name, volume, variable
-		"db1,v1, db2,v2,":                    "shop_db2",
-		"main,v1, standby,v2,PRIMARY=main:1": "shop_standby",
-		"a,v1, b,v2, c,v3,":                  "shop_b shop_c",
-		"db,v1, auth-db,v2,USER=auth-db":     "",
+	for services, want := range map[string]string{ // name, volume[:target], variable
+		"db,v1, backup,v2:/dumps,PGHOST=db":             "",
+		"db,v1, auth-db,v2, backup,v3:/dumps,PGHOST=db": "",
+		"db1,v1:/one, db2,v2:/two,":                     "shop_db2",
+		"db1,v1, db2,v2,":                               "shop_db2",
+		"main,v1, standby,v2,PRIMARY=main:1":            "shop_standby",
+		"a,v1, b,v2, c,v3,":                             "shop_b shop_c",
+		"db,v1, auth-db,v2,USER=auth-db":                "",
 		"db,v1, backup,shop_backup_data_0a1b2c" + api.AnonymousVolumeSuffix + ",PGHOST=db": "",
 	} {
 		var all []*object.Service
 		for line := range strings.FieldsSeq(services) {
 			f := strings.Split(line, ",")
+			source, target, _ := strings.Cut(f[1], ":")
 			s := &object.Service{}
 			s.Spec.Annotations = swarm.Annotations{Name: "shop_" + f[0], Labels: map[string]string{api.LabelStack: "shop"}}
 			s.Spec.Mode.Replicated = &swarm.ReplicatedService{}
 			s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{
-				Image: "pg", Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: f[1]}}, Env: []string{f[2]},
+				Image: "pg", Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: source, Target: "/data" + target}}, Env: []string{f[2]},
 				Labels: map[string]string{api.LabelOwnNames: "true"},
 			}
 			all = append(all, s)
