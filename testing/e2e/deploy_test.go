@@ -259,7 +259,7 @@ secrets:
 	p.run(h2, 0, "minictl stack rm blog && WORD=written minictl deploy")
 	p.write("data/posts", "not again")
 	p.run(h2, 0, "WORD=again minictl deploy -p folder --confirm folder && minictl stack rm folder")
-	wantMatch(t, "a removed stack", p.run(laptop, 0, "WORD=again "+remote+"deploy -p folder --confirm folder"), `its home is host2, where it has data`)
+	wantMatch(t, "a removed stack", p.run(laptop, 0, "WORD=again "+remote+"deploy -p folder --confirm folder"), `its home is host2, as before`)
 
 	// A service that comes first runs the image that a later one builds, at a home that is not the command's host.
 	p.write("Dockerfile", "FROM busybox\nCMD [\"grep\", \"again\", \"/data/posts\"]\n")

@@ -17,17 +17,22 @@ type hostPath struct {
 func (p hostPath) overlaps(o hostPath) bool { return within(p.path, o.path) || within(o.path, p.path) }
 
 // machines returns the host for each service that the files do not place, should it need one. Placement follows the data: services
-// that belong together stay where they are. Others get Home if they need something of a machine, and otherwise "" for the project's host.
+// that belong together stay where they are. Others get Home if they need something of that machine, and otherwise "" for the project's host.
 func (t *translation) machines(all []*service) map[*service]string {
 	free := slices.DeleteFunc(slices.Clone(all), (*service).placed)
+	had := value(t.site.ExistingData)
+	hasHost := len(had.Services) > 0 || len(had.VolumeBindings) > 0 // a new project comes to the services that need a machine
+	related := func(a, b *service) bool { return a.tiedTo(b) || a.meets(b) || a.looksFor(b) || b.looksFor(a) }
+
 	out := map[*service]string{}
-	for _, group := range groups(free, func(a, b *service) bool { return a.tiedTo(b) || a.meets(b) }) {
+	for _, group := range groups(free, related) {
 		var host string
-		switch hosts := value(t.site.ExistingData).hostsOf(group); {
+		switch hosts := had.hostsOf(group); {
 		case needsHome(group):
 			host = t.site.Home
 		case len(hosts) == 1:
 			host = hosts[0]
+		case hasHost && len(hosts) == 0 && suitsAnyHost(group):
 		case slices.ContainsFunc(group, (*service).needsMachine):
 			host = t.site.Home
 		}
@@ -57,6 +62,20 @@ func (s *service) meets(o *service) bool {
 	listens := func(s *service) bool { return onHostNetwork(&s.spec) || len(s.run.host.PortBindings) > 0 }
 	return onHostNetwork(&s.spec) && listens(o) || onHostNetwork(&o.spec) && listens(s) ||
 		slices.ContainsFunc(s.needs.paths, func(p hostPath) bool { return slices.ContainsFunc(o.needs.paths, p.overlaps) })
+}
+
+// looksFor reports whether a service expects another on its host: as a proxy on the socket, or behind the gateway's address. The
+// second is only a guess, which does not count for a service that has a host already.
+func (s *service) looksFor(o *service) bool {
+	return s.needs.usesSocket && proxyOf(&o.ServiceConfig) != "" ||
+		s.needs.usesGateway && onHostNetwork(&o.spec) && len(value(s.t.site.ExistingData).hostsOf([]*service{s})) == 0
+}
+
+// suitsAnyHost reports whether every host has what a group needs. Unless one of the group is on the host's network, the gateway's
+// address stands for a program that the user has installed on Home.
+func suitsAnyHost(group []*service) bool {
+	hasListener := slices.ContainsFunc(group, func(s *service) bool { return onHostNetwork(&s.spec) })
+	return !slices.ContainsFunc(group, func(s *service) bool { return s.needs.isParticular || s.needs.usesGateway && !hasListener })
 }
 
 // needsHome reports whether a group expects something that is not its own on its host: the project's folder, files that it only

@@ -44,3 +44,44 @@ func TestPlacementFollowsTheData(t *testing.T) {
 		}
 	}
 }
+
+// The project runs on host2, and its home is host1.
+func TestWhatAnyHostOffersStaysWithTheProject(t *testing.T) {
+	const socket, hub = "volumes: [/var/run/docker.sock:/var/run/docker.sock]", "network_mode: host"
+	const gateway = "extra_hosts: ['host.docker.internal:host-gateway']"
+	for name, c := range map[string]struct {
+		a, b   string
+		keptOn string // a's present host
+		want   string
+	}{
+		"a new scheduler":            {socket, "", "", "host2 -"},
+		"its next deploy":            {socket, "", "host3", "host3 -"},
+		"one that is at home":        {socket, "", "host1", "host1 -"},
+		"beside a path of the home":  {socket, "volumes: ['/srv:/srv:ro']", "host2", "host2 host1"},
+		"a proxy":                    {socket, "labels: [traefik.enable=true]", "host2", "host1 host1"},
+		"a hub and its client":       {hub, gateway, "", "host2 host2"},
+		"a hub with a device":        {hub + ", devices: [/dev/ttyUSB0]", gateway, "", "host1 host1"},
+		"a client of a host program": {gateway, "", "", "host1 -"},
+	} {
+		had := &ExistingData{
+			KeptOn:         map[string]string{"shop_a": c.keptOn},
+			VolumeBindings: []VolumeBinding{{Service: "shop_db", Volume: "shop_db", Host: "host2"}},
+		}
+		dir := files{"compose.yaml": "services: {a: {image: a, " + c.a + "}, b: {image: a, " + c.b + "}}"}.write(t)
+		app := mustTranslate(t, dir, Site{Home: "host1", Host: "host2", ExistingData: had})
+
+		var got []string
+		for _, s := range app.Services {
+			got = append(got, cmp.Or(HostOf(s.Spec.TaskTemplate.Placement.Constraints), "-"))
+		}
+		if got := strings.Join(got, " "); got != c.want {
+			t.Errorf("%s: got %s, want %s", name, got, c.want)
+		}
+
+		// After compose down, this decides whether the deploy asks the cluster where the project's data is.
+		app = mustTranslate(t, dir, Site{Home: "host1", ExistingData: had})
+		if app.NeedsHome != strings.Contains(c.want, "host1") {
+			t.Errorf("%s: it needs its home: %t", name, app.NeedsHome)
+		}
+	}
+}

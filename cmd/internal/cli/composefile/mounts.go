@@ -84,8 +84,8 @@ func (tr *mountTranslator) mountHostPath(v types.ServiceVolumeConfig) {
 		tr.report.refuse("volumes", "%s is a path of this computer, not of a host: write it relative to the project's folder", v.Source)
 	case rules.IsSameOnAllHosts(source):
 	case name == "docker.sock" || name == "minictl.sock":
-		tr.needs.need(true, "it mounts "+source+", which shows only that host's containers")
-		tr.needs.paths = append(tr.needs.paths, hostPath{path: source})
+		tr.needs.needAnyHost("it mounts " + source + ", which shows only that host's containers")
+		tr.needs.usesSocket = true
 	default:
 		tr.needs.usePath(v, source, "it mounts "+source)
 	}

@@ -55,7 +55,7 @@ func (tr *networkTranslator) setNetworks() {
 	}
 
 	if onHostNetwork(tr.spec) {
-		tr.needs.need(true, "it uses the host's network")
+		tr.needs.needAnyHost("it uses the host's network")
 	}
 	if len(tr.given.ExternalLinks) > 0 && len(tr.given.Networks) == 0 {
 		tr.report.refuse("external_links", "they need a network of the cluster's that both containers are on: replace network_mode with networks")
@@ -159,7 +159,10 @@ func (tr *networkTranslator) setResolver() {
 	for name, addresses := range sorted(tr.given.ExtraHosts) {
 		for _, address := range addresses {
 			tr.run.set("extra_hosts", func() { h.ExtraHosts = append(h.ExtraHosts, name+":"+address) })
-			tr.needs.need(address == "host-gateway", "it reaches its host as "+name)
+			if address == "host-gateway" {
+				tr.needs.needAnyHost("it reaches its host as " + name)
+				tr.needs.usesGateway = true
+			}
 		}
 	}
 }

@@ -37,15 +37,23 @@ type hostNeeds struct {
 	// readsHomePath is set if it must run on the home even where its constraints allow other hosts.
 	readsHomePath bool
 
+	// isParticular is set if not every host has what it needs. Each host has a socket, a network and a gateway.
+	isParticular            bool
+	usesSocket, usesGateway bool
+
 	homeMounts []HomeMount
 }
 
 // need records the first reason why the service needs the one machine.
 func (n *hostNeeds) need(applies bool, reason string) {
-	if applies && n.reason == "" {
-		n.reason = reason
+	if applies {
+		n.needAnyHost(reason)
+		n.isParticular = true
 	}
 }
+
+// needAnyHost is need for something that every host has, and that is of use only beside the project's other services.
+func (n *hostNeeds) needAnyHost(reason string) { n.reason = cmp.Or(n.reason, reason) }
 
 // usePath keeps the service on the host that has a mount's files.
 func (n *hostNeeds) usePath(v types.ServiceVolumeConfig, source, reason string) {
@@ -87,7 +95,12 @@ func (t *translation) place(all []*service) {
 				s.noteForCluster("%s gets the constraints %s, because it shares a volume or a namespace", s.Name, strings.Join(inherited, ", "))
 			}
 			s.seedOn(cmp.Or(HostOf(*constraints), machines[s]))
-			t.app.NeedsHome = t.app.NeedsHome || s.needsMachine() && !isGlobal(&s.spec)
+
+			host := machines[s]
+			if s.placed() {
+				host = cmp.Or(HostOf(*constraints), t.site.Home)
+			}
+			t.app.NeedsHome = t.app.NeedsHome || s.needsMachine() && !isGlobal(&s.spec) && host == t.site.Home
 		}
 	}
 }
@@ -120,7 +133,7 @@ func (s *service) keepOn(host, reason string) {
 		host = t.projectHost()
 	}
 	s.spec.TaskTemplate.Placement.Constraints, s.atHome = []string{onHost + host}, true
-	if isElsewhere {
+	if isElsewhere && (len(s.needs.paths) > 0 || len(value(t.site.ExistingData).volumeHosts(s)) > 0) {
 		s.noteForCluster("%s stays with its data on %s, because %s", s.Name, host, reason)
 		return
 	}

@@ -107,6 +107,7 @@ func TestWhatNeedsTheHome(t *testing.T) {
 		"a global service's path": {"volumes: [/:/host], deploy: {mode: global}", "", false, ""},
 		"a path":                  {"volumes: [/srv:/srv]", "", true, "host1"},
 		"a path and constraints":  {"volumes: [/srv:/srv], deploy: {placement: {constraints: [node.role==manager]}}", "", true, ""},
+		"a path of another host":  {"", "volumes: [/srv:/srv], deploy: {placement: {constraints: [node.hostname==host3]}}", false, ""},
 		"a scheduler's socket":    {"volumes: [/var/run/docker.sock:/var/run/docker.sock]", dump, true, "host1"},
 		"the host's network":      {"network_mode: host", "extra_hosts: ['a:172.17.0.1']", true, "host1"},
 	} {

@@ -133,9 +133,9 @@ func (p *Project) firstSite(c Cluster, had *ExistingData, from Caller) Site {
 		app = &Application{}
 	}
 
-	var homes, copies []string // the hosts with volumes of the services at home, and with those that stand for the folder
+	var homes, copies []string // the hosts with volumes of the services that need a machine, and with those that stand for the folder
 	for _, b := range had.VolumeBindings {
-		if slices.ContainsFunc(app.Services, func(v Service) bool { return v.AtHome && v.Spec.Name == b.Service }) {
+		if slices.ContainsFunc(app.Services, func(v Service) bool { return v.AtHome && v.NeedsMachine && v.Spec.Name == b.Service }) {
 			homes = append(homes, b.Host)
 		}
 		if slices.ContainsFunc(app.Volumes, func(v Volume) bool { return v.Seed != nil && v.Name == b.Volume }) {
@@ -147,8 +147,13 @@ func (p *Project) firstSite(c Cluster, had *ExistingData, from Caller) Site {
 	}
 
 	var was api.StackSite
-	if c.Stack.WritesHostPaths && slices.Contains(c.Hosts, c.Stack.Home) {
+	switch {
+	case !slices.Contains(c.Hosts, c.Stack.Home):
+	case c.Stack.WritesHostPaths:
 		was = c.Stack.StackSite
+	case len(copies) > 0 || slices.ContainsFunc(app.Services, func(v Service) bool { return v.AtHome && v.NeedsMachine }):
+		// The volumes only suggest the home. They are on the project's host, which may lack the paths that the services read.
+		was.Home = c.Stack.Home
 	}
 
 	site := Site{Home: cmp.Or(slices.Concat([]string{from.Chosen, was.Home}, homes, copies, []string{from.Host})...), ExistingData: had}

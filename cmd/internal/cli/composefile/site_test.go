@@ -82,3 +82,25 @@ func TestIsNamedAfterFolder(t *testing.T) {
 		}
 	}
 }
+
+// The project has run on host2, where its volumes are, and host1 has been its home.
+func TestHomeOutlastsARemoval(t *testing.T) {
+	const media = "media: {image: a, volumes: ['/srv/media:/m:ro']}, "
+	for name, c := range map[string]struct{ services, through, want string }{
+		"beside a filled volume":  {media + "web: {image: a, volumes: [./data:/d]}", "host1", "host1"},
+		"beside a pinned service": {media + "web: {image: a, volumes: [db:/d], ports: ['127.0.0.1::80']}", "host1", "host1"},
+		"through another host":    {media + "web: {image: a, volumes: [db:/d]}", "host3", "host1"},
+		"nothing needs it":        {"web: {image: a, volumes: [db:/d]}", "host3", "host3"},
+	} {
+		cluster := Cluster{Hosts: []string{"host1", "host2", "host3"}}
+		cluster.Stack.Home = "host1"
+		for _, volume := range []string{"shop_db", nameAfter("shop", "data")} {
+			cluster.Bindings = append(cluster.Bindings, api.Binding{Service: "shop_web", Volume: volume, Node: "host2"})
+		}
+
+		p := mustLoad(t, Options{Dir: files{"compose.yaml": "services: {" + c.services + "}\nvolumes: {db: }"}.write(t)})
+		if got := p.Site(cluster, Caller{Host: c.through}).Home; got != c.want {
+			t.Errorf("%s: the home is %s, want %s", name, got, c.want)
+		}
+	}
+}

@@ -178,7 +178,7 @@ func (a *deployAttempt) translateProject(ctx context.Context) (err error) {
 	isFirstDeploy := len(a.stack.Releases) == 0
 	hasUnexpectedHome := a.home == "" && a.site.Home != a.stack.localHostname()
 	if isFirstDeploy && hasUnexpectedHome {
-		note := "its home is " + a.site.Home + ", where it has data from before: --home chooses another host"
+		note := "its home is " + a.site.Home + ", as before its removal: --home chooses another host"
 		a.app.Notes = append(a.app.Notes, note)
 	}
 	return nil

@@ -16,7 +16,7 @@ func withDeclaredVolume(s *api.ReleaseService) {
 }
 
 func TestRemovedStackNamesTheProjectOfItsVolumes(t *testing.T) {
-	owner := api.StackSite{Source: "desk:/acme/shop", Repository: api.Repository{FirstCommit: "a1"}}
+	owner := api.StackSite{Home: "node1", Source: "desk:/acme/shop", Repository: api.Repository{FirstCommit: "a1"}}
 	for name, tc := range map[string]struct {
 		service    api.ReleaseService
 		forgetSite bool
@@ -27,7 +27,7 @@ func TestRemovedStackNamesTheProjectOfItsVolumes(t *testing.T) {
 		"an external volume": {want("db", withData), false, api.StackSite{}},
 	} {
 		s, h := newExecutor(), records.NewHistory("shop")
-		h.StackSite, h.Home = owner, "node1"
+		h.StackSite = owner
 		h.AddRelease(api.Release{State: api.ReleaseDeployed}, releaseOf(tc.service))
 		commit := func(txn store.Txn, err error) {
 			t.Helper()

@@ -209,7 +209,7 @@ func (h *History) pruneReleases() {
 	h.Releases = kept
 }
 
-// OnlyNamesProject reports whether the record is a removed stack's, and says no more than whose volumes it has left.
+// OnlyNamesProject reports whether the record is a removed stack's, and says no more than whose volumes it has left, and its home.
 func (h *History) OnlyNamesProject() bool {
 	return h.Source != "" && h.Rollout == nil && len(h.Releases) == 0 && !h.WritesHostPaths && len(h.Left) == 0
 }

@@ -185,7 +185,7 @@ func (h *History) RemovalTxn(forgetSite bool) (store.Txn, error) {
 	leftovers := storage.LeftoverSpecs(h.LastDeployedSpec(), h.Left)
 	leavesDataOnHosts := h.WritesHostPaths || len(leftovers) > 0
 	if (leavesDataOnHosts || h.leavesVolumes()) && !forgetSite {
-		site := api.StackSite{Source: h.Source, Repository: h.Repository}
+		site := api.StackSite{Home: h.Home, Source: h.Source, Repository: h.Repository}
 		if leavesDataOnHosts {
 			// Nothing else in the cluster knows of data in host directories, so keep its location.
 			site = h.StackSite
