@@ -9,7 +9,9 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
 func projectService(project, name string) swarm.ServiceSpec {
@@ -87,6 +89,57 @@ func TestPlanSaysThatAProjectIsSplit(t *testing.T) {
 		if err != nil || len(plan.Notes) != 1 || !strings.HasPrefix(plan.Notes[0], "app is split: app_second runs on ") ||
 			!strings.HasSuffix(plan.Notes[0], want) {
 			t.Errorf("the plan is %+v: %v", plan, err)
+		}
+	})
+}
+
+func TestUnchangedDeployRecordsWhichPinsMayMove(t *testing.T) {
+	t.Parallel()
+	simulateApplication(t, func(t *testing.T, a *application) {
+		a.ends(a.submit(api.StackDeploy{Spec: appRelease("1")}), api.ReleaseDeployed, "1")
+		again := appRelease("1")
+		again.Services[0].PinFollowsData = true
+		a.ends(a.submit(api.StackDeploy{Spec: again}), api.ReleaseDeployed, "1")
+
+		stored := object.LocalRelease(t.Context(), a.manager().stacks.Services.Store, "app")
+		if !stored.Service(again.Services[0].Spec.Name).PinFollowsData || len(a.stack().Releases) != 1 {
+			t.Errorf("the release is %+v, of %d", stored, len(a.stack().Releases))
+		}
+	})
+}
+
+func TestDeployIsRefusedIfItCannotJoinAnotherStack(t *testing.T) {
+	t.Parallel()
+	simulateApplication(t, func(t *testing.T, a *application) {
+		a.ends(a.submit(api.StackDeploy{Spec: appRelease("1")}), api.ReleaseDeployed, "1")
+		manager := a.manager()
+		view, err := object.ReadView(t.Context(), manager.stacks.Services.Store, store.ReadFromLeader)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var lenderNodes []string
+		for _, task := range view.Tasks {
+			if task.Name == "app_web" {
+				lenderNodes = append(lenderNodes, task.Node)
+			}
+		}
+
+		for _, operator := range []string{"==", "!="} {
+			spec := projectService("media", "client")
+			spec.TaskTemplate.ContainerSpec.Labels[api.LabelRunOptions] = `{"HostConfig": {"NetworkMode": "service:app_web"}}`
+			spec.TaskTemplate.Placement = &swarm.Placement{}
+			for _, node := range lenderNodes {
+				if operator == "!=" || node == lenderNodes[0] {
+					spec.TaskTemplate.Placement.Constraints = append(spec.TaskTemplate.Placement.Constraints, "node.id"+operator+node)
+				}
+			}
+
+			release := &api.ReleaseSpec{Services: []api.ReleaseService{{Spec: spec}}}
+			plan, err := manager.stacks.StackDeploy(t.Context(), "media", api.StackDeploy{Spec: release, DryRun: true})
+			answer := fmt.Sprint(plan.Refusals, err)
+			if strings.Contains(answer, "media_client joins the container of app_web") != (operator == "!=") {
+				t.Errorf("with %s: %s", operator, answer)
+			}
 		}
 	})
 }

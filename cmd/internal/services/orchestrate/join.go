@@ -8,20 +8,21 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
 
 // A task can join the namespaces or volumes of another service's container, its lender. It runs on the lender's host, and is
-// replaced when that container is. The lender in turn keeps to hosts on which its joiners can run.
+// replaced when that container is. The lender in turn keeps to hosts on which the joiners of its own stack can run.
 
 // joinTracker keeps joiners and their lenders together.
 type joinTracker struct {
 	draft *draft
 	reach *reachability
 
-	joiners map[string][]*object.Service // by the name of the service that they join
+	joiners map[string][]*object.Service // by the name of the service that they join, if that is of their stack
 	lenders map[string][]*object.Task    // those that have a container, by service name
 }
 
@@ -30,7 +31,12 @@ func (jt *joinTracker) survey(tasks []*object.Task) {
 	jt.joiners, jt.lenders = map[string][]*object.Service{}, map[string][]*object.Task{}
 	for _, s := range jt.draft.services {
 		for _, j := range s.Options.Joins {
-			jt.joiners[j.Service] = append(jt.joiners[j.Service], s)
+			// One stack's deploy must not move another's service.
+			if slices.ContainsFunc(jt.draft.services, func(lender *object.Service) bool {
+				return lender.Spec.Name == j.Service && lender.Spec.Labels[api.LabelStack] == s.Spec.Labels[api.LabelStack]
+			}) {
+				jt.joiners[j.Service] = append(jt.joiners[j.Service], s)
+			}
 		}
 	}
 

@@ -21,6 +21,7 @@ func newShop(t *testing.T) *sim {
 	w := newSim(t, 3)
 	for i := range w.nodes {
 		w.nodes[i].Description.Resources.MemoryBytes = 8 * gibibyte
+		w.nodes[i].MemoryInUse = gibibyte / 8
 	}
 	w.stack.FirstHost = "host2"
 	w.stack.Releases = []api.Release{{State: api.ReleaseDeploying}}
@@ -210,4 +211,15 @@ func TestForecastLayout(t *testing.T) {
 	if got := fmt.Sprint(ForecastLayout(w.state(), "shop")); got != fmt.Sprintf(want, false) {
 		t.Errorf("after the deploy: %s", got)
 	}
+}
+
+func TestLenderDoesNotFollowAnotherStacksJoiner(t *testing.T) {
+	w := newShop(t)
+	w.create("vpn", 1, ofShop)
+	w.finishFirstDeploy()
+
+	w.create("app", 1, behindVPN, constrained("node.hostname==host1"))
+	w.run(time.Minute)
+	wantLive(t, w, "vpn", "1:n2:vpn:running")
+	wantWaiting(t, w, "app", "it joins the container of service vpn on host2")
 }

@@ -333,7 +333,11 @@ func (s *Stacks) checkPlatformsAndData(ctx context.Context, d *planning.Deployme
 			}
 		}
 	}
-	if len(refusals) > 0 {
+	unjoinable, err := s.checkJoins(ctx, d.State.Name, steps)
+	if err != nil {
+		return checks.DataCheckResult{}, err
+	}
+	if refusals = append(refusals, unjoinable...); len(refusals) > 0 {
 		return checks.DataCheckResult{Refusals: refusals}, nil
 	}
 

@@ -32,7 +32,7 @@ func canonicalJSON(release api.ReleaseSpec) string {
 		return cmp.Compare(a.Spec.Name, b.Spec.Name)
 	})
 	for i := range release.Services {
-		release.Services[i].PinFollowsData = false // It follows from the specs.
+		release.Services[i].PinFollowsData = false // It changes no service; see updateCurrentPins.
 	}
 
 	encoded, _ := json.Marshal(release) // API types always encode.

@@ -112,6 +112,7 @@ func (d *Deployment) RecordRelease(now time.Time) (number int, changed bool) {
 	if h.IsSettled() && sameRelease(spec, previous) {
 		// Deploying the same services again repeats the current release instead of adding one.
 		changed = updateCurrentImages(h, spec.Images)
+		changed = updateCurrentPins(h, spec) || changed
 		return h.Current().Number, changed
 	}
 
@@ -133,6 +134,22 @@ func (d *Deployment) RecordRelease(now time.Time) (number int, changed bool) {
 		release.Revision = h.Release(d.Target.RollbackTo).Revision
 	}
 	return h.AddRelease(release, spec), true
+}
+
+// updateCurrentPins gives the current release the PinFollowsData of an equal one, and reports whether that has changed it.
+func updateCurrentPins(h *records.History, equal *api.ReleaseSpec) (changed bool) {
+	spec := *h.LastDeployedSpec()
+	spec.Services = slices.Clone(spec.Services)
+	for i, service := range spec.Services {
+		if follows := equal.Service(service.Spec.Name).PinFollowsData; follows != service.PinFollowsData {
+			spec.Services[i].PinFollowsData, changed = follows, true
+		}
+	}
+
+	if changed {
+		h.SetSpec(h.Current().Number, &spec)
+	}
+	return changed
 }
 
 // SetRolloutPlan sets the plan that the leader is to execute.
