@@ -73,7 +73,6 @@ services:
 	shop.run(h2, 0, "V=2 "+deploy)
 	wantHosts("after the update", "shop", "cache.1=host2 db.1=host2 web.1=host1 web.2=host1")
 
-	t.Log("--home moves what has no data")
-	wantMatch(t, "the plan", shop.run(h2, 0, "V=2 "+deploy+" --home host1"), `shop is split: shop_db runs on host2, .* because its data is there`)
-	wantHosts("after --home", "shop", "cache.1=host1 db.1=host2 web.1=host1 web.2=host1")
+	t.Log("--home does not take a project from its data")
+	wantMatch(t, "the plan", shop.run(h2, 0, "V=2 "+deploy+" --home host1"), `it stays with its data on host2`)
 }

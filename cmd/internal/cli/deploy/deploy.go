@@ -3,6 +3,7 @@ package deploy
 import (
 	"context"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -179,6 +180,11 @@ func (a *deployAttempt) translateProject(ctx context.Context) (err error) {
 	hasUnexpectedHome := a.home == "" && a.site.Home != a.stack.localHostname()
 	if isFirstDeploy && hasUnexpectedHome {
 		note := "its home is " + a.site.Home + ", as before its removal: --home chooses another host"
+		a.app.Notes = append(a.app.Notes, note)
+	}
+	if hosts := a.hostsAgainstHome(); len(hosts) > 0 && !isFirstDeploy {
+		note := "it stays with its data on " + strings.Join(hosts, ", ") + ". To bring it to " + a.site.Home +
+			", run minictl volume move VOLUME " + a.site.Home + ", and then minictl cluster rebalance"
 		a.app.Notes = append(a.app.Notes, note)
 	}
 	return nil

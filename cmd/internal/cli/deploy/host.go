@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/composefile"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 )
 
 // A project's services run on one host. The cluster says which, unless the project needs its home or the user has chosen that.
@@ -69,11 +71,48 @@ func (d *deployer) askForHost(ctx context.Context, stack *stackState, app *compo
 	return response.Host, err
 }
 
-// servicesToBringHome returns the services that --home moves although their specs stay: those that run elsewhere, and that neither
-// data nor constraints keep there.
+// hostsAgainstHome returns the hosts with the project's data if none of it is on the host that --home names. The project then stays
+// with its data; see package projecthost.
+func (a *deployAttempt) hostsAgainstHome() (hosts []string) {
+	for _, desired := range a.app.Services {
+		spec := desired.Spec
+		for _, b := range a.stack.bindings {
+			if b.Service == spec.Name && b.Status == api.Bound && !isPlaced(spec) {
+				hosts = append(hosts, b.Node)
+			}
+		}
+	}
+	if a.home == "" || slices.Contains(hosts, a.site.Home) {
+		return nil
+	}
+	return xslices.SortedUnique(hosts)
+}
+
+// isPlaced reports whether something other than its project decides where a service runs.
+func isPlaced(spec swarm.ServiceSpec) bool {
+	isGlobal := spec.Mode.Global != nil || spec.Mode.GlobalJob != nil
+	return isGlobal || len(spec.TaskTemplate.Placement.Constraints) > 0 || spec.Labels[api.LabelSpread] == "true"
+}
+
+// joinsAnotherStack reports whether a service shares a namespace of a service that is not the stack's, and so runs beside that.
+func (a *deployAttempt) joinsAnotherStack(spec swarm.ServiceSpec) bool {
+	options, _ := api.RunOptionsOf(spec.TaskTemplate) // the translation has written them
+	h := options.HostConfig
+	return slices.ContainsFunc([]string{string(h.NetworkMode), string(h.PidMode), string(h.IpcMode)}, func(mode string) bool {
+		name, isService := strings.CutPrefix(mode, "service:")
+		lender := a.stack.service(name)
+		return isService && lender != nil && lender.Spec.Labels[api.LabelStack] != a.stack.name
+	})
+}
+
+// servicesToBringHome returns the services that a new choice of --home moves although their specs stay: those that run elsewhere, and
+// that neither data nor constraints keep there. If the choice is as before, they have had their chance.
 func (a *deployAttempt) servicesToBringHome() (names []string) {
 	home := a.stack.node(a.home)
 	if home.Status.State != swarm.NodeStateReady || home.Spec.Availability != swarm.NodeAvailabilityActive {
+		return nil
+	}
+	if a.stack.HomeIsChosen && a.stack.Home == home.Description.Hostname || len(a.hostsAgainstHome()) > 0 {
 		return nil
 	}
 
@@ -81,8 +120,7 @@ func (a *deployAttempt) servicesToBringHome() (names []string) {
 		spec := desired.Spec
 		service := a.stack.service(spec.Name)
 		hasData := slices.ContainsFunc(a.stack.bindings, func(b api.Binding) bool { return b.Service == spec.Name && b.Status == api.Bound })
-		isPlaced := len(spec.TaskTemplate.Placement.Constraints) > 0 || spec.Labels[api.LabelSpread] == "true"
-		if service == nil || spec.Mode.Replicated == nil || hasData || isPlaced {
+		if service == nil || spec.Mode.Replicated == nil || hasData || isPlaced(spec) || a.joinsAnotherStack(spec) {
 			continue
 		}
 

@@ -35,6 +35,7 @@ func newWorld() *world {
 		n := object.Node{Identifies: true}
 		n.ID, n.Description.Hostname = name, name
 		n.Description.Resources.MemoryBytes = 8 * gibibyte
+		n.MemoryInUse = gibibyte / 8
 		n.Status.State = swarm.NodeStateReady
 		w.nodes = append(w.nodes, n)
 	}
@@ -60,12 +61,15 @@ func (w *world) run(s *object.Service, host string) {
 	w.services, w.tasks = append(w.services, s), append(w.tasks, t)
 }
 
-func (w *world) firstHost(project string, services ...*object.Service) string {
-	c := Cluster{
+func (w *world) cluster() Cluster {
+	return Cluster{
 		Nodes: w.nodes, Services: w.services, Tasks: slices.Values(w.tasks), Starting: w.starting,
 		Data: volumebinding.New(volumebinding.State{Services: w.services, Nodes: w.nodes, Bindings: w.bindings}),
 	}
-	host, _ := c.FirstHost(project, services, w.builder)
+}
+
+func (w *world) firstHost(project string, services ...*object.Service) string {
+	host, _ := w.cluster().FirstHost(project, services, w.builder)
 	return host.Name()
 }
 
@@ -84,6 +88,9 @@ func TestFirstHost(t *testing.T) {
 			w.nodes[0].MemoryInUse, w.nodes[1].MemoryInUse = 3*gibibyte, 3*gibibyte
 			w.run(service("blog", "web"), "host3")
 			w.run(service("wiki", "web"), "host3")
+		}, "host3"},
+		"a host that has not reported its memory": {func(w *world) {
+			w.nodes[0].MemoryInUse, w.nodes[1].MemoryInUse, w.nodes[2].MemoryInUse = 0, 6*gibibyte, 3*gibibyte
 		}, "host3"},
 		"reservations": {func(w *world) {
 			w.run(reserving(service("blog", "web"), 3*gibibyte), "host1")
@@ -149,5 +156,30 @@ func TestSmallProjectsAreSharedOutEvenly(t *testing.T) {
 	}
 	if want := map[string]int{"host1": 3, "host2": 3, "host3": 3}; !maps.Equal(counts, want) {
 		t.Errorf("got %v", counts)
+	}
+}
+
+func TestDataOutranksTheChosenHome(t *testing.T) {
+	for name, c := range map[string]struct {
+		dataHost    string
+		constraints []string
+		want        string
+	}{
+		"data at home":            {"host1", nil, "host1"},
+		"data that has moved":     {"host2", nil, "host2"},
+		"data under a constraint": {"host2", []string{"node.hostname==host2"}, "host1"},
+	} {
+		w := newWorld()
+		w.db.Spec.TaskTemplate.Placement = &swarm.Placement{Constraints: c.constraints}
+		w.db.Spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: "data", Target: "/data"}}
+		w.run(w.db, c.dataHost)
+		w.run(w.web, "host1")
+		w.bindings = []*object.Binding{{Replica: object.Replica{Service: "shop_db", Slot: 1}, Volume: "data", Node: c.dataHost, ID: "id"}}
+
+		cluster := w.cluster()
+		cluster.Stack = func(string) api.Stack { return api.Stack{StackSite: api.StackSite{Home: "host1", HomeIsChosen: true}} }
+		if got, _ := cluster.HostOf("shop"); got.Name() != c.want {
+			t.Errorf("%s: got %s, want %s", name, got.Name(), c.want)
+		}
 	}
 }

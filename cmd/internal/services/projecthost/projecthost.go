@@ -2,7 +2,7 @@
 //
 // A compose file assumes one machine, so a project's services run on one host. That host is not a stored setting. It follows from where
 // the project's data and replicas are, so it changes with a failover, a drain or the move of a volume. Only a first deploy and the
-// user's --home name it.
+// user's --home name it, and data outranks the latter.
 //
 // It is a preference, which the scheduler applies after all other rules: constraints, volumes, reservations, and the spreading of a
 // service's replicas and of a database's members.
@@ -84,21 +84,22 @@ func (a Affinity) Compare(b Affinity) int {
 
 // Affinities returns a project's affinity to each host, by node ID.
 func (c Cluster) Affinities(project string) map[string]Affinity {
-	services := xslices.Filter(c.Services, func(s *object.Service) bool { return ProjectOf(s) == project })
+	services := c.servicesOf(project)
 	affinities := c.affinitiesByTasks(services)[project]
 	if affinities == nil {
 		affinities = map[string]Affinity{}
 	}
 
 	withData, pinned := map[string]int{}, map[string]int{} // by host name
+	dataHosts := c.Data.DataHostsOf(services)
 	for _, s := range services {
-		for _, host := range c.Data.DataHosts(s.Spec.Name) {
+		for _, host := range dataHosts[s.Spec.Name] {
 			withData[host]++
 		}
 		pinned[volumebinding.PinnedHost(s.Spec)]++
 	}
 
-	named := namedHost(c.Stack(project))
+	named := namedHost(c.Stack(project), services, dataHosts)
 	for _, n := range c.Nodes {
 		affinity := affinities[n.ID]
 		affinity.isNamed = n.Name() == named
@@ -108,16 +109,38 @@ func (c Cluster) Affinities(project string) map[string]Affinity {
 	return affinities
 }
 
+func (c Cluster) servicesOf(project string) []*object.Service {
+	return xslices.Filter(c.Services, func(s *object.Service) bool { return ProjectOf(s) == project })
+}
+
+// ChosenHost returns the name of the host on which --home keeps a project, or "".
+func (c Cluster) ChosenHost(project string) string {
+	services := c.servicesOf(project)
+	return chosenHost(c.Stack(project), services, c.Data.DataHostsOf(services))
+}
+
 // namedHost returns the host that a stack's record names, or "". A first deploy creates the services one by one, so those that exist
 // do not tell where the others fit.
-func namedHost(stack api.Stack) string {
-	switch {
-	case stack.HomeIsChosen:
-		return stack.Home
-	case len(stack.Releases) > 0 && stack.Current() == nil:
+func namedHost(stack api.Stack, services []*object.Service, dataHosts map[string][]string) string {
+	if len(stack.Releases) > 0 && stack.Current() == nil {
 		return stack.FirstHost
 	}
-	return ""
+	return chosenHost(stack, services, dataHosts)
+}
+
+// chosenHost returns a chosen home, unless all data is elsewhere, as after a move or a failover. Data that a constraint keeps elsewhere
+// says nothing against the choice.
+func chosenHost(stack api.Stack, services []*object.Service, dataHosts map[string][]string) string {
+	var hosts []string
+	for _, s := range services {
+		if placement := s.Spec.TaskTemplate.Placement; placement == nil || len(placement.Constraints) == 0 {
+			hosts = append(hosts, dataHosts[s.Spec.Name]...)
+		}
+	}
+	if !stack.HomeIsChosen || len(hosts) > 0 && !slices.Contains(hosts, stack.Home) {
+		return ""
+	}
+	return stack.Home
 }
 
 // affinitiesByTasks returns as much of the affinities as the tasks of some services tell, by project and node ID.

@@ -48,10 +48,19 @@ func (c Cluster) loadsWithout(excluded string) map[string]Load {
 		}
 	}
 
+	// A host that has not reported its use counts as full as the fullest, not as empty.
+	var fullest float64
+	for _, n := range c.Nodes {
+		if memory := n.Description.Resources.MemoryBytes; memory > 0 {
+			fullest = max(fullest, float64(n.MemoryInUse)/float64(memory))
+		}
+	}
+
 	loads := map[string]Load{}
 	for _, n := range c.Nodes {
 		memory := n.Description.Resources.MemoryBytes
-		room := memory - n.MemoryInUse - reserved[n.ID] - Allowance*int64(projects[n.ID])
+		inUse := cmp.Or(n.MemoryInUse, int64(fullest*float64(memory)))
+		room := memory - inUse - reserved[n.ID] - Allowance*int64(projects[n.ID])
 		loads[n.ID] = Load{Memory: memory, Room: room, Projects: projects[n.ID], Replicas: replicas[n.ID]}
 	}
 	return loads

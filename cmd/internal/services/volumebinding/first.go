@@ -224,10 +224,11 @@ func (tb *Table) companions(s *object.Service) []*object.Service {
 }
 
 // stackPause returns how long to wait for more services of the stack that s is in. A compose project has got a host that suits all
-// of its services.
+// of its services, unless they are spread.
 func (tb *Table) stackPause(s *object.Service) (wait time.Duration) {
 	stack := s.Spec.Labels[api.LabelStack]
-	if stack == "" || s.Rules().InProject || len(xslices.Filter(tb.given.Nodes, func(n object.Node) bool { return meets(s.Spec.TaskTemplate, n) })) < 2 {
+	hasHost := s.Rules().InProject && s.Spec.Labels[api.LabelSpread] != "true"
+	if stack == "" || hasHost || len(xslices.Filter(tb.given.Nodes, func(n object.Node) bool { return meets(s.Spec.TaskTemplate, n) })) < 2 {
 		return 0
 	}
 	for _, o := range tb.given.Services {

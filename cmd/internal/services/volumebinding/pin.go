@@ -107,12 +107,34 @@ func WithoutPin(ctx context.Context, st store.Store, s *object.Service) *object.
 }
 
 // DataHosts returns the names of the hosts with the volumes and directories that a service is bound to.
-func (tb *Table) DataHosts(service string) (hosts []string) {
-	// Each b is a binding: the record of which host has one volume of a replica.
-	for _, b := range tb.All() {
+func (tb *Table) DataHosts(service string) []string {
+	return tb.dataHosts(map[string]bool{service: true})[service]
+}
+
+// DataHostsOf returns the DataHosts of several services, by their names.
+func (tb *Table) DataHostsOf(services []*object.Service) map[string][]string {
+	names := map[string]bool{}
+	for _, s := range services {
+		names[s.Spec.Name] = true
+	}
+	return tb.dataHosts(names)
+}
+
+func (tb *Table) dataHosts(services map[string]bool) map[string][]string {
+	// A binding is the record of which host has one volume of a replica.
+	var theirs []*object.Binding
+	for replica, bindings := range tb.bindings {
+		if services[replica.Service] {
+			theirs = append(theirs, bindings...)
+		}
+	}
+	slices.SortFunc(theirs, byKey)
+
+	hosts := map[string][]string{}
+	for _, b := range theirs {
 		host := cmp.Or(tb.members[b.Node].Name(), b.Host)
-		if b.Service == service && tb.mounted(b) && !slices.Contains(hosts, host) {
-			hosts = append(hosts, host)
+		if !slices.Contains(hosts[b.Service], host) && tb.mounted(b) {
+			hosts[b.Service] = append(hosts[b.Service], host)
 		}
 	}
 	return hosts

@@ -192,7 +192,7 @@ func (s *state) hostOf(project string, members []*member) object.Node {
 			anchors = xslices.AppendUnique(anchors, m.hosts)
 		}
 	}
-	if len(anchors) == 1 && !s.Stack(project).HomeIsChosen && s.nodeNamed(anchors[0]).ID != "" {
+	if len(anchors) == 1 && s.ChosenHost(project) == "" && s.nodeNamed(anchors[0]).ID != "" {
 		return s.nodeNamed(anchors[0])
 	}
 	own, _ := s.HostOf(project)
@@ -233,8 +233,8 @@ func isStarting(t *object.Task) bool {
 
 // whyProjectStays returns the rule that keeps a project on its host, or "".
 func (s *state) whyProjectStays(project string, members []*member) string {
-	if stack := s.Stack(project); stack.HomeIsChosen {
-		return "it was deployed with --home " + stack.Home
+	if home := s.ChosenHost(project); home != "" {
+		return "it was deployed with --home " + home
 	}
 	for _, m := range members {
 		if m.stays != "" {
