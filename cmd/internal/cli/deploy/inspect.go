@@ -124,7 +124,7 @@ func planInspections(stack *stackState, app *composefile.Application, bindings [
 			hasEnded := task.Status.State == swarm.TaskStateComplete || task.Status.State == swarm.TaskStateFailed
 			if hasEnded && len(service.HomeMounts) > 0 && replica.container != "" && stack.node(task.NodeID).Status.State != swarm.NodeStateDown {
 				inspection := inspectionOf(task.NodeID)
-				inspection.ended = append(inspection.endedJobs, replica)
+				inspection.ended = append(inspection.ended, replica)
 			}
 			if !api.TaskServes(task) {
 				continue
