@@ -157,7 +157,7 @@ func (tr *mountTranslator) tryTravel(source fileTree, v types.ServiceVolumeConfi
 	live := slices.Contains(tr.folder.live, source.root)
 	switch propagation := value(v.Bind).Propagation; {
 	case live && err == nil && info.Mode().IsRegular():
-		return "it is a file that a service can write: add :ro there if it should travel"
+		return "it is a file that a service can write: add :ro to that service's mount if it should travel"
 	case live:
 		return "a service can write there"
 	case propagation != "" && !strings.HasSuffix(propagation, "private"):

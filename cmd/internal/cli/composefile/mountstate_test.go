@@ -157,6 +157,21 @@ func TestLiveDirectoryAndItsServiceAreOnOneHost(t *testing.T) {
 	}
 }
 
+func TestNewHomeLacksALiveDirectory(t *testing.T) {
+	project := web("volumes: [./site:/www:ro]")
+	project["site/index.html"] = "text"
+	dir := project.write(t)
+	first := mustTranslate(t, dir, onServer(dir, ExistingData{}))
+
+	existing := &ExistingData{Services: first.Specs(), RelativeMounts: first.RelativeMounts}
+	_, err := translate(t, Options{Dir: dir}, Site{Home: "host2", Folder: dir, ExistingData: existing})
+	wantText(t, "from the old home", err, "./site is only on host1, and web would run on host2")
+
+	if _, err := translate(t, Options{Dir: dir}, Site{Home: "host2", Folder: dir, Here: true, ExistingData: existing}); err != nil {
+		t.Errorf("from the new home: %v", err)
+	}
+}
+
 func TestFrozenDirectoryOfReplicasIsNamed(t *testing.T) {
 	project := web("volumes: [./music:/music:ro], scale: 2")
 	project["music/song"] = "text"

@@ -6,6 +6,8 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 
+	"github.com/minictl/minictl/cmd/internal/api"
+
 	"github.com/minictl/minictl/cmd/internal/api/constraint"
 )
 
@@ -121,6 +123,7 @@ func (tr *mountTranslator) keepWithPath(local string) {
 	hasConstraints := len(value(s.Deploy).Placement.Constraints) > 0
 	if mustLeave := f.mustLeaveHome(s) || hasConstraints && f.isTiedElsewhere(s); !mustLeave {
 		tr.needs.readsHomePath = true
+		tr.checkPathFollowsHome(local)
 		return
 	}
 
@@ -129,5 +132,19 @@ func (tr *mountTranslator) keepWithPath(local string) {
 	if wasOnHome || len(filesIn(local)) > 0 {
 		tr.report.refuse("volumes", "%s is only on %s, and %s runs on other hosts: give the mount %s: copy, or %[4]s: host if they have it too",
 			f.written(local), tr.site.Home, s.Name, keyMount)
+	}
+}
+
+// checkPathFollowsHome refuses a new home for a service that reads a path of the old one, unless the files are deployed from there.
+func (tr *mountTranslator) checkPathFollowsHome(local string) {
+	f := tr.folder
+	existing := value(tr.site.ExistingData)
+	running, exists := existing.Running()[tr.spec.Name]
+	if !exists || tr.site.Here || f.stored[f.written(local)].State != api.MountHost {
+		return
+	}
+	if was := HostOf(value(running.TaskTemplate.Placement).Constraints); was != "" && was != tr.site.Home {
+		tr.report.refuse("volumes", "%s is only on %s, and %s would run on %s: deploy from a copy of the project on %[4]s, "+
+			"or give the mount %s: copy, or %[5]s: host if %[4]s has it too", f.written(local), was, tr.given.Name, tr.site.Home, keyMount)
 	}
 }
