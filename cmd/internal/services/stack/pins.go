@@ -117,9 +117,9 @@ func relocate(h *records.History, number int, service string, move api.Relocatio
 
 	isHomeInUse := slices.ContainsFunc(release.Services, func(s api.ReleaseService) bool { return planning.IsKeptOn(s.Spec, move.From) })
 	if release.Home == move.From && !isHomeInUse {
-		release.Home = move.To
+		release.Home, release.HomeIsChosen = move.To, false // the user has chosen another host
 		if release == h.LastDeployedSpec() {
-			h.Home = move.To
+			h.Home, h.HomeIsChosen = move.To, false
 		}
 		hasChanged = true
 	}
