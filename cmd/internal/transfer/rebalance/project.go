@@ -251,7 +251,28 @@ func (s *state) whyProjectStays(project string, members []*member) string {
 	case !slices.ContainsFunc(members, func(m *member) bool { return len(m.hosts) == 1 }):
 		return "all of its services are spread over several hosts"
 	}
+
+	// A stopped replica starts in the container that it has, unless its data has moved.
+	for _, service := range s.Services {
+		isLeftBehind := projecthost.ProjectOf(service) == project && len(s.Data.DataHosts(service.Spec.Name)) == 0 && s.isStopped(service)
+		if isLeftBehind {
+			return service.Spec.Name + " is stopped, and would start apart from the others"
+		}
+	}
 	return ""
+}
+
+// isStopped reports whether a user has stopped a service, or the containers of all its replicas.
+func (s *state) isStopped(service *object.Service) bool {
+	if service.Spec.Mode.Replicated == nil || len(s.tasksOf(service)) > 0 {
+		return false
+	}
+	for t := range s.Tasks {
+		if t.Service == service.ID && t.StoppedByUser() {
+			return true
+		}
+	}
+	return service.Stopped
 }
 
 // belongingOn returns the members that are on a project's host, or can come there.

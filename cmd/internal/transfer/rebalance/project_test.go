@@ -189,6 +189,10 @@ func TestRules(t *testing.T) {
 			f.view.Tasks["shop_web.1"].Status.Down = api.TaskFailsHealthCheck
 		}, "stays on host1: shop_web does not serve"},
 		"stopped": {func(f *fixture) { clear(f.view.Tasks) }, "stays on host1: nothing of it runs"},
+		"a stopped service": {func(f *fixture) {
+			f.view.Services["shop_web"].Stopped = true
+			delete(f.view.Tasks, "shop_web.1")
+		}, "stays on host1: shop_web is stopped"},
 		"a volume shared with another project": {func(f *fixture) {
 			f.run("backup_dump", "host1")
 			f.bind("backup_dump", "shop_data", "host1")
