@@ -62,3 +62,15 @@ func TestMembersOfAProject(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyASpreadProjectWaitsForItsOtherServices(t *testing.T) {
+	for spread, waits := range map[string]bool{"true": true, "": false} {
+		s := &object.Service{}
+		s.Spec.Labels = map[string]string{api.LabelStack: "shop", api.LabelSpread: spread}
+		s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Labels: map[string]string{api.LabelOwnNames: "true"}}
+		table := New(State{Services: []*object.Service{s}, Nodes: make([]object.Node, 2)})
+		if got := table.stackPause(s); (got > 0) != waits {
+			t.Errorf("spread %q: it waits for %s", spread, got)
+		}
+	}
+}
