@@ -140,7 +140,7 @@ func TestReplicaKeepsItsData(t *testing.T) {
 	t.Log("removing the volume ends the binding")
 	h1.MustMinictl("service", "rm", "db")
 	awaitPrinted(l, h1, "volume rm data", "data")
-	awaitPrinted(l, h1, "service volumes", `^REPLICA +VOLUME +NODE +STATUS\n$`)
+	awaitPrinted(l, h1, "service volumes", `^REPLICA +VOLUME +NODE +STATUS( +COPY)?\n$`)
 }
 
 // TestReplicasAvoidBrokenHosts has host2 lack a directory, and then any room on its disk.
