@@ -1,12 +1,18 @@
 package api
 
 import (
+	"slices"
+	"strings"
+
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 )
 
 // A read-only path of a project that is too large for a config is uploaded as an image, which its services mount. Each edit adds a
 // layer with the changed files. So the files reach any host, and are kept for rollbacks and in backups, as a built image is.
+
+// UploadTag follows the name of such an image.
+const UploadTag = ":upload"
 
 // Such an image has these two entries at its root.
 const (
@@ -37,4 +43,24 @@ func ImagesOf(spec *swarm.ContainerSpec) []string {
 		return nil
 	}
 	return append([]string{spec.Image}, MountedImages(spec)...)
+}
+
+// BuiltImages returns the images that deploys have built or uploaded for a release.
+func (r *ReleaseSpec) BuiltImages() (refs []string) {
+	for _, img := range r.Images {
+		if img.IsBuilt() {
+			refs = append(refs, img.Ref)
+		}
+	}
+
+	// Images has one entry for a tag, but after a deploy of only some services, the others still mount an earlier upload.
+	for _, service := range r.Services {
+		for _, ref := range MountedImages(service.Spec.TaskTemplate.ContainerSpec) {
+			tag, _, _ := strings.Cut(ref, "@")
+			if strings.HasSuffix(tag, UploadTag) && !slices.Contains(refs, ref) {
+				refs = append(refs, ref)
+			}
+		}
+	}
+	return refs
 }

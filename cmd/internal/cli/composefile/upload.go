@@ -36,7 +36,7 @@ func (tr *mountTranslator) upload(source fileTree, v types.ServiceVolumeConfig) 
 	hash := api.ShortHash(fmt.Sprint(written, source.mountPoints, reader))
 	name := notInImageNames.ReplaceAllString(strings.ToLower(tr.project.Name+"-"+api.Slug(written, 40)+"-"+hash), "-")
 
-	u := Upload{Tag: name + ":upload", Path: written, source: source}
+	u := Upload{Tag: name + api.UploadTag, Path: written, source: source}
 	u.adjust = func(uploaded map[string]*tar.Header) func(string, *tar.Header) {
 		if len(uploaded) == 0 { // the path may have outgrown its config
 			uploaded = tr.files.deployedAt(v.Target)

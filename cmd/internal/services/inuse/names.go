@@ -178,8 +178,8 @@ func loadOrigin(ctx context.Context, st store.Store, ref string, fresh bool) (im
 
 	var origin image.Origin
 	for _, release := range releases {
-		for _, img := range release.Images {
-			if img.IsBuilt() && strings.HasSuffix(img.Ref, digestSuffix) {
+		for _, built := range release.BuiltImages() {
+			if strings.HasSuffix(built, digestSuffix) {
 				origin.Built = true
 				origin.Released = true
 			}

@@ -8,6 +8,8 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/opencontainers/go-digest"
 
+	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cluster/store/memstore"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/image"
@@ -77,5 +79,17 @@ func TestReleaseNeedsTheUploadsThatItDoesNotList(t *testing.T) {
 	}
 	if tags := releaseTags(release); len(tags) != 1 || tags[0].Ref != ref {
 		t.Errorf("the release has the tags %v", tags)
+	}
+
+	st := memstore.New()
+	op, err := object.Pack(object.ReleaseKey("shop", 1), release)
+	if err == nil {
+		_, err = st.Txn(t.Context(), store.Txn{Then: []store.Op{op}})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if origin, err := loadOrigin(t.Context(), st, ref, false); err != nil || !origin.Built {
+		t.Errorf("the upload's origin is %+v: %v", origin, err)
 	}
 }

@@ -177,8 +177,9 @@ func (c *Copier) wanted(ctx context.Context) ([]*object.Service, error) {
 		if r.IsOld(stacks) {
 			continue // a host that is short of space deletes its images, and must not fetch them again
 		}
+		built := r.BuiltImages()
+		isBuilt := func(ref string) bool { return slices.Contains(built, ref) }
 		for _, v := range r.Services {
-			isBuilt := func(ref string) bool { return r.Image(ref) != nil && r.Image(ref).IsBuilt() }
 			if slices.ContainsFunc(api.ImagesOf(v.Spec.TaskTemplate.ContainerSpec), isBuilt) {
 				services = append(services, &object.Service{Spec: v.Spec, Options: object.ParseOptions(v.Spec.TaskTemplate)})
 			}

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster"
@@ -177,6 +178,26 @@ func TestKeptReleaseGetsACopy(t *testing.T) {
 			t.Errorf("the image is on %q", w.have)
 		}
 	})
+}
+
+func TestUploadThatAReleaseDoesNotListIsWanted(t *testing.T) {
+	spec := specOf("nginx")
+	spec.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeImage, Source: "www:upload@sha256:1"}}
+	release := &object.Release{Stack: "shop", Number: 1}
+	release.Services = []api.ReleaseService{{Spec: swarm.ServiceSpec{TaskTemplate: spec}}}
+
+	c := &Copier{Store: memstore.New()}
+	op, err := object.Pack(object.ReleaseKey("shop", 1), release)
+	if err == nil {
+		_, err = c.Store.Txn(t.Context(), store.Txn{Then: []store.Op{op}})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	if services, err := c.wanted(t.Context()); err != nil || len(services) != 1 {
+		t.Errorf("the images of %d services are wanted: %v", len(services), err)
+	}
 }
 
 // d and e have another processor, and so can neither give nor use what the others have.

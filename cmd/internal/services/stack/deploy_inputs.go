@@ -153,15 +153,12 @@ func (s *Stacks) checkImagesExist(ctx context.Context, state *planning.State, ta
 		inUse = append(inUse, api.ImagesOf(service.Spec.TaskTemplate.ContainerSpec)...)
 	}
 	for _, service := range target.ToApply.Services {
-		if img := target.Release.Image(service.Image()); img != nil && img.IsBuilt() {
-			needed = append(needed, img.Ref)
-		}
-		// A release lists one image for a tag, but after a deploy of only some services, they mount different uploads.
-		needed = append(needed, api.MountedImages(service.Spec.TaskTemplate.ContainerSpec)...)
+		needed = append(needed, api.ImagesOf(service.Spec.TaskTemplate.ContainerSpec)...)
 	}
 
+	built := target.Release.BuiltImages()
 	for _, ref := range needed {
-		if !slices.Contains(inUse, ref) && s.IsImageLost(ctx, ref) {
+		if slices.Contains(built, ref) && !slices.Contains(inUse, ref) && s.IsImageLost(ctx, ref) {
 			return apierror.Conflict("no host has the image %s of release %d any more, perhaps for lack of disk space: "+
 				"choose a later release from minictl stack history %s, or deploy that version's files again", api.ShortImage(ref), target.RollbackTo, state.Name)
 		}

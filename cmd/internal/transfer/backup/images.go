@@ -23,7 +23,7 @@ type collectedImages struct {
 	leftOut []string // the images that no host has, or that only a rollback needs
 }
 
-// collectImages finds the services' images, and the images that were built for the kept releases.
+// collectImages finds the services' images, and the images that were built or uploaded for the kept releases.
 // It asks no registry: one that gives an image today may refuse it on the day of a restore.
 func (b *Backups) collectImages(ctx context.Context, manifest *site.Manifest) collectedImages {
 	images := collectedImages{archive: b.cfg.Images.NewBundle()}
@@ -48,10 +48,8 @@ func (b *Backups) collectImages(ctx context.Context, manifest *site.Manifest) co
 		}
 	}
 	for _, release := range manifest.Releases() {
-		for _, img := range release.Images {
-			if img.IsBuilt() {
-				add(img.Ref, &images.leftOut)
-			}
+		for _, ref := range release.BuiltImages() {
+			add(ref, &images.leftOut)
 		}
 	}
 	return images
