@@ -8,6 +8,8 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/api"
 )
 
 // A deploy reads the files of secrets and configs before any service runs. Docker mounts them, so there a job can generate a password for
@@ -77,13 +79,19 @@ func (tr *mountTranslator) generatorOf(r fileReference, isEmpty bool) (_ writer,
 		case isEmpty: // a mount of the whole project is too little evidence for a refusal
 			isGenerated = isAwaited || mountsPart || tr.cureForMount(r) == ""
 		default:
-			isGenerated = isAwaited && mountsPart
+			isGenerated = isAwaited && mountsPart && !tr.folder.ignoresEditsOf(r.declared.File)
 		}
 		if isGenerated {
 			return w, true
 		}
 	}
 	return writer{}, false
+}
+
+// ignoresEditsOf reports whether a file is below a mount in the state api.MountData. That volume outlasts compose down, and keeps the
+// text that it was filled with.
+func (f *folder) ignoresEditsOf(file string) bool {
+	return slices.ContainsFunc(f.writers, func(w writer) bool { return within(file, w.path) && f.knownState(w.path) == api.MountData })
 }
 
 // waitsForJob reports whether the service starts only after another has completed, also through its dependencies.

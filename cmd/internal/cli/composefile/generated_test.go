@@ -61,6 +61,8 @@ func TestSecretStaysASecret(t *testing.T) {
 		isNew, isMounted bool
 	}{
 		"rotated since its volume was filled": {text: "second", keys: "secrets: [password], " + waits, init: data},
+		"rotated after compose down":          {text: "second", keys: "secrets: [password], " + waits, init: data, isNew: true},
+		"empty after compose down":            {keys: "secrets: [password], " + waits, init: data, isNew: true, isMounted: true},
 		"a config":                            {text: "second", keys: "configs: [password], " + waits, init: data},
 		"optional":                            {keys: "secrets: [password]", init: "volumes: [.:/app]"},
 		"optional, on every host":             {keys: "secrets: [password], deploy: {mode: global}", init: "volumes: [./secrets:/out]"},
