@@ -15,6 +15,9 @@ import (
 var pathHash = regexp.MustCompile(`[_-][0-9a-f]{6}$`)
 
 // StandsForPath reports whether a volume has a name that a deploy gives to one for a path of the project's folder.
+//
+// A manifest cannot tell: such a volume has none if it has started empty after a loss, or if an import has made it. Other names can match
+// too, as shop_facade does, so a match must never be a reason to remove a volume.
 func StandsForPath(project, volume string) bool {
 	return strings.HasPrefix(volume, project+"_") && pathHash.MatchString(volume)
 }

@@ -145,6 +145,8 @@ func (f *folder) staysLive(source fileTree, written string) bool {
 }
 
 // runningState returns how the running services have a read-only directory for which the stack has stored no state, or "".
+// Version 0.4.0 forgot the states of the services that a deploy left out. No migration can supply them: a config's name does not give back
+// its path, so it takes the compose file.
 func (f *folder) runningState(source string) api.MountState {
 	if _, isStored := f.stored[f.written(f.local(source))]; isStored {
 		return ""

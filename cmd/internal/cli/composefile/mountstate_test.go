@@ -87,6 +87,16 @@ func TestReadOnlyDirectoryIsLiveOnTheServer(t *testing.T) {
 	}
 }
 
+func TestRunningBindWithoutAStoredStateStaysLive(t *testing.T) {
+	project := web("volumes: [./music:/music:ro]")
+	project["music/song"] = "text"
+	dir := project.write(t)
+	site := onServer(dir, ExistingData{Services: mustTranslate(t, dir, onServer(dir, ExistingData{})).Specs()})
+
+	site.Here = false
+	wantText(t, "from a laptop", fmt.Sprint(mustTranslate(t, project.write(t), site).Mounts), "x-mount: host")
+}
+
 // onServer returns the site of a deploy from dir on the manager host1.
 func onServer(dir string, existing ExistingData) Site {
 	manager := &swarm.Node{Spec: swarm.NodeSpec{Role: swarm.NodeRoleManager}}
