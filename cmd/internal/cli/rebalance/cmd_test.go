@@ -7,7 +7,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/creack/pty"
+	"github.com/docker/cli/cli/config"
+
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/cli"
 	"github.com/minictl/minictl/cmd/internal/cli/clitest"
 )
 
@@ -91,8 +95,51 @@ func TestVolumesMoveOnlyWithConsent(t *testing.T) {
 	} {
 		d := daemon(t, moved, succeeded, shop, blog)
 		r := clitest.RunInput(t, d, "y\n", append([]string{"cluster", "rebalance"}, strings.Fields(flags)...)...)
-		if r.Code != 0 || changes(d) != want.changes || !strings.HasSuffix(r.Out, want.text) {
+		if r.Code != 0 || changes(d) != want.changes || !strings.HasSuffix(r.Out, want.text) || strings.Contains(r.Out, "[y/N]") {
 			t.Errorf("%q: got %+v after %q, want %+v", flags, r, changes(d), want)
+		}
+	}
+}
+
+// runAtTerminal runs the command for a user who types an answer.
+func runAtTerminal(t *testing.T, d *clitest.Daemon, typed string) (out string, code int) {
+	t.Helper()
+	keyboard, tty, err := pty.Open()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer keyboard.Close()
+	defer tty.Close()
+	if _, err := keyboard.WriteString(typed); err != nil {
+		t.Fatal(err)
+	}
+
+	config.SetDir(t.TempDir())
+	var output strings.Builder
+	code = cli.Main(t.Context(), []string{"--host", d.Host, "cluster", "rebalance"}, cli.Streams{In: tty, Out: &output, Err: tty})
+	return output.String(), code
+}
+
+func TestAsksAtATerminalBeforeMovingVolumes(t *testing.T) {
+	const endOfInput = "\x04"
+	for name, c := range map[string]struct {
+		moves   []api.ProjectMove
+		typed   string
+		asks    bool
+		code    int
+		changes string
+	}{
+		"yes":        {[]api.ProjectMove{shop, blog}, "y\n", true, 0, "volumes shop>host2 blog>host3"},
+		"no":         {[]api.ProjectMove{shop, blog}, "n\n", true, 1, ""},
+		"only Enter": {[]api.ProjectMove{shop, blog}, "\n", true, 1, ""},
+		"Ctrl-D":     {[]api.ProjectMove{shop, blog}, endOfInput, true, 1, ""},
+		"no volumes": {[]api.ProjectMove{blog}, "n\n", false, 0, "blog>host3"},
+	} {
+		d := daemon(t, moved, succeeded, c.moves...)
+		out, code := runAtTerminal(t, d, c.typed)
+		plan, _, hasAsked := strings.Cut(out, "[y/N]")
+		if hasAsked != c.asks || code != c.code || changes(d) != c.changes || c.asks && !strings.Contains(plan, "the volume shop_data") {
+			t.Errorf("%s: exit code %d after %q:\n%s", name, code, changes(d), out)
 		}
 	}
 }
