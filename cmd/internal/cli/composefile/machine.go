@@ -72,10 +72,13 @@ func (s *service) looksFor(o *service) bool {
 }
 
 // suitsAnyHost reports whether every host has what a group needs. Unless one of the group is on the host's network, the gateway's
-// address stands for a program that the user has installed on Home.
+// address stands for a program that the user has installed on Home. A proxy looks for other stacks' containers, which their labels keep
+// on their homes.
 func suitsAnyHost(group []*service) bool {
 	hasListener := slices.ContainsFunc(group, func(s *service) bool { return onHostNetwork(&s.spec) })
-	return !slices.ContainsFunc(group, func(s *service) bool { return s.needs.isParticular || s.needs.usesGateway && !hasListener })
+	return !slices.ContainsFunc(group, func(s *service) bool {
+		return s.needs.isParticular || s.needs.usesGateway && !hasListener || s.isProxy()
+	})
 }
 
 // needsHome reports whether a group expects something that is not its own on its host: the project's folder, files that it only

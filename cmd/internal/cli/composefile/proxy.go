@@ -2,6 +2,7 @@ package composefile
 
 import (
 	"maps"
+	"slices"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
@@ -35,6 +36,15 @@ func proxyOf(given *types.ServiceConfig) string {
 		return nginxProxy
 	}
 	return ""
+}
+
+// isProxy reports whether the service is one of those proxies, and not another user of the socket, such as a scheduler. Only its name
+// or its image can tell.
+func (s *service) isProxy() bool {
+	programs := []string{"traefik", "caddy", "nginx-proxy", "docker-gen"} // the last is nginx-proxy's reader of the socket
+	return s.needs.usesSocket && slices.ContainsFunc(programs, func(program string) bool {
+		return strings.Contains(s.Name, program) || strings.Contains(s.Image, program)
+	})
 }
 
 // needProxysHost keeps the service where its proxy can see it.

@@ -32,3 +32,23 @@ func TestOneHostIsAvoidable(t *testing.T) {
 	wantText(t, "notes", mustTranslate(t, web("labels: [traefik.enable=true], scale: 2").write(t), afar).Notes,
 		"web runs on host1", "x-routes", "--providers.swarm")
 }
+
+// The project runs on host2. Other stacks' services with a proxy's labels are kept on host1, the home.
+func TestAddedProxyGoesWhereANewProjectsWould(t *testing.T) {
+	const socket = ", volumes: [/var/run/docker.sock:/var/run/docker.sock:ro]}"
+	for service, want := range map[string]string{
+		"front: {image: 'traefik:v3'" + socket:                    "host1",
+		"front: {image: lucaslorentz/caddy-docker-proxy" + socket: "host1",
+		"front: {image: nginxproxy/nginx-proxy" + socket:          "host1",
+		"traefik: {image: own" + socket:                           "host1",
+		"cron: {image: mcuadros/ofelia" + socket:                  "host2",
+		"front: {image: caddy, network_mode: host}":               "host2",
+	} {
+		had := &ExistingData{VolumeBindings: []VolumeBinding{{Service: "shop_db", Volume: "shop_db", Host: "host2"}}}
+		dir := files{"compose.yaml": "services: {" + service + "}"}.write(t)
+		app := mustTranslate(t, dir, Site{Home: "host1", Host: "host2", ExistingData: had})
+		if got := HostOf(app.Services[0].Spec.TaskTemplate.Placement.Constraints); got != want {
+			t.Errorf("%s: got %s, want %s", service, got, want)
+		}
+	}
+}
