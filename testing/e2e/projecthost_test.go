@@ -75,4 +75,15 @@ services:
 
 	t.Log("--home does not take a project from its data")
 	wantMatch(t, "the plan", shop.run(h2, 0, "V=2 "+deploy+" --home host1"), `it stays with its data on host2`)
+
+	t.Log("--home moves a project without data, and the plan says where to")
+	blog := newAppFolder(t, "blog")
+	blog.write("compose.yaml", quickServer+"services: {app: *server}")
+	blog.run(h1, 0, "minictl deploy --home host1")
+	wantMatch(t, "the plan", blog.run(h1, 0, "minictl deploy --home host2"), `run +on host2\n`)
+	wantHosts("after the move", "blog", "app.1=host2")
+
+	t.Log("a service that fits on no host is refused")
+	blog.write("compose.yaml", "services: {app: {image: busybox, deploy: {resources: {reservations: {memory: 9999g}}}}}")
+	wantMatch(t, "the dry run", blog.run(h1, 1, "minictl deploy --dry-run"), `no host can run service blog_app: it reserves`)
 }

@@ -101,6 +101,8 @@ type StackPlan struct {
 	Empty []string   `json:",omitempty"` // the volumes that will start empty
 	Notes []string   `json:",omitempty"`
 	Ports []OpenPort `json:",omitempty"`
+	// Host is the project's, if the release first starts the project or moves services there. Only a dry run on several hosts sets it.
+	Host string `json:",omitempty"`
 	// EditedVolumes stand for relative mounts, and are to get other files.
 	EditedVolumes []string `json:",omitempty"`
 	// CopyFirst has the volumes that are copied before the first step, because the release may change their data.

@@ -93,6 +93,67 @@ func TestPlanSaysThatAProjectIsSplit(t *testing.T) {
 	})
 }
 
+func TestPlanNamesTheHostThatAProjectGoesTo(t *testing.T) {
+	t.Parallel()
+	simulateApplication(t, func(t *testing.T, a *application) {
+		nodes, err := a.manager().nodes(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		request := func(home string) api.StackDeploy {
+			release := &api.ReleaseSpec{
+				StackSite: api.StackSite{Home: home, HomeIsChosen: true, FirstHost: nodes[0].Name()},
+				Services:  []api.ReleaseService{{Spec: projectService("app", "web")}},
+			}
+			return api.StackDeploy{Spec: release, Recreate: []string{"app_web"}}
+		}
+		wantHost := func(home, want string) {
+			t.Helper()
+			req := request(home)
+			req.DryRun = true
+			if plan, err := a.manager().stacks.StackDeploy(t.Context(), "app", req); err != nil || plan.Host != want {
+				t.Errorf("with the home %s, the plan is %+v, want the host %q: %v", home, plan, want, err)
+			}
+		}
+
+		wantHost(nodes[0].Name(), nodes[0].Name())
+		a.mu.Lock()
+		a.migrated["1"] = true // this project needs no migration
+		a.mu.Unlock()
+		a.submit(request(nodes[0].Name()))
+		a.until("the first release", func() bool { return a.stack().Current() != nil })
+		wantHost(nodes[0].Name(), "")
+		wantHost(nodes[1].Name(), nodes[1].Name())
+	})
+}
+
+func TestPlanSaysThatAServiceFindsNoHost(t *testing.T) {
+	t.Parallel()
+	simulateApplication(t, func(t *testing.T, a *application) {
+		dryRun := func(spec swarm.ServiceSpec) api.StackPlan {
+			release := &api.ReleaseSpec{Services: []api.ReleaseService{{Spec: spec}}}
+			plan, err := a.manager().stacks.StackDeploy(t.Context(), "app", api.StackDeploy{Spec: release, DryRun: true})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return plan
+		}
+
+		huge := projectService("app", "web")
+		huge.TaskTemplate.Resources = &swarm.ResourceRequirements{Reservations: &swarm.Resources{MemoryBytes: 1 << 50}}
+		if plan := dryRun(huge); plan.Host != "" || !strings.Contains(fmt.Sprint(plan.Refusals), "no host can run service app_web") {
+			t.Errorf("with a reservation that no host has, the plan is %+v", plan)
+		}
+
+		many := projectService("app", "web")
+		many.Mode.Replicated.Replicas = new(uint64(9))
+		many.TaskTemplate.Placement = &swarm.Placement{MaxReplicas: 1}
+		if plan := dryRun(many); !strings.Contains(fmt.Sprint(plan.Notes), "a replica of app_web would wait") {
+			t.Errorf("with more replicas than hosts, the plan is %+v", plan)
+		}
+	})
+}
+
 func TestUnchangedDeployRecordsWhichPinsMayMove(t *testing.T) {
 	t.Parallel()
 	simulateApplication(t, func(t *testing.T, a *application) {

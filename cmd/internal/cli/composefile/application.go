@@ -31,8 +31,6 @@ type Application struct {
 
 	// NeedsHome is set if a service needs something of the Site's Home, such as a path, a device or its network.
 	NeedsHome bool
-	// IsSpread is set if the files ask that the services do not stay together.
-	IsSpread bool
 	// AssumesHost is set if Home has stood in for the Site's Host in a constraint or a volume, because Host was empty.
 	AssumesHost bool
 	// WritesHostPaths is set if a service writes to a path of the Site's Home. Unlike a volume, the cluster knows nothing of that data.

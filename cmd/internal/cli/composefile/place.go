@@ -109,17 +109,18 @@ func (t *translation) place(all []*service) {
 const keySpread = "x-spread"
 
 func (t *translation) spread(all []*service) {
+	var isSpread bool
 	switch given := t.model.Extensions[keySpread]; given.(type) {
 	case nil, map[string]any, []any: // the user's own block of that name
 	default:
 		var err error
-		if t.app.IsSpread, err = strconv.ParseBool(fmt.Sprint(given)); err != nil {
+		if isSpread, err = strconv.ParseBool(fmt.Sprint(given)); err != nil {
 			t.problems.refuse([]string{keySpread}, "want true or false, not %v", given)
 		}
 	}
 
 	for _, s := range all {
-		if t.app.IsSpread && s.spec.Labels[api.LabelSpread] == "" {
+		if isSpread && s.spec.Labels[api.LabelSpread] == "" {
 			s.spec.Labels[api.LabelSpread] = "true"
 		}
 	}

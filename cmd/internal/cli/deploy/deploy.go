@@ -68,7 +68,6 @@ type deployer struct {
 	volumeBindings []composefile.VolumeBinding            // the records that tie the stack's replicas to hosts' volumes
 	remains        map[string]api.Remains                 // containers and volumes left by docker compose, by host name
 	mounts         []composefile.Mount                    // to be shown in the plan
-	firstHost      string                                 // likewise
 
 	target      Target
 	shownTarget string
@@ -294,9 +293,6 @@ func (a *deployAttempt) execute(ctx context.Context, plan api.StackPlan, images 
 		a.console.Warn(renameConflicts(a.stack, a.app, a.orphans))
 	}
 	a.mounts = slices.DeleteFunc(a.app.Mounts, func(m composefile.Mount) bool { return !m.IsNew && !a.dryRun })
-	if a.stack.Current() == nil && len(a.stack.nodes) > 1 && !a.app.IsSpread {
-		a.firstHost = a.site.Host
-	}
 	plan.Notes = slices.Concat(plan.Notes, xcopies.NotesOnEmpty(a.stack.copies.all, plan.Empty, time.Now()), a.project.VariableNotes())
 	notes := a.selectNotes(plan)
 	if !a.hidePlan {

@@ -29,8 +29,8 @@ func (d *deployer) showPlan(stackName string, plan api.StackPlan, skipped []stri
 		fmt.Fprintf(out, "Plan for %s:\n", stackName)
 		d.showSteps(plan, skipped, resources)
 	}
-	if d.firstHost != "" {
-		fmt.Fprintf(out, "  %-8s on %s\n", "run", d.firstHost)
+	if plan.Host != "" {
+		fmt.Fprintf(out, "  %-8s on %s\n", "run", plan.Host)
 	}
 	for _, m := range d.mounts {
 		fmt.Fprintf(out, "  %-8s %s\n", "mount", m)

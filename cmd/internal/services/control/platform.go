@@ -117,7 +117,7 @@ func asSent(s *object.Service) swarm.ServiceSpec {
 	return spec
 }
 
-// Reach is where a service can run, given its image or its devices, if not on all hosts that its constraints allow.
+// Reach is where a service can run, given its image, its devices or its reservations, if not on all hosts that its constraints allow.
 type Reach struct {
 	Note    string
 	Refusal string // if that is nowhere, and the request is what makes it so

@@ -6,9 +6,13 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/projecthost"
+	"github.com/minictl/minictl/cmd/internal/services/schedule"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
 
@@ -57,8 +61,17 @@ type Layout struct {
 	Host     string
 	Together []string // the services with a replica on Host
 	Apart    []ServiceApart
+	Waiting  []WaitingService
 	// Changes is set if some replica goes to a host on which its service had none.
 	Changes bool
+	// Moves is set if a service comes to Host that has run only on other hosts.
+	Moves bool
+}
+
+// WaitingService is a service with a replica that no host would take.
+type WaitingService struct {
+	Service string
+	Why     string
 }
 
 // ServiceApart is a service without a replica on its project's host, other than a member of a replicated database.
@@ -69,7 +82,7 @@ type ServiceApart struct {
 }
 
 // ForecastLayout says where a project would run once the leader has acted on state, which has the services as a deploy would write them.
-// It needs neither State.Since nor State.NewID. Jobs, and services that would wait, are left out.
+// It needs neither State.Since nor State.NewID. Jobs, and replicas on hosts that are down, are left out.
 func ForecastLayout(state State, project string) Layout {
 	ids := 0
 	state.NewID = func() string {
@@ -83,19 +96,28 @@ func ForecastLayout(state State, project string) Layout {
 
 	host, _ := p.placer.projects().HostOf(project)
 	layout := Layout{Host: host.Name()}
+	tasks := afterHandover(p.draft.sorted())
 	for _, s := range p.draft.services {
-		nodes := nodesAfterHandover(p.draft.unended[s.Spec.Name])
-		if projecthost.ProjectOf(s) != project || isJob(s) || len(nodes) == 0 {
+		if s.Spec.Labels[api.LabelStack] != project || isJob(s) {
+			continue
+		}
+		if why := whyWaits(s, state.Nodes, tasks); why != "" {
+			layout.Waiting = append(layout.Waiting, WaitingService{Service: s.Spec.Name, Why: why})
+		}
+
+		nodes := xslices.Filter(nodesOf(s, tasks), func(id string) bool { return p.draft.nodes[id].Status.State != swarm.NodeStateDown })
+		if projecthost.ProjectOf(s) != project || len(nodes) == 0 {
 			continue
 		}
 
+		formerNodes := nodesOf(s, state.Tasks)
 		apart := ServiceApart{Service: s.Spec.Name}
 		for _, node := range nodes {
-			wasThere := slices.ContainsFunc(state.Tasks, func(t *object.Task) bool { return t.Service == s.ID && t.Node == node && live(t) })
-			layout.Changes = layout.Changes || !wasThere
+			layout.Changes = layout.Changes || !slices.Contains(formerNodes, node)
 			apart.Hosts = append(apart.Hosts, p.draft.nodes[node].Name())
 		}
 		if slices.Contains(nodes, host.ID) {
+			layout.Moves = layout.Moves || len(formerNodes) > 0 && !slices.Contains(formerNodes, host.ID)
 			layout.Together = append(layout.Together, s.Spec.Name)
 			continue
 		}
@@ -109,15 +131,40 @@ func ForecastLayout(state State, project string) Layout {
 	return layout
 }
 
-// nodesAfterHandover returns the nodes of those of a service's tasks that are meant to run, and that no other is about to replace.
-func nodesAfterHandover(tasks []*object.Task) (nodes []string) {
+// afterHandover returns the tasks that are meant to run, and that no other is about to replace.
+func afterHandover(tasks []*object.Task) []*object.Task {
 	tasks = xslices.Filter(tasks, live)
+	isReplaced := map[string]bool{}
 	for _, t := range tasks {
-		if !slices.ContainsFunc(tasks, func(other *object.Task) bool { return other.Replaces == t.ID }) {
+		if t.Node != "" {
+			isReplaced[t.Replaces] = true
+		}
+	}
+	return xslices.Filter(tasks, func(t *object.Task) bool { return !isReplaced[t.ID] })
+}
+
+// nodesOf returns the nodes of those of a service's tasks that are meant to run.
+func nodesOf(s *object.Service, tasks []*object.Task) (nodes []string) {
+	for _, t := range tasks {
+		if t.Service == s.ID && t.Node != "" && live(t) {
 			nodes = append(nodes, t.Node)
 		}
 	}
 	return xslices.SortedUnique(nodes)
+}
+
+// whyWaits says why no host takes a task of a service, or returns "". tasks are those after the handover, so a task that needs only the
+// room or the port of one that is about to stop does not count.
+func whyWaits(s *object.Service, nodes []object.Node, tasks []*object.Task) string {
+	for _, t := range tasks {
+		if t.Service != s.ID || t.Node != "" || t.WaitsFor != object.WaitHost {
+			continue
+		}
+		if node, _ := schedule.New(nodes, tasks).Place(t, schedule.Limits{}); node == "" {
+			return t.Waiting
+		}
+	}
+	return ""
 }
 
 // whyApart says why a service has no replica on its project's host. givenData has the bindings from before the plan.

@@ -200,7 +200,7 @@ func TestForecastLayout(t *testing.T) {
 	w.create("web", 3, ofShop)
 
 	want := "{host2 [db web] [{search [host1] it does not fit on host2} " +
-		"{gpu [host3] its constraints, its image or its devices rule out host2}] %t}"
+		"{gpu [host3] its constraints, its image or its devices rule out host2}] [] %t false}"
 	if got := fmt.Sprint(ForecastLayout(w.state(), "shop")); got != fmt.Sprintf(want, true) {
 		t.Errorf("before the deploy: %s", got)
 	}
@@ -210,6 +210,38 @@ func TestForecastLayout(t *testing.T) {
 	want = strings.Replace(want, "it does not fit on host2", "its data is there", 1)
 	if got := fmt.Sprint(ForecastLayout(w.state(), "shop")); got != fmt.Sprintf(want, false) {
 		t.Errorf("after the deploy: %s", got)
+	}
+}
+
+func TestForecastNamesNoHostThatIsDown(t *testing.T) {
+	w := newShop(t)
+	w.create("db", 1, ofShop, volumes("data"))
+	w.finishFirstDeploy()
+	w.down(2)
+	w.create("web", 1, ofShop)
+
+	for _, wait := range []time.Duration{0, 2 * time.Minute} {
+		w.run(wait)
+		if got := ForecastLayout(w.state(), "shop"); got.Host != "host1" || len(got.Apart) > 0 {
+			t.Errorf("after %s: %+v", wait, got)
+		}
+	}
+}
+
+func TestForecastSaysWhichServicesWait(t *testing.T) {
+	w := newShop(t)
+	w.create("old", 3, ofShop, reservingMemory(5*gibibyte))
+	w.finishFirstDeploy()
+	w.create("new", 1, ofShop, reservingMemory(5*gibibyte))
+
+	state := w.state()
+	const want = "[{new no suitable node (insufficient resources on 3 nodes)}]"
+	if got := fmt.Sprint(ForecastLayout(state, "shop").Waiting); got != want {
+		t.Errorf("beside the old service: %s", got)
+	}
+	state.Services = slices.DeleteFunc(state.Services, func(s *object.Service) bool { return s.Spec.Name == "old" })
+	if got := ForecastLayout(state, "shop").Waiting; got != nil {
+		t.Errorf("in place of the old service: %v", got)
 	}
 }
 

@@ -42,6 +42,11 @@ func reserved(t *object.Task) capacity {
 // ReservedMemory returns the bytes of memory that a task reserves.
 func ReservedMemory(t *object.Task) int64 { return reserved(t).memory }
 
+// Covers reports whether a host with the given resources, and no tasks, has room for a reservation.
+func Covers(resources, reservation swarm.Resources) bool {
+	return capacityOf(&resources).holds(capacityOf(&reservation))
+}
+
 func (r capacity) empty() bool { return r.cpus == 0 && r.memory == 0 && len(r.generic) == 0 }
 
 // holds reports whether r covers want. Resources that want does not use may be overcommitted.

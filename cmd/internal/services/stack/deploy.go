@@ -288,11 +288,12 @@ func (s *Stacks) checkDeployment(ctx context.Context, d *planning.Deployment) (a
 		refusals = append(refusals, planning.DanglingReferences(d.State, d.Target.ToApply)...)
 	}
 
-	data, err := s.checkPlatformsAndData(ctx, d)
+	steps := slices.Clone(d.Steps)
+	data, err := s.checkHostsAndData(ctx, d, steps)
 	if err != nil {
 		return api.StackPlan{}, err
 	}
-	return api.StackPlan{
+	plan := api.StackPlan{
 		Lifetime:      d.Lifetime,
 		RollbackTo:    d.Target.RollbackTo,
 		Steps:         d.Steps.ToAPI(),
@@ -303,11 +304,20 @@ func (s *Stacks) checkDeployment(ctx context.Context, d *planning.Deployment) (a
 		Schedules:     d.ScheduleChanges,
 		Notes:         slices.Concat(d.Target.Notes, data.Notes),
 		Refusals:      append(xslices.SortedUnique(refusals), data.Refusals...),
-	}, nil
+	}
+	if !d.Req.DryRun || len(plan.Refusals) > 0 { // a client shows only the plan of a dry run that passes
+		return plan, nil
+	}
+
+	host, notes, err := s.forecastHosts(ctx, d, steps)
+	plan.Host = host
+	plan.Notes = append(plan.Notes, notes...)
+	return plan, err
 }
 
-// checkPlatformsAndData checks that some host has each service's architecture and devices, and that no service loses its data.
-func (s *Stacks) checkPlatformsAndData(ctx context.Context, d *planning.Deployment) (checks.DataCheckResult, error) {
+// checkHostsAndData checks that some host can run each service, and that no service loses its data. steps is a copy of the
+// deployment's, and gets the images' platforms.
+func (s *Stacks) checkHostsAndData(ctx context.Context, d *planning.Deployment, steps planning.Plan) (checks.DataCheckResult, error) {
 	inventory, err := s.loadDataInventory(ctx, d.State, d.History)
 	if err != nil {
 		return checks.DataCheckResult{}, err
@@ -315,7 +325,6 @@ func (s *Stacks) checkPlatformsAndData(ctx context.Context, d *planning.Deployme
 
 	// The platforms come first: they limit the hosts on which a service can run, and so the data that it can reach.
 	var notes, refusals []string
-	steps := slices.Clone(d.Steps)
 	for i, st := range steps {
 		if st.Action == api.ActionRemove {
 			continue
@@ -325,7 +334,8 @@ func (s *Stacks) checkPlatformsAndData(ctx context.Context, d *planning.Deployme
 		was := storage.ServiceNamed(inventory.Services, st.Spec.Name)
 		platforms := s.Services.Pinner().PredictPlatforms(ctx, &steps[i].Spec, was, d.State.Nodes)
 		devices := control.PredictDevices(&steps[i].Spec, was, d.State.Nodes)
-		for _, reach := range []control.Reach{platforms, devices} {
+		hosts := control.PredictHosts(&steps[i].Spec, was, d.State.Nodes)
+		for _, reach := range []control.Reach{platforms, devices, hosts} {
 			if reach.Refusal != "" {
 				refusals = append(refusals, reach.Refusal)
 			} else if reach.Note != "" {
@@ -344,13 +354,7 @@ func (s *Stacks) checkPlatformsAndData(ctx context.Context, d *planning.Deployme
 	inventory.MovedVolumes = s.findMovedVolumes(ctx, inventory, steps, d.Req)
 	result := checks.CheckData(d.State.Name, inventory, d.Target.Release.StackSite, steps, d.Req.StackData)
 	result.Notes = append(notes, result.Notes...)
-	if !d.Req.DryRun { // a client shows only the plan of its dry run
-		return result, nil
-	}
-
-	split, err := s.forecastSplit(ctx, d, steps)
-	result.Notes = append(result.Notes, split...)
-	return result, err
+	return result, nil
 }
 
 // startRollout adds the deployment's release, rollout and plan to d.History, in memory. The leader begins its work once

@@ -129,15 +129,15 @@ func (s *Stacks) loadOrchestratorState(ctx context.Context) (orchestrate.State, 
 	}, nil
 }
 
-// forecastSplit returns a note for each service that a deployment would leave apart from the rest of its project. It says nothing if no
-// replica changes its host. steps are the deployment's, with their images' platforms.
-func (s *Stacks) forecastSplit(ctx context.Context, d *planning.Deployment, steps planning.Plan) ([]string, error) {
-	if len(d.State.Nodes) < 2 || !steps.HasChanges() {
-		return nil, nil
+// forecastHosts returns api.StackPlan.Host for a deployment, and a note for each service that would wait for a host, or run apart from
+// the rest of its project. steps are the deployment's, with their images' platforms.
+func (s *Stacks) forecastHosts(ctx context.Context, d *planning.Deployment, steps planning.Plan) (host string, notes []string, err error) {
+	if !steps.HasChanges() {
+		return "", nil, nil
 	}
 	state, err := s.loadOrchestratorState(ctx)
 	if err != nil {
-		return nil, err
+		return "", nil, err
 	}
 
 	record := d.History.Stack.Stack
@@ -152,13 +152,21 @@ func (s *Stacks) forecastSplit(ctx context.Context, d *planning.Deployment, step
 	state.Services = steps.ForecastServices(state.Services, state.Now)
 
 	layout := orchestrate.ForecastLayout(state, record.Name)
-	if !layout.Changes || len(layout.Together) == 0 {
-		return nil, nil
+	for _, waiting := range layout.Waiting {
+		if step := steps.Step(waiting.Service); step != nil && !step.IsUnchanged() && !step.DefersStart {
+			notes = append(notes, fmt.Sprintf("a replica of %s would wait, and so fail the deploy: %s", waiting.Service, waiting.Why))
+		}
 	}
-	var notes []string
+	if len(state.Nodes) < 2 || !layout.Changes || len(layout.Together) == 0 {
+		return "", notes, nil
+	}
+
 	for _, apart := range layout.Apart {
 		notes = append(notes, fmt.Sprintf("%s is split: %s runs on %s, apart from %s on %s, because %s",
 			record.Name, apart.Service, strings.Join(apart.Hosts, ", "), strings.Join(layout.Together, ", "), layout.Host, apart.Why))
 	}
-	return notes, nil
+	if isFirstDeploy := d.History.Current() == nil; isFirstDeploy || layout.Moves {
+		host = layout.Host
+	}
+	return host, notes, nil
 }
