@@ -131,6 +131,9 @@ func TestNodeReboot(t *testing.T) {
 	r := newRebootLab(t, 2)
 	manager, worker := r.hosts[0], r.hosts[1]
 	manager.MustMinictl("cluster", "init", "--advertise-addr", "eth0")
+	blog := newAppFolder(t, "blog") // without data, so only the command can bring it back to the manager
+	blog.write("compose.yaml", "services: {app: {image: shop, restart: always, deploy: {update_config: {monitor: 1ms}}}}")
+	blog.run(manager, 0, "minictl deploy")
 	joinServingWorker(t, manager, worker)
 	r.create(manager, "web", "--replicas 2 --route http://web.test:8000")
 	r.create(manager, "each", "--mode global --restart-delay 1s --route http://each.test:8000")
@@ -164,6 +167,7 @@ func TestNodeReboot(t *testing.T) {
 	if len(serviceContainers(manager, "web")) != 1 {
 		t.Error("web was not spread again")
 	}
+	wantMatch(t, "blog's host", manager.MustMinictl("stack", "ps", "blog", "-f", "desired-state=running", "--format", "{{.Node}}"), `^host1\n?$`)
 }
 
 // TestNodeRebootStops meets a disabled daemon, a refusal by systemd, Ctrl-C, a second run, a host that stays up and one that stays down.

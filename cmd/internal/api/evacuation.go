@@ -34,6 +34,8 @@ type HostedService struct {
 	Movable   int // on the host, and an evacuation would move them
 	Staying   int // on the host, and would stop with it
 	Elsewhere int // on other hosts
+	// Project is set if a replica is movable, and the host is that of the service's compose project.
+	Project string `json:",omitempty"`
 
 	HasData   bool // a staying replica writes to a volume or to a path of the host
 	NoRestart bool // the restart policy does not start a staying replica again

@@ -77,12 +77,13 @@ func (r *rebalancing) moveProject(ctx context.Context, move api.ProjectMove) err
 		}
 		xcopies.WarnOfRisks(ctx, r.cluster, r.console.Err, part.Volumes)
 	}
-	return r.moveServices(ctx, move)
+	return MoveServices(ctx, r.console, r.cluster, move, repeatAdvice)
 }
 
-// moveServices has the leader move the services that have not followed the volumes, and waits until all are ready on the new host.
-func (r *rebalancing) moveServices(ctx context.Context, move api.ProjectMove) error {
-	dependsOn, err := r.cluster.StackDependencies(ctx, move.Project)
+// MoveServices has the leader move those of a move's services that are not on the new host, and waits until all are ready there. It moves
+// no volumes. advice says what to do after an interruption.
+func MoveServices(ctx context.Context, c *console.Console, cluster *clusterapi.Client, move api.ProjectMove, advice string) error {
+	dependsOn, err := cluster.StackDependencies(ctx, move.Project)
 	if err != nil {
 		return err
 	}
@@ -94,8 +95,8 @@ func (r *rebalancing) moveServices(ctx context.Context, move api.ProjectMove) er
 
 	request := api.StackOperation{Stack: move.Project, Verb: api.VerbMove, Host: move.To, Services: move.Services, DependsOn: dependsOn}
 	var response api.OperationResponse
-	_, err = console.AwaitTurn(ctx, r.console.Err, func() (waitsFor string, err error) {
-		if response, err = r.cluster.StackOperate(ctx, request); response.Rollout != nil {
+	_, err = console.AwaitTurn(ctx, c.Err, func() (waitsFor string, err error) {
+		if response, err = cluster.StackOperate(ctx, request); response.Rollout != nil {
 			return "", err
 		}
 		return response.WaitsFor + " to end", err
@@ -105,15 +106,15 @@ func (r *rebalancing) moveServices(ctx context.Context, move api.ProjectMove) er
 	}
 
 	read := func(ctx context.Context) (api.StackRollout, error) {
-		return r.cluster.Operation(ctx, response.Rollout.ID)
+		return cluster.Operation(ctx, response.Rollout.ID)
 	}
-	return console.Follow(ctx, r.console, pollInterval, repeatAdvice, read, func(rollout api.StackRollout) (isDone bool, err error) {
+	return console.Follow(ctx, c, pollInterval, advice, read, func(rollout api.StackRollout) (isDone bool, err error) {
 		if !rollout.State.Ended() || rollout.State == api.ReleaseDeployed {
 			return rollout.State.Ended(), nil
 		}
 		for _, entry := range rollout.Services {
 			if f := entry.Failure; f != nil {
-				fmt.Fprint(r.console.Err, failure.Log(f.Log))
+				fmt.Fprint(c.Err, failure.Log(f.Log))
 			}
 		}
 		return true, errors.New(rollout.Error)

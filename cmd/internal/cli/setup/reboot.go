@@ -5,12 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/cmd/internal/cli/rebalance"
 	"github.com/minictl/minictl/cmd/internal/cli/setup/plan"
 )
 
@@ -27,6 +29,8 @@ type reboot struct {
 	withdrawn string        // the ID of the host that this run has taken out of DNS, if any
 	remaining []plan.Reboot // the hosts that have not been told to reboot
 	moved     []string      // the services whose replicas have moved
+	// returns take the projects whose services have moved back to the hosts that they had at first.
+	returns []api.ProjectMove
 }
 
 func (r *reboot) run(ctx context.Context, names []string) error {
@@ -232,11 +236,26 @@ func (r *reboot) evacuate(ctx context.Context, planned plan.Reboot) (plan.Reboot
 	r.moved = append(r.moved, movable...)
 	slices.Sort(r.moved)
 	r.moved = slices.Compact(r.moved)
+	r.planReturns(target)
 
 	if err := r.awaitMoves(ctx, planned.Node.ID); err != nil && !r.force {
 		return target, err
 	}
 	return r.awaitIdle(ctx, planned.Member)
+}
+
+// planReturns records the projects that are leaving a host, except for those that an earlier reboot has sent there.
+func (r *reboot) planReturns(target plan.Reboot) {
+	leaving := map[string][]string{} // services, by project
+	for _, s := range target.Services {
+		hasLeftBefore := slices.ContainsFunc(r.returns, func(move api.ProjectMove) bool { return move.Project == s.Project })
+		if s.Project != "" && !hasLeftBefore {
+			leaving[s.Project] = append(leaving[s.Project], s.Name)
+		}
+	}
+	for _, project := range slices.Sorted(maps.Keys(leaving)) {
+		r.returns = append(r.returns, api.ProjectMove{Project: project, To: target.Node.Name, Services: leaving[project]})
+	}
 }
 
 // awaitIdle inspects a host until its reboot would interrupt no work.
@@ -298,15 +317,33 @@ func (r *reboot) rebalance(ctx context.Context, last plan.Reboot) error {
 		return nil
 	}
 
-	say(r.c, "Rebalancing %s", strings.Join(r.moved, ", "))
+	// The projects come first. The rebalancing of a service keeps it with its project, and one without data is wherever it runs.
 	var err error
+	for _, move := range r.returns {
+		err = errors.Join(err, r.returnProject(ctx, move))
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+	}
+
+	say(r.c, "Rebalancing %s", strings.Join(r.moved, ", "))
 	for _, service := range r.moved {
 		err = errors.Join(err, r.cluster.Rebalance(ctx, service))
 	}
 	if err = errors.Join(err, r.awaitMoves(ctx, last.Node.ID)); err != nil {
-		return fmt.Errorf("the reboots are done, but the rebalancing is not: %w", err)
+		return fmt.Errorf("the reboots are done, but the rebalancing is not: %w%s", err, r.rebalanceAdvice())
 	}
 	say(r.c, "Done.")
+	return nil
+}
+
+func (r *reboot) returnProject(ctx context.Context, move api.ProjectMove) error {
+	say(r.c, "Moving %s back to %s", move.Project, move.To)
+	ctx, cancel := context.WithTimeout(ctx, r.o.timeout)
+	defer cancel()
+	if err := rebalance.MoveServices(ctx, r.c, r.cluster, move, "run minictl cluster rebalance to finish"); err != nil {
+		return fmt.Errorf("%s has not returned to %s: %w", move.Project, move.To, err)
+	}
 	return nil
 }
 
@@ -314,7 +351,11 @@ func (r *reboot) rebalanceAdvice() string {
 	if len(r.moved) == 0 {
 		return ""
 	}
-	return "\nTo spread the moved replicas again:" + r.commandLine("service rebalance", strings.Join(r.moved, " "))
+	advice := "\nTo spread the moved replicas again:"
+	if len(r.returns) > 0 {
+		advice += r.commandLine("cluster rebalance --no-volumes")
+	}
+	return advice + r.commandLine("service rebalance", strings.Join(r.moved, " "))
 }
 
 // stop ends the run early, and says how to go on.

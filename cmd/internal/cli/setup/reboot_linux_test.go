@@ -3,6 +3,7 @@ package setup
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -116,5 +117,47 @@ func TestRebootStopsIfAnotherRunHasTakenTheLock(t *testing.T) {
 	_, _, err := r.prepare(t.Context())
 	if err == nil || !strings.Contains(err.Error(), "process 7 on laptop") {
 		t.Errorf("got %v, want an error that names the other run", err)
+	}
+}
+
+func TestRebootReturnsProjectsToTheirFirstHosts(t *testing.T) {
+	shop := api.HostedService{Name: "shop_web", Movable: 1, Project: "shop"}
+	blog := api.HostedService{Name: "blog_web", Movable: 1, Project: "blog"}
+	swarmService := api.HostedService{Name: "api", Movable: 1}
+
+	manager := newFakeManager()
+	r := newRebootOfOneHost(t, manager,
+		api.Evacuation{Services: []api.HostedService{shop, swarmService}}, api.Evacuation{}, api.Evacuation{},
+		api.Evacuation{Services: []api.HostedService{shop, blog}})
+
+	var requests []string
+	manager.mux.HandleFunc("POST /nodes/n1/", func(http.ResponseWriter, *http.Request) {})
+	manager.mux.HandleFunc("POST /services/{name}/rebalance", func(_ http.ResponseWriter, req *http.Request) {
+		requests = append(requests, "rebalance "+req.PathValue("name"))
+	})
+	manager.mux.HandleFunc("POST /cluster/operations", func(w http.ResponseWriter, req *http.Request) {
+		var op api.StackOperation
+		json.NewDecoder(req.Body).Decode(&op)
+		requests = append(requests, fmt.Sprintf("%s %s to %s", op.Verb, op.Services, op.Host))
+		json.NewEncoder(w).Encode(api.OperationResponse{Rollout: &api.StackRollout{ID: "op"}})
+	})
+	manager.mux.HandleFunc("GET /cluster/operations/op", func(w http.ResponseWriter, _ *http.Request) {
+		json.NewEncoder(w).Encode(api.StackRollout{State: api.ReleaseDeployed})
+	})
+
+	host := r.remaining[0]
+	for _, name := range []string{"host1", "host2"} { // one fake host plays both
+		host.Node.Name = name
+		if _, err := r.evacuate(t.Context(), host); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := r.rebalance(t.Context(), host); err != nil {
+		t.Fatal(err)
+	}
+
+	const want = "move [shop_web] to host1, move [blog_web] to host2, rebalance api, rebalance blog_web, rebalance shop_web"
+	if got := strings.Join(requests, ", "); got != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }

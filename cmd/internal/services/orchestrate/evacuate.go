@@ -9,6 +9,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/projecthost"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 )
@@ -170,6 +171,12 @@ func (e *evacuationPreviewer) countHosted(s *object.Service, tasks []*object.Tas
 			hosted.Staying++
 			hosted.HasData = len(volumebinding.Writable(t)) > 0 || hasVolumesToPassOn(s, t)
 			hosted.NoRestart = !t.Rules().ReturnsAfterHostDown()
+		}
+	}
+
+	if project := projecthost.ProjectOf(s); project != "" && hosted.Movable > 0 {
+		if host, _ := e.placer.projects().HostOf(project); host.ID == s.Evacuate {
+			hosted.Project = project
 		}
 	}
 	return hosted

@@ -245,6 +245,22 @@ func TestForecastSaysWhichServicesWait(t *testing.T) {
 	}
 }
 
+func TestPreviewNamesTheProjectOnlyOnItsHost(t *testing.T) {
+	w := newShop(t)
+	w.create("cache", 1, ofShop, updating(swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst}))
+	w.create("web", 2, ofShop)
+	w.finishFirstDeploy()
+
+	for node, want := range map[string][]api.HostedService{
+		"n1": {{Name: "web", Movable: 1, Elsewhere: 1}},
+		"n2": {{Name: "cache", Movable: 1, Project: "shop"}, {Name: "web", Movable: 1, Elsewhere: 1, Project: "shop"}},
+	} {
+		if got := PreviewEvacuation(w.state(), node).Services; !slices.Equal(got, want) {
+			t.Errorf("%s: got %+v, want %+v", node, got, want)
+		}
+	}
+}
+
 func TestLenderDoesNotFollowAnotherStacksJoiner(t *testing.T) {
 	w := newShop(t)
 	w.create("vpn", 1, ofShop)
