@@ -23,6 +23,7 @@ import (
 	"github.com/minictl/minictl/netdriver/nl"
 	"github.com/minictl/minictl/netdriver/overlay"
 	"github.com/minictl/minictl/runtime/wait"
+	"github.com/minictl/minictl/testing/need"
 )
 
 // lab is a host with the real drivers and firewall, and another machine on its LAN.
@@ -307,7 +308,7 @@ func TestHostIsOnTheNetwork(t *testing.T) {
 func TestWithTheFastPath(t *testing.T) {
 	t.Parallel()
 	if version, err := features.LinuxVersionCode(); err == nil && version < fastpath.OldestLinux {
-		t.Skip("this kernel is too old for the fast path")
+		need.Missing(t, "needs Linux 5.13 or newer, for the fast path")
 	}
 	l := newLab(t)
 	l.host.Do(t, func() error {
