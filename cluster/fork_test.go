@@ -162,6 +162,42 @@ func TestOnlyVoterGoesBack(t *testing.T) {
 	}
 }
 
+// TestOnlyVoterAnswersNothingFromTheOldState: it hears a slow learner before it answers a fresh read or a conflict.
+func TestOnlyVoterAnswersNothingFromTheOldState(t *testing.T) {
+	for name, ask := range map[string]func(context.Context, store.Store) error{
+		"read": func(ctx context.Context, s store.Store) error {
+			_, _, err := s.Range(ctx, "service/", store.ReadFromLeader)
+			return err
+		},
+		"conflict": func(ctx context.Context, s store.Store) error {
+			_, err := s.Txn(ctx, store.Txn{If: []store.Cond{{Key: "service/web"}}, Then: []store.Op{{Key: "service/web", Value: []byte("{}")}}})
+			return err
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				a, b := pair(t)
+				a.create(t, "service/web")
+				revert := a.snapshotDisk(t)
+				agree(t, a, b)
+				a.create(t, "service/late")
+
+				revert()
+				lan.Hang(b.addr.Addr(), true)
+				time.AfterFunc(time.Second, func() { lan.Hang(b.addr.Addr(), false) })
+				a.open(t)
+
+				ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+				defer cancel()
+				if err := ask(ctx, a.LocalStore.Store()); !errdefs.IsUnavailable(err) {
+					t.Errorf("the first request after the revert: %v", err)
+				}
+				staysHalted(t, a, b)
+			})
+		})
+	}
+}
+
 // TestVoterWritesOnAfterGoingBack: it has met nobody, and used the same revisions and more. What either side has created under
 // them is carried over.
 func TestVoterWritesOnAfterGoingBack(t *testing.T) {

@@ -33,7 +33,7 @@ import (
 
 const (
 	compareEvery = 30 * time.Second
-	// firstContact is how long the first leader after a start holds its writes back, to hear the members first.
+	// firstContact is how long the first leader after a start holds its writes and fresh reads back, to hear the members first.
 	firstContact = 2 * time.Second
 	askPause     = 20 * time.Millisecond
 )
@@ -46,7 +46,7 @@ type Histories struct {
 	isExternal bool
 
 	current   atomic.Pointer[comparison] // nil until Open has a backend
-	contacted chan struct{}              // closed once the members' state has been checked after the start; writes wait for it
+	contacted chan struct{}              // closed once the members' state has been checked after the start; see checkOwn
 	reopened  wait.Wakeup
 }
 
@@ -57,10 +57,12 @@ func (hs *Histories) reset(b Backend) {
 
 func (hs *Histories) comparison() *comparison { return hs.current.Load() }
 
-func (hs *Histories) awaitFirstContact(ctx context.Context) error {
+// checkOwn returns nil if this host may act on its history as the cluster's. It waits for the first comparison with the members, and
+// fails while a fork halts the cluster.
+func (hs *Histories) checkOwn(ctx context.Context) error {
 	select {
 	case <-hs.contacted:
-		return nil
+		return hs.halted()
 	case <-ctx.Done():
 		return fmt.Errorf("the members have not been heard yet: %w (%w)", errdefs.ErrUnavailable, context.Cause(ctx))
 	}
@@ -94,7 +96,7 @@ func report(b Backend) (r appliedBody) {
 }
 
 // Run keeps comparing the members' histories with this host's while it leads, and tells them of a fork, until ctx
-// ends. No transaction is written before it runs.
+// ends. This host commits no transaction before it runs, and answers no fresh read as raft's leader.
 func (hs *Histories) Run(ctx context.Context) {
 	for closed(hs.comparison().backend) { // the store stays closed until this machine knows that it is not a clone
 		select {
@@ -234,11 +236,7 @@ func (hs *Histories) judge(ctx context.Context, c *comparison, id node.ID, term 
 	if q, ok := b.(*raft.Backend); ok && manager {
 		ahead = q.Lacks(theirs.Index, theirs.At, theirs.Committed, theirs.Term)
 	} else if leading && theirs.Index > b.AppliedIndex() {
-		leader, err := asLeader(b)
-		if err == nil {
-			_, _, err = leader.LocalRange(ctx, keyspace.Cluster) // a fresh read waits for all committed transactions
-		}
-		if err != nil {
+		if err := awaitCommitted(ctx, b); err != nil {
 			return err
 		}
 		ahead = theirs.Index > b.AppliedIndex()
@@ -261,6 +259,16 @@ func (hs *Histories) judge(ctx context.Context, c *comparison, id node.ID, term 
 			"node", id, "name", hs.local.NameOf(id))
 	}
 	return apartError{hs.local.NameOf(id)}
+}
+
+// awaitCommitted waits until a leader has applied all committed transactions. With raft, a fresh read would wait for the very
+// comparison that needs this.
+func awaitCommitted(ctx context.Context, b Backend) error {
+	if q, ok := b.(*raft.Backend); ok {
+		return q.AwaitCommitted(ctx, "compare histories")
+	}
+	_, _, err := b.Range(ctx, keyspace.Cluster, store.ReadFromLeader)
+	return err
 }
 
 // checkCaller refuses a manager of another history, which would take this leader's answers for its own cluster's. A worker asks only

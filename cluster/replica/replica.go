@@ -124,7 +124,8 @@ func (rep *LocalStore) openBackend(ctx context.Context, worker, bootstrap bool) 
 
 	b, err := raft.Open(ctx, raft.Config{
 		Dir: rep.local.Dir().Raft(), NodeID: string(id), Log: rep.cfg.Log,
-		Stream: s, Bootstrap: bootstrap, Forward: forwarder{rep.peers}, Prepare: rep.prepare, CheckFollower: rep.Histories.vet,
+		Stream: s, Bootstrap: bootstrap, Forward: forwarder{rep.peers}, Prepare: rep.prepare,
+		CheckHistory: rep.Histories.checkOwn, CheckFollower: rep.Histories.vet,
 		MajorityAlive: rep.majorityAlive, ObserveCommit: rep.commits.observe, LogReserve: logReserve,
 	})
 	if err != nil {
@@ -222,7 +223,7 @@ func (rep *LocalStore) History() history.History { return historyOf(rep.Backend(
 // period as a writer. h.Begin adds that name to the period's first transaction, so that histories can be told apart
 // even if a rollback has reused their revision numbers.
 func (rep *LocalStore) prepare(ctx context.Context, t store.Txn, h history.History, tenure string) (store.Txn, error) {
-	if err := rep.Histories.awaitFirstContact(ctx); err != nil {
+	if err := rep.Histories.checkOwn(ctx); err != nil {
 		return t, err
 	}
 	if err := errors.Join(checkFormat(rep.Backend()), rep.CheckMayJoin(ctx)); err != nil {
@@ -233,5 +234,5 @@ func (rep *LocalStore) prepare(ctx context.Context, t store.Txn, h history.Histo
 	if rep.IsExternal() {
 		epoch = "" // a host writes there before it knows the cluster's epoch
 	}
-	return h.Begin(t, epoch, tenure), rep.Histories.halted()
+	return h.Begin(t, epoch, tenure), nil
 }

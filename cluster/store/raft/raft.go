@@ -41,6 +41,9 @@ type Config struct {
 
 	// Prepare sees each transaction before this host logs it as the leader. Optional.
 	Prepare history.PrepareFunc
+	// CheckHistory must return nil before this host, as the leader, answers a fresh read or a conflict from its replica. A quorum does not
+	// prove that replica current once the voters' disks have been restored to an earlier state. Optional.
+	CheckHistory func(ctx context.Context) error
 	// CheckFollower must return nil before entries or a snapshot go to a follower. Raft takes entries with the same term and index for
 	// equal, and overwrites others, which is wrong once a disk has been restored to an earlier state. Optional.
 	CheckFollower func(ctx context.Context, id string) error
@@ -77,6 +80,8 @@ type Backend struct {
 	prepare history.PrepareFunc
 	opened  time.Time
 	run     string // a random ID, new with each Open
+
+	checkHistory func(ctx context.Context) error
 
 	majorityAlive func() bool
 	logReserve    int
@@ -121,6 +126,7 @@ func Open(ctx context.Context, c Config) (*Backend, error) {
 
 	b := &Backend{node: c.NodeID, log: c.Log.With("component", "raft"), forward: c.Forward, opened: time.Now()}
 	b.prepare, b.run = c.Prepare, store.NewID()[:12]
+	b.checkHistory = c.CheckHistory
 	b.majorityAlive = c.MajorityAlive
 	b.logReserve = c.LogReserve
 	b.ctx, b.cancel = context.WithCancel(context.Background())

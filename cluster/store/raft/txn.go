@@ -222,10 +222,22 @@ func (b *Backend) LocalRange(ctx context.Context, prefix string) ([]store.Pair, 
 }
 
 // awaitCurrent returns nil once the leader's replica holds every transaction acknowledged before the call.
+func (b *Backend) awaitCurrent(ctx context.Context, what string) error {
+	if err := b.AwaitCommitted(ctx, what); err != nil || b.checkHistory == nil {
+		return err
+	}
+	if err := b.checkHistory(ctx); err != nil {
+		return fmt.Errorf("%s: %w", what, err)
+	}
+	return nil
+}
+
+// AwaitCommitted returns nil once the leader's replica holds every entry that its log had committed before the call. Unlike a fresh
+// read, it does not wait for Config.CheckHistory. what begins the text of an error.
 //
 // That requires that the leader has applied the entries of earlier terms (b.leader.ready) and still leads after the
 // call began (confirmer). It applies its own entries before it acknowledges them.
-func (b *Backend) awaitCurrent(ctx context.Context, what string) error {
+func (b *Backend) AwaitCommitted(ctx context.Context, what string) error {
 	if !b.IsLeader() {
 		return b.raftError(what, hraft.ErrNotLeader)
 	}
