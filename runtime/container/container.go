@@ -31,6 +31,8 @@ type Spec struct {
 	// Networks are the requested endpoints, by network name or ID as the user wrote it. NetworkOrder orders the keys.
 	Networks     map[string]*network.EndpointSettings `json:"networks,omitempty"`
 	NetworkOrder []string                             `json:"networkOrder,omitempty"`
+	// NetworkScopes has the scope of each key's network, once that network has been found.
+	NetworkScopes map[string]string `json:"networkScopes,omitempty"`
 	// Edge is the network and the ports by which minictl's reverse proxies reach a service's container.
 	Edge Edge `json:"edge,omitzero"`
 	// Mounts are the binds and volumes; every volume has its name.

@@ -95,7 +95,7 @@ func (cr *Creator) ContainerCreate(
 	if err := pickOCI(spec.HostConfig, cr.runtime.OCIRuntimes(ctx)); err != nil {
 		return resp, err
 	}
-	if err := cr.catalog.Pin(ctx, spec); err != nil {
+	if err := cr.catalog.PinAll(ctx, spec); err != nil {
 		return resp, err
 	}
 	if o.FlatReadOnly {

@@ -1,6 +1,8 @@
 package catalog
 
 import (
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/containerd/errdefs"
@@ -28,10 +30,31 @@ func TestPickFor(t *testing.T) {
 			t.Errorf("%s: %v, %v, want %s", c.what, n, err, c.want)
 		}
 	}
+}
 
-	// Either of the two may be the one that was created again. A disconnect accepts only a network that is not found.
-	spec := &container.Spec{Networks: map[string]*network.EndpointSettings{"proxy": {NetworkID: "d4"}}}
-	if n, err := PickFor(all, spec, "proxy"); !errdefs.IsNotFound(err) {
-		t.Errorf("created again beside another of its name: %v, %v", n, err)
+func TestPickForStaysInTheScopeOfARemovedNetwork(t *testing.T) {
+	networks := func(generation string) []*Network {
+		return []*Network{
+			{ID: "bridge" + generation, Name: "proxy", Scope: ScopeLocal},
+			{ID: "overlay" + generation, Name: "proxy", Scope: ScopeGlobal},
+			{ID: "perhost" + generation, Name: "proxy", Scope: ScopeLocal, AskedScope: ScopeSwarm},
+		}
+	}
+	for i, removed := range networks("1") {
+		spec := &container.Spec{Name: "web"}
+		Pin(spec, "proxy", removed)
+
+		all := networks("2")
+		if n, err := PickFor(all, spec, "proxy"); err != nil || n != all[i] {
+			t.Errorf("%s was created again: %v, %v", removed.ID, n, err)
+		}
+
+		for _, other := range slices.Delete(all, i, i+1) {
+			// A disconnect accepts only a network that is not found.
+			n, err := PickFor([]*Network{other}, spec, "proxy")
+			if !errdefs.IsNotFound(err) || !strings.Contains(err.Error(), "minictl network disconnect proxy web") {
+				t.Errorf("%s is gone, and %s has its name: %v, %v", removed.ID, other.ID, n, err)
+			}
+		}
 	}
 }

@@ -38,9 +38,7 @@ func (e *Endpoints) NetworkConnect(ctx context.Context, ref string, req network.
 		return err
 	}
 
-	set := cmp.Or(req.EndpointConfig, &network.EndpointSettings{}).Copy()
-	set.NetworkID = n.ID
-
+	set := cmp.Or(req.EndpointConfig, &network.EndpointSettings{})
 	if err := checkEndpointSettings(n.Name, set); err != nil {
 		return err
 	}
@@ -81,6 +79,7 @@ func (e *Endpoints) NetworkConnect(ctx context.Context, ref string, req network.
 	}
 
 	next.Networks[key] = set
+	catalog.Pin(&next, key, n)
 	if !connected {
 		next.NetworkOrder = append(next.NetworkOrder, key)
 	}
@@ -171,7 +170,9 @@ func (e *Endpoints) changeNetworks(
 
 // saveNetworks stores the networks of s in the container's spec.
 func (e *Endpoints) saveNetworks(c *inventory.Container, s *container.Spec) error {
-	c.EditSpec(func(to *container.Spec) { to.Networks, to.NetworkOrder, to.Edge = s.Networks, s.NetworkOrder, s.Edge })
+	c.EditSpec(func(to *container.Spec) {
+		to.Networks, to.NetworkOrder, to.NetworkScopes, to.Edge = s.Networks, s.NetworkOrder, s.NetworkScopes, s.Edge
+	})
 	if err := c.Save(); err != nil {
 		return fmt.Errorf("keep container's networks: %w", err)
 	}
@@ -204,7 +205,9 @@ func (e *Endpoints) NetworkDisconnect(ctx context.Context, ref string, req netwo
 
 	next := old
 	next.Networks, next.NetworkOrder = maps.Clone(old.Networks), slices.Clone(old.NetworkOrder)
+	next.NetworkScopes = maps.Clone(old.NetworkScopes)
 	delete(next.Networks, key)
+	delete(next.NetworkScopes, key)
 	next.NetworkOrder = slices.DeleteFunc(next.NetworkOrder, func(k string) bool { return k == key })
 	running := c.Status().Running()
 	if err := e.changeNetworks(ctx, c, &old, &next, running, func(*undo.Steps) error { return nil }); err != nil {

@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 
 	"github.com/minictl/minictl/cmd/internal/host/network/announce"
+	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/host/network/discovery"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
@@ -157,6 +158,7 @@ func (s *Setup) ServeNames(ctx context.Context, task *ctrd.Task, u *undo.Steps) 
 // container has. Endpoints of libnetwork plugins cannot be listed for that cleanup, so Commit saves them at once.
 func (s *Setup) Commit(ctx context.Context, u *undo.Steps) (warnings []string) {
 	cfg, c := &s.e.cfg, s.container
+	c.EditSpec(s.pinNetworks)
 	c.Edit(func(st *state.Status) {
 		st.SandboxPath, st.Endpoints, st.Serves, st.Error = s.sandbox.Path, s.endpoints, nil, ""
 	})
@@ -192,6 +194,15 @@ func (s *Setup) Commit(ctx context.Context, u *undo.Steps) (warnings []string) {
 			"put the containers on a network of their own, see minictl network create")
 	}
 	return warnings
+}
+
+// pinNetworks stores the networks on which the container starts. They may have been created after the container.
+func (s *Setup) pinNetworks(spec *container.Spec) {
+	for _, p := range s.plans {
+		if p.key != "" {
+			catalog.Pin(spec, p.key, p.network)
+		}
+	}
 }
 
 // Publish makes the container known on every live host. It returns warnings for the user.

@@ -120,7 +120,8 @@ func (l *Leases) networkGone(ctx context.Context, name string, ep state.Endpoint
 	if err != nil {
 		return out
 	}
-	switch n, err := catalog.Pick(all, ep.Key); {
+	global := slices.DeleteFunc(all, func(n *catalog.Network) bool { return !n.Global() }) // a restart takes no other
+	switch n, err := catalog.Pick(global, ep.Key); {
 	case err == nil:
 		return fmt.Sprintf("%s There is another one named %s now: minictl restart %s takes it there.", out, n.Name, name)
 	case !ep.IsImplicit() && ep.Key == ep.NetworkName:

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/netdriver"
 )
@@ -138,6 +139,10 @@ func TestNetworkGone(t *testing.T) {
 	}
 	says(state.Endpoint{NetworkName: "ov", Key: ov[:12]}, "web is on a network, ov, that the cluster does not have")
 	says(state.Endpoint{NetworkName: "ov", Key: ov[:12]}, "Remove it, or run it anew on another.")
+	bridge := &catalog.Network{ID: state.NewID(), Name: "ov", Scope: catalog.ScopeLocal} // a restart does not take it
+	if err := h1.cfg.Networks.Keep(bridge); err != nil {
+		t.Fatal(err)
+	}
 	says(state.Endpoint{NetworkName: "ov", Key: "ov"}, "Make one of that name and then minictl restart web, or remove it.")
 	again := h2.create(t, "ov", "10.0.0.0/24")
 	says(state.Endpoint{NetworkName: "ov", Key: "ov"}, "There is another one named ov now: minictl restart web takes it there.")
