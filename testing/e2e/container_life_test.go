@@ -128,3 +128,30 @@ services:
 	p.awaitMatch(l, h, "minictl compose exec --index 2 web rm /sick; minictl service ls", " 2/2 ")
 	wantMatch(t, "the containers", p.run(h, 0, "minictl compose ps -q"), "^"+containers+"$")
 }
+
+// TestRestartOfASwarmReplica restarts a container whose secret is in memory only while its task runs.
+func TestRestartOfASwarmReplica(t *testing.T) {
+	tier.Release(t)
+	t.Parallel()
+	l := lab.New(t)
+	h := start(t, l, "host1")
+	h.MustMinictl("cluster", "init", "--advertise-addr", "eth0")
+	sh(h, "echo tulip >/run/password")
+	h.MustMinictl("secret", "create", "password", "/run/password")
+	h.MustMinictl("service", "create", "--name", "web", "--secret", "password", "--init", "--restart-delay", "10ms",
+		"--update-monitor", "100ms", "busybox", "sh", "-c", "cat /run/secrets/password; exec sleep 1d")
+	id := strings.TrimSpace(h.MustMinictl("ps", "-q"))
+
+	h.MustMinictl("restart", id)
+	awaitPrinted(l, h, "logs "+id, "^tulip\ntulip\n$")
+	awaitPrinted(l, h, "service ls", " 1/1 ")
+	wantMatch(t, "the containers", h.MustMinictl("ps", "-aq"), "^"+id+"\n$")
+
+	h.MustMinictl("stop", id)
+	awaitPrinted(l, h, "service ps web", "(?s)Running.*Failed")
+	fails(t, h, 1, "a new one has taken its place", "start", id)
+	fails(t, h, 1, "a new one has taken its place", "restart", id)
+
+	h.MustMinictl("rm", "-f", strings.TrimSpace(h.MustMinictl("ps", "-q")))
+	awaitPrinted(l, h, "service ps --no-trunc web", "(?s)Running.*the container was removed")
+}

@@ -11,8 +11,8 @@ import (
 	"github.com/minictl/minictl/runtime/container"
 )
 
-// StartReplica has the agent start a container, and waits until it has. isHandled is false if the container's task is not one
-// that can run again.
+// StartReplica has the agent start a container, and waits until it has. isHandled is false if the agent does not have the
+// container's task.
 type StartReplica func(ctx context.Context, containerID string) (isHandled bool, err error)
 
 // Commands implements the commands of users. They differ from the daemon's own calls for a replica's container: a user's stop

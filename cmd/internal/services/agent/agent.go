@@ -286,11 +286,8 @@ func (a *Agent) wake(dockerID string) {
 	if dockerID == "" {
 		return
 	}
-
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if t := a.view.DockerTask(dockerID); t != nil && a.runners[t.ID] != nil {
-		a.runners[t.ID].wake()
+	if r, _ := a.runnerOf(dockerID); r != nil {
+		r.wake()
 	}
 }
 

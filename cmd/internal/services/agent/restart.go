@@ -71,16 +71,15 @@ func (r *runner) handleEnd(ctx context.Context, t *object.Task, o observed, end 
 	}
 
 	run := r.endedRun(o, end.Time)
-	obeysUsers := t.Rules().KeepsContainer
 	switch {
 	case run.Cause == replica.Removed: // there is no container to start again
 	case o.startRequested:
 		r.beginNextRun(t, o, replica.Run{Cause: replica.StoppedByUser}, replica.Attempts{})
 		return true
-	case obeysUsers && o.inCommand:
+	case o.inCommand:
 		r.rest(ctx, commandPause)
 		return true
-	case obeysUsers && o.stoppedByUser:
+	case o.stoppedByUser && t.Rules().KeepsContainer:
 		return r.endStopped(ctx, t, o, end)
 	case r.applyRestartPolicy(ctx, t, o, run):
 		return true

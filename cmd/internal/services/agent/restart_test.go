@@ -66,10 +66,15 @@ func (r *rig) userStops() {
 }
 
 // userStarts returns the channel on which the result of a user's start arrives.
-func (r *rig) userStarts() <-chan error {
+func (r *rig) userStarts() <-chan error { return r.userStartsContainer(it) }
+
+func (r *rig) userStartsContainer(id string) <-chan error {
 	result := make(chan error, 1)
 	go func() {
-		_, err := r.agent.StartContainer(r.t.Context(), it)
+		isHandled, err := r.agent.StartContainer(r.t.Context(), id)
+		if !isHandled {
+			err = errors.New("the start is left to the engine")
+		}
 		result <- err
 	}()
 	r.pass(time.Second)

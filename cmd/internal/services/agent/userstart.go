@@ -29,12 +29,12 @@ func (a *Agent) StartContainer(ctx context.Context, containerID string) (isHandl
 	if err != nil {
 		return true, err
 	}
-	taskID := before.Config.Labels[object.LabelTaskID]
-	r, t := a.runnerOf(taskID)
-	if r == nil || t == nil || !t.Rules().KeepsContainer {
+	dockerID := before.Config.Labels[object.LabelTaskID]
+	r, t := a.runnerOf(dockerID)
+	if r == nil {
 		return false, nil
 	}
-	if err := a.checkStart(ctx, r, t); err != nil {
+	if err := a.checkStart(ctx, r, t, dockerID); err != nil {
 		return true, err
 	}
 
@@ -54,7 +54,7 @@ func (a *Agent) StartContainer(ctx context.Context, containerID string) (isHandl
 // checkStarted reports whether a replica has started, or has failed to, since its task and its container were as given. The replica
 // starts in a new container if its spec or its host has changed since the stop.
 func (a *Agent) checkStarted(ctx context.Context, t *object.Task, before container.InspectResponse) (isOver bool, err error) {
-	_, now := a.runnerOf(t.ID)
+	now := a.task(t.ID)
 	if successor := a.successorOf(cmp.Or(now, t)); successor != nil {
 		hasProcess := successor.Status.PID != 0 || successor.State() == swarm.TaskStateRunning
 		if hasProcess {
@@ -69,8 +69,15 @@ func (a *Agent) checkStarted(ctx context.Context, t *object.Task, before contain
 		return true, err
 	case now == nil:
 		return true, apierror.Conflict("the replica has been removed meanwhile: see minictl service ps %s", t.Name)
+	case now.DockerID() != t.DockerID():
+		return true, replacedError(t)
 	}
-	return checkExits(now, t.Status.Run+1)
+
+	hasExited, err := checkExits(now, t.Status.Run+1)
+	if !hasExited && hasEndedForGood(now) {
+		return true, endedError(t)
+	}
+	return hasExited, err
 }
 
 // checkExits reports whether a task has had an exit since a run. It returns an error if the container has not even started.
@@ -85,17 +92,30 @@ func checkExits(t *object.Task, since int) (hasExited bool, err error) {
 	return true, nil
 }
 
-// runnerOf returns the runner and the stored record of a task. Either may be nil.
-func (a *Agent) runnerOf(taskID string) (*runner, *object.Task) {
+// runnerOf returns the runner and the stored record of the task that has, or has had, a DockerID. The runner is nil if this host runs no
+// such task.
+func (a *Agent) runnerOf(dockerID string) (*runner, *object.Task) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.runners[taskID], a.view.Tasks[taskID]
+
+	shown := a.view.DockerTask(dockerID)
+	if shown == nil {
+		return nil, nil
+	}
+	return a.runners[shown.ID], a.view.Tasks[shown.ID]
 }
 
-// checkStart says why a task's container cannot be started.
-func (a *Agent) checkStart(ctx context.Context, r *runner, t *object.Task) error {
-	if a.successorOf(t) != nil {
-		return apierror.Conflict("cannot start the container: a new one has taken its place in service %[1]s; see minictl service ps %[1]s", t.Name)
+// task returns the stored record of a task, or nil.
+func (a *Agent) task(id string) *object.Task {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.view.Tasks[id]
+}
+
+// checkStart says why a task's container with a DockerID cannot be started.
+func (a *Agent) checkStart(ctx context.Context, r *runner, t *object.Task, dockerID string) error {
+	if t.DockerID() != dockerID || a.successorOf(t) != nil {
+		return replacedError(t)
 	}
 	service, err := a.service(ctx, t.Service)
 	switch {
@@ -107,6 +127,8 @@ func (a *Agent) checkStart(ctx context.Context, r *runner, t *object.Task) error
 		stack := service.Spec.Labels[api.LabelStack]
 		return apierror.Conflict("cannot start one replica of the stopped service %s: start all with minictl compose -p %s start %s",
 			t.Name, stack, strings.TrimPrefix(t.Name, stack+"_"))
+	case hasEndedForGood(t):
+		return endedError(t)
 	case a.isBarredByRemoval(t):
 		return apierror.Conflict("cannot start the container: this host was removed from the cluster; see minictl cluster status")
 	case t.Ended() && !r.leaderResponds(ctx):
@@ -114,6 +136,22 @@ func (a *Agent) checkStart(ctx context.Context, r *runner, t *object.Task) error
 			errdefs.ErrUnavailable)
 	}
 	return nil
+}
+
+// hasEndedForGood reports whether a task has ended, and its rules give it no further run.
+func hasEndedForGood(t *object.Task) bool { return t.Ended() && !t.Rules().KeepsContainer }
+
+func replacedError(t *object.Task) error {
+	return apierror.Conflict("cannot start the container: a new one has taken its place in service %[1]s; see minictl service ps %[1]s",
+		t.Name)
+}
+
+func endedError(t *object.Task) error {
+	command := "update --force"
+	if t.Scheduled() {
+		command = "trigger"
+	}
+	return apierror.Conflict("cannot start the container: its task has ended; to get a new one, run minictl service %s %s", command, t.Name)
 }
 
 // successorOf returns the latest task that has been given a host in place of t, which is no longer meant to run. It may be nil.
