@@ -103,7 +103,6 @@ services:
     image: postgres
     init: true
     entrypoint: [sleep, inf]
-    environment: {PGHOST: db, PGUSER: postgres, PGPASSWORD: secret}
     depends_on: {db: {condition: service_healthy}}
 volumes: {data: {}}
 `
@@ -119,16 +118,37 @@ volumes: {data: {}}
 			}
 			b.Logf("%s runs the project on %s", c.name, strings.Join(hosts, " and "))
 		}
-		return report.Rounds(b.rounds(queryRounds), clusters, (*projectCluster).measureQueries)
+		err := report.Rounds(b.rounds(queryRounds), clusters, func(c *projectCluster) error {
+			return c.measureQueries("shop_app", "db", &c.values)
+		})
+		if err != nil {
+			return err
+		}
+		return b.compareWithLoopback(clusters[0])
 	})
 }
 
-// measureQueries goes by the server's clock at the first query and the last.
-func (c *projectCluster) measureQueries() error {
+// compareWithLoopback shows what is left to gain: no placement beats a client in the database's own container.
+func (b *bench) compareWithLoopback(c *projectCluster) error {
+	figure := report.Figure{What: "Such queries, beside those within PostgreSQL's container", Format: "%.0f /s", More: true, Against: "loopback"}
+	sides := []func() error{
+		func() error { return c.measureQueries("shop_app", "db", &figure.Values) },
+		func() error { return c.measureQueries("shop_db", "127.0.0.1", &figure.Peer) },
+	}
+	if err := report.Rounds(b.rounds(queryRounds), sides, func(measure func() error) error { return measure() }); err != nil {
+		return err
+	}
+	b.table.Add(figure)
+	return nil
+}
+
+// measureQueries adds the queries a second from a service to a server. It goes by the server's clock at the first query and the last.
+func (c *projectCluster) measureQueries(client, server string, rates *report.Sample) error {
 	const now = "select extract(epoch from clock_timestamp());"
 	script := fmt.Sprintf("{ echo '%s'; yes 'select 1;' | head -n %d; echo '%[1]s'; } >/tmp/queries && "+
-		"psql -At -v ON_ERROR_STOP=1 -f /tmp/queries -o /tmp/rows && sed -n '1p;$p' /tmp/rows", now, queriesARound-1)
-	result, err := c.onHost("service", "exec", "shop_app", "sh", "-c", script)
+		"PGPASSWORD=secret psql -h %[3]s -U postgres -At -v ON_ERROR_STOP=1 -f /tmp/queries -o /tmp/rows && sed -n '1p;$p' /tmp/rows",
+		now, queriesARound-1, server)
+	result, err := c.onHost("service", "exec", client, "sh", "-c", script)
 	if err != nil {
 		return err
 	}
@@ -137,7 +157,7 @@ func (c *projectCluster) measureQueries() error {
 	if _, err := fmt.Sscan(result.out, &began, &ended); err != nil {
 		return fmt.Errorf("read the times of the queries from %q: %w", result.out, err)
 	}
-	c.values = append(c.values, queriesARound/(ended-began))
+	*rates = append(*rates, queriesARound/(ended-began))
 	return nil
 }
 
