@@ -26,10 +26,12 @@ type jobDeadline struct {
 	timer *time.Timer // wakes the runner at that time; nil until the container runs
 }
 
+// stop clears the deadline, so that the next run gets its own.
 func (d *jobDeadline) stop() {
 	if d.timer != nil {
 		d.timer.Stop()
 	}
+	*d = jobDeadline{}
 }
 
 // checkTimeout returns why a job's running container has to stop, or "" while it is within its time limit.

@@ -88,6 +88,13 @@ func (r *reporter) adopt(task string, st object.Status) {
 	r.reported[task] = st
 }
 
+// latest returns a task's last status, whether or not the store has it yet.
+func (r *reporter) latest(task string) object.Status {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.reported[task]
+}
+
 func (r *reporter) wake() {
 	r.wakeup.Send()
 }

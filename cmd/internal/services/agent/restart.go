@@ -66,6 +66,9 @@ func (r *runner) handleEnd(ctx context.Context, t *object.Task, o observed, end 
 	if o.startRequested && t.Ended() {
 		r.requestRun(ctx, t)
 	}
+	if o.startRequested && t.AwaitsRestart() {
+		r.pending = pendingRestart{due: time.Now(), earliest: time.Now()}
+	}
 	if !t.Wanted() || !api.IsFinalState(end.State) {
 		return false
 	}
@@ -114,7 +117,7 @@ func (r *runner) applyRestartPolicy(ctx context.Context, t *object.Task, o obser
 	return true
 }
 
-// awaitLeader reports whether there is a leader, now or before the restart's delay is over.
+// awaitLeader reports whether there is a leader, now or before the restart's delay is over. A user's start ends that delay.
 func (r *runner) awaitLeader(ctx context.Context, t *object.Task, o observed, run replica.Run, delay time.Duration) bool {
 	if r.leaderResponds(ctx) {
 		return true
@@ -130,7 +133,7 @@ func (r *runner) awaitLeader(ctx context.Context, t *object.Task, o observed, ru
 		if r.leaderResponds(ctx) {
 			return true
 		}
-		if !isElecting && !time.Now().Before(deadline) {
+		if r.isStartRequested() || !isElecting && !time.Now().Before(deadline) {
 			break
 		}
 	}

@@ -95,6 +95,7 @@ func (r *runner) start(ctx context.Context, t *object.Task, o observed) error {
 	r.served, r.fault, r.awaited = false, fault{}, time.Time{}
 	r.startedAt = time.Now()
 	r.healthDeadline = time.Time{}
+	r.deadline.stop()
 	r.unhealthy = unhealthyState{}
 	r.a.cfg.Balancer.List(r.container, t)
 	if err := r.startOnStorage(ctx, t, o); err != nil {

@@ -74,7 +74,7 @@ func (a *Agent) checkStarted(ctx context.Context, t *object.Task, before contain
 	}
 
 	hasExited, err := checkExits(now, t.Status.Run+1)
-	if !hasExited && hasEndedForGood(now) {
+	if !hasExited && a.hasEndedForGood(now) {
 		return true, endedError(t)
 	}
 	return hasExited, err
@@ -123,11 +123,11 @@ func (a *Agent) checkStart(ctx context.Context, r *runner, t *object.Task, docke
 		return err
 	case service == nil:
 		return apierror.Conflict("cannot start the container: service %s has been removed", t.Name)
-	case service.Stopped && !volumebinding.Single(&service.Spec):
+	case service.Stopped && (!volumebinding.Single(&service.Spec) || !t.Rules().KeepsContainer):
 		stack := service.Spec.Labels[api.LabelStack]
 		return apierror.Conflict("cannot start one replica of the stopped service %s: start all with minictl compose -p %s start %s",
 			t.Name, stack, strings.TrimPrefix(t.Name, stack+"_"))
-	case hasEndedForGood(t):
+	case a.hasEndedForGood(t):
 		return endedError(t)
 	case a.isBarredByRemoval(t):
 		return apierror.Conflict("cannot start the container: this host was removed from the cluster; see minictl cluster status")
@@ -138,8 +138,11 @@ func (a *Agent) checkStart(ctx context.Context, r *runner, t *object.Task, docke
 	return nil
 }
 
-// hasEndedForGood reports whether a task has ended, and its rules give it no further run.
-func hasEndedForGood(t *object.Task) bool { return t.Ended() && !t.Rules().KeepsContainer }
+// hasEndedForGood reports whether a task has ended, and its rules give it no further run. Without a leader, only this host knows of the end.
+func (a *Agent) hasEndedForGood(t *object.Task) bool {
+	hasEnded := t.Ended() || api.IsFinalState(a.reporter.latest(t.ID).State)
+	return hasEnded && !t.Rules().KeepsContainer
+}
 
 func replacedError(t *object.Task) error {
 	return apierror.Conflict("cannot start the container: a new one has taken its place in service %[1]s; see minictl service ps %[1]s",
@@ -174,6 +177,12 @@ func (r *runner) requestStart() {
 	r.startRequested = true
 	r.mu.Unlock()
 	r.wake()
+}
+
+func (r *runner) isStartRequested() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.startRequested
 }
 
 // takeStartRequest reports whether there is such a request, and clears it.

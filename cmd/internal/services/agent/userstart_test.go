@@ -96,7 +96,7 @@ func TestContainerOfAnEndedTaskIsNotStarted(t *testing.T) {
 	}
 }
 
-// The runner has seen the exit first, and still waits for a leader when the user's start arrives.
+// The runner has seen the exit first, and has yet to notice the new leader when the user's start arrives.
 func TestStartThatComesTooLateFails(t *testing.T) {
 	for advice, serviceVersion := range map[string]uint64{"a new one has taken its place": 1, "its task has ended": 2} {
 		synctest.Test(t, func(t *testing.T) {
@@ -106,9 +106,70 @@ func TestStartThatComesTooLateFails(t *testing.T) {
 			r.exits(it, 3)
 			synctest.Wait()
 
-			result := r.userStarts()
 			r.led.Store(true)
-			r.wantRefusal(result, advice)
+			r.wantRefusal(r.userStarts(), advice)
 		})
 	}
+}
+
+func TestUsersStartEndsTheRestartDelay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, _ := startSwarmTask(t)
+		second := containerOfRun(1)
+		r.exits(it, 3)
+		r.is(swarm.TaskStateStarting, "create "+second)
+
+		result := r.userStartsContainer(second)
+		r.is(swarm.TaskStateRunning, "start "+second, "serve "+second)
+		if err := <-result; err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestUsersStartEndsTheWaitForALeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, _ := startSwarmTask(t)
+		r.led.Store(false)
+		r.exits(it, 3)
+		synctest.Wait()
+
+		result := r.userStarts()
+		r.is(swarm.TaskStateRunning, "start "+it, "serve "+it)
+		if err := <-result; err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestEndThatTheStoreLacksRefusesAStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, task := startSwarmTask(t)
+		r.agent.reporter.adopt(task.ID, object.Status{State: swarm.TaskStateComplete})
+		r.wantRefusal(r.userStarts(), "its task has ended")
+	})
+}
+
+func TestStartOfAStoppedSwarmServiceAdvisesComposeStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, _ := startSwarmTask(t)
+		one := swarm.ServiceSpec{Mode: swarm.ServiceMode{Replicated: &swarm.ReplicatedService{Replicas: new(uint64(1))}}}
+		r.put(object.KeyService+"s", object.Service{ID: "s", Version: 1, Stopped: true, Spec: one})
+		r.wantRefusal(r.userStarts(), "minictl compose -p")
+	})
+}
+
+func TestRestartedJobGetsItsWholeTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, task := newRig(t), jobTask()
+		task.Labels = map[string]string{api.LabelTimeout: "10m"}
+		r.put(object.KeyService+"s", object.Service{ID: "s", Version: 1})
+		r.put(object.KeyTask+"t", task)
+		r.is(swarm.TaskStateRunning, "create "+it, "start "+it, "serve "+it)
+
+		r.pass(9 * time.Minute)
+		r.userRestarts(it)
+		r.pass(9 * time.Minute)
+		r.is(swarm.TaskStateRunning, "start "+it, "serve "+it)
+	})
 }
