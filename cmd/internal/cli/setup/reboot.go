@@ -342,7 +342,7 @@ func (r *reboot) returnProject(ctx context.Context, move api.ProjectMove) error 
 	ctx, cancel := context.WithTimeout(ctx, r.o.timeout)
 	defer cancel()
 	if err := rebalance.MoveServices(ctx, r.c, r.cluster, move, "run minictl cluster rebalance to finish"); err != nil {
-		return fmt.Errorf("%s has not returned to %s: %w", move.Project, move.To, err)
+		return fmt.Errorf("move %s back to %s: %w", move.Project, move.To, err)
 	}
 	return nil
 }

@@ -45,7 +45,8 @@ func PredictHosts(spec *swarm.ServiceSpec, was *object.Service, nodes []swarm.No
 	}
 
 	// A service that waits already, or starts no replica now, must not hold up a release of the others.
-	waitsAlready := was != nil && slices.Equal(placementOf(&was.Spec.TaskTemplate).Constraints, constraints) &&
+	hasReplicas := was != nil && !was.Stopped && !startsNoReplica(&was.Spec)
+	waitsAlready := hasReplicas && slices.Equal(placementOf(&was.Spec.TaskTemplate).Constraints, constraints) &&
 		reflect.DeepEqual(reservationsOf(&was.Spec), reservations)
 	if waitsAlready || startsNoReplica(spec) {
 		return Reach{Note: text}

@@ -51,6 +51,7 @@ func TestPredictHosts(t *testing.T) {
 		"unmet constraints":        {web(large, "node.labels.disk==ssd"), nil, "Refusal:.*none meets node.labels.disk==ssd"},
 		"a raised reservation":     {web(huge), running(web(large)), "Refusal:no host"},
 		"it waits already":         {web(huge), running(web(huge)), onlyNote},
+		"its first replica":        {web(huge), running(scaledToZero), "Refusal:no host"},
 		"no replicas":              {scaledToZero, nil, onlyNote},
 		"a scheduled job":          {scheduled, nil, onlyNote},
 		"global, on no host":       {global, nil, nothing},

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/moby/moby/api/types/swarm"
+
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -325,6 +327,7 @@ func (s *Stacks) checkHostsAndData(ctx context.Context, d *planning.Deployment, 
 
 	// The platforms come first: they limit the hosts on which a service can run, and so the data that it can reach.
 	var notes, refusals []string
+	nodes := xslices.Filter(d.State.Nodes, func(n swarm.Node) bool { return !slices.Contains(d.State.Witnesses, n.ID) })
 	for i, st := range steps {
 		if st.Action == api.ActionRemove {
 			continue
@@ -332,9 +335,9 @@ func (s *Stacks) checkHostsAndData(ctx context.Context, d *planning.Deployment, 
 
 		// PredictPlatforms writes the image's platforms into the spec.
 		was := storage.ServiceNamed(inventory.Services, st.Spec.Name)
-		platforms := s.Services.Pinner().PredictPlatforms(ctx, &steps[i].Spec, was, d.State.Nodes)
-		devices := control.PredictDevices(&steps[i].Spec, was, d.State.Nodes)
-		hosts := control.PredictHosts(&steps[i].Spec, was, d.State.Nodes)
+		platforms := s.Services.Pinner().PredictPlatforms(ctx, &steps[i].Spec, was, nodes)
+		devices := control.PredictDevices(&steps[i].Spec, was, nodes)
+		hosts := control.PredictHosts(&steps[i].Spec, was, nodes)
 		for _, reach := range []control.Reach{platforms, devices, hosts} {
 			if reach.Refusal != "" {
 				refusals = append(refusals, reach.Refusal)
