@@ -240,6 +240,7 @@ func (o *orchestrator) planAndCommit(ctx context.Context) (time.Duration, error)
 		Since:       func(id string) time.Duration { return now.Sub(o.observations[id].since) },
 		NewID:       object.NewID,
 		Stack:       func(name string) api.Stack { return object.LocalStack(ctx, o.cfg.Store, name) },
+		Release:     func(stack string, number int) *object.Release { return object.LocalReleaseNumber(ctx, o.cfg.Store, stack, number) },
 		Operations:  operations,
 		DependsOn:   func(s *object.Service) []api.Dependency { return object.LocalDependencies(ctx, o.cfg.Store, s) },
 		EdgeNetwork: o.ensureEdgeNetwork(ctx),

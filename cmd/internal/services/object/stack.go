@@ -117,8 +117,12 @@ func LocalRelease(ctx context.Context, s store.Store, stack string) *Release {
 	if current == nil {
 		return &Release{}
 	}
+	return LocalReleaseNumber(ctx, s, stack, current.Number)
+}
 
-	pair, exists, err := store.Get(ctx, s, ReleaseKey(stack, current.Number), store.ReadLocal)
+// LocalReleaseNumber is LocalRelease for any of a stack's releases.
+func LocalReleaseNumber(ctx context.Context, s store.Store, stack string, number int) *Release {
+	pair, exists, err := store.Get(ctx, s, ReleaseKey(stack, number), store.ReadLocal)
 	if err != nil || !exists {
 		return &Release{}
 	}

@@ -15,14 +15,16 @@ const deployPoll = 2 * time.Second
 
 // stackCache answers questions about stacks and depends_on, and reads each answer once in a plan.
 type stackCache struct {
-	services  []*object.Service
-	readStack func(name string) api.Stack            // may be nil
-	dependsOn func(*object.Service) []api.Dependency // may be nil
+	services    []*object.Service
+	readStack   func(name string) api.Stack                    // may be nil
+	dependsOn   func(*object.Service) []api.Dependency         // may be nil
+	readRelease func(stack string, number int) *object.Release // may be nil
 	// operations are the records of those that are under way.
 	operations []*object.Stack
 
-	records    map[string]api.Stack        // the results of readStack
-	dependents map[string][]api.Dependency // the results of dependenciesOn, by service ID
+	records    map[string]api.Stack         // the results of readStack
+	dependents map[string][]api.Dependency  // the results of dependenciesOn, by service ID
+	missing    map[string][]*object.Service // the results of yetToCreate, by stack
 }
 
 // stackOf returns the record of a service's stack, which is empty if there is none.
@@ -37,6 +39,23 @@ func (c *stackCache) stackNamed(name string) api.Stack {
 		c.records[name] = stack
 	}
 	return stack
+}
+
+// yetToCreate returns the services that the deploy of a service's stack has not created so far.
+func (c *stackCache) yetToCreate(s *object.Service) []*object.Service {
+	name := s.Spec.Labels[api.LabelStack]
+	missing, isKnown := c.missing[name]
+	if stack := c.stackNamed(name); !isKnown && stack.HasActiveRollout() && c.readRelease != nil {
+		for _, planned := range c.readRelease(name, stack.Rollout.Release).Services {
+			if !slices.ContainsFunc(c.services, func(existing *object.Service) bool { return existing.Spec.Name == planned.Spec.Name }) {
+				service := &object.Service{ID: planned.Spec.Name}
+				service.SetSpec(planned.Spec)
+				missing = append(missing, service)
+			}
+		}
+		c.missing[name] = missing
+	}
+	return missing
 }
 
 // rolloutOf returns the rollout that is changing a service, or nil: a deploy of its stack, or an operation that has a step for it.

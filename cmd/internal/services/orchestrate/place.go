@@ -151,7 +151,7 @@ func (p *placer) pick(s *object.Service, t *object.Task) (node string, code obje
 		return t.For, "", ""
 	}
 
-	v.Avoid = volumebinding.OtherMembers(s, p.draft.services)
+	v.Rivals = p.otherMembersByNode(s)
 	v.Choose = p.withProject(s)
 	if p.shouldEvacuate(s, p.draft.tasks[t.Replaces]) {
 		v.Limits = excluding(v.Limits, s.Evacuate)

@@ -25,6 +25,8 @@ type State struct {
 	EdgeNetwork string
 	// Stack returns a stack's record, which is empty if there is none. It may be nil.
 	Stack func(name string) api.Stack
+	// Release returns one of a stack's releases, which is empty if there is none. It may be nil.
+	Release func(stack string, number int) *object.Release
 	// Operations are the records of those that are under way.
 	Operations []*object.Stack
 	// DependsOn returns a service's depends_on. It may be nil.
@@ -94,6 +96,7 @@ func newPlan(s State) *plan {
 	p.stacks = &stackCache{
 		services: p.draft.services, readStack: s.Stack, dependsOn: s.DependsOn, records: map[string]api.Stack{},
 		dependents: map[string][]api.Dependency{}, operations: s.Operations,
+		readRelease: s.Release, missing: map[string][]*object.Service{},
 	}
 	p.router = &router{draft: p.draft, edgeNetwork: s.EdgeNetwork, ports: map[string]map[string]uint16{}}
 	p.reach = &reachability{draft: p.draft, router: p.router}

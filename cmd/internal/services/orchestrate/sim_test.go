@@ -28,6 +28,7 @@ type testingT interface {
 // sim is a cluster in virtual time: a store, a leader that plans after every change, and hosts that do what tasks' Desired
 // says, one step a second.
 type sim struct {
+	release    object.Release // that the stack's rollout leads to
 	settings   object.Settings
 	stack      api.Stack
 	operations []*object.Stack
@@ -159,6 +160,7 @@ func (w *sim) state() State {
 		Services: slices.SortedFunc(maps.Values(w.services), func(a, b *object.Service) int { return cmp.Compare(a.ID, b.ID) }),
 		Tasks:    w.sorted(), Nodes: w.nodes, Now: w.now, Bindings: slices.Collect(maps.Values(w.bindings)), Holds: w.holds,
 		Settings: w.settings, EdgeNetwork: "edge", Stack: func(string) api.Stack { return w.stack }, Operations: w.operations,
+		Release:   func(string, int) *object.Release { return &w.release },
 		DependsOn: func(*object.Service) []api.Dependency { return w.dependsOn },
 		Since:     func(id string) time.Duration { return w.now.Sub(w.seen[id].since) },
 		NewID:     func() string { w.ids++; return fmt.Sprintf("t%03d", w.ids) },

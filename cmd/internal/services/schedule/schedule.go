@@ -66,8 +66,8 @@ func (s *Scheduler) Stall(node string) {
 type Limits struct {
 	Allow func(object.Node) bool
 	Rank  func(object.Node) int // the lowest wins, however busy it is
-	// Avoid names the services whose hosts are taken only if there are no others.
-	Avoid []string
+	// Rivals counts, by node ID, the other services that a task should keep away from as from its own service's replicas.
+	Rivals map[string]int
 	// Choose picks one of the hosts that are equally good for the service. Without it, the host with the fewest tasks wins.
 	Choose func(equals []object.Node) object.Node
 }
@@ -167,24 +167,11 @@ func (s *Scheduler) load(h *host, t *object.Task, l Limits, replaced map[string]
 	}
 
 	same, all := h.count(t.Service, replaced)
-	load = append(load, same+h.countNamed(l.Avoid))
+	load = append(load, same+l.Rivals[h.ID])
 	if l.Choose == nil {
 		load = append(load, all)
 	}
 	return load
-}
-
-// countNamed returns how many of the named services have a task on the host that is meant to run.
-func (h *host) countNamed(services []string) (n int) {
-	for _, name := range services {
-		for _, t := range h.tasks {
-			if t.Name == name && t.Wanted() {
-				n++
-				break
-			}
-		}
-	}
-	return n
 }
 
 // portsCutOff counts the task's ports that other hosts could not forward to this one.
