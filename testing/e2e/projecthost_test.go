@@ -83,6 +83,14 @@ services:
 	wantMatch(t, "the plan", blog.run(h1, 0, "minictl deploy --home host2"), `run +on host2\n`)
 	wantHosts("after the move", "blog", "app.1=host2")
 
+	t.Log("the same --home brings it back once that host is active again")
+	h1.MustMinictl("node", "update", "--availability", "drain", "host2")
+	awaitPrinted(l, h1, "ps", "blog_app")
+	wantMatch(t, "the plan", blog.run(h1, 0, "minictl deploy --home host2"), `its home host2 takes no replicas now`)
+	h1.MustMinictl("node", "update", "--availability", "active", "host2")
+	blog.run(h1, 0, "minictl deploy --home host2")
+	wantHosts("after the return", "blog", "app.1=host2")
+
 	t.Log("a service that fits on no host is refused")
 	blog.write("compose.yaml", "services: {app: {image: busybox, deploy: {resources: {reservations: {memory: 9999g}}}}}")
 	wantMatch(t, "the dry run", blog.run(h1, 1, "minictl deploy --dry-run"), `no host can run service blog_app: it reserves`)

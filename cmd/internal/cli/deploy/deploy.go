@@ -148,6 +148,9 @@ func (d *deployer) deploy(ctx context.Context, project *composefile.Project, sta
 		return err
 	}
 
+	if err := a.bringHome(ctx); err != nil {
+		return err
+	}
 	plan, err := d.plan(ctx, stack.name, a.request)
 	if err != nil {
 		return err
@@ -181,6 +184,9 @@ func (a *deployAttempt) translateProject(ctx context.Context) (err error) {
 		note := "its home is " + a.site.Home + ", as before its removal: --home chooses another host"
 		a.app.Notes = append(a.app.Notes, note)
 	}
+	if a.home != "" && !takesReplicas(a.stack.node(a.home)) {
+		a.app.Notes = append(a.app.Notes, "its home "+a.site.Home+" takes no replicas now, so what can run elsewhere does: see minictl node ls")
+	}
 	if hosts := a.hostsAgainstHome(); len(hosts) > 0 && !isFirstDeploy {
 		note := "it stays with its data on " + strings.Join(hosts, ", ") + ". To bring it to " + a.site.Home +
 			", run minictl volume move VOLUME " + a.site.Home + ", and then minictl cluster rebalance"
@@ -209,7 +215,7 @@ func (a *deployAttempt) draftRequest(ctx context.Context) (err error) {
 	a.request = api.StackDeploy{Spec: release, Recreate: a.servicesToRecreate(a.project, a.app), PruneNetworks: a.prune}
 	a.request.SkipCopy = a.skipCopy
 	a.request.Limits = a.limits
-	a.request.Recreate = slices.Concat(a.request.Recreate, a.servicesToRerun(), a.servicesToBringHome())
+	a.request.Recreate = append(a.request.Recreate, a.servicesToRerun()...)
 	a.describeSource(ctx)
 
 	for _, orphan := range orphanedServices(a.stack, a.app) {

@@ -105,14 +105,31 @@ func (a *deployAttempt) joinsAnotherStack(spec swarm.ServiceSpec) bool {
 	})
 }
 
-// servicesToBringHome returns the services that a new choice of --home moves although their specs stay: those that run elsewhere, and
-// that neither data nor constraints keep there. If the choice is as before, they have had their chance.
-func (a *deployAttempt) servicesToBringHome() (names []string) {
-	home := a.stack.node(a.home)
-	if home.Status.State != swarm.NodeStateReady || home.Spec.Availability != swarm.NodeAvailabilityActive {
+// bringHome has the release recreate the services that --home moves although their specs stay. It does not if none of them would get
+// there, as for lack of room, because every such deploy would restart them in vain.
+func (a *deployAttempt) bringHome(ctx context.Context) error {
+	names := a.servicesToBringHome()
+	if len(names) == 0 {
 		return nil
 	}
-	if a.stack.HomeIsChosen && a.stack.Home == home.Description.Hostname || len(a.hostsAgainstHome()) > 0 {
+
+	request := a.request
+	request.Recreate = slices.Concat(request.Recreate, names)
+	plan, err := a.plan(ctx, a.stack.name, request)
+	if err == nil && plan.Host == a.site.Home {
+		a.request = request
+	}
+	return err
+}
+
+func takesReplicas(node swarm.Node) bool {
+	return node.Status.State == swarm.NodeStateReady && node.Spec.Availability == swarm.NodeAvailabilityActive
+}
+
+// servicesToBringHome returns the services that run on another host than --home names, and that neither data nor constraints keep there.
+func (a *deployAttempt) servicesToBringHome() (names []string) {
+	home := a.stack.node(a.home)
+	if !takesReplicas(home) || len(a.hostsAgainstHome()) > 0 {
 		return nil
 	}
 

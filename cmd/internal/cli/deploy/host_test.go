@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"io"
 	"strings"
 	"testing"
 
@@ -8,10 +9,10 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/composefile"
+	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
-// A service that is still elsewhere after the first deploy with --home cannot get there, or has left in a failover.
-func TestOnlyANewChoiceOfHomeRecreatesServices(t *testing.T) {
+func TestServicesToBringHome(t *testing.T) {
 	web := serviceOf("shop_web", func(s *api.ReleaseService) {
 		s.Spec.Mode.Replicated = &swarm.ReplicatedService{}
 		s.Spec.TaskTemplate.Placement = &swarm.Placement{}
@@ -25,7 +26,7 @@ func TestOnlyANewChoiceOfHomeRecreatesServices(t *testing.T) {
 	}{
 		"the first choice": {api.StackSite{Home: "host1"}, "host1", "shop_web"},
 		"another choice":   {api.StackSite{Home: "host2", HomeIsChosen: true}, "host1", "shop_web"},
-		"the same choice":  {api.StackSite{Home: "host1", HomeIsChosen: true}, "host1", ""},
+		"the same choice":  {api.StackSite{Home: "host1", HomeIsChosen: true}, "host1", "shop_web"},
 		"data elsewhere":   {api.StackSite{Home: "host1"}, "host2", ""},
 	} {
 		stack := stackOf(web)
@@ -41,5 +42,14 @@ func TestOnlyANewChoiceOfHomeRecreatesServices(t *testing.T) {
 		if got := strings.Join(a.servicesToBringHome(), " "); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
+	}
+}
+
+func TestHomeMustTakeReplicas(t *testing.T) {
+	stack := stackOf()
+	stack.nodes[0].Status.State, stack.nodes[0].Spec.Availability = swarm.NodeStateReady, swarm.NodeAvailabilityDrain
+	d := &deployer{options: options{home: "host1"}, console: console.New(nil, io.Discard, io.Discard)}
+	if _, err := d.resolveSite(nil, stack); err == nil || !strings.Contains(err.Error(), "--availability active host1") {
+		t.Errorf("got %v, want a refusal", err)
 	}
 }

@@ -20,6 +20,11 @@ func (d *deployer) resolveSite(project *composefile.Project, stack *stackState) 
 		if caller.Chosen == "" {
 			return composefile.Site{}, fmt.Errorf("--home: the cluster has no host %s: see minictl node ls", d.home)
 		}
+		// A script that always names the home must still be able to deploy during that host's outage.
+		if caller.Chosen != stack.Home && !takesReplicas(stack.node(d.home)) {
+			return composefile.Site{}, fmt.Errorf("--home: %s is down, paused or drained: choose a host that minictl node ls shows as "+
+				"ready and active, or run minictl node update --availability active %[1]s", caller.Chosen)
+		}
 	}
 
 	cluster := composefile.Cluster{Stack: stack.Stack, Bindings: stack.bindings, Configs: stack.configs}
