@@ -47,14 +47,14 @@ func (e *evacuation) apply(ctx context.Context) error {
 		moved = append(moved, g.services()...)
 	}
 
-	// Relocate the services without volumes. If the host is up and anything stays on it, leave them too, because they
-	// may need a service that stays.
-	if !e.isUp || len(e.obstacles) == 0 {
+	if !e.leavesOtherServices() {
 		if _, err := e.cluster.StackRelocate(ctx, api.RelocationRequest{From: e.host, To: e.successor}); err != nil {
 			e.addObstacle("the services without volumes", err)
 		}
 	}
-	if e.isUp && len(e.obstacles) == 0 {
+	if e.leavesOtherServices() {
+		e.obstacles = append(e.obstacles, otherServicesStay)
+	} else if e.isUp {
 		if err := e.drain(ctx); err != nil {
 			e.addObstacle("drain", err)
 		}
@@ -71,6 +71,11 @@ func (e *evacuation) apply(ctx context.Context) error {
 	}
 	return e.report(ctx, moved)
 }
+
+const otherServicesStay = "all services without volumes stay too, and the host is not drained, until you repeat the command without those obstacles"
+
+// leavesOtherServices reports whether the services without volumes stay on the host, because they may need something that stays.
+func (e *evacuation) leavesOtherServices() bool { return e.isUp && len(e.obstacles) > 0 }
 
 // applyGroup handles a group: volumes that must stay together on one host. It moves them if the evacuated host is up.
 // Otherwise it restores them from earlier copies or backups, and lets the replicas start with empty volumes where no

@@ -100,7 +100,8 @@ func (e *evacuation) run(ctx context.Context) error {
 		fmt.Fprintln(e.console.Out, e.describe())
 		return nil
 	}
-	if len(e.groups)+len(e.relocation.Following) == 0 && len(e.obstacles) > 0 { // nothing can move
+	hasFollowers := len(e.relocation.Following) > 0 && !e.leavesOtherServices()
+	if len(e.groups) == 0 && !hasFollowers && len(e.obstacles) > 0 { // nothing can move
 		return e.unfinished()
 	}
 

@@ -208,11 +208,14 @@ func (e *evacuation) describe() string {
 				strings.Join(g.Replicas, ", "), g.to, strings.Join(g.SystemPaths, ", "))
 		}
 	}
-	if len(e.relocation.Following) > 0 {
+	if len(e.relocation.Following) > 0 && !e.leavesOtherServices() {
 		add("follow", "%s, whose constraint names %s", strings.Join(e.relocation.Following, ", "), e.host)
 	}
 	for _, obstacle := range e.obstacles {
 		add("leave", "%s", obstacle)
+	}
+	if e.leavesOtherServices() {
+		add("leave", "%s", otherServicesStay)
 	}
 
 	if !e.isUp {
