@@ -32,6 +32,8 @@ import (
 
 // host is an engine without a kernel. It notes what it is asked to do.
 type host struct {
+	isRemovedAtStart bool // a user removes each container while it starts
+
 	ports     map[port]bool // of every container
 	portLooks int
 
@@ -152,6 +154,10 @@ func (h *host) ContainerStartOn(ctx context.Context, ref string, terms volume.Mo
 	if h.slowStart {
 		h.containers[ref].State.ExitCode = 128
 		return ctx.Err()
+	}
+	if h.isRemovedAtStart {
+		delete(h.containers, ref)
+		return errdefs.ErrNotFound
 	}
 	if h.broken != nil {
 		return h.broken

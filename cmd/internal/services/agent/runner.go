@@ -354,6 +354,9 @@ func (r *runner) fail(ctx context.Context, t *object.Task, o observed, during ac
 		wait.Sleep(ctx, stopRetry)
 		return
 	}
+	if now, inspectErr := r.observe(ctx); inspectErr == nil && o.id != "" && now.id == "" && during != prepare {
+		return // a user has removed the container, which the next step reports
+	}
 	isRestart := o.state == container.StateRestarting || r.reported.Renewal.Run > 0
 	if isRestart && !r.leaderResponds(ctx) { // only a leader could let an ended task run again
 		r.a.log.Error("restart a task's container; will retry", "task", r.id, "service", t.Name, "err", err)

@@ -173,3 +173,14 @@ func TestRestartedJobGetsItsWholeTime(t *testing.T) {
 		r.is(swarm.TaskStateRunning, "start "+it, "serve "+it)
 	})
 }
+
+func TestRemovalDuringAStartIsNoFailedStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.with(func() { r.isRemovedAtStart = true })
+		r.put(object.KeyTask+"t", jobTask())
+		if st := r.is(swarm.TaskStateFailed, "create "+it, "start "+it); st.Cause != replica.Removed {
+			t.Errorf("the status is %+v", st)
+		}
+	})
+}
