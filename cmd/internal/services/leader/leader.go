@@ -230,17 +230,19 @@ func (o *orchestrator) planAndCommit(ctx context.Context) (time.Duration, error)
 	o.updateObservations(nodes, now)
 
 	state := orchestrate.State{
-		Services:    slices.Collect(maps.Values(o.view.Services)),
-		Tasks:       slices.Collect(maps.Values(o.view.Tasks)),
-		Nodes:       nodes,
-		Bindings:    slices.Collect(maps.Values(o.view.Bindings)), // each ties a replica to one host's volume
-		Holds:       slices.Collect(maps.Values(o.view.Holds)),    // each keeps replicas stopped while their volume moves
-		Settings:    o.view.Settings,
-		Now:         o.cfg.Now().UTC(),
-		Since:       func(id string) time.Duration { return now.Sub(o.observations[id].since) },
-		NewID:       object.NewID,
-		Stack:       func(name string) api.Stack { return object.LocalStack(ctx, o.cfg.Store, name) },
-		Release:     func(stack string, number int) *object.Release { return object.LocalReleaseNumber(ctx, o.cfg.Store, stack, number) },
+		Services: slices.Collect(maps.Values(o.view.Services)),
+		Tasks:    slices.Collect(maps.Values(o.view.Tasks)),
+		Nodes:    nodes,
+		Bindings: slices.Collect(maps.Values(o.view.Bindings)), // each ties a replica to one host's volume
+		Holds:    slices.Collect(maps.Values(o.view.Holds)),    // each keeps replicas stopped while their volume moves
+		Settings: o.view.Settings,
+		Now:      o.cfg.Now().UTC(),
+		Since:    func(id string) time.Duration { return now.Sub(o.observations[id].since) },
+		NewID:    object.NewID,
+		Stack:    func(name string) api.Stack { return object.LocalStack(ctx, o.cfg.Store, name) },
+		Release: func(stack string, number int) *object.Release {
+			return object.LocalReleaseNumber(ctx, o.cfg.Store, stack, number)
+		},
 		Operations:  operations,
 		DependsOn:   func(s *object.Service) []api.Dependency { return object.LocalDependencies(ctx, o.cfg.Store, s) },
 		EdgeNetwork: o.ensureEdgeNetwork(ctx),
