@@ -27,21 +27,24 @@ type View struct {
 	// Suffix, if set, is a domain that may be appended to every name. Such a view is for a client that has other
 	// resolvers, so unknown names are never forwarded.
 	Suffix string
-	// Rewrite, if set, returns the name to look up in the zones in place of a queried one. Both are lower case, without the last dot.
-	Rewrite func(name string) string
+	// ZonesFor, if set, supplies the zones for one name, in place of Zones. The name is lower case, without the last dot.
+	ZonesFor func(name string) []*Zone
 	// LoadUpstreams, if set, supplies Upstreams and Ndots. It is called only for names in no zone, so that most queries need
 	// not read resolv.conf.
 	LoadUpstreams func() (upstreams []netip.AddrPort, ndots int)
 	Ndots         int // the user's ndots option, or -1
 }
 
-// lookup returns a name's entry in the view's zones.
-func (v View) lookup(name string) (entry, bool) {
-	if v.Rewrite != nil {
-		name = v.Rewrite(trimDot(lower(name)))
+// zonesFor returns the zones in which a name is looked up.
+func (v View) zonesFor(name string) []*Zone {
+	if v.ZonesFor == nil {
+		return v.Zones
 	}
-	return lookup(v.Zones, name)
+	return v.ZonesFor(trimDot(lower(name)))
 }
+
+// lookup returns a name's entry in the view's zones.
+func (v View) lookup(name string) (entry, bool) { return lookup(v.zonesFor(name), name) }
 
 // local answers a question from the zones. ok is false if the name is not ours.
 func (v View) local(q dns.Question) (rrs []dns.RR, ok bool) {
@@ -51,7 +54,7 @@ func (v View) local(q dns.Question) (rrs []dns.RR, ok bool) {
 
 	if q.Qtype == dns.TypePTR {
 		a, isAddr := reverseAddr(q.Name)
-		target := lookupPTR(v.Zones, a)
+		target := lookupPTR(v.zonesFor(q.Name), a)
 		if !isAddr || target == "" {
 			return nil, false
 		}

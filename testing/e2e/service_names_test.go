@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/minictl/minictl/testing/lab"
+	"github.com/minictl/minictl/testing/tier"
 )
 
 // peersStack has a program that finds its peers and never listens, beside a database without replicas.
@@ -66,4 +67,57 @@ func TestNamesBeforeReadiness(t *testing.T) {
 	h1.MustMinictl("service", "rm", "a_db")
 	h1.MustMinictl("stack", "rm", "z")
 	wantMatch(t, "the stack's networks", h1.MustMinictl("network", "ls", "-q", "-f", "name=z_"), `^$`)
+}
+
+// redisProject has a server that says its project's name, on the network data.
+const redisProject = `
+services:
+  redis:
+    image: busybox
+    init: true
+    networks: [default, data]
+    command: [sh, -c, 'echo $COMPOSE_PROJECT_NAME >/tmp/index.html; exec httpd -f -p 6379 -h /tmp']
+networks: {data: {external: true}}
+`
+
+// TestNameStaysWithItsFirstProject deploys a second redis on a shared network. A client on a worker goes on reaching the first.
+func TestNameStaysWithItsFirstProject(t *testing.T) {
+	tier.CI(t)
+	t.Parallel()
+	l := lab.New(t)
+	manager, worker := start(t, l, "host1"), start(t, l, "host2")
+	initCluster(manager)
+	joinWorker(t, manager, worker)
+	manager.MustMinictl("network", "create", "-d", "overlay", "data")
+	worker.MustMinictl("run", "-d", "--name", "client", "--network", "data", "--init", "busybox", "sleep", "6000")
+
+	shared, acme := newAppFolder(t, "shared"), newAppFolder(t, "acme")
+	for _, project := range []*appFolder{shared, acme} {
+		project.write("compose.yaml", redisProject)
+	}
+	shared.run(manager, 0, "minictl deploy")
+	plan := acme.run(manager, 0, "minictl deploy")
+	wantMatch(t, "the newcomer's plan", plan, `on the network data, redis still means shared_redis .* acme_redis`)
+
+	ask := func(name string) string {
+		script := "for i in $(seq 20); do wget -qO- " + name + ":6379 || echo none; done | sort -u"
+		return worker.MustMinictl("exec", "client", "sh", "-c", script)
+	}
+	wantMatch(t, "the short name", ask("redis"), `^shared\n$`)
+	wantMatch(t, "its replicas", ask("tasks.redis"), `^shared\n$`)
+	wantMatch(t, "the newcomer's full name", ask("acme_redis"), `^acme\n$`)
+	wantMatch(t, "the newcomer's own", acme.run(manager, 0, "minictl compose run --rm redis wget -qO- redis.data:6379"), `(?m)^acme\r?$`)
+	wantMatch(t, "doctor", manager.MustMinictl("doctor", "client", "redis:6379"),
+		`(?s)the name redis +ok\W+shared_redis, which comes first on data; not acme_redis.*Nothing is wrong`)
+
+	shared.run(manager, 0, "minictl compose stop")
+	wantMatch(t, "while the first is stopped", ask("redis"), `^none\n$`)
+
+	shared.run(manager, 0, "minictl compose down")
+	l.Eventually(soon, func() error {
+		if got := ask("redis"); got != "acme\n" {
+			return errf("after the first has gone, redis says %q", got)
+		}
+		return nil
+	})
 }

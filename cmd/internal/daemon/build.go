@@ -103,6 +103,7 @@ func (d *daemon) build(ctx context.Context) error {
 		d.reporter())
 	d.survey.SetHostFirewall(d.hostFirewall())
 	d.survey.SetOffNetworks(d.host.HostAccess.Conflicts)
+	d.survey.SetNames(d.host.Directory.Names)
 	d.survey.SetTrial(d.newTrial(rt))
 	d.survey.SetEdge(doctorEdge{d.edge, d.edgeStatus()})
 

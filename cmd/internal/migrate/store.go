@@ -80,6 +80,7 @@ func storeMigrations() []storeMigration {
 		{"steps that a service has undone", repeatUndoneSteps},
 		{"services of hooks", moveHooksOutOfSpecs},
 		{"services in leases", addServicesToLeases},
+		{"claims to names", claimNames},
 	}
 }
 

@@ -8,6 +8,7 @@
 //	schedule       chooses a task's host; pure
 //	volumebinding  ties replicas to their local volumes; pure
 //	projecthost    says on which host a compose project runs; pure
+//	naming         says whose a name is that several stacks have on a network; pure
 //	orchestrate    plans the tasks: replicas, updates, restarts, jobs; pure
 //	leadership     runs the leader's loops, on a context that ends with the leadership
 //	leader         runs the planner on the cluster's leader and commits its changes

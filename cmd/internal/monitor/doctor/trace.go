@@ -18,6 +18,7 @@ type Container struct {
 	Endpoints []Endpoint       `json:"plugs"`
 	Listens   []netip.AddrPort `json:"listens,omitempty"` // TCP
 	Task      bool             `json:"task,omitempty"`    // it is a service's replica
+	Stack     string           `json:"stack,omitempty"`
 
 	// Nameserver is the first server in its /etc/resolv.conf, if that is not the embedded resolver.
 	Nameserver netip.Addr `json:"nameserver,omitzero"`

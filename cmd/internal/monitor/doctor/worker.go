@@ -94,6 +94,7 @@ func (f Facts) FromWorker(worker Host, others []Host) Facts {
 // FromWorker returns what counts of a worker's description of its container.
 func (c Container) FromWorker(worker string) Container {
 	out := Container{Name: untrusted.Word(c.Name), Host: worker, Running: c.Running, Task: c.Task, Nameserver: c.Nameserver.WithZone("")}
+	out.Stack = untrusted.Word(c.Stack)
 	for _, p := range untrusted.First(c.Endpoints, maxSockets) {
 		p.Network, p.ID, p.Addr = untrusted.Word(p.Network), untrusted.Word(p.ID), p.Addr.WithZone("")
 		p.Plugin = untrusted.Word(p.Plugin)

@@ -17,7 +17,7 @@ import (
 
 func serviceOutline(s *object.Service, withImage bool) object.Service {
 	out := object.Service{ID: s.ID, Serial: s.Serial, Created: s.Created, Updated: s.Updated, Version: s.Version, Endpoint: s.Endpoint}
-	out.Stopped = s.Stopped
+	out.Stopped, out.NameClaims = s.Stopped, s.NameClaims
 	out.Spec = swarm.ServiceSpec{
 		Annotations:  swarm.Annotations{Name: s.Spec.Name, Labels: map[string]string{}},
 		TaskTemplate: specOutline(s.Spec.TaskTemplate, s.Options, withImage),
@@ -70,9 +70,11 @@ func specOutline(s swarm.TaskSpec, o object.Options, withImage bool) swarm.TaskS
 	}
 
 	out.ContainerSpec.Labels = optionsOutline(o)
-	if c := s.ContainerSpec; c != nil && replica.RulesOfContainer(c.Labels).OwnNames {
-		out.ContainerSpec.Labels[api.LabelOwnNames] = c.Labels[api.LabelOwnNames]
+	if c := s.ContainerSpec; c != nil {
 		out.ContainerSpec.Hostname = c.Hostname
+		if replica.RulesOfContainer(c.Labels).OwnNames {
+			out.ContainerSpec.Labels[api.LabelOwnNames] = c.Labels[api.LabelOwnNames]
+		}
 	}
 
 	for _, n := range s.Networks {

@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/naming"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -37,5 +38,17 @@ func TestOutlineSaysWhereOwnServicesWrite(t *testing.T) {
 		if got := serviceOutline(s, runs).Spec.TaskTemplate.ContainerSpec.Mounts; !reflect.DeepEqual(got, want) {
 			t.Errorf("running it %v: got %+v", runs, got)
 		}
+	}
+}
+
+func TestOutlineSaysWhoseNamesAre(t *testing.T) {
+	s := &object.Service{}
+	s.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Hostname: "cache"}
+	s.Spec.TaskTemplate.Networks = []swarm.NetworkAttachmentConfig{{Target: "n1", Aliases: []string{"redis"}}}
+	s.NameClaims = naming.Claims(s, nil, nil)
+
+	outline := serviceOutline(s, false)
+	if got, want := naming.NewTable([]*object.Service{&outline}), naming.NewTable([]*object.Service{s}); !reflect.DeepEqual(got, want) {
+		t.Errorf("a worker has %+v, and a manager %+v", got, want)
 	}
 }

@@ -97,6 +97,8 @@ type Control struct {
 	takesFrom []string
 	succeeds  bool
 	baseline  *verdict.Baseline // see WithBaseline
+
+	nameClaims []object.NameClaim // see WithNameClaims
 }
 
 // New returns a Control.

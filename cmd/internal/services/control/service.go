@@ -405,8 +405,8 @@ func overlaysOf(ctx context.Context, cluster Cluster, s *swarm.ServiceSpec) ([]s
 	return ids, err
 }
 
-// write seals the service's credentials, claims its routes, assigns its ports and virtual IPs, and returns the transaction that stores
-// it. was is nil for a new service.
+// write seals the service's credentials, claims its routes and names, assigns its ports and virtual IPs, and returns the transaction
+// that stores it. was is nil for a new service.
 func (c *Control) write(
 	ctx context.Context, s, was *object.Service, others []*object.Service, conds []store.Cond, fresh bool,
 ) (store.Txn, error) {
@@ -417,6 +417,7 @@ func (c *Control) write(
 	if err := c.Credentials().sealAuth(s); err != nil {
 		return store.Txn{}, err
 	}
+	c.claimNames(s, was, others)
 
 	var ports []api.ServicePort
 	if was != nil {

@@ -34,6 +34,8 @@ type Service struct {
 	Updated time.Time `json:"updated"`
 	// Serial is above that of all services that existed when this one was created.
 	Serial uint64 `json:"serial,omitempty"`
+	// NameClaims cover the names of Spec, and those that Previous had.
+	NameClaims []NameClaim `json:"nameClaims,omitempty"`
 
 	Spec    swarm.ServiceSpec `json:"spec"`
 	Options Options           `json:"-"` // of Spec; see SetSpec

@@ -311,6 +311,7 @@ func (s *Stacks) checkDeployment(ctx context.Context, d *planning.Deployment) (a
 		return plan, nil
 	}
 
+	plan.Notes = append(plan.Notes, planning.NotesOnNames(d.State, d.Target.ToApply)...)
 	host, notes, err := s.forecastHosts(ctx, d, steps)
 	plan.Host = host
 	plan.Notes = append(plan.Notes, notes...)
@@ -381,6 +382,7 @@ func (s *Stacks) startRollout(d *planning.Deployment) (needsRollout bool, err er
 		Steps:         d.Steps,
 		EarlierExits:  d.State.CountExits(),
 		Rollback:      d.PlanRollback(),
+		NameClaims:    d.State.NameClaims(),
 		ClaimToken:    d.Req.Token,
 		Auth:          auth,
 		Timeout:       d.Req.Timeout,

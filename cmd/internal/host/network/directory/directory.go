@@ -14,6 +14,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
+	"github.com/minictl/minictl/cmd/internal/services/naming"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/dnsd"
 	"github.com/minictl/minictl/netdriver"
@@ -24,7 +25,8 @@ type Directory struct {
 	mu       sync.Mutex
 	records  map[string]*object.Service // by ID
 	services map[string][]Service       // by network ID
-	zones    map[string]*dnsd.Zone      // by network ID; built on demand
+	names    naming.Table
+	zones    map[zoneKey]*dnsd.Zone // built on demand
 }
 
 // Load reads the services once, and must precede the first use. Balancing rules written from an empty directory would
@@ -117,14 +119,16 @@ func (d *Directory) set(services map[string][]Service) (changed []string) {
 		}
 	}
 
-	d.services, d.zones = services, map[string]*dnsd.Zone{}
+	d.services, d.zones = services, map[zoneKey]*dnsd.Zone{}
 	return changed
 }
 
 func (d *Directory) setRecords(records map[string]*object.Service) {
+	names := naming.NewTable(slices.Collect(maps.Values(records)))
+
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.records = records
+	d.records, d.names = records, names
 }
 
 // Record returns the service with that ID, or nil. The caller must not change it.

@@ -1,7 +1,8 @@
 // Package discovery decides what a name means to a container: the zones that its resolver answers from, its /etc/hosts and
 // /etc/resolv.conf, and its links. Package dnsd speaks the protocol.
 //
-// A query is answered in zones.go: view selects the container's networks, and hostsOf lists who is on each.
+// A query is answered in zones.go: zonesFor selects the container's networks, and hostsOf lists who is on each. If services have the
+// name, package naming says which stack's count.
 package discovery
 
 import (

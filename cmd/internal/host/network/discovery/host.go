@@ -8,6 +8,8 @@ import (
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/services/naming"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/dnsd"
 	"github.com/minictl/minictl/netdriver"
 )
@@ -23,25 +25,36 @@ func (nm *Names) HostView() dnsd.View {
 		nm.cfg.Log.Debug("networks for the host's resolver", "err", err)
 		return v
 	}
+
+	var networks []naming.Network
 	for _, n := range all {
-		if n.Driver != netdriver.TypeHost && n.Driver != netdriver.TypeNull && n.Name != nm.cfg.GatewayBridge {
-			v.Zones = append(v.Zones, dnsd.NewZone(n.Name, nm.seenFromHost(n)))
+		networks = append(networks, naming.Network{ID: n.ID, Name: n.Name})
+	}
+	v.ZonesFor = func(name string) (zones []*dnsd.Zone) {
+		meaning := nm.cfg.Directory.Names().Lookup("", networks, name)
+		for _, n := range all {
+			hasNames := n.Driver != netdriver.TypeHost && n.Driver != netdriver.TypeNull && n.Name != nm.cfg.GatewayBridge
+			if hasNames && meaning.AppliesTo(n.ID) {
+				zones = append(zones, dnsd.NewZone(n.Name, nm.seenFromHost(n, meaning.Owner)))
+			}
 		}
+		return zones
 	}
 	return v
 }
 
-// seenFromHost returns a network's endpoints with the addresses by which this host reaches them.
+// seenFromHost returns the endpoints on a network that an owner admits, with the addresses by which this host reaches them.
 // The host has no route into an overlay. It reaches local containers over the gateway bridge; remote addresses are correct but
 // unreachable.
-func (nm *Names) seenFromHost(n *catalog.Network) []dnsd.Host {
+func (nm *Names) seenFromHost(n *catalog.Network, owner naming.Owner) []dnsd.Host {
 	var hosts []dnsd.Host
 	var local []string
 	for _, c := range nm.cfg.Containers.All() {
-		st := c.Status()
+		spec, st := c.Spec(), c.Status()
+		serviceID, _ := object.ServiceOf(&spec)
 		endpoints := st.Endpoints
 		for _, ep := range endpoints {
-			if ep.NetworkID != n.ID {
+			if ep.NetworkID != n.ID || !nm.cfg.Directory.Admits(owner, n.ID, serviceID) {
 				continue
 			}
 			local = append(local, ep.ID)
@@ -57,7 +70,7 @@ func (nm *Names) seenFromHost(n *catalog.Network) []dnsd.Host {
 
 	if key := nm.cfg.Networks.RecordKey(n); key != "" {
 		for _, r := range nm.cfg.Records.Records(key) {
-			if r.Alive && !slices.Contains(local, r.ID) {
+			if r.Alive && !slices.Contains(local, r.ID) && nm.cfg.Directory.Admits(owner, n.ID, r.ServiceID()) {
 				addrs := state.Addrs(r.Addresses())
 				hosts = append(append(hosts, dnsd.Host{Names: r.Names, Addrs: addrs}), withoutVIP(r.Service, addrs)...)
 			}

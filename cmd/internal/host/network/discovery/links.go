@@ -14,6 +14,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/network/directory"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
+	"github.com/minictl/minictl/cmd/internal/services/naming"
 	"github.com/minictl/minictl/dnsd"
 	"github.com/minictl/minictl/runtime/container"
 )
@@ -30,14 +31,9 @@ func ParseLink(s string) (target, alias string, err error) {
 	return target, alias, nil
 }
 
-// linkZone returns the aliases that one container has for others on a network, or nil.
-func (nm *Names) linkZone(ep state.Endpoint, links []string) *dnsd.Zone {
-	if len(links) == 0 {
-		return nil
-	}
-
-	running := nm.hostsOf(ep)
-	services := directory.Hosts(nm.cfg.Directory.On(ep.NetworkID))
+// linkZone returns the aliases that one container has for others on a network.
+func (nm *Names) linkZone(ep state.Endpoint, links []string, meaningOf func(target string) naming.Meaning) *dnsd.Zone {
+	runningByOwner := map[naming.Owner][]dnsd.Host{}
 	var out []dnsd.Host
 	for _, l := range links {
 		target, alias, err := ParseLink(l)
@@ -45,12 +41,20 @@ func (nm *Names) linkZone(ep state.Endpoint, links []string) *dnsd.Zone {
 			continue // validated when the link was created
 		}
 
+		meaning := meaningOf(strings.ToLower(target))
+		if !meaning.AppliesTo(ep.NetworkID) {
+			continue
+		}
+		if runningByOwner[meaning.Owner] == nil {
+			runningByOwner[meaning.Owner] = nm.hostsOf(ep, meaning.Owner)
+		}
+
 		isTarget := func(h dnsd.Host) bool {
 			return slices.Contains(h.Names, target) || slices.Contains(h.Names, strings.ToLower(target))
 		}
-		hosts := running
-		if !slices.ContainsFunc(running, isTarget) {
-			hosts = services
+		hosts := runningByOwner[meaning.Owner]
+		if !slices.ContainsFunc(hosts, isTarget) {
+			hosts = directory.Hosts(nm.cfg.Directory.On(ep.NetworkID), meaning.Owner)
 		}
 		for _, h := range hosts {
 			if isTarget(h) {

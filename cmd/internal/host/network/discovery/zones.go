@@ -12,6 +12,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
+	"github.com/minictl/minictl/cmd/internal/services/naming"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	lifecycle "github.com/minictl/minictl/cmd/internal/services/replica"
 	"github.com/minictl/minictl/dnsd"
@@ -19,24 +20,38 @@ import (
 	"github.com/minictl/minictl/runtime/container"
 )
 
-// cachedZone is a network's names, with the network's key in the members' records.
+// cachedZone is a network's names, with the network's key in the members' records. Names.mu guards byOwner.
 type cachedZone struct {
-	*dnsd.Zone
+	byOwner  map[naming.Owner]*dnsd.Zone // built on demand
 	key      string
 	replicas map[replica]cluster.Owned
 }
 
-// Zone returns the names of an endpoint's network.
-func (nm *Names) Zone(ep state.Endpoint) *dnsd.Zone { return nm.cached(ep).Zone }
-
-func (nm *Names) cached(ep state.Endpoint) cachedZone {
+// zone returns the zone in which an owner's names are looked up on an endpoint's network.
+func (nm *Names) zone(ep state.Endpoint, owner naming.Owner) *dnsd.Zone {
 	nm.mu.Lock()
 	defer nm.mu.Unlock()
 
+	byOwner := nm.cached(ep).byOwner
+	if byOwner[owner] == nil {
+		byOwner[owner] = dnsd.NewZone(ep.NetworkName, nm.hostsOf(ep, owner))
+	}
+	return byOwner[owner]
+}
+
+// replicas returns one live record for each replica on an endpoint's network.
+func (nm *Names) replicas(ep state.Endpoint) map[replica]cluster.Owned {
+	nm.mu.Lock()
+	defer nm.mu.Unlock()
+	return nm.cached(ep).replicas
+}
+
+// cached returns the cache's entry for an endpoint's network. nm.mu must be held.
+func (nm *Names) cached(ep state.Endpoint) cachedZone {
 	zone, ok := nm.zones[ep.NetworkID]
 	if !ok {
 		key := nm.cfg.Networks.RecordKeyOf(ep)
-		zone = cachedZone{dnsd.NewZone(ep.NetworkName, nm.hostsOf(ep)), key, byReplica(nm.cfg.Records.Records(key))}
+		zone = cachedZone{map[naming.Owner]*dnsd.Zone{}, key, byReplica(nm.cfg.Records.Records(key))}
 		nm.zones[ep.NetworkID] = zone
 	}
 	return zone
@@ -66,9 +81,9 @@ func (nm *Names) MembersChanged() {
 	clear(nm.zones)
 }
 
-// hostsOf returns the DNS entries of an endpoint's network. They come from live members' records and, for a local
-// network, from this host's containers.
-func (nm *Names) hostsOf(ep state.Endpoint) []dnsd.Host {
+// hostsOf returns the DNS entries of an endpoint's network, without the replicas that an owner does not admit. They come from live
+// members' records and, for a local network, from this host's containers.
+func (nm *Names) hostsOf(ep state.Endpoint, owner naming.Owner) []dnsd.Host {
 	var hosts []dnsd.Host
 	if !ep.OnCluster() {
 		for _, u := range nm.cfg.Containers.EndpointsOn(ep.NetworkID) {
@@ -82,7 +97,8 @@ func (nm *Names) hostsOf(ep state.Endpoint) []dnsd.Host {
 	}
 
 	records := slices.DeleteFunc(nm.cfg.Records.Records(key), func(r cluster.Owned) bool {
-		return !r.Alive || !ep.OnCluster() && r.Owner == nm.cfg.Cluster.Self().ID
+		isListedAbove := !ep.OnCluster() && r.Owner == nm.cfg.Cluster.Self().ID
+		return !r.Alive || isListedAbove || !nm.cfg.Directory.Admits(owner, ep.NetworkID, r.ServiceID())
 	})
 
 	// Replica names such as shop-web-2 come first, because the first name of an address answers PTR queries.
@@ -131,30 +147,10 @@ func (nm *Names) viewer(c *inventory.Container) func() dnsd.View {
 	}
 }
 
-// view returns the zones, in lookup order, and the upstream settings for one container's queries.
+// view returns the zones and the upstream settings for one container's queries.
 func (nm *Names) view(spec container.Spec, status state.Status) dnsd.View {
 	v := dnsd.View{Internal: true}
-	named := userDefined(&spec) // the default bridge alone has no names, as with docker
-
-	if lifecycle.RulesOfContainer(spec.Config.Labels).OwnNames {
-		v.Zones = nm.ownZones(&spec, status.Endpoints)
-	}
-
-	for _, ep := range status.Endpoints { // links win over the names that all share
-		if set := spec.Networks[ep.Key]; set != nil && len(set.Links) > 0 {
-			v.Zones = append(v.Zones, nm.linkZone(ep, set.Links))
-		}
-	}
-
-	for _, shared := range []bool{true, false} { // docker's order: the cluster's networks first
-		for _, ep := range status.Endpoints {
-			if !ep.IsImplicit() && named && shared == (ep.Global || ep.Driver == netdriver.TypeOverlay) {
-				v.Zones = append(v.Zones, nm.Zone(ep))
-			}
-		}
-	}
-
-	nm.addServices(&v, spec.Config.Labels[api.LabelStack], status.Endpoints)
+	v.ZonesFor = func(name string) []*dnsd.Zone { return nm.zonesFor(&spec, status.Endpoints, name) }
 
 	for _, ep := range status.Endpoints {
 		// Only a container with a default route gets external names resolved.
@@ -173,6 +169,50 @@ func (nm *Names) view(spec container.Spec, status state.Status) dnsd.View {
 		return set.Upstreams(), set.Ndots()
 	}
 	return v
+}
+
+// zonesFor returns the zones in which a container looks a name up, in lookup order.
+func (nm *Names) zonesFor(spec *container.Spec, endpoints []state.Endpoint, name string) (zones []*dnsd.Zone) {
+	if lifecycle.RulesOfContainer(spec.Config.Labels).OwnNames {
+		zones = nm.ownZones(spec, endpoints)
+	}
+
+	for _, ep := range endpoints { // links win over the names that all share
+		if set := spec.Networks[ep.Key]; set != nil && len(set.Links) > 0 {
+			meaningOf := func(target string) naming.Meaning { return nm.meaning(spec, endpoints, target) }
+			zones = append(zones, nm.linkZone(ep, set.Links, meaningOf))
+		}
+	}
+
+	meaning := nm.meaning(spec, endpoints, name)
+	named := userDefined(spec)                   // the default bridge alone has no names, as with docker
+	for _, shared := range []bool{true, false} { // docker's order: the cluster's networks first
+		for _, ep := range endpoints {
+			isShared := ep.Global || ep.Driver == netdriver.TypeOverlay
+			if !ep.IsImplicit() && named && shared == isShared && meaning.AppliesTo(ep.NetworkID) {
+				zones = append(zones, nm.zone(ep, meaning.Owner))
+			}
+		}
+	}
+
+	// The services without a ready replica come last, so that an alias of several services resolves to those with ready replicas.
+	for _, ep := range endpoints {
+		if zone := nm.cfg.Directory.Zone(ep.NetworkID, ep.NetworkName, meaning.Owner); zone != nil && meaning.AppliesTo(ep.NetworkID) {
+			zones = append(zones, zone)
+		}
+	}
+	return zones
+}
+
+// meaning returns whose a lower-case name is to a container.
+func (nm *Names) meaning(spec *container.Spec, endpoints []state.Endpoint, name string) naming.Meaning {
+	networks := make([]naming.Network, 0, len(endpoints))
+	for _, ep := range endpoints {
+		if ep.OnCluster() { // services have names only there
+			networks = append(networks, naming.Network{ID: ep.NetworkID, Name: ep.NetworkName})
+		}
+	}
+	return nm.cfg.Directory.Names().Lookup(spec.Config.Labels[api.LabelStack], networks, name)
 }
 
 // ownZones resolves a service's names to the querying replica first, and then to the other replicas, as compose does.
@@ -198,25 +238,10 @@ func (nm *Names) ownZones(spec *container.Spec, endpoints []state.Endpoint) (zon
 
 // siblings returns the addresses of a service's other replicas on an endpoint's network.
 func (nm *Names) siblings(ep state.Endpoint, self replica) (addrs []netip.Addr) {
-	for other, r := range nm.cached(ep).replicas {
+	for other, r := range nm.replicas(ep) {
 		if other.service == self.service && other != self {
 			addrs = append(addrs, state.Addrs(r.Addresses())...)
 		}
 	}
 	return addrs
-}
-
-// addServices lets a view resolve services that have no ready replica. These zones come last, so that an alias shared
-// by several services resolves to the services with ready replicas.
-func (nm *Names) addServices(v *dnsd.View, stack string, endpoints []state.Endpoint) {
-	var networks []string
-	for _, ep := range endpoints {
-		if zone := nm.cfg.Directory.Zone(ep.NetworkID, ep.NetworkName); zone != nil {
-			v.Zones, networks = append(v.Zones, zone), append(networks, ep.NetworkID)
-		}
-	}
-
-	if stack != "" {
-		v.Rewrite = func(name string) string { return nm.cfg.Directory.InStack(stack, networks, name) }
-	}
 }

@@ -63,6 +63,7 @@ func (s *Survey) inspect(ctx context.Context, name string) (doctor.Container, st
 		labels := c.Config.Labels
 		isOneOff := labels[api.LabelComposeOneOff] == "True" && labels[api.LabelStack] != "" // it has its service's networks
 		b.Task = labels[object.LabelTaskID] != "" || isOneOff
+		b.Stack = labels[api.LabelStack]
 	}
 
 	for key, ep := range c.NetworkSettings.Networks {

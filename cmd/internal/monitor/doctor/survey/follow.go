@@ -34,7 +34,7 @@ func (t *tracer) follow(ctx context.Context) error {
 	tr := doctor.Trace{Port: port}
 	onWorker := t.s.cluster.Self().IsWorker()
 	if tr.From, tr.Unanswered = t.s.find(ctx, t.req.From); !tr.From.Named(t.req.From) {
-		service, ok := t.s.findService(ctx, t.req.From, doctor.Container{})
+		service, ok := t.s.findService(ctx, t.req.From)
 		if ok && !t.checkReplicas(service) {
 			return nil
 		}
@@ -51,7 +51,7 @@ func (t *tracer) follow(ctx context.Context) error {
 	}
 
 	name, direct := strings.CutPrefix(to, "tasks.")
-	if service, ok := t.s.findService(ctx, name, tr.From); ok {
+	if service, ok := t.s.findService(ctx, t.serviceMeant(name, tr.From)); ok {
 		if direct {
 			service.VIPs = nil
 		}

@@ -25,7 +25,7 @@ const maxPorts = 8
 
 // toPublished traces connections to a service's published port on every host. Port 0 is all.
 func (t *tracer) toPublished(ctx context.Context, name string, port uint16) error {
-	found, err := t.s.listServices(ctx, knownAs(name, doctor.Container{}))
+	found, err := t.s.listServices(ctx, named(name))
 	if err != nil {
 		return err
 	}
@@ -214,7 +214,7 @@ type connection struct {
 }
 
 func (s *Survey) serveConnect(ctx context.Context, req connectRequest) (connection, error) {
-	found, err := s.listServices(ctx, knownAs(req.Service, doctor.Container{}))
+	found, err := s.listServices(ctx, named(req.Service))
 	if err != nil {
 		return connection{}, err
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
+	"github.com/minictl/minictl/cmd/internal/services/naming"
 )
 
 // Services gives access to the cluster's services.
@@ -46,25 +47,41 @@ func (s *Survey) listServices(ctx context.Context, match func(swarm.Service) boo
 	return out, nil
 }
 
-// findService returns the service that a container knows by a name. Containers can be traced even if services cannot be read.
-func (s *Survey) findService(ctx context.Context, name string, from doctor.Container) (doctor.Service, bool) {
-	found, err := s.listServices(ctx, knownAs(name, from))
+// findService returns the service with a full name. Containers can be traced even if services cannot be read.
+func (s *Survey) findService(ctx context.Context, name string) (doctor.Service, bool) {
+	found, err := s.listServices(ctx, named(name))
 	if err != nil || len(found) == 0 {
 		return doctor.Service{}, false
 	}
-
-	// Stacks that share a network may use the same alias. The container's own service has the stack's name as a prefix.
-	own := slices.IndexFunc(found, func(s doctor.Service) bool { return strings.HasPrefix(from.Name, strings.TrimSuffix(s.Name, name)) })
-	return found[max(own, 0)], true
+	return found[0], true
 }
 
-// knownAs matches the services that have the name, or have it as an alias on one of a container's networks.
-func knownAs(name string, to doctor.Container) func(swarm.Service) bool {
-	return func(s swarm.Service) bool {
-		return s.Spec.Name == name || slices.ContainsFunc(s.Spec.TaskTemplate.Networks, func(n swarm.NetworkAttachmentConfig) bool {
-			return slices.Contains(n.Aliases, name) && slices.ContainsFunc(to.Endpoints, func(e doctor.Endpoint) bool { return e.ID == n.Target })
-		})
+// named matches the service with a full name.
+func named(name string) func(swarm.Service) bool {
+	return func(s swarm.Service) bool { return s.Spec.Name == name }
+}
+
+// serviceMeant returns the full name of the service that a container knows by a name, or else that name. If several stacks have the
+// name, a step of the report says whose it is.
+func (t *tracer) serviceMeant(name string, from doctor.Container) string {
+	var networks []naming.Network
+	for _, ep := range from.Endpoints {
+		networks = append(networks, naming.Network{ID: ep.ID, Name: ep.Network})
 	}
+	meaning := t.s.names().Lookup(from.Stack, networks, strings.ToLower(name))
+	if !meaning.Owner.Exists {
+		return name
+	}
+
+	if rivals := meaning.Rivals(); len(rivals) > 0 {
+		reason := "of its own stack"
+		if !meaning.Owner.IsAskers {
+			i := slices.IndexFunc(networks, func(n naming.Network) bool { return n.ID == meaning.Chosen.NetworkID })
+			reason = "which comes first on " + networks[i].Name
+		}
+		t.step("the name "+name, fmt.Sprintf("%s, %s; not %s", meaning.Chosen.Service, reason, strings.Join(rivals, ", ")), nil)
+	}
+	return meaning.Chosen.Service
 }
 
 // maxProblem bounds the length of a replica's error, which comes from its host.

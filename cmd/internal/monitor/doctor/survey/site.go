@@ -236,7 +236,7 @@ func (t *tracer) checkCertificate(r api.RouteStatus, settings object.Edge, block
 // checkTargets reports on the route's replicas, and on the proxies' paths to them.
 func (t *tracer) checkTargets(ctx context.Context, site doctor.Site) error {
 	r := site.Route
-	found, err := t.s.listServices(ctx, knownAs(r.Service, doctor.Container{}))
+	found, err := t.s.listServices(ctx, named(r.Service))
 	if err != nil || len(found) == 0 {
 		return err
 	}

@@ -23,6 +23,7 @@ import (
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/network/transport"
 	"github.com/minictl/minictl/cmd/internal/monitor/doctor"
+	"github.com/minictl/minictl/cmd/internal/services/naming"
 	"github.com/minictl/minictl/netdriver/firewall"
 	"github.com/minictl/minictl/netdriver/probe"
 )
@@ -66,6 +67,7 @@ type Survey struct {
 
 	hostFirewall HostFirewall               // nil on a witness
 	offNetworks  func() []hostlink.Conflict // nil on a witness
+	names        func() naming.Table
 
 	port, tunnelPort probe.Port // in the host's namespace, and in the tunnel's
 
@@ -87,11 +89,15 @@ func New(log *slog.Logger, rules Rules, c Cluster, peers Peers, tunnels Tunnels,
 	return &Survey{
 		log: log, rules: rules, cluster: c, peers: peers, tunnels: tunnels, containers: containers, services: services,
 		now: time.Now, watches: map[cluster.NodeID]int{}, known: map[string]doctor.Host{},
+		names: func() naming.Table { return naming.Table{} },
 	}
 }
 
 // SetOffNetworks says how to list the networks that this host stays off. It must be called before the first survey.
 func (s *Survey) SetOffNetworks(list func() []hostlink.Conflict) { s.offNetworks = list }
+
+// SetNames says how to get the table of the services' names. It must be called before the first survey.
+func (s *Survey) SetNames(table func() naming.Table) { s.names = table }
 
 // surveyTime bounds one host's survey.
 const surveyTime = 15 * time.Second

@@ -158,6 +158,7 @@ func (r *rolloutRunner) serviceWriter(st planning.Step, markBegun bool) *control
 		// spec, or a rollback of the service would run it again.
 		writer = writer.WithoutPreviousSpec()
 	}
+	writer = writer.WithNameClaims(r.plan.NameClaims)
 	if markBegun {
 		// Allow the service to take over routes from the services that the plan takes them from.
 		writer = writer.WithRouteHandoverFrom(r.plan.Steps.RouteDonors())

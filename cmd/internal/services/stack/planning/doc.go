@@ -5,6 +5,7 @@
 //	target.go, plan*.go          the steps to a release; diff*.go says what changes
 //	operation_*.go               the steps of compose's verbs, and of secret update
 //	conflicts.go                 clashes with other services, which refuse a plan
+//	names.go                     the names that other stacks have too
 //	start.go                     what is stored for the leader
 //	rollout.go                   which steps may begin, and whether the rollout has failed
 //	rollback*.go                 what goes back after a failure

@@ -31,6 +31,8 @@ type RolloutPlan struct {
 	Baseline verdict.Baseline `json:"RouteAnswers,omitempty"`
 	// UpgradesDatabase gives those routes more time, because a database may count as ready while it converts its files.
 	UpgradesDatabase bool `json:",omitempty"`
+	// NameClaims are the stack's from before the rollout. They outlast a service that is replaced, or removed and brought back.
+	NameClaims []object.NameClaim `json:",omitempty"`
 
 	// ClaimToken identifies the claim (the lease on the stack) of the client that has requested the rollout.
 	ClaimToken string `json:"Token"`

@@ -10,6 +10,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/await"
+	"github.com/minictl/minictl/cmd/internal/services/naming"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -28,6 +29,7 @@ func (s *Site) restoreServices(ctx context.Context, p *Plan, progress api.Progre
 
 	waitCtx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
+	names := naming.NewTable(p.services)
 	visited := map[string]bool{}
 	var errs []error
 	var create func(service *object.Service)
@@ -37,6 +39,11 @@ func (s *Site) restoreServices(ctx context.Context, p *Plan, progress api.Progre
 			return
 		}
 		visited[name] = true
+
+		// A name that the service shares with another stack must not lead here until its owner is back.
+		for _, owner := range ownersOfNames(names, service) {
+			create(p.services[slices.IndexFunc(p.services, func(other *object.Service) bool { return other.Spec.Name == owner })])
+		}
 
 		needed := slices.DeleteFunc(slices.Clone(p.services), func(other *object.Service) bool {
 			return !slices.ContainsFunc(dependencies[name], func(d api.Dependency) bool { return d.Service == other.Spec.Name })
@@ -58,6 +65,17 @@ func (s *Site) restoreServices(ctx context.Context, p *Plan, progress api.Progre
 		create(service)
 	}
 	return errors.Join(errs...)
+}
+
+// ownersOfNames returns the services of other stacks that come before a service in one of its names.
+func ownersOfNames(names naming.Table, service *object.Service) (owners []string) {
+	for _, name := range object.NamesOf(&service.Spec) {
+		meaning := names.Lookup("", []naming.Network{{ID: name.Network}}, name.Name)
+		if meaning.Owner.Stack != service.Spec.Labels[api.LabelStack] {
+			owners = append(owners, meaning.Chosen.Service)
+		}
+	}
+	return owners
 }
 
 // AwaitServices fails unless each restored service that is meant to run is ready in time, and stays so.

@@ -168,6 +168,7 @@ func (m *Manifest) nameNetworks(networks []object.Network) error {
 		for i, attachment := range attachments {
 			if at := slices.IndexFunc(networks, func(n object.Network) bool { return n.ID == attachment.Target }); at >= 0 {
 				attachments[i].Target = networks[at].Spec.Name
+				service.RetargetClaims(attachment.Target, networks[at].Spec.Name)
 			}
 		}
 	}

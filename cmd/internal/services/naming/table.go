@@ -1,0 +1,144 @@
+package naming
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+)
+
+// TasksPrefix turns a service's name into the one that lists its replicas.
+const TasksPrefix = "tasks."
+
+// Network is one of an asker's networks.
+type Network struct{ ID, Name string }
+
+// Claimant is a service that has a name on a network.
+type Claimant struct {
+	Stack     string
+	Service   string // its full name
+	NetworkID string
+
+	isFullName bool
+	serial     uint64
+}
+
+// Table lists who has each name, in the order of their claims. It is not changed once it is made. The zero Table is empty.
+type Table struct {
+	claimants map[object.NetworkName][]Claimant
+}
+
+// NewTable returns the table of all of a cluster's services.
+func NewTable(services []*object.Service) Table {
+	t := Table{claimants: map[object.NetworkName][]Claimant{}}
+	for _, s := range slices.SortedFunc(slices.Values(services), object.CompareByCreation) {
+		for _, name := range object.NamesOf(&s.Spec) {
+			// A service that is only planned has no claims yet, and comes last.
+			c := Claimant{Stack: stackOf(s), Service: s.Spec.Name, NetworkID: name.Network, serial: math.MaxUint64}
+			c.isFullName = c.Stack != "" && strings.EqualFold(name.Name, s.Spec.Name)
+			if i := slices.IndexFunc(s.NameClaims, func(claim object.NameClaim) bool { return claim.NetworkName == name }); i >= 0 {
+				c.serial = s.NameClaims[i].Serial
+			}
+			t.claimants[name] = append(t.claimants[name], c)
+		}
+	}
+
+	for _, claimants := range t.claimants {
+		slices.SortStableFunc(claimants, func(a, b Claimant) int { return cmp.Compare(a.serial, b.serial) })
+	}
+	return t
+}
+
+// Owner says whose services answer for a name. The zero Owner is for a name that no service has, and admits all.
+type Owner struct {
+	Exists   bool
+	Stack    string
+	IsAskers bool // the stack is the asker's own
+}
+
+// Admits reports whether the services of a stack answer for the name. One outside of any stack joins the owner's, as in docker,
+// unless the asker's own stack has the name.
+func (o Owner) Admits(stack string) bool {
+	return !o.Exists || stack == o.Stack || (stack == "" && !o.IsAskers)
+}
+
+// Meaning is what a name means to one asker.
+type Meaning struct {
+	Owner Owner
+	// Chosen is the claimant that has made its stack the Owner.
+	Chosen Claimant
+
+	claimants   []Claimant // all that the asker can see
+	isQualified bool       // the name ends with a network's
+}
+
+// Lookup returns what a lower-case name means to a container of a stack, or of none. The name may begin with TasksPrefix, and end with a
+// network's name. As in docker, the first of the networks that has the name counts, unless the asker's own stack has it on another.
+func (t Table) Lookup(askersStack string, networks []Network, name string) Meaning {
+	var m Meaning
+	for _, n := range networks {
+		m.claimants = append(m.claimants, t.claimantsOf(n.ID, name)...)
+	}
+	if len(m.claimants) == 0 {
+		m.claimants = t.claimantsOfQualified(networks, name)
+		m.isQualified = true
+	}
+	if len(m.claimants) == 0 {
+		return Meaning{}
+	}
+
+	own := slices.IndexFunc(m.claimants, func(c Claimant) bool { return askersStack != "" && c.Stack == askersStack })
+	if own >= 0 {
+		m.Chosen = m.claimants[own]
+	} else {
+		m.Chosen = m.claimants[max(0, slices.IndexFunc(m.claimants, func(c Claimant) bool { return c.isFullName }))]
+	}
+	m.Owner = Owner{Exists: true, Stack: m.Chosen.Stack, IsAskers: own >= 0}
+	return m
+}
+
+func (t Table) claimantsOf(networkID, name string) []Claimant {
+	if claimants := t.claimants[object.NetworkName{Network: networkID, Name: name}]; claimants != nil {
+		return claimants
+	}
+	if short, listsTasks := strings.CutPrefix(name, TasksPrefix); listsTasks {
+		return t.claimants[object.NetworkName{Network: networkID, Name: short}]
+	}
+	return nil
+}
+
+// claimantsOfQualified looks up a name of the form NAME.NETWORK. Both parts may contain dots.
+func (t Table) claimantsOfQualified(networks []Network, name string) []Claimant {
+	for _, n := range networks {
+		dot := len(name) - len(n.Name) - 1
+		if dot <= 0 || name[dot] != '.' || !strings.EqualFold(name[dot+1:], n.Name) {
+			continue
+		}
+		if claimants := t.claimantsOf(n.ID, name[:dot]); claimants != nil {
+			return claimants
+		}
+	}
+	return nil
+}
+
+// AppliesTo reports whether the name is to be looked up on a network. The asker's own service hides even the plain containers
+// of the networks that the service is not on.
+func (m Meaning) AppliesTo(networkID string) bool {
+	if !m.Owner.IsAskers && !m.isQualified {
+		return true
+	}
+	return slices.ContainsFunc(m.claimants, func(c Claimant) bool { return c.NetworkID == networkID && c.Stack == m.Owner.Stack })
+}
+
+// Rivals returns the sorted full names of the services that do not answer, because the name is another stack's.
+func (m Meaning) Rivals() (services []string) {
+	for _, c := range m.claimants {
+		if !m.Owner.Admits(c.Stack) {
+			services = append(services, c.Service)
+		}
+	}
+	return xslices.SortedUnique(services)
+}
