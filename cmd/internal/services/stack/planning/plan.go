@@ -80,7 +80,9 @@ func NewPlan(state *State, release *api.ReleaseSpec, toRemove []string, toRecrea
 	var p Plan
 	var acquiredByServices []exclusiveResource
 	for _, desired := range release.Services {
-		p = append(p, p.stepFor(state, desired, slices.Contains(toRecreate, desired.Spec.Name)))
+		st := p.stepFor(state, desired, slices.Contains(toRecreate, desired.Spec.Name))
+		st.warnOfRoot(state.Service(desired.Spec.Name))
+		p = append(p, st)
 		acquiredByServices = append(acquiredByServices, state.acquiredResources(desired.Spec)...)
 	}
 	p.rerunOneShots(state)
