@@ -144,6 +144,13 @@ var (
 		Detached: true,
 	}
 
+	StackUsers = api.Endpoint[api.None, api.StackUsers]{
+		Method:  http.MethodGet,
+		Path:    "/cluster/stacks/{id}/users",
+		Summary: "Return the other stacks and services that depend on a stack.",
+		Access:  api.RequireCluster,
+	}
+
 	StackChanges = api.Endpoint[api.None, []api.StackChange]{
 		Method:  http.MethodGet,
 		Path:    "/cluster/stacks/{id}/changes",

@@ -122,6 +122,11 @@ func (s *spyBackend) StackProtect(ctx context.Context, name string, protected bo
 	return nil
 }
 
+func (s *spyBackend) StackUsers(ctx context.Context, name string) (api.StackUsers, error) {
+	s.record(ctx, "StackUsers", name)
+	return nil, nil
+}
+
 func (s *spyBackend) StackChanges(ctx context.Context, name string) ([]api.StackChange, error) {
 	s.record(ctx, "StackChanges", name)
 	return nil, nil

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/compose"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/cmd/internal/cli/requester"
@@ -70,8 +71,12 @@ func (c *cluster) Deploy(ctx context.Context) error {
 
 // Remove implements handover.Cluster.
 func (c *cluster) Remove(ctx context.Context, move *adoption.Move) error {
-	if c.group != nil { // this command has deployed the stacks, and their protection must not keep Docker from serving again
-		ctx = requester.Confirming(ctx, move.Projects...)
+	// The projects may use each other, and go together. If this command has deployed them, not even their protection may keep Docker from
+	// serving again.
+	for _, name := range move.Projects {
+		if stack, err := clusterapi.New(c.client).Stack(ctx, name); c.group != nil || err == nil && !stack.Policy.Protected {
+			ctx = requester.Confirming(ctx, name)
+		}
 	}
 
 	var removals errgroup.Group
@@ -80,8 +85,8 @@ func (c *cluster) Remove(ctx context.Context, move *adoption.Move) error {
 		removals.Go(func() error { return compose.Down(ctx, quiet, name) })
 	}
 
-	// One project's network cannot be removed until the others have left it, so a failure gets a second attempt.
-	if removals.Wait() != nil {
+	// One project's network stays until the others have left it, so several projects need a second round, as does a failure.
+	if removals.Wait() != nil || len(move.Projects) > 1 {
 		for _, name := range move.Projects {
 			if err := compose.Down(ctx, c.consoleOn(io.Discard), name); err != nil {
 				return fmt.Errorf("remove the stack %s: %w", name, err)

@@ -137,6 +137,11 @@ func (c *Client) StackProtect(ctx context.Context, name string, protected bool) 
 	return callNoResult(ctx, c, endpoint.StackProtect, name, api.StackProtection{Protected: protected})
 }
 
+// StackUsers returns the other stacks, and the services outside of stacks, that depend on a stack.
+func (c *Client) StackUsers(ctx context.Context, name string) (api.StackUsers, error) {
+	return call(ctx, c, endpoint.StackUsers, name, api.None{})
+}
+
 // StackChanges returns a stack's journal, oldest first.
 func (c *Client) StackChanges(ctx context.Context, name string) ([]api.StackChange, error) {
 	return call(ctx, c, endpoint.StackChanges, name, api.None{})

@@ -33,7 +33,8 @@ func (g *global) newDownCommand() *cobra.Command {
 		Short: "Remove the services and networks, on all hosts",
 		Long: `Remove the services, dependents first, and then the networks, secrets, configs
 and release history. Volumes are kept unless you add -v. If you name services,
-only they and their dependents are removed.
+only they and their dependents are removed. If other projects use them, those
+have to be named with --confirm, and their networks stay.
 
 At a terminal, -v asks first. Volumes that you have copied get a last copy,
 which stays. So do the stored variables, unless the stack is a preview.`,

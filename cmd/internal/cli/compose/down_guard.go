@@ -34,7 +34,12 @@ func (p *project) approve(ctx context.Context, going []service, r api.Removal, y
 	}
 
 	asksAboutData := r.Volumes != nil && !yes && p.c.CanAsk()
-	if p.dryRun || !stack.Policy.Protected && !asksAboutData {
+	if p.dryRun {
+		return ctx, nil
+	}
+	all, _ := p.cluster.StackUsers(ctx, p.name) // after an error, the daemon still refuses the removal
+	needed, reasons := all.OfRemoved(fullNamesOf(going))
+	if len(needed) == 0 && !stack.Policy.Protected && !asksAboutData {
 		return ctx, nil
 	}
 	losses, err := p.describeLosses(ctx, r.Volumes)
@@ -47,7 +52,12 @@ func (p *project) approve(ctx context.Context, going []service, r api.Removal, y
 		if !r.All {
 			what = strings.Join(namesOf(going), ", ")
 		}
-		return p.c.ConfirmStacks(ctx, []string{p.name}, slices.Insert(losses, 0, api.Protected(p.name, what+" would be removed")))
+		needed = slices.Insert(needed, 0, p.name)
+		reasons = slices.Insert(reasons, 0, api.Protected(p.name, what+" would be removed"))
+	}
+	ctx, err = p.c.ConfirmStacks(ctx, needed, append(reasons, losses...))
+	if err != nil || stack.Policy.Protected || !asksAboutData {
+		return ctx, err
 	}
 	return ctx, p.askAboutData(ctx, losses)
 }

@@ -2,6 +2,7 @@ package compose
 
 import (
 	"context"
+	"slices"
 
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
@@ -10,6 +11,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
 	"github.com/minictl/minictl/cmd/internal/cli/complete"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/cmd/internal/cli/requester"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 )
 
 // NewStackLogsCommand returns minictl stack logs.
@@ -42,34 +45,43 @@ func NewStackLogsCommand(c *console.Console) *cobra.Command {
 	return cmd
 }
 
-// ExtendStackRemove gives stack rm the flag -v, with which it is compose down -v. It also checks all stacks' protection before docker's
-// command begins, which would go on after a refusal.
+// ExtendStackRemove gives stack rm the flag -v, with which it is compose down -v. It also checks all stacks' protection and users before
+// docker's command begins, which would go on after a refusal.
 func ExtendStackRemove(c *console.Console, rm *cobra.Command) {
 	var o downOptions
 	rm.Flags().BoolVarP(&o.volumes, "volumes", "v", false, "Wait until the stack is removed, then remove its volumes on all hosts")
 	o.addDataFlags(rm.Flags())
 	plain := rm.RunE
 
+	removePlainly := func(ctx context.Context, cmd *cobra.Command, names []string) error {
+		if err := endDeploys(ctx, c, names); err != nil {
+			return err
+		}
+		cmd.SetContext(ctx)
+		if cmd.Flags().Changed("detach") {
+			return plain(cmd, names)
+		}
+		return removeAndWait(ctx, c, names, func() error { return plain(cmd, names) })
+	}
+
 	rm.RunE = func(cmd *cobra.Command, names []string) error {
-		if !o.volumes {
-			ctx, err := confirmStackRemoval(cmd.Context(), c, names)
-			if err != nil {
-				return err
-			}
-			if err := endDeploys(ctx, c, names); err != nil {
-				return err
-			}
-			cmd.SetContext(ctx)
-			if cmd.Flags().Changed("detach") {
-				return plain(cmd, names)
-			}
-			return removeAndWait(ctx, c, names, func() error { return plain(cmd, names) })
+		ctx, shared, err := confirmStackRemoval(cmd.Context(), c, names, o.volumes)
+		if err != nil {
+			return err
 		}
 
-		for _, name := range names {
-			p, err := (&global{c: c}).openNamed(cmd.Context(), name, nil)
+		// The stacks with users come last, and never go through docker's command, which fails at a network that is still in use.
+		unshared := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(shared, name) })
+		if !o.volumes && len(unshared) > 0 {
+			if err := removePlainly(ctx, cmd, unshared); err != nil {
+				return err
+			}
+			unshared = nil
+		}
+		for _, name := range slices.Concat(unshared, shared) {
+			p, err := (&global{c: c}).openNamed(ctx, name, nil)
 			if err == nil {
-				err = p.down(cmd.Context(), nil, o)
+				err = p.down(ctx, nil, o)
 			}
 			if err != nil {
 				return err
@@ -79,19 +91,40 @@ func ExtendStackRemove(c *console.Console, rm *cobra.Command) {
 	}
 }
 
-func confirmStackRemoval(ctx context.Context, c *console.Console, names []string) (context.Context, error) {
+// confirmStackRemoval has the user confirm the removal of stacks that are protected or used by others. shared are those that have users.
+// withVolumes leaves the question for a protected stack to compose down, which lists the volumes.
+func confirmStackRemoval(
+	ctx context.Context, c *console.Console, names []string, withVolumes bool,
+) (_ context.Context, shared []string, _ error) {
 	cl, err := c.Client()
 	if err != nil {
-		return ctx, err
+		return ctx, nil, err
 	}
-	var protected []string
+	cluster := clusterapi.New(cl)
+
+	var needed, reasons, unprotected []string
 	for _, name := range names {
 		// After an error, docker's command says what is wrong, and the daemon still refuses each service.
-		if stack, _ := clusterapi.New(cl).Stack(ctx, name); stack.Policy.Protected {
-			protected = append(protected, name)
+		if stack, _ := cluster.Stack(ctx, name); !stack.Policy.Protected {
+			unprotected = append(unprotected, name)
+		} else if !withVolumes {
+			needed = append(needed, name)
+			reasons = append(reasons, api.Protected(name, "the stack would be removed"))
 		}
+
+		users, _ := cluster.StackUsers(ctx, name)
+		if len(users) > 0 {
+			shared = append(shared, name)
+		}
+		staying := slices.DeleteFunc(users, func(user api.StackUser) bool { return slices.Contains(names, user.Name) })
+		losing, losses := staying.OfRemoved(staying.Used())
+		needed = xslices.AppendUnique(needed, losing)
+		reasons = append(reasons, losses...)
 	}
-	return c.ConfirmRemoval(ctx, protected)
+
+	// A user that is removed too has been named already.
+	ctx, err = c.ConfirmStacks(requester.Confirming(ctx, unprotected...), needed, reasons)
+	return ctx, shared, err
 }
 
 // endDeploys ends the stacks' deploys that are under way. Otherwise the removal of each service would wait for them.

@@ -59,7 +59,17 @@ func listStacks(cmd *cobra.Command, c *console.Console) error {
 	header := &stackRow{}
 	header.Header = formatter.SubHeaderContext{"Name": "NAME", "Services": "SERVICES", "Created": "CREATED", "Updated": "UPDATED", "Note": "NOTE"}
 	names := slices.SortedFunc(maps.Keys(byStack), sortorder.NaturalCompare)
-	toRow := func(name string) *stackRow { return newStackRow(name, byStack[name], policies[name], time.Now()) }
+	toRow := func(name string) *stackRow {
+		now, policy := time.Now(), policies[name]
+		row := newStackRow(name, byStack[name], policy, now)
+		if policy.IsPreview() && !policy.Expires.After(now) {
+			users, _ := clusterapi.New(cl).StackUsers(cmd.Context(), name) // the note is right without them too
+			if losing, _ := users.OfRemoved(users.Used()); len(losing) > 0 {
+				row.Note += "; still used by " + strings.Join(losing, ", ")
+			}
+		}
+		return row
+	}
 	return c.List(console.ListOptions{Format: cmd.Flag("format").Value.String()}, "", func(out io.Writer, format string) error {
 		if format == formatter.TableFormatKey {
 			format = "table {{.Name}}\t{{.Services}}\t{{.Created}}\t{{.Updated}}\t{{.Note}}"

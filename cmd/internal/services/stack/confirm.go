@@ -40,14 +40,16 @@ func (s *Stacks) checkHazards(ctx context.Context, d *planning.Deployment, respo
 	} else {
 		response.Warnings = dropped
 	}
-	response.Hazards = checks.TextsOf(hazards)
+	users, losses := d.State.Users().OfRemoved(d.Target.ToRemove)
+	response.Hazards = append(checks.TextsOf(hazards), losses...)
 
 	hazards = slices.Concat(checks.HazardsTo(d.State.Name, d.Req.Hazards), hazards)
 	response.Unconfirmed, err = s.unconfirmedStacks(ctx, d.State.Name, hazards)
+	response.Unconfirmed = xslices.AppendUnique(response.Unconfirmed, api.RequesterOf(ctx).Lacking(users))
 	if err != nil || d.Req.DryRun {
 		return err
 	}
-	return errUnconfirmed(response.Unconfirmed, checks.TextsOf(hazards))
+	return errUnconfirmed(response.Unconfirmed, append(checks.TextsOf(hazards), losses...))
 }
 
 // withOtherProject puts the likely cause before a plan's refusals, whose own advice would help another project to take the stack over.

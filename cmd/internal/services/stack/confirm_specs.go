@@ -52,6 +52,13 @@ func (s *Stacks) StackCheck(ctx context.Context, name string, req api.StackCheck
 	if err := s.checkSpecs(ctx, name, before, req.Services); err != nil {
 		return err
 	}
+	var pruned []string
+	for _, spec := range xslices.Filter(state.OwnSpecs(), isPruned) {
+		pruned = append(pruned, spec.Name)
+	}
+	if err := s.checkUsersOf(ctx, name, pruned...); err != nil {
+		return err
+	}
 	removals := append(checks.DroppedRoutes(before, req.Services), checks.LostCopies(schedules, req.Schedules, state.OwnSpecs())...)
 	return s.checkRemoval(ctx, name, removals...)
 }

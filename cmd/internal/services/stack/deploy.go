@@ -394,6 +394,7 @@ func (s *Stacks) startRollout(d *planning.Deployment) (needsRollout bool, err er
 	changesServices := slices.ContainsFunc(d.Steps, planning.Step.IsResponsible)
 	if changesServices {
 		storedPlan.Baseline = d.Baseline
+		storedPlan.Users = d.State.WatchUsers(d.Baseline)
 		storedPlan.UpgradesDatabase = upgradesDatabase(d.State, d.Steps)
 	}
 

@@ -166,7 +166,7 @@ func (s *Stacks) checkImagesExist(ctx context.Context, state *planning.State, ta
 	return nil
 }
 
-// takeBaseline returns the routes that must still answer after a deploy. A rollback has none.
+// takeBaseline returns the routes that must still answer after a deploy: the stack's own, and its users'. A rollback has none.
 func (s *Stacks) takeBaseline(ctx context.Context, stackName string, req api.StackDeploy) verdict.Baseline {
 	if planning.IsRollbackRequest(req) {
 		return nil
@@ -175,7 +175,7 @@ func (s *Stacks) takeBaseline(ctx context.Context, stackName string, req api.Sta
 	if err != nil {
 		return nil // planning reads the state again, and reports the error
 	}
-	return s.Services.Prober().TakeBaseline(ctx, state.OwnSpecs()...)
+	return s.Services.Prober().TakeBaseline(ctx, append(state.OwnSpecs(), specsOfUsers(ctx, state)...)...)
 }
 
 // upgradesDatabase reports whether a plan gives a new image to a service that writes data, and that image is no routed service's.

@@ -122,6 +122,9 @@ func (d Direct) ServiceRemove(ctx context.Context, ref string) error {
 	if err := d.checkNoRouteOpens(ctx, service.Spec); err != nil {
 		return err
 	}
+	if err := d.stacks.checkUsersOf(ctx, service.Spec.Labels[api.LabelStack], service.Spec.Name); err != nil {
+		return err
+	}
 	writer := d.inTurn(service.Spec.Labels[api.LabelStack])
 	return d.remove(ctx, "service", service.Spec.Annotations, func() error { return writer.ServiceRemove(ctx, ref) })
 }

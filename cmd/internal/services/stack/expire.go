@@ -23,7 +23,8 @@ import (
 )
 
 // The leader removes a preview that has expired by the operation of compose down -v, and repeats that until the policy has gone with it.
-// A deploy comes either before the operation, and renews the preview, or after it.
+// A deploy comes either before the operation, and renews the preview, or after it. Nobody can confirm an expiry, so it waits while a
+// lasting stack uses the preview's services.
 
 // expiryRecheck bounds the wait for an expiry, since a timer does not follow a clock that is set.
 const expiryRecheck = 10 * time.Minute
@@ -97,7 +98,7 @@ func (s *Stacks) expiryTxn(ctx context.Context, name string) (store.Txn, error) 
 	}
 
 	all := &api.Removal{All: true, OneOffs: true, SkipCopy: true, Volumes: previewVolumes(name, p.Volumes)}
-	op, err := s.planOperation(ctx, api.StackOperation{Stack: name, Verb: api.VerbDown, Removal: all})
+	op, err := s.planOperation(withPreviewsConfirmed(ctx, state), api.StackOperation{Stack: name, Verb: api.VerbDown, Removal: all})
 	if err != nil {
 		return store.Txn{}, records.Refusal{Err: err}
 	}

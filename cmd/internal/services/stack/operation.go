@@ -119,7 +119,9 @@ func (s *Stacks) planOperation(ctx context.Context, req api.StackOperation) (ope
 		stacks = []string{req.Stack}
 	}
 	p := &planning.RolloutPlan{Steps: steps, EarlierExits: state.CountExits(), Removal: req.Removal, Requester: api.RequesterOf(ctx)}
-	return newOperation(req.Verb, stacks, p), nil
+	op := newOperation(req.Verb, stacks, p)
+	op.record.Rollout.Warnings = warningsOfUsers(ctx, state, steps, req)
+	return op, nil
 }
 
 // checkDown refuses a removal as a whole, before any service is gone.
@@ -130,6 +132,9 @@ func (s *Stacks) checkDown(ctx context.Context, state *planning.State, steps pla
 	}
 	if req.DryRun {
 		return nil
+	}
+	if err := checkUsers(ctx, state, steps.ServiceNames()); err != nil {
+		return err
 	}
 	if req.Removal.All {
 		return s.checkRemoval(ctx, req.Stack, "the stack would be removed")

@@ -38,6 +38,7 @@ func (rt *Router) Routes() []router.Route {
 		router.Handle(endpoint.StackVariables, rt.stackVariables),
 		router.Handle(endpoint.StackVariablesUpdate, rt.stackVariablesUpdate),
 		router.HandleNoResult(endpoint.StackProtect, rt.stackProtect),
+		router.Handle(endpoint.StackUsers, rt.stackUsers),
 		router.Handle(endpoint.StackChanges, rt.stackChanges),
 		router.Handle(endpoint.ImageJoin, rt.imageJoin),
 		router.HandleStream(endpoint.UploadListing, rt.uploadListing),
@@ -71,6 +72,7 @@ type Backend interface {
 	StackVariables(ctx context.Context, name string, withValues bool) (api.StackVariables, error)
 	StackVariablesUpdate(ctx context.Context, name string, update api.VariablesUpdate) (api.VariablesResult, error)
 	StackProtect(ctx context.Context, name string, protected bool) error
+	StackUsers(ctx context.Context, name string) (api.StackUsers, error)
 	StackChanges(ctx context.Context, name string) ([]api.StackChange, error)
 }
 
@@ -157,6 +159,11 @@ func (rt *Router) stackVariablesUpdate(r *router.Request, update api.VariablesUp
 
 func (rt *Router) stackProtect(r *router.Request, req api.StackProtection) error {
 	return rt.Backend.StackProtect(r.Context(), r.Name, req.Protected)
+}
+
+func (rt *Router) stackUsers(r *router.Request, _ api.None) (api.StackUsers, error) {
+	users, err := rt.Backend.StackUsers(r.Context(), r.Name)
+	return router.OrEmpty(users), err
 }
 
 func (rt *Router) stackChanges(r *router.Request, _ api.None) ([]api.StackChange, error) {

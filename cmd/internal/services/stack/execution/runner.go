@@ -62,6 +62,7 @@ type rolloutRunner struct {
 	delayedSince   time.Time
 
 	routeTracker verdict.RouteTracker
+	failingUsers []failingUser
 }
 
 // runRollout executes a rollout until ctx ends. The caller cancels ctx once the rollout is no longer active.
@@ -126,7 +127,10 @@ func (r *rolloutRunner) reconcile(ctx context.Context) error {
 	}
 	if failure == nil {
 		// The routes are checked before the last removals, and in the next pass after them. The plan's timeout also limits that wait.
-		failure = cmp.Or(r.verifyRoutes(ctx, state), r.phaseFailure())
+		failure = r.verifyRoutes(ctx, state)
+	}
+	if failure == nil {
+		failure = cmp.Or(r.verifyUsers(ctx, state), r.phaseFailure())
 	}
 	if failure == nil {
 		if steps, markBegun := r.nextSteps(state); len(steps) > 0 {

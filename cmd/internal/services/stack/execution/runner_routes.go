@@ -46,11 +46,7 @@ func (r *rolloutRunner) verifyRoutes(ctx context.Context, state *planning.State)
 		_, service := state.TaskWithService(probe.Task)
 		return service == nil // the task is newer than state
 	})
-	monitor := longestMonitor(specs)
-	if r.plan.UpgradesDatabase {
-		monitor = max(monitor, verdict.WarmUpTimeout)
-	}
-	v, probe := r.routeTracker.Evaluate(r.plan.Baseline, probes, monitor, time.Now())
+	v, probe := r.routeTracker.Evaluate(r.plan.Baseline, probes, r.routeMonitor(specs), time.Now())
 	if v.State == api.VerdictReady {
 		r.warnings = append(r.warnings, r.plan.Baseline.Warnings(probes)...)
 		return nil
@@ -72,7 +68,11 @@ func (r *rolloutRunner) verifyRoutes(ctx context.Context, state *planning.State)
 	return nil
 }
 
-func longestMonitor(specs []swarm.ServiceSpec) (longest time.Duration) {
+// routeMonitor returns the least time that a failing route gets to recover, if it may depend on some services.
+func (r *rolloutRunner) routeMonitor(specs []swarm.ServiceSpec) (longest time.Duration) {
+	if r.plan.UpgradesDatabase {
+		longest = verdict.WarmUpTimeout
+	}
 	for _, spec := range specs {
 		if spec.UpdateConfig != nil {
 			longest = max(longest, spec.UpdateConfig.Monitor)

@@ -26,10 +26,10 @@ func FindGarbage(state *State, h *records.History) garbage {
 		}
 		return ids
 	}
-	unused := garbage{Secrets: unusedIDs(KindSecret, state.Secrets), Configs: unusedIDs(kindConfig, state.Configs)}
+	unused := garbage{Secrets: unusedIDs(KindSecret, state.Secrets), Configs: unusedIDs(KindConfig, state.Configs)}
 
 	for _, n := range state.Networks {
-		if state.Owns(n.Spec.Labels) && !inUse[ObjectRef{kindNetwork, n.Spec.Name}] {
+		if state.Owns(n.Spec.Labels) && !inUse[ObjectRef{KindNetwork, n.Spec.Name}] {
 			unused.Networks = append(unused.Networks, n.ID)
 		}
 	}

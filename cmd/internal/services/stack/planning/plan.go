@@ -237,6 +237,14 @@ func (p Plan) Step(name string) *Step {
 	return xslices.Find(p, func(st *Step) bool { return st.Spec.Name == name })
 }
 
+// ServiceNames returns the names of the steps' services.
+func (p Plan) ServiceNames() (names []string) {
+	for _, st := range p {
+		names = append(names, st.Spec.Name)
+	}
+	return names
+}
+
 // HasChanges reports whether the plan changes any service.
 func (p Plan) HasChanges() bool {
 	return slices.ContainsFunc(p, func(st Step) bool { return st.Action != keep })

@@ -14,9 +14,9 @@ type ObjectKind string
 
 // The kinds of objects.
 const (
-	kindNetwork ObjectKind = "network"
+	KindNetwork ObjectKind = "network"
 	KindSecret  ObjectKind = "secret"
-	kindConfig  ObjectKind = "config"
+	KindConfig  ObjectKind = "config"
 )
 
 // ObjectRef is a reference to a network, a secret or a config by name.
@@ -29,7 +29,7 @@ type ObjectRef struct {
 func ReferencesOf(spec swarm.ServiceSpec) []ObjectRef {
 	var refs []ObjectRef
 	for _, attachment := range spec.TaskTemplate.Networks {
-		refs = append(refs, ObjectRef{kindNetwork, attachment.Target})
+		refs = append(refs, ObjectRef{KindNetwork, attachment.Target})
 	}
 	for _, secret := range spec.TaskTemplate.ContainerSpec.Secrets {
 		refs = append(refs, ObjectRef{KindSecret, secret.SecretName})
@@ -39,10 +39,10 @@ func ReferencesOf(spec swarm.ServiceSpec) []ObjectRef {
 		refs = append(refs, ObjectRef{KindSecret, name})
 	}
 	for _, name := range routing.Configs(spec) {
-		refs = append(refs, ObjectRef{kindConfig, name})
+		refs = append(refs, ObjectRef{KindConfig, name})
 	}
 	for _, config := range spec.TaskTemplate.ContainerSpec.Configs {
-		refs = append(refs, ObjectRef{kindConfig, config.ConfigName})
+		refs = append(refs, ObjectRef{KindConfig, config.ConfigName})
 	}
 	return refs
 }
@@ -50,11 +50,11 @@ func ReferencesOf(spec swarm.ServiceSpec) []ObjectRef {
 // hasObject reports whether the object that ref names exists.
 func (s *State) hasObject(ref ObjectRef) bool {
 	switch ref.Kind {
-	case kindNetwork:
+	case KindNetwork:
 		return s.network(ref.Name) != nil
 	case KindSecret:
 		return idByName(s.Secrets, ref.Name) != ""
-	case kindConfig:
+	case KindConfig:
 		return idByName(s.Configs, ref.Name) != ""
 	}
 	return false

@@ -26,6 +26,9 @@ type Rollout struct {
 	// Orphans names the services that are removed last, for as long as the rollout cannot have removed them.
 	Orphans []string
 
+	// users are the services of the stack's users that the rollout has had to wait for; see RecordUserVerdict.
+	users []*StepProgress
+
 	tracker      verdict.Tracker
 	earlierExits api.ExitCounts // from before the plan was made
 	hasObserved  bool           // observe has run on this leader
@@ -129,6 +132,10 @@ func (r *Rollout) Observe(state *State, now time.Time) {
 	}
 	for _, p := range r.Services {
 		p.blockedBy = r.blockingDependency(p)
+	}
+
+	for _, p := range r.users {
+		p.Done = p.Failed == nil // until its routes fail again
 	}
 
 	r.stopping = ""
@@ -348,7 +355,8 @@ func (r *Rollout) IsOptional(p *StepProgress) bool {
 
 // Pending returns the steps that have neither succeeded nor failed.
 func (r *Rollout) Pending() []*StepProgress {
-	return slices.DeleteFunc(slices.Clone(r.Services), func(p *StepProgress) bool { return p.Done || p.Failed != nil || p.IsUnchangedMissingMember() })
+	hasEnded := func(p *StepProgress) bool { return p.Done || p.Failed != nil || p.IsUnchangedMissingMember() }
+	return slices.DeleteFunc(slices.Concat(r.Services, r.users), hasEnded)
 }
 
 // IsReady reports whether all replicas are ready. Updates may still be in their monitor period.
@@ -426,10 +434,11 @@ func FindProgress(entries []api.ServiceProgress, service string) *api.ServicePro
 	return xslices.Find(entries, func(entry *api.ServiceProgress) bool { return entry.Service == service })
 }
 
-// ToAPI returns one entry for each element of r.Services, in the same order. recorded holds the entries stored so far.
+// ToAPI returns one entry for each element of r.Services, in the same order, and then those of the stack's users. recorded holds the
+// entries stored so far.
 func (r *Rollout) ToAPI(recorded []api.ServiceProgress) []api.ServiceProgress {
 	var entries []api.ServiceProgress
-	for _, progress := range r.Services {
+	for _, progress := range slices.Concat(r.Services, r.users) {
 		entry := api.ServiceProgress{
 			Service: progress.Spec.Name,
 			Action:  progress.Action,

@@ -29,6 +29,8 @@ type RolloutPlan struct {
 	DataGuard *DataGuard `json:",omitempty"`
 	// Baseline holds the routes that answered before the rollout, and must answer after it.
 	Baseline verdict.Baseline `json:"RouteAnswers,omitempty"`
+	// Users are those of the stack's users that have routes in the Baseline.
+	Users []WatchedUser `json:",omitempty"`
 	// UpgradesDatabase gives those routes more time, because a database may count as ready while it converts its files.
 	UpgradesDatabase bool `json:",omitempty"`
 	// NameClaims are the stack's from before the rollout. They outlast a service that is replaced, or removed and brought back.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -227,18 +228,20 @@ func (c *cleanup) removeSharedObjects(ctx context.Context) error {
 	var errs []error
 	for _, secret := range c.state.Secrets {
 		if isRemoved(secret.ID, secret.Labels) {
-			errs = append(errs, c.remove(ctx, "Secret "+secret.Name, func() error { return c.Contents.SecretRemove(ctx, secret.ID) }))
+			remove := func() error { return c.Contents.SecretRemove(ctx, secret.ID) }
+			errs = append(errs, c.removeUnlessUsed(ctx, "Secret", planning.ObjectRef{Kind: planning.KindSecret, Name: secret.Name}, remove))
 		}
 	}
 	for _, config := range c.state.Configs {
 		if isRemoved(config.ID, config.Labels) {
-			errs = append(errs, c.remove(ctx, "Config "+config.Name, func() error { return c.Contents.ConfigRemove(ctx, config.ID) }))
+			remove := func() error { return c.Contents.ConfigRemove(ctx, config.ID) }
+			errs = append(errs, c.removeUnlessUsed(ctx, "Config", planning.ObjectRef{Kind: planning.KindConfig, Name: config.Name}, remove))
 		}
 	}
 	for _, network := range c.state.Networks {
 		if isRemoved(network.ID, network.Spec.Labels) {
 			remove := func() error { return c.Networks.NetworkRemove(ctx, network.ID) }
-			errs = append(errs, c.remove(ctx, "Network "+network.Spec.Name, remove))
+			errs = append(errs, c.removeUnlessUsed(ctx, "Network", planning.ObjectRef{Kind: planning.KindNetwork, Name: network.Spec.Name}, remove))
 		}
 	}
 
@@ -250,6 +253,16 @@ func (c *cleanup) removeSharedObjects(ctx context.Context) error {
 		}))
 	}
 	return errors.Join(append(errs, err)...)
+}
+
+// removeUnlessUsed removes a secret, a config or a network, or reports the other stacks for which it stays.
+func (c *cleanup) removeUnlessUsed(ctx context.Context, noun string, ref planning.ObjectRef, do func() error) error {
+	subject := noun + " " + ref.Name
+	if users := c.state.OthersReferringTo(ref); len(users) > 0 {
+		c.report(ctx, subject, "Kept: used by "+strings.Join(users, ", "))
+		return nil
+	}
+	return c.remove(ctx, subject, do)
 }
 
 // removeImages is --rmi. An image that something else uses stays, with a warning.
