@@ -42,7 +42,7 @@ func serviceOutline(s *object.Service, withImage bool) object.Service {
 
 	// Labels hold such things as a proxy's passwords.
 	for _, label := range []string{
-		api.LabelStack, api.LabelRoutes, api.LabelInherits, api.LabelRestartUnhealthy, api.LabelDefaultOrder,
+		api.LabelStack, api.LabelRoutes, api.LabelInherits, api.LabelRestartUnhealthy, api.LabelDefaultOrder, api.LabelTemporary,
 	} {
 		if value, ok := s.Spec.Labels[label]; ok {
 			out.Spec.Labels[label] = value

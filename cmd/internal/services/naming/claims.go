@@ -1,7 +1,7 @@
 // Package naming decides whose a DNS name is if the services of several stacks have it. It is pure.
 //
 // The asker's own stack comes first, then the service whose full name it is, and then the stack that had the name first on that
-// network. Services outside of any stack count as one more stack, with the empty name.
+// network. Services outside of any stack share one place in that order, under the empty name.
 //
 // "First" is stored with each service as its object.NameClaim list, so that every host finds the same order, whatever runs.
 // claims.go makes those claims when a service is written. table.go reads them, for the resolver, doctor and a deploy's plan.

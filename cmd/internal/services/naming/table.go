@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
@@ -23,6 +24,7 @@ type Claimant struct {
 	NetworkID string
 
 	isFullName bool
+	isPreview  bool
 	serial     uint64
 }
 
@@ -38,6 +40,7 @@ func NewTable(services []*object.Service) Table {
 		for _, name := range object.NamesOf(&s.Spec) {
 			// A service that is only planned has no claims yet, and comes last.
 			c := Claimant{Stack: stackOf(s), Service: s.Spec.Name, NetworkID: name.Network, serial: math.MaxUint64}
+			c.isPreview = api.IsTemporary(s.Spec.Labels)
 			c.isFullName = c.Stack != "" && strings.EqualFold(name.Name, s.Spec.Name)
 			if i := slices.IndexFunc(s.NameClaims, func(claim object.NameClaim) bool { return claim.NetworkName == name }); i >= 0 {
 				c.serial = s.NameClaims[i].Serial
@@ -47,9 +50,20 @@ func NewTable(services []*object.Service) Table {
 	}
 
 	for _, claimants := range t.claimants {
-		slices.SortStableFunc(claimants, func(a, b Claimant) int { return cmp.Compare(a.serial, b.serial) })
+		slices.SortStableFunc(claimants, compareClaimants)
 	}
 	return t
+}
+
+// compareClaimants sorts the earlier claim first. A preview comes last, because what other projects store there would expire with it.
+func compareClaimants(a, b Claimant) int {
+	switch {
+	case a.isPreview == b.isPreview:
+		return cmp.Compare(a.serial, b.serial)
+	case a.isPreview:
+		return 1
+	}
+	return -1
 }
 
 // Owner says whose services answer for a name. The zero Owner is for a name that no service has, and admits all.
@@ -57,6 +71,9 @@ type Owner struct {
 	Exists   bool
 	Stack    string
 	IsAskers bool // the stack is the asker's own
+	// HidesContainers is set if plain containers do not answer, because the asker's own stack has the name and another has it too.
+	// Otherwise they do, as one of `compose run --use-aliases` must.
+	HidesContainers bool
 }
 
 // Admits reports whether the services of a stack answer for the name. One outside of any stack joins the owner's, as in docker,
@@ -97,6 +114,7 @@ func (t Table) Lookup(askersStack string, networks []Network, name string) Meani
 		m.Chosen = m.claimants[max(0, slices.IndexFunc(m.claimants, func(c Claimant) bool { return c.isFullName }))]
 	}
 	m.Owner = Owner{Exists: true, Stack: m.Chosen.Stack, IsAskers: own >= 0}
+	m.Owner.HidesContainers = own >= 0 && slices.ContainsFunc(m.claimants, func(c Claimant) bool { return c.Stack != askersStack })
 	return m
 }
 

@@ -24,7 +24,7 @@ func (d *Directory) Names() naming.Table {
 // The replicas of a service that was removed, or has left the network, are nobody's.
 func (d *Directory) Admits(owner naming.Owner, networkID, serviceID string) bool {
 	if serviceID == "" || !owner.Exists {
-		return true
+		return !owner.HidesContainers
 	}
 	s := d.Find(networkID, serviceID)
 	return s.ID != "" && owner.Admits(s.Stack)

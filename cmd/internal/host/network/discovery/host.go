@@ -26,13 +26,9 @@ func (nm *Names) HostView() dnsd.View {
 		return v
 	}
 
-	var networks []naming.Network
-	for _, n := range all {
-		networks = append(networks, naming.Network{ID: n.ID, Name: n.Name})
-	}
 	v.ZonesFor = func(name string) (zones []*dnsd.Zone) {
-		meaning := nm.cfg.Directory.Names().Lookup("", networks, name)
 		for _, n := range all {
+			meaning := nm.cfg.Directory.Names().Lookup("", []naming.Network{{ID: n.ID, Name: n.Name}}, name)
 			hasNames := n.Driver != netdriver.TypeHost && n.Driver != netdriver.TypeNull && n.Name != nm.cfg.GatewayBridge
 			if hasNames && meaning.AppliesTo(n.ID) {
 				zones = append(zones, dnsd.NewZone(n.Name, nm.seenFromHost(n, meaning.Owner)))

@@ -131,9 +131,19 @@ func TestNameOfSeveralStacks(t *testing.T) {
 	o.addService("shared", "shared_web", "data", "web", "10.0.0.8")
 	o.addService("", "canary", "data", "web", "10.0.0.9")
 	o.addContainer("data", "removed.1.task", "10.0.0.10").Service = &cluster.Service{ID: "removed", Names: []string{"removed", "web"}}
+
+	o.addService("pr-12", "pr-12_search", "data", "search", "10.0.0.11")
+	o.services[len(o.services)-1].Spec.Labels[api.LabelTemporary] = "true"
+	o.addService("shared", "shared_search", "data", "search", "10.0.0.12")
+	o.addContainer("data", "search", "10.0.0.13")
+	o.addService("shop", "shop_worker", "own", "worker")
+	o.addContainer("own", "worker", "10.0.1.4")
 	nm := o.names(t)
 
 	for _, c := range []struct{ stack, name, want string }{
+		{"blog", "search", "10.0.0.12 10.0.0.13"},
+		{"pr-12", "search", "10.0.0.11"},
+		{"shop", "worker", "10.0.1.4"},
 		{"blog", "redis", "10.0.0.1 10.0.0.2"},
 		{"", "REDIS", "10.0.0.1 10.0.0.2"},
 		{"blog", "tasks.redis", "10.0.0.1 10.0.0.2"},

@@ -17,12 +17,15 @@ func (s *State) NameClaims() []object.NameClaim {
 	return naming.ClaimsOfStack(s.Name, slices.SortedFunc(maps.Values(s.Stored), object.CompareByCreation))
 }
 
+// nameKeeper is another stack's service that has a name first on a network.
+type nameKeeper struct{ service, network string }
+
 // NotesOnNames says which of the names that a release adds to a network will go on leading to another stack's service.
 func NotesOnNames(state *State, release *api.ReleaseSpec) (notes []string) {
 	table := naming.NewTable(slices.Collect(maps.Values(state.Stored)))
 	for _, desired := range release.Services {
-		taken := map[naming.Claimant][]string{} // the names, by the service that keeps them
-		var keepers []naming.Claimant
+		taken := map[nameKeeper][]string{} // the names, by the service that keeps them
+		var keepers []nameKeeper
 		for _, name := range object.NamesOf(&desired.Spec) {
 			network := state.network(name.Network)
 			if network == nil || !network.Global || strings.EqualFold(name.Name, desired.Spec.Name) {
@@ -33,7 +36,7 @@ func NotesOnNames(state *State, release *api.ReleaseSpec) (notes []string) {
 			if !meaning.Owner.Exists || meaning.Owner.IsAskers {
 				continue
 			}
-			keeper := naming.Claimant{Service: meaning.Chosen.Service, NetworkID: network.ID}
+			keeper := nameKeeper{service: meaning.Chosen.Service, network: network.Spec.Name}
 			if taken[keeper] == nil {
 				keepers = append(keepers, keeper)
 			}
@@ -43,8 +46,8 @@ func NotesOnNames(state *State, release *api.ReleaseSpec) (notes []string) {
 		for _, keeper := range keepers {
 			names := taken[keeper]
 			notes = append(notes, fmt.Sprintf("on the network %s, %s still %s %s to other projects. They reach this project's as %s",
-				state.network(keeper.NetworkID).Spec.Name, strings.Join(names, " and "), plural.Choose(names, "means", "mean"),
-				keeper.Service, desired.Spec.Name))
+				keeper.network, strings.Join(names, " and "), plural.Choose(names, "means", "mean"),
+				keeper.service, desired.Spec.Name))
 		}
 	}
 	return notes
