@@ -20,6 +20,8 @@ type Offer struct {
 	Stored time.Time `json:"stored,omitzero"`
 	// Local means that the tag was built, loaded or set in the cluster, and neither pulled from a registry nor pushed.
 	Local bool `json:"local,omitempty"`
+	// Requests is empty if the image was requested by digest.
+	Requests Requests `json:"requests,omitzero"`
 	// Platforms are those that Root has an image for.
 	Platforms []ocispec.Platform `json:"platforms,omitempty"`
 	// Volumes are the paths that the image declares with VOLUME.

@@ -192,3 +192,12 @@ func Tags(all []Image, ref string) map[string]Image {
 	}
 	return out
 }
+
+// RegistryOf returns the domain of a reference's registry, or "" for an image's ID.
+func RegistryOf(ref string) string {
+	name, err := ParseName(ref)
+	if err != nil {
+		return ""
+	}
+	return reference.Domain(name)
+}

@@ -129,6 +129,57 @@ services:
 	s.wantBase("after the user's pull", "fourth", "api", "web")
 }
 
+// TestStacksKeepTheirImages has two stacks on one tag and one base, and updates only the other.
+func TestStacksKeepTheirImages(t *testing.T) {
+	tier.CI(t)
+	t.Parallel()
+	s := newBaseSite(t, lab.New(t))
+	db := s.registry + "/db:stable"
+	compose := `
+services:
+  db: {image: "` + db + `", scale: 0, network_mode: none}
+  web: {build: ., scale: 0, network_mode: none, pull_policy: build}
+`
+	s.write("compose.yaml", compose)
+	s.write("Dockerfile", "FROM "+db+"\nENV APP=web\n")
+	s.publish(db, "first")
+	s.deploy("")
+	s.deploy("-p acme")
+	s.h.MustMinictl("stack", "protect", "shop")
+	wantMatch(t, "nothing has moved", s.h.MustMinictl("stack", "outdated"), `^All images are up to date`)
+
+	s.publish(db, "second")
+	s.deploy("-p acme --pull always")
+	wantMatch(t, "after the other's update", s.deploy(""), `(?s)shop keeps its \S+/db:stable.*is up to date`)
+	wantMatch(t, "--pull never", s.deploy("--pull never"), `is up to date`)
+	wantMatch(t, "the list", s.h.MustMinictl("stack", "outdated"),
+		`\nshop +shop_db +\S+/db:stable +\w{12} +\w{12} *\nshop +shop_web +\S+/db:stable +\w{12} +\w{12} +base\n`+
+			`\n.*\n +minictl deploy -p shop --pull always\n$`)
+
+	s.publish(db, "third")
+	s.run(s.h, 0, "minictl compose -p acme pull && minictl pull "+db)
+	s.write("compose.yaml", compose+"  dump: {image: '"+db+"', scale: 0, network_mode: none}\n")
+	s.deploy("")
+	s.wantBase("after pulls for others", "first", "db", "web", "dump")
+	wantMatch(t, "-q", s.h.MustMinictl("stack", "outdated", "-q"), `^acme\nshop\n$`)
+
+	s.run(s.h, 0, "minictl compose pull && minictl compose -p acme pull")
+	s.deploy("")
+	s.wantBase("after its own pull", "third", "db", "web", "dump")
+
+	// The other's next update must not take this stack back to an earlier build.
+	s.publish(db, "fourth")
+	s.deploy("--pull always")
+	wantMatch(t, "after its own update", s.h.MustMinictl("stack", "outdated", "shop"), `^All images are up to date`)
+	s.publish(db, "fifth")
+	s.deploy("-p acme --pull always")
+	wantMatch(t, "after the other's next update", s.deploy(""), `is up to date`)
+	s.wantBase("in the end", "fourth", "db", "web", "dump")
+
+	s.h.MustMinictl("logout", s.registry)
+	wantMatch(t, "a denial", s.run(s.h, 1, "minictl stack outdated acme 2>&1"), `(?s)acme_db .*not checked.*could not be checked.*denied`)
+}
+
 // A service that runs a build's base must not be updated by the plain deploy after a failed one.
 func TestFailedPullAlwaysMovesNoServicesTag(t *testing.T) {
 	tier.Release(t)

@@ -33,6 +33,8 @@ const (
 	ManagedHeader = "Minictl-Managed"
 	// PreparedHeader is like ManagedHeader, for an image that a later deploy is to use. The tag waits for that deploy.
 	PreparedHeader = "Minictl-Prepared"
+	// RequesterHeader on a pull or a tag names the stack whose next deploy is to take the image.
+	RequesterHeader = "Minictl-Requester"
 	// BasesHeader on a build lists image.Build's Bases, separated by spaces.
 	BasesHeader = "Minictl-Bases"
 )

@@ -1,6 +1,10 @@
 package api
 
-import "time"
+import (
+	"time"
+
+	"github.com/minictl/minictl/runtime/image"
+)
 
 // LabelDeploy, with the value RoleFile, marks the secrets and configs that minictl deploy has made from a project's files.
 const LabelDeploy, RoleFile = "io.minictl.deploy", "file"
@@ -21,15 +25,17 @@ const LabelSpread = "io.minictl.spread"
 // JoinedImage is the response of POST /cluster/images/join. It describes an index of the images that hosts of several
 // architectures have built or loaded under one tag. It is empty for any other tag.
 type JoinedImage struct {
-	Ref    string    `json:",omitempty"` // with the digest of the index
-	Tagged time.Time `json:",omitzero"`  // when the last of the images got the tag
-	Note   string    `json:",omitempty"` // tells the user which hosts the images come from
+	Ref      string         `json:",omitempty"` // with the digest of the index
+	Tagged   time.Time      `json:",omitzero"`  // when the last of the images got the tag
+	Requests image.Requests `json:",omitzero"`  // for any of the images
+	Note     string         `json:",omitempty"` // tells the user which hosts the images come from
 }
 
-// BaseImage is the response of GET /cluster/images/base.
-type BaseImage struct {
-	// IsCached is set if the host has the tag only because a build has fetched it from a registry.
-	IsCached bool
+// HostTag is the response of GET /cluster/images/tag. It says why the host has a tag, and is empty if the host lacks the tag.
+type HostTag struct {
+	Requests image.Requests `json:",omitzero"`
+	// IsCachedBase is set if the host has the tag only because a build has fetched it from a registry.
+	IsCachedBase bool `json:",omitempty"`
 }
 
 // MaxRelease bounds a release's size when it is unpacked, in bytes.

@@ -206,6 +206,10 @@ type ReleaseImage struct {
 	Bases  []string      `json:",omitempty"`
 	// BaseRefs has the same images as NAME:TAG@DIGEST, to compare with a registry's.
 	BaseRefs []string `json:",omitempty"`
+	// RemoteBases are the bases that only the builder has had, such as those of another platform. One has no digest if that is unknown.
+	RemoteBases []string `json:",omitempty"`
+	// PinnedBases are the bases to which the Dockerfile itself gives a digest.
+	PinnedBases []string `json:",omitempty"`
 }
 
 // IsBuilt reports whether a deploy has built the image.
@@ -213,7 +217,7 @@ func (i ReleaseImage) IsBuilt() bool { return !i.Built.IsZero() }
 
 // Equal reports whether both give one tag the result of one build or pull.
 func (i ReleaseImage) Equal(o ReleaseImage) bool {
-	return i.Ref == o.Ref && i.Inputs == o.Inputs && i.Built.Equal(o.Built)
+	return i.Ref == o.Ref && i.Inputs == o.Inputs && i.Built.Equal(o.Built) && slices.Equal(i.PinnedBases, o.PinnedBases)
 }
 
 // Image returns the entry of Images with a Ref, or nil.

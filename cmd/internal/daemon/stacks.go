@@ -12,7 +12,7 @@ func (d *daemon) newStacks() *stack.Stacks {
 	return &stack.Stacks{
 		Log: d.log.With("component", "stacks"), Services: d.reporter(), Logs: taskLogs(d.cluster), Networks: d.host.Networks,
 		WaitForTags: d.imageGC.SyncTags, LatestTagTime: d.images.LastDate, Copier: d.snapshotCoordinator, IsImageLost: d.images.IsLost,
-		Witnesses: d.witnesses, Peers: d.cluster.Peers, IsClockAhead: d.isClockAhead,
+		Witnesses: d.witnesses, Peers: d.cluster.Peers, IsClockAhead: d.isClockAhead, Images: d.images,
 	}
 }
 

@@ -60,6 +60,7 @@ func (t *Transfers) Offer(ctx context.Context, ref string) (image.Offer, error) 
 		if !byDigest {
 			// A tag without a registry digest was built, loaded or set in the cluster.
 			o.Tagged, o.Local = rec.tagged(), rec.Labels[labelRepoDigest] == ""
+			o.Requests = rec.requests()
 		}
 		return o, err
 	}

@@ -178,7 +178,7 @@ func TestDigestStaysWithItsImage(t *testing.T) {
 
 	records := a.Client().ImageService()
 	rec, err := records.Get(a.WithNamespace(ctx), tag)
-	if err != nil || len(rec.Labels) > 0 {
+	if err != nil || len(rec.Labels) != 1 || rec.Labels["minictl/made"] == "" {
 		t.Errorf("the moved tag has the labels %v, %v", rec.Labels, err)
 	}
 	rec.Labels = map[string]string{"minictl/repo-digest": pinned}

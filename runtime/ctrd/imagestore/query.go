@@ -15,6 +15,7 @@ import (
 	remoteerrors "github.com/containerd/containerd/v2/core/remotes/errors"
 	"github.com/containerd/errdefs"
 	"github.com/distribution/reference"
+	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/minictl/minictl/runtime/image"
@@ -128,6 +129,33 @@ func (t *Transfers) Distribution(ctx context.Context, ref string, auth *image.Au
 		return root, nil, distributionError(name, err)
 	}
 	return ocispec.Descriptor{MediaType: root.MediaType, Digest: root.Digest, Size: root.Size}, found, nil
+}
+
+// Manifests returns the digest that ref has in its registry, and the entries if that is an index. It pulls no layer.
+func (t *Transfers) Manifests(ctx context.Context, ref string, auth *image.Auth) (digest.Digest, []ocispec.Descriptor, error) {
+	name, err := image.ParseName(ref)
+	if err != nil {
+		return "", nil, err
+	}
+
+	resolver := t.registries.resolver(name, auth)
+	resolved, root, err := resolver.Resolve(ctx, name.String())
+	if err != nil {
+		return "", nil, distributionError(name, err)
+	}
+	if !images.IsIndexType(root.MediaType) {
+		return root.Digest, nil, nil
+	}
+
+	f, err := resolver.Fetcher(ctx, resolved)
+	if err != nil {
+		return "", nil, distributionError(name, err)
+	}
+	var index ocispec.Index
+	if err := fetchJSON(ctx, t.storedFirst(f), root, &index); err != nil {
+		return "", nil, distributionError(name, err)
+	}
+	return root.Digest, index.Manifests, nil
 }
 
 // storedFirst returns a fetcher of manifests and configurations that asks the registry only for those that this host lacks.

@@ -319,15 +319,25 @@ func (s *Store) setName(
 	staysUsers := same && !old.managed() && !isHandedOver
 
 	rec := record{Image: images.Image{Name: name, Target: target, Labels: map[string]string{}}}
+	if labels[labelRepoDigest] == "" {
+		rec.Labels[labelMade] = "true"
+	}
 	if labels == nil && same {
 		labels = map[string]string{labelRepoDigest: old.Labels[labelRepoDigest]}
 	}
 	// The name must be dated after all its earlier dates. That takes a label only if one of them is ahead of the clock.
 	now := time.Now()
-	if at := image.After(now, old.tagged(), elsewhere); at.After(now) {
+	at := image.After(now, old.tagged(), elsewhere)
+	if at.After(now) {
 		rec.Labels[labelTagged] = at.Format(time.RFC3339Nano)
 	}
+	if staysUsers && image.IsManaged(ctx) {
+		// One stack's pull must not renew the user's request, which is meant for the other stacks too.
+		rec.Labels[labelTagged] = old.tagged().Format(time.RFC3339Nano)
+		rec.Labels[labelMade] = old.Labels[labelMade]
+	}
 	maps.Copy(rec.Labels, labels)
+	rec.recordRequests(ctx, old, at)
 	if err := s.keepDate(ctx, rec); err != nil {
 		return "", err
 	}

@@ -22,7 +22,7 @@ func harmlessPosts() []string {
 		// The other node checks each request that arrives through this tunnel.
 		ClusterDial.Path,
 		// These are questions.
-		"/auth", ClusterDoctor.Path, ClusterFirewall.Path, Probe.Path, ServiceVerdicts.Path,
+		"/auth", ClusterDoctor.Path, ClusterFirewall.Path, Probe.Path, ServiceVerdicts.Path, OutdatedImages.Path,
 		BackupRestorePlan.Path, CopyHandoverPlan.Path, CopyRestorePlan.Path, ClusterRejoinPlan.Path, ClusterRestorePlan.Path,
 	)
 }

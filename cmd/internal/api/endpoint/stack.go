@@ -165,12 +165,18 @@ var (
 		Access:  api.AllowWitness | api.RequireCluster,
 		Query:   imageJoinQuery,
 	}
-	BaseImage = api.Endpoint[BaseImageRequest, api.BaseImage]{
+	HostTag = api.Endpoint[string, api.HostTag]{
 		Method:  http.MethodGet,
-		Path:    "/cluster/images/base",
-		Summary: "Tell whether this host has a tag only because a build has fetched it.",
+		Path:    "/cluster/images/tag",
+		Summary: "Tell who has asked for the image that a tag names on this host.",
 		Access:  api.RequireCluster,
-		Query:   baseImageQuery,
+		Query:   func(tag *string) []api.Param { return []api.Param{stringParam("tag", tag)} },
+	}
+	OutdatedImages = api.Endpoint[api.OutdatedRequest, []api.OutdatedImage]{
+		Method:  http.MethodPost,
+		Path:    "/cluster/images/outdated",
+		Summary: "List the stacks' images and bases whose tags have moved in their registries, or cannot be checked.",
+		Access:  api.RequireCluster,
 	}
 
 	UploadListing = api.StreamEndpoint[string]{
@@ -193,13 +199,6 @@ var (
 		Status: http.StatusNoContent,
 	}
 )
-
-// BaseImageRequest is the request of BaseImage.
-type BaseImageRequest struct{ Tag string }
-
-func baseImageQuery(req *BaseImageRequest) []api.Param {
-	return []api.Param{stringParam("tag", &req.Tag)}
-}
 
 // ImageJoinRequest is the request of ImageJoin.
 type ImageJoinRequest struct {

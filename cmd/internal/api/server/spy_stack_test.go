@@ -77,9 +77,14 @@ func (s *spyBackend) ImageJoin(ctx context.Context, ref, current string, dryRun 
 	return api.JoinedImage{}, nil
 }
 
-func (s *spyBackend) IsCachedBase(ctx context.Context, ref string) bool {
-	s.record(ctx, "IsCachedBase", ref)
-	return false
+func (s *spyBackend) HostTag(ctx context.Context, tag string) (api.HostTag, error) {
+	s.record(ctx, "HostTag", tag)
+	return api.HostTag{}, nil
+}
+
+func (s *spyBackend) OutdatedImages(ctx context.Context, req api.OutdatedRequest) ([]api.OutdatedImage, error) {
+	s.record(ctx, "OutdatedImages", req)
+	return nil, nil
 }
 
 func (s *spyBackend) UploadListing(ctx context.Context, ref string, _ io.Writer) error {

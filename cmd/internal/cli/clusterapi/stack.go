@@ -47,9 +47,14 @@ func (c *Client) Upload(ctx context.Context, req api.UploadRequest, layer io.Rea
 	return err
 }
 
-// BaseImage describes one of the host's tags as the base of builds.
-func (c *Client) BaseImage(ctx context.Context, tag string) (api.BaseImage, error) {
-	return call(ctx, c, endpoint.BaseImage, noName, endpoint.BaseImageRequest{Tag: tag})
+// HostTag says why the host has a tag.
+func (c *Client) HostTag(ctx context.Context, tag string) (api.HostTag, error) {
+	return call(ctx, c, endpoint.HostTag, noName, tag)
+}
+
+// OutdatedImages asks the registries which of the stacks' images and bases have been replaced.
+func (c *Client) OutdatedImages(ctx context.Context, req api.OutdatedRequest) ([]api.OutdatedImage, error) {
+	return call(ctx, c, endpoint.OutdatedImages, noName, req)
 }
 
 // StackDependencies returns depends_on of a stack's services, by their full names.

@@ -105,7 +105,7 @@ func (g *global) newBuildCommand() *cobra.Command {
 				j, err = j.WithFlags(ctx, flags)
 			}
 			if err == nil && !g.dryRun {
-				err = g.build(ctx, d.cl, j)
+				err = g.build(ctx, d, j)
 			}
 			if err != nil {
 				return fmt.Errorf("build %s: %w", b.Image, err)
@@ -121,21 +121,22 @@ func (g *global) newBuildCommand() *cobra.Command {
 }
 
 // build builds a service's image, and hands its tags over to the daemon.
-func (g *global) build(ctx context.Context, cl *client.Client, job *build.Job) error {
-	if err := job.Run(ctx, cl, *g.c, job.Tags, nil); err != nil {
+func (g *global) build(ctx context.Context, d declared, job *build.Job) error {
+	if err := job.Run(ctx, d.cl, *g.c, job.Tags, nil); err != nil {
 		return err
 	}
 	for _, tag := range job.Tags {
-		if _, err := cl.ImageTag(forLaterDeploy(ctx), client.ImageTagOptions{Source: tag, Target: tag}); err != nil {
+		if _, err := d.cl.ImageTag(d.forLaterDeploy(ctx), client.ImageTagOptions{Source: tag, Target: tag}); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// forLaterDeploy marks the image of a pull or a tag as a service's, which the daemon removes with the last release that uses it.
-func forLaterDeploy(ctx context.Context) context.Context {
-	return console.WithHeader(ctx, api.PreparedHeader, "1")
+// forLaterDeploy marks the image of a pull or a tag as one for this project's next deploy. The daemon removes it with the last release
+// that uses it.
+func (d declared) forLaterDeploy(ctx context.Context) context.Context {
+	return console.WithHeader(console.WithHeader(ctx, api.RequesterHeader, d.files.Name), api.PreparedHeader, "1")
 }
 
 func (g *global) newPushCommand() *cobra.Command {
@@ -239,7 +240,7 @@ func (g *global) pull(ctx context.Context, d declared, s types.ServiceConfig) er
 	if image.DigestOf(ref) == "" {
 		ref = image.TagOf(ref)
 	}
-	return imagecli.Pull(forLaterDeploy(ctx), d.cl, g.c, ref, o)
+	return imagecli.Pull(d.forLaterDeploy(ctx), d.cl, g.c, ref, o)
 }
 
 // whyNoPull says why a service's image is left out, or returns "".

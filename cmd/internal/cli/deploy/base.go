@@ -131,11 +131,14 @@ func (r *imageResolver) basesToPin(ctx context.Context, job *buildJob, inputs bu
 	return bases, nil
 }
 
-// hasNewerBase reports whether one of its bases makes a previous build outdated.
-func (r *imageResolver) hasNewerBase(ctx context.Context, inputs buildInputs, previous api.ReleaseImage) (bool, error) {
+// hasNewerBase reports whether one of its bases makes a previous build of a job outdated.
+func (r *imageResolver) hasNewerBase(ctx context.Context, job *buildJob, inputs buildInputs, previous api.ReleaseImage) (bool, error) {
 	for name, ref := range inputs.Images {
-		if inputs.pinnedBases[name] != "" {
-			continue // the cache key covers it
+		if r.isInCacheKey(inputs, name) {
+			continue
+		}
+		if r.runsOnLaterBase(job, fullRef(ref), previous) {
+			return true, nil
 		}
 		if isNewer, err := r.isBaseNewer(ctx, fullRef(ref), previous); err != nil || isNewer {
 			return isNewer, err
@@ -144,7 +147,7 @@ func (r *imageResolver) hasNewerBase(ctx context.Context, inputs buildInputs, pr
 	return false, nil
 }
 
-// isBaseNewer reports whether --pull always has found another image for a base since a previous build, or a user has given the host one.
+// isBaseNewer reports whether --pull always has found another image for a base since a previous build, or one was requested for the stack.
 func (r *imageResolver) isBaseNewer(ctx context.Context, tag string, previous api.ReleaseImage) (bool, error) {
 	stored, err := r.inspect(ctx, tag)
 	if err != nil {
@@ -161,12 +164,18 @@ func (r *imageResolver) isBaseNewer(ctx context.Context, tag string, previous ap
 	if stored == nil || usedStored {
 		return false, nil
 	}
-	// A build time in the future cannot show which came first, so assume that the base is newer.
-	if !stored.Metadata.LastTagTime.After(previous.Built) && !previous.Built.After(time.Now()) {
-		return false, nil
+	hostTag, err := r.cluster.HostTag(ctx, tag)
+	if err != nil || isAfterBuild(r.stack.requestTime(hostTag.Requests), previous.Built) {
+		return err == nil, err
 	}
+	if !hostTag.IsCachedBase && stored.Metadata.LastTagTime.After(previous.Built) {
+		r.passOver(tag, stored)
+	}
+	return false, nil
+}
 
-	// What another build has fetched does not count, or a preview's deploy would change production's next one.
-	base, err := r.cluster.BaseImage(ctx, tag)
-	return !base.IsCached, err
+// isAfterBuild reports whether a time, which is zero for never, is later than a build. A build time in the future cannot show which came
+// first, so the build then counts as the earlier.
+func isAfterBuild(t, builtAt time.Time) bool {
+	return !t.IsZero() && (t.After(builtAt) || builtAt.After(time.Now()))
 }

@@ -164,6 +164,7 @@ func (r *imageResolver) resolveJob(ctx context.Context, job *buildJob) error {
 		}
 	}
 
+	result.PinnedBases = slices.DeleteFunc(slices.Sorted(maps.Values(inputs.Images)), func(ref string) bool { return !isPinned(ref) })
 	for _, tag := range job.Tags {
 		if result.Ref != "" {
 			result.Ref = image.TagOf(tag) + "@" + image.DigestOf(result.Ref).String()
@@ -245,6 +246,9 @@ func (r *imageResolver) describeBuild(
 		if base != nil {
 			result.Bases = append(result.Bases, base.ID)
 			result.BaseRefs = append(result.BaseRefs, cmp.Or(r.latestBases[fullRef(ref)], chosen.Ref, pinnedRef(ref, base)))
+		} else {
+			latest, _ := r.resolveInRegistry(ctx, fullRef(ref)) // without a digest, stack outdated says that it cannot check
+			result.RemoteBases = append(result.RemoteBases, cmp.Or(latest, fullRef(ref)))
 		}
 
 		// A base image's ONBUILD triggers may read files that the cache key does not cover.

@@ -3,7 +3,6 @@ package deploy
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -25,11 +24,15 @@ func (r *imageResolver) setCacheKeys(ctx context.Context, job *buildJob, inputs 
 		return
 	}
 
-	bases := maps.Clone(inputs.pinnedBases)
+	bases := map[string]string{}
 	for name, ref := range inputs.Images {
-		if _, isPinned := inputs.pinnedBases[name]; job.Pull && !isPinned {
+		pinned, isPinned := inputs.pinnedBases[name]
+		switch {
+		case job.Pull && !isPinned:
 			// After an error there is no key, so the builder runs and reports the problem.
 			bases[name], _ = r.resolveInRegistry(ctx, ref)
+		case job.Pull || r.isInCacheKey(*inputs, name):
+			bases[name] = pinned
 		}
 	}
 
@@ -46,6 +49,13 @@ func (r *imageResolver) setCacheKeys(ctx context.Context, job *buildJob, inputs 
 	}
 }
 
+// isInCacheKey reports whether a base is one that this deploy produces, and that a deploy without --pull always would produce too.
+func (r *imageResolver) isInCacheKey(inputs buildInputs, name string) bool {
+	_, isPinned := inputs.pinnedBases[name]
+	_, isFromPullFlag := r.latestBases[fullRef(inputs.Images[name])]
+	return isPinned && !isFromPullFlag
+}
+
 // findCachedBuild returns an image that was built from the same inputs, and fetches it to the daemon's host if necessary.
 // The result has no Ref if the image must be built.
 func (r *imageResolver) findCachedBuild(ctx context.Context, job *buildJob, inputs buildInputs) (resolvedImage, error) {
@@ -57,7 +67,7 @@ func (r *imageResolver) findCachedBuild(ctx context.Context, job *buildJob, inpu
 	if cached.Ref == "" {
 		return resolvedImage{}, nil
 	}
-	if isOutdated, err := r.hasNewerBase(ctx, inputs, cached); err != nil || isOutdated {
+	if isOutdated, err := r.hasNewerBase(ctx, job, inputs, cached); err != nil || isOutdated {
 		return resolvedImage{}, err
 	}
 
@@ -103,14 +113,15 @@ func (r *imageResolver) matchingBuild(job *buildJob, inputs buildInputs) api.Rel
 	return latest
 }
 
-// isRetaggedSince reports whether a user has pointed the job's tag at another image since builtAt, for example with
+// isRetaggedSince reports whether a user has requested another image for the job's tag since builtAt, for example with
 // compose build --no-cache. The builder must then run, because its cache holds the image that the user expects.
 func (r *imageResolver) isRetaggedSince(ctx context.Context, job *buildJob, builtAt time.Time) bool {
 	img, _ := r.inspect(ctx, job.Image) // after an error, the cached build is good enough
 	if img == nil || r.wasBuilt(pinnedRef(job.Image, img)) {
 		return false
 	}
-	return img.Metadata.LastTagTime.After(builtAt)
+	requested, _ := r.requestedAt(ctx, job.Image)
+	return requested.After(builtAt)
 }
 
 // buildTime returns the time to record for a build that has finished now. Even if a clock is wrong, the result is later

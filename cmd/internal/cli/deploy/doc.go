@@ -11,6 +11,7 @@
 //	target.go     says what is deployed where, and has hazards confirmed, such as those of git.go and namesake.go
 //	claim.go      locks the stack against other deploys, before the first change
 //	image.go      pins each service's image, which build.go builds or pull.go pulls
+//	requested.go  keeps the stack's images, unless others were requested for it
 //	upload.go     sends the changes of large read-only paths, as images
 //	projectfiles.go  sends the edits of relative mounts that are volumes
 //	restarts.go   restarts the services whose mounted files have changed on their host

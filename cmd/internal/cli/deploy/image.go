@@ -13,7 +13,6 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/composefile"
-	"github.com/minictl/minictl/runtime/image"
 )
 
 // This file fills in the images of the release that a deploy is about to submit.
@@ -37,6 +36,7 @@ type imageResolver struct {
 	registryQueried map[string]bool            // the tags that were looked up in a registry
 	latestBases     map[string]string          // the pinned references that --pull always has found for bases, by tag
 	chosenBases     map[string]resolvedImage   // by tag: see chooseBase
+	passedOver      map[string]string          // the command that updates, by tag: see passOver
 	joined          map[string]api.JoinedImage // multi-platform images, by service: see joinPlatforms
 	joinCache       map[joinKey]api.JoinedImage
 
@@ -56,6 +56,7 @@ func newImageResolver(d *deployer, stack *stackState) *imageResolver {
 		registryQueried: map[string]bool{},
 		latestBases:     map[string]string{},
 		chosenBases:     map[string]resolvedImage{},
+		passedOver:      map[string]string{},
 		joined:          map[string]api.JoinedImage{},
 		joinCache:       map[joinKey]api.JoinedImage{},
 		imageVolumes:    map[string][]string{},
@@ -101,6 +102,7 @@ func (r *imageResolver) pinAll(ctx context.Context, app *composefile.Application
 		release.Services = append(release.Services, service.Released(spec))
 	}
 
+	r.notePassedOver()
 	release.TagTimes = r.tagTimes
 	r.volumeNamer = r.nameAnonymousVolumes(r.stack, release.Services, r.imageVolumes)
 
@@ -157,21 +159,22 @@ func (r *imageResolver) selectImage(
 	}
 
 	img, err = r.inspect(ctx, ref)
-	existing := r.stack.service(service.Spec.Name)
-	if !isPinnedFromTag(existing, ref) {
+	running := r.stack.runningImage(service.Spec)
+	if err != nil || running.ref == "" {
 		return ref, img, err
+	}
+	if img == nil || pinnedRef(ref, img) == running.ref {
+		return running.ref, img, nil
 	}
 
-	// The local tag is out of date if the last deploy went through another host. So the service keeps its image, unless
-	// the local tag was set later.
-	if img != nil && img.Metadata.LastTagTime.After(r.stack.taggedAt(existing)) {
+	requested, err := r.requestedAt(ctx, ref)
+	if err != nil || requested.After(running.taggedAt) {
 		return ref, img, err
 	}
-	ref = imageOf(existing.Spec)
-	if img != nil && digestOf(img, ref) != image.DigestOf(ref).String() {
-		img = nil // the local tag names a different image
+	if img.Metadata.LastTagTime.After(running.taggedAt) {
+		r.passOver(ref, img)
 	}
-	return ref, img, err
+	return running.ref, nil, nil
 }
 
 // recordTagTime records when the pinned image in spec got its tag. The next deploy compares that time in selectImage. The daemon keeps

@@ -95,12 +95,8 @@ func (r *imageResolver) joinPlatforms(ctx context.Context, service composefile.S
 		return joined, nil
 	}
 
-	key := joinKey{tag: ref}
-	existing := r.stack.service(service.Spec.Name)
-	if isPinnedFromTag(existing, ref) {
-		key.current = imageOf(existing.Spec)
-	}
-
+	running := r.stack.runningImage(service.Spec)
+	key := joinKey{tag: ref, current: running.ref}
 	joined, isCached := r.joinCache[key]
 	if !isCached {
 		var err error
@@ -110,10 +106,10 @@ func (r *imageResolver) joinPlatforms(ctx context.Context, service composefile.S
 		r.joinCache[key] = joined
 	}
 
-	// As with any tag, a service keeps its current image unless the tag was set later.
-	keepsCurrent := key.current != "" && !joined.Tagged.After(r.stack.taggedAt(existing))
+	// As with any tag, a service keeps its current image unless another was requested later.
+	keepsCurrent := running.ref != "" && !r.stack.requestTime(joined.Requests).After(running.taggedAt)
 	if joined.Ref != "" && keepsCurrent {
-		joined = api.JoinedImage{Ref: key.current, Tagged: r.stack.taggedAt(existing)}
+		joined = api.JoinedImage{Ref: running.ref, Tagged: running.taggedAt}
 	}
 	r.joined[service.Spec.Name] = joined
 	return joined, nil

@@ -25,7 +25,14 @@ func (r *imageResolver) findPrebuilt(ctx context.Context, job *buildJob, inputs 
 	ref := pinnedRef(job.Image, img)
 	existing := r.stack.service(job.Service)
 	isRunning := existing != nil && imageOf(existing.Spec) == ref
-	isNew := !isRunning && (existing == nil || img.Metadata.LastTagTime.After(r.stack.taggedAt(existing)))
+	isNew := existing == nil
+	if existing != nil && !isRunning {
+		requested, err := r.requestedAt(ctx, job.Image)
+		if err != nil {
+			return resolvedImage{}, err
+		}
+		isNew = requested.After(r.stack.taggedAt(existing))
+	}
 	previous := find(r.previousBuilds, func(b *api.ReleaseImage) bool { return b.Ref == ref })
 
 	isOfTheseFiles := sourcesOf(img) == inputs.Sources

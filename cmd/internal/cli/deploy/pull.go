@@ -80,8 +80,8 @@ func (r *imageResolver) pullIfDue(ctx context.Context, service composefile.Servi
 	if err != nil {
 		return err
 	}
-	if !isPullDue(r.pullPolicy(service), img) {
-		return nil
+	if isDue, err := r.isPullDue(ctx, service, img); err != nil || !isDue {
+		return err
 	}
 	r.registryQueried[tag] = true
 	if r.dryRun {
@@ -101,12 +101,14 @@ func (r *imageResolver) pullIfDue(ctx context.Context, service composefile.Servi
 	}
 
 	isUpToDate := img != nil && pinnedRef(tag, img) == latest && r.matchesPlatform(img, tag, service.Platform)
-	if isUpToDate {
-		// Tagging the image again updates its LastTagTime, which starts the policy's next interval.
-		if _, err := r.client.ImageTag(withManagedHeader(ctx), client.ImageTagOptions{Source: tag, Target: tag}); err != nil {
+	switch {
+	case isUpToDate && r.stack.runningImage(service.Spec).ref == latest:
+		// The request starts the policy's next interval. For a new image the release does that, and only if it succeeds.
+		ctx := console.WithHeader(withManagedHeader(ctx), api.RequesterHeader, r.stack.name)
+		if _, err := r.client.ImageTag(ctx, client.ImageTagOptions{Source: tag, Target: tag}); err != nil {
 			return err
 		}
-	} else {
+	case !isUpToDate:
 		// Pull by digest, so that the tag does not move until the release has succeeded.
 		if err := r.reserve(ctx, latest); err != nil {
 			return err
@@ -151,17 +153,31 @@ func (r *imageResolver) isHandled(tag string) bool {
 	return isResolved || r.registryQueried[tag]
 }
 
-// isPullDue reports whether a pull policy is "always", or is an interval such as "daily" that has passed since img was
-// tagged. img is nil if the daemon lacks the tag.
-func isPullDue(policy string, img *mobyimage.InspectResponse) bool {
-	if policy == types.PullPolicyAlways {
-		return true
+// isPullDue reports whether a service's pull policy is "always", or is an interval such as "daily" that has passed since the stack last
+// got the tag. Another stack's pull does not count, because this stack does not take its image. img is nil if the daemon lacks the tag.
+func (r *imageResolver) isPullDue(ctx context.Context, service composefile.Service, img *mobyimage.InspectResponse) (bool, error) {
+	var config types.ServiceConfig
+	config.PullPolicy = r.pullPolicy(service)
+	_, interval, _ := config.GetPullPolicy() // the compose schema has already validated the policy
+	if interval <= 0 {
+		return config.PullPolicy == types.PullPolicyAlways, nil
 	}
 
-	var config types.ServiceConfig
-	config.PullPolicy = policy
-	_, interval, _ := config.GetPullPolicy() // the compose schema has already validated the policy
-	return interval > 0 && img != nil && time.Since(img.Metadata.LastTagTime).Abs() > interval
+	running := r.stack.runningImage(service.Spec)
+	last := running.taggedAt
+	switch {
+	case img == nil && running.ref == "":
+		return false, nil // pullIfMissing gets it
+	case running.ref == "":
+		last = img.Metadata.LastTagTime
+	case img != nil:
+		requested, err := r.requestedAt(ctx, imageOf(service.Spec))
+		if err != nil {
+			return false, err
+		}
+		last = image.Later(last, requested)
+	}
+	return time.Since(last).Abs() > interval, nil
 }
 
 // resolveInRegistry returns ref with the digest that its tag has in the registry. It pulls nothing.

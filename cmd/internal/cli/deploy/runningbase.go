@@ -39,6 +39,22 @@ func (r *imageResolver) findRunningBase(job *buildJob, tag string) (latest *runn
 	return latest
 }
 
+// runsOnLaterBase reports whether a job's service runs a later build than previous, with another image for a base's tag. To reuse
+// previous, as after a revert of the files, would go back behind that base.
+func (r *imageResolver) runsOnLaterBase(job *buildJob, tag string, previous api.ReleaseImage) bool {
+	service := r.stack.service(job.Service)
+	if service == nil || imageOf(service.Spec) == previous.Ref {
+		return false
+	}
+	running := find(r.previousBuilds, func(b *api.ReleaseImage) bool { return b.Ref == imageOf(service.Spec) })
+	if running == nil || !running.Built.After(previous.Built) {
+		return false
+	}
+
+	i := slices.IndexFunc(running.BaseRefs, func(ref string) bool { return image.TagOf(ref) == tag })
+	return i >= 0 && i < len(running.Bases) && !slices.Contains(previous.Bases, running.Bases[i])
+}
+
 // chooseBase returns the image that a build must take for a base's tag, so that it is not older than the running release's. The result
 // has no Ref if the builder can be left to itself.
 func (r *imageResolver) chooseBase(ctx context.Context, job *buildJob, tag string) (resolvedImage, error) {
@@ -53,18 +69,14 @@ func (r *imageResolver) chooseBase(ctx context.Context, job *buildJob, tag strin
 	if err != nil || stored != nil && (slices.Contains(running.ids, stored.ID) || pinnedRef(tag, stored) == running.ref) {
 		return resolvedImage{}, err
 	}
-	base, err := r.cluster.BaseImage(ctx, tag)
-	if err != nil {
-		return resolvedImage{}, err
+	hostTag, err := r.cluster.HostTag(ctx, tag)
+	if err != nil || isAfterBuild(r.stack.requestTime(hostTag.Requests), running.builtAt) {
+		return resolvedImage{}, err // the user has chosen the host's image since
 	}
-	isUsers := stored != nil && !base.IsCached
-	isTaggedLater := stored != nil && (stored.Metadata.LastTagTime.After(running.builtAt) || running.builtAt.After(time.Now()))
-	if isUsers && isTaggedLater {
-		return resolvedImage{}, nil // the user has chosen it since
-	}
+	isTaggedLater := stored != nil && isAfterBuild(stored.Metadata.LastTagTime, running.builtAt)
 
 	var registryErr error
-	if !isUsers && r.options.pull != types.PullPolicyNever {
+	if (stored == nil || hostTag.IsCachedBase) && r.options.pull != types.PullPolicyNever {
 		var latest resolvedImage
 		if latest, registryErr = r.fetchLatestBase(ctx, tag); registryErr == nil {
 			return latest, nil

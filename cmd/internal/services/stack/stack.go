@@ -18,6 +18,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/stack/clusterstate"
 	"github.com/minictl/minictl/cmd/internal/services/stack/execution"
 	"github.com/minictl/minictl/cmd/internal/services/stack/journal"
+	"github.com/minictl/minictl/cmd/internal/services/stack/outdated"
 	"github.com/minictl/minictl/cmd/internal/services/stack/records"
 	"github.com/minictl/minictl/cmd/internal/services/stack/removal"
 )
@@ -29,6 +30,7 @@ type Stacks struct {
 	Logs     execution.Logs
 	Networks removal.Networks
 	Copier   Copier
+	Images   outdated.Images
 	Peers    rpc.Sender
 	// IsClockAhead reports whether this host's clock is suspected of showing a time that has yet to come. ExpirePreviews needs it.
 	IsClockAhead func() bool

@@ -17,6 +17,7 @@ import (
 
 // markManaged marks ctx if the request comes from minictl deploy or compose, whose images the daemon manages itself.
 func markManaged(ctx context.Context, r *router.Request) context.Context {
+	ctx = runtimeimage.RequestFor(ctx, r.Header.Get(api.RequesterHeader))
 	if r.Header.Get(api.PreparedHeader) != "" {
 		return runtimeimage.Prepare(ctx)
 	}

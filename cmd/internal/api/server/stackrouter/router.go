@@ -43,7 +43,8 @@ func (rt *Router) Routes() []router.Route {
 		router.Handle(endpoint.ImageJoin, rt.imageJoin),
 		router.HandleStream(endpoint.UploadListing, rt.uploadListing),
 		router.HandleNoResult(endpoint.Upload, rt.upload),
-		router.Handle(endpoint.BaseImage, rt.baseImage),
+		router.Handle(endpoint.HostTag, rt.hostTag),
+		router.Handle(endpoint.OutdatedImages, rt.outdatedImages),
 	}
 	if rt.Backend == nil {
 		router.Disable(routes, "this host keeps no stacks: ask a manager")
@@ -58,6 +59,7 @@ type Backend interface {
 	StackList(ctx context.Context) ([]api.Stack, error)
 	StackInspect(ctx context.Context, name string) (api.Stack, error)
 	StackBuilds(ctx context.Context, name string) ([]api.ReleaseImage, error)
+	OutdatedImages(ctx context.Context, req api.OutdatedRequest) ([]api.OutdatedImage, error)
 	StackDependencies(ctx context.Context, name string) (map[string][]api.Dependency, error)
 	StackRelocate(ctx context.Context, req api.RelocationRequest) (api.Relocation, error)
 	StackSecretNames(ctx context.Context, name string, req api.StackSecrets) (map[string]string, error)
@@ -80,8 +82,7 @@ type Backend interface {
 type ImageBackend interface {
 	// ImageJoin joins the images that hosts of several architectures have made under one tag.
 	ImageJoin(ctx context.Context, ref, current string, dryRun bool) (api.JoinedImage, error)
-	// IsCachedBase reports whether this host has a tag only because a build has fetched it.
-	IsCachedBase(ctx context.Context, ref string) bool
+	HostTag(ctx context.Context, tag string) (api.HostTag, error)
 	UploadListing(ctx context.Context, ref string, w io.Writer) error
 	Upload(ctx context.Context, req api.UploadRequest, layer io.Reader) error
 }
@@ -171,8 +172,16 @@ func (rt *Router) stackChanges(r *router.Request, _ api.None) ([]api.StackChange
 	return router.OrEmpty(changes), err
 }
 
-func (rt *Router) baseImage(r *router.Request, req endpoint.BaseImageRequest) (api.BaseImage, error) {
-	return api.BaseImage{IsCached: rt.Images.IsCachedBase(r.Context(), req.Tag)}, nil
+func (rt *Router) hostTag(r *router.Request, tag string) (api.HostTag, error) {
+	return rt.Images.HostTag(r.Context(), tag)
+}
+
+func (rt *Router) outdatedImages(r *router.Request, req api.OutdatedRequest) ([]api.OutdatedImage, error) {
+	if err := rt.Backend.CatchUp(r.Context(), "read the images of the stacks"); err != nil {
+		return nil, err
+	}
+	images, err := rt.Backend.OutdatedImages(r.Context(), req)
+	return router.OrEmpty(images), err
 }
 
 func (rt *Router) imageJoin(r *router.Request, req endpoint.ImageJoinRequest) (api.JoinedImage, error) {

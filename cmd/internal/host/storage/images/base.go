@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/containerd/errdefs"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -63,6 +64,15 @@ func (i *Images) IsCachedBase(ctx context.Context, ref string) bool {
 	}
 	stored, err := i.cfg.Exchange.Offer(ctx, ref)
 	return err == nil && !stored.Local
+}
+
+// HostTag says why this host has a tag.
+func (i *Images) HostTag(ctx context.Context, tag string) (api.HostTag, error) {
+	stored, err := i.cfg.Exchange.Offer(ctx, tag)
+	if errdefs.IsNotFound(err) {
+		return api.HostTag{}, nil
+	}
+	return api.HostTag{Requests: stored.Requests, IsCachedBase: i.IsCachedBase(ctx, tag)}, err
 }
 
 // RefreshBase fetches a base image again if its tag has moved in the registry.

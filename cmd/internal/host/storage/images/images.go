@@ -47,6 +47,7 @@ type Registries interface {
 	Push(ctx context.Context, ref string, all bool, auth *image.Auth, p image.Progress) error
 	Login(ctx context.Context, auth image.Auth) (token string, err error)
 	Distribution(ctx context.Context, ref string, auth *image.Auth) (ocispec.Descriptor, []ocispec.Platform, error)
+	Manifests(ctx context.Context, ref string, auth *image.Auth) (digest.Digest, []ocispec.Descriptor, error)
 	DeclaredVolumes(ctx context.Context, ref string, auth *image.Auth) []string
 }
 

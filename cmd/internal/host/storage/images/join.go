@@ -61,6 +61,7 @@ func meaning(all []offer) (offer, bool) {
 	joined := offer{Offer: image.Offer{Root: describeIndex(indexOf(parts)), Tagged: newest.Tagged, Local: true}, node: newest.node, parts: parts}
 	for _, o := range parts {
 		joined.Platforms = append(joined.Platforms, o.Platforms...)
+		joined.Requests.Add(o.Requests)
 	}
 	return joined, true
 }
@@ -149,7 +150,8 @@ func (i *Images) ImageJoin(ctx context.Context, ref, current string, dryRun bool
 		return api.JoinedImage{}, nil
 	}
 
-	out := api.JoinedImage{Ref: tag + "@" + o.Root.Digest.String(), Tagged: o.Tagged, Note: i.describeParts(ctx, tag, o, current)}
+	out := api.JoinedImage{Ref: tag + "@" + o.Root.Digest.String(), Tagged: o.Tagged, Requests: o.Requests}
+	out.Note = i.describeParts(ctx, tag, o, current)
 	if dryRun {
 		return out, nil
 	}

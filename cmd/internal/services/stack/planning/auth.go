@@ -1,7 +1,6 @@
 package planning
 
 import (
-	"github.com/distribution/reference"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/runtime/image"
@@ -22,13 +21,6 @@ func (p *RolloutPlan) AuthForRollback(rollbackSteps Plan) map[string][]byte {
 }
 
 // SameRegistry reports whether the images of two specs come from the same registry.
-func SameRegistry(a, b swarm.ServiceSpec) bool { return registryOf(a) == registryOf(b) }
-
-// registryOf returns the domain of the registry of a service's image, or "" if the image is given by its ID.
-func registryOf(spec swarm.ServiceSpec) string {
-	name, err := image.ParseName(spec.TaskTemplate.ContainerSpec.Image)
-	if err != nil {
-		return ""
-	}
-	return reference.Domain(name)
+func SameRegistry(a, b swarm.ServiceSpec) bool {
+	return image.RegistryOf(a.TaskTemplate.ContainerSpec.Image) == image.RegistryOf(b.TaskTemplate.ContainerSpec.Image)
 }
