@@ -34,6 +34,11 @@ func (c Conflict) InOneFile(service string) string {
 type serviceRoute struct {
 	api.Route
 	service string
+	stack   string // empty for a service outside of stacks
+}
+
+func routeOf(spec swarm.ServiceSpec, r api.Route) serviceRoute {
+	return serviceRoute{Route: r, service: spec.Name, stack: spec.Labels[api.LabelStack]}
 }
 
 // routeTable has the routes of several services by host.
@@ -42,7 +47,7 @@ type routeTable map[string][]serviceRoute
 func (t routeTable) add(specs ...swarm.ServiceSpec) routeTable {
 	for _, spec := range specs {
 		for _, r := range Of(spec) {
-			t[r.Host] = append(t[r.Host], serviceRoute{r, spec.Name})
+			t[r.Host] = append(t[r.Host], routeOf(spec, r))
 		}
 	}
 	return t
@@ -62,6 +67,12 @@ func (t routeTable) match(host, path string) (best serviceRoute) {
 		return t.match("*."+parent, path)
 	}
 	return best
+}
+
+// Serving returns the route that gets the requests for a host name and path, and the stack of its service.
+func Serving(specs []swarm.ServiceSpec, host, path string) (route api.Route, stack string, isServed bool) {
+	best := routeTable{}.add(specs...).match(host, path)
+	return best.Route, best.stack, best.Host != ""
 }
 
 // loop returns the redirects that a request for a route would follow without end, or nil.
@@ -96,7 +107,7 @@ func Conflicts(spec swarm.ServiceSpec, others []swarm.ServiceSpec) (out []Confli
 	routes := Of(spec)
 	for _, other := range append(slices.Clip(others), spec) {
 		if port := EdgePort(other, swarm.PortConfigPublishModeIngress); port != 0 && len(routes) > 0 {
-			out = append(out, Conflict{Other: other.Name, Text: portTakenText(other.Name, port, serviceRoute{routes[0], spec.Name})})
+			out = append(out, Conflict{Other: other.Name, Text: portTakenText(other.Name, port, routeOf(spec, routes[0]))})
 		}
 	}
 	if port := EdgePort(spec, swarm.PortConfigPublishModeIngress); port != 0 && len(routes) == 0 {
@@ -104,7 +115,7 @@ func Conflicts(spec swarm.ServiceSpec, others []swarm.ServiceSpec) (out []Confli
 			if theirs := Of(other); len(theirs) > 0 {
 				out = append(out, Conflict{
 					Other: other.Name,
-					Text:  portTakenText(spec.Name, port, serviceRoute{theirs[0], other.Name}),
+					Text:  portTakenText(spec.Name, port, routeOf(other, theirs[0])),
 				})
 			}
 		}
@@ -115,7 +126,7 @@ func Conflicts(spec swarm.ServiceSpec, others []swarm.ServiceSpec) (out []Confli
 
 	t := routeTable{}.add(others...)
 	for _, r := range routes {
-		own := serviceRoute{r, spec.Name}
+		own := routeOf(spec, r)
 		sameHost := t[r.Host]
 		hasSamePath := func(entry serviceRoute) bool { return entry.Path == r.Path }
 		hasOtherCertificate := func(entry serviceRoute) bool { return withCertificateOf(entry.Route, r) != entry.Route }
@@ -151,7 +162,7 @@ func RoutesKept(spec, to swarm.ServiceSpec) (kept []api.Route) {
 	}
 
 	for _, chain := range theirs.add(With(spec, kept)).loops(to.Name) {
-		kept = slices.DeleteFunc(kept, func(r api.Route) bool { return slices.Contains(chain, serviceRoute{r, spec.Name}) })
+		kept = slices.DeleteFunc(kept, func(r api.Route) bool { return slices.Contains(chain, routeOf(spec, r)) })
 	}
 	return kept
 }
@@ -189,6 +200,11 @@ func portTakenText(publisher string, port uint32, entry serviceRoute) string {
 }
 
 func nameTakenText(own, other serviceRoute) string {
+	if other.stack != "" && other.stack != own.stack {
+		// Taking the route from that stack would send its visitors to other data, and its next deploy would fail.
+		return fmt.Sprintf("the route %s of %s is already in use by service %s of stack %s: choose another name",
+			own.Name(), own.service, other.service, other.stack)
+	}
 	return fmt.Sprintf("the route %s of %s is already in use by service %s: choose another name or path, or remove it there first with "+
 		"\"minictl service update --route-rm %s %[3]s\"", own.Name(), own.service, other.service, shellword.Quote(own.Name()))
 }

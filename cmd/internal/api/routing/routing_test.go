@@ -16,6 +16,15 @@ func service(name, routes string, ports ...swarm.PortConfig) swarm.ServiceSpec {
 	}
 }
 
+func TestNobodyIsAdvisedToTakeAnotherStacksRoute(t *testing.T) {
+	old, now := service("shop_web", "a.com:80"), service("store_web", "a.com:80")
+	old.Labels[api.LabelStack], now.Labels[api.LabelStack] = "shop", "store"
+	text := Conflicts(now, []swarm.ServiceSpec{old})[0].Text
+	if !strings.Contains(text, "of stack shop") || strings.Contains(text, "--route-rm") {
+		t.Error(text)
+	}
+}
+
 func TestConflictsAndTheWayOut(t *testing.T) {
 	for _, c := range []struct{ old, now, text, kept string }{
 		{"a.com:80", "a.com/api:80 www.a.com,redirect=a.com http://*.a.com:80", "", "a.com:80"},
