@@ -73,8 +73,8 @@ func TestRouteOptions(t *testing.T) {
 	wantMatch(t, "doctor", s.typed(manager, "doctor "+shopName+"/admin"), `(?s)each replica.*200 OK.*as a visitor.*401.*restricted`)
 	s.await(worker.Addr(), url+"/.env", http.StatusNotFound)
 
-	created := s.create(manager, "reports", "--confirm reports --route "+url+"/admin/reports:8000 --route "+url+"/admin/hook:8000,auth=off "+
-		"--route http://wiki.internal:8000 --route http://wiki.internal/open:8000,allow=off")
+	created := s.create(manager, "reports", "--confirm reports,shop --route "+url+"/admin/reports:8000 "+
+		"--route "+url+"/admin/hook:8000,auth=off --route http://wiki.internal:8000 --route http://wiki.internal/open:8000,allow=off")
 	wantMatch(t, "who is let in", created, `(?s)/reports .*200 OK\), with the password of \S+/admin\n.*to private addresses only\n.*/open .*to all addresses`)
 	stranger := &site{t: t, l: s.l, visitor: s.l.PublicHost("stranger")}
 	s.await(worker.Addr(), "http://wiki.internal", http.StatusOK)

@@ -68,8 +68,8 @@ func TestSecondPostgresIsRefused(t *testing.T) {
 	wantMatch(t, "a client", p.run(p.h, 0, `minictl compose run --rm db psql -h db -U postgres -Atc 'select count(*) from t'`), `^200\s*$`)
 
 	p.write("compose.yaml", "name: shop\n"+postgresFile("db", "postgres"))
-	wantMatch(t, "the plan", p.run(p.h, 1, "minictl deploy"), `(?s)shop_db would write to \S+/data, as stack app does.*--confirm shop`)
-	out := p.run(p.h, 1, "minictl deploy --confirm shop")
+	wantMatch(t, "the plan", p.run(p.h, 1, "minictl deploy"), `(?s)shop_db would write to \S+/data, as stack app does.*--confirm app`)
+	out := p.run(p.h, 1, "minictl deploy --confirm app")
 	wantMatch(t, "a renamed project", out, `(?s)shop_db shares \S+/data with app_db.*second PostgreSQL.*minictl stack rm app`)
 	p.insertRows("app_db")
 
@@ -141,5 +141,5 @@ services:
 
 	p.run(h, 0, "minictl compose run -d -l io.minictl.shared-data=true db")
 	p.write("compose.yaml", file+"    labels: [io.minictl.shared-data=true]\n")
-	p.run(h, 0, "minictl deploy -p twin --confirm twin")
+	p.run(h, 0, "minictl deploy -p twin --confirm app")
 }

@@ -102,8 +102,8 @@ func (w *world) rename(ctx context.Context, s step) {
 func (w *world) addName(ctx context.Context, s step) {
 	running := w.versions[db]
 	file := stackFile{Name: "twin", DB: w.shortName(db), DBImage: w.newDB(ctx, s), WebImage: w.webImage(), NoPorts: true}
-	w.mustRefuse(w.withFile(ctx, s, file, "deploy", "-f", "-", file.DB)(), "--confirm "+file.Name)
-	w.mustRefuse(w.withFile(ctx, s, file, "deploy", "--confirm", file.Name, "-f", "-", file.DB)(), secondServer)
+	w.mustRefuse(w.withFile(ctx, s, file, "deploy", "-f", "-", file.DB)(), "--confirm "+w.project)
+	w.mustRefuse(w.withFile(ctx, s, file, "deploy", "--confirm", w.project, "-f", "-", file.DB)(), secondServer)
 	w.disturb(ctx, s, func() error { return nil })
 
 	w.want(db, running)

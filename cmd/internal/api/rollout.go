@@ -69,6 +69,10 @@ type StackDeploy struct {
 	VariablesVersion *uint64 `json:",omitempty"`
 	// LocalVariables has the names of the variables that an env_file of the client has supplied, by service.
 	LocalVariables map[string][]string `json:",omitempty"`
+	// DeclaredNetworks are the services' networks that are not external.
+	DeclaredNetworks []string `json:",omitempty"`
+	// DeclaredBuilds are the images that the files can build. Spec has only those that are built already.
+	DeclaredBuilds []string `json:",omitempty"`
 	// Hazards are those that only the client can see. They count like the StackPlan's.
 	Hazards []string `json:",omitempty"`
 
@@ -90,6 +94,9 @@ type StackCheck struct {
 	Schedules     []ScheduleChange  `json:",omitempty"`
 	SwitchStorage bool              `json:",omitempty"`
 	Prune         bool              `json:",omitempty"` // the stack's other services are removed first
+
+	// DeclaredNetworks are the services' networks that are not external.
+	DeclaredNetworks []string `json:",omitempty"`
 
 	// Auth holds the X-Registry-Auth values, by service.
 	Auth map[string]string `json:",omitempty"`

@@ -29,6 +29,8 @@ type Stack struct {
 	ShownNotes []uint32 `json:",omitempty"`
 	// Left has the mounts and the placement of the services that wrote to hosts' paths when the stack was last removed.
 	Left []swarm.ServiceSpec `json:",omitempty"`
+	// LeftRoutes has the names of the routes that the stack had when it was last removed.
+	LeftRoutes []string `json:",omitempty"`
 	// ClosedPorts are those of all services. They are not part of the stored record.
 	ClosedPorts []ClosedPort `json:",omitempty"`
 	// Policy is not part of the stored record either.
@@ -73,8 +75,11 @@ type StackSite struct {
 	WritesHostPaths bool `json:"WritesHome,omitempty"`
 	// Source is the project's folder on the machine that deployed it, as MACHINE:PATH.
 	Source string `json:",omitempty"`
-	// Repository is the git repository that has Source. Only clients read it.
+	// Repository is the git repository that has Source.
 	Repository Repository `json:",omitzero"`
+	// NamedIn says where the stack's name came from: NamedInCommand, NamedInDotEnv, or the path of a compose file in the project's folder.
+	// For a project that is named after its folder, it is the first compose file. It is empty if that is not known.
+	NamedIn string `json:",omitempty"`
 	// EnvFileVariables has the names of the variables that the client has read from an env_file, by the service's name in the compose
 	// file. Only clients read it.
 	EnvFileVariables map[string][]string `json:",omitempty"`
@@ -86,6 +91,12 @@ type StackSite struct {
 	// GivenAttributes has an entry for each service whose compose file sets attributes of files. Only clients read it.
 	GivenAttributes map[string]GivenAttributes `json:",omitempty"`
 }
+
+// Values of StackSite.NamedIn.
+const (
+	NamedInCommand = "-p" // or in a variable, so that the same files may run under other names too
+	NamedInDotEnv  = ".env"
+)
 
 // TaggedAt returns the entry of TagTimes for a service's image. If no deploy has chosen the image, the service's last update counts.
 func (s StackSite) TaggedAt(spec swarm.ServiceSpec, updated time.Time) time.Time {
@@ -99,6 +110,7 @@ func (s StackSite) TaggedAt(spec swarm.ServiceSpec, updated time.Time) time.Time
 func (s StackSite) Equal(o StackSite) bool {
 	return s.Home == o.Home && s.Folder == o.Folder && s.WritesHostPaths == o.WritesHostPaths &&
 		s.HomeIsChosen == o.HomeIsChosen && s.FirstHost == o.FirstHost && s.Source == o.Source && s.Repository == o.Repository &&
+		s.NamedIn == o.NamedIn &&
 		maps.EqualFunc(s.EnvFileVariables, o.EnvFileVariables, slices.Equal) && maps.Equal(s.RelativeMounts, o.RelativeMounts) &&
 		maps.EqualFunc(s.TagTimes, o.TagTimes, time.Time.Equal) && maps.EqualFunc(s.GivenAttributes, o.GivenAttributes, maps.Equal)
 }
@@ -132,6 +144,15 @@ type Repository struct {
 	FirstCommit string `json:",omitempty"` // unknown in a shallow clone
 	Origin      string `json:",omitempty"` // the end of that remote's URL, as OWNER/NAME
 	Folder      string `json:",omitempty"` // the project's, within the repository
+}
+
+// SharesHistory reports whether two checkouts are of one repository, and whether they have anything by which to tell.
+func (r Repository) SharesHistory(other Repository) (isSame, isKnown bool) {
+	if r.FirstCommit != "" && other.FirstCommit != "" {
+		return r.FirstCommit == other.FirstCommit, true
+	}
+	isKnown = r.Origin != "" && other.Origin != ""
+	return isKnown && r.Origin == other.Origin, isKnown
 }
 
 // Release is one entry of a stack's history.

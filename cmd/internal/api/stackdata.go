@@ -18,6 +18,8 @@ type StackData struct {
 	IsOtherProject bool `json:"Namesake,omitempty"`
 	// IsNamedAfterFolder is set if neither the files nor the user have named the project.
 	IsNamedAfterFolder bool `json:",omitempty"`
+	// MovedStacks were deployed from a folder of their own name that the client no longer finds. It may have become the project's.
+	MovedStacks []string `json:",omitempty"`
 	// EphemeralVolumePaths are the paths, by service, where the running replicas have a volume that is removed together with them.
 	EphemeralVolumePaths map[string][]string `json:"Unkept,omitempty"`
 	// Replaced are the writable directories and written files of hosts, by service, that were replaced under the running replicas.

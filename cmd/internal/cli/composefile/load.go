@@ -62,6 +62,7 @@ type Project struct {
 	jobs      types.Jobs     // as written; model has them as services
 	files     []types.ConfigFile
 	named     bool // by a flag or a variable
+	namedIn   string
 	variables variableSources
 	problems  []problem // found while loading, and reported with those of the translation
 
@@ -194,8 +195,34 @@ func (p *Project) read(o Options) (types.Mapping, error) {
 	given := cmp.Or(o.Name, env[consts.ComposeProjectName])
 	p.named = given != ""
 	p.Name = cmp.Or(given, writtenName(p.files, env), loader.NormalizeProjectName(filepath.Base(p.Dir)))
+	p.namedIn = p.findNameSource(o, env)
 	p.variables = variableSources{files: found.EnvFiles, local: env.Clone(), inFiles: map[string]fileValue{}, used: map[string]bool{}}
 	return env, nil
+}
+
+// NamedIn returns api.StackSite.NamedIn.
+func (p *Project) NamedIn() string { return p.namedIn }
+
+// findNameSource returns the value for NamedIn. A name that the files would give the project anyway counts as theirs.
+func (p *Project) findNameSource(o Options, env types.Mapping) string {
+	if p.Name == cmp.Or(writtenName(p.files, nil), loader.NormalizeProjectName(filepath.Base(p.Dir))) {
+		naming := p.files[0].Filename
+		for _, f := range p.files {
+			if writtenName([]types.ConfigFile{f}, nil) != "" {
+				naming = f.Filename
+			}
+		}
+		if relative, err := filepath.Rel(p.Dir, naming); err == nil {
+			return filepath.ToSlash(relative)
+		}
+		return naming
+	}
+
+	isFromCaller := o.Name != "" || len(o.EnvFiles) > 0 || os.Getenv(consts.ComposeProjectName) != "" || os.Getenv("COMPOSE_ENV_FILES") != ""
+	if !isFromCaller && env[consts.ComposeProjectName] != "" {
+		return api.NamedInDotEnv
+	}
+	return api.NamedInCommand
 }
 
 // StackName returns a project's name. Unlike Load, it needs none of the stored variables.

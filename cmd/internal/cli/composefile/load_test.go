@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf16"
+
+	"github.com/minictl/minictl/cmd/internal/api"
 )
 
 func TestFinding(t *testing.T) {
@@ -289,5 +291,35 @@ func TestOnlySelectedServicesClaimContainerNames(t *testing.T) {
 		if _, err := translate(t, Options{Dir: dir, Services: strings.Fields(names)}, afar); (err != nil) != isRefused {
 			t.Errorf("services %q: %v", names, err)
 		}
+	}
+}
+
+func TestWhereTheNameComesFrom(t *testing.T) {
+	const services = "\nservices: {web: {image: app}}"
+	const named = "name: a" + services
+	for name, c := range map[string]struct {
+		files files
+		o     Options
+		want  string
+	}{
+		"the folder":        {files{"compose.yaml": services}, Options{}, "compose.yaml"},
+		"the file":          {files{"compose.yaml": named}, Options{}, "compose.yaml"},
+		"another file":      {files{"a.yaml": named, "b.yaml": "name: b"}, Options{Files: []string{"a.yaml", "b.yaml"}}, "b.yaml"},
+		"-p":                {files{"compose.yaml": named}, Options{Name: "b"}, api.NamedInCommand},
+		"-p with that name": {files{"compose.yaml": named}, Options{Name: "a"}, "compose.yaml"},
+		"a variable":        {files{"compose.yaml": "name: a-${STAGE}" + services, ".env": "STAGE=b"}, Options{}, api.NamedInCommand},
+		".env":              {files{"compose.yaml": services, ".env": "COMPOSE_PROJECT_NAME=b"}, Options{}, api.NamedInDotEnv},
+		"--env-file":        {files{"compose.yaml": services, "b": "COMPOSE_PROJECT_NAME=b"}, Options{EnvFiles: []string{"b"}}, "-p"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Chdir(c.files.write(t))
+			p, err := Load(t.Context(), c.o)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if p.NamedIn() != c.want {
+				t.Errorf("got %q, want %q", p.NamedIn(), c.want)
+			}
+		})
 	}
 }

@@ -19,7 +19,7 @@ const anImage = `{"Id": "sha256:111111111111111111111111111111111111111111111111
 var lists = map[string]string{
 	"/networks": `[{"Name": "shop_default", "Driver": "overlay", "Scope": "swarm", "EnableIPv4": true}]`,
 	"/secrets":  `[]`, "/configs": `[]`, "/services": `[]`,
-	"/tasks": `[]`, "/cluster/bindings": `[]`, "/copies/status": `[]`,
+	"/tasks": `[]`, "/cluster/bindings": `[]`, "/copies/status": `[]`, "/cluster/stacks": `[]`,
 	"/nodes": `[{"ID": "n", "Description": {"Hostname": "h1"}, "Status": {"State": "down"}}]`,
 }
 

@@ -106,21 +106,24 @@ func networkConflict(stack *stackState, n composefile.Network) string {
 		return ""
 	}
 
-	const advice = ", which cannot change: give it another name, or first run minictl stack rm "
+	advice := ", which cannot change: give it another name, or first run minictl stack rm " + stack.name
+	if owner := existing.Labels[api.LabelStack]; owner != "" && owner != stack.name {
+		advice = ", and belongs to stack " + owner + ": give it another name, or declare it external"
+	}
 	switch wanted := n.Options; {
 	case wanted.Driver != "" && wanted.Driver != existing.Driver:
-		return "has the driver " + existing.Driver + advice + stack.name
+		return "has the driver " + existing.Driver + advice
 	case wanted.Internal != existing.Internal:
-		return fmt.Sprintf("has internal: %t%s%s", existing.Internal, advice, stack.name)
+		return fmt.Sprintf("has internal: %t%s", existing.Internal, advice)
 	case wanted.EnableIPv6 != nil && *wanted.EnableIPv6 != existing.EnableIPv6:
-		return fmt.Sprintf("has enable_ipv6: %t%s%s", existing.EnableIPv6, advice, stack.name)
+		return fmt.Sprintf("has enable_ipv6: %t%s", existing.EnableIPv6, advice)
 	case wanted.IPAM != nil && !hasSubnets(existing.IPAM, wanted.IPAM.Config):
-		return "has other subnets" + advice + stack.name
+		return "has other subnets" + advice
 	}
 
 	for _, key := range slices.Sorted(maps.Keys(n.Options.Options)) {
 		if existing.Options[key] != n.Options.Options[key] {
-			return "has another " + key + advice + stack.name
+			return "has another " + key + advice
 		}
 	}
 	return ""

@@ -29,6 +29,7 @@ func (a *deployAttempt) describeData(ctx context.Context) (api.StackData, error)
 		RenewAnonymous:     a.renewAnonymous,
 		IsOtherProject:     a.isOtherProject(ctx),
 		IsNamedAfterFolder: a.project.IsNamedAfterFolder(),
+		MovedStacks:        a.findMovedStacks(),
 		SingleFileMounts:   a.app.SingleFileMounts(),
 		Seeds:              map[string]string{},
 		Remains:            map[string]api.Remains{},

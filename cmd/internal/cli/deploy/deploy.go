@@ -205,6 +205,7 @@ func (a *deployAttempt) draftRequest(ctx context.Context) (err error) {
 		FirstHost:        a.stack.FirstHost,
 		WritesHostPaths:  a.app.WritesHostPaths,
 		Source:           sourceOf(a.project),
+		NamedIn:          a.project.NamedIn(),
 		EnvFileVariables: a.project.EnvFileVariables(),
 		RelativeMounts:   a.app.RelativeMounts,
 		GivenAttributes:  a.app.GivenAttributes,
@@ -216,6 +217,7 @@ func (a *deployAttempt) draftRequest(ctx context.Context) (err error) {
 	a.request.SkipCopy = a.skipCopy
 	a.request.Limits = a.limits
 	a.request.Recreate = append(a.request.Recreate, a.servicesToRerun()...)
+	a.request.DeclaredNetworks, a.request.DeclaredBuilds = a.declared()
 	a.describeSource(ctx)
 
 	for _, orphan := range orphanedServices(a.stack, a.app) {
@@ -247,6 +249,19 @@ func (a *deployAttempt) draftRequest(ctx context.Context) (err error) {
 	namer := a.nameAnonymousVolumes(a.stack, release.Services, nil)
 	a.request.UnknownImageServices = namer.UnknownImage
 	return nil
+}
+
+// declared returns the networks and images that the project regards as its own.
+func (a *deployAttempt) declared() (networks, builds []string) {
+	for _, n := range a.app.Networks {
+		if !n.External {
+			networks = append(networks, n.Name)
+		}
+	}
+	for _, b := range a.app.Builds {
+		builds = append(builds, b.Image)
+	}
+	return networks, builds
 }
 
 // pinImages builds or pulls the images, and pins the services in a.request to their digests.

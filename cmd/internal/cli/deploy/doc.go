@@ -9,6 +9,7 @@
 //	host.go       finds the host that the project runs on
 //	conflicts.go  lists the reasons why the cluster cannot run the project
 //	target.go     says what is deployed where, and has hazards confirmed, such as those of git.go and namesake.go
+//	moved.go      finds the stacks whose folder is gone, so that the daemon recognises a renamed one
 //	claim.go      locks the stack against other deploys, before the first change
 //	image.go      pins each service's image, which build.go builds or pull.go pulls
 //	requested.go  keeps the stack's images, unless others were requested for it

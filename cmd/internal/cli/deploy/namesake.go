@@ -16,7 +16,7 @@ import (
 )
 
 // Two projects can have one name, most easily if both are in a folder such as docker or app. The second would take over the first one's
-// services and data. This file tells that from another checkout of the same project.
+// services and data. This file tells that from another checkout of the same project. The daemon refuses it: see ownership.Namesake.
 
 // projectTraits are what is known of the project that a stack was deployed from, or of the one that is to be deployed.
 type projectTraits struct {
@@ -67,7 +67,7 @@ func IsCertainlyOtherProject(ctx context.Context, project *composefile.Project, 
 	}
 
 	if project.IsNamedAfterFolder() {
-		_, isKnown := ours.sharesRepository(theirs)
+		_, isKnown := ours.repository.SharesHistory(theirs.repository)
 		return ours.isBeside(theirs) || isKnown && ours.isNamesakeByChance(theirs)
 	}
 	// Without services to compare, only the repositories decide.
@@ -84,7 +84,7 @@ func imageNameOf(spec swarm.ServiceSpec) string {
 
 // isNamesakeByChoice decides for a project that has a name of its own. That is the same project, unless something shows otherwise.
 func (p projectTraits) isNamesakeByChoice(other projectTraits) bool {
-	if isSame, isKnown := p.sharesRepository(other); isKnown && (isSame || !p.mayBeForkOf(other)) {
+	if isSame, isKnown := p.repository.SharesHistory(other.repository); isKnown && (isSame || !p.mayBeForkOf(other)) {
 		return !isSame
 	}
 	for name := range other.images {
@@ -100,7 +100,7 @@ func (p projectTraits) isNamesakeByChance(other projectTraits) bool {
 	if p.isBeside(other) {
 		return true
 	}
-	if isSame, isKnown := p.sharesRepository(other); isKnown {
+	if isSame, isKnown := p.repository.SharesHistory(other.repository); isKnown {
 		return !isSame || p.repository.Folder != other.repository.Folder
 	}
 	if other.source == "" || other.source == p.source {
@@ -129,14 +129,6 @@ func (p projectTraits) isBeside(other projectTraits) bool {
 	theirs, err := os.Stat(otherDir)
 	ours, _ := os.Stat(dir)
 	return err == nil && !os.SameFile(theirs, ours)
-}
-
-func (p projectTraits) sharesRepository(other projectTraits) (isSame, isKnown bool) {
-	ours, theirs := p.repository, other.repository
-	if ours.FirstCommit != "" && theirs.FirstCommit != "" {
-		return ours.FirstCommit == theirs.FirstCommit, true
-	}
-	return ours.Origin == theirs.Origin, ours.Origin != "" && theirs.Origin != ""
 }
 
 // mayBeForkOf reports whether the repositories have one name, and no first commits to tell them apart.

@@ -29,6 +29,7 @@ type stackState struct {
 	configs  []swarm.Config
 	bindings []api.Binding // each ties a replica to one host's volume
 	copies   copyStatus
+	stacks   []api.Stack
 
 	// images caches inspections of the local host's images, by fullRef. Each build or pull empties the cache.
 	images map[string]*mobyimage.InspectResponse
@@ -104,6 +105,10 @@ func (d *deployer) loadStack(ctx context.Context, name string) (*stackState, err
 	g.Go(func() (err error) {
 		stack.bindings, err = d.cluster.Bindings(ctx, nil)
 		return err
+	})
+	g.Go(func() error {
+		stack.stacks, _ = d.cluster.Stacks(ctx) // another stack's damaged record must not hold up this one
+		return nil
 	})
 	g.Go(func() error {
 		stack.copies.all, stack.copies.err = d.cluster.VolumeCopyStatus(ctx)

@@ -202,6 +202,7 @@ func (s *dockerCLI) checkServices(cmd *cobra.Command, name string, files *stackf
 		}
 		check.Services = append(check.Services, s.withExtensions(spec))
 	}
+	check.DeclaredNetworks = declaredNetworks(check.Services, files.Needs(os.Environ()).Networks)
 	if len(check.Services) == 0 { // docker's command says what is wrong with the files
 		return nil
 	}
@@ -209,6 +210,18 @@ func (s *dockerCLI) checkServices(cmd *cobra.Command, name string, files *stackf
 		check.Schedules = append(check.Schedules, api.ScheduleChange(change))
 	}
 	return s.askDaemon(ctx, name, check)
+}
+
+// declaredNetworks returns the networks of some services, except for the external ones.
+func declaredNetworks(services []swarm.ServiceSpec, external []string) (names []string) {
+	for _, spec := range services {
+		for _, attachment := range spec.TaskTemplate.Networks {
+			if !slices.Contains(external, attachment.Target) && !slices.Contains(names, attachment.Target) {
+				names = append(names, attachment.Target)
+			}
+		}
+	}
+	return names
 }
 
 // askDaemon returns the daemon's refusal of a part of a stack.

@@ -9,17 +9,19 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/stack/checks"
+	"github.com/minictl/minictl/cmd/internal/services/stack/ownership"
 	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
 	"github.com/minictl/minictl/cmd/internal/services/stack/records"
 )
 
-// A user has to confirm two kinds of changes with a stack's name: one with a hazard, and a removal from a protected stack.
+// A user has to confirm three kinds of changes with a stack's name: one with a hazard, a removal from a protected stack, and one that
+// takes something of another stack's (owners.go).
 //
 // That applies only to users' requests. The leader writes services directly, so nothing holds up a rollout or its rollback.
 
 // checkHazards completes a plan with what the deployment would undo, and with the confirmations that it lacks for that.
 func (s *Stacks) checkHazards(ctx context.Context, d *planning.Deployment, response *api.StackPlan) error {
-	hazards := checks.OtherProject(d)
+	hazards := hazardsOf(ownership.Namesake(d))
 	if len(hazards) == 0 && !d.HasChanges() {
 		return nil
 	}
@@ -28,7 +30,11 @@ func (s *Stacks) checkHazards(ctx context.Context, d *planning.Deployment, respo
 	if err != nil {
 		return err
 	}
-	hazards = append(hazards, checks.FindHazards(d)...)
+	cluster, err := s.loadOwners(ctx, d.State)
+	if err != nil {
+		return err
+	}
+	hazards = slices.Concat(hazards, checks.FindHazards(d), hazardsOf(cluster.Takings(ownership.ChangeOf(d))))
 	dropped := checks.DroppedRoutes(planning.SpecsOf(d.State.RunningRelease()), planning.SpecsOf(d.Target.Release))
 	if p.Protected {
 		schedules, err := s.cluster().Schedules(ctx)
@@ -44,37 +50,25 @@ func (s *Stacks) checkHazards(ctx context.Context, d *planning.Deployment, respo
 	response.Hazards = append(checks.TextsOf(hazards), losses...)
 
 	hazards = slices.Concat(checks.HazardsTo(d.State.Name, d.Req.Hazards), hazards)
-	response.Unconfirmed, err = s.unconfirmedStacks(ctx, d.State.Name, hazards)
-	response.Unconfirmed = xslices.AppendUnique(response.Unconfirmed, api.RequesterOf(ctx).Lacking(users))
-	if err != nil || d.Req.DryRun {
-		return err
+	response.Unconfirmed = xslices.AppendUnique(unconfirmedStacks(ctx, hazards), api.RequesterOf(ctx).Lacking(users))
+	if d.Req.DryRun {
+		return nil
 	}
 	return errUnconfirmed(response.Unconfirmed, append(checks.TextsOf(hazards), losses...))
 }
 
-// withOtherProject puts the likely cause before a plan's refusals, whose own advice would help another project to take the stack over.
-func withOtherProject(ctx context.Context, d *planning.Deployment, refusals []string) []string {
-	if len(refusals) == 0 || api.RequesterOf(ctx).HasConfirmed(d.State.Name) {
-		return refusals
-	}
-	return append(checks.TextsOf(checks.OtherProject(d)), refusals...)
-}
-
-// unconfirmedStacks returns the names that the user of ctx has yet to give for the hazards of a change to a stack. A hazard needs the
-// names of the protected stacks that it concerns. If there is none, it needs the name of the stack that changes.
-func (s *Stacks) unconfirmedStacks(ctx context.Context, changing string, hazards []checks.Hazard) ([]string, error) {
+// unconfirmedStacks returns the names that the user of ctx has yet to give for some hazards.
+func unconfirmedStacks(ctx context.Context, hazards []checks.Hazard) []string {
 	var needed []string
 	for _, h := range hazards {
-		protected, err := s.records().ProtectedAmong(ctx, h.Stacks...)
-		if err != nil {
-			return nil, err
-		}
-		if len(protected) == 0 {
-			needed = append(needed, changing)
-		}
-		needed = append(needed, protected...)
+		needed = append(needed, h.Stack)
 	}
-	return api.RequesterOf(ctx).Lacking(xslices.SortedUnique(needed)), nil
+	return api.RequesterOf(ctx).Lacking(xslices.SortedUnique(needed))
+}
+
+// checkConfirmed refuses a change with hazards, unless the user of ctx has given their stacks' names.
+func checkConfirmed(ctx context.Context, hazards []checks.Hazard) error {
+	return errUnconfirmed(unconfirmedStacks(ctx, hazards), checks.TextsOf(hazards))
 }
 
 // checkRemoval refuses to remove something from a protected stack, unless the user has confirmed that. name may be empty.
@@ -95,7 +89,7 @@ func (s *Stacks) checkRemoval(ctx context.Context, name string, removals ...stri
 // removalsFrom returns the hazards that some removals are to a protected stack.
 func removalsFrom(stack string, removals []string) (hazards []checks.Hazard) {
 	for _, removal := range removals {
-		hazards = append(hazards, checks.Hazard{Text: api.Protected(stack, removal), Stacks: []string{stack}})
+		hazards = append(hazards, checks.Hazard{Text: api.Protected(stack, removal), Stack: stack})
 	}
 	return hazards
 }

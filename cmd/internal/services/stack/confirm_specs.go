@@ -13,6 +13,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/stack/checks"
+	"github.com/minictl/minictl/cmd/internal/services/stack/ownership"
 	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
 )
 
@@ -25,6 +26,9 @@ func (s *Stacks) StackCheck(ctx context.Context, name string, req api.StackCheck
 	}
 	if err := s.checkContents(ctx, req); err != nil {
 		return asRefusal(name, "", err)
+	}
+	if err := s.checkOwnersOfContents(ctx, name, req.Secret, req.Config); err != nil {
+		return err
 	}
 	all, err := s.Services.ServiceList(ctx, nil, false)
 	if err != nil {
@@ -45,6 +49,9 @@ func (s *Stacks) StackCheck(ctx context.Context, name string, req api.StackCheck
 	}
 	isPruned := func(spec swarm.ServiceSpec) bool {
 		return req.Prune && spec.Labels[api.LabelStack] == name && specNamed(req.Services, spec.Name) == nil
+	}
+	if err := s.checkOwnersOfDraft(ctx, name, req, isPruned); err != nil {
+		return err
 	}
 	if err := s.Services.CheckDraftPorts(ctx, req.Services, isPruned); err != nil {
 		return asRefusal(name, "", err)
@@ -101,12 +108,13 @@ func (s *Stacks) checkDraft(ctx context.Context, before []swarm.ServiceSpec, spe
 // checkSpecs refuses specs for a stack's services that have a hazard, unless the user has confirmed it. before has the present specs of
 // those services that exist.
 //
-// For a service outside of stacks, stack is empty. Then only its routes and the data of stacks count, and its own name confirms.
+// For a service outside of stacks, stack is empty. Then only its routes and what it takes from stacks count.
 func (s *Stacks) checkSpecs(ctx context.Context, stack string, before, after []swarm.ServiceSpec) error {
 	if len(after) == 0 {
 		return nil
 	}
 	state := &planning.State{Name: stack}
+	var takings []ownership.Taking
 	mayConcernOthers := func(spec swarm.ServiceSpec) bool {
 		return planning.HasRoutes(spec) || len(spec.TaskTemplate.ContainerSpec.Mounts) > 0
 	}
@@ -115,12 +123,15 @@ func (s *Stacks) checkSpecs(ctx context.Context, stack string, before, after []s
 		if state.Services, err = s.Services.ServiceList(ctx, nil, false); err != nil {
 			return err
 		}
+		cluster, err := s.loadOwners(ctx, state)
+		if err != nil {
+			return err
+		}
+		takings = cluster.Takings(ownership.Change{Services: after})
 	}
 
 	texts := checks.LiftedRestrictions(before, after, state.Services)
-	var shared []checks.Hazard
 	for _, wanted := range after {
-		shared = append(shared, checks.SharedData(state, wanted)...)
 		running := specNamed(before, wanted.Name)
 		if running == nil || stack == "" {
 			continue
@@ -131,13 +142,8 @@ func (s *Stacks) checkSpecs(ctx context.Context, stack string, before, after []s
 		}
 	}
 
-	changing := cmp.Or(stack, after[0].Name)
-	hazards := append(checks.HazardsTo(changing, texts), shared...)
-	unconfirmed, err := s.unconfirmedStacks(ctx, changing, hazards)
-	if err != nil {
-		return err
-	}
-	return errUnconfirmed(unconfirmed, checks.TextsOf(hazards))
+	// Outside of stacks, the service's own name confirms its hazards.
+	return checkConfirmed(ctx, append(checks.HazardsTo(cmp.Or(stack, after[0].Name), texts), hazardsOf(takings)...))
 }
 
 func specNamed(specs []swarm.ServiceSpec, name string) *swarm.ServiceSpec {

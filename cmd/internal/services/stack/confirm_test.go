@@ -60,7 +60,7 @@ func TestWhichDeploysNeedAName(t *testing.T) {
 		"a protected stack's route":          {deploy(want("web")), "shop", "shop"},
 		"a pruned service":                   {api.StackDeploy{Spec: releaseOf(), Remove: []string{"idle"}}, "", ""},
 		"a protected stack's service":        {api.StackDeploy{Spec: releaseOf(), Remove: []string{"idle"}}, "shop", "shop"},
-		"another stack's volume":             {deploy(want("web", closed, withData)), "", "shop"},
+		"another stack's volume":             {deploy(want("web", closed, withData)), "", "live"},
 		"a protected stack's volume":         {deploy(want("web", closed, withData)), "live", "live"},
 		"another project":                    {namesake("desk:/shop", changed), "", "shop"},
 		"the same release from elsewhere":    {namesake("desk:/shop", running), "", ""},
@@ -121,10 +121,10 @@ func TestSharedDataOfServicesWithoutARelease(t *testing.T) {
 		service api.ReleaseService
 		needs   string
 	}{
-		"the same path":       {want("web", bind("/srv/live")), "shop"},
-		"a path inside":       {want("web", bind("/srv/live/uploads")), "shop"},
-		"a path around":       {want("web", bind("/srv")), "shop"},
-		"outside of stacks":   {want("web", outsideStacks, bind("/srv/live")), "web"},
+		"the same path":       {want("web", bind("/srv/live")), "live"},
+		"a path inside":       {want("web", bind("/srv/live/uploads")), "live"},
+		"a path around":       {want("web", bind("/srv")), "live"},
+		"outside of stacks":   {want("web", outsideStacks, bind("/srv/live")), "live"},
 		"a path beside":       {want("web", bind("/srv/live2")), ""},
 		"the system's folder": {want("web", bind("/")), ""},
 	} {
@@ -153,6 +153,63 @@ func TestSharedDataOfServicesWithoutARelease(t *testing.T) {
 				t.Errorf("%s: %v", name, err)
 			}
 		}
+	}
+}
+
+func TestAnotherStacksDomainNeedsItsNameOnEveryWayIn(t *testing.T) {
+	live := object.Service{ID: "live", Spec: want("live_web", withRouteList(api.Route{Host: "live.test", Port: 80})).Spec}
+	live.Spec.Labels[api.LabelStack] = "live"
+	s := newEmptyStacks()
+	s.Services.Images, s.Services.Sealer = unresolvedImages{}, plainSealer{}
+	if err := store.PutJSON(t.Context(), s.store(), nil, map[string]any{object.KeyService + live.ID: live}); err != nil {
+		t.Fatal(err)
+	}
+
+	before, after := want("web"), want("web", withRouteList(api.Route{Host: "live.test", Path: "/login", Port: 80}))
+	state := stackOf(swarm.TaskStateRunning, before, api.ReleaseService{Spec: live.Spec})
+	deploy := deploymentOf(state, api.StackDeploy{Spec: releaseOf(after)})
+	rollback := deploymentOf(state, api.StackDeploy{Spec: releaseOf(after)})
+	rollback.Req.Spec = nil
+
+	for way, change := range map[string]func(context.Context) error{
+		"deploy":         func(ctx context.Context) error { return s.checkHazards(ctx, deploy, &api.StackPlan{}) },
+		"stack rollback": func(ctx context.Context) error { return s.checkHazards(ctx, rollback, &api.StackPlan{}) },
+		"service update": func(ctx context.Context) error { return s.Direct().checkUpdate(ctx, before.Spec, after.Spec) },
+		"stack deploy": func(ctx context.Context) error {
+			return s.StackCheck(ctx, "shop", api.StackCheck{Services: []swarm.ServiceSpec{after.Spec}})
+		},
+	} {
+		if err := change(confirming(t, "shop")); !errdefs.IsConflict(err) || !strings.HasSuffix(err.Error(), "--confirm live") {
+			t.Errorf("%s: %v", way, err)
+		}
+		if err := change(confirming(t, "live")); err != nil {
+			t.Errorf("%s, confirmed: %v", way, err)
+		}
+	}
+	if _, err := s.Direct().ServiceCreate(t.Context(), after.Spec, api.ServiceOptions{}); !errdefs.IsConflict(err) {
+		t.Errorf("service create: %v", err)
+	}
+}
+
+func TestAnotherStacksConfigKeepsItsLabel(t *testing.T) {
+	of := func(stack string) swarm.ConfigSpec {
+		labels := map[string]string{api.LabelStack: stack}
+		return swarm.ConfigSpec{Annotations: swarm.Annotations{Name: "site", Labels: labels}, Data: []byte("a")}
+	}
+	s := newEmptyStacks()
+	puts, _ := object.PutConfig(&object.Config{ID: "1", Spec: of("live")})
+	if _, err := s.store().Txn(t.Context(), store.Txn{Then: puts}); err != nil {
+		t.Fatal(err)
+	}
+
+	check := api.StackCheck{Config: new(of("shop"))}
+	for _, err := range []error{s.StackCheck(t.Context(), "shop", check), s.Direct().ConfigUpdate(t.Context(), "site", 1, of("shop"))} {
+		if err == nil || !strings.HasSuffix(err.Error(), "--confirm live") {
+			t.Errorf("got %v", err)
+		}
+	}
+	if err := s.StackCheck(confirming(t, "live"), "shop", check); err != nil {
+		t.Errorf("confirmed: %v", err)
 	}
 }
 

@@ -165,7 +165,9 @@ func (s *Stacks) prepareDeploy(
 	if err != nil {
 		return response, nil, err
 	}
-	response.Refusals = withOtherProject(ctx, d, response.Refusals)
+	if response.Refusals, err = s.withMistakenName(ctx, d, response.Refusals); err != nil {
+		return response, nil, err
+	}
 	if len(response.Refusals) > 0 && !req.DryRun {
 		return response, nil, apierror.Conflict("%s", api.Refused(name, response.Refusals))
 	}

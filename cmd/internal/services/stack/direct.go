@@ -144,6 +144,22 @@ func (d Direct) checkNoRouteOpens(ctx context.Context, spec swarm.ServiceSpec) e
 	return nil
 }
 
+// SecretUpdate implements secretrouter.SecretBackend. With it, stack deploy gives its own label to any secret of a name in its files.
+func (d Direct) SecretUpdate(ctx context.Context, ref string, version uint64, spec swarm.SecretSpec) error {
+	if err := d.stacks.checkOwnersOfContents(ctx, spec.Labels[api.LabelStack], &spec, nil); err != nil {
+		return err
+	}
+	return d.Contents.SecretUpdate(ctx, ref, version, spec)
+}
+
+// ConfigUpdate implements secretrouter.ConfigBackend.
+func (d Direct) ConfigUpdate(ctx context.Context, ref string, version uint64, spec swarm.ConfigSpec) error {
+	if err := d.stacks.checkOwnersOfContents(ctx, spec.Labels[api.LabelStack], nil, &spec); err != nil {
+		return err
+	}
+	return d.Contents.ConfigUpdate(ctx, ref, version, spec)
+}
+
 // SecretRemove implements secretrouter.SecretBackend. Even an unused secret may be needed for a rollback.
 func (d Direct) SecretRemove(ctx context.Context, ref string) error {
 	secret, _ := d.SecretInspect(ctx, ref)

@@ -40,6 +40,7 @@
 // Apart from its releases, a stack has stored variables (variables.go), a journal of all changes, and a policy. The policy
 // either protects the stack from removals (policy.go), or makes it a preview that expires (preview.go, expire.go). A change that looks
 // like an accident needs the stack's name (confirm.go). Changes that bypass a release pass through direct.go.
+// A change that takes something of another stack's needs that stack's name (owners.go, package ownership).
 // A change that removes a service from another stack that uses it, or breaks that stack's routes, needs that stack's name (users.go).
 // The leader begins the operations for secret update and config update (content.go), which may concern several stacks.
 package stack

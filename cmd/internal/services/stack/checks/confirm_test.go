@@ -1,7 +1,6 @@
 package checks
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -16,34 +15,6 @@ func deploymentOf(state *planning.State, req api.StackDeploy) *planning.Deployme
 	d.Target, _ = planning.ResolveTarget(state, d.History, req)
 	d.Steps = planning.NewPlan(state, req.Spec, req.Remove)
 	return d
-}
-
-func TestDataOfAServiceOutsideOfStacks(t *testing.T) {
-	outsideStacks := func(s *api.ReleaseService) { delete(s.Spec.Labels, api.LabelStack) }
-	legacy := swarm.Service{Spec: want("legacy", withData, outsideStacks).Spec}
-	db := want("db", withData).Spec
-
-	state := &planning.State{Name: "shop", Services: []swarm.Service{legacy}}
-	if hazards := SharedData(state, db); len(hazards) != 1 || !strings.Contains(hazards[0].Text, "as service legacy does") {
-		t.Errorf("a stack begins to share: %+v", hazards)
-	}
-	state.Services = append(state.Services, swarm.Service{Spec: db})
-	if hazards := SharedData(state, db); len(hazards) > 0 {
-		t.Errorf("a stack shares already: %+v", hazards)
-	}
-	state = &planning.State{Services: []swarm.Service{legacy}}
-	if hazards := SharedData(state, want("tool", withData, outsideStacks).Spec); len(hazards) > 0 {
-		t.Errorf("both are outside of stacks: %+v", hazards)
-	}
-}
-
-func TestOnlyAnUnnamedProjectIsAdvisedToAddItsName(t *testing.T) {
-	for _, isUnnamed := range []bool{true, false} {
-		req := api.StackDeploy{Spec: releaseOf(want("web")), StackData: api.StackData{IsOtherProject: true, IsNamedAfterFolder: isUnnamed}}
-		if text := OtherProject(deploymentOf(stackOf(swarm.TaskStateRunning), req))[0].Text; strings.Contains(text, "add -p shop") != isUnnamed {
-			t.Error(text)
-		}
-	}
 }
 
 func TestShallowCloneKeepsTheFirstCommit(t *testing.T) {

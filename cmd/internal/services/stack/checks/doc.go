@@ -2,5 +2,5 @@
 // defines the terms.
 //
 //	data*.go       a service would lose access to its data
-//	hazards*.go    a change looks like an accident
+//	hazards.go     a change looks like an accident
 package checks

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -17,14 +16,14 @@ import (
 
 // Hazard is something that a change would undo or endanger. It refuses the change until the user confirms: see confirm.go.
 type Hazard struct {
-	Text   string // it holds no value of a variable
-	Stacks []string
+	Text  string // it holds no value of a variable
+	Stack string // the name that confirms it
 }
 
 // HazardsTo returns hazards that concern one stack.
 func HazardsTo(stack string, texts []string) (hazards []Hazard) {
 	for _, text := range texts {
-		hazards = append(hazards, Hazard{Text: text, Stacks: []string{stack}})
+		hazards = append(hazards, Hazard{Text: text, Stack: stack})
 	}
 	return hazards
 }
@@ -37,39 +36,17 @@ func TextsOf(hazards []Hazard) (texts []string) {
 	return texts
 }
 
-// FindHazards compares a deployment's release with what runs, with the earlier releases, and with other stacks.
+// FindHazards compares a deployment's release with what runs, and with the earlier releases.
 func FindHazards(d *planning.Deployment) []Hazard {
 	texts := LiftedRestrictions(planning.SpecsOf(d.State.RunningRelease()), planning.SpecsOf(d.Target.Release), d.State.Services)
-	var shared []Hazard
 	for _, service := range d.Target.ToApply.Services {
 		if running := d.State.Service(service.Spec.Name); running != nil {
 			texts = append(texts, LostSecrets(running.Spec, service.Spec)...)
 			texts = append(texts, RevivedSecrets(d.History, running.Spec, service.Spec)...)
 			texts = append(texts, ChangedDatabasePasswords(running.Spec, service.Spec)...)
 		}
-		shared = append(shared, SharedData(d.State, service.Spec)...)
-		shared = append(shared, sharedValues(d.State, service.Spec, d.Req.LocalVariables[service.Spec.Name])...)
 	}
-	return append(HazardsTo(d.State.Name, texts), shared...)
-}
-
-// OtherProject describes the takeover of a stack by another project of the same name, which the client has recognised.
-//
-// A release that changes nothing is the same project's, if it comes from another machine. On one machine, it comes from a second copy
-// of the folder, which must not become the stack's source unnoticed.
-func OtherProject(d *planning.Deployment) []Hazard {
-	oldMachine, _, _ := strings.Cut(d.History.Source, ":")
-	newMachine, _, _ := strings.Cut(d.Target.Release.Source, ":")
-	if !d.Req.IsOtherProject || oldMachine != newMachine && !d.HasChanges() {
-		return nil
-	}
-	advice := "give one of the projects another name"
-	if d.Req.IsNamedAfterFolder {
-		advice = "give each project a name of its own, in its compose file or with -p. " +
-			"For a second checkout of the same project, add -p " + d.State.Name
-	}
-	text := fmt.Sprintf("%s is the project in %s, whose services and data this one would take over: %s", d.State.Name, d.History.Source, advice)
-	return HazardsTo(d.State.Name, []string{text})
+	return HazardsTo(d.State.Name, texts)
 }
 
 // PrunedServices describes the services that a deployment removes.
@@ -120,21 +97,11 @@ func LiftedRestrictions(before, after []swarm.ServiceSpec, all []swarm.Service) 
 	return append(routing.Lifted(before, after), routing.NewBypasses(before, after)...)
 }
 
-// environmentOf returns a service's variables by name.
-func environmentOf(spec swarm.ServiceSpec) map[string]string {
-	values := map[string]string{}
-	for _, variable := range spec.TaskTemplate.ContainerSpec.Env {
-		name, value, _ := strings.Cut(variable, "=")
-		values[name] = value
-	}
-	return values
-}
-
 // credentialsOf returns a service's secrets, and the variables that look like secrets, by the names that a plan gives them. A secret's
 // value is its name in the cluster, which a deploy changes together with its content.
 func credentialsOf(spec swarm.ServiceSpec) map[string]string {
 	credentials := map[string]string{}
-	for name, value := range environmentOf(spec) {
+	for name, value := range planning.EnvironmentOf(spec) {
 		if value != "" && api.LooksSecret(name, value) {
 			credentials[name] = value
 		}
@@ -154,7 +121,7 @@ func credentialsOf(spec swarm.ServiceSpec) map[string]string {
 
 // LostSecrets describes the variables of a service that look like secrets, and that become empty or go without a replacement.
 func LostSecrets(running, wanted swarm.ServiceSpec) (texts []string) {
-	present, next := environmentOf(running), environmentOf(wanted)
+	present, next := planning.EnvironmentOf(running), planning.EnvironmentOf(wanted)
 	for _, name := range slices.Sorted(maps.Keys(present)) {
 		isKept := next[name] != "" || next[name+"_FILE"] != ""
 		if present[name] != "" && api.LooksSecret(name, present[name]) && !isKept {
@@ -209,7 +176,7 @@ var initialPasswords = map[string]string{
 func ChangedDatabasePasswords(running, wanted swarm.ServiceSpec) (texts []string) {
 	for _, name := range slices.Sorted(maps.Keys(initialPasswords)) {
 		dataPath := initialPasswords[name]
-		if custom := environmentOf(wanted)["PGDATA"]; custom != "" && name == "POSTGRES_PASSWORD" {
+		if custom := planning.EnvironmentOf(wanted)["PGDATA"]; custom != "" && name == "POSTGRES_PASSWORD" {
 			dataPath = custom
 		}
 		before := storage.MountTable(running.TaskTemplate.ContainerSpec.Mounts).PlaceOf(dataPath)
@@ -231,6 +198,6 @@ func ChangedDatabasePasswords(running, wanted swarm.ServiceSpec) (texts []string
 
 // passwordOf returns a variable's value, and the name of the secret that its variant with _FILE points to.
 func passwordOf(spec swarm.ServiceSpec, name string) (value, secret string) {
-	environment := environmentOf(spec)
+	environment := planning.EnvironmentOf(spec)
 	return environment[name], credentialsOf(spec)["secret "+environment[name+"_FILE"]]
 }

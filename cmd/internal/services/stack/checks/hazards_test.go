@@ -81,24 +81,3 @@ func TestPasswordOfAnExistingDatabase(t *testing.T) {
 		}
 	}
 }
-
-func TestWhatStagingSharesWithProduction(t *testing.T) {
-	uploads := mount.Mount{Type: mount.TypeVolume, Source: "uploads", Target: "/uploads"}
-	values := withEnv("DATABASE_URL=postgres://u:tulip@db.example.com/shop", "LOG=info")
-	logs := mount.Mount{Type: mount.TypeBind, Source: "/var/log", Target: "/logs"}
-	mounts := func(s *api.ReleaseService) { s.Spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{uploads, logs} }
-	state := stackOf(swarm.TaskStateRunning, want("web", values, mounts))
-	state.Services[0].Spec.Labels = map[string]string{api.LabelStack: "live"}
-	state.Services[0].Spec.Name = "live_web"
-	staging := want("web", values, mounts).Spec
-	staging.Labels = map[string]string{api.LabelStack: state.Name}
-
-	hazards := append(SharedData(state, staging), sharedValues(state, staging, []string{"DATABASE_URL", "LOG"})...)
-	if len(hazards) != 2 || hazards[0].Stacks[0] != "live" || !strings.Contains(hazards[1].Text, "the same DATABASE_URL as stack live") {
-		t.Errorf("the hazards are %+v", hazards)
-	}
-	staging.TaskTemplate.ContainerSpec.Mounts[0].ReadOnly = true
-	if hazards := append(SharedData(state, staging), sharedValues(state, staging, nil)...); len(hazards) > 0 {
-		t.Errorf("with a read-only mount and stored values: %+v", hazards)
-	}
-}

@@ -111,6 +111,11 @@ func conflictingResources(held, wanted []exclusiveResource) []exclusiveResource 
 	})
 }
 
+// Clashes reports whether two services cannot both exist, because of a published port, a container name or an address.
+func Clashes(a, b swarm.ServiceSpec) bool {
+	return len(conflictingResources(exclusiveResourcesOf(a), exclusiveResourcesOf(b))) > 0
+}
+
 // acquiredResources returns the exclusive resources that a service needs with a new spec, and does not have yet.
 func (s *State) acquiredResources(newSpec swarm.ServiceSpec) []exclusiveResource {
 	var held []exclusiveResource

@@ -47,6 +47,27 @@ func ReferencesOf(spec swarm.ServiceSpec) []ObjectRef {
 	return refs
 }
 
+// OwnerOf returns the stack that an object belongs to. It is empty if there is none, or the object does not exist.
+func (s *State) OwnerOf(ref ObjectRef) string {
+	if ref.Kind == KindNetwork {
+		if n := s.network(ref.Name); n != nil {
+			return n.Spec.Labels[api.LabelStack]
+		}
+		return ""
+	}
+
+	candidates := s.Secrets
+	if ref.Kind == KindConfig {
+		candidates = s.Configs
+	}
+	for _, candidate := range candidates {
+		if candidate.Name == ref.Name {
+			return candidate.Labels[api.LabelStack]
+		}
+	}
+	return ""
+}
+
 // hasObject reports whether the object that ref names exists.
 func (s *State) hasObject(ref ObjectRef) bool {
 	switch ref.Kind {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -144,4 +145,14 @@ func SpecsOf(release *api.ReleaseSpec) (specs []swarm.ServiceSpec) {
 		specs = append(specs, service.Spec)
 	}
 	return specs
+}
+
+// EnvironmentOf returns a service's variables by name.
+func EnvironmentOf(spec swarm.ServiceSpec) map[string]string {
+	values := map[string]string{}
+	for _, variable := range spec.TaskTemplate.ContainerSpec.Env {
+		name, value, _ := strings.Cut(variable, "=")
+		values[name] = value
+	}
+	return values
 }

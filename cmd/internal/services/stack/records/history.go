@@ -6,6 +6,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/routing"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/stack/storage"
@@ -49,6 +50,20 @@ func (h *History) LastDeployedSpec() *api.ReleaseSpec {
 		return h.Specs[current.Number]
 	}
 	return nil
+}
+
+// LastRoutes returns the names of the routes in the last successful release, also after the stack's removal.
+func (h *History) LastRoutes() (names []string) {
+	release := h.LastDeployedSpec()
+	if release == nil {
+		return h.LeftRoutes
+	}
+	for _, service := range release.Services {
+		for _, route := range routing.Of(service.Spec) {
+			names = append(names, route.Name())
+		}
+	}
+	return names
 }
 
 // IsOperation reports whether h is the record of an operation, and not of a stack.

@@ -97,6 +97,24 @@ func (s *Store) LoadSpecs(ctx context.Context, h *History) error {
 	return err
 }
 
+// LoadCurrentSpec reads only the spec of the last successful release into h, if there is one.
+func (s *Store) LoadCurrentSpec(ctx context.Context, h *History) error {
+	current := h.Current()
+	if current == nil {
+		return nil
+	}
+	pair, exists, err := store.Get(ctx, s.store(), object.ReleaseKey(h.Name, current.Number), store.ReadLocal)
+	if err != nil || !exists {
+		return err
+	}
+	release, err := object.Unpack[object.Release](pair.Value)
+	if err != nil {
+		return fmt.Errorf("read %s: %w", pair.Key, err)
+	}
+	h.Specs = map[int]*api.ReleaseSpec{current.Number: &release.ReleaseSpec}
+	return nil
+}
+
 // IfUnchanged returns the condition that nobody has written the stack's record since h was read.
 func (h *History) IfUnchanged() store.Cond {
 	return store.Cond{Key: h.Key(), Rev: h.Rev}
@@ -185,13 +203,13 @@ func (h *History) RemovalTxn(forgetSite bool) (store.Txn, error) {
 	leftovers := storage.LeftoverSpecs(h.LastDeployedSpec(), h.Left)
 	leavesDataOnHosts := h.WritesHostPaths || len(leftovers) > 0
 	if (leavesDataOnHosts || h.leavesVolumes()) && !forgetSite {
-		site := api.StackSite{Home: h.Home, Source: h.Source, Repository: h.Repository}
+		site := api.StackSite{Home: h.Home, Source: h.Source, Repository: h.Repository, NamedIn: h.NamedIn}
 		if leavesDataOnHosts {
 			// Nothing else in the cluster knows of data in host directories, so keep its location.
 			site = h.StackSite
 		}
 		var err error
-		recordOp, err = object.Put(recordOp.Key, api.Stack{Name: h.Name, StackSite: site, Left: leftovers})
+		recordOp, err = object.Put(recordOp.Key, api.Stack{Name: h.Name, StackSite: site, Left: leftovers, LeftRoutes: h.LastRoutes()})
 		if err != nil {
 			return store.Txn{}, err
 		}
