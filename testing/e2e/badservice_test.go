@@ -50,6 +50,7 @@ func serviceRoutes() []apiRoute {
 		{"POST", "/cluster/operations", true, nil, ""},
 		{"GET", "/cluster/operations/ID", false, nil, ""},
 		{"GET", "/cluster/stacks/ID/users", false, nil, "shop"},
+		{"GET", "/cluster/stacks/ID/files", false, nil, "shop"},
 		{"GET", "/cluster/stacks/ID/changes", false, nil, "shop"},
 		{"GET", "/cluster/stacks/ID/variables", false, []string{"values"}, "shop"},
 		{"POST", "/cluster/stacks/ID/variables", true, nil, "shop"},

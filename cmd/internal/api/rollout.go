@@ -50,6 +50,8 @@ type StackDeploy struct {
 	// Spec is the new release. Services of the stack that it lacks stay as they are, unless Remove names them.
 	Spec   *ReleaseSpec `json:",omitempty"`
 	Remove []string     `json:",omitempty"`
+	// Source is what Spec was made from. It is stored with the release, also if no service changes.
+	Source *ProjectSource `json:",omitempty"`
 	// To is the release that is repeated if there is no Spec. 0 is the last that succeeded before the latest.
 	To int `json:",omitempty"`
 	// KeepFiles names the volumes of relative mounts for which a rollback does not ask for the earlier files.

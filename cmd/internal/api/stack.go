@@ -214,6 +214,8 @@ type ReleaseSpec struct {
 	Images []ReleaseImage `json:",omitempty"`
 	// Schedules has all of the stack's schedules of copies. If it is nil, the schedules stay as they are.
 	Schedules []CopySchedule `json:",omitzero"`
+	// Files is set by the daemon, from StackDeploy.Source.
+	Files SealedSource `json:",omitzero"`
 }
 
 // ReleaseImage records which image a tag refers to in a release.

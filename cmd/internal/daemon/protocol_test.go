@@ -78,7 +78,7 @@ var storedTypes = map[string]string{
 	"stack-last-placed":     "string",
 	"stack-env/":            "services/stack/variables.Record",
 	"stack-policy/":         "services/object.Policy",
-	"stack-release/":        "services/object.Release",
+	"stack-release/":        "services/object.Release api.ProjectSource",
 
 	"acme/":        "api.ACMEOptions",
 	"certificate/": "edge/certs.record",

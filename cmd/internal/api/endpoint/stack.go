@@ -151,6 +151,13 @@ var (
 		Access:  api.RequireCluster,
 	}
 
+	StackFiles = api.Endpoint[api.None, api.StackFiles]{
+		Method:  http.MethodGet,
+		Path:    "/cluster/stacks/{id}/files",
+		Summary: "Decrypt and return the compose files of the release that a stack runs, with a list of the project's other paths.",
+		Access:  api.ManagersOnly,
+	}
+
 	StackChanges = api.Endpoint[api.None, []api.StackChange]{
 		Method:  http.MethodGet,
 		Path:    "/cluster/stacks/{id}/changes",

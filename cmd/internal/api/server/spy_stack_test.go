@@ -132,6 +132,11 @@ func (s *spyBackend) StackUsers(ctx context.Context, name string) (api.StackUser
 	return nil, nil
 }
 
+func (s *spyBackend) StackFiles(ctx context.Context, name string) (api.StackFiles, error) {
+	s.record(ctx, "StackFiles", name)
+	return api.StackFiles{}, nil
+}
+
 func (s *spyBackend) StackChanges(ctx context.Context, name string) ([]api.StackChange, error) {
 	s.record(ctx, "StackChanges", name)
 	return nil, nil

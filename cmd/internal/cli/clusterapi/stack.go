@@ -147,6 +147,11 @@ func (c *Client) StackUsers(ctx context.Context, name string) (api.StackUsers, e
 	return call(ctx, c, endpoint.StackUsers, name, api.None{})
 }
 
+// StackFiles returns the source of the release that a stack runs.
+func (c *Client) StackFiles(ctx context.Context, name string) (api.StackFiles, error) {
+	return call(ctx, c, endpoint.StackFiles, name, api.None{})
+}
+
 // StackChanges returns a stack's journal, oldest first.
 func (c *Client) StackChanges(ctx context.Context, name string) ([]api.StackChange, error) {
 	return call(ctx, c, endpoint.StackChanges, name, api.None{})

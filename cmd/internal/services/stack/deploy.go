@@ -93,8 +93,8 @@ func (s *Stacks) releaseTxn(ctx context.Context, h *records.History) (store.Txn,
 	if h == nil {
 		return store.Txn{}, nil
 	}
-	txn, err := h.SaveTxn()
-	if err != nil {
+	txn, err := saveTxnWithinLimit(h)
+	if err != nil || h.SavesOnlySpecs {
 		return txn, err
 	}
 	// The journal gets the earlier releases now, long before the history drops them.
@@ -180,6 +180,10 @@ func (s *Stacks) prepareDeploy(
 		s.openLogs(h.Rollout)
 		response.Rollout = h.Rollout
 		response.Notes = append(response.Notes, fmt.Sprintf("release %d is being rolled out already", h.Rollout.Release))
+		if !req.DryRun && d.UpdateFiles(h.Rollout.Release) {
+			h.SavesOnlySpecs = true // the record belongs to the leader now
+			return response, h, nil
+		}
 		return response, nil, nil
 	}
 
@@ -241,6 +245,11 @@ func (s *Stacks) planDeployment(ctx context.Context, name string, req api.StackD
 	target, err := planning.ResolveTarget(state, h, req)
 	if err != nil {
 		return nil, err
+	}
+	if !planning.IsRollbackRequest(req) {
+		if target.Release.Files, target.HasLooserFiles, err = s.sealSource(req, h); err != nil {
+			return nil, err
+		}
 	}
 	if err := s.checkImagesExist(ctx, state, target); err != nil {
 		return nil, err

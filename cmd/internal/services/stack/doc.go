@@ -7,7 +7,7 @@
 // The stack's record in the cluster's store lists its releases and shows the progress of its latest rollout.
 //
 // A release is one numbered version of a stack: the spec of every service, with pinned images and depends_on. The last
-// api.ReleasesKept successful releases are kept, so that a user can roll back to them.
+// api.ReleasesKept successful releases are kept, so that a user can roll back to them. Each also holds its compose files (files.go).
 //
 // A plan is the difference between a release and the services that exist. It has one step for each service: keep,
 // create, update, restart, replace or remove.

@@ -39,6 +39,7 @@ func (rt *Router) Routes() []router.Route {
 		router.Handle(endpoint.StackVariablesUpdate, rt.stackVariablesUpdate),
 		router.HandleNoResult(endpoint.StackProtect, rt.stackProtect),
 		router.Handle(endpoint.StackUsers, rt.stackUsers),
+		router.Handle(endpoint.StackFiles, rt.stackFiles),
 		router.Handle(endpoint.StackChanges, rt.stackChanges),
 		router.Handle(endpoint.ImageJoin, rt.imageJoin),
 		router.HandleStream(endpoint.UploadListing, rt.uploadListing),
@@ -75,6 +76,7 @@ type Backend interface {
 	StackVariablesUpdate(ctx context.Context, name string, update api.VariablesUpdate) (api.VariablesResult, error)
 	StackProtect(ctx context.Context, name string, protected bool) error
 	StackUsers(ctx context.Context, name string) (api.StackUsers, error)
+	StackFiles(ctx context.Context, name string) (api.StackFiles, error)
 	StackChanges(ctx context.Context, name string) ([]api.StackChange, error)
 }
 
@@ -165,6 +167,10 @@ func (rt *Router) stackProtect(r *router.Request, req api.StackProtection) error
 func (rt *Router) stackUsers(r *router.Request, _ api.None) (api.StackUsers, error) {
 	users, err := rt.Backend.StackUsers(r.Context(), r.Name)
 	return router.OrEmpty(users), err
+}
+
+func (rt *Router) stackFiles(r *router.Request, _ api.None) (api.StackFiles, error) {
+	return rt.Backend.StackFiles(r.Context(), r.Name)
 }
 
 func (rt *Router) stackChanges(r *router.Request, _ api.None) ([]api.StackChange, error) {

@@ -28,7 +28,8 @@ func sameRelease(a, b *api.ReleaseSpec) bool {
 func canonicalJSON(release api.ReleaseSpec) string {
 	release.StackSite = api.StackSite{Home: release.Home, Folder: release.Folder}
 	release.Schedules = nil
-	release.Images = nil // The images follow from the services.
+	release.Files = api.SealedSource{} // An edited comment makes no new release; see UpdateFiles.
+	release.Images = nil               // The images follow from the services.
 	release.Services = slices.SortedFunc(slices.Values(release.Services), func(a, b api.ReleaseService) int {
 		return cmp.Compare(a.Spec.Name, b.Spec.Name)
 	})
@@ -70,6 +71,17 @@ func withUntouchedServices(state *State, release api.ReleaseSpec, toRemove []str
 
 	release.Services = inDependencyOrder(&release)
 	return &release
+}
+
+// ChangedServices returns the names of a release's services that have been changed or removed since. To be stopped is no change.
+func ChangedServices(state *State, release *api.ReleaseSpec) (names []string) {
+	present := withUntouchedServices(state, api.ReleaseSpec{}, nil, release)
+	for _, recorded := range release.Services {
+		if service := present.Service(recorded.Spec.Name); service == nil || len(diff(service.Spec, recorded.Spec)) > 0 {
+			names = append(names, recorded.Spec.Name)
+		}
+	}
+	return names
 }
 
 // completeSite makes a release's site describe exactly the release's services. The stack's present site supplies the times of the images

@@ -117,6 +117,7 @@ func (d *Deployment) RecordRelease(now time.Time) (number int, changed bool) {
 		// Deploying the same services again repeats the current release instead of adding one.
 		changed = updateCurrentImages(h, spec.Images)
 		changed = updateCurrentPins(h, spec) || changed
+		changed = d.UpdateFiles(h.Current().Number) || changed
 		return h.Current().Number, changed
 	}
 
@@ -154,6 +155,19 @@ func updateCurrentPins(h *records.History, equal *api.ReleaseSpec) (changed bool
 		h.SetSpec(h.Current().Number, &spec)
 	}
 	return changed
+}
+
+// UpdateFiles gives the target's files to a release with the same services, and reports whether that has changed the release. The release
+// keeps files that describe it better.
+func (d *Deployment) UpdateFiles(number int) (changed bool) {
+	spec := *d.History.Specs[number]
+	files := d.Target.Release.Files
+	if files.IsZero() || files.Equal(spec.Files) || d.Target.HasLooserFiles {
+		return false
+	}
+	spec.Files = files
+	d.History.SetSpec(number, &spec)
+	return true
 }
 
 // SetRolloutPlan sets the plan that the leader is to execute.

@@ -18,6 +18,8 @@ type Target struct {
 	ToRemove []string
 	// RollbackTo is the number of the earlier release that a rollback returns to. It is 0 in a deploy.
 	RollbackTo int
+	// HasLooserFiles is set if the request leaves a service different from its files, and the running release's files describe that service.
+	HasLooserFiles bool
 	// Notes are shown to the user with the plan.
 	Notes []string
 }

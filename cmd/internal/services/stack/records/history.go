@@ -24,6 +24,8 @@ type History struct {
 	PendingOps   []store.Op // further operations that SaveTxn must include
 	// PendingConds must hold for PendingOps.
 	PendingConds []store.Cond
+	// SavesOnlySpecs makes SaveTxn leave the record as it is.
+	SavesOnlySpecs bool
 }
 
 // NewHistory returns the history of a stack that was never deployed.

@@ -139,11 +139,14 @@ func (h *History) SaveTxn() (store.Txn, error) {
 		ops = append(ops, putRelease)
 	}
 
-	putRecord, err := object.Put(h.Key(), h.Stack)
-	if err != nil {
-		return store.Txn{}, err
+	if !h.SavesOnlySpecs {
+		putRecord, err := object.Put(h.Key(), h.Stack)
+		if err != nil {
+			return store.Txn{}, err
+		}
+		ops = append(ops, putRecord)
 	}
-	return store.Txn{If: append(slices.Clip(h.PendingConds), h.IfUnchanged()), Then: append(ops, putRecord)}, nil
+	return store.Txn{If: append(slices.Clip(h.PendingConds), h.IfUnchanged()), Then: ops}, nil
 }
 
 // LoadClaim reads the claim on a stack, which is empty if there is none. The returned condition holds for as long as
