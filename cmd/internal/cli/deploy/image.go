@@ -211,14 +211,20 @@ func (r *imageResolver) addNotes(app *composefile.Application) {
 
 // reserve protects an image from being pruned until the release refers to it.
 func (r *imageResolver) reserve(ctx context.Context, ref string) error {
-	isInUse := slices.ContainsFunc(r.stack.ownServices(), func(s swarm.Service) bool { return imageOf(s.Spec) == ref })
-	if r.dryRun || isInUse { // an image in use is already protected
+	if r.dryRun || r.isInUse(ref) { // an image in use is already protected
 		return nil
 	}
 	if err := r.preflight(); err != nil {
 		return err
 	}
 	return r.claim.hold(ctx, r.stack, api.DeployNeeds{Images: []string{ref}})
+}
+
+// isInUse reports whether one of the stack's services runs or mounts a pinned image.
+func (r *imageResolver) isInUse(ref string) bool {
+	return slices.ContainsFunc(r.stack.ownServices(), func(s swarm.Service) bool {
+		return slices.Contains(api.ImagesOf(s.Spec.TaskTemplate.ContainerSpec), ref)
+	})
 }
 
 // announce runs the preflight check and prints "Building ..." or "Pulling ...", for the verb "build" or "pull". In a
@@ -234,7 +240,10 @@ func (r *imageResolver) announce(verb string, refs ...string) error {
 		r.skip(verb + " image " + names)
 		return nil
 	}
-	if err := r.preflight(); err != nil {
+	// The preflight check takes the unpinned draft for a change, and may ask to confirm it. To fetch a running image is none.
+	if image.DigestOf(refs[0]) != "" && r.isInUse(refs[0]) {
+		r.showTarget()
+	} else if err := r.preflight(); err != nil {
 		return err
 	}
 
