@@ -56,6 +56,10 @@ type Application struct {
 
 	subjects map[string][]string // the services that a note is about
 	deployed []swarm.ServiceSpec // the stack's services before this deploy
+
+	// For Inputs. Both also cover the services that Select leaves out.
+	inputs     []api.ProjectInput
+	allVolumes []Volume
 }
 
 // SingleFileMounts returns the paths, by service, that get a single file rather than a directory.
@@ -170,6 +174,8 @@ type ExistingData struct {
 	OtherServices []swarm.ServiceSpec
 	// KeepsAttributes makes files keep the owners and modes that Services have them with; see attributes.go.
 	KeepsAttributes bool
+	// KeepsSecrets lets Services keep the secrets whose files are missing; see keptsecrets.go.
+	KeepsSecrets bool
 	// RelativeMounts and GivenAttributes are those of api.StackSite.
 	RelativeMounts  map[string]api.RelativeMount
 	GivenAttributes map[string]api.GivenAttributes

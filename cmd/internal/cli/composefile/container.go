@@ -55,6 +55,7 @@ type containerTranslator struct {
 	spec   *swarm.ServiceSpec
 	run    *runOptions
 	needs  *hostNeeds
+	app    *Application
 	report reporter
 }
 
@@ -215,6 +216,7 @@ func (tr *containerTranslator) addSecurityOption(option string) {
 		if err != nil {
 			tr.report.refuse("security_opt", "read the seccomp profile %s: %v", tr.project.shown(arg), err)
 		}
+		tr.app.inputs = append(tr.app.inputs, tr.project.fileInput(arg))
 		option = "seccomp=" + profile.String()
 	}
 	tr.run.host.SecurityOpt = append(tr.run.host.SecurityOpt, option)

@@ -24,6 +24,10 @@ type content struct {
 	template string // the driver
 	uid, gid int
 	mode     fs.FileMode
+
+	file          string   // the project's, if a secret or a config has been read from one
+	mountPoints   []string // see fileTree.addedMountPoints
+	runningSecret string   // the name of the secret that stands in for a missing file; there is no data then
 }
 
 func textContent(data []byte) content {

@@ -33,6 +33,8 @@ type origin struct {
 	pack      func() (packedFiles, error) // its errors are those of readContent
 	noFiles   swarm.ConfigSpec            // an empty archive; set only if no service mounts the volume yet
 
+	addedMountPoints func() []string
+
 	deployed        api.VolumeFiles // what the running services ask for
 	deployedArchive []byte          // the data of that config
 

@@ -74,7 +74,7 @@ func (tr *fileTranslator) setFiles() {
 
 		name, c := r.declared.Name, textContent(nil)
 		if !r.declared.External {
-			c = tr.contents.read(r, tr.adjustAttributes(r.Target, tr.deployedAt(r.Target), r.Mode, r.UID))
+			c = tr.contents.read(tr.spec.Name, r, tr.adjustAttributes(r.Target, tr.deployedAt(r.Target), r.Mode, r.UID))
 		}
 		file := tr.file(r, c)
 
@@ -135,12 +135,13 @@ func (tr *fileTranslator) file(r fileReference, c content) swarm.ConfigReference
 // contentStore reads the project's own secrets and configs, and adds them to the application.
 type contentStore struct {
 	project  *Project
+	existing ExistingData
 	problems *problemList
 	app      *Application
 }
 
-// read returns the content of a secret or config of the project's own. adjust is that of fileTree.
-func (cs contentStore) read(r fileReference, adjust func(string, *tar.Header)) content {
+// read returns the content of a secret or config of the project's own, for the service with a full name. adjust is that of fileTree.
+func (cs contentStore) read(service string, r fileReference, adjust func(string, *tar.Header)) content {
 	d, limit := r.declared, api.MaxConfig
 	if r.kind == secrets {
 		limit = api.MaxSecret
@@ -150,6 +151,7 @@ func (cs contentStore) read(r fileReference, adjust func(string, *tar.Header)) c
 	}
 
 	c := textContent([]byte(d.Content))
+	running, isRunning := cs.runningSecret(service, r)
 	_, set := cs.project.model.Environment[d.Environment]
 	switch {
 	case d.Driver != "" || len(d.DriverOpts) > 0:
@@ -161,6 +163,11 @@ func (cs contentStore) read(r fileReference, adjust func(string, *tar.Header)) c
 	case len(d.Content) >= limit:
 		refuse("content", "it is larger than %d KiB: put it into the image or a volume", limit>>10)
 	case d.File == "/dev/null": // a way to make a secret optional
+	case isRunning && cs.existing.KeepsSecrets:
+		c = running
+	case isRunning:
+		refuse("file", "%s does not exist: create it, or keep the running secret with minictl deploy --keep-secrets",
+			cs.project.shown(d.File))
 	case d.File != "":
 		switch read, err := readContent(fileTree{root: d.File, adjust: adjust}, limit); {
 		case errors.Is(err, fs.ErrNotExist):
@@ -174,6 +181,9 @@ func (cs contentStore) read(r fileReference, adjust func(string, *tar.Header)) c
 		}
 	}
 
+	if d.File != "/dev/null" {
+		c.file = d.File
+	}
 	c.template = d.TemplateDriver
 	maps.Copy(c.labels, d.Labels)
 	return c
@@ -185,11 +195,22 @@ func (cs contentStore) addConfig(name string, c content) string {
 	if !slices.ContainsFunc(cs.app.Configs, func(other swarm.ConfigSpec) bool { return other.Name == spec.Name }) {
 		cs.app.Configs = append(cs.app.Configs, spec)
 	}
+	if c.file != "" {
+		input := api.ProjectInput{Kind: api.InputConfig, Path: cs.project.sourcePath(c.file), Config: spec.Name, MountPoints: c.mountPoints}
+		cs.app.inputs = append(cs.app.inputs, input)
+	}
 	return spec.Name
 }
 
 // addSecret adds a secret to the application, and returns its full name.
 func (cs contentStore) addSecret(name string, c content) string {
+	if c.file != "" {
+		cs.app.inputs = append(cs.app.inputs, api.ProjectInput{Kind: api.InputSecret, Path: cs.project.sourcePath(c.file)})
+	}
+	if c.runningSecret != "" {
+		return c.runningSecret
+	}
+
 	spec := cs.project.spec(name, c)
 	if !slices.ContainsFunc(cs.app.Secrets, func(other swarm.SecretSpec) bool { return other.Name == spec.Name }) {
 		cs.app.Secrets = append(cs.app.Secrets, swarm.SecretSpec{Annotations: spec.Annotations, Data: spec.Data, Templating: spec.Templating})

@@ -132,6 +132,7 @@ func (tr *mountTranslator) mountRelative(v types.ServiceVolumeConfig) {
 		return
 	}
 
+	f.recordMount(source.root, state)
 	tr.needs.usesFolder = true
 	if state == api.MountHost {
 		tr.keepWithPath(source.root)
@@ -211,6 +212,8 @@ func (tr *mountTranslator) travel(source fileTree, v types.ServiceVolumeConfig) 
 		return err
 	}
 
+	c.file = source.root
+	c.mountPoints = source.addedMountPoints()
 	name := tr.contents.addConfig(tr.folder.copyName(v.Source), c)
 	tr.files.addConfigReference(name, c.target(v.Target))
 	tr.folder.travels(&tr.folder.inConfigs, tr.given.Name, source.root)
@@ -336,6 +339,8 @@ func (f *folder) volumes() (out []Volume) {
 			toConfig:  func(c content) swarm.ConfigSpec { return f.t.spec(name, c) },
 			deployed:  value(f.t.site.ExistingData).deployedFiles(name),
 			labels:    f.t.labels(nil),
+
+			addedMountPoints: f.seeds[top].addedMountPoints,
 		}
 		v.source.deployedArchive = value(f.t.site.ExistingData).config(v.source.deployed.Config).Data
 		v.source.keepsAttributes = value(f.t.site.ExistingData).KeepsAttributes

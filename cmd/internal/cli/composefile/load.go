@@ -67,6 +67,10 @@ type Project struct {
 	problems  []problem // found while loading, and reported with those of the translation
 
 	missingDockerfiles map[string]string // by service
+
+	// For Source.
+	profiles []string // those that were asked for, and not only switched on by a service's name
+	inputs   []api.ProjectInput
 }
 
 // Load reads a project as docker compose does, which includes the process's environment and working directory.
@@ -124,6 +128,7 @@ func (p *Project) load(ctx context.Context, o Options) error {
 	if len(profiles) == 0 {
 		profiles = list(env[consts.ComposeProfiles])
 	}
+	p.profiles = profiles
 	origin := &origins{dir: p.Dir, pwd: env["PWD"], onLookup: p.variables.noteUse}
 	model, err := parse(ctx, types.ConfigDetails{WorkingDir: p.Dir, ConfigFiles: p.files, Environment: env}, origin, func(o *loader.Options) {
 		// A stored variable must not rename the stack that it belongs to.
@@ -148,6 +153,7 @@ func (p *Project) load(ctx context.Context, o Options) error {
 	p.IgnoreOrphans, _ = strconv.ParseBool(env["COMPOSE_IGNORE_ORPHANS"])
 
 	for name, s := range sorted(model.Services) {
+		p.recordServiceInputs(s)
 		p.readEnvFiles(&s)
 		p.readLabelFiles(&s)
 		p.dropBuild(&s)

@@ -89,8 +89,10 @@ func (tr *routeTranslator) addRouteSecret(name string, hasPasswords bool) string
 	}
 
 	problemsBefore := len(*tr.report.problems)
-	c := tr.contents.read(fileReference{types.FileReferenceConfig{Source: name}, secrets, types.FileObjectConfig(declared)}, nil)
-	if wasRead := len(*tr.report.problems) == problemsBefore; wasRead && hasPasswords {
+	ref := fileReference{types.FileReferenceConfig{Source: name}, secrets, types.FileObjectConfig(declared)}
+	c := tr.contents.read(tr.spec.Name, ref, nil)
+	wasRead := len(*tr.report.problems) == problemsBefore && c.runningSecret == ""
+	if wasRead && hasPasswords {
 		if _, err := htpasswd.Parse(c.data); err != nil {
 			tr.report.problems.refuse([]string{secrets, name}, "invalid password file: %v", err)
 		}
@@ -109,7 +111,8 @@ func (tr *routeTranslator) addErrorPage(name string) string {
 		return declared.Name
 	}
 
-	c := tr.contents.read(fileReference{types.FileReferenceConfig{Source: name}, configs, types.FileObjectConfig(declared)}, nil)
+	ref := fileReference{types.FileReferenceConfig{Source: name}, configs, types.FileObjectConfig(declared)}
+	c := tr.contents.read(tr.spec.Name, ref, nil)
 	if c.directory() {
 		tr.report.problems.refuse([]string{configs, name, "file"}, "an error page is one file, not a directory: put its styles and images inline")
 	}

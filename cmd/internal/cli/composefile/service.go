@@ -111,7 +111,7 @@ func containerSpec(spec *swarm.ServiceSpec) *swarm.ContainerSpec {
 func (s *service) process() *containerTranslator {
 	return &containerTranslator{
 		given: &s.ServiceConfig, project: s.t.Project,
-		spec: &s.spec, run: &s.run, needs: &s.needs, report: s.report,
+		spec: &s.spec, run: &s.run, needs: &s.needs, app: &s.t.app, report: s.report,
 	}
 }
 

@@ -28,10 +28,11 @@ type Cluster struct {
 
 // Caller is where a deploy is run from.
 type Caller struct {
-	Host      string // that it talks to
-	Local     bool   // it runs on that host
-	Chosen    string // --home
-	Recreates bool   // --force-recreate
+	Host         string // that it talks to
+	Local        bool   // it runs on that host
+	Chosen       string // --home
+	Recreates    bool   // --force-recreate
+	KeepsSecrets bool   // --keep-secrets
 }
 
 // Site returns where a project's stack is. Deploying from elsewhere must never leave its data behind.
@@ -39,6 +40,7 @@ func (p *Project) Site(c Cluster, from Caller) Site {
 	had := c.had()
 	// Until a release has succeeded, a wrong owner or mode may be what the user is mending.
 	had.KeepsAttributes = c.Stack.Current() != nil && !from.Recreates
+	had.KeepsSecrets = from.KeepsSecrets
 	had.HasOneHost = len(c.Hosts) == 1
 	if c.Stack.Current() != nil {
 		had.RelativeMounts = c.Stack.RelativeMounts

@@ -66,6 +66,7 @@ func (p *Project) applicationFrom(from checkout.Checkout, site Site) (*Applicati
 			api.SetVolumeFiles(s.Spec.TaskTemplate.ContainerSpec, v.Name, v.source.deployed)
 		}
 	}
+	t.app.allVolumes = t.app.Volumes
 	t.noteTraps(ordered)
 	return &t.app, nil
 }
@@ -106,7 +107,7 @@ func (t *translation) reporterFor(service string) reporter {
 }
 
 func (t *translation) contents() contentStore {
-	return contentStore{project: t.Project, problems: &t.problems, app: &t.app}
+	return contentStore{project: t.Project, existing: value(t.site.ExistingData), problems: &t.problems, app: &t.app}
 }
 
 // appendNew appends the values that a list does not have yet.

@@ -46,6 +46,7 @@ func (tr *mountTranslator) upload(source fileTree, v types.ServiceVolumeConfig) 
 	if !slices.ContainsFunc(tr.app.Uploads, func(other Upload) bool { return other.Tag == u.Tag }) {
 		tr.app.Uploads = append(tr.app.Uploads, u)
 	}
+	tr.app.inputs = append(tr.app.inputs, api.ProjectInput{Kind: api.InputUpload, Path: tr.project.sourcePath(source.root)})
 	tr.mount(v, mount.Mount{Type: mount.TypeImage, Source: u.Tag, ImageOptions: &mount.ImageOptions{Subpath: api.UploadFiles}})
 }
 

@@ -95,6 +95,7 @@ func (f expiresFlag) Set(text string) error {
 func addProjectFlags(fs *pflag.FlagSet, o *options) {
 	fs.BoolVar(&o.forceBuild, "build", false, "Build images even if nothing has changed, or pull_policy prefers another image")
 	fs.BoolVar(&o.noBuild, "no-build", false, "Use existing images instead of building")
+	fs.BoolVar(&o.keepSecrets, "keep-secrets", false, "Keep the running secrets whose files are missing here")
 	fs.StringVar(&o.pull, "pull", "", `Pull images and the bases of builds before running ("always", "missing", "never")`)
 	fs.StringVar(&o.home, "home", "", "Host to run the project on (default: the one with the most room, or this one if it needs its paths or devices)")
 	fs.BoolVar(&o.noDeps, "no-deps", false, "Leave out the services that the named ones depend on")

@@ -38,6 +38,7 @@ type options struct {
 	forceBuild     bool // --build
 	withAuth       bool // --with-registry-auth
 	skipCopy       bool
+	keepSecrets    bool
 	renewAnonymous bool // --renew-anon-volumes
 	noDeps         bool
 	recreate       bool // --force-recreate
@@ -99,13 +100,18 @@ type deployAttempt struct {
 	volumeExists map[string]bool
 	request      api.StackDeploy
 
+	// For completeSource.
+	source         api.ProjectSource
+	differing      []string           // the services that the deploy leaves out, and that may differ from the files
+	excludedInputs []api.ProjectInput // of the services that it leaves out
+
 	// holdClaim locks the stack on its first call. It must precede every change to the cluster.
 	holdClaim func() error
 }
 
 // deploy makes a stack match a compose project.
 func (d *deployer) deploy(ctx context.Context, project *composefile.Project, stack *stackState) error {
-	a := &deployAttempt{deployer: d, project: project, stack: stack}
+	a := &deployAttempt{deployer: d, project: project, stack: stack, source: project.Source()}
 	if err := a.translateProject(ctx); err != nil {
 		return err
 	}
@@ -151,13 +157,14 @@ func (d *deployer) deploy(ctx context.Context, project *composefile.Project, sta
 	if err := a.bringHome(ctx); err != nil {
 		return err
 	}
+	a.reportSkippedServices(ctx)
+	a.completeSource()
 	plan, err := d.plan(ctx, stack.name, a.request)
 	if err != nil {
 		return err
 	}
 	explainRestarts(plan, restartReasons)
 	images.explainSkippedBuilds(plan)
-	a.reportSkippedServices(ctx)
 	return a.execute(ctx, plan, images)
 }
 

@@ -17,6 +17,7 @@
 //	projectfiles.go  sends the edits of relative mounts that are volumes
 //	restarts.go   restarts the services whose mounted files have changed on their host
 //	unapplied.go  refuses, or warns of, the differences from the compose files that the deploy would leave
+//	source.go     adds the project's files to the release, for stack files
 //	resources.go  creates networks, volumes, secrets and configs
 //	release.go    asks the daemon for a plan, and submits the release
 //	watch.go      polls the rollout, which progress.go displays

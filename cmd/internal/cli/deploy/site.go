@@ -11,7 +11,7 @@ import (
 // single machine, and the home stands in for that machine, for example for bind mounts. This function gathers the facts
 // from which Project.Site decides.
 func (d *deployer) resolveSite(project *composefile.Project, stack *stackState) (composefile.Site, error) {
-	caller := composefile.Caller{Host: stack.localHostname(), Local: d.console.Local(), Recreates: d.recreate}
+	caller := composefile.Caller{Host: stack.localHostname(), Local: d.console.Local(), Recreates: d.recreate, KeepsSecrets: d.keepSecrets}
 	if d.takeover != nil {
 		caller.Chosen = caller.Host
 	}

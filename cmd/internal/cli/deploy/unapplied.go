@@ -139,6 +139,9 @@ func (s *stackState) completedAt(name string) (last time.Time) {
 // reportSkippedServices reports the services that the deploy leaves alone although they differ from the files.
 func (a *deployAttempt) reportSkippedServices(ctx context.Context) {
 	if err := a.reportExcludedServices(ctx); err != nil {
+		for _, name := range a.excludedServices() {
+			a.differing = append(a.differing, a.project.FullName(name))
+		}
 		a.app.AddUnapplied("cannot tell whether the services that this deploy leaves out are as in the files: %s", apierror.Sentence(err))
 	}
 	if len(a.orphans) > 0 && !a.project.IgnoreOrphans {
@@ -168,6 +171,7 @@ func (a *deployAttempt) reportExcludedServices(ctx context.Context) error {
 		step := stepOf(plan, fullName)
 		switch {
 		case step.Action != api.ActionKeep && step.Action != api.ActionRestart:
+			a.differing = append(a.differing, fullName)
 			difference := cmp.Or(strings.Join(step.Why, ", "), "it does not exist")
 			a.app.AddUnapplied("%s is left out, and differs from the files (%s): %s", fullName, difference, advice)
 		case config.Build != nil && (a.noBuild || images.wouldBuild(step.Image)):
@@ -201,6 +205,7 @@ func (a *deployAttempt) planDryRun(ctx context.Context, names []string) (api.Sta
 	if err != nil {
 		return api.StackPlan{}, nil, err
 	}
+	a.excludedInputs = slices.Concat(project.Source().Inputs, app.Inputs(draftRelease(a.stack, app).Services))
 	const withoutDependencies = true
 	app = project.Select(app, names, withoutDependencies)
 	if err := a.nameSecrets(ctx, app); err != nil {
