@@ -121,6 +121,7 @@ func TestCompletionOfTheCluster(t *testing.T) {
 	for line, want := range map[string]string{
 		"stack rollback ":               "blog shop",
 		"stack rollback shop --to ":     "1",
+		"stack files s":                 "shop",
 		"stack history s":               "shop",
 		"deploy --home ":                "host1 host2",
 		"deploy web ":                   "db",

@@ -27,6 +27,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 	"github.com/minictl/minictl/cmd/internal/cli/deploy"
 	"github.com/minictl/minictl/cmd/internal/cli/env"
+	"github.com/minictl/minictl/cmd/internal/cli/handback"
 	"github.com/minictl/minictl/cmd/internal/cli/requester"
 )
 
@@ -59,7 +60,7 @@ func Commands(c *console.Console) []*cobra.Command {
 		if cmd.Name() == "stack" {
 			cmd.AddCommand(deploy.NewRollbackCommand(c), deploy.NewHistoryCommand(c), compose.NewStackLogsCommand(c))
 			cmd.AddCommand(deploy.NewProtectCommands(c)...)
-			cmd.AddCommand(deploy.NewOutdatedCommand(c))
+			cmd.AddCommand(deploy.NewOutdatedCommand(c), handback.NewCommand(c))
 			rm, _, _ := cmd.Find([]string{"rm"})
 			compose.ExtendStackRemove(c, rm)
 			ls, _, _ := cmd.Find([]string{"ls"})
