@@ -241,7 +241,7 @@ func (r *imageResolver) announce(verb string, refs ...string) error {
 		return nil
 	}
 	// The preflight check takes the unpinned draft for a change, and may ask to confirm it. To fetch a running image is none.
-	if image.DigestOf(refs[0]) != "" && r.isInUse(refs[0]) {
+	if isPinned(refs[0]) && r.isInUse(refs[0]) {
 		r.showTarget()
 	} else if err := r.preflight(); err != nil {
 		return err
