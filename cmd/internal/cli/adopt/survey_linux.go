@@ -62,6 +62,7 @@ func (s *server) planGroup(ctx context.Context, group plan.Group, inv *docker.In
 	for _, t := range g.deploys {
 		t.Hostnames = g.Hostnames
 		t.Networks = g.Move.Networks
+		t.Neighbours = inv.Projects()
 		for _, v := range g.Volumes {
 			t.Volumes = append(t.Volumes, v.Name)
 		}

@@ -26,7 +26,9 @@ type Takeover struct {
 	Hostnames []api.ReplicaHostname
 	// Networks and Volumes name those that adopt creates before the deploy.
 	Networks, Volumes []string
-	Timeout           time.Duration
+	// Neighbours are the compose projects of which Docker has containers, which includes those that were adopted earlier.
+	Neighbours []string
+	Timeout    time.Duration
 }
 
 // TakenImage is an image that Docker runs.
@@ -103,9 +105,7 @@ func (t *Takeover) run(ctx context.Context, c *console.Console, o options) error
 	if err != nil {
 		return err
 	}
-	// Whatever data the project shares with others, it has shared under Docker too.
-	ctx = requester.Confirming(ctx, t.Project.Name)
-	return d.withStack(ctx, t.Project.Name, func(ctx context.Context, stack *stackState) error {
+	return d.withStack(t.confirming(ctx), t.Project.Name, func(ctx context.Context, stack *stackState) error {
 		for _, name := range t.Networks {
 			if d.dryRun && stack.network(name) == nil && t.isExternal(name) {
 				stack.networks = append(stack.networks, network.Summary{Network: network.Network{Name: name, Scope: "swarm"}})
@@ -113,6 +113,11 @@ func (t *Takeover) run(ctx context.Context, c *console.Console, o options) error
 		}
 		return d.deploy(ctx, t.Project, stack)
 	})
+}
+
+// confirming allows the project to share data and networks with its neighbours, as it has under Docker.
+func (t *Takeover) confirming(ctx context.Context) context.Context {
+	return requester.Confirming(ctx, append([]string{t.Project.Name}, t.Neighbours...)...)
 }
 
 func (t *Takeover) isExternal(networkName string) bool {

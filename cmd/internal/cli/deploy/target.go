@@ -3,6 +3,7 @@ package deploy
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -151,6 +152,9 @@ func (d *deployer) confirmHazards(ctx context.Context, req api.StackDeploy, plan
 
 	hazards := slices.Concat(req.Hazards, plan.Hazards)
 	d.console.Warn(append([]string{d.doubt}, plan.Warnings...))
+	if len(plan.Unconfirmed) > 0 && d.takeover != nil { // also in the preview, because the real run comes after Docker's stop
+		return ctx, errors.New(api.Unconfirmed(plan.Unconfirmed, hazards))
+	}
 	if len(plan.Unconfirmed) > 0 && !d.dryRun {
 		return d.console.ConfirmStacks(ctx, plan.Unconfirmed, hazards)
 	}

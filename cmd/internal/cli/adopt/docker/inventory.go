@@ -150,6 +150,16 @@ func (inv *Inventory) Of(projects ...string) []Container {
 	return xslices.Filter(inv.Containers, func(c Container) bool { return slices.Contains(projects, c.Project) })
 }
 
+// Projects returns the sorted names of the projects that have a container.
+func (inv *Inventory) Projects() (names []string) {
+	for _, c := range inv.Containers {
+		if c.Project != "" {
+			names = append(names, c.Project)
+		}
+	}
+	return slices.Compact(names)
+}
+
 // RunningProjects returns the sorted names of the projects of which a container runs.
 func (inv *Inventory) RunningProjects() (names []string) {
 	for _, c := range inv.Containers {
