@@ -29,8 +29,8 @@ func (c Cluster) takenData(wanted swarm.ServiceSpec) (takings []Taking) {
 			continue
 		}
 		for _, owner := range c.ownersOfDeclaredVolume(m) {
-			text := fmt.Sprintf("volume %s of %s belongs to stack %s: declare it external, or give it another name",
-				m.Source, wanted.Name, owner)
+			text := fmt.Sprintf("volume %s of %s belongs to stack %s: to use its data, declare it external. "+
+				"For an empty volume, give it another name", m.Source, wanted.Name, owner)
 			takings = append(takings, Taking{Owner: owner, Text: text})
 		}
 	}

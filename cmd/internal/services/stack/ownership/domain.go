@@ -32,7 +32,7 @@ type domainOwner struct{ stack, host string }
 // ownersOfRoute returns the other stacks from which a service would take a route.
 //
 // That is the stack that gets the route's requests now, so stacks that share a domain may each divide their own part. If nobody gets
-// them, and the stack is new to the domain, it is all stacks there.
+// them, and the stack is new to the domain, it is all stacks there. A stack is not new to a route that it had until its removal.
 func (c Cluster) ownersOfRoute(wanted swarm.ServiceSpec, route api.Route) (owners []domainOwner) {
 	if serving, stack, isServed := routing.Serving(c.specs(), route.Host, route.Path); isServed {
 		// No name allows two services to have one route, but the label takes it from the other.
@@ -43,6 +43,9 @@ func (c Cluster) ownersOfRoute(wanted swarm.ServiceSpec, route api.Route) (owner
 		return []domainOwner{{stack, serving.Host}}
 	}
 
+	if slices.Contains(c.Stacks[c.State.Name].Routes, route.Name()) {
+		return nil
+	}
 	for _, spec := range c.specs() {
 		for _, other := range routing.Of(spec) {
 			owner := domainOwner{stackOf(spec), other.Host}

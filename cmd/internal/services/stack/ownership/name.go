@@ -125,6 +125,11 @@ func (c Cluster) hasChangedName(change Change, other string) bool {
 // takesPlaceOf reports whether a change wants what only one instance of a project can have, and another stack has: a route, also one
 // that the stack had until its removal, or a port or container name of the same project's. That tells a rename with -p from staging.
 func (c Cluster) takesPlaceOf(change Change, other string) bool {
+	isSame, isKnown := change.Site.Repository.SharesHistory(c.Stacks[other].Repository)
+	if isKnown && !isSame && change.Site.Source != c.Stacks[other].Source {
+		return false // a stranger that wants the route must not be told to take the stack down and copy its data
+	}
+
 	theirRoutes := slices.Clone(c.Stacks[other].Routes)
 	for _, spec := range c.specsOf(other) {
 		for _, route := range routing.Of(spec) {
@@ -182,13 +187,20 @@ func (c Cluster) dataLeftBehind(change Change, other string) (left []leftData) {
 func (c Cluster) successorOf(change Change, other string, b *object.Binding, all []*object.Binding) (successor string, isLeft bool) {
 	if mountsVolume(change.Services, b.Volume) {
 		// The same path has other files on another host, and a new stack need not have the old one's home.
-		return "", b.IsDirectory() && slices.ContainsFunc(change.Services, func(spec swarm.ServiceSpec) bool {
+		return "", b.IsDirectory() && !c.hasUsedPath(b.Volume) && slices.ContainsFunc(change.Services, func(spec swarm.ServiceSpec) bool {
 			host := volumebinding.PinnedHost(spec)
 			return mountsVolume([]swarm.ServiceSpec{spec}, b.Volume) && host != "" && host != c.hostname(b)
 		})
 	}
 	renamed := func(name string) string { return strings.Replace(name, other, c.State.Name, 1) }
-	isMissing := func(name string) bool { return len(c.hostsWithVolume(name)) < len(c.hostsWithVolume(b.Volume)) }
+	// The advice copies only what a replica is bound to. Other hosts may have a stray volume of the old name.
+	var boundHosts []string
+	for _, old := range all {
+		if old.Volume == b.Volume {
+			boundHosts = xslices.AppendUnique(boundHosts, []string{old.Node})
+		}
+	}
+	isMissing := func(name string) bool { return len(c.hostsWithVolume(name)) < len(boundHosts) }
 
 	if name := renamed(b.Volume); !b.IsDirectory() && mountsVolume(change.Services, name) {
 		return name, isMissing(name) && !mountsElsewhere(change.Services, name)
@@ -207,7 +219,15 @@ func (c Cluster) successorOf(change Change, other string, b *object.Binding, all
 		hasPredecessor := slices.ContainsFunc(all, func(old *object.Binding) bool {
 			return old.Volume == m.Source || !old.IsDirectory() && renamed(old.Volume) == m.Source
 		})
-		return writesData(m) && !storage.Place{Mount: m}.IsAnonymous() && !hasPredecessor && len(c.hostsWithVolume(m.Source)) == 0
+		isFilled := len(c.hostsWithVolume(m.Source)) > 0 || c.hasUsedPath(m.Source)
+		return writesData(m) && !storage.Place{Mount: m}.IsAnonymous() && !hasPredecessor && !isFilled
+	})
+}
+
+// hasUsedPath reports whether the changing stack has kept data at a host's path, as before its removal.
+func (c Cluster) hasUsedPath(path string) bool {
+	return slices.ContainsFunc(c.Bindings, func(b *object.Binding) bool {
+		return b.IsDirectory() && b.Used && b.Volume == path && c.stackOfService(b.Service) == c.State.Name
 	})
 }
 
@@ -239,6 +259,15 @@ func (c Cluster) hostname(b *object.Binding) string {
 	return cmp.Or(c.State.Node(b.Node).Description.Hostname, b.Host)
 }
 
+// usersOf returns the names that the removal of another stack needs, because they use its services.
+func (c Cluster) usersOf(stack string) []string {
+	state := *c.State
+	state.Name = stack
+	users := state.Users()
+	names, _ := users.OfRemoved(users.Used())
+	return names
+}
+
 // describeRename returns the lines of the refusal, with the commands that take the data along.
 func (c Cluster) describeRename(former formerStack, others []formerStack) []string {
 	old, name := former.name, c.State.Name
@@ -246,10 +275,16 @@ func (c Cluster) describeRename(former formerStack, others []formerStack) []stri
 	if c.Stacks[old].HasVariables && !c.Stacks[name].HasVariables {
 		commands = append(commands, fmt.Sprintf("minictl env get -p %s | minictl env import -p %s -", old, name))
 	}
+	users := c.usersOf(old)
 	if former.runs {
+		// If down were refused, the next commands would copy data that still changes.
 		down := "minictl compose -p " + old + " down --remove-orphans"
+		confirmed := users
 		if c.Stacks[old].Policy.Protected {
-			down += " --confirm " + old
+			confirmed = append([]string{old}, users...)
+		}
+		if len(confirmed) > 0 {
+			down += " --confirm " + strings.Join(confirmed, ",")
 		}
 		commands = append(commands, down)
 	}
@@ -276,6 +311,10 @@ func (c Cluster) describeRename(former formerStack, others []formerStack) []stri
 	}
 	for _, command := range commands {
 		lines = append(lines, "    "+command)
+	}
+	if len(users) > 0 {
+		lines = append(lines, fmt.Sprintf("%s is used by %s: its services are gone meanwhile, and their full names will begin with %s_",
+			old, strings.Join(users, ", "), name))
 	}
 	if c.Stacks[old].Policy.Protected {
 		lines = append(lines, "after that deploy, protect it too: minictl stack protect "+name)

@@ -64,6 +64,9 @@ func TestRenameOrSecondInstance(t *testing.T) {
 		r.Services[0].EndpointSpec = &swarm.EndpointSpec{Ports: []swarm.PortConfig{port}}
 		r.State.Services[0].Spec.EndpointSpec = r.Services[0].EndpointSpec
 	}
+	stray := func(r *renaming) {
+		r.Hosts = append(r.Hosts, object.Node{Node: swarm.Node{ID: "2"}, Volumes: r.Hosts[0].Volumes})
+	}
 	mounting := func(m mount.Mount) step { return func(r *renaming) { r.Services[0] = service("store_db", m) } }
 
 	for what, tc := range map[string]struct {
@@ -93,6 +96,8 @@ func TestRenameOrSecondInstance(t *testing.T) {
 		"another folder of the git": {[]step{elsewhere, func(r *renaming) { r.Site.Repository.Folder = "store/" }}, false},
 		"a preview":                 {[]step{func(r *renaming) { r.IsPreview = true }}, false},
 		"the data is copied":        {[]step{down, func(r *renaming) { r.addVolume("store_data", "") }}, false},
+		"copied, beside a stray":    {[]step{down, stray, func(r *renaming) { r.addVolume("store_data", "") }}, false},
+		"another git's route":       {[]step{elsewhere, sameRoute, func(r *renaming) { r.Site.Repository.FirstCommit = "b2" }}, false},
 		"the data is mounted":       {[]step{down, mounting(external("shop_data"))}, false},
 		"the data is deleted":       {[]step{down, func(r *renaming) { r.Hosts[0].Volumes = nil }}, false},
 		"it runs already":           {[]step{func(r *renaming) { r.State.Services[0].Spec = r.Services[0] }}, false},
@@ -131,6 +136,38 @@ to go on as shop, give the project that name again. For a second, empty instance
 	r.addVolume("store_data", "")
 	if got := r.refusal(); strings.Contains(got, "shop_data") || !strings.Contains(got, "shop_db_cache") {
 		t.Errorf("after one of the copies:\n%s", got)
+	}
+}
+
+func TestRenameNamesTheUsers(t *testing.T) {
+	r := newRenaming()
+	var n object.Network
+	n.ID, n.Spec.Name, n.Spec.Labels = "id-data", "data", map[string]string{api.LabelStack: "shop"}
+	r.State.Networks = append(r.State.Networks, n)
+	r.State.Services = append(r.State.Services, swarm.Service{Spec: service("acme_web")})
+	for i := range r.State.Services {
+		r.State.Services[i].Spec.TaskTemplate.Networks = []swarm.NetworkAttachmentConfig{{Target: n.ID}}
+	}
+	if got := r.refusal(); !strings.Contains(got, "--remove-orphans --confirm acme\n") || !strings.Contains(got, "shop is used by acme") {
+		t.Error(got)
+	}
+}
+
+// A stack of 0.4.0 does not say that its name came from -p, so production looks like its staging under a new name.
+func TestStackWithItsOwnPathIsNotRenamed(t *testing.T) {
+	used := func(service, path string) *object.Binding {
+		return &object.Binding{Replica: object.Replica{Service: service}, Volume: path, Host: "host1", Used: true}
+	}
+	for _, path := range []string{"/srv/store", "/srv/shop"} {
+		r := newRenaming()
+		r.shop.NamedIn = ""
+		r.Bindings = []*object.Binding{used("shop_db", "/srv/shop"), used("store_db", path)}
+		r.Bindings[1].Host = "host2"
+		r.Services[0] = service("store_db", mount.Mount{Type: mount.TypeBind, Source: path, Target: "/data"})
+		r.Services[0].TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.hostname==host2"}}
+		if refusal := r.refusal(); refusal != "" {
+			t.Errorf("with %s: %s", path, refusal)
+		}
 	}
 }
 

@@ -118,6 +118,14 @@ func TestDomains(t *testing.T) {
 	wantOwners(t, "a route that moves", clusterOf("acme", existing...).Takings(changeOf(mover)), "shop")
 }
 
+func TestRemovedStackReturnsToItsDomain(t *testing.T) {
+	c := clusterOf("shop", routed(service("blog_web"), "shop.test/blog:80 sold.test:80"))
+	c.Stacks["shop"] = Stack{Routes: []string{"shop.test", "sold.test/login"}}
+	for route, owners := range map[string]string{"shop.test:80": "", "shop.test/new:80": "blog", "sold.test/login:80": "blog"} {
+		wantOwners(t, route, c.Takings(changeOf(routed(service("shop_web"), route))), owners)
+	}
+}
+
 func TestPreviewHasItsOwnPartOfTheDomain(t *testing.T) {
 	c := clusterOf("pr-1", routed(service("shop_web"), "shop.test:80 *.shop.test:80"))
 	repo := api.Repository{FirstCommit: "a1", Origin: "ana/shop"}
