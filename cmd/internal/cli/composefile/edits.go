@@ -33,7 +33,9 @@ type origin struct {
 	pack      func() (packedFiles, error) // its errors are those of readContent
 	noFiles   swarm.ConfigSpec            // an empty archive; set only if no service mounts the volume yet
 
+	// For Application.Inputs.
 	addedMountPoints func() []string
+	hasUnsentFiles   bool // the deploy goes on although some files here do not get into the volume
 
 	deployed        api.VolumeFiles // what the running services ask for
 	deployedArchive []byte          // the data of that config
@@ -249,6 +251,7 @@ func (a *Application) reportEdits(ctx context.Context, v Volume, instance Volume
 	if len(changed) > 0 {
 		a.refuse("the changes to %s do not arrive, because %s", someBelow(v.Path, changed), reason)
 	} else if len(unsure) > 0 {
+		v.source.hasUnsentFiles = true
 		a.AddUnapplied("the files that git ignores in %s do not arrive, because %s", someBelow(v.Path, unsure), reason)
 	}
 }

@@ -185,6 +185,10 @@ func TestIgnoredFilesAreNoEdits(t *testing.T) {
 			wantRefused(t, name, app, c.refusal)
 		} else {
 			wantUnapplied(t, name, app, c.warning)
+			// Without git, a deploy of the files that have not arrived would be refused.
+			if isStored := app.Inputs(nil)[0].Data != nil; isStored != (c.warning == "") {
+				t.Errorf("%s: the release stores the files: %v", name, isStored)
+			}
 		}
 	}
 }

@@ -3,6 +3,7 @@ package composefile
 import (
 	"bytes"
 	"fmt"
+	"io/fs"
 	"maps"
 	"os"
 	"path"
@@ -15,6 +16,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/pkg/filetree"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/runtime/textfile"
 )
@@ -64,7 +66,10 @@ func (a *Application) Inputs(services []api.ReleaseService) []api.ProjectInput {
 			config := api.VolumeFilesOf(s.Spec.TaskTemplate.ContainerSpec)[v.Name].Config
 			return config != "" && config != noFiles
 		})
-		if packed, err := v.source.pack(); !hasConfig && err == nil && !isPlaceholder(packed.tree) {
+		if hasConfig || v.source.hasUnsentFiles {
+			continue
+		}
+		if packed, err := v.source.pack(); err == nil && !isPlaceholder(packed.tree) {
 			inputs[i].Data = packed.archive.data
 		}
 	}
@@ -84,10 +89,7 @@ func AddInputs(source *api.ProjectSource, inputs ...api.ProjectInput) {
 		if isKnown {
 			continue
 		}
-		hasPrivateFile := slices.ContainsFunc(source.PrivatePaths, func(private string) bool {
-			return input.Path == "." || within(private, input.Path)
-		})
-		if input.Kind == api.InputSync && hasPrivateFile {
+		if input.Kind == api.InputSync && mayHavePrivateFile(input, source.PrivatePaths) {
 			input.Data = nil
 		}
 		if len(input.Data) > room {
@@ -97,6 +99,20 @@ func AddInputs(source *api.ProjectSource, inputs ...api.ProjectInput) {
 		room -= len(input.Data)
 		source.Inputs = append(source.Inputs, input)
 	}
+}
+
+// mayHavePrivateFile reports whether the archive of an api.InputSync may have one of the private paths.
+func mayHavePrivateFile(input api.ProjectInput, private []string) bool {
+	tree, err := filetree.FromArchive(input.Data)
+	if err != nil || !fs.ValidPath(input.Path) { // a directory outside the project may have the whole project in it
+		return true
+	}
+
+	dir := input.Path
+	if input.IsFile { // the archive's only entry is named after the file
+		dir = path.Dir(dir)
+	}
+	return slices.ContainsFunc(tree.Files(), func(name string) bool { return slices.Contains(private, path.Join(dir, name)) })
 }
 
 // sourcePath returns an absolute path of this client as an api.ProjectSource has it.
