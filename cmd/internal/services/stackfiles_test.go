@@ -61,7 +61,7 @@ func TestFilesFollowTheRunningRelease(t *testing.T) {
 		}
 
 		a.ends(a.submit(request("2-crashing", "broken")), api.ReleaseRolledBack, "1")
-		wantFile("a comment")
+		wantFile("a comment", "app_migrate") // a rollback stops a one-shot service, and a deploy would start it
 		third := a.submit(request("3", "a draft"))
 		if joined := a.submit(request("3", "third")); joined != third {
 			t.Fatalf("a comment has replaced release %d with %d", third, joined)
@@ -69,7 +69,7 @@ func TestFilesFollowTheRunningRelease(t *testing.T) {
 		a.ends(third, api.ReleaseDeployed, "3")
 		wantFile("third")
 		a.ends(a.submit(api.StackDeploy{}), api.ReleaseDeployed, "1")
-		wantFile("a comment")
+		wantFile("a comment", "app_migrate")
 
 		noise := make([]byte, store.MaxTxn)
 		rand.Read(noise)
@@ -77,6 +77,10 @@ func TestFilesFollowTheRunningRelease(t *testing.T) {
 		wantNone("larger than")
 
 		a.ends(a.submit(request("4", "fourth")), api.ReleaseDeployed, "4")
+		a.succeeds(a.operate(api.StackOperation{Stack: "app", Verb: api.VerbStop, Services: []string{"app_web"}}))
+		wantFile("fourth", "app_web")
+		a.ends(a.submit(request("4", "fourth")), api.ReleaseDeployed, "4")
+		wantFile("fourth")
 		a.updateService("app_web", api.ServiceOptions{}, func(spec *swarm.ServiceSpec) { spec.Labels["by"] = "hand" })
 		wantFile("fourth", "app_web")
 	})

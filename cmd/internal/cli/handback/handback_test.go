@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -73,7 +74,10 @@ func deploy(t *testing.T, o composefile.Options, running *release) *release {
 func (r *release) handBack(t *testing.T) (dir, report string) {
 	t.Helper()
 	p, err := assemble("acme", r.files, stored, func(name string) (swarm.ConfigSpec, error) {
-		return r.app.Configs[slices.IndexFunc(r.app.Configs, func(c swarm.ConfigSpec) bool { return c.Name == name })], nil
+		if i := slices.IndexFunc(r.app.Configs, func(c swarm.ConfigSpec) bool { return c.Name == name }); i >= 0 {
+			return r.app.Configs[i], nil
+		}
+		return swarm.ConfigSpec{}, errdefs.ErrNotFound
 	})
 	must(t, err)
 	dir = filepath.Join(t.TempDir(), "back")
@@ -208,10 +212,43 @@ secrets: {key: {file: conf/key}}
 	wantParts(t, report, "../other.yaml outside the project's directory: copy outside-project/1-other.yaml there",
 		"large.yaml not stored, because a release keeps 256 KiB", "web.env an env file with TOKEN", ".env an env file with the unstored TAG",
 		"conf/key holds secrets", ".env holds secrets", "../shared outside the project's directory", "FROM_SHELL, TAG came from",
-		"did not apply these files to acme_db", "has changed acme_web since", "-f outside-project/2-prod.yaml --keep-secrets --dry-run")
+		"did not apply these files to acme_db", "or stopped acme_web since", "-f outside-project/2-prod.yaml --keep-secrets --dry-run")
 	if written := fmt.Sprint(filesIn(t, back)); strings.Contains(written+report, "tulip") || !strings.Contains(written, "public") {
 		t.Errorf("the files are %s", written)
 	}
+}
+
+func TestSyncMountIsStoredUnlessItHasAPrivateFile(t *testing.T) {
+	for _, c := range []struct {
+		mount, file string
+		isStored    bool
+	}{
+		{".", "index.php", true},
+		{".", ".env", false},
+		{"./conf", "conf/public", true},
+		{"./conf", "conf/key", false},
+		{"./conf/key", "conf/key", false},
+		{"..", ".env", false},
+	} {
+		compose := "{services: {web: {image: web, volumes: ['" + c.mount + ":/app']}}, secrets: {key: {file: conf/key}}}"
+		t.Chdir(folder(t, map[string]string{"compose.yaml": compose, c.file: "A=tulip"}))
+		r := deploy(t, composefile.Options{}, nil)
+
+		isStored := slices.ContainsFunc(r.files.Source.Inputs, func(i api.ProjectInput) bool { return i.Kind == api.InputSync && i.Data != nil })
+		back, _ := r.handBack(t)
+		if isWritten := filesIn(t, back)[c.file] != ""; isStored != c.isStored || isWritten != c.isStored {
+			t.Errorf("%s in the mount %s: stored is %v, and written is %v", c.file, c.mount, isStored, isWritten)
+		}
+	}
+}
+
+func TestRemovedConfigIsOnlyMissing(t *testing.T) {
+	t.Chdir(folder(t, map[string]string{"compose.yaml": "services: {web: {image: web, volumes: ['./motd:/motd:ro']}}", "motd": "hello"}))
+	r := deploy(t, composefile.Options{}, nil)
+	r.app.Configs = nil
+
+	_, report := r.handBack(t)
+	wantParts(t, report, "Wrote 1 file", "motd its config has been removed", "--dry-run")
 }
 
 func TestWriteLeavesNothingAfterAFailure(t *testing.T) {

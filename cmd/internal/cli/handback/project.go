@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -47,10 +48,12 @@ func assemble(
 	var remote []api.ProjectInput // the mounts whose files only a host has
 	for _, input := range files.Source.Inputs {
 		isOnHost, err := p.add(input)
-		if err != nil {
+		switch {
+		case errdefs.IsNotFound(err):
+			p.require(input.Path, "its config has been removed from the cluster: restore it")
+		case err != nil:
 			return nil, fmt.Errorf("read %s: %w", input.Path, err)
-		}
-		if isOnHost {
+		case isOnHost:
 			remote = append(remote, input)
 		}
 	}

@@ -68,7 +68,8 @@ func (p *project) differences() (texts []string) {
 		texts = append(texts, "the last deploy did not apply these files to "+strings.Join(names, ", ")+", which may differ from them")
 	}
 	if len(p.Changed) > 0 {
-		texts = append(texts, "another command has changed "+strings.Join(p.Changed, ", ")+" since: see minictl stack history "+p.stack)
+		names := strings.Join(p.Changed, ", ")
+		texts = append(texts, "another command has changed or stopped "+names+" since: see minictl stack history "+p.stack)
 	}
 	if p.Source.VariablesDigest != p.variables.Digest() {
 		texts = append(texts, "the stored variables have changed since these files were deployed")

@@ -73,12 +73,15 @@ func withUntouchedServices(state *State, release api.ReleaseSpec, toRemove []str
 	return &release
 }
 
-// ChangedServices returns the names of a release's services that have been changed or removed since. To be stopped is no change.
+// ChangedServices returns the names of a release's services that have been changed, stopped or removed since.
 func ChangedServices(state *State, release *api.ReleaseSpec) (names []string) {
 	present := withUntouchedServices(state, api.ReleaseSpec{}, nil, release)
 	for _, recorded := range release.Services {
-		if service := present.Service(recorded.Spec.Name); service == nil || len(diff(service.Spec, recorded.Spec)) > 0 {
-			names = append(names, recorded.Spec.Name)
+		name := recorded.Spec.Name
+		service := present.Service(name)
+		isStopped := service != nil && state.Service(name).Spec.Labels[api.LabelStopped] != "" // a deploy would start it
+		if service == nil || isStopped || len(diff(service.Spec, recorded.Spec)) > 0 {
+			names = append(names, name)
 		}
 	}
 	return names
