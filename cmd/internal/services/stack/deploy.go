@@ -247,7 +247,7 @@ func (s *Stacks) planDeployment(ctx context.Context, name string, req api.StackD
 		return nil, err
 	}
 	if !planning.IsRollbackRequest(req) {
-		if target.Release.Files, target.HasLooserFiles, err = s.sealSource(req, h); err != nil {
+		if target.Release.Files, target.HasLooserFiles, err = sealSource(s.Services.Sealer, req, h); err != nil {
 			return nil, err
 		}
 	}

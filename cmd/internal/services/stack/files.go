@@ -12,6 +12,7 @@ import (
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/services/control"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
 	"github.com/minictl/minictl/cmd/internal/services/stack/records"
@@ -48,7 +49,7 @@ func (s *Stacks) StackFiles(ctx context.Context, name string) (api.StackFiles, e
 	if why := release.Files.WhyMissing; why != "" {
 		return api.StackFiles{}, apierror.Conflict("no files of %s are stored, because %s", name, why)
 	}
-	source, err := s.openSource(release.Files)
+	source, err := openSource(s.Services.Sealer, release.Files)
 	if err != nil {
 		return api.StackFiles{}, fmt.Errorf("decrypt the files of %s: %w", name, err)
 	}
@@ -62,7 +63,7 @@ func (s *Stacks) StackFiles(ctx context.Context, name string) (api.StackFiles, e
 
 // sealSource returns the source that a deploy's release is to store, and planning.Target.HasLooserFiles. If the source equals that of the
 // running release, it returns the very same bytes, so that an unchanged deploy writes nothing.
-func (s *Stacks) sealSource(req api.StackDeploy, h *records.History) (_ api.SealedSource, isLooser bool, _ error) {
+func sealSource(sealer control.Sealer, req api.StackDeploy, h *records.History) (_ api.SealedSource, isLooser bool, _ error) {
 	if req.Source == nil {
 		return api.SealedSource{}, false, nil
 	}
@@ -70,7 +71,7 @@ func (s *Stacks) sealSource(req api.StackDeploy, h *records.History) (_ api.Seal
 	if running := h.Running(); running != nil && h.Specs[running.Number] != nil {
 		files := h.Specs[running.Number].Files
 		// A source that is missing or unreadable is replaced.
-		if stored, err := s.openSource(files); err == nil {
+		if stored, err := openSource(sealer, files); err == nil {
 			if sameSource(stored, req.Source) {
 				return files, false, nil
 			}
@@ -85,18 +86,18 @@ func (s *Stacks) sealSource(req api.StackDeploy, h *records.History) (_ api.Seal
 	if err != nil {
 		return api.SealedSource{}, false, err
 	}
-	sealed, err := s.Services.Sealer.Seal(packed.Value)
+	sealed, err := sealer.Seal(packed.Value)
 	if err != nil { // the release does not need its source to run
 		return api.SealedSource{WhyMissing: "they could not be encrypted (" + err.Error() + "): deploy again"}, isLooser, nil
 	}
 	return api.SealedSource{Sealed: sealed}, isLooser, nil
 }
 
-func (s *Stacks) openSource(files api.SealedSource) (*api.ProjectSource, error) {
+func openSource(sealer control.Sealer, files api.SealedSource) (*api.ProjectSource, error) {
 	if files.Sealed == nil {
 		return nil, errdefs.ErrNotFound
 	}
-	packed, err := s.Services.Sealer.Open(files.Sealed)
+	packed, err := sealer.Open(files.Sealed)
 	if err != nil {
 		return nil, err
 	}
