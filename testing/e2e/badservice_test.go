@@ -55,7 +55,7 @@ func serviceRoutes() []apiRoute {
 		{"GET", "/cluster/stacks/ID/variables", false, []string{"values"}, "shop"},
 		{"POST", "/cluster/stacks/ID/variables", true, nil, "shop"},
 		{"PUT", "/cluster/stacks/ID/protection", true, nil, "shop"},
-		{"GET", "/cluster/images/tag", false, []string{"tag"}, ""},
+		{"GET", "/cluster/images/base", false, []string{"tag"}, ""},
 		{"POST", "/cluster/images/outdated", true, nil, ""},
 		{"GET", "/cluster/images/upload", false, []string{"image"}, ""},
 		{"POST", "/cluster/images/upload", false, []string{"tag", "base", "flatten"}, ""},

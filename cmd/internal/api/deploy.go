@@ -31,11 +31,11 @@ type JoinedImage struct {
 	Note     string         `json:",omitempty"` // tells the user which hosts the images come from
 }
 
-// HostTag is the response of GET /cluster/images/tag. It says why the host has a tag, and is empty if the host lacks the tag.
+// HostTag is the response of GET /cluster/images/base. It says why the host has a tag, and is empty if the host lacks the tag.
 type HostTag struct {
 	Requests image.Requests `json:",omitzero"`
 	// IsCachedBase is set if the host has the tag only because a build has fetched it from a registry.
-	IsCachedBase bool `json:",omitempty"`
+	IsCachedBase bool `json:"IsCached"`
 }
 
 // MaxRelease bounds a release's size when it is unpacked, in bytes.

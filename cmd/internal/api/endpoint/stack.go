@@ -174,7 +174,7 @@ var (
 	}
 	HostTag = api.Endpoint[string, api.HostTag]{
 		Method:  http.MethodGet,
-		Path:    "/cluster/images/tag",
+		Path:    "/cluster/images/base",
 		Summary: "Tell who has asked for the image that a tag names on this host.",
 		Access:  api.RequireCluster,
 		Query:   func(tag *string) []api.Param { return []api.Param{stringParam("tag", tag)} },

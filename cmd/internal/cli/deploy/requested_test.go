@@ -25,7 +25,8 @@ func withMovedTag(t *testing.T, files map[string]string, runs, requests string, 
 	d.Handle("GET /services", serveService(runs))
 	d.Handle("GET /images/db:stable/json", clitest.JSON(200, fmt.Sprintf(
 		`{"Id": %q, "RepoDigests": ["db@%[1]s"], "Config": {}, "Metadata": {"LastTagTime": "2004-01-01T00:00:00Z"}}`, newDB)))
-	d.Handle("GET /cluster/images/tag", clitest.JSON(200, `{"Requests": `+strings.ReplaceAll(requests, "2004", `"2004-01-01T00:00:00Z"`)+`}`))
+	requests = strings.ReplaceAll(requests, "2004", `"2004-01-01T00:00:00Z"`)
+	d.Handle("GET /cluster/images/base", clitest.JSON(200, `{"Requests": `+requests+`}`))
 	d.Handle("POST /build", func(http.ResponseWriter, *http.Request) {})
 	return d
 }

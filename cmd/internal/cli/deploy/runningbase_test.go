@@ -23,7 +23,7 @@ func TestBuildTakesNoOlderBase(t *testing.T) {
 		tagged  string // the release was built in 2003
 		want    string
 	}{
-		"an earlier build has fetched it":   {`{"IsCachedBase": true}`, "2001", patched},
+		"an earlier build has fetched it":   {`{"IsCached": true}`, "2001", patched},
 		"a user has pulled it before":       {`{"Requests": {"pulled": "2001-01-01T00:00:00Z"}}`, "2001", patched},
 		"a user has chosen it since":        {`{"Requests": {"pulled": "2004-01-01T00:00:00Z"}}`, "2004", older},
 		"another stack has gone back to it": {`{"Requests": {"stacks": {"acme": "2004-01-01T00:00:00Z"}}}`, "2004", patched},
@@ -33,7 +33,7 @@ func TestBuildTakesNoOlderBase(t *testing.T) {
 			`[{"Ref": "app:latest@%s", "Built": "2003-01-01T00:00:00Z", "Bases": [%[1]q], "BaseRefs": ["base:1@%[1]s"]}]`, patched)))
 		d.Handle("GET /images/base:1/json", describe(older, "2000", c.tagged))
 		d.Handle("GET /images/base:1@"+patched+"/json", describe(patched, "2002", "2002"))
-		d.Handle("GET /cluster/images/tag", clitest.JSON(200, c.hostTag))
+		d.Handle("GET /cluster/images/base", clitest.JSON(200, c.hostTag))
 		d.Handle("GET /distribution/", clitest.Fail(500, "the registry is down"))
 		d.Handle("POST /build", func(http.ResponseWriter, *http.Request) {})
 
