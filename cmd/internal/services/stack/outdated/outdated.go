@@ -67,17 +67,16 @@ func Find(ctx context.Context, images Images, state State) (found []api.Outdated
 
 // checkTag sets Available or Error in those uses of a tag that are not known to be up to date.
 func checkTag(ctx context.Context, images Images, tag string, uses []*use, credentials []string) {
-	made := images.MadeInCluster(ctx, tag)
-	uses = slices.DeleteFunc(uses, func(u *use) bool { return slices.Contains(made, u.Running) })
-	if len(uses) == 0 {
-		return
-	}
-
+	// A loaded image may be a registry's, as after minictl adopt. So the registry is asked for every tag.
 	latest, err := lookUp(ctx, images, tag, credentials)
-	// Docker Hub denies a repository that does not exist, and a host may have built the tag again since the deploy.
-	isOnlyInCluster := errdefs.IsUnauthorized(err) && len(made) > 0 && image.RegistryOf(tag) == "docker.io"
-	if errdefs.IsNotFound(err) || isOnlyInCluster {
-		return
+	if err != nil {
+		made := images.MadeInCluster(ctx, tag)
+		// Docker Hub denies a repository that does not exist.
+		isUnpublished := errdefs.IsNotFound(err) || errdefs.IsUnauthorized(err) && image.RegistryOf(tag) == "docker.io"
+		if isUnpublished && len(made) > 0 {
+			return // also if a host has built the tag again since the deploy
+		}
+		uses = slices.DeleteFunc(uses, func(u *use) bool { return slices.Contains(made, u.Running) })
 	}
 
 	entriesOf := map[digest.Digest][]ocispec.Descriptor{}

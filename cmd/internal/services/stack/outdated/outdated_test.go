@@ -99,9 +99,11 @@ func wantRows(t *testing.T, w *world, state State, want ...string) {
 
 func TestImages(t *testing.T) {
 	w := &world{
-		tags:      map[string]string{"db:1": "new", "multi:1": "a1+b2", "multi:2": "a2+b1", "loaded:1": "new", "far:1": "down"},
+		tags: map[string]string{
+			"db:1": "new", "multi:1": "a1+b2", "multi:2": "a2+b1", "loaded:1": "new", "far:1": "down", "offline:1": "down",
+		},
 		passwords: map[string]string{"own:1": "none exists", "private:1": "unknown"},
-		made:      map[string]string{"loaded:1": "old", "own:1": "rebuilt"},
+		made:      map[string]string{"loaded:1": "old", "own:1": "rebuilt", "r.test/own:1": "rebuilt", "offline:1": "old"},
 	}
 	wantRows(t, w, State{Services: []Service{
 		service("shop_db", pinned("db:1", "old")),
@@ -114,15 +116,18 @@ func TestImages(t *testing.T) {
 		service("shop_multi", pinned("multi:2", "a1+b1")),
 		service("shop_loaded", pinned("loaded:1", "old")),
 		service("shop_own", pinned("own:1", "old")),
+		service("shop_unpushed", pinned("r.test/own:1", "old")),
+		service("shop_offline", pinned("offline:1", "old")),
 		service("shop_gone", pinned("gone:1", "old")),
 		service("shop_far", pinned("far:1", "old")),
 		service("shop_private", pinned("private:1", "old")),
 	}},
-		"shop_arm multi:1 true", "shop_db db:1 true", "shop_far far:1 false", "shop_multi multi:2 true", "shop_private private:1 false",
-		"shop_unpinned db:1 false")
+		"shop_arm multi:1 true", "shop_db db:1 true", "shop_far far:1 false", "shop_gone gone:1 false", "shop_loaded loaded:1 true",
+		"shop_multi multi:2 true", "shop_private private:1 false", "shop_unpinned db:1 false")
 
 	slices.Sort(w.asked)
-	if want := []string{"db:1", "far:1", "gone:1", "multi:1", "multi:2", "own:1", "private:1"}; !slices.Equal(w.asked, want) {
+	want := []string{"db:1", "far:1", "gone:1", "loaded:1", "multi:1", "multi:2", "offline:1", "own:1", "private:1", "r.test/own:1"}
+	if !slices.Equal(w.asked, want) {
 		t.Errorf("the registries were asked for %q", w.asked)
 	}
 }
