@@ -9,6 +9,7 @@ type Code = apierror.Code
 const (
 	CodeOutOfSequence   Code = "out-of-sequence"   // a service, secret or config has changed since the client read it
 	CodeNoSuchContainer Code = "no-such-container" // the host lacks the container that the request's path names
+	CodeNetworkInUse    Code = "network-in-use"    // a network cannot be removed, because a container is on it
 )
 
 // Codes of warnings about a service, for SilenceHeader.

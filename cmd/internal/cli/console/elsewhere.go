@@ -16,9 +16,9 @@ import (
 	"github.com/minictl/minictl/cmd/internal/pkg/shellword"
 )
 
-// noteRefusal remembers the detail of a daemon's latest 404 or 409. The errors of docker's client have no headers.
+// noteRefusal remembers the detail of a daemon's latest 404, 409 or refusal with a code. The errors of docker's client have no headers.
 func (c *Console) noteRefusal(r *http.Response) {
-	if r.StatusCode == http.StatusNotFound || r.StatusCode == http.StatusConflict {
+	if r.StatusCode == http.StatusNotFound || r.StatusCode == http.StatusConflict || r.Header.Get(api.CodeHeader) != "" {
 		c.lastRefusal.Store(&apierror.Detail{Code: api.Code(r.Header.Get(api.CodeHeader)), Hosts: r.Header.Values(api.ElsewhereHeader)})
 	}
 }
@@ -27,6 +27,12 @@ func (c *Console) noteRefusal(r *http.Response) {
 func (c *Console) IsMissingContainer(err error) bool {
 	noted := c.lastRefusal.Load()
 	return errdefs.IsNotFound(err) && noted != nil && noted.Code == api.CodeNoSuchContainer
+}
+
+// IsNetworkInUse reports whether the latest request has failed with err because a container is on the network that it was to remove.
+func (c *Console) IsNetworkInUse(err error) bool {
+	noted := c.lastRefusal.Swap(nil)
+	return errdefs.IsPermissionDenied(err) && noted != nil && noted.Code == api.CodeNetworkInUse
 }
 
 // elsewhere returns the command to type if an error is about a container or a volume on another host, or "". It leaves out the

@@ -3,7 +3,6 @@ package service
 import (
 	"context"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 
@@ -21,8 +20,8 @@ import (
 // serviceClient makes up for what docker's commands leave out when they create and update services.
 type serviceClient struct {
 	client.APIClient
-	cmd    *cobra.Command // the one that runs
-	stderr io.Writer
+	cmd     *cobra.Command // the one that runs
+	console *console.Console
 }
 
 // ServiceCreate prints the warnings itself, because stack deploy drops them.
@@ -33,7 +32,7 @@ func (c serviceClient) ServiceCreate(ctx context.Context, o client.ServiceCreate
 
 	r, err := c.APIClient.ServiceCreate(ctx, o)
 	for _, w := range withoutGuess(r.Warnings) {
-		fmt.Fprintln(c.stderr, console.Printable(w))
+		fmt.Fprintln(c.console.Err, console.Printable(w))
 	}
 	r.Warnings = nil
 	return r, err
@@ -100,9 +99,14 @@ func errorWithExits(task swarm.Task) string {
 	return task.Status.Err + "; " + failure.Exits(exits)
 }
 
-// NetworkRemove words its error as ours are, because stack rm prints that itself.
+// NetworkRemove words its error as ours are, because stack rm prints that itself. As in compose down, a network stays for a container.
 func (c serviceClient) NetworkRemove(ctx context.Context, id string, o client.NetworkRemoveOptions) (client.NetworkRemoveResult, error) {
-	return worded(c.APIClient.NetworkRemove(ctx, id, o))
+	result, err := worded(c.APIClient.NetworkRemove(ctx, id, o))
+	if c.console.IsNetworkInUse(err) {
+		c.console.Warn([]string{"the network stays: " + err.Error()})
+		return result, nil
+	}
+	return result, err
 }
 
 // SecretRemove does as NetworkRemove.

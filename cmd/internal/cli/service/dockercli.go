@@ -48,7 +48,7 @@ func (s *dockerCLI) Client() client.APIClient {
 
 	cl, err := s.c.Client()
 	if err == nil {
-		return serviceClient{scheduleClient{routeClient{portClient{newPortClient{cl, s}, s}, s}, s}, s.cmd, s.c.Err}
+		return serviceClient{scheduleClient{routeClient{portClient{newPortClient{cl, s}, s}, s}, s}, s.cmd, s.c}
 	}
 	broken, err := client.New(client.WithHTTPClient(&http.Client{Transport: failing{err}}))
 	if err != nil {

@@ -27,7 +27,7 @@ func (c serviceClient) chooseDockerSocket(ctx context.Context, id string, spec *
 	}
 
 	if guess, other := dockersocket.Choose(spec, current); guess != "" {
-		fmt.Fprintf(c.stderr, "Note: %s: the label %s=%s changes that\n", guess, api.LabelDockerSocket, other)
+		fmt.Fprintf(c.console.Err, "Note: %s: the label %s=%s changes that\n", guess, api.LabelDockerSocket, other)
 	}
 	return nil
 }

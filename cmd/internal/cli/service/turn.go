@@ -22,7 +22,7 @@ func (c serviceClient) ServiceInspect(ctx context.Context, ref string, o client.
 		return found, err
 	}
 
-	hasWaited, err := console.AwaitTurn(ctx, c.stderr, func() (string, error) {
+	hasWaited, err := console.AwaitTurn(ctx, c.console.Err, func() (string, error) {
 		stack, _ := clusterapi.New(c.APIClient).Stack(ctx, name) // after an error, the change itself says what is wrong
 		if stack.Operation == "" && !stack.HasActiveRollout() {
 			return "", nil

@@ -66,7 +66,8 @@ const inTransition = "of a container that starts or stops just now"
 
 // activeEndpoints returns Docker's error for removing a network that is in use.
 func activeEndpoints(n *catalog.Network, holders []string) error {
-	return apierror.Forbidden("error while removing network: network %s has active endpoints (%s)", n.Name, strings.Join(holders, ", "))
+	err := apierror.Forbidden("error while removing network: network %s has active endpoints (%s)", n.Name, strings.Join(holders, ", "))
+	return apierror.With(err, apierror.Detail{Code: api.CodeNetworkInUse})
 }
 
 // remove deletes an unused network with a built-in driver from the kernel and from the catalog.

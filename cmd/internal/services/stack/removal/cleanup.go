@@ -255,14 +255,22 @@ func (c *cleanup) removeSharedObjects(ctx context.Context) error {
 	return errors.Join(append(errs, err)...)
 }
 
-// removeUnlessUsed removes a secret, a config or a network, or reports the other stacks for which it stays.
+// removeUnlessUsed removes a secret, a config or a network, or reports for whom it stays.
 func (c *cleanup) removeUnlessUsed(ctx context.Context, noun string, ref planning.ObjectRef, do func() error) error {
 	subject := noun + " " + ref.Name
 	if users := c.state.OthersReferringTo(ref); len(users) > 0 {
 		c.report(ctx, subject, "Kept: used by "+strings.Join(users, ", "))
 		return nil
 	}
-	return c.remove(ctx, subject, do)
+
+	err := c.remove(ctx, subject, do)
+	// Nobody reads an expiry's report, so an expiry fails and is repeated.
+	if apierror.DetailOf(err).Code == api.CodeNetworkInUse && !c.plan.IsExpiry {
+		c.report(ctx, subject, "Kept: used by a container")
+		c.warn("%v", err) // it names the container
+		return nil
+	}
+	return err
 }
 
 // removeImages is --rmi. An image that something else uses stays, with a warning.
