@@ -102,28 +102,38 @@ func confirmStackRemoval(
 	}
 	cluster := clusterapi.New(cl)
 
-	var needed, reasons, unprotected []string
+	// After an error, docker's command says what is wrong, and the daemon still refuses each service.
+	var needed, reasons, goingUsers []string
 	for _, name := range names {
-		// After an error, docker's command says what is wrong, and the daemon still refuses each service.
-		if stack, _ := cluster.Stack(ctx, name); !stack.Policy.Protected {
-			unprotected = append(unprotected, name)
-		} else if !withVolumes {
-			needed = append(needed, name)
-			reasons = append(reasons, api.Protected(name, "the stack would be removed"))
-		}
-
 		users, _ := cluster.StackUsers(ctx, name)
 		if len(users) > 0 {
 			shared = append(shared, name)
 		}
-		staying := slices.DeleteFunc(users, func(user api.StackUser) bool { return slices.Contains(names, user.Name) })
+		var staying api.StackUsers
+		for _, user := range users {
+			if slices.Contains(names, user.Name) {
+				goingUsers = append(goingUsers, user.Name)
+			} else {
+				staying = append(staying, user)
+			}
+		}
 		losing, losses := staying.OfRemoved(staying.Used())
 		needed = xslices.AppendUnique(needed, losing)
 		reasons = append(reasons, losses...)
 	}
 
-	// A user that is removed too has been named already.
-	ctx, err = c.ConfirmStacks(requester.Confirming(ctx, unprotected...), needed, reasons)
+	for _, name := range names {
+		switch stack, err := cluster.Stack(ctx, name); {
+		case stack.Policy.Protected && !withVolumes:
+			needed = append(needed, name)
+			reasons = append(reasons, api.Protected(name, "the stack would be removed"))
+		case err == nil && !stack.Policy.Protected && slices.Contains(goingUsers, name):
+			// A user that is removed too has been named already. The same confirmation would lift a protection.
+			ctx = requester.Confirming(ctx, name)
+		}
+	}
+
+	ctx, err = c.ConfirmStacks(ctx, needed, reasons)
 	return ctx, shared, err
 }
 

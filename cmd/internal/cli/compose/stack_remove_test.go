@@ -32,3 +32,23 @@ func TestStackRemoveKeepsAContainersNetwork(t *testing.T) {
 		}
 	}
 }
+
+func TestStackRemoveConfirmsOnlyUnprotectedUsers(t *testing.T) {
+	for name, c := range map[string]struct {
+		users  string
+		stack  http.HandlerFunc
+		wanted string
+	}{
+		"a user":             {`[{"Name": "shop"}]`, clitest.JSON(200, `{}`), "shop"},
+		"no user":            {`[]`, clitest.JSON(200, `{}`), ""},
+		"unknown protection": {`[{"Name": "shop"}]`, clitest.Fail(500, "no answer"), ""},
+	} {
+		d := withNetwork(t, clitest.Empty(204))
+		d.Handle("GET /cluster/stacks/shared/users", clitest.JSON(200, c.users))
+		d.Handle("GET /cluster/stacks/shop", c.stack)
+		clitest.Run(t, d, "stack", "rm", "shared", "shop")
+		if got := strings.Join(d.Find(t, "DELETE", "/networks/n").Header.Values(api.ConfirmHeader), ","); got != c.wanted {
+			t.Errorf("%s: the removal is confirmed for %q", name, got)
+		}
+	}
+}
