@@ -71,9 +71,15 @@ func (c *cluster) Deploy(ctx context.Context) error {
 
 // Remove implements handover.Cluster.
 func (c *cluster) Remove(ctx context.Context, move *adoption.Move) error {
-	// The projects may use each other, and go together. If this command has deployed them, not even their protection may keep Docker from
-	// serving again.
+	// The projects may use each other, and go together. If this command has deployed them, neither their protection nor another user may
+	// keep Docker from serving again.
 	for _, name := range move.Projects {
+		if c.group != nil {
+			users, _ := clusterapi.New(c.client).StackUsers(ctx, name) // after an error, the removal says what is wrong
+			for _, user := range users {
+				ctx = requester.Confirming(ctx, user.Name)
+			}
+		}
 		if stack, err := clusterapi.New(c.client).Stack(ctx, name); c.group != nil || err == nil && !stack.Policy.Protected {
 			ctx = requester.Confirming(ctx, name)
 		}

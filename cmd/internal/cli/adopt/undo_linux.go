@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/cli/adopt/plan"
-	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
+	"github.com/minictl/minictl/cmd/internal/cli/compose"
 	"github.com/minictl/minictl/cmd/internal/pkg/adoption"
 	"github.com/minictl/minictl/runtime/diskspace"
 )
@@ -57,7 +57,7 @@ func (s *server) undoProject(ctx context.Context, project string) error {
 		return nil
 	}
 	if u.Move.State.MinictlHasData() {
-		if ctx, err = s.confirmProtected(ctx, u.Move.Projects); err != nil {
+		if ctx, err = compose.ConfirmDown(ctx, s.console, u.Move.Projects); err != nil {
 			return err
 		}
 		if err := s.confirm(ctx, "Docker's volumes are overwritten with the present data."); err != nil {
@@ -70,21 +70,6 @@ func (s *server) undoProject(ctx context.Context, project string) error {
 	}
 	s.showReturned(u.Move)
 	return nil
-}
-
-// confirmProtected returns the context for the removal of some stacks, once the user has confirmed those that are protected.
-func (s *server) confirmProtected(ctx context.Context, stacks []string) (context.Context, error) {
-	var protected []string
-	for _, name := range stacks {
-		stack, err := clusterapi.New(s.client).Stack(ctx, name)
-		if err != nil {
-			return ctx, err
-		}
-		if stack.Policy.Protected {
-			protected = append(protected, name)
-		}
-	}
-	return s.console.ConfirmRemoval(ctx, protected)
 }
 
 // checkSpaceInDocker fails if Docker's disk cannot take what the volumes have grown by.

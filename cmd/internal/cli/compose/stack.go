@@ -91,6 +91,13 @@ func ExtendStackRemove(c *console.Console, rm *cobra.Command) {
 	}
 }
 
+// ConfirmDown has the user confirm all that Down will need for some stacks, before the first of them is removed.
+func ConfirmDown(ctx context.Context, c *console.Console, names []string) (context.Context, error) {
+	const withVolumes = false
+	ctx, _, err := confirmStackRemoval(ctx, c, names, withVolumes)
+	return ctx, err
+}
+
 // confirmStackRemoval has the user confirm the removal of stacks that are protected or used by others. shared are those that have users.
 // withVolumes leaves the question for a protected stack to compose down, which lists the volumes.
 func confirmStackRemoval(

@@ -65,15 +65,6 @@ func (c *Console) ConfirmStacks(ctx context.Context, stacks, reasons []string) (
 	return requester.Confirming(ctx, stacks...), nil
 }
 
-// ConfirmRemoval is ConfirmStacks for the removal of protected stacks.
-func (c *Console) ConfirmRemoval(ctx context.Context, protected []string) (context.Context, error) {
-	var reasons []string
-	for _, stack := range api.RequesterOf(ctx).Lacking(protected) {
-		reasons = append(reasons, api.Protected(stack, "the stack would be removed"))
-	}
-	return c.ConfirmStacks(ctx, protected, reasons)
-}
-
 // Ask writes a question to out and returns one line of input, without its line ending. It returns early if ctx ends.
 func (c *Console) Ask(ctx context.Context, out io.Writer, question string) (string, error) {
 	if c.lines == nil {
