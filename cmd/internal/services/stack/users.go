@@ -64,14 +64,17 @@ func warningsOfUsers(ctx context.Context, state *planning.State, steps planning.
 	return warnings
 }
 
-// specsOfUsers returns the services by whose routes a release is judged, apart from the stack's own.
+// specsOfUsers returns the services by whose routes a release is judged, apart from the stack's own. A preview does not count: it
+// may run any old branch, and must not roll production back.
 func specsOfUsers(ctx context.Context, state *planning.State) (specs []swarm.ServiceSpec) {
 	for _, user := range state.Users() {
 		if len(user.Uses) == 0 || api.RequesterOf(ctx).HasConfirmed(user.Name) {
 			continue
 		}
 		for _, service := range state.ServicesOfUser(user.Name) {
-			specs = append(specs, service.Spec)
+			if !api.IsTemporary(service.Spec.Labels) {
+				specs = append(specs, service.Spec)
+			}
 		}
 	}
 	return specs

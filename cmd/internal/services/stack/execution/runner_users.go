@@ -124,7 +124,8 @@ func (r *rolloutRunner) excuseUsers(ctx context.Context, state *planning.State) 
 	r.failingUsers = slices.DeleteFunc(r.failingUsers, func(user failingUser) bool {
 		turn, err := r.records().LoadTurn(ctx, user.Name, store.ReadLocal)
 		isChanging := err == nil && turn.Active != nil
-		return isChanging || user.HasChanged(state) || user.HasOutage(state)
+		isUnasked := user.probe.Task == "" && state.ServesUnasked(&user.service)
+		return isChanging || isUnasked || user.HasChanged(state) || user.HasOutage(state)
 	})
 }
 

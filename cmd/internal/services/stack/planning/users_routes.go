@@ -63,6 +63,13 @@ func (u WatchedUser) HasOutage(state *State) bool {
 	})
 }
 
+// ServesUnasked reports whether one of a service's replicas serves on a host whose daemon is down, so that no probe reaches it.
+func (s *State) ServesUnasked(service *swarm.Service) bool {
+	return slices.ContainsFunc(s.tasksOf(service), func(task *object.Task) bool {
+		return task.Serves() && s.Node(task.Node).Status.State == swarm.NodeStateUnknown
+	})
+}
+
 // isHeldDown reports whether one of a service's replicas has no host that is up, or somebody has stopped or paused its container.
 func (s *State) isHeldDown(service *swarm.Service) bool {
 	count := s.ReplicaCounts[service.ID]

@@ -67,3 +67,17 @@ func TestUsers(t *testing.T) {
 		}
 	}
 }
+
+func TestReplicaWithoutDaemonServesUnasked(t *testing.T) {
+	for hostState, isUnasked := range map[swarm.NodeState]bool{swarm.NodeStateReady: false, swarm.NodeStateUnknown: true} {
+		state := stackOf(swarm.TaskStateRunning, want("web"))
+		state.Nodes[0].Status.State = hostState
+		state.countReplicas()
+		service := &state.Services[0]
+
+		// The replica still counts as running, so HasOutage does not see this case.
+		if got := state.ServesUnasked(service); got != isUnasked || state.ReplicaCounts[service.ID].Running != 1 {
+			t.Errorf("on a host that is %s: %t, with %+v", hostState, got, state.ReplicaCounts[service.ID])
+		}
+	}
+}
