@@ -30,7 +30,7 @@ func (s *Stacks) checkHazards(ctx context.Context, d *planning.Deployment, respo
 	if err != nil {
 		return err
 	}
-	cluster, err := s.loadOwners(ctx, d.State)
+	cluster, err := s.owners().load(ctx, d.State)
 	if err != nil {
 		return err
 	}

@@ -27,7 +27,7 @@ func (s *Stacks) StackCheck(ctx context.Context, name string, req api.StackCheck
 	if err := s.checkContents(ctx, req); err != nil {
 		return asRefusal(name, "", err)
 	}
-	if err := s.checkOwnersOfContents(ctx, name, req.Secret, req.Config); err != nil {
+	if err := s.owners().checkContents(ctx, name, req.Secret, req.Config); err != nil {
 		return err
 	}
 	all, err := s.Services.ServiceList(ctx, nil, false)
@@ -50,7 +50,7 @@ func (s *Stacks) StackCheck(ctx context.Context, name string, req api.StackCheck
 	isPruned := func(spec swarm.ServiceSpec) bool {
 		return req.Prune && spec.Labels[api.LabelStack] == name && specNamed(req.Services, spec.Name) == nil
 	}
-	if err := s.checkOwnersOfDraft(ctx, name, req, isPruned); err != nil {
+	if err := s.owners().checkDraft(ctx, name, req, isPruned); err != nil {
 		return err
 	}
 	if err := s.Services.CheckDraftPorts(ctx, req.Services, isPruned); err != nil {
@@ -123,7 +123,7 @@ func (s *Stacks) checkSpecs(ctx context.Context, stack string, before, after []s
 		if state.Services, err = s.Services.ServiceList(ctx, nil, false); err != nil {
 			return err
 		}
-		cluster, err := s.loadOwners(ctx, state)
+		cluster, err := s.owners().load(ctx, state)
 		if err != nil {
 			return err
 		}

@@ -165,7 +165,7 @@ func (s *Stacks) prepareDeploy(
 	if err != nil {
 		return response, nil, err
 	}
-	if response.Refusals, err = s.withMistakenName(ctx, d, response.Refusals); err != nil {
+	if response.Refusals, err = s.owners().withMistakenName(ctx, d, response.Refusals); err != nil {
 		return response, nil, err
 	}
 	if len(response.Refusals) > 0 && !req.DryRun {

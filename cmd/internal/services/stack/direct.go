@@ -146,7 +146,7 @@ func (d Direct) checkNoRouteOpens(ctx context.Context, spec swarm.ServiceSpec) e
 
 // SecretUpdate implements secretrouter.SecretBackend. With it, stack deploy gives its own label to any secret of a name in its files.
 func (d Direct) SecretUpdate(ctx context.Context, ref string, version uint64, spec swarm.SecretSpec) error {
-	if err := d.stacks.checkOwnersOfContents(ctx, spec.Labels[api.LabelStack], &spec, nil); err != nil {
+	if err := d.stacks.owners().checkContents(ctx, spec.Labels[api.LabelStack], &spec, nil); err != nil {
 		return err
 	}
 	return d.Contents.SecretUpdate(ctx, ref, version, spec)
@@ -154,7 +154,7 @@ func (d Direct) SecretUpdate(ctx context.Context, ref string, version uint64, sp
 
 // ConfigUpdate implements secretrouter.ConfigBackend.
 func (d Direct) ConfigUpdate(ctx context.Context, ref string, version uint64, spec swarm.ConfigSpec) error {
-	if err := d.stacks.checkOwnersOfContents(ctx, spec.Labels[api.LabelStack], nil, &spec); err != nil {
+	if err := d.stacks.owners().checkContents(ctx, spec.Labels[api.LabelStack], nil, &spec); err != nil {
 		return err
 	}
 	return d.Contents.ConfigUpdate(ctx, ref, version, spec)

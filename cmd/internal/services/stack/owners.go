@@ -11,28 +11,35 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/stack/checks"
+	"github.com/minictl/minictl/cmd/internal/services/stack/clusterstate"
 	"github.com/minictl/minictl/cmd/internal/services/stack/ownership"
 	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
 	"github.com/minictl/minictl/cmd/internal/services/stack/records"
 )
 
-// This file asks package ownership what a user's change would take from other stacks.
+// owners asks package ownership what a user's change would take from other stacks.
+type owners struct {
+	cluster clusterstate.Reader
+	records *records.Store
+}
 
-// loadOwners adds to a state what the cluster has recorded of all stacks and their volumes.
-func (s *Stacks) loadOwners(ctx context.Context, state *planning.State) (ownership.Cluster, error) {
-	bindState, err := s.Services.Bindings().BindState(ctx, store.ReadLocal)
+func (s *Stacks) owners() owners { return owners{cluster: s.cluster(), records: s.records()} }
+
+// load adds to a state what the cluster has recorded of all stacks and their volumes.
+func (o owners) load(ctx context.Context, state *planning.State) (ownership.Cluster, error) {
+	bindState, err := o.cluster.Services.Bindings().BindState(ctx, store.ReadLocal)
 	if err != nil {
 		return ownership.Cluster{}, err
 	}
 	cluster := ownership.Cluster{State: state, Stacks: map[string]ownership.Stack{}, Hosts: bindState.Nodes, Bindings: bindState.Bindings}
 
 	// One stack's damaged record must not hold up the changes of all others. Its services still say what it has.
-	stored, _ := object.Stacks(ctx, s.store(), store.ReadLocal)
-	policies, _ := object.Policies(ctx, s.store())
+	stored, _ := object.Stacks(ctx, o.cluster.Services.Store, store.ReadLocal)
+	policies, _ := object.Policies(ctx, o.cluster.Services.Store)
 	for _, record := range stored {
 		h := &records.History{Stack: *record}
 		stack := ownership.Stack{StackSite: h.StackSite}
-		if s.records().LoadCurrentSpec(ctx, h) == nil && h.LastDeployedSpec() != nil {
+		if o.records.LoadCurrentSpec(ctx, h) == nil && h.LastDeployedSpec() != nil {
 			stack.BuiltImages = h.LastDeployedSpec().BuiltImages()
 		}
 		stack.Routes = h.LastRoutes()
@@ -44,7 +51,7 @@ func (s *Stacks) loadOwners(ctx context.Context, state *planning.State) (ownersh
 		cluster.Stacks[name] = stack
 	}
 
-	variables, _, err := s.store().Range(ctx, object.KeyVariables, store.ReadLocal)
+	variables, _, err := o.cluster.Services.Store.Range(ctx, object.KeyVariables, store.ReadLocal)
 	for _, pair := range variables {
 		name := pair.Key[len(object.KeyVariables):]
 		stack := cluster.Stacks[name]
@@ -66,7 +73,7 @@ func hazardsOf(takings []ownership.Taking) (hazards []checks.Hazard) {
 // is the likely cause of the others. The stack's name overrules both.
 //
 // A rename is no hazard, for which a terminal asks whether to go on: the way on is to copy the data.
-func (s *Stacks) withMistakenName(ctx context.Context, d *planning.Deployment, refusals []string) ([]string, error) {
+func (o owners) withMistakenName(ctx context.Context, d *planning.Deployment, refusals []string) ([]string, error) {
 	if api.RequesterOf(ctx).HasConfirmed(d.State.Name) || planning.IsRollbackRequest(d.Req) {
 		return refusals, nil
 	}
@@ -77,25 +84,25 @@ func (s *Stacks) withMistakenName(ctx context.Context, d *planning.Deployment, r
 		return refusals, nil
 	}
 
-	cluster, err := s.loadOwners(ctx, d.State)
+	cluster, err := o.load(ctx, d.State)
 	if err != nil {
 		return nil, err
 	}
 	return append(cluster.Rename(ownership.ChangeOf(d)), refusals...), nil
 }
 
-// checkOwnersOfDraft refuses the services of a stack deploy before its first write.
-func (s *Stacks) checkOwnersOfDraft(ctx context.Context, name string, req api.StackCheck, isPruned func(swarm.ServiceSpec) bool) error {
+// checkDraft refuses the services of a stack deploy before its first write.
+func (o owners) checkDraft(ctx context.Context, name string, req api.StackCheck, isPruned func(swarm.ServiceSpec) bool) error {
 	if len(req.Services) == 0 {
 		return nil
 	}
-	state, err := s.cluster().Load(ctx, name)
+	state, err := o.cluster.Load(ctx, name)
 	if err != nil {
 		return err
 	}
 	// The prune comes first. After that, the stack no longer has what only the pruned services had.
 	state.Services = slices.DeleteFunc(state.Services, func(service swarm.Service) bool { return isPruned(service.Spec) })
-	cluster, err := s.loadOwners(ctx, state)
+	cluster, err := o.load(ctx, state)
 	if err != nil {
 		return err
 	}
@@ -112,8 +119,8 @@ func (s *Stacks) checkOwnersOfDraft(ctx context.Context, name string, req api.St
 	return checkConfirmed(ctx, hazardsOf(cluster.Takings(change)))
 }
 
-// checkOwnersOfContents refuses to make another stack's secret or config the named stack's. Each of the three may be missing.
-func (s *Stacks) checkOwnersOfContents(ctx context.Context, name string, secret *swarm.SecretSpec, config *swarm.ConfigSpec) error {
+// checkContents refuses to make another stack's secret or config the named stack's. Each of the three may be missing.
+func (o owners) checkContents(ctx context.Context, name string, secret *swarm.SecretSpec, config *swarm.ConfigSpec) error {
 	var change ownership.Change
 	if secret != nil {
 		change.Declared = append(change.Declared, planning.ObjectRef{Kind: planning.KindSecret, Name: secret.Name})
@@ -125,12 +132,12 @@ func (s *Stacks) checkOwnersOfContents(ctx context.Context, name string, secret 
 		return nil
 	}
 
-	services, err := s.Services.ServiceList(ctx, nil, false)
+	services, err := o.cluster.Services.ServiceList(ctx, nil, false)
 	if err != nil {
 		return err
 	}
 	state := &planning.State{Name: name, Services: services}
-	if err := s.cluster().LoadSecretsAndConfigs(ctx, state); err != nil {
+	if err := o.cluster.LoadSecretsAndConfigs(ctx, state); err != nil {
 		return err
 	}
 	return checkConfirmed(ctx, hazardsOf(ownership.Cluster{State: state}.Takings(change)))
