@@ -116,6 +116,7 @@ func serviceRoutes() []apiRoute {
 		{"PUT", "/cluster/silence/ID", true, nil, ""},
 		{"PUT", "/cluster/silence", true, nil, ""},
 		{"GET", "/cluster/stats", false, []string{"since", "until"}, ""},
+		{"GET", "/cluster/usage", false, nil, ""},
 		{"GET", "/cluster/exits", false, []string{"since"}, ""},
 		{"GET", "/cluster/history", false, nil, ""},
 	}

@@ -62,7 +62,8 @@ type daily struct {
 func TestDailyWork(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
-	d := daily{appFolder: newAppFolder(t, "shop"), l: l, manager: start(t, l, "host1"), worker: start(t, l, "host2"), laptop: l.Client("laptop")}
+	d := daily{appFolder: newAppFolder(t, "shop"), l: l, manager: start(t, l, "host1"), laptop: l.Client("laptop")}
+	d.worker = start(t, l, "host2", "--metrics-addr", "127.0.0.1:9323")
 	d.manager.MustMinictl("cluster", "init", "--advertise-addr", "eth0")
 	joinWorker(t, d.manager, d.worker)
 	d.minictl = "env PATH=" + sshd.Start(t, l, d.manager, "2222") + `:"$PATH" minictl --config ` + t.TempDir() +
@@ -89,7 +90,20 @@ func TestDailyWork(t *testing.T) {
 	awaitListener(t, l, d.worker, "late", 80)
 	wantMatch(t, "the port of -p", fetch(t, d.laptop, "http://"+d.worker.Addr().String()+":9000/pw"), "two")
 	d.expect(0, "M compose ps -a", `late .* tools .*Up .*host2`)
+	d.showsUsage()
 	d.expect(0, "M compose down -v --remove-orphans", "Container late on host2 +Removed")
+}
+
+// showsUsage has the one-off "late" and the database on the worker take memory and disk space.
+func (d daily) showsUsage() {
+	d.worker.MustMinictl("exec", "late", "dd", "if=/dev/urandom", "of=/dev/shm/memory", "bs=1M", "count=30")
+	d.worker.MustMinictl("exec", "late", "dd", "if=/dev/urandom", "of=/layer", "bs=1M", "count=4")
+	d.expect(0, "M compose exec db dd if=/dev/urandom of=/data/volume bs=1024k count=8", "")
+
+	awaitPrinted(d.l, d.manager, "stack ls", `MEMORY +CPU +DISK .*\nshop +\d +[3-6]\d(\.\d+)?MiB +[\d.]+% +12\.\d+MiB `)
+	wantMatch(d.t, "the page", fetch(d.t, d.manager, "http://127.0.0.1:7947/"), `data-is="disk">12 MiB<`)
+	wantMatch(d.t, "the worker's metrics", fetch(d.t, d.worker, "http://127.0.0.1:9323/metrics"),
+		`(?s)stack_disk_bytes\{stack="shop"\} 1\.[23]\d*e\+07.*stack_memory_bytes\{stack="shop"\} [3-7]\.\d*e\+07`)
 }
 
 // expect types a line on the laptop, in which M stands for minictl.

@@ -54,6 +54,8 @@ func (d *daemon) handlers() cluster.Handlers {
 		Traffic:       d.edge.Traffic,
 		FastPath:      d.fastPath.Load,
 
+		MeasureStackDisks: d.measureStackDisks,
+
 		RunInDocker: func() []string { return dockerroot.RunsAgain(d.cfg.DataRoot) },
 		HalfAdopted: func() []string { return adoption.Interrupted(d.cfg.DataRoot) },
 	}

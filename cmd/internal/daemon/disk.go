@@ -77,6 +77,34 @@ func (d *daemon) listDiskUsers(ctx context.Context) (users []overview.DiskUser) 
 	return append(users, overview.DiskUser{Kind: overview.DiskUserImages, Size: layers})
 }
 
+// measureStackDisks measures each stack's data, logs and writable layers on this host.
+func (d *daemon) measureStackDisks(ctx context.Context) (map[string]overview.StackDisk, error) {
+	ofStacks := api.ListOptions{All: true, Size: true, Filters: api.Filters{"label": {api.LabelStack: true}}}
+	containers, err := d.host.Engine.Inspector.ContainerList(ctx, ofStacks)
+	if err != nil {
+		return nil, err
+	}
+
+	disks := map[string]overview.StackDisk{}
+	add := func(stack string, size int64, isPartial bool) {
+		sum := disks[stack]
+		disks[stack] = overview.StackDisk{Size: sum.Size + uint64(max(size, 0)), IsPartial: sum.IsPartial || isPartial}
+	}
+	for _, c := range containers {
+		if stack := c.Labels[api.LabelStack]; stack != "" {
+			add(stack, c.SizeRw, c.SizeRw < 0)
+		}
+	}
+	for stack, size := range d.host.Engine.Logs.StackLogUsage() {
+		add(stack, size, false)
+	}
+	sizes, isPartial := d.volumes.StackUsage(d.cfg.DataRoot, containers)
+	for stack, size := range sizes {
+		add(stack, size, isPartial[stack])
+	}
+	return disks, nil
+}
+
 // storeError returns an error while a full disk keeps this host's copy of the store from being updated. It implements
 // control.Config.StoreError.
 func (d *daemon) storeError() error {

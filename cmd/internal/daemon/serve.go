@@ -223,6 +223,7 @@ func (d *daemon) serveMetrics(o *overview.Overview, counts *metrics.Counts) (*ht
 		FirewallDrops: d.firewall.Drops,
 		RecordAges:    d.cluster.Endpoints.Ages,
 		Requests:      d.edge.Counts,
+		Stacks:        d.ownStackShares,
 	})}
 	go func() { _ = srv.Serve(l) }()
 	return srv, nil

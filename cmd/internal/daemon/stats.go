@@ -42,3 +42,9 @@ func (d *daemon) readOwnReport(ctx context.Context, request overview.Request) (o
 	})
 	return report, nil
 }
+
+// ownStackShares returns what each stack takes of this host. It asks no other.
+func (d *daemon) ownStackShares(ctx context.Context) (map[string]overview.StackShare, error) {
+	report, err := overview.Call.Do(ctx, d.cluster.Peers, d.cluster.View.Self().ID, overview.Request{Usage: true})
+	return report.StackShares(), err
+}

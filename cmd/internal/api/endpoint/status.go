@@ -23,6 +23,13 @@ var (
 		Access:  api.AllowWitness,
 	}
 
+	ClusterUsage = api.Endpoint[api.None, []api.StackUsage]{
+		Method:  http.MethodGet,
+		Path:    "/cluster/usage",
+		Summary: "List each stack's present use of memory, processor and disk, on all hosts together.",
+		Access:  api.ManagersOnly,
+	}
+
 	// ClusterDoctor is a POST because it sends probe packets.
 	ClusterDoctor = api.Endpoint[api.DoctorRequest, api.DoctorReport]{
 		Method:  http.MethodPost,

@@ -51,6 +51,11 @@ func (s *spyBackend) Everywhere(ctx context.Context) []api.ClusterContainer {
 	return nil
 }
 
+func (s *spyBackend) StackUsage(ctx context.Context) []api.StackUsage {
+	s.record(ctx, "StackUsage")
+	return nil
+}
+
 func (s *spyBackend) Elsewhere(ctx context.Context, ref string) []string {
 	s.record(ctx, "Elsewhere", ref)
 	return nil

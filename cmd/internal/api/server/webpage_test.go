@@ -51,6 +51,8 @@ type fakeOverview struct{}
 
 func (fakeOverview) HostRisks(context.Context) []api.HostRisk { return nil }
 
+func (fakeOverview) StackUsage(context.Context) []api.StackUsage { return nil }
+
 func (fakeOverview) Health(context.Context) (string, []api.Finding) {
 	return "1 of 2 hosts down", []api.Finding{{Severity: api.SeverityError, Cause: "Host h2 is down."}}
 }

@@ -85,6 +85,11 @@ func (c *Client) Containers(ctx context.Context) ([]api.ClusterContainer, error)
 	return call(ctx, c, endpoint.ClusterContainers, noName, api.None{})
 }
 
+// StackUsage returns what each stack takes of all hosts.
+func (c *Client) StackUsage(ctx context.Context) ([]api.StackUsage, error) {
+	return call(ctx, c, endpoint.ClusterUsage, noName, api.None{})
+}
+
 // FirewalledPorts returns the published ports that the hosts' own firewalls close.
 func (c *Client) FirewalledPorts(ctx context.Context, check api.FirewallCheck) ([]api.FirewalledPort, error) {
 	return call(ctx, c, endpoint.ClusterFirewall, noName, check)

@@ -21,14 +21,17 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
-// stackRow is a row of stack ls. Name and Services are docker's. Users' --format templates depend on the names of the fields.
+// stackRow is a row of stack ls. Name and Services are docker's. Users' --format templates depend on the names of the fields
+// and methods.
 type stackRow struct {
 	formatter.HeaderContext `json:"-"`
 
 	Name, Services, Created, Updated, Note string
+
+	usage *usageSource
 }
 
-// listStacks is docker's stack ls, with the stacks' ages and policies.
+// listStacks is docker's stack ls, with the stacks' use of resources, ages and policies.
 func listStacks(cmd *cobra.Command, c *console.Console) error {
 	cl, err := c.Client()
 	if err != nil {
@@ -57,11 +60,16 @@ func listStacks(cmd *cobra.Command, c *console.Console) error {
 	}
 
 	header := &stackRow{}
-	header.Header = formatter.SubHeaderContext{"Name": "NAME", "Services": "SERVICES", "Created": "CREATED", "Updated": "UPDATED", "Note": "NOTE"}
+	header.Header = formatter.SubHeaderContext{
+		"Name": "NAME", "Services": "SERVICES", "Memory": "MEMORY", "CPU": "CPU", "Disk": "DISK",
+		"Created": "CREATED", "Updated": "UPDATED", "Note": "NOTE",
+	}
+	usage := newUsageSource(cmd.Context(), clusterapi.New(cl).StackUsage)
 	names := slices.SortedFunc(maps.Keys(byStack), sortorder.NaturalCompare)
 	toRow := func(name string) *stackRow {
 		now, policy := time.Now(), policies[name]
 		row := newStackRow(name, byStack[name], policy, now)
+		row.usage = usage
 		if policy.IsPreview() && !policy.Expires.After(now) {
 			users, _ := clusterapi.New(cl).StackUsers(cmd.Context(), name) // the note is right without them too
 			if losing, _ := users.OfRemoved(users.Used()); len(losing) > 0 {
@@ -70,12 +78,14 @@ func listStacks(cmd *cobra.Command, c *console.Console) error {
 		}
 		return row
 	}
-	return c.List(console.ListOptions{Format: cmd.Flag("format").Value.String()}, "", func(out io.Writer, format string) error {
+	err = c.List(console.ListOptions{Format: cmd.Flag("format").Value.String()}, "", func(out io.Writer, format string) error {
 		if format == formatter.TableFormatKey {
-			format = "table {{.Name}}\t{{.Services}}\t{{.Created}}\t{{.Updated}}\t{{.Note}}"
+			format = "table {{.Name}}\t{{.Services}}\t{{.Memory}}\t{{.CPU}}\t{{.Disk}}\t{{.Created}}\t{{.Updated}}\t{{.Note}}"
 		}
 		return console.WriteRows(formatter.Context{Output: out, Format: formatter.Format(format)}, header, names, toRow)
-	}, "CREATED")
+	}, "CREATED", "UPDATED")
+	c.Warn(usage.warnings())
+	return err
 }
 
 func newStackRow(name string, services []swarm.Service, policy api.StackPolicy, now time.Time) *stackRow {

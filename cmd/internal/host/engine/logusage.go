@@ -33,6 +33,17 @@ func (lg *Logs) LogUsage(context.Context) []api.LogUsage {
 	return all
 }
 
+// StackLogUsage returns the bytes in each stack's logs, with those of its earlier replicas.
+func (lg *Logs) StackLogUsage() map[string]int64 {
+	sizes := lg.archive.StackSizes()
+	for _, c := range lg.containers.All() {
+		if stack := c.Spec().Config.Labels[api.LabelStack]; stack != "" {
+			sizes[stack] += lg.logSize(c.ID)
+		}
+	}
+	return sizes
+}
+
 // logSize returns the bytes in a container's log, with the rotated files. It skips files that are removed meanwhile.
 func (lg *Logs) logSize(id string) (size int64) {
 	_ = filepath.Walk(lg.logDir(id), func(_ string, file fs.FileInfo, err error) error {

@@ -1,5 +1,5 @@
 // Package metrics serves the daemon's metrics to Prometheus and follows its naming conventions. Label values are hosts,
-// services, routes, named volumes or fixed words. They are never containers, whose number over time is unbounded.
+// stacks, services, routes, named volumes or fixed words. They are never containers, whose number over time is unbounded.
 //
 // Each host exports its own state and its view of the cluster, so cluster alerts fire even if only one manager is scraped.
 package metrics
@@ -34,6 +34,8 @@ type Config struct {
 	FirewallDrops func() (map[string]uint64, error)            // packets by reason
 	RecordAges    func() map[string]time.Duration              // by host name
 	Requests      func(context.Context) ([]wire.Counts, error) // of this host's proxy
+
+	Stacks func(context.Context) (map[string]overview.StackShare, error) // of this host, by name
 }
 
 // Engine provides the metrics that the engine keeps itself.
@@ -91,6 +93,11 @@ var (
 	diskFree   = desc("disk_free_bytes", "Free space on the file system of the data root.")
 	diskSize   = desc("disk_size_bytes", "Size of the file system of the data root.")
 
+	stackMemory   = desc("stack_memory_bytes", "Memory that a stack's containers use on this host.", "stack")
+	stackCPU      = desc("stack_cpu_cores", "Cores that a stack's containers have kept busy on this host, in the last seconds.", "stack")
+	stackDisk     = desc("stack_disk_bytes", "Disk space of a stack's data, logs and writable layers on this host.", "stack")
+	stackComplete = desc("stack_usage_complete", "Whether this host has measured all of a stack's memory, cores and disk space.", "stack")
+
 	answers       = desc("dns_answers_total", "Answered DNS queries on this host, by source: containers, upstream or nobody.", "from")
 	failures      = desc("dns_errors_total", "Failed DNS queries of this host's containers, by reason.", "reason")
 	drops         = desc("guard_drops_total", "Packets dropped at the bridge ports of containers, by reason.", "reason")
@@ -145,6 +152,11 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	ctx, cancel := context.WithTimeout(context.Background(), scrapeTimeout)
 	defer cancel()
 	c.collectRequests(ctx, out)
+
+	shares, _ := c.Stacks(ctx) // a gap, as above
+	for stack, share := range shares {
+		collectStack(stack, share, gauge)
+	}
 
 	v := c.Look(ctx)
 	collectView(v, gauge)
@@ -211,6 +223,18 @@ func collectFindings(all []api.Finding, gauge gaugeFunc) {
 	for labels, n := range byLabels {
 		gauge(problems, float64(n), labels[:]...)
 	}
+}
+
+// collectStack exports what a stack takes of this host. An incomplete figure is left out.
+func collectStack(stack string, share overview.StackShare, gauge gaugeFunc) {
+	if share.Uncounted == 0 {
+		gauge(stackMemory, float64(share.Memory), stack)
+		gauge(stackCPU, share.Cores, stack)
+	}
+	if !share.Disk.IsPartial {
+		gauge(stackDisk, float64(share.Disk.Size), stack)
+	}
+	gauge(stackComplete, number(share.Uncounted == 0 && !share.Disk.IsPartial), stack)
 }
 
 // collectJob exports the state of a scheduled job.

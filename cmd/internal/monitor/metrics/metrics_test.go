@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -120,6 +121,12 @@ func scrapeAs(t *testing.T, worker bool) string {
 		FirewallDrops: func() (map[string]uint64, error) { return map[string]uint64{"non_member": 5}, nil },
 		RecordAges:    func() map[string]time.Duration { return map[string]time.Duration{"host2": 1500 * time.Millisecond} },
 		DNS:           func() map[dnsd.Outcome]uint64 { return map[dnsd.Outcome]uint64{dnsd.Forwarded: 3, dnsd.Unanswered: 2} }, Counts: counts,
+		Stacks: func(context.Context) (map[string]overview.StackShare, error) {
+			return map[string]overview.StackShare{
+				"shop": {Load: overview.Load{Usage: overview.Usage{Cores: 0.5, Memory: 20}, Counted: 1}, Disk: overview.StackDisk{Size: 300}},
+				"new":  {Load: overview.Load{Uncounted: 1}, Disk: overview.StackDisk{IsPartial: true}},
+			}, nil
+		},
 		Requests: func(context.Context) ([]wire.Counts, error) {
 			good := wire.Counts{
 				Route: "a.com", Service: "web", Requests: map[int]uint64{2: 5, 5: 1}, Errors: 1, Latency: []uint64{3, 2, 0, 0, 0, 0, 1}, Sum: time.Minute,
@@ -140,6 +147,18 @@ func scrapeAs(t *testing.T, worker bool) string {
 		t.Error("more than figures is served:", other.Code)
 	}
 	return string(b)
+}
+
+func TestStackFigures(t *testing.T) {
+	want := []string{
+		`minictl_stack_cpu_cores{stack="shop"} 0.5`, `minictl_stack_disk_bytes{stack="shop"} 300`, `minictl_stack_memory_bytes{stack="shop"} 20`,
+		`minictl_stack_usage_complete{stack="new"} 0`, `minictl_stack_usage_complete{stack="shop"} 1`,
+	}
+	for _, isWorker := range []bool{false, true} {
+		if got := regexp.MustCompile(`(?m)^minictl_stack_.*`).FindAllString(scrapeAs(t, isWorker), -1); !slices.Equal(got, want) {
+			t.Errorf("as a worker: %t: %q", isWorker, got)
+		}
+	}
 }
 
 func TestFigures(t *testing.T) {

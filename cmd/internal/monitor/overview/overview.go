@@ -58,7 +58,9 @@ type Report struct {
 	HalfAdopted []string `json:"halfAdopted,omitempty"`
 
 	Paths map[string]api.Path `json:"paths,omitempty"` // to the other hosts, by node ID
-	Usage map[string]Usage    `json:"usage,omitempty"` // of the replicas, by container ID; only on request
+	Usage map[string]Usage    `json:"usage,omitempty"` // of the replicas and one-offs, by container ID; only on request
+
+	StackDisks *StackDisks `json:"stackDisks,omitempty"` // only on request, and nil until they have been measured
 }
 
 // Proxy says whether a host should answer on ports 80 and 443, and whether it does.
@@ -102,6 +104,7 @@ type Container struct {
 	Networks  []Endpoint `json:"networks,omitempty"`
 	Volumes   []string   `json:"volumes,omitempty"` // names
 	Task      string     `json:"task,omitempty"`    // a replica's full name, as in web.1.TASK
+	Stack     string     `json:"stack,omitempty"`
 }
 
 // Replica returns the service that the container belongs to, and its slot there: a number, or a node ID. Both are empty for a
@@ -174,6 +177,8 @@ type View struct {
 	Networks    []network.Summary      // those that this host knows
 	Findings    []api.Finding          // the worst first
 	Verdict     string                 // one line
+
+	StackUsage map[string]api.StackUsage // by stack; only in a View from Watch
 
 	measured    bool              // the services have their Load
 	switching   string            // see Config.Switching
@@ -338,7 +343,7 @@ func (o *Overview) Look(ctx context.Context) View {
 	return o.look(context.WithoutCancel(ctx), Request{})
 }
 
-// Watch is Look with the services' Load, which the hosts send to no other caller.
+// Watch is Look with the services' Load and the StackUsage, which the hosts send to no other caller.
 func (o *Overview) Watch(ctx context.Context) View {
 	return o.look(context.WithoutCancel(ctx), Request{Usage: true})
 }
@@ -417,6 +422,7 @@ func (o *Overview) judge(ctx context.Context, r Request, found func(context.Cont
 	v, problems := o.gather(ctx, status, r, everyHost)
 	if v.measured = r.Usage; v.measured {
 		addLoads(v.Services, v.Hosts)
+		v.StackUsage = sumStackUsage(v)
 	}
 
 	problems = append(failure(err), problems...)

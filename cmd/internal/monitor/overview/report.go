@@ -50,6 +50,9 @@ type Reporter struct {
 	ListDiskUsers func(ctx context.Context) []DiskUser // may be nil
 	Dropped       func() []api.DroppedService          // may be nil
 
+	// MeasureStackDisks walks through the files of all stacks. It may be nil.
+	MeasureStackDisks func(ctx context.Context) (map[string]StackDisk, error)
+
 	RunInDocker func() []string // see Report; may be nil
 	HalfAdopted func() []string // see Report; may be nil
 
@@ -62,15 +65,18 @@ type Reporter struct {
 	cpu          cpuMeter
 	usage        usageMeter
 	regularUsage usageMeter
-	measurement  *diskMeasurement // the latest, or nil
+
+	diskMeasurement  *measurement[DiskUsers]   // the latest, or nil
+	measuredBytes    uint64                    // the disk's used bytes at its start
+	stackMeasurement *measurement[*StackDisks] // the latest, or nil
 }
 
 // Request asks a host for its Report.
 type Request struct {
 	MaxAge time.Duration `json:"maxAge,omitempty"` // of a report that was made for another caller; a second is always allowed
 	Fresh  bool          `json:"fresh,omitempty"`  // not even that
-	Usage  bool          `json:"usage,omitempty"`
-	// RegularUsage is like Usage, but covers all the time since the last such request, whoever else has looked meanwhile.
+	Usage  bool          `json:"usage,omitempty"`  // asks for Report.Usage and Report.StackDisks
+	// RegularUsage asks only for Report.Usage, over all the time since the last such request, whoever else has looked meanwhile.
 	RegularUsage bool `json:"regularUsage,omitempty"`
 
 	patient bool // the hosts may be overloaded, and their reports matter most then
@@ -94,7 +100,11 @@ func (t *Reporter) Serve(ctx context.Context, r Request) (Report, error) {
 
 	f := t.cached
 	if r.Usage {
+		if time.Since(t.usage.at) > usageStale { // the regular reading gives a better average than a glance
+			t.usage = t.regularUsage
+		}
 		f.Usage = t.usage.read(ctx, t.Stats, f.Containers)
+		f.StackDisks = t.stackDisks(ctx, f.Containers)
 	} else if r.RegularUsage {
 		f.Usage = t.regularUsage.read(ctx, t.Stats, f.Containers)
 	}
@@ -162,6 +172,7 @@ func (t *Reporter) report(ctx context.Context) (Report, error) {
 func describe(s container.Summary, c container.InspectResponse) Container {
 	out := Container{ID: s.ID, Name: strings.TrimPrefix(c.Name, "/"), Image: s.Image, State: string(s.State), Restarts: c.RestartCount}
 	out.Task = s.Labels[object.LabelTaskName]
+	out.Stack = s.Labels[api.LabelStack]
 	for _, m := range s.Mounts {
 		if m.Type == mount.TypeVolume {
 			out.Volumes = append(out.Volumes, m.Name)

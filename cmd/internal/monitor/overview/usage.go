@@ -64,7 +64,7 @@ const (
 	usageGlance = 100 * time.Millisecond
 )
 
-// usageMeter measures the replicas of this host.
+// usageMeter measures the replicas of this host, and the stacks' other containers.
 type usageMeter struct {
 	at       time.Time
 	counters map[string]counter // by container ID
@@ -78,8 +78,13 @@ type counter struct {
 }
 
 func (m *usageMeter) read(ctx context.Context, stats Stats, containers []Container) map[string]Usage {
+	isNew := func(c Container) bool {
+		_, isMeasured := m.last[c.ID]
+		return c.isMetered() && !isMeasured
+	}
+
 	switch age := time.Since(m.at); {
-	case age < usageWindow:
+	case age < usageWindow && !slices.ContainsFunc(containers, isNew):
 		return m.last
 	case age > usageStale:
 		m.take(ctx, stats, containers)
@@ -93,7 +98,7 @@ func (m *usageMeter) read(ctx context.Context, stats Stats, containers []Contain
 func (m *usageMeter) take(ctx context.Context, stats Stats, containers []Container) {
 	next := usageMeter{at: time.Now(), counters: map[string]counter{}, last: map[string]Usage{}}
 	for _, c := range containers {
-		if c.Task == "" || !c.Running() {
+		if !c.isMetered() {
 			continue
 		}
 
@@ -110,6 +115,8 @@ func (m *usageMeter) take(ctx context.Context, stats Stats, containers []Contain
 	}
 	*m = next
 }
+
+func (c Container) isMetered() bool { return c.Running() && (c.Task != "" || c.Stack != "") }
 
 // workingSet leaves out the cache that the kernel would give up first.
 func workingSet(m container.MemoryStats) uint64 {

@@ -50,6 +50,11 @@ func TestUsageMeter(t *testing.T) {
 		containers, busySince["b"], want["b"] = append(containers, replicaOf("web", "b")), time.Now(), want["a"]
 		time.Sleep(usageWindow) //nolint:forbidigo // virtual time
 		check("a new replica", 4)
+
+		oneOff := Container{ID: "c", State: "running", Stack: "shop", Since: time.Now()}
+		containers, busySince["c"], want["c"] = append(containers, oneOff), time.Now(), want["a"]
+		time.Sleep(time.Second) //nolint:forbidigo // virtual time
+		check("a new one-off, within the window", 7)
 	})
 }
 

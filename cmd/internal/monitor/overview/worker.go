@@ -18,6 +18,7 @@ const (
 	maxFaults     = 20      // of its containers
 	maxCores      = 1 << 10 // of one container, so that no sum overflows
 	maxMemory     = 1 << 44
+	maxStackDisk  = 1 << 54
 )
 
 // fromWorker returns what counts of a worker's report: names that are safe in a command, and text in quotation marks.
@@ -51,6 +52,7 @@ func (f Report) fromWorker(nodes []api.ClusterNodeStatus) Report {
 	if f.DiskUsers.Largest.Kind == DiskUserDirectory { // a path is in no command
 		out.DiskUsers.Largest.Name = untrusted.Quote(f.DiskUsers.Largest.Name)
 	}
+	out.StackDisks = stackDisksOfWorker(f.StackDisks)
 	out.UnsafeRunc = releaseOf(f.UnsafeRunc)
 	for _, w := range untrusted.First(f.Warnings, maxWarnings) {
 		w.Text = "the worker reports " + untrusted.Quote(strings.TrimPrefix(w.Text, "WARNING: "))
@@ -62,6 +64,7 @@ func (f Report) fromWorker(nodes []api.ClusterNodeStatus) Report {
 		clean := Container{
 			ID: word(c.ID), Name: word(c.Name), Image: untrusted.Line(c.Image), State: word(c.State), Health: word(c.Health),
 			Since: c.Since, Restarts: c.Restarts, ExitCode: c.ExitCode, Why: untrusted.Quote(c.Why), Task: word(c.Task),
+			Stack: word(c.Stack),
 		}
 		for _, p := range untrusted.First(c.Ports, maxListed) {
 			clean.Ports = append(clean.Ports, untrusted.Line(p))
@@ -78,6 +81,20 @@ func (f Report) fromWorker(nodes []api.ClusterNodeStatus) Report {
 		out.Containers = append(out.Containers, clean)
 	}
 	return out
+}
+
+// stackDisksOfWorker bounds the names and sizes that a worker has sent.
+func stackDisksOfWorker(sent *StackDisks) *StackDisks {
+	if sent == nil || len(sent.ByStack) > maxContainers+maxVolumes {
+		return nil
+	}
+
+	disks := &StackDisks{ByStack: map[string]StackDisk{}, IsOld: sent.IsOld}
+	for stack, disk := range sent.ByStack {
+		disk.Size = min(disk.Size, maxStackDisk)
+		disks.ByStack[untrusted.Word(stack)] = disk
+	}
+	return disks
 }
 
 // OnWorker reports whether a worker took the snapshot. It then has no services, and no report but the worker's own.

@@ -81,8 +81,8 @@ func percentUsed(c overview.Capacity) float64 {
 func (r *Recorder) recordServices(reading Reading) {
 	loads := map[string]overview.Load{}
 	for _, c := range reading.Containers {
-		if usage, isMeasured := reading.Usage[c.ID]; isMeasured {
-			service, _ := c.Replica()
+		service, _ := c.Replica()
+		if usage, isMeasured := reading.Usage[c.ID]; isMeasured && service != "" {
 			loads[service] = loads[service].Plus(overview.Load{Usage: usage})
 		}
 	}

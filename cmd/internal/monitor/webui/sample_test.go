@@ -55,7 +55,12 @@ func (c *cluster) overview() *overview.Overview {
 		Stacks:     func(context.Context) ([]*object.Stack, error) { return c.stacks, nil },
 		DaemonDown: func(id string) bool { return id == c.noDaemon },
 		Ask: func(_ context.Context, node string, _ overview.Request) (overview.Report, error) {
-			return c.facts[node], nil
+			f := c.facts[node]
+			f.StackDisks = &overview.StackDisks{ByStack: map[string]overview.StackDisk{}}
+			for _, x := range f.Containers {
+				f.StackDisks.ByStack[x.Stack] = overview.StackDisk{Size: 2 << 30}
+			}
+			return f, nil
 		},
 	})
 }
@@ -115,6 +120,9 @@ func (c *cluster) replica(host, name, image string, since time.Time, networks []
 	c.tasks++
 	x := running(fmt.Sprintf("%s.%025d", name, c.tasks), image+"@"+digits, since)
 	x.Task = x.Name
+	if stack, _, ok := strings.Cut(name, "_"); ok {
+		x.Stack = stack
+	}
 	for _, n := range networks {
 		i := slices.IndexFunc(c.networks, func(s network.Summary) bool { return s.Name == n })
 		address := c.networks[i].IPAM.Config[0].Subnet.Addr().As4()

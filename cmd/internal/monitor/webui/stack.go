@@ -22,6 +22,8 @@ type stack struct {
 	Open     bool
 	Release  *release  // the last; nil unless minictl deploy has made the stack
 	History  []release // the newest first
+
+	Usage *api.StackUsage // nil for the services of no stack
 }
 
 // release is one of a stack's releases.
@@ -87,6 +89,9 @@ func stacks(v overview.View, all []row) (out []stack, others []row) {
 
 	for name, services := range in {
 		s := stack{Name: name, Services: services}
+		if usage, ok := v.StackUsage[name]; ok {
+			s.Usage = &usage
+		}
 		if r, ok := v.Releases[name]; ok {
 			s.Release = &release{Release: r, Age: ago(v.At, r.Time)}
 		}
@@ -188,6 +193,29 @@ func (s stack) Load() (sum overview.Load) {
 		sum = sum.Plus(service.Load)
 	}
 	return sum
+}
+
+// figure is a cell with a stack's use of one resource.
+type figure struct {
+	Name, Text string
+	Caveat     string
+}
+
+// Figures formats the stack's Usage.
+func (s stack) Figures() []figure {
+	without := func(hosts []string) string {
+		if len(hosts) == 0 {
+			return ""
+		}
+		return "without the share of " + some(hosts)
+	}
+
+	u := s.Usage
+	disk := figure{"disk", u.DiskText(size), without(u.DiskMissingHosts)}
+	if u.DiskIsOld {
+		disk.Caveat = cmp.Or(disk.Caveat, "measured more than an hour ago")
+	}
+	return []figure{{"CPU", u.CoresText(cores), without(u.MissingHosts)}, {"memory", u.MemoryText(size), without(u.MissingHosts)}, disk}
 }
 
 // Ports returns the ports that the stack opens on every host.

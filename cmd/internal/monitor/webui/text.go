@@ -81,7 +81,7 @@ func cores(n float64) string {
 	return fmt.Sprintf("%.0f %%", 100*n)
 }
 
-// size formats an amount of memory, coarsely for the same reason as ago.
+// size formats an amount of memory or disk space, coarsely for the same reason as ago.
 func size(bytes uint64) string {
 	switch n := float64(bytes) / (1 << 20); {
 	case n < 9.95:

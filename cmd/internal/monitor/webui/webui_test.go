@@ -51,7 +51,7 @@ func TestPage(t *testing.T) {
 			"host1 this host up manager, leader 4 12 % of 4 cores 38 % of 8GiB 39 % of 100GiB",
 			"If host1 fails, shop_db and proxy stop; watch_grafana restarts on another host.", "If host3 fails, shop_search stops.",
 			"Services 6",
-			"shop 4 services up 102 % 2.5 GiB host1, host2, host3 8080→80 release 12 deployed 3 h ago by ana@laptop · commit 5e1f0c2",
+			"shop 4 services up 102 % 2.5 GiB 6.0 GiB host1, host2, host3 8080→80 release 12 deployed 3 h ago by ana@laptop · commit 5e1f0c2",
 			"db 1 of 1 34 % 1.3 GiB host1 volume shop_pgdata on host1",
 			"127.0.0.1:5432→5432 only where it runs postgres:17", "migrate done ran on host2",
 			"web 3 of 3 63 % 420 MiB host1, host2, host3 8080→80 shop:2.4", "shop_web.1 running 3 h host1 shop:2.4@4c0ffee5ba11",
@@ -64,13 +64,13 @@ func TestPage(t *testing.T) {
 		"down": {later: host3Dies, says: []string{
 			"1 of 3 hosts down, 1 service lacks replicas", "Host host3 is down; it was running 2 containers. (for 12 min)",
 			"1 consequence Service shop_search has 0 of 1",
-			"host3 down manager last heard 12 min ago 192.168.66.13", "shop 4 services 1 in trouble 97 % 1.7 GiB host1, host2",
+			"host3 down manager last heard 12 min ago 192.168.66.13", "shop 4 services 1 in trouble ≥97 % ≥1.7 GiB ≥4.0 GiB host1, host2",
 			"search 0 of 1 volume shop_index on host3 opensearch:3 search.1 waiting : volume shop_index is on host3, which is down",
 			"web 3 of 3 63 % 420 MiB host1, host2 ×2", "4 earlier replicas", "shop_web.3 host is down host3", "shop_index host is down host3", "Paths 1",
 		}, never: []string{"running 3 h host3", "running 26 h host3"}},
 
 		"daemon": {later: daemonStops, says: []string{
-			"host3 daemon down", "search 1 of 1 host3", "shop_search.1 daemon is down host3", "web 3 of 3 ≥ 42 % ≥ 280 MiB",
+			"host3 daemon down", "search 1 of 1 host3", "shop_search.1 daemon is down host3", "web 3 of 3 ≥42 % ≥280 MiB",
 			"shop_index daemon is down",
 		}, never: []string{"host is down"}},
 

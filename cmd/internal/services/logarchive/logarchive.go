@@ -204,6 +204,17 @@ func (a *Archive) Prune(removedStacks []string) error {
 // Size returns the bytes in the archive.
 func (a *Archive) Size() int64 { return dirSize(a.root) }
 
+// StackSizes returns the bytes in each stack's segments.
+func (a *Archive) StackSizes() map[string]int64 {
+	sizes := map[string]int64{}
+	for _, segment := range a.Segments() {
+		if segment.Stack != "" {
+			sizes[segment.Stack] += dirSize(filepath.Join(a.root, segment.ID))
+		}
+	}
+	return sizes
+}
+
 // dirSize returns the size of the files below dir, as far as they can be read.
 func dirSize(dir string) (size int64) {
 	_ = filepath.Walk(dir, func(_ string, info fs.FileInfo, err error) error {

@@ -44,6 +44,8 @@ type OverviewBackend interface {
 	HostRisks(ctx context.Context) []api.HostRisk
 	// Everywhere returns the containers of all hosts.
 	Everywhere(ctx context.Context) []api.ClusterContainer
+	// StackUsage returns what each stack takes of all hosts.
+	StackUsage(ctx context.Context) []api.StackUsage
 }
 
 // CopyReporter sums up the snapshots of volumes, which the API calls copies.
@@ -75,6 +77,7 @@ func (rt *StatusRouter) Routes() []router.Route {
 	routes := []router.Route{
 		router.Handle(endpoint.ClusterStatus, rt.clusterStatus),
 		router.Handle(endpoint.ClusterContainers, rt.clusterContainers),
+		router.Handle(endpoint.ClusterUsage, rt.clusterUsage),
 	}
 	doctorRoutes := []router.Route{
 		router.Handle(endpoint.ClusterDoctor, rt.clusterDoctor),
@@ -127,6 +130,13 @@ func (rt *StatusRouter) clusterContainers(r *router.Request, _ api.None) ([]api.
 		return nil, apierror.Unsupported("this host runs no containers, and knows of none")
 	}
 	return router.OrEmpty(rt.Overview.Everywhere(r.Context())), nil
+}
+
+func (rt *StatusRouter) clusterUsage(r *router.Request, _ api.None) ([]api.StackUsage, error) {
+	if rt.Overview == nil {
+		return nil, apierror.Unsupported("this host runs no containers, and knows of none")
+	}
+	return router.OrEmpty(rt.Overview.StackUsage(r.Context())), nil
 }
 
 func (rt *StatusRouter) clusterDoctor(r *router.Request, req api.DoctorRequest) (api.DoctorReport, error) {

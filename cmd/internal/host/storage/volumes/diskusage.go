@@ -1,12 +1,10 @@
 package volumes
 
 import (
-	"maps"
 	"slices"
 	"strings"
 
 	"github.com/moby/moby/api/types/mount"
-	"golang.org/x/sys/unix"
 
 	"github.com/minictl/minictl/runtime/volume"
 )
@@ -15,16 +13,8 @@ import (
 // running containers write to by path. It leaves out what cannot be measured.
 func (v *Volumes) UsageOn(dataRoot string) (volumes, directories map[string]int64) {
 	volumes, directories = map[string]int64{}, map[string]int64{}
-	var disk unix.Stat_t
-	if unix.Stat(dataRoot, &disk) != nil {
-		return volumes, directories
-	}
 	measure := func(dir string) int64 {
-		var st unix.Stat_t
-		if v.guard.Do(dir, func() error { return unix.Stat(dir, &st) }) != nil || st.Dev != disk.Dev {
-			return 0
-		}
-		size, _ := v.Storage.PathSize(dir) // 0 after an error
+		size, _ := v.sizeOnDiskOf(dataRoot, dir) // 0 after an error
 		return size
 	}
 
@@ -50,21 +40,26 @@ func (v *Volumes) UsageOn(dataRoot string) (volumes, directories map[string]int6
 }
 
 // writableBinds returns the sources of the running containers' writable bind mounts, except those inside another.
-func (v *Volumes) writableBinds() (outermost []string) {
-	sources := map[string]bool{}
+func (v *Volumes) writableBinds() []string {
+	var sources []string
 	for _, r := range v.Runs.running() {
 		for _, m := range writable(&r.spec) {
 			if m.Type == mount.TypeBind && m.Source != "/" {
-				sources[m.Source] = true
+				sources = append(sources, m.Source)
 			}
 		}
 	}
-	for _, source := range slices.Sorted(maps.Keys(sources)) {
-		if !slices.ContainsFunc(outermost, func(outer string) bool { return isWithin(source, outer) }) {
-			outermost = append(outermost, source)
+	return outermost(sources)
+}
+
+// outermost returns each directory once, except those inside another.
+func outermost(directories []string) (kept []string) {
+	for _, dir := range slices.Sorted(slices.Values(directories)) {
+		if !slices.ContainsFunc(kept, func(outer string) bool { return isWithin(dir, outer) }) {
+			kept = append(kept, dir)
 		}
 	}
-	return outermost
+	return kept
 }
 
 func isWithin(path, dir string) bool {
