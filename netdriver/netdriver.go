@@ -109,6 +109,7 @@ type Endpoint struct {
 	Routes     []Route           // additional routes through the interface
 	Options    map[string]string // the user's driver options
 	Answers    []uint16          // if set, only inbound TCP connections to these ports work; honoured by overlays
+	Group      string            // see Isolation; honoured by overlays
 	Quiet      bool              // the caller announces the addresses (gratuitous ARP), so the driver must not
 
 	// OutboundIPv6 means that Address6 serves only outbound connections, as for an IPv4 network on an IPv6-only host.
@@ -214,6 +215,22 @@ type PeerSetter interface {
 	// SetPeers replaces a network's remote endpoints. It changes nothing in the kernel while the network is absent from
 	// this host.
 	SetPeers(ctx context.Context, id NetworkID, peers []Peer) error
+}
+
+// Isolation limits which endpoints of a network exchange frames. All of them still reach the gateway. The zero value limits nothing.
+type Isolation struct {
+	// Allows reports whether the endpoints of two groups may exchange frames. It must be symmetric.
+	Allows func(a, b string) bool
+	// Local lists this host's endpoints. A restarted daemon thus knows them all before the first has joined again.
+	Local  []Member
+	Remote []Member
+}
+
+// Member is an endpoint as Isolation needs it.
+type Member struct {
+	ID    EndpointID
+	MAC   net.HardwareAddr
+	Group string
 }
 
 // ErrNoRoomForIPv6 means that the path between the hosts leaves a network less than the MTU that IPv6 needs.

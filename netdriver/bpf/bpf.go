@@ -19,13 +19,23 @@ const (
 // raising keeps one load from taking another's raised limit for the original.
 var raising sync.Mutex
 
-// Classifier loads a program for tc's hooks. Kernels before 5.11 charge it to RLIMIT_MEMLOCK, so after a failure it retries without
-// that limit. It puts the limit back, which containers would inherit.
+// Classifier loads a program for tc's hooks.
 func Classifier(name string, instructions asm.Instructions) (*ebpf.Program, error) {
 	spec := &ebpf.ProgramSpec{Name: name, Type: ebpf.SchedCLS, License: "MIT", Instructions: instructions}
-	program, err := ebpf.NewProgram(spec)
+	return create(func() (*ebpf.Program, error) { return ebpf.NewProgram(spec) })
+}
+
+// Map creates a map.
+func Map(spec *ebpf.MapSpec) (*ebpf.Map, error) {
+	return create(func() (*ebpf.Map, error) { return ebpf.NewMap(spec) })
+}
+
+// create makes a program or a map. Kernels before 5.11 charge those to RLIMIT_MEMLOCK, so after a failure it retries without that
+// limit. It puts the limit back, which containers would inherit.
+func create[T any](try func() (*T, error)) (*T, error) {
+	object, err := try()
 	if err == nil {
-		return program, nil
+		return object, nil
 	}
 
 	raising.Lock()
@@ -37,5 +47,5 @@ func Classifier(name string, instructions asm.Instructions) (*ebpf.Program, erro
 	}
 	defer func() { _ = unix.Setrlimit(unix.RLIMIT_MEMLOCK, &old) }() // lowering cannot fail
 
-	return ebpf.NewProgram(spec)
+	return try()
 }

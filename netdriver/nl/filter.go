@@ -10,9 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Filter is one of our BPF classifiers, by default on a device's ingress. Its value is its tc priority. Classifiers
-// attach to the clsact qdisc, which has an ingress and an egress hook.
-type Filter uint16
+// Filter is one of our BPF classifiers, by default on a device's ingress. Its lower 16 bits are its tc priority, and the others
+// tell apart the filters of one priority. Classifiers attach to the clsact qdisc, which has an ingress and an egress hook.
+type Filter uint32
 
 // The filters on a network's own devices, such as a container's bridge port, in the order in which they run.
 const (
@@ -22,14 +22,25 @@ const (
 	HostFilter                       // passes packets between a container and the host's link into its overlay
 )
 
+// The filters that keep groups of containers apart, on their bridge ports. They share the guard's priority, because they too must run
+// before every filter that forwards.
+const (
+	IsolateSentFilter     = GuardFilter + 1<<16
+	IsolateReceivedFilter = GuardFilter + 2<<16 // on the egress
+)
+
 // The fast path's filters on the host's own interface. They run after the administrator's filters.
 const (
 	TunnelInFilter  Filter = 0xfe00 + iota
 	TunnelOutFilter        // on the egress
 )
 
+func (f Filter) priority() uint16 { return uint16(f) }
+
+func (f Filter) handle() uint32 { return 1 + uint32(f>>16) }
+
 func (f Filter) parent() uint32 {
-	if f == TunnelOutFilter {
+	if f == TunnelOutFilter || f == IsolateReceivedFilter {
 		return netlink.HANDLE_MIN_EGRESS
 	}
 	return netlink.HANDLE_MIN_INGRESS
@@ -46,7 +57,7 @@ func (c *Conn) Filter(index int, which Filter) (string, error) {
 	}
 
 	for _, f := range list {
-		if b, ok := f.(*netlink.BpfFilter); ok && b.Priority == uint16(which) {
+		if b, ok := f.(*netlink.BpfFilter); ok && b.Priority == which.priority() && b.Handle == which.handle() {
 			return b.Name, nil
 		}
 	}
@@ -90,7 +101,7 @@ func (c *Conn) RemoveFilter(index int, which Filter) error {
 // on identifies the filter on a device.
 func (f Filter) on(index int) *netlink.BpfFilter {
 	return &netlink.BpfFilter{DirectAction: true, FilterAttrs: netlink.FilterAttrs{
-		LinkIndex: index, Parent: f.parent(), Handle: 1, Priority: uint16(f), Protocol: unix.ETH_P_ALL,
+		LinkIndex: index, Parent: f.parent(), Handle: f.handle(), Priority: f.priority(), Protocol: unix.ETH_P_ALL,
 	}}
 }
 

@@ -33,18 +33,22 @@ func (d *Driver) GatewaySandbox(id netdriver.NetworkID) (netdriver.Sandbox, erro
 // setGatewaySysctls overrides the settings that the namespace has inherited from the host.
 func setGatewaySysctls() error {
 	// The kernel must not route what staticnat ignores, or the host's bridge would reach into the overlay.
-	err := nl.SetSysctl(nl.Forwarding6, "0")
-	if errdefs.IsNotFound(err) { // a kernel without IPv6
-		err = nil
-	}
-
-	return errors.Join(err, nl.SetSysctl(nl.Forwarding, "0"),
+	return errors.Join(disableForwarding(),
 		// All hidden endpoints are in one subnet. Each interface must answer ARP for its own address, and for no other.
 		nl.SetSysctl("net/ipv4/conf/all/arp_ignore", "1"),
 		nl.SetSysctl("net/ipv4/conf/all/arp_filter", "0"),
 		nl.SetSysctl("net/ipv4/conf/default/arp_filter", "0"),
 		nl.SetSysctl("net/ipv4/conf/all/rp_filter", "0"),
 		nl.SetSysctl("net/ipv4/conf/default/rp_filter", "0"))
+}
+
+// disableForwarding turns off the routing that the namespace has inherited from the host.
+func disableForwarding() error {
+	err := nl.SetSysctl(nl.Forwarding6, "0")
+	if errdefs.IsNotFound(err) { // a kernel without IPv6
+		err = nil
+	}
+	return errors.Join(err, nl.SetSysctl(nl.Forwarding, "0"))
 }
 
 // SetGateway joins a hidden gateway endpoint to the interface that a container has on the network. The bridge's driver must

@@ -58,6 +58,7 @@ type network struct {
 	peers     []netdriver.Peer
 	lastMAC   map[netip.Addr]nl.HardwareAddr // MACs that containers may have cached, unless derived from IPv4
 	peersSet  bool                           // until SetPeers is called, an earlier daemon's entries are kept
+	isolation isolation
 
 	seen    observed // a cache of the tunnel's entries, and of the endpoints that an earlier daemon attached
 	opened  bool     // the last attempt to set up its devices for the data path has succeeded
@@ -126,6 +127,7 @@ func (d *Driver) Remove(_ context.Context, n netdriver.Network) error {
 	}
 
 	nw.gone = true
+	nw.isolation.closeTable()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	delete(d.networks, n.ID)
@@ -219,9 +221,10 @@ func (d *Driver) detach(ctx context.Context, c *nl.Conn, nw *network, id netdriv
 		nw.seen.expire()
 	}
 
+	isolated := nw.updateAllowed(c) // first, because the entries may lead the address to its next holder
 	_, err := d.syncTables(ctx, c, nw)
 
-	return errors.Join(detached, err)
+	return errors.Join(detached, isolated, err)
 }
 
 // Leave detaches the endpoint. If a remote endpoint has taken over its address, Leave writes that peer's entries.

@@ -62,6 +62,12 @@ func (d *Driver) repair(ctx context.Context, id netdriver.NetworkID, drift map[s
 	drift["fdb"] += len(todo.setFDB) + len(todo.deleteFDB)
 	drift["neighbour"] += len(todo.setNeighbours) + len(todo.deleteNeighbours)
 
+	unfiltered, isolationErr := nw.repairIsolation(c)
+	if unfiltered > 0 {
+		drift["link"] += unfiltered
+	}
+	err = errors.Join(err, isolationErr)
+
 	for endpoint := range nw.gateways {
 		wasWrong, gatewayErr := nw.connectGateway(c, endpoint)
 		if wasWrong {

@@ -339,7 +339,7 @@ func (nw *network) attach(ctx context.Context, c *nl.Conn, want deviceSpec, id n
 
 	err = sandbox.Attach(ctx, c, sandbox.Interface{
 		Endpoint: p.endpoint, Sandbox: p.sandbox, Bridge: br.Index, MTU: want.mtu, Open: want.open, OnLink: onLink,
-		GatewayMTU: gatewayMTU,
+		GatewayMTU: gatewayMTU, Filter: func(port int) error { return nw.isolateNewPort(c, port, id) },
 	})
 	if err != nil {
 		return err

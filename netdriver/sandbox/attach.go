@@ -31,6 +31,9 @@ type Interface struct {
 	Host     bool           // the host has an address on the bridge; see antispoof.Host
 
 	GatewayMTU int // bytes; if set, the most that the path through the gateway carries
+
+	// Filter, if set, adds the driver's own filters to the port with that index, before the port comes up.
+	Filter func(port int) error
 }
 
 // Attach connects a sandbox to a bridge in c's namespace with a veth pair, or repairs the existing pair. It returns
@@ -62,7 +65,7 @@ func adopt(ctx context.Context, c *nl.Conn, p Interface) bool {
 	case port.Master != p.Bridge: // the bridge was deleted
 		return setPort(c, port, false, p) == nil && awaitUp(ctx, c, upTime, p.Bridge) == nil
 	}
-	return resize(c, port, p) == nil && setGuard(c, port, false, p) == nil
+	return resize(c, port, p) == nil && setFilters(c, port, false, p) == nil
 }
 
 // resize sets the MTU of both ends of a veth pair. The port is changed last, so a port with the right MTU implies that
@@ -313,7 +316,7 @@ func setPort(c *nl.Conn, port nl.Link, fresh bool, p Interface) error {
 		return err
 	}
 
-	if err := setGuard(c, port, fresh, p); err != nil {
+	if err := setFilters(c, port, fresh, p); err != nil {
 		return err
 	}
 
@@ -345,6 +348,14 @@ func enslave(c *nl.Conn, port nl.Link, p Interface) error {
 		}
 	}
 	return c.SetUp(port.Index)
+}
+
+// setFilters installs the port's guard and the driver's own filters.
+func setFilters(c *nl.Conn, port nl.Link, fresh bool, p Interface) error {
+	if err := setGuard(c, port, fresh, p); err != nil || p.Filter == nil {
+		return err
+	}
+	return p.Filter(port.Index)
 }
 
 // setGuard installs the port's guard, a BPF filter that lets the container send only from the endpoint's own addresses.
