@@ -152,7 +152,7 @@ func onlyHeirChanges(caller node.ID, old []byte, op store.Op) error {
 	readable := json.Unmarshal(old, &was) == nil && json.Unmarshal(op.Value, &now) == nil
 	free := func(l lease) bool { return l.Heir.Node == "" || l.Heir.Node == caller }
 
-	if readable && !op.Delete && free(was) && free(now) && sameExcept("heir", old, op.Value) {
+	if readable && !op.Delete && free(was) && free(now) && sameExcept(old, op.Value, "heir") {
 		return nil
 	}
 	return fmt.Errorf("the address is node %s's", was.Node)

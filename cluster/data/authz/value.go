@@ -38,11 +38,13 @@ func Readable[T any](value []byte, v *T) bool {
 	return err == nil
 }
 
-// sameExcept reports whether two JSON objects differ in nothing but one field.
-func sameExcept(field string, a, b []byte) bool {
+// sameExcept reports whether two JSON objects differ in nothing but some fields.
+func sameExcept(a, b []byte, names ...string) bool {
 	was, is := fields(a), fields(b)
-	delete(was, field)
-	delete(is, field)
+	for _, name := range names {
+		delete(was, name)
+		delete(is, name)
+	}
 	return was != nil && reflect.DeepEqual(was, is)
 }
 

@@ -26,6 +26,8 @@ type Record struct {
 	PrefixLen6 int        `json:"prefixLen6,omitempty"`
 	// ReplicaOf is the ID of the service whose task the container is, ready or not.
 	ReplicaOf string `json:"replicaOf,omitempty"`
+	// Stack is the stack that the container belongs to, if any.
+	Stack string `json:"stack,omitempty"`
 	// Service is set while the endpoint is a ready task of a service.
 	Service *Service `json:"service,omitempty"`
 	// Ports lists the cluster-wide ports that the owner's containers serve. It is set only on the host's own record.
@@ -53,7 +55,7 @@ func (r Record) ServiceID() string {
 
 func (r Record) equal(o Record) bool {
 	return r.ID == o.ID && r.Network == o.Network && r.Container == o.Container && r.Name == o.Name && r.ReplicaOf == o.ReplicaOf &&
-		slices.Equal(r.Names, o.Names) && r.Address == o.Address && r.PrefixLen == o.PrefixLen && r.MAC == o.MAC &&
+		r.Stack == o.Stack && slices.Equal(r.Names, o.Names) && r.Address == o.Address && r.PrefixLen == o.PrefixLen && r.MAC == o.MAC &&
 		r.Address6 == o.Address6 && r.PrefixLen6 == o.PrefixLen6 && r.Service.equal(o.Service) && slices.Equal(r.Ports, o.Ports)
 }
 

@@ -16,6 +16,8 @@ type NetworkInspect struct {
 	MTU int `json:"MTU,omitempty"`
 	// VNI is an overlay's VXLAN identifier (RFC 7348).
 	VNI uint32 `json:"VNI,omitempty"`
+	// Hubs are the only stacks that the other stacks reach on the network, if there are any.
+	Hubs Hubs `json:"Hubs,omitempty"`
 }
 
 // NetworkUpdateRequest is the body of POST /networks/{id}/update.
@@ -24,12 +26,22 @@ type NetworkUpdateRequest struct {
 	Workers *bool `json:"Workers,omitempty"`
 	// OneInterface sets LabelOneInterface, which applies to a container from its next start.
 	OneInterface *bool `json:"OneInterface,omitempty"`
+	// AddHubs and RemoveHubs name stacks.
+	AddHubs    []string `json:"AddHubs,omitempty"`
+	RemoveHubs []string `json:"RemoveHubs,omitempty"`
 }
+
+// ChangesHubs reports whether the request adds or removes a hub.
+func (r NetworkUpdateRequest) ChangesHubs() bool { return len(r.AddHubs)+len(r.RemoveHubs) > 0 }
 
 // NetworkUpdateResponse is the answer to a NetworkUpdateRequest.
 type NetworkUpdateResponse struct {
 	// CutOff lists the workers' containers that have lost the network, as "NAME on HOST".
 	CutOff []string `json:"CutOff,omitempty"`
+	// Hubs are the network's hubs after the update.
+	Hubs Hubs `json:"Hubs,omitempty"`
+	// Down names the hosts that could not be told of a change of the hubs. They apply it when their daemons are back.
+	Down []string `json:"Down,omitempty"`
 }
 
 // LabelWorkers, if false, closes an overlay to the containers that workers start by themselves. Tasks may still use it there.

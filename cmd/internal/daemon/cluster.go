@@ -25,6 +25,7 @@ func withCluster(cl *cluster.Cluster, cfg host.Config) host.Config {
 	cfg.View, cfg.LocalStore, cfg.Records, cfg.Announcer = cl.View, cl.LocalStore, cl.Endpoints, cl.Announcer
 	cfg.Partitions, cfg.Membership, cfg.Recovery, cfg.Trust = cl.Partitions, cl.Membership, cl.Recovery, cl.Trust
 	cfg.Roles, cfg.Encryption, cfg.Clones = cl.Roles, cl.Encryption, cl.Clones
+	cfg.Peers = cl.Peers
 	cfg.StoreFormat = migrate.Format()
 	return cfg
 }
@@ -61,7 +62,7 @@ func (d *daemon) handlers() cluster.Handlers {
 	}
 	calls := slices.Concat(
 		d.images.Handlers(), d.mover.Handlers(), d.snapshotHost.Handlers(), d.survey.Handlers(), d.inUse.Handlers(),
-		rpc.Handlers{overview.Call.Handle(reporter.Serve), d.proxy.Handler(), d.imageGC.Handler()},
+		rpc.Handlers{overview.Call.Handle(reporter.Serve), d.proxy.Handler(), d.imageGC.Handler(), d.host.Hubs.Handler()},
 		rpc.Handlers{
 			logs.Serve(hostLogs{d.host.Engine.Logs, d.edge}),
 			logs.ServeArchive(d.host.Engine.Logs.ArchivedLogs),

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/host/engine"
 	"github.com/minictl/minictl/cmd/internal/host/members"
 	"github.com/minictl/minictl/cmd/internal/host/network/admission"
@@ -18,6 +19,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/network/discovery"
 	"github.com/minictl/minictl/cmd/internal/host/network/endpoints"
 	"github.com/minictl/minictl/cmd/internal/host/network/hostaccess"
+	"github.com/minictl/minictl/cmd/internal/host/network/hubs"
 	"github.com/minictl/minictl/cmd/internal/host/network/ingress"
 	"github.com/minictl/minictl/cmd/internal/host/network/leases"
 	"github.com/minictl/minictl/cmd/internal/host/network/networks"
@@ -96,31 +98,37 @@ func (h *Host) buildNetworks() {
 	})
 
 	h.Networks = networks.New(networks.Config{
-		Log:        h.log("networks"),
-		NodeName:   cfg.NodeName,
-		HostID:     h.id,
-		Defaults:   cfg.Networks,
-		Background: h.background,
-		Events:     cfg.Events,
-		State:      cfg.State,
-		Catalog:    h.Catalog,
-		Leases:     h.Leases,
-		Containers: h.Containers,
-		Quorum:     h.Quorum,
-		Cluster:    cfg.View,
-		Records:    cfg.Records,
-		Store:      cfg.LocalStore.Store(),
-		Recovery:   cfg.Partitions,
-		Tunnel:     h.Tunnel,
-		Metadata:   cfg.Firewall,
-		CutOff:     h.Admission.CutOff,
-		Drivers:    cfg.Drivers,
-		Overlay:    cfg.Overlay,
-		Plugins:    cfg.Plugins,
-		Routes:     cfg.Routes,
-		Addresses:  cfg.Addresses,
-		IPv6Only:   cfg.IPv6Only,
-		SetSysctl:  cfg.SetSysctl,
+		Log:         h.log("networks"),
+		NodeName:    cfg.NodeName,
+		HostID:      h.id,
+		Defaults:    cfg.Networks,
+		Background:  h.background,
+		Events:      cfg.Events,
+		State:       cfg.State,
+		Catalog:     h.Catalog,
+		Leases:      h.Leases,
+		Containers:  h.Containers,
+		Quorum:      h.Quorum,
+		Cluster:     cfg.View,
+		Records:     cfg.Records,
+		Store:       cfg.LocalStore.Store(),
+		SteadyStore: cfg.LocalStore.Steady(),
+		Recovery:    cfg.Partitions,
+		Tunnel:      h.Tunnel,
+		Metadata:    cfg.Firewall,
+		CutOff:      h.Admission.CutOff,
+		Drivers:     cfg.Drivers,
+		Overlay:     cfg.Overlay,
+		Plugins:     cfg.Plugins,
+		Routes:      cfg.Routes,
+		Addresses:   cfg.Addresses,
+		IPv6Only:    cfg.IPv6Only,
+		SetSysctl:   cfg.SetSysctl,
+		IsSettled:   cfg.IsSettled,
+
+		AwaitHubs: func(ctx context.Context, networkID string, want api.Hubs) ([]string, error) {
+			return h.Hubs.Await(ctx, networkID, want)
+		},
 	})
 
 	h.Ports = ports.New(ports.Config{
@@ -275,6 +283,15 @@ func (h *Host) buildUpkeep() {
 		WatchLinks:  cfg.WatchLinks.With(func(netdriver.EndpointID) {}),
 
 		RoutesChanged: h.HostAccess.Recheck,
+	})
+
+	h.Hubs = hubs.New(hubs.Config{
+		Log:       h.log("hubs"),
+		Store:     cfg.LocalStore.Steady(),
+		Directory: h.Directory,
+		Cluster:   cfg.View,
+		Peers:     cfg.Peers,
+		Apply:     h.DataPath.RecordsChanged,
 	})
 
 	h.Repairer = repair.New(repair.Config{

@@ -8,6 +8,7 @@ import (
 	mobycontainer "github.com/moby/moby/api/types/container"
 
 	"github.com/minictl/minictl/cluster/data/format"
+	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/host/config"
 	"github.com/minictl/minictl/cmd/internal/host/engine"
@@ -62,6 +63,7 @@ type Config struct {
 	View       View
 	LocalStore LocalStore
 	Records    Records
+	Peers      rpc.Sender
 	Announcer  Announcer
 	Partitions Partitions
 	Membership members.Membership

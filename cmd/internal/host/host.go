@@ -22,6 +22,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/network/discovery"
 	"github.com/minictl/minictl/cmd/internal/host/network/endpoints"
 	"github.com/minictl/minictl/cmd/internal/host/network/hostaccess"
+	"github.com/minictl/minictl/cmd/internal/host/network/hubs"
 	"github.com/minictl/minictl/cmd/internal/host/network/ingress"
 	"github.com/minictl/minictl/cmd/internal/host/network/leases"
 	"github.com/minictl/minictl/cmd/internal/host/network/networks"
@@ -57,6 +58,7 @@ type Host struct {
 	Endpoints  *endpoints.Endpoints
 	Reconciler *leases.Reconciler
 	DataPath   *datapath.DataPath
+	Hubs       *hubs.Enforcer
 	Repairer   *repair.Repairer
 	HostAccess *hostaccess.Access
 	Engine     *engine.Engine
@@ -121,6 +123,7 @@ func (h *Host) Restore(ctx context.Context) error {
 	h.background.Loop(h.Repairer.ShareConnections)
 	h.background.Loop(h.HostAccess.Run)
 	h.background.Loop(h.Outside.Follow)
+	h.background.Loop(h.Hubs.Follow)
 	h.background.Loop(h.Names.Run)
 	h.background.Loop(h.Departures.Run)
 	h.background.Loop(h.cfg.Volumes.Runs.Watch)
@@ -146,6 +149,7 @@ func (h *Host) load(ctx context.Context) error {
 	}
 
 	h.Directory.Load(ctx, h.log("directory"), h.cfg.LocalStore.Steady())
+	h.Hubs.Load(ctx)
 	h.cfg.Resolver.Hold()
 	h.cfg.Firewall.Hold() // the old rules keep serving until every port is restored
 	if err := h.cfg.Firewall.UpdateTransit(ctx); err != nil {

@@ -32,6 +32,13 @@ var (
 		Remedy:   "Run the container on a manager or as a service, or open the network.",
 	})
 
+	NetworkHub = declare(Traces, Problem{
+		Code:     "network-hub",
+		Severity: api.SeverityError,
+		Headline: "Network {network} lets stacks reach only its hubs",
+		Remedy:   "Put the two on a second network, or remove the hubs.",
+	})
+
 	NoName = declare(Traces, Problem{
 		Code:     "no-name",
 		Severity: api.SeverityError,

@@ -3,6 +3,7 @@ package network
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
@@ -13,19 +14,24 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
+const updateExample = `  minictl network update --hub shared data
+  minictl network update --workers=false ov_net1
+  minictl network update --one-interface shop_default`
+
 func newUpdateCommand(c *console.Console) *cobra.Command {
 	var workers, oneInterface bool
+	var addHubs, removeHubs []string
 	cmd := &cobra.Command{
 		Use:                   "update [OPTIONS] NETWORK",
 		Short:                 "Change the settings of an overlay network",
-		Example:               "  minictl network update --workers=false ov_net1\n  minictl network update --one-interface shop_default",
+		Example:               updateExample,
 		Args:                  console.Exactly(1),
 		ValidArgsFunction:     complete.Networks(c),
 		DisableFlagsInUseLine: true,
 	}
 
 	cmd.RunE = c.WithClient(func(ctx context.Context, cl *client.Client, args []string) error {
-		var req api.NetworkUpdateRequest
+		req := api.NetworkUpdateRequest{AddHubs: addHubs, RemoveHubs: removeHubs}
 		if cmd.Flags().Changed("workers") {
 			req.Workers = &workers
 		}
@@ -42,6 +48,9 @@ func newUpdateCommand(c *console.Console) *cobra.Command {
 			fmt.Fprintf(c.Err, "WARNING: %s keeps running, but is cut off from the other hosts on this network\n", container)
 		}
 		fmt.Fprintln(c.Out, args[0])
+		if req.ChangesHubs() {
+			printHubs(c, args[0], res)
+		}
 		if req.OneInterface != nil {
 			fmt.Fprintln(c.Err, "Running containers keep their interfaces until they start again. For a deployed project: minictl compose restart")
 		}
@@ -51,5 +60,22 @@ func newUpdateCommand(c *console.Console) *cobra.Command {
 	cmd.Flags().BoolVar(&workers, "workers", false,
 		"Allow workers to attach standalone containers; replicas of services can always attach")
 	cmd.Flags().BoolVar(&oneInterface, "one-interface", false, oneInterfaceUsage)
+	cmd.Flags().StringSliceVar(&addHubs, "hub", nil, "Make a `STACK` a hub: the other stacks on the network then reach only the hubs")
+	cmd.Flags().StringSliceVar(&removeHubs, "hub-rm", nil, "Remove a `STACK` from the hubs; without any, all stacks reach each other")
+	for _, flag := range []string{"hub", "hub-rm"} {
+		_ = cmd.RegisterFlagCompletionFunc(flag, complete.Stacks(c)) // it fails only for an unknown flag
+	}
 	return cmd
+}
+
+// printHubs says what holds on a network after a change of its hubs.
+func printHubs(c *console.Console, network string, res api.NetworkUpdateResponse) {
+	if len(res.Hubs) == 0 {
+		fmt.Fprintf(c.Err, "%s has no hub, so all containers on it reach each other.\n", network)
+	} else {
+		fmt.Fprintf(c.Err, "The other stacks on %s exchange traffic and names only with %s.\n", network, strings.Join(res.Hubs, " and "))
+	}
+	for _, host := range res.Down {
+		fmt.Fprintf(c.Err, "WARNING: %s is down, and applies the change when it is back\n", host)
+	}
 }

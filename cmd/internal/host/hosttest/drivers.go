@@ -32,6 +32,10 @@ func (Overlay) Leave(context.Context, netdriver.Network, netdriver.Endpoint) err
 
 func (Overlay) SetPeers(context.Context, netdriver.NetworkID, []netdriver.Peer) error { return nil }
 
+func (Overlay) SetIsolation(context.Context, netdriver.NetworkID, netdriver.Isolation) error {
+	return nil
+}
+
 func (Overlay) GatewaySandbox(netdriver.NetworkID) (netdriver.Sandbox, error) {
 	return netdriver.Sandbox{}, nil
 }

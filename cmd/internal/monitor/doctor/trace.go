@@ -58,7 +58,8 @@ type Endpoint struct {
 	NoICC   bool         `json:"noICC,omitempty"` // the network forbids traffic between its containers
 	LAN     netip.Prefix `json:"lan,omitzero"`    // the subnet, on a macvlan network
 
-	HasGateway bool `json:"hasGateway,omitempty"`
+	HasGateway bool     `json:"hasGateway,omitempty"`
+	Hubs       api.Hubs `json:"hubs,omitempty"` // of the network
 
 	Plugin string `json:"plugin,omitempty"` // the CNI or Docker plugin that carries the network's packets
 	Key    string `json:"key,omitempty"`    // networks with the same one share their containers' names; never shown
@@ -85,11 +86,11 @@ type Attempt struct {
 	Bridged Obstacle `json:"bridged,omitzero"`
 }
 
-// Destination returns To's endpoint on a network that it shares with From.
+// Destination returns To's endpoint on a network on which From may reach it.
 func (tr Trace) Destination() (Endpoint, bool) {
 	for _, a := range tr.From.Endpoints {
 		for _, b := range tr.To.Endpoints {
-			if a.ID == b.ID && !b.Unnamed {
+			if a.ID == b.ID && !b.Unnamed && tr.allows(a) {
 				return b, true
 			}
 		}
@@ -129,6 +130,9 @@ func (tr Trace) CheckSetup() []api.Finding {
 
 	if _, ok := tr.Destination(); ok {
 		return nil
+	}
+	if found := tr.checkHubs(); len(found) > 0 {
+		return found
 	}
 
 	f := problem.NoCommonNetwork.New(tr.To.Name, api.Finding{

@@ -98,6 +98,10 @@ func (c Container) FromWorker(worker string) Container {
 	for _, p := range untrusted.First(c.Endpoints, maxSockets) {
 		p.Network, p.ID, p.Addr = untrusted.Word(p.Network), untrusted.Word(p.ID), p.Addr.WithZone("")
 		p.Plugin = untrusted.Word(p.Plugin)
+		p.Hubs = slices.Clone(untrusted.First(p.Hubs, maxProblems))
+		for i, hub := range p.Hubs {
+			p.Hubs[i] = untrusted.Word(hub)
+		}
 		out.Endpoints = append(out.Endpoints, p)
 	}
 	for _, l := range untrusted.First(c.Listens, maxSockets) {
@@ -171,7 +175,8 @@ func ClosedNetwork(network string, c Container, manager string) []api.Finding {
 func OnWorker(f api.Finding, manager string, hasLeader bool) api.Finding {
 	// Of what a worker can find, these are cured on a service or in the cluster's settings, unless the cure names its host.
 	needsManager := problem.IsAny(f,
-		problem.NoService, problem.NoReplica, problem.NotPublished, problem.PlainTextRefused, problem.Unencrypted, problem.PathMTU)
+		problem.NoService, problem.NoReplica, problem.NotPublished, problem.PlainTextRefused, problem.Unencrypted, problem.PathMTU,
+		problem.NetworkHub)
 	if needsManager && f.Cure != "" && f.On == "" {
 		f.On = manager
 	}

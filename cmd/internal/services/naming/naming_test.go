@@ -35,7 +35,8 @@ func TestLookup(t *testing.T) {
 	slices.Reverse(services)
 	table := NewTable(services)
 
-	data, own := Network{"n1", "My.Data"}, Network{"n2", "shop_default"}
+	data, own := Network{ID: "n1", Name: "My.Data"}, Network{ID: "n2", Name: "shop_default"}
+	ofAcme := Network{ID: "n1", Name: "My.Data", Hubs: api.Hubs{"acme"}}
 	for _, c := range []struct {
 		asker    string
 		networks []Network
@@ -55,6 +56,13 @@ func TestLookup(t *testing.T) {
 		{"blog", []Network{data}, "mail", "mail"},
 		{"blog", []Network{data}, "example.com", ""},
 		{"blog", []Network{data}, "my.data", ""},
+
+		{"blog", []Network{ofAcme}, "redis", "acme_redis"},
+		{"", []Network{ofAcme}, "redis.my.data", "acme_redis"},
+		{"blog", []Network{ofAcme}, "mail", "acme_mail"},
+		{"blog", []Network{ofAcme}, "db", ""},
+		{"shared", []Network{ofAcme}, "redis", "shared_redis"},
+		{"acme", []Network{ofAcme}, "db", "shared_db"},
 	} {
 		if got := table.Lookup(c.asker, c.networks, c.name).Chosen.Service; got != c.want {
 			t.Errorf("%s of %q on %v means %q, want %q", c.name, c.asker, c.networks, got, c.want)

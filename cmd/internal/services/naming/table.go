@@ -15,7 +15,10 @@ import (
 const TasksPrefix = "tasks."
 
 // Network is one of an asker's networks.
-type Network struct{ ID, Name string }
+type Network struct {
+	ID, Name string
+	Hubs     api.Hubs // the names of the stacks that they keep from the asker do not count
+}
 
 // Claimant is a service that has a name on a network.
 type Claimant struct {
@@ -97,10 +100,10 @@ type Meaning struct {
 func (t Table) Lookup(askersStack string, networks []Network, name string) Meaning {
 	var m Meaning
 	for _, n := range networks {
-		m.claimants = append(m.claimants, t.claimantsOf(n.ID, name)...)
+		m.claimants = append(m.claimants, t.visibleClaimants(askersStack, n, name)...)
 	}
 	if len(m.claimants) == 0 {
-		m.claimants = t.claimantsOfQualified(networks, name)
+		m.claimants = t.claimantsOfQualified(askersStack, networks, name)
 		m.isQualified = true
 	}
 	if len(m.claimants) == 0 {
@@ -118,6 +121,15 @@ func (t Table) Lookup(askersStack string, networks []Network, name string) Meani
 	return m
 }
 
+// visibleClaimants returns those who have a name on a network, and whom the asker may reach there.
+func (t Table) visibleClaimants(askersStack string, n Network, name string) []Claimant {
+	claimants := t.claimantsOf(n.ID, name)
+	if n.Hubs.IsOpenToAll(askersStack) {
+		return claimants
+	}
+	return xslices.Filter(claimants, func(c Claimant) bool { return n.Hubs.Allow(askersStack, c.Stack) })
+}
+
 func (t Table) claimantsOf(networkID, name string) []Claimant {
 	if claimants := t.claimants[object.NetworkName{Network: networkID, Name: name}]; claimants != nil {
 		return claimants
@@ -129,13 +141,13 @@ func (t Table) claimantsOf(networkID, name string) []Claimant {
 }
 
 // claimantsOfQualified looks up a name of the form NAME.NETWORK. Both parts may contain dots.
-func (t Table) claimantsOfQualified(networks []Network, name string) []Claimant {
+func (t Table) claimantsOfQualified(askersStack string, networks []Network, name string) []Claimant {
 	for _, n := range networks {
 		dot := len(name) - len(n.Name) - 1
 		if dot <= 0 || name[dot] != '.' || !strings.EqualFold(name[dot+1:], n.Name) {
 			continue
 		}
-		if claimants := t.claimantsOf(n.ID, name[:dot]); claimants != nil {
+		if claimants := t.visibleClaimants(askersStack, n, name[:dot]); len(claimants) > 0 {
 			return claimants
 		}
 	}

@@ -16,6 +16,7 @@ type Grant struct {
 	Node      string   `json:"node"`
 	Container string   `json:"container"` // name
 	Networks  []string `json:"networks"`  // IDs
+	Stack     string   `json:"stack,omitempty"`
 }
 
 // Key returns the grant's key in the store.

@@ -6,14 +6,16 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
 )
 
 // Network is a network that a spec can reference.
 type Network struct {
 	swarm.Network
-	Global    bool       // cluster-wide, and so usable by services
-	Plugin    bool       // a global one that a plugin carries: services have names there, but no addresses
-	PerHost   bool       // usable too, but each host has its own, without services' names and addresses
+	Global    bool // cluster-wide, and so usable by services
+	Plugin    bool // a global one that a plugin carries: services have names there, but no addresses
+	PerHost   bool // usable too, but each host has its own, without services' names and addresses
+	Hubs      api.Hubs
 	Unchanged store.Cond // holds while the network exists
 }
 

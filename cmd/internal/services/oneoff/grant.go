@@ -10,7 +10,7 @@ import (
 
 // grantNetworks lets a one-off on a worker use its service's networks. A stack's networks take no other containers of workers.
 func (m *Manager) grantNetworks(ctx context.Context, o order) error {
-	grant := object.Grant{ID: o.Task.ID, Node: o.Task.Node, Container: name(o.Run, o.Task.ID)}
+	grant := object.Grant{ID: o.Task.ID, Node: o.Task.Node, Container: name(o.Run, o.Task.ID), Stack: o.Run.Stack}
 	for _, attachment := range o.Task.Spec.Networks {
 		grant.Networks = append(grant.Networks, attachment.Target)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/netdriver"
@@ -191,7 +192,7 @@ func (v *validation) refuseMAC(r cluster.Owned) (why string) {
 	return ""
 }
 
-// trim returns a record without the service, names and ports that its owner's tasks do not account for. why is the
+// trim returns a record without the service, stack, names and ports that its owner's tasks do not account for. why is the
 // first reason for a removal.
 func (v *validation) trim(r cluster.Owned) (kept *cluster.Record, why string) {
 	t := v.taskOf(r)
@@ -201,18 +202,41 @@ func (v *validation) trim(r cluster.Owned) (kept *cluster.Record, why string) {
 		v.taken[t] = true
 	}
 
-	var service, names, ports string // the reason for each kind of removal
+	var service, stack, names, ports string // the reason for each kind of removal
 	r.Service, service = v.service(r.Service, t)
 	if r.ReplicaOf != "" && (t == nil || t.Service != r.ReplicaOf) { // its connections would seem to come from that service
 		r.ReplicaOf = ""
 		service = noSuchTask
+	}
+	if v.network != nil && len(v.network.Hubs) > 0 && r.Stack != "" && !v.isOfStack(r, t) { // it could pose as a hub
+		r.Stack = ""
+		stack = "no manager has ordered it for the stack that it names"
 	}
 	r.Name, r.Names, names = v.names(r, t)
 	r.Ports, ports = v.portsOf(r)
 	if v.network != nil && v.network.Edge && len(r.Names) > 0 {
 		r.Names, names = nil, "the edge network has no names"
 	}
-	return &r.Record, cmp.Or(service, names, ports)
+	return &r.Record, cmp.Or(service, stack, names, ports)
+}
+
+// isOfStack reports whether a record's container is a task or a one-off of the stack that the record names. t is its task, if known.
+func (v *validation) isOfStack(r cluster.Owned, t *object.Task) bool {
+	// A task with a custom name is known before its status, which may come after its first packets.
+	for _, task := range append([]*object.Task{t}, v.named[r.Name]...) {
+		if task == nil || task.Node != string(r.Owner) {
+			continue
+		}
+		if s := v.services.get(task.Service); s != nil && s.Spec.Labels[api.LabelStack] == r.Stack {
+			return true
+		}
+	}
+	for _, grant := range v.grants.all {
+		if grant.Node == string(r.Owner) && grant.Container == r.Name && grant.Stack == r.Stack {
+			return true
+		}
+	}
+	return false
 }
 
 // service returns the service that an endpoint announces if it matches the endpoint's task t, and otherwise nil.

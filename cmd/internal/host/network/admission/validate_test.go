@@ -326,6 +326,34 @@ func TestClosedNetworkTakesWhatManagersOrder(t *testing.T) {
 	}
 }
 
+func TestWorkerCannotPoseAsHub(t *testing.T) {
+	w := newWorld()
+	n := overlay("open", 256, nil)
+	n.Hubs = api.Hubs{"shared"}
+	put(w, catalog.KeyNetwork+n.ID, n)
+	service := object.Service{ID: "shop-id"}
+	service.Spec.Name, service.Spec.Labels = "shop_web", map[string]string{api.LabelStack: "shop"}
+	put(w, object.KeyService+service.ID, service)
+	task := object.Task{ID: "shops", Service: service.ID, Name: "shop_web", Slot: 1, Node: "w1", Desired: "running"}
+	put(w, object.KeyTask+task.ID, task)
+	grant := object.Grant{ID: "1", Node: "w1", Container: "shop-web-run-1", Stack: "shop"}
+	put(w, grant.Key(), grant)
+
+	for _, c := range []struct{ container, claimed, want string }{
+		{task.ContainerName(), "shop", "shop"},
+		{task.ContainerName(), "shared", ""},
+		{grant.Container, "shop", "shop"},
+		{grant.Container, "shared", ""},
+		{"its-own", "shared", ""},
+	} {
+		r := record("w1", c.container, "10.0.0.10")
+		r.Stack = c.claimed
+		if accepted, _ := w.facts().validate(n.ID, "self", of(r)); len(accepted) != 1 || accepted[0].Stack != c.want {
+			t.Errorf("%+v: accepted %+v", c, accepted)
+		}
+	}
+}
+
 func TestClosedNetwork(t *testing.T) {
 	f := newWorld().facts()
 	check(t, f, []validationCase{

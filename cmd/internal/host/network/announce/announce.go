@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cluster"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
 	"github.com/minictl/minictl/cmd/internal/pkg/background"
@@ -86,6 +87,7 @@ func (an *Announcer) Records(spec *container.Spec, endpoints []state.Endpoint, s
 		r := ep.Record(key, spec.ID, spec.Name)
 		if !ep.OnGateway() {
 			r.ReplicaOf, _ = object.ServiceOf(spec)
+			r.Stack = spec.Config.Labels[api.LabelStack]
 			r.Service = serves.Record(ep.NetworkID)
 			r.Names = slices.Concat(r.Names, listed[ep.NetworkID]) // as plain names
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/netdriver"
 	"github.com/minictl/minictl/netdriver/bridge"
 	"github.com/minictl/minictl/netdriver/firewall"
@@ -43,6 +44,9 @@ type Network struct {
 	IPAM        string             `json:"ipam,omitempty"`  // the plugin that manages the addresses; empty: minictl does
 	State       map[string]string  `json:"state,omitempty"` // options that the driver's plugin added for all hosts
 	Asked       json.RawMessage    `json:"asked,omitempty"` // the default bridge's settings; empty: docker's
+
+	// Hubs are set by minictl network update, and never by a request to create the network.
+	Hubs api.Hubs `json:"hubs,omitempty"`
 
 	// OutboundIPv6 means that the IPv6 subnet was added automatically, for outbound traffic on a host without IPv4.
 	OutboundIPv6 bool `json:"outboundIPv6,omitempty"`

@@ -13,6 +13,7 @@ import (
 	"sync"
 
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/services/naming"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -26,6 +27,7 @@ type Directory struct {
 	records  map[string]*object.Service // by ID
 	services map[string][]Service       // by network ID
 	names    naming.Table
+	hubs     map[string]api.Hubs    // by network ID
 	zones    map[zoneKey]*dnsd.Zone // built on demand
 }
 

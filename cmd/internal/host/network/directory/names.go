@@ -30,31 +30,38 @@ func (d *Directory) Admits(owner naming.Owner, networkID, serviceID string) bool
 	return s.ID != "" && owner.Admits(s.Stack)
 }
 
-// Hosts returns the DNS entries that the services which an owner admits have even while no replica runs.
-func Hosts(services []Service, owner naming.Owner) (hosts []dnsd.Host) {
-	for _, s := range services {
-		if owner.Admits(s.Stack) {
+// Hosts returns the DNS entries that a network's services in a scope have even while no replica runs.
+func (d *Directory) Hosts(networkID string, scope Scope) []dnsd.Host {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.hosts(networkID, scope)
+}
+
+// hosts is Hosts for a caller that holds d.mu.
+func (d *Directory) hosts(networkID string, scope Scope) (hosts []dnsd.Host) {
+	for _, s := range d.services[networkID] {
+		if scope.Owner.Admits(s.Stack) && scope.Shows(d.hubs[networkID], s.Stack) {
 			hosts = append(hosts, s.hosts()...)
 		}
 	}
 	return hosts
 }
 
-// zoneKey identifies the zone in which one owner's names are looked up on a network.
+// zoneKey identifies the zone of one scope on a network.
 type zoneKey struct {
 	networkID string
-	owner     naming.Owner
+	scope     Scope
 }
 
 // Zone returns the Hosts of the services on a network, or nil if it has no services.
-func (d *Directory) Zone(networkID, networkName string, owner naming.Owner) *dnsd.Zone {
+func (d *Directory) Zone(networkID, networkName string, scope Scope) *dnsd.Zone {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	key := zoneKey{networkID, owner}
+	key := zoneKey{networkID, scope}
 	if zone := d.zones[key]; zone != nil || d.services[networkID] == nil {
 		return zone
 	}
 
-	d.zones[key] = dnsd.NewZone(networkName, Hosts(d.services[networkID], owner))
+	d.zones[key] = dnsd.NewZone(networkName, d.hosts(networkID, scope))
 	return d.zones[key]
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/moby/moby/api/types/network"
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
-	"github.com/minictl/minictl/cmd/internal/host/network/directory"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
 	"github.com/minictl/minictl/cmd/internal/services/naming"
@@ -31,8 +30,8 @@ func ParseLink(s string) (target, alias string, err error) {
 	return target, alias, nil
 }
 
-// linkZone returns the aliases that one container has for others on a network.
-func (nm *Names) linkZone(ep state.Endpoint, links []string, meaningOf func(target string) naming.Meaning) *dnsd.Zone {
+// linkZone returns the aliases that one container of a stack has for others on a network.
+func (nm *Names) linkZone(ep state.Endpoint, stack string, links []string, meaningOf func(target string) naming.Meaning) *dnsd.Zone {
 	runningByOwner := map[naming.Owner][]dnsd.Host{}
 	var out []dnsd.Host
 	for _, l := range links {
@@ -45,8 +44,9 @@ func (nm *Names) linkZone(ep state.Endpoint, links []string, meaningOf func(targ
 		if !meaning.AppliesTo(ep.NetworkID) {
 			continue
 		}
+		scope := nm.cfg.Directory.ScopeOf(ep.NetworkID, stack, meaning.Owner)
 		if runningByOwner[meaning.Owner] == nil {
-			runningByOwner[meaning.Owner] = nm.hostsOf(ep, meaning.Owner)
+			runningByOwner[meaning.Owner] = nm.hostsOf(ep, scope)
 		}
 
 		isTarget := func(h dnsd.Host) bool {
@@ -54,7 +54,7 @@ func (nm *Names) linkZone(ep state.Endpoint, links []string, meaningOf func(targ
 		}
 		hosts := runningByOwner[meaning.Owner]
 		if !slices.ContainsFunc(hosts, isTarget) {
-			hosts = directory.Hosts(nm.cfg.Directory.On(ep.NetworkID), meaning.Owner)
+			hosts = nm.cfg.Directory.Hosts(ep.NetworkID, scope)
 		}
 		for _, h := range hosts {
 			if isTarget(h) {

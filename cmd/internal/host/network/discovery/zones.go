@@ -10,6 +10,7 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/host/network/directory"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
 	"github.com/minictl/minictl/cmd/internal/services/naming"
@@ -20,23 +21,23 @@ import (
 	"github.com/minictl/minictl/runtime/container"
 )
 
-// cachedZone is a network's names, with the network's key in the members' records. Names.mu guards byOwner.
+// cachedZone is a network's names, with the network's key in the members' records. Names.mu guards byScope.
 type cachedZone struct {
-	byOwner  map[naming.Owner]*dnsd.Zone // built on demand
+	byScope  map[directory.Scope]*dnsd.Zone // built on demand
 	key      string
 	replicas map[replica]cluster.Owned
 }
 
-// zone returns the zone in which an owner's names are looked up on an endpoint's network.
-func (nm *Names) zone(ep state.Endpoint, owner naming.Owner) *dnsd.Zone {
+// zone returns the zone of a scope on an endpoint's network.
+func (nm *Names) zone(ep state.Endpoint, scope directory.Scope) *dnsd.Zone {
 	nm.mu.Lock()
 	defer nm.mu.Unlock()
 
-	byOwner := nm.cached(ep).byOwner
-	if byOwner[owner] == nil {
-		byOwner[owner] = dnsd.NewZone(ep.NetworkName, nm.hostsOf(ep, owner))
+	byScope := nm.cached(ep).byScope
+	if byScope[scope] == nil {
+		byScope[scope] = dnsd.NewZone(ep.NetworkName, nm.hostsOf(ep, scope))
 	}
-	return byOwner[owner]
+	return byScope[scope]
 }
 
 // replicas returns one live record for each replica on an endpoint's network.
@@ -51,7 +52,7 @@ func (nm *Names) cached(ep state.Endpoint) cachedZone {
 	zone, ok := nm.zones[ep.NetworkID]
 	if !ok {
 		key := nm.cfg.Networks.RecordKeyOf(ep)
-		zone = cachedZone{map[naming.Owner]*dnsd.Zone{}, key, byReplica(nm.cfg.Records.Records(key))}
+		zone = cachedZone{map[directory.Scope]*dnsd.Zone{}, key, byReplica(nm.cfg.Records.Records(key))}
 		nm.zones[ep.NetworkID] = zone
 	}
 	return zone
@@ -81,9 +82,9 @@ func (nm *Names) MembersChanged() {
 	clear(nm.zones)
 }
 
-// hostsOf returns the DNS entries of an endpoint's network, without the replicas that an owner does not admit. They come from live
-// members' records and, for a local network, from this host's containers.
-func (nm *Names) hostsOf(ep state.Endpoint, owner naming.Owner) []dnsd.Host {
+// hostsOf returns the DNS entries of a scope on an endpoint's network. They come from live members' records
+// and, for a local network, from this host's containers.
+func (nm *Names) hostsOf(ep state.Endpoint, scope directory.Scope) []dnsd.Host {
 	var hosts []dnsd.Host
 	if !ep.OnCluster() {
 		for _, u := range nm.cfg.Containers.EndpointsOn(ep.NetworkID) {
@@ -96,9 +97,11 @@ func (nm *Names) hostsOf(ep state.Endpoint, owner naming.Owner) []dnsd.Host {
 		return hosts
 	}
 
+	hubs := nm.cfg.Directory.Hubs(ep.NetworkID)
 	records := slices.DeleteFunc(nm.cfg.Records.Records(key), func(r cluster.Owned) bool {
 		isListedAbove := !ep.OnCluster() && r.Owner == nm.cfg.Cluster.Self().ID
-		return !r.Alive || isListedAbove || !nm.cfg.Directory.Admits(owner, ep.NetworkID, r.ServiceID())
+		isInScope := scope.Shows(hubs, r.Stack) && nm.cfg.Directory.Admits(scope.Owner, ep.NetworkID, r.ServiceID())
+		return !r.Alive || isListedAbove || !isInScope
 	})
 
 	// Replica names such as shop-web-2 come first, because the first name of an address answers PTR queries.
@@ -177,10 +180,11 @@ func (nm *Names) zonesFor(spec *container.Spec, endpoints []state.Endpoint, name
 		zones = nm.ownZones(spec, endpoints)
 	}
 
+	stack := spec.Config.Labels[api.LabelStack]
 	for _, ep := range endpoints { // links win over the names that all share
 		if set := spec.Networks[ep.Key]; set != nil && len(set.Links) > 0 {
 			meaningOf := func(target string) naming.Meaning { return nm.meaning(spec, endpoints, target) }
-			zones = append(zones, nm.linkZone(ep, set.Links, meaningOf))
+			zones = append(zones, nm.linkZone(ep, stack, set.Links, meaningOf))
 		}
 	}
 
@@ -190,14 +194,15 @@ func (nm *Names) zonesFor(spec *container.Spec, endpoints []state.Endpoint, name
 		for _, ep := range endpoints {
 			isShared := ep.Global || ep.Driver == netdriver.TypeOverlay
 			if !ep.IsImplicit() && named && shared == isShared && meaning.AppliesTo(ep.NetworkID) {
-				zones = append(zones, nm.zone(ep, meaning.Owner))
+				zones = append(zones, nm.zone(ep, nm.cfg.Directory.ScopeOf(ep.NetworkID, stack, meaning.Owner)))
 			}
 		}
 	}
 
 	// The services without a ready replica come last, so that an alias of several services resolves to those with ready replicas.
 	for _, ep := range endpoints {
-		if zone := nm.cfg.Directory.Zone(ep.NetworkID, ep.NetworkName, meaning.Owner); zone != nil && meaning.AppliesTo(ep.NetworkID) {
+		scope := nm.cfg.Directory.ScopeOf(ep.NetworkID, stack, meaning.Owner)
+		if zone := nm.cfg.Directory.Zone(ep.NetworkID, ep.NetworkName, scope); zone != nil && meaning.AppliesTo(ep.NetworkID) {
 			zones = append(zones, zone)
 		}
 	}
@@ -209,7 +214,7 @@ func (nm *Names) meaning(spec *container.Spec, endpoints []state.Endpoint, name 
 	networks := make([]naming.Network, 0, len(endpoints))
 	for _, ep := range endpoints {
 		if ep.OnCluster() { // services have names only there
-			networks = append(networks, naming.Network{ID: ep.NetworkID, Name: ep.NetworkName})
+			networks = append(networks, naming.Network{ID: ep.NetworkID, Name: ep.NetworkName, Hubs: nm.cfg.Directory.Hubs(ep.NetworkID)})
 		}
 	}
 	return nm.cfg.Directory.Names().Lookup(spec.Config.Labels[api.LabelStack], networks, name)

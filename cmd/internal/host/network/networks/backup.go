@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/netdriver"
 )
@@ -22,6 +23,13 @@ func (g *Global) Recreate(ctx context.Context, record []byte) error {
 	others, _, err := g.catalog.Global(ctx, store.ReadFromLeader)
 	if err != nil {
 		return err
+	}
+	// The services would start on a network on which they all reach each other.
+	lacksHubs := func(o *catalog.Network) bool {
+		return o.Name == n.Name && len(n.Hubs) > 0 && !slices.Equal(o.Hubs, n.Hubs)
+	}
+	if slices.ContainsFunc(others, lacksHubs) {
+		return apierror.Conflict("network %s exists without the hubs that it has in the backup: first run minictl network rm %[1]s", n.Name)
 	}
 	exists := slices.ContainsFunc(others, func(o *catalog.Network) bool { return o.Name == n.Name || (o.Ingress && n.Ingress) })
 	if exists || n.Edge { // the leader creates the edge network with the first route

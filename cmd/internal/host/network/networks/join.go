@@ -10,6 +10,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/host/state"
@@ -30,6 +31,7 @@ type Attachments struct {
 	containers  *inventory.Inventory
 	cluster     Cluster
 	records     Records
+	store       store.Store // without the empty moment of a rejoin
 	tunnel      Tunnel
 	overlay     Overlay // nil on a witness
 	metadata    MetadataRules
@@ -94,6 +96,7 @@ func (as *Attachments) plugIn(
 	default:
 		e := ep.ForDriver()
 		e.Unchanged = unchanged
+		e.Group = as.stackOf(sb.ID)
 		err = as.builtinJoin(ctx, n, e, sb, u != nil)
 	}
 	if err != nil {
@@ -177,6 +180,11 @@ func (as *Attachments) builtinJoin(
 	d := as.drivers.builtin[n.Driver]
 	a, _ := parseAdvertising(n.Options) // invalid values in a stored record are ignored
 	e.Quiet = a.asked
+	if n.Driver == netdriver.TypeOverlay && !as.peered[n.ID] { // SetPeers passes on all later changes
+		if err := as.setIsolation(ctx, n.ID, n); err != nil {
+			return err
+		}
+	}
 	if _, err := d.Join(ctx, n.ForDriver(), e, sb); err != nil {
 		return err
 	}

@@ -101,7 +101,7 @@ func (rd *Reader) NetworkInspect(ctx context.Context, ref, scope string, verbose
 	}
 
 	r := api.NetworkInspect{Inspect: network.Inspect{Network: n.View(), Containers: map[string]network.EndpointResource{}}}
-	r.Scope, r.VNI = n.InspectedScope(), n.VNI
+	r.Scope, r.VNI, r.Hubs = n.InspectedScope(), n.VNI, n.Hubs
 	if scope == catalog.ScopeSwarm && n.Predefined() {
 		r.ID = n.Name // service specs use the name as the ID, and --network-rm compares the two
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/host/network/leases"
 	"github.com/minictl/minictl/cmd/internal/host/quorum"
@@ -47,6 +48,7 @@ type Recovery interface {
 type Overlay interface {
 	netdriver.Driver
 	netdriver.PeerSetter
+	SetIsolation(ctx context.Context, id netdriver.NetworkID, want netdriver.Isolation) error
 	// AskedVNI returns the VXLAN identifier that the user chose for a network, or 0.
 	AskedVNI(netdriver.Network) (uint32, error)
 	HiddenGateways
@@ -73,19 +75,20 @@ type Config struct {
 	HostID   string // seeds this host's unique local IPv6 range
 	Defaults Defaults
 
-	Background *background.Group
-	Events     *eventlog.Feed
-	State      *state.DB
-	Catalog    *catalog.Catalog
-	Leases     *leases.Leases
-	Containers *inventory.Inventory
-	Quorum     *quorum.Quorum
-	Cluster    Cluster
-	Records    Records
-	Store      store.Store
-	Recovery   Recovery
-	Tunnel     Tunnel
-	Metadata   MetadataRules
+	Background  *background.Group
+	Events      *eventlog.Feed
+	State       *state.DB
+	Catalog     *catalog.Catalog
+	Leases      *leases.Leases
+	Containers  *inventory.Inventory
+	Quorum      *quorum.Quorum
+	Cluster     Cluster
+	Records     Records
+	Store       store.Store
+	SteadyStore store.Store // Store without the empty moment of a rejoin
+	Recovery    Recovery
+	Tunnel      Tunnel
+	Metadata    MetadataRules
 
 	Drivers []netdriver.Driver // the built-in ones except Overlay
 	Overlay Overlay            // nil on a witness, a member that votes but runs no containers
@@ -93,6 +96,10 @@ type Config struct {
 
 	// CutOff lists the containers that lose access to a network when the network is closed to workers.
 	CutOff func(networkID string) []string
+	// AwaitHubs returns once all live hosts enforce a network's hubs, and names the hosts that are down.
+	AwaitHubs func(ctx context.Context, networkID string, hubs api.Hubs) (down []string, err error)
+	// IsSettled is false while an upgrade may still go back.
+	IsSettled func() bool
 	// Routes returns this host's routed prefixes, gateways and name servers. New subnets avoid them.
 	Routes func() ([]netip.Prefix, error)
 	// Addresses returns this host's addresses by interface. It may be nil.
@@ -124,6 +131,8 @@ type Networks struct {
 	quorum      *quorum.Quorum
 	cluster     Cluster
 	cutOff      func(networkID string) []string
+	awaitHubs   func(ctx context.Context, networkID string, hubs api.Hubs) (down []string, err error)
+	isSettled   func() bool
 
 	parser   *requestParser
 	restored *atomic.Bool // see Restored
@@ -138,6 +147,8 @@ func New(cfg Config) *Networks {
 		quorum:      cfg.Quorum,
 		cluster:     cfg.Cluster,
 		cutOff:      cfg.CutOff,
+		awaitHubs:   cfg.AwaitHubs,
+		isSettled:   cfg.IsSettled,
 		restored:    new(atomic.Bool),
 	}
 	ns.Events = &Events{feed: cfg.Events}
@@ -201,6 +212,7 @@ func (ns *Networks) buildHostParts(cfg Config, pending *pendingDeletes) {
 		containers:  cfg.Containers,
 		cluster:     cfg.Cluster,
 		records:     cfg.Records,
+		store:       cfg.SteadyStore,
 		tunnel:      cfg.Tunnel,
 		overlay:     cfg.Overlay,
 		metadata:    cfg.Metadata,

@@ -10,14 +10,15 @@ import (
 	"github.com/minictl/minictl/netdriver"
 )
 
-// SetPeers passes the other hosts' endpoints to the overlay driver, for each given network ID that has endpoints on
-// this host.
+// SetPeers passes the other hosts' endpoints and the hubs to the overlay driver, for each given network ID that has
+// endpoints on this host.
 func (as *Attachments) SetPeers(ctx context.Context, networks []string) error {
 	as.mu.Lock()
 	defer as.mu.Unlock()
 	var errs []error
 	for _, id := range networks {
 		if len(as.attached[id]) > 0 {
+			errs = append(errs, as.setIsolation(ctx, id, nil)) // first, so that an address is judged by its new holder
 			errs = append(errs, as.overlay.SetPeers(ctx, netdriver.NetworkID(id), as.peers(id)))
 		}
 	}

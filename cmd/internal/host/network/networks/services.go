@@ -187,6 +187,7 @@ func forServices(n *catalog.Network) object.Network {
 	}
 
 	v.IPAMOptions = v.Spec.IPAMOptions
+	v.Hubs = n.Hubs
 	if n.ConfigFrom != "" {
 		v.Spec.ConfigFrom = &network.ConfigReference{Network: n.ConfigFrom}
 	}

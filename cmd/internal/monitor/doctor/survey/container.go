@@ -72,7 +72,7 @@ func (s *Survey) inspect(ctx context.Context, name string) (doctor.Container, st
 			p.Addr = ep.GlobalIPv6Address
 		}
 		if n, err := containers.NetworkInspect(ctx, ep.NetworkID, "", false); err == nil {
-			p.Network, p.Global = n.Name, spansHosts(n.Network)
+			p.Network, p.Global, p.Hubs = n.Name, spansHosts(n.Network), n.Hubs
 			p.Plugin, p.Key = containers.Carrier(ctx, ep.NetworkID)
 			if icc, err := strconv.ParseBool(n.Options[optionICC]); err == nil && n.Driver == "bridge" {
 				p.NoICC = !icc

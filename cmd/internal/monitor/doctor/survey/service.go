@@ -1,6 +1,7 @@
 package survey
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -66,11 +67,15 @@ func named(name string) func(swarm.Service) bool {
 func (t *tracer) serviceMeant(name string, from doctor.Container) string {
 	var networks []naming.Network
 	for _, ep := range from.Endpoints {
-		networks = append(networks, naming.Network{ID: ep.ID, Name: ep.Network})
+		networks = append(networks, naming.Network{ID: ep.ID, Name: ep.Network, Hubs: ep.Hubs})
 	}
 	meaning := t.s.names().Lookup(from.Stack, networks, strings.ToLower(name))
 	if !meaning.Owner.Exists {
-		return name
+		// If a hub hides the name, the trace to its service says so.
+		for i := range networks {
+			networks[i].Hubs = nil
+		}
+		return cmp.Or(t.s.names().Lookup(from.Stack, networks, strings.ToLower(name)).Chosen.Service, name)
 	}
 
 	if rivals := meaning.Rivals(); len(rivals) > 0 {
@@ -170,6 +175,7 @@ func (t *tracer) toService(ctx context.Context, tr doctor.Trace, service doctor.
 	}
 
 	tr.To.Host, tr.To.Endpoints = tr.From.Host, service.VIPs // the address is translated in the client
+	tr.To.Stack = direct.To.Stack
 	vip, ok := tr.Destination()
 	if !ok {
 		return nil

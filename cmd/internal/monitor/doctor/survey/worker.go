@@ -162,6 +162,7 @@ func (s *Survey) neighbour(from doctor.Container, ref string) (doctor.Container,
 				at.Addr = r.Address6.WithZone("")
 			}
 			id, found.Name, found.Host = r.Container, untrusted.Word(r.Name), cluster.NameOf(s.cluster.Members(), string(r.Owner))
+			found.Stack = untrusted.Word(r.Stack)
 			found.Endpoints = append(found.Endpoints, at)
 		}
 	}

@@ -36,6 +36,9 @@ func NotesOnNames(state *State, release *api.ReleaseSpec) (notes []string) {
 			if !meaning.Owner.Exists || meaning.Owner.IsAskers {
 				continue
 			}
+			if !network.Hubs.IsOpenToAll(state.Name) || !network.Hubs.IsOpenToAll(meaning.Chosen.Stack) {
+				continue // the other projects see at most one of the two
+			}
 			keeper := nameKeeper{service: meaning.Chosen.Service, network: network.Spec.Name}
 			if taken[keeper] == nil {
 				keepers = append(keepers, keeper)

@@ -22,6 +22,7 @@ import (
 //   - joins the container of one of the stack's services, for a namespace or for its volumes.
 //
 // To be neighbours on somebody else's network is not enough, so the customers of a shared database are not each other's users.
+// A network does not count if its hubs keep the two apart.
 func (s *State) Users() api.StackUsers {
 	if s.Name == "" {
 		return nil
@@ -40,7 +41,7 @@ func (s *State) Users() api.StackUsers {
 			continue
 		}
 		services := s.servicesUsedBy(other.Spec, servers, table)
-		isOnOwnNetwork := slices.ContainsFunc(other.Spec.TaskTemplate.Networks, s.ownsNetwork)
+		isOnOwnNetwork := slices.ContainsFunc(s.networksOpenTo(other.Spec), s.ownsNetwork)
 		if len(services) > 0 || isOnOwnNetwork {
 			name := userName(other.Spec)
 			used[name] = append(used[name], services...)
@@ -82,7 +83,7 @@ func (s *State) ownsNetwork(attachment swarm.NetworkAttachmentConfig) bool {
 // servicesUsedBy returns the names of those of the stack's servers that a service of another stack uses.
 func (s *State) servicesUsedBy(other swarm.ServiceSpec, servers []swarm.Service, table naming.Table) (names []string) {
 	var wanted []string
-	if slices.ContainsFunc(servers, func(server swarm.Service) bool { return len(commonNetworks(server.Spec, other)) > 0 }) {
+	if slices.ContainsFunc(servers, func(server swarm.Service) bool { return len(s.commonNetworks(server.Spec, other)) > 0 }) {
 		wanted = s.servicesAddressedBy(other, table) // only for neighbours, so that a large cluster slows no deploy
 	}
 	for _, join := range object.ParseOptions(other.TaskTemplate).Joins {
@@ -90,18 +91,26 @@ func (s *State) servicesUsedBy(other swarm.ServiceSpec, servers []swarm.Service,
 	}
 
 	for _, server := range servers {
-		if slices.Contains(wanted, server.Spec.Name) || slices.ContainsFunc(commonNetworks(server.Spec, other), s.ownsNetwork) {
+		if slices.Contains(wanted, server.Spec.Name) || slices.ContainsFunc(s.commonNetworks(server.Spec, other), s.ownsNetwork) {
 			names = append(names, server.Spec.Name)
 		}
 	}
 	return names
 }
 
-// commonNetworks returns a's attachments to the networks that b is on too.
-func commonNetworks(a, b swarm.ServiceSpec) []swarm.NetworkAttachmentConfig {
-	return xslices.Filter(a.TaskTemplate.Networks, func(ours swarm.NetworkAttachmentConfig) bool {
-		isSame := func(theirs swarm.NetworkAttachmentConfig) bool { return theirs.Target == ours.Target }
-		return slices.ContainsFunc(b.TaskTemplate.Networks, isSame)
+// networksOpenTo returns the attachments of another stack's service to the networks on which it may reach the stack.
+func (s *State) networksOpenTo(other swarm.ServiceSpec) []swarm.NetworkAttachmentConfig {
+	return xslices.Filter(other.TaskTemplate.Networks, func(attachment swarm.NetworkAttachmentConfig) bool {
+		n := s.network(attachment.Target)
+		return n == nil || n.Hubs.Allow(s.Name, other.Labels[api.LabelStack])
+	})
+}
+
+// commonNetworks returns the attachments by which another stack's service may reach one of the stack's.
+func (s *State) commonNetworks(own, other swarm.ServiceSpec) []swarm.NetworkAttachmentConfig {
+	return xslices.Filter(s.networksOpenTo(other), func(theirs swarm.NetworkAttachmentConfig) bool {
+		isSame := func(ours swarm.NetworkAttachmentConfig) bool { return theirs.Target == ours.Target }
+		return slices.ContainsFunc(own.TaskTemplate.Networks, isSame)
 	})
 }
 
@@ -110,7 +119,7 @@ func (s *State) servicesAddressedBy(client swarm.ServiceSpec, table naming.Table
 	var networks []naming.Network
 	for _, attachment := range client.TaskTemplate.Networks {
 		if n := s.network(attachment.Target); n != nil {
-			networks = append(networks, naming.Network{ID: n.ID, Name: n.Spec.Name})
+			networks = append(networks, naming.Network{ID: n.ID, Name: n.Spec.Name, Hubs: n.Hubs})
 		}
 	}
 	for _, address := range addressesIn(client) {

@@ -47,6 +47,10 @@ func TestUsers(t *testing.T) {
 		"out of reach":         {services{openDB, on("own", "shop_web", env("PGHOST=db"))}, "shared", "[]"},
 		"its own has the name": {services{openDB, on("open", "shop_db"), on("open", "shop_web", env("PGHOST=db"))}, "shared", "[]"},
 		"a later namesake":     {services{openDB, on("open", "acme_db"), on("open", "shop_web", env("PGHOST=db"))}, "acme", "[]"},
+		"shut out by a hub": {
+			services{on("hubbed", "shop_db"), on("hubbed", "acme_web", env("PGHOST=db")), on("hubbed", "shared_monitor")},
+			"shop", "[{shared [shop_db]}]",
+		},
 		"joined": {
 			services{openDB, on("own", "backup_job", runOptions(`{"HostConfig": {"VolumesFrom": ["service:shared_db:ro"]}}`))},
 			"shared", "[{backup [shared_db]}]",
@@ -57,9 +61,12 @@ func TestUsers(t *testing.T) {
 		for i, service := range state.Services {
 			state.Stored[service.ID].Serial = uint64(i)
 		}
-		for network, owner := range map[string]string{"data": "shared", "own": "shop", "open": ""} {
+		for network, owner := range map[string]string{"data": "shared", "own": "shop", "open": "", "hubbed": "shop"} {
 			n := object.Network{Network: swarm.Network{ID: network}}
 			n.Spec.Annotations = swarm.Annotations{Name: network, Labels: map[string]string{api.LabelStack: owner}}
+			if network == "hubbed" {
+				n.Hubs = api.Hubs{"shared"}
+			}
 			state.Networks = append(state.Networks, n)
 		}
 		if got := fmt.Sprint(state.Users()); got != tc.want {
