@@ -133,7 +133,7 @@ upgradetest = testing/once.sh bin/releases/$(1) testing/release.sh $(1) && \
 test-upgrade: upgrade-programs #: ci: a cluster of the last release, or FROM another commit, switches to this one under load
 	$(call upgradetest,$(older),TestUpgrade(OfData)?)
 
-STOCK_SAMPLE := TestLimits|TestRunFlags|demo|TestUpdate|TestMissingControllers
+STOCK_SAMPLE := TestLimits|TestRunFlags|demo|TestUpdate|TestMissingControllers|TestStackLimitSparesNeighbours
 
 test-stock-sample: #: ci: the demo and the tests of limits, on an emulated stock Debian 13
 	$(MAKE) test-stock RUN='$(STOCK_SAMPLE)'

@@ -1,5 +1,5 @@
-// Package cgroup freezes and destroys cgroups, for both v1 and v2. The files are described in the kernel's admin-guide/cgroup-v1
-// and admin-guide/cgroup-v2.rst.
+// Package cgroup limits, freezes and destroys cgroups, for both v1 and v2. The files are described in the kernel's
+// admin-guide/cgroup-v1 and admin-guide/cgroup-v2.rst.
 package cgroup
 
 import (

@@ -57,6 +57,8 @@ type Status struct {
 	Error      string                   `json:"error,omitempty"` // why the last start failed
 	StartedAt  time.Time                `json:"startedAt,omitzero"`
 	FinishedAt time.Time                `json:"finishedAt,omitzero"`
+	// StackLimit is the memory limit of the container's stack, in bytes, if that has caused OOMKilled.
+	StackLimit int64 `json:"stackLimit,omitempty"`
 	// ManuallyStopped is set if the container was stopped or killed, by a user or by a part of the daemon.
 	ManuallyStopped bool `json:"manuallyStopped,omitempty"`
 	// StoppedByUser is set if a user has done that to the container of a service's replica, which then stays stopped.

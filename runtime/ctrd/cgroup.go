@@ -42,9 +42,9 @@ func (c *cgroups) holdParents(path string) (done func()) {
 	return flockRoot(syscall.LOCK_SH)
 }
 
-// prune removes the empty parents of path that are at or below own, the daemon's configured parent cgroup, or that were
-// created for one of our containers. Parents created by the user stay. It returns false if it could not try because a
-// container is starting.
+// prune removes the empty parents of path that are at or below own, the daemon's configured parent cgroup, that are a
+// stack's, or that were created for one of our containers. Parents created by the user stay. It returns false if it could not
+// try because a container is starting.
 func (c *cgroups) prune(path, own string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -57,7 +57,8 @@ func (c *cgroups) prune(path, own string) bool {
 
 	own = filepath.Clean("/" + own)
 	for _, p := range parents(path) {
-		if !c.made[p] && p != own && !strings.HasPrefix(p, own+"/") {
+		isOurs := c.made[p] || p == own || strings.HasPrefix(p, own+"/") || strings.HasSuffix(p, cgroup.StackSuffix)
+		if !isOurs {
 			return true
 		}
 		for _, d := range cgroupDirs(p) {
@@ -148,6 +149,8 @@ func (t *Task) OOMKills() int {
 	if !strings.HasPrefix(path, "/") {
 		return 0
 	}
+	t.StackLimitReached() // regular looks tell old hits of the limits from new ones
+
 	for _, file := range []string{
 		filepath.Join(cgroupRoot, "memory", path, "memory.oom_control"), // v1, since Linux 4.13
 		filepath.Join(cgroupRoot, path, "memory.events"),                // v2

@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+
+	"github.com/minictl/minictl/runtime/cgroup"
 )
 
 // Running returns the containers that an earlier Runtime of cfg left running: those with a shim, or with a bundle and
@@ -30,8 +32,10 @@ func CleanUp(ctx context.Context, cfg Config) error {
 	for _, id := range r.leftovers() {
 		errs = append(errs, r.purge(ctx, id)) // kills the shim and the container's processes
 	}
-	for _, d := range cgroupDirs(filepath.Join("/", r.cfg.CgroupParent)) {
-		_ = os.Remove(d) // another daemon's containers may be in it
+	for _, path := range append(r.stackCgroups(), filepath.Join("/", r.cfg.CgroupParent)) {
+		for _, d := range cgroupDirs(path) {
+			_ = os.Remove(d) // another daemon's containers may be in it
+		}
 	}
 	return errors.Join(errs...)
 }
@@ -44,7 +48,28 @@ func offline(cfg Config) *Runtime {
 	return &Runtime{cfg: cfg}
 }
 
-func (r *Runtime) cgroupOf(id string) string { return filepath.Join("/", r.cfg.CgroupParent, id) }
+// cgroupOf finds the cgroup of a container that may have no task, and so no spec.
+func (r *Runtime) cgroupOf(id string) string {
+	for _, stack := range r.stackCgroups() {
+		if path := filepath.Join(stack, id); len(cgroupDirs(path)) > 0 {
+			return path
+		}
+	}
+	return filepath.Join("/", r.cfg.CgroupParent, id)
+}
+
+// stackCgroups returns the paths of the stacks' cgroups.
+func (r *Runtime) stackCgroups() (paths []string) {
+	parent := filepath.Join("/", r.cfg.CgroupParent)
+	for _, d := range cgroupDirs(parent) {
+		found, _ := filepath.Glob(filepath.Join(d, "*"+cgroup.StackSuffix)) // the pattern is well formed
+		for _, stack := range found {
+			paths = append(paths, filepath.Join(parent, filepath.Base(stack)))
+		}
+	}
+	slices.Sort(paths)
+	return slices.Compact(paths)
+}
 
 // leftovers returns the containers that have a bundle (containerd's directory for a task) or a running shim.
 func (r *Runtime) leftovers() []string {

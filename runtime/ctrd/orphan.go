@@ -60,23 +60,24 @@ func (r *Runtime) purgeInherited(ctx context.Context, id string) error {
 	if !r.inherited.take(id) {
 		return nil
 	}
+	path := r.cgroupOf(id)
 	if err := r.purge(ctx, id); err != nil {
 		return fmt.Errorf("clear up after a killed daemon: %w", err)
 	}
-	r.pruneCgroups(filepath.Join("/", r.cfg.CgroupParent, id))
+	r.pruneCgroups(path)
 	return nil
 }
 
 // purge removes what a daemon killed during NewTask leaves behind: an untracked shim, a half-created runc process, and
 // their cgroup.
 func (r *Runtime) purge(ctx context.Context, id string) error {
-	path := filepath.Join("/", r.cfg.CgroupParent, id)
 	for end := time.Now().Add(orphanTimeout); ; {
 		shims := r.shimsOf(id)
 		for _, pid := range shims {
 			_ = syscall.Kill(pid, syscall.SIGKILL) // it may have exited already
 		}
 
+		path := r.cgroupOf(id)
 		err := endCgroup(path)
 		if len(shims) == 0 && err == nil {
 			return r.removeSockets(ctx, id)

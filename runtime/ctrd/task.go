@@ -49,6 +49,8 @@ type ExitStatus struct {
 	At   time.Time
 	// OOM is set if the kernel OOM-killed a process of the container.
 	OOM bool
+	// StackLimit is Task.StackLimitReached at the time of the exit.
+	StackLimit int64
 	// Err is set when the code is not the process's own: the shim was killed, or
 	// the runtime was closed while waiting.
 	Err error
@@ -62,6 +64,8 @@ type Task struct {
 	socket string // where the shim serves the container's stdio
 	cgroup string // the cgroup's path, as in the spec
 	exit   exit
+
+	ownHits, stackHits limitHits
 }
 
 // newTaskTimeout bounds the start of a shim and "runc create", which nothing else interrupts.
@@ -121,6 +125,9 @@ func (r *Runtime) NewTask(ctx context.Context, id string, o TaskOptions) (*Task,
 	if err != nil {
 		t.forget()
 		return nil, explainHookError(asRuncError(err), spec)
+	}
+	if stack, isInStack := t.stackCgroup(); isInStack {
+		t.stackHits.count = stack.MemoryLimitHits()
 	}
 	return r.adopt(t), nil
 }
@@ -259,7 +266,9 @@ func (t *Task) await(ctx context.Context) {
 	for {
 		resp, err := t.rt.client.TaskService().Wait(ctx, req)
 		if err == nil {
-			t.exit.set(ExitStatus{Code: resp.ExitStatus, At: resp.ExitedAt.AsTime(), OOM: t.OOMKills() > 0})
+			t.exit.set(ExitStatus{
+				Code: resp.ExitStatus, At: resp.ExitedAt.AsTime(), OOM: t.OOMKills() > 0, StackLimit: t.StackLimitReached(),
+			})
 			return
 		}
 		// An external containerd may be restarting, so retry until it reports that the task is gone. That means the

@@ -7,6 +7,8 @@ import (
 
 	mobycontainer "github.com/moby/moby/api/types/container"
 	"github.com/opencontainers/runtime-spec/specs-go"
+
+	"github.com/minictl/minictl/runtime/cgroup"
 )
 
 // cpuPeriod is the kernel's default CFS period in microseconds (sched-bwc.rst); --cpus is a quota of it.
@@ -61,6 +63,14 @@ func UpdatedResources(h *mobycontainer.HostConfig, host Host) *specs.LinuxResour
 		r.Pids = &specs.LinuxPids{Limit: &unlimited}
 	}
 	return r
+}
+
+// CPUQuota returns a container's quota of CPU time. Its Time is 0 if there is none.
+func CPUQuota(h *mobycontainer.HostConfig) cgroup.Quota {
+	if h.NanoCPUs > 0 {
+		return cgroup.Quota{Time: h.NanoCPUs * cpuPeriod / 1e9, Period: cpuPeriod}
+	}
+	return cgroup.Quota{Time: max(h.CPUQuota, 0), Period: h.CPUPeriod}
 }
 
 func cpu(h *mobycontainer.HostConfig) *specs.LinuxCPU {

@@ -56,6 +56,7 @@ func serviceRoutes() []apiRoute {
 		{"POST", "/cluster/stacks/ID/variables", true, nil, "shop"},
 		{"PUT", "/cluster/stacks/ID/protection", true, nil, "shop"},
 		{"GET", "/cluster/images/base", false, []string{"tag"}, ""},
+		{"POST", "/cluster/stacks/ID/limits", true, nil, "shop"},
 		{"POST", "/cluster/images/outdated", true, nil, ""},
 		{"GET", "/cluster/images/upload", false, []string{"image"}, ""},
 		{"POST", "/cluster/images/upload", false, []string{"tag", "base", "flatten"}, ""},

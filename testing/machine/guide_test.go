@@ -295,7 +295,8 @@ func (g *guide) hasDatabase(s server) bool {
 }
 
 // firstProcesses prints each container's cgroup, and the ID, name and command line of its first process.
-const firstProcesses = `for group in /sys/fs/cgroup/minictl/*/; do
+const firstProcesses = `for group in /sys/fs/cgroup/minictl/*/ /sys/fs/cgroup/minictl/*.stack/*/; do
+	[ -d "$group" ] || continue
 	pid=$(sort -n "$group/cgroup.procs" | head -1)
 	[ -z "$pid" ] || echo "$group $pid $(cat /proc/$pid/comm) $(tr "\0\n" "  " </proc/$pid/cmdline)"
 done`

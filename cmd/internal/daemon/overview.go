@@ -26,7 +26,10 @@ func (d *daemon) newOverview() *overview.Overview {
 		Cluster: viewOf(d.host), Services: d.reporter(), Tail: taskLogs(d.cluster).Tail, Found: d.survey.Findings, Changed: d.seen,
 		ScaleTimeout: d.cluster.View.ScaleTimeout, Copies: d.snapshotCoordinator.VolumeCopyStatus, Routes: d.edgeStatus().Routes,
 		Switching: d.upgrade.Notice,
-		Stacks:    func(ctx context.Context) ([]*object.Stack, error) { return object.Stacks(ctx, d.services.Store, false) },
+		Policies: func(ctx context.Context) (map[string]object.Policy, error) {
+			return object.Policies(ctx, d.services.Store)
+		},
+		Stacks: func(ctx context.Context) ([]*object.Stack, error) { return object.Stacks(ctx, d.services.Store, false) },
 		Revision: func(ctx context.Context) store.Revision {
 			_, revision, _ := d.services.Store.Range(ctx, object.KeyPorts, store.ReadLocal) // any prefix will do; this one is small
 			return revision

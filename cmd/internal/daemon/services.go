@@ -47,6 +47,7 @@ func (d *daemon) runTasks(ctx context.Context, g *errgroup.Group) {
 
 		IsElecting:   func() bool { return !cl.LocalStore.HasLeader() && cl.LocalStore.LeaderExpected() },
 		StoreIsFull:  cl.LocalStore.IsFull,
+		StackMemory:  h.Engine.StackCgroups.LimitedMemory,
 		ProjectFiles: d.volumes.NewFileUpdater(h.Engine.Lifecycle),
 		NetworkName:  d.networkName,
 		Alive:        func(node string) bool { return cluster.StateOf(cl.View.Members(), node).Alive() },

@@ -5,6 +5,7 @@ import (
 
 	"github.com/minictl/minictl/cluster/feature/clocks"
 	"github.com/minictl/minictl/cmd/internal/services/stack"
+	"github.com/minictl/minictl/cmd/internal/services/stack/limits"
 )
 
 // newStacks returns the API's back end for stacks.
@@ -14,6 +15,11 @@ func (d *daemon) newStacks() *stack.Stacks {
 		WaitForTags: d.imageGC.SyncTags, LatestTagTime: d.images.LastDate, Copier: d.snapshotCoordinator, IsImageLost: d.images.IsLost,
 		Witnesses: d.witnesses, Peers: d.cluster.Peers, IsClockAhead: d.isClockAhead, Images: d.images,
 	}
+}
+
+// stackLimits keeps the stacks' limits in force on this host.
+func (d *daemon) stackLimits() limits.Host {
+	return limits.Host{Log: d.log.With("component", "stacks"), Store: d.cluster.LocalStore.Steady(), Cgroups: d.host.Engine.StackCgroups}
 }
 
 // witnesses returns the IDs of the members that only vote.

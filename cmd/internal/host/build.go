@@ -342,7 +342,12 @@ func (h *Host) buildCommands() {
 		Files:      cfg.Files,
 		Images:     cfg.Images,
 		Init:       cfg.Init,
-		Received:   h.Networks.Attachments.Received,
+		IsSettled:  cfg.IsSettled,
+		StackLimits: func(ctx context.Context, stack string) (api.StackLimits, error) {
+			policy, err := object.LocalPolicy(ctx, cfg.LocalStore.Steady(), stack)
+			return policy.Limits, err
+		},
+		Received: h.Networks.Attachments.Received,
 	})
 
 	h.Members = members.New(members.Config{

@@ -615,6 +615,8 @@ func (h *host) AppendToLog(string, string) error { return nil }
 
 func (h *host) OOMKills(string) int { return 0 }
 
+func (h *host) StackLimitReached(string) int64 { return 0 }
+
 func (*host) Keep(context.Context, object.Replica, *object.Task) (map[string][]netip.Addr, error) {
 	return nil, nil
 }

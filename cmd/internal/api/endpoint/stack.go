@@ -144,6 +144,14 @@ var (
 		Detached: true,
 	}
 
+	StackLimit = api.Endpoint[api.StackLimitsUpdate, api.StackLimitsResult]{
+		Method:   http.MethodPost,
+		Path:     "/cluster/stacks/{id}/limits",
+		Summary:  "Change what a stack's containers may use together on each host, and wait until the hosts enforce that.",
+		Access:   api.RequireCluster,
+		Detached: true,
+	}
+
 	StackUsers = api.Endpoint[api.None, api.StackUsers]{
 		Method:  http.MethodGet,
 		Path:    "/cluster/stacks/{id}/users",

@@ -25,3 +25,15 @@ var HostOutOfMemory = declare(Hosts, Problem{
 	One:      "1 host ran out of memory",
 	Many:     "%d hosts ran out of memory",
 })
+
+// StackOutOfMemory is a stack whose containers have together reached its memory limit on a host.
+var StackOutOfMemory = declare(Services, Problem{
+	Code:     "stack-out-of-memory",
+	Severity: api.SeverityWarning,
+	Headline: "Stack {stack} has reached its memory limit",
+	Meaning:  "Within the last hour, the kernel has killed a process of a replica to keep the stack within its limit.",
+	Cure:     "minictl stack limit {stack}",
+	Remedy:   "Raise the stack's limit, or limit the memory of its service that grows.",
+	One:      "1 stack reached its memory limit",
+	Many:     "%d stacks reached their memory limits",
+})

@@ -127,6 +127,11 @@ func (s *spyBackend) StackProtect(ctx context.Context, name string, protected bo
 	return nil
 }
 
+func (s *spyBackend) StackLimit(ctx context.Context, name string, update api.StackLimitsUpdate) (api.StackLimitsResult, error) {
+	s.record(ctx, "StackLimit", name, update)
+	return api.StackLimitsResult{}, nil
+}
+
 func (s *spyBackend) StackUsers(ctx context.Context, name string) (api.StackUsers, error) {
 	s.record(ctx, "StackUsers", name)
 	return nil, nil

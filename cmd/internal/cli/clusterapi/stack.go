@@ -142,6 +142,11 @@ func (c *Client) StackProtect(ctx context.Context, name string, protected bool) 
 	return callNoResult(ctx, c, endpoint.StackProtect, name, api.StackProtection{Protected: protected})
 }
 
+// StackLimit changes a stack's limits.
+func (c *Client) StackLimit(ctx context.Context, name string, update api.StackLimitsUpdate) (api.StackLimitsResult, error) {
+	return call(ctx, c, endpoint.StackLimit, name, update)
+}
+
 // StackUsers returns the other stacks, and the services outside of stacks, that depend on a stack.
 func (c *Client) StackUsers(ctx context.Context, name string) (api.StackUsers, error) {
 	return call(ctx, c, endpoint.StackUsers, name, api.None{})

@@ -60,7 +60,7 @@ func Commands(c *console.Console) []*cobra.Command {
 		if cmd.Name() == "stack" {
 			cmd.AddCommand(deploy.NewRollbackCommand(c), deploy.NewHistoryCommand(c), compose.NewStackLogsCommand(c))
 			cmd.AddCommand(deploy.NewProtectCommands(c)...)
-			cmd.AddCommand(deploy.NewOutdatedCommand(c), handback.NewCommand(c))
+			cmd.AddCommand(deploy.NewLimitCommand(c), deploy.NewOutdatedCommand(c), handback.NewCommand(c))
 			rm, _, _ := cmd.Find([]string{"rm"})
 			compose.ExtendStackRemove(c, rm)
 			ls, _, _ := cmd.Find([]string{"ls"})

@@ -107,5 +107,8 @@ func newStackRow(name string, services []swarm.Service, policy api.StackPolicy, 
 	case policy.IsPreview():
 		row.Note = "expired"
 	}
+	if policy.Limits.IsSet() {
+		row.Note = strings.TrimPrefix(row.Note+"; limited to "+policy.Limits.String(), "; ")
+	}
 	return row
 }

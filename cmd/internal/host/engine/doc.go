@@ -7,6 +7,7 @@
 //   - mounter prepares binds, volumes' subpaths and shared memory.
 //   - userCache looks up the user of a container's process.
 //   - [Logs] reads, measures and archives logs.
+//   - [StackCgroups] keeps each stack's containers within the stack's limits.
 //   - taskBuilder turns a container's spec into a task.
 //   - [Execs] runs commands in running containers, and connects to their ports.
 //   - [HealthChecker] runs health checks.
@@ -22,7 +23,8 @@
 //   - [OCIRuntimes] reports which OCI runtimes are in use.
 //
 // The order of locks is a container's Op, then Execs.mu, then execution.mu. No lock is taken under userCache.mu or
-// TrialRunner.mu. Only [Lifecycle.Freeze] holds the Op of several containers, and it locks in the order of the IDs.
+// TrialRunner.mu, and no Op under StackCgroups.locks.
+// Only [Lifecycle.Freeze] holds the Op of several containers, and it locks in the order of the IDs.
 //
 // A step that fails reverts its changes with a context of its own, so a client that disconnects leaves nothing behind.
 package engine

@@ -8,6 +8,7 @@ import (
 	mobycontainer "github.com/moby/moby/api/types/container"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/host/network/directory"
 	"github.com/minictl/minictl/cmd/internal/host/network/discovery"
@@ -86,6 +87,11 @@ type Config struct {
 	Files   Files
 	Images  Images
 
+	// StackLimits reads a stack's limits. It needs no leader.
+	StackLimits func(ctx context.Context, stack string) (api.StackLimits, error)
+	// IsSettled is false while an upgrade may still go back.
+	IsSettled func() bool
+
 	// Received counts what has arrived at the interface that carries a container's hidden gateway endpoint, if it has one.
 	Received func(state.Status) (iface string, received nl.Traffic)
 
@@ -95,18 +101,19 @@ type Config struct {
 
 // Engine holds the parts that other packages use. The package comment lists their jobs.
 type Engine struct {
-	Logs        *Logs
-	Execs       *Execs
-	Health      *HealthChecker
-	Creator     *Creator
-	Lifecycle   *Lifecycle
-	Restorer    *Restorer
-	Editor      *Editor
-	Inspector   *Inspector
-	Attacher    *Attacher
-	Filesystems *Filesystems
-	Trials      *TrialRunner
-	Runtimes    *OCIRuntimes
+	Logs         *Logs
+	Execs        *Execs
+	Health       *HealthChecker
+	Creator      *Creator
+	Lifecycle    *Lifecycle
+	Restorer     *Restorer
+	Editor       *Editor
+	Inspector    *Inspector
+	Attacher     *Attacher
+	Filesystems  *Filesystems
+	Trials       *TrialRunner
+	Runtimes     *OCIRuntimes
+	StackCgroups *StackCgroups
 }
 
 // New returns an engine. [Restorer.Restore] must run before the engine serves requests.
@@ -114,15 +121,16 @@ func New(cfg Config) *Engine {
 	mounts := newMounter(cfg)
 	users := &userCache{roots: cfg.Files}
 	logs := newLogs(cfg)
-	tasks := newTaskBuilder(cfg, mounts, users, logs)
+	stacks := newStackCgroups(cfg)
+	tasks := newTaskBuilder(cfg, mounts, users, logs, stacks)
 
-	e := &Engine{Logs: logs}
+	e := &Engine{Logs: logs, StackCgroups: stacks}
 	e.Execs = newExecs(cfg)
 	e.Health = newHealthChecker(cfg, e.Execs)
 	e.Creator = newCreator(cfg, mounts)
 	e.Lifecycle = newLifecycle(cfg, mounts, logs, e.Execs, e.Health, tasks)
 	e.Restorer = newRestorer(cfg, mounts, e.Health, e.Lifecycle)
-	e.Editor = newEditor(cfg)
+	e.Editor = newEditor(cfg, stacks)
 	e.Inspector = newInspector(cfg, logs, e.Execs)
 	e.Attacher = newAttacher(cfg, logs)
 	e.Filesystems = newFilesystems(cfg, mounts, users)

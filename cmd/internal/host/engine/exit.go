@@ -104,6 +104,7 @@ func (lc *Lifecycle) finished(ctx context.Context, c *inventory.Container, st ct
 
 	exited := func(s *state.Status) {
 		s.State, s.Pid, s.ExitCode, s.OOMKilled, s.FinishedAt = mobycontainer.StateExited, 0, int(st.Code), st.OOM, at.UTC()
+		s.StackLimit = st.StackLimit
 		s.SandboxPath, s.Endpoints, s.Serves = "", nil, nil
 		if again {
 			s.State, s.RestartCount = mobycontainer.StateRestarting, s.RestartCount+1

@@ -26,3 +26,18 @@ func (in *Inspector) OOMKills(id string) int {
 	}
 	return 0
 }
+
+// StackLimitReached returns the memory limit of a container's stack if that explains the container's last kill, and otherwise 0.
+func (in *Inspector) StackLimitReached(id string) int64 {
+	c, err := in.containers.Find(id)
+	if err != nil {
+		return 0
+	}
+	if status := c.Status(); status.OOMKilled {
+		return status.StackLimit
+	}
+	if task := c.Task(); task != nil {
+		return task.StackLimitReached()
+	}
+	return 0
+}

@@ -41,9 +41,10 @@ type taskBuilder struct {
 	mounter *mounter
 	users   *userCache
 	logs    *Logs
+	stacks  *StackCgroups
 }
 
-func newTaskBuilder(cfg Config, mounter *mounter, users *userCache, logs *Logs) *taskBuilder {
+func newTaskBuilder(cfg Config, mounter *mounter, users *userCache, logs *Logs, stacks *StackCgroups) *taskBuilder {
 	return &taskBuilder{
 		root:       cfg.Root,
 		host:       cfg.Host,
@@ -58,6 +59,7 @@ func newTaskBuilder(cfg Config, mounter *mounter, users *userCache, logs *Logs) 
 		mounter:    mounter,
 		users:      users,
 		logs:       logs,
+		stacks:     stacks,
 	}
 }
 
@@ -81,7 +83,15 @@ func (b *taskBuilder) ociSpec(ctx context.Context, r *run, netns, runtime string
 		return nil, nil, err
 	}
 
-	w := oci.Input{Spec: linked, User: user, Home: home, Netns: netns, Mounts: mounts, Runtime: runtime, Host: b.host}
+	placed := *linked
+	if placed.HostConfig, r.stack, err = b.stacks.place(ctx, s); err != nil {
+		return nil, nil, err
+	}
+	if r.stack != "" && b.stacks.hasOwnParent(s.HostConfig) {
+		r.warnings = append(r.warnings, "stack "+r.stack+" has limits, so the container runs in its cgroup, not in "+s.HostConfig.CgroupParent)
+	}
+
+	w := oci.Input{Spec: &placed, User: user, Home: home, Netns: netns, Mounts: mounts, Runtime: runtime, Host: b.host}
 	if err := b.addShared(s, &w); err != nil {
 		return nil, nil, err
 	}

@@ -109,6 +109,7 @@ type run struct {
 	undo     undo.Steps
 	network  *endpoints.Setup
 	task     *ctrd.Task
+	stack    string // in whose cgroup the task is, if any
 	devices  container.DeviceAccess
 	warnings []string
 }
@@ -215,7 +216,11 @@ func (b *taskBuilder) makeTask(ctx context.Context, r *run, netns string) error 
 	failpoint.Reach("task-made")
 	r.task = task
 	r.undo.Add(func(ctx context.Context) { _ = task.Destroy(ctx) })
-	return nil
+	if r.stack == "" {
+		return nil
+	}
+	// The stack's cgroup exists now, and the container's program has yet to start.
+	return b.stacks.enforce(ctx, r.stack)
 }
 
 // startError wraps runc's error as docker does. A bad command or setting is the client's fault.

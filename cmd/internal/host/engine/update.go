@@ -31,9 +31,10 @@ type Editor struct {
 	containers *inventory.Inventory
 	names      *discovery.Names
 	endpoints  *endpoints.Endpoints
+	stacks     *StackCgroups
 }
 
-func newEditor(cfg Config) *Editor {
+func newEditor(cfg Config, stacks *StackCgroups) *Editor {
 	return &Editor{
 		log:        cfg.Log,
 		host:       cfg.Host,
@@ -41,6 +42,7 @@ func newEditor(cfg Config) *Editor {
 		containers: cfg.Containers,
 		names:      cfg.Names,
 		endpoints:  cfg.Endpoints,
+		stacks:     stacks,
 	}
 }
 
@@ -99,7 +101,9 @@ func (e *Editor) ContainerUpdate(
 func (e *Editor) applyLimits(
 	ctx context.Context, c *inventory.Container, task *ctrd.Task, h *mobycontainer.HostConfig,
 ) error {
-	old := c.Spec().HostConfig
+	spec := c.Spec()
+	old := e.stacks.forUpdate(ctx, &spec, spec.HostConfig)
+	h = e.stacks.forUpdate(ctx, &spec, h)
 	if err := task.Update(ctx, oci.UpdatedResources(h, e.host)); err != nil {
 		if uerr := task.Update(context.WithoutCancel(ctx), oci.UpdatedResources(old, e.host)); uerr != nil {
 			e.log.Error("give a container its old limits again", "container", c.ID, "err", uerr)

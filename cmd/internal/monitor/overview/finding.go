@@ -109,6 +109,7 @@ func findFaults(v View) []api.Finding {
 	}
 
 	findHostsOutOfMemory(v.Services, add)
+	findStacksOutOfMemory(v, add)
 	findClockFaults(v, add)
 	findReleaseFaults(v, add)
 	findRouteFaults(v, add)

@@ -180,9 +180,10 @@ type View struct {
 
 	StackUsage map[string]api.StackUsage // by stack; only in a View from Watch
 
-	measured    bool              // the services have their Load
-	switching   string            // see Config.Switching
-	checkOutput map[string]string // see removeCheckOutput
+	limits      map[string]api.StackLimits // by stack
+	measured    bool                       // the services have their Load
+	switching   string                     // see Config.Switching
+	checkOutput map[string]string          // see removeCheckOutput
 }
 
 // Self returns the name of the host that took the snapshot.
@@ -231,6 +232,8 @@ type Config struct {
 	DNS func(ctx context.Context) (api.DNSStatus, error)
 	// Stacks returns the stacks with their releases. It may be nil.
 	Stacks func(ctx context.Context) ([]*object.Stack, error)
+	// Policies returns the stacks' policies. It may be nil.
+	Policies func(ctx context.Context) (map[string]object.Policy, error)
 	// Workers returns the IDs of the members that are workers. It may be nil.
 	Workers func() []string
 	// Relays returns the IDs of the members that carry containers' packets between others. It may be nil.
@@ -469,6 +472,7 @@ func (o *Overview) gather(ctx context.Context, status api.ClusterStatus, r Reque
 		problems = append(problems, failure(err)...)
 		v.DNS, err = o.readDNS(ctx, status)
 		problems = append(problems, failure(err)...)
+		v.limits = o.readLimits(ctx)
 		v.Releases, err = o.readReleases(ctx)
 		problems = append(problems, failure(err)...)
 	}

@@ -3,6 +3,7 @@ package overview
 import (
 	"testing"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/servicestatus"
 )
 
@@ -19,5 +20,26 @@ func TestRepeatedFailuresAreSteady(t *testing.T) {
 				t.Errorf("%s: got %s, want %s", state, got, want)
 			}
 		}
+	}
+}
+
+func TestKillForAStacksLimit(t *testing.T) {
+	const limit = 64 << 20
+	const cure = "minictl stack limit acme --memory 128m"
+	replicas := []servicestatus.Replica{{State: servicestatus.Serving, Host: "a", StackLimit: limit}}
+	service := Service{Name: "acme_web", Stack: "acme", Count: servicestatus.Count{Wanted: 1, Serving: 1, Replicas: replicas}}
+
+	for present, want := range map[int64]string{limit: cure, 2 * limit: "", 0: ""} {
+		var got string
+		v := View{Services: []Service{service}, limits: map[string]api.StackLimits{"acme": {Memory: present}}}
+		findStacksOutOfMemory(v, func(f api.Finding) { got += f.Cure })
+		if got != want {
+			t.Errorf("with a limit of %d, the cure is %q, want %q", present, got, want)
+		}
+	}
+
+	replicas[0].OutOfMemory, replicas[0].Reason = true, "kill"
+	if got := service.fault().Cure; got != cure {
+		t.Errorf("the cure of a series is %q", got)
 	}
 }

@@ -108,6 +108,12 @@ func (s Service) fault() api.Finding {
 
 	// Repeated failures come first, so that the problem stays the same while the replica comes and goes.
 	switch {
+	case r.OutOfMemory && r.StackLimit > 0:
+		limit := api.StackLimits{Memory: r.StackLimit}
+		f := report(problem.OutOfMemory, fmt.Sprintf("keeps running into its stack's limit of %s on %s", limit, r.Host))
+		f.Advice = problem.StackOutOfMemory.Remedy
+		f.Cure = raiseLimit(s.Stack, r.StackLimit)
+		return f
 	case r.OutOfMemory:
 		return report(problem.OutOfMemory, "keeps running out of memory on "+r.Host)
 	case r.CrashLooping:

@@ -23,6 +23,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/control"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/cmd/internal/services/stack"
 )
 
 // TestEveryKeyHasARule reads package keyspace, so that a new key cannot be forgotten.
@@ -279,4 +280,14 @@ func TestWorkerGetsTheFilesOfRoutesOnlyForItsProxy(t *testing.T) {
 
 	put(s, node.SpecKey("w"), node.Spec{Labels: map[string]string{api.LabelEdge: "false"}})
 	expect(t, "without a proxy", s.seen(view), nil, []string{"for w:", "back soon", record.Key()})
+}
+
+func TestWorkerSeesOnlyTheLimitsOfPolicies(t *testing.T) {
+	t.Parallel()
+
+	s, view := state{}, append(control.Kinds(nil), stack.Kinds(nil)...).Policy().NewView("w", openSealer{})
+	limited := api.StackPolicy{Protected: true, Limits: api.StackLimits{Pids: 500}}
+	put(s, object.KeyPolicy+"acme", object.Policy{StackPolicy: limited, Volumes: []string{"acme_data"}})
+	put(s, object.KeyPolicy+"blog", object.Policy{StackPolicy: api.StackPolicy{Protected: true}})
+	expect(t, "without a task", s.seen(view), []string{`acme {"Limits":{"Pids":500}}`}, []string{"Protected", "acme_data", "blog"})
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/minictl/minictl/cluster/data/authz"
 	"github.com/minictl/minictl/cluster/data/keyspace"
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -51,6 +52,7 @@ func FilterReads() []string {
 	return []string{
 		object.KeyService, object.KeyTask, object.KeyStatus, object.KeyBinding, object.KeyHold, object.KeySettings,
 		object.KeySecret, object.KeyConfig, object.KeyConfigData, object.KeyReplacement, object.KeyEdge, keyspace.SpecPrefix,
+		object.KeyPolicy,
 	}
 }
 
@@ -62,6 +64,7 @@ func (f *filter) apply(v *authz.View) []store.Pair {
 	out = append(out, f.showServices(v, n)...)
 	out = append(out, f.showRouteFiles(v, n)...)
 	out = append(out, showFiles(v, n)...)
+	out = append(out, showLimits(v)...)
 
 	self := string(v.Worker)
 	for _, b := range f.bindings.decode(v.Range(object.KeyBinding)) {
@@ -208,6 +211,17 @@ func showFiles(v *authz.View, n needs) (out []store.Pair) {
 	for id := range n.configs {
 		if id != "" { // which would select them all
 			out = append(append(out, v.Range(object.KeyConfig+id)...), v.Range(object.KeyConfigData+id)...)
+		}
+	}
+	return out
+}
+
+// showLimits returns the limits of all stacks, since a worker needs them before it gets a task or a container of compose run.
+func showLimits(v *authz.View) (out []store.Pair) {
+	for _, p := range v.Range(object.KeyPolicy) {
+		var policy api.StackPolicy
+		if json.Unmarshal(p.Value, &policy) == nil && policy.Limits.IsSet() {
+			out = append(out, with(p, api.StackPolicy{Limits: policy.Limits}))
 		}
 	}
 	return out

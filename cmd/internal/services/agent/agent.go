@@ -66,6 +66,8 @@ type Crashes interface {
 	AppendToLog(id, line string) error
 	// OOMKills counts the processes of a running container that the kernel has killed for lack of memory.
 	OOMKills(id string) int
+	// StackLimitReached returns the memory limit of a container's stack if that explains the last kill, and otherwise 0.
+	StackLimitReached(id string) int64
 }
 
 // Images finds and pulls images.
@@ -102,6 +104,8 @@ type Config struct {
 	Balancer   Balancer
 	Edge       Edge
 	Ports      Ports
+	// StackMemory returns object.Storage.StackMemory. Optional.
+	StackMemory func() map[string]int64
 	// RunHook runs a command in a container, and returns its exit code and output.
 	RunHook func(ctx context.Context, containerID string, hook api.Hook) (int, string, error)
 	// AddAssets copies some directories of an image into a stopped container, whose own files stay as they are.

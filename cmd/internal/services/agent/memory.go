@@ -14,3 +14,21 @@ func (a *Agent) memoryToReport(last int64) int64 {
 	}
 	return inUse
 }
+
+// stackMemoryToReport returns object.Storage.StackMemory, given its last value. It ignores small changes too.
+func (a *Agent) stackMemoryToReport(last map[string]int64) map[string]int64 {
+	if a.cfg.Memory == nil || a.cfg.StackMemory == nil {
+		return nil
+	}
+	_, total := a.cfg.Memory()
+	present := a.cfg.StackMemory()
+
+	var change int64
+	for stack, inUse := range present {
+		change += max(inUse-last[stack], last[stack]-inUse)
+	}
+	if change <= object.MemoryStep(total) && len(present) == len(last) {
+		return last
+	}
+	return present
+}

@@ -53,7 +53,7 @@ func (r *runner) reportOOMKills(o observed) {
 	}
 
 	if count > 0 { // a restart resets the count
-		r.reported.OOM = withKillNow(r.reported.OOM)
+		r.reported.OOM = withKillNow(r.reported.OOM, r.a.cfg.Crashes.StackLimitReached(o.id))
 	}
 	r.reported.OOM.Count = count
 	r.a.reporter.put(r.id, r.reported)
@@ -64,14 +64,14 @@ func withFinalKill(kills object.OOMKills, o observed) object.OOMKills {
 	// o.oom is also set if the kernel has killed a child process long ago.
 	isNew := kills.Count == 0 || o.exit == exitKilled && !o.stopped
 	if o.oom && isNew && !noticedWithin(kills, time.Second) {
-		return withKillNow(kills)
+		return withKillNow(kills, o.stackLimit)
 	}
 	return kills
 }
 
-func withKillNow(kills object.OOMKills) object.OOMKills {
+func withKillNow(kills object.OOMKills, stackLimit int64) object.OOMKills {
 	times := append(slices.Clone(kills.Times), time.Now().UTC())
-	return object.OOMKills{Count: kills.Count + 1, Times: times[max(0, len(times)-oomTimesKept):]}
+	return object.OOMKills{Count: kills.Count + 1, Times: times[max(0, len(times)-oomTimesKept):], StackLimit: stackLimit}
 }
 
 func noticedWithin(kills object.OOMKills, period time.Duration) bool {

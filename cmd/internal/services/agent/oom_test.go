@@ -14,6 +14,10 @@ func (h *host) OOMKills(string) int {
 	return h.oomKills
 }
 
+const stackLimit = 64 << 20
+
+func (h *host) StackLimitReached(string) int64 { return stackLimit }
+
 func TestOOMKills(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
@@ -25,7 +29,7 @@ func TestOOMKills(t *testing.T) {
 			r.oomKills++
 			r.mu.Unlock()
 			r.pass(time.Minute)
-			if got := r.is(swarm.TaskStateRunning).OOM; len(got.Times) != want {
+			if got := r.is(swarm.TaskStateRunning).OOM; len(got.Times) != want || got.StackLimit != stackLimit {
 				t.Errorf("after %d kills of child processes: %+v", want, got)
 			}
 		}
@@ -34,7 +38,7 @@ func TestOOMKills(t *testing.T) {
 		r.containers[it].State.OOMKilled = true
 		r.mu.Unlock()
 		r.exits(it, exitKilled)
-		if got := r.is(swarm.TaskStateFailed).OOM; len(got.Times) != 3 {
+		if got := r.is(swarm.TaskStateFailed).OOM; len(got.Times) != 3 || got.StackLimit != stackLimit {
 			t.Errorf("after the kill of the main process: %+v", got)
 		}
 	})

@@ -252,6 +252,9 @@ func (r *runner) observe(ctx context.Context) (observed, error) {
 		// The engine records 128 for a start that was cancelled, as when the task is told to stop. No program has exited with it.
 		o.exit = 0
 	}
+	if o.oom {
+		o.stackLimit = r.a.cfg.Crashes.StackLimitReached(c.ID)
+	}
 	o.mounts = c.Mounts
 	o.started, _ = time.Parse(time.RFC3339Nano, c.State.StartedAt) // the engine writes no other format
 	o.finished, _ = time.Parse(time.RFC3339Nano, c.State.FinishedAt)

@@ -51,10 +51,11 @@ type observed struct {
 	check      *runtime.Check
 	healthLine string // for its log
 
-	oom         bool // the kernel killed a process for lack of memory
-	stopped     bool // it was told to stop
-	interrupted bool // its host went down under it
-	hostLeaves  bool // its host is leaving the cluster
+	oom         bool  // the kernel killed a process for lack of memory
+	stackLimit  int64 // the stack's memory limit, if that was the cause
+	stopped     bool  // it was told to stop
+	interrupted bool  // its host went down under it
+	hostLeaves  bool  // its host is leaving the cluster
 
 	stoppedByUser  bool
 	startRequested bool

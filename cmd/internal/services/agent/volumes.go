@@ -53,12 +53,13 @@ func (a *Agent) followVolumes(ctx context.Context) {
 	defer tick.Stop()
 
 	r := removals{known: map[string][]volume.Instance{}}
-	var memoryInUse int64
+	var memory object.Storage
 	for last := (events.Message{}); ; {
 		here := a.cfg.Volumes.Instances()
 		r.see(here, last)
-		memoryInUse = a.memoryToReport(memoryInUse)
-		if err := a.reportVolumes(ctx, here, r.gone, memoryInUse); err != nil {
+		memory.MemoryInUse = a.memoryToReport(memory.MemoryInUse)
+		memory.StackMemory = a.stackMemoryToReport(memory.StackMemory)
+		if err := a.reportVolumes(ctx, here, r.gone, memory); err != nil {
 			a.log.Debug("cannot report volumes; will retry", "err", err)
 		}
 
@@ -102,15 +103,16 @@ func (r *removals) see(here []volume.Instance, last events.Message) {
 	}
 }
 
-// reportVolumes writes this host's volumes if the store has others, and ends the bindings to those that were removed.
-func (a *Agent) reportVolumes(ctx context.Context, here, removed []volume.Instance, memoryInUse int64) error {
+// reportVolumes writes this host's volumes if the store has others, and ends the bindings to those that were removed. storage has
+// the report's figures of memory.
+func (a *Agent) reportVolumes(ctx context.Context, here, removed []volume.Instance, storage object.Storage) error {
 	self := a.cfg.Node()
 	txn, err := a.unbind(ctx, self, removed)
 	if err != nil {
 		return err
 	}
 
-	storage := object.Storage{Instances: here, MemoryInUse: memoryInUse}
+	storage.Instances = here
 	if a.cfg.Snapshots != nil {
 		storage.Snapshots = a.cfg.Snapshots()
 	}

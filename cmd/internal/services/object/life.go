@@ -137,7 +137,7 @@ func (s Status) NextRun() Status {
 		Run:       s.Run + 1,
 		ExitCount: s.ExitCount,
 		Exits:     s.Exits,
-		OOM:       OOMKills{Times: s.OOM.Times},
+		OOM:       OOMKills{Times: s.OOM.Times, StackLimit: s.OOM.StackLimit},
 	}
 }
 

@@ -23,9 +23,10 @@ type Node struct {
 	Snapshots []Snapshot
 	// Room is as in Storage. Only transfers of volumes fill it in.
 	Room *int64
-	// DiskFull and MemoryInUse are as in Storage.
+	// DiskFull, MemoryInUse and StackMemory are as in Storage.
 	DiskFull    bool
 	MemoryInUse int64
+	StackMemory map[string]int64
 	// Identifies is set once the host has reported its Storage, with the identities of its volumes.
 	Identifies bool
 	// Worker is set if the host's reports count only for replicas that may run there.
@@ -67,6 +68,7 @@ func (v *View) Nodes(hosts []Node) []Node {
 		if s := v.Storages[h.ID]; s != nil {
 			out[i].Volumes, out[i].Snapshots, out[i].DiskFull = s.Instances, s.Snapshots, s.DiskFull
 			out[i].MemoryInUse = max(s.MemoryInUse, 0)
+			out[i].StackMemory = s.StackMemory
 			out[i].Identifies = !slices.ContainsFunc(s.Instances, func(c volume.Instance) bool { return c.ID == "" && !c.Importing })
 		}
 	}

@@ -341,6 +341,8 @@ type OOMKills struct {
 	Count int `json:"count,omitempty"` // since the container's last start
 	// Times says when the host noticed the last few, oldest first. Kills that it noticed together have one entry.
 	Times []time.Time `json:"times,omitempty"`
+	// StackLimit is the memory limit of the container's stack, in bytes, if that has caused the last kill.
+	StackLimit int64 `json:"stackLimit,omitempty"`
 }
 
 // Attached is a task's container on one network.

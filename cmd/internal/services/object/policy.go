@@ -29,6 +29,12 @@ func Policies(ctx context.Context, s store.Store) (map[string]Policy, error) {
 	return policies, err
 }
 
+// LocalPolicy reads a stack's policy from this host's copy of the store. A worker's copy has only the limits.
+func LocalPolicy(ctx context.Context, s store.Store, stack string) (policy api.StackPolicy, err error) {
+	_, err = store.GetJSON(ctx, s, KeyPolicy+stack, store.ReadLocal, &policy)
+	return policy, err
+}
+
 // VolumeSources are the sources of volume mounts. That of an anonymous volume stands for one volume for each replica.
 type VolumeSources []string
 

@@ -27,7 +27,7 @@ const (
 	KeyRelease = "stack-release/"
 	// KeyVariables holds the stack's .env, with the values sealed.
 	KeyVariables = "stack-env/"
-	// KeyPolicy holds the stack's protection or expiry.
+	// KeyPolicy holds the stack's limits, and its protection or expiry.
 	KeyPolicy = "stack-policy/"
 	// KeyChange holds an api.StackChange. The key ends with a slash and the time of the change.
 	KeyChange = "stack-change/"
@@ -90,7 +90,7 @@ func ActiveOperations(ctx context.Context, s store.Store) (active []*Stack, err 
 	return active, err
 }
 
-// LocalStack returns a stack's record from this host's copy of the store. It is empty if the record is missing or unreadable.
+// LocalStack returns a stack's record and policy from this host's copy of the store. It is empty if the record is missing or unreadable.
 func LocalStack(ctx context.Context, s store.Store, name string) api.Stack {
 	var stack api.Stack
 	pair, exists, err := store.Get(ctx, s, KeyStack+name, store.ReadLocal)
@@ -100,6 +100,7 @@ func LocalStack(ctx context.Context, s store.Store, name string) api.Stack {
 	if err := json.Unmarshal(pair.Value, &stack); err != nil {
 		return api.Stack{}
 	}
+	stack.Policy, _ = LocalPolicy(ctx, s, name) // a damaged policy must not hide the record
 	return stack
 }
 

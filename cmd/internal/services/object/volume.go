@@ -21,6 +21,8 @@ type Storage struct {
 	DiskFull bool `json:"diskFull,omitempty"`
 	// MemoryInUse is the bytes of memory that the host's programs use, to within MemoryStep. It is 0 if unknown.
 	MemoryInUse int64 `json:"memoryInUse,omitempty"`
+	// StackMemory has the parts of MemoryInUse that belong to the stacks with a memory limit, by stack.
+	StackMemory map[string]int64 `json:"stackMemory,omitempty"`
 
 	Node string `json:"-"` // of the key
 }

@@ -66,6 +66,8 @@ type Layout struct {
 	Changes bool
 	// Moves is set if a service comes to Host that has run only on other hosts.
 	Moves bool
+	// Reserved has the memory and the CPUs that the replicas reserve on each host.
+	Reserved map[string]swarm.Resources
 }
 
 // WaitingService is a service with a replica that no host would take.
@@ -95,7 +97,7 @@ func ForecastLayout(state State, project string) Layout {
 	p.settle()
 
 	host, _ := p.placer.projects().HostOf(project)
-	layout := Layout{Host: host.Name()}
+	layout := Layout{Host: host.Name(), Reserved: map[string]swarm.Resources{}}
 	tasks := afterHandover(p.draft.sorted())
 	for _, s := range p.draft.services {
 		if s.Spec.Labels[api.LabelStack] != project || isJob(s) {
@@ -104,6 +106,8 @@ func ForecastLayout(state State, project string) Layout {
 		if why := whyWaits(s, state.Nodes, tasks); why != "" {
 			layout.Waiting = append(layout.Waiting, WaitingService{Service: s.Spec.Name, Why: why})
 		}
+
+		p.addReservations(layout.Reserved, s, tasks)
 
 		nodes := xslices.Filter(nodesOf(s, tasks), func(id string) bool { return p.draft.nodes[id].Status.State != swarm.NodeStateDown })
 		if projecthost.ProjectOf(s) != project || len(nodes) == 0 {
@@ -129,6 +133,24 @@ func ForecastLayout(state State, project string) Layout {
 		layout.Apart = append(layout.Apart, apart)
 	}
 	return layout
+}
+
+// addReservations adds what a service's tasks reserve to the sums of their hosts, by host name.
+func (p *plan) addReservations(sums map[string]swarm.Resources, s *object.Service, tasks []*object.Task) {
+	resources := s.Spec.TaskTemplate.Resources
+	if resources == nil || resources.Reservations == nil {
+		return
+	}
+	for _, t := range tasks {
+		if t.Service != s.ID || t.Node == "" {
+			continue
+		}
+		host := p.draft.nodes[t.Node].Name()
+		sum := sums[host]
+		sum.MemoryBytes += resources.Reservations.MemoryBytes
+		sum.NanoCPUs += resources.Reservations.NanoCPUs
+		sums[host] = sum
+	}
 }
 
 // afterHandover returns the tasks that are meant to run, and that no other is about to replace.

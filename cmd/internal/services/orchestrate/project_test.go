@@ -200,7 +200,8 @@ func TestForecastLayout(t *testing.T) {
 	w.create("web", 3, ofShop)
 
 	want := "{host2 [db web] [{search [host1] it does not fit on host2} " +
-		"{gpu [host3] its constraints, its image or its devices rule out host2}] [] %t false}"
+		"{gpu [host3] its constraints, its image or its devices rule out host2}] [] %t false " +
+		"map[host1:{0 5368709120 []} host2:{0 5368709120 []}]}"
 	if got := fmt.Sprint(ForecastLayout(w.state(), "shop")); got != fmt.Sprintf(want, true) {
 		t.Errorf("before the deploy: %s", got)
 	}

@@ -24,6 +24,7 @@ type world struct {
 	tasks    []*object.Task
 	bindings []*object.Binding
 	starting map[string]string
+	budgets  map[string]int64
 	builder  string
 
 	db, web *object.Service
@@ -64,6 +65,9 @@ func (w *world) run(s *object.Service, host string) {
 func (w *world) cluster() Cluster {
 	return Cluster{
 		Nodes: w.nodes, Services: w.services, Tasks: slices.Values(w.tasks), Starting: w.starting,
+		Stack: func(name string) api.Stack {
+			return api.Stack{Policy: api.StackPolicy{Limits: api.StackLimits{Memory: w.budgets[name]}}}
+		},
 		Data: volumebinding.New(volumebinding.State{Services: w.services, Nodes: w.nodes, Bindings: w.bindings}),
 	}
 }
@@ -96,6 +100,12 @@ func TestFirstHost(t *testing.T) {
 			w.run(reserving(service("blog", "web"), 3*gibibyte), "host1")
 			w.run(service("wiki", "web"), "host2")
 			w.run(reserving(service("mail", "web"), 3*gibibyte), "host3")
+		}, "host2"},
+		"a limit": {func(w *world) {
+			w.budgets = map[string]int64{"blog": 3 * gibibyte, "mail": 3 * gibibyte}
+			w.run(service("blog", "web"), "host1")
+			w.run(service("wiki", "web"), "host2")
+			w.run(service("mail", "web"), "host3")
 		}, "host2"},
 		"a larger host": {func(w *world) { w.nodes[2].Description.Resources.MemoryBytes *= 2 }, "host3"},
 		"all services fit only on a fuller host": {func(w *world) {
@@ -181,5 +191,23 @@ func TestDataOutranksTheChosenHome(t *testing.T) {
 		if got, _ := cluster.HostOf("shop"); got.Name() != c.want {
 			t.Errorf("%s: got %s, want %s", name, got.Name(), c.want)
 		}
+	}
+}
+
+func TestLimitIncludesUseAndReservations(t *testing.T) {
+	w := newWorld()
+	w.budgets = map[string]int64{"blog": 3 * gibibyte}
+	w.run(reserving(service("blog", "db"), gibibyte), "host1")
+	w.run(service("blog", "cache"), "host1")
+	w.run(reserving(service("blog", "web"), gibibyte), "host2")
+	w.nodes[0].MemoryInUse, w.nodes[0].StackMemory = 3*gibibyte, map[string]int64{"blog": 2 * gibibyte}
+	w.nodes[1].MemoryInUse = gibibyte
+
+	loads := w.cluster().Loads()
+	if got := loads["host1"].Room; got != 4*gibibyte {
+		t.Errorf("the main host has %d bytes of room, want all but the limit and the other programs' 1 GiB", got)
+	}
+	if got := loads["host2"].Room; got != 6*gibibyte {
+		t.Errorf("the other host has %d bytes of room, want all but its use and the reservation", got)
 	}
 }

@@ -4,18 +4,20 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/schedule"
 )
 
 // Allowance is the memory that each project is taken to need beyond what its host reports. A project that has just started uses next
-// to none.
+// to none. A project with a memory limit is taken to need that instead, including what it uses and reserves.
 const Allowance = 256 << 20
 
 // Load says how full a host is.
 type Load struct {
-	// Memory is the host's, in bytes. Room is that less the memory in use, the reservations and the allowances. It may be negative.
+	// Memory is the host's, in bytes. Room is that less the memory in use, the reservations, the allowances and the unused
+	// parts of the projects' limits. It may be negative.
 	Memory, Room int64
 	// Projects counts those that have more of their services here than on any other host.
 	Projects int
@@ -29,22 +31,49 @@ func (l Load) HasMoreRoom(other Load) bool { return l.Room-other.Room > l.Margin
 func (l Load) Margin() int64 { return 2 * object.MemoryStep(l.Memory) }
 
 // Loads returns the load of each host, by node ID.
-func (c Cluster) Loads() map[string]Load { return c.loadsWithout("") }
+func (c Cluster) Loads() map[string]Load { return c.LoadsWith(c.MainHosts()) }
+
+// Budget returns a project's memory limit, or 0.
+func (c Cluster) Budget(project string) int64 { return c.Stack(project).Policy.Limits.Memory }
 
 // loadsWithout does not count the project for which a host is being chosen.
 func (c Cluster) loadsWithout(excluded string) map[string]Load {
-	projects := map[string]int{}
-	for project, node := range c.MainHosts() {
-		if project != excluded {
-			projects[node]++
+	mainHosts := c.MainHosts()
+	delete(mainHosts, excluded)
+	return c.LoadsWith(mainHosts)
+}
+
+// LoadsWith is Loads for other main hosts. A project's limit counts only on its main host: a further replica elsewhere will not fill it.
+func (c Cluster) LoadsWith(mainHosts map[string]string) map[string]Load {
+	stackMemory := map[string]map[string]int64{}
+	for _, n := range c.Nodes {
+		stackMemory[n.ID] = n.StackMemory
+	}
+
+	// By node ID. promised is the memory that is not in use yet.
+	projects, replicas, promised := map[string]int{}, map[string]int{}, map[string]int64{}
+	budgetHosts := map[string]string{} // by project
+	for project, node := range mainHosts {
+		projects[node]++
+		if budget := c.Budget(project); budget > 0 {
+			promised[node] += budget - min(max(stackMemory[node][project], 0), budget)
+			budgetHosts[project] = node
+		} else {
+			promised[node] += Allowance
 		}
 	}
 
-	reserved, replicas := map[string]int64{}, map[string]int{}
+	stackOf := map[string]string{} // by service ID
+	for _, s := range c.Services {
+		stackOf[s.ID] = s.Spec.Labels[api.LabelStack]
+	}
 	for t := range c.Tasks {
-		if isLive(t) {
-			reserved[t.Node] += schedule.ReservedMemory(t)
-			replicas[t.Node]++
+		if !isLive(t) {
+			continue
+		}
+		replicas[t.Node]++
+		if budgetHosts[stackOf[t.Service]] != t.Node {
+			promised[t.Node] += schedule.ReservedMemory(t)
 		}
 	}
 
@@ -60,7 +89,7 @@ func (c Cluster) loadsWithout(excluded string) map[string]Load {
 	for _, n := range c.Nodes {
 		memory := n.Description.Resources.MemoryBytes
 		inUse := cmp.Or(n.MemoryInUse, int64(fullest*float64(memory)))
-		room := memory - inUse - reserved[n.ID] - Allowance*int64(projects[n.ID])
+		room := memory - inUse - promised[n.ID]
 		loads[n.ID] = Load{Memory: memory, Room: room, Projects: projects[n.ID], Replicas: replicas[n.ID]}
 	}
 	return loads

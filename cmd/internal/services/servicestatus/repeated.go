@@ -56,7 +56,7 @@ func (f Facts) addRepeatedFailures(r *Replica, tasks []*object.Task) {
 	slices.SortFunc(kills, func(a, b time.Time) int { return b.Compare(a) })
 	if len(kills) > 0 {
 		r.LastOOMKill = kills[0]
-		r.HostOutOfMemory = f.hostOutOfMemory(tasks, kills[0])
+		f.explainKill(r, tasks)
 	}
 
 	awaitsSuccessor := r.State == Stopped && current.Exited() && !orchestrate.Finished(slices.SortedFunc(slices.Values(tasks), object.Older))
@@ -104,17 +104,17 @@ func crashes(tasks []*object.Task) (times []time.Time, latest *object.Task) {
 	return times, latest
 }
 
-// hostOutOfMemory returns the name of the host whose own lack of memory has caused a recent kill, or "".
-func (f Facts) hostOutOfMemory(tasks []*object.Task, kill time.Time) string {
-	if f.Now.Sub(kill).Abs() > repeatedOOMKill.window {
-		return ""
+// explainKill notes whether a replica's last kill, if that is recent, was for its stack's limit or for its host's own lack of memory.
+func (f Facts) explainKill(r *Replica, tasks []*object.Task) {
+	if f.Now.Sub(r.LastOOMKill).Abs() > repeatedOOMKill.window {
+		return
 	}
-	for _, task := range tasks {
-		resources := task.Spec.Resources
-		hasLimit := resources != nil && resources.Limits != nil && resources.Limits.MemoryBytes > 0
-		if !hasLimit && slices.ContainsFunc(task.Status.OOM.Times, kill.Equal) {
-			return f.hostName(task.Node)
-		}
+	task := tasks[slices.IndexFunc(tasks, func(t *object.Task) bool { return slices.ContainsFunc(t.Status.OOM.Times, r.LastOOMKill.Equal) })]
+	resources := task.Spec.Resources
+	hasOwnLimit := resources != nil && resources.Limits != nil && resources.Limits.MemoryBytes > 0
+
+	r.StackLimit = max(task.Status.OOM.StackLimit, 0)
+	if r.StackLimit == 0 && !hasOwnLimit {
+		r.HostOutOfMemory = f.hostName(task.Node)
 	}
-	return ""
 }

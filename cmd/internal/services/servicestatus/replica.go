@@ -44,8 +44,10 @@ type Replica struct {
 	ClosedPorts []uint16
 	// LastOOMKill is when the kernel last killed one of the replica's processes, or zero.
 	LastOOMKill time.Time
-	// HostOutOfMemory names the host of that kill, if the kill is recent and no limit of the replica explains it.
+	// HostOutOfMemory names the host of that kill, if the kill is recent and no limit explains it.
 	HostOutOfMemory string
+	// StackLimit is the memory limit of the replica's stack, in bytes, if that kill is recent and the limit has caused it.
+	StackLimit int64
 	// UnpauseCommand is set if the replica is missing because a user has paused it.
 	UnpauseCommand string
 	// StartCommand is set if the replica is missing because a user has stopped its container.

@@ -201,3 +201,15 @@ func TestSlowSeries(t *testing.T) {
 		}
 	}
 }
+
+func TestStackLimitIsNotTheHostsLackOfMemory(t *testing.T) {
+	f := Facts{Now: time.Unix(1e9, 0), Nodes: map[string]object.Node{"a": {Node: swarm.Node{ID: "a"}}}}
+	for _, limit := range []int64{0, 64 << 20} {
+		task := &object.Task{Node: "a", Status: object.Status{OOM: object.OOMKills{Times: []time.Time{f.Now}, StackLimit: limit}}}
+		r := Replica{LastOOMKill: f.Now}
+		f.explainKill(&r, []*object.Task{task})
+		if blamesHost := r.HostOutOfMemory != ""; r.StackLimit != limit || blamesHost != (limit == 0) {
+			t.Errorf("with a limit of %d: %+v", limit, r)
+		}
+	}
+}

@@ -295,6 +295,12 @@ func (s *Stacks) checkDeployment(ctx context.Context, d *planning.Deployment) (a
 		}
 	}
 
+	escapes, err := checkEscapes(ctx, s.store(), d)
+	if err != nil {
+		return api.StackPlan{}, err
+	}
+	refusals = append(refusals, escapes...)
+
 	// A client that deploys creates the networks, secrets and configs only after its dry run.
 	objectsMustExist := !d.Req.DryRun || planning.IsRollbackRequest(d.Req)
 	if objectsMustExist {

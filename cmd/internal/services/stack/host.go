@@ -15,6 +15,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/orchestrate"
 	"github.com/minictl/minictl/cmd/internal/services/projecthost"
+	"github.com/minictl/minictl/cmd/internal/services/stack/limits"
 	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
 	"github.com/minictl/minictl/cmd/internal/services/stack/records"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
@@ -143,11 +144,15 @@ func (s *Stacks) forecastHosts(ctx context.Context, d *planning.Deployment, step
 	record := d.History.Stack.Stack
 	record.StackSite = d.Target.Release.StackSite
 	record.Releases = append(slices.Clip(record.Releases), api.Release{State: api.ReleaseDeploying})
+	if record.Policy, err = object.LocalPolicy(ctx, s.store(), d.State.Name); err != nil {
+		return "", nil, err
+	}
+	stored := state.Stack
 	state.Stack = func(name string) api.Stack {
 		if name == record.Name {
 			return record
 		}
-		return api.Stack{}
+		return api.Stack{Policy: stored(name).Policy}
 	}
 	state.Services = steps.ForecastServices(state.Services, state.Now)
 
@@ -157,6 +162,7 @@ func (s *Stacks) forecastHosts(ctx context.Context, d *planning.Deployment, step
 			notes = append(notes, fmt.Sprintf("a replica of %s would wait, and so fail the deploy: %s", waiting.Service, waiting.Why))
 		}
 	}
+	notes = append(notes, limits.Shortfalls(record.Name, record.Policy.Limits, layout.Reserved)...)
 	if len(state.Nodes) < 2 || !layout.Changes || len(layout.Together) == 0 {
 		return "", notes, nil
 	}

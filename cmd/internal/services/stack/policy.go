@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/minictl/minictl/cluster/store"
-	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
@@ -12,6 +11,7 @@ import (
 )
 
 // A stack's policy makes it either protected or a preview. confirm.go applies the protection, and preview.go has the previews.
+// Any stack may also have limits; see limit.go.
 
 // StackProtect turns a stack's protection on or off.
 func (s *Stacks) StackProtect(ctx context.Context, name string, protected bool) error {
@@ -25,21 +25,22 @@ func (s *Stacks) StackProtect(ctx context.Context, name string, protected bool) 
 		case err != nil:
 			return store.Txn{}, err
 		case !present.Protected && !planning.HasServiceOfStack(services, name):
-			return store.Txn{}, records.Refusal{Err: apierror.Invalid("there is no stack %.80s: see minictl stack ls", name)}
+			return store.Txn{}, records.Refusal{Err: errNoStack(name)}
 		case present.Protected == protected:
 			return store.Txn{}, nil
 		case present.IsPreview():
 			return store.Txn{}, records.Refusal{Err: apierror.Conflict("%s is a preview, which expires, so it cannot be protected: deploy it under another name", name)}
 		}
 
-		op, summary := store.Op{Key: unchanged.Key, Delete: true}, "unprotect"
+		present.Protected = protected
 		if protected {
-			summary = "protect"
-			if op, err = object.Put(unchanged.Key, object.Policy{StackPolicy: api.StackPolicy{Protected: true}}); err != nil {
-				return store.Txn{}, err
-			}
+			return s.records().PolicyTxn(ctx, name, present, unchanged, "protect")
 		}
-		txn := store.Txn{If: []store.Cond{unchanged}, Then: []store.Op{op}}
-		return s.records().WithJournal(ctx, txn, name, api.NewStackChange(ctx, summary))
+		present.Volumes = nil
+		return s.records().PolicyTxn(ctx, name, present, unchanged, "unprotect")
 	})
+}
+
+func errNoStack(name string) error {
+	return apierror.Invalid("there is no stack %.80s: see minictl stack ls", name)
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/stack/execution"
 	"github.com/minictl/minictl/cmd/internal/services/stack/journal"
 	"github.com/minictl/minictl/cmd/internal/services/stack/outdated"
+	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
 	"github.com/minictl/minictl/cmd/internal/services/stack/records"
 	"github.com/minictl/minictl/cmd/internal/services/stack/removal"
 )
@@ -80,6 +81,7 @@ func Kinds(s *Stacks) kinds.Table {
 
 	policies := newKind(object.KeyPolicy, kinds.Saved)
 	policies.Noun = "stack setting"
+	policies.Access.Read = authz.Filtered // package access shows workers the limits
 	policies.Takeover = kinds.Merged
 	policies.Merge = merging((*records.Store).MergePolicy)
 
@@ -102,7 +104,8 @@ func Kinds(s *Stacks) kinds.Table {
 	}
 }
 
-// StackList returns the stacks that minictl deploy has made, sorted by name. A preview is listed until all of it is removed.
+// StackList returns the stacks that minictl deploy has made, and others that run with limits, sorted by name. A preview is listed
+// until all of it is removed.
 func (s *Stacks) StackList(ctx context.Context) ([]api.Stack, error) {
 	stored, err := object.Stacks(ctx, s.store(), store.ReadLocal)
 	policies, _ := object.Policies(ctx, s.store()) // a damaged policy must not hide all stacks
@@ -115,8 +118,9 @@ func (s *Stacks) StackList(ctx context.Context) ([]api.Stack, error) {
 		delete(policies, stack.Name)
 		stacks = append(stacks, stack)
 	}
+	services, _ := object.Services(ctx, s.store(), store.ReadLocal) // nor must a damaged service
 	for name, p := range policies {
-		if p.IsPreview() {
+		if p.IsPreview() || p.Limits.IsSet() && planning.HasServiceOfStack(services, name) {
 			stacks = append(stacks, api.Stack{Name: name, Policy: p.StackPolicy})
 		}
 	}

@@ -36,7 +36,7 @@ type member struct {
 func (s *state) project(name string) *project {
 	members := s.membersOf(name)
 	own := s.hostOf(name, members)
-	p := &project{name: name, parts: []api.ProjectPart{{Host: own.Name(), Memory: projecthost.Allowance}}}
+	p := &project{name: name, parts: []api.ProjectPart{{Host: own.Name(), Memory: cmp.Or(s.Budget(name), projecthost.Allowance)}}}
 	if p.stays = cmp.Or(s.frozen[name], s.whyUnwell(members, own)); p.stays != "" {
 		return p
 	}
@@ -335,8 +335,10 @@ func (s *state) addMember(p *project, m *member) {
 		p.services = append(p.services, m.Spec.Name)
 		part.Services = append(part.Services, m.Spec.Name)
 	}
-	for _, t := range s.movingTasks(p, m) {
-		part.Memory += s.memory[t.Node].ByTask[t.DockerID()] + schedule.ReservedMemory(t)
+	if s.Budget(p.name) == 0 { // a budget covers all members
+		for _, t := range s.movingTasks(p, m) {
+			part.Memory += s.memory[t.Node].ByTask[t.DockerID()] + schedule.ReservedMemory(t)
+		}
 	}
 
 	for _, group := range m.volumes {

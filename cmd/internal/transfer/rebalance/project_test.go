@@ -113,7 +113,7 @@ func (f *fixture) bind(name, volume, host string) {
 func (f *fixture) shop() string {
 	s := newState(f.view, f.nodes, f.memory)
 	s.volumes, s.leavesVolumes = f.volumes, f.noVolume
-	s.Stack = func(string) api.Stack { return f.stack }
+	s.Stack = func(name string) api.Stack { return map[string]api.Stack{"shop": f.stack}[name] }
 	for _, name := range s.projectNames() {
 		s.releases[name] = &f.release
 		s.frozen[name] = "not the subject"
@@ -157,6 +157,8 @@ func TestRules(t *testing.T) {
 				})
 			}
 		}, "to host3"},
+
+		"a limit that fits nowhere else": {func(f *fixture) { f.stack.Policy.Limits.Memory = 8 * gib }, "stays on host1"},
 
 		"a path": {func(f *fixture) { f.mount("shop_web", hostPath) }, "stays on host1: shop_web mounts /srv/media"},
 		"the time zone": {func(f *fixture) {

@@ -116,6 +116,7 @@ func newState(view *object.View, hosts []object.Node, memory map[string]Memory) 
 	slices.SortFunc(nodes, func(a, b object.Node) int { return cmp.Compare(a.Name(), b.Name()) })
 	for i, n := range nodes {
 		nodes[i].MemoryInUse = memory[n.ID].InUse
+		nodes[i].StackMemory = memoryByStack(view, memory[n.ID])
 		if storage := view.Storages[n.ID]; storage != nil {
 			nodes[i].Room = storage.Room
 		}
@@ -132,6 +133,17 @@ func newState(view *object.View, hosts []object.Node, memory map[string]Memory) 
 		releases: map[string]*object.Release{},
 		frozen:   map[string]string{},
 	}
+}
+
+// memoryByStack sums up what the tasks of each stack use on one host.
+func memoryByStack(view *object.View, memory Memory) map[string]int64 {
+	sums := map[string]int64{}
+	for _, t := range view.Tasks {
+		if service := view.Services[t.Service]; service != nil {
+			sums[service.Spec.Labels[api.LabelStack]] += memory.ByTask[t.DockerID()]
+		}
+	}
+	return sums
 }
 
 // loadStacks adds the projects' records and releases to s.
@@ -208,17 +220,11 @@ func (s *state) plan() api.RebalancePlan {
 // hosts returns the hosts that can take projects. Their loads count each project on the host that the plan has it on, which is not always
 // the one with most of its replicas.
 func (s *state) hosts(projects []*project) (hosts []host) {
-	loads, counted := s.Loads(), s.MainHosts()
-	count := func(nodeID string, change int) {
-		load := loads[nodeID]
-		load.Projects += change
-		load.Room -= int64(change) * projecthost.Allowance
-		loads[nodeID] = load
-	}
+	mainHosts := s.MainHosts()
 	for _, p := range projects {
-		count(counted[p.name], -1)
-		count(s.nodeNamed(p.host()).ID, 1)
+		mainHosts[p.name] = s.nodeNamed(p.host()).ID
 	}
+	loads := s.LoadsWith(mainHosts)
 
 	for _, n := range s.Nodes {
 		if !s.takesProjects(n) {

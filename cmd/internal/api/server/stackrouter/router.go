@@ -38,6 +38,7 @@ func (rt *Router) Routes() []router.Route {
 		router.Handle(endpoint.StackVariables, rt.stackVariables),
 		router.Handle(endpoint.StackVariablesUpdate, rt.stackVariablesUpdate),
 		router.HandleNoResult(endpoint.StackProtect, rt.stackProtect),
+		router.Handle(endpoint.StackLimit, rt.stackLimit),
 		router.Handle(endpoint.StackUsers, rt.stackUsers),
 		router.Handle(endpoint.StackFiles, rt.stackFiles),
 		router.Handle(endpoint.StackChanges, rt.stackChanges),
@@ -75,6 +76,7 @@ type Backend interface {
 	StackVariables(ctx context.Context, name string, withValues bool) (api.StackVariables, error)
 	StackVariablesUpdate(ctx context.Context, name string, update api.VariablesUpdate) (api.VariablesResult, error)
 	StackProtect(ctx context.Context, name string, protected bool) error
+	StackLimit(ctx context.Context, name string, update api.StackLimitsUpdate) (api.StackLimitsResult, error)
 	StackUsers(ctx context.Context, name string) (api.StackUsers, error)
 	StackFiles(ctx context.Context, name string) (api.StackFiles, error)
 	StackChanges(ctx context.Context, name string) ([]api.StackChange, error)
@@ -162,6 +164,10 @@ func (rt *Router) stackVariablesUpdate(r *router.Request, update api.VariablesUp
 
 func (rt *Router) stackProtect(r *router.Request, req api.StackProtection) error {
 	return rt.Backend.StackProtect(r.Context(), r.Name, req.Protected)
+}
+
+func (rt *Router) stackLimit(r *router.Request, update api.StackLimitsUpdate) (api.StackLimitsResult, error) {
+	return rt.Backend.StackLimit(r.Context(), r.Name, update)
 }
 
 func (rt *Router) stackUsers(r *router.Request, _ api.None) (api.StackUsers, error) {

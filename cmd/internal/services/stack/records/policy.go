@@ -53,6 +53,19 @@ func (s *Store) LoadPolicy(ctx context.Context, name string, fresh bool) (p obje
 	return p, unchanged, err
 }
 
+// PolicyTxn returns the transaction that replaces a stack's policy, and notes that in the journal. An empty policy is not stored.
+func (s *Store) PolicyTxn(ctx context.Context, name string, p object.Policy, unchanged store.Cond, summary string) (store.Txn, error) {
+	op, err := object.Put(unchanged.Key, p)
+	if err != nil {
+		return store.Txn{}, err
+	}
+	if p.StackPolicy == (api.StackPolicy{}) {
+		op = store.Op{Key: unchanged.Key, Delete: true}
+	}
+	txn := store.Txn{If: []store.Cond{unchanged}, Then: []store.Op{op}}
+	return s.WithJournal(ctx, txn, name, api.NewStackChange(ctx, summary))
+}
+
 // WithProtectedVolumes adds to the removal of a protected stack a record of its volumes, so that their protection lasts.
 func (s *Store) WithProtectedVolumes(ctx context.Context, txn store.Txn, name string) (store.Txn, error) {
 	p, unchanged, err := s.LoadPolicy(ctx, name, store.ReadLocal)
@@ -71,20 +84,24 @@ func (s *Store) WithProtectedVolumes(ctx context.Context, txn store.Txn, name st
 	return txn, err
 }
 
-// MergePolicy imports a stack's protection from an abandoned partition, but no expiry: the cluster may have a lasting stack of that name.
+// MergePolicy imports a stack's protection and limits from an abandoned partition, but no expiry: the cluster may have a lasting stack of
+// that name.
 func (s *Store) MergePolicy(ctx context.Context, key string, abandoned map[string][]byte) (string, error) {
 	name := strings.TrimPrefix(key, object.KeyPolicy)
 	var theirs object.Policy
 	if err := json.Unmarshal(abandoned[key], &theirs); err != nil {
 		return key, err
 	}
-	if !theirs.Protected {
+	if theirs.IsPreview() {
 		return "the expiry of preview " + name, errors.New("it could apply to a lasting stack of that name, so remove the preview by hand")
 	}
 
 	_, err := s.store().Txn(ctx, store.Txn{If: []store.Cond{{Key: key}}, Then: []store.Op{{Key: key, Value: abandoned[key]}}})
 	if errdefs.IsConflict(err) {
 		err = kinds.ErrReplaced
+	}
+	if !theirs.Protected {
+		return "the limits of stack " + name, err
 	}
 	return "the protection of stack " + name, err
 }
