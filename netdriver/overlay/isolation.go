@@ -43,11 +43,12 @@ func (d *Driver) SetIsolation(_ context.Context, id netdriver.NetworkID, want ne
 		return nil
 	}
 
-	c, err := nl.At(d.file(id))
-	if errdefs.IsNotFound(err) {
+	if !sandbox.Exists(d.file(id)) { // a crash may have left a plain file, which Join replaces
 		nw.isolation.isApplied = true // attach filters each new port
 		return nil
 	}
+
+	c, err := nl.At(d.file(id))
 	if err == nil {
 		defer c.Close()
 		if arePortsRight {

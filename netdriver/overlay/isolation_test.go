@@ -3,8 +3,10 @@ package overlay
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/netip"
+	"os"
 	"slices"
 	"sync"
 	"testing"
@@ -274,4 +276,19 @@ func TestHubIsolationOnTheFastPath(t *testing.T) {
 
 	p.a.Do(t, func() error { return p.a.driver.SetIsolation(t.Context(), id, netdriver.Isolation{}) })
 	p.awaitFast(t)
+}
+
+// SetIsolation precedes a network's first Join, with or without hubs. Only that Join replaces the file that a crash has left.
+func TestIsolationIgnoresAStaleNamespaceFile(t *testing.T) {
+	t.Parallel()
+	d := New(Config{Log: slog.New(slog.DiscardHandler), NetnsDir: t.TempDir()})
+	id := testNetwork(0).ID
+	if err := os.WriteFile(d.file(id), nil, 0o444); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []netdriver.Isolation{{}, {Allows: allowsHub}} {
+		if err := d.SetIsolation(t.Context(), id, want); err != nil {
+			t.Error(err)
+		}
+	}
 }
