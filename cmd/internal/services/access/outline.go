@@ -55,11 +55,15 @@ func serviceOutline(s *object.Service, withImage bool) object.Service {
 }
 
 func taskOutline(t *object.Task, withImage bool) object.Task {
-	return object.Task{
+	out := object.Task{
 		ID: t.ID, Service: t.Service, Name: t.Name, Created: t.Created, Slot: t.Slot, Node: t.Node, For: t.For,
 		Spec: specOutline(t.Spec, t.Options, withImage), Version: t.Version, Endpoint: t.Endpoint, Desired: t.Desired,
 		Routed: t.Routed, WaitsFor: t.WaitsFor, Delay: t.Delay, Failures: t.Failures, StandbySince: t.StandbySince, // for the proxy's table
 	}
+	if stack := t.Labels[api.LabelStack]; stack != "" { // for a network's hubs
+		out.Labels = map[string]string{api.LabelStack: stack}
+	}
+	return out
 }
 
 // specOutline keeps the networks, names and addresses. The image is for a worker that runs the same one, and may be asked for it.

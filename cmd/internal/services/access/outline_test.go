@@ -52,3 +52,10 @@ func TestOutlineSaysWhoseNamesAre(t *testing.T) {
 		t.Errorf("a worker has %+v, and a manager %+v", got, want)
 	}
 }
+
+func TestTaskOutlineKeepsOnlyTheStackLabel(t *testing.T) {
+	task := &object.Task{Labels: map[string]string{api.LabelStack: "shop", "password": "secret"}}
+	if got := taskOutline(task, false).Labels; len(got) != 1 || got[api.LabelStack] != "shop" {
+		t.Errorf("the outline has the labels %v", got)
+	}
+}

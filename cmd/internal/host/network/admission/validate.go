@@ -227,7 +227,11 @@ func (v *validation) isOfStack(r cluster.Owned, t *object.Task) bool {
 		if task == nil || task.Node != string(r.Owner) {
 			continue
 		}
-		if s := v.services.get(task.Service); s != nil && s.Spec.Labels[api.LabelStack] == r.Stack {
+		labels := task.Labels // the task of a removed service may still need its stack while it stops
+		if s := v.services.get(task.Service); s != nil {
+			labels = s.Spec.Labels
+		}
+		if labels[api.LabelStack] == r.Stack {
 			return true
 		}
 	}

@@ -336,12 +336,18 @@ func TestWorkerCannotPoseAsHub(t *testing.T) {
 	put(w, object.KeyService+service.ID, service)
 	task := object.Task{ID: "shops", Service: service.ID, Name: "shop_web", Slot: 1, Node: "w1", Desired: "running"}
 	put(w, object.KeyTask+task.ID, task)
+	stopping := object.Task{
+		ID: "stopping", Service: "removed", Name: "shop_jobs", Slot: 1, Node: "w1", Desired: "remove", Labels: service.Spec.Labels,
+	}
+	put(w, object.KeyTask+stopping.ID, stopping)
 	grant := object.Grant{ID: "1", Node: "w1", Container: "shop-web-run-1", Stack: "shop"}
 	put(w, grant.Key(), grant)
 
 	for _, c := range []struct{ container, claimed, want string }{
 		{task.ContainerName(), "shop", "shop"},
 		{task.ContainerName(), "shared", ""},
+		{stopping.ContainerName(), "shop", "shop"},
+		{stopping.ContainerName(), "shared", ""},
 		{grant.Container, "shop", "shop"},
 		{grant.Container, "shared", ""},
 		{"its-own", "shared", ""},
