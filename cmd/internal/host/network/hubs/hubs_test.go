@@ -76,3 +76,17 @@ func TestRestoreRefusesANetworkWithoutItsHubs(t *testing.T) {
 		t.Errorf("got %v, want a conflict", err)
 	}
 }
+
+// The next deploy would create the network again, open to all.
+func TestPruneKeepsANetworkWithHubs(t *testing.T) {
+	h := hosttest.New(t, memstore.New(), "a")
+	if err := h.Networks.Global.Recreate(t.Context(), backupOfData()); err != nil {
+		t.Fatal(err)
+	}
+	if report, err := h.Networks.NetworkPrune(t.Context(), nil); err != nil || len(report.NetworksDeleted) > 0 {
+		t.Errorf("pruned %v, %v", report.NetworksDeleted, err)
+	}
+	if err := h.Networks.NetworkRemove(t.Context(), "data"); err != nil {
+		t.Errorf("remove it by name: %v", err)
+	}
+}

@@ -184,7 +184,8 @@ func (g *Global) isReplica(ctx context.Context, u leases.Holder) bool {
 }
 
 // NetworkPrune removes the unused networks that match the filters. It continues after a failure, such as a missing
-// leader. As in Swarm, it never removes the ingress network.
+// leader. As in Swarm, it never removes the ingress network. A network with hubs stays too, because a deploy would
+// create it again without them.
 func (ns *Networks) NetworkPrune(ctx context.Context, f api.Filters) (network.PruneReport, error) {
 	p, err := filters.NewPrune(f)
 	if err != nil {
@@ -199,7 +200,7 @@ func (ns *Networks) NetworkPrune(ctx context.Context, f api.Filters) (network.Pr
 	var failed []error
 	report := network.PruneReport{NetworksDeleted: []string{}}
 	for _, n := range all {
-		exempt := n.Predefined() || n.Ingress || n.Edge || n.ConfigOnly() || n.Name == ns.gatewayName
+		exempt := n.Predefined() || n.Ingress || n.Edge || n.ConfigOnly() || n.Name == ns.gatewayName || len(n.Hubs) > 0
 		if exempt || !p.Takes(n.Labels, n.Created) {
 			continue
 		}

@@ -263,6 +263,13 @@ func (c *cleanup) removeUnlessUsed(ctx context.Context, noun string, ref plannin
 		return nil
 	}
 
+	// The next deploy would create the network again, open to all.
+	if c.hasHubs(ref) && !c.plan.IsExpiry {
+		c.report(ctx, subject, "Kept: has hubs")
+		c.warn("network %s stays, so that its hubs outlast the next deploy. To remove it: minictl network rm %[1]s", ref.Name)
+		return nil
+	}
+
 	err := c.remove(ctx, subject, do)
 	// Nobody reads an expiry's report, so an expiry fails and is repeated.
 	if apierror.DetailOf(err).Code == api.CodeNetworkInUse && !c.plan.IsExpiry {
@@ -271,6 +278,13 @@ func (c *cleanup) removeUnlessUsed(ctx context.Context, noun string, ref plannin
 		return nil
 	}
 	return err
+}
+
+// hasHubs reports whether an object is a network with hubs.
+func (c *cleanup) hasHubs(ref planning.ObjectRef) bool {
+	return ref.Kind == planning.KindNetwork && slices.ContainsFunc(c.state.Networks, func(n object.Network) bool {
+		return n.Spec.Name == ref.Name && len(n.Hubs) > 0
+	})
 }
 
 // removeImages is --rmi. An image that something else uses stays, with a warning.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
 )
 
@@ -21,6 +22,9 @@ func TestWhatOthersUseStays(t *testing.T) {
 		return service
 	}
 	state := &planning.State{Name: "shared", Services: []swarm.Service{serviceOf("shared", "own"), serviceOf("shop", "common")}}
+	divided := object.Network{Hubs: api.Hubs{"shared"}}
+	divided.Spec.Name = "divided"
+	state.Networks = append(state.Networks, divided)
 	inUse := apierror.With(apierror.Forbidden("has active endpoints"), apierror.Detail{Code: api.CodeNetworkInUse})
 
 	for name, tc := range map[string]struct {
@@ -36,6 +40,8 @@ func TestWhatOthersUseStays(t *testing.T) {
 		"a secret's namesake":    {kind: planning.KindConfig, object: "common_key", want: "Removed"},
 		"a container's network":  {kind: planning.KindNetwork, object: "data", refusal: inUse, want: "Kept: used by a container"},
 		"the same, in an expiry": {kind: planning.KindNetwork, object: "data", refusal: inUse, isExpiry: true},
+		"a network with hubs":    {kind: planning.KindNetwork, object: "divided", want: "Kept: has hubs"},
+		"a preview's with hubs":  {kind: planning.KindNetwork, object: "divided", isExpiry: true, want: "Removed"},
 		"another refusal":        {kind: planning.KindNetwork, object: "data", refusal: apierror.Forbidden("no")},
 	} {
 		c := &cleanup{
