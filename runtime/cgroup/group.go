@@ -83,16 +83,25 @@ func (g Group) SetLimits(l Limits, quotas map[string]Quota) error {
 	if l.Memory > 0 {
 		swap = "0"
 	}
-	swapErr := ignoreMissing(write(g.file("memory.swap.max"), swap))
+	swapErr := ignoreMissing(g.write("memory.swap.max", swap))
 	return errors.Join(pids, g.set("cpu.max", l.cpuTime(), "max"), swapErr, g.set("memory.max", l.Memory, "max"))
 }
 
 // set writes a limit, or the word unlimited for 0. Having no limit needs no controller.
 func (g Group) set(name string, limit int64, unlimited string) error {
 	if limit == 0 {
-		return ignoreMissing(write(g.file(name), unlimited))
+		return ignoreMissing(g.write(name, unlimited))
 	}
-	return write(g.file(name), strconv.FormatInt(limit, 10))
+	return g.write(name, strconv.FormatInt(limit, 10))
+}
+
+// write writes to a control file. The error is fs.ErrNotExist also if the cgroup is removed meanwhile, for which the kernel gives ENODEV.
+func (g Group) write(name, text string) error {
+	err := write(g.file(name), text)
+	if errors.Is(err, syscall.ENODEV) {
+		return &fs.PathError{Op: "write", Path: g.file(name), Err: fs.ErrNotExist}
+	}
+	return err
 }
 
 func ignoreMissing(err error) error {
@@ -137,9 +146,7 @@ func (g Group) setMemoryV1(limit int64) error {
 		if time.Now().After(end) {
 			return fmt.Errorf("the memory in use does not come down to the limit: %w", err)
 		}
-		if g.Memory() > limit {
-			killLargest(Processes(filepath.Dir(g.file("memory.stat"))))
-		}
+		killToFree(Processes(filepath.Dir(g.file("memory.stat"))), g.Memory()-limit, limit)
 	}
 }
 
@@ -157,18 +164,44 @@ func (g Group) writeMemoryV1(limit int64) error {
 	return second()
 }
 
-func killLargest(pids []int) {
-	if len(pids) == 0 {
-		return
+// neverKill is the oom_score_adj that exempts a process.
+const neverKill = -1000
+
+// killToFree kills processes that have about excess bytes together. It takes them in the order of the kernel's oom_badness, so that
+// a database, which has a low oom_score_adj, goes last.
+func killToFree(pids []int, excess, limit int64) {
+	type victim struct {
+		pid                           int
+		resident, adjustment, badness int64
 	}
-	residentPages := func(pid int) (pages int64) {
-		var size int64
-		text, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/statm") // it may have exited
-		_, _ = fmt.Sscan(string(text), &size, &pages)
-		return pages
+	var victims []victim
+	for _, pid := range pids {
+		resident := procNumber(pid, "statm", 1) * int64(os.Getpagesize())
+		if adjustment := procNumber(pid, "oom_score_adj", 0); adjustment != neverKill {
+			victims = append(victims, victim{pid: pid, resident: resident, adjustment: adjustment, badness: resident + limit/1000*adjustment})
+		}
 	}
-	largest := slices.MaxFunc(pids, func(a, b int) int { return cmp.Compare(residentPages(a), residentPages(b)) })
-	_ = syscall.Kill(largest, syscall.SIGKILL) // likewise
+
+	slices.SortFunc(victims, func(a, b victim) int { return cmp.Compare(b.badness, a.badness) })
+	for _, v := range victims {
+		// The kills so far may free swap and tmpfs too, so a better protected process waits for the next call.
+		if excess <= 0 || v.adjustment < victims[0].adjustment {
+			return
+		}
+		_ = syscall.Kill(v.pid, syscall.SIGKILL) // it may have exited
+		excess -= v.resident
+	}
+}
+
+// procNumber returns a field of a file in /proc/PID, or 0 if the process has exited.
+func procNumber(pid int, file string, field int) int64 {
+	text, _ := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), file))
+	fields := strings.Fields(string(text))
+	if field >= len(fields) {
+		return 0
+	}
+	n, _ := strconv.ParseInt(fields[field], 10, 64) // the kernel writes a number
+	return n
 }
 
 // Memory returns the bytes in use that only the end of a process would free: neither the page cache nor the kernel's caches.

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -71,11 +72,12 @@ func newGroup(t *testing.T) (g cgroup.Group, childDirs []string) {
 	return cgroup.GroupAt(root, name), childDirs
 }
 
-func TestLowerLimitKills(t *testing.T) {
-	g, dirs := newGroup(t)
-
+// startHog starts a process in the cgroup at dir, and returns once the process has filled its memory.
+func startHog(t *testing.T, dir, size, oomScoreAdj string) *exec.Cmd {
+	t.Helper()
 	// dd keeps its buffer for as long as its output is not read.
-	hog := exec.Command("sh", "-c", `echo $$ >"$0/cgroup.procs" && exec dd if=/dev/zero bs=40M`, dirs[0])
+	const script = `echo $$ >"$0/cgroup.procs" && echo $2 >/proc/$$/oom_score_adj && exec dd if=/dev/zero bs=$1`
+	hog := exec.Command("sh", "-c", script, dir, size, oomScoreAdj)
 	out, err := hog.StdoutPipe()
 	if err = errors.Join(err, hog.Start()); err != nil {
 		t.Fatal(err)
@@ -84,6 +86,12 @@ func TestLowerLimitKills(t *testing.T) {
 	if _, err := out.Read(make([]byte, 1)); err != nil {
 		t.Fatal(err)
 	}
+	return hog
+}
+
+func TestLowerLimitKills(t *testing.T) {
+	g, dirs := newGroup(t)
+	hog := startHog(t, dirs[0], "40M", "1000")
 
 	for _, limit := range []int64{100 << 20, 200 << 20, 0, 90 << 20, 8 << 20} {
 		if len(cgroup.Processes(dirs[0])) == 0 {
@@ -95,6 +103,40 @@ func TestLowerLimitKills(t *testing.T) {
 	}
 	if err := hog.Wait(); err == nil || hog.ProcessState.Exited() {
 		t.Errorf("the process has ended with %v, want a kill", err)
+	}
+}
+
+func TestLowerLimitSparesAProtectedProcess(t *testing.T) {
+	g, dirs := newGroup(t)
+	database := startHog(t, dirs[0], "40M", "200")
+	startHog(t, dirs[0], "20M", "1000")
+
+	if err := g.SetLimits(cgroup.Limits{Memory: 52 << 20}, nil); err != nil {
+		t.Fatal(err)
+	}
+	if left := cgroup.Processes(dirs[0]); !slices.Contains(left, database.Process.Pid) {
+		t.Errorf("the processes %v are left, want %d", left, database.Process.Pid)
+	}
+}
+
+// In a rolling update, one container's cgroup is removed while another container starts.
+func TestChildThatIsRemovedMeanwhile(t *testing.T) {
+	_, dirs := newGroup(t)
+	removed, err := os.Open(filepath.Join(dirs[0], "cgroup.procs"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer removed.Close()
+
+	// The link leads to a file that the kernel has found before the removal.
+	root := t.TempDir()
+	link := filepath.Join(root, "cpu/c/cpu.cfs_quota_us")
+	target := fmt.Sprint("/proc/self/fd/", removed.Fd())
+	if err := errors.Join(os.Remove(dirs[0]), os.MkdirAll(filepath.Dir(link), 0o755), os.Symlink(target, link)); err != nil {
+		t.Fatal(err)
+	}
+	if err := cgroup.GroupAt(root, "/").SetLimits(cgroup.Limits{}, map[string]cgroup.Quota{"c": {Time: 80_000}}); err != nil {
+		t.Error(err)
 	}
 }
 
