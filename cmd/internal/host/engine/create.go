@@ -233,6 +233,7 @@ func (cr *Creator) completeConfig(
 	defaults := img.Config.Config
 	defaults.Labels = withoutTaskLabels(defaults.Labels) // docker's commit keeps them
 	delete(defaults.Labels, api.LabelCloudMetadata)      // only the user may allow that
+	delete(defaults.Labels, api.LabelStack)              // the container would share that stack's limits
 	container.Merge(c, defaults)
 	if _, err := api.AllowsCloudMetadata(c.Labels); err != nil {
 		return nil, apierror.Invalid("%v", err)

@@ -66,10 +66,7 @@ func (sc *StackCgroups) place(ctx context.Context, s *container.Spec) (h *mobyco
 	if stack = stackOf(s); stack == "" {
 		return s.HostConfig, "", nil
 	}
-	wanted, err := sc.readLimits(ctx, stack)
-	if err != nil {
-		return nil, "", fmt.Errorf("read the limits of stack %s: %w", stack, err)
-	}
+	wanted, _ := sc.readLimits(ctx, stack) // enforceAtStart warns of a damaged policy
 	if lacking := sc.unsupported(wanted); len(lacking) > 0 {
 		return nil, "", apierror.Unsupported("%s", limits.Unsupported(stack, "this host", lacking[0]))
 	}
@@ -150,6 +147,18 @@ func (sc *StackCgroups) enforce(ctx context.Context, stack string) error {
 		return fmt.Errorf("apply the limits of stack %s: %w", stack, err)
 	}
 	return nil
+}
+
+// enforceAtStart is enforce for a container whose program is about to start. It fails only if the stack is known to have limits, so that
+// neither a damaged policy nor another container's cgroup keeps a stack without limits down.
+func (sc *StackCgroups) enforceAtStart(ctx context.Context, stack string) (warnings []string, err error) {
+	if err = sc.enforce(ctx, stack); err == nil {
+		return nil, nil
+	}
+	if wanted, _ := sc.readLimits(ctx, stack); wanted.IsSet() { // err has the error of the read
+		return nil, err
+	}
+	return []string{"cannot " + err.Error()}, nil
 }
 
 // ApplyStackLimits gives the containers of a stack the limits in this host's copy of the store.

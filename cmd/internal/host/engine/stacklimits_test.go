@@ -2,13 +2,16 @@ package engine
 
 import (
 	"context"
+	"errors"
 	"testing"
 
 	"github.com/containerd/errdefs"
 	mobycontainer "github.com/moby/moby/api/types/container"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
 	"github.com/minictl/minictl/runtime/container"
+	"github.com/minictl/minictl/runtime/image"
 	"github.com/minictl/minictl/runtime/oci"
 )
 
@@ -50,6 +53,48 @@ func TestCgroupOfAStacksContainer(t *testing.T) {
 		sc.host.Missing = []string{oci.FlagCPUs}
 		if _, _, err := sc.place(t.Context(), spec); errdefs.IsNotImplemented(err) != c.limits.IsSet() {
 			t.Errorf("%s, without the controller: %v", name, err)
+		}
+	}
+}
+
+func TestOnlyKnownLimitsKeepAContainerFromStarting(t *testing.T) {
+	var limits api.StackLimits
+	readErr := errors.New("damaged")
+	sc := newStackCgroups(Config{
+		Host:        oci.Host{CgroupParent: "/minictl-test-missing"},
+		Containers:  new(inventory.Inventory),
+		Defaults:    func() container.Defaults { return container.Defaults{} },
+		StackLimits: func(context.Context, string) (api.StackLimits, error) { return limits, readErr },
+		IsSettled:   func() bool { return true },
+	})
+	spec := &container.Spec{
+		Config: &mobycontainer.Config{Labels: map[string]string{api.LabelStack: "acme"}}, HostConfig: &mobycontainer.HostConfig{},
+	}
+
+	if _, stack, err := sc.place(t.Context(), spec); stack != "acme" || err != nil {
+		t.Errorf("with a damaged policy, the container is in the cgroup of %q: %v", stack, err)
+	}
+	if warnings, err := sc.enforceAtStart(t.Context(), "acme"); len(warnings) != 1 || err != nil {
+		t.Errorf("a damaged policy: %q, %v", warnings, err)
+	}
+
+	limits, readErr = api.StackLimits{Pids: 5}, nil
+	if _, err := sc.enforceAtStart(t.Context(), "acme"); err == nil {
+		t.Error("a container starts without its stack's limit")
+	}
+}
+
+// An image that was committed from a stack's container has the stack's label.
+func TestImageDoesNotPutAContainerIntoAStack(t *testing.T) {
+	var img image.Image
+	img.Config.Config.Cmd = []string{"sh"}
+	img.Config.Config.Labels = map[string]string{api.LabelStack: "acme"}
+	cr := &Creator{defaults: func() container.Defaults { return container.Defaults{} }}
+
+	for want, labels := range map[string]map[string]string{"": nil, "shop": {api.LabelStack: "shop"}} {
+		spec := &container.Spec{Config: &mobycontainer.Config{Labels: labels}, HostConfig: &mobycontainer.HostConfig{}}
+		if _, err := cr.completeConfig(spec.Config, spec.HostConfig, img); err != nil || stackOf(spec) != want {
+			t.Errorf("the container is in stack %q, want %q: %v", stackOf(spec), want, err)
 		}
 	}
 }

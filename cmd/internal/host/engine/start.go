@@ -220,7 +220,9 @@ func (b *taskBuilder) makeTask(ctx context.Context, r *run, netns string) error 
 		return nil
 	}
 	// The stack's cgroup exists now, and the container's program has yet to start.
-	return b.stacks.enforce(ctx, r.stack)
+	warnings, err = b.stacks.enforceAtStart(ctx, r.stack)
+	r.warnings = append(r.warnings, warnings...)
+	return err
 }
 
 // startError wraps runc's error as docker does. A bad command or setting is the client's fault.
