@@ -113,6 +113,12 @@ func (s *Stacks) checkSpecs(ctx context.Context, stack string, before, after []s
 	if len(after) == 0 {
 		return nil
 	}
+	for _, wanted := range after {
+		if err := s.checkNewEscape(ctx, specNamed(before, wanted.Name), wanted); err != nil {
+			return err
+		}
+	}
+
 	state := &planning.State{Name: stack}
 	var takings []ownership.Taking
 	mayConcernOthers := func(spec swarm.ServiceSpec) bool {

@@ -161,3 +161,22 @@ func checkEscapes(ctx context.Context, st store.Store, d *planning.Deployment) (
 	}
 	return limits.Escapes(d.State.Name, planning.SpecsOf(d.Target.ToApply)), nil
 }
+
+// checkNewEscape is checkEscapes for a service that is written without a release. running is nil for a new service. A service that
+// escapes already can still be scaled and updated.
+func (s *Stacks) checkNewEscape(ctx context.Context, running *swarm.ServiceSpec, wanted swarm.ServiceSpec) error {
+	stack := wanted.Labels[api.LabelStack]
+	escapes := func(spec swarm.ServiceSpec) bool {
+		return spec.Labels[api.LabelStack] == stack && len(limits.Escapes(stack, []swarm.ServiceSpec{spec})) > 0
+	}
+	if stack == "" || !escapes(wanted) || running != nil && escapes(*running) {
+		return nil
+	}
+
+	policy, _, err := s.records().LoadPolicy(ctx, stack, store.ReadLocal)
+	if err != nil || !policy.Limits.IsSet() {
+		return err
+	}
+	return apierror.Conflict("stack %s has limits, so %s needs the container label %s=%[1]s, and cannot have a cgroup_parent",
+		stack, wanted.Name, api.LabelStack)
+}
