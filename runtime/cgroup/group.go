@@ -42,6 +42,15 @@ func (q Quota) Exceeds(l Limits) bool {
 	return l.NanoCPUs > 0 && float64(q.Time)*cpuPeriod > float64(l.cpuTime())*float64(cmp.Or(q.Period, cpuPeriod))
 }
 
+// Within returns the largest quota of the same period that a limit allows. It has no Time if the kernel takes none that is so small.
+func (q Quota) Within(l Limits) Quota {
+	const minTime = 1000
+	if q.Time = l.cpuTime() * cmp.Or(q.Period, cpuPeriod) / cpuPeriod; q.Time < minTime {
+		q.Time = 0
+	}
+	return q
+}
+
 func (l Limits) cpuTime() int64 { return l.NanoCPUs / (1e9 / cpuPeriod) }
 
 // Group is one cgroup in all hierarchies.

@@ -21,6 +21,14 @@ func TestStackPathStaysBelowItsParent(t *testing.T) {
 	}
 }
 
+func TestQuotaWithinALimit(t *testing.T) {
+	for period, want := range map[int64]int64{0: 50_000, 20_000: 10_000, 1000: 0} {
+		if got := (cgroup.Quota{Time: 1e6, Period: period}).Within(cgroup.Limits{NanoCPUs: 5e8}); got.Time != want {
+			t.Errorf("with a period of %d, the time is %d, want %d", period, got.Time, want)
+		}
+	}
+}
+
 func TestFilesOfV2(t *testing.T) {
 	root := t.TempDir()
 	for name, text := range map[string]string{

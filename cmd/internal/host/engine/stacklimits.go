@@ -82,15 +82,19 @@ func (sc *StackCgroups) place(ctx context.Context, s *container.Spec) (h *mobyco
 	return &placed, stack, nil
 }
 
-// withinCPULimit returns settings without a CPU quota that cgroup v1 would refuse. The stack's lower limit binds the container anyway.
+// withinCPULimit returns settings whose CPU quota does not exceed the stack's, which cgroup v1 would refuse. Older versions of crun
+// cannot write "no quota" there.
 func (sc *StackCgroups) withinCPULimit(h *mobycontainer.HostConfig, l cgroup.Limits) *mobycontainer.HostConfig {
 	if sc.host.CgroupV2 || !oci.CPUQuota(h).Exceeds(l) {
 		return h
 	}
-	lifted := *h
-	lifted.NanoCPUs = 0
-	lifted.CPUQuota = -1
-	return &lifted
+	lowered := *h
+	if h.NanoCPUs > 0 {
+		lowered.NanoCPUs = l.NanoCPUs
+	} else {
+		lowered.CPUQuota = oci.CPUQuota(h).Within(l).Time
+	}
+	return &lowered
 }
 
 // forUpdate is withinCPULimit for a container that runs.

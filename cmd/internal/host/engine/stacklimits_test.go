@@ -30,7 +30,7 @@ func TestCgroupOfAStacksContainer(t *testing.T) {
 		"its own parent":            {ownParent: "/own", wantParent: "/own", wantCPUs: 2e9},
 		"limits outrank that":       {limits: oneCPU, ownParent: "/own", isV2: true, wantParent: shared, wantCPUs: 2e9},
 		"an upgrade may go back":    {onProbation: true, wantCPUs: 2e9},
-		"v1 refuses a higher quota": {limits: oneCPU, wantParent: shared},
+		"v1 refuses a higher quota": {limits: oneCPU, wantParent: shared, wantCPUs: 1e9},
 	} {
 		sc := newStackCgroups(Config{
 			Host:        oci.Host{CgroupParent: "/minictl", CgroupV2: c.isV2},
