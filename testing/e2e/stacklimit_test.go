@@ -111,6 +111,7 @@ func TestStackLimitLasts(t *testing.T) {
 
 	t.Log("the worker reboots while there is no leader")
 	manager.Halt()
+	worker.StopDaemon() // which saves its copy of the store
 	worker.MustRun("sync", "-f", lab.DataRoot)
 	worker.Halt()
 	worker.Boot()
