@@ -24,6 +24,8 @@ type appFolder struct {
 	t   *testing.T
 	dir string
 	bin string // the first folder of the shell's PATH
+
+	edit *strings.Replacer // makes a page fit the lab, before follow reads it
 }
 
 func newAppFolder(t *testing.T, name string) *appFolder {
@@ -33,7 +35,7 @@ func newAppFolder(t *testing.T, name string) *appFolder {
 		t.Fatal(err)
 	}
 
-	p := &appFolder{t: t, dir: filepath.Join(t.TempDir(), name), bin: t.TempDir()}
+	p := &appFolder{t: t, dir: filepath.Join(t.TempDir(), name), bin: t.TempDir(), edit: strings.NewReplacer()}
 	if err := os.Symlink(program, filepath.Join(p.bin, "minictl")); err != nil {
 		t.Fatal(err)
 	}
@@ -94,7 +96,7 @@ func (p *appFolder) follow(name string, run func(line string) string) {
 		t.Fatal(err)
 	}
 
-	script := page.Parse(string(text), "host1# ")
+	script := page.Parse(p.edit.Replace(string(text)), "host1# ")
 	if len(script.Steps) == 0 {
 		t.Error("the page has no commands")
 	}
