@@ -36,15 +36,16 @@ func (ns *Networks) checkHubsHold(n *catalog.Network) error {
 	return nil
 }
 
-// stacksOn returns the stacks that have a service on a network.
+// stacksOn returns the stacks that have a service on a network. It reads the containers' label, by which hosts enforce the hubs.
 func (g *Global) stacksOn(ctx context.Context, n *catalog.Network) (stacks []string, err error) {
 	services, err := object.Services(ctx, g.store, store.ReadFromLeader)
 	if err != nil {
 		return nil, g.quorum.Explain("update network "+n.Name, err)
 	}
 	for _, s := range services {
-		if stack := s.Spec.Labels[api.LabelStack]; stack != "" && attached(&s.Spec.TaskTemplate, n.ID) {
-			stacks = append(stacks, stack)
+		task := &s.Spec.TaskTemplate
+		if attached(task, n.ID) && task.ContainerSpec != nil && task.ContainerSpec.Labels[api.LabelStack] != "" {
+			stacks = append(stacks, task.ContainerSpec.Labels[api.LabelStack])
 		}
 	}
 	return xslices.SortedUnique(stacks), nil
