@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -18,7 +19,7 @@ func wantStackCgroup(t *testing.T, h *lab.Host, v1, v2, want string) {
 	}
 }
 
-// TestStackLimitSparesNeighbours fills a project's memory from two containers, of which each alone would fit.
+// TestStackLimitSparesNeighbours fills a project's memory from two containers, of which each alone would fit, and then with Redis.
 func TestStackLimitSparesNeighbours(t *testing.T) {
 	tier.CI(t)
 	t.Parallel()
@@ -59,6 +60,17 @@ func TestStackLimitSparesNeighbours(t *testing.T) {
 
 	acme.run(h, 0, "minictl stack limit acme --memory 0")
 	awaitStatus(l, h, `All is well`)
+
+	// Redis without maxmemory grows until it is killed.
+	h.MustMinictl("load", "-q", "-i", filepath.Join(imageDir(t), "servers", "redis-server.tar"))
+	neighbour := containerOf("shop_web")
+	acme.write("compose.yaml", quickServer+"services: {cache: {image: redis-server}}")
+	acme.run(h, 0, "minictl deploy --prune && minictl stack limit acme --memory 96m --confirm acme")
+	cache := containerOf("acme_cache")
+	h.MustMinictl("exec", "-d", cache, "sh", "-c", `until yes "RPUSH queue $(seq -s, 5000)" | nc 127.0.0.1 6379; do sleep 0.1; done`)
+	wantMatch(t, "the end of Redis", h.MustMinictl("wait", cache), `^137\n$`)
+	h.MustMinictl("exec", neighbour, "wget", "-qO-", "web/passwd")
+
 	acme.run(h, 0, "minictl compose down")
 	l.Eventually(patient, func() error {
 		if left := h.MustRun("find", "/sys/fs/cgroup/", "-name", "acme.stack", "-prune"); left != "" {
