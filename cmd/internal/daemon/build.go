@@ -98,6 +98,7 @@ func (d *daemon) build(ctx context.Context) error {
 	d.services = d.newServices()
 	d.oneOffs = d.newOneOffs()
 	d.stacks = d.newStacks()
+	d.limits = d.newStackLimits()
 	d.survey = survey.New(d.log.With("component", "doctor"), fw, d.cluster.View, d.cluster.Peers, d.host.Tunnel,
 		doctorHost{d.host.Engine.Inspector, d.host.Networks.Reader, d.host.Networks.Plugins, d.host.Networks.Attachments, d.cluster.Endpoints},
 		d.reporter())

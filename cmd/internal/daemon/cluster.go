@@ -71,7 +71,7 @@ func (d *daemon) handlers() cluster.Handlers {
 		d.dnsRecordHandlers(),
 		d.oneOffs.host.Handlers(),
 		removal.Host{Volumes: d.volumes.Commands, Containers: containersOf(d.host), Images: d.images}.Handlers(),
-		d.stackLimits().Handlers(),
+		d.limits.Handlers(),
 		d.alertHandlers(),
 		d.backups.Handlers(),
 		d.snapshotCoordinator.Handlers(),

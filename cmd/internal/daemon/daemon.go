@@ -30,6 +30,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/inuse"
 	"github.com/minictl/minictl/cmd/internal/services/rejoin"
 	"github.com/minictl/minictl/cmd/internal/services/stack"
+	"github.com/minictl/minictl/cmd/internal/services/stack/limits"
 	"github.com/minictl/minictl/cmd/internal/transfer/backup"
 	"github.com/minictl/minictl/cmd/internal/transfer/move"
 	"github.com/minictl/minictl/cmd/internal/transfer/snapshot"
@@ -165,6 +166,7 @@ type daemon struct {
 	edge     *supervisor.Supervisor
 	stopEdge func() error
 	oneOffs  oneOffs
+	limits   limits.Host
 	survey   *survey.Survey
 	alerts   *alert.Alerts
 	backups  *backup.Backups

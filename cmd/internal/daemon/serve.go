@@ -145,7 +145,7 @@ func (d *daemon) runSettled(ctx context.Context, g *errgroup.Group, o *overview.
 		return nil
 	})
 	g.Go(func() error { return d.oneOffs.host.Run(ctx) })
-	g.Go(func() error { return d.stackLimits().Follow(ctx) })
+	g.Go(func() error { return d.limits.Follow(ctx) })
 	g.Go(func() error { return d.keepSpareImages(ctx) })
 	g.Go(func() error { return partitionMerger.Run(ctx) })
 	g.Go(func() error {

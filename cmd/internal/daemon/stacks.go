@@ -17,8 +17,8 @@ func (d *daemon) newStacks() *stack.Stacks {
 	}
 }
 
-// stackLimits keeps the stacks' limits in force on this host.
-func (d *daemon) stackLimits() limits.Host {
+// newStackLimits returns what keeps the stacks' limits in force on this host.
+func (d *daemon) newStackLimits() limits.Host {
 	return limits.Host{Log: d.log.With("component", "stacks"), Store: d.cluster.LocalStore.Steady(), Cgroups: d.host.Engine.StackCgroups}
 }
 

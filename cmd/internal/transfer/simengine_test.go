@@ -280,6 +280,7 @@ func (irrelevant) Reassign(context.Context, *object.Task, func(string, string) b
 func (irrelevant) ContainerRename(context.Context, string, string) error { return nil }
 func (irrelevant) AppendToLog(string, string) error                      { return nil }
 func (irrelevant) OOMKills(string) int                                   { return 0 }
+func (irrelevant) StackLimitReached(string) int64                        { return 0 }
 func (irrelevant) Status(string, string, int64, int64)                   {}
 func (irrelevant) Stream(string)                                         {}
 func (irrelevant) Write(context.Context, string, string, api.LogsOptions, bool, io.Writer) error {

@@ -8,13 +8,16 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/memstore"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/host"
 	"github.com/minictl/minictl/cmd/internal/host/hosttest"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/netdriver"
 )
 
@@ -64,6 +67,42 @@ func TestHubsReachTheDriver(t *testing.T) {
 	driver.failure = errdefs.ErrInternal
 	if _, err := h.Networks.NetworkUpdate(t.Context(), "data", api.NetworkUpdateRequest{AddHubs: []string{"shared"}}); err == nil {
 		t.Error("an update that the driver has failed to apply has succeeded")
+	}
+}
+
+// The containers of such a hub would be in no stack, and so nobody would reach anybody.
+func TestAHubNeedsContainersWithItsLabel(t *testing.T) {
+	st := memstore.New()
+	h := hosttest.New(t, st, "a")
+	h.Reconfigure(t, func(cfg *host.Config) { cfg.IsSettled = func() bool { return true } })
+	if err := h.Networks.Global.Recreate(t.Context(), backupOfData()); err != nil {
+		t.Fatal(err)
+	}
+	n, err := h.Catalog.Find(t.Context(), "data")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	labels := map[string]string{api.LabelStack: "cache"}
+	for _, containerLabels := range []map[string]string{nil, labels} {
+		service := object.Service{ID: "s1", Spec: swarm.ServiceSpec{
+			Annotations: swarm.Annotations{Name: "redis", Labels: labels},
+			TaskTemplate: swarm.TaskSpec{
+				ContainerSpec: &swarm.ContainerSpec{Labels: containerLabels}, Networks: []swarm.NetworkAttachmentConfig{{Target: n.ID}},
+			},
+		}}
+		op, err := object.Put(object.KeyService+service.ID, service)
+		if err == nil {
+			_, err = st.Txn(t.Context(), store.Txn{Then: []store.Op{op}})
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		_, err = h.Networks.NetworkUpdate(t.Context(), "data", api.NetworkUpdateRequest{AddHubs: []string{"cache"}})
+		if isRefused := errdefs.IsInvalidArgument(err); isRefused != (containerLabels == nil) {
+			t.Errorf("with the containers' labels %v, the update has returned %v", containerLabels, err)
+		}
 	}
 }
 
