@@ -8,6 +8,7 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/host/hosttest"
+	"github.com/minictl/minictl/cmd/internal/host/network/directory"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/dnsd"
 	"github.com/minictl/minictl/netdriver"
@@ -20,14 +21,14 @@ func TestAskedBeforePublished(t *testing.T) {
 	h := hosts[0]
 	ep := state.Endpoint{ID: state.NewID(), NetworkID: ov, Driver: netdriver.TypeOverlay, Global: true}
 	var asked *dnsd.Zone
-	h.Cluster.BeforePublish = func() { asked = h.Names.Zone(ep) }
+	h.Cluster.BeforePublish = func() { asked = h.Names.Zone(ep, directory.Scope{}) }
 	web := cluster.Record{ID: ep.ID, Network: ov, Name: "web"}
 	h.Announcer.Publish(t.Context(), []cluster.Record{web}, nil)
-	if asked == nil || h.Names.Zone(ep) == asked {
+	if asked == nil || h.Names.Zone(ep, directory.Scope{}) == asked {
 		t.Error("what was answered before a name was published is still answered")
 	}
 	h.Announcer.Publish(t.Context(), nil, []string{ep.ID})
-	if h.Names.Zone(ep) == asked {
+	if h.Names.Zone(ep, directory.Scope{}) == asked {
 		t.Error("a name is still answered that was taken back")
 	}
 }

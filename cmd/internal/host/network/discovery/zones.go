@@ -28,8 +28,8 @@ type cachedZone struct {
 	replicas map[replica]cluster.Owned
 }
 
-// zone returns the zone of a scope on an endpoint's network.
-func (nm *Names) zone(ep state.Endpoint, scope directory.Scope) *dnsd.Zone {
+// Zone returns the zone of a scope on an endpoint's network.
+func (nm *Names) Zone(ep state.Endpoint, scope directory.Scope) *dnsd.Zone {
 	nm.mu.Lock()
 	defer nm.mu.Unlock()
 
@@ -194,7 +194,7 @@ func (nm *Names) zonesFor(spec *container.Spec, endpoints []state.Endpoint, name
 		for _, ep := range endpoints {
 			isShared := ep.Global || ep.Driver == netdriver.TypeOverlay
 			if !ep.IsImplicit() && named && shared == isShared && meaning.AppliesTo(ep.NetworkID) {
-				zones = append(zones, nm.zone(ep, nm.cfg.Directory.ScopeOf(ep.NetworkID, stack, meaning.Owner)))
+				zones = append(zones, nm.Zone(ep, nm.cfg.Directory.ScopeOf(ep.NetworkID, stack, meaning.Owner)))
 			}
 		}
 	}
