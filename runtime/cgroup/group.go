@@ -147,6 +147,7 @@ const (
 
 // setMemoryV1 sets a memory limit as v2 does, which kills processes until the rest fits. v1 would refuse the limit instead.
 func (g Group) setMemoryV1(limit int64) error {
+	//nolint:forbidigo // the kernel has no event for memory that comes free
 	for end := time.Now().Add(shrinkTimeout); ; time.Sleep(shrinkPause) {
 		err := g.writeMemoryV1(limit)
 		if !errors.Is(err, syscall.EBUSY) {

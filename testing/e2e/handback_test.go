@@ -45,7 +45,7 @@ secrets: {key: {file: key.txt}}
 	wantMatch(t, "the differences", left, `^(Only in (\.: (\.env|\.git|Dockerfile|key\.txt)|\.\./back: uploads)\s){5}$`)
 	wantMatch(t, "a second time", p.run(h2, 1, "minictl stack files acme -o ../back"), `is not empty`)
 
-	next := regexp.MustCompile(`This deploy changes nothing:\n +(.*)\n +(.*)\n$`).FindStringSubmatch(report)
+	next := regexp.MustCompile(`this deploy changes nothing:\n +(.*)\n +(.*)\n$`).FindStringSubmatch(report)
 	if next == nil {
 		t.Fatalf("no next command in\n%s", report)
 	}
@@ -66,5 +66,5 @@ secrets: {key: {file: key.txt}}
 	wantMatch(t, "after a deploy of one service", p.run(h1, 0, "minictl stack files acme -o ../partial && cat ../partial/app.ini"),
 		`(?s)did not apply these files to acme_db.*--dry-run\nedited$`)
 	wantMatch(t, "after a rollback", p.run(h1, 0, "minictl stack rollback acme && minictl stack files acme -o ../old && cat ../old/*.yaml"),
-		`(?s)This deploy changes nothing.*hostname: one.*# second`)
+		`(?s)this deploy changes nothing.*hostname: one.*# second`)
 }

@@ -86,7 +86,7 @@ func TestHub(t *testing.T) {
 	oneOff := folders["acme"].run(manager, 0, "minictl compose run --rm -T jobs wget -qO- web db")
 	wantMatch(t, "a one-off on the worker", oneOff, `acme\nshared`)
 	wantMatch(t, "doctor", folders["acme"].run(manager, 2, "minictl doctor acme_web shop_web:80"),
-		`(?s)has the hub shared.*minictl network update --hub-rm shared data`)
+		`(?s)has the hub shared.*minictl network update --hub shop data`)
 
 	folders["shared"].run(manager, 0, "minictl compose down --confirm acme,shop")
 	folders["shared"].run(manager, 0, "minictl deploy")

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -60,5 +61,28 @@ func TestProjectsManual(t *testing.T) {
 
 	wantPage("acme", "acme new\n")
 	wantMatch(t, "the stacks that are left", s.h.MustMinictl("stack", "ls", "--format", "{{.Name}}"), `^acme\nmonitor\nshared\n$`)
-	wantMatch(t, "the limit after a deploy", s.h.MustMinictl("stack", "limit", "acme"), `(?s)2 ?GiB.*500`)
+	wantMatch(t, "the limit after a deploy", s.h.MustMinictl("stack", "limit", "acme"), `(?s)2GiB.*500`)
+
+	renameShared(s)
+}
+
+// renameShared follows the advice for a renamed hub, which must keep its data, its customers, its limit and its guard.
+func renameShared(s *baseSite) {
+	const deploy = "minictl deploy -f common/compose.yaml"
+	s.run(s.h, 0, "minictl stack limit shared --memory 1g && mv shared common")
+	before, after, _ := strings.Cut(s.run(s.h, 1, deploy), "after that deploy")
+	typeCommands := func(advice string) {
+		for _, command := range regexp.MustCompile(`(?m)^ {4,}(minictl .*)$`).FindAllStringSubmatch(advice, -1) {
+			s.run(s.h, 0, command[1])
+		}
+	}
+	wantMatch(s.t, "the advice", before, `takes over network data, so add --confirm shared`)
+	typeCommands(before)
+	s.run(s.h, 0, deploy+" --confirm shared")
+	typeCommands(after)
+
+	user := s.h.MustMinictl("service", "exec", "acme_web", "psql", "postgres://acme:for-acme@common_db", "-Atc", "select current_user")
+	wantMatch(s.t, "the customer's query", user, `^acme\n$`)
+	wantMatch(s.t, "the limit", s.h.MustMinictl("stack", "limit", "common"), `1GiB`)
+	wantMatch(s.t, "the removal", s.run(s.h, 1, "minictl stack rm common"), `is used by acme, monitor`)
 }

@@ -53,6 +53,21 @@ func (l StackLimits) String() string {
 	return cmp.Or(strings.Join(parts, ", "), "none")
 }
 
+// Flags returns the options of minictl stack limit that set the limits.
+func (l StackLimits) Flags() string {
+	var flags []string
+	if l.Memory > 0 {
+		flags = append(flags, MemoryFlag(l.Memory))
+	}
+	if l.NanoCPUs > 0 {
+		flags = append(flags, fmt.Sprintf("--cpus %g", float64(l.NanoCPUs)/1e9))
+	}
+	if l.Pids > 0 {
+		flags = append(flags, fmt.Sprintf("--pids %d", l.Pids))
+	}
+	return strings.Join(flags, " ")
+}
+
 // MemoryFlag returns the option of minictl stack limit that allows at least so many bytes.
 func MemoryFlag(bytes int64) string {
 	if bytes%units.GiB == 0 {

@@ -14,6 +14,7 @@ func (d *daemon) newStacks() *stack.Stacks {
 		Log: d.log.With("component", "stacks"), Services: d.reporter(), Logs: taskLogs(d.cluster), Networks: d.host.Networks,
 		WaitForTags: d.imageGC.SyncTags, LatestTagTime: d.images.LastDate, Copier: d.snapshotCoordinator, IsImageLost: d.images.IsLost,
 		Witnesses: d.witnesses, Peers: d.cluster.Peers, IsClockAhead: d.isClockAhead, Images: d.images,
+		GiveNetwork: d.host.Networks.GiveToStack,
 	}
 }
 

@@ -52,9 +52,10 @@ func (s *stackState) requestTime(requests image.Requests) time.Time {
 
 // passOver records that the stack does not take img, the local host's image of a tag, although that was tagged later.
 func (r *imageResolver) passOver(tag string, img *mobyimage.InspectResponse) {
-	update := "minictl deploy --pull always"
+	deploy := "minictl deploy -p " + r.stack.name
+	update := deploy + " --pull always"
 	if len(img.RepoDigests) == 0 { // no registry has it
-		update = fmt.Sprintf("minictl tag %s %[1]s && minictl deploy", tag)
+		update = fmt.Sprintf("minictl tag %s %[1]s && %[2]s", tag, deploy)
 	}
 	r.passedOver[fullRef(tag)] = update
 }

@@ -80,7 +80,7 @@ func TestStackKeepsItsImage(t *testing.T) {
 					t.Errorf("%s runs %s, want %s", service, got, want)
 				}
 			}
-			if hasNote := strings.Contains(out, "To update: minictl deploy --pull always"); hasNote == c.isTaken {
+			if hasNote := strings.Contains(out, "To update: minictl deploy -p shop --pull always"); hasNote == c.isTaken {
 				t.Errorf("the output is %q", out)
 			}
 		})

@@ -154,7 +154,7 @@ configs: {motd: {file: motd}}
 
 	back, report := first.handBack(t)
 	wantParts(t, report, "key.txt a secret", "src the sources of a build", "uploads stays in its volume", "state.db is empty here",
-		"This deploy changes nothing: cd back minictl deploy -p acme -f compose.yaml -f prod.yaml --profile debug --no-build --keep-secrets")
+		"this deploy changes nothing: cd back minictl deploy -p acme -f compose.yaml -f prod.yaml --profile debug --no-build --keep-secrets")
 	want := filesIn(t, dir)
 	want["state.db"] = ""
 	for _, name := range []string{".env", "key.txt", "src/Dockerfile"} {

@@ -35,7 +35,7 @@ func (p *project) report(dir string, globalFlags []string) string {
 	}
 
 	command := p.deployCommand(globalFlags)
-	heading := "This deploy changes nothing:"
+	heading := "Unless you have built, loaded or pulled one of its images since, this deploy changes nothing:"
 	switch {
 	case len(p.required) > 0:
 		heading = "Once you have added what is needed, see what a deploy would change:"

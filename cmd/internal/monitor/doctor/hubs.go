@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -26,12 +27,16 @@ func (tr Trace) checkHubs() []api.Finding {
 		}
 
 		hubs := list(slices.Clone(on.Hubs))
+		advice, cure := "lets everything on "+on.Network+" reach each other", "--hub-rm "+strings.Join(on.Hubs, ",")
+		if stack := cmp.Or(tr.To.Stack, tr.From.Stack); stack != "" { // this keeps the others apart
+			advice, cure = "opens "+stack+" to all stacks on "+on.Network, "--hub "+stack
+		}
 		return []api.Finding{problem.NetworkHub.New(on.Network, api.Finding{
 			Hosts: concerned(tr.From.Host, []string{tr.To.Host}),
 			Cause: fmt.Sprintf("Network %s has the %s %s, so %s and %s exchange traffic and names there only with %[3]s.",
 				on.Network, plural.Choose(on.Hubs, "hub", "hubs"), hubs, tr.From.withStack(), tr.To.withStack()),
-			Advice: fmt.Sprintf("To connect only these two, put them on a second network. Or open %s to all stacks on it.", on.Network),
-			Cure:   fmt.Sprintf("minictl network update --hub-rm %s %s", strings.Join(on.Hubs, ","), on.Network),
+			Advice: "To connect only these two, put them on a second network. The command " + advice + ".",
+			Cure:   "minictl network update " + cure + " " + on.Network,
 		})}
 	}
 	return nil

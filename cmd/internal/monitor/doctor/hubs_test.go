@@ -15,7 +15,7 @@ func TestHubs(t *testing.T) {
 
 	found := Trace{From: of("acme", data), To: of("shop", data)}.CheckSetup()
 	if len(found) != 1 || found[0].Code != "network-hub" || !strings.Contains(found[0].Cause, "the hubs monitor and shared") ||
-		found[0].Cure != "minictl network update --hub-rm monitor,shared data" || found[0].Undo != "" {
+		found[0].Cure != "minictl network update --hub shop data" || found[0].Undo != "" {
 		t.Errorf("between two other stacks: %+v", found)
 	}
 	if found := (Trace{From: of("acme", data), To: of("shared", data)}).CheckSetup(); len(found) > 0 {

@@ -85,6 +85,9 @@ func (s *Stacks) StackDeploy(ctx context.Context, name string, req api.StackDepl
 		}
 		return txn, err
 	})
+	if err == nil && !req.DryRun {
+		response.Warnings = append(response.Warnings, s.owners().takeOverNetworks(ctx, name, req.DeclaredNetworks)...)
+	}
 	return response, err
 }
 

@@ -2,6 +2,7 @@ package stack
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -19,11 +20,14 @@ import (
 
 // owners asks package ownership what a user's change would take from other stacks.
 type owners struct {
-	cluster clusterstate.Reader
-	records *records.Store
+	cluster     clusterstate.Reader
+	records     *records.Store
+	giveNetwork func(ctx context.Context, networkID, stack string) error
 }
 
-func (s *Stacks) owners() owners { return owners{cluster: s.cluster(), records: s.records()} }
+func (s *Stacks) owners() owners {
+	return owners{cluster: s.cluster(), records: s.records(), giveNetwork: s.GiveNetwork}
+}
 
 // load adds to a state what the cluster has recorded of all stacks and their volumes.
 func (o owners) load(ctx context.Context, state *planning.State) (ownership.Cluster, error) {
@@ -59,6 +63,31 @@ func (o owners) load(ctx context.Context, state *planning.State) (ownership.Clus
 		cluster.Stacks[name] = stack
 	}
 	return cluster, err
+}
+
+// takeOverNetworks gives a stack the networks that it declares and whose owners have no services any more, if the user has named those
+// owners. So the users of a renamed project stay its users. The release is accepted already, so a failure is only a warning.
+func (o owners) takeOverNetworks(ctx context.Context, name string, declared []string) (warnings []string) {
+	requester := api.RequesterOf(ctx)
+	if len(declared) == 0 || len(requester.Confirmed) == 0 {
+		return nil
+	}
+	state, err := o.cluster.Load(ctx, name)
+	if err != nil {
+		return []string{fmt.Sprintf("cannot check whose the networks of %s are: %v", name, err)}
+	}
+
+	for _, n := range (ownership.Cluster{State: state}).AbandonedNetworks(declared) {
+		owner := n.Spec.Labels[api.LabelStack]
+		if !requester.HasConfirmed(owner) {
+			continue
+		}
+		if err := o.giveNetwork(ctx, n.ID, name); err != nil {
+			warnings = append(warnings, fmt.Sprintf("network %s still belongs to %s: %v. Add --confirm %[2]s to your next change too",
+				n.Spec.Name, owner, err))
+		}
+	}
+	return warnings
 }
 
 // hazardsOf returns takings as hazards that need their owners' names.

@@ -33,6 +33,8 @@ type Stacks struct {
 	Copier   Copier
 	Images   outdated.Images
 	Peers    rpc.Sender
+	// GiveNetwork makes a network of the cluster a stack's.
+	GiveNetwork func(ctx context.Context, networkID, stack string) error
 	// IsClockAhead reports whether this host's clock is suspected of showing a time that has yet to come. ExpirePreviews needs it.
 	IsClockAhead func() bool
 	// WaitForTags blocks until this host's image tags reflect the given revision of the store. It may be nil.

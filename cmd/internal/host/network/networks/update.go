@@ -60,6 +60,19 @@ func (ns *Networks) NetworkUpdate(ctx context.Context, ref string, req api.Netwo
 	return res, nil
 }
 
+// GiveToStack makes a global network another stack's.
+func (ns *Networks) GiveToStack(ctx context.Context, networkID, stack string) error {
+	n, err := ns.catalog.Find(ctx, networkID)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := ns.quorum.WithLeader(ctx)
+	defer cancel()
+
+	_, err = ns.Global.update(ctx, n, map[string]string{api.LabelStack: stack}, api.NetworkUpdateRequest{})
+	return err
+}
+
 // checkUpdate refuses a request that changes nothing, or a setting that the network cannot have.
 func (ns *Networks) checkUpdate(n *catalog.Network, req api.NetworkUpdateRequest) error {
 	if req.ChangesHubs() {

@@ -26,10 +26,6 @@ func want(name string, changes ...func(*api.ReleaseService)) api.ReleaseService 
 	return s
 }
 
-func withData(s *api.ReleaseService) {
-	s.Spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: "data", Target: "/data"}}
-}
-
 func host(name string, state swarm.NodeState) swarm.Node {
 	n := swarm.Node{ID: name, Description: swarm.NodeDescription{Hostname: name}, Status: swarm.NodeStatus{State: state}}
 	n.Spec.Availability = swarm.NodeAvailabilityActive

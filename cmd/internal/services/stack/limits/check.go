@@ -121,15 +121,15 @@ func Hazards(stack string, update api.StackLimitsUpdate, states map[string]HostS
 // Shortfalls says on which hosts a stack's replicas reserve more than its limits allow. reserved is by host name.
 func Shortfalls(stack string, l api.StackLimits, reserved map[string]swarm.Resources) (notes []string) {
 	for _, host := range slices.Sorted(maps.Keys(reserved)) {
-		note := func(wanted, limit api.StackLimits, flag string) {
+		note := func(wanted, limit api.StackLimits) {
 			notes = append(notes, fmt.Sprintf("%s reserves %s on %s, but is limited to %s. To raise that: minictl stack limit %[1]s %[5]s",
-				stack, wanted, host, limit, flag))
+				stack, wanted, host, limit, wanted.Flags()))
 		}
 		if memory := reserved[host].MemoryBytes; l.Memory > 0 && memory > l.Memory {
-			note(api.StackLimits{Memory: memory}, api.StackLimits{Memory: l.Memory}, api.MemoryFlag(memory))
+			note(api.StackLimits{Memory: memory}, api.StackLimits{Memory: l.Memory})
 		}
 		if cpus := reserved[host].NanoCPUs; l.NanoCPUs > 0 && cpus > l.NanoCPUs {
-			note(api.StackLimits{NanoCPUs: cpus}, api.StackLimits{NanoCPUs: l.NanoCPUs}, fmt.Sprintf("--cpus %g", float64(cpus)/1e9))
+			note(api.StackLimits{NanoCPUs: cpus}, api.StackLimits{NanoCPUs: l.NanoCPUs})
 		}
 	}
 	return notes

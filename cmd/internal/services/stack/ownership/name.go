@@ -64,7 +64,7 @@ func (c Cluster) Rename(change Change) []string {
 		return nil
 	}
 	slices.SortStableFunc(candidates, compareLikelihood)
-	return c.describeRename(candidates[0], candidates[1:])
+	return c.describeRename(change, candidates[0], candidates[1:])
 }
 
 func hasVolume(spec swarm.ServiceSpec) bool {
@@ -268,8 +268,25 @@ func (c Cluster) usersOf(stack string) []string {
 	return names
 }
 
+// commandsForSettings returns the commands that give the changing stack what belongs to a former stack's name.
+func (c Cluster) commandsForSettings(old string) (commands []string) {
+	name, policy := c.State.Name, c.Stacks[old].Policy
+	for _, n := range c.State.Networks {
+		if slices.Contains(n.Hubs, old) {
+			commands = append(commands, fmt.Sprintf("minictl network update --hub %s --hub-rm %s %s", name, old, n.Spec.Name))
+		}
+	}
+	if policy.Limits.IsSet() {
+		commands = append(commands, "minictl stack limit "+name+" "+policy.Limits.Flags())
+	}
+	if policy.Protected {
+		commands = append(commands, "minictl stack protect "+name)
+	}
+	return commands
+}
+
 // describeRename returns the lines of the refusal, with the commands that take the data along.
-func (c Cluster) describeRename(former formerStack, others []formerStack) []string {
+func (c Cluster) describeRename(change Change, former formerStack, others []formerStack) []string {
 	old, name := former.name, c.State.Name
 	var places, commands []string
 	if c.Stacks[old].HasVariables && !c.Stacks[name].HasVariables {
@@ -316,8 +333,16 @@ func (c Cluster) describeRename(former formerStack, others []formerStack) []stri
 		lines = append(lines, fmt.Sprintf("%s is used by %s: its services are gone meanwhile, and their full names will begin with %s_",
 			old, strings.Join(users, ", "), name))
 	}
-	if c.Stacks[old].Policy.Protected {
-		lines = append(lines, "after that deploy, protect it too: minictl stack protect "+name)
+	for _, ref := range change.Declared {
+		if c.State.OwnerOf(ref) == old {
+			lines = append(lines, fmt.Sprintf("that deploy takes over %s %s, so add --confirm %s", ref.Kind, ref.Name, old))
+		}
+	}
+	if settings := c.commandsForSettings(old); len(settings) > 0 {
+		lines = append(lines, "after that deploy, take the settings along too:")
+		for _, command := range settings {
+			lines = append(lines, "    "+command)
+		}
 	}
 	for _, other := range others {
 		lines = append(lines, fmt.Sprintf("if it is %s that you have renamed, take that stack and its volumes instead", other.name))

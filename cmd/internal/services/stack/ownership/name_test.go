@@ -115,6 +115,10 @@ func TestRenameOrSecondInstance(t *testing.T) {
 func TestRenameTakesEverythingAlong(t *testing.T) {
 	r := newRenaming()
 	r.shop.HasVariables, r.shop.Policy.Protected = true, true
+	r.shop.Policy.Limits = api.StackLimits{Memory: 2 << 30, NanoCPUs: 5e8, Pids: 500}
+	data := object.Network{Hubs: api.Hubs{"monitor", "shop"}}
+	data.Spec.Annotations = swarm.Annotations{Name: "data", Labels: map[string]string{api.LabelStack: "shop"}}
+	r.State.Networks, r.Declared = []object.Network{data}, Networks([]string{"data"})
 	r.addVolume("shop_db_cache-0a1b2c.m5x1.1", "shop_db")
 	r.Stacks["staging"] = Stack{StackSite: api.StackSite{Source: "ana:/shop"}}
 	r.addVolume("staging_data", "staging_db")
@@ -126,7 +130,11 @@ to take the data along, run these commands, and then deploy again:
     minictl compose -p shop down --remove-orphans --confirm shop
     minictl --node host1 volume export shop_data | minictl --node host1 volume import store_data
     minictl --node host1 volume export shop_db_cache-0a1b2c.m5x1.1 | minictl --node host1 volume import store_db_cache-0a1b2c.1
-after that deploy, protect it too: minictl stack protect store
+that deploy takes over network data, so add --confirm shop
+after that deploy, take the settings along too:
+    minictl network update --hub store --hub-rm shop data
+    minictl stack limit store --memory 2g --cpus 0.5 --pids 500
+    minictl stack protect store
 if it is staging that you have renamed, take that stack and its volumes instead
 to go on as shop, give the project that name again. For a second, empty instance, add --confirm store`
 	if got := r.refusal(); got != want {

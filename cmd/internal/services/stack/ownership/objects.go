@@ -7,7 +7,9 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
 	"github.com/minictl/minictl/runtime/image"
 )
@@ -33,6 +35,14 @@ func (c Cluster) takenObjects(change Change) (takings []Taking) {
 		}
 	}
 	return takings
+}
+
+// AbandonedNetworks returns those of the named networks of the cluster that belong to another stack without services.
+func (c Cluster) AbandonedNetworks(names []string) []object.Network {
+	return xslices.Filter(c.State.Networks, func(n object.Network) bool {
+		owner := n.Spec.Labels[api.LabelStack]
+		return n.Global && slices.Contains(names, n.Spec.Name) && c.isOtherStack(owner) && len(c.specsOf(owner)) == 0
+	})
 }
 
 // takenTags describes the tags that a release would point to its own builds, and that another project builds. To run such an image takes
