@@ -70,7 +70,7 @@ func TestProjectsManual(t *testing.T) {
 func renameShared(s *baseSite) {
 	const deploy = "minictl deploy -f common/compose.yaml"
 	s.run(s.h, 0, "minictl stack limit shared --memory 1g && mv shared common")
-	before, after, _ := strings.Cut(s.run(s.h, 1, deploy), "after that deploy")
+	before, after, _ := strings.Cut(s.run(s.h, 1, "PASSWORD=tulip "+deploy), "after that deploy")
 	typeCommands := func(advice string) {
 		for _, command := range regexp.MustCompile(`(?m)^ {4,}(minictl .*)$`).FindAllStringSubmatch(advice, -1) {
 			s.run(s.h, 0, command[1])

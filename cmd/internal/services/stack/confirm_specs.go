@@ -114,7 +114,7 @@ func (s *Stacks) checkSpecs(ctx context.Context, stack string, before, after []s
 		return nil
 	}
 	for _, wanted := range after {
-		if err := s.checkNewEscape(ctx, specNamed(before, wanted.Name), wanted); err != nil {
+		if err := checkNewEscape(ctx, s.records(), specNamed(before, wanted.Name), wanted); err != nil {
 			return err
 		}
 	}

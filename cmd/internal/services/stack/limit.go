@@ -17,6 +17,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/stack/limits"
 	"github.com/minictl/minictl/cmd/internal/services/stack/planning"
+	"github.com/minictl/minictl/cmd/internal/services/stack/records"
 )
 
 // limitCallTimeout bounds a host's answer, for which it may have to receive the limits and free memory.
@@ -164,7 +165,7 @@ func checkEscapes(ctx context.Context, st store.Store, d *planning.Deployment) (
 
 // checkNewEscape is checkEscapes for a service that is written without a release. running is nil for a new service. A service that
 // escapes already can still be scaled and updated.
-func (s *Stacks) checkNewEscape(ctx context.Context, running *swarm.ServiceSpec, wanted swarm.ServiceSpec) error {
+func checkNewEscape(ctx context.Context, stored *records.Store, running *swarm.ServiceSpec, wanted swarm.ServiceSpec) error {
 	stack := wanted.Labels[api.LabelStack]
 	escapes := func(spec swarm.ServiceSpec) bool {
 		return spec.Labels[api.LabelStack] == stack && len(limits.Escapes(stack, []swarm.ServiceSpec{spec})) > 0
@@ -173,7 +174,7 @@ func (s *Stacks) checkNewEscape(ctx context.Context, running *swarm.ServiceSpec,
 		return nil
 	}
 
-	policy, _, err := s.records().LoadPolicy(ctx, stack, store.ReadLocal)
+	policy, _, err := stored.LoadPolicy(ctx, stack, store.ReadLocal)
 	if err != nil || !policy.Limits.IsSet() {
 		return err
 	}
