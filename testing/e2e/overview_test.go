@@ -75,7 +75,8 @@ func TestOverview(t *testing.T) {
 	h2.Halt()
 	verdict("1 of 3 hosts down")
 	pageSays(t, l, h1, `Host host2 is down; it was running 2 containers\.`)
-	pageSays(t, l, h1, `host2 down .* blog 2 services 1 in trouble release 1 deployed .* db 0 of 1 .* migrate done .* blog_data host is down host2`)
+	pageSays(t, l, h1, `host2 down .* blog 2 services 1 in trouble \? \? \? release 1 deployed .* db 0 of 1 .* migrate done .* `+
+		`blog_data host is down host2`)
 }
 
 const blog = `
