@@ -58,10 +58,15 @@ func TestProjectKeepsWhatIsItsOwn(t *testing.T) {
 	follow := func(deploy, name string) {
 		t.Helper()
 		refusal := p.run(laptop, 1, remote+deploy)
-		for _, command := range regexp.MustCompile(`(?m)^ +minictl .*`).FindAllString(refusal, -1) {
-			p.run(laptop, 0, remote+command)
+		typeCommands := func(advice string) {
+			for _, command := range regexp.MustCompile(`(?m)^ +minictl .*`).FindAllString(advice, -1) {
+				p.run(laptop, 0, remote+command)
+			}
 		}
+		before, after, _ := strings.Cut(refusal, "after that deploy")
+		typeCommands(before)
 		t.Log(refusal, p.run(laptop, 0, remote+deploy))
+		typeCommands(after)
 		if got := h1.MustMinictl(strings.Fields("service exec " + name + "_web cat " + files)...); got != "order\norder\norder\n" {
 			t.Fatalf("%s has the data %q, after\n%s", name, got, refusal)
 		}
@@ -70,7 +75,8 @@ func TestProjectKeepsWhatIsItsOwn(t *testing.T) {
 	follow("DOMAIN=shop.test minictl deploy", "store")
 	wantMatch(t, "the site", p.run(h2, 0, curlShop+"/row"), `^order\n 200$`)
 
-	p.run(laptop, 0, remote+"minictl compose down")
+	p.run(laptop, 1, remote+"minictl compose down") // the protection has come along
+	p.run(laptop, 0, remote+"minictl compose down --confirm store")
 	const market = "DOMAIN=shop.test minictl deploy -p market"
 	wantMatch(t, "a second instance", p.run(laptop, 0, remote+market+" --confirm market --dry-run"), `market_data \(empty\)`)
 	follow(market, "market")
