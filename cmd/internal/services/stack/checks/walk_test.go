@@ -238,7 +238,8 @@ func (w *world) waiting() (names []string) {
 // evaluate holds an answer to the guarantee, and reports whether the release was accepted.
 func (k *walk) evaluate(a answer, c command, before map[string][]seen, waiting []string) bool {
 	if len(a.Refusals) > 0 {
-		if text := a.String(); !strings.Contains(text, "--switch-storage") && !strings.Contains(text, "minictl ") {
+		isNamed := func(wayOut string) bool { return strings.Contains(a.String(), wayOut) }
+		if !slices.ContainsFunc([]string{"--switch-storage", "minictl ", wayOutOfHome}, isNamed) {
 			k.fail("the refusal names no way out")
 		}
 		return false

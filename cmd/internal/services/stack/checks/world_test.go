@@ -111,6 +111,11 @@ func (w *world) deployProject(p *composefile.Project, c command) answer {
 	cluster := w.cluster()
 	site := p.Site(cluster, composefile.Caller{Host: cmp.Or(c.on, c.through, "host1"), Local: c.on != "", Chosen: c.home})
 	app, err := p.Application(site)
+	if err != nil && strings.Contains(err.Error(), wayOutOfHome) { // the client refuses before there is a plan
+		var a answer
+		a.Refusals = []string{err.Error()}
+		return a
+	}
 	w.must(err)
 
 	namer := composefile.VolumeNamer{Running: site.ExistingData.Running(), VolumeBindings: site.ExistingData.VolumeBindings, Consent: c.StorageConsent}
@@ -129,6 +134,9 @@ func (w *world) deployProject(p *composefile.Project, c command) answer {
 	a.Notes = append(a.Notes, app.Notes...)
 	return a
 }
+
+// wayOutOfHome is the advice for a service that would leave the host with its directory.
+const wayOutOfHome = "give the mount x-mount: copy"
 
 // rollBack is minictl stack rollback.
 func (w *world) rollBack(consent bool) answer {
