@@ -29,8 +29,8 @@ func TestMovedFolder(t *testing.T) {
 		"a temporary folder":          {"shop", here + "/tmp1", api.Repository{}, false},
 		"another machine's":           {"shop", "x" + here + "/shop", api.Repository{}, false},
 		"another repository's":        {"shop", here + "/shop", api.Repository{FirstCommit: "b2"}, false},
-		"gone from the repository":    {"shop", "ci:/work/shop", api.Repository{FirstCommit: "a1", Folder: "shop/"}, true},
-		"beside it in the repository": {"acme", "ci:/work/acme", api.Repository{FirstCommit: "a1", Folder: "acme/"}, false},
+		"gone from the repository":    {"shop", "ci:/builds/shop", api.Repository{FirstCommit: "a1", Folder: "shop/"}, true},
+		"beside it in the repository": {"acme", "ci:/builds/acme", api.Repository{FirstCommit: "a1", Folder: "acme/"}, false},
 	} {
 		stack := api.Stack{Name: tc.name, StackSite: api.StackSite{Source: tc.source, Repository: tc.repo}}
 		if hasMoved(stack, filepath.Join(root, "store"), ours) != tc.want {
