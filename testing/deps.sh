@@ -185,9 +185,13 @@ group_bench() {
   need mkfs.xfs xfsprogs
   need ethtool ethtool
   need strace strace
+  need ssh openssh-client
+  need rsync rsync
   install_missing
   unpack_docker
+  unpack_sshd
   unpack_program bin/docker-registry docker-registry
+  unpack_program bin/restic restic
 }
 
 group_emulator() {

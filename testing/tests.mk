@@ -81,6 +81,7 @@ stages: ## where each stage of release-check and soak last passed; both take ONL
 
 bench: preflight bench-deps build images server-images bin/images/shop.tar bin/cli-plugins/docker-compose bin/bench ## the figures, beside Docker's; as root
 	bin/bench
+	bin/bench -only daily
 	@$(MAKE) --no-print-directory -j1 bench-edge test-starved
 
 help-tests: ## the parts of the commands above, which also run alone

@@ -16,6 +16,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/minictl/minictl/testing/bench/daily"
 	"github.com/minictl/minictl/testing/bench/inprocess"
 	"github.com/minictl/minictl/testing/bench/report"
 
@@ -43,7 +44,7 @@ func main() {
 	only := flag.String("only", "", "measure these `parts`, separated by commas: all, a group such as net, or any of "+strings.Join(names, ", "))
 	kinds := flag.String("kinds", "", "probe networks with these `kinds` only: "+
 		"tcp1, tcp1back, tcp4, tcp4back, transfer, udp, rr, conns; for dns: dns1, dns8")
-	flag.IntVar(&b.n, "n", 0, "measure commands and networks in so many `rounds` (default 20 and 60)")
+	flag.IntVar(&b.n, "n", 0, "measure commands and networks in so many `rounds` (default 20 and 60; 1 for the daily parts)")
 	flag.DurationVar(&b.slice, "slice", 20*time.Millisecond, "probe a network for so long in each round")
 	flag.IntVar(&b.changes, "updates", updateTimes, "update a service so often while its lost requests are counted")
 	flag.IntVar(&b.cuts, "cuts", trioSize, "cut the power of a service's host so often")
@@ -57,6 +58,7 @@ func main() {
 	otherFlags := flag.String("other-flags", "", "compare with a minictl whose daemons have these `flags` in place of Docker")
 	flag.StringVar(&b.crun, "crun", "bin/peer/crun/crun", "the crun `program` of the part runtimes, which make bench-deps unpacks")
 	kernel := flag.String("kernel", "", "measure in an emulated machine with the kernel in this `folder`, such as bin/kernel")
+	b.addDailyFlags()
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -80,7 +82,8 @@ func main() {
 		err = b.Run(b.measure)
 	}
 
-	fmt.Print(b.table)
+	fmt.Println(b.table)
+	fmt.Print(b.dailyTable)
 	if err == nil && ctx.Err() != nil {
 		err = errors.New("interrupted")
 	}
@@ -106,13 +109,15 @@ type bench struct {
 	watch       time.Duration // an idle cluster
 	limit       time.Duration // of an events part, or 0
 	swarm       bool          // the peer gets three hosts, too
-	startPeer   starter       // nil if there is no peer
+	daily       daily.Options
+	startPeer   starter // nil if there is no peer
 
 	lab          *lab.Lab
 	ours, theirs *engine
 	h1, h2       *lab.Host // ours
 	afterPart    []func() error
 	table        report.Table
+	dailyTable   daily.Table
 }
 
 // commandRounds is how often a command is timed.
@@ -137,7 +142,7 @@ const usualParts = "sizes,start,memory,run,exec,runtimes,net,dns,routes,services
 
 // parts returns the parts in running order. Those that need fresh daemons come first.
 func (b *bench) parts() []part {
-	return []part{
+	parts := []part{
 		{"sizes", b.sizes},
 		{"start", b.starts},
 		{"memory", b.memory},
@@ -199,6 +204,7 @@ func (b *bench) parts() []part {
 		{"events-managers", b.scale(moreHosts("manager"), compareJoin, comparePort)},
 		{"lifetimes", b.lifetimes},
 	}
+	return append(parts, b.dailyParts()...)
 }
 
 func (b *bench) choose(only, kinds string) error {

@@ -2,6 +2,7 @@
 package sshd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -46,6 +47,7 @@ type Config struct {
 	Dir           string // gets the keys, the configuration and the log
 	Port          string
 	Path          string // of the sessions
+	Socket        string // DOCKER_HOST of the sessions, or "" for minictl's
 	ClientOptions string // further lines of ssh_config
 }
 
@@ -64,13 +66,16 @@ func Prepare(t lab.TB, h *lab.Host, cfg Config) (bin string) {
 		}
 	}
 
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		t.Fatalf("sshd: %v", err)
+	}
 	for _, key := range []string{"host", "user"} {
 		h.MustRun("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", filepath.Join(dir, key))
 	}
 
 	config := fmt.Sprintf("Port %s\nListenAddress ::\nHostKey %s/host\nAuthorizedKeysFile %s/user.pub\n"+
 		"StrictModes no\nUsePAM no\nPidFile none\nPermitRootLogin prohibit-password\nPasswordAuthentication no\n"+
-		"Subsystem sftp internal-sftp\nSetEnv PATH=%s DOCKER_HOST=unix://%s\n", cfg.Port, dir, dir, cfg.Path, lab.Socket)
+		"Subsystem sftp internal-sftp\nSetEnv PATH=%s DOCKER_HOST=unix://%s\n", cfg.Port, dir, dir, cfg.Path, cmp.Or(cfg.Socket, lab.Socket))
 	if session := filepath.Join(server, "sshd-session"); exists(session) { // since OpenSSH 9.8 it is of several programs
 		config += "SshdSessionPath " + session + "\n"
 	}
