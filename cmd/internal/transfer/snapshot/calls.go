@@ -87,6 +87,7 @@ func (h *Host) Handlers() rpc.Handlers {
 		streamOffer.Handle(h.serveOffer),
 		streamStore.Handle(h.serveStore),
 		streamShare.Handle(h.serveShare),
+		streamPin.Handle(h.servePin),
 		streamRestore.Handle(h.serveRestore),
 		streamConvertLeftovers.Handle(h.serveConvertLeftovers),
 		streamConvert.Handle(h.serveConvert),
@@ -250,6 +251,9 @@ type message struct {
 	// The result of an offerOrder or a shareOrder.
 	Volumes []volume.Volume `json:"volumes,omitempty"`
 	Size    int64           `json:"size,omitempty"`
+
+	// The result of streamPin.
+	Pinned []*record `json:"pinned,omitempty"`
 
 	// The result of a restoreOrder.
 	LostReflinks transfer.LostReflinks `json:"lostReflinks,omitempty"`

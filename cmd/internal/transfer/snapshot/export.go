@@ -14,7 +14,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
-	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
@@ -90,10 +89,11 @@ func (c *Coordinator) OpenNewest(ctx context.Context) (Exports, error) {
 		return exports, err
 	}
 
+	pinned := c.pinNewest(ctx, v)
 	var saved []ExportedVolume
 	selector := exportSelector{view: v, refreshed: refreshed, now: time.Now()}
 	for _, group := range selector.selectExports(&exports) {
-		export, err := c.openExport(ctx, v, group)
+		export, err := v.newExport(group, pinned[group[0].Host])
 		if err == nil {
 			exports.Open = append(exports.Open, export)
 			saved = append(saved, export.Volumes...)
@@ -124,7 +124,7 @@ func (es exportSelector) selectExports(exports *Exports) (groups [][]object.Snap
 		usable := xslices.Filter(all, func(snap object.Snapshot) bool {
 			return transfer.IsUp(es.view.nodeByName(snap.Host)) && !snap.Incomplete
 		})
-		if fresh := xslices.Filter(usable, func(snap object.Snapshot) bool { return snap.ID == es.refreshed[l].id }); len(fresh) > 0 {
+		if fresh := xslices.Filter(usable, es.refreshed[l].isCoveredBy); len(fresh) > 0 {
 			usable = fresh
 		} else if safer := xslices.Filter(usable, es.view.isOnChosenHost); len(safer) > 0 {
 			usable = safer
@@ -161,7 +161,9 @@ func (es exportSelector) selectExports(exports *Exports) (groups [][]object.Snap
 			continue
 		case es.refreshed[l].failure != "":
 			exports.Outdated = append(exports.Outdated, describeVolume(l.name, "its newest copy is from "+snap.Age(es.now)+": "+es.refreshed[l].failure))
+		case es.refreshed[l].isCoveredBy(snap):
 		case es.refreshed[l].id != "":
+			exports.Outdated = append(exports.Outdated, describeVolume(l.name, "its new copy is lost, and the one before is from "+snap.Age(es.now)))
 		case sched != nil && isLate(snap, sched, es.now):
 			exports.Outdated = append(exports.Outdated, describeVolume(l.name, "its newest copy is from "+snap.Age(es.now)))
 		case sched == nil && !slices.ContainsFunc(snap.With, func(name string) bool { return es.view.schedules[name] != nil }):
@@ -240,28 +242,25 @@ func (v *view) scheduleOfLineage(l lineage) *object.Schedule {
 	return nil
 }
 
-func (c *Coordinator) openExport(ctx context.Context, v *view, group []object.Snapshot) (Export, error) {
+// newExport returns the export of some volumes of one snapshot, which their backup host has pinned.
+func (v *view) newExport(group []object.Snapshot, pinned *pinnedHost) (Export, error) {
+	if pinned.err != nil {
+		return Export{}, pinned.err
+	}
 	first := group[0]
 	export := Export{
 		Exported:   Exported{ID: first.ID, Time: first.Time, Host: cmp.Or(v.findCurrentHost(first).Name(), first.Source)},
-		session:    c.newSession(ctx, discardProgress{}),
+		session:    pinned.session,
 		backupHost: v.nodeByName(first.Host),
-	}
-	shared, err := sendOrder(export.session, streamShare, export.backupHost, shareOrder{
-		order:      order{ID: state.NewID(), PeerID: string(c.cfg.Cluster.Self().ID)},
-		SnapshotID: first.ID,
-	})
-	if err != nil {
-		return export, err
 	}
 
 	for _, snap := range group {
-		i := slices.IndexFunc(shared.Volumes, func(vol volume.Volume) bool { return newLineage(vol.Name, vol.ID) == lineageOf(snap) })
+		stored := pinned.records[snap.ID].findVolume(snap.Volume)
 		// The name, which may be a worker's, becomes a file name and a tag.
-		if i < 0 || volume.CheckName(snap.Volume) != nil {
+		if stored == nil || newLineage(stored.Name, stored.ID) != lineageOf(snap) || volume.CheckName(snap.Volume) != nil {
 			return export, apierror.Conflict("the copy on %s has other volumes than it was said to", first.Host)
 		}
-		exported := ExportedVolume{Volume: shared.Volumes[i], Size: snap.Size}
+		exported := ExportedVolume{Volume: stored.Volume, Size: snap.Size}
 		isNamesake := len(v.bindingsOf(lineageOf(snap))) == 0 && v.hostDirectoryOf(snap.Source, snap.Volume) == nil
 		if !isNamesake || v.isLostDirectory(lineageOf(snap)) { // a mere namesake has no claim to the directory
 			exported.BindSource = v.directoryOf(snap.Volume)

@@ -5,9 +5,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -137,6 +139,62 @@ func TestFrequentBackupsThinTheCopies(t *testing.T) {
 		}
 		if list, err := w.VolumeCopyList(t.Context(), "data"); err != nil || len(list.Copies) != 2 {
 			t.Errorf("got %+v, %v", list, err)
+		}
+	})
+}
+
+func TestBackupHoldsOneStreamForEachHost(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		const volumes = 8
+		for i := range volumes {
+			name := fmt.Sprint("tiny", i)
+			w.bind(name, "a", w.create("a", name))
+			request := api.VolumeCopyRequest{Volume: name, CopyOptions: api.CopyOptions{To: "b"}}
+			must(t, w.VolumeCopy(t.Context(), request, discardProgress{}))
+		}
+
+		w.withoutLeader(func() {
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			exports, err := w.OpenNewest(ctx)
+			must(t, err)
+			synctest.Wait()
+			if open := w.streams.Load(); len(exports.Open) != 1+volumes || open > int64(len(w.memberIDs())) {
+				t.Errorf("%d streams are open for %d copies; missing: %v", open, len(exports.Open), exports.Missing)
+			}
+		})
+	})
+}
+
+func TestLaterCopiesTakeNoVolumeFromBackup(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		// While the backup copies the volume late, another copy replaces the one that it has taken of data.
+		w.create("a", "late")
+		must(t, w.VolumeCopy(t.Context(), api.VolumeCopyRequest{Volume: "late"}, discardProgress{}))
+		w.endLeadership()
+		var freezes int
+		w.onFreeze(func() {
+			if freezes++; freezes == 2 {
+				w.write("a", "2")
+				must(t, w.copy(api.CopyOptions{Keep: 1}))
+			}
+		})
+
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		exports, err := w.OpenNewest(ctx)
+		must(t, err)
+		if len(exports.Open) != 2 || len(exports.Missing)+len(exports.Outdated) > 0 {
+			t.Fatalf("got %+v", exports)
+		}
+
+		// One more replaces the copy that the backup has yet to read.
+		w.write("a", "3")
+		must(t, w.copy(api.CopyOptions{Keep: 1}))
+		var archive bytes.Buffer
+		must(t, exports.Open[0].WriteArchive(ctx, "data", &archive))
+		if got := untar(t, &archive)["rows"]; got != "2" {
+			t.Errorf("the backup has the rows %q, want 2", got)
 		}
 	})
 }

@@ -82,8 +82,11 @@ func (h *Host) CollectGarbage(ctx context.Context) error {
 
 // NewestSnapshots returns the newest snapshot that this host stores of each volume, for the host's report to the cluster.
 func (h *Host) NewestSnapshots() []object.Snapshot {
-	var newest []object.Snapshot
-	for _, group := range groupByLineage(h.snapshots.list("")) {
+	return newestOfEach(h.snapshots.list(""))
+}
+
+func newestOfEach(snapshots []object.Snapshot) (newest []object.Snapshot) {
+	for _, group := range groupByLineage(snapshots) {
 		newest = append(newest, newestOf(group))
 	}
 	return newest

@@ -3,6 +3,7 @@ package snapshot
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -16,8 +17,18 @@ import (
 
 // This file takes the snapshots for an off-site backup, so that the backup is as recent as its date says.
 
-// refreshResult has the ID of a volume's new snapshot, or the reason why the snapshot failed.
-type refreshResult struct{ id, failure string }
+// refreshResult describes a volume's new snapshot, or has the reason why the snapshot failed.
+type refreshResult struct {
+	id      string
+	host    string // the name of the backup host
+	time    time.Time
+	failure string
+}
+
+// isCoveredBy reports whether snap is the new snapshot, or a later one that has taken its place as its host's newest.
+func (r refreshResult) isCoveredBy(snap object.Snapshot) bool {
+	return r.id != "" && snap.Host == r.host && (snap.ID == r.id || snap.Time.After(r.time))
+}
 
 // refreshSnapshots takes a new snapshot of each volume that belongs in a backup. files are as in Exports.
 func (c *Coordinator) refreshSnapshots(ctx context.Context) (results map[lineage]refreshResult, files []string, err error) {
@@ -37,7 +48,7 @@ func (c *Coordinator) refreshSnapshots(ctx context.Context) (results map[lineage
 		}
 
 		job := v.planRefresh(inst)
-		taken, _, err := c.runWithFallback(ctx, v, job)
+		taken, host, err := c.runWithFallback(ctx, v, job)
 		if err != nil {
 			for _, name := range job.names {
 				results[instanceOn(inst.node, name).lineage()] = refreshResult{failure: apierror.Sentence(err)}
@@ -45,7 +56,7 @@ func (c *Coordinator) refreshSnapshots(ctx context.Context) (results map[lineage
 			continue
 		}
 		for _, name := range taken.names {
-			results[instanceOn(inst.node, name).lineage()] = refreshResult{id: taken.id}
+			results[instanceOn(inst.node, name).lineage()] = refreshResult{id: taken.id, host: host, time: taken.capture.Time}
 		}
 	}
 	return results, files, ctx.Err()

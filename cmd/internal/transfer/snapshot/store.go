@@ -338,16 +338,18 @@ func (s *snapshotStore) notify(changed []storedVolume) {
 }
 
 // pin returns a snapshot's record. The snapshot's data stays on disk until unpin is called, even if the snapshot is deleted.
+// Until then, it can be pinned again.
 func (s *snapshotStore) pin(ctx context.Context, id string) (rec *record, unpin func(), err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	i := slices.IndexFunc(s.records, func(rec *record) bool { return rec.ID == id })
+	onDisk := slices.AppendSeq(slices.Clone(s.records), maps.Keys(s.pins))
+	i := slices.IndexFunc(onDisk, func(rec *record) bool { return rec.ID == id })
 	if i < 0 {
 		return nil, nil, apierror.NotFound("that copy has just been removed")
 	}
 
-	rec = s.records[i]
+	rec = onDisk[i]
 	s.pins[rec]++
 	return rec, func() { s.unpin(context.WithoutCancel(ctx), rec) }, nil
 }

@@ -64,6 +64,7 @@ type world struct {
 	passes     atomic.Int64 // the calls of pass, before which a test may have changed a host
 	failAt     atomic.Int64 // the request from which on all fail, if not 0
 	freezeHook atomic.Pointer[func()]
+	streams    atomic.Int64 // the requests that have not ended
 
 	pause         atomic.Int64 // the time.Duration that a capture needs
 	nodeEdits     sync.Map     // by host: a func(*swarm.Node) that changes its description
@@ -492,7 +493,11 @@ func (m member) Send(ctx context.Context, to cluster.NodeID, r rpc.Request) (io.
 		return nil, err
 	}
 
-	context.AfterFunc(ctx, func() { stream.Close() })
+	m.w.streams.Add(1)
+	context.AfterFunc(ctx, func() {
+		m.w.streams.Add(-1)
+		stream.Close()
+	})
 	return hangUp{stream, cancel}, nil
 }
 
