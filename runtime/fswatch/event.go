@@ -26,9 +26,9 @@ type Changes struct {
 
 func newChanges() Changes { return Changes{Files: map[FileID]bool{}, Entries: map[Entry]bool{}} }
 
-// Identify returns the ID of a file, which may be open with O_PATH, and the ID of its mount.
-func Identify(f *os.File) (id FileID, mount int, err error) {
-	handle, mount, err := unix.NameToHandleAt(int(f.Fd()), "", unix.AT_EMPTY_PATH)
+// Identify returns the ID of a file in dir, and the ID of its mount. It follows no symlink.
+func Identify(dir *os.File, name string) (id FileID, mount int, err error) {
+	handle, mount, err := unix.NameToHandleAt(int(dir.Fd()), name, 0)
 	if err != nil {
 		return 0, 0, os.NewSyscallError("name_to_handle_at", err)
 	}

@@ -4,8 +4,6 @@ import (
 	"bufio"
 	"bytes"
 	"cmp"
-	"compress/gzip"
-	"encoding/gob"
 	"errors"
 	"fmt"
 	"io"
@@ -40,19 +38,21 @@ func (r Repository) add(from io.Reader, base int, key *hashKey) (n int, err erro
 		return 0, err
 	}
 
-	in := bufio.NewReader(from) // small, so that most data bypasses it
+	in := bufio.NewReaderSize(from, blockSize)
 	// The new number is above that of every existing file, including the leftovers of a failed Add.
-	a := adder{Repository: r, n: slices.Max(slices.Concat(packs, trees, []int{0})) + 1, in: in, walk: walk{dec: gob.NewDecoder(in)}}
+	a := adder{Repository: r, n: slices.Max(slices.Concat(packs, trees, []int{0})) + 1, in: in, walk: walk{dec: newDecoder(in)}}
 	a.rehashKey = key
+	a.blocks = r.newBlockReader()
+	defer a.blocks.close()
 	if a.last, err = r.open(base); err != nil {
 		return 0, err
 	}
 	defer func() { err = cmp.Or(a.last.close(), err) }()
 
-	if a.pack, err = os.OpenFile(r.path(a.n, packExt), os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600); err != nil {
+	if a.pack.file, err = os.OpenFile(r.path(a.n, packExt), os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600); err != nil {
 		return 0, err
 	}
-	defer a.pack.Close()
+	defer a.pack.file.Close()
 
 	list, err := os.OpenFile(r.path(a.n, treeExt), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
@@ -63,7 +63,7 @@ func (r Repository) add(from io.Reader, base int, key *hashKey) (n int, err erro
 	if err := a.run(list); err != nil {
 		return 0, err
 	}
-	return a.n, errors.Join(a.pack.Sync(), list.Sync(), syncDir(string(r)), syncDir(filepath.Dir(string(r))))
+	return a.n, errors.Join(a.pack.file.Sync(), list.Sync(), syncDir(string(r)), syncDir(filepath.Dir(string(r))))
 }
 
 func syncDir(path string) error {
@@ -78,25 +78,20 @@ func syncDir(path string) error {
 type adder struct {
 	Repository
 	walk
-	in   io.Reader
-	last *version // the rows of the base version
+	in     io.Reader
+	last   *version     // the rows of the base version
+	blocks *blockReader // and its data
 
 	rehashKey *hashKey // set if the pass has no hashes, because it comes from a repository with another key
 
-	n     int          // number of the new version
-	enc   *gob.Encoder // writes the rows of the new tree file
-	pack  *os.File
-	size  int64 // of pack
-	dirty dirty // starts the writeback of pack early
-
-	buf, kept [blockSize]byte // a block as it was received, and as the base version has it
+	n    int // number of the new version
+	tree *treeWriter
+	pack packWriter
+	buf  [blockSize]byte
 }
 
 func (a *adder) run(list io.Writer) error {
-	out := bufio.NewWriter(list)
-	z, _ := gzip.NewWriterLevel(out, gzip.BestSpeed) // the level is valid
-	a.enc = gob.NewEncoder(z)
-
+	a.tree = newTreeWriter(list)
 	for !a.done {
 		e, path, err := a.next()
 		if err != nil {
@@ -110,14 +105,14 @@ func (a *adder) run(list io.Writer) error {
 	if _, err := io.Copy(io.Discard, a.in); err != nil { // the sender may yet report a failure
 		return err
 	}
-	return cmp.Or(z.Close(), out.Flush())
+	return cmp.Or(a.pack.flush(), a.tree.finish())
 }
 
 // entry writes the rows for one entry of the pass and for its blocks. An entry without a name ends a directory, and an
 // empty block ends a file.
 func (a *adder) entry(e *entry, path string) error {
 	if e.Name == "" || e.Action == link {
-		return a.enc.Encode(row{Path: path, Entry: e})
+		return a.tree.add(&row{Path: path, Entry: e})
 	}
 
 	was := a.last.find(path)
@@ -126,13 +121,13 @@ func (a *adder) entry(e *entry, path string) error {
 	}
 
 	e.Action = create // a version lists all blocks, so it is restored without an earlier file to patch
-	if err := a.enc.Encode(row{Path: path, Entry: e}); err != nil || !e.hasBlocks() {
+	if err := a.tree.add(&row{Path: path, Entry: e}); err != nil || !e.hasBlocks() {
 		return err
 	}
 
 	for end := int64(0); ; {
-		var b block
-		if err := a.decode(&b); err != nil || b.Len == 0 {
+		b, err := a.dec.block()
+		if err != nil || b.Len == 0 {
 			return err
 		}
 		if !b.fits(end, e.Size) {
@@ -155,9 +150,9 @@ func (a *adder) keep(e *entry, was *row) error {
 		return errDiffers
 	}
 
-	err := a.enc.Encode(was)
+	err := a.tree.add(was)
 	for err == nil && a.last.atBlock() {
-		err = a.enc.Encode(a.last.pop())
+		err = a.tree.add(a.last.pop())
 	}
 	return err
 }
@@ -174,7 +169,7 @@ func (a *adder) block(b block) error {
 			return err
 		}
 		if same {
-			kept, err := a.read(was, &a.kept)
+			kept, err := a.blocks.read(was)
 			if err != nil {
 				a.repair(was, data) // and store it again, because that part of the disk may be bad
 			}
@@ -191,15 +186,16 @@ func (a *adder) block(b block) error {
 	switch {
 	case same:
 		is.Pack, is.At = was.Pack, was.At
-	case !b.Sent:
+	case !b.Sent || checksum(data) != b.CRC:
 		return fmt.Errorf("at byte %d: %w", b.Offset, errDiffers)
 	default:
-		is.Pack, is.At = a.n, a.size
-		if err := a.store(data, b); err != nil {
+		at, err := a.pack.add(data)
+		if err != nil {
 			return err
 		}
+		is.Pack, is.At = a.n, at
 	}
-	return a.enc.Encode(is)
+	return a.tree.add(&is)
 }
 
 // repair overwrites a damaged block for the older versions that share it, if data matches the block's checksum and
@@ -216,21 +212,4 @@ func (a *adder) repair(damaged *row, data []byte) {
 	}
 	defer pack.Close()
 	_, _ = pack.WriteAt(data, damaged.At)
-}
-
-// store appends a block to the pack file, reads it back, and compares its checksum with the sender's.
-func (a *adder) store(data []byte, b block) error {
-	if _, err := a.pack.WriteAt(data, a.size); err != nil {
-		return err
-	}
-	if _, err := a.pack.ReadAt(data, a.size); err != nil {
-		return err
-	}
-	if checksum(data) != b.CRC {
-		return fmt.Errorf("at byte %d: %w", b.Offset, errDiffers)
-	}
-
-	a.size += int64(b.Len)
-	a.dirty.wrote(a.pack, b.Len)
-	return nil
 }

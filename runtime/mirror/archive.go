@@ -27,7 +27,8 @@ func (r Repository) Archive(ctx context.Context, w io.Writer, n int, skip map[st
 	}
 	defer func() { err = cmp.Or(behind.close(), err) }()
 
-	out, body := archive.NewWriter(ctx, w), &contents{Repository: r, rows: &behind.rows}
+	out, body := archive.NewWriter(ctx, w), &contents{blocks: r.newBlockReader(), rows: &behind.rows}
+	defer body.blocks.close()
 	for ahead.head != nil {
 		is := ahead.pop()
 		if is.Path == "" { // the end of a directory, or a block of a skipped file
@@ -61,11 +62,8 @@ func (r Repository) Archive(ctx context.Context, w io.Writer, n int, skip map[st
 
 // contents reads the data of the file at which rows is positioned. Reads must be in ascending order of offset.
 type contents struct {
-	Repository
 	*rows
-
-	loaded *row // the block in buf
-	buf    [blockSize]byte
+	blocks *blockReader
 }
 
 // ReadAt implements io.ReaderAt.
@@ -73,15 +71,13 @@ func (c *contents) ReadAt(p []byte, offset int64) (int, error) {
 	clear(p) // a range without a block is a hole
 	for end := offset + int64(len(p)); c.atBlock() && c.head.Offset < end; c.pop() {
 		b := c.head
-		if b != c.loaded {
-			if _, err := c.read(b, &c.buf); err != nil {
-				return 0, err
-			}
-			c.loaded = b
+		data, err := c.blocks.read(b)
+		if err != nil {
+			return 0, err
 		}
 
 		if skip := max(0, offset-b.Offset); skip < int64(b.Len) {
-			copy(p[b.Offset+skip-offset:], c.buf[skip:b.Len])
+			copy(p[b.Offset+skip-offset:], data[skip:])
 		}
 		if b.Offset+int64(b.Len) > end {
 			break // the next read needs the rest of this block

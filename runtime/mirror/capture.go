@@ -196,7 +196,7 @@ func (c *Capture) takeFile(ctx context.Context, p *pass, f *os.File, e *entry) e
 	if room.Len() < e.Size { // the file was not cloned in advance, or has outgrown its range
 		room = c.reserve(e.Size)
 	}
-	return errors.Join(c.put(f, room.Start, e.Size), p.enc.Encode(room.Start))
+	return errors.Join(c.put(f, room.Start, e.Size), p.enc.block(block{Offset: room.Start}))
 }
 
 // clone clones a part of f into c.clones, where the file begins at offset start, and reports whether that worked. Some

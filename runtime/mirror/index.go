@@ -3,13 +3,11 @@ package mirror
 import (
 	"bufio"
 	"cmp"
-	"encoding/gob"
 	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
 	"os"
-	"strings"
 
 	"golang.org/x/sys/unix"
 )
@@ -58,11 +56,11 @@ func (r *row) isBlock() bool { return r.Path == "" && r.Entry == nil }
 type index struct {
 	file *os.File
 	buf  *bufio.Writer
-	enc  *gob.Encoder
+	enc  *encoder
 	err  error
 	size int64 // the bytes written
 
-	in *bufio.Reader // is read by rows
+	in *bufio.Reader // is read by rows; small, because seek empties it
 	rows
 
 	tracker *tracker // tracks the changes since the pass began; may be nil
@@ -86,8 +84,8 @@ func newIndex(dir string) (*index, error) {
 		return nil, err
 	}
 
-	x := &index{file: f, buf: bufio.NewWriter(f)}
-	x.enc = gob.NewEncoder(x)
+	x := &index{file: f, buf: bufio.NewWriterSize(f, blockSize)}
+	x.enc = newEncoder(x)
 	return x, nil
 }
 
@@ -98,9 +96,9 @@ func (x *index) Write(b []byte) (int, error) {
 }
 
 // add appends a row. rewind reports any error.
-func (x *index) add(r row) {
+func (x *index) add(r *row) {
 	if x.file != nil {
-		x.err = cmp.Or(x.err, x.enc.Encode(r))
+		x.err = cmp.Or(x.err, x.enc.row(r))
 	}
 }
 
@@ -122,39 +120,36 @@ func (x *index) rewind() error {
 }
 
 // seek makes the row that begins at a position the next one. The index must have been rewound.
-func (x *index) seek(position int64) (err error) {
-	// The stream begins with gob's type definitions, which a decoder accepts only once. So position 0 needs a new
-	// decoder.
-	if position == 0 {
-		err = x.rewind()
-	} else {
-		// The decoder has learnt all types from the first row, and does not read ahead in a bufio.Reader.
-		x.in.Reset(io.NewSectionReader(x.file, position, x.size-position))
-		x.pop()
-	}
+func (x *index) seek(position int64) error {
+	x.in.Reset(io.NewSectionReader(x.file, position, x.size-position))
+	x.pop()
 	if x.head == nil {
-		return cmp.Or(err, x.failed, io.ErrUnexpectedEOF)
+		return cmp.Or(x.failed, io.ErrUnexpectedEOF)
 	}
-	return err
+	return nil
 }
 
 // rows reads rows in the order of a walk. The zero value has none.
 type rows struct {
-	dec    *gob.Decoder
+	decode func() (*row, error)
 	head   *row // the next row; nil at the end
 	failed error
 }
 
-func readRows(r io.Reader) rows {
-	x := rows{dec: gob.NewDecoder(r)}
+func readRows(in *bufio.Reader) rows { return newRows(newDecoder(in).row) }
+
+func newRows(decode func() (*row, error)) rows {
+	x := rows{decode: decode}
 	x.pop()
 	return x
 }
 
-// pop returns head, and decodes the following row into head.
+// pop returns head, and decodes the following row into head. A file's row is valid until the next file's is popped, and a block's
+// until the next block's is.
 func (x *rows) pop() *row {
-	r, next := x.head, new(row)
-	if err := x.dec.Decode(next); err != nil {
+	r := x.head
+	next, err := x.decode()
+	if err != nil {
 		next = nil
 		if !errors.Is(err, io.EOF) {
 			x.failed = err
@@ -167,7 +162,7 @@ func (x *rows) pop() *row {
 
 // find advances to a file's row. It returns nil if there is none.
 func (x *rows) find(path string) *row {
-	for x.head != nil && x.head.Path != path && walkOrder(x.head.Path) < walkOrder(path) {
+	for x.head != nil && isBefore(x.head.Path, path) {
 		x.pop()
 	}
 	if x.head == nil || x.head.Path != path {
@@ -176,9 +171,19 @@ func (x *rows) find(path string) *row {
 	return x.pop()
 }
 
-// walkOrder returns a key that sorts paths as a depth-first walk visits them: a/b comes before a.b. The empty path of a
-// block's row sorts first, so find skips such rows.
-func walkOrder(path string) string { return strings.ReplaceAll(path, "/", "\x00") }
+// isBefore reports whether a depth-first walk visits path a before b: a/b comes before a.b. The empty path of a block's row comes
+// first, so find skips such rows.
+func isBefore(a, b string) bool {
+	if a == b {
+		return false
+	}
+	for i := range min(len(a), len(b)) {
+		if a[i] != b[i] {
+			return a[i] == '/' || b[i] != '/' && a[i] < b[i]
+		}
+	}
+	return len(a) < len(b)
+}
 
 func (x *rows) atBlock() bool { return x.head != nil && x.head.isBlock() }
 

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"cmp"
 	"context"
-	"encoding/gob"
 	"io"
 	"path"
 	"strings"
@@ -27,8 +26,8 @@ type merger struct {
 }
 
 func newMerger(c *Capture, w io.Writer) *merger {
-	spool := bufio.NewReader(c.spool)
-	return &merger{capture: c, pass: c.s.newPass(w, func(int) {}), spool: spool, entries: walk{dec: gob.NewDecoder(spool)}}
+	spool := bufio.NewReaderSize(c.spool, blockSize)
+	return &merger{capture: c, pass: c.s.newPass(w, func(int) {}), spool: spool, entries: walk{dec: newDecoder(spool)}}
 }
 
 func (m *merger) run(ctx context.Context) error {
@@ -65,20 +64,19 @@ func (m *merger) writeCaptured(ctx context.Context, e *entry, name string) error
 
 	// With reflinks, the Capture has cloned the changed files into one file, clones, and the spool holds only this
 	// file's offset in there. Find the changed blocks now.
-	var start int64
-	if err := m.entries.decode(&start); err != nil {
+	clone, err := m.entries.dec.block()
+	if err != nil {
 		return err
 	}
 	m.pass.last.find(name) // moves the index to this file's old block hashes, for the comparison
-	return m.pass.blocks(ctx, m.capture.clones, start, e.Size)
+	return m.pass.blocks(ctx, m.capture.clones, clone.Offset, e.Size)
 }
 
 // writeSkippedBefore writes an entry that says "unchanged" for each file of the last pass that sorts before name and
 // that Take skipped.
 func (m *merger) writeSkippedBefore(name string) error {
 	last := m.pass.last
-	key := walkOrder(name)
-	for last.head != nil && walkOrder(last.head.Path) < key {
+	for last.head != nil && isBefore(last.head.Path, name) {
 		was := last.pop()
 		if was.isBlock() || m.capture.visited.contains(was.Path) {
 			continue
@@ -100,12 +98,12 @@ func (m *merger) writeEntry(e *entry, name string) error {
 	if e.kind() == unix.S_IFDIR {
 		m.depth++
 	}
-	return m.pass.enc.Encode(e)
+	return m.pass.enc.entry(e)
 }
 
 func (m *merger) endDirectories(depth int) error {
 	for ; m.depth > depth; m.depth-- {
-		if err := m.pass.enc.Encode(entry{}); err != nil {
+		if err := m.pass.enc.entry(&entry{}); err != nil {
 			return err
 		}
 	}
@@ -114,11 +112,11 @@ func (m *merger) endDirectories(depth int) error {
 
 func (m *merger) copyBlocks() error {
 	for {
-		var b block
-		if err := m.entries.decode(&b); err != nil {
+		b, err := m.entries.dec.block()
+		if err != nil {
 			return err
 		}
-		if err := m.pass.enc.Encode(b); err != nil || b.Len == 0 {
+		if err := m.pass.enc.block(b); err != nil || b.Len == 0 {
 			return err
 		}
 		if !b.Sent {

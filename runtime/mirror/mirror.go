@@ -8,7 +8,7 @@
 //	directory = entry (directory | file | entry)* entry{}
 //	file      = entry (block data?)* block{}
 //
-// Entries and blocks are gob values. The receiver checks unchanged entries against its copy, and reads back every block
+// Entries and blocks are records; see codec.go. The receiver checks unchanged entries against its copy, and reads back every block
 // of a changed file. Memory grows only with the longest directory and the number of hard-linked files.
 //
 // Instead of a directory, a Repository can receive the passes. It keeps each as a version.
@@ -83,7 +83,9 @@ func (b block) fits(end, size int64) bool {
 	return b.Len > 0 && b.Len <= blockSize && b.Offset >= end && b.Offset <= size-int64(b.Len)
 }
 
-func checksum(b []byte) uint32 { return crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)) }
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+func checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
 
 func fd(f *os.File) int { return int(f.Fd()) }
 
@@ -97,6 +99,15 @@ func openAt(dir *os.File, name string, flags int) (*os.File, error) {
 		return nil, err
 	}
 	return os.NewFile(uintptr(n), name), nil
+}
+
+// reopen opens a regular file or a directory for reading, given its descriptor with O_PATH.
+func reopen(f *os.File) (*os.File, error) {
+	n, err := unix.Open(procPath(f), unix.O_RDONLY|unix.O_CLOEXEC, 0) // os.Open would also offer it to the poller
+	if err != nil {
+		return nil, err
+	}
+	return os.NewFile(uintptr(n), f.Name()), nil
 }
 
 func sortedNames(dir *os.File) ([]string, error) {

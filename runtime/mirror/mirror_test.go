@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"crypto/rand"
 	"crypto/sha256"
-	"encoding/gob"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -240,9 +239,9 @@ func FuzzReceive(f *testing.F) {
 		{{Name: "m", Action: link, Target: "../beside/file"}, {Name: "m", Mode: unix.S_IFREG, Action: patch}},
 	} {
 		var b bytes.Buffer
-		enc := gob.NewEncoder(&b)
+		enc := newEncoder(&b)
 		for _, e := range append([]entry{{Name: ".", Mode: unix.S_IFDIR | 0o700}}, entries...) {
-			must(f, enc.Encode(own(e)))
+			must(f, enc.entry(new(own(e))))
 		}
 		f.Add(b.Bytes())
 	}

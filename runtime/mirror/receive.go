@@ -2,7 +2,6 @@ package mirror
 
 import (
 	"bufio"
-	"encoding/gob"
 	"errors"
 	"fmt"
 	"io"
@@ -30,12 +29,12 @@ func Receive(from io.Reader, dir string) error {
 	}
 	defer root.Close()
 
-	in := bufio.NewReader(from) // small, so that most data bypasses it
-	r := receiver{root: root, in: in, dec: gob.NewDecoder(in)}
+	in := bufio.NewReaderSize(from, blockSize)
+	r := receiver{root: root, in: in, dec: newDecoder(in)}
 	defer r.dirty.close()
 
 	var top entry
-	if err := r.dec.Decode(&top); err != nil {
+	if err := r.dec.entry(&top); err != nil {
 		return err
 	}
 	if top.Name != "." || top.kind() != unix.S_IFDIR {
@@ -54,7 +53,7 @@ func Receive(from io.Reader, dir string) error {
 type receiver struct {
 	root  *os.File
 	in    *bufio.Reader
-	dec   *gob.Decoder
+	dec   *decoder
 	dirty dirty // the changed files, which are synced at the end
 	buf   [blockSize]byte
 }
@@ -75,7 +74,7 @@ func (r *receiver) directory(parent *os.File, self *entry, path string) error {
 	changed := self.Action != keep
 	for {
 		var e entry
-		if err := r.dec.Decode(&e); err != nil {
+		if err := r.dec.entry(&e); err != nil {
 			return err
 		}
 
@@ -192,8 +191,8 @@ func (r *receiver) file(dir *os.File, e *entry) error {
 	}
 
 	for end := int64(0); ; {
-		var b block
-		if err := r.dec.Decode(&b); err != nil {
+		b, err := r.dec.block()
+		if err != nil {
 			return err
 		}
 

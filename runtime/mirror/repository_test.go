@@ -2,7 +2,6 @@ package mirror
 
 import (
 	"bytes"
-	"encoding/gob"
 	"errors"
 	"io"
 	"os"
@@ -200,7 +199,8 @@ func TestVersionsShareUnchangedBlocks(t *testing.T) {
 		var want []byte
 		second := h.copy(t, touch(9), func() { want, _ = os.ReadFile(h.dir + "/table"); touch(9)() })
 
-		_, added, err := h.Size(t.Context(), second, first)
+		summary, err := h.Summary(t.Context(), second)
+		added := summary.AddedAfter(first)
 		must(t, err, h.Sweep(t.Context(), []int{first, second}))
 		if h.sent > 2*blockSize+slack || added != 2*blockSize || h.allocated() > size+2*blockSize+slack {
 			t.Errorf("for two changed blocks: sent %d, added %d, on disk %d", h.sent, added, h.allocated())
@@ -275,9 +275,9 @@ func FuzzAdd(f *testing.F) {
 		{top, {Name: "m", Action: link, Target: "../beside"}, {Name: "k", Action: keep}, {}},
 	} {
 		var b bytes.Buffer
-		enc := gob.NewEncoder(&b)
+		enc := newEncoder(&b)
 		for _, e := range entries {
-			must(f, enc.Encode(e))
+			must(f, enc.entry(&e))
 		}
 		f.Add(b.Bytes())
 	}

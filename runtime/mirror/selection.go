@@ -40,7 +40,11 @@ func (s *selection) child(name string) *selection {
 }
 
 func (s *selection) contains(path string) bool {
-	for _, name := range strings.Split(path, "/")[1:] {
+	_, below, isBelow := strings.Cut(path, "/")
+	if !isBelow {
+		return true
+	}
+	for name := range strings.SplitSeq(below, "/") {
 		if s.isWhole() {
 			return true
 		}

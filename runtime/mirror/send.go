@@ -2,9 +2,9 @@ package mirror
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/rand"
-	"encoding/gob"
 	"errors"
 	"io"
 	"io/fs"
@@ -62,7 +62,7 @@ func (s *Sender) Resume(from io.Reader) error {
 	if _, err := io.ReadFull(from, s.key[:]); err != nil {
 		return err
 	}
-	if _, err := io.Copy(x.file, from); err != nil {
+	if _, err := io.Copy(x, from); err != nil {
 		return err
 	}
 	return x.rewind()
@@ -79,7 +79,8 @@ func (s *Sender) Send(ctx context.Context, w io.Writer, sent func(bytes int)) er
 
 func (s *Sender) newPass(w io.Writer, sent func(int)) *pass {
 	out := bufio.NewWriterSize(w, bufferSize)
-	p := &pass{Sender: s, next: &index{}, out: out, enc: gob.NewEncoder(out), sent: sent, links: map[inode]string{}}
+	p := &pass{Sender: s, next: &index{}, out: out, enc: newEncoder(out), sent: sent, links: map[inode]string{}}
+	p.disk.isReliable = map[uint64]bool{}
 	p.contents = func(ctx context.Context, f *os.File, e *entry) error { return p.blocks(ctx, f, 0, e.Size) }
 	return p
 }
@@ -116,21 +117,32 @@ func (p *pass) run(ctx context.Context, selected *selection) error {
 type pass struct {
 	*Sender
 	out   *bufio.Writer
-	enc   *gob.Encoder
+	enc   *encoder
 	next  *index // the index that this pass writes
 	sent  func(int)
 	links map[inode]string // first path of each hard-linked file
 	buf   [blockSize]byte
 
+	current entry // of the file that is being sent
+	disk    writeback
+
 	contents func(context.Context, *os.File, *entry) error // handles a changed file's data
 	// final is set for a Capture, which no pass follows. So it needs no new index, and no writeback by
-	// trapMappedWrites.
+	// writeback.trapMappedWrites.
 	final bool
 }
 
 // entry sends a file's entry, followed by the file's blocks or the directory's selected children.
 func (p *pass) entry(ctx context.Context, dir *os.File, name, path string, selected *selection) error {
-	f, err := openAt(dir, name, unix.O_PATH)
+	if selected != nil { // jump over the index's rows for the paths that are not selected
+		if err := p.last.tracker.skipTo(p.last, path); err != nil {
+			return err
+		}
+	}
+	previous := p.last.find(path)
+
+	var st unix.Stat_t
+	f, inspected, err := p.inspect(dir, name, previous, &st)
 	// A Capture takes the paths that are not selected for unchanged, so everything below a removed path must be
 	// selected.
 	if errors.Is(err, fs.ErrNotExist) {
@@ -140,25 +152,26 @@ func (p *pass) entry(ctx context.Context, dir *os.File, name, path string, selec
 	if err != nil {
 		return err
 	}
-	defer f.Close()
+	if f != nil {
+		defer f.Close()
+	}
 
-	if selected != nil { // jump over the index's rows for the paths that are not selected
-		if err := p.last.tracker.skipTo(p.last, path); err != nil {
+	e := p.describe(&st, previous, name, path)
+	var contents *os.File
+	if e.hasBlocks() {
+		if contents, err = reopen(f); err != nil {
 			return err
 		}
+		defer contents.Close()
 	}
-	position := p.next.size // the offset at which describe will append this file's row
-	e, err := p.describe(f, name, path)
-	if err := errors.Join(err, ctx.Err()); err != nil {
+	if err := cmp.Or(p.complete(e, &st, inspected, f, contents), ctx.Err()); err != nil {
 		return err
 	}
-	if err := p.enc.Encode(e); err != nil {
+	if err := p.enc.entry(e); err != nil {
 		return err
 	}
 
-	if p.next.tracker != nil {
-		p.next.tracker.add(f, e, path, position)
-	}
+	p.record(dir, e, &st, path)
 	if e.Action == create || e.Action == link {
 		selected.selectWhole() // the last pass's entries below this path are obsolete
 	}
@@ -169,91 +182,109 @@ func (p *pass) entry(ctx context.Context, dir *os.File, name, path string, selec
 	case e.Action == keep && !p.final:
 		// Carry the unchanged file's block hashes over to the new index.
 		for p.last.atBlock() {
-			p.next.add(*p.last.pop())
+			p.next.add(p.last.pop())
 		}
 	case e.hasBlocks():
-		return p.file(ctx, f, e)
+		return p.contents(ctx, contents, e)
 	}
 	return nil
 }
 
-// describe compares a file with the last pass, and records it for the next. A file counts as unchanged if it has the
-// same stamp: its inode, size and times, and a random ID of this process.
-func (p *pass) describe(f *os.File, name, path string) (e *entry, err error) {
-	settled := p.now().Add(-settleTime)
-	var st unix.Stat_t
-	if err := unix.Fstat(fd(f), &st); err != nil {
-		return nil, err
-	}
-
-	e = &entry{Name: name, Mode: st.Mode, UID: st.Uid, GID: st.Gid, Size: st.Size, Mtime: st.Mtim, Device: st.Rdev}
-	e.inode = inode{st.Dev, st.Ino}
-	current := row{Path: path, Kind: e.kind(), Mode: e.Mode, Stamp: stamp{e.inode, st.Size, st.Mtim, st.Ctim, process}}
-
-	e.isHardLinked = current.Kind != unix.S_IFDIR && st.Nlink > 1
-	if e.isHardLinked {
-		if first, ok := p.links[current.Stamp.Inode]; ok {
-			e.Action, e.Target = link, first
-			return e, nil
+// inspect fills st, and opens the file with O_PATH. It returns no file for one that is unchanged since the last pass, unless that is
+// a directory. previous is its row in that pass, or nil. With a file, it returns a time before st was filled.
+func (p *pass) inspect(dir *os.File, name string, previous *row, st *unix.Stat_t) (f *os.File, before time.Time, err error) {
+	if previous != nil && previous.Kind != unix.S_IFDIR {
+		if err := unix.Fstatat(fd(dir), name, st, unix.AT_SYMLINK_NOFOLLOW); err != nil || isUnchanged(previous, st) {
+			return nil, before, err
 		}
-		p.links[current.Stamp.Inode] = path
 	}
 
-	switch previous := p.last.find(path); {
-	case previous == nil || previous.Kind != current.Kind: // the action stays create
-	case previous.Stamp == current.Stamp:
+	before = p.now()
+	if f, err = openAt(dir, name, unix.O_PATH); err != nil {
+		return nil, before, err
+	}
+	if err := unix.Fstat(fd(f), st); err != nil {
+		return nil, before, errors.Join(err, f.Close())
+	}
+	return f, before, nil
+}
+
+// isUnchanged reports whether a file has the same stamp as in the last pass: its inode, size and times, and a random ID of this process.
+func isUnchanged(previous *row, st *unix.Stat_t) bool {
+	return previous.Kind == st.Mode&unix.S_IFMT && previous.Stamp == stampOf(st)
+}
+
+func stampOf(st *unix.Stat_t) stamp {
+	return stamp{inode{st.Dev, st.Ino}, st.Size, st.Mtim, st.Ctim, process}
+}
+
+// describe compares a file with the last pass. The entry is valid until the next call.
+func (p *pass) describe(st *unix.Stat_t, previous *row, name, path string) *entry {
+	e := &p.current
+	*e = entry{Name: name, Mode: st.Mode, UID: st.Uid, GID: st.Gid, Size: st.Size, Mtime: st.Mtim, Device: st.Rdev}
+	e.inode = inode{st.Dev, st.Ino}
+
+	e.isHardLinked = e.kind() != unix.S_IFDIR && st.Nlink > 1
+	if e.isHardLinked {
+		if first, ok := p.links[e.inode]; ok {
+			e.Action, e.Target = link, first
+			return e
+		}
+		p.links[e.inode] = path
+	}
+
+	switch {
+	case previous == nil || previous.Kind != e.kind(): // the action stays create
+	case isUnchanged(previous, st):
 		e.Action = keep
-	case current.Kind == unix.S_IFREG || current.Kind == unix.S_IFDIR:
+	case e.kind() == unix.S_IFREG || e.kind() == unix.S_IFDIR:
 		e.Action = patch
 	}
+	return e
+}
 
-	if e.Action == keep {
-		p.next.add(current)
-		return e, nil
+// complete adds the stamp, a symlink's target and the extended attributes to the entry of a changed file. f is open with O_PATH, and
+// contents for reading if the file is a regular one.
+func (p *pass) complete(e *entry, st *unix.Stat_t, inspected time.Time, f, contents *os.File) (err error) {
+	if e.Action == keep || e.Action == link {
+		return nil
 	}
 
-	// If a later write might leave the timestamps unchanged, clear the stamp, so that the next pass reads the file.
-	changedRecently := time.Unix(st.Ctim.Unix()).After(settled)
-	if changedRecently || current.Kind == unix.S_IFREG && (p.final || !trapMappedWrites(f)) {
-		current.Stamp = stamp{}
+	// If a later write might leave the timestamps unchanged, the file gets no stamp, so that the next pass reads it.
+	age := inspected.Sub(time.Unix(st.Ctim.Unix()))
+	if age >= settleTime && (contents == nil || !p.final && p.disk.trapMappedWrites(contents, st.Dev, age)) {
+		e.Stamp = stampOf(st)
 	}
-	p.next.add(current)
-	e.Stamp = current.Stamp
 
-	if current.Kind == unix.S_IFLNK {
+	if e.kind() == unix.S_IFLNK {
 		n, err := unix.Readlinkat(fd(f), "", p.buf[:])
 		if err != nil {
-			return nil, err
+			return err
 		}
 		e.Target = string(p.buf[:n])
 	}
 	e.Xattrs, err = archive.Xattrs(fd(f))
-	return e, err
+	return err
 }
 
-// trapMappedWrites makes the next write through mmap(2) change the file's timestamps, and reports whether it could. Only
-// a write to a clean page does, so the dirty ones are written back. That is not enough on all file systems.
-func trapMappedWrites(file *os.File) bool {
-	f, err := os.Open(procPath(file))
-	if err != nil {
-		return false
+// record adds a file in dir to the index for the next pass.
+func (p *pass) record(dir *os.File, e *entry, st *unix.Stat_t, path string) {
+	if p.next.tracker != nil {
+		p.next.tracker.add(dir, e, path, p.next.size)
 	}
-	defer f.Close()
-
-	var st unix.Statfs_t
-	if unix.Fstatfs(fd(f), &st) != nil {
-		return false
+	if e.Action == link {
+		return
 	}
 
-	switch uint32(st.Type) {
-	case unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC:
-		return unix.SyncFileRange(fd(f), 0, 0, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT) == nil
+	current := row{Path: path, Kind: e.kind(), Mode: e.Mode, Stamp: e.Stamp}
+	if e.Action == keep {
+		current.Stamp = stampOf(st)
 	}
-	return false
+	p.next.add(&current)
 }
 
 func (p *pass) directory(ctx context.Context, f *os.File, path string, selected *selection) error {
-	dir, err := os.Open(procPath(f))
+	dir, err := reopen(f)
 	if err != nil {
 		return err
 	}
@@ -270,20 +301,12 @@ func (p *pass) directory(ctx context.Context, f *os.File, path string, selected 
 	}
 
 	for _, name := range names {
-		if err := p.entry(ctx, dir, name, path+"/"+name, selected.child(name)); err != nil {
-			return withPath(path+"/"+name, err)
+		child := path + "/" + name
+		if err := p.entry(ctx, dir, name, child, selected.child(name)); err != nil {
+			return withPath(child, err)
 		}
 	}
-	return p.enc.Encode(entry{})
-}
-
-func (p *pass) file(ctx context.Context, file *os.File, e *entry) error {
-	f, err := os.Open(procPath(file))
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	return p.contents(ctx, f, e)
+	return p.enc.entry(&entry{})
 }
 
 // blocks sends size bytes of f as the blocks of one file, skipping holes. start is the file's offset in f, and must be
@@ -303,7 +326,7 @@ func (p *pass) blocks(ctx context.Context, f *os.File, start, size int64) error 
 			offset += size
 		}
 	}
-	return p.enc.Encode(block{})
+	return p.enc.block(block{})
 }
 
 func (p *pass) block(f *os.File, start, offset int64, data []byte) error {
@@ -314,11 +337,11 @@ func (p *pass) block(f *os.File, start, offset int64, data []byte) error {
 	clear(data[n:]) // the file has shrunk, which the next pass will see
 
 	current, previous := row{Offset: offset, Hash: highwayhash.Sum64(data, p.key[:])}, p.last.block(offset)
-	p.next.add(current)
+	p.next.add(&current)
 
 	changed := previous == nil || previous.Hash != current.Hash
 	b := block{Offset: offset, Len: len(data), CRC: checksum(data), Hash: current.Hash, Sent: changed}
-	if err := p.enc.Encode(b); err != nil {
+	if err := p.enc.block(b); err != nil {
 		return err
 	}
 
@@ -327,7 +350,7 @@ func (p *pass) block(f *os.File, start, offset int64, data []byte) error {
 		_, err = p.out.Write(data)
 		return err
 	}
-	if offset%flushEvery == 0 {
+	if offset > 0 && offset%flushEvery == 0 {
 		return p.out.Flush() // let the receiver verify meanwhile
 	}
 	return nil

@@ -48,16 +48,11 @@ func (r Repository) Sweep(ctx context.Context, keep []int) error {
 }
 
 // used returns the sorted byte ranges that the versions refer to, by pack number. It skips a version with a damaged
-// tree file, which cannot be restored and must not make the repository grow forever.
+// summary, which cannot be restored and must not make the repository grow forever.
 func (r Repository) used(ctx context.Context, versions []int) (map[int][]archive.Extent, error) {
 	used := map[int][]archive.Extent{}
 	for _, n := range versions {
-		err := r.each(ctx, n, func(b *row) error {
-			if b.isBlock() {
-				used[b.Pack] = extend(used[b.Pack], archive.Extent{Start: b.At, End: b.At + int64(b.Len)})
-			}
-			return nil
-		})
+		summary, err := r.Summary(ctx, n)
 
 		// After a transient I/O error the version may still be intact, so its blocks must not be freed.
 		_, isIOError := errors.AsType[*fs.PathError](err)
@@ -67,7 +62,8 @@ func (r Repository) used(ctx context.Context, versions []int) (map[int][]archive
 		}
 
 		// Merge the ranges after each version, so that those which versions share do not pile up in memory.
-		for pack, parts := range used {
+		for pack, parts := range summary.Used {
+			parts = append(parts, used[pack]...)
 			slices.SortFunc(parts, func(a, b archive.Extent) int { return cmp.Compare(a.Start, b.Start) })
 			used[pack] = nil
 			for _, e := range parts {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"sort"
 
@@ -109,12 +110,16 @@ func (t *tracker) close() {
 	_ = t.table.Close() // its contents are no longer needed
 }
 
-// add records a file that the pass has described, and whose row begins at position.
-func (t *tracker) add(f *os.File, e *entry, path string, position int64) {
+// add records a file in dir that the pass has described, and whose row begins at position. If the name stands for another file by now,
+// or for none, that has caused an event in dir.
+func (t *tracker) add(dir *os.File, e *entry, path string, position int64) {
 	if t.err != nil {
 		return
 	}
-	id, mount, err := fswatch.Identify(f)
+	id, mount, err := fswatch.Identify(dir, e.Name)
+	if errors.Is(err, fs.ErrNotExist) {
+		mount, err = t.mount, nil
+	}
 	if path == "." {
 		t.root = e.inode
 		t.mount = mount
@@ -214,9 +219,8 @@ func (t *tracker) checkRoot(dir string) error {
 
 // skipTo advances the index to where the row of a path is or would be, without reading all rows between.
 func (t *tracker) skipTo(x *index, path string) (err error) {
-	key := walkOrder(path)
 	for range nearRows {
-		if x.head == nil || walkOrder(x.head.Path) >= key {
+		if x.head == nil || !isBefore(x.head.Path, path) {
 			return nil
 		}
 		x.pop()
@@ -224,7 +228,7 @@ func (t *tracker) skipTo(x *index, path string) (err error) {
 
 	first := sort.Search(t.rows, func(i int) bool {
 		err = cmp.Or(err, t.seekToFile(x, i))
-		return err != nil || walkOrder(x.head.Path) >= key
+		return err != nil || !isBefore(x.head.Path, path)
 	})
 	return cmp.Or(err, t.seekToFile(x, min(first, t.rows-1)))
 }

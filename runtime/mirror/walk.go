@@ -1,7 +1,6 @@
 package mirror
 
 import (
-	"encoding/gob"
 	"io"
 	"strings"
 
@@ -12,20 +11,21 @@ import (
 // writes, with an entry for each file of a directory, depth first. The caller must read the blocks that follow a file's
 // entry before it calls next again.
 type walk struct {
-	dec  *gob.Decoder
-	dir  string // path of the current directory; empty before the first entry and after the last
-	done bool   // the root directory has ended
+	dec     *decoder
+	current entry
+	dir     string // path of the current directory; empty before the first entry and after the last
+	done    bool   // the root directory has ended
 }
 
 // next returns the next entry and its path, such as "./a/b". At the end of a directory, both are empty. After the end
-// of the root directory, next returns io.EOF.
+// of the root directory, next returns io.EOF. The entry is valid until the next call.
 func (w *walk) next() (e *entry, path string, err error) {
 	if w.done {
 		return nil, "", io.EOF
 	}
 
-	e = new(entry)
-	if err := w.decode(e); err != nil {
+	e = &w.current
+	if err := w.dec.entry(e); err != nil {
 		return nil, "", err
 	}
 
@@ -51,13 +51,4 @@ func (w *walk) next() (e *entry, path string, err error) {
 		w.dir = path
 	}
 	return e, path, nil
-}
-
-// decode reads the next gob value. It returns io.ErrUnexpectedEOF at the end of the stream.
-func (w *walk) decode(v any) error {
-	err := w.dec.Decode(v)
-	if err == io.EOF { //nolint:errorlint // never wrapped
-		return io.ErrUnexpectedEOF
-	}
-	return err
 }

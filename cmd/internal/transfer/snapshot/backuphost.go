@@ -169,8 +169,7 @@ func (h *Host) findBaseVersion(ctx context.Context, repo *repository, forceVerif
 	if forceVerify || repo.isSuspect.Load() || time.Since(repo.lastVerified) > verifyInterval {
 		base.damagedFiles, err = repo.Verify(ctx, base.version)
 	} else {
-		// This reads only the version's list of files, and not their blocks.
-		_, _, err = repo.Size(ctx, base.version, 0)
+		err = repo.Check(base.version)
 	}
 
 	isListDamaged := errdefs.IsDataLoss(err)
@@ -226,20 +225,17 @@ func (h *Host) fetchPass(ctx context.Context, in *incomingSnapshot) error {
 }
 
 // commitSnapshot measures the fetched volumes, and writes the snapshot's record.
-func (h *Host) commitSnapshot(ctx context.Context, in *incomingSnapshot, captured captureResult) (err error) {
+func (h *Host) commitSnapshot(ctx context.Context, in *incomingSnapshot, captured captureResult) error {
 	digest := sha256.New()
 	for i := range in.stored {
 		vol := &in.stored[i]
 		base := in.bases[vol.Name]
-		vol.Size, vol.Added, err = base.repo.Size(ctx, vol.Version, base.version)
+		summary, err := base.repo.Summary(ctx, vol.Version)
 		if err != nil {
 			return err
 		}
-		contents, err := base.repo.Digest(ctx, vol.Version)
-		if err != nil {
-			return err
-		}
-		digest.Write(contents)
+		vol.Size, vol.Added = summary.Size(), summary.AddedAfter(base.version)
+		digest.Write(summary.Digest)
 
 		vol.NeedsReflinks = captured.NeedsReflinks == vol.Name
 		vol.History = captured.Histories[vol.Name]

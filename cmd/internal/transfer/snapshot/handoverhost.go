@@ -207,7 +207,7 @@ func (e expectedSnapshot) matches(rec *record) bool {
 		}
 		names = append(names, vol.Name)
 	}
-	isWellFormed := rec.Format == recordFormat && volume.CheckName(rec.ID) == nil && rec.Number < maxSnapshotNumber
+	isWellFormed := rec.hasKnownFormat() && volume.CheckName(rec.ID) == nil && rec.Number < maxSnapshotNumber
 	return isWellFormed && rec.ID == e.ID && slices.Equal(names, e.Volumes)
 }
 
@@ -239,7 +239,8 @@ func (a *adoption) fetchVolume(ctx context.Context, repo *repository, snapshotID
 	if err != nil {
 		return err
 	}
-	vol.Size, vol.Added, err = repo.Size(ctx, vol.Version, base)
+	summary, err := repo.Summary(ctx, vol.Version)
+	vol.Size, vol.Added = summary.Size(), summary.AddedAfter(base)
 	return err
 }
 
@@ -253,6 +254,7 @@ func (s *snapshotStore) insert(rec *record) error {
 		// Another handover was faster.
 		return nil
 	}
+	rec.Format = recordFormat // whatever it was on the other host, this one has written the versions
 	if err := s.writeRecord(rec); err != nil {
 		return err
 	}

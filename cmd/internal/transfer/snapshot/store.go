@@ -28,8 +28,9 @@ import (
 )
 
 const (
-	// recordFormat is the version of the format of a record, and of the repositories that it refers to.
-	recordFormat = 1
+	// recordFormat is the version of the format of a record, and of the repositories that it refers to. Formats 1 and 2 differ only in the
+	// lists of files. A release that knows only 1 would take the later lists for damaged, and free their blocks.
+	recordFormat = 2
 	recordExt    = ".json"
 )
 
@@ -66,6 +67,8 @@ type storedVolume struct {
 
 	NeedsReflinks bool `json:"needsReflinks,omitempty"` // see api.VolumeCopy
 }
+
+func (r *record) hasKnownFormat() bool { return r.Format >= 1 && r.Format <= recordFormat }
 
 // findVolume returns nil if the snapshot has no volume of that name.
 func (r *record) findVolume(name string) *storedVolume {
@@ -144,8 +147,8 @@ func readRecord(path string) (*record, error) {
 	if err := json.Unmarshal(data, &rec); err != nil {
 		return nil, err
 	}
-	if rec.Format != recordFormat {
-		return nil, fmt.Errorf("it has format %d, and this release knows only %d", rec.Format, recordFormat)
+	if !rec.hasKnownFormat() {
+		return nil, fmt.Errorf("it has format %d, and this release knows only those up to %d", rec.Format, recordFormat)
 	}
 	return &rec, nil
 }
