@@ -397,10 +397,7 @@ func TestRename(t *testing.T) {
 
 	in := archive(t, tar.Header{Name: "src/a", Typeflag: tar.TypeReg}, tar.Header{Name: "src/b", Linkname: "src/a", Typeflag: tar.TypeLink})
 	w := newWorld(t)
-	r := Rename(in, "src", "dst")
-	defer r.Close()
-
-	if err := w.root.Unpack(t.Context(), r, "/", UnpackOptions{NoChown: true}); err != nil {
+	if err := w.root.Unpack(t.Context(), in, "/", UnpackOptions{NoChown: true, Rename: &Rename{"src", "dst"}}); err != nil {
 		t.Fatal(err)
 	}
 	if got := packed(t, w.root, "dst", PackOptions{Name: "dst"}); !slices.Equal(got, []string{"dst/ 5", "dst/a 0  new", "dst/b 1 dst/a"}) {
@@ -412,15 +409,12 @@ func TestRename(t *testing.T) {
 func TestRenameToANameThatUSTARCannotHold(t *testing.T) {
 	for name, to := range map[string]string{"not ASCII": "résumé", "over 100 bytes": strings.Repeat("a", 101)} {
 		t.Run(name, func(t *testing.T) {
-			r := Rename(archive(t, tar.Header{Name: "src", Typeflag: tar.TypeReg, Format: tar.FormatUSTAR}), "src", to)
-			defer r.Close()
-
-			h, err := tar.NewReader(r).Next()
-			if err != nil {
+			w, in := newWorld(t), archive(t, tar.Header{Name: "src", Typeflag: tar.TypeReg, Format: tar.FormatUSTAR})
+			if err := w.root.Unpack(t.Context(), in, "/", UnpackOptions{NoChown: true, Rename: &Rename{"src", to}}); err != nil {
 				t.Fatal(err)
 			}
-			if h.Name != to {
-				t.Errorf("got %q, want %q", h.Name, to)
+			if _, err := w.root.Stat(to); err != nil {
+				t.Error(err)
 			}
 		})
 	}

@@ -48,7 +48,10 @@ func (u *unpacker) file(pl place, h *tar.Header, body io.Reader) error {
 		return err
 	}
 	f := os.NewFile(uintptr(fd), h.Name)
-	err = u.fill(f, h, body)
+	var refused error // the file is whole even if it cannot get its attributes
+	if err = u.fill(f, h, body); err == nil {
+		refused = u.setAttributes(fd, pl, h)
+	}
 	if cerr := f.Close(); err == nil {
 		err = cerr
 	}
@@ -56,7 +59,7 @@ func (u *unpacker) file(pl place, h *tar.Header, body io.Reader) error {
 		_ = unix.Unlinkat(pl.dir, pl.base, 0) // half a file is worse than none, and may be as large as the disk
 		return err
 	}
-	return u.attributes(pl, h)
+	return refused
 }
 
 // fill copies an entry's body, and classifies a truncated archive as invalid input. With the option Exact, a sparse
@@ -70,7 +73,7 @@ func (u *unpacker) fill(f *os.File, h *tar.Header, body io.Reader) error {
 		to = &holeWriter{f: f}
 	}
 
-	n, err := io.Copy(to, body)
+	n, err := io.CopyBuffer(onlyWriter{to}, body, u.buf)
 	if errors.Is(err, io.ErrUnexpectedEOF) || err == nil && n != h.Size {
 		return badArchive(io.ErrUnexpectedEOF)
 	}
@@ -102,15 +105,19 @@ func (u *unpacker) link(pl place, h *tar.Header) error {
 	return unix.Linkat(dir, path.Base(name), pl.dir, pl.base, 0) // 0: a link as last part is not followed
 }
 
-// attributes sets owner, mode, extended attributes and time, in this order: a change of owner takes set-user-ID bits and
-// capabilities away, and a change of mode overwrites an ACL's mask.
+// attributes is setAttributes for a file that is not open.
 func (u *unpacker) attributes(pl place, h *tar.Header) error {
 	fd, err := unix.Openat(pl.dir, pl.base, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(fd)
+	return u.setAttributes(fd, pl, h)
+}
 
+// setAttributes sets owner, mode, extended attributes and time, in this order: a change of owner takes set-user-ID bits and
+// capabilities away, and a change of mode overwrites an ACL's mask. fd is the file at pl, perhaps opened with O_PATH.
+func (u *unpacker) setAttributes(fd int, pl place, h *tar.Header) error {
 	uid, gid := h.Uid, h.Gid
 	if u.o.Owner != nil {
 		uid, gid = u.o.Owner.UID, u.o.Owner.GID
@@ -124,8 +131,7 @@ func (u *unpacker) attributes(pl place, h *tar.Header) error {
 
 	link := h.Typeflag == tar.TypeSymlink
 	if !link {
-		// fchmod rejects an O_PATH descriptor, so go through its path in /proc/self/fd.
-		if err := unix.Chmod(fdPath(fd), uint32(h.Mode&0o7777)); err != nil {
+		if err := chmod(fd, uint32(h.Mode&0o7777)); err != nil {
 			return err
 		}
 	}
@@ -147,6 +153,15 @@ func (u *unpacker) attributes(pl place, h *tar.Header) error {
 		}
 	}
 	return unix.UtimesNanoAt(unix.AT_FDCWD, fdPath(fd), times(h), 0)
+}
+
+// chmod goes through /proc only for an O_PATH descriptor, which fchmod rejects.
+func chmod(fd int, mode uint32) error {
+	err := unix.Fchmod(fd, mode)
+	if errors.Is(err, unix.EBADF) {
+		return unix.Chmod(fdPath(fd), mode)
+	}
+	return err
 }
 
 // times returns the entry's times. The kernel clamps them to the file system's range.

@@ -2,11 +2,11 @@ package archive
 
 import (
 	"archive/tar"
+	"bufio"
 	"context"
 	"errors"
 	"io"
 	"io/fs"
-	"os"
 	"path"
 	"slices"
 	"strings"
@@ -42,14 +42,21 @@ func (r *Root) Pack(ctx context.Context, w io.Writer, p string, o PackOptions) e
 		return err
 	}
 	defer unix.Close(fd)
-	pk := &packer{ctx: ctx, exact: o.Exact, w: w, tw: tar.NewWriter(w), seen: map[inode]string{}}
+
+	pk := newPacker(ctx, w)
+	if pk.fds, err = openFDs(); err != nil {
+		return err
+	}
+	defer unix.Close(pk.fds)
+
+	pk.exact = o.Exact
 	if o.OneMount {
 		pk.mount = mountID(fd)
 	}
 	if err := pk.entry(fd, o.Name); err != nil {
 		return err
 	}
-	return pk.tw.Close()
+	return pk.close()
 }
 
 // inode is a file's identity on this machine.
@@ -58,10 +65,28 @@ type inode struct{ dev, ino uint64 }
 type packer struct {
 	ctx   context.Context
 	exact bool
-	w     io.Writer // the stream that tw writes to; sparse files bypass tw, which cannot write them
+	w     *bufio.Writer // the stream that tw writes to; sparse files bypass tw, which cannot write them
 	tw    *tar.Writer
 	seen  map[inode]string // first name of each hard-linked file
 	mount uint64           // the one mount to stay on; 0: any
+	fds   int              // from openFDs
+	buf   []byte           // for the files' contents
+}
+
+// batchSize is the least that a packer writes at once, in bytes. Headers and small files would each cost a system call.
+const batchSize = 64 << 10
+
+func newPacker(ctx context.Context, w io.Writer) *packer {
+	out := bufio.NewWriterSize(w, batchSize)
+	return &packer{ctx: ctx, w: out, tw: tar.NewWriter(out), seen: map[inode]string{}, buf: make([]byte, bufferSize)}
+}
+
+// close ends the archive.
+func (p *packer) close() error {
+	if err := p.tw.Close(); err != nil {
+		return err
+	}
+	return p.w.Flush()
 }
 
 // entry packs the file of the O_PATH descriptor fd.
@@ -80,24 +105,25 @@ func (p *packer) entry(fd int, name string) error {
 		return withPath(name, err)
 	}
 
+	if h.Typeflag == tar.TypeReg {
+		return withPath(name, p.file(fd, h))
+	}
+
 	if p.exact && h.Typeflag != tar.TypeLink {
 		if h.PAXRecords, err = xattrRecords(fd); err != nil {
 			return withPath(name, err)
 		}
 	}
-
-	switch h.Typeflag {
-	case tar.TypeDir:
-		if name != "" {
-			if err := p.tw.WriteHeader(h); err != nil {
-				return withPath(name, err)
-			}
-		}
-		return p.directory(fd, name)
-	case tar.TypeReg:
-		return withPath(name, p.file(fd, h))
+	if h.Typeflag != tar.TypeDir {
+		return withPath(name, p.tw.WriteHeader(h))
 	}
-	return withPath(name, p.tw.WriteHeader(h))
+
+	if name != "" {
+		if err := p.tw.WriteHeader(h); err != nil {
+			return withPath(name, err)
+		}
+	}
+	return p.directory(fd, name)
 }
 
 // header returns a file's tar header, or nil to skip it.
@@ -115,11 +141,8 @@ func (p *packer) header(fd int, st *unix.Stat_t, name string) (h *tar.Header, er
 		p.seen[id] = name
 	}
 
-	switch h.Typeflag {
-	case tar.TypeSymlink:
+	if h.Typeflag == tar.TypeSymlink {
 		h.Linkname, err = readlinkFD(fd)
-	case tar.TypeReg:
-		p.xattr(fd, h)
 	}
 	return h, err
 }
@@ -159,23 +182,34 @@ func newHeader(name string, st *unix.Stat_t) *tar.Header {
 	return h
 }
 
-// xattr adds the file's capabilities, if any.
-func (p *packer) xattr(fd int, h *tar.Header) {
-	buf := make([]byte, 256) // the kernel's own form takes 24 bytes at most
-	if n, err := unix.Getxattr(fdPath(fd), capability, buf); err == nil && n > 0 {
-		h.PAXRecords = map[string]string{xattrKey: string(buf[:n])}
+// capabilityRecords returns a file's capabilities, if any, as PAX records.
+func capabilityRecords(f rawFile) map[string]string {
+	var buf [256]byte // the kernel's own form takes 24 bytes at most
+	n, err := unix.Fgetxattr(int(f), capability, buf[:])
+	if err != nil || n == 0 {
+		return nil
 	}
+	return map[string]string{xattrKey: string(buf[:n])}
 }
 
+// file packs the regular file of the O_PATH descriptor fd.
 func (p *packer) file(fd int, h *tar.Header) error {
-	f, err := reopen(fd)
+	f, err := reopenAt(p.fds, fd)
 	if err != nil {
 		return err
 	}
-	defer f.Close()
+	defer unix.Close(int(f))
 
 	data := []Extent{{0, h.Size}}
-	if p.exact && h.Size > 0 {
+	if !p.exact {
+		h.PAXRecords = capabilityRecords(f)
+		return p.contents(f, h, data)
+	}
+
+	if h.PAXRecords, err = xattrRecords(int(f)); err != nil {
+		return err
+	}
+	if h.Size > 0 {
 		if data, err = extents(f, h.Size); err != nil {
 			return err
 		}
@@ -197,9 +231,12 @@ func (p *packer) contents(f io.ReaderAt, h *tar.Header, data []Extent) error {
 
 // copy packs exactly size bytes: a log that grows is cut, one that shrinks is filled with zeros, as GNU tar does.
 func (p *packer) copy(to io.Writer, from io.Reader, size int64) error {
-	_, err := io.CopyN(to, interruptible{p.ctx, io.MultiReader(from, zeros{})}, size)
+	_, err := io.CopyBuffer(onlyWriter{to}, io.LimitReader(interruptible{p.ctx, io.MultiReader(from, zeros{})}, size), p.buf)
 	return err
 }
+
+// onlyWriter hides a writer's ReadFrom, which would make io.CopyBuffer ignore its buffer.
+type onlyWriter struct{ io.Writer }
 
 // interruptible ends a long copy with its context.
 type interruptible struct {
@@ -242,15 +279,15 @@ func (p *packer) directory(fd int, name string) error {
 
 	slices.Sort(names)
 	for _, n := range names {
-		if err := p.child(dir, n, join(name, n)); err != nil {
+		if err := p.child(fd, n, join(name, n)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (p *packer) child(dir *os.File, base, name string) error {
-	fd, err := unix.Openat(int(dir.Fd()), base, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+func (p *packer) child(dir int, base, name string) error {
+	fd, err := unix.Openat(dir, base, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if errors.Is(err, unix.ENOENT) {
 		return nil // gone meanwhile
 	}

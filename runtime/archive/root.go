@@ -191,9 +191,12 @@ func fileMode(m uint32) fs.FileMode {
 // fdPath returns a path that refers to the open file itself, even after a rename.
 func fdPath(fd int) string { return "/proc/self/fd/" + strconv.Itoa(fd) }
 
-// reopen opens an O_PATH descriptor for reading. O_NONBLOCK keeps a FIFO without a writer from blocking.
+// reopenFlags have O_NONBLOCK, so that a FIFO without a writer does not block.
+const reopenFlags = unix.O_RDONLY | unix.O_NONBLOCK | unix.O_CLOEXEC
+
+// reopen opens an O_PATH descriptor for reading.
 func reopen(fd int) (*os.File, error) {
-	n, err := unix.Open(fdPath(fd), unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	n, err := unix.Open(fdPath(fd), reopenFlags, 0)
 	if err != nil {
 		return nil, err
 	}

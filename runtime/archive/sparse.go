@@ -27,7 +27,7 @@ type Extent struct{ Start, End int64 }
 func (e Extent) Len() int64 { return e.End - e.Start }
 
 // NextData returns the first part of within that is not a hole. If there is none, it is empty and at within's end.
-func NextData(f *os.File, within Extent) (Extent, error) {
+func NextData(f io.Seeker, within Extent) (Extent, error) {
 	none := Extent{within.End, within.End}
 	if within.Len() <= 0 {
 		return none, nil
@@ -45,7 +45,11 @@ func NextData(f *os.File, within Extent) (Extent, error) {
 }
 
 // extents returns where a file has data. As in GNU tar, a final hole is marked by an empty extent.
-func extents(f *os.File, size int64) ([]Extent, error) {
+func extents(f io.Seeker, size int64) ([]Extent, error) {
+	if hole, err := f.Seek(0, unix.SEEK_HOLE); err == nil && hole >= size { // as for most files
+		return []Extent{{0, size}}, nil
+	}
+
 	var all []Extent
 	for rest := (Extent{0, size}); rest.Len() > 0; {
 		if len(all) == maxExtents {

@@ -2,6 +2,7 @@ package archive
 
 import (
 	"archive/tar"
+	"bufio"
 	"bytes"
 	"context"
 	"errors"
@@ -42,6 +43,8 @@ type UnpackOptions struct {
 	// Exact restores holes, all extended attributes and the destination's own attributes. It rejects an archive without
 	// an end marker, which may have been cut between two files.
 	Exact bool
+	// Rename, if set, gives a path of the archive another name, as cp needs for a destination with another name.
+	Rename *Rename
 }
 
 // ErrNotDirectory is docker's error for a destination that is not a directory.
@@ -59,7 +62,7 @@ func (r *Root) Unpack(ctx context.Context, in io.Reader, p string, o UnpackOptio
 	}
 	defer unix.Close(fd)
 
-	flat, err := compression.Open(ctx, in)
+	flat, err := compression.Open(ctx, bufio.NewReaderSize(in, batchSize))
 	if errdefs.IsNotImplemented(err) { // this host lacks the xz program, which is not the archive's fault
 		return err
 	}
@@ -72,7 +75,7 @@ func (r *Root) Unpack(ctx context.Context, in io.Reader, p string, o UnpackOptio
 }
 
 func (r *Root) unpack(ctx context.Context, in io.Reader, p string, o UnpackOptions) error {
-	u := &unpacker{root: r, top: p, o: o}
+	u := &unpacker{root: r, top: p, o: o, buf: make([]byte, bufferSize)}
 	counted := &counter{Reader: in}
 	tr := tar.NewReader(counted)
 	for first := true; ; first = false {
@@ -152,6 +155,7 @@ type unpacker struct {
 	dirs []*tar.Header // their times are set last, because adding entries changes them
 	// keptFiles are the names of the archive's directories in whose place KeepExisting has found another kind of file.
 	keptFiles []string
+	buf       []byte // for the files' contents
 }
 
 // inside cleans an entry's or a hard link's name; it fails for one that leads out of the archive.
@@ -175,6 +179,10 @@ func (u *unpacker) entry(h *tar.Header, body io.Reader) error {
 	}
 	if h.Typeflag == typeGNUDumpDir {
 		h.Typeflag = tar.TypeDir
+	}
+
+	if u.o.Rename != nil {
+		u.o.Rename.apply(h)
 	}
 
 	name, err := inside(h.Name)

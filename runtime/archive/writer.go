@@ -10,7 +10,7 @@ import (
 
 // Writer writes a tar that keeps holes and extended attributes, like Pack with Exact, but the caller supplies each
 // file's metadata and contents.
-type Writer struct{ p packer }
+type Writer struct{ p *packer }
 
 // File is an entry of an archive.
 type File struct {
@@ -26,7 +26,7 @@ type File struct {
 
 // NewWriter returns a Writer. The archive is incomplete until Close.
 func NewWriter(ctx context.Context, w io.Writer) *Writer {
-	return &Writer{packer{ctx: ctx, w: w, tw: tar.NewWriter(w)}}
+	return &Writer{newPacker(ctx, w)}
 }
 
 // Add packs a file. It reads the body from start to end.
@@ -55,4 +55,4 @@ func (w *Writer) Add(f File) error {
 }
 
 // Close ends the archive.
-func (w *Writer) Close() error { return w.p.tw.Close() }
+func (w *Writer) Close() error { return w.p.close() }

@@ -20,7 +20,7 @@ func isHostSpecific(name string) bool { return name == "security.selinux" || nam
 
 // Xattrs returns the extended attributes, which include ACLs, of an open file. O_PATH suffices.
 func Xattrs(fd int) (map[string]string, error) {
-	list, err := sized(func(b []byte) (int, error) { return unix.Listxattr(fdPath(fd), b) })
+	list, err := sized(func(b []byte) (int, error) { return listXattrs(fd, b) })
 	if err != nil && !errors.Is(err, unix.ENOTSUP) {
 		return nil, fmt.Errorf("list extended attributes: %w", err)
 	}
@@ -41,6 +41,15 @@ func Xattrs(fd int) (map[string]string, error) {
 		all[name] = value
 	}
 	return all, nil
+}
+
+// listXattrs goes through /proc, which takes several times as long, only for an O_PATH descriptor.
+func listXattrs(fd int, b []byte) (int, error) {
+	n, err := unix.Flistxattr(fd, b)
+	if errors.Is(err, unix.EBADF) {
+		return unix.Listxattr(fdPath(fd), b)
+	}
+	return n, err
 }
 
 // sized calls get with a buffer that is large enough.

@@ -150,10 +150,10 @@ func unpackLocal(ctx context.Context, content io.Reader, name string, to copyTar
 		return err
 	}
 	defer root.Close()
+
+	opts := archive.UnpackOptions{KeepKind: true, NoChown: true}
 	if name != to.name {
-		renamed := archive.Rename(content, name, to.name)
-		defer renamed.Close()
-		content = renamed
+		opts.Rename = &archive.Rename{From: name, To: to.name}
 	}
-	return root.Unpack(ctx, content, "/", archive.UnpackOptions{KeepKind: true, NoChown: true})
+	return root.Unpack(ctx, content, "/", opts)
 }
