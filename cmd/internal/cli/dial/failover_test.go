@@ -131,7 +131,7 @@ func (c *fakeCluster) answer(host string, conn, login net.Conn) {
 		login.Close()
 		return
 	}
-	fmt.Fprintf(conn, "HTTP/1.0 200 OK\r\n\r\n%s", body)
+	fmt.Fprintf(conn, "HTTP/1.0 200 OK\r\nApi-Version: 1.51\r\n\r\n%s", body)
 }
 
 func (c *fakeCluster) handle(host, path string) (body []byte) {
@@ -166,6 +166,7 @@ func (c *fakeCluster) handle(host, path string) (body []byte) {
 	}
 
 	switch path {
+	case "/_ping":
 	case "/info":
 		body, _ = json.Marshal(map[string]swarm.Info{"Swarm": info})
 	case "/nodes":

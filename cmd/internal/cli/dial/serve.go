@@ -2,6 +2,7 @@ package dial
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -57,7 +58,10 @@ func takeOffer(in *bufio.Reader) bool {
 
 // share serves streams until the client has gone.
 func (s server) share(ctx context.Context, in io.Reader, out io.Writer) error {
-	if _, err := io.WriteString(out, consent); err != nil {
+	answer := bytes.NewBufferString(consent)
+	_ = fetchGreeting(ctx, s.daemon).Write(answer) // a buffer takes all
+	answer.WriteString("\r\n")
+	if _, err := answer.WriteTo(out); err != nil {
 		return err
 	}
 

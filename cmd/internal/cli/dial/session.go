@@ -13,8 +13,8 @@ import (
 // A client begins with offer, byte for byte. If Serve is at the other end, it answers with consent, and yamux follows. Any other
 // dial-stdio passes the offer on to its daemon, to which it is a ping, and the connection stays good for requests.
 const (
-	offer   = "HEAD /_ping HTTP/1.1\r\nHost: minictl.invalid\r\nConnection: Upgrade\r\nUpgrade: yamux\r\n\r\n"
-	consent = "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: yamux\r\n\r\n"
+	offer   = pingLine + "Host: minictl.invalid\r\nConnection: Upgrade\r\nUpgrade: yamux\r\n\r\n"
+	consent = "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: yamux\r\n" // the greeting's header follows
 )
 
 // Serve begins each stream with one of these bytes. The daemon's own bytes follow, or the reason.

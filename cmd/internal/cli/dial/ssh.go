@@ -185,6 +185,9 @@ type login struct {
 	ended time.Time
 	err   error
 
+	greeting     []byte // nil if there was none
+	greetingUsed atomic.Bool
+
 	session *mux.Session
 	silent  atomic.Bool // the session is left to its streams, for which the network may yet return
 
@@ -209,6 +212,7 @@ func (l *login) start(ssh func() (halfCloser, error)) error {
 
 	switch {
 	case answer.StatusCode == http.StatusSwitchingProtocols:
+		l.greeting = greetingIn(answer.Header)
 		l.session, err = newSession(carrier{conn, in}, true)
 	case answer.Close:
 		l.taken.Store(true)
@@ -232,7 +236,20 @@ func (l *login) spent() bool {
 	return l.session != nil && (l.session.Closed() || l.silent.Load())
 }
 
-// open returns a stream that the other end has connected to the daemon.
+// hasFreshGreeting reports whether the daemon has answered a moment ago.
+func (l *login) hasFreshGreeting() bool {
+	return l.greeting != nil && time.Since(l.ended) < greetingTTL
+}
+
+// takeGreeting returns the greeting for a command's first ping, and nil for later ones, which ask whether the daemon is still there.
+func (l *login) takeGreeting() []byte {
+	if l.greetingUsed.Swap(true) {
+		return nil
+	}
+	return l.greeting
+}
+
+// open returns a stream that the other end has connected to the daemon, or an eager one.
 func (l *login) open(ctx context.Context) (net.Conn, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -241,9 +258,14 @@ func (l *login) open(ctx context.Context) (net.Conn, error) {
 	s, err := l.session.Open(ctx)
 	if err == nil {
 		conn := &stream{Stream: s}
-		if isEager(ctx) {
-			return newEagerConn(conn, func() error { return brokenIfEnded(conn.awaitDaemon()) }), nil
+		eager := newEagerConn(conn, func() error { return brokenIfEnded(conn.awaitDaemon()) })
+		if l.hasFreshGreeting() {
+			return newGreetedConn(eager, l.takeGreeting), nil
 		}
+		if isEager(ctx) {
+			return eager, nil
+		}
+
 		stop := context.AfterFunc(ctx, func() { conn.Close() })
 		if err = conn.awaitDaemon(); stop() && err == nil {
 			return conn, nil
