@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync"
 
 	"github.com/docker/cli/cli/command/formatter"
 	"github.com/docker/cli/opts"
@@ -37,14 +38,19 @@ func newDfCommand(c *console.Console) *cobra.Command {
 		DisableFlagsInUseLine: true,
 		RunE: c.WithClient(func(ctx context.Context, cl *client.Client, _ []string) error {
 			var more otherUsage
+			var requests sync.WaitGroup
 			if format == "" || format == formatter.TableFormatKey { // scripts that choose a format get Docker's four rows
 				// Docker's daemon measures neither.
-				more.logs, _ = clusterapi.New(cl).LogUsage(ctx)
-				more.data, _ = clusterapi.New(cl).DataUsage(ctx)
+				requests.Go(func() { more.logs, _ = clusterapi.New(cl).LogUsage(ctx) })
+				requests.Go(func() { more.data, _ = clusterapi.New(cl).DataUsage(ctx) })
 			}
 
 			var header http.Header
-			err := runDf(console.KeepHeader(ctx, &header), cl, c.Out, more, format, verbose)
+			usage, err := cl.DiskUsage(console.KeepHeader(ctx, &header), client.DiskUsageOptions{Verbose: verbose})
+			requests.Wait()
+			if err == nil {
+				err = writeDf(c.Out, usage, more, format, verbose)
+			}
 			if why := header.Get(api.HeaderBuilderError); why != "" {
 				c.Warn([]string{"the build cache is not counted: " + why})
 			}
@@ -56,17 +62,8 @@ func newDfCommand(c *console.Console) *cobra.Command {
 	return cmd
 }
 
-// dfClient is what df needs of the daemon.
-type dfClient interface {
-	DiskUsage(ctx context.Context, o client.DiskUsageOptions) (client.DiskUsageResult, error)
-}
-
-// runDf prints Docker's tables, and what else the daemon has measured.
-func runDf(ctx context.Context, cl dfClient, out io.Writer, more otherUsage, format string, verbose bool) error {
-	du, err := cl.DiskUsage(ctx, client.DiskUsageOptions{Verbose: verbose})
-	if err != nil {
-		return err
-	}
+// writeDf prints Docker's tables, and what else the daemon has measured.
+func writeDf(out io.Writer, du client.DiskUsageResult, more otherUsage, format string, verbose bool) error {
 	if du.Images.ActiveCount == 0 { // moby's client omits shared layers, but with no image in use they are reclaimable too
 		du.Images.Reclaimable = du.Images.TotalSize
 	}
