@@ -64,7 +64,7 @@ func TestLastRelayStays(t *testing.T) {
 func TestRelayCarriesAllOfRPCsStreams(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a := newEncrypted(t, "a")
-		x, y := newHostAt(t, "x", newHome(), 10).dialOut(t, Manager, a), newHostAt(t, "y", newHome(), 10).dialOut(t, Manager, a)
+		x, y := newHostAt(t, "x", newHome(), 10).dialOut(t, Worker, a), newHostAt(t, "y", newHome(), 10).dialOut(t, Manager, a)
 		agree(t, a, x, y)
 		y.serveZeros()
 

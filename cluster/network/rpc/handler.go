@@ -70,7 +70,7 @@ type Handler struct {
 	Name    string
 	Callers Callers
 
-	// Revocable requests count towards MaxStreams, and end when the caller is demoted or removed. All streams are
+	// Revocable requests count towards the caller's limit of streams, and end when the caller is demoted or removed. All streams are
 	// revocable.
 	Revocable bool
 

@@ -27,8 +27,10 @@ const (
 )
 
 const (
-	// MaxStreams is how many streams one host may have open at a time on another.
+	// MaxStreams is how many streams a worker may have open at a time on another host.
 	MaxStreams = 128
+	// MaxManagerStreams is the same for a manager, which reads the log of each of a host's containers through a stream of its own.
+	MaxManagerStreams = 2048
 	// streamBuffer is how many bytes go out together.
 	streamBuffer = 64 << 10
 )
@@ -127,8 +129,8 @@ func (s *Server) answer(w http.ResponseWriter, r *http.Request) error {
 	// A revocable request is canceled when its caller is demoted or removed. Register it before h.Serve checks the
 	// caller's rights, so that a Revoke in between cannot miss it.
 	if h.Revocable {
-		if !s.enter(id, &cancel) {
-			return fmt.Errorf("%s: %d streams are open to that host already: %w", h.Name, MaxStreams, errdefs.ErrResourceExhausted)
+		if limit := s.maxStreamsOf(id); !s.enter(id, &cancel, limit) {
+			return fmt.Errorf("%s: %d streams are open to that host already: %w", h.Name, limit, errdefs.ErrResourceExhausted)
 		}
 		defer s.leave(id, &cancel)
 	}
@@ -215,12 +217,19 @@ func splice(w http.ResponseWriter, s io.Reader, end func()) error {
 	return nil
 }
 
-// enter registers a request's cancel function for Revoke. It returns false if the node has MaxStreams open already.
-func (s *Server) enter(id node.ID, stream *context.CancelCauseFunc) bool {
+func (s *Server) maxStreamsOf(id node.ID) int {
+	if member, isMember := s.cfg.Member(id); isMember && !member.IsWorker() {
+		return MaxManagerStreams
+	}
+	return MaxStreams
+}
+
+// enter registers a request's cancel function for Revoke. It returns false if the node has limit streams open already.
+func (s *Server) enter(id node.ID, stream *context.CancelCauseFunc, limit int) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	room := len(s.streams[id]) < MaxStreams
+	room := len(s.streams[id]) < limit
 	if room {
 		s.streams[id] = append(s.streams[id], stream)
 	}

@@ -19,8 +19,15 @@ var streamBytes = Stream[question]{Name: "bytes", Callers: Members}
 // streamFrom serves streamBytes and returns a client for it.
 func streamFrom(t *testing.T, fn func(context.Context, question) (io.ReadCloser, error)) *Client {
 	t.Helper()
+	return streamFor(t, node.Manager, fn)
+}
+
+// streamFor is streamFrom for a client of some role.
+func streamFor(t *testing.T, role node.Role, fn func(context.Context, question) (io.ReadCloser, error)) *Client {
+	t.Helper()
 	l := &pipes{conns: make(chan net.Conn, MaxStreams+2), done: make(chan struct{})}
 	s := newServer(streamBytes.Handle(fn), false)
+	s.cfg.Member = func(node.ID) (node.Node, bool) { return node.Node{Role: role}, true }
 	go s.Serve(l)
 	c := NewClient(func(context.Context, node.ID) (net.Conn, error) { return l.dial(), nil }, nil)
 	t.Cleanup(func() {
@@ -127,18 +134,20 @@ func (c closing) Close() error {
 }
 
 func TestOneHostHasSoManyStreams(t *testing.T) {
-	c := streamFrom(t, func(context.Context, question) (io.ReadCloser, error) {
-		r, _ := io.Pipe()
-		return r, nil
-	})
-	for range MaxStreams {
-		r, err := streamBytes.Open(t.Context(), c, "node1", question{})
-		if err != nil {
-			t.Fatal(err)
+	for role, limit := range map[node.Role]int{node.Worker: MaxStreams, node.Manager: MaxManagerStreams} {
+		c := streamFor(t, role, func(context.Context, question) (io.ReadCloser, error) {
+			r, _ := io.Pipe()
+			return r, nil
+		})
+		for range limit {
+			r, err := streamBytes.Open(t.Context(), c, "node1", question{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer r.Close()
 		}
-		defer r.Close()
-	}
-	if _, err := streamBytes.Open(t.Context(), c, "node1", question{}); !errdefs.IsResourceExhausted(err) {
-		t.Errorf("one more: %v", err)
+		if _, err := streamBytes.Open(t.Context(), c, "node1", question{}); !errdefs.IsResourceExhausted(err) {
+			t.Errorf("one more than %d: %v", limit, err)
+		}
 	}
 }
