@@ -11,7 +11,16 @@ import (
 )
 
 // Archive writes version n as a tar archive, like an archive of the original directory. It omits the paths in skip.
-func (r Repository) Archive(ctx context.Context, w io.Writer, n int, skip map[string]bool) (err error) {
+func (r Repository) Archive(ctx context.Context, w io.Writer, n int, skip map[string]bool) error {
+	return r.writeArchive(archive.NewWriter(ctx, w), n, skip)
+}
+
+// AlignedArchive is like Archive, for restic; see archive.NewAlignedWriter.
+func (r Repository) AlignedArchive(ctx context.Context, w io.Writer, n int, skip map[string]bool) error {
+	return r.writeArchive(archive.NewAlignedWriter(ctx, w), n, skip)
+}
+
+func (r Repository) writeArchive(out *archive.Writer, n int, skip map[string]bool) (err error) {
 	// A version is a list of rows: one for each file, followed by one for each of its blocks. A file's tar header needs
 	// all the ranges that hold data, so the list is read twice: ahead collects the ranges, and behind supplies the
 	// data.
@@ -27,7 +36,7 @@ func (r Repository) Archive(ctx context.Context, w io.Writer, n int, skip map[st
 	}
 	defer func() { err = cmp.Or(behind.close(), err) }()
 
-	out, body := archive.NewWriter(ctx, w), &contents{blocks: r.newBlockReader(), rows: &behind.rows}
+	body := &contents{blocks: r.newBlockReader(), rows: &behind.rows}
 	defer body.blocks.close()
 	for ahead.head != nil {
 		is := ahead.pop()

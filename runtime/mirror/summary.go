@@ -3,6 +3,7 @@ package mirror
 import (
 	"bufio"
 	"crypto/sha256"
+	"encoding/binary"
 	"hash"
 
 	"golang.org/x/sys/unix"
@@ -15,6 +16,8 @@ type Summary struct {
 	// Digest is a hash of the names, contents, owners, modes and attributes. Two versions of one repository have the same digest if they
 	// differ at most in their files' times.
 	Digest []byte
+	// Times is a hash of the files' modification times. Versions with the same Digest and Times have the same archive.
+	Times []byte
 	// Used has the byte ranges of the version's blocks, by the number of their pack file.
 	Used map[int][]archive.Extent
 }
@@ -39,12 +42,13 @@ func (s Summary) AddedAfter(n int) (size int64) {
 type summarizer struct {
 	used   map[int][]archive.Extent
 	digest hash.Hash
+	times  hash.Hash
 	buf    *bufio.Writer // to digest
 	enc    *encoder      // to buf
 }
 
 func newSummarizer() *summarizer {
-	s := &summarizer{used: map[int][]archive.Extent{}, digest: sha256.New()}
+	s := &summarizer{used: map[int][]archive.Extent{}, digest: sha256.New(), times: sha256.New()}
 	s.buf = bufio.NewWriter(s.digest)
 	s.enc = newEncoder(s.buf)
 	return s
@@ -56,6 +60,12 @@ func (s *summarizer) add(is *row) error {
 		return s.enc.row(&row{Offset: is.Offset, Len: is.Len, Hash: is.Hash, CRC: is.CRC})
 	}
 
+	var mtime [16]byte
+	sec, nsec := is.Entry.Mtime.Unix()
+	binary.BigEndian.PutUint64(mtime[:], uint64(sec))
+	binary.BigEndian.PutUint64(mtime[8:], uint64(nsec))
+	s.times.Write(mtime[:])
+
 	timeless := *is.Entry
 	timeless.Mtime, timeless.Stamp = unix.Timespec{}, stamp{}
 	if !timeless.hasBlocks() {
@@ -66,5 +76,5 @@ func (s *summarizer) add(is *row) error {
 
 func (s *summarizer) finish() Summary {
 	_ = s.buf.Flush() // a hash never fails
-	return Summary{Digest: s.digest.Sum(nil), Used: s.used}
+	return Summary{Digest: s.digest.Sum(nil), Times: s.times.Sum(nil), Used: s.used}
 }

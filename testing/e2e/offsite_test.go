@@ -329,7 +329,7 @@ func TestBackupInterrupted(t *testing.T) {
 	h2.MustMinictl("volume", "copy", "notes_rows", "host3", "--every", "1h")
 	awaitPrinted(l, h1, "node ls", `(?s)voter.*voter.*voter`)
 
-	arm(t, h1, "backup-volumes-saved kill")
+	arm(t, h1, "backup-last-file kill")
 	o.typeOn(h1, 0, `host2 cannot stand in`, o.initArgs(overSSH)...)
 	awaitSlowly := func(command, pattern string) {
 		l.Eventually(deployTime, func() error {

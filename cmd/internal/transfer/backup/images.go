@@ -2,11 +2,13 @@ package backup
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"slices"
+
+	"github.com/opencontainers/go-digest"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
@@ -59,28 +61,33 @@ func describeImage(ref string, err error) string {
 	return "image " + api.ShortImage(ref) + ": " + untrusted.Line(err.Error())
 }
 
-func (s *saver) saveImages(ctx context.Context) error {
+// addImages adds the file of the images, if there are any.
+func (s *saver) addImages(ctx context.Context) {
 	images := s.collectImages(ctx, s.manifest)
 	s.missing = append(s.missing, images.missing...)
 	s.manifest.LeftOut = append(s.manifest.LeftOut, images.leftOut...)
-	if len(images.archive.Images()) == 0 {
-		return nil
+	archive := images.archive
+	if len(archive.Images()) == 0 {
+		return
 	}
 
-	err := s.saveFile(ctx, history.ImagesFile, history.Tags(s.summary.ID), func(ctx context.Context, w io.Writer) error {
-		return images.archive.Write(ctx, s.showProgress(w, "images", images.archive.Size()))
-	})
-	if _, isSourceErr := errors.AsType[sourceError](err); isSourceErr {
-		s.missing = append(s.missing, "the images: "+untrusted.Line(err.Error()))
-		return nil
+	described, _ := json.Marshal(archive.Images()) // the manifest has them too, and reports an error
+	file := &dataFile{
+		name:        history.ImagesFile,
+		subject:     "the images",
+		label:       "images",
+		size:        archive.Size(),
+		fingerprint: digest.FromBytes(described).Encoded(), // the digests in there determine all blobs
+		tags:        history.Tags(s.summary.ID),
+		write:       archive.Write,
 	}
-	if err != nil {
-		return fmt.Errorf("back up the images: %w", err)
+	file.finish = func() string {
+		file.isFlawed = len(archive.Unreadable()) > 0
+		s.noteUnreadable(archive.Unreadable())
+		s.manifest.Images = archive.Images()
+		return fmt.Sprintf("Saved %d", len(s.manifest.Images))
 	}
-	s.noteUnreadable(images.archive.Unreadable())
-	s.manifest.Images = images.archive.Images()
-	s.progress.Status(fmt.Sprintf("Saved %d", len(s.manifest.Images)), "images", 0, 0)
-	return nil
+	s.files = append(s.files, file)
 }
 
 // noteUnreadable records the images that the archive lacks. As in collectImages, only a service's image makes the backup partial.

@@ -24,19 +24,25 @@ type job struct {
 	request
 	progress api.Progress
 
-	repo     restic.Client
-	existing []history.Backup // the repository's backups when the job began
-	listErr  error            // why existing may be incomplete
-	result   result
+	repo      restic.Client
+	snapshots []restic.Snapshot // as open has listed them
+	existing  []history.Backup  // in snapshots
+	listErr   error             // why snapshots may be incomplete
+	result    result
 }
 
 func (j *job) run(ctx context.Context) error {
-	if err := j.open(ctx); err != nil {
-		j.result.LacksRestic = errors.Is(err, restic.ErrNotInstalled)
-		j.result.TryAnother = !errors.Is(err, restic.ErrWrongPassword) && !errors.Is(err, restic.ErrRefused)
-		return fmt.Errorf("%s cannot open %s: %w", j.cfg.Cluster.Self().Name, j.Setting.Location, err)
+	// These jobs list the snapshots only once they have the lock, because the job before may change which ones the backups share.
+	switch j.Kind {
+	case jobSave:
+		return j.withLock(ctx, j.writing, j.save)
+	case jobRemove:
+		return j.withLock(ctx, j.writing, j.remove)
 	}
 
+	if err := j.findAndOpen(ctx); err != nil {
+		return err
+	}
 	switch j.Kind {
 	case jobOpen:
 		j.describeRepository(ctx)
@@ -46,10 +52,6 @@ func (j *job) run(ctx context.Context) error {
 			j.result.Backups = append(j.result.Backups, b.Backup)
 		}
 		return nil
-	case jobSave:
-		return j.withLock(ctx, j.writing, j.save)
-	case jobRemove:
-		return j.withLock(ctx, j.writing, j.remove)
 	case jobCheck:
 		return j.withLock(ctx, j.writing, j.check)
 	case jobPlan:
@@ -84,13 +86,32 @@ func (j *job) withLock(ctx context.Context, lock slot, work func(context.Context
 	return work(ctx)
 }
 
-// open sets j.repo and lists the backups into j.existing. It creates a missing repository if j.MayCreate is set.
-func (j *job) open(ctx context.Context) error {
-	repo, err := j.unseal(j.Setting)
-	if err != nil {
+func (j *job) findAndOpen(ctx context.Context) error {
+	if err := j.findProgram(ctx); err != nil {
 		return err
 	}
-	if err := restic.CheckProgram(ctx); err != nil {
+	return j.open(ctx)
+}
+
+func (j *job) findProgram(ctx context.Context) error {
+	return j.explainOpenError(restic.CheckProgram(ctx))
+}
+
+// explainOpenError also notes whether another manager may do better. err may be nil.
+func (j *job) explainOpenError(err error) error {
+	if err == nil {
+		return nil
+	}
+	j.result.LacksRestic = errors.Is(err, restic.ErrNotInstalled)
+	j.result.TryAnother = !errors.Is(err, restic.ErrWrongPassword) && !errors.Is(err, restic.ErrRefused)
+	return fmt.Errorf("%s cannot open %s: %w", j.cfg.Cluster.Self().Name, j.Setting.Location, err)
+}
+
+// open sets j.repo and lists the snapshots. It creates a missing repository if j.MayCreate is set.
+func (j *job) open(ctx context.Context) (err error) {
+	defer func() { err = j.explainOpenError(err) }()
+	repo, err := j.unseal(j.Setting)
+	if err != nil {
 		return err
 	}
 	self := j.cfg.Cluster.Self()
@@ -101,8 +122,8 @@ func (j *job) open(ctx context.Context) error {
 	})
 	defer slow.Stop()
 
-	snapshots, err := j.repo.Snapshots(ctx, history.Tag)
-	j.existing = history.List(snapshots, j.clusterName())
+	j.snapshots, err = j.repo.Snapshots(ctx, history.Tag)
+	j.existing = history.List(j.snapshots, j.clusterName())
 	if errors.Is(err, restic.ErrDamaged) {
 		// Continue, because the backups that could be listed may still be usable.
 		j.listErr = err

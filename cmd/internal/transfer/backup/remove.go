@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -36,35 +35,38 @@ func (j *job) removeExpired(ctx context.Context, snapshots []restic.Snapshot) er
 
 // makeRoom removes expired backups before a retry, because the last attempt may have failed on a full repository.
 func (j *job) makeRoom(ctx context.Context) {
-	snapshots, err := j.repo.Snapshots(ctx, history.Tag)
+	err := j.listErr
 	if err == nil {
-		err = j.removeExpired(ctx, snapshots)
+		err = j.removeExpired(ctx, j.snapshots)
 	}
 	if err != nil {
 		printf(j.progress, "Warning: old backups cannot be removed: %v", err)
 	}
+
+	// The backup must reuse none that has gone.
+	j.snapshots, j.listErr = j.repo.Snapshots(ctx, history.Tag)
 }
 
 // remove removes the backups that a user has named. If any ID is refused, no backup is removed.
 func (j *job) remove(ctx context.Context) error {
+	if err := j.findAndOpen(ctx); err != nil {
+		return err
+	}
 	if j.Setting.Restore != nil || !j.restoring.tryAcquire() {
 		return errors.New("no backup is removed until the restore has finished")
 	}
 	defer j.restoring.release()
 
-	var snapshotIDs []string
 	for _, id := range j.Remove {
-		i := slices.IndexFunc(j.existing, func(b history.Backup) bool { return b.ID == id })
-		if i < 0 {
+		if !slices.ContainsFunc(j.existing, func(b history.Backup) bool { return b.ID == id }) {
 			return fmt.Errorf("no backup has the ID %.40q. To list them:\n    minictl backup ls", id)
 		}
 		if last := j.Setting.Last; last != nil && last.ID == id {
 			return fmt.Errorf("%s is this cluster's last backup. Take another first:\n    minictl backup now", id)
 		}
-		snapshotIDs = slices.AppendSeq(snapshotIDs, maps.Values(j.existing[i].Snapshots))
 	}
 
-	if err := j.repo.Forget(ctx, snapshotIDs); err != nil {
+	if err := j.repo.Forget(ctx, history.Removable(j.snapshots, j.Remove)); err != nil {
 		return err
 	}
 	printf(j.progress, "Removed %s.", strings.Join(j.Remove, ", "))

@@ -3,28 +3,24 @@ package backup
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/docker/go-units"
 
-	"github.com/minictl/minictl/cluster/network/rpc"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
-	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/cmd/internal/transfer/backup/history"
 	"github.com/minictl/minictl/cmd/internal/transfer/backup/restic"
 	"github.com/minictl/minictl/cmd/internal/transfer/backup/site"
 	"github.com/minictl/minictl/cmd/internal/transfer/snapshot"
-	"github.com/minictl/minictl/runtime/diskspace"
-	"github.com/minictl/minictl/runtime/wait"
 )
 
 // saver is the state of one backup while it is written.
@@ -32,25 +28,17 @@ type saver struct {
 	*job
 	manifest *site.Manifest
 	summary  api.Backup
-	files    []string
+	files    []*dataFile
 	added    int64
 	missing  []string // the volumes and images that could not be saved, each with the reason
 }
-
-// sourceError is a failure to read from the cluster. The backup continues without the affected file, whereas an error
-// of the repository aborts the backup.
-type sourceError struct{ error }
 
 // save takes a backup. If a volume or image cannot be read, save stores the rest and then returns an error.
 func (j *job) save(ctx context.Context) error {
 	ctx, closeExports := context.WithCancel(ctx)
 	defer closeExports()
 
-	printf(j.progress, "Backing up to %s from %s", j.Setting.Location, j.cfg.Cluster.Self().Name)
-	if j.Setting.Backups.Failures > 0 {
-		j.makeRoom(ctx)
-	}
-	exports, err := j.cfg.Copies.OpenNewest(ctx)
+	exports, err := j.openAndCopy(ctx, closeExports)
 	if err != nil {
 		return err
 	}
@@ -74,20 +62,16 @@ func (j *job) save(ctx context.Context) error {
 	s.manifest.Policy = &j.Setting.Policy
 
 	// The images come first, because nothing keeps a deploy from removing them.
-	if err := s.saveImages(ctx); err != nil {
-		return err
-	}
+	s.addImages(ctx)
 	for _, export := range exports.Open {
-		if err := s.saveVolumes(ctx, export); err != nil {
-			return err
-		}
+		s.addVolumes(export)
 	}
-	failpoint.Reach("backup-volumes-saved")
-	if err := s.saveManifest(ctx); err != nil {
+	manifestID, err := s.saveAll(ctx)
+	if err != nil {
 		return err
 	}
-	snapshots, listErr := j.repo.Snapshots(ctx, history.Tag)
-	if err := s.verify(ctx, snapshots); err != nil {
+	snapshots, listErr, err := s.verify(ctx, manifestID)
+	if err != nil {
 		return fmt.Errorf("backup %s cannot be read back: %w", s.summary.ID, cmp.Or(listErr, err))
 	}
 
@@ -114,123 +98,146 @@ func (j *job) save(ctx context.Context) error {
 	return nil
 }
 
-// verify finds and opens the new backup as a restore would.
-func (s *saver) verify(ctx context.Context, snapshots []restic.Snapshot) error {
-	for _, listed := range history.List(snapshots, s.clusterName()) {
-		if listed.ID == s.summary.ID {
-			return (&restorer{job: s.job, chosen: listed}).readManifest(ctx)
-		}
+// openAndCopy opens the repository while it takes the volumes' copies. If the repository cannot be opened, it calls abort.
+func (j *job) openAndCopy(ctx context.Context, abort func()) (snapshot.Exports, error) {
+	if err := j.findProgram(ctx); err != nil {
+		return snapshot.Exports{}, err
 	}
-	return errors.New("the repository does not list it")
+	printf(j.progress, "Backing up to %s from %s", j.Setting.Location, j.cfg.Cluster.Self().Name)
+
+	var openErr error
+	var opening sync.WaitGroup
+	opening.Go(func() {
+		if openErr = j.open(ctx); openErr != nil {
+			abort()
+		}
+	})
+	if j.Setting.Backups.Failures > 0 {
+		// The repository may be out of reach again, which must not pause any writers. Or it may fill the disk that the copies need.
+		opening.Wait()
+		if openErr != nil {
+			return snapshot.Exports{}, openErr
+		}
+		j.makeRoom(ctx)
+	}
+
+	exports, err := j.cfg.Copies.OpenNewest(ctx)
+	opening.Wait()
+	return exports, cmp.Or(openErr, err)
 }
 
-// saveVolumes saves volumes that were copied together.
-func (s *saver) saveVolumes(ctx context.Context, export snapshot.Export) error {
-	saved := export.Exported
-	saved.Volumes = nil
+// addVolumes adds the files of volumes that were copied together.
+func (s *saver) addVolumes(export snapshot.Export) {
+	position := -1 // among the manifest's copies, which list only the volumes that were saved
 	for _, vol := range export.Volumes {
 		vol.File = "volume-" + vol.Name + ".tar"
-		for n := 2; slices.Contains(s.files, vol.File); n++ { // hosts can have unrelated volumes of one name
+		isTaken := func(f *dataFile) bool { return f.name == vol.File }
+		for n := 2; slices.ContainsFunc(s.files, isTaken); n++ { // hosts can have unrelated volumes of one name
 			vol.File = fmt.Sprintf("volume-%s@%d.tar", vol.Name, n)
 		}
 
-		err := s.saveFile(ctx, vol.File, history.VolumeTags(s.summary.ID, vol.Volume), func(ctx context.Context, w io.Writer) error {
-			archive := rpc.Produce(ctx, func(ctx context.Context, w io.Writer) error { return export.WriteArchive(ctx, vol.Name, w) })
-			defer archive.Close()
-			return restic.AlignTar(s.showProgress(w, vol.Name, vol.Size), archive)
+		s.files = append(s.files, &dataFile{
+			name:        vol.File,
+			subject:     "volume " + vol.Name,
+			label:       vol.Name,
+			size:        vol.Size,
+			fingerprint: export.Fingerprint(vol.Name),
+			tags:        history.VolumeTags(s.summary.ID, vol.Volume),
+			write:       func(ctx context.Context, w io.Writer) error { return export.WriteArchive(ctx, vol.Name, w) },
+			finish: func() string {
+				if position < 0 {
+					position = len(s.manifest.Copies)
+					s.manifest.Copies = append(s.manifest.Copies, export.Exported)
+					s.manifest.Copies[position].Volumes = nil
+				}
+				s.manifest.Copies[position].Volumes = append(s.manifest.Copies[position].Volumes, vol)
+				s.summary.Volumes = append(s.summary.Volumes, vol.Name)
+				return "Saved as of " + export.Time.UTC().Format(time.RFC3339)
+			},
+		})
+	}
+}
+
+// saveAll saves the files that have changed, and then the manifest. It returns the ID of the manifest's snapshot.
+func (s *saver) saveAll(ctx context.Context) (manifestID string, err error) {
+	var lastChanged *dataFile
+	reusable := s.reusable()
+	for _, file := range s.files {
+		file.reused, _ = reusable.Find(file.name, file.fingerprint)
+		if !file.isReused() {
+			lastChanged = file
+		}
+	}
+
+	var early *earlyManifest
+	for _, file := range s.files {
+		if file == lastChanged {
+			failpoint.Reach("backup-last-file")
+		}
+		if file == lastChanged && s.size() < maxSizeForEarlyManifest {
+			early = s.startManifest(ctx)
+			defer early.cancel()
+		}
+		if err := s.saveData(ctx, file); err != nil {
+			return "", err
+		}
+	}
+	return s.saveManifest(ctx, early)
+}
+
+// reusable returns no file while the repository is damaged. A file that is saved again may bring back the data that is lost.
+func (s *saver) reusable() history.Reusable {
+	if s.Setting.Damage != "" || s.listErr != nil {
+		return nil
+	}
+	return history.FindReusable(s.snapshots, s.clusterName())
+}
+
+// saveData saves a file, unless it is reused. If it cannot be read, that is noted, and no error.
+func (s *saver) saveData(ctx context.Context, file *dataFile) error {
+	if !file.isReused() {
+		tags := append(file.tags, history.FingerprintTag(file.fingerprint))
+		saved, err := s.saveFile(ctx, file.name, tags, func(ctx context.Context, w io.Writer) error {
+			return file.write(ctx, s.showProgress(w, file.label, file.size))
 		})
 		if _, isSourceErr := errors.AsType[sourceError](err); isSourceErr {
-			s.missing = append(s.missing, "volume "+vol.Name+": "+untrusted.Line(err.Error()))
-			continue
+			file.isMissing = true
+			s.missing = append(s.missing, file.subject+": "+untrusted.Line(err.Error()))
+			return nil
 		}
 		if err != nil {
-			return fmt.Errorf("back up volume %s: %w", vol.Name, err)
+			return fmt.Errorf("back up %s: %w", file.subject, err)
 		}
-		s.progress.Status("Saved as of "+saved.Time.UTC().Format(time.RFC3339), vol.Name, 0, 0)
-		saved.Volumes = append(saved.Volumes, vol)
-		s.summary.Volumes = append(s.summary.Volumes, vol.Name)
+		s.added += min(saved.Added, file.size) // restic counts the archive's headers and its own records too
 	}
-	if len(saved.Volumes) > 0 {
-		s.manifest.Copies = append(s.manifest.Copies, saved)
-	}
+
+	s.progress.Status(file.finish(), file.label, 0, 0)
 	return nil
 }
 
-// saveManifest writes the manifest. Only then do the files that were saved so far count as a backup.
-func (s *saver) saveManifest(ctx context.Context) error {
-	s.summary.Partial = len(s.missing) > 0
-	s.manifest.LeftOut = append(s.manifest.LeftOut, s.missing...)
-	tags := history.ManifestTags(s.summary, history.Origin{Cluster: s.Setting.Predecessor, Time: s.Setting.RestoredAsOf}, len(s.files))
-	err := s.saveFile(ctx, history.ManifestFile, tags, func(_ context.Context, w io.Writer) error {
-		return json.NewEncoder(w).Encode(s.manifest)
+// size returns the bytes of the data in the backup.
+func (s *saver) size() (total int64) {
+	for _, file := range s.files {
+		if !file.isMissing {
+			total += file.size
+		}
+	}
+	return total
+}
+
+// verify finds and opens the new backup as a restore would. It also returns all of the repository's snapshots that can be listed.
+func (s *saver) verify(ctx context.Context, manifestID string) (snapshots []restic.Snapshot, listErr, err error) {
+	var listing sync.WaitGroup
+	listing.Go(func() { snapshots, listErr = s.repo.Snapshots(ctx, history.Tag) })
+	saved := history.Backup{Snapshots: map[string]string{history.ManifestFile: manifestID}}
+	err = (&restorer{job: s.job, chosen: saved}).readManifest(ctx)
+	listing.Wait()
+
+	isListed := slices.ContainsFunc(history.List(snapshots, s.clusterName()), func(b history.Backup) bool {
+		return b.ID == s.summary.ID && strings.HasPrefix(b.Snapshots[history.ManifestFile], manifestID)
 	})
-	if err != nil {
-		return fmt.Errorf("back up the cluster's state: %w", err)
+	if !isListed {
+		err = errors.New("the repository does not list it")
 	}
-	return nil
-}
-
-func (s *saver) saveFile(ctx context.Context, file string, tags []string, write func(context.Context, io.Writer) error) error {
-	source := func(ctx context.Context, w io.Writer) error {
-		if err := write(ctx, w); err != nil {
-			return sourceError{err}
-		}
-		return nil
-	}
-	save := func(ctx context.Context) error {
-		saved, err := s.saveOnceUnlocked(ctx, file, tags, source)
-		if err != nil {
-			return err
-		}
-		s.files = append(s.files, file)
-		if file != history.ManifestFile { // the manifest's tags already state the backup's size
-			s.summary.Size += saved.Size
-			s.added += min(saved.Added, saved.Size) // restic counts its own records too
-		}
-		return nil
-	}
-
-	var err error
-	if dir := s.repo.Directory(); dir != "" {
-		// The directory may share its disk with the volumes.
-		err = diskspace.Keep(ctx, diskspace.At(dir), save)
-	} else {
-		err = save(ctx)
-	}
-
-	// Servers have no common way to say that they are full.
-	if _, isSourceErr := errors.AsType[sourceError](err); err != nil && !isSourceErr && !errors.Is(err, restic.ErrLocked) {
-		return fmt.Errorf("%w. If the repository is full, keep fewer backups with minictl backup update, or remove some with minictl backup rm", err)
-	}
-	return err
-}
-
-// saveOnceUnlocked saves a file. It retries for up to lockTimeout while the repository is locked, as when another
-// cluster checks it or removes old backups.
-func (s *saver) saveOnceUnlocked(ctx context.Context, file string, tags []string, source func(context.Context, io.Writer) error) (restic.Saved, error) {
-	const lockTimeout, lockRetry = 10 * time.Minute, 20 * time.Second
-	deadline := time.Now().Add(lockTimeout)
-	for {
-		saved, err := s.repo.Save(ctx, history.Host(s.summary.Cluster), file, tags, source)
-		if !errors.Is(err, restic.ErrLocked) || time.Now().After(deadline) {
-			return saved, err
-		}
-		printf(s.progress, "Waiting for another restic to release the repository")
-		if !wait.Sleep(ctx, lockRetry) {
-			return saved, err
-		}
-	}
-}
-
-// showProgress returns a writer that moves a progress bar.
-func (s *saver) showProgress(w io.Writer, name string, total int64) io.Writer {
-	var written int64
-	lastShown := time.Now()
-	return restic.Observe(w, func(n int) {
-		written += int64(n)
-		if time.Since(lastShown) >= transfer.ProgressInterval {
-			lastShown = time.Now()
-			s.progress.Status("Saving", name, written, max(total, written))
-		}
-	})
+	return snapshots, listErr, err
 }

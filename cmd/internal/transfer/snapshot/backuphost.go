@@ -1,7 +1,6 @@
 package snapshot
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"crypto/sha256"
@@ -236,6 +235,7 @@ func (h *Host) commitSnapshot(ctx context.Context, in *incomingSnapshot, capture
 		}
 		vol.Size, vol.Added = summary.Size(), summary.AddedAfter(base.version)
 		digest.Write(summary.Digest)
+		vol.Fingerprint = fmt.Sprintf("%.16x%.16x", summary.Digest, summary.Times)
 
 		vol.NeedsReflinks = captured.NeedsReflinks == vol.Name
 		vol.History = captured.Histories[vol.Name]
@@ -359,10 +359,11 @@ func (h *Host) serveArchive(ctx context.Context, req stepRequest) (io.ReadCloser
 			damaged = h.snapshots.verify(ctx, rec, *vol)
 		}
 
-		out := bufio.NewWriterSize(w, 64<<10)
-		if err := h.snapshots.repositoryOf(vol.Volume).Archive(ctx, out, vol.Version, damaged); err != nil {
-			return h.snapshots.noteReadError(ctx, rec, *vol, err)
+		repo := h.snapshots.repositoryOf(vol.Volume)
+		write := repo.Archive
+		if req.Aligned {
+			write = repo.AlignedArchive
 		}
-		return out.Flush()
+		return h.snapshots.noteReadError(ctx, rec, *vol, write(ctx, w, vol.Version, damaged))
 	}), nil
 }

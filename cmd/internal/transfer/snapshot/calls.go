@@ -181,6 +181,7 @@ type stepRequest struct {
 	ID     string `json:"id"` // of an order; for streamArchive, of a snapshot
 	Volume string `json:"volume,omitempty"`
 	// These fields are for streamArchive. Leftovers is as in shareOrder.
+	Aligned     bool          `json:"aligned,omitempty"` // see archive.NewAlignedWriter
 	SkipDamaged bool          `json:"skipDamaged,omitempty"`
 	Leftovers   leftoverGroup `json:"leftovers,omitempty"`
 }

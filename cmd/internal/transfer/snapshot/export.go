@@ -3,6 +3,9 @@ package snapshot
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
 	"io"
 	"maps"
 	"slices"
@@ -64,6 +67,7 @@ type Export struct {
 	Exported
 	session    *session
 	backupHost object.Node
+	record     *record
 }
 
 // Exports is the result of OpenNewest. Each text names a volume or a path, and gives the reason.
@@ -252,10 +256,11 @@ func (v *view) newExport(group []object.Snapshot, pinned *pinnedHost) (Export, e
 		Exported:   Exported{ID: first.ID, Time: first.Time, Host: cmp.Or(v.findCurrentHost(first).Name(), first.Source)},
 		session:    pinned.session,
 		backupHost: v.nodeByName(first.Host),
+		record:     pinned.records[first.ID],
 	}
 
 	for _, snap := range group {
-		stored := pinned.records[snap.ID].findVolume(snap.Volume)
+		stored := export.record.findVolume(snap.Volume)
 		// The name, which may be a worker's, becomes a file name and a tag.
 		if stored == nil || newLineage(stored.Name, stored.ID) != lineageOf(snap) || volume.CheckName(snap.Volume) != nil {
 			return export, apierror.Conflict("the copy on %s has other volumes than it was said to", first.Host)
@@ -270,14 +275,26 @@ func (v *view) newExport(group []object.Snapshot, pinned *pinnedHost) (Export, e
 	return export, nil
 }
 
-// WriteArchive writes one of the volumes as a tar archive.
+// Fingerprint returns a hash that changes whenever a volume's archive does, or "" if there is none.
+func (e Export) Fingerprint(name string) string {
+	vol := e.record.findVolume(name)
+	if vol.Fingerprint == "" {
+		return ""
+	}
+	// With the host's ID in there, a worker cannot pass its files off as those of another host's snapshot.
+	hash := sha256.Sum256(fmt.Appendf(nil, "%q %q %q", e.backupHost.ID, volume.Lineage(vol.ID), vol.Fingerprint))
+	return hex.EncodeToString(hash[:16])
+}
+
+// WriteArchive writes one of the volumes as a tar archive for restic.
 func (e Export) WriteArchive(ctx context.Context, name string, w io.Writer) error {
 	streamCtx, cancel := context.WithCancel(e.session.ctx)
 	defer cancel()
 	stop := context.AfterFunc(ctx, cancel)
 	defer stop()
 
-	archive, err := streamArchive.Open(streamCtx, e.session.cfg.Peers, cluster.NodeID(e.backupHost.ID), stepRequest{ID: e.ID, Volume: name})
+	req := stepRequest{ID: e.ID, Volume: name, Aligned: true}
+	archive, err := streamArchive.Open(streamCtx, e.session.cfg.Peers, cluster.NodeID(e.backupHost.ID), req)
 	if err == nil {
 		defer archive.Close()
 		_, err = io.Copy(w, archive)

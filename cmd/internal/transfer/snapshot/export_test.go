@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -195,6 +196,29 @@ func TestLaterCopiesTakeNoVolumeFromBackup(t *testing.T) {
 		must(t, exports.Open[0].WriteArchive(ctx, "data", &archive))
 		if got := untar(t, &archive)["rows"]; got != "2" {
 			t.Errorf("the backup has the rows %q, want 2", got)
+		}
+	})
+}
+
+func TestFingerprintFollowsTheArchive(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		rows := w.volumes("a").Storage.Path("data") + "/rows"
+		written := time.Unix(1, 0)
+		fingerprintAfter := func(errs ...error) string {
+			must(t, errs...)
+			_, exports := w.backUp()
+			return exports.Open[0].Fingerprint("data")
+		}
+
+		first := fingerprintAfter(os.Chtimes(rows, written, written))
+		if got := fingerprintAfter(os.WriteFile(w.volumes("a").Storage.Path("wal")+"/rows", nil, 0o600)); got != first || got == "" {
+			t.Errorf("after a change of another volume: got %q, want %q", got, first)
+		}
+		if fingerprintAfter(os.Chtimes(rows, written, written.Add(1))) == first {
+			t.Error("it misses a new modification time")
+		}
+		if fingerprintAfter(os.WriteFile(rows, []byte("2"), 0o600), os.Chtimes(rows, written, written)) == first {
+			t.Error("it misses new contents of the same size and time")
 		}
 	})
 }

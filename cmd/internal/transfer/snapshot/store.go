@@ -66,6 +66,8 @@ type storedVolume struct {
 	Nested  []string `json:"nested,omitempty"` // see view.nestedVolumes
 
 	NeedsReflinks bool `json:"needsReflinks,omitempty"` // see api.VolumeCopy
+	// Fingerprint is equal for two snapshots of a volume only if they have the same archive. The snapshots of earlier releases have none.
+	Fingerprint string `json:"fingerprint,omitempty"`
 }
 
 func (r *record) hasKnownFormat() bool { return r.Format >= 1 && r.Format <= recordFormat }

@@ -2,7 +2,8 @@
 // does no I/O.
 //
 // A backup is several snapshots of one file each, which share a tag. The manifest is written last, and records the
-// number of other files. A backup counts as finished only if the manifest and all these files exist.
+// number of other files, and the unchanged ones that it shares with earlier backups. A backup counts as finished only if
+// the manifest and all these files exist.
 package history
 
 import (
@@ -10,7 +11,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
-	"path"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -40,6 +41,14 @@ type Backup struct {
 	Snapshots map[string]string
 
 	lineages []string // the "data" tag of each volume; see VolumeTags
+	flawed   []string // see Contents
+}
+
+// Contents describes a backup's files, besides the manifest.
+type Contents struct {
+	Saved  int // the number of files that the backup has saved itself
+	Reused []Ref
+	Flawed []string // the names of saved files that lack some data, so that no backup may reuse them
 }
 
 // Origin is the backup from which a cluster was restored, if any.
@@ -61,10 +70,10 @@ func VolumeTags(backupID string, vol volume.Volume) []string {
 	return append(Tags(backupID), "volume="+vol.Name, "data="+hex.EncodeToString(lineage[:6]))
 }
 
-// ManifestTags returns the tags of the manifest's snapshot. files is the number of other files in the backup. The tags
-// summarize the backup, so that List need not download any file.
-func ManifestTags(b api.Backup, origin Origin, files int) []string {
-	tags := append(Tags(b.ID), fmt.Sprint("files=", files), fmt.Sprint("services=", b.Services), fmt.Sprint("size=", b.Size),
+// ManifestTags returns the tags of the manifest's snapshot. They summarize the backup, so that List need not download
+// any file.
+func ManifestTags(b api.Backup, origin Origin, contents Contents) []string {
+	tags := append(Tags(b.ID), fmt.Sprint("files=", contents.Saved), fmt.Sprint("services=", b.Services), fmt.Sprint("size=", b.Size),
 		fmt.Sprint("time=", b.Time.UnixMilli()))
 	if b.Partial {
 		tags = append(tags, "partial")
@@ -72,21 +81,31 @@ func ManifestTags(b api.Backup, origin Origin, files int) []string {
 	if origin.Cluster != "" {
 		tags = append(tags, "after="+origin.Cluster, fmt.Sprint("after-time=", origin.Time.UnixMilli()))
 	}
+	for _, ref := range contents.Reused {
+		tags = append(tags, ref.tag())
+	}
+	for _, file := range contents.Flawed {
+		tags = append(tags, "flawed="+file)
+	}
 	return tags
 }
 
 // List returns the finished backups, the newest first.
 func List(snapshots []restic.Snapshot, ownCluster string) []Backup {
-	byID := map[string][]restic.Snapshot{}
+	byID := map[string]map[string]restic.Snapshot{} // and then by file
 	for _, snap := range snapshots {
-		if id := tagValue(snap, "backup"); id != "" && len(snap.Paths) == 1 {
-			byID[id] = append(byID[id], snap)
+		if ref := refOf(snap); ref != (Ref{}) {
+			if byID[ref.BackupID] == nil {
+				byID[ref.BackupID] = map[string]restic.Snapshot{}
+			}
+			byID[ref.BackupID][ref.File] = snap
 		}
 	}
 
 	var all []Backup
-	for id, parts := range byID {
-		if b, isFinished := assemble(id, parts); isFinished {
+	for id := range byID {
+		if parts := partsOf(id, byID); parts != nil {
+			b := assemble(id, parts)
 			b.Own = b.Cluster == ownCluster
 			all = append(all, b)
 		}
@@ -95,16 +114,28 @@ func List(snapshots []restic.Snapshot, ownCluster string) []Backup {
 	return all
 }
 
-func assemble(id string, parts []restic.Snapshot) (b Backup, isFinished bool) {
+// partsOf returns a backup's snapshots by their files, or nil if any is missing.
+func partsOf(id string, byID map[string]map[string]restic.Snapshot) map[string]restic.Snapshot {
+	parts := maps.Clone(byID[id])
+	manifest, hasManifest := parts[ManifestFile]
+	if !hasManifest || int64(len(parts)) <= tagNumber(manifest, "files") {
+		return nil
+	}
+	for _, ref := range reusedBy(manifest) {
+		reused, exists := byID[ref.BackupID][ref.File]
+		if !exists {
+			return nil
+		}
+		parts[ref.File] = reused
+	}
+	return parts
+}
+
+func assemble(id string, parts map[string]restic.Snapshot) (b Backup) {
 	b.ID = id
 	b.Snapshots = map[string]string{}
-	var manifest restic.Snapshot
-	for _, part := range parts {
-		file := path.Base(part.Paths[0])
+	for file, part := range parts {
 		b.Snapshots[file] = part.ID
-		if file == ManifestFile {
-			manifest = part
-		}
 		if name := tagValue(part, "volume"); name != "" {
 			b.Volumes = append(b.Volumes, name)
 			b.lineages = append(b.lineages, tagValue(part, "data"))
@@ -112,20 +143,29 @@ func assemble(id string, parts []restic.Snapshot) (b Backup, isFinished bool) {
 	}
 	slices.Sort(b.Volumes)
 
+	manifest := parts[ManifestFile]
+	b.flawed = tagValues(manifest, "flawed")
 	b.Cluster = strings.TrimPrefix(manifest.Hostname, hostPrefix)
 	b.Time = time.UnixMilli(tagNumber(manifest, "time")).UTC()
 	b.Services = int(tagNumber(manifest, "services"))
 	b.Size = tagNumber(manifest, "size")
 	b.Partial = slices.Contains(manifest.Tags, "partial")
 	b.Origin = Origin{Cluster: tagValue(manifest, "after"), Time: time.UnixMilli(tagNumber(manifest, "after-time"))}
-	return b, manifest.ID != "" && int64(len(b.Snapshots)) > tagNumber(manifest, "files")
+	return b
+}
+
+func tagValues(snap restic.Snapshot, key string) (values []string) {
+	for _, tag := range snap.Tags {
+		if value, found := strings.CutPrefix(tag, key+"="); found {
+			values = append(values, value)
+		}
+	}
+	return values
 }
 
 func tagValue(snap restic.Snapshot, key string) string {
-	for _, tag := range snap.Tags {
-		if value, found := strings.CutPrefix(tag, key+"="); found {
-			return value
-		}
+	if values := tagValues(snap, key); len(values) > 0 {
+		return values[0]
 	}
 	return ""
 }

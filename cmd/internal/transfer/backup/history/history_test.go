@@ -30,7 +30,8 @@ func snapshotsOf(all ...taken) (snapshots []restic.Snapshot) {
 			snapshots = append(snapshots, restic.Snapshot{ID: id + file, Time: day(b.day), Hostname: Host(b.cluster), Paths: []string{"/" + file}, Tags: tags})
 		}
 		add("tar", VolumeTags(id, volume.Volume{Name: "pgdata", ID: b.lineage}))
-		add(ManifestFile, ManifestTags(api.Backup{ID: id, Time: day(b.day), Partial: b.partial}, Origin{Cluster: b.after, Time: day(1)}, 1))
+		add(ManifestFile, ManifestTags(api.Backup{ID: id, Time: day(b.day), Partial: b.partial}, Origin{Cluster: b.after, Time: day(1)},
+			Contents{Saved: 1}))
 	}
 	return snapshots
 }

@@ -16,8 +16,9 @@ const abandonedAfter = 24 * time.Hour
 
 // Expired returns the IDs of ownCluster's snapshots that the retention policy no longer keeps. It ignores the current
 // time, so neither a wrong clock nor a long outage expires anything.
-func Expired(snapshots []restic.Snapshot, ownCluster string, keep api.BackupKeep) (ids []string) {
-	own := xslices.Filter(List(snapshots, ownCluster), func(b Backup) bool { return b.Own })
+func Expired(snapshots []restic.Snapshot, ownCluster string, keep api.BackupKeep) []string {
+	snapshots = snapshotsOfCluster(snapshots, ownCluster)
+	own := List(snapshots, ownCluster)
 	if keep.All || len(own) == 0 {
 		return nil
 	}
@@ -26,22 +27,26 @@ func Expired(snapshots []restic.Snapshot, ownCluster string, keep api.BackupKeep
 	whole := xslices.Filter(own, func(b Backup) bool { return !b.Partial })
 	kept := slices.Concat(keptByCount(own, keep), keptByCount(whole, keep), lastOfEachVolume(own))
 
-	hasManifest := map[string]bool{}
-	for _, snap := range snapshots {
-		if slices.Contains(snap.Paths, "/"+ManifestFile) {
-			hasManifest[tagValue(snap, "backup")] = true
+	var expired []string
+	for _, b := range own {
+		if !slices.Contains(kept, b.ID) {
+			expired = append(expired, b.ID)
 		}
 	}
+	return Removable(snapshots, append(expired, abandoned(snapshots, own[0].Time)...))
+}
+
+// abandoned returns the IDs of the backups that have no manifest, and are too old to get one. A backup with a manifest was finished. If
+// it has lost a file since, its other files may still be needed.
+func abandoned(snapshots []restic.Snapshot, newest time.Time) (ids []string) {
+	mayFinish := map[string]bool{}
 	for _, snap := range snapshots {
-		id := tagValue(snap, "backup")
-		if id == "" || snap.Hostname != Host(ownCluster) || slices.Contains(kept, id) {
-			continue
-		}
-		isFinished := slices.ContainsFunc(own, func(b Backup) bool { return b.ID == id })
-		// With a manifest, the backup was finished and has lost a file since. Its other files may still be needed.
-		isAbandoned := !hasManifest[id] && own[0].Time.Sub(snap.Time) > abandonedAfter
-		if isFinished || isAbandoned {
-			ids = append(ids, snap.ID)
+		ref := refOf(snap)
+		mayFinish[ref.BackupID] = mayFinish[ref.BackupID] || ref.File == ManifestFile || newest.Sub(snap.Time) <= abandonedAfter
+	}
+	for id, isLive := range mayFinish {
+		if !isLive {
+			ids = append(ids, id)
 		}
 	}
 	return ids

@@ -10,7 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 	"time"
 )
 
@@ -40,12 +39,15 @@ type Snapshot struct {
 	Hostname string    `json:"hostname"`
 	Paths    []string  `json:"paths"`
 	Tags     []string  `json:"tags"`
+	// Original is the ID of the snapshot from which restic has made this one, by a repair, a copy or a change of tags.
+	Original string `json:"original"`
 }
 
 // Saved describes a stream that Save has stored.
 type Saved struct {
-	Size  int64
-	Added int64 // the bytes that the repository lacked, before compression
+	SnapshotID string // some versions give only its beginning
+	Size       int64
+	Added      int64 // the bytes that the repository lacked, before compression
 }
 
 // Init creates the repository. restic refuses to overwrite one.
@@ -74,9 +76,13 @@ func (c Client) Snapshots(ctx context.Context, tag string) ([]Snapshot, error) {
 func (c Client) Save(ctx context.Context, host, file string, tags []string, write func(context.Context, io.Writer) error) (Saved, error) {
 	var out bytes.Buffer
 	var written int64
+	// --force makes restic read all input, rather than reuse the file from an earlier snapshot.
+	args := []string{"backup", "--json", "--quiet", "--force", "--stdin", "--stdin-filename", file, "--host", host}
+	for _, tag := range tags { // one argument for all could exceed the kernel's limit
+		args = append(args, "--tag", tag)
+	}
 	err := c.runLocking(ctx, command{
-		// --force makes restic read all input, rather than reuse the file from an earlier snapshot.
-		args:    []string{"backup", "--json", "--quiet", "--force", "--stdin", "--stdin-filename", file, "--host", host, "--tag", strings.Join(tags, ",")},
+		args:    args,
 		stdout:  &out,
 		timeout: stallTimeout,
 		stdin: func(ctx context.Context, w io.Writer) error {
@@ -92,7 +98,7 @@ func (c Client) Save(ctx context.Context, host, file string, tags []string, writ
 	if err == nil && (summary.SnapshotID == "" || summary.Bytes != written) {
 		err = fmt.Errorf("restic has stored %d of the %d bytes of %s", summary.Bytes, written, file)
 	}
-	return Saved{Size: written, Added: summary.Added}, err
+	return Saved{SnapshotID: summary.SnapshotID, Size: written, Added: summary.Added}, err
 }
 
 type backupSummary struct {

@@ -1,0 +1,131 @@
+package history
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/transfer/backup/restic"
+	"github.com/minictl/minictl/runtime/volume"
+)
+
+// repository takes backups as package backup does. A file's contents are its fingerprint.
+type repository struct {
+	snapshots []restic.Snapshot
+	taken     int
+}
+
+func (r *repository) add(id, file string, tags []string) {
+	r.snapshots = append(r.snapshots, restic.Snapshot{
+		ID: id + "/" + file, Time: day(1).Add(time.Duration(r.taken) * time.Hour), Hostname: Host("own"), Paths: []string{"/" + file}, Tags: tags,
+	})
+}
+
+// backUp saves a volume for each of the contents, and returns the backup's ID.
+func (r *repository) backUp(contents ...string) string {
+	r.taken++
+	id := fmt.Sprint("b", r.taken)
+	reusable := FindReusable(r.snapshots, "own")
+	var files Contents
+	for i, content := range contents {
+		file := fmt.Sprint("volume-", i)
+		if ref, found := reusable.Find(file, content); found {
+			files.Reused = append(files.Reused, ref)
+		} else {
+			files.Saved++
+			r.add(id, file, append(VolumeTags(id, volume.Volume{Name: file}), FingerprintTag(content)))
+		}
+	}
+	r.add(id, ManifestFile, ManifestTags(api.Backup{ID: id, Time: day(1).Add(time.Duration(r.taken) * time.Hour)}, Origin{}, files))
+	return id
+}
+
+func (r *repository) forget(ids []string) {
+	r.snapshots = slices.DeleteFunc(r.snapshots, func(snap restic.Snapshot) bool { return slices.Contains(ids, snap.ID) })
+}
+
+func (r *repository) contentsOf(b Backup) (contents []string) {
+	for _, name := range b.Volumes {
+		i := slices.IndexFunc(r.snapshots, func(snap restic.Snapshot) bool { return snap.ID == b.Snapshots[name] })
+		contents = append(contents, tagValue(r.snapshots[i], "fingerprint"))
+	}
+	return contents
+}
+
+func TestBackupsStayWholeWhenOthersGo(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		var r repository
+		want := map[string][]string{}
+		t.Repeat(map[string]func(*rapid.T){
+			"back up": func(t *rapid.T) {
+				contents := rapid.SliceOfN(rapid.SampledFrom([]string{"x", "y"}), 3, 3).Draw(t, "contents")
+				want[r.backUp(contents...)] = contents
+			},
+			"remove": func(t *rapid.T) {
+				id := fmt.Sprint("b", rapid.IntRange(0, r.taken).Draw(t, "backup"))
+				r.forget(Removable(r.snapshots, []string{id}))
+				delete(want, id)
+			},
+			"thin": func(t *rapid.T) {
+				last := rapid.IntRange(1, 3).Draw(t, "last")
+				all := List(r.snapshots, "own")
+				r.forget(Expired(r.snapshots, "own", api.BackupKeep{Last: last}))
+				for _, b := range all[min(last, len(all)):] {
+					delete(want, b.ID)
+				}
+			},
+			"": func(t *rapid.T) {
+				all := List(r.snapshots, "own")
+				isUsed := map[string]bool{}
+				for _, b := range all {
+					if got := r.contentsOf(b); !slices.Equal(got, want[b.ID]) {
+						t.Fatalf("backup %s has %v, want %v", b.ID, got, want[b.ID])
+					}
+					for _, id := range b.Snapshots {
+						isUsed[id] = true
+					}
+				}
+				if len(all) != len(want) || len(isUsed) != len(r.snapshots) {
+					t.Fatalf("%d of %d backups are listed, and use %d of %d snapshots", len(all), len(want), len(isUsed), len(r.snapshots))
+				}
+			},
+		})
+	})
+}
+
+func TestWhatIsReused(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*repository)
+		want   bool
+	}{
+		"unchanged":                {func(*repository) {}, true},
+		"reused before":            {func(r *repository) { r.backUp("x"); r.forget(Removable(r.snapshots, []string{"b1"})) }, true},
+		"changed":                  {func(r *repository) { r.backUp("y") }, false},
+		"of an unfinished backup":  {func(r *repository) { r.forget([]string{"b1/" + ManifestFile}) }, false},
+		"before an unfinished one": {func(r *repository) { r.forget([]string{r.backUp("y") + "/" + ManifestFile}) }, false},
+		"flawed":                   {func(r *repository) { r.snapshots[1].Tags = append(r.snapshots[1].Tags, "flawed=volume-0") }, false},
+		"repaired":                 {func(r *repository) { r.snapshots[0].Original = "damaged" }, false},
+		"another cluster's":        {func(r *repository) { r.snapshots[0].Hostname, r.snapshots[1].Hostname = Host("old"), Host("old") }, false},
+	} {
+		var r repository
+		r.backUp("x")
+		c.change(&r)
+		if _, got := FindReusable(r.snapshots, "own").Find("volume-0", "x"); got != c.want {
+			t.Errorf("%s: reused is %v", name, got)
+		}
+	}
+}
+
+func TestBackupWithoutItsReusedFileIsNotListed(t *testing.T) {
+	var r repository
+	r.backUp("x")
+	r.backUp("x")
+	r.forget([]string{"b1/volume-0"})
+	if all := List(r.snapshots, "own"); len(all) > 0 {
+		t.Errorf("got %v", all)
+	}
+}

@@ -1,0 +1,99 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/minictl/minictl/testing/lab"
+	"github.com/minictl/minictl/testing/tier"
+)
+
+// TestBackupSavesOnlyWhatHasChanged counts restic's snapshots, and restores a backup whose files the removed ones have saved.
+func TestBackupSavesOnlyWhatHasChanged(t *testing.T) {
+	tier.CI(t)
+	t.Parallel()
+	o := newOffsite(t)
+	h := o.newCluster(lab.New(t), "host1")
+	deployNotes(t, h)
+	o.typeOn(h, 0, `Created`, o.initArgs("--every 0")...)
+	wantSnapshots := func(want string) {
+		t.Helper()
+		const list = `restic snapshots --json | grep -o '"paths":[^]]*' | cut -d'"' -f4 | sort | uniq -c | xargs`
+		if got := strings.TrimSpace(o.script(h, list)); got != want {
+			t.Fatalf("the snapshots are %s, want %s", got, want)
+		}
+	}
+
+	o.typeOn(h, 0, `Saved backup`, "backup now")
+	o.typeOn(h, 0, `Saved backup .* 0B was new`, "backup now")
+	h.MustMinictl("service", "exec", "notes_store", "sh", "-c", "echo second > /data/rows")
+	o.typeOn(h, 0, `Saved backup`, "backup now")
+	wantSnapshots("3 /cluster.json 1 /images.tar 2 /volume-notes_rows.tar 1 /volume-notes_wal.tar")
+
+	ids := strings.Fields(h.MustMinictl("backup", "ls", "-q"))
+	o.typeOn(h, 0, `Removed`, "backup rm --force", ids[1], ids[2])
+	wantSnapshots("1 /cluster.json 1 /images.tar 1 /volume-notes_rows.tar 1 /volume-notes_wal.tar")
+	o.typeOn(h, 0, `No errors`, "backup check")
+
+	writeNotes(h, "third")
+	o.typeOn(h, 0, `Restored`, "backup restore notes_rows --force")
+	wantMatch(t, "the volumes", h.MustMinictl("service", "exec", "notes_store", "cat", "/data/rows", "/wal/log"), "^second\nfirst\n$")
+}
+
+// TestBackupOfManyVolumes backs up and restores more volumes than a host allows streams, on hosts with little memory. Their copies are on
+// the host that does not run restic, and some are replaced every ten seconds.
+func TestBackupOfManyVolumes(t *testing.T) {
+	tier.Soak(t)
+	const (
+		single, scheduled   = 400, 20
+		services, mounts    = 4, 25
+		memory, unthrottled = 512 << 20, 10 << 30
+	)
+	l, o := lab.New(t), newOffsite(t)
+	l.UseDisks()
+	newPair := func(first, second string) (h1, h2 *lab.Host) {
+		h1, h2 = start(t, l, first), start(t, l, second)
+		join(t, h1, h2)
+		installRestic(t, h1)
+		h1.Limit(memory, unthrottled)
+		h2.Limit(memory, unthrottled)
+		o.run(h1, 0, "minictl "+strings.Join(o.initArgs("--every 0"), " "))
+		return h1, h2
+	}
+	slowly := func(h *lab.Host, script string) string {
+		t.Helper()
+		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
+		defer cancel()
+		began := time.Now()
+		out, _, code := h.Run(ctx, o.shell("set -e; "+script)...)
+		if code != 0 {
+			t.Fatalf("%s: exit code %d:\n%s", script, code, out[max(0, len(out)-4000):])
+		}
+		t.Logf("%.60s took %s", script, time.Since(began).Round(time.Second))
+		return out
+	}
+
+	h1, h2 := newPair("host1", "host2")
+	slowly(h1, fmt.Sprintf(`for i in $(seq %d); do
+		minictl volume create v$i; echo v$i > /var/lib/minictl/volumes/v$i/_data/name
+		if [ $i -le %d ]; then minictl volume copy v$i host2; fi
+	done`, single+services*mounts, single))
+	slowly(h1, fmt.Sprintf(`for s in $(seq 0 %d); do
+		minictl service create -q --name app$s --init --constraint node.hostname==host1 \
+			$(for i in $(seq %d); do echo --mount source=v$((%d + s * %[2]d + i)),target=/$i; done) busybox sleep 1d
+	done`, services-1, mounts, single))
+	slowly(h1, fmt.Sprintf(`for i in $(seq %d); do minictl volume copy v$i host2 --every 10s --keep 1; done`, scheduled))
+
+	slowly(h1, "minictl backup now")
+	wantMatch(t, "the next backup", slowly(h1, "minictl backup now"), `Saved backup .* 0B was new`)
+	h1.Halt()
+	h2.Halt()
+
+	fresh, _ := newPair("new1", "new2")
+	slowly(fresh, "minictl backup restore --force --replace host1=new2,host2=new1")
+	const countIntact = `for i in $(seq %d); do minictl --node new2 volume export v$i | tar -xO ./name | grep -x v$i; done | wc -l`
+	wantMatch(t, "intact volumes", slowly(fresh, fmt.Sprintf(countIntact, single+services*mounts)), fmt.Sprintf("^%d\n$", single+services*mounts))
+}
