@@ -1,4 +1,4 @@
-// Package compression decompresses streams. Like docker, it detects the format from the first bytes.
+// Package compression decompresses streams, and writes gzip quickly. Like docker, it detects the format from the first bytes.
 package compression
 
 import (

@@ -2,10 +2,12 @@ package daemon
 
 import (
 	"context"
+	"io"
 	"net/netip"
 	"path/filepath"
 	"strings"
 
+	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/minictl/minictl/cmd/internal/host/storage/images"
@@ -66,6 +68,11 @@ func (h builderHost) IsCachedBase(ctx context.Context, ref string) bool {
 // RefreshBase fetches a tag again if it has moved in its registry.
 func (h builderHost) RefreshBase(ctx context.Context, ref string, auth *image.Auth, p image.Progress) error {
 	return h.d.images.RefreshBase(ctx, ref, auth, p)
+}
+
+// UnpackBuilt unpacks a layer while the builder writes it.
+func (h builderHost) UnpackBuilt(ctx context.Context, below []digest.Digest, archive io.Reader) (release func(), err error) {
+	return h.rt.ImageStore().UnpackNew(ctx, below, archive)
 }
 
 // KeepBuilt stores and names a build's result.

@@ -3,6 +3,7 @@ package imagestore
 import (
 	"context"
 	"fmt"
+	"io"
 	"slices"
 	"time"
 
@@ -26,12 +27,10 @@ type CommitOptions struct {
 	Config dockerspec.DockerOCIImageConfig
 }
 
-// LayerWriter stores a layer's blob under the containerd lease in ctx, which keeps the blob from garbage collection
-// until the image has a name. It returns the blob and the digest of its plain contents.
-type LayerWriter func(ctx context.Context) (layer ocispec.Descriptor, diffID digest.Digest, err error)
-
-// CommitLayer creates an image from imageID plus the layer that write stores, and returns the new ID.
-func (s *Store) CommitLayer(ctx context.Context, imageID string, o CommitOptions, write LayerWriter) (string, error) {
+// CommitLayer creates an image from imageID plus the layer whose tar archive write produces, and returns the new ID.
+func (s *Store) CommitLayer(
+	ctx context.Context, imageID string, o CommitOptions, write func(context.Context, io.Writer) error,
+) (string, error) {
 	name := ""
 	if o.Name != "" {
 		var err error
@@ -55,7 +54,7 @@ func (s *Store) CommitLayer(ctx context.Context, imageID string, o CommitOptions
 		return "", fmt.Errorf("commit: %w", err)
 	}
 
-	layer, diffID, err := write(ctx)
+	layer, diffID, err := s.writeLayer(ctx, c.RootFS.DiffIDs, write)
 	if err != nil {
 		return "", fmt.Errorf("commit: %w", err)
 	}

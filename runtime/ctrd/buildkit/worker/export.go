@@ -14,6 +14,7 @@ import (
 	"github.com/moby/buildkit/client"
 	"github.com/moby/buildkit/exporter"
 	"github.com/moby/buildkit/session"
+	"github.com/moby/buildkit/util/compression"
 	"github.com/moby/buildkit/util/progress"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
@@ -28,14 +29,14 @@ func (w *hostWorker) Exporter(name string, sm *session.Manager) (exporter.Export
 		return w.Worker.Exporter(name, sm)
 	}
 	writer, err := w.Worker.Exporter(client.ExporterImage, sm)
-	return hostExporter{writer, w.daemon}, err
+	return hostExporter{writer, w}, err
 }
 
 // hostExporter lets BuildKit write an image's blobs, and the daemon name it. That way an image that loses its tag to
 // the new one becomes dangling, and events are sent.
 type hostExporter struct {
 	writer exporter.Exporter
-	daemon daemon
+	w      *hostWorker
 }
 
 // Resolve implements exporter.Exporter.
@@ -57,20 +58,27 @@ func (e hostExporter) Resolve(ctx context.Context, id int, attrs map[string]stri
 	delete(own, "push") // buildx has the daemon push afterwards
 
 	writer, err := e.writer.Resolve(ctx, id, own)
-	return hostExport{writer, e.daemon, names}, err
+	return hostExport{writer, e.w, names}, err
 }
 
 // hostExport is one build's export.
 type hostExport struct {
 	exporter.ExporterInstance
-	daemon daemon
-	names  []string
+	w     *hostWorker
+	names []string
 }
 
 // Export implements exporter.ExporterInstance.
 func (e hostExport) Export(
 	ctx context.Context, src *exporter.Source, info exporter.ExportBuildInfo,
 ) (map[string]string, exporter.FinalizeFunc, exporter.DescriptorReference, error) {
+	// The daemon keeps the new layers until this ends, by when the image has them.
+	unpacking, release := context.WithCancel(ctx)
+	defer release()
+	if err := e.writeLayers(unpacking, src, info.SessionID); err != nil {
+		return nil, nil, nil, err
+	}
+
 	res, finalize, written, err := e.ExporterInstance.Export(ctx, src, info)
 	if err != nil {
 		return nil, nil, nil, err
@@ -79,6 +87,16 @@ func (e hostExport) Export(
 		return nil, nil, nil, errors.Join(err, written.Release())
 	}
 	return res, finalize, written, nil
+}
+
+// writeLayers writes the new layers, unless the client has chosen their compression.
+func (e hostExport) writeLayers(ctx context.Context, src *exporter.Source, sessionID string) error {
+	if e.Config().Compression() != compression.New(compression.Default) {
+		return nil
+	}
+
+	done := progress.OneOff(ctx, "compressing and unpacking layers")
+	return done(src.EachRef(func(ref cache.ImmutableRef) error { return e.w.writeLayers(ctx, ref, sessionID) }))
 }
 
 // keep asks the daemon to add the exported manifest to the host's images.
@@ -97,7 +115,7 @@ func (e hostExport) keep(ctx context.Context, src *exporter.Source, info exporte
 	}
 
 	done := progress.OneOff(ctx, step)
-	_, err := e.daemon.call(ctx, request{Method: callKeep, Manifest: manifest, Names: e.names}, nil)
+	_, err := e.w.daemon.call(ctx, request{Method: callKeep, Manifest: manifest, Names: e.names}, nil)
 	return done(err)
 }
 

@@ -1,15 +1,18 @@
 package worker
 
 import (
+	"bufio"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net"
+	"net/http/httputil"
 	"net/netip"
 	"sync"
 
+	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/minictl/minictl/runtime/image"
@@ -26,6 +29,8 @@ type Host interface {
 	IsCachedBase(ctx context.Context, ref string) bool
 	// RefreshBase fetches a tag again if it has moved in its registry. auth may be nil.
 	RefreshBase(ctx context.Context, ref string, auth *image.Auth, p image.Progress) error
+	// UnpackBuilt unpacks the plain archive of a new layer, which lies on the layers below. The layer stays until release is called.
+	UnpackBuilt(ctx context.Context, below []digest.Digest, archive io.Reader) (release func(), err error)
 	// KeepBuilt makes a manifest in the given containerd namespace one of the host's images.
 	KeepBuilt(ctx context.Context, namespace string, manifest ocispec.Descriptor, names []string) error
 	// BuildSandbox creates the network namespace of one RUN step.
@@ -47,7 +52,7 @@ type Settings struct {
 }
 
 // A call is one connection with one request. Replies with Progress may precede the last one. The worker cancels a call, or
-// gives a sandbox back, by closing its side; the kernel does that for a worker that is killed.
+// gives a sandbox or a layer back, by closing its side; the kernel does that for a worker that is killed.
 type (
 	request struct {
 		Method   string
@@ -55,6 +60,7 @@ type (
 		Auth     *image.Auth
 		Manifest ocispec.Descriptor
 		Names    []string
+		Below    []digest.Digest // see Host.UnpackBuilt. The archive follows the request's line, in HTTP's chunks
 	}
 
 	reply struct {
@@ -78,6 +84,7 @@ const (
 	callImage    = "image"
 	callPull     = "pull"
 	callRefresh  = "refresh"
+	callUnpack   = "unpack"
 	callKeep     = "keep"
 	callSandbox  = "sandbox"
 	callSettings = "settings"
@@ -97,22 +104,26 @@ func ServeHost(ctx context.Context, l net.Listener, h Host) {
 	}
 }
 
-// answer serves one call. If the call creates a sandbox, answer removes the sandbox when the call ends.
+// answer serves one call. If the call creates a sandbox or a layer, answer gives that up when the call ends.
 func answer(ctx context.Context, conn net.Conn, h Host) {
 	defer conn.Close()
 
 	var req request
-	if json.NewDecoder(conn).Decode(&req) != nil {
+	in := bufio.NewReader(conn)
+	if line, err := in.ReadBytes('\n'); err != nil || json.Unmarshal(line, &req) != nil {
 		return
 	}
 
-	// The worker sends nothing after the request, so the read below ends when the worker closes its side.
+	// The worker sends nothing after the request and its archive, so this read ends when the worker closes its side.
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	go func() {
+	cancelOnClose := func() {
 		_, _ = io.Copy(io.Discard, conn)
 		cancel()
-	}()
+	}
+	if req.Method != callUnpack {
+		go cancelOnClose()
+	}
 
 	var (
 		out    = &replies{to: json.NewEncoder(conn)}
@@ -129,6 +140,9 @@ func answer(ctx context.Context, conn net.Conn, h Host) {
 		err = h.RefreshBase(ctx, req.Ref, req.Auth, out)
 	case callPull:
 		res.Unchecked, err = h.PullBase(ctx, req.Ref, req.Auth, out)
+	case callUnpack:
+		remove, err = h.UnpackBuilt(ctx, req.Below, httputil.NewChunkedReader(in))
+		go cancelOnClose()
 	case callKeep:
 		err = h.KeepBuilt(ctx, Namespace, req.Manifest, req.Names)
 	case callSandbox:
@@ -203,6 +217,45 @@ func (d daemon) hold(ctx context.Context, req request, progress func(layerStatus
 		_, _ = io.Copy(io.Discard, conn)
 		_ = conn.Close()
 	}, nil
+}
+
+// unpack has the daemon unpack a layer's archive, and keep the layer until ctx ends. Close waits for the unpacking. No error is
+// reported, because callKeep unpacks whatever is missing from the blobs, and says why that fails.
+func (d daemon) unpack(ctx context.Context, below []digest.Digest) io.WriteCloser {
+	conn, err := net.Dial("unix", string(d))
+	if err != nil {
+		return &upload{}
+	}
+	context.AfterFunc(ctx, func() { _ = conn.Close() })
+
+	_ = json.NewEncoder(conn).Encode(request{Method: callUnpack, Below: below})
+	chunks := httputil.NewChunkedWriter(conn)
+	return &upload{conn: conn, chunks: chunks, buffer: bufio.NewWriterSize(chunks, uploadBuffer)}
+}
+
+const uploadBuffer = 128 << 10
+
+// upload writes the archive of a callUnpack. Its zero value discards the archive.
+type upload struct {
+	conn   net.Conn
+	chunks io.WriteCloser
+	buffer *bufio.Writer
+}
+
+// Write implements io.Writer.
+func (u *upload) Write(p []byte) (int, error) {
+	if u.conn != nil {
+		_, _ = u.buffer.Write(p)
+	}
+	return len(p), nil
+}
+
+// Close implements io.Closer.
+func (u *upload) Close() error {
+	if u.conn != nil && u.buffer.Flush() == nil && u.chunks.Close() == nil {
+		_ = json.NewDecoder(u.conn).Decode(new(reply))
+	}
+	return nil
 }
 
 // exchange sends req, passes progress replies to progress, and returns the final reply.

@@ -24,6 +24,7 @@ type unsynced struct {
 
 	mu     sync.Mutex
 	builds int // number of running builds
+	begun  int // number of all builds
 }
 
 func newUnsynced(cfg Config) *unsynced {
@@ -43,7 +44,8 @@ func (u *unsynced) intercept(ctx context.Context, req any, info *grpc.UnaryServe
 		return next(ctx, req)
 	}
 
-	defer u.end() // begin counts the build even if it fails
+	// The image has been synced when it was stored, so the client need not wait for the cache. begin counts the build even if it fails.
+	defer func() { go u.end() }()
 	if err := u.begin(); err != nil {
 		return nil, fmt.Errorf("write to the build cache: %w", err)
 	}
@@ -56,6 +58,7 @@ func (u *unsynced) begin() error {
 	defer u.mu.Unlock()
 
 	u.builds++
+	u.begun++
 	return errors.Join(os.WriteFile(u.inMemory, nil, 0o600), os.WriteFile(u.onDisk, nil, 0o600), u.flush(unix.Fsync))
 }
 
@@ -63,10 +66,17 @@ func (u *unsynced) begin() error {
 // worst the cache is discarded after a reboot.
 func (u *unsynced) end() {
 	u.mu.Lock()
-	defer u.mu.Unlock()
-
 	u.builds--
-	if u.builds == 0 && u.flush(unix.Syncfs) == nil && os.Remove(u.onDisk) == nil {
+	isLast, begun := u.builds == 0, u.begun
+	u.mu.Unlock()
+	if !isLast || u.flush(unix.Syncfs) != nil {
+		return
+	}
+
+	// A build that has begun meanwhile will sync again.
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.begun == begun && os.Remove(u.onDisk) == nil {
 		_ = u.flush(unix.Fsync)
 	}
 }

@@ -13,6 +13,7 @@ import (
 // Keys of a cache record's metadata, which BuildKit does not export.
 const (
 	keyBlob     = "cache.blob"     // the digest of the compressed layer
+	keyDiffID   = "cache.diffID"   // the digest of the plain layer
 	keySnapshot = "cache.snapshot" // the snapshot with the unpacked files; by default it has the record's ID
 )
 
