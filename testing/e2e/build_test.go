@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"encoding/json"
+	"errors"
 	"io"
 	"net/http"
 	"os"
@@ -335,6 +336,16 @@ func buildsOnlyWhatChanged(t *testing.T, l *lab.Lab, b builder) {
 	}
 	if out := b.must("", "-t", "again:1", dir); digest() == first || strings.Contains(out, "MB") {
 		t.Errorf("after an edit, want another image and only that file sent:\n%s", out)
+	}
+
+	for _, text := range []string{"one", "two"} { // of one size and date
+		if err := errors.Join(os.WriteFile(dir+"/line", []byte(text), 0o644), os.Chtimes(dir+"/line", time.Time{}, time.Unix(1e9, 0))); err != nil {
+			t.Fatal(err)
+		}
+		before := digest()
+		if out := b.must("", "-t", "again:1", dir); digest() == before || strings.Contains(out, "MB") {
+			t.Errorf("after an edit with an earlier date, want another image and only that file sent:\n%s", out)
+		}
 	}
 }
 

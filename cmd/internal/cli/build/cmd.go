@@ -48,6 +48,7 @@ type options struct {
 	// These are a Job's.
 	bases           []string
 	normalizesModes bool
+	shared          *shared // nil unless other builds run at the same time
 }
 
 func newOptions() *options {

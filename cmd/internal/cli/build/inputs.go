@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -17,6 +18,7 @@ import (
 	"github.com/moby/buildkit/session/upload/uploadprovider"
 	"github.com/tonistiigi/fsutil"
 
+	"github.com/minictl/minictl/runtime/ctrd/buildkit/foldersync"
 	"github.com/minictl/minictl/runtime/ctrd/buildkit/frontend"
 )
 
@@ -33,12 +35,16 @@ const imageScheme = "docker-image://"
 type inputs struct {
 	opt   *buildkit.SolveOpt
 	stdin io.Reader
-	temp  []string // folders to remove
+	mode  func(fs.FileMode) fs.FileMode // returns the mode that the build gets for a file; may be nil
+
+	folders foldersync.Folders // the same as opt.LocalMounts, from which the builder takes only single files
+	temp    []string           // folders to remove
 }
 
 // add offers the context, the Dockerfile and the named contexts.
 func (in *inputs) add(where, file string, named []string) error {
-	in.opt.LocalMounts = map[string]fsutil.FS{}
+	in.opt.LocalMounts, in.folders = map[string]fsutil.FS{}, foldersync.Folders{}
+	in.opt.Session = append(in.opt.Session, in.folders)
 
 	var err error
 	switch {
@@ -176,6 +182,7 @@ func (in *inputs) mount(name, dir, ignore string) error {
 		return fmt.Errorf("unable to prepare %s: %w", name, err)
 	}
 	in.opt.LocalMounts[name] = folder{files}
+	in.folders[name] = foldersync.Folder{Dir: dir, Open: folder{files}.Open, Mode: in.mode}
 	return nil
 }
 

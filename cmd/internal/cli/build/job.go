@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
@@ -25,7 +24,7 @@ import (
 
 // Job is a run of minictl build on behalf of another command, so that a build means the same in both.
 type Job struct {
-	// Tags are those of the arguments. Run may set others.
+	// Tags are those of the arguments. A Run may set others.
 	Tags []string
 	// Key is the same for jobs that differ in nothing but their tags.
 	Key string
@@ -39,12 +38,13 @@ type Job struct {
 	o             *options
 	where, inline string
 	args, secrets []string
+	known         contents
 }
 
 // NewJob parses the arguments of minictl build. inline is the Dockerfile for -f -, and secrets has NAME=VALUE for those that the
 // arguments take from the environment.
 func NewJob(args []string, inline string, secrets ...string) (*Job, error) {
-	j := &Job{o: newOptions(), args: args, inline: inline, secrets: secrets, Key: inline}
+	j := &Job{o: newOptions(), args: args, inline: inline, secrets: secrets, known: contents{}, Key: inline}
 	fs := pflag.NewFlagSet("build", pflag.ContinueOnError)
 	j.o.addFlags(fs)
 
@@ -76,7 +76,8 @@ type Inputs struct {
 	Images map[string]string
 }
 
-// Inputs reads a job's files. What is wrong with them is left for the builder to say.
+// Inputs reads a job's files; a further call reads only those that have changed. What is wrong with them is left for the
+// builder to say.
 func (j *Job) Inputs(ctx context.Context) Inputs {
 	var s sources
 	err := errOpaque
@@ -84,24 +85,14 @@ func (j *Job) Inputs(ctx context.Context) Inputs {
 		s, err = j.o.sources(ctx, j.where, j.inline)
 	}
 
-	in := Inputs{Images: map[string]string{}}
-	if err != nil || s.opaque {
-		for name, from := range j.o.namedContexts() {
-			if ref, isImage := strings.CutPrefix(from, imageScheme); isImage {
-				in.Images[name] = ref
-			}
-		}
-	}
-	maps.Copy(in.Images, s.images)
-
+	in := Inputs{Images: j.imagesOf(s, err)}
 	if err == nil {
-		err = s.read(ctx)
+		err = s.read(ctx, j.known)
 	}
 
 	folder := j.o.checkoutOf(j.where)
 	normal := s.digest(normalView(ctx, folder))
-	local := s.digest(localView)
-	in.HasOtherModes = local != normal && folder.Umask != 0o022
+	in.HasOtherModes = folder.Umask != 0o022 && s.digest(localView) != normal
 	in.Sources = j.digest(j.Platform, normal)
 	if !isFolder(j.where) {
 		in.Sources = digest.FromString(j.Key)
@@ -121,6 +112,30 @@ func (j *Job) Inputs(ctx context.Context) Inputs {
 	return in
 }
 
+// imagesOf returns Inputs.Images, given the job's sources and the error of finding them.
+func (j *Job) imagesOf(s sources, err error) map[string]string {
+	images := map[string]string{}
+	if err != nil || s.opaque {
+		for name, from := range j.o.namedContexts() {
+			if ref, isImage := strings.CutPrefix(from, imageScheme); isImage {
+				images[name] = ref
+			}
+		}
+	}
+	maps.Copy(images, s.images)
+	return images
+}
+
+// bases returns the values of Inputs.Images, without reading the contexts.
+func (j *Job) bases() []string {
+	var s sources
+	err := errOpaque
+	if isFolder(j.where) {
+		s, err = j.o.sourcesWithoutFiles(j.where, j.inline)
+	}
+	return slices.Collect(maps.Values(j.imagesOf(s, err)))
+}
+
 // Files returns the paths on this machine that a job reads, as far as they are known.
 func (j *Job) Files(ctx context.Context) []string {
 	if !isFolder(j.where) {
@@ -129,8 +144,8 @@ func (j *Job) Files(ctx context.Context) []string {
 	s, _ := j.o.sources(ctx, j.where, j.inline) // the builder says what is wrong
 	paths := []string{cmp.Or(j.o.file, filepath.Join(j.where, "Dockerfile"))}
 	for _, file := range s.files {
-		if !fs.FileMode(file.stat.Mode).IsDir() {
-			paths = append(paths, file.path)
+		if !file.Mode.IsDir() {
+			paths = append(paths, file.path())
 		}
 	}
 	return paths
@@ -157,8 +172,9 @@ func (j *Job) WithFlags(ctx context.Context, flags []string) (*Job, error) {
 	return extended, err
 }
 
-// Run builds the image under some tags. images replaces some of Inputs.Images, each by its NAME:TAG@DIGEST.
-func (j *Job) Run(ctx context.Context, cl *client.Client, c console.Console, tags []string, images map[string]string) error {
+// run builds the image. beside is nil unless other builds run at the same time.
+func (r Run) run(ctx context.Context, cl *client.Client, c console.Console, beside *shared) error {
+	j := r.Job
 	for _, kv := range j.secrets {
 		name, value, _ := strings.Cut(kv, "=")
 		if err := os.Setenv(name, value); err != nil {
@@ -167,9 +183,9 @@ func (j *Job) Run(ctx context.Context, cl *client.Client, c console.Console, tag
 	}
 
 	o := *j.o
-	o.normalizesModes = true
-	o.tags, o.bases = opts.NewListOpts(validTag), slices.Sorted(maps.Values(images))
-	for _, tag := range tags {
+	o.normalizesModes, o.shared = true, beside
+	o.tags, o.bases = opts.NewListOpts(validTag), slices.Sorted(maps.Values(r.Images))
+	for _, tag := range r.Tags {
 		if err := o.tags.Set(tag); err != nil {
 			return err
 		}

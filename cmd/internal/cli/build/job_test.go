@@ -5,11 +5,9 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 )
 
 var readCases = []struct{ dockerfile, target, want string }{
@@ -134,40 +132,33 @@ func TestBasesOfAnOpaqueBuild(t *testing.T) {
 	}
 }
 
-func TestBackdatedFileIsSentAgain(t *testing.T) {
-	if runtime.GOOS == "windows" {
-		t.Skip("files have no change time")
-	}
-
-	dir := folderOf(t, map[string]string{"Dockerfile": "FROM scratch\nCOPY a /", "a": "1"})
-	key := func() string {
-		s, err := newOptions().sources(t.Context(), dir, "")
-		if err != nil {
-			t.Fatal(err)
-		}
-		return s.backdated()
-	}
-
-	was := key()
-	if err := os.Chtimes(filepath.Join(dir, "a"), time.Time{}, time.Unix(1, 0)); err != nil {
-		t.Fatal(err)
-	}
-	if now := key(); now == was || now != key() {
-		t.Errorf("the key was %s, and is %s, then %s", was, now, key())
+func TestCapabilitiesAreAnInput(t *testing.T) {
+	s := sources{files: []*source{{}}}
+	was := s.digest(localView)
+	if s.files[0].capabilities = []byte{1}; s.digest(localView) == was {
+		t.Error("the digest has not changed")
 	}
 }
 
-func TestCapabilitiesAreAnInput(t *testing.T) {
-	s, err := newOptions().sources(t.Context(), folderOf(t, map[string]string{"Dockerfile": "FROM scratch\nCOPY a /", "a": "1"}), "")
+func TestKnownFilesAreNotReadAgain(t *testing.T) {
+	dir := folderOf(t, map[string]string{"Dockerfile": "FROM scratch\nCOPY a b /", "a": "1", "b": "2"})
+	s, err := newOptions().sources(t.Context(), dir, "")
 	if err != nil {
 		t.Fatal(err)
 	}
-
+	known := contents{}
+	if err := s.read(t.Context(), known); err != nil {
+		t.Fatal(err)
+	}
 	was := s.digest(localView)
-	for attribute, matters := range map[string]bool{"security.capability": true, "security.selinux": false} {
-		s.files[0].stat.Xattrs = map[string][]byte{attribute: {1}}
-		if now := s.digest(localView); (now != was) != matters {
-			t.Errorf("with %s, the digest is %s, and was %s", attribute, now, was)
-		}
+
+	if err := os.RemoveAll(dir); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.read(t.Context(), known); err != nil || s.digest(localView) != was {
+		t.Errorf("files with the same fingerprints were read again: %v", err)
+	}
+	if s.files[1].Fingerprint++; s.read(t.Context(), known) == nil {
+		t.Error("a file with another fingerprint was not read")
 	}
 }

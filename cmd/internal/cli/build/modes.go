@@ -6,9 +6,6 @@ import (
 	"io/fs"
 	"path/filepath"
 
-	"github.com/tonistiigi/fsutil"
-	"github.com/tonistiigi/fsutil/types"
-
 	"github.com/minictl/minictl/cmd/internal/cli/checkout"
 )
 
@@ -20,31 +17,17 @@ func (o *options) checkoutOf(where string) checkout.Checkout {
 	return checkout.Of(cmp.Or(o.file, filepath.Join(where, "Dockerfile")))
 }
 
-// normalizeModes makes the folders of a build show normalized modes.
-func normalizeModes(folders map[string]fsutil.FS, c checkout.Checkout) (err error) {
-	normalize := func(_ string, stat *types.Stat) fsutil.MapResult {
-		stat.Mode = uint32(c.Normalize(fs.FileMode(stat.Mode)))
-		return fsutil.MapResultKeep
-	}
-	for name, files := range folders {
-		if folders[name], err = fsutil.NewFilterFS(files, &fsutil.FilterOpt{Map: normalize}); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // fileView returns the path and the mode that a file has on some machine.
 type fileView func(*source) (path string, mode fs.FileMode)
 
-func localView(f *source) (string, fs.FileMode) { return f.stat.Path, fs.FileMode(f.stat.Mode) }
+func localView(f *source) (string, fs.FileMode) { return f.Path, f.mode }
 
 // normalView shows files as Linux does under the umask 022.
 func normalView(ctx context.Context, c checkout.Checkout) fileView {
 	executables := map[string]map[string]bool{} // by context
 	return func(f *source) (string, fs.FileMode) {
-		path := filepath.ToSlash(f.stat.Path)
-		mode := c.Normalize(fs.FileMode(f.stat.Mode))
+		path := filepath.ToSlash(f.Path)
+		mode := c.Normalize(f.mode)
 		if c.HasModes || !mode.IsRegular() {
 			return path, mode
 		}

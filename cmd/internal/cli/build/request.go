@@ -53,14 +53,10 @@ func (o *options) solveOptions(
 	}
 	opt.CacheExports = append(opt.CacheExports, frontend.InlineCache(b)...)
 
+	if o.normalizesModes {
+		in.mode = o.checkoutOf(where).Normalize
+	}
 	err = in.add(where, o.file, o.contexts)
-	if err == nil && o.normalizesModes {
-		err = normalizeModes(opt.LocalMounts, o.checkoutOf(where))
-	}
-	if opt.SharedKey != "" {
-		s, _ := o.sources(ctx, where, "") // the builder says what is wrong
-		opt.SharedKey += ":" + s.backdated()
-	}
 	return opt, done, err
 }
 
@@ -133,7 +129,11 @@ func (o *options) session(c *console.Console, where string) ([]session.Attachabl
 	if err != nil {
 		return nil, fmt.Errorf("--secret: %w", err)
 	}
-	parts := []session.Attachable{secrets, frontend.Credentials(credentials(c))}
+	lookUp := credentials(c)
+	if o.shared != nil {
+		lookUp = o.shared.credentials
+	}
+	parts := []session.Attachable{secrets, frontend.Credentials(lookUp)}
 
 	agents, err := buildctl.ParseSSH(o.ssh)
 	if err != nil {

@@ -82,28 +82,13 @@ func once(conn net.Conn) func(context.Context, string) (net.Conn, error) {
 
 // solve runs the build and shows it.
 func (o *options) solve(ctx context.Context, builder *buildkit.Client, c *console.Console, opt buildkit.SolveOpt) (id string, err error) {
-	out := o.screen(c)
-
-	var screen io.Writer = out
-	if f, ok := out.File(); ok {
-		screen = f // BuildKit recognizes only a file as a terminal
-	}
-
-	mode := o.displayMode()
-	display, err := progressui.NewDisplay(screen, mode)
+	steps, awaitDisplay, err := o.startDisplay(ctx, c)
 	if err != nil {
-		return "", fmt.Errorf("--progress %s: %w", mode, err)
+		return "", err
 	}
-
-	var warnings []buildkit.VertexWarning
-	steps, shown := make(chan *buildkit.SolveStatus), make(chan struct{})
-	go func() {
-		defer close(shown)
-		warnings, _ = display.UpdateFrom(context.WithoutCancel(ctx), steps) // Solve sends until it returns
-	}()
 
 	res, err := builder.Solve(ctx, nil, opt, steps)
-	<-shown
+	warnings := awaitDisplay()
 	if ctx.Err() != nil {
 		return "", ctx.Err()
 	}
@@ -123,9 +108,38 @@ func (o *options) solve(ctx context.Context, builder *buildkit.Client, c *consol
 		fmt.Fprintln(c.Out, id)
 	}
 	if o.talks() {
-		o.summarize(out, id, warnings)
+		o.summarize(o.screen(c), id, warnings)
 	}
 	return id, nil
+}
+
+// startDisplay shows the steps that it is sent. await returns the builder's warnings, once steps is closed and all is shown.
+func (o *options) startDisplay(
+	ctx context.Context, c *console.Console,
+) (steps chan *buildkit.SolveStatus, await func() []buildkit.VertexWarning, err error) {
+	if o.shared != nil {
+		steps, await = o.shared.forward()
+		return steps, await, nil
+	}
+
+	var screen io.Writer = o.screen(c)
+	if f, ok := o.screen(c).File(); ok {
+		screen = f // BuildKit recognizes only a file as a terminal
+	}
+
+	mode := o.displayMode()
+	display, err := progressui.NewDisplay(screen, mode)
+	if err != nil {
+		return nil, nil, fmt.Errorf("--progress %s: %w", mode, err)
+	}
+
+	steps = make(chan *buildkit.SolveStatus)
+	shown := make(chan []buildkit.VertexWarning, 1)
+	go func() {
+		warnings, _ := display.UpdateFrom(context.WithoutCancel(ctx), steps) // Solve sends until it returns
+		shown <- warnings
+	}()
+	return steps, func() []buildkit.VertexWarning { return <-shown }, nil
 }
 
 func (o *options) displayMode() progressui.DisplayMode {

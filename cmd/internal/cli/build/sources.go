@@ -14,34 +14,74 @@ import (
 	"runtime"
 	"slices"
 	"strings"
-	"time"
+	"sync/atomic"
 
 	"github.com/opencontainers/go-digest"
-	"github.com/tonistiigi/fsutil"
-	"github.com/tonistiigi/fsutil/types"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/minictl/minictl/runtime/ctrd/buildkit/foldersync"
 	"github.com/minictl/minictl/runtime/image"
 )
 
 // sources are the files and images that a build reads.
 type sources struct {
 	dockerfile []byte
-	files      []*source
+	folders    []folderRead
+	files      []*source         // of the folders
 	images     map[string]string // by the names that the Dockerfile has for them
 	opaque     bool              // there may be more
 }
 
 // source is a file, a folder or a link of a context.
 type source struct {
-	context   string
-	dir, path string // of the context and of the file, on this machine
-	stat      *types.Stat
-	sum       []byte
+	foldersync.File
+	context, dir string // the context's name, and its path on this machine
+	content
+}
+
+// content is what a digest covers of a source, besides its path.
+type content struct {
+	mode         fs.FileMode
+	link         string
+	capabilities []byte
+	sum          []byte
+}
+
+// contents has the content of files that were read, so that only changed ones are read again.
+type contents map[contentKey]content
+
+type contentKey struct {
+	dir         string
+	fingerprint foldersync.Fingerprint
+}
+
+func (f *source) key() contentKey { return contentKey{f.dir, f.Fingerprint} }
+
+func (f *source) path() string { return filepath.Join(f.dir, f.Path) }
+
+// folderRead says which paths a build reads of a context that is a folder.
+type folderRead struct {
+	name, dir string
+	paths     []string
+	ignore    string // a file whose patterns go before the folder's own, or ""
 }
 
 // sources lists what a build of a folder reads. If the Dockerfile does not tell, it lists the folder. inline is for -f -.
-func (o *options) sources(ctx context.Context, where, inline string) (s sources, err error) {
+func (o *options) sources(ctx context.Context, where, inline string) (sources, error) {
+	s, err := o.sourcesWithoutFiles(where, inline)
+	if err != nil {
+		return s, err
+	}
+	for _, folder := range s.folders {
+		if err := s.addFiles(ctx, folder); err != nil && !s.opaque {
+			return s, err
+		}
+	}
+	return s, nil
+}
+
+// sourcesWithoutFiles reads only the Dockerfile.
+func (o *options) sourcesWithoutFiles(where, inline string) (s sources, err error) {
 	file := cmp.Or(o.file, filepath.Join(where, "Dockerfile"))
 	s.dockerfile = []byte(inline)
 	if file != "-" {
@@ -67,18 +107,15 @@ func (o *options) sources(ctx context.Context, where, inline string) (s sources,
 
 		switch ref, isImage := strings.CutPrefix(from, imageScheme); {
 		case name == "":
-			err = s.addFolder(ctx, name, where, read[key], file+".dockerignore")
+			s.folders = append(s.folders, folderRead{dir: where, paths: read[key], ignore: file + ".dockerignore"})
 		case isImage:
 			s.images[name] = ref
 		case isNamed && isFolder(from):
-			err = s.addFolder(ctx, name, from, read[key], "")
+			s.folders = append(s.folders, folderRead{name: name, dir: from, paths: read[key]})
 		case isNamed:
 			s.opaque = true
 		case !isStage:
 			s.images[name] = name
-		}
-		if err != nil && !s.opaque {
-			return s, err
 		}
 	}
 	return s, nil
@@ -105,57 +142,61 @@ func (o *options) givenArgs() map[string]string {
 	return args
 }
 
-// addFolder adds what the builder would ask for to get some paths, or all. The patterns in the file ignore go before the folder's own.
-func (s *sources) addFolder(ctx context.Context, name, dir string, paths []string, ignore string) error {
-	patterns, err := ignored(ignore, filepath.Join(dir, ".dockerignore"))
+// addFiles adds the files that the builder would ask for.
+func (s *sources) addFiles(ctx context.Context, folder folderRead) error {
+	patterns, err := ignored(folder.ignore, filepath.Join(folder.dir, ".dockerignore"))
 	if err != nil {
 		return err
 	}
 
-	only := fsutil.FilterOpt{ExcludePatterns: patterns}
-	if !slices.Contains(paths, ".") {
-		only.FollowPaths = paths
+	only := foldersync.Filter{Exclude: patterns}
+	if !slices.Contains(folder.paths, ".") {
+		only.Follow = folder.paths
 	}
 
-	files, err := fsutil.NewFS(dir)
-	if err == nil {
-		files, err = fsutil.NewFilterFS(files, &only)
+	files, err := foldersync.List(ctx, folder.dir, only)
+	for _, file := range files {
+		s.files = append(s.files, &source{File: file, context: folder.name, dir: folder.dir})
 	}
-	if err != nil {
-		return err
-	}
-
-	return files.Walk(ctx, "", func(path string, entry fs.DirEntry, err error) error {
-		var info fs.FileInfo
-		if err == nil {
-			info, err = entry.Info()
-		}
-		if err != nil {
-			return err
-		}
-
-		stat, ok := info.Sys().(*types.Stat)
-		if !ok {
-			return fmt.Errorf("%s: %w", path, errOpaque)
-		}
-		s.files = append(s.files, &source{context: name, dir: dir, path: filepath.Join(dir, path), stat: stat})
-		return nil
-	})
+	return err
 }
 
 // capabilities is the attribute that setcap sets.
 const capabilities = "security.capability"
 
-// read computes the sums of the files.
-func (s sources) read(ctx context.Context) error {
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(runtime.NumCPU())
+const readBuffer = 128 << 10
+
+// read sets the content of the files. It opens only those that are not known, and adds them.
+func (s sources) read(ctx context.Context, known contents) error {
+	var unknown []*source
 	for _, f := range s.files {
-		if fs.FileMode(f.stat.Mode).IsRegular() && ctx.Err() == nil {
-			g.Go(f.read)
+		var isKnown bool
+		if f.content, isKnown = known[f.key()]; !isKnown {
+			unknown = append(unknown, f)
 		}
 	}
-	return g.Wait()
+
+	var next atomic.Int64
+	g, ctx := errgroup.WithContext(ctx)
+	for range runtime.NumCPU() {
+		g.Go(func() error {
+			buffer := make([]byte, readBuffer)
+			for i := next.Add(1) - 1; i < int64(len(unknown)); i = next.Add(1) - 1 {
+				if err := cmp.Or(unknown[i].read(buffer), ctx.Err()); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return err
+	}
+
+	for _, f := range unknown {
+		known[f.key()] = f.content
+	}
+	return nil
 }
 
 // digest sums up files that were read. Like BuildKit's cache keys it covers neither times nor owners, nor where the folder is. Of the
@@ -165,39 +206,29 @@ func (s sources) digest(view fileView) digest.Digest {
 	fmt.Fprintf(sum.Hash(), "%q %q\n", s.dockerfile, s.images)
 	for _, f := range s.files {
 		path, mode := view(f)
-		fmt.Fprintf(sum.Hash(), "%q %q %o %q %x %x\n", f.context, path, uint32(mode), f.stat.Linkname, f.sum, f.stat.Xattrs[capabilities])
+		fmt.Fprintf(sum.Hash(), "%q %q %o %q %x %x\n", f.context, path, uint32(mode), f.link, f.sum, f.capabilities)
 	}
 	return sum.Digest()
 }
 
-func (f *source) read() error {
-	file, err := os.Open(f.path)
+func (f *source) read(buffer []byte) error {
+	stat, err := f.Stat(f.dir)
+	if err != nil {
+		return err
+	}
+	f.content = content{mode: fs.FileMode(stat.Mode), link: stat.Linkname, capabilities: stat.Xattrs[capabilities]}
+	if !f.mode.IsRegular() {
+		return nil
+	}
+
+	file, err := os.Open(f.path())
 	if err != nil {
 		return err
 	}
 	defer file.Close()
 
 	sum := sha256.New()
-	_, err = io.Copy(sum, file)
+	_, err = io.CopyBuffer(sum, struct{ io.Reader }{file}, buffer) // a File would allocate a buffer of its own
 	f.sum = sum.Sum(nil)
 	return err
-}
-
-// saveTime is how long an editor may take from writing a file to renaming it.
-const saveTime = 100 * time.Millisecond
-
-// backdated returns a text that changes with each file whose modification time is not that of its last change. The builder
-// compares sizes and modification times, so it could take such a file for the one that it has.
-func (s sources) backdated() string {
-	sum := digest.Canonical.Digester()
-	for _, f := range s.files {
-		info, err := os.Lstat(f.path)
-		if err != nil || !info.Mode().IsRegular() {
-			continue
-		}
-		if changed := changeTime(info); changed.Sub(info.ModTime()).Abs() > saveTime {
-			fmt.Fprintln(sum.Hash(), f.path, changed.UnixNano())
-		}
-	}
-	return image.ShortID(sum.Digest().String())
 }

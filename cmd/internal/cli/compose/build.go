@@ -99,20 +99,9 @@ func (g *global) newBuildCommand() *cobra.Command {
 		if g.progress != "auto" {
 			flags = slices.Insert(flags, 0, "--progress="+g.progress)
 		}
-		for _, b := range builds {
-			j, err := build.NewJob(b.Args, b.Dockerfile, b.Env...)
-			if err == nil {
-				j, err = j.WithFlags(ctx, flags)
-			}
-			if err == nil && !g.dryRun {
-				err = g.build(ctx, d, j)
-			}
-			if err != nil {
-				return fmt.Errorf("build %s: %w", b.Image, err)
-			}
-			g.report(b.Image, "Built")
+		if err == nil {
+			err = g.buildAll(ctx, d, builds, flags)
 		}
-
 		if err != nil || !*push {
 			return err
 		}
@@ -120,17 +109,48 @@ func (g *global) newBuildCommand() *cobra.Command {
 	})
 }
 
-// build builds a service's image, and hands its tags over to the daemon.
-func (g *global) build(ctx context.Context, d declared, job *build.Job) error {
-	if err := job.Run(ctx, d.cl, *g.c, job.Tags, nil); err != nil {
-		return err
+// buildAll builds services' images with further flags of minictl build. Those that do not need each other are built together.
+func (g *global) buildAll(ctx context.Context, d declared, builds []composefile.Build, flags []string) error {
+	var all []build.Run
+	images := map[*build.Job]string{}
+	for _, b := range builds {
+		job, err := build.NewJob(b.Args, b.Dockerfile, b.Env...)
+		if err == nil {
+			job, err = job.WithFlags(ctx, flags)
+		}
+		if err != nil {
+			return fmt.Errorf("build %s: %w", b.Image, err)
+		}
+		all = append(all, build.Run{Job: job, Name: b.Service, Tags: job.Tags})
+		images[job] = b.Image
 	}
-	for _, tag := range job.Tags {
-		if _, err := d.cl.ImageTag(d.forLaterDeploy(ctx), client.ImageTagOptions{Source: tag, Target: tag}); err != nil {
-			return err
+
+	for _, runs := range build.Rounds(all, func(run build.Run) *build.Job { return run.Job }) {
+		if !g.dryRun {
+			if failed, err := g.build(ctx, d, runs); err != nil {
+				return fmt.Errorf("build %s: %w", images[runs[failed].Job], err)
+			}
+		}
+		for _, run := range runs {
+			g.report(images[run.Job], "Built")
 		}
 	}
 	return nil
+}
+
+// build is like build.RunAll, and hands the images' tags over to the daemon.
+func (g *global) build(ctx context.Context, d declared, runs []build.Run) (failed int, err error) {
+	if failed, err := build.RunAll(ctx, d.cl, *g.c, runs); err != nil {
+		return failed, err
+	}
+	for i, run := range runs {
+		for _, tag := range run.Tags {
+			if _, err := d.cl.ImageTag(d.forLaterDeploy(ctx), client.ImageTagOptions{Source: tag, Target: tag}); err != nil {
+				return i, err
+			}
+		}
+	}
+	return 0, nil
 }
 
 // forLaterDeploy marks the image of a pull or a tag as one for this project's next deploy. The daemon removes it with the last release

@@ -117,7 +117,7 @@ func (r *imageResolver) basesToPin(ctx context.Context, job *buildJob, inputs bu
 		if err != nil {
 			return nil, err
 		}
-		r.chosenBases[fullRef(ref)] = chosen
+		job.chosenBases[fullRef(ref)] = chosen
 		stored, err := r.inspect(ctx, ref)
 		switch {
 		case err != nil:

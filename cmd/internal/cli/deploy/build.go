@@ -5,10 +5,12 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"runtime"
 	"slices"
 
 	mobyimage "github.com/moby/moby/api/types/image"
 	"github.com/opencontainers/go-digest"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/build"
@@ -24,8 +26,9 @@ type buildJob struct {
 	*build.Job
 	composefile.Build // of the first service that needs the job
 
-	isRun   bool // a service runs the image, which is not only another's base
-	started bool // resolveJob has been called
+	isRun       bool                     // a service runs the image, which is not only another's base
+	inputs      buildInputs              // as they were before the build
+	chosenBases map[string]resolvedImage // by tag: see chooseBase
 }
 
 // buildInputs describes the files and base images that a job reads.
@@ -56,8 +59,8 @@ func (r *imageResolver) buildAll(ctx context.Context, app *composefile.Applicati
 			return fmt.Errorf("service %s: %w", b.Service, err)
 		}
 	}
-	for _, job := range r.jobs {
-		if err := r.resolveJob(ctx, job); err != nil {
+	for _, jobs := range build.Rounds(r.jobs, func(job *buildJob) *build.Job { return job.Job }) {
+		if err := r.resolveJobs(ctx, jobs); err != nil {
 			return err
 		}
 	}
@@ -112,7 +115,7 @@ func (r *imageResolver) addJob(ctx context.Context, app *composefile.Application
 			return nil
 		}
 	}
-	r.jobs = append(r.jobs, &buildJob{Job: job, Build: spec, isRun: service != nil})
+	r.jobs = append(r.jobs, &buildJob{Job: job, Build: spec, isRun: service != nil, chosenBases: map[string]resolvedImage{}})
 	return nil
 }
 
@@ -126,70 +129,109 @@ func (r *imageResolver) jobFor(ref string) *buildJob {
 	return nil
 }
 
-// resolveJob finds a cached image for a job or runs the builder, and records the image under each of the job's tags.
-func (r *imageResolver) resolveJob(ctx context.Context, job *buildJob) error {
-	if job.started {
-		return nil
-	}
-	job.started = true
+// resolveJobs finds a cached image for each of some jobs, runs the builder for the others, and records the images. The jobs must
+// not need each other. Only reading and building happen concurrently, because the resolver may ask the user.
+func (r *imageResolver) resolveJobs(ctx context.Context, jobs []*buildJob) error {
+	files := readInputs(ctx, jobs)
 
-	inputs, err := r.resolveInputs(ctx, job)
-	if err != nil {
-		return err
+	var runs []build.Run
+	var building []*buildJob
+	for i, job := range jobs {
+		var err error
+		if job.inputs, err = r.resolveInputs(ctx, job, files[i]); err != nil {
+			return job.wrapError(err)
+		}
+		run, err := r.reuseOrPrepare(ctx, job)
+		if err != nil {
+			return job.wrapError(err)
+		}
+		if run != nil {
+			runs, building = append(runs, *run), append(building, job)
+		}
 	}
-	result, err := r.findPrebuilt(ctx, job, inputs)
+
+	if failed, err := build.RunAll(ctx, r.client, *r.console, runs); err != nil {
+		return building[failed].wrapError(err)
+	}
+
+	files = readInputs(ctx, building)
+	for i, job := range building {
+		result, err := r.describeNewBuild(ctx, job, runs[i].Tags[0], files[i])
+		if err != nil {
+			return job.wrapError(err)
+		}
+		r.recordBuild(job, result)
+	}
+	return nil
+}
+
+// readInputs returns the current inputs of some jobs.
+func readInputs(ctx context.Context, jobs []*buildJob) []build.Inputs {
+	inputs := make([]build.Inputs, len(jobs))
+	var g errgroup.Group
+	g.SetLimit(runtime.NumCPU())
+	for i, job := range jobs {
+		g.Go(func() error {
+			inputs[i] = job.Inputs(ctx)
+			return nil
+		})
+	}
+	_ = g.Wait()
+	return inputs
+}
+
+// reuseOrPrepare records a cached image for a job, or returns the run that will build one. In a dry run it records the lack of an image.
+func (r *imageResolver) reuseOrPrepare(ctx context.Context, job *buildJob) (*build.Run, error) {
+	result, err := r.findPrebuilt(ctx, job, job.inputs)
 	if err == nil && result.Ref == "" {
-		result, err = r.findCachedBuild(ctx, job, inputs)
+		result, err = r.findCachedBuild(ctx, job, job.inputs)
 	}
 	if err != nil {
-		return job.wrapError(err)
+		return nil, err
+	}
+	if result.Ref != "" && !r.isRetaggedSince(ctx, job, result.Built) {
+		r.recordBuild(job, result)
+		return nil, nil
 	}
 
-	if result.Ref == "" || r.isRetaggedSince(ctx, job, result.Built) {
-		if err := r.stack.checkBuildPlatform(job.Platform); err != nil && job.isRun {
-			return job.wrapError(err)
-		}
-		if err := r.checkLostArguments(ctx, job); err != nil {
-			return job.wrapError(err)
-		}
-		if err := r.announce("build", job.Tags...); err != nil {
-			return err
-		}
-		result = resolvedImage{}
-		if !r.dryRun {
-			result, err = r.build(ctx, job, inputs)
-			if err != nil {
-				return job.wrapError(err)
-			}
-		}
+	if err := r.stack.checkBuildPlatform(job.Platform); err != nil && job.isRun {
+		return nil, err
 	}
+	if err := r.checkLostArguments(ctx, job); err != nil {
+		return nil, err
+	}
+	if err := r.announce("build", job.Tags...); err != nil {
+		return nil, err
+	}
+	if r.dryRun {
+		r.recordBuild(job, resolvedImage{})
+		return nil, nil
+	}
+	return r.prepareRun(ctx, job)
+}
 
-	result.PinnedBases = slices.DeleteFunc(slices.Sorted(maps.Values(inputs.Images)), func(ref string) bool { return !isPinned(ref) })
+// recordBuild records a job's image under each of the job's tags.
+func (r *imageResolver) recordBuild(job *buildJob, result resolvedImage) {
+	result.PinnedBases = slices.DeleteFunc(slices.Sorted(maps.Values(job.inputs.Images)), func(ref string) bool { return !isPinned(ref) })
 	for _, tag := range job.Tags {
 		if result.Ref != "" {
 			result.Ref = image.TagOf(tag) + "@" + image.DigestOf(result.Ref).String()
 		}
 		r.resolved[fullRef(tag)] = result
 	}
-	return nil
 }
 
 func (j *buildJob) wrapError(err error) error {
 	return fmt.Errorf("service %s: build %s: %w", j.Service, j.Image, err)
 }
 
-// resolveInputs reads a job's inputs. If another job produces one of the base images, that job is resolved first.
-func (r *imageResolver) resolveInputs(ctx context.Context, job *buildJob) (buildInputs, error) {
-	inputs := buildInputs{Inputs: job.Inputs(ctx), pinnedBases: map[string]string{}}
+// resolveInputs adds the bases and the cache keys to a job's files. The jobs that produce the bases must have been resolved.
+func (r *imageResolver) resolveInputs(ctx context.Context, job *buildJob, files build.Inputs) (buildInputs, error) {
+	inputs := buildInputs{Inputs: files, pinnedBases: map[string]string{}}
 	for _, name := range slices.Sorted(maps.Keys(inputs.Images)) {
 		ref := inputs.Images[name]
-		if baseJob := r.jobFor(ref); baseJob != nil {
-			if err := r.resolveJob(ctx, baseJob); err != nil {
-				return buildInputs{}, err
-			}
-		}
 		if err := r.pullBaseIfDue(ctx, job, ref); err != nil {
-			return buildInputs{}, job.wrapError(err)
+			return buildInputs{}, err
 		}
 		if base, ok := r.resolved[fullRef(ref)]; ok {
 			inputs.pinnedBases[name] = base.Ref
@@ -199,29 +241,38 @@ func (r *imageResolver) resolveInputs(ctx context.Context, job *buildJob) (build
 	return inputs, nil
 }
 
-// build runs the builder, and returns the new image with the facts that a later deploy needs to reuse it.
-func (r *imageResolver) build(ctx context.Context, job *buildJob, inputs buildInputs) (resolvedImage, error) {
-	if inputs.HasOtherModes {
+// prepareRun reserves the tag that a job builds, and chooses its bases.
+func (r *imageResolver) prepareRun(ctx context.Context, job *buildJob) (*build.Run, error) {
+	if job.inputs.HasOtherModes {
 		fmt.Fprintln(r.console.Out, "Note: the build gets its files as the umask 022 would leave them: COPY --chmod sets other modes")
 	}
 
 	// Build under a temporary tag that no service follows. The real tags move when the release has succeeded.
 	pendingTag := image.Pending(job.Image, r.claim.request.Token)
 	if err := r.reserve(ctx, pendingTag); err != nil {
-		return resolvedImage{}, err
+		return nil, err
 	}
-	bases, err := r.basesToPin(ctx, job, inputs)
+	bases, err := r.basesToPin(ctx, job, job.inputs)
+	if err != nil {
+		return nil, err
+	}
+	return &build.Run{Job: job.Job, Name: job.Service, Tags: []string{pendingTag}, Images: bases}, nil
+}
+
+// describeNewBuild returns the image that a job has built, with the facts that a later deploy needs to reuse it. after are the job's
+// inputs after the build.
+func (r *imageResolver) describeNewBuild(ctx context.Context, job *buildJob, tag string, after build.Inputs) (resolvedImage, error) {
+	img, err := r.inspectNew(ctx, tag)
 	if err != nil {
 		return resolvedImage{}, err
 	}
-	if err := job.Run(ctx, r.client, *r.console, []string{pendingTag}, bases); err != nil {
-		return resolvedImage{}, err
+
+	// If a file was saved during the build, the image may contain either version of the file.
+	inputs := job.inputs
+	if after.Digest != inputs.Digest {
+		inputs.cacheKey = ""
 	}
-	img, err := r.inspectNew(ctx, pendingTag)
-	if err != nil {
-		return resolvedImage{}, err
-	}
-	return r.describeBuild(ctx, job, inputs, img, pendingTag)
+	return r.describeBuild(ctx, job, inputs, img, tag)
 }
 
 // describeBuild returns the record of an image that was built from inputs under a tag.
@@ -232,11 +283,10 @@ func (r *imageResolver) describeBuild(
 	result.Ref = image.TagOf(job.Image) + "@" + digestOf(img, tag)
 	result.Built = r.buildTime(ctx, job, inputs.lookupKeys, img.Metadata.LastTagTime)
 
-	// If a file was saved during the build, the image may contain either version of the file.
-	isCacheable := inputs.cacheKey != "" && job.Inputs(ctx).Digest == inputs.Digest
+	isCacheable := inputs.cacheKey != ""
 	for _, name := range slices.Sorted(maps.Keys(inputs.Images)) {
 		ref := inputs.Images[name]
-		chosen := r.chosenBases[fullRef(ref)]
+		chosen := job.chosenBases[fullRef(ref)]
 		base := cmp.Or(r.resolved[fullRef(ref)].local, chosen.local)
 		if base == nil {
 			if base, err = r.inspect(ctx, ref); err != nil {

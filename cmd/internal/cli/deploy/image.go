@@ -35,7 +35,6 @@ type imageResolver struct {
 	resolved        map[string]resolvedImage   // by the fullRef of the tag
 	registryQueried map[string]bool            // the tags that were looked up in a registry
 	latestBases     map[string]string          // the pinned references that --pull always has found for bases, by tag
-	chosenBases     map[string]resolvedImage   // by tag: see chooseBase
 	passedOver      map[string]string          // the command that updates, by tag: see passOver
 	joined          map[string]api.JoinedImage // multi-platform images, by service: see joinPlatforms
 	joinCache       map[joinKey]api.JoinedImage
@@ -55,7 +54,6 @@ func newImageResolver(d *deployer, stack *stackState) *imageResolver {
 		resolved:        map[string]resolvedImage{},
 		registryQueried: map[string]bool{},
 		latestBases:     map[string]string{},
-		chosenBases:     map[string]resolvedImage{},
 		passedOver:      map[string]string{},
 		joined:          map[string]api.JoinedImage{},
 		joinCache:       map[joinKey]api.JoinedImage{},

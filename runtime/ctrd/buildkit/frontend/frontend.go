@@ -124,15 +124,17 @@ func Error(err error) error {
 		return errdefs.ErrUnavailable.WithMessage("build: BuildKit went away (" + Reason(err) + "): build again; finished steps are cached")
 	}
 	if exit, ok := errors.AsType[*gateway.ExitError](err); ok {
-		const killed = 137 // 128 + SIGKILL
 		message := Reason(err)
-		if exit.ExitCode == killed {
+		if exit.ExitCode == ExitKilled {
 			message += ": the step was killed, most likely because the host has run out of memory: add memory or swap, or build elsewhere"
 		}
 		return &image.StepError{Message: message, ExitCode: int(exit.ExitCode)}
 	}
 	return errors.New(Reason(err))
 }
+
+// ExitKilled is the exit code of a step that SIGKILL has ended.
+const ExitKilled = 137
 
 // Reason returns an error's message without gRPC's prefixes.
 func Reason(err error) string {

@@ -95,31 +95,39 @@ func (d *deploys) tidy(ctx context.Context, latest deployed) error {
 // outdated returns the builds to keep in the list, and the IDs of stale cache records. A record is stale if an older
 // build of the latest build's repository created it, and nothing has used it since the oldest of that repository's last
 // buildsCached builds began. Cache mounts are never stale.
+//
+// Builds run concurrently, so a record may stem from any of several. It must then be stale for each of them.
 func outdated(builds []deployed, records []*client.UsageInfo) (left []deployed, stale []string) {
-	var count int
-	var since time.Time
-	for _, b := range slices.Backward(builds) {
-		if b.Repository != builds[len(builds)-1].Repository {
-			left = append(left, b)
-			continue
-		}
-		count++
-		if count <= buildsCached {
-			left, since = append(left, b), b.From
-			continue
-		}
-
-		// An old build stays in the list while it has cache records, so that a later call can still prune them.
-		if slices.ContainsFunc(records, b.made) {
-			left = append(left, b)
-		}
-		for _, r := range records {
-			if b.made(r) && r.RecordType != client.UsageRecordTypeCacheMount && (r.LastUsedAt == nil || r.LastUsedAt.Before(since)) {
-				stale = append(stale, r.ID)
-			}
+	count := map[string]int{}
+	since := map[string]time.Time{} // when the oldest of a repository's last builds began
+	isOld := make([]bool, len(builds))
+	for i, b := range slices.Backward(builds) {
+		count[b.Repository]++
+		if isOld[i] = count[b.Repository] > buildsCached; !isOld[i] {
+			since[b.Repository] = b.From
 		}
 	}
 
-	slices.Reverse(left)
+	for i, b := range builds {
+		// An old build stays in the list while it has cache records, so that a later call can still prune them.
+		if !isOld[i] || slices.ContainsFunc(records, b.made) {
+			left = append(left, b)
+		}
+	}
+
+	latest := builds[len(builds)-1].Repository
+	for _, r := range records {
+		isOfLatest, isNeeded := false, r.RecordType == client.UsageRecordTypeCacheMount
+		for i, b := range builds {
+			if b.made(r) {
+				isUsed := r.LastUsedAt != nil && !r.LastUsedAt.Before(since[b.Repository])
+				isOfLatest = isOfLatest || b.Repository == latest
+				isNeeded = isNeeded || !isOld[i] || isUsed
+			}
+		}
+		if isOfLatest && !isNeeded {
+			stale = append(stale, r.ID)
+		}
+	}
 	return left, stale
 }

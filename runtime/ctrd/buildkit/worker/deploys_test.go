@@ -37,3 +37,23 @@ func TestCacheOfDeploysStaysFlat(t *testing.T) {
 		t.Errorf("%s are left, and %d builds", got, len(builds))
 	}
 }
+
+func TestCacheOfAConcurrentBuildStays(t *testing.T) {
+	at := func(second int) time.Time { return time.Unix(int64(second), 0) }
+	records := []*client.UsageInfo{{ID: "of web or api", CreatedAt: at(1)}}
+	builds := []deployed{{"web", at(0), at(2)}, {"api", at(0), at(2)}}
+
+	for _, c := range []struct {
+		repository string
+		wantStale  int
+	}{{"web", 0}, {"api", 1}} {
+		var stale []string
+		for range buildsCached {
+			start := 10 * len(builds)
+			builds, stale = outdated(append(builds, deployed{c.repository, at(start), at(start + 2)}), records)
+		}
+		if len(stale) != c.wantStale {
+			t.Errorf("after %d builds of %s, %q are stale", buildsCached, c.repository, stale)
+		}
+	}
+}

@@ -14,7 +14,7 @@ import (
 // BuildKit locks a cache mount to measure it, and gives a step that finds it locked a new, empty one. Without the wait
 // this would be common: a build starts this worker, and BuildKit's first garbage collection follows a second later.
 //
-// Build contexts and Git clones do not pass through this type. If they are locked, BuildKit fetches them again.
+// Git clones do not pass through this type. If one is locked, BuildKit fetches it again.
 type waitingCache struct {
 	cache.Manager
 	measuring sync.RWMutex // read-locked by each call that measures

@@ -53,6 +53,12 @@ func newWorker(ctx context.Context, cfg Config) (*hostWorker, error) {
 	}
 	w.CacheMgr = &waitingCache{Manager: w.CacheMgr}
 
+	folders, err := newFolderSource(w.CacheMgr)
+	if err != nil {
+		return nil, err
+	}
+	w.SourceManager.Register(folders)
+
 	// imageSource makes FROM prefer the host's images to a registry.
 	w.SourceManager.Register(imageSource{w.ImageSource, w})
 	if w.GitSource == nil {

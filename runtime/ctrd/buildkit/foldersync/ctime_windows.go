@@ -1,4 +1,4 @@
-package build
+package foldersync
 
 import (
 	"io/fs"
