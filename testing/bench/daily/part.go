@@ -5,6 +5,10 @@ func Parts() []Part {
 	return []Part{
 		containersPart(),
 		clientPart(),
+		buildStepsPart(),
+		buildLayerPart(),
+		buildContextPart(),
+		spreadPart(),
 	}
 }
 
