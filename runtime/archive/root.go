@@ -53,8 +53,11 @@ func (r *Root) Sync() error {
 // resolving "..".
 const tries = 1000
 
-// Openat2 calls openat2(2), retrying on EAGAIN and EINTR.
+// Openat2 calls openat2(2), retrying on EAGAIN and EINTR. The path may have any length.
 func Openat2(dir int, path string, how unix.OpenHow) (int, error) {
+	if len(path) >= unix.PathMax {
+		return openInSteps(dir, path, how)
+	}
 	for range tries {
 		fd, err := unix.Openat2(dir, path, &how)
 		if !errors.Is(err, unix.EAGAIN) && !errors.Is(err, unix.EINTR) {
@@ -70,7 +73,7 @@ func (r *Root) open(p string, flags int) (int, error) {
 		Flags: uint64(flags | unix.O_CLOEXEC), Resolve: unix.RESOLVE_IN_ROOT | unix.RESOLVE_NO_MAGICLINKS,
 	})
 	if err != nil {
-		return -1, &fs.PathError{Op: "open", Path: "/" + strings.TrimLeft(p, "/"), Err: err}
+		return -1, &fs.PathError{Op: "open", Path: ShortPath("/" + strings.TrimLeft(p, "/")), Err: err}
 	}
 	return fd, nil
 }
@@ -217,7 +220,7 @@ func withPath(p string, err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("%s: %w", p, err)
+	return fmt.Errorf("%s: %w", ShortPath(p), err)
 }
 
 // Mountpoint opens p with O_PATH as a mount target. If p is missing, it is created with its parents, as a directory or

@@ -8,7 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
+
+	"golang.org/x/sys/unix"
 )
 
 // filledLink is a symlink beside a directory that Fill has populated. Its target is a hash of the image's files; see
@@ -55,17 +56,12 @@ func (l *Local) noteFilled(name, stage string) error {
 // sockets, owners and modes do not count: many entry points make or change those at each start.
 func summary(dir string) (string, error) {
 	h, files := sha256.New(), 0
-	err := filepath.WalkDir(dir, func(at string, d fs.DirEntry, err error) error {
-		if err != nil || !d.Type().IsRegular() && d.Type() != fs.ModeSymlink {
-			return ignoreGone(err)
-		}
-
-		info, err := d.Info()
-		if err == nil {
+	err := Walk(dir, func(path []byte, st *unix.Stat_t) error {
+		if kind := st.Mode & unix.S_IFMT; kind == unix.S_IFREG || kind == unix.S_IFLNK {
 			files++
-			fmt.Fprintf(h, "%q %d %d\n", strings.TrimPrefix(at, dir), info.Size(), info.ModTime().UnixNano())
+			fmt.Fprintf(h, "%q %d %d\n", path, st.Size, st.Mtim.Nano())
 		}
-		return ignoreGone(err)
+		return nil
 	})
 
 	if files == 0 {

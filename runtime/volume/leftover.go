@@ -1,8 +1,9 @@
 package volume
 
 import (
-	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // Leftover describes the data of a volume that a move or a restore has retired. Commands treat that data as a copy of the volume.
@@ -27,7 +28,7 @@ func (c Instance) IsEarlierStateOf(id string) bool {
 // Measure describes a volume that nothing writes to. The time is zero if the volume has no files. each is as for Usage.
 func (l *Local) Measure(name string, each func()) (Leftover, error) {
 	var lastChange time.Time
-	size, err := sum(l.Path(name), each, func(st *syscall.Stat_t) int64 {
+	size, err := sum(l.Path(name), each, func(st *unix.Stat_t) int64 {
 		// Unlike the modification time, no program can set this one.
 		if changed := time.Unix(st.Ctim.Unix()).UTC(); changed.After(lastChange) {
 			lastChange = changed

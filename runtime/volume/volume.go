@@ -11,11 +11,11 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/sys/mountinfo"
+	"golang.org/x/sys/unix"
 
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/volume/manifest"
@@ -245,7 +245,7 @@ func (l *Local) Usage(v *Volume, each func()) (size int64, err error) {
 		}
 		return info.Size(), nil
 	}
-	return sum(l.Path(v.Name), each, func(st *syscall.Stat_t) int64 { return st.Size })
+	return sum(l.Path(v.Name), each, func(st *unix.Stat_t) int64 { return st.Size })
 }
 
 // Allocated returns the disk space of the volume's files in bytes. Holes take none. each is as for Usage.
@@ -256,25 +256,19 @@ func (l *Local) Allocated(name string, each func()) (int64, error) {
 // AllocatedIn is Local.Allocated for any directory.
 func AllocatedIn(dir string, each func()) (int64, error) {
 	// stat(2) counts blocks of 512 bytes on every file system.
-	return sum(dir, each, func(st *syscall.Stat_t) int64 { return st.Blocks * 512 })
+	return sum(dir, each, func(st *unix.Stat_t) int64 { return st.Blocks * 512 })
 }
 
-func sum(dir string, each func(), measure func(*syscall.Stat_t) int64) (size int64, err error) {
+func sum(dir string, each func(), measure func(*unix.Stat_t) int64) (size int64, err error) {
 	seen := map[inode]bool{}
-	err = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
+	err = Walk(dir, func(_ []byte, st *unix.Stat_t) error {
 		each()
-		if err != nil || d.IsDir() {
-			return ignoreGone(err)
+		if st.Mode&unix.S_IFMT == unix.S_IFDIR {
+			return nil
 		}
 
-		info, err := d.Info()
-		if err != nil {
-			return ignoreGone(err)
-		}
-
-		st := info.Sys().(*syscall.Stat_t)
 		if st.Nlink > 1 {
-			id := inode{uint64(st.Dev), st.Ino}
+			id := inode{st.Dev, st.Ino}
 			if seen[id] {
 				return nil
 			}

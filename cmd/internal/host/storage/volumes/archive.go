@@ -2,16 +2,15 @@ package volumes
 
 import (
 	"bufio"
-	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/fnv"
 	"io"
-	"io/fs"
-	"path/filepath"
 
 	"github.com/moby/moby/api/types/events"
+	"golang.org/x/sys/unix"
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/host/state"
@@ -45,27 +44,37 @@ func (r *Reading) Pack(ctx context.Context, w io.Writer, mayChange bool) error {
 		return r.storage.pack(ctx, name, w)
 	}
 
-	before := fingerprint(ctx, r.storage.Path(name))
+	before, err := fingerprint(ctx, r.storage.Path(name))
+	if err != nil {
+		return fmt.Errorf("export volume %s: %w", name, err)
+	}
 	if err := r.storage.pack(ctx, name, w); err != nil {
 		return err
 	}
-	if fingerprint(ctx, r.storage.Path(name)) != before {
-		return cmp.Or(ctx.Err(), apierror.Conflict("volume %s has changed during the export, so the archive mixes several moments: "+
-			"repeat the command, or accept that with --force", name))
+	after, err := fingerprint(ctx, r.storage.Path(name))
+	if err != nil {
+		return fmt.Errorf("export volume %s: %w", name, err)
+	}
+	if after != before {
+		return apierror.Conflict("volume %s has changed during the export, so the archive mixes several moments: "+
+			"repeat the command, or accept that with --force", name)
 	}
 	return nil
 }
 
-// fingerprint returns a hash of the names, sizes, modes and modification times in a directory. It skips the files that it cannot read.
-func fingerprint(ctx context.Context, dir string) uint64 {
+// fingerprint returns a hash of the names, sizes, modes and modification times in a directory.
+func fingerprint(ctx context.Context, dir string) (uint64, error) {
 	hash := fnv.New64a()
-	_ = filepath.Walk(dir+"/", func(path string, file fs.FileInfo, err error) error { // the slash follows a symbolic link
-		if err == nil {
-			fmt.Fprintln(hash, path, file.Size(), file.Mode(), file.ModTime().UnixNano())
+	var line []byte
+	err := volume.Walk(dir+"/", func(path []byte, st *unix.Stat_t) error { // the slash follows a symbolic link
+		line = append(line[:0], path...)
+		for _, n := range []int64{st.Size, int64(st.Mode), st.Mtim.Nano()} {
+			line = binary.AppendVarint(append(line, 0), n)
 		}
+		hash.Write(line)
 		return ctx.Err()
 	})
-	return hash.Sum64()
+	return hash.Sum64(), err
 }
 
 // pack writes a mounted volume as a tar archive.
