@@ -54,9 +54,9 @@ func (a *Agent) followVolumes(ctx context.Context) {
 
 	r := removals{known: map[string][]volume.Instance{}}
 	var memory object.Storage
-	for last := (events.Message{}); ; {
+	for {
 		here := a.cfg.Volumes.Instances()
-		r.see(here, last)
+		r.see(here)
 		memory.MemoryInUse = a.memoryToReport(memory.MemoryInUse)
 		memory.StackMemory = a.stackMemoryToReport(memory.StackMemory)
 		if err := a.reportVolumes(ctx, here, r.gone, memory); err != nil {
@@ -68,9 +68,11 @@ func (a *Agent) followVolumes(ctx context.Context) {
 			if !open {
 				return
 			}
-			last = m
+			r.note(m)
+			if m.Action == events.ActionCopy {
+				r.noteBacklog(volumeEvents)
+			}
 		case <-tick.C:
-			last = events.Message{}
 		case <-ctx.Done():
 			return
 		}
@@ -87,13 +89,35 @@ type removals struct {
 // maxRemovals bounds the memory of a host that makes and removes volumes all day.
 const maxRemovals = 1000
 
-// see takes note of the volumes that exist, and of the event that came before the listing.
-func (r *removals) see(here []volume.Instance, last events.Message) {
-	if last.Action == events.ActionDestroy {
-		r.gone = append(r.gone[max(0, len(r.gone)-maxRemovals):], r.known[last.Actor.ID]...)
-		delete(r.known, last.Actor.ID)
+// note takes note of an event.
+func (r *removals) note(event events.Message) {
+	if event.Action == events.ActionDestroy {
+		r.gone = append(r.gone[max(0, len(r.gone)-maxRemovals):], r.known[event.Actor.ID]...)
+		delete(r.known, event.Actor.ID)
 	}
+}
 
+// backlogTime is how long noteBacklog reads events.
+const backlogTime = time.Millisecond
+
+// noteBacklog takes note of the events that have piled up, so that one report serves all. On a host with many volumes, the copies follow
+// each other faster than the reports.
+func (r *removals) noteBacklog(volumeEvents <-chan events.Message) {
+	for end := time.After(backlogTime); ; {
+		select {
+		case event, open := <-volumeEvents:
+			if !open {
+				return
+			}
+			r.note(event)
+		case <-end:
+			return
+		}
+	}
+}
+
+// see takes note of the volumes that exist after the events so far.
+func (r *removals) see(here []volume.Instance) {
 	for _, c := range here {
 		same := func(o volume.Instance) bool { return o.Name == c.Name && o.ID == c.ID }
 		r.gone, r.known[c.Name] = slices.DeleteFunc(r.gone, same), slices.DeleteFunc(r.known[c.Name], same)

@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"io"
 	"log/slog"
@@ -22,7 +23,7 @@ import (
 const (
 	// reportTimeout is how long a command waits for a host's storage report to show a change.
 	reportTimeout      = 5 * time.Second
-	reportPollInterval = 20 * time.Millisecond
+	reportPollInterval = 5 * time.Millisecond
 )
 
 // Config holds the dependencies of a [Coordinator].
@@ -140,12 +141,19 @@ func (c *Coordinator) awaitReport(ctx context.Context, host object.Node, showsCh
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 
+	var seen store.Revision // the report of a host with many volumes takes long to decode
 	_ = transfer.Poll(ctx, reportPollInterval, func() (bool, error) {
-		var report object.Storage
-		if _, err := store.GetJSON(ctx, c.cfg.Store, object.KeyStorage+host.ID, store.ReadLocal, &report); err != nil {
+		pair, exists, err := store.Get(ctx, c.cfg.Store, object.KeyStorage+host.ID, store.ReadLocal)
+		if err != nil || exists && pair.Rev == seen {
 			return false, err
 		}
-		return showsChange(report), nil
+		seen = pair.Rev
+
+		var report object.Storage
+		if exists {
+			err = json.Unmarshal(pair.Value, &report)
+		}
+		return err == nil && showsChange(report), err
 	})
 }
 

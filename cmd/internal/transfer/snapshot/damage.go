@@ -63,7 +63,7 @@ func (s *snapshotStore) verifyAll(ctx context.Context, repo *repository) {
 
 	for _, rec := range records {
 		for _, vol := range rec.Volumes {
-			if s.repositoryOf(vol.Volume) == repo.Repository {
+			if s.isIn(repo, &vol) {
 				s.verify(ctx, rec, vol)
 			}
 		}

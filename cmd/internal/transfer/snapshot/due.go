@@ -50,13 +50,12 @@ type attemptConditions struct {
 	backupHostID string // empty if there is none that is up
 }
 
-// isDue takes note of a volume's state, and reports whether it needs a snapshot now.
-func (a *attempts) isDue(v *view, inst instance, sched *object.Schedule, now time.Time) bool {
+// isDue takes note of a volume's state, and reports whether it needs a snapshot now. snap and risk are from view.usableSnapshot.
+func (a *attempts) isDue(v *view, inst instance, sched *object.Schedule, snap object.Snapshot, risk api.CopyRisk, now time.Time) bool {
 	conditions := attemptConditions{schedule: sched.CopySchedule, placement: inst.placement()}
 	if backupHost, err := v.backupHostFor(inst, sched); err == nil && transfer.IsUp(backupHost) {
 		conditions.backupHostID = backupHost.ID
 	}
-	snap, risk := v.usableSnapshot(inst, sched)
 
 	if risk == "" && snap.ID != a.usableID {
 		// This may also be a user's snapshot, or that of another volume of the replica.
@@ -93,6 +92,8 @@ func (a *attempts) isOld(snap object.Snapshot, sched *object.Schedule, now time.
 		// A new database may not have created its files yet. The interval doubles until it is the schedule's.
 		interval = min(interval, max(firstRetryDelay, snap.Time.Sub(sched.Since)))
 	}
+	// A snapshot's time is a moment after the round that has started it. Without this, each would wait for one round too many.
+	interval -= reconcileInterval / 2
 	// The snapshot is from the future if a clock was wrong.
 	return now.Sub(a.lastStart) >= interval && now.Sub(snap.Time).Abs() >= interval
 }

@@ -23,7 +23,7 @@ import (
 const (
 	// reconcileInterval is how often the leader checks for work.
 	reconcileInterval = 2 * time.Second
-	// quietInterval replaces reconcileInterval while the store does not change, and only default schedules can become due.
+	// quietInterval replaces reconcileInterval while the store does not change, and no schedule of a user's is about to become due.
 	quietInterval = 10 * time.Second
 	// maxFailureLength is how many characters of an error are stored in a schedule.
 	maxFailureLength = 500
@@ -38,10 +38,10 @@ type leaderLoop struct {
 	abandonedDueAt   time.Time   // for announceAbandoned
 	isAnnouncing     atomic.Bool // its calls are in flight
 
-	mu          sync.Mutex
-	busySources map[string]bool // by node ID: a host's containers are frozen for only one snapshot at a time
-	attempts    map[lineage]*attempts
-	retiring    map[supersedeRequest]string // the requests in flight, each with the ID of the node that it went to
+	mu       sync.Mutex
+	queue    snapshotQueue
+	attempts map[lineage]*attempts
+	retiring map[supersedeRequest]string // the requests in flight, each with the ID of the node that it went to
 }
 
 // Lead takes the scheduled snapshots, and retires the volumes that restores have superseded. It is a leadership.Loop: ctx ends with
@@ -49,7 +49,6 @@ type leaderLoop struct {
 func (c *Coordinator) Lead(ctx context.Context) error {
 	l := &leaderLoop{
 		Coordinator: c,
-		busySources: map[string]bool{},
 		attempts:    map[lineage]*attempts{},
 		retiring:    map[supersedeRequest]string{},
 	}
@@ -58,6 +57,10 @@ func (c *Coordinator) Lead(ctx context.Context) error {
 	var idleRevision store.Revision
 	var quiet wait.Period
 	for wait.Sleep(ctx, reconcileInterval) {
+		l.mu.Lock()
+		l.queue.beginRound()
+		l.mu.Unlock()
+
 		// While there is no work and the store does not change, a round costs only this read.
 		_, revision, err := c.cfg.Store.Range(ctx, object.KeySchedule, store.ReadLocal)
 		if err != nil || (revision == idleRevision && quiet.Lasts()) {
@@ -77,9 +80,9 @@ func (c *Coordinator) Lead(ctx context.Context) error {
 		l.recordDefaults(ctx, v)
 		l.deleteEndedCopyGaps(ctx, v)
 		l.announceAbandoned(ctx, v, time.Now())
-		l.startDueSnapshots(ctx, v)
+		isIdle := l.startDueSnapshots(ctx, v)
 		hasSuperseded := l.retireSupersededVolumes(ctx, v)
-		if !hasSuperseded && len(v.schedules) == 0 {
+		if isIdle && !hasSuperseded {
 			idleRevision = revision
 			quiet.Begin(quietInterval)
 		}
@@ -87,8 +90,9 @@ func (c *Coordinator) Lead(ctx context.Context) error {
 	return nil
 }
 
-// startDueSnapshots starts the snapshots that are due in the background, first for the volume that has waited longest.
-func (l *leaderLoop) startDueSnapshots(ctx context.Context, v *view) {
+// startDueSnapshots starts the snapshots that are due in the background, first for the volume that has waited longest. It reports
+// whether the next round can wait for quietInterval.
+func (l *leaderLoop) startDueSnapshots(ctx context.Context, v *view) (isIdle bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
@@ -102,29 +106,33 @@ func (l *leaderLoop) startDueSnapshots(ctx context.Context, v *view) {
 		return scheduled[a.lineage()].lastStart.Compare(scheduled[b.lineage()].lastStart)
 	})
 
+	isIdle = len(l.queue.covered) == 0
 	for _, inst := range instances {
 		sched := v.scheduleOrDefault(inst)
 		past := scheduled[inst.lineage()]
-		canStart := transfer.IsUp(inst.node) && !l.busySources[inst.node.ID] && !inst.Restoring
-		if !canStart || !past.isDue(v, inst, sched, time.Now()) || l.wouldPauseInVain(v, inst, sched) {
+		if !transfer.IsUp(inst.node) || inst.Restoring || l.queue.isCovered(inst.node, inst.Name) {
+			isIdle = isIdle && sched.Default
 			continue
 		}
 
-		l.busySources[inst.node.ID] = true
-		past.lastStart = time.Now()
-		l.running.Go(func() {
-			err := l.takeScheduledSnapshot(ctx, v, inst, sched, past)
-
-			l.mu.Lock()
-			defer l.mu.Unlock()
-			delete(l.busySources, inst.node.ID)
-			past.finish(sched, err, time.Now())
-		})
+		snap, risk := v.usableSnapshot(inst, sched)
+		if past.isDue(v, inst, sched, snap, risk, time.Now()) && !l.wouldPauseInVain(v, inst, sched) {
+			// The source adds the other volumes that plain containers write to, as it did the last time.
+			names := append(v.includedGroup(inst), snap.With...)
+			l.queue.waiting = append(l.queue.waiting, &dueSnapshot{view: v, inst: inst, sched: sched, past: past, names: names})
+		}
+		isDueSoon := risk != "" || past.hasFailed || past.isOld(snap, sched, time.Now().Add(quietInterval))
+		isIdle = isIdle && (sched.Default || !isDueSoon)
 	}
+
+	isIdle = isIdle && len(l.queue.waiting) == 0
+	l.startWaiting(ctx)
+	return isIdle
 }
 
-// takeScheduledSnapshot takes a snapshot, and records the outcome in the schedule.
-func (l *leaderLoop) takeScheduledSnapshot(ctx context.Context, v *view, inst instance, sched *object.Schedule, past *attempts) error {
+// takeScheduledSnapshot takes a snapshot, and records the outcome in the schedule. It returns the names of the snapshot's volumes.
+func (l *leaderLoop) takeScheduledSnapshot(ctx context.Context, due *dueSnapshot) (names []string, err error) {
+	v, inst, sched := due.view, due.inst, due.sched
 	job, err := v.planSnapshot(inst, sched)
 	if _, risk := v.usableSnapshot(inst, sched); risk == api.RiskOutdated && sched.Failure == "" {
 		// A user who restores one snapshot after the other, in search of the right one, must not lose the oldest each time.
@@ -139,18 +147,18 @@ func (l *leaderLoop) takeScheduledSnapshot(ctx context.Context, v *view, inst in
 	}
 
 	l.mu.Lock()
-	awaitsStartup := past.awaitsStartup(err)
+	awaitsStartup := due.past.awaitsStartup(err)
 	l.mu.Unlock()
 	if err == nil || awaitsStartup || ctx.Err() != nil || l.wasMovedOrRestored(ctx, inst) {
 		// An interruption is no failure of the schedule. The next round takes the snapshot, or the next leader.
-		return err
+		return taken.names, err
 	}
 
 	l.cfg.Log.Warn("a scheduled copy has failed", "volume", inst.Name, "err", err)
 	l.recordOutcome(ctx, sched, func(sched *object.Schedule) {
 		sched.Failure = untrusted.Clip(apierror.Sentence(err), maxFailureLength)
 	})
-	return err
+	return nil, err
 }
 
 func (l *leaderLoop) wasMovedOrRestored(ctx context.Context, inst instance) bool {

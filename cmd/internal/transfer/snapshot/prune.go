@@ -53,14 +53,22 @@ func (s *snapshotStore) prune(ctx context.Context, repos []*repository, policy r
 	return nil
 }
 
-// recordsByNeed gives each snapshot the greatest need among its volumes. A volume outside repos is not judged, and counts as needed.
+// recordsByNeed gives each snapshot in repos the greatest need among its volumes. A volume outside repos is not judged, and counts as needed.
 // The snapshots on other hosts count too, and an abandoned volume needs none.
 func (s *snapshotStore) recordsByNeed(repos []*repository, policy retention.Policy, known yieldRequest) map[retention.Need][]*record {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
+	names := map[string]bool{}
+	for _, repo := range repos {
+		names[repo.volumeName] = true
+	}
+	records := xslices.Filter(s.records, func(rec *record) bool {
+		return slices.ContainsFunc(rec.Volumes, func(vol storedVolume) bool { return names[shortName(vol.Name)] })
+	})
+
 	snapshots := map[mirror.Repository][]object.Snapshot{}
-	for _, rec := range s.records {
+	for _, rec := range records {
 		for _, vol := range rec.Volumes {
 			path := s.repositoryOf(vol.Volume)
 			snapshots[path] = append(snapshots[path], rec.describe(vol))
@@ -79,7 +87,7 @@ func (s *snapshotStore) recordsByNeed(repos []*repository, policy retention.Poli
 	}
 
 	byNeed := map[retention.Need][]*record{}
-	for _, rec := range s.records {
+	for _, rec := range records {
 		need := retention.Expired
 		for _, vol := range rec.Volumes {
 			decision, isJudged := decisions[s.repositoryOf(vol.Volume)]
@@ -110,9 +118,14 @@ func (s *snapshotStore) measure(repos []*repository) (newest, others int64) {
 }
 
 func (s *snapshotStore) newestSize(repo *repository) int64 {
-	for _, snap := range s.list("") {
-		if s.repositoryOfSnapshot(snap) == repo.Repository {
-			return snap.Size
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	for _, rec := range s.records {
+		for i := range rec.Volumes {
+			if s.isIn(repo, &rec.Volumes[i]) {
+				return rec.Volumes[i].Size
+			}
 		}
 	}
 	return 0

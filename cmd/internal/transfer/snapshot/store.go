@@ -105,6 +105,7 @@ type snapshotStore struct {
 // repository adds a lock to a mirror.Repository, which is only a path.
 type repository struct {
 	mirror.Repository
+	volumeName   string        // see shortName
 	lock         chan struct{} // full while versions are added or swept; a channel, so that waiting can be cancelled
 	lastVerified time.Time     // guarded by lock
 	isSuspect    atomic.Bool   // a read has met damage since then
@@ -159,7 +160,15 @@ func readRecord(path string) (*record, error) {
 // through moves and restores. The name before it is only for people.
 func (s *snapshotStore) repositoryOf(vol volume.Volume) mirror.Repository {
 	sum := sha256.Sum256([]byte(vol.Name + "/" + volume.Lineage(vol.ID)))
-	return mirror.Repository(filepath.Join(s.dir, fmt.Sprintf("%.200s@%x", vol.Name, sum[:12])))
+	return mirror.Repository(filepath.Join(s.dir, fmt.Sprintf("%s@%x", shortName(vol.Name), sum[:12])))
+}
+
+// shortName returns the part of a volume's name that fits into the name of its repository.
+func shortName(name string) string { return name[:min(len(name), 200)] }
+
+// isIn reports whether a volume is stored in a repository. It compares the names first, because the host may have thousands of records.
+func (s *snapshotStore) isIn(repo *repository, vol *storedVolume) bool {
+	return shortName(vol.Name) == repo.volumeName && s.repositoryOf(vol.Volume) == repo.Repository
 }
 
 func (s *snapshotStore) repositoryOfSnapshot(snap object.Snapshot) mirror.Repository {
@@ -181,7 +190,8 @@ func (s *snapshotStore) repositoryAt(path mirror.Repository) *repository {
 	defer s.mu.Unlock()
 
 	if s.repos[path] == nil {
-		s.repos[path] = &repository{Repository: path, lock: make(chan struct{}, 1)}
+		name, _, _ := strings.Cut(filepath.Base(string(path)), "@")
+		s.repos[path] = &repository{Repository: path, volumeName: name, lock: make(chan struct{}, 1)}
 	}
 	return s.repos[path]
 }
@@ -221,8 +231,8 @@ func (s *snapshotStore) sweepLocked(ctx context.Context, repo *repository) {
 func (s *snapshotStore) versionsIn(repo *repository, records []*record) []int {
 	var versions []int
 	for _, rec := range records {
-		for _, vol := range rec.Volumes {
-			if s.repositoryOf(vol.Volume) == repo.Repository {
+		for i := range rec.Volumes {
+			if vol := &rec.Volumes[i]; s.isIn(repo, vol) {
 				versions = append(versions, vol.Version)
 			}
 		}
@@ -380,9 +390,9 @@ func (s *snapshotStore) list(name string) []object.Snapshot {
 
 	var snapshots []object.Snapshot
 	for _, rec := range s.records {
-		for _, vol := range rec.Volumes {
-			if name == "" || vol.Name == name {
-				snapshots = append(snapshots, rec.describe(vol))
+		for i := range rec.Volumes {
+			if name == "" || rec.Volumes[i].Name == name {
+				snapshots = append(snapshots, rec.describe(rec.Volumes[i]))
 			}
 		}
 	}
