@@ -3,13 +3,12 @@ package fswatch
 import (
 	"encoding/binary"
 	"errors"
-	"hash/fnv"
 	"os"
 
 	"golang.org/x/sys/unix"
 )
 
-// FileID is a hash of a file's handle. Two files with one ID only cause an unchanged file to count as changed.
+// FileID is a file's inode number. Two files with one ID only cause an unchanged file to count as changed.
 type FileID uint64
 
 // Entry is a name in a directory.
@@ -26,19 +25,24 @@ type Changes struct {
 
 func newChanges() Changes { return Changes{Files: map[FileID]bool{}, Entries: map[Entry]bool{}} }
 
-// Identify returns the ID of a file in dir, and the ID of its mount. It follows no symlink.
-func Identify(dir *os.File, name string) (id FileID, mount int, err error) {
-	handle, mount, err := unix.NameToHandleAt(int(dir.Fd()), name, 0)
+// Identify returns the ID by which events name a file, which may be open with O_PATH, and the ID of its mount.
+func Identify(f *os.File) (id FileID, mount int, err error) {
+	handle, mount, err := unix.NameToHandleAt(int(f.Fd()), "", unix.AT_EMPTY_PATH)
 	if err != nil {
 		return 0, 0, os.NewSyscallError("name_to_handle_at", err)
 	}
 	return idOf(handle.Bytes()), mount, nil
 }
 
+// idOf returns the number with which the handles of ext4, XFS and Btrfs begin. A generation of four bytes follows it, at least.
 func idOf(handle []byte) FileID {
-	hash := fnv.New64a()
-	_, _ = hash.Write(handle) // never fails
-	return FileID(hash.Sum64())
+	switch {
+	case len(handle) >= 8+4:
+		return FileID(binary.NativeEndian.Uint64(handle))
+	case len(handle) >= 4:
+		return FileID(binary.NativeEndian.Uint32(handle))
+	}
+	return 0
 }
 
 // The offsets in struct fanotify_event_metadata, and in the struct fanotify_event_info_fid records that follow it.

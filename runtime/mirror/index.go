@@ -63,7 +63,8 @@ type index struct {
 	in *bufio.Reader // is read by rows; small, because seek empties it
 	rows
 
-	tracker *tracker // tracks the changes since the pass began; may be nil
+	allocated int64    // the disk space of the files
+	tracker   *tracker // tracks the changes since the pass began; may be nil
 }
 
 // scratchFile creates an unlinked temporary file in dir.

@@ -22,12 +22,17 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/minictl/minictl/runtime/archive"
 )
 
 const (
 	blockSize  = 64 << 10
 	bufferSize = 256 << 10
 )
+
+// MaxPath is the length of the longest path in a directory that can be copied, in bytes. The memory of a pass grows with its square.
+const MaxPath = 16 << 10
 
 // action tells the receiver what to do with an entry.
 type action int
@@ -121,5 +126,5 @@ func withPath(path string, err error) error {
 	if named, ok := err.(*os.PathError); err == nil || ok && named.Op == "copy" { //nolint:errorlint // never wrapped
 		return err
 	}
-	return &os.PathError{Op: "copy", Path: path, Err: err}
+	return &os.PathError{Op: "copy", Path: archive.ShortPath(path), Err: err}
 }

@@ -102,7 +102,7 @@ func (r *receiver) directory(parent *os.File, self *entry, path string) error {
 	if !changed {
 		return nil
 	}
-	return errors.Join(setAttributes(dir, self), r.dirty.add(dir))
+	return errors.Join(setAttributes(parent, dir, self), r.dirty.add(dir))
 }
 
 func (r *receiver) entry(dir *os.File, e *entry, path string) error {
@@ -115,6 +115,9 @@ func (r *receiver) entry(dir *os.File, e *entry, path string) error {
 	case link:
 		return r.link(dir, e)
 	case create:
+		if e.kind() == unix.S_IFREG {
+			return r.file(dir, e)
+		}
 		err = makeEmpty(dir, e)
 	case keep, patch:
 		err = verify(dir, e)
@@ -139,7 +142,7 @@ func (r *receiver) entry(dir *os.File, e *entry, path string) error {
 		return err
 	}
 	defer f.Close()
-	return setAttributes(f, e)
+	return setAttributes(dir, f, e)
 }
 
 func makeEmpty(dir *os.File, e *entry) error {
@@ -180,34 +183,50 @@ func (r *receiver) link(dir *os.File, e *entry) error {
 // file receives the blocks of a regular file, up to the empty block that ends them. Ranges without a block become
 // holes.
 func (r *receiver) file(dir *os.File, e *entry) error {
-	f, err := openAt(dir, e.Name, unix.O_RDWR)
+	flags := unix.O_RDWR
+	if e.Action == create {
+		flags |= unix.O_CREAT | unix.O_EXCL
+	}
+	f, err := openAt(dir, e.Name, flags)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
 
-	if err := f.Truncate(e.Size); err != nil {
-		return err
+	// A new file has holes wherever it gets no data.
+	makeHole := func(_, _ int64) error { return nil }
+	if e.Action == patch {
+		makeHole = func(start, end int64) error { return punch(f, start, end) }
+		if err := f.Truncate(e.Size); err != nil {
+			return err
+		}
 	}
 
-	for end := int64(0); ; {
+	var end int64
+	for {
 		b, err := r.dec.block()
 		if err != nil {
 			return err
 		}
-
 		if b.Len == 0 {
-			return errors.Join(punch(f, end, e.Size), setAttributes(f, e), r.dirty.add(f))
+			break
 		}
 		if !b.fits(end, e.Size) {
 			return errMalformed
 		}
 
-		if err := errors.Join(punch(f, end, b.Offset), r.block(f, b)); err != nil {
+		if err := errors.Join(makeHole(end, b.Offset), r.block(f, b)); err != nil {
 			return err
 		}
 		end = b.Offset + int64(b.Len)
 	}
+
+	if end < e.Size {
+		if err := errors.Join(f.Truncate(e.Size), makeHole(end, e.Size)); err != nil {
+			return err
+		}
+	}
+	return errors.Join(setAttributes(dir, f, e), r.dirty.add(f))
 }
 
 // block writes a block's data if it was sent. It always reads the range back, and verifies the sender's checksum.
@@ -240,17 +259,21 @@ func punch(f *os.File, start, end int64) error {
 	return unix.Fallocate(fd(f), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, start, end-start)
 }
 
-// setAttributes sets the owner first, because that clears set-user-ID bits and capabilities.
-func setAttributes(f *os.File, e *entry) error {
+// setAttributes sets the owner first, because that clears set-user-ID bits and capabilities. f is the file of e in dir.
+func setAttributes(dir, f *os.File, e *entry) error {
 	// A kept directory needs only its time back, which has changed because entries were created or removed in it.
 	if e.Action != keep {
 		err := errors.Join(unix.Fchownat(fd(f), "", int(e.UID), int(e.GID), unix.AT_EMPTY_PATH), archive.SetXattrs(fd(f), e.Xattrs))
-		if err == nil && e.kind() != unix.S_IFLNK {
+		switch {
+		case err != nil, e.kind() == unix.S_IFLNK:
+		case e.kind() == unix.S_IFREG:
+			err = unix.Fchmod(fd(f), e.Mode&0o7777)
+		default: // fchmod rejects O_PATH
 			err = unix.Chmod(procPath(f), e.Mode&0o7777)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	return unix.UtimesNano(procPath(f), []unix.Timespec{{Nsec: unix.UTIME_OMIT}, e.Mtime})
+	return unix.UtimesNanoAt(fd(dir), e.Name, []unix.Timespec{{Nsec: unix.UTIME_OMIT}, e.Mtime}, unix.AT_SYMLINK_NOFOLLOW)
 }

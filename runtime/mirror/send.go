@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"maps"
@@ -13,6 +14,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"github.com/minio/highwayhash"
 	"golang.org/x/sys/unix"
 
@@ -25,6 +27,8 @@ const settleTime = 2 * time.Second
 
 // flushEvery is the distance between the file offsets at which an unchanged block flushes the stream.
 const flushEvery = 64 * blockSize
+
+var errPathTooLong = errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf("the path has over %d bytes: shorten it", MaxPath))
 
 // hashKey is random, so that no content can be made to look unchanged.
 type hashKey [highwayhash.Size]byte
@@ -67,6 +71,9 @@ func (s *Sender) Resume(from io.Reader) error {
 	}
 	return x.rewind()
 }
+
+// Allocated returns the disk space of the files that the last Send has seen, in bytes.
+func (s *Sender) Allocated() int64 { return s.last.allocated }
 
 // Close frees the index.
 func (s *Sender) Close() { s.last.close() }
@@ -134,6 +141,9 @@ type pass struct {
 
 // entry sends a file's entry, followed by the file's blocks or the directory's selected children.
 func (p *pass) entry(ctx context.Context, dir *os.File, name, path string, selected *selection) error {
+	if len(path)-len("./") > MaxPath {
+		return errPathTooLong
+	}
 	if selected != nil { // jump over the index's rows for the paths that are not selected
 		if err := p.last.tracker.skipTo(p.last, path); err != nil {
 			return err
@@ -171,7 +181,7 @@ func (p *pass) entry(ctx context.Context, dir *os.File, name, path string, selec
 		return err
 	}
 
-	p.record(dir, e, &st, path)
+	p.record(f, e, &st, path)
 	if e.Action == create || e.Action == link {
 		selected.selectWhole() // the last pass's entries below this path are obsolete
 	}
@@ -263,19 +273,22 @@ func (p *pass) complete(e *entry, st *unix.Stat_t, inspected time.Time, f, conte
 		}
 		e.Target = string(p.buf[:n])
 	}
-	e.Xattrs, err = archive.Xattrs(fd(f))
+	e.Xattrs, err = archive.Xattrs(fd(cmp.Or(contents, f))) // it takes longer with O_PATH
 	return err
 }
 
-// record adds a file in dir to the index for the next pass.
-func (p *pass) record(dir *os.File, e *entry, st *unix.Stat_t, path string) {
+// record adds a file to the index for the next pass. f is as inspect has returned it.
+func (p *pass) record(f *os.File, e *entry, st *unix.Stat_t, path string) {
 	if p.next.tracker != nil {
-		p.next.tracker.add(dir, e, path, p.next.size)
+		p.next.tracker.add(f, e, path, p.next.size)
 	}
 	if e.Action == link {
 		return
 	}
 
+	if e.kind() != unix.S_IFDIR {
+		p.next.allocated += st.Blocks * 512 // the unit of stat(2)
+	}
 	current := row{Path: path, Kind: e.kind(), Mode: e.Mode, Stamp: e.Stamp}
 	if e.Action == keep {
 		current.Stamp = stampOf(st)

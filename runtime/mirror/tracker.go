@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"sort"
 
@@ -30,7 +29,10 @@ const (
 	nearRows = 16
 )
 
-var errInnerMount = errors.New("it contains a mount or a subvolume")
+var (
+	errInnerMount = errors.New("it contains a mount or a subvolume")
+	errUnknownIDs = errors.New("the events of its file system do not name inodes")
+)
 
 // tracker finds out which paths may have changed since a pass began, so that a Capture need not visit the others. A path is unchanged if
 //
@@ -38,7 +40,7 @@ var errInnerMount = errors.New("it contains a mount or a subvolume")
 //   - its file had no event, and is not open for writing, and
 //   - its file has no other name. The first of several names carries the contents, and any rename can change which that is.
 //
-// Events name files by their IDs. A table on disk maps these IDs to the rows of the pass's index.
+// Events name files by their inode numbers. A table on disk maps these to the rows of the pass's index.
 type tracker struct {
 	watcher *fswatch.Watcher
 	root    inode
@@ -53,20 +55,18 @@ type tracker struct {
 	numSelected int
 }
 
-// tableRow has a file's ID, its inode number and the position of its row in the index.
+// tableRow has a file's inode number and the position of its row in the index.
 type tableRow [tableRowSize]byte
 
 // The byte offsets of a tableRow's fields, and its size.
 const (
-	idAt         = 0
-	inodeAt      = 8
-	positionAt   = 16
-	tableRowSize = 24
+	inodeAt      = 0
+	positionAt   = 8
+	tableRowSize = 16
 )
 
-func (r *tableRow) id() fswatch.FileID { return fswatch.FileID(binary.NativeEndian.Uint64(r[idAt:])) }
-func (r *tableRow) inode() uint64      { return binary.NativeEndian.Uint64(r[inodeAt:]) }
-func (r *tableRow) position() int64    { return int64(binary.NativeEndian.Uint64(r[positionAt:])) }
+func (r *tableRow) inode() uint64   { return binary.NativeEndian.Uint64(r[inodeAt:]) }
+func (r *tableRow) position() int64 { return int64(binary.NativeEndian.Uint64(r[positionAt:])) }
 
 // TrackChanges makes each further pass watch for changes, if the directory has many files. That shortens Capture.Take.
 func (s *Sender) TrackChanges() {
@@ -100,6 +100,9 @@ func startTracker(root *os.File, scratch string) *tracker {
 		t.out = bufio.NewWriter(t.table)
 		t.watcher, t.err = fswatch.Start(root)
 	}
+	if t.err == nil {
+		t.err = checkNoMounts(root)
+	}
 	return t
 }
 
@@ -110,22 +113,13 @@ func (t *tracker) close() {
 	_ = t.table.Close() // its contents are no longer needed
 }
 
-// add records a file in dir that the pass has described, and whose row begins at position. If the name stands for another file by now,
-// or for none, that has caused an event in dir.
-func (t *tracker) add(dir *os.File, e *entry, path string, position int64) {
+// add records a file that the pass has described, and whose row begins at position. f is the file, or nil if the pass has found it
+// unchanged without opening it.
+func (t *tracker) add(f *os.File, e *entry, path string, position int64) {
+	if t.err == nil {
+		t.err = t.checkWatched(f, e, path)
+	}
 	if t.err != nil {
-		return
-	}
-	id, mount, err := fswatch.Identify(dir, e.Name)
-	if errors.Is(err, fs.ErrNotExist) {
-		mount, err = t.mount, nil
-	}
-	if path == "." {
-		t.root = e.inode
-		t.mount = mount
-	}
-	if err != nil || mount != t.mount || e.inode.Dev != t.root.Dev {
-		t.err = cmp.Or(err, errInnerMount)
 		return
 	}
 
@@ -143,11 +137,33 @@ func (t *tracker) add(dir *os.File, e *entry, path string, position int64) {
 	}
 
 	var r tableRow
-	binary.NativeEndian.PutUint64(r[idAt:], uint64(id))
 	binary.NativeEndian.PutUint64(r[inodeAt:], e.inode.Ino)
 	binary.NativeEndian.PutUint64(r[positionAt:], uint64(position))
 	_, _ = t.out.Write(r[:]) // Flush reports an error
 	t.rows++
+}
+
+// checkWatched returns an error if a file's changes would not be reported under its inode number.
+func (t *tracker) checkWatched(f *os.File, e *entry, path string) error {
+	mount := t.mount
+	if f != nil {
+		id, itsMount, err := fswatch.Identify(f)
+		if err != nil {
+			return err
+		}
+		if id != fswatch.FileID(e.inode.Ino) {
+			return errUnknownIDs
+		}
+		mount = itsMount
+	}
+
+	if path == "." {
+		t.root, t.mount = e.inode, mount
+	}
+	if mount != t.mount || e.inode.Dev != t.root.Dev {
+		return errInnerMount
+	}
+	return nil
 }
 
 // changedPaths stops the tracking, and returns the paths that may have changed. Nothing may write to dir during the
@@ -174,8 +190,9 @@ func (t *tracker) changedPaths(dir string, x *index, openFiles OpenFiles) (*sele
 		if _, err := io.ReadFull(table, r[:]); err != nil {
 			return nil, err
 		}
-		names := changedNames[r.id()]
-		if len(names) == 0 && !changes.Files[r.id()] && !open[r.inode()] {
+		id := fswatch.FileID(r.inode())
+		names := changedNames[id]
+		if len(names) == 0 && !changes.Files[id] && !open[r.inode()] {
 			continue
 		}
 
@@ -200,12 +217,29 @@ func (t *tracker) checkRoot(dir string) error {
 	defer root.Close()
 
 	var st unix.Stat_t
-	resolved, err := os.Readlink(procPath(root))
-	if err := cmp.Or(err, unix.Fstat(fd(root), &st)); err != nil {
+	if err := unix.Fstat(fd(root), &st); err != nil {
 		return err
 	}
 	if (inode{st.Dev, st.Ino}) != t.root {
 		return errors.New("its directory was replaced")
+	}
+	return checkNoMounts(root)
+}
+
+// MayContainMount reports whether something is mounted below dir. It returns true if in doubt.
+func MayContainMount(dir string) bool {
+	root, err := os.Open(dir)
+	if err != nil {
+		return true
+	}
+	defer root.Close()
+	return checkNoMounts(root) != nil
+}
+
+func checkNoMounts(root *os.File) error {
+	resolved, err := os.Readlink(procPath(root))
+	if err != nil {
+		return err
 	}
 
 	mounts, err := mountinfo.GetMounts(mountinfo.PrefixFilter(resolved))

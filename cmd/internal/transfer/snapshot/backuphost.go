@@ -18,6 +18,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
+	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer"
 	"github.com/minictl/minictl/cmd/internal/transfer/retention"
 	"github.com/minictl/minictl/runtime/volume"
@@ -98,10 +99,17 @@ func (h *Host) receiveSnapshot(ctx context.Context, req storeOrder, report progr
 	}
 	h.incoming.Put(req.ID, in)
 
-	growth := h.snapshots.growthOf(in)
+	// To learn their size, the source has to visit all files. That is needless if even all that its disks hold would fit.
+	var size int64
+	if h.snapshots.checkRoom(in.Reason, in.MaxSize) != nil {
+		if size, err = callSize.Do(ctx, h.cfg.Peers, cluster.NodeID(in.PeerID), stepRequest{ID: in.ID}); err != nil {
+			return message{}, err
+		}
+	}
+	growth := h.snapshots.growthOf(in, size)
 	defer func() {
 		if in.Reason == api.CopyDefault && errdefs.IsResourceExhausted(err) {
-			h.snapshots.noteRefusal(refusal{names: volumeNames(in.Volumes), growth: growth, size: in.Size})
+			h.snapshots.noteRefusal(refusal{names: volumeNames(in.Volumes), growth: growth, size: size})
 		}
 	}()
 	if err := h.snapshots.checkRoom(in.Reason, growth); err != nil {
@@ -112,7 +120,11 @@ func (h *Host) receiveSnapshot(ctx context.Context, req storeOrder, report progr
 		return message{}, err
 	}
 	// The source freezes its containers for a moment and saves the last changes, which one more pass fetches.
-	latest := in.Latest.including(h.snapshots.list(""), in.Volumes, in.SourceName)
+	var stored []object.Snapshot
+	for _, vol := range in.Volumes {
+		stored = append(stored, h.snapshots.list(vol.Name)...)
+	}
+	latest := in.Latest.including(stored, in.Volumes, in.SourceName)
 	captured, err := callCapture.Do(ctx, h.cfg.Peers, cluster.NodeID(in.PeerID), captureRequest{ID: in.ID, Latest: latest})
 	if err != nil {
 		return message{}, err
@@ -134,9 +146,9 @@ func (h *Host) receiveSnapshot(ctx context.Context, req storeOrder, report progr
 }
 
 // growthOf returns by how many bytes some volumes have grown since their last snapshot here. Blocks that were rewritten need room too.
-func (s *snapshotStore) growthOf(in *incomingSnapshot) int64 {
+func (s *snapshotStore) growthOf(in *incomingSnapshot, size int64) int64 {
 	if !slices.ContainsFunc(in.stored, func(vol storedVolume) bool { return vol.Version != 0 }) {
-		return in.Size
+		return size
 	}
 
 	s.mu.Lock()
@@ -146,7 +158,7 @@ func (s *snapshotStore) growthOf(in *incomingSnapshot) int64 {
 	}
 	for _, rec := range s.records {
 		if rec.Allocated > 0 && slices.EqualFunc(rec.Volumes, in.stored, isBase) {
-			return max(0, in.Size-rec.Allocated)
+			return max(0, size-rec.Allocated)
 		}
 	}
 	return 0
@@ -262,7 +274,7 @@ func (h *Host) commitSnapshot(ctx context.Context, in *incomingSnapshot, capture
 		Pause:    captured.Pause,
 		Digest:   hex.EncodeToString(digest.Sum(nil)[:16]),
 
-		Allocated: in.Size,
+		Allocated: max(captured.Allocated, 0),
 	})
 }
 

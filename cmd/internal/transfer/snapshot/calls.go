@@ -57,6 +57,8 @@ var (
 
 // Calls between the two hosts that exchange data. Each is served only to the peer that an order names.
 var (
+	// callSize asks the source for the disk space that the offered volumes take, in bytes.
+	callSize = rpc.Call[stepRequest, int64]{Name: callPrefix + "size", Callers: rpc.Members, MaxResponse: maxResponse}
 	// streamIndex asks the backup host which blocks of a volume it has already.
 	streamIndex = rpc.Stream[stepRequest]{Name: callPrefix + "index", Callers: rpc.Members, Bulk: true}
 	// streamPass asks the source for a volume's changed blocks.
@@ -91,6 +93,7 @@ func (h *Host) Handlers() rpc.Handlers {
 		streamRestore.Handle(h.serveRestore),
 		streamConvertLeftovers.Handle(h.serveConvertLeftovers),
 		streamConvert.Handle(h.serveConvert),
+		callSize.Handle(h.serveSize),
 		streamIndex.Handle(h.serveIndex),
 		streamPass.Handle(h.servePass),
 		callCapture.Handle(h.serveCapture),
@@ -132,7 +135,7 @@ type storeOrder struct {
 	order
 	SourceName string          `json:"source"`
 	Volumes    []volume.Volume `json:"volumes"`
-	Size       int64           `json:"size"`               // of all volumes, in bytes
+	MaxSize    int64           `json:"maxSize"`            // an upper bound for all volumes, in bytes
 	Keep       int             `json:"keep"`               // how many snapshots to retain
 	MinNumber  int             `json:"number"`             // the lowest sequence number that the snapshot may get
 	Replaced   bool            `json:"replaced,omitempty"` // the snapshot saves the data that a restore replaces
@@ -240,6 +243,8 @@ type captureResult struct {
 	Pause time.Duration `json:"pause"` // how long the containers were frozen
 	// NeedsReflinks is as in api.VolumeCopy.
 	NeedsReflinks string `json:"needsReflinks,omitempty"`
+	// Allocated is as in record.
+	Allocated int64 `json:"allocated,omitempty"`
 	// Histories are by volume name.
 	Histories map[string]volume.History `json:"histories,omitempty"`
 }
@@ -251,7 +256,7 @@ type message struct {
 
 	// The result of an offerOrder or a shareOrder.
 	Volumes []volume.Volume `json:"volumes,omitempty"`
-	Size    int64           `json:"size,omitempty"`
+	Size    int64           `json:"size,omitempty"` // of an offerOrder, an upper bound
 
 	// The result of streamPin.
 	Pinned []*record `json:"pinned,omitempty"`

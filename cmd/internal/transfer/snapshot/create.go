@@ -321,7 +321,7 @@ func (s *session) takeSnapshot(v *view, job snapshotJob) (_ snapshotResult, err 
 		order:       order{ID: id, PeerID: job.source.ID},
 		SourceName:  job.source.Name(),
 		Volumes:     offered.Volumes,
-		Size:        offered.Size,
+		MaxSize:     offered.Size,
 		Keep:        policy.Last,
 		Nested:      nested,
 		KeepDefault: policy.Week,

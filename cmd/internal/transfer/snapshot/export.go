@@ -214,7 +214,7 @@ func isTakenForBackup(snap object.Snapshot) bool {
 }
 
 func describeVolume(name, reason string) string {
-	return "volume " + untrusted.Word(name) + ": " + untrusted.Line(reason)
+	return "volume " + untrusted.Word(name) + ": " + untrusted.Clip(reason, maxFailureLength)
 }
 
 // currentLineages returns the volumes that exist or that a replica waits for, with the refreshed ones, sorted by name. It adds a volume of

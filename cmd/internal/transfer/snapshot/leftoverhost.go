@@ -115,7 +115,7 @@ func (h *Host) storeLeftovers(ctx context.Context, req leftoverOrder, report pro
 		order:      own,
 		SourceName: req.SourceName,
 		Volumes:    offered.Volumes,
-		Size:       offered.Size,
+		MaxSize:    offered.Size,
 		Reason:     api.CopyManual,
 		Replaced:   req.Leftovers[0].Superseded,
 		Verify:     true, // the original is about to go, so the snapshot must share no damaged block

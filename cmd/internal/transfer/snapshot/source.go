@@ -81,7 +81,7 @@ func (h *Host) startOffer(ctx context.Context, o *offer) (message, error) {
 func (h *Host) publishOffer(o *offer) (message, error) {
 	var result message
 	for _, reader := range o.readers {
-		size, err := reader.Size()
+		size, err := reader.MaxSize()
 		if err != nil {
 			return message{}, err
 		}
@@ -188,6 +188,25 @@ func (o *offer) runStep(ctx context.Context, step func(context.Context) error) e
 	return step(ctx)
 }
 
+func (h *Host) serveSize(ctx context.Context, req stepRequest) (total int64, err error) {
+	o := h.offers.Get(req.ID)
+	if o == nil || o.PeerID != h.callerID(ctx) {
+		return 0, errUnknownOrder
+	}
+
+	err = o.runStep(ctx, func(context.Context) error {
+		for _, reader := range o.readers {
+			size, err := reader.Size()
+			if err != nil {
+				return err
+			}
+			total += size
+		}
+		return nil
+	})
+	return total, err
+}
+
 // servePass streams a volume's changes to the backup host.
 func (h *Host) servePass(ctx context.Context, req stepRequest) (io.ReadCloser, error) {
 	o := h.offers.Get(req.ID)
@@ -283,6 +302,9 @@ func (h *Host) capture(ctx context.Context, o *offer) (result captureResult, err
 		return result, o.explainThaw()
 	}
 	result.NeedsReflinks = o.needsReflinks(result.Pause)
+	for _, reader := range o.readers {
+		result.Allocated += reader.Allocated()
+	}
 	return result, err
 }
 

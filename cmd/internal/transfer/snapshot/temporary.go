@@ -72,7 +72,10 @@ func (h *Host) exportSnapshot(ctx context.Context, reader *volumes.Reading, w io
 func (h *Host) storeLocally(ctx context.Context, o *offer, repo mirror.Repository) (version int, err error) {
 	reader := o.readers[0]
 	name := reader.Record().Name
-	size, err := reader.Size()
+	size, err := reader.MaxSize()
+	if err == nil && diskspace.Fits(h.snapshots.disk, size) != nil {
+		size, err = reader.Size()
+	}
 	if err != nil {
 		return 0, err
 	}

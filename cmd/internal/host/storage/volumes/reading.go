@@ -82,6 +82,19 @@ func (r *Reading) Record() volume.Volume {
 // Size returns the disk space that the volume takes, in bytes.
 func (r *Reading) Size() (int64, error) { return r.storage.allocated(r.e.Name) }
 
+// MaxSize returns an upper bound of Size. That is the used space of the volume's file system, for which no file has to be visited. With
+// mounts inside, it is Size itself, which also fails if one of them hangs.
+func (r *Reading) MaxSize() (int64, error) {
+	dir := r.storage.Path(r.e.Name)
+	return r.storage.measure(r.e.Name, func(alive func()) (int64, error) {
+		st, err := diskspace.At(dir)()
+		if err != nil || mirror.MayContainMount(dir) {
+			return volume.AllocatedIn(dir, alive)
+		}
+		return int64(st.Blocks-st.Bfree) * int64(st.Bsize), nil
+	})
+}
+
 // Close ends the reading.
 func (r *Reading) Close() {
 	r.Sender.Close()
