@@ -9,6 +9,8 @@ func Parts() []Part {
 		buildLayerPart(),
 		buildContextPart(),
 		spreadPart(),
+		copyPart(),
+		exportPart(),
 	}
 }
 
