@@ -39,11 +39,11 @@ type File struct {
 
 // List returns the files of a folder in the order of a walk. It reads only their attributes.
 func List(ctx context.Context, dir string, filter Filter) ([]File, error) {
-	return list(ctx, dir, filter, time.Now)
+	return Folder{Dir: dir}.list(ctx, filter, time.Now)
 }
 
-func list(ctx context.Context, dir string, filter Filter, now func() time.Time) ([]File, error) {
-	all, err := fsutil.NewFS(dir)
+func (d Folder) list(ctx context.Context, filter Filter, now func() time.Time) ([]File, error) {
+	all, err := fsutil.NewFS(d.Dir)
 	if err != nil {
 		return nil, err
 	}
@@ -64,7 +64,7 @@ func list(ctx context.Context, dir string, filter Filter, now func() time.Time) 
 
 	var g errgroup.Group
 	for part := range slices.Chunk(files, len(files)/runtime.GOMAXPROCS(0)+1) {
-		g.Go(func() error { return describe(dir, part, now) })
+		g.Go(func() error { return d.describe(part, now) })
 	}
 	if err := g.Wait(); err != nil {
 		return nil, err
@@ -76,11 +76,11 @@ func list(ctx context.Context, dir string, filter Filter, now func() time.Time) 
 }
 
 // describe fills in what each file's own attributes tell. It clears the Path of a file that is gone.
-func describe(dir string, files []File, now func() time.Time) error {
+func (d Folder) describe(files []File, now func() time.Time) error {
 	for i := range files {
 		f := &files[i]
 		listed := now()
-		info, err := os.Lstat(join(dir, f.Path))
+		info, err := os.Lstat(join(d.Dir, f.Path))
 		if errors.Is(err, fs.ErrNotExist) {
 			f.Path = ""
 			continue
@@ -89,7 +89,7 @@ func describe(dir string, files []File, now func() time.Time) error {
 			return err
 		}
 
-		f.Mode = info.Mode()
+		f.Mode = d.modeFor(info.Mode())
 		if f.Mode.IsDir() {
 			f.Fingerprint = fingerprint(f.Path, uint64(f.Mode))
 			continue

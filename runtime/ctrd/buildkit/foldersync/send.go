@@ -23,6 +23,13 @@ type Folder struct {
 	Mode func(fs.FileMode) fs.FileMode            // returns the mode that the build gets; may be nil
 }
 
+func (d Folder) modeFor(actual fs.FileMode) fs.FileMode {
+	if d.Mode == nil {
+		return actual
+	}
+	return d.Mode(actual)
+}
+
 // Folders offers folders to a build, by the names that it has for them. It implements session.Attachable.
 type Folders map[string]Folder
 
@@ -44,14 +51,9 @@ func (f Folders) serve(ctx context.Context, builder io.ReadWriter, now func() ti
 		return fmt.Errorf("the build has no folder %q", req.Folder)
 	}
 
-	files, err := list(ctx, folder.Dir, req.Filter, now)
+	files, err := folder.list(ctx, req.Filter, now)
 	if err != nil {
 		return err
-	}
-	if folder.Mode != nil {
-		for i, file := range files {
-			files[i].Fingerprint = fingerprint("", uint64(file.Fingerprint), uint64(folder.Mode(file.Mode)))
-		}
 	}
 	files, outdated := compare(files, req.Have)
 
@@ -112,9 +114,7 @@ func (s sender) send(file File) error {
 	}
 
 	stat.Path, stat.Linkname = filepath.ToSlash(stat.Path), filepath.ToSlash(stat.Linkname)
-	if s.Mode != nil {
-		stat.Mode = uint32(s.Mode(fs.FileMode(stat.Mode)))
-	}
+	stat.Mode = uint32(s.modeFor(fs.FileMode(stat.Mode)))
 	if err := s.out.Encode(entry{Stat: stat, Fingerprint: file.Fingerprint}); err != nil || content == nil {
 		return err
 	}

@@ -30,6 +30,7 @@ type pair struct {
 	t        *testing.T
 	from, to string
 	now      time.Time // the client's
+	mode     func(fs.FileMode) fs.FileMode
 	listing  Listing
 	summed   map[string]bool // the paths that have a checksum
 }
@@ -54,7 +55,7 @@ func (p *pair) checksums() Checksums {
 // sync updates the copy, and returns the files that were sent.
 func (p *pair) sync(filter Filter) (sent []string) {
 	p.t.Helper()
-	folders := Folders{"context": {Dir: p.from, Open: func(path string) (io.ReadCloser, error) {
+	folders := Folders{"context": {Dir: p.from, Mode: p.mode, Open: func(path string) (io.ReadCloser, error) {
 		sent = append(sent, path)
 		return os.Open(filepath.Join(p.from, path))
 	}}}
@@ -135,6 +136,23 @@ func TestCopyFollowsTheFilter(t *testing.T) {
 		if got := p.shell(p.to, "echo $(find * | sort)"); sent != step.wantSent || got != step.want {
 			t.Errorf("%v: sent %s, and the copy has %s", step.filter, sent, got)
 		}
+	}
+}
+
+func TestCopyFollowsTheMappedModes(t *testing.T) {
+	p := newPair(t)
+	p.shell(p.from, "mkdir -m 700 a; mkdir -m 755 b; touch a/f b/f; chmod 644 a/f b/f")
+	p.sync(Filter{})
+
+	p.mode = func(mode fs.FileMode) fs.FileMode {
+		if mode.IsDir() {
+			return mode | 0o055
+		}
+		return mode
+	}
+	sent := fmt.Sprint(p.sync(Filter{}))
+	if got := p.shell(p.to, "echo $(stat -c %a a a/f b/f)"); sent != "[a/f]" || got != "755 644 644\n" {
+		t.Errorf("sent %s, and the modes are %s", sent, got)
 	}
 }
 

@@ -15,8 +15,8 @@ const (
 	serviceName = "minictl.Folders"
 	methodName  = "Sync"
 
-	chunkSize   = 256 << 10 // of a file's content
-	messageSize = 1 << 20   // gRPC takes at most 4 MiB
+	chunkSize   = 256 << 10  // of a file's content
+	messageSize = 1<<20 - 16 // with its header, it fits the largest of gRPC's pooled buffers
 )
 
 // IsOffered reports whether a build's client speaks this protocol.
