@@ -22,6 +22,7 @@ import (
 	bolterrors "go.etcd.io/bbolt/errors"
 
 	"github.com/minictl/minictl/cluster/store/boltfile"
+	"github.com/minictl/minictl/cmd/internal/pkg/batch"
 	"github.com/minictl/minictl/cmd/internal/pkg/shellword"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/container"
@@ -90,6 +91,8 @@ type DB struct {
 
 	mu    sync.Mutex // held for a whole transaction; bbolt has one writer at a time anyway
 	stale []string   // containers whose records the next transaction deletes
+
+	changes batch.Queue[*change, error]
 }
 
 // Open opens the file. It creates a missing one, and refuses a damaged or a newer one.
@@ -221,6 +224,37 @@ func (s *DB) Update(fn func(*bolt.Tx) error) error {
 	return err
 }
 
+// change is a write of one record.
+type change struct {
+	apply func(*bolt.Tx) error // must have written nothing if it fails
+	err   error
+}
+
+// commit runs apply in a transaction that it shares with concurrent calls, so that containers that start or end together also share
+// their syncs. apply's failure does not affect the others.
+func (s *DB) commit(apply func(*bolt.Tx) error) error {
+	own := &change{apply: apply}
+	err := s.changes.Do(own, func(all []*change) error {
+		return s.Update(func(tx *bolt.Tx) error {
+			outcome := errUnchanged
+			for _, c := range all {
+				if c.err = c.apply(tx); c.err == nil {
+					outcome = nil
+				}
+			}
+			return outcome
+		})
+	})
+
+	// A record that seemed unchanged may have matched another call's write, so a failed commit counts for it too.
+	for _, err := range []error{own.err, err} {
+		if err != nil && !errors.Is(err, errUnchanged) {
+			return err
+		}
+	}
+	return nil
+}
+
 // DropContainer deletes a container's record with the next change, or at Close. It is for a record that the next daemon
 // would delete too.
 func (s *DB) DropContainer(id string) {
@@ -246,7 +280,7 @@ func (s *DB) Add(bucket Bucket, id string, v any) error {
 	if err != nil {
 		return err
 	}
-	return s.Update(func(tx *bolt.Tx) error {
+	return s.commit(func(tx *bolt.Tx) error {
 		in := tx.Bucket([]byte(bucket))
 		if in.Get([]byte(id)) == nil {
 			if err := s.Reserve(tx, len(b)); err != nil {
@@ -265,7 +299,7 @@ func (s *DB) Put(bucket Bucket, id string, v any) error {
 // Write stores the record that now returns. now is called inside the transaction, so the last writer stores the newest
 // state. A record that is stored already costs no write.
 func (s *DB) Write(bucket Bucket, id string, now func() any) error {
-	err := s.Update(func(tx *bolt.Tx) error {
+	return s.commit(func(tx *bolt.Tx) error {
 		b, err := json.Marshal(now())
 		if err != nil {
 			return err
@@ -276,15 +310,11 @@ func (s *DB) Write(bucket Bucket, id string, now func() any) error {
 		}
 		return in.Put([]byte(id), b)
 	})
-	if errors.Is(err, errUnchanged) {
-		return nil
-	}
-	return err
 }
 
 // Delete removes a record, if it is there.
 func (s *DB) Delete(bucket Bucket, id string) error {
-	return s.Update(func(tx *bolt.Tx) error { return tx.Bucket([]byte(bucket)).Delete([]byte(id)) })
+	return s.commit(func(tx *bolt.Tx) error { return tx.Bucket([]byte(bucket)).Delete([]byte(id)) })
 }
 
 // EachKey calls fn with every key and value of a bucket.

@@ -10,7 +10,6 @@ import (
 	"log/slog"
 	"net/netip"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -22,6 +21,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/host/network/ingress"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
+	"github.com/minictl/minictl/cmd/internal/pkg/batch"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/wait"
@@ -59,7 +59,8 @@ type Config struct {
 // Backends directs this host's connections to services.
 type Backends struct {
 	cfg Config
-	mu  sync.Mutex // serialises updates of the rules, so that the newest state is written last
+	// updates serialises the writing of rules, so that the newest state is written last.
+	updates batch.Queue[[]*inventory.Container, map[*inventory.Container]error]
 }
 
 // New returns the Backends of a host.

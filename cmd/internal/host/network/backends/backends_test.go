@@ -1,9 +1,13 @@
 package backends_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -13,12 +17,14 @@ import (
 
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cluster/store/memstore"
+	"github.com/minictl/minictl/cmd/internal/host"
 	"github.com/minictl/minictl/cmd/internal/host/hosttest"
 	"github.com/minictl/minictl/cmd/internal/host/network/backends"
 	"github.com/minictl/minictl/cmd/internal/host/network/discovery"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/netdriver/balance"
 )
 
 // webTask is a task of service web on network n1, which has addresses there.
@@ -187,5 +193,58 @@ func TestListedBeforeReady(t *testing.T) {
 		if _, err := h.Backends.Withdraw(t.Context(), ctr.ID); err != nil || len(h.Cluster.Own()[0].Names) != 1 {
 			t.Errorf("%v: withdrawn: %v, %v", c, h.Cluster.Own(), err)
 		}
+	}
+}
+
+// countingBalancer holds its first write until resume is closed.
+type countingBalancer struct {
+	host.Balancer
+	writes        atomic.Int32
+	began, resume chan struct{}
+	broken        string // the sandbox whose rules cannot be written
+}
+
+func (b *countingBalancer) Set(_ context.Context, path string, _ balance.Spec) error {
+	if b.writes.Add(1) == 1 {
+		close(b.began)
+		<-b.resume
+	}
+	if path == b.broken {
+		return syscall.EIO
+	}
+	return nil
+}
+
+func TestConcurrentUpdatesShareTheirWrites(t *testing.T) {
+	const replicas = 10
+	kernel := &countingBalancer{began: make(chan struct{}), resume: make(chan struct{})}
+	h := hosttest.New(t, memstore.New(), "a")
+	h.Reconfigure(t, func(cfg *host.Config) { cfg.Balancer = kernel })
+	var all []*inventory.Container
+	for i := range replicas {
+		all = append(all, h.AddContainer(t, fmt.Sprint("web.", i)))
+		runs(all[i], fmt.Sprint("10.0.0.", 10+i))
+	}
+	kernel.broken = all[0].Status().SandboxPath
+
+	var updates sync.WaitGroup
+	update := func(containers []*inventory.Container, want error) {
+		updates.Go(func() {
+			if err := h.Backends.Update(t.Context(), containers...); !errors.Is(err, want) {
+				t.Errorf("update of %d containers: %v, want %v", len(containers), err, want)
+			}
+		})
+	}
+	update(all[1:2], nil)
+	<-kernel.began
+	update(all, syscall.EIO)
+	for range replicas - 1 {
+		update(all[1:], nil)
+	}
+	hosttest.Eventually(t, "all updates wait", func() bool { return h.Backends.WaitingUpdates() == replicas })
+	close(kernel.resume)
+
+	if updates.Wait(); kernel.writes.Load() != 1+replicas {
+		t.Errorf("%d writes, want %d", kernel.writes.Load(), 1+replicas)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"maps"
 	"net/netip"
 	"slices"
 
@@ -56,11 +57,26 @@ func (bs *Backends) containersOn(networks []string) []*inventory.Container {
 	})
 }
 
-// Update writes the balancing rules of some containers.
+// Update writes the balancing rules of some containers. Concurrent calls share one write for each container, because every replica
+// that starts or ends changes the rules of all its neighbours.
 func (bs *Backends) Update(ctx context.Context, containers ...*inventory.Container) error {
-	bs.mu.Lock()
-	defer bs.mu.Unlock()
+	failed := bs.updates.Do(containers, func(all [][]*inventory.Container) map[*inventory.Container]error {
+		distinct := map[*inventory.Container]bool{}
+		for _, c := range slices.Concat(all...) {
+			distinct[c] = true
+		}
+		return bs.writeRules(context.WithoutCancel(ctx), slices.Collect(maps.Keys(distinct)))
+	})
 
+	var errs []error
+	for _, c := range containers {
+		errs = append(errs, failed[c])
+	}
+	return errors.Join(errs...)
+}
+
+// writeRules writes the balancing rules of some containers, and returns the error for each.
+func (bs *Backends) writeRules(ctx context.Context, containers []*inventory.Container) map[*inventory.Container]error {
 	on := map[string]*networkRules{} // by network ID
 	errs := make([]error, len(containers))
 	var g errgroup.Group
@@ -98,7 +114,12 @@ func (bs *Backends) Update(ctx context.Context, containers ...*inventory.Contain
 	}
 
 	_ = g.Wait() // errs has every error, not just the first
-	return errors.Join(errs...)
+
+	failed := map[*inventory.Container]error{}
+	for i, c := range containers {
+		failed[c] = errs[i]
+	}
+	return failed
 }
 
 // addGatewayBridge leads a container's connections to the gateway bridge's address to its own gateway, if its endpoint on that bridge
