@@ -84,14 +84,14 @@ func (l *Leases) takeFromStore(ctx context.Context, n *catalog.Network, pool ipa
 			excluded = l.excludedAddresses(ctx, n, addressHistory)
 		}
 
-		a := asked
+		a, claimDone := asked, func() {}
 		if asked.IsValid() {
 			if h, ok := held[asked]; ok {
 				if err := l.mayTake(ctx, n, asked, h, want); err != nil {
 					return asked, err
 				}
 			}
-		} else if a, err = l.chooseFreeAddress(n, pool, held, excluded, addressHistory); err != nil && lost {
+		} else if a, claimDone, err = l.chooseToClaim(n, pool, held, excluded, addressHistory); err != nil && lost {
 			held, lost = nil, false // an address may have been given back meanwhile
 			continue
 		} else if err != nil {
@@ -100,6 +100,7 @@ func (l *Leases) takeFromStore(ctx context.Context, n *catalog.Network, pool ipa
 
 		want.Heir = want.heirAfter(held[a])
 		err := l.claim(ctx, n, a, want, held[a], addressHistory)
+		claimDone()
 		var race *store.ConflictError
 		switch {
 		case errors.As(err, &race) && race.Key == addressKey(n.ID, a) && !asked.IsValid():

@@ -96,6 +96,7 @@ type Leases struct {
 	cfg       Config
 	reserve   *reserve
 	conflicts conflicts
+	claiming  claiming
 	wake      wait.Wakeup
 }
 
@@ -106,7 +107,9 @@ func New(cfg Config) (*Leases, error) {
 		return nil, err
 	}
 	local := &LocalTable{nodeName: cfg.NodeName, containers: cfg.Containers, holders: map[string]map[netip.Addr]string{}}
-	return &Leases{Local: local, cfg: cfg, reserve: r, wake: wait.NewWakeup()}, nil
+	return &Leases{
+		Local: local, cfg: cfg, reserve: r, claiming: claiming{addresses: map[networkAddress]bool{}}, wake: wait.NewWakeup(),
+	}, nil
 }
 
 // User identifies the container that an address is for.
