@@ -2,10 +2,12 @@ package e2e
 
 import (
 	"context"
+	"os"
 	"strings"
 	"testing"
 
 	"github.com/minictl/minictl/testing/lab"
+	"github.com/minictl/minictl/testing/tier"
 )
 
 // TestAttach attaches with pipes, where EOF ends the container, and on a terminal, where the detach keys leave it
@@ -48,5 +50,38 @@ func TestAttach(t *testing.T) {
 		if got := h.MustMinictl("inspect", "-f", "{{.State.Status}}", shell); got != "running\n" {
 			t.Errorf("%v: after detaching it is %s", client, got)
 		}
+	}
+}
+
+// TestAttachAfterAQuickCommand does as compose 1, which attaches only after the start. The daemon is held before it records the start,
+// so the command has ended while the container counts as running.
+func TestAttachAfterAQuickCommand(t *testing.T) {
+	tier.Release(t)
+	t.Parallel()
+	l := breakable(t)
+	h := start(t, l, "host1")
+	p := apiClient{t, h}
+	p.create("quick", `"Cmd":["sh","-c","echo hi; printf ho; exit 3"]`)
+	id := strings.TrimSpace(h.MustMinictl("inspect", "-f", "{{.Id}}", "quick"))
+
+	arm(t, h, "began wait")
+	starting := h.Start(built(t, "minictl"), "start", "quick")
+	l.Eventually(patient, func() error {
+		pid, err := os.ReadFile(h.Path("/run/minictl/containerd/io.containerd.runtime.v2.task/minictl/" + id + "/init.pid"))
+		if err != nil {
+			return err
+		}
+		if _, err := os.Stat(h.Path("/proc/" + string(pid))); err == nil {
+			return errf("the command has not ended")
+		}
+		return nil
+	})
+
+	stream := p.send("POST /containers/quick/attach?stream=1&stdout=1&logs=False", "")
+	disarm(t, h)
+	wantMatch(t, "the output", p.read(stream), `(?s)^200 .{8}hi\n.{8}ho$`)
+	p.want("GET /containers/quick/json", "", `"Status":"exited".*"ExitCode":3`)
+	if code, err := starting.Wait(patient); code != 0 || err != nil {
+		t.Errorf("start: exit %d, %v", code, err)
 	}
 }

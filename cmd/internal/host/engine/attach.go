@@ -88,40 +88,56 @@ func (a *Attacher) liveStream(
 		return next, nil
 	}
 
-	s, err := task.Attach(ctx, o)
-	if err != nil {
+	// The shim learns of an exit first. If it does not answer, Attach fails too.
+	if status, _ := task.Status(ctx); status != "stopped" {
+		s, err := task.Attach(ctx, o)
+		if err == nil {
+			return c.UntilExit(task, s), nil
+		}
 		if !errdefs.IsNotFound(err) && !task.Exited() {
 			return nil, err
 		}
-		s = a.endedStream(ctx, c, opts)
 	}
-	return c.UntilExit(task, s), nil
+
+	recorded, _ := c.PendingExit(task)
+	return c.UntilExit(task, a.endedStream(ctx, c, opts, recorded)), nil
 }
 
-// endedStream replays from the log the output of a run that has just ended, together with its shim.
-func (a *Attacher) endedStream(ctx context.Context, c *inventory.Container, opts api.AttachOptions) api.Stream {
+// endedStream replays from the log the output of a run that has just ended. Compose 1, for one, attaches only after the start, and
+// would miss all of a quick command's output. The log is complete when recorded is closed, or if that is nil.
+func (a *Attacher) endedStream(ctx context.Context, c *inventory.Container, opts api.AttachOptions, recorded <-chan struct{}) api.Stream {
 	if opts.Logs || !opts.Stdout && !opts.Stderr {
 		return emptyStream{} // withLogs shows it
 	}
-	return a.loggedSince(ctx, c, opts, c.Began(), emptyStream{})
+	return a.loggedSince(ctx, c, opts, c.Began(), recorded, emptyStream{})
 }
 
 // withLogs returns a stream of the logged output followed by the live output.
 func (a *Attacher) withLogs(
 	ctx context.Context, c *inventory.Container, opts api.AttachOptions, live api.Stream,
 ) api.Stream {
-	return a.loggedSince(ctx, c, opts, time.Time{}, live)
+	return a.loggedSince(ctx, c, opts, time.Time{}, nil, live)
 }
 
+// loggedSince returns a stream of the log from a time on, followed by live. Unless ready is nil, it reads the log when that is closed.
 func (a *Attacher) loggedSince(
-	ctx context.Context, c *inventory.Container, opts api.AttachOptions, since time.Time, live api.Stream,
+	ctx context.Context, c *inventory.Container, opts api.AttachOptions, since time.Time, ready <-chan struct{}, live api.Stream,
 ) api.Stream {
 	o := api.LogsOptions{Stdout: opts.Stdout, Stderr: opts.Stderr, Tail: "all"}
 	if !since.IsZero() {
 		o.Since = since.Format(time.RFC3339Nano)
 	}
 	pr, pw := io.Pipe()
-	a.background.Go(func() { _ = pw.CloseWithError(a.logs.ContainerLogs(ctx, c.ID, o, pw)) })
+	a.background.Go(func() {
+		if ready != nil {
+			select {
+			case <-ready:
+			case <-ctx.Done():
+			case <-a.background.Context().Done():
+			}
+		}
+		_ = pw.CloseWithError(a.logs.ContainerLogs(ctx, c.ID, o, pw))
+	})
 	return &loggedStream{Stream: live, both: io.MultiReader(pr, live), past: pr}
 }
 

@@ -10,5 +10,5 @@ import (
 func (lg *Logs) LogDir(id string) string { return lg.logDir(id) }
 
 func (a *Attacher) EndedStream(ctx context.Context, c *inventory.Container, o api.AttachOptions) api.Stream {
-	return a.endedStream(ctx, c, o)
+	return a.endedStream(ctx, c, o, nil)
 }

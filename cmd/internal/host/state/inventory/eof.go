@@ -14,16 +14,24 @@ func HoldEOF(s ctrd.Stream, exited <-chan struct{}) ctrd.Stream {
 
 // UntilExit makes a stream of task last until the container's status has the task's exit code.
 func (c *Container) UntilExit(task *ctrd.Task, s ctrd.Stream) ctrd.Stream {
+	if recorded, isPending := c.PendingExit(task); isPending {
+		return HoldEOF(s, recorded)
+	}
+	return s
+}
+
+// PendingExit returns a channel that is closed when the container's status has the task's exit code, unless it has that already.
+func (c *Container) PendingExit(task *ctrd.Task) (recorded <-chan struct{}, isPending bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
 	if task != c.task && task != c.starting {
-		return s
+		return nil, false
 	}
 	if c.exited == nil {
 		c.exited = make(chan struct{})
 	}
-	return HoldEOF(s, c.exited)
+	return c.exited, true
 }
 
 // endStreams lets the streams from UntilExit end. c.mu must be held.
