@@ -13,6 +13,7 @@ import (
 
 	mobycontainer "github.com/moby/moby/api/types/container"
 	"github.com/opencontainers/runtime-spec/specs-go"
+	"golang.org/x/sync/singleflight"
 	"golang.org/x/sys/unix"
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -37,6 +38,7 @@ type taskBuilder struct {
 	runtime    Runtime
 	files      Files
 	unpackInit func(dir string) (string, error)
+	unpacking  singleflight.Group // of the init
 
 	mounter *mounter
 	users   *userCache
@@ -158,11 +160,18 @@ func (b *taskBuilder) addShared(s *container.Spec, w *oci.Input) (err error) {
 
 	// Only a pid 1 inherits orphans.
 	if b.defaults().UsesInit(h) && (h.PidMode == "" || h.PidMode.IsPrivate()) {
-		if w.Init, err = b.unpackInit(filepath.Join(b.root, "init")); err != nil {
+		if w.Init, err = b.initProgram(); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// initProgram returns the path of the init. Containers that start together share one check of the file, or one unpacking.
+func (b *taskBuilder) initProgram() (string, error) {
+	result, err, _ := b.unpacking.Do("", func() (any, error) { return b.unpackInit(filepath.Join(b.root, "init")) })
+	path, _ := result.(string)
+	return path, err
 }
 
 // donor returns the running container whose namespace another one joins.
