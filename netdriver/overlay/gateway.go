@@ -101,6 +101,28 @@ func (d *Driver) RemoveGateway(id netdriver.NetworkID, gateway netdriver.Endpoin
 	return nil
 }
 
+// DeleteGateway deletes the interface of a hidden gateway endpoint whose container has ended. The caller must still call both drivers'
+// Leave. The kernel takes tens of milliseconds, for which DeleteGateway holds no lock, so that many deletions can wait together.
+func (d *Driver) DeleteGateway(id netdriver.NetworkID, gateway netdriver.Endpoint) error {
+	c, err := nl.At(d.file(id))
+	if errdefs.IsNotFound(err) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("delete gateway: %w", err)
+	}
+	defer c.Close()
+
+	link, err := c.Link(gateway.Interface)
+	if errdefs.IsNotFound(err) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("delete gateway: %w", err)
+	}
+	return errors.Join(removeHostRoutes(link, gateway), c.Delete(link.Index))
+}
+
 // Received returns what a container with a hidden gateway endpoint has received on the network and from the gateway.
 func (d *Driver) Received(id netdriver.NetworkID, container netdriver.Sandbox) (nl.Traffic, error) {
 	if !d.known(id) {
@@ -196,11 +218,7 @@ func (nw *network) disconnectGateway(c *nl.Conn, id netdriver.EndpointID) error 
 	if linkErr != nil { // it is gone, and its filter with it
 		return err
 	}
-	err = errors.Join(err, staticnat.Clear(c, link.Index))
-	if hostBridge, _ := hostBridgeOf(link); hostBridge.Index != 0 && staticnat.DropsOversized() {
-		err = errors.Join(err, removeHostRoutes(hostBridge, gateway))
-	}
-	return err
+	return errors.Join(err, staticnat.Clear(c, link.Index), removeHostRoutes(link, gateway))
 }
 
 // withGateway returns an endpoint's address together with the gateway of its subnet.
@@ -236,8 +254,16 @@ func limitHostRoutes(hostBridge nl.Link, gateway netdriver.Endpoint, mtu int) er
 	})
 }
 
-// removeHostRoutes undoes limitHostRoutes.
-func removeHostRoutes(hostBridge nl.Link, gateway netdriver.Endpoint) error {
+// removeHostRoutes undoes limitHostRoutes. link is the gateway endpoint's interface.
+func removeHostRoutes(link nl.Link, gateway netdriver.Endpoint) error {
+	if !staticnat.DropsOversized() {
+		return nil
+	}
+	hostBridge, _ := hostBridgeOf(link) // the routes are gone with their bridge
+	if hostBridge.Index == 0 {
+		return nil
+	}
+
 	return nl.With(func(host *nl.Conn) (err error) {
 		for _, to := range hostPrefixes(gateway) {
 			err = errors.Join(err, host.DeleteRoute(hostBridge.Index, to))

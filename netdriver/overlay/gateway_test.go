@@ -393,3 +393,21 @@ func TestRoutesFitTheGatewayBridge(t *testing.T) {
 		}
 	}
 }
+
+// A deletion takes tens of milliseconds, which the network's other containers must not wait for.
+func TestDeleteGatewayTakesNoLock(t *testing.T) {
+	t.Parallel()
+	l := newGatewayLab(t)
+	c := l.add(t, 2)
+
+	nw := l.host.driver.acquire(l.overlay.ID)
+	for range 2 { // the second finds nothing
+		l.host.Do(t, func() error { return l.host.driver.DeleteGateway(l.overlay.ID, c.gateway) })
+	}
+	nw.mu.Unlock()
+
+	if links := netdrivertest.MustRun(t, l.host.driver.file(l.overlay.ID), "ip -br link"); strings.Contains(links, c.gateway.Interface) {
+		t.Errorf("the interface is left:\n%s", links)
+	}
+	l.host.Do(t, func() error { return l.host.driver.RemoveGateway(l.overlay.ID, c.gateway.ID) })
+}

@@ -46,6 +46,8 @@ func (Overlay) SetGateway(netdriver.NetworkID, netdriver.Sandbox, netdriver.Endp
 
 func (Overlay) RemoveGateway(netdriver.NetworkID, netdriver.EndpointID) error { return nil }
 
+func (Overlay) DeleteGateway(netdriver.NetworkID, netdriver.Endpoint) error { return nil }
+
 func (Overlay) Received(netdriver.NetworkID, netdriver.Sandbox) (nl.Traffic, error) {
 	return nl.Traffic{}, nil
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/moby/moby/api/types/events"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/host/state/inventory"
@@ -25,13 +26,10 @@ func (e *Endpoints) Teardown(ctx context.Context, c *inventory.Container) (left 
 	e.cfg.HostAccess.Remove(ctx, c.ID)
 	failpoint.Reach("leave-told")
 
-	// Deleting all interfaces at once is faster than leaving each to its driver. But CNI plugins expect their
-	// interfaces to still exist.
-	byCNI := func(ep state.Endpoint) bool { return ep.Driver == netdriver.TypeCNI }
-	if len(status.Endpoints) > 1 && !slices.ContainsFunc(status.Endpoints, byCNI) {
+	if mayUnplug(status.Endpoints) {
 		e.unplugging.RLock()
 		defer e.unplugging.RUnlock()
-		if err := e.cfg.Sandboxes.DeleteInterfaces(status.SandboxPath); err != nil {
+		if err := e.unplug(status); err != nil {
 			e.cfg.Log.Error("unplug container", "container", c.ID, "err", err)
 		}
 	}
@@ -61,6 +59,28 @@ func (e *Endpoints) Teardown(ctx context.Context, c *inventory.Container) (left 
 	e.cfg.Names.Invalidate(status.Endpoints)
 	e.cfg.Backends.UpdateNeighbours(ctx, c, status.Endpoints)
 	return left
+}
+
+// mayUnplug reports whether a container's interfaces may be deleted before its drivers are told.
+func mayUnplug(endpoints []state.Endpoint) bool {
+	if len(endpoints) == 1 && len(endpoints[0].Ports) > 0 {
+		return false // the driver closes the ports first, so that clients are refused rather than kept waiting
+	}
+	byCNI := func(ep state.Endpoint) bool { return ep.Driver == netdriver.TypeCNI } // CNI plugins expect their interfaces to exist
+	return len(endpoints) > 0 && !slices.ContainsFunc(endpoints, byCNI)
+}
+
+// unplug deletes all of a container's interfaces at once. Each deletion waits for the kernel, and the drivers would do them one after
+// the other, for all of the host's containers.
+func (e *Endpoints) unplug(status state.Status) error {
+	var g errgroup.Group
+	g.Go(func() error { return e.cfg.Sandboxes.DeleteInterfaces(status.SandboxPath) })
+	for _, ep := range status.Endpoints {
+		if ep.Hidden() {
+			g.Go(func() error { return e.cfg.Networks.Attachments.UnplugHidden(ep) })
+		}
+	}
+	return g.Wait()
 }
 
 // Release frees the addresses that Teardown returned. The caller must have saved the container without its endpoints.

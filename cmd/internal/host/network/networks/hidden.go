@@ -17,6 +17,7 @@ type HiddenGateways interface {
 	GatewaySandbox(carrier netdriver.NetworkID) (netdriver.Sandbox, error)
 	SetGateway(carrier netdriver.NetworkID, container netdriver.Sandbox, gateway netdriver.Endpoint) error
 	RemoveGateway(carrier netdriver.NetworkID, gateway netdriver.EndpointID) error
+	DeleteGateway(carrier netdriver.NetworkID, gateway netdriver.Endpoint) error
 	Received(carrier netdriver.NetworkID, container netdriver.Sandbox) (nl.Traffic, error)
 }
 
@@ -45,6 +46,11 @@ func (as *Attachments) leaveHidden(ep state.Endpoint) {
 	if err := as.overlay.RemoveGateway(netdriver.NetworkID(ep.Carrier), netdriver.EndpointID(ep.ID)); err != nil {
 		as.log.Error("leave network", "network", ep.NetworkName, "endpoint", ep.ID, "err", err)
 	}
+}
+
+// UnplugHidden deletes the interface of a hidden endpoint whose container has ended. Leave then has no deletion to wait for.
+func (as *Attachments) UnplugHidden(ep state.Endpoint) error {
+	return as.overlay.DeleteGateway(netdriver.NetworkID(ep.Carrier), ep.ForDriver())
 }
 
 // Received returns what a container has received on the interface that carries its hidden endpoint, and that interface's
