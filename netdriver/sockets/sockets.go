@@ -7,6 +7,10 @@ import (
 	"io/fs"
 	"net"
 	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/prometheus/procfs"
 )
@@ -114,10 +118,37 @@ func Counts(pid int) map[string]int {
 	return counts
 }
 
-// open returns a process's directory as if it were /proc, because procfs reads sockets only from the root's net directory.
-func open(pid int) (procfs.FS, error) {
-	if pid == Here {
-		return procfs.NewFS("/proc/thread-self")
+// HasNeverConnected reports whether a process's network namespace is known to have neither opened nor accepted a TCP connection.
+// Like Counts, it does not search the sockets of the whole host.
+func HasNeverConnected(pid int) bool {
+	counters, err := os.ReadFile(filepath.Join(dirOf(pid), "net/snmp"))
+	if err != nil {
+		return false
 	}
-	return procfs.NewFS(fmt.Sprintf("/proc/%d", pid))
+
+	// The counters, which include IPv6, are a line of names and a line of values.
+	var lines [][]string
+	for line := range strings.Lines(string(counters)) {
+		if strings.HasPrefix(line, "Tcp:") {
+			lines = append(lines, strings.Fields(line))
+		}
+	}
+	if len(lines) != 2 || len(lines[0]) != len(lines[1]) {
+		return false
+	}
+	isZero := func(name string) bool {
+		i := slices.Index(lines[0], name)
+		return i >= 0 && lines[1][i] == "0"
+	}
+	return isZero("ActiveOpens") && isZero("PassiveOpens")
+}
+
+// open returns a process's directory as if it were /proc, because procfs reads sockets only from the root's net directory.
+func open(pid int) (procfs.FS, error) { return procfs.NewFS(dirOf(pid)) }
+
+func dirOf(pid int) string {
+	if pid == Here {
+		return "/proc/thread-self"
+	}
+	return fmt.Sprintf("/proc/%d", pid)
 }

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/minictl/minictl/netdriver/nl"
+	"github.com/minictl/minictl/netdriver/sockets"
 )
 
 // Peer is a container that is gone.
@@ -98,15 +99,19 @@ func untrack(connections []Connection) error {
 
 // findStale returns the sockets of the calling thread's namespace that lead to one of the peers.
 func findStale(peers []Peer) (map[nl.TCPSocket]Connection, error) {
-	sockets, err := nl.TCPSockets(append(connectedStates, nl.SynSent)...)
+	if sockets.HasNeverConnected(sockets.Here) {
+		return nil, nil
+	}
+
+	candidates, err := nl.TCPSockets(append(connectedStates, nl.SynSent)...)
 	if err != nil {
 		return nil, err
 	}
 
-	sockets = slices.DeleteFunc(sockets, func(s nl.TCPSocket) bool {
+	candidates = slices.DeleteFunc(candidates, func(s nl.TCPSocket) bool {
 		return !slices.ContainsFunc(peers, func(p Peer) bool { return p.mayOwn(s) })
 	})
-	if len(sockets) == 0 {
+	if len(candidates) == 0 {
 		return nil, nil // the usual case, which needs no conntrack dump
 	}
 
@@ -122,7 +127,7 @@ func findStale(peers []Peer) (map[nl.TCPSocket]Connection, error) {
 	}
 
 	stale := map[nl.TCPSocket]Connection{}
-	for _, s := range sockets {
+	for _, s := range candidates {
 		shown := Connection{s.Local, s.Remote}
 		actual, isTracked := onWire[shown]
 		isIncoming := slices.ContainsFunc(listeners, func(l netip.AddrPort) bool { return l.Port() == s.Local.Port() })

@@ -55,7 +55,7 @@ func isAtLeast(release string, major, minor int) bool {
 
 // findUnsent is Unsent for the calling thread's namespace.
 func findUnsent() ([]nl.TCPSocket, error) {
-	if hasOnlyListeners() {
+	if sockets.HasNeverConnected(sockets.Here) || hasOnlyListeners() {
 		return nil, nil
 	}
 
