@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
+	"reflect"
 	"slices"
+	"sync"
 
 	"github.com/google/nftables"
 	"golang.org/x/sys/unix"
@@ -132,21 +134,22 @@ func (f *Firewall) eachForeignTable(fn func(ev *evaluator, fam tableFamily, upli
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
-	uplinkNames, err := uplinks()
-	if err != nil {
-		return err
-	}
 	c, err := f.kernel.dial()
 	if err != nil {
 		return err
 	}
+	chains, err := f.kernel.listChains()
+	if err != nil {
+		return err
+	}
 
+	findUplinks := sync.OnceValues(uplinks) // a host without such tables need not list its routes
 	for _, fam := range tableFamilies {
-		all, err := evaluators(c, fam.family)
-		if err != nil {
-			return closeAfter(err, &f.kernel)
-		}
-		for _, ev := range all {
+		for _, ev := range evaluators(c, chains, fam.family) {
+			uplinkNames, err := findUplinks()
+			if err != nil {
+				return err
+			}
 			if err := fn(ev, fam, uplinkNames); err != nil {
 				return closeAfter(err, &f.kernel)
 			}
@@ -158,6 +161,10 @@ func (f *Firewall) eachForeignTable(fn func(ev *evaluator, fam tableFamily, upli
 // Blocks returns the foreign chains that drop outbound container traffic, traffic to published ports or tunnel traffic
 // from members, that is, from the cluster's hosts. Rules of iptables-legacy are not visible to it.
 func (f *Firewall) Blocks(context.Context) ([]Block, error) {
+	f.mu.Lock()
+	f.checked = f.passChecks(anyUplinks)
+	f.mu.Unlock()
+
 	var out []Block
 	err := f.eachForeignTable(func(ev *evaluator, fam tableFamily, uplinkNames [2]string) error {
 		for _, q := range f.passChecks(uplinkNames) {
@@ -183,6 +190,16 @@ func (f *Firewall) Blocks(context.Context) ([]Block, error) {
 	}
 	return out, nil
 }
+
+// HasUncheckedTraffic reports whether the bridges, ports or members that Blocks checks have changed since its last call.
+func (f *Firewall) HasUncheckedTraffic() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return !reflect.DeepEqual(f.checked, f.passChecks(anyUplinks))
+}
+
+// anyUplinks stands for the result of uplinks in checks that are only compared.
+var anyUplinks = [2]string{"ipv4", "ipv6"}
 
 // ExpectWireGuard makes Blocks check WireGuard's port instead of VXLAN's, with packets from the given addresses. from
 // is empty if no host connects to this one. A udpPort of 0 selects VXLAN's port again. The table does not change.

@@ -3,6 +3,7 @@ package firewall
 import (
 	"context"
 	"fmt"
+	"net/netip"
 	"os/exec"
 	"slices"
 	"strings"
@@ -281,4 +282,24 @@ func TestUndo(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", owner, got, want)
 		}
 	}
+}
+
+func TestHasUncheckedTraffic(t *testing.T) {
+	netdrivertest.NewNS(t)
+	f, ctx := newFirewall(t), t.Context()
+	f.Hold() // no rules of ours are needed
+	want := func(after string, isUnchecked bool, err error) {
+		t.Helper()
+		if err != nil || f.HasUncheckedTraffic() != isUnchecked {
+			t.Errorf("after %s: %v, want %v: %v", after, !isUnchecked, isUnchecked, err)
+		}
+		if _, err := f.Blocks(ctx); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	want("a new bridge", true, f.SetBridge(ctx, Bridge{Interface: "br-a", Subnets: prefixes("172.18.0.0/16")}))
+	port := Port{Proto: "tcp", HostPort: 80, Bridge: "br-a", Target: netip.MustParseAddrPort("172.18.0.2:80")}
+	want("a container's port", false, f.SetPorts(ctx, "web", []Port{port}))
+	want("new members", true, f.SetMembers(ctx, 4789, []netip.Addr{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")}))
 }

@@ -52,14 +52,13 @@ func (k *kernel) passDocker(bridges []string, bypass bool) error {
 	if err != nil {
 		return err
 	}
+	chains, err := k.listChains()
+	if err != nil {
+		return err
+	}
 
 	for _, fam := range tableFamilies {
-		tables, err := evaluators(c, fam.family)
-		if err != nil {
-			return closeAfter(err, k)
-		}
-
-		for _, ev := range tables {
+		for _, ev := range evaluators(c, chains, fam.family) {
 			nothingToDo := ev.chains[dockerOurs] == nil && len(bridges) == 0
 			if !isDockersTable(ev, fam) || nothingToDo {
 				continue

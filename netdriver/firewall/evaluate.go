@@ -67,16 +67,23 @@ type set struct {
 	ranges   bool // the elements are interval bounds
 }
 
-// evaluators returns an evaluator for each foreign table of a family.
-func evaluators(c *nftables.Conn, f nftables.TableFamily) ([]*evaluator, error) {
-	chains, err := c.ListChainsOfTableFamily(f)
+// listChains returns the chains of all tables.
+func (k *kernel) listChains() ([]*nftables.Chain, error) {
+	c, err := k.dial()
 	if err != nil {
-		return nil, fmt.Errorf("list chains: %w", err)
+		return nil, err
 	}
+	chains, err := c.ListChains()
+	if err != nil {
+		return nil, fmt.Errorf("list chains: %w", closeAfter(err, k))
+	}
+	return chains, nil
+}
 
-	var out []*evaluator
+// evaluators returns an evaluator for each foreign table of a family. chains is the result of listChains.
+func evaluators(c *nftables.Conn, chains []*nftables.Chain, f nftables.TableFamily) (out []*evaluator) {
 	for _, ch := range chains {
-		if ch.Table.Name == tableName {
+		if ch.Table.Name == tableName || ch.Table.Family != f {
 			continue
 		}
 		i := slices.IndexFunc(out, func(ev *evaluator) bool { return ev.table.Name == ch.Table.Name })
@@ -89,7 +96,7 @@ func evaluators(c *nftables.Conn, f nftables.TableFamily) ([]*evaluator, error) 
 		}
 		out[i].chains[ch.Name] = ch
 	}
-	return out, nil
+	return out
 }
 
 // passes reports whether a base chain accepts the packet.

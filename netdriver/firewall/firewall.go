@@ -38,9 +38,10 @@ type Firewall struct {
 
 	reentry reentry
 
-	wireGuard guard      // WireGuard's port and peers, which Blocks checks instead of VXLAN's if the port is set
-	web       []uint16   // the reverse proxy's TCP ports, which Blocks checks too
-	openPorts []HostPort // the ports to open in the host's own firewall; see OpenHostFirewall
+	wireGuard guard       // WireGuard's port and peers, which Blocks checks instead of VXLAN's if the port is set
+	web       []uint16    // the reverse proxy's TCP ports, which Blocks checks too
+	openPorts []HostPort  // the ports to open in the host's own firewall; see OpenHostFirewall
+	checked   []passCheck // by the last call of Blocks
 
 	bypassesDockerUser bool
 	forwardingRecord   ForwardingRecord // nil: transit is never dropped

@@ -18,27 +18,28 @@ import (
 
 // openNftables makes other programs' nftables tables, including the tables of iptables-nft, accept the traffic in o.
 func (k *kernel) openNftables(o opening) error {
+	chains, err := k.listChains()
+	if err != nil {
+		return err
+	}
+
 	var errs []error
 	for _, family := range tableFamilies {
-		if err := k.openFamily(family, o); err != nil {
+		if err := k.openFamily(family, chains, o); err != nil {
 			errs = append(errs, closeAfter(err, k))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-func (k *kernel) openFamily(family tableFamily, o opening) error {
+func (k *kernel) openFamily(family tableFamily, chains []*nftables.Chain, o opening) error {
 	c, err := k.dial()
-	if err != nil {
-		return err
-	}
-	tables, err := evaluators(c, family.family)
 	if err != nil {
 		return err
 	}
 
 	var unreadable []error
-	for _, ev := range tables {
+	for _, ev := range evaluators(c, chains, family.family) {
 		hasOurChains := ev.chains[openInputChain] != nil || ev.chains[openForwardChain] != nil
 		locked := ev.table.Name == "firewalld" // firewalld admits no other writer
 		if locked || (!o.wanted() && !hasOurChains) {

@@ -78,6 +78,7 @@ type Host struct {
 	cfg Config
 
 	mu      sync.Mutex
+	written *written                         // nil unless the last change has succeeded, and has put the host on a network
 	peers   map[netip.Addr]firewall.HostPeer // by Address
 	changed map[netip.Addr]bool              // the keys of peers that have changed since EndStaleFlows
 }
@@ -91,6 +92,7 @@ func (h *Host) Set(ctx context.Context, spec Spec) (conflicts []Conflict, err er
 	h.mu.Lock()
 	defer h.mu.Unlock()
 
+	h.written = nil
 	err = nl.With(func(c *nl.Conn) error {
 		devices, err := listDevices(c)
 		if err != nil {
@@ -105,7 +107,11 @@ func (h *Host) Set(ctx context.Context, spec Spec) (conflicts []Conflict, err er
 			}
 			networks, conflicts = withoutConflicts(spec.Networks, append(routed, spec.Reserved...))
 		}
-		return h.apply(ctx, c, devices, networks)
+		device, err := h.apply(ctx, c, devices, networks)
+		if err == nil && device != 0 {
+			h.written = &written{device: device, fixed: withoutHidden(spec.Networks), networks: networks}
+		}
+		return err
 	})
 	if err != nil {
 		err = fmt.Errorf("put the host on its containers' networks: %w", err)
@@ -121,17 +127,10 @@ func (h *Host) IsOnNetworks() bool {
 	}) == nil
 }
 
-// apply removes, writes the rules, and then adds. So no address and no veth exists without the rules that guard it.
-func (h *Host) apply(ctx context.Context, c *nl.Conn, devices []nl.Link, networks []Network) error {
-	var rules []firewall.HostNetwork
-	var gateways []netip.Addr
-	var hidden []firewall.HostPeer
-	for _, n := range networks {
-		r := n.rules()
-		rules, gateways = append(rules, r), append(gateways, r.Gateways...)
-		hidden = append(hidden, slices.DeleteFunc(slices.Clone(r.Containers), func(p firewall.HostPeer) bool { return !p.Hidden.IsValid() })...)
-	}
-
+// apply removes, writes the rules, and then adds. So no address and no veth exists without the rules that guard it. It returns the
+// index of the gateway device, or 0 if it has added nothing.
+func (h *Host) apply(ctx context.Context, c *nl.Conn, devices []nl.Link, networks []Network) (index int, err error) {
+	rules, gateways, hidden := plan(networks)
 	for _, l := range devices {
 		var err error
 		switch {
@@ -141,25 +140,25 @@ func (h *Host) apply(ctx context.Context, c *nl.Conn, devices []nl.Link, network
 			err = h.removeVeth(c, l)
 		}
 		if err != nil {
-			return err
+			return 0, err
 		}
 	}
 
 	if err := h.cfg.Firewall.SetHostNetworks(ctx, rules); err != nil {
-		return err
+		return 0, err
 	}
 	h.recordPeers(rules)
 	if len(gateways) == 0 || h.cfg.Firewall.IsHeld() {
-		return nil
+		return 0, nil
 	}
 
 	device, hasNewAddress, err := addGateways(c, gateways)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	routes, err := c.MainRoutes()
 	if err != nil {
-		return err
+		return 0, err
 	}
 	table := routeTable{conn: c, have: routes, rewrite: hasNewAddress}
 
@@ -168,7 +167,17 @@ func (h *Host) apply(ctx context.Context, c *nl.Conn, devices []nl.Link, network
 	for _, n := range networks {
 		errs = append(errs, h.setVeth(table, n))
 	}
-	return errors.Join(errs...)
+	return device.Index, errors.Join(errs...)
+}
+
+// plan returns the networks' rules and gateway addresses, and the peers that have a hidden gateway endpoint.
+func plan(networks []Network) (rules []firewall.HostNetwork, gateways []netip.Addr, hidden []firewall.HostPeer) {
+	for _, n := range networks {
+		r := n.rules()
+		rules, gateways = append(rules, r), append(gateways, r.Gateways...)
+		hidden = append(hidden, slices.DeleteFunc(slices.Clone(r.Containers), func(p firewall.HostPeer) bool { return !p.Hidden.IsValid() })...)
+	}
+	return rules, gateways, hidden
 }
 
 // rules returns the network as the firewall needs it.

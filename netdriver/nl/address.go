@@ -174,10 +174,14 @@ func (c *Conn) AllRoutes() ([]Route, error) {
 func readRoutes(routes []netlink.Route) []Route {
 	list := make([]Route, len(routes))
 	for i, r := range routes {
-		via, _ := netip.AddrFromSlice(r.Gw)
-		list[i] = Route{Index: r.LinkIndex, To: fromIPNet(r.Dst), Via: via.Unmap(), MTU: r.MTU}
+		list[i] = readRoute(r)
 	}
 	return list
+}
+
+func readRoute(r netlink.Route) Route {
+	via, _ := netip.AddrFromSlice(r.Gw)
+	return Route{Index: r.LinkIndex, To: fromIPNet(r.Dst), Via: via.Unmap(), MTU: r.MTU}
 }
 
 // DefaultRoute returns the device and gateway of one family's default route in the main table. The index is 0 if there

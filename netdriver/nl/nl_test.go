@@ -253,7 +253,8 @@ func TestWatchRoutes(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	told, ended := make(chan struct{}, 16), make(chan error, 1)
 	go func() {
-		ended <- nl.Enter(here, func() error { return nl.WatchRoutes(ctx, func() { told <- struct{}{} }) })
+		all := func(nl.Route, bool) bool { return true }
+		ended <- nl.Enter(here, func() error { return nl.WatchRoutes(ctx, all, func() { told <- struct{}{} }) })
 	}()
 
 	// The start of the watch is not observable, so make changes until one is reported.
@@ -342,5 +343,36 @@ func TestListeners(t *testing.T) {
 	slices.SortFunc(got, netip.AddrPort.Compare)
 	if err != nil || fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("got %v, %v; want %v", got, err, want)
+	}
+}
+
+// A bridge reports itself whenever a port comes or goes. Its traffic since the last report must not pass for a change.
+func TestWatchLinksIgnoresTraffic(t *testing.T) {
+	netdrivertest.NewNS(t)
+	here := fmt.Sprintf("/proc/%d/task/%d/ns/net", os.Getpid(), unix.Gettid())
+	netdrivertest.MustRun(t, "", "ip link set lo up")
+	netdrivertest.MustRun(t, "", "busybox ping -c 1 127.0.0.1")
+
+	ctx, cancel := context.WithCancel(t.Context())
+	seen, ended := make(chan nl.Link, 1), make(chan error, 1)
+	note := func(l nl.Link, _ bool) bool {
+		select {
+		case seen <- l:
+		default:
+		}
+		return false
+	}
+	go func() { ended <- nl.Enter(here, func() error { return nl.WatchLinks(ctx, note, func() {}) }) }()
+
+	// The start of the watch is not observable, so make changes until one is reported.
+	for mtu := 2000; len(seen) == 0 && len(ended) == 0; mtu++ {
+		netdrivertest.MustRun(t, "", fmt.Sprint("ip link set lo mtu ", mtu))
+	}
+	cancel()
+	if err := <-ended; err != nil {
+		t.Fatal(err)
+	}
+	if l := <-seen; l.Sent != (nl.Traffic{}) || l.Received != (nl.Traffic{}) {
+		t.Errorf("the watch compares traffic: %+v", l)
 	}
 }

@@ -53,20 +53,22 @@ func (c *Conn) Routes(except func(link string) bool) ([]netip.Prefix, error) {
 	return out, nil
 }
 
-// WatchRoutes calls changed after routes change in the calling thread's namespace, until ctx ends. A burst of changes
-// causes one call.
-func WatchRoutes(ctx context.Context, changed func()) error {
-	return watch(ctx, "routes", netlink.RouteSubscribe, always, changed)
+// WatchRoutes calls changed after routes change in the calling thread's namespace, until ctx ends. Only the changes for which
+// matters returns true count. A burst of them causes one call of changed.
+func WatchRoutes(ctx context.Context, matters func(r Route, gone bool) bool, changed func()) error {
+	return watch(ctx, "routes", netlink.RouteSubscribe, func(u netlink.RouteUpdate) bool {
+		return matters(readRoute(u.Route), u.Type == unix.RTM_DELROUTE)
+	}, changed)
 }
 
-// WatchLinks is like WatchRoutes, for the link changes for which matters returns true. The calls to matters are not
-// debounced.
+// WatchLinks is like WatchRoutes, for links. The links that matters gets have no counts of their traffic.
 func WatchLinks(ctx context.Context, matters func(l Link, gone bool) bool, changed func()) error {
 	last := map[int]Link{}
 	return watch(ctx, "links", netlink.LinkSubscribe, func(u netlink.LinkUpdate) bool {
 		// Skip redundant events. A bridge repeats its ports' events as AF_BRIDGE, with less detail. A bridge also
 		// reports its features whenever a port is added or removed, which changes no field of Link.
 		l, gone := read(u.Link), u.Header.Type == unix.RTM_DELLINK
+		l.Received, l.Sent = Traffic{}, Traffic{} // traffic is no change
 		if u.Family == unix.AF_BRIDGE || (!gone && reflect.DeepEqual(l, last[l.Index])) {
 			return false
 		}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"syscall"
 
 	"github.com/vishvananda/netlink"
 	nfnl "github.com/vishvananda/netlink/nl"
@@ -98,7 +99,7 @@ func (c *Conn) DeleteRule(r Rule) error {
 	return nil
 }
 
-// WatchRules is like WatchRoutes, for routing rules.
+// WatchRules is like WatchRoutes, for routing rules. Those that AddRule adds do not count.
 func WatchRules(ctx context.Context, changed func()) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -120,8 +121,12 @@ func subscribeRules(updates chan<- struct{}, done <-chan struct{}) error {
 	go func() {
 		defer close(updates)
 		for {
-			if _, _, err := s.Receive(); err != nil {
+			messages, _, err := s.Receive()
+			if err != nil {
 				return
+			}
+			if len(messages) == 1 && isFromAddRule(messages[0]) {
+				continue
 			}
 			select {
 			case updates <- struct{}{}:
@@ -130,4 +135,18 @@ func subscribeRules(updates chan<- struct{}, done <-chan struct{}) error {
 		}
 	}()
 	return nil
+}
+
+// isFromAddRule reports whether a message announces a new rule with AddRule's protocol, which other programs leave to the kernel.
+func isFromAddRule(m syscall.NetlinkMessage) bool {
+	const headerLen = 12 // struct fib_rule_hdr
+	if m.Header.Type != unix.RTM_NEWRULE || len(m.Data) < headerLen {
+		return false
+	}
+	for kind, value := range attributes(m.Data[headerLen:]) {
+		if kind == unix.FRA_PROTOCOL {
+			return len(value) == 1 && value[0] == unix.RTPROT_KERNEL
+		}
+	}
+	return false
 }

@@ -70,30 +70,53 @@ func TestKernelBudgets(t *testing.T) {
 				return nil
 			})
 
-			// A slow run also pays for saving the applied index after each of its two raft entries, which the budget has room for.
-			return len(slices.DeleteFunc(full.Syscalls(runOn(full)).Fsyncs, func(file string) bool { return !strings.HasPrefix(file, lab.DataRoot) }))
+			// Two are of files in /run. A slow run also pays for saving the applied index of raft, which the budget has room for.
+			return len(full.Syscalls(runOn(full)).Fsyncs)
 		})
 
-		// A run also lists the addresses of its two bridges. That cannot be told from the daemon's watch on the host's own address.
-		budget(t, beside+"netlink dumps of a run, but for addresses", 4, func() int {
-			dumps := slices.DeleteFunc(full.Syscalls(runOn(full)).Dumps, listsAddresses)
-			others := len(slices.DeleteFunc(slices.Clone(dumps), listsSockets))
-
-			// The previous run's end makes the host look for connections to it: one dump for each container and IP family.
-			return others + max(len(dumps)-others-2*(size+1), 0)
-		})
+		// A run needs three. The daemon also looks at the host's own address once a second.
+		budget(t, beside+"netlink dumps of a run", 6, func() int { return len(full.Syscalls(runOn(full)).Dumps) })
 		budget(t, beside+"netlink bytes for a run on another host", 20_000, func() int { return full.Syscalls(runOn(other)).NetlinkBytes })
 
 		budget(t, beside+"nftables transactions for a new service", size, func() int { return full.Syscalls(newService).Transactions })
 	}
 }
 
-func listsAddresses(request string) bool {
-	return request == "RTM_GETADDR" || strings.HasPrefix(request, "0x16 ")
+// TestDeployNetworkBudget counts a run on a deploy's network, where the container has one interface, and the host is on the network.
+func TestDeployNetworkBudget(t *testing.T) {
+	tier.Release(t)
+	t.Parallel()
+	h := start(t, lab.New(t), "host1")
+	initCluster(h)
+	p := newAppFolder(t, "shop")
+	p.write("compose.yaml", "services: {idle: {image: busybox, init: true, command: sleep 1d}}")
+	p.run(h, 0, "minictl deploy")
+
+	budget(t, "netlink dumps of a run", 12, func() int {
+		return len(h.Syscalls(func() { h.MustMinictl("run", "--rm", "--network", "shop_default", "busybox", "true") }).Dumps)
+	})
 }
 
-func listsSockets(request string) bool {
-	return request == "SOCK_DIAG_BY_FAMILY" || strings.HasPrefix(request, "0x14 ")
+// TestFirstPortBudget counts what the cluster's first port asks of the kernel of a host without a replica.
+func TestFirstPortBudget(t *testing.T) {
+	tier.Release(t)
+	t.Parallel()
+	budget(t, "netlink dumps", 30, func() int {
+		l := lab.New(t)
+		defer l.Close()
+		first, other := pair(t, l)
+
+		return len(other.Syscalls(func() {
+			publishFirstPort(first)
+			ingressAddress(t, l, other)
+		}).Dumps)
+	})
+}
+
+// publishFirstPort creates a service with port 80, whose only replica runs on h.
+func publishFirstPort(h *lab.Host) {
+	h.MustMinictl("service", "create", "--quiet", "--name", "web", "--publish", "80:80", "--init", "--update-monitor", "1ms",
+		"--constraint", "node.hostname=="+h.Name(), "busybox", "httpd", "-f")
 }
 
 // TestTrafficBudgets counts what a join and the first port cost the managers' links, among three and among six.
@@ -149,8 +172,7 @@ func growAndPublish(t *testing.T, size int) (join, port int) {
 
 	var addresses []netip.Prefix
 	port = linkBytes(t, first, func() {
-		first.MustMinictl("service", "create", "--quiet", "--name", "web", "--publish", "80:80", "--init", "--update-monitor", "1ms",
-			"--constraint", "node.hostname=="+first.Name(), "busybox", "httpd", "-f")
+		publishFirstPort(first)
 		for _, h := range hosts {
 			addresses = append(addresses, ingressAddress(t, l, h))
 		}

@@ -293,14 +293,20 @@ func (d *daemon) addNetworking(cfg *host.Config, fw *firewall.Firewall) {
 	}
 	d.overlay = overlay.New(overlay.Config{Log: d.log, NetnsDir: netnsDir})
 	cfg.Overlay = d.overlay
-	cfg.HostLink = hostlink.New(hostlink.Config{Firewall: fw, Namespace: d.overlay.Namespace})
+	hostLink := hostlink.New(hostlink.Config{Firewall: fw, Namespace: d.overlay.Namespace})
+	cfg.HostLink = hostLink
 	cfg.WireGuard = wireGuard(d.cfg, d.log)
 	cfg.Plugins = remote.New(remote.Config{Log: d.log, Sockets: remote.SocketDir, Specs: remote.SpecDirs(), Sandboxes: dir, Barred: d.barPlugins})
 
 	cfg.Routes, cfg.Addresses = routedPrefixes, interfaceAddresses
 	cfg.IPv6Only = advertise.IPv6Only
-	cfg.WatchRoutes, cfg.WatchLinks, cfg.WatchPolicy = nl.WatchRoutes, sandbox.WatchLinks, nl.WatchRules
+	cfg.WatchRoutes, cfg.WatchLinks, cfg.WatchPolicy = hostLink.WatchRoutes, d.watchLinks, nl.WatchRules
 	cfg.WatchRules, cfg.WatchResolvers = firewall.Watch, dnsd.WatchHost
+}
+
+// watchLinks implements repair.LinkWatch. It must not be called before the host is built.
+func (d *daemon) watchLinks(ctx context.Context, changed func(), lost func(netdriver.EndpointID)) error {
+	return sandbox.WatchLinks(ctx, d.host.Ingress.IsChanging, changed, lost)
 }
 
 // wireGuard returns this daemon's WireGuard device, whether or not it exists.

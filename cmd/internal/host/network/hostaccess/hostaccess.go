@@ -17,6 +17,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/host/network/catalog"
 	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/pkg/batch"
 	"github.com/minictl/minictl/netdriver/hostlink"
 	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/wait"
@@ -25,6 +26,7 @@ import (
 // Kernel is a [hostlink.Host].
 type Kernel interface {
 	Set(ctx context.Context, spec hostlink.Spec) ([]hostlink.Conflict, error)
+	TryUpdate(ctx context.Context, networks []hostlink.Network) bool
 	EndStaleFlows(ctx context.Context) error
 	IsOnNetworks() bool
 }
@@ -53,6 +55,7 @@ type Access struct {
 	cfg      Config
 	recheck  wait.Wakeup
 	endFlows wait.Wakeup
+	changes  batch.Queue[change, error]
 
 	mu         sync.Mutex
 	containers map[string]user // by ID: those that run or are starting
@@ -67,6 +70,12 @@ type user struct {
 	project   string
 	networks  []string // IDs
 	endpoints []state.Endpoint
+}
+
+// change is a container's new request. user is nil if the container asks nothing.
+type change struct {
+	containerID string
+	user        *user
 }
 
 // New returns an Access that changes nothing until Restored.
@@ -102,21 +111,35 @@ func (a *Access) set(ctx context.Context, spec *container.Spec, u user) error {
 		a.Remove(ctx, spec.ID)
 		return nil
 	}
-
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.containers[spec.ID] = u
-	return a.apply(ctx, false)
+	return a.change(ctx, change{spec.ID, &u})
 }
 
 // Remove undoes Prepare and Update.
 func (a *Access) Remove(ctx context.Context, containerID string) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if _, isKnown := a.containers[containerID]; isKnown {
-		delete(a.containers, containerID)
-		a.logError(ctx, a.apply(ctx, false))
-	}
+	a.logError(ctx, a.change(ctx, change{containerID: containerID}))
+}
+
+// change applies a change, together with those of the containers that start or end at the same time.
+func (a *Access) change(ctx context.Context, c change) error {
+	return a.changes.Do(c, func(all []change) error {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+
+		hasChanged := false
+		for _, c := range all {
+			if c.user != nil {
+				a.containers[c.containerID] = *c.user
+				hasChanged = true
+			} else if _, isKnown := a.containers[c.containerID]; isKnown {
+				delete(a.containers, c.containerID)
+				hasChanged = true
+			}
+		}
+		if !hasChanged {
+			return nil
+		}
+		return a.apply(context.WithoutCancel(ctx), false) // the other callers depend on it
+	})
 }
 
 // Restored says that Update has been called for every container that an earlier daemon left running.
@@ -174,6 +197,11 @@ func (a *Access) apply(ctx context.Context, recheck bool) error {
 	}
 	isUnchanged := !a.hasFailed && reflect.DeepEqual(networks, a.applied)
 	if isUnchanged && (!recheck || len(networks) == 0) {
+		return nil
+	}
+	if !recheck && !a.hasFailed && a.cfg.Kernel.TryUpdate(ctx, networks) {
+		a.applied = networks
+		a.endFlows.Send()
 		return nil
 	}
 

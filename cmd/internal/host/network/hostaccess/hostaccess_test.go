@@ -43,6 +43,8 @@ func (h *fakeHost) Set(_ context.Context, spec hostlink.Spec) ([]hostlink.Confli
 	return nil, nil
 }
 
+func (*fakeHost) TryUpdate(context.Context, []hostlink.Network) bool { return false }
+
 func (h *fakeHost) EndStaleFlows(context.Context) error {
 	h.flowSearches++
 	return nil

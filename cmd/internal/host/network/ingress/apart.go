@@ -10,8 +10,15 @@ import (
 // keepApart takes this host off the network, or keeps it off, if an address there would hide a part of its own LAN. It reports
 // whether that is so. Such a host serves the ports from its own tasks alone. in.mu must be held.
 func (in *Ingress) keepApart(ctx context.Context, n *catalog.Network) (apart bool, err error) {
+	// Sync runs at every change of a service, and listing the routes takes time for every container.
+	wasCompared := in.compared.Swap(true)
+	if have := in.endpoint.Load(); wasCompared && have != nil && have.NetworkID == n.ID && !in.Hidden().IsValid() {
+		return false, nil
+	}
+
 	overlaps, err := in.cfg.Networks.Routes.OverlapsOf(n)
 	if err != nil {
+		in.compared.Store(false)
 		return false, err
 	}
 

@@ -23,9 +23,13 @@ func TestKeepApart(t *testing.T) {
 	publishService(t, st, "web", 80)
 
 	var routes, addresses []netip.Prefix
+	listings := 0
 	h := hosttest.New(t, st, "a")
 	h.Reconfigure(t, func(cfg *host.Config) {
-		cfg.Routes = func() ([]netip.Prefix, error) { return slices.Clone(routes), nil }
+		cfg.Routes = func() ([]netip.Prefix, error) {
+			listings++
+			return slices.Clone(routes), nil
+		}
 		cfg.Addresses = func() (map[string][]netip.Prefix, error) { return map[string][]netip.Prefix{"eth0": addresses}, nil }
 	})
 
@@ -38,6 +42,7 @@ func TestKeepApart(t *testing.T) {
 		{"a wide LAN, with the host outside", "10.0.0.0/16", "10.0.7.5/16", ""},
 	} {
 		routes, addresses = []netip.Prefix{netip.MustParsePrefix(c.route)}, []netip.Prefix{netip.MustParsePrefix(c.address)}
+		h.Ingress.RoutesChanged()
 		if err := h.Ingress.Sync(t.Context()); err != nil {
 			t.Fatalf("%s: %v", c.what, err)
 		}
@@ -48,6 +53,11 @@ func TestKeepApart(t *testing.T) {
 			apart != strings.Contains(said, "network ingress (10.0.0.0/24) overlaps "+c.hidden) {
 			t.Errorf("%s: endpoint %v, and info says %q", c.what, h.Ingress.Endpoint(), said)
 		}
+	}
+
+	before := listings
+	if err := h.Ingress.Sync(t.Context()); err != nil || listings != before {
+		t.Errorf("unchanged routes were listed %d times: %v", listings-before, err)
 	}
 
 	// With a port, the network can be removed only while it is in a member's way.

@@ -81,6 +81,7 @@ type Ingress struct {
 	endpoint atomic.Pointer[state.Endpoint] // the host's own, or nil
 	hidden   atomic.Pointer[netip.Prefix]   // see Hidden
 	joining  atomic.Bool                    // the endpoint is being created or removed
+	compared atomic.Bool                    // keepApart has seen the host's present routes
 	away     atomic.Int32                   // calls of Suspend that have not been resumed
 	wake     wait.Wakeup
 	rerouted wait.Wakeup // see RoutesChanged
@@ -108,11 +109,15 @@ func (in *Ingress) Holder() (h state.Container, busy bool) {
 	return h, busy
 }
 
+// IsChanging reports whether a link is the host's on the ingress network, and is being created or removed right now.
+func (in *Ingress) IsChanging(link string) bool { return link == Link && in.joining.Load() }
+
 // Wake has Run update the ports now, and retry those that were in use.
 func (in *Ingress) Wake() { in.wake.Send() }
 
 // RoutesChanged has Run compare the network with the host's routes again, and restore the routes to other hosts.
 func (in *Ingress) RoutesChanged() {
+	in.compared.Store(false)
 	if in.serving() {
 		in.rerouted.Send()
 	}
@@ -148,6 +153,7 @@ func (in *Ingress) Repair(ctx context.Context) (int, error) {
 		return 0, nil
 	}
 
+	in.compared.Store(false)
 	defer in.wake.Send()
 	if err := in.reattach(ctx); err != nil {
 		return 0, err

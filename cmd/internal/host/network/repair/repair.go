@@ -123,7 +123,10 @@ func (rp *Repairer) Run(ctx context.Context) {
 		case <-tick.C:
 		case <-wake:
 		case <-ownRules:
-			rp.cfg.RetryPorts()   // a container may have released a port
+			rp.cfg.RetryPorts() // a container may have released a port
+			if !rp.cfg.Firewall.HasUncheckedTraffic() {
+				continue
+			}
 			check = rp.FindBlocks // existing rules may block a new bridge or member
 		case <-policy:
 			check = rp.repairPorts
