@@ -52,6 +52,16 @@ func (c *Conn) RoutableAddresses() (map[string][]netip.Prefix, error) {
 
 // LinkWith looks up the device that holds an address, without listing all devices. It returns ErrNotFound if there is none.
 func (c *Conn) LinkWith(addr netip.Addr) (Link, error) {
+	// The route that the kernel adds with an address names its device. Failing that, only a listing of all addresses can tell.
+	routes, err := c.h.RouteGetWithOptions(addr.AsSlice(), &netlink.RouteGetOptions{FIBMatch: true})
+	if err == nil && len(routes) == 1 {
+		r := routes[0]
+		isOfAddress := r.Type == unix.RTN_LOCAL && r.Protocol == unix.RTPROT_KERNEL && fromIPNet(r.Dst).IsSingleIP()
+		if isOfAddress && r.LinkIndex != LoopbackIndex { // old kernels name lo for every IPv6 address
+			return c.LinkAt(r.LinkIndex)
+		}
+	}
+
 	all, err := dump(func() ([]netlink.Addr, error) { return c.h.AddrList(nil, netlink.FAMILY_ALL) })
 	if err != nil {
 		return Link{}, fmt.Errorf("list addresses: %w", err)

@@ -376,3 +376,23 @@ func TestWatchLinksIgnoresTraffic(t *testing.T) {
 		t.Errorf("the watch compares traffic: %+v", l)
 	}
 }
+
+func TestLinkWith(t *testing.T) {
+	netdrivertest.NewNS(t)
+	c := netdrivertest.Here(t)
+	for _, command := range []string{
+		"ip link add left type veth peer name right", "ip link set left up", "ip link set lo up",
+		"ip address add 10.0.0.1/24 dev left", "ip address add 10.0.1.1/24 dev right", "ip address add 10.0.2.1/24 dev lo",
+		"ip route add local 10.0.3.1 dev left",
+	} {
+		netdrivertest.MustRun(t, "", command)
+	}
+
+	for address, want := range map[string]string{
+		"10.0.0.1": "left", "10.0.1.1": "right", "10.0.2.1": "lo", "10.0.0.2": "", "10.0.2.2": "", "10.0.3.1": "", "fd00::1": "",
+	} {
+		if l, err := c.LinkWith(netip.MustParseAddr(address)); l.Name != want || errdefs.IsNotFound(err) != (want == "") {
+			t.Errorf("%s is on %q, want %q: %v", address, l.Name, want, err)
+		}
+	}
+}

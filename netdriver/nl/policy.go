@@ -18,29 +18,27 @@ type GatewayRoute struct {
 // GatewayRoutes lists a device's routes through gateways, in all tables.
 func (c *Conn) GatewayRoutes(index int) ([]GatewayRoute, error) {
 	filter := &netlink.Route{LinkIndex: index, Table: unix.RT_TABLE_UNSPEC}
-	var out []GatewayRoute
-	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
-		routes, err := dump(func() ([]netlink.Route, error) {
-			return c.h.RouteListFiltered(family, filter, netlink.RT_FILTER_OIF|netlink.RT_FILTER_TABLE)
-		})
-		if err != nil {
-			return nil, wrap(err, "list routes of link", index)
-		}
+	routes, err := dump(func() ([]netlink.Route, error) {
+		return c.h.RouteListFiltered(netlink.FAMILY_ALL, filter, netlink.RT_FILTER_OIF|netlink.RT_FILTER_TABLE)
+	})
+	if err != nil {
+		return nil, wrap(err, "list routes of link", index)
+	}
 
-		for _, r := range routes {
-			via, ok := netip.AddrFromSlice(r.Gw)
-			if !ok {
-				continue
-			}
-			gr := GatewayRoute{To: fromIPNet(r.Dst), Via: via.Unmap()}
-			if !gr.To.IsValid() {
-				gr.To = DefaultPrefix(gr.Via)
-			}
-			if r.Table != unix.RT_TABLE_MAIN {
-				gr.Table = uint32(r.Table)
-			}
-			out = append(out, gr)
+	var out []GatewayRoute
+	for _, r := range routes {
+		via, ok := netip.AddrFromSlice(r.Gw)
+		if !ok {
+			continue
 		}
+		gr := GatewayRoute{To: fromIPNet(r.Dst), Via: via.Unmap()}
+		if !gr.To.IsValid() {
+			gr.To = DefaultPrefix(gr.Via)
+		}
+		if r.Table != unix.RT_TABLE_MAIN {
+			gr.Table = uint32(r.Table)
+		}
+		out = append(out, gr)
 	}
 	return out, nil
 }

@@ -51,30 +51,28 @@ func (r Rule) rule() *netlink.Rule {
 
 // Rules lists the rules of both families. It omits the attributes that Rule has no field for.
 func (c *Conn) Rules() ([]Rule, error) {
-	var out []Rule
-	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
-		rules, err := dump(func() ([]netlink.Rule, error) { return c.h.RuleList(family) })
-		if errors.Is(err, unix.EAFNOSUPPORT) {
-			continue // a kernel without IPv6
-		}
-		if err != nil {
-			return nil, fmt.Errorf("list routing rules: %w", err)
-		}
+	rules, err := dump(func() ([]netlink.Rule, error) { return c.h.RuleList(netlink.FAMILY_ALL) })
+	if err != nil {
+		return nil, fmt.Errorf("list routing rules: %w", err)
+	}
 
-		for _, r := range rules {
-			rule := Rule{Six: family == netlink.FAMILY_V6, Priority: r.Priority, Mark: r.Mark, Input: r.IifName, To: fromIPNet(r.Dst)}
-			rule.From, rule.NoDefault = fromIPNet(r.Src), r.SuppressPrefixlen == 0
-			if r.IPProto == unix.IPPROTO_UDP && r.Sport != nil {
-				rule.FromUDP = [2]uint16{r.Sport.Start, r.Sport.End}
-			}
-			if r.Mask != nil {
-				rule.Mask = *r.Mask
-			}
-			if r.Table != unix.RT_TABLE_MAIN {
-				rule.Table = uint32(r.Table)
-			}
-			out = append(out, rule)
+	var out []Rule
+	for _, r := range rules {
+		if r.Family != netlink.FAMILY_V4 && r.Family != netlink.FAMILY_V6 { // multicast routing has rules of its own
+			continue
 		}
+		rule := Rule{Six: r.Family == netlink.FAMILY_V6, Priority: r.Priority, Mark: r.Mark, Input: r.IifName, To: fromIPNet(r.Dst)}
+		rule.From, rule.NoDefault = fromIPNet(r.Src), r.SuppressPrefixlen == 0
+		if r.IPProto == unix.IPPROTO_UDP && r.Sport != nil {
+			rule.FromUDP = [2]uint16{r.Sport.Start, r.Sport.End}
+		}
+		if r.Mask != nil {
+			rule.Mask = *r.Mask
+		}
+		if r.Table != unix.RT_TABLE_MAIN {
+			rule.Table = uint32(r.Table)
+		}
+		out = append(out, rule)
 	}
 	return out, nil
 }

@@ -74,7 +74,7 @@ func TestKernelBudgets(t *testing.T) {
 			return len(full.Syscalls(runOn(full)).Fsyncs)
 		})
 
-		// A run needs three. The daemon also looks at the host's own address once a second.
+		// A run lists its own links, and the addresses of its two bridges.
 		budget(t, beside+"netlink dumps of a run", 6, func() int { return len(full.Syscalls(runOn(full)).Dumps) })
 		budget(t, beside+"netlink bytes for a run on another host", 20_000, func() int { return full.Syscalls(runOn(other)).NetlinkBytes })
 
@@ -90,9 +90,10 @@ func TestDeployNetworkBudget(t *testing.T) {
 	initCluster(h)
 	p := newAppFolder(t, "shop")
 	p.write("compose.yaml", "services: {idle: {image: busybox, init: true, command: sleep 1d}}")
-	p.run(h, 0, "minictl deploy")
+	p.run(h, 0, "minictl deploy && minictl compose stop") // the daemon looks for a replica's listeners all the time
+	h.MustMinictl("run", "-d", "--network", "shop_default", "busybox", "sleep", "1d")
 
-	budget(t, "netlink dumps of a run", 12, func() int {
+	budget(t, "netlink dumps of a run", 10, func() int {
 		return len(h.Syscalls(func() { h.MustMinictl("run", "--rm", "--network", "shop_default", "busybox", "true") }).Dumps)
 	})
 }
