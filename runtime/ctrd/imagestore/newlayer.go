@@ -10,7 +10,6 @@ import (
 	"slices"
 
 	"github.com/containerd/containerd/v2/core/content"
-	"github.com/containerd/containerd/v2/core/diff"
 	"github.com/containerd/containerd/v2/core/diff/apply"
 	"github.com/containerd/containerd/v2/core/snapshots"
 	"github.com/containerd/errdefs"
@@ -96,7 +95,10 @@ func (s *Store) unpackStream(ctx context.Context, below []digest.Digest, archive
 	defer func() { _ = sn.Remove(context.WithoutCancel(ctx), key) }() // unless it was committed
 
 	plain := ocispec.Descriptor{MediaType: ocispec.MediaTypeImageLayer}
-	got, err := apply.NewFileSystemApplier(streamedBlob{archive: archive}).Apply(ctx, plain, mounts, diff.WithSyncFs(true))
+	got, err := apply.NewFileSystemApplier(streamedBlob{archive: archive}).Apply(ctx, plain, mounts)
+	if err == nil {
+		err = syncLayer(ctx, topDir(mounts))
+	}
 	if err != nil {
 		return "", fmt.Errorf("unpack layer: %w", err)
 	}
