@@ -16,6 +16,7 @@ import (
 	"github.com/moby/buildkit/solver/errdefs"
 	"github.com/moby/buildkit/util/progress/progressui"
 	"github.com/moby/moby/client"
+	"google.golang.org/grpc"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
@@ -23,6 +24,9 @@ import (
 	"github.com/minictl/minictl/runtime/ctrd/buildkit/frontend"
 	"github.com/minictl/minictl/runtime/image"
 )
+
+// writeBuffer lets a context go to the daemon in few system calls.
+const writeBuffer = 256 << 10
 
 // build returns the ID of the image, or "" if the result went elsewhere.
 func (o *options) build(ctx context.Context, cl *client.Client, c *console.Console, where string) (id string, err error) {
@@ -42,7 +46,8 @@ func (o *options) build(ctx context.Context, cl *client.Client, c *console.Conso
 		return o.buildClassic(ctx, cl, c, where)
 	}
 
-	builder, err := buildkit.New(ctx, "", buildkit.WithContextDialer(once(conn)))
+	builder, err := buildkit.New(ctx, "", buildkit.WithContextDialer(once(conn)),
+		buildkit.WithGRPCDialOption(grpc.WithWriteBufferSize(writeBuffer)))
 	if err != nil {
 		return "", err
 	}

@@ -14,6 +14,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 
 	"github.com/sirupsen/logrus"
@@ -68,6 +69,9 @@ const (
 	workerOOMScore = "500"
 )
 
+// heapFloor is about how much garbage may gather between two collections.
+const heapFloor = 32 << 20
+
 // Main is the worker's entry point. A program whose os.Args[0] is Program must call it and exit with its result.
 func Main() int {
 	fmt.Fprintln(os.Stdout, strings.ReplaceAll(run(context.Background()).Error(), "\n", "; "))
@@ -92,6 +96,10 @@ func run(ctx context.Context) error {
 	if err := isolate(cfg); err != nil {
 		return err
 	}
+
+	// A transfer makes much garbage beside few live objects, which would keep the collector running. This counts as live, and
+	// takes no memory itself because it is never written.
+	defer runtime.KeepAlive(make([]byte, heapFloor))
 
 	logrus.SetLevel(logrus.WarnLevel)
 	server, err := newServer(ctx, cfg)

@@ -30,6 +30,12 @@ import (
 	"github.com/minictl/minictl/runtime/ctrd/buildkit/contexts"
 )
 
+// Contexts arrive in a stream of the API. gRPC's defaults would make it small reads, and a window that grows only slowly.
+const (
+	transferBuffer = 256 << 10
+	transferWindow = 16 << 20
+)
+
 // newServer assembles BuildKit's API as buildkitd does.
 func newServer(ctx context.Context, cfg Config) (*grpc.Server, error) {
 	setVersion()
@@ -50,6 +56,9 @@ func newServer(ctx context.Context, cfg Config) (*grpc.Server, error) {
 	server := grpc.NewServer(
 		grpc.ChainUnaryInterceptor(grpcerrors.UnaryServerInterceptor, newUnsynced(cfg).intercept, w.guardDiskSpace, (&deploys{w: w}).intercept),
 		grpc.StreamInterceptor(grpcerrors.StreamServerInterceptor),
+		grpc.ReadBufferSize(transferBuffer),
+		grpc.StaticStreamWindowSize(transferWindow),
+		grpc.StaticConnWindowSize(transferWindow),
 		grpc.MaxRecvMsgSize(defaults.DefaultMaxRecvMsgSize),
 		grpc.MaxSendMsgSize(defaults.DefaultMaxSendMsgSize),
 	)

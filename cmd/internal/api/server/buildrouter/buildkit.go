@@ -13,6 +13,9 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/streaming"
 )
 
+// uploadBuffer is the size of the pieces in which a client's data goes to the builder.
+const uploadBuffer = 256 << 10
+
 // builderAPI connects buildx to BuildKit's gRPC API.
 func (rt *Router) builderAPI(w http.ResponseWriter, r *router.Request) error {
 	return rt.tunnel(w, r, func(ctx context.Context) (io.ReadWriteCloser, error) { return rt.Builder.Dial(ctx) })
@@ -59,7 +62,8 @@ func (rt *Router) tunnel(w http.ResponseWriter, r *router.Request, open func(con
 	var copies sync.WaitGroup
 	copies.Go(func() {
 		defer cancel()
-		_, _ = io.Copy(builder, clientConn.In)
+		// The reader's own WriteTo would pass a context on in pieces of 4 KiB.
+		_, _ = io.CopyBuffer(builder, struct{ io.Reader }{clientConn.In}, make([]byte, uploadBuffer))
 	})
 	copies.Go(func() {
 		defer cancel()
