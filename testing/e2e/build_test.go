@@ -339,7 +339,8 @@ func buildsOnlyWhatChanged(t *testing.T, l *lab.Lab, b builder) {
 	}
 
 	for _, text := range []string{"one", "two"} { // of one size and date
-		if err := errors.Join(os.WriteFile(dir+"/line", []byte(text), 0o644), os.Chtimes(dir+"/line", time.Time{}, time.Unix(1e9, 0))); err != nil {
+		err := errors.Join(os.WriteFile(dir+"/line", []byte(text), 0o644), os.Chtimes(dir+"/line", time.Time{}, time.Unix(1e9, 0)))
+		if err != nil {
 			t.Fatal(err)
 		}
 		before := digest()

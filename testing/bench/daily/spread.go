@@ -76,7 +76,8 @@ func (s *Session) startDockersWithRegistry() string {
 
 	first, dir := s.Hosts[0], filepath.Join(s.Lab.Dir(), "registry")
 	s.Check(os.Mkdir(dir, 0o755))
-	reg, err := registry.Prepare(context.Background(), dir, registry.Options{Listen: net.JoinHostPort(first.Addr().String(), "5000"), TLS: true})
+	addr := net.JoinHostPort(first.Addr().String(), "5000")
+	reg, err := registry.Prepare(context.Background(), dir, registry.Options{Listen: addr, TLS: true})
 	s.Check(err)
 	first.Start(reg.Args()...)
 

@@ -181,7 +181,8 @@ func TestEntriesStayInsideTheCopy(t *testing.T) {
 	link := &types.Stat{Path: "a", Mode: uint32(fs.ModeSymlink), Linkname: outside}
 
 	for _, bad := range []*types.Stat{
-		{Path: "a/d", Mode: uint32(fs.ModeDir)}, {Path: "../d", Mode: uint32(fs.ModeDir)}, {Path: "b", Linkname: "a/f"}, {Path: "b", Linkname: "a"},
+		{Path: "a/d", Mode: uint32(fs.ModeDir)}, {Path: "../d", Mode: uint32(fs.ModeDir)},
+		{Path: "b", Linkname: "a/f"}, {Path: "b", Linkname: "a"},
 	} {
 		var stream bytes.Buffer
 		out := gob.NewEncoder(&stream)

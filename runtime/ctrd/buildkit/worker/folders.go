@@ -51,7 +51,9 @@ func newFolderSource(records cache.Manager) (*folderSource, error) {
 }
 
 // Resolve implements source.Source.
-func (s *folderSource) Resolve(ctx context.Context, id source.Identifier, sm *session.Manager, v solver.Vertex) (source.SourceInstance, error) {
+func (s *folderSource) Resolve(
+	ctx context.Context, id source.Identifier, sm *session.Manager, v solver.Vertex,
+) (source.SourceInstance, error) {
 	standard, err := s.Source.Resolve(ctx, id, sm, v)
 	if err != nil {
 		return nil, err
