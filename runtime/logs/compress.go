@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"path/filepath"
 	"strings"
@@ -51,6 +52,11 @@ func compress(path string) (err error) {
 		return err
 	}
 
+	times, err := (&cursor{f: in}).readTimes(math.MaxInt64)
+	if err != nil {
+		return err
+	}
+
 	out, err := os.OpenFile(path+gzSuffix+".tmp", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o640)
 	if err != nil {
 		return err
@@ -62,7 +68,8 @@ func compress(path string) (err error) {
 	}()
 
 	zip := gzip.NewWriter(out)
-	zip.Comment = id.String() // lets a reader recognize the file that it has read before the compression
+	// The ID lets a reader recognize the file that it has read before the compression, and the times let it skip the file.
+	zip.Comment = fmt.Sprintf("%s %d %d", id, times.Earliest, times.Latest)
 	_, err = io.Copy(zip, in)
 	if err := errors.Join(err, zip.Close(), out.Sync(), out.Close()); err != nil {
 		return err
@@ -124,7 +131,7 @@ func openLog(path string) (*cursor, error) {
 	return c, nil
 }
 
-// identify returns the ID of the cursor's file. A compressed file has the ID of its original.
+// identify returns the ID of the cursor's file. A compressed file has the ID of its original, and may have c.times.
 func (c *cursor) identify() (id fileID, err error) {
 	if !c.compressed {
 		return identify(c.f)
@@ -133,8 +140,14 @@ func (c *cursor) identify() (id fileID, err error) {
 	if err != nil {
 		return id, fmt.Errorf("read %s: %w", c.f.Name(), err)
 	}
-	if _, err := fmt.Sscanf(zip.Comment, "%d/%d", &id.inode, &id.born); err != nil {
+
+	var times timeRange
+	n, err := fmt.Sscanf(zip.Comment, "%d/%d %d %d", &id.inode, &id.born, &times.Earliest, &times.Latest)
+	if n < 2 {
 		return id, fmt.Errorf("read %s: no file ID in the gzip header: %w", c.f.Name(), err)
+	}
+	if err == nil { // minictl 0.4.0 wrote only the ID
+		c.times = &times
 	}
 	return id, nil
 }

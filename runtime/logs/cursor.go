@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"slices"
 )
 
 // cursor reads one file line by line. It only ever moves past whole lines, so a
@@ -20,6 +21,11 @@ type cursor struct {
 	off        int64  // file offset of buf[0]
 	buf        []byte // read but not yet returned
 	last       []byte // the bytes before off when the end was reached; nil once reading goes on
+	space      []byte // the memory of buf
+
+	index string     // the path of the file's index, until gaps are read from it
+	gaps  []gap      // ahead of the cursor
+	times *timeRange // of a compressed file, if its header has them
 }
 
 const readSize = 32 << 10
@@ -52,7 +58,7 @@ func (c *cursor) checkEnd() {
 	c.last = nil
 }
 
-// next returns the next complete line without its newline, or nil if there is none yet.
+// next returns the next complete line without its newline, or nil if there is none yet. The next call overwrites it.
 func (c *cursor) next() ([]byte, error) {
 	if err := c.unpack(); err != nil {
 		return nil, err
@@ -78,10 +84,9 @@ func (c *cursor) next() ([]byte, error) {
 		}
 
 		seen = len(c.buf)
-		grown := make([]byte, seen+readSize)
-		copy(grown, c.buf)
-		n, err := c.f.ReadAt(grown[seen:], c.off+int64(seen))
-		c.buf = grown[:seen+n]
+		c.space = slices.Grow(append(c.space[:0], c.buf...), readSize)
+		n, err := c.f.ReadAt(c.space[seen:seen+readSize], c.off+int64(seen))
+		c.buf = c.space[:seen+n]
 		if n > 0 {
 			continue
 		}
@@ -111,34 +116,34 @@ func (t *tail) scan(c *cursor) (done bool, err error) {
 		return false, err
 	}
 
-	end, err := lineEnd(c.f, c.size)
-	if err != nil {
+	if c.off, err = lineEnd(c.f, c.size); err != nil {
 		return false, err
 	}
-
-	c.off = end
 	if t.want == 0 {
 		return true, nil
 	}
 
-	for end > 0 {
-		start, err := lineEnd(c.f, end-1)
-		if err != nil {
-			return false, err
+	var window []byte // the bytes before c.off that have been read
+	for c.off > 0 {
+		start := bytes.LastIndexByte(window[:max(len(window)-1, 0)], '\n') + 1
+		if unread := c.off - int64(len(window)); start == 0 && unread > 0 {
+			more := make([]byte, min(unread, int64(max(readSize, len(window)))))
+			if _, err := c.f.ReadAt(more, unread-int64(len(more))); err != nil {
+				return false, err
+			}
+			window = append(more, window...)
+			continue
 		}
 
-		line := make([]byte, end-1-start)
-		if _, err := c.f.ReadAt(line, start); err != nil {
-			return false, err
-		}
-
+		line := window[start : len(window)-1]
 		if t.begins(line) {
 			if t.count == t.want {
 				return true, nil
 			}
 			t.count++
 		}
-		c.off, end = start, start
+		c.off -= int64(len(line)) + 1
+		window = window[:start]
 	}
 	return false, nil
 }

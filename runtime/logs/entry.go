@@ -1,14 +1,13 @@
 // Package logs writes and reads a container's output as JSON lines, in the format of docker's json-file driver.
 //
 // A directory holds the current file json.log, and the rotated files json.log.1 (newest) to json.log.N (oldest), with
-// the suffix .gz once compressed. The shim is the only writer; there may be any number of readers.
+// the suffix .gz once compressed. Large files have an index: times, and times.1 to times.N. The shim is the only writer;
+// there may be any number of readers.
 package logs
 
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
-	"fmt"
 	"strconv"
 	"time"
 	"unicode/utf8"
@@ -44,28 +43,6 @@ type Entry struct {
 
 // Partial reports whether Line lacks a trailing newline.
 func (e Entry) Partial() bool { return !bytes.HasSuffix(e.Line, []byte{'\n'}) }
-
-// record is the JSON form of an Entry.
-type record struct {
-	Log    string            `json:"log"`
-	Stream string            `json:"stream"`
-	Attrs  map[string]string `json:"attrs,omitempty"`
-	Time   time.Time         `json:"time"`
-}
-
-var errNotEntry = errors.New("not a log entry")
-
-// decode reads one JSON line without its newline.
-func decode(b []byte) (Entry, error) {
-	var r record
-	if err := json.Unmarshal(b, &r); err != nil {
-		return Entry{}, fmt.Errorf("%w: %w", errNotEntry, err)
-	}
-	if r.Stream == "" {
-		return Entry{}, fmt.Errorf("%w: no stream", errNotEntry)
-	}
-	return Entry{Time: r.Time, Stream: r.Stream, Line: []byte(r.Log), Attrs: r.Attrs}, nil
-}
 
 // appendEntry appends e as a JSON line. Written by hand, since the shim does it
 // for every line and encoding/json's garbage would be most of the shim's heap.

@@ -354,11 +354,22 @@ func TestMissingDirectory(t *testing.T) {
 func FuzzDecode(f *testing.F) {
 	f.Add([]byte(`{"log":"x\n","stream":"stdout","attrs":{"a":"b"},"time":"2026-01-02T03:04:05.6Z"}`))
 	f.Add([]byte(`{"log":`))
+	f.Add([]byte(`{"log":"\u001b[0m \"é\"\t\\\r\n","stream":"stderr","time":"2026-01-02T03:04:05.6Z"}`))
+	f.Add([]byte(`{"log":"\ud83d\ude00\/","stream":"stdout","time":"2026-01-02T03:04:05+01:00"}`))
+	f.Add([]byte(`{"log":"a","log":"b\","stream":"stdout","time":"2026-01-02T03:04:05Z"}`))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		e, err := decode(b)
+		want, wantErr := decodeJSON(b)
+		if (err == nil) != (wantErr == nil) || !bytes.Equal(e.Line, want.Line) || e.Stream != want.Stream || !e.Time.Equal(want.Time) {
+			t.Fatalf("%q: %+v, %v; encoding/json reads %+v, %v", b, e, err, want, wantErr)
+		}
 		if err != nil {
 			return
 		}
+		if at, ok := new(timeReader).timeOf(b); !ok || !at.Equal(e.Time) {
+			t.Errorf("%q: the time alone is read as %v, %t", b, at, ok)
+		}
+
 		// What was read is written and read again the same.
 		again, err := decode(bytes.TrimSuffix(appendEntry(nil, e), []byte{'\n'}))
 		if y := e.Time.UTC().Year(); y < 0 || y > 9999 {

@@ -48,7 +48,7 @@ type reader struct {
 	files []*cursor // the file that is being read, followed by the newer ones
 }
 
-// errStop ends the reading without an error: Until is reached, ctx is done, or the caller has left its loop.
+// errStop ends the reading without an error: ctx is done, or the caller has left its loop.
 var errStop = errors.New("reader stopped")
 
 func (r *reader) run(ctx context.Context, yield func(Entry, error) bool) error {
@@ -147,27 +147,42 @@ func (r *reader) more() (int, error) {
 }
 
 func (r *reader) drainFile(ctx context.Context, c *cursor, yield func(Entry, error) bool) error {
-	for {
+	if c.times != nil && c.times.isOutside(r.opts) {
+		return nil
+	}
+	if err := c.unpack(); err != nil {
+		return err
+	}
+
+	hasPeriod := r.opts.hasPeriod()
+	if hasPeriod && c.index != "" {
+		c.gaps, c.index = readGaps(c.index, r.opts), ""
+	}
+
+	var clock timeReader
+	for ctx.Err() == nil {
+		c.skipGap()
 		line, err := c.next()
 		if err != nil || line == nil {
 			return err
+		}
+
+		// An entry after Until does not end the reading, because the clock may have stepped back later.
+		if hasPeriod {
+			if at, ok := clock.timeOf(line); !ok || !r.opts.includes(at) {
+				continue
+			}
 		}
 
 		e, err := decode(line)
 		if err != nil {
 			continue // a crash of the machine can leave rubbish behind
 		}
-		if e.Time.Before(r.opts.Since) {
-			continue
-		}
-		if !r.opts.Until.IsZero() && e.Time.After(r.opts.Until) {
-			return errStop
-		}
-
-		if ctx.Err() != nil || !yield(e, nil) {
-			return errStop
+		if !yield(e, nil) {
+			break
 		}
 	}
+	return errStop
 }
 
 func (r *reader) close() {
@@ -225,6 +240,7 @@ func openOnce(dir string, cur *cursor) (found []*cursor, settled bool, err error
 			c.f.Close()
 			break
 		}
+		c.index = indexPath(dir, n)
 		found = append(found, c)
 	}
 

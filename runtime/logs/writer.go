@@ -46,6 +46,7 @@ type Writer struct {
 	size      int64 // up to the end of the last whole entry
 	disk      diskspace.FileSystem
 	nextCheck int64  // the size at which to check the free space again
+	indexed   int64  // the size up to which the file is known to be indexed
 	dropped   int    // the number of lost entries that the log does not report yet
 	noted     bool   // buf starts with a notice about dropped entries
 	cause     error  // why the last entry was dropped
@@ -113,7 +114,7 @@ func (w *Writer) open(flag int) error {
 	if err != nil {
 		return err
 	}
-	w.file, w.size = f, 0
+	w.file, w.size, w.indexed = f, 0, 0
 	return nil
 }
 
@@ -286,6 +287,7 @@ func (w *Writer) commit() {
 
 	if end, err := w.file.Seek(0, io.SeekEnd); err == nil {
 		w.size = min(w.size, end) // somebody may have truncated it
+		w.indexed = min(w.indexed, end)
 	}
 	if limit := w.limits.MaxSize; limit > 0 && w.size > 0 && w.size+int64(len(w.buf)) > limit {
 		if err := w.rotate(); err != nil {
@@ -315,6 +317,18 @@ func (w *Writer) commit() {
 	if err != nil {
 		w.drop(whole, err)
 	}
+	if w.size >= w.indexed+blockSize {
+		w.index()
+	}
+}
+
+// index adds one block to the index. A large file that has none thus gets it bit by bit, without holding up the container.
+func (w *Writer) index() {
+	end, err := extendIndex(indexPath(w.dir, 0), w.file)
+	if err != nil || end == w.indexed { // try again after another block
+		end = w.size
+	}
+	w.indexed = end
 }
 
 // drop counts the entries in buf[from:] as lost.
@@ -342,6 +356,9 @@ func (w *Writer) lose(n int, cause error) {
 // which is complete by then.
 func (w *Writer) rotate() error {
 	w.compressing.Wait()
+	if w.indexed > 0 {
+		w.index()
+	}
 	if err := w.shift(); err != nil {
 		return err
 	}
@@ -363,12 +380,13 @@ func (w *Writer) rotate() error {
 func (w *Writer) shift() error {
 	last := max(w.limits.MaxFiles-1, 0)
 	for i := last; i >= 0; i-- {
-		for _, suffix := range []string{"", gzSuffix} {
+		next := w.paths(i + 1)
+		for kind, path := range w.paths(i) {
 			var err error
-			if path := filepath.Join(w.dir, numbered(i)+suffix); i == last {
+			if i == last {
 				err = os.Remove(path) // readers recognise a new file by its identity, so the old one is not reused
 			} else {
-				err = os.Rename(path, filepath.Join(w.dir, numbered(i+1)+suffix))
+				err = os.Rename(path, next[kind])
 			}
 			if err != nil && !errors.Is(err, os.ErrNotExist) {
 				return err
@@ -376,6 +394,12 @@ func (w *Writer) shift() error {
 		}
 	}
 	return nil
+}
+
+// paths returns the i-th file, its compressed form and its index.
+func (w *Writer) paths(i int) []string {
+	path := filepath.Join(w.dir, numbered(i))
+	return []string{path, path + gzSuffix, indexPath(w.dir, i)}
 }
 
 // Path returns the current file of the log in dir.
