@@ -69,6 +69,15 @@ func (r *Runtime) nudge() {
 	}
 }
 
+// collectGarbage waits for a collection that begins after the call.
+func (r *Runtime) collectGarbage(ctx context.Context) error {
+	if r.server == nil {
+		return collectNow(r.ctx(ctx), r.client.LeasesService())
+	}
+	_, err := r.server.gc.ScheduleAndWait(ctx)
+	return err
+}
+
 // collectNow waits for a collection that begins after the call. It requests one by deleting an empty lease
 // synchronously, which containerd cannot miss. The lease's expiration matters only if that deletion fails.
 func collectNow(ctx context.Context, ls leases.Manager) error {

@@ -161,6 +161,7 @@ func (r *Runtime) open(ctx context.Context) (err error) {
 		Snapshotter: r.snapshotter,
 		Dir:         r.cfg.Root,
 		Released:    r.scheduleNudge,
+		Collect:     r.collectGarbage,
 		Log:         r.log,
 	})
 	r.transfers = imagestore.NewTransfers(r.images, r.cfg.Registries)

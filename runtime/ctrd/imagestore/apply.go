@@ -31,16 +31,26 @@ const (
 )
 
 // apply unpacks and syncs the last layer of diffs, unless the layer is intact. It reports whether it made a repair.
-func (s *Store) apply(ctx context.Context, blob ocispec.Descriptor, diffs []digest.Digest) (repaired bool, err error) {
+// layerHooks explains rechecked.
+func (s *Store) apply(
+	ctx context.Context, blob ocispec.Descriptor, diffs []digest.Digest, rechecked map[string]bool,
+) (repaired bool, err error) {
 	sn := s.client.SnapshotService(s.snapshotter)
 	name, top := chainID(diffs), len(diffs)-1
+	if rechecked[name] {
+		return false, nil
+	}
+	if rechecked != nil {
+		rechecked[name] = true
+		s.catalog.checked.Delete(name)
+	}
 
 	// An existing layer may belong only to an image that is being removed, so a containerd lease protects the layer
 	// from garbage collection before it is checked.
 	if err := s.leaseLayer(ctx, name); err != nil {
 		return false, err
 	}
-	if intact(ctx, sn, name) {
+	if s.intact(ctx, sn, name) {
 		return false, nil
 	}
 
@@ -49,7 +59,12 @@ func (s *Store) apply(ctx context.Context, blob ocispec.Descriptor, diffs []dige
 	if err != nil {
 		return false, err
 	}
-	defer func() { _ = sn.Remove(context.WithoutCancel(ctx), key) }() // unless it was committed
+	isCommitted := false
+	defer func() {
+		if !isCommitted {
+			_ = sn.Remove(context.WithoutCancel(ctx), key)
+		}
+	}()
 
 	got, err := s.client.DiffService().Apply(ctx, blob, mounts, diff.WithSyncFs(true))
 	if err != nil {
@@ -60,7 +75,11 @@ func (s *Store) apply(ctx context.Context, blob ocispec.Descriptor, diffs []dige
 	}
 
 	fresh := topDir(mounts) // the directory with the files that were just unpacked
-	if err := sn.Commit(ctx, name, key, snapshots.WithLabels(integrityLabels(fresh))); !errdefs.IsAlreadyExists(err) {
+	err = sn.Commit(ctx, name, key, snapshots.WithLabels(integrityLabels(fresh)))
+	if isCommitted = err == nil; isCommitted {
+		s.catalog.checked.Store(name, true)
+	}
+	if !errdefs.IsAlreadyExists(err) {
 		return false, err
 	}
 	// The layer exists already: either it failed the check above, or another pull has just committed it.
@@ -72,7 +91,7 @@ func (s *Store) apply(ctx context.Context, blob ocispec.Descriptor, diffs []dige
 func (s *Store) repair(ctx context.Context, sn snapshots.Snapshotter, name, fresh string) (repaired bool, err error) {
 	s.repairing.Lock()
 	defer s.repairing.Unlock()
-	if intact(ctx, sn, name) { // another pull was faster
+	if s.intact(ctx, sn, name) { // another pull was faster
 		return false, nil
 	}
 
@@ -99,10 +118,24 @@ func (s *Store) repair(ctx context.Context, sn snapshots.Snapshotter, name, fres
 	return repaired, err
 }
 
-// intact reports whether a layer exists, and still has the entry count and size that its labels record.
-func intact(ctx context.Context, sn snapshots.Snapshotter, name string) bool {
+// intact reports whether a layer exists, and still has the entry count and size that its labels record. Counting visits every
+// file, so each process does it once: what damages a layer is a power cut, and that ends the process too.
+func (s *Store) intact(ctx context.Context, sn snapshots.Snapshotter, name string) bool {
 	info, err := sn.Stat(ctx, name)
-	return err == nil && info.Labels[labelDir] != "" && info.Labels[labelTally] == tally(info.Labels[labelDir])
+	dir := info.Labels[labelDir]
+	if err != nil || dir == "" {
+		return false
+	}
+	if _, ok := s.catalog.checked.Load(name); ok {
+		_, err := os.Stat(dir)
+		return err == nil
+	}
+
+	if info.Labels[labelTally] != tally(dir) {
+		return false
+	}
+	s.catalog.checked.Store(name, true)
+	return true
 }
 
 func integrityLabels(dir string) map[string]string {

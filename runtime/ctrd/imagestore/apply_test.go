@@ -75,7 +75,8 @@ func TestRepair(t *testing.T) {
 		{"zeros", false, func() error { return os.WriteFile(middle, make([]byte, len("middle")), 0) }, pull, 1},
 		{"no directory", false, func() error { return os.RemoveAll(filepath.Dir(filepath.Dir(middle))) }, pull, 1},
 		{"no registry", false, func() error { return os.Truncate(base, 0) }, pullInVain, 1},
-		{"emptied later", true, func() error { return os.Truncate(base, 0) }, pull, 1},
+		{"emptied later", true, func() error { r.ForgetChecks(); return os.Truncate(base, 0) }, pull, 1},
+		{"emptied while the daemon runs", true, func() error { return os.Truncate(base, 0) }, load, 1},
 	} {
 		if out = nil; !c.sealed {
 			unseal(t, r)

@@ -22,3 +22,13 @@ func (s *Store) SetDisk(fs diskspace.FileSystem) { s.disk = fs }
 func (s *Store) WriteJSON(ctx context.Context, mediaType string, v any) (ocispec.Descriptor, error) {
 	return s.writeJSON(ctx, mediaType, v)
 }
+
+// CountCollections counts the garbage collections that the store waits for.
+func (s *Store) CountCollections() *int {
+	count, collect := new(int), s.collect
+	s.collect = func(ctx context.Context) error { *count++; return collect(ctx) }
+	return count
+}
+
+// ForgetChecks does to the store's memory of its layers what a power cut does.
+func (s *Store) ForgetChecks() { s.catalog.checked.Clear() }

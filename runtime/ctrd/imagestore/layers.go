@@ -3,6 +3,7 @@ package imagestore
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/containerd/containerd/v2/core/content"
 	"github.com/containerd/containerd/v2/core/images"
@@ -16,28 +17,32 @@ import (
 
 // Layers returns an image's layers and their disk usage, lowest first.
 func (s *Store) Layers(ctx context.Context, img image.Image) ([]image.Layer, error) {
-	sn := s.client.SnapshotService(s.snapshotter)
-	out := make([]image.Layer, len(img.Config.RootFS.DiffIDs))
-	for i := range out {
-		out[i].Chain = chainID(img.Config.RootFS.DiffIDs[:i+1])
-		u, err := sn.Usage(s.ctx(ctx), out[i].Chain)
-		if err != nil && !errdefs.IsNotFound(err) { // a layer that is not unpacked has size 0
-			return nil, fmt.Errorf("size of layer %s: %w", out[i].Chain, err)
-		}
-		out[i].Size = u.Size
+	s.catalog.mu.Lock()
+	d := s.catalog.descriptions[img.Target.Digest]
+	s.catalog.mu.Unlock()
+	if d != nil {
+		return slices.Clone(d.layers), nil
 	}
-	return out, nil
+
+	layers, _, err := s.measureLayers(s.ctx(ctx), img.Config.RootFS.DiffIDs)
+	return layers, err
 }
 
 // LayersSize returns the disk usage of all image layers in bytes, excluding containers' writable layers.
 func (s *Store) LayersSize(ctx context.Context) (int64, error) {
 	ctx = s.ctx(ctx)
 	sn := s.client.SnapshotService(s.snapshotter)
+	known := s.catalog.layerSizes()
 	var size int64
 	err := sn.Walk(ctx, func(ctx context.Context, i snapshots.Info) error {
 		if i.Kind != snapshots.KindCommitted {
 			return nil
 		}
+		if layerSize, ok := known[i.Name]; ok {
+			size += layerSize
+			return nil
+		}
+
 		u, err := sn.Usage(ctx, i.Name)
 		size += u.Size
 		if errdefs.IsNotFound(err) {
@@ -56,6 +61,9 @@ type layerHooks struct {
 	ready func(i int) error // before a layer is unpacked; blocks until its blob is stored
 	done  func(i int, l ocispec.Descriptor)
 	out   image.Progress // is told of repairs
+	// rechecked, if set, has the files of existing layers counted again, and gets their chain IDs. Calls under one lease may
+	// share it, and then skip those layers.
+	rechecked map[string]bool
 }
 
 // Unpack unpacks those layers of a stored image that are missing or damaged. p may be nil.
@@ -67,7 +75,7 @@ func (s *Store) Unpack(ctx context.Context, target ocispec.Descriptor, p image.P
 	defer release()
 
 	return s.withSpaceGuard(ctx, func(ctx context.Context) error {
-		_, err := s.assemble(ctx, target, layerHooks{out: p})
+		_, err := s.assemble(ctx, target, layerHooks{out: p, rechecked: map[string]bool{}})
 		return err
 	})
 }
@@ -95,6 +103,21 @@ func (s *Store) assemble(ctx context.Context, target ocispec.Descriptor, h layer
 	return m.Config.Digest.String(), nil
 }
 
+// isWhole reports whether an image has all its blobs, and all its layers are intact.
+func (s *Store) isWhole(ctx context.Context, img image.Image) bool {
+	cs, sn := s.client.ContentStore(), s.client.SnapshotService(s.snapshotter)
+	layers, err := s.Layers(ctx, img)
+	if err != nil || slices.ContainsFunc(layers, func(l image.Layer) bool { return !s.intact(ctx, sn, l.Chain) }) {
+		return false
+	}
+
+	blobs, err := images.Children(ctx, cs, img.Target)
+	return err == nil && !slices.ContainsFunc(blobs, func(blob ocispec.Descriptor) bool {
+		_, err := cs.Info(ctx, blob.Digest)
+		return err != nil
+	})
+}
+
 // unpack applies the layers to the snapshotter in order, skipping layers that are already intact.
 func (s *Store) unpack(ctx context.Context, m ocispec.Manifest, diffs []digest.Digest, h layerHooks) error {
 	if len(diffs) != len(m.Layers) {
@@ -109,7 +132,7 @@ func (s *Store) unpack(ctx context.Context, m ocispec.Manifest, diffs []digest.D
 			}
 		}
 
-		repaired, err := s.apply(ctx, l, diffs[:i+1])
+		repaired, err := s.apply(ctx, l, diffs[:i+1], h.rechecked)
 		if err != nil {
 			if f := unsupportedCompression(ctx, s.client.ContentStore(), l); f != "" {
 				return fmt.Errorf("unpack layer %s: it is compressed with %s, but images' layers are plain, gzip or zstd: %w",

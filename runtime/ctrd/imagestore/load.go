@@ -55,8 +55,9 @@ func (s *Store) load(ctx context.Context, in io.Reader, match platforms.MatchCom
 		return nil, fmt.Errorf("read index: %w: %w", err, errdefs.ErrInvalidArgument)
 	}
 
+	rechecked := map[string]bool{}
 	for _, entries := range byName(idx.Manifests) { // each group is one image, with an entry for each platform
-		ref, err := s.loadOne(ctx, entries, match, p)
+		ref, err := s.loadOne(ctx, entries, match, rechecked, p)
 		if err != nil {
 			return loaded, err
 		}
@@ -104,7 +105,7 @@ func isAttestation(d ocispec.Descriptor) bool {
 
 // loadOne loads one image and returns its name in the archive, or else its ID.
 func (s *Store) loadOne(
-	ctx context.Context, entries []ocispec.Descriptor, match platforms.MatchComparer, p image.Progress,
+	ctx context.Context, entries []ocispec.Descriptor, match platforms.MatchComparer, rechecked map[string]bool, p image.Progress,
 ) (ref string, err error) {
 	m, skipped, err := choosePlatform(ctx, s.client.ContentStore(), entries, match)
 	if err != nil {
@@ -115,7 +116,7 @@ func (s *Store) loadOne(
 		return "", err
 	}
 
-	id, err := s.assemble(ctx, m, layerHooks{out: p, done: func(_ int, l ocispec.Descriptor) {
+	id, err := s.assemble(ctx, m, layerHooks{out: p, rechecked: rechecked, done: func(_ int, l ocispec.Descriptor) {
 		p.Status("Loading layer", image.ShortID(l.Digest.String()), l.Size, l.Size)
 	}})
 	if err != nil {
@@ -149,11 +150,11 @@ func (s *Store) loadOne(
 
 // checkPlatform rejects an image whose platform does not match.
 func (s *Store) checkPlatform(ctx context.Context, target ocispec.Descriptor, match platforms.MatchComparer) error {
-	img, err := s.describe(ctx, target)
+	d, err := s.describe(ctx, target)
 	if err != nil {
 		return err
 	}
-	if !match.Match(platforms.Normalize(img.Config.Platform)) {
+	if img := d.image; !match.Match(platforms.Normalize(img.Config.Platform)) {
 		return fmt.Errorf("image %s is for another platform than the one asked for: %s: %w",
 			image.ShortID(img.ID), platforms.Format(img.Config.Platform), errdefs.ErrNotFound)
 	}

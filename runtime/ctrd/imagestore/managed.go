@@ -39,7 +39,7 @@ func (r record) name() image.Name {
 // saves reading every image.
 func (s *Store) Names(ctx context.Context) (names []image.Name, _ error) {
 	ctx = s.ctx(ctx)
-	if managed, err := s.client.ImageService().List(ctx, fmt.Sprintf("labels.%q", labelManaged)); err != nil || len(managed) == 0 {
+	if managed, err := s.imageService().List(ctx, fmt.Sprintf("labels.%q", labelManaged)); err != nil || len(managed) == 0 {
 		return nil, err
 	}
 
@@ -63,7 +63,7 @@ func (s *Store) SetReleaseTag(ctx context.Context, t image.ReleaseTag) error {
 		return err
 	}
 
-	recs, _, err := s.records(ctx)
+	recs, _, err := s.recordsWith(ctx, keysOf(t.Ref)...)
 	if err != nil {
 		return err
 	}
@@ -90,7 +90,7 @@ func (s *Store) SetStack(ctx context.Context, n image.Name, stack string) error 
 		// Without labelTagged, the time of this update would count as the time at which the tag was set.
 		rec.Labels[labelStack], rec.Labels[labelTagged] = stack, rec.tagged().Format(time.RFC3339Nano)
 		delete(rec.Labels, labelPrepared)
-		_, err := s.client.ImageService().Update(ctx, rec.Image, "labels")
+		_, err := s.imageService().Update(ctx, rec.Image, "labels")
 		return err
 	})
 }
@@ -101,7 +101,7 @@ func (s *Store) Untag(ctx context.Context, n image.Name) error {
 		if err := s.keepByDigest(ctx, rec.byDigest(), rec); err != nil {
 			return err
 		}
-		return s.client.ImageService().Delete(ctx, rec.Name)
+		return s.imageService().Delete(ctx, rec.Name)
 	})
 }
 
@@ -130,7 +130,7 @@ func (s *Store) Drop(ctx context.Context, n image.Name, isUnused func() (bool, e
 	}
 
 	err = s.ifManaged(ctx, n, func(ctx context.Context, rec record) error {
-		err := s.client.ImageService().Delete(ctx, rec.Name, images.SynchronousDelete())
+		err := s.imageService().Delete(ctx, rec.Name, images.SynchronousDelete())
 		dropped = err == nil
 		return err
 	})
@@ -149,7 +149,7 @@ func (s *Store) ifManaged(ctx context.Context, n image.Name, do func(context.Con
 	}
 
 	rec := record{id: n.ID}
-	if rec.Image, err = s.client.ImageService().Get(ctx, name); err == nil && rec.managed() && slices.Contains(n.Digests, rec.Target.Digest) {
+	if rec.Image, err = s.imageService().Get(ctx, name); err == nil && rec.managed() && slices.Contains(n.Digests, rec.Target.Digest) {
 		err = do(ctx, rec)
 	}
 	if err != nil && !errdefs.IsNotFound(err) {
@@ -169,7 +169,7 @@ func (r record) byDigest() string {
 // keepByDigest adds name, a repository@digest, as a managed name of a record's image, unless the name exists.
 func (s *Store) keepByDigest(ctx context.Context, name string, of record) error {
 	rec := images.Image{Name: name, Target: of.Target, Labels: map[string]string{labelManaged: "true", labelRepoDigest: name}}
-	if _, err := s.client.ImageService().Create(ctx, rec); err != nil && !errdefs.IsAlreadyExists(err) {
+	if _, err := s.imageService().Create(ctx, rec); err != nil && !errdefs.IsAlreadyExists(err) {
 		return fmt.Errorf("keep image %s: %w", of.id, err)
 	}
 	return nil

@@ -33,7 +33,7 @@ func (t *Transfers) Offer(ctx context.Context, ref string) (image.Offer, error) 
 	if err != nil {
 		return image.Offer{}, err
 	}
-	recs, _, err := t.store.records(ctx)
+	recs, _, err := t.store.recordsWith(ctx, keysOf(name.String())...)
 	if err != nil {
 		return image.Offer{}, err
 	}

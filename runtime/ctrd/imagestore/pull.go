@@ -117,10 +117,13 @@ func (p *pull) fetchImage(ctx context.Context, root ocispec.Descriptor) error {
 		return err
 	}
 
-	before, _ := p.store.Image(ctx, p.name.String()) // zero if the image is new; only selects the last status line
-	id, err := p.layers(ctx, target)
-	if err != nil {
-		return err
+	// The pull's lease has the manifest by now, which keeps a present image's blobs and layers even if it is removed.
+	before, _ := p.store.Image(ctx, p.name.String()) // zero if the image is new
+	id := before.ID
+	if before.Target.Digest != target.Digest || !p.store.isWhole(ctx, before) {
+		if id, err = p.layers(ctx, target); err != nil {
+			return err
+		}
 	}
 
 	// Another host that asks for the image by the index's digest needs the index too.

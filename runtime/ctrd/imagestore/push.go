@@ -93,7 +93,7 @@ func (t *Transfers) pushOne(ctx context.Context, rec record, auth *image.Auth, o
 	out.Status(fmt.Sprintf("%s: digest: %s size: %d", tagOf(name), target.Digest, target.Size), "", 0, 0)
 	// Record the digest by which the registry now knows the image. It is shown in RepoDigests.
 	known := reference.TrimNamed(name).String() + "@" + target.Digest.String()
-	_, err = t.store.client.ImageService().Update(ctx,
+	_, err = t.store.imageService().Update(ctx,
 		images.Image{Name: rec.Name, Target: rec.Target, Labels: map[string]string{labelRepoDigest: known}}, "labels."+labelRepoDigest)
 	if err != nil && !errdefs.IsNotFound(err) { // untagged concurrently
 		return fmt.Errorf("keep digest of %s: %w", image.Familiar(rec.Name), err)

@@ -13,7 +13,6 @@ import (
 	"github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/errdefs"
 	"github.com/containerd/platforms"
-	dockerspec "github.com/moby/docker-image-spec/specs-go/v1"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
@@ -45,7 +44,8 @@ func anyOf() platforms.MatchComparer { return anyPlatform{platforms.Default()} }
 // and will remove it when nothing needs it. All other records are a user's.
 type record struct {
 	images.Image
-	id string // digest of the image's configuration
+	id           string // digest of the image's configuration
+	*description        // nil unless the record comes from the catalog
 }
 
 // tagged returns when the image got this name.
@@ -56,43 +56,26 @@ func (r record) tagged() time.Time {
 	return r.UpdatedAt
 }
 
-// records returns all records, and their images by ID. Damaged images are logged and skipped.
-func (s *Store) records(ctx context.Context) ([]record, map[string]image.Image, error) {
-	all, err := s.client.ImageService().List(ctx)
-	if err != nil {
-		return nil, nil, fmt.Errorf("list images: %w", err)
+// imagesOf returns the images of records by ID. It finds their parents among the other records.
+func imagesOf(recs, others []record) map[string]image.Image {
+	ids := map[digest.Digest]string{} // by manifest
+	for _, rec := range others {
+		ids[rec.Target.Digest] = rec.id
 	}
 
-	var out []record
-	byTarget := map[digest.Digest]image.Image{}
 	byID := map[string]image.Image{}
-	for _, rec := range all {
-		img, read := byTarget[rec.Target.Digest]
-		if !read {
-			if img, err = s.describe(ctx, rec.Target); err != nil {
-				s.log.Warn("image cannot be read: pull or load it again", "image", rec.Name, "err", err)
-				continue
-			}
-			byTarget[rec.Target.Digest] = img
+	for _, rec := range recs {
+		img, known := byID[rec.id]
+		if !known {
+			img = rec.newImage(rec.Target)
 		}
-		if s.foreignDigest(ctx, rec) {
-			delete(rec.Labels, labelRepoDigest)
+		// An image's parent is the local image whose manifest it names as its base.
+		if parent := ids[img.Base]; parent != img.ID {
+			img.Parent = parent
 		}
-		out = append(out, record{rec, img.ID})
-		if sum, known := byID[img.ID]; known {
-			img = sum
-		}
-		byID[img.ID] = named(img, rec)
+		byID[rec.id] = named(img, rec.Image)
 	}
-
-	// An image's parent is the local image whose manifest it names as its base.
-	for id, img := range byID {
-		if base := byTarget[img.Base]; base.ID != id {
-			img.Parent = base.ID
-			byID[id] = img
-		}
-	}
-	return out, byID, nil
+	return byID
 }
 
 // foreignDigest reports whether a record's registry digest is known to be another image's. Earlier versions of minictl
@@ -140,61 +123,6 @@ func named(img image.Image, rec images.Image) image.Image {
 	return img
 }
 
-// describe reads an image without its names.
-func (s *Store) describe(ctx context.Context, target ocispec.Descriptor) (image.Image, error) {
-	cs := s.client.ContentStore()
-	m, err := images.Manifest(ctx, cs, target, anyOf())
-	if err != nil {
-		return image.Image{}, fmt.Errorf("read manifest %s: %w", target.Digest, err)
-	}
-
-	var d dockerspec.DockerOCIImage
-	if err := readJSON(ctx, cs, m.Config, &d); err != nil {
-		return image.Image{}, fmt.Errorf("read image configuration: %w", err)
-	}
-
-	c := d.Image
-	c.Config = d.Config.ImageConfig
-	img := image.Image{
-		ID:      m.Config.Digest.String(),
-		Base:    digest.Digest(m.Annotations[ocispec.AnnotationBaseImageDigest]),
-		Config:  c,
-		Docker:  d.Config.DockerOCIImageConfigExt,
-		Target:  target,
-		Content: target.Size + m.Config.Size,
-		Labels:  c.Config.Labels,
-	}
-	if c.Created != nil {
-		img.Created = *c.Created
-	}
-	if img.Labels == nil {
-		img.Labels = map[string]string{}
-	}
-
-	for _, l := range m.Layers {
-		img.Content += l.Size
-	}
-
-	img.Size = s.imageSize(ctx, m, c)
-	return img, nil
-}
-
-// imageSize returns the disk usage of the layers, counting the compressed size of those that are not unpacked.
-func (s *Store) imageSize(ctx context.Context, m ocispec.Manifest, c ocispec.Image) int64 {
-	sn := s.client.SnapshotService(s.snapshotter)
-	var size int64
-	for i, l := range m.Layers {
-		if i < len(c.RootFS.DiffIDs) {
-			if u, err := sn.Usage(ctx, chainID(c.RootFS.DiffIDs[:i+1])); err == nil {
-				size += u.Size
-				continue
-			}
-		}
-		size += l.Size
-	}
-	return size
-}
-
 // Images lists this host's images, newest first.
 func (s *Store) Images(ctx context.Context) ([]image.Image, error) {
 	_, byID, err := s.records(s.ctx(ctx))
@@ -238,18 +166,18 @@ func (s *Store) Image(ctx context.Context, ref string) (image.Image, error) {
 }
 
 func (s *Store) findImage(ctx context.Context, ref string) (image.Image, error) {
-	all, err := s.Images(ctx)
+	_, byID, err := s.recordsOf(s.ctx(ctx), ref)
 	if err != nil {
 		return image.Image{}, err
 	}
-	img, _, err := image.Find(all, ref)
+	img, _, err := image.Find(newestFirst(byID), ref)
 	return img, err
 }
 
 // Resolve is like Image, but returns containerd's handle.
 func (s *Store) Resolve(ctx context.Context, ref string) (containerd.Image, error) {
 	ctx = s.ctx(ctx)
-	recs, byID, err := s.records(ctx)
+	recs, byID, err := s.recordsOf(ctx, ref)
 	if err != nil {
 		return nil, err
 	}
@@ -292,7 +220,7 @@ func (s *Store) setName(
 	s.naming.Lock()
 	defer s.naming.Unlock()
 
-	recs, _, err := s.records(ctx)
+	recs, _, err := s.recordsWith(ctx, key{nameKey, name}, key{digestKey, target.Digest.String()})
 	if err != nil {
 		return "", err
 	}
@@ -349,7 +277,7 @@ func (s *Store) setName(
 		}
 	}
 
-	is := s.client.ImageService()
+	is := s.imageService()
 	if _, err = is.Create(ctx, rec.Image); errdefs.IsAlreadyExists(err) {
 		_, err = is.Update(ctx, rec.Image, "target", "labels")
 	}
@@ -382,7 +310,7 @@ func (s *Store) keepDangling(ctx context.Context, recs []record, last record, la
 		return nil
 	}
 	rec := images.Image{Name: danglingPrefix + last.id, Target: last.Target, Labels: labels}
-	if _, err := s.client.ImageService().Create(ctx, rec); err != nil && !errdefs.IsAlreadyExists(err) {
+	if _, err := s.imageService().Create(ctx, rec); err != nil && !errdefs.IsAlreadyExists(err) {
 		return fmt.Errorf("keep image %s: %w", last.id, err)
 	}
 	return nil
@@ -392,7 +320,7 @@ func (s *Store) keepDangling(ctx context.Context, recs []record, last record, la
 func (s *Store) dropDangling(ctx context.Context, recs []record, target ocispec.Descriptor) error {
 	for _, rec := range recs {
 		if rec.Target.Digest == target.Digest && strings.HasPrefix(rec.Name, danglingPrefix) {
-			if err := s.client.ImageService().Delete(ctx, rec.Name); err != nil && !errdefs.IsNotFound(err) {
+			if err := s.imageService().Delete(ctx, rec.Name); err != nil && !errdefs.IsNotFound(err) {
 				return fmt.Errorf("drop name %s: %w", rec.Name, err)
 			}
 		}
@@ -403,7 +331,7 @@ func (s *Store) dropDangling(ctx context.Context, recs []record, target ocispec.
 // RemoveImage untags or deletes an image by docker's rules. inUse returns the containers created from an image.
 func (s *Store) RemoveImage(ctx context.Context, ref string, force bool, inUse func(id string) []image.User) ([]image.Removed, error) {
 	ctx = s.ctx(ctx)
-	recs, byID, err := s.records(ctx)
+	recs, byID, err := s.recordsOf(ctx, ref)
 	if err != nil {
 		return nil, err
 	}
@@ -429,17 +357,22 @@ func (s *Store) RemoveImage(ctx context.Context, ref string, force bool, inUse f
 		}
 	}
 
-	for i, rec := range mine {
-		if err := s.removeName(ctx, rec, plan, i == len(mine)-1); err != nil {
+	for _, rec := range mine {
+		if err := s.removeName(ctx, rec, plan); err != nil {
 			return nil, fmt.Errorf("remove image %s: %w", image.Familiar(rec.Name), err)
+		}
+	}
+	if plan.Delete {
+		if err := s.collectDeleted(ctx, mine[0].layers); err != nil {
+			return nil, err
 		}
 	}
 	return plan.Steps(), nil
 }
 
 // removeName applies a removal plan to one record.
-func (s *Store) removeName(ctx context.Context, rec record, plan image.Removal, last bool) error {
-	is := s.client.ImageService()
+func (s *Store) removeName(ctx context.Context, rec record, plan image.Removal) error {
+	is := s.imageService()
 	if !plan.Delete && !slices.Contains(plan.Untag, image.Familiar(rec.Name)) {
 		// The record stays, but may lose its digest, which is stored as a label.
 		if d := rec.Labels[labelRepoDigest]; d != "" && slices.Contains(plan.Untag, image.Familiar(d)) {
@@ -449,13 +382,7 @@ func (s *Store) removeName(ctx context.Context, rec record, plan image.Removal, 
 		return nil
 	}
 
-	var opts []images.DeleteOpt
-	if plan.Delete && last {
-		// The disk space must be free by the time the caller reports the deletion.
-		opts = append(opts, images.SynchronousDelete())
-	}
-
-	if err := is.Delete(ctx, rec.Name, opts...); err != nil && !errdefs.IsNotFound(err) {
+	if err := is.Delete(ctx, rec.Name); err != nil && !errdefs.IsNotFound(err) {
 		return err
 	}
 	return nil
@@ -463,7 +390,7 @@ func (s *Store) removeName(ctx context.Context, rec record, plan image.Removal, 
 
 // nameDangling gives an image a placeholder record, unless the image has an unmanaged record.
 func (s *Store) nameDangling(ctx context.Context, id string, m ocispec.Descriptor) error {
-	recs, _, err := s.records(ctx)
+	recs, _, err := s.recordsWith(ctx, key{idKey, id})
 	if err != nil {
 		return err
 	}

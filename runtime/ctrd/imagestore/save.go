@@ -28,8 +28,9 @@ func (s *Store) Save(ctx context.Context, refs []string, w io.Writer) error {
 	}
 
 	var opts []archive.ExportOpt
+	all := newestFirst(byID)
 	for _, ref := range refs {
-		exports, err := exportsOf(recs, newestFirst(byID), ref)
+		exports, err := exportsOf(recs, all, ref)
 		if err != nil {
 			return err
 		}
@@ -71,8 +72,8 @@ func exportsOf(recs []record, all []image.Image, ref string) ([]export, error) {
 		return nil, err
 	}
 
+	named, err := image.ParseName(ref)
 	for _, rec := range recs {
-		named, err := image.ParseName(ref)
 		switch {
 		case rec.id != img.ID: // a name of another image
 		case byID || err != nil || strings.Contains(ref, "@"): // an ID or a digest gives no tag to save

@@ -10,6 +10,10 @@ import (
 // TotalSize returns the bytes that images take on disk: LayersSize, the blobs that the layers were unpacked from, and
 // unfinished downloads.
 func (s *Store) TotalSize(ctx context.Context) (int64, error) {
+	if err := s.collectGarbage(ctx); err != nil { // which need not keep a prune from making room
+		s.log.Warn("deleted images still count as used space", "err", err)
+	}
+
 	size, err := s.LayersSize(ctx)
 	if err != nil {
 		return 0, err

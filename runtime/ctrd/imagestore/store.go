@@ -10,6 +10,7 @@ import (
 
 	containerd "github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/pkg/namespaces"
+	"github.com/opencontainers/go-digest"
 
 	"github.com/minictl/minictl/runtime/diskspace"
 )
@@ -23,7 +24,9 @@ type Config struct {
 	// Released is called after a containerd lease has ended. The blobs and layers that the lease protected may then
 	// need a garbage collection.
 	Released func()
-	Log      *slog.Logger
+	// Collect waits for a garbage collection that begins after the call.
+	Collect func(context.Context) error
+	Log     *slog.Logger
 }
 
 // Store holds the images of one containerd namespace.
@@ -33,8 +36,12 @@ type Store struct {
 	snapshotter string
 	disk        diskspace.FileSystem
 	released    func()
+	collect     func(context.Context) error
 	log         *slog.Logger
 	elsewhere   Elsewhere // tells when a tag was last set in the rest of the cluster; may be nil
+
+	catalog catalog
+	garbage garbage
 
 	repairing sync.Mutex // lets one repair of a damaged layer run at a time
 	// A managed name is an image name that the host creates for a service, and removes with Drop once it is unused.
@@ -52,7 +59,9 @@ func New(cfg Config) *Store {
 		snapshotter: cfg.Snapshotter,
 		disk:        diskspace.At(cfg.Dir),
 		released:    cfg.Released,
+		collect:     cfg.Collect,
 		log:         cfg.Log,
+		catalog:     catalog{entries: map[string]entry{}, names: map[key]map[string]bool{}, descriptions: map[digest.Digest]*description{}},
 	}
 }
 
