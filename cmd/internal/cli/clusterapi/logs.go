@@ -1,6 +1,8 @@
 package clusterapi
 
 import (
+	"bufio"
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -13,6 +15,11 @@ import (
 
 // StackLogs calls handle for each line of a stack's replicas, from stdout and stderr.
 func (c *Client) StackLogs(ctx context.Context, opts api.StackLogsOptions, handle func(api.LogLine) error) error {
+	return c.StackLogBatches(ctx, opts, eachLine(handle))
+}
+
+// StackLogBatches is like StackLogs, but hands over the lines that have arrived together, so that they can be written together.
+func (c *Client) StackLogBatches(ctx context.Context, opts api.StackLogsOptions, handle func([]api.LogLine) error) error {
 	opts.LogsOptions = api.LogsOptions{
 		Stdout: true, Stderr: true, Follow: opts.Follow, Since: opts.Since, Until: opts.Until, Tail: opts.Tail,
 	}
@@ -32,23 +39,56 @@ func (c *Client) RouteLogs(ctx context.Context, opts api.LogsOptions, handle fun
 		return err
 	}
 	defer body.Close()
-	return readLogLines(body, "the proxies", handle)
+	return readLogLines(body, "the proxies", eachLine(handle))
 }
 
-// readLogLines calls handle for each line of body. source names the logs in an error.
-func readLogLines(body io.Reader, source string, handle func(api.LogLine) error) error {
-	decoder := json.NewDecoder(body)
+func eachLine(handle func(api.LogLine) error) func([]api.LogLine) error {
+	return func(lines []api.LogLine) error {
+		for _, line := range lines {
+			if err := handle(line); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
+// logBuffer is the most that is read of logs at once, in bytes.
+const logBuffer = 64 << 10
+
+// readLogLines calls handle for each batch of lines in body. source names the logs in an error.
+func readLogLines(body io.Reader, source string, handle func([]api.LogLine) error) error {
+	in := bufio.NewReaderSize(body, logBuffer)
 	for {
-		var line api.LogLine
-		err := decoder.Decode(&line)
-		if errors.Is(err, io.EOF) {
+		lines, readErr := readLogBatch(in)
+		if err := handle(lines); err != nil {
+			return err
+		}
+		if errors.Is(readErr, io.EOF) {
 			return nil
 		}
-		if err != nil {
-			return fmt.Errorf("read the logs of %s: %w", source, err)
+		if readErr != nil {
+			return fmt.Errorf("read the logs of %s: %w", source, readErr)
 		}
-		if err := handle(line); err != nil {
-			return err
+	}
+}
+
+// readLogBatch waits for one line, and adds those that are there without waiting.
+func readLogBatch(in *bufio.Reader) (lines []api.LogLine, _ error) {
+	for {
+		text, err := in.ReadBytes('\n')
+		if isLastLine := errors.Is(err, io.EOF) && len(text) > 0; err != nil && !isLastLine {
+			return lines, err
+		}
+
+		var line api.LogLine
+		if err := json.Unmarshal(text, &line); err != nil {
+			return lines, err
+		}
+		lines = append(lines, line)
+
+		if buffered, _ := in.Peek(in.Buffered()); bytes.IndexByte(buffered, '\n') < 0 {
+			return lines, nil
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -25,6 +26,7 @@ type logReader struct {
 	request api.StackLogsOptions
 	until   time.Time
 	out     *printer
+	printed *bytes.Buffer // by out. A write for each line would take most of the time
 	// isOptional is set if the command's work goes on when the logs break off.
 	isOptional bool
 
@@ -44,28 +46,45 @@ func (p *project) newLogReader(ctx context.Context, names []string, o logsOption
 		return nil, err
 	}
 
-	out := newPrinter(p.c.Out, o, p.coloured() && !o.noColor)
+	printed := new(bytes.Buffer)
+	out := newPrinter(printed, o, p.coloured() && !o.noColor)
 	for _, s := range p.deployed(names) { // a removed service makes room with its first line
 		out.makeRoom(s.prefix(max(s.Wanted, 1), ""))
 	}
-	return &logReader{project: new(*p), names: names, request: request, until: until, out: out, positions: map[string]logPosition{}}, nil
+	return &logReader{
+		project: new(*p), names: names, request: request, until: until, out: out, printed: printed, positions: map[string]logPosition{},
+	}, nil
 }
 
 // read prints the lines of one request, except for those that have been printed at the position from.
 func (r *logReader) read(ctx context.Context, request api.StackLogsOptions, from logPosition) error {
-	err := r.project.cluster.StackLogs(ctx, request, func(line api.LogLine) error {
-		switch {
-		case line.Missing != "":
-			r.project.c.Warn([]string{"some logs are missing: " + line.Missing})
-			return nil
-		case line.Time == from.time && from.lines > 0:
-			from.lines--
-			return nil
+	return r.project.cluster.StackLogBatches(ctx, request, func(lines []api.LogLine) (err error) {
+		for _, line := range lines {
+			switch {
+			case line.Missing != "":
+				err = r.send()
+				r.project.c.Warn([]string{"some logs are missing: " + line.Missing})
+			case line.Time == from.time && from.lines > 0:
+				from.lines--
+			default:
+				err = r.print(r.project.serviceOfLine(ctx, line), line)
+			}
+			if err != nil {
+				return err
+			}
 		}
-		return r.print(r.project.serviceOfLine(ctx, line), line)
+		return r.send()
 	})
+}
+
+// send writes the lines that have been printed.
+func (r *logReader) send() error {
+	_, err := r.printed.WriteTo(r.project.c.Out)
 	return err
 }
+
+// flush writes all that is left, also the lines that have no end.
+func (r *logReader) flush() error { return errors.Join(r.out.flush(), r.send()) }
 
 func (r *logReader) print(s service, line api.LogLine) error {
 	prefix := s.prefix(line.Slot, line.Host)
@@ -108,10 +127,10 @@ func (r *logReader) followDuring(ctx context.Context, work func(context.Context)
 	workErr := work(running)
 	cancel()
 	if <-logsEndedFirst || ctx.Err() != nil {
-		return cmp.Or(ctx.Err(), followErr, r.out.flush())
+		return cmp.Or(ctx.Err(), followErr, r.flush())
 	}
 
-	if err := errors.Join(r.catchUp(ctx, began), r.out.flush()); err != nil {
+	if err := errors.Join(r.catchUp(ctx, began), r.flush()); err != nil {
 		r.project.c.Warn([]string{"the last lines of the logs may be missing: " + err.Error()})
 	}
 	return workErr

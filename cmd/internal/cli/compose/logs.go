@@ -65,7 +65,7 @@ func (p *project) logs(ctx context.Context, names []string, o logsOptions) error
 	hasEnd := !reader.until.IsZero()
 	if !o.follow || hasEnd && time.Until(reader.until) <= 0 {
 		err := reader.read(ctx, reader.request, logPosition{})
-		return errors.Join(err, reader.out.flush())
+		return errors.Join(err, reader.flush())
 	}
 
 	return reader.followDuring(ctx, func(ctx context.Context) error {
