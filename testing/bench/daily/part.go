@@ -11,6 +11,14 @@ func Parts() []Part {
 		spreadPart(),
 		copyPart(),
 		exportPart(),
+		imagesPart(),
+		imageBytesPart(),
+		imageFilesPart(),
+		imageLayersPart(),
+		logsPart(),
+		composeLogsPart(),
+		streamsPart(),
+		copyFilesPart(),
 	}
 }
 
