@@ -162,6 +162,7 @@ func (r *Runtime) open(ctx context.Context) (err error) {
 		Dir:         r.cfg.Root,
 		Released:    r.scheduleNudge,
 		Collect:     r.collectGarbage,
+		Batch:       r.batchWrites,
 		Log:         r.log,
 	})
 	r.transfers = imagestore.NewTransfers(r.images, r.cfg.Registries)

@@ -15,6 +15,7 @@ import (
 // name, ".." or a link. The entries are never extracted here, but such an archive is hostile or broken.
 func CopyArchive(w io.Writer, r io.Reader) error {
 	tr, tw := tar.NewReader(r), tar.NewWriter(w)
+	buf := make([]byte, 1<<20)
 	for {
 		h, err := tr.Next()
 		if errors.Is(err, io.EOF) {
@@ -30,7 +31,7 @@ func CopyArchive(w io.Writer, r io.Reader) error {
 		if err := tw.WriteHeader(h); err != nil {
 			return fmt.Errorf("copy image archive: %s: %w", h.Name, err)
 		}
-		if _, err := io.Copy(tw, tr); err != nil {
+		if _, err := io.CopyBuffer(tw, tr, buf); err != nil {
 			return fmt.Errorf("copy image archive: %s: %w", h.Name, err)
 		}
 	}

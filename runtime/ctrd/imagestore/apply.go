@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/containerd/containerd/v2/core/diff"
 	"github.com/containerd/containerd/v2/core/mount"
@@ -31,19 +32,9 @@ const (
 )
 
 // apply unpacks and syncs the last layer of diffs, unless the layer is intact. It reports whether it made a repair.
-// layerHooks explains rechecked.
-func (s *Store) apply(
-	ctx context.Context, blob ocispec.Descriptor, diffs []digest.Digest, rechecked map[string]bool,
-) (repaired bool, err error) {
+func (s *Store) apply(ctx context.Context, blob ocispec.Descriptor, diffs []digest.Digest) (repaired bool, err error) {
 	sn := s.client.SnapshotService(s.snapshotter)
 	name, top := chainID(diffs), len(diffs)-1
-	if rechecked[name] {
-		return false, nil
-	}
-	if rechecked != nil {
-		rechecked[name] = true
-		s.catalog.checked.Delete(name)
-	}
 
 	// An existing layer may belong only to an image that is being removed, so a containerd lease protects the layer
 	// from garbage collection before it is checked.
@@ -84,6 +75,25 @@ func (s *Store) apply(
 	}
 	// The layer exists already: either it failed the check above, or another pull has just committed it.
 	return s.repair(ctx, sn, name, fresh)
+}
+
+// recheck has the files of existing layers counted again, whatever this process knows of them. Images that are unpacked under one
+// lease may share it, also concurrently. Each layer is then applied once.
+type recheck struct{ runs sync.Map } // by chain ID
+
+// applyWith is apply, as part of a recheck unless that is nil.
+func (s *Store) applyWith(ctx context.Context, r *recheck, blob ocispec.Descriptor, diffs []digest.Digest) (repaired bool, err error) {
+	if r == nil {
+		return s.apply(ctx, blob, diffs)
+	}
+
+	name := chainID(diffs)
+	run, isShared := r.runs.LoadOrStore(name, sync.OnceValues(func() (bool, error) {
+		s.catalog.checked.Delete(name)
+		return s.apply(ctx, blob, diffs)
+	}))
+	repaired, err = run.(func() (bool, error))()
+	return repaired && !isShared, err
 }
 
 // repair replaces the files of a layer that differ from those in fresh. It works in place, because containers and other

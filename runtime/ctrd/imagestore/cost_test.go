@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"runtime"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 
 	containerd "github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/core/images"
+	"github.com/containerd/containerd/v2/core/mount"
 	"github.com/containerd/containerd/v2/core/snapshots"
 	"github.com/containerd/errdefs"
 
@@ -35,27 +37,32 @@ func (c countedRecords) List(ctx context.Context, filters ...string) ([]images.I
 	return all, err
 }
 
-// countedLayers counts the layers that are measured.
+// countedLayers counts the layers that are measured or unpacked.
 type countedLayers struct {
 	snapshots.Snapshotter
-	measured *atomic.Int64
+	measured, prepared atomic.Int64
 }
 
-func (c countedLayers) Usage(ctx context.Context, key string) (snapshots.Usage, error) {
+func (c *countedLayers) Prepare(ctx context.Context, key, parent string, opts ...snapshots.Opt) ([]mount.Mount, error) {
+	c.prepared.Add(1)
+	return c.Snapshotter.Prepare(ctx, key, parent, opts...)
+}
+
+func (c *countedLayers) Usage(ctx context.Context, key string) (snapshots.Usage, error) {
 	c.measured.Add(1)
 	return c.Snapshotter.Usage(ctx, key)
 }
 
-func (r *fixture) countReads(t *testing.T) (records, layers *atomic.Int64) {
+func (r *fixture) countReads(t *testing.T) (records *atomic.Int64, layers *countedLayers) {
 	t.Helper()
-	records, layers = new(atomic.Int64), new(atomic.Int64)
 	plain, snapshotter := r.Client(), r.runtime.Snapshotter()
+	records, layers = new(atomic.Int64), &countedLayers{Snapshotter: plain.SnapshotService(snapshotter)}
 	counted, err := containerd.New("", containerd.WithServices(
 		containerd.WithLeasesService(plain.LeasesService()),
 		containerd.WithContentStore(plain.ContentStore()),
 		containerd.WithDiffService(plain.DiffService()),
 		containerd.WithImageStore(countedRecords{plain.ImageService(), records}),
-		containerd.WithSnapshotters(map[string]snapshots.Snapshotter{snapshotter: countedLayers{plain.SnapshotService(snapshotter), layers}}),
+		containerd.WithSnapshotters(map[string]snapshots.Snapshotter{snapshotter: layers}),
 	))
 	if err != nil {
 		t.Fatal(err)
@@ -76,6 +83,37 @@ func (r *fixture) loadMany(t *testing.T, n int) (all []bake.Image) {
 		t.Fatal(err)
 	}
 	return all
+}
+
+// large is an image with one file of this size.
+func large(t *testing.T, name string, size int) bake.Image {
+	t.Helper()
+	layer, err := bake.Layer([]bake.File{{Path: "large", Mode: 0o644, Body: make([]byte, size)}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return bake.Image{Names: []string{name}, Arch: runtime.GOARCH, Layers: [][]byte{layer}}
+}
+
+// Images are unpacked side by side, but named in order, up to the first that fails. Their base is unpacked once.
+func TestLoadOfManyImages(t *testing.T) {
+	r := newHost(t).start(t)
+	_, layers := r.countReads(t)
+	var all []bake.Image
+	var names []string
+	for i := range 8 {
+		names = append(names, fmt.Sprint("app:", i))
+		all = append(all, tiny(t, runtime.GOARCH, names[i:i+1], "base", fmt.Sprint(i)))
+	}
+	all[6].Layers[1] = []byte(strings.Repeat("no tar", 100))
+
+	loaded, err := r.Load(t.Context(), saved(t, all...), "", image.Quiet{})
+	if err == nil || !slices.Equal(loaded, names[:6]) || len(shown(t, r)) != 6 {
+		t.Errorf("loaded %q, and has %q: %v", loaded, shown(t, r), err)
+	}
+	if n := layers.prepared.Load(); n > 1+8 {
+		t.Errorf("%d layers were unpacked, but there are 9", n)
+	}
 }
 
 func TestCommandsAmongManyImages(t *testing.T) {
@@ -106,18 +144,18 @@ func TestCommandsAmongManyImages(t *testing.T) {
 		{"remove another", remove("app:5")},
 	} {
 		records.Store(0)
-		layers.Store(0)
+		layers.measured.Store(0)
 		if err := c.run(); err != nil {
 			t.Fatalf("%s: %v", c.name, err)
 		}
-		if records.Load() > many/2 || layers.Load() > 1 {
-			t.Errorf("%s: read %d records and measured %d layers", c.name, records.Load(), layers.Load())
+		if records.Load() > many/2 || layers.measured.Load() > 1 {
+			t.Errorf("%s: read %d records and measured %d layers", c.name, records.Load(), layers.measured.Load())
 		}
 	}
 
-	layers.Store(0)
-	if all, err := r.Images(ctx); err != nil || len(all) != many-2 || layers.Load() > 0 {
-		t.Errorf("listed %d images and measured %d layers: %v", len(all), layers.Load(), err)
+	layers.measured.Store(0)
+	if all, err := r.Images(ctx); err != nil || len(all) != many-2 || layers.measured.Load() > 0 {
+		t.Errorf("listed %d images and measured %d layers: %v", len(all), layers.measured.Load(), err)
 	}
 
 	if *collections != 0 {
@@ -127,11 +165,8 @@ func TestCommandsAmongManyImages(t *testing.T) {
 		t.Errorf("%d collections before the size is taken: %v", *collections, err)
 	}
 
-	large := tiny(t, runtime.GOARCH, []string{"large"})
-	layer, err := bake.Layer([]bake.File{{Path: "large", Mode: 0o644, Body: make([]byte, 32<<20)}})
-	large.Layers = append(large.Layers, layer)
-	_, loadErr := r.Load(ctx, saved(t, large), "", image.Quiet{})
-	if err := errors.Join(err, loadErr, remove("large")()); err != nil || *collections != 2 {
+	_, err := r.Load(ctx, saved(t, large(t, "large", 32<<20)), "", image.Quiet{})
+	if err := errors.Join(err, remove("large")()); err != nil || *collections != 2 {
 		t.Errorf("a large image is not collected at once: %d collections, %v", *collections, err)
 	}
 }

@@ -206,7 +206,7 @@ func (s *Store) baseLayers(ctx context.Context, base string) ([]ocispec.Descript
 // flatten stores the files of some layers as one plain layer. ctx must have a lease.
 func (s *Store) flatten(ctx context.Context, layers []ocispec.Descriptor, diffs []digest.Digest) (layer ocispec.Descriptor, err error) {
 	for i, l := range layers {
-		if _, err := s.apply(ctx, l, diffs[:i+1], nil); err != nil {
+		if _, err := s.apply(ctx, l, diffs[:i+1]); err != nil {
 			return layer, fmt.Errorf("unpack layer %s: %w", l.Digest, err)
 		}
 	}

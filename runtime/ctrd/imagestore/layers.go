@@ -58,12 +58,10 @@ func (s *Store) LayersSize(ctx context.Context) (int64, error) {
 
 // layerHooks are called for each layer in order. All may be nil.
 type layerHooks struct {
-	ready func(i int) error // before a layer is unpacked; blocks until its blob is stored
-	done  func(i int, l ocispec.Descriptor)
-	out   image.Progress // is told of repairs
-	// rechecked, if set, has the files of existing layers counted again, and gets their chain IDs. Calls under one lease may
-	// share it, and then skip those layers.
-	rechecked map[string]bool
+	ready   func(i int) error // before a layer is unpacked; blocks until its blob is stored
+	done    func(i int, l ocispec.Descriptor)
+	out     image.Progress // is told of repairs
+	recheck *recheck
 }
 
 // Unpack unpacks those layers of a stored image that are missing or damaged. p may be nil.
@@ -75,7 +73,7 @@ func (s *Store) Unpack(ctx context.Context, target ocispec.Descriptor, p image.P
 	defer release()
 
 	return s.withSpaceGuard(ctx, func(ctx context.Context) error {
-		_, err := s.assemble(ctx, target, layerHooks{out: p, rechecked: map[string]bool{}})
+		_, err := s.assemble(ctx, target, layerHooks{out: p, recheck: new(recheck)})
 		return err
 	})
 }
@@ -132,7 +130,7 @@ func (s *Store) unpack(ctx context.Context, m ocispec.Manifest, diffs []digest.D
 			}
 		}
 
-		repaired, err := s.apply(ctx, l, diffs[:i+1], h.rechecked)
+		repaired, err := s.applyWith(ctx, h.recheck, l, diffs[:i+1])
 		if err != nil {
 			if f := unsupportedCompression(ctx, s.client.ContentStore(), l); f != "" {
 				return fmt.Errorf("unpack layer %s: it is compressed with %s, but images' layers are plain, gzip or zstd: %w",

@@ -5,7 +5,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strconv"
 	"testing"
 
@@ -28,7 +27,7 @@ func failDuringCollection(t *testing.T, r *fixture) {
 		_, err := r.Load(t.Context(), in, "", new(lines))
 		failed <- err
 	}()
-	archive := saved(t, tiny(t, runtime.GOARCH, []string{"a:1"}, "one")).Bytes()
+	archive := saved(t, large(t, "a:1", 1<<20)).Bytes()               // small blobs would stay in memory
 	if _, err := out.Write(archive[:len(archive)-1024]); err != nil { // all but the archive's end
 		t.Fatal(err)
 	}

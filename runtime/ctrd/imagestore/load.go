@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync"
 
+	"github.com/containerd/containerd/v2/core/content"
 	"github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/containerd/v2/core/images/archive"
 	"github.com/containerd/errdefs"
@@ -45,33 +47,86 @@ func (s *Store) Load(ctx context.Context, in io.Reader, platform string, p image
 }
 
 func (s *Store) load(ctx context.Context, in io.Reader, match platforms.MatchComparer, p image.Progress) (loaded []string, err error) {
-	index, err := s.ingestArchive(ctx, in)
+	blobs, err := newSpool(ctx, s.client.ContentStore())
+	if err != nil {
+		return nil, err
+	}
+	index, err := ingestArchive(ctx, blobs, in)
 	if err != nil {
 		return nil, err
 	}
 
 	var idx ocispec.Index
-	if err := readJSON(ctx, s.client.ContentStore(), index, &idx); err != nil {
+	if err := readJSON(ctx, blobs, index, &idx); err != nil {
 		return nil, fmt.Errorf("read index: %w: %w", err, errdefs.ErrInvalidArgument)
 	}
 
-	rechecked := map[string]bool{}
-	for _, entries := range byName(idx.Manifests) { // each group is one image, with an entry for each platform
-		ref, err := s.loadOne(ctx, entries, match, rechecked, p)
+	groups := byName(idx.Manifests) // each group is one image, with an entry for each platform
+	if len(groups) == 0 {
+		return nil, fmt.Errorf("the archive holds none: %w", errdefs.ErrInvalidArgument)
+	}
+	l := &load{store: s, blobs: blobs, match: match, out: &lockedProgress{p: p}}
+	return l.run(ctx, groups)
+}
+
+// unpackers is how many of an archive's images are unpacked at once. Much of the time goes to waiting for the disk.
+const unpackers = 4
+
+// load is the state of loading one archive, after it has been read.
+type load struct {
+	store   *Store
+	blobs   *spool
+	match   platforms.MatchComparer
+	out     image.Progress
+	recheck recheck
+}
+
+// unpackedImage is an image of an archive that only lacks its name.
+type unpackedImage struct {
+	id       string
+	manifest ocispec.Descriptor
+	skipped  []string // its other platforms
+}
+
+// run unpacks the images, and names them in the archive's order up to the first that fails.
+func (l *load) run(ctx context.Context, groups [][]ocispec.Descriptor) (loaded []string, _ error) {
+	var workers sync.WaitGroup
+	defer workers.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+
+	// Each image is unpacked by whoever asks for it first.
+	unpacks := make([]func() (unpackedImage, error), len(groups))
+	queue := make(chan int, len(groups))
+	for i, entries := range groups {
+		unpacks[i] = sync.OnceValues(func() (unpackedImage, error) { return l.unpack(ctx, entries) })
+		queue <- i
+	}
+	close(queue)
+	for range unpackers {
+		workers.Go(func() {
+			for i := range queue {
+				_, _ = unpacks[i]() // the loop below gets the result
+			}
+		})
+	}
+
+	for i, entries := range groups {
+		img, err := unpacks[i]()
+		if err != nil {
+			return loaded, err
+		}
+		ref, err := l.name(ctx, img, archiveName(entries[0].Annotations))
 		if err != nil {
 			return loaded, err
 		}
 		loaded = append(loaded, ref)
 	}
-
-	if len(loaded) == 0 {
-		return nil, fmt.Errorf("the archive holds none: %w", errdefs.ErrInvalidArgument)
-	}
 	return loaded, nil
 }
 
 // ingestArchive validates an archive while storing its blobs, and returns its index.
-func (s *Store) ingestArchive(ctx context.Context, in io.Reader) (ocispec.Descriptor, error) {
+func ingestArchive(ctx context.Context, blobs content.Store, in io.Reader) (ocispec.Descriptor, error) {
 	flat, err := decompress(ctx, in)
 	if err != nil {
 		return ocispec.Descriptor{}, err
@@ -86,7 +141,7 @@ func (s *Store) ingestArchive(ctx context.Context, in io.Reader) (ocispec.Descri
 		checked <- err
 	}()
 
-	index, err := archive.ImportIndex(ctx, s.client.ContentStore(), pr)
+	index, err := archive.ImportIndex(ctx, blobs, pr)
 	// Unblock the goroutine if the import has stopped reading. Its error counts only if it has rejected the archive.
 	pr.CloseWithError(errors.New("the archive was read only in part"))
 	if refused := <-checked; refused != nil && errdefs.IsInvalidArgument(refused) {
@@ -103,29 +158,34 @@ func isAttestation(d ocispec.Descriptor) bool {
 	return d.Annotations["vnd.docker.reference.type"] != "" || d.Annotations[images.AnnotationManifestSubject] != ""
 }
 
-// loadOne loads one image and returns its name in the archive, or else its ID.
-func (s *Store) loadOne(
-	ctx context.Context, entries []ocispec.Descriptor, match platforms.MatchComparer, rechecked map[string]bool, p image.Progress,
-) (ref string, err error) {
-	m, skipped, err := choosePlatform(ctx, s.client.ContentStore(), entries, match)
-	if err != nil {
-		return "", err
+// unpack stores and unpacks one image.
+func (l *load) unpack(ctx context.Context, entries []ocispec.Descriptor) (img unpackedImage, err error) {
+	if ctx.Err() != nil {
+		return img, context.Cause(ctx)
+	}
+	if img.manifest, img.skipped, err = choosePlatform(ctx, l.blobs, entries, l.match); err != nil {
+		return img, err
 	}
 
-	if err := s.checkPlatform(ctx, m, match); err != nil {
-		return "", err
+	s := l.store
+	if err := s.batch(ctx, func(ctx context.Context) error { return l.blobs.storeImage(ctx, img.manifest) }); err != nil {
+		return img, err
+	}
+	if err := s.checkPlatform(ctx, img.manifest, l.match); err != nil {
+		return img, err
 	}
 
-	id, err := s.assemble(ctx, m, layerHooks{out: p, rechecked: rechecked, done: func(_ int, l ocispec.Descriptor) {
-		p.Status("Loading layer", image.ShortID(l.Digest.String()), l.Size, l.Size)
+	img.id, err = s.assemble(ctx, img.manifest, layerHooks{out: l.out, recheck: &l.recheck, done: func(_ int, layer ocispec.Descriptor) {
+		l.out.Status("Loading layer", image.ShortID(layer.Digest.String()), layer.Size, layer.Size)
 	}})
-	if err != nil {
-		return "", err
-	}
+	return img, err
+}
 
-	name := archiveName(entries[0].Annotations)
-	if len(skipped) > 0 {
-		p.Stream(fmt.Sprintf("Skipped %s: an image has one platform here; choose it with --platform\n", strings.Join(skipped, ", ")))
+// name gives an image its name from the archive, which may be empty. It returns that name, or else the ID.
+func (l *load) name(ctx context.Context, img unpackedImage, name string) (ref string, err error) {
+	s, p, id, m := l.store, l.out, img.id, img.manifest
+	if len(img.skipped) > 0 {
+		p.Stream(fmt.Sprintf("Skipped %s: an image has one platform here; choose it with --platform\n", strings.Join(img.skipped, ", ")))
 	}
 	if name == "" {
 		if err := s.nameDangling(ctx, id, m); err != nil {

@@ -26,7 +26,9 @@ type Config struct {
 	Released func()
 	// Collect waits for a garbage collection that begins after the call.
 	Collect func(context.Context) error
-	Log     *slog.Logger
+	// Batch runs fn so that its writes to containerd share one transaction, if that is possible.
+	Batch func(ctx context.Context, fn func(context.Context) error) error
+	Log   *slog.Logger
 }
 
 // Store holds the images of one containerd namespace.
@@ -37,6 +39,7 @@ type Store struct {
 	disk        diskspace.FileSystem
 	released    func()
 	collect     func(context.Context) error
+	batch       func(context.Context, func(context.Context) error) error
 	log         *slog.Logger
 	elsewhere   Elsewhere // tells when a tag was last set in the rest of the cluster; may be nil
 
@@ -60,6 +63,7 @@ func New(cfg Config) *Store {
 		disk:        diskspace.At(cfg.Dir),
 		released:    cfg.Released,
 		collect:     cfg.Collect,
+		batch:       cfg.Batch,
 		log:         cfg.Log,
 		catalog:     catalog{entries: map[string]entry{}, names: map[key]map[string]bool{}, descriptions: map[digest.Digest]*description{}},
 	}
