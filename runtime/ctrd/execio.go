@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/containerd/containerd/v2/pkg/cio"
+	"golang.org/x/sys/unix"
 )
 
 // lingerTime is how long the output of an exited exec may be idle before it is closed: children can hold it open
@@ -21,6 +22,17 @@ const lingerTime = 2 * time.Second
 
 // stdinTimeout bounds the wait for the shim to open its end of the input.
 const stdinTimeout = 5 * time.Second
+
+// fifoSize is the capacity of an exec's FIFOs, in bytes. With the kernel's 64 KiB, the processes along a large stream would
+// take turns four times as often.
+const fifoSize = 256 << 10
+
+// enlarge raises a FIFO's capacity to fifoSize, if the kernel allows it.
+func enlarge(fifo *os.File) {
+	if raw, err := fifo.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { _, _ = unix.FcntlInt(fd, unix.F_SETPIPE_SZ, fifoSize) })
+	}
+}
 
 // execStdio moves an exec's streams between FIFOs and its Stream.
 type execStdio struct {
@@ -108,6 +120,7 @@ func (s *execStdio) output(name string, number byte, wanted bool) (string, error
 	if err != nil {
 		return "", err
 	}
+	enlarge(rd)
 	s.out = append(s.out, execOutput{rd, number, wanted})
 	s.keep = append(s.keep, wr)
 	return path, nil
@@ -135,8 +148,13 @@ func (s *execStdio) pump(o execOutput) {
 	defer o.file.Close()
 
 	buf := make([]byte, header+32<<10)
-	for {
-		n, err := o.Read(buf[header:])
+	for n := 0; ; {
+		if n == len(buf)-header && n < fifoSize { // a bulk of output, which takes fewer calls in large pieces
+			buf = make([]byte, header+fifoSize)
+		}
+
+		var err error
+		n, err = o.Read(buf[header:])
 		if n > 0 {
 			s.reads.Add(1)
 			if o.wanted {
@@ -183,6 +201,7 @@ func (s *execStdio) openStdin() error {
 	for end := time.Now().Add(stdinTimeout); ; <-tick.C {
 		f, err := os.OpenFile(s.cfg.Stdin, os.O_WRONLY|syscall.O_NONBLOCK, 0)
 		if err == nil {
+			enlarge(f)
 			s.stdin = f
 			return nil
 		}

@@ -89,7 +89,7 @@ func (h *Conn) Pump(ctx context.Context, s api.Stream, stdin bool) {
 		}
 	})
 
-	_, _ = io.Copy(h.Conn, s)
+	copyStream(h.Conn, s)
 	close(done)
 	closeStream()
 	if half, ok := h.Conn.(interface{ CloseWrite() error }); ok && half.CloseWrite() == nil {
@@ -101,10 +101,15 @@ func (h *Conn) Pump(ctx context.Context, s api.Stream, stdin bool) {
 	_ = h.Close()
 }
 
+// copyStream copies until either side fails. It hides their ReadFrom and WriteTo, which would use buffers as small as 4 KiB.
+func copyStream(to io.Writer, from io.Reader) {
+	_, _ = io.CopyBuffer(struct{ io.Writer }{to}, struct{ io.Reader }{from}, make([]byte, 128<<10))
+}
+
 // copyInput reads until the client half-closes, and forwards the input to s if stdin is set.
 func (h *Conn) copyInput(s api.Stream, stdin bool) {
 	if stdin {
-		_, _ = io.Copy(struct{ io.Writer }{s}, h.In)
+		copyStream(s, h.In)
 	}
 	_, _ = io.Copy(io.Discard, h.In) // the process may have closed its stdin; the client may go on typing
 }
