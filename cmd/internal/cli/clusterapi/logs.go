@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -58,9 +57,9 @@ const logBuffer = 64 << 10
 
 // readLogLines calls handle for each batch of lines in body. source names the logs in an error.
 func readLogLines(body io.Reader, source string, handle func([]api.LogLine) error) error {
-	in := bufio.NewReaderSize(body, logBuffer)
+	in, decoder := bufio.NewReaderSize(body, logBuffer), logDecoder{}
 	for {
-		lines, readErr := readLogBatch(in)
+		lines, readErr := readLogBatch(in, decoder)
 		if err := handle(lines); err != nil {
 			return err
 		}
@@ -74,15 +73,15 @@ func readLogLines(body io.Reader, source string, handle func([]api.LogLine) erro
 }
 
 // readLogBatch waits for one line, and adds those that are there without waiting.
-func readLogBatch(in *bufio.Reader) (lines []api.LogLine, _ error) {
+func readLogBatch(in *bufio.Reader, decoder logDecoder) (lines []api.LogLine, _ error) {
 	for {
 		text, err := in.ReadBytes('\n')
 		if isLastLine := errors.Is(err, io.EOF) && len(text) > 0; err != nil && !isLastLine {
 			return lines, err
 		}
 
-		var line api.LogLine
-		if err := json.Unmarshal(text, &line); err != nil {
+		line, err := decoder.decode(text)
+		if err != nil {
 			return lines, err
 		}
 		lines = append(lines, line)

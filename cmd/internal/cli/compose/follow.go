@@ -31,6 +31,7 @@ type logReader struct {
 	isOptional bool
 
 	positions map[string]logPosition // by the replicas' prefixes
+	sources   map[replicaName]logSource
 }
 
 // logPosition is how far a replica's log has been printed.
@@ -52,7 +53,8 @@ func (p *project) newLogReader(ctx context.Context, names []string, o logsOption
 		out.makeRoom(s.prefix(max(s.Wanted, 1), ""))
 	}
 	return &logReader{
-		project: new(*p), names: names, request: request, until: until, out: out, printed: printed, positions: map[string]logPosition{},
+		project: new(*p), names: names, request: request, until: until, out: out, printed: printed,
+		positions: map[string]logPosition{}, sources: map[replicaName]logSource{},
 	}, nil
 }
 
@@ -67,7 +69,7 @@ func (r *logReader) read(ctx context.Context, request api.StackLogsOptions, from
 			case line.Time == from.time && from.lines > 0:
 				from.lines--
 			default:
-				err = r.print(r.project.serviceOfLine(ctx, line), line)
+				err = r.print(r.sourceOf(ctx, line), line)
 			}
 			if err != nil {
 				return err
@@ -86,8 +88,35 @@ func (r *logReader) send() error {
 // flush writes all that is left, also the lines that have no end.
 func (r *logReader) flush() error { return errors.Join(r.out.flush(), r.send()) }
 
-func (r *logReader) print(s service, line api.LogLine) error {
-	prefix := s.prefix(line.Slot, line.Host)
+// replicaName is how a line of the logs names its replica.
+type replicaName struct {
+	service, host string
+	slot          int
+}
+
+// logSource is how a replica's lines are printed.
+type logSource struct {
+	prefix   string
+	isHidden bool
+}
+
+func (r *logReader) newSource(s service, line api.LogLine) logSource {
+	return logSource{prefix: s.prefix(line.Slot, line.Host), isHidden: len(r.names) == 0 && r.project.detaches(s)}
+}
+
+// sourceOf looks a replica up once, since that takes longer than printing a line.
+func (r *logReader) sourceOf(ctx context.Context, line api.LogLine) logSource {
+	name := replicaName{line.Service, line.Host, line.Slot}
+	source, ok := r.sources[name]
+	if !ok {
+		source = r.newSource(r.project.serviceOfLine(ctx, line), line)
+		r.sources[name] = source
+	}
+	return source
+}
+
+func (r *logReader) print(source logSource, line api.LogLine) error {
+	prefix := source.prefix
 	position := r.positions[prefix]
 	position.exited = line.Exited != nil
 	if line.Time > position.time {
@@ -98,7 +127,7 @@ func (r *logReader) print(s service, line api.LogLine) error {
 	}
 	r.positions[prefix] = position
 
-	if len(r.names) == 0 && r.project.detaches(s) {
+	if source.isHidden {
 		return nil
 	}
 	return r.out.print(prefix, line)
@@ -184,7 +213,8 @@ func (r *logReader) catchUpOn(ctx context.Context, one replica) error {
 	if !api.TaskEnded(one.task) || one.id() == "" || r.positions[prefix].exited {
 		return nil
 	}
-	return r.print(one.service, api.LogLine{Slot: one.task.Slot, Host: one.host.name, Exited: new(one.exitCode())})
+	exit := api.LogLine{Slot: one.task.Slot, Host: one.host.name, Exited: new(one.exitCode())}
+	return r.print(r.newSource(one.service, exit), exit)
 }
 
 // awaitExit returns once haveExited reports true.

@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 )
@@ -26,6 +27,7 @@ type printer struct {
 	width   int
 	colours map[string]string
 	begun   map[string]api.LogLine // lines whose end has not come, by replica
+	text    []byte                 // the memory of the line that is written
 }
 
 func newPrinter(out io.Writer, o logsOptions, coloured bool) *printer {
@@ -45,11 +47,11 @@ func (p *printer) print(name string, line api.LogLine) error {
 	if first, ok := p.begun[name]; ok {
 		line.Time, line.Text = first.Time, append(first.Text, line.Text...)
 	}
-	p.begun[name] = line
 	if !bytes.HasSuffix(line.Text, []byte("\n")) && len(line.Text) < maxLine {
+		p.begun[name] = line
 		return nil
 	}
-	return p.end(name)
+	return p.write(name, line)
 }
 
 // end writes a replica's line, if it has begun one.
@@ -58,18 +60,24 @@ func (p *printer) end(name string) error {
 	if !ok {
 		return nil
 	}
-	delete(p.begun, name)
+	return p.write(name, line)
+}
 
-	var prefix string
+// write writes a whole line, including what the replica has begun.
+func (p *printer) write(name string, line api.LogLine) error {
+	delete(p.begun, name)
 	p.makeRoom(name)
+
+	p.text = p.text[:0]
 	if !p.o.noPrefix {
-		prefix = p.paint(name, fmt.Sprintf("%-*s | ", p.width, name))
+		p.text = append(p.text, p.paint(name, name+strings.Repeat(" ", p.width-len(name))+" | ")...)
 	}
 	if p.o.timestamps {
-		prefix += line.Time + " "
+		p.text = append(append(p.text, line.Time...), ' ')
 	}
+	p.text = append(append(p.text, bytes.TrimSuffix(line.Text, []byte("\n"))...), '\n')
 
-	_, err := fmt.Fprintf(p.out, "%s%s\n", prefix, bytes.TrimSuffix(line.Text, []byte("\n")))
+	_, err := p.out.Write(p.text)
 	return err
 }
 

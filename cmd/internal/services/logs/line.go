@@ -10,6 +10,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
@@ -28,8 +29,9 @@ const (
 // source reads one task's framed, timestamped lines.
 type source struct {
 	io.ReadCloser
-	in   *bufio.Reader
-	task *object.Task
+	in     *bufio.Reader
+	task   *object.Task
+	origin *api.LogLine // says whose the lines are, once the first has been labelled
 
 	last string // timestamp of line
 	kind byte

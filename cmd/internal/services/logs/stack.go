@@ -24,7 +24,10 @@ func (l *Logs) WriteStack(ctx context.Context, o api.StackLogsOptions, w io.Writ
 	}
 
 	out := &clientWriter{w: w, failed: cancel, labelled: func(s *source) []byte {
-		line := l.lineOf(s.task)
+		if s.origin == nil {
+			s.origin = new(l.lineOf(s.task))
+		}
+		line := *s.origin
 		line.Time, line.Text = s.last, s.line
 		return encode(line)
 	}}
