@@ -156,8 +156,7 @@ func TestProjectOfDockerCompose(t *testing.T) {
 
 func TestLogsArePrefixed(t *testing.T) {
 	d := shop(t)
-	d.Handle("GET /cluster/logs", clitest.JSON(200, `
-		{"Service": "shop_db", "Slot": 1, "Time": "T1", "Text": "aGFs"}
+	d.Handle("GET /cluster/logs", clitest.JSON(200, `{"Service": "shop_db", "Slot": 1, "Time": "T1", "Text": "aGFs"}
 		{"Service": "shop_web", "Host": "h", "Time": "T2", "Text": "dXAK"}
 		{"Missing": "node h3 is not available"}
 		{"Service": "shop_db", "Slot": 1, "Time": "T3", "Text": "Zgo="}

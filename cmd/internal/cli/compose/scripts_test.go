@@ -38,7 +38,7 @@ func TestExitCodesWithNothingDeployed(t *testing.T) {
 }
 
 func TestFollowerEndsWithEachLineOnce(t *testing.T) {
-	const line = `{"Service": "shop_job", "Slot": 1, "Time": %q, "Text": %q}`
+	const line = `{"Service": "shop_job", "Slot": 1, "Time": %q, "Text": %q}` + "\n"
 	d := withoutStacks(t)
 	d.Handle("GET /cluster/rollouts", clitest.JSON(200, `[{"Service": {"ID": "j", "Spec": {"Name": "shop_job"}}, "Wanted": 1, "Stopped": true}]`))
 	d.Handle("GET /nodes", clitest.JSON(200, `[]`))
