@@ -305,7 +305,7 @@ func (r catalogedRecords) changed(ctx context.Context, name string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	if _, err := r.owner.readWith(context.WithoutCancel(ctx), []key{{nameKey, name}}); err != nil {
+	if _, err := r.owner.readWith(ctx, []key{{nameKey, name}}); err != nil {
 		c.isComplete = false
 	}
 }
