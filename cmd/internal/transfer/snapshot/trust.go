@@ -58,7 +58,7 @@ func (v *view) isOnChosenHost(snap object.Snapshot) bool {
 // trustedSnapshotsOf returns a volume's trusted snapshots, the newest first.
 func (v *view) trustedSnapshotsOf(l lineage) []object.Snapshot {
 	return v.snapshotsWhere(func(backupHost object.Node, snap object.Snapshot) bool {
-		return lineageOf(snap) == l && v.isTrustedSnapshot(backupHost, snap)
+		return l.has(snap.Volume, snap.InstanceID) && v.isTrustedSnapshot(backupHost, snap)
 	})
 }
 

@@ -44,6 +44,11 @@ func newLineage(name, instanceID string) lineage {
 	return lineage{name: name, id: volume.Lineage(instanceID)}
 }
 
+// has compares the names first, because the leader asks this of each pair of volumes.
+func (l lineage) has(name, instanceID string) bool {
+	return name == l.name && volume.Lineage(instanceID) == l.id
+}
+
 func lineageOf(snap object.Snapshot) lineage { return newLineage(snap.Volume, snap.InstanceID) }
 
 // instance is a volume on one particular host, as opposed to a snapshot of it. Instances of one name may be unrelated.
@@ -92,7 +97,7 @@ func (v *view) instances() []instance {
 
 // bindingsOf returns the bindings that tie replicas to any instance of a lineage.
 func (v *view) bindingsOf(l lineage) []*object.Binding {
-	return xslices.Filter(v.Bindings, func(b *object.Binding) bool { return newLineage(b.Volume, b.ID) == l })
+	return xslices.Filter(v.Bindings, func(b *object.Binding) bool { return l.has(b.Volume, b.ID) })
 }
 
 // isBound reports whether a replica of an existing service is bound to exactly this instance.
@@ -149,12 +154,16 @@ func (v *view) volumeGroup(inst instance) []string {
 
 	names := []string{inst.Name}
 	ownBindings := xslices.Filter(v.bindingsOf(inst.lineage()), v.mayWrite)
-	for _, binding := range xslices.Filter(v.Bindings, v.mayWrite) {
-		other := instanceOn(inst.node, binding.Volume)
+	for _, binding := range v.Bindings {
 		sharesReplica := slices.Contains(dirWriters, binding.Service) ||
 			slices.ContainsFunc(ownBindings, func(own *object.Binding) bool { return own.Replica == binding.Replica })
+		if !sharesReplica || !v.mayWrite(binding) {
+			continue
+		}
+
+		other := instanceOn(inst.node, binding.Volume)
 		isOnSameHost := binding.Node == inst.node.ID && other.ID == binding.ID && other.isInService()
-		if sharesReplica && isOnSameHost && !slices.Contains(names, binding.Volume) {
+		if isOnSameHost && !slices.Contains(names, binding.Volume) {
 			names = append(names, binding.Volume)
 		}
 	}
