@@ -66,7 +66,7 @@ var storedTypes = map[string]string{
 	"task-ports/":       "[]services/object.ClosedPort",
 	"task-settings":     "services/object.Settings",
 	"task-status/":      "services/object.Status",
-	"task-storage/":     "services/object.Storage",
+	"task-storage/":     "services/object.storedStorage",
 
 	"stack/":                "services/object.Stack",
 	"stack-change/":         "api.StackChange",
