@@ -140,7 +140,7 @@ func (tb *Table) mounted(b *object.Binding) bool {
 	}
 	t := Example(s, b.Slot)
 	t.For = b.Global
-	return slices.Contains(tb.of(s, t), b)
+	return slices.Contains(tb.bindings[ReplicaOf(s, t)], b) && isBindable(t, tb.node(b), b.Volume)
 }
 
 // amongNext reports whether a replica is one of the next n of its service that have yet to be bound.

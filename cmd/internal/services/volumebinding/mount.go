@@ -149,6 +149,12 @@ func bindable(t *object.Task, n object.Node) []string {
 	return append(Local(t, n), Directories(t, n)...)
 }
 
+// isBindable reports whether bindable has a name. It looks up only that volume, because a task may mount hundreds.
+func isBindable(t *object.Task, n object.Node, name string) bool {
+	isLocal := func(m mount.Mount) bool { return expand(m, t, n) == name && local(m, t, n) }
+	return slices.ContainsFunc(named(t), isLocal) || slices.Contains(Directories(t, n), name)
+}
+
 // mayBind reports whether a task has any mount that could tie it to a host.
 func mayBind(t *object.Task) bool { return len(named(t)) > 0 || len(directoryMounts(t)) > 0 }
 

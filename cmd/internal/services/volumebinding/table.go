@@ -144,7 +144,7 @@ func (tb *Table) node(b *object.Binding) object.Node {
 // of returns the bindings that apply to a task. Its replica may have more, from volumes that the spec no longer mounts.
 func (tb *Table) of(s *object.Service, t *object.Task) (out []*object.Binding) {
 	for _, b := range tb.bindings[ReplicaOf(s, t)] {
-		if slices.Contains(bindable(t, tb.node(b)), b.Volume) {
+		if isBindable(t, tb.node(b), b.Volume) {
 			out = append(out, b)
 		}
 	}

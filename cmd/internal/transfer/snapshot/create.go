@@ -41,6 +41,9 @@ type snapshotJob struct {
 	maxPause   time.Duration // how long the volumes' containers may be frozen
 	verify     bool          // check the previous snapshot for damage, even if that was done recently
 	onlyNamed  bool          // see offerOrder
+
+	// isOneOfMany leaves awaitSnapshot to the caller, which need do that only for the last snapshot on each host.
+	isOneOfMany bool
 }
 
 // snapshotResult describes a snapshot that was taken.
@@ -266,12 +269,19 @@ func (c *Coordinator) runOnBackupHost(ctx context.Context, v *view, job snapshot
 		s.printf("It is on the same host as the volume, so it does not outlive that host's disk.")
 	}
 
-	// The user's next command must see the snapshot. So must the leader, because the snapshot may cover another volume that is due.
-	c.awaitReport(ctx, job.backupHost, func(report object.Storage) bool {
-		return slices.ContainsFunc(report.Snapshots, func(snap object.Snapshot) bool { return snap.ID == result.id })
-	})
+	if !job.isOneOfMany {
+		c.awaitSnapshot(ctx, result)
+	}
 	c.recordSuccess(ctx, v, job, result.names)
 	return result, nil
+}
+
+// awaitSnapshot waits until the backup host reports a snapshot. The user's next command must see it. So must the leader, because the
+// snapshot may cover another volume that is due.
+func (c *Coordinator) awaitSnapshot(ctx context.Context, taken snapshotResult) {
+	c.awaitReport(ctx, taken.backupHost, func(report object.Storage) bool {
+		return slices.ContainsFunc(report.Snapshots, func(snap object.Snapshot) bool { return snap.ID == taken.id })
+	})
 }
 
 // takeSnapshot orders the source to offer the volumes, and the backup host to fetch and store them.

@@ -53,19 +53,23 @@ func (v *view) needsDefault(inst instance) bool {
 		return false
 	}
 	if dir := v.hostDirectoryOf(inst.node.Name(), inst.Name); dir != nil {
-		return v.isInUse(dir) && !v.hasScheduleAmong(inst.node, v.volumeGroup(inst))
+		return v.isInUse(dir) && !v.hasScheduleInGroup(inst)
 	}
 	// Volumes that are written together are copied together, so a schedule for one of them decides for all.
 	return v.isBound(inst) && slices.ContainsFunc(v.mountsOfLineage(inst.lineage()), ServiceMount.writesData) &&
-		!v.hasScheduleAmong(inst.node, v.volumeGroup(inst))
+		!v.hasScheduleInGroup(inst)
 }
 
 func (v *view) hasOtherManager(host object.Node) bool {
 	return slices.ContainsFunc(v.Nodes, func(other object.Node) bool { return !other.Worker && other.ID != host.ID })
 }
 
-func (v *view) hasScheduleAmong(host object.Node, names []string) bool {
-	return slices.ContainsFunc(names, func(name string) bool { return v.scheduleOf(instanceOn(host, name)) != nil })
+// hasScheduleInGroup reports whether a volume has a user's schedule, or one that is copied with it has.
+func (v *view) hasScheduleInGroup(inst instance) bool {
+	isScheduled := func(name string) bool {
+		return v.schedules[name] != nil && v.scheduleOf(instanceOn(inst.node, name)) != nil
+	}
+	return len(v.schedules) > 0 && slices.ContainsFunc(v.volumeGroup(inst), isScheduled)
 }
 
 // wouldPauseInVain reports whether the same snapshot has just exceeded its pause as that of another volume. Only that volume's schedule

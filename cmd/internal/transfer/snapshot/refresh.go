@@ -27,7 +27,7 @@ type refreshResult struct {
 
 // isCoveredBy reports whether snap is the new snapshot, or a later one that has taken its place as its host's newest.
 func (r refreshResult) isCoveredBy(snap object.Snapshot) bool {
-	return r.id != "" && snap.Host == r.host && (snap.ID == r.id || snap.Time.After(r.time))
+	return r.id != "" && snap.Host == r.host && (snap.ID == r.id || !snap.Time.Before(r.time))
 }
 
 // refreshSnapshots takes a new snapshot of each volume that belongs in a backup. files are as in Exports.
@@ -39,6 +39,8 @@ func (c *Coordinator) refreshSnapshots(ctx context.Context) (results map[lineage
 	results = map[lineage]refreshResult{}
 	files = c.addDirectoryVolumes(ctx, v, results)
 
+	lastOnHost := map[string]snapshotResult{}
+
 	// The scheduled volumes come first, because their snapshots may include other volumes.
 	scheduled := xslices.Filter(v.instances(), func(inst instance) bool { return v.scheduleOf(inst) != nil })
 	inBackups := xslices.Filter(v.instances(), func(inst instance) bool { return v.isInBackups(inst) })
@@ -48,6 +50,7 @@ func (c *Coordinator) refreshSnapshots(ctx context.Context) (results map[lineage
 		}
 
 		job := v.planRefresh(inst)
+		job.isOneOfMany = true
 		taken, host, err := c.runWithFallback(ctx, v, job)
 		if err != nil {
 			for _, name := range job.names {
@@ -58,6 +61,11 @@ func (c *Coordinator) refreshSnapshots(ctx context.Context) (results map[lineage
 		for _, name := range taken.names {
 			results[instanceOn(inst.node, name).lineage()] = refreshResult{id: taken.id, host: host, time: taken.capture.Time}
 		}
+		lastOnHost[host] = taken
+	}
+
+	for _, taken := range lastOnHost {
+		c.awaitSnapshot(ctx, taken)
 	}
 	return results, files, ctx.Err()
 }
