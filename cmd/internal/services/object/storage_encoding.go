@@ -11,8 +11,8 @@ import (
 const (
 	// maxInlineWith is how many other volumes a Snapshot in a report names itself.
 	maxInlineWith = 8
-	// maxExpandedNames bounds the memory that a worker's report can take.
-	maxExpandedNames = 1 << 20
+	// MaxExpandedNames bounds the names in the With of a host's snapshots, and so the memory that a worker's report can take.
+	MaxExpandedNames = 1 << 20
 )
 
 // plainStorage is a Storage without its JSON methods.
@@ -54,7 +54,7 @@ func (s storedStorage) checkExpansion() error {
 	for _, snap := range s.Snapshots {
 		names += len(s.Groups[snap.ID])
 	}
-	if names > maxExpandedNames {
+	if names > MaxExpandedNames {
 		return errors.New("too many volumes are copied together: spread them over more services")
 	}
 	return nil

@@ -39,3 +39,10 @@ func TestWorkersTexts(t *testing.T) {
 		wantError(t, err, "invalid names")
 	}
 }
+
+func TestPinnedRecordsAreBounded(t *testing.T) {
+	ofSize := func(volumes int) []*record { return []*record{{Volumes: make([]storedVolume, volumes)}} }
+	if !canDescribe(ofSize(500)) || canDescribe(ofSize(30_000)) || canDescribe([]*record{nil}) {
+		t.Error("want only the first to be accepted")
+	}
+}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"io"
 	"maps"
-	"slices"
 	"sync"
 	"time"
 
@@ -54,7 +53,7 @@ func (c *Coordinator) pinNewestOn(ctx context.Context, host object.Node) *pinned
 	timeout := time.AfterFunc(transfer.CallTimeout, func() { s.cancel(apierror.Unavailable("lost contact with %s", host.Name())) })
 	answer, err := sendOrder(s, streamPin, host, struct{}{})
 	timeout.Stop()
-	if err == nil && slices.Contains(answer.Pinned, nil) {
+	if err == nil && !canDescribe(answer.Pinned) {
 		err = errInvalidAnswer(host)
 	}
 	if err != nil {
@@ -71,6 +70,18 @@ func (c *Coordinator) pinNewestOn(ctx context.Context, host object.Node) *pinned
 		pinned.records[rec.ID] = rec
 	}
 	return pinned
+}
+
+// canDescribe bounds the memory that a worker's records can take. Each volume of a snapshot is described with the names of all others.
+func canDescribe(records []*record) bool {
+	names := 0
+	for _, rec := range records {
+		if rec == nil {
+			return false
+		}
+		names += len(rec.Volumes) * len(rec.Volumes)
+	}
+	return names <= object.MaxExpandedNames
 }
 
 // servePin keeps this host's newest snapshots on disk until the coordinator closes the stream.
