@@ -19,6 +19,8 @@ func Parts() []Part {
 		composeLogsPart(),
 		streamsPart(),
 		copyFilesPart(),
+		backupPart(),
+		backupVolumesPart(),
 	}
 }
 
