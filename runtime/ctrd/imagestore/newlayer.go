@@ -105,6 +105,9 @@ func (s *Store) unpackStream(ctx context.Context, below []digest.Digest, archive
 
 	name := chainID(append(slices.Clone(below), got.Digest))
 	err = sn.Commit(ctx, name, key, snapshots.WithLabels(integrityLabels(topDir(mounts))))
+	if err == nil {
+		s.catalog.checked.Store(name, true)
+	}
 	if errdefs.IsAlreadyExists(err) {
 		err = s.leaseLayer(ctx, name)
 	}
