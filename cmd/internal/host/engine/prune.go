@@ -2,14 +2,20 @@ package engine
 
 import (
 	"context"
+	"slices"
+	"sync"
 
 	"github.com/containerd/errdefs"
 	mobycontainer "github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/events"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/filters"
 )
+
+// concurrentPrunes is how many containers a prune removes at once, so that they share their syncs.
+const concurrentPrunes = 16
 
 // ContainersPrune removes the containers that do not run.
 func (lc *Lifecycle) ContainersPrune(ctx context.Context, f api.Filters) (mobycontainer.PruneReport, error) {
@@ -20,22 +26,37 @@ func (lc *Lifecycle) ContainersPrune(ctx context.Context, f api.Filters) (mobyco
 	}
 
 	archivedBefore := lc.logs.archiveSize()
+	var reportMu sync.Mutex
+	var g errgroup.Group
+	g.SetLimit(concurrentPrunes)
 	for _, c := range lc.containers.All() {
 		spec, st := c.Spec(), c.Status()
 		if !prunable(st.State) || !p.Takes(spec.Config.Labels, spec.Created) {
 			continue
 		}
-		size, _ := lc.files.Usage(ctx, c.ID) // a half-removed container has no size
-		size = max(size, 0) + lc.logs.logSize(c.ID)
-		switch err := lc.ContainerRemove(ctx, c.ID, false, false); {
-		case errdefs.IsNotFound(err), errdefs.IsConflict(err): // removed or started meanwhile
-		case err != nil:
-			return report, err
-		default:
+
+		g.Go(func() error {
+			size, _ := lc.files.Usage(ctx, c.ID) // a half-removed container has no size
+			size = max(size, 0) + lc.logs.logSize(c.ID)
+			err := lc.ContainerRemove(ctx, c.ID, false, false)
+			if errdefs.IsNotFound(err) || errdefs.IsConflict(err) { // removed or started meanwhile
+				return nil
+			}
+			if err != nil {
+				return err
+			}
+
+			reportMu.Lock()
+			defer reportMu.Unlock()
 			report.ContainersDeleted = append(report.ContainersDeleted, c.ID)
 			report.SpaceReclaimed += uint64(size)
-		}
+			return nil
+		})
 	}
+	if err := g.Wait(); err != nil {
+		return report, err
+	}
+	slices.Sort(report.ContainersDeleted)
 
 	archived := uint64(max(lc.logs.archiveSize()-archivedBefore, 0))
 	report.SpaceReclaimed -= min(archived, report.SpaceReclaimed)

@@ -5,11 +5,14 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/events"
 	mobyvolume "github.com/moby/moby/api/types/volume"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -196,37 +199,55 @@ func (c *Commands) VolumePrune(ctx context.Context, f filters.Set) (mobyvolume.P
 		return r, err
 	}
 
+	var reportMu sync.Mutex
+	var g errgroup.Group
+	g.SetLimit(concurrentPrunes)
 	for _, e := range c.table.all() {
-		if ctx.Err() != nil {
-			return r, ctx.Err()
-		}
 		if !all && !e.record().Anonymous() || !f.Prunes(e.record().APILabels()) || len(c.table.usersOf(e)) > 0 {
 			continue
 		}
 
-		size, err := c.storage.usage(e)
-		if err != nil {
-			c.log.Warn("measure a volume", "volume", e.Name, "err", err)
-		}
-
-		if needed, err := c.needed(ctx, e); err != nil {
-			return r, err
-		} else if needed {
-			continue
-		}
-
-		if err := c.VolumeRemove(ctx, e.Name, true); errdefs.IsConflict(err) || fstimeout.Is(err) {
-			continue // a container started using it, its stack is protected, or it has to wait for the next prune
-		} else if err != nil {
-			return r, err
-		}
-
-		r.VolumesDeleted = append(r.VolumesDeleted, e.Name)
-		r.SpaceReclaimed += uint64(max(size, 0))
+		g.Go(func() error {
+			size, isRemoved, err := c.pruneOne(ctx, e)
+			if isRemoved {
+				reportMu.Lock()
+				defer reportMu.Unlock()
+				r.VolumesDeleted = append(r.VolumesDeleted, e.Name)
+				r.SpaceReclaimed += uint64(max(size, 0))
+			}
+			return err
+		})
 	}
+	if err := g.Wait(); err != nil {
+		return r, err
+	}
+	slices.Sort(r.VolumesDeleted)
 
 	c.events.Pruned(events.VolumeEventType, r.SpaceReclaimed)
 	return r, nil
+}
+
+// concurrentPrunes is how many volumes a prune removes at once, so that they share their syncs.
+const concurrentPrunes = 16
+
+// pruneOne removes a volume unless it is needed, and returns its size.
+func (c *Commands) pruneOne(ctx context.Context, e *entry) (size int64, isRemoved bool, err error) {
+	if ctx.Err() != nil {
+		return 0, false, ctx.Err()
+	}
+	size, err = c.storage.usage(e)
+	if err != nil {
+		c.log.Warn("measure a volume", "volume", e.Name, "err", err)
+	}
+	if needed, err := c.needed(ctx, e); err != nil || needed {
+		return 0, false, err
+	}
+
+	err = c.VolumeRemove(ctx, e.Name, true)
+	if errdefs.IsConflict(err) || fstimeout.Is(err) {
+		return 0, false, nil // a container started using it, its stack is protected, or it has to wait for the next prune
+	}
+	return size, err == nil, err
 }
 
 // needed reports whether a volume must stay unless a user names it. Containers, moves and exports keep it even then; see condemn.
