@@ -91,7 +91,8 @@ func (f *fields) texts(all *map[string]string) {
 
 func (s *stamp) code(f *fields) {
 	isSet := *s != stamp{}
-	if f.flag(&isSet); !isSet {
+	f.flag(&isSet)
+	if !isSet {
 		return
 	}
 	number(f, &s.Inode.Dev)

@@ -25,7 +25,8 @@ func (w *writeback) trapMappedWrites(f *os.File, device uint64, age time.Duratio
 	}
 
 	if age < dirtyTime {
-		if w.numRecent++; w.numRecent == maxDirty {
+		w.numRecent++
+		if w.numRecent == maxDirty {
 			_ = unix.Syncfs(fd(f)) // only spares the further files their own waits for the disk
 		}
 	}
