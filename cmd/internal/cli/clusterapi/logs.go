@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -57,9 +58,9 @@ const logBuffer = 64 << 10
 
 // readLogLines calls handle for each batch of lines in body. source names the logs in an error.
 func readLogLines(body io.Reader, source string, handle func([]api.LogLine) error) error {
-	in, decoder := bufio.NewReaderSize(body, logBuffer), logDecoder{}
+	in := bufio.NewReaderSize(body, logBuffer)
 	for {
-		lines, readErr := readLogBatch(in, decoder)
+		lines, readErr := readLogBatch(in)
 		if err := handle(lines); err != nil {
 			return err
 		}
@@ -73,15 +74,15 @@ func readLogLines(body io.Reader, source string, handle func([]api.LogLine) erro
 }
 
 // readLogBatch waits for one line, and adds those that are there without waiting.
-func readLogBatch(in *bufio.Reader, decoder logDecoder) (lines []api.LogLine, _ error) {
+func readLogBatch(in *bufio.Reader) (lines []api.LogLine, _ error) {
 	for {
 		text, err := in.ReadBytes('\n')
 		if isLastLine := errors.Is(err, io.EOF) && len(text) > 0; err != nil && !isLastLine {
 			return lines, err
 		}
 
-		line, err := decoder.decode(text)
-		if err != nil {
+		var line api.LogLine
+		if err := json.Unmarshal(text, &line); err != nil {
 			return lines, err
 		}
 		lines = append(lines, line)
