@@ -14,15 +14,13 @@ import (
 )
 
 const (
-	targetNoChangeMs = 300
-	targetNoChange   = 1.1 // of compose's time
-	targetReturnMs   = 1000
-	targetLogsMs     = 500
-	deployRounds     = 7
-	composeProgram   = "bin/cli-plugins/docker-compose"
+	targetReturnMs = 1000
+	targetLogsMs   = 500
+	deployRounds   = 7
+	composeProgram = "bin/cli-plugins/docker-compose"
 )
 
-// deploys times a deploy that changes nothing, and one of an edited line, beside docker compose up; and compose's up -d and logs.
+// deploys times moments within commands, such as the new version's first answer. Package daily times the commands as a whole.
 func (b *bench) deploys() error {
 	dir, err := os.MkdirTemp("", "bench-deploy")
 	if err != nil {
@@ -30,9 +28,6 @@ func (b *bench) deploys() error {
 	}
 	defer os.RemoveAll(dir)
 
-	if err := b.unchangedDeploy(filepath.Join(dir, "ten")); err != nil {
-		return err
-	}
 	if err := b.projectLogs(filepath.Join(dir, "thirty")); err != nil {
 		return err
 	}
@@ -42,31 +37,16 @@ func (b *bench) deploys() error {
 	return b.editedDeploy(filepath.Join(dir, "edited"))
 }
 
-func (b *bench) unchangedDeploy(dir string) error {
-	file := "services:\n"
-	for i := range 10 {
-		file += fmt.Sprintf("  s%d: {image: busybox, command: httpd -f -p 80, init: true, restart: always}\n", i)
-	}
-
-	return b.onProject(dir, file, func() error {
-		const title = "`deploy` of ten services that changes nothing (beside it: `compose up -d --build`)"
-		return b.timeEach(title, commandRounds, targetNoChangeMs, targetNoChange, func(e *engine) (time.Duration, error) {
-			c, err := e.up(dir)
-			return c.wall, err
-		})
-	})
-}
-
 func (b *bench) projectLogs(dir string) error {
 	const file = "services: {web: {image: busybox, command: sh -c 'seq 100; exec httpd -f', init: true, restart: always, scale: 30}}"
 	return b.onProject(dir, file, func() error {
-		err := b.timeEach("`compose logs --tail 10` of 30 replicas, to the first line", commandRounds, targetLogsMs, 0,
+		err := b.timeEach("`compose logs --tail 10` of 30 replicas, to the first line", commandRounds, targetLogsMs,
 			func(e *engine) (time.Duration, error) { return e.firstLine(dir, "logs", "--tail", "10") })
 		if err != nil {
 			return err
 		}
 
-		return b.timeEach("… to the last line", commandRounds, 0, 0, func(e *engine) (time.Duration, error) {
+		return b.timeEach("… to the last line", commandRounds, 0, func(e *engine) (time.Duration, error) {
 			c, err := e.verb(dir, "logs", "--tail", "10")
 			return c.wall, err
 		})
@@ -78,7 +58,7 @@ func (b *bench) upReturns(dir string) error {
 	const file = "services: {web: {image: busybox, command: sh -c 'echo; exec httpd -f', init: true, restart: always, scale: 3}}"
 	const title = "from the last of three new replicas' being ready until `compose up -d` returns"
 	return b.onProject(dir, file, func() error {
-		return b.timeEach(title, deployRounds, targetReturnMs, 0, func(e *engine) (time.Duration, error) {
+		return b.timeEach(title, deployRounds, targetReturnMs, func(e *engine) (time.Duration, error) {
 			// Only a first deploy returns at once. An update is verified first, because it can be rolled back.
 			if _, err := e.verb(dir, "down"); err != nil {
 				return 0, err
@@ -115,8 +95,8 @@ func (b *bench) onProject(dir, file string, measure func() error) error {
 	return errors.Join(measure(), b.each(func(e *engine) error { return e.down(dir) }))
 }
 
-// timeEach adds a figure with a target in milliseconds, and one relative to the other engine. Either may be 0.
-func (b *bench) timeEach(title string, usual int, target, ratio float64, measure func(*engine) (time.Duration, error)) error {
+// timeEach adds a figure with a target in milliseconds, which may be 0.
+func (b *bench) timeEach(title string, usual int, target float64, measure func(*engine) (time.Duration, error)) error {
 	took, err := b.turns(b.rounds(usual), func(e *engine) (float64, error) {
 		d, err := measure(e)
 		return ms(d), err
@@ -125,7 +105,7 @@ func (b *bench) timeEach(title string, usual int, target, ratio float64, measure
 		return err
 	}
 
-	f := versus(title, took, ratio)
+	f := versus(title, took, 0)
 	f.Target = target
 	b.table.Add(f)
 	return nil
@@ -141,7 +121,6 @@ func (b *bench) editedDeploy(dir string) error {
 	}
 
 	var version int
-	var returned pair
 	edit := func(e *engine) (float64, error) {
 		version++
 		page := fmt.Sprint("version ", version)
@@ -154,8 +133,7 @@ func (b *bench) editedDeploy(dir string) error {
 
 		began, ended := time.Now(), make(chan error, 1)
 		go func() {
-			c, err := e.up(dir)
-			returned.add(e, ms(c.wall))
+			_, err := e.up(dir)
 			if err != nil {
 				cancel()
 			}
@@ -173,14 +151,12 @@ func (b *bench) editedDeploy(dir string) error {
 	if _, err := b.turns(1, edit); err != nil { // the first build has no cache
 		return err
 	}
-	returned = pair{}
 	answered, err := b.turns(deployRounds, edit)
 	if err != nil {
 		return err
 	}
 
 	b.table.Add(versus("from an edited line to the new version's answer, by `deploy` (beside it: `compose up -d --build`)", answered, 0))
-	b.table.Add(versus("… until the command returns", returned, 0))
 	return b.each(func(e *engine) error { return e.down(dir) })
 }
 

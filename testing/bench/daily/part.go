@@ -3,6 +3,11 @@ package daily
 // Parts returns all parts, in running order.
 func Parts() []Part {
 	return []Part{
+		deployPart(),
+		replicasPart(),
+		clusterDeployPart(),
+		dockerComposePart(),
+		composeLogsPart(),
 		containersPart(),
 		clientPart(),
 		buildStepsPart(),
