@@ -12,10 +12,12 @@ import (
 
 // Visitors may be waiting for a replica that starts, and docker's first check would come after 30 seconds.
 
-// earlyPause returns the time between two early probes. It grows with a long start, which the probes must not slow down.
+// earlyPause returns the time between two early probes. It is short at first, when most programs get ready, and grows with a long
+// start, which the probes must not slow down.
 func earlyPause(s state.Status) time.Duration {
-	const shareOfStart = 30
-	return max(time.Second, time.Since(s.StartedAt)/shareOfStart)
+	const shortest, usual, shareOfLongStart = 100 * time.Millisecond, time.Second, 30
+	age := time.Since(s.StartedAt)
+	return max(shortest, min(age/2, usual), age/shareOfLongStart)
 }
 
 // earlyChecksOf returns the condition for a container's early probes, or nil if it gets none.

@@ -65,7 +65,9 @@ func TestClippedBuffer(t *testing.T) {
 }
 
 func TestEarlyProbesUseNoRetries(t *testing.T) {
-	for readyAfter, want := range map[time.Duration]time.Duration{7 * time.Second: 7 * time.Second, time.Hour: time.Minute} {
+	for readyAfter, want := range map[time.Duration]time.Duration{
+		50 * time.Millisecond: 100 * time.Millisecond, 7 * time.Second: 7278125 * time.Microsecond, time.Hour: time.Minute,
+	} {
 		synctest.Test(t, func(t *testing.T) {
 			k := &container.Check{Interval: 30 * time.Second, Retries: 2}
 			began := time.Now()
