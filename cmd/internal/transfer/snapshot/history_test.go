@@ -194,3 +194,28 @@ func TestHistoryThatAnEarlierReleaseHasDropped(t *testing.T) {
 		})
 	}
 }
+
+func TestReleaseCopiesIndependentVolumesTogether(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.bind("cache", "a", w.create("a", "keys"))
+		w.pass(time.Minute)
+
+		v, err := w.loadViewWithStacks(t.Context(), true)
+		must(t, err)
+		var sizes []int
+		for _, group := range v.independentGroups(v.instances()) {
+			sizes = append(sizes, len(group))
+		}
+		if slices.Sort(sizes); !slices.Equal(sizes, []int{1, 2}) {
+			t.Errorf("the groups have %v volumes, want the cache's apart from the database's two", sizes)
+		}
+
+		var schedules []object.Schedule
+		for _, name := range []string{"data", "wal", "keys"} {
+			schedules = append(schedules, object.Schedule{CopySchedule: api.CopySchedule{Volume: name}, BackupHost: "b"})
+		}
+		if copies, err := w.CopyBeforeRelease(t.Context(), schedules); err != nil || len(copies) != 3 {
+			t.Errorf("want copies of three volumes: %+v, %v", copies, err)
+		}
+	})
+}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -12,6 +14,9 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/transfer"
 )
+
+// maxReleaseCopies is how many snapshots a release takes at once. More would compete for the disk, and lengthen their writers' pauses.
+const maxReleaseCopies = 4
 
 // CopyBeforeRelease takes a snapshot of each volume that one of the schedules names, and that a replica is or was bound to. After an error
 // it returns the snapshots taken so far.
@@ -36,11 +41,55 @@ func (c *Coordinator) CopyBeforeRelease(ctx context.Context, schedules []object.
 		}
 	}
 
+	groups := v.independentGroups(instances)
+	copies := make([][]api.VolumeCopy, len(groups))
+	var g errgroup.Group
+	g.SetLimit(maxReleaseCopies)
+	for i, group := range groups {
+		g.Go(func() (err error) {
+			copies[i], err = c.copyInTurn(ctx, v, group, byVolume)
+			return err
+		})
+	}
+	err = g.Wait()
+	return slices.Concat(copies...), err
+}
+
+// independentGroups divides volumes so that the snapshots of two groups have no volume in common, and pause different writers.
+func (v *view) independentGroups(instances []instance) (groups [][]instance) {
+	volumesOf := map[lineage][]string{}
+	for _, inst := range instances {
+		volumesOf[inst.lineage()] = v.volumeGroup(inst)
+	}
+
+	for _, inst := range instances {
+		sharesSnapshot := func(other instance) bool {
+			isInOwn := func(name string) bool { return slices.Contains(volumesOf[inst.lineage()], name) }
+			return other.node.ID == inst.node.ID && slices.ContainsFunc(volumesOf[other.lineage()], isInOwn)
+		}
+		var related []instance
+		var unrelated [][]instance
+		for _, group := range groups {
+			if slices.ContainsFunc(group, sharesSnapshot) {
+				related = append(related, group...)
+			} else {
+				unrelated = append(unrelated, group)
+			}
+		}
+		groups = append(unrelated, append(related, inst))
+	}
+	return groups
+}
+
+// copyInTurn takes the snapshots of some volumes, one after the other. schedules are by volume name.
+func (c *Coordinator) copyInTurn(
+	ctx context.Context, v *view, instances []instance, schedules map[string]object.Schedule,
+) ([]api.VolumeCopy, error) {
 	var copies []api.VolumeCopy
 	taken := map[lineage]api.VolumeCopy{} // one snapshot can have several of the volumes
 	for _, inst := range instances {
 		if _, isTaken := taken[inst.lineage()]; !isTaken {
-			result, host, err := c.takeReleaseSnapshot(ctx, v, inst, byVolume[inst.Name])
+			result, host, err := c.takeReleaseSnapshot(ctx, v, inst, schedules[inst.Name])
 			if err != nil {
 				// As a conflict, the rollout does not retry it. Each attempt may pause the writers.
 				return copies, apierror.Conflict("%s", untrusted.Clip(apierror.Sentence(err), maxFailureLength))
