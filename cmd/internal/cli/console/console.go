@@ -53,6 +53,7 @@ type Console struct {
 	broken        error                            // why config could not be read
 	warnedHelpers map[string]bool                  // missing credential helpers already reported
 	lines         *bufio.Reader                    // buffers In for Ask
+	transfers     *transferLine                    // see WithProgress
 	lastRefusal   *atomic.Pointer[apierror.Detail] // see noteRefusal
 }
 
@@ -61,6 +62,7 @@ func New(in io.ReadCloser, out, err io.Writer) *Console {
 	c := &Console{
 		In: streams.NewIn(in), Out: streams.NewOut(out), Err: streams.NewOut(err),
 		clients: map[string]*client.Client{}, lastRefusal: new(atomic.Pointer[apierror.Detail]), Guard: new(protocolguard.Guard),
+		transfers: new(transferLine),
 	}
 	c.Daemon.Warn = func(text string) { c.Warn([]string{text}) }
 	return c

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -59,6 +60,27 @@ func TestUnchangedDeployAsksOnceAndSideBySide(t *testing.T) {
 	}
 	if got := slices.Sorted(slices.Values(d.Requests())); len(got) != len(lists)+6 { // info, the stack, its variables, two images and the plan
 		t.Errorf("the requests are %q", got)
+	}
+}
+
+func TestMissingImagesArePulledTogether(t *testing.T) {
+	d := cluster(t, map[string]string{"compose.yaml": "name: shop\nservices: {a: {image: one}, b: {image: two}, c: {image: two}}"}, "", func() {})
+	var pulls atomic.Int32
+	var both sync.WaitGroup
+	both.Add(2)
+	d.Handle("POST /images/create", func(http.ResponseWriter, *http.Request) { pulls.Add(1); both.Done(); both.Wait() })
+	for _, name := range []string{"one", "two", "one:latest", "two:latest"} {
+		d.Handle("GET /images/"+name+"/json", func(w http.ResponseWriter, r *http.Request) {
+			if pulls.Load() < 2 {
+				clitest.Fail(404, "no such image")(w, r)
+			} else {
+				clitest.JSON(200, anImage)(w, r)
+			}
+		})
+	}
+
+	if r := clitest.Run(t, d, "deploy"); r.Code != 0 || strings.Count(r.Out, "Pulling") != 2 {
+		t.Errorf("%+v after %q", r, d.Requests())
 	}
 }
 

@@ -343,10 +343,8 @@ func (a *deployAttempt) execute(ctx context.Context, plan api.StackPlan, images 
 		return nil
 	}
 
-	for _, resource := range resources {
-		if err := resource.create(ctx); err != nil {
-			return err
-		}
+	if err := a.createResources(ctx, a.stack, resources); err != nil {
+		return err
 	}
 	return a.submitRelease(ctx, a.stack, a.request, plan)
 }

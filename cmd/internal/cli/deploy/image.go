@@ -90,6 +90,10 @@ func (r *imageResolver) pinAll(ctx context.Context, app *composefile.Application
 		}
 	}
 
+	if err := r.pullMissingTogether(ctx); err != nil {
+		return err
+	}
+
 	release.Services = nil
 	for _, service := range app.Services {
 		spec, err := r.pin(ctx, service)

@@ -87,11 +87,12 @@ func (d *deployer) prepareOneOff(
 	files := &api.OneOffFiles{Spec: pinned.Services[0].Spec, Secrets: app.Secrets, Configs: app.Configs}
 	app.Secrets = nil
 	app.Configs = nil
-	for _, resource := range d.missingResources(stack, app, volumeExists) {
+	resources := d.missingResources(stack, app, volumeExists)
+	for _, resource := range resources {
 		fmt.Fprintln(d.console.Out, "Creating", resource.description)
-		if err := resource.create(ctx); err != nil {
-			return nil, err
-		}
+	}
+	if err := d.createResources(ctx, stack, resources); err != nil {
+		return nil, err
 	}
 
 	for _, note := range app.NotesOn([]string{files.Spec.Name}) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/compose-spec/compose-go/v2/types"
@@ -195,6 +196,40 @@ func (r *imageResolver) resolveInRegistry(ctx context.Context, ref string) (stri
 		return "", fmt.Errorf("pull %s: %w", ref, err)
 	}
 	return image.TagOf(ref) + "@" + resp.Descriptor.Digest.String(), nil
+}
+
+// pullMissingTogether pulls the images that the local host lacks, if there are several. pullIfMissing then finds them. It also repeats a
+// pull that has failed here, with the other hosts' platforms, and reports the error.
+func (r *imageResolver) pullMissingTogether(ctx context.Context) error {
+	var refs []string
+	for _, service := range r.services {
+		ref := imageOf(service.Spec)
+		isNew := r.stack.images[fullRef(ref)] == nil && r.stack.runningImage(service.Spec).ref == "" && !r.isHandled(fullRef(ref))
+		if r.dryRun || !isNew || service.Platform != "" || r.pullPolicy(service) == types.PullPolicyNever || slices.Contains(refs, ref) {
+			continue
+		}
+		if selected, img, err := r.selectImage(ctx, service); err == nil && img == nil && selected == ref {
+			refs = append(refs, ref)
+		}
+	}
+	if len(refs) < 2 {
+		return nil // a single pull shows its progress
+	}
+
+	auth := map[string]string{}
+	for _, ref := range refs {
+		if err := r.announce("pull", ref); err != nil {
+			return err
+		}
+		auth[ref], _ = command.RetrieveAuthTokenFromImage(r.console.Usable(), ref)
+	}
+	return forEach(ctx, refs, maxTransfers, func(ctx context.Context, ref string) error {
+		if resp, err := r.client.ImagePull(withManagedHeader(ctx), fullRef(ref), client.ImagePullOptions{RegistryAuth: auth[ref]}); err == nil {
+			_ = resp.Wait(ctx)
+			resp.Close()
+		}
+		return ctx.Err()
+	})
 }
 
 // pullIfMissing returns the image ref, and pulls it if the daemon lacks it for the service's platform. In a dry run the

@@ -96,7 +96,9 @@ func (d *deployer) clientOn(stack *stackState, host string) (*client.Client, err
 type resource struct {
 	// description is shown in the plan. It is empty for secrets and configs, which show up as changes of services.
 	description string
-	create      func(context.Context) error
+	// create is nil for a volume, which has seed instead.
+	create func(context.Context) error
+	seed   *composefile.Volume
 }
 
 // missingResources returns the resources that the application needs and the cluster lacks. Creating a network, secret
@@ -118,7 +120,7 @@ func (d *deployer) missingResources(stack *stackState, app *composefile.Applicat
 			if v.IsMissing() {
 				description += " (empty: it does not exist here)"
 			}
-			add(description, func(ctx context.Context) error { return d.seedVolume(ctx, stack, v) })
+			missing = append(missing, resource{description: description, seed: &v})
 		}
 	}
 	for _, spec := range app.Secrets {
@@ -132,6 +134,28 @@ func (d *deployer) missingResources(stack *stackState, app *composefile.Applicat
 		}
 	}
 	return missing
+}
+
+// createResources creates the records one by one, and then fills the volumes together.
+func (d *deployer) createResources(ctx context.Context, stack *stackState, resources []resource) error {
+	var volumes []*composefile.Volume
+	clients := map[string]*client.Client{} // by host
+	for _, r := range resources {
+		var err error
+		if r.seed == nil {
+			err = r.create(ctx)
+		} else {
+			volumes = append(volumes, r.seed)
+			clients[r.seed.Host], err = d.clientOn(stack, r.seed.Host)
+		}
+		if err != nil {
+			return err
+		}
+	}
+
+	return forEach(ctx, volumes, maxTransfers, func(ctx context.Context, v *composefile.Volume) error {
+		return d.seedVolume(ctx, clients[v.Host], *v)
+	})
 }
 
 func (d *deployer) createNetwork(ctx context.Context, stack *stackState, n composefile.Network) error {
@@ -148,12 +172,7 @@ func (d *deployer) createNetwork(ctx context.Context, stack *stackState, n compo
 
 // seedVolume creates a volume with a copy of the project's files at v.Path. A failed import leaves no volume behind, so
 // the next deploy starts over.
-func (d *deployer) seedVolume(ctx context.Context, stack *stackState, v composefile.Volume) error {
-	hostClient, err := d.clientOn(stack, v.Host)
-	if err != nil {
-		return err
-	}
-
+func (d *deployer) seedVolume(ctx context.Context, hostClient *client.Client, v composefile.Volume) error {
 	r, w := io.Pipe()
 	defer r.Close()
 	go func() { w.CloseWithError(v.Seed(w)) }()

@@ -159,15 +159,21 @@ func (d *deployer) showAddresses(ctx context.Context, stack *stackState) {
 	services := stack.ownServices()
 	slices.SortFunc(services, func(a, b swarm.Service) int { return cmp.Compare(a.Spec.Name, b.Spec.Name) })
 
+	addresses := make([][]address, len(services))
+	for i := range services {
+		addresses[i] = stack.addressesOf(&services[i])
+	}
+	results := d.probeAddresses(ctx, slices.Concat(addresses...))
+
 	var notes []string
 	w := tabwriter.NewWriter(d.console.Out, 0, 0, 3, ' ', 0)
-	for _, service := range services {
+	for i, service := range services {
 		var firstAdvice string
-		addresses := stack.addressesOf(&service)
-		for i, result := range d.probeAddresses(ctx, addresses) {
-			text, advice := describeAddress(service.Spec.Name, addresses[i], result)
+		for _, a := range addresses[i] {
+			text, advice := describeAddress(service.Spec.Name, a, results[0])
+			results = results[1:]
 			firstAdvice = cmp.Or(firstAdvice, advice)
-			fmt.Fprintf(w, "  %s\t%s\t%s\n", service.Spec.Name, addresses[i], text)
+			fmt.Fprintf(w, "  %s\t%s\t%s\n", service.Spec.Name, a, text)
 		}
 		notes = append(notes, firstAdvice)
 	}

@@ -27,66 +27,107 @@ func (r *imageResolver) uploadAll(ctx context.Context, app *composefile.Applicat
 			return err
 		}
 	}
-	for _, u := range app.Uploads {
-		if r.resolved[u.Tag], err = r.upload(ctx, u); err != nil {
-			return fmt.Errorf("upload %s: %w", u.Path, err)
+
+	jobs := make([]*uploadJob, len(app.Uploads))
+	for i, u := range app.Uploads {
+		jobs[i] = &uploadJob{Upload: u, base: r.lastUpload(u.Tag)}
+	}
+
+	// The resolver's own state is not safe for concurrent use, so only the steps that read or send files run together.
+	for _, step := range []struct {
+		limit int
+		run   func(context.Context, *uploadJob) error
+	}{{maxTransfers, r.compareUpload}, {1, r.announceUpload}, {maxTransfers, r.sendUpload}, {1, r.resolveUpload}} {
+		err := forEach(ctx, jobs, step.limit, func(ctx context.Context, job *uploadJob) error {
+			if err := step.run(ctx, job); err != nil {
+				return fmt.Errorf("upload %s: %w", job.Path, err)
+			}
+			return nil
+		})
+		if err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-func (r *imageResolver) upload(ctx context.Context, u composefile.Upload) (resolvedImage, error) {
-	base := r.lastUpload(u.Tag)
-	listing, err := r.loadListing(ctx, base.Ref)
+// uploadJob is the state of one path's upload.
+type uploadJob struct {
+	composefile.Upload
+	base       api.ReleaseImage // zero if all files are sent
+	change     *upload.Change
+	pendingTag string // empty if nothing is sent
+}
+
+func (r *imageResolver) compareUpload(ctx context.Context, job *uploadJob) error {
+	listing, err := r.loadListing(ctx, job.base.Ref)
 	if errdefs.IsNotFound(err) { // no host that is up has the image
-		base = api.ReleaseImage{}
+		job.base = api.ReleaseImage{}
 	} else if err != nil {
-		return resolvedImage{}, err
+		return err
 	}
 
-	walk := func(visit func(string, *tar.Header) error) error { return u.Walk(listing.Headers(), visit) }
-	change, err := upload.Compare(listing, walk, composefile.IsSensitive)
-	if err != nil {
-		return resolvedImage{}, err
-	}
-	if change.IsEmpty() {
-		base.Ref = u.Tag + "@" + image.DigestOf(base.Ref).String()
-		return resolvedImage{ReleaseImage: base}, r.reserve(ctx, base.Ref)
+	walk := func(visit func(string, *tar.Header) error) error { return job.Walk(listing.Headers(), visit) }
+	job.change, err = upload.Compare(listing, walk, composefile.IsSensitive)
+	return err
+}
+
+// announceUpload reserves the upload's image, and says what is to be sent.
+func (r *imageResolver) announceUpload(ctx context.Context, job *uploadJob) error {
+	if job.change.IsEmpty() {
+		job.base.Ref = job.Tag + "@" + image.DigestOf(job.base.Ref).String()
+		r.resolved[job.Tag] = resolvedImage{ReleaseImage: job.base}
+		return r.reserve(ctx, job.base.Ref)
 	}
 
-	what := fmt.Sprintf("%s of %s", units.HumanSize(float64(change.Bytes)), u.Path)
+	what := fmt.Sprintf("%s of %s", units.HumanSize(float64(job.change.Bytes)), job.Path)
 	if r.dryRun {
 		r.skip("upload " + what)
-		return resolvedImage{}, nil
-	}
-	// As for a build, the real tag moves when the release has succeeded.
-	request := api.UploadRequest{Tag: image.Pending(u.Tag, r.claim.request.Token), Base: base.Ref, Flatten: change.Flatten}
-	if err := r.reserve(ctx, request.Tag); err != nil {
-		return resolvedImage{}, err
+		r.resolved[job.Tag] = resolvedImage{}
+		return nil
 	}
 
+	// As for a build, the real tag moves when the release has succeeded.
+	job.pendingTag = image.Pending(job.Tag, r.claim.request.Token)
+	if err := r.reserve(ctx, job.pendingTag); err != nil {
+		return err
+	}
 	fmt.Fprintln(r.console.Out, "Uploading", what)
+	return nil
+}
+
+func (r *imageResolver) sendUpload(ctx context.Context, job *uploadJob) error {
+	if job.pendingTag == "" {
+		return nil
+	}
+
 	layer, w := io.Pipe()
 	written := make(chan error, 1)
 	go func() {
-		err := change.WriteLayer(w)
+		err := job.change.WriteLayer(w)
 		written <- err
 		w.CloseWithError(err)
 	}()
-	err = r.cluster.Upload(ctx, request, r.console.WithProgress(layer))
+	request := api.UploadRequest{Tag: job.pendingTag, Base: job.base.Ref, Flatten: job.change.Flatten}
+	err := r.cluster.Upload(ctx, request, r.console.WithProgress(layer))
 	layer.Close()
 	if writeErr := <-written; writeErr != nil && !errors.Is(writeErr, io.ErrClosedPipe) {
-		err = writeErr // the request's error would blame the connection
+		return writeErr // the request's error would blame the connection
 	}
-	if err != nil {
-		return resolvedImage{}, err
-	}
+	return err
+}
 
-	img, err := r.inspectNew(ctx, request.Tag)
-	if err != nil {
-		return resolvedImage{}, err
+func (r *imageResolver) resolveUpload(ctx context.Context, job *uploadJob) error {
+	if job.pendingTag == "" {
+		return nil
 	}
-	return resolvedImage{ReleaseImage: api.ReleaseImage{Ref: u.Tag + "@" + digestOf(img, request.Tag), Built: img.Metadata.LastTagTime}}, nil
+	img, err := r.inspectNew(ctx, job.pendingTag)
+	if err != nil {
+		return err
+	}
+	ref := job.Tag + "@" + digestOf(img, job.pendingTag)
+	r.resolved[job.Tag] = resolvedImage{ReleaseImage: api.ReleaseImage{Ref: ref, Built: img.Metadata.LastTagTime}}
+	return nil
 }
 
 // lastUpload returns the image that is most like a tag's next one, or the zero value: the one that its services mount now, or else
