@@ -85,6 +85,14 @@ type Config struct {
 	PinToData func(ctx context.Context) error
 	// ProbeReplicas is probe.Cluster.Probe. Optional.
 	ProbeReplicas func(ctx context.Context, routes map[string][]api.Route, timeout time.Duration) []api.ReplicaProbe
+
+	rollout *rolloutCache // see ForRollout
+}
+
+// rolloutCache holds the services and tasks that a rollout has read.
+type rolloutCache struct {
+	services object.ServiceCache
+	tasks    object.TaskCache
 }
 
 // Control is the stateless API back end for services. It hands out the parts with other jobs, such as Contents. A part is a value with
@@ -103,6 +111,15 @@ type Control struct {
 
 // New returns a Control.
 func New(cfg Config) *Control { return &Control{Config: cfg} }
+
+// ForRollout returns a Control for a caller that reads the whole cluster after each change, and writes many services in a row.
+// It decodes each version of a service or task once, so the caller must change none that it reads. Its writes do not wait for the other
+// hosts, so the caller calls Cluster.Synced after the last.
+func (c *Control) ForRollout() *Control {
+	cfg := c.Config
+	cfg.rollout = &rolloutCache{}
+	return New(cfg)
+}
 
 // Guard returns more conditions and changes for a transaction, or refuses it.
 type Guard func(ctx context.Context, fresh bool) (store.Txn, error)

@@ -16,27 +16,36 @@ import (
 // kind implements listing and lookup for one object type.
 type kind[T any] struct {
 	noun     string
-	read     func(ctx context.Context, s store.Store, fresh bool) ([]*T, error)
+	read     readFunc[T]
 	id, name func(*T) string
+	// cached returns what replaces read in a rollout. It may be nil.
+	cached func(*rolloutCache) readFunc[T]
 }
+
+type readFunc[T any] func(ctx context.Context, s store.Store, fresh bool) ([]*T, error)
 
 var (
 	serviceKind = kind[object.Service]{
 		"service", object.Services, func(s *object.Service) string { return s.ID }, func(s *object.Service) string { return s.Spec.Name },
+		func(c *rolloutCache) readFunc[object.Service] { return c.services.Services },
 	}
 	taskKind = kind[object.Task]{
 		"task", object.Tasks, (*object.Task).DockerID, (*object.Task).ContainerName,
+		func(c *rolloutCache) readFunc[object.Task] { return c.tasks.Tasks },
 	}
 	secretKind = kind[object.Secret]{
-		"secret", object.Secrets, func(s *object.Secret) string { return s.ID }, func(s *object.Secret) string { return s.Spec.Name },
+		"secret", object.Secrets, func(s *object.Secret) string { return s.ID }, func(s *object.Secret) string { return s.Spec.Name }, nil,
 	}
 	configKind = kind[object.Config]{
-		"config", object.Configs, func(c *object.Config) string { return c.ID }, func(c *object.Config) string { return c.Spec.Name },
+		"config", object.Configs, func(c *object.Config) string { return c.ID }, func(c *object.Config) string { return c.Spec.Name }, nil,
 	}
 )
 
 // all returns all objects of the kind.
 func (k kind[T]) all(ctx context.Context, r records, fresh bool) ([]*T, error) {
+	if k.cached != nil && r.rollout != nil {
+		k.read = k.cached(r.rollout)
+	}
 	all, err := k.read(ctx, r.store, fresh)
 	if err != nil {
 		return nil, r.cluster.Explain("read "+k.noun+"s", err)

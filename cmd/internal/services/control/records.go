@@ -15,11 +15,12 @@ type records struct {
 	storeError func() error // optional
 	store      store.Store
 	cluster    Cluster
-	within     Guard // optional
+	within     Guard         // optional
+	rollout    *rolloutCache // optional
 }
 
 func (c *Control) records() records {
-	return records{storeError: c.StoreError, store: c.Store, cluster: c.Cluster, within: c.within}
+	return records{storeError: c.StoreError, store: c.Store, cluster: c.Cluster, within: c.within, rollout: c.rollout}
 }
 
 func (r records) checkFollows(what string) error {
@@ -78,6 +79,8 @@ func (r records) commit(
 		return 0, refusal
 	case err != nil:
 		return 0, r.cluster.Explain(what, err)
+	case r.rollout != nil:
+		return rev, nil
 	}
 	return rev, r.cluster.Synced(ctx)
 }

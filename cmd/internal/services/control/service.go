@@ -348,9 +348,9 @@ func (c *Control) ServiceRemove(ctx context.Context, ref string) error {
 		if !exists {
 			return store.Txn{}, notFound("service", ref)
 		}
-		tasks, err := object.Tasks(ctx, c.Store, fresh)
+		tasks, err := taskKind.all(ctx, c.records(), fresh)
 		if err != nil {
-			return store.Txn{}, c.Cluster.Explain("remove service "+s.Spec.Name, err)
+			return store.Txn{}, err
 		}
 
 		txn := store.Txn{If: []store.Cond{{Key: now.Key, Rev: now.Rev}}, Then: []store.Op{{Key: now.Key, Delete: true}}}

@@ -93,6 +93,12 @@ func New(cfg Config) *Collector {
 	return &Collector{cfg: cfg, changed: wait.NewWakeup(), userEnded: wait.NewWakeup(), workersOutdated: wait.NewWakeup()}
 }
 
+// After a round, Run pauses for pauseFactor times as long as the round has taken, up to maxPause.
+const (
+	pauseFactor = 10
+	maxPause    = time.Second
+)
+
 // Run reconciles after every relevant change, until ctx ends.
 func (c *Collector) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
@@ -106,8 +112,12 @@ func (c *Collector) Run(ctx context.Context) error {
 
 	backoff := wait.Backoff{Min: time.Second, Max: 5 * time.Minute}
 	for {
+		began := time.Now()
 		p, err := c.reconcile(ctx)
 		c.mayReclaim.Store(true)
+
+		// A deploy changes its services in a row, and each round reads them all. The pause gathers such changes.
+		wait.Sleep(ctx, min(pauseFactor*time.Since(began), maxPause))
 		if err != nil && ctx.Err() == nil {
 			c.cfg.Log.Debug("cannot reconcile the images of stacks; will retry", "err", err)
 		}

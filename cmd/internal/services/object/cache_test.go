@@ -3,6 +3,8 @@ package object
 import (
 	"testing"
 
+	"github.com/moby/moby/api/types/swarm"
+
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cluster/store/memstore"
 )
@@ -36,5 +38,32 @@ func TestServiceCache(t *testing.T) {
 	}
 	if got := write(memstore.New(), "a", "other"); len(got) != 1 || got[0].Spec.Name != "other" {
 		t.Errorf("the same revision of another store is %v", got)
+	}
+}
+
+func TestTaskCache(t *testing.T) {
+	t.Parallel()
+	var cache TaskCache
+	s := memstore.New()
+	write := func(key string, v any) *Task {
+		t.Helper()
+		op, err := Put(key, v)
+		if err == nil {
+			_, err = s.Txn(t.Context(), store.Txn{Then: []store.Op{op}})
+		}
+		all, readErr := cache.Tasks(t.Context(), s, false)
+		if err != nil || readErr != nil {
+			t.Fatal(err, readErr)
+		}
+		return all[0]
+	}
+
+	before := write(KeyTask+"t", Task{ID: "t", Node: "n", Spec: swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{}}})
+	after := write(KeyStatus+"t", Status{Node: "n", PID: 7})
+	if after.Spec.ContainerSpec != before.Spec.ContainerSpec {
+		t.Error("an unchanged task was decoded again")
+	}
+	if before.Status.PID != 0 || after.Status.PID != 7 {
+		t.Errorf("the PIDs are %d and %d, want 0 and 7", before.Status.PID, after.Status.PID)
 	}
 }

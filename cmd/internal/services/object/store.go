@@ -67,15 +67,22 @@ func ConfigVersions(ctx context.Context, s store.Store, fresh bool) ([]*Config, 
 
 // Tasks returns all tasks with their statuses.
 func Tasks(ctx context.Context, s store.Store, fresh bool) ([]*Task, error) {
-	statuses, err := list(ctx, s, KeyStatus, fresh, func(v *keyed, p store.Pair) { v.id, v.Rev = p.Key[len(KeyStatus):], p.Rev })
+	statuses, err := list(ctx, s, KeyStatus, fresh, placeStatus)
 	if err != nil {
 		return nil, err
 	}
-	tasks, err := list(ctx, s, KeyTask, fresh, func(v *Task, p store.Pair) { v.Rev = p.Rev })
+	tasks, err := list(ctx, s, KeyTask, fresh, placeTask)
 	if err != nil {
 		return nil, err
 	}
+	return withStatuses(tasks, statuses), nil
+}
 
+func placeTask(v *Task, p store.Pair)    { v.Rev = p.Rev }
+func placeStatus(v *keyed, p store.Pair) { v.id, v.Rev = p.Key[len(KeyStatus):], p.Rev }
+
+// withStatuses gives each task its status.
+func withStatuses(tasks []*Task, statuses []*keyed) []*Task {
 	byID := make(map[string]Status, len(statuses))
 	for _, st := range statuses {
 		byID[st.id] = st.Status
@@ -83,7 +90,7 @@ func Tasks(ctx context.Context, s store.Store, fresh bool) ([]*Task, error) {
 	for _, t := range tasks {
 		t.SetStatus(byID[t.ID])
 	}
-	return tasks, nil
+	return tasks
 }
 
 // keyed is a status with its task's ID.

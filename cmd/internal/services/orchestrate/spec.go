@@ -79,11 +79,15 @@ func compare(s *object.Service, t *object.Task) differences {
 	d := differences{placement: !sparse.Equal(now.Placement, was.Placement)}
 	now.Placement, was.Placement = nil, nil
 	if !sparse.Equal(now, was) {
-		d.content = sparse.Equal(withoutContentIDs(now), withoutContentIDs(was))
+		d.content = hasContent(now) && sparse.Equal(withoutContentIDs(now), withoutContentIDs(was))
 		d.task = !d.content
 	}
 	d.endpoint = !sparse.Equal(endpointSpec(s.Endpoint), endpointSpec(t.Endpoint))
 	return d
+}
+
+func hasContent(spec swarm.TaskSpec) bool {
+	return spec.ContainerSpec != nil && len(spec.ContainerSpec.Secrets)+len(spec.ContainerSpec.Configs) > 0
 }
 
 // withoutContentIDs returns a copy of a spec that has its secrets and configs only by name. `secret update` gives a name another ID.

@@ -67,7 +67,10 @@ type rolloutRunner struct {
 
 // runRollout executes a rollout until ctx ends. The caller cancels ctx once the rollout is no longer active.
 func (e *Executor) runRollout(ctx context.Context, h *records.History) {
-	runner := &rolloutRunner{Executor: e, stackName: h.Name, rolloutID: h.Rollout.ID, isOperation: h.IsOperation()}
+	own := *e
+	own.Services.Control = e.Services.ForRollout()
+	own.Cluster.Services = own.Services
+	runner := &rolloutRunner{Executor: &own, stackName: h.Name, rolloutID: h.Rollout.ID, isOperation: h.IsOperation()}
 	advance := func() time.Duration {
 		if err := runner.reconcile(ctx); err != nil && ctx.Err() == nil {
 			e.Log.Debug("cannot advance a rollout; will retry", "stack", h.Name, "err", err)
@@ -399,5 +402,8 @@ func (r *rolloutRunner) collectGarbage(ctx context.Context, state *planning.Stat
 			}
 		}
 	}
-	return nil
+	if len(unused.Secrets)+len(unused.Configs) == 0 {
+		return nil
+	}
+	return r.Services.Cluster.Synced(ctx)
 }

@@ -74,7 +74,7 @@ func (r *rolloutRunner) applySteps(ctx context.Context, state *planning.State, s
 			return fmt.Errorf("%s %s: %w", st.Action, st.Spec.Name, err)
 		}
 	}
-	return nil
+	return r.Services.Cluster.Synced(ctx)
 }
 
 // applyStep creates, updates or removes a step's service. It does not wait for the replicas.

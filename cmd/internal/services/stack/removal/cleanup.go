@@ -176,6 +176,7 @@ func (c *cleanup) awaitContainers(ctx context.Context) ([][]hostContainer, error
 		return container.Service != "" && !hasService
 	}
 
+	backoff := wait.Backoff{Min: 10 * time.Millisecond, Max: records.TurnPollInterval}
 	for began := time.Now(); ; {
 		byHost, err := askHosts(ctx, c, callContainers, c.name)
 		areGone := err == nil && !slices.ContainsFunc(slices.Concat(byHost...), isLeftOver)
@@ -183,7 +184,7 @@ func (c *cleanup) awaitContainers(ctx context.Context) ([][]hostContainer, error
 		if areGone || c.isDryRun || time.Since(began) > containerRemovalTimeout {
 			return byHost, err
 		}
-		if !wait.Sleep(ctx, records.TurnPollInterval) {
+		if !backoff.Sleep(ctx) {
 			return nil, ctx.Err()
 		}
 		if err != nil { // a host may have gone down, as the leader that began this removal
