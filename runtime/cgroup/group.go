@@ -225,6 +225,9 @@ func (g Group) Memory() int64 {
 // Pids returns the number of processes and threads.
 func (g Group) Pids() int64 { return g.number("pids.current") }
 
+// PidsLimit returns the cgroup's own limit, or 0.
+func (g Group) PidsLimit() int64 { return g.number("pids.max") }
+
 // MemoryLimit returns the cgroup's own limit in bytes, or 0.
 func (g Group) MemoryLimit() int64 {
 	if g.isV2 {

@@ -44,5 +44,6 @@ const LabelDefaultOrder = "io.minictl.default-order"
 
 // LabelSwitchRoutes on a service is "true" if an update switches its routes to the new replicas at once, and "false" if visitors
 // reach old and new replicas side by side. minictl's commands set it unless the user gives a parallelism or a delay. Without the label,
-// only a service that has no update settings at all switches at once.
+// only a service that has no update settings at all switches at once. A compose service without routes starts its new replicas
+// together if the label is "true".
 const LabelSwitchRoutes = "io.minictl.switch-routes"

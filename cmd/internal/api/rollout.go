@@ -208,6 +208,8 @@ type StackRollout struct {
 	Copying  []string          `json:",omitempty"` // the volumes that have to be copied before the first step
 	// Ready is set once all replicas are ready. The rollout goes on while updates are verified.
 	Ready bool `json:",omitempty"`
+	// Switched is set once the rollout is Ready, has replaced replicas, and none of the old ones gets new visitors.
+	Switched bool `json:",omitempty"`
 	// CanRollBack is set if a failure would undo changes, even once the rollout is Ready.
 	CanRollBack bool `json:",omitempty"`
 

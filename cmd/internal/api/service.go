@@ -59,6 +59,8 @@ type ReplicaCount struct {
 	StopsFirst string `json:",omitempty"`
 	// Portless is set if a running replica listens on no port; see LabelDefaultOrder.
 	Portless bool `json:",omitempty"`
+	// ServesOutdated is set while a replica with an earlier spec still gets new visitors.
+	ServesOutdated bool `json:",omitempty"`
 	// Unhealthy says why a replica that runs on fails its health check, or is "".
 	Unhealthy string `json:",omitempty"`
 	// StartingOnData is set while a replica with data is on its first start, has not been ready yet, and no predecessor serves in its

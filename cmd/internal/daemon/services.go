@@ -45,9 +45,13 @@ func (d *daemon) runTasks(ctx context.Context, g *errgroup.Group) {
 		Removed:    cl.Peers.Removed,
 		LeftOut:    cl.Peers.LeftOut,
 
-		IsElecting:   func() bool { return !cl.LocalStore.HasLeader() && cl.LocalStore.LeaderExpected() },
-		StoreIsFull:  cl.LocalStore.IsFull,
-		StackMemory:  h.Engine.StackCgroups.LimitedMemory,
+		IsElecting:  func() bool { return !cl.LocalStore.HasLeader() && cl.LocalStore.LeaderExpected() },
+		StoreIsFull: cl.LocalStore.IsFull,
+		StackMemory: h.Engine.StackCgroups.LimitedMemory,
+		RoomShare: func(containerID string) float64 {
+			inUse, total := memoryInUse()
+			return h.Engine.StackCgroups.RoomShare(containerID, total-inUse)
+		},
 		ProjectFiles: d.volumes.NewFileUpdater(h.Engine.Lifecycle),
 		NetworkName:  d.networkName,
 		Alive:        func(node string) bool { return cluster.StateOf(cl.View.Members(), node).Alive() },

@@ -208,7 +208,8 @@ func timeComposeLogs(s *Session) {
 	const lineSize, writers = 100, 5
 	lines := s.Size * 1e6 / lineSize / writers
 	command := fmt.Sprintf("yes %s | head -n %d; echo done; exec httpd -f", s.Data(lineSize-1), lines-1)
-	s.WriteFile("compose.yaml", fmt.Sprintf("services: {web: {image: busybox, command: [sh, -c, %q], init: true, scale: %d}}", command, writers))
+	const file = "services: {web: {image: busybox, command: [sh, -c, %q], init: true, scale: %d}}"
+	s.WriteFile("compose.yaml", fmt.Sprintf(file, command, writers))
 	s.Run("compose", "up", "-d")
 	s.Lab.Eventually(waitLimit, func() error {
 		if done := strings.Count(s.Run("compose", "logs", "--tail", "1"), "done"); done < writers {

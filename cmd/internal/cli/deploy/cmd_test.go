@@ -64,7 +64,8 @@ func TestUnchangedDeployAsksOnceAndSideBySide(t *testing.T) {
 }
 
 func TestMissingImagesArePulledTogether(t *testing.T) {
-	d := cluster(t, map[string]string{"compose.yaml": "name: shop\nservices: {a: {image: one}, b: {image: two}, c: {image: two}}"}, "", func() {})
+	const file = "name: shop\nservices: {a: {image: one}, b: {image: two}, c: {image: two}}"
+	d := cluster(t, map[string]string{"compose.yaml": file}, "", func() {})
 	var pulls atomic.Int32
 	var both sync.WaitGroup
 	both.Add(2)

@@ -23,6 +23,7 @@ type progress struct {
 	lines         []*progressLine
 	drawn         []string // the live lines that are on the screen
 	warningsShown int
+	switchShown   bool
 	rollingBack   bool
 }
 
@@ -57,9 +58,14 @@ func (p *progress) show(rollout *api.StackRollout, now time.Time) {
 
 	for p.warningsShown < len(rollout.Warnings) {
 		if warning := rollout.Warnings[p.warningsShown]; !slices.Contains(rollout.DataWarnings, warning) { // RolloutError has those
-			p.printAbove("WARNING: " + console.Printable(warning) + "\n")
+			p.printAbove(p.err, "WARNING: "+console.Printable(warning)+"\n")
 		}
 		p.warningsShown++
+	}
+
+	if rollout.Switched && !p.switchShown {
+		p.switchShown = true
+		p.printAbove(p.out, "Visitors get the new version. Watching it for failures\n")
 	}
 
 	hasRollback := rollout.State == api.ReleaseRollingBack || rollout.State == api.ReleaseRolledBack || rollout.UndoError != ""
@@ -95,7 +101,7 @@ func (p *progress) update(services []api.ServiceProgress, now time.Time) {
 
 		if hasFailedReplica(state) && !line.failureShown {
 			line.failureShown = true
-			p.printAbove(fmt.Sprintf("A replica of %s failed on %s: %s\n%s",
+			p.printAbove(p.err, fmt.Sprintf("A replica of %s failed on %s: %s\n%s",
 				state.Service, state.Failure.Host, console.Printable(state.Failure.Why), failure.Log(state.Failure.Log)))
 		}
 	}
@@ -129,11 +135,11 @@ func (l *progressLine) update(state api.ServiceProgress, now time.Time) {
 	l.ServiceProgress = state
 }
 
-// printAbove prints permanent text to p.err, and redraws the live lines below the text.
-func (p *progress) printAbove(text string) {
+// printAbove prints permanent text, and redraws the live lines below the text.
+func (p *progress) printAbove(w io.Writer, text string) {
 	fmt.Fprint(p.out, eraseLines(len(p.drawn)))
 	p.drawn = nil
-	fmt.Fprint(p.err, text)
+	fmt.Fprint(w, text)
 	p.draw()
 }
 

@@ -43,6 +43,17 @@ func screenOf(output string) string {
 	return strings.Join(screen, "")
 }
 
+func TestProgressSaysWhenVisitorsGetTheNewVersion(t *testing.T) {
+	var out strings.Builder
+	p := &progress{out: &out, err: &out}
+	for i, want := range []int{0, 1, 1} {
+		p.show(&api.StackRollout{State: api.ReleaseDeploying, Ready: true, Switched: i > 0}, time.Time{})
+		if got := strings.Count(out.String(), "Visitors get the new version"); got != want {
+			t.Errorf("after %d states, it has been said %d times, want %d", i+1, got, want)
+		}
+	}
+}
+
 func TestProgress(t *testing.T) {
 	for name, c := range map[string]struct {
 		height uint

@@ -203,6 +203,29 @@ func (sc *StackCgroups) LimitedMemory() map[string]int64 {
 	return inUse
 }
 
+// RoomShare returns the share of the host's free memory, or of what its stack's limits leave, that another container like a running one
+// would take. The scarcest of them counts.
+func (sc *StackCgroups) RoomShare(containerID string, freeMemory int64) float64 {
+	c, err := sc.containers.Find(containerID)
+	if err != nil {
+		return 0
+	}
+	task := c.Task()
+	if task == nil || !path.IsAbs(task.Cgroup()) {
+		return 0
+	}
+
+	own, stack := cgroup.GroupAt(cgroupRoot, task.Cgroup()), cgroup.GroupAt(cgroupRoot, sc.pathOf(stackOf(new(c.Spec()))))
+	if limit := stack.MemoryLimit(); limit > 0 {
+		freeMemory = min(freeMemory, limit-stack.Memory())
+	}
+	share := float64(own.Memory()) / float64(max(freeMemory, 1))
+	if limit := stack.PidsLimit(); limit > 0 {
+		share = max(share, float64(own.Pids())/float64(max(limit-stack.Pids(), 1)))
+	}
+	return share
+}
+
 // InspectStackCgroup says what some limits would meet on this host.
 func (sc *StackCgroups) InspectStackCgroup(stack string, wanted api.StackLimits) limits.HostState {
 	group := cgroup.GroupAt(cgroupRoot, sc.pathOf(stack))

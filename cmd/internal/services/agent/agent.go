@@ -106,6 +106,9 @@ type Config struct {
 	Ports      Ports
 	// StackMemory returns object.Storage.StackMemory. Optional.
 	StackMemory func() map[string]int64
+	// RoomShare returns the share of this host's free memory, or of what its stack's limits leave, that another container like a running one
+	// would take. Optional.
+	RoomShare func(containerID string) float64
 	// RunHook runs a command in a container, and returns its exit code and output.
 	RunHook func(ctx context.Context, containerID string, hook api.Hook) (int, string, error)
 	// AddAssets copies some directories of an image into a stopped container, whose own files stay as they are.
@@ -157,12 +160,15 @@ type Agent struct {
 	runners map[string]*runner // by task
 	silent  []string           // the hosts that a withdrawal has waited for in vain
 	wg      sync.WaitGroup
+
+	// overlaps holds the RoomShare of each task that has started beside its predecessor. mu guards it.
+	overlaps map[string]float64
 }
 
 // New returns an Agent. Call Run to start it.
 func New(cfg Config) *Agent {
 	return &Agent{
-		cfg: cfg, log: cfg.Log.With("component", "agent"), runners: map[string]*runner{},
+		cfg: cfg, log: cfg.Log.With("component", "agent"), runners: map[string]*runner{}, overlaps: map[string]float64{},
 		reporter:    newReporter(cfg.Store, cfg.Log, cfg.Files.Hostname),
 		logsChanged: wait.NewWakeup(),
 		view:        object.NewView(), listeners: listeners, servers: servers, clients: clients, requests: requests,

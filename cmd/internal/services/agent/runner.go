@@ -187,7 +187,7 @@ func (r *runner) step(ctx context.Context, t *object.Task) (again bool) {
 	case prepare:
 		err = r.prepare(ctx, t, o)
 	case start:
-		if r.awaitRestartTime(ctx, &now, o) {
+		if r.awaitRestartTime(ctx, &now, o) && r.awaitRoom(ctx, t) {
 			err = r.start(ctx, t, o)
 		}
 	case serve:
@@ -283,9 +283,11 @@ func (r *runner) serve(ctx context.Context, t *object.Task, o observed) (again b
 		return true
 	}
 	if o.health == "" && !adopted && isolated(t) && reachable(t) {
-		if !awaitServer(ctx, o.pid, awaited(t), r.a.monitor(ctx, t.Service)) {
+		began, monitor := time.Now(), r.a.monitor(ctx, t.Service)
+		if !awaitServer(ctx, o.pid, awaited(t), monitor) {
 			return false
 		}
+		r.reported.ReadyByAge = mayBePortless(t) && time.Since(began) >= monitor
 	}
 
 	r.routed = nil
@@ -400,7 +402,7 @@ func (r *runner) report(t *object.Task, o observed, st object.Status) {
 	if st.State == swarm.TaskStateRunning {
 		st.Networks, st.Ports = r.a.endpoints(r.container, t)
 		st.Started = cmp.Or(st.Started, st.Time)
-		st.Portless = r.reported.Portless
+		st.Portless, st.ReadyByAge = r.reported.Portless, r.reported.ReadyByAge
 	}
 	if st.State == swarm.TaskStateShutdown && !t.Displaced && !r.reported.UnhealthySince.IsZero() && st.Err == "" {
 		st.Err, st.UnhealthySince = api.TaskFailsHealthCheck, r.reported.UnhealthySince // it explains a rollback

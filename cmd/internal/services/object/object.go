@@ -175,6 +175,8 @@ type Task struct {
 	// predecessor stops first. Delay is the minimum time from Created to the start.
 	Replaces string        `json:"replaces,omitempty"`
 	Delay    time.Duration `json:"delay,omitempty"`
+	// ReplacesPortless is set if the predecessor had Status.Portless when this task was created.
+	ReplacesPortless bool `json:"replacesPortless,omitempty"`
 	// Why is the leader's reason for stopping the task, unless a user caused it. Lost is set if its host was removed or
 	// stayed down, so that no final status will come.
 	Why  string `json:"why,omitempty"`
@@ -326,6 +328,8 @@ type Status struct {
 	UnhealthySince time.Time     `json:"unhealthySince,omitzero"`
 	// Portless is set while the task runs, and its container listens on no port that another one could reach.
 	Portless bool `json:"portless,omitempty"`
+	// ReadyByAge is set while the task runs, if it counts as ready only because it has run for the monitor period without opening a port.
+	ReadyByAge bool `json:"readyByAge,omitempty"`
 	// StartRequested is set if a user wants to start the container of a task that has ended. It holds the Service.Version
 	// at that time.
 	StartRequested uint64 `json:"startRequested,omitempty"`

@@ -17,8 +17,8 @@
 // Replicas with data are the exception: package volumebinding says where they may run, and writer.go when. inherit.go passes on
 // anonymous volumes. Tasks that share another service's container follow it; see join.go. runs.go has the jobs with a schedule,
 // and container.go the tasks that may run again after they have ended. restart.go asks package replica whether a slot goes on. planned.go says
-// what a drain and the move of a volume leave running. standby.go has one release at a time serve a service's routes. project.go keeps a
-// compose project's services on one host.
+// what a drain and the move of a volume leave running. standby.go has one release at a time serve a service's routes. overlap.go starts
+// new replicas together. project.go keeps a compose project's services on one host.
 //
 // # Why not swarmkit
 //

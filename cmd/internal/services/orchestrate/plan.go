@@ -84,6 +84,7 @@ type plan struct {
 	containers *containerKeeper
 	placer     *placer
 	standby    *routeSwitch
+	overlap    *overlap
 	slots      *slotReconciler
 	updater    *updater
 	mover      *mover
@@ -106,11 +107,12 @@ func newPlan(s State) *plan {
 	p.containers = &containerKeeper{draft: p.draft, stacks: p.stacks, reach: p.reach, gate: p.gate}
 	p.placer = &placer{draft: p.draft, stacks: p.stacks, reach: p.reach, joins: p.joins, gate: p.gate, containers: p.containers}
 	p.standby = &routeSwitch{draft: p.draft, router: p.router, reach: p.reach, evictions: p.evictions}
+	p.overlap = &overlap{draft: p.draft, reach: p.reach, evictions: p.evictions, standby: p.standby}
 	p.slots = &slotReconciler{
 		draft: p.draft, stacks: p.stacks, reach: p.reach, evictions: p.evictions, gate: p.gate, placer: p.placer,
-		standby: p.standby, newID: s.NewID,
+		standby: p.standby, overlap: p.overlap, newID: s.NewID,
 	}
-	p.updater = &updater{draft: p.draft, stacks: p.stacks, reach: p.reach, standby: p.standby, slots: p.slots}
+	p.updater = &updater{draft: p.draft, stacks: p.stacks, reach: p.reach, standby: p.standby, overlap: p.overlap, slots: p.slots}
 	p.mover = &mover{draft: p.draft, joins: p.joins, placer: p.placer, slots: p.slots}
 	p.jobs = &jobPlanner{draft: p.draft, stacks: p.stacks, reach: p.reach, evictions: p.evictions}
 	p.scaler = &scaler{draft: p.draft, reach: p.reach, evictions: p.evictions, slots: p.slots}

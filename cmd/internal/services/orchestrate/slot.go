@@ -36,6 +36,7 @@ type slotReconciler struct {
 	gate      *startGate
 	placer    *placer
 	standby   *routeSwitch
+	overlap   *overlap
 
 	newID func() string
 }
@@ -177,7 +178,10 @@ func (r *slotReconciler) handOver(s *object.Service, sl *slot) {
 	case successor.OnStandby() && r.draft.serves(head) && r.draft.outdated(s, successor): // no switch to its release is coming
 		r.draft.end(successor, "")
 		sl.successor = nil
-	case cannotTakeOver(r.draft.unended, s, successor), paused(s) && running(successor) && !head.OnStandby() && r.standby.isStillNeeded(s, sl):
+	case r.overlap.returnsToHead(s, sl):
+		r.draft.end(successor, "")
+		sl.successor = nil
+	case cannotTakeOver(r.draft.unended, s, successor), paused(s) && running(successor) && !head.OnStandby() && r.keepsHead(s, sl):
 		r.draft.endFor(successor, object.StopFailedToTakeOver)
 		sl.successor = nil
 	case successor.Node == "":
@@ -185,7 +189,7 @@ func (r *slotReconciler) handOver(s *object.Service, sl *slot) {
 		if sl.successor.Node == "" && leaving { // the head must leave even without a replacement
 			r.draft.end(head, why)
 		}
-	case running(successor) && r.standby.isStillNeeded(s, sl):
+	case running(successor) && r.keepsHead(s, sl):
 	case running(successor), successor.SharesStorage() && successor.Status.StopsFirst != "":
 		r.draft.end(head, why)
 	case successor.SharesStorage() && running(head):
@@ -193,6 +197,11 @@ func (r *slotReconciler) handOver(s *object.Service, sl *slot) {
 	case successor.Desired == swarm.TaskStateReady && (prepared(successor) || !running(head)):
 		r.draft.end(head, why)
 	}
+}
+
+// keepsHead reports whether a slot's head keeps running, although its successor is ready.
+func (r *slotReconciler) keepsHead(s *object.Service, sl *slot) bool {
+	return r.standby.isStillNeeded(s, sl) || r.overlap.keepsLastOldTask(s, sl)
 }
 
 func prepared(t *object.Task) bool {
@@ -252,6 +261,7 @@ func (r *slotReconciler) fill(s *object.Service, sl *slot) {
 func (r *slotReconciler) addSuccessor(s *object.Service, sl *slot, isMove bool) {
 	sl.successor = r.create(s, sl)
 	sl.successor.Replaces = sl.head.ID
+	sl.successor.ReplacesPortless = sl.head.Status.Portless
 	r.placer.placeSuccessor(s, sl, isMove)
 }
 

@@ -29,15 +29,7 @@ type routeSwitch struct {
 
 // switchesRoutes reports whether the service's update switches its routes at once.
 func (rs *routeSwitch) switchesRoutes(s *object.Service) bool {
-	if isJob(s) || len(rs.router.routedPorts(s)) == 0 {
-		return false
-	}
-	label, hasLabel := s.Spec.Labels[api.LabelSwitchRoutes]
-	isWanted := label == "true" || (!hasLabel && s.Spec.UpdateConfig == nil)
-
-	// `service update` and rollback_config can set a pace without changing the label.
-	config := updateConfig(s)
-	return isWanted && config.Parallelism == 1 && config.Delay == 0
+	return !isJob(s) && len(rs.router.routedPorts(s)) > 0 && hasDefaultPace(s)
 }
 
 // assignStandby decides which of the service's tasks are on standby. tolerated is the number of new tasks that have failed without
@@ -131,17 +123,9 @@ func hasStickyRoute(s *object.Service) bool {
 	return slices.ContainsFunc(routes, func(r api.Route) bool { return r.Sticky })
 }
 
-// startsAllAtOnce reports whether an update may start all successors that can run beside their predecessors. The first task of a
-// release starts alone, because many programs migrate their database when they start. A rollback's release has done that before.
+// startsAllAtOnce reports whether an update may start all successors that can run beside their predecessors.
 func (rs *routeSwitch) startsAllAtOnce(s *object.Service, slots []*slot) bool {
-	if !rs.switchesRoutes(s) {
-		return false
-	}
-	if s.Update != nil && s.Update.State == swarm.UpdateStateRollbackStarted {
-		return true
-	}
-	isReady := func(t *object.Task) bool { return rs.draft.serves(t) && !rs.draft.isOfOtherRelease(s, t) }
-	return slices.ContainsFunc(slots, func(sl *slot) bool { return slices.ContainsFunc(sl.tasks, isReady) })
+	return rs.switchesRoutes(s) && rs.draft.hasProvenRelease(s, slots)
 }
 
 // startsBeside reports whether a successor, which may be nil, is certain to start without stopping its predecessor.

@@ -33,6 +33,7 @@ type updater struct {
 	stacks  *stackCache
 	reach   *reachability
 	standby *routeSwitch
+	overlap *overlap
 	slots   *slotReconciler
 }
 
@@ -138,6 +139,10 @@ func (up *updater) update(s *object.Service, slots []*slot) {
 		up.slots.replace(s, sl)
 	}
 
+	if up.overlap.startsTogether(s, slots, pr.old) && up.replaceTogether(s, pr.old) {
+		return // the next pass counts the new tasks
+	}
+
 	allAtOnce := up.standby.startsAllAtOnce(s, slots)
 	free := int(c.Parallelism) - up.busy(pr, c.Delay, allAtOnce)
 	if c.Parallelism == 0 {
@@ -156,6 +161,26 @@ func (up *updater) update(s *object.Service, slots []*slot) {
 			}
 		}
 	}
+}
+
+// replaceTogether gives a successor to each of the slots that has room for two tasks, and reports whether any has got one.
+func (up *updater) replaceTogether(s *object.Service, outdated []*slot) (hasReplaced bool) {
+	spare := up.overlap.spareAddresses(s, len(outdated))
+	for _, sl := range outdated {
+		if spare <= 0 || !up.overlap.fitsBeside(s, sl) {
+			continue
+		}
+		up.slots.replace(s, sl)
+		if sl.successor == nil {
+			continue
+		}
+		hasReplaced = true
+		spare--
+		if !up.standby.startsBeside(sl.successor) {
+			break // it has been placed elsewhere than expected, and is the one slot that may lack its replica
+		}
+	}
+	return hasReplaced
 }
 
 func hasReadySuccessor(sl *slot) bool { return sl.successor != nil && running(sl.successor) }
@@ -304,7 +329,7 @@ func (up *updater) complete(s *object.Service, pr progress, c swarm.UpdateConfig
 		if !outcomeKnown(up.draft.unended, t) {
 			return
 		}
-		if wait := c.Monitor - up.sinceOutcome(t); wait > 0 && !t.Finished() {
+		if wait := c.Monitor - up.sinceOutcome(t); wait > 0 && !t.Finished() && !up.wasMonitoredAtStart(t) {
 			up.draft.replanAfter(wait)
 			return
 		}
@@ -315,6 +340,13 @@ func (up *updater) complete(s *object.Service, pr progress, c swarm.UpdateConfig
 	} else {
 		up.status(s, swarm.UpdateStateCompleted, "update completed")
 	}
+}
+
+// wasMonitoredAtStart reports whether a worker has had its monitor period while its host was waiting for it to listen, and has taken over.
+// A replica of a service that does listen may only be slow, and has yet to meet its clients.
+func (up *updater) wasMonitoredAtStart(t *object.Task) bool {
+	predecessor := up.draft.tasks[t.Replaces]
+	return t.ReplacesPortless && t.Status.ReadyByAge && !hasExited(t) && (predecessor == nil || predecessor.Ended())
 }
 
 // status sets the service's update status.

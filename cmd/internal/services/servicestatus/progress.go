@@ -26,6 +26,7 @@ func (f Facts) Progress(services []*object.Service, tasks []*object.Task) []api.
 		var upToDate []*object.Task
 		// By replica. The tasks are ordered newest first.
 		hasNewerOutdatedTask := map[string]bool{}
+		servesOutdated := false
 		for _, task := range tasksByService[service.ID] {
 			switch {
 			case service.Job != nil:
@@ -33,6 +34,7 @@ func (f Facts) Progress(services []*object.Service, tasks []*object.Task) []api.
 				upToDate = append(upToDate, task)
 			case comparisons.Outdated(service, task, f.Nodes):
 				hasNewerOutdatedTask[task.Place()] = true
+				servesOutdated = servesOutdated || f.getsVisitors(task)
 			case hasNewerOutdatedTask[task.Place()] && task.Ended():
 				// The service has returned to an earlier spec. This task is from the first time with that spec.
 			default:
@@ -44,12 +46,19 @@ func (f Facts) Progress(services []*object.Service, tasks []*object.Task) []api.
 		})
 		counts[i] = f.serviceProgress(service, upToDate)
 		counts[i].StartingOnData = isStartingOnData
+		counts[i].ServesOutdated = servesOutdated
 		if service.Stopped {
 			counts[i].StartDeferred = service.StartDeferred
 			counts[i].HasFinished = hasFinished(service, tasksByService[service.ID])
 		}
 	}
 	return counts
+}
+
+// getsVisitors reports whether new visitors reach a task. One that is told to stop gets them until its host has acted on that.
+func (f Facts) getsVisitors(task *object.Task) bool {
+	isSwitchedOff := task.OnStandby() && len(task.Endpoint.Ports) == 0 // published ports ignore the standby
+	return task.State() == swarm.TaskStateRunning && task.Status.Down == "" && !isSwitchedOff && !f.isHostDown(task)
 }
 
 // hasFinished reports whether each replica of a stopped service has done its work, with any spec. A failure after that does not

@@ -218,7 +218,7 @@ func (r *rolloutRunner) failWithoutPlan(ctx context.Context, h *records.History,
 	} else {
 		h.Rollout.Error = errPlanUnreadable.Error()
 	}
-	h.Rollout.Ready = false
+	h.Rollout.Ready, h.Rollout.Switched = false, false
 	_ = r.records().LoadSpecs(ctx, h) // The specs are needed only for pruning. A damaged release must not keep the rollout active.
 	h.SetRolloutState(api.ReleaseFailed)
 
@@ -353,7 +353,7 @@ func (r *rolloutRunner) undoRelease(state *planning.State, h *records.History) e
 
 // startRollback switches h to the phase of rolling back, and replaces the failed plan with the steps that undo it. guard may be nil.
 func (r *rolloutRunner) startRollback(state *planning.State, h *records.History, steps planning.Plan, guard *planning.DataGuard) error {
-	h.Rollout.Ready = false
+	h.Rollout.Ready, h.Rollout.Switched = false, false
 	h.Rollout.Undone = planning.NewRollout(steps, nil).ToAPI(nil)
 	h.SetRolloutState(api.ReleaseRollingBack)
 

@@ -81,6 +81,7 @@ func (r *rolloutRunner) updateProgress(ctx context.Context, state *planning.Stat
 	r.warnings = xslices.AppendUnique(nil, r.warnings) // Every pass adds the same warnings again.
 	record.Warnings = xslices.AppendUnique(record.Warnings, r.warnings)
 	record.Ready = record.State == api.ReleaseDeploying && r.rollout.IsReady()
+	record.Switched = record.Ready && record.CanRollBack && r.rollout.HasSwitched()
 }
 
 // describeFailure returns the reason for a service's failure, with the host and the log of the failed task, if any.

@@ -365,6 +365,13 @@ func (r *Rollout) IsReady() bool {
 	return r.Failures() == nil && !slices.ContainsFunc(r.Pending(), lacksReplicas)
 }
 
+// HasSwitched reports whether some service's replicas are being replaced, all are ready, and only the new ones get visitors.
+func (r *Rollout) HasSwitched() bool {
+	isUpdating := func(p *StepProgress) bool { return p.IsResponsible() && p.Verdict.Code == api.VerdictMonitoring }
+	servesOutdated := func(p *StepProgress) bool { return p.Verdict.Replicas.ServesOutdated }
+	return r.IsReady() && slices.ContainsFunc(r.Services, isUpdating) && !slices.ContainsFunc(r.Services, servesOutdated)
+}
+
 // Status says in a few words where a step stands.
 func (r *Rollout) Status(p *StepProgress) string {
 	replicas := p.Verdict.Replicas

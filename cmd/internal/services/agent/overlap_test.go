@@ -1,0 +1,55 @@
+package agent
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+)
+
+func TestNewReplicasStartAsFarAsMemoryAllows(t *testing.T) {
+	const replicas = 4
+	for share, wantNew := range map[float64]int{0.01: replicas, 0.3: 2, 5: 1} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t)
+			r.agent.cfg.RoomShare = func(string) float64 { return share }
+			put := func(version uint64, desired swarm.TaskState) {
+				for slot := 1; slot <= replicas; slot++ {
+					id := fmt.Sprintf("v%ds%d", version, slot)
+					r.put(object.KeyTask+id, object.Task{
+						ID: id, Service: "s", Name: "web", Node: "host1", Slot: slot, Desired: desired, Version: version,
+						Replaces: fmt.Sprintf("v%ds%d", version-1, slot),
+						Spec:     swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Image: "web", Labels: map[string]string{api.LabelOwnNames: "true"}}},
+					})
+				}
+				r.pass(time.Minute)
+			}
+			wantRunning := func(want int) {
+				t.Helper()
+				all, _ := r.ContainerList(t.Context(), api.ListOptions{})
+				running := 0
+				for _, c := range all {
+					if c.State == container.StateRunning {
+						running++
+					}
+				}
+				if running != want {
+					t.Errorf("if a replica takes %v of the room, %d containers run, want %d", share, running, want)
+				}
+			}
+
+			put(1, swarm.TaskStateRunning)
+			wantRunning(replicas)
+			put(2, swarm.TaskStateRunning)
+			wantRunning(replicas + wantNew)
+			put(1, swarm.TaskStateShutdown)
+			wantRunning(replicas)
+		})
+	}
+}
