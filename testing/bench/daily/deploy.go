@@ -35,11 +35,6 @@ func dockerComposePart() Part {
 	return Part{Name: "docker-compose", Usual: 3, Unit: "services", Interfaces: []Interface{DockerClient}, Run: timeDockerCompose}
 }
 
-// composeLogsPart times the whole log of a project.
-func composeLogsPart() Part {
-	return Part{Name: "compose-logs", Usual: 5, Unit: "MB", Interfaces: []Interface{CLI}, Run: timeComposeLogs}
-}
-
 // project is a compose project in the session's directory. Its service web is built from a page. Its applications log that page and
 // the variable that they share when they start.
 type project struct {
@@ -202,21 +197,4 @@ func timeDockerCompose(s *Session) {
 	p.timeQueries(" by Docker's compose")
 	s.Time(Row{"`docker compose down`", asFast}, "compose", "down")
 	s.WantLines(s.Run("ps", "-aq"), 0)
-}
-
-func timeComposeLogs(s *Session) {
-	const lineSize, writers = 100, 5
-	lines := s.Size * 1e6 / lineSize / writers
-	command := fmt.Sprintf("yes %s | head -n %d; echo done; exec httpd -f", s.Data(lineSize-1), lines-1)
-	const file = "services: {web: {image: busybox, command: [sh, -c, %q], init: true, scale: %d}}"
-	s.WriteFile("compose.yaml", fmt.Sprintf(file, command, writers))
-	s.Run("compose", "up", "-d")
-	s.Lab.Eventually(waitLimit, func() error {
-		if done := strings.Count(s.Run("compose", "logs", "--tail", "1"), "done"); done < writers {
-			return fmt.Errorf("%d of %d replicas have written their lines", done, writers)
-		}
-		return nil
-	})
-
-	s.WantLines(s.Time(Row{"whole `compose logs`", asFast}, "compose", "logs"), lines*writers)
 }

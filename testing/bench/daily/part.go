@@ -7,7 +7,6 @@ func Parts() []Part {
 		replicasPart(),
 		clusterDeployPart(),
 		dockerComposePart(),
-		composeLogsPart(),
 		containersPart(),
 		clientPart(),
 		buildStepsPart(),
