@@ -38,8 +38,16 @@ type HostTag struct {
 	IsCachedBase bool `json:"IsCached"`
 }
 
-// MaxRelease bounds a release's size when it is unpacked, in bytes.
-const MaxRelease = 64 << 20
+// The limits of a release, in bytes of JSON.
+const (
+	// MaxRelease is for all services together. Variables count once for each service that gets them.
+	MaxRelease = 32 << 20
+	// MaxPackedRelease is for the same after compression, which leaves one copy of what services share. A deploy's transaction has
+	// three such lists: the release, its steps, and their rollback.
+	MaxPackedRelease = 288 << 10
+	// MaxReleaseService is for one service, whose record has its present and its previous spec.
+	MaxReleaseService = 448 << 10
+)
 
 // DeployNeeds lists the images and volumes that a deploy is about to use, and that no release or service names yet.
 type DeployNeeds struct {

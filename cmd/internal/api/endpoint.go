@@ -26,6 +26,8 @@ type Endpoint[Req, Resp any] struct {
 	Status int
 	// Detached lets the operation go on if the client disconnects, so that no change is left half done.
 	Detached bool
+	// MaxBody limits the JSON body, in bytes, if the usual limit is too low for it.
+	MaxBody int64
 }
 
 // StreamEndpoint declares a route that responds with any number of bytes. The fields that it shares with Endpoint mean the

@@ -73,6 +73,8 @@ type StackDeploy struct {
 	LocalVariables map[string][]string `json:",omitempty"`
 	// DeclaredNetworks are the services' networks that are not external.
 	DeclaredNetworks []string `json:",omitempty"`
+	// NewOverlays are those of them that the client has yet to create as overlays, each with the subnets that its files give.
+	NewOverlays map[string][]swarm.IPAMConfig `json:",omitempty"`
 	// DeclaredBuilds are the images that the files can build. Spec has only those that are built already.
 	DeclaredBuilds []string `json:",omitempty"`
 	// Hazards are those that only the client can see. They count like the StackPlan's.
@@ -112,6 +114,8 @@ type StackPlan struct {
 	Ports []OpenPort `json:",omitempty"`
 	// Host is the project's, if the release first starts the project or moves services there. Only a dry run on several hosts sets it.
 	Host string `json:",omitempty"`
+	// SubnetSizes has the prefix length for each of StackDeploy.NewOverlays that needs a larger IPv4 subnet than the usual one.
+	SubnetSizes map[string]int `json:",omitempty"`
 	// EditedVolumes stand for relative mounts, and are to get other files.
 	EditedVolumes []string `json:",omitempty"`
 	// CopyFirst has the volumes that are copied before the first step, because the release may change their data.

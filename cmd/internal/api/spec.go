@@ -16,8 +16,28 @@ func IsJob(spec swarm.ServiceSpec) bool {
 
 // CloneSpec returns a deep copy of a spec.
 func CloneSpec(spec swarm.ServiceSpec) (out swarm.ServiceSpec) {
+	// The variables and the ports can be hundreds of kilobytes, and hold no pointers. So they need not go through JSON.
+	var env []string
+	if container := spec.TaskTemplate.ContainerSpec; container != nil {
+		env = append(env, container.Env...)
+		spec.TaskTemplate.ContainerSpec = new(*container)
+		spec.TaskTemplate.ContainerSpec.Env = nil
+	}
+	var ports []swarm.PortConfig
+	if endpoint := spec.EndpointSpec; endpoint != nil {
+		ports = append(ports, endpoint.Ports...)
+		spec.EndpointSpec = new(*endpoint)
+		spec.EndpointSpec.Ports = nil
+	}
+
 	b, _ := json.Marshal(spec) // API types
 	_ = json.Unmarshal(b, &out)
+	if env != nil {
+		out.TaskTemplate.ContainerSpec.Env = env
+	}
+	if ports != nil {
+		out.EndpointSpec.Ports = ports
+	}
 	return out
 }
 

@@ -80,9 +80,8 @@ type StackSite struct {
 	// NamedIn says where the stack's name came from: NamedInCommand, NamedInDotEnv, or the path of a compose file in the project's folder.
 	// For a project that is named after its folder, it is the first compose file. It is empty if that is not known.
 	NamedIn string `json:",omitempty"`
-	// EnvFileVariables has the names of the variables that the client has read from an env_file, by the service's name in the compose
-	// file. Only clients read it.
-	EnvFileVariables map[string][]string `json:",omitempty"`
+	// EnvFileVariables has the names of the variables that the client has read from an env_file. Only clients read it.
+	EnvFileVariables EnvFileVariables `json:",omitempty"`
 	// RelativeMounts has the relative mounts by their paths, such as ./uploads.
 	RelativeMounts map[string]RelativeMount `json:",omitempty"`
 	// TagTimes says when the services' images got their tags, by NAME:TAG@DIGEST. Only a tag that was set later replaces an image: a
@@ -110,9 +109,41 @@ func (s StackSite) TaggedAt(spec swarm.ServiceSpec, updated time.Time) time.Time
 func (s StackSite) Equal(o StackSite) bool {
 	return s.Home == o.Home && s.Folder == o.Folder && s.WritesHostPaths == o.WritesHostPaths &&
 		s.HomeIsChosen == o.HomeIsChosen && s.FirstHost == o.FirstHost && s.Source == o.Source && s.Repository == o.Repository &&
-		s.NamedIn == o.NamedIn &&
-		maps.EqualFunc(s.EnvFileVariables, o.EnvFileVariables, slices.Equal) && maps.Equal(s.RelativeMounts, o.RelativeMounts) &&
+		s.NamedIn == o.NamedIn && maps.Equal(s.RelativeMounts, o.RelativeMounts) &&
+		maps.EqualFunc(s.EnvFileVariables.ByService(), o.EnvFileVariables.ByService(), slices.Equal) &&
 		maps.EqualFunc(s.TagTimes, o.TagTimes, time.Time.Equal) && maps.EqualFunc(s.GivenAttributes, o.GivenAttributes, maps.Equal)
+}
+
+// EnvFileVariables lists each file's variables once, however many services read the file.
+type EnvFileVariables []EnvFileUse
+
+// EnvFileUse says that some services, by their names in the compose file, have read a file with these variables.
+type EnvFileUse struct {
+	Services, Variables []string
+}
+
+// Add records that a service has read a file.
+func (e *EnvFileVariables) Add(service string, variables []string) {
+	i := slices.IndexFunc(*e, func(use EnvFileUse) bool { return slices.Equal(use.Variables, variables) })
+	if i < 0 {
+		i = len(*e)
+		*e = append(*e, EnvFileUse{Variables: variables})
+	}
+	(*e)[i].Services = append((*e)[i].Services, service)
+}
+
+// ByService returns the sorted variables of each service that has read a file.
+func (e EnvFileVariables) ByService() map[string][]string {
+	byService := map[string][]string{}
+	for _, use := range e {
+		for _, service := range use.Services {
+			byService[service] = append(byService[service], use.Variables...)
+		}
+	}
+	for _, variables := range byService {
+		slices.Sort(variables)
+	}
+	return byService
 }
 
 // GivenAttributes says which attributes a compose file sets for a service's secrets and configs, by their targets.

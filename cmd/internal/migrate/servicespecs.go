@@ -2,15 +2,15 @@ package migrate
 
 import (
 	"bytes"
-	"compress/gzip"
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 
 	"github.com/minictl/minictl/cluster/store"
+	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/runtime/compression"
 )
 
 // This file edits the records that hold services' specs. It treats them as plain JSON, so that a migration keeps the fields that it does
@@ -43,22 +43,18 @@ func (t jsonTree) list(field string) (objects []jsonTree) {
 	return objects
 }
 
-// decodeTree decodes JSON that may be gzipped. It returns nil if the value is damaged.
-func decodeTree(value []byte) (tree jsonTree, isGzipped bool) {
-	const maxUnpacked = 64 << 20
-
-	var reader io.Reader = bytes.NewReader(value)
-	if unzipped, err := gzip.NewReader(bytes.NewReader(value)); err == nil {
-		reader = io.LimitReader(unzipped, maxUnpacked)
-		isGzipped = true
+// decodeTree decodes JSON that may be compressed. It returns nil if the value is damaged.
+func decodeTree(value []byte) (tree jsonTree, isCompressed bool) {
+	if isCompressed = compression.Format(value) != ""; isCompressed {
+		value, _ = object.Decompress(value) // what is left of a damaged value does not decode
 	}
 
-	decoder := json.NewDecoder(reader)
+	decoder := json.NewDecoder(bytes.NewReader(value))
 	decoder.UseNumber() // a float would round large integers
 	if err := decoder.Decode(&tree); err != nil {
-		return nil, isGzipped
+		return nil, isCompressed
 	}
-	return tree, isGzipped
+	return tree, isCompressed
 }
 
 func (t jsonTree) encode() []byte {
@@ -66,13 +62,7 @@ func (t jsonTree) encode() []byte {
 	return encoded
 }
 
-func (t jsonTree) gzipped() []byte {
-	var compressed bytes.Buffer
-	writer := gzip.NewWriter(&compressed)
-	_, _ = writer.Write(t.encode()) // into memory
-	_ = writer.Close()
-	return compressed.Bytes()
-}
+func (t jsonTree) compressed() []byte { return object.Compress(t.encode()) }
 
 // readTrees returns the records under a prefix, by the rest of their keys.
 func readTrees(ctx context.Context, s store.Store, prefix string) (map[string]jsonTree, error) {
@@ -95,7 +85,7 @@ func editTrees(ctx context.Context, s store.Store, prefix string, edit func(reco
 	}
 
 	for _, pair := range pairs {
-		record, isGzipped := decodeTree(pair.Value)
+		record, isCompressed := decodeTree(pair.Value)
 		if record == nil {
 			continue
 		}
@@ -106,8 +96,8 @@ func editTrees(ctx context.Context, s store.Store, prefix string, edit func(reco
 		if bytes.Equal(value, before) {
 			continue
 		}
-		if isGzipped {
-			value = record.gzipped()
+		if isCompressed {
+			value = record.compressed()
 		}
 
 		txn := store.Txn{If: []store.Cond{{Key: pair.Key, Rev: pair.Rev}}, Then: []store.Op{{Key: pair.Key, Value: value}}}

@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"compress/gzip"
 	"context"
 	"errors"
 	"maps"
@@ -91,7 +92,14 @@ func treeOf(value string) jsonTree {
 	return tree
 }
 
-func gzippedJSON(text string) string { return string(treeOf(text).gzipped()) }
+// gzippedJSON returns a record as the releases before protocol 8 have compressed it.
+func gzippedJSON(text string) string {
+	var compressed strings.Builder
+	writer := gzip.NewWriter(&compressed)
+	_, _ = writer.Write(treeOf(text).encode()) // into memory
+	_ = writer.Close()
+	return compressed.String()
+}
 
 // wantTrees compares records as JSON, gzipped or not.
 func wantTrees(t *testing.T, got, want map[string]string) {

@@ -106,7 +106,7 @@ func convertStack(ctx context.Context, c Cluster, name string, configs []stackCo
 		}
 		if config.labels.text("io.minictl.deploy.state") == "done" {
 			entry["State"] = "deployed"
-			ops = append(ops, store.Op{Key: fmt.Sprintf("stack-release/%s/%d", name, number), Value: release.gzipped()})
+			ops = append(ops, store.Op{Key: fmt.Sprintf("stack-release/%s/%d", name, number), Value: release.compressed()})
 		}
 	}
 

@@ -2,8 +2,12 @@ package migrate
 
 import (
 	"context"
+	"maps"
 	"net/url"
+	"slices"
 	"strings"
+
+	"github.com/minictl/minictl/cmd/internal/api"
 )
 
 // decodeStackSites converts the two fields of a stack's site that were URL queries. Stacks, releases and rollbacks each have a site.
@@ -24,9 +28,10 @@ func decodeSite(site jsonTree) {
 		site["RelativeMounts"] = mounts
 	}
 
-	variables := jsonTree{}
-	for service, values := range takeQuery(site, "Unstored") {
-		variables[service] = strings.Fields(values[0])
+	var variables api.EnvFileVariables
+	unstored := takeQuery(site, "Unstored")
+	for _, service := range slices.Sorted(maps.Keys(unstored)) {
+		variables.Add(service, strings.Fields(unstored.Get(service)))
 		site["EnvFileVariables"] = variables
 	}
 }

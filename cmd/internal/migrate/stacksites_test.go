@@ -14,8 +14,8 @@ func TestSitesAreDecodedInEveryPlace(t *testing.T) {
 	}
 
 	got, _ := migrateRecords(t, decodeStackSites, records(`{"Home":"host1",
-		"Mounts":".%2Fconf=copy%2Cro&..%2Fmy+data=host&%zz=damaged", "Unstored":"web=API_KEY+THEME&db="}`))
+		"Mounts":".%2Fconf=copy%2Cro&..%2Fmy+data=host&%zz=damaged", "Unstored":"web=API_KEY+THEME&db=&worker=API_KEY+THEME"}`))
 	wantTrees(t, got, records(`{"Home":"host1",
 		"RelativeMounts":{"./conf":{"State":"copy","ReadOnly":true},"../my data":{"State":"host","ReadOnly":false}},
-		"EnvFileVariables":{"web":["API_KEY","THEME"],"db":[]}}`))
+		"EnvFileVariables":[{"Services":["db"],"Variables":[]},{"Services":["web","worker"],"Variables":["API_KEY","THEME"]}]}`))
 }

@@ -100,6 +100,7 @@ var (
 		Summary:  "Plan a release, and roll it out unless the request is a dry run.",
 		Access:   api.AllowWitness | api.RequireCluster,
 		Detached: true,
+		MaxBody:  2 * api.MaxRelease,
 	}
 
 	StackOperate = api.Endpoint[api.StackOperation, api.OperationResponse]{

@@ -1,7 +1,6 @@
 package compose
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -13,14 +12,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/compose-spec/compose-go/v2/dotenv"
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/moby/moby/api/types/network"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/minictl/minictl/cmd/internal/api"
-	"github.com/minictl/minictl/runtime/textfile"
+	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 )
 
 // runOptions are the flags of compose run.
@@ -143,13 +141,9 @@ func (p *project) lookupEnv(name string) (string, bool) {
 func (o *runOptions) environment(lookup func(string) (string, bool)) ([]string, error) {
 	env := types.NewMappingWithEquals(o.env).Resolve(lookup).ToMapping()
 	for _, file := range o.envFiles {
-		text, err := textfile.Read(file)
+		more, err := composefile.ReadEnvFile(file, env.Resolve)
 		if err != nil {
 			return nil, fmt.Errorf("--env-from-file: %w", err)
-		}
-		more, err := dotenv.ParseWithLookup(bytes.NewReader(text), env.Resolve)
-		if err != nil {
-			return nil, fmt.Errorf("--env-from-file %s: %w", file, err)
 		}
 
 		maps.Copy(more, env)

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/compose-spec/compose-go/v2/template"
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -130,7 +129,7 @@ func (p *Project) blanksBelow(key []string, value any, unset []string, dotEnv ty
 
 // markBlanks fills in a text's variables, and leaves the name of each blank between two zero bytes. dotEnv is from markDotEnv.
 func (p *Project) markBlanks(text string, unset []string, dotEnv types.Mapping) string {
-	marked, _ := template.Substitute(text, func(name string) (string, bool) { // Load has reported any error
+	marked, _ := substitute(text, func(name string) (string, bool) { // Load has reported any error
 		// ${NAME:-default} and ${NAME:+text} treat an empty value as none.
 		handlesEmpty := p.model.Environment[name] == "" && strings.Contains(text, "${"+name+":")
 		if value, hasBlank := dotEnv[name]; hasBlank && !handlesEmpty {

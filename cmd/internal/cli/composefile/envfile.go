@@ -16,6 +16,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/docker/cli/pkg/kvfile"
 
+	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/runtime/textfile"
 )
 
@@ -33,8 +34,11 @@ func withDotEnv(o *cli.ProjectOptions) error {
 }
 
 // readEnvFiles merges a service's env_file into its environment, which wins. As in compose, the file may be missing if the command
-// leaves the service out.
-func (p *Project) readEnvFiles(s *types.ServiceConfig) {
+// leaves the service out. total is for all services.
+func (p *Project) readEnvFiles(s *types.ServiceConfig, total *expansion) {
+	if total.err != nil {
+		return // an earlier service has the problem, which refuses the project
+	}
 	s.Environment = s.Environment.Resolve(p.model.Environment.Resolve)
 	p.variables.notePassedThrough(s.Environment)
 	own, vars := s.Environment.ToMapping(), s.Environment.ToMapping()
@@ -55,6 +59,13 @@ func (p *Project) readEnvFiles(s *types.ServiceConfig) {
 		}
 	}
 	s.Environment = vars.ToMappingWithEquals().OverrideBy(s.Environment)
+
+	for name, value := range vars {
+		if !total.count(name, value) {
+			p.problems = append(p.problems, problem{[]string{"services", s.Name, "env_file"}, total.err.Error()})
+			break
+		}
+	}
 }
 
 func cureForMissing(projectDir, envFile string) string {
@@ -75,6 +86,12 @@ func (p *Project) readLabelFiles(s *types.ServiceConfig) {
 
 	maps.Copy(labels, s.Labels)
 	s.Labels = types.Labels(labels)
+}
+
+// ReadEnvFile returns the variables of a file in the format of .env. Its values can refer to those of lookup.
+func ReadEnvFile(path string, lookup dotenv.LookupFn) (types.Mapping, error) {
+	vars := types.Mapping{}
+	return vars, readVariables(types.EnvFile{Path: path}, vars, lookup)
 }
 
 // readVariables adds a file's variables to vars. Its values can refer to those of lookup, and then to those of vars.
@@ -128,7 +145,7 @@ func parseVariables(f types.EnvFile, text []byte, vars types.Mapping, lookup dot
 		text = bytes.ReplaceAll(text, []byte("\r"), []byte("\n"))
 	}
 	if f.Format != "raw" {
-		return dotenv.ParseWithFormat(bytes.NewReader(append(text, '\n')), f.Path, vars, lookup, f.Format)
+		return parseExpanding(f, text, vars, lookup)
 	}
 
 	lines, err := kvfile.ParseFromReader(bytes.NewReader(text), lookup)
@@ -140,4 +157,47 @@ func parseVariables(f types.EnvFile, text []byte, vars types.Mapping, lookup dot
 		vars[name] = value
 	}
 	return nil
+}
+
+// parseExpanding parses a file whose values can refer to variables. A value must not grow beyond api.MaxVariableValue that way.
+func parseExpanding(f types.EnvFile, text []byte, vars types.Mapping, lookup dotenv.LookupFn) error {
+	// What is written out, in this file or elsewhere, may be longer.
+	limit := max(api.MaxVariableValue, len(text))
+	for _, value := range vars {
+		limit = max(limit, len(value))
+	}
+
+	var total expansion
+	var tooLong string // the first such variable
+	check := func(name string) {
+		if tooLong == "" && len(vars[name]) > limit {
+			tooLong = name
+		}
+	}
+	bounded := total.bounded(func(name string) (value string, isSet bool) {
+		if check(name); tooLong != "" {
+			return "", true
+		}
+		if lookup != nil {
+			value, isSet = lookup(name)
+		}
+		if !isSet {
+			return vars.Resolve(name)
+		}
+		limit = max(limit, len(value))
+		return value, true
+	})
+
+	err := dotenv.ParseWithFormat(bytes.NewReader(append(text, '\n')), f.Path, vars, dotenv.LookupFn(bounded), f.Format)
+	for name := range sorted(vars) {
+		check(name)
+	}
+	switch {
+	case tooLong != "":
+		return fmt.Errorf("%s: the value of %s expands to more than %d KiB: check the variables that it refers to, "+
+			"or write $$ for a $ that is meant as it is", f.Path, tooLong, api.MaxVariableValue>>10)
+	case total.err != nil:
+		return fmt.Errorf("%s: %w", f.Path, total.err)
+	}
+	return err
 }

@@ -56,9 +56,11 @@ func (tr *lifecycleTranslator) setMode() {
 // awaited reports whether another service waits for this one to complete. Inactive ones count, as a service cannot change
 // its mode.
 func (tr *lifecycleTranslator) awaited() bool {
-	for _, other := range tr.project.model.AllServices() {
-		if other.DependsOn[tr.given.Name].Condition == types.ServiceConditionCompletedSuccessfully {
-			return true
+	for _, services := range []types.Services{tr.project.model.Services, tr.project.model.DisabledServices} { // AllServices copies them
+		for _, other := range services {
+			if other.DependsOn[tr.given.Name].Condition == types.ServiceConditionCompletedSuccessfully {
+				return true
+			}
 		}
 	}
 	return false

@@ -124,6 +124,10 @@ func (p *Project) load(ctx context.Context, o Options) error {
 		return err
 	}
 
+	if err := p.checkIncludes(env); err != nil {
+		return err
+	}
+
 	profiles := o.Profiles
 	if len(profiles) == 0 {
 		profiles = list(env[consts.ComposeProfiles])
@@ -152,9 +156,10 @@ func (p *Project) load(ctx context.Context, o Options) error {
 	p.RemoveOrphans, _ = strconv.ParseBool(env["COMPOSE_REMOVE_ORPHANS"]) // as in compose, anything else is false
 	p.IgnoreOrphans, _ = strconv.ParseBool(env["COMPOSE_IGNORE_ORPHANS"])
 
+	var fromEnvFiles expansion
 	for name, s := range sorted(model.Services) {
 		p.recordServiceInputs(s)
-		p.readEnvFiles(&s)
+		p.readEnvFiles(&s, &fromEnvFiles)
 		p.readLabelFiles(&s)
 		p.dropBuild(&s)
 		s.Environment = types.MappingWithEquals{}.OverrideBy(o.Proxy).OverrideBy(s.Environment)
@@ -202,7 +207,10 @@ func (p *Project) read(o Options) (types.Mapping, error) {
 	p.named = given != ""
 	p.Name = cmp.Or(given, writtenName(p.files, env), loader.NormalizeProjectName(filepath.Base(p.Dir)))
 	p.namedIn = p.findNameSource(o, env)
-	p.variables = variableSources{files: found.EnvFiles, local: env.Clone(), inFiles: map[string]fileValue{}, used: map[string]bool{}}
+	p.variables = variableSources{
+		files: found.EnvFiles, local: env.Clone(), inFiles: map[string]fileValue{},
+		used: map[string]bool{}, overridden: map[string]bool{}, unstored: map[string]bool{},
+	}
 	return env, nil
 }
 
@@ -259,7 +267,7 @@ func writtenName(files []types.ConfigFile, env types.Mapping) string {
 			name = cmp.Or(top.Name, name)
 		}
 	}
-	name, _ = template.SubstituteWithOptions(name, env.Resolve, template.WithoutLogging)
+	name, _ = substitute(name, new(expansion).bounded(env.Resolve), template.WithoutLogging)
 	return loader.NormalizeProjectName(name)
 }
 
@@ -342,14 +350,14 @@ func parse(ctx context.Context, details types.ConfigDetails, origin *origins, ch
 		o.ResourceLoaders = []loader.ResourceLoader{remote{}}
 		options = o
 	})
-	if err != nil {
+	if err := cmp.Or(origin.expanded.err, err); err != nil {
 		return nil, err
 	}
 
 	if err := origin.resolve(tree); err != nil {
 		return nil, err
 	}
-	return loader.ModelToProject(tree, options, details)
+	return modelToProject(tree, options, details)
 }
 
 // unseen finds the white space that YAML does not take for indentation or after a key, and that an editor does not show.

@@ -9,7 +9,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/composefile/yamlpos"
 )
 
-// maxNesting is far more than any key needs. The loader's time grows with the cube of the depth.
+// maxNesting is far more than any key or any chain of includes needs. The loader's time grows with the cube of a key's depth, and with
+// the square of a chain's length.
 const maxNesting = 100
 
 // checkNesting refuses files that would keep the loader busy for minutes. It leaves all other errors to that.
@@ -29,9 +30,9 @@ func (p *Project) checkNesting() error {
 			}
 		}
 
-		for _, base := range extended(d) {
-			if !seen[base.File] {
-				seen[base.File], all = true, append(all, base)
+		for _, file := range extendedFiles(d) {
+			if path := d.PathOf(file); !seen[path] {
+				seen[path], all = true, append(all, d.Beside(file))
 			}
 		}
 	}
@@ -58,14 +59,14 @@ func tooDeep(n *yaml.Node, depth int, met map[*yaml.Node]int) *yaml.Node {
 	return nil
 }
 
-// extended returns the files whose services those of d extend.
-func extended(d yamlpos.Document) (bases []yamlpos.Document) {
+// extendedFiles returns the files whose services those of d extend, as d names them.
+func extendedFiles(d yamlpos.Document) (files []string) {
 	_, services := yamlpos.LookUp(d.Root, "services")
 	for _, s := range value(services).Content {
 		_, extends := yamlpos.LookUp(s, "extends")
 		if _, file := yamlpos.LookUp(extends, "file"); file != nil {
-			bases = append(bases, d.Beside(file.Value))
+			files = append(files, file.Value)
 		}
 	}
-	return bases
+	return files
 }

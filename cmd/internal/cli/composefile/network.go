@@ -36,6 +36,8 @@ type networkTranslator struct {
 	needs  *hostNeeds
 	app    *Application
 	report reporter
+
+	portIndex map[swarm.PortConfig]int // into the spec's ports; see addPort
 }
 
 // setNetworks attaches the service, and translates how it resolves names.

@@ -16,16 +16,17 @@ type origins struct {
 	dir, pwd string
 	fromPWD  []string // the values that have ${PWD} in them: ${PWD}/data is a long way to write ./data
 	onLookup func(name string)
+	expanded expansion
 }
 
 // substitute fills in variables as the loader does.
 func (o *origins) substitute(text string, lookup template.Mapping) (string, error) {
 	var used bool
-	out, err := template.Substitute(text, func(name string) (string, bool) {
+	out, err := substitute(text, o.expanded.bounded(func(name string) (string, bool) {
 		used = used || name == "PWD"
 		o.onLookup(name)
 		return lookup(name)
-	})
+	}))
 
 	if used {
 		o.fromPWD = append(o.fromPWD, out)

@@ -42,6 +42,7 @@ func (tr *networkTranslator) setPorts() {
 	case container.NetworkMode(asContainer(tr.given.NetworkMode)).IsContainer():
 		tr.report.refuse("ports", "the network belongs to %s: publish the ports there", tr.given.NetworkMode)
 	default:
+		tr.portIndex = map[swarm.PortConfig]int{}
 		for _, p := range tr.given.Ports {
 			tr.publish(p)
 		}
@@ -98,14 +99,13 @@ func (tr *networkTranslator) publish(p types.ServicePortConfig) {
 // addPort adds a port of the service. One that the files list for each IP family becomes one port.
 func (tr *networkTranslator) addPort(port swarm.PortConfig, wildcards api.PortWildcards) {
 	endpoint := tr.spec.EndpointSpec
-	i := slices.IndexFunc(endpoint.Ports, func(other swarm.PortConfig) bool {
-		other = api.WithPortWildcards(other, api.PortWildcards{})
-		if port.PublishedPort != 0 { // only ports without a number differ by their names
-			other.Name = port.Name
-		}
-		return other == port
-	})
-	if i < 0 {
+	key := port
+	if port.PublishedPort != 0 { // only ports without a number differ by their names
+		key.Name = ""
+	}
+	i, isListed := tr.portIndex[key]
+	if !isListed {
+		tr.portIndex[key] = len(endpoint.Ports)
 		endpoint.Ports = append(endpoint.Ports, api.WithPortWildcards(port, wildcards))
 		return
 	}

@@ -2,6 +2,7 @@ package composefile
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -10,7 +11,6 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/compose-spec/compose-go/v2/dotenv"
 	"github.com/compose-spec/compose-go/v2/template"
 	"github.com/compose-spec/compose-go/v2/types"
 	"go.yaml.in/yaml/v3"
@@ -36,7 +36,7 @@ func (p *Project) Source() api.ProjectSource {
 		}
 		r.source.ComposeFiles = append(r.source.ComposeFiles, name)
 		r.add(api.ProjectInput{Kind: api.InputFile, Path: name, Data: data})
-		r.followIncludes(f.Content, p.Dir, p.model.Environment)
+		warningsOf(func() { r.followIncludes(f.Content, p.Dir, p.model.Environment) }) // Load has reported the warnings and errors
 		r.readServices(f.Content, p.Dir, p.model.Environment)
 	}
 
@@ -48,6 +48,17 @@ func (p *Project) Source() api.ProjectSource {
 	r.source.LocalVariables = p.localVariablesInUse(r.passedThrough)
 	r.source.VariablesDigest = p.variables.stored.Digest()
 	return r.source
+}
+
+// checkIncludes follows the includes before the loader does, which sets no bound to their depth, or to how far their env files expand.
+func (p *Project) checkIncludes(env types.Mapping) error {
+	r := &sourceReader{project: p, visited: map[[2]string]bool{}}
+	for _, f := range p.files {
+		if bytes.Contains(f.Content, []byte("include")) {
+			r.followIncludes(f.Content, p.Dir, env)
+		}
+	}
+	return r.err
 }
 
 // Inputs returns the paths that the translation has read. services are the specs of the release, whose configs need no second copy.
@@ -162,7 +173,7 @@ func readRegular(name string) (data []byte, isRegular bool) {
 
 // localVariablesInUse returns api.ProjectSource.LocalVariables.
 func (p *Project) localVariablesInUse(passedThrough []string) []string {
-	used := slices.Concat(p.variables.unstored, passedThrough)
+	used := slices.Concat(slices.Collect(maps.Keys(p.variables.unstored)), passedThrough)
 	for _, secret := range p.model.Secrets {
 		used = append(used, secret.Environment)
 	}
@@ -209,6 +220,8 @@ type sourceReader struct {
 	visited map[[2]string]bool // by a file, and the directory that its paths begin in
 	// passedThrough are the variables that an environment names without a value. The loaded model does not tell them from the others.
 	passedThrough []string
+	depth         int   // of the include that is being followed
+	err           error // the first
 }
 
 func (r *sourceReader) add(input api.ProjectInput) { AddInputs(&r.source, input) }
@@ -243,6 +256,14 @@ func (r *sourceReader) followInclude(keys map[string]any, dir string, env types.
 	if len(files) == 0 {
 		return
 	}
+	if r.depth == maxNesting {
+		r.err = cmp.Or(r.err, fmt.Errorf("%s: includes are nested more than %d levels deep: list the files in one include",
+			r.project.shown(files[0]), maxNesting))
+		return
+	}
+	r.depth++
+	defer func() { r.depth-- }()
+
 	includedDir := filepath.Dir(files[0])
 	if given := resolvePaths(keys["project_directory"], dir, env); len(given) > 0 {
 		includedDir = given[0]
@@ -253,8 +274,10 @@ func (r *sourceReader) followInclude(keys map[string]any, dir string, env types.
 	}
 
 	envFiles = xslices.Filter(envFiles, func(file string) bool { _, isRegular := readRegular(file); return isRegular })
-	var vars types.Mapping
-	warningsOf(func() { vars, _ = dotenv.GetEnvFromFile(env, envFiles) }) // Load has reported the warnings and errors
+	vars := types.Mapping{}
+	for _, file := range envFiles {
+		r.err = cmp.Or(r.err, readVariables(types.EnvFile{Path: file}, vars, env.Resolve))
+	}
 	for _, file := range envFiles {
 		r.add(api.ProjectInput{Kind: api.InputEnvFile, Path: r.project.sourcePath(file), Variables: slices.Sorted(maps.Keys(vars))})
 	}
@@ -343,7 +366,7 @@ func resolvePaths(value any, dir string, env types.Mapping) (paths []string) {
 	}
 	for _, item := range items {
 		text, _ := item.(string)
-		text, _ = template.SubstituteWithOptions(text, env.Resolve, template.WithoutLogging) // Load has reported any error
+		text, _ = substitute(text, new(expansion).bounded(env.Resolve), template.WithoutLogging) // the loader reports any error
 		if text != "" && !filepath.IsAbs(text) {
 			text = filepath.Join(dir, text)
 		}

@@ -20,19 +20,20 @@ import (
 
 // variableSources says where a project's variables have come from.
 type variableSources struct {
-	stored api.StackVariables
-	local  types.Mapping // of the process, and of files
-	files  []string      // .env, or those of --env-file
+	stored       api.StackVariables
+	storedValues map[string]string
+	local        types.Mapping // of the process, and of files
+	files        []string      // .env, or those of --env-file
 
 	inFiles map[string]fileValue // the variables of files; read only if there are stored ones
 	used    map[string]bool      // the variables that the compose files refer to, and the stored ones that files refer to
 
-	overridden []string // stored variables that have another value here
-	unstored   []string // used variables that only this machine has
+	overridden map[string]bool // stored variables that have another value here
+	unstored   map[string]bool // used variables that only this machine has
 
-	fromEnvFile  map[string][]string // the variables that this machine's env_file supplies, by service
-	lacksEnvFile []string            // the services with an env_file that is missing
-	lacksDotEnv  []string            // the services for whose missing .env the stored variables stand in
+	fromEnvFile  api.EnvFileVariables // the variables that this machine's env_file supplies
+	lacksEnvFile []string             // the services with an env_file that is missing
+	lacksDotEnv  []string             // the services for whose missing .env the stored variables stand in
 }
 
 // fileValue is a variable's value in a file.
@@ -41,14 +42,15 @@ type fileValue struct{ path, value string }
 func (v *variableSources) hasStored() bool { return len(v.stored.Variables) > 0 }
 
 func (v *variableSources) isStored(name string) bool {
-	return slices.ContainsFunc(v.stored.Variables, func(stored api.Variable) bool { return stored.Name == name })
+	_, isStored := v.storedValues[name]
+	return isStored
 }
 
 // noteUse records that the files use a variable.
 func (v *variableSources) noteUse(name string) {
 	v.used[name] = true
 	if _, isLocal := v.local[name]; isLocal && !v.isStored(name) && !api.ChoosesProject(name) {
-		v.unstored = appendNew(v.unstored, name)
+		v.unstored[name] = true
 	}
 }
 
@@ -56,7 +58,7 @@ func (v *variableSources) noteUse(name string) {
 func (v *variableSources) overlay(local types.Mapping) {
 	for _, stored := range v.stored.Variables {
 		if value, isLocal := local[stored.Name]; isLocal && value != stored.Value {
-			v.overridden = appendNew(v.overridden, stored.Name)
+			v.overridden[stored.Name] = true
 		}
 		local[stored.Name] = stored.Value
 	}
@@ -71,6 +73,7 @@ func (p *Project) addStored(env types.Mapping) (err error) {
 	if err != nil || !p.variables.hasStored() {
 		return err
 	}
+	p.variables.storedValues = p.variables.stored.Values()
 	if err := p.variables.rereadFiles(env); err != nil {
 		return err
 	}
@@ -80,9 +83,8 @@ func (p *Project) addStored(env types.Mapping) (err error) {
 
 // rereadFiles updates the variables that come from files, since their values may refer to a stored variable.
 func (v *variableSources) rereadFiles(env types.Mapping) error {
-	stored := v.stored.Values()
 	lookup := func(name string) (string, bool) {
-		if value, found := stored[name]; found {
+		if value, found := v.storedValues[name]; found {
 			v.used[name] = true
 			return value, true
 		}
@@ -136,10 +138,7 @@ func (p *Project) readEnvFile(service string, f types.EnvFile, vars types.Mappin
 	}
 	maps.Copy(vars, read)
 
-	if sources.fromEnvFile == nil {
-		sources.fromEnvFile = map[string][]string{}
-	}
-	sources.fromEnvFile[service] = append(sources.fromEnvFile[service], localNames...)
+	sources.fromEnvFile.Add(service, localNames)
 	if errors.Is(err, fs.ErrNotExist) {
 		sources.lacksEnvFile = append(sources.lacksEnvFile, service)
 	}
@@ -152,18 +151,18 @@ func (p *Project) VariablesVersion() *uint64 { return new(p.variables.stored.Ver
 // LocalVariables returns api.StackDeploy.LocalVariables.
 func (p *Project) LocalVariables() map[string][]string {
 	byFullName := map[string][]string{}
-	for service, names := range p.variables.fromEnvFile {
+	for service, names := range p.variables.fromEnvFile.ByService() {
 		byFullName[p.FullName(service)] = names
 	}
 	return byFullName
 }
 
 // EnvFileVariables returns api.StackSite.EnvFileVariables.
-func (p *Project) EnvFileVariables() map[string][]string { return p.variables.fromEnvFile }
+func (p *Project) EnvFileVariables() api.EnvFileVariables { return p.variables.fromEnvFile }
 
 // VariableNotes says where this machine's variables differ from the stored ones.
 func (p *Project) VariableNotes() (notes []string) {
-	join := func(names []string) string { return strings.Join(slices.Sorted(slices.Values(names)), ", ") }
+	join := func(names map[string]bool) string { return strings.Join(slices.Sorted(maps.Keys(names)), ", ") }
 	if names := p.variables.overridden; len(names) > 0 {
 		notes = append(notes, "the stored value wins over this machine's for "+join(names)+": minictl env set changes it")
 	}

@@ -100,7 +100,7 @@ func TestSomeStoredVariablesDoNotReplaceADotEnv(t *testing.T) {
 
 	for _, tc := range []struct {
 		stored   []string
-		unstored map[string][]string
+		unstored api.EnvFileVariables
 		refused  string
 	}{
 		{[]string{"LOG=info", "API_KEY=1"}, laptop.EnvFileVariables(), "THEME"},

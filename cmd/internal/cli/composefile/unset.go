@@ -20,8 +20,8 @@ import (
 
 // CheckUnset refuses an application in which a variable that is not set would empty a value of a running service, or is a harmful
 // blank. fromEnvFile is the running stack's api.StackSite.EnvFileVariables.
-func (p *Project) CheckUnset(ctx context.Context, app *Application, running map[string]swarm.ServiceSpec, fromEnvFile map[string][]string) error {
-	if err := p.checkRunningValues(ctx, app, running, fromEnvFile); err != nil {
+func (p *Project) CheckUnset(ctx context.Context, app *Application, running map[string]swarm.ServiceSpec, fromEnvFile api.EnvFileVariables) error {
+	if err := p.checkRunningValues(ctx, app, running, fromEnvFile.ByService()); err != nil {
 		return err
 	}
 	return p.checkBlanks(ctx, app)
@@ -125,22 +125,30 @@ func (p *Project) lostWithDotEnv(service string, running *swarm.ContainerSpec, f
 	return names
 }
 
+var useWithDefault = regexp.MustCompile(`\$\{(\w+):?[-+]`)
+
 // unsetIn returns the unset variables of a text, if a running value is that text with something in their place. A variable with an
 // empty default counts only in a secret.
 func (p *Project) unsetIn(text, running string, isSecret bool) []string {
 	const gap = "\x00"
 	unset := map[string]bool{}
-	withGaps, err := template.SubstituteWithOptions(text, func(name string) (string, bool) {
+	hasDefault := map[string]bool{}
+	for _, match := range useWithDefault.FindAllStringSubmatch(text, -1) {
+		hasDefault[match[1]] = true
+	}
+	withGaps, err := substitute(text, func(name string) (string, bool) {
 		value, isSet := p.model.Environment[name]
-		hasDefault := regexp.MustCompile(`\$\{` + regexp.QuoteMeta(name) + `:?[-+]`).MatchString(text)
-		hasEmptyDefault := strings.Contains(text, "${"+name+":-}") || strings.Contains(text, "${"+name+"-}")
-		if isSet || hasDefault && (!hasEmptyDefault || !isSecret) {
-			return value, isSet
+		if isSet {
+			return value, true
+		}
+		isEmptySecret := isSecret && (strings.Contains(text, "${"+name+":-}") || strings.Contains(text, "${"+name+"-}"))
+		if hasDefault[name] && !isEmptySecret {
+			return "", false
 		}
 		unset[name] = true
 		return gap, true
 	}, template.WithoutLogging)
-	if err != nil || strings.ReplaceAll(withGaps, gap, "") == running {
+	if err != nil || len(unset) == 0 || strings.ReplaceAll(withGaps, gap, "") == running {
 		return nil
 	}
 

@@ -225,6 +225,7 @@ func (a *deployAttempt) draftRequest(ctx context.Context) (err error) {
 	a.request.Limits = a.limits
 	a.request.Recreate = append(a.request.Recreate, a.servicesToRerun()...)
 	a.request.DeclaredNetworks, a.request.DeclaredBuilds = a.declared()
+	a.request.NewOverlays = a.app.NewOverlays(func(name string) bool { return a.stack.network(name) != nil })
 	a.describeSource(ctx)
 
 	for _, orphan := range orphanedServices(a.stack, a.app) {
@@ -306,6 +307,7 @@ func (a *deployAttempt) pinImages(ctx context.Context) (*imageResolver, error) {
 
 // execute prints the plan and, unless this is a dry run, carries it out.
 func (a *deployAttempt) execute(ctx context.Context, plan api.StackPlan, images *imageResolver) error {
+	a.app.SetSubnetSizes(plan.SubnetSizes)
 	resources := a.missingResources(a.stack, a.app, a.volumeExists)
 	// The daemon returns a rollout that has ended if it has nothing to do.
 	servicesUpToDate := plan.Rollout != nil && plan.Rollout.State.Ended()

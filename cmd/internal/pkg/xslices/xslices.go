@@ -38,3 +38,12 @@ func AppendUnique(list, values []string) []string {
 	}
 	return list
 }
+
+// Set returns a map that is true for each of the items.
+func Set[T comparable](items []T) map[T]bool {
+	set := make(map[T]bool, len(items))
+	for _, item := range items {
+		set[item] = true
+	}
+	return set
+}

@@ -1,17 +1,12 @@
 package object
 
 import (
-	"bytes"
-	"compress/gzip"
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/containerd/errdefs"
 
 	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -159,32 +154,4 @@ func Claims(ctx context.Context, s store.Store, fresh bool) (map[string]api.Stac
 		claims[stackName] = *claim
 	})
 	return claims, err
-}
-
-// Pack returns the operation that stores value under key as gzipped JSON. It is for values with many service specs, which
-// would not fit into a transaction uncompressed.
-func Pack[T any](key string, value *T) (store.Op, error) {
-	var compressed bytes.Buffer
-	writer := gzip.NewWriter(&compressed)
-	if err := json.NewEncoder(writer).Encode(value); err != nil {
-		return store.Op{}, fmt.Errorf("encode %s: %w", key, err)
-	}
-
-	err := writer.Close()
-	return store.Op{Key: key, Value: compressed.Bytes()}, err
-}
-
-// Unpack decodes a value that Pack has encoded. It returns errdefs.ErrDataLoss if the data is damaged, or if the value
-// is larger than api.MaxRelease once decompressed.
-func Unpack[T any](data []byte) (*T, error) {
-	reader, err := gzip.NewReader(bytes.NewReader(data))
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", err, errdefs.ErrDataLoss)
-	}
-
-	value := new(T)
-	if err := json.NewDecoder(io.LimitReader(reader, api.MaxRelease)).Decode(value); err != nil {
-		return nil, fmt.Errorf("%w: %w", err, errdefs.ErrDataLoss)
-	}
-	return value, nil
 }

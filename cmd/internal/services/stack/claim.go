@@ -18,6 +18,15 @@ import (
 var errClaimLost = errdefs.ErrConflict.WithMessage("the stack was removed meanwhile, or this command was out of touch for so long " +
 	"that another deploy may have come between: repeat it")
 
+// requireClaim refuses a client that does not hold a stack's claim. The condition holds until the claim is renewed or ends.
+func (s *Stacks) requireClaim(ctx context.Context, name, token string) (store.Cond, error) {
+	claim, unchanged, err := s.records().LoadClaim(ctx, name)
+	if err == nil && (token == "" || claim.Token != token) {
+		err = records.Refusal{Err: errClaimLost}
+	}
+	return unchanged, err
+}
+
 // StackClaim takes or renews the claim on a stack. If another client holds the claim, the response names that client.
 func (s *Stacks) StackClaim(ctx context.Context, name string, req api.StackClaim) (api.StackClaimResponse, error) {
 	var response api.StackClaimResponse

@@ -50,13 +50,8 @@ func (s *Stacks) StackDeploy(ctx context.Context, name string, req api.StackDepl
 
 	var response api.StackPlan
 	err := s.records().Update(ctx, "deploy "+name, func(ctx context.Context) (store.Txn, error) {
-		// The client must hold the stack's claim, the lease that keeps other deploys out, until the transaction commits.
-		claim, claimUnchanged, err := s.records().LoadClaim(ctx, name)
-		if err != nil {
+		if _, err := s.requireClaim(ctx, name, req.Token); err != nil {
 			return store.Txn{}, err
-		}
-		if req.Token == "" || claim.Token != req.Token {
-			return store.Txn{}, records.Refusal{Err: errClaimLost}
 		}
 
 		t, err := s.records().LoadTurn(ctx, name, store.ReadLocal)
@@ -80,9 +75,14 @@ func (s *Stacks) StackDeploy(ctx context.Context, name string, req api.StackDepl
 		if err == nil {
 			txn, err = withHostnames(txn, req.Hostnames)
 		}
-		if len(txn.Then) > 0 {
-			txn.If = append(txn.If, claimUnchanged, t.NoNewOperation)
+		if err != nil || len(txn.Then) == 0 {
+			return txn, err
 		}
+
+		// The client must hold the claim until the transaction commits. Each renewal changes the claim's revision, so a condition from
+		// before the planning would fail whenever that takes longer than the client's interval.
+		claimUnchanged, err := s.requireClaim(ctx, name, req.Token)
+		txn.If = append(txn.If, claimUnchanged, t.NoNewOperation)
 		return txn, err
 	})
 	if err == nil && !req.DryRun {
@@ -195,14 +195,14 @@ func (s *Stacks) prepareDeploy(
 	if h.HasActiveRollout() && !h.IsSettled() {
 		if h.Rollout.Ready {
 			// All replicas are ready and are only being verified. The client can wait for the result.
-			response.Behind = h.Rollout
+			response.Behind = new(*h.Rollout) // startRollout changes the original
 		} else {
 			response.Notes = append(response.Notes, fmt.Sprintf("release %d has not ended, and is given up", h.Rollout.Release))
 		}
 	}
 
-	// A dry run goes further only if the plan changes nothing, to find out whether the stack is entirely up to date.
-	if req.DryRun && d.Steps.HasChanges() {
+	// A dry run goes on, to find out whether the stack is entirely up to date, and whether the store would take the release.
+	if len(response.Refusals) > 0 && d.Steps.HasChanges() {
 		return response, nil, nil
 	}
 
@@ -215,7 +215,8 @@ func (s *Stacks) prepareDeploy(
 		response.Rollout = h.Rollout
 		return response, nil, nil
 	case req.DryRun:
-		return response, nil, nil
+		_, err := saveTxnWithinLimit(h)
+		return response, nil, err
 	default:
 		response.Rollout = h.Rollout
 		return response, h, nil
@@ -250,6 +251,9 @@ func (s *Stacks) planDeployment(ctx context.Context, name string, req api.StackD
 		return nil, err
 	}
 	if !planning.IsRollbackRequest(req) {
+		if err := checkReleaseSize(name, target.Release); err != nil {
+			return nil, err
+		}
 		if target.Release.Files, target.HasLooserFiles, err = sealSource(s.Services.Sealer, req, h); err != nil {
 			return nil, err
 		}
@@ -292,6 +296,8 @@ func (s *Stacks) checkDeployment(ctx context.Context, d *planning.Deployment) (a
 	}
 	refusals = append(refusals, planning.Conflicts(d.State, d.Target.ToApply, d.Target.ToRemove)...)
 	refusals = append(refusals, checkHostnames(d.Req)...)
+	subnetSizes, fullNetworks := d.PlanAddresses()
+	refusals = append(refusals, fullNetworks...)
 	for _, service := range d.Target.ToApply.Services {
 		if err := s.Services.RouteClaims().CheckRouteOptions(ctx, service.Spec); err != nil {
 			refusals = append(refusals, err.Error())
@@ -320,6 +326,7 @@ func (s *Stacks) checkDeployment(ctx context.Context, d *planning.Deployment) (a
 		RollbackTo:    d.Target.RollbackTo,
 		Steps:         d.Steps.ToAPI(),
 		Ports:         d.Steps.OpenPorts(d.State, sync.OnceValue(planning.InterfaceAddresses)),
+		SubnetSizes:   subnetSizes,
 		EditedVolumes: d.Steps.EditedVolumes(d.State),
 		Empty:         data.EmptyVolumes,
 		CopyFirst:     d.CopyFirst.Volumes(),
@@ -384,9 +391,11 @@ func (s *Stacks) checkHostsAndData(ctx context.Context, d *planning.Deployment, 
 // startRollout adds the deployment's release, rollout and plan to d.History, in memory. The leader begins its work once
 // the caller has stored that history. needsRollout is false if the stack is up to date and there is nothing to store.
 func (s *Stacks) startRollout(d *planning.Deployment) (needsRollout bool, err error) {
-	auth, err := s.sealRegistryAuth(d.Req.Auth)
-	if err != nil {
-		return false, err
+	var auth map[string][]byte
+	if !d.Req.DryRun { // sealing may create the cluster's key
+		if auth, err = s.sealRegistryAuth(d.Req.Auth); err != nil {
+			return false, err
+		}
 	}
 
 	h := d.History

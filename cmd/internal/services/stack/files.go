@@ -9,7 +9,6 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/minictl/minictl/cluster/store"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/services/control"
@@ -109,24 +108,4 @@ func sameSource(a, b *api.ProjectSource) bool {
 	first, _ := json.Marshal(a) // API types always encode
 	second, _ := json.Marshal(b)
 	return bytes.Equal(first, second)
-}
-
-// saveTxnWithinLimit is h.SaveTxn. It leaves out the source of the rollout's release if the transaction would be too large with it.
-func saveTxnWithinLimit(h *records.History) (store.Txn, error) {
-	const reserve = 64 << 10 // for the journal and the other small writes of a deploy
-
-	txn, err := h.SaveTxn()
-	size := 0
-	for _, op := range txn.Then {
-		size += len(op.Key) + len(op.Value)
-	}
-	release := h.Specs[h.Rollout.Release]
-	if err != nil || size <= store.MaxTxn-reserve || release == nil || release.Files.Sealed == nil {
-		return txn, err
-	}
-
-	without := *release
-	without.Files = api.SealedSource{WhyMissing: "the release with them would be larger than the cluster's store allows"}
-	h.SetSpec(h.Rollout.Release, &without)
-	return h.SaveTxn()
 }

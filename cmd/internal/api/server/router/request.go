@@ -59,13 +59,17 @@ func (r *Request) ObjectVersion(noun string) (uint64, error) {
 
 // DecodeJSON decodes a JSON body into v. An absent body leaves v alone, as docker does.
 func (r *Request) DecodeJSON(w http.ResponseWriter, v any) error {
+	return r.decodeJSON(w, v, input.MaxJSON)
+}
+
+func (r *Request) decodeJSON(w http.ResponseWriter, v any, maxBytes int64) error {
 	if err := r.RequireJSON(); err != nil {
 		return err
 	}
 	if !r.hasBody() {
 		return nil
 	}
-	return input.Decode(http.MaxBytesReader(w, r.Body, input.MaxJSON), v)
+	return input.Decode(http.MaxBytesReader(w, r.Body, maxBytes), v)
 }
 
 // RequireJSON requires the JSON content type. A browser can be tricked into posting a form to a loopback port, but not

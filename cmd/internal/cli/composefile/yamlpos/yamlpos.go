@@ -33,11 +33,17 @@ func New(file string, text []byte) Document {
 	return Document{file, text, n.Content[0]}
 }
 
+// PathOf returns the path of a file that d names.
+func (d Document) PathOf(path string) string {
+	if filepath.IsAbs(path) {
+		return path
+	}
+	return filepath.Join(filepath.Dir(d.File), path)
+}
+
 // Beside returns a file that d names. It is empty if the name has a variable.
 func (d Document) Beside(path string) Document {
-	if !filepath.IsAbs(path) {
-		path = filepath.Join(filepath.Dir(d.File), path)
-	}
+	path = d.PathOf(path)
 	text, _ := textfile.Read(path)
 	return New(path, text)
 }

@@ -103,6 +103,9 @@ func considerKept(n *catalog.Network, blocks []ipam.Block, kept []object.KeptAdd
 			avoid = append(avoid, netip.PrefixFrom(k.Address, k.Address.BitLen()))
 		case len(n.Subnets) == 0:
 			former = []ipam.Block{{Base: netip.PrefixFrom(k.Address, blocks[i].Size).Masked(), Size: blocks[i].Size}}
+		case catalog.OnlySize(n.Subnets[0].Prefix) && n.Subnets[0].Prefix.Addr().Is4() == k.Address.Is4():
+			size := max(n.Subnets[0].Prefix.Bits(), blocks[i].Base.Bits())
+			former = []ipam.Block{{Base: netip.PrefixFrom(k.Address, size).Masked(), Size: size}}
 		}
 	}
 	return append(former, blocks...), avoid

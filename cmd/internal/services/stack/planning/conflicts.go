@@ -14,9 +14,10 @@ import (
 // networks and other services. toRemove names the services that the deploy removes, which are therefore not in the way.
 func Conflicts(state *State, release *api.ReleaseSpec, toRemove []string) []string {
 	var messages []string
+	holders := resourceHolders(state, release, toRemove)
 	for _, desired := range release.Services {
 		messages = append(messages, networkConflicts(state, desired.Spec)...)
-		messages = append(messages, serviceConflicts(state, desired.Spec, release, toRemove)...)
+		messages = append(messages, serviceConflicts(state, desired.Spec, holders)...)
 	}
 	return append(messages, routeConflicts(state, release, toRemove)...)
 }
@@ -36,36 +37,50 @@ func networkConflicts(state *State, desired swarm.ServiceSpec) []string {
 	return messages
 }
 
+// resourceHolder is an existing service with one of its exclusive resources.
+type resourceHolder struct {
+	service   string
+	isInStack bool
+	resource  exclusiveResource
+}
+
+// resourceHolders returns the services that can be in a release's way, by the names of their resources.
+func resourceHolders(state *State, release *api.ReleaseSpec, toRemove []string) map[string][]resourceHolder {
+	holders := map[string][]resourceHolder{}
+	for _, service := range state.Services {
+		spec := state.WithNetworkNames(service.Spec)
+		if slices.Contains(toRemove, spec.Name) {
+			continue
+		}
+		if release.Service(spec.Name) != nil {
+			// A port can move between two services of the release, because the rollout frees the port first.
+			spec.EndpointSpec = nil
+		}
+		for name, resource := range newResourceSet(exclusiveResourcesOf(spec)) {
+			holders[name] = append(holders[name], resourceHolder{service: spec.Name, isInStack: state.Owns(spec.Labels), resource: resource})
+		}
+	}
+	return holders
+}
+
 // serviceConflicts returns a message for each name, port or address that one service of a release wants, and that
 // another service has.
-func serviceConflicts(state *State, desired swarm.ServiceSpec, release *api.ReleaseSpec, toRemove []string) []string {
+func serviceConflicts(state *State, desired swarm.ServiceSpec, holders map[string][]resourceHolder) []string {
 	var messages []string
-	wanted := exclusiveResourcesOf(desired)
-	for _, service := range state.Services {
-		other := state.WithNetworkNames(service.Spec)
-		isInStack := state.Owns(other.Labels)
+	if namesake := state.Service(desired.Name); namesake != nil && !state.Owns(namesake.Spec.Labels) {
+		messages = append(messages, fmt.Sprintf("service %s exists, and is not of this stack: choose another name with -p", desired.Name))
+	}
 
-		if other.Name == desired.Name {
-			if !isInStack {
-				messages = append(messages,
-					fmt.Sprintf("service %s exists, and is not of this stack: choose another name with -p", desired.Name))
+	for _, wanted := range exclusiveResourcesOf(desired) {
+		for _, holder := range holders[wanted.name] {
+			if holder.service == desired.Name || !holder.resource.excludes(wanted) {
+				continue
 			}
-			continue
-		}
-		if slices.Contains(toRemove, other.Name) {
-			continue
-		}
-		if release.Service(other.Name) != nil {
-			// A port can move between two services of the release, because the rollout frees the port first.
-			other = WithoutPorts(other, PortsOf(other))
-		}
-
-		format := "%s of %s is %s by the service %s"
-		if isInStack {
-			format = "%s of %s is still %s by %s: add --prune if that service is to go, or else deploy once with neither having it"
-		}
-		for _, resource := range conflictingResources(exclusiveResourcesOf(other), wanted) {
-			messages = append(messages, fmt.Sprintf(format, resource.name, desired.Name, resource.usage, other.Name))
+			format := "%s of %s is %s by the service %s"
+			if holder.isInStack {
+				format = "%s of %s is still %s by %s: add --prune if that service is to go, or else deploy once with neither having it"
+			}
+			messages = append(messages, fmt.Sprintf(format, wanted.name, desired.Name, wanted.usage, holder.service))
 		}
 	}
 	return messages

@@ -110,7 +110,10 @@ func settingsOf(spec swarm.ServiceSpec) settings {
 
 	if endpoint := spec.EndpointSpec; endpoint != nil {
 		s.add("endpoint mode", zeroIfDefault(endpoint.Mode, swarm.ResolutionModeVIP))
-		s.add("ports", PortsOf(spec))
+		if ports := PortsOf(spec); len(ports) > 0 {
+			encoded, _ := json.Marshal(ports) // unlike add, this makes one pass over the thousands of ports in a range
+			s["ports"] += string(encoded)
+		}
 	}
 	return s
 }

@@ -97,32 +97,48 @@ func portName(port swarm.PortConfig) string {
 	return fmt.Sprintf("port %d/%s", port.PublishedPort, port.Protocol)
 }
 
-// containsResource reports whether one of the resources has the given name.
-func containsResource(resources []exclusiveResource, name string) bool {
-	return slices.ContainsFunc(resources, func(resource exclusiveResource) bool { return resource.name == name })
+// resourceSet has resources by their names. A range of ports is thousands of them.
+type resourceSet map[string]exclusiveResource
+
+func newResourceSet(resources []exclusiveResource) resourceSet {
+	set := make(resourceSet, len(resources))
+	for _, resource := range resources {
+		resource.clusterWide = resource.clusterWide || set[resource.name].clusterWide
+		set[resource.name] = resource
+	}
+	return set
 }
 
-// conflictingResources returns the wanted resources that the daemon would refuse while another service has the held ones.
-func conflictingResources(held, wanted []exclusiveResource) []exclusiveResource {
-	return xslices.Filter(wanted, func(resource exclusiveResource) bool {
-		return slices.ContainsFunc(held, func(other exclusiveResource) bool {
-			return other.name == resource.name && (other.clusterWide || resource.clusterWide)
-		})
-	})
+func (s resourceSet) has(name string) bool {
+	_, exists := s[name]
+	return exists
+}
+
+func (s resourceSet) hasData() bool {
+	for _, resource := range s {
+		if resource.isData() {
+			return true
+		}
+	}
+	return false
+}
+
+// excludes reports whether the daemon refuses a resource to one service while another has r.
+func (r exclusiveResource) excludes(wanted exclusiveResource) bool {
+	return r.name == wanted.name && (r.clusterWide || wanted.clusterWide)
 }
 
 // Clashes reports whether two services cannot both exist, because of a published port, a container name or an address.
 func Clashes(a, b swarm.ServiceSpec) bool {
-	return len(conflictingResources(exclusiveResourcesOf(a), exclusiveResourcesOf(b))) > 0
+	held := newResourceSet(exclusiveResourcesOf(a))
+	return slices.ContainsFunc(exclusiveResourcesOf(b), func(wanted exclusiveResource) bool { return held[wanted.name].excludes(wanted) })
 }
 
 // acquiredResources returns the exclusive resources that a service needs with a new spec, and does not have yet.
 func (s *State) acquiredResources(newSpec swarm.ServiceSpec) []exclusiveResource {
-	var held []exclusiveResource
+	var held resourceSet
 	if current := s.Service(newSpec.Name); current != nil {
-		held = exclusiveResourcesOf(current.Spec)
+		held = newResourceSet(exclusiveResourcesOf(current.Spec))
 	}
-	return xslices.Filter(exclusiveResourcesOf(newSpec), func(resource exclusiveResource) bool {
-		return !containsResource(held, resource.name)
-	})
+	return xslices.Filter(exclusiveResourcesOf(newSpec), func(resource exclusiveResource) bool { return !held.has(resource.name) })
 }

@@ -46,7 +46,7 @@ func (p Plan) OpenPorts(state *State, local func() []netip.Addr) (open []api.Ope
 // newPorts returns the ports that a step publishes, and the last successful release did not. An earlier port that another program has
 // taken meanwhile must not undo an unrelated update.
 func (r *Rollout) newPorts(st Step, service *swarm.Service) (ports []string) {
-	if r.IsUndo || !st.IsResponsible() {
+	if r.IsUndo || !st.IsResponsible() || len(service.Endpoint.Ports) == 0 {
 		return nil
 	}
 

@@ -88,9 +88,16 @@ func NewPlan(state *State, release *api.ReleaseSpec, toRemove []string, toRecrea
 	p.rerunOneShots(state)
 
 	// Then plan the removals, and how the current services give up those resources and their routes.
+	withoutProxy := newResourceSet(acquiredByServices)
+	withProxy := newResourceSet(slices.Concat(proxyPorts(), acquiredByServices))
+	newlyRouted := state.newlyRoutedServices(release)
 	for _, current := range state.OwnServices() {
 		name := current.Spec.Name
-		acquired := slices.Concat(state.portsAcquiredByProxy(release, name), acquiredByServices)
+		acquired := withoutProxy
+		// A service that publishes the proxy's ports itself must free them for another service's first route.
+		if slices.ContainsFunc(newlyRouted, func(other string) bool { return other != name }) {
+			acquired = withProxy
+		}
 
 		st := p.Step(name)
 		switch {

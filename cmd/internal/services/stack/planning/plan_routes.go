@@ -23,19 +23,20 @@ func losesRoutesTo(donor, recipient swarm.ServiceSpec) bool {
 	return !slices.Equal(keptRoutes, routing.Of(donor))
 }
 
-// portsAcquiredByProxy returns the ports that the proxy listens on, if the release gives some service its first route.
-// A service that publishes those ports itself must then free them. The routes of exceptService do not count.
-func (s *State) portsAcquiredByProxy(release *api.ReleaseSpec, exceptService string) []exclusiveResource {
-	getsFirstRoute := func(desired api.ReleaseService) bool {
+// newlyRoutedServices returns the names of the services to which a release gives their first route.
+func (s *State) newlyRoutedServices(release *api.ReleaseSpec) (names []string) {
+	for _, desired := range release.Services {
 		current := s.Service(desired.Spec.Name)
 		hadRoutes := current != nil && HasRoutes(current.Spec)
-		return desired.Spec.Name != exceptService && HasRoutes(desired.Spec) && !hadRoutes
+		if HasRoutes(desired.Spec) && !hadRoutes {
+			names = append(names, desired.Spec.Name)
+		}
 	}
-	if !slices.ContainsFunc(release.Services, getsFirstRoute) {
-		return nil
-	}
+	return names
+}
 
-	var ports []exclusiveResource
+// proxyPorts returns the ports that the proxy listens on.
+func proxyPorts() (ports []exclusiveResource) {
 	for _, port := range routing.Ports {
 		ports = append(ports, exclusiveResource{name: portName(swarm.PortConfig{PublishedPort: port, Protocol: network.TCP})})
 	}
@@ -80,7 +81,7 @@ func (p Plan) addRouteHandoverDependencies(state *State) {
 			}
 
 			dependsOnDonor := p.dependsOn(recipient.Spec.Name, current.Name, map[string]bool{})
-			needsDonorResource := takeoverReason(current, state.acquiredResources(recipient.Spec)) != ""
+			needsDonorResource := takeoverReason(current, newResourceSet(state.acquiredResources(recipient.Spec))) != ""
 			if recipient.HandsOverRoutes || dependsOnDonor || needsDonorResource {
 				// The recipient may have to wait for the donor, so the two could wait for each other forever.
 				continue

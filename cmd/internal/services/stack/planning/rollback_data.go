@@ -180,14 +180,15 @@ func (s *State) takesOver(st Step, holder swarm.ServiceSpec) bool {
 	if st.Action == remove || st.Spec.Name == holder.Name {
 		return false
 	}
-	held := exclusiveResourcesOf(holder)
-	isHeld := func(resource exclusiveResource) bool { return containsResource(held, resource.name) }
+	held := newResourceSet(exclusiveResourcesOf(holder))
+	isHeld := func(resource exclusiveResource) bool { return held.has(resource.name) }
 	return slices.ContainsFunc(s.acquiredResources(st.Spec), isHeld) || losesRoutesTo(holder, st.Spec)
 }
 
 func sharesData(a, b swarm.ServiceSpec) bool {
+	ofB := newResourceSet(exclusiveResourcesOf(b))
 	return slices.ContainsFunc(exclusiveResourcesOf(a), func(resource exclusiveResource) bool {
-		return resource.isData() && containsResource(exclusiveResourcesOf(b), resource.name)
+		return resource.isData() && ofB.has(resource.name)
 	})
 }
 

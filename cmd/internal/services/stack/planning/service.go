@@ -64,7 +64,8 @@ func PortsOf(spec swarm.ServiceSpec) []swarm.PortConfig {
 func WithoutPorts(spec swarm.ServiceSpec, ports []swarm.PortConfig) swarm.ServiceSpec {
 	spec = api.CloneSpec(spec)
 	if spec.EndpointSpec != nil {
-		spec.EndpointSpec.Ports = xslices.Filter(PortsOf(spec), func(port swarm.PortConfig) bool { return !slices.Contains(ports, port) })
+		isDropped := xslices.Set(ports)
+		spec.EndpointSpec.Ports = xslices.Filter(PortsOf(spec), func(port swarm.PortConfig) bool { return !isDropped[port] })
 	}
 	return spec
 }
