@@ -76,15 +76,20 @@ func ChoosesProject(name string) bool {
 	return slices.Contains([]string{"COMPOSE_PROJECT_NAME", "COMPOSE_FILE", "COMPOSE_ENV_FILES", "COMPOSE_PATH_SEPARATOR", "PWD"}, name)
 }
 
+var (
+	namesSecret = regexp.MustCompile(`SECRET|PASSWORD|PASSWD|PASSPHRASE|CREDENTIAL|(KEYS?|TOKEN|PASS|PWD|SALT|DSN)$|_KEY_`)
+	// These say where a credential is, or what it is like. A switch such as PASSWORD_REQUIRED opens as much as the password.
+	describesSecret = regexp.MustCompile(
+		`_(FILE|PATH|DIR|LENGTH|LEN|SIZE|PREFIX|SUFFIX|TTL|TIMEOUT|EXPIRY|EXPIRATION|LIFETIME|DAYS|ROUNDS|ALGORITHM)$`)
+)
+
 // LooksSecret guesses whether a variable holds a credential: by its name, or because it is a URL with a password.
 func LooksSecret(name, value string) bool {
 	name = strings.ToUpper(name)
-	// These say where a credential is, or what it is like. A switch such as PASSWORD_REQUIRED opens as much as the password.
-	const describesSecret = `_(FILE|PATH|DIR|LENGTH|LEN|SIZE|PREFIX|SUFFIX|TTL|TIMEOUT|EXPIRY|EXPIRATION|LIFETIME|DAYS|ROUNDS|ALGORITHM)$`
-	if regexp.MustCompile(describesSecret).MatchString(name) {
+	if describesSecret.MatchString(name) {
 		return false
 	}
-	if regexp.MustCompile(`SECRET|PASSWORD|PASSWD|PASSPHRASE|CREDENTIAL|(KEYS?|TOKEN|PASS|PWD|SALT|DSN)$|_KEY_`).MatchString(name) {
+	if namesSecret.MatchString(name) {
 		return true
 	}
 

@@ -38,7 +38,7 @@ func (c *Control) NodeEvacuation(ctx context.Context, ref string) (api.Evacuatio
 		Stack:    func(name string) api.Stack { return object.LocalStack(ctx, c.Store, name) },
 
 		Operations: operations,
-		DependsOn:  func(s *object.Service) []api.Dependency { return object.LocalDependencies(ctx, c.Store, s) },
+		DependsOn:  object.LocalDependencies(ctx, c.Store),
 	}, host.ID), err
 }
 

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"sync"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
@@ -150,20 +151,15 @@ func (o *orchestrator) releaseUnusedVIPs(ctx context.Context) {
 	previouslyUnused := o.unusedVIPs
 	o.unusedVIPs = map[attachment]bool{}
 
-	var inUse map[attachment]bool // loaded by the first call of keep
+	// Nearly every address is still its service's, so the tasks are read only if one is not.
+	ofServices := sync.OnceValues(func() (map[attachment]bool, error) { return o.loadVIPsOfServices(ctx) })
+	ofTasks := sync.OnceValues(func() (map[attachment]bool, error) { return o.loadVIPsOfTasks(ctx) })
 	keep := func(networkID, serviceID string) bool {
-		if inUse == nil {
-			loaded, err := o.loadVIPsInUse(ctx)
-			if err != nil {
-				// The address may be in use.
+		vip := attachment{networkID, serviceID}
+		for _, load := range []func() (map[attachment]bool, error){ofServices, ofTasks} {
+			if inUse, err := load(); err != nil || inUse[vip] { // after an error, the address may be in use
 				return true
 			}
-			inUse = loaded
-		}
-
-		vip := attachment{networkID, serviceID}
-		if inUse[vip] {
-			return true
 		}
 		if !previouslyUnused[vip] {
 			// An address is allocated shortly before its service is stored, so it must be found unused twice in a row.
@@ -178,13 +174,9 @@ func (o *orchestrator) releaseUnusedVIPs(ctx context.Context) {
 	}
 }
 
-// loadVIPsInUse returns the virtual IPs of all services, and of all tasks that have not ended.
-func (o *orchestrator) loadVIPsInUse(ctx context.Context) (map[attachment]bool, error) {
+// loadVIPsOfServices returns the virtual IPs that services need.
+func (o *orchestrator) loadVIPsOfServices(ctx context.Context) (map[attachment]bool, error) {
 	services, err := o.serviceCache.Services(ctx, o.cfg.Store, store.ReadLocal)
-	if err != nil {
-		return nil, err
-	}
-	tasks, err := object.Tasks(ctx, o.cfg.Store, store.ReadLocal)
 	if err != nil {
 		return nil, err
 	}
@@ -195,6 +187,17 @@ func (o *orchestrator) loadVIPsInUse(ctx context.Context) (map[attachment]bool, 
 			inUse[attachment{vip.NetworkID, service.ID}] = true
 		}
 	}
+	return inUse, nil
+}
+
+// loadVIPsOfTasks returns the virtual IPs of the tasks that have not ended.
+func (o *orchestrator) loadVIPsOfTasks(ctx context.Context) (map[attachment]bool, error) {
+	tasks, err := object.Tasks(ctx, o.cfg.Store, store.ReadLocal)
+	if err != nil {
+		return nil, err
+	}
+
+	inUse := map[attachment]bool{}
 	for _, task := range tasks {
 		if task.Ended() {
 			continue

@@ -244,7 +244,7 @@ func (o *orchestrator) planAndCommit(ctx context.Context) (time.Duration, error)
 			return object.LocalReleaseNumber(ctx, o.cfg.Store, stack, number)
 		},
 		Operations:  operations,
-		DependsOn:   func(s *object.Service) []api.Dependency { return object.LocalDependencies(ctx, o.cfg.Store, s) },
+		DependsOn:   object.LocalDependencies(ctx, o.cfg.Store),
 		EdgeNetwork: o.ensureEdgeNetwork(ctx),
 	}
 	changes := orchestrate.Plan(state)

@@ -47,3 +47,11 @@ func (t *Task) UnmarshalJSON(b []byte) error {
 	t.Options = ParseOptions(t.Spec)
 	return err
 }
+
+// unmarshal is json.Unmarshal, which would scan a service or a task twice before its UnmarshalJSON does so again.
+func unmarshal(data []byte, v any) error {
+	if custom, isCustom := v.(json.Unmarshaler); isCustom {
+		return custom.UnmarshalJSON(data)
+	}
+	return json.Unmarshal(data, v)
+}

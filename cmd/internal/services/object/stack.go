@@ -99,12 +99,20 @@ func LocalStack(ctx context.Context, s store.Store, name string) api.Stack {
 	return stack
 }
 
-// LocalDependencies returns a service's depends_on in its stack's current release; see LocalRelease.
-func LocalDependencies(ctx context.Context, s store.Store, service *Service) []api.Dependency {
-	if recorded := LocalRelease(ctx, s, service.Spec.Labels[api.LabelStack]).Service(service.Spec.Name); recorded != nil {
-		return recorded.DependsOn
+// LocalDependencies returns a function that gives a service's depends_on in its stack's current release; see LocalRelease. That
+// function reads each stack's release once, so it is for one plan and one goroutine.
+func LocalDependencies(ctx context.Context, s store.Store) func(*Service) []api.Dependency {
+	releases := map[string]*Release{}
+	return func(service *Service) []api.Dependency {
+		stack := service.Spec.Labels[api.LabelStack]
+		if releases[stack] == nil {
+			releases[stack] = LocalRelease(ctx, s, stack)
+		}
+		if recorded := releases[stack].Service(service.Spec.Name); recorded != nil {
+			return recorded.DependsOn
+		}
+		return nil
 	}
-	return nil
 }
 
 // LocalRelease returns a stack's current release, from this host's copy of the store. It is empty if that is missing or unreadable.

@@ -128,7 +128,7 @@ func applyTo[T any](all map[string]*T, id string, ev store.Event, place func(*T)
 		return nil
 	}
 	v := new(T)
-	if err := json.Unmarshal(ev.Pair.Value, v); err != nil {
+	if err := unmarshal(ev.Pair.Value, v); err != nil {
 		return fmt.Errorf("read %s: %w: %w", ev.Pair.Key, err, errdefs.ErrDataLoss)
 	}
 	place(v)

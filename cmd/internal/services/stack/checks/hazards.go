@@ -124,7 +124,7 @@ func LostSecrets(running, wanted swarm.ServiceSpec) (texts []string) {
 	present, next := planning.EnvironmentOf(running), planning.EnvironmentOf(wanted)
 	for _, name := range slices.Sorted(maps.Keys(present)) {
 		isKept := next[name] != "" || next[name+"_FILE"] != ""
-		if present[name] != "" && api.LooksSecret(name, present[name]) && !isKept {
+		if present[name] != "" && !isKept && api.LooksSecret(name, present[name]) {
 			texts = append(texts, fmt.Sprintf("%s loses its %s", wanted.Name, name))
 		}
 	}
@@ -134,14 +134,18 @@ func LostSecrets(running, wanted swarm.ServiceSpec) (texts []string) {
 // RevivedSecrets describes the credentials of a service that return to a value which a newer one has replaced.
 func RevivedSecrets(h *records.History, running, wanted swarm.ServiceSpec) (texts []string) {
 	present, next := credentialsOf(running), credentialsOf(wanted)
+	var firstReleases map[credential]int
 	for _, name := range slices.Sorted(maps.Keys(next)) {
 		if present[name] == "" || present[name] == next[name] {
 			continue
 		}
+		if firstReleases == nil {
+			firstReleases = firstReleasesOfCredentials(h, wanted.Name)
+		}
 
 		// Only the order of their first releases tells which value is the old one. A rollback may have made that the present one.
-		nextSince := firstReleaseWith(h, wanted.Name, name, next[name])
-		presentSince := firstReleaseWith(h, wanted.Name, name, present[name])
+		nextSince := firstReleases[credential{name, next[name]}]
+		presentSince := firstReleases[credential{name, present[name]}]
 		if nextSince != 0 && (presentSince == 0 || nextSince < presentSince) {
 			texts = append(texts, fmt.Sprintf("%s gets back the %s of release %d, which was replaced since", wanted.Name, name, nextSince))
 		}
@@ -149,15 +153,20 @@ func RevivedSecrets(h *records.History, running, wanted swarm.ServiceSpec) (text
 	return texts
 }
 
-// firstReleaseWith returns the number of the oldest kept release in which a service's credential had a value, or 0.
-func firstReleaseWith(h *records.History, service, credential, value string) int {
-	for _, release := range h.Releases {
-		recorded := h.Specs[release.Number].Service(service)
-		if recorded != nil && credentialsOf(recorded.Spec)[credential] == value {
-			return release.Number
+// credential is an entry of credentialsOf.
+type credential struct{ name, value string }
+
+// firstReleasesOfCredentials returns the number of the oldest kept release in which a service had each credential.
+func firstReleasesOfCredentials(h *records.History, service string) map[credential]int {
+	first := map[credential]int{}
+	for _, release := range slices.Backward(h.Releases) {
+		if recorded := h.Specs[release.Number].Service(service); recorded != nil {
+			for name, value := range credentialsOf(recorded.Spec) {
+				first[credential{name, value}] = release.Number
+			}
 		}
 	}
-	return 0
+	return first
 }
 
 // initialPasswords has the variables that the usual images read only while they create their database, each with the data's path.
@@ -174,21 +183,24 @@ var initialPasswords = map[string]string{
 
 // ChangedDatabasePasswords describes the initialPasswords that change although the database keeps its data.
 func ChangedDatabasePasswords(running, wanted swarm.ServiceSpec) (texts []string) {
+	customPath := planning.EnvironmentOf(wanted)["PGDATA"]
 	for _, name := range slices.Sorted(maps.Keys(initialPasswords)) {
 		dataPath := initialPasswords[name]
-		if custom := planning.EnvironmentOf(wanted)["PGDATA"]; custom != "" && name == "POSTGRES_PASSWORD" {
-			dataPath = custom
+		if customPath != "" && name == "POSTGRES_PASSWORD" {
+			dataPath = customPath
 		}
 		before := storage.MountTable(running.TaskTemplate.ContainerSpec.Mounts).PlaceOf(dataPath)
 		after := storage.MountTable(wanted.TaskTemplate.ContainerSpec.Mounts).PlaceOf(dataPath)
-		keepsData := after.IsPersistent() && after.HasSameFiles(before)
+		if keepsData := after.IsPersistent() && after.HasSameFiles(before); !keepsData {
+			continue
+		}
 
 		// A password that moves between a variable and a secret cannot be compared.
 		oldValue, oldSecret := passwordOf(running, name)
 		newValue, newSecret := passwordOf(wanted, name)
 		valueChanges := oldValue != "" && newValue != oldValue && newSecret == ""
 		secretChanges := oldSecret != "" && newSecret != "" && newSecret != oldSecret
-		if keepsData && (valueChanges || secretChanges) {
+		if valueChanges || secretChanges {
 			texts = append(texts, fmt.Sprintf("%s of %s changes, but the database in %s keeps its password until you change it there too",
 				name, wanted.Name, after))
 		}
