@@ -1,0 +1,70 @@
+package daily
+
+import (
+	"fmt"
+	"strings"
+)
+
+// portRangePart times a service that publishes a range of ports. Docker starts a process for each port, so the sizes are a tenth of
+// what minictl's tests deploy.
+func portRangePart() Part {
+	return Part{Name: "deploy-ports", Usual: 100, Unit: "ports", Interfaces: []Interface{CLI}, Run: timePortRange}
+}
+
+// variablesPart times twelve services that share a .env, up to the size that a stack can store.
+func variablesPart() Part {
+	return Part{Name: "deploy-variables", Usual: 50, Unit: "variables", Interfaces: []Interface{CLI}, Run: timeVariables}
+}
+
+// idleService turns off the watch of a release, which compose does not have, and which does not grow with the input.
+const idleService = "  s%d: {image: busybox, command: sleep 1d, init: true, restart: always, env_file: .env, " +
+	"deploy: {update_config: {monitor: 1ms}}, %s}\n"
+
+func timePortRange(s *Session) {
+	ports := fmt.Sprintf("ports: ['10000-%d:10000-%[1]d/udp']", 10000+s.Size-1)
+	s.WriteFile("compose.yaml", "services:\n"+fmt.Sprintf(idleService, 0, ports))
+	timeLargeProject(s, "a range of ports", 1, 1)
+}
+
+func timeVariables(s *Session) {
+	const services = 12
+	file := "services:\n"
+	for i := range services {
+		file += fmt.Sprintf(idleService, i, "")
+	}
+	s.WriteFile("compose.yaml", file)
+	timeLargeProject(s, "a large .env", services, s.Size)
+}
+
+// timeLargeProject deploys the session's compose file twice, with other values for all variables of .env.
+func timeLargeProject(s *Session, subject string, services, variables int) {
+	deploy := []string{"compose", "up", "-d"}
+	if s.HasMinictlClient() {
+		deploy = []string{"deploy"}
+	}
+	var last string
+	writeVariables := func() {
+		var text strings.Builder
+		for i := range variables {
+			last = fmt.Sprintf("VALUE_%03d=%s", i, s.Data(512))
+			text.WriteString(last + "\n")
+		}
+		s.WriteFile(".env", text.String())
+	}
+	checkVariables := func() {
+		if got := strings.Count(s.Shell(`$CLI inspect $($CLI ps -q)`), last); got != services {
+			s.Fatalf("%d containers have the last variable, want %d", got, services)
+		}
+	}
+
+	writeVariables()
+	s.Time(Row{"first deploy with " + subject, asFast}, deploy...)
+	checkVariables()
+	s.Repeat(Row{"unchanged deploy with " + subject, asFast}, deploy...)
+
+	writeVariables()
+	s.Repeat(Row{"`--dry-run` of a variable with " + subject, asFast}, append(deploy, "--dry-run")...)
+	s.Time(Row{"deploy of a variable with " + subject + ", without a watch", asFast}, deploy...)
+	checkVariables()
+	s.Time(Row{"`compose down` with " + subject, asFast}, "compose", "down")
+}
