@@ -114,3 +114,14 @@ func TestProjectThatOutgrowsItsSubnetCreatesNothing(t *testing.T) {
 	}
 	wantMatch(t, "what was created", p.run(h, 0, "minictl service ls -q; minictl network ls -qf name=shop"), `^$`)
 }
+
+func TestProjectGetsASubnetThatFits(t *testing.T) {
+	tier.Release(t)
+	t.Parallel()
+	h := cappedHost(t, 1<<30)
+	p := newAppFolder(t, "shop")
+	p.write("compose.yaml", idleServices(130, "scale: 0"))
+	p.run(h, 0, "minictl deploy")
+	wantMatch(t, "the network", h.MustMinictl("network", "inspect", "shop_default"), `"Subnet": "[0-9.]+/23"`)
+	wantMatch(t, "the next deploy", p.run(h, 0, "minictl deploy"), "up to date")
+}
