@@ -73,8 +73,18 @@ func (c *Changes) Apply(ctx context.Context, dir string, sums Checksums) error {
 
 func (c *Changes) removeOutdated(root *os.Root, sums Checksums) error {
 	slices.Sort(c.summary.Outdated)
+	isOutdated := map[string]bool{}
 	for path, fingerprint := range c.have {
-		if _, isOutdated := slices.BinarySearch(c.summary.Outdated, fingerprint); !isOutdated {
+		if _, isListed := slices.BinarySearch(c.summary.Outdated, fingerprint); isListed {
+			isOutdated[path] = true
+			delete(c.have, path)
+		}
+	}
+
+	for path := range isOutdated {
+		// A folder takes its entries along. If BuildKit were told of them too, it would take a file in the folder's place for a
+		// folder, and fail to compute its cache keys.
+		if isOutdated[filepath.Dir(path)] {
 			continue
 		}
 		if err := root.RemoveAll(path); err != nil {
@@ -83,7 +93,6 @@ func (c *Changes) removeOutdated(root *os.Root, sums Checksums) error {
 		if err := sums.HandleChange(fsutil.ChangeKindDelete, path, nil, nil); err != nil {
 			return err
 		}
-		delete(c.have, path)
 	}
 	return nil
 }

@@ -4,10 +4,9 @@ package foldersync
 
 import (
 	"bytes"
-	"crypto/sha256"
+	"crypto/rand"
 	"encoding/gob"
 	"fmt"
-	"hash"
 	"io"
 	"io/fs"
 	"maps"
@@ -15,11 +14,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"testing"
 	"time"
 
-	"github.com/tonistiigi/fsutil"
+	"github.com/moby/buildkit/cache"
+	"github.com/moby/buildkit/cache/contenthash"
+	"github.com/opencontainers/go-digest"
 	"github.com/tonistiigi/fsutil/types"
 
 	"github.com/minictl/minictl/testing/need"
@@ -32,24 +32,41 @@ type pair struct {
 	now      time.Time // the client's
 	mode     func(fs.FileMode) fs.FileMode
 	listing  Listing
-	summed   map[string]bool // the paths that have a checksum
+	sums     contenthash.CacheContext
 }
 
 func newPair(t *testing.T) *pair {
 	need.Root(t) // who owns the copy's files
-	return &pair{t: t, from: t.TempDir(), to: t.TempDir(), now: time.Now().Add(time.Hour), listing: Listing{}, summed: map[string]bool{}}
+	sums, err := contenthash.GetCacheContext(t.Context(), emptyRecord{id: rand.Text()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &pair{t: t, from: t.TempDir(), to: t.TempDir(), now: time.Now().Add(time.Hour), listing: Listing{}, sums: sums}
 }
 
+// emptyRecord is a record of BuildKit's cache that stores nothing.
+type emptyRecord struct {
+	cache.RefMetadata
+	id string
+}
+
+func (r emptyRecord) ID() string                               { return r.id }
+func (emptyRecord) GetEqualMutable() (cache.RefMetadata, bool) { return nil, false }
+func (emptyRecord) GetExternal(string) ([]byte, error)         { return nil, fs.ErrNotExist }
+func (emptyRecord) SetExternal(string, []byte) error           { return nil }
+
 func (p *pair) checksums() Checksums {
-	return Checksums{
-		NewHash: func(*types.Stat) (hash.Hash, error) { return sha256.New(), nil },
-		HandleChange: func(kind fsutil.ChangeKind, path string, _ fs.FileInfo, _ error) error {
-			if p.summed[path] = true; kind == fsutil.ChangeKindDelete {
-				delete(p.summed, path)
-			}
-			return nil
-		},
+	return Checksums{NewHash: contenthash.NewFromStat, HandleChange: p.sums.HandleChange}
+}
+
+// cacheKey returns what decides whether BuildKit repeats a COPY of the whole folder.
+func (p *pair) cacheKey() digest.Digest {
+	p.t.Helper()
+	key, err := p.sums.Checksum(p.t.Context(), nil, "/", contenthash.ChecksumOpts{}, nil)
+	if err != nil {
+		p.t.Fatal(err)
 	}
+	return key
 }
 
 // sync updates the copy, and returns the files that were sent.
@@ -106,6 +123,9 @@ func TestOnlyChangesAreSent(t *testing.T) {
 		{"echo 7 >hard", "[a/g]"},
 		{"chmod 700 a/b", "[a/b/f]"},
 		{"rm -r a empty; echo 8 >a; mkdir empty; echo 9 >\"empty/$(printf '\\377')\"", "[a empty/\xff hard]"},
+		{"rm -r c; ln -s d c", "[]"},
+		{"ln a second", "[a]"},
+		{"rm a", "[second]"},
 	} {
 		p.shell(p.from, step.change)
 		if sent := fmt.Sprint(p.sync(Filter{})); sent != step.wantSent {
@@ -114,8 +134,12 @@ func TestOnlyChangesAreSent(t *testing.T) {
 		if want, got := p.shell(p.from, describe), p.shell(p.to, describe); got != want {
 			t.Fatalf("%s: the copy has\n%swant\n%s", step.change, got, want)
 		}
-		if listed, summed := slices.Sorted(maps.Keys(p.listing)), slices.Sorted(maps.Keys(p.summed)); !slices.Equal(listed, summed) {
-			t.Fatalf("%s: %q are listed, and %q have checksums", step.change, listed, summed)
+
+		fresh := newPair(t)
+		fresh.from = p.from
+		fresh.sync(Filter{})
+		if got, want := p.cacheKey(), fresh.cacheKey(); got != want || !maps.Equal(p.listing, fresh.listing) {
+			t.Fatalf("%s: the copy has the key %s and lists %v; a new one has %s and %v", step.change, got, p.listing, want, fresh.listing)
 		}
 	}
 }
