@@ -52,6 +52,10 @@ func (j *job) remove(ctx context.Context) error {
 	if err := j.findAndOpen(ctx); err != nil {
 		return err
 	}
+	if j.listErr != nil {
+		return fmt.Errorf("no backup is removed, because one that cannot be listed may share its files: %w. Repeat the command, "+
+			"or repair the repository with restic", j.listErr)
+	}
 	if j.Setting.Restore != nil || !j.restoring.tryAcquire() {
 		return errors.New("no backup is removed until the restore has finished")
 	}
