@@ -54,3 +54,26 @@ func TestGobTreesOpenAndServeAsBase(t *testing.T) {
 		t.Errorf("a damaged list is read with %v", err)
 	}
 }
+
+// FuzzTreeFile checks that a tree file of either format is read, or else reported as damaged.
+func FuzzTreeFile(f *testing.F) {
+	old, err := os.ReadFile("testdata/gob/2.tree")
+	must(f, err)
+	f.Add(old)
+
+	var current bytes.Buffer
+	tree := newTreeWriter(&current)
+	must(f, tree.add(&row{Path: ".", Entry: &entry{Name: ".", Mode: unix.S_IFDIR}}), tree.add(&row{Entry: &entry{}}), tree.finish())
+	f.Add(current.Bytes())
+
+	f.Fuzz(func(t *testing.T, data []byte) {
+		repo := Repository(t.TempDir())
+		must(t, os.WriteFile(repo.path(1, treeExt), data, 0o600))
+		if _, err := repo.Summary(t.Context(), 1); err != nil && !errdefs.IsDataLoss(err) {
+			t.Errorf("summary: %v", err)
+		}
+		if _, err := repo.Verify(t.Context(), 1); err != nil && !errdefs.IsDataLoss(err) {
+			t.Errorf("verify: %v", err)
+		}
+	})
+}
