@@ -68,6 +68,18 @@ func TestVariablesDoNotExpandWithoutBound(t *testing.T) {
 	wantText(t, "the error of env import", err, tooLong)
 }
 
+func TestTheBoundAcceptsWhatTheLoaderDoesInAnInclude(t *testing.T) {
+	for _, dotEnv := range []string{"A=${COMPOSE_PROJECT_NAME}", "A=${COMPOSE_PROJECT_NAME:?}", "# caf\xe9\nA=shop"} {
+		f := files{"compose.yaml": "name: shop\ninclude: [db/compose.yaml]", "db/compose.yaml": "services: {db: {image: $A}}", "db/.env": dotEnv}
+		p, err := Load(t.Context(), Options{Dir: f.write(t)})
+		if err != nil {
+			t.Errorf("%q: %v", dotEnv, err)
+		} else if image := p.model.Services["db"].Image; image != "shop" || len(p.Warnings) > 0 {
+			t.Errorf("%q: the image is %q, with the warnings %q", dotEnv, image, p.Warnings)
+		}
+	}
+}
+
 func TestALongValueThatIsWrittenOutIsAccepted(t *testing.T) {
 	long := strings.Repeat("x", 100<<10)
 	t.Setenv("OUTER", long)

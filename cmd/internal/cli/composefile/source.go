@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/compose-spec/compose-go/v2/consts"
 	"github.com/compose-spec/compose-go/v2/template"
 	"github.com/compose-spec/compose-go/v2/types"
 	"go.yaml.in/yaml/v3"
@@ -52,6 +53,8 @@ func (p *Project) Source() api.ProjectSource {
 
 // checkIncludes follows the includes before the loader does, which sets no bound to their depth, or to how far their env files expand.
 func (p *Project) checkIncludes(env types.Mapping) error {
+	env = env.Clone()
+	env[consts.ComposeProjectName] = p.Name // as the loader does
 	r := &sourceReader{project: p, visited: map[[2]string]bool{}}
 	for _, f := range p.files {
 		if bytes.Contains(f.Content, []byte("include")) {
@@ -276,7 +279,8 @@ func (r *sourceReader) followInclude(keys map[string]any, dir string, env types.
 	envFiles = xslices.Filter(envFiles, func(file string) bool { _, isRegular := readRegular(file); return isRegular })
 	vars := types.Mapping{}
 	for _, file := range envFiles {
-		r.err = cmp.Or(r.err, readVariables(types.EnvFile{Path: file}, vars, env.Resolve))
+		data, _ := readRegular(file) // as it is, because the loader accepts text that is not UTF-8
+		r.err = cmp.Or(r.err, parseExpanding(types.EnvFile{Path: file}, data, vars, env.Resolve))
 	}
 	for _, file := range envFiles {
 		r.add(api.ProjectInput{Kind: api.InputEnvFile, Path: r.project.sourcePath(file), Variables: slices.Sorted(maps.Keys(vars))})
