@@ -81,3 +81,16 @@ func (a *Agent) runsBesidePredecessor(t *object.Task) bool {
 	predecessor := a.view.Tasks[t.Replaces]
 	return predecessor != nil && !predecessor.Ended() && a.cfg.Alive(predecessor.Node)
 }
+
+// replacesServerWithOthers reports whether a task without declared ports starts beside a predecessor that listens, while other replicas
+// start too. They slow each other down, and must not all take over for their age alone, before any of them listens.
+func (a *Agent) replacesServerWithOthers(t *object.Task) bool {
+	a.mu.Lock()
+	replacesServer := !t.ReplacesPortless && a.runsBesidePredecessor(t) && a.view.Tasks[t.Replaces].Serves()
+	a.mu.Unlock()
+	if !replacesServer || !mayBePortless(t) {
+		return false
+	}
+	_, othersStart := a.siblings(t)
+	return othersStart
+}

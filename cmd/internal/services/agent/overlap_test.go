@@ -53,3 +53,29 @@ func TestNewReplicasStartAsFarAsMemoryAllows(t *testing.T) {
 		})
 	}
 }
+
+func TestServersThatStartTogetherGetTimeToListen(t *testing.T) {
+	for name, c := range map[string]struct {
+		sibling    swarm.TaskState
+		isPortless bool
+		want       bool
+	}{
+		"together":   {swarm.TaskStateStarting, false, true},
+		"one by one": {swarm.TaskStateRunning, false, false},
+		"workers":    {swarm.TaskStateStarting, true, false},
+	} {
+		a := &Agent{cfg: Config{Alive: func(string) bool { return true }}, view: object.NewView()}
+		for id, state := range map[string]swarm.TaskState{"old": swarm.TaskStateRunning, "new": swarm.TaskStateStarting, "other": c.sibling} {
+			a.view.Tasks[id] = &object.Task{
+				ID: id, Name: "web", Node: "host1", Desired: swarm.TaskStateRunning, Status: object.Status{Node: "host1", State: state},
+				Spec: swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Labels: map[string]string{api.LabelOwnNames: "true"}}},
+			}
+		}
+
+		task := a.view.Tasks["new"]
+		task.Replaces, task.ReplacesPortless = "old", c.isPortless
+		if got := a.replacesServerWithOthers(task); got != c.want {
+			t.Errorf("%s: got %v", name, got)
+		}
+	}
+}

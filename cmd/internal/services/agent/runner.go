@@ -283,11 +283,14 @@ func (r *runner) serve(ctx context.Context, t *object.Task, o observed) (again b
 		return true
 	}
 	if o.health == "" && !adopted && isolated(t) && reachable(t) {
-		began, monitor := time.Now(), r.a.monitor(ctx, t.Service)
-		if !awaitServer(ctx, o.pid, awaited(t), monitor) {
+		began, limit := time.Now(), r.a.monitor(ctx, t.Service)
+		if r.a.replacesServerWithOthers(t) {
+			limit = max(limit, firstPort)
+		}
+		if !awaitServer(ctx, o.pid, awaited(t), limit) {
 			return false
 		}
-		r.reported.ReadyByAge = mayBePortless(t) && time.Since(began) >= monitor
+		r.reported.ReadyByAge = mayBePortless(t) && time.Since(began) >= limit
 	}
 
 	r.routed = nil
