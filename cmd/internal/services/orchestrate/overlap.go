@@ -83,6 +83,10 @@ func (o *overlap) fitsBeside(s *object.Service, sl *slot) bool {
 // spareAddresses returns how many more tasks the fullest of a service's networks has room for, up to limit. A quarter of each subnet is
 // left to the hosts' reserves, to other containers, and to the first new replica of each service.
 func (o *overlap) spareAddresses(s *object.Service, limit int) int {
+	if s.Endpoint.Spec.Mode == swarm.ResolutionModeDNSRR {
+		return 0 // only a virtual IP tells the size of a subnet
+	}
+
 	inUse := map[string]int{} // by network ID
 	count := func(endpoint object.Endpoint) {
 		for _, vip := range endpoint.VirtualIPs {
@@ -95,7 +99,13 @@ func (o *overlap) spareAddresses(s *object.Service, limit int) int {
 		count(service.Endpoint)
 	}
 	for _, t := range o.draft.tasks {
-		if !t.Ended() {
+		switch {
+		case t.Ended():
+		case t.Endpoint.Spec.Mode == swarm.ResolutionModeDNSRR:
+			for _, attachment := range t.Spec.Networks {
+				inUse[attachment.Target]++
+			}
+		default:
 			count(t.Endpoint)
 		}
 	}

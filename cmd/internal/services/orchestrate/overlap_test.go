@@ -86,6 +86,16 @@ func TestNewReplicasLeaveAddresses(t *testing.T) {
 	}
 }
 
+func TestReplicasWithoutVirtualIPGoOneByOne(t *testing.T) {
+	w := newSim(t, 1)
+	s := w.create("web", 3, startFirstSite, fromCompose, func(s *swarm.ServiceSpec) { delete(s.Labels, api.LabelRoutes) })
+	s.Endpoint.Spec.Mode = swarm.ResolutionModeDNSRR
+	w.run(time.Minute)
+	if created, _ := w.watchUpdate(); !slices.Equal(created, []int{1, 2, 3}) {
+		t.Errorf("the numbers of new tasks were %v", created)
+	}
+}
+
 func TestLastOldReplicaOutlastsAnEarlyCrash(t *testing.T) {
 	w := newComposeService(t, func(s *swarm.ServiceSpec) { s.UpdateConfig.Monitor = 10 * time.Second })
 	w.breaks = func(task *object.Task) bool {
