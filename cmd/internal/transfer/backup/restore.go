@@ -45,6 +45,11 @@ func (j *job) restore(ctx context.Context) error {
 	if j.listErr != nil {
 		notes = append(notes, fmt.Sprintf("Warning: there may be a later backup, but %v.", j.listErr))
 	}
+	if req.Volume == "" && len(chosen.Lost) > 0 {
+		return fmt.Errorf("backup %s cannot be restored whole, because the snapshots of %s were removed from the repository. "+
+			"Choose another with --at, or restore its other volumes one by one:\n    minictl backup restore VOLUME --at %[1]s --as NAME",
+			chosen.ID, strings.Join(chosen.Lost, ", "))
+	}
 
 	r := &restorer{job: j, chosen: chosen}
 	if err := r.readManifest(ctx); err != nil {
@@ -61,6 +66,9 @@ func (j *job) restore(ctx context.Context) error {
 }
 
 func (r *restorer) dump(ctx context.Context, file string, w io.Writer) error {
+	if slices.Contains(r.chosen.Lost, file) {
+		return fmt.Errorf("the snapshot of %s was removed from the repository: choose another backup with --at", file)
+	}
 	err := r.repo.Dump(ctx, r.chosen.Snapshots[file], file, w)
 	if errors.Is(err, restic.ErrDamaged) && strings.HasPrefix(file, "volume-") {
 		return fmt.Errorf("%w. To get the files that are intact, in an empty directory:\n"+

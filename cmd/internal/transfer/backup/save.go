@@ -234,7 +234,7 @@ func (s *saver) verify(ctx context.Context, manifestID string) (snapshots []rest
 	listing.Wait()
 
 	isListed := slices.ContainsFunc(history.List(snapshots, s.clusterName()), func(b history.Backup) bool {
-		return b.ID == s.summary.ID && strings.HasPrefix(b.Snapshots[history.ManifestFile], manifestID)
+		return b.ID == s.summary.ID && len(b.Lost) == 0 && strings.HasPrefix(b.Snapshots[history.ManifestFile], manifestID)
 	})
 	if !isListed {
 		err = errors.New("the repository does not list it")

@@ -3,7 +3,7 @@
 //
 // A backup is several snapshots of one file each, which share a tag. The manifest is written last, and records the
 // number of other files, and the unchanged ones that it shares with earlier backups. A backup counts as finished only if
-// the manifest and all these files exist.
+// the manifest and its own files exist.
 package history
 
 import (
@@ -39,6 +39,8 @@ type Backup struct {
 	Origin Origin
 	// Snapshots has restic's ID for each file.
 	Snapshots map[string]string
+	// Lost has the files whose snapshots the backup shared with an earlier one, and which are gone. Its other files can be restored.
+	Lost []string
 
 	lineages []string // the "data" tag of each volume; see VolumeTags
 	flawed   []string // see Contents
@@ -104,8 +106,9 @@ func List(snapshots []restic.Snapshot, ownCluster string) []Backup {
 
 	var all []Backup
 	for id := range byID {
-		if parts := partsOf(id, byID); parts != nil {
+		if parts, lost := partsOf(id, byID); parts != nil {
 			b := assemble(id, parts)
+			b.Lost, b.Partial = lost, b.Partial || len(lost) > 0
 			b.Own = b.Cluster == ownCluster
 			all = append(all, b)
 		}
@@ -114,21 +117,21 @@ func List(snapshots []restic.Snapshot, ownCluster string) []Backup {
 	return all
 }
 
-// partsOf returns a backup's snapshots by their files, or nil if any is missing.
-func partsOf(id string, byID map[string]map[string]restic.Snapshot) map[string]restic.Snapshot {
-	parts := maps.Clone(byID[id])
+// partsOf returns a backup's snapshots by their files, or nil if it is unfinished. lost is Backup.Lost.
+func partsOf(id string, byID map[string]map[string]restic.Snapshot) (parts map[string]restic.Snapshot, lost []string) {
+	parts = maps.Clone(byID[id])
 	manifest, hasManifest := parts[ManifestFile]
 	if !hasManifest || int64(len(parts)) <= tagNumber(manifest, "files") {
-		return nil
+		return nil, nil
 	}
 	for _, ref := range reusedBy(manifest) {
-		reused, exists := byID[ref.BackupID][ref.File]
-		if !exists {
-			return nil
+		if reused, exists := byID[ref.BackupID][ref.File]; exists {
+			parts[ref.File] = reused
+		} else {
+			lost = append(lost, ref.File)
 		}
-		parts[ref.File] = reused
 	}
-	return parts
+	return parts, lost
 }
 
 func assemble(id string, parts map[string]restic.Snapshot) (b Backup) {

@@ -120,12 +120,17 @@ func TestWhatIsReused(t *testing.T) {
 	}
 }
 
-func TestBackupWithoutItsReusedFileIsNotListed(t *testing.T) {
+func TestBackupWithoutAReusedFileKeepsItsOthers(t *testing.T) {
 	var r repository
-	r.backUp("x")
-	r.backUp("x")
+	r.backUp("x", "old")
+	r.backUp("x", "new")
 	r.forget([]string{"b1/volume-0"})
-	if all := List(r.snapshots, "own"); len(all) > 0 {
-		t.Errorf("got %v", all)
+
+	all := List(r.snapshots, "own")
+	if len(all) != 1 || !all[0].Partial || !slices.Equal(all[0].Lost, []string{"volume-0"}) {
+		t.Fatalf("got %v, want the second backup as a partial one", all)
+	}
+	if got := r.contentsOf(all[0]); !slices.Equal(got, []string{"new"}) {
+		t.Errorf("it has %v", got)
 	}
 }
