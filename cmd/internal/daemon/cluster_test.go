@@ -19,7 +19,7 @@ func TestWhatWorkersMayCall(t *testing.T) {
 		"stream/doctor-problems", "stream/doctor-survey", "stream/doctor-watch", "stream/image", "stream/image-blob", "stream/volume-move",
 		"volume-move/check", "volume-move/commit", "volume-move/expect", "volume-move/fetch", "volume-move/outcome", "volume-move/read",
 		"volume-copy/capture", "volume-copy/fetch", "volume-copy/fetch-archive", "volume-copy/index", "volume-copy/pass",
-		"volume-copy/changes", "volume-copy/record",
+		"volume-copy/changes", "volume-copy/record", "volume-copy/size",
 		"needs",                       // answers only about the one volume or image that the caller names
 		"needs/names", "needs/origin", // likewise, of images and tags
 		"needs/bound",         // names the services of the one volume whose identity the caller knows

@@ -61,8 +61,10 @@ func readLogLines(body io.Reader, source string, handle func([]api.LogLine) erro
 	in := bufio.NewReaderSize(body, logBuffer)
 	for {
 		lines, readErr := readLogBatch(in)
-		if err := handle(lines); err != nil {
-			return err
+		if len(lines) > 0 {
+			if err := handle(lines); err != nil {
+				return err
+			}
 		}
 		if errors.Is(readErr, io.EOF) {
 			return nil
