@@ -175,7 +175,8 @@ func parseExpanding(f types.EnvFile, text []byte, vars types.Mapping, lookup dot
 		}
 	}
 	bounded := total.bounded(func(name string) (value string, isSet bool) {
-		if check(name); tooLong != "" {
+		check(name)
+		if tooLong != "" {
 			return "", true
 		}
 		if lookup != nil {

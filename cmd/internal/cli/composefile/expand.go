@@ -71,7 +71,8 @@ func endOfFirstReference(text string) int {
 		case depth > 0 && (text[i] == '{' || text[i] == '\n'):
 			return len(text)
 		case depth > 0 && text[i] == '}':
-			if depth--; depth == 0 {
+			depth--
+			if depth == 0 {
 				return i + 1
 			}
 		}

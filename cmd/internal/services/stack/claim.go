@@ -19,8 +19,8 @@ var errClaimLost = errdefs.ErrConflict.WithMessage("the stack was removed meanwh
 	"that another deploy may have come between: repeat it")
 
 // requireClaim refuses a client that does not hold a stack's claim. The condition holds until the claim is renewed or ends.
-func (s *Stacks) requireClaim(ctx context.Context, name, token string) (store.Cond, error) {
-	claim, unchanged, err := s.records().LoadClaim(ctx, name)
+func requireClaim(ctx context.Context, stacks *records.Store, name, token string) (store.Cond, error) {
+	claim, unchanged, err := stacks.LoadClaim(ctx, name)
 	if err == nil && (token == "" || claim.Token != token) {
 		err = records.Refusal{Err: errClaimLost}
 	}

@@ -50,7 +50,7 @@ func (s *Stacks) StackDeploy(ctx context.Context, name string, req api.StackDepl
 
 	var response api.StackPlan
 	err := s.records().Update(ctx, "deploy "+name, func(ctx context.Context) (store.Txn, error) {
-		if _, err := s.requireClaim(ctx, name, req.Token); err != nil {
+		if _, err := requireClaim(ctx, s.records(), name, req.Token); err != nil {
 			return store.Txn{}, err
 		}
 
@@ -81,7 +81,7 @@ func (s *Stacks) StackDeploy(ctx context.Context, name string, req api.StackDepl
 
 		// The client must hold the claim until the transaction commits. Each renewal changes the claim's revision, so a condition from
 		// before the planning would fail whenever that takes longer than the client's interval.
-		claimUnchanged, err := s.requireClaim(ctx, name, req.Token)
+		claimUnchanged, err := requireClaim(ctx, s.records(), name, req.Token)
 		txn.If = append(txn.If, claimUnchanged, t.NoNewOperation)
 		return txn, err
 	})
