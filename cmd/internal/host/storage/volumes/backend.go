@@ -1,12 +1,11 @@
 package volumes
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
 	"maps"
-	"slices"
-	"sync"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -199,29 +198,36 @@ func (c *Commands) VolumePrune(ctx context.Context, f filters.Set) (mobyvolume.P
 		return r, err
 	}
 
-	var reportMu sync.Mutex
-	var g errgroup.Group
+	var outcomes []*pruneOutcome
+	g, untilFailure := errgroup.WithContext(ctx) // a removal that has begun is not cancelled by another's failure
 	g.SetLimit(concurrentPrunes)
 	for _, e := range c.table.all() {
+		if untilFailure.Err() != nil {
+			break
+		}
 		if !all && !e.record().Anonymous() || !f.Prunes(e.record().APILabels()) || len(c.table.usersOf(e)) > 0 {
 			continue
 		}
 
+		outcome := &pruneOutcome{name: e.Name}
+		outcomes = append(outcomes, outcome)
 		g.Go(func() error {
-			size, isRemoved, err := c.pruneOne(ctx, e)
-			if isRemoved {
-				reportMu.Lock()
-				defer reportMu.Unlock()
-				r.VolumesDeleted = append(r.VolumesDeleted, e.Name)
-				r.SpaceReclaimed += uint64(max(size, 0))
-			}
-			return err
+			outcome.size, outcome.isRemoved, outcome.err = c.pruneOne(ctx, e)
+			return outcome.err
 		})
 	}
-	if err := g.Wait(); err != nil {
+	_ = g.Wait() // the error is the first volume's, not the quickest one's
+
+	for _, outcome := range outcomes {
+		err = cmp.Or(err, outcome.err)
+		if outcome.isRemoved {
+			r.VolumesDeleted = append(r.VolumesDeleted, outcome.name)
+			r.SpaceReclaimed += uint64(max(outcome.size, 0))
+		}
+	}
+	if err := cmp.Or(err, ctx.Err()); err != nil {
 		return r, err
 	}
-	slices.Sort(r.VolumesDeleted)
 
 	c.events.Pruned(events.VolumeEventType, r.SpaceReclaimed)
 	return r, nil
@@ -230,11 +236,16 @@ func (c *Commands) VolumePrune(ctx context.Context, f filters.Set) (mobyvolume.P
 // concurrentPrunes is how many volumes a prune removes at once, so that they share their syncs.
 const concurrentPrunes = 16
 
+// pruneOutcome is what a prune has done with one volume.
+type pruneOutcome struct {
+	name      string
+	size      int64
+	isRemoved bool
+	err       error
+}
+
 // pruneOne removes a volume unless it is needed, and returns its size.
 func (c *Commands) pruneOne(ctx context.Context, e *entry) (size int64, isRemoved bool, err error) {
-	if ctx.Err() != nil {
-		return 0, false, ctx.Err()
-	}
 	size, err = c.storage.usage(e)
 	if err != nil {
 		c.log.Warn("measure a volume", "volume", e.Name, "err", err)
