@@ -32,7 +32,7 @@ type backupInput struct {
 // backupPart times the backups of one volume, to a directory.
 func backupPart() Part {
 	in := backupInput{newBackupRows("a volume"), func(size int) (int, int) { return 1, size }}
-	return in.part("backup", 10_000, "files")
+	return in.part("backup-files", 10_000, "files")
 }
 
 // backupVolumesPart times the backups of many volumes.

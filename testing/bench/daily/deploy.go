@@ -16,7 +16,8 @@ const (
 
 // deployPart times a project's life on one host.
 func deployPart() Part {
-	return Part{Name: "deploy", Usual: 3, Unit: "services", Interfaces: []Interface{CLI, SSH}, Run: func(s *Session) { timeProject(s, "") }}
+	run := func(s *Session) { timeProject(s, "") }
+	return Part{Name: "deploy-services", Usual: 3, Unit: "services", Interfaces: []Interface{CLI, SSH}, Run: run}
 }
 
 // clusterDeployPart is deployPart on three managers, beside compose on one host.
