@@ -57,7 +57,7 @@ const (
 `
 	applicationService = `  %s:
     %s
-    command: sh -c 'echo started with $$SETTING $$(cat /www/index.html); exec httpd -f -p 80'
+    command: sh -c 'echo started with $$SETTING $$(cat /www/index.html 2>/dev/null); exec httpd -f -p 80'
     init: true
     restart: always
     environment: {SETTING: "${SETTING}"}
