@@ -48,6 +48,7 @@ type Config struct {
 	Port          string
 	Path          string // of the sessions
 	Socket        string // DOCKER_HOST of the sessions, or "" for minictl's
+	ServerOptions string // further lines of sshd_config
 	ClientOptions string // further lines of ssh_config
 }
 
@@ -84,7 +85,7 @@ func Prepare(t lab.TB, h *lab.Host, cfg Config) (bin string) {
 		config += "SshdAuthPath " + auth + "\n"
 	}
 
-	write("sshd_config", config, 0o600)
+	write("sshd_config", config+cfg.ServerOptions, 0o600)
 	// sshd needs its own user and directory, which this machine may lack.
 	write("passwd", "root:x:0:0:root:/root:/bin/sh\nsshd:x:100:65534::/run/sshd:/usr/sbin/nologin\n", 0o644)
 	script := fmt.Sprintf("mkdir -p /run/sshd && mount --bind %s/passwd /etc/passwd && "+

@@ -143,7 +143,8 @@ func (s *Session) timeComposeBuilds(edit func(name string)) {
 	s.Run(up...)
 	s.timeAfterSync(Row{"`compose up -d` of an unchanged context", asFast}, up...)
 	edit("main.js")
-	s.timeAfterSync(Row{"`compose up -d` of one edit", asFast}, up...)
+	syscall.Sync()
+	s.timeLessWatch(Row{"`compose up -d` of one edit, less the watch", asFast}, up...)
 
 	want, err := os.ReadFile(s.Path("main.js"))
 	s.Check(err)

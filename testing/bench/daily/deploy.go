@@ -105,16 +105,21 @@ func (p *project) deployCommand() []string {
 	return []string{"compose", "up", "-d", "--build"}
 }
 
-// timeUpdate times a command that replaces replicas, less minictl's watch, and checks that the new replicas have started.
-func (p *project) timeUpdate(row Row, args ...string) {
-	cost := p.CostOf(func() { p.Run(args...) })
-	if p.HasMinictlClient() {
+// timeLessWatch times a command that replaces replicas, less minictl's watch.
+func (s *Session) timeLessWatch(row Row, args ...string) {
+	cost := s.CostOf(func() { s.Run(args...) })
+	if s.HasMinictlClient() {
 		if cost.Wall < releaseWatch {
-			p.Fatalf("%s: the release was not watched: the command has ended after %s", row.Title, cost.Wall)
+			s.Fatalf("%s: the release was not watched: the command has ended after %s", row.Title, cost.Wall)
 		}
 		cost.Wall -= releaseWatch
 	}
-	p.Record(row, cost)
+	s.Record(row, cost)
+}
+
+// timeUpdate is timeLessWatch, and checks that the new replicas have started.
+func (p *project) timeUpdate(row Row, args ...string) {
+	p.timeLessWatch(row, args...)
 	p.awaitStarts()
 }
 

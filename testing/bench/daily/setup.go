@@ -123,6 +123,7 @@ func (s *Session) useSSHContext(socket string) {
 		Port:          port,
 		Path:          filepath.Dir(s.client) + ":" + os.Getenv("PATH"),
 		Socket:        socket,
+		ServerOptions: "MaxSessions 1000\n", // Docker's compose opens one for each service
 		ClientOptions: "ControlPath /run/ssh-login\n",
 	})
 	sshd.Restart(s, s.Lab, wrapperDir, port, server)
