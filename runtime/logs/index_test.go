@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/minictl/minictl/testing/need"
 )
 
 func second(n int) time.Time { return t0.Add(time.Duration(n) * time.Second) }
@@ -27,7 +29,7 @@ func bytesRead(t *testing.T) (n int64) {
 	t.Helper()
 	counters, err := os.ReadFile("/proc/self/io")
 	if err != nil {
-		t.Skip(err)
+		need.Missing(t, err.Error())
 	}
 	if _, err := fmt.Sscanf(string(counters), "rchar: %d", &n); err != nil {
 		t.Fatal(err)

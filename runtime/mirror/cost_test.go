@@ -12,6 +12,8 @@ import (
 
 	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
+
+	"github.com/minictl/minictl/testing/need"
 )
 
 // countReads returns how many calls to read fn makes on its own goroutine, and how many bytes they return.
@@ -23,7 +25,7 @@ func countReads(t *testing.T, fn func()) (calls, size int) {
 	counters := func() (calls, size int) {
 		text, err := os.ReadFile("/proc/thread-self/io")
 		if err != nil {
-			t.Skip(err)
+			need.Missing(t, err.Error())
 		}
 		_, err = fmt.Sscanf(string(text), "rchar: %d\nwchar: %d\nsyscr: %d", &size, new(int), &calls)
 		must(t, err)
@@ -60,6 +62,7 @@ func TestManyFilesTakeFewReads(t *testing.T) {
 }
 
 func TestUnchangedFileIsNotOpened(t *testing.T) {
+	t.Setenv("TMPDIR", need.DiskTempDir()) // the times of files on a tmpfs are not trusted
 	p := newPair(t)
 	must(t, write(p.from+"/file", 0, 10))
 	p.sync(t, t)
@@ -69,7 +72,7 @@ func TestUnchangedFileIsNotOpened(t *testing.T) {
 
 	previous := p.last.find("./file")
 	if previous.Stamp == (stamp{}) {
-		t.Skip("the times of this file system are not trusted")
+		need.Missing(t, "a temporary directory on ext4, XFS or Btrfs")
 	}
 	if f, _, err := p.newPass(io.Discard, nil).inspect(dir, "file", previous, new(unix.Stat_t)); f != nil || err != nil {
 		t.Errorf("got the file %v: %v", f, err)

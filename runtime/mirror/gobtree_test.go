@@ -8,6 +8,8 @@ import (
 
 	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
+
+	"github.com/minictl/minictl/testing/need"
 )
 
 // fillLikeGobRepository makes the files of a version of testdata/gob, which release 0.4.0 has written.
@@ -24,9 +26,7 @@ func fillLikeGobRepository(t *testing.T, dir string, version byte) {
 }
 
 func TestGobTreesOpenAndServeAsBase(t *testing.T) {
-	if os.Getuid() != 0 {
-		t.Skip("the files belong to root")
-	}
+	need.Root(t) // who owns the files
 	h := newHistory(t, t.TempDir())
 	must(t, os.CopyFS(string(h.Repository), os.DirFS("testdata/gob")))
 	const first, second = 2, 4
