@@ -40,8 +40,10 @@ secrets: {password: {file: secrets/password}}
 	wantSite := func(want string) {
 		t.Helper()
 		for _, h := range []*lab.Host{manager, worker} {
-			id := strings.TrimSpace(h.MustMinictl("ps", "-q", "--filter", "name=shop.web"))
-			wantMatch(t, "the site", h.MustMinictl("exec", id, "sh", "-c", show), "^"+want+"1500000\n$")
+			// A deploy does not wait for the old replica to end.
+			newest := lines(h.MustMinictl("ps", "-q", "--filter", "name=shop.web"))[0]
+			wantMatch(t, "the site", h.MustMinictl("exec", newest, "sh", "-c", show), "^"+want+"1500000\n$")
+			awaitPrinted(l, h, "ps -q --filter name=shop.web", "^"+newest+"\n$")
 		}
 	}
 
