@@ -78,12 +78,19 @@ func compare(s *object.Service, t *object.Task) differences {
 	now, was := s.Spec.TaskTemplate, t.Spec
 	d := differences{placement: !sparse.Equal(now.Placement, was.Placement)}
 	now.Placement, was.Placement = nil, nil
-	if !sparse.Equal(now, was) {
+	if hasOtherImageOrVariables(now, was) { // most updates, and far quicker to tell
+		d.task = true
+	} else if !sparse.Equal(now, was) {
 		d.content = hasContent(now) && sparse.Equal(withoutContentIDs(now), withoutContentIDs(was))
 		d.task = !d.content
 	}
 	d.endpoint = !sparse.Equal(endpointSpec(s.Endpoint), endpointSpec(t.Endpoint))
 	return d
+}
+
+func hasOtherImageOrVariables(now, was swarm.TaskSpec) bool {
+	a, b := now.ContainerSpec, was.ContainerSpec
+	return a != nil && b != nil && (a.Image != b.Image || !slices.Equal(a.Env, b.Env))
 }
 
 func hasContent(spec swarm.TaskSpec) bool {
