@@ -4,6 +4,7 @@ package typo
 import (
 	"math"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/agext/levenshtein"
 )
@@ -16,11 +17,15 @@ func Nearest(word string, names []string) string {
 	// With this cost a name that has the same letters wins: "rnu" means run, not rm.
 	ranking := levenshtein.NewParams().SubCost(2)
 
+	typed := normalize(word)
 	best, bestCost := "", math.MaxInt
 	for _, name := range names {
-		typed, meant := normalize(word), normalize(name)
-		isClose := levenshtein.Distance(typed, meant, nil) <= maxDistance
-		if cost := levenshtein.Distance(typed, meant, ranking); isClose && cost < bestCost {
+		meant := normalize(name)
+		extra := utf8.RuneCountInString(typed) - utf8.RuneCountInString(meant)
+		if max(extra, -extra) > maxDistance || levenshtein.Distance(typed, meant, nil) > maxDistance {
+			continue
+		}
+		if cost := levenshtein.Distance(typed, meant, ranking); cost < bestCost {
 			best, bestCost = name, cost
 		}
 	}
