@@ -1,4 +1,4 @@
-// Package sockets lists the TCP and UDP sockets of a network namespace from /proc (proc_net(5)), which needs no kernel module.
+// Package sockets lists the TCP and UDP sockets of a network namespace. It needs only /proc (proc_net(5)), and no kernel module.
 package sockets
 
 import (
@@ -13,6 +13,8 @@ import (
 	"strings"
 
 	"github.com/prometheus/procfs"
+
+	"github.com/minictl/minictl/netdriver/nl"
 )
 
 // State is one of linux/tcp_states.h, which UDP uses too.
@@ -141,6 +143,44 @@ func HasNeverConnected(pid int) bool {
 		return i >= 0 && lines[1][i] == "0"
 	}
 	return isZero("ActiveOpens") && isZero("PassiveOpens")
+}
+
+// HasNoConnection reports whether a process's network namespace is known to have no TCP socket but listeners and those in TIME_WAIT or
+// SYN_RECV. Like Counts, it does not search the connections of the whole host.
+func HasNoConnection(pid int) bool {
+	if HasNeverConnected(pid) {
+		return true
+	}
+	counts := Counts(pid)
+	if len(counts) == 0 {
+		return false
+	}
+
+	listeners, err := Listeners(pid)
+	return err == nil && len(listeners) >= counts["TCP"]+counts["TCP6"]
+}
+
+// Listeners returns the listening TCP sockets in a process's network namespace.
+func Listeners(pid int) (all []netip.AddrPort, err error) {
+	if pid == Here {
+		all, err = nl.Listeners()
+	} else {
+		err = nl.Enter(filepath.Join(dirOf(pid), "ns/net"), func() (err error) {
+			all, err = nl.Listeners()
+			return err
+		})
+	}
+	if err == nil {
+		return all, nil
+	}
+
+	all = nil
+	err = Each(pid, "tcp", func(s Socket) { // slower, but needs no kernel module
+		if s.State == Listening {
+			all = append(all, s.Local)
+		}
+	})
+	return all, err
 }
 
 // open returns a process's directory as if it were /proc, because procfs reads sockets only from the root's net directory.

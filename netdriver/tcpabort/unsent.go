@@ -55,7 +55,7 @@ func isAtLeast(release string, major, minor int) bool {
 
 // findUnsent is Unsent for the calling thread's namespace.
 func findUnsent() ([]nl.TCPSocket, error) {
-	if sockets.HasNeverConnected(sockets.Here) || hasOnlyListeners() {
+	if sockets.HasNoConnection(sockets.Here) {
 		return nil, nil
 	}
 
@@ -64,20 +64,4 @@ func findUnsent() ([]nl.TCPSocket, error) {
 		const fin = 1 // counts as a byte, but is no data
 		return s.Queued-s.Unread <= fin || s.Remote.Addr().IsLoopback()
 	}), err
-}
-
-// hasOnlyListeners reports whether the calling thread's namespace is known to have no TCP connection. That saves listing the
-// connections, for which the kernel searches a table of all namespaces. Most sandboxes have one listener, their resolver's.
-func hasOnlyListeners() bool {
-	counts := sockets.Counts(sockets.Here)
-	if len(counts) == 0 {
-		return false
-	}
-	inUse := counts["TCP"] + counts["TCP6"]
-	if inUse == 0 {
-		return true
-	}
-
-	listeners, err := nl.Listeners()
-	return err == nil && len(listeners) >= inUse
 }

@@ -28,6 +28,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/files"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/probe"
+	"github.com/minictl/minictl/netdriver/sockets"
 	"github.com/minictl/minictl/runtime/oomscore"
 	"github.com/minictl/minictl/runtime/volume"
 	"github.com/minictl/minictl/runtime/wait"
@@ -171,7 +172,7 @@ func New(cfg Config) *Agent {
 		cfg: cfg, log: cfg.Log.With("component", "agent"), runners: map[string]*runner{}, overlaps: map[string]float64{},
 		reporter:    newReporter(cfg.Store, cfg.Log, cfg.Files.Hostname),
 		logsChanged: wait.NewWakeup(),
-		view:        object.NewView(), listeners: listeners, servers: servers, clients: clients, requests: requests,
+		view:        object.NewView(), listeners: sockets.Listeners, servers: servers, clients: clients, requests: requests,
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"net/netip"
 	"os"
@@ -15,7 +14,6 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/minictl/minictl/netdriver/nl"
 	"github.com/minictl/minictl/netdriver/sockets"
 )
 
@@ -99,7 +97,7 @@ func servers(pid int) (map[port]bool, error) {
 		}
 	}
 
-	tcp, err := listeners(pid)
+	tcp, err := sockets.Listeners(pid)
 	if err != nil {
 		return nil, err
 	}
@@ -112,25 +110,6 @@ func servers(pid int) (map[port]bool, error) {
 			add(network.UDP, s.Local)
 		}
 	})
-}
-
-// listeners returns the listening TCP sockets in a process's network namespace.
-func listeners(pid int) (all []netip.AddrPort, err error) {
-	err = nl.Enter(fmt.Sprintf("/proc/%d/ns/net", pid), func() (err error) {
-		all, err = nl.Listeners()
-		return err
-	})
-	if err == nil {
-		return all, nil
-	}
-
-	all = nil
-	err = sockets.Each(pid, "tcp", func(s sockets.Socket) { // slower, but needs no kernel module
-		if s.State == sockets.Listening {
-			all = append(all, s.Local)
-		}
-	})
-	return all, err
 }
 
 // drainPause is the interval at which drain counts connections. It also waits once before the first count, for
@@ -150,6 +129,10 @@ func drain(ctx context.Context, limit time.Duration, open func() (int, error)) {
 
 // clients counts the inbound, non-loopback TCP connections in a process's network namespace.
 func clients(pid int, skipIdle bool) (int, error) {
+	if sockets.HasNoConnection(pid) {
+		return 0, nil
+	}
+
 	var c count
 	if skipIdle {
 		c.skip = idleConnections(pid)
