@@ -27,7 +27,7 @@ func (lc *Lifecycle) ContainersPrune(ctx context.Context, f api.Filters) (mobyco
 
 	archivedBefore := lc.logs.archiveSize()
 	var reportMu sync.Mutex
-	var g errgroup.Group
+	g, untilFailure := errgroup.WithContext(ctx) // a removal that has begun is not cancelled by another's failure
 	g.SetLimit(concurrentPrunes)
 	for _, c := range lc.containers.All() {
 		spec, st := c.Spec(), c.Status()
@@ -36,6 +36,9 @@ func (lc *Lifecycle) ContainersPrune(ctx context.Context, f api.Filters) (mobyco
 		}
 
 		g.Go(func() error {
+			if err := untilFailure.Err(); err != nil {
+				return err
+			}
 			size, _ := lc.files.Usage(ctx, c.ID) // a half-removed container has no size
 			size = max(size, 0) + lc.logs.logSize(c.ID)
 			err := lc.ContainerRemove(ctx, c.ID, false, false)
