@@ -91,6 +91,7 @@ type DB struct {
 
 	mu    sync.Mutex // held for a whole transaction; bbolt has one writer at a time anyway
 	stale []string   // containers whose records the next transaction deletes
+	added int        // the size of the new records in the present transaction, which bbolt counts only when it commits
 
 	changes batch.Queue[*change, error]
 }
@@ -210,6 +211,7 @@ func (s *DB) Update(fn func(*bolt.Tx) error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
+	s.added = 0
 	err := s.DB.Update(func(tx *bolt.Tx) error {
 		for _, id := range s.stale {
 			if err := tx.Bucket([]byte(Containers)).Delete([]byte(id)); err != nil {
@@ -283,9 +285,10 @@ func (s *DB) Add(bucket Bucket, id string, v any) error {
 	return s.commit(func(tx *bolt.Tx) error {
 		in := tx.Bucket([]byte(bucket))
 		if in.Get([]byte(id)) == nil {
-			if err := s.Reserve(tx, len(b)); err != nil {
+			if err := s.Reserve(tx, s.added+len(b)); err != nil {
 				return err
 			}
+			s.added += len(b)
 		}
 		return in.Put([]byte(id), b)
 	})
