@@ -96,7 +96,8 @@ func stamp(w Spec, gen uint32) string {
 		}
 	}
 	for _, own := range slices.SortedFunc(maps.Keys(w.Sources), netip.Addr.Compare) {
-		text = fmt.Appendf(text, "\n%s as %s", own, w.Sources[own])
+		text = own.AppendTo(append(text, '\n'))
+		text = w.Sources[own].AppendTo(append(text, " as "...))
 	}
 
 	h := fnv.New64a()

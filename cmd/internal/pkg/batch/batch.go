@@ -1,12 +1,20 @@
 // Package batch lets concurrent callers share one run of work that is done one at a time, such as a commit to the disk.
 package batch
 
-import "sync"
+import (
+	"sync"
+	"time"
+)
 
 // Queue collects items while a batch runs, and makes them the next batch. A single caller does not wait for others. The zero value
 // is ready for use.
 type Queue[Item, Result any] struct {
+	// MaxPause is for work that costs as much processor time for one item as for many. Run back to back, such batches would starve the
+	// callers that are about to join. So a batch that has had to wait for another first pauses for as long as that one has taken.
+	MaxPause time.Duration
+
 	running sync.Mutex
+	pause   time.Duration // before the next batch; guarded by running
 
 	mu   sync.Mutex
 	next *batch[Item, Result] // nil if no caller waits
@@ -26,11 +34,17 @@ func (q *Queue[Item, Result]) Do(item Item, run func([]Item) Result) Result {
 		q.running.Lock()
 		defer q.running.Unlock()
 
+		time.Sleep(q.pause)
 		q.mu.Lock()
 		q.next = nil
 		q.mu.Unlock()
 
+		began := time.Now()
 		b.result = run(b.items)
+		q.pause = 0
+		if q.Waiting() > 0 {
+			q.pause = min(time.Since(began), q.MaxPause)
+		}
 	})
 	return b.result
 }

@@ -64,9 +64,15 @@ type Backends struct {
 }
 
 // New returns the Backends of a host.
-func New(cfg Config) *Backends { return &Backends{cfg: cfg} }
+func New(cfg Config) *Backends {
+	bs := &Backends{cfg: cfg}
+	bs.updates.MaxPause = maxUpdatePause
+	return bs
+}
 
 const (
+	// maxUpdatePause is how long the rules may wait for further changes, while many replicas start or end together.
+	maxUpdatePause = 500 * time.Millisecond
 	// serveTimeout bounds the wait for a host that does not answer. A restarted daemon is back by then.
 	serveTimeout = 5 * time.Second
 	// serveAgain is the pause before such hosts are asked again.
