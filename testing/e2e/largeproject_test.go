@@ -22,7 +22,7 @@ func cappedHost(t *testing.T, memory int64) *lab.Host {
 }
 
 func idleServices(count int, keys string) string {
-	file := "x-idle: &idle {image: busybox, command: sleep 36000, restart: always, stop_grace_period: 0s, " + keys + "}\nservices:\n"
+	file := "x-idle: &idle {image: busybox, command: httpd -f, restart: always, stop_grace_period: 0s, " + keys + "}\nservices:\n"
 	for i := range count {
 		file += fmt.Sprintf("  s%d: *idle\n", i)
 	}

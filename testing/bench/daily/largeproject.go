@@ -17,7 +17,8 @@ func variablesPart() Part {
 }
 
 // idleService turns off the watch of a release, which compose does not have, and which does not grow with the input.
-const idleService = "  s%d: {image: busybox, command: sleep 1d, init: true, restart: always, env_file: .env, " +
+// It listens, because minictl waits a minute for a server that has published ports and opens none.
+const idleService = "  s%d: {image: busybox, command: httpd -f, init: true, restart: always, env_file: .env, " +
 	"deploy: {update_config: {monitor: 1ms}}, %s}\n"
 
 func timePortRange(s *Session) {
