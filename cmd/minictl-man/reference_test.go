@@ -19,7 +19,6 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-	"go.yaml.in/yaml/v3"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/problem"
@@ -34,11 +33,10 @@ var update = flag.Bool("update", false, "write the generated pages of docs/refer
 // The functions in this file give the templates their facts. make reference runs the test with -update.
 func TestReference(t *testing.T) {
 	functions := template.FuncMap{
-		"commandGroups": commandGroups, "usage": usage,
-		"settings": config.Settings, "isReloadable": isReloadable, "withoutFlagSyntax": withoutFlagSyntax,
+		"commandGroups": commandGroups, "settings": config.Settings,
+		"isAsInDockerd": isAsInDockerd, "isReloadable": isReloadable, "withoutFlagSyntax": withoutFlagSyntax,
 		"problemsByArea": problemsByArea, "placeholders": placeholders,
-		"metrics": metrics, "alertRules": alertRules,
-		"endpoints": endpoints, "servedBy": servedBy, "typeLink": typeLink, "webhookExample": webhookExample,
+		"metrics": metrics, "endpoints": endpoints, "typeLink": typeLink, "webhookExample": webhookExample,
 		"package": parseSource, "description": description, "join": strings.Join,
 	}
 	paths, err := filepath.Glob("reference/*.tmpl")
@@ -80,42 +78,56 @@ func description(subject, text string) (string, error) {
 	return strings.NewReplacer("|", `\|`, "<", `\<`).Replace(text), nil
 }
 
-// commandGroup is a section of the page of commands.
+// commandGroup is a row of the page of commands.
 type commandGroup struct {
-	Path      string
-	Commands  []*cobra.Command
-	Shortcuts []string // the commands that the first section has already, such as run in minictl container
+	Path, Summary string
+	Commands      []string
 }
 
 func commandGroups() []commandGroup { return groupsBelow(tree()) }
 
+// groupsBelow returns the group of parent's own commands, followed by the groups below it.
 func groupsBelow(parent *cobra.Command) []commandGroup {
-	group := commandGroup{Path: parent.CommandPath()}
+	group := commandGroup{Path: parent.CommandPath(), Summary: parent.Short}
 	var subgroups []commandGroup
 	for _, cmd := range parent.Commands() {
 		switch {
 		case !cmd.IsAvailableCommand():
 		case console.IsGroup(cmd):
 			subgroups = append(subgroups, groupsBelow(cmd)...)
-		case hasShortcut(cmd):
-			group.Shortcuts = append(group.Shortcuts, cmd.Name())
 		default:
-			group.Commands = append(group.Commands, cmd)
-			group.Commands = append(group.Commands, cmd.Commands()...)
+			group.Commands = append(group.Commands, cmd.Name())
+			for _, sub := range cmd.Commands() {
+				group.Commands = append(group.Commands, cmd.Name()+" "+sub.Name())
+			}
 		}
 	}
 	return append([]commandGroup{group}, subgroups...)
 }
 
-func hasShortcut(cmd *cobra.Command) bool {
-	return slices.ContainsFunc(cmd.Root().Commands(), func(top *cobra.Command) bool {
-		return top != cmd && top.Use == cmd.Use && top.Short == cmd.Short
-	})
+// The page of commands leaves their descriptions to the help.
+func TestEveryCommandHasADescription(t *testing.T) {
+	var visit func(cmd *cobra.Command)
+	visit = func(cmd *cobra.Command) {
+		if cmd.IsAvailableCommand() && cmd.Short == "" {
+			t.Errorf("%s has no description", cmd.CommandPath())
+		}
+		for _, sub := range cmd.Commands() {
+			visit(sub)
+		}
+	}
+	visit(tree())
 }
 
-// usage returns a command with its arguments, for a table's cell.
-func usage(cmd *cobra.Command) string {
-	return strings.NewReplacer("minictl ", "", " [OPTIONS]", "", "|", `\|`, "\n  ", "`<br>`").Replace(cmd.UseLine())
+// isAsInDockerd reports whether a setting has dockerd's meaning and default, so that the page need only name it.
+func isAsInDockerd(setting config.Setting) bool {
+	return slices.Contains([]string{
+		"bip", "bip6", "cdi-spec-dirs", "debug", "default-address-pools", "default-cgroupns-mode", "default-ipc-mode",
+		"default-network-opts", "default-shm-size", "default-stop-timeout", "default-ulimits", "dns", "dns-opts", "dns-search",
+		"fixed-cidr", "fixed-cidr-v6", "http-proxy", "https-proxy", "icc", "init", "insecure-registries", "ip", "ip-masq", "ipv6",
+		"labels", "log-format", "log-level", "log-opts", "max-concurrent-downloads", "max-concurrent-uploads", "mtu",
+		"no-new-privileges", "no-proxy", "pidfile", "registry-mirrors", "seccomp-profile", "tls", "tlsverify",
+	}, setting.Key)
 }
 
 // isReloadable changes a setting, and reports whether a running daemon would accept that.
@@ -179,11 +191,10 @@ func problemsByArea() ([]problemArea, error) {
 	return areas, nil
 }
 
-// placeholders turns a problem's {host}, or an alert rule's {{ $labels.host }}, into HOST.
+// placeholders turns a problem's {host} into HOST.
 func placeholders(text string) string {
-	placeholder := regexp.MustCompile(`\{+ ?\$?(?:labels\.)?(\w+)[^}]*\}+`)
-	return placeholder.ReplaceAllStringFunc(text, func(match string) string {
-		return strings.ToUpper(placeholder.FindStringSubmatch(match)[1])
+	return regexp.MustCompile(`\{\w+\}`).ReplaceAllStringFunc(text, func(match string) string {
+		return strings.ToUpper(strings.Trim(match, "{}"))
 	})
 }
 
@@ -213,41 +224,15 @@ func metrics() ([]metric, error) {
 	return all, nil
 }
 
-type alertRule struct {
-	Alert, For  string
-	Annotations struct{ Summary string }
-}
-
-func alertRules() ([]alertRule, error) {
-	text, err := os.ReadFile("../packaging/minictl.rules.yml")
-	if err != nil {
-		return nil, err
-	}
-	var file struct{ Groups []struct{ Rules []alertRule } }
-	if err := yaml.Unmarshal(text, &file); err != nil {
-		return nil, err
-	}
-
-	var rules []alertRule
-	for _, group := range file.Groups {
-		rules = append(rules, group.Rules...)
-	}
-	return rules, nil
-}
-
-func endpoints() []api.EndpointInfo {
-	all := server.Endpoints()
-	slices.SortFunc(all, func(a, b api.EndpointInfo) int {
+// endpoints returns the routes that any host serves, or else those that need a manager.
+func endpoints(onAnyHost bool) []api.EndpointInfo {
+	selected := slices.DeleteFunc(server.Endpoints(), func(e api.EndpointInfo) bool {
+		return e.Access.Has(api.AllowWorker) != onAnyHost
+	})
+	slices.SortFunc(selected, func(a, b api.EndpointInfo) int {
 		return cmp.Or(cmp.Compare(a.Path, b.Path), cmp.Compare(a.Method, b.Method))
 	})
-	return all
-}
-
-func servedBy(access api.Access) string {
-	if access.Has(api.AllowWorker) {
-		return "any"
-	}
-	return "manager"
+	return selected
 }
 
 // typeLink names the type of a JSON document. A type of package api links to the file that describes its fields.
