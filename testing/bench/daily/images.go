@@ -87,6 +87,13 @@ func timeTransfers(s *Session, kind string, layers ...[]byte) {
 	s.Check(source.Push(context.Background(), "app", "1", blobs))
 	s.saveImages("app.tar", img)
 
+	// These go first. After the other commands Docker 26 keeps the layers of a removed image, and so would neither delete nor unpack any.
+	s.Time(row("`load`"), "load", "-q", "-i", "app.tar")
+	s.WantLines(s.Run("images", "-q", name), 1)
+	syscall.Sync()
+	s.Time(row("`rmi`"), "rmi", name)
+	syscall.Sync()
+
 	s.Time(row("`pull`"), "pull", "-q", name)
 	if out := s.Repeat(row("`pull` of a present image"), "pull", name); !strings.Contains(out, "up to date") {
 		s.Fatalf("the image was pulled again:\n%s", out)
@@ -104,11 +111,6 @@ func timeTransfers(s *Session, kind string, layers ...[]byte) {
 	s.TimeShell(row("`export`"), `"$CLI" export app >exported.tar`)
 	s.removeOutput("exported.tar", content*9/10)
 	s.Run("rm", "app")
-
-	s.Time(row("`rmi`"), "rmi", name)
-	syscall.Sync()
-	s.Time(row("`load`"), "load", "-q", "-i", "app.tar")
-	s.WantLines(s.Run("images", "-q", name), 1)
 }
 
 // layer returns a layer with files of this size below dir.
