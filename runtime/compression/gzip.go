@@ -6,6 +6,7 @@ import (
 	"hash/crc32"
 	"io"
 	"runtime"
+	"slices"
 	"sync"
 
 	"github.com/klauspost/compress/flate"
@@ -15,6 +16,10 @@ const (
 	gzipBlockSize = 1 << 20
 	// maxGzipBlocks bounds the memory of a GzipWriter on a machine with many processors.
 	maxGzipBlocks = 16
+
+	// A block's method is chosen by samples from all over it.
+	samplesPerBlock = 8
+	sampleSize      = 8 << 10
 
 	// gzipHeader names the method deflate, and no file, time or system (RFC 1952).
 	gzipHeader = magicGzip + "\x08\x00\x00\x00\x00\x00\x00\xff"
@@ -101,20 +106,27 @@ func (w *GzipWriter) emit(data []byte) {
 // gzipBlock is a part of the data that is compressed without regard to the others.
 type gzipBlock struct {
 	plain, packed    []byte
+	samples          []byte
 	done             sync.WaitGroup
 	fastest, huffman deflater
 }
 
-// deflate uses the fastest level. That level hardly shrinks data without repetitions, even if it has few different bytes, as base64
-// has. Huffman coding alone shrinks such data as well as the slow levels do.
+// deflate uses the fastest level, unless the data lacks repetitions, as base64 and compressed files do. That level would search such
+// data in vain. Huffman coding alone is several times as fast, and shrinks it as well as the slow levels do.
 func (b *gzipBlock) deflate() {
-	b.packed = b.fastest.deflate(b.plain, flate.BestSpeed)
-	if len(b.packed) < len(b.plain)*3/4 {
-		return
+	if b.hasRepetitions() {
+		b.packed = b.fastest.deflate(b.plain, flate.BestSpeed)
+	} else {
+		b.packed = b.huffman.deflate(b.plain, flate.HuffmanOnly)
 	}
-	if coded := b.huffman.deflate(b.plain, flate.HuffmanOnly); len(coded) < len(b.packed) {
-		b.packed = coded
+}
+
+func (b *gzipBlock) hasRepetitions() bool {
+	b.samples = b.samples[:0]
+	for part := range slices.Chunk(b.plain, gzipBlockSize/samplesPerBlock) {
+		b.samples = append(b.samples, part[:min(len(part), sampleSize)]...)
 	}
+	return len(b.fastest.deflate(b.samples, flate.BestSpeed)) < len(b.huffman.deflate(b.samples, flate.HuffmanOnly))
 }
 
 // deflater keeps the memory for compressing at one level.

@@ -62,6 +62,28 @@ func TestGzipWriter(t *testing.T) {
 	}
 }
 
+func TestOnlyDataWithRepetitionsIsSearched(t *testing.T) {
+	random := make([]byte, gzipBlockSize)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(random)
+	text := bytes.Repeat([]byte("some words "), gzipBlockSize/40)
+
+	for name, c := range map[string]struct {
+		data       []byte
+		isSearched bool
+	}{
+		"random":          {random, false},
+		"few bytes":       {hex.AppendEncode(nil, random[:gzipBlockSize/2]), false},
+		"text":            {text, true},
+		"text at the end": {slices.Concat(random[len(text):], text), true},
+	} {
+		block := gzipBlock{plain: c.data}
+		block.deflate()
+		if isSearched := bytes.Equal(block.packed, block.fastest.out.Bytes()); isSearched != c.isSearched {
+			t.Errorf("%s: searched: %v", name, isSearched)
+		}
+	}
+}
+
 func TestGzipWriterReportsAFailedWrite(t *testing.T) {
 	r, out := io.Pipe()
 	_ = r.Close()
