@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/moby/buildkit/client"
-	"github.com/moby/buildkit/session/grpchijack"
 	"github.com/moby/moby/api/types/build"
 
 	"github.com/minictl/minictl/runtime/ctrd/buildkit/frontend"
@@ -60,7 +59,7 @@ func (b *Builtin) Close() error {
 // Dial returns a connection to BuildKit's gRPC API. The worker runs as long as one is open.
 func (b *Builtin) Dial(ctx context.Context) (net.Conn, error) {
 	b.isEmpty.Store(false)
-	return b.worker.dial(ctx)
+	return b.worker.dial(ctx, b.cfg.Worker.Socket())
 }
 
 // client returns BuildKit's client, or the reason why the worker does not start.
@@ -77,19 +76,14 @@ func (b *Builtin) client(ctx context.Context) (*client.Client, error) {
 
 // Session opens the connection over which BuildKit asks a client for files, secrets and credentials. header describes it.
 func (b *Builtin) Session(ctx context.Context, header map[string][]string) (io.ReadWriteCloser, error) {
-	c, err := b.client(ctx)
+	conn, err := b.worker.dial(ctx, b.cfg.Worker.SessionSocket())
 	if err != nil {
 		return nil, err
 	}
-
-	conn, err := grpchijack.Dialer(c.ControlClient())(ctx, "h2c", header)
-	if err != nil {
-		return nil, errors.Join(frontend.Error(err), c.Close())
+	if err := worker.OpenSession(conn, header); err != nil {
+		return nil, errors.Join(fmt.Errorf("open a session with the builder: %w", err), conn.Close())
 	}
-	return struct {
-		io.ReadWriter
-		io.Closer
-	}{conn, c}, nil
+	return conn, nil
 }
 
 // Build serves docker's /build, whose client cannot speak to BuildKit itself.

@@ -27,9 +27,8 @@ var errBroken = errdefs.ErrUnavailable.WithMessage("if the build cache is damage
 
 // child is the process of the worker, which is this program executed again to serve BuildKit's API.
 type child struct {
-	socket string
-	kill   context.CancelFunc
-	gone   chan struct{} // closed after the process has exited and has been cleaned up
+	kill context.CancelFunc
+	gone chan struct{} // closed after the process has exited and has been cleaned up
 }
 
 // startChild returns when the worker serves. ctx bounds only the start.
@@ -39,7 +38,7 @@ func startChild(ctx context.Context, cfg Config) (_ process, err error) {
 	}
 
 	life, kill := context.WithCancel(context.WithoutCancel(ctx))
-	c := &child{socket: cfg.Worker.Socket(), kill: kill, gone: make(chan struct{})}
+	c := &child{kill: kill, gone: make(chan struct{})}
 	ready := make(chan struct{})
 
 	var failure error
@@ -60,8 +59,8 @@ func startChild(ctx context.Context, cfg Config) (_ process, err error) {
 	}
 }
 
-func (c *child) dial(ctx context.Context) (net.Conn, error) {
-	return new(net.Dialer).DialContext(ctx, "unix", c.socket)
+func (c *child) dial(ctx context.Context, socket string) (net.Conn, error) {
+	return new(net.Dialer).DialContext(ctx, "unix", socket)
 }
 
 // stop kills the worker. No graceful shutdown is needed, because the worker's databases must survive a crash anyway.

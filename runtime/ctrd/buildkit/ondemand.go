@@ -11,7 +11,7 @@ import (
 
 // process is a server that runs.
 type process interface {
-	dial(ctx context.Context) (net.Conn, error)
+	dial(ctx context.Context, socket string) (net.Conn, error)
 	// stop ends the process if it still runs, and returns once nothing is left of it. It may be repeated.
 	stop()
 }
@@ -37,8 +37,8 @@ func newOnDemand(idle time.Duration, start func(context.Context) (process, error
 func (d *onDemand) lock()   { d.sem <- struct{}{} }
 func (d *onDemand) unlock() { <-d.sem }
 
-// dial connects to the process, and starts one if none answers.
-func (d *onDemand) dial(ctx context.Context) (net.Conn, error) {
+// dial connects to a socket of the process, and starts one if none answers.
+func (d *onDemand) dial(ctx context.Context, socket string) (net.Conn, error) {
 	select {
 	case d.sem <- struct{}{}:
 		defer d.unlock()
@@ -49,7 +49,7 @@ func (d *onDemand) dial(ctx context.Context) (net.Conn, error) {
 		return nil, errdefs.ErrUnavailable.WithMessage("the daemon is stopping")
 	}
 
-	conn, err := d.connect(ctx)
+	conn, err := d.connect(ctx, socket)
 	if err != nil {
 		return nil, err
 	}
@@ -60,11 +60,11 @@ func (d *onDemand) dial(ctx context.Context) (net.Conn, error) {
 }
 
 // connect dials the process, and starts a new process if none answers. The caller must hold the lock.
-func (d *onDemand) connect(ctx context.Context) (net.Conn, error) {
+func (d *onDemand) connect(ctx context.Context, socket string) (net.Conn, error) {
 	// A client that has given up must not look like a process that has died.
 	dialCtx := context.WithoutCancel(ctx)
 	if d.running != nil {
-		if conn, err := d.running.dial(dialCtx); err == nil {
+		if conn, err := d.running.dial(dialCtx, socket); err == nil {
 			return conn, nil
 		}
 		d.stop()
@@ -76,7 +76,7 @@ func (d *onDemand) connect(ctx context.Context) (net.Conn, error) {
 	}
 
 	d.running = started
-	conn, err := started.dial(dialCtx)
+	conn, err := started.dial(dialCtx, socket)
 	if err != nil {
 		d.stop()
 	}

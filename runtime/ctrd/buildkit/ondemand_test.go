@@ -17,7 +17,7 @@ type fakeProcess struct{ dead atomic.Bool }
 
 func (p *fakeProcess) stop() { p.dead.Store(true) }
 
-func (p *fakeProcess) dial(context.Context) (net.Conn, error) {
+func (p *fakeProcess) dial(context.Context, string) (net.Conn, error) {
 	if p.dead.Load() {
 		return nil, errors.New("connection refused")
 	}
@@ -46,7 +46,7 @@ func newDemand(t *testing.T) *demand {
 }
 
 func (d *demand) use() net.Conn {
-	conn, err := d.dial(d.t.Context())
+	conn, err := d.dial(d.t.Context(), "")
 	if err != nil {
 		d.t.Error(err)
 	}
@@ -98,7 +98,7 @@ func TestReplacesAProcessThatHasDied(t *testing.T) {
 		d.started[0].stop()
 
 		d.refusal = errors.New("no runc")
-		if _, err := d.dial(t.Context()); !errors.Is(err, d.refusal) {
+		if _, err := d.dial(t.Context(), ""); !errors.Is(err, d.refusal) {
 			t.Fatalf("dial: %v", err)
 		}
 
@@ -115,7 +115,7 @@ func TestEndsWithTheDaemon(t *testing.T) {
 		d.use()
 		d.close()
 
-		if _, err := d.dial(t.Context()); !errdefs.IsUnavailable(err) {
+		if _, err := d.dial(t.Context(), ""); !errdefs.IsUnavailable(err) {
 			t.Errorf("dial: %v", err)
 		}
 		d.after(0, 1, false)

@@ -46,8 +46,7 @@ func (o *options) build(ctx context.Context, cl *client.Client, c *console.Conso
 		return o.buildClassic(ctx, cl, c, where)
 	}
 
-	builder, err := buildkit.New(ctx, "", buildkit.WithContextDialer(once(conn)),
-		buildkit.WithGRPCDialOption(grpc.WithWriteBufferSize(writeBuffer)))
+	builder, err := buildkit.New(ctx, "", clientOptions(cl, conn)...)
 	if err != nil {
 		return "", err
 	}
@@ -69,6 +68,20 @@ func (o *options) build(ctx context.Context, cl *client.Client, c *console.Conso
 		return "", err
 	}
 	return id, files.commit()
+}
+
+// clientOptions are those of a BuildKit client whose API is at conn.
+func clientOptions(cl *client.Client, conn net.Conn) []buildkit.ClientOpt {
+	opts := []buildkit.ClientOpt{buildkit.WithContextDialer(once(conn)), buildkit.WithGRPCDialOption(grpc.WithWriteBufferSize(writeBuffer))}
+
+	// The session carries the context. In a connection of its own it takes less processor time than in a stream of the API, but
+	// a further round trip.
+	if strings.HasPrefix(cl.DaemonHost(), "unix://") {
+		opts = append(opts, buildkit.WithSessionDialer(func(ctx context.Context, proto string, header map[string][]string) (net.Conn, error) {
+			return cl.DialHijack(protocolguard.Unchecked(ctx), "/session", proto, header)
+		}))
+	}
+	return opts
 }
 
 // once returns a dialer that yields conn, and then fails: a build does not survive its connection.

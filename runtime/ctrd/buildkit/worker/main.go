@@ -17,6 +17,7 @@ import (
 	"runtime"
 	"strings"
 
+	"github.com/moby/buildkit/session"
 	"github.com/sirupsen/logrus"
 	"golang.org/x/sys/unix"
 )
@@ -46,6 +47,9 @@ type Config struct {
 
 // Socket returns the path at which the worker serves BuildKit's API.
 func (c Config) Socket() string { return filepath.Join(c.State, "buildkit.sock") }
+
+// SessionSocket returns the path at which the worker expects OpenSession.
+func (c Config) SessionSocket() string { return filepath.Join(c.State, "session.sock") }
 
 // HostSocket returns the path at which the worker expects ServeHost.
 func (c Config) HostSocket() string { return filepath.Join(c.State, "host.sock") }
@@ -102,19 +106,31 @@ func run(ctx context.Context) error {
 	defer runtime.KeepAlive(make([]byte, heapFloor))
 
 	logrus.SetLevel(logrus.WarnLevel)
-	server, err := newServer(ctx, cfg)
+	sessions, err := session.NewManager()
+	if err != nil {
+		return err
+	}
+	server, err := newServer(ctx, cfg, sessions)
 	if err != nil {
 		return err
 	}
 
-	_ = os.Remove(cfg.Socket()) // an earlier worker may have left the socket
-	l, err := net.Listen("unix", cfg.Socket())
-	if err != nil {
+	api, apiErr := listen(cfg.Socket())
+	clients, clientsErr := listen(cfg.SessionSocket())
+	if err := errors.Join(apiErr, clientsErr); err != nil {
 		return err
 	}
 
 	fmt.Fprintln(os.Stdout, Ready)
-	return fmt.Errorf("serve: %w", server.Serve(l))
+	failed := make(chan error)
+	go func() { failed <- server.Serve(api) }()
+	go func() { failed <- serveSessions(ctx, clients, sessions) }()
+	return fmt.Errorf("serve: %w", <-failed)
+}
+
+func listen(socket string) (net.Listener, error) {
+	_ = os.Remove(socket) // an earlier worker may have left it
+	return net.Listen("unix", socket)
 }
 
 // isolate sets up the mounts of the new namespaces and the OOM score, and unsets systemd's variables.

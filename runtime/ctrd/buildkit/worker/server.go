@@ -30,14 +30,14 @@ import (
 	"github.com/minictl/minictl/runtime/ctrd/buildkit/contexts"
 )
 
-// Contexts arrive in a stream of the API. gRPC's defaults would make it small reads, and a window that grows only slowly.
+// Contexts may arrive in a stream of the API. gRPC's defaults would make it small reads, and a window that grows only slowly.
 const (
 	transferBuffer = 256 << 10
 	transferWindow = 16 << 20
 )
 
 // newServer assembles BuildKit's API as buildkitd does.
-func newServer(ctx context.Context, cfg Config) (*grpc.Server, error) {
+func newServer(ctx context.Context, cfg Config, sessions *session.Manager) (*grpc.Server, error) {
 	setVersion()
 
 	w, err := newWorker(ctx, cfg)
@@ -45,7 +45,7 @@ func newServer(ctx context.Context, cfg Config) (*grpc.Server, error) {
 		return nil, err
 	}
 
-	controller, err := newController(ctx, w)
+	controller, err := newController(ctx, w, sessions)
 	if err != nil {
 		return nil, err
 	}
@@ -80,14 +80,9 @@ func setVersion() {
 }
 
 // newController returns BuildKit's control service, with w as its only worker.
-func newController(ctx context.Context, w *hostWorker) (*control.Controller, error) {
+func newController(ctx context.Context, w *hostWorker, sessions *session.Manager) (*control.Controller, error) {
 	workers := &worker.Controller{}
 	if err := workers.Add(w); err != nil {
-		return nil, err
-	}
-
-	sessions, err := session.NewManager()
-	if err != nil {
 		return nil, err
 	}
 
