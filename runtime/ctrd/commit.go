@@ -1,10 +1,14 @@
 package ctrd
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
+	"path/filepath"
 
 	"github.com/containerd/containerd/v2/core/mount"
 	ctrdarchive "github.com/containerd/containerd/v2/pkg/archive"
@@ -27,18 +31,34 @@ func (r *Runtime) Commit(ctx context.Context, id, imageID string, o imagestore.C
 // leave a file out.
 func (r *Runtime) writeChanges(ctx context.Context, id string, w io.Writer) error {
 	return r.withImageRoot(ctx, id, func(lower string, layer []mount.Mount) error {
-		return mount.WithReadonlyTempMount(ctx, layer, func(upper string) error {
-			changes := ctrdarchive.NewChangeWriter(w, upper)
-			err := continuity.Changes(ctx, lower, upper, func(kind continuity.ChangeKind, path string, info os.FileInfo, err error) error {
-				if path == dockerEnv {
+		changes, err := compare(ctx, lower, layer)
+		if err != nil {
+			return err
+		}
+
+		return mount.WithReadonlyTempMount(ctx, layer, func(root string) error {
+			archive := ctrdarchive.NewChangeWriter(w, root)
+			for _, change := range changes {
+				if err := cmp.Or(writeChange(archive, root, change), ctx.Err()); err != nil {
 					return err
 				}
-				return changes.HandleChange(kind, path, info, err)
-			})
-			if err != nil {
-				return err
 			}
-			return changes.Close()
+			return archive.Close()
 		})
 	})
+}
+
+func writeChange(archive *ctrdarchive.ChangeWriter, root string, change Change) error {
+	if change.Path == dockerEnv {
+		return nil
+	}
+	if change.Kind == Deleted {
+		return archive.HandleChange(continuity.ChangeKindDelete, change.Path, nil, nil)
+	}
+
+	info, err := os.Lstat(filepath.Join(root, change.Path))
+	if errors.Is(err, fs.ErrNotExist) { // a container that is not paused has deleted it
+		return nil
+	}
+	return archive.HandleChange(continuity.ChangeKindModify, change.Path, info, err)
 }

@@ -1,6 +1,7 @@
 package ctrd
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -60,9 +61,13 @@ func TestUpperChanges(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	found := map[string]ChangeKind{}
-	if err := upperChanges(t.Context(), lower, upper, func(p string, k ChangeKind) { found[p] = k }); err != nil {
+	changes, err := upperChanges(t.Context(), lower, upper, false)
+	if err != nil {
 		t.Fatal(err)
+	}
+	found := map[string]ChangeKind{}
+	for _, c := range changes {
+		found[c.Path] = c.Kind
 	}
 
 	want := []Change{
@@ -72,5 +77,12 @@ func TestUpperChanges(t *testing.T) {
 	}
 	if got := withParents(found); !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v\nwant %v", got, want)
+	}
+
+	if err := syscall.Setxattr(filepath.Join(upper, "srv"), "trusted.overlay.redirect", []byte("opt"), 0); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := upperChanges(t.Context(), lower, upper, false); !errors.Is(err, errRenamedDir) {
+		t.Errorf("with a renamed directory: %v", err)
 	}
 }

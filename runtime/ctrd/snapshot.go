@@ -186,6 +186,13 @@ func (r *Runtime) Remove(ctx context.Context, id string) error {
 // RootFS calls fn with the container's mounted root. It reuses the mount of a container that has a task, because
 // overlayfs does not support mounting an upper directory twice.
 func (r *Runtime) RootFS(ctx context.Context, id string, fn func(root string) error) error {
+	return r.withRoot(ctx, id, mount.WithTempMount, fn)
+}
+
+// tempMounter mounts a root for the duration of a call.
+type tempMounter func(context.Context, []mount.Mount, func(root string) error) error
+
+func (r *Runtime) withRoot(ctx context.Context, id string, withMount tempMounter, fn func(root string) error) error {
 	ctx = r.ctx(ctx)
 	if live := r.liveRoot(ctx, id); live != "" {
 		return fn(live)
@@ -194,7 +201,7 @@ func (r *Runtime) RootFS(ctx context.Context, id string, fn func(root string) er
 	if err != nil {
 		return fmt.Errorf("mount root of container: %w", err)
 	}
-	return mount.WithTempMount(ctx, mounts, fn)
+	return withMount(ctx, mounts, fn)
 }
 
 // liveRoot returns the mounted root of a container with a task, or "".
