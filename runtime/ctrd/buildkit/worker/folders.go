@@ -24,6 +24,7 @@ import (
 	"github.com/tonistiigi/fsutil"
 
 	"github.com/minictl/minictl/runtime/ctrd/buildkit/foldersync"
+	"github.com/minictl/minictl/runtime/ctrd/writeback"
 )
 
 // Keys in the metadata of a cache record that is the copy of a client's folder.
@@ -259,7 +260,9 @@ func applyChanges(ctx context.Context, changes *foldersync.Changes, record cache
 		return err
 	}
 
+	stopWriteback := writeback.Start(ctx, dir) // the end of the next step syncs the disk
 	err = changes.Apply(ctx, dir, foldersync.Checksums{NewHash: contenthash.NewFromStat, HandleChange: sums.HandleChange})
+	stopWriteback()
 	if err := errors.Join(err, mounter.Unmount()); err != nil {
 		return err
 	}
