@@ -3,11 +3,11 @@ package ctrd
 // The embedded server consists of the plugins imported here and nothing else:
 // importing one registers it. Left out on purpose are CRI (most of Kubernetes),
 // NRI (a WebAssembly runtime) and tracing (OpenTelemetry's exporters). collector
-// takes the place of the scheduler of garbage collections.
+// takes the place of the scheduler of garbage collections, and registerStores
+// adds the stores of blobs and of overlayfs's layers.
 import (
 	_ "github.com/containerd/containerd/api/types/runc/options"
 	_ "github.com/containerd/containerd/v2/core/runtime/v2"
-	_ "github.com/containerd/containerd/v2/plugins/content/local/plugin"
 	_ "github.com/containerd/containerd/v2/plugins/diff/walking/plugin"
 	_ "github.com/containerd/containerd/v2/plugins/events"
 	_ "github.com/containerd/containerd/v2/plugins/leases"
@@ -35,7 +35,6 @@ import (
 	_ "github.com/containerd/containerd/v2/plugins/services/version"
 	_ "github.com/containerd/containerd/v2/plugins/services/warning"
 	_ "github.com/containerd/containerd/v2/plugins/snapshots/native/plugin"
-	_ "github.com/containerd/containerd/v2/plugins/snapshots/overlay/plugin"
 	_ "github.com/containerd/containerd/v2/plugins/streaming"
 	_ "github.com/containerd/containerd/v2/plugins/transfer"
 )

@@ -129,7 +129,7 @@ func (e *embedded) start(ctx context.Context, cfg Config) error {
 	return nil
 }
 
-// registerPlugins registers the collector, and the plugin that creates the in-memory client. The plugin registry is global, so
+// registerPlugins registers the stores, the collector, and the plugin that creates the in-memory client. The plugin registry is global, so
 // they are registered once per process, and the second finds its server in the context.
 func registerPlugins() {
 	const id = "minictl"
@@ -140,6 +140,7 @@ func registerPlugins() {
 		}
 	}
 
+	registerStores()
 	registry.Register(&plugin.Registration{
 		Type:     plugins.GCPlugin,
 		ID:       id,

@@ -72,6 +72,14 @@ func Prepare(ctx context.Context) context.Context {
 // IsPrepared reports whether ctx comes from Prepare.
 func IsPrepared(ctx context.Context) bool { return ctx.Value(preparedKey{}) != nil }
 
+type pruneKey struct{}
+
+// Prune marks removals after which the caller waits for a garbage collection itself.
+func Prune(ctx context.Context) context.Context { return context.WithValue(ctx, pruneKey{}, true) }
+
+// IsPrune reports whether ctx comes from Prune.
+func IsPrune(ctx context.Context) bool { return ctx.Value(pruneKey{}) != nil }
+
 const pendingTag = ":minictl-pending-"
 
 // Pending returns the temporary name under which a deploy builds the new image for tag. The tag itself moves only when

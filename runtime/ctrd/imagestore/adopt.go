@@ -2,6 +2,7 @@ package imagestore
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"io"
 	"slices"
@@ -20,9 +21,13 @@ func (s *Store) Adopt(ctx context.Context, namespace string, target ocispec.Desc
 	}
 	defer release()
 
+	cs := s.client.ContentStore()
 	target = ocispec.Descriptor{MediaType: target.MediaType, Digest: target.Digest, Size: target.Size}
 	err = s.withSpaceGuard(ctx, func(ctx context.Context) error {
-		if err := s.shareImage(ctx, elsewhere{s.client.ContentStore(), namespace}, target); err != nil {
+		_, err := s.storeAndTie(ctx, func(ctx context.Context) (ocispec.Descriptor, error) {
+			return target, shareImage(ctx, cs, elsewhere{cs, namespace}, target)
+		})
+		if err != nil {
 			return err
 		}
 		id, err = s.assemble(ctx, target, layerHooks{}) // unpacks the layers
@@ -43,15 +48,15 @@ func (s *Store) Adopt(ctx context.Context, namespace string, target ocispec.Desc
 	return id, nil
 }
 
-// shareImage makes an image's layers, configuration and manifest available in the store's namespace.
-func (s *Store) shareImage(ctx context.Context, from content.Provider, target ocispec.Descriptor) error {
+// shareImage is Share for an image's layers, configuration and manifest.
+func shareImage(ctx context.Context, to content.Ingester, from content.Provider, target ocispec.Descriptor) error {
 	var m ocispec.Manifest
 	if err := readJSON(ctx, from, target, &m); err != nil {
 		return fmt.Errorf("read manifest: %w", err)
 	}
 
 	for _, d := range slices.Concat(m.Layers, []ocispec.Descriptor{m.Config, target}) {
-		if err := Share(ctx, s.client.ContentStore(), from, d); err != nil {
+		if err := Share(ctx, to, from, d); err != nil {
 			return err
 		}
 	}
@@ -67,7 +72,7 @@ func Share(ctx context.Context, to content.Ingester, from content.Provider, d oc
 	}
 	defer blob.Close()
 
-	if err := content.WriteBlob(ctx, to, "share-"+d.Digest.String(), io.NewSectionReader(blob, 0, d.Size), d); err != nil {
+	if err := content.WriteBlob(ctx, to, "share-"+rand.Text(), io.NewSectionReader(blob, 0, d.Size), d); err != nil {
 		return fmt.Errorf("share blob %s: %w", d.Digest, err)
 	}
 	return nil

@@ -21,6 +21,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/minictl/minictl/runtime/archive"
+	"github.com/minictl/minictl/runtime/ctrd/writeback"
 )
 
 // These labels are set on a layer's snapshot once its files are complete and synced. They hold the layer's directory,
@@ -37,16 +38,18 @@ func (s *Store) apply(ctx context.Context, blob ocispec.Descriptor, diffs []dige
 	name, top := chainID(diffs), len(diffs)-1
 
 	// An existing layer may belong only to an image that is being removed, so a containerd lease protects the layer
-	// from garbage collection before it is checked.
-	if err := s.leaseLayer(ctx, name); err != nil {
-		return false, err
-	}
-	if s.intact(ctx, sn, name) {
-		return false, nil
+	// from garbage collection before it is checked. The commit leases a new one.
+	if _, err := sn.Stat(ctx, name); !errdefs.IsNotFound(err) {
+		if err := s.leaseLayer(ctx, name); err != nil {
+			return false, err
+		}
+		if s.intact(ctx, sn, name) {
+			return false, nil
+		}
 	}
 
 	key := fmt.Sprintf(snapshots.UnpackKeyFormat, rand.Text(), name)
-	mounts, err := sn.Prepare(ctx, key, chainID(diffs[:top]))
+	mounts, err := s.prepare(ctx, key, chainID(diffs[:top]))
 	if err != nil {
 		return false, err
 	}
@@ -57,7 +60,9 @@ func (s *Store) apply(ctx context.Context, blob ocispec.Descriptor, diffs []dige
 		}
 	}()
 
+	stopWriteback := writeback.Start(ctx, topDir(mounts))
 	got, err := s.client.DiffService().Apply(ctx, blob, mounts, diff.WithSyncFs(true))
+	stopWriteback()
 	if err != nil {
 		return false, err
 	}
@@ -75,6 +80,15 @@ func (s *Store) apply(ctx context.Context, blob ocispec.Descriptor, diffs []dige
 	}
 	// The layer exists already: either it failed the check above, or another pull has just committed it.
 	return s.repair(ctx, sn, name, fresh)
+}
+
+// prepare creates the snapshot into which a layer is unpacked.
+func (s *Store) prepare(ctx context.Context, key, parent string) (mounts []mount.Mount, err error) {
+	err = s.batch(ctx, func(ctx context.Context) error {
+		mounts, err = s.client.SnapshotService(s.snapshotter).Prepare(ctx, key, parent)
+		return err
+	})
+	return mounts, err
 }
 
 // recheck has the files of existing layers counted again, whatever this process knows of them. Images that are unpacked under one

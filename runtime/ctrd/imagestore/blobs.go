@@ -3,6 +3,7 @@ package imagestore
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -63,7 +64,7 @@ func (s *Store) writeJSON(ctx context.Context, mediaType string, v any) (ocispec
 		return ocispec.Descriptor{}, err
 	}
 	d := ocispec.Descriptor{MediaType: mediaType, Digest: digest.FromBytes(b), Size: int64(len(b))}
-	if err := content.WriteBlob(ctx, s.client.ContentStore(), "import-"+d.Digest.String(), bytes.NewReader(b), d); err != nil {
+	if err := content.WriteBlob(ctx, s.client.ContentStore(), "import-"+rand.Text(), bytes.NewReader(b), d); err != nil {
 		return d, fmt.Errorf("store %s: %w", mediaType, err)
 	}
 	return d, nil

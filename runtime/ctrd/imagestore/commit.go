@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/containerd/containerd/v2/core/content"
 	"github.com/containerd/containerd/v2/core/images"
 	dockerspec "github.com/moby/docker-image-spec/specs-go/v1"
 	"github.com/opencontainers/go-digest"
@@ -49,7 +50,7 @@ func (s *Store) CommitLayer(
 	if err != nil {
 		return "", fmt.Errorf("commit: %w", err)
 	}
-	m, c, err := s.parent(ctx, parent.Target())
+	m, c, err := readImage(ctx, s.client.ContentStore(), parent.Target())
 	if err != nil {
 		return "", fmt.Errorf("commit: %w", err)
 	}
@@ -71,10 +72,9 @@ func (s *Store) CommitLayer(
 	return newID, nil
 }
 
-// parent reads an image's manifest and configuration, docker's additions included.
-func (s *Store) parent(ctx context.Context, target ocispec.Descriptor) (m ocispec.Manifest, c dockerspec.DockerOCIImage, err error) {
-	cs := s.client.ContentStore()
-	if err := readJSON(ctx, cs, target, &m); err != nil {
+// readImage reads an image's manifest and configuration, docker's additions included.
+func readImage(ctx context.Context, cs content.Provider, d ocispec.Descriptor) (m ocispec.Manifest, c dockerspec.DockerOCIImage, _ error) {
+	if err := readJSON(ctx, cs, d, &m); err != nil {
 		return m, c, fmt.Errorf("read manifest: %w", err)
 	}
 	if err := readJSON(ctx, cs, m.Config, &c); err != nil {
@@ -88,20 +88,20 @@ func (s *Store) parent(ctx context.Context, target ocispec.Descriptor) (m ocispe
 func (s *Store) createImage(
 	ctx context.Context, name string, base digest.Digest, layers []ocispec.Descriptor, c dockerspec.DockerOCIImage,
 ) (string, error) {
-	config, err := s.writeJSON(ctx, ocispec.MediaTypeImageConfig, c)
-	if err != nil {
-		return "", err
-	}
-
 	for i := range layers {
 		layers[i] = ocispec.Descriptor{MediaType: ociLayer(layers[i].MediaType), Digest: layers[i].Digest, Size: layers[i].Size}
 	}
 
-	manifest := ocispec.Manifest{Versioned: specs.Versioned{SchemaVersion: 2}, MediaType: ocispec.MediaTypeImageManifest, Config: config, Layers: layers}
+	manifest := ocispec.Manifest{Versioned: specs.Versioned{SchemaVersion: 2}, MediaType: ocispec.MediaTypeImageManifest, Layers: layers}
 	if base != "" {
 		manifest.Annotations = map[string]string{ocispec.AnnotationBaseImageDigest: base.String()}
 	}
-	m, err := s.writeJSON(ctx, ocispec.MediaTypeImageManifest, manifest)
+	m, err := s.storeAndTie(ctx, func(ctx context.Context) (_ ocispec.Descriptor, err error) {
+		if manifest.Config, err = s.writeJSON(ctx, ocispec.MediaTypeImageConfig, c); err != nil {
+			return ocispec.Descriptor{}, err
+		}
+		return s.writeJSON(ctx, ocispec.MediaTypeImageManifest, manifest)
+	})
 	if err != nil {
 		return "", err
 	}

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	containerd "github.com/containerd/containerd/v2/client"
+	"github.com/containerd/containerd/v2/core/content"
 	"github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/containerd/v2/core/mount"
 	"github.com/containerd/containerd/v2/core/snapshots"
@@ -168,6 +169,58 @@ func TestCommandsAmongManyImages(t *testing.T) {
 	_, err := r.Load(ctx, saved(t, large(t, "large", 32<<20)), "", image.Quiet{})
 	if err := errors.Join(err, remove("large")()); err != nil || *collections != 2 {
 		t.Errorf("a large image is not collected at once: %d collections, %v", *collections, err)
+	}
+}
+
+func TestPruneCollectsOnce(t *testing.T) {
+	r, ctx := newHost(t).start(t), t.Context()
+	all := r.loadMany(t, 3)
+	collections := r.CountCollections()
+	for _, img := range all {
+		if _, err := r.RemoveImage(image.Prune(ctx), img.Names[0], false, noUsers); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if size, err := r.TotalSize(ctx); err != nil || size != 0 || *collections != 1 {
+		t.Errorf("%d bytes are left after %d collections: %v", size, *collections, err)
+	}
+}
+
+// countedLabels counts the changes of labels that have a transaction of their own.
+type countedLabels struct {
+	content.Store
+	alone *atomic.Int64
+}
+
+func (c countedLabels) Update(ctx context.Context, info content.Info, fields ...string) (content.Info, error) {
+	if ctx.Value(batchKey{}) == nil {
+		c.alone.Add(1)
+	}
+	return c.Store.Update(ctx, info, fields...)
+}
+
+type batchKey struct{}
+
+func TestLabelsShareTheTransactionOfTheBlobs(t *testing.T) {
+	r := newHost(t).start(t)
+	plain, snapshotter, alone := r.Client(), r.runtime.Snapshotter(), new(atomic.Int64)
+	counted, err := containerd.New("", containerd.WithServices(
+		containerd.WithLeasesService(plain.LeasesService()),
+		containerd.WithContentStore(countedLabels{plain.ContentStore(), alone}),
+		containerd.WithDiffService(plain.DiffService()),
+		containerd.WithImageStore(plain.ImageService()),
+		containerd.WithSnapshotters(map[string]snapshots.Snapshotter{snapshotter: plain.SnapshotService(snapshotter)}),
+	))
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.SetClient(counted)
+	r.SetBatch(func(ctx context.Context, fn func(context.Context) error) error {
+		return fn(context.WithValue(ctx, batchKey{}, true))
+	})
+
+	if r.loadMany(t, 2); alone.Load() > 0 {
+		t.Errorf("%d further transactions", alone.Load())
 	}
 }
 

@@ -17,6 +17,10 @@ func (s *Store) WithNamespace(ctx context.Context) context.Context { return s.ct
 
 func (s *Store) SetClient(client *containerd.Client) { s.client = client }
 
+func (s *Store) SetBatch(batch func(context.Context, func(context.Context) error) error) {
+	s.batch = batch
+}
+
 func (s *Store) SetDisk(fs diskspace.FileSystem) { s.disk = fs }
 
 func (s *Store) WriteJSON(ctx context.Context, mediaType string, v any) (ocispec.Descriptor, error) {

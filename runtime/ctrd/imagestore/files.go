@@ -199,7 +199,7 @@ func (s *Store) baseLayers(ctx context.Context, base string) ([]ocispec.Descript
 	if err := s.leaseImage(ctx, img.Target()); err != nil {
 		return nil, nil, err
 	}
-	manifest, config, err := s.parent(ctx, img.Target())
+	manifest, config, err := readImage(ctx, s.client.ContentStore(), img.Target())
 	return manifest.Layers, config.RootFS.DiffIDs, err
 }
 

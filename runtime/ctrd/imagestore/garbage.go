@@ -34,7 +34,7 @@ func (s *Store) collectDeleted(ctx context.Context, layers []image.Layer) error 
 	for _, l := range unused {
 		g.bytes += l.Size
 	}
-	isDue := g.bytes >= garbageBytes || g.images*namesPerDeletion >= names
+	isDue := g.bytes >= garbageBytes || g.images*namesPerDeletion >= names && !image.IsPrune(ctx)
 	g.mu.Unlock()
 
 	if !isDue {

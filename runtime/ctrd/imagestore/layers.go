@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/containerd/containerd/v2/core/content"
 	"github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/containerd/v2/core/snapshots"
 	"github.com/containerd/errdefs"
@@ -78,24 +77,13 @@ func (s *Store) Unpack(ctx context.Context, target ocispec.Descriptor, p image.P
 	})
 }
 
-// assemble unpacks a manifest and returns the image's ID. It labels the blobs so that containerd's garbage collector
-// keeps them while the image has a name. Layers may still be arriving; see layerHooks.
+// assemble ties an image together, unpacks it and returns its ID. Layers may still be arriving; see layerHooks.
 func (s *Store) assemble(ctx context.Context, target ocispec.Descriptor, h layerHooks) (string, error) {
-	cs := s.client.ContentStore()
-	var m ocispec.Manifest
-	if err := readJSON(ctx, cs, target, &m); err != nil {
-		return "", fmt.Errorf("read manifest: %w", err)
+	m, diffs, err := s.tie(ctx, target)
+	if err != nil {
+		return "", err
 	}
-
-	var c ocispec.Image
-	if err := readJSON(ctx, cs, m.Config, &c); err != nil {
-		return "", fmt.Errorf("read image configuration: %w", err)
-	}
-
-	if _, err := images.SetChildrenLabels(cs, images.ChildrenHandler(cs))(ctx, target); err != nil {
-		return "", fmt.Errorf("tie image together: %w", err)
-	}
-	if err := s.unpack(ctx, m, c.RootFS.DiffIDs, h); err != nil {
+	if err := s.unpack(ctx, m, diffs, h); err != nil {
 		return "", err
 	}
 	return m.Config.Digest.String(), nil
@@ -145,13 +133,6 @@ func (s *Store) unpack(ctx context.Context, m ocispec.Manifest, diffs []digest.D
 		if repaired && h.out != nil {
 			h.out.Stream("Repaired layer " + image.ShortID(l.Digest.String()) + ": restart the containers that run on it\n")
 		}
-	}
-
-	// This label makes containerd keep the unpacked layers for as long as the image's configuration exists.
-	key := "containerd.io/gc.ref.snapshot." + s.snapshotter
-	info := content.Info{Digest: m.Config.Digest, Labels: map[string]string{key: chainID(diffs)}}
-	if _, err := s.client.ContentStore().Update(ctx, info, "labels."+key); err != nil {
-		return fmt.Errorf("tie layers to image: %w", err)
 	}
 	return nil
 }

@@ -168,7 +168,10 @@ func (l *load) unpack(ctx context.Context, entries []ocispec.Descriptor) (img un
 	}
 
 	s := l.store
-	if err := s.batch(ctx, func(ctx context.Context) error { return l.blobs.storeImage(ctx, img.manifest) }); err != nil {
+	_, err = s.storeAndTie(ctx, func(ctx context.Context) (ocispec.Descriptor, error) {
+		return img.manifest, l.blobs.storeImage(ctx, img.manifest)
+	})
+	if err != nil {
 		return img, err
 	}
 	if err := s.checkPlatform(ctx, img.manifest, l.match); err != nil {

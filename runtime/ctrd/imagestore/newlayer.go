@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/minictl/minictl/runtime/compression"
+	"github.com/minictl/minictl/runtime/ctrd/writeback"
 )
 
 // A layer that this host makes is unpacked from its tar archive while that is being written and compressed. assemble then finds the
@@ -85,7 +86,7 @@ func (s *Store) unpackStream(ctx context.Context, below []digest.Digest, archive
 	archive = bufio.NewReaderSize(archive, streamBuffer)
 
 	key := fmt.Sprintf(snapshots.UnpackKeyFormat, rand.Text(), "new")
-	mounts, err := sn.Prepare(ctx, key, chainID(below))
+	mounts, err := s.prepare(ctx, key, chainID(below))
 	if errdefs.IsNotFound(err) {
 		return digest.FromReader(archive)
 	}
@@ -95,7 +96,9 @@ func (s *Store) unpackStream(ctx context.Context, below []digest.Digest, archive
 	defer func() { _ = sn.Remove(context.WithoutCancel(ctx), key) }() // unless it was committed
 
 	plain := ocispec.Descriptor{MediaType: ocispec.MediaTypeImageLayer}
+	stopWriteback := writeback.Start(ctx, topDir(mounts))
 	got, err := apply.NewFileSystemApplier(streamedBlob{archive: archive}).Apply(ctx, plain, mounts)
+	stopWriteback()
 	if err == nil {
 		err = syncLayer(ctx, topDir(mounts))
 	}

@@ -9,16 +9,12 @@ import (
 
 	"github.com/containerd/containerd/v2/core/content"
 	"github.com/containerd/containerd/v2/pkg/labels"
-	"github.com/containerd/errdefs"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
-// Limits of what a spool keeps in memory, in bytes.
-const (
-	maxSpooledBlob = 256 << 10
-	maxSpooled     = 32 << 20
-)
+// maxSpooled is how many bytes a spool keeps in memory.
+const maxSpooled = 32 << 20
 
 // spool is the content store into which an archive is read. It keeps small files in memory, because storing a blob takes two
 // transactions and several syncs whatever its size. Most files of an archive are small, and many belong to no image.
@@ -69,19 +65,20 @@ func (s *spool) ReaderAt(ctx context.Context, d ocispec.Descriptor) (content.Rea
 
 // Writer implements content.Ingester.
 func (s *spool) Writer(ctx context.Context, opts ...content.WriterOpt) (content.Writer, error) {
-	var o content.WriterOpts
-	for _, opt := range opts {
-		if err := opt(&o); err != nil {
-			return nil, err
-		}
+	o, err := writerOptions(opts)
+	if err != nil {
+		return nil, err
 	}
-
 	size := o.Desc.Size
-	if size <= 0 || size > maxSpooledBlob || s.size+size > maxSpooled {
+	if !isSmall(size) || s.size+size > maxSpooled {
 		return s.Store.Writer(ctx, opts...)
 	}
+
 	s.size += size
-	return &spoolWriter{spool: s, blob: make([]byte, 0, size)}, nil
+	return newMemoryWriter(size, func(d digest.Digest, blob []byte) error {
+		s.blobs[d] = blob
+		return nil
+	}), nil
 }
 
 // storeImage stores those of an image's blobs that are in memory.
@@ -108,39 +105,3 @@ type spooledBlob struct{ *bytes.Reader }
 
 // Close implements content.ReaderAt.
 func (spooledBlob) Close() error { return nil }
-
-// spoolWriter is a content.Writer into a spool's memory.
-type spoolWriter struct {
-	spool *spool
-	blob  []byte
-}
-
-// Write implements content.Writer.
-func (w *spoolWriter) Write(b []byte) (int, error) {
-	w.blob = append(w.blob, b...)
-	return len(b), nil
-}
-
-// Commit implements content.Writer.
-func (w *spoolWriter) Commit(_ context.Context, size int64, expected digest.Digest, _ ...content.Opt) error {
-	d := w.Digest()
-	if size != int64(len(w.blob)) || expected != "" && expected != d {
-		return fmt.Errorf("blob %s has an unexpected size or digest: %w", d, errdefs.ErrFailedPrecondition)
-	}
-	w.spool.blobs[d] = w.blob
-	return nil
-}
-
-// Digest implements content.Writer.
-func (w *spoolWriter) Digest() digest.Digest { return digest.FromBytes(w.blob) }
-
-// Status implements content.Writer.
-func (w *spoolWriter) Status() (content.Status, error) {
-	return content.Status{Offset: int64(len(w.blob))}, nil
-}
-
-// Truncate implements content.Writer.
-func (*spoolWriter) Truncate(int64) error { return errdefs.ErrNotImplemented }
-
-// Close implements content.Writer.
-func (*spoolWriter) Close() error { return nil }

@@ -119,7 +119,7 @@ func (i *Images) ImagesPrune(ctx context.Context, f filters.Set) (mobyimage.Prun
 			continue
 		}
 
-		removed, err := i.prune(ctx, img)
+		removed, err := i.prune(image.Prune(ctx), img) // TotalSize collects the garbage
 		report.ImagesDeleted = append(report.ImagesDeleted, removed...)
 		if err != nil {
 			return report, err
