@@ -21,7 +21,7 @@ func TestBackupSavesOnlyWhatHasChanged(t *testing.T) {
 	o.typeOn(h, 0, `Created`, o.initArgs("--every 0")...)
 	wantSnapshots := func(want string) {
 		t.Helper()
-		const list = `restic snapshots --json | grep -o '"paths":[^]]*' | cut -d'"' -f4 | sort | uniq -c | xargs`
+		const list = `restic snapshots --json | grep -o '"paths":[^]]*' | cut -d[ -f2 | tr -d '"' | sort | uniq -c | xargs`
 		if got := strings.TrimSpace(o.script(h, list)); got != want {
 			t.Fatalf("the snapshots are %s, want %s", got, want)
 		}
@@ -31,11 +31,13 @@ func TestBackupSavesOnlyWhatHasChanged(t *testing.T) {
 	o.typeOn(h, 0, `Saved backup .* 0B was new`, "backup now")
 	h.MustMinictl("service", "exec", "notes_store", "sh", "-c", "echo second > /data/rows")
 	o.typeOn(h, 0, `Saved backup`, "backup now")
-	wantSnapshots("3 /cluster.json 1 /images.tar 2 /volume-notes_rows.tar 1 /volume-notes_wal.tar")
+	wantSnapshots("3 /cluster.json 1 /images.tar 2 /volume-notes_rows.tar,/volume-notes_wal.tar")
 
 	ids := strings.Fields(h.MustMinictl("backup", "ls", "-q"))
 	o.typeOn(h, 0, `Removed`, "backup rm --force", ids[1], ids[2])
-	wantSnapshots("1 /cluster.json 1 /images.tar 1 /volume-notes_rows.tar 1 /volume-notes_wal.tar")
+	wantSnapshots("1 /cluster.json 1 /images.tar 1 /volume-notes_rows.tar,/volume-notes_wal.tar")
+	const byHand = "restic dump --path /volume-notes_wal.tar latest /volume-notes_wal.tar | tar -xO ./log"
+	wantMatch(t, "a volume that is read as the manual says", o.script(h, byHand), "^first\n$")
 	o.typeOn(h, 0, `No errors`, "backup check")
 
 	writeNotes(h, "third")
@@ -88,6 +90,7 @@ func TestBackupOfManyVolumes(t *testing.T) {
 	slowly(h1, fmt.Sprintf(`for i in $(seq %d); do minictl volume copy v$i host2 --every 10s --keep 1; done`, scheduled))
 
 	slowly(h1, "minictl backup now")
+	wantMatch(t, "the number of snapshots", o.script(h1, "ls $RESTIC_REPOSITORY/snapshots | wc -l"), `^\d\n$`)
 	wantMatch(t, "the next backup", slowly(h1, "minictl backup now"), `Saved backup .* 0B was new`)
 	h1.Halt()
 	h2.Halt()

@@ -22,11 +22,11 @@ type writeFunc = func(context.Context, io.Writer) error
 // dataFile is the archive of a volume, or of the images.
 type dataFile struct {
 	name        string
-	subject     string // for errors, such as "volume pgdata"
-	label       string // for the progress bar
-	size        int64  // of the data in the archive, in bytes
-	fingerprint string // equal for two files of one name only if they have the same contents; empty if unknown
-	tags        []string
+	subject     string   // for errors, such as "volume pgdata"
+	label       string   // for the progress bar
+	size        int64    // of the data in the archive, in bytes
+	fingerprint string   // equal for two files of one name only if they have the same contents; empty if unknown
+	tags        []string // besides those that tagsOf adds
 	write       writeFunc
 	// finish is called once the backup has the file, and returns the status to show.
 	finish func() string
@@ -44,15 +44,34 @@ type sourceError struct{ error }
 
 func (e sourceError) Unwrap() error { return e.error }
 
-func (s *saver) saveFile(ctx context.Context, file string, tags []string, write writeFunc) (saved restic.Saved, err error) {
+// tagsOf returns the tags of a snapshot with some files.
+func (s *saver) tagsOf(files ...*dataFile) []string {
+	tags := history.Tags(s.summary.ID)
+	for _, file := range files {
+		tags = append(tags, file.tags...)
+		tags = append(tags, history.FingerprintTag(file.name, file.fingerprint))
+	}
+	return tags
+}
+
+// saveFunc runs restic to make one snapshot.
+type saveFunc = func(context.Context) (restic.Saved, error)
+
+func (s *saver) saveFile(ctx context.Context, file string, tags []string, write writeFunc) (restic.Saved, error) {
 	source := func(ctx context.Context, w io.Writer) error {
 		if err := write(ctx, w); err != nil {
 			return sourceError{err}
 		}
 		return nil
 	}
+	return s.saveSnapshot(ctx, func(ctx context.Context) (restic.Saved, error) {
+		return s.repo.Save(ctx, history.Host(s.summary.Cluster), file, tags, source)
+	})
+}
+
+func (s *saver) saveSnapshot(ctx context.Context, attempt saveFunc) (saved restic.Saved, err error) {
 	save := func(ctx context.Context) (err error) {
-		saved, err = s.saveOnceUnlocked(ctx, file, tags, source)
+		saved, err = s.saveOnceUnlocked(ctx, attempt)
 		return err
 	}
 
@@ -71,13 +90,13 @@ func (s *saver) saveFile(ctx context.Context, file string, tags []string, write 
 	return saved, err
 }
 
-// saveOnceUnlocked saves a file. It retries for up to lockTimeout while the repository is locked, as when another
+// saveOnceUnlocked makes a snapshot. It retries for up to lockTimeout while the repository is locked, as when another
 // cluster checks it or removes old backups.
-func (s *saver) saveOnceUnlocked(ctx context.Context, file string, tags []string, source writeFunc) (restic.Saved, error) {
+func (s *saver) saveOnceUnlocked(ctx context.Context, attempt saveFunc) (restic.Saved, error) {
 	const lockTimeout, lockRetry = 10 * time.Minute, 20 * time.Second
 	deadline := time.Now().Add(lockTimeout)
 	for {
-		saved, err := s.repo.Save(ctx, history.Host(s.summary.Cluster), file, tags, source)
+		saved, err := attempt(ctx)
 		if !errors.Is(err, restic.ErrLocked) || time.Now().After(deadline) {
 			return saved, err
 		}

@@ -78,7 +78,6 @@ func (s *saver) addImages(ctx context.Context) {
 		label:       "images",
 		size:        archive.Size(),
 		fingerprint: digest.FromBytes(described).Encoded(), // the digests in there determine all blobs
-		tags:        history.Tags(s.summary.ID),
 		write:       archive.Write,
 	}
 	file.finish = func() string {

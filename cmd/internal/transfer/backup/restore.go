@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -19,7 +18,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/transfer/backup/restic"
 	"github.com/minictl/minictl/cmd/internal/transfer/backup/site"
 	"github.com/minictl/minictl/cmd/internal/transfer/snapshot"
-	"github.com/minictl/minictl/runtime/diskspace"
 	"github.com/minictl/minictl/runtime/image/bundle"
 )
 
@@ -29,6 +27,7 @@ type restorer struct {
 	chosen   history.Backup
 	saved    *site.Saved
 	manifest *site.Manifest // saved, in today's form; only the restore of a whole backup needs it
+	batches  *batchReader   // nil if only one volume is read
 }
 
 // restore plans a restore, and carries it out unless the job asks only for the plan.
@@ -52,6 +51,10 @@ func (j *job) restore(ctx context.Context) error {
 	}
 
 	r := &restorer{job: j, chosen: chosen}
+	if req.As == "" && !req.Only {
+		r.batches = &batchReader{dir: j.cfg.Dir, dumpAll: j.repo.DumpAll, snapshots: chosen.Snapshots, wasTried: map[string]bool{}}
+		defer r.batches.close()
+	}
 	if err := r.readManifest(ctx); err != nil {
 		return fmt.Errorf("read backup %s: %w", chosen.ID, err)
 	}
@@ -69,6 +72,13 @@ func (r *restorer) dump(ctx context.Context, file string, w io.Writer) error {
 	if slices.Contains(r.chosen.Lost, file) {
 		return fmt.Errorf("the snapshot of %s was removed from the repository: choose another backup with --at", file)
 	}
+	if r.batches != nil {
+		if contents := r.batches.find(ctx, file); contents != nil {
+			_, err := io.Copy(w, contents)
+			return err
+		}
+	}
+
 	err := r.repo.Dump(ctx, r.chosen.Snapshots[file], file, w)
 	if errors.Is(err, restic.ErrDamaged) && strings.HasPrefix(file, "volume-") {
 		return fmt.Errorf("%w. To get the files that are intact, in an empty directory:\n"+
@@ -266,19 +276,11 @@ func (r *restorer) RestoreImages(ctx context.Context, all []bundle.Image) error 
 	}
 	printf(r.progress, "Restoring the images")
 
-	// Layers are read in any order, so buffer the archive in a file. The file is unlinked at once, so that its space is
-	// freed even if the daemon is killed.
-	spool, err := os.CreateTemp(r.cfg.Dir, "images")
+	// Layers are read in any order, so buffer the archive in a file.
+	spool, err := newSpool(ctx, r.cfg.Dir, func(ctx context.Context, w io.Writer) error { return r.dump(ctx, history.ImagesFile, w) })
 	if err != nil {
 		return err
 	}
 	defer spool.Close()
-	if err := os.Remove(spool.Name()); err != nil {
-		return err
-	}
-	err = diskspace.Keep(ctx, diskspace.At(r.cfg.Dir), func(ctx context.Context) error { return r.dump(ctx, history.ImagesFile, spool) })
-	if err != nil {
-		return err
-	}
 	return r.cfg.Images.RestoreBundle(ctx, all, io.NewSectionReader(spool, 0, math.MaxInt64))
 }

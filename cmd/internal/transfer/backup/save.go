@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -17,6 +18,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/untrusted"
 	"github.com/minictl/minictl/cmd/internal/host/state"
 	"github.com/minictl/minictl/cmd/internal/pkg/failpoint"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/transfer/backup/history"
 	"github.com/minictl/minictl/cmd/internal/transfer/backup/restic"
 	"github.com/minictl/minictl/cmd/internal/transfer/backup/site"
@@ -142,7 +144,7 @@ func (s *saver) addVolumes(export snapshot.Export) {
 			label:       vol.Name,
 			size:        vol.Size,
 			fingerprint: export.Fingerprint(vol.Name),
-			tags:        history.VolumeTags(s.summary.ID, vol.Volume),
+			tags:        history.VolumeTags(vol.Volume),
 			write:       func(ctx context.Context, w io.Writer) error { return export.WriteArchive(ctx, vol.Name, w) },
 			finish: func() string {
 				if position < 0 {
@@ -150,8 +152,12 @@ func (s *saver) addVolumes(export snapshot.Export) {
 					s.manifest.Copies = append(s.manifest.Copies, export.Exported)
 					s.manifest.Copies[position].Volumes = nil
 				}
-				s.manifest.Copies[position].Volumes = append(s.manifest.Copies[position].Volumes, vol)
+				// A batch is saved after the large files that follow its own.
+				saved := &s.manifest.Copies[position]
+				saved.Volumes = append(saved.Volumes, vol)
+				slices.SortFunc(saved.Volumes, func(a, b snapshot.ExportedVolume) int { return cmp.Compare(a.Name, b.Name) })
 				s.summary.Volumes = append(s.summary.Volumes, vol.Name)
+				slices.Sort(s.summary.Volumes)
 				return "Saved as of " + export.Time.UTC().Format(time.RFC3339)
 			},
 		})
@@ -160,25 +166,42 @@ func (s *saver) addVolumes(export snapshot.Export) {
 
 // saveAll saves the files that have changed, and then the manifest. It returns the ID of the manifest's snapshot.
 func (s *saver) saveAll(ctx context.Context) (manifestID string, err error) {
-	var lastChanged *dataFile
+	var changed []*dataFile
 	reusable := s.reusable()
 	for _, file := range s.files {
-		file.reused, _ = reusable.Find(file.name, file.fingerprint)
-		if !file.isReused() {
-			lastChanged = file
+		file.reused = reusable[file.name]
+		if file.isReused() {
+			s.finishFile(file)
+		} else {
+			changed = append(changed, file)
 		}
 	}
 
+	small := &batch{dir: filepath.Join(s.cfg.Dir, "batch")}
+	small.clear()
+	defer small.clear()
+	hasSeveralSmall := len(xslices.Filter(changed, (*dataFile).fitsBatch)) > 1
+
 	var early *earlyManifest
-	for _, file := range s.files {
-		if file == lastChanged {
+	for i, file := range changed {
+		isLast := i == len(changed)-1
+		if isLast {
 			failpoint.Reach("backup-last-file")
 		}
-		if file == lastChanged && s.size() < maxSizeForEarlyManifest {
+		if isLast && s.size() < maxSizeForEarlyManifest {
 			early = s.startManifest(ctx)
 			defer early.cancel()
 		}
-		if err := s.saveData(ctx, file); err != nil {
+
+		// A stream takes no disk space and has no limits, and streamFile reports a file that cannot be read.
+		isBatched := hasSeveralSmall && file.fitsBatch() && small.add(ctx, file) == nil
+		if !isBatched {
+			err = s.streamFile(ctx, file)
+		}
+		if err == nil && (isLast || small.isFull()) {
+			err = s.saveBatch(ctx, small)
+		}
+		if err != nil {
 			return "", err
 		}
 	}
@@ -186,34 +209,37 @@ func (s *saver) saveAll(ctx context.Context) (manifestID string, err error) {
 }
 
 // reusable returns no file while the repository is damaged. A file that is saved again may bring back the data that is lost.
-func (s *saver) reusable() history.Reusable {
+func (s *saver) reusable() map[string]history.Ref {
 	if s.Setting.Damage != "" || s.listErr != nil {
 		return nil
 	}
-	return history.FindReusable(s.snapshots, s.clusterName())
+	fingerprints := map[string]string{}
+	for _, file := range s.files {
+		fingerprints[file.name] = file.fingerprint
+	}
+	return history.FindReusable(s.snapshots, s.clusterName(), fingerprints)
 }
 
-// saveData saves a file, unless it is reused. If it cannot be read, that is noted, and no error.
-func (s *saver) saveData(ctx context.Context, file *dataFile) error {
-	if !file.isReused() {
-		tags := append(file.tags, history.FingerprintTag(file.fingerprint))
-		saved, err := s.saveFile(ctx, file.name, tags, func(ctx context.Context, w io.Writer) error {
-			return file.write(ctx, s.showProgress(w, file.label, file.size))
-		})
-		if _, isSourceErr := errors.AsType[sourceError](err); isSourceErr {
-			file.isMissing = true
-			s.missing = append(s.missing, file.subject+": "+untrusted.Line(err.Error()))
-			return nil
-		}
-		if err != nil {
-			return fmt.Errorf("back up %s: %w", file.subject, err)
-		}
-		s.added += min(saved.Added, file.size) // restic counts the archive's headers and its own records too
+// streamFile saves a file as a snapshot of its own. If the file cannot be read, that is noted, and no error.
+func (s *saver) streamFile(ctx context.Context, file *dataFile) error {
+	saved, err := s.saveFile(ctx, file.name, s.tagsOf(file), func(ctx context.Context, w io.Writer) error {
+		return file.write(ctx, s.showProgress(w, file.label, file.size))
+	})
+	if _, isSourceErr := errors.AsType[sourceError](err); isSourceErr {
+		file.isMissing = true
+		s.missing = append(s.missing, file.subject+": "+untrusted.Line(err.Error()))
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("back up %s: %w", file.subject, err)
 	}
 
-	s.progress.Status(file.finish(), file.label, 0, 0)
+	s.added += min(saved.Added, file.size) // restic counts the archive's headers and its own records too
+	s.finishFile(file)
 	return nil
 }
+
+func (s *saver) finishFile(file *dataFile) { s.progress.Status(file.finish(), file.label, 0, 0) }
 
 // size returns the bytes of the data in the backup.
 func (s *saver) size() (total int64) {

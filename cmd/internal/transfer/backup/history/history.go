@@ -1,8 +1,8 @@
 // Package history groups restic's snapshots into backups, and decides which backup to restore and which to delete. It
 // does no I/O.
 //
-// A backup is several snapshots of one file each, which share a tag. The manifest is written last, and records the
-// number of other files, and the unchanged ones that it shares with earlier backups. A backup counts as finished only if
+// A backup is several snapshots, which share a tag. Each has one file, or those of several small volumes. The manifest is written last,
+// and records the number of other files, and the unchanged ones that it shares with earlier backups. A backup counts as finished only if
 // the manifest and its own files exist.
 package history
 
@@ -65,11 +65,11 @@ func Host(clusterName string) string { return hostPrefix + clusterName }
 // Tags returns the tags that all of a backup's snapshots have.
 func Tags(backupID string) []string { return []string{Tag, "backup=" + backupID} }
 
-// VolumeTags returns the tags of a volume's snapshot. The "data" tag hashes the volume's lineage, the part of its ID
+// VolumeTags returns the tags that a volume adds to its snapshot. The "data" tag hashes the volume's lineage, the part of its ID
 // that survives restores. It distinguishes the volume from a later volume of the same name that started empty.
-func VolumeTags(backupID string, vol volume.Volume) []string {
+func VolumeTags(vol volume.Volume) []string {
 	lineage := sha256.Sum256([]byte(vol.Name + "/" + volume.Lineage(vol.ID)))
-	return append(Tags(backupID), "volume="+vol.Name, "data="+hex.EncodeToString(lineage[:6]))
+	return []string{"volume=" + vol.Name, "data=" + hex.EncodeToString(lineage[:6])}
 }
 
 // ManifestTags returns the tags of the manifest's snapshot. They summarize the backup, so that List need not download
@@ -96,7 +96,7 @@ func ManifestTags(b api.Backup, origin Origin, contents Contents) []string {
 func List(snapshots []restic.Snapshot, ownCluster string) []Backup {
 	byID := map[string]map[string]restic.Snapshot{} // and then by file
 	for _, snap := range snapshots {
-		if ref := refOf(snap); ref != (Ref{}) {
+		for _, ref := range refsOf(snap) {
 			if byID[ref.BackupID] == nil {
 				byID[ref.BackupID] = map[string]restic.Snapshot{}
 			}
@@ -137,11 +137,13 @@ func partsOf(id string, byID map[string]map[string]restic.Snapshot) (parts map[s
 func assemble(id string, parts map[string]restic.Snapshot) (b Backup) {
 	b.ID = id
 	b.Snapshots = map[string]string{}
+	isCounted := map[string]bool{} // by snapshot
 	for file, part := range parts {
 		b.Snapshots[file] = part.ID
-		if name := tagValue(part, "volume"); name != "" {
-			b.Volumes = append(b.Volumes, name)
-			b.lineages = append(b.lineages, tagValue(part, "data"))
+		if !isCounted[part.ID] {
+			isCounted[part.ID] = true
+			b.Volumes = append(b.Volumes, tagValues(part, "volume")...)
+			b.lineages = append(b.lineages, tagValues(part, "data")...)
 		}
 	}
 	slices.Sort(b.Volumes)

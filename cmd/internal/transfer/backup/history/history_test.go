@@ -29,7 +29,7 @@ func snapshotsOf(all ...taken) (snapshots []restic.Snapshot) {
 		add := func(file string, tags []string) {
 			snapshots = append(snapshots, restic.Snapshot{ID: id + file, Time: day(b.day), Hostname: Host(b.cluster), Paths: []string{"/" + file}, Tags: tags})
 		}
-		add("tar", VolumeTags(id, volume.Volume{Name: "pgdata", ID: b.lineage}))
+		add("tar", append(Tags(id), VolumeTags(volume.Volume{Name: "pgdata", ID: b.lineage})...))
 		add(ManifestFile, ManifestTags(api.Backup{ID: id, Time: day(b.day), Partial: b.partial}, Origin{Cluster: b.after, Time: day(1)},
 			Contents{Saved: 1}))
 	}

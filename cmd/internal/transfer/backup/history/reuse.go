@@ -10,18 +10,30 @@ import (
 
 // restic cannot make a snapshot of a stream without reading it all. So a backup does not save a file that is unchanged: the tags of its
 // manifest name the snapshot that an earlier backup has saved. That snapshot stays for as long as any backup has it.
+//
+// A backup reuses a snapshot with all of its files, or not at all. Otherwise the data of removed backups would stay in the repository.
 
 // Ref names a file by the backup that has saved it. Unlike a snapshot's ID, that survives restic's copy and tag.
 type Ref struct{ BackupID, File string }
 
 func (r Ref) tag() string { return "reuses=" + r.BackupID + "/" + r.File }
 
-// refOf returns the zero Ref for a snapshot that is no part of a backup.
-func refOf(snap restic.Snapshot) Ref {
-	if id := tagValue(snap, "backup"); id != "" && len(snap.Paths) == 1 {
-		return Ref{BackupID: id, File: path.Base(snap.Paths[0])}
+// refsOf returns a snapshot's files. It returns none for a snapshot that is no part of a backup.
+func refsOf(snap restic.Snapshot) (refs []Ref) {
+	id := backupOf(snap)
+	if id == "" {
+		return nil
 	}
-	return Ref{}
+	for _, file := range snap.Paths {
+		refs = append(refs, Ref{BackupID: id, File: path.Base(file)})
+	}
+	return refs
+}
+
+func backupOf(snap restic.Snapshot) (id string) { return tagValue(snap, "backup") }
+
+func isManifest(snap restic.Snapshot) bool {
+	return slices.ContainsFunc(refsOf(snap), func(ref Ref) bool { return ref.File == ManifestFile })
 }
 
 func reusedBy(manifest restic.Snapshot) (refs []Ref) {
@@ -33,43 +45,48 @@ func reusedBy(manifest restic.Snapshot) (refs []Ref) {
 }
 
 // FingerprintTag returns the tag by which a later backup recognizes a file's contents.
-func FingerprintTag(fingerprint string) string { return "fingerprint=" + fingerprint }
+func FingerprintTag(file, fingerprint string) string {
+	return "fingerprint=" + file + "/" + fingerprint
+}
 
-// Reusable has the snapshots that a cluster's next backup may reuse, by the names of their files.
-type Reusable map[string]restic.Snapshot
-
-// FindReusable returns the latest snapshot of each of a cluster's files, if a finished backup has it intact. An older one would do as well
-// for a restore, but a user who reads the repository with restic asks for "latest".
-func FindReusable(snapshots []restic.Snapshot, ownCluster string) Reusable {
+// FindReusable returns the files that a cluster's next backup need not save. fingerprints has that backup's files by name, and an empty
+// fingerprint matches none.
+//
+// A file is reused only from its latest snapshot, and only if a finished backup has it intact. An older one would do as well for a
+// restore, but a user who reads the repository with restic asks for "latest".
+func FindReusable(snapshots []restic.Snapshot, ownCluster string, fingerprints map[string]string) map[string]Ref {
 	own := snapshotsOfCluster(snapshots, ownCluster)
 	isIntact := map[string]bool{}
 	for _, b := range List(own, ownCluster) {
 		for file, id := range b.Snapshots {
-			isIntact[id] = !slices.Contains(b.flawed, file)
+			isIntact[id] = !slices.Contains(b.flawed, file) // such a file has a snapshot of its own
 		}
 	}
 
-	latest := Reusable{}
+	latest := map[string]restic.Snapshot{}
 	for _, snap := range own {
-		if file := refOf(snap).File; !snap.Time.Before(latest[file].Time) {
-			latest[file] = snap
+		for _, ref := range refsOf(snap) {
+			if !snap.Time.Before(latest[ref.File].Time) {
+				latest[ref.File] = snap
+			}
 		}
 	}
-	for file, snap := range latest {
-		// restic's repair keeps a snapshot's tags, and drops the data that is lost.
-		if !isIntact[snap.ID] || snap.Original != "" {
-			delete(latest, file)
-		}
-	}
-	return latest
-}
 
-// Find returns the saved file with that name and fingerprint. An empty fingerprint matches none.
-func (r Reusable) Find(file, fingerprint string) (Ref, bool) {
-	if snap := r[file]; fingerprint != "" && tagValue(snap, "fingerprint") == fingerprint {
-		return refOf(snap), true
+	reusable := map[string]Ref{}
+	for _, snap := range own {
+		isOutdated := func(ref Ref) bool {
+			fingerprint := fingerprints[ref.File]
+			return latest[ref.File].ID != snap.ID || fingerprint == "" || !slices.Contains(snap.Tags, FingerprintTag(ref.File, fingerprint))
+		}
+		// restic's repair keeps a snapshot's tags, and drops the data that is lost.
+		if !isIntact[snap.ID] || snap.Original != "" || slices.ContainsFunc(refsOf(snap), isOutdated) {
+			continue
+		}
+		for _, ref := range refsOf(snap) {
+			reusable[ref.File] = ref
+		}
 	}
-	return Ref{}, false
+	return reusable
 }
 
 // Removable returns the IDs of the snapshots that some backups have, and that no other backup needs.
@@ -77,14 +94,14 @@ func Removable(snapshots []restic.Snapshot, backupIDs []string) (ids []string) {
 	stays := map[string]bool{} // by the ID of a backup
 	isNeeded, isReleased := map[Ref]bool{}, map[Ref]bool{}
 	for _, snap := range snapshots {
-		manifest := refOf(snap)
-		if manifest.File != ManifestFile {
+		if !isManifest(snap) {
 			continue
 		}
 
-		stays[manifest.BackupID] = !slices.Contains(backupIDs, manifest.BackupID)
+		id := backupOf(snap)
+		stays[id] = !slices.Contains(backupIDs, id)
 		for _, ref := range reusedBy(snap) {
-			if stays[manifest.BackupID] {
+			if stays[id] {
 				isNeeded[ref] = true
 			} else {
 				isReleased[ref] = true
@@ -93,9 +110,11 @@ func Removable(snapshots []restic.Snapshot, backupIDs []string) (ids []string) {
 	}
 
 	for _, snap := range snapshots {
-		ref := refOf(snap)
-		isPart := slices.Contains(backupIDs, ref.BackupID) || isReleased[ref]
-		if isPart && !isNeeded[ref] && !stays[ref.BackupID] {
+		hasFileIn := func(set map[Ref]bool) bool {
+			return slices.ContainsFunc(refsOf(snap), func(ref Ref) bool { return set[ref] })
+		}
+		isPart := slices.Contains(backupIDs, backupOf(snap)) || hasFileIn(isReleased)
+		if isPart && !hasFileIn(isNeeded) && !stays[backupOf(snap)] {
 			ids = append(ids, snap.ID)
 		}
 	}
@@ -104,6 +123,6 @@ func Removable(snapshots []restic.Snapshot, backupIDs []string) (ids []string) {
 
 func snapshotsOfCluster(snapshots []restic.Snapshot, clusterName string) []restic.Snapshot {
 	return slices.DeleteFunc(slices.Clone(snapshots), func(snap restic.Snapshot) bool {
-		return snap.Hostname != Host(clusterName) || refOf(snap) == Ref{}
+		return snap.Hostname != Host(clusterName) || backupOf(snap) == ""
 	})
 }

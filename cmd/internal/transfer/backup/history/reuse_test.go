@@ -2,7 +2,9 @@ package history
 
 import (
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -17,30 +19,39 @@ import (
 type repository struct {
 	snapshots []restic.Snapshot
 	taken     int
+	batchSize int // how many files share a snapshot, if more than one
 }
 
-func (r *repository) add(id, file string, tags []string) {
-	r.snapshots = append(r.snapshots, restic.Snapshot{
-		ID: id + "/" + file, Time: day(1).Add(time.Duration(r.taken) * time.Hour), Hostname: Host("own"), Paths: []string{"/" + file}, Tags: tags,
-	})
+func (r *repository) add(id string, files, tags []string) {
+	snap := restic.Snapshot{ID: id + "/" + files[0], Time: day(1).Add(time.Duration(r.taken) * time.Hour), Hostname: Host("own"), Tags: tags}
+	for _, file := range files {
+		snap.Paths = append(snap.Paths, "/"+file)
+	}
+	r.snapshots = append(r.snapshots, snap)
 }
 
 // backUp saves a volume for each of the contents, and returns the backup's ID.
 func (r *repository) backUp(contents ...string) string {
 	r.taken++
 	id := fmt.Sprint("b", r.taken)
-	reusable := FindReusable(r.snapshots, "own")
-	var files Contents
+	fingerprints := map[string]string{}
 	for i, content := range contents {
-		file := fmt.Sprint("volume-", i)
-		if ref, found := reusable.Find(file, content); found {
-			files.Reused = append(files.Reused, ref)
-		} else {
-			files.Saved++
-			r.add(id, file, append(VolumeTags(id, volume.Volume{Name: file}), FingerprintTag(content)))
-		}
+		fingerprints[fmt.Sprint("volume-", i)] = content
 	}
-	r.add(id, ManifestFile, ManifestTags(api.Backup{ID: id, Time: day(1).Add(time.Duration(r.taken) * time.Hour)}, Origin{}, files))
+
+	reusable := FindReusable(r.snapshots, "own", fingerprints)
+	changed := slices.DeleteFunc(slices.Sorted(maps.Keys(fingerprints)), func(file string) bool { return reusable[file] != Ref{} })
+	for batch := range slices.Chunk(changed, max(r.batchSize, 1)) {
+		tags := Tags(id)
+		for _, file := range batch {
+			tags = slices.Concat(tags, VolumeTags(volume.Volume{Name: file}), []string{FingerprintTag(file, fingerprints[file])})
+		}
+		r.add(id, batch, tags)
+	}
+
+	summary := api.Backup{ID: id, Time: day(1).Add(time.Duration(r.taken) * time.Hour)}
+	files := Contents{Saved: len(changed), Reused: slices.Collect(maps.Values(reusable))}
+	r.add(id, []string{ManifestFile}, ManifestTags(summary, Origin{}, files))
 	return id
 }
 
@@ -51,7 +62,11 @@ func (r *repository) forget(ids []string) {
 func (r *repository) contentsOf(b Backup) (contents []string) {
 	for _, name := range b.Volumes {
 		i := slices.IndexFunc(r.snapshots, func(snap restic.Snapshot) bool { return snap.ID == b.Snapshots[name] })
-		contents = append(contents, tagValue(r.snapshots[i], "fingerprint"))
+		for _, value := range tagValues(r.snapshots[i], "fingerprint") {
+			if content, found := strings.CutPrefix(value, name+"/"); found {
+				contents = append(contents, content)
+			}
+		}
 	}
 	return contents
 }
@@ -62,6 +77,7 @@ func TestBackupsStayWholeWhenOthersGo(t *testing.T) {
 		want := map[string][]string{}
 		t.Repeat(map[string]func(*rapid.T){
 			"back up": func(t *rapid.T) {
+				r.batchSize = rapid.IntRange(1, 3).Draw(t, "batch")
 				contents := rapid.SliceOfN(rapid.SampledFrom([]string{"x", "y"}), 3, 3).Draw(t, "contents")
 				want[r.backUp(contents...)] = contents
 			},
@@ -114,8 +130,26 @@ func TestWhatIsReused(t *testing.T) {
 		var r repository
 		r.backUp("x")
 		c.change(&r)
-		if _, got := FindReusable(r.snapshots, "own").Find("volume-0", "x"); got != c.want {
+		if _, got := FindReusable(r.snapshots, "own", map[string]string{"volume-0": "x"})["volume-0"]; got != c.want {
 			t.Errorf("%s: reused is %v", name, got)
+		}
+	}
+}
+
+func TestSnapshotIsReusedWholeOrNotAtAll(t *testing.T) {
+	r := repository{batchSize: 2}
+	r.backUp("x", "x", "x", "x")
+	for name, c := range map[string]struct {
+		fingerprints map[string]string
+		want         string
+	}{
+		"unchanged":   {map[string]string{"volume-0": "x", "volume-1": "x", "volume-2": "x", "volume-3": "x"}, "0 1 2 3"},
+		"one changed": {map[string]string{"volume-0": "x", "volume-1": "y", "volume-2": "x", "volume-3": "x"}, "2 3"},
+		"one removed": {map[string]string{"volume-0": "x", "volume-1": "x", "volume-3": "x"}, "0 1"},
+	} {
+		reused := slices.Sorted(maps.Keys(FindReusable(r.snapshots, "own", c.fingerprints)))
+		if got := strings.ReplaceAll(strings.Join(reused, " "), "volume-", ""); got != c.want {
+			t.Errorf("%s: reused %s, want %s", name, got, c.want)
 		}
 	}
 }

@@ -41,8 +41,8 @@ func Expired(snapshots []restic.Snapshot, ownCluster string, keep api.BackupKeep
 func abandoned(snapshots []restic.Snapshot, newest time.Time) (ids []string) {
 	mayFinish := map[string]bool{}
 	for _, snap := range snapshots {
-		ref := refOf(snap)
-		mayFinish[ref.BackupID] = mayFinish[ref.BackupID] || ref.File == ManifestFile || newest.Sub(snap.Time) <= abandonedAfter
+		id := backupOf(snap)
+		mayFinish[id] = mayFinish[id] || isManifest(snap) || newest.Sub(snap.Time) <= abandonedAfter
 	}
 	for id, isLive := range mayFinish {
 		if !isLive {

@@ -31,6 +31,8 @@ const (
 // command is one run of restic.
 type command struct {
 	args    []string
+	dir     string                                 // the working directory; optional
+	env     []string                               // further variables
 	stdin   func(context.Context, io.Writer) error // optional
 	stdout  io.Writer                              // optional
 	stderr  io.Writer                              // optional
@@ -50,7 +52,7 @@ func (c Client) run(ctx context.Context, cmd command) error {
 	noteProgress := func(int) { watchdog.Reset(cmd.timeout) }
 
 	var stderr tail
-	process := c.newProcess(ctx, cmd.args)
+	process := c.newProcess(ctx, cmd)
 	process.Stderr = Observe(io.MultiWriter(&stderr, cmp.Or(cmd.stderr, io.Discard)), func(int) {
 		if c.NoRetries && retryLine.Match(stderr) {
 			cancel(errWouldRetry)
@@ -115,13 +117,13 @@ func feed(ctx context.Context, stdin io.WriteCloser, source func(context.Context
 	return nil
 }
 
-func (c Client) newProcess(ctx context.Context, args []string) *exec.Cmd {
-	process := exec.CommandContext(ctx, program, args...)
+func (c Client) newProcess(ctx context.Context, cmd command) *exec.Cmd {
+	process := exec.CommandContext(ctx, program, cmd.args...)
 	for _, option := range c.Options {
 		process.Args = append(process.Args, "--option="+option)
 	}
-	process.Env = c.environment()
-	process.Dir = "/"
+	process.Env = append(c.environment(), cmd.env...)
+	process.Dir = cmp.Or(cmd.dir, "/")
 	// Setsid keeps ssh from prompting on a terminal. Pdeathsig kills restic with the daemon, because restic would
 	// otherwise see EOF on stdin and save a truncated file.
 	process.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL}

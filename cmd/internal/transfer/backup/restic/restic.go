@@ -43,7 +43,7 @@ type Snapshot struct {
 	Original string `json:"original"`
 }
 
-// Saved describes a stream that Save has stored.
+// Saved describes a new snapshot.
 type Saved struct {
 	SnapshotID string // some versions give only its beginning
 	Size       int64
@@ -76,11 +76,7 @@ func (c Client) Snapshots(ctx context.Context, tag string) ([]Snapshot, error) {
 func (c Client) Save(ctx context.Context, host, file string, tags []string, write func(context.Context, io.Writer) error) (Saved, error) {
 	var out bytes.Buffer
 	var written int64
-	// --force makes restic read all input, rather than reuse the file from an earlier snapshot.
-	args := []string{"backup", "--json", "--quiet", "--force", "--stdin", "--stdin-filename", file, "--host", host}
-	for _, tag := range tags { // one argument for all could exceed the kernel's limit
-		args = append(args, "--tag", tag)
-	}
+	args := append(backupArgs(host, tags), "--stdin", "--stdin-filename", file)
 	err := c.runLocking(ctx, command{
 		args:    args,
 		stdout:  &out,
@@ -93,12 +89,25 @@ func (c Client) Save(ctx context.Context, host, file string, tags []string, writ
 	if err != nil {
 		return Saved{}, err
 	}
+	return decodeSaved(out.Bytes(), written)
+}
 
-	summary, err := decodeLastLine[backupSummary](out.Bytes())
-	if err == nil && (summary.SnapshotID == "" || summary.Bytes != written) {
-		err = fmt.Errorf("restic has stored %d of the %d bytes of %s", summary.Bytes, written, file)
+func backupArgs(host string, tags []string) []string {
+	// --force makes restic read all input, rather than reuse a file from an earlier snapshot.
+	args := []string{"backup", "--json", "--quiet", "--force", "--host", host}
+	for _, tag := range tags { // one argument for all could exceed the kernel's limit
+		args = append(args, "--tag", tag)
 	}
-	return Saved{SnapshotID: summary.SnapshotID, Size: written, Added: summary.Added}, err
+	return args
+}
+
+// decodeSaved reads the output of a backup, and checks that restic has stored size bytes.
+func decodeSaved(output []byte, size int64) (Saved, error) {
+	summary, err := decodeLastLine[backupSummary](output)
+	if err == nil && (summary.SnapshotID == "" || summary.Bytes != size) {
+		err = fmt.Errorf("restic has stored %d of %d bytes", summary.Bytes, size)
+	}
+	return Saved{SnapshotID: summary.SnapshotID, Size: size, Added: summary.Added}, err
 }
 
 type backupSummary struct {

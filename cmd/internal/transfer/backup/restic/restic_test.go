@@ -98,7 +98,8 @@ func TestCredentialsStayOutOfSight(t *testing.T) {
 	if got, want := c.summarize(stderr), "rest:https://me:***@example.com/shop *** ?key=*** eu-west-1; *** ***"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
-	if got := fmt.Sprint(c.Repository, c.newProcess(t.Context(), []string{"init"}).Args); got != "rest:https://me:***@example.com/shop [restic init]" {
+	process := c.newProcess(t.Context(), command{args: []string{"init"}})
+	if got := fmt.Sprint(c.Repository, process.Args); got != "rest:https://me:***@example.com/shop [restic init]" {
 		t.Errorf("location and arguments: %s", got)
 	}
 }

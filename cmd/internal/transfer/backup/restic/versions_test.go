@@ -32,6 +32,7 @@ func TestResticOfEachDebian(t *testing.T) {
 			useResticOf(t, suite)
 			wantErr(t, CheckProgram(t.Context()), nil)
 			t.Run("failures", TestResticsFailuresAreRecognized)
+			t.Run("several files", TestSeveralFilesAreFoundAsTheManualSays)
 			t.Run("mistakes", testMistakesAreNotRetried)
 			t.Run("another host's lock", testLockOfAnotherHostStays)
 		})
