@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -167,6 +168,43 @@ func TestReportsVolumesAgain(t *testing.T) {
 		r.pass(compareEvery)
 		if all, err := object.Storages(t.Context(), r.store, false); err != nil || len(all) != 1 || !slices.Equal(all[0].Instances, r.volumes) {
 			t.Errorf("reported %v, %v", all, err)
+		}
+	})
+}
+
+func TestCopiesOfManyVolumesShareReports(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const volumes, copies = 500, 100
+		r := newRig(t)
+		all := make([]volume.Instance, volumes)
+		for i := range all {
+			all[i] = volume.Instance{Name: fmt.Sprint("shop_data", i), ID: strings.Repeat("a", 64)}
+		}
+		r.setVolumes(all...)
+
+		revisions := map[store.Revision]bool{}
+		change := func(i int, action events.Action) (isReported bool) {
+			r.mu.Lock()
+			r.volumes = slices.Clone(r.volumes)
+			r.volumes[i].ID = "changed"
+			for _, l := range r.listeners {
+				l <- events.Message{Type: events.VolumeEventType, Action: action}
+			}
+			r.mu.Unlock()
+			r.pass(5 * backlogTime)
+
+			pair, _, _ := store.Get(t.Context(), r.store, object.KeyStorage+"host1", store.ReadLocal)
+			revisions[pair.Rev] = true
+			return strings.Count(string(pair.Value), "changed") == i+1
+		}
+		for i := range copies {
+			change(i, events.ActionCopy)
+		}
+		if len(revisions) < 2 || len(revisions) > copies/10 {
+			t.Errorf("%d reports for %d copies", len(revisions), copies)
+		}
+		if !change(copies, events.ActionUpdate) {
+			t.Error("another change waits for the copies")
 		}
 	})
 }

@@ -59,9 +59,11 @@ func (a *Agent) followVolumes(ctx context.Context) {
 		r.see(here)
 		memory.MemoryInUse = a.memoryToReport(memory.MemoryInUse)
 		memory.StackMemory = a.stackMemoryToReport(memory.StackMemory)
-		if err := a.reportVolumes(ctx, here, r.gone, memory); err != nil {
+		size, err := a.reportVolumes(ctx, here, r.gone, memory)
+		if err != nil {
 			a.log.Debug("cannot report volumes; will retry", "err", err)
 		}
+		copiesDueAt := time.Now().Add(min(time.Duration(size)*pausePerByte, compareEvery))
 
 		select {
 		case m, open := <-volumeEvents:
@@ -70,7 +72,7 @@ func (a *Agent) followVolumes(ctx context.Context) {
 			}
 			r.note(m)
 			if m.Action == events.ActionCopy {
-				r.noteBacklog(volumeEvents)
+				r.noteCopies(volumeEvents, copiesDueAt)
 			}
 		case <-tick.C:
 		case <-ctx.Done():
@@ -97,19 +99,23 @@ func (r *removals) note(event events.Message) {
 	}
 }
 
-// backlogTime is how long noteBacklog reads events.
-const backlogTime = time.Millisecond
+const (
+	// pausePerByte is how long new copies wait after a report, for each of its bytes. A report lists all of a host's volumes and copies,
+	// and every manager stores and decodes it. With one for each copy, the work of a backup would grow with the square of the volumes.
+	pausePerByte = 2 * time.Microsecond
+	// backlogTime is the least time for which noteCopies reads events.
+	backlogTime = time.Millisecond
+)
 
-// noteBacklog takes note of the events that have piled up, so that one report serves all. On a host with many volumes, the copies follow
-// each other faster than the reports.
-func (r *removals) noteBacklog(volumeEvents <-chan events.Message) {
-	for end := time.After(backlogTime); ; {
+// noteCopies takes note of events until dueAt, so that one report serves many copies. Any other event ends the wait.
+func (r *removals) noteCopies(volumeEvents <-chan events.Message, dueAt time.Time) {
+	for end := time.After(max(time.Until(dueAt), backlogTime)); ; {
 		select {
 		case event, open := <-volumeEvents:
-			if !open {
+			r.note(event)
+			if !open || event.Action != events.ActionCopy {
 				return
 			}
-			r.note(event)
 		case <-end:
 			return
 		}
@@ -128,12 +134,12 @@ func (r *removals) see(here []volume.Instance) {
 }
 
 // reportVolumes writes this host's volumes if the store has others, and ends the bindings to those that were removed. storage has
-// the report's figures of memory.
-func (a *Agent) reportVolumes(ctx context.Context, here, removed []volume.Instance, storage object.Storage) error {
+// the report's figures of memory. It returns the report's size in bytes.
+func (a *Agent) reportVolumes(ctx context.Context, here, removed []volume.Instance, storage object.Storage) (size int, err error) {
 	self := a.cfg.Node()
 	txn, err := a.unbind(ctx, self, removed)
 	if err != nil {
-		return err
+		return 0, err
 	}
 
 	storage.Instances = here
@@ -147,16 +153,16 @@ func (a *Agent) reportVolumes(ctx context.Context, here, removed []volume.Instan
 
 	report, err := object.Put(object.KeyStorage+self, storage)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	known, _, err := store.Get(ctx, a.cfg.Store, report.Key, a.storeIsFull())
 	if err != nil || bytes.Equal(known.Value, report.Value) && len(txn.Then) == 0 {
-		return err
+		return len(report.Value), err
 	}
 
 	txn.Then = append(txn.Then, report)
 	_, err = a.cfg.Store.Txn(ctx, txn)
-	return err
+	return len(report.Value), err
 }
 
 // unbind ends the bindings to removed volumes, or marks them if their service exists.

@@ -53,9 +53,9 @@ func (n Node) Name() string { return cmp.Or(n.Description.Hostname, n.ID) }
 
 // Volume returns the node's volume of that name.
 func (n Node) Volume(name string) (volume.Instance, bool) {
-	for _, c := range n.Volumes {
-		if c.Name == name {
-			return c, true
+	for i := range n.Volumes { // to copy each would take most of the time
+		if n.Volumes[i].Name == name {
+			return n.Volumes[i], true
 		}
 	}
 	return volume.Instance{}, false
