@@ -1,7 +1,10 @@
 package archive
 
 import (
+	"archive/tar"
 	"bytes"
+	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -54,6 +57,45 @@ func TestSmallFilesShareCallsAndBuffers(t *testing.T) {
 	}
 	if perFile := (after.TotalAlloc - before.TotalAlloc) / files; perFile > 16<<10 {
 		t.Errorf("%d bytes are allocated for each file", perFile)
+	}
+}
+
+func TestQueuedAndLargeFilesKeepTheirOrderAndContents(t *testing.T) {
+	const files = 3 * maxQueuedEntries
+	contentsOf := func(i int) []byte {
+		if i%300 == 299 {
+			return bytes.Repeat([]byte{byte(i)}, maxQueuedFile+1)
+		}
+		return bytes.Repeat([]byte{byte(i)}, i)
+	}
+	w := newWorld(t)
+	dir := filepath.Join(w.dir, "mixed")
+	if err := os.Mkdir(dir, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	for i := range files {
+		if err := os.WriteFile(fmt.Sprintf("%s/%04d", dir, i), contentsOf(i), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	var packed bytes.Buffer
+	if err := w.root.Pack(t.Context(), &packed, "mixed", PackOptions{Exact: true}); err != nil {
+		t.Fatal(err)
+	}
+	entries := tar.NewReader(&packed)
+	for i := range files {
+		h, nextErr := entries.Next()
+		contents, err := io.ReadAll(entries)
+		if nextErr != nil || err != nil || h.Name != fmt.Sprintf("%04d", i) || !bytes.Equal(contents, contentsOf(i)) {
+			t.Fatalf("entry %d is %v, with %d bytes: %v, %v", i, h, len(contents), nextErr, err)
+		}
+	}
+
+	reader, broken := io.Pipe()
+	reader.Close()
+	if err := w.root.Pack(t.Context(), broken, "mixed", PackOptions{}); !errors.Is(err, io.ErrClosedPipe) {
+		t.Errorf("into a closed pipe: %v", err)
 	}
 }
 

@@ -3,6 +3,7 @@ package archive
 import (
 	"archive/tar"
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -32,6 +33,8 @@ type PackOptions struct {
 	OneMount bool
 	// Exact keeps holes and all extended attributes, as GNU tar does with --sparse and --xattrs.
 	Exact bool
+	// Visit, if set, is called with each file's name in the archive and its status, before the file is read.
+	Visit func(name string, st *unix.Stat_t)
 }
 
 // Pack writes p and everything below it to w as a tar. Symlinks are not followed, unless p ends in a slash. Sockets are
@@ -49,11 +52,12 @@ func (r *Root) Pack(ctx context.Context, w io.Writer, p string, o PackOptions) e
 	}
 	defer unix.Close(pk.fds)
 
-	pk.exact = o.Exact
+	pk.exact, pk.visit = o.Exact, o.Visit
 	if o.OneMount {
 		pk.mount = mountID(fd)
 	}
-	if err := pk.entry(fd, o.Name); err != nil {
+	// Even after an error, nothing may write to w once Pack has returned.
+	if err := cmp.Or(pk.entry(fd, o.Name), pk.small.wait()); err != nil {
 		return err
 	}
 	return pk.close()
@@ -65,8 +69,10 @@ type inode struct{ dev, ino uint64 }
 type packer struct {
 	ctx   context.Context
 	exact bool
-	w     *bufio.Writer // the stream that tw writes to; sparse files bypass tw, which cannot write them
+	visit func(name string, st *unix.Stat_t) // may be nil
+	w     *bufio.Writer                      // the stream that tw writes to; sparse files bypass tw, which cannot write them
 	tw    *tar.Writer
+	small *queue           // writes to tw too
 	seen  map[inode]string // first name of each hard-linked file
 	mount uint64           // the one mount to stay on; 0: any
 	fds   int              // from openFDs
@@ -78,11 +84,15 @@ const batchSize = 64 << 10
 
 func newPacker(ctx context.Context, w io.Writer) *packer {
 	out := bufio.NewWriterSize(w, batchSize)
-	return &packer{ctx: ctx, w: out, tw: tar.NewWriter(out), seen: map[inode]string{}, buf: make([]byte, bufferSize)}
+	tw := tar.NewWriter(out)
+	return &packer{ctx: ctx, w: out, tw: tw, small: &queue{tw: tw}, seen: map[inode]string{}, buf: make([]byte, bufferSize)}
 }
 
 // close ends the archive.
 func (p *packer) close() error {
+	if err := p.small.flush(); err != nil {
+		return err
+	}
 	if err := p.tw.Close(); err != nil {
 		return err
 	}
@@ -100,13 +110,17 @@ func (p *packer) entry(fd int, name string) error {
 		return withPath(name, err)
 	}
 
+	if p.visit != nil {
+		p.visit(name, &st)
+	}
+
 	h, err := p.header(fd, &st, name)
 	if h == nil || err != nil {
 		return withPath(name, err)
 	}
 
 	if h.Typeflag == tar.TypeReg {
-		return withPath(name, p.file(fd, h))
+		return withPath(name, p.file(fd, h, st.Blocks*512)) // the unit of stat(2)
 	}
 
 	if p.exact && h.Typeflag != tar.TypeLink {
@@ -115,12 +129,12 @@ func (p *packer) entry(fd int, name string) error {
 		}
 	}
 	if h.Typeflag != tar.TypeDir {
-		return withPath(name, p.tw.WriteHeader(h))
+		return p.small.add(h, nil)
 	}
 
 	if name != "" {
-		if err := p.tw.WriteHeader(h); err != nil {
-			return withPath(name, err)
+		if err := p.small.add(h, nil); err != nil {
+			return err
 		}
 	}
 	return p.directory(fd, name)
@@ -192,27 +206,34 @@ func capabilityRecords(f rawFile) map[string]string {
 	return map[string]string{xattrKey: string(buf[:n])}
 }
 
-// file packs the regular file of the O_PATH descriptor fd.
-func (p *packer) file(fd int, h *tar.Header) error {
+// file packs the regular file of the O_PATH descriptor fd, which takes allocated bytes of the disk.
+func (p *packer) file(fd int, h *tar.Header, allocated int64) error {
 	f, err := reopenAt(p.fds, fd)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(int(f))
 
-	data := []Extent{{0, h.Size}}
 	if !p.exact {
 		h.PAXRecords = capabilityRecords(f)
-		return p.contents(f, h, data)
-	}
-
-	if h.PAXRecords, err = xattrRecords(int(f)); err != nil {
+	} else if h.PAXRecords, err = xattrRecords(int(f)); err != nil {
 		return err
 	}
-	if h.Size > 0 {
+
+	isSmall := h.Size <= maxQueuedFile
+	data := []Extent{{0, h.Size}}
+	mayHaveHoles := !isSmall || allocated < h.Size
+	if p.exact && mayHaveHoles {
 		if data, err = extents(f, h.Size); err != nil {
 			return err
 		}
+	}
+	if isSmall && data[0].Len() == h.Size {
+		return p.small.add(h, f)
+	}
+
+	if err := p.small.flush(); err != nil {
+		return err
 	}
 	return p.contents(f, h, data)
 }
