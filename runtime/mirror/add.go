@@ -21,11 +21,20 @@ import (
 // Add stores a pass that is relative to version base, and returns the new version's number. On success the version is
 // verified and synced to disk. Sweep removes the files that a failed Add leaves behind.
 func (r Repository) Add(from io.Reader, base int) (n int, err error) {
-	return r.add(from, base, nil)
+	return r.add(from, base, addOptions{})
 }
 
-// add computes the blocks' hashes itself if it is given a key.
-func (r Repository) add(from io.Reader, base int, key *hashKey) (n int, err error) {
+// AddTemporary is like Add, for a repository that nothing reads after a crash. It does not wait for the disk.
+func (r Repository) AddTemporary(from io.Reader, base int) (n int, err error) {
+	return r.add(from, base, addOptions{isTemporary: true})
+}
+
+type addOptions struct {
+	rehashKey   *hashKey // see adder
+	isTemporary bool
+}
+
+func (r Repository) add(from io.Reader, base int, o addOptions) (n int, err error) {
 	if err := os.MkdirAll(string(r), 0o700); err != nil {
 		return 0, err
 	}
@@ -41,7 +50,7 @@ func (r Repository) add(from io.Reader, base int, key *hashKey) (n int, err erro
 	in := bufio.NewReaderSize(from, blockSize)
 	// The new number is above that of every existing file, including the leftovers of a failed Add.
 	a := adder{Repository: r, n: slices.Max(slices.Concat(packs, trees, []int{0})) + 1, in: in, walk: walk{dec: newDecoder(in)}}
-	a.rehashKey = key
+	a.rehashKey, a.pack.isTemporary = o.rehashKey, o.isTemporary
 	a.blocks = r.newBlockReader()
 	defer a.blocks.close()
 	if a.last, err = r.open(base); err != nil {
@@ -62,6 +71,9 @@ func (r Repository) add(from io.Reader, base int, key *hashKey) (n int, err erro
 
 	if err := a.run(list); err != nil {
 		return 0, err
+	}
+	if o.isTemporary {
+		return a.n, nil
 	}
 	return a.n, errors.Join(a.pack.file.Sync(), list.Sync(), syncDir(string(r)), syncDir(filepath.Dir(string(r))))
 }

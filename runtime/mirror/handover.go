@@ -35,5 +35,5 @@ func (r Repository) Import(from io.Reader, base int) (n int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	return r.add(from, base, &key)
+	return r.add(from, base, addOptions{rehashKey: &key})
 }

@@ -96,6 +96,7 @@ type packWriter struct {
 	written          int64
 	pending, checked []byte
 	dirty            dirty // starts the writeback early
+	isTemporary      bool  // the file may be gone before it has reached the disk
 }
 
 // add returns the block's offset in the pack file.
@@ -120,7 +121,9 @@ func (w *packWriter) flush() error {
 		return fmt.Errorf("%s after byte %d: %w", w.file.Name(), w.written, errDiffers)
 	}
 
-	w.dirty.wrote(w.file, len(w.pending))
+	if !w.isTemporary {
+		w.dirty.wrote(w.file, len(w.pending))
+	}
 	w.written += int64(len(w.pending))
 	w.pending = w.pending[:0]
 	return nil

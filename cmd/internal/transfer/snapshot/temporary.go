@@ -1,7 +1,6 @@
 package snapshot
 
 import (
-	"bufio"
 	"context"
 	"fmt"
 	"io"
@@ -61,11 +60,10 @@ func (h *Host) exportSnapshot(ctx context.Context, reader *volumes.Reading, w io
 	}
 	o.close() // the download may take long
 
-	out := bufio.NewWriterSize(w, 64<<10)
-	if err := repo.Archive(ctx, out, version, nil); err != nil {
+	if err := repo.Archive(ctx, w, version, nil); err != nil {
 		return fmt.Errorf("export volume %s: %w", name, err)
 	}
-	return out.Flush()
+	return nil
 }
 
 // storeLocally takes a snapshot of an offer's only volume into an empty repository, and returns its version there.
@@ -91,7 +89,7 @@ func (h *Host) storeLocally(ctx context.Context, o *offer, repo mirror.Repositor
 				return o.runStep(ctx, func(ctx context.Context) error { return h.writePass(ctx, o, name, w) })
 			})
 			defer pass.Close()
-			version, err = repo.Add(pass, version)
+			version, err = repo.AddTemporary(pass, version)
 			return err
 		})
 	}
