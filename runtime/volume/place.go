@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"path"
 	"path/filepath"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
@@ -31,9 +32,10 @@ func (l location) is(other location) bool {
 
 // Overlaps reports whether two places are the same, or one is inside the other.
 func (p Place) Overlaps(o Place) bool {
-	_, contains := p.PathTo(o)
-	_, isInside := o.PathTo(p)
-	return contains || isInside
+	if len(p) == 0 || len(o) == 0 {
+		return false
+	}
+	return slices.ContainsFunc(o, p[0].is) || slices.ContainsFunc(p, o[0].is)
 }
 
 // PathTo returns the relative path from p down to inner, which is "" if they are the same place.

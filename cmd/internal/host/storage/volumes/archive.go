@@ -1,13 +1,15 @@
 package volumes
 
 import (
-	"bufio"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash"
 	"hash/fnv"
 	"io"
+	"strings"
+	"time"
 
 	"github.com/moby/moby/api/types/events"
 	"golang.org/x/sys/unix"
@@ -41,55 +43,64 @@ func (r *Reading) IsShared() bool { return volume.Shared(r.was.Options) }
 func (r *Reading) Pack(ctx context.Context, w io.Writer, mayChange bool) error {
 	name := r.was.Name
 	if mayChange {
-		return r.storage.pack(ctx, name, w)
+		return r.storage.pack(ctx, name, w, nil)
 	}
 
-	before, err := fingerprint(ctx, r.storage.Path(name))
+	// If no file has changed between its packing and a second walk, the archive has them all as they were when the packing ended.
+	packed := fingerprint{hash: fnv.New64a()}
+	began := time.Now()
+	hasChanged := false
+	err := r.storage.pack(ctx, name, w, func(path string, st *unix.Stat_t) {
+		packed.add([]byte(strings.TrimPrefix(path, ".")), st)
+		// A file that is being written can change again within the same tick of the clock, which the second walk would miss.
+		changed := time.Unix(st.Ctim.Unix())
+		hasChanged = hasChanged || changed.After(began) && !changed.After(time.Now())
+	})
 	if err != nil {
-		return fmt.Errorf("export volume %s: %w", name, err)
-	}
-	if err := r.storage.pack(ctx, name, w); err != nil {
 		return err
 	}
-	after, err := fingerprint(ctx, r.storage.Path(name))
+
+	present := fingerprint{hash: fnv.New64a()}
+	err = volume.Walk(r.storage.Path(name)+"/", func(path []byte, st *unix.Stat_t) error { // the slash follows a symbolic link
+		present.add(path, st)
+		return ctx.Err()
+	})
 	if err != nil {
 		return fmt.Errorf("export volume %s: %w", name, err)
 	}
-	if after != before {
+	if hasChanged || present.hash.Sum64() != packed.hash.Sum64() {
 		return apierror.Conflict("volume %s has changed during the export, so the archive mixes several moments: "+
 			"repeat the command, or accept that with --force", name)
 	}
 	return nil
 }
 
-// fingerprint returns a hash of the names, sizes, modes and modification times in a directory.
-func fingerprint(ctx context.Context, dir string) (uint64, error) {
-	hash := fnv.New64a()
-	var line []byte
-	err := volume.Walk(dir+"/", func(path []byte, st *unix.Stat_t) error { // the slash follows a symbolic link
-		line = append(line[:0], path...)
-		for _, n := range []int64{st.Size, int64(st.Mode), st.Mtim.Nano()} {
-			line = binary.AppendVarint(append(line, 0), n)
-		}
-		hash.Write(line)
-		return ctx.Err()
-	})
-	return hash.Sum64(), err
+// fingerprint is a hash of the names, sizes, modes and modification times of files.
+type fingerprint struct {
+	hash hash.Hash64
+	line []byte
 }
 
-// pack writes a mounted volume as a tar archive.
-func (s *Storage) pack(ctx context.Context, name string, w io.Writer) error {
+func (f *fingerprint) add(path []byte, st *unix.Stat_t) {
+	f.line = append(f.line[:0], path...)
+	for _, n := range []int64{st.Size, int64(st.Mode), st.Mtim.Nano()} {
+		f.line = binary.AppendVarint(append(f.line, 0), n)
+	}
+	f.hash.Write(f.line)
+}
+
+// pack writes a mounted volume as a tar archive. visit is as in archive.PackOptions.
+func (s *Storage) pack(ctx context.Context, name string, w io.Writer, visit func(string, *unix.Stat_t)) error {
 	root, err := archive.Open(s.Path(name))
 	if err != nil {
 		return err
 	}
 	defer root.Close()
 
-	out := bufio.NewWriterSize(w, 64<<10)
-	if err := root.Pack(ctx, out, "/", archive.PackOptions{Name: ".", Exact: true}); err != nil {
+	if err := root.Pack(ctx, w, "/", archive.PackOptions{Name: ".", Exact: true, Visit: visit}); err != nil {
 		return fmt.Errorf("export volume %s: %w", name, err)
 	}
-	return out.Flush()
+	return nil
 }
 
 // checkCurrent refuses a copy that a move, a restore or service bind has left behind, and warns if it cannot tell.

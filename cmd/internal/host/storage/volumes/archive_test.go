@@ -8,11 +8,14 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/containerd/errdefs"
 	mobyvolume "github.com/moby/moby/api/types/volume"
 	"golang.org/x/sys/unix"
+
+	"github.com/minictl/minictl/testing/disk"
 )
 
 func must(t *testing.T, errs ...error) {
@@ -154,4 +157,38 @@ func TestExportNoticesAWriter(t *testing.T) {
 	writer := rewriter{v.Storage.Path("data") + "/counter"}
 	wantConflict(t, "an export", export(t.Context(), v, "data", false, func(string) {}, writer))
 	must(t, export(t.Context(), v, "data", true, nil, writer))
+}
+
+func TestExportNoticesAWriteBeforeTheFilesTurn(t *testing.T) {
+	v := withData(t, t.TempDir())
+	shell(t, v.Storage.Path("data"), "head -c 1M /dev/urandom > first; echo a > last", nil)
+	// The loop ends once the file's time, which follows a coarser clock, is later than the export's start.
+	const rewrite = `now=$(date +%s%N); until echo b > last; [ $(date -r last +%s%N) -gt $now ]; do :; done`
+	writer := &firstWrite{then: func() { shell(t, v.Storage.Path("data"), rewrite, nil) }}
+	wantConflict(t, "an export", export(t.Context(), v, "data", false, func(string) {}, writer))
+}
+
+// firstWrite calls a function when it gets the first part of an archive.
+type firstWrite struct {
+	once sync.Once
+	then func()
+}
+
+func (w *firstWrite) Write(b []byte) (int, error) {
+	w.once.Do(w.then)
+	return len(b), nil
+}
+
+func TestMaxSizeCountsSharedBlocks(t *testing.T) {
+	v := withData(t, disk.WithReflinks(t))
+	shell(t, v.Storage.Path("data"), "head -c 20M /dev/zero > a; for i in $(seq 10); do cp --reflink a $i; done", nil)
+	reading, err := v.Readings.Read("data")
+	must(t, err)
+	defer reading.Close()
+
+	size, sizeErr := reading.Size()
+	bound, boundErr := reading.MaxSize()
+	if must(t, sizeErr, boundErr); bound < size {
+		t.Errorf("the bound is %d bytes, and the size %d", bound, size)
+	}
 }

@@ -56,6 +56,19 @@ func (rs *Runs) locateMounts(s *container.Spec, pid int) (mounts []writers.Mount
 	return mounts
 }
 
+// presentPlaces returns the places of a container's writable mounts. Every copy asks for those of all containers, so a volume is looked
+// up only until the container has started. From then on it stays in place, unlike a bind's source.
+func (rs *Runs) presentPlaces(r *run) (places []volume.Place) {
+	for i, m := range writable(&r.spec) {
+		if r.pid != 0 && m.Type != mount.TypeBind {
+			places = append(places, r.mounts()[i].Place)
+		} else {
+			places = append(places, rs.storage.place(m))
+		}
+	}
+	return places
+}
+
 // processesOf gives up after a while, because the command line of a process cannot be read while it hangs in a mapped file.
 func (rs *Runs) processesOf(r *run) []process.Process {
 	var found []process.Process

@@ -94,7 +94,7 @@ func (ls *Leftovers) Export(ctx context.Context, leftover volume.Instance, w io.
 		return err
 	}
 	defer reading.Close()
-	return ls.storage.pack(ctx, leftover.Name, w)
+	return ls.storage.pack(ctx, leftover.Name, w, nil)
 }
 
 // Remove deletes a leftover. It never deletes another volume that has taken the name since.

@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"github.com/moby/moby/api/types/events"
+	"golang.org/x/sys/unix"
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
-	"github.com/minictl/minictl/runtime/container"
 	"github.com/minictl/minictl/runtime/diskspace"
 	"github.com/minictl/minictl/runtime/fstimeout"
 	"github.com/minictl/minictl/runtime/mirror"
@@ -82,13 +82,13 @@ func (r *Reading) Record() volume.Volume {
 // Size returns the disk space that the volume takes, in bytes.
 func (r *Reading) Size() (int64, error) { return r.storage.allocated(r.e.Name) }
 
-// MaxSize returns an upper bound of Size. That is the used space of the volume's file system, for which no file has to be visited. With
-// mounts inside, it is Size itself, which also fails if one of them hangs.
+// MaxSize returns an upper bound of Size. On ext4 that is the file system's used space, for which no file has to be visited. Elsewhere it
+// is Size itself, because files may share blocks or be compressed. So it is with mounts inside, and it then fails if one of them hangs.
 func (r *Reading) MaxSize() (int64, error) {
 	dir := r.storage.Path(r.e.Name)
 	return r.storage.measure(r.e.Name, func(alive func()) (int64, error) {
 		st, err := diskspace.At(dir)()
-		if err != nil || mirror.MayContainMount(dir) {
+		if err != nil || st.Type != unix.EXT4_SUPER_MAGIC || mirror.MayContainMount(dir) {
 			return volume.AllocatedIn(dir, alive)
 		}
 		return int64(st.Blocks-st.Bfree) * int64(st.Bsize), nil
@@ -137,10 +137,9 @@ func (rs *Readings) Writers(all []*Reading) (ids []string) {
 		places = append(places, rs.local.Place(rs.guard, read.was, ""))
 	}
 
+	overlaps := func(place volume.Place) bool { return slices.ContainsFunc(places, place.Overlaps) }
 	for id, r := range rs.runs.running() {
-		if slices.ContainsFunc(writable(&r.spec), func(m container.Mount) bool {
-			return slices.ContainsFunc(places, rs.storage.place(m).Overlaps)
-		}) {
+		if slices.ContainsFunc(rs.runs.presentPlaces(r), overlaps) {
 			ids = append(ids, id)
 		}
 	}

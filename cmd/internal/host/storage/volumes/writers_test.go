@@ -273,3 +273,29 @@ func TestRestoreWaitsForReplicasAtADirectory(t *testing.T) {
 	}
 	must(t, errors.Join(arrival.Commit(), arrival.Close()))
 }
+
+func TestCopyDoesNotLookUpOtherVolumes(t *testing.T) {
+	const others = 20
+	v := withData(t, t.TempDir())
+	for i := range others + 1 {
+		name := "data"
+		if i < others {
+			name = fmt.Sprint("other", i)
+			_, err := v.Commands.VolumeCreate(t.Context(), mobyvolume.CreateRequest{Name: name})
+			must(t, err)
+		}
+		spec := writer(name, name, nil)
+		must(t, admit(v, spec, volume.MountRequirements{}))
+		v.Runs.Started(spec, 1)
+	}
+	reading, err := v.Readings.Read("data")
+	must(t, err)
+	defer reading.Close()
+
+	var ids []string
+	total := testing.AllocsPerRun(1, func() { ids = v.Readings.Writers([]*Reading{reading}) })
+	perLookUp := testing.AllocsPerRun(1, func() { v.Storage.place(container.Mount{Type: "volume", Name: "data"}) })
+	if !slices.Equal(ids, []string{"data"}) || total > others/4*perLookUp {
+		t.Errorf("found %v with %.0f allocations, and one look-up takes %.0f", ids, total, perLookUp)
+	}
+}
