@@ -45,6 +45,7 @@ func FuzzAnswer(f *testing.F) {
 		file("b", 0, "a/f"), file("c", fs.ModeSymlink, "a"), file("d", fs.ModeNamedPipe, ""), entry{}))
 	f.Add(encode(f, summary{Outdated: []Fingerprint{1}}, file("old", fs.ModeDir, ""), file("old/f", 0, ""), []byte{}, entry{}))
 	f.Add(encode(f, summary{HasNew: true}, file("a", fs.ModeSymlink, ".."), file("b", 0, "a/beside"), entry{}))
+	f.Add(encode(f, summary{HasNew: true}, file(".", fs.ModeSymlink, "."), file("b", fs.ModeDir, ""), entry{}))
 
 	f.Fuzz(func(t *testing.T, stream []byte) {
 		p := newPair(t)

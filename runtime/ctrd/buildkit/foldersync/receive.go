@@ -3,6 +3,7 @@ package foldersync
 import (
 	"context"
 	"encoding/gob"
+	"errors"
 	"fmt"
 	"hash"
 	"io"
@@ -119,6 +120,9 @@ func (c *Changes) addNew(ctx context.Context, root *os.Root, sums Checksums) err
 		}
 
 		path, info := e.Stat.Path, &fsutil.StatInfo{Stat: e.Stat}
+		if path == "." { // the validator accepts it, and a link in root's place would lead all later entries elsewhere
+			return errors.New("the client has sent an entry for the folder itself")
+		}
 		if err := order.HandleChange(fsutil.ChangeKindAdd, path, info, checkHardLink(root, e.Stat)); err != nil {
 			return err
 		}
