@@ -38,22 +38,54 @@ func (ps Prefixes) Watch(ctx context.Context, s Store) (<-chan []Event, error) {
 	}
 
 	out := make(chan []Event)
-	go func() {
-		defer close(out)
+	go ps.forward(ctx, in, out)
+	return out, nil
+}
 
-		first := true // the first batch is the present state, and is sent even if it is empty
-		for batch := range in {
-			if batch = slices.DeleteFunc(slices.Clone(batch), func(e Event) bool { return ps.lack(e.Pair.Key) }); len(batch) == 0 && !first {
-				continue
-			}
+// maxGathered is how many events forward gathers for a busy consumer. Further ones wait in the store, which can fold them.
+const maxGathered = 10_000
 
-			select {
-			case out <- batch:
-				first = false
-			case <-ctx.Done():
+// forward passes on the events of the prefixes. It goes on reading while the consumer is busy. Otherwise each layer of the store would
+// hold a batch, and a consumer that works after each would always be several batches behind.
+func (ps Prefixes) forward(ctx context.Context, in <-chan []Event, out chan<- []Event) {
+	defer close(out)
+	send := func(batch []Event) {
+		select {
+		case out <- batch:
+		case <-ctx.Done():
+		}
+	}
+	own := func(batch []Event) []Event {
+		return slices.DeleteFunc(slices.Clone(batch), func(e Event) bool { return ps.lack(e.Pair.Key) })
+	}
+
+	present, isOpen := <-in
+	if !isOpen {
+		return
+	}
+	send(own(present)) // by itself, and even if it is empty
+
+	var gathered []Event
+	for ctx.Err() == nil {
+		source, sink := in, out
+		if len(gathered) == 0 {
+			sink = nil
+		} else if len(gathered) >= maxGathered {
+			source = nil
+		}
+
+		select {
+		case batch, isOpen := <-source:
+			if !isOpen {
+				if len(gathered) > 0 {
+					send(gathered)
+				}
 				return
 			}
+			gathered = append(gathered, own(batch)...)
+		case sink <- gathered:
+			gathered = nil
+		case <-ctx.Done():
 		}
-	}()
-	return out, nil
+	}
 }

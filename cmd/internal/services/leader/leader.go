@@ -103,7 +103,7 @@ func Loop(cfg Config) leadership.Loop {
 
 // run reconciles whenever the store or the nodes change, until ctx ends or a watch is closed.
 func (o *orchestrator) run(ctx context.Context) error {
-	serviceEvents, err := o.cfg.Store.Watch(ctx, object.KeyService)
+	serviceEvents, err := store.Prefixes{object.KeyService}.Watch(ctx, o.cfg.Store)
 	if err != nil {
 		return fmt.Errorf("follow services: %w", err)
 	}
@@ -162,8 +162,20 @@ func (o *orchestrator) run(ctx context.Context) error {
 		if !leadership.Confirm(ctx) {
 			return nil
 		}
+		o.applyWaitingEvents(serviceEvents, taskEvents)
 		if delay := o.reconcile(ctx); delay > 0 {
 			reconcileTimer.Reset(delay)
+		}
+	}
+}
+
+// applyWaitingEvents brings the view up to date. On an old one, a busy leader would blame a host for an answer that has long arrived.
+func (o *orchestrator) applyWaitingEvents(watches ...<-chan []store.Event) {
+	for _, watch := range watches {
+		select {
+		case events := <-watch: // run notices a watch that is closed
+			o.applyEvents(events)
+		default:
 		}
 	}
 }
