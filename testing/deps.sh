@@ -222,6 +222,7 @@ group_arm64() {
 
 group_apps() {
   need ansible-playbook ansible-core
+  need docker-compose docker-compose # version 1 on Debian 12
   need_python docker
   need_python jsondiff
   install_missing

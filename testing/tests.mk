@@ -183,6 +183,7 @@ test-compose-cluster: #: release-check: test-compose with minictl on three hosts
 
 test-adopt: test-deps apps-deps build images server-images bin/cli-plugins/docker-compose #: release-check: a server moves from real Docker and back: WITH='-gb 5'
 	@testing/bench/peer.sh trixie
+	@testing/bench/peer.sh bookworm
 	$(GO) run ./testing/images -program bin/apps/traefik -o bin/images/apps
 	$(verbosetest) -timeout 60m -parallel 2 ./testing/adopt -run '$(or $(RUN),.)' $(WITH)
 

@@ -72,9 +72,9 @@ func TestRound(t *testing.T) {
 
 	s.await("minictl cluster status", `(?i)all is well`)
 	s.sh("cd shop && docker compose start db")
-	s.await("minictl cluster status", `(?s)Docker on host1 runs shop.*docker stop .*docker update --restart no .*docker compose -p shop ps -aq`)
+	s.await("minictl cluster status", `(?s)Docker on host1 runs shop.*docker stop .*docker update --restart no .*compose.project=shop `)
 	s.want(s.fails("minictl adopt --yes shop"), `shop has been adopted, and Docker runs it again`)
-	s.sh("docker stop $(docker update --restart no $(docker compose -p shop ps -aq))")
+	s.sh(`eval "$(minictl cluster status | grep -o 'docker stop .*))')"`)
 	s.await("minictl cluster status", `(?i)all is well`)
 
 	s.want(s.sh("minictl adopt --undo --yes shop"), `Docker's own data of volume shop_data is kept in`)

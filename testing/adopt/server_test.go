@@ -23,12 +23,13 @@ const patient = 2 * time.Minute
 // server is a host with Docker and minictl.
 type server struct {
 	*lab.Host
-	t      *testing.T
-	lab    *lab.Lab
-	client *lab.Host
-	docker *dockerd.Engine
-	dir    string // has a folder for each project
-	bin    string
+	t       *testing.T
+	lab     *lab.Lab
+	client  *lab.Host
+	release dockerd.Release
+	docker  *dockerd.Engine
+	dir     string // has a folder for each project
+	bin     string
 }
 
 // undumped keeps a lab from dumping its hosts after a failure, which would bury the commands' output.
@@ -39,8 +40,13 @@ func (undumped) Failed() bool { return false }
 // newServer gives Docker some images from bin/images, and minictl none.
 func newServer(t *testing.T, images ...string) *server {
 	t.Helper()
+	return newServerWith(t, dockerd.Trixie, images...)
+}
+
+func newServerWith(t *testing.T, release dockerd.Release, images ...string) *server {
+	t.Helper()
 	l := lab.New(undumped{t})
-	s := &server{Host: l.Host("host1"), t: t, lab: l, client: l.Client("client"), bin: t.TempDir()}
+	s := &server{Host: l.Host("host1"), t: t, lab: l, client: l.Client("client"), release: release, bin: t.TempDir()}
 	s.dir = filepath.Join(s.Dir(), "srv")
 	check(t, os.CopyFS(s.dir, os.DirFS("testdata")))
 	s.boot()
@@ -69,7 +75,7 @@ func (s *server) boot() {
 	check(s.t, os.Symlink(dockerd.DataRoot, s.Path("/var/lib/docker")))
 
 	var err error
-	s.docker, err = dockerd.Trixie.Start(s.Host)
+	s.docker, err = s.release.Start(s.Host)
 	check(s.t, err)
 	s.Daemon()
 }

@@ -38,5 +38,7 @@ var (
 
 // StopInDocker returns the command that stops a compose project in Docker, and keeps a reboot from starting it again.
 func StopInDocker(project string) string {
-	return "docker stop $(docker update --restart no $(docker compose -p " + project + " ps -aq))"
+	// Not every server has docker compose. A container of docker run inherits the project's label from an image, but not the hash.
+	containers := "docker ps -aq -f label=" + api.LabelComposeProject + "=" + project + " -f label=" + api.LabelComposeHash
+	return "docker stop $(docker update --restart no $(" + containers + "))"
 }

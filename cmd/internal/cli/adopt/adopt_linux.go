@@ -128,7 +128,7 @@ func (s *server) chooseGroups(inv *docker.Inventory) (groups []plan.Group, err e
 	names := xslices.Filter(s.projects, func(name string) bool { return !slices.Contains(settled, name) })
 	switch {
 	case len(settled) == 0 && len(running) == 0 && len(names) == 0:
-		return nil, errors.New("no compose project runs in Docker: docker compose ls -a lists the stopped ones, which must be started first")
+		return nil, errors.New("no compose project runs in Docker: a stopped one must be started first, and docker ps -a lists its containers")
 	case len(s.projects) > 0 && len(names) == 0:
 		return groups, nil
 	}

@@ -2,6 +2,7 @@ package adopt
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -78,6 +79,10 @@ func (s *server) planGroup(ctx context.Context, group plan.Group, inv *docker.In
 
 // readProject loads and translates the files of a project's containers, and adds the project's deploy to g.
 func (s *server) readProject(ctx context.Context, g *groupPlan, containers []docker.Container) (plan.Project, error) {
+	newest := plan.Newest(containers)
+	if err := cmp.Or(g.inv.CheckReadable(newest.Project), plan.CheckFiles(newest, g.inv, os.DirFS("/"))); err != nil {
+		return plan.Project{}, err
+	}
 	files, err := s.loadFiles(ctx, containers)
 	if err != nil {
 		return plan.Project{}, err
@@ -109,7 +114,8 @@ func (s *server) readProject(ctx context.Context, g *groupPlan, containers []doc
 	if len(t.Services) > 0 { // otherwise the plan has a refusal
 		g.deploys = append(g.deploys, t)
 	}
-	return plan.Project{Name: files.Name, Dir: files.Dir, Model: files.Model(), App: app}, nil
+	isNamedByFlag := files.NamedIn() == api.NamedInCommand
+	return plan.Project{Name: files.Name, Dir: files.Dir, Model: files.Model(), App: app, IsNamedByFlag: isNamedByFlag}, nil
 }
 
 // loadFiles reads a project's files as compose did when it made the containers, with their profiles and their numbers of replicas.
@@ -118,13 +124,7 @@ func (s *server) loadFiles(ctx context.Context, containers []docker.Container) (
 	if len(options.Name) > api.MaxStackName {
 		return nil, fmt.Errorf("the name %s has more than %d characters: start the project under a shorter one", options.Name, api.MaxStackName)
 	}
-	unreadable := func(err error) error {
-		return fmt.Errorf("the files of %s cannot be read: %w\nPut them back. If they are elsewhere now, or in a tool such as Portainer, "+
-			"run this where they are:\n    docker compose -p %[1]s up -d --force-recreate", options.Name, err)
-	}
-	if len(options.Files) == 0 || slices.Contains(options.Files, "-") {
-		return nil, unreadable(errors.New("compose has recorded no path"))
-	}
+	unreadable := func(err error) error { return fmt.Errorf("the files of %s cannot be read: %w", options.Name, err) }
 
 	// The files may use $PWD, which was most likely their folder.
 	if err := errors.Join(os.Chdir(options.Dir), os.Setenv("PWD", options.Dir)); err != nil {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 )
 
 func TestStackThatDockerRunsAgain(t *testing.T) {
@@ -17,7 +18,7 @@ func TestStackThatDockerRunsAgain(t *testing.T) {
 	view.Services = []Service{{Name: "shop_db", Stack: "shop"}}
 	var findings []api.Finding
 	findRunInDocker(view, func(f api.Finding) { findings = append(findings, f) })
-	if len(findings) != 1 || findings[0].Cure != "docker stop $(docker update --restart no $(docker compose -p shop ps -aq))" || findings[0].On != "a" {
+	if len(findings) != 1 || findings[0].Cure != problem.StopInDocker("shop") || findings[0].On != "a" {
 		t.Errorf("got %+v", findings)
 	}
 }

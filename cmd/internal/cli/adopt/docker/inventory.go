@@ -3,6 +3,8 @@ package docker
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"os"
 	"slices"
 	"strings"
 
@@ -18,13 +20,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 )
 
-// The labels in which docker compose records how it was run.
-const (
-	LabelConfigFiles = "com.docker.compose.project.config_files"
-	LabelWorkingDir  = "com.docker.compose.project.working_dir"
-	LabelEnvFiles    = "com.docker.compose.project.environment_file"
-	labelDependsOn   = "com.docker.compose.depends_on"
-)
+const labelDependsOn = "com.docker.compose.depends_on"
 
 // Inventory is all that Docker has.
 type Inventory struct {
@@ -39,32 +35,18 @@ type Inventory struct {
 type Container struct {
 	adoption.Container
 	Details container.InspectResponse
+	Files   Files
+	// Unreadable is set if the container or its image cannot be inspected. Details then has only its labels, mounts and networks' names.
+	Unreadable error
 }
 
 // Inventory reads what the engine has.
 func (e *Engine) Inventory(ctx context.Context) (*Inventory, error) {
-	inv := &Inventory{
-		Root:     e.Root,
-		Images:   map[string]*image.InspectResponse{},
-		Volumes:  map[string]volume.Volume{},
-		Networks: map[string]network.Summary{},
-	}
-	details, err := e.inspectContainers(ctx)
-	if err != nil {
+	inv := &Inventory{Root: e.Root, Images: map[string]*image.InspectResponse{}, Volumes: map[string]volume.Volume{}}
+	if err := e.addContainers(ctx, inv); err != nil {
 		return nil, err
 	}
-	inv.Containers = Describe(details)
-
-	for _, c := range details {
-		found, err := e.client.ImageInspect(ctx, c.Image)
-		if errdefs.IsNotFound(err) { // the plan reports it
-			continue
-		}
-		if err != nil {
-			return nil, wrap("inspect Docker's image "+c.Config.Image, err)
-		}
-		inv.Images[c.Image] = &found.InspectResponse
-	}
+	inv.FindFiles(os.DirFS("/"))
 
 	volumes, err := e.client.VolumeList(ctx, client.VolumeListOptions{})
 	if err != nil {
@@ -74,29 +56,68 @@ func (e *Engine) Inventory(ctx context.Context) (*Inventory, error) {
 		inv.Volumes[v.Name] = v
 	}
 
-	networks, err := e.client.NetworkList(ctx, client.NetworkListOptions{})
-	for _, n := range networks.Items {
-		inv.Networks[n.Name] = n
-	}
-	return inv, wrap("list Docker's networks", err)
+	inv.Networks, err = e.listNetworks(ctx)
+	return inv, err
 }
 
-func (e *Engine) inspectContainers(ctx context.Context) (details []container.InspectResponse, err error) {
-	list, err := e.client.ContainerList(ctx, client.ContainerListOptions{All: true})
+// addContainers adds the containers and their images. One that cannot be read must not stop the projects that it has no part in.
+func (e *Engine) addContainers(ctx context.Context, inv *Inventory) error {
+	list, err := e.listContainers(ctx, true)
 	if err != nil {
-		return nil, wrap("list Docker's containers", err)
+		return err
 	}
-	for _, item := range list.Items {
-		found, err := e.client.ContainerInspect(ctx, item.ID, client.ContainerInspectOptions{Size: true})
+
+	var details []container.InspectResponse
+	unreadable := map[string]error{} // by ID
+	for _, listed := range list {
+		found, err := e.client.ContainerInspect(ctx, listed.ID, client.ContainerInspectOptions{Size: true})
 		if errdefs.IsNotFound(err) {
 			continue
 		}
-		if err != nil {
-			return nil, wrap("inspect Docker's container "+item.ID, err)
+		if err == nil {
+			err = e.addImage(ctx, inv, found.Container.Image)
 		}
-		details = append(details, found.Container)
+
+		switch {
+		case err == nil:
+			details = append(details, found.Container)
+		case ctx.Err() != nil || client.IsErrConnectionFailed(err):
+			return wrap("inspect Docker's container "+listed.ID, err)
+		default:
+			details = append(details, listed.outline())
+			unreadable[listed.ID] = err
+		}
 	}
-	return details, nil
+
+	inv.Containers = Describe(details)
+	for i, c := range inv.Containers {
+		inv.Containers[i].Unreadable = unreadable[c.ID]
+	}
+	return nil
+}
+
+func (e *Engine) addImage(ctx context.Context, inv *Inventory, id string) error {
+	if inv.Images[id] != nil {
+		return nil
+	}
+	found, err := e.client.ImageInspect(ctx, id)
+	if errdefs.IsNotFound(err) { // the plan reports it
+		return nil
+	}
+	if err == nil {
+		inv.Images[id] = &found.InspectResponse
+	}
+	return err
+}
+
+// CheckReadable returns an error if one of the containers of some projects is unreadable.
+func (inv *Inventory) CheckReadable(projects ...string) error {
+	for _, c := range inv.Of(projects...) {
+		if c.Unreadable != nil {
+			return fmt.Errorf("what Docker says of %s or its image cannot be read: %w\nTo see it:\n    docker inspect %[1]s", c.Name, c.Unreadable)
+		}
+	}
+	return nil
 }
 
 // Describe returns containers in the order of an Inventory. Compose's numbers may have gaps, so the slots are counted anew.
@@ -189,6 +210,11 @@ func (c Container) Volumes() []container.MountPoint {
 	mounts := xslices.Filter(c.Details.Mounts, func(m container.MountPoint) bool { return m.Name != "" })
 	slices.SortFunc(mounts, func(a, b container.MountPoint) int { return cmp.Compare(a.Destination, b.Destination) })
 	return mounts
+}
+
+// HasDockersSocket reports whether the container mounts a socket of that name.
+func (c Container) HasDockersSocket() bool {
+	return slices.ContainsFunc(c.Details.Mounts, func(m container.MountPoint) bool { return strings.HasSuffix(m.Source, "/docker.sock") })
 }
 
 // HasStarted reports whether the container has ever run.

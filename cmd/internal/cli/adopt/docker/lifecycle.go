@@ -57,15 +57,15 @@ func (e *Engine) Stop(ctx context.Context, move *adoption.Move) error {
 
 // CheckStopped returns an error if Docker runs a container of a move's projects, or one that can write to its volumes.
 func (e *Engine) CheckStopped(ctx context.Context, move *adoption.Move) error {
-	running, err := e.client.ContainerList(ctx, client.ContainerListOptions{})
+	running, err := e.listContainers(ctx, false)
 	if err != nil {
-		return wrap("list Docker's containers", err)
+		return err
 	}
 
 	writesVolume := func(m container.MountPoint) bool {
 		return m.RW && slices.ContainsFunc(move.Volumes, func(v adoption.Volume) bool { return v.DockerName == m.Name })
 	}
-	for _, c := range running.Items {
+	for _, c := range running {
 		// A container inherits the project's label from an image that compose has built.
 		isOfProject := c.Labels[api.LabelComposeHash] != "" && slices.Contains(move.Projects, c.Labels[api.LabelComposeProject])
 		if isOfProject || slices.ContainsFunc(c.Mounts, writesVolume) {

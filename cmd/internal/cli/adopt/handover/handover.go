@@ -191,8 +191,7 @@ func (h *Handover) Undo(ctx context.Context) error {
 		return h.withAdvice(err)
 	}
 	if err := h.Prober.Await(ctx, h.Move.Checks); err != nil {
-		return fmt.Errorf("%w\nDocker has the current data, and has started its containers. To read their output:\n    docker compose -p %s logs",
-			err, h.Move.Projects[0])
+		return fmt.Errorf("%w\nDocker has the current data, and has started its containers. docker ps -a and docker logs show how they do", err)
 	}
 	return nil
 }

@@ -78,7 +78,8 @@ func (c comparison) variables(ofImage []string) (names []string) {
 
 	for _, name := range slices.Concat(slices.Collect(maps.Keys(wanted)), slices.Collect(maps.Keys(present))) {
 		isOfDockersConfig := strings.HasSuffix(strings.ToUpper(name), "_PROXY")
-		if wanted[name] != present[name] && !isOfDockersConfig {
+		isOfCompose1 := name == "affinity:container" // on a container that has taken over another's volumes
+		if wanted[name] != present[name] && !isOfDockersConfig && !isOfCompose1 {
 			names = append(names, "variable "+name)
 		}
 	}
@@ -171,21 +172,23 @@ func (c comparison) isSameMount(wanted types.ServiceVolumeConfig, present contai
 	return true
 }
 
+// networks names those that only the files have. checkConnectedNetworks finds those that only the container has.
 func (c comparison) networks() (names []string) {
+	for _, name := range c.wantedNetworks() {
+		isPredefined := name == "bridge" || name == "host" || name == "none"
+		if !slices.Contains(c.container.Networks(), name) && !isPredefined {
+			names = append(names, networkPrefix+name)
+		}
+	}
+	return names
+}
+
+func (c comparison) wantedNetworks() (names []string) {
 	if c.service.NetworkMode != "" {
 		return nil
 	}
-
-	var wanted []string
 	for key := range c.service.Networks {
-		wanted = append(wanted, c.project.Model.Networks[key].Name)
-	}
-	present := c.container.Networks()
-	for _, name := range slices.Concat(wanted, present) {
-		isPredefined := name == "bridge" || name == "host" || name == "none"
-		if slices.Contains(wanted, name) != slices.Contains(present, name) && !isPredefined {
-			names = append(names, networkPrefix+name)
-		}
+		names = append(names, c.project.Model.Networks[key].Name)
 	}
 	return names
 }

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -21,9 +22,10 @@ func Groups(inv *docker.Inventory, running, names []string) (groups []Group, err
 		switch {
 		case slices.Contains(running, name):
 		case len(inv.Of(name)) > 0 && name != "":
-			return nil, fmt.Errorf("no container of %s runs in Docker, so adopt cannot tell what should: first run docker compose -p %[1]s start", name)
+			return nil, fmt.Errorf("no container of %s runs in Docker, so adopt cannot tell what should. First run:\n    %s",
+				name, startCommand(Newest(inv.Of(name))))
 		default:
-			return nil, fmt.Errorf("there is no compose project %q in Docker: docker compose ls lists them", name)
+			return nil, fmt.Errorf("there is no compose project %q in Docker, which has: %s", name, cmp.Or(strings.Join(inv.Projects(), ", "), "none"))
 		}
 	}
 	if len(names) == 0 {

@@ -49,6 +49,22 @@ func (p *Plan) addNetworks(projects []Project) {
 	}
 }
 
+// checkConnectedNetworks refuses a container with a network that its files lack, as after docker network connect. To carry that network
+// over would last only until the next deploy.
+func (p *Plan) checkConnectedNetworks(c comparison) {
+	if !c.container.Runs {
+		return
+	}
+	for _, name := range c.container.Networks() {
+		if slices.Contains(c.wantedNetworks(), name) || name == c.service.NetworkMode {
+			continue
+		}
+		p.refuse("%s is on network %s, which its files do not give it. In %s, add that network to those of %s, keeping default if it has "+
+			"listed none. Unless the files define it, add under the top-level networks:\n    %[2]s: {external: true}",
+			c.container.Name, name, c.project.Dir, c.container.Service)
+	}
+}
+
 // declaredNetwork returns a network as the project that owns it has it.
 func declaredNetwork(projects []Project, name string) (composefile.Network, bool) {
 	for _, project := range projects {

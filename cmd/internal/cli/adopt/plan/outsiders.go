@@ -46,8 +46,7 @@ func (p *Plan) checkOutsiders(containers []docker.Container) {
 		case c.Runs:
 			p.note("the container %s shares %s with %s, and is cut off by the move. %s", c.Name, what, p.Group, cureForPlain)
 		case c.Project != "":
-			p.note("the stopped container %s shares %s with %s. To have it move along, first run:\n    docker compose -p %s start",
-				c.Name, what, p.Group, c.Project)
+			p.note("the stopped container %s shares %s with %s. To have it move along, first run:\n    %s", c.Name, what, p.Group, startCommand(c))
 		}
 	}
 }

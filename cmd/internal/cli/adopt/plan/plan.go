@@ -3,7 +3,6 @@
 package plan
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -20,7 +19,6 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/adopt/docker"
 	"github.com/minictl/minictl/cmd/internal/cli/composefile"
 	"github.com/minictl/minictl/cmd/internal/pkg/adoption"
-	"github.com/minictl/minictl/cmd/internal/pkg/mounts"
 	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/runtime/image"
 )
@@ -37,6 +35,8 @@ type Project struct {
 	Model     *types.Project
 	// App is their translation, with the names of anonymous volumes.
 	App *composefile.Application
+	// IsNamedByFlag is set if the folder and the files would give the project another name.
+	IsNamedByFlag bool
 }
 
 // Host is what minictl has.
@@ -146,45 +146,38 @@ func (p *Plan) addProject(project Project) {
 			differing = append(differing, c.Name+" is not in the files")
 			continue
 		case img == nil:
-			p.refuse("Docker no longer has the image of %s. To replace the container:\n    %s up -d", c.Name, ComposeCommand(c))
+			p.refuse("Docker no longer has the image of %s, so it cannot be copied. %s can move after its next update", c.Name, project.Name)
 			continue
 		}
 
-		names := comparison{project: project, service: project.Model.Services[c.Service], container: c, image: *img}.differences()
-		names = sortedUnique(append(names, p.addVolumes(c, spec)...))
+		compared := comparison{project: project, service: project.Model.Services[c.Service], container: c, image: *img}
+		names := sortedUnique(append(compared.differences(), p.addVolumes(c, spec)...))
 		if len(names) > 0 && c.Runs {
 			differing = append(differing, c.Name+" differs in "+strings.Join(names, ", "))
 		}
+		p.checkConnectedNetworks(compared)
 		p.addImage(c, spec)
 		p.addHostname(c, spec)
+		p.checkNames(c, project.Model.Services[c.Service])
 		p.noteContainer(c)
 	}
 
 	if len(differing) > 0 {
 		p.refuse("the files of %s no longer match what runs: %s. If they use your shell's variables, set those for this command too. "+
-			"Otherwise undo the edits, or apply them first:\n    %s up -d --remove-orphans",
-			project.Name, strings.Join(differing, "; "), ComposeCommand(Newest(p.inv.Of(project.Name))))
+			"Otherwise make the files in %s say what docker inspect shows, and deploy your changes after the move",
+			project.Name, strings.Join(differing, "; "), project.Dir)
 	}
+	p.noteFlags(project)
 	p.noteServices(project)
 }
 
 func (p *Plan) addImage(c docker.Container, spec swarm.ServiceSpec) {
 	first := p.inv.Of(c.Project)[slices.IndexFunc(p.inv.Of(c.Project), func(o docker.Container) bool { return o.Service == c.Service })]
 	if first.Details.Image != c.Details.Image {
-		p.refuse("%s and %s have different images, and a service has one. To give them the same:\n    %s up -d", first.Name, c.Name, ComposeCommand(c))
+		p.refuse("%s and %s have different images, and a service has one. %s can move after its next update", first.Name, c.Name, c.Project)
 	}
 	if img := ImageOf(c, spec.TaskTemplate.ContainerSpec.Image); !slices.Contains(p.Images, img) {
 		p.Images = append(p.Images, img)
-	}
-}
-
-// addHostname keeps the name that Docker has given to a container with data, because programs such as RabbitMQ file their data under it.
-func (p *Plan) addHostname(c docker.Container, spec swarm.ServiceSpec) {
-	hostname := c.Details.Config.Hostname
-	isDockersChoice := len(c.ID) > 12 && hostname == c.ID[:12]
-	writes := len(mounts.Written(spec)) > 0
-	if isDockersChoice && writes && c.Runs && spec.Mode.Replicated != nil {
-		p.Hostnames = append(p.Hostnames, api.ReplicaHostname{Service: spec.Name, Slot: c.Slot, Hostname: hostname})
 	}
 }
 
@@ -283,36 +276,6 @@ func RunningServices(containers []docker.Container) map[string]int {
 		}
 	}
 	return counts
-}
-
-// Newest returns the container that compose has made last, whose labels name the files that were last used.
-func Newest(containers []docker.Container) docker.Container {
-	return slices.MaxFunc(containers, func(a, b docker.Container) int { return cmp.Compare(a.Details.Created, b.Details.Created) })
-}
-
-// FilesOf returns the options with which compose has made a container.
-func FilesOf(c docker.Container) composefile.Options {
-	labels := c.Details.Config.Labels
-	split := func(list string) []string { return strings.FieldsFunc(list, func(r rune) bool { return r == ',' }) }
-	return composefile.Options{
-		Name:     c.Project,
-		Dir:      labels[docker.LabelWorkingDir],
-		Files:    split(labels[docker.LabelConfigFiles]),
-		EnvFiles: split(labels[docker.LabelEnvFiles]),
-	}
-}
-
-// ComposeCommand returns docker compose's command line for a container's project, up to the verb.
-func ComposeCommand(c docker.Container) string {
-	files := FilesOf(c)
-	words := []string{"cd", problem.Argument(files.Dir), "&& docker compose -p", files.Name}
-	for _, file := range files.Files {
-		words = append(words, "-f", problem.Argument(strings.TrimPrefix(file, files.Dir+"/")))
-	}
-	for _, file := range files.EnvFiles {
-		words = append(words, "--env-file", problem.Argument(strings.TrimPrefix(file, files.Dir+"/")))
-	}
-	return strings.Join(words, " ")
 }
 
 func (p *Plan) refuse(format string, args ...any) {

@@ -63,7 +63,7 @@ func TestFilesMustMatchWhatRuns(t *testing.T) {
 		{"./conf", "./other"}:                            "differs in mount /c\\.",
 		{`, "./conf:/c:ro"`, ""}:                         "differs in mount /c\\.",
 		{"image:", "command: [sh], image:"}:              "differs in command\\.",
-		{"image:", "networks: [back], image:"}:           "differs in network shop_back, network shop_default\\.",
+		{"image:", "networks: [back], image:"}:           "is on network shop_default.*differs in network shop_back\\.",
 	} {
 		dir := t.TempDir()
 		p := New(shopGroup, []Project{shopIn(t, dir, strings.Replace(shopFile, edit[0], edit[1], 1))}, inventoryOf(t, shopDB(t, dir, `{}`)), Host{})
@@ -97,7 +97,7 @@ func TestVolumesOfMinictlAreNotOverwritten(t *testing.T) {
 		"on another host":    {Host{Volumes: has(HostVolume{Elsewhere: "host2"})}, "minictl --node host2 volume rm shop_data"},
 		"in use":             {Host{Volumes: has(HostVolume{Containers: []string{"tool"}}), Record: record(adoption.Returned)}, "which tool uses"},
 		"a trial":            {Host{Services: shop.App.Specs()}, "minictl stack rm -v shop"},
-		"in both engines":    {Host{Services: shop.App.Specs(), Record: record(adoption.Adopted)}, "docker stop .*compose -p shop ps.*adopt --undo shop"},
+		"in both engines":    {Host{Services: shop.App.Specs(), Record: record(adoption.Adopted)}, "docker stop .*compose.project=shop .*adopt --undo shop"},
 	} {
 		wantLines(t, name, New(shopGroup, []Project{shop}, inventoryOf(t, shopDB(t, dir, `{}`)), c.host).Refusals, c.want)
 	}
@@ -172,4 +172,20 @@ func TestScripts(t *testing.T) {
 		"etc/systemd/system/docker.service": file("ExecStart=/usr/bin/docker daemon"),
 	})
 	wantLines(t, "notes", notes, `^cron jobs[^/]*: /etc/crontab:2, /home/joe/backup:2\. .*\nunits[^/]*: /etc/systemd/system/shop.service:3\. `)
+}
+
+func TestContainersThatOtherToolsHaveChanged(t *testing.T) {
+	dir := t.TempDir()
+	for change, want := range map[string]string{
+		`{"Config": {"Env": ["PATH=/bin", "KEY=tulip", "affinity:container==0785019d92b1"]}}`: "",
+		`{"NetworkSettings": {"Networks": {"app": {}}}}`:                                      `^shop-db-1 is on network app, [^\n]*\n    app: \{external: true\}$`,
+		`{"Config": {"Image": "postgres:14"}}`:                                                `differs in image`,
+		`{"Image": "sha256:2"}`:                                                               `no longer has the image`,
+	} {
+		p := New(shopGroup, []Project{shopIn(t, dir, shopFile)}, inventoryOf(t, shopDB(t, dir, change)), Host{})
+		wantLines(t, change, p.Refusals, want)
+		if text := fmt.Sprint(p.Refusals); strings.Contains(text, " up ") {
+			t.Errorf("the cure would replace a container that runs: %s", text)
+		}
+	}
 }

@@ -46,6 +46,10 @@ func NewUndo(project string, inv *docker.Inventory, host Host, now Moment) (*Und
 		return u, nil // only Docker's containers have to be started
 	}
 
+	if err := inv.CheckReadable(u.Move.Projects...); err != nil {
+		return nil, err
+	}
+
 	moved := u.Move.Volumes
 	u.matchContainers()
 	u.matchVolumes(now)

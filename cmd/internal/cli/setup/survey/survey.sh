@@ -98,8 +98,10 @@ firewall() {
 
 # compose_projects reads Docker's files, because a call to its socket would make systemd start it.
 compose_projects() {
-	root=$(sed -n 's/.*"data-root" *: *"\([^"]*\)".*/\1/p' /etc/docker/daemon.json)
-	for file in "${root:-/var/lib/docker}"/containers/*/config.v2.json; do
+	root=$(tr '\0' ' ' <"/proc/$(cat /run/docker.pid)/cmdline" | sed -n 's/.*dockerd.* --data-root[= ]\([^ ]*\).*/\1/p')
+	[ -n "$root" ] || root=$(sed -n 's/.*"data-root" *: *"\([^"]*\)".*/\1/p' /etc/docker/daemon.json)
+	snap=/var/snap/docker/common/var-lib-docker
+	for file in "${root:-/var/lib/docker}"/containers/*/config.v2.json "$snap"/containers/*/config.v2.json; do
 		sed -n '/"Running":true/s/.*"com\.docker\.compose\.project":"\([a-z0-9_-]*\)".*/compose=\1\n/p' "$file"
 	done | grep . | sort -u
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/minictl/minictl/cluster"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/host/state"
+	"github.com/minictl/minictl/cmd/internal/pkg/xslices"
 	"github.com/minictl/minictl/cmd/internal/services/object"
 	"github.com/minictl/minictl/cmd/internal/services/volumebinding"
 	"github.com/minictl/minictl/dnsd"
@@ -39,8 +40,8 @@ type Service struct {
 	// Own holds the fixed and kept addresses of the replicas, by place: the slot number, such as "1".
 	Own map[string][]netip.Addr
 
-	reverseName string // answers PTR queries for Addrs
-	prefix      string // of the replicas' names, such as "shop-web-", if there are several
+	reverseName string   // answers PTR queries for Addrs
+	prefixes    []string // of the replicas' names, such as "shop-web-" and "shop_web_", if there are several
 }
 
 func newService(s *object.Service, attachment swarm.NetworkAttachmentConfig, n network) Service {
@@ -87,11 +88,13 @@ func firstOfEachFamily(addrs []netip.Addr) (first []netip.Addr) {
 
 var hyphens = strings.NewReplacer("_", "-", ".", "-")
 
-// addComposeNames derives reverseName and prefix from compose's container names, and adds the hostname to Names. The
+// addComposeNames derives reverseName and prefixes from compose's container names, and adds the hostname to Names. The
 // aliases contain only the first container's name, such as shop-web-1: listing every container would replace all
-// replicas whenever the service is scaled.
+// replicas whenever the service is scaled. The names of compose 1, such as shop_web_1, live on in many settings, so they resolve too.
 func (s *Service) addComposeNames(service *object.Service) {
 	s.reverseName = s.Names[0]
+	labels := service.Spec.TaskTemplate.ContainerSpec.Labels
+	compose1Prefix := strings.ToLower(labels[api.LabelComposeProject] + "_" + labels[api.LabelComposeService] + "_")
 	first := slices.IndexFunc(s.Names, func(name string) bool { return hyphens.Replace(name) == hyphens.Replace(s.Names[0])+"-1" })
 	switch {
 	case service.Options.Name != "": // the service has chosen its container's name
@@ -99,9 +102,10 @@ func (s *Service) addComposeNames(service *object.Service) {
 	case first < 0: // no alias is a container name of compose
 	case s.Single:
 		s.reverseName = s.Names[first]
+		s.Names = xslices.AppendUnique(s.Names, []string{compose1Prefix + "1"})
 	case service.Spec.Mode.Replicated != nil:
 		// With several replicas, shop-web-1 names only the first, and not the whole service.
-		s.prefix = strings.TrimSuffix(s.Names[first], "1")
+		s.prefixes = []string{strings.TrimSuffix(s.Names[first], "1"), compose1Prefix}
 		s.Names = slices.Delete(s.Names, first, first+1)
 	}
 
@@ -114,12 +118,12 @@ func (s *Service) addComposeNames(service *object.Service) {
 // HasName reports whether a name, in any case, is one of the service's.
 func (s Service) HasName(name string) bool { return slices.Contains(s.Names, strings.ToLower(name)) }
 
-// ReplicaName returns compose's name for one of several replicas, such as shop-web-2, or "".
-func (s Service) ReplicaName(place string) string {
-	if s.prefix == "" {
-		return ""
+// ReplicaNames returns compose's names for one of several replicas, such as shop-web-2. A single replica has none of its own.
+func (s Service) ReplicaNames(place string) (names []string) {
+	for _, prefix := range s.prefixes {
+		names = append(names, prefix+place)
 	}
-	return s.prefix + place
+	return names
 }
 
 // LastingAddresses returns all addresses that may be translated to the replica with that container name: the
@@ -136,10 +140,10 @@ func (s Service) hosts() (hosts []dnsd.Host) {
 	if len(s.Addrs) > 0 {
 		hosts = append(hosts, dnsd.Host{Names: append([]string{s.reverseName}, s.Names...), Addrs: s.Addrs})
 	}
-	// ReplicaName may be empty. dnsd ignores such an entry.
+	// ReplicaNames may be empty. dnsd ignores such an entry.
 	for place, addrs := range s.Own {
 		if len(addrs) > 0 {
-			hosts = append(hosts, dnsd.Host{Names: []string{s.ReplicaName(place)}, Addrs: addrs})
+			hosts = append(hosts, dnsd.Host{Names: s.ReplicaNames(place), Addrs: addrs})
 		}
 	}
 	return hosts
@@ -149,8 +153,8 @@ func (s Service) hosts() (hosts []dnsd.Host) {
 // there are none (dnsrr), to the replica's addresses.
 func (s Service) HostsOf(r cluster.Record) []dnsd.Host {
 	own := state.Addrs(r.Addresses())
-	// All replicas have the alias shop-web-1, so it is left out here. The caller adds each one's ReplicaName.
-	isFirstReplicaName := func(name string) bool { return strings.EqualFold(name, s.ReplicaName("1")) }
+	// All replicas have the alias shop-web-1, so it is left out here. The caller adds each one's ReplicaNames.
+	isFirstReplicaName := func(name string) bool { return slices.Contains(s.ReplicaNames("1"), strings.ToLower(name)) }
 	isServiceName := func(name string) bool { return len(s.Addrs) > 0 && s.HasName(name) }
 
 	var hosts []dnsd.Host

@@ -106,8 +106,8 @@ func (nm *Names) hostsOf(ep state.Endpoint, scope directory.Scope) []dnsd.Host {
 
 	// Replica names such as shop-web-2 come first, because the first name of an address answers PTR queries.
 	for replica, r := range byReplica(records) {
-		if name := nm.cfg.Directory.Find(ep.NetworkID, replica.service).ReplicaName(replica.place); name != "" {
-			hosts = append(hosts, dnsd.Host{Names: []string{name}, Addrs: state.Addrs(r.Addresses())})
+		if names := nm.cfg.Directory.Find(ep.NetworkID, replica.service).ReplicaNames(replica.place); len(names) > 0 {
+			hosts = append(hosts, dnsd.Host{Names: names, Addrs: state.Addrs(r.Addresses())})
 		}
 	}
 
@@ -231,7 +231,7 @@ func (nm *Names) ownZones(spec *container.Spec, endpoints []state.Endpoint) (zon
 				continue
 			}
 
-			hosts := []dnsd.Host{{Names: append([]string{s.ReplicaName(place)}, s.Names...), Addrs: state.Addrs(ep.InboundAddresses()), OneWay: true}}
+			hosts := []dnsd.Host{{Names: append(s.ReplicaNames(place), s.Names...), Addrs: state.Addrs(ep.InboundAddresses()), OneWay: true}}
 			if !s.Single {
 				hosts = append(hosts, dnsd.Host{Names: s.Names, Addrs: nm.siblings(ep, replica{s.ID, place}), OneWay: true})
 			}

@@ -68,21 +68,16 @@ func Listens() bool {
 
 // engine is Docker's files.
 type engine struct {
-	host fs.FS
-	root string // Docker's data root, as a path in host
+	host  fs.FS
+	roots []string // the data roots, as paths in host
 }
 
-// engineOn finds Docker's data root. move may be nil.
+// engineOn finds Docker's data. move may be nil.
 func engineOn(host fs.FS, move *adoption.Move) engine {
-	var config struct {
-		Root string `json:"data-root"`
-	}
 	if move != nil {
-		config.Root = move.DockerRoot
-	} else if data, err := fs.ReadFile(host, "etc/docker/daemon.json"); err == nil {
-		_ = json.Unmarshal(data, &config)
+		return engine{host: host, roots: []string{path.Join(".", cmp.Or(move.DockerRoot, api.DockerRoot))}}
 	}
-	return engine{host: host, root: path.Join(".", cmp.Or(config.Root, api.DockerRoot))}
+	return engine{host: host, roots: dataRoots(host)}
 }
 
 // storedContainer is a part of Docker's config.v2.json.
@@ -97,15 +92,25 @@ type storedContainer struct {
 }
 
 func (e engine) containers() (all []storedContainer) {
-	dirs, _ := fs.ReadDir(e.host, path.Join(e.root, "containers"))
-	for _, dir := range dirs {
+	for _, dir := range e.list("containers") {
 		var c storedContainer
-		data, err := fs.ReadFile(e.host, path.Join(e.root, "containers", dir.Name(), "config.v2.json"))
+		data, err := fs.ReadFile(e.host, path.Join(dir, "config.v2.json"))
 		if err == nil && json.Unmarshal(data, &c) == nil {
 			all = append(all, c)
 		}
 	}
 	return all
+}
+
+// list returns the paths of the entries that a directory has in any of the roots.
+func (e engine) list(dir string) (paths []string) {
+	for _, root := range e.roots {
+		entries, _ := fs.ReadDir(e.host, path.Join(root, dir))
+		for _, entry := range entries {
+			paths = append(paths, path.Join(root, dir, entry.Name()))
+		}
+	}
+	return paths
 }
 
 // isRunning also looks at the process, because Docker's file still says "running" after a power cut.
@@ -119,9 +124,8 @@ func (e engine) isRunning(c storedContainer) bool {
 
 func (e engine) remains(project string, record adoption.Record, filledAt FilledAt) api.Remains {
 	r := api.Remains{Volumes: map[string]string{}}
-	volumes, _ := fs.ReadDir(e.host, path.Join(e.root, "volumes"))
-	for _, v := range volumes {
-		name := v.Name()
+	for _, volume := range e.list("volumes") {
+		name := path.Base(volume)
 		dir := e.filledDir(name)
 		if dir == "" || api.RandomName(name) {
 			continue
@@ -171,19 +175,27 @@ func (e engine) filledVolumes(c storedContainer) (filled []api.AnonymousVolume) 
 
 // filledDir returns the directory of one of Docker's volumes, or "" if that has no files.
 func (e engine) filledDir(volume string) string {
-	name := path.Join(e.root, "volumes", volume, "_data")
-	f, err := e.host.Open(name)
-	if err != nil {
-		return ""
-	}
-	defer f.Close()
-
-	if dir, ok := f.(fs.ReadDirFile); ok {
-		if first, _ := dir.ReadDir(1); len(first) > 0 {
-			return "/" + name
+	for _, root := range e.roots {
+		if dir := path.Join(root, "volumes", volume, "_data"); e.hasFiles(dir) {
+			return "/" + dir
 		}
 	}
 	return ""
+}
+
+func (e engine) hasFiles(dir string) bool {
+	f, err := e.host.Open(dir)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+
+	entries, isDir := f.(fs.ReadDirFile)
+	if !isDir {
+		return false
+	}
+	first, _ := entries.ReadDir(1)
+	return len(first) > 0
 }
 
 // hasChangedSince reports whether anything in a directory was modified after a time.

@@ -75,7 +75,7 @@ func TestWhichCopyIsCurrent(t *testing.T) {
 			"srv/docker/containers/1/config.v2.json":    containerFile("shop", fromComposeUp, c.state),
 			"proc/7/cgroup":                             {Data: []byte("0::/system.slice/docker-c0ffee.scope\n")},
 		}
-		r := engine{host, "srv/docker"}.remains("shop", c.record, func(string) (time.Time, bool) { return importTime, true })
+		r := engine{host, []string{"srv/docker"}}.remains("shop", c.record, func(string) (time.Time, bool) { return importTime, true })
 		if len(r.Outdated) != c.wantOutdated || len(r.Containers) != c.wantContainers || len(r.Volumes) > 0 {
 			t.Errorf("%s: got %+v", name, r)
 		}
