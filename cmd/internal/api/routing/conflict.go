@@ -106,18 +106,17 @@ func (t routeTable) loops(service string) (all [][]serviceRoute) {
 func Conflicts(spec swarm.ServiceSpec, others []swarm.ServiceSpec) (out []Conflict) {
 	routes := Of(spec)
 	for _, other := range append(slices.Clip(others), spec) {
-		if port := EdgePort(other, swarm.PortConfigPublishModeIngress); port != 0 && len(routes) > 0 {
-			out = append(out, Conflict{Other: other.Name, Text: portTakenText(other.Name, port, routeOf(spec, routes[0]))})
+		if EdgePort(other, swarm.PortConfigPublishModeIngress) != 0 && len(routes) > 0 {
+			out = append(out, Conflict{Other: other.Name, Text: portTakenText(other, routeOf(spec, routes[0]))})
 		}
 	}
-	if port := EdgePort(spec, swarm.PortConfigPublishModeIngress); port != 0 && len(routes) == 0 {
-		for _, other := range others {
-			if theirs := Of(other); len(theirs) > 0 {
-				out = append(out, Conflict{
-					Other: other.Name,
-					Text:  portTakenText(spec.Name, port, routeOf(other, theirs[0])),
-				})
-			}
+	if EdgePort(spec, swarm.PortConfigPublishModeIngress) != 0 && len(routes) == 0 {
+		// The cure is the same for all routes. One of another stack comes first, because no prune would remove that.
+		routed := slices.DeleteFunc(slices.Clone(others), func(other swarm.ServiceSpec) bool { return len(Of(other)) == 0 })
+		isOfOtherStack := func(other swarm.ServiceSpec) bool { return other.Labels[api.LabelStack] != spec.Labels[api.LabelStack] }
+		if len(routed) > 0 {
+			other := routed[max(0, slices.IndexFunc(routed, isOfOtherStack))]
+			out = append(out, Conflict{Other: other.Name, Text: portTakenText(spec, routeOf(other, Of(other)[0]))})
 		}
 	}
 	if len(routes) == 0 {
@@ -192,11 +191,12 @@ func withCertificateOf(r, o api.Route) api.Route {
 	return r
 }
 
-func portTakenText(publisher string, port uint32, entry serviceRoute) string {
+func portTakenText(publisher swarm.ServiceSpec, entry serviceRoute) string {
+	port := edgePortConfig(publisher, swarm.PortConfigPublishModeIngress)
 	return fmt.Sprintf("service %s publishes port %d on all hosts, which need it for the route %s of %s.\n"+
 		"Replace the port by a route to the port that the container listens on, as in:\n"+
-		"    x-routes: [app.example.com:80]",
-		publisher, port, entry.Name(), entry.service)
+		"    x-routes: [app.example.com:%d]",
+		publisher.Name, port.PublishedPort, entry.Name(), entry.service, port.TargetPort)
 }
 
 func nameTakenText(own, other serviceRoute) string {

@@ -96,15 +96,19 @@ func Check(spec swarm.ServiceSpec) error {
 
 // EdgePort returns one of Ports that a service publishes in a mode, or 0.
 func EdgePort(spec swarm.ServiceSpec, mode swarm.PortConfigPublishMode) uint32 {
+	return edgePortConfig(spec, mode).PublishedPort
+}
+
+func edgePortConfig(spec swarm.ServiceSpec, mode swarm.PortConfigPublishMode) swarm.PortConfig {
 	if spec.EndpointSpec == nil {
-		return 0
+		return swarm.PortConfig{}
 	}
 
 	for _, p := range spec.EndpointSpec.Ports {
 		inMode := p.PublishMode == mode || (p.PublishMode == "" && mode == swarm.PortConfigPublishModeIngress)
 		if inMode && (p.Protocol == "" || p.Protocol == network.TCP) && slices.Contains(Ports, p.PublishedPort) {
-			return p.PublishedPort
+			return p
 		}
 	}
-	return 0
+	return swarm.PortConfig{}
 }

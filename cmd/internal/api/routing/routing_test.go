@@ -221,3 +221,11 @@ func TestAccessOfPrivateNames(t *testing.T) {
 		}
 	}
 }
+
+func TestTakenPortIsExplainedOnce(t *testing.T) {
+	others := []swarm.ServiceSpec{service("a", "a.com:8"), service("b", "b.com:8")}
+	spec := service("app", "", swarm.PortConfig{PublishedPort: 80, TargetPort: 3000})
+	if got := Conflicts(spec, others); len(got) != 1 || !strings.HasSuffix(got[0].Text, "x-routes: [app.example.com:3000]") {
+		t.Errorf("got %v", got)
+	}
+}
