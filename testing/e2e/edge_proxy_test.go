@@ -143,6 +143,8 @@ func TestEdgeProxy(t *testing.T) {
 		}
 		return nil
 	})
+	wantMatch(s.t, "one site's log", s.run(h, "route logs web.internal --since 2h --tail 1"), `^[^\n]*web.internal[^\n]*\n$`)
+	wantMatch(s.t, "an earlier hour", s.run(h, "route logs web.internal --since 2h --until 1h"), `^$`)
 
 	s.run(h, "service update -d --route-rm web.internal web")
 	s.bare(h)

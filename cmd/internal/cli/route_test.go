@@ -2,7 +2,9 @@ package cli_test
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -116,4 +118,39 @@ func TestStackDeployReadsRoutes(t *testing.T) {
 			t.Errorf("%s: %+v", services, r)
 		}
 	}
+}
+
+func TestLogsOfOneSite(t *testing.T) {
+	d := routingDaemon(t)
+	requests := [][2]string{{"A.com:443", "/1"}, {"a.com", "/api/2"}, {"b.com", "/3"}, {"a.com", "/apiary"}, {"xa.com", "/5"}}
+	d.Handle("GET /cluster/routes/logs", func(w http.ResponseWriter, r *http.Request) {
+		if r.FormValue("follow") == "1" || r.FormValue("follow") == "true" {
+			return
+		}
+		for i, request := range requests {
+			text := fmt.Sprintf(`{"host": %q, "path": %q}`, request[0], request[1])
+			_ = json.NewEncoder(w).Encode(api.LogLine{Host: "host1", Time: fmt.Sprintf("2027-01-01T00:00:0%dZ", i), Text: []byte(text)})
+		}
+	})
+
+	for args, want := range map[string]string{
+		"":                         "/1 /api/2 /3 /apiary /5",
+		"https://a.com":            "/1 /api/2 /apiary",
+		"a.com/api":                "/api/2",
+		"a.com --tail 2":           "/api/2 /apiary",
+		"a.com --tail 1 --follow":  "/apiary",
+		"a.com --until 1767225600": "/1 /api/2 /apiary",
+	} {
+		r := clitest.Run(t, d, strings.Fields("route logs --format json "+args)...)
+		var paths []string
+		for _, match := range regexp.MustCompile(`"path":"([^"]*)"`).FindAllStringSubmatch(r.Out, -1) {
+			paths = append(paths, match[1])
+		}
+		if got := strings.Join(paths, " "); r.Code != 0 || got != want {
+			t.Errorf("%s: got %s, want %s: %+v", args, got, want, r)
+		}
+	}
+
+	d.FindWhere(t, "the end of the period", func(r clitest.Request) bool { return r.Query.Get("until") == "2026-01-01T00:00:00Z" })
+	d.FindWhere(t, "what follows the tail", func(r clitest.Request) bool { return r.Query.Get("since") == "2027-01-01T00:00:04.000000001Z" })
 }

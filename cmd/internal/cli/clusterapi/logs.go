@@ -33,7 +33,7 @@ func (c *Client) StackLogBatches(ctx context.Context, opts api.StackLogsOptions,
 
 // RouteLogs calls handle for each line of the access logs of all hosts' HTTPS proxies.
 func (c *Client) RouteLogs(ctx context.Context, opts api.LogsOptions, handle func(api.LogLine) error) error {
-	req := api.LogsOptions{Stdout: true, Follow: opts.Follow, Since: opts.Since, Tail: opts.Tail}
+	req := api.LogsOptions{Stdout: true, Follow: opts.Follow, Since: opts.Since, Until: opts.Until, Tail: opts.Tail}
 	body, err := openStream(ctx, c, endpoint.RouteLogs, noName, req)
 	if err != nil {
 		return err

@@ -2,8 +2,10 @@ package route
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -23,41 +25,51 @@ func newLogsCommand(c *console.Console) *cobra.Command {
 	var o api.LogsOptions
 	var format string
 	cmd := &cobra.Command{
-		Use:   "logs [OPTIONS]",
+		Use:   "logs [OPTIONS] [NAME]",
 		Short: "Show the routes' access log from all hosts",
-		Long: `Show the routes' access log from all hosts, oldest request first. Turn the log
-on with minictl cluster update --access-log.`,
-		Example:               "  minictl route logs -f --tail 20\n  minictl route logs --since 10m --format json",
-		Args:                  console.NoArgs,
+		Long: `Show the routes' access log from all hosts, oldest request first. With a NAME,
+such as shop.example.com or shop.example.com/api, show only that site's requests.
+Turn the log on with minictl cluster update --access-log.`,
+		Example:               "  minictl route logs -f --tail 20\n  minictl route logs shop.example.com --since 2h --until 1h --format json",
+		Args:                  console.Between(0, 1),
 		ValidArgsFunction:     complete.None,
 		DisableFlagsInUseLine: true,
-		RunE: c.WithClient(func(ctx context.Context, cl *client.Client, _ []string) error {
-			return runLogs(ctx, c, clusterapi.New(cl), o, format)
+		RunE: c.WithClient(func(ctx context.Context, cl *client.Client, args []string) (err error) {
+			var site string
+			if len(args) > 0 {
+				if site, err = api.ParseRouteName(args[0]); err != nil {
+					return err
+				}
+			}
+			return runLogs(ctx, c, clusterapi.New(cl), site, o, format)
 		}),
 	}
 
 	fs := cmd.Flags()
 	fs.BoolVarP(&o.Follow, "follow", "f", false, "Follow log output")
 	fs.StringVar(&o.Since, "since", "", `Show logs since timestamp (e.g. "2013-01-02T13:23:37Z") or relative (e.g. "42m" for 42 minutes)`)
+	fs.StringVar(&o.Until, "until", "", `Show logs before a timestamp (e.g. "2013-01-02T13:23:37Z") or relative (e.g. "42m" for 42 minutes)`)
 	fs.StringVarP(&o.Tail, "tail", "n", "all", "Number of lines to show from the end of each host's log")
 	fs.StringVar(&format, "format", "", "Format output: 'json' for one object per line")
 	return cmd
 }
 
-func runLogs(ctx context.Context, c *console.Console, cl *clusterapi.Client, o api.LogsOptions, format string) error {
+// runLogs prints the requests for a site, or all if site is empty.
+func runLogs(ctx context.Context, c *console.Console, cl *clusterapi.Client, site string, o api.LogsOptions, format string) (err error) {
 	if format != "" && format != "json" {
 		return fmt.Errorf("invalid --format %q: want json", format)
 	}
 	if _, err := strconv.Atoi(o.Tail); err != nil && o.Tail != "all" {
 		return fmt.Errorf("invalid --tail %q: use a number, or all", o.Tail)
 	}
-	since, err := console.ParseTime("--since", o.Since, time.Now())
-	if err != nil {
+	if o.Follow && o.Until != "" {
+		return errors.New("--follow has no end, so it cannot have --until: leave one of them out")
+	}
+	if o.Since, err = absoluteTime("--since", o.Since); err != nil {
 		return err
 	}
-	o.Since = ""
-	if !since.IsZero() {
-		o.Since = since.UTC().Format(time.RFC3339Nano)
+	if o.Until, err = absoluteTime("--until", o.Until); err != nil {
+		return err
 	}
 
 	settings, err := cl.EdgeSettings(ctx)
@@ -68,7 +80,7 @@ func runLogs(ctx context.Context, c *console.Console, cl *clusterapi.Client, o a
 		fmt.Fprintln(c.Err, "Requests are not being logged. To switch that on: minictl cluster update --access-log")
 	}
 
-	err = cl.RouteLogs(ctx, o, func(line api.LogLine) (err error) {
+	show := func(line api.LogLine) (err error) {
 		switch {
 		case line.Missing != "":
 			c.Warn([]string{"some logs are missing: " + line.Missing})
@@ -78,11 +90,22 @@ func runLogs(ctx context.Context, c *console.Console, cl *clusterapi.Client, o a
 			_, err = fmt.Fprintln(c.Out, asText(line))
 		}
 		return err
-	})
-	if ctx.Err() != nil {
-		return ctx.Err()
 	}
-	return err
+	if site == "" {
+		err = cl.RouteLogs(ctx, o, show)
+	} else {
+		err = readSiteLogs(ctx, cl, site, o, show)
+	}
+	return cmp.Or(ctx.Err(), err)
+}
+
+// absoluteTime returns a flag's time in the API's form, or "" if the flag is empty.
+func absoluteTime(flag, value string) (string, error) {
+	t, err := console.ParseTime(flag, value, time.Now())
+	if err != nil || t.IsZero() {
+		return "", err
+	}
+	return t.UTC().Format(time.RFC3339Nano), nil
 }
 
 // asJSON returns the proxy's object, with the name of its host.
