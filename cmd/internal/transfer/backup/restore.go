@@ -82,7 +82,8 @@ func (r *restorer) dump(ctx context.Context, file string, w io.Writer) error {
 	err := r.repo.Dump(ctx, r.chosen.Snapshots[file], file, w)
 	if errors.Is(err, restic.ErrDamaged) && strings.HasPrefix(file, "volume-") {
 		return fmt.Errorf("%w. To get the files that are intact, in an empty directory:\n"+
-			"    restic restore --no-lock --target . %.12s; tar -x --ignore-zeros --numeric-owner -f %s", err, r.chosen.Snapshots[file], file)
+			"    restic restore --no-lock --target . --include /%s %.12s; tar -x --ignore-zeros --numeric-owner -f %[2]s",
+			err, file, r.chosen.Snapshots[file])
 	}
 	return err
 }

@@ -75,7 +75,7 @@ func VolumeTags(vol volume.Volume) []string {
 // ManifestTags returns the tags of the manifest's snapshot. They summarize the backup, so that List need not download
 // any file.
 func ManifestTags(b api.Backup, origin Origin, contents Contents) []string {
-	tags := append(Tags(b.ID), fmt.Sprint("files=", contents.Saved), fmt.Sprint("services=", b.Services), fmt.Sprint("size=", b.Size),
+	tags := append(Tags(b.ID), fmt.Sprint("saved=", contents.Saved), fmt.Sprint("services=", b.Services), fmt.Sprint("size=", b.Size),
 		fmt.Sprint("time=", b.Time.UnixMilli()))
 	if b.Partial {
 		tags = append(tags, "partial")
@@ -121,7 +121,11 @@ func List(snapshots []restic.Snapshot, ownCluster string) []Backup {
 func partsOf(id string, byID map[string]map[string]restic.Snapshot) (parts map[string]restic.Snapshot, lost []string) {
 	parts = maps.Clone(byID[id])
 	manifest, hasManifest := parts[ManifestFile]
-	if !hasManifest || int64(len(parts)) <= tagNumber(manifest, "files") {
+
+	// Format 1 has the number in "files". Its readers miss the files that share a snapshot, so under that tag they would take a later
+	// backup for unfinished, and restore an older one rather than refuse.
+	saved := max(tagNumber(manifest, "saved"), tagNumber(manifest, "files"))
+	if !hasManifest || int64(len(parts)) <= saved {
 		return nil, nil
 	}
 	for _, ref := range reusedBy(manifest) {

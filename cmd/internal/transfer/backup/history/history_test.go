@@ -43,6 +43,18 @@ func TestOnlyFinishedBackupsCount(t *testing.T) {
 	}
 }
 
+func TestFilesAreCountedAsEachFormatDoes(t *testing.T) {
+	whole := snapshotsOf(taken{cluster: "own", day: 1})
+	if count := tagValue(whole[1], "files"); count != "" {
+		t.Errorf("a reader of format 1 would wait for %s snapshots of one file", count)
+	}
+
+	whole[1].Tags = append(Tags("own-1."), "files=1")
+	if got := []int{len(List(whole, "")), len(List(whole[1:], ""))}; !slices.Equal(got, []int{1, 0}) {
+		t.Errorf("format 1, whole and without its volume: %v", got)
+	}
+}
+
 func TestExpired(t *testing.T) {
 	own := func(n int) taken { return taken{cluster: "own", day: n} }
 	const first = "own-1.tar own-1.cluster.json"
