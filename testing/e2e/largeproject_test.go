@@ -13,12 +13,13 @@ import (
 )
 
 // cappedHost returns a cluster of one host, whose daemon and containers have only so much memory together.
-func cappedHost(t *testing.T, memory int64) *lab.Host {
+func cappedHost(t *testing.T, memory int64) (*lab.Lab, *lab.Host) {
 	t.Helper()
-	h := start(t, lab.New(t), "host1")
+	l := lab.New(t)
+	h := start(t, l, "host1")
 	h.MustMinictl("cluster", "init", "--advertise-addr", "eth0")
 	h.Limit(memory, 1<<30)
-	return h
+	return l, h
 }
 
 func idleServices(count int, keys string) string {
@@ -31,7 +32,7 @@ func idleServices(count int, keys string) string {
 
 // liveThrough takes a project through its first deploy, an update, a rollback and its removal. setVersion writes the files that give
 // each service the variable VERSION.
-func liveThrough(p *appFolder, h *lab.Host, services int, setVersion func(version string)) {
+func liveThrough(p *appFolder, l *lab.Lab, h *lab.Host, services int, setVersion func(version string)) {
 	p.t.Helper()
 	run := func(line string) string {
 		began := time.Now()
@@ -43,10 +44,17 @@ func liveThrough(p *appFolder, h *lab.Host, services int, setVersion func(versio
 		return out
 	}
 	wantRunning := func(version string) {
-		out := p.run(h, 0, `minictl inspect $(minictl ps -q) | grep -o '"VERSION=.*"'`)
-		if got := strings.Count(out, "VERSION="+version); got != services || len(lines(out)) != services {
-			p.t.Fatalf("%d of %d containers have version %s, want %d", got, len(lines(out)), version, services)
+		// A deploy does not wait for the old replicas to end, and one may be removed between the two commands.
+		out, _, _ := h.Run(p.t.Context(), p.shell(`minictl inspect $(minictl ps -q) | grep -o '"VERSION=.*"'`)...)
+		if got := strings.Count(out, "VERSION="+version); got != services {
+			p.t.Fatalf("%d containers have version %s, want %d", got, version, services)
 		}
+		l.Eventually(patient, func() error {
+			if all := len(lines(h.MustMinictl("ps", "-q"))); all != services {
+				return errf("%d containers run, want %d", all, services)
+			}
+			return nil
+		})
 	}
 
 	for _, version := range []string{"1", "2"} {
@@ -66,7 +74,8 @@ func TestProjectWithARangeOfPorts(t *testing.T) {
 	tier.Release(t)
 	t.Parallel()
 	p := newAppFolder(t, "shop")
-	liveThrough(p, cappedHost(t, 1<<30), 1, func(version string) {
+	l, h := cappedHost(t, 1<<30)
+	liveThrough(p, l, h, 1, func(version string) {
 		p.write("compose.yaml", idleServices(1, "ports: ['10000-20000:10000-20000/udp'], environment: [VERSION="+version+"]"))
 	})
 }
@@ -74,10 +83,10 @@ func TestProjectWithARangeOfPorts(t *testing.T) {
 func TestProjectWithAllStoredVariables(t *testing.T) {
 	tier.Release(t)
 	const services = 30
-	h := cappedHost(t, 2<<30)
+	l, h := cappedHost(t, 2<<30)
 	p := newAppFolder(t, "shop")
 	p.write("compose.yaml", idleServices(services, "env_file: .env"))
-	liveThrough(p, h, services, func(version string) {
+	liveThrough(p, l, h, services, func(version string) {
 		env := "VERSION=" + version + "\n"
 		for i := range 499 {
 			key := make([]byte, 387)
@@ -94,7 +103,8 @@ func TestProjectWith300Services(t *testing.T) {
 	const services = 300
 	p := newAppFolder(t, "shop")
 	p.write("compose.yaml", idleServices(services, "env_file: .env"))
-	liveThrough(p, cappedHost(t, 4<<30), services, func(version string) {
+	l, h := cappedHost(t, 4<<30)
+	liveThrough(p, l, h, services, func(version string) {
 		env := "VERSION=" + version + "\n"
 		for i := range 30 {
 			env += fmt.Sprintf("SETTING_%d=%s\n", i, rand.Text())
@@ -106,7 +116,7 @@ func TestProjectWith300Services(t *testing.T) {
 func TestProjectThatOutgrowsItsSubnetCreatesNothing(t *testing.T) {
 	tier.CI(t)
 	t.Parallel()
-	h := cappedHost(t, 1<<30)
+	_, h := cappedHost(t, 1<<30)
 	p := newAppFolder(t, "shop")
 	p.write("compose.yaml", idleServices(7, "")+"networks: {default: {ipam: {config: [{subnet: 10.5.0.0/28}]}}}\n")
 	for _, line := range []string{"minictl deploy --dry-run", "minictl deploy"} {
@@ -118,7 +128,7 @@ func TestProjectThatOutgrowsItsSubnetCreatesNothing(t *testing.T) {
 func TestProjectGetsASubnetThatFits(t *testing.T) {
 	tier.Release(t)
 	t.Parallel()
-	h := cappedHost(t, 1<<30)
+	_, h := cappedHost(t, 1<<30)
 	p := newAppFolder(t, "shop")
 	p.write("compose.yaml", idleServices(130, "scale: 0"))
 	p.run(h, 0, "minictl deploy")
