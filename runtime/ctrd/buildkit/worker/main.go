@@ -20,6 +20,7 @@ import (
 	"github.com/moby/buildkit/session"
 	"github.com/sirupsen/logrus"
 	"golang.org/x/sys/unix"
+	"google.golang.org/grpc/experimental"
 )
 
 // Program is the name under which the running program is executed again. It must then call Main.
@@ -105,6 +106,7 @@ func run(ctx context.Context) error {
 	// takes no memory itself because it is never written.
 	defer runtime.KeepAlive(make([]byte, heapFloor))
 
+	experimental.SetDefaultBufferPool(newBufferPool()) // before any use of gRPC
 	logrus.SetLevel(logrus.WarnLevel)
 	sessions, err := session.NewManager()
 	if err != nil {

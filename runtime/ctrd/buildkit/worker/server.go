@@ -26,6 +26,7 @@ import (
 	"github.com/moby/buildkit/worker"
 	"go.etcd.io/bbolt"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/mem"
 
 	"github.com/minictl/minictl/runtime/ctrd/buildkit/contexts"
 )
@@ -35,6 +36,16 @@ const (
 	transferBuffer = 256 << 10
 	transferWindow = 16 << 20
 )
+
+// newBufferPool returns a pool for gRPC's messages. The default one has no size between 32 KiB and 1 MiB, and clears a whole buffer
+// for each message. buildx sends a context in messages of just over 32 KiB.
+func newBufferPool() mem.BufferPool {
+	var sizes []int
+	for size := 256; size <= defaults.DefaultMaxRecvMsgSize; size *= 2 {
+		sizes = append(sizes, size)
+	}
+	return mem.NewTieredBufferPool(sizes...)
+}
 
 // newServer assembles BuildKit's API as buildkitd does.
 func newServer(ctx context.Context, cfg Config, sessions *session.Manager) (*grpc.Server, error) {
