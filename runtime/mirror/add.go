@@ -14,9 +14,8 @@ import (
 	"github.com/minio/highwayhash"
 )
 
-// A pass is the stream that a Sender writes: an entry for each file of a directory, and the data of the blocks that
-// have changed. A Repository stores each pass as a numbered version, in two files. The tree file has a row for each
-// file and each block. The pack file has the data of the blocks that are new in this version.
+// A Repository stores each pass as a numbered version, in two files. The tree file has a row for each file and each block. The pack file
+// has the data of the blocks that are new in this version.
 
 // Add stores a pass that is relative to version base, and returns the new version's number. On success the version is
 // verified and synced to disk. Sweep removes the files that a failed Add leaves behind.

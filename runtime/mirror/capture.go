@@ -13,8 +13,7 @@ import (
 	"github.com/minictl/minictl/runtime/diskspace"
 )
 
-// A pass is one walk of a directory, which sends what has changed since the walk before. On a file system with
-// reflinks, a file can be cloned: the clone shares the file's disk blocks until either is written, so no data is
+// On a file system with reflinks, a file can be cloned: the clone shares the file's disk blocks until either is written, so no data is
 // copied.
 
 const (

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A pass is one walk of a directory, which sends what has changed since the walk before. A Repository is a receiver
-// that keeps each pass as a version: a tree file lists the files and blocks, and pack files hold the blocks' data.
+// A Repository is a receiver that keeps each pass as a version: a tree file lists the files and blocks, and pack files hold the blocks'
+// data.
 
 // stamp is the metadata that shows whether a file has changed since the last pass. The zero stamp matches no file, and
 // is recorded for a file that could change without getting new timestamps.

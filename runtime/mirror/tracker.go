@@ -16,9 +16,8 @@ import (
 	"github.com/minictl/minictl/runtime/fswatch"
 )
 
-// A pass is one walk of a directory that sends its changes. The index of a pass is a temporary file with a row for each
-// file and block, in the order of the walk. A Capture is the last pass, during which the directory's writers are
-// paused.
+// The index of a pass is a temporary file with a row for each file and block, in the order of the walk. A Capture is the last pass,
+// during which the directory's writers are paused.
 
 const (
 	// minTracked is the number of files from which tracking their changes is faster than visiting them all.

@@ -7,8 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// walk decodes and validates the entries of a pass, and keeps track of their paths. A pass is the stream that a Sender
-// writes, with an entry for each file of a directory, depth first. The caller must read the blocks that follow a file's
+// walk decodes and validates the entries of a pass, and keeps track of their paths. The caller must read the blocks that follow a file's
 // entry before it calls next again.
 type walk struct {
 	dec     *decoder

@@ -59,8 +59,7 @@ const ManagersOnly Access = 0
 const (
 	// AllowWorker lets a worker serve the route too.
 	AllowWorker Access = 1 << iota
-	// AllowWitness lets a witness serve the route too. A witness is a host that votes, but runs no containers.
-	// The route's router may still refuse, if the witness lacks the back end.
+	// AllowWitness lets a witness serve the route too. The route's router may still refuse, if the witness lacks the back end.
 	AllowWitness
 	// RequireCluster refuses the route on a host that is in no cluster.
 	RequireCluster

@@ -57,8 +57,7 @@ func (k StatsKind) Metrics() []string {
 	return []string{MetricRequests, MetricErrors, MetricMedian, MetricP95}
 }
 
-// StatsSubject is a host, a service with all its replicas, or a route on all proxies. A route is a host name and path
-// that the cluster's HTTP proxies forward to a service.
+// StatsSubject is a host, a service with all its replicas, or a route on all proxies.
 type StatsSubject struct {
 	Kind    StatsKind
 	Name    string

@@ -1,5 +1,5 @@
 // Package services documents the packages that implement replicated services. It has no code of its own, only tests
-// that run them together in simulated clusters.
+// that run them together in simulated clusters. Package api defines their terms.
 //
 //	replica        the life cycle of a replica: its runs, its state, and the rules for restarts; pure
 //	object         the stored objects (services, tasks, secrets, configs) and who may write them

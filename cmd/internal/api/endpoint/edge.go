@@ -6,7 +6,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// The endpoints of the edge, the HTTPS proxies on all hosts. Here a route is a host name and path that lead to a service.
+// The endpoints of the edge, the HTTPS proxies on all hosts.
 var (
 	RouteList = api.Endpoint[api.Filters, []api.RouteStatus]{
 		Method:  http.MethodGet,

@@ -6,8 +6,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api"
 )
 
-// The endpoints of minictl deploy. A stack is an application, and a release is one version of its services. Docker has no
-// such routes: its stacks are only labels.
+// The endpoints of minictl deploy. Docker has no such routes: its stacks are only labels.
 var (
 	StackList = api.Endpoint[api.None, []api.Stack]{
 		Method:  http.MethodGet,

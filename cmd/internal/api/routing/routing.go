@@ -1,5 +1,5 @@
-// Package routing holds the rules for routes that daemon and client share: how files write routes, which routes
-// conflict, and how a conflict is resolved. A route is a host name and path that the HTTPS proxies lead to a service.
+// Package routing holds the rules for routes that daemon and client share: how files write routes, which routes conflict, and how a
+// conflict is resolved.
 package routing
 
 import (

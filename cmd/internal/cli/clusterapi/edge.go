@@ -11,7 +11,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/endpoint"
 )
 
-// Routes lists the routes that match f. A route is a host name and path that the HTTPS proxies lead to a service.
+// Routes lists the routes that match f.
 func (c *Client) Routes(ctx context.Context, f client.Filters) ([]api.RouteStatus, error) {
 	return call(ctx, c, endpoint.RouteList, noName, api.Filters(f))
 }

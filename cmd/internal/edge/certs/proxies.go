@@ -104,7 +104,6 @@ func (r *reconciler) listHosts(ctx context.Context) (known knownAddrs, proxyHost
 
 	known.hosts = map[netip.Addr]knownHost{}
 	for _, member := range r.Cluster.Members() {
-		// A witness is a manager that only votes, and runs no containers.
 		shouldRunProxy := !member.Witness && settings.Serves(member.IsWorker(), nodeSpecs[member.ID].Labels)
 		if shouldRunProxy && member.Alive() {
 			proxyHosts = append(proxyHosts, member.Node)

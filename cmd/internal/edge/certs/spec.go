@@ -8,8 +8,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// certSpec describes the certificate that a domain name should have, according to its routes. A route is a domain
-// name and path that a service's label asks the reverse proxies to serve. The zero certSpec belongs to a name that
+// certSpec describes the certificate that a domain name should have, according to its routes. The zero certSpec belongs to a name that
 // has no HTTPS route.
 type certSpec struct {
 	issuer     api.Issuer

@@ -14,8 +14,7 @@ import (
 // pendingRetryWindow is how soon a failed certificate order must be retried for the certificate to count as pending.
 const pendingRetryWindow = 15 * time.Second
 
-// evaluator computes the status of routes from data that was loaded beforehand. A route is a domain name and path
-// that the hosts' reverse proxies forward to a service.
+// evaluator computes the status of routes from data that was loaded beforehand.
 type evaluator struct {
 	now           time.Time
 	settings      object.Edge

@@ -41,7 +41,6 @@ func (b *Backend) proxyHosts(ctx context.Context, settings object.Edge) ([]clust
 
 	var members []cluster.Member
 	for _, member := range b.Members() {
-		// A witness is a manager that only votes, and runs no containers.
 		if !member.Witness && settings.Serves(member.IsWorker(), specs[member.ID].Labels) {
 			members = append(members, member)
 		}

@@ -12,8 +12,7 @@ import (
 // preparedGrace is how long an image from compose build or pull is kept for its deploy, even if disk space is short.
 const preparedGrace = time.Hour
 
-// expendable is an image that may be deleted for lack of space. A release is a deployed version of a stack. It counts
-// as old if it is older than the stack's previous release.
+// expendable is an image that may be deleted for lack of space. A release counts as old if it precedes the stack's previous one.
 type expendable struct {
 	id         string
 	names      []image.Name

@@ -1,6 +1,6 @@
-// Package imagegc keeps a host's images in step with the stacks' releases. A release is one deployed version of a stack.
-// Tags are moved to the images that the current release runs, and an image that was built or pulled for a service is removed
-// when nothing needs it any more. When the disk is short of space, the build cache and the images of old releases go too; see space.go.
+// Package imagegc keeps a host's images in step with the stacks' releases. Tags are moved to the images that the current release runs,
+// and an image that was built or pulled for a service is removed when nothing needs it any more. When the disk is short of space, the
+// build cache and the images of old releases go too; see space.go.
 //
 // Every host runs a Collector, which removes only that host's managed names: the tags and digest references that were
 // made for services (see image.Name). The names are the Collector's only state, so one reconciliation catches

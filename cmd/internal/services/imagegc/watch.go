@@ -24,7 +24,6 @@ func (c *Collector) watchStore(ctx context.Context, prefix string) {
 	for batch := range batches {
 		for _, event := range batch {
 			if prefix == object.KeyClaim && event.Deleted {
-				// A claim is a running deploy's lock on its stack, and reserves images.
 				c.userEnded.Send()
 				continue
 			}

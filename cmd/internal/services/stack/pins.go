@@ -29,7 +29,7 @@ const pinRetryInterval = 500 * time.Millisecond
 // FollowData calls PinToData after each change of a binding, since the command that has made the change may have been interrupted.
 // It is the Run function of a leadership.Loop.
 func (s *Stacks) FollowData(ctx context.Context) error {
-	// A binding is the store's record of which host has a replica's volume. A move or a restore changes it.
+	// A move or a restore changes a binding.
 	return leadership.Follow(ctx, s.store(), []string{object.KeyBinding}, func() time.Duration {
 		if err := s.pinToData(ctx, store.ReadLocal); err != nil {
 			s.Log.Debug("cannot make constraints follow the data; will retry", "err", err)

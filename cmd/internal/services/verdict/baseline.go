@@ -9,9 +9,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/services/object"
 )
 
-// A route is a host name and path that the cluster's proxies forward to a service. A probe is a test request for a
-// route to one replica. Its answer gets a grade, from worst to best: broken (such as 5xx), slow (timed out), rejected
-// (400), answered (another 4xx) or good.
+// A probe is a test request for a route to one replica. Its answer gets a grade, from worst to best: broken (such as 5xx), slow (timed
+// out), rejected (400), answered (another 4xx) or good.
 
 // Baseline records how well routes responded just before a change, for comparison afterwards. It is stored. Its keys are the routes'
 // names, and it leaves out the broken ones.

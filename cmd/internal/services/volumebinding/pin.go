@@ -121,7 +121,6 @@ func (tb *Table) DataHostsOf(services []*object.Service) map[string][]string {
 }
 
 func (tb *Table) dataHosts(services map[string]bool) map[string][]string {
-	// A binding is the record of which host has one volume of a replica.
 	var theirs []*object.Binding
 	for replica, bindings := range tb.bindings {
 		if services[replica.Service] {

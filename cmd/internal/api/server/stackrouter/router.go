@@ -1,5 +1,4 @@
-// Package stackrouter serves the API routes for minictl deploy. A stack is an application, a release is one version of its
-// services, and a claim is the lock that keeps other deploys off a stack.
+// Package stackrouter serves the API routes for minictl deploy.
 package stackrouter
 
 import (

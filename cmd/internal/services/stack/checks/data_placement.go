@@ -254,7 +254,7 @@ func exampleTasks(service *object.Service, bindings *volumebinding.Table) []*obj
 		count = max(1, min(planning.ReplicasOf(service.Spec), maxReplicasChecked))
 	}
 
-	// A slot is a replica's number. As in scaling, the slots that have data come first, and then the lowest free slots.
+	// As in scaling, the slots that have data come first, and then the lowest free slots.
 	slots := slices.Clone(bindings.Slots(service))
 	for slot := 1; len(slots) < count; slot++ {
 		if !slices.Contains(slots, slot) {

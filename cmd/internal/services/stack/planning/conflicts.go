@@ -86,8 +86,8 @@ func serviceConflicts(state *State, desired swarm.ServiceSpec, holders map[strin
 	return messages
 }
 
-// routeConflicts returns a message for each route of a release that is invalid, or that would clash with another service
-// after the deploy. A route is a host name and path that the cluster's HTTP proxy forwards to a service.
+// routeConflicts returns a message for each route of a release that is invalid, or that would clash with another service after the
+// deploy.
 func routeConflicts(state *State, release *api.ReleaseSpec, toRemove []string) []string {
 	// Start with the services that the deploy leaves as they are. Each service of the release is added after its own
 	// check, so that a clash within the release is reported once.

@@ -11,8 +11,7 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/routing"
 )
 
-// This file describes changes of routes to the user. A route is a host name and path that the cluster's HTTP proxy
-// forwards to a service, or redirects.
+// This file describes changes of routes to the user.
 
 // diffRoutes returns one line for each route that a service gains (+), changes (~) or loses (-).
 func diffRoutes(oldSpec, newSpec swarm.ServiceSpec) []string {

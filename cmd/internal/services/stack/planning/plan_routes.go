@@ -10,9 +10,8 @@ import (
 	"github.com/minictl/minictl/cmd/internal/api/routing"
 )
 
-// A route is a host name and path that the cluster's HTTP proxy forwards to a service. A deploy can move a route from
-// one service, the donor, to another, the recipient. This file plans that handover, so that the donor keeps serving the
-// route until the recipient is ready wherever that is possible.
+// A deploy can move a route from one service, the donor, to another, the recipient. This file plans that handover, so that the donor
+// keeps serving the route until the recipient is ready wherever that is possible.
 
 // HasRoutes reports whether a service declares routes.
 func HasRoutes(spec swarm.ServiceSpec) bool { return spec.Labels[api.LabelRoutes] != "" }

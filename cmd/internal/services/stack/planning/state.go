@@ -169,7 +169,7 @@ func (s *State) LastHosts() map[string][]string {
 	for _, service := range s.OwnServices() {
 		seenSlots := map[int]bool{}
 		for _, task := range s.tasksOf(&service) {
-			// A slot is a replica's number. The tasks of a global service have no slots, so all of them count.
+			// The tasks of a global service have no slots, so all of them count.
 			hasNewerTask := seenSlots[task.Slot] && !IsGlobal(service.Spec)
 			if task.Status.Container == "" || hasNewerTask {
 				continue

@@ -23,8 +23,7 @@ import (
 	"github.com/minictl/minictl/runtime/volume"
 )
 
-// A lost host is a host of the cluster that was backed up. Its successor is the present host that takes its place. A
-// binding is the record that ties a replica to its volume and to that volume's host.
+// A lost host is a host of the cluster that was backed up. Its successor is the present host that takes its place.
 
 // Choices are the decisions made at the start of a restore. They are stored until its end, so that a retry reuses them.
 type Choices struct {
