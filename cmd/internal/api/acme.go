@@ -42,10 +42,14 @@ type DNSProvider string
 
 // The providers.
 const (
-	DNSProviderCloudflare DNSProvider = "cloudflare"
-	DNSProviderDuckDNS    DNSProvider = "duckdns"
-	DNSProviderGandi      DNSProvider = "gandi"
-	DNSProviderRFC2136    DNSProvider = "rfc2136"
+	DNSProviderCloudflare   DNSProvider = "cloudflare"
+	DNSProviderDeSEC        DNSProvider = "desec"
+	DNSProviderDigitalOcean DNSProvider = "digitalocean"
+	DNSProviderDuckDNS      DNSProvider = "duckdns"
+	DNSProviderGandi        DNSProvider = "gandi"
+	DNSProviderHetzner      DNSProvider = "hetzner"
+	DNSProviderOVH          DNSProvider = "ovh"
+	DNSProviderRFC2136      DNSProvider = "rfc2136"
 )
 
 // maxDNSWait limits DNSDomain.Wait.
@@ -137,10 +141,13 @@ func (d DNSDomain) Normalize() (DNSDomain, error) {
 		return DNSDomain{}, err
 	}
 
-	providers := []DNSProvider{DNSProviderCloudflare, DNSProviderDuckDNS, DNSProviderGandi, DNSProviderRFC2136}
+	providers := []DNSProvider{
+		DNSProviderCloudflare, DNSProviderDeSEC, DNSProviderDigitalOcean, DNSProviderDuckDNS, DNSProviderGandi,
+		DNSProviderHetzner, DNSProviderOVH, DNSProviderRFC2136,
+	}
 	switch {
 	case !slices.Contains(providers, d.Provider):
-		return DNSDomain{}, errors.New("it needs provider= with cloudflare, duckdns, gandi or rfc2136, " +
+		return DNSDomain{}, errors.New("it needs provider= with cloudflare, desec, digitalocean, duckdns, gandi, hetzner, ovh or rfc2136, " +
 			"as in example.com,provider=cloudflare,secret=SECRET")
 	case d.Secret == "":
 		return DNSDomain{}, errors.New("it needs secret= with the name of the secret that holds the token or key")

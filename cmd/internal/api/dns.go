@@ -44,10 +44,14 @@ const (
 // LeastTTL returns the shortest TTL that the provider accepts.
 func (p DNSProvider) LeastTTL() time.Duration {
 	switch p {
-	case DNSProviderCloudflare, DNSProviderDuckDNS:
+	case DNSProviderCloudflare, DNSProviderDuckDNS, DNSProviderHetzner, DNSProviderOVH:
 		return time.Minute
+	case DNSProviderDigitalOcean:
+		return 30 * time.Second
 	case DNSProviderGandi:
 		return 5 * time.Minute
+	case DNSProviderDeSEC:
+		return time.Hour
 	}
 	return time.Second
 }
@@ -67,8 +71,8 @@ func (d DNSDomain) checkTTL() error {
 	switch {
 	case d.TTL == 0:
 		return nil
-	case d.Provider == DNSProviderDuckDNS && d.TTL != least:
-		return errors.New("ttl= cannot be chosen at duckdns")
+	case (d.Provider == DNSProviderDuckDNS || least == maxRecordTTL) && d.TTL != least:
+		return fmt.Errorf("ttl= cannot be chosen at %s", d.Provider)
 	case d.TTL < least || d.TTL > maxRecordTTL || d.TTL%time.Second != 0:
 		return fmt.Errorf("ttl= must be whole seconds from %.0fs to 1h at %s", least.Seconds(), d.Provider)
 	}
@@ -147,6 +151,7 @@ const (
 	DNSMissing   DNSNameState = "missing"   // it has none, and none can be created
 	DNSShared    DNSNameState = "shared"    // it also has other addresses than the hosts'
 	DNSElsewhere DNSNameState = "elsewhere" // it has only those, or is an alias
+	DNSTooDeep   DNSNameState = "too-deep"  // it is kept, but proxied at a depth that Cloudflare's free certificate does not cover
 )
 
 // DNSWithdrawal is the response to PUT /cluster/dns/withdrawals/{id}.
@@ -176,7 +181,7 @@ func (d DNSDomainStatus) IsPending(name string) bool {
 	return d.IsActive() && d.Error == "" && (!isKnown || status.State == DNSPending)
 }
 
-// Trouble says why a name's records do not lead to the hosts alone, or returns "". The text follows the name and a colon.
+// Trouble says why a name's records do not lead visitors to the hosts alone, or returns "". The text follows the name and a colon.
 func (d DNSDomainStatus) Trouble(name string) string {
 	status := d.Names[name]
 	switch {
@@ -193,6 +198,9 @@ func (d DNSDomainStatus) Trouble(name string) string {
 		return d.Error
 	case status.State == DNSMissing:
 		return "no host has an address for visitors. `minictl cluster status` says why"
+	case status.State == DNSTooDeep:
+		return "Cloudflare proxies it, and its free certificate covers only one level below the zone. Unless you have bought one for " +
+			"this name, browsers refuse it: use a name of one level, or set its records to \"DNS only\", which shows the hosts' addresses"
 	}
 	return ""
 }

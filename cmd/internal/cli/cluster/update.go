@@ -44,8 +44,8 @@ func newUpdateCommand(c *console.Console) *cobra.Command {
 		Short: "Set up HTTPS and DNS, encrypt the cluster, replace its keys, or set its MTU or failover delay",
 		Long: "Set up HTTPS and DNS for routes, encrypt the cluster, replace its keys, or set its MTU or failover delay.\n\n" +
 			"No CA is contacted before --acme-email or --acme-directory is set. An empty value takes either back.\n" +
-			"Wildcards, and hosts that the CA cannot reach, need --acme-dns-add. Its providers are cloudflare, duckdns, gandi,\n" +
-			"and rfc2136 with server=HOST.\n\n" +
+			"Wildcards, and hosts that the CA cannot reach, need --acme-dns-add. Its providers are cloudflare, desec,\n" +
+			"digitalocean, duckdns, gandi, hetzner, ovh, and rfc2136 with server=HOST.\n\n" +
 			"With --dns-add, which has the same providers, the cluster keeps the A and AAAA records of a domain's routes.\n" +
 			"A host leaves them when it dies, and before a planned reboot or removal.\n\n" +
 			"With --encrypt the hosts first set up their tunnels, on UDP port 7947. They switch once each reaches all others.\n" +

@@ -103,7 +103,8 @@ func describe(out io.Writer, domain api.DNSDomainStatus) {
 
 	for _, name := range slices.Sorted(maps.Keys(domain.Names)) {
 		state := domain.Names[name].State
-		if state == api.DNSElsewhere || state == api.DNSShared || (state == api.DNSMissing && domain.Error == "") {
+		hasOwnTrouble := (state == api.DNSMissing || state == api.DNSTooDeep) && domain.Error == ""
+		if state == api.DNSElsewhere || state == api.DNSShared || hasOwnTrouble {
 			fmt.Fprintf(out, "DNS of %s: %s.\n", name, console.Printable(domain.Trouble(name)))
 		}
 	}

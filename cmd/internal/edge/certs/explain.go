@@ -111,7 +111,8 @@ func explainProblem(problem acme.Problem) string {
 	advice := "the CA has refused"
 	switch problem.Type {
 	case acme.ProblemTypeRateLimited:
-		advice = "a rate limit of the CA is reached, and it is asked again when that has passed"
+		advice = "a rate limit of the CA is reached, and it is asked again when that has passed; " +
+			"if previews use up their domain's limit, give them another domain, or a wildcard certificate with ,cert=SECRET"
 	case acme.ProblemTypeInvalidContact:
 		advice = "the CA refuses the address: run `minictl cluster update --acme-email` with a real one"
 	case acme.ProblemTypeRejectedIdentifier:

@@ -396,7 +396,7 @@ func TestRateLimited(t *testing.T) {
 	w.route(shop + ":80")
 
 	kill := w.lead()
-	r := w.fails(shop, "rate limit")
+	r := w.fails(shop, "rate limit of the CA is reached, and it is asked again when that has passed; if previews")
 	if kill(); r.Next.Sub(r.Attempts.Last) != day || refused.Load() != 1 || strings.Contains(r.Error, "\x1b") {
 		t.Errorf("%d requests, the next after %s, and the error %q", refused.Load(), r.Next.Sub(r.Attempts.Last), r.Error)
 	}

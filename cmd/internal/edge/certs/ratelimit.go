@@ -7,6 +7,9 @@ import (
 
 // Let's Encrypt's rate limits. It refills them gradually, so a client that stays within them in every sliding window
 // is never refused.
+//
+// Its limit of 50 new certificates a week for a registered domain is left to its Retry-After header. Other accounts
+// count against that limit too, and a sliding window would hold a name up for days where the refill takes four hours.
 const (
 	maxFailedValidations = 5   // for one domain name in an hour
 	maxOrders            = 300 // for one account in orderWindow

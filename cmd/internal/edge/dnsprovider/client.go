@@ -5,7 +5,7 @@
 //	locate.go       follows CNAME records, and finds the zone
 //	zone.go         reads and writes a name's A and AAAA records; listing.go finds them in a provider's list
 //	propagation.go  waits until all of the zone's name servers have a change
-//	provider.go     chooses the provider; cloudflare.go, duckdns.go, gandi.go and rfc2136.go have one each
+//	provider.go     chooses the provider; each has a file of its name, and pages.go reads long lists
 //
 // Errors are worded for the user, and never contain a credential.
 package dnsprovider
@@ -21,6 +21,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/digitalocean/godo"
+	"github.com/hetznercloud/hcloud-go/v2/hcloud"
+	"github.com/ovh/go-ovh/ovh"
 	"golang.org/x/sync/semaphore"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -36,6 +39,8 @@ type Client struct {
 
 	changes      providerLocks // held during a change, because a provider may read and then rewrite all values of a name
 	reservations providerLocks // see Reserve
+
+	unpublishedAtOVH sync.Map // see ovhProvider
 }
 
 // callProvider runs one operation at a provider.
@@ -68,7 +73,7 @@ func explain(action string, domain api.DNSDomain, credential string, err error) 
 	return fmt.Errorf("cannot %s at %s (%.300s): %s", action, cmp.Or(domain.Server, string(domain.Provider)), cause, advice)
 }
 
-// describe returns an error's text without the URLs and port numbers that vary between requests.
+// describe returns an error's text without the URLs, port numbers and IDs that vary between requests.
 func describe(err error) string {
 	if dnsErr, ok := errors.AsType[*net.DNSError](err); ok {
 		return "cannot look up " + dnsErr.Name
@@ -81,6 +86,15 @@ func describe(err error) string {
 	}
 	if urlErr, ok := errors.AsType[*url.Error](err); ok {
 		return urlErr.Err.Error()
+	}
+	if apiErr, ok := errors.AsType[*godo.ErrorResponse](err); ok {
+		return fmt.Sprintf("HTTP %d: %s", apiErr.Response.StatusCode, apiErr.Message)
+	}
+	if apiErr, ok := errors.AsType[*ovh.APIError](err); ok {
+		return fmt.Sprintf("HTTP %d: %s", apiErr.Code, apiErr.Message)
+	}
+	if apiErr, ok := errors.AsType[hcloud.Error](err); ok {
+		return apiErr.Message
 	}
 	return err.Error()
 }

@@ -2,13 +2,35 @@ package dnsprovider
 
 import (
 	"context"
-	"net/netip"
+	"net/url"
+	"time"
 
 	"github.com/libdns/gandi"
 	"github.com/libdns/libdns"
 )
 
+const gandiAPI = "https://api.gandi.net/v5/livedns"
+
 type gandiProvider struct{ *gandi.Provider }
+
+// gandiSet is a record set in Gandi's API.
+type gandiSet struct {
+	Name   string   `json:"rrset_name"`
+	Type   string   `json:"rrset_type"`
+	TTL    int      `json:"rrset_ttl"`
+	Values []string `json:"rrset_values"`
+}
+
+// GetRecords replaces that of the library, which reads only the first 500 record sets.
+func (p gandiProvider) GetRecords(ctx context.Context, zone string) (records []libdns.Record, _ error) {
+	sets, err := getPages[gandiSet](ctx, gandiAPI+"/domains/"+url.PathEscape(trimDot(zone))+"/records", "Bearer "+p.BearerToken)
+	for _, set := range sets {
+		for _, value := range set.Values {
+			records = append(records, libdns.RR{Name: set.Name, Type: set.Type, Data: value, TTL: time.Duration(set.TTL) * time.Second})
+		}
+	}
+	return records, err
+}
 
 // DeleteRecords makes up for two faults of the library. It fails for a record that does not exist, and it finds one of
 // several values only with the quotes that Gandi has added.
@@ -42,31 +64,20 @@ func (p gandiProvider) readAddresses(ctx context.Context, zone string, names []s
 
 	all := listing{}
 	for _, record := range records {
-		rr := record.RR()
-		if rr.Type == "CNAME" || rr.Type == "ALIAS" {
-			rr.Data = libdns.AbsoluteName(rr.Data, zone+".")
-		}
-		all.add(libdns.AbsoluteName(rr.Name, zone+"."), listedRecord{kind: rr.Type, value: rr.Data, ttl: rr.TTL})
+		all.addRelative(zone, record.RR())
 	}
 	return all.lookUp(zone, names), nil
 }
 
 // writeAddresses adds before it removes, so that the name always has an address.
 func (p gandiProvider) writeAddresses(ctx context.Context, zone string, change Change) error {
-	toRecords := func(addrs []netip.Addr) (records []libdns.Record) {
-		for _, addr := range addrs {
-			records = append(records, libdns.Address{Name: libdns.RelativeName(change.Name, zone), IP: addr, TTL: change.TTL})
-		}
-		return records
-	}
-
 	added := change.added()
 	if change.Found.TTL != change.TTL {
 		added = change.Wanted // adding a value again sets the TTL of its type
 	}
-	if _, err := p.AppendRecords(ctx, zone+".", toRecords(added)); err != nil {
+	if _, err := p.AppendRecords(ctx, zone+".", change.toRecords(zone, added)); err != nil {
 		return err
 	}
-	_, err := p.Provider.DeleteRecords(ctx, zone+".", toRecords(change.removed()))
+	_, err := p.Provider.DeleteRecords(ctx, zone+".", change.toRecords(zone, change.removed()))
 	return err
 }

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/libdns/libdns"
 )
 
 // listing is a whole zone as a provider's API lists it, by name.
@@ -14,8 +16,8 @@ type listedRecord struct {
 	kind, value string
 	ttl         time.Duration
 
-	id        string // only at Cloudflare
-	isProxied bool   // likewise
+	id        string // only at Cloudflare and DigitalOcean
+	isProxied bool   // only at Cloudflare
 }
 
 // addr returns the address of an A or AAAA record, and otherwise the zero Addr.
@@ -30,6 +32,14 @@ func (r listedRecord) addr() netip.Addr {
 func (l listing) add(name string, record listedRecord) {
 	name = trimDot(name)
 	l[name] = append(l[name], record)
+}
+
+// addRelative adds a record whose name and target may be relative to the zone.
+func (l listing) addRelative(zone string, rr libdns.RR) {
+	if rr.Type == "CNAME" || rr.Type == "ALIAS" {
+		rr.Data = libdns.AbsoluteName(rr.Data, zone+".")
+	}
+	l.add(libdns.AbsoluteName(rr.Name, zone+"."), listedRecord{kind: rr.Type, value: rr.Data, ttl: rr.TTL})
 }
 
 // lookUp returns what the zone's name servers answer for each of the names.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/libdns/cloudflare"
+	"github.com/libdns/desec"
 	"github.com/libdns/duckdns"
 	"github.com/libdns/gandi"
 	"github.com/libdns/libdns"
@@ -39,6 +40,15 @@ func traitsOf(name api.DNSProvider) traits {
 		return traits{credential: "an API token with Zone:Read and DNS:Edit for that zone", ttl: name.LeastTTL(), settleTime: 10 * time.Second}
 	case api.DNSProviderGandi:
 		return traits{credential: "a personal access token that may change that zone", ttl: name.LeastTTL(), settleTime: 20 * time.Second}
+	case api.DNSProviderHetzner:
+		return traits{credential: "a Read & Write API token of that zone's project", ttl: name.LeastTTL(), settleTime: 20 * time.Second}
+	case api.DNSProviderDigitalOcean:
+		return traits{credential: "an API token with all scopes of domain", ttl: name.LeastTTL(), settleTime: 30 * time.Second}
+	case api.DNSProviderOVH:
+		return traits{credential: "keys that may GET, POST, PUT and DELETE /domain/zone/*", ttl: name.LeastTTL(), settleTime: 20 * time.Second}
+	case api.DNSProviderDeSEC:
+		// Its many sites each fetch a change on their own.
+		return traits{credential: "a token that may change that zone", ttl: name.LeastTTL(), settleTime: time.Minute}
 	case api.DNSProviderDuckDNS:
 		// The previous value stays in the CA's cache for its TTL, which is always a minute.
 		return traits{credential: "the token of that name's account", settleTime: time.Minute, holdsOneValue: true, onlyZone: "duckdns.org"}
@@ -61,6 +71,9 @@ func (c *Client) newProvider(domain api.DNSDomain, secret []byte) (p provider, c
 		key, err := parseTSIGKey(text)
 		return rfc2136{client: c, server: domain.Server, key: key}, key.secret, err
 	}
+	if domain.Provider == api.DNSProviderOVH {
+		return c.newOVHProvider(text)
+	}
 	if !tokenPattern.MatchString(text) {
 		return nil, "", errors.New("it must hold only the token, without a name, quotes or further lines")
 	}
@@ -70,6 +83,13 @@ func (c *Client) newProvider(domain api.DNSDomain, secret []byte) (p provider, c
 		return cloudflareProvider{&cloudflare.Provider{APIToken: text}}, text, nil
 	case api.DNSProviderGandi:
 		return gandiProvider{&gandi.Provider{BearerToken: text}}, text, nil
+	case api.DNSProviderHetzner:
+		return newHetznerProvider(text), text, nil
+	case api.DNSProviderDigitalOcean:
+		p, err := newDigitalOceanProvider(text)
+		return p, text, err
+	case api.DNSProviderDeSEC:
+		return deSECProvider{&desec.Provider{Token: text}}, text, nil
 	case api.DNSProviderDuckDNS:
 		return duckDNSProvider{Provider: &duckdns.Provider{APIToken: text}, resolver: c.resolverFor(domain)}, text, nil
 	}

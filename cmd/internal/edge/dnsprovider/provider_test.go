@@ -57,13 +57,28 @@ func (m *mockAPI) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, syscall.ENETUNREACH
 	}
 	w := httptest.NewRecorder()
-	if token := strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ") + r.URL.Query().Get("token"); token == goodToken {
+	scheme := "Bearer "
+	if r.URL.Host == "desec.io" {
+		scheme = "Token "
+	}
+	token := strings.TrimPrefix(r.Header.Get("Authorization"), scheme) + r.URL.Query().Get("token") + r.Header.Get("X-Ovh-Consumer")
+	if token == goodToken || r.URL.Path == "/1.0/auth/time" {
 		m.mux.ServeHTTP(w, r)
 	} else {
 		w.WriteHeader(http.StatusForbidden)
 		fmt.Fprintf(w, `{"code": 403, "message": %q, "errors": [{"message": %[1]q}]}`, "bad token "+token)
 	}
-	return w.Result(), nil
+	response := w.Result()
+	response.Request = r
+	return response, nil
+}
+
+// secretFor returns the content of a secret with a token.
+func secretFor(provider api.DNSProvider, token string) []byte {
+	if provider == api.DNSProviderOVH {
+		return []byte("ovh-eu\napplication-key\napplication-secret\n" + token + "\n")
+	}
+	return []byte(token)
 }
 
 func (m *mockAPI) list(format func(value string) string) string {
@@ -180,6 +195,13 @@ func TestFailedSearchIsNoRemoval(t *testing.T) {
 	mock.values = []string{"ours"}
 	mock.isSearchBroken = true
 	wantError(t, clientOn(nil).Remove(t.Context(), recordAt(api.DNSProviderCloudflare), []byte(goodToken)), "cannot remove")
+}
+
+func TestUnreachableProviderIsNotBlamedOnTheSecret(t *testing.T) {
+	for _, provider := range listingProviders {
+		_, err := clientOn(nil).Add(t.Context(), recordAt(provider), secretFor(provider, goodToken))
+		wantError(t, err, "check that the managers can reach it")
+	}
 }
 
 func TestErrorsNameTheSecretButNotItsContent(t *testing.T) {

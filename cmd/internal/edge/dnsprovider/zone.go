@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/libdns/libdns"
 	"github.com/miekg/dns"
 
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -58,18 +59,56 @@ func (c Change) removed() []netip.Addr {
 	return slices.DeleteFunc(slices.Clone(c.Found.Addrs), func(a netip.Addr) bool { return slices.Contains(c.Wanted, a) })
 }
 
+// existing returns the name's own records of one type.
+func (c Change) existing(recordType string) []listedRecord {
+	if c.Found.Inherited {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(c.Found.records), func(r listedRecord) bool { return r.kind != recordType })
+}
+
+// changesTTL reports whether one of the name's own records of a type has another TTL than the wanted one.
+func (c Change) changesTTL(recordType string) bool {
+	return slices.ContainsFunc(c.existing(recordType), func(r listedRecord) bool { return r.ttl != c.TTL })
+}
+
+// toRecords returns the records that give the name those addresses.
+func (c Change) toRecords(zone string, addrs []netip.Addr) (records []libdns.Record) {
+	for _, addr := range addrs {
+		records = append(records, libdns.Address{Name: libdns.RelativeName(c.Name, zone), IP: addr, TTL: c.TTL})
+	}
+	return records
+}
+
+// byType groups addresses by the type of their records.
+func byType(addrs []netip.Addr) map[string][]netip.Addr {
+	groups := map[string][]netip.Addr{}
+	for _, addr := range addrs {
+		recordType := api.RecordType(addr)
+		groups[recordType] = append(groups[recordType], addr)
+	}
+	return groups
+}
+
 // AddressLimits are the ways in which a provider's addresses differ from those of a plain name server.
 type AddressLimits struct {
 	// HoldsOneHost is set if a name can have only one A and one AAAA record.
 	HoldsOneHost bool
 	// ReadsLate is set if Zone.Read may miss a change for as long as the TTL.
 	ReadsLate bool
+	// ReadInterval is the least time between reads without a reason, if the provider allows few requests.
+	ReadInterval time.Duration
 }
 
 // AddressLimitsOf returns a provider's limits.
 func AddressLimitsOf(name api.DNSProvider) AddressLimits {
-	isDuckDNS := name == api.DNSProviderDuckDNS
-	return AddressLimits{HoldsOneHost: isDuckDNS, ReadsLate: isDuckDNS}
+	switch name {
+	case api.DNSProviderDuckDNS:
+		return AddressLimits{HoldsOneHost: true, ReadsLate: true}
+	case api.DNSProviderDeSEC:
+		return AddressLimits{ReadInterval: 15 * time.Minute} // an account has 2,000 requests a day
+	}
+	return AddressLimits{}
 }
 
 // RecordName returns the name whose records answer for a route's name. At Duck DNS, a registered name answers for all below it.

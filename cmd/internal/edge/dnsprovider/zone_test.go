@@ -19,13 +19,16 @@ import (
 	"github.com/minictl/minictl/cmd/internal/edge/dnsprovider/dnstest"
 )
 
-// mockZone plays Cloudflare, Gandi and Duck DNS for the zone a.test, as their documentation describes them.
+// mockZone plays the providers for the zone a.test, as their documentation describes them. Its lists have one item on a page.
 type mockZone struct {
 	records []cloudflareRecord
 	ids     int
 	// wasEmpty is set if shop.a.test has had no record at some moment, after it had one.
 	wasEmpty bool
-	isFull   bool // Cloudflare takes no further record
+	isFull   bool // Cloudflare, DigitalOcean, Hetzner and OVH take no further record
+
+	needsRefresh    bool // OVH's name servers lack a change
+	isRefreshBroken bool
 }
 
 // newMockZone takes records as "NAME TYPE VALUE TTL", where a TTL of 0 stands for a proxied record.
@@ -44,6 +47,10 @@ func newMockZone(t *testing.T, lines ...string) *mockZone {
 	m := &mockAPI{mux: http.NewServeMux()}
 	z.handleCloudflare(m.mux)
 	z.handleGandi(m.mux)
+	z.handleHetzner(m.mux)
+	z.handleDeSEC(m.mux)
+	z.handleOVH(m.mux)
+	z.handleDigitalOcean(m.mux)
 	http.DefaultTransport = m
 	t.Cleanup(func() { http.DefaultTransport = &mockAPI{} })
 	return z
@@ -112,26 +119,18 @@ func (z *mockZone) handleCloudflare(mux *http.ServeMux) {
 	mux.HandleFunc("DELETE "+records+"/{id}", change)
 }
 
-type gandiSet struct {
-	Name   string   `json:"rrset_name"`
-	Type   string   `json:"rrset_type"`
-	TTL    int      `json:"rrset_ttl"`
-	Values []string `json:"rrset_values"`
-}
-
 func (z *mockZone) handleGandi(mux *http.ServeMux) {
 	const domain = "api.gandi.net/v5/livedns/domains/a.test"
 	mux.HandleFunc(domain, func(w http.ResponseWriter, _ *http.Request) {
 		io.WriteString(w, `{"domain_records_href": "https://`+domain+`/records"}`)
 	})
-	mux.HandleFunc(domain+"/records", func(w http.ResponseWriter, _ *http.Request) {
+	mux.HandleFunc(domain+"/records", func(w http.ResponseWriter, r *http.Request) {
+		page, next := z.page(r.FormValue("page"))
 		var sets []gandiSet
-		for _, r := range z.records {
-			if r.Type == "CNAME" || r.Type == "NS" {
-				r.Content += "."
-			}
-			sets = append(sets, gandiSet{Name: libdns.RelativeName(r.Name, "a.test"), Type: r.Type, TTL: r.TTL, Values: []string{r.Content}})
+		for _, set := range page {
+			sets = append(sets, gandiSet{Name: set.name, Type: set.kind, TTL: set.ttl, Values: set.values})
 		}
+		linkPages(w, "https://"+domain+"/records?page=", next)
 		json.NewEncoder(w).Encode(sets)
 	})
 
@@ -173,7 +172,8 @@ func addrs(text string) []netip.Addr {
 
 func openZone(t *testing.T, provider api.DNSProvider) Zone {
 	t.Helper()
-	zone, err := clientOn(nil).OpenZone(api.DNSDomain{Name: "a.test", Provider: provider, Secret: "dns-token"}, "a.test", []byte(goodToken))
+	domain := api.DNSDomain{Name: "a.test", Provider: provider, Secret: "dns-token"}
+	zone, err := clientOn(nil).OpenZone(domain, "a.test", secretFor(provider, goodToken))
 	wantNoError(t, err)
 	return zone
 }
@@ -192,20 +192,28 @@ func (z *mockZone) want(t *testing.T, lines ...string) {
 	if got := z.lines(); !slices.Equal(got, lines) || z.wasEmpty {
 		t.Errorf("the zone has %q, want %q; the name has been empty: %t", got, lines, z.wasEmpty)
 	}
+	if z.needsRefresh {
+		t.Error("the name servers lack a change")
+	}
 }
 
-var listingProviders = []api.DNSProvider{api.DNSProviderCloudflare, api.DNSProviderGandi}
+var listingProviders = []api.DNSProvider{
+	api.DNSProviderCloudflare, api.DNSProviderDeSEC, api.DNSProviderDigitalOcean,
+	api.DNSProviderGandi, api.DNSProviderHetzner, api.DNSProviderOVH,
+}
 
 func TestAddressesAreReplacedWithoutAGap(t *testing.T) {
 	for _, provider := range listingProviders {
 		t.Run(string(provider), func(t *testing.T) {
-			z := newMockZone(t, "mail.a.test A 192.0.2.1 3600", "shop.a.test A 192.0.2.1 3600", "shop.a.test A 192.0.2.2 3600")
-			set(t, openZone(t, provider), "shop.a.test", "192.0.2.2,192.0.2.3", 5*time.Minute)
-			z.want(t, "mail.a.test A 192.0.2.1 3600", "shop.a.test A 192.0.2.2 300", "shop.a.test A 192.0.2.3 300")
+			z := newMockZone(t, "mail.a.test A 192.0.2.1 7200", "shop.a.test A 192.0.2.1 7200", "shop.a.test A 192.0.2.2 7200")
+			ttl := provider.LeastTTL()
+			suffix := fmt.Sprint(" ", ttl.Seconds())
+			set(t, openZone(t, provider), "shop.a.test", "192.0.2.2,192.0.2.3", ttl)
+			z.want(t, "mail.a.test A 192.0.2.1 7200", "shop.a.test A 192.0.2.2"+suffix, "shop.a.test A 192.0.2.3"+suffix)
 
-			set(t, openZone(t, provider), "shop.a.test", "2001:db8::1", 5*time.Minute)
-			set(t, openZone(t, provider), "a.test", "192.0.2.4", 5*time.Minute)
-			z.want(t, "a.test A 192.0.2.4 300", "mail.a.test A 192.0.2.1 3600", "shop.a.test AAAA 2001:db8::1 300")
+			set(t, openZone(t, provider), "shop.a.test", "2001:db8::1", ttl)
+			set(t, openZone(t, provider), "a.test", "192.0.2.4", ttl)
+			z.want(t, "a.test A 192.0.2.4"+suffix, "mail.a.test A 192.0.2.1 7200", "shop.a.test AAAA 2001:db8::1"+suffix)
 		})
 	}
 }
@@ -306,7 +314,7 @@ func TestZoneErrorsHideTheToken(t *testing.T) {
 	newMockZone(t)
 	for _, provider := range listingProviders {
 		domain := api.DNSDomain{Name: "a.test", Provider: provider, Secret: "dns-token", Resolver: "192.0.2.53:53"}
-		_, err := clientOn(nil).FindZone(t.Context(), domain, []byte(wrongToken))
+		_, err := clientOn(nil).FindZone(t.Context(), domain, secretFor(provider, wrongToken))
 		wantError(t, err, "check that secret dns-token holds")
 		if strings.Contains(err.Error(), wrongToken) {
 			t.Errorf("%s shows the token: %v", provider, err)
@@ -315,13 +323,16 @@ func TestZoneErrorsHideTheToken(t *testing.T) {
 }
 
 func TestDeadHostLeavesAFullZone(t *testing.T) {
-	z := newMockZone(t, "shop.a.test A 192.0.2.1 60", "shop.a.test A 192.0.2.2 60")
-	z.isFull = true
-	zone := openZone(t, api.DNSProviderCloudflare)
-	found, err := zone.Read(t.Context(), []string{"shop.a.test"})
-	wantNoError(t, err)
+	providers := []api.DNSProvider{api.DNSProviderCloudflare, api.DNSProviderDigitalOcean, api.DNSProviderHetzner, api.DNSProviderOVH}
+	for _, provider := range providers {
+		z := newMockZone(t, "shop.a.test A 192.0.2.1 60", "shop.a.test A 192.0.2.2 60")
+		z.isFull = true
+		zone := openZone(t, provider)
+		found, err := zone.Read(t.Context(), []string{"shop.a.test"})
+		wantNoError(t, err)
 
-	err = zone.Write(t.Context(), Change{Name: "shop.a.test", Found: found["shop.a.test"], Wanted: addrs("192.0.2.1,192.0.2.3"), TTL: time.Minute})
-	wantError(t, err, "Record quota exceeded")
-	z.want(t, "shop.a.test A 192.0.2.1 60")
+		change := Change{Name: "shop.a.test", Found: found["shop.a.test"], Wanted: addrs("192.0.2.1,192.0.2.3"), TTL: time.Minute}
+		wantError(t, zone.Write(t.Context(), change), "Record quota exceeded")
+		z.want(t, "shop.a.test A 192.0.2.1 60")
+	}
 }

@@ -20,11 +20,11 @@ import (
 
 const (
 	// rereadInterval is how often the records are read without a reason, to find what others have changed. Cloudflare allows 1,200
-	// requests in five minutes, and Gandi 1,000 in one.
+	// requests in five minutes, Gandi 1,000 in one, Hetzner 3,600 in an hour and DigitalOcean 5,000.
 	rereadInterval = time.Minute
 	// domainsPerInterval is how many domains are read that often. More take turns, and leave most requests for a host's death.
 	domainsPerInterval = 10
-	// minRetryDelay is the first pause after a provider's failure. The pauses double up to rereadInterval.
+	// minRetryDelay is the first pause after a provider's failure. The pauses double up to readInterval.
 	minRetryDelay = 2 * time.Second
 	// failingWritesTimeout ends a series of changes, some of which fail.
 	failingWritesTimeout = 30 * time.Second
@@ -67,7 +67,7 @@ func (d *domainKeeper) run(ctx context.Context) error {
 		return err
 	}
 
-	d.retry = wait.Backoff{Min: minRetryDelay, Max: rereadInterval}
+	d.retry = wait.Backoff{Min: minRetryDelay, Max: d.readInterval()}
 	d.caches = caches{provider: d.Provider, domain: d.domain}
 	defer d.caches.close()
 	for leadership.Confirm(ctx) {
@@ -211,7 +211,12 @@ func (d *domainKeeper) recordOutcome(failure error) {
 		return
 	}
 	d.retry.Reset()
-	d.nextSync = time.Now().Add(rereadInterval * time.Duration(1+len(d.allDomains)/domainsPerInterval))
+	d.nextSync = time.Now().Add(d.readInterval() * time.Duration(1+len(d.allDomains)/domainsPerInterval))
+}
+
+// readInterval returns rereadInterval, or the longer time that the provider's limit on requests needs.
+func (d *domainKeeper) readInterval() time.Duration {
+	return max(rereadInterval, dnsprovider.AddressLimitsOf(d.domain.Provider).ReadInterval)
 }
 
 // read replaces d.found. It does not contact the provider for no names.

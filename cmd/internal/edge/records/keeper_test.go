@@ -478,3 +478,37 @@ func TestNewNameIsProxiedIfAllOthersAre(t *testing.T) {
 		})
 	}
 }
+
+func TestDeepProxiedNameIsReported(t *testing.T) {
+	for isProxied, want := range map[bool]string{false: "", true: "covers only one level"} {
+		simulate(t, func(t *testing.T, w *world) {
+			existing := dnsprovider.Addresses{Addrs: addrs("1"), Proxied: isProxied}
+			w.change(func() { w.zone[shop], w.zone["own.preview.a.test"] = existing, existing })
+			w.setUp()
+			w.route(shop, "new.a.test", "*.a.test", "own.preview.a.test", "pr-12.preview.a.test")
+			w.pass(time.Minute)
+
+			w.wantTrouble("pr-12.preview.a.test", want)
+			for _, name := range []string{"new.a.test", "*.a.test", "own.preview.a.test"} {
+				w.wantTrouble(name, "")
+			}
+		})
+	}
+}
+
+func TestDeSECIsReadRarely(t *testing.T) {
+	simulate(t, func(t *testing.T, w *world) {
+		w.domain.Provider = api.DNSProviderDeSEC
+		w.setUp()
+		w.change(func() { w.reads = 0 })
+		w.pass(20 * time.Minute)
+		w.change(func() {
+			if w.reads != 1 {
+				t.Errorf("%d reads in 20 minutes", w.reads)
+			}
+		})
+
+		w.setState(3, node.Down)
+		w.wantAfter(time.Minute, "1 2")
+	})
+}
