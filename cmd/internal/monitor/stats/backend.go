@@ -45,10 +45,17 @@ func (c *Collector) ClusterStats(ctx context.Context, req api.StatsRequest) (api
 		return api.Stats{}, apierror.NotFound("no such service: %.80q; see minictl service ls", req.Service)
 	}
 
-	// A service's charts show the events of its own stack, and the events that belong to no stack.
-	events := c.events(ctx, func(name string) bool { return req.Service == "" || name == "" || name == stack })
+	stacks, _ := object.Stacks(ctx, c.Store, store.ReadLocal) // on error, the charts only lack the releases
+	problems := c.Problems(ctx)
+	if req.Service != "" {
+		stacks = slices.DeleteFunc(stacks, func(s *object.Stack) bool { return s.Name != stack })
+		problems = problemsAround(req.Service, stack, problems, services)
+	}
+	events := append(releaseEvents(stacks), problemEvents(problems, time.Now())...)
+
 	exits := c.ClusterExits(ctx, api.ExitsRequest{Service: req.Service, Since: result.Since})
 	result.Warning = exits.Warning
+	result.Events = withoutKillsOf(exits.Exits, result.Events, result.Step)
 	for _, event := range append(events, exitEvents(exits.Exits)...) {
 		startsBeforeEnd := event.Time.Before(cmp.Or(req.Until, time.Now()))
 		endsBeforeStart := cmp.Or(event.End, event.Time).Before(result.Since)
@@ -58,24 +65,4 @@ func (c *Collector) ClusterStats(ctx context.Context, req api.StatsRequest) (api
 	}
 	slices.SortStableFunc(result.Events, func(a, b api.StatsEvent) int { return a.Time.Compare(b.Time) })
 	return result, nil
-}
-
-// events returns the releases (deployed versions) and problems of the wanted stacks. The web page shows events without
-// a login, so their texts must not include a container's output.
-func (c *Collector) events(ctx context.Context, isWanted func(stack string) bool) (events []api.StatsEvent) {
-	stacks, _ := object.Stacks(ctx, c.Store, store.ReadLocal) // on error, the charts only lack the releases
-	for _, stack := range stacks {
-		for _, release := range stack.Releases {
-			if isWanted(stack.Name) {
-				text := fmt.Sprintf("Release %d of %s: %s", release.Number, stack.Name, release.State)
-				events = append(events, api.StatsEvent{Kind: "release", Time: release.Time, Text: text})
-			}
-		}
-	}
-	for _, record := range c.Problems(ctx) {
-		if isWanted(record.Stack) {
-			events = append(events, api.StatsEvent{Kind: "problem", Time: record.Start, End: cmp.Or(record.End, time.Now()), Text: record.Headline})
-		}
-	}
-	return events
 }

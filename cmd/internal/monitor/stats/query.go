@@ -101,7 +101,7 @@ func (r rings) summarize(p period, isWanted func(subject) bool) api.Stats {
 // addKill adds an event for a service's OOM kill, or extends the service's previous event if that is recent.
 func addKill(events []api.StatsEvent, service string, during slot) []api.StatsEvent {
 	const mergeWindow = 10 * time.Minute
-	kill := api.StatsEvent{Kind: "oom", Time: during.start.time(), End: during.end.time(), Text: service + " ran out of memory"}
+	kill := api.StatsEvent{Kind: "oom", Time: during.start.time(), End: during.end.time(), Text: killText(service)}
 	for i, earlier := range slices.Backward(events) {
 		if earlier.Text == kill.Text && kill.Time.Sub(earlier.End) < mergeWindow {
 			events[i].End = kill.End

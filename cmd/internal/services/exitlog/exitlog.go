@@ -27,6 +27,8 @@ const (
 	maxPerService = 50
 	// loopGap is the longest time between two exits of one crash loop.
 	loopGap = 10 * time.Minute
+	// maxPerLoop keeps a crash loop with changing codes from pushing out its own first record.
+	maxPerLoop = 5
 )
 
 // LastLines returns the last n lines of a container's output, without those before a time.
@@ -114,7 +116,7 @@ func (l *Log) insert(exit api.ReplicaExit) (added record, dropped []record) {
 }
 
 // loopOf returns the record of the crash loop that an exit continues, or nil. A loop's first exit keeps a record of its own,
-// because it often has the cause, and the later ones only its consequence.
+// because it often has the cause, and the later ones only its consequence. An exit with another code or reason gets one too.
 func (l *Log) loopOf(exit api.ReplicaExit) *record {
 	var own []*record // the newest first
 	for i, r := range slices.Backward(l.records) {
@@ -127,7 +129,14 @@ func (l *Log) loopOf(exit api.ReplicaExit) *record {
 	if len(own) == 0 || !isClose(own[0].Time, exit.Time) {
 		return nil
 	}
-	if own[0].Count > 1 || len(own) > 1 && isClose(own[1].Time, own[0].First) {
+
+	length := 1 // of the loop, in records
+	for length < len(own) && isClose(own[length].Time, own[length-1].First) {
+		length++
+	}
+	isFirst := length == 1 && own[0].Count == 1
+	isAlike := own[0].Code == exit.Code && own[0].Reason == exit.Reason
+	if !isFirst && isAlike || length >= maxPerLoop {
 		return own[0]
 	}
 	return nil

@@ -87,3 +87,22 @@ func TestRecordsAreBounded(t *testing.T) {
 		}
 	})
 }
+
+func TestCrashLoopKeepsEachCode(t *testing.T) {
+	l := Open(t.TempDir(), printsTime)
+	start := time.Now().Add(-time.Hour)
+	for i, code := range []int{1, 2, 3, 3, 4, 5, 6, 7} {
+		exit := api.ReplicaExit{Service: "web", Container: "web", Code: code, Time: start.Add(time.Duration(i) * time.Second)}
+		if err := l.Add(t.Context(), exit); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	var got []string
+	for _, exit := range l.List(api.ExitsRequest{}) {
+		got = append(got, fmt.Sprint(exit.Count, "×", exit.Code))
+	}
+	if want := []string{"1×1", "1×2", "2×3", "1×4", "3×7"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
