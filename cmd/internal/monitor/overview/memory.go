@@ -37,7 +37,7 @@ func findStacksOutOfMemory(v View, add func(api.Finding)) {
 	victims, hosts := map[string][]string{}, map[string][]string{} // by stack
 	for _, s := range v.Services {
 		for _, r := range s.Replicas {
-			limit := v.limits[s.Stack].Memory
+			limit := v.Policies[s.Stack].Limits.Memory
 			isRaised := limit == 0 || limit-r.StackLimit >= maxPageSize
 			if r.StackLimit > 0 && !isRaised && !r.OutOfMemory { // a series has a finding of its own
 				victims[s.Stack] = append(victims[s.Stack], s.Name)
@@ -47,7 +47,7 @@ func findStacksOutOfMemory(v View, add func(api.Finding)) {
 	}
 
 	for _, stack := range slices.Sorted(maps.Keys(victims)) {
-		limit := v.limits[stack].Memory
+		limit := v.Policies[stack].Limits.Memory
 		add(problem.StackOutOfMemory.New(stack, api.Finding{
 			Stack: stack,
 			Headline: fmt.Sprintf("Stack %s has reached its limit of %s on %s, and the kernel has killed a process of %s",
@@ -66,15 +66,15 @@ func raiseLimit(stack string, limit int64) string {
 	return "minictl stack limit " + untrusted.Word(stack) + " " + api.MemoryFlag(2*limit)
 }
 
-// readLimits returns the limits of all stacks, by stack.
-func (o *Overview) readLimits(ctx context.Context) map[string]api.StackLimits {
-	limits := map[string]api.StackLimits{}
+// readPolicies returns the policies of all stacks, by stack.
+func (o *Overview) readPolicies(ctx context.Context) map[string]api.StackPolicy {
+	policies := map[string]api.StackPolicy{}
 	if o.cfg.Policies == nil {
-		return limits
+		return policies
 	}
-	policies, _ := o.cfg.Policies(ctx) // a damaged policy must not hide the cluster's status
-	for stack, policy := range policies {
-		limits[stack] = policy.Limits
+	stored, _ := o.cfg.Policies(ctx) // a damaged policy must not hide the cluster's status
+	for stack, policy := range stored {
+		policies[stack] = policy.StackPolicy
 	}
-	return limits
+	return policies
 }

@@ -173,17 +173,17 @@ type View struct {
 	// Directories tie replicas to the sources of their bind mounts.
 	Directories []api.Binding
 	Copies      []api.VolumeCopyStatus
-	Releases    map[string]api.Release // the last of each stack
-	Networks    []network.Summary      // those that this host knows
-	Findings    []api.Finding          // the worst first
-	Verdict     string                 // one line
+	Releases    map[string]api.Release     // the last of each stack
+	Policies    map[string]api.StackPolicy // by stack
+	Networks    []network.Summary          // those that this host knows
+	Findings    []api.Finding              // the worst first
+	Verdict     string                     // one line
 
 	StackUsage map[string]api.StackUsage // by stack; only in a View from Watch
 
-	limits      map[string]api.StackLimits // by stack
-	measured    bool                       // the services have their Load
-	switching   string                     // see Config.Switching
-	checkOutput map[string]string          // see removeCheckOutput
+	measured    bool              // the services have their Load
+	switching   string            // see Config.Switching
+	checkOutput map[string]string // see removeCheckOutput
 }
 
 // Self returns the name of the host that took the snapshot.
@@ -444,6 +444,7 @@ func (o *Overview) conclude(v View, problems []api.Finding) View {
 	faults := findFaults(v)
 	o.date(faults, v.At)
 	v.Findings = combine(v.withPreviewsAsNotes(faults), v.withPreviewsAsNotes(problems))
+	v.blameReleases()
 	v.Verdict = verdict(v)
 
 	v.At = time.Now()
@@ -472,7 +473,7 @@ func (o *Overview) gather(ctx context.Context, status api.ClusterStatus, r Reque
 		problems = append(problems, failure(err)...)
 		v.DNS, err = o.readDNS(ctx, status)
 		problems = append(problems, failure(err)...)
-		v.limits = o.readLimits(ctx)
+		v.Policies = o.readPolicies(ctx)
 		v.Releases, err = o.readReleases(ctx)
 		problems = append(problems, failure(err)...)
 	}

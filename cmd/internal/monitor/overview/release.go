@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/problem"
@@ -42,4 +43,36 @@ func findReleaseFaults(v View, add func(api.Finding)) {
 			Cause: fmt.Sprintf("Release %d of stack %s, its last, %s%s", r.Number, stack, what, because(untrusted.Clip(r.Error, maxWhy))),
 		}))
 	}
+}
+
+// maxReleaseDelay is how long after a release has changed a service its visitors' errors are put down to that release.
+const maxReleaseDelay = 5 * time.Minute
+
+// blameReleases names the release after which a route began to fail. Another service that was in trouble before that release, while
+// the route still worked, does not explain the failure.
+func (v View) blameReleases() {
+	for i, f := range v.Findings {
+		service := slices.IndexFunc(v.Services, func(s Service) bool { return s.Name == f.Service })
+		release, hasRelease := v.Releases[f.Stack]
+		if !problem.RouteFailing.Is(f) || service < 0 || !hasRelease || release.State == api.ReleaseRolledBack {
+			continue
+		}
+
+		changed := v.Services[service].Updated
+		if !followsSoon(changed, release.Time) || !followsSoon(f.Since, changed) {
+			continue
+		}
+
+		v.Findings[i].Cause += fmt.Sprintf(" It fails since release %d.", release.Number)
+		isUnrelatedCause := func(cause api.Finding) bool {
+			return cause.Key() == f.ExplainedBy && cause.Service != "" && cause.Service != f.Service && cause.Since.Before(release.Time)
+		}
+		if slices.ContainsFunc(v.Findings, isUnrelatedCause) {
+			v.Findings[i].ExplainedBy = ""
+		}
+	}
+}
+
+func followsSoon(later, earlier time.Time) bool {
+	return !later.Before(earlier) && later.Sub(earlier) <= maxReleaseDelay
 }

@@ -31,7 +31,7 @@ func TestKillForAStacksLimit(t *testing.T) {
 
 	for present, want := range map[int64]string{limit: cure, 2 * limit: "", 0: ""} {
 		var got string
-		v := View{Services: []Service{service}, limits: map[string]api.StackLimits{"acme": {Memory: present}}}
+		v := View{Services: []Service{service}, Policies: map[string]api.StackPolicy{"acme": {Limits: api.StackLimits{Memory: present}}}}
 		findStacksOutOfMemory(v, func(f api.Finding) { got += f.Cure })
 		if got != want {
 			t.Errorf("with a limit of %d, the cure is %q, want %q", present, got, want)
