@@ -90,6 +90,7 @@ func (d *daemon) observe(ctx context.Context, networks map[string]bool) (service
 func (d *daemon) page(o *overview.Overview) webui.Config {
 	return webui.Config{
 		Log: d.log.With("component", "web"), Version: d.cfg.Version, Look: o.Watch, Stats: d.stats.ClusterStats,
+		Backups: d.backups.BackupStatus,
 		Stack: func(ctx context.Context, name string) api.Stack {
 			return object.LocalStack(ctx, d.services.Store, name)
 		},

@@ -12,14 +12,18 @@ const (
 	MaxLogBytes = 4 << 10
 )
 
-// terminalCodes matches the escape sequences with which programs color their output.
-var terminalCodes = regexp.MustCompile(`\x1b\[[0-9;?]*[A-Za-z]`)
+// terminalCodes matches a terminal's escape sequences: control sequences such as colors, strings such as titles and links, and short
+// ones such as the choice of a character set.
+var terminalCodes = regexp.MustCompile(`\x1b(\[[0-?]*[ -/]*[@-~]|[\]PX^_][^\a\x1b]*(\a|\x1b\\)|[ -/]*[0-~])`)
+
+// WithoutTerminalCodes removes the escape sequences from a program's output.
+func WithoutTerminalCodes(output string) string { return terminalCodes.ReplaceAllString(output, "") }
 
 // Log returns the last lines of a program's output that are not empty, each as a Line. An indented line stays indented.
 func Log(output []string) (lines []string) {
 	size := 0
 	for _, raw := range slices.Backward(output) {
-		raw = terminalCodes.ReplaceAllString(raw, "")
+		raw = WithoutTerminalCodes(raw)
 		line := Line(raw)
 		if line == "" {
 			continue

@@ -4,20 +4,15 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"net/http"
-	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 )
-
-// firstLines is how many past lines of each replica the page gets before it follows the log. The limit does not apply
-// to a search, or to a period with an end.
-const firstLines = "300"
 
 // logEntry is one line of the response, which is newline-delimited JSON.
 type logEntry struct {
@@ -25,22 +20,23 @@ type logEntry struct {
 	Replica string `json:",omitempty"` // empty for a message of minictl
 	Text    string
 	Found   bool `json:",omitempty"` // the line whose surroundings were asked for
-}
 
-// terminalCodes matches the escape sequences with which programs color their logs.
-var terminalCodes = regexp.MustCompile(`\x1b\[[0-9;?]*[A-Za-z]`)
+	Parts   int  `json:",omitempty"` // how many of the log's lines a long line has taken, if several
+	IsGap   bool `json:",omitempty"` // Text says why lines may be missing
+	IsEmpty bool `json:",omitempty"` // not a line: there are none so far, and the response goes on
+}
 
 // serveLogs streams a service's log to the browser, filtered by the query's search text and period.
 func (s *server) serveLogs(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
 	search := strings.ToLower(query.Get("search"))
 	opts := api.StackLogsOptions{Stack: query.Get("stack"), Services: []string{query.Get("service")}}
+	opts.Since = query.Get("since")
 	opts.Until = query.Get("until")
 	opts.Follow = opts.Until == ""
-	opts.Tail = firstLines
-	if search != "" || !opts.Follow {
-		opts.Tail = "all"
-		opts.Since = query.Get("since")
+	opts.Tail = "all"
+	if search == "" && opts.Follow { // otherwise the wanted lines need not be among the last
+		opts.Tail = query.Get("tail")
 	}
 
 	w.Header().Set("Content-Type", "application/x-ndjson")
@@ -48,23 +44,55 @@ func (s *server) serveLogs(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Cache-Control", "no-store")
 	response := http.NewResponseController(w)
 	_ = response.Flush() // send the headers now, because the first line may be long in coming
-	send := func(entry logEntry) error { return errors.Join(json.NewEncoder(w).Encode(entry), response.Flush()) }
+	var sending sync.Mutex
+	send := func(entry logEntry) error {
+		sending.Lock()
+		defer sending.Unlock()
+		return errors.Join(json.NewEncoder(w).Encode(entry), response.Flush())
+	}
 
 	if around, err := time.Parse(time.RFC3339Nano, query.Get("around")); err == nil {
 		s.sendSurroundings(r.Context(), opts, foundLine{query.Get("replica"), around, query.Get("text")}, send)
 		return
 	}
 
-	err := s.daemon.StackLogs(r.Context(), opts, func(line api.LogLine) error {
-		entry := entryOf(line)
-		// Missing is a notice that some logs cannot be read. It is shown whatever the search text.
-		if line.Missing == "" && !strings.Contains(strings.ToLower(entry.Text), search) {
+	var checking sync.WaitGroup
+	defer checking.Wait()
+	checkCtx, endCheck := context.WithCancel(r.Context())
+	defer endCheck()
+	if opts.Follow {
+		checking.Go(func() { s.reportIfEmpty(checkCtx, opts, search, send) })
+	}
+
+	err := s.readEntries(r.Context(), opts, func(entry logEntry) error {
+		if !entry.IsGap && !entry.contains(search) {
 			return nil
+		}
+		if entry.Time != "" {
+			endCheck()
 		}
 		return send(entry)
 	})
 	if err != nil {
-		_ = send(logEntry{Text: apierror.Sentence(err)}) // the browser may have gone
+		_ = send(logEntry{Text: apierror.Sentence(err), IsGap: true}) // the browser may have gone
+	}
+}
+
+func (e logEntry) contains(lowerCase string) bool {
+	return strings.Contains(strings.ToLower(e.Text), lowerCase)
+}
+
+// reportIfEmpty tells the browser if no past line has the search text. A follower cannot tell that from a slow answer.
+func (s *server) reportIfEmpty(ctx context.Context, opts api.StackLogsOptions, search string, send func(logEntry) error) {
+	opts.Follow = false
+	err := s.readEntries(ctx, opts, func(entry logEntry) error {
+		if entry.Time != "" && entry.contains(search) {
+			return errEnoughLines
+		}
+		return nil
+	})
+	if err == nil && ctx.Err() == nil {
+		_ = send(logEntry{IsEmpty: true}) // the browser may have gone
 	}
 }
 
@@ -92,8 +120,7 @@ func (s *server) sendSurroundings(ctx context.Context, opts api.StackLogsOptions
 	opts.Until = strconv.FormatInt(found.time.Add(surroundTime).Unix(), 10)
 
 	var before, after []logEntry
-	err := s.daemon.StackLogs(ctx, opts, func(line api.LogLine) error {
-		entry := entryOf(line)
+	err := s.readEntries(ctx, opts, func(entry logEntry) error {
 		written, err := time.Parse(time.RFC3339Nano, entry.Time)
 		entry.Found = len(after) == 0 && written.Equal(found.time) && strings.HasPrefix(entry.Text, found.start)
 		switch {
@@ -113,20 +140,4 @@ func (s *server) sendSurroundings(ctx context.Context, opts api.StackLogsOptions
 	for _, entry := range append(before, after...) {
 		_ = send(entry) // the browser may have gone
 	}
-}
-
-func entryOf(line api.LogLine) logEntry {
-	replica := line.Host
-	if line.Slot > 0 { // the replica's number; a global service's replicas have none
-		replica = fmt.Sprintf("%d@%s", line.Slot, line.Host)
-	}
-
-	switch {
-	case line.Missing != "":
-		return logEntry{Text: line.Missing}
-	case line.Exited != nil:
-		return logEntry{Text: fmt.Sprintf("%s exited with code %d", replica, *line.Exited)}
-	}
-	text := terminalCodes.ReplaceAllString(strings.TrimRight(string(line.Text), "\r\n"), "")
-	return logEntry{Time: line.Time, Replica: replica, Text: text}
 }

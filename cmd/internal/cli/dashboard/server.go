@@ -45,7 +45,9 @@ func newServer(address string, d daemon, toDaemon http.RoundTripper) *server {
 			r.Out.Header = http.Header{"If-None-Match": r.In.Header["If-None-Match"]} // without other local programs' cookies
 		},
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
-			http.Error(w, "The cluster does not answer: "+err.Error(), http.StatusBadGateway)
+			w.Header().Set("Refresh", "5") // a reloaded page has no script that would try again
+			const advice = "\nThis page tries again every five seconds. To see more, run minictl cluster status."
+			http.Error(w, "The cluster does not answer: "+err.Error()+advice, http.StatusBadGateway)
 		},
 	}
 	return &server{address: address, daemon: d, page: page, secret: rand.Text(), ticket: rand.Text()}

@@ -58,3 +58,18 @@ func TestWhomTheDashboardAnswers(t *testing.T) {
 		}
 	}
 }
+
+type deadDaemon struct{}
+
+func (deadDaemon) RoundTrip(*http.Request) (*http.Response, error) {
+	return nil, errors.New("connection refused")
+}
+
+func TestPageWithoutADaemonReloadsItself(t *testing.T) {
+	s := newServer("127.0.0.1:4000", echoDaemon{}, deadDaemon{})
+	w := httptest.NewRecorder()
+	s.ServeHTTP(w, httptest.NewRequest("GET", s.url(s.secret), nil))
+	if w.Code != http.StatusBadGateway || w.Header().Get("Refresh") == "" || !strings.Contains(w.Body.String(), "minictl cluster status") {
+		t.Errorf("got %d, %v, %s", w.Code, w.Header(), w.Body)
+	}
+}

@@ -24,23 +24,34 @@ const chartKinds = [
 ];
 
 let hours = +sessionStorage.getItem("hours") || 1;
-let zoom = null; // the range of times that the reader has selected
+let zoom = JSON.parse(sessionStorage.getItem("zoom")); // the range of Unix times that the reader has selected, or null
+let chartRequests = 0;
+let chartsDrawn = 0; // the number of the request that is shown; answers may overtake each other
 let plots = [];
 
 const color = (name) => getComputedStyle(document.documentElement).getPropertyValue(name).trim();
 const unixTime = (text) => Date.parse(text) / 1000;
 
+function showPeriod() {
+  for (const button of document.querySelectorAll("[data-hours]")) button.ariaPressed = !zoom && +button.dataset.hours === hours;
+  const zoomButton = document.getElementById("zoom");
+  zoomButton.hidden = !zoom;
+  zoomButton.textContent = zoom ? `${formatTime(zoom[0] * 1000)} to ${formatTime(zoom[1] * 1000)} ×` : "";
+}
+
+// A zoom is a query of its own, because the mean of a percentile cannot be worked out from the steps' values.
 async function loadCharts() {
-  for (const button of document.querySelectorAll("#periods button")) button.ariaPressed = +button.dataset.hours === hours;
+  showPeriod();
   const note = document.getElementById("chart-note");
-  const asked = hours;
+  const request = ++chartRequests;
   try {
-    const answer = await fetch("?" + new URLSearchParams({ service, stats: hours + "h" }));
+    const answer = await fetch("?" + new URLSearchParams({ service, stats: hours + "h", ...(zoom && { since: zoom[0], until: zoom[1] }) }));
     if (!answer.ok) throw new Error(await answer.text());
     const stats = await answer.json();
     const lastLines = await loadLastLines(stats);
-    if (asked !== hours) return;
+    if (request < chartsDrawn) return;
 
+    chartsDrawn = request;
     drawCharts(stats);
     listEvents(stats.Events ?? [], lastLines);
     note.textContent = plots.length
@@ -48,7 +59,8 @@ async function loadCharts() {
       : "Nothing was recorded in this period. The first values take a minute or two.";
     if (stats.Warning) note.append(" ", element("span", "warning", stats.Warning));
   } catch (error) {
-    note.textContent = "The charts are not up to date: " + error.message;
+    if (request < chartsDrawn) return;
+    note.replaceChildren(element("span", "error", "The charts are not up to date: " + error.message));
   }
 }
 
@@ -71,7 +83,7 @@ function listEvents(events, lastLines) {
     fold.open = chosen.get(fold.id) ?? false;
     return element("li", "event-exit", fold);
   };
-  document.getElementById("events").replaceChildren(...events.map(describe).reverse());
+  patchChildren(document.getElementById("events"), events.map(describe).reverse());
 }
 
 function drawCharts(stats) {
@@ -146,6 +158,7 @@ function drawChart(container, chart, subjects, stats) {
       drawAxes: [(plot) => drawEvents(plot, stats.Events ?? [])],
       setCursor: [(plot) => showValues(plot.cursor.idx)],
       setSelect: [zoomToSelection],
+      ready: [selectByTouch],
     },
   };
   return new uPlot(options, [times, ...lines.flatMap((line) => [line.Means, line.Peaks])], area);
@@ -189,14 +202,40 @@ function drawEvents(plot, events) {
   plot.ctx.restore();
 }
 
+// uPlot itself follows only the mouse.
+function selectByTouch(plot) {
+  let start = null;
+  const positionOf = (event) => Math.min(Math.max(event.clientX - plot.over.getBoundingClientRect().left, 0), plot.over.clientWidth);
+  const select = (event, isFinal) => {
+    if (start === null) return;
+    const width = Math.abs(positionOf(event) - start);
+    const isTap = width < 10;
+    plot.setSelect({ left: Math.min(start, positionOf(event)), width: isTap ? 0 : width, top: 0, height: plot.over.clientHeight }, isFinal);
+    if (isFinal) start = null;
+  };
+
+  plot.over.addEventListener("pointerdown", (event) => (start = event.pointerType === "touch" ? positionOf(event) : null));
+  plot.over.addEventListener("pointermove", (event) => select(event, false));
+  plot.over.addEventListener("pointerup", (event) => select(event, true));
+  plot.over.addEventListener("pointercancel", () => plot.setSelect({ width: 0 }, false)); // the finger scrolls the page
+}
+
 function zoomToSelection(plot) {
   const { left, width } = plot.select;
   if (width > 2) setZoom([plot.posToVal(left, "x"), plot.posToVal(left + width, "x")]);
 }
 
 function setZoom(range) {
-  if (String(zoom) === String(range)) return;
-  zoom = range;
+  const rounded = range && [Math.floor(range[0]), Math.ceil(range[1])];
+  if (String(zoom) !== String(rounded)) setPeriod(hours, rounded);
+}
+
+// The period is stored for the tab, so that a service's page has it too.
+function setPeriod(newHours, newZoom) {
+  hours = newHours;
+  zoom = newZoom;
+  sessionStorage.setItem("hours", hours);
+  sessionStorage.setItem("zoom", JSON.stringify(zoom));
   document.dispatchEvent(new Event("period"));
   // All charts report the same selection, and must still have the old scale when they do.
   setTimeout(() => {
@@ -211,11 +250,7 @@ if (document.getElementById("charts")) {
   document.getElementById("charts").hidden = false;
   document.getElementById("plots").addEventListener("dblclick", () => setZoom(null));
   document.getElementById("periods").addEventListener("click", ({ target }) => {
-    hours = +target.dataset.hours || hours;
-    zoom = null;
-    sessionStorage.setItem("hours", hours);
-    document.dispatchEvent(new Event("period"));
-    loadCharts();
+    if (target.matches("button")) setPeriod(+target.dataset.hours || hours, null);
   });
   new ResizeObserver(() => {
     for (const plot of plots) plot.setSize({ width: plot.root.parentElement.clientWidth, height: chartHeight });
@@ -224,6 +259,8 @@ if (document.getElementById("charts")) {
   const loadIfVisible = () => document.hidden || loadCharts();
   matchMedia("(prefers-color-scheme: dark)").addEventListener("change", loadCharts);
   document.addEventListener("visibilitychange", loadIfVisible);
+  document.addEventListener("reconnect", loadIfVisible);
+  document.addEventListener("period", loadCharts);
   setInterval(loadIfVisible, 60_000);
   loadCharts();
 }

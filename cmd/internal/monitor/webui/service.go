@@ -15,6 +15,7 @@ type servicePage struct {
 	Findings []finding
 	Routes   []route
 	Releases []release // the deployed versions of its stack, the newest first
+	Expiry   moment    // of a preview
 }
 
 // showService extracts one service's page from the content of the cluster's page. It returns nil for an empty name.
@@ -28,6 +29,7 @@ func showService(c content, name string) *servicePage {
 		if i := slices.IndexFunc(st.Services, func(s service) bool { return s.Name == name }); i >= 0 {
 			page.Service = &st.Services[i]
 			page.Releases = st.History
+			page.Expiry = st.Expiry
 		}
 	}
 	// The cluster's page folds some routes and findings away, in the lists named Further. This page searches them too.
@@ -51,7 +53,7 @@ func (c content) addReleases(ctx context.Context, cfg Config) {
 		stored := cfg.Stack(ctx, st.Name)
 		running := cmp.Or(stored.Current(), &api.Release{}).Number
 		for _, r := range slices.Backward(stored.Releases) {
-			c.Stacks[i].History = append(c.Stacks[i].History, release{Release: r, Age: ago(c.At, r.Time), IsRunning: r.Number == running})
+			c.Stacks[i].History = append(c.Stacks[i].History, release{Release: r, Age: past(c.At, r.Time), IsRunning: r.Number == running})
 		}
 	}
 }

@@ -22,6 +22,7 @@ type stack struct {
 	Open     bool
 	Release  *release  // the last; nil unless minictl deploy has made the stack
 	History  []release // the newest first
+	Expiry   moment    // of a preview
 
 	Usage *api.StackUsage // nil for the services of no stack
 }
@@ -29,7 +30,7 @@ type stack struct {
 // release is one of a stack's releases.
 type release struct {
 	api.Release
-	Age       string
+	Age       moment
 	IsRunning bool
 }
 
@@ -45,6 +46,9 @@ func (r release) Label() label {
 	}
 	return label{Text: string(r.State)}
 }
+
+// Reason says why the release has failed. The page has no login, so that is without a health check's output.
+func (r release) Reason() string { return api.PlainTaskError(r.Error) }
 
 // service is a row of a stack.
 type service struct {
@@ -88,12 +92,12 @@ func stacks(v overview.View, all []row) (out []stack, others []row) {
 	}
 
 	for name, services := range in {
-		s := stack{Name: name, Services: services}
+		s := stack{Name: name, Services: services, Expiry: future(v.At, v.Policies[name].Expires)}
 		if usage, ok := v.StackUsage[name]; ok {
 			s.Usage = &usage
 		}
 		if r, ok := v.Releases[name]; ok {
-			s.Release = &release{Release: r, Age: ago(v.At, r.Time)}
+			s.Release = &release{Release: r, Age: past(v.At, r.Time)}
 		}
 
 		class := s.Label().Class

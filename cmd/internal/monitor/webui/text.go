@@ -25,6 +25,34 @@ func ago(now, at time.Time) string {
 	}
 }
 
+// moment is a time, and its distance from the present in words. The script adds a tooltip in the reader's time zone.
+type moment struct {
+	Time time.Time
+	Text string // empty for the zero time
+}
+
+// past describes a time that has been, as in "3 h ago".
+func past(now, at time.Time) moment {
+	text := ago(now, at)
+	if text != "" && now.Sub(at) >= time.Minute {
+		text += " ago"
+	}
+	return moment{at, text}
+}
+
+// future describes a time at which something is due, as in "in 3 h".
+func future(now, at time.Time) moment {
+	switch {
+	case at.IsZero():
+		return moment{}
+	case at.Sub(now) < time.Minute:
+		return moment{at, "now"}
+	case at.Sub(now) < time.Hour:
+		return moment{at, "in " + ago(at, now)}
+	}
+	return moment{at, "in " + ago(now.Add(at.Sub(now).Round(time.Hour)), now)}
+}
+
 // maxNamed is how many items of a list a row names.
 const maxNamed = 5
 

@@ -1,6 +1,6 @@
 // Package webui serves the cluster's status page: problems and sites first, then charts, hosts, services by stack, other containers,
-// volumes, networks, paths and notes. Each service has a page of its own. The pages are read-only and load no external resources. With
-// JavaScript they draw the charts and update in place. All text from users and containers is escaped.
+// volumes, backups, networks, paths and notes. Each service has a page of its own. The pages are read-only and load no external resources.
+// With JavaScript they draw the charts and update in place. All text from users and containers is escaped.
 //
 // Everything is served at one path, and the query selects it. So minictl dashboard can relay the page below any prefix.
 package webui
@@ -16,6 +16,8 @@ import (
 	"html/template"
 	"log/slog"
 	"net/http"
+	"net/url"
+	"strconv"
 	"strings"
 	"time"
 
@@ -47,9 +49,10 @@ type Config struct {
 	Log     *slog.Logger
 	Version string
 	Look    func(context.Context) overview.View
-	// Stats and Stack are nil on a witness.
-	Stats func(context.Context, api.StatsRequest) (api.Stats, error)
-	Stack func(ctx context.Context, name string) api.Stack
+	// Stats, Stack and Backups are nil on a witness.
+	Stats   func(context.Context, api.StatsRequest) (api.Stats, error)
+	Stack   func(ctx context.Context, name string) api.Stack
+	Backups func(context.Context) (api.BackupStatus, error)
 	// BuiltIn reports whether minictl created a network itself. Such networks are listed last.
 	BuiltIn func(network.Summary) bool
 }
@@ -95,8 +98,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (h *handler) serveStats(w http.ResponseWriter, r *http.Request) {
-	length, _ := time.ParseDuration(r.URL.Query().Get("stats")) // an empty period is refused
-	stats, err := h.Stats(r.Context(), api.StatsRequest{Since: time.Now().Add(-length), Service: r.URL.Query().Get("service"), Series: true})
+	stats, err := h.Stats(r.Context(), statsRequest(r.URL.Query(), time.Now()))
 	if err != nil {
 		http.Error(w, apierror.Sentence(err), http.StatusBadRequest)
 		return
@@ -105,10 +107,28 @@ func (h *handler) serveStats(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(stats) // the browser may have gone
 }
 
+// statsRequest reads the charts' period: a length up to now, or a zoom between two Unix times.
+func statsRequest(query url.Values, now time.Time) api.StatsRequest {
+	length, _ := time.ParseDuration(query.Get("stats")) // an empty period is refused
+	req := api.StatsRequest{Since: now.Add(-length), Service: query.Get("service"), Series: true}
+
+	since, sinceErr := strconv.ParseInt(query.Get("since"), 10, 64)
+	until, untilErr := strconv.ParseInt(query.Get("until"), 10, 64)
+	if sinceErr == nil && untilErr == nil {
+		// Only whole minutes that are over have figures.
+		req.Since = time.Unix(min(since, now.Add(-time.Minute).Unix()), 0)
+		req.Until = time.Unix(until+59, 0).Truncate(time.Minute)
+	}
+	return req
+}
+
 func (h *handler) servePage(w http.ResponseWriter, r *http.Request) {
 	c := show(h.Config, h.Look(r.Context()))
 	c.addReleases(r.Context(), h.Config)
 	c.Page = showService(c, r.URL.Query().Get("service"))
+	if c.Page == nil {
+		c.Backups = showBackups(r.Context(), h.Config, c.View)
+	}
 	if isRefresh := r.URL.Query().Has("parts"); !isRefresh {
 		c.Style = h.style
 		c.Script = h.script
@@ -145,6 +165,7 @@ type content struct {
 	Containers containers // of none of the services
 	Routes     routes
 	Volumes    volumes
+	Backups    *backups // nil where they are not known
 	Networks   networks
 	Paths      paths
 	Notes      []finding
