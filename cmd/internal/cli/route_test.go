@@ -146,11 +146,14 @@ func TestLogsOfOneSite(t *testing.T) {
 		for _, match := range regexp.MustCompile(`"path":"([^"]*)"`).FindAllStringSubmatch(r.Out, -1) {
 			paths = append(paths, match[1])
 		}
-		if got := strings.Join(paths, " "); r.Code != 0 || got != want {
+		if got := strings.Join(paths, " "); r.Code != 0 || got != want || strings.Contains(r.Err, "no route") {
 			t.Errorf("%s: got %s, want %s: %+v", args, got, want, r)
 		}
 	}
 
+	if r := clitest.Run(t, d, "route", "logs", "c.com"); !strings.Contains(r.Err, "no route has the name c.com") {
+		t.Errorf("a mistyped name: %+v", r)
+	}
 	d.FindWhere(t, "the end of the period", func(r clitest.Request) bool { return r.Query.Get("until") == "2026-01-01T00:00:00Z" })
 	d.FindWhere(t, "what follows the tail", func(r clitest.Request) bool { return r.Query.Get("since") == "2027-01-01T00:00:04.000000001Z" })
 }

@@ -94,6 +94,7 @@ func runLogs(ctx context.Context, c *console.Console, cl *clusterapi.Client, sit
 	if site == "" {
 		err = cl.RouteLogs(ctx, o, show)
 	} else {
+		warnOfUnknownSite(ctx, c, cl, site)
 		err = readSiteLogs(ctx, cl, site, o, show)
 	}
 	return cmp.Or(ctx.Err(), err)

@@ -11,9 +11,20 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/cli/clusterapi"
+	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
 // A host has one access log for all sites, so the client picks a site's lines.
+
+// warnOfUnknownSite keeps a mistyped name from looking like a site without visitors. A removed route may still have lines.
+func warnOfUnknownSite(ctx context.Context, c *console.Console, cl *clusterapi.Client, site string) {
+	host, _, _ := strings.Cut(site, "/")
+	_, parent, _ := strings.Cut(host, ".")
+	serves := func(r api.RouteStatus) bool { return r.Host == host || r.Host == "*."+parent }
+	if routes, err := cl.Routes(ctx, nil); err == nil && !slices.ContainsFunc(routes, serves) {
+		c.Warn([]string{"no route has the name " + host + ": see minictl route ls"})
+	}
+}
 
 // readSiteLogs is RouteLogs for the requests of one site.
 func readSiteLogs(ctx context.Context, cl *clusterapi.Client, site string, o api.LogsOptions, show func(api.LogLine) error) error {
