@@ -2,8 +2,11 @@
 package batch
 
 import (
+	"context"
 	"sync"
 	"time"
+
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // Queue collects items while a batch runs, and makes them the next batch. A single caller does not wait for others. The zero value
@@ -34,7 +37,9 @@ func (q *Queue[Item, Result]) Do(item Item, run func([]Item) Result) Result {
 		q.running.Lock()
 		defer q.running.Unlock()
 
-		time.Sleep(q.pause)
+		if q.pause > 0 {
+			wait.Sleep(context.Background(), q.pause)
+		}
 		q.mu.Lock()
 		q.next = nil
 		q.mu.Unlock()

@@ -26,6 +26,7 @@ func oneWay(stream []byte) io.ReadWriter {
 }
 
 func encode(f *testing.F, values ...any) []byte {
+	f.Helper()
 	var stream bytes.Buffer
 	out := gob.NewEncoder(&stream)
 	for _, value := range values {
