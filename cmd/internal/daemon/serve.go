@@ -25,11 +25,12 @@ func (d *daemon) serve(ctx context.Context) error {
 	h, o := d.host, d.newOverview()
 	d.survey.SetStatus(o)
 	partitionMerger := control.NewPartitionMerger(d.services, append(kinds.Base(), storedKinds(d.services, d.stacks)...), d.cluster.Partitions)
-	webPage := webui.New(d.page(o))
+	pageWithLogin := d.page(o)
+	pageWithLogin.HasLogin = true
 
-	handler := d.newAPI(o, webPage, partitionMerger)
+	handler := d.newAPI(o, webui.New(pageWithLogin), partitionMerger)
 
-	web := d.serveWeb(webPage)
+	web := d.serveWeb(webui.New(d.page(o)))
 	if web != nil {
 		defer web.Close()
 	}

@@ -2,6 +2,7 @@ package webui
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 	"github.com/minictl/minictl/cmd/internal/monitor/overview"
 )
 
@@ -39,6 +41,10 @@ func showBackups(ctx context.Context, cfg Config, v overview.View) *backups {
 		return &backups{Unavailable: "Their state is unknown: " + apierror.Sentence(err)}
 	}
 
+	if !cfg.HasLogin {
+		status.Repository = ""
+	}
+
 	b := &backups{BackupStatus: status, Due: future(v.At, status.Next), Verified: past(v.At, status.Checked)}
 	if status.Every > 0 {
 		b.Interval = api.CopySchedule{Every: status.Every}.Interval()
@@ -48,4 +54,15 @@ func showBackups(ctx context.Context, cfg Config, v overview.View) *backups {
 		b.Size = units.HumanSize(float64(status.Last.Size))
 	}
 	return b
+}
+
+// withoutRepository replaces the causes that may name the backups' repository, as restic's errors do.
+func withoutRepository(findings []api.Finding) []api.Finding {
+	findings = slices.Clone(findings) // other readers share the view
+	for i, f := range findings {
+		if problem.IsAny(f, problem.BackupFailed, problem.BackupLate, problem.BackupDamaged, problem.BackupUnchecked, problem.BackupHostGone) {
+			findings[i].Cause = f.Headline + ". `minictl backup status` says more."
+		}
+	}
+	return findings
 }

@@ -24,7 +24,7 @@ var desktop = browser.Screen{Width: 1280, Height: 900}
 // configOf returns the configuration of a daemon that has one view, and no figures.
 func configOf(view overview.View) Config {
 	return Config{
-		Log: slog.New(slog.DiscardHandler), BuiltIn: func(network.Summary) bool { return false },
+		Log: slog.New(slog.DiscardHandler), HasLogin: true, BuiltIn: func(network.Summary) bool { return false },
 		Look:  func(context.Context) overview.View { return view },
 		Stats: func(context.Context, api.StatsRequest) (api.Stats, error) { return api.Stats{}, nil },
 	}

@@ -47,12 +47,19 @@ func showService(c content, name string) *servicePage {
 // addReleases gives each stack its history.
 func (c content) addReleases(ctx context.Context, cfg Config) {
 	for i, st := range c.Stacks {
+		if st.Release != nil && !cfg.HasLogin {
+			st.Release.Subject = ""
+		}
 		if st.Release == nil || cfg.Stack == nil {
 			continue
 		}
+
 		stored := cfg.Stack(ctx, st.Name)
 		running := cmp.Or(stored.Current(), &api.Release{}).Number
 		for _, r := range slices.Backward(stored.Releases) {
+			if !cfg.HasLogin {
+				r.Subject = ""
+			}
 			c.Stacks[i].History = append(c.Stacks[i].History, release{Release: r, Age: past(c.At, r.Time), IsRunning: r.Number == running})
 		}
 	}

@@ -49,6 +49,8 @@ type Config struct {
 	Log     *slog.Logger
 	Version string
 	Look    func(context.Context) overview.View
+	// HasLogin is set if only the API's users reach the page. Anyone else learns neither where the backups are, nor commits' subjects.
+	HasLogin bool
 	// Stats, Stack and Backups are nil on a witness.
 	Stats   func(context.Context, api.StatsRequest) (api.Stats, error)
 	Stack   func(ctx context.Context, name string) api.Stack
@@ -123,7 +125,12 @@ func statsRequest(query url.Values, now time.Time) api.StatsRequest {
 }
 
 func (h *handler) servePage(w http.ResponseWriter, r *http.Request) {
-	c := show(h.Config, h.Look(r.Context()))
+	view := h.Look(r.Context())
+	if !h.HasLogin {
+		view.Findings = withoutRepository(view.Findings)
+	}
+
+	c := show(h.Config, view)
 	c.addReleases(r.Context(), h.Config)
 	c.Page = showService(c, r.URL.Query().Get("service"))
 	if c.Page == nil {
