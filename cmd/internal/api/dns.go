@@ -151,7 +151,7 @@ const (
 	DNSMissing   DNSNameState = "missing"   // it has none, and none can be created
 	DNSShared    DNSNameState = "shared"    // it also has other addresses than the hosts'
 	DNSElsewhere DNSNameState = "elsewhere" // it has only those, or is an alias
-	DNSTooDeep   DNSNameState = "too-deep"  // it is kept, but proxied at a depth that Cloudflare's free certificate does not cover
+	DNSTooDeep   DNSNameState = "too-deep"  // it gets no records, because Cloudflare would proxy it without a certificate
 )
 
 // DNSWithdrawal is the response to PUT /cluster/dns/withdrawals/{id}.
@@ -199,8 +199,9 @@ func (d DNSDomainStatus) Trouble(name string) string {
 	case status.State == DNSMissing:
 		return "no host has an address for visitors. `minictl cluster status` says why"
 	case status.State == DNSTooDeep:
-		return "Cloudflare proxies it, and its free certificate covers only one level below the zone. Unless you have bought one for " +
-			"this name, browsers refuse it: use a name of one level, or set its records to \"DNS only\", which shows the hosts' addresses"
+		return "it gets no records, because Cloudflare's free certificate covers only one level below the zone, and a name that is not " +
+			"proxied shows the hosts' addresses. Use a name like a-b.example.com. Or add an A record with a host's address, for this name " +
+			"or a wildcard of its level: proxied if you have bought a certificate for it, or else \"DNS only\""
 	}
 	return ""
 }

@@ -8,7 +8,7 @@ var (
 		Code:     "dns-provider-fails",
 		Severity: api.SeverityError,
 		Headline: "The DNS records of {domain} cannot be changed",
-		Meaning:  "A dead host would stay in them. The leader tries again every minute.",
+		Meaning:  "A dead host would stay in them. The leader keeps trying.",
 		Remedy:   "Correct what the provider's error names.",
 		One:      "DNS records cannot be changed",
 	})
@@ -29,6 +29,16 @@ var (
 		Meaning:  "None has a public address at which the other hosts reach ports 80 and 443. The records stay as they are.",
 		Remedy:   "Open the ports, or give the hosts the label `" + api.LabelPublicAddress + "`.",
 		One:      "no host for DNS records",
+	})
+
+	DNSTooDeep = declare(Routes, Problem{
+		Code:     "dns-too-deep",
+		Severity: api.SeverityError,
+		Headline: "{name} gets no DNS records",
+		Meaning:  "Cloudflare would proxy it without a certificate.",
+		Remedy:   "Use a name of one level, or create its first record yourself.",
+		One:      "1 name without DNS records",
+		Many:     "%d names without DNS records",
 	})
 
 	DNSElsewhere = declare(Routes, Problem{

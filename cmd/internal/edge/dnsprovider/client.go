@@ -17,6 +17,7 @@ import (
 	"fmt"
 	"net"
 	"net/url"
+	"regexp"
 	"strings"
 	"sync"
 	"time"
@@ -39,8 +40,6 @@ type Client struct {
 
 	changes      providerLocks // held during a change, because a provider may read and then rewrite all values of a name
 	reservations providerLocks // see Reserve
-
-	unpublishedAtOVH sync.Map // see ovhProvider
 }
 
 // callProvider runs one operation at a provider.
@@ -61,6 +60,9 @@ func explainSecret(domain api.DNSDomain, err error) error {
 	return fmt.Errorf("secret %s: %w; `minictl secret update %[1]s FILE` replaces it", domain.Secret, err)
 }
 
+// rateLimitPattern matches a refusal of too many requests. The libraries of Cloudflare, Gandi and deSEC give only its text.
+var rateLimitPattern = regexp.MustCompile(`HTTP 429|returned a 429|waiting for cooldown`)
+
 // explain words a provider's error. The result does not wrap err, whose text may contain the credential.
 func explain(action string, domain api.DNSDomain, credential string, err error) error {
 	advice := fmt.Sprintf("check that secret %s holds %s; `minictl secret update %[1]s FILE` replaces it",
@@ -70,6 +72,9 @@ func explain(action string, domain api.DNSDomain, credential string, err error) 
 	}
 
 	cause := strings.NewReplacer(credential, "***", url.QueryEscape(credential), "***").Replace(describe(err))
+	if hcloud.IsError(err, hcloud.ErrorCodeRateLimitExceeded) || rateLimitPattern.MatchString(cause) {
+		advice = "the account has reached the provider's limit on requests, which passes by itself"
+	}
 	return fmt.Errorf("cannot %s at %s (%.300s): %s", action, cmp.Or(domain.Server, string(domain.Provider)), cause, advice)
 }
 

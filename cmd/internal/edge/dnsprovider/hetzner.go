@@ -115,7 +115,7 @@ func (p hetznerProvider) writeAddresses(ctx context.Context, zone string, change
 	}
 
 	for recordType, addrs := range byType(change.added()) {
-		options := hcloud.ZoneRRSetAddRecordsOpts{Records: hetznerRecords(addrs)}
+		options := hcloud.ZoneRRSetAddRecordsOpts{Records: hetznerRecords(change, addrs)}
 		if len(change.existing(recordType)) == 0 {
 			options.TTL = &ttl
 		}
@@ -124,7 +124,7 @@ func (p hetznerProvider) writeAddresses(ctx context.Context, zone string, change
 		}
 	}
 	for recordType, addrs := range byType(change.removed()) {
-		options := hcloud.ZoneRRSetRemoveRecordsOpts{Records: hetznerRecords(addrs)}
+		options := hcloud.ZoneRRSetRemoveRecordsOpts{Records: hetznerRecords(change, addrs)}
 		if err := await(p.client.Zone.RemoveRRSetRecords(ctx, setOf(recordType), options)); err != nil {
 			return err
 		}
@@ -140,9 +140,9 @@ func (p hetznerProvider) writeAddresses(ctx context.Context, zone string, change
 	return nil
 }
 
-func hetznerRecords(addrs []netip.Addr) (records []hcloud.ZoneRRSetRecord) {
+func hetznerRecords(change Change, addrs []netip.Addr) (records []hcloud.ZoneRRSetRecord) {
 	for _, addr := range addrs {
-		records = append(records, hcloud.ZoneRRSetRecord{Value: addr.String()})
+		records = append(records, hcloud.ZoneRRSetRecord{Value: change.spell(addr)})
 	}
 	return records
 }

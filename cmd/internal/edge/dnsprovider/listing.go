@@ -59,7 +59,11 @@ func (l listing) lookUp(zone string, names []string) map[string]Addresses {
 			}
 		}
 		slices.SortFunc(addresses.Addrs, netip.Addr.Compare)
-		addresses.Inherited = owner != name
+		addresses.Addrs = slices.Compact(addresses.Addrs) // a provider with single records may hold one twice
+		if owner != name {
+			addresses.Inherited = true
+			addresses.Wildcard = owner
+		}
 
 		// Cloudflare proxies all of a name's records if it proxies one. Resolvers then get Cloudflare's addresses.
 		addresses.Proxied = slices.ContainsFunc(addresses.records, func(r listedRecord) bool { return r.isProxied })

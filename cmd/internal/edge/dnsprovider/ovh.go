@@ -9,7 +9,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/libdns/libdns"
@@ -23,14 +22,12 @@ import (
 type ovhProvider struct {
 	*ovh.Provider
 	client *ovhapi.Client
-	// unpublished holds the names of the zones with changes that the name servers may lack, although the API shows them.
-	unpublished *sync.Map
 }
 
 // ovhSecretPattern names the regions, because OVH's client would take any URL in their place.
 var ovhSecretPattern = regexp.MustCompile(`^(ovh-eu|ovh-ca|ovh-us)\s+([\w-]{8,})\s+([\w-]{8,})\s+([\w-]{8,})$`)
 
-func (c *Client) newOVHProvider(secret string) (p ovhProvider, credential string, err error) {
+func newOVHProvider(secret string) (p ovhProvider, credential string, err error) {
 	match := ovhSecretPattern.FindStringSubmatch(secret)
 	if match == nil {
 		return p, "", errors.New("it must hold four words: ovh-eu, ovh-ca or ovh-us, the application key, the application secret " +
@@ -45,7 +42,7 @@ func (c *Client) newOVHProvider(secret string) (p ovhProvider, credential string
 	client.Timeout = changeTimeout // its request for OVH's time takes no context
 
 	// The application secret only signs the requests, so no response can show it.
-	return ovhProvider{Provider: library, client: client, unpublished: &c.unpublishedAtOVH}, library.ConsumerKey, nil
+	return ovhProvider{Provider: library, client: client}, library.ConsumerKey, nil
 }
 
 // ovhRecord is a record in OVH's API. The zone's own name is empty.
@@ -60,13 +57,6 @@ func ovhZonePath(zone string) string { return "/domain/zone/" + url.PathEscape(z
 
 // readAddresses reads the zone's file, which takes one request.
 func (p ovhProvider) readAddresses(ctx context.Context, zone string, names []string) (map[string]Addresses, error) {
-	// The caller would take a change that has failed halfway for done, and never write again.
-	if _, isUnpublished := p.unpublished.Load(zone); isUnpublished {
-		if err := p.publish(ctx, zone); err != nil {
-			return nil, err
-		}
-	}
-
 	var file string
 	if err := p.client.GetWithContext(ctx, ovhZonePath(zone)+"/export", &file); err != nil {
 		return nil, err
@@ -92,7 +82,6 @@ func (p ovhProvider) writeAddresses(ctx context.Context, zone string, change Cha
 		name = ""
 	}
 
-	p.unpublished.Store(zone, true)
 	for recordType, addrs := range byType(change.added()) {
 		for _, addr := range addrs {
 			record := ovhRecord{Type: recordType, Name: name, Target: addr.String(), TTL: int(change.TTL.Seconds())}
@@ -146,11 +135,7 @@ func (p ovhProvider) updateRecords(ctx context.Context, zone, name, recordType s
 	return nil
 }
 
-// publish passes a zone's changes on to the name servers.
+// publish implements publisher.
 func (p ovhProvider) publish(ctx context.Context, zone string) error {
-	err := p.client.PostWithContext(ctx, ovhZonePath(zone)+"/refresh", nil, nil)
-	if err == nil {
-		p.unpublished.Delete(zone)
-	}
-	return err
+	return p.client.PostWithContext(ctx, ovhZonePath(zone)+"/refresh", nil, nil)
 }

@@ -72,7 +72,7 @@ func (c *Client) newProvider(domain api.DNSDomain, secret []byte) (p provider, c
 		return rfc2136{client: c, server: domain.Server, key: key}, key.secret, err
 	}
 	if domain.Provider == api.DNSProviderOVH {
-		return c.newOVHProvider(text)
+		return newOVHProvider(text)
 	}
 	if !tokenPattern.MatchString(text) {
 		return nil, "", errors.New("it must hold only the token, without a name, quotes or further lines")

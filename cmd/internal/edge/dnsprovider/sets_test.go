@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/digitalocean/godo"
@@ -326,11 +327,58 @@ func TestOneAddressLeavesAndReturns(t *testing.T) {
 	}
 }
 
+func TestAddressLeavesHoweverItIsSpelled(t *testing.T) {
+	for _, provider := range listingProviders {
+		t.Run(string(provider), func(t *testing.T) {
+			z := newMockZone(t, "shop.a.test AAAA 2001:0DB8:0::1 3600", "shop.a.test AAAA 2001:db8::2 3600")
+			set(t, openZone(t, provider), "shop.a.test", "2001:db8::2", time.Hour)
+			z.want(t, "shop.a.test AAAA 2001:db8::2 3600")
+		})
+	}
+}
+
+// The keeper would try for ever to make the name's addresses equal to the hosts'.
+func TestDoubledRecordCountsOnce(t *testing.T) {
+	for _, provider := range []api.DNSProvider{api.DNSProviderDigitalOcean, api.DNSProviderOVH} {
+		t.Run(string(provider), func(t *testing.T) {
+			z := newMockZone(t, "shop.a.test A 192.0.2.1 60", "shop.a.test A 192.0.2.1 60", "shop.a.test A 192.0.2.2 60")
+			wantLookUps(t, openZone(t, provider), map[string]string{"shop.a.test": "192.0.2.1, 192.0.2.2"})
+			set(t, openZone(t, provider), "shop.a.test", "192.0.2.2", time.Minute)
+			z.want(t, "shop.a.test A 192.0.2.2 60")
+		})
+	}
+}
+
+func TestRateLimitIsNotPutDownToTheSecret(t *testing.T) {
+	for _, provider := range listingProviders {
+		t.Run(string(provider), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { // some libraries wait, and try again
+				m := newMockAPI(t)
+				m.mux = http.NewServeMux()
+				m.mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
+					w.Header().Set("Content-Type", "application/json")
+					w.Header().Set("Retry-After", "3600")
+					w.WriteHeader(http.StatusTooManyRequests)
+					io.WriteString(w, `{"code": 429, "message": "slow down", "error": {"code": "rate_limit_exceeded", "message": "slow down"}}`)
+				})
+
+				zone := openZone(t, provider)
+				_, err := zone.Read(t.Context(), []string{"a.test"})
+				wantError(t, err, "limit on requests")
+				_, err = clientOn(nil).Add(t.Context(), recordAt(provider), secretFor(provider, goodToken))
+				wantError(t, err, "limit on requests")
+			})
+		})
+	}
+}
+
 func TestNameUnderAWildcardGetsItsOwnRecords(t *testing.T) {
 	for _, provider := range listingProviders {
 		t.Run(string(provider), func(t *testing.T) {
 			z := newMockZone(t, "*.a.test A 192.0.2.1 7200", "*.a.test A 192.0.2.2 7200")
-			set(t, openZone(t, provider), "shop.a.test", "192.0.2.1", time.Hour)
+			if found := set(t, openZone(t, provider), "shop.a.test", "192.0.2.1", time.Hour); found.Wildcard != "*.a.test" {
+				t.Errorf("the wildcard is %q", found.Wildcard)
+			}
 			set(t, openZone(t, provider), "*.a.test", "192.0.2.2", time.Hour)
 			z.want(t, "*.a.test A 192.0.2.2 3600", "shop.a.test A 192.0.2.1 3600")
 		})
@@ -372,8 +420,10 @@ func TestOVHPublishesAfterAFailedRefresh(t *testing.T) {
 	change := Change{Name: "shop.a.test", Found: found["shop.a.test"], Wanted: addrs("192.0.2.1"), TTL: time.Minute}
 	wantError(t, zone.Write(t.Context(), change), "Internal server error")
 
+	wantError(t, zone.Publish(t.Context()), "cannot publish the records of a.test")
+
 	z.isRefreshBroken = false
-	wantLookUps(t, zone, map[string]string{"shop.a.test": "192.0.2.1"})
+	wantNoError(t, openZone(t, api.DNSProviderOVH).Publish(t.Context())) // as another host would
 	z.want(t, "shop.a.test A 192.0.2.1 60")
 }
 

@@ -20,6 +20,11 @@ type addressProvider interface {
 	writeAddresses(ctx context.Context, zone string, change Change) error
 }
 
+// publisher is a provider whose name servers get changes only on request. Its writeAddresses ends with that request.
+type publisher interface {
+	publish(ctx context.Context, zone string) error
+}
+
 // Addresses is what a zone answers for one name.
 type Addresses struct {
 	Addrs []netip.Addr  // sorted
@@ -28,6 +33,8 @@ type Addresses struct {
 	Alias string
 	// Inherited is set if the addresses are a wildcard's.
 	Inherited bool
+	// Wildcard is the name of that wildcard, if the provider lists its zones.
+	Wildcard string
 	// Proxied is set if visitors reach them through Cloudflare.
 	Proxied bool
 
@@ -75,9 +82,19 @@ func (c Change) changesTTL(recordType string) bool {
 // toRecords returns the records that give the name those addresses.
 func (c Change) toRecords(zone string, addrs []netip.Addr) (records []libdns.Record) {
 	for _, addr := range addrs {
-		records = append(records, libdns.Address{Name: libdns.RelativeName(c.Name, zone), IP: addr, TTL: c.TTL})
+		records = append(records, libdns.RR{Name: libdns.RelativeName(c.Name, zone), Type: api.RecordType(addr), Data: c.spell(addr), TTL: c.TTL})
 	}
 	return records
+}
+
+// spell returns an address as the name's record has it. A provider finds a value by its text, and an IPv6 address has many spellings.
+func (c Change) spell(addr netip.Addr) string {
+	for _, record := range c.existing(api.RecordType(addr)) {
+		if record.addr() == addr {
+			return record.value
+		}
+	}
+	return addr.String()
 }
 
 // byType groups addresses by the type of their records.
@@ -127,6 +144,8 @@ type Zone interface {
 	Read(ctx context.Context, names []string) (map[string]Addresses, error)
 	// Write makes a change. After an error, a part of it may have been made.
 	Write(ctx context.Context, change Change) error
+	// Publish passes on to the name servers what a failed Write has left with the provider, where Read already shows it.
+	Publish(ctx context.Context) error
 }
 
 // providerZone gives a provider its time limits, and words its errors.
@@ -197,6 +216,18 @@ func (z *providerZone) Write(ctx context.Context, change Change) error {
 		_ = callProvider(ctx, write) // the first error says more
 	}
 	return explain("change the addresses of "+change.Name, z.domain, z.credential, err)
+}
+
+// Publish implements Zone.
+func (z *providerZone) Publish(ctx context.Context) error {
+	p, isPublisher := z.provider.(publisher)
+	if !isPublisher {
+		return nil
+	}
+	if err := callProvider(ctx, func(ctx context.Context) error { return p.publish(ctx, z.name) }); err != nil {
+		return explain("publish the records of "+z.domain.Name, z.domain, z.credential, err)
+	}
+	return nil
 }
 
 // addrsOf returns the addresses in the A and AAAA records among records, sorted.

@@ -4,7 +4,7 @@
 //	keeper.go      the leader's loop, which runs the next two
 //	monitor.go     knows the hosts. observer.go asks one, health.go judges it, and address.go guesses its public addresses
 //	domain.go      reads and changes one domain's records. plan.go decides on them, caches.go knows when a change has arrived,
-//	               and report.go says how they stand
+//	               report.go says how they stand, and proxied.go has the rules for Cloudflare's proxy
 //	backend.go     the API's back end, on any manager. withdraw.go takes a host out before it goes away
 //	responder.go   what each host answers to the leader
 //	stored.go      the keys in the cluster's store

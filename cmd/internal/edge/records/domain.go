@@ -48,6 +48,7 @@ type domainKeeper struct {
 	found     map[string]dnsprovider.Addresses // the records, by name; nil until they have been read
 	caches    caches
 
+	isPublished   bool  // unset while a write may have ended halfway, be it an earlier leader's
 	failure       error // of the last sync
 	failedChanges []dnsprovider.Change
 	retry         wait.Backoff
@@ -149,27 +150,13 @@ func (d *domainKeeper) isExpired(name string) bool {
 func (d *domainKeeper) plan(p planner, names []string) (changes []dnsprovider.Change) {
 	for _, name := range names {
 		found, isRead := d.found[name]
-		if change, isNeeded := p.plan(name, found, d.ledger.Names[name], d.isExpired(name)); isRead && isNeeded {
+		change, isNeeded := p.plan(name, found, d.ledger.Names[name], d.isExpired(name))
+		if isRead && isNeeded && !d.isTooDeep(p, name, found) {
 			change.Proxied = len(found.Addrs) == 0 && d.areAllProxied(p)
 			changes = append(changes, change)
 		}
 	}
 	return changes
-}
-
-// areAllProxied reports whether the cluster has names with records, and each is proxied. A new name must not expose the hosts then.
-func (d *domainKeeper) areAllProxied(p planner) bool {
-	isAnyProxied := false
-	for _, found := range d.found {
-		if len(within(found.Addrs, p.own)) == 0 {
-			continue
-		}
-		if !found.Proxied {
-			return false
-		}
-		isAnyProxied = true
-	}
-	return isAnyProxied
 }
 
 // sync reads the records, and makes the changes that they need. It keeps the provider's error in d.failure, and returns the store's.
@@ -232,6 +219,13 @@ func (d *domainKeeper) read(ctx context.Context, names []string) (dnsprovider.Zo
 
 	found := map[string]dnsprovider.Addresses{}
 	if len(names) > 0 {
+		// Such a write would look done, and never be repeated.
+		if !d.isPublished {
+			if err := zone.Publish(ctx); err != nil {
+				return nil, err
+			}
+			d.isPublished = true
+		}
 		if found, err = zone.Read(ctx, names); err != nil {
 			return nil, err
 		}
@@ -285,6 +279,7 @@ func (d *domainKeeper) write(ctx context.Context, zone dnsprovider.Zone, changes
 		}
 		if err := zone.Write(ctx, change); err != nil {
 			failure = cmp.Or(failure, err)
+			d.isPublished = false
 			continue
 		}
 

@@ -479,19 +479,80 @@ func TestNewNameIsProxiedIfAllOthersAre(t *testing.T) {
 	}
 }
 
-func TestDeepProxiedNameIsReported(t *testing.T) {
-	for isProxied, want := range map[bool]string{false: "", true: "covers only one level"} {
-		simulate(t, func(t *testing.T, w *world) {
-			existing := dnsprovider.Addresses{Addrs: addrs("1"), Proxied: isProxied}
-			w.change(func() { w.zone[shop], w.zone["own.preview.a.test"] = existing, existing })
-			w.setUp()
-			w.route(shop, "new.a.test", "*.a.test", "own.preview.a.test", "pr-12.preview.a.test")
-			w.pass(time.Minute)
+func TestDeepNameIsProxiedOnlyByTheUser(t *testing.T) {
+	const deep = "pr-12.preview.a.test"
+	direct := dnsprovider.Addresses{Addrs: addrs("1")}
+	proxied := dnsprovider.Addresses{Addrs: addrs("1"), Proxied: true}
+	under := func(wildcard string, found dnsprovider.Addresses) dnsprovider.Addresses {
+		found.Inherited = true
+		found.Wildcard = wildcard
+		return found
+	}
 
-			w.wantTrouble("pr-12.preview.a.test", want)
-			for _, name := range []string{"new.a.test", "*.a.test", "own.preview.a.test"} {
-				w.wantTrouble(name, "")
+	for name, c := range map[string]struct {
+		shop, found dnsprovider.Addresses
+		isRefused   bool
+	}{
+		"beside a direct name":           {shop: direct},
+		"beside proxied names":           {shop: proxied, isRefused: true},
+		"under the zone's wildcard":      {shop: proxied, found: under("*.a.test", proxied), isRefused: true},
+		"under its own proxied wildcard": {shop: proxied, found: under("*.preview.a.test", proxied)},
+		"under its own direct wildcard":  {shop: proxied, found: under("*.preview.a.test", direct)},
+		"with a proxied record":          {shop: proxied, found: proxied},
+		"with a direct record":           {shop: proxied, found: direct},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T, w *world) {
+				w.change(func() { w.zone[shop], w.zone[deep] = c.shop, c.found })
+				w.setUp()
+				w.route(shop, deep, "a.test", "*.a.test")
+				w.pass(10 * time.Second)
+
+				w.wantRecords("a.test", "1 2 3")
+				w.wantRecords("*.a.test", "1 2 3")
+				if status := w.status(); status.IsPending(deep) || status.Changing {
+					t.Errorf("a deploy would wait for %+v", status)
+				}
+				if c.isRefused {
+					w.wantTrouble(deep, "add an A record")
+					w.wantRecords(deep, api.JoinAddresses(c.found.Addrs))
+					return
+				}
+				w.wantTrouble(deep, "")
+				w.wantRecords(deep, "1 2 3")
+				w.change(func() {
+					if got := w.zone[deep]; got.Proxied != c.found.Proxied {
+						t.Errorf("the name has become %+v", got)
+					}
+				})
+			})
+		})
+	}
+}
+
+func TestHalfMadeChangeIsPublished(t *testing.T) {
+	for _, hasNewLeader := range []bool{false, true} {
+		simulate(t, func(t *testing.T, w *world) {
+			w.setUp()
+			w.change(func() { w.publishFailure = errors.New("the refresh has failed") })
+			w.setState(3, node.Down)
+			w.wantAfter(30*time.Second, "1 2")
+			w.wantTrouble(shop, "the refresh has failed")
+
+			if hasNewLeader {
+				w.stop()
 			}
+			w.change(func() { w.publishFailure = nil })
+			if hasNewLeader {
+				w.newLeader()
+			}
+			w.pass(time.Minute)
+			w.wantTrouble(shop, "")
+			w.change(func() {
+				if w.isUnpublished {
+					t.Errorf("the name servers keep the dead host; with a new leader: %t", hasNewLeader)
+				}
+			})
 		})
 	}
 }

@@ -3,7 +3,6 @@ package records
 import (
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/minictl/minictl/cluster/data/sanitize"
 	"github.com/minictl/minictl/cmd/internal/api"
@@ -49,19 +48,12 @@ func (d *domainKeeper) describeName(p planner, name string, found dnsprovider.Ad
 	switch {
 	case slices.Contains(*d.names.Load(), found.Alias): // such as www for the domain itself; that name has its own status
 		return api.DNSNameStatus{State: api.DNSKept}
+	case status.State == api.DNSKept && d.isTooDeep(p, name, found):
+		return api.DNSNameStatus{State: api.DNSTooDeep}
 	case d.caches.isArriving(name), isEmpty && (isAnyHostPending || len(p.wanted(found, nameEntry{})) > 0):
 		return api.DNSNameStatus{State: api.DNSPending}
 	case isEmpty:
 		return api.DNSNameStatus{State: api.DNSMissing}
-	case status.State == api.DNSKept && d.isTooDeep(name, found):
-		return api.DNSNameStatus{State: api.DNSTooDeep}
 	}
 	return status
-}
-
-// isTooDeep reports whether the cluster has created a proxied name that Cloudflare's free certificate does not cover. Creating it
-// unproxied would show the hosts' addresses for good, so that is left to the user.
-func (d *domainKeeper) isTooDeep(name string, found dnsprovider.Addresses) bool {
-	levels := strings.Count(name, ".") - strings.Count(d.domain.Zone, ".")
-	return found.Proxied && levels > 1 && d.ledger.Names[name].Created
 }

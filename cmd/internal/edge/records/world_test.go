@@ -2,6 +2,7 @@ package records
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -50,6 +51,9 @@ type world struct {
 	failure   error // of the provider
 	ignores   bool  // the provider accepts changes without making them
 	hasQuorum bool
+
+	publishFailure error // a change is then made, but does not reach the name servers
+	isUnpublished  bool
 }
 
 type fakeHost struct {
@@ -320,5 +324,13 @@ func (w *world) Write(_ context.Context, change dnsprovider.Change) error {
 	if w.failure == nil && !w.ignores {
 		w.zone[change.Name] = dnsprovider.Addresses{Addrs: change.Wanted, TTL: change.TTL, Proxied: change.Proxied || change.Found.Proxied}
 	}
-	return w.failure
+	w.isUnpublished = w.publishFailure != nil
+	return cmp.Or(w.failure, w.publishFailure)
+}
+
+func (w *world) Publish(context.Context) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.isUnpublished = w.isUnpublished && w.publishFailure != nil
+	return w.publishFailure
 }

@@ -44,14 +44,16 @@ func findDNSFaults(v View, add func(api.Finding)) {
 
 		findDomainWithoutHost(domain, add)
 		for _, name := range slices.Sorted(maps.Keys(domain.Names)) {
-			if state := domain.Names[name].State; state != api.DNSElsewhere && state != api.DNSShared {
-				continue
-			}
 			f := api.Finding{Cause: "DNS of " + name + ": " + domain.Trouble(name) + "."}
-			if v.DNS.HasTrustedProxies {
-				f.Severity = api.SeverityNote // the name may point to that load balancer
+			switch state := domain.Names[name].State; {
+			case state == api.DNSTooDeep && domain.Error == "":
+				add(problem.DNSTooDeep.New(name, f))
+			case state == api.DNSElsewhere || state == api.DNSShared:
+				if v.DNS.HasTrustedProxies {
+					f.Severity = api.SeverityNote // the name may point to that load balancer
+				}
+				add(problem.DNSElsewhere.New(name, f))
 			}
-			add(problem.DNSElsewhere.New(name, f))
 		}
 	}
 }

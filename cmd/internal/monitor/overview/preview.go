@@ -11,8 +11,8 @@ import (
 func (v View) withPreviewsAsNotes(findings []api.Finding) []api.Finding {
 	findings = slices.Clone(findings)
 	for i, f := range findings {
-		isOfCertificate := problem.IsAny(f, problem.NoCertificate, problem.CertificateExpires)
-		if v.isPreview(f.Stack, f.Service) || isOfCertificate && v.servesOnlyPreviews(f.Subject) {
+		isOfSite := problem.IsAny(f, problem.NoCertificate, problem.CertificateExpires, problem.DNSTooDeep)
+		if v.isPreview(f.Stack, f.Service) || isOfSite && v.servesOnlyPreviews(f.Subject) {
 			findings[i].Severity = api.SeverityNote
 		}
 	}

@@ -23,6 +23,7 @@ func TestPreviewsHaveNoProblems(t *testing.T) {
 			problem.ReplicaMissing.New(stack+"_web", api.Finding{Service: stack + "_web"}),
 			problem.RouteFailing.New(stack+".example.com", api.Finding{Stack: stack}),
 			problem.NoCertificate.New(stack+".example.com", api.Finding{}),
+			problem.DNSTooDeep.New(stack+".example.com", api.Finding{}),
 		}) {
 			if f.IsProblem() != isProblem {
 				t.Errorf("%s has %+v", stack, f)
