@@ -37,11 +37,14 @@ func (t *translation) readBindCopy(service string, v types.ServiceVolumeConfig) 
 		return
 	}
 
+	state := t.folder.knownState(t.folder.local(v.Source))
+	isVolume := state == api.MountSync || state == api.MountData
+
 	var name string
 	switch {
 	case absolute(v.Source):
 		name = t.addCopiedDir(at, path.Clean(v.Source))
-	case t.site.Folder != "":
+	case t.site.Folder != "" && !isVolume:
 		name = t.addCopiedDir(at, path.Join(t.site.Folder, v.Source))
 	default:
 		name = t.folder.volumeName(t.folder.top(t.folder.local(v.Source)))

@@ -67,6 +67,17 @@ func TestCopiesOfABindMount(t *testing.T) {
 	}
 }
 
+func TestCopiesOfAPathThatIsAVolumeOnTheHome(t *testing.T) {
+	for _, state := range []string{"data", "sync", "host"} {
+		mount := "{type: bind, source: ./data, target: /pg, x-mount: " + state + ", x-copies: {every: 1h}}"
+		app := mustTranslate(t, files{"compose.yaml": "services: {db: {image: postgres, volumes: [" + mount + "]}}"}.write(t), onHome)
+		m := serviceOf(t, app, "db").Spec.TaskTemplate.ContainerSpec.Mounts[0]
+		if len(app.Copies) != 1 || m.Source != app.Copies[0].Volume {
+			t.Errorf("with x-mount: %s, db mounts %s, and the schedules are %+v", state, m.Source, app.Copies)
+		}
+	}
+}
+
 func TestCopiesFalse(t *testing.T) {
 	dir := files{"compose.yaml": `services:
   web:
