@@ -53,8 +53,9 @@ func (w *upgrade) deployShop() {
 			t.Fatalf("%s: %v: run make test-deps\n%s", compiler, err, out)
 		}
 		for _, h := range w.hosts {
-			// A look-up waits for the new daemon. On a busy machine, that takes longer than musl's default of five seconds.
-			h.MustMinictl("run", "-d", "--name", library, "--network", "shop_default", "--dns-option", "timeout:15",
+			// A look-up must wait for the new daemon, and not be refused. How long that takes depends on the machine, so it gets the
+			// longest time that musl allows.
+			h.MustMinictl("run", "-d", "--name", library, "--network", "shop_default", "--dns-option", "timeout:60",
 				"-v", program+":/lookup:ro", "busybox", "/lookup", "web")
 		}
 	}
