@@ -34,8 +34,10 @@ func Decode(b []byte) ([]byte, error) {
 	}
 
 	// RuneError matches invalid UTF-8, and the replacement for invalid UTF-16. A valid UTF-8 file may contain it.
-	if at := bytes.IndexRune(text, utf8.RuneError); at >= 0 && !utf8.Valid(b) {
-		return nil, fmt.Errorf("line %d: the text is not UTF-8: save the file as UTF-8", lineAt(text, at))
+	if !utf8.Valid(b) {
+		if at := bytes.IndexRune(text, utf8.RuneError); at >= 0 {
+			return nil, fmt.Errorf("line %d: the text is not UTF-8: save the file as UTF-8", lineAt(text, at))
+		}
 	}
 	if at := bytes.IndexByte(text, 0); at >= 0 {
 		return nil, fmt.Errorf("line %d: a zero byte, as in UTF-16 without a byte-order mark: save the file as UTF-8", lineAt(text, at))

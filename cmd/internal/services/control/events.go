@@ -2,7 +2,6 @@ package control
 
 import (
 	"context"
-	"encoding/json"
 	"maps"
 	"strconv"
 
@@ -65,7 +64,7 @@ func (r records) follow(ctx context.Context, k kinds.Kind, publish func(events.M
 // serviceChanges returns docker's attributes of an update event.
 func serviceChanges(before, after []byte) map[string]string {
 	var old, now object.Service
-	if json.Unmarshal(before, &old) != nil || json.Unmarshal(after, &now) != nil {
+	if object.Unmarshal(before, &old) != nil || object.Unmarshal(after, &now) != nil {
 		return nil // reads of the service report the error
 	}
 

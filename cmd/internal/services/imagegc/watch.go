@@ -2,7 +2,6 @@ package imagegc
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 
 	"github.com/moby/moby/api/types/events"
@@ -56,13 +55,13 @@ func fingerprint(prefix string, pair store.Pair) string {
 
 	case object.KeyStack:
 		var stack object.Stack
-		if err := json.Unmarshal(pair.Value, &stack); err == nil && stack.Current() != nil {
+		if err := object.Unmarshal(pair.Value, &stack); err == nil && stack.Current() != nil {
 			return fmt.Sprint(stack.Current().Number)
 		}
 
 	case object.KeyService:
 		var service object.Service
-		if err := json.Unmarshal(pair.Value, &service); err == nil {
+		if err := object.Unmarshal(pair.Value, &service); err == nil {
 			return imageOf(&service.Spec) + " " + imageOf(service.Previous)
 		}
 	}

@@ -2,9 +2,32 @@ package object
 
 import (
 	"encoding/json"
+	"reflect"
 	"slices"
 	"testing"
 )
+
+// The checks of a worker's writes read them with encoding/json. They must see what the leader then sees.
+func FuzzUnmarshal(f *testing.F) {
+	f.Add([]byte(`{"ID":"a","Spec":{"ContainerSpec":{"Env":["A=b"],"StopGracePeriod":1000}},"Node":"n"}`))
+	f.Add([]byte(`{"id":"a","ID":"b","spec":{"containerspec":{"Env":["a"]}},"Spec":{"ContainerSpec":{"Env":null,"Image":"\ud800"}}}`))
+	f.Add([]byte("{\"state\":\"running\",\"STATE\":\"\xff\",\"i_d\":\"c\"}"))
+	f.Add([]byte(`{"ID":1} {}`))
+	f.Fuzz(func(t *testing.T, text []byte) {
+		wantSameDecoding[plainTask](t, text)
+		wantSameDecoding[plainService](t, text)
+		wantSameDecoding[Status](t, text)
+	})
+}
+
+func wantSameDecoding[T any](t *testing.T, text []byte) {
+	t.Helper()
+	var got, want T
+	gotErr, wantErr := Unmarshal(text, &got), json.Unmarshal(text, &want)
+	if (gotErr == nil) != (wantErr == nil) || gotErr == nil && !reflect.DeepEqual(got, want) {
+		t.Errorf("%q is %+v, %v; want %+v, %v", text, got, gotErr, want, wantErr)
+	}
+}
 
 func FuzzDecompress(f *testing.F) {
 	f.Add([]byte(`{"Stack":"shop"}`))

@@ -48,7 +48,7 @@ func Unpack[T any](data []byte) (*T, error) {
 	value := new(T)
 	encoded, err := Decompress(data)
 	if err == nil {
-		err = json.Unmarshal(encoded, value)
+		err = Unmarshal(encoded, value)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", err, errdefs.ErrDataLoss)

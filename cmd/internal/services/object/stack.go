@@ -2,7 +2,6 @@ package object
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strconv"
@@ -78,7 +77,7 @@ func ActiveOperations(ctx context.Context, s store.Store) (active []*Stack, err 
 	pairs, _, err := s.Range(ctx, KeyOperation, store.ReadLocal)
 	for _, pair := range pairs {
 		record := &Stack{Rev: pair.Rev}
-		if json.Unmarshal(pair.Value, record) == nil && record.HasActiveRollout() {
+		if Unmarshal(pair.Value, record) == nil && record.HasActiveRollout() {
 			active = append(active, record)
 		}
 	}
@@ -92,7 +91,7 @@ func LocalStack(ctx context.Context, s store.Store, name string) api.Stack {
 	if err != nil || !exists {
 		return api.Stack{}
 	}
-	if err := json.Unmarshal(pair.Value, &stack); err != nil {
+	if err := Unmarshal(pair.Value, &stack); err != nil {
 		return api.Stack{}
 	}
 	stack.Policy, _ = LocalPolicy(ctx, s, name) // a damaged policy must not hide the record

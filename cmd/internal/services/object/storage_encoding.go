@@ -63,7 +63,7 @@ func (s storedStorage) checkExpansion() error {
 // UnmarshalJSON undoes what MarshalJSON does.
 func (s *Storage) UnmarshalJSON(b []byte) error {
 	stored := storedStorage{plainStorage: (*plainStorage)(s)}
-	if err := json.Unmarshal(b, &stored); err != nil {
+	if err := Unmarshal(b, &stored); err != nil {
 		return err
 	}
 	if err := stored.checkExpansion(); err != nil {

@@ -117,7 +117,7 @@ func list[T any](ctx context.Context, s store.Store, prefix string, fresh bool, 
 
 func decodePair[T any](p store.Pair, place func(*T, store.Pair)) (*T, error) {
 	v := new(T)
-	if err := unmarshal(p.Value, v); err != nil {
+	if err := Unmarshal(p.Value, v); err != nil {
 		return nil, fmt.Errorf("read %s: %w: %w", p.Key, err, errdefs.ErrDataLoss)
 	}
 	place(v, p)

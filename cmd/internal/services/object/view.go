@@ -2,7 +2,6 @@ package object
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -128,7 +127,7 @@ func applyTo[T any](all map[string]*T, id string, ev store.Event, place func(*T)
 		return nil
 	}
 	v := new(T)
-	if err := unmarshal(ev.Pair.Value, v); err != nil {
+	if err := Unmarshal(ev.Pair.Value, v); err != nil {
 		return fmt.Errorf("read %s: %w: %w", ev.Pair.Key, err, errdefs.ErrDataLoss)
 	}
 	place(v)
@@ -141,7 +140,7 @@ func (v *View) applyStatus(id string, ev store.Event) error {
 		delete(v.statuses, id)
 	} else {
 		st := Status{Rev: ev.Pair.Rev}
-		if err := json.Unmarshal(ev.Pair.Value, &st); err != nil {
+		if err := Unmarshal(ev.Pair.Value, &st); err != nil {
 			return fmt.Errorf("read %s: %w: %w", ev.Pair.Key, err, errdefs.ErrDataLoss)
 		}
 		v.statuses[id] = st
