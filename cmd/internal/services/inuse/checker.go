@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
+	"weak"
 
 	"github.com/moby/moby/api/types/swarm"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
@@ -52,6 +54,22 @@ type Checker struct {
 	Node      func(ctx context.Context, id string) (swarm.Node, error)
 	// Explain turns an error of the store into an error for the user, which names the action that has failed.
 	Explain func(action string, err error) error
+
+	mu    sync.Mutex
+	cache weak.Pointer[cache] // weak, so that an idle daemon does not keep every release in memory
+}
+
+// sharedCache returns the cache of the last check, unless the garbage collector has taken it.
+func (c *Checker) sharedCache() *cache {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	shared := c.cache.Value()
+	if shared == nil {
+		shared = new(cache)
+		c.cache = weak.Make(shared)
+	}
+	return shared
 }
 
 // Volume reports whether a volume of this host is needed, according to the leader's state.
@@ -101,7 +119,7 @@ func (c *Checker) Successor(ctx context.Context, instance volume.Instance) (stri
 
 // Images maps each image reference that is needed, according to the local store, to one of its users: "service web".
 func (c *Checker) Images(ctx context.Context) (map[string]string, error) {
-	s, err := loadState(ctx, c.Store, false)
+	s, err := c.sharedCache().loadState(ctx, c.Store, false)
 	if err != nil {
 		return nil, err
 	}
@@ -130,7 +148,7 @@ func (c *Checker) checkWithoutLeader(ctx context.Context, req checkRequest) (che
 
 // checkLocally answers caller's request from this host's store. With fresh, the store first catches up with the leader.
 func (c *Checker) checkLocally(ctx context.Context, caller cluster.NodeID, req checkRequest, fresh bool) (checkResponse, error) {
-	s, err := loadState(ctx, c.Store, fresh)
+	s, err := c.sharedCache().loadState(ctx, c.Store, fresh)
 	if err != nil {
 		return checkResponse{}, err
 	}

@@ -2,6 +2,7 @@ package inuse
 
 import (
 	"context"
+	"runtime"
 	"testing"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -41,5 +42,30 @@ func TestWorkerWithoutAnAnswer(t *testing.T) {
 		if _, err := a.Successor(t.Context(), volume.Instance{Name: "data"}); err == nil {
 			t.Error("it is sure that its volume is the one in use")
 		}
+	}
+}
+
+// A prune checks each volume and image, and would otherwise unpack all releases for each.
+func TestChecksShareDecodedReleases(t *testing.T) {
+	c := Checker{Store: memstore.New()}
+	inUse := c.sharedCache()
+	defer runtime.KeepAlive(inUse)
+
+	deploy := func(number int) []*object.Release {
+		t.Helper()
+		op, err := object.Pack(object.ReleaseKey("shop", number), &object.Release{Stack: "shop", Number: number})
+		if err == nil {
+			_, err = c.Store.Txn(t.Context(), store.Txn{Then: []store.Op{op}})
+		}
+		s, loadErr := c.sharedCache().loadState(t.Context(), c.Store, true)
+		if err != nil || loadErr != nil {
+			t.Fatal(err, loadErr)
+		}
+		return s.releases
+	}
+
+	first := deploy(1)[0]
+	if all := deploy(2); len(all) != 2 || all[0] != first || all[1].Number != 2 {
+		t.Errorf("the releases are %v, want %p again and the second", all, first)
 	}
 }

@@ -42,11 +42,18 @@ type state struct {
 	schedules       []*object.Schedule // of volumes' snapshots
 }
 
+// cache has the decoded forms of the state's large objects. A prune reads the state again for each volume or image.
+type cache struct {
+	releases object.ReleaseCache
+	services object.ServiceCache
+	tasks    object.TaskCache
+}
+
 // loadState reads the state. With fresh, the store first catches up with the leader.
 //
 // The reads are not atomic, so their order matters. A deploy names an image first in its claim (its lock on the stack),
 // then in its release, and then in the services. Reading in the same order finds the image in at least one of them.
-func loadState(ctx context.Context, st store.Store, fresh bool) (*state, error) {
+func (c *cache) loadState(ctx context.Context, st store.Store, fresh bool) (*state, error) {
 	s := &state{deploys: map[string]api.DeployNeeds{}}
 
 	claims, err := object.Claims(ctx, st, fresh)
@@ -57,15 +64,15 @@ func loadState(ctx context.Context, st store.Store, fresh bool) (*state, error) 
 		s.deploys[stack] = claim.DeployNeeds
 	}
 
-	if err := s.loadReleases(ctx, st, fresh); err != nil {
+	if err := s.loadReleases(ctx, st, &c.releases, fresh); err != nil {
 		return nil, err
 	}
 
-	view, err := object.ReadView(ctx, st, fresh)
+	services, err := c.services.Services(ctx, st, fresh)
 	if err != nil {
 		return nil, err
 	}
-	for _, service := range view.Services {
+	for _, service := range services {
 		s.specs = append(s.specs, service)
 		if service.Previous != nil {
 			s.addSpec(service.ID, *service.Previous)
@@ -74,23 +81,29 @@ func loadState(ctx context.Context, st store.Store, fresh bool) (*state, error) 
 			s.addSpec(service.ID, *target.Spec)
 		}
 	}
-	for _, task := range view.Tasks {
-		if !task.Ended() {
-			s.tasks = append(s.tasks, task)
-		}
+
+	tasks, err := c.tasks.Tasks(ctx, st, fresh)
+	if err != nil {
+		return nil, err
 	}
-	s.bindings = slices.Collect(maps.Values(view.Bindings))
+	s.tasks = slices.DeleteFunc(tasks, (*object.Task).Ended)
+
+	volumes, directories, err := object.BindingsByKind(ctx, st, fresh)
+	if err != nil {
+		return nil, err
+	}
+	s.bindings = slices.Concat(volumes, directories)
 
 	s.schedules, err = object.Schedules(ctx, st, fresh)
 	return s, err
 }
 
-func (s *state) loadReleases(ctx context.Context, st store.Store, fresh bool) error {
+func (s *state) loadReleases(ctx context.Context, st store.Store, releases *object.ReleaseCache, fresh bool) error {
 	stacks, err := object.Stacks(ctx, st, fresh)
 	if err != nil {
 		return err
 	}
-	s.releases, err = object.Releases(ctx, st, fresh)
+	s.releases, err = releases.Releases(ctx, st, fresh)
 	if err != nil {
 		return err
 	}

@@ -51,7 +51,7 @@ func (c *Checker) Evaluate(ctx context.Context, names []image.Name) (Usage, erro
 
 // evaluateLocally serves callNames on a manager.
 func (c *Checker) evaluateLocally(ctx context.Context, names []image.Name) (Usage, error) {
-	s, err := loadState(ctx, c.Store, true)
+	s, err := c.sharedCache().loadState(ctx, c.Store, true)
 	if err != nil {
 		return Usage{}, err
 	}

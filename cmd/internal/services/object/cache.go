@@ -14,7 +14,7 @@ type ServiceCache struct{ services decodeCache[Service] }
 
 // Services is like the function of that name, but the caller must not change the services.
 func (c *ServiceCache) Services(ctx context.Context, s store.Store, fresh bool) ([]*Service, error) {
-	return c.services.list(ctx, s, KeyService, fresh, placeService)
+	return c.services.list(ctx, s, KeyService, fresh, decoder(placeService))
 }
 
 // TaskCache is ServiceCache for tasks.
@@ -25,11 +25,11 @@ type TaskCache struct {
 
 // Tasks is like the function of that name, but the caller must not change what the tasks' fields refer to.
 func (c *TaskCache) Tasks(ctx context.Context, s store.Store, fresh bool) ([]*Task, error) {
-	statuses, err := c.statuses.list(ctx, s, KeyStatus, fresh, placeStatus)
+	statuses, err := c.statuses.list(ctx, s, KeyStatus, fresh, decoder(placeStatus))
 	if err != nil {
 		return nil, err
 	}
-	tasks, err := c.tasks.list(ctx, s, KeyTask, fresh, placeTask)
+	tasks, err := c.tasks.list(ctx, s, KeyTask, fresh, decoder(placeTask))
 	if err != nil {
 		return nil, err
 	}
@@ -38,6 +38,18 @@ func (c *TaskCache) Tasks(ctx context.Context, s store.Store, fresh bool) ([]*Ta
 		tasks[i] = new(*t)
 	}
 	return withStatuses(tasks, statuses), nil
+}
+
+// ReleaseCache is ServiceCache for releases.
+type ReleaseCache struct{ releases decodeCache[Release] }
+
+// Releases is like the function of that name, but the caller must not change the releases.
+func (c *ReleaseCache) Releases(ctx context.Context, s store.Store, fresh bool) ([]*Release, error) {
+	return c.releases.list(ctx, s, KeyRelease, fresh, unpackRelease)
+}
+
+func decoder[T any](place func(*T, store.Pair)) func(store.Pair) (*T, error) {
+	return func(p store.Pair) (*T, error) { return decodePair(p, place) }
 }
 
 // decodeCache remembers the objects below one prefix.
@@ -52,7 +64,9 @@ type decoded[T any] struct {
 }
 
 // list is like the function of that name, but decodes only the values that have changed since its last call.
-func (c *decodeCache[T]) list(ctx context.Context, s store.Store, prefix string, fresh bool, place func(*T, store.Pair)) ([]*T, error) {
+func (c *decodeCache[T]) list(
+	ctx context.Context, s store.Store, prefix string, fresh bool, decode func(store.Pair) (*T, error),
+) ([]*T, error) {
 	pairs, _, err := s.Range(ctx, prefix, fresh)
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", prefix, err)
@@ -66,7 +80,7 @@ func (c *decodeCache[T]) list(ctx context.Context, s store.Store, prefix string,
 		d := c.last[p.Key]
 		if d.Rev != p.Rev || !bytes.Equal(d.Value, p.Value) { // a restored store has used the revision for something else
 			d.Pair = p
-			if d.object, err = decodePair(p, place); err != nil {
+			if d.object, err = decode(p); err != nil {
 				return nil, err
 			}
 		}

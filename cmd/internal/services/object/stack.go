@@ -138,19 +138,15 @@ func LocalReleaseNumber(ctx context.Context, s store.Store, stack string, number
 
 // Releases reads the stored releases of all stacks.
 func Releases(ctx context.Context, s store.Store, fresh bool) ([]*Release, error) {
-	pairs, _, err := s.Range(ctx, KeyRelease, fresh)
-	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", KeyRelease, err)
-	}
+	return new(ReleaseCache).Releases(ctx, s, fresh)
+}
 
-	releases := make([]*Release, len(pairs))
-	for i, pair := range pairs {
-		releases[i], err = Unpack[Release](pair.Value)
-		if err != nil {
-			return nil, fmt.Errorf("read %s: %w", pair.Key, err)
-		}
+func unpackRelease(pair store.Pair) (*Release, error) {
+	release, err := Unpack[Release](pair.Value)
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w", pair.Key, err)
 	}
-	return releases, nil
+	return release, nil
 }
 
 // Claims reads the claims on all stacks, by stack name.
