@@ -1,7 +1,7 @@
 package plan
 
 import (
-	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -27,47 +27,47 @@ func (p *Plan) addHostname(c docker.Container, spec swarm.ServiceSpec) {
 	}
 }
 
-// checkNames finds the names of a container that its files do not give, as after docker rename or docker network connect --alias. It
-// refuses the move if another container's settings have one. That cannot be known of files, so any other such name gets a note.
-func (p *Plan) checkNames(c docker.Container, service types.ServiceConfig) {
+// checkNames refuses a container with names that its files do not give, as after docker rename or docker network connect --alias. Any
+// program's configuration may have such a name, and to carry the name over would last only until the next deploy.
+func (p *Plan) checkNames(c docker.Container, project Project) {
 	if !c.Runs {
 		return
 	}
 
-	for _, name := range lostNames(c, service) {
-		cure := fmt.Sprintf("add it to the aliases of %s in the files, under networks", c.Service)
-		mention := regexp.MustCompile(`(?i)(^|[^\w.-])` + regexp.QuoteMeta(name) + `($|[^\w-])`)
-		mentions := func(other docker.Container) bool {
-			config := other.Details.Config
-			return other.ID != c.ID && slices.ContainsFunc(slices.Concat(config.Env, config.Entrypoint, config.Cmd), mention.MatchString)
+	service := project.Model.Services[c.Service]
+	for _, key := range slices.Sorted(maps.Keys(service.Networks)) {
+		network := project.Model.Networks[key].Name
+		if !slices.Contains(c.Networks(), network) {
+			continue
+		}
+		var aliases []string
+		if attachment := service.Networks[key]; attachment != nil {
+			aliases = attachment.Aliases
 		}
 
-		others := p.inv.Of(p.Projects...)
-		if i := slices.IndexFunc(others, mentions); i >= 0 {
-			p.refuse("the settings of %s have the name %s, which would no longer resolve: %s", others[i].Name, name, cure)
-		} else {
-			p.note("the name %s will no longer resolve. If a program uses it, first %s", name, cure)
+		if lost := lostNames(c, network, slices.Concat(ownNames(c, service), aliases)); len(lost) > 0 {
+			p.refuse("%s would no longer answer to %s on network %s, because its files do not say so. "+
+				"In %s, write under the networks of %s:\n    %s: {aliases: [%s]}",
+				c.Name, strings.Join(lost, ", "), network, project.Dir, c.Service, key, strings.Join(slices.Concat(aliases, lost), ", "))
 		}
 	}
 }
 
-func lostNames(c docker.Container, service types.ServiceConfig) (lost []string) {
-	kept := []string{c.Service, service.ContainerName, service.Hostname}
+// ownNames returns the names that a container's successor has on all its networks.
+func ownNames(c docker.Container, service types.ServiceConfig) []string {
+	names := []string{c.Service, service.ContainerName, service.Hostname}
 	if service.ContainerName == "" {
-		kept = append(kept, api.ReplicaPlace{Slot: c.Slot}.Names(c.Project, c.Service)...)
+		names = append(names, api.ReplicaPlace{Slot: c.Slot}.Names(c.Project, c.Service)...)
 	}
-	for _, attachment := range service.Networks {
-		if attachment != nil {
-			kept = append(kept, attachment.Aliases...)
-		}
-	}
+	return names
+}
 
-	for _, network := range c.Networks() {
-		for _, name := range append([]string{c.Name}, c.Details.NetworkSettings.Networks[network].Aliases...) {
-			isKept := slices.ContainsFunc(kept, func(other string) bool { return strings.EqualFold(other, name) })
-			if !isKept && !shortID.MatchString(name) {
-				lost = append(lost, name)
-			}
+// lostNames returns the names of a container on one of its networks that are not among kept.
+func lostNames(c docker.Container, network string, kept []string) (lost []string) {
+	for _, name := range append([]string{c.Name}, c.Details.NetworkSettings.Networks[network].Aliases...) {
+		isKept := slices.ContainsFunc(kept, func(other string) bool { return strings.EqualFold(other, name) })
+		if !isKept && !shortID.MatchString(name) {
+			lost = append(lost, name)
 		}
 	}
 	return sortedUnique(lost)

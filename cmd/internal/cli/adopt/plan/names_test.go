@@ -2,7 +2,6 @@ package plan
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 )
 
@@ -20,25 +19,26 @@ func TestHostnameOutlastsWatchtower(t *testing.T) {
 	}
 }
 
+// No variable or command has these names, as when only an nginx.conf does.
 func TestNamesThatTheFilesDoNotGive(t *testing.T) {
-	const alias = `{"NetworkSettings": {"Networks": {"shop_default": {"Aliases": ["db", "0785019d92b1", "store"]}}}}`
-	for name, c := range map[string]struct{ change, keys, address, refusal, note string }{
-		"compose 1":        {change: `{"Name": "/shop_db_1"}`, address: "shop_db_1"},
-		"another number":   {change: `{"Name": "/shop_db_2"}`, address: "db", note: `name shop_db_2 will no longer resolve`},
-		"renamed and used": {change: `{"Name": "/main"}`, address: "postgres://main:5432", refusal: `settings of shop-web-1 have the name main`},
-		"a longer name":    {change: `{"Name": "/main"}`, address: "domain", note: `name main will no longer resolve`},
-		"an alias":         {change: alias, address: "store", refusal: `have the name store.*aliases of db`},
-		"and its cure":     {change: alias, address: "store", keys: `, networks: {default: {aliases: [store]}}`},
+	const (
+		alias       = `{"NetworkSettings": {"Networks": {"shop_default": {"Aliases": ["db", "0785019d92b1", "store"]}}}}`
+		aliasOnBoth = `{"NetworkSettings": {"Networks": {"shop_default": {"Aliases": ["store"]}, "shop_back": {"Aliases": ["store"]}}}}`
+	)
+	for name, c := range map[string]struct{ change, keys, refusal string }{
+		"compose 1":      {change: `{"Name": "/shop_db_1"}`},
+		"another number": {change: `{"Name": "/shop_db_2"}`, refusal: `default: \{aliases: \[shop_db_2\]\}$`},
+		"renamed":        {change: `{"Name": "/main"}`, refusal: `networks of db.*default: \{aliases: \[main\]\}$`},
+		"an alias":       {change: alias, refusal: `^shop-db-1 would no longer answer to store .*default: \{aliases: \[store\]\}$`},
+		"and its cure":   {change: alias, keys: `, networks: {default: {aliases: [store]}}`},
+		"one of two":     {change: alias, keys: `, networks: {default: {aliases: [sql]}}`, refusal: `default: \{aliases: \[sql, store\]\}$`},
+		"another network": {
+			change: aliasOnBoth, keys: `, networks: {default: {aliases: [store]}, back: {}}`,
+			refusal: `^[^\n]*\n +back: \{aliases: \[store\]\}$`,
+		},
 	} {
 		dir := t.TempDir()
-		shop := shopIn(t, dir, shopFile+c.keys+`}, web: {image: postgres:15, environment: {DB: "`+c.address+`"}`)
-		web := running(t, "shop", "web", `{"Config": {"Image": "postgres:15", "Env": ["PATH=/bin", "DB=`+c.address+`"], "Cmd": ["postgres"]},
-			"NetworkSettings": {"Networks": {"shop_default": {}}}}`)
-
-		p := New(shopGroup, []Project{shop}, inventoryOf(t, shopDB(t, dir, c.change), web), Host{})
+		p := New(shopGroup, []Project{shopIn(t, dir, shopFile+c.keys)}, inventoryOf(t, shopDB(t, dir, c.change)), Host{})
 		wantLines(t, name, p.Refusals, c.refusal)
-		if notes := strings.Join(p.Notes, "\n"); strings.Contains(notes, "resolve") != (c.note != "") || !strings.Contains(notes, c.note) {
-			t.Errorf("%s: want the note %q, got:\n%s", name, c.note, notes)
-		}
 	}
 }

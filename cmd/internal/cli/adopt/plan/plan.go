@@ -158,7 +158,7 @@ func (p *Plan) addProject(project Project) {
 		p.checkConnectedNetworks(compared)
 		p.addImage(c, spec)
 		p.addHostname(c, spec)
-		p.checkNames(c, project.Model.Services[c.Service])
+		p.checkNames(c, project)
 		p.noteContainer(c)
 	}
 
