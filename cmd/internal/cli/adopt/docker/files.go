@@ -29,12 +29,17 @@ type Files struct {
 // portainerDir matches the folder in which Portainer keeps a stack. Of a repository, the compose file may be further down.
 var portainerDir = regexp.MustCompile(`^(.*/compose/\d+)(/.*)?$`)
 
-// FindFiles sets the Files of all containers. host is this machine's root directory.
-func (inv *Inventory) FindFiles(host fs.FS) {
-	exists := func(file string) bool {
+// ExistsIn returns a function that reports whether an absolute path exists. host is this machine's root directory.
+func ExistsIn(host fs.FS) func(file string) bool {
+	return func(file string) bool {
 		_, err := fs.Stat(host, path.Join(".", file))
 		return err == nil
 	}
+}
+
+// FindFiles sets the Files of all containers. host is this machine's root directory.
+func (inv *Inventory) FindFiles(host fs.FS) {
+	exists := ExistsIn(host)
 	existsAnywhere := func(file string) bool { return exists(file) || slices.ContainsFunc(inv.BehindMounts(file), exists) }
 
 	for i, c := range inv.Containers {

@@ -71,10 +71,7 @@ func CheckFiles(c docker.Container, inv *docker.Inventory, host fs.FS) error {
 			"minictl volume import, and then deploy", c.Project)
 	}
 
-	exists := func(file string) bool {
-		_, err := fs.Stat(host, path.Join(".", file))
-		return err == nil
-	}
+	exists := docker.ExistsIn(host)
 	missing := slices.DeleteFunc(slices.Concat(c.Files.Compose, c.Files.Env), exists)
 	if len(missing) == 0 {
 		return nil
