@@ -26,8 +26,13 @@ func warnOfUnknownSite(ctx context.Context, c *console.Console, cl *clusterapi.C
 	}
 }
 
+// logReader reads the access logs of all hosts.
+type logReader interface {
+	RouteLogs(ctx context.Context, o api.LogsOptions, handle func(api.LogLine) error) error
+}
+
 // readSiteLogs is RouteLogs for the requests of one site.
-func readSiteLogs(ctx context.Context, cl *clusterapi.Client, site string, o api.LogsOptions, show func(api.LogLine) error) error {
+func readSiteLogs(ctx context.Context, cl logReader, site string, o api.LogsOptions, show func(api.LogLine) error) error {
 	showOwn := func(line api.LogLine) error {
 		if line.Missing == "" && !isForSite(line, site) {
 			return nil
@@ -44,11 +49,12 @@ func readSiteLogs(ctx context.Context, cl *clusterapi.Client, site string, o api
 	past := o
 	past.Follow = false
 	tails := map[string][]api.LogLine{} // by host
+	readUpTo := map[string]time.Time{}  // by host
 	err = cl.RouteLogs(ctx, past, func(line api.LogLine) error {
 		if line.Missing != "" {
 			return show(line)
 		}
-		o.Since = timeOf(line).Add(time.Nanosecond).Format(time.RFC3339Nano)
+		readUpTo[line.Host] = timeOf(line)
 		if isForSite(line, site) {
 			tail := append(tails[line.Host], line)
 			tails[line.Host] = tail[max(0, len(tail)-count):]
@@ -72,7 +78,14 @@ func readSiteLogs(ctx context.Context, cl *clusterapi.Client, site string, o api
 	if !o.Follow {
 		return nil
 	}
-	return cl.RouteLogs(ctx, o, showOwn)
+
+	// Each host has its own clock, so there is no one time from which all could go on. They send their past lines again.
+	return cl.RouteLogs(ctx, o, func(line api.LogLine) error {
+		if line.Missing == "" && !timeOf(line).After(readUpTo[line.Host]) {
+			return nil
+		}
+		return showOwn(line)
+	})
 }
 
 func timeOf(line api.LogLine) time.Time {
