@@ -196,7 +196,7 @@ func (s *Store) baseLayers(ctx context.Context, base string) ([]ocispec.Descript
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := s.leaseImage(ctx, img.Target()); err != nil {
+	if err := s.leaseBlob(ctx, img.Target()); err != nil {
 		return nil, nil, err
 	}
 	manifest, config, err := readImage(ctx, s.client.ContentStore(), img.Target())

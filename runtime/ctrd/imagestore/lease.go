@@ -27,9 +27,9 @@ func (s *Store) leaseLayer(ctx context.Context, chainID string) error {
 	return s.client.LeasesService().AddResource(ctx, leases.Lease{ID: id}, layer)
 }
 
-// leaseImage adds a manifest to the lease that ctx must have. The image's blobs then outlast the removal of its names.
-func (s *Store) leaseImage(ctx context.Context, manifest ocispec.Descriptor) error {
+// leaseBlob adds a blob to the lease that ctx must have. With a manifest, all of the image's blobs outlast the removal of its names.
+func (s *Store) leaseBlob(ctx context.Context, blob ocispec.Descriptor) error {
 	id, _ := leases.FromContext(ctx)
-	blob := leases.Resource{ID: manifest.Digest.String(), Type: "content"}
-	return s.client.LeasesService().AddResource(ctx, leases.Lease{ID: id}, blob)
+	resource := leases.Resource{ID: blob.Digest.String(), Type: "content"}
+	return s.client.LeasesService().AddResource(ctx, leases.Lease{ID: id}, resource)
 }

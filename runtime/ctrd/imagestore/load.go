@@ -47,7 +47,7 @@ func (s *Store) Load(ctx context.Context, in io.Reader, platform string, p image
 }
 
 func (s *Store) load(ctx context.Context, in io.Reader, match platforms.MatchComparer, p image.Progress) (loaded []string, err error) {
-	blobs, err := newSpool(ctx, s.client.ContentStore())
+	blobs, err := newSpool(ctx, s.client.ContentStore(), s.leaseBlob)
 	if err != nil {
 		return nil, err
 	}

@@ -57,7 +57,7 @@ func (t *Transfers) Push(ctx context.Context, ref string, all bool, auth *image.
 	}
 
 	for _, rec := range recs {
-		if err := t.store.leaseImage(ctx, rec.Target); err != nil {
+		if err := t.store.leaseBlob(ctx, rec.Target); err != nil {
 			return fmt.Errorf("push %s: %w", image.Familiar(rec.Name), err)
 		}
 	}

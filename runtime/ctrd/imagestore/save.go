@@ -36,7 +36,7 @@ func (s *Store) Save(ctx context.Context, refs []string, w io.Writer) error {
 		}
 		for _, e := range exports {
 			// Keep the blobs from garbage collection, in case the image is removed during the export.
-			if err := s.leaseImage(ctx, e.manifest); err != nil {
+			if err := s.leaseBlob(ctx, e.manifest); err != nil {
 				return fmt.Errorf("save %s: %w", ref, err)
 			}
 			opts = append(opts, archive.WithManifest(e.manifest, e.names...))

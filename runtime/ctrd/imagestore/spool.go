@@ -8,7 +8,9 @@ import (
 	"slices"
 
 	"github.com/containerd/containerd/v2/core/content"
+	"github.com/containerd/containerd/v2/pkg/filters"
 	"github.com/containerd/containerd/v2/pkg/labels"
+	"github.com/containerd/errdefs"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 )
@@ -25,10 +27,13 @@ type spool struct {
 	blobs      map[digest.Digest][]byte
 	size       int64
 	compressed []content.Info // the stored blobs that have a label with their plain digest
+
+	lease func(context.Context, ocispec.Descriptor) error // keeps a stored blob until the load has ended
+	kept  map[digest.Digest]bool                          // those of compressed that are leased
 }
 
-func newSpool(ctx context.Context, store content.Store) (*spool, error) {
-	s := &spool{Store: store, blobs: map[digest.Digest][]byte{}}
+func newSpool(ctx context.Context, store content.Store, lease func(context.Context, ocispec.Descriptor) error) (*spool, error) {
+	s := &spool{Store: store, blobs: map[digest.Digest][]byte{}, lease: lease, kept: map[digest.Digest]bool{}}
 	err := store.Walk(ctx, func(info content.Info) error {
 		s.compressed = append(s.compressed, info)
 		return nil
@@ -36,15 +41,42 @@ func newSpool(ctx context.Context, store content.Store) (*spool, error) {
 	return s, err
 }
 
-// Walk serves containerd's importer, which looks for compressed forms of the layers once for each image. It ignores the
-// filters, since the importer compares the digests itself.
-func (s *spool) Walk(_ context.Context, fn content.WalkFunc, _ ...string) error {
+// Walk serves containerd's importer, which looks for compressed forms of the layers once for each image, and uses what it finds.
+func (s *spool) Walk(ctx context.Context, fn content.WalkFunc, wanted ...string) error {
+	filter, err := filters.ParseAll(wanted...)
+	if err != nil {
+		return err
+	}
+
 	for _, info := range s.compressed {
+		if !filter.Match(content.AdaptInfo(info)) {
+			continue
+		}
+		err := s.keep(ctx, info.Digest)
+		if errdefs.IsNotFound(err) {
+			continue // collected since it was listed
+		}
+		if err != nil {
+			return err
+		}
 		if err := fn(info); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// keep leases a stored blob. It returns errdefs.ErrNotFound if that is too late.
+func (s *spool) keep(ctx context.Context, d digest.Digest) error {
+	if s.kept[d] {
+		return nil
+	}
+	if err := s.lease(ctx, ocispec.Descriptor{Digest: d}); err != nil {
+		return err
+	}
+	_, err := s.Store.Info(ctx, d)
+	s.kept[d] = err == nil
+	return err
 }
 
 // Info implements content.InfoProvider.
