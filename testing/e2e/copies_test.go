@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -115,7 +116,9 @@ func TestCopies(t *testing.T) {
 	h2.MustMinictl("volume", "copy", "data")
 	h1.MustMinictl("exec", db, "mv", "/data/table", "/data/dropped")
 	_, advice, _ := strings.Cut(h2.MustMinictl("volume", "restore", "data", "--as", "rescue"), "\n    minictl ")
-	h2.MustMinictl(append(strings.Fields(advice), "sleep", "3600")...)
+	h2.MustRun("bash", "-c", `"$0" `+advice, built(t, "minictl")) // only bash reads the quotes around a line break
+	wantMatch(t, "its command",
+		h1.MustMinictl("container", "inspect", "-f", "{{index .Config.Cmd 2}}", "rescue"), regexp.QuoteMeta(counting))
 	wantMatch(t, "the table beside the live volume", h1.MustMinictl("exec", "rescue", "cat", "/data/table"), `^rows\n$`)
 	h1.MustMinictl("rm", "-f", "rescue")
 	h1.MustMinictl("exec", db, "ls", "/data/dropped")

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/docker/go-units"
+	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
@@ -130,24 +131,31 @@ func (c *Coordinator) runRestoreAs(ctx context.Context, plan restorePlan, progre
 	return nil
 }
 
-// exampleArguments returns the end of a run command that mounts the volume newName as a service mounts the original.
+// exampleArguments returns the end of a run command that starts a service's program, with the volume newName in place of the original.
 func (v *view) exampleArguments(original, newName string) string {
-	path, image := v.exampleMount(original)
+	path, spec := v.exampleMount(original)
+	words := []string{"-v", newName + ":" + path}
 	if strings.Contains(path, ":") { // -v would take the rest for options
-		return shellword.Join([]string{"--mount", "src=" + newName + `,"dst=` + strings.ReplaceAll(path, `"`, `""`) + `"`, image})
+		words = []string{"--mount", "src=" + newName + `,"dst=` + strings.ReplaceAll(path, `"`, `""`) + `"`}
 	}
-	return shellword.Join([]string{"-v", newName + ":" + path, image})
+
+	args := spec.Args
+	if len(spec.Command) > 0 { // --entrypoint takes only the program
+		words = append(words, "--entrypoint", spec.Command[0])
+		args = slices.Concat(spec.Command[1:], args)
+	}
+	return shellword.Join(slices.Concat(words, []string{spec.Image}, args))
 }
 
-// exampleMount returns the mount path and the image of a service that writes to a volume, or placeholders.
-func (v *view) exampleMount(name string) (path, image string) {
+// exampleMount returns the mount path and the container of a service that writes to a volume, or placeholders.
+func (v *view) exampleMount(name string) (path string, spec *swarm.ContainerSpec) {
 	for _, binding := range v.Bindings {
 		for _, m := range v.MountsOf(binding) {
 			isWhole := m.VolumeOptions == nil || m.VolumeOptions.Subpath == ""
 			if binding.Volume == name && isWhole && !m.ReadOnly {
-				return m.Target, v.Services[binding.Service].Spec.TaskTemplate.ContainerSpec.Image
+				return m.Target, v.Services[binding.Service].Spec.TaskTemplate.ContainerSpec
 			}
 		}
 	}
-	return "/data", "IMAGE"
+	return "/data", &swarm.ContainerSpec{Image: "IMAGE"}
 }

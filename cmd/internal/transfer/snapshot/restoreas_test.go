@@ -97,15 +97,30 @@ func TestRestoreAsQuotesItsCommand(t *testing.T) {
 		"/a;\x1b[m": `-v $'rescue:/a;\033[m' postgres`,
 		"/a:b":      `--mount 'src=rescue,"dst=/a:b"' postgres`,
 	} {
-		db := &object.Service{}
-		db.Spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{
-			Image: "postgres", Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: "data", Target: target}},
-		}
-		v := &view{}
-		v.Services = map[string]*object.Service{"db": db}
-		v.Bindings = []*object.Binding{{Replica: object.Replica{Service: "db", Slot: 1}, Volume: "data"}}
-		if got := v.exampleArguments("data", "rescue"); got != want {
+		if got := exampleFor(target, swarm.ContainerSpec{}); got != want {
 			t.Errorf("%q: got %s, want %s", target, got, want)
 		}
 	}
+}
+
+func TestRestoreAsRunsTheServicesCommand(t *testing.T) {
+	for want, spec := range map[string]swarm.ContainerSpec{
+		"-v rescue:/d postgres serve /d":                      {Args: []string{"serve", "/d"}},
+		"-v rescue:/d --entrypoint sh postgres -c 'serve /d'": {Command: []string{"sh", "-c"}, Args: []string{"serve /d"}},
+	} {
+		if got := exampleFor("/d", spec); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
+// exampleFor returns the exampleArguments for a service that mounts the volume at target.
+func exampleFor(target string, spec swarm.ContainerSpec) string {
+	spec.Image, spec.Mounts = "postgres", []mount.Mount{{Type: mount.TypeVolume, Source: "data", Target: target}}
+	db := &object.Service{}
+	db.Spec.TaskTemplate.ContainerSpec = &spec
+	v := &view{}
+	v.Services = map[string]*object.Service{"db": db}
+	v.Bindings = []*object.Binding{{Replica: object.Replica{Service: "db", Slot: 1}, Volume: "data"}}
+	return v.exampleArguments("data", "rescue")
 }
