@@ -135,6 +135,7 @@ type VolumeCopyStatus struct {
 	DefaultCount int `json:",omitempty"`
 
 	// Risk is empty if a volume with a schedule has a whole, recent copy on another host, and there is room to restore that.
+	// Without a schedule, it is set only if default copies lack another manager.
 	Risk CopyRisk `json:",omitempty"`
 	// RiskExpected is set if the Risk needs no action. Either the first copy after a deploy, move or restore is under way, or the
 	// copies are meant to be on the volume's own host.

@@ -93,9 +93,10 @@ func (s VolumeCopyStatus) ExplainRisk() (cause, cure string) {
 	switch s.Risk {
 	case RiskSameHost:
 		cause = fmt.Sprintf("Volume %s has no recent copy on another host than its own, %s.", s.Volume, s.Host)
-		if !s.RiskExpected && s.Schedule != nil {
-			cause += " Add a manager, or name a worker" + s.Schedule.inFile("host") + "."
-			cure += " HOST --every " + s.Schedule.Interval()
+		if !s.RiskExpected {
+			schedule := cmp.Or(s.Schedule, &CopySchedule{Every: DefaultCopyInterval})
+			cause += " Add a manager, or name a worker" + schedule.inFile("host") + "."
+			cure += " HOST --every " + schedule.Interval()
 		}
 	case RiskHostDown:
 		cause = fmt.Sprintf("The copies of volume %s are on %s, which is down.", s.Volume, newest.Host)

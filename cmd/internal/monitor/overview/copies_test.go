@@ -68,6 +68,11 @@ func TestFindingsOfDefaultCopies(t *testing.T) {
 		t.Errorf("before the first copy: %+v", got)
 	}
 
+	onlyWorkers := api.VolumeCopyStatus{Volume: "pg", Host: "a", Risk: api.RiskSameHost}
+	if got := (View{}).protectionFaults(onlyWorkers); len(got) != 1 || got[0].Cure != "minictl volume copy pg HOST --every 1h" {
+		t.Errorf("without another manager: %+v", got)
+	}
+
 	tooLarge := api.VolumeCopyStatus{Volume: "pg", Host: "a", Schedule: byDefault, Risk: api.RiskNoCopy, Failure: "no room"}
 	if got := (View{}).protectionFaults(tooLarge); len(got) != 1 || !got[0].IsProblem() || got[0].Advice != api.HowToDecideCopies {
 		t.Errorf("without room: %+v", got)

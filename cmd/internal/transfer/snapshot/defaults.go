@@ -49,9 +49,16 @@ func (v *view) findDefaults(stored []*object.Schedule, now time.Time) map[string
 
 // needsDefault reports whether a volume gets a default schedule.
 func (v *view) needsDefault(inst instance) bool {
-	if !v.hasOtherManager(inst.node) {
-		return false
-	}
+	return v.hasOtherManager(inst.node) && v.hasUndecidedData(inst)
+}
+
+// lacksManagerForDefault reports whether a volume has no default schedule only because all other hosts are workers.
+func (v *view) lacksManagerForDefault(inst instance) bool {
+	return len(v.Nodes) > 1 && !v.hasOtherManager(inst.node) && v.hasUndecidedData(inst)
+}
+
+// hasUndecidedData reports whether services write to a volume, and the user has neither set a schedule nor excluded it.
+func (v *view) hasUndecidedData(inst instance) bool {
 	if dir := v.hostDirectoryOf(inst.node.Name(), inst.Name); dir != nil {
 		return v.isInUse(dir) && !v.hasScheduleInGroup(inst)
 	}

@@ -131,6 +131,25 @@ func TestDefaultCopiesBeginWithASecondManager(t *testing.T) {
 	})
 }
 
+// node demote warns that such a volume is unprotected, and the status must agree.
+func TestDemotionOfTheLastOtherManagerIsARisk(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.pass(firstCopyDeadline)
+		w.wantRisk("", false)
+
+		w.withoutLeader(func() {
+			w.demoted.Store("b", true)
+			w.left.Store("c", true)
+			w.wantRisk(api.RiskSameHost, false)
+
+			db := newDB()
+			db.Spec.Labels = map[string]string{api.LabelBackupExclude: "/data,/wal"}
+			w.put(object.KeyService+"db", db)
+			w.wantRisk("", false)
+		})
+	})
+}
+
 func TestScheduleDecidesForAllVolumesOfAReplica(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		freezes := w.countFreezes()

@@ -50,6 +50,8 @@ func (r statusReporter) rows() []api.VolumeCopyStatus {
 		if sched != nil {
 			row.Risk, row.RiskExpected = r.assess(inst, sched)
 			row.ReliesOn, row.Substitute = r.reliance(inst, sched)
+		} else if r.view.lacksManagerForDefault(inst) {
+			row.Risk = api.RiskSameHost // as with a schedule that finds no other host
 		}
 	}
 
