@@ -158,6 +158,19 @@ func TestInit(t *testing.T) {
 }
 
 // TestSharedNamespaces: pid and ipc of another container.
+func TestSidecarKeepsItsOwnInterfaces(t *testing.T) {
+	t.Parallel()
+	h := start(t, lab.New(t), "host1")
+	h.MustMinictl("run", "-d", "--name", "main", "busybox", "sleep", "600")
+	h.MustMinictl("run", "-d", "--name", "sidecar", "--network", "container:main", "--cap-add", "NET_ADMIN", "busybox", "sleep", "600")
+	h.MustMinictl("exec", "sidecar", "ip", "link", "add", "side0", "type", "veth")
+
+	h.MustMinictl("rm", "-f", "main")
+	if links := h.MustMinictl("exec", "sidecar", "ip", "link"); !strings.Contains(links, " side0") || strings.Contains(links, " eth0") {
+		t.Errorf("the sidecar has:\n%s", links)
+	}
+}
+
 func TestSharedNamespaces(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)

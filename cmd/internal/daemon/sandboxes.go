@@ -29,6 +29,11 @@ func (sandboxes) Remove(path string) error { return sandbox.Remove(path) }
 // DeleteInterfaces removes a namespace's interfaces.
 func (sandboxes) DeleteInterfaces(path string) error { return sandbox.DeleteInterfaces(path) }
 
+// DeleteNamedInterfaces removes some of a namespace's interfaces.
+func (sandboxes) DeleteNamedInterfaces(path string, names []string) error {
+	return sandbox.DeleteNamedInterfaces(path, names)
+}
+
 // List returns the namespaces in a directory.
 func (sandboxes) List(dir string) ([]string, error) { return sandbox.List(dir) }
 

@@ -31,6 +31,8 @@ type Sandboxes interface {
 	Remove(path string) error
 	// DeleteInterfaces removes all of a namespace's interfaces at once.
 	DeleteInterfaces(path string) error
+	// DeleteNamedInterfaces removes some of a namespace's interfaces at once.
+	DeleteNamedInterfaces(path string, names []string) error
 	List(dir string) ([]string, error)
 }
 

@@ -70,16 +70,19 @@ func mayUnplug(endpoints []state.Endpoint) bool {
 	return len(endpoints) > 0 && !slices.ContainsFunc(endpoints, byCNI)
 }
 
-// unplug deletes all of a container's interfaces at once. Each deletion waits for the kernel, and the drivers would do them one after
-// the other, for all of the host's containers.
+// unplug deletes the interfaces of all a container's endpoints at once. Each deletion waits for the kernel, and the drivers would do them
+// one after the other, for all of the host's containers. Other interfaces stay: a container that shares the namespace may have made them.
 func (e *Endpoints) unplug(status state.Status) error {
 	var g errgroup.Group
-	g.Go(func() error { return e.cfg.Sandboxes.DeleteInterfaces(status.SandboxPath) })
+	var names []string
 	for _, ep := range status.Endpoints {
 		if ep.Hidden() {
 			g.Go(func() error { return e.cfg.Networks.Attachments.UnplugHidden(ep) })
+		} else {
+			names = append(names, ep.Interface)
 		}
 	}
+	g.Go(func() error { return e.cfg.Sandboxes.DeleteNamedInterfaces(status.SandboxPath, names) })
 	return g.Wait()
 }
 
