@@ -27,6 +27,8 @@ type Options struct {
 	Done <-chan struct{}
 	// Idle, if set, is called before a follower waits for more entries, so that the caller can flush.
 	Idle func()
+	// Opened, if set, is called once the files are open. From then on, their removal takes nothing from the reader.
+	Opened func()
 }
 
 // Read yields the entries of the log in dir, oldest first. A missing directory is an empty log. Cancelling ctx ends the
@@ -61,6 +63,9 @@ func (r *reader) run(ctx context.Context, yield func(Entry, error) bool) error {
 
 	if err := r.position(); err != nil {
 		return err
+	}
+	if r.opts.Opened != nil {
+		r.opts.Opened()
 	}
 
 	for {

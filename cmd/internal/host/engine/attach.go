@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"sync"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -119,25 +120,32 @@ func (a *Attacher) withLogs(
 	return a.loggedSince(ctx, c, opts, time.Time{}, nil, live)
 }
 
-// loggedSince returns a stream of the log from a time on, followed by live. Unless ready is nil, it reads the log when that is closed.
+// loggedSince returns a stream of the log from a time on, followed by live. Unless complete is nil, it follows the log until that
+// is closed.
 func (a *Attacher) loggedSince(
-	ctx context.Context, c *inventory.Container, opts api.AttachOptions, since time.Time, ready <-chan struct{}, live api.Stream,
+	ctx context.Context, c *inventory.Container, opts api.AttachOptions, since time.Time, complete <-chan struct{}, live api.Stream,
 ) api.Stream {
-	o := api.LogsOptions{Stdout: opts.Stdout, Stderr: opts.Stderr, Tail: "all"}
+	o := api.LogsOptions{Stdout: opts.Stdout, Stderr: opts.Stderr, Tail: "all", Follow: complete != nil}
 	if !since.IsZero() {
 		o.Since = since.Format(time.RFC3339Nano)
 	}
+
+	opened := make(chan struct{})
+	hooks := logHooks{done: complete, opened: sync.OnceFunc(func() { close(opened) })}
 	pr, pw := io.Pipe()
 	a.background.Go(func() {
-		if ready != nil {
-			select {
-			case <-ready:
-			case <-ctx.Done():
-			case <-a.background.Context().Done():
-			}
-		}
-		_ = pw.CloseWithError(a.logs.ContainerLogs(ctx, c.ID, o, pw))
+		defer hooks.opened() // also after a failure
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		defer context.AfterFunc(a.background.Context(), cancel)()
+		_ = pw.CloseWithError(a.logs.writeLogs(ctx, c, hooks, o, containerFramer(c, o), pw))
 	})
+
+	// With --rm, the log is removed as soon as it is complete.
+	select {
+	case <-opened:
+	case <-a.background.Context().Done():
+	}
 	return &loggedStream{Stream: live, both: io.MultiReader(pr, live), past: pr}
 }
 

@@ -1,7 +1,9 @@
 package engine_test
 
 import (
+	"errors"
 	"io"
+	"os"
 	"testing"
 	"time"
 
@@ -77,7 +79,7 @@ func TestAttachAfterTheEnd(t *testing.T) {
 		{api.AttachOptions{Stdout: true}, "\x01\x00\x00\x00\x00\x00\x00\x04out\n"}, {api.AttachOptions{Stderr: true}, "\x02\x00\x00\x00\x00\x00\x00\x04err\n"},
 		{api.AttachOptions{Stdin: true}, ""}, {api.AttachOptions{Stdout: true, Logs: true}, ""},
 	} {
-		s := h.Engine.Attacher.EndedStream(t.Context(), ctr, c.opts)
+		s := h.Engine.Attacher.EndedStream(t.Context(), ctr, c.opts, nil)
 		got, err := io.ReadAll(s)
 		if string(got) != c.want || err != nil {
 			t.Errorf("%+v: %q, %v, want %q", c.opts, got, err, c.want)
@@ -85,5 +87,46 @@ func TestAttachAfterTheEnd(t *testing.T) {
 		if err := s.Close(); err != nil {
 			t.Error(err)
 		}
+	}
+}
+
+// TestAttachJustBeforeRemoval: with --rm, the log is deleted as soon as the exit is recorded.
+func TestAttachJustBeforeRemoval(t *testing.T) {
+	h := hosttest.New(t, memstore.New(), "a")
+	ctr := h.AddContainer(t, "once")
+	ctr.Spec().Config.Tty = true // the output has no frames
+	dir := h.Engine.Logs.LogDir(ctr.ID)
+	w, err := logs.NewWriter(dir, logs.Limits{}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.Write(logs.Stdout, []byte("first\n"), time.Now())
+
+	recorded := make(chan struct{})
+	s := h.Engine.Attacher.EndedStream(t.Context(), ctr, api.AttachOptions{Stdout: true}, recorded)
+	defer s.Close()
+	w.Write(logs.Stdout, []byte("last\n"), time.Now())
+	if err := errors.Join(w.Close(), os.RemoveAll(dir)); err != nil {
+		t.Fatal(err)
+	}
+	close(recorded)
+
+	if got, err := io.ReadAll(s); string(got) != "first\nlast\n" || err != nil {
+		t.Errorf("got %q, %v", got, err)
+	}
+}
+
+// TestAttachDuringRemoval: the container was found, but it will never start again.
+func TestAttachDuringRemoval(t *testing.T) {
+	h := hosttest.New(t, memstore.New(), "a")
+	ctr := h.AddContainer(t, "once")
+	ctr.MarkRemoved()
+	s, err := h.Engine.Attacher.ContainerAttach(t.Context(), "once", api.AttachOptions{Stream: true, Stdout: true})
+	if err != nil || ctr.EarlyClients() > 0 {
+		t.Fatalf("attach: %v, %d wait for the start", err, ctr.EarlyClients())
+	}
+	defer s.Close()
+	if _, err := s.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
+		t.Errorf("read: %v", err)
 	}
 }

@@ -9,6 +9,6 @@ import (
 
 func (lg *Logs) LogDir(id string) string { return lg.logDir(id) }
 
-func (a *Attacher) EndedStream(ctx context.Context, c *inventory.Container, o api.AttachOptions) api.Stream {
-	return a.endedStream(ctx, c, o, nil)
+func (a *Attacher) EndedStream(ctx context.Context, c *inventory.Container, o api.AttachOptions, recorded <-chan struct{}) api.Stream {
+	return a.endedStream(ctx, c, o, recorded)
 }

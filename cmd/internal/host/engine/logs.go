@@ -49,8 +49,11 @@ func (lg *Logs) ContainerLogs(ctx context.Context, ref string, o api.LogsOptions
 	if err != nil {
 		return err
 	}
-	f := framer{tty: c.Spec().Config.Tty, stamps: o.Timestamps, details: o.Details, goesOn: map[string]bool{}}
-	return lg.writeLogs(ctx, c, o, f, w)
+	return lg.writeLogs(ctx, c, logHooks{done: c.Gone()}, o, containerFramer(c, o), w)
+}
+
+func containerFramer(c *inventory.Container, o api.LogsOptions) framer {
+	return framer{tty: c.Spec().Config.Tty, stamps: o.Timestamps, details: o.Details, goesOn: map[string]bool{}}
 }
 
 // taskLabels identify a container's task. docker's CLI expects them in the details of each log line.
@@ -61,7 +64,7 @@ var taskLabels = []string{object.LabelNode, object.LabelService, object.LabelTas
 func (lg *Logs) TaskLogs(ctx context.Context, id string, o api.LogsOptions, w io.Writer) error {
 	f := framer{stamps: o.Timestamps, details: o.Details, task: map[string]string{}}
 	if dir, isArchived := lg.archive.Dir(id); isArchived {
-		return writeLogDir(ctx, dir, nil, o, f, w)
+		return writeLogDir(ctx, dir, logHooks{}, o, f, w)
 	}
 
 	c, err := lg.containers.Find(id)
@@ -75,7 +78,7 @@ func (lg *Logs) TaskLogs(ctx context.Context, id string, o api.LogsOptions, w io
 		}
 		f.task[l] = labels[l]
 	}
-	if err := lg.writeLogs(ctx, c, o, f, w); err != nil {
+	if err := lg.writeLogs(ctx, c, logHooks{done: c.Gone()}, o, f, w); err != nil {
 		return err
 	}
 	return writeFailedCheck(c.Status().Status, o, f, w)
@@ -97,7 +100,13 @@ func writeFailedCheck(status container.Status, o api.LogsOptions, f framer, w io
 	return out.Flush()
 }
 
-func (lg *Logs) writeLogs(ctx context.Context, c *inventory.Container, o api.LogsOptions, f framer, w io.Writer) error {
+// logHooks tie the reading of a log to its container's life. Both may be nil.
+type logHooks struct {
+	done   <-chan struct{} // closed when the log's writer has ended; without it, nothing is followed
+	opened func()          // called once the files may be removed
+}
+
+func (lg *Logs) writeLogs(ctx context.Context, c *inventory.Container, hooks logHooks, o api.LogsOptions, f framer, w io.Writer) error {
 	spec := c.Spec()
 	if !o.Stdout && !o.Stderr {
 		return apierror.Invalid("Bad parameters: you must choose at least one stream")
@@ -107,17 +116,17 @@ func (lg *Logs) writeLogs(ctx context.Context, c *inventory.Container, o api.Log
 		return apierror.Unsupported("configured logging driver does not support reading")
 	}
 
-	return writeLogDir(ctx, lg.logDir(c.ID), c.Gone(), o, f, w)
+	return writeLogDir(ctx, lg.logDir(c.ID), hooks, o, f, w)
 }
 
-// writeLogDir writes the log in dir. done is closed when the log's writer has ended, and nil if there is none.
-func writeLogDir(ctx context.Context, dir string, done <-chan struct{}, o api.LogsOptions, f framer, w io.Writer) error {
+// writeLogDir writes the log in dir.
+func writeLogDir(ctx context.Context, dir string, hooks logHooks, o api.LogsOptions, f framer, w io.Writer) error {
 	opts, err := logOptions(o)
 	if err != nil {
 		return err
 	}
 
-	opts.Done = done
+	opts.Done, opts.Opened = hooks.done, hooks.opened
 	opts.Follow = o.Follow && opts.Done != nil
 	// Lines are batched while more are ready: each write costs a system call on both ends.
 	out := bufio.NewWriterSize(w, logBuffer)

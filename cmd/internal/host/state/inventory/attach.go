@@ -26,6 +26,9 @@ func (c *Container) TaskOrNext(o ctrd.AttachOptions) (*ctrd.Task, ctrd.Stream) {
 
 	s := newEarlyStream(o)
 	c.early = append(c.early, s)
+	if c.removed { // since the caller has found it
+		c.failEarly(nil)
+	}
 	return nil, s
 }
 
