@@ -10,7 +10,6 @@ import (
 	goruntime "runtime"
 	"strconv"
 
-	"github.com/containerd/containerd/v2/core/mount"
 	"github.com/containerd/errdefs"
 	specs "github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
@@ -153,8 +152,7 @@ func bind(root *archive.Root, b specs.Mount) error {
 
 // Export writes a container's whole root file system to w as a tar, without what is mounted into it.
 func (r *Runtime) Export(ctx context.Context, id string, w io.Writer) error {
-	// The end of a writable mount would sync the whole disk, perhaps with the archive on it.
-	return r.withRoot(ctx, id, mount.WithReadonlyTempMount, func(dir string) error {
+	return r.ReadRootFS(ctx, id, func(dir string) error {
 		root, err := archive.Open(dir)
 		if err != nil {
 			return err

@@ -189,6 +189,11 @@ func (r *Runtime) RootFS(ctx context.Context, id string, fn func(root string) er
 	return r.withRoot(ctx, id, mount.WithTempMount, fn)
 }
 
+// ReadRootFS is RootFS for an fn that only reads. The end of a writable mount would sync the whole disk.
+func (r *Runtime) ReadRootFS(ctx context.Context, id string, fn func(root string) error) error {
+	return r.withRoot(ctx, id, mount.WithReadonlyTempMount, fn)
+}
+
 // tempMounter mounts a root for the duration of a call.
 type tempMounter func(context.Context, []mount.Mount, func(root string) error) error
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -415,6 +416,16 @@ func TestRootFS(t *testing.T) {
 		}
 	}
 	write("before")
+	err := r.ReadRootFS(t.Context(), id, func(root string) error {
+		if _, err := os.Stat(filepath.Join(root, "before")); err != nil {
+			return err
+		}
+		return os.WriteFile(filepath.Join(root, "refused"), nil, 0o644)
+	})
+	if !errors.Is(err, syscall.EROFS) {
+		t.Errorf("writing to a root that is mounted for reading: %v", err)
+	}
+
 	task, err := r.NewTask(t.Context(), id, TaskOptions{Spec: h.spec(id, "cat", "/before", "/during"), Log: logs.Config{Dir: filepath.Join(h.Base, "log")}})
 	if err != nil {
 		t.Fatal(err)

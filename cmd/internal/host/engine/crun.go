@@ -31,7 +31,7 @@ func (b *taskBuilder) adaptToImageForCrun(ctx context.Context, s *container.Spec
 		return nil
 	}
 
-	return b.files.RootFS(ctx, s.ID, func(root string) error {
+	return b.files.ReadRootFS(ctx, s.ID, func(root string) error {
 		resolveDanglingTargets(root, spec.Mounts)
 		return checkLineEnds(root, spec, program)
 	})

@@ -44,6 +44,7 @@ type Runtime interface {
 // Files gives access to containers' file systems.
 type Files interface {
 	RootFS(ctx context.Context, id string, fn func(root string) error) error
+	ReadRootFS(ctx context.Context, id string, fn func(root string) error) error
 	ProcessFiles(id string, pid int, fn func(*archive.Root) error) error
 	StoppedFiles(ctx context.Context, id string, binds []specs.Mount, readOnly bool, fn func(*archive.Root) error) error
 	RebindSocket(id string, pid int, source, target string, readOnly bool) error

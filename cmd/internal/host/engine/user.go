@@ -51,7 +51,7 @@ func (c *userCache) lookup(ctx context.Context, s *container.Spec, isPristine bo
 	c.mu.Unlock()
 
 	if !isCached || !isPristine || oci.NeedsFiles(asked, extra) {
-		err := c.roots.RootFS(ctx, s.ID, func(root string) (err error) {
+		err := c.roots.ReadRootFS(ctx, s.ID, func(root string) (err error) {
 			files, err = readUserFiles(root)
 			return err
 		})

@@ -74,7 +74,7 @@ type passwdRoots struct {
 	dir string
 }
 
-func (r passwdRoots) RootFS(_ context.Context, id string, fn func(root string) error) error {
+func (r passwdRoots) ReadRootFS(_ context.Context, id string, fn func(root string) error) error {
 	if err := os.MkdirAll(filepath.Join(r.dir, "etc"), 0o755); err != nil {
 		return err
 	}
