@@ -62,6 +62,8 @@ func (d *daemon) build(ctx context.Context) error {
 		return err
 	}
 
+	d.resumeStats()
+
 	fw := firewall.New(d.log)
 	fw.SetForwardingRecord(sysctlRecord(d.cfg))
 	fw.SetMetadataAddresses(d.cfg.Networks.Metadata)

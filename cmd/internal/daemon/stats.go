@@ -21,6 +21,20 @@ func (d *daemon) newStats() *stats.Collector {
 	}
 }
 
+// resumeStats takes over the previous daemon's readings, and leaves this one's to the next.
+func (d *daemon) resumeStats() {
+	file := filepath.Join(d.cfg.ExecRoot, "stats.json")
+	if err := d.recorder.Resume(file); err != nil {
+		d.log.Warn("the charts lack the last minutes before this start", "err", err)
+	}
+	d.onClose(func() error {
+		if err := d.recorder.Save(file); err != nil {
+			d.log.Warn("the charts will lack the last minutes", "err", err)
+		}
+		return nil
+	})
+}
+
 func (d *daemon) openExitLog() *exitlog.Log {
 	return exitlog.Open(filepath.Join(d.cfg.DataRoot, "exits"), d.host.Engine.Logs.LastLines)
 }

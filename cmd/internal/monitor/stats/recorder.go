@@ -43,7 +43,7 @@ type Recorder struct {
 	finished map[minute][]byte // the encoded samples of past minutes
 
 	// The counters of the previous reading, or nil. The first reading only sets them, because proxies and containers
-	// outlive the daemon, so their counters need not start at zero.
+	// outlive a daemon that crashes, so their counters need not start at zero.
 	routes     map[string]wire.Counts
 	oomKills   map[string]int // by container ID
 	routesRead time.Time
@@ -122,7 +122,7 @@ func (r *Recorder) recordRoutes(all []wire.Counts) {
 	for _, now := range all {
 		r.sums.of(anyRoute) // creates the sample that shows that the proxy has answered
 		before := r.routes[now.Route]
-		latest[now.Route] = wire.Counts{Requests: now.Requests, Times: now.Times}
+		latest[now.Route] = wire.Counts{Route: now.Route, Requests: now.Requests, Times: now.Times}
 		if hasDecreased(before.Requests, now.Requests) || hasDecreased(before.Times, now.Times) {
 			before = wire.Counts{} // the proxy has restarted
 		}

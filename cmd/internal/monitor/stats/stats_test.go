@@ -100,6 +100,37 @@ func TestHostsAddUpOnce(t *testing.T) {
 	}
 }
 
+func TestRestartLosesNoFigures(t *testing.T) {
+	a, file := NewArchive(t.TempDir()), filepath.Join(t.TempDir(), "stats.json")
+	served := map[time.Duration]uint64{time.Second: 5000}
+
+	// The first minute has ended, but no manager has fetched it. The restart is in the middle of the second.
+	before := &host{name: "a", served: served}
+	before.read(noon.Add(50*time.Second), 200)
+	served[time.Second] += 30
+	before.read(noon.Add(70*time.Second), 100)
+	must(t, before.Save(file))
+
+	after := &host{name: "a", served: served}
+	must(t, after.Resume(file))
+	served[time.Second] += 70
+	after.read(noon.Add(100*time.Second), 500)
+	after.deliver(t, a, noon)
+	after.deliver(t, a, noon.Add(time.Minute))
+
+	metrics, _ := ask(t, a, noon, noon.Add(2*time.Minute))
+	got, _ := json.Marshal([][]*float32{metrics["web Memory"].Means, metrics["shop Requests"].Means})
+	if want := "[[200,300],[0,100]]"; string(got) != want {
+		t.Errorf("memory and requests are %s, want %s", got, want)
+	}
+
+	var afterCrash Recorder
+	must(t, afterCrash.Resume(file))
+	if afterCrash.readings != 0 {
+		t.Error("the same figures were taken over twice")
+	}
+}
+
 func TestPeaksKillsAndGapsSurviveTheThinning(t *testing.T) {
 	const spike, outageBegins, outageEnds, end = 47, 120, 180, 2 * 24 * 60
 	dir, h := t.TempDir(), &host{name: "a"}
