@@ -143,8 +143,7 @@ func (s *Store) repair(ctx context.Context, sn snapshots.Snapshotter, name, fres
 }
 
 // intact reports whether a layer exists, and still has the entry count and size that its labels record. Counting visits every
-// file, so each process does it once: what damages a layer is a power cut, and that ends the process too. A user's load or pull
-// counts again.
+// file, so each process does it once: what damages a layer is a power cut, and that ends the process too.
 func (s *Store) intact(ctx context.Context, sn snapshots.Snapshotter, name string) bool {
 	info, err := sn.Stat(ctx, name)
 	dir := info.Labels[labelDir]
@@ -161,13 +160,6 @@ func (s *Store) intact(ctx context.Context, sn snapshots.Snapshotter, name strin
 	}
 	s.catalog.checked.Store(name, true)
 	return true
-}
-
-// forgetChecks has intact count the files of an image's layers again.
-func (c *catalog) forgetChecks(diffs []digest.Digest) {
-	for i := range diffs {
-		c.checked.Delete(chainID(diffs[:i+1]))
-	}
 }
 
 func integrityLabels(dir string) map[string]string {

@@ -77,7 +77,6 @@ func TestRepair(t *testing.T) {
 		{"no registry", false, func() error { return os.Truncate(base, 0) }, pullInVain, 1},
 		{"emptied later", true, func() error { r.ForgetChecks(); return os.Truncate(base, 0) }, pull, 1},
 		{"emptied while the daemon runs", true, func() error { return os.Truncate(base, 0) }, load, 1},
-		{"and pulled", true, func() error { return errors.Join(os.Truncate(base, 0), os.Truncate(middle, 0)) }, pull, 2},
 	} {
 		if out = nil; !c.sealed {
 			unseal(t, r)

@@ -22,12 +22,6 @@ import (
 // Pull fetches an image from its registry and unpacks it, reporting progress as docker does. An empty platform means
 // this host's, and auth may be nil. An interrupted pull resumes where it stopped.
 func (t *Transfers) Pull(ctx context.Context, ref, platform string, auth *image.Auth, p image.Progress) error {
-	// A pull is how a user repairs an image. Deploys and services pull too often to visit every file.
-	if !image.IsManaged(ctx) {
-		present, _ := t.store.Image(ctx, ref) // zero if the image is new
-		t.store.catalog.forgetChecks(present.Config.RootFS.DiffIDs)
-	}
-
 	err := t.pull(ctx, ref, platform, p, func(ctx context.Context, pl *pull) error { return pl.run(ctx, auth) })
 	if err == nil {
 		return nil
