@@ -295,7 +295,7 @@ func TestLoudLog(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
 	h := start(t, l, "host1")
-	id := strings.TrimSpace(h.MustMinictl("create", "--name", "loud", "--log-opt", "max-size=10g",
+	id := strings.TrimSpace(h.MustMinictl("create", "--name", "loud", "--log-opt", "max-size=-1",
 		"busybox", "yes", "a line of a log, about as long as such lines are"))
 	dir := "/var/lib/minictl/containers/" + id + "/log"
 	h.MustRun("sh", "-ec", "mkdir -p "+dir+" && truncate -s 200m /run/disk && mkfs.ext4 -q -F -m 0 /run/disk && mount -o loop /run/disk "+dir)

@@ -74,13 +74,14 @@ func TestFirstService(t *testing.T) {
 	h3.MustDocker("service", "rollback", "web")
 	wantMatch(t, "service ls", h3.MustDocker("service", "ls"), ` \d/3 `) // stopping replicas still count
 
-	const stack = "services: {idle: {image: busybox, shm_size: 1m, networks: [shop], deploy: {replicas: 0}}}\nnetworks: {shop: {external: true}}"
+	const stack = "services: {idle: {image: busybox, depends_on: [idle], networks: [shop], deploy: {replicas: 0}}}\n" +
+		"networks: {shop: {external: true}}"
 	bin, err := lab.Binary()
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, said, code = h2.RunInput(t.Context(), stack, bin, "stack", "deploy", "-d", "--resolve-image", "never", "-c", "-", "more")
-	if code != 0 || !strings.Contains(said, "WARNING: services.idle.shm_size") {
+	if code != 0 || !strings.Contains(said, "WARNING: services.idle.depends_on") {
 		t.Errorf("a stack on an external network: code %d: %s", code, said)
 	}
 }
