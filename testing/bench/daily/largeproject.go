@@ -53,7 +53,8 @@ func timeLargeProject(s *Session, subject string, services, variables int) {
 		s.WriteFile(".env", text.String())
 	}
 	checkVariables := func() {
-		if got := strings.Count(s.Shell(`$CLI inspect $($CLI ps -q)`), last); got != services {
+		// An old replica may be removed between the two commands.
+		if got := strings.Count(s.Shell(`$CLI inspect $($CLI ps -q) || true`), last); got != services {
 			s.Fatalf("%d containers have the last variable, want %d", got, services)
 		}
 	}
