@@ -272,11 +272,11 @@ func uplinks() (names [2]string, err error) {
 	}
 	defer c.Close()
 
-	for i, six := range []bool{false, true} {
-		index, _, err := c.DefaultRoute(six)
-		if err != nil {
-			return names, err
-		}
+	ipv4, ipv6, err := c.DefaultRoutes()
+	if err != nil {
+		return names, err
+	}
+	for i, index := range []int{ipv4.Index, ipv6.Index} {
 		if l, err := c.LinkAt(index); index != 0 && err == nil { // the link may have just been removed
 			names[i] = l.Name
 		}

@@ -197,23 +197,26 @@ func readRoute(r netlink.Route) Route {
 // DefaultRoute returns the device and gateway of one family's default route in the main table. The index is 0 if there
 // is no such route.
 func (c *Conn) DefaultRoute(v6 bool) (index int, via netip.Addr, err error) {
-	family := netlink.FAMILY_V4
+	ipv4, ipv6, err := c.DefaultRoutes()
 	if v6 {
-		family = netlink.FAMILY_V6
+		return ipv6.Index, ipv6.Via, err
 	}
+	return ipv4.Index, ipv4.Via, err
+}
 
-	routes, err := dump(func() ([]netlink.Route, error) { return c.h.RouteList(nil, family) })
-	if err != nil {
-		return 0, netip.Addr{}, fmt.Errorf("list routes: %w", err)
-	}
-
-	for _, r := range routes {
-		if r.Dst == nil || fromIPNet(r.Dst).Bits() == 0 {
-			via, _ := netip.AddrFromSlice(r.Gw)
-			return r.LinkIndex, via.Unmap(), nil
+// DefaultRoutes is DefaultRoute for both families, with one dump. A missing route is zero.
+func (c *Conn) DefaultRoutes() (ipv4, ipv6 Route, err error) {
+	routes, err := c.MainRoutes()
+	for _, r := range slices.Backward(routes) { // so that the preferred route stays
+		switch {
+		case r.To.Bits() != 0:
+		case r.To.Addr().Is4():
+			ipv4 = r
+		default:
+			ipv6 = r
 		}
 	}
-	return 0, netip.Addr{}, nil
+	return ipv4, ipv6, err
 }
 
 // DeleteRoute removes a device's route, if it exists.

@@ -202,6 +202,9 @@ func TestAddressesAndRoutes(t *testing.T) {
 	if dev, via, err := c.DefaultRoute(false); err != nil || dev != l.Index || via != gw {
 		t.Errorf("default route %d %v, %v", dev, via, err)
 	}
+	if dev, _, err := c.DefaultRoute(true); err != nil || dev != 0 {
+		t.Errorf("IPv6 default route through %d, %v", dev, err)
+	}
 	if out := netdrivertest.MustRun(t, "", "ip route"); !strings.Contains(out, "10.7.0.0/16 dev left scope link") {
 		t.Errorf("routes:\n%s", out)
 	}
