@@ -51,11 +51,34 @@ func (t *Task) Exec(ctx context.Context, execID string, p *specs.Process, o Exec
 	return &Exec{id: execID, task: t, process: process, stdio: stdio, exit: newExit()}, nil
 }
 
-// Start runs the process. Errors use runc's text, also under crun.
+// Start runs the process. Errors use runc's text, also under crun. If ctx ends first, the process is killed once it runs.
 func (e *Exec) Start(ctx context.Context) error {
+	// The shim goes on with a start whose caller has left. If it then finds a FIFO without a reader, it waits for one for 30 seconds,
+	// and holds back the container's own exit for as long. So the start is always followed to its end.
+	r := e.task.rt
+	started := make(chan error, 1)
+	r.waits.Go(func() { started <- e.start() })
+
+	select {
+	case err := <-started:
+		return err
+	case <-ctx.Done():
+	}
+
+	r.waits.Go(func() {
+		if <-started == nil {
+			_ = e.Kill(r.life, syscall.SIGKILL) // it may have exited
+			<-e.exit.done
+		}
+		_ = e.Delete(r.life) // the caller's own attempt may have come too early
+	})
+	return ctx.Err()
+}
+
+func (e *Exec) start() error {
 	r := e.task.rt
 	e.stdio.start() // starts copying the output
-	err := asRuncError(e.process.Start(r.ctx(ctx)))
+	err := asRuncError(e.process.Start(r.ctx(r.life)))
 	e.stdio.opened() // closes our write ends of the output FIFOs, so that the readers can see EOF
 	if err != nil {
 		close(e.stdio.ready) // unblocks those who wait to write to stdin

@@ -1,6 +1,8 @@
 package ctrd
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -18,6 +20,29 @@ func memoryLimit(n int64) *specs.LinuxResources {
 
 func proc(args ...string) *specs.Process {
 	return &specs.Process{Args: args, Cwd: "/", Env: []string{"PATH=/bin"}, Capabilities: &specs.LinuxCapabilities{}}
+}
+
+// A health check is cancelled at any moment. The shim must still find readers for the output, and the process must not stay.
+func TestCancelledStartOfAnExec(t *testing.T) {
+	h := newHost(t)
+	r := h.start(t)
+	_, task := create(t, r, h, busybox(t, r), TaskOptions{}, "sleep", "1000")
+	if err := task.Start(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	e, err := task.Exec(t.Context(), newID(), proc("sleep", "1000"), ExecOptions{Stdout: true, Stderr: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if err := e.Start(ctx); !errors.Is(err, context.Canceled) {
+		t.Fatalf("the start has returned %v", err)
+	}
+	if st := waitExit(t, e.Wait()); st.Code != 137 || st.Err != nil {
+		t.Errorf("exit %+v, want that of a process that was started and killed", st)
+	}
 }
 
 func TestExec(t *testing.T) {
