@@ -192,6 +192,8 @@ func TestAddressChanges(t *testing.T) {
 		oneCluster(t, l, h1, h2) // any earlier, the hosts may not have noticed the change
 		reaches(t, l, h1, "bbox1", "bbox2")
 		reaches(t, l, h2, "bbox2", "bbox1")
+		// The status may name the leader from before the change, which raft is only about to give up and find again.
+		l.Eventually(soon, func() error { return acceptsChanges(h) })
 		h.MustMinictl("network", "create", "-d", "overlay", "n-"+addr)
 	}
 
