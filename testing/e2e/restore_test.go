@@ -215,7 +215,11 @@ func TestRepositoryInTrouble(t *testing.T) {
 	o.typeOn(h, 0, `Saved`, rewrite)
 	o.typeOn(h, 0, `Saved`, rewrite)
 	o.run(h, 0, "head -c 8M /dev/zero >/run/nas/other")
+	// The large file makes an upload fail before restic has read all. If one of its last uploads fails, restic 0.14 may hang, and the
+	// backup then ends only after half an hour without progress.
+	o.run(h, 0, "minictl run --rm -v data:/d busybox sh -c 'head -c 70000000 /dev/urandom >/d/large'")
 	o.typeOn(h, 1, `If the repository is full.*backup rm`, rewrite)
+	o.run(h, 0, "minictl run --rm -v data:/d busybox rm /d/large")
 	o.typeOn(h, 0, `Removing old.*Saved`, "backup update --keep-last 1 --keep-daily 0 --keep-weekly 0 --keep-monthly 0 && minictl backup now")
 
 	o.script(h, `printf rotten | dd of=$(ls -S $RESTIC_REPOSITORY/data/*/* | head -1) bs=1 seek=100 conv=notrunc`)
