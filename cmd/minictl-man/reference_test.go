@@ -80,15 +80,15 @@ func description(subject, text string) (string, error) {
 
 // commandGroup is a row of the page of commands.
 type commandGroup struct {
-	Path, Summary string
-	Commands      []string
+	Path     string
+	Commands []string
 }
 
 func commandGroups() []commandGroup { return groupsBelow(tree()) }
 
 // groupsBelow returns the group of parent's own commands, followed by the groups below it.
 func groupsBelow(parent *cobra.Command) []commandGroup {
-	group := commandGroup{Path: parent.CommandPath(), Summary: parent.Short}
+	group := commandGroup{Path: parent.CommandPath()}
 	var subgroups []commandGroup
 	for _, cmd := range parent.Commands() {
 		switch {
