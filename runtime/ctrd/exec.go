@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -24,6 +25,8 @@ type Exec struct {
 	process containerd.Process
 	stdio   *execStdio
 	exit    exit
+
+	isAbandoned atomic.Bool // Start has returned before the shim, and deletes the process itself
 }
 
 // Exec prepares a process; it runs with Start.
@@ -65,12 +68,13 @@ func (e *Exec) Start(ctx context.Context) error {
 	case <-ctx.Done():
 	}
 
+	e.isAbandoned.Store(true)
 	r.waits.Go(func() {
 		if <-started == nil {
 			_ = e.Kill(r.life, syscall.SIGKILL) // it may have exited
 			<-e.exit.done
 		}
-		_ = e.Delete(r.life) // the caller's own attempt may have come too early
+		_ = e.delete(r.life) // what is left goes with the container
 	})
 	return ctx.Err()
 }
@@ -147,6 +151,13 @@ func (e *Exec) Kill(ctx context.Context, sig syscall.Signal) error {
 
 // Delete removes an exited or never started process. Its output remains readable from its stream.
 func (e *Exec) Delete(ctx context.Context) error {
+	if e.isAbandoned.Load() {
+		return nil // without its FIFOs, the shim would lose track of a process that it is just starting
+	}
+	return e.delete(ctx)
+}
+
+func (e *Exec) delete(ctx context.Context) error {
 	done := make(chan error, 1)
 	// The shim waits up to 10 s for children that keep the output open. Do not block the caller that long.
 	go func() {

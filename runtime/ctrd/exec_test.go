@@ -40,6 +40,9 @@ func TestCancelledStartOfAnExec(t *testing.T) {
 	if err := e.Start(ctx); !errors.Is(err, context.Canceled) {
 		t.Fatalf("the start has returned %v", err)
 	}
+	if err := e.Delete(t.Context()); err != nil {
+		t.Error(err)
+	}
 	if st := waitExit(t, e.Wait()); st.Code != 137 || st.Err != nil {
 		t.Errorf("exit %+v, want that of a process that was started and killed", st)
 	}

@@ -157,7 +157,6 @@ func TestInit(t *testing.T) {
 	fails(t, h, 127, `nope`, "run", "--rm", "--init", "busybox", "nope")
 }
 
-// TestSharedNamespaces: pid and ipc of another container.
 func TestSidecarKeepsItsOwnInterfaces(t *testing.T) {
 	t.Parallel()
 	h := start(t, lab.New(t), "host1")
@@ -171,6 +170,7 @@ func TestSidecarKeepsItsOwnInterfaces(t *testing.T) {
 	}
 }
 
+// TestSharedNamespaces: pid and ipc of another container.
 func TestSharedNamespaces(t *testing.T) {
 	t.Parallel()
 	l := lab.New(t)
