@@ -123,10 +123,7 @@ func TestStackDeployReadsRoutes(t *testing.T) {
 func TestLogsOfOneSite(t *testing.T) {
 	d := routingDaemon(t)
 	requests := [][2]string{{"A.com:443", "/1"}, {"a.com", "/api/2"}, {"b.com", "/3"}, {"a.com", "/apiary"}, {"xa.com", "/5"}}
-	d.Handle("GET /cluster/routes/logs", func(w http.ResponseWriter, r *http.Request) {
-		if r.FormValue("follow") == "1" || r.FormValue("follow") == "true" {
-			return
-		}
+	d.Handle("GET /cluster/routes/logs", func(w http.ResponseWriter, _ *http.Request) {
 		for i, request := range requests {
 			text := fmt.Sprintf(`{"host": %q, "path": %q}`, request[0], request[1])
 			_ = json.NewEncoder(w).Encode(api.LogLine{Host: "host1", Time: fmt.Sprintf("2027-01-01T00:00:0%dZ", i), Text: []byte(text)})
@@ -155,5 +152,5 @@ func TestLogsOfOneSite(t *testing.T) {
 		t.Errorf("a mistyped name: %+v", r)
 	}
 	d.FindWhere(t, "the end of the period", func(r clitest.Request) bool { return r.Query.Get("until") == "2026-01-01T00:00:00Z" })
-	d.FindWhere(t, "what follows the tail", func(r clitest.Request) bool { return r.Query.Get("since") == "2027-01-01T00:00:04.000000001Z" })
+	d.FindWhere(t, "what follows the tail", func(r clitest.Request) bool { return r.Query.Get("follow") == "1" || r.Query.Get("follow") == "true" })
 }

@@ -124,7 +124,7 @@ var unshared = []string{
 	// A host's own files.
 	"cluster/data/keyring.content", "cluster/data/statedir.State", "cluster/feature/clones.file", "cluster/feature/takeover.Leftover",
 	"cluster/replica/feed.file", "edge/supervisor.tableSource", "host/network/departures.peer", "monitor/alert.journalFile",
-	"services/rejoin.entry", "upgrade",
+	"monitor/stats.handover", "services/rejoin.entry", "upgrade",
 	// Other views of listed types.
 	"cluster/data/identity.Authority", "host/members.storedNode",
 	// Old forms.
