@@ -130,7 +130,7 @@ func TestTeamKeepsItsData(t *testing.T) {
 	wantMatch(t, "by hand", p.run(h2, 1, "minictl service update --env-rm SESSION_SECRET shop_web"), `shop_web loses its SESSION_SECRET`)
 	wantMatch(t, "at a terminal", p.run(h2, 0, "echo shop | script -qec 'minictl deploy' /dev/null"), `To go on, type shop`)
 
-	p.write("broken.yaml", "services: {web: {command: 'false'}}")
+	p.write("broken.yaml", "services: {web: {command: 'false', deploy: {update_config: {monitor: 1m}}}}") // 1ms may end before the exit
 	const broken = "minictl deploy -f compose.yaml -f broken.yaml"
 	wantMatch(t, "an automatic rollback", p.run(h2, 1, "minictl env set SESSION_SECRET=aster && "+broken), `rolled back`)
 	wantMatch(t, "an empty name", p.run(h2, 1, "minictl deploy -p ''"), `-p is empty, so this deploy goes to shop`)
