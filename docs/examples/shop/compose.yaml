@@ -53,7 +53,7 @@ jobs:
     triggers: {schedule: ["0 3 * * *"]}
 
 volumes:
-  db:
+  db: {x-copies: {every: 15m}}              # and before each release, whose migration may do harm
   uploads:
   queue:
 
