@@ -29,6 +29,8 @@ type Config struct {
 	// A stream buffers at most Window bytes, so these bound what the peer can make this host hold. Window also limits a
 	// transfer to that much in each round trip.
 	MaxStreams, Window uint32
+	// StartsOpen gives a stream all of Window at once. Otherwise it begins with 256 KiB, which doubles while a transfer keeps it full.
+	StartsOpen bool
 
 	// With a Heartbeat, a quiet connection is pinged that often, and ends after DeadAfter without a byte.
 	Heartbeat, DeadAfter time.Duration
@@ -49,6 +51,9 @@ func New(conn Conn, cfg Config) (*Session, error) {
 	c.LogOutput, c.ConnectionWriteTimeout = io.Discard, writeTimeout
 	c.EnableKeepAlive, c.KeepAliveInterval = cfg.Heartbeat > 0, cfg.Heartbeat
 	c.MaxStreamWindowSize, c.MaxIncomingStreams = cfg.Window, cfg.MaxStreams
+	if cfg.StartsOpen {
+		c.InitialStreamWindowSize = cfg.Window
+	}
 	c.MeasureRTTInterval = time.Hour // only to size the windows; an idle connection must cost nothing
 
 	start := yamux.Server

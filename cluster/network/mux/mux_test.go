@@ -38,3 +38,34 @@ func TestAStalledConnectionHoldsUpNoCaller(t *testing.T) {
 		})
 	}
 }
+
+func TestAnOpenStreamTakesItsWholeWindowUnread(t *testing.T) {
+	const window = 1 << 20
+	for startsOpen, want := range map[bool]int{false: 256 << 10, true: window} {
+		synctest.Test(t, func(t *testing.T) {
+			start := func(conn net.Conn, dialled bool) *Session {
+				session, err := New(stalled{conn}, Config{Dialled: dialled, MaxStreams: 1, Window: window, StartsOpen: startsOpen})
+				if err != nil {
+					t.Fatal(err)
+				}
+				t.Cleanup(func() { session.Close() })
+				return session
+			}
+			near, far := net.Pipe()
+			sender, receiver := start(near, true), start(far, false)
+
+			s, err := sender.Open(t.Context())
+			if err == nil {
+				_, err = receiver.Accept()
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+
+			s.SetDeadline(time.Now().Add(time.Second))
+			if sent, _ := s.Write(make([]byte, 2*window)); sent != want {
+				t.Errorf("StartsOpen is %t: sent %d bytes, want %d", startsOpen, sent, want)
+			}
+		})
+	}
+}

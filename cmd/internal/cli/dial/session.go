@@ -30,7 +30,7 @@ const (
 )
 
 func newSession(c carrier, client bool) (*mux.Session, error) {
-	return mux.New(c, mux.Config{Dialled: client, MaxStreams: maxStreams, Window: window})
+	return mux.New(c, mux.Config{Dialled: client, MaxStreams: maxStreams, Window: window, StartsOpen: true})
 }
 
 // carrier is the connection below a session, with the buffer that the greeting was read through.
