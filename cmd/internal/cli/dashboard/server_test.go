@@ -22,7 +22,11 @@ func (echoDaemon) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func (echoDaemon) StackLogs(_ context.Context, _ api.StackLogsOptions, handle func(api.LogLine) error) error {
-	return errors.Join(handle(api.LogLine{Text: []byte("fine\n")}), handle(api.LogLine{Host: "a", Slot: 2, Text: []byte("\x1b[31mERROR\r\n")}))
+	const at = "2026-01-02T03:04:05Z" // what has no time is a message, and leaves the log empty
+	return errors.Join(
+		handle(api.LogLine{Time: at, Text: []byte("fine\n")}),
+		handle(api.LogLine{Time: at, Host: "a", Slot: 2, Text: []byte("\x1b[31mERROR\r\n")}),
+	)
 }
 
 func (echoDaemon) Exits(_ context.Context, req api.ExitsRequest) (api.ExitHistory, error) {
@@ -35,7 +39,7 @@ func TestWhomTheDashboardAnswers(t *testing.T) {
 	page := s.url(s.secret)
 	for _, c := range []struct{ name, method, url, header, want string }{
 		{"the page", "GET", page + "?service=web", "Cookie: a=b", "200 daemon got /?service=web."},
-		{"a search", "GET", page + "logs?search=error", "", `200 {"Replica":"2@a","Text":"ERROR"}`},
+		{"a search", "GET", page + "logs?search=error", "", `200 {"Time":"2026-01-02T03:04:05Z","Replica":"2@a","Text":"ERROR"}`},
 		{"last lines", "GET", page + "exits?service=web&since=2026-01-02T03:04:05Z", "",
 			`200 [{"Time":"2026-01-02T03:04:05Z","Replica":"web.2","Log":["Error: boom"]}]`},
 		{"last lines without the secret", "GET", "http://127.0.0.1:4000/exits", "", "403"},
