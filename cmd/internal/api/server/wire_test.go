@@ -168,6 +168,8 @@ func (l listenerDialer) Dialer() func(context.Context) (net.Conn, error) {
 	return func(context.Context) (net.Conn, error) { return net.Dial("tcp", l.Addr().String()) }
 }
 
+func (l listenerDialer) DaemonHost() string { return "unix:///test.sock" }
+
 // TestWireClient calls each method of minictl's client, with empty and with filled arguments. It pins the request, the
 // arguments that reach the back end, and the response.
 func TestWireClient(t *testing.T) {

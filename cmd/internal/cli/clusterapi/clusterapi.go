@@ -6,6 +6,7 @@ import (
 	"context"
 	"net"
 	"net/http"
+	"strings"
 
 	"github.com/minictl/minictl/cmd/internal/cli/protocolguard"
 )
@@ -13,6 +14,7 @@ import (
 // Dialer is the part of moby's client that connects to the daemon.
 type Dialer interface {
 	Dialer() func(context.Context) (net.Conn, error)
+	DaemonHost() string
 }
 
 // Client calls the endpoints of one daemon.
@@ -42,6 +44,8 @@ func newClient(d Dialer, keepAlive bool) *Client {
 	transport := &http.Transport{
 		DialContext:       func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) },
 		DisableKeepAlives: !keepAlive,
+		// On this machine, compressing logs takes longer than copying them.
+		DisableCompression: strings.HasPrefix(d.DaemonHost(), "unix://"),
 	}
 	return &Client{dialer: d, http: &http.Client{Transport: transport}, guard: new(protocolguard.Guard)}
 }

@@ -4,10 +4,11 @@ import (
 	"bufio"
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+
+	jsonv2 "github.com/go-json-experiment/json"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/endpoint"
@@ -84,7 +85,7 @@ func readLogBatch(in *bufio.Reader) (lines []api.LogLine, _ error) {
 		}
 
 		var line api.LogLine
-		if err := json.Unmarshal(text, &line); err != nil {
+		if err := jsonv2.Unmarshal(text, &line); err != nil { // encoding/json would take most of the command's time
 			return lines, err
 		}
 		lines = append(lines, line)

@@ -42,6 +42,8 @@ func (m *fakeManager) Dialer() func(context.Context) (net.Conn, error) {
 	}
 }
 
+func (m *fakeManager) DaemonHost() string { return "unix:///manager.sock" }
+
 func (m *fakeManager) serveOneRequest(conn net.Conn) {
 	defer conn.Close()
 	request, err := http.ReadRequest(bufio.NewReader(conn))

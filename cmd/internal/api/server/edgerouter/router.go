@@ -60,7 +60,7 @@ func (rt *Router) probe(r *router.Request, request api.ProbeRequest) (api.ProbeR
 }
 
 func (rt *Router) routeLogs(w http.ResponseWriter, r *router.Request, opts api.LogsOptions) error {
-	return router.SendLogLines(w, func(out io.Writer) error { return rt.Backend.RouteLogs(r.Context(), opts, out) })
+	return r.SendLogLines(w, func(out io.Writer) error { return rt.Backend.RouteLogs(r.Context(), opts, out) })
 }
 
 func (rt *Router) routeMaintenance(r *router.Request, request api.RouteMaintenance) error {

@@ -51,10 +51,18 @@ func (r *Request) SendLogs(w http.ResponseWriter, opts api.LogsOptions, tty bool
 }
 
 // SendLogLines responds with the api.LogLines that write produces. An error of write becomes the last line, since the
-// status has been sent by then.
-func SendLogLines(w http.ResponseWriter, write func(io.Writer) error) error {
-	out := &streaming.Flusher{W: w}
-	out.Begin()
+// status has been sent by then. A client that asks for gzip gets it, because the lines' labels double their size.
+func (r *Request) SendLogLines(w http.ResponseWriter, write func(io.Writer) error) error {
+	flusher := &streaming.Flusher{W: w}
+	var out io.Writer = flusher
+	if r.Header.Get("Accept-Encoding") == "gzip" { // as Go's clients write it
+		w.Header().Set("Content-Encoding", "gzip")
+		compressed := streaming.NewGzipWriter(flusher)
+		defer compressed.Close()
+		out = compressed
+	}
+
+	flusher.Begin()
 	if err := write(out); err != nil {
 		_ = json.NewEncoder(out).Encode(api.LogLine{Missing: ErrorText(err)}) // fails only if the client is gone
 	}

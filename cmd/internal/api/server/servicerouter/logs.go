@@ -54,5 +54,5 @@ func (rt *Router) sendTaskLogs(w http.ResponseWriter, r *router.Request, service
 }
 
 func (rt *Router) stackLogs(w http.ResponseWriter, r *router.Request, opts api.StackLogsOptions) error {
-	return router.SendLogLines(w, func(out io.Writer) error { return rt.TaskLogs.WriteStack(r.Context(), opts, out) })
+	return r.SendLogLines(w, func(out io.Writer) error { return rt.TaskLogs.WriteStack(r.Context(), opts, out) })
 }
