@@ -33,21 +33,28 @@ func newInspectCommand(c *console.Console) *cobra.Command {
 		"  minictl container inspect -f '{{.State.Status}}' web1", complete.Containers(c, true))
 	cmd.Flags().StringVarP(&format, "format", "f", "", inspect.FormatHelp("{{.Id}}"))
 	cmd.Flags().BoolVarP(&size, "size", "s", false, "Display total file sizes")
-	cmd.RunE = func(cmd *cobra.Command, refs []string) error {
-		return inspect.Write(c.Out, refs, format, Getter(cmd.Context(), c, size))
-	}
+	cmd.RunE = c.WithClient(func(ctx context.Context, cl *client.Client, refs []string) error {
+		return inspect.Write(c.Out, refs, format, Finder(ctx, c, cl, size))
+	})
 	return cmd
 }
 
-// Getter finds a container for the inspect commands.
-func Getter(ctx context.Context, c *console.Console, size bool) inspect.Getter {
-	return func(ref string) (any, []byte, error) {
-		var res client.ContainerInspectResult
-		err := onContainerHost(ctx, c, ref, func(cl *client.Client, ref string) (err error) {
-			res, err = cl.ContainerInspect(ctx, ref, client.ContainerInspectOptions{Size: size})
-			return err
-		})
+// Finder finds containers for the inspect commands: on the host of cl, or as replicas on another.
+func Finder(ctx context.Context, c *console.Console, cl *client.Client, size bool) inspect.Finder {
+	getOn := func(cl *client.Client, ref string) (any, []byte, error) {
+		res, err := cl.ContainerInspect(ctx, ref, client.ContainerInspectOptions{Size: size})
 		return &res.Container, res.Raw, err
+	}
+
+	return inspect.Finder{
+		Get: func(ref string) (value any, raw []byte, err error) {
+			err = onContainerHost(ctx, c, ref, func(cl *client.Client, ref string) (err error) {
+				value, raw, err = getOn(cl, ref)
+				return err
+			})
+			return value, raw, err
+		},
+		Concurrent: func(ref string) (any, []byte, error) { return getOn(cl, ref) },
 	}
 }
 

@@ -47,12 +47,9 @@ func Print(out io.Writer, v any, format string) error {
 	return err
 }
 
-// Getter finds one object: as a Go value for templates, and as the daemon's own JSON.
-type Getter func(ref string) (value any, raw []byte, err error)
-
 // Write prints the objects named by refs. Those that are found are printed even if others are not; the errors come
 // together at the end.
-func Write(out io.Writer, refs []string, format string, get Getter) error {
+func Write(out io.Writer, refs []string, format string, find Finder) error {
 	var tmpl *template.Template
 	if format != "" && format != "json" {
 		t, err := parse(format)
@@ -68,16 +65,16 @@ func Write(out io.Writer, refs []string, format string, get Getter) error {
 		text bytes.Buffer
 	)
 
-	for _, ref := range refs {
-		value, raw, err := get(ref)
+	for _, found := range find.all(refs) {
+		err := found.err
 		if err == nil && tmpl != nil {
-			err = execute(&text, tmpl, value, raw)
+			err = execute(&text, tmpl, found.value, found.raw)
 		}
 		if err != nil {
 			errs = append(errs, err)
 			continue
 		}
-		raws = append(raws, raw)
+		raws = append(raws, found.raw)
 	}
 
 	if err := flush(out, tmpl != nil, format == "json", text.Bytes(), raws); err != nil {

@@ -21,10 +21,10 @@ import (
 	"github.com/minictl/minictl/cmd/internal/cli/volume"
 )
 
-// kind is an object type and its lookup function.
+// kind is an object type and the way to find its objects.
 type kind struct {
 	name string
-	get  inspect.Getter
+	find inspect.Finder
 }
 
 func newInspectCommand(c *console.Console) *cobra.Command {
@@ -65,11 +65,11 @@ func newInspectCommand(c *console.Console) *cobra.Command {
 // kinds returns the object types in lookup order. As in docker, a container's name wins over an image's.
 func kinds(ctx context.Context, c *console.Console, cl *client.Client, size bool) []kind {
 	return append([]kind{
-		{"container", container.Getter(ctx, c, size)},
-		{"image", image.Getter(ctx, cl, nil)},
-		{"network", network.Getter(ctx, cl, false)},
-		{"volume", volume.Getter(ctx, cl)},
-		{"node", node.Getter(ctx, cl, clusterapi.New(cl))},
+		{"container", container.Finder(ctx, c, cl, size)},
+		{"image", inspect.Concurrently(image.Getter(ctx, cl, nil))},
+		{"network", inspect.Concurrently(network.Getter(ctx, cl, false))},
+		{"volume", inspect.Concurrently(volume.Getter(ctx, cl))},
+		{"node", inspect.Concurrently(node.Getter(ctx, cl, clusterapi.New(cl)))},
 	}, swarmKinds(ctx, cl)...)
 }
 
@@ -91,16 +91,18 @@ func choose(all []kind, only string, given bool) ([]kind, error) {
 
 // first tries the kinds in turn. Unless exact is set, it skips those that the daemon cannot serve, such as nodes
 // outside a cluster.
-func first(kinds []kind, exact bool) inspect.Getter {
-	return func(ref string) (any, []byte, error) {
+func first(kinds []kind, exact bool) inspect.Finder {
+	get := func(ref string) (any, []byte, error) {
 		for _, k := range kinds {
-			v, raw, err := k.get(ref)
+			v, raw, err := k.find.Get(ref)
 			if err == nil || exact || !k.skippable(err) {
 				return v, raw, err
 			}
 		}
 		return nil, nil, fmt.Errorf("error: no such object: %s", ref)
 	}
+	// A later kind counts only once the first has surely missed, which only its Get can tell.
+	return inspect.Finder{Get: get, Concurrent: kinds[0].find.Concurrent}
 }
 
 // skippable reports whether err means that the lookup should go on to the next kind.
