@@ -8,7 +8,7 @@ const maxLookups = 16
 // Getter finds one object: as a Go value for templates, and as the daemon's own JSON.
 type Getter func(ref string) (value any, raw []byte, err error)
 
-// Finder finds the objects of one command, without a round trip to a distant daemon for each.
+// Finder finds the objects of one command. Those that Concurrent finds share their round trips to a distant daemon.
 type Finder struct {
 	// Get is called for one object at a time, since the console can explain only the failure of the latest request.
 	Get Getter
@@ -33,7 +33,7 @@ func (get Getter) resultFor(ref string) result {
 
 // all returns a result for each ref.
 func (f Finder) all(refs []string) (results []result) {
-	// Only a first success shows that the daemon is within reach, and that ssh will not ask for a password again.
+	// Wait for a first success, so that a failed login or a daemon out of reach is not tried many times at once.
 	for i, ref := range refs {
 		results = append(results, f.Get.resultFor(ref))
 		if results[i].err == nil {
