@@ -18,8 +18,9 @@ const (
 	buffer = 32 << 10
 	// maxLine bounds a line with its timestamp and details. The log itself splits lines at 16 KiB.
 	maxLine = 1 << 20
-	// stamp is the length of a line's timestamp: RFC 3339 with nanoseconds, in UTC.
-	stamp = len("2006-01-02T15:04:05.000000000Z")
+	// stampLayout is that of a line's timestamp: RFC 3339 with nanoseconds, in UTC. Such times sort as texts.
+	stampLayout = "2006-01-02T15:04:05.000000000Z"
+	stamp       = len(stampLayout)
 	// headBytes is the size of a frame header: the stream (1 stdout, 2 stderr, 3 daemon error), three zeros, the
 	// length.
 	headBytes = 8
@@ -55,6 +56,8 @@ func (s *source) next() error {
 	s.kind, s.last, s.line = head[0], string(b[:stamp]), b[stamp+1:]
 	return nil
 }
+
+func formatStamp(t time.Time) string { return t.UTC().Format(stampLayout) }
 
 // after returns the Since value that resumes just after the given timestamp.
 func after(last string) string {

@@ -51,7 +51,7 @@ func (l *Logs) Write(ctx context.Context, service, task string, o api.LogsOption
 	}
 
 	out := &clientWriter{w: w, raw: raw, stamps: o.Timestamps, failed: cancel}
-	q := &query{Logs: l, o: o, out: out, begun: map[string]*atomic.Pointer[object.Task]{}}
+	q := &query{Logs: l, o: o, out: out, begun: map[string]*taskLog{}}
 	view := object.NewView()
 	tail := o.Tail
 	for batch := range tasks {
@@ -108,8 +108,8 @@ type query struct {
 	*Logs
 	o      api.LogsOptions
 	out    *clientWriter
-	begun  map[string]*atomic.Pointer[object.Task] // by DockerID: the tasks whose logs have been requested, as they are now; nil if deleted
-	resume map[string]string                       // by task: the time of the last line that the client has already
+	begun  map[string]*taskLog // by DockerID: the logs that have been requested
+	resume map[string]string   // by DockerID: the time of the last line that the client had before it began to follow
 	wg     sync.WaitGroup
 
 	mu      sync.Mutex
@@ -117,27 +117,48 @@ type query struct {
 	missing []string  // why lines are missing
 }
 
+// taskLog is the reading of a task's log, until the task ends. If the task runs again in the same container, another one goes on.
+type taskLog struct {
+	task    atomic.Pointer[object.Task] // as it is now, or as it has ended; nil if it is deleted
+	hasNext atomic.Bool                 // another reading waits to go on
+
+	done chan struct{} // closed when the reading has ended
+	last string        // the time up to which the client has the lines, or ""; the reader's own until done
+}
+
+func newTaskLog(t *object.Task, last string) *taskLog {
+	log := &taskLog{done: make(chan struct{}), last: last}
+	log.task.Store(t)
+	return log
+}
+
 // begin requests the logs of the tasks that have a container, once each. A follower requests a task's again if it runs again.
 func (q *query) begin(ctx context.Context, tasks []*object.Task, tail string) {
 	for _, t := range tasks {
+		earlier := q.begun[t.DockerID()]
 		var before *object.Task
-		if known := q.begun[t.DockerID()]; known != nil {
-			before = known.Load()
+		if earlier != nil {
+			before = earlier.task.Load()
 		}
 		runsAgain := before != nil && before.Ended() && t.Run > before.Run
 
 		switch {
-		case q.begun[t.DockerID()] != nil && !runsAgain:
+		case earlier != nil && !runsAgain:
 		case q.o.Follow && object.Rank(t.State()) < object.Rank(swarm.TaskStateStarting):
 		case t.Status.Container != "":
-			now := new(atomic.Pointer[object.Task])
-			now.Store(t)
-			q.begun[t.DockerID()] = now
-			resume := q.resume[t.DockerID()]
+			log := newTaskLog(t, q.resume[t.DockerID()])
+			q.begun[t.DockerID()] = log
 			if runsAgain {
-				resume = before.Status.Time.Format(time.RFC3339Nano)
+				earlier.hasNext.Store(true)
 			}
-			q.wg.Go(func() { q.fetch(ctx, t, tail, resume, now) })
+			q.wg.Go(func() {
+				defer close(log.done)
+				if runsAgain { // the runs share one log, and the earlier reading may have gone beyond its own
+					<-earlier.done
+					log.last = max(earlier.last, formatStamp(before.Status.Time))
+				}
+				q.fetch(ctx, t, tail, log)
+			})
 		case !q.o.Follow && t.Node == "":
 			q.miss(fmt.Sprintf("task %s has not been scheduled", t.DockerID()))
 		}
@@ -146,28 +167,31 @@ func (q *query) begin(ctx context.Context, tasks []*object.Task, tail string) {
 
 // see tells the followers how their tasks are.
 func (q *query) see(v *object.View) {
-	for id, now := range q.begun {
-		if before := now.Load(); before == nil || !before.Ended() { // begin compares a task's next run with its end
-			now.Store(v.DockerTask(id))
+	for id, log := range q.begun {
+		if before := log.task.Load(); before == nil || !before.Ended() { // begin compares a task's next run with its end
+			log.task.Store(v.DockerTask(id))
 		}
 	}
 }
 
 // fetch reads a task's log. A follower reads until the task has ended: the log also stops while the container has yet to start,
-// or to be restarted by its host. resume is the time of the last line that the client has already, or "".
-func (q *query) fetch(ctx context.Context, t *object.Task, tail, resume string, now *atomic.Pointer[object.Task]) {
+// or to be restarted by its host.
+func (q *query) fetch(ctx context.Context, t *object.Task, tail string, log *taskLog) {
 	o := q.o
 	o.Tail = tail
 	o.Timestamps = true // needed for merging and for resuming
-	if resume != "" {
-		o.Since, o.Tail = after(resume), "all"
-	}
 
 	for exitsShown := t.Status.ExitCount; ; {
-		state := now.Load()
+		if log.last != "" {
+			o.Since, o.Tail = after(log.last), "all"
+		}
+		state := log.task.Load()
 		last := state == nil || state.Ended() || !q.o.Follow
 		if state != nil && state.Ended() && state.Rules().KeepsContainer {
 			o.Follow = false // the container may already run again, and another fetch reads that
+			if log.hasNext.Load() {
+				o.Until = cmp.Or(o.Until, formatStamp(state.Status.Time)) // later lines belong after this run's exit
+			}
 		}
 		if !last && state.Status.ExitCount > exitsShown {
 			exitsShown = state.Status.ExitCount
@@ -185,9 +209,7 @@ func (q *query) fetch(ctx context.Context, t *object.Task, tail, resume string, 
 		if err == nil {
 			err = q.out.follow(s)
 			s.Close()
-			if s.last != "" {
-				o.Since, o.Tail = after(s.last), "all"
-			}
+			log.last = cmp.Or(s.last, log.last)
 		}
 
 		switch {

@@ -53,6 +53,7 @@ func (l lines) TaskLogs(_ context.Context, id string, o api.LogsOptions, w io.Wr
 	}
 
 	since, _ := time.Parse(time.RFC3339Nano, o.Since)
+	until, _ := time.Parse(time.RFC3339Nano, o.Until)
 	for _, line := range all {
 		var second int
 		var text string
@@ -60,7 +61,7 @@ func (l lines) TaskLogs(_ context.Context, id string, o api.LogsOptions, w io.Wr
 			return err
 		}
 		at := time.Unix(int64(second), 0).UTC()
-		if at.Before(since) {
+		if at.Before(since) || o.Until != "" && at.After(until) {
 			continue
 		}
 		if err := frameTo(w, 1, at.Format("2006-01-02T15:04:05.000000000Z07:00")+" "+text+"\n"); err != nil {

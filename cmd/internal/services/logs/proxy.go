@@ -3,7 +3,6 @@ package logs
 import (
 	"context"
 	"io"
-	"sync/atomic"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -29,7 +28,7 @@ func (l *Logs) WriteProxies(ctx context.Context, nodes []string, o api.LogsOptio
 	out := &clientWriter{w: w, failed: cancel, labelled: func(s *source) []byte {
 		return encode(api.LogLine{Host: l.Name(s.task.Node), Time: s.last, Text: s.line})
 	}}
-	q := &query{Logs: l, o: o, out: out, begun: map[string]*atomic.Pointer[object.Task]{}}
+	q := &query{Logs: l, o: o, out: out, begun: map[string]*taskLog{}}
 	q.writePast(ctx, proxies)
 	if o.Follow {
 		q.begin(ctx, proxies, o.Tail)

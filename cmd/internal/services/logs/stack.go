@@ -7,7 +7,6 @@ import (
 	"io"
 	"slices"
 	"strconv"
-	"sync/atomic"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
@@ -31,7 +30,7 @@ func (l *Logs) WriteStack(ctx context.Context, o api.StackLogsOptions, w io.Writ
 		line.Time, line.Text = s.last, s.line
 		return encode(line)
 	}}
-	q := &query{Logs: l, o: o.LogsOptions, out: out, begun: map[string]*atomic.Pointer[object.Task]{}}
+	q := &query{Logs: l, o: o.LogsOptions, out: out, begun: map[string]*taskLog{}}
 	defer q.wg.Wait()
 
 	view := object.NewView()
@@ -95,7 +94,7 @@ func (q *query) withHistory(ctx context.Context, stored []*object.Task, view *ob
 
 // writePast writes the lines that the tasks have so far, and notes where a follower goes on.
 func (q *query) writePast(ctx context.Context, tasks []*object.Task) {
-	past := &query{Logs: q.Logs, o: q.o, out: q.out, begun: map[string]*atomic.Pointer[object.Task]{}}
+	past := &query{Logs: q.Logs, o: q.o, out: q.out, begun: map[string]*taskLog{}}
 	past.o.Follow = false
 	past.missing = q.missing
 	if lines, err := strconv.Atoi(q.o.Tail); err == nil && lines >= 0 {
@@ -114,8 +113,9 @@ func (q *query) writePast(ctx context.Context, tasks []*object.Task) {
 	}
 	for _, t := range tasks {
 		if t.Ended() {
-			q.begun[t.DockerID()] = new(atomic.Pointer[object.Task])
-			q.begun[t.DockerID()].Store(t)
+			log := newTaskLog(t, q.resume[t.DockerID()])
+			close(log.done)
+			q.begun[t.DockerID()] = log
 		}
 	}
 }

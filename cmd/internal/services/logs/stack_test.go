@@ -1,10 +1,15 @@
 package logs
 
 import (
+	"bytes"
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -73,39 +78,78 @@ func TestStackLogs(t *testing.T) {
 	}
 }
 
-func TestFollowAReplicaThroughAStop(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := memstore.New()
-		defer s.Close()
-		task := object.Task{ID: "1", Name: "shop_db", Slot: 1, Node: "a", Labels: map[string]string{api.LabelStack: "shop"}}
-		task.Spec.ContainerSpec = &swarm.ContainerSpec{Labels: map[string]string{api.LabelOwnNames: "true"}}
-		status := object.Status{Node: "a", State: swarm.TaskStateRunning, Container: "c1"}
-		put(t, s, object.KeyTask+"1", task)
-		put(t, s, object.KeyStatus+"1", status)
-		written := lines{"c1": {"1 first"}}
-		l := &Logs{Store: s, Name: strings.ToUpper, Members: hosts{"a": written}}
+func TestFollowAReplicaThroughARestart(t *testing.T) {
+	const first, exit, second = "shop_db.1 first", "shop_db.1 exit 143", "shop_db.1 second"
+	for name, c := range map[string]struct {
+		// How long the follower has to notice the stop before the next run writes, and that line before the run is reported.
+		stopped, unreported time.Duration
+		want                []string
+	}{
+		"slow":          {stopped: time.Minute, want: []string{first, exit, second}},
+		"quick":         {want: []string{first, exit, second}},
+		"reported late": {unreported: time.Minute, want: []string{first, second, exit}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := memstore.New()
+				defer s.Close()
+				task := object.Task{ID: "1", Name: "shop_db", Slot: 1, Node: "a", Labels: map[string]string{api.LabelStack: "shop"}}
+				task.Spec.ContainerSpec = &swarm.ContainerSpec{Labels: map[string]string{api.LabelOwnNames: "true"}}
+				status := object.Status{Node: "a", State: swarm.TaskStateRunning, Container: "c1"}
+				put(t, s, object.KeyTask+"1", task)
+				put(t, s, object.KeyStatus+"1", status)
+				host := &growing{written: lines{"c1": {"1 first"}}}
+				l := &Logs{Store: s, Name: strings.ToUpper, Members: hosts{"a": host}}
+				pass := func(d time.Duration) {
+					time.Sleep(d)
+					synctest.Wait()
+				}
 
-		r, w := io.Pipe()
-		defer r.Close()
-		o := api.StackLogsOptions{Stack: "shop", LogsOptions: api.LogsOptions{Follow: true, Tail: "all"}}
-		go func() { w.CloseWithError(l.WriteStack(t.Context(), o, w)) }()
-		in := json.NewDecoder(r)
-		got := []string{readLines(in, 1)}
+				ctx, cancel := context.WithCancel(t.Context())
+				var out bytes.Buffer
+				var following sync.WaitGroup
+				o := api.StackLogsOptions{Stack: "shop", LogsOptions: api.LogsOptions{Follow: true, Tail: "all"}}
+				following.Go(func() { _ = l.WriteStack(ctx, o, &out) })
+				pass(0)
 
-		status.State, status.ExitCode, status.Time = swarm.TaskStateShutdown, 143, time.Unix(2, 0)
-		put(t, s, object.KeyStatus+"1", status)
-		got = append(got, readLines(in, 1))
+				status.State, status.ExitCode, status.Time = swarm.TaskStateShutdown, 143, time.Unix(2, 0)
+				put(t, s, object.KeyStatus+"1", status)
+				pass(c.stopped)
+				host.add("c1", "3 second")
+				pass(c.unreported)
+				task.Run, status.Run, status.State = 1, 1, swarm.TaskStateRunning
+				put(t, s, object.KeyTask+"1", task)
+				put(t, s, object.KeyStatus+"1", status)
+				pass(time.Minute)
 
-		written["c1"] = append(written["c1"], "3 second")
-		task.Run, status.Run, status.State = 1, 1, swarm.TaskStateRunning
-		put(t, s, object.KeyTask+"1", task)
-		put(t, s, object.KeyStatus+"1", status)
-		got = append(got, readLines(in, 1))
+				cancel()
+				following.Wait()
+				got := strings.Split(readLines(json.NewDecoder(&out), -1), ", ")
+				if !slices.Equal(got, c.want) {
+					t.Errorf("got %q, want %q", got, c.want)
+				}
+			})
+		})
+	}
+}
 
-		if all := strings.Join(got, ", "); all != "shop_db.1 first, shop_db.1 exit 143, shop_db.1 second" {
-			t.Error(all)
-		}
-	})
+// growing is a host whose containers write while they are followed.
+type growing struct {
+	mu      sync.Mutex
+	written lines
+}
+
+func (g *growing) add(container, line string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.written[container] = append(g.written[container], line)
+}
+
+func (g *growing) TaskLogs(ctx context.Context, id string, o api.LogsOptions, w io.Writer) error {
+	g.mu.Lock()
+	written := maps.Clone(g.written)
+	g.mu.Unlock()
+	return written.TaskLogs(ctx, id, o, w)
 }
 
 // A follower has each line once, sees the services that come later, and ends with the stack.
