@@ -70,6 +70,9 @@ func explain(action string, domain api.DNSDomain, credential string, err error) 
 	if _, isNetworkErr := errors.AsType[net.Error](err); isNetworkErr {
 		advice = "check that the managers can reach it"
 	}
+	if errors.Is(err, errZoneNotServed) {
+		advice = "check the domain's spelling, and that server= names the zone's primary server"
+	}
 
 	cause := strings.NewReplacer(credential, "***", url.QueryEscape(credential), "***").Replace(describe(err))
 	if hcloud.IsError(err, hcloud.ErrorCodeRateLimitExceeded) || rateLimitPattern.MatchString(cause) {

@@ -31,7 +31,7 @@ func newOVHProvider(secret string) (p ovhProvider, credential string, err error)
 	match := ovhSecretPattern.FindStringSubmatch(secret)
 	if match == nil {
 		return p, "", errors.New("it must hold four words: ovh-eu, ovh-ca or ovh-us, the application key, the application secret " +
-			"and the consumer key")
+			"and the consumer key, each as long as OVH issues it")
 	}
 	library := &ovh.Provider{Endpoint: match[1], ApplicationKey: match[2], ApplicationSecret: match[3], ConsumerKey: match[4]}
 

@@ -19,6 +19,8 @@ import (
 // tsigFudge is by how many seconds the name server's clock may differ, as RFC 8945 recommends.
 const tsigFudge = 300
 
+var errZoneNotServed = errors.New("it does not serve the zone")
+
 // rfc2136 is the provider that sends signed dynamic updates to a name server.
 type rfc2136 struct {
 	client *Client
@@ -108,8 +110,8 @@ func (p rfc2136) queryAddresses(ctx context.Context, zone, name string) (address
 				return Addresses{Alias: describeDelegation(ns.Ns)}, nil
 			}
 		}
-		if !response.Authoritative {
-			return addresses, fmt.Errorf("it does not serve the zone %s", zone)
+		if !response.Authoritative || isFromParent(response, zone) {
+			return addresses, fmt.Errorf("%w %s", errZoneNotServed, zone)
 		}
 
 		addresses.Addrs = append(addresses.Addrs, addrsOf(response.Answer)...)
@@ -118,6 +120,14 @@ func (p rfc2136) queryAddresses(ctx context.Context, zone, name string) (address
 		}
 	}
 	return addresses, nil
+}
+
+// isFromParent reports whether a response denies a name on behalf of a zone above the given one.
+func isFromParent(response *dns.Msg, zone string) bool {
+	return slices.ContainsFunc(response.Ns, func(record dns.RR) bool {
+		_, isSOA := record.(*dns.SOA)
+		return isSOA && !dns.IsSubDomain(dns.Fqdn(zone), record.Header().Name)
+	})
 }
 
 // writeAddresses sends one update, which the server applies as a whole. It adds all wanted records, which also sets their TTL.
@@ -157,12 +167,14 @@ func (p rfc2136) send(ctx context.Context, zone string, message *dns.Msg) (*dns.
 	if signature := response.IsTsig(); signature != nil && signature.Error != 0 {
 		code = int(signature.Error)
 	}
+	if code == dns.RcodeNotAuth {
+		return nil, fmt.Errorf("NOTAUTH: %w %s", errZoneNotServed, trimDot(zone))
+	}
 	meanings := map[int]string{
 		dns.RcodeBadKey:  "it knows no key with this name and algorithm",
 		dns.RcodeBadSig:  "the key's secret is wrong",
 		dns.RcodeBadTime: "its clock differs from the manager's by over five minutes",
 		dns.RcodeRefused: "its policy does not allow that",
-		dns.RcodeNotAuth: "it does not serve the zone " + trimDot(zone),
 	}
 	return nil, fmt.Errorf("%s: %s", dns.RcodeToString[code], cmp.Or(meanings[code], "see its log"))
 }

@@ -286,6 +286,19 @@ func TestAddressesByDynamicUpdate(t *testing.T) {
 	wantLookUps(t, zone, map[string]string{"own.a.test": "192.0.2.2, 2001:db8::1", "new.a.test": "192.0.2.3", "*.a.test": "192.0.2.9"})
 }
 
+func TestZoneThatTheServerLacksIsNotPutDownToTheKey(t *testing.T) {
+	server := dnstest.Start(t, "test", "a.test")
+	client := &Client{Dial: server.Dial}
+	const advice = "it does not serve the zone misspelt.test): check the domain's spelling"
+
+	_, err := client.FindZone(t.Context(), server.Domain("misspelt.test"), []byte(dnstest.Key))
+	wantError(t, err, advice)
+
+	zone, err := client.OpenZone(server.Domain("misspelt.test"), "misspelt.test", []byte(dnstest.Key))
+	wantNoError(t, err)
+	wantError(t, zone.Write(t.Context(), Change{Name: "www.misspelt.test", Wanted: []netip.Addr{netip.MustParseAddr("192.0.2.2")}}), advice)
+}
+
 func TestDuckDNSNeverTakesTheCallersAddress(t *testing.T) {
 	var requests []string
 	m := newMockAPI(t)

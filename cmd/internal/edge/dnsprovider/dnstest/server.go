@@ -102,6 +102,9 @@ func (s *Server) ServeDNS(w dns.ResponseWriter, request *dns.Msg) {
 	case request.Opcode == dns.OpcodeQuery && (request.IsTsig() == nil || w.TsigStatus() == nil):
 		response.Authoritative = true
 		response.Answer = found
+		if len(found) == 0 {
+			response.Ns = s.closestSOA(request.Question[0].Name)
+		}
 	case request.IsTsig() == nil || w.TsigStatus() != nil:
 		response.Rcode = dns.RcodeRefused
 	case len(found) == 0:
@@ -112,6 +115,18 @@ func (s *Server) ServeDNS(w dns.ResponseWriter, request *dns.Msg) {
 		s.update(request.Ns)
 	}
 	_ = w.WriteMsg(response) // fails only if the client is gone
+}
+
+// closestSOA returns the SOA record of the zone that has a name, with which a server denies that name's records.
+func (s *Server) closestSOA(name string) []dns.RR {
+	for ; name != ""; _, name, _ = strings.Cut(name, ".") {
+		for _, record := range s.records {
+			if record.Header().Name == name && record.Header().Rrtype == dns.TypeSOA {
+				return []dns.RR{record}
+			}
+		}
+	}
+	return nil
 }
 
 func (s *Server) hasName(name string) bool {
