@@ -105,6 +105,7 @@ async function followLogs() {
     if (!answer.ok) return;
     document.getElementById("no-logs").hidden = true;
     document.getElementById("log-view").hidden = false;
+    if (!page.query.until) reloadOnceWhole(page, signal);
     await readLogs(page, answer.body.pipeThrough(new TextDecoderStream()).getReader(), signal);
     page.isComplete = true;
     if (!page.query.until) page.gaps.add("new ones do not arrive at present");
@@ -115,6 +116,20 @@ async function followLogs() {
 
   drawLogs(page);
   if (!page.query.until || !page.isComplete) setTimeout(() => signal.aborted || followLogs(), logRetryDelay);
+}
+
+// A live page has not got the lines of a host that was away. It is read again once a request for no lines at all finds no gap.
+async function reloadOnceWhole(page, signal) {
+  for (;;) {
+    await new Promise((resolve) => setTimeout(resolve, logRetryDelay));
+    if (signal.aborted) return;
+    if (page.gaps.size === 0) continue;
+
+    const now = new Date().toISOString();
+    const query = new URLSearchParams({ service, stack: page.query.stack, since: now, until: now });
+    const answer = await fetch("logs?" + query, { signal }).then((response) => response.ok && response.text()).catch(() => false);
+    if (answer === "") return followLogs();
+  }
 }
 
 // A past page that is whole cannot change.

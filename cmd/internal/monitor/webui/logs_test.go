@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -77,6 +78,27 @@ func TestLogPagesHaveEveryLineOnce(t *testing.T) {
 	p.Eval(`document.getElementById("later-lines").click()`, nil)
 	await(p, `shownLogs?.isComplete`)
 	wantText(t, p, `lines.firstChild.innerText`, "1@host1 1008")
+}
+
+func TestLiveLogsGetTheLinesOfAHostThatIsBack(t *testing.T) {
+	var isBack atomic.Bool
+	url := listen(t, New(configOf(look(t, shop, 0, nil))), func(w http.ResponseWriter, r *http.Request) {
+		isLive := r.URL.Query().Get("until") == ""
+		if !isBack.Load() {
+			fmt.Fprintln(w, `{"Text": "node host2 is not available", "IsGap": true}`)
+		} else if isLive {
+			fmt.Fprintln(w, `{"Time": "2026-01-02T03:04:05.000000006Z", "Replica": "1@host2", "Text": "last words"}`)
+		}
+		if isLive {
+			_ = http.NewResponseController(w).Flush()
+			<-r.Context().Done()
+		}
+	})
+
+	p := browser.Start(t).Open(t, url+"?service=shop_web", desktop)
+	await(p, `document.getElementById("log-gaps").innerText.includes("host2")`)
+	isBack.Store(true)
+	await(p, `lines.innerText.includes("last words") && document.getElementById("log-gaps").innerText === ""`)
 }
 
 func TestLoadingLogsAreNotEmpty(t *testing.T) {
