@@ -70,7 +70,7 @@ func (c *Console) EachError(names []string, what string, do func(name string) er
 			return Exit(1, err) // no summary is needed
 		}
 		if err != nil {
-			fmt.Fprintln(c.Err, c.explain(err, slices.Concat(names[:i], names[i+1:])))
+			fmt.Fprintln(c.Err, c.ExplainOne(err, names, i))
 			failed = append(failed, n)
 			continue
 		}
@@ -81,6 +81,11 @@ func (c *Console) EachError(names []string, what string, do func(name string) er
 		return nil
 	}
 	return Exit(1, fmt.Errorf("failed to %s: %s", what, strings.Join(failed, ", ")))
+}
+
+// ExplainOne is Explain for the failure of one among several names. No other request may have failed since.
+func (c *Console) ExplainOne(err error, names []string, i int) string {
+	return c.explain(err, slices.Concat(names[:i], names[i+1:]))
 }
 
 // quiet is an error that EachError neither prints nor counts.

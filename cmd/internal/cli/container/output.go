@@ -34,7 +34,7 @@ func newInspectCommand(c *console.Console) *cobra.Command {
 	cmd.Flags().StringVarP(&format, "format", "f", "", inspect.FormatHelp("{{.Id}}"))
 	cmd.Flags().BoolVarP(&size, "size", "s", false, "Display total file sizes")
 	cmd.RunE = c.WithClient(func(ctx context.Context, cl *client.Client, refs []string) error {
-		return inspect.Write(c.Out, refs, format, Finder(ctx, c, cl, size))
+		return inspect.Write(c, refs, format, Finder(ctx, c, cl, size))
 	})
 	return cmd
 }

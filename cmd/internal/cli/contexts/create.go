@@ -174,7 +174,7 @@ func newInspectCommand(c *console.Console) *cobra.Command {
 			if len(refs) == 0 {
 				refs = []string{c.Daemon.ContextName(c.Config())}
 			}
-			return inspect.Write(c.Out, refs, format, inspect.Concurrently(get(c)))
+			return inspect.Write(c, refs, format, inspect.Concurrently(get(c)))
 		},
 	}
 

@@ -207,7 +207,7 @@ func newInspectCommand(c *console.Console) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return inspect.Write(c.Out, refs, format, inspect.Concurrently(Getter(ctx, cl, p)))
+			return inspect.Write(c, refs, format, inspect.Concurrently(Getter(ctx, cl, p)))
 		}),
 	}
 

@@ -1,6 +1,13 @@
 package inspect
 
-import "golang.org/x/sync/errgroup"
+import (
+	"context"
+	"errors"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/minictl/minictl/cmd/internal/cli/console"
+)
 
 // maxLookups is how many objects are asked for at once.
 const maxLookups = 16
@@ -32,12 +39,22 @@ func (get Getter) resultFor(ref string) result {
 }
 
 // all returns a result for each ref.
-func (f Finder) all(refs []string) (results []result) {
-	// Wait for a first success, so that a failed login or a daemon out of reach is not tried many times at once.
+func (f Finder) all(c *console.Console, refs []string) []result {
+	results := make([]result, len(refs))
+	hasAskedTogether := false
 	for i, ref := range refs {
-		results = append(results, f.Get.resultFor(ref))
-		if results[i].err == nil {
-			return append(results, f.together(refs[i+1:])...)
+		if hasAskedTogether && results[i].err == nil {
+			continue
+		}
+
+		results[i] = f.Get.resultFor(ref)
+		switch err := results[i].err; {
+		case err == nil && !hasAskedTogether:
+			// Only now, so that a failed login or a daemon out of reach is not tried many times at once.
+			copy(results[i+1:], f.together(refs[i+1:]))
+			hasAskedTogether = true
+		case err != nil && len(refs) > 1 && !errors.Is(err, context.Canceled):
+			results[i].err = errors.New(c.ExplainOne(err, refs, i))
 		}
 	}
 	return results
@@ -54,11 +71,5 @@ func (f Finder) together(refs []string) []result {
 		})
 	}
 	_ = lookups.Wait() // the results have the errors
-
-	for i, ref := range refs {
-		if results[i].err != nil {
-			results[i] = f.Get.resultFor(ref)
-		}
-	}
 	return results
 }

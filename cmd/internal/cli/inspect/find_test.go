@@ -3,11 +3,15 @@ package inspect
 import (
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/cli/console"
 )
 
 func TestManyObjectsShareRoundTrips(t *testing.T) {
@@ -24,7 +28,7 @@ func TestManyObjectsShareRoundTrips(t *testing.T) {
 
 		var out strings.Builder
 		start := time.Now()
-		if err := Write(&out, refs, "{{.}}", Concurrently(get)); err != nil {
+		if err := Write(console.New(nil, &out, io.Discard), refs, "{{.}}", Concurrently(get)); err != nil {
 			t.Fatal(err)
 		}
 		if got := strings.Fields(out.String()); !slices.Equal(got, refs) {
@@ -34,6 +38,23 @@ func TestManyObjectsShareRoundTrips(t *testing.T) {
 			t.Errorf("%d round trips, want 3", trips)
 		}
 	})
+}
+
+func TestEachFailureIsExplained(t *testing.T) {
+	get := func(ref string) (any, []byte, error) {
+		if ref == "here" {
+			return ref, nil, nil
+		}
+		return nil, nil, apierror.With(apierror.NotFound("no %s", ref), apierror.Detail{Hosts: []string{"host-of-" + ref}})
+	}
+	refs := []string{"here", "db", "web"}
+	c := console.New(nil, io.Discard, io.Discard)
+	c.Args = append([]string{"inspect"}, refs...)
+
+	got := c.Explain(Write(c, refs, "{{.}}", Concurrently(get)))
+	if want := "no db: run `minictl --node host-of-db inspect db`\nno web: run `minictl --node host-of-web inspect web`"; got != want {
+		t.Errorf("got:\n%s\nwant:\n%s", got, want)
+	}
 }
 
 func TestMissesAreAskedForAlone(t *testing.T) {
@@ -55,7 +76,7 @@ func TestMissesAreAskedForAlone(t *testing.T) {
 	}
 
 	var out strings.Builder
-	err := Write(&out, []string{"missing1", "here1", "elsewhere", "here2", "missing2"}, "{{.}}", find)
+	err := Write(console.New(nil, &out, io.Discard), []string{"missing1", "here1", "elsewhere", "here2", "missing2"}, "{{.}}", find)
 	if want := "here1\nelsewhere\nhere2\n"; out.String() != want {
 		t.Errorf("printed %q, want %q", out.String(), want)
 	}

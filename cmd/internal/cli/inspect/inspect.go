@@ -49,7 +49,7 @@ func Print(out io.Writer, v any, format string) error {
 
 // Write prints the objects named by refs. Those that are found are printed even if others are not; the errors come
 // together at the end.
-func Write(out io.Writer, refs []string, format string, find Finder) error {
+func Write(c *console.Console, refs []string, format string, find Finder) error {
 	var tmpl *template.Template
 	if format != "" && format != "json" {
 		t, err := parse(format)
@@ -65,7 +65,7 @@ func Write(out io.Writer, refs []string, format string, find Finder) error {
 		text bytes.Buffer
 	)
 
-	for _, found := range find.all(refs) {
+	for _, found := range find.all(c, refs) {
 		err := found.err
 		if err == nil && tmpl != nil {
 			err = execute(&text, tmpl, found.value, found.raw)
@@ -77,7 +77,7 @@ func Write(out io.Writer, refs []string, format string, find Finder) error {
 		raws = append(raws, found.raw)
 	}
 
-	if err := flush(out, tmpl != nil, format == "json", text.Bytes(), raws); err != nil {
+	if err := flush(c.Out, tmpl != nil, format == "json", text.Bytes(), raws); err != nil {
 		return err
 	}
 	if err := errors.Join(errs...); err != nil {

@@ -40,7 +40,7 @@ func newInspectCommand(c *console.Console) *cobra.Command {
 		ValidArgsFunction:     complete.Networks(c),
 		DisableFlagsInUseLine: true,
 		RunE: c.WithClient(func(ctx context.Context, cl *client.Client, refs []string) error {
-			return inspect.Write(c.Out, refs, format, inspect.Concurrently(Getter(ctx, cl, verbose)))
+			return inspect.Write(c, refs, format, inspect.Concurrently(Getter(ctx, cl, verbose)))
 		}),
 	}
 

@@ -41,7 +41,7 @@ func newInspectCommand(c *console.Console) *cobra.Command {
 		ValidArgsFunction:     complete.Nodes(c),
 		DisableFlagsInUseLine: true,
 		RunE: c.WithClient(func(ctx context.Context, cl *client.Client, refs []string) error {
-			return inspect.Write(c.Out, refs, format, inspect.Concurrently(Getter(ctx, cl, clusterapi.New(cl))))
+			return inspect.Write(c, refs, format, inspect.Concurrently(Getter(ctx, cl, clusterapi.New(cl))))
 		}),
 	}
 	cmd.Flags().StringVarP(&format, "format", "f", "", inspect.FormatHelp("{{.Status.Addr}}"))

@@ -49,7 +49,7 @@ func newInspectCommand(c *console.Console) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return inspect.Write(c.Out, refs, format, first(kinds, only != ""))
+			return inspect.Write(c, refs, format, first(kinds, only != ""))
 		},
 	}
 

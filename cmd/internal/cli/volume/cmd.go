@@ -34,7 +34,7 @@ func newInspectCommand(c *console.Console) *cobra.Command {
 		ValidArgsFunction:     complete.Volumes(c),
 		DisableFlagsInUseLine: true,
 		RunE: c.WithClient(func(ctx context.Context, cl *client.Client, names []string) error {
-			return inspect.Write(c.Out, names, format, inspect.Concurrently(Getter(ctx, cl)))
+			return inspect.Write(c, names, format, inspect.Concurrently(Getter(ctx, cl)))
 		}),
 	}
 	cmd.Flags().StringVarP(&format, "format", "f", "", inspect.FormatHelp("{{.Name}}"))
