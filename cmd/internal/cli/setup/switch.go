@@ -89,7 +89,8 @@ func (u *upgrade) prepare(ctx context.Context, todo []plan.Step) error {
 			return err
 		}
 
-		installing, cancel := context.WithTimeoutCause(ctx, u.o.timeout, fmt.Errorf("it is not installed after %s", u.o.timeout))
+		tooSlow := fmt.Errorf("it is not installed after %s: give a slow host a longer --timeout", u.o.timeout)
+		installing, cancel := context.WithTimeoutCause(ctx, u.o.timeout, tooSlow)
 		defer cancel()
 		return h.install(installing, u.src, *s.Install, u.sent[s.Node.ID])
 	})
