@@ -12,13 +12,14 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
 	"github.com/minictl/minictl/cmd/internal/cli/console"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 func TestManyObjectsShareRoundTrips(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const roundTrip = time.Second
 		get := func(ref string) (any, []byte, error) {
-			time.Sleep(roundTrip)
+			wait.Sleep(t.Context(), roundTrip)
 			return ref, nil, nil
 		}
 		var refs []string

@@ -20,6 +20,7 @@ import (
 	"github.com/minictl/minictl/cluster/store/memstore"
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/services/object"
+	"github.com/minictl/minictl/runtime/wait"
 )
 
 // replica stores a task of a stack. Tasks with higher IDs are newer.
@@ -101,7 +102,7 @@ func TestFollowAReplicaThroughARestart(t *testing.T) {
 				host := &growing{written: lines{"c1": {"1 first"}}}
 				l := &Logs{Store: s, Name: strings.ToUpper, Members: hosts{"a": host}}
 				pass := func(d time.Duration) {
-					time.Sleep(d)
+					wait.Sleep(t.Context(), d)
 					synctest.Wait()
 				}
 
