@@ -44,7 +44,7 @@ func newClient(d Dialer, keepAlive bool) *Client {
 	transport := &http.Transport{
 		DialContext:       func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) },
 		DisableKeepAlives: !keepAlive,
-		// On this machine, compressing logs takes longer than copying them.
+		// A local socket has no slow link for the compression of logs to spare.
 		DisableCompression: strings.HasPrefix(d.DaemonHost(), "unix://"),
 	}
 	return &Client{dialer: d, http: &http.Client{Transport: transport}, guard: new(protocolguard.Guard)}

@@ -85,7 +85,7 @@ func readLogBatch(in *bufio.Reader) (lines []api.LogLine, _ error) {
 		}
 
 		var line api.LogLine
-		if err := jsonv2.Unmarshal(text, &line); err != nil { // encoding/json would take most of the command's time
+		if err := jsonv2.Unmarshal(text, &line); err != nil { // faster than encoding/json, and logs have many lines
 			return lines, err
 		}
 		lines = append(lines, line)
