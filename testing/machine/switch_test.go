@@ -149,11 +149,17 @@ const killNewDaemons = `for start in 1 2 3; do
 	kill -KILL $(systemctl show -P MainPID minictl)
 done`
 
+// emulatedTimeout is the --timeout of an upgrade. An emulated processor takes minutes to unpack the package.
+const emulatedTimeout = "15m"
+
 func (c *packagedCluster) switchWithCrashes() {
-	c.ssh(c.host1, "cat >/run/kill.sh <<\"END\"\n"+killNewDaemons+"\nEND\nsystemd-run sh /run/kill.sh")
+	// The script starts with the order, since its polling would slow the installation.
+	c.ssh(c.host1, "cat >/run/kill.sh <<\"END\"\n"+killNewDaemons+"\nEND")
+	c.ssh(c.host1, "systemd-run --remain-after-exit --path-property=PathExists=/var/lib/minictl/upgrade/order.json sh /run/kill.sh")
 
 	c.install(c.newer.client())
-	c.wantFailure("minictl cluster upgrade --yes --from "+c.newer.folder, "the switch has failed, and nothing is lost",
+	c.wantFailure("minictl cluster upgrade --yes --timeout "+emulatedTimeout+" --from "+c.newer.folder,
+		"the switch has failed, and nothing is lost",
 		"host1 went back to minictl "+c.older.version+": its new daemon has ended 3 times")
 
 	c.install(c.older.client())
@@ -164,7 +170,7 @@ func (c *packagedCluster) switchWithCrashes() {
 
 func (c *packagedCluster) switchWithoutClient() {
 	c.install(c.newer.client())
-	client := c.laptop.Start("env", program, "cluster", "upgrade", "--yes", "--from", c.newer.folder)
+	client := c.laptop.Start("env", program, "cluster", "upgrade", "--yes", "--timeout", emulatedTimeout, "--from", c.newer.folder)
 	c.lab.Eventually(patience, func() error {
 		if strings.Contains(client.Output(), "Switching all hosts") {
 			return nil
