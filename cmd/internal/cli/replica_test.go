@@ -31,11 +31,13 @@ func TestReplicasAreFoundOnTheirHosts(t *testing.T) {
 		{`+agent+`, "NodeID": "h3", "Status": {"ContainerStatus": {"ContainerID": "db3"}}},
 		{`+named+`, "Slot": 1, "NodeID": "h2", "Status": {"ContainerStatus": {"ContainerID": "n1"}}},
 		{`+spec+`, "Slot": 1, "NodeID": "h3", "Status": {"ContainerStatus": {"ContainerID": "aaaaaaaaaaaa1"}}},
-		{`+spec+`, "Slot": 1, "NodeID": "h2", "DesiredState": "running", "Status": {"ContainerStatus": {"ContainerID": "0123456789abcdef"}}},
+		{`+spec+`, "ID": "t1", "Slot": 1, "NodeID": "h2", "DesiredState": "running",
+			"Status": {"ContainerStatus": {"ContainerID": "0123456789abcdef"}}},
 		{`+spec+`, "Slot": 2, "NodeID": "h3", "Status": {"ContainerStatus": {"ContainerID": "aaaaaaaaaaaa2"}}}]`))
 
 	for ref, want := range map[string]string{
 		"0123456789ab": "far\n", "shop-db-1": "far\n", "shop_db_1": "far\n", "shop_db.1": "far\n",
+		"shop_db.1.t1": "far\n", "shop_db.1.t2": "no such object",
 		"db": "named\n", "shop-agent-2": "global\n", "shop_agent.west": "global\n",
 		"shop-db-2": "local\n", "shop-db-3": "no such object", "aaaaaaaaaaaa": "several replicas",
 	} {

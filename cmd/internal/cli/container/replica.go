@@ -113,6 +113,7 @@ func findTasks(ctx context.Context, cl *client.Client, ref string) (found []swar
 		switch {
 		case status == nil || status.ContainerID == "" || task.Spec.ContainerSpec == nil:
 		case idPrefix.MatchString(ref) && strings.HasPrefix(status.ContainerID, ref),
+			strings.HasSuffix(ref, "."+task.ID), // the container's own name, such as shop_db.1.TASK
 			slices.Contains(replicaNames(task, tasks.Items, hostnames), ref):
 			found = append(found, task)
 		}
