@@ -17,7 +17,8 @@ import (
 // backupsTimeout keeps a manager that does not say whether it is taking a backup from holding up the page.
 const backupsTimeout = time.Second
 
-// backups is the page's section on off-site backups. Their problems are among the findings.
+// backups is the page's section on off-site backups. It has only the headlines of their problems: the causes may name the
+// repository, and are among the findings.
 type backups struct {
 	api.BackupStatus
 	Unavailable string // why there is no status

@@ -15,6 +15,7 @@ import (
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/api/apierror"
+	"github.com/minictl/minictl/cmd/internal/api/problem"
 	"github.com/minictl/minictl/cmd/internal/monitor/overview"
 	"github.com/minictl/minictl/testing/browser"
 )
@@ -133,6 +134,7 @@ func TestBackupsAreShown(t *testing.T) {
 		Last:    &api.Backup{ID: "1a2b3c4d", Time: view.At.Add(-3 * time.Hour), Volumes: []string{"shop_pgdata", "watch_data"}, Size: 2e9},
 		LeftOut: []string{"shop_index: <b>its host</b> is down"},
 	}
+	status.Problems = []api.Finding{problem.BackupFailed.New("", api.Finding{Cause: "The disk is full."})}
 
 	b := browser.Start(t)
 	for _, c := range []struct {
@@ -140,6 +142,7 @@ func TestBackupsAreShown(t *testing.T) {
 		want []string
 	}{
 		{nil, []string{"3 h ago, 2GB, 1a2b3c4d", "shop_pgdata, watch_data", status.LeftOut[0], "by host2; next in 21 h", status.Repository}},
+		{nil, []string{"The last off-site backup has failed"}},
 		{apierror.Conflict("not set up"), []string{"None are set up", "minictl backup init"}},
 		{context.DeadlineExceeded, []string{"Their state is unknown"}},
 	} {
