@@ -162,21 +162,32 @@ func (p rfc2136) send(ctx context.Context, zone string, message *dns.Msg) (*dns.
 	if response == nil || response.Rcode == dns.RcodeSuccess || response.Rcode == dns.RcodeNameError {
 		return response, err
 	}
+	return nil, refusalError(zone, response)
+}
 
-	code := response.Rcode
-	if signature := response.IsTsig(); signature != nil && signature.Error != 0 {
+// refusalError says why a server has refused a request. Servers use the same codes for a zone that they lack and for a wrong key,
+// but they sign the response only if the key is right.
+func refusalError(zone string, response *dns.Msg) error {
+	code, signature := response.Rcode, response.IsTsig()
+	if signature != nil && signature.Error != 0 {
 		code = int(signature.Error)
 	}
-	if code == dns.RcodeNotAuth {
-		return nil, fmt.Errorf("NOTAUTH: %w %s", errZoneNotServed, trimDot(zone))
+
+	isQuery, isSigned := response.Opcode == dns.OpcodeQuery, signature != nil
+	switch {
+	case code == dns.RcodeNotAuth && (isSigned || !isQuery):
+		return fmt.Errorf("NOTAUTH: %w %s", errZoneNotServed, trimDot(zone))
+	case code == dns.RcodeRefused && isSigned && isQuery:
+		return fmt.Errorf("REFUSED: %w %s, or not to this key", errZoneNotServed, trimDot(zone))
 	}
+
 	meanings := map[int]string{
 		dns.RcodeBadKey:  "it knows no key with this name and algorithm",
 		dns.RcodeBadSig:  "the key's secret is wrong",
 		dns.RcodeBadTime: "its clock differs from the manager's by over five minutes",
 		dns.RcodeRefused: "its policy does not allow that",
 	}
-	return nil, fmt.Errorf("%s: %s", dns.RcodeToString[code], cmp.Or(meanings[code], "see its log"))
+	return fmt.Errorf("%s: %s", dns.RcodeToString[code], cmp.Or(meanings[code], "see its log"))
 }
 
 // tsigKey signs updates. Its name and algorithm have a final dot, and its secret is in base64.

@@ -2,6 +2,7 @@ package dnsprovider
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -14,6 +15,7 @@ import (
 	"time"
 
 	"github.com/libdns/libdns"
+	"github.com/miekg/dns"
 
 	"github.com/minictl/minictl/cmd/internal/api"
 	"github.com/minictl/minictl/cmd/internal/edge/dnsprovider/dnstest"
@@ -297,6 +299,29 @@ func TestZoneThatTheServerLacksIsNotPutDownToTheKey(t *testing.T) {
 	zone, err := client.OpenZone(server.Domain("misspelt.test"), "misspelt.test", []byte(dnstest.Key))
 	wantNoError(t, err)
 	wantError(t, zone.Write(t.Context(), Change{Name: "www.misspelt.test", Wanted: []netip.Addr{netip.MustParseAddr("192.0.2.2")}}), advice)
+}
+
+func TestRefusalsBlameTheZoneOrTheKey(t *testing.T) {
+	for name, c := range map[string]struct {
+		opcode, rcode int
+		signature     *dns.TSIG
+		blamesZone    bool
+	}{
+		"a query in a missing zone":     {dns.OpcodeQuery, dns.RcodeRefused, &dns.TSIG{}, true},
+		"an update of a missing zone":   {dns.OpcodeUpdate, dns.RcodeNotAuth, nil, true},
+		"an update against the policy":  {dns.OpcodeUpdate, dns.RcodeRefused, &dns.TSIG{}, false},
+		"a wrong secret":                {dns.OpcodeQuery, dns.RcodeNotAuth, &dns.TSIG{Error: dns.RcodeBadSig}, false},
+		"a wrong secret, with no cause": {dns.OpcodeQuery, dns.RcodeNotAuth, nil, false},
+	} {
+		response := &dns.Msg{MsgHdr: dns.MsgHdr{Opcode: c.opcode, Rcode: c.rcode}}
+		if c.signature != nil {
+			c.signature.Hdr.Rrtype = dns.TypeTSIG
+			response.Extra = []dns.RR{c.signature}
+		}
+		if err := refusalError("a.test", response); errors.Is(err, errZoneNotServed) != c.blamesZone {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
 }
 
 func TestDuckDNSNeverTakesTheCallersAddress(t *testing.T) {
