@@ -123,7 +123,7 @@ async function reloadOnceWhole(page, signal) {
   for (;;) {
     await new Promise((resolve) => setTimeout(resolve, logRetryDelay));
     if (signal.aborted) return;
-    if (page.gaps.size === 0) continue;
+    if (![...page.gaps].some((gap) => gap.includes("is not available"))) continue; // a damaged log would be read again for ever
 
     const now = new Date().toISOString();
     const query = new URLSearchParams({ service, stack: page.query.stack, since: now, until: now });
