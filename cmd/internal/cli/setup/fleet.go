@@ -29,7 +29,7 @@ func (o *fleetOptions) addFleetFlags(cmd *cobra.Command, timeout time.Duration) 
 	fs := cmd.Flags()
 	fs.StringToStringVar(&o.logins, "ssh", nil, "How to log in to a host, as `NODE=ssh://USER@HOST` (default: as node add did)")
 	fs.Lookup("ssh").DefValue = "" // keep the help from showing an empty list
-	fs.DurationVar(&o.timeout, "timeout", timeout, "Time to wait for each step on a host, such as becoming healthy again")
+	fs.DurationVar(&o.timeout, "timeout", timeout, "Time to wait for each host to install, restart or become healthy again")
 }
 
 func (o fleetOptions) check() error {
