@@ -38,13 +38,13 @@ type Job struct {
 	o             *options
 	where, inline string
 	args, secrets []string
-	known         contents
+	known         contents // nil until Inputs has read files
 }
 
 // NewJob parses the arguments of minictl build. inline is the Dockerfile for -f -, and secrets has NAME=VALUE for those that the
 // arguments take from the environment.
 func NewJob(args []string, inline string, secrets ...string) (*Job, error) {
-	j := &Job{o: newOptions(), args: args, inline: inline, secrets: secrets, known: contents{}, Key: inline}
+	j := &Job{o: newOptions(), args: args, inline: inline, secrets: secrets, Key: inline}
 	fs := pflag.NewFlagSet("build", pflag.ContinueOnError)
 	j.o.addFlags(fs)
 
@@ -76,7 +76,7 @@ type Inputs struct {
 	Images map[string]string
 }
 
-// Inputs reads a job's files; a further call reads only those that have changed. What is wrong with them is left for the
+// Inputs reads those of a job's files that have changed since they were last read. What is wrong with them is left for the
 // builder to say.
 func (j *Job) Inputs(ctx context.Context) Inputs {
 	var s sources
@@ -87,7 +87,7 @@ func (j *Job) Inputs(ctx context.Context) Inputs {
 
 	in := Inputs{Images: j.imagesOf(s, err)}
 	if err == nil {
-		err = s.read(ctx, j.known)
+		err = j.read(ctx, s)
 	}
 
 	folder := j.o.checkoutOf(j.where)
@@ -110,6 +110,18 @@ func (j *Job) Inputs(ctx context.Context) Inputs {
 		in.Equivalents = append(in.Equivalents, j.digest(platform, normal))
 	}
 	return in
+}
+
+// read sets the content of a job's files, with the help of what earlier calls and commands have read.
+func (j *Job) read(ctx context.Context, s sources) error {
+	if j.known == nil {
+		j.known = loadContents(s.folders)
+	}
+	opened, err := s.read(ctx, j.known)
+	if isWorthSaving(opened) {
+		saveContents(s)
+	}
+	return err
 }
 
 // imagesOf returns Inputs.Images, given the job's sources and the error of finding them.

@@ -135,7 +135,7 @@ func TestBasesOfAnOpaqueBuild(t *testing.T) {
 func TestCapabilitiesAreAnInput(t *testing.T) {
 	s := sources{files: []*source{{}}}
 	was := s.digest(localView)
-	if s.files[0].capabilities = []byte{1}; s.digest(localView) == was {
+	if s.files[0].Capabilities = []byte{1}; s.digest(localView) == was {
 		t.Error("the digest has not changed")
 	}
 }
@@ -147,7 +147,7 @@ func TestKnownFilesAreNotReadAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	known := contents{}
-	if err := s.read(t.Context(), known); err != nil {
+	if _, err := s.read(t.Context(), known); err != nil {
 		t.Fatal(err)
 	}
 	was := s.digest(localView)
@@ -155,10 +155,11 @@ func TestKnownFilesAreNotReadAgain(t *testing.T) {
 	if err := os.RemoveAll(dir); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.read(t.Context(), known); err != nil || s.digest(localView) != was {
+	if _, err := s.read(t.Context(), known); err != nil || s.digest(localView) != was {
 		t.Errorf("files with the same fingerprints were read again: %v", err)
 	}
-	if s.files[1].Fingerprint++; s.read(t.Context(), known) == nil {
+	s.files[1].Fingerprint++
+	if _, err := s.read(t.Context(), known); err == nil {
 		t.Error("a file with another fingerprint was not read")
 	}
 }

@@ -20,14 +20,14 @@ func (o *options) checkoutOf(where string) checkout.Checkout {
 // fileView returns the path and the mode that a file has on some machine.
 type fileView func(*source) (path string, mode fs.FileMode)
 
-func localView(f *source) (string, fs.FileMode) { return f.Path, f.mode }
+func localView(f *source) (string, fs.FileMode) { return f.Path, f.Permissions }
 
 // normalView shows files as Linux does under the umask 022.
 func normalView(ctx context.Context, c checkout.Checkout) fileView {
 	executables := map[string]map[string]bool{} // by context
 	return func(f *source) (string, fs.FileMode) {
 		path := filepath.ToSlash(f.Path)
-		mode := c.Normalize(f.mode)
+		mode := c.Normalize(f.Permissions)
 		if c.HasModes || !mode.IsRegular() {
 			return path, mode
 		}

@@ -37,22 +37,15 @@ type source struct {
 	foldersync.File
 	context, dir string // the context's name, and its path on this machine
 	content
+	bytesRead int64 // 0 if the content was known
 }
 
 // content is what a digest covers of a source, besides its path.
 type content struct {
-	mode         fs.FileMode
-	link         string
-	capabilities []byte
-	sum          []byte
-}
-
-// contents has the content of files that were read, so that only changed ones are read again.
-type contents map[contentKey]content
-
-type contentKey struct {
-	dir         string
-	fingerprint foldersync.Fingerprint
+	Permissions  fs.FileMode // with the file's type
+	Link         string
+	Capabilities []byte
+	Sum          []byte
 }
 
 func (f *source) key() contentKey { return contentKey{f.dir, f.Fingerprint} }
@@ -166,8 +159,8 @@ const capabilities = "security.capability"
 
 const readBuffer = 128 << 10
 
-// read sets the content of the files. It opens only those that are not known, and adds them.
-func (s sources) read(ctx context.Context, known contents) error {
+// read sets the content of the files. It opens only those that are not known, adds them, and returns them.
+func (s sources) read(ctx context.Context, known contents) ([]*source, error) {
 	var unknown []*source
 	for _, f := range s.files {
 		var isKnown bool
@@ -190,13 +183,13 @@ func (s sources) read(ctx context.Context, known contents) error {
 		})
 	}
 	if err := g.Wait(); err != nil {
-		return err
+		return nil, err
 	}
 
 	for _, f := range unknown {
 		known[f.key()] = f.content
 	}
-	return nil
+	return unknown, nil
 }
 
 // digest sums up files that were read. Like BuildKit's cache keys it covers neither times nor owners, nor where the folder is. Of the
@@ -206,7 +199,7 @@ func (s sources) digest(view fileView) digest.Digest {
 	fmt.Fprintf(sum.Hash(), "%q %q\n", s.dockerfile, s.images)
 	for _, f := range s.files {
 		path, mode := view(f)
-		fmt.Fprintf(sum.Hash(), "%q %q %o %q %x %x\n", f.context, path, uint32(mode), f.link, f.sum, f.capabilities)
+		fmt.Fprintf(sum.Hash(), "%q %q %o %q %x %x\n", f.context, path, uint32(mode), f.Link, f.Sum, f.Capabilities)
 	}
 	return sum.Digest()
 }
@@ -216,8 +209,8 @@ func (f *source) read(buffer []byte) error {
 	if err != nil {
 		return err
 	}
-	f.content = content{mode: fs.FileMode(stat.Mode), link: stat.Linkname, capabilities: stat.Xattrs[capabilities]}
-	if !f.mode.IsRegular() {
+	f.content = content{Permissions: fs.FileMode(stat.Mode), Link: stat.Linkname, Capabilities: stat.Xattrs[capabilities]}
+	if !f.Permissions.IsRegular() {
 		return nil
 	}
 
@@ -228,7 +221,7 @@ func (f *source) read(buffer []byte) error {
 	defer file.Close()
 
 	sum := sha256.New()
-	_, err = io.CopyBuffer(sum, struct{ io.Reader }{file}, buffer) // a File would allocate a buffer of its own
-	f.sum = sum.Sum(nil)
+	f.bytesRead, err = io.CopyBuffer(sum, struct{ io.Reader }{file}, buffer) // a File would allocate a buffer of its own
+	f.Sum = sum.Sum(nil)
 	return err
 }

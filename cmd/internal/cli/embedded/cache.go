@@ -5,34 +5,26 @@ import (
 	"os"
 	"path/filepath"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/minictl/minictl/cmd/internal/api"
+	"github.com/minictl/minictl/cmd/internal/cli/usercache"
 	"github.com/minictl/minictl/runtime/atomicfile"
 )
 
 // commandCopy returns an unpacked copy for a short-lived command. Root needs none of its own where a daemon has left one.
 func (p program) commandCopy() (path string, ok bool) {
-	root := os.Geteuid() == 0
-	if path, ok := p.kept(api.ProgramsDir); ok && root {
+	if path, ok := p.kept(api.ProgramsDir); ok && os.Geteuid() == 0 {
 		return path, true
 	}
 
-	cache, err := os.UserCacheDir()
-	if err != nil || !filepath.IsAbs(cache) || root && !makeForRoot(cache) {
+	dir, ok := usercache.Dir("programs")
+	if !ok {
 		return "", false
 	}
-	return p.userCopy(cache)
+	return p.userCopy(dir)
 }
 
-// userCopy returns the copy in the user's cache, which it creates on first use.
-func (p program) userCopy(cache string) (path string, ok bool) {
-	dir := filepath.Join(cache, "minictl")
-	if os.MkdirAll(dir, 0o700) != nil || !private(dir) {
-		return "", false
-	}
-
-	dir = filepath.Join(dir, "programs")
+// userCopy returns the copy in a directory of the user's cache, which it creates on first use.
+func (p program) userCopy(dir string) (path string, ok bool) {
 	if path, ok := p.kept(dir); ok {
 		return path, true
 	}
@@ -42,27 +34,6 @@ func (p program) userCopy(cache string) (path string, ok bool) {
 	}
 	removeSiblings(filepath.Dir(path))
 	return path, true
-}
-
-// makeForRoot creates dir, and reports whether only root can change where that path leads. Under sudo, $HOME may be another
-// user's: root must neither run a program from there nor leave files there.
-func makeForRoot(dir string) bool {
-	if parent := filepath.Dir(dir); parent != dir && !makeForRoot(parent) {
-		return false
-	}
-	_ = os.Mkdir(dir, 0o700) // most exist
-
-	var st unix.Stat_t
-	if unix.Lstat(dir, &st) != nil || st.Uid != 0 || st.Mode&unix.S_IFMT != unix.S_IFDIR {
-		return false
-	}
-	return st.Mode&0o022 == 0 || st.Mode&unix.S_ISVTX != 0 // in a sticky directory, others cannot replace what is root's
-}
-
-// private reports whether only this user can write to dir.
-func private(dir string) bool {
-	var st unix.Stat_t
-	return unix.Lstat(dir, &st) == nil && int(st.Uid) == os.Geteuid() && st.Mode&0o022 == 0
 }
 
 // kept returns the program's path below dir and reports whether it is there. It checks only the size, because reading
