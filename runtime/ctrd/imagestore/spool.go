@@ -103,7 +103,11 @@ func (s *spool) Writer(ctx context.Context, opts ...content.WriterOpt) (content.
 	}
 	size := o.Desc.Size
 	if !isSmall(size) || s.size+size > maxSpooled {
-		return s.Store.Writer(ctx, opts...)
+		w, err := s.Store.Writer(ctx, opts...)
+		if err != nil {
+			return nil, err
+		}
+		return readAheadWriter{w}, nil
 	}
 
 	s.size += size
