@@ -43,7 +43,7 @@ func (h *Host) env() []string {
 	env := slices.DeleteFunc(os.Environ(), func(kv string) bool {
 		k, _, _ := strings.Cut(kv, "=")
 		isLabs := k == roleEnv || k == confEnv || k == readyEnv
-		isUsers := k == "TMPDIR" || k == "HOME" || strings.HasPrefix(k, "DOCKER_") || strings.HasPrefix(k, "SUDO_")
+		isUsers := k == "TMPDIR" || k == "HOME" || k == "XDG_CACHE_HOME" || strings.HasPrefix(k, "DOCKER_") || strings.HasPrefix(k, "SUDO_")
 		return isLabs || isUsers
 	})
 	return append(env, "HOME=/run", "TMPDIR=/run")

@@ -15,8 +15,8 @@ import (
 	"github.com/minictl/minictl/runtime/ctrd/buildkit/foldersync"
 )
 
-// contents has the content of files that were read, so that only changed ones are read again. Like git's index, it is kept between
-// commands. Without it a command only takes longer, so failures to load or save it are ignored.
+// contents has the checksums of files that were read, so that only changed files are read again. The user's cache keeps the checksums
+// between commands. A command without that cache only takes longer, so failures to load or save it are ignored.
 type contents map[contentKey]content
 
 type contentKey struct {
@@ -25,10 +25,12 @@ type contentKey struct {
 }
 
 const (
+	// contentsVersion must rise with each change of the type content, since gob would leave new fields empty.
+	contentsVersion = 1
 	// Contents are saved once a command has had to read so many files or bytes. Fewer take less time than the saving.
 	filesWorthSaving = 500
 	bytesWorthSaving = 8 << 20
-	// contentsLifetime rids the cache of folders that are gone, such as CI's checkouts.
+	// contentsLifetime is how long a saved file stays. Without a limit, each of CI's checkouts would leave one for ever.
 	contentsLifetime = 30 * 24 * time.Hour
 )
 
@@ -43,6 +45,7 @@ func isWorthSaving(opened []*source) bool {
 // contentsPath returns the cache's file for the builds that read these parts of these folders.
 func contentsPath(folders []folderRead) (path string, ok bool) {
 	name := digest.Canonical.Digester()
+	fmt.Fprintln(name.Hash(), contentsVersion)
 	for _, folder := range folders {
 		dir, err := filepath.Abs(folder.dir)
 		if err != nil {
@@ -73,7 +76,7 @@ func loadContents(folders []folderRead) contents {
 	return known
 }
 
-// saveContents takes sources that were read.
+// saveContents writes the checksums of sources that were read to the user's cache.
 func saveContents(s sources) {
 	path, ok := contentsPath(s.folders)
 	if !ok {
@@ -83,7 +86,9 @@ func saveContents(s sources) {
 
 	present := make(contents, len(s.files))
 	for _, f := range s.files {
-		present[f.key()] = f.content
+		if f.Permissions == f.Mode { // else it has changed since it was listed, and a folder could get its fingerprint back
+			present[f.key()] = f.content
+		}
 	}
 	_ = atomicfile.Stream(path, 0o600, func(w io.Writer) error { return gob.NewEncoder(w).Encode(present) })
 }

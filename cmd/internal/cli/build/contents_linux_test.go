@@ -8,6 +8,12 @@ import (
 	"time"
 )
 
+// TestMain keeps the tests out of the user's cache: a relative path turns the cache off.
+func TestMain(m *testing.M) {
+	os.Setenv("XDG_CACHE_HOME", "none")
+	m.Run()
+}
+
 // largeSources lists a new folder whose file "large" is worth a cache, and gives the test an empty cache.
 func largeSources(t *testing.T) (dir string, s sources) {
 	t.Helper()

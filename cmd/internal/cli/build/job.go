@@ -112,7 +112,7 @@ func (j *Job) Inputs(ctx context.Context) Inputs {
 	return in
 }
 
-// read sets the content of a job's files, with the help of what earlier calls and commands have read.
+// read sets the content of a job's files. It opens only those whose checksums are not cached.
 func (j *Job) read(ctx context.Context, s sources) error {
 	if j.known == nil {
 		j.known = loadContents(s.folders)

@@ -40,7 +40,7 @@ type source struct {
 	bytesRead int64 // 0 if the content was known
 }
 
-// content is what a digest covers of a source, besides its path.
+// content is what a digest covers of a source, besides its path. It is stored; see contentsVersion.
 type content struct {
 	Permissions  fs.FileMode // with the file's type
 	Link         string

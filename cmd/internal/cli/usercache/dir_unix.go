@@ -12,7 +12,10 @@ import (
 // Dir creates a directory of the cache, and returns its path. It reports false if the user has no safe place for it.
 func Dir(name string) (path string, ok bool) {
 	cache, err := os.UserCacheDir()
-	if err != nil || !filepath.IsAbs(cache) || os.Geteuid() == 0 && !makeForRoot(cache) {
+	if err != nil || !filepath.IsAbs(cache) {
+		return "", false
+	}
+	if os.Geteuid() == 0 && !makeForRoot(cache) {
 		return "", false
 	}
 
