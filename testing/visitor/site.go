@@ -29,10 +29,11 @@ printf 'Content-Type: text/plain\r\n\r\nhello'
 END
 chmod +x cgi-bin/index.cgi && exec httpd -f -p 8000`
 
-// CreateSite creates the site as a service of one replica, without a health check.
+// CreateSite creates the site as a service of one replica, without a health check. The site has no data, so a tmpfs takes the place of
+// the volume that PostgreSQL's image declares.
 func CreateSite(manager *lab.Host, image string) {
 	manager.MustMinictl("service", "create", "--name", Site, "--route", SiteRoute, "--container-label", Site, "--stop-signal", "KILL",
-		"--no-resolve-image", "--entrypoint", "sh", image, "-c", SiteScript)
+		"--mount", "type=tmpfs,target=/var/lib/postgresql", "--no-resolve-image", "--entrypoint", "sh", image, "-c", SiteScript)
 }
 
 func getSite(ctx context.Context, outside, via *lab.Host) error {
