@@ -226,7 +226,8 @@ func (w *world) undoEdit(ctx context.Context, s step, edit func(*stackFile)) {
 	w.disturb(ctx, s, w.command(ctx, s, "stack", "rollback", "--to", number, w.project))
 }
 
-// badDeploy leaves the rollback to minictl, after the database has been replaced.
+// badDeploy leaves the rollback to minictl, after the database has been replaced. The database keeps its new image, since the earlier
+// one might be unable to read the data.
 func (w *world) badDeploy(ctx context.Context, s step) {
 	_, wantAgain := w.goodRelease(ctx, s)
 	file := w.newFile(ctx, s)
@@ -234,6 +235,8 @@ func (w *world) badDeploy(ctx context.Context, s step) {
 	file.Copies = w.otherSchedule()
 	w.mustRefuse(w.release(ctx, s, file)(), "was rolled back")
 
+	kept := w.versions[db]
 	wantAgain()
+	w.want(db, kept)
 	w.disturb(ctx, s, func() error { return nil })
 }
