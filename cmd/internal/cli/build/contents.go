@@ -27,7 +27,7 @@ type contentKey struct {
 const (
 	// contentsVersion must rise with each change of the type content, since gob would leave new fields empty.
 	contentsVersion = 1
-	// Contents are saved once a command has had to read so many files or bytes. Fewer take less time than the saving.
+	// Contents are saved once a command has had to read so many files or bytes. Small contexts are not worth a file and its syncs.
 	filesWorthSaving = 500
 	bytesWorthSaving = 8 << 20
 	// contentsLifetime is how long a saved file stays. Without a limit, each of CI's checkouts would leave one for ever.
